@@ -24,7 +24,9 @@ import type { ProxyConfigOptions, ProxyConfigSnapshot, ProxyRef } from '#proxy-w
 import type { Watch } from '#state'
 import type { ServiceReadAuthorizer } from '#traffic'
 
-/** One member of a gossip pool, in the JSON form of /v1/agent/members. `Status`: 1 alive, 2 leaving, 3 left, 4 failed. */
+/**
+ * One member of a gossip pool, in the JSON form of /v1/agent/members. `Status`: 1 alive, 2 leaving, 3 left, 4 failed.
+ */
 export interface AgentMember {
   readonly Name: string
   readonly Addr: string
@@ -189,20 +191,20 @@ export interface AgentBackend {
   trafficRecorder(proxyId: string, token: string): Promise<((samples: readonly TrafficSample[]) => void) | undefined>
 
   /**
-   * The user events that this agent received and whose node, service and tag filters match this agent, oldest first.
+   * The received user events, oldest first. Includes only events whose node, service and tag filters match this agent.
    */
   readonly events: { list(): readonly UserEvent[]; onEvent(callback: () => void): () => void }
 
   /** Feeds log lines to a listener until the returned function is called. */
   monitor(listener: LogListener): () => void
   /**
-   * Returns the federation as seen by a server of the datacenter (FederationStatus in federation/). Rejects
+   * Returns the federation's status, as reported by a server in `datacenter` (FederationStatus in federation/). Rejects
    * unauthorized clients.
    */
   federationStatus(datacenter: string, caller: CallOptions): object | Promise<object>
   /**
-   * Lists the proxies connected to a datacenter's servers. Rejects unauthorized clients, and fails for a Consul
-   * datacenter.
+   * Lists the proxies connected to a datacenter's servers. Rejects unauthorized clients, and fails if that datacenter
+   * runs Consul instead of Hanse.
    */
   connectedProxies(args: ProxiesRequest, caller: CallOptions): Promise<ProxiesReply>
   /** Accepts a mesh gateway's traffic report. Rejects clients that may not register that gateway. */

@@ -2,8 +2,8 @@
  * Rejects service definitions that cannot work as specified, as Consul does: two upstreams on one port, a weight too
  * large for DNS, or an address of the wrong family.
  *
- * A registration is rejected only for a problem that the service does not already have. A service that an earlier Hanse
- * version accepted can therefore still be re-registered.
+ * Only new problems cause a rejection: a problem that the currently registered service already has is tolerated. A
+ * service that an earlier Hanse version accepted can therefore still be re-registered.
  */
 import { ipToBytes } from '#base'
 import type { AgentServiceDefinition, NodeService } from '#codec'

@@ -48,10 +48,13 @@ export function parseClusterSetLookup(labels: readonly string[]): ClusterSetLook
   return { kind: 'clusterset', domain: CLUSTER_SET_DOMAIN, ...named }
 }
 
-/** An address with its name and ports: the virtual IP, or an endpoint of a headless import. */
+/**
+ * An IP address with its DNS name and ports: either a ServiceImport's virtual IP, or one endpoint of a headless
+ * ServiceImport.
+ */
 interface Target {
   readonly address: string
-  /** The labels before the Service's name. */
+  /** The DNS labels to the left of the Service's name. */
   readonly prefix: readonly string[]
   readonly ports: readonly ExportedPort[]
 }
@@ -122,7 +125,7 @@ function serviceRecords(
   }
   const named = all.filter((each) => prefix.every((label, at) => each.prefix.at(at - prefix.length) === label))
   if (named.length === 0) return undefined
-  // The specification forbids records that select a single cluster.
+  // Return no records for `<cluster>.<service>`, because KEP-1645 forbids DNS names that select a single cluster.
   if (prefix.length === 1) return []
   return type === RECORD_TYPE.SRV ? srvRecords(named, found) : addresses(named, type)
 }
@@ -139,7 +142,7 @@ function zoneRecords(type: number, prefix: readonly string[], soa: DnsRecord): r
   return prefix.length <= 2 && prefix.at(-1) === 'svc' ? [] : undefined
 }
 
-/** Answers a question about a name in `clusterset.local`, given the import that the name belongs to. */
+/** Answers a DNS query for a name in `clusterset.local`, using the ServiceImport that the name refers to. */
 export function answerClusterSetQuery(
   type: number,
   { service, prefix }: ClusterSetLookup,

@@ -84,8 +84,8 @@ function pickRandom(units: readonly DnsAnswerGroup[], count: number, random: Ran
 }
 
 /**
- * Encodes as many record groups (`DnsAnswerGroup`) as fit in the message. The groups have similar sizes, so the first estimate of
- * their number is close.
+ * Encodes as many record groups (`DnsAnswerGroup`) as fit in the message. Starts from an estimate of how many fit,
+ * which is close because the groups have similar sizes.
  */
 function cutToSize(
   units: readonly DnsAnswerGroup[],

@@ -31,7 +31,10 @@ type DatacenterLookup = InDatacenter &
     | {
         readonly kind: 'virtual'
         readonly service: string
-        /** A port name or, if no port has this name, a pod's host name. Empty for the service as a whole. */
+        /**
+         * Selects one port or pod of the service. The value is matched against port names first, then against pod host
+         * names. Empty for the service as a whole.
+         */
         readonly part: string
       }
     /** A prepared query, by name or ID. */
@@ -108,7 +111,7 @@ function withLabels(parts: readonly string[], domain: string, zone: DnsZone): Da
   const split = splitKind(rest)
   if (split === undefined || split.datacenter !== undefined) return undefined
   const lookup = ofKind(split.kind, split.name, datacenter, domain)
-  // A node has a partition, but no namespace.
+  // Accept a node lookup only without a namespace label, because nodes belong to a partition but not to a namespace.
   return lookup?.kind === 'node' && namespace === undefined ? lookup : inNamespace(lookup, namespace)
 }
 

@@ -170,7 +170,7 @@ function writeData(writer: Writer, data: DnsRecordData): void {
     writer.u16(data.priority)
     writer.u16(data.weight)
     writer.u16(data.port)
-    // RFC 2782: the target is not compressed.
+    // RFC 2782 forbids name compression in an SRV target.
     writer.plain(data.target)
   } else {
     writer.name(data.mname)

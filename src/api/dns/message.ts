@@ -51,7 +51,7 @@ export interface DnsQuestion {
   readonly id: number
   readonly opcode: number
   readonly recursionDesired: boolean
-  /** The labels as sent. A label may contain a dot. */
+  /** The labels of the queried name, exactly as the client sent them. A label may contain a dot. */
   readonly labels: readonly string[]
   readonly type: number
   readonly class: number
@@ -59,8 +59,9 @@ export interface DnsQuestion {
 }
 
 /**
- * Parses a query. @throws HanseError DNS_MESSAGE if it is truncated, does not have exactly one question, or has a bad
- * name or OPT record
+ * Parses a query.
+ * @throws HanseError DNS_MESSAGE if it is truncated, does not have exactly one question, or has a bad name or OPT
+ *   record
  */
 export function parseDnsQuestion(message: Buffer): DnsQuestion {
   if (message.length < DNS_HEADER_BYTES) throw malformedDnsError('it is shorter than a DNS header')
@@ -167,8 +168,8 @@ export interface DnsWireName {
 }
 
 /**
- * Escapes a catalog name for `toDnsWireName()`. Dots in the name are not escaped and still separate labels, because that is
- * how a node named `web1.example.com` is looked up.
+ * Escapes a catalog name for `toDnsWireName()`. Dots in the name are not escaped and still separate labels, because
+ * that is how a node named `web1.example.com` is looked up.
  */
 export function escapeDnsName(name: string): string {
   return name.replaceAll('\\', '\\\\')
@@ -215,7 +216,7 @@ export type DnsRecordData =
     }
 
 export interface DnsRecord {
-  /** The owner name; undefined for the question name. */
+  /** The record's name. Undefined means the same name as in the question. */
   readonly name: DnsWireName | undefined
   readonly type: number
   readonly ttlSeconds: number

@@ -1,9 +1,9 @@
 /**
  * Limits the queries in flight to recursors, so that no single client or domain can starve the others.
  *
- * Queries are counted both per client and per domain. Many well-behaved clients may query one domain whose name servers
- * are unresponsive, and one client may query many different domains. At the limit, the oldest query of the client or
- * domain with the most queries is aborted.
+ * Queries are counted per domain, because many well-behaved clients may query one domain whose name servers are
+ * unresponsive. They are also counted per client, because one client may query many different domains. At the limit,
+ * the oldest query of the client or domain with the most queries is aborted.
  */
 import { clientNetworkKey, FairEvictionSet } from '#base'
 
@@ -34,8 +34,8 @@ export class RecursorQueryLimiter {
   }
 
   /**
-   * Runs `work` in a slot. @param work - its signal is aborted when the slot is evicted or the answer is no longer
-   * needed
+   * Runs a recursor query (`work`), counting it against the limit on in-flight queries.
+   * @param work - receives a signal that is aborted when the query is evicted or the answer is no longer needed
    */
   async withSlot<T>(
     { address, labels, signal }: RecursorQuerySource,

@@ -62,7 +62,9 @@ export class Recursor {
     return false
   }
 
-  /** Tries the recursors in order, starting the next when the previous one fails or takes longer than `hedgeDelayMs`. */
+  /**
+   * Tries the recursors in order, starting the next when the previous one fails or takes longer than `hedgeDelayMs`.
+   */
   #firstResponse(
     servers: readonly string[],
     hedgeDelayMs: number,

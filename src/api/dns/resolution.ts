@@ -1,6 +1,6 @@
 /**
- * A DNS answer before truncation: groups of records (`DnsAnswerGroup`) that can be shuffled and dropped, plus the records common
- * to all groups.
+ * A DNS answer before truncation: groups of records (`DnsAnswerGroup`) that can be shuffled and dropped, plus the
+ * records common to all groups.
  */
 import { ipToBytes } from '#base'
 import type { CacheValidity } from '#cache'
@@ -24,8 +24,8 @@ export interface DnsLookupResult {
   /** The additional records that do not belong to any one answer record. */
   readonly additional: readonly DnsRecord[]
   /**
-   * Which answers to keep when their number is limited: a random selection (`any`) or the first ones. `no` disables the
-   * limit.
+   * How a record limit applies: `any` keeps a random selection of the answers, `first` keeps the first answers, and
+   * `no` ignores the limit.
    */
   readonly choice: 'any' | 'first' | 'no'
   /**
@@ -82,7 +82,8 @@ export function createAddressRecord(name: DnsWireName | undefined, address: stri
 }
 
 /**
- * Returns whether an address or CNAME record of type `recordType` answers a question of `type`. A CNAME answers all types.
+ * Returns whether an address or CNAME record of type `recordType` answers a question of `type`. A CNAME answers all
+ * types.
  */
 export function matchesQueryType(type: number, recordType: number): boolean {
   return recordType === type || recordType === RECORD_TYPE.CNAME || type === RECORD_TYPE.ANY || type === RECORD_TYPE.TXT

@@ -232,9 +232,9 @@ export class DnsResponder {
 function keyOf(message: Buffer, transport: DnsTransport): string | undefined {
   if (message.length < DNS_HEADER_BYTES || message.length > MAX_DNS_CACHE_KEY_BYTES) return undefined
   const hasRecords = message.readUInt16BE(ARCOUNT_OFFSET) !== 0
-  // An OPT record without EDNS options ends in a data length of zero.
+  // Detect EDNS options from the last two bytes: an OPT record without options ends with a data length of zero.
   if (hasRecords && message.readUInt16BE(message.length - 2) !== 0) return undefined
-  // The key starts with the transport for both UDP and TCP. Otherwise a UDP packet that starts with "tcp" could match a
-  // cached TCP answer, which may be much longer.
+  // Prefix every key with its transport. If only TCP keys had a prefix, a UDP packet that starts with "tcp" could match
+  // a cached TCP answer, which may be much longer.
   return transport + message.toString('latin1', 2)
 }

@@ -134,7 +134,8 @@ export class DnsServer {
   }
 
   #onDatagram(socket: UdpSocket, message: Buffer, from: RemoteInfo): void {
-    // Source port 0 means that no reply is expected (RFC 768), and Node.js throws when sending to it.
+    // Ignore queries from source port 0. That port means that no reply is expected (RFC 768), and Node.js throws when
+    // sending to it.
     if (from.port === 0) return
     const answer = this.#responder.respond(message, 'udp', from.address)
     if (answer === undefined) return

@@ -15,8 +15,8 @@ const ACL_DENIAL_CODES: ReadonlySet<string> = new Set<ErrorCode<typeof aclError 
 ])
 
 /**
- * Returns the virtual IP of a service, named port or pod, or an empty string. If a port and a pod have the same name,
- * the port takes precedence.
+ * Returns the virtual IP of a service, or of one of its named ports or pods. Returns '' if there is none. If a port and
+ * a pod have the same name, the port takes precedence.
  *
  * The virtual IP always comes from the local datacenter, even for a service in another datacenter, because a virtual IP
  * is valid only in the datacenter that allocated it.

@@ -15,8 +15,8 @@ export const DEFAULT_MAX_CONNECTIONS_PER_CLIENT = 200
 
 export interface HttpLimits {
   /**
-   * Maximum connections, across all clients, that have not sent a request yet. Above the limit, the server closes the
-   * oldest such connection of the client that has the most.
+   * Maximum number of pending connections (open, but with no request yet) across all clients. Above the limit, the
+   * server finds the client with the most pending connections and closes that client's oldest.
    */
   readonly pendingConnections: number
   /**
@@ -85,7 +85,7 @@ export class ConnectionLimiter {
    * @returns the error response if the client has too many connections
    */
   onRequest(socket: Socket): ApiResponse | undefined {
-    // A connection is counted against the per-client limit on its first request. Later requests return here.
+    // A connection is counted against the per-client limit on its first request. Skip the check for later requests.
     if (this.#pending.count === 0 || !this.#pending.markEstablished(socket)) return undefined
     const client = clientNetworkKey(socket.remoteAddress ?? '')
     const open = this.#open.get(client) ?? 0
@@ -131,7 +131,7 @@ export class ConnectionLimiter {
       this.#recordRejection(socket, 'an answer is not read')
       socket.destroy()
     })
-    // This must run before Node.js sets the keep-alive timeout.
+    // Prepend the listener, so that it clears this timeout before Node.js sets the keep-alive timeout.
     response.prependOnceListener('finish', () => socket.setTimeout(0))
   }
 

@@ -32,7 +32,7 @@ export abstract class HttpExchange implements ReadRequestClient {
   /**
    * Reads the body.
    *
-   * @param allowLarge - called before more than MAX_UNAUTHORIZED_BODY_BYTES are read; its error rejects the body
+   * @param allowLarge - called before more than MAX_UNAUTHORIZED_BODY_BYTES are read; throws to reject the body
    */
   abstract body(
     limitBytes: number,
@@ -50,7 +50,7 @@ export abstract class HttpExchange implements ReadRequestClient {
   /** Writes the response, unless it was already sent or the client is gone. */
   protected abstract write(response: ApiResponse): void
 
-  /** Records how the response was produced, so that an identical request can skip parsing. */
+  /** Stores the parsed request in the request cache, so that an identical request can skip parsing. */
   abstract cacheAs(known: CachedRequest): void
 
   /** Whether the client accepts gzip. */

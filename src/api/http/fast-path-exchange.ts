@@ -1,6 +1,6 @@
 /**
- * An HTTP request and response on the fast path: serves a request that arrived in one piece (fast-path-parser.ts) without
- * node:http.
+ * An HTTP request and response on the fast path: serves a request that arrived in a single socket read
+ * (fast-path-parser.ts) without node:http.
  */
 import type { Socket } from 'node:net'
 import type { Clock, HanseError } from '#base'

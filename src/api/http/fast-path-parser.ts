@@ -1,10 +1,10 @@
 /**
- * Fast-path HTTP parser for simple requests that arrive in one piece, as nearly all do. It takes a fraction of
- * node:http's time.
+ * Fast-path HTTP parser for simple requests that arrive in a single socket read, as nearly all requests do. It takes a
+ * fraction of node:http's time.
  *
- * Any request that it accepts is parsed identically by node:http, down to the last byte (fast-path-parser.test.ts compares
- * them). Anything rare or known to be ambiguous between parsers is left to node:http: chunked bodies, folded lines and
- * duplicate headers.
+ * Any request that it accepts is parsed identically by node:http, down to the last byte (fast-path-parser.test.ts
+ * compares them). Anything rare or known to be ambiguous between parsers is left to node:http: chunked bodies, folded
+ * lines and duplicate headers.
  */
 import { MAX_UNAUTHORIZED_BODY_BYTES } from './incoming.ts'
 
@@ -17,7 +17,10 @@ const HEAD =
 const LENGTH = /^(?:0|[1-9]\d{0,8})$/
 const LINE_END = '\r\n'
 
-/** Headers that affect framing or the connection's protocol, and headers that node:http returns as a list or drops. */
+/**
+ * Headers that force a request onto the slow path (node:http). They either affect framing or the connection's protocol,
+ * or get special treatment in node:http, which returns them as a list or drops them.
+ */
 const SLOW_PATH_HEADERS: ReadonlySet<string> = new Set([
   'transfer-encoding',
   'trailer',
@@ -60,7 +63,7 @@ export function parseFastPathRequest(
   if (connection !== undefined && connection.toLowerCase() !== 'keep-alive') return undefined
   const length = headers.get('content-length') ?? '0'
   if (!LENGTH.test(length) || bodyAt + Number(length) !== chunk.length) return undefined
-  // A larger body needs an ACL check before it is read.
+  // Leave a large body to the slow path, because an ACL check must pass before such a body is read.
   if (Number(length) > MAX_UNAUTHORIZED_BODY_BYTES) return undefined
   return { method, target, headers, body: chunk.subarray(bodyAt) }
 }

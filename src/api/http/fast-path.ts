@@ -1,6 +1,6 @@
 /**
  * The HTTP fast path, which bypasses node:http. A request found in the request cache is served immediately, and a
- * simple request that arrived in one piece (fast-path-parser.ts) goes straight to its handler.
+ * simple request that arrived in a single socket read (fast-path-parser.ts) goes straight to its handler.
  *
  * Every other request, including any doubtful case, takes the slow path through node:http. Each connection's first
  * request also takes the slow path, because the slow path sets up the idle timeout and checks the per-client connection
@@ -142,7 +142,7 @@ export class HttpFastPath {
     return this.#read?.arrived(request, response)
   }
 
-  /** Records how the current request was served, so that an identical request can take the fast path. */
+  /** Records the request cache entry for the current request, so that an identical request can take the fast path. */
   answered(response: ServerResponse, by: CachedRequest): void {
     this.#read?.answers(response, by)
   }
@@ -221,11 +221,11 @@ class Connection {
     // Check the byte count against the parser, because `headers` can omit a header that the parser obeys: some Node.js
     // versions drop every header after the 1,000th.
     if (this.#missing < 0 || (this.#missing === 0) !== this.#request?.complete) this.#missing = Number.NaN
-    // A response may be sent before the request's body has arrived.
+    // If the response was sent before the request body had fully arrived, the connection becomes idle only now.
     if (isBody && this.isFree) this.#onIdle?.(undefined)
   }
 
-  /** Returns the bytes still expected of the request that starts with `chunk`. */
+  /** Given the first chunk of a request, returns how many bytes of that request have yet to arrive. */
   #left(chunk: Buffer): number {
     const { headers } = this.#request ?? {}
     if (this.#arrived !== 1 || headers === undefined || headers['transfer-encoding'] !== undefined) return Number.NaN

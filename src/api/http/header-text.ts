@@ -17,7 +17,7 @@ const FRAMING_HEADERS: ReadonlySet<string> = new Set(['content-length', 'transfe
 
 /**
  * Sanitizes the configured response headers: encodes values as UTF-8, replaces line breaks with spaces and drops
- * invalid names. Given an invalid header, Node.js would write no response at all.
+ * invalid names. This is necessary because Node.js writes no response at all if a header is invalid.
  */
 export function sanitizeConfiguredHeaders(headers: Readonly<Record<string, string>>): HeaderList {
   return Object.entries(headers).flatMap(([name, value]) => {

@@ -17,7 +17,10 @@ import type { ApiResponse } from './response.ts'
  */
 export const MAX_UNAUTHORIZED_BODY_BYTES = 32 * 1024
 
-/** Maximum chunks per body. Processing even a one-byte chunk costs as much as processing several hundred bytes. */
+/**
+ * Maximum chunks per request body. A size limit alone is not enough, because processing even a one-byte chunk costs as
+ * much as processing several hundred bytes.
+ */
 export const MAX_BODY_CHUNKS = 8_192
 /** Maximum bytes to read and discard from a body that is no longer needed. */
 export const MAX_DISCARDED_BODY_BYTES = 4 * 1024 * 1024
@@ -29,7 +32,7 @@ export interface NodeHttpExchangeOptions {
   readonly answeredBy: (response: ServerResponse, known: CachedRequest) => void
 }
 
-/** A request that node:http parsed and will write the response for. */
+/** An HTTP exchange in which node:http parses the request and writes the response. */
 export class NodeHttpExchange extends HttpExchange {
   readonly request: IncomingMessage
   readonly response: ServerResponse
@@ -76,7 +79,8 @@ export class NodeHttpExchange extends HttpExchange {
     const notify = () => {
       if (!response.writableFinished) callback()
     }
-    // The response is destroyed if it has finished or the client has already disconnected.
+    // Notify immediately if the response is already destroyed, which means that it has finished or the client has
+    // disconnected.
     if (response.destroyed) notify()
     else response.on('close', notify)
   }
@@ -113,7 +117,7 @@ function dropRest(request: IncomingMessage): void {
 /**
  * Reads a body up to a limit. Excess data are discarded, so that the response still reaches the client.
  *
- * @param whenLarge - called once before more than MAX_UNAUTHORIZED_BODY_BYTES are read; its error rejects the body
+ * @param whenLarge - called once before more than MAX_UNAUTHORIZED_BODY_BYTES are read; throws to reject the body
  */
 function readBody(
   request: IncomingMessage,
@@ -150,7 +154,7 @@ function readBody(
       authorize = undefined
     })
     request.on('end', () => resolve(body.bytes()))
-    // node:http emits an error when the client disconnects, which is not a server failure.
+    // node:http emits an error when the client disconnects. Report it as a bad request body, not as a server failure.
     request.on('error', (error) => reject(apiError('BAD_BODY', { problem: 'unexpected EOF' }, error)))
     const onClose = () => {
       // 'close' is also emitted after a complete body. Create the error only for an incomplete body, because creating

@@ -3,7 +3,10 @@
  */
 import type { PausableWork } from './time-slicer.ts'
 
-/** Characters that Go escapes and JSON.stringify does not. In JSON text they occur only inside strings. */
+/**
+ * Characters that Go escapes and JSON.stringify does not. They can safely be replaced throughout the JSON text, because
+ * they occur only inside strings.
+ */
 const GO_ESCAPED = /[<>&\u2028\u2029]/
 const GO_ESCAPED_ALL = /[<>&\u2028\u2029]/g
 const PRETTY_INDENT = 4
@@ -22,8 +25,8 @@ export function encodeJsonBytes(value: unknown, pretty: boolean): Buffer {
 }
 
 /**
- * Encodes a list incrementally, producing the same bytes as encodeJsonBytes(). @param show - converts an item to its JSON
- * value
+ * Encodes a list incrementally, producing the same bytes as encodeJsonBytes().
+ * @param show - converts an item to its JSON value
  */
 export function* encodeJsonListIncrementally<T>(
   items: readonly T[],

@@ -36,7 +36,10 @@ export class ParsedRequest implements ApiRequest {
   readonly #exchange: HttpExchange
   readonly #allowLargeBody: (token: string) => Promise<void>
 
-  /** @param allowLargeBody - throws unless the token has a permission for which a large request body may be needed */
+  /**
+   * Wraps an HTTP exchange for a route handler.
+   * @param allowLargeBody - the ACL check for large request bodies; throws if the token may not send one
+   */
   constructor(
     exchange: HttpExchange,
     about: Pick<ApiRequest, 'rest' | 'query' | 'pretty' | 'token' | 'bringsToken'>,

@@ -9,12 +9,15 @@ export type PathParseResult =
 
 export const MAX_REQUEST_TARGET_CHARACTERS = 16_384
 
-/** A path may contain only letters, marks, numbers, punctuation, symbols and spaces. */
+/**
+ * Matches a character that is invalid in a path: anything but Unicode letters, marks, numbers, punctuation, symbols and
+ * the space.
+ */
 const NOT_PRINTABLE = /[^\p{L}\p{M}\p{N}\p{P}\p{S} ]/u
 /** Fast path for typical paths, which need no decoding, validation or cleaning. */
 const PLAIN = /^(?:\/[\w-][\w.-]*)+$/
 const UNCLEAN = /\/\/|\/\.{1,2}(?:\/|$)/
-/** KV keys can be arbitrary, so their paths are not cleaned. */
+/** Paths under this prefix are not normalized, because a KV key may contain `//`, `.` or `..`. */
 const UNCLEANED_PREFIX = '/v1/kv/'
 
 export function parseRequestTarget(target: string): PathParseResult {

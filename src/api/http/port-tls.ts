@@ -11,6 +11,6 @@ export interface HttpsOptions extends SecureContextOptions {
 /** Applies a new certificate and client verification settings to new connections. */
 export function reloadTlsContext(server: Server, { requestCert, rejectUnauthorized, ...context }: HttpsOptions): void {
   server.setSecureContext(context)
-  // Node.js reads these properties for each connection and has no setter for them.
+  // Assign these properties directly. Node.js has no API to change them, but reads them for each new connection.
   Object.assign(server, { requestCert, rejectUnauthorized })
 }

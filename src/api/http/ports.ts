@@ -115,8 +115,8 @@ export class HttpListeners {
     const secure = shown ? createTlsServer(shown, onRequest) : undefined
     const server = secure ?? createServer(limits, onRequest)
     server.keepAliveTimeout = KEEP_ALIVE_TIMEOUT_MS
-    // By default node:http would respond to an unknown `Expect` header without emitting a request, and the fast path
-    // would lose track of request boundaries.
+    // Reject an unknown `Expect` header and close the connection. By default node:http would respond without emitting a
+    // request, and the fast path would lose track of request boundaries.
     server.on('checkExpectation', (_, response) => void response.writeHead(417, { Connection: 'close' }).end())
     server.on('connection', onConnection)
     server.on(secure ? 'secureConnection' : 'connection', (socket: Socket) => {
@@ -174,7 +174,7 @@ export class HttpListeners {
     }
     this.#forwarded.set(socket, onAnswered)
     socket.once('close', () => this.#forwarded.delete(socket))
-    // The worker thread has already terminated TLS.
+    // Skip the TLS handshake, because the worker thread has already terminated TLS.
     if (tls !== undefined) this.#options.onConnection(socket)
     server.emit(tls === undefined ? 'connection' : 'secureConnection', socket)
   }
@@ -213,7 +213,7 @@ export class HttpListeners {
   }
 
   async #drain(server: Server): Promise<void> {
-    // Connections drain in real time, regardless of the server's injected clock.
+    // Use the system clock instead of the injected clock, because connections drain in real time.
     const startedMs = systemClock.nowMs()
     let isClosed = false
     const due = (what: keyof InFlightRequestCounts) => this.#inFlight[what] + this.#options.due[what]

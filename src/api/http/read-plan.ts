@@ -38,7 +38,10 @@ export const lazyJsonListContent = <T>(
 })
 
 export interface ReadHeaderOptions {
-  /** Whether error responses carry index 1 and no known leader, as Consul's catalog errors do. */
+  /**
+   * Whether error responses have the headers `X-Consul-Index: 1` and `X-Consul-Knownleader: false`, as Consul's catalog
+   * errors do.
+   */
   readonly metaOnError?: boolean
   /** Whether to send `X-Consul-Effective-Consistency`. */
   readonly showsConsistency?: boolean
@@ -75,8 +78,8 @@ export interface ReadPlan {
    */
   serve(gzip: boolean, caller: ReadRequestClient): ApiResponse | undefined
   /**
-   * Returns the cached response without updating its leader and last-contact headers, for worker threads to serve until
-   * it is invalidated.
+   * Returns the cached response for worker threads to serve until it is invalidated. Does not update the response's
+   * leader and last-contact headers.
    */
   share(
     gzip: boolean,
@@ -267,8 +270,8 @@ class Plan<A, R> implements ReadPlan {
   }
 
   /**
-   * Returns the cache key of the rendered bytes. `pretty` goes at the start of the key, because a route's format may
-   * end with client input, which could imitate a `pretty` suffix.
+   * Returns the cache key of the rendered bytes. `pretty` is a prefix, not a suffix, because a route's `format` may end
+   * with client input. With a suffix, input that ends in "pretty" could collide with another key.
    */
   #format(): string {
     return this.#options.pretty ? `pretty ${this.#options.format}` : this.#options.format
@@ -385,7 +388,10 @@ export function queryMetaAndConsistencyHeaders(reply: QueryMeta, args: Consisten
   return [...consistencyHeader(args), ...queryMetaHeaders(reply)]
 }
 
-/** Returns the metadata of `queryMetaAndConsistencyHeaders()` as fields, for the few responses that repeat it in the body. */
+/**
+ * Returns the metadata of `queryMetaAndConsistencyHeaders()` as fields, for the few responses that repeat it in the
+ * body.
+ */
 export function queryMetaFields(reply: QueryMeta, args: Consistency): object {
   const { Index, LastContact, KnownLeader, ResultsFilteredByACLs } = reply
   const freshness = { Index: Math.max(1, Index), LastContact, KnownLeader, ConsistencyLevel: levelOf(args) }

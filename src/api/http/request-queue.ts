@@ -2,9 +2,9 @@
  * Per-connection request queue: one request runs at a time, so that responses are sent in request order. Pipelined
  * bytes wait here unparsed.
  *
- * While write requests are in flight, further write requests are batched until all connections have been polled.
- * Running them back to back is 10% cheaper, because no kernel code runs in between to evict the write path from the CPU
- * caches. A lone write is not delayed.
+ * While write requests are in flight, new write requests wait until the event loop has polled all connections, and then
+ * run as a batch. Running them back to back is 10% cheaper, because no kernel code runs in between to evict the write
+ * path from the CPU caches. A lone write is not delayed.
  */
 import type { Socket } from 'node:net'
 import type { FastPathExchange } from './fast-path-exchange.ts'
@@ -56,7 +56,7 @@ export class RequestQueue {
   readonly #inFlight: InFlightRequestCounts
   readonly #read: (chunk: Buffer) => void
   #current: FastPathExchange | undefined
-  /** Whether the queued data start with a write that is waiting for its batch. */
+  /** Whether the first queued request is a write that is waiting for `WriteBatcher` to run it. */
   #isDeferred = false
   #held: Buffer[] = []
   #heldBytes = 0

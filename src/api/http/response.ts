@@ -1,5 +1,6 @@
 /**
- * An HTTP response as a plain value: status, flat header list and body. The server writes all of them the same way.
+ * An HTTP response as a plain value: status, flat header list and body. The server writes every such response the same
+ * way.
  */
 import { errorMessageOf, HanseError } from '#base'
 import { encodeJsonBytes } from './json-bytes.ts'
@@ -49,10 +50,10 @@ function buildJsonResponse(value: unknown, pretty: boolean, headers: HeaderList)
   }
 }
 
-/** The response of most writes. It is a singleton, so that its head is serialized once. */
+/** The JSON `true` response, which most writes return. It is a singleton, so that its head is serialized once. */
 const TRUE_RESPONSE = buildJsonResponse(true, false, NO_HEADERS)
 
-/** 200 without a body, the response to agent writes. */
+/** A 200 response without a body, returned by the write routes under /v1/agent. */
 export const EMPTY_RESPONSE: ApiResponse = {
   status: 200,
   headers: [...COMMON_RESPONSE_HEADERS, ...JSON_TYPE],

@@ -6,7 +6,7 @@ import type { ReadPlan } from './read-plan.ts'
 import type { ApiRequest } from './request.ts'
 import type { ApiResponse } from './response.ts'
 
-/** Handler for a read operation: planned once per URL and served from cached bytes. */
+/** Handler for a read operation. Each URL is parsed once into a `ReadPlan`, which then serves cached response bytes. */
 export interface CachedReadHandler {
   readonly kind: 'read'
   /** Parses a request into a reusable read plan. @throws HanseError for invalid parameters */
@@ -22,7 +22,7 @@ export interface UncachedHandler {
 /** Handler for a streaming response, which lasts until the client disconnects. */
 export interface StreamHandler {
   readonly kind: 'stream'
-  /** If the returned promise rejects, the error is sent as the response. */
+  /** Starts the streaming response. If the returned promise rejects, the error is sent as the response. */
   run(request: ApiRequest, response: ServerResponse): void | Promise<void>
 }
 

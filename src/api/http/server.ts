@@ -54,7 +54,7 @@ import {
 const NOT_FOUND_TEXT = 'Invalid URL path: not a recognized HTTP API endpoint\n'
 type Target = Extract<PathParseResult, { readonly kind: 'path' }>
 
-/** Shared by all requests without parameters, so it must not be modified. */
+/** Empty query parameters. Do not modify this object: all requests without parameters share it. */
 const NO_QUERY = new URLSearchParams()
 const READ_METHODS: ReadonlySet<string> = new Set(['GET', 'HEAD', 'OPTIONS'])
 
@@ -67,7 +67,8 @@ export interface HttpServerOptions {
   /** Whether worker threads also listen on the server's ports. */
   readonly isShared?: boolean
   /**
-   * If false, node:http parses every request, and no port is shared with worker threads, which depend on the fast path.
+   * Whether the fast path is enabled. If false, node:http parses every request, and ports are not shared with worker
+   * threads, because workers depend on the fast path.
    */
   readonly hasFastPath?: boolean
   /** `limits.http_max_conns_per_client`; 0 for no limit. */
@@ -93,7 +94,7 @@ export interface HttpServerOptions {
 
 export interface HttpAclOptions {
   readonly defaultPolicy: 'allow' | 'deny'
-  /** Returns the token for requests without one. */
+  /** Returns the default ACL token, used when a request has no token. */
   readonly defaultToken: () => string
   /** Called before a large body is read. @throws HanseError if the token is unknown or has no write permissions */
   readonly allowLargeBody: (token: string) => Promise<void>
@@ -101,7 +102,7 @@ export interface HttpAclOptions {
 
 /** A response that worker threads may serve for the same request until it is invalidated. */
 export interface WorkerCacheableResponse {
-  /** An object that identifies the response: the same response always has the same object. */
+  /** An opaque key that identifies the response. Compare it by reference. */
   readonly answer: object
   /** The status line and headers, except those that node:http adds. */
   readonly head: string
@@ -220,7 +221,7 @@ export class HttpServer {
     this.#fastPath.rebalance(share)
   }
 
-  /** Closes a connection after the response to its next request, which carries `Connection: close`. */
+  /** Closes a connection after its next request has been served. The response carries `Connection: close`. */
   closeAfterResponse(socket: Socket): void {
     this.#fastPath.closeAfterResponse(socket)
   }
@@ -228,8 +229,8 @@ export class HttpServer {
   /**
    * Takes over a connection that a worker thread accepted on a shared port.
    *
-   * @param onAnswered - called whenever all of the connection's requests have been served, with the last response if it
-   *   is shareable
+   * @param onAnswered - called whenever all of the connection's requests have been served, with the last response if
+   *   worker threads may cache that response
    */
   take(socket: Socket, port: number, onAnswered: (response: WorkerCacheableResponse | undefined) => void): void {
     this.#ports.take(socket, port, (last) => onAnswered(last && this.#share(last)))
@@ -274,7 +275,7 @@ export class HttpServer {
   #receive(request: IncomingMessage, response: ServerResponse): void {
     const cached = this.#fastPath.arrived(request, response)
     const rejection = this.#connections.onRequest(request.socket)
-    // A pipelined response has no socket until the previous response has finished.
+    // Detect a pipelined request: its response has no socket until the previous response has finished.
     if (response.socket === null) {
       this.#connections.queuePipelined(request.socket, response, () => this.#handle(this.#exchange(request, response)))
     } else if (rejection !== undefined) this.#writer.write(rejection, response)
@@ -362,7 +363,10 @@ export class HttpServer {
 
   readonly #allowLargeBody = async (token: string): Promise<void> => this.#options.acl?.allowLargeBody(token)
 
-  /** A stream handler rejects only before it has written anything, so the error can still be sent as the response. */
+  /**
+   * Runs a stream handler. If the handler rejects, the error is sent as the response. This is safe because stream
+   * handlers reject only before they have written anything.
+   */
   #stream(handler: StreamHandler, request: ParsedRequest, exchange: NodeHttpExchange): void {
     this.#connections.closeIfUnread(exchange.response)
     const begun = handler.run(request, exchange.response)
@@ -370,8 +374,9 @@ export class HttpServer {
   }
 
   /**
-   * Applies the access restrictions, and returns the response for a method without a handler. @throws HanseError
-   * ENDPOINT_BLOCKED, WRITE_REFUSED
+   * Enforces `block_endpoints` and `allow_write_http_from`. If the route has no handler for the method, returns the
+   * response to send: 200 for OPTIONS, otherwise 405.
+   * @throws HanseError ENDPOINT_BLOCKED, WRITE_REFUSED
    */
   #precheck(route: Route, path: string, exchange: HttpExchange): ApiResponse | undefined {
     const { method } = exchange
@@ -381,7 +386,7 @@ export class HttpServer {
     if (
       !READ_METHODS.has(method) &&
       this.#writers !== undefined &&
-      // A Unix socket client has no IP address, so `allow_write_http_from` cannot match it.
+      // This also rejects Unix socket clients, which have no IP address for `allow_write_http_from` to match.
       !this.#writers(exchange.remoteAddress)
     ) {
       throw apiError('WRITE_REFUSED', {})

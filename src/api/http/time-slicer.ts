@@ -32,7 +32,8 @@ export class TimeSlicer {
   }
 
   /**
-   * Runs the work and returns its result, synchronously if it fits in one slice. @throws errors from the first slice
+   * Runs the work and returns its result, synchronously if it fits in one slice.
+   * @throws errors from the first slice
    */
   run<T>(steps: PausableWork<T>): T | Promise<T> {
     const first = this.#advance(

@@ -364,7 +364,10 @@ function deleteTokenHandler(context: RouteContext): RouteHandler {
   })
 }
 
-/** Requires `acl:read`. Templated policies are the same in every datacenter, so they are served locally. */
+/**
+ * Requires `acl:read` for the templated policy routes. The check runs here because these routes are served locally: the
+ * templates are the same in every datacenter.
+ */
 async function requireRead({ endpoints }: RouteContext, request: ApiRequest): Promise<void> {
   if (!endpoints.acl.enabled) throw aclError('ACL_DISABLED', {})
   const permissions = await endpoints.permissionsOf(request.token)

@@ -26,11 +26,12 @@ export function resolveRequestPermissions(
 }
 
 /**
- * Returns the call options for an operation that accepts the agent recovery token. If the request has that token and
- * targets the local datacenter, the call bypasses ACLs as an internal call, without the token. In other datacenters the
- * recovery token is invalid.
+ * Returns the call options for an operation that accepts the agent recovery token. If the request has the recovery
+ * token and targets the local datacenter, the token is removed and the call runs as an internal call, which bypasses
+ * ACLs. The recovery token is not valid in other datacenters.
  *
- * @param among - `ofFiles` accepts only recovery tokens from configuration files, not one set through the HTTP API
+ * @param among - `ofFiles` accepts only recovery tokens from the configuration or the data directory, not a token set
+ *   through the HTTP API
  */
 export function recoveryTokenAwareCallOptions(
   { endpoints }: RouteContext,
@@ -165,7 +166,7 @@ export function agentAclChecks(agent: AgentBackend): AgentAclChecks {
   }
 }
 
-/** Returns the header that marks results as filtered by ACLs. Anonymous requests do not get it. */
+/** Returns the header that marks results as filtered by ACLs. The header is omitted for anonymous requests. */
 export function aclFilteredHeaders(permissions: AclPermissions, all: number, shown: number): HeaderList {
   return permissions.authenticated && shown < all ? ACL_FILTERED_HEADER : []
 }

@@ -98,7 +98,7 @@ function put(run: (rest: string, request: ApiRequest) => Promise<void>): RouteHa
   })
 }
 
-/** Filters records and sorts them by ID, as Go encodes maps. */
+/** Filters records and sorts them by ID, to match the sorted map keys in Go's JSON output. */
 function byId<T>(
   request: ApiRequest,
   items: readonly T[],
@@ -140,7 +140,7 @@ function checksHandler(context: RouteContext, agent: AgentBackend): RouteHandler
   })
 }
 
-// Go decodes these bodies through a type named Alias, which appears in its error messages.
+// The Go type names and field paths for decoding errors. The path is `.Alias` to match Consul's error messages.
 const SERVICE_BODY = { type: 'structs.ServiceDefinition', path: '.Alias' }
 const CHECK_BODY = { type: 'structs.CheckDefinition', path: '.Alias' }
 

@@ -166,7 +166,7 @@ function membersHandler(context: RouteContext, agent: AgentBackend): RouteHandle
     const wanted = compileFilter(request.query.get('filter') ?? '', memberFilterFields)
     const permissions = await resolveRequestPermissions(context, request)
     const all = agent.members({ wan: isWan(request) })
-    // In the WAN pool a member's name ends in its datacenter.
+    // A WAN member is named `<node>.<datacenter>`, so strip the suffix to get the node name.
     const nodeOf = (member: AgentMember) => (isWan(request) ? member.Name.replace(/\.[^.]*$/, '') : member.Name)
     const seen = all.filter((member) => permissions.allows.nodeRead(nodeOf(member)))
     return jsonResponse(seen.filter(wanted), request.pretty, aclFilteredHeaders(permissions, all.length, seen.length))

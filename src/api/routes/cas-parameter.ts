@@ -29,7 +29,7 @@ interface CasWrite<T> {
 
 /**
  * Reads and checks a write's `?cas=` condition. The condition is checked here because the server that performs the
- * write may run a version that ignores it. A server that supports the condition checks it again in the write
+ * write may run a version that ignores `cas`. A server that supports the condition checks it again in the write
  * transaction.
  *
  * @param options.what - describes the object in an error, such as `role "ops"`

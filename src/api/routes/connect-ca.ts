@@ -58,7 +58,7 @@ function dumpHandler(context: RouteContext): RouteHandler {
   })
 }
 
-/** Serves the CA roots. The response is JSON, with or without `?pem`. */
+/** Serves the CA roots. The response is always JSON, even if the request has `?pem`. */
 function rootsHandler(context: RouteContext): RouteHandler {
   return createReadHandler(context, {
     operation: connectCa.roots,

@@ -1,8 +1,8 @@
 /**
  * /v1/event: fires user events into a datacenter and lists the events that this agent received.
  *
- * The list's index is the ID of its newest event, folded to 64 bits. It is not monotonic, so a blocking query returns
- * whenever the index differs.
+ * The list's index is the ID of its newest event, folded to 64 bits. This index is not monotonic, so a blocking query
+ * returns whenever the index differs from `?index=`.
  */
 import { uuid } from '#base'
 import { blockingQueryClientKey } from '#cache'

@@ -82,8 +82,8 @@ function trafficHandler(agent: AgentBackend): RouteHandler {
 }
 
 /**
- * Handles `federation follow-primary`, which selects the primary datacenter to replicate from by its cluster ID. A
- * recovery token from this server's configuration or data directory is accepted, because its holder controls the
+ * Handles `federation follow-primary`, which makes this datacenter replicate from the primary that has a given cluster
+ * ID. A recovery token from this server's configuration or data directory is accepted, because its holder controls the
  * server. A recovery token set over HTTP is rejected, because setting one requires only `agent:write`.
  */
 function followHandler(context: RouteContext): RouteHandler {
@@ -158,7 +158,8 @@ function stateHandler(context: RouteContext): RouteHandler {
     metaOnError: true,
     operation: federationState.get,
     format: 'federation-state',
-    // `Datacenter` selects the state, and `TargetDatacenter` routes the request.
+    // `Datacenter` selects which datacenter's federation state to read. `TargetDatacenter` is the datacenter that
+    // serves the request.
     args: (request, target) =>
       FederationStateQuery.of({
         ...target,

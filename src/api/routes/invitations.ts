@@ -20,7 +20,10 @@ import { EMPTY_RESPONSE, jsonResponse } from '../http/response.ts'
 import { type Route, uncachedHandler } from '../http/route.ts'
 import type { RouteContext } from './read-route.ts'
 
-/** Maximum request body size. It fits an invitation, or a grant with the longest allowed list of name prefixes. */
+/**
+ * Maximum request body size. Large enough for an invitation, or for a request to the grant route with the longest
+ * allowed list of name prefixes.
+ */
 const MAX_BODY_BYTES = 32 * 1024
 
 async function bodyOf<T>(kind: Kind<T>, name: string, request: ApiRequest): Promise<T> {

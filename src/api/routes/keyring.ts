@@ -1,9 +1,10 @@
 /**
  * /v1/operator/keyring: the gossip encryption keys of the WAN pool and of every datacenter's LAN pool.
  *
- * Listing the keys succeeds even if some pools are unreachable. Such a pool appears as an entry with `Error` and no
- * keys or nodes, so clients that ignore that field can still read the rest. Installing, using or removing a key must
- * succeed everywhere, so any failure fails the request and names each failed pool and node.
+ * Listing the keys succeeds even if some pools are unreachable. An unreachable pool appears as an entry that has an
+ * `Error` field and no keys or nodes, so clients that ignore `Error` can still read the other entries. Installing,
+ * using or removing a key must succeed everywhere, so any failure fails the request. The error lists each failed pool
+ * and node.
  */
 import { KeyringRequest, KeyringResponse, string, struct } from '#codec'
 import { internal } from '#endpoints'

@@ -95,7 +95,7 @@ function getKeys(context: RouteContext) {
     args: (request, target) =>
       KeyListRequest.of({ ...target, Prefix: request.rest, Seperator: request.query.get('separator') ?? '' }),
     present: ({ Keys }, { rest }) => {
-      // A prefix without keys is a 404, but an empty store is an empty list.
+      // Return 404 if no key matches a non-empty prefix. With an empty prefix, return an empty list instead.
       if ((Keys ?? []).length === 0 && rest !== '') return NOT_FOUND
       return lazyJsonListContent(
         () => Keys,
@@ -137,7 +137,7 @@ function putParameters(query: URLSearchParams) {
   }
 }
 
-/** The parsed parameters of a PUT without a query string, which is nearly every write. */
+/** Precomputed parameters for a PUT without a query string. Nearly all writes have this form. */
 const PLAIN_PUT = putParameters(new URLSearchParams())
 
 function putOperation(query: URLSearchParams): string {

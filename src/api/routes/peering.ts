@@ -21,7 +21,7 @@ export function peeringRoutes(context: RouteContext): Route[] {
     args: (_, target) => DCSpecificRequest.of(target),
     present: ({ Services }) => lazyJsonContent(() => byService(Services ?? {})),
   })
-  /** Peerings always refer to the local datacenter, regardless of `dc`. */
+  /** Lists peerings. Always reads the local datacenter, regardless of `?dc=`. */
   const peerings = createReadHandler(context, {
     operation: internal.exportedPeeredServices,
     format: 'peerings',

@@ -1,5 +1,6 @@
 /**
- * /v1/federation/rotation: plans, starts and shows a rotation of the federation's trust material.
+ * /v1/federation/rotation: plans and starts a rotation of the federation's credentials (trust material), and reports
+ * the rotation's status.
  */
 import { RotationStatus, RotationStatusRequest, StartRotationBody, StartRotationRequest } from '#codec'
 import { apiError } from '../errors.ts'

@@ -169,7 +169,7 @@ function syntheticMark(nodeMeta: NodeInfo['Meta'] | undefined): object {
 
 /**
  * Drops a sidecar's failing checks if its service instance fails in the same way. A sidecar's check mirrors the pod's
- * readiness or aliases the instance's checks, so one failure would count twice.
+ * readiness or aliases the instance's checks, so keeping both checks would count one failure twice.
  */
 function withoutRepeatedFailures(checks: readonly HealthCheck[]): readonly HealthCheck[] {
   const keyOf = ({ Node, Status }: HealthCheck, id: string) => JSON.stringify([Node, id, Status])
@@ -190,7 +190,8 @@ function summarizeFailing(critical: readonly HealthCheck[]): readonly object[] {
       const { namespace, name } = splitQualifiedName(Service)
       return {
         ...{ Service, Node: Service === '' ? Node : '', ChecksCritical: checks.length },
-        // The ID of a pod's readiness check starts with the pod's namespace.
+        // Report a namespace only if the check ID confirms it: the ID of a pod's readiness check starts with
+        // `<namespace>/`.
         ...(name !== Service && CheckID.startsWith(`${namespace}/`) ? { Namespace: namespace } : {}),
         ...(Service.endsWith(SIDECAR_SUFFIX) ? { SidecarOf: Service.slice(0, -SIDECAR_SUFFIX.length) } : {}),
       }

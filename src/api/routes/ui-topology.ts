@@ -16,7 +16,7 @@ import type { Route, RouteHandler } from '../http/route.ts'
 import { createReadHandler, type RouteContext, requireNameInPath } from './read-route.ts'
 import { SIDECAR_SERVICE_KIND, summarizeService } from './ui-summary.ts'
 
-/** The service kinds that have a topology. The empty kind is a typical service. */
+/** The service kinds that have a topology. The empty string is the kind of an ordinary service. */
 const KINDS = ['', 'ingress-gateway']
 
 export function uiTopologyRoutes(context: RouteContext): Route[] {

@@ -65,7 +65,7 @@ export class DnsWorker {
     return socket
   }
 
-  /** Limits the cache; with 0 every query goes to the main thread. */
+  /** Sets the cache's size limit. With a limit of 0, every query goes to the main thread. */
   limit(maxBytes: number): void {
     this.#maxBytes = maxBytes
     this.#evict()
@@ -121,10 +121,12 @@ export class DnsWorker {
   }
 
   #receive(socket: Socket, host: string, message: Buffer, from: RemoteInfo): void {
-    // Source port 0 means that no reply is expected (RFC 768), and Node.js throws when sending to it.
+    // Ignore queries from source port 0. That port means that no reply is expected (RFC 768), and Node.js throws when
+    // sending to it.
     if (from.port === 0 || this.#answer(socket, message, from) || this.#pending.size >= MAX_PENDING) return
     const id = ++this.#lastId
-    // One extra byte is enough for the main thread to detect an oversized query.
+    // Truncate an oversized query to one byte over the limit, which is enough for the main thread to detect that it is
+    // too large.
     const question = message.subarray(0, MAX_DNS_QUERY_BYTES + 1)
     this.#pending.set(id, { socket, from, message: Buffer.from(question) })
     this.#post({

@@ -32,7 +32,10 @@ import {
 
 /** Approximate size of a cache entry without its strings. */
 const ENTRY_BYTES = 384
-/** Cache TTL. It is needed because a token can expire in the main thread without an invalidation. */
+/**
+ * How long a worker may serve a cached response. A TTL is needed because an ACL token can expire without the main
+ * thread invalidating the token's cached responses.
+ */
 const CACHE_TTL_MS = 60_000
 /** A minor garbage collection is triggered after this many forwarded bytes, to free the request buffers. */
 const COLLECT_AFTER_BYTES = 1024 * 1024
@@ -89,7 +92,7 @@ export class HttpWorker {
     const options = { ...tls, ALPNProtocols: ['http/1.1'], noDelay: true, handshakeTimeout: timeoutMs }
     const server = createTlsServer(options, (socket) => {
       handshakes.markEstablished(socket)
-      // A client may half-close before the main thread has responded.
+      // Keep the socket writable, because a client may half-close before the main thread has responded.
       socket.allowHalfOpen = true
       this.#accept(socket, port)
     })
@@ -104,7 +107,7 @@ export class HttpWorker {
     if (tls !== undefined) for (const server of this.#secure) reloadTlsContext(server, tls)
   }
 
-  /** Limits the cache; with 0 every request goes to the main thread. */
+  /** Sets the cache's size limit. With a limit of 0, every request goes to the main thread. */
   limit(maxBytes: number): void {
     this.#maxBytes = maxBytes
     this.#evict()
@@ -202,7 +205,10 @@ interface ConnectionOptions {
   readonly unreadTimeoutMs: number
 }
 
-/** A client connection, paired with the connection to the main thread that receives its cache misses. */
+/**
+ * A client connection, paired with a connection to the main thread. Requests that miss the cache are forwarded over the
+ * second connection.
+ */
 class ClientConnection {
   readonly #socket: Socket
   readonly #main: Socket
@@ -216,7 +222,10 @@ class ClientConnection {
    * starts at -1, so that the first request always goes to the main thread, which checks the connection limits.
    */
   #settled: { readonly read: number; readonly written: number }
-  /** The bytes received from the client since all requests were last served, if they arrived in one chunk. */
+  /**
+   * The bytes of the client's latest request, used as the cache key for its response. Empty unless everything since the
+   * connection was last idle arrived in one chunk.
+   */
   #lastRequest = ''
 
   constructor(
@@ -291,7 +300,10 @@ class ClientConnection {
     return end !== -1 && end + HEAD_END.length === this.#lastRequest.length ? this.#lastRequest : undefined
   }
 
-  /** Sets the unread-response or idle timeout. Timeouts for pending requests are enforced by the main thread. */
+  /**
+   * Sets the socket's timeout, either for a client that is not reading its response or for an idle connection. Timeouts
+   * for pending requests are enforced by the main thread.
+   */
   #setTimeout(): void {
     const idleMs = this.#isAtStart ? KEEP_ALIVE_TIMEOUT_MS : 0
     const timeoutMs = this.#socket.writableNeedDrain ? this.#unreadTimeoutMs : idleMs

@@ -15,7 +15,10 @@ import type { MainThreadSocket, MessageFromWorker } from './messages.ts'
 const RETRY_MS = 100
 /** Maximum client connections waiting for a retry. */
 const MAX_WAITING = 16_384
-/** How long to keep retrying. A main thread that is merely busy does not count as failing. */
+/**
+ * How long a worker retries a failing connection to the main thread. A main thread that is merely busy does not count
+ * as failing.
+ */
 export const MAIN_THREAD_CONNECT_TIMEOUT_MS = 5_000
 const READ_BYTES = 64 * 1024
 const UNAVAILABLE_TEXT = 'the server cannot accept the connection now; try again\n'
@@ -89,7 +92,7 @@ export class MainThreadConnector {
     const { client } = attempt
     if (client.destroyed) return
     const nowMs = this.#clock.nowMs()
-    // The main thread's accept queue is full.
+    // EAGAIN means that the main thread's accept queue is full. Treat the main thread as busy, not as failing.
     const isBusy = code === 'EAGAIN'
     attempt.failingSinceMs = isBusy ? undefined : (attempt.failingSinceMs ?? nowMs)
     if (!isBusy && nowMs - this.#reportedMs >= RETRY_MS) {

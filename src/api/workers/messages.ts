@@ -31,7 +31,9 @@ export interface MainThreadSocket {
   readonly secret: string
 }
 
-/** Total memory for the workers' cache entries, divided equally between them. HTTP bodies are stored separately. */
+/**
+ * Total memory for the workers' cache entries, divided equally between the workers. HTTP bodies are stored separately.
+ */
 export const WORKER_HTTP_CACHE_TOTAL_BYTES = 16 * 1024 * 1024
 export const WORKER_DNS_CACHE_TOTAL_BYTES = 8 * 1024 * 1024
 
