@@ -16,8 +16,8 @@ const SECONDARY_METHOD_PREFIX = `${COMPONENT_AUTH_METHOD}-`
 /** The servers' response to a valid token that matches no binding rule. */
 const EXPECTED_DENIAL = /Permission denied$/
 /**
- * Matches the prefix of a login error that names the auth method. The prefix is stripped, because the reported problem
- * names the two datacenters instead.
+ * Matches the start of a login error, up to and including the auth method's name. This prefix is stripped, because the
+ * reported problem identifies the two datacenters instead.
  */
 const PREAMBLE = /^.*auth method "[^"]*"(?: refused the bearer token)?: /s
 

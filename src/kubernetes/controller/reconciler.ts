@@ -2,7 +2,7 @@
  * The reconcile loop for one task. It runs when triggered by a change, retries with backoff after a failure, and
  * resyncs periodically to catch changes that send no notification.
  *
- * Runs never overlap. A failure is reported once it has lasted a few seconds, and then repeated periodically.
+ * Runs never overlap. A failure is first reported after it has lasted a few seconds, and then at regular intervals.
  */
 import { Backoff, type Clock, errorMessageOf, HanseError, type Logger, type Random, raceWithAbort, sleep } from '#base'
 import { ReconcileProgress } from '../api/progress.ts'

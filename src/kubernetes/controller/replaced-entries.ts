@@ -8,8 +8,8 @@ import { DEFAULT_NAMESPACE } from '#mesh'
 const NAMESPACE_META = 'k8s-namespace'
 
 /**
- * Returns why the entry with a flat name is still needed, or undefined if it is not. Without the entry, calls to the
- * instances that have that name would fail or escape a deny intention.
+ * Returns why a config entry with a flat (namespace-less) service name is still needed, or undefined if it is not.
+ * While instances still use the flat name, deleting the entry would make calls to them fail or bypass a deny intention.
  *
  * @param replacements - the names of the entries that replace it
  * @throws if a datacenter does not respond, because it may have such instances

@@ -40,8 +40,8 @@ export function admitCustomResource(
   const [next] = entries
   // An earlier Hanse version may have accepted and synced a spec that this version rejects.
   const wasWritten = before && old && (old.entry !== undefined || hasFinalizer(before))
-  // Reject a rename in flat mode. There, an entry is matched to its resource by name alone, so the old entry would be
-  // orphaned and stay in effect.
+  // Reject a rename if service names are flat (have no namespace). In that mode, a config entry is matched to its
+  // resource by name alone, so the old entry would be orphaned and stay in effect.
   if (naming.mode === 'flat' && wasWritten && old.name !== next?.name) {
     return rejected(
       `spec.destination.name: cannot change from "${old.name}" to "${next?.name}": delete this object and create a new one`,

@@ -79,7 +79,8 @@ export class SecretRotationReconciler {
     const { Step, Rotation, Check } = status
     const report = (body: StaleSecretsReport) => component().expect('PUT', SECRETS_STATUS_ENDPOINT.path, { body })
     if (Step === '' || Rotation === null) {
-      // Send an initial report even without a rotation. It makes future rotations wait for this controller.
+      // Send an initial report even without a rotation. Once the servers have a report, future rotations wait for this
+      // controller.
       if (Check === null) await report({ Step, StaleSecrets: [] })
       return false
     }

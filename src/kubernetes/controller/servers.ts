@@ -68,8 +68,8 @@ type Identity = { readonly token: string } | { readonly loginIn: string } | 'loc
 const LOGOUT_TIMEOUT_MS = 2_000
 
 /**
- * A client with a fixed ACL token. It wraps its requests in `awaitWithWatchdogPaused()`, so that the liveness probe does not
- * mistake slow servers for a stuck reconciler.
+ * A client with a fixed ACL token. It wraps its requests in `awaitWithWatchdogPaused()`, so that the liveness probe
+ * does not mistake slow servers for a stuck reconciler.
  */
 class TokenClient extends HttpClient {
   override request(method: string, path: string, options?: RequestOptions): Promise<ClientResponse> {
@@ -135,7 +135,8 @@ export class ServerApiClientPool {
     // A local token is enough in an invited datacenter, whose servers write to the primary on the caller's behalf.
     if (credentials.writingIn === this.#settings.datacenter || joinsByInvitation(this.#settings)) return 'local'
     if (isInstalledAsSecondary(this.#settings)) return { loginIn: credentials.writingIn }
-    // A former primary has no auth method in the new primary, but its bootstrap token is global.
+    // A former primary cannot log in to the new primary, which has no auth method for it. Use the bootstrap token
+    // instead, which is global.
     return { token: this.#secrets.required(this.#names.bootstrapToken) }
   }
 

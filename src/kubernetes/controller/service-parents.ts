@@ -20,7 +20,10 @@ const summaryOf = (records: readonly KubernetesService[]) =>
 
 export class ServiceParentRefTracker {
   #recordsOf: ServiceRecordLookup = () => []
-  /** Records of the last plan's parent Services, by `namespace/name`. `#services` holds their mesh service names. */
+  /**
+   * The KubernetesService records of each Service that was a route's `parentRef` when routes were last planned, by
+   * `namespace/name`. `#services` holds the mesh names of those Services.
+   */
   #records = new Map<string, ReturnType<typeof summaryOf>>()
   #services = new Set<string>()
   /**
@@ -52,7 +55,7 @@ export class ServiceParentRefTracker {
     })
   }
 
-  /** Whether the last plan has a parent Service whose config entries have not been read yet. */
+  /** Whether some route's parent Service is new, meaning that readEntries() has not yet read its config entries. */
   get hasNewParents(): boolean {
     return [...this.#services].some((service) => !this.#entries.has(service))
   }

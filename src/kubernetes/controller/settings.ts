@@ -43,7 +43,8 @@ export const ControllerSettings = struct('ControllerSettings', {
   domain: string,
   /**
    * The primary datacenter in the Helm values; empty if this datacenter was installed as the primary, is not federated,
-   * or learns the name from its invitation. A promotion does not change it: see `LeaderTasks.primary`.
+   * or learns the name from its invitation. This value does not change when another datacenter is promoted. For the
+   * current primary, see `LeaderTasks.primary`.
    */
   primaryDatacenter: string,
   /** The Secret key that holds this datacenter's invitation to the federation. */
@@ -76,7 +77,7 @@ export const ControllerSettings = struct('ControllerSettings', {
     replicationToken: SecretKeyRef,
     /** Selects the application ServiceAccounts that may log in. */
     bindingRuleSelector: string,
-    /** Whether anonymous requests may read nodes and services, which DNS and other datacenters require. */
+    /** Whether anonymous requests may read nodes and services. DNS and other datacenters need this access. */
     anonymousReads: bool,
   }),
   federation: struct('Federation', {

@@ -28,7 +28,7 @@ const MEMBERS = { path: '/v1/federation/members', kind: FederationMembersReply }
 const ServerCAs = struct('ServerCAs', { CertPEM: string, KeyPEM: string })
 export type ServerCAs = Infer<typeof ServerCAs>
 
-/** Servers respond with these statuses if they lack a route, or if the federation has no trust record. */
+/** Servers respond with these statuses if they lack the HTTP endpoint, or if the federation has no trust record. */
 const UNSUPPORTED = [400, 404, 501]
 
 async function readIfSupported<T>(client: HttpClient, resource: ApiResource<T>): Promise<T | undefined> {

@@ -1,6 +1,6 @@
 /**
- * The admission webhook server. It validates custom resources, naming the invalid field, mutates new pods to inject the
- * sidecar, and warns about the pod templates of workloads.
+ * The admission webhook server. It validates custom resources (reporting the invalid field), injects the sidecar into
+ * new pods, and warns about the pod templates of workloads.
  *
  * The same server responds to the kubelet's probes: `/healthz` for readiness, `/livez` for liveness.
  *
@@ -18,7 +18,7 @@ import type { InjectablePod } from '../injection/pods.ts'
 import { AdmissionReviewLimiter } from './in-flight-reviews.ts'
 import { admitCustomResource } from './resource-review.ts'
 
-/** Kubernetes limits an object to 1.5 MiB, and a review contains both the old and the new object. */
+/** Large enough for an AdmissionReview with both the old and the new object, each of which can be 1.5 MiB. */
 const MAX_REVIEW_BYTES = 4 * 1024 * 1024
 const REQUEST_TIMEOUT_MS = 10_000
 

@@ -36,7 +36,8 @@ const SCALARS: Readonly<Record<string, Schema>> = {
 }
 
 /**
- * Enum fields that the servers do not validate: a misspelled value would be accepted and have no effect.
+ * Enum fields that the CRDs must validate, because the servers do not. Otherwise, a misspelled value would be accepted
+ * and have no effect.
  *
  * Source: Consul's documentation of the config entries.
  */
@@ -66,7 +67,7 @@ export function toCrdFieldName(field: string): string {
   return capitals.toLowerCase() + field.slice(capitals.length)
 }
 
-/** @param name - the name of the field with this type */
+/** Converts a field's type to an OpenAPI schema. @param name - the field's name */
 function schemaOf(kind: Kind<unknown>, name = ''): Schema {
   const { inside, kindName } = kind
   if (inside !== undefined) {

@@ -133,7 +133,7 @@ function bothForms(
   }
 }
 
-/** Returns the object with a rewritten spec, in which an intention's destination is the entry's name. */
+/** Returns a copy of the custom resource with the given spec. For intentions, sets the destination to `name`. */
 function renamedObject({ kind, object }: CustomResource, name: string, spec: SpecObject): CustomResource['object'] {
   const { destination } = spec
   if (!isServiceIntentionsKind(kind) || !isSpecObject(destination)) return { ...object, spec }
@@ -166,8 +166,8 @@ function migrationSpec(resource: CustomResource, naming: ServiceNaming, form: 'f
     }
     const distinct = [...new Set(names)]
     if (entryKind !== 'service-intentions' || distinct.length === 1) return distinct.map(reference.renamed)
-    // Mark the name that callers do not use in this migration step as an alias, so that sidecars do not close
-    // connections when that intention source is added or removed.
+    // Callers use only one of the two names in this migration step. Mark the unused name as an alias, so that sidecars
+    // do not close connections when its intention source is added or removed.
     const alias = distinct[naming.mode === 'prepare' ? 1 : 0]
     return distinct.map((name) => ({
       ...reference.renamed(name),

@@ -32,7 +32,7 @@ export interface NameMigrationInputs {
 export interface NameMigrationEdit {
   /** The object, such as `ServiceIntentions shop/api`. */
   readonly object: string
-  /** `warning` if a service's namespace is unknown, so the object may be correct. */
+  /** Only a `warning` if a service's namespace is unknown, because the object may then need no edit. */
   readonly level: 'problem' | 'warning'
   /** What changes, and the fix. */
   readonly text: string

@@ -55,7 +55,7 @@ export function serviceConfiguredByResource({
 export const defaultReferenceNamespace = (resource: CustomResource): string =>
   serviceConfiguredByResource(resource).namespace.toLowerCase() || namespaceOf(resource.object)
 
-/** @throws NAMESPACE_RULE */
+/** Returns the namespace-qualified name of a service. @throws NAMESPACE_RULE */
 function qualify(field: string, namespace: string, name: string, naming: ServiceNaming): string {
   if (namespace === '*') {
     if (name === '*') return name

@@ -7,7 +7,7 @@ import type { ConfigEntry } from '#codec'
 
 export type SpecObject = Readonly<Record<string, unknown>>
 
-/** An object in a spec that names a service. */
+/** An object inside a custom resource's spec that refers to a service. */
 export interface ServiceReference {
   /** The object's path, such as `spec.sources[0]`. */
   readonly field: string

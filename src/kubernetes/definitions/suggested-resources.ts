@@ -1,5 +1,6 @@
 /**
- * Turns suggested intentions into ServiceIntentions resources for one cluster: the inverse of desired-entries.ts. No I/O.
+ * Turns suggested intentions into ServiceIntentions resources for one cluster: the inverse of desired-entries.ts. No
+ * I/O.
  */
 import { createHash } from 'node:crypto'
 import { Document, visit } from 'yaml'
@@ -104,7 +105,10 @@ class ResourceWriter {
   readonly warnings: string[] = []
   readonly #cluster: TargetCluster
   readonly #isQualified: boolean
-  /** The existing resources by the case-folded name of their entry. Of duplicates, the controller uses the oldest. */
+  /**
+   * The existing resources, keyed by the case-folded name of their config entry. If several resources define the same
+   * entry, the controller uses the oldest.
+   */
   readonly #objects = new Map<string, CustomResourceObject>()
   /** The `namespace/name` of every resource, existing or suggested. */
   readonly #taken: Set<string>
@@ -189,7 +193,8 @@ class ResourceWriter {
     const split = splitQualifiedName(qualified)
     if (namespace !== undefined) return { name: '*', namespace }
     const { known, releaseNamespace } = this.#cluster
-    // In the release's namespace, the name of one of the chart's gateways would denote that gateway.
+    // Do not split a name that could be mistaken for a gateway. In the Helm release's namespace, a reference that
+    // matches a chart gateway's name resolves to that gateway.
     const mayBeGateway =
       split.namespace === releaseNamespace && (!known || isReservedServiceName(split.name, known.naming))
     // Split the name only if it round-trips: the controller lower-cases namespaces, but certificates preserve case.
@@ -198,7 +203,10 @@ class ResourceWriter {
       : { name: qualified, namespace: DEFAULT_NAMESPACE }
   }
 
-  /** @param implied - the default namespace for a source that omits `namespace` */
+  /**
+   * Converts an intention source to its form in the resource's spec.
+   * @param implied - the default namespace for a source that omits `namespace`
+   */
   #sourceOf(source: SourceIntention, implied: string): SpecObject {
     const { name, namespace } = this.#reference(source.Name)
     const json = inSpecCase(SourceIntention.toJson(source))
@@ -323,13 +331,16 @@ function resourceYaml(resource: CustomResourceObject): string {
   const document = new Document(resource, { version: '1.1', aliasDuplicateObjects: false })
   visit(document, {
     Scalar(_, scalar) {
-      // Only double-quoted text has escapes.
+      // Double-quote a string with invisible characters, because YAML supports escapes only in double quotes.
       if (typeof scalar.value === 'string' && scalar.value.search(INVISIBLE) >= 0) scalar.type = 'QUOTE_DOUBLE'
     },
   })
   return document.toString({ lineWidth: 0, doubleQuotedAsJSON: true }).replace(INVISIBLE, yamlEscape)
 }
 
-/** Renders resources for kubectl, which reads YAML 1.1 and would parse an unquoted service name `no` as a boolean. */
+/**
+ * Renders resources with YAML 1.1 quoting rules, because kubectl would parse an unquoted service name `no` as a
+ * boolean.
+ */
 export const renderResourcesAsYaml = (resources: readonly CustomResourceObject[]): string =>
   resources.map(resourceYaml).join('---\n')

@@ -24,7 +24,8 @@ export interface GatewayAddressPlan {
   /** The Service's `loadBalancerIP`. */
   readonly requested?: string
   /**
-   * Which objects to hold back so that the gateway is not exposed at the wrong address: only its pods, or all objects.
+   * The objects that the controller must not deploy, so that the gateway is not exposed at the wrong address: only the
+   * gateway's pods, or all of its Kubernetes objects.
    */
   readonly withholds?: 'pods' | 'all'
 }

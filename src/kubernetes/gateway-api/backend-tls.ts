@@ -50,7 +50,7 @@ export interface BackendTlsPolicyInputs {
 
 export interface BackendTlsPolicyPlan {
   readonly policy: BackendTlsPolicy
-  /** The Gateways that have a route to a target of the policy. */
+  /** The Gateways that route to a Service covered by the policy. */
   readonly ancestors: readonly { readonly parentRef: ParentReference; readonly conditions: readonly Condition[] }[]
 }
 

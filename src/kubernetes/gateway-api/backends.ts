@@ -47,7 +47,9 @@ export interface BackendResolverInputs {
   readonly naming?: ServiceNaming
   /** The Services of the namespaces that may join the mesh. */
   readonly services?: readonly BackendService[]
-  /** The ServiceImports of those namespaces; undefined unless Multi-Cluster Services are enabled. */
+  /**
+   * The ServiceImports of the namespaces that may join the mesh; undefined unless Multi-Cluster Services are enabled.
+   */
   readonly imports?: readonly BackendService[] | undefined
   /** For each case-folded service name, the namespaces whose pods are registered under that name. */
   readonly podNamespaces?: ReadonlyMap<string, ReadonlySet<string>>
@@ -58,7 +60,7 @@ export interface ResolvedBackend {
   readonly target: GatewayTarget
   /** The `ResolvedRefs=False` condition for the route, if the backend is invalid. */
   readonly problem?: Condition
-  /** The Kubernetes Service, if it exists, and the port of it that receives the requests. */
+  /** The Kubernetes Service, if it exists, and the Service port that receives the requests. */
   readonly service?: BackendService
   readonly port?: BackendPort | undefined
   /** Whether the backend can be expressed in a route config entry, which can only target a service's main port. */
@@ -89,8 +91,9 @@ const portFields = (port: BackendPort | undefined) =>
   port && { Port: port.port, PortName: port.name || String(port.port) }
 
 /**
- * Returns why a namespace cannot have a Gateway when names are qualified. A gateway's identity is its unqualified name,
- * so a Gateway in any other namespace could impersonate a service of `default`.
+ * Returns why a Gateway is not allowed in a namespace when service names are namespace-qualified. A gateway's identity
+ * is its unqualified name, so without this restriction a Gateway could impersonate a service in the `default`
+ * namespace.
  */
 export function findGatewayNamespaceProblem(
   namespace: string,

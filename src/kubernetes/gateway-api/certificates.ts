@@ -81,7 +81,10 @@ function parseSecret(secret: SecretOrConfigMap): GatewayCertificate | ReferenceP
   return problem === undefined ? certificate : { cause: 'content', message: `Secret "${Name}" is invalid: ${problem}` }
 }
 
-/** Resolves a reference to a Secret with a certificate and its key. A mounted certificate is named like its Secret. */
+/**
+ * Resolves a reference to a Secret with a certificate and its key. A mounted certificate has the same name as its
+ * Secret.
+ */
 export function resolveCertificate(
   ref: ObjectReference,
   from: CertificateReferrer,

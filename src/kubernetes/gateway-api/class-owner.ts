@@ -1,5 +1,6 @@
 /**
- * Decides which release serves a GatewayClass. All releases in a cluster have the same `controllerName`. No I/O.
+ * Decides which Helm release serves a GatewayClass. `controllerName` cannot decide this, because it is the same for all
+ * releases in a cluster. No I/O.
  */
 import type { KubeObject } from '../api/kube-api.ts'
 import { GATEWAY_CONTROLLER_NAME } from './statuses.ts'

@@ -23,13 +23,13 @@ const RESTRICTING_ANNOTATIONS: ReadonlyMap<string, RegExp> = new Map([
 
 /** Label and annotation keys that configure Hanse itself. They are never copied. */
 const OWN_KEY = /^(?:(?:[^/]+\.)?consul\.hashicorp\.com|hanse)\//
-/** The labels that select a gateway's objects, and those that Kubernetes interprets. */
+/** Labels that are never copied, because the gateway's selectors use them or Kubernetes interprets them. */
 const RESERVED_LABEL =
   /^(?:app|chart|component|gateway|heritage|release|pod-template-hash)$|^(?!app\.kubernetes\.io\/)(?:[^/]+\.)?(?:kubernetes|k8s)\.io\//
 /**
- * Annotations that are safe to copy to the pods and other objects besides the Service: unprefixed keys and
- * `prometheus.io/`. Other prefixes can make an admission webhook add containers, networks or cloud credentials.
- * Permission to create a Gateway must not grant those.
+ * Annotations that are safe to copy to a gateway's pods and other non-Service objects: unprefixed keys and
+ * `prometheus.io/`. Other prefixes can make an admission webhook add containers, networks or cloud credentials, which
+ * would let a Gateway's author escalate privileges.
  */
 const HARMLESS_ANNOTATION = /^(?:prometheus\.io\/)?[^/]+$/
 

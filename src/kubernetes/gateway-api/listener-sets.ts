@@ -65,7 +65,7 @@ class RecordBudget {
   #bytes = 0
   readonly #certificates = new Set<string>()
 
-  /** @returns whether the listener fits, and was counted */
+  /** Adds a listener's size to the total, unless that would exceed a limit. @returns whether it was added */
   add({ certificates, clientCAs }: ListenerPlan): boolean {
     const fresh = certificates.filter(({ Name }) => !this.#certificates.has(Name))
     const texts = [
@@ -94,7 +94,8 @@ export function planListenerSets(
 ): readonly ListenerSetPlan[] {
   const budget = new RecordBudget()
   for (const plan of own) budget.add(plan)
-  // A listener keeps its port and hostname while its certificate is invalid, so that no newer one can take them.
+  // A listener reserves its port and hostname even while its certificate is invalid, so that no newer listener can
+  // claim them.
   const claimed = own.map(({ listener }) => listener)
   return listenerSets.toSorted(compareOldestFirst).map((listenerSet) => {
     const { name, namespace = '' } = listenerSet.metadata

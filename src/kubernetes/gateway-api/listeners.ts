@@ -87,7 +87,10 @@ export function planListeners(
   })
 }
 
-/** Finds a listener that cannot share its port with this one. All listeners on a port share one Envoy listener. */
+/**
+ * Finds a listener in `others` that conflicts with `listener`. Listeners on the same port must be compatible, because
+ * they become one Envoy listener.
+ */
 export function findListenerConflict(listener: GatewayListener, others: readonly GatewayListener[]) {
   if (!isSupportedListener(listener)) return undefined
   for (const other of others) {
@@ -203,7 +206,7 @@ function clientValidationOf(port: number, { metadata, spec }: Gateway, objects: 
   return { clientCAs, allowsInsecureClients: validation.mode === INSECURE_MODE, conditions }
 }
 
-/** Adds a warning to each HTTPS listener that can match the same hostname as another one on its port. */
+/** Adds a warning to an HTTPS listener if its hostname overlaps with another HTTPS listener's on the same port. */
 export function withHostnameOverlapWarning(plan: ListenerPlan, all: readonly ListenerPlan[]): ListenerPlan {
   const { protocol, port, hostname = '' } = plan.listener
   const overlaps = (other: ListenerPlan) => {

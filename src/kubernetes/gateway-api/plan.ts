@@ -88,7 +88,7 @@ export interface GatewayPlan {
 
 export interface GatewayApiPlan {
   readonly gateways: readonly GatewayPlan[]
-  /** The objects that routes can name as a parent, including those that are not accepted. */
+  /** The objects that routes can use as a `parentRef`, including those that are not accepted. */
   readonly parents: readonly RouteParent[]
   readonly records: readonly KubernetesGateway[]
   readonly entries: readonly ConfigEntry[]

@@ -1,5 +1,5 @@
 /**
- * The result of planning one route, from which its record, its config entry and its status are written.
+ * The desired state for one Gateway API route: its KubernetesRoute record, its config entry and its status.
  */
 import type { ConfigEntry, KubernetesRoute } from '#codec'
 import type { Condition, RouteKind } from './objects.ts'

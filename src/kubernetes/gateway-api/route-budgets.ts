@@ -10,7 +10,10 @@ import type { RoutePlan } from './planned-route.ts'
 import type { RouteParent } from './route-parents.ts'
 import { markParentNotAccepted } from './route-status.ts'
 
-/** The limit for one namespace's routes on all gateways, so that more Gateways do not give a tenant more memory. */
+/**
+ * Maximum total size of one namespace's routes across all gateways, so that a tenant cannot get around the per-gateway
+ * limit by creating more Gateways.
+ */
 const MAX_NAMESPACE_BYTES = 4 * MAX_GATEWAY_ROUTE_BYTES
 
 const tooLarge = (what: string, limit: number): string =>
@@ -71,7 +74,7 @@ export function enforceRouteSizeLimits(
         return reason === undefined ? parent : markParentNotAccepted(parent, 'LimitExceeded', reason)
       }),
       record: Gateways.length > 0 || record.Services?.length ? { ...record, Gateways } : undefined,
-      // Drop the config entry too, because it would reattach the route to those gateways.
+      // Drop the config entry too, because it would reattach the route to the gateways whose size limit it exceeds.
       entry: undefined,
     }
   })

@@ -68,7 +68,10 @@ export function buildRouteConfigEntry(
 const NO_TIMEOUT = '-1s'
 const ZERO_DURATION = /^(?:0+(?:ms|[hms]))+$/
 
-/** @param serviceOf - resolves a backend to its mesh service; throws if the route may not use it */
+/**
+ * Translates route rules to the rules of an `http-route` config entry.
+ * @param serviceOf - resolves a backend to its mesh service; throws if the route may not use it
+ */
 function entryRules(rules: readonly RouteRule[], serviceOf: (backend: RouteBackendRef) => string): readonly object[] {
   return rules.flatMap(({ matches = [{}], filters = [], backendRefs = [], timeouts, retry }) => {
     const prefix = newPrefix(filters)
@@ -115,7 +118,9 @@ function valueMatch(type = 'Exact'): string {
   throw inexpressible(`match type "${type}"`)
 }
 
-/** PathPrefix matches whole path segments: "/shop" matches "/shop/cart" but not "/shopping". */
+/**
+ * Translates a path match. PathPrefix matches whole path segments: "/shop" matches "/shop/cart" but not "/shopping".
+ */
 function pathsOf({ type = 'PathPrefix', value = '/' }: NonNullable<RequestMatch['path']>, prefix: string | undefined) {
   if (type === 'PathPrefix') {
     const parts = value.replace(/\/+$/, '')
@@ -142,7 +147,7 @@ interface RuleSettings {
   readonly retry?: RouteRule['retry']
 }
 
-/** @param path - the path rewrite, derived from newPrefix() */
+/** Translates route filters to their config entry form. @param path - the path rewrite, derived from newPrefix() */
 function filtersOf(
   filters: readonly RouteFilter[],
   { timeouts: { request, backendRequest } = {}, retry }: RuleSettings = {},

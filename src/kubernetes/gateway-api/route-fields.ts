@@ -55,7 +55,7 @@ const RULES: Readonly<Record<RouteKind, FieldAllowlist>> = {
   TCPRoute: { name: true, backendRefs: BACKEND },
 }
 
-/** The unsupported fields of a route outside its rules. */
+/** Returns the unsupported fields that a route sets. Does not check `spec.rules`. */
 export const unsupportedRouteFields = ({ spec }: Route): UnsupportedFields => findUnsupportedFields(spec, ROUTE, 'spec')
 
 export const unsupportedRuleFields = (kind: RouteKind, rule: RouteRule, path: string): UnsupportedFields =>

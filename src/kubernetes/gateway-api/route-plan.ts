@@ -38,8 +38,8 @@ export interface ServiceRouteAttachment {
   /** The route's `Accepted` condition, if the parent does not accept the route. */
   readonly refusal?: Condition | undefined
   /**
-   * The route's `Accepted` condition if `refusal` is unset. Even if it is false, the parent stays in the route's
-   * record.
+   * The route's `Accepted` condition if `refusal` is unset. Unlike with `refusal`, even with `Accepted=False` the
+   * parent stays in the route's record.
    */
   readonly accepted?: Condition
   /** The namespaces whose backends need no ReferenceGrant, as long as no Gateway has accepted the route. */
@@ -52,8 +52,8 @@ export interface RoutePlanInputs extends BackendResolverInputs, ConfigEntryBuild
   readonly routes: Readonly<Partial<Record<RouteKind, readonly Route[]>>>
   readonly labelsOf: NamespaceLabelLookup
   /**
-   * Attaches a route to a parent outside the Gateway API's group. Returns undefined for a parent that is not this
-   * controller's. It is called for the oldest route first.
+   * Attaches a route to a parent from another API group, such as a Service. Returns undefined if this controller does
+   * not handle the parent. Called for the oldest route first.
    */
   readonly attachToService?:
     | ((kind: RouteKind, route: Route, parent: ParentReference) => ServiceRouteAttachment | undefined)
@@ -204,7 +204,9 @@ function resolvedCondition(problems: readonly Condition[]): Condition {
   return { ...problems[0], message: messages.slice(0, MAX_LISTED_PROBLEMS).join('; ') }
 }
 
-/** Counts a route against the servers' limits. Returns the route's `Accepted` condition if it exceeds one. */
+/**
+ * Counts a route toward the servers' limits on the number of routes. Returns `Accepted=False` if a limit is exceeded.
+ */
 function takeRecord({ metadata: { namespace = '' } }: Route, counts: Map<string, number>): Condition | undefined {
   const limits = [
     { key: namespace, limit: GATEWAY_API_LIMITS.routesPerNamespace, place: `namespace "${namespace}"` },

@@ -67,7 +67,7 @@ export function translateRuleMatches(kind: RouteKind, { matches = [] }: RouteRul
   })
 }
 
-/** The Gateway API ignores all but the first of several header names that differ only in case. */
+/** Deduplicates headers by case-insensitive name. The first occurrence wins, as the Gateway API requires. */
 const firstOfEachHeader = <T extends { readonly name: string }>(all: readonly T[]): readonly T[] =>
   all.filter(({ name }, at) => all.findIndex((other) => other.name.toLowerCase() === name.toLowerCase()) === at)
 
@@ -76,7 +76,7 @@ function valueMatchOf({ type = 'Exact', name, value }: ValueMatch): GatewayValue
   return { Name: name, Type: type === 'Exact' ? 'exact' : 'regex', Value: value }
 }
 
-/** The path of a gRPC request is `/<service>/<method>`. */
+/** Converts a gRPC method match to a match on the request path, which is `/<service>/<method>`. */
 function grpcPathOf({ type = 'Exact', service = '', method = '' }: GrpcMethod): GatewayValueMatch {
   const path = (Type: string, Value: string) => ({ Name: '', Type, Value })
   if (type === 'RegularExpression') return path('regex', `/${segmentPattern(service)}/${segmentPattern(method)}`)

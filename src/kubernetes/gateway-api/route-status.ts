@@ -1,5 +1,6 @@
 /**
- * Merges this controller's conditions into the status of routes and policies, which other controllers share. No I/O.
+ * Merges this controller's conditions into the status of routes and policies. Other controllers write to the same
+ * status. No I/O.
  */
 import { isDeepStrictEqual } from 'node:util'
 import type { KubeObject } from '../api/kube-api.ts'
@@ -12,7 +13,7 @@ import { type ConditionTimeAndGeneration, GATEWAY_CONTROLLER_NAME, withTransitio
 
 /** The condition types that this controller sets and removes. */
 const OWN_TYPES: readonly string[] = ['Accepted', 'ResolvedRefs', 'PartiallyInvalid', FIELDS_SUPPORTED_CONDITION]
-/** The CRDs' limits. The API server rejects a status that exceeds one. */
+/** Size limits from the CRDs. The API server rejects a status that exceeds any of them. */
 const MAX_PARENTS = 32
 const MAX_ANCESTORS = 16
 const MAX_MESSAGE_LENGTH = 32_768
@@ -76,7 +77,8 @@ const isAmong =
 
 /**
  * Returns a route's new status; undefined if nothing has changed.
- * @param theirs - the parents that other releases serve. Their entries have the same `controllerName`, and must stay.
+ * @param theirs - the parents that other releases serve. Their status entries must be preserved, although they have
+ *   this controller's `controllerName`.
  */
 export function computeRouteStatusUpdate(
   { route, parents: planned }: Pick<RoutePlan, 'route' | 'parents'>,

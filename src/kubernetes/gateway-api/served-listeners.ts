@@ -1,5 +1,6 @@
 /**
- * Translates planned listeners to those of a KubernetesGateway record and of an `api-gateway` config entry. No I/O.
+ * Converts validated Gateway listeners to two formats: a KubernetesGateway record and an `api-gateway` config entry. No
+ * I/O.
  */
 import { type GatewayCertificate, KubernetesListener } from '#codec'
 import { hostnamePatternMatches } from '#mesh'
@@ -18,7 +19,8 @@ import {
 export interface ServedListener {
   readonly plan: ListenerPlan
   /**
-   * The listener that supplies the protocol and TLS settings: `plan` itself, except for a placeholder without routes.
+   * The listener that supplies the protocol and TLS settings: normally `plan` itself. A placeholder uses another
+   * listener on the same port.
    */
   readonly source: ListenerPlan
 }

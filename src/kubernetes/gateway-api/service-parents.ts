@@ -2,8 +2,8 @@
  * Attaches routes to the ports of Services and ServiceImports (GAMMA). The callers' sidecars apply these routes. No
  * I/O.
  *
- * A producer route is in its parent's namespace and applies to all callers. A consumer route is in another namespace and
- * applies only to the pods there. The servers resolve conflicts between routes and config entries, so that routing
+ * A producer route is in its parent's namespace and applies to all callers. A consumer route is in another namespace
+ * and applies only to the pods there. The servers resolve conflicts between routes and config entries, so that routing
  * changes do not wait for the controller. Here, precedence only determines the status.
  *
  * Source: GEP-1294 and GEP-1748 of the Gateway API.
@@ -39,7 +39,8 @@ const refused = (reason: string, message: string): ServiceRouteAttachment => ({
 })
 
 function parentKindOf({ group, kind }: ParentReference): 'Service' | 'ServiceImport' | undefined {
-  // The CRDs default `group` to the Gateway API's, so the core group is always spelled out. Other meshes accept `core`.
+  // A Service parent must set `group` explicitly, because the CRDs default it to the Gateway API group. Accept `core`
+  // as well as the empty string, as other meshes do.
   if (kind === 'Service' && (group === '' || group === 'core')) return kind
   return group === BACKEND_SERVICE_IMPORTS.group && kind === 'ServiceImport' ? kind : undefined
 }

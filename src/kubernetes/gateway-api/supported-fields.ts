@@ -88,7 +88,7 @@ function mayRestrict(key: string, value: string): boolean {
   return RESTRICTING_WORDS.test(key) || /^(?:internal|intranet|private)$/i.test(value)
 }
 
-/** The unsupported fields of a Gateway outside its listeners. */
+/** Returns the unsupported fields that a Gateway sets. Does not check `spec.listeners`. */
 export function unsupportedGatewayFields(gateway: Gateway, isNamespaced: boolean): UnsupportedFields {
   const found = findUnsupportedFields(gateway.spec, GATEWAY, 'spec')
   const { labels = {}, annotations = {} } = gateway.spec.infrastructure ?? {}
@@ -103,7 +103,7 @@ export function unsupportedGatewayFields(gateway: Gateway, isNamespaced: boolean
   return found
 }
 
-/** The unsupported fields of a ListenerSet outside its listeners. */
+/** Returns the unsupported fields that a ListenerSet sets. Does not check `spec.listeners`. */
 export const unsupportedListenerSetFields = ({ spec }: ListenerSet): UnsupportedFields =>
   findUnsupportedFields(spec, { parentRef: OBJECT_REFERENCE_FIELDS, listeners: true }, 'spec')
 

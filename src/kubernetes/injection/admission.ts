@@ -85,8 +85,8 @@ export const podTemplateOf = ({ spec }: Workload): PodTemplate | undefined =>
 const NO_SERVERS: PodServerConnection = { httpAddress: '', grpcAddress: '', caPem: '', authMethod: '' }
 
 /**
- * Dry-runs injection on a workload's pod template, and returns any warnings or rejection as warnings. Kubernetes
- * creates the actual pods, so the user would never see the webhook's responses for those pods.
+ * Dry-runs injection on a workload's pod template, and reports every problem as a warning, even one that would reject
+ * the pod. Kubernetes creates the actual pods, so the user would never see the webhook's responses for those pods.
  */
 export function podTemplateWarnings(
   { metadata, spec }: PodTemplate,

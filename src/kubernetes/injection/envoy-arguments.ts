@@ -92,6 +92,6 @@ export function buildEnvoyArguments(
   return [...new Map(all.map((words, at) => [words[0] === REPEATABLE ? at : words[0], words])).values()].flat()
 }
 
-/** Returns the annotation's flags that no supported Envoy is known to have. @throws ANNOTATION_INVALID */
+/** Returns the flags in `envoy-extra-args` that are not on the list of known Envoy flags. @throws ANNOTATION_INVALID */
 export const unknownEnvoyFlags = (annotations: AnnotationReader): readonly string[] =>
   extraFlags(annotations).flatMap(([flag = '']) => ([...SWITCHES, ...WITH_VALUE].includes(flag.slice(2)) ? [] : [flag]))

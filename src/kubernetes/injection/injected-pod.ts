@@ -84,7 +84,8 @@ export function injectSidecar(
       ...extendedGracePeriod(pod, drainSeconds),
       containers: [
         ...applications(spec.containers).map((container) => withShutdownDelay(container, drainSeconds)),
-        // Without native sidecars, Envoy as an init container would never exit and the application would never start.
+        // Without native sidecar support, run Envoy as a regular container. As an init container it would never exit,
+        // so the application would never start.
         ...(settings.nativeSidecars ? [] : sidecars.map(({ restartPolicy: _, ...container }) => container)),
       ],
       // Native sidecars that the pod itself defines are in the mesh too, and their probes go through Envoy, so those
@@ -234,8 +235,8 @@ function initContainer(
             ),
           ]),
       ...(options.isNamespaced ? ['-namespaced'] : []),
-      // Serve the no-op lifecycle endpoints (such as `/graceful_shutdown`) only with native sidecars. Otherwise a Job
-      // must stop Envoy itself, and the no-op endpoint would wrongly report success.
+      // Serve the no-op lifecycle endpoints (such as `/graceful_shutdown`) only with native sidecars. Without native
+      // sidecars, a Job must stop Envoy itself, and the no-op endpoint would wrongly report success.
       ...(nativeSidecars ? ['-answer-lifecycle'] : []),
       ...(metrics.enabled ? [`-prometheus-scrape-path=${metrics.path}`] : []),
       ...(program ? [`-prometheus-service-metrics-url=http://127.0.0.1:${program.port}${program.path}`] : []),

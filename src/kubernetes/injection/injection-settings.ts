@@ -8,7 +8,7 @@ export const InjectionSettings = struct('InjectionSettings', {
   enabled: bool,
   /** Whether pods without the `connect-inject` annotation are injected. */
   byDefault: bool,
-  /** Whether the namespace label `connect-inject` overrides `byDefault`. With `qualifiedNames`, it always does. */
+  /** Whether the namespace label `connect-inject` overrides `byDefault`. Implied by `qualifiedNames`. */
   namespaceLabel: bool,
   /** Namespaces whose pods may be injected; `*` matches all. */
   allowNamespaces: list(string),

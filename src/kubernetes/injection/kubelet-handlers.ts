@@ -31,7 +31,7 @@ export interface RewrittenProbeOrHook {
   readonly exposedPath?: { path: string; port: number; listenerPort: number; protocol: string }
 }
 
-/** What the rewrite depends on besides the pod. */
+/** Options for rewriting a pod's probes and lifecycle hooks. */
 export interface ProbeRewriteOptions {
   /** The inbound ports that bypass the sidecar, or that the sidecar itself listens on. */
   readonly directPorts: readonly number[]
@@ -43,7 +43,7 @@ export interface ProbeRewriteOptions {
   readonly exposesPreStop: boolean
 }
 
-/** Returns the probes and hooks that would not reach the application as they are written. */
+/** Returns the probes and hooks that must be rewritten in order to reach the application. */
 export function findProbesAndHooksToRewrite(
   { spec }: InjectablePod,
   options: ProbeRewriteOptions,
@@ -99,7 +99,10 @@ const percentEncoded = (bytes: Buffer): string =>
     .toString('latin1')
     .replace(/[^\w.~$&+,/:;=@-]/g, (byte) => `%${byte.charCodeAt(0).toString(16).toUpperCase().padStart(2, '0')}`)
 
-/** Returns the request target that the kubelet sends for the `path` of an `httpGet`, which it parses as a Go URL. */
+/**
+ * Returns the request target that the kubelet sends for `httpGet.path`. The kubelet parses that field with Go's URL
+ * parser.
+ */
 export function kubeletRequestTarget(written: string): string {
   const [, path = '', query = ''] = /^(?:(?:[a-z][a-z\d+.-]*:)?\/\/[^/?#]+)?([^?#]*)(\?[^#]*)?/i.exec(written) ?? []
   const absolute = (text: string) => (text.startsWith('/') ? text : `/${text}`)

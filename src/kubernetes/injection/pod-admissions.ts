@@ -1,6 +1,6 @@
 /**
- * Serves the admission reviews of pods and workloads on every controller replica: looks up the pod's namespace, on which the decision
- * depends, and applies the rules of admission.ts.
+ * Serves the admission reviews of pods and workloads on every controller replica: looks up the pod's namespace, on
+ * which the decision depends, and applies the rules of admission.ts.
  */
 import { errorMessageOf } from '#base'
 import { Informer, type InformerDependencies } from '../api/informer.ts'
@@ -41,7 +41,7 @@ export class PodAdmissionController {
     return admitPod(pod, name, this.#contextIn(namespace))
   }
 
-  /** Allows every workload, with the warnings for its pods. */
+  /** Always admits the workload, but returns any warnings about its pod template. */
   readonly admitWorkload = async (workload: Workload, name: string): Promise<AdmissionResponse> => {
     const template = podTemplateOf(workload)
     const warnings = template && podTemplateWarnings(template, name, this.#contextIn(await this.#namespace(name)))

@@ -100,9 +100,10 @@ export function shouldInject(
   namespaceLabels: Readonly<Record<string, string>> = {},
 ): boolean {
   if (!isNamespaceAllowed(namespace, settings)) return false
-  // A hostNetwork pod shares the node's addresses, so its proxy would intercept other pods' traffic.
+  // Never inject a hostNetwork pod: it shares the node's addresses, so its proxy would intercept other pods' traffic.
   if (spec.hostNetwork || metadata.annotations?.[INJECTED_METADATA_KEYS.status]) return false
-  // The webhook's namespaceSelector matches the exact value, so no other spelling of a boolean counts.
+  // Do not accept other spellings of true or false, because the webhook's namespaceSelector matches the label's exact
+  // value.
   const label = honorsNamespaceInjectLabel(settings) ? new AnnotationReader(namespaceLabels).text('connect-inject') : ''
   const ofNamespace = label === 'true' || (settings.byDefault && label !== 'false')
   return new AnnotationReader(metadata.annotations).bool('connect-inject', ofNamespace)
@@ -172,7 +173,7 @@ export function resolvePodMeshOptions(
 }
 
 /**
- * The services that get an Envoy of their own. With Consul namespaces enabled, one Envoy serves all of a pod's
+ * Returns the services that each get a separate Envoy. With Consul namespaces enabled, one Envoy serves all of a pod's
  * services.
  */
 export const servicesWithDedicatedSidecar = ({ services, isNamespaced }: PodMeshOptions): readonly PodService[] =>
@@ -237,8 +238,8 @@ function plaintextAccess(
   const sidecarPorts = [SIDECAR_PORTS.public, SIDECAR_PORTS.ready, ...(metrics.enabled ? [metrics.port] : [])]
   const directPorts = [...excluded.inboundPorts, ...sidecarPorts]
   const drainSeconds = appShutdownDelaySeconds(pod, settings)
-  // Any client can call an exposed preStop hook. Earlier Hanse versions required mTLS for it, so exposing it is opt-in
-  // unless Consul namespaces are enabled.
+  // Any client can call a preStop hook that is exposed in plaintext. Earlier Hanse versions required mTLS for the hook,
+  // so exposing it is opt-in unless Consul namespaces are enabled.
   const exposesPreStop = annotations.bool('transparent-proxy-expose-prestop', settings.qualifiedNames)
   const rewrite = { directPorts, drainSeconds, exposesPreStop }
   const rewrittenHandlers = transparentProxy && overwrites ? findProbesAndHooksToRewrite(pod, rewrite) : []

@@ -1,6 +1,7 @@
 /**
- * Deletes the ACL tokens of deleted pods, which cannot log out when they terminate, and the tokens that still have a
- * flat service name after the migration to qualified names.
+ * Cleans up two kinds of ACL tokens:
+ * - Tokens of deleted pods, because a pod cannot log out when it terminates.
+ * - Tokens that still have a flat service name after the migration to namespace-qualified names.
  */
 import { type Clock, errorMessageOf } from '#base'
 import { BINDING_RULES_RESOURCE, encodePathSegment, type HttpClient, nonNullList } from '#client'
@@ -28,7 +29,10 @@ export interface LoggedInPodRef {
   readonly uid?: string
 }
 
-/** The pod that a token was issued to, if known. Prefers the pod that Kubernetes verified over the login metadata. */
+/**
+ * The pod that a token was issued to, if known. The pod identity verified by Kubernetes takes precedence over the
+ * client's login metadata.
+ */
 function podOf({ KubernetesPod: bound, Description }: ACLTokenListStub): LoggedInPodRef | undefined {
   if (bound !== null) return { pod: `${bound.Namespace}/${bound.Name}`, uid: bound.UID }
   const [, text] = DESCRIPTION.exec(Description) ?? []
@@ -45,7 +49,7 @@ function podOf({ KubernetesPod: bound, Description }: ACLTokenListStub): LoggedI
 /**
  * Asks the API server whether a pod exists, whatever its labels are.
  *
- * @param only - the only namespace whose pods count; by default all do
+ * @param only - if set, pods outside this namespace are treated as nonexistent
  * @throws KUBE_STATUS, KUBE_UNREACHABLE
  */
 export async function podExists(api: KubeApi, { pod, uid }: LoggedInPodRef, only?: string): Promise<boolean> {
@@ -62,7 +66,8 @@ export async function podExists(api: KubeApi, { pod, uid }: LoggedInPodRef, only
  * @param method - the auth method that the pods log in with
  * @param pods - lists the pods that use the method. It is called after the tokens are read, so that a new pod is not
  *   mistaken for a deleted one.
- * @param exists - checks each pod that the list lacks, because a running pod can lose the label that selects it
+ * @param exists - double-checks each pod that pods() did not return, because pods() selects by a label that can be
+ *   removed from a running pod
  * @throws the errors of the servers, of pods() and of exists()
  */
 export async function deleteOrphanedTokens(
@@ -107,7 +112,7 @@ export async function deleteUnqualifiedNameTokens(client: HttpClient, method: st
   })
 }
 
-/** Whether a bind name can yield this name for some values of its variables. */
+/** Whether a binding rule's `BindName` template can expand to `name`. */
 function canProduce(template: string, name: string): boolean {
   const parts = template.toLowerCase().split(/\$\{[^}]*\}/)
   if (parts.length === 1) return parts[0] === name

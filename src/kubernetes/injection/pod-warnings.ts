@@ -72,7 +72,8 @@ function* portWarnings({ spec }: InjectablePod, options: PodMeshOptions) {
     ...(transparentProxy ? [SIDECAR_PORTS.outbound] : []),
     ...[...options.exposedPaths, ...options.listeners].map(({ listenerPort }) => listenerPort),
   ])
-  // Pods declare the sidecar's metrics port for PodMonitors, so only a service on that port is a conflict.
+  // Merely declaring the sidecar's metrics port is not a conflict, since pods do that for PodMonitors. Warn only if a
+  // service uses the port.
   const metricsPorts = metrics.enabled ? indexes.map((index) => metrics.port + index) : []
   const tcpPorts = spec.containers.flatMap(({ ports = [] }) => ports.filter(({ protocol }) => protocol !== 'UDP'))
   const served = services.map(({ port }) => port)

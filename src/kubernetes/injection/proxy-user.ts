@@ -1,7 +1,7 @@
 /**
- * The UIDs of the injected containers. The redirection rules exempt Envoy's UID, so the outbound connections of an
- * application container with that UID would bypass the proxy, and the webhook rejects such a pod. Admission sees only
- * `runAsUser`, not the USER of an image. No I/O.
+ * The UIDs of the injected containers. The webhook rejects a pod whose application runs with Envoy's UID: the traffic
+ * redirection rules exempt that UID, so the application's outbound connections would bypass the proxy. Admission sees
+ * only `runAsUser`, not the USER of an image. No I/O.
  */
 import { kubernetesError } from '../errors.ts'
 import { INJECTED_METADATA_KEYS } from './annotations.ts'
@@ -13,7 +13,7 @@ export interface SidecarUids {
   readonly init: number
 }
 
-/** The UIDs outside OpenShift. */
+/** The UIDs used on clusters other than OpenShift. */
 export const DEFAULT_SIDECAR_UIDS: SidecarUids = { proxy: 5995, init: 5996 }
 
 /** A pod with transparent proxy has one sidecar, so the sidecar's name has no suffix. */
@@ -21,8 +21,8 @@ const SIDECAR_CONTAINER_NAME = 'envoy-sidecar'
 const UID_RANGE = 'openshift.io/sa.scc.uid-range'
 
 /**
- * Returns the last two UIDs of the namespace's range that the pod does not use. OpenShift gives the first UID to
- * containers that do not set `runAsUser`.
+ * Picks two UIDs that the pod does not use from the end of the namespace's UID range. The start of the range is
+ * avoided, because OpenShift gives the first UID to containers that do not set `runAsUser`.
  *
  * @throws POD_NO_UID_RANGE
  */

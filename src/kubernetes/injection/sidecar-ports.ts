@@ -2,7 +2,7 @@
  * The ports that the sidecar uses inside a pod.
  */
 
-/** Ports of a pod's first sidecar. In a multi-service pod, each further sidecar adds one to these port numbers. */
+/** Ports of a pod's first sidecar. In a multi-service pod, each sidecar uses these ports plus its index. */
 export const SIDECAR_PORTS = { public: 20_000, admin: 19_000, ready: 20_600, outbound: 15_001 } as const
 
 /** Base listener port for each kind of probe and lifecycle hook. A container uses the base port plus its index. */

@@ -16,7 +16,9 @@ const graceSecondsOf = ({ spec }: InjectablePod): number => spec.terminationGrac
 export const appShutdownDelaySeconds = (pod: InjectablePod, { drainSeconds }: InjectionSettings): number =>
   graceSecondsOf(pod) > 0 ? drainSeconds : 0
 
-/** Extends the grace period by the delay, so that the application keeps all the time that it asked for. */
+/**
+ * Adds the shutdown delay to `terminationGracePeriodSeconds`, so that the application still gets its full grace period.
+ */
 export const extendedGracePeriod = (pod: InjectablePod, seconds: number) =>
   seconds === 0 ? {} : { terminationGracePeriodSeconds: graceSecondsOf(pod) + seconds }
 
@@ -29,7 +31,7 @@ function waitsAlready({ sleep, exec }: ProbeOrHookHandler, seconds: number): boo
 
 /**
  * Prepends a sleep to a preStop hook; undefined if that is not possible. An exec hook is wrapped only if it already
- * runs a shell, because the image may not contain a shell otherwise.
+ * runs a shell, which proves that the image contains one.
  */
 function delayed(hook: ProbeOrHookHandler | undefined, seconds: number): ProbeOrHookHandler | undefined {
   if (hook !== undefined && waitsAlready(hook, seconds)) return hook

@@ -65,9 +65,10 @@ function upstreamOf(text: string, naming: UpstreamNaming | undefined): PodUpstre
 }
 
 /**
- * Reads the labels after a service's name. Returns undefined for peers and partitions, which are not supported.
+ * Parses the dot-separated parts after the service name, such as `svc.shop.ns.dc2.dc`. Returns undefined for peers and
+ * partitions, which are not supported.
  *
- * @param behind - the datacenter after the port
+ * @param behind - the datacenter given after the port, such as `dc2` in `pay:5001:dc2`
  */
 function locationOf(labels: readonly string[], behind: string) {
   if (labels[0] !== 'svc') return labels.length > 1 ? undefined : { namespace: labels[0], datacenter: behind }

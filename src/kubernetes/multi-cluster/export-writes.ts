@@ -32,7 +32,7 @@ export function diffServiceExports(
     const [old, text] = [before === undefined ? '' : serializeExport(before), serializeExport(record)]
     return old === text ? [] : [{ record, growth: text.length - old.length }]
   })
-  // Shrinking exports come first, so that no batch exceeds the servers' limit on the total size.
+  // Write the exports that get smaller first, so that the total size stays within the servers' limit after every batch.
   const puts = changed.sort((a, b) => a.growth - b.growth).map(({ record }) => record)
   const ids = new Set(wanted?.map(serviceExportId))
   const deletes = [...stored.keys()].filter((id) => !ids.has(id))
@@ -59,7 +59,7 @@ export async function writeServiceExports(
     batch.push(ServiceExport.toJson(record))
     bytes += size
   }
-  // Send `Enabled` with the last batch. Servers that are being refilled after data loss would otherwise report an
+  // Send `Enabled` only with the last batch. If it were sent earlier, servers recovering from data loss would report an
   // incomplete list of exports as complete.
   const Settings = enabled === undefined ? null : { Enabled: enabled }
   if (batch.length > 0 || Settings !== null) await send({ Put: batch, Settings })

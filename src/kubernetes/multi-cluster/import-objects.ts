@@ -87,7 +87,8 @@ export function buildImportEndpointSlices(
   return (Sources ?? []).flatMap(({ Datacenter, Cluster, Slices }) =>
     (Slices ?? []).map(({ AddressType, Endpoints, Ports }, at) => ({
       metadata: {
-        // The address type of a slice cannot change, so it is part of the name.
+        // Include the address type in the name's hash: `addressType` is immutable, so a different type needs a new
+        // slice.
         name: `${Name}-${hash('sha256', JSON.stringify([owner, Datacenter, AddressType, at])).slice(0, 16)}`,
         namespace: Namespace,
         labels: {

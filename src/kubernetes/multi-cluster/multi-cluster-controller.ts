@@ -1,6 +1,6 @@
 /**
- * Publishes the cluster's ServiceExports, and writes their statuses, the ServiceImports and their EndpointSlices. Runs
- * on the leader.
+ * Publishes the cluster's ServiceExports to the Hanse servers and updates their status. Also writes the ServiceImports
+ * and their EndpointSlices. Runs on the leader.
  */
 import type { Timer } from '#base'
 import { type HttpClient, watchApiResource, watchWithRetry } from '#client'
@@ -141,7 +141,7 @@ export class MultiClusterController {
 
   /**
    * Publishes the exports and writes their statuses.
-   * @throws the first error of the servers or of Kubernetes, after all other writes
+   * @throws the first error from the servers or Kubernetes, after attempting all other writes
    */
   async reconcileExports(): Promise<void> {
     await Promise.all([this.#exports.ready, this.#services.ready, this.#slices.ready])
@@ -189,7 +189,7 @@ export class MultiClusterController {
 
   /**
    * Writes the ServiceImports and their EndpointSlices.
-   * @throws the first error of Kubernetes, after all other writes
+   * @throws the first Kubernetes API error, after attempting all other writes
    */
   async reconcileImports(): Promise<void> {
     await Promise.all([this.#imports.ready, this.#ownSlices.ready, this.#namespaces.ready])

@@ -64,7 +64,7 @@ export interface EndpointSliceObject extends KubeObject {
   readonly endpoints?:
     | readonly {
         readonly addresses: readonly string[]
-        /** An endpoint without `ready` counts as ready. */
+        /** If `ready` is unset, the endpoint is treated as ready. */
         readonly conditions?: { readonly ready?: boolean }
         readonly hostname?: string | undefined
         readonly zone?: string | undefined

@@ -1,5 +1,5 @@
 /**
- * The desired registrations and records of a cluster, updated incrementally. No I/O.
+ * A cluster's desired catalog registrations and KubernetesService records, updated incrementally. No I/O.
  *
  * The informers report changed objects, and update() replans only the pods and Services that depend on them. The cost
  * of a pod's change therefore grows with the size of its Services, and not with the size of the cluster.
@@ -65,7 +65,10 @@ export class DesiredCatalogModel {
   readonly #members = new SetMap<PodRegistrationPlan>()
   /** For each case-folded service name, the plans of the pods that use the name, grouped by namespace. */
   readonly #holders = new Map<string, SetMap<PodRegistrationPlan>>()
-  /** Service names used in several namespaces. Their pods get a per-namespace named port (see namespaceScopedPortName()). */
+  /**
+   * Service names used in several namespaces. Their pods get a per-namespace named port (see
+   * namespaceScopedPortName()).
+   */
   readonly #shared = new Set<string>()
   readonly #noLongerShared = new Set<string>()
   readonly #outcomes = new Map<string, ServiceRecordPlan>()
@@ -175,7 +178,9 @@ export class DesiredCatalogModel {
     return names.length > 0
   }
 
-  /** Forgets the deleted ServiceAccounts that no pod uses. This reads all pods, so it belongs in the resync. */
+  /**
+   * Forgets the deleted ServiceAccounts that no pod uses. Scans all pods, so call it only during the periodic resync.
+   */
   pruneAccounts(): void {
     if (this.#deletedAccounts.size === 0) return
     const used = new Set(

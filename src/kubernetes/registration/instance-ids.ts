@@ -61,7 +61,7 @@ export class InstanceIdAllocator {
     this.#taken.add(nodeKey(node, id))
   }
 
-  /** Replaces the reserved IDs: those of the instances that do not belong to a pod. */
+  /** Reserves the IDs of non-pod instances, so that no pod is assigned one. Replaces any earlier reservations. */
   reserve(instances: readonly { readonly node: string; readonly id: string }[]): void {
     this.#foreign = new Set(instances.map(({ node, id }) => nodeKey(node, id)))
   }

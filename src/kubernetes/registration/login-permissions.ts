@@ -21,7 +21,7 @@ import type { KubeObject } from '../api/kube-api.ts'
 import { AnnotationReader } from '../injection/annotations.ts'
 
 const ROLES = { path: '/v1/acl/roles', kind: nonNullList(ACLRole) }
-/** The list response omits the policies' rules. */
+/** The query that lists ACL policies. Its response does not include their rules. */
 const POLICIES = { path: '/v1/acl/policies', kind: nonNullList(ACLPolicy) }
 
 /** The ACL login settings for the pods of a Helm release. */

@@ -32,7 +32,7 @@ export class NodeLocalityCache {
   readonly #listeners: ((node: string) => void)[] = []
 
   constructor(dependencies: InformerDependencies) {
-    // Nodes report their status all the time, so only a changed label counts as a change.
+    // Notify listeners only when a topology label changes, because Node status updates are very frequent.
     const onObject = (now: KubeObject | undefined, before: KubeObject | undefined) => {
       if (now === undefined || isDeepStrictEqual(localityOf(now), localityOf(before))) return
       for (const listener of this.#listeners) listener(now.metadata.name)

@@ -63,7 +63,7 @@ export function belongsToOtherRelease({ spec }: InjectablePod, { name, namespace
   )
 }
 
-/** Returns why nothing in a cluster may use a service name; undefined if the name is not reserved. */
+/** Returns the reason why a service name is reserved, or undefined if it is not reserved. */
 export function checkReservedServiceName(service: string, reservedNames: readonly string[]): string | undefined {
   const folded = foldCase(service)
   if (reservedNames.some((reserved) => foldCase(reserved) === folded)) {
@@ -105,7 +105,7 @@ export function createServiceNameAuthorizer(
   const { settings, reservedNames = SYSTEM_SERVICE_NAMES, logins, registeredNames = [] } = context
   const { namespace = '' } = pod.metadata
   const accountName = serviceAccountNameOf(pod)
-  // A pod's ACL token stays valid after the pod's ServiceAccount is deleted.
+  // Use a stub if the ServiceAccount has been deleted, because the pod's ACL token remains valid.
   const own = logins?.accounts.get(accountName) ?? { metadata: { name: accountName, namespace } }
   const accountService = new AnnotationReader(own.metadata.annotations).text('service-name') || accountName
   const denied = (reason: string | undefined, remedy: string) =>
@@ -114,7 +114,8 @@ export function createServiceNameAuthorizer(
   const flatReason = (service: string, count: number): string | undefined => {
     const reserved = checkReservedServiceName(service, reservedNames)
     if (reserved !== undefined || logins === undefined) return reserved
-    // A pod with several services mounts the tokens of other ServiceAccounts of its namespace.
+    // For a multi-service pod, check every ServiceAccount in the namespace, because such a pod also mounts other
+    // accounts' tokens.
     const accounts = count > 1 ? [own, ...logins.accounts.values()] : [own]
     if (accounts.some((account) => logins.rights.allows(account, service))) return undefined
     const whose = count > 1 ? 'no ServiceAccount of its namespace has' : `its ServiceAccount "${accountName}" has no`

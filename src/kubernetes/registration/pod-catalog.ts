@@ -1,7 +1,7 @@
 /**
  * Syncs the service instances of injected pods to the catalog: registers changed instances and deregisters deleted
- * ones. Each pod is written in one transaction, so that Envoy never sees a primary registration without its additional
- * ones.
+ * ones. Each pod is written in one transaction, so that Envoy never sees only some of a multi-service pod's
+ * registrations.
  *
  * The catalog is read once and cached, so a change to one pod costs only that pod's writes. It is reread periodically,
  * because other clients can write to it and servers can lose data. Each instance carries a hash of its registration in
@@ -124,7 +124,8 @@ export class PodCatalogCache {
         if (this.#empty.has(node)) await client.expect('PUT', '/v1/catalog/deregister', { body: { Node: node } })
         else empty.add(node)
       }
-      // The instances of API gateways in other namespaces have the same meta, but another task manages them.
+      // Exclude API gateways that run outside the Helm release's namespace. Their instances have the same service meta
+      // as injected pods, but another task manages them.
       const { ofPods = [], others = [] } = Object.groupBy(services, ({ Kind, Meta }) =>
         Meta?.['managed-by'] === POD_MANAGED_BY_META_VALUE && Kind !== 'api-gateway' ? 'ofPods' : 'others',
       )
@@ -212,8 +213,8 @@ export class PodCatalogCache {
   }
 
   /**
-   * Deregisters a rejected pod from the services that it no longer has. Otherwise an invalid annotation would let the
-   * pod keep their traffic and certificates.
+   * Deregisters a rejected pod from the services that it no longer belongs to. Otherwise, a pod with an invalid
+   * annotation would continue to receive those services' traffic and certificates.
    */
   async #deleteOtherServices(client: HttpClient, uid: string, wanted: readonly CatalogRegistration[]): Promise<void> {
     const { kept = [], other = [] } = Object.groupBy(this.#registered.get(uid) ?? [], ({ service }) =>
@@ -255,7 +256,10 @@ export class PodCatalogCache {
   }
 }
 
-/** @throws API_STATUS with the reason of the first failed operation; errors from reaching the servers */
+/**
+ * Runs the operations in one transaction.
+ * @throws API_STATUS with the reason of the first failed operation; errors from reaching the servers
+ */
 async function transact(client: HttpClient, operations: readonly object[]): Promise<void> {
   const { method, path } = TXN_REQUEST
   for (let at = 0; at < operations.length; at += MAX_TXN_OPERATIONS) {
@@ -271,8 +275,8 @@ async function transact(client: HttpClient, operations: readonly object[]): Prom
 /**
  * Adds each registration's hash to its meta.
  *
- * @throws API_STATUS as the servers would, if the registrations are too large. A pod's tags and meta are repeated in
- *   each of them, so one request could otherwise exhaust the controller's memory.
+ * @throws API_STATUS if the registrations are too large, just as the servers would. Checking here protects the
+ *   controller's memory, because every registration repeats the pod's tags and meta.
  */
 function withContents(registrations: readonly CatalogRegistration[]): readonly CatalogRegistration[] {
   let characters = 0

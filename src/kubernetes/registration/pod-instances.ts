@@ -52,7 +52,7 @@ export interface CatalogRegistration {
   readonly Check: { readonly Status: string; readonly [field: string]: unknown }
 }
 
-/** What a pod's registrations depend on apart from its plan. */
+/** The cluster-wide settings and state needed to build a pod's catalog registrations. */
 export interface RegistrationContext {
   readonly settings: InjectionSettings
   readonly idOf: InstanceIdAllocator['idOf']
@@ -177,7 +177,10 @@ function proxyOf(instance: Instance, additional: readonly Instance[], context: R
   }
 }
 
-/** The named ports of a sidecar. Each costs a virtual IP, so a single port without a protocol is not listed. */
+/**
+ * Returns a sidecar's named ports. A service's only port is omitted if it has no protocol, because each named port
+ * consumes a virtual IP.
+ */
 function namedPortsOf(
   { pod, name, port, memberships, isCalled }: Instance,
   context: RegistrationContext,

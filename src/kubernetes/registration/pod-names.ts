@@ -9,11 +9,13 @@ const CLIENT_SUFFIX = '-client'
 
 export const serviceAccountNameOf = ({ spec }: MeshPod): string => spec.serviceAccountName || 'default'
 
-/** The name of the Deployment, CronJob, StatefulSet or other workload that created a pod, or else of the pod. */
+/**
+ * The name of the Deployment, CronJob, StatefulSet or other workload that created a pod. Falls back to the pod's name.
+ */
 export function workloadNameOf({ metadata: { name, labels, ownerReferences } }: MeshPod): string {
   const owner = ownerReferences?.find(({ controller }) => controller)
   if (owner === undefined) return name
-  // A CronJob appends the scheduled time, in minutes since 1970, to the names of its Jobs.
+  // Strip the suffix that a CronJob appends to its Jobs' names: the scheduled time in minutes since 1970.
   if (owner.kind === 'Job') return owner.name.replace(/-\d{8}$/, '')
   const suffix = `-${labels?.['pod-template-hash'] ?? labels?.['rollouts-pod-template-hash']}`
   return owner.name.endsWith(suffix) ? owner.name.slice(0, -suffix.length) : owner.name

@@ -1,9 +1,10 @@
 /**
  * Decides which mesh services a pod offers, and on which ports. No I/O.
  *
- * A "flat" pod, injected without Consul namespaces, has one mesh service per Envoy. A "namespaced" pod, injected with
- * them, has a mesh service for each Kubernetes Service that selects it. During a name migration, a namespaced pod is
- * also registered under its flat name. The controller, admission and `hanse k8s` all use planPodRegistration().
+ * A pod injected with Consul namespaces disabled has flat service names, and one mesh service per Envoy. A pod injected
+ * with Consul namespaces enabled (`isNamespaced`) has qualified names, and one mesh service for each Kubernetes Service
+ * that selects it. During a name migration, such a pod is also registered under its flat name. The controller,
+ * admission and `hanse k8s` all use planPodRegistration().
  */
 import { foldCase } from '#base'
 import { qualifiedName } from '#mesh'
@@ -32,7 +33,7 @@ export const MAX_SERVICES_PER_POD = 16
 /** A pod's membership in a Kubernetes Service, with the mapping from Service ports to pod ports. */
 export interface ServiceMembership {
   readonly service: TrimmedKubeService
-  /** Whether `routes` belong to the pod's flat name. */
+  /** Whether the port mappings in `routes` are for the pod's flat (namespace-less) service name. */
   readonly isFlat: boolean
   /**
    * Whether this Service determines the instance's default port. With flat names, several Services can share one
@@ -113,7 +114,7 @@ export function planPodRegistration(
   pod: MeshPod,
   { settings, services, rules: given }: PodRegistrationPlanInputs,
 ): PodRegistrationPlan {
-  // Namespace labels only matter at injection time.
+  // Pass no namespace labels, because they matter only at injection time.
   const options = resolvePodMeshOptions(pod, {}, settings)
   const only = new AnnotationReader(pod.metadata.annotations).text('kubernetes-service')
   const selecting = services.selecting(pod).filter(({ service }) => only === '' || service.metadata.name === only)
@@ -129,7 +130,8 @@ export function planPodRegistration(
   const qualified = qualifiedInstances(planning)
   if (settings.nameMigration === '') return { pod, isNamespaced, ...qualified }
   const flat = flatInstances(planning).instances
-  // A pod that could not have run before the migration, such as one on the `default` ServiceAccount, has no flat name.
+  // Omit the flat name if the pod is not authorized for it, e.g. because the pod uses the `default` ServiceAccount.
+  // Such a pod could not have run before the migration.
   if (rules.flatDenial(flat.map(({ name }) => name)) !== undefined) return { pod, isNamespaced, ...qualified }
   const instances = withFlatNames(qualified.instances, flat, settings.nameMigration === 'prepare')
   return { pod, isNamespaced, ...qualified, instances }
@@ -255,7 +257,7 @@ function qualifiedInstances(planning: Planning): Planned {
 /**
  * Plans the mesh service instance for one Kubernetes Service that selects the pod, with Consul namespaces enabled.
  *
- * @param mainTarget - overrides the target of the main port unless 0
+ * @param mainTarget - if nonzero, overrides the main port's target port
  */
 function serviceInstance(selection: PodServiceMatch, planning: Planning, mainTarget: number): PlannedServiceInstance {
   const { pod, options, selecting } = planning
@@ -264,8 +266,8 @@ function serviceInstance(selection: PodServiceMatch, planning: Planning, mainTar
   let routes = mapServicePorts(selection, pod)
   if (mainTarget > 0) routes = withMainTargetPort(routes, mainTarget)
   if (isHeadless(service)) {
-    // Add the pod's remaining ports to a headless Service. Skip excluded ports, which bypass the mesh, and ports of
-    // other Services, which those Services' intentions govern.
+    // Add the pod's remaining ports to a headless Service. Skip excluded ports, which bypass the mesh, and other
+    // Services' ports, which are subject to those Services' intentions.
     const { inboundPorts } = options.excluded
     const ofOthers = selecting.flatMap((other) => (other === selection ? [] : mapServicePorts(other, pod)))
     const free = [mainTarget, ...declaredContainerPorts(pod).map(({ containerPort }) => containerPort)].filter(

@@ -50,7 +50,7 @@ export class PodRegistrationReconciler {
   readonly #records = new ServiceRecordSync()
   readonly #podEvents: RegistrationEventReporter
   readonly #serviceEvents: RegistrationEventReporter
-  /** The pods (by UID) and Services (by `namespace/name`) whose desired state is not known to be on the servers. */
+  /** The pods (by UID) and Services (by `namespace/name`) that may still have to be written to the servers. */
   readonly #pendingPods = new Set<string>()
   readonly #pendingServices = new Set<string>()
   /** Undefined without zone-aware routing. */
@@ -60,7 +60,7 @@ export class PodRegistrationReconciler {
   #permissions: LoginPermissions | undefined
   #readMs: number | undefined
   #isPlanned = false
-  /** Why the records could not be read; they are read again in the next run. */
+  /** The error from reading the KubernetesService records. If set, the next run retries the read. */
   #recordsError: unknown
 
   constructor(
@@ -138,7 +138,7 @@ export class PodRegistrationReconciler {
     await this.#read(client)
     this.#plan()
     try {
-      // Pods come first, because a record may refer to their named ports.
+      // Write the pods first, because a KubernetesService record may refer to their named ports.
       const refused = await this.#writePods(client)
       if (this.#recordsError !== undefined) throw this.#recordsError
       await this.#writeRecords(client)

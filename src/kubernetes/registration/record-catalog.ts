@@ -24,7 +24,10 @@ interface Change {
 interface Run {
   readonly pending: Set<string>
   readonly rejections: RejectedWrite<string>[]
-  /** The limit error of each namespace that is full. New records in such a namespace fail without another request. */
+  /**
+   * The servers' error for each namespace that has reached its record limit. New records in such a namespace fail
+   * without another request.
+   */
   readonly full: Map<string, unknown>
 }
 
@@ -44,7 +47,7 @@ const textOf = (records: readonly KubernetesService[]): string =>
 export class ServiceRecordSync {
   /** The stored records, by the Service's `namespace/name`. Undefined while the records are not known. */
   #stored: Map<string, readonly KubernetesService[]> | undefined
-  /** The Services whose last write has no known result, with the IDs that the servers may have. */
+  /** For each Service whose last write may or may not have succeeded, the record IDs that may exist on the servers. */
   readonly #uncertain = new Map<string, readonly string[]>()
 
   /** False until the records have been read, and while the servers are too old to support records. */

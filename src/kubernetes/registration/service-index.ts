@@ -16,7 +16,7 @@ import {
 /** A Service that selects a pod. */
 export interface PodServiceMatch {
   readonly service: TrimmedKubeService
-  /** Set if the Service has no selector, and this EndpointSlice lists the pod. */
+  /** For a Service without a selector, the EndpointSlice that lists the pod. */
   readonly listed?: { readonly slice: EndpointSlice; readonly isReady: boolean }
 }
 
@@ -38,7 +38,10 @@ export const endpointAddressKeys = ({ metadata, endpoints }: EndpointSlice): rea
 
 const ageOf = ({ service: { metadata } }: PodServiceMatch): string => `${metadata.creationTimestamp} ${metadata.name}`
 
-/** The values of some labels, as one key. Label names and values contain no spaces, and a missing label is `?`. */
+/**
+ * Joins the values of the given labels into a map key, with `?` for a missing label. The separator is a space, which
+ * labels cannot contain.
+ */
 const valuesOf = (names: readonly string[], labels: Readonly<Record<string, string>> = {}): string =>
   names.map((name) => (Object.hasOwn(labels, name) ? labels[name] : '?')).join(' ')
 

@@ -19,7 +19,7 @@ const PROTOCOLS: ReadonlyMap<string, string> = new Map([
   ['kubernetes.io/ws', 'http'],
 ])
 
-/** A port of a Service, as one pod serves it. */
+/** Maps a Service port to its target port on one pod. */
 export interface PortMapping {
   /** The port that clients dial. */
   readonly port: number
@@ -64,7 +64,8 @@ export function mapServicePorts(selection: PodServiceMatch, pod?: MeshPod): read
     .map((spec, index) => {
       const target = targetOf(spec, selection, pod)
       return {
-        // Nothing translates the ports of a headless Service, so its clients dial the pod's port.
+        // Use the target port for a headless Service, because its clients dial the pod directly, without port
+        // translation.
         port: isHeadless(selection.service) && target > 0 ? target : spec.port,
         name: spec.name || String(spec.port),
         target,
@@ -83,8 +84,8 @@ export function withMainTargetPort(routes: readonly PortMapping[], port: number)
 }
 
 /**
- * Adds pod ports to the routes of a headless Service, whose clients can reach every port of a pod. Peers often use a
- * port that no Service lists.
+ * Adds pod ports to the port mappings of a headless Service, whose clients can reach every port of a pod. Peers often
+ * use a port that no Service lists.
  */
 export function withPodPorts(routes: readonly PortMapping[], ports: readonly number[]): readonly PortMapping[] {
   const all = [...routes]
@@ -131,9 +132,10 @@ export function mapServicePortsForFlatNaming(
   const routes = mapServicePorts(selection, pod)
   const declared = declaredContainerPorts(pod).map(({ containerPort }) => containerPort)
   const main = routes.find(({ target }) => target === defaultPort) ?? (isOwn ? routes[0] : undefined)
-  // Consul ignores `targetPort`, so manifests written for Consul may have a wrong value. `targetPort` therefore
-  // overrides the default port only if it is a declared container port, and the default port is simply the pod's first
-  // declared port.
+  // Manifests written for Consul may have a wrong `targetPort`, because Consul ignores the field. So `targetPort`
+  // overrides the default port only if both of these hold:
+  // - `targetPort` is a declared container port.
+  // - The default port is just the pod's first declared port.
   const usesDefault =
     isOwn && (main?.target === defaultPort || defaultPort !== declared[0] || !declared.includes(main?.target ?? 0))
   const ignoresTargets = usesDefault && main?.target !== defaultPort

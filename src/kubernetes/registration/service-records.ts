@@ -85,8 +85,8 @@ export function planServiceRecords(service: TrimmedKubeService, context: Service
   const flat = allFlat.filter(({ instance }) => instance.name === flatName)
   const prefersFlat = !qualifiedNames || nameMigration === 'prepare'
   const [preferred, other] = prefersFlat ? [flat, qualified] : [qualified, flat]
-  // A running pod cannot switch between flat and qualified names. If only pods with the non-preferred naming can serve
-  // the Service, assign the ClusterIP to their record.
+  // A running pod cannot switch between flat and qualified names, so a Service can have a record for each naming mode.
+  // Give the ClusterIP to the preferred mode's record, unless only the other mode's pods can serve the Service.
   const usesOther = !hasReady(preferred) && (hasReady(other) || (preferred.length === 0 && other.length > 0))
   const isFlatOwner = prefersFlat !== usesOther
 
@@ -107,7 +107,7 @@ export function planServiceRecords(service: TrimmedKubeService, context: Service
   ].filter(
     (record) =>
       checkReservedServiceName(record.Service, context.reservedNames) === undefined &&
-      // Most Services of a cluster may have nothing to do with the mesh, and need no record.
+      // Omit the record if the Service is unrelated to the mesh, which may be true of most Services in a cluster.
       (record.ClusterIPs?.length ||
         record.DialedDirectly ||
         (record.AppliesToVirtualIPs && (members.length > 0 || !hasOutside))),
@@ -151,7 +151,7 @@ const hostsOf = (members: readonly Member[]): readonly string[] =>
 
 /**
  * Returns the union of the pods' ports, sorted so that the result does not depend on the order of the pods. If the pods
- * disagree about a port, as they may during a rollout, the most common route wins.
+ * disagree about a port, as they may during a rollout, the most common mapping wins.
  */
 function mergedRoutes(members: readonly Member[]): readonly PortMapping[] {
   const counted = new Map<string, { readonly route: PortMapping; count: number }>()
@@ -203,7 +203,10 @@ function flatFields(
   return { Ports, AnyPort: main !== undefined || routes.length === 0 }
 }
 
-/** Without pods, a Service keeps the ports that it had, so that failover treats each port as before. */
+/**
+ * Returns the port mappings of a Service that has no pods. Reuses the previous record's ports, so that failover treats
+ * each port as before.
+ */
 function routesWithoutPods(service: TrimmedKubeService, before: KubernetesService | undefined): readonly PortMapping[] {
   const routes = distinct(mapServicePorts({ service }))
   const known = before?.Ports ?? []

@@ -1,6 +1,6 @@
 /**
  * The fields of pods, Services, EndpointSlices and ServiceAccounts that registration reads. The informers keep only
- * these fields, because a stored pod has about 10 kB and tenants decide how many objects there are.
+ * these fields, to save memory: a full pod object takes about 10 kB, and tenants can create any number of objects.
  */
 import type { KubeObject, KubeResourceType, ObjectMeta } from '../api/kube-api.ts'
 import { isPodReady, type Service } from '../api/resources.ts'
@@ -11,9 +11,9 @@ export const ENDPOINT_SLICES: KubeResourceType = {
   ...{ group: 'discovery.k8s.io', version: 'v1' },
   ...{ plural: 'endpointslices', kind: 'EndpointSlice', namespaced: true },
 }
-/** The label that names an EndpointSlice's Service. */
+/** The EndpointSlice label that holds the name of the slice's Service. */
 export const SERVICE_NAME_LABEL = 'kubernetes.io/service-name'
-/** The init container's flag that names the servers of the pod's Helm release. */
+/** The init container's flag for the server address, which identifies the pod's Helm release. */
 export const SERVER_ADDRESS_FLAG = '-http-addr='
 const CONSUL_PREFIX = 'consul.hashicorp.com/'
 
@@ -54,7 +54,7 @@ export interface EndpointSlice extends KubeObject {
   readonly endpoints?:
     | readonly {
         readonly addresses: readonly string[]
-        /** An endpoint without `ready` counts as ready. */
+        /** If `ready` is unset, the endpoint is treated as ready. */
         readonly conditions?: { readonly ready?: boolean }
         readonly targetRef?: { readonly name?: string }
       }[]
