@@ -13,7 +13,7 @@ import { datacenterFilePaths } from './datacenter-files.ts'
 import { localError } from './errors.ts'
 import type { DatacenterPlan } from './plan.ts'
 
-/** The process that uses a token. The owner also determines the token's file name, `<owner>.token`. */
+/** Identifies the process that uses a token, and determines the token's file name, `<owner>.token`. */
 export type TokenOwner = 'bootstrap' | 'replication' | 'mesh-gateway' | 'demo-service' | 'dns'
 type MadeOwner = Exclude<TokenOwner, 'bootstrap'>
 

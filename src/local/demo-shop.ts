@@ -15,7 +15,10 @@ import type { DatacenterPlan, LocalFederationPlan } from './plan.ts'
 const LOOPBACK = '127.0.0.1'
 const POLL_MS = 250
 
-/** The shop's services, with their simulated latency and error rate. `datacenter` indexes `LocalFederationPlan.datacenters`. */
+/**
+ * The shop's services, with their simulated latency and error rate. `datacenter` indexes
+ * `LocalFederationPlan.datacenters`.
+ */
 const SERVICES = {
   'shop-web': { datacenter: 0, latencyMs: 20, errorShare: 0 },
   'shop-orders': { datacenter: 0, latencyMs: 25, errorShare: 0 },

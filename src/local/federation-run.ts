@@ -73,7 +73,7 @@ export class LocalFederationRunner {
   readonly #processes: LocalProcess[] = []
   readonly #clients = new Map<string, HttpClient>()
   #managementToken: string | undefined
-  /** Processes that are restarted when they exit, instead of stopping the federation. */
+  /** Processes that are restarted when they exit. If any other process exits, the federation stops. */
   readonly #restartable = new Set<LocalProcess>()
   /** The datacenters that completed their first start in an earlier run. */
   readonly #seeded: ReadonlySet<DatacenterPlan>

@@ -1,7 +1,7 @@
 /**
  * Finds free TCP ports on loopback.
  *
- * Ports are chosen below the ephemeral range (32768 and up). Any outgoing connection on the host could take an
+ * Ports are chosen below the ephemeral range (32768 and up), because any outgoing connection on the host could take an
  * ephemeral port before the server binds it.
  */
 import { createServer, type Server } from 'node:net'
@@ -25,8 +25,8 @@ function listen(port: number): Promise<Server> {
 const close = (server: Server) => new Promise<void>((resolve) => server.close(() => resolve()))
 
 /**
- * Ports that `findFreePorts()` has already returned in this process. The servers that use these ports may not have bound
- * them yet.
+ * Ports that `findFreePorts()` has already returned in this process. The servers that use these ports may not have
+ * bound them yet.
  */
 const given = new Set<number>()
 
