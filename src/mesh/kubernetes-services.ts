@@ -8,13 +8,16 @@ import { isPortName } from './named-ports.ts'
 import { isNamespaceName } from './namespaces.ts'
 
 export const KUBERNETES_SERVICE_LIMITS = {
-  /** Puts and deletes in one request. */
+  /** Maximum number of put and delete operations in one request. */
   operations: 64,
-  /** Records in one datacenter. Kubernetes supports 10,000 Services, and a name migration needs two records for each. */
+  /**
+   * Maximum number of records per datacenter. Kubernetes supports 10,000 Services, and a name migration needs two
+   * records for each.
+   */
   records: 20_000,
-  /** Records of one Kubernetes namespace, so that one tenant cannot exhaust the datacenter's limit. */
+  /** Maximum number of records per Kubernetes namespace, so that one tenant cannot exhaust the datacenter's limit. */
   recordsPerNamespace: 5_000,
-  /** Characters in `ID` and `Service`. */
+  /** Maximum length of `ID` and `Service`. */
   nameLength: 256,
   /** Kubernetes assigns one ClusterIP per IP family. */
   clusterIps: 2,

@@ -4,7 +4,7 @@
  */
 import { type Infer, int, list, string, struct } from '#codec'
 
-/** `Proxy.Config` key with a list of PodListener. A listener replaces an exposed path on the same port. */
+/** `Proxy.Config` key with a list of PodListener. A listener overrides any `Expose.Paths` entry with the same port. */
 export const POD_LISTENERS_CONFIG_KEY = 'pod_listeners'
 
 const KINDS: readonly string[] = ['request', 'connect', 'scrape']

@@ -26,7 +26,7 @@ export const TRAFFIC_REPORTS_CONFIG_KEY = 'envoy_traffic_reports'
  */
 export const LOCAL_FALLBACK_ADDRESS_CONFIG_KEY = 'local_fallback_address'
 /**
- * `Proxy.Config` key that keeps a transparent proxy's calls to its own service out of the mesh. It is set for pods that
+ * `Proxy.Config` key that makes a transparent proxy's calls to its own service bypass the mesh. It is set for pods that
  * have an unqualified (flat) service name and excluded inbound ports, because replicas call each other on those ports
  * in plaintext.
  */

@@ -113,7 +113,10 @@ function pathMatches(http: HttpPermission, paths: Paths, grants: boolean): boole
 
 type HeaderPermission = NonNullable<HttpPermission['Header']>[number]
 
-/** A missing header matches an inverted condition, so that omitting the header does not bypass a "deny unless" rule. */
+/**
+ * Whether a header satisfies a permission's condition. A missing header matches an inverted condition, so that omitting
+ * the header does not bypass a "deny unless" rule.
+ */
 function headerMatches(condition: HeaderPermission, values: readonly string[] | undefined, grants: boolean): boolean {
   const { Invert } = condition
   if (!values || isPresenceOnly(condition)) return (values !== undefined) !== Invert

@@ -33,8 +33,8 @@ export class IntentionDecisionTable {
   readonly #byService = new Map<string, IntentionRule[]>()
   readonly #defaultAllow: boolean
   /**
-   * The sources named in intention rules, plus UNLISTED_SOURCE_PLACEHOLDER. A namespace wildcard represents the services in that
-   * namespace that have no rule of their own.
+   * The sources named in intention rules, plus UNLISTED_SOURCE_PLACEHOLDER. A namespace wildcard represents the
+   * services in that namespace that have no rule of their own.
    */
   readonly services: ReadonlySet<string>
   readonly datacenters: ReadonlySet<string>

@@ -28,7 +28,10 @@ export function headerValues(
   return key === ':method' ? [method] : key === ':path' ? [target] : headers.get(key)
 }
 
-/** Whether each value matches and the comma-joined values match too. An application may use any of these forms. */
+/**
+ * Whether every value of a repeated header matches, both individually and joined with commas. All forms are checked,
+ * because the application may read any of them.
+ */
 export function matchesAllHeaderForms(values: readonly string[], matches: (value: string) => boolean): boolean {
   return new Set(values).size <= MAX_HEADER_VALUES && [...values, values.join(',')].every(matches)
 }

@@ -3,8 +3,8 @@
  * against.
  *
  * `/public/..%2fadmin`, `//admin` and `/admin;x` differ from `/admin`, but some servers route them there. A path
- * therefore has two readings: `exact` (RFC 3986 normalization) and `generous` (as seen by a lenient server, which decodes
- * and merges as much as possible).
+ * therefore has two readings: `exact` (RFC 3986 normalization) and `generous` (as seen by a lenient server, which
+ * decodes and merges as much as possible).
  *
  * xds/resources/request-reader.ts implements the same readings in Envoy. Change both together.
  */
@@ -15,7 +15,10 @@ import type { StringMatchCondition } from './text-match.ts'
 /** Maximum number of times that a lenient server is assumed to percent-decode a path. */
 export const MAX_PERCENT_DECODE_PASSES = 3
 const UNRESERVED = /^[A-Za-z0-9._~-]$/
-/** Control characters stay encoded: `.` in a regex does not match a line break. */
+/**
+ * Only printable characters are percent-decoded. Control characters stay encoded, because `.` in a regex does not match
+ * a line break.
+ */
 const PRINTABLE = /^[ -~]$/
 /** Fast path: a path without escapes, parameters, dot segments or empty segments has only one interpretation. */
 const PLAIN = /^(?!.*\/[/.])\/[\w/.~-]*$/
@@ -39,14 +42,14 @@ export interface PathInterpretations {
  * path (`*`, `http://…`) or contains a malformed escape, `%00`, a fragment, a space or a non-ASCII character.
  *
  * Envoy normalizes a path first and forwards the result. The interpretations of the normalized path are included too,
- * so that no request is allowed that Envoy would deny.
+ * so that the built-in sidecar denies every request that Envoy denies.
  */
 export function computePathInterpretations(target: string): PathInterpretations | undefined {
   const [path = ''] = target.split('?', 1)
   if (PLAIN.test(path)) return { literal: [path], exact: [path], generous: [] }
   if (!VALID.test(path)) return undefined
   const [exact, generous] = [new Set<string>(), new Set<string>()]
-  // Envoy 1.40 treats `..;x` as a dot segment; 1.36 does not.
+  // Consider both ways to normalize `..;x`, because Envoy 1.40 treats it as a dot segment and Envoy 1.36 does not.
   const withoutDotParameters = path.replace(/([/\\](?:\.|%2e){1,2});[^/\\]*/gi, '$1')
   const forwarded = [normalizedPath(path), normalizedPath(withoutDotParameters)]
   for (const form of new Set([path, ...forwarded])) {
@@ -110,7 +113,7 @@ function conditionsOf(http: HttpPermission, grants: boolean): PathMatchers | und
   }
   const exact = condition(exactReading)
   if (/\/\/|[;\\]/.test(plain)) return { literal, exact, generous: exact }
-  // A permission that denies `/a%2F` does not affect `/a/b`.
+  // Skip the decoded match if the path contains `%2F` or `%25`, so that denying `/a%2F` does not deny `/a/b`.
   const deniesDecoded = !/%2[f5]/i.test(path) && exactReading(path) !== generousReading(path)
   return { literal, exact, generous: condition(generousReading), deniesDecoded }
 }

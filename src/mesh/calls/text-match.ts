@@ -21,7 +21,7 @@ export interface StringMatchCondition {
  */
 export function matchesStringCondition(condition: StringMatchCondition, text: string, ifTooCostly: boolean): boolean {
   const { Exact, Prefix, Suffix, Contains, Regex, IgnoreCase } = condition
-  // Envoy ignores the case of ASCII letters only.
+  // Lower-case only ASCII letters, as Envoy does.
   const folded = (either: string) => (IgnoreCase ? either.replace(/[A-Z]+/g, (upper) => upper.toLowerCase()) : either)
   const found = folded(text)
   if (Exact) return found === folded(Exact)

@@ -185,7 +185,7 @@ function failoverNames(target: DiscoveryTargetRef, policy: ResolverFailover): Di
   return datacenters.map((datacenter) => named(policy.Service, policy.ServiceSubset, datacenter, ''))
 }
 
-/** A resolver entry without any effective setting is equivalent to no entry. */
+/** Whether a service-resolver has no effective setting, and is therefore equivalent to having no resolver. */
 function isEmptyResolver(entry: ServiceResolver): boolean {
   return (
     entry.DefaultSubset === '' &&

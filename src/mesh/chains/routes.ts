@@ -108,7 +108,7 @@ function node(type: string, service: string, rest: Partial<DiscoveryGraphNode>):
   return DiscoveryGraphNode.of({ Type: type, Name: `${service}.default.default`, ...rest })
 }
 
-/** Requests that no route matches go to the service itself. */
+/** Builds the final route, which sends all unmatched requests to the service itself. */
 function catchAllRoute(service: string): ServiceRoute {
   return ServiceRoute.of({
     Match: RouteMatch.of({ HTTP: RouteHttpMatch.of({ PathPrefix: '/' }) }),

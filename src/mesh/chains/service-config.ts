@@ -83,7 +83,7 @@ function ownConfig(own: ServiceDefaults | undefined): Config {
   })
 }
 
-/** Integer fields of the config entry must still be encoded as integers once they are in the opaque map. */
+/** Converts a config entry's integer field so that it is still encoded as an integer in the opaque `Config` map. */
 const integer = (value: number | bigint | null | undefined) =>
   value === null || value === undefined ? null : BigInt(value)
 

@@ -20,8 +20,8 @@ type Route = HttpRoute | TcpRoute
 type Reference = NonNullable<Listener['TLS']['Certificates']>[number]
 
 /**
- * Binds each listener of a gateway to the routes that reference the listener, and to those of the listener's
- * certificates that exist.
+ * Binds each listener of a gateway to the routes that reference the listener, and to the listener's certificates.
+ * Missing certificates are skipped.
  */
 export function bindApiGateway(source: ConfigEntrySource, gateway: ApiGateway): BoundApiGateway {
   const routes: readonly Route[] = [...source.all('http-route'), ...source.all('tcp-route')]

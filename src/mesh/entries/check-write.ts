@@ -48,9 +48,9 @@ export function validateConfigEntryWrite(
 }
 
 /**
- * The service-defaults of several services may list the same destination address. If a downstream service may call all
- * of those services, its traffic goes to the service with the oldest entry. An older entry therefore must not add an
- * address that a newer entry already lists, because that would hijack the newer service's traffic.
+ * Detects a write that would hijack another service's destination address. Several service-defaults entries may list
+ * the same address. If a downstream service may call all of those services, its traffic goes to the service with the
+ * oldest entry. An older entry therefore must not add an address that a newer entry already lists.
  */
 function takeoverProblem(source: ConfigEntrySource, entry: ConfigEntry): string | undefined {
   if (entry.Kind !== 'service-defaults' || entry.Destination === null) return undefined
@@ -76,7 +76,7 @@ export function validateConfigEntryDelete(
   if (source.get(kind, name) !== undefined) checkChange(source, { kind, name, entry: undefined }, datacenter)
 }
 
-/** Permissive mTLS must first be enabled in the `mesh` config entry. */
+/** Rejects `MutualTLSMode=permissive` unless the `mesh` config entry allows it. */
 function checkPermissive(source: ConfigEntrySource, entry: ConfigEntry): void {
   if (entry.Kind !== 'proxy-defaults' && entry.Kind !== 'service-defaults') return
   if (entry.MutualTLSMode !== 'permissive' || source.get('mesh', 'mesh')?.AllowEnablingPermissiveMutualTLS) return

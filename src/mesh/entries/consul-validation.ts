@@ -97,7 +97,10 @@ function* destinationProblems(entry: ServiceDefaults | undefined): Generator<str
   for (const address of findDuplicates(addresses)) yield `Destination: duplicate address ${JSON.stringify(address)}`
 }
 
-/** An ingress gateway and a terminating gateway with the same name would be the same service. */
+/**
+ * Rejects an ingress gateway and a terminating gateway that share a name, because both entries would configure the same
+ * service.
+ */
 function* gatewayNameConflictProblems(
   source: ConfigEntrySource,
   kind: ConfigEntryKind,

@@ -8,9 +8,12 @@ import { checkProxyRegex, type FilterEvaluationBudget, RegexCompileError } from 
 const MAX_HEADER_BYTES = 16_384
 const MAX_HOST_CHARACTERS = 253
 const MAX_PORT = 65_535
-/** RFC 9110 §5.6.2. */
+/** An HTTP token, such as a header name (RFC 9110 §5.6.2). */
 const TOKEN = /^[!#$%&'*+\-.^_`|~0-9A-Za-z]+$/
-/** RFC 1123 does not allow underscores, but service names and real hosts contain them. */
+/**
+ * One label of a host name. Unlike RFC 1123, this allows underscores, because service names and real hosts contain
+ * them.
+ */
 const HOST_LABEL = /^[0-9A-Za-z_](?:[0-9A-Za-z_-]{0,61}[0-9A-Za-z_])?$/
 
 /**

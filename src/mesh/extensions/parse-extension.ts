@@ -49,8 +49,8 @@ export const appliesToProxyKind = (
 export function targetsOutboundListeners({ Arguments }: Parameters<typeof parseExtension>[0]): boolean {
   const problems: DecodeProblems = { unknown: [], errors: [] }
   const options = { unknownKeys: 'refuse' as const, problems }
-  // Lua's schema decodes both fields in every accepted spelling. `Listener` is invalid for the other extensions, but
-  // still shows which listeners the author meant.
+  // Use the Lua extension's schema for every extension, because it decodes both `ListenerType` and `Listener` in every
+  // accepted spelling. `Listener` is valid only for Lua, but elsewhere it still shows the author's intent.
   const { ListenerType, Listener } = LuaArguments.fromJson(Arguments ?? {}, '', options)
   return (ListenerType || Listener) === 'outbound'
 }
@@ -177,5 +177,8 @@ function* targetProblems({ Service, URI }: ExtensionTarget): Generator<string> {
   if (URI !== '' && !LOCAL_URI.test(URI)) yield `Target.URI: ${quoted(URI)} must be localhost:port or 127.0.0.1:port`
 }
 
-/** A URI must be local. A target on another host must be an upstream, so that it is reached over mTLS. */
+/**
+ * Matches the loopback URIs that an extension may call. A target on another host must be configured as an upstream, so
+ * that it is reached over mTLS.
+ */
 const LOCAL_URI = /^(https?:\/\/)?(localhost|127\.0\.0\.1|\[::1\]):\d+(\/.*)?$/

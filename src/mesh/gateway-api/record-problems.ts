@@ -7,7 +7,7 @@ import { isNamespaceName } from '../namespaces.ts'
 
 /** Limits of the Gateway API records of one datacenter. */
 export const GATEWAY_API_LIMITS = {
-  /** Puts and deletes in one request. */
+  /** Maximum number of put and delete operations in one request. */
   operations: 64,
   /** Encoded bytes of the records in one request, which must fit into one store transaction. */
   requestBytes: 768 * 1024,

@@ -117,8 +117,8 @@ export function withRouteTable(
   const ids = new Set(Table.Routes.flatMap(listBackendsAndMirrors).map(({ Upstream }) => Upstream))
   return {
     ...upstream,
-    // The built-in sidecar does not receive `Routing`. Every release of it reports unknown Config keys as unsupported,
-    // so this key makes it report that it cannot apply the routes.
+    // Add the `gateway_api_routes` key so that the built-in sidecar, which does not receive `Routing`, reports that it
+    // cannot apply the routes. Every version of that sidecar reports unknown Config keys as unsupported.
     Config: { ...upstream.Config, gateway_api_routes: [...new Set(Table.Routes.map(({ Route }) => Route))] },
     Routing: { Table, Upstreams: [...ids].flatMap((id) => built.get(id) ?? []) },
   }

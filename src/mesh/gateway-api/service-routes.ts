@@ -1,5 +1,6 @@
 /**
- * Selects the routes whose parent is a Service or ServiceImport, and applies them to the upstreams of a caller's sidecar.
+ * Selects the routes whose parent is a Service or ServiceImport, and applies them to the upstreams of a caller's
+ * sidecar.
  *
  * Applying routes changes neither an upstream's ID nor its filter chain, so route changes take effect on open
  * connections without closing them.
@@ -67,7 +68,7 @@ export interface ServicePortRouting {
   readonly parent: ServiceParentRef
   /** Undefined for a ServiceImport. */
   readonly record: KubernetesService | undefined
-  /** @param id - the ID of the resulting upstream */
+  /** Applies the port's routes to an upstream. @param id - the ID of the resulting upstream */
   apply(built: UpstreamWithClusters, id: string): UpstreamWithClusters
 }
 
@@ -141,7 +142,10 @@ type ClusterIp = ImplicitUpstreamRoute['clusterIps'][number]
 const has = (clusterIps: readonly ClusterIp[], address: string, port: number): boolean =>
   clusterIps.some((each) => each.address === address && each.port === port)
 
-/** Whether connections to a ClusterIP and port go to an implicit upstream, possibly as the main port's fallback. */
+/**
+ * Whether connections to a ClusterIP and port go to this implicit upstream, either by an exact match or through the
+ * ClusterIP's catch-all route (port 0).
+ */
 function receives(
   { clusterIps }: ImplicitUpstreamRoute,
   record: KubernetesService | undefined,

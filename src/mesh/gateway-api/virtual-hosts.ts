@@ -100,8 +100,8 @@ const matchesEverything = ({ Match: { Path, Method, Headers, Query } }: VirtualH
   Path.Type === 'prefix' && Path.Value === '/' && Method === '' && !Headers?.length && !Query?.length
 
 /**
- * Each listener lists the hostnames of the port's other listeners in order to return 421 for them. Above this many
- * listeners, `*` replaces the list, so unknown hosts get 421 too.
+ * A listener returns 421 (Misdirected Request) for the hostnames of the other listeners on its port. If the port has
+ * more listeners than this, `*` is used instead of listing those hostnames, so unknown hosts get 421 too.
  */
 const MAX_LISTED_LISTENERS = 64
 

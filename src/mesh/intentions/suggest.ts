@@ -133,14 +133,17 @@ class Policy {
     return [...this.#intentions.values()].flat().sort(compareIntentionPrecedence)
   }
 
-  /** Returns the intentions for this caller's name and this destination, whatever their source datacenter. */
+  /** Returns the intentions that match the call's source and destination names, ignoring the source datacenter. */
   matching({ caller, destination }: ServiceCall): Intention[] {
     return matchingIntentionPatterns(destination)
       .flatMap((name) => this.#intentions.get(name) ?? [])
       .filter(({ SourceName }) => intentionPatternCovers(SourceName, caller.name))
   }
 
-  /** A datacenter that did not respond is assumed to have the local datacenter's default. */
+  /**
+   * Whether the default policy allows the call. A datacenter that did not respond is assumed to have the local
+   * datacenter's default.
+   */
   allowsByDefault({ datacenter }: ServiceCall): boolean {
     const known =
       this.#datacenters.find(({ Datacenter }) => Datacenter === datacenter) ??
@@ -171,7 +174,7 @@ function differsElsewhere(call: ServiceCall, current: Intention | undefined, pol
   return [...datacenters].some((datacenter) => {
     const { intention, allowed } = policy.now(call, datacenter)
     if (intention === current) return false
-    // Permissions that were written for one datacenter must not replace the decision for the others.
+    // L7 permissions written for callers in one datacenter must not be extended to callers in other datacenters.
     return permissionsOf(current).length > 0 || !allowed || permissionsOf(intention).length > 0
   })
 }
@@ -191,8 +194,8 @@ function sourceFor(call: ServiceCall, current: Intention | undefined, policy: Po
   const { name: Name, datacenter } = call.caller
   const permissions = permissionsOf(current)
   if (current !== undefined && !allowsAll(current)) {
-    // Requests that match no L7 permission rely on the default policy, so they will need a catch-all permission. A
-    // service that is only dialed needs none, because the requests are routed elsewhere.
+    // Requests that match no L7 permission rely on the default policy, so they will need a catch-all permission. No
+    // catch-all is needed for a service that the application dials but whose requests are routed elsewhere.
     const needsDefault = permissions.length > 0 && !permissions.some(matchesAnyRequest) && policy.allowsByDefault(call)
     if (!needsDefault || call.reason === 'dialed') return undefined
   }
@@ -269,8 +272,8 @@ export function suggestIntentions(inputs: IntentionSuggestionInputs): IntentionS
     if (source === undefined) continue
     suggested.push({ source, call })
     if (policy.overridesDefaultDeny(intention)) widened.push(call)
-    // Report calls that gain or lose a JWT requirement. For a service that is only dialed, a gain is harmless because
-    // the call is routed elsewhere, but a loss would expose that service.
+    // Report calls that gain or lose a JWT requirement. If the application dials a service but the call is routed
+    // elsewhere, a new requirement on that service is harmless. Losing one would still expose the service.
     const gained = call.reason !== 'dialed' && policy.entries.get(foldCase(call.destination))?.JWT
     if (gained || intention?.JWT) jwtChanges.push(call)
   }

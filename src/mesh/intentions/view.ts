@@ -92,8 +92,8 @@ export function matchIntentions(source: ConfigEntrySource, { by, name }: Intenti
 }
 
 /**
- * Service names are case-insensitive in the catalog, so a deny intention must apply however the source's name is
- * capitalized.
+ * Whether an intention applies to a source service. Ignores case, like the catalog, so that different capitalization
+ * cannot bypass a deny intention.
  */
 function isOfSource({ SourceName, SourcePeer }: Intention, source: string): boolean {
   return SourcePeer === '' && intentionPatternCovers(SourceName, source)
@@ -105,7 +105,7 @@ export interface IntentionSource {
   readonly datacenter: string
 }
 
-/** Whether a source in an entry names exactly this service and datacenter. Names are case-insensitive. */
+/** Whether an intention source refers to exactly this service and datacenter. Names are case-insensitive. */
 export function isSameIntentionSource(
   { Name, Datacenter, Peer }: SourceIntention,
   { name, datacenter }: IntentionSource,
@@ -155,7 +155,7 @@ export function pickHighestPrecedenceRule<T extends RulePrecedenceFields>(fittin
       rule.SourceDatacenter === first.SourceDatacenter &&
       breadthOf(rule) === breadthOf(first),
   )
-  // A rule with L7 permissions has an empty action.
+  // Prefer a deny, then a rule with L7 permissions (whose action is empty).
   return equals.find(({ Action }) => Action === 'deny') ?? equals.find(({ Action }) => Action === '') ?? first
 }
 
@@ -214,7 +214,8 @@ export function allowedDestinationPredicate(
       one && intentionPatternCovers(one.Name, question.source) ? [intentionOf(entry, one)] : [],
     )
   const byName = new Map(entries.all('service-intentions').map((entry) => [foldCase(entry.Name), ofSource(entry)]))
-  // The most specific destination that has an intention for the source decides, so each entry is evaluated on its own.
+  // Evaluate each config entry separately. Among the entries that match the source, the entry with the most specific
+  // destination wins.
   const decisions = new Map<string, boolean>()
   for (const [name, intentions] of byName) {
     const { allowed, intention } = evaluateIntentions(intentions, question)

@@ -16,25 +16,25 @@ export const CLUSTER_SET_DOMAIN = 'clusterset.local'
 
 /** The limits on the exports of one datacenter. */
 export const SERVICE_EXPORT_LIMITS = {
-  /** Puts and deletes in one request. */
+  /** Maximum number of put and delete operations in one request. */
   operations: 64,
-  /** Encoded size of the puts of one request. */
+  /** Maximum encoded size of the exports written in one request. */
   requestBytes: 256 * 1024,
   exports: 2_000,
   exportsPerNamespace: 500,
   ports: 100,
-  /** Groups of endpoints with the same IP family and ports. */
+  /** Maximum number of slices per export. A slice is a group of endpoints with the same IP family and ports. */
   slices: 8,
-  /** Endpoints of one export. An EndpointSlice holds up to 1,000. */
+  /** Maximum number of endpoints per export. For comparison, an EndpointSlice holds up to 1,000. */
   endpoints: 500,
-  /** Characters in the keys and values of one export's labels and annotations. */
+  /** Maximum total length of the keys and values of one export's labels and annotations. */
   metadataCharacters: 8_192,
-  /** Encoded size of one export. */
+  /** Maximum encoded size of one export. */
   bytes: 128 * 1024,
-  /** Encoded size of all exports. The controller reads them all after each change. */
+  /** Maximum encoded size of all exports. Limited because the controller reads them all after each change. */
   totalBytes: 4 * 1024 * 1024,
   bytesPerNamespace: 1024 * 1024,
-  /** Encoded size of the exports in a federation state. */
+  /** Maximum encoded size of the exports that are shared with other datacenters through the federation state. */
   sharedBytes: 384 * 1024,
 } as const
 

@@ -52,7 +52,7 @@ export function resolveListenerBindings(source: ConfigEntrySource, entry: ApiGat
   })
 }
 
-/** If two routes match a request equally well, the older route wins. */
+/** Sorts routes oldest first, so that the older route wins if two routes match a request equally well. */
 const byAge = (a: HttpRoute | TcpRoute, b: HttpRoute | TcpRoute) =>
   Number(a.CreateIndex) - Number(b.CreateIndex) || (a.Name < b.Name ? -1 : 1)
 
@@ -174,7 +174,10 @@ function hostsOf(gateway: string, { listener, http }: BoundListener): readonly R
   })
 }
 
-/** Listeners that share a port serve all of their certificates; the client's SNI selects the certificate. */
+/**
+ * Merges the TLS settings of listeners that share a port. The port serves all of their certificates, selected by the
+ * client's SNI.
+ */
 function tlsOf(together: readonly BoundListener[]): IngressTls {
   const all = together.map(({ listener }) => listener.TLS)
   return {

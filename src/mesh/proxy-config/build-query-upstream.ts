@@ -42,9 +42,9 @@ export function buildPreparedQueryUpstream(
   const Name = preparedQuerySni(trustDomain, name, datacenter)
   const Protocol = readOpaqueString(config ?? {}, 'protocol') || 'tcp'
   const ConnectTimeoutMs = readOpaqueNumber(config ?? {}, 'connect_timeout_ms') || CONNECT_TIMEOUT_MS
-  // The query may have failed over to another datacenter.
+  // Prefer the result's datacenter, because the prepared query may have failed over.
   const where = found?.Datacenter || datacenter
-  // All endpoints count as healthy: the query has already filtered by health, and may be configured to ignore a failing
+  // Treat all endpoints as healthy: the query has already filtered by health, and may be configured to ignore a failing
   // check. The endpoints are sorted because the query shuffles its results.
   const Endpoints = instancesToEndpoints(found?.Nodes ?? [], where === here ? 'plain' : 'wan', false)
     .map((each) => ({ ...each, Healthy: true }))

@@ -78,7 +78,8 @@ export function sidecarClusters({
 }
 
 /**
- * Builds the frozen proxy config without its clusters, which change whenever an instance is added or removed.
+ * Builds the frozen proxy config except for its clusters. The clusters are built separately, because they change
+ * whenever an instance is added or removed.
  *
  * @throws HanseError RULESET_INCOMPLETE if the registration is not a sidecar
  */
@@ -135,7 +136,9 @@ export function meshTlsParams(mesh: MeshConfigEntry | undefined, direction: 'Inc
   return { MinVersion: TLSMinVersion, MaxVersion: TLSMaxVersion, CipherSuites: CipherSuites ?? [] }
 }
 
-/** An extension with an unknown proxy type counts as a sidecar extension, so that the invalid type is reported. */
+/**
+ * Whether an extension applies to sidecars. Also true for an unknown proxy type, so that the invalid type is reported.
+ */
 const isForSidecars = (extension: EnvoyExtension): boolean =>
   !GATEWAYS.some((kind) => appliesToProxyKind(extension, kind))
 const GATEWAYS = ['api-gateway', 'terminating-gateway']

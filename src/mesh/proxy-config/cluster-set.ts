@@ -94,7 +94,7 @@ export function compileServiceImportChain(
   const candidates = exporters.map(({ Protocol: protocol, Default: isMain }) =>
     compile(source, { protocol, isMain, hasAffinity }),
   )
-  // If the exporters disagree on the protocol, only TCP works with all of them.
+  // If the exporting datacenters disagree on the protocol, fall back to TCP, which works with all of them.
   const agreed = candidates.every(({ Protocol }) => Protocol === candidates[0]!.Protocol) ? candidates[0] : undefined
   const base = agreed ?? compile(source, { protocol: 'tcp', isMain: false, hasAffinity })
   const [key, node] = Object.entries(base.Nodes!).find(([, each]) => each?.Resolver)!
@@ -146,7 +146,7 @@ function exporterTarget(
   }
 }
 
-/** Hides every setting that sends a service's traffic somewhere else. */
+/** Returns a view of the config entries without the settings that reroute traffic, such as splits and redirects. */
 function withoutRerouting(source: ConfigEntrySource): ConfigEntrySource {
   const get: ConfigEntrySource['get'] = (kind, name) => {
     if (kind === 'service-router' || kind === 'service-splitter') return undefined

@@ -67,8 +67,8 @@ function clusterOf(
   const ClusterSet = getClusterSetLbPolicy(node)
   if (ClusterSet) {
     const Targets = targets.map((target) => {
-      // Disable locality priorities when calls are balanced across exporters. Otherwise Envoy would give each priority
-      // level of an exporter that exporter's full share of the calls.
+      // Disable locality priorities when calls are balanced across the datacenters that export a service. With
+      // priorities, each priority level within a datacenter would get that whole datacenter's share of the calls.
       const own = ClusterSet === 'balanced' && targets.length > 1 ? { ...target, PrioritizeByLocality: null } : target
       const resolved = resolveTarget(`exporter_${clusterName(chain, target)}`, own, trustDomain, sources)
       return { ...resolved, ConnectTimeoutMs, Endpoints: resolved.Endpoints.filter(({ Healthy }) => Healthy) }
@@ -98,7 +98,8 @@ function resolveTarget(
     TargetID: target.ID,
     Datacenter: target.Datacenter,
     SNI: target.SNI,
-    // An external service is reached through a terminating gateway, which presents a certificate for that service.
+    // Expect the service's SPIFFE ID even for an external service, because its terminating gateway presents a
+    // certificate for that service.
     SpiffeIDs: target.Peer === '' ? [serviceSpiffeId(trustDomain, target.Datacenter, target.Service)] : [],
     Gateway: effectiveMeshGatewayMode(target, sources.datacenter),
     Endpoints: target.Peer === '' ? buildTargetEndpoints(target, sources) : [],

@@ -104,13 +104,16 @@ export interface IngressCertificate {
 /** A virtual host: its domains and the upstream that receives their requests. */
 export interface IngressVirtualHost {
   readonly Name: string
-  /** Listed with and without the port. A leading or trailing `*` is a wildcard. */
+  /** The host names to match, each listed with and without the port. A leading or trailing `*` is a wildcard. */
   readonly Domains: readonly string[]
   /** The `ID` of an upstream; empty if all requests are rejected. */
   readonly Upstream: string
   readonly RequestHeaders: HeaderModifiers | null
   readonly ResponseHeaders: HeaderModifiers | null
-  /** The routes of a gateway with a KubernetesGateway record, in match order. They replace `Upstream`. */
+  /**
+   * The routes in match order, used instead of `Upstream`. Set only for a gateway that is configured from a
+   * KubernetesGateway record.
+   */
   readonly Routes?: readonly VirtualHostRoute[]
   /** Whether the domains belong to another listener on the port, so that their requests get status 421. */
   readonly IsMisdirected?: boolean

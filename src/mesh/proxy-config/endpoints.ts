@@ -50,7 +50,7 @@ type AddressKind = 'plain' | 'placed' | 'lan' | 'wan'
  * among thousands.
  */
 function endpointCache(side: AddressKind, onlyPassing: boolean): ChunkedListMemo<CheckServiceNode, ResolvedEndpoint> {
-  /** Null for an instance without a usable address. */
+  /** The cached endpoint of each instance; null if the instance has no usable address. */
   const known = new WeakMap<CheckServiceNode, ResolvedEndpoint | null>()
   return new ChunkedListMemo((instances) =>
     instances.flatMap((instance) => {
@@ -136,7 +136,10 @@ export interface InstanceAddresses {
  * The key of the tagged address in which instances declare the service-wide address, such as a Kubernetes ClusterIP.
  */
 const SHARED_TAG = 'virtual'
-/** Tagged addresses in the other IP family of a dual-stack cluster: the Service's second ClusterIP, and the pod's second IP. */
+/**
+ * Tagged addresses in the other IP family of a dual-stack cluster: the Service's second ClusterIP, and the pod's second
+ * IP.
+ */
 const DUAL_STACK_TAGS = { virtual: 'dual_stack_virtual', instance: 'dual_stack' } as const
 
 /** A target for all instances of a service in a datacenter, regardless of its discovery chain. */
@@ -153,7 +156,7 @@ export function dialableServiceAddresses(
   sources: EndpointSources,
 ): InstanceAddresses {
   const instances = datacenter === sources.datacenter ? sources.instances(allInstancesTarget(name, datacenter)) : []
-  // A terminating gateway's address is shared by many services.
+  // Exclude terminating gateways, because a gateway's address is shared by many services.
   const inMesh = instances.filter(({ Service }) => Service?.Kind !== 'terminating-gateway')
   return {
     shared: distinctIps(

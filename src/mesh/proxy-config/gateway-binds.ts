@@ -40,8 +40,8 @@ export function gatewayBindAddresses(
       : []),
     ...named(config['envoy_gateway_bind_addresses']),
   ]
-  // A listener cannot bind to a host name or to port 0, and one such listener would make Envoy reject the other
-  // listeners too.
+  // Drop host names and port 0. A listener cannot bind to either, and one invalid listener makes Envoy reject all
+  // listeners.
   const possible = all.filter(({ Address, Port }) => isIP(Address) !== 0 && Port > 0)
   const isAt = (one: GatewayBindAddress) => (other: GatewayBindAddress) =>
     one.Address === other.Address && one.Port === other.Port

@@ -99,7 +99,7 @@ const restricts = (intention: Intention | undefined): boolean =>
 
 const effectOf = ({ Action, Permissions, JWT }: Intention) => ({ Action, Permissions, JWT })
 
-/** The intentions of one destination, indexed so that a decision does not read them all. */
+/** The intentions of one destination, indexed by source for fast lookup. */
 class BySource {
   readonly #intentions: Map<string, Intention[]>
 

@@ -88,8 +88,8 @@ export function buildImplicitUpstreamRoutes(called: ImplicitUpstream, here: stri
 }
 
 /**
- * Returns one route for each TCP port of a ServiceImport. There is no fallback, and `called.Datacenter` is empty because
- * an import belongs to no single datacenter.
+ * Returns one route for each TCP port of a ServiceImport. There is no fallback, and `called.Datacenter` is empty
+ * because an import belongs to no single datacenter.
  */
 export function buildServiceImportRoutes(imported: ClusterSetService): readonly ImplicitUpstreamRoute[] {
   const { Service, Address, Ports } = imported

@@ -1,7 +1,8 @@
 /**
  * The ports that a sidecar serves, and the SNIs that select them. Envoy and the built-in sidecar use the same rules.
  *
- * An SNI has the form of sniForEndpointSelector(). Subsets are chosen by the caller, so the sidecar accepts any subset name.
+ * See sniForEndpointSelector() for the SNI format. Subsets are chosen by the caller, so the sidecar accepts any subset
+ * name.
  */
 import { serviceSni } from '../names.ts'
 import type { InboundService, SidecarConfig } from './types.ts'
@@ -40,7 +41,7 @@ export function inboundPorts(service: InboundService): readonly InboundPort[] {
   const main = { service, port: LocalApp.Port, protocol: Protocol, isUntimed: Untimed, isMain: true, names: [] }
   const all: (InboundPort & { names: string[] })[] = hasMain ? [main] : []
   for (const { Name, Port: port, Protocol: declared, Untimed: isUntimed } of Ports) {
-    // Servers of earlier Hanse versions send no protocol for a named port.
+    // Infer the protocol if it is missing, because servers of earlier Hanse versions send none for a named port.
     const protocol = declared || (port === LocalApp.Port ? Protocol : 'tcp')
     const known = all.find((each) => each.port === port && each.protocol === protocol)
     if (known) known.names.push(Name)
@@ -59,8 +60,9 @@ const quoted = (text: string) => text.toLowerCase().replace(/[.*+?^${}()|[\]\\]/
 export function buildInboundSniRules(proxyConfig: SidecarConfig, ports: readonly InboundPort[]): readonly SniRule[] {
   const { TrustDomain, Datacenter: datacenter, Public } = proxyConfig
   const instancesOf = ({ Service: service, Public: { Host } }: InboundService) => {
-    // A shared listener accepts only this pod's host name. A caller with stale endpoints may reach the wrong pod, and
-    // cannot detect that itself because all replicas have the same certificate identity.
+    // On a multi-service (`Shared`) listener, reject an SNI that contains another pod's host name. A caller with stale
+    // endpoints may reach the wrong pod, and cannot detect that itself because all replicas have the same certificate
+    // identity.
     const host = Public.Shared ? quoted(Host) : LABEL
     const narrowed = host === '' ? LABEL : `${LABEL}|${host}\\.pod`
     return `(?:(?:${narrowed})\\.)?${quoted(serviceSni(TrustDomain, { service, datacenter, subset: '' }))}`

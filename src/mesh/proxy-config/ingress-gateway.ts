@@ -62,7 +62,7 @@ export function planIngressGateway(inputs: IngressGatewayPlanInputs): IngressPla
 }
 
 /**
- * Returns a listener's services. A service that the listener does not name gets the settings of the wildcard (`*`)
+ * Returns a listener's services. A service that is not listed explicitly gets the settings of the wildcard (`*`)
  * service.
  */
 function servicesOf(
@@ -79,7 +79,10 @@ function servicesOf(
 const domainsFor = (name: string, { Hosts }: Service, port: number) =>
   virtualHostDomains(Hosts?.length ? Hosts : defaultHosts(name), port)
 
-/** A service in a namespace is also served under its namespaced DNS name, such as `api.ingress.shop.ns.consul`. */
+/**
+ * Returns a service's default hosts. A service with a namespace-qualified name is also served under its namespaced DNS
+ * name, such as `api.ingress.shop.ns.consul`.
+ */
 function defaultHosts(service: string): readonly string[] {
   const { namespace, name } = splitQualifiedName(service)
   return [`${service}.ingress.*`, ...(name === service ? [] : [`${name}.ingress.${namespace}.ns.*`])]

@@ -47,9 +47,9 @@ function namespaceRegex(source: string): string | undefined {
 
 function principal(trustDomain: string, { SourceName, SourceDatacenter }: Intention): string {
   const source = SourceName === '*' ? ANY_NAME : (namespaceRegex(SourceName) ?? escaped(SourceName))
-  // A certificate may spell the same datacenter in a different case.
+  // Match the datacenter case-insensitively, because a certificate may capitalize its name differently.
   const datacenter = SourceDatacenter === '' ? ANY_NAME : `(?i:${escaped(SourceDatacenter)})`
-  // The dots in the trust domain are not escaped, as in the regexes that Consul sends to Envoy.
+  // Leave the dots in the trust domain unescaped, as Consul does in the regexes that it sends to Envoy.
   return `^spiffe://${trustDomain}/ns/default/dc/${datacenter}/svc/${source}$`
 }
 

@@ -20,7 +20,7 @@ const isTrustedDatacenter = (policy: ProxyIssuerPolicy, datacenter: string): boo
   !policy.RevokedDatacenters.includes(datacenter.toLowerCase()) &&
   (!policy.Enforced || policy.Issuers.some(({ Datacenter }) => Datacenter === datacenter.toLowerCase()))
 
-// The results are memoized, because the xDS server recognizes the unchanged parts of a config by their identity.
+// The results are memoized, because the xDS server recognizes the unchanged parts of a config by object identity.
 const withRules = new ObjectIdentityMemo<unknown>()
 const services = new ObjectIdentityMemo<readonly InboundService[]>()
 const clusterLists = new ObjectIdentityMemo<readonly ResolvedCluster[]>()

@@ -15,9 +15,8 @@ export function podHostName({ Service }: CheckServiceNode): string {
 }
 
 /**
- * Returns the instances whose pod host name is `host`, marked healthy even if they are not ready. If any of them is
- * ready, only the ready instances are returned, because a deleted pod may still be registered alongside its
- * replacement.
+ * Returns the ready instances whose pod host name is `host`. If none is ready, returns the unready instances, marked as
+ * healthy. Ready instances are preferred because a deleted pod may still be registered alongside its replacement.
  */
 export function selectInstancesByPodHostName(
   instances: readonly CheckServiceNode[],

@@ -113,8 +113,8 @@ function declaredProtocol(port: ServicePort | undefined): string {
 }
 
 /**
- * A port without a protocol takes the L7 protocol of another name for the same application port. Both names then apply
- * the same request rules and rate limits.
+ * Returns a named port's protocol. If it declares none, it inherits the L7 protocol of another named port with the same
+ * port number, so that the same request rules and rate limits apply under both names.
  */
 function protocolOf(port: ServicePort, all: readonly ServicePort[]): Pick<NamedPort, 'Protocol' | 'Untimed'> {
   const alias = all.find((each) => each.Port === port.Port && isL7Protocol(each.Protocol))
@@ -122,7 +122,10 @@ function protocolOf(port: ServicePort, all: readonly ServicePort[]): Pick<NamedP
   return { Protocol, Untimed: isL7Protocol(Protocol) }
 }
 
-/** Per-path limits come first, so that the instance-wide limit covers the remaining requests. */
+/**
+ * Returns the rate limits in match order. Per-path limits come first, so that the instance-wide limit covers the
+ * remaining requests.
+ */
 function rateLimits({ defaults }: UpstreamContext): RateLimit[] {
   const { Routes, ...others } = defaults.RateLimits.InstanceLevel
   const all = [...(Routes ?? []), { ...others, PathExact: '', PathPrefix: '', PathRegex: '' }]
@@ -138,7 +141,7 @@ function localApp({ Proxy: sidecar }: NodeService, config: Config): LocalApp {
   const fallback = readOpaqueString(sidecar.Config ?? {}, LOCAL_FALLBACK_ADDRESS_CONFIG_KEY)
   return {
     Address,
-    // Envoy would reject the whole cluster for an address that is not an IP address.
+    // Ignore a fallback that is not a plain IP address, because it would make Envoy reject the whole cluster.
     FallbackAddress: isIP(fallback) === 0 || fallback.includes('%') || fallback === Address ? '' : fallback,
     Port: sidecar.LocalServicePort,
     SocketPath: sidecar.LocalServiceSocketPath,

@@ -3,8 +3,9 @@
  * addresses route to terminating gateways.
  *
  * Each address has one destination, however the address is spelled. Virtual IPs assigned by this datacenter or by an
- * operator come first, then the ClusterIPs of Kubernetes Services, so that a service cannot hijack the traffic of another
- * service by claiming that service's address. If two services claim the same address, the older service keeps it.
+ * operator have the highest precedence, followed by the ClusterIPs of Kubernetes Services, so that a service cannot
+ * hijack the traffic of another service by claiming that service's address. If two services claim the same address, the
+ * older service keeps it.
  */
 import { canonicalHost, foldCase, ObjectIdentityMemo } from '#base'
 import type { ImplicitUpstream } from '#codec'
@@ -89,7 +90,8 @@ export function buildTransparentProxyRules(
   return {
     Port: own.OutboundListenerPort || context.defaults.TransparentProxy.OutboundListenerPort || OUTBOUND_PORT_DEFAULT,
     MeshOnly: meshOnly,
-    // Always route by port in a pod. Switching to port routing later would drain the pod's connections.
+    // A pod's sidecar routes by destination port from the start, because enabling that later would drain the pod's
+    // connections.
     RoutesPorts: isPod(context) || pairs.some(({ route, called }) => route.clusterSet || called.Kubernetes?.length),
     ...meshRules(context, inputs.routes, pairs.filter(isInMesh), meshOnly),
     Destinations: destinationsOf(context, pairs),
@@ -119,7 +121,7 @@ export const transparentProxyRulesCacheKey = ({ routes, upstreams }: Transparent
     ]
   })
 
-/** Memoized, because the key is computed for all upstreams whenever one endpoint changes. */
+/** Memoizes contentOf(), because the cache key is recomputed for all upstreams whenever one endpoint changes. */
 const contents = new ObjectIdentityMemo<string>()
 const contentOf = (value: object): string => contents.get([value], () => JSON.stringify(value))
 

@@ -27,7 +27,7 @@ export interface SidecarConfig {
   readonly Leaf: ProxyLeafCertificate
   /** All trusted CA roots, as PEM. */
   readonly Roots: readonly string[]
-  /** Null until the federation restricts issuers (issuer-policy.ts). */
+  /** The CAs whose certificates the proxy accepts; null until the federation restricts them (issuer-policy.ts). */
   readonly IssuerPolicy: ProxyIssuerPolicy | null
   /** Mesh TLS parameters for incoming and outgoing connections. */
   readonly TLS: { readonly Incoming: MeshTlsParams; readonly Outgoing: MeshTlsParams }
@@ -336,7 +336,10 @@ export interface WeightedCluster {
  */
 export type ClusterSetLbPolicy = 'balanced' | 'local-first' | 'sticky'
 
-/** A primary target and its failover targets, or the exporters of a ServiceImport. */
+/**
+ * An upstream cluster: a primary target and its failover targets. For a ServiceImport, it has one target per exporting
+ * datacenter instead.
+ */
 export interface ResolvedCluster {
   readonly Name: string
   readonly ConnectTimeoutMs: number

@@ -86,7 +86,7 @@ export function* findJwtProviderProblems(entry: JwtProvider): ValidationProblems
   yield* yieldFirstFieldProblem('CacheConfig.Size', findUint32Problem(entry.CacheConfig?.Size ?? 0))
 }
 
-/** Envoy skips unusable keys, and rejects a key set that has no usable key. */
+/** Checks that a JWKS has at least one usable key. Envoy skips unusable keys, but rejects the set if none remains. */
 function keySetProblem(base64: string): string | undefined {
   try {
     const { keys }: { keys?: unknown } = JSON.parse(Buffer.from(base64, 'base64').toString('utf8'))
@@ -132,7 +132,10 @@ function isUsableJwk(jwk: unknown): boolean {
   }
 }
 
-/** Envoy's parser is stricter than `URL`, which repairs extra slashes, spaces and empty ports. */
+/**
+ * Matches the HTTP URIs that Envoy accepts. JavaScript's `URL` is too lenient for this check: it repairs extra slashes,
+ * spaces and empty ports.
+ */
 const HTTP_URI = /^https?:\/\/(?:[\w.~%:!$&'()*+,;=-]+@)?(?:[\w.-]+|\[[\da-f:.]+\])(?::\d+)?(?:[/?][!-~]*)?$/i
 
 function uriProblem(uri: string): string | undefined {

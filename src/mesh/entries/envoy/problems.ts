@@ -2,8 +2,8 @@
  * Finds values in a config entry that Envoy would reject (NACK). Envoy accepts or rejects a listener or route
  * configuration as a whole, so one invalid value would block updates for every service that shares that resource.
  *
- * Earlier Hanse versions stored such entries, so only client writes are validated (new-problems.ts). Entries that are
- * loaded, restored from a snapshot or replicated are not.
+ * Earlier Hanse versions stored such entries, so only client writes are validated (new-problems.ts). Loading, snapshot
+ * restore and replication skip this validation.
  */
 import type { ConfigEntry } from '#codec'
 import {

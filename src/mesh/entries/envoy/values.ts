@@ -141,8 +141,8 @@ export function* validateRequestAndResponseHeaders(
 const UNKNOWN_TO_ENVOY = /^ECDHE-.*-AES(128-SHA256|256-SHA384)$/
 
 /**
- * Checks a list of cipher suites. With Consul's names, Envoy must support at least one suite, and the rest are ignored.
- * With OpenSSL names, the list is passed on unchanged, so Envoy must support every suite.
+ * Checks a list of cipher suites. If the list uses Consul's cipher suite names, Envoy must support at least one suite,
+ * and the rest are ignored. With OpenSSL names, the list is passed on unchanged, so Envoy must support every suite.
  */
 export function findCipherSuitesProblem(suites: readonly string[] | null): string | undefined {
   const supported = new Set(Object.values(CIPHER_SUITES).filter((name) => !UNKNOWN_TO_ENVOY.test(name)))
