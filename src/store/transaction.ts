@@ -1,13 +1,16 @@
 /**
  * Transaction limits and validation, applied before queueing so that every engine rejects the same transactions.
  *
- * Source: etcd's `--max-request-bytes` (1.5 MiB, part of which is reserved for framing). The number of keys is limited
- * so that one transaction cannot block the others for long.
+ * The size limit derives from etcd's `--max-request-bytes` (1.5 MiB, part of which is reserved for framing). The number
+ * of keys is limited so that one transaction cannot block the others for long.
  */
 import type { KeyValueRecord, Transaction } from './engine.ts'
 import { storeError } from './errors.ts'
 
-/** Maximum keys written by one transaction, and separately the maximum keys compared. */
+/**
+ * Maximum number of keys that one transaction may write. The same limit applies separately to the keys that it
+ * compares.
+ */
 export const MAX_TRANSACTION_KEYS = 1024
 /** Maximum total size of one transaction's keys and values. */
 export const MAX_TRANSACTION_BYTES = 1_048_576

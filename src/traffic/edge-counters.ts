@@ -24,13 +24,13 @@ export const CALLER_COUNTER_FIELDS = [
 ] as const
 /** The counter fields that the destination service's proxy reports. */
 export const CALLEE_COUNTER_FIELDS = ['DeniedAtCallee', 'DeniedRequests'] as const
-/** The names of all counter fields of an `TrafficEdgeCounters`, in the order in which they are packed. */
+/** The names of all counter fields of a `TrafficEdgeCounters`, in the order in which they are packed. */
 export const COUNTER_FIELDS = [...CALLER_COUNTER_FIELDS, ...CALLEE_COUNTER_FIELDS] as const
 
-/** The numeric counter fields of an `TrafficEdgeCounters`, as a mutable record. */
+/** The numeric counter fields of a `TrafficEdgeCounters`, as a mutable record. */
 export type CounterValues = { -readonly [Name in (typeof COUNTER_FIELDS)[number]]: TrafficEdgeCounters[Name] }
 
-/** The position of each count in `Tally.counts`. */
+/** The index of each counter in `TrafficAccumulator.counts`. */
 export const COUNTER_INDEX_BY_FIELD = Object.fromEntries(
   COUNTER_FIELDS.map((name, at) => [name, at]),
 ) as Readonly<CounterValues>
@@ -49,7 +49,10 @@ export class TrafficAccumulator {
     return this.latency.count === 0 && this.counts.every((count) => count === 0)
   }
 
-  /** Encodes the tally in three parts: a bit mask of the non-zero counters, their values, and the latency histogram. */
+  /**
+   * Encodes this accumulator in three parts: a bit mask of the non-zero counters, their values, and the latency
+   * histogram.
+   */
   pack(packer: VarintWriter): void {
     const { counts } = this
     let mask = 0
@@ -60,8 +63,8 @@ export class TrafficAccumulator {
   }
 
   /**
-   * Decodes a packed tally up to the byte offset `end`, and adds it to this tally. `OpenConnections` is a gauge, so it
-   * is replaced instead of added; tallies must therefore be unpacked in time order.
+   * Decodes a packed record up to the byte offset `end`, and adds its counters to this accumulator. `OpenConnections`
+   * is a gauge, so it is replaced instead of added; records must therefore be unpacked in time order.
    */
   unpack(unpacker: VarintReader, end: number): void {
     const { counts } = this

@@ -1,5 +1,5 @@
 /**
- * Stores the last hour of traffic counters (tallies), packed into one byte array per time slot.
+ * Stores the last hour of traffic counters, packed into one byte array per time slot.
  *
  * A row is one time series, such as the traffic between two services. A slot contains one record for each row that had
  * traffic, sorted by row ID. Each record consists of the difference from the previous row ID, a length and a packed
@@ -21,8 +21,8 @@ export interface HistoryRowRegistry<R extends HistoryRow> {
   /** Returns all rows that have records, sorted by ID. */
   all(): Iterable<R>
   /**
-   * Called when a row's records grow or shrink by `bytes`. A row's changes add up to 0 exactly when it has no records
-   * left.
+   * Called when a row's records grow or shrink by `bytes`. The sum of all `bytes` reported for a row is 0 exactly when
+   * the row has no records left.
    */
   resized(row: R, bytes: number): void
 }
@@ -104,7 +104,7 @@ export class TrafficHistory<R extends HistoryRow> {
     this.#rows = rows
   }
 
-  /** Adds a tally to the current second. */
+  /** Adds counters to a row's data for the current second. */
   add(row: R, tally: TrafficAccumulator): void {
     const start = this.#log.length
     tally.pack(this.#log)
@@ -148,7 +148,7 @@ export class TrafficHistory<R extends HistoryRow> {
     const [rows, ends] = [this.#loggedRows, this.#loggedEnds]
     const writer = new SlotWriter()
     const log = new VarintReader(this.#log.bytes)
-    // The sort is stable, so each row's tallies stay in order.
+    // The sort is stable, so each row's entries stay in arrival order.
     const order = Array.from({ length: this.#logged }, (_, at) => at).sort((a, b) => rows[a]!.id - rows[b]!.id)
     for (let next = 0; next < order.length; ) {
       const row = rows[order[next]!]!
@@ -193,7 +193,8 @@ export class TrafficHistory<R extends HistoryRow> {
    *
    * @param bounds - the ascending boundaries of the steps
    * @param rows - the rows to read, sorted by ID
-   * @returns each row and step with traffic; the tally object is reused, so it is valid only until the next iteration
+   * @returns the totals of each row and step that had traffic; the accumulator is reused, so it is valid only until the
+   *   next iteration
    */
   *read(bounds: readonly number[], rows: Iterable<R>): Generator<[row: R, step: number, tally: TrafficAccumulator]> {
     const slots = this.#tiers.toReversed().flat()

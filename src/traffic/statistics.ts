@@ -1,5 +1,5 @@
 /**
- * Merges the traffic counters (tallies) from several servers and datacenters, and computes the statistics that users
+ * Merges the traffic counters from several servers and datacenters, and computes the statistics that users
  * see: request rates, success rates and latency percentiles.
  */
 import type { TrafficEdgeCounters, TrafficStats } from '#codec'
@@ -75,8 +75,8 @@ export function sanitizeDatacenterCounters(
 /**
  * Computes the combined statistics of one or more edges (source and destination pairs) for one time interval.
  *
- * @param edges - must come from `mergeEdgeCounters`. Both proxies can report the same denial, and it is counted once only if
- *   both reports are in the same record.
+ * @param edges - must come from `mergeEdgeCounters`. Both proxies can report the same denial, and it is counted once
+ *   only if both reports are in the same record.
  */
 export function computeTrafficStats(edges: Iterable<TrafficEdgeCounters>, durationMs: number): TrafficStats {
   const sum = {

@@ -41,12 +41,14 @@ export interface ReportingProxyIdentity {
   readonly proxy: string
 }
 
-/** Builds the key that identifies a proxy instance (`ReportingProxyIdentity.proxy`). The node name is case-insensitive. */
+/**
+ * Builds the key that identifies a proxy instance (`ReportingProxyIdentity.proxy`). The node name is case-insensitive.
+ */
 export const proxyInstanceKey = (node: string, serviceId: string): string => `${node.toLowerCase()}/${serviceId}`
 
 /**
  * Receives the traffic samples collected from proxies. A sample that is invalid or exceeds a limit is dropped and
- * counted, without an exception.
+ * counted, and nothing is thrown.
  */
 export interface TrafficSink {
   /**
@@ -92,7 +94,7 @@ export const TRAFFIC_LIMITS: TrafficLimits = {
 export interface TrafficStoreOptions {
   readonly datacenter: string
   readonly wallMs: () => number
-  /** Called for each dropped sample, for a metric. */
+  /** Called for each dropped sample, so that a metric can count the drops. */
   readonly onDropped?: (reason: 'invalid' | 'limit') => void
   /**
    * Called when the store starts tracking a service, so that the store's owner can start calling `expire()`
@@ -144,7 +146,7 @@ interface Proxy {
    */
   readonly openEdges: Edge[]
   readonly openCounts: number[]
-  /** How many entries the latest report has written. */
+  /** The number of entries in `openEdges` and `openCounts` that belong to the latest report. */
   openLength: number
 }
 
@@ -218,9 +220,9 @@ export class TrafficStore implements TrafficSink {
   }
 
   /**
-   * Returns this server's partial result for a traffic query. Pass the results of all servers to `mergeEdgeCounters`. Even
-   * one server's result needs merging, because an edge appears twice if both its source and its destination report to
-   * this server.
+   * Returns this server's partial result for a traffic query. Pass the results of all servers to `mergeEdgeCounters`.
+   * Even one server's result needs merging, because an edge appears twice if both its source and its destination report
+   * to this server.
    *
    * @param bounds - the boundaries of the time intervals, from `alignQueryWindow` or `chartStepBoundaries`
    * @param limit - the maximum number of records to return; `isTruncated` is set if there are more, or if the store

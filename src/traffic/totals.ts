@@ -78,7 +78,8 @@ export interface SeriesLimits {
    */
   readonly deniedSeries: QuotaLimits
   /**
-   * The quota for overflow series. Each aggregates the callers of one destination that did not get their own series.
+   * The quota for overflow series. Each overflow series belongs to one destination, and aggregates all callers that
+   * have no dedicated series.
    */
   readonly destinationSeries: QuotaLimits
 }

@@ -45,7 +45,7 @@ export class TroubleshootClient {
     this.#isAnonymous = isNobody
   }
 
-  /** @throws ACL_NOT_FOUND for an unknown token */
+  /** Creates a client that queries with the user's token. Throws ACL_NOT_FOUND if the token is unknown. */
   static async for(
     endpoints: RpcEndpoints,
     caller: CallOptions,

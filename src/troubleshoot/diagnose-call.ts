@@ -25,7 +25,7 @@ export interface CallDiagnosis {
   readonly Destination: string
   /** The source service's datacenter. */
   readonly Datacenter: string
-  /** `unknown`: nothing visible is broken, but not everything could be checked. */
+  /** The overall result. `unknown` means that no broken hop was found, but some hops could not be checked. */
   readonly Verdict: 'works' | 'broken' | 'unknown'
   /** A one-sentence summary. */
   readonly Text: string
@@ -183,8 +183,8 @@ function describeTarget({ target: { Service, ServiceSubset, Datacenter } }: Targ
 }
 
 /**
- * Diagnoses one Envoy cluster. Checks the target that receives the traffic: the first, in failover order, with a
- * healthy instance.
+ * Diagnoses one Envoy cluster. Checks the target that receives the traffic, which is the first target in failover order
+ * that has a healthy instance.
  */
 function clusterHops(facts: CallFacts, { targets }: ClusterFacts): readonly HopDiagnosis[] {
   const [first] = targets

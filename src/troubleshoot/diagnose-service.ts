@@ -45,7 +45,7 @@ export function diagnoseRegistration(service: ServiceFacts): readonly HopDiagnos
   return [registered, brokenHop('sidecar', text, registerRemedy(name, datacenter))]
 }
 
-/** Returns the hop for a query that failed. */
+/** Returns the diagnosis of a hop whose data could not be fetched. */
 export function diagnoseFailedQuery(
   name: HopDiagnosis['Name'],
   what: string,

@@ -17,13 +17,13 @@ import type { PortRoutes, RouteMatchResult } from './routes/route-facts.ts'
 export type FetchResult<T> =
   | {
       readonly value: T
-      /** Whether ACLs may have filtered the result, so that missing items may still exist. */
+      /** Whether ACLs may have filtered the result, in which case an item that is not listed may still exist. */
       readonly isPartial: boolean
     }
   | {
       /** The query's error. */
       readonly error: Error
-      /** Whether the datacenter is unknown. */
+      /** Whether the query failed because the datacenter is unknown. */
       readonly isUnknownDatacenter: boolean
     }
 
@@ -50,7 +50,7 @@ export interface CallDiagnosisQuery {
   readonly request: MatchableRequest
 }
 
-/** A service in one datacenter. */
+/** The data that was fetched about one service in one datacenter. */
 export interface ServiceFacts {
   readonly name: string
   readonly datacenter: string
@@ -84,7 +84,7 @@ export interface ClusterFacts {
   readonly targets: readonly TargetFacts[]
 }
 
-/** All facts about a call. */
+/** All data that was fetched to diagnose a service-to-service call. */
 export interface CallFacts {
   readonly question: CallDiagnosisQuery
   readonly nowMs: number

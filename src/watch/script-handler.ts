@@ -19,7 +19,7 @@ export interface ScriptIo {
   readonly env: Readonly<Record<string, string | undefined>>
   readonly stdout: Writable
   readonly stderr: Writable
-  /** Terminates the handler process. */
+  /** Aborting this signal terminates the handler process. */
   readonly signal: AbortSignal
 }
 

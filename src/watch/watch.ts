@@ -71,7 +71,7 @@ function newEventsFilter(key: string | undefined): (response: JsonValue) => Json
   return (response) => {
     const entries = Array.isArray(response) ? response : []
     const before = known
-    // A restarted agent lists no events. Keep remembering the events that were already handled.
+    // Do not let an empty list clear the set of handled events, because the list is also empty after an agent restart.
     if (before === undefined || entries.length > 0) known = new Set(entries.map(nameOf))
     if (before === undefined) return []
     const news = entries.filter((entry) => !before.has(nameOf(entry)))

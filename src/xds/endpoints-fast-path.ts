@@ -51,7 +51,10 @@ export function tryEndpointsOnlyUpdate(
 /** Whether the inputs of outlier detection are unchanged, memoized by the old and the new version of a cluster. */
 const sameOutlierInputs = new ObjectIdentityMemo<boolean>()
 
-/** Outlier detection is part of the cluster, and depends on how many endpoints are healthy. */
+/**
+ * Whether an endpoint change leaves outlier detection unchanged. That setting is part of the CDS resource, but depends
+ * on how many endpoints are healthy.
+ */
 function hasSameOutlierDetection(proxyConfig: SidecarConfig, old: ResolvedCluster, now: ResolvedCluster): boolean {
   if (
     sameOutlierInputs.get([old, now], () => isDeepStrictEqual(outlierDetectionInputs(old), outlierDetectionInputs(now)))
@@ -65,7 +68,7 @@ function hasSameOutlierDetection(proxyConfig: SidecarConfig, old: ResolvedCluste
 
 type Replacements = readonly (readonly [from: LoadAssignment, to: LoadAssignment])[]
 
-/** Memoized by the old and the new version of a cluster, which many proxies share. */
+/** The EDS resources to replace, memoized by the old and the new version of a cluster, which many proxies share. */
 const replacements = new ObjectIdentityMemo<Replacements | undefined>()
 
 function replacementsOf(old: ResolvedCluster, now: ResolvedCluster): Replacements | undefined {
@@ -74,7 +77,8 @@ function replacementsOf(old: ResolvedCluster, now: ResolvedCluster): Replacement
     Targets.map(({ Endpoints: _, Tiers: _tiers, ...target }) => target),
   ]
   const [from, to] = [clusterEndpoints(old), clusterEndpoints(now)]
-  // Endpoints that Envoy resolves by DNS are inlined in the cluster.
+  // The fast path requires EDS for every target. Endpoints that Envoy resolves by DNS are inlined in the cluster
+  // instead.
   const usesEds = from.length === old.Targets.length && to.length === from.length
   if (!usesEds || !isDeepStrictEqual(withoutEndpoints(old), withoutEndpoints(now))) return undefined
   return from.map((each, index) => [each, to[index]!] as const)

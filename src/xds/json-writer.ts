@@ -41,13 +41,13 @@ const SCALARS: Readonly<Partial<Record<ScalarType, readonly [type: WireType, wri
 }
 
 const ANY = 'google.protobuf.Any'
-/** The well-known types have special JSON forms. */
+/** Whether a message is one of protobuf's well-known types, which have special JSON forms. */
 const isSpecial = ({ typeName }: DescMessage) => typeName.startsWith('google.protobuf.')
 
 /** Encodes messages whose types are in a registry. */
 export class JsonToProtobufEncoder {
   readonly #registry: Registry
-  /** By message type, then by JSON field name. */
+  /** The function that encodes each field, by message type and then by JSON field name. */
   readonly #writes = new Map<DescMessage, ReadonlyMap<string, (writer: BinaryWriter, value: unknown) => boolean>>()
 
   constructor(registry: Registry) {
@@ -84,7 +84,7 @@ export class JsonToProtobufEncoder {
     return writes
   }
 
-  /** Returns undefined for a field that the library must encode. */
+  /** Returns the function that encodes a field, or undefined if the protobuf library must encode the field. */
   #field(type: DescMessage, field: DescField): ((writer: BinaryWriter, value: unknown) => boolean) | undefined {
     const [wireType, write] = this.#value(field) ?? []
     if (wireType === undefined || !write) return undefined

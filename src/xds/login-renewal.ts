@@ -1,7 +1,7 @@
 /**
  * Logs a pod in again when the ACL token in its Envoy's bootstrap is lost: the token was deleted or has expired, or the
- * servers' data was restored or lost. Envoy's bootstrap cannot change while it runs, so the stream is served with the
- * new token, which never leaves the server.
+ * servers' data was restored or lost. Envoy's bootstrap cannot change while it runs, so the server uses the new token
+ * on the stream's behalf and never sends it to Envoy.
  */
 import { createHash } from 'node:crypto'
 import { TOKEN_RENEWAL_META_KEY } from '#acl'

@@ -88,7 +88,7 @@ export class EnvoyMessageCodec {
    *
    * @param path - the field names from the root to the field
    * @param value - undefined removes the field
-   * @throws XDS_MESSAGE_INVALID if the path names no field, or passes through a list, a map or an Any
+   * @throws XDS_MESSAGE_INVALID if the path matches no field, or passes through a list, a map or an Any
    */
   patched<N extends EnvoyMessageName>(
     name: N,

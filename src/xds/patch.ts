@@ -9,7 +9,7 @@ const ANY = 'google.protobuf.Any'
 /**
  * Sets or removes the field at a path, creating intermediate messages as needed.
  *
- * @throws Error if the path names no field, or passes through a list, a map or an Any
+ * @throws Error if the path matches no field, or passes through a list, a map or an Any
  */
 export function patchMessageField(
   message: ReflectMessage,

@@ -20,7 +20,7 @@ interface AccessProps {
 
 const NAMES = Object.keys(ACL_KINDS) as readonly AclKindName[]
 
-/** The kind of ACL record (tokens, policies or roles) that a URL segment names; defaults to tokens. */
+/** Parses a URL segment as a kind of ACL record (tokens, policies or roles); defaults to tokens. */
 export function parseAclKind(name: string): AclKindName {
   return NAMES.find((each) => each === name) ?? 'tokens'
 }

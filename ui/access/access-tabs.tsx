@@ -5,7 +5,7 @@
 import { pageUrl } from '../parts/router.ts'
 import { ACL_KINDS } from './access.ts'
 
-/** @param props.current - the active tab's URL segment */
+/** Shows the tabs of the ACL pages. `current` is the active tab's URL segment */
 export function AclTabs({ datacenter, current }: { readonly datacenter: string; readonly current: string }) {
   const titles = [...Object.entries(ACL_KINDS).map(([name, { title }]) => [name, title] as const), AUTH_METHODS]
   return (

@@ -113,7 +113,10 @@ export function AuthMethodEditor({ datacenter, method, isNew }: EditorProps) {
   )
 }
 
-/** @throws Error with the position of a JSON syntax error in the configuration */
+/**
+ * Builds the request body for an auth method. If its configuration is not valid JSON, throws an Error with the position
+ * of the syntax error.
+ */
 function bodyOf({ config, ...fields }: AuthMethodDraft): object {
   const Config: unknown = JSON.parse(config)
   return { ...fields, Config }

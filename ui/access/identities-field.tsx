@@ -12,7 +12,7 @@ import type { AclIdentities } from './access.ts'
 const SERVICE = 'service'
 const NODE = 'node'
 
-/** An identity of any kind. */
+/** A service identity, node identity or templated policy. */
 interface Identity {
   /** SERVICE, NODE or the name of a template. */
   readonly kind: string

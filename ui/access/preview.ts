@@ -26,7 +26,7 @@ export interface AccessCheck {
   readonly Segment: string
 }
 
-/** The server's evaluation of a record. */
+/** The permissions that a token, policy or role would grant, as evaluated by the server. */
 export interface AclPreview {
   readonly rules: readonly AclRule[]
   readonly byDefault: string

@@ -57,7 +57,8 @@ export function parseConfigEntry(text: string): Pick<ConfigEntry, 'Kind' | 'Name
 }
 
 /**
- * Returns an entry's ModifyIndex in the primary, where writes go. A replica has a different index.
+ * Returns an entry's ModifyIndex in the primary datacenter, which handles all writes. The replicated entry in a
+ * secondary datacenter has a different index.
  *
  * @returns undefined if the entry has changed or been deleted since it was displayed
  */

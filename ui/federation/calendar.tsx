@@ -71,7 +71,7 @@ function dateOf(days: number): string {
   return Number.isFinite(days) ? `until ${date.format(Date.now() + days * DAY_MS)}` : 'after that'
 }
 
-/** @param props.certificates - sorted by expiry, earliest first */
+/** Lists certificates grouped by kind. `certificates` must be sorted by expiry, earliest first */
 function Groups({ certificates }: { readonly certificates: readonly Listed[] }) {
   const groups = Map.groupBy(certificates, ({ Kind, State }) => `${Kind} ${State}`)
   return (

@@ -41,7 +41,7 @@ interface RowProps {
 
 function Row({ view: { from: name, live }, views, hasOthers }: RowProps) {
   const status = findDatacenterStatus(name, views)
-  // Only secondaries replicate, and only from the primary.
+  // At most one entry has a replication status, because a secondary replicates only from the primary.
   const copied = live.value?.Datacenters.find(({ Replication }) => Replication !== null)
   return (
     <tr>

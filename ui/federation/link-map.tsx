@@ -88,7 +88,7 @@ function useWidth(element: RefObject<Element>): number {
   return width
 }
 
-/** The link's tooltip, since there is no room for labels where lines cross. */
+/** Returns a link's tooltip text. Tooltips are needed because a map with crossing lines has no room for labels. */
 function tooltipOf({ directions, rttMs: tookMs }: DatacenterLink): string {
   const lines = directions.map(
     ({ from, to, words, calls }) =>
@@ -97,7 +97,7 @@ function tooltipOf({ directions, rttMs: tookMs }: DatacenterLink): string {
   return [...lines, ...(tookMs === undefined ? [] : [`round trip ${formatMilliseconds(tookMs)}`])].join('\n')
 }
 
-/** Line width on a log scale: one more pixel per tenfold throughput above 1 kB/s. */
+/** Line width on a log scale: one more pixel for each tenfold increase in throughput above 1 kB/s. */
 const widthOf = (rate: number) => 1.5 + Math.min(5, Math.max(0, Math.log10(Math.max(rate, 1)) - 3))
 
 function Line({ link, halves }: { readonly link: DatacenterLink; readonly halves: LinkSvgPaths }) {

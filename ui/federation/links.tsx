@@ -94,7 +94,7 @@ function DatacenterFilter({ names, value, onChoose }: DatacenterFilterProps) {
   )
 }
 
-/** @param props.end - the datacenter that the list is filtered by, if any */
+/** Shows one link in the list. `end` is the datacenter that the list is filtered by, if any */
 function Row({ link, end }: { readonly link: DatacenterLink; readonly end: string | undefined }) {
   const { directions, health, rttMs: tookMs } = link
   const names = directions.map(({ from }) => from).filter((name) => name !== end)

@@ -1,6 +1,6 @@
 /**
- * The table of member datacenters, showing how each joined and its certificates. Also shows which of the federation's
- * security features ("protections") are in effect.
+ * The table of member datacenters, with each datacenter's join method and certificates. Also shows which of the
+ * federation's security features ("protections") are in effect.
  */
 import { type Health, HealthIcon } from '../parts/health.tsx'
 import { RelativeTime } from '../parts/parts.tsx'

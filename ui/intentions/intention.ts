@@ -1,5 +1,5 @@
 /**
- * The editable form of an intention, and helpers to read and write it.
+ * The draft type that the intention editor uses, and helpers to read and write intentions.
  */
 import { pageUrl } from '../parts/router.ts'
 import { apiObjectExists, apiPath, apiRequest, withQueryParams } from '../server/request.ts'

@@ -23,7 +23,7 @@ interface KeysProps {
 /** Routes to a folder, the key editor or the creation form. */
 export function KvPage({ datacenter, names }: KeysProps) {
   const key = names.join('/')
-  // A URL segment can itself contain slashes.
+  // Split the joined path instead of using `names`, because a URL segment can itself contain slashes.
   const last = key.slice(key.lastIndexOf('/') + 1)
   const before = key.slice(0, -last.length - 1)
   if (last === 'create') {

@@ -117,7 +117,7 @@ function Summary({ datacenter, value, checks }: SummaryProps) {
 }
 
 /**
- * Marks the node as a server or as the leader.
+ * Shows a badge that identifies the node as a server or as the leader.
  * @param props.address - the server's "ip:port"
  */
 function ServerBadge({ datacenter, address }: { readonly datacenter: string; readonly address: string }) {

@@ -39,7 +39,7 @@ export interface CodeFieldProps extends CodeBlockProps {
   readonly placeholder?: string
   /** An error reported by the server, with its line. Takes precedence over client-side errors. */
   readonly problem?: LineError | undefined
-  /** The server's rejection message. If the message names a field, that field's line is marked. */
+  /** The server's rejection message. If the message mentions a field, that field's line is marked. */
   readonly rejection?: string
   readonly isReadOnly?: boolean
   /** Extra content, rendered on the same line as the label, at the end. */

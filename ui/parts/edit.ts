@@ -11,7 +11,7 @@ interface EditOptions<R, D> {
   readonly record: R
   /** Extracts the editable fields. Equivalent records must give equal drafts. */
   readonly draftOf: (record: R) => D
-  /** The record's API path in the datacenter that owns it. */
+  /** The record's API path in the datacenter that handles writes to the record. */
   readonly path: string
 }
 

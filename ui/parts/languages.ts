@@ -84,8 +84,9 @@ function bracketProblem(text: string): LineError | undefined {
 }
 
 /**
- * Finds the line in a JSON or YAML text that a server error such as "Sources[0].Type must be set" refers to. That is
- * the line of the named field or, if the field is absent, of its nearest parent. Returns 0 if the error names no field.
+ * Given a server error such as "Sources[0].Type must be set", finds the matching line in a JSON or YAML text. That is
+ * the line of the named field or, if the field is absent, of its nearest parent. Returns 0 if the error mentions no
+ * field.
  */
 export function lineOfRejectedField(rejection: string, text: string): number {
   const lineCounter = new LineCounter()

@@ -122,7 +122,7 @@ function Failure({ error, needs }: { readonly error: { status: number; message: 
   )
 }
 
-/** Names the missing permission and offers to log in. */
+/** Shows which permission is missing, and offers to log in. */
 function NotPermitted({ needs, message }: { readonly needs: string; readonly message?: string }) {
   // The server's error for an expired or deleted token.
   const isGone = message?.includes('ACL not found') === true

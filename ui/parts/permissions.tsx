@@ -1,6 +1,6 @@
 /**
  * Checks the user's ACL permissions up front, before they fill in a form. Until the server responds, the action is
- * assumed to be allowed, since the server enforces it anyway.
+ * assumed to be allowed, since the server enforces ACLs anyway.
  */
 import { useEffect, useRef, useState } from 'preact/hooks'
 import { serverInfo } from '../server/facts.ts'
@@ -48,7 +48,7 @@ export function usePermission({ datacenter, right, on = '' }: PermissionCheck): 
   return isAllowed
 }
 
-/** A banner that names the permission needed to edit the page's object. */
+/** A banner that shows which permission is needed to edit the page's object. */
 export function MissingPermissionBanner({ right, on = '' }: Omit<PermissionCheck, 'datacenter'>) {
   return (
     <p class="banner">

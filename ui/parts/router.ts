@@ -30,7 +30,7 @@ const PAGE_ALIASES: ReadonlyMap<string, PageName> = new Map([
 /** The current route. */
 export interface UiRoute {
   readonly datacenter: string
-  /** The page segment of the URL, which may not be one of PAGES. */
+  /** The page segment of the URL, which is not necessarily one of PAGES. */
   readonly page: string
   /** The decoded URL segments after the page, e.g. `[service]` or `[service, "instances", node, id]`. */
   readonly names: readonly string[]

@@ -52,7 +52,7 @@ class Resource {
   use(): () => void {
     if (this.#users++ === 0 && !this.#isWatched) {
       this.#isWatched = true
-      // The resource may have been evicted between a component's render and its subscription.
+      // Put the resource back in the cache if it was evicted between a component's render and its subscription.
       if (!resources.has(this.#key)) resources.set(this.#key, this)
       this.#stop = new AbortController()
       void this.#watch(this.#stop.signal)
@@ -103,7 +103,7 @@ class Resource {
     return GAP_MS + (Array.isArray(value) ? value.length * GAP_PER_ENTRY_MS : 0)
   }
 
-  /** @returns the index for the next blocking query; 0 if the resource has none */
+  /** Fetches the resource once. Returns the index for the next blocking query, or 0 if the response has no index. */
   async #fetch(index: number, stop: AbortSignal): Promise<number> {
     const isWait = index > 0
     if (!isWait) await acquirePollSlot()
@@ -204,7 +204,7 @@ function pause(ms: number, ended: AbortSignal): Promise<void> {
   return new Promise((resolve) => {
     const end = () => {
       clearTimeout(timer)
-      // Remove the listener: the signal lives as long as the page, and pauses are frequent.
+      // Remove the listener, or every pause would leak one on a signal that lives as long as the page.
       ended.removeEventListener('abort', end)
       resolve()
     }

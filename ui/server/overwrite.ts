@@ -20,7 +20,7 @@ export class EditConflictError extends Error {
 
 /** An update of one record. */
 export interface CasUpdate<R, D> {
-  /** The record's API path in the datacenter that owns it. */
+  /** The record's API path in the datacenter that handles writes to the record. */
   readonly path: string
   /** Extracts the fields to compare, without the server-set indexes. */
   readonly draftOf: (record: R) => D

@@ -125,7 +125,7 @@ export interface ServiceInstance {
   readonly Checks: readonly HealthCheck[]
 }
 
-/** A proxy that is connected to a server for its configuration. */
+/** A proxy that is connected to a server to receive its configuration. */
 export interface ConnectedProxy {
   readonly ID: string
   readonly Node: string

@@ -11,7 +11,7 @@ import { RequestError, withQueryParams } from './request.ts'
  */
 export interface TrafficStats {
   readonly Requests: number
-  /** Requests that got a 5xx response, a gRPC server error or no response, or timed out. */
+  /** The number of requests that failed: a 5xx response, a gRPC server error, a timeout, or no response. */
   readonly Errors: number
   /** Requests, or TCP connections, that an intention denied. They are not errors. */
   readonly Denied: number

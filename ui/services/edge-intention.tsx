@@ -58,7 +58,7 @@ export function EdgeIntentionDialog({
     isSameName(intention.DestinationName, destination)
   const exact = isExact ? intention : undefined
   const isPlain = managed === undefined && (exact === undefined || verdict !== 'per request')
-  // Freeze the intention as it was when the dialog opened, so that the fields do not change under the user.
+  // Freeze the intention as it was when the dialog opened, so that the fields do not change while the user edits them.
   const [opened] = useState(exact)
   const [isForAll, setForAll] = useState(false)
   const hasOwn = Boolean(opened?.SourceDatacenter)
@@ -129,7 +129,9 @@ function Callers({ pair: { source, sourceDatacenter }, isForAll, onChange }: Cal
   )
 }
 
-/** Describes the scope of the change. Intentions never specify the destination's datacenter. */
+/**
+ * Describes which calls the intention will affect. An intention always applies to the destination in every datacenter.
+ */
 function reachOf({ source, sourceDatacenter, destination }: ServicePair, isForAll: boolean): string {
   const callers = isForAll ? `every datacenter without a more specific intention` : `${sourceDatacenter} only`
   return `This applies to ${source} in ${callers}, wherever ${destination} runs.`

@@ -70,7 +70,7 @@ export function InstancePage({ datacenter, service, node, id, tab }: InstancePro
   )
 }
 
-/** Quotes a string for a filter expression. Backquotes need no escaping. */
+/** Quotes a string for a filter expression. Prefers backquotes, because the text between them needs no escaping. */
 function quoted(text: string): string {
   return text.includes('`') ? JSON.stringify(text) : `\`${text}\``
 }

@@ -53,7 +53,7 @@ export function ExternalSourceBadge({
   )
 }
 
-/** Marks a service that is called through sidecars. */
+/** The badge for a service that is called through sidecars. */
 export function InMeshBadge({ hasWords = false }: { readonly hasWords?: boolean }) {
   return (
     <span class="icon" title="In the mesh: has a sidecar proxy">

@@ -177,7 +177,7 @@ function calleesOf(calls: ServiceSummary['Calls'], from: string): readonly Servi
   return calls.map(({ Name, Datacenter }) => ({ name: Name, datacenter: Datacenter || from }))
 }
 
-/** A card's height and the pitch between cards, in pixels; they must match the style sheet. */
+/** A card's height and the distance between the tops of adjacent cards, in pixels; they must match the style sheet. */
 const [CARD_PX, PITCH_PX] = [60, 72]
 /**
  * `GAP_PX` is the gap between columns. `LEVEL_PX` is the horizontal part of a line next to a card, which holds the

@@ -1,5 +1,6 @@
 /**
- * The rows of the Traffic page: one `ServicePairTraffic` for each pair of caller and callee, and the filters for those rows.
+ * The rows of the Traffic page: one `ServicePairTraffic` for each pair of caller and callee, and the filters for those
+ * rows.
  */
 import { DEFAULT_NAMESPACE, type NamespaceLookup, serviceLabel } from '../intentions/namespaces.ts'
 import { trafficHealth } from '../parts/traffic-figures.ts'

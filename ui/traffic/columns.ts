@@ -9,8 +9,8 @@ export interface LayoutEdge {
 }
 
 /**
- * How many columns the graph may exceed `maxColumns` by, so that its calls run from left to right. That layout is
- * easier to read, even if it needs some scrolling.
+ * The number of columns beyond `maxColumns` that the graph may use to keep its calls running from left to right. That
+ * layout is easier to read, even if it needs some scrolling.
  */
 const EXTRA_COLUMNS = 2
 

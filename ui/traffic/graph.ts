@@ -83,8 +83,9 @@ export function buildTrafficGraph(
     )
     .slice(0, isOverview ? MAX_OVERVIEW_EDGES : MAX_EDGES)
   const linked = new Set(kept.flatMap(({ from, to }) => [from, to]))
-  // Also draw a namespace node that has no edges if its services call each other. If the graph shows only namespaces,
-  // draw such nodes even without internal calls, so that the user can click through to their services.
+  // If a namespace's services call each other, draw the namespace's node even if it has no edges. If the graph shows
+  // only namespaces, also draw unconnected nodes that have no internal calls, so that the user can click through to
+  // their services.
   const alone = nodes
     .filter((node) => node.isGroup && !linked.has(node))
     .filter(({ received }) => isOverview || received.some(({ from, to }) => from.groupKey === to.groupKey))

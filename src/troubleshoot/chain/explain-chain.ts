@@ -71,7 +71,7 @@ class Explanation {
     return everyone?.Protocol || everyone?.Config?.['protocol'] ? 'proxy-defaults/global' : ''
   }
 
-  /** @param service - the service name before any redirects */
+  /** Explains the chain node `key` and its descendants. `service` is the service name before any redirects. */
   #visit(service: string, key: string, depth: number): void {
     const node = this.#facts.chain.Nodes?.[key]
     if (!node) return

@@ -1,5 +1,5 @@
 /**
- * Fetches the discovery chain that a source service gets, and the config entries that the chain is compiled from.
+ * Fetches the discovery chain for a source service's upstream, and the config entries that the chain is compiled from.
  */
 import { foldCase } from '#base'
 import {
@@ -43,7 +43,7 @@ export interface UpstreamChainResult {
 export interface ChainFacts extends Omit<UpstreamChainResult, 'chain'> {
   readonly question: ChainExplanationQuery
   readonly chain: CompiledDiscoveryChain
-  /** Keyed by configEntryLookupKey(). */
+  /** The config entries, keyed by configEntryLookupKey(). */
   readonly entries: ReadonlyMap<string, ConfigEntry>
   readonly routes: RouteFacts
 }

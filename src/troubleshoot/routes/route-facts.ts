@@ -15,7 +15,7 @@ export interface PortRoutes extends RouteList {
   readonly parent: ServiceParentRef
   /** Whether this is the main port of the Service that the source calls. */
   readonly isMain: boolean
-  /** The config entry that takes precedence, such as `service-router/api`; empty if the routes apply. */
+  /** The config entry that overrides these routes, such as `service-router/api`; empty if the routes apply. */
   readonly overriddenBy: string
 }
 
@@ -36,6 +36,6 @@ export interface RouteMatchResult {
   readonly port: PortRoutes
   /** The route rule that matches the request, or undefined if none matches. */
   readonly rule: RouteTableEntry | undefined
-  /** The rule's valid backends, the largest weight first. A redirect has none. */
+  /** The rule's valid backends, in descending order of weight. Empty for a redirect rule. */
   readonly backends: readonly GatewayTarget[]
 }

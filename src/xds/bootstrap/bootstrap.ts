@@ -191,9 +191,9 @@ const dynamicResources = (options: BootstrapOptions): Bootstrap['dynamic_resourc
 })
 
 /**
- * Kubernetes Jobs call consul-dataplane's shutdown endpoint when they finish, and some Jobs fail if the endpoint does
- * not respond. In Hanse the call does nothing: the proxy keeps serving traffic until its supervisor stops it, which
- * happens after the application containers have exited.
+ * Routes for consul-dataplane's lifecycle endpoints. Kubernetes Jobs call the shutdown endpoint when they finish, and
+ * some Jobs fail if the endpoint does not respond. In Hanse the call does nothing: the proxy keeps serving traffic
+ * until its supervisor stops it, which happens after the application containers have exited.
  */
 const LIFECYCLE_ROUTES: readonly Route[] = [
   { match: { path: '/graceful_startup' }, route: { cluster: ADMIN_CLUSTER, prefix_rewrite: '/ready' } },
@@ -227,7 +227,7 @@ function adminPathListeners({ ready, servesLifecycle, prometheus }: BootstrapOpt
     ).map((each) => ({ ...each, filters })),
     ...shown('envoy_metrics_listener', 'envoy_metrics', stats, { prefix: '/stats' }, '/stats'),
     ...shown('envoy_ready_listener', 'envoy_ready', ready, { path: '/ready' }, '/ready').map((each) =>
-      // Kubernetes Jobs call the lifecycle endpoints on 127.0.0.1, even in IPv6 pods.
+      // Accept IPv4 too, because Kubernetes Jobs call the lifecycle endpoints on 127.0.0.1, even in IPv6 pods.
       servesLifecycle === true ? { ...each, extraRoutes: LIFECYCLE_ROUTES, acceptsIPv4: true } : each,
     ),
   ]
@@ -253,8 +253,8 @@ function localClusters({ admin, prometheus }: BootstrapOptions, wanted: Readonly
 }
 
 /**
- * Envoy mostly reads from its xDS stream and rarely writes. Without TCP keepalive, Envoy would wait forever for a
- * server whose host has gone down.
+ * Enables TCP keepalive on the xDS connection. Envoy rarely writes to the stream, so without keepalive it would wait
+ * forever for a server whose host has gone down.
  */
 const KEEPALIVE: Pick<Cluster, 'upstream_connection_options'> = {
   upstream_connection_options: { tcp_keepalive: { keepalive_time: 30, keepalive_interval: 10, keepalive_probes: 3 } },

@@ -1,5 +1,6 @@
 /**
- * Bootstrap settings that reduce the memory of a sidecar that may call many services, but calls only a few.
+ * Bootstrap settings that reduce the memory use of a sidecar that has clusters for many services but calls only a few
+ * of them.
  */
 import { ADDITIONAL_PROXIES_CONFIG_KEY } from '#mesh'
 import type { Message } from '../messages.ts'
@@ -20,8 +21,8 @@ export const usesQualifiedServiceNames = (config: Readonly<Record<string, unknow
   Array.isArray(config[ADDITIONAL_PROXIES_CONFIG_KEY])
 
 /**
- * Enables deferred creation of clusters and stats, but only for pods that use namespace-qualified service names. For
- * other proxies, existing alerts may rely on the stats of unused clusters.
+ * Enables deferred creation of clusters and stats, but only for pods that use namespace-qualified service names. It
+ * stays off for other proxies, because existing alerts may rely on the stats of unused clusters.
  */
 export const deferredClusterCreationOptions = (config: Readonly<Record<string, unknown>>): Fields =>
   usesQualifiedServiceNames(config) ? DEFERRED_CLUSTER_CREATION : {}

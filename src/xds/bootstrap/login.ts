@@ -28,7 +28,8 @@ export interface ProxyLoginSettings {
   /** The path of the ServiceAccount token, as Envoy sees it. */
   readonly bearerTokenFile: string
   /**
-   * The path of the SDS file that contains the output of `bearerTokenSdsResponse()`. If absent, Envoy reads the token with Lua.
+   * The path of the SDS file that contains the output of `bearerTokenSdsResponse()`. If absent, Envoy reads the token
+   * with Lua.
    */
   readonly secretFile?: string
 }

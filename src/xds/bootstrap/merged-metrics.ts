@@ -1,6 +1,6 @@
 /**
- * Metrics merging: serves Envoy's and the application's metrics in one response. Prometheus scrapes one port per pod,
- * and the application's own port may require mTLS.
+ * Metrics merging: serves Envoy's and the application's metrics in one response. Merging is needed because Prometheus
+ * scrapes one port per pod, and the application's own port may require mTLS.
  */
 import type { HostPort } from '#base'
 import { packAny } from '../messages.ts'
@@ -9,8 +9,8 @@ import type { HttpFilter } from '../resources/kinds.ts'
 /** The Prometheus path of Envoy's admin interface. */
 export const ENVOY_METRICS_PATH = '/stats/prometheus'
 /**
- * Timeout for each of the two metrics requests (to Envoy and to the application). Prometheus times out after ten
- * seconds.
+ * Timeout for each of the two metrics requests (to Envoy and to the application). Both must finish within Prometheus's
+ * default scrape timeout of ten seconds.
  */
 const TIMEOUT_MS = 4_000
 
@@ -27,8 +27,8 @@ interface Merged {
   readonly path: string
   readonly service: AppMetricsEndpoint
   /**
-   * `own` names the cluster that serves Envoy's metrics, and `other` names the cluster that serves the application's
-   * metrics.
+   * Two cluster names: `own` is the cluster that serves Envoy's metrics, and `other` is the cluster that serves the
+   * application's metrics.
    */
   readonly own: string
   readonly other: string

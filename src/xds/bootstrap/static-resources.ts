@@ -61,7 +61,7 @@ export interface AdminPathListenerOptions {
   readonly path: string
   /** Additional routes. */
   readonly extraRoutes?: readonly Route[]
-  /** HTTP filters that respond instead of the cluster. */
+  /** HTTP filters that respond to a request directly instead of forwarding it to the cluster. */
   readonly filters?: readonly HttpFilter[]
   /** Whether a listener on `::` accepts IPv4 too, which is not Envoy's default. */
   readonly acceptsIPv4?: boolean

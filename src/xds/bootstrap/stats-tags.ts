@@ -63,8 +63,8 @@ const SUBSET = String.raw`(?:${LABEL}\.)?`
  */
 const SERVICE = String.raw`${LABEL}\.(?:${LABEL}\.){0,2}?default\.`
 /**
- * Ensures that only the last `internal` or `query` label is read as the routing type, because a datacenter may have
- * either name.
+ * Ensures that only the last `internal` or `query` label is read as the routing type, because a datacenter may itself
+ * be named `internal` or `query`.
  */
 const LAST_ROUTING = String.raw`(?!\.(?:internal|query)\.)`
 const ROUTING = `(?:internal|query)${LAST_ROUTING}`

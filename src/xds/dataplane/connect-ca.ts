@@ -16,7 +16,7 @@ export const watchRootsHandler = (endpoints: RpcEndpoints): GrpcHandler =>
       return endpoints.call(connectCa.roots, args, { signal, remoteAddress: remote.address })
     },
     ({ ActiveRootID, TrustDomain, Roots }) =>
-      // The CA is not initialized yet.
+      // Send nothing until the CA is initialized.
       ActiveRootID === ''
         ? undefined
         : WatchRootsResponse.encode({

@@ -71,7 +71,7 @@ export const createWatchHandler = <R extends Indexed>(
     let last: Buffer | undefined
     for (let MinQueryIndex = 0; !call.signal.aborted; ) {
       const reply = await query({ MinQueryIndex, MaxQueryTime: WAIT_NS }, call)
-      // The token may have been deleted since the last response.
+      // Authenticate again, because the token may have been deleted since the last response.
       await authenticateGrpcCall(endpoints, call)
       const response = encode(reply, call)
       if (response && !last?.equals(response)) yield response

@@ -25,7 +25,8 @@ export const watchServersHandler = (endpoints: RpcEndpoints): GrpcHandler =>
         const Address = (Wan && Node.TaggedAddresses?.['wan']) || Node.Address
         return [{ ID: Node.ID, Address, Version: (Service?.Meta?.['version'] ?? '').replace(/[^\d.].*$/, '') }]
       })
-      // Do not send an empty list: a server that has just started is not in the catalog yet.
+      // Do not send an empty list. The list can be briefly empty, because a server that has just started is not in the
+      // catalog yet.
       return Servers.length === 0 ? undefined : WatchServersResponse.encode({ Servers })
     },
   )

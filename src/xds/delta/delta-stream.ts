@@ -200,8 +200,8 @@ export class DeltaStream {
   }
 
   /**
-   * Whether Envoy has ACKed its secrets, and every resource that decides which callers it admits. Call this method
-   * after next().
+   * Whether Envoy has ACKed both its secrets and every resource that controls which callers are admitted. Call this
+   * method after next().
    */
   get hasAckedTrust(): boolean {
     const isBusy = this.#holdsIntentions || this.#isInFlight(['secrets', 'listeners', 'routes'])
@@ -291,7 +291,8 @@ export class DeltaStream {
     const gone = [...known.keys()].filter(isGone)
     if (ready.length === unsent.length) return { ready, removed: [...closed, ...gone] }
     if (kind === 'routes') return { ready, removed: [] }
-    // A starting Envoy reports ready after its first LDS response, and the application may then dial any listener.
+    // Do not send a partial first LDS response: a starting Envoy reports ready after that response, and the application
+    // may then dial any listener.
     if (!subscription.hasResponded && known.size === 0) return { ready: [], removed: [] }
     // A new listener may take over the address of a removed listener, so both must be in the same response.
     return {
@@ -314,8 +315,8 @@ export class DeltaStream {
   }
 
   /**
-   * Marks the EDS or RDS resources of these clusters or listeners to be sent again. Envoy waits for them after each
-   * cluster or listener update, even if it already has them.
+   * Marks the EDS or RDS resources of these clusters or listeners to be sent again. After each cluster or listener
+   * update, Envoy waits for its EDS or RDS resources even if it already has them.
    */
   #expectChildren(kind: ResourceKind, resources: readonly EncodedResource[]): void {
     const childKind = CHILD_RESOURCE_KIND[kind]

@@ -29,14 +29,17 @@ export const CHILD_RESOURCE_KIND: Readonly<Partial<Record<ResourceKind, Resource
 
 /** Maximum number of encoded resources in the LRU cache, which outlives the streams that used them. */
 const MAX_CACHED_RESOURCES = 10_000
-/** Maximum size of the cache. The endpoints of one large service can take hundreds of kilobytes per change. */
+/**
+ * Maximum size of the cache in bytes. Limiting the entry count is not enough, because the endpoints of one large
+ * service can take hundreds of kilobytes per change.
+ */
 const MAX_CACHED_BYTES = 32 * 1024 * 1024
 
 /** Encodes the resources of all proxies of a server. */
 export class ResourceEncoder {
   /** The protobuf message encoder, which is also used to parse user-supplied messages. */
   readonly messages: EnvoyMessageCodec
-  /** Memoized by the resource's object identity. */
+  /** The encoded form of each resource, memoized by the resource's object identity. */
   readonly #known = new WeakMap<object, EncodedResource>()
   /** LRU cache by version, most recently used last. */
   readonly #cache = new Map<string, EncodedResource>()
@@ -167,7 +170,7 @@ export class ResourceEncoder {
     }
   }
 
-  /** @throws XDS_MESSAGE_INVALID */
+  /** Encodes a resource that is not in the cache. @throws XDS_MESSAGE_INVALID */
   #encodeNew(
     kind: ResourceKind,
     name: string,

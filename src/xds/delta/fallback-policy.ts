@@ -35,7 +35,7 @@ export function buildResourceFallbackPolicy(proxyConfig: ProxyConfig): ResourceF
   }
 }
 
-/** Returns the listeners and route configurations of a sidecar's upstreams with invalid chains. */
+/** Returns the listeners and route configurations of a sidecar's upstreams whose discovery chains are invalid. */
 const invalidOf = (proxyConfig: ProxyConfig): readonly string[] =>
   proxyConfig.Kind === 'connect-proxy'
     ? proxyConfig.Upstreams.flatMap((each) =>

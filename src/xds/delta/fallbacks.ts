@@ -219,7 +219,7 @@ export class NackFallbacks {
     const whole = [...subscriptions].flatMap(([kind, { rejections }]) =>
       [...rejections].flatMap(([name, versions]) => {
         const isolated = this.#isolated.get(keyOf(kind, name))
-        // If the invalid parts are known, those parts already explain why Envoy rejects the whole resource.
+        // If the invalid parts are known, do not also report the NACK of the whole resource, which those parts explain.
         const shown = versions.filter(({ version }) => !isolated?.isolation.hasFaults || version === isolated.version)
         return [...new Set(shown.map(({ reason }) => reason))].map((reason) => ({ kind, names: [name], reason }))
       }),
@@ -228,8 +228,8 @@ export class NackFallbacks {
   }
 
   /**
-   * Returns the clusters that the last good versions of rejected resources still route to. Includes the members of
-   * aggregate clusters, and the EDS resources.
+   * Returns the clusters that the last good versions of rejected resources still route to. Also includes the members of
+   * aggregate clusters and the clusters' EDS resources.
    */
   clustersInUse(subscriptions: Subscriptions): ReadonlySet<string> {
     const names = new Set<string>()

@@ -53,7 +53,8 @@ export interface NackedResourceVersions {
 export interface NackIsolationProbe {
   readonly probe: EncodedResource
   /**
-   * @param reason - undefined for an ACK
+   * Records Envoy's response to the probe.
+   * @param reason - the NACK's error message, or undefined for an ACK
    * @returns whether an invalid part was identified
    */
   readonly settle: (reason: string | undefined) => boolean
@@ -68,10 +69,10 @@ interface Analysis extends SplitResource {
   readonly keys: readonly string[]
 }
 
-/** Memoized because the replicas of a gateway get the same resources. */
+/** Caches how each resource splits into parts, because the replicas of a gateway get the same resources. */
 const analyses = new WeakMap<EncodedResource, Analysis>()
 
-/** Envoy's error starts with the probe listener's name, which would be confusing in a report. */
+/** Matches the probe listener's name at the start of Envoy's error, so that reports can omit that confusing name. */
 const PROBE_PREFIX = new RegExp(`^Error adding/updating listener\\(s\\) ${VALIDATION_PROBE_LISTENER_NAME}: `)
 
 const hashOf = (value: unknown): string => hash('sha256', JSON.stringify(value), 'base64')
@@ -255,7 +256,7 @@ export class NackFaultIsolation {
     return undefined
   }
 
-  /** @param tried - the parts that the probe includes in addition to the parts that are known to be valid */
+  /** Builds a probe from the parts in `tried` and the parts that are known to be valid. */
   #trial(
     chosen: readonly (Variant | undefined)[],
     tried: readonly number[],
@@ -307,7 +308,7 @@ export class NackFaultIsolation {
     )
   }
 
-  /** @param isNewlyAccepted - whether to mark the parts of the accepted version as valid */
+  /** Lists the variants of each part. If `isNewlyAccepted`, also marks the accepted version's parts as valid. */
   #listVariants(isNewlyAccepted: boolean): void {
     const { plain, accepted, keepsLastGood } = this.#versions
     const { parts, ids, keys } = this.#analysis
@@ -347,7 +348,7 @@ export class NackFaultIsolation {
     const division = splitResource(this.#kind, this.#codec.decode(this.#kind, resource))
     const { parts } = division
     const hashes = parts.map(({ value }) => hashOf(value))
-    // A route is validated together with its virtual host.
+    // A route's ID includes the hash of its virtual host, because the two are validated together.
     const ids = numbered(parts.map(({ parent = 0 }, at) => (parent > 0 ? hashes[parent]! + hashes[at] : hashes[at]!)))
     const analysis = { ...division, ids, keys: numbered(parts.map(({ label }) => label)) }
     analyses.set(resource, analysis)

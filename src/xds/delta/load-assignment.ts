@@ -1,6 +1,6 @@
 /**
- * Encodes a cluster's endpoints (ClusterLoadAssignment) incrementally. Typically one of thousands of endpoints changes,
- * so each is encoded once and the bytes are concatenated.
+ * Encodes a cluster's endpoints (ClusterLoadAssignment) incrementally. Typically only one of thousands of endpoints
+ * changes, so each is encoded once and the bytes are concatenated.
  *
  * This works because protobuf allows fields in any order, and merges concatenated messages.
  *

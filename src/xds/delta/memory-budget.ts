@@ -66,7 +66,7 @@ export class MemoryBudget {
     this.#limits = limits
   }
 
-  /** @param evict - closes the stream when its memory is needed for another stream */
+  /** Opens an account for a stream. `evict` must close the stream when its memory is needed for another stream. */
   open(client: string, evict: (error: GrpcError) => void): MemoryBudgetAccount {
     let isClosed = false
     const set = (bytes: number) => {
@@ -143,7 +143,7 @@ export class StreamMemoryTracker {
   /** The stream's memory allowance; undefined until the stream has been authorized to receive a proxy config. */
   #allowedBytes: number | undefined
 
-  /** @throws GrpcError if there is no room for the stream */
+  /** Starts tracking a stream. Throws GrpcError if the memory budget has no room for the stream. */
   constructor(budgets: XdsMemoryBudgets, client: string, isAnonymous: boolean, evict: (error: GrpcError) => void) {
     this.#budgets = budgets
     this.#client = client

@@ -31,7 +31,7 @@ function findReferences(root: unknown): References {
   const children = new Set<string>()
   const clusters = new Set<string>()
   let enforces = false
-  /** @param key - the name of the field that holds `value`, or that holds the list that contains `value` */
+  /** Collects the references in `value`. `key` is the value's field name; for a list item, the list's field name. */
   const visit = (value: unknown, key: string, outerKey: string): void => {
     if (typeof value === 'string') {
       if (key === 'route_config_name') children.add(value)

@@ -145,7 +145,9 @@ async function openSession(
   return session
 }
 
-/** @returns undefined if the stream closes before the first request is complete */
+/**
+ * Reads and decodes a stream's first request. Returns undefined if the stream closes before that request is complete.
+ */
 function firstRequest(requests: AsyncIterator<Buffer>, signal: AbortSignal): Promise<DecodedDeltaRequest | undefined> {
   const { promise, resolve, reject } = Promise.withResolvers<DecodedDeltaRequest | undefined>()
   const onEnd = () => resolve(undefined)
@@ -235,7 +237,7 @@ class DeltaSession {
     for (const timer of [this.#revocationTimer, this.#warmingTimer, this.#resend]) timer?.cancel()
   }
 
-  /** @throws GrpcError if the stream exceeds its memory budget */
+  /** Processes one request from Envoy. Throws GrpcError if the stream exceeds its memory budget. */
   handleRequest({ kind, typeUrl, ...request }: DecodedDeltaRequest): void {
     const { log } = this.#dependencies
     const nack = kind && this.#stream.request({ kind, ...request })
@@ -318,7 +320,10 @@ class DeltaSession {
     return { desired: { ...this.#desired, endpoints: encoded }, problems: this.#problems }
   }
 
-  /** @returns whether Envoy missed a change of intentions while it was disconnected */
+  /**
+   * Updates the revocation schedule after a reconnect. Returns whether Envoy missed a change of intentions while it was
+   * disconnected.
+   */
   #catchUp(): boolean {
     const version = this.#desired?.routes.get(CONNECTION_REVOCATION_LISTENER)?.version
     return this.#endpoints !== undefined && this.#revocation.catchUp(this.#endpoints.proxyConfig, version)
@@ -335,7 +340,7 @@ class DeltaSession {
     return { ...desired, routes: new Map([...desired.routes, ...encoded]) }
   }
 
-  /** @returns whether the desired resources have changed */
+  /** Advances the schedule that closes newly denied connections. Returns whether the desired resources have changed. */
   #stepRevocation(): boolean {
     const { clock } = this.#dependencies
     const nowMs = clock.nowMs()

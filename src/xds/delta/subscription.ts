@@ -1,5 +1,6 @@
 /**
- * The state of one resource type on one stream: what Envoy subscribes to, what it was sent, and what it has ACKed or NACKed. Pure.
+ * The state of one resource type on one stream: what Envoy subscribes to, what it was sent, and what it has ACKed or
+ * NACKed. Pure.
  */
 
 import type { NackIsolationProbe } from './isolation.ts'
@@ -7,7 +8,7 @@ import { isListenerOrRouteKind } from './resource-parts.ts'
 import type { DeltaRequest, DeltaResponse, EncodedResource } from './types.ts'
 
 const WILDCARD = '*'
-/** Marks a resource that Envoy may have in any version, or not at all. */
+/** The placeholder version for a resource whose state is unknown: Envoy may have any version of it, or none. */
 const UNCERTAIN = ''
 /** Memory overhead of a set or map entry, excluding its strings. */
 const ENTRY_BYTES = 64
@@ -103,7 +104,10 @@ export class Subscription {
     return this.rejections.get(name)?.some((each) => each.version === version && !each.isDue) ?? false
   }
 
-  /** @param isFirst - whether this is the first request, which also carries the initial versions */
+  /**
+   * Applies a request's subscription changes. `isFirst` is true for the first request, which also carries the initial
+   * versions
+   */
   subscribe({ subscribe, unsubscribe }: DeltaRequest, isFirst: boolean): void {
     for (const name of subscribe) {
       if (name === WILDCARD) {
@@ -132,8 +136,9 @@ export class Subscription {
 
   send(response: DeltaResponse, sentMs: number, trial?: NackIsolationProbe): void {
     const { resources, removed } = response
-    // Other resources wait for the ACK of an updated EDS cluster, because it warms within one round trip. They do not
-    // wait for an updated DNS cluster: its new version may never finish warming, and its old version keeps serving.
+    // Other resources wait for the ACK of an updated EDS cluster, because such a cluster warms within one round trip.
+    // They do not wait for an updated DNS cluster: its new version may never finish warming, and its old version keeps
+    // serving.
     const fresh = resources.filter(({ name, children }) => !this.has(name) || children.length > 0)
     for (const { name, version } of resources) {
       this.#forgetVersion(name)
@@ -165,7 +170,7 @@ export class Subscription {
    * @returns the rejected resource, if the response contained no other resource and the rejection is new
    */
   nacked({ resources, removed }: DeltaResponse, reason: string): EncodedResource | undefined {
-    // Envoy may have applied any part of the response.
+    // Treat the state of these resources as uncertain, because Envoy may have applied any part of the NACKed response.
     for (const name of removed) {
       if (!this.known.has(name) && (this.isWildcard || this.names.has(name))) this.known.set(name, UNCERTAIN)
     }

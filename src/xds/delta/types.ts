@@ -25,7 +25,7 @@ export interface EncodedResource {
 /** The resource types that can contain the configuration of several services. */
 export type ListenerOrRouteKind = Extract<ResourceKind, 'listeners' | 'routes'>
 
-/** How one proxy's resources are handled when they are incomplete or Envoy rejects them. */
+/** The rules for handling a proxy's resources that are incomplete or that Envoy rejects. */
 export interface ResourceFallbackPolicy {
   /** Whether a rejected listener or route configuration must fail closed instead of keeping its last good version. */
   readonly failsClosed: (kind: ListenerOrRouteKind, resource: EncodedResource) => boolean

@@ -50,7 +50,10 @@ export const MAX_ENVOY_NODE_FIELD_BYTES = 2_048
 export const MAX_NACK_MESSAGE_BYTES = 2_048
 const MAX_TYPE_URL_BYTES = 256
 
-/** Truncates before decoding, because a string slice would keep the whole string in memory. */
+/**
+ * Decodes at most `maxBytes` as text. The bytes are truncated first, because a slice of the decoded string would keep
+ * the whole string in memory.
+ */
 const truncated = (bytes: Uint8Array, maxBytes: number): string =>
   Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length).toString('utf8', 0, maxBytes)
 
@@ -195,13 +198,13 @@ export function readBytesField(message: Uint8Array, number: number): Uint8Array 
 }
 
 /**
- * Extracts the encoded Envoy message from the output of encodeDeltaResource(). The message is nested three levels deep: in
- * the response's `Resource`, in that resource's `Any`, and in the `value` field of the `Any`.
+ * Extracts the encoded Envoy message from the output of encodeDeltaResource(). The message is nested three levels deep:
+ * in the response's `Resource`, in that resource's `Any`, and in the `value` field of the `Any`.
  */
 export const extractMessageBytes = (resource: Uint8Array): Uint8Array =>
   readBytesField(readBytesField(readBytesField(resource, 2), 2), 2)
 
-/** Reused, because creating a writer takes longer than the write itself. */
+/** One writer is shared by all calls, because creating a writer takes longer than the write itself. */
 const writer = new BinaryWriter()
 
 /** Returns the total length of the chunks. */

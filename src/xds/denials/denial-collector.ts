@@ -108,7 +108,7 @@ export class DenialCollector {
       const peer = { Peer: call.caller, PeerDatacenter: call.callerDatacenter, IsInbound: true }
       return { service: call.service, sample: TrafficSample.of({ ...peer, ...counts }) }
     }
-    // Only the outbound listener logs connections without TLS.
+    // An entry without TLS details is outbound, because only the outbound listener logs such connections.
     const isOutbound = !entry.isHttp && entry.localUri === '' && entry.tlsFailure === ''
     if (!isOutbound || proxy.Kind !== 'connect-proxy') return undefined
     const service = proxy.Proxy.DestinationServiceName

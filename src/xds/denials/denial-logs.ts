@@ -6,10 +6,9 @@
  * |---|---|---|
  * | HTTP | The RBAC filter responds with 403 | the connection manager |
  * | TCP | The TLS handshake fails (caller-sans.ts), or the RBAC filter closes the connection | the inbound listener |
- * | in a transparent proxy | The address has no upstream, so the connection is passed through or closed | the outbound
- * listener |
+ * | transparent proxy | Passes through or closes a connection whose address has no upstream | the outbound listener |
  *
- * The logs depend on no intention and contain no token, so they never cause a listener update.
+ * The log configuration does not depend on intentions and contains no token, so it never causes a listener update.
  */
 import type { ProxyConfig } from '#mesh'
 import { type Message, packAny } from '../messages.ts'

@@ -18,7 +18,7 @@ export interface InboundCall {
 export interface InboundDenialContext {
   readonly trustDomain: string
   readonly issuers: ProxyIssuerPolicy | null
-  /** Returns the catalog's spelling of a service; undefined if the proxy does not serve it. */
+  /** Returns a service's name as it is spelled in the catalog; undefined if the proxy does not serve that service. */
   readonly ownService: (name: string) => string | undefined
   readonly allowsConnection: (call: InboundCall) => boolean
 }
@@ -52,9 +52,9 @@ export function deniedCallFromLogEntry(entry: AccessLogEntry, facts: InboundDeni
   if (entry.details.startsWith(RBAC_DENIAL_PREFIX)) return call
   if (!entry.tlsFailure.includes(CLIENT_CERT_FAILURE_TEXT)) return undefined
   if (DENIED_NAME.test(entry.tlsFailure)) return call
-  // An untrusted chain can be an intention denial only if issuers are enforced. An L4 port then stops trusting the CA
-  // of any datacenter whose services are all denied (issuer-secrets.ts).
+  // An "untrusted certificate chain" failure can be an intention denial only if the issuer policy is enforced. An L4
+  // port then stops trusting the CA of any datacenter whose services are all denied (issuer-secrets.ts).
   if (UNTRUSTED_CHAIN.test(entry.tlsFailure) && !issuers?.Enforced) return undefined
-  // Envoy 1.36 does not say why it rejected the certificate, so the intentions must confirm the denial.
+  // Envoy 1.36 does not say why it rejected the certificate, so count the entry only if the intentions deny this call.
   return facts.allowsConnection(call) ? undefined : call
 }

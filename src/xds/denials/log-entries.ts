@@ -16,7 +16,7 @@ export interface AccessLogEntry {
   readonly isHttp: boolean
   /** The first URI SAN of the certificate that the proxy presented. */
   readonly localUri: string
-  /** The first URI SAN of the client's certificate. After a failed handshake, Envoy has not verified it. */
+  /** The first URI SAN of the client's certificate. The value is unverified if the handshake failed. */
   readonly peerUri: string
   readonly peerIssuer: string
   /** The response code details of a request, or the termination details of a connection. */

@@ -37,7 +37,7 @@ import { createLocalRateLimitExtension } from './rate-limit.ts'
 import { createWasmExtension, supportsWasm } from './wasm.ts'
 
 /**
- * Describes a sidecar for applying Envoy extensions. Covers its upstreams and its first InboundPortGroup of ports.
+ * Builds the context for applying a sidecar's Envoy extensions to its upstreams and its first InboundPortGroup.
  *
  * @param publicListener - the name of the inbound mTLS listener
  */
@@ -65,8 +65,8 @@ export function sidecarExtensionContext(proxyConfig: SidecarConfig, publicListen
 }
 
 /**
- * Like sidecarExtensionContext(), for an additional InboundPortGroup. The group's extensions may call the sidecar's upstreams, but
- * cannot modify the upstreams' resources.
+ * Like sidecarExtensionContext(), for an additional InboundPortGroup. The group's extensions may call the sidecar's
+ * upstreams, but cannot modify the upstreams' resources.
  */
 export function inboundGroupExtensionContext(proxyConfig: SidecarConfig, group: InboundPortGroup): ExtensionContext {
   const extensions = group.service.Extensions.filter((each) => extensionAffectedDirections(each).includes('inbound'))
@@ -96,8 +96,8 @@ const extendedClusters = ({ service, ports }: InboundPortGroup): readonly string
 const clusterSuffixOf = ({ service }: InboundPortGroup): string => (service.Public.Shared ? `_${service.Service}` : '')
 
 /**
- * Describes a gateway for applying Envoy extensions. The listeners and routes for traffic from outside the mesh are
- * treated as inbound.
+ * Builds the context for applying a gateway's Envoy extensions. The listeners and routes for traffic from outside the
+ * mesh are treated as inbound.
  */
 export const gatewayExtensionContext = ({
   Extensions,
@@ -287,7 +287,9 @@ class ResourceClassifier {
     }
   }
 
-  /** Returns undefined for a resource that is neither inbound nor outbound, such as a JWKS cluster. */
+  /**
+   * Classifies one resource. Returns undefined if the resource is neither inbound nor outbound, such as a JWKS cluster.
+   */
   of<K extends ResourceKind>(kind: K, resource: ProxyResources[K][number]): ResourceWithDirection | undefined {
     const name = nameOf(resource)
     const upstream = this.#upstreams.get(name)

@@ -63,7 +63,7 @@ const TIMEOUT_MS = 1_000
 
 export const nanosToMillis = (ns: number | bigint): number => Number(ns) / NS_PER_MS
 
-/** Creates a change that applies only to the listeners of one direction. */
+/** Creates an extension that modifies either the inbound or the outbound listeners. */
 export const createListenerExtension = (
   direction: ListenerDirection,
   change: (listener: Listener, upstream: string | undefined) => Listener,
@@ -141,7 +141,7 @@ export function resolveTargetCluster(
   }
   const { hostname, port, protocol: scheme } = new URL(URI.includes('://') ? URI : `http://${URI}`)
   const Address = hostname === 'localhost' ? '127.0.0.1' : hostname.replace(/^\[|\]$/g, '')
-  // URL omits the port if it is the scheme's default.
+  // Restore the scheme's default port, which the `URL` class omits.
   const address = buildEnvoyAddress({ Address, Port: Number(port || (scheme === 'https:' ? 443 : 80)) })
   const name = local + clusterSuffix
   const cluster: Cluster = {

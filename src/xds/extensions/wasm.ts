@@ -25,7 +25,8 @@ const LOCAL_CLUSTER = 'local_wasm'
 const RUNTIME = 'v8'
 
 /**
- * Earlier Envoy versions crash on CPUs with memory protection keys when they load their first Wasm module at runtime.
+ * The minimum Envoy version for Wasm. On CPUs with memory protection keys, earlier versions crash when they load their
+ * first Wasm module at runtime.
  */
 const MIN_ENVOY_VERSION = [1, 39]
 

@@ -65,7 +65,7 @@ function loggerOf(logs: AccessLogs): AnyMessage {
 }
 
 function formatOf({ JSONFormat, TextFormat }: AccessLogs): Format {
-  // Envoy does not append a newline.
+  // End the format with a newline, because Envoy does not append one.
   if (TextFormat !== '') return { text_format_source: { inline_string: TextFormat.replace(/\n?$/, '\n') } }
   return { json_format: tryParseJsonObject(JSONFormat) ?? DEFAULT_JSON_FORMAT }
 }

@@ -1,10 +1,10 @@
 /**
  * TLS from a gateway to an application (BackendTLSPolicy), inside the mTLS connection to the application's sidecar.
  *
- * An Envoy cluster has one layer of TLS, so the traffic passes through Envoy twice. A cluster with the application's TLS
- * connects to a listener on an abstract Unix socket, which forwards the bytes to the upstream's ordinary clusters.
- * Envoy's internal listeners are not used, because they need an extension in the bootstrap configuration, which running
- * gateways do not have.
+ * An Envoy cluster supports only one layer of TLS, so the traffic passes through Envoy twice. A cluster with the
+ * application's TLS connects to a listener on an abstract Unix socket, which forwards the bytes to the upstream's
+ * ordinary clusters. Envoy's internal listeners are not used, because they need an extension in the bootstrap
+ * configuration, which running gateways do not have.
  */
 import { hash } from 'node:crypto'
 import type { GatewayBackendTls } from '#codec'

@@ -18,7 +18,7 @@ const ANY = '[^/]*'
 /** Names that need no percent-encoding in a URI, and so have only one spelling apart from case. */
 const URI_SAFE_NAME = /^[\w.-]+$/
 const URI_UNSAFE_NAME = `${ANY}[^\\w./-]${ANY}`
-/** Matches no certificate, because every identity is a URI. */
+/** Matches no certificate, because `nobody` is not a valid SPIFFE ID. */
 const NOBODY: SanMatchers = [{ san_type: 'URI', matcher: { exact: 'nobody' } }]
 
 /**

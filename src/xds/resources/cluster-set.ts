@@ -2,9 +2,10 @@
  * Load balancing among the datacenters that export a service.
  *
  * Each exporter is a member of an aggregate cluster. A single cluster cannot work: the exporters share the addresses of
- * the local mesh gateways, and Envoy keeps only one endpoint for each address. An aggregate cluster fills its members
- * in order, each with the percentage of the calls that its overprovisioning factor allows. A factor of 100/n therefore
- * balances n members, and Envoy scales the remaining shares up when a member has no usable endpoint.
+ * the local mesh gateways, and Envoy keeps only one endpoint for each address. An aggregate cluster assigns traffic to
+ * its members in order, and each member's overprovisioning factor limits the percentage that the member receives. A
+ * factor of 100/n therefore balances n members, and Envoy scales the remaining shares up when a member has no usable
+ * endpoint.
  */
 import { hash } from 'node:crypto'
 import type { DiscoveryGraphNode } from '#codec'
@@ -66,7 +67,7 @@ export const serviceExportClusterSettings = (target: ResolvedTarget, protocol: s
 /**
  * Connect attempts for a call to a ServiceImport. Envoy cannot direct a retry to another member of an aggregate
  * cluster, so a call may fail once at each gateway for each exporter that is down or has no ready pod. The number is
- * constant, because a change would drain the TCP connections.
+ * constant, because changing it would make Envoy drain open TCP connections.
  */
 export const SERVICE_IMPORT_CONNECT_ATTEMPTS = 10
 

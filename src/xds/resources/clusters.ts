@@ -22,7 +22,10 @@ import { msToProtoDuration, PANIC_MODE_DISABLED } from './values.ts'
 /** The proxy config fields of any proxy that has upstreams. */
 type Caller = Pick<SidecarConfig, 'Node' | 'ProxyID' | 'Service' | 'Datacenter' | 'TLS' | 'Upstreams' | 'Clusters'>
 
-/** Adds the backends of the upstreams' route tables. They come last, so that an upstream's own settings win. */
+/**
+ * Returns the upstreams, followed by the backends of their Gateway API routes. The backends come last, so that an
+ * upstream's settings take precedence for a shared cluster.
+ */
 const withRouteBackends = (upstreams: readonly ResolvedUpstream[]): readonly ResolvedUpstream[] => [
   ...upstreams,
   ...upstreams.flatMap(({ Routing }) => Routing?.Upstreams ?? []),
@@ -82,8 +85,8 @@ function clustersOf(
     lb_policy: 'CLUSTER_PROVIDED',
     alt_stat_name: cluster.Name,
     ...(cluster.ClusterSet && PANIC_IF_ALL_EJECTED),
-    // Envoy counts retries against the cluster that the route names, so the aggregate cluster needs the retry budget
-    // too.
+    // Envoy counts retries against the cluster that the route references, so the aggregate cluster needs the retry
+    // budget too.
     circuit_breakers: { thresholds: [RETRY_BUDGET] },
     cluster_type: {
       name: 'envoy.clusters.aggregate',
@@ -99,8 +102,8 @@ function clustersOf(
 }
 
 /**
- * A ServiceImport uses an aggregate cluster even with a single exporter, so that existing connection pools survive when
- * a second exporter is added.
+ * Whether a cluster is rendered as an aggregate cluster. A ServiceImport's cluster always is, even with a single
+ * exporting datacenter, so that existing connection pools survive when a second exporter is added.
  */
 const isAggregate = ({ Targets, ClusterSet }: ResolvedCluster): boolean =>
   Targets.length > 1 || ClusterSet !== undefined

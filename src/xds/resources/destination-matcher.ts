@@ -15,7 +15,7 @@ type Input = 'DestinationIP' | 'DestinationPort' | 'ServerName' | 'TransportProt
 
 /** A filter chain, and the original destinations that select it. */
 export interface FilterChainWithAddresses {
-  /** Unique in the listener. */
+  /** The filter chain's name, which must be unique in the listener. */
   readonly name: string
   readonly filters: readonly Filter[]
   /** Addresses that select the chain on any port. A match in any chain's `addressPorts` takes precedence. */
@@ -70,7 +70,7 @@ function actionsByAddress(chains: readonly FilterChainWithAddresses[]): Readonly
 interface NamedChain {
   readonly name: string
   readonly match: NonNullable<FilterChain['filter_chain_match']>
-  /** Empty for the chain of plaintext HTTP requests. */
+  /** The SNI that selects the filter chain; empty for the chain of plaintext HTTP requests. */
   readonly serverName: string
 }
 

@@ -72,7 +72,8 @@ export function externalDestinationRoutes(proxyConfig: SidecarConfig): RouteConf
       )
     return {
       name: routesName(proxyConfig, port),
-      // Requests to other hosts must not get timeouts just because they share a port with a destination.
+      // Disable timeouts for passthrough requests, which are handled as HTTP only because they share a port with an
+      // external destination.
       virtual_hosts: [...hosts, ...(MeshOnly ? [] : [hostOf(PASSTHROUGH_CLUSTER, '*', NO_TIMEOUTS)])],
       validate_clusters: true,
       ignore_port_in_host_matching: true,

@@ -74,7 +74,10 @@ export const edsResourcesOf = (name: string, endpoints: readonly ResolvedEndpoin
 
 const lbEndpointCache = new WeakMap<ResolvedEndpoint, Message<'envoy.config.endpoint.v3.LbEndpoint'>>()
 
-/** Memoized per endpoint, because typically only one of a cluster's thousands of endpoints changes. */
+/**
+ * Builds Envoy's LbEndpoint message. Memoized per endpoint, because typically only one of a cluster's thousands of
+ * endpoints changes.
+ */
 function lbEndpoint(endpoint: ResolvedEndpoint): Message<'envoy.config.endpoint.v3.LbEndpoint'> {
   const known = lbEndpointCache.get(endpoint)
   if (known) return known

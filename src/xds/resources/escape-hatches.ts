@@ -44,7 +44,7 @@ export function withEscapeHatches(
   const clusters = new Map(resources.clusters.map((each) => [each.name ?? '', each]))
   const endpoints = new Map(resources.endpoints.map((each) => [each.cluster_name ?? '', each]))
 
-  /** @param change - adjusts the override before it replaces the named resource */
+  /** Replaces the named resource with its override, after passing the override through `change`. */
   const replace = <N extends EnvoyMessageName, T extends object>(
     [kind, type, all]: readonly ['listeners' | 'clusters', N, Map<string, T>],
     name: string,
@@ -98,7 +98,7 @@ export function withEscapeHatches(
   }
 }
 
-/** A custom upstream cluster uses the mesh's mTLS unless it sets its own transport socket. */
+/** Adds the mesh's mTLS to a custom upstream cluster, unless that cluster sets its own transport socket. */
 const withMeshTls = (own: Cluster, replaced: Cluster | undefined): Cluster => ({
   ...(replaced?.transport_socket ? { transport_socket: replaced.transport_socket } : {}),
   ...own,

@@ -65,9 +65,9 @@ export const servedInboundPorts = (proxyConfig: SidecarConfig): readonly Inbound
   groupInboundPorts(proxyConfig).flatMap(({ ports }) => ports)
 
 /**
- * An extension adds either HTTP filters or network filters, so the L7 ports of an L4 service form their own group.
- * If the service has a required inbound extension, its secondary L4 ports are not served, because the extension might
- * not protect them.
+ * Splits one service's ports into groups. An extension adds either HTTP filters or network filters, so the L7 ports of
+ * an L4 service form their own group. If the service has a required inbound extension, its secondary L4 ports are not
+ * served, because the extension might not protect them.
  */
 function groupsOf(service: InboundService): readonly InboundPortGroup[] {
   const isGuarded = service.Extensions.some(

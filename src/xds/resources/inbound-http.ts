@@ -46,7 +46,10 @@ export function inboundConnectionManager({
 
 /** The RBAC filter's name in an escape-hatch listener. */
 const ESCAPE_HATCH_RBAC_FILTER = 'connect_authz'
-/** Filter names that an escape-hatch listener must not use: a per-route config under such a name could turn intentions off. */
+/**
+ * Filter names that an escape-hatch listener must not use: a per-route config under such a name could turn intentions
+ * off.
+ */
 export const RESERVED_FILTER_NAMES: readonly string[] = [
   ESCAPE_HATCH_RBAC_FILTER,
   INTENTION_LUA_FILTER_NAME,

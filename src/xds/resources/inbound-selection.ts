@@ -26,13 +26,13 @@ export const CLOSE_CONNECTION_CHAIN: FilterChain = {
   ],
 }
 
-/** Whether the listener reads the SNI. Otherwise it serves only the main port. */
+/** Whether the public listener selects the application port by SNI. If not, the listener serves only the main port. */
 export const selectsInboundPortBySni = ({ Public }: SidecarConfig): boolean => Public.Shared || Public.Ports.length > 0
 
 /**
- * The name of a port's filter chain, which is also the suffix of its route table's name. A single-service sidecar's
- * main port is named `0`, which gives it the same route table as on a listener with unnamed chains. Its open
- * connections therefore keep receiving intention updates when named ports are added.
+ * The name of a port's filter chain, which is also the suffix of its route table's name. The chain for a single-service
+ * sidecar's main port is named `0`, so that its route table has the same name as on a listener with unnamed chains.
+ * Open connections to that port therefore keep receiving intention updates when named ports are added.
  */
 export const inboundFilterChainName = (port: InboundPort): string =>
   port.isMain && !usesPerServiceResourceNames(port.service) ? '0' : inboundPortClusterName(port)
@@ -84,7 +84,7 @@ export function inboundFilterChainMatching(
 
 const portRange = (port: number): PortPredicate => ({ destination_port_range: { start: port, end: port + 1 } })
 
-/** Envoy requires at least two rules in `or_match`. */
+/** Matches any of the ports. A single port is not wrapped in `or_match`, which requires at least two rules. */
 function anyPortOf(ports: readonly number[]): PortPredicate | undefined {
   const rules = ports.map(portRange)
   return rules.length > 1 ? { or_match: { rules } } : rules[0]

@@ -93,9 +93,9 @@ function meshChain({ TLS, TrustDomain, AccessLogs, Config }: SidecarConfig, port
 }
 
 /**
- * Whether an extension, or a log or tracing format that uses metadata, could read the components of the downstream
- * service's SPIFFE ID. If nothing reads them, the SPIFFE ID is not parsed, because parsing costs more than everything
- * else that a sidecar does per request.
+ * Whether anything could read the components of the downstream service's SPIFFE ID. Possible readers are extensions,
+ * and log or tracing formats that use metadata. If nothing reads them, the SPIFFE ID is not parsed, because parsing
+ * costs more than everything else that a sidecar does per request.
  */
 const isCallerRead = ({
   Extensions,

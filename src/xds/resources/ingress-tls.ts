@@ -69,8 +69,8 @@ export function ingressTlsSocket(
 }
 
 /**
- * The client CAs are inlined in the listener instead of sent by SDS, so that changing them drains the connections that
- * were verified against the old CAs.
+ * Builds the validation context for client certificates. The client CAs are inlined in the listener instead of sent by
+ * SDS, so that changing them drains the connections that were verified against the old CAs.
  */
 const clientValidation = ({ ClientCAs = '', AllowsInsecureClients }: IngressTls) => ({
   trusted_ca: { inline_string: ClientCAs },
@@ -88,7 +88,7 @@ const specificity = (hostname: string): number => (hostname.startsWith('*') ? ho
  * Returns the fields of a listener that selects a filter chain by SNI. Unlike `server_names`, a matcher can distinguish
  * "no SNI" from "any SNI".
  *
- * @param chains - by hostname
+ * @param chains - the filter chains, keyed by hostname
  */
 export function sniFilterChainMatching(
   chains: ReadonlyMap<string, FilterChain>,

@@ -14,11 +14,11 @@ type Principal = Message<'envoy.config.rbac.v3.Principal'>
 
 /** The name of the filter that stores the issuer. */
 export const ISSUER_FILTER_NAME = 'hanse_mesh_issuer'
-/** The filter state of a connection that was accepted while the policy was not enforced. */
+/** The filter state of a connection that was accepted while the issuer policy was not enforced. */
 const ISSUER = { key: 'mesh_issuer', format: '%DOWNSTREAM_PEER_ISSUER%' }
 /**
- * The filter state of a connection that was accepted while the policy was enforced. It includes every URI and DNS SAN,
- * because an intention's principal matches a certificate if it matches any of them.
+ * The filter state of a connection that was accepted while the issuer policy was enforced. It includes every URI and
+ * DNS SAN, because an intention's principal can match a certificate through any one of these SANs.
  */
 const CALLER = {
   key: 'mesh_caller',
@@ -31,7 +31,7 @@ const matches = (key: string, regex: string): Principal => ({
 })
 const startsWith = (key: string, prefix: string): Principal => ({ filter_state: { key, string_match: { prefix } } })
 
-/** Matches a certificate of this issuer whose only SPIFFE ID is that of a service in this datacenter. */
+/** Matches a certificate that `issuer` signed and that has exactly one SPIFFE ID, for a service in `datacenter`. */
 const issuedTo = (trustDomain: string, issuer: string, datacenter: string): Principal =>
   matches(CALLER.key, `issuer=${issuer} spiffe://${quoted(trustDomain)}/ns/default/dc/${datacenter}/svc/[^/, ]+ [^/]*`)
 
@@ -70,8 +70,8 @@ export const requiresIssuerCheck = (policy: ProxyIssuerPolicy): boolean =>
 
 /**
  * Returns the RBAC principal for callers with a revoked or mismatched issuer. Their HTTP requests are denied regardless
- * of intentions. A connection without the filter state does not match: it predates the policy, and Envoy is draining
- * it.
+ * of intentions. A connection without the filter state does not match. Such a connection predates the issuer policy,
+ * and Envoy is already draining it.
  */
 export function rejectedIssuerPrincipal(trustDomain: string, policy: ProxyIssuerPolicy): Principal {
   const revoked = revokedIssuers(policy)
@@ -105,7 +105,10 @@ export const httpIssuerFilter = (policy: ProxyIssuerPolicy): HttpFilter => ({
 /** The oldest Envoy version whose network filters can read the issuer. */
 export const MIN_ENVOY_FOR_L4_ISSUER_CHECK = [1, 37, 0]
 
-/** Wraps a message with fields that the generated definitions lack. Envoy converts the message from JSON. */
+/**
+ * Wraps a message in a TypedStruct, so that it can have fields that the generated definitions lack. Envoy converts the
+ * message from JSON.
+ */
 const typedStruct = (name: EnvoyMessageName, value: object): AnyMessage => ({
   '@type': 'type.googleapis.com/xds.type.v3.TypedStruct',
   type_url: typeUrlOf(name),

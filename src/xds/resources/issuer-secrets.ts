@@ -23,7 +23,7 @@ import { leafSecretName, ROOTS_SECRET_NAME } from './tls.ts'
 export type MeshTlsProxyConfig = Exclude<ProxyConfig, { readonly Kind: 'mesh-gateway' }>
 type CommonContext = Message<'envoy.extensions.transport_sockets.tls.v3.CommonTlsContext'>
 
-/** The secret with the issuers of all datacenters. */
+/** The name of the SDS secret that contains the issuing CAs of all datacenters. */
 const ALL_ISSUERS = 'issuers'
 const datacenterSecretName = (datacenter: string) => `issuers:${datacenter}`
 const callersSecretName = (service: string) => `callers:${service}`
@@ -32,7 +32,7 @@ export const isMeshSecret = (name: string): boolean =>
   [ROOTS_SECRET_NAME, ALL_ISSUERS].includes(name) ||
   [leafSecretName, datacenterSecretName, callersSecretName].some((nameOf) => name.startsWith(nameOf('')))
 
-/** No certificate has this SHA-256 hash. */
+/** A SHA-256 hash that matches no certificate. Pinning it makes every handshake fail. */
 const NO_CERTIFICATE = '0'.repeat(64)
 
 const commonContextOf = (socket: TransportSocket | undefined) =>

@@ -40,7 +40,9 @@ export function withHybridKeyExchange(resources: ProxyResources, { version, tls 
 type Context = Message<'envoy.extensions.transport_sockets.tls.v3.CommonTlsContext'>
 type Parameters = NonNullable<Context['tls_params']>
 
-/** Hybrid key exchange needs TLS 1.3. As a client, Envoy uses TLS 1.3 only if it is explicitly enabled. */
+/**
+ * Enables TLS 1.3, which hybrid key exchange needs. As a client, Envoy uses TLS 1.3 only if it is explicitly enabled.
+ */
 const ALLOW_TLS_1_3: Parameters = { tls_maximum_protocol_version: 'TLSv1_3' }
 
 /**

@@ -2,8 +2,8 @@
  * The Lua filter that makes a proxied probe or lifecycle hook look to the application like the kubelet's own request.
  *
  * The kubelet follows redirects to the pod's address, but would find only mTLS on the application's port. Envoy
- * therefore follows them, and returns only the final status, so that no other page is exposed. Any client can reach
- * the listener, so Envoy drops the headers with which a client could steer the redirect.
+ * therefore follows the redirects itself, and returns only the final status, so that no other page is exposed. Any
+ * client can reach the listener, so Envoy drops the headers with which a client could steer the redirect.
  *
  * Source: https://kubernetes.io/docs/concepts/configuration/liveness-readiness-startup-probes/
  */
@@ -11,7 +11,7 @@ import type { PodListener } from '#mesh'
 import { packAny } from '../messages.ts'
 import type { HttpFilter } from './kinds.ts'
 
-/** The kubelet fails a probe at its tenth redirect. */
+/** The same limit as in the kubelet, which fails a probe at the tenth redirect. */
 const MAX_REDIRECTS = 9
 const COMMON_HEADERS = [':method', ':path', ':authority', ':scheme', 'accept', 'user-agent']
 const SCRAPE_HEADERS = ['accept-encoding', 'authorization', 'x-prometheus-scrape-timeout-seconds']

@@ -41,7 +41,7 @@ export const REMOTE_GATEWAY_CLUSTER_SETTINGS: Partial<Cluster> = {
     ...{ consecutive_5xx: 2, interval: '1s', base_ejection_time: '1s', max_ejection_time: '30s' },
     max_ejection_percent: 100,
   },
-  // Connections stay open between requests, and without keepalive the next request on a dead connection would hang.
+  // Detect dead idle connections with TCP keepalive. Without it, the next request on a dead connection would hang.
   upstream_connection_options: { tcp_keepalive: { keepalive_time: 5, keepalive_interval: 1, keepalive_probes: 3 } },
 }
 

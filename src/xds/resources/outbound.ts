@@ -28,7 +28,10 @@ export const allUpstreams = ({ Upstreams, Collector, Transparent }: SidecarConfi
   ...Transparent.Upstreams.map(({ Upstream }) => Upstream),
 ]
 
-/** A Gateway API route makes Envoy parse HTTP even if the port's protocol is `tcp`. */
+/**
+ * Whether Envoy parses an upstream's traffic as HTTP. With a Gateway API route, that is the case even if the port's
+ * protocol is `tcp`.
+ */
 const isHttp = ({ Protocol, Routing }: ResolvedUpstream): boolean => isL7Protocol(Protocol) || Routing !== undefined
 
 /**
@@ -119,8 +122,9 @@ export function upstreamNetworkFilter(upstream: ResolvedUpstream, routes = upstr
 }
 
 /**
- * Hashes TCP connections by source IP, but only for Kubernetes session affinity. A service-resolver's hash policy is
- * not enough: every connection to an explicit upstream comes from 127.0.0.1, so all would reach the same instance.
+ * Hashes TCP connections by source IP, but only for Kubernetes session affinity. A service-resolver's hash policy alone
+ * does not enable hashing: every connection to an explicit upstream comes from 127.0.0.1, so all would reach the same
+ * instance.
  */
 function tcpHashPolicy({ Chain }: ResolvedUpstream): TcpDestination {
   if (!hasSessionAffinity(Chain)) return {}

@@ -1,8 +1,8 @@
 /**
  * Outlier detection: which endpoints Envoy may eject from a cluster, and for which failures.
  *
- * Ejection must not cause an outage. Clusters never fall back to unhealthy endpoints (`PANIC_MODE_DISABLED`), but Envoy counts
- * unhealthy endpoints too when it applies `max_ejection_percent`. The limits here therefore depend on how many
+ * Ejection must not cause an outage. Clusters never fall back to unhealthy endpoints (`PANIC_MODE_DISABLED`), but Envoy
+ * counts unhealthy endpoints too when it applies `max_ejection_percent`. The limits here therefore depend on how many
  * endpoints are healthy. They always leave one healthy endpoint in the cluster, unless a failover target can take the
  * requests.
  */
@@ -106,8 +106,8 @@ export function targetOutlierDetection(
         ...configured,
       }
     if (remote) return EJECT_UNREACHABLE_DATACENTER
-    // Envoy has a single ejection limit for connection failures and 5xx responses, and 5xx responses alone must not
-    // start a failover.
+    // Never let 5xx responses eject the last healthy endpoint, because they alone must not start a failover. Envoy has
+    // a single ejection limit, which covers both connection failures and 5xx responses.
     return healthyCount(Endpoints) > 1 ? leavingOneHealthyEndpoint(Endpoints, zoneEjection(target)) : EJECT_UNREACHABLE
   })
 }
@@ -119,7 +119,10 @@ export function targetOutlierDetection(
 export const outlierDetectionInputs = ({ Targets }: ResolvedCluster): readonly (readonly number[])[] =>
   Targets.map(({ Endpoints, Tiers }) => [Math.min(healthyCount(Endpoints), 2), safePercent(Endpoints), Tiers ? 1 : 0])
 
-/** Without this setting, Envoy ejects nothing from a cluster of fewer than ten endpoints. */
+/**
+ * Lets Envoy eject at least one endpoint. With the default limit of 10%, Envoy ejects nothing from a cluster of fewer
+ * than ten endpoints.
+ */
 const ALWAYS_EJECT_ONE_HOST: OutlierDetection = { always_eject_one_host: true }
 
 function leavingOneHealthyEndpoint(endpoints: Endpoints, detection: OutlierDetection): OutlierDetection {

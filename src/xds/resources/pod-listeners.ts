@@ -26,7 +26,7 @@ export const podListenerClusterName = ({ kind, port, protocol }: PodListener): s
 
 /** Returns the Envoy clusters for the pod's probe, lifecycle hook and metrics listeners. */
 export function podListenerClusters(proxyConfig: SidecarConfig): Cluster[] {
-  // Of several listeners with the same cluster, the one with the shortest interval comes last and wins.
+  // If several listeners share a cluster, the last listener's settings win, so sort the shortest interval last.
   const listeners = configuredPodListeners(proxyConfig).toSorted((a, b) => b.delayMs - a.delayMs)
   return [...new Map(listeners.map((each) => [podListenerClusterName(each), each]))].map(([name, listener]) => {
     const app = localAppAtPort(proxyConfig.Public.LocalApp, listener.port)
@@ -34,7 +34,10 @@ export function podListenerClusters(proxyConfig: SidecarConfig): Cluster[] {
   })
 }
 
-/** Like the kubelet, Envoy uses HTTP/1.1 whatever the service's protocol is, and a new connection for each request. */
+/**
+ * Builds the cluster that forwards a listener's requests to the application. Like the kubelet, Envoy uses HTTP/1.1
+ * regardless of the service's protocol, and opens a new connection for each request.
+ */
 const requestCluster = (name: string, app: LocalApp, { protocol }: PodListener): Cluster => ({
   ...localAppCluster(name, app, 'http'),
   ...(protocol === 'https' ? { transport_socket: UNVERIFIED_TLS_SOCKET } : {}),
@@ -84,7 +87,8 @@ function connectCluster(name: string, app: LocalApp, { delayMs }: PodListener): 
 export function podListeners(proxyConfig: SidecarConfig): Listener[] {
   const { Address } = proxyConfig.Public
   return configuredPodListeners(proxyConfig).map((listener) => ({
-    // An exposed path on the same port has the same name, so Envoy replaces one with the other in place.
+    // Use the same name as the listener of an exposed path on this port, so that switching between the two kinds
+    // updates the listener in place.
     name: exposedPathListenerName(listener.target.split('?')[0] ?? '', Address, listener.listenerPort),
     address: buildEnvoyAddress({ Address, Port: listener.listenerPort }),
     filter_chains: [{ filters: [managerOf(listener)] }],

@@ -75,7 +75,7 @@ function limitedRoutes(route: Route, limits: readonly RateLimit[]): readonly Rou
   return limits.some((limit) => !matchOf(limit)) ? routes : [...routes, route]
 }
 
-/** Returns undefined for the instance-wide limit. */
+/** Returns the route match for a per-path limit, or undefined for the instance-wide limit. */
 function matchOf({ PathExact, PathPrefix, PathRegex }: RateLimit): Route['match'] | undefined {
   if (PathExact !== '') return { path: PathExact }
   if (PathPrefix !== '') return { prefix: PathPrefix }

@@ -53,7 +53,7 @@ function sidecarResources(proxyConfig: SidecarConfig): ProxyResources {
   }
 }
 
-/** An upstream that has both a listener and a virtual IP uses the same route configuration for both. */
+/** Removes duplicate route configurations, which occur if an upstream has both a listener and a virtual IP. */
 const distinct = (routes: readonly RouteConfiguration[]): readonly RouteConfiguration[] => [
   ...new Map(routes.map((each) => [each.name, each])).values(),
 ]

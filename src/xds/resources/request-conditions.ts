@@ -74,7 +74,10 @@ function pathRules(http: HttpPermission, grants: boolean, isNormalized: boolean)
   return [anyRule([literally, ...(isDeepStrictEqual(literal, exact) ? [] : [plain]), exactly, generously, ...decoded])]
 }
 
-/** An absent header must match an inverted condition, but Envoy's `invert_match` does not match an absent header. */
+/**
+ * Builds the RBAC permission for a header condition. A request without the header must match an inverted condition, so
+ * Envoy's `invert_match`, which does not match such a request, is not sufficient.
+ */
 function headerRule(condition: HeaderCondition, grants: boolean): RbacPermission {
   const string_match = toStringMatcher(condition)
   if (!string_match) return { header: toHeaderMatcher(condition) }

@@ -24,7 +24,10 @@ export function headerModifierRouteFields(filters: readonly RouteTableFilters[])
   }
 }
 
-/** Envoy removes headers before it adds any, so a removal must also cancel what earlier filters add. */
+/**
+ * Merges the header changes of several filters. Envoy removes headers before it adds any, so a removal must also cancel
+ * what earlier filters add.
+ */
 function headerChanges(filters: readonly GatewayHeaderFilter[]) {
   let added: AddedHeader[] = []
   const removed = new Set<string>()
@@ -45,7 +48,7 @@ const addedHeader = (name: string, text: string, action: NonNullable<AddedHeader
 
 const literal = (text: string): string => text.replace(/[.*+?^${}()|[\]\\]/g, '\\$&')
 
-/** `\C` matches any byte, whereas `.` would leave a path with malformed UTF-8 unchanged. */
+/** Matches a whole path. Uses `\C` (any byte), because `.` would not match a path with malformed UTF-8. */
 const WHOLE_PATH = '^\\C*$'
 
 const replacing = (regex: string, text: string) => ({
@@ -115,13 +118,13 @@ export function redirectRoutes(
 
 const CORS = 'envoy.filters.http.cors'
 
-/** Applies the CORS policies of routes. It does nothing on a route without one. */
+/** Applies the CORS policies of routes. The filter does nothing on a route that has no CORS policy. */
 export const CORS_FILTER: HttpFilter = {
   name: CORS,
   typed_config: packAny('envoy.extensions.filters.http.cors.v3.Cors', {}),
 }
 
-/** The Gateway API's default. */
+/** The Gateway API's default for how long browsers may cache a preflight response. */
 const CORS_MAX_AGE_SECONDS = 5
 
 /**
@@ -130,7 +133,10 @@ const CORS_MAX_AGE_SECONDS = 5
  */
 const corsList = (items: readonly string[] | null): string => (items?.includes('*') ? '*' : (items ?? []).join(', '))
 
-/** Browsers send an origin in lower case and without the scheme's default port. */
+/**
+ * Builds the matcher for an allowed origin, in the form that browsers send: in lower case and without the scheme's
+ * default port.
+ */
 function originMatch(origin: string): Message<'envoy.type.matcher.v3.StringMatcher'> {
   const text = origin.toLowerCase().replace(/^(http:.*):80$|^(https:.*):443$/, '$1$2')
   if (!text.includes('*')) return { exact: text }

@@ -39,7 +39,7 @@ export const renderRouteTable = (table: RouteTable, upstreams: Upstreams): Route
 
 /** A fraction of a rule's requests, with the Envoy routes and the cluster that handle it. */
 interface Share {
-  /** The shares of a rule add up to 1. */
+  /** The fraction of the rule's requests. The fractions of one rule add up to 1. */
   readonly fraction: number
   /**
    * The Envoy routes, with no cluster set yet. There is exactly one route, except that a redirect may need two with
@@ -92,7 +92,7 @@ function sharesOf(route: RouteTableEntry, table: Omit<RouteTable, 'Routes'>, ups
     const redirect = filters.findLast(({ Redirect }) => Redirect)?.Redirect
     if (redirect) return [{ fraction, routes: redirectRoutes(common, redirect, route.Match.Path, table) }]
     const parts = backend ? partsOf(backend, route.IsGrpc, upstreams) : []
-    // Envoy turns status 503 into the gRPC status UNAVAILABLE.
+    // Use 503 for gRPC routes, because Envoy converts it to the gRPC status UNAVAILABLE.
     const failure = { ...common, direct_response: { status: route.IsGrpc ? 503 : 500 } }
     if (parts.length === 0) return [{ fraction, routes: [failure] }]
     const mirrors = filters.flatMap(({ Mirrors }) => Mirrors)
@@ -167,8 +167,9 @@ const DISABLED = -1
 const ENVOY_IDLE_TIMEOUT_MS = 300_000
 
 /**
- * Envoy's per-try timeout stops applying once the response headers arrive. Without retries, the backend timeout is
- * therefore applied as the timeout of the whole request, which also covers the response body.
+ * Returns a route's timeout settings. Envoy's per-try timeout stops applying once the response headers arrive. Without
+ * retries, the backend timeout is therefore applied as the timeout of the whole request, which also covers the response
+ * body.
  */
 function timeoutFields(route: RouteTableEntry, resolverMs: number, { Untimed }: Pick<RouteTable, 'Untimed'>): Action {
   const { RequestTimeoutMs: request, BackendTimeoutMs: backend, Retry, IsGrpc } = route
@@ -202,8 +203,8 @@ function retryFields({ Retry, BackendTimeoutMs, Backends }: RouteTableEntry, ups
 }
 
 /**
- * Envoy mirrors to a single cluster, so if the service has a service-splitter, mirrored requests go to its largest
- * split.
+ * Returns a route's request mirroring settings. Envoy mirrors to a single cluster, so if the service has a
+ * service-splitter, mirrored requests go to its largest split.
  */
 function mirrorFields(mirrors: RouteTableEntry['Filters']['Mirrors'], isGrpc: boolean, upstreams: Upstreams): Action {
   const policies = mirrors.flatMap((mirror) => {

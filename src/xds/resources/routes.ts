@@ -22,7 +22,7 @@ type Action = Message<'envoy.config.route.v3.RouteAction'>
 type Match = Message<'envoy.config.route.v3.RouteMatch'>
 
 const NS_PER_MS = 1e6
-/** Weights have two decimals in config entries, and are integers in Envoy. */
+/** The Envoy weight that equals 100%. Config entries use percentages with two decimals, but Envoy needs integers. */
 const TOTAL_WEIGHT = 10_000
 const ALL: Match = { prefix: '/' }
 
@@ -76,7 +76,7 @@ function routeTo(
 
 type WeightedCluster = Message<'envoy.config.route.v3.WeightedCluster.ClusterWeight'>
 
-/** Splits whose requests get the same timeouts, retries and hash policies. */
+/** A group of traffic splits whose requests get the same timeouts, retries and hash policies. */
 interface SplitGroup {
   readonly action: Action
   readonly clusters: WeightedCluster[]
@@ -199,7 +199,8 @@ function retryPolicy(destination: RouteDestination | undefined): Action {
   return {
     retry_policy: {
       ...RETRY_OTHER_HOST,
-      // Without a `retry_on` condition Envoy retries nothing, regardless of NumRetries.
+      // Default to `connect-failure`, because without a `retry_on` condition Envoy retries nothing, regardless of
+      // NumRetries.
       retry_on: conditions.join(',') || 'connect-failure',
       ...(NumRetries > 0 ? { num_retries: NumRetries } : {}),
       ...(codes.length > 0 ? { retriable_status_codes: codes } : {}),

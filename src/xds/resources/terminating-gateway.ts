@@ -34,7 +34,7 @@ export function terminatingGatewayResources(proxyConfig: TerminatingGatewayConfi
   ).sort((a, b) => (a.target.SNI < b.target.SNI ? -1 : 1))
   const leafs = Object.fromEntries(proxyConfig.Services.map(({ Name, Leaf }) => [Name, Leaf]))
   const chains = targets.map(({ service, target }) => chainOf(proxyConfig, service, target))
-  // Several services may use the same JWT provider.
+  // Deduplicate the JWKS clusters, because several services may use the same JWT provider.
   const keys = new Map(proxyConfig.Services.flatMap(jwksClusters).map((cluster) => [cluster.name, cluster]))
   return {
     secrets: [...meshTlsSecrets(leafs, proxyConfig.Roots), ...proxyConfig.Services.flatMap(tlsOriginationSecrets)],
@@ -97,8 +97,8 @@ function filtersOf(
 }
 
 /**
- * The route has no default timeouts. The downstream proxy enforces the timeouts of its own route, and the gateway does
- * not know those timeouts.
+ * Builds the route configuration for a linked service, with Envoy's default timeouts disabled. The downstream proxy
+ * enforces the timeouts of its own route, and the gateway does not know those timeouts.
  */
 const routesTo = (cluster: string, service: LinkedServiceConfig): RouteConfiguration => ({
   ...singleClusterRoutes(cluster, cluster, cluster, {

@@ -27,7 +27,7 @@ import { routeConfigName, upstreamNetworkFilter, upstreamStatPrefix } from './ou
 import { upstreamMtlsSocket } from './tls.ts'
 import { buildEnvoyAddress, msToProtoDuration, ORIGINAL_DST_FILTER, PASSTHROUGH_CLUSTER } from './values.ts'
 
-/** The iptables or nftables rules redirect to loopback. */
+/** The outbound listener binds to loopback, which is where the iptables or nftables rules redirect connections. */
 const ADDRESS = '127.0.0.1'
 const CONNECT_TIMEOUT_MS = 5_000
 
@@ -53,7 +53,7 @@ export function transparentProxyListeners(proxyConfig: SidecarConfig): Listener[
   ]
 }
 
-/** Returns filter chains that each carry their own match, as in Consul. */
+/** Returns filter chains that each have their own `filter_chain_match`, as in Consul. */
 function chainsByAddress(proxyConfig: SidecarConfig): FilterChain[] {
   const inMesh = proxyConfig.Transparent.Upstreams.flatMap((each) => upstreamChains(proxyConfig, each)).map(
     ({ addresses, filters }) => ({ filter_chain_match: { prefix_ranges: prefixes(addresses) }, filters }),

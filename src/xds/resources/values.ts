@@ -23,7 +23,7 @@ export function buildEnvoyAddress(place: {
   return { pipe: { path: SocketPath, ...(SocketMode === '' ? {} : { mode: Number.parseInt(SocketMode, 8) }) } }
 }
 
-/** Envoy rejects durations of about 292 years and more. */
+/** The cap on durations, needed because Envoy rejects durations of about 292 years and more. */
 const MAX_DURATION_MS = 9e12
 
 /** Formats a duration for protobuf JSON: at most nine decimals, and no exponent. */

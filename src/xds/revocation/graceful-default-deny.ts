@@ -1,7 +1,8 @@
 /**
  * The proxy setting `graceful_default_deny`. Closing a TCP service's connections also interrupts its allowed callers
  * (tcp-close.ts), and the switch to default-deny would do that to every service at once. With this setting, a change of
- * the default intention policy lets connections drain. Every other denial still closes them.
+ * the default intention policy lets open connections drain. Any other change that denies a caller still closes the
+ * connections.
  */
 import { type InboundIntentionPolicy, intentionPrecedence } from '#mesh'
 

@@ -99,7 +99,7 @@ export function withRetainedL4Clusters(
     return {
       ...cluster,
       name: renamed(cluster.name),
-      // Keeps the statistics under the cluster's final name.
+      // Record statistics under the cluster's regular name, without the temporary suffix.
       alt_stat_name: cluster.alt_stat_name || cluster.name || '',
       ...(cluster.eds_cluster_config && keptEndpoints.has(asked)
         ? { eds_cluster_config: { ...cluster.eds_cluster_config, service_name: renamed(asked) } }

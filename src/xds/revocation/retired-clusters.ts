@@ -20,7 +20,10 @@ const LOCAL_PREFIX = 'local_'
 export class RecentlyRemovedClusters {
   #batches: { readonly clusters: readonly Cluster[]; untilMs: number | undefined }[] = []
 
-  /** @param renderPrevious - renders `previous`; called only if an L7 port was removed */
+  /**
+   * Retains the clusters of the L7 ports that the new config removes.
+   * @param renderPrevious - renders `previous`; called only if an L7 port was removed
+   */
   configChanged(previous: ProxyConfig, current: ProxyConfig, renderPrevious: () => ProxyResources): void {
     if (previous.Kind !== 'connect-proxy' || current.Kind !== 'connect-proxy') return
     const kept = new Set(servedInboundPorts(current).map(inboundPortClusterName))
@@ -32,7 +35,7 @@ export class RecentlyRemovedClusters {
     this.#batches.push({ clusters, untilMs: undefined })
   }
 
-  /** Adds the retired clusters whose names are not in use. */
+  /** Adds the recently removed clusters to `resources`, except where a current cluster has the same name. */
   apply(resources: ProxyResources): ProxyResources {
     if (this.#batches.length === 0) return resources
     const all = [...this.#batches.flatMap(({ clusters }) => clusters), ...resources.clusters]

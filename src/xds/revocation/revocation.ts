@@ -1,8 +1,11 @@
 /**
- * Revocation: applies a new deny intention to connections that are already open through one Envoy. Pure: time is an argument.
+ * Revocation: applies a new deny intention to connections that are already open through one Envoy. Pure: time is an
+ * argument.
  *
- * Envoy keeps the filters of an old listener for as long as that listener drains, so updating the RBAC filter is not enough.
- * - HTTP connections: route-rbac.ts repeats the RBAC policy in the route table, which applies to open connections at once.
+ * Envoy keeps the filters of an old listener for as long as that listener drains, so updating the RBAC filter is not
+ * enough.
+ * - HTTP connections: route-rbac.ts repeats the RBAC policy in the route table, which applies to open connections at
+ *   once.
  * - TCP connections: tcp-close.ts fails a health check of the local cluster, at the times that schedule.ts chooses.
  * - TCP connections to a service that has become HTTP: protocol-change.ts keeps their cluster until they are closed.
  * - Outbound connections to a revoked datacenter: upstream-drain.ts.

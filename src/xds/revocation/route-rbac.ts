@@ -98,7 +98,8 @@ function denying(rules: NonNullable<Rbac['rules']>, denied: Principal): NonNulla
 }
 
 /**
- * An existing override on a virtual host or route is more specific than the overrides added here, and takes precedence.
+ * Adds RBAC overrides to a whole route configuration. An existing override on a virtual host or route is more specific
+ * than the overrides added here, and takes precedence.
  */
 const withOverrides = (routes: RouteConfiguration, rules: PerFilter): RouteConfiguration => ({
   ...routes,

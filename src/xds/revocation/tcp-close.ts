@@ -106,9 +106,9 @@ export function servicesWithNewlyDeniedCallers(before: ProxyConfig, now: ProxyCo
 }
 
 /**
- * Drops the alias rules that `other` lacks. A migration to qualified service names adds and removes aliases without
- * changing who may call, and must not close connections. A real revocation also changes the rule for the caller's main
- * name.
+ * Returns `policy` without the rules for service name aliases that are not also in `other`. A migration to qualified
+ * service names adds and removes aliases without changing who may call, and must not close connections. A real
+ * revocation also changes the rule for the caller's main name.
  */
 function withoutOwnAliases(policy: InboundIntentionPolicy, other: InboundIntentionPolicy): InboundIntentionPolicy {
   const keyOf = ({ Source, SourceDatacenter }: InboundIntentionPolicy['Rules'][number]) =>
@@ -137,11 +137,10 @@ export function withTcpConnectionRevocation(proxyConfig: ProxyConfig, resources:
   const checked = new Set<string>()
   const clusters = resources.clusters.map((cluster) => {
     const service = byCluster.get(cluster.name ?? '')
-    // An escape-hatch cluster may define its own health checks, and Envoy does not accept a second set of health
-    // checks.
+    // Skip an escape-hatch cluster that defines its own health checks, because Envoy does not accept a second set.
     if (service === undefined || cluster.health_checks) return cluster
     const name = cluster.eds_cluster_config?.service_name || cluster.name || ''
-    // An escape-hatch cluster may get its endpoints from another source. The health check would then go to the
+    // Skip an escape-hatch cluster that gets its endpoints from another source. Its health check would go to the
     // application instead of the loopback listener.
     if (!cluster.load_assignment && !edsNames.has(name)) return cluster
     checked.add(name)

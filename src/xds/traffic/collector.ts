@@ -29,7 +29,7 @@ export interface TrafficCollectorDependencies {
   readonly sink: TrafficSink
   readonly state: State
   readonly clock: Clock
-  /** The configured domain, which ends the names of a mesh gateway's server clusters. */
+  /** The configured domain, which is the name suffix of a mesh gateway's server clusters. */
   readonly domain?: string
   /** Receives the statistics of a mesh gateway, whose connections belong to no single caller. */
   readonly onGateway?: (proxy: ReportingProxy, clusters: ReadonlyMap<string, ClusterStats>) => void

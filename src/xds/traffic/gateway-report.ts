@@ -8,7 +8,10 @@ import { serverSni } from '#mesh'
 import type { ClusterStats } from './metrics-report.ts'
 import type { ReportingProxy } from './report-streams.ts'
 
-/** The cluster for a datacenter's services. A trust domain ends in ".consul", whatever the configured domain is. */
+/**
+ * Matches the name of the cluster for a remote datacenter's services. A trust domain ends in ".consul", whatever the
+ * configured domain is.
+ */
 const SERVICES_CLUSTER = /^([^.]+)\.internal\.[^.]+\.consul$/
 
 /** Returns the datacenter whose servers or services a cluster reaches (resources/mesh-gateway.ts). */

@@ -38,8 +38,8 @@ const PREFIX = 'cluster.'
 const GRPC_INFIX = '.consul.grpc.'
 const GRPC_UNAVAILABLE = 14
 /**
- * The name suffixes of the statistics to read. Non-gRPC suffixes start with the domain that ends a cluster's name,
- * which excludes the duplicates that Envoy keeps under `<cluster>.retry`, `.external` and others.
+ * The name suffixes of the statistics to read. Each non-gRPC suffix includes the domain at the end of the cluster's
+ * name. That excludes the duplicates that Envoy keeps under `<cluster>.retry`, `.external` and others.
  */
 const endingsOf = (domains: readonly string[]) => [
   ...domains.flatMap((domain) =>
@@ -110,7 +110,7 @@ class Cursor {
   }
 
   varint(end: number): number {
-    // Most numbers have one byte. This method is short, so that V8 inlines it.
+    // Fast path for one-byte varints, the most common case. Keep this method short, so that V8 inlines it.
     return this.at < end && this.#bytes[this.at]! < 0x80 ? this.#bytes[this.at++]! : this.#longVarint(end)
   }
 
@@ -243,7 +243,10 @@ interface GrpcCount {
   readonly count: number
 }
 
-/** Envoy writes the name first, so the rest of an unwanted statistic is not even read. */
+/**
+ * Reads one statistic (a MetricFamily). Envoy writes the name first, so the rest of an unwanted statistic is not even
+ * read.
+ */
 function readFamily(cursor: Cursor, end: number, clusters: Map<string, ClusterStats>, grpcCounts: GrpcCount[]): void {
   const wanted = cursor.at < end && cursor.varint(end) === TAG.name ? cursor.wantedName(end) : undefined
   if (wanted === undefined) {
@@ -291,7 +294,7 @@ function readSummary(cursor: Cursor, end: number, stats: ClusterStats): void {
     if (tag === TAG.sampleCount) stats.latency = inRange(cursor.varint(end))
     else if (tag === TAG.quantile && stats.quantiles.length < 2 * MAX_QUANTILES) {
       const [quantile, ms] = readDoubles(cursor, cursor.span(end))
-      // The quantiles of an interval without requests are NaN.
+      // Skip NaN quantiles, which Envoy sends for an interval without requests.
       if (!Number.isNaN(ms)) stats.quantiles.push(Math.min(1, inRange(quantile)), inRange(ms))
     } else cursor.skip(tag, end)
   }

@@ -21,7 +21,10 @@ const BUDGET: MemoryBudgetLimits = {
   streamBytes: MAX_TRAFFIC_REPORT_BYTES,
   floorBytes: 0,
 }
-/** How fast one stream may send. A small message counts as `floorBytes`, which allows 64 messages a second. */
+/**
+ * How fast one stream may send. Each message is charged at least `floorBytes`, which limits a stream to 64 messages a
+ * second.
+ */
 const RATE = { bytesPerMs: 1_024, burstBytes: 2 * MAX_TRAFFIC_REPORT_BYTES, floorBytes: 16_000 }
 /**
  * A minor GC is triggered after this many bytes of reports. Otherwise V8 would wait until its young generation is full,
@@ -159,10 +162,10 @@ export class TrafficReportServer {
 interface Stream {
   readonly call: GrpcCall
   readonly handle: TrafficReportHandler
-  /** Frees the memory budget of a message. @throws GrpcError if the stream has ended */
+  /** Returns a message's bytes to the memory budget. @throws GrpcError if the stream has ended */
   readonly release: () => void
   envoy?: EnvoyNode
-  /** The bytes that the stream could still send at `lastMs`. */
+  /** The bytes left in the stream's rate limit token bucket, as of `lastMs`. */
   allowance: number
   lastMs: number
 }

@@ -68,15 +68,16 @@ const errorsOf = ({ errors, grpcUnavailable, grpcErrors, timeouts, gatewayTimeou
  */
 const WEIGHTS = ['attempts', 'bytesReceived', 'connectFailures'] as const
 /**
- * Used for a report without responses. Latency can be reported one interval after the bytes, when only an open
- * connection identifies the member.
+ * Replaces `WEIGHTS` for a report that has no responses. A response's latency can be reported one interval after its
+ * bytes. By then, only an open connection shows which member cluster sent the response.
  */
 const LATE_WEIGHTS = [...WEIGHTS, 'openConnections'] as const
 
 function shareResponses(cluster: Member, members: readonly Member[]): void {
   const { responses, latency, quantiles } = cluster.stats
   const errors = errorsOf(cluster.stats)
-  // Envoy counts a response when it begins, but its latency and its gRPC status may come in a later report.
+  // Check all three counts: Envoy counts a response when it begins, but the latency and the gRPC status may come in a
+  // later report.
   if (responses === 0 && errors === 0 && latency === 0) return
   const points = quantilesToLatencyPoints(latency, quantiles)
   const weight = (responses > 0 ? WEIGHTS : LATE_WEIGHTS).find((each) => members.some(({ stats }) => stats[each] > 0))
