@@ -14,7 +14,10 @@ import type { State } from '#state'
 import { applyReplicaChanges, toReplicaChanges } from './replicated-writes.ts'
 import { type ReplicationDiff, type ReplicationSpec, readStringField } from './replication.ts'
 
-/** Number of config entries per transaction. Each entry uses a few of the store keys that one transaction may write. */
+/**
+ * Number of config entries per transaction. A transaction may write only a limited number of store keys, and each entry
+ * needs several.
+ */
 export const CONFIG_ENTRIES_PER_COMMIT = 24
 /** Maximum number of intention entries in one atomic change. */
 const MAX_ATOMIC_INTENTIONS = 512

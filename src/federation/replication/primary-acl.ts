@@ -116,7 +116,7 @@ export function globalTokenSource({
   }
 }
 
-/** The result of reading listed objects in full. */
+/** The result of fetching the full ACL objects for the entries of a list response. */
 export interface AclObjectFetchResult<T> {
   /** Objects that are unchanged since they were listed. */
   readonly found: readonly T[]
@@ -127,7 +127,7 @@ export interface AclObjectFetchResult<T> {
 }
 
 /**
- * Reads listed objects in full, and detects those that have changed since.
+ * Fetches the full ACL objects for the entries of a list response, and detects objects that changed after listing.
  * @param id - the name of the ID field
  */
 export async function fetchFullAclObjects<

@@ -9,8 +9,8 @@
  * waiting for that decision is called "offered". The primary counts as "replaced" (PRIMARY_REPLACED) if it lost its
  * data and started with a new store, or if another cluster took its name.
  *
- * An operator must also accept the first primary of a datacenter that already has its own data: replication would
- * delete that data, and so allow traffic that the datacenter's intentions denied.
+ * An operator must also accept the first primary of a datacenter that already has locally created data: replication
+ * would delete that data, and so allow traffic that the datacenter's intentions denied.
  *
  * `follow-primary -keep` copies the local policies and roles to the primary, and replication brings those copies back.
  * For a while the datacenter therefore has two versions of each policy and role. If a different primary appears during
@@ -104,8 +104,8 @@ export class PrimaryIdentityGuard {
     }
     const isCopied = state.read((tx) => isSamePrimaryAsBefore(tx, known, roots)).value
     // `known.Copies` records the policies and roles that `follow-primary -keep` copied to a primary. Check whether the
-    // responding primary is the cluster that received those copies. That cluster is the primary awaiting acceptance if
-    // there is one, and otherwise the primary being replicated.
+    // responding cluster received those copies. If a primary is awaiting acceptance, the copies went to that primary.
+    // If not, they went to the primary being replicated.
     const hasGotCopies =
       known.Offered === ''
         ? isCopied && matchesPrimaryFingerprint(found, known.ClusterID, known.DataOrigin)

@@ -13,7 +13,7 @@ import type { State } from '#state'
 /** Maximum time that a response waits for its write to be replicated. */
 export const READ_YOUR_WRITES_TIMEOUT_MS = 3_000
 
-/** The replicated type that each operation changes. */
+/** Maps each RPC write method to the type of replicated record that the method changes. */
 const REPLICATED_TYPE_BY_METHOD: Readonly<Record<string, string>> = {
   'ACL.PolicySet': 'acl-policies',
   'ACL.PolicyDelete': 'acl-policies',

@@ -40,8 +40,8 @@ export class ReplicationFence {
    * @param since - the term that has ended, if known
    */
   end(since?: number): void {
-    // Only end the current term if it is the term `since`: another replicator that ran in that term may already have
-    // begun a new term.
+    // Do nothing if `since` identifies an older term. Replicators share a term, so another replicator may already have
+    // ended that term and begun the current one.
     if (since === undefined || since === this.#since) this.#begun = undefined
   }
 }

@@ -286,9 +286,9 @@ export class Replicator<T extends ReplicatedRecord> {
     const since = await term.begin()
     const unreadable = new Map<string, string>()
     const round = { signal, internal: true, since, confirmPrimary: () => confirmPrimary(signal) } as const
-    // Verify the primary's identity before listing as well as after. Otherwise, the list could come from a primary
-    // that lost its data and started with a new store, and whose snapshot is then restored just in time to pass the
-    // check after listing.
+    // Verify the primary's identity before listing as well as after. A check after listing alone would miss this
+    // sequence: the primary loses its data, serves the list from its new store, and is restored from a snapshot just
+    // before the check.
     if (!this.#isConfirmed) await round.confirmPrimary()
     this.#isConfirmed = true
     const { index, items, isCurrent } = await this.#list(lastIndex, {

@@ -97,7 +97,7 @@ export class ReplicationManager {
 
   /** Starts all replicators. @returns a function that stops only what this call has started */
   start(endpoints: RpcEndpoints): () => void {
-    // The server's previous leadership term may not have been stopped yet.
+    // Stop first, because replicators from this server's previous leadership term may still be running.
     this.stop()
     const term = ++this.#term
     this.#startAll(endpoints)

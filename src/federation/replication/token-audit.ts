@@ -35,13 +35,14 @@ import type { ReplicationFence } from './replication-term.ts'
 /** Number of tokens read concurrently, and number of tokens deleted per transaction. */
 const BATCH_SIZE = 16
 /**
- * Minimum pause between two audits. After an audit that took longer than this, the pause is as long as that audit took,
- * to bound the load on the primary.
+ * Minimum pause between two audits. To bound the load on the primary, the pause also lasts at least as long as the
+ * previous audit took.
  */
 const MIN_PAUSE_MS = 2_000
 /**
- * Pause between audits per token read, which limits a secondary to 100 reads a second on average. Secondaries share one
- * replication token, so when that token is deleted, all secondaries audit at the same time.
+ * Each token read during an audit adds this much to the pause before the next audit, which limits a secondary to 100
+ * reads a second on average. Secondaries share one replication token, so when that token is deleted, all secondaries
+ * audit at the same time.
  */
 const PAUSE_PER_READ_MS = 10
 /**

@@ -48,8 +48,8 @@ const JOIN_GRACE_MS = 60_000
  */
 const JOINING_PROBLEMS = new Set(['GATEWAY_MISSING', 'GATEWAY_UNREACHABLE', 'GATEWAY_WRONG', 'DATACENTER_SILENT'])
 /**
- * How long a server that claims to be in this datacenter may be in the WAN pool but not in the LAN pool, before a
- * duplicate datacenter name is reported.
+ * Grace period before a duplicate datacenter name is reported. The symptom is a WAN member that claims to be in this
+ * datacenter but is missing from the LAN pool.
  */
 const WAN_ONLY_GRACE_MS = 3_000
 
@@ -219,7 +219,7 @@ export class FederationDiagnostics {
     const nowMs = this.#dependencies.clock.nowMs()
     if (wanOnly.length === 0) this.#wanOnlySinceMs = undefined
     else this.#wanOnlySinceMs ??= nowMs
-    // A local server may join the WAN pool slightly before it appears in the LAN pool.
+    // Allow a grace period, because a local server may join the WAN pool slightly before it appears in the LAN pool.
     if (this.#wanOnlySinceMs === undefined || nowMs - this.#wanOnlySinceMs < WAN_ONLY_GRACE_MS) return undefined
     const names = wanOnly
       .map((member) => `"${member.name}" at ${formatHostPort(member.address, member.port)}`)

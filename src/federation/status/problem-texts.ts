@@ -112,8 +112,8 @@ export function diagnoseAclEnabledMismatch(
 }
 
 /**
- * Whether the current primary is the former one after it lost its data and started with a new store: the cluster ID is
- * the same, and only the stored data differs. A primary without a CA has no cluster ID.
+ * Whether the primary lost its data and restarted with a new store, as opposed to being replaced by another cluster:
+ * the cluster ID is the same, and only the stored data differs. A primary without a CA has no cluster ID.
  */
 export function wasPrimaryReinitialized({
   ClusterID,
@@ -139,7 +139,7 @@ export function diagnoseReplacedPrimary(
 }
 
 /**
- * Explains that replication has not started because the datacenter has its own data.
+ * Explains that replication has not started because it would delete locally created data.
  * @param amount - a description of that data
  */
 export function diagnoseLocalDataConflict(

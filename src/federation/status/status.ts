@@ -104,7 +104,9 @@ export interface FederationChangeHistory {
 
 /** The queried server's view of the federation, plus its leader's history. */
 export interface FederationStatus extends FederationView, FederationChangeHistory {
-  /** The state of each security protection of the federation. Empty unless it is federated through mesh gateways. */
+  /**
+   * The state of each security protection of the federation. Empty unless federation through mesh gateways is enabled.
+   */
   readonly Protections: readonly SecurityFeatureStatus[]
 }
 

@@ -1,5 +1,6 @@
 /**
- * Decides from the members' reports which datacenters a change is still waiting for. Pure.
+ * Uses the member datacenters' trust reports to find the datacenters that block a trust change, such as a CA rotation.
+ * Pure.
  */
 import { activeFederationMembers } from '#ca'
 import type {
@@ -22,7 +23,7 @@ export type ServerReportCheck = (server: ServerTrustReport, member: FederationMe
 export interface MemberWaitOptions {
   /**
    * Whether to also wait for a former primary that was replaced while it was down. Set by steps that remove keys or CAs
-   * that this datacenter would need in order to rejoin.
+   * that the former primary would need in order to rejoin.
    */
   readonly includeLost?: boolean
 }
@@ -43,7 +44,10 @@ export function trustUnsupportedReason(servers: readonly ServerGossipInfo[]): st
   return without && `server "${without.node}" runs ${without.isHanse ? 'an earlier release of Hanse' : 'Consul'}`
 }
 
-/** Returns the members that a change must wait for. Excludes datacenters whose servers have all left gossip. */
+/**
+ * Returns the member datacenters that a trust change, such as a rotation, must wait for. Excludes datacenters whose
+ * servers have all left gossip.
+ */
 export function membersToWaitFor(
   trust: FederationTrust | undefined,
   { includeLost = false }: MemberWaitOptions = {},

@@ -17,7 +17,7 @@ export interface PrimaryLocation {
 }
 
 interface Choice extends PrimaryLocation {
-  /** The epoch of the trust record when the choice was made. */
+  /** The epoch of the trust record when this datacenter chose its primary. */
   readonly Epoch: number
 }
 

@@ -20,7 +20,8 @@ export interface MemberAuthArgs {
 
 /**
  * Checks the caller's credential, and registers a datacenter that has joined with the federation secret. The dispatcher
- * must already have checked that the caller's certificate belongs to `Member`, as it does for a defineMemberOperation().
+ * must already have checked that the caller's certificate belongs to `Member`, as it does for every RPC declared with
+ * defineMemberOperation().
  *
  * @throws MEMBER_REFUSED, TRUST_NOT_READY, PERMISSION_DENIED, ACL_NOT_FOUND
  */
@@ -39,14 +40,15 @@ export async function authorizeMember(
   const known = findActiveFederationMember(read(), Member)
   if (known && (known.JoinedBy === 'invitation' || known.CredentialHashes?.length)) {
     if (known.CredentialHashes?.includes(credentialHash(Token))) return known
-    // A member that is being converted uses its replication token until it has stored its credential.
+    // A member that is converting from the federation secret to an invitation uses its replication token until it has
+    // stored its credential.
     if (known.JoinedBy === 'invitation') throw refused('did not present its member credential')
   }
   const permissions = await context.permissionsOf(Token)
   permissions.need(permissions.allows.operatorWrite(), 'operator:write')
   const register = (trust: FederationTrust) => withRegisteredMember(trust, Member, context, permissions.accessor)
   if (register(read()) !== read()) await context.state.write((tx) => tx.updateFederationTrust(register))
-  // Read again, because the datacenter may have been evicted or converted in the meantime.
+  // Read the trust record again: the datacenter may have been evicted, or have redeemed an invitation, in the meantime.
   const member = findActiveFederationMember(read(), Member)
   if (!member) throw refused('cannot be registered: the federation has too many members')
   if (member.JoinedBy === 'invitation') throw refused('did not present its member credential')

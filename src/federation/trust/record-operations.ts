@@ -100,7 +100,7 @@ export function validateMemberReport(report: MemberTrustReport, datacenter: stri
   }
 }
 
-/** Stores a member's report in the primary. It is not declared as a write, because nothing is replicated back. */
+/** Stores a member's report in the primary. The RPC is not declared as a write, because nothing is replicated back. */
 export const memberReportOperation = defineMemberOperation({
   name: 'Federation.Report',
   args: MemberTrustReportRequest,

@@ -4,7 +4,8 @@
  *
  * The primary's leader runs the steps in the order in which they are declared. Every step is idempotent and keeps its
  * progress in the store, because another leader may repeat the step. A rotation can be superseded at any step, so
- * `distribute` may find the material of an unfinished rotation with another ID, and `retire` withdraws that too.
+ * `distribute` may find the material of an unfinished rotation with another ID, and `retire` must remove that leftover
+ * material too.
  */
 import type { BlockingDatacenter } from '#codec'
 import type { WriteTx } from '#state'
@@ -13,7 +14,7 @@ import type { WriteTx } from '#state'
 export interface RotationStepContext {
   /** The ID of the rotation, which identifies the new material. */
   readonly id: string
-  /** Whether the old material is in an attacker's hands. */
+  /** Whether an attacker has the keys or tokens that are being replaced. */
   readonly compromised: boolean
   /** Aborts when this server loses leadership. */
   readonly signal: AbortSignal
@@ -53,7 +54,10 @@ export interface StagedRotation {
   readonly distribute: RotationStep
   /** Switches to the new material, and is complete once nothing uses the old material. */
   readonly activate: RotationStep
-  /** Withdraws the old material, or schedules that, and is complete once every member has applied the change. */
+  /**
+   * Removes the old trust material, or schedules its removal. The step is complete once every member has applied the
+   * change.
+   */
   readonly retire: RotationStep
   /** Runs in the transaction that records `retire` as complete, to delete the rotation's temporary state. */
   end?(tx: WriteTx): void

@@ -35,7 +35,7 @@ export type TrustTaskRole = 'server' | 'leader' | 'primary' | 'secondary'
 /** Starts background work, which must end when the signal aborts. */
 export type TrustTask = (signal: AbortSignal) => void
 
-/** Supplies some fields of this server's report. */
+/** Supplies some fields of the trust report that this server contributes for the primary. */
 export type TrustReportSource = () => Partial<ServerTrustReport>
 
 /** The per-server state and services that all federation trust components use. */
@@ -83,7 +83,7 @@ export interface TrustCore {
   ): readonly BlockingDatacenter[]
   /** Returns the members that run Consul or an earlier release, and so do not support federation trust. */
   unsupportedMembers(): readonly BlockingDatacenter[]
-  /** Adds fields to this server's report. Call reportChanged() whenever `source` would return something else. */
+  /** Adds fields to this server's report. Call reportChanged() whenever the result of `source` changes. */
   contribute(source: TrustReportSource): void
   /** Sets the source of the report's `StaleSecrets`. The leader reads it again when the record or a secret changes. */
   contributeStaleSecrets(source: () => readonly string[]): void
@@ -92,7 +92,10 @@ export interface TrustCore {
   reportChanged(): void
   /** Returns the member credential or replication token for calls to the primary; empty if there is neither. */
   credential(): string
-  /** Calls a defineMemberOperation() in the primary, and fills in the fields that authenticate this datacenter. */
+  /**
+   * Sends the primary an RPC that was declared with defineMemberOperation(), and fills in the fields that authenticate
+   * this datacenter.
+   */
   callPrimary<A extends MemberAuthArgs, R>(
     operation: CallOperation<A, R>,
     args: A,

@@ -2,8 +2,9 @@
  * Runs the core of federation trust (trust-core.ts), and the tasks that the other trust components register.
  *
  * The primary's leader maintains the trust record (registration.ts). Each secondary's leader replicates it
- * (replication.ts), and every leader reports what its servers are using (reporter.ts). In a multi-step change, each
- * step waits until the reports confirm that the previous step is applied (blocking-datacenters.ts).
+ * (replication.ts), and every leader reports which CAs and credentials its servers are using (reporter.ts). In a
+ * multi-step change, each step waits until the reports confirm that the previous step is applied
+ * (blocking-datacenters.ts).
  */
 import { compareTrustVersions } from '#ca'
 import {
@@ -41,7 +42,7 @@ const CALL_TIMEOUT_MS = 15_000
 export interface TrustCoreOptions {
   readonly datacenter: string
   readonly nodeName: string
-  /** Whether federation through mesh gateways is enabled. Otherwise there is no record and no task runs. */
+  /** Whether federation through mesh gateways is enabled. If false, there is no trust record and no task runs. */
   readonly enabled: boolean
   readonly primary: () => string
 }
@@ -263,8 +264,8 @@ export class TrustRuntime implements TrustCore {
   }
 
   /**
-   * Creates the trust record, and adds every datacenter that has published a federation state as a member. Appearing in
-   * gossip is not enough, because any member can announce fake datacenters through gossip.
+   * Creates the trust record, and registers a member for every datacenter that has published a federation state.
+   * Appearing in gossip is not enough, because any member can announce fake datacenters through gossip.
    */
   async #register(): Promise<void> {
     const { state, clock, random } = this.dependencies

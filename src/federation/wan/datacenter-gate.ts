@@ -1,5 +1,5 @@
 /**
- * Refuses connections to and from the datacenters that are no longer members, and closes those that are open.
+ * Refuses connections to and from the datacenters that are no longer members, and closes their open connections.
  */
 import type { Duplex } from 'node:stream'
 import { type Clock, foldCase } from '#base'

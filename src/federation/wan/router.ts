@@ -1,9 +1,9 @@
 /**
  * Routes RPC calls to other datacenters: selects a server and gateway, and reports failures.
  *
- * Servers come from the WAN pool. An unknown datacenter fails with "No path to datacenter". One whose servers do not
- * respond fails with "Remote DC has no server currently reachable", plus the gateways tried and the duration of the
- * outage. While a datacenter is known to be down, a circuit breaker fails calls immediately, and probes detect its
+ * Servers come from the WAN pool. An unknown datacenter fails with "No path to datacenter". A datacenter whose servers
+ * do not respond fails with "Remote DC has no server currently reachable", plus the gateways tried and the duration of
+ * the outage. While a datacenter is known to be down, a circuit breaker fails calls immediately, and probes detect its
  * recovery.
  *
  * Source: docs/protocol/rpc.md §7.
@@ -156,8 +156,8 @@ export class WanRouter implements RpcRouter {
     // The connection was closed locally, for a reason that is already recorded.
     if (netError.is(last, 'RPC_POOL_CLOSED')) throw this.#unreachable(datacenter)
     if (isLocalLimitError(last)) throw last
-    // A datacenter is not unreachable just because one of several servers failed, or one call was slow while others
-    // succeeded.
+    // Do not mark the datacenter as unreachable just because one of several servers failed, or one call was slow while
+    // others succeeded.
     const isSlowCall = netError.is(last, 'RPC_TIMEOUT') && (reachability.path(datacenter)?.lastSuccessMs ?? 0) > begunMs
     const isWhole = request.node === undefined && (left === 0 || servers.length === 1)
     if (isWhole && !isSlowCall) reachability.failed(datacenter, last)

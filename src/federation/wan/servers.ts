@@ -94,7 +94,8 @@ const CA_FINGERPRINT_BYTES = 8
 const MAX_ADVERTISED_CAS = 8
 
 /**
- * Identifies a bundle's CAs by their public keys, which survive certificate renewal; undefined if none are advertised.
+ * Returns fingerprints of the public keys of a bundle's CAs, which do not change when a certificate is renewed. Returns
+ * undefined if the bundle has no CAs or too many to advertise.
  */
 function caFingerprintsOf(caPem: string): string | undefined {
   if (caPem.trim() === '') return undefined

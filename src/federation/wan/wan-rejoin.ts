@@ -21,7 +21,7 @@ const GOSSIP_GRACE_MS = 5_000
 const MAX_JOINS_PER_CHECK = 16
 
 export interface WanRejoinDependencies {
-  /** `members()` returns the same array until a member changes. */
+  /** The WAN gossip pool. Its `members()` must return the same array until a member changes. */
   readonly wan: Pick<GossipPool, 'join'> & { members(): readonly Pick<Member, 'tags'>[] }
   readonly clock: Clock
   readonly random: Random

@@ -40,7 +40,10 @@ import {
 export const PENDING_RENEWAL_SECRET_NAME = 'pending-renewal'
 /** Key prefix in the primary's `trustSecrets` table: `renewal/<datacenter>` stores the member's latest `RenewalID`. */
 export const RENEWAL_ID_SECRET_PREFIX = 'renewal/'
-/** Prevents a tight renewal loop: certificate lifetimes shrink as the issuing CA nears expiry. */
+/**
+ * Minimum time between renewals. It prevents a tight loop when certificate lifetimes shrink as the issuing CA nears
+ * expiry.
+ */
 const MIN_RENEWAL_INTERVAL_MS = 60_000
 /** Rate limit per member, because a renewal can modify the trust record, which every datacenter replicates. */
 const MAX_RENEWALS_PER_HOUR = 30
@@ -50,7 +53,7 @@ const TASK = 'renewing the server certificate'
 
 interface PendingRenewal {
   readonly keyPem: string
-  /** The credential to use afterwards. Empty for a member that has none. */
+  /** The member credential to use after the renewal. Empty for a member that has none. */
   readonly credential: string
   readonly renewalId: string
 }
@@ -75,8 +78,8 @@ export function isCertOrCredentialRenewalDue(tx: TrustTablesReader, datacenter: 
     return true
   const cas = trust?.ServerCAs ?? []
   const leaf = parseFirstCertificate(issued.certPem)
-  // Renew if a CA older than the active CA signed the certificate. A newer CA only means that the local trust record is
-  // lagging.
+  // Renew if a CA older than the active CA signed the certificate. Do not renew if a newer CA signed it, which only
+  // means that the local trust record is lagging.
   if (cas.slice(0, cas.indexOf(active)).some(({ CertPEM }) => isSignedBy(leaf, parseFirstCertificate(CertPEM))))
     return true
   const ownHash = credentialHash(tx.trustSecrets.get(MEMBER_CREDENTIAL_SECRET_NAME) ?? '')

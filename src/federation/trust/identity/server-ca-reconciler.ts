@@ -39,16 +39,16 @@ import {
 /** A generated CA gets a successor this long before it expires. */
 const SUCCESSOR_LEAD_MS = 180 * DAY_MS
 /**
- * If the primary lacks the active CA's key, it cannot renew certificates. It then stops waiting for unreachable members
- * and activates the staged CA once a member's certificate has less than this time left.
+ * Once a member's certificate has less than this time left, the primary activates the staged CA without waiting for
+ * unreachable members. Applies if the primary lacks the active CA's key, and so cannot renew certificates.
  */
 const FORCED_ACTIVATION_MARGIN_MS = 7 * DAY_MS
 const TASK = 'reading federation.server_ca'
 
 /**
  * Returns the members that do not trust a CA yet. By default this includes a former primary that was replaced while
- * unreachable (`Lost`). If the other members switched to a CA that it does not trust, it could never connect to them
- * and learn of its replacement.
+ * unreachable (`Lost`). If the other members switched to a CA that the former primary does not trust, the former
+ * primary could never connect to them and learn that it was replaced.
  */
 export function membersNotTrustingCa(
   { core }: FederationJoinContext,
@@ -114,8 +114,8 @@ export class ServerCaReconciler {
     const files = await this.#readFiles()
     if (files) await this.#stage(files)
     if (unfinishedRotationTargets(runningRotation(core.record())).includes('server-ca')) {
-      // Leave the CA list to the pending rotation, unless the primary cannot sign at all. The rotation may spend a long
-      // time on its other targets, and members must be able to renew their certificates meanwhile.
+      // Do not change the CA list while a rotation is pending, unless the primary cannot sign at all. The rotation may
+      // spend a long time on its other targets, and members must be able to renew their certificates meanwhile.
       if (readState(this.#context, readActiveServerCaWithKey)) return
     }
     if (!this.#context.caFiles && this.#needsSuccessor()) await this.#stage(generateServerCa(core.dependencies))

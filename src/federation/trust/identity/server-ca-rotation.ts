@@ -55,7 +55,8 @@ export function createServerCaRotation(context: FederationJoinContext): StagedRo
     return membersNotTrustingCa(context, ca.ID, !run.compromised)
   }
 
-  // The new CA can change between steps, through a promotion or new files, so each step repeats the earlier ones.
+  // The new CA can change between steps, through a promotion or a change to the `federation.server_ca` files, so each
+  // step repeats the earlier ones.
   const activate = async (run: RotationStepContext): Promise<readonly BlockingDatacenter[]> => {
     const isActive = readState(context, (tx) => newCaIn(tx, run))?.Exclusive
     const waits = isActive ? [] : await distribute(run)

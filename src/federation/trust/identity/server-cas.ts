@@ -1,8 +1,8 @@
 /**
- * Edits of the list of server CAs in the trust record.
+ * Functions that edit the list of server CAs in the trust record.
  *
  * A new CA is appended to the list, activated once every member trusts it, and removed once no member presents a
- * certificate from it. So CAs before the active entry are being retired, and CAs after it are staged.
+ * certificate from it. So CAs before the active entry are awaiting removal, and CAs after it are staged.
  */
 import type { X509Certificate } from 'node:crypto'
 import type { Clock, Random } from '#base'

@@ -20,7 +20,7 @@ import { joinError } from '../join/errors.ts'
 export const DAY_MS = 86_400_000
 /** A certificate is renewed after a third of this time, so a member tolerates a 20-day outage of the primary. */
 const CERTIFICATE_LIFETIME_MS = 30 * DAY_MS
-/** Tolerates clock skew between datacenters. */
+/** How far a certificate's start time is backdated, to tolerate clock skew between datacenters. */
 const BACKDATE_MS = 10 * 60_000
 const MEMBER_URI = 'hanse://member/'
 /**

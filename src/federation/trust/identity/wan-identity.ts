@@ -1,9 +1,10 @@
 /**
- * A server's WAN identity: the certificate that it presents to other datacenters, and the CAs that it trusts for them.
+ * A server's WAN identity: the certificate that it presents to other datacenters, and the CAs with which it verifies
+ * their servers.
  *
  * Both come from the store, or from the `tls` settings while the store has none. Gossip starts before the store is
- * open, so there is no identity until then. Falling back to the `tls` settings during that time could make a restarted
- * server trust a removed CA.
+ * open, and the server has no WAN identity until the store opens. Falling back to the `tls` settings during that time
+ * could make a restarted server trust a removed CA.
  */
 import { X509Certificate } from 'node:crypto'
 import type { DetailedPeerCertificate, TLSSocket } from 'node:tls'

@@ -9,8 +9,8 @@ import { parseHostPort } from '#base'
 import { joinError } from './errors.ts'
 
 /**
- * Placeholder for the primary's name. A datacenter that is configured only with `federation.invitation_file` uses it
- * until the invitation is redeemed.
+ * Placeholder for the primary's name. A datacenter that is configured only with `federation.invitation_file` uses the
+ * placeholder until the invitation is redeemed.
  */
 export const PLACEHOLDER_PRIMARY_NAME = 'pending-invitation'
 export const MAX_INVITATION_CHARACTERS = 8192

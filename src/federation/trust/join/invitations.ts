@@ -119,7 +119,8 @@ function admittedMember(
     ID: Converting && !member.Converting ? member.ID : ID,
     Converting,
     Absent: false,
-    // The original primary (`founder`) had access to everything in the federation secret.
+    // Also set `HeldSecret` for the original primary (`founder`), because it had access to everything in the federation
+    // secret.
     HeldSecret: member.HeldSecret || member.JoinedBy === 'founder',
     CredentialHashes: [hash],
     Renewed: member.RenewalWanted,

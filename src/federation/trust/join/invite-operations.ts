@@ -72,7 +72,9 @@ function prefixesRefusal(prefixes: readonly string[] | null): string | undefined
 
 const distinct = (prefixes: readonly string[]) => [...new Set(prefixes)].sort()
 
-/** Whether an invitation would add a datacenter whose servers a Consul or older member cannot verify. */
+/**
+ * Whether a member that runs Consul or an older Hanse release would fail to verify the invited datacenter's servers.
+ */
 export function wouldLegacyMembersRejectInvitee(
   trust: FederationTrust | undefined,
   datacenter: string,
@@ -80,9 +82,11 @@ export function wouldLegacyMembersRejectInvitee(
   tlsCaPem: string,
 ): boolean {
   if (!signer) return true
-  // The primary itself presents a certificate from an exclusive CA, so every member that can connect trusts that CA.
+  // If the CA is exclusive (mandatory for all members), the primary itself presents a certificate from it, so every
+  // member that can connect trusts that CA.
   if (signer.Exclusive || chainsToTlsCa(signer.CertPEM, tlsCaPem)) return false
-  // Always allow inviting an invited member again, which is its only way to recover from an expired certificate.
+  // A datacenter that joined by invitation may always be invited again, because that is its only way to recover from an
+  // expired certificate.
   return findActiveFederationMember(trust, datacenter)?.JoinedBy !== 'invitation'
 }
 

@@ -107,7 +107,7 @@ export class FederationJoiner {
     return readState(this.#context, (tx) => readJsonSecret<string[]>(tx, REDEEMED))?.includes(id) ?? false
   }
 
-  /** Joins run one at a time, because there is only one pending key. */
+  /** Queues a join attempt. Attempts run one at a time, because the store holds only one pending private key. */
   #join(invitation: Invitation, signal: AbortSignal): Promise<void> {
     const run = this.#last.then(() => (this.#hasRedeemed(invitation) ? undefined : this.#redeem(invitation, signal)))
     this.#last = run.catch(() => undefined)

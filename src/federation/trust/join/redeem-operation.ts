@@ -55,9 +55,9 @@ export function createRedeemInvitationOperation(context: FederationJoinContext) 
 }
 
 /**
- * Returns a getter for the TLS identity with which this server proves to a joining datacenter that it is the primary.
- * The certificate is signed by the active server CA, which invitations pin. The CA in the `tls` settings would prove
- * nothing, because the federation secret contains its key.
+ * Returns a getter for the TLS identity with which this server authenticates itself as the primary to a joining
+ * datacenter. The certificate is signed by the active server CA, which invitations pin. The CA in the `tls` settings
+ * would prove nothing, because the federation secret contains its key.
  */
 export function createJoinTlsIdentityGetter(context: FederationJoinContext): () => TlsIdentity | undefined {
   const { core, domain } = context

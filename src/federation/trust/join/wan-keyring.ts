@@ -32,9 +32,9 @@ export function syncWanKeyring(context: FederationJoinContext, onAdopted: () => 
   const storedKeys = () => readState(context, (tx) => readJsonSecret<StoredKeys>(tx, WAN_GOSSIP_KEYS_SECRET_NAME))
   const overlap = (stored: StoredKeys, own: readonly string[]) => own.some((key) => stored.keys.includes(key))
   let seen = storedKeys()?.joinId
-  /** The stored keys that this server has last compared with its own. */
+  /** The stored keys that this server has last compared with its WAN keyring. */
   let compared = ''
-  /** The highest generation that this server has seen since the join. */
+  /** The highest `generation` (keyring change counter) that this server has seen since the join. */
   let latest = -1
 
   core.addReconciler('server', "adopt the federation's gossip keys", async () => {

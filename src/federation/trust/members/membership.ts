@@ -42,7 +42,7 @@ export function setUpMemberManagement(core: TrustCore, dependencies: MembershipD
  */
 function restrictionsOf(trust: FederationTrust | undefined, own: string) {
   const isOther = (name: string) => name !== own && name !== trust?.Primary
-  // A datacenter that was invited again has several entries, and the last one counts.
+  // A datacenter that was invited again has several entries, and the last entry has its current status.
   const statuses = new Map(trust?.Members?.map(({ Datacenter, Status }) => [Datacenter, Status]))
   const former = [...statuses.keys()].filter((name) => isOther(name) && isFormerFederationMember(trust, name))
   return {

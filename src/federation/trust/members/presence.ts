@@ -24,7 +24,7 @@ export function trackMemberPresence(core: TrustCore): void {
    */
   const seen = new Set<string>()
   // Gossip reaps a failed server after 72 hours. The server did not leave and may return, so remove its datacenter from
-  // `seen`, which prevents it from being marked absent.
+  // `seen`. The datacenter then cannot be marked absent.
   core.addTask('server', (signal) => {
     const stop = wan?.on((event) => {
       if (event.type !== 'member-reap') return

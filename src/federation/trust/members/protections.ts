@@ -56,7 +56,7 @@ export function evaluateSecurityFeatures(
     .filter(({ Datacenter, JoinedBy }) => Datacenter !== trust.Primary && JoinedBy !== 'invitation')
     .map(because('it has not joined by invitation'))
   const convert = uninvited.length === 0 ? '' : 'make these datacenters rejoin by invitation: hanse federation invite'
-  // The federation secret contains the key of the CA in the primary's `tls` settings.
+  // The CA in the primary's `tls` settings is a shared CA, because the federation secret contains its private key.
   const trustsSharedCa = !trust.ServerCAs?.length || trust.ServerCAs.some(({ Source }) => Source === 'tls')
   const holders = new Map(trust.Members?.filter(({ HeldSecret }) => HeldSecret).map((each) => [each.Datacenter, each]))
   const keyHolders = trustsSharedCa ? [...holders.values()].map(because('it had access to the federation secret')) : []

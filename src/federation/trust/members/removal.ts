@@ -2,7 +2,7 @@
  * Federation.Evict and Federation.Leave: end a datacenter's membership. They run in the primary.
  *
  * One transaction turns the member into a tombstone in the trust record. Every server enforces the tombstone when it
- * receives the record (membership.ts), and proxies do so through their IssuerPolicy. Repeating a command changes
+ * receives the record (membership.ts), and proxies enforce it through their IssuerPolicy. Repeating a command changes
  * nothing in the record, but completes the cleanup and shows which members still have to apply the change.
  */
 import { aclError } from '#acl'

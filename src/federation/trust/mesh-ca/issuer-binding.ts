@@ -1,7 +1,8 @@
 /**
- * Updates the issuers (per-datacenter intermediate CAs) in the trust record, based on the members' reports. The primary
- * enforces issuer binding once all proxies are ready, releases a new issuer for signing once all proxies trust it, and
- * prunes unused issuers. Pure.
+ * Updates the issuers (per-datacenter intermediate CAs) in the trust record, based on the members' reports. Once all
+ * proxies are ready, the primary enforces issuer binding: a leaf certificate must come from an issuer of the datacenter
+ * in its identity. The primary also allows a new issuer to sign once all proxies trust it, and prunes unused issuers.
+ * Pure.
  */
 import { compareTrustVersions, issuerKeyId, issuerPolicyFromTrustRecord } from '#ca'
 import {
@@ -99,8 +100,8 @@ function advancedIssuers(
 }
 
 /**
- * Enforces issuer binding, and releases and prunes issuers, as far as the members' reports allow. Returns the updated
- * trust record, or the same object if nothing changes.
+ * Turns on issuer binding, allows new issuers to sign, and prunes unused issuers, as far as the members' reports allow.
+ * Returns the updated trust record, or the same object if nothing changes.
  */
 export function withIssuersReconciled(
   view: FederationMembersView & { readonly trust: FederationTrust },

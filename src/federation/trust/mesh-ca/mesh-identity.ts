@@ -1,6 +1,7 @@
 /**
  * Integrates the mesh CA with federation trust. The CA gets access to the members' reports, each server reports its
- * signing certificate, and the primary's leader releases and prunes issuers in the trust record.
+ * signing certificate, and the primary's leader updates the trust record to let new issuers (intermediate CAs) sign and
+ * to prune unused ones.
  */
 import { type CADriver, certificateSubject, type DatacenterTrustStatus, readSigningCertificate } from '#ca'
 import type { FederationTrust, ServerTrustReport } from '#codec'

@@ -71,14 +71,15 @@ function becomePrimary(tx: WriteTx, trust: FederationTrust, context: PromotionCo
     const wasPrimary = member.Datacenter === trust.Promotion?.From
     const Lost = member.Lost || (wasPrimary && trust.Promotion?.PrimaryLost === true)
     const credential = standby === '' ? {} : { CredentialHashes: [standby], StandbyCredentialHash: '' }
-    // Set `HeldSecret` for the old primary: it had access to the same keys, which must be rotated if it is evicted.
+    // Set `HeldSecret` for the old primary: it had access to the keys in the federation secret, so those keys must be
+    // rotated if it is evicted.
     return { ...member, ...credential, Lost, HeldSecret: member.HeldSecret || wasPrimary }
   })
   // The keys of the mesh root and the server CA are not replicated, so the new primary rotates both CAs. The server CA
   // is skipped in two cases:
   // - The servers still use the CA from their `tls` settings, whose key no primary stores.
-  // - A former primary is lost, and no `-compromised` rotation is running. The rotation would wait for it and block all
-  //   later rotations, so ServerCaReconciler replaces the CA instead.
+  // - A former primary is lost, and no `-compromised` rotation is running. The rotation would wait for that datacenter
+  //   and block all later rotations, so ServerCaReconciler replaces the CA instead.
   const running = runningRotation(trust)
   const compromised = running?.Compromised === true
   const skipsServerCa = !compromised && Members.some(({ Lost }) => Lost)
@@ -92,7 +93,7 @@ function becomePrimary(tx: WriteTx, trust: FederationTrust, context: PromotionCo
     withRotationScheduled({ ...trust, Members, Rotation: null, Version: trust.Version + 1 }, request),
   )
   tx.deleteTrustSecret(WRITE_FENCE_KEY)
-  // Mark ACLs as bootstrapped, because that marker is not replicated. Without the marker, anyone could bootstrap a
-  // management token here.
+  // Mark ACLs as bootstrapped, because the bootstrap marker is not replicated. Without the marker, anyone could
+  // bootstrap a management token here.
   if (hasAcls && tx.aclBootstrapIndex() === undefined) tx.putAclBootstrap()
 }

@@ -112,7 +112,7 @@ export class PromotionPropagator {
   lead(signal: AbortSignal): void {
     const core = this.#core
     const { clock, log, wan } = core.dependencies
-    /** The promotion that each datacenter was last offered. */
+    /** The last promotion sent to each datacenter. */
     const offered = new Map<string, string>()
     const busy = new Set<string>()
     const exchange = async (datacenter: string) => {
@@ -166,7 +166,10 @@ export class PromotionPropagator {
     run()
   }
 
-  /** Whether to poll all members for missed promotions: true if this datacenter is the primary or cannot reach it. */
+  /**
+   * Whether to poll all members for missed promotions: true if this datacenter is the primary, or if the primary is
+   * unreachable.
+   */
   get #shouldPollAllMembers(): boolean {
     return this.#core.isPrimary || this.#reachability.path(this.#core.primary)?.reachable !== true
   }

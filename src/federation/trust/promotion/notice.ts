@@ -29,8 +29,8 @@ export function latestPromotionNotice(trust: FederationTrust | undefined): Promo
 }
 
 /**
- * Whether a promotion replaces the one in a record. Of two concurrent promotions, which have the same epoch, every
- * datacenter picks the later one.
+ * Whether a promotion supersedes the promotion in a trust record. Of two concurrent promotions, which have the same
+ * epoch, every datacenter picks the later one.
  */
 export function isNewerPromotion(
   notice: PromotionNotice,
@@ -91,8 +91,8 @@ export function unauthorizedPromotionReason(
   if (!verifyTokenSignature(token, 'promotion', signedPart(tx, notice), notice.Promotion.Signature)) {
     return 'the signature of the promotion is invalid'
   }
-  // Also check by name: an evicted datacenter may still have a token, and could pass invalidPromotionReason() with an invented
-  // member ID.
+  // Also check by datacenter name: an evicted datacenter may still have a token, and could pass
+  // invalidPromotionReason() with an invented member ID.
   if (isFormerFederationMember(trust, notice.Primary))
     return `"${notice.Primary}" is no longer a member of the federation`
   // Evaluate the token's permissions as they apply in the primary, because a secondary may write policies that apply to

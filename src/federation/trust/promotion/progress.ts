@@ -12,7 +12,10 @@ import type { ReplicationStatus } from '../../replication/replication.ts'
 import type { TrustCore } from '../trust-core.ts'
 
 const STORED_PROGRESS = 'replication-progress'
-/** How long after a change the progress is stored. By then, the round that made the change has reported its index. */
+/**
+ * Delay between a change to the replica and storing the replication progress. By then, the round that made the change
+ * has reported its index.
+ */
 const STORE_DELAY_MS = 2_000
 
 type Statuses = Readonly<Record<string, ReplicationStatus>>
@@ -74,12 +77,13 @@ export function persistReplicationProgress(core: TrustCore, statuses: () => Stat
   const store = async () => {
     const { value, watch } = state.read((tx) => {
       const Epoch = tx.federationTrust()?.Epoch
-      // Only promotions need the stored progress, and they are impossible without a trust record.
+      // Only promotions need the stored progress, so skip it if there is no trust record: a promotion is then
+      // impossible.
       if (Epoch === undefined) return undefined
       return { Epoch, Types: readReplicationProgress(tx, statuses()), before: storedProgress(tx) }
     })
     const types = Object.entries(value?.Types ?? {})
-    // A first round that changes nothing fires no watch, so poll until every index is known.
+    // Poll until every index is known, because the watch does not fire if the first replication round changes nothing.
     if (types.some(([, { Index }]) => Index === 0)) schedule()
     else cancelWatch = watch.onFire(schedule)
     const isStored = (type: string, digest: string) =>

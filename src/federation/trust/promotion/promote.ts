@@ -150,7 +150,7 @@ async function requireReplaceable(
   if (own.Primary !== primary) throw moved(candidate, own)
   if (own.PrimaryResponds) throw responds(candidate)
   if (own.LacksTokens) throw promotionError('PROMOTION_NO_TOKENS', { candidate })
-  // A hostile secondary can report anything, so the operator must be able to overrule it.
+  // `force` skips the remaining checks, because a hostile secondary could block the promotion with a false report.
   if (force) return
   if (own.Lag !== '') throw promotionError('PROMOTION_LAGS', { candidate, reason: sanitizeForDisplay(own.Lag) })
   for (const [at, name] of others.entries()) {

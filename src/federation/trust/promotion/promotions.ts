@@ -43,8 +43,8 @@ export function setUpPromotion(
 }
 
 /**
- * Records this datacenter as the primary in the trust record, overriding the last promotion, if an operator has made
- * this datacenter the primary by editing the configuration.
+ * If an operator has made this datacenter the primary by editing the configuration, writes that choice to the trust
+ * record. This overrides the last promotion.
  */
 async function overrulePromotion({ datacenter, dependencies: { state } }: TrustCore): Promise<void> {
   const isOverruled = (tx: ReadTx) => {

@@ -2,8 +2,9 @@
  * The rotation of the gossip keys: the WAN pool, and the LAN pool of every member, including Consul datacenters.
  *
  * The WAN pool shares its key with the LAN pools of the primary and of members that joined with the federation secret,
- * because their servers start both pools from one `encrypt` setting. An invited member gets a LAN key of its own. All
- * keys are derived from one seed, which is stored only in the primary and deleted when the rotation ends.
+ * because their servers start both pools from one `encrypt` setting. A datacenter that joined by invitation gets a
+ * separate LAN key. All keys are derived from one seed, which is stored only in the primary and deleted when the
+ * rotation ends.
  */
 import { createHmac } from 'node:crypto'
 import { errorMessageOf } from '#base'
@@ -49,10 +50,11 @@ async function advance(
 ): Promise<readonly BlockingDatacenter[]> {
   const away = waitingForPools(core)
   if (away.length > 0) return away
-  // A server that has not applied an eviction would pass the new key on to the evicted datacenter.
+  // Wait until all members have the current trust record. A server that has not applied an eviction would pass the new
+  // key on to the evicted datacenter.
   const behind = membersWithStaleTrustRecord(core)
   if (behind.length > 0) return behind
-  // Read before the first await, so that these are the members that the checks above have seen.
+  // Read the member list before the first await, so that it cannot change after the checks above.
   const members = membersToWaitFor(core.record())
   const { seed, token } = await materialOf(core, run.id)
   const { lan, wan } = core.dependencies

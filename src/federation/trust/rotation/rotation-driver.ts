@@ -116,8 +116,8 @@ export class RotationDriver {
     if (staged === undefined || step.stage === undefined) {
       return [{ Datacenter, Reason: `its leader cannot run the step "${step.name}"` }]
     }
-    // Wait for the Kubernetes Secrets to be updated before retiring the old material, which a pod that starts from an
-    // outdated Secret still needs.
+    // Wait for the Kubernetes Secrets to be updated before removing the old keys, tokens or CAs. A pod that starts from
+    // an outdated Secret still depends on them.
     const secrets = () => (step.stage === 'retire' ? unsettled() : [])
     const obstacles = () => [
       ...possiblyRestartingMembers(state.read((tx) => tx.federationTrust()).value, clock.wallMs()),

@@ -49,8 +49,8 @@ export function expandRotationTargets(
   if (Target === 'all') return all
   const named = ROTATION_TARGETS.find((target) => target === Target && target !== 'tokens')
   if (named === undefined) throw rotationError('ROTATION_TARGET_UNKNOWN', { target: Target.slice(0, 64) })
-  // A replication token can create any token, and so save a snapshot and list the gossip keys. Without ACLs, a server
-  // certificate is enough for that.
+  // A stolen replication token compromises every target: the attacker can create any token, and with it save a snapshot
+  // and list the gossip keys. Without ACLs, a server certificate gives the same access.
   const opensAll = named === 'replication' || (named === 'server-ca' && !acls)
   return Compromised && opensAll ? all : [named]
 }

@@ -1,5 +1,5 @@
 /**
- * Queries and edits of the `Rotation` in the trust record. Pure.
+ * Reads and updates the `Rotation` in the trust record. Pure.
  *
  * A step is named `<target>:<stage>`. There is one rotation at a time: a request during a rotation either appends steps
  * to that rotation or supersedes it.
@@ -23,8 +23,8 @@ export interface RotationRequest {
   readonly wallMs: number
   readonly compromised?: boolean
   /**
-   * Whether a rotation in progress starts again with new material, together with `targets`. This is needed if the
-   * material of that rotation is stolen or lost. `compromised` implies it.
+   * Whether to restart a running rotation with new keys and tokens, and add `targets` to it. Needed if the secrets that
+   * the running rotation generated are stolen or lost. `compromised` implies this option.
    */
   readonly supersede?: boolean
   /**
@@ -41,7 +41,10 @@ export interface PendingRotationStep {
   readonly target: string
   /** Undefined if a later release has written a stage that this release does not know. */
   readonly stage: (typeof STAGES)[number] | undefined
-  /** Identifies the new material. If a rotation includes a target more than once, each occurrence gets a new ID. */
+  /**
+   * Identifies the keys, tokens or CA generated for the target. If a rotation includes a target more than once, each
+   * occurrence gets a new ID.
+   */
   readonly materialId: string
 }
 
@@ -65,8 +68,8 @@ export function unfinishedRotationTargets(rotation: TrustRotation | undefined): 
 }
 
 /**
- * Starts a rotation, or queues the targets behind the rotation in progress. Either way, each target gets material that
- * is generated after this change, so a datacenter that the same transaction evicts never receives it.
+ * Starts a rotation, or queues the targets behind the rotation in progress. Either way, each target's new secrets are
+ * generated after this change. So if the same transaction evicts a datacenter, that datacenter never receives them.
  */
 export function withRotationScheduled(trust: FederationTrust, request: RotationRequest): FederationTrust {
   const { id, targets, wallMs, compromised = false, supersede = compromised } = request

@@ -1,6 +1,6 @@
 /**
  * Adds rotation to federation trust: the leader task (rotation-driver.ts), the operator's RPCs, and the gossip target.
- * The components that own the other targets register them.
+ * The other rotation targets (CAs and tokens) are registered by the components that manage them.
  */
 import type { TrustCore } from '../trust-core.ts'
 import { gossipKeyRotation } from './gossip-rotation.ts'

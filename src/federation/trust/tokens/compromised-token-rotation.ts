@@ -51,8 +51,8 @@ export function compromisedTokenRotation(core: TrustCore, distribution: Replicat
       }
     },
     // As long as any old token with acl:write is valid, the attacker can read the new tokens. So the transaction that
-    // creates the new tokens also records a cutoff, which invalidates all older privileged tokens. It deletes as many
-    // of them as fit, and the next step deletes the rest.
+    // creates the new tokens also records a cutoff, which invalidates all older privileged tokens. The transaction
+    // deletes as many of those tokens as its size limit allows, and the next step deletes the rest.
     begin(tx, { id, managementSecret: secret }) {
       if (secret === '') return
       const exposed = tx.aclTokens.all().filter(createPrivilegedTokenChecker(tx)).slice(0, MAX_TOKEN_DELETES_PER_TXN)

@@ -1,11 +1,10 @@
 /**
- * Finds and revokes the tokens that an attacker with a stolen replication token could have read or created. Such an
- * incident is called an exposure.
+ * Finds and revokes the tokens that an attacker with a stolen replication token could have read or created.
  *
- * That is every token that existed when the operator ran `rotate -compromised`, in every datacenter. Privileged tokens
- * are revoked at once, because each of them can fetch the new secrets. Tokens from Kubernetes logins are deleted next,
- * because pods log in again by themselves. The other tokens and the auth methods are only listed for the operator,
- * because deleting them would break their clients.
+ * This covers every token that existed when the operator ran `rotate -compromised`, in every datacenter. Privileged
+ * tokens are revoked at once, because each of them can fetch the new secrets. Tokens from Kubernetes logins are deleted
+ * next, because pods log in again by themselves. The other tokens and the auth methods are only listed for the
+ * operator, because deleting them would break their clients.
  */
 import { ANONYMOUS_ACCESSOR, GLOBAL_MANAGEMENT_ID, tokenHash } from '#acl'
 import type { ACLAuthMethod, ACLToken, TokenCompromiseEvent } from '#codec'
@@ -20,7 +19,7 @@ import {
 } from '#endpoints'
 import type { ReadTx, State, WriteTx } from '#state'
 
-/** The trust secret that holds the ID of the last exposure whose tokens were revoked. */
+/** The trust secret that holds the ID of the last TokenCompromiseEvent whose tokens were revoked. */
 const REVOKED = 'token-exposure/revoked'
 /** Maximum tokens deleted in one transaction. Each uses up to two of the store keys that a transaction may write. */
 export const MAX_TOKEN_DELETES_PER_TXN = 256
@@ -47,7 +46,7 @@ export function revokeToken(tx: WriteTx, token: ACLToken): void {
   tx.deleteAclToken(token.AccessorID)
 }
 
-/** Returns the exposed tokens, including the anonymous token. */
+/** Returns the possibly compromised tokens, including the anonymous token. */
 function exposedTokens(tx: ReadTx, exposure: TokenCompromiseEvent): readonly ACLToken[] {
   const cutoff = readCompromiseCutoff(tx)
   return cutoff?.id === exposure.ID
@@ -71,8 +70,9 @@ export async function revokeTokensInBatches(
 }
 
 /**
- * Revokes this datacenter's exposed tokens that are privileged or come from a Kubernetes login, once for each exposure.
- * A secondary also drops its replicas of such global tokens, so that none of them is valid when a new secret arrives.
+ * Revokes this datacenter's possibly compromised tokens that are privileged or come from a Kubernetes login, once per
+ * TokenCompromiseEvent. A secondary also drops its replicas of such global tokens, so that none of them is valid when a
+ * new secret arrives.
  */
 export async function revokeCompromisedTokens(
   state: Pick<State, 'read' | 'write'>,
@@ -88,7 +88,9 @@ export async function revokeCompromisedTokens(
   await state.write((tx) => tx.putTrustSecret(REVOKED, exposure.ID))
 }
 
-/** Returns the ID of the last exposure that revokeCompromisedTokens() has completed here. */
+/**
+ * Returns the ID of the last TokenCompromiseEvent that revokeCompromisedTokens() has fully handled in this datacenter.
+ */
 export function lastHandledCompromiseId(tx: ReadTx): string {
   return tx.trustSecrets.get(REVOKED) ?? ''
 }

@@ -110,14 +110,14 @@ export function replicationCredentialRotation(
         ],
       }
     },
-    // The primary accepts a new token as soon as it exists, so nothing has to wait for it.
+    // The primary accepts a new token as soon as it exists, so this step does not wait for any member.
     async distribute({ id }) {
       if (core.endpoints.acl.enabled) await state.write((tx) => issueReplicationTokens(tx, id, core.dependencies))
       return []
     },
     activate: renew,
     async retire(run) {
-      // A datacenter may have joined with the old token since the last step.
+      // Renew again, because a datacenter may have joined with the old token since the last step.
       const waits = await renew(run)
       if (waits.length > 0 || !core.endpoints.acl.enabled) return waits
       // Do not revoke management tokens, which operators need. With -compromised, an earlier step has replaced them.

@@ -1,8 +1,8 @@
 /**
- * Issues and retires replication tokens in the primary's store.
+ * Issues replication tokens in the primary's store, and tracks the tokens that they supersede.
  *
- * A rotation gives each member that joined with the federation secret a token of its own, so that an eviction can
- * revoke it. One more token replaces the shared token in the federation secret.
+ * A rotation issues a separate token to each member that joined with the federation secret, so that an eviction can
+ * revoke just that member's token. One more token replaces the shared token in the federation secret.
  */
 import { ANONYMOUS_ACCESSOR, formatGoTimestamp, policyHash, tokenHash } from '#acl'
 import { type Clock, type Random, uuid } from '#base'
@@ -59,7 +59,8 @@ export function supersededReplicationTokens(tx: ReadTx, id: string): readonly AC
   return tokensOf(tx, [
     ...(tx.federationTrust()?.Members ?? []).flatMap(({ ReplicationAccessors }) => ReplicationAccessors ?? []),
     ...valuesOf(tx, ISSUED),
-    // The token of a federation secret that no datacenter has used yet is known only by its policy.
+    // Include tokens that link to a replication policy. That is the only way to find the federation secret's token
+    // before any datacenter has used it.
     ...linked.map(({ AccessorID }) => AccessorID),
   ]).filter(({ AccessorID }) => !current.has(AccessorID))
 }
@@ -102,7 +103,7 @@ export function issueReplicationTokens(tx: WriteTx, id: string, { clock, random 
     const { AccessorID } = issue(Datacenter, `Replication token of ${Datacenter}`, [...own, ...older])
     tx.putTrustSecret(UNDELIVERED + Datacenter, AccessorID)
   }
-  // A federation that has only ever used invitations has no shared token, and gets none.
+  // A federation that has only ever used invitations has no shared token, so do not create one.
   if (older.length === 0 || findIssuedReplicationToken(tx, id, SHARED) !== undefined) return
   tx.putTrustSecret(
     REPLICATION_TOKEN_SECRET_NAME,

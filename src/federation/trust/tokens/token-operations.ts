@@ -77,7 +77,10 @@ export const listCompromisedCredentials: CallOperation<DCSpecificRequest, Compro
   run: async (context) => exposedIn(context),
 }
 
-/** Deletes or approves a datacenter's possibly compromised tokens and auth methods, and returns the unreviewed rest. */
+/**
+ * Deletes or approves a datacenter's possibly compromised tokens and auth methods, and returns those that still need
+ * review.
+ */
 export const reviewCompromisedCredentials: CallOperation<CredentialCleanupRequest, CompromisedCredentials> = {
   name: 'Federation.DecideExposed',
   access: 'write',

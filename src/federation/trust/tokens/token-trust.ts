@@ -1,6 +1,6 @@
 /**
- * Adds tokens to federation trust: their rotations, the tasks that keep a datacenter's tokens in line with the trust
- * record, and the status problems.
+ * Sets up ACL token handling for federation trust: token rotations, tasks that reconcile a datacenter's tokens with the
+ * trust record, and token problems for the federation status.
  */
 import { ANONYMOUS_SECRET, isGuessableSecret, replaceSecretWithVerifier } from '#acl'
 import { errorMessageOf } from '#base'
@@ -43,7 +43,9 @@ export function setUpTokenRotation(core: TrustCore): void {
   core.addReconciler('primary', 'deliver a replication token', (signal) => deliverToReturned(core, signal))
 }
 
-/** Overwrites the replication token stored by a rotation with a token that an operator has just set. Never rejects. */
+/**
+ * When an operator sets a replication token, overwrites the token that a rotation stored. The promise never rejects.
+ */
 export async function overrideStoredReplicationToken(
   { isPrimary, dependencies }: TrustCore,
   secret: string,
@@ -107,7 +109,7 @@ export function findTokenProblems({
     const hasInvited = activeFederationMembers(tx.federationTrust()).some(({ JoinedBy }) => JoinedBy === 'invitation')
     const isWeak =
       isPrimary && hasInvited && tx.aclTokens.all().some(({ Local, SecretID }) => !Local && isGuessableSecret(SecretID))
-    // Reading the status needs less permission than reading tokens, so the token is not named.
+    // Do not identify the token in the message: a caller may have permission to read the status but not to read tokens.
     const guessable = {
       Code: 'TOKEN_GUESSABLE',
       Message:
