@@ -12,7 +12,10 @@ import type { WanRestrictions } from './wan/restrictions.ts'
 
 /** The gossip pools: `lan` has a datacenter's agents, and `wan` has the servers of all datacenters. */
 export type GossipPoolName = 'lan' | 'wan'
-/** A member's Serf status. `left` means a graceful leave, `failed` an ungraceful one, and `none` unknown. */
+/**
+ * A member's Serf status. `left` follows a graceful leave, `failed` means that the member stopped responding, and
+ * `none` means that the status is unknown.
+ */
 export type MemberStatus = 'none' | 'alive' | 'leaving' | 'left' | 'failed'
 
 /** A pool member as listed by `consul members`, with its supported protocol versions. */

@@ -69,7 +69,7 @@ export type PoolReply = {
   [Op in keyof PoolReplyByOperation]: { readonly op: Op; readonly value: PoolReplyByOperation[Op] }
 }[keyof PoolReplyByOperation]
 
-/** Data of WAN streams tunneled through gateways, in either direction, by stream ID. */
+/** A message about one WAN stream that is tunneled through mesh gateways. Both threads send these messages. */
 export type GatewayStreamMessage =
   | { readonly kind: 'streamData'; readonly stream: number; readonly bytes: Uint8Array }
   | { readonly kind: 'streamEnd'; readonly stream: number }

@@ -303,7 +303,7 @@ if (parentPort) {
   const thread = new GossipThread(workerData as GossipThreadOptions, parentPort)
   parentPort.on('message', (message: MessageToGossipThread) => thread.receive(message))
   void thread.start()
-  // Write the V8 compile cache now instead of at exit, as the main thread does. Another server that starts while this
-  // server runs then need not compile the gossip thread's code.
+  // Like the main thread, write the V8 compile cache now instead of at exit. A second server can then reuse the gossip
+  // thread's compiled code while this server is still running.
   flushCompileCache()
 }

@@ -74,7 +74,7 @@ export class GossipPoolHandle implements GossipPool {
   }
 
   updateCoordinates(entries: readonly (readonly [string, Coordinate])[]): void {
-    // A coordinate may arrive after its member has been removed.
+    // Skip unknown members, because a coordinate may arrive after its member has been removed.
     for (const [name, coordinate] of entries) if (this.#members.has(name)) this.#coordinates.set(name, coordinate)
   }
 

@@ -1,6 +1,6 @@
 /**
  * Serf's member table. It combines SWIM's membership events with join and leave intents to distinguish a graceful leave
- * from a failure, and reaps members that have been gone for long.
+ * from a failure, and reaps members that left or failed long ago.
  *
  * Source: docs/protocol/gossip.md §11.
  */

@@ -261,8 +261,9 @@ export class SerfQueryManager {
   response(message: SerfQueryResponse): void {
     const pending = this.#pending.get(`${message.LTime}/${message.ID}`)
     if (!pending) return
-    // From a restricted datacenter, accept only responses of nodes that were live when the query was sent. Success is
-    // judged by the number of responses, so fake servers could otherwise hide missing responses from real ones.
+    // If the sender's datacenter is in `WanRestrictions.limited`, accept responses only from nodes that were live when
+    // the query was sent. Success is judged by the number of responses, so fake servers could otherwise hide missing
+    // responses from real ones.
     if (this.#context.swim.context.restrictions.isSenderLimited && !pending.asked.has(message.From)) return
     if ((message.Flags & QUERY_FLAG_ACK) !== 0) pending.acks.add(message.From)
     else if (!pending.responses.has(message.From)) {

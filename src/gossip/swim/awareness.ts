@@ -9,7 +9,7 @@ export class LocalHealthScore {
   readonly #max: number
   #score = 0
 
-  /** @param maxMultiplier - the maximum factor by which timeouts are scaled */
+  /** Starts with a healthy score. @param maxMultiplier - the maximum factor by which timeouts are scaled */
   constructor(maxMultiplier: number) {
     this.#max = maxMultiplier
   }

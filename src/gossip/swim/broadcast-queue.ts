@@ -35,7 +35,7 @@ export class BroadcastQueue {
   #nextId = 0
   #length = 0
 
-  /** @param onAdded - called whenever a broadcast is queued */
+  /** Creates an empty queue. @param onAdded - called whenever a broadcast is queued */
   constructor(onAdded: () => void = () => {}) {
     this.#onAdded = onAdded
   }

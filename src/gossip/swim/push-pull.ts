@@ -122,8 +122,9 @@ export class PushPullSync {
     const { delegate, nodes } = this.#context
     const rejection = this.#versionConflict(state.nodes) ?? (state.join ? delegate.rejectMerge(state.nodes) : undefined)
     if (rejection !== undefined) return rejection
-    // A lone node that joins a large pool would spend minutes rebroadcasting members that everyone already knows. In a
-    // small pool, rebroadcasting makes up for gossip lost while all nodes were starting.
+    // Skip the rebroadcast when a lone node joins a large pool, because the node would spend minutes rebroadcasting
+    // members that everyone already knows. In a small pool, rebroadcasting makes up for gossip lost while all nodes
+    // were starting.
     const rebroadcast = !options.asked || nodes.size > 1 || state.nodes.length <= MAX_REBROADCAST_NODES
     this.#membership.mergeStates(state.nodes, rebroadcast)
     if (state.userState.length > 0) delegate.mergeState(state.userState, options.ignoreOldEvents)

@@ -1,5 +1,5 @@
 /**
- * Restricts whole datacenters in the WAN pool. No I/O.
+ * Excludes datacenters from the WAN pool, or limits which nodes they may gossip about. No I/O.
  *
  * Gossip has no signatures, so any node with the gossip key can make claims about any other. But a message that comes
  * through a mesh gateway arrives on a TLS connection whose certificate names the sender's datacenter. If that
@@ -22,7 +22,7 @@ export class WanGossipFilter {
   readonly #localName: string
   #excluded: ReadonlySet<string> = new Set()
   #limited: ReadonlySet<string> = new Set()
-  /** The restricted datacenter that sent the message which is being handled, if any. */
+  /** The datacenter that sent the current message, if that datacenter is restricted. */
   #sender: string | undefined
 
   constructor(localName: string) {
@@ -34,7 +34,10 @@ export class WanGossipFilter {
     this.#limited = new Set(limited.map(foldCase))
   }
 
-  /** Whether this node must send its messages directly, because peers ignore what limited datacenters relay. */
+  /**
+   * Whether this node must send its messages directly, because peers ignore messages relayed by a datacenter in
+   * `WanRestrictions.limited`.
+   */
   get needsDirectDelivery(): boolean {
     return this.#limited.size > 0
   }

@@ -58,7 +58,7 @@ export type KeyringChangeResult =
 export class Keyring {
   #keys: GossipKey[]
 
-  /** @param keys - primary first; at least one */
+  /** Creates a keyring, dropping duplicate keys. @param keys - primary first; at least one */
   constructor(keys: readonly GossipKey[]) {
     this.#keys = [...new Map(keys.map((key) => [key.base64, key])).values()].slice(0, MAX_KEYRING_KEYS)
     if (this.#keys.length === 0) throw gossipError('GOSSIP_KEY', { reason: 'the keyring is empty' })

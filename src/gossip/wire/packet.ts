@@ -1,7 +1,8 @@
 /**
  * UDP packet framing: [label] [encryption] [CRC] message, where a message may be compressed or a compound of several.
  *
- * Sealing adds the layers from the inside out, and opening removes them with size and depth limits. No I/O.
+ * wrapPacket() adds the layers from the inside out. unwrapPacket() and forEachPacketMessage() remove them, subject to
+ * size and depth limits. No I/O.
  *
  * Source: docs/protocol/gossip.md §2 to §5.
  */

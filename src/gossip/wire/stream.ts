@@ -124,7 +124,7 @@ export class StreamReader {
   #progress: PushPullProgress | undefined
   #keyTried = false
 
-  /** @param side - the side that wrote these bytes; the initiator starts with the label */
+  /** Creates a reader. @param side - the side that wrote the stream; only the initiator sends a label header */
   constructor(layers: PacketFramingOptions, side: 'initiator' | 'responder') {
     this.#layers = layers
     this.#side = side
