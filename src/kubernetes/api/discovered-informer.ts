@@ -33,7 +33,7 @@ export class OptionalCrdInformer<T extends KubeObject> {
     this.#dependencies = dependencies
     this.#ready = raceWithAbort(this.#known.promise, dependencies.signal)
     this.#ready.catch(() => undefined)
-    // The loop fails only when the signal aborts.
+    // Ignore the rejection, because the loop fails only when the signal aborts.
     this.#follow().catch(() => undefined)
   }
 
@@ -47,7 +47,7 @@ export class OptionalCrdInformer<T extends KubeObject> {
     return this.#served?.resource
   }
 
-  /** Empty while the CRD is missing. */
+  /** All cached objects; empty while the CRD is missing. */
   get all(): readonly T[] {
     return this.#served?.informer.all ?? []
   }

@@ -125,7 +125,7 @@ export class Informer<T extends KubeObject> {
     if (this.#store(keyOf(object), isKept ? (trim?.(object) ?? object) : undefined)) onChange()
   }
 
-  /** @returns whether the cache changed */
+  /** Caches an object, or removes it if `now` is undefined. @returns whether the cache changed */
   #store(key: string, now: T | undefined): boolean {
     const before = this.#objects.get(key)
     if (now === before || (this.#options.trim && isDeepStrictEqual(now, before))) return false

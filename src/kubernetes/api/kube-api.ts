@@ -194,6 +194,7 @@ export class KubeApi {
   }
 
   /**
+   * Creates an object.
    * @param fieldManager - recorded in `managedFields`
    * @returns undefined if an object with this name already exists
    * @throws KUBE_STATUS, KUBE_UNREACHABLE
@@ -305,7 +306,7 @@ export class KubeApi {
       headers['Content-Length'] = String(Buffer.byteLength(body))
     }
     const signals = [this.#signal, options.signal].filter((each) => each !== undefined)
-    // Node would open a connection even if the signal has already aborted.
+    // Check the signals first, because Node.js opens a connection even if a signal has already aborted.
     for (const each of signals) each.throwIfAborted()
     const request = httpsRequest(
       this.server + path,

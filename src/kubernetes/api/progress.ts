@@ -2,8 +2,8 @@
  * Distinguishes a stuck reconciler from one that is waiting for the Kubernetes API or the Hanse servers.
  *
  * Restarting the controller helps only a stuck reconciler. The Kubernetes client and the Hanse API client mark their
- * pending requests with `awaitWithWatchdogPaused()`. AsyncLocalStorage attributes each request to the reconciler run that made it,
- * so reconcilers need no code for this.
+ * pending requests with `awaitWithWatchdogPaused()`. AsyncLocalStorage attributes each request to the reconciler run
+ * that made it, so reconcilers need no code for this.
  */
 import { AsyncLocalStorage } from 'node:async_hooks'
 import type { Clock } from '#base'

@@ -116,7 +116,8 @@ async function intentionAdvice(hop: CallHop, context: CallHintContext): Promise<
       Command: formatKubectlCommand(tools, 'patch', ...object, '--type', 'json', '--patch', patch),
     }
   }
-  // The entry exists, but belongs to a resource in another cluster or was written through the API.
+  // Do not suggest a new resource if the service-intentions config entry already exists. Such an entry belongs to a
+  // resource in another cluster or was written through the API.
   if (hop.Text.includes(` to "${service}"`)) return {}
   const resource = {
     ...{ apiVersion: `${CONSUL_API_GROUP}/v1alpha1`, kind: 'ServiceIntentions', metadata: to },

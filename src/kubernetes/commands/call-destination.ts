@@ -23,7 +23,7 @@ export interface HostNameInterpretation {
 export interface DialedAddress {
   /** The address without its port. */
   readonly text: string
-  /** A number or a name; empty for the Service's main port. */
+  /** The port's number or name; empty for the Service's main port. */
   readonly port: string
   /**
    * Possible interpretations of the address, in the order of a pod's DNS search path: `a.b` is the pod `a` of the
@@ -108,7 +108,8 @@ function throughService(
   const members = plans.filter(({ instances }) => instances.some(({ memberships }) => memberships.some(isOwn)))
   if (isServiceIgnored(service) || isServedOutside) {
     const byName = inferDestinationFromHostName(address, settings)
-    // Pods without transparent proxy belong to no Service in the mesh, but upstreams reach them by name.
+    // Fall back to the mesh service name. The mesh does not list pods without transparent proxy as members of a
+    // Kubernetes Service, but explicit upstreams can reach them by name.
     const isInMesh = plans.some(({ instances }) => instances.some((each) => byName.services.includes(each.name)))
     if (isInMesh && members.length === 0) return byName
     const why = isServiceIgnored(service) ? 'the mesh ignores it' : 'none of its ready pods has a sidecar'

@@ -3,8 +3,8 @@
  * resolve mesh names.
  *
  * Three setups are supported: the CoreDNS Corefile; the `coredns-custom` ConfigMap, if a cloud provider manages the
- * Corefile; and kube-dns stub domains. NodeLocal DNSCache gets a block too. Every pod depends on cluster DNS, so any
- * change that might break it is rejected.
+ * Corefile; and kube-dns stub domains. NodeLocal DNSCache also gets a server block in its Corefile. Every pod depends
+ * on cluster DNS, so any change that might break it is rejected.
  */
 import { errorMessageOf } from '#base'
 import { CLUSTER_SET_DOMAIN } from '#mesh'
@@ -52,7 +52,7 @@ interface Deployment {
 interface File {
   readonly configMap: string
   readonly key: string
-  /** Undefined if the ConfigMap does not exist. */
+  /** The ConfigMap as read from the cluster; undefined if it does not exist. */
   readonly read: ConfigMap | undefined
 }
 
@@ -116,7 +116,7 @@ async function coreDnsEdits(main: File, forwarded: ForwardedDomain, tools: Tools
   const { domain } = forwarded
   const { custom, imports, isManaged } = await customFileOf(main, domain, tools)
   const [target, other] = isManaged ? [custom, main] : [main, custom]
-  // A user who can edit the ConfigMap may not have permission to read the Deployment.
+  // Tolerate a failed read: a user who can edit the ConfigMap might lack permission to read the Deployment.
   const deployment = await tools
     .get<Deployment>(['deployment', 'coredns', '--namespace', NAMESPACE])
     .catch(() => undefined)
@@ -145,7 +145,7 @@ async function coreDnsEdits(main: File, forwarded: ForwardedDomain, tools: Tools
   return [removal, { ...target, text: addServerBlock(textOf(target) ?? '', forwarded, context) }]
 }
 
-/** @returns undefined if the text is not a JSON object */
+/** Parses JSON. @returns undefined if the text is not a JSON object */
 function objectIn(text: string | undefined): Readonly<Record<string, unknown>> | undefined {
   try {
     const value = JSON.parse(text || '{}')
@@ -187,7 +187,7 @@ async function editsFor(forwarded: ForwardedDomain, tools: Tools): Promise<reado
   return [{ ...file, text: JSON.stringify({ ...stubs.others, [domain]: [address] }), annotations }]
 }
 
-/** @returns whether anything was changed */
+/** Writes the edits to their ConfigMaps. @returns whether anything was changed */
 async function apply(edits: readonly Edit[], tools: Tools): Promise<boolean> {
   const changes = edits.filter(isChange)
   for (const { configMap, key, read, text, annotations } of changes) {
@@ -368,7 +368,8 @@ export async function configureClusterDns(
  */
 export async function removeClusterSetDnsForwarding(address: string, tools: Tools): Promise<readonly string[]> {
   const domain = CLUSTER_SET_DOMAIN
-  // The domain may belong to another release or another implementation.
+  // Remove only forwarding that points to this release. The domain may belong to another release, or to another
+  // implementation of Multi-Cluster Services.
   const edits = await editsFor({ domain, address }, tools).catch(() => undefined)
   if (edits === undefined || edits.some(isChange) || !(await removeDomainForwarding(domain, tools, address))) return []
   return [`Cluster DNS no longer forwards "${domain}"`]

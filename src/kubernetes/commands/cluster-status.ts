@@ -182,7 +182,8 @@ async function federationFindings(
       const what = `datacenter ${Name}`
       if (State === 'ok' && own.length === 0) return [{ level: 'ok', what, text: State }]
       const wrong = own.length > 0 ? own.map((each) => found(what, each)) : [found(what, { Message: State, Hint: '' })]
-      // The servers record when the datacenter became unhealthy, but not when each problem began.
+      // Use the time at which the datacenter became unhealthy, because the servers do not record when each problem
+      // began.
       return State === 'ok' ? wrong : wrong.map((each) => ({ ...each, since: Since }))
     }),
   ]

@@ -41,7 +41,8 @@ function serverBlock({ domain, address }: ForwardedDomain, blocks: readonly Serv
   const lines = [
     'errors',
     ...(bind === undefined ? [] : [`bind ${bind.join(' ')}`]),
-    // Without "verify" CoreDNS serves an expired answer first and refreshes it afterwards, even while the servers are up.
+    // Without "verify", CoreDNS serves an expired answer first and refreshes it afterwards, even while the servers are
+    // up.
     ...(canVerify
       ? [`cache ${CACHE_TTL_SECONDS} {`, `    serve_stale ${SERVE_STALE_DURATION} verify`, '}']
       : [`cache ${CACHE_TTL_SECONDS}`]),

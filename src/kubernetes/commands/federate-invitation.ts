@@ -17,7 +17,7 @@ export interface InstalledRelease {
 
 const quoted = (word: string): string => `'${word.replaceAll("'", `'\\''`)}'`
 
-/** Runs `hanse federation` in a server of the release. @throws unless the output matches `expected` */
+/** Runs `hanse federation` in one of the Helm release's server pods. @throws unless the output matches `expected` */
 async function run(words: readonly string[], expected: RegExp, { settings, tools }: InstalledRelease): Promise<string> {
   const server = { metadata: { name: `${settings.name}-server-0` } }
   const output = await execInServerPod(

@@ -74,8 +74,8 @@ export async function preflightBothClusters(
     if (pods > 0) {
       const text = `${side.tools.name}: namespaces: ${pods} injected pods have service names without a namespace. Once namespaces are enabled, calls from these pods can fail until the pods are restarted`
       const hint = 'follow the migration in docs/kubernetes/namespaces.md'
-      // Fail if `-enable-namespaces` caused this. Setting the Helm value explicitly accepts the outage, so only warn
-      // then.
+      // Fail if the `-enable-namespaces` flag would cause this outage. Only warn if the user set the Helm value
+      // explicitly, because that is how a user accepts the outage.
       if (enableNamespaces) problems.push(`${text}\n  hint: omit -enable-namespaces, and ${hint}`)
       else print(`Warning: ${text}. To avoid that, ${hint}`)
     }

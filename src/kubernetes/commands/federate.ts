@@ -93,7 +93,7 @@ export async function federateClusters(options: FederateOptions, dependencies: F
   )
   print('7. Configuring DNS in both clusters to resolve mesh names such as api.virtual.dc2.consul')
   for (const { tools } of [primary, secondary]) {
-    // Not fatal: upstreams that do not use DNS still work.
+    // A failure to configure cluster DNS is not fatal, because upstreams that do not use DNS still work.
     const { notes } = await configureClusterDns(options.release, tools).catch((error: unknown) => ({
       notes: [errorMessageOf(error)],
     }))
@@ -131,8 +131,8 @@ async function joinWithSecret(
   let secret = await read(primary)
   const held = await read(secondary).catch(() => undefined)
   if (held !== undefined && held.caKey !== secret.caKey) {
-    // The CAs differ after a server CA rotation. A secondary that has already joined retains the old CA for TLS within
-    // its datacenter, because its running pods trust only the old CA.
+    // The primary's and the secondary's CAs differ after a server CA rotation. A secondary that has already joined
+    // retains the old CA for TLS within its datacenter, because its running pods trust only the old CA.
     const lookUp = () =>
       readJoinMethod(secondary.datacenter.toLowerCase(), { settings: primarySettings, tools: primary.tools })
     if (

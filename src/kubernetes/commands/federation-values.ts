@@ -178,10 +178,10 @@ export function invitedSecondaryHelmValues(
   return merged(baseOf(present, datacenter), { global })
 }
 
-/** Whether a release's values enable namespaces. */
+/** Whether a release's values enable Consul namespaces. */
 export const hasConsulNamespacesEnabled = (present: HelmValues | undefined): boolean =>
   isOn(present, 'global.enableConsulNamespaces')
 
-/** Enables namespaces if `enable` is set. It never disables them. */
+/** Enables Consul namespaces in the Helm values if `enable` is true, and otherwise returns the values unchanged. */
 export const withConsulNamespaces = (values: HelmValues, enable: boolean): HelmValues =>
   enable ? merged(values, { global: { enableConsulNamespaces: true } }) : values

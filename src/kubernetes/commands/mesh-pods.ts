@@ -1,6 +1,6 @@
 /**
- * Reads a Helm release's injected pods and their Services, and runs the controller's own model on them, so that the
- * commands and the controller cannot disagree about names, ports or rejections.
+ * Reads a Helm release's injected pods and their Services, and passes them to the controller's `DesiredCatalogModel`.
+ * The CLI and the controller therefore agree on service names, ports and rejected pods.
  */
 import { errorMessageOf, splitQualifiedName } from '#base'
 import type { ProxyStatus } from '#codec'

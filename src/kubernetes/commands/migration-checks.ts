@@ -42,7 +42,8 @@ export async function checkQualifiedNameMigration(
       metadata.annotations?.[INJECTED_METADATA_KEYS.namespacesStatus] === undefined &&
       !['Succeeded', 'Failed'].includes(status?.phase ?? ''),
   )
-  // The catalog shows the namespace of a service only once its pods have qualified names, so stop here.
+  // Stop here while any pod still has flat (unqualified) service names. The catalog shows a service's namespace only
+  // once its pods have qualified names.
   if (flat.length > 0) {
     const namespaces = [...new Set(flat.map(({ metadata }) => metadata.namespace))].sort().join(', ')
     const text = `${flat.length} pods have no namespace-qualified service name yet. They run in these namespaces: ${namespaces}`
@@ -103,7 +104,7 @@ async function gatewayApiObjects(
   }
   const placement = { prefix, namespace, allNamespaces: apiGateways.allNamespaces }
   return {
-    // A gateway that runs in its own namespace already has a qualified name.
+    // Skip a gateway that runs in its own namespace, because it already has a qualified name.
     gateways: gateways.filter((each) => isServed(each) && !deriveGatewayWorkloadNames(each, placement).isNamespaced),
     routes: ROUTE_KINDS.flatMap((kind, at) => own(kind, routes[at] ?? [])),
   }

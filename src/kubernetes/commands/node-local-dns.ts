@@ -21,8 +21,8 @@ export interface NodeLocalDnsContext {
 const hostOf = (upstream: string): string => upstream.replace(/^(?:dns:\/\/)?(?:\[(.*)\]|([^:]*))(?::53)?$/, '$1$2')
 
 /**
- * Returns the Corefile with which the cache resolves the domain. If an operator has added a rule for the domain, that
- * rule is assumed to work, because it may point to a load balancer or another resolver.
+ * Returns a Corefile that lets NodeLocal DNSCache resolve the domain. If an operator has added a rule for the domain,
+ * that rule is assumed to work, because it may point to a load balancer or another resolver.
  *
  * @returns undefined if adding a block is unsafe: a zone that is loaded twice would stop DNS on every node
  */
@@ -51,7 +51,8 @@ export function buildNodeLocalCorefile(
   ]
   const upstreams = upstreamsOf('.')
   if (hasOwnRule || (upstreams.length > 0 && upstreams.every((each) => reaching.includes(each)))) return others
-  // The cache uses the node's network, where a block without the root zone's "bind" would take port 53 from the node.
+  // Give up if the root zone has no "bind" to copy. NodeLocal DNSCache uses the host network, so a server block without
+  // "bind" would listen on port 53 of all the node's addresses.
   if (pluginArguments('bind', root) === undefined || (imports.length > 0 && others === corefile)) return undefined
   // The cache's image tag does not reveal its CoreDNS version, so the block uses no option that an old version rejects.
   return addServerBlock(corefile, forwarded, { canVerify: false })
@@ -66,7 +67,8 @@ export function nodeLocalDnsManualSteps(
 ): readonly string[] {
   if (removeServerBlock(corefile, domain) === corefile) return []
   const notes: string[] = []
-  // The upstream manifest carries this label even when applied by hand, so an add-on manager may not really exist.
+  // This label does not prove that an add-on manager exists: the official NodeLocal DNSCache manifest has the label
+  // even when it is applied by hand.
   const isReconciled = labels['addonmanager.kubernetes.io/mode'] === 'Reconcile'
   const manager = isReconciled ? 'an add-on manager' : labels['app.kubernetes.io/managed-by']
   if (manager !== undefined) {

@@ -102,8 +102,8 @@ export async function troubleshootPodCall(call: PodToServiceCall, tools: Cluster
         hint: RESTART_HINT,
       },
     )
-  // Prefer the name under which the proxy is connected. During a name migration it can differ from the name computed
-  // here, because it depends on ACL rules that only the servers have.
+  // Prefer the service name under which the proxy is connected. During a name migration it can differ from the name
+  // computed here, because it depends on ACL rules that only the servers have.
   const source = connected.includes(planned) ? planned : (connected[0] ?? planned)
 
   const { upstreams, transparentProxy } = resolvePodMeshOptions(pod, {}, settings.injection)

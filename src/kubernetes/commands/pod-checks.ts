@@ -1,6 +1,6 @@
 /**
- * Checks application and gateway pods: each must have started, and its Envoy must be connected to a Hanse server, accept
- * its xDS configuration and run the same image as new pods.
+ * Checks application and gateway pods. Each pod must have started. Its Envoy must be connected to a Hanse server,
+ * accept its xDS configuration and run the same image as new pods.
  *
  * A disconnected Envoy continues with its last configuration, so it does not enforce deny intentions written after it
  * was disconnected.

@@ -271,7 +271,7 @@ async function checkUpgrade(
     const refused = CHART_ERROR_PATTERN.exec(errorMessageOf(error))?.[1]
     if (refused !== undefined) return [problem('upgrade', refused)]
   }
-  // Helm applies the difference between the previous manifest and the new one.
+  // Compare with the previous manifest, because Helm applies the difference between that manifest and the new one.
   const before = renderedIn(await tools.helm(['get', 'manifest', release]))
   const [there, changed] = [before?.objects.find(isStatefulSet), next.objects.find(isStatefulSet)]
   if (before === undefined || there === undefined || changed === undefined) return []

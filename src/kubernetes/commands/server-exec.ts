@@ -53,7 +53,7 @@ export async function execInServerPod(
     const hint = `before deciding how to proceed, inspect the new primary by running: ${exec} -- hanse federation status -token-file ${RECOVERY_TOKEN}`
     return { level: 'problem', what: 'federation', text: output.trim(), hint }
   }
-  // A server that has not replicated ACLs yet does not know the token.
+  // Handle "ACL not found" separately below: it can mean that the server has not replicated the token yet.
   if (!/ACL not found/.test(output)) return { level: 'problem', what: 'federation', text: output.trim() }
   return unusableToken(settings, key, `the servers do not recognize the token in Secret "${key.secretName}"`)
 }

@@ -1,5 +1,5 @@
 /**
- * Runs the `hanse` commands that print JSON in a ready server pod of a release.
+ * Runs `hanse` commands in a ready server pod of a Helm release, and parses their JSON output.
  */
 import { parseGoJson } from '#codec'
 import { isPodReady, type Pod } from '../api/resources.ts'
@@ -46,7 +46,7 @@ export async function runHanseInServerPod(
   const server = await readyServer(settings, tools)
   const command = ['hanse', ...words.map(quoteShellWord)].join(' ')
   const answer = await execInServerPod(command, { settings, server }, tools)
-  // The hash of a config entry has 64 bits, which JSON.parse would round.
+  // Avoid JSON.parse, because it would round the 64-bit hash of a config entry.
   if (typeof answer === 'string') return parseGoJson(answer, Number.POSITIVE_INFINITY)
   const cause = UNKNOWN_COMMAND.test(answer.text)
     ? { reason: 'the server runs an earlier release, which does not have this command', hint: 'upgrade the servers' }

@@ -38,7 +38,7 @@ export async function removeMultiClusterServices(
   try {
     if (serving.some((other) => other.datacenter === datacenter)) return lines
     if ((await tools.get(['customresourcedefinition', crd])) === undefined) return lines
-    // Kubernetes deletes the EndpointSlices with their ServiceImports.
+    // Deleting the ServiceImports is enough, because Kubernetes garbage-collects their EndpointSlices.
     const selector = `${IMPORTED_BY_LABEL}=${datacenterToClusterId(datacenter)}`
     const all = ['--all-namespaces', '--selector', selector]
     const deleted = await tools.kubectl(['delete', crd, ...all, '--wait=false', '--output=name'])

@@ -72,7 +72,7 @@ async function remove({ release, deleteData, print }: UninstallOptions, tools: C
     const args = ['uninstall', release, '--wait', '--timeout', `${TERMINATION_TIMEOUT_SECONDS}s`]
     // Drop the list of retained resources from Helm's output, because this command prints a complete list below.
     const [summary = ''] = (await tools.helm(args)).split('\n').filter((line) => line.includes('uninstalled'))
-    // Helm does not wait for pods, and gateway pods are still draining connections.
+    // Wait for the pods to terminate, because Helm returns while gateway pods are still draining connections.
     await waitForPodsDeleted(`app=consul,release=${release}`, tools)
     print(summary)
   }
@@ -142,7 +142,7 @@ async function secretsOf(
   const nameOf = ({ metadata }: KubeObject) => metadata.name
   return {
     made: candidates.filter(isMade).map(nameOf),
-    // Helm deletes the Secrets that are part of the chart.
+    // Leave out Secrets that are part of a chart, because Helm deletes those itself.
     others: candidates.filter((secret) => !isMade(secret) && owningHelmRelease(secret) === undefined).map(nameOf),
   }
 }

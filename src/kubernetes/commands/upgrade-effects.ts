@@ -35,8 +35,8 @@ export function describeUpgradeEffects(before: ReleaseSnapshot, after: ReleaseSn
 }
 
 /**
- * The security settings of a Helm release (TLS, ACLs, gossip encryption and namespaces), plus its name prefix, which determines the
- * volumes that its servers use.
+ * The security settings of a Helm release (TLS, ACLs, gossip encryption and Consul namespaces), plus its name prefix,
+ * which determines the volumes that its servers use.
  */
 export type ReleaseSecuritySettings = Pick<ControllerSettings, 'name' | 'tls' | 'acls' | 'gossip' | 'injection'>
 

@@ -35,7 +35,9 @@ export function findBlockingInitContainer({ spec, status }: MeshPod) {
   )
 }
 
-/** Whether a pod waits for an injected container, and not for the scheduler or an init container of its own. */
+/**
+ * Whether a pod waits for an injected container, and not for the scheduler or one of the application's init containers.
+ */
 export function isBlockedOnMeshContainer(pod: MeshPod): boolean {
   const name = findBlockingInitContainer(pod)?.name ?? ''
   return name === INIT_CONTAINER_NAME || name.startsWith('envoy-sidecar')

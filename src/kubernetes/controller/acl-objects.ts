@@ -33,7 +33,7 @@ export interface AclPolicyOrRole {
 
 export interface DesiredAclPolicy extends AclPolicyOrRole {
   readonly Rules: string
-  /** The rules that go with `earlierDescription`, if they differ from `Rules`. */
+  /** The rules that earlier Hanse versions wrote together with `earlierDescription`, if they differ from `Rules`. */
   readonly earlierRules?: string
   /** The datacenters in which the policy applies; by default all. */
   readonly Datacenters?: readonly string[]
@@ -179,8 +179,8 @@ function componentAcl(settings: ControllerSettings, component: string, Rules: st
 }
 
 /**
- * A component's policy and role in an invited datacenter. The primary accepts only names that end with the datacenter's
- * name.
+ * Builds a component's policy and role for a datacenter that joined by invitation. The primary accepts only names that
+ * end with the datacenter's name.
  */
 function scopedObjects(datacenter: string, account: string, component: string, Rules: string) {
   const named = (stem: string) => ({

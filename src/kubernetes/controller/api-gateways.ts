@@ -40,7 +40,7 @@ export class GatewayApiController {
   #plan: Plan | undefined
   #resyncedMs = Number.NEGATIVE_INFINITY
 
-  /** @param onChange - called when the plan must be recomputed */
+  /** Sets up the Gateway API informers. @param onChange - called when the plan must be recomputed */
   constructor(settings: ControllerSettings, dependencies: InformerDependencies, onChange: () => void) {
     this.#settings = settings
     this.#dependencies = dependencies
@@ -87,7 +87,8 @@ export class GatewayApiController {
 
   /** Updates the status of routes and policies. */
   async updateRouteStatus(): Promise<void> {
-    // Some conditions depend on the servers' state, so a new leader must read that state before it overwrites them.
+    // Some status conditions depend on the Hanse servers' state, so a new leader must query the servers before it
+    // overwrites those conditions.
     if (this.#plan === undefined || !this.#hasAskedServers) return
     const gaps = {
       areServersOld: !this.#records.areSupported,
@@ -105,7 +106,10 @@ export class GatewayApiController {
     if (this.#plan !== undefined) await this.#entries.write(client, place)
   }
 
-  /** Writes the planned records to this datacenter, and deletes obsolete ones. */
+  /**
+   * Writes the planned KubernetesGateway and KubernetesRoute records to this datacenter's servers, and deletes obsolete
+   * ones.
+   */
   async publish(client: HttpClient): Promise<void> {
     const plan = this.#plan
     if (plan === undefined) return
@@ -118,7 +122,8 @@ export class GatewayApiController {
     const isResync = nowMs - this.#resyncedMs >= RESYNC_MS
     try {
       if (isResync || this.#records.isStale) await this.#records.read(client)
-      // The record of a new Gateway must not take over a gateway that an operator has defined under that name.
+      // Read the existing `api-gateway` config entries first, so that a new Gateway cannot take over an
+      // operator-defined gateway of the same name.
       if (isResync || plan.gateways.some(({ Service }) => !this.#records.hasGateway(Service))) {
         await this.#entries.readForeignGateways(client, this.#settings.datacenter)
       }

@@ -35,7 +35,10 @@ import { reasonToRetainUnqualifiedEntry } from './replaced-entries.ts'
 
 const MIGRATE_ANNOTATION = `${CONSUL_API_GROUP}/migrate-entry`
 const MAX_STATUS_NOTES = 5
-/** Matches the primary's error when an invited datacenter writes a config entry that it has no grant for. */
+/**
+ * Matches the primary's error when a datacenter that joined by invitation writes a config entry without permission (see
+ * `hanse federation grant`).
+ */
 const GRANT_REFUSAL = /Permission denied.*hanse federation grant/s
 
 export interface ConfigEntriesDependencies {
@@ -199,8 +202,8 @@ async function writeEntries(
 }
 
 /**
- * Deletes an entry that a resource wrote under its earlier name. The servers reject the deletion while other entries
- * depend on the entry, so retrying eventually deletes all old entries in dependency order.
+ * Deletes a custom resource's old config entry after the entry's name has changed. The servers reject the deletion
+ * while other entries depend on the entry, so retrying eventually deletes all old entries in dependency order.
  *
  * @returns why the entry is kept for now; empty if it is deleted
  */

@@ -103,7 +103,8 @@ export async function runController(
   )
   const lease = { namespace, name: `${name}-controller`, identity, onFollowing: () => admission.onFollowing() }
   const work = (leading: AbortSignal) => {
-    // A controller that has lost the Lease must write nothing.
+    // Tie the leader's dependencies to the `leading` signal, so that the controller stops writing when it loses the
+    // Lease.
     const term = scoped(leading)
     leader = new Leader(options, term, new KubeSecretStore(settings, secrets, term), () => admission.onAccess())
     return leader.work()
@@ -121,7 +122,7 @@ class Leader {
   #linked: LinkedServicesByGateway = {}
   #roles: RoleNameMapping = new Map()
 
-  /** @param onAccess - called when components can log in */
+  /** Sets up the leader's tasks. @param onAccess - called once components can log in to get ACL tokens */
   constructor(
     options: ControllerOptions,
     dependencies: InformerDependencies,
@@ -359,7 +360,7 @@ class Leader {
         const dependencies = { ...this.#tasks.dependencies, repeatFilter, client }
         const isWaiting = await reconcileConfigEntries(kind, objects.all, place, dependencies, naming)
         if (!isWaiting || isRecheckScheduled) return
-        // Poll, because no Kubernetes event signals that an old entry has become unused.
+        // Poll, because no Kubernetes event signals that a replaced config entry has become unused and can be deleted.
         isRecheckScheduled = true
         const recheck = () => {
           isRecheckScheduled = false

@@ -1,5 +1,6 @@
 /**
- * Decides which of a kind's custom resources owns each config entry, and which resource wrote a stored entry. No I/O.
+ * Among the custom resources of one kind, decides which resource owns each config entry, and which resource wrote a
+ * stored entry. No I/O.
  */
 import { foldCase } from '#base'
 import { type ConfigEntry, configEntryName } from '#codec'
@@ -28,7 +29,7 @@ export interface ConfigEntryClaim extends DesiredConfigEntries {
 export const isMarkedForDeletion = ({ metadata }: KubeObject): boolean => metadata.deletionTimestamp !== undefined
 export const hasFinalizer = ({ metadata }: KubeObject): boolean => metadata.finalizers?.includes(FINALIZER) === true
 
-/** Sorts custom resources oldest first, with those being deleted last. */
+/** Sorts custom resources oldest first, and puts terminating resources at the end. */
 function byAge(a: CustomResourceObject, b: CustomResourceObject): number {
   if (isMarkedForDeletion(a) !== isMarkedForDeletion(b)) return isMarkedForDeletion(a) ? 1 : -1
   const keyOf = (object: CustomResourceObject) =>
@@ -37,7 +38,7 @@ function byAge(a: CustomResourceObject, b: CustomResourceObject): number {
 }
 
 export class ConfigEntryOwnership {
-  /** Oldest first, with the resources that are being deleted last. */
+  /** All claims, oldest resource first. Terminating resources are sorted to the end. */
   readonly all: readonly ConfigEntryClaim[]
   readonly #owners = new Map<string, ConfigEntryClaim>()
   readonly #byKey = new Map<string, ConfigEntryClaim>()
@@ -54,8 +55,8 @@ export class ConfigEntryOwnership {
       .map((object) => ({ object, ...buildDesiredConfigEntries({ kind, object }, datacenter, naming) }))
     const live = this.all.filter(({ object }) => !isMarkedForDeletion(object))
     for (const claim of this.all) this.#byKey.set(resourceKey(claim), claim)
-    // A rejected resource retains the entry that it wrote earlier. Attribute the flat name to the rejected resource, so
-    // that a valid resource with the same flat name does not delete that entry.
+    // A rejected resource retains the entry that it wrote earlier. Attribute the entry's flat (unqualified) name to the
+    // rejected resource, so that a valid resource with the same flat name does not delete that entry.
     for (const claim of [...live.filter(({ rejection }) => rejection !== undefined), ...this.all].reverse()) {
       if (hasFinalizer(claim.object))
         this.#byFlatName.set(foldCase(configEntryNameForResource(kind, claim.object)), claim)

@@ -50,9 +50,9 @@ export async function reconcileFederationSecret(
 }
 
 /**
- * Returns the CA from which a new secondary issues its server certificate, followed by the other CAs that it must trust.
- * The issuing CA is the Helm release's CA, until a rotation stops the servers from trusting that CA. If the operator
- * supplied the new CA, its private key is never written to the federation secret.
+ * Returns the CA from which a new secondary issues its server certificate, followed by the other CAs that the secondary
+ * must trust. The issuing CA is the Helm release's CA, until a rotation stops the servers from trusting that CA. If the
+ * operator supplied the new CA, its private key is never written to the federation secret.
  */
 export function caForSecondaries(own: PemCertAndKey, servers: ServerCAs | undefined): PemCertAndKey {
   if (servers === undefined || servers.CertPEM === '') return own

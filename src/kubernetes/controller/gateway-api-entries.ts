@@ -1,5 +1,6 @@
 /**
- * Writes the config entries of Gateways and routes, and finds the entries of those kinds that have another owner.
+ * Writes the config entries of Gateways and routes, and detects gateway and route config entries that an operator or
+ * another cluster owns.
  */
 import { isDeepStrictEqual } from 'node:util'
 import { HanseError } from '#base'
@@ -36,7 +37,7 @@ export class GatewayApiConfigEntrySync {
   #foreignHere: ReadonlySet<string> = new Set()
   #plannedForeign: ReadonlySet<string> | undefined
 
-  /** @param onChange - called when `own` or `foreign` has changed */
+  /** Starts with no known entries. @param onChange - called when `own` or `foreign` has changed */
   constructor(onChange: () => void) {
     this.#onChange = onChange
   }

@@ -1,5 +1,5 @@
 /**
- * The informers that the Gateway API controller plans from, including those of CRDs that may be missing.
+ * The informers that supply the Gateway API controller's inputs. Some watch CRDs that may not be installed.
  */
 import { OptionalCrdInformer, type OptionalCrdInformerOptions } from '../api/discovered-informer.ts'
 import { Informer, type InformerDependencies, type InformerOptions } from '../api/informer.ts'
@@ -11,7 +11,7 @@ export class GatewayApiInformers {
   readonly onChange: () => void
   readonly #dependencies: InformerDependencies
   readonly #all: { readonly ready: Promise<void> }[] = []
-  /** Fails the sync() that is waiting, if any. */
+  /** Rejects the pending sync() call, if any. */
   #failSync: ((error: unknown) => void) | undefined
   readonly #callbacks = { onChange: () => this.onChange(), onForbidden: (error: unknown) => this.#failSync?.(error) }
 

@@ -25,7 +25,7 @@ type Table = 'Gateways' | 'Routes'
 interface Change {
   readonly table: Table
   readonly key: string
-  /** Undefined for a deletion. */
+  /** The record to write; undefined for a deletion. */
   readonly json?: unknown
   readonly text: string
 }
@@ -44,7 +44,8 @@ const gatewayText = (gateway: KubernetesGateway): string => {
 }
 
 const putsOf = ({ gateways, routes }: DesiredGatewayApiRecords): readonly Change[] => [
-  // Routes come first, because a gateway stops using this controller's config entries as soon as it has a record.
+  // Write route records before gateway records. As soon as a gateway has a record, the gateway stops using this
+  // controller's config entries, so its route records must already exist.
   ...routes.map((route): Change => {
     const json = KubernetesRoute.toJson(route)
     return { table: 'Routes', key: route.ID, json, text: textOf(json) }
@@ -120,7 +121,7 @@ export class GatewayApiRecordSync {
       [...stored[table].keys()].map((key) => ({ table, key, text: '' })).filter((each) => !puts.has(idOf(each))),
     )
     this.#mayRetry = false
-    // If a request fails, the servers may or may not have applied it.
+    // Mark the cache as stale while writing, because the servers may or may not have applied a request that fails.
     this.#isStale = true
     for (const batch of batchesOf([...changed, ...deletions])) await this.#applyAccepted(client, batch)
     this.#isStale = false

@@ -26,8 +26,8 @@ export interface GatewayService {
   readonly kind: string
   readonly name: string
   /**
-   * Whether the gateway's Envoy extracts stats tags with the faster rules (see `FAST_STATS_TAGS_CONFIG_KEY`). Envoy reads
-   * the setting when its pod starts.
+   * Whether the gateway's Envoy extracts stats tags with the optimized tag extraction rules (see
+   * `FAST_STATS_TAGS_CONFIG_KEY`). Envoy reads the setting when its pod starts.
    */
   readonly hasFastStatsTags?: boolean
 }

@@ -35,12 +35,18 @@ const KIND = 'api-gateway'
 export class GatewayWorkloadClient {
   readonly #settings: ControllerSettings
   readonly #dependencies: InformerDependencies
-  /** The informers also list the objects of other owners, so that those are detected and not overwritten. */
+  /**
+   * One informer per workload kind. The informers also list objects that the controller did not create, so that it can
+   * detect a name conflict instead of overwriting the object.
+   */
   readonly #kinds: readonly { readonly resource: KubeResourceType; readonly cache: Informer<KubeObject> }[]
   readonly #services: Informer<Service>
   readonly #deployments: Informer<KubeObject>
   readonly #pods: Informer<Pod>
-  /** The Secret with the servers' CA, which pods in other namespaces cannot mount. */
+  /**
+   * Watches the Secret with the servers' CA certificate. Gateway pods in other namespaces cannot mount that Secret, so
+   * the controller passes the certificate to them.
+   */
   readonly #ca: Informer<Secret> | undefined
   /** UID of the Role that owns the objects in the release's namespace. */
   #roleUid: string | undefined
@@ -158,7 +164,7 @@ export class GatewayWorkloadClient {
   /**
    * Deletes the objects of all gateways that are not in `running`.
    *
-   * @param known - the gateways that keep their Service, because deleting it would permanently lose its external address
+   * @param known - the gateways whose Service is retained, because a deleted Service loses its external address
    * @returns the failures
    */
   async prune(running: readonly GatewayPlan[], known: readonly GatewayPlan[]): Promise<readonly unknown[]> {
@@ -188,8 +194,9 @@ export class GatewayWorkloadClient {
   }
 
   /**
-   * Objects in the release's namespace belong to the chart's API gateway Role, so that Kubernetes garbage-collects them
-   * when API gateways are disabled or the release is uninstalled.
+   * Returns the owner reference for a gateway's objects. Objects in the release's namespace belong to the chart's API
+   * gateway Role, so that Kubernetes garbage-collects them when API gateways are disabled or the release is
+   * uninstalled.
    */
   async #ownerOf({ gateway: { metadata }, placement }: GatewayPlan): Promise<object> {
     if (placement.isNamespaced) {

@@ -72,7 +72,7 @@ export class GatewayReconcileTasks {
     })
   }
 
-  /** Provides the records of the cluster's Services, for the routes that have a Service as their parent. */
+  /** Sets the lookup for KubernetesService records. Routes whose `parentRef` is a Service need these records. */
   setServiceRecords(recordsOf: ServiceRecordLookup): void {
     this.#apiGateways?.setServiceRecords(recordsOf)
   }
@@ -244,8 +244,8 @@ export class GatewayReconcileTasks {
     const creation = start('the GatewayClass', () => defaultClass.reconcile())
     const statuses = start('the status of routes', () => gateways.updateRouteStatus())
     const entries = this.#tasks.start('config entries of API gateways', 30 * SECOND_MS, async () => {
-      // An invited datacenter may not write these config entry kinds in the primary. Its gateways are configured from
-      // the local Gateway API records alone.
+      // A datacenter that joined by invitation is not allowed to write gateway and route config entries in the primary.
+      // Its gateways are configured from the local Gateway API records alone.
       if (joinsByInvitation(this.#tasks.settings)) return
       await this.#apiGatewaysKnown.promise
       const { client, place } = await this.#tasks.entryWriter()

@@ -142,7 +142,7 @@ export class GatewayReconciler {
     for (const plan of this.#plans) {
       const state = this.#stateOf(plan)
       const { attachedListenerSets, ...status } = buildGatewayStatus(plan, state, now)
-      // Older CRDs have neither ListenerSets nor this field.
+      // Set `attachedListenerSets` only if the ListenerSet CRD is installed, because older Gateway CRDs lack the field.
       const count = this.#listenerSets.resource && { attachedListenerSets }
       refusals.push(await writeStatusIfChanged(api, GATEWAYS, plan.gateway, { ...status, ...count }))
       for (const set of plan.listenerSets) {
@@ -194,7 +194,10 @@ export class GatewayReconciler {
     }
   }
 
-  /** Gateways without ports cannot be deployed, because Kubernetes rejects a Service without ports. */
+  /**
+   * Returns the plans of the gateways that can be deployed. Gateways without ports are excluded, because Kubernetes
+   * rejects a Service without ports.
+   */
   #deployable(): readonly GatewayPlan[] {
     return this.#plans.filter((plan) => plan.problem === undefined && gatewayListenerPorts(plan).length > 0)
   }
@@ -213,8 +216,8 @@ export class GatewayReconciler {
     if (apiGateways.taken.includes(service)) return `the name "${service}" is already in use in the datacenter`
     const problem = this.#classes.problemOf(gateway.spec.gatewayClassName) ?? this.#objects.clashOf(placement)
     if (problem !== undefined || !isNamespaced) return problem
-    // A Service with the same name conflicts only if it is older, so that creating a Service cannot take a gateway
-    // down.
+    // A Service with the same name conflicts only if it is older than the Gateway, so that creating a Service cannot
+    // take a gateway down.
     const sameName = this.#objects.foreignService(toUniqueDnsLabel(name), namespace)
     if (sameName === undefined || compareOldestFirst(gateway, sameName) < 0)
       return checkReservedServiceName(service, [])

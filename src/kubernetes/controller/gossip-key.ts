@@ -61,8 +61,8 @@ export async function reconcileGossipKey(
 }
 
 /**
- * Returns the key with which a new server must start. In an invited datacenter that is the key of the LAN pool, because
- * its servers read the keys of the WAN pool from the store.
+ * Returns the key with which a new server must start. If the datacenter joined by invitation, this is the LAN pool's
+ * key, because the servers read the WAN pool's keys from the store.
  *
  * @returns undefined if the servers do not encrypt gossip yet, or if a primary running an earlier Hanse version denies
  *   the secondary's request

@@ -1,6 +1,7 @@
 /**
- * The name of the primary datacenter, as the servers know it. The Helm values give only a first guess: an invited
- * datacenter does not set the name, and `hanse federation promote` changes it while the values stay the same.
+ * The name of the primary datacenter, as the servers know it. The Helm values give only a first guess: they omit the
+ * primary's name in a datacenter that joined by invitation, and `hanse federation promote` changes the primary without
+ * updating them.
  */
 import type { Logger } from '#base'
 import { AGENT_SELF_RESOURCE, type HttpClient } from '#client'

@@ -89,7 +89,7 @@ export async function runWithLeaderElection(
 }
 
 /**
- * Waits for the `working` promise, but no longer than STOP_TIMEOUT_MS after the signal is aborted. Returns whether the
+ * Waits for the `working` promise. Once the signal aborts, waits at most another STOP_TIMEOUT_MS. Returns whether the
  * promise resolved in time.
  */
 async function stopsInTime(working: Promise<void>, signal: AbortSignal, clock: Clock): Promise<boolean> {
