@@ -1,5 +1,5 @@
 /**
- * Graceful draining ("retirement") of individual connections. The code that verified a connection's certificate can
+ * Graceful draining of individual connections. The code that verified a connection's certificate can
  * signal the RPC pool or server port to start no new calls on that connection. In-flight calls continue, so no call
  * fails when a certificate is replaced.
  */
@@ -8,7 +8,7 @@ import type { Duplex } from 'node:stream'
 const retired = new WeakSet<Duplex>()
 const listeners = new WeakMap<Duplex, () => void>()
 
-/** Marks a connection as retired (draining): in-flight calls finish, and new calls must use a new connection. */
+/** Marks a connection as draining: in-flight calls finish, and new calls must use a new connection. */
 export function markConnectionDraining(stream: Duplex): void {
   if (retired.has(stream)) return
   retired.add(stream)
@@ -16,8 +16,8 @@ export function markConnectionDraining(stream: Duplex): void {
 }
 
 /**
- * Calls `listener` once when `markConnectionDraining()` is called for the connection, or immediately if that has already
- * happened.
+ * Calls `listener` once when `markConnectionDraining()` is called for the connection, or immediately if that has
+ * already happened.
  */
 export function onConnectionDraining(stream: Duplex, listener: () => void): void {
   if (retired.has(stream)) listener()

@@ -100,7 +100,7 @@ export class GrpcListeners {
   /** An abort controller for each connection being served. */
   readonly #served = new Set<AbortController>()
   readonly #pending: PendingConnections
-  /** The number of connections that have made a call, by client. */
+  /** The number of connections per client. A connection is counted from its first call. */
   readonly #connections = new Map<string, number>()
   readonly #calls = new FairEvictionSet<RunningCall>(MAX_CALLS)
   readonly #backgroundCalls = new FairEvictionSet<RunningCall>(MAX_BACKGROUND_CALLS)

@@ -1,8 +1,8 @@
 /**
  * Streams that consist of a header (one msgpack value, the request or reply) followed by a raw body.
  *
- * Snapshots use this format. The client writes the request, then for a restore the archive, and half-closes. It then
- * reads the reply, which for a save is followed by the archive.
+ * Snapshots use this format. The client writes the request, half-closes the stream and reads the reply. The snapshot
+ * archive follows the request in a restore, and follows the reply in a save.
  *
  * Source: docs/protocol/rpc.md §12.
  */

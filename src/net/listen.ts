@@ -41,7 +41,7 @@ export async function listenOn(server: Server, options: ListenOptions): Promise<
     await once(server, 'listening')
   } catch (error) {
     if (host === '::' && NO_IPV6.has(errorCodeOf(error))) return await listenOn(server, { ...options, host: '0.0.0.0' })
-    // Not every OS supports SO_REUSEPORT.
+    // Retry without SO_REUSEPORT, which not every OS supports.
     if (isShared) return await listenOn(server, { ...options, isShared: false })
     throw toListenError(error, options)
   }

@@ -34,7 +34,7 @@ export class RequestMemoryBudget {
     return this.#bytes.totalBytes
   }
 
-  /** Records how many bytes a holder currently uses. */
+  /** Records how many bytes a connection or stream currently uses. */
   hold(holder: RequestMemoryOwner, bytes: number): void {
     const evicted = this.#bytes.hold(holder, bytes)
     if (evicted === undefined) return

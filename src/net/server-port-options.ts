@@ -126,7 +126,7 @@ export interface ServerPortOptions {
    * certificates take effect without a restart.
    */
   readonly identity: () => TlsIdentity | undefined
-  /** Whether to refuse every connection that is not mTLS. Also called for every connection. */
+  /** Whether to refuse every connection that is not mTLS. Called for each new connection. */
   readonly verifyIncoming: () => boolean
   /**
    * Whether a client whose certificate has these DNS SANs may use native TLS (TLS without a leading protocol byte), as

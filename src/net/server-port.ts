@@ -90,7 +90,7 @@ interface TlsServers {
   /** The client agents' CA, or empty if they have no separate CA. */
   readonly agentsCaPem: string
   readonly verifyIncoming: boolean
-  /** TLS from the first byte. A client certificate is always required. */
+  /** Serves connections that start with TLS, without a protocol byte. A client certificate is always required. */
   readonly native: TlsServer
   /** TLS that starts after protocol byte 3, for the local datacenter. */
   readonly inner: TlsServer

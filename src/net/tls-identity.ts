@@ -42,7 +42,7 @@ export const CIPHER_SUITES: Readonly<Record<string, string>> = {
   TLS_RSA_WITH_AES_256_CBC_SHA: 'AES256-SHA',
 }
 
-/** Node disables TLS 1.3 entirely unless its suites are in the cipher list. */
+/** The TLS 1.3 suites. A custom cipher list must include them, or Node disables TLS 1.3 entirely. */
 const TLS13_CIPHERS = DEFAULT_CIPHERS.split(':').filter((name) => name.startsWith('TLS_'))
 
 /**

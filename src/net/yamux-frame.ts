@@ -12,7 +12,7 @@ export const YAMUX_HEADER_BYTES = 12
 export const YAMUX_VERSION = 0
 
 export const FRAME_TYPE = { data: 0, windowUpdate: 1, ping: 2, goAway: 3 } as const
-/** The type of a frame, one of the values of FRAME. */
+/** The type of a frame, one of the values of FRAME_TYPE. */
 export type FrameType = (typeof FRAME_TYPE)[keyof typeof FRAME_TYPE]
 export const FRAME_FLAG = { syn: 1, ack: 2, fin: 4, rst: 8 } as const
 export const GO_AWAY_CODE = { normal: 0, protocolError: 1, internalError: 2 } as const
@@ -58,7 +58,10 @@ export function decodeFrameHeader(bytes: Buffer): FrameHeader {
  */
 export interface FrameSink {
   onHeader(header: FrameHeader): void
-  /** `last` is true for the piece that completes the frame. Never called for a frame without a payload. */
+  /**
+   * Receives a piece of a payload. `last` is true for the piece that completes the frame. Never called for a frame
+   * without a payload.
+   */
   onPayload(header: FrameHeader, piece: Buffer, last: boolean): void
 }
 

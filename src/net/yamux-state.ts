@@ -10,11 +10,11 @@ import type { FrameHeader } from './yamux-frame.ts'
 export const INITIAL_WINDOW_BYTES = 256 * 1024
 /** Maximum payload per frame, so that a bulk stream does not starve the others. */
 export const MAX_FRAME_PAYLOAD_BYTES = 64 * 1024
-/** Maximum stream opens that the peer has not yet acknowledged. */
+/** Maximum number of newly opened streams that the peer has not yet acknowledged. */
 export const ACCEPT_BACKLOG = 256
 /** Maximum streams per session, inbound and outbound combined. */
 export const MAX_STREAMS_PER_SESSION = 1024
-/** The session is closed if a stream open is not acknowledged within this time. */
+/** The session is closed if the peer does not acknowledge a new stream within this time. */
 export const STREAM_OPEN_TIMEOUT_MS = 75_000
 /** The session is closed if a ping is not acknowledged within this time. */
 export const KEEPALIVE_TIMEOUT_MS = 10_000

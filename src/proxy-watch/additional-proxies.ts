@@ -46,7 +46,7 @@ export function authorizeAdditionalProxies(
   const names = new Set([foldCase(service.Proxy.DestinationServiceName)])
   const problemOf = (other: NodeService | undefined): string | undefined => {
     const name = other?.Kind === 'connect-proxy' ? other.Proxy.DestinationServiceName : ''
-    // One message for both cases, so that it does not reveal which registrations exist.
+    // Use the same message for "not found" and "not permitted", to avoid revealing which registrations exist.
     if (!other || name === '' || !allows.serviceWrite(name)) {
       return 'no such sidecar is registered on the node, or the token lacks service:write on its service'
     }
@@ -67,7 +67,7 @@ export function authorizeAdditionalProxies(
   return { node, service, additional, warnings }
 }
 
-/** Whether a config that was built for one proxy is also valid for the other. */
+/** Whether a config that was built for proxy `a` is also valid for proxy `b`. */
 export function isSameProxy(a: AuthorizedProxy, b: AuthorizedProxy): boolean {
   const areSame = (these: readonly unknown[], those: readonly unknown[]) =>
     these.length === those.length && these.every((each, index) => each === those[index])

@@ -1,5 +1,6 @@
 /**
- * Watches the inbound inputs of a sidecar's additional registrations: defaults, intentions and leaf certificates.
+ * Watches the data that a sidecar needs to accept traffic for the services in its `additional_proxy_ids`: defaults,
+ * intentions and leaf certificates.
  */
 import type { NodeService } from '#codec'
 import { configEntrySourceForReads } from '#endpoints'
@@ -39,6 +40,7 @@ export class AdditionalServicesWatch implements WatchHandle {
   }
 
   /**
+   * Returns the proxy config inputs for the sidecar's additional services.
    * @param proxies - registrations of distinct services, on which the proxy's token has `service:write`
    * @returns the inputs, and a memoization key whose elements stay identical until an input changes
    */

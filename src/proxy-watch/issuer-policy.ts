@@ -18,8 +18,8 @@ export function readIssuerPolicy(state: State, tx: ReadTx, datacenter: string): 
   const known = latest.get([state], () => ({ trust: undefined, policy: null }))
   const trust = tx.federationTrust()
   if (trust === known.trust) return known.policy
-  // Apply no policy if this datacenter is no longer in the federation. The trust record then revokes this datacenter's
-  // own issuers, but local services must still be able to call each other.
+  // Apply no policy if this datacenter is no longer in the federation. In that case the trust record revokes this
+  // datacenter's own issuers, but local services must still be able to call each other.
   const policy = isFormerFederationMember(trust, datacenter) ? null : proxyPolicyOf(trust)
   known.trust = trust
   if (!isDeepStrictEqual(policy, known.policy)) known.policy = policy

@@ -43,7 +43,7 @@ export class PreparedQueryWatch {
     this.#factory = factory
   }
 
-  /** @param node - the sidecar's node, for queries that sort by proximity */
+  /** Builds the prepared query upstreams. `node` is the sidecar's node, for queries that sort by proximity */
   build(context: UpstreamContext, node: string): Promise<readonly UpstreamWithClusters[]> {
     const wanted = preparedQueryUpstreams(context).map((upstream) => {
       const datacenter = upstream.Datacenter || context.datacenter

@@ -2,9 +2,9 @@
  * Serves proxy configs: authorization, blocking queries and caching.
  *
  * A sidecar's config contains its service's private key. The token is checked against the same registration that the
- * config is built from, both before each build and before the config is returned. The same applies to each additional
- * registration. Configs stay cached for a while after a request, because a proxy sends its next request as soon as it
- * has a response.
+ * config is built from, both before each build and before the config is returned. The token is checked in the same way
+ * for each registration in the sidecar's `additional_proxy_ids`. Configs stay cached for a while after a request,
+ * because a proxy sends its next request as soon as it has a response.
  */
 import { sleep, type Timer, waitForAbort } from '#base'
 import { Node, NodeService } from '#codec'
@@ -116,7 +116,7 @@ export class ProxyConfigWatcher {
         const { proxyConfig } = snapshot
         const waits = isFirst ? hasPending(proxyConfig) : isKnown(snapshot)
         if (proxyConfig.Kind === 'connect-proxy') session ??= this.trust.open(proxyConfig.ProxyID, proxyConfig.Node)
-        // A sidecar sends the hash of a config only after it has applied that config.
+        // Record the config as applied, because a sidecar sends a config's hash only after applying the config.
         if (waits && !isFirst) session?.applied(proxyConfig, checksIssuers)
         if (!waits || leftMs() <= 0 || client.signal.aborted) return snapshot
       }
@@ -253,9 +253,9 @@ export class ProxyConfigWatcher {
   }
 
   /**
-   * Like #authorize(), but tolerates a registration that has changed since it was read. A pod's permissions follow the
-   * catalog, so one catalog write can both change the proxy's service and revoke the permission for its previous
-   * service.
+   * Like #authorize(), but tolerates a registration that has changed since it was read. A pod's permissions are derived
+   * from the catalog, so one catalog write can both change the proxy's service and revoke the permission for its
+   * previous service.
    *
    * @returns undefined if the registration must be read again
    * @throws PERMISSION_DENIED, ACL_NOT_FOUND, UNKNOWN_PROXY

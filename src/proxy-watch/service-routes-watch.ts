@@ -67,6 +67,7 @@ export class ServiceRoutesWatch {
   }
 
   /**
+   * Looks up the Gateway API routes of the Services that the sidecar calls.
    * @param called - the queries of the sidecar's upstreams
    * @returns undefined if no called service has routes
    */

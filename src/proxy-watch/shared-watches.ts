@@ -5,8 +5,8 @@
 import type { WatchHandle } from './watches.ts'
 
 /**
- * One reference to a shared watch. There are many references, so to save memory a reference does not retain the watch's
- * inputs.
+ * One reference to a shared watch. To save memory, a reference does not retain the watch's inputs: there are many
+ * references.
  */
 export class WatchRef<P extends WatchHandle> implements WatchHandle {
   readonly part: P
@@ -35,6 +35,7 @@ export class SharedWatches<P extends WatchHandle> {
   readonly #all = new Map<string, Common<P>>()
 
   /**
+   * Returns a reference to the shared watch for a key.
    * @param key - must identify all inputs of the watch
    * @param onChange - called when the watched value changes
    * @param make - creates the watch if this is the first reference

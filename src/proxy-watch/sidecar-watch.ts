@@ -51,7 +51,7 @@ export class SidecarWatch {
    */
   #checks: StateWatch<readonly HealthCheck[]> | undefined
   #collector: UpstreamWatch | undefined
-  /** Created lazily, for a sidecar that has additional registrations or ports with protocols. */
+  /** These watches are created only if the sidecar has additional registrations, or a port that declares a protocol. */
   #additional: AdditionalServicesWatch | undefined
   #protocol: StateWatch<string> | undefined
 

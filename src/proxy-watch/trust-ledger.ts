@@ -33,7 +33,7 @@ interface Entry {
   readonly key: string
   readonly id: string
   trust: AppliedTrustConfig | undefined
-  /** Set while no session is open. */
+  /** The timer that removes a disconnected proxy's entry. Undefined while a session is open. */
   expiry: Timer | undefined
 }
 

@@ -18,7 +18,7 @@ import type { AppliedTrustConfig, ProxyTrustLedger } from './trust-ledger.ts'
  * backoff of Envoy and of the built-in sidecar.
  */
 export const STARTUP_GRACE_MS = 15_000
-/** Changes that arrive together cause one pass over the ledger. */
+/** Debounce interval: changes that arrive together cause the report to be recomputed only once. */
 const DEBOUNCE_MS = 100
 /** Maximum number of proxies in each of a report's `Lagging` and `Unenforcing` lists. */
 const MAX_NAMED = 5
@@ -38,7 +38,10 @@ export interface TrustReportSources {
   readonly onChange: () => void
 }
 
-/** Produces this server's report of its proxies, and calls `onChange` shortly after that report has changed. */
+/**
+ * Reports which CA roots, issuers and certificates this server's proxies use. Calls `onChange` shortly after that
+ * report has changed.
+ */
 export class ProxyTrustReporter {
   readonly #sources: TrustReportSources
   /** The timer of the startup grace period; undefined once that period is over. */

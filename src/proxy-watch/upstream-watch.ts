@@ -52,12 +52,12 @@ const PENDING: readonly CheckServiceNode[] = []
 /** Returns the key under which a target's instances are watched. Targets with the same key have the same instances. */
 const nameOf = (target: DiscoveryTarget): string => `${target.Datacenter}/${target.Service}/${target.Subset.Filter}`
 
-/** Memoized keys that identify a chain's inputs other than config entries. */
+/** Caches the results of chainKey(). A key identifies all inputs of a discovery chain except the config entries. */
 const chainKeys = new ObjectIdentityMemo<string>()
 const chainKey = (query: UpstreamQuery): string =>
   chainKeys.get([query], () => JSON.stringify(toDiscoveryChainQuery(query)))
 
-/** Memoized by the chain, its instances and its gateways. */
+/** The clusters of each discovery chain, memoized by the chain, its instances and its gateways. */
 const chainClusters = new ObjectIdentityMemo<DiscoveryChainClusters>()
 
 /**
@@ -89,7 +89,7 @@ export class UpstreamWatch {
   readonly #chains = new WatchMap<DiscoveryChainRef>()
   /** The memoized upstreams, keyed by listener name. */
   readonly #upstreams = new WatchMap<Memo<ResolvedUpstream>>()
-  /** Keyed by the nameOf() of each target. */
+  /** The watches on each target's instances, keyed by `nameOf(target)`. */
   readonly #instances = new WatchMap<QueryWatch<IndexedCheckServiceNodes>>()
   /** The mesh gateway watches, keyed by datacenter. */
   readonly #gateways = new WatchMap<StateWatch<readonly CheckServiceNode[]>>()

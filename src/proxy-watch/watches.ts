@@ -35,7 +35,7 @@ export interface WatchHandle {
 export class Memo<T> implements WatchHandle {
   #cached: { readonly inputs: Inputs; readonly value: T } | undefined
 
-  /** @param make - called if the inputs differ from those of the cached value */
+  /** Returns the cached value, or calls `make` to recompute it if the inputs have changed. */
   get(inputs: Inputs, make: () => T): T {
     if (!this.#cached || !areSame(this.#cached.inputs, inputs)) this.#cached = { inputs, value: make() }
     return this.#cached.value
@@ -58,7 +58,7 @@ export class StateWatch<T> implements WatchHandle {
     this.#onChange = onChange
   }
 
-  /** @param query - called if the inputs have changed or the cached value was invalidated */
+  /** Returns the cached result. Runs `query` again if the inputs have changed or the result was invalidated. */
   get(inputs: Inputs, query: (tx: ReadTx) => T): T {
     if (this.#cached && areSame(this.#cached.inputs, inputs)) return this.#cached.value
     this.end()
@@ -91,8 +91,8 @@ export interface BlockingWatchDependencies {
   readonly clock: Clock
   readonly random: Random
   /**
-   * Called for each new result. Not called for the first result if a `get()` or `getWithTimeout()` call is still waiting for that
-   * result.
+   * Called for each new result. Not called for the first result if a `get()` or `getWithTimeout()` call is still
+   * waiting for that result.
    */
   readonly onChange: () => void
   /** Called when a query fails. The query is retried, and the last result stays in use. */
@@ -121,8 +121,8 @@ export class BlockingWatch<T> implements QueryWatch<T> {
   readonly #clock: Clock
   #initialWait: Promise<void> | undefined
   /**
-   * Whether `get()` and `getWithTimeout()` have stopped waiting for the first result. If so, the next result must be reported as
-   * a change.
+   * Whether `get()` and `getWithTimeout()` have stopped waiting for the first result. If so, the next result must be
+   * reported as a change.
    */
   #isSettled = false
   #result: { readonly value: T } | undefined

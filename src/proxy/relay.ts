@@ -118,8 +118,8 @@ export class ConnectionRelay implements Drainable {
         to.destroy()
       } else to.end()
     }
-    // A socket emits 'end' only once, and does so even while paused. The event may already have fired while the other
-    // side was connecting.
+    // Check whether 'end' already fired while the other side was connecting. Even a paused socket emits that event, and
+    // the event is not repeated.
     if (from.readableEnded) onEnd()
     else from.on('end', onEnd)
     from.resume()

@@ -45,7 +45,7 @@ export async function readArchive(source: AsyncIterable<Uint8Array>, sink: Archi
  * Reads and verifies an archive from Hanse or Consul. For a Consul archive, only the checksum of the records is
  * verified.
  *
- * @throws the errors of `readArchive()`, except SNAPSHOT_FOREIGN for records in a different format
+ * @throws the same errors as `readArchive()`, but records in another format do not cause SNAPSHOT_FOREIGN
  */
 export function checkArchive(
   source: AsyncIterable<Uint8Array>,

@@ -7,7 +7,7 @@ import { snapshotError } from './errors.ts'
 export const ARCHIVE_VERSION = 1
 /** The format of state.bin. Archives from other software specify a different format or none. */
 const FORMAT = 'hanse-records'
-/** The term in meta.json, which Consul's tools expect. It is constant, because there are no Raft elections. */
+/** The Raft term in meta.json, which Consul's tools expect. It is constant, because there are no Raft elections. */
 const TERM = 1
 
 /** The meta.json fields shared with Consul's archives. `ID` is built from the term, the index and the time. */
@@ -22,7 +22,7 @@ export interface ArchiveMeta {
 
 /** The contents of Hanse's meta.json. `Records` is the record count. */
 export interface SnapshotMeta extends ArchiveMeta {
-  /** The version of the store's keys and records. */
+  /** The schema version of the store's keys and records. */
   readonly Schema: number
   readonly Datacenter: string
   readonly Records: number

@@ -78,7 +78,7 @@ export interface ChecksReader {
   ofNode(node: string): readonly HealthCheck[]
   ofService(name: string): readonly HealthCheck[]
   inState(state: string): readonly HealthCheck[]
-  /** The checks of the service and those of its node. */
+  /** Returns a service instance's checks together with its node's checks. */
   forInstance(node: string, serviceId: string): readonly HealthCheck[]
 }
 
@@ -135,7 +135,7 @@ export interface CatalogWriters {
   deleteCheck(node: string, checkId: string): boolean
   /** Stores a node's network coordinate. @throws STATE_MISSING_NODE */
   putCoordinate(coordinate: NodeCoordinate): boolean
-  /** Virtual IP allocations are serialized, so that no two services get the same address. */
+  /** Stores a service's virtual IP. Allocations are serialized, so that no two services get the same address. */
   putVirtualAddress(address: ServiceVirtualIp): boolean
   deleteVirtualAddress(service: string): boolean
 }

@@ -106,7 +106,7 @@ export class StoreSyncer {
 
   /** Records this release's schema version in the store. */
   async raiseSchema(): Promise<void> {
-    // Another server may have raised the schema version already.
+    // Do nothing if another server has already raised the schema version.
     if (this.schema >= STATE_SCHEMA_VERSION) return
     await this.#options.engine.raiseVersion()
     await this.#writeHeader({ ...this.#header, schema: STATE_SCHEMA_VERSION })
@@ -147,7 +147,7 @@ export class StoreSyncer {
     if (isReplaced) for (const callback of [...this.#onReplaced]) callback()
   }
 
-  /** Calls back after each restore, until cancelled. */
+  /** Calls `callback` after each snapshot restore. Returns a function that unsubscribes. */
   onReplaced(callback: () => void): () => void {
     const own = () => callback()
     this.#onReplaced.add(own)

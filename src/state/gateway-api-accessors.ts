@@ -19,7 +19,7 @@ export interface GatewayApiReaders {
   readonly kubernetesRoutes: {
     /** Returns the routes that are attached to a listener of a gateway. */
     ofGateway(service: string): readonly KubernetesRoute[]
-    /** Returns the routes whose parent is a Service or ServiceImport of a mesh service. */
+    /** Returns the routes attached to any Kubernetes Service or ServiceImport that maps to this mesh service. */
     ofService(service: string): readonly KubernetesRoute[]
     all(): readonly KubernetesRoute[]
   }

@@ -25,7 +25,10 @@ import type { TableDeclaration } from './table.ts'
 /** The tables whose keys begin with the name of a node. */
 const NODE_TABLES: ReadonlySet<string> = new Set(['nodes', 'services', 'checks', 'coordinates'])
 
-/** A parsed store key. `owner` is the named object: a node name, or a config entry's kind and name. */
+/**
+ * A parsed store key. `owner` identifies the object that the record belongs to: a node name, or a config entry's kind
+ * and name.
+ */
 interface KeyParts {
   readonly table: string
   readonly owner: string

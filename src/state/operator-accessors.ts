@@ -44,7 +44,10 @@ export interface OperatorWriters {
   putAutopilotConfig(config: AutopilotConfig): boolean
   putFollowedPrimary(followed: FollowedPrimary): boolean
   putDataSet(dataSet: StoreIdentity): boolean
-  /** Starts a new replication term. replicationTermIndex() then returns the index of this transaction. */
+  /**
+   * Records that a server has started replicating from the primary datacenter. replicationTermIndex() then returns the
+   * index of this transaction.
+   */
   beginReplicationTerm(): void
 }
 

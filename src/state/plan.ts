@@ -77,8 +77,8 @@ export class WritePlan {
    */
   #preconditions: readonly RecordVersion[] = []
   /**
-   * Maps each existing record that this write changes to a function that returns the tombstone slots to update. There
-   * is one slot for each query result that the record drops out of.
+   * One entry per existing record that this write changes. The entry's function returns the tombstone slots to update.
+   * There is one slot for each query result that the record drops out of.
    */
   #tombstones = new Map<string, () => Iterable<string>>()
   #undo: (() => void)[] = []
@@ -225,7 +225,7 @@ export class WritePlan {
     return true
   }
 
-  /** Makes a small group of bulk changes that are committed atomically in one round. */
+  /** Runs `changes` and keeps its bulk changes in the same transaction. Use it only for a few changes. */
   together(changes: () => void): void {
     this.#together = true
     changes()
@@ -279,7 +279,7 @@ export class WritePlan {
     for (const slot of slots) into.set(this.#tables.tombstones.keyOf(slot), PLACEHOLDER)
   }
 
-  /** Whether `thrown` is the signal that a round is full. */
+  /** Whether `thrown` is ROUND_FULL, which means that the current transaction of a bulk deletion is full. */
   endedByRound(thrown: unknown): boolean {
     return this.#roundFull && thrown === ROUND_FULL
   }

@@ -1,5 +1,6 @@
 /**
- * Encodes and decodes stored records: the msgpack of their schema, without the indexes that the store tracks.
+ * Encodes and decodes stored records: msgpack in the record's schema, without the values of CreateIndex and
+ * ModifyIndex.
  *
  * ModifyIndex and CreateIndex derive from the key's mod and create revisions, so both are stored as 0. An inherited
  * CreateIndex (of a renamed node) is stored as it is. A record that cannot be decoded gives an error with its table and
@@ -25,7 +26,7 @@ export function encodeRecord<T extends object>(shape: RecordSchema<T>, record: T
   return encode(shape, withIndexFields(shape, record, { CreateIndex: createIndex, ModifyIndex: 0 }))
 }
 
-/** Returns a copy with these indexes, or the record itself if its schema has no indexes. */
+/** Returns a copy with CreateIndex and ModifyIndex set, or the record itself if its schema lacks those fields. */
 export function withIndexFields<T extends object>(shape: RecordSchema<T>, record: T, indexes: Indexes): T {
   // Avoid a spread, which is slow at a megamorphic call site: this line handles records of every type.
   return 'ModifyIndex' in shape.fields ? Object.assign({}, record, indexes) : record
@@ -56,7 +57,7 @@ export function decodeRecord<T extends object>(
   }
 }
 
-/** Whether two records are equal, ignoring their indexes. */
+/** Whether two records are equal, ignoring CreateIndex and ModifyIndex. */
 export function isSameRecord<T extends object>(one: T, other: T): boolean {
   for (const name in one) {
     if (name !== 'CreateIndex' && name !== 'ModifyIndex' && !isSame(one[name], other[name])) return false

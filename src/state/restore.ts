@@ -58,7 +58,9 @@ export async function dumpStore(
   return { index: Math.max(1, revision + header.indexBase), schema: header.schema }
 }
 
-/** Checks that this Hanse version can load a dumped record. A record that fails the check must not be restored. */
+/**
+ * Checks that this Hanse version can load a record from a snapshot. A record that fails the check must not be restored.
+ */
 export class RestoredRecordValidator {
   readonly #tables = new Tables(0)
 
@@ -99,8 +101,8 @@ export async function* prepareRestoredRecords(
   for await (const batch of records) {
     const next: KeyValueRecord[] = []
     for (const record of batch) {
-      // Records arrive in key order, so the signing CA and the roots have both been seen by the time the StoreIdentity record
-      // arrives.
+      // Records arrive in key order, so the signing CA and the roots have both been seen by the time the StoreIdentity
+      // record arrives.
       if (record.key === SIGNING_CA_KEY) authority = decodeSigningCa(record)
       if (dataSet && record.key === ROOTS_KEY && !hasActiveRootPrivateKey(rootsIn(record), authority)) {
         lacksRootKey = Boolean(rootsIn(record).Roots?.length)

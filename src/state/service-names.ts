@@ -33,7 +33,7 @@ export class ServiceNameIndex {
     this.#services = services
   }
 
-  /** Marks a changed instance's service as dirty for update(). */
+  /** Records that an instance has changed, so that the next update() recomputes the tags of its service. */
   markDirty(old: Row<NodeService> | undefined, next: Row<NodeService> | undefined): void {
     const sameList =
       old && next && old.value.Service === next.value.Service && sameTags(old.value.Tags ?? [], next.value.Tags ?? [])

@@ -2,8 +2,8 @@
  * Read (ReadTx) and write (WriteTx) accessors for sessions and KV locks, including session invalidation.
  *
  * Two invariants hold after every transaction on any server: a locked key's session exists, and a session's node and
- * checks exist and are not critical. Guard keys (slots.ts) enforce the invariants for keys that a transaction does not
- * compare:
+ * checks exist, with no check critical. Guard keys (slots.ts) enforce the invariants for keys that a transaction does
+ * not compare:
  * - Creating a session writes the guard for the sessions of its node.
  * - Acquiring a lock writes the guard for the locks of its session.
  * - Invalidating sessions requires both guards to be unchanged.

@@ -89,7 +89,7 @@ export class State {
   readonly #plan: WritePlan
   /** The transaction passed to every write callback. Its changes are collected in the WritePlan. */
   readonly #writing: WriteTx
-  /** The topics of the current read, or undefined between reads. */
+  /** The watch topics that the current read depends on, or undefined between reads. */
   #seen: Map<string, WatchTopic> | undefined
   #restores = 0
   #writes = 0
@@ -134,12 +134,15 @@ export class State {
     return this.#restores
   }
 
-  /** Calls back after each restore, once the tables hold the restored data, until cancelled. */
+  /**
+   * Calls `callback` after each snapshot restore, once the tables hold the restored data. Returns a function that
+   * unsubscribes.
+   */
   onRestored(callback: () => void): () => void {
     return this.#follower.onReplaced(callback)
   }
 
-  /** Streams all raw stored records as of one index. See Engine.load(). */
+  /** Streams all raw stored records as of one index. See StoreEngine.load(). */
   dump(onRecords: (records: readonly KeyValueRecord[]) => void): Promise<StoreDumpInfo> {
     if (this.#closing) throw stateError('STATE_CLOSED', {})
     return dumpStore(this.#engine, onRecords)
@@ -149,7 +152,7 @@ export class State {
    * Replaces all data with a dump from any server, and resolves when the tables hold the restored data. Afterwards,
    * every index is higher than any index that this State has returned, and higher than `index`, the index of the dump.
    *
-   * @throws STATE_RECORD_CORRUPT, STATE_SCHEMA_NEWER, and errors from `records` or Engine.replaceAll()
+   * @throws STATE_RECORD_CORRUPT, STATE_SCHEMA_NEWER, and errors from `records` or StoreEngine.replaceAll()
    */
   async restore(records: AsyncIterable<readonly KeyValueRecord[]>, index: number): Promise<void> {
     if (this.#closing) throw stateError('STATE_CLOSED', {})
@@ -341,7 +344,8 @@ export class State {
     }
     if (result?.ok) {
       this.#metrics.count('consul.raft.apply')
-      // With SQLite the change is already applied, and even a no-op await would cost each write a microtask.
+      // Wait only if the change is not applied yet. With SQLite it is already applied, and even a no-op await would
+      // cost each write a microtask.
       if (result.revision > this.#follower.revision) await this.#follower.applied(result.revision)
       return result.revision
     }

@@ -70,7 +70,7 @@ export interface TableDeclaration<T extends object> {
   compact?(record: T): T
 }
 
-/** The rows with one value of a secondary index. */
+/** The rows that share the same value in a secondary index. */
 class Bucket<T> extends SortedRows<Row<T>> {
   /**
    * The Raft-style index of the last change to the bucket's query result. After a load, the index is undefined until it
@@ -121,7 +121,7 @@ export interface ChangeTracker {
   readonly revision: number
   /** The IDs of the changed watch topics. Undefined during a load, when there are no watches yet. */
   readonly touched?: Set<string>
-  /** Marks as changed every watched prefix that matches the key. */
+  /** Finds the watched prefixes of `key` and marks them as changed. */
   touchPrefixes?(table: string, key: string): void
 }
 

@@ -111,7 +111,7 @@ interface Join<T> {
   affected(row: Row<T>): readonly Row<NodeService>[]
   readonly lists: readonly string[]
   changed?(old: Row<T> | undefined, next: Row<T> | undefined): void
-  /** See TableOptions. */
+  /** Returns the index of the last change to a row or its related records. See TableOptions. */
   lastChange?(row: Row<T>, list: string): number
 }
 
@@ -361,7 +361,7 @@ export class Tables {
     const node = this.nodes.get(nodeKey)?.value
     if (node === undefined) return undefined
     const checks = this.checksOf(nodeKey, row.value.ID)
-    // Null rather than an empty list, as Consul's servers send it.
+    // Use null for an instance without checks, because Consul's servers send null rather than an empty list.
     const Checks = checks.length === 0 ? null : Object.freeze(checks)
     row.instance = Object.freeze({ Node: node, Service: row.value, Checks })
     return row.instance

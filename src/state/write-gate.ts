@@ -41,8 +41,9 @@ export class KeyWriteLocks {
   }
 
   /**
-   * Unlocks keys and wakes the first waiter of each key, oldest waiter first. In a fixed key order, writers queued on
-   * one key could repeatedly lock the other keys too, and starve the writers queued on those.
+   * Unlocks keys and wakes the first waiter of each key, oldest waiter first. If waiters were woken in key order
+   * instead, the writers queued on the first key could keep locking the other keys too, and starve the writers in the
+   * other queues.
    */
   release(keys: Iterable<string>): void {
     const awaited: { readonly key: string; readonly turn: number }[] = []

@@ -137,7 +137,7 @@ export class ChangeLog {
     }
   }
 
-  /** See Engine.subscribe(). Retained batches are delivered before this returns. */
+  /** Implements StoreEngine.subscribe(). Retained batches are delivered before this returns. */
   subscribe(after: number, onBatch: Subscriber['onBatch'], onLost: Subscriber['onLost']): () => void {
     const subscriber: Subscriber = { onBatch, onLost }
     this.#subscribers.add(subscriber)

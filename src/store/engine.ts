@@ -27,7 +27,7 @@ export interface KeyWrite {
   readonly expect?: number | undefined
   /**
    * The decoded form of `value`, so that the server that writes the record need not decode it again. `record` is not
-   * persisted. If the engine still has `record` in memory when it emits the resulting Change, the Change includes
+   * persisted. If the engine still has `record` in memory when it emits the resulting KeyChange, the KeyChange includes
    * `record`.
    */
   readonly record?: object | undefined
@@ -86,7 +86,7 @@ export interface KeyChange {
   /** The revision that created the key, or 0 for a deletion. */
   readonly createRevision: number
   readonly modRevision: number
-  /** The decoded form of `value`, if the writer supplied it. See Write. */
+  /** The decoded form of `value`, if the writer supplied it. See KeyWrite. */
   readonly record?: object | undefined
 }
 
@@ -120,7 +120,7 @@ export interface Lease {
    * @throws the abort reason of `signal`; STORE_CLOSED
    */
   acquire(signal?: AbortSignal): Promise<AbortSignal>
-  /** Releases the lease, or cancels a pending acquire(). Otherwise does nothing. */
+  /** Releases the lease, or cancels a pending acquire(). Does nothing if the lease is neither held nor requested. */
   release(): Promise<void>
   /** Returns the name of the server that currently holds the lease. */
   holder(): Promise<string | undefined>

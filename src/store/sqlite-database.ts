@@ -174,7 +174,7 @@ export class SqliteDatabase {
     return row && { row: numberOf(row[0]), createRevision: numberOf(row[1]), modRevision: numberOf(row[2]) }
   }
 
-  /** Applies one put or delete. @returns the create revision, DELETED, or 0 if nothing changed */
+  /** Applies one put or delete. @returns the create revision, DELETION_SENTINEL, or 0 if nothing changed */
   #write({ key, value, length }: UnpackedWrite, found: ExistingRow | undefined, revision: number): number {
     if (length === COMPARE_ONLY_SENTINEL) return 0
     if (length === DELETION_SENTINEL) {

@@ -9,7 +9,10 @@ import type { SqliteWorkerChannel } from './sqlite-channel.ts'
 import { packTransactions } from './sqlite-wire.ts'
 import { newKeyOrderCursor, validateReplacementRecords } from './transaction.ts'
 
-/** Replaces the database's contents. @returns the revision of all new records; see Engine.replaceAllRecords() for errors */
+/**
+ * Replaces the database's contents.
+ * @returns the revision of all new records; see StoreEngine.replaceAll() for errors
+ */
 export async function replaceAllRecords(
   call: SqliteWorkerChannel['call'],
   records: AsyncIterable<readonly KeyValueRecord[]>,

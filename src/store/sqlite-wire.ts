@@ -23,7 +23,7 @@ export const CONFLICT_SENTINEL = -1
 export interface PackedTransactions {
   /**
    * For each transaction: its number of entries (writes first, then conditions). Then for each entry: the key length,
-   * the value length (or DELETED, COMPARE_ONLY_SENTINEL), and the expected revision (or ANY_REVISION).
+   * the value length (or DELETION_SENTINEL or COMPARE_ONLY_SENTINEL), and the expected revision (or ANY_REVISION).
    */
   readonly numbers: Float64Array
   readonly bytes: Uint8Array<ArrayBuffer>
@@ -31,9 +31,9 @@ export interface PackedTransactions {
 
 /**
  * The results of a batch of transactions, packed as numbers.
- * - A successful transaction: its revision, then one number per entry (the key's create revision, DELETED, or 0 if
- *   unchanged).
- * - A conflicting transaction: CONFLICTED, then one number per entry (1 if its condition failed, otherwise 0).
+ * - A successful transaction: its revision, then one number per entry (the key's create revision, DELETION_SENTINEL, or
+ *   0 if unchanged).
+ * - A conflicting transaction: CONFLICT_SENTINEL, then one number per entry (1 if its condition failed, otherwise 0).
  */
 export type PackedCommitResults = Float64Array
 

@@ -46,7 +46,7 @@ export const placeholderChain = (source: ConfigEntrySource, question: Query): Co
   CustomizationHash: PLACEHOLDER_CLUSTER_PREFIX,
 })
 
-/** Whether a chain is from placeholderChain(). */
+/** Whether a chain is a placeholder for a discovery chain that could not be compiled. */
 export const isPlaceholderChain = (chain: CompiledDiscoveryChain): boolean =>
   chain.CustomizationHash === PLACEHOLDER_CLUSTER_PREFIX
 
@@ -103,7 +103,7 @@ function servicePortChain(
   // splitters require such an entry, and adding it must not make long-lived streams time out.
   if (isL7Protocol(settings.protocol) && isL7Protocol(compiled.Protocol)) compiled = withoutDefaultTimeouts(compiled)
   if (settings.hasAffinity) compiled = withAffinity(compiled)
-  // The prefix lists whatever makes a cluster differ from the service's plain cluster.
+  // The cluster name prefix lists each setting in which this cluster differs from the service's plain cluster.
   const hasOtherCodec = protocol !== '' && upstreamCodec(protocol) !== upstreamCodec(ofEntries)
   return withClusterPrefix(compiled, [
     port && `${settings.isMain ? 'main' : 'port'}_${port}`,
@@ -124,8 +124,8 @@ const leavesNamedPort = ({ Targets }: CompiledDiscoveryChain, query: Query): boo
 const originHash = ({ chain }: Query): string => hash('sha256', `${chain.datacenter}/${chain.service}`).slice(0, 16)
 
 /**
- * Marks session affinity in a cluster name prefix. It cannot collide with a port name or host name, which are
- * lowercase.
+ * Marks session affinity in a cluster name prefix. Port names and host names are lowercase, so they cannot collide with
+ * this marker.
  */
 const AFFINITY_PREFIX = 'ClientIP'
 

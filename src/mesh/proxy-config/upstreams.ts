@@ -59,7 +59,8 @@ export interface UpstreamQuery {
   readonly listener: UpstreamListener
   readonly config: Config
   /**
-   * Whether the upstream is skipped if its chain cannot be compiled. Otherwise the whole proxy config fails to build.
+   * Whether the upstream is skipped if its chain cannot be compiled. If false, the upstream uses its last valid chain
+   * or a placeholder instead.
    */
   readonly isOptional?: boolean
 }

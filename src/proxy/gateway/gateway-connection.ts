@@ -73,7 +73,7 @@ const ignore = () => {}
  * connection has a route.
  */
 export class GatewayConnection<T> implements Drainable {
-  /** The client's network, which the connection counts against for per-network limits. */
+  /** The client's source network, used as the key for per-network connection limits. */
   readonly network: string
   readonly sinceMs: number
   routed: T | undefined
@@ -210,14 +210,15 @@ export class GatewayConnection<T> implements Drainable {
         if (this.#attempts?.current?.socket === socket) this.#tryNext(attempts, toTcpDialError(at, error).message)
       })
     } catch (error) {
-      // The address is invalid.
+      // This endpoint's address is invalid, so try the next endpoint.
       this.#tryNext(attempts, errorMessageOf(error))
     }
   }
 
   #connected(upstream: Socket): void {
     const client = this.#client
-    // If the client's socket is destroyed, its 'close' event follows and closes the endpoint's socket.
+    // No cleanup is needed if the client's socket is destroyed, because its 'close' listener will close the endpoint's
+    // socket.
     if (client === undefined || client.destroyed) return
     this.#step = 'handshake'
     this.#attempts = undefined

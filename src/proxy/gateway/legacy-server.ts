@@ -19,7 +19,7 @@ const READY_PATH = '/v1/internal/ready'
  */
 const LEGACY_ERROR_STATUSES: ReadonlySet<unknown> = new Set([404, 500])
 /**
- * Matches the error that a server with the mesh disabled returns for a CA roots request. No other error shows that the
+ * Matches the error for a CA roots request when the mesh is disabled on the server. No other error shows that the
  * mesh is disabled.
  */
 const MESH_DISABLED_ERROR = /Connect must be enabled/

@@ -27,7 +27,7 @@ export type GatewayConfigSource = (signal: AbortSignal) => AsyncIterable<MeshGat
 /** Retries quickly for a server that is starting, and backs off during a longer outage. */
 const SOURCE_RETRY: BackoffLimits = { minMs: 50, maxMs: 2_000 }
 
-/** Options of the data path, and the source of its routes. */
+/** The SniGateway options, plus the source of the proxy configs from which routes are built. */
 export interface MeshGatewayOptions extends SniGatewayOptions {
   readonly source: GatewayConfigSource
 }
@@ -41,7 +41,7 @@ export interface MeshGatewayStatus {
   readonly updates: number
 }
 
-/** Runs the data path, and keeps its routes up to date. */
+/** Runs an SniGateway, which forwards the connections, and keeps its routes up to date. */
 export class MeshGateway {
   readonly gateway: SniGateway
   readonly #options: MeshGatewayOptions

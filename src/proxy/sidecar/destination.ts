@@ -68,11 +68,11 @@ export class Http1ConnectionPool extends Agent {
     const { signal } = this.#closed
     this.#dial(signal).then(
       (socket) => {
-        // The pool has been destroyed, so nothing else would close the socket.
+        // If the pool was destroyed during the dial, close the socket here, because nothing else will.
         if (signal.aborted) socket.destroy()
         onCreated?.(null, socket)
       },
-      // Node ignores the socket argument if there is an error.
+      // Pass a dummy socket. Node ignores the socket argument if there is an error.
       (error: Error) => onCreated?.(error, new Socket()),
     )
     return undefined

@@ -42,7 +42,8 @@ import { serveHttp2 } from './requests-http2.ts'
 const DENIAL = { status: 403, text: 'RBAC: access denied' }
 
 /**
- * Returns Envoy's response to a request that normalization rejects or redirects. gRPC clients do not follow redirects.
+ * Returns the response that Envoy would send if normalization rejects or redirects the request. A gRPC request is
+ * rejected instead of redirected, because gRPC clients do not follow redirects.
  */
 function rejectionOf({ request, response }: NormalizedRequest): LocalReply | undefined {
   if (!response) return undefined
@@ -153,7 +154,7 @@ export class InboundListener {
     })
     server.on('secureConnection', (socket) => {
       this.#pending.markEstablished(socket)
-      // TLS renegotiation could change the client's identity after the client was authorized.
+      // Disable TLS renegotiation, which could change the client's identity after the client was authorized.
       socket.disableRenegotiation()
       // Half-open connections are allowed only after the handshake. Otherwise the socket would stay open when a client,
       // such as a TCP health check, disconnects during the handshake.

@@ -103,7 +103,7 @@ async function forwardStream(
       timer?.grpcStatus(response['grpc-status'])
       forwarded.pipe(stream)
     } catch {
-      // Node accepts some status codes in a received response, but refuses to send those same codes.
+      // Reset the stream if the response cannot be forwarded. Node parses some status codes that it refuses to send.
       if (!stream.closed) timer?.failed()
       stream.close(constants.NGHTTP2_PROTOCOL_ERROR)
     }
@@ -177,7 +177,7 @@ const oneOrAll = (values: readonly string[]) => (values.length === 1 ? values[0]
 
 function callOf(headers: IncomingHttpHeaders, raw: readonly string[]): MatchableRequest {
   const values = headersForMatching(raw)
-  // HTTP/2 may split the cookie header into one field for each cookie (RFC 9113 §8.2.3).
+  // Join the cookies, because HTTP/2 may split the cookie header into one field for each cookie (RFC 9113 §8.2.3).
   const cookies = values.get('cookie')
   if (cookies) values.set('cookie', [cookies.join('; ')])
   return { method: headers[':method'] ?? '', target: headers[':path'] ?? '', headers: values }

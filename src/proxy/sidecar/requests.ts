@@ -37,7 +37,7 @@ export const TIMEOUT_REPLY: LocalReply = { status: 504, text: 'upstream request 
 /** Authorization and routing callbacks for one connection's requests. */
 export interface L7ProxyContext {
   readonly clock: Clock
-  /** Returns the response to a request that is rejected or redirected before `allows` is called. */
+  /** Called before `allows`. Returns a response to reject or redirect the request, or undefined to continue. */
   readonly rejects?: (request: MatchableRequest) => LocalReply | undefined
   /**
    * Returns whether a request is allowed. Called before each request, and again for requests in progress when the
@@ -260,7 +260,7 @@ function proxyRequest(
     try {
       response.writeHead(upstreamResponse.statusCode ?? 502, upstreamResponse.statusMessage, headers)
     } catch (error) {
-      // Node accepts some status codes and reason phrases in a received response, but refuses to send them.
+      // The response cannot be forwarded: Node parses some status codes and reason phrases that it refuses to send.
       timer?.failed()
       context.onError(error)
       request.socket.destroy()

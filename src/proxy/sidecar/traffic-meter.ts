@@ -2,7 +2,7 @@
  * Counts the built-in sidecar's traffic between two reports: its calls to each upstream service, and the calls that it
  * denied.
  *
- * The figures mean the same as Envoy's cluster statistics. A request counts once, however often it is retried.
+ * The counters have the same meaning as Envoy's cluster statistics. A request counts once, however often it is retried.
  * Connections and bytes are measured between this sidecar and the callee.
  */
 import type { Socket } from 'node:net'
@@ -166,7 +166,8 @@ export class TrafficMeter {
 
   #addBytes({ bytesWritten, bytesRead }: Socket, metered: MeteredSocket): PeerCounts {
     const peer = countsIn(this.#callees, metered.callee)
-    // `bytesWritten` includes buffered data, so it falls if a socket is destroyed before that data is sent.
+    // Count only increases. `bytesWritten` includes buffered data, so it decreases if a socket is destroyed before that
+    // data is sent.
     if (bytesWritten > metered.sent) {
       peer.counts.BytesSent += bytesWritten - metered.sent
       metered.sent = bytesWritten

@@ -43,8 +43,8 @@ export async function reportSidecarTraffic(
     await pause(isWanted ? TRAFFIC_REPORT_INTERVAL_MS : TRAFFIC_REPORT_BACKOFF_MS)
     if (isWanted) continue
     if (signal.aborted) return
-    // Discard the counts from the long pause. If they were sent, the server would attribute a whole minute of traffic
-    // to one report interval.
+    // Discard the counts that accumulated during the backoff. If they were sent, the server would attribute a whole
+    // minute of traffic to one report interval.
     meter.take()
   }
 }

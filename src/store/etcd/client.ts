@@ -302,8 +302,8 @@ function isRetryable({ code, details }: ServiceError): boolean {
   if (RETRYABLE_CODES.has(code)) return true
   // Retry on "too many requests", which an etcd member returns while it is behind in applying its Raft log.
   if (code === status.RESOURCE_EXHAUSTED) return /too many requests/.test(details)
-  // An etcd learner rejects almost all requests with FAILED_PRECONDITION. Up to etcd 3.5, a learner reports UNAVAILABLE
-  // instead.
+  // Retry if the member is an etcd learner, which rejects almost all requests with FAILED_PRECONDITION. Up to etcd 3.5,
+  // a learner reports UNAVAILABLE instead.
   return code === status.FAILED_PRECONDITION && /not supported for learner/.test(details)
 }
 
@@ -317,7 +317,7 @@ function connect(endpoint: string, identity: EtcdTlsCredentials | undefined, max
     'grpc.max_receive_message_length': maxReplyBytes,
     'grpc.initial_reconnect_backoff_ms': 100,
     'grpc.max_reconnect_backoff_ms': 1_000,
-    // etcd rejects more than one ping every five seconds.
+    // Keep the ping interval above five seconds, because etcd rejects more frequent pings.
     'grpc.keepalive_time_ms': 10_000,
     'grpc.keepalive_timeout_ms': 5_000,
     'grpc.service_config_disable_resolution': 1,

@@ -97,8 +97,8 @@ export class EtcdCommitter {
   }
 
   /**
-   * Starts writing to a generation, and must be called under the write lock. Advances the fencing token, so that any
-   * in-flight write from an earlier process of this server fails.
+   * Directs further writes to a generation of records (see keyspace.ts). Must be called under the write lock. Advances
+   * the fencing token, so that any in-flight write from an earlier process of this server fails.
    *
    * @param token - the fencing token's revision, if the token was just written
    * @returns the fencing token's revision
@@ -215,7 +215,8 @@ export class EtcdCommitter {
   }
 
   /**
-   * Requeues a contended transaction at the back, so that it does not block others, until the commit timeout expires.
+   * Retries a contended transaction until the commit timeout expires. The transaction goes to the back of the queue, so
+   * that it does not block other transactions.
    */
   #tryAgain(queued: QueuedTransaction): void {
     const now = this.#options.clock.nowMs()

@@ -136,7 +136,9 @@ export class GenerationTracker {
     return tokens?.some(({ key }) => key === own) ?? false
   }
 
-  /** Restarts the watch after a compaction or a replacement. Subscribers have been notified and will reload. */
+  /**
+   * Restarts the watch after an etcd compaction or a snapshot restore. Subscribers have been notified and will reload.
+   */
   #restartWatch(reason: unknown): void {
     const { clock, log } = this.#options
     if (this.#closed) return

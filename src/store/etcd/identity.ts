@@ -18,7 +18,7 @@ import {
   rangeRequest,
 } from './operations.ts'
 
-/** Timeout for the first contact. Long, because etcd may be starting too. */
+/** Timeout for the first request to etcd. It is long because etcd may be starting too. */
 const CLAIM_TIMEOUT_MS = 30_000
 /** Timeout for verifying that etcd still holds the same store. */
 const VERIFY_TIMEOUT_MS = 2_000

@@ -99,7 +99,7 @@ export class GenerationKeys {
     return this.#records + key
   }
 
-  /** Remembers the real mod revision of a record that is reported with the floor revision. */
+  /** Saves the real etcd mod revision of a restored record, which the engine reports as written at `floor`. */
   noteEarly(key: string, modRevision: number): void {
     if (modRevision < this.floor) this.#early.set(key, modRevision)
   }

@@ -60,7 +60,7 @@ interface Claim {
   readonly ttlMs: number
 }
 
-/** A claim with its mod revision in etcd. */
+/** The value of a lease key, with the key's mod revision in etcd. */
 interface StoredClaim extends Claim {
   readonly modRevision: number
 }

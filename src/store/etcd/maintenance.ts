@@ -204,7 +204,7 @@ export class EtcdMaintenance {
     try {
       await this.#call(this.#options.endpoints(), leaseGrantRpc, { ttlSeconds: REFRESH_LEASE_SECONDS })
     } catch (error) {
-      // A member at its quota rejects the lease and raises the alarm, which the next run handles.
+      // A member at its quota rejects the lease and raises a NOSPACE alarm, which the next maintenance check handles.
       this.#options.log.debug('failed to refresh the size of etcd after a compaction', { error: errorMessageOf(error) })
     }
   }

@@ -7,8 +7,8 @@ import type { EtcdBinary } from './member-binary.ts'
 /** The member's backend quota: 8 GiB, the highest that etcd recommends. */
 export const ETCD_BACKEND_QUOTA_BYTES = 8_589_934_592
 /**
- * Extra quota for a member whose database already exceeds ETCD_BACKEND_QUOTA_BYTES. Without it, no data could be deleted,
- * because etcd rejects deletes while it is over its quota.
+ * Extra quota for a member whose database already exceeds ETCD_BACKEND_QUOTA_BYTES. Without it, no data could be
+ * deleted, because etcd rejects deletes while it is over its quota.
  */
 const DELETE_HEADROOM_BYTES = 536_870_912
 /**

@@ -88,12 +88,12 @@ export class EtcdMemberProcess {
     return this.#lastLines.join('; ')
   }
 
-  /** Records that the member has become ready. After that, the member is restarted however often it exits. */
+  /** Records that the member has become ready. After that, there is no limit on the number of restarts. */
   markReady(): void {
     this.#wasReady = true
   }
 
-  /** @throws ETCD_ENDS if the member has exited repeatedly without ever becoming ready */
+  /** Throws ETCD_ENDS if the member has exited repeatedly without ever becoming ready */
   assertAlive(): void {
     const { failures: deaths } = this.#restarts
     if (this.#wasReady || deaths < MAX_STARTUP_FAILURES) return

@@ -4,8 +4,8 @@
  * no server can write to the old generation and every server notices the switch.
  *
  * While a draft is being written, it has a marker key that is attached to an etcd lease. A draft without a marker was
- * left by a crash, and `deleteUnusedGenerations()` deletes it. Every write to a draft requires the marker to be unchanged; otherwise a
- * retried call that etcd applies late could write to a generation that is live by then.
+ * left by a crash, and `deleteUnusedGenerations()` deletes it. Every write to a draft requires the marker to be
+ * unchanged; otherwise a retried call that etcd applies late could write to a generation that is live by then.
  */
 import { type Clock, sleep } from '#base'
 import type { EtcdOperation } from '#codec'
@@ -31,7 +31,7 @@ const CALL_TIMEOUT_MS = 10_000
 /** TTL of a draft's marker key: how long an unfinished restore is protected from cleanup after its server dies. */
 const DRAFT_TTL_SECONDS = 60
 const RENEW_INTERVAL_MS = 15_000
-/** Timeout for a lease renewal, and the delay before retrying on another member. */
+/** Timeout for renewing the draft's etcd lease, and the delay before retrying on another member. */
 const RENEW_TIMEOUT_MS = 5_000
 const RENEW_RETRY_MS = 500
 /** Maximum attempts to publish a draft. An attempt fails if a concurrent restore publishes its draft first. */
@@ -52,7 +52,8 @@ export interface DraftGeneration {
 }
 
 /**
- * Writes the records to a new draft generation. @throws the errors of Engine.replaceAll(), after discarding the draft
+ * Writes the records to a new draft generation. @throws the errors of StoreEngine.replaceAll(), after discarding the
+ * draft
  */
 export async function writeDraftGeneration(
   options: EtcdRestoreDependencies,
@@ -156,7 +157,8 @@ async function renew(client: EtcdClient, clock: Clock, lease: bigint, done: Abor
  * Makes the draft the datacenter's current generation.
  *
  * @returns the revision of the switch
- * @throws STORE_FAILED if the draft has been swept; STORE_UNREACHABLE, in which case the outcome is unknown
+ * @throws STORE_FAILED if the draft has been deleted as abandoned; STORE_UNREACHABLE, in which case the outcome is
+ *   unknown
  */
 export async function publishDraftGeneration(
   { client, keyspace }: EtcdRestoreDependencies,

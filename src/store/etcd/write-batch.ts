@@ -133,7 +133,7 @@ export function encodeModRevisionsRequest(recordKeys: readonly string[], keys: G
   }
 }
 
-/** Returns the mod revision of each key in a revision read, or 0 if the key does not exist. */
+/** Extracts each requested key's mod revision from etcd's reply. A key that does not exist gets 0. */
 export function decodeModRevisionsReply(request: EtcdTxn, reply: EtcdTxnReply): ReadonlyMap<string, number> {
   const revisions = new Map<string, number>()
   for (const [position, operation] of (request.success ?? []).entries()) {
