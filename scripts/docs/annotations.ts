@@ -16,7 +16,7 @@ const PREFIX = 'consul.hashicorp.com/'
 const ACCESSOR = /(?:\bannotations|new AnnotationReader\([^)]*\))\s*\.\w+\(\s*('[^']+'|`[^`]+`|\w+)/g
 /** Matches a string literal that is a complete annotation or label key, including its prefix. */
 const KEY =
-  /['`](?:(?:\$\{ANNOTATION_PREFIX\}|\$\{CONSUL_API_GROUP\}\/|consul\.hashicorp\.com\/)([\w-]+)|(hanse\/[\w-]+))['`]/g
+  /['`](?:(?:\$\{(?:ANNOTATION_)?PREFIX\}|\$\{CONSUL_API_GROUP\}\/|consul\.hashicorp\.com\/)([\w-]+)|(hanse\/[\w-]+))['`]/g
 const KEY_IN_CHART = /^ +(hanse\/[\w-]+):/gm
 /** These look like keys, but are an API version, a controller name, a condition type and config entry metadata. */
 const NOT_ANNOTATIONS = new Set([
