@@ -58,7 +58,7 @@ test('config write survives any text (fuzz)', async () => {
     for (let i = 0; i < 3; i++) text[random.int(text.length)] = random.int(256)
     const answers: CannedResponses = { 'PUT /v1/config': { body: 'true' } }
     const { status, stderr } = await runCommand(['config', 'write', '-'], { answers, stdin: Readable.from([text]) })
-    const said = /^(Failed to decode config entry input|Cannot read "standard input": line \d+ is not UTF-8): /
+    const said = /^(Failed to decode config entry input:|Cannot read "standard input": line \d+ is not UTF-8\.) /
     assert.ok(status === 0 || said.test(stderr), stderr)
   }
 })

@@ -33,5 +33,5 @@ test('an issuer that is not recorded breaks a call only while the policy is enfo
 
 test('an evicted datacenter is named although it does not respond', () => {
   const hop = diagnoseIssuerTrust(dc1({ RevokedDatacenters: ['dc2'] }), { name: 'dc2', roots: undefined })
-  assert.equal(hop?.Text, 'dc1 rejects dc2, which has left the federation or was evicted')
+  assert.equal(hop?.Text, 'dc1 rejects certificates from dc2, which has left the federation or was evicted')
 })

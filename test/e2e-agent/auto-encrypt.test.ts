@@ -171,7 +171,7 @@ const REFUSED: readonly (readonly [string, Partial<CertificateRequestOptions>, o
     "a server's name",
     { dnsNames: ['localhost', 'server.dc1.consul'] },
     {},
-    /"server\.dc1\.consul": it is reserved for servers/,
+    /"server\.dc1\.consul", because it is reserved for servers/,
   ],
   ["a specific server's name", { dnsNames: ['S1.Server.DC2.consul'] }, {}, /it is reserved for servers/],
   ['a wildcard that covers a server name', { dnsNames: ['*.dc1.consul'] }, {}, /it is reserved for servers/],

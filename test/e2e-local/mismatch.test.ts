@@ -167,7 +167,7 @@ test('both sides report ACLs that are enabled on only one side', async () => {
   const dc10 = await secondary({ name: 'dc10', label: 'guarded', token: MANAGEMENT, settings: { acl } })
   await names(encrypted, {
     code: 'ACL_MISSING_HERE',
-    message: /^ACLs \(setting "acl.enabled"\): enabled in datacenter "dc10" but not in datacenter "dc1": /,
+    message: /^ACLs \(setting "acl.enabled"\): enabled in datacenter "dc10" but not in datacenter "dc1", so /,
     hint: /set "acl.enabled" in datacenter "dc1", or disable ACLs in every datacenter\. .*"acl.tokens.replication"/,
   })
   await dc10.server?.says(/\[ERROR\].*code=ACL_MISSING_THERE/)

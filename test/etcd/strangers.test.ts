@@ -132,7 +132,7 @@ test('a server that the other members would reject fails to start', async (conte
   const refused: readonly { settings: Settings; says: RegExp }[] = [
     {
       settings: { store: { etcd: { ...etcd, advertise_host: '127.0.0.2' } } },
-      says: /advertised at "127\.0\.0\.2" \(.*\): the certificate .* is not valid for that address/,
+      says: /advertised at "127\.0\.0\.2": the certificate .* is not valid for that address/,
     },
     {
       settings: tlsOf(makeCertificate(dc.root, dc.ca, 'server.dc2.consul')),

@@ -47,7 +47,7 @@ test('traffic queries on several servers', async (context) => {
       '?end=1700000000': /more than an hour ago/,
       '?namespace=*': /name of one namespace/,
       '?group=service': /\?group/,
-      [`?service=${'a'.repeat(300)}`]: /more than 256 characters/,
+      [`?service=${'a'.repeat(300)}`]: /longer than 256 characters/,
       '/series': /Missing parameter "service"/,
     })) {
       const { status, body } = await one.client.request('GET', PATH + query)

@@ -63,7 +63,7 @@ function datacenterGaps({ Datacenter, Status, Detail, SilentServices, IsTruncate
     ...(silent.length === 0
       ? []
       : [
-          `calls are missing for these services, because a proxy does not report its traffic: ${silent.slice(0, MAX_NAMES_SHOWN).join(', ')}${more}`,
+          `calls from these services are missing, because a proxy does not report its traffic: ${silent.slice(0, MAX_NAMES_SHOWN).join(', ')}${more}`,
         ]),
   ].map((text) => `${Datacenter}: ${text}`)
 }

@@ -47,7 +47,7 @@ Service   Datacenter  Req/s  Success  P50     P95     P99   Denied  Open  Failed
 db        dc2         -      -        -       -       -     3       2     1       1.5kB   0.1B
 shop/api  dc1         10000  99.99%   1.23ms  45.7ms  1.5s  0       0     0       -       -
 
-dc1: calls are missing for these services, because a proxy does not report its traffic: shop/job
+dc1: calls from these services are missing, because a proxy does not report its traffic: shop/job
 dc2: unsupported (Consul\\u001b[2J), so the calls from this datacenter are missing
 dc1: calls before 1970-01-01T00:01:30Z may be missing, because a server only started collecting traffic data at that time
 `,

@@ -83,7 +83,7 @@ test('a second datacenter with the same name is rejected while a server of the f
     message:
       /"dc4" is taken: it belongs to "s1" at 10.0.0.1:8300, "s1" at 10.0.0.2:8300, so the claim by "s1" at 10.9.0.1:8300 was rejected$/,
   })
-  await assert.rejects(told(), /"dc4" is taken: .*unidentified servers$/)
+  await assert.rejects(told(), /"dc4" is taken: .*unidentified servers was rejected$/)
   // Replace the datacenter's servers one at a time.
   await told(again)
   all.alive.set('dc4', ['c'])

@@ -166,7 +166,7 @@ test('even with a management token that it has seen, the member cannot call what
   await assert.rejects(rpc('dc3', dc1, 'Txn.Apply', { Ops, Token: MANAGEMENT }), /joined by invitation/)
   await assert.rejects(dc3.endpoints.snapshots.save({ datacenter: 'dc1', token: MANAGEMENT }), /joined by invitation/)
   const relayed = rpc('dc3', dc2, 'ACL.TokenList', { Datacenter: 'dc1', Token: MANAGEMENT })
-  await assert.rejects(relayed, /send the request to a server of "dc1"/)
+  await assert.rejects(relayed, /Send the request directly to a server of "dc1"/)
 })
 
 test('no token read by the member has a secret, even if the same read was cached for another datacenter', async () => {

@@ -226,7 +226,7 @@ export class FederationDiagnostics {
       .join(', ')
     return {
       Code: 'DATACENTER_NAME_TAKEN',
-      Message: `Datacenter name (setting "datacenter"): two datacenters are named "${datacenter}". Server ${names} uses this datacenter name in the WAN pool, but is not in this datacenter's LAN pool`,
+      Message: `Datacenter name (setting "datacenter"): two datacenters are named "${datacenter}". These servers use this datacenter name in the WAN pool, but are not in this datacenter's LAN pool: ${names}`,
       Hint: 'give each datacenter in the federation a unique name',
     }
   }

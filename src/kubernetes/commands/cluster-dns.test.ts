@@ -233,7 +233,7 @@ test('NodeLocal DNSCache gets a block on its own addresses, which follows the Se
   assert.deepEqual(cached().match(/10\.0\.0\.\d+/g), ['10.0.0.10'])
   assert.deepEqual(nodeLocalDnsManualSteps('cache', cached(), {}, HERE), [])
   const managed = { 'addonmanager.kubernetes.io/mode': 'Reconcile' }
-  assert.match(nodeLocalDnsManualSteps('cache', cached(), managed, HERE).join(), /an add-on manager .* copy the block/)
+  assert.match(nodeLocalDnsManualSteps('cache', cached(), managed, HERE).join(), /an add-on manager, .* copy the block/)
   assert.match(
     nodeLocalDnsManualSteps('cache', cached().replace('reload', ''), {}, HERE).join(),
     /restart its DaemonSet/,

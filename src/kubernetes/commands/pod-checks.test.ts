@@ -62,7 +62,7 @@ test('a flat name that namespaces share is one warning', async () => {
   cluster.pods = ['staging/orders-1', 'prod/orders-2'].map((key) => podIn('Running', key, { isFlat: true }))
   cluster.objects['services'] = [testService('staging/orders'), testService('prod/orders')]
   cluster.proxies = [1, 2].map((at) => ({ ID: `orders-${at}-orders-sidecar-proxy`, Service: 'orders' }))
-  assert.match(await check(cluster), /^ok .*\nwarning service orders: .* namespaces prod, staging, [^\n]*$/)
+  assert.match(await check(cluster), /^ok .*\nwarning service orders: .* namespaces prod, staging; [^\n]*$/)
 })
 
 test('a restart is advised only for the pods that the webhook would inject', async () => {

@@ -97,7 +97,7 @@ test('a resource cannot configure anything outside its namespace, and the reject
     [intentions('shop', { name: 'api', namespace: 'default' }), /only that namespace's services/],
     [intentions('shop', { name: '*', namespace: '*' }), /only that namespace's services/],
     [intentions('shop', { name: '' }), /name is empty/],
-    [intentions('shop', { name: 'api' }, [allow('web', '*')]), /sources\[0\] names "web" in all namespaces/],
+    [intentions('shop', { name: 'api' }, [allow('web', '*')]), /sources\[0\] cannot refer to "web" in all namespaces/],
     [intentions('shop', { name: 'api' }, [allow('web', 'a_b')]), /set it to the name of a namespace/],
     [intentions('shop', { name: 'api', partition: 'east' }), /only "default" is supported/],
     [resource('TerminatingGateway', 'mesh/out', { services }), /only intentions can do/],

@@ -151,7 +151,7 @@ test('a namespace whose routes would overload sidecars loses its newest routes, 
   const wide = (at: number) =>
     many(16, (rule) => ({ backendRefs: many(16, (each) => ({ name: `vm-${at}-${rule}-${each}`, port: 80 })) }))
   for (const [rulesOf, port, fitting, message] of [
-    [large, {}, 2, /^False LimitExceeded: .* "shop" would take \d+ bytes/],
+    [large, {}, 2, /^False LimitExceeded: .* "shop" would take up \d+ bytes/],
     [wide, { port: 1 }, 7, /^False LimitExceeded: .* "shop" would have more than 2000 backends/],
   ] as const) {
     const HTTPRoute = [...many(fitting + 1, () => 'shop'), 'bank'].map((namespace, at) => ({

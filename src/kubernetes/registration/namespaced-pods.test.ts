@@ -196,11 +196,11 @@ test('a Service with a reserved name or beyond a limit is reported, and the pod 
   const cluster = namespaced().put(testPod('default/web-1'), testService('default/web'))
   cluster.put(testService('default/consul', undefined, { selector: { app: 'web' } }))
   assert.deepEqual([cluster.sidecarTexts('default/web-1'), cluster.records('default/consul')], [['web:8080'], []])
-  assert.match(cluster.problem('default/web-1'), /the name is reserved: consul$/)
+  assert.match(cluster.problem('default/web-1'), /\(consul\), because the name is reserved$/)
   cluster.deleteService('default/consul')
   for (let count = 0; count < MAX_SERVICES_PER_POD; count++) cluster.put(testService(`default/web-${100 + count}`))
   assert.equal(cluster.sidecars('default/web-1').length, MAX_SERVICES_PER_POD)
-  assert.match(cluster.problem('default/web-1'), /at most 16 Services: web-115$/)
+  assert.match(cluster.problem('default/web-1'), /\(web-115\), because a pod can belong to at most 16 Services$/)
   cluster.put(
     testService(
       'default/web',

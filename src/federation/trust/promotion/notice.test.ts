@@ -126,7 +126,7 @@ test('a candidate lags unless it has the same records as another secondary, or p
   assert.equal(describeReplicaLag(replica(9, 'new'), replica(5, 'old'), 'dc3'), undefined)
   assert.match(
     describeReplicaLag(replica(5, 'old'), replica(9, 'new'), 'dc3') ?? '',
-    /"dc3" has acl-tokens up to index 9/,
+    /"dc3" has replicated acl-tokens up to index 9/,
   )
   assert.match(describeReplicaLag(replica(9, 'one'), replica(0, 'other'), 'dc3') ?? '', /may be newer/)
   assert.match(
