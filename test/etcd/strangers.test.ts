@@ -140,7 +140,7 @@ test('a server that the other members would reject fails to start', async (conte
     },
     {
       settings: { tls: {}, store: { etcd: { ...etcd, advertise_host: 's1.example.com' } } },
-      says: /"s1\.example\.com" \(.*\): tls\.internal_rpc must set ca_file/,
+      says: /"s1\.example\.com": tls\.internal_rpc must set ca_file/,
     },
     {
       settings: { store: { etcd: { ...etcd, binary: '/bin/true' } } },
