@@ -66,7 +66,7 @@ const federated = ({ Service, Ports, SessionAffinity }: KubernetesService, hosts
     SessionAffinity,
   })
 
-/** A piece of a record that can be omitted separately to meet the size limit: the base record, or its list of pods. */
+/** Either a Service's basic data or its list of pods. Each can be omitted separately to meet the size limit. */
 interface Part {
   /** The record to publish if this part fits. */
   readonly record: FederatedKubernetesService

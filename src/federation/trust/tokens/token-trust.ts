@@ -44,7 +44,7 @@ export function setUpTokenRotation(core: TrustCore): void {
 }
 
 /**
- * When an operator sets a replication token, overwrites the token that a rotation stored. The promise never rejects.
+ * Replaces the replication token stored by a rotation with a token set by an operator. The promise never rejects.
  */
 export async function overrideStoredReplicationToken(
   { isPrimary, dependencies }: TrustCore,
