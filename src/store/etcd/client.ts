@@ -21,7 +21,7 @@ import {
 import { type BackoffLimits, backoffMs, type Clock, errorMessageOf, type Random, sleep } from '#base'
 import type { ProtobufMessage } from '#codec'
 import { storeError } from '../errors.ts'
-import { type EtcdHeader, type EtcdMethod, statusRpc as statusMethod } from './methods.ts'
+import { type EtcdHeader, type EtcdMethod, statusRpc } from './methods.ts'
 
 /** Timeout of the first attempt, after which the next member is tried. The timeout doubles with each attempt. */
 const ATTEMPT_TIMEOUT_MS = 2_000
@@ -169,7 +169,7 @@ export class EtcdClient {
   async findLeader(): Promise<void> {
     if (this.#closed || this.#leader !== undefined) return
     const asked = this.#members.map(async (member) => {
-      const { header, leader } = await this.#attempt(member, statusMethod, {}, LEADER_PROBE_TIMEOUT_MS)
+      const { header, leader } = await this.#attempt(member, statusRpc, {}, LEADER_PROBE_TIMEOUT_MS)
       if (header === null || header.cluster !== this.#cluster) return undefined
       this.#observeTerm(header.term)
       return header.member === leader ? { member, term: header.term } : undefined
