@@ -57,6 +57,7 @@ import {
   authorizeServerOnlyCall,
   createLeaderForwarder,
   datacenterToForwardTo,
+  isOtherDatacenter,
   type RoutingContext,
   rejectMisdirectedPrimaryCall,
   rejectRelayedServerCall,
@@ -360,6 +361,11 @@ export class RpcEndpoints {
     authorizeServerOnlyCall(operation, args, options, this)
     const target = datacenterToForwardTo(operation, args, this.#site)
     this.#members.admit(operation.name, args, options.callerDatacenter, target)
+    const datacenter = isOtherDatacenter(options.callerDatacenter, this.datacenter)
+      ? options.callerDatacenter
+      : undefined
+    const adapt = operation.adaptReply?.({ datacenter, remote: options.remote, ports: this.#options.ports }, args)
+    if (adapt) return encode(operation.reply, adapt(await this.#callRead(operation, args, options)))
     if (target !== undefined) return this.#forwardRead(operation, args, target, options)
     const result = await this.#reads.result(operation, args, options)
     const contact = this.contact()

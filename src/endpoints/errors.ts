@@ -40,6 +40,17 @@ export const endpointError = errorTable({
     hint: () =>
       'upgrade these servers, or write one intention per service instead of using the wildcard. If the servers of a datacenter have not been discovered yet, wait and try again. Remove a permanently failed server with "hanse force-leave"',
   },
+  FIELD_UNKNOWN_TO_CONSUL: {
+    status: 409,
+    message: ({ what, members }: { what: string; members: readonly string[] }) =>
+      `Cannot write ${what}, because these members do not support it: ${someOf(members)}`,
+    hint: () => 'upgrade or migrate these members, or omit the field',
+  },
+  CALLER_VERSION_UNKNOWN: {
+    status: 503,
+    message: ({ datacenter }: { datacenter: string }) =>
+      `Cannot send config entries to "${datacenter}" yet: its servers are not in the WAN pool, so their version is unknown`,
+  },
   INVALID_REQUEST: { status: 500, message: ({ text }: { text: string }) => text },
   GATEWAY_API_INVALID: {
     status: 400,

@@ -94,6 +94,8 @@ export { ANY_DATACENTER, defineCallOperation, defineWriteOperation } from './ope
 export type {
   AutoEncryptTlsSettings,
   ConnectedProxy,
+  ConsulMember,
+  ConsulMemberDirectory,
   DatacenterServer,
   ForwardedRpcRequest,
   OperationDependencies,

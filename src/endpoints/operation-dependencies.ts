@@ -195,6 +195,23 @@ export interface FederatedServer {
   readonly build: string
 }
 
+/** A Consul server of another datacenter, or a Consul client agent of this datacenter. */
+export type ConsulMember = Omit<FederatedServer, 'isHanse'>
+
+/** The members that run Consul. */
+export interface ConsulMemberDirectory {
+  /** Lists the members, oldest version first. */
+  list(): readonly ConsulMember[]
+  /**
+   * Returns the oldest Consul version that an RPC caller may be compatible with; undefined if gossip does not tell.
+   *
+   * @param datacenter - undefined for a caller in this datacenter
+   */
+  versionOf(datacenter: string | undefined, remote: string): string | undefined
+  /** Records that a secondary has requested the config entries that are newer than `index`. */
+  recordRound(datacenter: string, index: number): void
+}
+
 /**
  * The agent components that operations use. Most are optional. If a component is missing, an operation that needs it
  * uses a default behavior or fails.
@@ -219,6 +236,8 @@ export interface OperationDependencies {
    * Reports the servers that do not support an intention feature. If unset, all servers support every feature.
    */
   readonly callerDatacenters?: (datacenters: readonly string[], feature: IntentionFeature) => IntentionFeatureSupport
+  /** If unset, no member runs Consul. */
+  readonly consulMembers?: ConsulMemberDirectory
   readonly keyring: GossipKeyrings
   /** Fires user events. If unset, the operation fails. */
   readonly events?: UserEventBroadcaster

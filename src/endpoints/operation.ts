@@ -150,6 +150,21 @@ export interface ReadOperation<A extends ReadOperationArgs, R extends QueryMeta>
   among?(tx: ReadTx): void
   /** Applies the client's filters and sorting. It must be pure. @throws HanseError FILTER_INVALID, FILTER_TOO_COSTLY */
   select?(reply: R, args: QueryArgs<A>, context: FilterAndSortContext): R
+  /** Returns a function that rewrites the reply, if an RPC caller would misread it. Called once per incoming call. */
+  adaptReply?(reader: RpcReader, args: A): ReplyAdapter<R>['adapt'] | undefined
+}
+
+/** Declared as a method, so that every read is assignable to `AnyOperation`. */
+interface ReplyAdapter<R> {
+  adapt(reply: R): R
+}
+
+/** The caller of a read over RPC. */
+export interface RpcReader {
+  /** The caller's datacenter, if it is a server of another datacenter. */
+  readonly datacenter: string | undefined
+  readonly remote: string
+  readonly ports: OperationDependencies
 }
 
 /** The context passed to the handler of a write or call. */

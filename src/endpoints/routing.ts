@@ -104,7 +104,7 @@ export function rejectRelayedServerCall<A extends OperationArgs>(
   throw endpointError('SERVERS_ONLY', { operation: operation.name, datacenter: here.datacenter, remote })
 }
 
-function isOtherDatacenter(caller: string | undefined, datacenter: string): caller is string {
+export function isOtherDatacenter(caller: string | undefined, datacenter: string): caller is string {
   return caller !== undefined && caller !== foldCase(datacenter)
 }
 

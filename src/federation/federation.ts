@@ -10,7 +10,7 @@ import {
   type FederationStateReporter,
   FederationStateRequest,
 } from '#codec'
-import { type AnyOperation, federationState, type RpcEndpoints } from '#endpoints'
+import { type AnyOperation, type ConsulMemberDirectory, federationState, type RpcEndpoints } from '#endpoints'
 import type { Gossip, GossipEvent, GossipPool } from '#gossip'
 import { RpcConnectionPool } from '#net'
 import type { State } from '#state'
@@ -23,6 +23,7 @@ import { createPrimaryCaClient } from './primary-ca.ts'
 import { PrimaryIdentityGuard } from './replication/primary-identity.ts'
 import { createReplicateNowOperation, waitUntilWriteReplicated } from './replication/read-your-writes.ts'
 import { ReplicationManager } from './replication/replicators.ts'
+import { ConsulReplicationMonitor } from './status/consul-replication.ts'
 import { FederationDiagnostics } from './status/diagnostics.ts'
 import { FederationHistory } from './status/history.ts'
 import type { FederationProblem, FederationStatus } from './status/status.ts'
@@ -36,6 +37,7 @@ import { setUpMemberManagement } from './trust/members/membership.ts'
 import { findMissingEvictionProblems, readSecurityFeatureStatus } from './trust/members/status.ts'
 import { setUpPromotion } from './trust/promotion/promotions.ts'
 import { TrustRuntime } from './trust/trust-runtime.ts'
+import { ConsulMembers } from './wan/consul-members.ts'
 import type { LocalServerRpcClient } from './wan/local-servers.ts'
 import { WanRouter } from './wan/router.ts'
 import { parseServerMember } from './wan/servers.ts'
@@ -84,6 +86,8 @@ export class Federation {
   readonly #diagnostics: FederationDiagnostics
   readonly #probe: DatacenterProbe
   readonly #replicators: ReplicationManager
+  readonly #consulReplication: ConsulReplicationMonitor
+  readonly consulMembers: ConsulMemberDirectory
   readonly #history: FederationHistory
   readonly #replicateNow = createReplicateNowOperation((type) => this.#replicators.replicateNow(type))
   /** Tracks the identity of the primary cluster that this secondary replicates from. */
@@ -150,6 +154,13 @@ export class Federation {
     const others = () => this.router.datacenters().filter((name) => name !== options.datacenter)
     this.#history = new FederationHistory({ ...dependencies, datacenters: others })
     this.trafficOperation = createGatewayTrafficOperation(this.#history.traffic)
+    const members = new ConsulMembers(dependencies)
+    this.#consulReplication = new ConsulReplicationMonitor(options, { ...dependencies, members, router: this.router })
+    this.consulMembers = {
+      list: () => members.list(),
+      versionOf: (datacenter, remote) => members.versionOf(datacenter, remote),
+      recordRound: (datacenter, index) => this.#consulReplication.record(datacenter, index),
+    }
     this.#diagnostics = new FederationDiagnostics(options, {
       ...dependencies,
       ...link,
@@ -157,7 +168,11 @@ export class Federation {
       router: this.router,
       replication: () => this.#replicators.status,
       identity: this.identity,
-      onCheck: (view) => this.#history.record(view),
+      consulMembers: members,
+      onCheck: (view) => {
+        this.#history.record(view)
+        this.#consulReplication.refresh()
+      },
     })
   }
 
@@ -177,6 +192,7 @@ export class Federation {
       this.statusOperation,
       this.trafficOperation,
       this.#history.operation,
+      this.#consulReplication.operation,
       ...this.trust.operations,
     ]
   }
@@ -193,7 +209,7 @@ export class Federation {
     const endpoints = this.#endpoints
     if (!this.#primary && this.#options.enabled && endpoints) await this.#replicators.fetchLeaderStatus(endpoints)
     const history = endpoints ? await this.#history.fetchFromLeader(endpoints) : this.#history.own
-    const view = this.#diagnostics.status()
+    const view = this.#diagnostics.status(await this.#consulReplication.problems())
     const Problems = [...view.Problems, ...findMissingEvictionProblems(this.trust)]
     return { ...view, ...history, Problems, Protections: readSecurityFeatureStatus(this.trust) }
   }

@@ -307,6 +307,9 @@ const ROWS: Readonly<Record<string, Row | Open>> = {
   'Hanse.History': {
     open: 'it returns changes and traffic to other servers, which authorize their own clients',
   },
+  'Hanse.ReplicationRounds': {
+    open: 'it returns the times of replication rounds to other servers, which authorize their own clients',
+  },
   'Hanse.GatewayTraffic': {
     needs: [on('event', 'mesh-gateway-traffic')('write')],
     args: { Service: 'mesh-gateway', Address: '10.0.0.1:8443' },

@@ -77,6 +77,7 @@ export function createServerRpcEndpoints(
           unheard: datacentersWithoutServers(members, datacenters),
         }
       },
+      consulMembers: federation.consulMembers,
       leaderAddress: () => leadership.leader?.address ?? '',
       peers: () => servers.now().map(({ address }) => address),
     },

@@ -119,9 +119,15 @@ export const isUnconditionalAllow = ({ Action }: { readonly Action: string }, jw
 
 /**
  * A placeholder source, because Consul requires at least one source per entry. It is used when the downgrade removes
- * all sources, which happens if every source is a namespace wildcard with the action `allow`.
+ * all sources, for example if every source is a namespace wildcard with the action `allow`.
  */
-const NO_SOURCE = { Name: 'unsupported-namespace-wildcard', Action: 'deny', Type: 'consul' }
+export const placeholderSource = (destination: string): SourceIntention =>
+  SourceIntention.of({
+    Name: 'unsupported-namespace-wildcard',
+    Action: 'deny',
+    Type: 'consul',
+    Precedence: destination === '*' ? 6 : 9,
+  })
 
 function sourcesWithoutNamespaces({ Name, Sources, JWT }: ReturnType<typeof entry.of>) {
   const left = downgradeNamespaceIntentions(Sources, {
@@ -130,7 +136,7 @@ function sourcesWithoutNamespaces({ Name, Sources, JWT }: ReturnType<typeof entr
     allowsAll: (source) => isUnconditionalAllow(source, JWT),
     denied: (source) => ({ ...source, Name: '*', Datacenter: '', Action: 'deny', Permissions: null }),
   })
-  return left?.length === 0 ? [SourceIntention.of({ ...NO_SOURCE, Precedence: Name === '*' ? 6 : 9 })] : left
+  return left?.length === 0 ? [placeholderSource(Name)] : left
 }
 
 const entryBytes = withFieldDowngrades(

@@ -165,3 +165,9 @@ export const DatacenterIndexedCheckServiceNodes = struct('DatacenterIndexedCheck
   ...queryMeta,
 })
 export type DatacenterIndexedCheckServiceNodes = ReturnType<typeof DatacenterIndexedCheckServiceNodes.of>
+
+/** The config entry replication rounds of Consul secondaries that one server of the primary has observed. */
+export const ObservedReplicationRounds = struct('ObservedReplicationRounds', {
+  Datacenters: list(struct('DatacenterRounds', { Name: string, ProgressAgeMs: uint, RestartAgesMs: list(uint) })),
+})
+export type ObservedReplicationRounds = ReturnType<typeof ObservedReplicationRounds.of>

@@ -18,6 +18,7 @@ import {
 } from '#codec'
 import type { ReadTx } from '#state'
 import { checkCasIndex } from '../check-and-set.ts'
+import { requireTemplatedPolicySupport } from '../config/consul-writes.ts'
 import { defineCallOperation, defineReadOperation, defineWriteOperation } from '../operation.ts'
 import { createAclLookups, requireAclRead, requireAclWrite, resolveTokenLinks, sortedByName } from './common.ts'
 
@@ -87,6 +88,7 @@ export const roleSet = defineWriteOperation({
   args: ACLRoleSetRequest,
   reply: ACLRole,
   scope: 'primary',
+  checkSent: (args, datacenter, ports) => requireTemplatedPolicySupport(ports, datacenter, args.Role),
   authorize: (_, permissions, facts) => requireAclWrite(permissions, facts),
   async run({ state, random }, { Role, CAS }) {
     const { value } = await state.write((tx) => {

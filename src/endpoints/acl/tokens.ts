@@ -40,6 +40,7 @@ import {
 import type { ReadTx, WriteTx } from '#state'
 import { readCARoots } from '../ca/connect-ca.ts'
 import { checkCasIndex } from '../check-and-set.ts'
+import { requireTemplatedPolicySupport } from '../config/consul-writes.ts'
 import { type CallContext, defineReadOperation, defineWriteOperation } from '../operation.ts'
 import type { AclFilteredReply, AuthorizationContext, TokenAgnosticPermissions } from '../permissions.ts'
 import { expandTokenLinks } from '../token-resolver.ts'
@@ -219,6 +220,7 @@ export const tokenSet = defineWriteOperation({
   args: ACLTokenSetRequest,
   reply: ACLToken,
   scope: 'datacenter',
+  checkSent: (args, datacenter, ports) => requireTemplatedPolicySupport(ports, datacenter, args.ACLToken),
   inPrimary: ({ ACLToken: token }) => !token.Local,
   authorize: (_, permissions, facts) => requireAclWrite(permissions, facts),
   run: (context, { ACLToken: given, Create, CAS }) =>

@@ -15,6 +15,7 @@ import {
   ConfigEntryResponse,
   compileFilter,
   configEntryName,
+  downgradeEntryForConsul,
   downgradeNamespaceDestinations,
   IndexedConfigEntries,
   IndexedGenericConfigEntries,
@@ -38,6 +39,8 @@ import { filterVisibleItems } from '../permissions.ts'
 import { bindApiGateways } from './api-gateway-bindings.ts'
 import { requireEnforceableIntentions, requirePrimarySupportsIntention } from './caller-datacenters.ts'
 import { canReadConfigEntry, requireConfigEntryRead, requireConfigEntryWrite } from './config-entry-acl.ts'
+import { forOlderConsul, forReplicatingServer } from './consul-readers.ts'
+import { requireMembersKnowRestrictions, requirePrimaryKnowsEntry } from './consul-writes.ts'
 import { configEntrySourceForReads, configEntrySourceForWrites } from './entry-source.ts'
 import { validateResolverSubsets } from './subset-checks.ts'
 
@@ -82,7 +85,10 @@ export const apply = defineWriteOperation({
   reply: bool,
   scope: 'primary',
   authorize: (args, permissions) => requireConfigEntryWrite(entryOf(args), permissions),
-  checkSent: ({ Entry }, datacenter, ports) => requirePrimarySupportsIntention(ports, datacenter, Entry),
+  checkSent({ Entry, Op }, datacenter, ports) {
+    requirePrimarySupportsIntention(ports, datacenter, Entry)
+    if (Entry !== null && !Op.startsWith('delete')) requirePrimaryKnowsEntry(ports, datacenter, Entry)
+  },
   async run(context, args) {
     const given = entryOf(args)
     if (args.Op === 'delete' || args.Op === 'delete-cas') return remove(context, given, args.Op === 'delete-cas')
@@ -107,6 +113,7 @@ async function upsert(
     const stored = validateConfigEntryWrite(configEntrySourceForWrites(tx), entry, datacenter)
     validateResolverSubsets(tx, old, stored)
     requireEnforceableIntentions(ports, tx, old, stored)
+    requireMembersKnowRestrictions(ports, old, stored)
     tx.putConfigEntry(stored)
     bindApiGateways(tx, entry.Kind)
     return true
@@ -152,6 +159,10 @@ export const get = defineReadOperation({
     const Entry = tx.configEntries.get(kindOf(Kind), Name) ?? null
     return { ...ConfigEntryResponse.zero(), Entry }
   },
+  adaptReply: forOlderConsul<ConfigEntryResponse>((version, reply) => ({
+    ...reply,
+    Entry: reply.Entry && downgradeEntryForConsul(version, reply.Entry),
+  })),
 })
 
 export const list = defineReadOperation({
@@ -170,6 +181,10 @@ export const list = defineReadOperation({
     return { reply: { ...reply, Entries: items }, filtered }
   },
   select: (reply, { Filter }) => ({ ...reply, Entries: applyFilter(reply.Entries ?? [], Filter) }),
+  adaptReply: forOlderConsul<IndexedConfigEntries>((version, reply) => ({
+    ...reply,
+    Entries: reply.Entries?.map((entry) => downgradeEntryForConsul(version, entry)) ?? null,
+  })),
 })
 
 /**
@@ -203,6 +218,7 @@ export const listAll = defineReadOperation({
     return { reply: { ...reply, Entries: items ?? [] }, filtered }
   },
   select: (reply, { Filter }) => ({ ...reply, Entries: applyFilter(reply.Entries, Filter) }),
+  adaptReply: forReplicatingServer,
 })
 
 /** Returns the entries that match a filter expression. @throws HanseError FILTER_INVALID, with Consul's text */

@@ -8,6 +8,7 @@ import { aclError } from '#acl'
 import { uuid } from '#base'
 import {
   type ConfigEntry,
+  downgradeIntentionsForConsul,
   IndexedIntentionMatches,
   IndexedIntentions,
   type Intention,
@@ -15,6 +16,7 @@ import {
   IntentionListRequest,
   IntentionQueryRequest,
   IntentionRequest,
+  intentionAsEntry,
   type ServiceIntentions,
   string,
 } from '#codec'
@@ -43,6 +45,8 @@ import { defineCallOperation, defineReadOperation, defineWriteOperation } from '
 import { type AclPermissions, filterVisibleItems, type TokenAgnosticPermissions } from '../permissions.ts'
 import { applyFilterExpression } from '../selection.ts'
 import { requireEnforceableIntentions, requirePrimarySupportsIntention } from './caller-datacenters.ts'
+import { forOlderConsul } from './consul-readers.ts'
+import { requireMembersKnowRestrictions, requirePrimaryKnowsEntry } from './consul-writes.ts'
 import { configEntrySourceForReads, configEntrySourceForWrites } from './entry-source.ts'
 
 /** Tells secondaries that intentions are stored in config entries, so there are no legacy intentions to replicate. */
@@ -77,7 +81,10 @@ export const apply = defineWriteOperation({
   scope: 'primary',
   authorize: (args, permissions, { readState: look }) =>
     look((tx) => requireWrite(permissions, args, configEntrySourceForReads(tx))),
-  checkSent: ({ Intention: given }, datacenter, ports) => requirePrimarySupportsIntention(ports, datacenter, given),
+  checkSent({ Intention: given }, datacenter, ports) {
+    requirePrimarySupportsIntention(ports, datacenter, given)
+    if (given !== null) requirePrimaryKnowsEntry(ports, datacenter, intentionAsEntry(given))
+  },
   async run({ state, datacenter, clock, random, permissions, ports }, args) {
     const given = intentionOf(args)
     const issue = { id: given.ID === '' ? uuid(random) : given.ID, now: new Date(clock.wallMs()).toISOString() }
@@ -88,8 +95,12 @@ export const apply = defineWriteOperation({
       if (args.CAS) checkIntentionIndex(entries, given)
       const change = changeOf(entries, args.Op, given, issue)
       if (change === undefined) return ''
+      const before = entries.get('service-intentions', change.destination)
       const stored = commit(tx, entries, change, datacenter)
-      if (stored) requireEnforceableIntentions(ports, tx, entries.get('service-intentions', change.destination), stored)
+      if (stored) {
+        requireEnforceableIntentions(ports, tx, before, stored)
+        requireMembersKnowRestrictions(ports, before, stored)
+      }
       return change.id
     })
     return value
@@ -167,6 +178,11 @@ function commit(
   return undefined
 }
 
+const adaptIntentions = forOlderConsul<IndexedIntentions>((version, reply) => ({
+  ...reply,
+  Intentions: downgradeIntentionsForConsul(version, reply.Intentions),
+}))
+
 /** Reads one intention, by its exact source and destination or by its ID. @throws HanseError INTENTION_NOT_FOUND */
 export const get = defineReadOperation({
   name: 'Intention.Get',
@@ -195,6 +211,7 @@ export const get = defineReadOperation({
     if (found === undefined) throw meshError('INTENTION_NOT_FOUND', {})
     return IndexedIntentions.of({ Intentions: [found] })
   },
+  adaptReply: adaptIntentions,
 })
 
 const UUID_CHARACTERS = 36
@@ -229,6 +246,7 @@ export const list = defineReadOperation({
     ...reply,
     Intentions: applyFilterExpression(reply.Intentions ?? [], Filter, intentionFilterFields),
   }),
+  adaptReply: adaptIntentions,
 })
 
 /** Lists the intentions that match each requested name, in evaluation order. */
@@ -252,6 +270,10 @@ export const match = defineReadOperation({
     const Matches = (Match?.Entries ?? []).map(({ Name }) => orNull(matchIntentions(entries, { by, name: Name })))
     return IndexedIntentionMatches.of({ Matches })
   },
+  adaptReply: forOlderConsul<IndexedIntentionMatches>((version, reply) => ({
+    ...reply,
+    Matches: reply.Matches?.map((each) => downgradeIntentionsForConsul(version, each)) ?? null,
+  })),
 })
 
 const orNull = <T>(items: readonly T[]): readonly T[] | null => (items.length === 0 ? null : items)

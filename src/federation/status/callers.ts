@@ -1,13 +1,15 @@
 /**
- * Reports servers that lack support for two intention features: datacenter-scoped sources and namespace wildcards. Such
- * servers deny more calls than the intentions specify.
+ * Reports members that cannot enforce stored restrictions: datacenter-scoped sources, namespace wildcards, and the
+ * fields of newer Consul versions.
  */
-import { isNamespaceWildcard } from '#base'
+import { CONSUL_VERSION, isNamespaceWildcard } from '#base'
+import { compareVersions, configEntryName, findFieldsUnknownTo } from '#codec'
+import type { ConsulMember } from '#endpoints'
 import type { State } from '#state'
 import type { ServerMember } from '../wan/servers.ts'
 import type { FederationProblem } from './status.ts'
 
-/** Maximum number of servers named in the message. */
+/** Maximum number of servers named in a message, and of entries reported. */
 const MAX_NAMED = 8
 
 type Servers = readonly Pick<ServerMember, 'node' | 'datacenter'>[]
@@ -54,4 +56,31 @@ export function findDatacenterIntentionProblems(
       Hint: 'upgrade these servers, or remove the datacenter from the sources (Sources[].Datacenter)',
     },
   ]
+}
+
+/**
+ * Reports the config entries with a restriction that a Consul member does not know.
+ *
+ * @param members - oldest version first
+ */
+export function findOlderConsulProblems(
+  state: Pick<State, 'read'>,
+  members: readonly ConsulMember[],
+): readonly FederationProblem[] {
+  const oldest = members[0]?.build
+  if (oldest === undefined || compareVersions(oldest, CONSUL_VERSION) >= 0) return []
+  const entries = state.read((tx) => tx.configEntries.all()).value
+  const found = entries.flatMap((entry) =>
+    findFieldsUnknownTo(oldest, entry).flatMap((field) => (field.isRestriction ? { entry, ...field } : [])),
+  )
+  return found.slice(0, MAX_NAMED).map(({ entry, path, since }) => {
+    const effect =
+      entry.Kind === 'service-intentions' ? 'deny all calls from the affected sources' : 'do not enforce it'
+    const older = members.filter(({ build }) => compareVersions(build, since) < 0)
+    return {
+      Code: 'CONSUL_TOO_OLD',
+      Message: `${entry.Kind} "${configEntryName(entry)}" sets ${path}, which requires Consul ${since}. These members are older, so they ${effect}: ${listed(older)}`,
+      Hint: 'upgrade or migrate these members, or remove the field',
+    }
+  })
 }

@@ -9,9 +9,10 @@ import type { GatewayLocator, MeshGatewayAddress } from '../gateways/gateway-loc
 import type { DatacenterReachability, ReachabilityTracker } from '../gateways/reachability.ts'
 import { ReplicationDiagnostics, type ReplicationDiagnosticsDependencies } from '../replication/replication-problems.ts'
 import { PLACEHOLDER_PRIMARY_NAME } from '../trust/join/invitation.ts'
+import type { ConsulMembers } from '../wan/consul-members.ts'
 import type { WanRouter } from '../wan/router.ts'
 import { parseServerMember, serversWithoutScopedIntentions } from '../wan/servers.ts'
-import { findDatacenterIntentionProblems, findNamespaceWildcardProblems } from './callers.ts'
+import { findDatacenterIntentionProblems, findNamespaceWildcardProblems, findOlderConsulProblems } from './callers.ts'
 import { findCertificateExpiryProblems, toCertificateStatus } from './certificates.ts'
 import {
   type DiagnosisContext,
@@ -63,6 +64,7 @@ export interface FederationDiagnosticsDependencies extends ReplicationDiagnostic
   readonly wan: GossipPool | undefined
   readonly lan: GossipPool
   readonly router: WanRouter
+  readonly consulMembers: ConsulMembers
   readonly locator: GatewayLocator
   readonly reachability: ReachabilityTracker
   /** Returns the certificates to report in the federation status, earliest expiry first. */
@@ -117,7 +119,8 @@ export class FederationDiagnostics {
     for (const cancel of this.#cancel.splice(0)) cancel()
   }
 
-  status(): FederationView {
+  /** @param stopped - the replication problems of Consul secondaries, by datacenter */
+  status(stopped?: ReadonlyMap<string, readonly FederationProblem[]>): FederationView {
     const { router, wan } = this.#dependencies
     const { datacenter, primaryDatacenter, domain, nodeName } = this.#options
     const names = new Set([datacenter, primaryDatacenter, ...router.datacenters()])
@@ -131,7 +134,7 @@ export class FederationDiagnostics {
       Domain: domain,
       Node: nodeName,
       GossipEncrypted: wan?.encrypted ?? this.#dependencies.lan.encrypted,
-      Datacenters: [...names].sort().map((name) => this.#datacenter(name)),
+      Datacenters: [...names].sort().map((name) => this.#datacenter(name, stopped?.get(name) ?? [])),
       Certificates: certificates.map(toCertificateStatus),
       Problems: [
         ...this.#generalProblems(),
@@ -144,6 +147,7 @@ export class FederationDiagnostics {
           this.#dependencies.state,
           serversWithoutScopedIntentions(wan?.members() ?? [], 'namespaceWildcards'),
         ),
+        ...findOlderConsulProblems(this.#dependencies.state, this.#dependencies.consulMembers.list()),
         ...findCertificateExpiryProblems(certificates, this.#options),
         ...(this.#dependencies.serverProblems?.() ?? []),
       ],
@@ -231,7 +235,7 @@ export class FederationDiagnostics {
     }
   }
 
-  #datacenter(name: string): DatacenterStatus {
+  #datacenter(name: string, stopped: readonly FederationProblem[]): DatacenterStatus {
     const { locator, reachability, router } = this.#dependencies
     const { datacenter, primaryDatacenter } = this.#options
     const local = name === datacenter
@@ -243,7 +247,7 @@ export class FederationDiagnostics {
     const failure = path && !path.reachable ? this.#failure(name, path) : undefined
     const copies = !local && name === primaryDatacenter ? this.#replication.status(rpcOk) : null
     const known = local || router.servers(name).length > 0
-    const copying = copies === null ? [] : this.#replication.list(rpcOk)
+    const copying = copies === null ? stopped : this.#replication.list(rpcOk)
     const lagging = copies !== null && Object.values(copies).some((type) => type.LastSuccess === '')
     const state: DatacenterHealthState = !rpcOk
       ? 'unreachable'
