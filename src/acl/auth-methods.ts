@@ -4,7 +4,7 @@
  * Source: docs/protocol/rpc.md §10 "ACL"; test/vectors/http-acl.json "acl auth methods and login (errors)".
  */
 import { type Clock, formatDuration } from '#base'
-import type { ACLAuthMethod } from '#codec'
+import { type ACLAuthMethod, findConflictingSpellings } from '#codec'
 import type { IdentitySchema, LoginIdentity } from './bindings.ts'
 import { aclError } from './errors.ts'
 import type { HttpTransport } from './http-transport.ts'
@@ -125,6 +125,8 @@ export function prepareAuthMethod(given: ACLAuthMethod, rules: AuthMethodValidat
   typeOf(method)
   const locality = localityProblem(method.TokenLocality, rules.primary) ?? ttlProblem(method.MaxTokenTTL, rules.bounds)
   if (locality !== undefined) throw invalid(locality)
+  const [conflict] = findConflictingSpellings(method.Config, 'Config')
+  if (conflict !== undefined) throw invalid(conflict)
   authMethodIdentitySchema(method)
   if (Type === 'kubernetes') parseKubernetesAuthConfig(method.Config)
   return method

@@ -6,7 +6,7 @@ import { readFileSync } from 'node:fs'
 import { test } from 'node:test'
 import { HanseError, seededRandom } from '#base'
 import { CAConfiguration } from '#codec'
-import { DEFAULT_CA_CONFIGURATION, validateCAConfiguration } from './configuration.ts'
+import { DEFAULT_CA_CONFIGURATION, validateCAConfiguration, validateRequestedCAConfiguration } from './configuration.ts'
 
 interface Exchange {
   readonly path: string
@@ -129,4 +129,9 @@ test('validateCAConfiguration() throws only typed errors for arbitrary Config va
     ])
     assert.match(reasonOf(Object.fromEntries(config)), /^(accepted|error configuring provider: )/)
   }
+})
+
+test('a request may not set a field to different values in two spellings', () => {
+  const requested = CAConfiguration.of({ Provider: 'consul', Config: { LeafCertTTL: '2h', leaf_cert_ttl: '72h' } })
+  assert.throws(() => validateRequestedCAConfiguration(requested), /"LeafCertTTL" and "leaf_cert_ttl" set the same/)
 })

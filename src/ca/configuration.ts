@@ -8,7 +8,7 @@
  * Source: test/vectors/identities.json; the public reference of the built-in CA provider.
  */
 import { formatDuration, parseDuration } from '#base'
-import { CAConfiguration } from '#codec'
+import { CAConfiguration, findConflictingSpellings } from '#codec'
 import { caError } from './errors.ts'
 
 export const BUILT_IN_CA_PROVIDER = 'consul'
@@ -195,6 +195,18 @@ export function validateCAConfiguration(configuration: CAConfiguration): Validat
     settings,
     shown: CAConfiguration.of({ ...configuration, Config: { ...DEFAULT_TTLS, ...withoutEmpty(kept) } }),
   }
+}
+
+/**
+ * Validates a configuration that a client has sent. Unlike configuration files, of which a later one overrides an earlier
+ * one, a request may not set a field in two spellings.
+ *
+ * @throws CA_UNKNOWN_PROVIDER, CA_BAD_CONFIG
+ */
+export function validateRequestedCAConfiguration(requested: CAConfiguration): ValidatedCAConfiguration {
+  const [conflict] = findConflictingSpellings(requested.Config, '')
+  if (conflict !== undefined) throw decodeProblem(conflict)
+  return validateCAConfiguration(requested)
 }
 
 function withoutEmpty(values: Values): NonNullable<CAConfiguration['Config']> {

@@ -40,7 +40,12 @@ import {
   withCAConfiguration,
 } from './authority.ts'
 import { certificateId } from './certificates.ts'
-import { DEFAULT_CA_CONFIGURATION, type ValidatedCAConfiguration, validateCAConfiguration } from './configuration.ts'
+import {
+  DEFAULT_CA_CONFIGURATION,
+  type ValidatedCAConfiguration,
+  validateCAConfiguration,
+  validateRequestedCAConfiguration,
+} from './configuration.ts'
 import { caError } from './errors.ts'
 import { trustDomainForClusterId } from './names.ts'
 import {
@@ -208,7 +213,7 @@ function configure(
   requestId: number,
   context: CAStepContext,
 ): CAStepResult<PrimaryCA> {
-  const checked = validateCAConfiguration(requested)
+  const checked = validateRequestedCAConfiguration(requested)
   if (state.making) throw caError('CA_BUSY', {})
   if (!state.authority) throw caError('CA_NOT_READY', {})
   if (context.files && checked.settings.given) {

@@ -44,7 +44,7 @@ import {
   withCAConfiguration,
 } from './authority.ts'
 import { certificateNotAfterMs, unexpiredCrossSignedCerts } from './certificates.ts'
-import { DEFAULT_CA_CONFIGURATION, validateCAConfiguration } from './configuration.ts'
+import { DEFAULT_CA_CONFIGURATION, validateCAConfiguration, validateRequestedCAConfiguration } from './configuration.ts'
 import { caError } from './errors.ts'
 import { trustDomainForClusterId } from './names.ts'
 import {
@@ -420,7 +420,7 @@ function configure(
   requestId: number,
   context: CAStepContext,
 ): CAStepResult<SecondaryCA> {
-  const checked = validateCAConfiguration(requested)
+  const checked = validateRequestedCAConfiguration(requested)
   if (checked.settings.given) {
     throw caError('CA_BAD_CONFIG', { reason: 'RootCert and PrivateKey can only be set in the primary datacenter' })
   }

@@ -42,6 +42,7 @@ export { intentionPrecedence } from './entries/intentions.ts'
 export type { EntryAclResource } from './entries/kind.ts'
 export { ENTRY_KINDS, getEntryKindDefinition } from './entries/kinds.ts'
 export { entryHash, normalizeAndHashEntry, normalizeEntry } from './entries/normalize.ts'
+export { findEntrySpellingProblems } from './entries/spellings.ts'
 export { validateEntry } from './entries/validate.ts'
 export { meshError } from './errors.ts'
 export {

@@ -367,3 +367,9 @@ test("an extension's local target keeps the default port of its scheme", async (
     assert.match(JSON.stringify(cluster), new RegExp(`"port_value":${port}\\b`), URI)
   }
 })
+
+test('a limit in Config is enforced in every spelling that validation accepts', async () => {
+  const { resources } = await told({ config: { maxInboundConnections: 17, MaxRequestHeadersKB: 8 } })
+  assert.match(JSON.stringify(listenerOf(resources, LISTENER)), /"max_connections":"?17/)
+  assert.equal(managerAt(listenerOf(resources, LISTENER))?.max_request_headers_kb, 8)
+})

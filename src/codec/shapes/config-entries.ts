@@ -32,7 +32,7 @@ import {
 } from './config-entries-gateways.ts'
 import { ServiceIntentions } from './config-entries-intentions.ts'
 import { ServiceResolver, ServiceRouter, ServiceSplitter } from './config-entries-routing.ts'
-import type { DecodeProblems, LenientReadOptions } from './config-entry-fields.ts'
+import { type DecodeProblems, type LenientReadOptions, newDecodeProblems } from './config-entry-fields.ts'
 
 /** The schema of each kind, in the order in which Consul 1.21 lists its kinds. */
 export const CONFIG_ENTRY_SCHEMAS = {
@@ -100,7 +100,7 @@ export function configEntryFromJson(
   kind: ConfigEntryKind,
   json: unknown,
 ): { readonly entry: ConfigEntry; readonly problems: DecodeProblems } {
-  const problems: DecodeProblems = { unknown: [], errors: [] }
+  const problems = newDecodeProblems()
   const options: LenientReadOptions = { unknownKeys: 'refuse', problems }
   return { entry: structOf(kind).fromJson(json, '', options), problems }
 }

@@ -9,6 +9,7 @@ import { formatDuration, type Nanoseconds, parseNanoseconds } from '#base'
 import { codecError } from '../errors.ts'
 import { goJsonError } from '../json/go-json-errors.ts'
 import type { MsgpackValue } from '../msgpack/msgpack-value.ts'
+import { findConflictingSpellings, normalizeKey } from '../schema/key-spellings.ts'
 import { type JsonReadOptions, type Kind, setPropertySafely } from '../schema/kind.ts'
 import * as schema from '../schema/schema.ts'
 
@@ -16,7 +17,12 @@ import * as schema from '../schema/schema.ts'
 export interface DecodeProblems {
   readonly unknown: string[]
   readonly errors: string[]
+  /** Fields with different values in two spellings. Not among `errors`, because stored values must stay usable. */
+  readonly conflicts: string[]
 }
+
+/** Returns empty lists for a decoder to fill. */
+export const newDecodeProblems = (): DecodeProblems => ({ unknown: [], errors: [], conflicts: [] })
 
 /**
  * Read options that make the codecs in this file collect decoding problems and continue, instead of throwing at the
@@ -205,9 +211,6 @@ function isObject(json: unknown): json is Readonly<Record<string, unknown>> {
   return typeof json === 'object' && json !== null && !Array.isArray(json)
 }
 
-/** Normalizes a key so that MeshGateway, meshGateway and mesh_gateway are equal. */
-const normalizeKey = (key: string) => key.replaceAll('_', '').toLowerCase()
-
 /** A struct that is decoded leniently from JSON. List the fields in JSON order. */
 export function lenientStruct<F extends Readonly<Record<string, Kind<unknown>>>>(
   name: string,
@@ -233,6 +236,9 @@ export function lenientStruct<F extends Readonly<Record<string, Kind<unknown>>>>
       if (found) out[found.field] = found.kind.fromJson(member, at, options)
       else if (isLenient(options)) options.problems.unknown.push(at)
       else if (options.unknownKeys === 'refuse') throw codecError('JSON_UNKNOWN_FIELD', { field: key })
+    }
+    if (isLenient(options) && Object.keys(out).length < Object.keys(given).length) {
+      for (const conflict of findConflictingSpellings(given, path)) options.problems.conflicts.push(conflict)
     }
     return base.of(out as Partial<schema.StructValue<F>>)
   }

@@ -11,6 +11,7 @@
 import { ANONYMOUS_ACCESSOR, builtinPolicies, builtinPolicyById, builtinPolicyTemplates, parsePolicyRules } from '#acl'
 import { foldCase } from '#base'
 import type { ACLAuthMethod, ACLPolicy, ACLRole, ACLToken, TokenCompromiseEvent } from '#codec'
+import { withNormalizedKeys } from '#mesh'
 import { type ReadTx, stateError, type WriteTx } from '#state'
 import type { StateAccess } from '../acl-preconditions.ts'
 
@@ -200,8 +201,9 @@ export function isLoginDeniedAfterCompromise(
   const cutoff = readCompromiseCutoff(tx)
   if (cutoff === undefined || !authMethodPredatesCompromiseCutoff(tx, method, cutoff) || !isPrivilegedToken(tx, token))
     return false
-  const isInCluster = method.Type === 'kubernetes' && method.Config?.Host === IN_CLUSTER_API
-  const [caller, reviewer] = [bearerToken, method.Config?.ServiceAccountJWT].map(subjectOf)
+  const config = withNormalizedKeys(method.Config)
+  const isInCluster = method.Type === 'kubernetes' && config['host'] === IN_CLUSTER_API
+  const [caller, reviewer] = [bearerToken, config['serviceaccountjwt']].map(subjectOf)
   return !isInCluster || typeof caller !== 'string' || caller === reviewer
 }
 

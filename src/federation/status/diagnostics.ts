@@ -22,6 +22,7 @@ import {
   diagnoseFailedServers,
 } from './problem-texts.ts'
 import { findStaleSidecarProblems } from './sidecars.ts'
+import { findAmbiguousSettingProblems } from './spellings.ts'
 import type {
   DatacenterHealthState,
   DatacenterStatus,
@@ -148,6 +149,7 @@ export class FederationDiagnostics {
           serversWithoutScopedIntentions(wan?.members() ?? [], 'namespaceWildcards'),
         ),
         ...findOlderConsulProblems(this.#dependencies.state, this.#dependencies.consulMembers.list()),
+        ...findAmbiguousSettingProblems(this.#dependencies.state),
         ...findCertificateExpiryProblems(certificates, this.#options),
         ...(this.#dependencies.serverProblems?.() ?? []),
       ],

@@ -46,7 +46,8 @@ export function decodeEntryValue(value: unknown, isIgnorable: (key: string) => b
   return entry
 }
 
-function throwIfInvalid({ errors, unknown }: DecodeProblems): void {
+function throwIfInvalid({ errors, unknown, conflicts }: DecodeProblems): void {
+  if (conflicts.length > 0) fail(formatMultiError(conflicts.slice(0, MAX_LISTED_PROBLEMS)))
   if (errors.length > 0) {
     const shown = errors.slice(0, MAX_LISTED_PROBLEMS).sort()
     fail(`${errors.length} error(s) decoding:\n\n${shown.map((error) => `* ${error}`).join('\n')}`)

@@ -3,13 +3,14 @@
  * parser, so they report the same problems.
  */
 import {
-  type DecodeProblems,
   type EnvoyExtension,
   ExtAuthzArguments,
   type ExtensionTarget,
   LambdaArguments,
   LocalRateLimitArguments,
   LuaArguments,
+  newDecodeProblems,
+  normalizeKey,
   OtelAccessLoggingArguments,
   PropertyOverrideArguments,
   type Struct,
@@ -36,22 +37,55 @@ export type ParsedExtension = {
 /** The proxy kind that an extension applies to by default. */
 const PROXY_TYPE_DEFAULT = 'connect-proxy'
 
+type ConfiguredExtension = Pick<EnvoyExtension, 'Name'> & {
+  readonly Arguments: Readonly<Record<string, unknown>> | null
+}
+
+function decodeArguments<T>(struct: Struct<T>, { Arguments }: ConfiguredExtension) {
+  const options = { unknownKeys: 'refuse' as const, problems: newDecodeProblems() }
+  return { value: struct.fromJson(Arguments ?? {}, '', options), ...options.problems }
+}
+
+const schemaOf = (name: string): Struct<unknown> | undefined =>
+  Object.entries(ARGUMENTS).find(([known]) => known === name)?.[1]
+
+/**
+ * Returns the proxy kinds that an extension selects, by the key that selects each. Hanse 0.2.0 and earlier read only
+ * `ProxyType`, so its default counts even beside another spelling: sidecars must not lose a filter in an upgrade.
+ */
+const selectedProxyKinds = ({ Arguments }: ConfiguredExtension): readonly (readonly [string, unknown])[] =>
+  Object.entries({ ProxyType: '', ...Arguments })
+    .filter(([key]) => normalizeKey(key) === 'proxytype')
+    .map(([key, kind]) => [key, kind || PROXY_TYPE_DEFAULT])
+
 /**
  * Whether an extension applies to this kind of proxy. Needed because extensions in proxy-defaults reach proxies of
- * every kind.
+ * every kind. An unknown proxy type selects sidecars, which then report it.
  */
-export const appliesToProxyKind = (
-  { Arguments }: { readonly Arguments: Readonly<Record<string, unknown>> | null },
-  kind: string,
-): boolean => (Arguments?.['ProxyType'] || PROXY_TYPE_DEFAULT) === kind
+export const appliesToProxyKind = (extension: ConfiguredExtension, kind: string): boolean =>
+  selectedProxyKinds(extension).some(
+    ([, selected]) => selected === kind || (kind === PROXY_TYPE_DEFAULT && !PROXY_TYPES.has(selected)),
+  )
+
+/** Lists the arguments that have more than one reading. They do not keep a stored extension from being applied. */
+export function findAmbiguousArguments(extension: ConfiguredExtension): readonly string[] {
+  const [exact, ...others] = selectedProxyKinds(extension)
+  const { ListenerType, Listener } = decodeArguments(LuaArguments, extension).value
+  const schema = schemaOf(extension.Name)
+  return [
+    ...(schema ? decodeArguments(schema, extension).conflicts : []),
+    ...others
+      .filter(([, kind]) => kind !== exact?.[1])
+      .map(([key]) => `${quoted(key)} must be spelled "ProxyType" to select only gateways`),
+    ...(ListenerType && Listener && ListenerType !== Listener ? ['ListenerType and Listener differ'] : []),
+  ]
+}
 
 /** Whether an extension selects the outbound listeners, even if its other arguments are invalid. */
-export function targetsOutboundListeners({ Arguments }: Parameters<typeof parseExtension>[0]): boolean {
-  const problems: DecodeProblems = { unknown: [], errors: [] }
-  const options = { unknownKeys: 'refuse' as const, problems }
+export function targetsOutboundListeners(extension: ConfiguredExtension): boolean {
   // Use the Lua extension's schema for every extension, because it decodes both `ListenerType` and `Listener` in every
   // accepted spelling. `Listener` is valid only for Lua, but elsewhere it still shows the author's intent.
-  const { ListenerType, Listener } = LuaArguments.fromJson(Arguments ?? {}, '', options)
+  const { ListenerType, Listener } = decodeArguments(LuaArguments, extension).value
   return (ListenerType || Listener) === 'outbound'
 }
 
@@ -59,19 +93,15 @@ export function targetsOutboundListeners({ Arguments }: Parameters<typeof parseE
 export const BUILTIN_EXTENSION_NAMES: ReadonlySet<string> = new Set(Object.keys(ARGUMENTS))
 
 /** Parses an Envoy extension. Returns either the extension with typed arguments or all validation problems. */
-export function parseExtension({
-  Name,
-  Arguments,
-}: Pick<EnvoyExtension, 'Name'> & { readonly Arguments: Readonly<Record<string, unknown>> | null }):
-  | { readonly extension: ParsedExtension }
-  | { readonly problems: readonly string[] } {
-  if (!BUILTIN_EXTENSION_NAMES.has(Name))
-    return { problems: [`name ${JSON.stringify(Name)} is not a built-in extension`] }
-  const found: DecodeProblems = { unknown: [], errors: [] }
-  const options = { unknownKeys: 'refuse' as const, problems: found }
+export function parseExtension(
+  configured: ConfiguredExtension,
+): { readonly extension: ParsedExtension } | { readonly problems: readonly string[] } {
+  const { Name } = configured
+  const schema = schemaOf(Name)
+  if (schema === undefined) return { problems: [`name ${JSON.stringify(Name)} is not a built-in extension`] }
+  const found = decodeArguments(schema, configured)
   // The cast is safe: `Name` selects the matching schema.
-  const struct = ARGUMENTS[Name as keyof Kinds] as Struct<unknown>
-  const extension = { name: Name, arguments: struct.fromJson(Arguments ?? {}, '', options) } as ParsedExtension
+  const extension = { name: Name, arguments: found.value } as ParsedExtension
   const unknown = found.unknown.map((key) => `unknown argument ${JSON.stringify(key)}`)
   const problems = [...found.errors, ...unknown, ...problemsOf(extension)]
   return problems.length === 0 ? { extension } : { problems }
@@ -152,7 +182,7 @@ function* problemsOf(extension: ParsedExtension): Generator<string> {
 
 /** Matches a Lambda function ARN and captures its region. */
 export const LAMBDA_ARN_PATTERN = /^arn:aws[\w-]*:lambda:([a-z0-9-]+):\d+:function:.+$/
-const PROXY_TYPES: ReadonlySet<string> = new Set(['connect-proxy', 'api-gateway', 'terminating-gateway'])
+const PROXY_TYPES: ReadonlySet<unknown> = new Set(['connect-proxy', 'api-gateway', 'terminating-gateway'])
 const RESOURCE_TYPES: ReadonlySet<string> = new Set(['cluster', 'cluster-load-assignment', 'listener', 'route'])
 const DIRECTIONS: ReadonlySet<string> = new Set(['inbound', 'outbound'])
 const LOCATIONS: ReadonlySet<string> = new Set([

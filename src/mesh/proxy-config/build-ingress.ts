@@ -4,7 +4,7 @@
 import type { MeshConfigEntry, MsgpackValue, Node } from '#codec'
 import { deepFreeze } from '../entries/deep-freeze.ts'
 import { appliesToProxyKind } from '../extensions/parse-extension.ts'
-import { msgpackToJsonObject } from '../opaque-config.ts'
+import { mergeOpaqueConfigs, msgpackToJsonObject } from '../opaque-config.ts'
 import {
   meshTlsParams,
   resolveAccessLogSettings,
@@ -67,7 +67,7 @@ export function buildIngressConfig(inputs: IngressConfigInputs): IngressConfig {
     HTTP: inboundHttpSettings(inputs.mesh),
     AccessLogs: resolveAccessLogSettings(inputs),
     Extensions: hasExtensions ? resolveEnvoyExtensions(inputs, (each) => appliesToProxyKind(each, kind)) : [],
-    Config: msgpackToJsonObject({ ...defaults.ProxyConfig, ...proxy.Proxy.Config }),
+    Config: msgpackToJsonObject(mergeOpaqueConfigs(defaults.ProxyConfig, proxy.Proxy.Config)),
     Unsupported: [...plan.unsupported, ...(hasExtensions ? [] : unsupportedExtensions(kind, defaults))],
     Listeners: plan.listeners,
     Certificates: plan.certificates,

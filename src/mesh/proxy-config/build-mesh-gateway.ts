@@ -11,7 +11,7 @@ import type { CheckServiceNode, Node, NodeService, ServiceConfigResponse } from 
 import { deepFreeze } from '../entries/deep-freeze.ts'
 import { sidecarServesNamedPort } from '../named-ports.ts'
 import { sniForEndpointSelector } from '../names.ts'
-import { msgpackToJsonObject } from '../opaque-config.ts'
+import { mergeOpaqueConfigs, msgpackToJsonObject } from '../opaque-config.ts'
 import { resolveAccessLogSettings } from './build-sidecar.ts'
 import { instancesToEndpoints } from './endpoints.ts'
 import { gatewayBindAddresses } from './gateway-binds.ts'
@@ -59,7 +59,7 @@ const carriesServers = (service: NodeService | null) => service?.Meta?.['consul-
 /** Builds a mesh gateway's frozen proxy config. */
 export function buildMeshGatewayConfig(inputs: MeshGatewayInputs): MeshGatewayProxyConfig {
   const { datacenter, domain, trustDomain, proxy, node, servers, services, gateways } = inputs
-  const config = { ...inputs.defaults.ProxyConfig, ...proxy.Proxy.Config }
+  const config = mergeOpaqueConfigs(inputs.defaults.ProxyConfig, proxy.Proxy.Config)
   const Config = msgpackToJsonObject(config)
   return deepFreeze({
     Kind: 'mesh-gateway',

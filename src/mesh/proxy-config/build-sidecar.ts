@@ -9,6 +9,7 @@ import {
   type HealthCheck,
   type MeshConfigEntry,
   type NodeService,
+  newDecodeProblems,
   type ServiceConfigResponse,
 } from '#codec'
 import { deepFreeze } from '../entries/deep-freeze.ts'
@@ -136,13 +137,6 @@ export function meshTlsParams(mesh: MeshConfigEntry | undefined, direction: 'Inc
   return { MinVersion: TLSMinVersion, MaxVersion: TLSMaxVersion, CipherSuites: CipherSuites ?? [] }
 }
 
-/**
- * Whether an extension applies to sidecars. Also true for an unknown proxy type, so that the invalid type is reported.
- */
-const isForSidecars = (extension: EnvoyExtension): boolean =>
-  !GATEWAYS.some((kind) => appliesToProxyKind(extension, kind))
-const GATEWAYS = ['api-gateway', 'terminating-gateway']
-
 /** For a gateway kind that does not support extensions, lists the configured extensions that target that kind. */
 export const unsupportedExtensions = (kind: string, { EnvoyExtensions }: ServiceConfigResponse): readonly string[] =>
   (EnvoyExtensions ?? []).filter((each) => appliesToProxyKind(each, kind)).map(({ Name }) => `extension "${Name}"`)
@@ -155,9 +149,9 @@ export const unsupportedExtensions = (kind: string, { EnvoyExtensions }: Service
  */
 export function resolveEnvoyExtensions(
   { proxy, defaults }: Pick<SidecarInputs, 'proxy' | 'defaults'>,
-  applies: (extension: EnvoyExtension) => boolean = isForSidecars,
+  applies: (extension: EnvoyExtension) => boolean = (each) => appliesToProxyKind(each, 'connect-proxy'),
 ): ProxyExtension[] {
-  const options = { unknownKeys: 'skip' as const, problems: { unknown: [], errors: [] } }
+  const options = { unknownKeys: 'skip' as const, problems: newDecodeProblems() }
   const own = (proxy.Proxy.EnvoyExtensions ?? []).map((each) => EnvoyExtension.fromJson(each, '', options))
   const extensions = own.length > 0 ? own : (defaults.EnvoyExtensions ?? [])
   return extensions.filter(applies).map(({ Name, Required, Arguments, EnvoyVersion }) => ({

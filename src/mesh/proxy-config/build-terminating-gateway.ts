@@ -18,7 +18,7 @@ import type {
 } from '#codec'
 import { deepFreeze } from '../entries/deep-freeze.ts'
 import { externalDestinationSni, serviceSni } from '../names.ts'
-import { msgpackToJsonObject } from '../opaque-config.ts'
+import { mergeOpaqueConfigs, msgpackToJsonObject } from '../opaque-config.ts'
 import { meshTlsParams, resolveAccessLogSettings, unsupportedExtensions } from './build-sidecar.ts'
 import type { LinkedServiceConfig, LinkedServiceTarget, TerminatingGatewayConfig } from './edge-gateway-types.ts'
 import { instancesToEndpoints, isAddressAcceptedByEnvoy } from './endpoints.ts'
@@ -105,7 +105,7 @@ export interface TerminatingGatewayInputs {
 /** Builds a terminating gateway's frozen proxy config. */
 export function buildTerminatingGatewayConfig(inputs: TerminatingGatewayInputs): TerminatingGatewayConfig {
   const { proxy, node, datacenter, trustDomain, services, roots, unsupported } = inputs
-  const config = { ...inputs.defaults.ProxyConfig, ...proxy.Proxy.Config }
+  const config = mergeOpaqueConfigs(inputs.defaults.ProxyConfig, proxy.Proxy.Config)
   const Config = msgpackToJsonObject(config)
   return deepFreeze({
     Kind: 'terminating-gateway',

@@ -5,6 +5,7 @@ import { isIP } from 'node:net'
 import type { Intention, JwtProvider, MeshConfigEntry, MsgpackValue, Node, NodeService, ServicePort } from '#codec'
 import { namedPorts } from '../named-ports.ts'
 import { isL7Protocol, namedPortSni } from '../names.ts'
+import { mergeOpaqueConfigs } from '../opaque-config.ts'
 import {
   ADDITIONAL_PROXIES_CONFIG_KEY,
   LOCAL_FALLBACK_ADDRESS_CONFIG_KEY,
@@ -55,10 +56,8 @@ export function additionalProxyIds({ Kind, ID, Proxy: { Config } }: NodeService)
 export const wildcardAddress = (node: string): string => (node.includes(':') ? '::' : '0.0.0.0')
 
 /** Merges the opaque proxy configuration from the config entries and the registration. The registration wins. */
-export const mergeOpaqueProxyConfig = ({ defaults, proxy }: UpstreamContext): Config => ({
-  ...defaults.ProxyConfig,
-  ...proxy.Proxy.Config,
-})
+export const mergeOpaqueProxyConfig = ({ defaults, proxy }: UpstreamContext): Config =>
+  mergeOpaqueConfigs(defaults.ProxyConfig, proxy.Proxy.Config)
 
 export const isPermissiveMtls = ({ proxy, defaults }: UpstreamContext): boolean =>
   (proxy.Proxy.MutualTLSMode || defaults.MutualTLSMode) === 'permissive'

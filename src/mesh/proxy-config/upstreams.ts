@@ -12,6 +12,7 @@ import type {
 } from '#codec'
 import type { ChainCompileRequest } from '../chains/context.ts'
 import { joinServiceAndPortName, upstreamId } from '../names.ts'
+import { mergeOpaqueConfigs } from '../opaque-config.ts'
 import { effectiveMeshGatewayMode } from './endpoints.ts'
 import type { UpstreamListener } from './types.ts'
 
@@ -108,7 +109,7 @@ export function buildUpstreamQuery(
   own: Pick<ReturnType<typeof Upstream.of>, 'Config' | 'MeshGateway'> | undefined,
 ): Omit<UpstreamQuery, 'listener'> {
   const { proxy, defaults, trustDomain } = context
-  const config: Config = { ...centralConfig(context, name), ...own?.Config }
+  const config: Config = mergeOpaqueConfigs(centralConfig(context, name), own?.Config)
   return {
     id: upstreamId(joinServiceAndPortName(name, port), datacenter, context.datacenter),
     name,

@@ -5,6 +5,7 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { systemClock, systemRandom } from '#base'
 import { ConnectProxyConfig, createCertificateAuthority, Intention } from '#codec'
+import { appliesToProxyKind, parseExtension } from '../../extensions/parse-extension.ts'
 import {
   ConfigEntrySet,
   decodeEntryValue,
@@ -160,4 +161,44 @@ test('findIntroducedRegistrationProblem() rejects values that Envoy would reject
     assert.match(findIntroducedRegistrationProblem(proxy(config), proxy({}), 'dc1') ?? '', message)
     assert.equal(findIntroducedRegistrationProblem(proxy(config), proxy(config), 'dc1'), undefined)
   }
+})
+
+const lua = (more: object) => ({ Name: 'builtin/lua', Arguments: { Listener: 'inbound', Script: 'a', ...more } })
+const extended = (more: object) => ({ Kind: 'service-defaults', Name: 'web', EnvoyExtensions: [lua(more)] })
+
+test('a setting that would be dropped is rejected, in an entry and in a registration', () => {
+  const cases: [object, RegExp][] = [
+    [{ EnvoyExtensions: [lua({ proxy_type: 'api-gateway' })] }, /"proxy_type" must be spelled "ProxyType"/],
+    [{ EnvoyExtensions: [lua({ script: 'b' })] }, /"Script" and "script" set the same field/],
+    [{ EnvoyExtensions: [lua({ ListenerType: 'outbound' })] }, /ListenerType and Listener differ/],
+    [{ EnvoyExtensions: [{ ...lua({}), Required: true, required: false }] }, /required" set the same field/],
+    [{ EnvoyExtensions: [{ ...lua({}), Required: 'yes' }] }, /Required' as bool/],
+    [{ Config: { bindAddress: '127.0.0.1' } }, /spell it "bind_address"/],
+    [{ Config: { MaxInboundConnections: 1, max_inbound_connections: 2 } }, /set the same field/],
+    [{ Config: { envoy_extra_static_clusters_json: '{"name":' } }, /clusters_json must be .* JSON object/],
+    [{ Config: { envoy_public_listener_json: { name: 'own' } } }, /listener_json must be a string/],
+  ]
+  for (const [fields, reason] of cases) {
+    assert.throws(() => write({ ...HTTP, ...fields }), reason)
+    const given = ConnectProxyConfig.fromJson(fields, '', { unknownKeys: 'refuse' })
+    assert.match(
+      findIntroducedRegistrationProblem({ Kind: 'api-gateway', Port: 1, Proxy: given }, undefined, 'dc1') ?? '',
+      reason,
+    )
+  }
+  assert.throws(
+    () => write({ Kind: 'service-defaults', UpstreamConfig: { Defaults: { EnvoyClusterJSON: '{' } } }),
+    /JSON object/,
+  )
+  write({ ...HTTP, Config: { envoy_extra_static_clusters_json: '{"name":"a"},{"name":"b"}' } })
+  write(extended({ proxyType: 'connect-proxy', script: 'a' }))
+})
+
+test('a stored extension with proxy_type protects the gateway, still protects sidecars, and can be applied again', () => {
+  const kinds = (more: object) => ['connect-proxy', 'api-gateway'].filter((kind) => appliesToProxyKind(lua(more), kind))
+  const old = { proxy_type: 'api-gateway', script: 'b' }
+  assert.deepEqual(kinds(old), ['connect-proxy', 'api-gateway'])
+  assert.deepEqual(kinds({ ProxyType: 'api-gateway' }), ['api-gateway'])
+  assert.ok('extension' in parseExtension(lua(old)))
+  assert.partialDeepStrictEqual(write(extended(old), stored(extended(old))), extended(old))
 })

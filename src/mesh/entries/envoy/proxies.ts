@@ -2,15 +2,24 @@
  * Finds values that Envoy would reject in proxy settings, whether they come from the registration or from
  * service-defaults, proxy-defaults and mesh.
  *
- * Escape-hatch overrides (`envoy_*_json`) are not checked: only Envoy can validate them, and they affect a single
- * proxy.
+ * Escape-hatch overrides (`envoy_*_json`) are checked only for their JSON syntax, because only Envoy can validate
+ * their content.
  */
 import { canonicalHost, parseNanoseconds } from '#base'
-import type { AccessLogs, MeshConfigEntry, NodeService, ProxyDefaults, ServiceDefaults, Upstream } from '#codec'
+import {
+  type AccessLogs,
+  type MeshConfigEntry,
+  type NodeService,
+  normalizeKey,
+  type ProxyDefaults,
+  type ServiceDefaults,
+  type Upstream,
+} from '#codec'
 import { externalDestinationSni } from '../../names.ts'
-import { withNormalizedKeys } from '../../opaque-config.ts'
+import { ESCAPE_HATCH_KEYS, withNormalizedKeys } from '../../opaque-config.ts'
 import { findIntegerRangeProblem, findNoControlCharactersProblem, findPortNumberProblem } from '../field-checks.ts'
 import { findEnvoyFormatStringProblem } from '../format-string.ts'
+import { findEntrySpellingProblems, findProxySpellingProblems } from '../spellings.ts'
 import {
   EntryValidationContext,
   findCipherSuitesProblem,
@@ -59,11 +68,7 @@ const HEALTH_BOUNDS: Bounds = {
 /** Lists the members of a typed or opaque configuration as [lower-case key without underscores, field name, value]. */
 function members(name: string, config: unknown): (readonly [string, string, unknown])[] {
   if (typeof config !== 'object' || config === null) return []
-  return Object.entries(config).map(([key, value]) => [
-    key.replaceAll('_', '').toLowerCase(),
-    name === '' ? key : `${name}.${key}`,
-    value,
-  ])
+  return Object.entries(config).map(([key, value]) => [normalizeKey(key), name === '' ? key : `${name}.${key}`, value])
 }
 
 function* numberProblems(name: string, config: unknown, bounds: Bounds): ValidationProblems {
@@ -80,6 +85,27 @@ function* numberProblems(name: string, config: unknown, bounds: Bounds): Validat
   }
 }
 
+const ESCAPE_HATCHES = new Map([...ESCAPE_HATCH_KEYS].map(([key, form]) => [normalizeKey(key), form]))
+
+function hasJsonObjects(text: string, isList: boolean): boolean {
+  try {
+    const values: readonly unknown[] = isList ? JSON.parse(`[${text}]`).flat() : [JSON.parse(text)]
+    return values.every((value) => typeof value === 'object' && value !== null && !Array.isArray(value))
+  } catch {
+    return false
+  }
+}
+
+function* escapeHatchProblems(name: string, config: unknown): ValidationProblems {
+  for (const [key, at, value] of members(name, config)) {
+    const form = ESCAPE_HATCHES.get(key)
+    if (form === undefined || value === '' || value === null) continue
+    // The parser's message would quote the text, which may contain a private key.
+    if (typeof value !== 'string' || !hasJsonObjects(value, form === 'bootstrap'))
+      yield `${at} must be a string that contains a valid JSON object`
+  }
+}
+
 /** Checks the limits on connections and requests to an upstream. */
 export const findUpstreamLimitsProblems = (name: string, limits: unknown): ValidationProblems =>
   numberProblems(name, limits, LIMIT_BOUNDS)
@@ -87,6 +113,7 @@ export const findUpstreamLimitsProblems = (name: string, limits: unknown): Valid
 /** Checks an upstream's timeout, limits and passive health check, in CamelCase or snake_case. */
 function* upstreamConfigProblems(name: string, config: unknown): ValidationProblems {
   yield* numberProblems(name, config, UPSTREAM_BOUNDS)
+  yield* escapeHatchProblems(name, config)
   for (const [key, at, value] of members(name, config)) {
     if (key === 'limits') yield* findUpstreamLimitsProblems(at, value)
     if (key === 'passivehealthcheck') yield* findPassiveHealthCheckProblems(at, value)
@@ -107,6 +134,7 @@ export function* findPassiveHealthCheckProblems(name: string, check: unknown): V
 
 function* proxyConfigProblems(name: string, config: Readonly<Record<string, unknown>> | null): ValidationProblems {
   yield* numberProblems(name, config, PROXY_BOUNDS)
+  yield* escapeHatchProblems(name, config)
   const address = config?.['bind_address']
   if (typeof address === 'string' && address !== '')
     yield* yieldFirstFieldProblem(`${name}.bind_address`, findIpOrHostNameProblem(address))
@@ -157,6 +185,7 @@ function jsonStrings(text: string): string[] {
 
 export function* findProxyDefaultsProblems(entry: ProxyDefaults): ValidationProblems {
   yield* proxyConfigProblems('Config', entry.Config)
+  yield* findEntrySpellingProblems(entry)
   yield* listenerProblems('', entry)
   yield* accessLogProblems('AccessLogs', entry.AccessLogs)
 }
@@ -166,6 +195,7 @@ export function* findServiceDefaultsProblems(
   check: EntryValidationContext,
 ): ValidationProblems {
   yield* numberProblems('', entry, PROXY_BOUNDS)
+  yield* findEntrySpellingProblems(entry)
   yield* listenerProblems('', entry)
   yield* yieldFirstFieldProblem('ExternalSNI', findSniProblem(entry.ExternalSNI))
   yield* upstreamConfigProblems('UpstreamConfig.Defaults', entry.UpstreamConfig?.Defaults)
@@ -211,6 +241,7 @@ export function* findRegistrationForEnvoyProblems(service: ProxyRegistration, da
   const proxy = service.Proxy
   const check = new EntryValidationContext(datacenter)
   yield* proxyConfigProblems('Proxy.Config', proxy.Config)
+  yield* findProxySpellingProblems(proxy)
   yield* accessLogProblems('Proxy.AccessLogs', proxy.AccessLogs)
   if (service.Kind !== 'connect-proxy') return
   yield* check.service('Proxy.DestinationServiceName', proxy.DestinationServiceName)
