@@ -97,7 +97,10 @@ export const ROUTE_SECTIONS: Readonly<Record<string, Readonly<Record<string, Rou
   },
   Intentions: {
     'GET /v1/connect/intentions': ['Lists intentions.', 'intention:read', 'index'],
-    'GET /v1/connect/intentions/exact': ['Reads the intention from `?source=` to `?destination=`.', 'intention:read'],
+    'GET /v1/connect/intentions/exact': [
+      'Reads the intention from `?source=` to `?destination=`. A source in a cluster peer is `peer:<peer>/<service>`.',
+      'intention:read',
+    ],
     'PUT /v1/connect/intentions/exact': [
       'Creates or replaces the intention from `?source=` to `?destination=`.',
       'intention:write',

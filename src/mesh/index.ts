@@ -80,6 +80,7 @@ export {
   createLegacyIntention,
   removeIntention,
   removeLegacyIntention,
+  sourceOfIntention,
   updateLegacyIntention,
   upsertIntention,
 } from './intentions/edit.ts'

@@ -24,6 +24,7 @@ export interface IntentionDraft {
 export function toIntentionDraft(intention: Partial<Intention>): IntentionDraft {
   const {
     SourceName = '',
+    SourcePeer,
     SourceDatacenter = '',
     DestinationName = '',
     Action,
@@ -32,7 +33,7 @@ export function toIntentionDraft(intention: Partial<Intention>): IntentionDraft 
   } = intention
   const permissions = Permissions ?? []
   return {
-    source: SourceName,
+    source: sourceParameter(SourceName, SourcePeer),
     sourceDatacenter: SourceDatacenter,
     destination: DestinationName,
     action: permissions.length > 0 ? 'requests' : Action === 'deny' ? 'deny' : 'allow',
@@ -40,6 +41,9 @@ export function toIntentionDraft(intention: Partial<Intention>): IntentionDraft 
     description: Description,
   }
 }
+
+/** Without its peer, a source would select the intention of the local service with the same name. */
+const sourceParameter = (name: string, peer: string | undefined): string => (peer ? `peer:${peer}/${name}` : name)
 
 type Callers = Pick<IntentionDraft, 'source' | 'sourceDatacenter' | 'destination'>
 
@@ -63,8 +67,14 @@ export function intentionApiPathFromSegments(
 
 /** The UI URL of one intention. */
 export function intentionPageUrl(datacenter: string, intention: Intention): string {
-  const { SourceName, SourceDatacenter, DestinationName } = intention
-  return pageUrl(datacenter, 'intentions', SourceName, DestinationName, ...(SourceDatacenter ? [SourceDatacenter] : []))
+  const { SourceName, SourcePeer, SourceDatacenter, DestinationName } = intention
+  return pageUrl(
+    datacenter,
+    'intentions',
+    sourceParameter(SourceName, SourcePeer),
+    DestinationName,
+    ...(SourceDatacenter ? [SourceDatacenter] : []),
+  )
 }
 
 /**

@@ -46,10 +46,13 @@ function serviceIn(query: URLSearchParams, name: string): string {
   return required(query, name).replace(/^(?:default\/){1,2}(?=.)/, '')
 }
 
-/** Reads the source, the destination and the optional `source-datacenter`. */
+/** Reads the source, which may be `peer:<peer>/<service>`, the destination and the optional `source-datacenter`. */
 function pairOf({ query }: { readonly query: URLSearchParams }) {
+  const source = serviceIn(query, 'source')
+  const [, SourcePeer = '', SourceName = source] = /^peer:([^/]+)\/(?:default\/)?(.+)$/.exec(source) ?? []
   return {
-    SourceName: serviceIn(query, 'source'),
+    SourcePeer,
+    SourceName,
     SourceDatacenter: (query.get('source-datacenter') ?? '').toLowerCase(),
     DestinationName: serviceIn(query, 'destination'),
   }
@@ -68,12 +71,14 @@ function apply(context: RouteContext, request: ApiRequest, Op: string, given: In
  * Writes an intention. With `?cas=`, the write succeeds only if the intention's index in the primary equals that value.
  */
 async function write(context: RouteContext, request: ApiRequest, Op: string, given: Intention): Promise<string> {
-  const { ID: IntentionID, SourceName, SourceDatacenter, DestinationName } = given
+  const { ID: IntentionID, SourceName, SourcePeer, SourceDatacenter, DestinationName } = given
   const { CAS, object } = await withCasParameter(request, given, {
     what: `intention "${SourceName}" to "${DestinationName}"`,
     stored: async () => {
       const which =
-        IntentionID === '' ? { Exact: exactOf({ SourceName, SourceDatacenter, DestinationName }) } : { IntentionID }
+        IntentionID === ''
+          ? { Exact: exactOf({ SourceName, SourcePeer, SourceDatacenter, DestinationName }) }
+          : { IntentionID }
       const where = { Datacenter: context.endpoints.primaryDatacenter, RequireConsistent: true }
       const args = IntentionQueryRequest.of({ ...where, ...which })
       return (await context.endpoints.call(intentions.get, args, request)).Intentions?.[0] ?? null
@@ -117,7 +122,7 @@ function getExact(context: RouteContext): RouteHandler {
 }
 
 function exactOf(pair: ReturnType<typeof pairOf>) {
-  const empty = { SourceNS: '', DestinationNS: '', SourcePeer: '', SourcePartition: '', DestinationPartition: '' }
+  const empty = { SourceNS: '', DestinationNS: '', SourcePartition: '', DestinationPartition: '' }
   return { ...empty, SourceSamenessGroup: '', ...pair }
 }
 
@@ -132,7 +137,11 @@ function putExact(context: RouteContext): RouteHandler {
         text: 'SourceDatacenter in the body and the ?source-datacenter parameter must be the same',
       })
     }
-    await write(context, request, 'upsert', { ...given, ...pair })
+    const SourcePeer = pair.SourcePeer || given.SourcePeer
+    if (given.SourcePeer !== '' && given.SourcePeer !== SourcePeer) {
+      throw apiError('BAD_PARAMETER', { text: 'SourcePeer in the body and the peer in ?source must be the same' })
+    }
+    await write(context, request, 'upsert', { ...given, ...pair, SourcePeer })
     return jsonResponse(true, request.pretty)
   })
 }
@@ -191,7 +200,9 @@ function checkHandler(context: RouteContext): RouteHandler {
   return uncachedHandler(async (request) => {
     const { datacenter, query, pretty } = request
     const spaces = { SourceNS: '', DestinationNS: '', SourcePartition: '', DestinationPartition: '' }
-    const Check = { ...spaces, ...pairOf(request), SourceType: query.get('source-type') || 'consul' }
+    const { SourcePeer, ...pair } = pairOf(request)
+    if (SourcePeer !== '') throw apiError('BAD_PARAMETER', { text: 'Cannot check calls from a cluster peer' })
+    const Check = { ...spaces, ...pair, SourceType: query.get('source-type') || 'consul' }
     const args = IntentionQueryRequest.of({ Datacenter: datacenter, Check })
     const { Allowed } = await context.endpoints.call(intentions.check, args, request)
     return jsonResponse({ Allowed }, pretty)

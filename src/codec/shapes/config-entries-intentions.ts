@@ -217,16 +217,25 @@ const intentionRequest = struct('IntentionRequest', {
  *
  * A server that does not support source datacenters would ignore the source datacenter and modify the intention that
  * applies to all datacenters. To make such a server reject a datacenter-specific change, the change is sent with an
- * invalid `Op`, and the real operation goes in `OpWithDatacenter`.
+ * invalid `Op`, and the real operation goes in `OpWithDatacenter`. The same applies to a source in a cluster peer.
  */
-export const IntentionRequest = withFieldDowngrades(intentionRequest, {
-  field: 'Op',
-  fullField: 'OpWithDatacenter',
-  downgrade(value) {
-    const { Op, Intention: about } = value
-    return about && about.SourceDatacenter !== '' ? { ...value, Op: `${Op} of a caller's datacenter` } : undefined
+export const IntentionRequest = withFieldDowngrades(
+  intentionRequest,
+  {
+    field: 'Op',
+    fullField: 'OpWithPeer',
+    downgrade: (value) =>
+      value.Intention?.SourcePeer ? { ...value, Op: `${value.Op} of a peer's service` } : undefined,
   },
-})
+  {
+    field: 'Op',
+    fullField: 'OpWithDatacenter',
+    downgrade(value) {
+      const { Op, Intention: about } = value
+      return about && about.SourceDatacenter !== '' ? { ...value, Op: `${Op} of a caller's datacenter` } : undefined
+    },
+  },
+)
 export type IntentionRequest = ReturnType<typeof IntentionRequest.of>
 
 /** Lists all intentions of a datacenter. */

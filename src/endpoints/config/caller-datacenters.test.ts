@@ -137,3 +137,32 @@ test('a new namespace wildcard is rejected while a server cannot enforce it, and
   await assert.rejects(write(dc2, source('prod_*', '', 'allow')), /namespace wildcard: "s1" in "dc1"/)
   assert.deepEqual(sources(), [['prod_*', '', 'deny']])
 })
+
+test('the intentions of a peer and of a local service with the same name are edited separately', async () => {
+  await write(dc1, { ...source('web', '', 'deny'), Peer: 'partner' })
+  await change(dc2, 'upsert', {})
+  await change(dc2, 'upsert', { SourcePeer: 'partner', Action: 'deny', Description: 'changed' })
+  assert.deepEqual(sources(), [
+    ['web', '', 'deny'],
+    ['web', '', 'allow'],
+  ])
+  const Exact = Intention.of({ SourceName: 'web', SourcePeer: 'partner', DestinationName: 'api' })
+  const found = await dc1.endpoints.call(intention.get, IntentionQueryRequest.of({ Exact }))
+  assert.equal(found.Intentions?.[0]?.Description, 'changed')
+  await change(dc2, 'delete', { SourcePeer: 'partner' })
+  await change(dc2, 'delete', { SourceSamenessGroup: 'group' })
+  assert.deepEqual(sources(), [['web', '', 'allow']])
+})
+
+test('an intention is rejected if one of its conditions would not be stored', async () => {
+  for (const Op of ['upsert', 'create']) {
+    await assert.rejects(change(dc1, Op, { SourceSamenessGroup: 'group' }), /SamenessGroup requires/)
+    await assert.rejects(change(dc1, Op, { SourcePartition: 'other' }), /SourcePartition must be/)
+    await assert.rejects(change(dc1, Op, { DestinationNS: 'shop' }), /DestinationNS must be/)
+    await assert.rejects(
+      change(dc1, Op, { JWT: { Providers: [{ Name: 'login', VerifyClaims: null }] } }),
+      /JWT applies/,
+    )
+  }
+  assert.equal(sources(), undefined)
+})

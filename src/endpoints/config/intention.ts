@@ -4,6 +4,8 @@
  *
  * Source: docs/protocol/rpc.md §10.
  */
+
+import { isDeepStrictEqual } from 'node:util'
 import { aclError } from '#acl'
 import { uuid } from '#base'
 import {
@@ -25,13 +27,13 @@ import {
   checkIntention,
   createLegacyIntention,
   findExactIntention,
-  type IntentionSource,
   intentionById,
   listIntentions,
   matchIntentions,
   meshError,
   removeIntention,
   removeLegacyIntention,
+  sourceOfIntention,
   updateLegacyIntention,
   upsertIntention,
   validateConfigEntryDelete,
@@ -87,6 +89,7 @@ export const apply = defineWriteOperation({
   },
   async run({ state, datacenter, clock, random, permissions, ports }, args) {
     const given = intentionOf(args)
+    requireDefaultTenancy(given)
     const issue = { id: given.ID === '' ? uuid(random) : given.ID, now: new Date(clock.wallMs()).toISOString() }
     const { value } = await state.write((tx) => {
       const entries = configEntrySourceForWrites(tx)
@@ -96,6 +99,9 @@ export const apply = defineWriteOperation({
       const change = changeOf(entries, args.Op, given, issue)
       if (change === undefined) return ''
       const before = entries.get('service-intentions', change.destination)
+      if (args.Op !== 'delete' && given.JWT?.Providers?.length && !isDeepStrictEqual(given.JWT, before?.JWT)) {
+        throw invalid('JWT applies to all sources, so it can be changed only in the service-intentions config entry')
+      }
       const stored = commit(tx, entries, change, datacenter)
       if (stored) {
         requireEnforceableIntentions(ports, tx, before, stored)
@@ -107,14 +113,28 @@ export const apply = defineWriteOperation({
   },
 })
 
-const sourceOf = (given: Pick<Intention, 'SourceName' | 'SourceDatacenter'>): IntentionSource => ({
-  name: given.SourceName,
-  datacenter: given.SourceDatacenter,
-})
+const TENANCY_FIELDS = [
+  'SourceNS',
+  'DestinationNS',
+  'SourcePartition',
+  'DestinationPartition',
+  'Namespace',
+  'Partition',
+] as const
+
+/** Rejects Consul Enterprise's namespaces and partitions. Ignoring them would select another service of the same name. */
+function requireDefaultTenancy(given: Partial<Record<(typeof TENANCY_FIELDS)[number], string>> | null): void {
+  const field = TENANCY_FIELDS.find((each) => !['', 'default', '*'].includes(given?.[each] ?? ''))
+  if (field === undefined) return
+  throw invalid(
+    `${field} must be "default": Hanse has no partitions, and a namespace is part of the service name, as in "shop_api"`,
+  )
+}
 
 function checkIntentionIndex(entries: ConfigEntrySource, given: Intention): void {
   const { ID, SourceName, DestinationName, ModifyIndex } = given
-  const stored = ID === '' ? findExactIntention(entries, sourceOf(given), DestinationName) : intentionById(entries, ID)
+  const stored =
+    ID === '' ? findExactIntention(entries, sourceOfIntention(given), DestinationName) : intentionById(entries, ID)
   checkCasIndex(`intention "${SourceName}" to "${DestinationName}"`, stored, ModifyIndex)
 }
 
@@ -150,7 +170,7 @@ function changeOf(
         if (left === undefined) throw meshError('INTENTION_NOT_FOUND', {})
         return { ...left, id: given.ID }
       }
-      const entry = removeIntention(entries, sourceOf(given), destination)
+      const entry = removeIntention(entries, sourceOfIntention(given), destination)
       return entry === undefined ? undefined : { destination, entry, id: '' }
     }
     default:
@@ -191,6 +211,7 @@ export const get = defineReadOperation({
   scope: 'datacenter',
   check({ IntentionID, Exact }) {
     if (IntentionID === '' && Exact === null) throw invalid('must specify IntentionID or Exact')
+    requireDefaultTenancy(Exact)
     if (IntentionID !== '' && IntentionID.length !== UUID_CHARACTERS) {
       throw endpointError('INTENTION_ID_INVALID', {})
     }
@@ -206,7 +227,7 @@ export const get = defineReadOperation({
     // As in the ACL check, the ID takes precedence over the names.
     const found =
       IntentionID === '' && Exact
-        ? findExactIntention(entries, sourceOf(Exact), Exact.DestinationName)
+        ? findExactIntention(entries, sourceOfIntention(Exact), Exact.DestinationName)
         : intentionById(entries, IntentionID)
     if (found === undefined) throw meshError('INTENTION_NOT_FOUND', {})
     return IndexedIntentions.of({ Intentions: [found] })
@@ -257,6 +278,7 @@ export const match = defineReadOperation({
   scope: 'datacenter',
   check({ Match }) {
     if (Match === null) throw invalid('must specify Match')
+    for (const each of Match.Entries ?? []) requireDefaultTenancy(each)
     if (Match.Type !== 'source' && Match.Type !== 'destination') {
       throw invalid("'by' parameter must be one of 'source' or 'destination'")
     }
@@ -290,6 +312,7 @@ export const check = defineCallOperation({
   },
   async run({ state, permissions, acl, datacenter: here }, { Check }) {
     if (Check === null) throw invalid('must specify Check')
+    requireDefaultTenancy(Check)
     const { SourceType, SourceName: source, DestinationName: destination } = Check
     if (SourceType !== '' && SourceType !== 'consul') {
       throw invalid(`unsupported SourceType: ${JSON.stringify(SourceType)}`)

@@ -18,6 +18,16 @@ export interface IntentionEdit {
   readonly intention: Intention
 }
 
+/** Returns all that identifies the source of an intention. */
+export const sourceOfIntention = (
+  given: Pick<Intention, 'SourceName' | 'SourceDatacenter' | 'SourcePeer' | 'SourceSamenessGroup'>,
+): IntentionSource => ({
+  name: given.SourceName,
+  datacenter: given.SourceDatacenter,
+  peer: given.SourcePeer,
+  samenessGroup: given.SourceSamenessGroup,
+})
+
 /**
  * Creates or replaces the intention for a source and destination.
  *
@@ -29,11 +39,11 @@ export function upsertIntention(
 ): ServiceIntentions {
   if (intention.Meta !== null && Object.keys(intention.Meta).length > 0) fail('Meta must not be specified')
   const value = SourceIntention.of({ ...sourceFields(intention), Name: source })
-  const callers = { name: source, datacenter: intention.SourceDatacenter }
+  const callers = { ...sourceOfIntention(intention), name: source }
   // Match names case-insensitively. Otherwise a new deny intention would be added next to an allow intention whose
   // source differs only in case, and would have no effect.
   return withSource(entries.get('service-intentions', destination), destination, value, (each) =>
-    isSameIntentionSource({ ...each, Peer: '' }, callers),
+    isSameIntentionSource(each, callers),
   )
 }
 
@@ -47,6 +57,7 @@ function sourceFields(intention: Intention): Partial<SourceIntention> {
     Type: intention.SourceType,
     Description: intention.Description,
     Peer: intention.SourcePeer,
+    SamenessGroup: intention.SourceSamenessGroup,
   }
 }
 

@@ -103,14 +103,22 @@ function isOfSource({ SourceName, SourcePeer }: Intention, source: string): bool
 export interface IntentionSource {
   readonly name: string
   readonly datacenter: string
+  /** The cluster peer or sameness group of a service outside this federation. */
+  readonly peer?: string
+  readonly samenessGroup?: string
 }
 
-/** Whether an intention source refers to exactly this service and datacenter. Names are case-insensitive. */
+/** Whether an intention source refers to exactly this service, datacenter and peer. Names are case-insensitive. */
 export function isSameIntentionSource(
-  { Name, Datacenter, Peer }: SourceIntention,
-  { name, datacenter }: IntentionSource,
+  { Name, Datacenter, Peer, SamenessGroup }: SourceIntention,
+  { name, datacenter, peer = '', samenessGroup = '' }: IntentionSource,
 ): boolean {
-  return foldCase(Name) === foldCase(name) && Datacenter === datacenter.toLowerCase() && Peer === ''
+  return (
+    foldCase(Name) === foldCase(name) &&
+    Datacenter === datacenter.toLowerCase() &&
+    Peer === peer &&
+    SamenessGroup === samenessGroup
+  )
 }
 
 /** Returns the intention with exactly this source and destination. */
