@@ -106,7 +106,9 @@ export * from './kubernetes-services.ts'
 export {
   CLUSTER_SET_DOMAIN,
   clusterSetVirtualIpKey,
+  confirmedCreationTime,
   datacenterToClusterId,
+  encodeExportAsPublished,
   findServiceExportProblem,
   isServiceExportId,
   isValidEndpointAddress,

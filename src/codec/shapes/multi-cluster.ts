@@ -1,7 +1,7 @@
 /**
  * Schemas of Multi-Cluster Services: the Services that each datacenter exports, and the imports that result.
  */
-import { bool, int, list, map, pointer, string, struct, wireOmitEmpty } from '../schema/schema.ts'
+import { bool, int, list, map, pointer, string, struct, wireOmitEmpty, wireOnly } from '../schema/schema.ts'
 import { queryMeta, queryOptions } from './common.ts'
 import { KubernetesServicePort } from './kubernetes-service.ts'
 
@@ -49,6 +49,11 @@ export const ServiceExport = struct('ServiceExport', {
   Name: string,
   /** The ServiceExport's creation time, in seconds since 1970. */
   CreatedAt: int,
+  /**
+   * Set by the primary if it cannot confirm `CreatedAt`: the earliest creation time that counts in conflicts. `CreatedAt`
+   * stays as it is, because the exporting datacenter publishes its exports again until they come back unchanged.
+   */
+  NotBefore: wireOnly(wireOmitEmpty(int)),
   Ports: list(ExportedPort),
   IPFamilies: list(string),
   ...serviceProperties,

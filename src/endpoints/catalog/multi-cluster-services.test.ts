@@ -10,13 +10,14 @@ import {
   FederatedKubernetesService,
   FederationMember,
   FederationState,
+  FederationStateRequest,
   KubernetesServicePort,
   ServiceExport,
   ServiceExportsRequest,
 } from '#codec'
 import { serviceExportId } from '#mesh'
 import { eventually } from '../../../test/support/eventually.ts'
-import { catalog, startVirtualIpReconciler } from '../index.ts'
+import { catalog, federationState, startVirtualIpReconciler } from '../index.ts'
 import { federation } from '../testing/fixture.ts'
 import { VIRTUAL_IP_RETENTION_MS } from './kubernetes-virtual-ips.ts'
 import {
@@ -52,7 +53,7 @@ async function datacenter(t: TestContext) {
   const list = () => endpoints.call(catalog.listMultiClusterServices, DCSpecificRequest.of())
   await apply({ Settings: { Enabled: true } })
   return {
-    ...{ state, clock, apply, list },
+    ...{ state, endpoints, clock, apply, list },
     publish: (Datacenter: string, ServiceExports: readonly ServiceExport[], more: Partial<FederationState> = {}) =>
       state.write((tx) => tx.putFederationState(FederationState.of({ Datacenter, ServiceExports, ...more }))),
     trust: (Primary: string, ...Members: FederationMember[]) =>
@@ -208,4 +209,24 @@ test('the exports of an absent member count until it returns or its membership e
     clock.advance(1_000)
     assert.deepEqual(state.read((tx) => tx.absentExports()).value, [])
   })
+})
+
+test('an invited datacenter cannot win a conflict by backdating its export', async (t) => {
+  const { state, endpoints, apply, trust, publish, sources } = await datacenter(t)
+  const claim = (Datacenter: string, CreatedAt: number) => {
+    const State = FederationState.of({ Datacenter, ServiceExports: [exported('shop/api', { CreatedAt })] })
+    return endpoints.call(federationState.apply, FederationStateRequest.of({ Op: 'upsert', State }))
+  }
+  await trust('dc1', member('dc1'), invited('dc2', 'shop_'), invited('dc3', 'shop_'))
+  await apply({ Put: [exported('shop/api')] })
+  await publish('dc3', [exported('shop/api', { CreatedAt: 50 })])
+  await state.write((tx) => deleteFederationStateRetainingExports(tx, 'dc3'))
+  for (const forged of [1, 0]) {
+    await claim('dc2', forged)
+    await claim('dc3', 50)
+    assert.deepEqual(await sources(), ['shop/api dc3,dc1,dc2'])
+  }
+  await apply({ Put: [exported('shop/api', { CreatedAt: 1 })] })
+  await publish('dc1', [exported('shop/api', { CreatedAt: 1, NotBefore: 60 })])
+  assert.deepEqual(await sources(), ['shop/api dc3,dc1,dc2'], 'the exporting datacenter uses the confirmed age too')
 })

@@ -10,14 +10,16 @@ import {
   type ClusterSetExporter,
   ClusterSetService,
   type ExportedPort,
-  encode,
+  type FederationState,
   type FederationTrust,
-  ServiceExport,
+  type ServiceExport,
   type ServiceImport,
 } from '#codec'
 import {
   clusterSetVirtualIpKey,
+  confirmedCreationTime,
   type ExportWithDatacenter,
+  encodeExportAsPublished,
   findServiceExportProblem,
   isServiceExportId,
   mergeExportsIntoServiceImport,
@@ -47,7 +49,7 @@ export function indexValidServiceExports(published: readonly ServiceExport[] | n
   if (known !== undefined) return known
   let bytes = 0
   const valid = published.slice(0, SERVICE_EXPORT_LIMITS.exports).filter((each) => {
-    bytes += encode(ServiceExport, each).length
+    bytes += encodeExportAsPublished(each).length
     return bytes <= SERVICE_EXPORT_LIMITS.sharedBytes && !findServiceExportProblem(each)
   })
   const byId = new Map(valid.map((record) => [serviceExportId(record), record]))
@@ -102,6 +104,45 @@ export function deleteFederationStateRetainingExports(tx: WriteTx, datacenter: s
   return tx.deleteFederationState(datacenter)
 }
 
+/** How long an export may take to reach the primary, including the difference between the clocks. */
+const PUBLICATION_SECONDS = 60
+
+/** Returns a datacenter's exports as the primary has stored them. */
+function storedExports(tx: ReadTx, datacenter: string): ExportsById {
+  const state = tx.federationStates.get(datacenter)
+  if (state !== undefined) return indexValidServiceExports(state.ServiceExports)
+  const retained = tx
+    .absentExports()
+    .find((each) => each.Datacenter === datacenter && !areRetainedExportsObsolete(tx, each))
+  return indexValidServiceExports(retained?.Exports ?? null)
+}
+
+/**
+ * Returns the exports to store in the primary. The oldest export wins a conflict, so a datacenter that joined by
+ * invitation may neither date an export to before its arrival nor make it older afterwards.
+ */
+export function confirmExportAges(
+  tx: ReadTx,
+  { Datacenter, ServiceExports }: FederationState,
+  wallMs: number,
+): FederationState['ServiceExports'] {
+  const trust = tx.federationTrust()
+  const isInvited = findActiveFederationMember(trust, Datacenter)?.JoinedBy === 'invitation'
+  if (ServiceExports === null || !isInvited) return ServiceExports
+  const known = storedExports(tx, Datacenter)
+  return ServiceExports.map((record) => {
+    const before = known.get(serviceExportId(record))
+    const earliest = before ? confirmedCreationTime(before) : Math.floor(wallMs / 1000) - PUBLICATION_SECONDS
+    return { ...record, NotBefore: record.CreatedAt < earliest ? earliest : 0 }
+  })
+}
+
+/** Gives a local export the age that the other datacenters see, so that all of them resolve a conflict alike. */
+function withConfirmedAge(record: ServiceExport, stored: ExportsById): ServiceExport {
+  const NotBefore = stored.get(serviceExportId(record))?.NotBefore
+  return NotBefore ? { ...record, NotBefore } : record
+}
+
 function remoteExports(tx: ReadTx, here: string): readonly (readonly [string, ExportsById])[] {
   // If this datacenter has left the federation, ignore the replicated federation states, because they are no longer
   // updated.
@@ -129,11 +170,12 @@ function allExports(tx: ReadTx, here: string): ExportGroups {
   const remote = remoteExports(tx, here).filter(([, byId]) => byId.size > 0)
   const key = own[0] ?? remote[0]?.[1]
   if (key === undefined) return []
-  const inputs = [here, trust, ...own, ...remote.flat()]
+  const stored = storedExports(tx, here)
+  const inputs = [here, trust, stored, ...own, ...remote.flat()]
   const last = grouped.get(key)
   if (last?.inputs.length === inputs.length && last.inputs.every((each, at) => each === inputs[at])) return last.groups
   const all = [
-    ...own.map((record) => ({ datacenter: here, record })),
+    ...own.map((record) => ({ datacenter: here, record: withConfirmedAge(record, stored) })),
     ...remote.flatMap(([datacenter, byId]) =>
       [...byId.values()]
         .filter(createExportPermissionCheck(trust, datacenter))
@@ -162,8 +204,9 @@ function exportsOf(tx: ReadTx, here: string, service: string): readonly ExportWi
     const isAccepted = record !== undefined && createExportPermissionCheck(tx.federationTrust(), datacenter)(record)
     return [datacenter, isAccepted ? record : undefined] as const
   })
-  return [[here, tx.serviceExports.get(id)] as const, ...found].flatMap(([datacenter, record]) =>
-    record === undefined ? [] : [{ datacenter, record }],
+  const own = tx.serviceExports.get(id)
+  return [[here, own && withConfirmedAge(own, storedExports(tx, here))] as const, ...found].flatMap(
+    ([datacenter, record]) => (record === undefined ? [] : [{ datacenter, record }]),
   )
 }
 

@@ -19,7 +19,7 @@ import {
   ZERO_TIME,
 } from '#codec'
 import { canReadCheckServiceNode } from '../acl-filters.ts'
-import { deleteFederationStateRetainingExports } from '../catalog/service-imports.ts'
+import { confirmExportAges, deleteFederationStateRetainingExports } from '../catalog/service-imports.ts'
 import { endpointError } from '../errors.ts'
 import { ANY_DATACENTER, defineReadOperation, defineWriteOperation, type ReadContext } from '../operation.ts'
 import { type AclPermissions, filterVisibleItems } from '../permissions.ts'
@@ -48,7 +48,8 @@ export const apply = defineWriteOperation({
     await context.state.write((tx) => {
       rejectDepartedDatacenter(tx.federationTrust(), State.Datacenter, alive)
       rejectDuplicateDatacenter(tx.federationStates.get(State.Datacenter)?.Servers ?? [], State, alive)
-      tx.putFederationState({ ...State, UpdatedAt, PrimaryModifyIndex: 0 })
+      const ServiceExports = confirmExportAges(tx, State, context.clock.wallMs())
+      tx.putFederationState({ ...State, ServiceExports, UpdatedAt, PrimaryModifyIndex: 0 })
     })
     return true
   },

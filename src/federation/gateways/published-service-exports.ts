@@ -7,7 +7,7 @@
 
 import type { Logger, Metrics } from '#base'
 import { encode, ServiceExport } from '#codec'
-import { SERVICE_EXPORT_LIMITS, serviceExportId } from '#mesh'
+import { encodeExportAsPublished, SERVICE_EXPORT_LIMITS, serviceExportId } from '#mesh'
 import type { ReadTx, State, StateReadResult } from '#state'
 
 /** The size that a federation state can have and still fit into one store transaction. */
@@ -38,8 +38,7 @@ const comparableForms = new WeakMap<object, string>()
  */
 export function serializeExportsForComparison(records: readonly ServiceExport[]): string {
   const text =
-    comparableForms.get(records) ??
-    records.map((record) => Buffer.from(encode(ServiceExport, record)).toString('latin1')).join('')
+    comparableForms.get(records) ?? records.map((record) => encodeExportAsPublished(record).toString('latin1')).join('')
   comparableForms.set(records, text)
   return text
 }

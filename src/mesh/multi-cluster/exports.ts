@@ -47,6 +47,13 @@ const IP_FAMILIES: readonly string[] = ['IPv4', 'IPv6']
 export const serviceExportId = ({ Namespace, Name }: Pick<ServiceExport, 'Namespace' | 'Name'>): string =>
   `${Namespace}/${Name}`
 
+/** Returns the creation time that decides conflicts, in seconds since 1970. */
+export const confirmedCreationTime = ({ CreatedAt, NotBefore }: ServiceExport): number => Math.max(CreatedAt, NotBefore)
+
+/** Encodes an export without the field that the primary adds, for size limits and comparisons. */
+export const encodeExportAsPublished = (record: ServiceExport): Buffer =>
+  encode(ServiceExport, { ...record, NotBefore: 0 })
+
 /** Whether a string is the `namespace/name` of a Service. */
 export const isServiceExportId = (id: string): boolean => id.split('/').length === 2 && id.split('/').every(isLabel)
 
@@ -163,6 +170,6 @@ export function findServiceExportProblem(record: ServiceExport): string | undefi
     countProblem('groups of endpoints', slices.length, limits.slices) ??
     countProblem('endpoints', endpoints, limits.endpoints) ??
     firstProblem(slices, sliceProblem) ??
-    countProblem('bytes', encode(ServiceExport, record).length, limits.bytes)
+    countProblem('bytes', encodeExportAsPublished(record).length, limits.bytes)
   )
 }

@@ -5,7 +5,7 @@
  * Source: KEP-1645, "Constraints and Conflict Resolution".
  */
 import { type ExportConflict, type ExportedPort, type ServiceExport, ServiceImport } from '#codec'
-import { datacenterToClusterId, SERVICE_EXPORT_LIMITS } from './exports.ts'
+import { confirmedCreationTime, datacenterToClusterId, SERVICE_EXPORT_LIMITS } from './exports.ts'
 
 /** An export and the datacenter that it comes from. */
 export interface ExportWithDatacenter {
@@ -70,11 +70,18 @@ function mergePorts(all: readonly ExportWithDatacenter[]): readonly ExportedPort
 /** Returns the import of one Service, without its virtual IP; undefined if there is no export. */
 export function mergeExportsIntoServiceImport(exports: readonly ExportWithDatacenter[]): ServiceImport | undefined {
   const all = exports.toSorted(
-    (a, b) => a.record.CreatedAt - b.record.CreatedAt || (a.datacenter < b.datacenter ? -1 : 1),
+    (a, b) =>
+      confirmedCreationTime(a.record) - confirmedCreationTime(b.record) || (a.datacenter < b.datacenter ? -1 : 1),
   )
   const [oldest] = all
   if (oldest === undefined) return undefined
-  const { CreatedAt: _created, Slices: _slices, EndpointsOmitted: _omitted, ...properties } = oldest.record
+  const {
+    CreatedAt: _created,
+    NotBefore: _notBefore,
+    Slices: _slices,
+    EndpointsOmitted: _omitted,
+    ...properties
+  } = oldest.record
   return ServiceImport.of({
     ...properties,
     Ports: mergePorts(all),
