@@ -82,6 +82,7 @@ export function describeSuggestionReason({ source, call }: SuggestedIntentionSou
     dialed: `${destination} routes calls to ${observed}, so the caller may have dialed ${destination}`,
     alternative: `${destination} shares a split or failover with ${observed}`,
   }[call.reason]
+  if (call.reason === 'dialed' && source.Action === '') return `${reason}; grants its routes, but allows no request`
   return source.Action === ''
     ? `${reason}; allows all requests that match no L7 permission, as the default policy does now`
     : reason

@@ -217,3 +217,18 @@ test('a dialed service that would lose a JWT requirement is reported', () => {
     ['api', 'front'],
   )
 })
+
+test('a caller gets the routes of a service that it may have dialed, but no access to that service', () => {
+  const router = entry('service-router', 'admin', { Routes: [{ Destination: { Service: 'assets' } }] })
+  const ofAdmin = (edges: TrafficEdge[], ...stored: ConfigEntry[]) =>
+    suggest(edges, [router, ...stored]).entries.find((each) => each.entry.Name === 'admin')?.entry
+  const suggested = ofAdmin([edge('web', 'assets')]) ?? assert.fail('no intention for the routes')
+  const Header = [false, true].map((Invert) => ({ Name: 'x-routes-only', Present: true, Invert }))
+  assert.partialDeepStrictEqual(suggested.Sources, [{ Action: '', Permissions: [{ HTTP: { Header } }] }])
+  assert.equal(ofAdmin([edge('web', 'assets')], normalizeEntry(suggested)), undefined)
+  assert.equal(
+    ofAdmin([edge('web', 'admin')], normalizeEntry(suggested))?.Sources?.[0]?.Permissions?.[1]?.HTTP?.PathPrefix,
+    '/',
+  )
+  assert.equal(ofAdmin([edge('web', 'assets'), edge('web@dc2', 'admin')])?.Sources?.[0]?.Action, 'allow')
+})

@@ -87,6 +87,19 @@ export interface IntentionSuggestion {
 
 const ALLOW_ANY_REQUEST = IntentionPermission.of({ Action: 'allow', HTTP: HttpPermission.of({ PathPrefix: '/' }) })
 
+/**
+ * A permission that no request matches. A source with it gets the destination's routes in a transparent proxy, but no
+ * access. Unlike a deny, it leaves the requests to the default policy until the operator changes that.
+ */
+const ROUTES_ONLY = IntentionPermission.fromJson(
+  {
+    Action: 'allow',
+    HTTP: { Header: [false, true].map((Invert) => ({ Name: 'x-routes-only', Present: true, Invert })) },
+  },
+  '',
+  { unknownKeys: 'refuse' },
+)
+
 const allowsAll = ({ SourceName, SourcePeer, DestinationName, Action }: Intention): boolean =>
   SourceName === '*' && SourcePeer === '' && DestinationName === '*' && Action === 'allow'
 
@@ -211,6 +224,23 @@ function sourceFor(call: ServiceCall, current: Intention | undefined, policy: Po
   })
 }
 
+/** Returns a predicate for whether the caller needs only the routes of a call's destination, and can be limited to them. */
+function createRoutesOnlyCheck(calls: readonly ServiceCall[], entries: readonly ConfigEntry[], policy: Policy) {
+  // Permissions require an L7 protocol, which a service with a router or splitter is certain to have.
+  const l7 = new Set(
+    entries.flatMap((each) =>
+      each.Kind === 'service-router' || each.Kind === 'service-splitter' ? foldCase(each.Name) : [],
+    ),
+  )
+  // The new source applies in all datacenters, so it must not replace what the same caller needs in another one.
+  const namesOf = ({ caller, destination }: ServiceCall) => foldCase(JSON.stringify([caller.name, destination]))
+  const receiving = new Set(calls.filter(({ reason }) => reason !== 'dialed').map(namesOf))
+  return (call: ServiceCall): boolean =>
+    l7.has(foldCase(call.destination)) &&
+    !receiving.has(namesOf(call)) &&
+    policy.matching(call).every((each) => allowsAll(each) || each.Action === 'deny')
+}
+
 function changedEntry(name: string, before: ServiceIntentions | undefined, all: readonly SuggestedIntentionSource[]) {
   const replaces = ({ source }: SuggestedIntentionSource, other: SourceIntention) =>
     isSameIntentionSource(other, { name: source.Name, datacenter: source.Datacenter })
@@ -265,12 +295,15 @@ export function suggestIntentions(inputs: IntentionSuggestionInputs): IntentionS
   const jwtChanges: ServiceCall[] = []
   const widened: ServiceCall[] = []
   const suggested: SuggestedIntentionSource[] = []
+  const needsOnlyRoutes = createRoutesOnlyCheck([...working, ...inferred], inputs.entries, policy)
   for (const call of [...working, ...inferred]) {
     const { intention } = policy.now(call)
     used.add(intention)
     const source = call.reason !== 'observed' && inputs.observedOnly ? undefined : sourceFor(call, intention, policy)
     if (source === undefined) continue
-    suggested.push({ source, call })
+    if (needsOnlyRoutes(call)) {
+      suggested.push({ source: { ...source, Action: '', Permissions: [ROUTES_ONLY] }, call })
+    } else suggested.push({ source, call })
     if (policy.overridesDefaultDeny(intention)) widened.push(call)
     // Report calls that gain or lose a JWT requirement. If the application dials a service but the call is routed
     // elsewhere, a new requirement on that service is harmless. Losing one would still expose the service.
