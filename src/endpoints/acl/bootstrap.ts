@@ -5,6 +5,7 @@
  * bootstrap (the reset index) to a server's data directory.
  */
 import {
+  ANONYMOUS_ACCESSOR,
   aclError,
   BOOTSTRAP_TOKEN_DESCRIPTION,
   buildAnonymousToken,
@@ -24,10 +25,26 @@ import {
   list,
   RemoteACLAuthorizationRequest,
 } from '#codec'
-import type { State } from '#state'
+import type { ReadTx, State } from '#state'
 import { defineCallOperation, defineWriteOperation } from '../operation.ts'
 import { evaluateAuthorizations } from './common.ts'
 import { LOCAL_MANAGEMENT_TOKEN_DESCRIPTION, seedManagementToken } from './configured-tokens.ts'
+
+/**
+ * Whether ACLs are in use although no bootstrap is recorded. Replication does not copy the bootstrap marker, so data
+ * that comes from a secondary may lack it. The objects that `seedAcls()` creates before a bootstrap do not count.
+ */
+function lacksBootstrapMarker(tx: ReadTx): boolean {
+  if (tx.aclBootstrapIndex() !== undefined) return false
+  const isSeeded = ({ AccessorID, Local, Description }: ACLToken) =>
+    AccessorID === ANONYMOUS_ACCESSOR || (Local && Description === LOCAL_MANAGEMENT_TOKEN_DESCRIPTION)
+  return (
+    !tx.aclTokens.all().every(isSeeded) ||
+    tx.aclPolicies.all().some(({ ID }) => !builtinPolicies.some((builtin) => builtin.ID === ID)) ||
+    tx.aclRoles.all().length > 0 ||
+    tx.aclAuthMethods.all().length > 0
+  )
+}
 
 export const bootstrapTokens = defineWriteOperation({
   name: 'ACL.BootstrapTokens',
@@ -38,6 +55,9 @@ export const bootstrapTokens = defineWriteOperation({
   async run({ state, acl, datacenter, primaryDatacenter, random, clock }, { BootstrapSecret }) {
     if (!acl.enabled) throw aclError('ACL_DISABLED', {})
     if (datacenter !== primaryDatacenter) throw aclError('BOOTSTRAP_NOT_PRIMARY', { primaryDatacenter })
+    // A request can arrive before the leader has run seedAcls(), after a start or a restore.
+    if (state.read(lacksBootstrapMarker).value)
+      await state.write((tx) => lacksBootstrapMarker(tx) && tx.putAclBootstrap())
     const last = state.read((tx) => tx.aclBootstrapIndex()).value
     const reset = last === undefined ? undefined : await acl.takeBootstrapReset()
     const createTime = formatGoTimestamp(clock.wallMs())
@@ -89,7 +109,8 @@ export const replicationStatus = defineCallOperation({
 })
 
 /**
- * Creates the built-in policies, the anonymous token and the configured management tokens.
+ * Creates the built-in policies, the anonymous token and the configured management tokens. Closes the bootstrap in
+ * every datacenter but a new primary, so that it is closed however a secondary or its data becomes the primary.
  *
  * @param options.initialManagement - secret of the initial management token; empty for none
  * @param options.localManagement - secret of the local management token; empty for none
@@ -108,7 +129,8 @@ export async function seedAcls(
     const seed = (secret: string, description: string, local: boolean) =>
       seedManagementToken(tx, { secret, description, createTime, local }, dependencies.random)
     const initial = seed(options.primary ? options.initialManagement : '', INITIAL_MANAGEMENT_DESCRIPTION, false)
-    if (initial === 'created' && tx.aclBootstrapIndex() === undefined) tx.putAclBootstrap()
+    const isClosed = !options.primary || options.initialManagement !== '' || lacksBootstrapMarker(tx)
+    if (isClosed && tx.aclBootstrapIndex() === undefined) tx.putAclBootstrap()
     const local = seed(options.localManagement ?? '', LOCAL_MANAGEMENT_TOKEN_DESCRIPTION, true)
     return [
       ...(initial === 'barred' ? ['initial_management'] : []),

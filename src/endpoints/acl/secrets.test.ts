@@ -99,3 +99,24 @@ test('acl:read does not reveal the service account JWT of a Kubernetes auth meth
     assert.deepEqual(await seen(writer), { ...Config, [key]: 'aaa.bbb.ccc' })
   }
 })
+
+test('bootstrap needs the reset index in a primary whose data comes from a secondary', async (context) => {
+  const ID = '11111111-2222-4333-8444-555555555555'
+  const sources = { clock: systemClock, random: seededRandom(2) }
+  const histories: readonly ((datacenter: Datacenter) => Promise<unknown>)[] = [
+    ({ state }) => seedAcls(state, sources, { primary: false, initialManagement: '' }),
+    ({ state }) => state.write((tx) => tx.putAclToken(ACLToken.of({ AccessorID: ID, SecretID: 'replicated' }))),
+    ({ state }) => state.write((tx) => tx.putAclPolicy(ACLPolicy.of({ ID, Name: 'replicated' }))),
+  ]
+  for (const history of histories) {
+    let written = 0
+    const dc1 = await guarded(context, '', () => written)
+    await history(dc1)
+    await assert.rejects(bootstrap(dc1), ({ message }: Error) => {
+      written = Number(/reset index: (\d+)/.exec(message)?.[1])
+      return written > 0
+    })
+    assert.ok((await dc1.endpoints.permissionsOf((await bootstrap(dc1)).SecretID)).allows.aclWrite())
+    await assert.rejects(bootstrap(dc1), { code: 'BOOTSTRAP_DONE' })
+  }
+})

@@ -9,6 +9,8 @@ import {
   withUpdatedFederationMember,
 } from '#ca'
 import { FederationMember, type FederationTrust } from '#codec'
+import { withPrimaryRoleTakenOver } from './promotion/takeover.ts'
+import { runningRotation, unfinishedRotationTargets } from './rotation/rotation-record.ts'
 
 /** Bounds the size of the trust record, which every datacenter stores as one value. */
 export const MAX_MEMBER_DATACENTERS = 512
@@ -51,8 +53,13 @@ export function withPrimaryDatacenter(
 ): FederationTrust {
   // The primary that `hanse federation promote` has chosen takes precedence over the configuration.
   if (trust.Primary !== datacenter && trust.Promotion !== null) return trust
-  const Epoch = trust.Primary === '' ? trust.Epoch : trust.Epoch + 1
-  const own = trust.Primary === datacenter ? trust : { ...trust, Primary: datacenter, Epoch }
+  let own = trust.Primary === '' ? { ...trust, Primary: datacenter } : trust
+  if (own.Primary !== datacenter) {
+    // The CA driver and ServerCaReconciler replace the CAs, because a rotation would wait for members that run Consul.
+    const targets = unfinishedRotationTargets(runningRotation(trust))
+    const takeover = { from: trust.Primary, targets, random: sources.random, wallMs: sources.wallMs() }
+    own = withPrimaryRoleTakenOver({ ...trust, Primary: datacenter, Epoch: trust.Epoch + 1 }, takeover)
+  }
   return findActiveFederationMember(own, datacenter) ? own : withNewMember(own, datacenter, 'founder', sources)
 }
 

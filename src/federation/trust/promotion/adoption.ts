@@ -4,7 +4,7 @@
  * Only the signed fields (`Primary`, `Epoch`, `Promotion`) are taken from the sender. For the rest of the trust record,
  * the new primary's replica becomes authoritative, and the other datacenters replicate it.
  */
-import { type Random, uuid } from '#base'
+import type { Random } from '#base'
 import {
   AclIdMapping,
   type FederationMember,
@@ -14,19 +14,14 @@ import {
 } from '#codec'
 import { MEMBER_CREDENTIAL_SECRET_NAME, WRITE_FENCE_KEY } from '#endpoints'
 import type { WriteTx } from '#state'
-import {
-  type RotationTarget,
-  runningRotation,
-  unfinishedRotationTargets,
-  withRotationScheduled,
-} from '../rotation/rotation-record.ts'
+import { type RotationTarget, runningRotation, unfinishedRotationTargets } from '../rotation/rotation-record.ts'
+import { withPrimaryRoleTakenOver } from './takeover.ts'
 
 /** The `trustSecrets` key of the credential that a primary will authenticate with if it is demoted to a secondary. */
 export const STANDBY_CREDENTIAL_KEY = 'standby-credential'
 
 export interface PromotionContext {
   readonly datacenter: string
-  readonly hasAcls: boolean
   readonly random: Random
   readonly wallMs: number
 }
@@ -63,17 +58,14 @@ function stepDown(tx: WriteTx, wasConcurrent: boolean): void {
 }
 
 function becomePrimary(tx: WriteTx, trust: FederationTrust, context: PromotionContext): void {
-  const { datacenter, hasAcls, random, wallMs } = context
+  const { datacenter, random, wallMs } = context
   const Members = (trust.Members ?? []).map((member): FederationMember => {
-    if (member.Status !== 'active') return member
-    if (member.Datacenter === datacenter) return { ...member, Lost: false, Absent: false }
+    if (member.Status !== 'active' || member.Datacenter === datacenter) return member
     const { StandbyCredentialHash: standby } = member
     const wasPrimary = member.Datacenter === trust.Promotion?.From
     const Lost = member.Lost || (wasPrimary && trust.Promotion?.PrimaryLost === true)
     const credential = standby === '' ? {} : { CredentialHashes: [standby], StandbyCredentialHash: '' }
-    // Set `HeldSecret` for the old primary: it had access to the keys in the federation secret, so those keys must be
-    // rotated if it is evicted.
-    return { ...member, ...credential, Lost, HeldSecret: member.HeldSecret || wasPrimary }
+    return { ...member, ...credential, Lost }
   })
   // The keys of the mesh root and the server CA are not replicated, so the new primary rotates both CAs. The server CA
   // is skipped in two cases:
@@ -84,16 +76,10 @@ function becomePrimary(tx: WriteTx, trust: FederationTrust, context: PromotionCo
   const compromised = running?.Compromised === true
   const skipsServerCa = !compromised && Members.some(({ Lost }) => Lost)
   const own: RotationTarget[] = trust.ServerCAs?.length ? ['server-ca', 'mesh-root'] : ['mesh-root']
-  // Restart the targets of an unfinished rotation, because its new keys also existed only in the old primary.
   const targets = [...own, ...unfinishedRotationTargets(running)].filter(
     (each) => !skipsServerCa || each !== 'server-ca',
   )
-  const request = { id: uuid(random), targets, wallMs, compromised, retireLast: true }
-  tx.putFederationTrust(
-    withRotationScheduled({ ...trust, Members, Rotation: null, Version: trust.Version + 1 }, request),
-  )
+  const next = { ...trust, Members, Version: trust.Version + 1 }
+  tx.putFederationTrust(withPrimaryRoleTakenOver(next, { from: trust.Promotion?.From ?? '', targets, random, wallMs }))
   tx.deleteTrustSecret(WRITE_FENCE_KEY)
-  // Mark ACLs as bootstrapped, because the bootstrap marker is not replicated. Without the marker, anyone could
-  // bootstrap a management token here.
-  if (hasAcls && tx.aclBootstrapIndex() === undefined) tx.putAclBootstrap()
 }

@@ -26,9 +26,9 @@ const RETRY_MS = 1_000
 /** How often an exchange is repeated, in case the peer has restored a snapshot or received a newer promotion. */
 const REPEAT_MS = 30_000
 
-export function createPromotionContext({ datacenter, endpoints, dependencies }: TrustCore): PromotionContext {
+export function createPromotionContext({ datacenter, dependencies }: TrustCore): PromotionContext {
   const { random, clock } = dependencies
-  return { datacenter, hasAcls: endpoints.acl.enabled, random, wallMs: clock.wallMs() }
+  return { datacenter, random, wallMs: clock.wallMs() }
 }
 
 export class PromotionPropagator {
