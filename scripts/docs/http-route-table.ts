@@ -122,7 +122,11 @@ export const ROUTE_SECTIONS: Readonly<Record<string, Readonly<Record<string, Rou
     'POST /v1/agent/connect/authorize': ['Authorizes a connection to a mesh-native service.', 'service:write'],
   },
   'Mesh CA': {
-    'GET /v1/connect/ca/roots': ['Lists the trusted root certificates.', 'none', 'index'],
+    'GET /v1/connect/ca/roots': [
+      'Lists the trusted root certificates. `?pem=true` returns them as PEM, with their intermediates.',
+      'none',
+      'index',
+    ],
     'GET /v1/agent/connect/ca/roots': ['The same as `/v1/connect/ca/roots`.', 'none', 'index'],
     'GET /v1/agent/connect/ca/leaf/:service': [
       "Returns a service's leaf certificate and private key.",

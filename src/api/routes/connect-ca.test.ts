@@ -4,8 +4,9 @@
 import assert from 'node:assert/strict'
 import { after, before, test } from 'node:test'
 import { systemClock, systemRandom } from '#base'
-import { IssuedCert } from '#codec'
+import { CARoot, IssuedCert } from '#codec'
 import { seedAcls } from '#endpoints'
+import { StoredRoots } from '#state'
 import {
   emptyAgent,
   httpRequest,
@@ -90,4 +91,12 @@ test('a leaf is not returned if the token was deleted during the wait', async ()
   const refused = await httpRequest(port, 'GET', LEAF, { headers: { 'X-Consul-Token': writer } })
   assert.equal(refused.status, 403)
   assert.doesNotMatch(refused.body.toString(), new RegExp(KEY))
+})
+
+test('the roots are PEM only with ?pem=true', async () => {
+  const Roots = [CARoot.of({ ID: 'r', Active: true, RootCert: 'root', IntermediateCerts: ['intermediate\n'] })]
+  await federation.dc1.state.write((tx) => tx.putCaRoots(StoredRoots.of({ ClusterID: 'one', Roots })))
+  const get = async (query: string) => (await httpRequest(port, 'GET', `/v1/connect/ca/roots?${query}`)).body.toString()
+  assert.equal(await get('pem=true'), 'root\nintermediate\n')
+  for (const query of ['pem', 'pem=false']) assert.equal(JSON.parse(await get(query)).ActiveRootID, 'r')
 })

@@ -17,7 +17,7 @@ import { connectCa, internal, requireServiceWrite } from '#endpoints'
 import type { AgentBackend } from '../agent-backend.ts'
 import { parseReadOptions } from '../http/read-options.ts'
 import { lazyJsonContent, lazyJsonListContent } from '../http/read-plan.ts'
-import { decodeJsonBody, hasQueryFlag, MAX_JSON_BODY_BYTES } from '../http/request.ts'
+import { decodeJsonBody, hasQueryFlag, MAX_JSON_BODY_BYTES, parseBool } from '../http/request.ts'
 import { bodylessResponse, EMPTY_RESPONSE, jsonResponse } from '../http/response.ts'
 import { type Route, type RouteHandler, type UncachedHandler, uncachedHandler } from '../http/route.ts'
 import { type AclCheck, resolveRequestPermissions, withBlockingQueryAclCheck } from './agent-acl.ts'
@@ -58,17 +58,21 @@ function dumpHandler(context: RouteContext): RouteHandler {
   })
 }
 
-/** Serves the CA roots. The response is always JSON, even if the request has `?pem`. */
+/** Serves the CA roots, as PEM with `?pem=true`. A `?pem` without a value returns JSON, as in Consul. */
 function rootsHandler(context: RouteContext): RouteHandler {
+  const isPem = (query: URLSearchParams) => parseBool(query.get('pem') ?? '') === true
   return createReadHandler(context, {
     operation: connectCa.roots,
-    format: ({ query }) => (hasQueryFlag(query, 'pem') ? 'ca roots pem' : 'ca roots'),
+    format: ({ query }) => (isPem(query) ? 'ca roots pem' : 'ca roots'),
     args: (_, target) => DCSpecificRequest.of(target),
-    present: (reply) =>
-      lazyJsonContent(() => ({
-        ...(IndexedCARoots.toJson(reply) as object),
-        Roots: (reply.Roots ?? []).map(CARoot.toJson),
-      })),
+    present: (reply, { query }) => {
+      const roots = reply.Roots ?? []
+      if (!isPem(query))
+        return lazyJsonContent(() => ({ ...(IndexedCARoots.toJson(reply) as object), Roots: roots.map(CARoot.toJson) }))
+      const chain = roots.flatMap(({ RootCert, IntermediateCerts }) => [RootCert, ...(IntermediateCerts ?? [])])
+      const body = Buffer.from(chain.map((pem) => `${pem.trimEnd()}\n`).join(''))
+      return { kind: 'bytes', headers: ['Content-Type', 'application/pem-certificate-chain'], body }
+    },
   })
 }
 
