@@ -11,6 +11,7 @@ import { TimeSlicer } from './http/time-slicer.ts'
 import { aclRoutes } from './routes/acl.ts'
 import { aclLoginRoutes } from './routes/acl-login.ts'
 import { agentRoutes } from './routes/agent.ts'
+import { withAgentAuditing } from './routes/agent-audit.ts'
 import { agentTokenRoutes } from './routes/agent-tokens.ts'
 import { catalogRoutes } from './routes/catalog.ts'
 import { configEntryRoutes } from './routes/config.ts'
@@ -89,7 +90,7 @@ export function createHttpApi(options: HttpApiOptions): HttpServer {
     ...options,
     ...acl,
     responseHeaders: { ...options.responseHeaders, ...(translateWanAddresses && WAN_TRANSLATION_HEADER) },
-    routes: [
+    routes: withAgentAuditing(context, [
       ...agentTokenRoutes(context, agent, options.setAgentToken ?? (() => false)),
       ...aclRoutes(context),
       ...aclLoginRoutes(context),
@@ -122,6 +123,6 @@ export function createHttpApi(options: HttpApiOptions): HttpServer {
       ...uiCatalogRoutes(context, options.domain ?? DEFAULT_DOMAIN),
       ...catalogSummaryRoutes(context),
       ...(options.ui ? uiRoutes(endpoints) : []),
-    ],
+    ]),
   })
 }

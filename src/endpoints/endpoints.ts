@@ -75,6 +75,8 @@ export class RpcEndpoints {
   readonly bootstrapDefaults: RpcEndpointsOptions['bootstrapDefaults']
   readonly #options: RpcEndpointsOptions
   readonly acl: AclSettingsAndTokens
+  /** The audit log, for components that do their own ACL checks. Undefined if it is off. */
+  readonly audit: RpcEndpointsOptions['audit']
   readonly snapshots: SnapshotManager
   readonly #primaryVerifier: PrimaryVerifier
   readonly #tokens: TokenResolver
@@ -99,6 +101,7 @@ export class RpcEndpoints {
     this.maxValueBytes = options.maxValueBytes ?? DEFAULT_MAX_KV_VALUE_BYTES
     this.bootstrapDefaults = options.bootstrapDefaults
     this.#options = options
+    this.audit = options.audit
     this.acl = options.acl ?? ACLS_DISABLED_SETTINGS
     this.#facts = { acl: this.acl, readState: (query) => options.state.read(query).value }
     this.#site = withPrimaryDatacenterGetter(options, { datacenter: this.datacenter, facts: this.#facts })
@@ -132,7 +135,7 @@ export class RpcEndpoints {
     })
     this.#audited = new RpcAuditor({
       ...options,
-      permissionsOf: (operation, args, caller) => this.#permissions.resolve(operation, args, caller),
+      permissionsOf: (name, Token, caller) => this.#permissions.resolve({ name }, { Token }, caller),
       // The cast is safe, because `args` always has the argument type that `operation` declares.
       forwardingTarget: (operation, args) => datacenterToForwardTo(operation, args as ReadOperationArgs, this.#site),
     })

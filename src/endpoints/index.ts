@@ -26,6 +26,8 @@ export {
   isDefaultIntentionAllow,
 } from './acl-settings.ts'
 export { AuditLog } from './audit/audit-log.ts'
+export { resolveAuditActor } from './audit/audited-calls.ts'
+export type { AuditTarget } from './audit/audited-operations.ts'
 export * as autoEncrypt from './ca/auto-encrypt.ts'
 export * as connectCa from './ca/connect-ca.ts'
 export * as catalog from './catalog/catalog.ts'

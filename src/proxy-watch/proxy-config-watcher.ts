@@ -19,6 +19,7 @@ import {
 } from './additional-proxies.ts'
 import { CachedProxyConfig, type ProxyConfigSnapshot } from './cached-config.ts'
 import type { ProxyWatchDependencies, ProxyWatchServer } from './dependencies.ts'
+import { ProxyKeyAuditor } from './key-audit.ts'
 import { type ProxySubscriber, ProxySubscribers } from './subscribers.ts'
 import { ProxyTrustLedger, type TrustLedgerSession } from './trust-ledger.ts'
 import { createWatchPools } from './watch-factory.ts'
@@ -44,6 +45,8 @@ export type ProxyRef = RegisteredProxyRef | { readonly meshGateway: string }
 export interface ProxyConfigClient {
   readonly signal: AbortSignal
   readonly token: string
+  /** The client's address, for the audit log. */
+  readonly remoteAddress?: string
   /** Whether the config is for an xDS stream. */
   readonly isEnvoy?: boolean
 }
@@ -135,15 +138,16 @@ export class ProxyConfigWatcher {
    */
   async *follow(
     name: ProxyRef,
-    { signal, token, isEnvoy }: ProxyConfigClient,
+    { signal, token, remoteAddress, isEnvoy }: ProxyConfigClient,
     waitMs: () => number,
   ): AsyncGenerator<ProxyConfigSnapshot, void> {
     const { clock, endpoints } = this.#dependencies
+    const auditor = endpoints.audit && new ProxyKeyAuditor(endpoints, name, { token, remoteAddress, isEnvoy })
     for (;;) {
       const changed = Promise.withResolvers<void>()
       const onChange = () => changed.resolve()
       const { value: registered, watch } = this.#find(name)
-      const rights = await this.#authorizeCurrent(name, registered, token)
+      const rights = await this.#authorizeCurrent(name, registered, token, auditor)
       if (!rights) continue
       const proxy = authorizeAdditionalProxies(registered, rights)
       const entry = this.#acquire(name, token, rights.key)
@@ -152,9 +156,10 @@ export class ProxyConfigWatcher {
         const snapshot = await entry.proxyConfig.get(proxy)
         // Check the token again: its permissions may have changed while the build waited for the certificate and the
         // upstreams.
-        const rightsNow = await this.#authorizeCurrent(name, registered, token)
+        const rightsNow = await this.#authorizeCurrent(name, registered, token, auditor)
         if (!rightsNow || !isSameProxy(proxy, authorizeAdditionalProxies(registered, rightsNow))) continue
         ends.push(endpoints.onPermissionsChange(token, onChange), this.#reportPresence(proxy))
+        auditor?.granted(rightsNow, snapshot.proxyConfig)
         yield snapshot
         if (signal.aborted) return
         ends.push(this.#subscribers.track(proxy.service.ID, proxy.node.Node, snapshot.proxyConfig, isEnvoy))
@@ -264,6 +269,7 @@ export class ProxyConfigWatcher {
     name: ProxyRef,
     { service }: ServiceInstance,
     token: string,
+    auditor: ProxyKeyAuditor | undefined,
   ): Promise<AclPermissions | undefined> {
     const isCurrent = () => 'meshGateway' in name || this.#find(name).value.service === service
     try {
@@ -272,8 +278,9 @@ export class ProxyConfigWatcher {
       // could drop a service that the sidecar still serves.
       return additionalProxyIds(service) === undefined || isCurrent() ? rights : undefined
     } catch (error) {
-      if (isCurrent()) throw error
-      return undefined
+      if (!isCurrent()) return undefined
+      auditor?.denied(error)
+      throw error
     }
   }
 

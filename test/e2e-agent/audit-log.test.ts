@@ -108,6 +108,35 @@ test('names the token that creates, reads and deletes tokens and policies', asyn
   holder.close()
 })
 
+test('names the token that fetches a private key or changes the agent, and the token that tries to', async () => {
+  await dc1.client.expect('PUT', '/v1/agent/service/register', {
+    body: { Name: 'pay', Port: 1, Connect: { SidecarService: {} } },
+  })
+  await logged({ operation: 'Agent.ServiceRegister', accessor: operator, target: { name: 'pay' } })
+  for (const [ServiceName, outcome] of [
+    ['pay', 'ok'],
+    ['other', 'denied'],
+  ] as const) {
+    const { AccessorID: accessor, SecretID } = await newToken({ ServiceIdentities: [{ ServiceName }] })
+    const holder = dc1.as(SecretID)
+    const by = { accessor, outcome, client: '127.0.0.1' }
+    for (let n = 0; n < 3; n++) await holder.request('GET', '/v1/agent/connect/ca/leaf/pay')
+    await logged({ operation: 'Agent.ConnectCaLeaf', target: { name: 'pay' }, ...by })
+    assert.equal(lines().filter((line) => line.accessor === accessor).length, 3)
+    await holder.request('GET', '/v1/internal/proxy-snapshot/pay-sidecar-proxy')
+    await logged({ operation: 'Proxy.Config', target: { proxy: 'pay-sidecar-proxy' }, ...by })
+    await holder.json('GET', '/v1/acl/token/self')
+    await logged({ operation: 'ACL.TokenRead', accessor })
+    await holder.request('PUT', `/v1/agent/token/${SecretID}`, { body: {} })
+    await logged({ operation: 'Agent.Token', accessor, outcome: 'denied' })
+    holder.close()
+  }
+  await dc1.client.expect('PUT', '/v1/agent/token/dns', { body: { Token: MANAGEMENT } })
+  await logged({ operation: 'Agent.Token', access: 'write', accessor: operator, target: { kind: 'dns' } })
+  await dc1.client.expect('PUT', '/v1/agent/service/deregister/pay')
+  await logged({ operation: 'Agent.ServiceDeregister', accessor: operator, target: { name: 'pay' } })
+})
+
 test('records intentions, the CA, gossip keys and snapshots, and a forwarded request in both datacenters', async () => {
   const entry = { Kind: 'service-intentions', Name: 'api', Sources: [{ Name: 'web', Action: 'allow' }] }
   await dc2.client.json('PUT', '/v1/config', { body: JSON.stringify(entry) })

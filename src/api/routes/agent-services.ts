@@ -30,6 +30,7 @@ import {
   withAclCheck,
   withBlockingQueryAclCheck,
 } from './agent-acl.ts'
+import { setAuditTarget } from './agent-audit.ts'
 import { agentServiceFilterFields, agentServiceJson, healthCheckJson } from './agent-json.ts'
 import { waitForServiceHashChange } from './agent-service-wait.ts'
 import type { RouteContext } from './read-route.ts'
@@ -157,6 +158,7 @@ function registerServiceHandler(context: RouteContext, agent: AgentBackend): Rou
   return put(async (_, request) => {
     const body = await request.body(MAX_JSON_BODY_BYTES)
     const definition = decodeJsonBody(AgentServiceDefinition, body, SERVICE_BODY, normalizeDefinitionKeys)
+    setAuditTarget(request, { name: definition.Name, id: definition.ID })
     validateServiceDefinition(definition, { scripts: agent.remoteScriptChecks })
     validateServiceChange(definition, agent.local.service(definition.ID || definition.Name))
     const permissions = await resolveRequestPermissions(context, request)
@@ -173,6 +175,7 @@ function registerCheckHandler(context: RouteContext, agent: AgentBackend): Route
   return put(async (_, request) => {
     const body = await request.body(MAX_JSON_BODY_BYTES)
     const definition = decodeJsonBody(AgentCheckDefinition, body, CHECK_BODY, normalizeDefinitionKeys)
+    setAuditTarget(request, { name: definition.Name, id: definition.ID })
     validateCheckDefinition(definition, { scripts: agent.remoteScriptChecks })
     const permissions = await resolveRequestPermissions(context, request)
     await agent.local.registerCheck(definition, registrationAuthorizer(permissions))

@@ -9,6 +9,7 @@ import { EMPTY_RESPONSE } from '../http/response.ts'
 import { type Route, uncachedHandler } from '../http/route.ts'
 import { readAclBody } from './acl-bodies.ts'
 import { agentAclChecks, withConsistentAclCheck } from './agent-acl.ts'
+import { setAuditTarget } from './agent-audit.ts'
 import type { RouteContext } from './read-route.ts'
 
 const TokenBody = struct('agentToken', { Token: string })
@@ -36,6 +37,7 @@ export function agentTokenRoutes(
     const { Token } = await readAclBody(request, TokenBody, 'Request')
     const kind = OLD_NAMES.get(request.rest) ?? request.rest
     if (!set(kind, Token)) throw apiError('AGENT_TOKEN_UNKNOWN', { kind: request.rest })
+    setAuditTarget(request, { kind, cleared: Token === '' })
     return EMPTY_RESPONSE
   })
   const methods = { PUT: withConsistentAclCheck(context, agentAclChecks(agent).agentWrite, handler) }

@@ -21,6 +21,7 @@ import { decodeJsonBody, hasQueryFlag, MAX_JSON_BODY_BYTES, parseBool } from '..
 import { bodylessResponse, EMPTY_RESPONSE, jsonResponse } from '../http/response.ts'
 import { type Route, type RouteHandler, type UncachedHandler, uncachedHandler } from '../http/route.ts'
 import { type AclCheck, resolveRequestPermissions, withBlockingQueryAclCheck } from './agent-acl.ts'
+import { setAuditTarget } from './agent-audit.ts'
 import { proxyTrafficReportRoute } from './proxy-traffic.ts'
 import { createReadHandler, type RouteContext } from './read-route.ts'
 
@@ -105,7 +106,7 @@ const leafAclCheck: AclCheck = (permissions, { rest }) => requireServiceWrite(pe
  * config before it is registered.
  */
 function proxyConfigHandler(context: RouteContext, agent: AgentBackend): RouteHandler {
-  return uncachedHandler(async ({ query, rest, token, signal, pretty }) => {
+  return uncachedHandler(async ({ query, rest, token, signal, pretty, remoteAddress }) => {
     const { MaxQueryTime } = parseReadOptions(query)
     const isGateway = query.get('kind') === 'mesh-gateway'
     const { json, hash } = await agent.proxyConfig(
@@ -115,6 +116,7 @@ function proxyConfigHandler(context: RouteContext, agent: AgentBackend): RouteHa
         isFirst: !query.get('hash'),
         checksIssuers: hasQueryFlag(query, 'checks-issuers'),
         token,
+        remoteAddress,
         signal,
         waitMs: context.endpoints.cappedWaitMs(MaxQueryTime),
       },
@@ -144,6 +146,7 @@ function leafHandler(context: RouteContext, agent: AgentBackend): UncachedHandle
       client: blockingQueryClientKey(request.remoteAddress, accessor),
     })
     if (request.signal.aborted) return bodylessResponse(200)
+    setAuditTarget(request, { serial: certificate.SerialNumber })
     return jsonResponse(IssuedCert.toJson(certificate), request.pretty, ['X-Consul-Index', String(index)])
   })
 }

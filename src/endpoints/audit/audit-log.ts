@@ -1,23 +1,31 @@
 /**
  * The audit log: one line of JSON for each request that reads or changes ACLs, config entries, the CA, snapshots or
- * the federation's membership.
+ * the federation's membership, that fetches a private key, or that changes the agent.
  *
  * A line holds only identifiers (audited-operations.ts) and an error's code, never a request body or an error's text,
- * which can contain secrets. Successful writes are always logged. Reads and failures are rate-limited, so that a
- * client cannot flood the log until rotation deletes the other entries.
+ * which can contain secrets. Lines are rate-limited, so that a client cannot quickly flood the log until rotation
+ * deletes the other entries.
  */
+import { hash } from 'node:crypto'
 import { type Clock, HanseError, type Metrics, type Timer } from '#base'
-import type { AuditTarget } from './audited-operations.ts'
+import { type AuditTarget, truncateAuditTarget } from './audited-operations.ts'
 
 const WINDOW_MS = 60_000
+
 /**
- * Maximum audit log lines per rate-limit window. The read limit applies per token and operation. The failure limit
- * applies per token and outcome (denied or error), across all operations.
+ * The lines that one counter admits per window. After `any` lines it omits repeated events, so that repeating one
+ * request cannot hide another. After `total` lines it only counts.
  */
-export const MAX_AUDITED_READS_PER_WINDOW = 600
-export const MAX_AUDITED_FAILURES_PER_WINDOW = 120
-/** Maximum number of rate-limit counters per window. Beyond this, all additional tokens share one counter. */
-const MAX_COUNTERS = 4096
+interface LineLimits {
+  readonly any: number
+  readonly total: number
+}
+/** Applies per token and operation. Writes are also counted per client, because logins carry no token. */
+export const AUDITED_SUCCESS_LIMITS: LineLimits = { any: 600, total: 6_000 }
+/** Applies per token and outcome (denied or error), across all operations. */
+const AUDITED_FAILURE_LIMITS: LineLimits = { any: 120, total: 240 }
+/** Maximum counters and event hashes in memory. At this limit the window ends early, so tokens never share a counter. */
+const MAX_TRACKED = 32_768
 
 /** The client of a request. */
 export interface AuditActor {
@@ -55,6 +63,8 @@ export interface AuditLogDependencies {
 
 interface Counter {
   readonly about: object
+  /** Hashes of the events that were logged beyond `LineLimits.any`. */
+  readonly seen: Set<string>
   count: number
   suppressed: number
 }
@@ -64,6 +74,7 @@ export class AuditLog {
   readonly #dependencies: AuditLogDependencies
   readonly #counters = new Map<string, Counter>()
   #windowEnd: Timer | undefined
+  #tracked = 0
   #isClosed = false
 
   constructor(dependencies: AuditLogDependencies) {
@@ -81,21 +92,20 @@ export class AuditLog {
     targetOf: (reply: R | undefined) => AuditTarget = () => ({}),
   ): Promise<R> {
     const actor = actorOf(request)
-    const log = (target: AuditTarget, error?: unknown) => {
-      // If the token has to be resolved by the primary datacenter, log in the background so that the response is not
-      // delayed.
-      if (actor instanceof Promise) void actor.then((known) => this.#log(request, known, target, error))
-      else this.#log(request, actor, target, error)
-    }
     let reply: R
     try {
       reply = await run()
     } catch (error) {
-      log(targetOf(undefined), error ?? new Error('failed'))
+      this.#log(request, actor, targetOf(undefined), error ?? new Error('failed'))
       throw error
     }
-    log(targetOf(reply))
+    this.#log(request, actor, targetOf(reply), undefined)
     return reply
+  }
+
+  /** Logs an event of a stream, which has many outcomes. @param error - undefined for a success */
+  note(request: AuditedRequest, target: AuditTarget, error?: unknown): void {
+    this.#log(request, actorOf(request), target, error)
   }
 
   /** Logs the pending counts of suppressed lines and stops logging. The file may be closed afterwards. */
@@ -112,44 +122,61 @@ export class AuditLog {
       if (suppressed > 0) this.#write({ ...about, suppressed })
     }
     this.#counters.clear()
+    this.#tracked = 0
   }
 
-  #log(request: AuditedRequest, actor: AuditActor, target: AuditTarget, error: unknown): void {
+  #log(request: AuditedRequest, actor: AuditActor | Promise<AuditActor>, target: AuditTarget, error: unknown): void {
+    // If the primary datacenter has to resolve the token, log in the background so that the response is not delayed.
+    if (actor instanceof Promise) {
+      void actor.then((known) => this.#log(request, known, target, error))
+      return
+    }
+    if (this.#isClosed) return
     const { operation, isWrite, client, via, forwardedTo } = request
     const code = error instanceof HanseError ? error.code : 'INTERNAL'
     const isDenied = error instanceof HanseError && error.status === 403
     const outcome = error === undefined ? 'ok' : isDenied ? 'denied' : 'error'
-    if (error !== undefined && !this.#admit({ ...actor, outcome }, MAX_AUDITED_FAILURES_PER_WINDOW)) return
-    if (error === undefined && !isWrite && !this.#admit({ ...actor, operation, outcome }, MAX_AUDITED_READS_PER_WINDOW))
-      return
-    this.#write({
+    const event = {
       operation,
       access: isWrite ? 'write' : 'read',
-      target,
+      target: truncateAuditTarget(target),
       outcome,
       ...(error !== undefined && { error: code }),
       ...actor,
       client: client || undefined,
       via,
       forwardedTo,
-    })
+    }
+    const isAdmitted =
+      error === undefined
+        ? this.#admit(
+            { ...actor, operation, outcome, ...(isWrite && { client: event.client }) },
+            event,
+            AUDITED_SUCCESS_LIMITS,
+          )
+        : this.#admit({ ...actor, outcome }, event, AUDITED_FAILURE_LIMITS)
+    if (isAdmitted) this.#write(event)
   }
 
-  #admit(about: object, limit: number): boolean {
-    const own = JSON.stringify(about)
-    const hasRoom = this.#counters.has(own) || this.#counters.size < MAX_COUNTERS
-    const key = hasRoom ? own : ''
-    const counter = this.#counters.get(key) ?? { about: hasRoom ? about : {}, count: 0, suppressed: 0 }
+  #admit(about: object, event: object, limits: LineLimits): boolean {
+    if (this.#tracked + this.#counters.size >= MAX_TRACKED) this.#flush()
+    const key = JSON.stringify(about)
+    const counter = this.#counters.get(key) ?? { about, seen: new Set(), count: 0, suppressed: 0 }
     this.#counters.set(key, counter)
     this.#windowEnd ??= this.#dependencies.clock.after(WINDOW_MS, () => this.#flush())
-    if (++counter.count <= limit) return true
+    if (++counter.count <= limits.any) return true
+    const digest = hash('sha256', JSON.stringify(event), 'base64')
+    if (limits.any + counter.seen.size < limits.total && !counter.seen.has(digest)) {
+      counter.seen.add(digest)
+      this.#tracked++
+      return true
+    }
     counter.suppressed++
     this.#dependencies.metrics.count('hanse.audit.suppressed')
     return false
   }
 
   #write(fields: object): void {
-    if (this.#isClosed) return
     const { clock, datacenter, server, write } = this.#dependencies
     write(
       JSON.stringify({ time: new Date(clock.wallMs()).toISOString(), type: 'audit', datacenter, server, ...fields }),

@@ -4,6 +4,7 @@
  */
 import { decode } from '#codec'
 import type { State } from '#state'
+import { isTokenLookupBySecret, selectRequestToken, type TokenSelector, tokenFromArgs } from '../addressing.ts'
 import type { CallOptions, RpcCallerContext } from '../endpoints-options.ts'
 import type { AnyOperation, OperationArgs } from '../operation.ts'
 import type { AclPermissions } from '../permissions.ts'
@@ -21,7 +22,7 @@ type Caller = CallOptions & Partial<RpcCallerContext>
 export interface RpcAuditorDependencies {
   readonly audit?: AuditLog | undefined
   readonly state: State
-  readonly permissionsOf: (operation: AnyOperation, args: OperationArgs, caller: Caller) => Permissions
+  readonly permissionsOf: (operation: string, token: string, caller: Caller) => Permissions
   /** Returns the datacenter that a call is forwarded to. */
   readonly forwardingTarget: (operation: AnyOperation, args: OperationArgs) => string | undefined
 }
@@ -62,21 +63,19 @@ export class RpcAuditor {
     if (audit === undefined || !isAuditedOperation(operation.name)) return run()
     const isWrite = isMutatingCall(operation, args)
     if (!isWrite && caller.remoteAddress === undefined) return run()
-    // The state store throws on a key that contains NUL, which would end the call before it is recorded.
-    const isAccessor = (id: string) =>
-      !id.includes('\0') && state.read((tx) => tx.aclTokens.get(id)).value !== undefined
+    const isAccessor = (id: string) => attempt(() => state.read((tx) => tx.aclTokens.get(id)).value) !== undefined
     const named = auditTargetFromRequest(operation.name, args, isAccessor)
     const request = {
       operation: operation.name,
       isWrite,
       client: caller.remote ?? caller.remoteAddress,
       via: caller.callerDatacenter,
-      forwardedTo: forwardingTarget(operation, args),
+      forwardedTo: attempt(() => forwardingTarget(operation, args)),
       actor: () => {
         if (caller.internal) return { internal: true as const }
         return isTokenlessOperation(operation.name, args)
           ? {}
-          : resolveAuditActor(permissionsOf(operation, args, caller))
+          : resolveAuditActor(permissionsOf(operation.name, presentedToken(operation, args), caller))
       },
     }
     return audit.record(request, run, (reply) => {
@@ -85,20 +84,30 @@ export class RpcAuditor {
       if (reply === undefined || (isEncoded && !isWrite)) return named
       return {
         ...named,
-        ...auditTargetFromReply(operation.name, isEncoded ? decodedOrNull(operation, reply) : reply, isWrite),
+        ...auditTargetFromReply(
+          operation.name,
+          isEncoded ? attempt(() => decode(operation.reply, reply)) : reply,
+          isWrite,
+        ),
       }
     })
   }
 }
 
 /**
- * Decodes a reply, or returns null on failure, so that a call is logged even if another datacenter's reply is
- * malformed.
+ * Returns the credential that identifies a caller. Some operations check it themselves, and the dispatcher authorizes
+ * those as anonymous.
  */
-function decodedOrNull(operation: AnyOperation, reply: Buffer): unknown {
+function presentedToken(operation: TokenSelector<OperationArgs>, args: OperationArgs): string {
+  if (isTokenLookupBySecret(args)) return args.TokenID
+  return selectRequestToken(operation, args) || tokenFromArgs(args)
+}
+
+/** Looks up one detail of an audit line. A malformed request or reply loses that detail, but never the line. */
+function attempt<T>(lookup: () => T): T | undefined {
   try {
-    return decode(operation.reply, reply)
+    return lookup()
   } catch {
-    return null
+    return undefined
   }
 }

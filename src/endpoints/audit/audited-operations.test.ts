@@ -16,7 +16,8 @@ import {
 } from '#codec'
 import { withState } from '../../state/testing/test-state.ts'
 import { allRpcOperations } from '../operations.ts'
-import { AuditLog } from './audit-log.ts'
+import { AclPermissions, ALL_PERMISSIONS } from '../permissions.ts'
+import { AUDITED_SUCCESS_LIMITS, AuditLog } from './audit-log.ts'
 import { RpcAuditor } from './audited-calls.ts'
 import {
   auditTargetFromReply,
@@ -76,7 +77,7 @@ test("a federation command's target names its datacenter or choice, and no secre
   assert.deepEqual(targetOf('Handover', { Notice }), { promote: 'dc2', signedBy: 'a' })
 })
 
-test('a call whose token ID contains NUL is recorded', () =>
+test('a call is recorded even if every lookup for its line fails', () =>
   withState(async (state) => {
     const lines: string[] = []
     const write = (line: string) => void lines.push(line)
@@ -91,11 +92,52 @@ test('a call whose token ID contains NUL is recorded', () =>
       audit,
       state,
       permissionsOf: () => assert.fail(),
-      forwardingTarget: () => undefined,
+      forwardingTarget: () => assert.fail(),
     })
     const operation = allRpcOperations.find(({ name }) => name === 'ACL.TokenDelete')!
     const args = { Datacenter: 'dc1', Token: '', TokenID: 'a\0b' }
     const run = async () => state.read((tx) => tx.aclTokens.get(args.TokenID))
     await assert.rejects(async () => calls.run(operation, args, { internal: true }, run), { code: 'STATE_KEY_INVALID' })
     assert.match(lines.join(), /ACL\.TokenDelete.*STATE_KEY_INVALID/)
+  }))
+
+test('a flood of successful writes is bounded, and hides no other event', () => {
+  const lines: string[] = []
+  const write = (line: string) => void lines.push(line)
+  const audit = new AuditLog({
+    datacenter: 'dc1',
+    server: 's1',
+    write,
+    clock: new ManualClock(),
+    metrics: new Metrics(),
+  })
+  const isLogged = (accessor: string, operation: string, name: string) => {
+    const before = lines.length
+    audit.note({ operation, isWrite: true, client: '10.0.0.1', actor: () => ({ accessor }) }, { name })
+    return lines.length > before
+  }
+  const { total } = AUDITED_SUCCESS_LIMITS
+  for (let n = 0; n < total; n++) isLogged('a', 'ACL.PolicySet', 'same')
+  assert.ok(isLogged('a', 'ACL.PolicySet', 'another'))
+  for (let n = 0; n < total; n++) isLogged('a', 'ACL.PolicySet', `p${n}`)
+  assert.equal(lines.length, total)
+  assert.ok(isLogged('b', 'ACL.PolicySet', 'same') && isLogged('a', 'ACL.TokenSet', 'same'))
+  audit.close()
+  assert.partialDeepStrictEqual(JSON.parse(lines.at(-1) ?? ''), { accessor: 'a', suppressed: total + 1 })
+})
+
+test('an operation that checks its credential itself is attributed to that credential', () =>
+  withState(async (state) => {
+    const lines: string[] = []
+    const write = (line: string) => void lines.push(line)
+    const calls = new RpcAuditor({
+      audit: new AuditLog({ datacenter: 'dc1', server: 's1', write, clock: new ManualClock(), metrics: new Metrics() }),
+      state,
+      permissionsOf: (_, token) => new AclPermissions(`holder of ${token}`, ALL_PERMISSIONS.allows, '', true),
+      forwardingTarget: () => undefined,
+    })
+    const unchecked = allRpcOperations.find(({ name }) => name === 'ACL.BootstrapTokens')!
+    const args = { Datacenter: 'dc1', Token: 'x' }
+    await calls.run({ ...unchecked, name: 'Federation.RenewCertificate' }, args, {}, async () => ({}))
+    assert.match(lines.join(), /"accessor":"holder of x"/)
   }))

@@ -146,6 +146,11 @@ export function auditTargetFromReply(operation: string, reply: unknown, isWrite:
   return pick(reply, isWrite ? REPLY_FIELDS : { token: REPLY_FIELDS.token ?? [] })
 }
 
+/** Limits the size of a target, and omits its empty fields. */
+export function truncateAuditTarget(target: AuditTarget): AuditTarget {
+  return pick(target, Object.fromEntries(Object.keys(target).map((name) => [name, [name]])))
+}
+
 function pick(from: unknown, fields: Readonly<Record<string, readonly string[]>>): AuditTarget {
   const entries = Object.entries(fields).flatMap(([name, paths]) => {
     const shown = paths.map((path) => show(valueAt(from, path))).find((value) => value !== undefined)

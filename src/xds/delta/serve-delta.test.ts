@@ -6,6 +6,8 @@ import { PassThrough } from 'node:stream'
 import { test } from 'node:test'
 import { BinaryReader, BinaryWriter, WireType } from '@bufbuild/protobuf/wire'
 import { systemClock as clock, Metrics, silentLogger } from '#base'
+import { ACLServiceIdentity, ACLToken } from '#codec'
+import { AuditLog } from '#endpoints'
 import { decodeEntryValue, normalizeAndHashEntry } from '#mesh'
 import { GRPC_STATUS, type GrpcCall, GrpcError } from '#net'
 import { StoredRoots } from '#state'
@@ -111,4 +113,50 @@ test('denied connections are closed even if the stream broke right after the new
     if (closes) break
   }
   assert.ok(isClosed)
+})
+
+test('the audit log names the token of a stream that gets a private key, also after its deletion', async (context) => {
+  const datacenters = await federation(['dc1'], { clock, acl: { enabled: true, defaultPolicy: 'deny' } })
+  const dc1 = datacenters.of('dc1')
+  const lines: object[] = []
+  const metrics = new Metrics()
+  const write = (line: string) => void lines.push(JSON.parse(line))
+  const audit = new AuditLog({ datacenter: 'dc1', server: 's1', write, clock, metrics })
+  Object.assign(dc1.endpoints, { audit })
+  const { proxies: proxyConfigs } = proxyWatcherFor(dc1)
+  context.after(() => {
+    audit.close()
+    proxyConfigs.close()
+    return datacenters.close()
+  })
+  await registerSidecar(dc1, 'web')
+  await dc1.state.write((tx) => {
+    tx.putCaRoots(StoredRoots.of({ ClusterID: 'one' }))
+    const ServiceIdentities = [ACLServiceIdentity.of({ ServiceName: 'web' })]
+    tx.putAclToken(ACLToken.of({ AccessorID: 'a', SecretID: 'secret', ServiceIdentities }))
+  })
+  const messages = new PassThrough({ objectMode: true })
+  messages.write(
+    message([1, message([1, 'web-sidecar-proxy'])], [2, 'type.googleapis.com/envoy.config.cluster.v3.Cluster']),
+  )
+  const proxies = new ConnectedProxies({ clock, metrics })
+  const responses = serveDeltaXds(
+    { proxyConfigs, proxies, encoder: ResourceEncoder.load, clock, log: silentLogger },
+    {
+      path: DELTA_ADS_METHOD_PATH,
+      message: Buffer.alloc(0),
+      messages,
+      metadata: () => 'secret',
+      signal: context.signal,
+      remote: { address: '10.0.0.9', port: 1 },
+    },
+  )
+  await responses.next()
+  await dc1.state.write((tx) => tx.deleteAclToken('a'))
+  await assert.rejects(responses.next(), /ACL not found/)
+  const by = { operation: 'Proxy.XDS', accessor: 'a', client: '10.0.0.9' }
+  assert.partialDeepStrictEqual(lines, [
+    { ...by, outcome: 'ok', target: { service: 'web' } },
+    { ...by, outcome: 'denied' },
+  ])
 })

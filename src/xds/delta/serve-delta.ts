@@ -103,7 +103,7 @@ export async function* serveDeltaXds(dependencies: DeltaXdsDependencies, call: G
     memory = await memoryOf(dependencies, call, end)
     session = await openSession(dependencies, requests, memory, signal)
     if (session) {
-      void session.watchConfig(call.metadata(TOKEN_METADATA_KEY), signal).catch(end)
+      void session.watchConfig(call.metadata(TOKEN_METADATA_KEY), call.remote.address, signal).catch(end)
       void session.listen(requests).then(() => end(undefined), end)
       signal.addEventListener('abort', () => session?.wake(), { once: true })
       // Avoid `yield*` on another generator: the inner generator would keep each response in memory until the next
@@ -369,7 +369,7 @@ class DeltaSession {
   }
 
   /** Watches the proxy config until the stream closes. @throws if the token is denied access to the proxy */
-  async watchConfig(token: string, signal: AbortSignal): Promise<void> {
+  async watchConfig(token: string, remoteAddress: string, signal: AbortSignal): Promise<void> {
     const { proxyConfigs, clock } = this.#dependencies
     const encoder = await this.#dependencies.encoder()
     let known: ProxyConfigSnapshot | undefined
@@ -377,7 +377,7 @@ class DeltaSession {
       try {
         for await (const snapshot of proxyConfigs.follow(
           this.#name,
-          { signal, token, isEnvoy: true },
+          { signal, token, remoteAddress, isEnvoy: true },
           () => CONFIG_WAIT_MS,
         )) {
           if (signal.aborted) return
