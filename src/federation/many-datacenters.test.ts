@@ -48,7 +48,7 @@ test('each of a thousand datacenters responds, also after rebalancing to its oth
   })
   const link = createWanLink(
     { datacenter: 'here', primaryDatacenter: 'here', domain: 'consul', primaryGateways: [] },
-    { ...dependencies, identity: () => undefined },
+    { ...dependencies, admit: () => undefined, identity: () => undefined },
   )
   const members = DATACENTERS.flatMap((name) => ['s1', 's2', 's3'].map((node) => member(name, node)))
   const wan = { members: () => members, coordinate: () => ORIGIN, coordinateOf: () => undefined }

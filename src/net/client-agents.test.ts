@@ -79,6 +79,7 @@ async function port(clock = new ManualClock()) {
     stream.write('heard')
   }
   const made = new ServerPort({
+    admits: () => true,
     host: '127.0.0.1',
     port: 0,
     identity: () => identity,

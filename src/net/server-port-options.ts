@@ -130,9 +130,9 @@ export interface ServerPortOptions {
   readonly verifyIncoming: () => boolean
   /**
    * Whether a client whose certificate has these DNS SANs may use native TLS (TLS without a leading protocol byte), as
-   * servers of other datacenters do. By default, any certificate from our CA is accepted.
+   * servers of other datacenters do.
    */
-  readonly admits?: (peerNames: readonly string[]) => boolean
+  readonly admits: (peerNames: readonly string[]) => boolean
   /**
    * Called for each connection before it is served. Returns the reason to refuse the connection, or undefined to accept
    * it. The callback may retain an accepted stream in order to close it later.

@@ -35,6 +35,7 @@ async function port(more: Partial<ServerPortOptions> = {}) {
   const packets: string[] = []
   const infos: ConnectionInfo[] = []
   const made = new ServerPort({
+    admits: () => true,
     host: '127.0.0.1',
     port: 0,
     identity: () => identity,
@@ -391,6 +392,7 @@ test('ServerPort admits a server whose gateway also carries more stalled handsha
 test('ServerPort names the address and the setting when the port is taken', async () => {
   const { at } = await port()
   const second = new ServerPort({
+    admits: () => true,
     ...at,
     identity: () => undefined,
     verifyIncoming: () => false,

@@ -397,7 +397,7 @@ export class ServerPort {
     const protocol = PROTOCOL_OF_ALPN.get(alpn)
     if (!protocol) return this.#refuse(socket, `ALPN ${alpn} is not served`)
     const info = infoOf(socket, socket)
-    if (this.#options.admits?.(info.peerNames) === false) {
+    if (!this.#options.admits(info.peerNames)) {
       return this.#refuse(socket, 'client certificate is not for a server', info.peerNames.join(', '))
     }
     this.#serve(socket, protocol, info)

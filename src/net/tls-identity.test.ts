@@ -40,6 +40,7 @@ function rsaIdentity(): TlsIdentity {
 /** Starts a server port with this identity and returns its address. */
 async function serving(context: TestContext, identity: TlsIdentity): Promise<{ host: string; port: number }> {
   const port = new ServerPort({
+    admits: () => true,
     host: '127.0.0.1',
     port: 0,
     identity: () => identity,

@@ -7,7 +7,7 @@ import type { AddressInfo } from 'node:net'
 import { type TestContext, test } from 'node:test'
 import { HealthCheck, NodeService, RegisterRequest } from '#codec'
 import { catalog, type RpcEndpoints } from '#endpoints'
-import { checkOf, fixture, held, keep, serviceOf, until } from './testing/fixture.ts'
+import { allowAll, checkOf, fixture, held, keep, serviceOf, until } from './testing/fixture.ts'
 
 async function target(context: TestContext, answer: () => number): Promise<Server & { url: string }> {
   const server = createServer((_, response) => response.writeHead(answer()).end('body'))
@@ -21,9 +21,9 @@ test('HTTP and TCP checks probe their target and report the same output as Consu
   const { url } = await target(context, () => 200)
   const { host } = new URL(url)
   const agent = await at.start()
-  await agent.registerCheck(checkOf({ Name: 'http', HTTP: url, Interval: '1h' }))
-  await agent.registerCheck(checkOf({ Name: 'tcp', TCP: host, Interval: '1h' }))
-  await agent.registerCheck(checkOf({ Name: 'refused', TCP: '127.0.0.1:1', Interval: '1h' }))
+  await agent.registerCheck(checkOf({ Name: 'http', HTTP: url, Interval: '1h' }), allowAll)
+  await agent.registerCheck(checkOf({ Name: 'tcp', TCP: host, Interval: '1h' }), allowAll)
+  await agent.registerCheck(checkOf({ Name: 'refused', TCP: '127.0.0.1:1', Interval: '1h' }), allowAll)
   const catalogHas = (id: string, status: string, output: string) => () =>
     held(at).checks.some((check) => check.CheckID === id && check.Status === status && check.Output === output)
   await until('http passes', catalogHas('http', 'passing', `HTTP GET ${url}: 200 OK Output: body`))
@@ -40,7 +40,7 @@ test('the status changes after the configured number of consecutive results', as
     return 200
   })
   const agent = await at.start()
-  await agent.registerCheck(checkOf({ Name: 'slow', HTTP: url, Interval: '1s', SuccessBeforePassing: 2 }))
+  await agent.registerCheck(checkOf({ Name: 'slow', HTTP: url, Interval: '1s', SuccessBeforePassing: 2 }), allowAll)
   await until('the target was probed once', () => asked === 1)
   assert.equal(agent.check('slow')?.Status, 'critical')
   await until('it passes', () => agent.check('slow')?.Status === 'passing')
@@ -52,8 +52,8 @@ test('discard_check_output drops the output of checks but keeps their status, as
   const { url } = await target(context, () => 200)
   let discards = false
   const agent = await at.start({ discardsOutput: () => discards, checkOutputMaxBytes: 3 })
-  await agent.registerCheck(checkOf({ Name: 'http', HTTP: url, Interval: '1s' }))
-  await agent.registerCheck(checkOf({ Name: 'ttl', TTL: '1h' }))
+  await agent.registerCheck(checkOf({ Name: 'http', HTTP: url, Interval: '1s' }), allowAll)
+  await agent.registerCheck(checkOf({ Name: 'ttl', TTL: '1h' }), allowAll)
   await agent.updateTtl('ttl', 'warning', 'hot: 99 degrees')
   assert.match(agent.check('ttl')?.Output ?? '', /^hot \.\.\. \(captured 3 of 15 bytes\)$/)
   await until('http passes', () => agent.check('http')?.Output === `HTTP GET ${url}: 200 OK Output: bod`)
@@ -68,7 +68,7 @@ test('discard_check_output drops the output of checks but keeps their status, as
 test('a TTL check expires if it is not renewed', async (context) => {
   const at = await fixture(context)
   const agent = await at.start()
-  await agent.registerCheck(checkOf({ Name: 'ttl', TTL: '50ms', Status: 'passing' }))
+  await agent.registerCheck(checkOf({ Name: 'ttl', TTL: '50ms', Status: 'passing' }), allowAll)
   await until('it expires', () =>
     held(at).checks.some(({ Status, Output }) => Status === 'critical' && Output === 'TTL expired'),
   )
@@ -110,7 +110,7 @@ test('stop() cancels running probes and leaves no open connection', async (conte
   context.after(() => server.close())
   const url = `http://127.0.0.1:${(server.address() as AddressInfo).port}/`
   const agent = await at.start()
-  for (const Name of ['a', 'b', 'c']) await agent.registerCheck(checkOf({ Name, HTTP: url, Interval: '1s' }))
+  for (const Name of ['a', 'b', 'c']) await agent.registerCheck(checkOf({ Name, HTTP: url, Interval: '1s' }), allowAll)
   await until('the probes have connected', () => open === 3)
   const { index } = at.state
   await agent.stop()

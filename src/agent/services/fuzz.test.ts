@@ -8,7 +8,7 @@ import { HanseError, ManualClock, type Random, seededRandom } from '#base'
 import { AgentCheckDefinition, AgentServiceDefinition, HealthCheck, type NodeService } from '#codec'
 import { withoutVirtualIpTags } from '#endpoints'
 import type { RegisteredServices } from './registered-services.ts'
-import { type Fixture, fixture, held, pumped, until } from './testing/fixture.ts'
+import { allowAll, type Fixture, fixture, held, pumped, until } from './testing/fixture.ts'
 
 const ROUNDS = 400
 const TEXTS = [
@@ -153,13 +153,13 @@ test('any definition is rejected with a coded error or synced to the catalog, al
   const reading = { unknownKeys: 'refuse' } as const
   for (let round = 0; round < ROUNDS; round++) {
     const kind = random.int(10)
-    const options = { replaceExistingChecks: random.int(2) === 0 }
+    const options = { replaceExistingChecks: random.int(2) === 0, authorize: allowAll }
     if (kind < 5) {
       const json = draw.service()
       await attempt(async () => agent.registerService(AgentServiceDefinition.fromJson(json, '', reading), options))
     } else if (kind < 7) {
       const json = { ...draw.check(), ...draw.some({ ServiceID: draw.text }) }
-      await attempt(async () => agent.registerCheck(AgentCheckDefinition.fromJson(json, '', reading)))
+      await attempt(async () => agent.registerCheck(AgentCheckDefinition.fromJson(json, '', reading), allowAll))
     } else if (kind === 7) await attempt(async () => agent.deregisterService(draw.text()))
     else if (kind === 8)
       await attempt(async () => agent.serviceMaintenance(draw.text(), random.int(2) === 0, draw.text()))

@@ -8,7 +8,7 @@ import { join } from 'node:path'
 import { type TestContext, test } from 'node:test'
 import { errorMessageOf, LogSink } from '#base'
 import { type LoadedConfig, loadConfig } from '../config/load.ts'
-import { checkOf, fixture, keep, serviceOf, until } from './testing/fixture.ts'
+import { allowAll, checkOf, fixture, keep, serviceOf, until } from './testing/fixture.ts'
 
 const machine = {
   hostname: () => 'host',
@@ -100,7 +100,7 @@ test('script checks need one setting in the configuration, and another through t
       scriptChecks: config.scriptChecks,
       probes: { env: process.env },
     })
-    const registered = agent.registerCheck(checkOf({ Name: 'a', Args: ['echo', 'hello'], Interval: '1h' }))
+    const registered = agent.registerCheck(checkOf({ Name: 'a', Args: ['echo', 'hello'], Interval: '1h' }), allowAll)
     if (allowed) {
       await registered
       await until('it ran', () => agent.check('a')?.Output === 'hello')
@@ -128,7 +128,8 @@ test('a configured check waits for its service, is added and removed with it, an
   assert.match(warnings.join(), /Check "extra" will not run until its service "web" is registered/)
   const agent = await (await fixture(context)).start(config)
   assert.equal(agent.check('extra'), undefined)
-  const register = () => agent.registerService(serviceOf({ Name: 'web' }), { replaceExistingChecks: true })
+  const register = () =>
+    agent.registerService(serviceOf({ Name: 'web' }), { replaceExistingChecks: true, authorize() {} })
   await register()
   await agent.updateTtl('extra', 'passing', 'well')
   await register()

@@ -10,7 +10,7 @@ import { HealthCheck, NodeService, ProxyDefaults, RegisterRequest } from '#codec
 import { catalog } from '#endpoints'
 import { expandSidecarDefinition } from './definitions.ts'
 import type { RegisteredServices } from './registered-services.ts'
-import { checkOf, fixture, held, keep, NODE, serviceOf, until } from './testing/fixture.ts'
+import { allowAll, checkOf, fixture, held, keep, NODE, serviceOf, until } from './testing/fixture.ts'
 
 test('registerService() resolves once the service, its checks and its sidecar are in the catalog', async (context) => {
   const at = await fixture(context)
@@ -89,7 +89,7 @@ test('services, checks, TTL states and maintenance survive a restart; files are 
   const services = [{ Name: 'from-file', Port: 1 }]
   const first = await at.start({ services })
   await first.registerService(serviceOf({ Name: 'web', Port: 80, Check: { TTL: '1h' } }), keep)
-  await first.registerCheck(checkOf({ Name: 'extra', TTL: '1h', ServiceID: 'from-file' }))
+  await first.registerCheck(checkOf({ Name: 'extra', TTL: '1h', ServiceID: 'from-file' }), allowAll)
   await first.updateTtl('service:web', 'warning', 'hm')
   await first.serviceMaintenance('web', true, 'upgrade')
   await first.stop()
@@ -151,7 +151,7 @@ test('prepareDefinitions() replaces definitions from the configuration and keeps
     services: [{ Name: 'old' }, { Name: 'both', Check: { TTL: '1h' } }],
   })
   await agent.registerService(serviceOf({ Name: 'http' }), keep)
-  await agent.registerCheck(checkOf({ Name: 'mine', TTL: '1h', ServiceID: 'both' }))
+  await agent.registerCheck(checkOf({ Name: 'mine', TTL: '1h', ServiceID: 'both' }), allowAll)
   await agent.prepareDefinitions({
     services: [{ Name: 'both', Port: 7 }],
     checks: [{ Name: 'gone', TTL: '1h', ServiceID: 'http' }],
@@ -189,11 +189,11 @@ test("error messages match Consul's recordings exactly", async (context) => {
   await assert.rejects(agent.deregisterCheck('x'), { status: 404, message: check })
   await assert.rejects(agent.updateTtl('x', 'passing', ''), { status: 404, message: check })
   const lost = checkOf({ Name: 'x', ServiceID: 'nope', TTL: '3s' })
-  await assert.rejects(agent.registerCheck(lost), { status: 404, message: 'ServiceID "nope" does not exist' })
-  await agent.registerCheck(checkOf({ Name: 'al', AliasService: 'web1' }))
+  await assert.rejects(agent.registerCheck(lost, allowAll), { status: 404, message: 'ServiceID "nope" does not exist' })
+  await agent.registerCheck(checkOf({ Name: 'al', AliasService: 'web1' }), allowAll)
   const notTtl = 'CheckID "al" does not have associated TTL'
   await assert.rejects(agent.updateTtl('al', 'passing', ''), { status: 500, message: notTtl })
-  await agent.registerCheck(checkOf({ Name: 'disk', TTL: '30s' }))
+  await agent.registerCheck(checkOf({ Name: 'disk', TTL: '30s' }), allowAll)
   await agent.updateTtl('disk', 'warning', 'o'.repeat(4200))
   assert.equal(agent.check('disk')?.Output, `${'o'.repeat(4096)} ... (captured 4096 of 4200 bytes)`)
 })
@@ -266,7 +266,7 @@ test('all checks reach the catalog even if they do not fit in one registration',
   assert.equal(held(at).checks.length, 100)
   await agent.registerService(serviceOf({ Name: 'renamed', ID: 'many', Checks }), keep)
   const more = checkOf({ Name: 'more', ServiceID: 'many', TTL: '1h' })
-  await assert.rejects(agent.registerCheck(more), { code: 'TOO_MANY_CHECKS', status: 400 })
+  await assert.rejects(agent.registerCheck(more, allowAll), { code: 'TOO_MANY_CHECKS', status: 400 })
   assert.ok(held(at).checks.every(({ ServiceName }) => ServiceName === 'renamed'))
   await agent.deregisterService('many')
   assert.deepEqual(held(at), { services: [], checks: [] })
@@ -290,12 +290,12 @@ test('invalid and reserved IDs are rejected', async (context) => {
       code: 'ID_INVALID',
       status: 400,
     })
-    await assert.rejects(agent.registerCheck(checkOf({ Name: 'web', ID, TTL: '1h' })), { code: 'ID_INVALID' })
+    await assert.rejects(agent.registerCheck(checkOf({ Name: 'web', ID, TTL: '1h' }), allowAll), { code: 'ID_INVALID' })
   }
   await assert.rejects(agent.registerService(serviceOf({ Name: 'consul' }), keep), { code: 'ID_RESERVED' })
   const own = checkOf({ Name: 'serfHealth', TTL: '1h' })
   await assert.rejects(
-    agent.registerCheck(own),
+    agent.registerCheck(own, allowAll),
     { code: 'ID_RESERVED' },
     "serfHealth is the server's own liveness check",
   )

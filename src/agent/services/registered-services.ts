@@ -135,7 +135,7 @@ export class RegisteredServices {
    */
   registerService(
     definition: AgentServiceDefinition,
-    options: { readonly replaceExistingChecks: boolean; readonly authorize?: AuthorizeRegistration },
+    options: { readonly replaceExistingChecks: boolean; readonly authorize: AuthorizeRegistration },
   ): Promise<void> {
     return this.#change(() => this.#registry.register(definition, options))
   }
@@ -149,7 +149,7 @@ export class RegisteredServices {
    * Registers a check.
    * @throws the errors of `LocalRegistry.registerCheck()` and of the authorization callback, without changing anything
    */
-  registerCheck(definition: AgentCheckDefinition, authorize?: AuthorizeRegistration): Promise<void> {
+  registerCheck(definition: AgentCheckDefinition, authorize: AuthorizeRegistration): Promise<void> {
     return this.#change(() => this.#touched?.add(this.#registry.registerCheck(definition, authorize)))
   }
 

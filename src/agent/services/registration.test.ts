@@ -8,7 +8,7 @@ import { test } from 'node:test'
 import { ManualClock } from '#base'
 import { ACLPolicy, ACLToken, Node, NodeService } from '#codec'
 import { authorizeRegistration, type RegistrationToAuthorize } from '#endpoints'
-import { checkOf, fixture, held, keep, pumped, replaceAll, serviceOf, until } from './testing/fixture.ts'
+import { allowAll, checkOf, fixture, held, keep, pumped, replaceAll, serviceOf, until } from './testing/fixture.ts'
 
 const ids = (records: readonly { readonly CheckID: string }[]) => records.map(({ CheckID }) => CheckID).sort()
 
@@ -56,7 +56,7 @@ test('replace-existing-checks controls whether unlisted checks are removed; main
   const at = await fixture(context)
   const agent = await at.start()
   await agent.registerService(serviceOf({ Name: 'web', Check: { CheckID: 'a', TTL: '1h' } }), keep)
-  await agent.registerCheck(checkOf({ Name: 'b', ServiceID: 'web', TTL: '1h' }))
+  await agent.registerCheck(checkOf({ Name: 'b', ServiceID: 'web', TTL: '1h' }), allowAll)
   await agent.serviceMaintenance('web', true, 'why')
   const without = serviceOf({ Name: 'web', Check: { CheckID: 'c', TTL: '1h' } })
   await agent.registerService(without, keep)
@@ -76,7 +76,7 @@ test('deregistering a service removes its checks, sidecar and files; a sidecar c
   const at = await fixture(context)
   const agent = await at.start()
   await agent.registerService(serviceOf(WEB), keep)
-  await agent.registerCheck(checkOf({ Name: 'more', ServiceID: 'web1', TTL: '1h' }))
+  await agent.registerCheck(checkOf({ Name: 'more', ServiceID: 'web1', TTL: '1h' }), allowAll)
   await agent.updateTtl('ttl', 'passing', '')
   await agent.deregisterService('web1-sidecar-proxy')
   await agent.stop()
@@ -154,7 +154,7 @@ test('a nested sidecar, or a sidecar for which no port is free, is rejected and 
 test('an unwritable data directory fails registrations atomically, but TTL updates still work', async (context) => {
   const at = await fixture(context)
   const agent = await at.start()
-  await agent.registerCheck(checkOf({ Name: 'ttl', TTL: '1h' }))
+  await agent.registerCheck(checkOf({ Name: 'ttl', TTL: '1h' }), allowAll)
   // Root ignores file permissions, so replace the directory with a file instead.
   for (const kind of ['services', 'checks', 'check-state']) {
     rmSync(join(at.dataDir, kind), { recursive: true })
@@ -162,7 +162,9 @@ test('an unwritable data directory fails registrations atomically, but TTL updat
   }
   const { index } = at.state
   await assert.rejects(agent.registerService(serviceOf(WEB), keep), { code: 'LOCAL_FILE_UNWRITABLE' })
-  await assert.rejects(agent.registerCheck(checkOf({ Name: 'c', TTL: '1h' })), { code: 'LOCAL_FILE_UNWRITABLE' })
+  await assert.rejects(agent.registerCheck(checkOf({ Name: 'c', TTL: '1h' }), allowAll), {
+    code: 'LOCAL_FILE_UNWRITABLE',
+  })
   await assert.rejects(agent.nodeMaintenance(true, ''), { code: 'LOCAL_FILE_UNWRITABLE' })
   await assert.rejects(agent.deregisterCheck('ttl'), { code: 'LOCAL_FILE_UNWRITABLE' })
   assert.deepEqual([agent.services(), ids(agent.checks()), at.state.index], [[], ['ttl'], index])
@@ -216,7 +218,7 @@ test('output-only changes reach the catalog at most once per update interval', a
   const clock = new ManualClock()
   const at = await fixture(context, { clock })
   const agent = await at.start({ checkUpdateIntervalMs: 300_000 })
-  await pumped(agent.registerCheck(checkOf({ Name: 'ttl', TTL: '24h', Status: 'passing' })), clock)
+  await pumped(agent.registerCheck(checkOf({ Name: 'ttl', TTL: '24h', Status: 'passing' }), allowAll), clock)
   const beat = async (output: string) => {
     await pumped(agent.updateTtl('ttl', 'passing', output), clock)
     await pumped(new Promise((resolve) => setTimeout(resolve, 5)), clock)

@@ -164,11 +164,11 @@ export class LocalRegistry {
    */
   register(
     definition: AgentServiceDefinition,
-    options: { readonly replaceExistingChecks: boolean; readonly authorize?: AuthorizeRegistration },
+    options: { readonly replaceExistingChecks: boolean; readonly authorize: AuthorizeRegistration },
   ): void {
     const plans = this.services.plan(definition, 'http', this.#rules('http'))
     const services = plans.map(({ entry }) => entry.service)
-    options.authorize?.({
+    options.authorize({
       services,
       checks: plans.flatMap(({ checks }) => checks.map((spec) => this.#registered(spec, services))),
       held: this.#existingRecords(),
@@ -211,10 +211,10 @@ export class LocalRegistry {
    * Registers and persists a check, and returns its service's ID.
    * @throws SERVICE_OF_CHECK, TOO_MANY_CHECKS, LOCAL_FILE_UNWRITABLE; the errors of `validateCheckDefinition()`
    */
-  registerCheck(definition: AgentCheckDefinition, authorize?: AuthorizeRegistration): string {
+  registerCheck(definition: AgentCheckDefinition, authorize: AuthorizeRegistration): string {
     const spec = planCheckRegistration(definition, this.#rules('http'))
     this.#requireService(spec.serviceId)
-    authorize?.({ services: [], checks: [this.#registered(spec, [])], held: this.#existingRecords() })
+    authorize({ services: [], checks: [this.#registered(spec, [])], held: this.#existingRecords() })
     const siblings = this.checks.ofService(spec.serviceId).filter(({ record }) => record.CheckID !== spec.id)
     enforceMaxChecks(spec.serviceId, siblings.length + 1)
     this.#files.save('checks', spec.id, storedCheckToJson({ kind: 'check', spec }))

@@ -11,7 +11,7 @@ import { RegisterRequest } from '#codec'
 import { catalog } from '#endpoints'
 import { serviceFromJson, serviceToJson, storedCheckFromJson, storedCheckToJson, ttlStateFromJson } from './records.ts'
 import { MAX_RESTORED_CHECK_STATE_AGE_MS } from './registry.ts'
-import { checkOf, fixture, held, keep, NODE, pumped, serviceOf, until } from './testing/fixture.ts'
+import { allowAll, checkOf, fixture, held, keep, NODE, pumped, serviceOf, until } from './testing/fixture.ts'
 
 const NO_SCRIPTS = { scripts: false }
 
@@ -19,7 +19,7 @@ test('TTL checks get their full TTL after a short restart, because clients could
   const clock = new ManualClock()
   const at = await fixture(context, { clock })
   const first = await at.start()
-  await pumped(first.registerCheck(checkOf({ Name: 'a', TTL: '10s' })), clock)
+  await pumped(first.registerCheck(checkOf({ Name: 'a', TTL: '10s' }), allowAll), clock)
   await pumped(first.updateTtl('a', 'passing', 'well'), clock)
   await pumped(first.stop(), clock)
   clock.advance(MAX_RESTORED_CHECK_STATE_AGE_MS)
@@ -38,7 +38,7 @@ test('after long downtime, TTL checks resume with their remaining time', async (
   const at = await fixture(context, { clock })
   const first = await at.start()
   for (const Name of ['long', 'short']) {
-    await pumped(first.registerCheck(checkOf({ Name, TTL: Name === 'long' ? '20m' : '10s' })), clock)
+    await pumped(first.registerCheck(checkOf({ Name, TTL: Name === 'long' ? '20m' : '10s' }), allowAll), clock)
     await pumped(first.updateTtl(Name, 'passing', 'well'), clock)
   }
   await pumped(first.stop(), clock)
@@ -93,7 +93,7 @@ test('a persisted expiry in the far future does not extend a check beyond its TT
   const clock = new ManualClock()
   const at = await fixture(context, { clock })
   const first = await at.start()
-  await pumped(first.registerCheck(checkOf({ Name: 'a', TTL: '10s' })), clock)
+  await pumped(first.registerCheck(checkOf({ Name: 'a', TTL: '10s' }), allowAll), clock)
   await pumped(first.stop(), clock)
   const state = { id: 'a', status: 'passing', output: '', expiresWallMs: Number.MAX_VALUE }
   writeFileSync(join(at.dataDir, 'check-state', 'x.json'), JSON.stringify(state))
@@ -110,7 +110,7 @@ test('at startup and on reload, the configuration permanently replaces API regis
   const first = await at.start({ services: configured, checks: [{ Name: 'disk', TTL: '1h', Notes: 'theirs' }] })
   const own = serviceOf({ Name: 'web', Port: 2, Check: { CheckID: 'mine', TTL: '1h' } })
   await first.registerService(own, keep)
-  await first.registerCheck(checkOf({ Name: 'disk', TTL: '1h', Notes: 'mine' }))
+  await first.registerCheck(checkOf({ Name: 'disk', TTL: '1h', Notes: 'mine' }), allowAll)
   assert.deepEqual([first.service('web')?.Port, first.check('disk')?.Notes], [2, 'mine'])
   await first.prepareDefinitions({ services: configured, checks: [{ Name: 'disk', TTL: '1h', Notes: 'theirs' }] })()
   assert.deepEqual(
@@ -133,7 +133,7 @@ test('a reload keeps the state of unchanged definitions, maintenance mode, and c
   const agent = await at.start({ services, checks })
   await agent.updateTtl('service:web', 'passing', 'a')
   await agent.updateTtl('of-web', 'warning', 'b')
-  await agent.registerCheck(checkOf({ Name: 'users', ServiceID: 'web', TTL: '1h' }))
+  await agent.registerCheck(checkOf({ Name: 'users', ServiceID: 'web', TTL: '1h' }), allowAll)
   await agent.serviceMaintenance('web', true, 'why')
   await new Promise((resolve) => setTimeout(resolve, 300))
   const { index } = at.state
@@ -152,7 +152,7 @@ test('the file of a check whose service is gone is renamed, and the other files 
   const at = await fixture(context)
   const services = [{ Name: 'web' }]
   const first = await at.start({ services })
-  await first.registerCheck(checkOf({ Name: 'lost', ServiceID: 'web', TTL: '1h' }))
+  await first.registerCheck(checkOf({ Name: 'lost', ServiceID: 'web', TTL: '1h' }), allowAll)
   await first.nodeMaintenance(true, '')
   await first.stop()
   writeFileSync(join(at.dataDir, 'services', 'x.json.new'), 'half')

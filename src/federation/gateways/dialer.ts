@@ -35,7 +35,7 @@ export interface DialerDependencies {
   /** Returns this server's WAN identity; undefined while it has no certificate for other datacenters. */
   readonly identity: () => TlsIdentity | undefined
   /** Runs extra checks on the remote server after TLS verification. @returns the reason to reject it, or undefined */
-  readonly admit?: (socket: TLSSocket, own: TlsIdentity, datacenter: string) => string | undefined
+  readonly admit: (socket: TLSSocket, own: TlsIdentity, datacenter: string) => string | undefined
 }
 
 interface ConnectOptions {
@@ -162,7 +162,7 @@ export class RemoteDialer {
       allowHalfOpen: halfOpen,
       ...(signal ? { signal } : {}),
     })
-    const reason = this.#dependencies.admit?.(socket, identity, server.datacenter)
+    const reason = this.#dependencies.admit(socket, identity, server.datacenter)
     if (reason === undefined) return socket
     socket.destroy()
     throw netError('DIAL_TLS', { address: formatHostPort(gateway.host, gateway.port), servername: name, reason })

@@ -33,6 +33,7 @@ function identityOf(authority: PemCertAndKey, datacenter: string, trusted: PemCe
 /** Starts an RPC server of dc1. Gateways only pass bytes through, so it also acts as the gateway. */
 async function serverOfDc1(identity: TlsIdentity): Promise<ServerPort> {
   const port = new ServerPort({
+    admits: () => true,
     host: '127.0.0.1',
     port: 0,
     identity: () => identity,
@@ -118,7 +119,7 @@ function wayToDc1(options: {
       domain: 'consul',
       primaryGateways: options.gateways.map((port) => ({ host: '127.0.0.1', port })),
     },
-    { ...dependencies, identity: () => identity },
+    { ...dependencies, admit: () => undefined, identity: () => identity },
   )
   const dialled: string[] = []
   const pool = new RpcConnectionPool({

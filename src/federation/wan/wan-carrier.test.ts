@@ -25,6 +25,7 @@ const serverIdentity = identityOf('dc1')
 
 before(async () => {
   server = new ServerPort({
+    admits: () => true,
     host: '127.0.0.1',
     port: 0,
     identity: () => serverIdentity,
@@ -52,7 +53,14 @@ function carrierTo(port: number) {
       domain: 'consul',
       primaryGateways: [{ host: '127.0.0.1', port }],
     },
-    { identity: () => identity, clock: systemClock, random: seededRandom(1), log: silentLogger, metrics },
+    {
+      admit: () => undefined,
+      identity: () => identity,
+      clock: systemClock,
+      random: seededRandom(1),
+      log: silentLogger,
+      metrics,
+    },
   )
   const dropped = () => [...metrics.counters.values()].reduce((sum, counter) => sum + counter.sum, 0)
   return { carrier: link.carrier, dropped }

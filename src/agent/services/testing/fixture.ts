@@ -116,8 +116,9 @@ export function held({ state }: Fixture): {
 } {
   return state.read((tx) => ({ services: tx.services.ofNode(NODE), checks: tx.checks.ofNode(NODE) })).value
 }
-export const keep = { replaceExistingChecks: false }
-export const replaceAll = { replaceExistingChecks: true }
+export const allowAll = () => {}
+export const keep = { replaceExistingChecks: false, authorize: allowAll }
+export const replaceAll = { replaceExistingChecks: true, authorize: allowAll }
 
 /** Runs a manual clock's due timers until the work completes. */
 export async function pumped<T>(work: Promise<T>, clock: Clock | undefined): Promise<T> {
