@@ -63,7 +63,7 @@ export {
   policiesForDatacenter,
   refreshAclLinks,
 } from './resolve.ts'
-export { type PolicyRules, parsePolicyRules } from './rules.ts'
+export { hidesRulesInComment, type PolicyRules, parsePolicyRules } from './rules.ts'
 export { type AclObjectLookup, validateAclLookupId } from './stored-objects.ts'
 export { builtinPolicyTemplates, checkTemplateVariables, getPolicyTemplate } from './templated-policies.ts'
 export {

@@ -10,7 +10,7 @@ import { prepareAclIdentities } from './check-identities.ts'
 import { aclError } from './errors.ts'
 import { policyHash, roleHash } from './hashes.ts'
 import { policyNameProblem, roleNameProblem } from './names.ts'
-import { parsePolicyRules } from './rules.ts'
+import { hidesRulesInComment, parsePolicyRules } from './rules.ts'
 import { type AclObjectLookup, resolveAclLinks } from './stored-objects.ts'
 
 /**
@@ -25,6 +25,11 @@ export function preparePolicy(given: ACLPolicy, stored: AclObjectLookup, random:
   const problem = policyNameProblem(given.Name) ?? nameTaken(given, stored.policyByName(given.Name), 'Policy')
   if (problem !== undefined) throw aclError('POLICY_INVALID', { problem })
   if (before !== undefined) checkBuiltin(given, before)
+  if (hidesRulesInComment(given.Rules)) {
+    const problem =
+      'a comment in the rules ends with a lone CR, so other servers would ignore the rules after it; use LF or CRLF line ends'
+    throw aclError('POLICY_INVALID', { problem })
+  }
   parsePolicyRules(given.Rules)
   const datacenters = (given.Datacenters ?? []).length === 0 ? null : given.Datacenters
   if (datacenters?.includes('')) throw aclError('POLICY_INVALID', { problem: 'a name in Datacenters is empty' })

@@ -4,8 +4,12 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { HanseError, seededRandom } from '#base'
+import { ACLPolicy } from '#codec'
 import { globalManagementPolicy } from './builtin.ts'
+import { compileAuthorizer } from './compile-authorizer.ts'
+import { preparePolicy } from './prepare-policy.ts'
 import { MAX_RULES_CHARACTERS, NAMED_ACL_RESOURCES, parsePolicyRules, UNNAMED_ACL_RESOURCES } from './rules.ts'
+import type { AclObjectLookup } from './stored-objects.ts'
 import { recordedExchanges } from './testing/fixture.ts'
 
 test('parsePolicyRules() reads every resource, exact and by prefix', () => {
@@ -120,4 +124,18 @@ test('parsePolicyRules() throws only typed errors for corrupt input', () => {
       assert.doesNotMatch(thrown.message, /NaN|undefined/)
     }
   }
+})
+
+test('stored rules after a comment that ends in a lone CR deny, but grant nothing', () => {
+  const text = 'key_prefix "" { policy = "read" }\r# more\rkey "secret" { policy = "deny" }\racl = "write"\r'
+  const allows = compileAuthorizer([parsePolicyRules(text)], { defaultPolicy: 'deny' })
+  assert.deepEqual([allows.keyRead('a'), allows.keyRead('secret'), allows.aclWrite()], [true, false, false])
+  assert.equal(parsePolicyRules('acl = "read" # a\rnot { valid').scalars.get('acl'), 'read')
+})
+
+test('a new policy is rejected only if a lone CR hides some of its rules', () => {
+  const empty = new Proxy({} as AclObjectLookup, { get: () => () => undefined })
+  const prepare = (Rules: string) => preparePolicy(ACLPolicy.of({ Name: 'p', Rules }), empty, seededRandom(1))
+  assert.throws(() => prepare('# a\racl = "deny"'), /lone CR/)
+  assert.doesNotThrow(() => prepare('# a\r\nacl = "read"\rmesh = "read" # b\r'))
 })

@@ -7,6 +7,7 @@
  *
  * Source: test/vectors/http-acl.json "acl policy"; the public ACL rules reference.
  */
+import { isDeepStrictEqual } from 'node:util'
 import { HanseError } from '#base'
 import { parseHcl } from '#codec'
 import { aclError } from './errors.ts'
@@ -53,12 +54,41 @@ type RuleObject = { readonly [key: string]: RuleValue }
 /**
  * Parses the rules of a policy.
  *
+ * A stored or replicated policy may have rules that its writer took for part of a comment (`hidesRulesInComment()`).
+ * Those rules have never granted anything, so only their denials apply.
+ *
  * @throws HanseError RULES_SYNTAX, RULES_INVALID, RULES_TOO_LARGE
  */
 export function parsePolicyRules(text: string): PolicyRules {
+  const rules = rulesOf(parseText(text, true))
+  const full = LONE_CR.test(text) ? tryRules(text, false) : undefined
+  if (full === undefined || isDeepStrictEqual(full, rules)) return rules
+  const denials = full.named.filter(({ policy }) => policy === 'deny').map(({ intentions: _, ...rule }) => rule)
+  return {
+    scalars: new Map([...rules.scalars, ...[...full.scalars].filter(([, level]) => level === 'deny')]),
+    named: [...rules.named, ...denials],
+  }
+}
+
+const LONE_CR = /\r(?!\n)/
+
+/** Whether rules follow a comment that ends in a lone CR, where Consul and earlier releases do not see them. */
+export function hidesRulesInComment(text: string): boolean {
+  return LONE_CR.test(text) && !isDeepStrictEqual(tryRules(text, false), tryRules(text, true))
+}
+
+function tryRules(text: string, commentsSpanCr: boolean): PolicyRules | undefined {
+  try {
+    return rulesOf(parseText(text, commentsSpanCr))
+  } catch {
+    return undefined
+  }
+}
+
+function rulesOf(document: RuleObject): PolicyRules {
   const scalars = new Map<UnnamedAclResource, AccessLevel>()
   const named: NamedResourceRule[] = []
-  for (const [word, value] of Object.entries(parseText(text))) {
+  for (const [word, value] of Object.entries(document)) {
     const keyword = word.toLowerCase()
     const scalar = UNNAMED_ACL_RESOURCES.find((resource) => resource === keyword)
     if (scalar !== undefined && value !== '') scalars.set(scalar, scalarLevel(scalar, value))
@@ -71,11 +101,11 @@ export function parsePolicyRules(text: string): PolicyRules {
   return { scalars, named }
 }
 
-function parseText(text: string): RuleObject {
+function parseText(text: string, commentsSpanCr: boolean): RuleObject {
   if (text.length > MAX_RULES_CHARACTERS) {
     throw aclError('RULES_TOO_LARGE', { size: text.length, limit: MAX_RULES_CHARACTERS })
   }
-  const source = { file: 'rules' }
+  const source = { file: 'rules', commentsSpanCr }
   try {
     return parseHcl(text, source)
   } catch (thrown) {

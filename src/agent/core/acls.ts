@@ -2,6 +2,7 @@
  * A server's ACL wiring: the settings that the RPC endpoints need, and the leader task that seeds ACLs and reaps
  * expired tokens.
  */
+import { hidesRulesInComment } from '#acl'
 import { errorMessageOf } from '#base'
 import {
   type AclDownPolicy,
@@ -84,6 +85,12 @@ export async function startAclLeaderTask(
     for (const name of await seedAcls(state, dependencies, { primary, initialManagement, localManagement })) {
       log.warn('ignoring a configured token that `hanse federation rotate -compromised` has revoked', {
         key: `acl.tokens.${name}`,
+      })
+    }
+    for (const { Name: policy, Rules } of state.read((tx) => tx.aclPolicies.all()).value) {
+      if (!hidesRulesInComment(Rules)) continue
+      log.warn('only deny rules apply after a comment that ends with a lone CR; save the policy with LF line ends', {
+        policy,
       })
     }
   }

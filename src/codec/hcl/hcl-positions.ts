@@ -33,6 +33,8 @@ export interface DocumentSource {
   readonly noteRepeat?: (holder: object, key: string) => void
   /** If true, error messages never quote the file's content. */
   readonly holdsSecrets?: boolean
+  /** If true, a lone CR does not end an HCL comment. Consul and Hanse 0.2 read HCL this way. */
+  readonly commentsSpanCr?: boolean
 }
 
 /** Sets an own property whatever its name, `__proto__` included. */

@@ -7,7 +7,7 @@
  *
  * Source: the HCL 1 syntax description (public README and specification of the language).
  */
-import type { SourcePosition } from './hcl-positions.ts'
+import type { DocumentSource, SourcePosition } from './hcl-positions.ts'
 
 /** Token types, named as in HCL's error messages. */
 export type HclTokenType =
@@ -75,11 +75,13 @@ const HEX = { x: /[0-9a-fA-F]{2}/y, u: /[0-9a-fA-F]{4}/y, U: /[0-9a-fA-F]{8}/y }
 
 export class HclScanner {
   readonly #text: string
+  readonly #comment: RegExp
   #at = 0
   #line = 1
   #lineStart = 0
 
-  constructor(text: string) {
+  constructor(text: string, { commentsSpanCr }: DocumentSource) {
+    this.#comment = commentsSpanCr ? /[^\n]*/y : /[^\r\n]*/y
     this.#text = text.charCodeAt(0) === 0xfeff ? text.slice(1) : text
   }
 
@@ -202,6 +204,11 @@ export class HclScanner {
     return { line: this.#line, column: this.#at - this.#lineStart + 1 }
   }
 
+  #endsLine(offset: number): boolean {
+    const char = this.#text[offset]
+    return char === '\n' || (char === '\r' && this.#text[offset + 1] !== '\n')
+  }
+
   #newline(offset: number): void {
     this.#line++
     this.#lineStart = offset + 1
@@ -210,7 +217,7 @@ export class HclScanner {
   #skipBlank(): void {
     for (;;) {
       const char = this.#text[this.#at]
-      if (char === '\n') this.#newline(this.#at++)
+      if (this.#endsLine(this.#at)) this.#newline(this.#at++)
       else if (char === ' ' || char === '\t' || char === '\r') this.#at++
       else if (char === '#' || (char === '/' && this.#text[this.#at + 1] === '/')) this.#skipLine()
       else if (char === '/' && this.#text[this.#at + 1] === '*') this.#skipBlock()
@@ -219,16 +226,13 @@ export class HclScanner {
   }
 
   #skipLine(): void {
-    const end = this.#text.indexOf('\n', this.#at)
-    this.#at = end === -1 ? this.#text.length : end
+    this.#at += this.#match(this.#comment)?.[0].length ?? 0
   }
 
   #skipBlock(): void {
     const end = this.#text.indexOf('*/', this.#at + 2)
     if (end === -1) throw new HclSyntaxError('comment not terminated', this.#position())
-    for (let at = this.#text.indexOf('\n', this.#at); at !== -1 && at < end; at = this.#text.indexOf('\n', at + 1)) {
-      this.#newline(at)
-    }
+    for (let at = this.#at; at < end; at++) if (this.#endsLine(at)) this.#newline(at)
     this.#at = end + 2
   }
 }

@@ -173,3 +173,14 @@ test('parseHcl() fuzz: mutated and random texts only ever fail with a syntax err
     }
   }
 })
+
+test('every kind of line end closes a comment and counts as a line', () => {
+  for (const end of ['\n', '\r\n', '\r']) {
+    const text = ['# one', 'a = 1 // two', '/*', '*/ b = 2', ''].join(end)
+    assert.deepEqual(parse(text), { a: 1, b: 2 })
+    assert.throws(
+      () => parse(`${text}?`),
+      (error: HanseError) => error.facts.line === 5,
+    )
+  }
+})

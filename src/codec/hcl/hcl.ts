@@ -62,7 +62,7 @@ class HclParser {
 
   constructor(text: string, source: DocumentSource) {
     this.#source = source
-    this.#scanner = new HclScanner(text)
+    this.#scanner = new HclScanner(text, source)
     this.#token = this.#scanner.next()
   }
 
