@@ -281,6 +281,12 @@ test('services register reads the services from a full agent configuration, and 
   assert.match(registered.stderr, /^Key "check" at .*client.json:1 is ignored/)
   writeFileSync(file, JSON.stringify({ ...settings, servise: service }))
   assert.match((await runCommand(['services', 'register', file])).stderr, /Unknown key "servise"/)
+  writeFileSync(file, '{}')
+  for (const verb of ['register', 'deregister']) {
+    const { status, stderr } = await runCommand(['services', verb, file])
+    assert.equal(status, 1)
+    assert.match(stderr, /No service definitions found/)
+  }
 })
 
 test('-ca-path reports a directory that cannot be read', async () => {

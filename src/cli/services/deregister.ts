@@ -6,6 +6,7 @@ import { withAgentApi } from '../agent-api.ts'
 import { API_FLAGS } from '../api-flags.ts'
 import type { Command } from '../command.ts'
 import { cliError } from '../errors.ts'
+import { readServiceArguments } from './files.ts'
 
 export const command: Command = {
   name: 'services deregister',
@@ -14,13 +15,13 @@ export const command: Command = {
   args: [0, Number.POSITIVE_INFINITY],
   flags: { ...API_FLAGS, id: { kind: 'string', value: 'id', help: 'ID of the service' } },
   async run(context) {
-    const { flags, args, print, warn } = context
+    const { flags, args, print } = context
     const id = flags.string('id') ?? ''
     if ((id === '') === (args.length === 0)) {
       const found = id === '' ? 'neither' : 'both'
       throw cliError('ARGUMENTS', { message: `Specify either -id=<id> or service definition files (got ${found})` })
     }
-    const ids = id === '' ? await idsOf(args, warn) : [id]
+    const ids = id === '' ? (await readServiceArguments(context)).map(({ ID, Name }) => String(ID ?? Name)) : [id]
     return withAgentApi(context, async (agent) => {
       for (const each of ids) {
         const doing = `Error deregistering service "${each}"`
@@ -30,11 +31,4 @@ export const command: Command = {
       return 0
     })
   },
-}
-
-async function idsOf(files: readonly string[], warn: (line: string) => void): Promise<readonly string[]> {
-  const { readServiceFiles } = await import('#agent')
-  const { services, warnings } = readServiceFiles(files)
-  for (const warning of warnings) warn(warning)
-  return services.map(({ ID, Name }) => String(ID ?? Name))
 }

@@ -6,6 +6,7 @@ import { type AgentApi, withAgentApi } from '../agent-api.ts'
 import { API_FLAGS } from '../api-flags.ts'
 import type { Command, Flags } from '../command.ts'
 import { cliError } from '../errors.ts'
+import { readServiceArguments } from './files.ts'
 
 type Definition = Readonly<Record<string, unknown>>
 
@@ -82,19 +83,13 @@ Other agent settings in the files are ignored. An existing service with the same
     },
   },
   async run(context) {
-    const { flags, args, print, warn } = context
+    const { flags, args, print } = context
     let definitions: readonly Definition[]
     if (args.length > 0) {
       if (SERVICE_DEFINITION_FLAGS.some((name) => flags.has(name))) {
         throw cliError('ARGUMENTS', { message: 'Specify either service definition files or service flags, not both' })
       }
-      // Use the agent's parser, so that this command accepts the same files as the agent. The parser is imported only
-      // when needed.
-      const { readServiceFiles } = await import('#agent')
-      const { services, warnings } = readServiceFiles(args)
-      for (const warning of warnings) warn(warning)
-      if (services.length === 0) warn('The files contain no service definitions')
-      definitions = services
+      definitions = await readServiceArguments(context)
     } else definitions = [fromFlags(flags)]
     return withAgentApi(context, async (agent) => {
       for (const definition of definitions) await register(agent, definition, print)
