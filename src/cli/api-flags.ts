@@ -21,7 +21,7 @@ export const HTTP_CLIENT_FLAGS: FlagSpecs = {
   token: {
     kind: 'string',
     value: 'token',
-    help: 'ACL token (CONSUL_HTTP_TOKEN). Ignored if -token-file or CONSUL_HTTP_TOKEN_FILE is set',
+    help: 'ACL token (CONSUL_HTTP_TOKEN). A flag overrides both variables; otherwise a token file overrides a token',
   },
   'token-file': { kind: 'string', value: 'file', help: 'File containing the ACL token (CONSUL_HTTP_TOKEN_FILE)' },
   'ca-file': { kind: 'string', value: 'file', help: 'CA certificate used to verify the agent (CONSUL_CACERT)' },
@@ -126,7 +126,9 @@ export function httpClientOptionsFromFlags({ flags, env, warn }: ClientContext):
     return path === undefined ? undefined : readTextFile(path)
   }
   const address = pick('http-addr', 'CONSUL_HTTP_ADDR') ?? DEFAULT_HTTP_ADDRESS
-  const token = file('token-file', 'CONSUL_HTTP_TOKEN_FILE')?.trim() ?? pick('token', 'CONSUL_HTTP_TOKEN')
+  const explicitToken = flags.has('token-file') ? undefined : flags.string('token') || undefined
+  const token =
+    explicitToken ?? file('token-file', 'CONSUL_HTTP_TOKEN_FILE')?.trim() ?? pick('token', 'CONSUL_HTTP_TOKEN')
   const caPath = pick('ca-path', 'CONSUL_CAPATH')
   const caPem = file('ca-file', 'CONSUL_CACERT') ?? (caPath === undefined ? undefined : readCaDirectory(caPath))
   const secure =

@@ -215,3 +215,17 @@ test('flags set the token, datacenter and consistency mode, and override the env
   assert.equal(status, 0)
   assert.equal(asked[0]?.headers['x-consul-token'], 'flag')
 })
+
+test('-token overrides CONSUL_HTTP_TOKEN_FILE, unless it is empty', async (context) => {
+  const directory = mkdtempSync(join(tmpdir(), 'hanse-token-'))
+  context.after(() => rmSync(directory, { recursive: true }))
+  const env = { CONSUL_HTTP_TOKEN_FILE: join(directory, 'token'), CONSUL_HTTP_TOKEN: 'variable' }
+  writeFileSync(env.CONSUL_HTTP_TOKEN_FILE, 'file')
+  for (const [flag, sent] of [
+    ['-token=flag', 'flag'],
+    ['-token=', 'file'],
+  ] as const) {
+    const { asked } = await runCommand(['catalog', 'services', flag], { env, answers: {} })
+    assert.equal(asked[0]?.headers['x-consul-token'], sent)
+  }
+})
