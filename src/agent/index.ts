@@ -11,4 +11,5 @@ export { hasOnlyServicesAndChecks, readServiceFiles } from './config/service-fil
 export { watchFiles } from './config/watch-files.ts'
 export { checkRequiredBinaries, readConfiguredFiles } from './configured-files.ts'
 export { startAgent } from './start-agent.ts'
+export { openDataDirectory } from './store/data-directory.ts'
 export { hasServerData, rejectConsulDataDirectory } from './store/location.ts'

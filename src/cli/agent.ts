@@ -1,7 +1,9 @@
 /**
  * `hanse agent`: runs a server until a signal or `hanse leave` stops it. SIGHUP reloads the configuration.
  */
+import { existsSync } from 'node:fs'
 import { flushCompileCache } from 'node:module'
+import { dirname, join, resolve, sep } from 'node:path'
 import type { Agent, AuditLogConfig, LoadedConfig } from '#agent'
 import {
   CONSUL_VERSION,
@@ -114,11 +116,17 @@ SIGTERM and SIGINT stop the server, SIGHUP reloads the reloadable settings, and 
   async run(context) {
     const { args, warn, stdout } = context
     const toOutput = createLogWriter(stdout)
-    const { loadConfig } = await import('#agent')
+    const { loadConfig, openDataDirectory } = await import('#agent')
     const loaded = loadConfig({ args })
     const { config, warnings } = loaded
     const { logFile, logRotation, pidFile } = config
     for (const warning of warnings) warn(`==> WARNING: ${warning}`)
+    // Creating the data directory also creates its parents, and the PID file or the log file may be in any of them.
+    const isOnDataPath = (path: string) =>
+      path !== '' &&
+      join(resolve(config.dataDir), sep).startsWith(join(resolve(dirname(path)), sep)) &&
+      !existsSync(dirname(path))
+    if (config.dataDir !== '' && [pidFile, logFile].some(isOnDataPath)) openDataDirectory(config.dataDir)
     const file = logFile === '' ? undefined : withFile(logFile, () => new LogFile(logFile, logRotation, systemClock))
     const logSink = new LogSink({
       level: config.logLevel,

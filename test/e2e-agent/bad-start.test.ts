@@ -304,8 +304,9 @@ test('agent rejects an unwritable pid file, and leaves no pid file after a faile
 })
 
 test("a second start with the same configuration does not touch the running server's pid file", async (context) => {
-  const pidFile = join(directory, 'running.pid')
-  const server = await ServerProcess.start({ pid_file: pidFile })
+  const pidFile = join(directory, 'new', 'running.pid')
+  // The pid file's directory does not exist until the server creates its data directory.
+  const server = await ServerProcess.start({ pid_file: pidFile, data_dir: join(directory, 'new', 'data') })
   context.after(() => server.stop())
   const { stderr } = await fails(join(server.directory, 'server.json'))
   assert.match(stderr, /it is in use by process \d+/)
