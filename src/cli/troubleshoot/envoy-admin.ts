@@ -3,7 +3,7 @@
  */
 import { isIP } from 'node:net'
 import { HttpClient, nonNullList } from '#client'
-import { any, int, pointer, string, struct } from '#codec'
+import { any, bool, int, pointer, string, struct } from '#codec'
 import type { CommandContext, FlagSpecs } from '../command.ts'
 import { cliError } from '../errors.ts'
 
@@ -25,6 +25,7 @@ const CONFIG = {
         dynamic_listeners: nonNullList(
           struct('DynamicListener', {
             active_state: pointer(struct('ListenerState', { listener: Listener })),
+            error_state: any,
           }),
         ),
         dynamic_route_configs: nonNullList(struct('DynamicRoutes', { route_config: any })),
@@ -33,15 +34,26 @@ const CONFIG = {
   }),
 } as const
 
+const Host = struct('Host', {
+  health_status: struct('HostHealth', { eds_health_status: string, failed_outlier_check: bool }),
+  stats: nonNullList(struct('HostStat', { name: string, value: string })),
+})
+
+const isHealthy = ({ health_status }: ReturnType<typeof Host.of>) => health_status.eds_health_status === 'HEALTHY'
+
+/** Whether Envoy has ejected a host, or has tried it and never connected. */
+function isFailing({ health_status, stats }: ReturnType<typeof Host.of>): boolean {
+  const count = (name: string) => Number(stats.find((each) => each.name === name)?.value ?? 0)
+  return health_status.failed_outlier_check || count('cx_connect_fail') >= Math.max(count('cx_total'), 1)
+}
+
 const CLUSTERS = {
   path: '/clusters',
   kind: struct('Clusters', {
     cluster_statuses: nonNullList(
       struct('Cluster', {
         name: string,
-        host_statuses: nonNullList(
-          struct('Host', { health_status: struct('HostHealth', { eds_health_status: string }) }),
-        ),
+        host_statuses: nonNullList(Host),
       }),
     ),
   }),
@@ -78,6 +90,11 @@ export interface EnvoyAdminState {
   readonly healthy: ReadonlyMap<string, number>
   /** Certificate expiry times in RFC 3339 format. */
   readonly certificateExpiries: readonly string[]
+  /** The clusters with an endpoint that Envoy cannot use, although the catalog lists it as healthy. */
+  readonly failing: ReadonlySet<string>
+  /** Whether Envoy has rejected the latest version of a listener. */
+  readonly hasRejectedListener: boolean
+  /** This counter and the next cover Envoy's whole lifetime. */
   readonly refused: number
   readonly failedConnections: number
 }
@@ -108,14 +125,17 @@ export async function queryEnvoyAdmin({ flags, signal }: CommandContext): Promis
     return {
       upstreams: upstreamsIn(config),
       healthy: new Map(
-        clusters.cluster_statuses.map(({ name, host_statuses }) => [
-          name,
-          host_statuses.filter(({ health_status }) => health_status.eds_health_status === 'HEALTHY').length,
-        ]),
+        clusters.cluster_statuses.map(({ name, host_statuses }) => [name, host_statuses.filter(isHealthy).length]),
       ),
       certificateExpiries: certificates.certificates.flatMap(({ ca_cert, cert_chain }) =>
         [...ca_cert, ...cert_chain].map(({ expiration_time }) => expiration_time),
       ),
+      failing: new Set(
+        clusters.cluster_statuses
+          .filter(({ host_statuses }) => host_statuses.some((host) => isHealthy(host) && isFailing(host)))
+          .map(({ name }) => name),
+      ),
+      hasRejectedListener: config.configs.some((each) => each.dynamic_listeners.some(({ error_state }) => error_state)),
       refused: sumOf('update_rejected'),
       failedConnections: sumOf('upstream_cx_connect_fail'),
     }

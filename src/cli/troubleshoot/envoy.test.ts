@@ -99,3 +99,22 @@ test('the Envoy admin address must be given explicitly', async () => {
   assert.equal(status, 1)
   assert.match(stderr, /-envoy-admin-endpoint flag is required/)
 })
+
+test('old failures do not fail hanse troubleshoot proxy, but an endpoint that never connects does', async (context) => {
+  const counters = ANSWERS['GET /stats?format=json&filter=update_rejected%24%7Cupstream_cx_connect_fail%24'].body
+  context.mock.property(
+    counters,
+    'stats',
+    ['update_rejected', 'upstream_cx_connect_fail'].map((name) => ({ name, value: 2 })),
+  )
+  const total = { name: 'cx_total', value: '9' }
+  const endpoint = { ...host('HEALTHY'), stats: [{ name: 'cx_connect_fail', value: '2' }, total] }
+  context.mock.property(ANSWERS['GET /clusters?format=json'].body, 'cluster_statuses', [
+    { name: API, host_statuses: [endpoint] },
+  ])
+  const recovered = await run('proxy', '-upstream-envoy-id', 'api')
+  assert.equal(recovered.status, 0, recovered.both)
+  assert.match(recovered.stdout, /2 connection failure\(s\) since it started/)
+  total.value = '2'
+  assert.equal((await run('proxy', '-upstream-envoy-id', 'api')).status, 1)
+})

@@ -8,6 +8,8 @@ import { ENVOY_ADMIN_FLAGS, type EnvoyAdminState, queryEnvoyAdmin } from './envo
 
 interface Finding {
   readonly isGood: boolean
+  /** Set if only a lifetime counter shows the problem. It is reported, but does not fail the command. */
+  readonly mayBeOver?: boolean
   readonly text: string
   readonly remedy?: string
 }
@@ -20,6 +22,7 @@ function findings(
 ): readonly Finding[] {
   const nowMs = systemClock.wallMs()
   const ended = facts.certificateExpiries.filter((end) => Date.parse(end) < nowMs)
+  const upstream = facts.upstreams.find((each) => (id === '' ? each.ips.includes(ip) : each.id === id))
   const own: Finding[] = [
     {
       isGood: ended.length === 0,
@@ -28,16 +31,17 @@ function findings(
     },
     {
       isGood: facts.refused === 0,
+      mayBeOver: !facts.hasRejectedListener,
       text: `Envoy has ${facts.refused} rejected configurations`,
       remedy: 'run hanse connect status to see which xDS updates Envoy rejected, and why',
     },
     {
       isGood: facts.failedConnections === 0,
+      mayBeOver: !upstream?.clusters.some((cluster) => facts.failing.has(cluster)),
       text: `Envoy has detected ${facts.failedConnections} connection failure(s)`,
       remedy: 'some connections to upstream instances, or to the gateways in front of them, have failed',
     },
   ]
-  const upstream = facts.upstreams.find((each) => (id === '' ? each.ips.includes(ip) : each.id === id))
   const name = `upstream "${id || ip}"`
   if (!upstream)
     return [...own, { isGood: false, text: `No listener for ${name} found`, remedy: TROUBLESHOOT_CALL_HINT }]
@@ -86,10 +90,12 @@ export const command: Command = {
   async run(context) {
     const upstream = upstreamIn(context.flags)
     const found = findings(await queryEnvoyAdmin(context), upstream)
-    const lines = found.flatMap(({ isGood, text, remedy }) =>
-      isGood ? [`✓ ${text}`] : [`! ${text}`, ...(remedy === undefined ? [] : [`  -> ${remedy}`])],
+    const lines = found.flatMap(({ isGood, mayBeOver, text, remedy }) =>
+      isGood
+        ? [`✓ ${text}`]
+        : [`! ${text}${mayBeOver ? ' since it started' : ''}`, ...(remedy === undefined ? [] : [`  -> ${remedy}`])],
     )
     context.print(escapeControlCharacters(['==> Validation', ...lines].join('\n')))
-    return found.every(({ isGood }) => isGood) ? 0 : 1
+    return found.every(({ isGood, mayBeOver }) => isGood || mayBeOver) ? 0 : 1
   },
 }
