@@ -23,6 +23,7 @@ const MAX_OUTPUT_BYTES = 4_096
 /** The address and TLS settings with which the agent calls its own HTTP API. */
 export interface LocalApiConnection {
   readonly address: string
+  readonly isTlsSocket?: boolean
   readonly tls?: ClientTls
 }
 
@@ -42,7 +43,9 @@ export function buildLocalApiConnection(
   // may not cover that address.
   if (https[0] === undefined) return undefined
   const own = identity ? { certPem: identity.certPem, keyPem: identity.keyPem } : {}
-  return { address: `https://${reachable(https[0])}`, tls: { ...own, verify: false } }
+  const tls = { ...own, verify: false }
+  if (https[0].startsWith(UNIX_SOCKET_PREFIX)) return { address: https[0], isTlsSocket: true, tls }
+  return { address: `https://${reachable(https[0])}`, tls }
 }
 
 /** Replaces a wildcard bind address with loopback. */

@@ -40,6 +40,8 @@ export interface HttpClientOptions {
    * used as a prefix for all requests, for an agent behind a reverse proxy.
    */
   readonly address: string
+  /** Whether a Unix socket serves HTTPS, which its address cannot express. */
+  readonly isTlsSocket?: boolean
   readonly token?: string
   /** "user:password" for a reverse proxy in front of the agent. */
   readonly basicAuth?: string
@@ -100,9 +102,14 @@ interface ServerAddress {
 const https = () => process.getBuiltinModule('node:https')
 
 /** Parses an agent's address into connection settings. @throws ADDRESS_INVALID */
-function parseAddress(address: string): ServerAddress {
+function parseAddress({ address, isTlsSocket = false }: HttpClientOptions): ServerAddress {
   if (address.startsWith('unix://')) {
-    return { secure: false, base: 'http://unix', prefix: '', connect: { socketPath: address.slice('unix://'.length) } }
+    return {
+      secure: isTlsSocket,
+      base: isTlsSocket ? 'https://unix' : 'http://unix',
+      prefix: '',
+      connect: { socketPath: address.slice('unix://'.length) },
+    }
   }
   const text = address.includes('://') ? address : `http://${address}`
   const url = URL.canParse(text) ? new URL(text) : undefined
@@ -144,7 +151,7 @@ export class HttpClient {
   /** Creates a client without connecting yet. @throws ADDRESS_INVALID */
   constructor(options: HttpClientOptions) {
     this.#options = options
-    this.#endpoint = parseAddress(options.address)
+    this.#endpoint = parseAddress(options)
     this.address = this.#endpoint.base
     const { tls } = options
     const keepAlive = { keepAlive: true, maxSockets: 64 }

@@ -2,11 +2,15 @@
  * Tests the parsing and validation of the `watches` setting.
  */
 import assert from 'node:assert/strict'
+import { once } from 'node:events'
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs'
+import { createServer } from 'node:https'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { after, test } from 'node:test'
 import { HanseError } from '#base'
+import { HttpClient } from '#client'
+import { createCertificateAuthority } from '#codec'
 import { planReload } from '../reload.ts'
 import { buildLocalApiConnection } from '../watches.ts'
 import { loadConfig } from './load.ts'
@@ -122,4 +126,17 @@ test('buildLocalApiConnection() uses an address that is reachable on this host',
     tls: { certPem: 'cert', keyPem: 'key', verify: false },
   })
   assert.equal(buildLocalApiConnection({ http: [], https: [] }, identity), undefined)
+})
+
+test('watches reach an API that serves only HTTPS on a Unix socket', async (context) => {
+  const { certPem: cert, keyPem: key } = createCertificateAuthority()
+  const path = join(folder, 'https.sock')
+  const server = createServer({ cert, key }, (_, response) => response.end()).listen(path)
+  context.after(() => server.close())
+  await once(server, 'listening')
+  const client = new HttpClient(
+    buildLocalApiConnection({ http: [], https: [`unix://${path}`] }, undefined) ?? assert.fail(),
+  )
+  context.after(() => client.close())
+  assert.equal((await client.request('GET', '/v1/catalog/nodes')).status, 200)
 })
