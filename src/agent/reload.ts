@@ -5,6 +5,7 @@
  * The key table marks which configuration keys are reloadable (`reload`). This file lists the same information by
  * RuntimeConfig field, because the components read those fields.
  */
+import { isAgentTokenKind } from './agent-tokens.ts'
 import type { RuntimeConfig } from './config/runtime.ts'
 
 export interface ReloadPlan {
@@ -38,7 +39,10 @@ export function planReload(running: RuntimeConfig, loaded: RuntimeConfig): Reloa
       )
       restart.push(...names.map((name) => `limits.${name}`))
     } else if (field === 'acl') {
-      if (!same(running.acl.tokens, loaded.acl.tokens)) apply.push(field)
+      const [before, after] = [running.acl.tokens, loaded.acl.tokens]
+      const changed = Object.keys({ ...before, ...after }).filter((kind) => before[kind] !== after[kind])
+      if (changed.some(isAgentTokenKind)) apply.push(field)
+      restart.push(...changed.filter((kind) => !isAgentTokenKind(kind)).map((kind) => `acl.tokens.${kind}`))
       if (!same({ ...running.acl, tokens: {} }, { ...loaded.acl, tokens: {} })) restart.push(field)
     } else if (RELOADABLE.has(field)) apply.push(field)
     else restart.push(field)

@@ -212,3 +212,12 @@ test('loadConfig() fuzz: random keys and values only produce coded errors', () =
     }
   }
 })
+
+test('planReload() requires a restart for a changed management token', () => {
+  const tokens = (text: string) => dev('-hcl', `acl { enabled = true tokens { ${text} } }`)
+  const plan = (kind: string) => planReload(tokens(''), tokens(`${kind} = "11111111-2222-4333-8444-555555555555"`))
+  for (const kind of ['initial_management', 'local_management']) {
+    assert.deepEqual(plan(kind), { apply: [], restart: [`acl.tokens.${kind}`] })
+  }
+  assert.deepEqual(plan('default'), { apply: ['acl'], restart: [] })
+})
