@@ -11,7 +11,7 @@ import type { SerfQueryOptions } from '../api.ts'
 import { gossipError } from '../errors.ts'
 import type { GossipDestination } from '../pool/effects.ts'
 import { SWIM_MESSAGE_TYPE } from '../swim/messages.ts'
-import { isDeadOrLeft, MAX_NODES_PER_POOL } from '../swim/node-table.ts'
+import { isDeadOrLeft } from '../swim/node-table.ts'
 import { frameUserMessage } from '../swim/packet-sender.ts'
 import type { SerfContext } from './serf-context.ts'
 import {
@@ -134,7 +134,7 @@ export class SerfQueryManager {
     this.#pending.set(key, pending)
     this.receive(message)
     queries.add({ message: encoded })
-    if (restrictions.needsDirectDelivery) swim.sender.sendToAll(frameUserMessage(encoded), MAX_NODES_PER_POOL)
+    if (restrictions.needsDirectDelivery) swim.sender.sendToAll(frameUserMessage(encoded))
   }
 
   #buildQuery(name: string, payload: Buffer, options: SerfQueryOptions, timeoutMs: number): SerfQuery {

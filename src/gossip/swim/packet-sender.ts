@@ -23,7 +23,7 @@ const USER_HEADER_BYTES = 1
 
 /**
  * Maximum number of members to which `sendToAll()` sends a message directly, one packet each. In a larger pool, the
- * other members get the message through gossip.
+ * other members get the message through gossip. The limit does not apply if WAN restrictions prevent that.
  */
 export const MAX_DIRECT_RECIPIENTS = 64
 
@@ -70,8 +70,9 @@ export class PacketSender {
    * Used for a node's final message. A broadcast alone is not reliable enough: a broadcast goes to only a few random
    * nodes, some of which may be dead, and a node that has left cannot retransmit.
    */
-  sendToAll(message: Buffer, limit = MAX_DIRECT_RECIPIENTS): void {
-    const { nodes, name } = this.#context
+  sendToAll(message: Buffer): void {
+    const { nodes, name, restrictions } = this.#context
+    const limit = restrictions.needsDirectDelivery ? nodes.size : MAX_DIRECT_RECIPIENTS
     const others = nodes.all().filter((node) => node.name !== name && !isDeadOrLeft(node))
     for (const node of others.slice(0, limit)) this.send(node, message, { crc: true })
   }

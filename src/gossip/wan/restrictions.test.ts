@@ -159,3 +159,10 @@ test('a limited datacenter cannot complete a keyring query with the responses of
   core.step({ kind: 'tick' }, 60_000)
   assert.equal(responses, 2)
 })
+
+test('a refutation that other nodes may not relay goes directly to every member of a large pool', () => {
+  const core = poolAt('s.dc3')
+  for (let n = 0; n < 100; n++) receive(core, 'dc1', alive(`s${n}.dc1`))
+  const suspicion = encodeMessage(SWIM_MESSAGE_TYPE.suspect, Suspect, { Incarnation: 9, Node: 's.dc3', From: 's.dc1' })
+  assert.equal(new Set(packets(receive(core, 'dc1', suspicion)).map(({ to }) => to.name)).size, 102)
+})
