@@ -110,7 +110,7 @@ export function rejectInvalidProxy(service: NodeService, before: NodeService | u
 /**
  * Rejects the unspecified address (0.0.0.0), which cannot be dialed, unless the service is already registered with it.
  */
-function rejectUnspecifiedAddress({ Address }: NodeService, before: string | undefined): void {
+export function rejectUnspecifiedAddress({ Address }: NodeService, before: string | undefined): void {
   const isAny = ipToBytes(Address)?.every((byte) => byte === 0) === true
   if (isAny && Address !== before) throw invalid('Invalid service address')
 }

@@ -8,6 +8,7 @@ import {
   normalizeCheckRegistration,
   normalizeServiceRegistration,
   rejectInvalidProxy,
+  rejectUnspecifiedAddress,
   validateNodeRegistration,
   writeNode,
 } from '../catalog/catalog-write.ts'
@@ -109,6 +110,7 @@ export function runServiceWriteOp(
     return []
   }
   const service = normalizeServiceRegistration(op.Service)
+  rejectUnspecifiedAddress(service, known?.Address)
   rejectInvalidProxy(service, known, datacenter)
   tx.putService(op.Node, withAllocatedVirtualIps(tx, service))
   const written = tx.services.get(op.Node, id)

@@ -423,3 +423,11 @@ test('corrupted transactions get a response or a HanseError (fuzz)', async () =>
   }
   assert.ok(refused > 100, `only ${refused} were refused`)
 })
+
+test('a service with the unspecified address is rejected, as in Catalog.Register', async () => {
+  for (const Address of ['0.0.0.0', '::']) {
+    const Service = NodeService.of({ Service: 'any', Address })
+    const { errors } = await apply([TxnOp.of({ Service: { Verb: 'set', Node: 'n1', Service } })])
+    assert.deepEqual(errors, [{ OpIndex: 0, What: 'Invalid service address' }])
+  }
+})
