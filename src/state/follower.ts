@@ -183,7 +183,7 @@ export class StoreSyncer {
       const { old, ...loaded } = found
       const { header, revision, tables } = loaded
       const least = Math.max(this.#options.indexFloor, this.#index) - revision
-      const rewritten = old.rewritten()
+      const rewritten = old.rewritten(header.indexBase)
       if (rewritten) {
         await acquireMigrationLease()
         await this.#migrate(rewritten, header)

@@ -13,7 +13,7 @@
 import { foldCase } from '#base'
 import { configEntryName, ServiceIntentions } from '#codec'
 import type { KeyWrite, StoredRecord } from '#store'
-import { checksTable, coordinatesTable, nodesTable } from './catalog-declarations.ts'
+import { checksTable, coordinatesTable, nodesTable, servicesTable } from './catalog-declarations.ts'
 import { configEntriesTable } from './config-entry-declarations.ts'
 import { firstKeySegment, joinKeyPartsUnchecked } from './keys.ts'
 import { intersectIntentions } from './merged-intentions.ts'
@@ -66,7 +66,7 @@ export const sigmaCaseFoldingMigration: Migration = {
   schema: 2,
   concerns: (key) => (/[ςσ]/.test(key) && parseKey(key) !== undefined) || isSession(key),
   isOld: (key) => parseKey(key)?.owner.includes('ς') ?? false,
-  rewrite(records) {
+  rewrite(records, indexBase) {
     const all = records.flatMap((record): ParsedRecord[] => {
       const place = parseKey(record.key)
       return place ? [{ place, record, isOld: place.owner.includes('ς') }] : []
@@ -91,7 +91,7 @@ export const sigmaCaseFoldingMigration: Migration = {
       suffixes.set(joinKeyPartsUnchecked(String(NODE_TABLES.has(place.table)), place.owner), suffix)
       if (suffix !== '') renamed.push(renamedTo(place, spelling, suffix))
     }
-    const limited = limitIntentions(named, suffixOf, taken)
+    const limited = limitIntentions(named, suffixOf, taken, indexBase)
     // Return only these steps for now. The migration continues after they are committed and the store is reloaded.
     if (limited.steps.length > 0) return limited
     const revisions = new Map(records.map(({ key, modRevision }) => [key, modRevision]))
@@ -101,7 +101,7 @@ export const sigmaCaseFoldingMigration: Migration = {
       .map(({ place, record }): KeyWrite[] => {
         const suffix = suffixOf(place)
         const key = keyWith(place, suffix)
-        const value = suffix === '' ? record.value : withSuffix(place, record, suffix)
+        const value = movedValue(place, record, suffix, indexBase)
         return [
           { key: record.key, value: null, expect: record.modRevision },
           { key, value, expect: revisions.get(key) ?? 0 },
@@ -125,6 +125,7 @@ function limitIntentions(
   named: readonly ParsedRecord[],
   suffixOf: (place: KeyParts) => string,
   taken: Map<string, string>,
+  indexBase: number,
 ): MigrationPlan {
   const steps: KeyWrite[][] = []
   const renamed: RenamedRecord[] = []
@@ -145,7 +146,7 @@ function limitIntentions(
     renamed.push(renamedTo(place, spelling, suffix))
     steps.push([
       { key: record.key, value, expect: record.modRevision },
-      { key: keyWith(place, suffix), value: withSuffix(place, record, suffix), expect: 0 },
+      { key: keyWith(place, suffix), value: movedValue(place, record, suffix, indexBase), expect: 0 },
     ])
   }
   return { steps, renamed }
@@ -194,16 +195,25 @@ function spellingOf({ table, owner }: KeyParts, { value }: StoredRecord): string
     : configEntryName(decodeRecord(configEntriesTable.schema, table, owner, value))
 }
 
-/** Re-encodes a record with its owner's new name, if the record contains that name. */
-function withSuffix({ table }: KeyParts, { key, value }: StoredRecord, suffix: string): Uint8Array {
+/** Re-encodes a record for a new key: with its owner's new name, and with the CreateIndex that its old key gave it. */
+function movedValue(
+  { table }: KeyParts,
+  { key, value, createRevision }: StoredRecord,
+  suffix: string,
+  indexBase: number,
+): Uint8Array {
   const changed = <T extends object>({ name, schema: shape }: TableDeclaration<T>, change: (found: T) => object) => {
     const found = decodeRecord(shape, name, key, value)
-    return encodeRecord(shape, Object.assign({}, found, change(found)), getCreateIndex(found))
+    return encodeRecord(
+      shape,
+      Object.assign({}, found, change(found)),
+      getCreateIndex(found) || createRevision + indexBase,
+    )
   }
   const ofNode = (found: { readonly Node: string }) => ({ Node: found.Node + suffix })
   if (table === nodesTable.name) return changed(nodesTable, ofNode)
   if (table === checksTable.name) return changed(checksTable, ofNode)
   if (table === coordinatesTable.name) return changed(coordinatesTable, ofNode)
-  if (table !== configEntriesTable.name) return value
+  if (table === servicesTable.name) return changed(servicesTable, () => ({}))
   return changed(configEntriesTable, (found) => ({ Name: configEntryName(found) + suffix }))
 }

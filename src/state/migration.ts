@@ -14,8 +14,11 @@ export interface Migration {
   concerns(key: string): boolean
   /** Whether the record under this key has an earlier schema and must not be loaded into a table. */
   isOld(key: string): boolean
-  /** Computes the migration's ordered writes from the records that concerns() selected. */
-  rewrite(records: readonly StoredRecord[]): MigrationPlan
+  /**
+   * Computes the migration's ordered writes from the records that concerns() selected.
+   * @param indexBase - added to a record's revisions to get its indexes
+   */
+  rewrite(records: readonly StoredRecord[], indexBase: number): MigrationPlan
 }
 
 /** A migration's writes, and the records that had to be renamed. */

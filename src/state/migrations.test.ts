@@ -207,3 +207,24 @@ test('restore() accepts records of an earlier release', () =>
     )
     assert.deepEqual(shown(state), { nodes: ['Νίκος'], web: [['Νίκος', 'web', 1]], entries: ['Λόγος'] })
   }))
+
+test('migrated records keep their CreateIndex', async () => {
+  const indexesOf = async (name: string) => {
+    let indexes: readonly number[] = []
+    await withEarlier([...earlierNode(name, ['web']), defaults(name)], async (engine) => {
+      const state = await stateOver(engine)
+      const { value } = state.read((tx) => [
+        ...tx.nodes.all(),
+        ...tx.services.ofNode(name),
+        ...tx.checks.ofNode(name),
+        ...tx.configEntries.ofKind('service-defaults'),
+      ])
+      indexes = value.map(({ CreateIndex }) => CreateIndex)
+      await state.close()
+    })
+    return indexes
+  }
+  const unmigrated = await indexesOf('n1')
+  assert.ok(unmigrated.length >= 4)
+  for (const name of ['Νίκος', 'ΟΔΟΣ']) assert.deepEqual(await indexesOf(name), unmigrated)
+})

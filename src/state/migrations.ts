@@ -43,9 +43,9 @@ export class MigrationInputCollector {
    * Returns the writes of the first pending migration, or undefined if no migration is pending. The caller must reload
    * the store after committing the writes.
    */
-  rewritten(): MigrationPlan | undefined {
+  rewritten(indexBase: number): MigrationPlan | undefined {
     const first = MIGRATIONS.find((migration) => this.#needed.has(migration))
-    return first?.rewrite(this.#found.get(first) ?? [])
+    return first?.rewrite(this.#found.get(first) ?? [], indexBase)
   }
 }
 
