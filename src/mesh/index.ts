@@ -56,6 +56,7 @@ export {
   findGatewayForEnvoyProblem,
   findRouteForEnvoyProblem,
 } from './gateway-api/envoy-problems.ts'
+export * from './gateway-api/final-targets.ts'
 export { isConfiguredByKubernetesGateway, planKubernetesGateway } from './gateway-api/gateway-plan.ts'
 export {
   findGatewayApiRecordKeyProblem,

@@ -4,7 +4,7 @@
  * Each input and what it depends on:
  * - defaults: proxy-defaults, service-defaults
  * - plan (listeners and upstream queries): the registration, the gateway's config entries or Gateway API records,
- *   the Kubernetes Services of its backends, defaults, trust domain
+ *   the Kubernetes Services, resolvers and splitters of its backends, defaults, trust domain
  * - upstreams: the queries; see upstream-watch.ts
  * - leaf certificate and roots: this server's certificates and the CA
  */
@@ -28,6 +28,7 @@ import {
   readApiGatewayListeners,
   resolveServiceConfig,
   type UpstreamContext,
+  withoutUngrantedBackends,
 } from '#mesh'
 import type { ReadTx, ServiceInstance, StoredRoots } from '#state'
 import { withoutUnauthorizedPrivateKeys } from './gateway-keys.ts'
@@ -106,12 +107,13 @@ function planOf(
 ): IngressPlan {
   const { Service: name } = context.proxy
   if (kind === 'api-gateway') {
-    const [entries, gateway] = [configEntrySourceForReads(tx), tx.kubernetesGateways.get(name)]
+    const entries = withoutUngrantedBackends(configEntrySourceForReads(tx), context.datacenter)
+    const gateway = tx.kubernetesGateways.get(name)
     if (!gateway || !isConfiguredByKubernetesGateway(gateway, name, entries, context.datacenter)) {
       return planApiGateway({ ...context, listeners: readApiGatewayListeners(entries, name) })
     }
     const routes = tx.kubernetesRoutes.ofGateway(name)
-    const resolve = createRouteTargetResolver(context, tx, (service) =>
+    const resolve = createRouteTargetResolver(context, tx, entries, (service) =>
       findClusterSetService(tx, context.datacenter, service),
     )
     const permitted = withoutUnauthorizedPrivateKeys(gateway, allows)

@@ -6,6 +6,7 @@ import { type TestContext, test } from 'node:test'
 import {
   ConnectProxyConfig,
   GatewayBackend,
+  GatewayFilters,
   GatewayRule,
   GatewayTarget,
   KubernetesRoute,
@@ -147,4 +148,45 @@ test('an explicit upstream follows routes, and the routes of other services do n
   assert.deepEqual([Protocol, Config['gateway_api_routes']], ['tcp', ['HTTPRoute/shop/a']])
   await write((tx) => tx.putKubernetesRoute(route('HTTPRoute/shop/b', { Service: 'db', Record: 'db' })))
   assert.equal(await configOf('machine-'), config)
+})
+
+test("a backend's resolver or splitter reaches another namespace only with a grant", async (t) => {
+  const { write, configOf } = await world(t)
+  const Target = GatewayTarget.of({ Service: 'shop_v2', Record: 'shop/flat' })
+  const putRoute = (more: Partial<KubernetesRoute>, target = Target) => {
+    const Filters = GatewayFilters.of({ Mirrors: [{ Target: target, Percent: 100 }] })
+    const Rules = [GatewayRule.of({ Filters, Backends: [GatewayBackend.of({ Weight: 1, Target: target })] })]
+    return write((tx) => tx.putKubernetesRoute({ ...route('HTTPRoute/shop/a'), Namespace: 'shop', Rules, ...more }))
+  }
+  const putEntry = (kind: string, fields: object) =>
+    write((tx) => tx.putConfigEntry(decodeEntryValue({ Kind: `service-${kind}`, Name: 'shop_v2', ...fields })))
+  const reaches = (...expected: readonly string[]) =>
+    eventually(`the route reaches [${expected}]`, async () => {
+      const { Transparent, Clusters } = await configOf('web-shop')
+      const backends = Transparent.Upstreams.flatMap(({ Upstream }) => Upstream.Routing?.Upstreams ?? [])
+      const names = backends.flatMap(({ Splits }) => Splits.map(({ Cluster }) => Cluster))
+      const targets = Clusters.filter(({ Name }) => names.includes(Name)).flatMap(({ Targets }) => Targets)
+      assert.deepEqual(targets.map(({ SNI }) => SNI.split('.')[0]).sort(), expected)
+      return true
+    })
+  await putRoute({})
+  await putEntry('router', { Routes: [{ Destination: { Service: 'bank_ledger' } }] })
+  await reaches('shop_v2')
+  await putEntry('resolver', { Redirect: { Service: 'bank_ledger' } })
+  await reaches()
+  for (const permit of [
+    () => putRoute({ Grants: ['bank_ledger'] }),
+    () => putRoute({ Grants: ['bank_*'] }),
+    () => putRoute({ Services: route('', { CallerNamespace: 'shop' }).Services }),
+    () => putRoute({}, { ...Target, Record: 'shop/v2/flat' }),
+  ]) {
+    await permit()
+    await reaches('bank_ledger')
+    await putRoute({ Grants: ['bank_other', 'default_*'] })
+    await reaches()
+  }
+  await putEntry('resolver', { Failover: { '*': { Targets: [{ Service: 'bank_ledger' }, { Service: 'shop_v3' }] } } })
+  await reaches('shop_v2', 'shop_v3')
+  await putEntry('splitter', { Splits: [{ Weight: 50 }, { Weight: 50, Service: 'bank_ledger' }] })
+  await reaches()
 })

@@ -3,7 +3,8 @@
  *
  * Each input and what it depends on:
  * - the called services that have routes: the sidecar's upstreams, and the routes of those services only
- * - a service's route tables: its routes, its router and splitter, and the Kubernetes Services of parents and backends
+ * - a service's route tables: its routes, its router and splitter, the Kubernetes Services of parents and backends,
+ *   and the backends' resolvers and splitters
  * - backends: their queries; see upstream-watch.ts
  */
 import { ObjectIdentityMemo } from '#base'
@@ -111,8 +112,11 @@ function tablesOf(tx: ReadTx, context: UpstreamContext, service: string): readon
     service,
     sidecarPodNamespace(context.proxy),
   )
-  const isOverridden = findOverridingEntryKind(configEntrySourceForReads(tx), service) !== undefined
-  const resolve = createRouteTargetResolver(context, tx, (name) => findClusterSetService(tx, context.datacenter, name))
+  const entries = configEntrySourceForReads(tx)
+  const isOverridden = findOverridingEntryKind(entries, service) !== undefined
+  const resolve = createRouteTargetResolver(context, tx, entries, (name) =>
+    findClusterSetService(tx, context.datacenter, name),
+  )
   return ports.flatMap(({ parent, routes: records }) => {
     const record = tx.kubernetesServices.ofService(service).find(({ ID }) => ID === parent.Record)
     if (!parent.ClusterSet && (isOverridden || !record)) return []

@@ -1,10 +1,10 @@
 /**
  * Schemas of the Gateway API resources that the controller publishes to the servers of its datacenter.
  *
- * The controller has resolved all references and checked all ReferenceGrants. These records are not config entries and
+ * The controller has resolved all references and checked their ReferenceGrants. These records are not config entries and
  * are never replicated, so they can have features that Consul and earlier releases do not know.
  */
-import { bool, float, int, list, pointer, string, struct } from '../schema/schema.ts'
+import { bool, float, int, jsonOmitEmpty, list, pointer, string, struct, wireOmitEmpty } from '../schema/schema.ts'
 import { queryMeta, queryOptions } from './common.ts'
 
 /** A condition on a path, a header or a query parameter. */
@@ -195,6 +195,11 @@ export const KubernetesRoute = struct('KubernetesRoute', {
   Services: list(ServiceParentRef),
   Hostnames: list(string),
   Rules: list(GatewayRule),
+  /**
+   * The services in other namespaces to which a backend's splitter or resolver may send the route's requests:
+   * `bank_ledger`, `bank_*`, or `*` for all.
+   */
+  Grants: wireOmitEmpty(jsonOmitEmpty(list(string))),
 })
 export type KubernetesRoute = ReturnType<typeof KubernetesRoute.of>
 

@@ -144,8 +144,8 @@ export class GatewayApiController {
   }
 
   /**
-   * Queries the servers for two inputs to route status: whether each backend without a Kubernetes Service exists in the
-   * mesh, and which config entries exist for the Services that routes use as a `parentRef`.
+   * Queries the servers for the inputs to route status: whether each backend without a Kubernetes Service exists in the
+   * mesh, and which config entries exist for the Services that routes use as a `parentRef` or as a backend.
    */
   readMeshNames(client: HttpClient): Promise<void> {
     return this.#routes.readMeshNames(client)

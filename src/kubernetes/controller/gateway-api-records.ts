@@ -152,7 +152,14 @@ export class GatewayApiRecordSync {
   async #apply(client: HttpClient, batch: readonly Change[]): Promise<void> {
     const lists = Map.groupBy(batch, ({ table, json }) => (json === undefined ? 'Delete' : 'Put') + table)
     const body = Object.fromEntries([...lists].map(([name, all]) => [name, all.map(({ json, key }) => json ?? key)]))
-    await client.expect('PUT', RECORDS.path, { body })
+    try {
+      await client.expect('PUT', RECORDS.path, { body })
+    } catch (error) {
+      // A server of Hanse 0.2.0 rejects `Grants`. The first resync after the server's upgrade adds the field.
+      if (!clientError.is(error, 'API_STATUS') || !error.message.includes('unknown field "Grants"')) throw error
+      const PutRoutes = lists.get('PutRoutes')?.map(({ json }) => Object.assign({}, json, { Grants: undefined }))
+      await client.expect('PUT', RECORDS.path, { body: { ...body, PutRoutes } })
+    }
     for (const { table, key, json, text } of batch) {
       if (json === undefined) this.#stored?.[table].delete(key)
       else this.#stored?.[table].set(key, text)

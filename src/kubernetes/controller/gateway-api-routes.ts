@@ -21,6 +21,7 @@ import type { NamespacesByServiceName } from '../registration/pod-registrations.
 import type { GatewayApiInformers, OptionalCrdInformer } from './gateway-api-informers.ts'
 import { MeshServiceExistenceChecker } from './mesh-service-names.ts'
 import { ReferencedObjectWatcher } from './referenced-objects.ts'
+import { ReroutingEntryCache } from './rerouting-entries.ts'
 import { ServiceParentRefTracker, type ServiceRecordLookup } from './service-parents.ts'
 import type { ControllerSettings } from './settings.ts'
 
@@ -45,6 +46,7 @@ export class GatewayApiRouteReconciler {
   readonly #services: Informer<BackendService>
   readonly #configMaps: ReferencedObjectWatcher
   readonly #meshNames = new MeshServiceExistenceChecker()
+  readonly #rerouting = new ReroutingEntryCache()
   readonly #serviceParents = new ServiceParentRefTracker()
   /** The mesh services of the backends that have no Kubernetes Service. */
   #unlisted: readonly string[] = []
@@ -109,6 +111,7 @@ export class GatewayApiRouteReconciler {
       services: this.#services.all.filter(isAllowed),
       imports: this.#imports?.all.filter(isAllowed),
       policies: this.#policies.all,
+      reroutingEntries: this.#rerouting.get,
       configMapOf: this.#configMaps.get,
     } satisfies Partial<RoutePlanInputs>
   }
@@ -116,6 +119,7 @@ export class GatewayApiRouteReconciler {
   async readMeshNames(client: HttpClient): Promise<void> {
     if (await this.#meshNames.read(client, this.#unlisted)) this.#onChange()
     if (await this.#serviceParents.readEntries(client)) this.#onChange()
+    if (await this.#rerouting.read(client, this.#settings.datacenter)) this.#onChange()
   }
 
   /** Whether a route has a parent Service whose config entries readMeshNames() has not read yet. */

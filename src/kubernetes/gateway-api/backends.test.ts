@@ -3,8 +3,8 @@
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { NodeService, ServiceConfigResponse } from '#codec'
-import { createRouteTargetResolver } from '#mesh'
+import { KubernetesRoute, NodeService, ServiceConfigResponse } from '#codec'
+import { ConfigEntrySet, createRouteTargetResolver } from '#mesh'
 import type { ServiceNaming } from '../definitions/naming.ts'
 import { TestCluster, testPod, testService } from '../registration/testing/cluster-fixture.ts'
 import { createBackendResolver } from './backends.ts'
@@ -85,6 +85,11 @@ test("with flat names, a backend's port leads to its targetPort and not to the p
   const proxy = NodeService.of({ Kind: 'api-gateway', Service: 'edge' })
   const context = { datacenter: 'dc1', trustDomain: 'one.consul', defaults: ServiceConfigResponse.of(), proxy }
   const kubernetesServices = { ofService: () => cluster.published.get('shop/web') ?? [] }
-  const query = createRouteTargetResolver(context, { kubernetesServices }, () => undefined)(target, 'HTTPRoute')
+  const query = createRouteTargetResolver(
+    context,
+    { kubernetesServices },
+    new ConfigEntrySet(),
+    () => undefined,
+  )(target, KubernetesRoute.of({ Kind: 'HTTPRoute' }))
   assert.equal(sidecar?.proxy.LocalServicePorts?.find(({ Name }) => Name === query?.port)?.Port, 8080)
 })

@@ -38,8 +38,9 @@ export function buildManagedConfigEntry(
   Name: string,
   fields: object,
   objects: ConfigEntryBuildContext,
+  meta: Readonly<Record<string, string>> = {},
 ): ConfigEntry {
-  const made = normalizeEntry(decodeEntryValue({ Kind, Name, ...fields, Meta: metaOf(objects) }))
+  const made = normalizeEntry(decodeEntryValue({ Kind, Name, ...fields, Meta: { ...metaOf(objects), ...meta } }))
   validateEntry(made)
   return made
 }

@@ -6,6 +6,7 @@
  * a partial translation could misroute requests.
  */
 import type { ConfigEntry } from '#codec'
+import { PERMITTED_SERVICES_META_KEY } from '#mesh'
 import {
   assertEntryNameAvailable,
   assertEnvoyAccepts,
@@ -21,18 +22,33 @@ export interface ConfigEntryParentRef {
   readonly SectionName: string
 }
 
+interface RouteReferences {
+  /** Returns a backend's mesh service, or undefined if an entry cannot refer to the backend. */
+  nameOf(backend: RouteBackendRef): string | undefined
+  /** The result of permittedServices() for the route. */
+  readonly permitted: readonly string[]
+}
+
+/** Consul's limit. A longer value would stop the replication of config entries to a Consul datacenter. */
+const MAX_META_VALUE_LENGTH = 512
+
+/** Lists as many of the permitted services as fit. */
+function permittedServicesMeta(permitted: readonly string[]): Readonly<Record<string, string>> {
+  if (permitted.includes('*')) return {}
+  const text = `${permitted.join()},`
+  return { [PERMITTED_SERVICES_META_KEY]: text.slice(0, text.lastIndexOf(',', MAX_META_VALUE_LENGTH)) }
+}
+
 const inexpressible = (what: string): Error => new Error(`a config entry cannot express ${what}`)
 
 /**
  * Returns a route's config entry, which is named `namespace.name` because route names repeat across namespaces.
- *
- * @param nameOf - returns a backend's mesh service, or undefined if an entry cannot refer to the backend
  */
 export function buildRouteConfigEntry(
   kind: RouteKind,
   route: Route,
   parents: readonly ConfigEntryParentRef[],
-  nameOf: (backend: RouteBackendRef) => string | undefined,
+  { nameOf, permitted }: RouteReferences,
   context: ConfigEntryBuildContext,
 ): ConfigEntry | undefined {
   if (kind === 'GRPCRoute' || parents.length === 0) return undefined
@@ -55,6 +71,7 @@ export function buildRouteConfigEntry(
       Name,
       { Parents, ...fields },
       context,
+      permittedServicesMeta(permitted),
     )
     assertEntryNameAvailable(made.Kind, Name, context)
     return assertEnvoyAccepts(route, made, context)

@@ -4,6 +4,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import type { HttpRoute } from '#codec'
+import { ConfigEntrySet, decodeEntryValue, withoutUngrantedBackends } from '#mesh'
 import type { Gateway, GatewayListener, ReferenceGrant } from './objects.ts'
 import { type GatewayApiPlanInputs, planGateways } from './plan.ts'
 import type { Route, RouteRule } from './route-objects.ts'
@@ -243,4 +244,41 @@ test("the routes of a namespace have one limit on all gateways, which does not a
     names.slice(0, 10),
   ])
   assert.deepEqual(acceptanceOf(plan, 'cart'), [['Accepted'], ['g11']])
+})
+
+test("a redirect to another namespace needs a ReferenceGrant, in the route's status, record and config entry", () => {
+  const redirect = decodeEntryValue({
+    Kind: 'service-resolver',
+    Name: 'shop_cart',
+    Redirect: { Service: 'bank_ledger' },
+  })
+  const grantOf = (namespace: string, name: string, kind = 'HTTPRoute'): ReferenceGrant => ({
+    metadata: { name, namespace },
+    spec: {
+      from: [{ group: 'gateway.networking.k8s.io', kind, namespace: 'shop' }],
+      to: [{ group: '', kind: 'Service', name }],
+    },
+  })
+  const withObjects = (objects: Objects) =>
+    planned({
+      naming: { mode: 'qualified', releaseNamespace: 'edge', reservedNames: [] },
+      httpRoutes: [route([TO_CART])],
+      reroutingEntries: () => new ConfigEntrySet([redirect]),
+      ...objects,
+    })
+  const backendsOfEntry = ({ entries }: ReturnType<typeof planned>) =>
+    withoutUngrantedBackends(new ConfigEntrySet([redirect, ...entries]), 'dc2').get('http-route', 'shop.cart')
+      ?.Rules?.[0]?.Services?.length
+  const denied = withObjects({
+    grants: [grantOf('default', 'bank_ledger'), grantOf('default', '*'), grantOf('bank', 'ledger', 'TCPRoute')],
+  })
+  assert.match(String(wrongWith(denied)), /^ResolvedRefs RefNotPermitted: backend "shop_cart" .* to "bank_ledger"/)
+  assert.deepEqual([denied.routes[0]?.record?.Grants, backendsOfEntry(denied)], [[], 0])
+  const flood = Array.from({ length: 500 }, (_, at) => grantOf('a', `service-${at}`))
+  const granted = withObjects({ grants: [...flood, grantOf('bank', 'ledger')] })
+  assert.deepEqual(
+    [wrongWith(granted), granted.routes[0]?.record?.Grants?.length, backendsOfEntry(granted)],
+    [[], 128, 1],
+  )
+  assert.equal(withObjects({ reroutingEntries: () => undefined }).routes[0]?.isPending, true)
 })

@@ -2,7 +2,7 @@
  * Attaches Gateway API routes to their parents, and computes their records, config entries and conditions. No I/O.
  */
 import type { GatewayTarget, ServiceParentRef } from '#codec'
-import { GATEWAY_API_LIMITS } from '#mesh'
+import { type ConfigEntrySource, findUngrantedTargets, GATEWAY_API_LIMITS, permittedServices } from '#mesh'
 import { type BackendTlsPolicyInputs, type BackendTlsPolicyPlan, BackendTlsPolicyResolver } from './backend-tls.ts'
 import {
   type BackendResolver,
@@ -25,6 +25,7 @@ import {
 import type { RoutePlan } from './planned-route.ts'
 import { enforceRouteSizeLimits } from './route-budgets.ts'
 import { buildRouteConfigEntry } from './route-entries.ts'
+import { createRouteGrantLookup, type RouteGrantLookup, ungrantedTargetsCondition } from './route-grants.ts'
 import { type ParentReference, ROUTE_KINDS, type Route, type RouteBackendRef } from './route-objects.ts'
 import { findAttachableListeners, type ParentListener, type RouteParent } from './route-parents.ts'
 import { translateRoute } from './route-record.ts'
@@ -60,6 +61,8 @@ export interface RoutePlanInputs extends BackendResolverInputs, ConfigEntryBuild
     | undefined
   /** Whether the mesh has a service of this name; undefined while that is not known. Defaults to false. */
   readonly isMeshService?: (name: string) => boolean | undefined
+  /** Returns the datacenter's resolvers and splitters; undefined while they are not known. Defaults to none. */
+  readonly reroutingEntries?: () => ConfigEntrySource | undefined
 }
 
 export interface RoutePlanningResult {
@@ -77,6 +80,7 @@ interface Context {
   readonly objects: RoutePlanInputs
   readonly parents: ReadonlyMap<string, RouteParent>
   readonly resolve: BackendResolver
+  readonly grantsOf: RouteGrantLookup
   readonly policies: BackendTlsPolicyResolver
   /** The number of records so far, by namespace. The empty key has the total. */
   readonly counts: Map<string, number>
@@ -92,6 +96,7 @@ export function planRoutes(parents: readonly RouteParent[], objects: RoutePlanIn
     objects,
     parents: new Map(parents.map((parent) => [`${parent.kind}/${parent.namespace}/${parent.name}`, parent])),
     resolve: createBackendResolver(objects),
+    grantsOf: createRouteGrantLookup(objects),
     policies: new BackendTlsPolicyResolver(objects, parents),
     counts: new Map(),
     meshBudget: new MeshRouteSizeLimiter(),
@@ -160,22 +165,43 @@ function planRoute(kind: RouteKind, route: Route, context: Context): RoutePlan {
   )
   return {
     ...plan,
-    record: Gateways.length + Services.length > 0 ? { ...translated.record, Gateways, Services } : undefined,
+    record:
+      Gateways.length + Services.length > 0
+        ? { ...translated.record, Gateways, Services, Grants: references.Grants }
+        : undefined,
     entry: translated.partial
       ? undefined
-      : buildRouteConfigEntry(kind, route, entryParents, references.nameOf, context.objects),
+      : buildRouteConfigEntry(kind, route, entryParents, references, context.objects),
   }
 }
 
 /** Resolves the backends of one route, and collects their problems. */
 function referencesOf(kind: RouteKind, route: Route, accepted: readonly Attachment[], context: Context) {
-  const { isMeshService = () => false } = context.objects
+  const { isMeshService = () => false, reroutingEntries, datacenter } = context.objects
   const gateways = accepted.flatMap(({ parent }) => parent ?? [])
   const grantless = gateways.length > 0 ? [] : accepted.flatMap((each) => each.grantless ?? [])
   const resolved = new Map<RouteBackendRef, ResolvedBackend>()
   const problems: Condition[] = []
   const pending: string[] = []
+  const { namespace: Namespace = '' } = route.metadata
+  const Grants = context.grantsOf(kind, Namespace)
+  const permitted = permittedServices({
+    Namespace,
+    Grants,
+    Gateways: gateways.map(({ service }) => ({ Gateway: service, Listener: '' })),
+    Services: accepted.flatMap(({ services }) => services),
+  })
+  const checkFinalTargets = ({ Service: service, ClusterSet }: GatewayTarget) => {
+    if (service === '' || ClusterSet || permitted.includes('*') || !reroutingEntries) return
+    const entries = reroutingEntries()
+    if (entries === undefined) pending.push(service)
+    const problem =
+      entries && ungrantedTargetsCondition(service, findUngrantedTargets(entries, { service, datacenter }, permitted))
+    if (problem) problems.push(problem)
+  }
   return {
+    Grants,
+    permitted,
     problems,
     pending,
     report: (problem: Condition) => void problems.push(problem),
@@ -186,6 +212,7 @@ function referencesOf(kind: RouteKind, route: Route, accepted: readonly Attachme
       const isKnown = target.NotFound && isMeshService(target.Service)
       if (isKnown === undefined) pending.push(target.Service)
       if (problem !== undefined && !isKnown) problems.push(problem)
+      checkFinalTargets(target)
       // BackendTLSPolicy does not apply to a TCPRoute: it forwards the client's raw bytes, which may already be TLS.
       if (service === undefined || gateways.length === 0 || kind === 'TCPRoute') return target
       const TLS = context.policies.use(service, port, gateways)

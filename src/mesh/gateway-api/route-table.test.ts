@@ -65,11 +65,17 @@ function called(target: Partial<GatewayTarget>, { kind = 'HTTPRoute', record = {
     ...{ datacenter: 'dc1', trustDomain: 'one.consul', defaults: ServiceConfigResponse.of() },
     proxy: NodeService.of({ Kind: 'api-gateway', Service: 'edge' }),
   }
-  const resolve = createRouteTargetResolver(context, { kubernetesServices: { ofService: () => records } }, (service) =>
-    service === 'api' ? IMPORT : undefined,
-  )
-  const query = resolve(GatewayTarget.of({ Service: 'api', Record: 'shop/api', ...target }), kind)
   const source = new ConfigEntrySet(entries.map((entry) => decodeEntryValue(entry as never)))
+  const resolve = createRouteTargetResolver(
+    context,
+    { kubernetesServices: { ofService: () => records } },
+    source,
+    (service) => (service === 'api' ? IMPORT : undefined),
+  )
+  const query = resolve(
+    GatewayTarget.of({ Service: 'api', Record: 'shop/api', ...target }),
+    KubernetesRoute.of({ Kind: kind }),
+  )
   return query && `${query.port || 'main'} ${compileUpstreamChain(source, query).Protocol}`
 }
 

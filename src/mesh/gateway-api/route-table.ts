@@ -11,7 +11,7 @@ import type { RouteTableEntry, RouteTableFilters, RouteTableTarget } from './rou
 export type * from './route-table-types.ts'
 
 /** Returns the upstream query for a target of a route, or undefined if the target is invalid. */
-export type RouteTargetResolver<Q = UpstreamQuery> = (target: GatewayTarget, routeKind: string) => Q | undefined
+export type RouteTargetResolver<Q = UpstreamQuery> = (target: GatewayTarget, route: KubernetesRoute) => Q | undefined
 
 /** Routes, and the distinct queries for the upstreams that they refer to. */
 export interface CompiledRoutes<Q = UpstreamQuery> {
@@ -44,10 +44,11 @@ export function compileRoutes<Q extends Pick<UpstreamQuery, 'id'>>(
   { originatesTls = false } = {},
 ): CompiledRoutes<Q> {
   const queries = new Map<string, Q>()
-  const routes = records.toSorted(compareRoutesOldestFirst).flatMap(({ ID, Kind, Rules }) => {
+  const routes = records.toSorted(compareRoutesOldestFirst).flatMap((record) => {
+    const { ID, Kind, Rules } = record
     const targetOf = (given: GatewayTarget): RouteTableTarget => {
       const target = originatesTls ? given : { ...given, TLS: null }
-      const query = originatesTls && given.InvalidTLS ? undefined : resolve(target, Kind)
+      const query = originatesTls && given.InvalidTLS ? undefined : resolve(target, record)
       if (query) queries.set(query.id, query)
       return query ? { Upstream: query.id, TLS: target.TLS } : { Upstream: '', TLS: null }
     }

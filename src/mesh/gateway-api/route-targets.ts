@@ -2,13 +2,16 @@
  * Maps the backends of Gateway API routes to upstreams, for gateways and sidecars alike.
  */
 import type { ClusterSetService, GatewayTarget, KubernetesService, KubernetesServicePort } from '#codec'
+import type { ConfigEntrySource } from '../entries/entry-source.ts'
 import { findServiceNameForSniProblem } from '../entries/envoy/values.ts'
 import { joinServiceAndPortName } from '../names.ts'
 import { backendUpstreamQuery } from '../proxy-config/build-ingress.ts'
 import type { UpstreamWithClusters } from '../proxy-config/build-upstream.ts'
 import { resolveServiceImportPort, serviceImportUpstreamIdSuffix } from '../proxy-config/cluster-set.ts'
 import type { ResolvedUpstream } from '../proxy-config/types.ts'
+import { excludedFailoverLabel } from '../proxy-config/upstream-chain.ts'
 import { buildUpstreamQuery, type UpstreamContext, type UpstreamQuery } from '../proxy-config/upstreams.ts'
+import { findUngrantedTargets, permittedServices } from './final-targets.ts'
 import { listBackendsAndMirrors, type RouteTable, type RouteTargetResolver } from './route-table.ts'
 
 /** The state needed to resolve a route's backends. A state store read transaction satisfies this interface. */
@@ -21,15 +24,23 @@ export type ServiceImportLookup = (service: string) => ClusterSetService | undef
 
 /** Returns the function that maps a route's targets to the upstream queries of one proxy. */
 export const createRouteTargetResolver =
-  (context: UpstreamContext, source: RouteBackendStateReader, importOf: ServiceImportLookup): RouteTargetResolver =>
-  (target, routeKind) => {
+  (
+    context: UpstreamContext,
+    source: RouteBackendStateReader,
+    entries: ConfigEntrySource,
+    importOf: ServiceImportLookup,
+  ): RouteTargetResolver =>
+  (target, route) => {
     const { Service, Record } = target
     if (Service === '' || findServiceNameForSniProblem(Service, context.datacenter)) return undefined
-    if (target.ClusterSet) return importQuery(context, importOf(Service), target, routeProtocolOf(target, routeKind))
+    if (target.ClusterSet) return importQuery(context, importOf(Service), target, routeProtocolOf(target, route.Kind))
     const record = source.kubernetesServices.ofService(Service).find(({ ID }) => ID === Record)
     const port = record && portOf(record, target)
     if (record && !port) return undefined
-    return targetQuery(context, target, port, routeProtocolOf(target, routeKind))
+    const query = targetQuery(context, target, port, routeProtocolOf(target, route.Kind))
+    const ungranted = findUngrantedTargets(entries, query.chain, permittedServices(route, target))
+    if (ungranted === undefined || ungranted.primary.length > 0) return undefined
+    return ungranted.failover.length === 0 ? query : withExcludedFailover(query, ungranted.failover)
   }
 
 /**
@@ -72,6 +83,11 @@ function targetQuery(
   const id = `?route=${routeProtocol ?? 'tcp'}:${joinServiceAndPortName(name, port)}${settings}${NotFound ? NOT_FOUND : ''}`
   const servicePort = found && { protocol, isMain, hasAffinity: false }
   return { ...backendQuery(context, name, id), port, routeProtocol, servicePort }
+}
+
+function withExcludedFailover(query: UpstreamQuery, excludedFailover: readonly string[]): UpstreamQuery {
+  const id = `${query.id}?${excludedFailoverLabel(excludedFailover)}`
+  return { ...query, id, listener: { ...query.listener, Name: id }, excludedFailover }
 }
 
 function importQuery(

@@ -79,7 +79,16 @@ export function buildUpstreamWithoutClusters(
 /** The fields of an upstream query that determine its chain and clusters. */
 export type DiscoveryChainQuery = Pick<
   UpstreamQuery,
-  'name' | 'port' | 'host' | 'servicePort' | 'clusterSet' | 'routeProtocol' | 'datacenter' | 'chain' | 'isOptional'
+  | 'name'
+  | 'port'
+  | 'host'
+  | 'servicePort'
+  | 'clusterSet'
+  | 'routeProtocol'
+  | 'excludedFailover'
+  | 'datacenter'
+  | 'chain'
+  | 'isOptional'
 >
 
 /** Strips the fields that do not affect the chain, so that the serialized result can be used as a cache key. */
@@ -90,11 +99,12 @@ export const toDiscoveryChainQuery = ({
   servicePort,
   clusterSet,
   routeProtocol,
+  excludedFailover,
   datacenter,
   chain,
   isOptional,
 }: UpstreamQuery): DiscoveryChainQuery => ({
-  ...{ name, port, host, servicePort, clusterSet, routeProtocol, datacenter, chain },
+  ...{ name, port, host, servicePort, clusterSet, routeProtocol, excludedFailover, datacenter, chain },
   ...(isOptional === undefined ? {} : { isOptional }),
 })
 

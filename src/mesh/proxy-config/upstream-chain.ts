@@ -23,7 +23,10 @@ import { isL7Protocol, sniForEndpointSelector } from '../names.ts'
 import { compileServiceImportChain, exportedPortName } from './cluster-set.ts'
 import type { ServicePortSettings, UpstreamQuery } from './upstreams.ts'
 
-type Query = Pick<UpstreamQuery, 'chain' | 'port' | 'host' | 'servicePort' | 'clusterSet' | 'routeProtocol'>
+type Query = Pick<
+  UpstreamQuery,
+  'chain' | 'port' | 'host' | 'servicePort' | 'clusterSet' | 'routeProtocol' | 'excludedFailover'
+>
 
 const DEFAULTS_KINDS: ReadonlySet<string> = new Set(['proxy-defaults', 'service-defaults'])
 const L7_KINDS: ReadonlySet<string> = new Set(['service-router', 'service-splitter'])
@@ -56,7 +59,10 @@ export const isPlaceholderChain = (chain: CompiledDiscoveryChain): boolean =>
  * @throws CHAIN_INVALID, CHAIN_TOO_LARGE
  */
 export function compileUpstreamChain(source: ConfigEntrySource, query: Query): CompiledDiscoveryChain {
-  const { chain, port, host = '', servicePort, clusterSet } = query
+  const { chain, port, host = '', servicePort, clusterSet, excludedFailover } = query
+  if (excludedFailover) {
+    return withoutFailoverTo(excludedFailover, compileUpstreamChain(source, { ...query, excludedFailover: undefined }))
+  }
   if (clusterSet) {
     const local = { ...query, port: '', clusterSet: undefined }
     return compileServiceImportChain(source, query, clusterSet, (entries, settings) =>
@@ -192,6 +198,20 @@ const withClusterPrefix = (chain: CompiledDiscoveryChain, parts: readonly string
   ...chain,
   CustomizationHash: [...parts, chain.CustomizationHash].filter((part) => part !== '').join('_'),
 })
+
+/** Distinguishes an upstream that lacks some failover targets, and its clusters, from the complete upstream. */
+export const excludedFailoverLabel = (services: readonly string[]): string =>
+  `without_${hash('sha256', JSON.stringify(services)).slice(0, 16)}`
+
+function withoutFailoverTo(services: readonly string[], chain: CompiledDiscoveryChain): CompiledDiscoveryChain {
+  const Nodes = mapValues(chain.Nodes, (node) => {
+    const { Resolver } = node
+    if (!Resolver?.Failover) return node
+    const Targets = Resolver.Failover.Targets?.filter((id) => !services.includes(chain.Targets?.[id]?.Service ?? ''))
+    return { ...node, Resolver: { ...Resolver, Failover: Targets?.length ? { ...Resolver.Failover, Targets } : null } }
+  })
+  return withClusterPrefix({ ...chain, Nodes }, [excludedFailoverLabel(services)])
+}
 
 /** In config entries, a negative timeout disables the timeout. */
 const DISABLED_NS = -1_000_000

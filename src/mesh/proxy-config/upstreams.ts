@@ -54,6 +54,8 @@ export interface UpstreamQuery {
    * `http` does not downgrade an HTTP/2 port.
    */
   readonly routeProtocol?: 'http' | 'http2' | undefined
+  /** The services that the backend of a Gateway API route must not fail over to. */
+  readonly excludedFailover?: readonly string[] | undefined
   /** The default datacenter for the targets of the upstream's discovery chain. */
   readonly datacenter: string
   readonly chain: ChainCompileRequest
