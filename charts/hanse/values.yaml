@@ -28,6 +28,9 @@ global:
   imagePullPolicy: IfNotPresent
   # Image pull secrets for the chart's pods, as a list of `- name: …`. Not added to injected pods.
   imagePullSecrets: []
+  # Security context of the server, controller and gateway pods. Only seLinuxOptions, seccompProfile, appArmorProfile and
+  # supplementalGroupsPolicy apply, and profiles cannot be Unconfined.
+  podSecurityContext: {}
   # Log level: trace, debug, info, warn or error.
   logLevel: info
   # Write logs as JSON, one object per line.
@@ -207,6 +210,14 @@ server:
   auditLog:
     # Write the audit log to the servers' standard output, as JSON lines; see docs/trust/audit-log.md.
     enabled: false
+  # For compatibility with Consul's chart, `enabled: true` here sets server.auditLog.enabled. Sinks are ignored.
+  auditLogs: {}
+  # Run the service mesh and its CA. Always on with sidecar injection, gateways or global.meshCA.
+  connect: true
+  # Like global.podSecurityContext, for the server pods only.
+  securityContext: {}
+  # Under the key `server`, the seLinuxOptions, seccompProfile and appArmorProfile of the server container.
+  containerSecurityContext: {}
   # Expose the RPC and gossip ports (8300, 8301, 8302) as host ports, and advertise the node's IP, for client agents outside the cluster.
   # Each server then needs its own node.
   exposeGossipAndRPCPorts: false
@@ -427,6 +438,8 @@ connectInject:
     managedGatewayClass:
       # Service type of each gateway. Defaults to LoadBalancer. Allowed values: LoadBalancer, NodePort or ClusterIP.
       serviceType: null
+      # Under `service.annotations`, a list of the annotations to copy from a Gateway's metadata to its Service.
+      copyAnnotations: {}
       deployment:
         # Number of pods per gateway. The default is 1. (type: integer)
         defaultInstances: null
@@ -466,6 +479,8 @@ ui:
       https: null
     # Service annotations, as a YAML string. (type: string)
     annotations: null
+    # Additional fields for the Service spec, such as loadBalancerSourceRanges, as a YAML string. (type: string)
+    additionalSpec: null
 
 dns:
   # Create a Service for DNS. "-" inherits global.enabled.
@@ -476,6 +491,8 @@ dns:
   clusterIP: null
   # Service annotations, as a YAML string. (type: string)
   annotations: null
+  # Additional fields for the Service spec, such as loadBalancerSourceRanges, as a YAML string. (type: string)
+  additionalSpec: null
 
 client:
   # Client agents on every node. Pods connect directly to the servers instead. (further values)

@@ -329,3 +329,61 @@ test('the Secrets of your own CAs are mounted as directories, so that a renewal 
   }
   await assert.rejects(render({ global }), /serverCA requires global\.federation\.enabled/)
 })
+
+test("the restrictions in values for Consul's chart are rendered", async () => {
+  const ranges = { loadBalancerSourceRanges: ['10.11.0.0/16'] }
+  const seccompProfile = { type: 'Localhost', localhostProfile: 'strict.json' }
+  const seLinuxOptions = { level: 's0:c1' }
+  const objects = await render({
+    global: { name: 'consul', podSecurityContext: { seLinuxOptions } },
+    ui: { service: { type: 'LoadBalancer', additionalSpec: 'loadBalancerSourceRanges: [10.11.0.0/16]' } },
+    dns: { type: 'LoadBalancer', additionalSpec: ranges },
+    server: {
+      connect: false,
+      auditLogs: { enabled: true },
+      securityContext: { runAsUser: 100, seccompProfile },
+      containerSecurityContext: { server: { seLinuxOptions, seccompProfile: { type: 'Unconfined' } } },
+    },
+  })
+  const named = (name: string, kind: string) =>
+    objects.find((each) => each.metadata.name === name && each.kind === kind)
+  for (const name of ['consul-ui', 'consul-dns'])
+    assert.partialDeepStrictEqual(named(name, 'Service'), { spec: ranges })
+  const spec = {
+    securityContext: { runAsUser: 1000, seccompProfile, seLinuxOptions },
+    containers: [{ securityContext: { readOnlyRootFilesystem: true, seLinuxOptions } }],
+  }
+  assert.partialDeepStrictEqual(named('consul-server', 'StatefulSet'), { spec: { template: { spec } } })
+  assert.doesNotMatch(JSON.stringify(objects), /Unconfined/)
+  assert.match(named('notes', 'Notes')?.data?.['text'] ?? '', /server\.securityContext\.runAsUser: overridden/)
+  const files = Object.values(named('consul-server-config', 'ConfigMap')?.data ?? {}).map((text) => JSON.parse(text))
+  assert.partialDeepStrictEqual(Object.assign({}, ...files), {
+    connect: { enabled: false },
+    audit_log: { enabled: true },
+  })
+
+  const managedGatewayClass = { copyAnnotations: { service: { annotations: '- lb.test/internal' } } }
+  const withGateways = await render({ connectInject: { apiGateway: { managedGatewayClass } } })
+  const further = withGateways.flatMap(({ data }) => data?.['further.json'] ?? []).join()
+  assert.deepEqual(JSON.parse(further).apiGateways.copiedAnnotations, ['lb.test/internal'])
+})
+
+test('a protection that the chart cannot provide is rejected, unless it is turned off', async () => {
+  const values = (isOn: boolean) => ({
+    global: { tls: { enabled: true }, enableConsulNamespaces: true },
+    connectInject: { enabled: true },
+    server: {
+      limits: { requestLimits: { mode: isOn ? 'enforcing' : 'disabled', readRate: 100, writeRate: -1 } },
+      serverCert: { secretName: isOn ? 'own' : null },
+      snapshotAgent: { enabled: isOn },
+      securityContext: null,
+      containerSecurityContext: { server: null },
+      auditLogs: null,
+    },
+    ingressGateways: { enabled: true, defaults: { consulNamespace: isOn ? 'dmz' : 'default' } },
+  })
+  await assert.rejects(render(values(true)), /requestLimits.*serverCert.*snapshotAgent.*consulNamespace/s)
+  await render(values(false))
+  const service = { loadBalancerSourceRanges: ['10.11.0.0/16'] }
+  await assert.rejects(render({ ui: { service } }), /"ui\.service\.loadBalancerSourceRanges" is unknown/)
+})

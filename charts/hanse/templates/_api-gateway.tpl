@@ -23,7 +23,7 @@ This runs before the values are validated, so it must expect any type.
 {{- if and $isOlder (not $isConfigured) -}}
 {{- $_ := set $gateway "className" "consul-api-gateway" -}}
 {{- if kindIs "map" $older.managedGatewayClass -}}
-{{- range $key, $value := pick $older.managedGatewayClass "serviceType" "nodeSelector" "tolerations" "deployment" -}}
+{{- range $key, $value := pick $older.managedGatewayClass "serviceType" "nodeSelector" "tolerations" "deployment" "copyAnnotations" -}}
 {{- if $value -}}{{- $_ := set $class $key $value -}}{{- end -}}
 {{- end -}}
 {{- end -}}

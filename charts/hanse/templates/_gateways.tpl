@@ -121,6 +121,7 @@ all gateways share, including mesh gateways.
 {{- end -}}
 {{- end -}}
 {{- dict "enabled" .Values.connectInject.apiGateway.enabled "className" (default "consul" .Values.connectInject.apiGateway.className) "manifests" $manifests "taken" (sortAlpha $taken)
+    "copiedAnnotations" (include "hanse.copiedAnnotations" . | fromJsonArray)
     "allNamespaces" .Values.connectInject.apiGateway.allNamespaces "meshRoutes" .Values.connectInject.apiGateway.meshRoutes | toJson -}}
 {{- end -}}
 

@@ -115,6 +115,9 @@ assigns users or UID ranges.
 
 {{/* Pod and container security contexts that satisfy the "restricted" Pod Security Standard. */}}
 {{- define "hanse.podSecurity" -}}
+{{- include "hanse.confined" (list (include "hanse.defaultPodSecurity" .) .Values.global.podSecurityContext) -}}
+{{- end -}}
+{{- define "hanse.defaultPodSecurity" -}}
 runAsNonRoot: true
 {{- if not (include "hanse.onOpenShift" .) }}
 runAsUser: 1000

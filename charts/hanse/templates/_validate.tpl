@@ -23,7 +23,8 @@ Recursively checks the keys of .values, and appends to three lists in .found:
 - "refused": validation errors
 - "unused": values from Consul's chart that enable a feature this chart lacks
 - "unread": any other unknown values
-With .isPart, sections may be missing. Like Consul's chart, this chart accepts unknown keys, unless they look like a misspelling.
+With .isPart, sections may be missing. Like Consul's chart, this chart accepts unknown keys, unless they look like a misspelling or
+an address restriction.
 */}}
 {{- define "hanse.checkKeys" -}}
 {{- $values := .values -}}{{- $known := .known -}}{{- $consul := .consul -}}{{- $path := .path -}}{{- $found := .found -}}{{- $isPart := .isPart -}}
@@ -53,6 +54,8 @@ With .isPart, sections may be missing. Like Consul's chart, this chart accepts u
 {{- end -}}
 {{- if $isMisspelt -}}
 {{- $_ := set $found "refused" (append $found.refused (printf "Value \"%s%s\" is unknown: did you mean \"%s%s\"?" $path $key $path $nearest)) -}}
+{{- else if and $value (regexMatch "(?i)sourceRanges$|^additionalSpec$" $key) -}}
+{{- $_ := set $found "refused" (append $found.refused (printf "Value \"%s%s\" is unknown, so it would not restrict any client: use the additionalSpec or annotations that the chart's README lists for the Service" $path $key)) -}}
 {{- else if include "hanse.enablesAnything" (dict "value" $value) -}}
 {{- $_ := set $found "unread" (append $found.unread (printf "%s%s" $path $key)) -}}
 {{- end -}}
@@ -78,7 +81,7 @@ only where true would widen access.
 {{- if or $isNull (and (eq (toString $value | trim) "") (has .name $opening)) -}}
 {{- $on := list "global.enabled" "global.tls.httpsOnly" "global.tls.verify" "global.traffic.enabled" "server.disruptionBudget.enabled" "controller.enabled"
       "meshGateway.service.enabled" "connectInject.transparentProxy.defaultEnabled" "connectInject.transparentProxy.defaultOverwriteProbes"
-      "connectInject.transparentProxy.defaultRedirectIPv6" "ui.service.enabled" "connectInject.consulNamespaces.mirroringK8S" -}}
+      "connectInject.transparentProxy.defaultRedirectIPv6" "ui.service.enabled" "server.connect" "connectInject.consulNamespaces.mirroringK8S" -}}
 {{- $_ := set .values .key (has .name $on) -}}
 {{- end -}}
 {{- else if $isNull -}}
@@ -215,6 +218,7 @@ the primary datacenter from server.extraConfig if it is set only there. Every te
 {{- if not (include "hanse.keys" . | fromJson).refused -}}
 {{- $global := .Values.global -}}{{- $federation := $global.federation -}}
 {{- if not $global.name -}}{{- $_ := set $global "name" .Values.fullnameOverride -}}{{- end -}}
+{{- if eq (toString (.Values.server.auditLogs).enabled | lower) "true" -}}{{- $_ := set .Values.server.auditLog "enabled" true -}}{{- end -}}
 {{- if $global.bootstrapACLs -}}{{- $_ := set $global.acls "manageSystemACLs" true -}}{{- end -}}
 {{- if $federation.invitation.secretName -}}
 {{- range $section := list $federation $global.tls .Values.meshGateway -}}{{- $_ := set $section "enabled" true -}}{{- end -}}
@@ -291,7 +295,7 @@ the primary datacenter from server.extraConfig if it is set only there. Every te
 {{- $errors = concat $errors (include "hanse.namespaceErrors" . | fromJsonArray) -}}
 {{- if (default dict $global.adminPartitions).enabled -}}{{- $errors = append $errors "global.adminPartitions.enabled: admin partitions are not supported; use a separate datacenter for each tenant" -}}{{- end -}}
 {{- if .Values.externalServers.enabled -}}{{- $errors = append $errors "externalServers.enabled: external servers are not supported yet" -}}{{- end -}}
-{{- $errors = concat $errors (include "hanse.gatewayErrors" . | fromJsonArray) -}}
+{{- $errors = concat $errors (include "hanse.gatewayErrors" . | fromJsonArray) (include "hanse.restrictionErrors" . | fromJsonArray) -}}
 {{- with .Values.connectInject.apiGateway.className -}}
 {{- if not (regexMatch "^[a-z0-9]([-.a-z0-9]{0,251}[a-z0-9])?$" .) -}}{{- $errors = append $errors (printf "connectInject.apiGateway.className is %q: it must be a lowercase DNS name" .) -}}{{- end -}}
 {{- end -}}

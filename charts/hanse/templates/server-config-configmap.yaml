@@ -28,7 +28,7 @@ data:
           "leave_on_terminate" false
           "auto_reload_config" true
           "recursors" $global.recursors
-          "connect" (dict "enabled" true)
+          "connect" (dict "enabled" (eq (include "hanse.hasMesh" .) "true"))
           "ui_config" (dict "enabled" (eq (include "hanse.isOn" (list .Values.ui.enabled .)) "true"))
           "ports" (dict "dns" 8600 "http" (ternary -1 8500 (and $global.tls.enabled $global.tls.httpsOnly)) "https" (ternary 8501 -1 $global.tls.enabled)
             "grpc" (ternary -1 8502 $global.tls.enabled) "grpc_tls" (ternary 8502 -1 $global.tls.enabled))

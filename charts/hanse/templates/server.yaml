@@ -121,7 +121,7 @@ spec:
       # Long enough to finish in-flight requests and to transfer etcd leadership.
       terminationGracePeriodSeconds: 30
       securityContext:
-        {{- include "hanse.podSecurity" . | nindent 8 }}
+        {{- include "hanse.serverPodSecurity" . | nindent 8 }}
       {{- include "hanse.placement" (dict "root" $ "of" .Values.server "component" "server") | nindent 6 }}
       volumes:
         - name: config
@@ -202,7 +202,7 @@ spec:
           image: {{ include "hanse.image" . | quote }}
           imagePullPolicy: {{ $global.imagePullPolicy | default "IfNotPresent" }}
           securityContext:
-            {{- include "hanse.containerSecurity" . | nindent 12 }}
+            {{- include "hanse.serverContainerSecurity" . | nindent 12 }}
           env:
             - name: ADVERTISED_IP
               valueFrom: { fieldRef: { fieldPath: {{ ternary "status.hostIP" "status.podIP" $exposed }} } }

@@ -30,6 +30,9 @@ spec:
     {{- if not (and $global.tls.enabled $global.tls.httpsOnly) }}
     - { name: http, port: 80, targetPort: 8500{{ with $uiPorts.http }}, nodePort: {{ . }}{{ end }} }
     {{- end }}
+  {{- with $ui.additionalSpec }}
+  {{- include "hanse.asYaml" (list . $) | nindent 2 }}
+  {{- end }}
 {{- end }}
 {{- if include "hanse.isOn" (list .Values.dns.enabled .) }}
 ---
@@ -57,6 +60,9 @@ spec:
   ports:
     - { name: dns-tcp, port: 53, protocol: TCP, targetPort: dns-tcp }
     - { name: dns-udp, port: 53, protocol: UDP, targetPort: dns-udp }
+  {{- with .Values.dns.additionalSpec }}
+  {{- include "hanse.asYaml" (list . $) | nindent 2 }}
+  {{- end }}
 {{- end }}
 {{- $exposed := .Values.server.exposeService }}
 {{- $exposedPorts := ternary $exposed.nodePort dict (eq $exposed.type "NodePort") }}

@@ -148,6 +148,7 @@ export class GatewayWorkloadClient {
       plan,
       await this.#ownerOf(plan),
       credentials,
+      this.#settings.apiGateways.copiedAnnotations,
     )
     const contentOf = (object?: KubeObject) => object?.metadata.annotations?.[CONTENT_HASH_ANNOTATION]
     for (const { resource, cache } of this.#kinds) {

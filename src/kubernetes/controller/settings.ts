@@ -95,6 +95,8 @@ export const ControllerSettings = struct('ControllerSettings', {
     className: string,
     /** Workload templates, with a placeholder for the gateway's name. */
     manifests: nonNullList(any),
+    /** The keys of the annotations that are copied from a Gateway's metadata to its Service. */
+    copiedAnnotations: nonNullList(string),
     /** Reserved names that no gateway may use. */
     taken: nonNullList(string),
     /** Whether Gateways of all namespaces are served, and the controller may read Secrets and ConfigMaps everywhere. */

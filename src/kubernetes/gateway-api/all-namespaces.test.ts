@@ -268,3 +268,14 @@ test("a gateway's pods need nothing from the release's namespace, and a tenant's
   assert.deepEqual(Object.keys(service.metadata.annotations), ['note', 'mesh.test/image', 'hanse/content'])
   assert.deepEqual([service.metadata.namespace, plan.ignored.length], ['shop', 3])
 })
+
+test("only a Gateway's Service gets the annotations that the Helm values select", () => {
+  const annotations = { 'lb.test/internal': 'true', 'dns.test/name': 'bank' }
+  const { plan } = planned({ ...gateway(), metadata: { name: 'edge', namespace: 'consul', annotations } })
+  const manifests = ['Service', 'ServiceAccount'].map((kind) => ({ kind, metadata: { name: 'GATEWAY-NAME' } }))
+  const made = buildGatewayWorkloads(manifests, plan, {}, undefined, ['lb.test/internal'])
+  assert.deepEqual(
+    made.map(({ metadata }) => Object.keys(metadata.annotations ?? {}).join()),
+    ['lb.test/internal,hanse/content', 'hanse/content'],
+  )
+})

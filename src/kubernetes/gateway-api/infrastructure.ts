@@ -36,6 +36,10 @@ const HARMLESS_ANNOTATION = /^(?:prometheus\.io\/)?[^/]+$/
 const select = (texts: Texts = {}, isCopied: (key: string, value: string) => boolean): Texts =>
   Object.fromEntries(Object.entries(texts).filter(([key, value]) => isCopied(key, value)))
 
+/** Returns the annotations in a Gateway's own metadata that the Helm values select for its Service. */
+export const copiedGatewayAnnotations = ({ metadata }: Gateway, keys: readonly string[]): Texts =>
+  select(metadata.annotations, (key) => keys.includes(key) && !OWN_KEY.test(key))
+
 /**
  * Returns the labels and annotations to copy to a gateway's objects.
  * @param isNamespaced - whether the objects are created in the Gateway's namespace instead of the Helm release's

@@ -7,7 +7,7 @@ import { CONNECT_INJECT_KEY } from '../injection/annotations.ts'
 import type { PodServerConnection } from '../injection/injected-pod.ts'
 import { CERTIFICATES_MOUNT_PATH } from './certificates.ts'
 import { toUniqueDnsLabel } from './gateway-names.ts'
-import { infrastructureMetadata } from './infrastructure.ts'
+import { copiedGatewayAnnotations, infrastructureMetadata } from './infrastructure.ts'
 import type { GatewayPlan } from './plan.ts'
 
 /** Placeholder for the gateway's name in the templates. */
@@ -70,17 +70,21 @@ export const gatewayListenerPorts = ({ listeners, listenerSets }: GatewayPlan): 
  *
  * @param manifests - the chart's templates, with a placeholder for the name
  * @param owner - owner reference for garbage collection
+ * @param copiedAnnotations - the keys of the Gateway's annotations that its Service gets
  */
 export function buildGatewayWorkloads(
   manifests: readonly unknown[],
   plan: GatewayPlan,
   owner: object,
   credentials: GatewayPodAuthSettings = { caPem: '', authMethod: '' },
+  copiedAnnotations: readonly string[] = [],
 ): readonly KubeObject[] {
   const { shortName, namespace } = plan.placement
   const objects: readonly Manifest[] = JSON.parse(JSON.stringify(manifests).replaceAll(PLACEHOLDER, shortName))
   return objects.map((object) => {
-    const metadata = { ...withInfrastructure(object.metadata, plan, object.kind === 'Service'), namespace }
+    const isService = object.kind === 'Service'
+    const copied = isService ? copiedGatewayAnnotations(plan.gateway, copiedAnnotations) : {}
+    const metadata = { ...withInfrastructure(object.metadata, plan, isService, copied), namespace }
     const made = { ...object, metadata, ...specOf(object, plan, credentials) }
     const content = hash('sha256', JSON.stringify([made, owner])).slice(0, 16)
     const annotations = { ...metadata.annotations, [CONTENT_HASH_ANNOTATION]: content }
@@ -90,10 +94,19 @@ export function buildGatewayWorkloads(
 
 const asLabel = (name: string): string => (name.length > MAX_LABEL_LENGTH ? toUniqueDnsLabel(name) : name)
 
-function withInfrastructure<T extends Partial<ObjectMeta>>(metadata: T, plan: GatewayPlan, isService: boolean): T {
+function withInfrastructure<T extends Partial<ObjectMeta>>(
+  metadata: T,
+  plan: GatewayPlan,
+  isService: boolean,
+  copied: ObjectMeta['annotations'] = {},
+): T {
   const { gateway, placement } = plan
   const requested = infrastructureMetadata(gateway, placement.isNamespaced)
-  const annotations = { ...metadata.annotations, ...(isService ? requested.serviceAnnotations : requested.annotations) }
+  const annotations = {
+    ...metadata.annotations,
+    ...copied,
+    ...(isService ? requested.serviceAnnotations : requested.annotations),
+  }
   const names = placement.isNamespaced && {
     [GATEWAY_NAME_LABEL]: asLabel(gateway.metadata.name),
     [CLASS_NAME_LABEL]: asLabel(gateway.spec.gatewayClassName),
