@@ -152,6 +152,7 @@ export { buildPreparedQueryUpstream, preparedQueryUpstreams } from './proxy-conf
 export {
   type AdditionalServiceInputs,
   buildSidecarConfig,
+  resolveEnvoyExtensions,
   type SidecarInputs,
   sidecarClusters,
   sidecarConfigWithoutClusters,
@@ -172,6 +173,7 @@ export type * from './proxy-config/edge-gateway-types.ts'
 export { allInstancesTarget, type EndpointSources, effectiveMeshGatewayMode } from './proxy-config/endpoints.ts'
 export { destinationServiceId, exposedPathsAndChecks, exposesChecks } from './proxy-config/exposed.ts'
 export { FREEBIND_WAN_CONFIG_KEY, usesIpFreebind } from './proxy-config/gateway-binds.ts'
+export * from './proxy-config/headless-intentions.ts'
 export {
   buildImplicitUpstreamRoutes,
   buildServiceImportRoutes,

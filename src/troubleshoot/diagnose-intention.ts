@@ -8,6 +8,7 @@ import {
   authorizeRequest,
   buildIntentionRules,
   evaluateIntentions,
+  isHeadlessServiceProxy,
   isL7Protocol,
   POD_MANAGED_BY_META_VALUE,
   serviceSpiffeId,
@@ -18,7 +19,10 @@ import { brokenHop, type HopDiagnosis, shellQuote, unknownHop, workingHop } from
 import { findUpstream } from './upstream.ts'
 
 /** Returns the decision that the destination's sidecar makes for this call. */
-export function diagnoseIntention(facts: CallFacts, { target, intentions, isAllowed }: TargetFacts): HopDiagnosis {
+export function diagnoseIntention(
+  facts: CallFacts,
+  { target, service, intentions, isAllowed }: TargetFacts,
+): HopDiagnosis {
   const { source, datacenter, request } = facts.question
   const name = target.Service
   const pair = `${shellQuote(source)} ${shellQuote(name)}`
@@ -37,7 +41,16 @@ export function diagnoseIntention(facts: CallFacts, { target, intentions, isAllo
       Command: `hanse intention create -replace -allow ${pair}`,
     })
   }
-  const { intention } = evaluateIntentions(intentions.value, { source, datacenter, defaultAllow: false })
+  const defaultAllow = facts.allowsWithoutIntention
+  const { intention, allowed } = evaluateIntentions(intentions.value, { source, datacenter, defaultAllow })
+  const isHeadless = fetchedValueOr(service.meshEndpoints, [])
+    .flatMap(sidecarRegistrationOf)
+    .some(isHeadlessServiceProxy)
+  if (allowed && !isAllowed.value && isHeadless) {
+    const text = `the headless Service ${name} denies ${source}, because another Service on the same pod port restricts that caller`
+    const Hint = `an intention whose destination is exactly "${name}" overrides the inherited restriction`
+    return brokenHop('intention', text, { Hint, Command: `hanse intention create -allow ${pair}` })
+  }
   if (!intention) {
     if (isAllowed.value && needsIntentionToItself(facts, target.Datacenter)) {
       const text = `${source} has no route to itself: a service needs an intention to call itself, even if the default policy allows the call`

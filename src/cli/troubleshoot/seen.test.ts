@@ -1,5 +1,6 @@
 /**
- * Tests `hanse troubleshoot call` when ACLs hide data from the user or from the sidecar.
+ * Tests `hanse troubleshoot call` when ACLs hide data from the user or from the sidecar, and when a denial is not
+ * among the destination's own intentions.
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
@@ -60,4 +61,22 @@ test('data hidden from the token is reported as unknown, and a sidecar token wit
     /^web cannot call api: the sidecar "web-sidecar-proxy" has received no healthy endpoint of api.*\n.*service identity of web/,
     1,
   )
+
+  await context.test('a denial that a headless Service inherits is reported', async () => {
+    const configs = { db: { additional_proxy_ids: ['peers'] }, peers: { headless_service: true } }
+    for (const [name, Config] of Object.entries(configs)) {
+      const proxy = { DestinationServiceName: name, LocalServicePort: 5432, Config }
+      const Service = { Kind: 'connect-proxy', ID: name, Service: `${name}-sidecar-proxy`, Port: 20_000, Proxy: proxy }
+      const body = { Node: 'pod', Address: '127.0.0.1', Service }
+      await server.client.expect('PUT', '/v1/catalog/register', { token: MANAGEMENT, body })
+    }
+    const checkAfter = async (intention: string) => {
+      await run(`intention create ${intention}`)
+      return (await run('intention check web peers')).stdout
+    }
+    assert.equal(await checkAfter('-allow web *'), 'Allowed\n')
+    assert.equal(await checkAfter('-deny web db'), 'Denied\n')
+    assert.match((await run('troubleshoot call web peers')).stdout, /the headless Service peers denies web/)
+    assert.equal(await checkAfter('-allow web peers'), 'Allowed\n')
+  })
 })

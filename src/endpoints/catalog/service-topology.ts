@@ -14,9 +14,10 @@ import {
   ServiceSpecificRequest,
   ServiceTopology,
 } from '#codec'
-import { allowedDestinationPredicate, checkIntention, serviceProtocol } from '#mesh'
+import { allowedDestinationPredicate, serviceProtocol } from '#mesh'
 import type { ReadTx } from '#state'
 import { aclReadCoverageForCatalog, canReadCheckServiceNode, requireServiceRead } from '../acl-filters.ts'
+import { checkEnforcedIntention } from '../config/enforced-intentions.ts'
 import { configEntrySourceForReads } from '../config/entry-source.ts'
 import { endpointError } from '../errors.ts'
 import { defineReadOperation, type ReadContext } from '../operation.ts'
@@ -139,7 +140,7 @@ function instancesOf(tx: ReadTx, names: readonly string[]): readonly CheckServic
 
 function decision(tx: ReadTx, pair: Pair, context: ReadContext): IntentionDecisionSummary {
   const defaultAllow = context.allowsWithoutIntention
-  const { allowed, intention } = checkIntention(configEntrySourceForReads(tx), {
+  const { allowed, intention } = checkEnforcedIntention(tx, {
     ...pair,
     datacenter: context.datacenter,
     defaultAllow,

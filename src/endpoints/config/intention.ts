@@ -24,7 +24,6 @@ import {
 } from '#codec'
 import {
   type ConfigEntrySource,
-  checkIntention,
   createLegacyIntention,
   findExactIntention,
   intentionById,
@@ -49,6 +48,7 @@ import { applyFilterExpression } from '../selection.ts'
 import { requireEnforceableIntentions, requirePrimarySupportsIntention } from './caller-datacenters.ts'
 import { forOlderConsul } from './consul-readers.ts'
 import { requireMembersKnowRestrictions, requirePrimaryKnowsEntry } from './consul-writes.ts'
+import { checkEnforcedIntention } from './enforced-intentions.ts'
 import { configEntrySourceForReads, configEntrySourceForWrites } from './entry-source.ts'
 
 /** Tells secondaries that intentions are stored in config entries, so there are no legacy intentions to replicate. */
@@ -321,7 +321,7 @@ export const check = defineCallOperation({
     const defaultAllow = intentionPolicy ? intentionPolicy === 'allow' : permissions.allows.intentionDefaultAllow()
     const datacenter = Check.SourceDatacenter || here
     const query = { source, datacenter, destination, defaultAllow }
-    const { value } = state.read((tx) => checkIntention(configEntrySourceForReads(tx), query))
+    const { value } = state.read((tx) => checkEnforcedIntention(tx, query))
     return { Allowed: value.allowed }
   },
 })

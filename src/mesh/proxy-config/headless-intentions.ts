@@ -28,6 +28,7 @@ const GUARDS = ['builtin/ext-authz', 'builtin/lua', 'builtin/wasm']
 const ALLOW = Intention.of({ Action: 'allow' })
 const DENY = Intention.of({ Action: 'deny' })
 
+/** Whether a sidecar registration represents a headless Kubernetes Service. */
 export const isHeadlessServiceProxy = (proxy: NodeService): boolean =>
   proxy.Proxy.Config?.[HEADLESS_SERVICE_CONFIG_KEY] === true
 
