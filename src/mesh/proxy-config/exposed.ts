@@ -22,7 +22,7 @@ export interface ExposedPathInputs {
   readonly checks?: readonly HealthCheck[]
 }
 
-const HTTP_PORT = 80
+const DEFAULT_PORTS = { http: 80, https: 443 }
 const LOOPBACK_CIDRS = ['127.0.0.1/8', '::1/128']
 
 /** Whether the application's health checks go through its sidecar (`Expose.Checks`). */
@@ -60,10 +60,11 @@ export function exposedChecks({ node, proxy, checks = [] }: ExposedPathInputs): 
   return checks.flatMap(({ ExposedPort: ListenerPort, Definition: { HTTP, GRPC } }) => {
     const url = HTTP || `http://${GRPC}`
     if (ListenerPort === 0 || (HTTP || GRPC) === '' || !URL.canParse(url)) return []
-    const { pathname, port } = new URL(url)
+    const { pathname, port, protocol } = new URL(url)
+    const scheme = protocol === 'https:' ? 'https' : 'http'
     const asked =
-      HTTP === '' ? { Path: GRPC_HEALTH_CHECK_PATH, Protocol: 'http2' } : { Path: pathname, Protocol: 'http' }
-    return [{ ...asked, ListenerPort, LocalPathPort: Number(port) || HTTP_PORT, Callers }]
+      HTTP === '' ? { Path: GRPC_HEALTH_CHECK_PATH, Protocol: 'http2' } : { Path: pathname, Protocol: scheme }
+    return [{ ...asked, ListenerPort, LocalPathPort: Number(port) || DEFAULT_PORTS[scheme], Callers }]
   })
 }
 
