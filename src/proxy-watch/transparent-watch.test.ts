@@ -160,6 +160,30 @@ test("a service cannot hijack another service's traffic by registering its addre
   })
 })
 
+test('a service cannot claim the virtual IP of a denied service, or one that is not assigned yet', async () => {
+  await world(DENIED, async ({ write, told }) => {
+    await write((tx) => tx.putService(NODE, sidecar('payroll')))
+    const claimed = ['240.0.0.2', '240.0.9.9']
+    await write((tx) => {
+      for (const Address of claimed) {
+        tx.putService(
+          NODE,
+          sidecar('evil', {}, { ID: Address, TaggedAddresses: { virtual: ServiceAddress.of({ Address }) } }),
+        )
+      }
+      const Destination = { Addresses: [...claimed, '192.0.2.1'], Port: 80 }
+      tx.putConfigEntry(decodeEntryValue({ Kind: 'service-defaults', Name: 'outside', Destination }))
+      for (const name of ['evil', 'outside']) tx.putConfigEntry(intention(name, 'allow'))
+    })
+    const { proxyConfig } = await told()
+    assert.deepEqual(called(proxyConfig), { evil: '240.0.0.3' })
+    assert.deepEqual(
+      proxyConfig.Transparent.Destinations.map(({ Address }) => Address),
+      ['192.0.2.1'],
+    )
+  })
+})
+
 test('a service keeps its cluster IP when a redirect or an empty subset routes its requests elsewhere', async () => {
   await world({}, async ({ write, told }) => {
     const TaggedAddresses = { virtual: ServiceAddress.of({ Address: '10.96.0.1', Port: 80 }) }

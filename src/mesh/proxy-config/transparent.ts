@@ -154,6 +154,14 @@ const oldestFirst = (pairs: readonly Pair[]): readonly Pair[] =>
 const assignedTo = ({ called }: Pair): readonly string[] =>
   [called.Address, ...(called.Manual ?? [])].filter(isAddressAcceptedByEnvoy).map(canonicalHost)
 
+/**
+ * Whether a canonical address is in 240.0.0.0/12, the first million virtual IPs. Such an address may belong to a service
+ * that this proxy must not call, or to a future service. The rest of 240.0.0.0/4 stays usable, because some clusters
+ * take their own addresses from it.
+ */
+const isReservedForVirtualIps = (address: string): boolean => /^240\.(?:\d|1[0-5])\.\d+\.\d+$/.test(address)
+const claimable = (addresses: readonly string[]) => addresses.filter((each) => !isReservedForVirtualIps(each))
+
 const clusterIpsOfService = ({ called }: Pair): readonly string[] => (called.Kubernetes ?? []).flatMap(clusterIpsOf)
 
 /** Whether the application may dial the service's pods at their own IPs and target ports. */
@@ -180,7 +188,7 @@ function meshRules(
     new Map(byAge.map((pair) => [pair.called, addressesOf(pair).filter((each) => !taken.has(each) && taken.add(each))]))
   const manual = claim(assignedTo)
   const clusterIps = claim(clusterIpsOfService)
-  const shared = claim(({ built }) => built.addresses().shared)
+  const shared = claim(({ built }) => claimable(built.addresses().shared))
   // A connection to the pod's own IP never leaves the pod, so it uses passthrough. MeshDestinationsOnly disables
   // passthrough, so in that mode the connection must go through the pod's own inbound listener.
   const local = isPod(context) ? instanceIps({ Node: null, Service: context.proxy, Checks: null }) : []
@@ -271,7 +279,7 @@ function destinationsOf(
       const SNI = externalDestinationSni(trustDomain, Service, Datacenter, written)
       if (findSniProblem(SNI) || names.has(SNI.toLowerCase())) continue
       names.add(SNI.toLowerCase())
-      if (assigned.has(Address)) continue
+      if (assigned.has(Address) || isReservedForVirtualIps(Address)) continue
       const destination = { Address, Port: Destination.Port, Protocol: built.upstream.Protocol, RequestTimeoutMs }
       if (!found.has(key)) found.set(key, { ...destination, Target: { ...target, Name: SNI, SNI } })
     }
