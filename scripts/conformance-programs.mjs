@@ -6,7 +6,7 @@ import { copyFileSync, mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { installBuild } from './go-builds.mjs'
-import { harnessFolder } from './kube-clusters.mjs'
+import { HARNESS } from './kube-clusters.mjs'
 import { capture, root } from './processes.mjs'
 
 const MODULE = 'test/conformance'
@@ -20,9 +20,11 @@ const suite = (folder, variable) => ({
 })
 const program = (name) => ({ from: MODULE, package: name, command: ['build', ...UNOPTIMIZED] })
 
-const BUILDS = {
+const SUITES = {
   'the Gateway API suite': suite('./gateway', 'HANSE_GATEWAY_SUITE'),
   'the Multi-Cluster Services suite': suite('./mcs', 'HANSE_MCS_SUITE'),
+}
+const POD_PROGRAMS = {
   'echo-basic': program('sigs.k8s.io/gateway-api/conformance/echo-basic'),
   'echo-advanced': program('./echo-advanced'),
 }
@@ -37,22 +39,35 @@ const IMAGES = {
 }
 
 /**
- * Builds whatever is not cached, and sets the environment variables that hold the paths of the suites. The harness
- * must be installed.
+ * Builds whatever is not cached, and sets the environment variables that hold the paths of the suites.
  *
  * @param {(line: string) => void} say
  * @returns {Promise<{ problem?: string, hint?: string }>}
  */
-export async function buildPrograms(say) {
+export async function buildSuites(say) {
+  for (const [name, build] of Object.entries(SUITES)) {
+    const { path, problem, hint } = await installBuild(name, build, say)
+    if (problem) return { problem: `failed to build ${name}: ${problem}`, hint }
+    process.env[build.variable] = path
+  }
+  return {}
+}
+
+/**
+ * Builds the images of the suites' pods. The harness must be installed.
+ *
+ * @param {(line: string) => void} say
+ * @returns {Promise<{ problem?: string, hint?: string }>}
+ */
+export async function buildImages(say) {
   const context = mkdtempSync(join(tmpdir(), 'hanse-conformance-'))
   try {
-    for (const [name, build] of Object.entries(BUILDS)) {
+    for (const [name, build] of Object.entries(POD_PROGRAMS)) {
       const { path, problem, hint } = await installBuild(name, build, say)
       if (problem) return { problem: `failed to build ${name}: ${problem}`, hint }
-      if (build.variable) process.env[build.variable] = path
-      else copyFileSync(path, join(context, name))
+      copyFileSync(path, join(context, name))
     }
-    const image = join(harnessFolder(), 'image')
+    const image = join(HARNESS, 'image')
     for (const [target, [name]] of Object.entries(IMAGES)) {
       const args = ['build', '-t', name, '-f', join(root, MODULE, 'Dockerfile'), '--target', target, context]
       const { code, output } = await capture('flock', [image, image, ...args])
@@ -71,7 +86,6 @@ export async function buildPrograms(say) {
  * @returns {Promise<{ problem?: string, hint?: string }>}
  */
 export async function loadImages(clusters) {
-  const harness = harnessFolder()
   const images = Object.values(IMAGES)
   const tag = ['ctr', '--namespace', 'k8s.io', 'images', 'tag', '--force']
   const commands = [
@@ -81,7 +95,7 @@ export async function loadImages(clusters) {
     ),
   ]
   for (const [command, ...args] of commands) {
-    const { code, output } = await capture(join(harness, command), args)
+    const { code, output } = await capture(join(HARNESS, command), args)
     if (code !== 0) return { problem: `failed to load the images: ${output}`, hint: 'see the output above' }
   }
   return {}

@@ -1,39 +1,26 @@
 /**
  * Provides Kubernetes clusters with this checkout's image for `npm run test:kube`, `test:conformance` and `bench:kube`.
  *
- * By default, the harness in `KUBE_HARNESS` creates the clusters, and they are deleted afterwards. `--contexts a,b`
- * uses two existing clusters from the user's kubeconfig and needs no harness. Clusters that the harness did not create
- * must have the image or be able to pull it.
+ * By default, the harness in `test/harness` creates the clusters, and they are deleted afterwards. `--contexts a,b`
+ * uses existing clusters from the user's kubeconfig. Clusters that the harness did not create need neither the harness
+ * nor root, but must have the images or be able to pull them.
  */
 import { existsSync, readFileSync } from 'node:fs'
-import { delimiter, join, resolve } from 'node:path'
+import { delimiter, join } from 'node:path'
 import { capture, isInPath, root, run } from './processes.mjs'
 
-export const HARNESS_VARIABLE = 'KUBE_HARNESS'
-const HARNESS_FOLDER = '../shared/kube'
+export const HARNESS = join(root, 'test', 'harness')
 /** The chart's default image. */
 const IMAGE = `hanse:${JSON.parse(readFileSync(join(root, 'package.json'), 'utf8')).version}`
 const ENVOY = 'envoyproxy/envoy:v1.40.2'
-/** The long test run adds a second secondary datacenter. */
-const NAMES = process.env.HANSE_LONG === '1' ? ['dc1', 'dc2', 'dc3'] : ['dc1', 'dc2']
 
-/**
- * Tests that need the harness: they partition or create clusters, kill containers, build images, run its CoreDNS, or
- * follow a guide stored next to it.
- */
-const OF_THE_HARNESS = [
-  'test/kube/changes.test.ts',
-  'test/kube/guide.test.ts',
-  'test/kube/login.test.ts',
-  'test/kube/coredns.test.ts',
-  'test/kube/unchanged.test.ts',
-  'test/kube/migration.test.ts',
-  'test/kube/trust.test.ts',
-  'test/kube/trust-guide.test.ts',
-]
+const kubeTests = (...names) => names.map((name) => `test/kube/${name}.test.ts`)
+
+/** Tests that need the harness: they partition or create clusters, kill containers, build images or run its CoreDNS. */
+export const OF_THE_HARNESS = kubeTests('changes', 'login', 'coredns', 'unchanged', 'migration', 'trust', 'trust-guide')
 
 /** Tests that use a single cluster and can run in parallel. The slowest come first, to shorten the total time. */
-export const OF_ONE_CLUSTER = [
+export const OF_ONE_CLUSTER = kubeTests(
   'growth',
   'values',
   'gateway-api',
@@ -43,91 +30,92 @@ export const OF_ONE_CLUSTER = [
   'login',
   'rendering',
   'coredns',
-].map((name) => `test/kube/${name}.test.ts`)
+  'api-gateway-values',
+  'namespace-values',
+  'traffic-values',
+)
 
-export function harnessFolder() {
-  return resolve(root, process.env[HARNESS_VARIABLE] || HARNESS_FOLDER)
-}
+/** Tests that need a third cluster. It runs only while they do, because even an idle cluster slows the others. */
+export const OF_THREE_CLUSTERS = kubeTests('two-secondaries')
 
-/** Runs the one-time setup of `prepareClusters()` ahead of time. @returns {Promise<number>} an exit code */
+/** Installs the harness and its base images. @returns {Promise<{ problem?: string, hint?: string }>} */
 export async function installHarness() {
-  const harness = harnessFolder()
-  const image = join(harness, 'image')
-  return (await run(join(harness, 'install'), [])) || run('flock', [image, image, 'base'])
+  if (process.getuid?.() !== 0) {
+    const hint = 'run the command with sudo, or use existing clusters: -- --contexts a,b'
+    return { problem: 'creating clusters needs root', hint }
+  }
+  const code = (await run(join(HARNESS, 'install'), [])) || (await run(join(HARNESS, 'image'), ['base']))
+  if (code === 0) return {}
+  return { problem: `the installer of the harness exited with code ${code}`, hint: 'see the output above' }
 }
 
 /**
- * Installs the harness, starts the clusters, and sets KUBECONFIG, PATH and HANSE_KUBE_CONTEXTS (the context names) for
- * the tests.
- *
- * The first run downloads and compiles for several minutes and prints its progress. Later runs only verify the
- * installation.
+ * Starts the clusters if necessary, and sets KUBECONFIG, PATH, KUBE_HARNESS and HANSE_KUBE_CONTEXTS (the context names)
+ * for the tests. The first run downloads and compiles for several minutes.
  *
  * @param {string | undefined} contexts - comma-separated contexts of existing clusters
  * @param {string[]} [created] - the clusters to create if `contexts` is not given
- * @returns {Promise<{ problem?: string, hint?: string, leftOut?: string[], end: () => Promise<unknown> }>} `end`
- *   deletes the clusters that were created; `leftOut` lists the test files that cannot run on these clusters
+ * @returns {Promise<{ problem?: string, hint?: string, names: string[], isHarness?: boolean, end: () => Promise<unknown> }>}
+ *   `end` deletes the clusters that were created
  */
-export async function prepareClusters(contexts, created = NAMES) {
-  const harness = harnessFolder()
-  process.env[HARNESS_VARIABLE] = harness
-  const end = async () => {}
-  if (!existsSync(join(harness, 'install'))) {
-    if (contexts !== undefined) return foreignClusters(contexts, end)
-    const hint = `set ${HARNESS_VARIABLE} to the directory with the harness's "install", "up" and "down" scripts, or use two existing clusters: -- --contexts a,b`
-    return { problem: `no Kubernetes test harness found in "${harness}"`, hint, end }
-  }
-  const code = await run(join(harness, 'install'), [])
-  if (code !== 0) {
-    const hint = `run "${join(harness, 'install')}" to see the error`
-    return { problem: `the harness installer exited with code ${code}`, hint, end }
-  }
-  const names = contexts === undefined ? created : contexts.split(',')
+export async function prepareClusters(contexts, created = ['dc1', 'dc2']) {
+  const names = contexts?.split(',') ?? created
+  process.env.KUBE_HARNESS = HARNESS
   process.env.HANSE_KUBE_CONTEXTS = names.join()
-  if (contexts !== undefined) {
-    const loaded = await loadImage(harness, names)
-    if (loaded !== 0)
-      process.stdout.write(`Failed to load the images: the clusters must already have ${IMAGE} and ${ENVOY}\n`)
-    return { end }
+  const clusters = { names, end: async () => {}, ...(await (contexts === undefined ? create(names) : find(names))) }
+  if (clusters.isHarness && (await loadImage(names)) !== 0) {
+    Object.assign(clusters, { problem: 'failed to build or load the image', hint: 'see the output above' })
   }
+  if (clusters.problem) await clusters.end()
+  return clusters
+}
+
+async function create(names) {
+  const installed = await installHarness()
+  if (installed.problem) return installed
   // `up` prints shell export statements.
   const script = 'set -e; exports=$("$0" "$@"); eval "$exports"; printf "%s\\n%s" "$KUBECONFIG" "$PATH"'
-  const up = await capture('bash', ['-c', script, join(harness, 'up'), ...names])
-  const down = () => run(join(harness, 'down'), names)
+  const up = await capture('bash', ['-c', script, join(HARNESS, 'up'), ...names])
+  const end = () => run(join(HARNESS, 'down'), names)
   const [path = '', kubeconfig = ''] = up.output.split('\n').reverse()
   if (up.code !== 0 || !existsSync(kubeconfig)) {
-    await down()
-    return { problem: `the clusters did not start: ${up.output}`, hint: 'check the log files named in the output', end }
+    const hint = `run "test/harness/up ${names.join(' ')}", and check the log files that it names`
+    return { problem: `the clusters did not start: ${up.output}`, hint, end }
   }
   process.env.KUBECONFIG = kubeconfig
   process.env.PATH = [...new Set(path.split(delimiter))].join(delimiter)
-  if ((await loadImage(harness, names)) !== 0) {
-    await down()
-    return { problem: 'failed to build or load the image', hint: 'see the output above', end }
-  }
-  return { end: down }
+  return { isHarness: true, end }
 }
 
-/** Uses existing clusters on a machine without the harness. */
-function foreignClusters(contexts, end) {
+async function find(names) {
   const missing = ['kubectl', 'helm'].filter((program) => !isInPath(program))
-  if (missing.length > 0)
-    return { problem: `not found in PATH: ${missing.join(', ')}`, hint: 'install the missing tools and try again', end }
-  process.env.HANSE_KUBE_CONTEXTS = contexts
-  process.stdout.write(
-    `The clusters must have the images ${IMAGE} and ${ENVOY}, or be able to pull them. Skipping: ${OF_THE_HARNESS.join(', ')}\n`,
-  )
-  return { leftOut: OF_THE_HARNESS, end }
+  if (missing.length > 0) {
+    return { problem: `not found in PATH: ${missing.join(', ')}`, hint: 'install the missing tools and try again' }
+  }
+  if (names.length < 2 || names.includes('') || new Set(names).size < names.length) {
+    return { problem: '--contexts must name at least two different contexts', hint: 'for example: --contexts a,b' }
+  }
+  let isHarness = true
+  for (const name of names) {
+    const { code, output } = await capture('kubectl', ['--context', name, 'get', 'nodes', '--output', 'name'])
+    if (code !== 0) {
+      return { problem: `cannot list the nodes of context "${name}": ${output.trim()}`, hint: 'check KUBECONFIG' }
+    }
+    isHarness &&=
+      output.includes(`node/${name}-node\n`) && (await capture(join(HARNESS, 'enter'), [name, 'true'])).code === 0
+  }
+  if (!isHarness) process.stdout.write(`The clusters must have ${IMAGE} and ${ENVOY}, or be able to pull them\n`)
+  return { isHarness }
 }
 
 /**
  * Builds the image from the Dockerfile and loads it into the harness's clusters. Prints the build output only on
  * failure.
  */
-async function loadImage(harness, names) {
-  const image = join(harness, 'image')
-  // Concurrent runs on one machine use the same tag, so hold the lock until the image is loaded.
-  const script = `set -e; "$0" base; "$0" tag envoyproxy/envoy:latest ${ENVOY}; "$0" build -t ${IMAGE} ${root}
+async function loadImage(names) {
+  const image = join(HARNESS, 'image')
+  // Concurrent runs use the same tag, so hold the lock until the image is loaded.
+  const script = `set -e; "$0" base; "$0" tag envoyproxy/envoy:latest ${ENVOY}; "$0" build -t ${IMAGE} .
     "$0" load "$@" -- ${IMAGE} ${ENVOY}`
   const { code, output } = await capture('flock', [image, 'bash', '-c', script, image, ...names])
   if (code !== 0) process.stdout.write(output)

@@ -17,6 +17,7 @@ export const LONG_TESTS = [
     'protocols',
     'traffic',
     'trust-guide',
+    'two-secondaries',
     'variations',
   ].map((name) => `test/kube/${name}.test.ts`),
 ]

@@ -2,7 +2,7 @@
  * Installs Hanse, runs the conformance suites, and writes their reports, their logs and `summary.txt` to a directory.
  * `scripts/conformance.mjs` provides the clusters, the images and the test binaries.
  *
- *   run.ts DIRECTORY [--short] [SUITE…]
+ *   run.ts DIRECTORY [--short] [--usable-address IP] [SUITE…]
  */
 import { spawnSync } from 'node:child_process'
 import { closeSync, copyFileSync, mkdirSync, openSync, readFileSync, writeFileSync } from 'node:fs'
@@ -16,7 +16,10 @@ import { type Result, SUITES, type Suite } from './suites.ts'
 const MAX_LOG_LINES = 150
 const MAX_LINE_LENGTH = 400
 
-const { values: options, positionals } = parseArgs({ allowPositionals: true, options: { short: { type: 'boolean' } } })
+const { values: options, positionals } = parseArgs({
+  allowPositionals: true,
+  options: { short: { type: 'boolean' }, 'usable-address': { type: 'string' } },
+})
 const [reports = '', ...names] = positionals
 const unknown = names.filter((name) => !SUITES.some((suite) => suite.name === name))
 if (unknown.length > 0) throw new Error(`unknown suite "${unknown}": use ${SUITES.map(({ name }) => name).join(', ')}`)
@@ -37,12 +40,18 @@ function run(clusters: Clusters, suite: Suite): readonly Result[] {
   say(`Running the suite "${suite.name}", with its log in ${logFile}`)
 
   const tests = options.short ? suite.short : []
+  const number = clusters.harnessNumberOf(suite.context)
+  const usableAddress = options['usable-address'] ?? (number && `172.30.${number}.200`)
   const output = openSync(logFile, 'w')
-  const { status, error } = spawnSync(process.env[suite.program] ?? '', ['-test.v', ...suite.args(tests)], {
-    cwd: folder,
-    env: { ...process.env, KUBECONFIG: kubeconfig },
-    stdio: ['ignore', output, output],
-  })
+  const { status, error } = spawnSync(
+    process.env[suite.program] ?? '',
+    ['-test.v', ...suite.args(tests, usableAddress)],
+    {
+      cwd: folder,
+      env: { ...process.env, KUBECONFIG: kubeconfig },
+      stdio: ['ignore', output, output],
+    },
+  )
   closeSync(output)
   if (error) throw error
 

@@ -19,8 +19,12 @@ export interface Suite {
   readonly context: string
   /** The tests of the short form. */
   readonly short: readonly string[]
-  /** The arguments that run these tests, or all tests if the list is empty. */
-  args(tests: readonly string[]): readonly string[]
+  /**
+   * The arguments that run these tests, or all tests if the list is empty.
+   *
+   * @param usableAddress - a free address that the load balancer of the suite's cluster can assign, if one is known
+   */
+  args(tests: readonly string[], usableAddress: string | undefined): readonly string[]
   /** The results of the tests that ran. */
   results(log: string, folder: string): readonly Result[]
 }
@@ -125,10 +129,9 @@ export const SUITES: readonly Suite[] = [
       'HTTPRoutePartiallyInvalidViaInvalidReferenceGrant',
       'HTTPRouteRewritePath',
     ],
-    args: (tests) => [
+    args: (tests, usableAddress) => [
       ...gatewayApiArgs('GATEWAY-HTTP,GATEWAY-GRPC', tests),
-      // The harness's load balancer for dc1 assigns only addresses in 172.30.1.0/24.
-      '-usable-address=172.30.1.200',
+      usableAddress === undefined ? '-skip-tests=GatewayStaticAddresses' : `-usable-address=${usableAddress}`,
       '-unusable-address=192.0.2.1',
     ],
     results: gatewayApiResults,

@@ -5,7 +5,7 @@
 import { spawnSync } from 'node:child_process'
 import { mkdtempSync, rmSync, symlinkSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
-import { join, resolve } from 'node:path'
+import { join } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { HANSE_VERSION } from '#base'
 import { eventually } from '../support/eventually.ts'
@@ -57,11 +57,6 @@ export class Clusters {
     this.clean(this.names)
   }
 
-  /** The path of the reference guide, which is stored next to the harness. */
-  get page(): string {
-    return resolve(process.env.KUBE_HARNESS ?? '', '../reference/page/page.md')
-  }
-
   /** Runs a shell command and returns its stdout. @throws with the command's output if it fails */
   sh(command: string): string {
     return this.#run(command, this.#env)
@@ -93,13 +88,18 @@ export class Clusters {
     this.sh(`${begun.join('\n')}\nfor one in $begun; do wait $one || exit 1; done`)
   }
 
-  /** The host's network interface to a harness cluster. Taking it down partitions the cluster. */
-  linkOf(name: string): string {
+  /** The number from which the harness derives a cluster's addresses. Other clusters have none. */
+  harnessNumberOf(name: string): string | undefined {
     const url = this.sh(
       `kubectl config view --context ${name} --minify --output jsonpath='{.clusters[0].cluster.server}'`,
     )
-    const number = /^https:\/\/172\.30\.0\.1(\d):/.exec(url)?.[1]
-    if (number === undefined) throw new Error(`only clusters of the harness can be cut off, not ${url}`)
+    return /^https:\/\/172\.30\.0\.1(\d):/.exec(url)?.[1]
+  }
+
+  /** The host's network interface to a harness cluster. Taking it down partitions the cluster. */
+  linkOf(name: string): string {
+    const number = this.harnessNumberOf(name)
+    if (number === undefined) throw new Error(`cannot partition ${name}: the harness did not create it`)
     return `kh${number}`
   }
 

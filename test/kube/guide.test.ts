@@ -1,9 +1,10 @@
 /**
- * Runs the values files and commands of the reference guide verbatim on two real clusters, and compares the output with
+ * Runs the values files and commands of Consul's guide verbatim on two real clusters, and compares the output with
  * the guide's.
  */
 import assert from 'node:assert/strict'
 import { after, before, test } from 'node:test'
+import { fileURLToPath } from 'node:url'
 import { Clusters } from './clusters.ts'
 import { commandOf, type Guide, readGuide } from './guide.ts'
 
@@ -12,7 +13,7 @@ let guide: Guide
 
 before(() => {
   clusters = new Clusters()
-  guide = readGuide(clusters.page)
+  guide = readGuide(fileURLToPath(new URL('consul-guide.md', import.meta.url)))
 })
 after(() => clusters?.end())
 

@@ -148,3 +148,22 @@ export async function federated(
   await clusters.until(`${other.context} reads ${one.context}`, read(other, one), hasGateway)
   t.diagnostic(`${since} → each reads the other: ${seconds(performance.now() - startedMs)}`)
 }
+
+/** Installs a primary, and a secondary in each other cluster, as in the guide. */
+export async function installFederation(
+  clusters: Clusters,
+  t: TestContext,
+  contexts: readonly string[],
+): Promise<readonly Installation[]> {
+  clusters.clean(contexts)
+  const [primary, ...secondaries] = contexts.map((context) => new Installation(clusters, context))
+  assert.ok(primary)
+  primary.apply(primaryValues())
+  for (const secondary of secondaries) {
+    await primary.giveSecretTo(secondary)
+    secondary.apply(secondaryValues(secondary.context, secondary.apiUrl))
+  }
+  for (const secondary of secondaries)
+    await federated(clusters, [primary, secondary], t, `${secondary.context} installed`)
+  return [primary, ...secondaries]
+}

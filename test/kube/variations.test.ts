@@ -1,13 +1,13 @@
 /**
  * Tests variations of the guide: no ACLs or gossip encryption, gateways at custom hostnames, nodes and ports, another
- * release name, and a second secondary.
+ * release name, and a changed federation secret.
  */
 import assert from 'node:assert/strict'
-import { after, before, type TestContext, test } from 'node:test'
+import { after, before, test } from 'node:test'
 import { seconds } from '../support/eventually.ts'
 import { LONG } from '../support/long.ts'
 import { Clusters } from './clusters.ts'
-import { federated, Installation, primaryValues, secondaryValues } from './installation.ts'
+import { federated, Installation, installFederation, primaryValues, secondaryValues } from './installation.ts'
 
 let clusters: Clusters
 
@@ -16,8 +16,6 @@ before(() => {
 })
 after(() => clusters?.end())
 
-/** The number of clusters: those named by --contexts, or three with HANSE_LONG=1. */
-const CLUSTERS = process.env.HANSE_KUBE_CONTEXTS?.split(',').length ?? 0
 const GATEWAY_PORT = 30_443
 const RELEASE = { release: 'edge', namespace: 'mesh', name: 'edge-consul' }
 /** Disables both as the guide does: the secondary still refers to their keys, which the Secret does not contain. */
@@ -85,35 +83,10 @@ test('hanse k8s federate works with a custom release name and name prefix', () =
   assert.match(clusters.sh(federate), /^Federated: dc1 and dc2$/m)
 })
 
-/** Installs a primary, and a secondary in each other cluster, as in the guide. */
-async function federation(t: TestContext, contexts: readonly string[]): Promise<readonly Installation[]> {
-  clusters.clean(contexts)
-  const [primary, ...secondaries] = contexts.map((context) => new Installation(clusters, context))
-  assert.ok(primary)
-  primary.apply(primaryValues())
-  for (const secondary of secondaries) {
-    await primary.giveSecretTo(secondary)
-    secondary.apply(secondaryValues(secondary.context, secondary.apiUrl))
-  }
-  for (const secondary of secondaries)
-    await federated(clusters, [primary, secondary], t, `${secondary.context} installed`)
-  return [primary, ...secondaries]
-}
-
-if (CLUSTERS > 2) {
-  test('two secondaries read each other and the primary', async (t) => {
-    const [, dc2, dc3] = await federation(t, ['dc1', 'dc2', 'dc3'])
-    assert.ok(dc2 && dc3)
-    await federated(clusters, [dc2, dc3], t, 'both in the federation')
-    const members = /dc1 .*\n.* dc2 .*\n.* dc3 /
-    await clusters.until('each sees all', dc3.consul('members -wan'), (text) => members.test(text))
-  })
-}
-
 // Kubernetes can take 90 seconds to update a mounted Secret.
 if (LONG) {
   test('a running secondary picks up a changed federation secret', async (t) => {
-    const [dc1, dc2] = await federation(t, ['dc1', 'dc2'])
+    const [dc1, dc2] = await installFederation(clusters, t, ['dc1', 'dc2'])
     assert.ok(dc1 && dc2)
     const pods = dc2.kubectl("get pods --selector component=server --output jsonpath='{.items[*].metadata.uid}'")
     const servers = clusters.sh(pods)
