@@ -13,6 +13,8 @@ import { TestBed } from '../support/federation.ts'
 import { LONG } from '../support/long.ts'
 import { RELEASES, unpackRelease } from './released.ts'
 
+const BEFORE_NAMED_ISSUERS = RELEASES.slice(0, RELEASES.indexOf('298de0fd'))
+
 const bed = new TestBed()
 let primaryGateway = ''
 let dc1: Datacenter
@@ -54,7 +56,7 @@ after(() => bed.stop())
 
 test('secondaries of earlier releases accept a named intermediate, and follow a rotation', async () => {
   const secondaries: Datacenter[] = []
-  for (const release of LONG ? RELEASES : RELEASES.slice(-1)) {
+  for (const release of LONG ? BEFORE_NAMED_ISSUERS : BEFORE_NAMED_ISSUERS.slice(-1)) {
     const serverProgram = unpackRelease(release, bed.root)
     secondaries.push(await bed.make({ name: `dc-${release}`, serverProgram, primaryGateways: [primaryGateway] }))
     secondaries.at(-1)?.startServer()

@@ -10,8 +10,8 @@ const ROOT = fileURLToPath(new URL('../..', import.meta.url))
 /** Limit on the output of `git archive`. */
 const MAX_ARCHIVE_BYTES = 268_435_456
 
-/** The released commits, oldest first. All of them report version 0.1.0. */
-export const RELEASES = ['77d8d88', 'dcb3d7b', '1fa59881'] as const
+/** The released commits, oldest first. The first three report version 0.1.0, and `298de0fd` is 0.2.0. */
+export const RELEASES = ['77d8d88', 'dcb3d7b', '1fa59881', '298de0fd'] as const
 export type Release = (typeof RELEASES)[number]
 
 /** Checks whether a release supports Envoy, pods, and intentions that match on the caller's datacenter. */

@@ -162,14 +162,8 @@ export class Datacenter {
   }
 
   /** Starts the server process. Use `ready` to wait until it responds. */
-  startServer(): Program {
-    const command = [
-      ...(this.#options.serverPrefix ?? []),
-      this.#options.serverProgram ?? HANSE,
-      'agent',
-      '-config-file',
-      this.#configFile,
-    ]
+  startServer(program: string = this.#options.serverProgram ?? HANSE): Program {
+    const command = [...(this.#options.serverPrefix ?? []), program, 'agent', '-config-file', this.#configFile]
     this.server = this.#programs.start(`server of ${this.name}`, command)
     return this.server
   }
