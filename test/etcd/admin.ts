@@ -10,7 +10,8 @@ import { eventually } from '../support/eventually.ts'
 const CALL_MS = 20_000
 /** A frozen member never responds. */
 const STATUS_MS = 1_500
-const LEADER_WAIT_MS = 20_000
+/** After a crash, a member replays its log before it votes. The long crash tests leave a large log. */
+const LEADER_WAIT_MS = 60_000
 
 interface Status {
   readonly header: { readonly member_id: string; readonly revision?: string }
