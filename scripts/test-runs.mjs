@@ -3,16 +3,17 @@
  *
  * Files in one directory can share a process, which saves most of the startup cost. Each failed file is retried once in
  * its own process; if it then passes, it counts as passed and is reported as flaky. A skipped test counts as a failure,
- * and so does a process that exits without reporting its tests.
+ * and so does a process that exits without reporting its tests. With HANSE_LONG=1, no file is retried.
  */
 import { mkdtempSync, readdirSync, readFileSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
-import { dirname, join } from 'node:path'
+import { join } from 'node:path'
 import { buildRelease } from './build.mjs'
 import { root, runPinnedNodeInGroup } from './processes.mjs'
 
+const IS_LONG = process.env.HANSE_LONG === '1'
 /** Timeout per test. A hanging test is reported by name and retried. With HANSE_LONG=1, tests take hours. */
-const TEST_TIMEOUT_MS = process.env.HANSE_LONG === '1' ? 14_400_000 : 300_000
+const TEST_TIMEOUT_MS = IS_LONG ? 14_400_000 : 300_000
 /** If more files than this fail, the cause is not flakiness, and none are retried. */
 const MAX_REPEATED_FILES = 40
 const SLOWEST_FILES = 20
@@ -69,7 +70,7 @@ export async function runTests(groups, { concurrency, envOf = () => ({}) }) {
 
     const failed = [...results].filter(([, counts]) => counts.failed > 0).map(([file]) => file)
     const flaky = []
-    for (const file of failed.length > MAX_REPEATED_FILES ? [] : failed) {
+    for (const file of IS_LONG || failed.length > MAX_REPEATED_FILES ? [] : failed) {
       process.stdout.write(`\nretrying in its own process: ${file}\n`)
       const counts = (await runProcess([file], { folder, isQuiet: false, env: envOf(0) })).get(file)
       results.set(file, counts)
@@ -89,6 +90,7 @@ async function runProcess(files, { folder, isQuiet, env }) {
   const args = [
     '--test',
     `--import=${join(root, 'scripts', 'test-process-end.mjs')}`,
+    `--import=${join(root, 'scripts', 'test-built-threads.mjs')}`,
     `--test-timeout=${TEST_TIMEOUT_MS}`,
     '--test-reporter=spec',
     '--test-reporter-destination=stdout',
@@ -177,10 +179,11 @@ export function conclude({ passed, failed, flaky, broken, times }, command) {
   return failed === 0 ? 0 : 1
 }
 
-/** Test files by their folder: those of one folder may share a process. @returns {string[][]} */
+/** Groups test files by their top-level folder, such as `src/xds`. Each group can share a process. @returns {string[][]} */
 export function byFolder(files) {
-  const folders = new Map(files.map((file) => [dirname(file), []]))
-  for (const file of files) folders.get(dirname(file)).push(file)
+  const folderOf = (file) => file.split('/', 2).join('/')
+  const folders = new Map(files.map((file) => [folderOf(file), []]))
+  for (const file of files) folders.get(folderOf(file)).push(file)
   return [...folders.values()]
 }
 

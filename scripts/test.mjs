@@ -14,13 +14,11 @@ await ensurePackages()
 const wanted = process.argv.slice(2).map((path) => path.replace(/^\.\//, '').replace(/\/$/, ''))
 const matches = (file) => wanted.length === 0 || wanted.some((path) => file === path || file.startsWith(`${path}/`))
 
-// The slowest tests come first, so that the parallel processes finish at about the same time.
-const ofServers = ['test/e2e-local', 'test/servers', 'test/e2e-agent', 'test/simulation']
-  .flatMap((folder) => testFiles(folder))
-  .filter(matches)
-const ofUnits = byFolder([...testFiles('src', { deep: true }), ...testFiles('test/project')].filter(matches)).sort(
-  (one, other) => other.length - one.length,
+const files = ['src', 'test/project', 'test/simulation', 'test/servers'].flatMap((folder) =>
+  testFiles(folder, { deep: true }),
 )
+// The largest groups come first, so that the parallel processes finish at about the same time.
+const groups = byFolder(files.filter(matches)).sort((one, other) => other.length - one.length)
 
-const totals = await runTests([...ofServers.map((file) => [file]), ...ofUnits], { concurrency: CONCURRENT })
+const totals = await runTests(groups, { concurrency: CONCURRENT })
 process.exit(conclude(totals, 'npm test --'))
