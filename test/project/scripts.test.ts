@@ -170,28 +170,29 @@ test('the lock file pins one Node version for all platforms and has no registry 
 })
 
 /** Runs `.ci/run` with a fake npm that reports two tests per suite; one test fails in the suite `failing`. */
-function runCi(t: TestContext, failing = 'none', script = '.ci/run') {
+function runCi(t: TestContext, failing = 'none', script = '.ci/run', ...parts: readonly string[]) {
   const folder = mkdtempSync(join(tmpdir(), 'hanse-ci-'))
   t.after(() => rmSync(folder, { recursive: true, force: true }))
   const npm = `echo "$*\${HANSE_LONG:+ (long)}" >> "$0.calls"; [ "$2" = ${failing} ] && echo '1 passed, 1 failed' || echo '2 passed, 0 failed'`
   for (const [name, program] of Object.entries({ npm, node: 'echo 24' })) {
     writeFileSync(join(folder, name), `#!/bin/sh\n${program}\n`, { mode: 0o700 })
   }
+  writeFileSync(join(folder, 'npm.calls'), '')
   const env = { ...process.env, PATH: `${folder}:${process.env.PATH}`, HANSE_LONG: '' }
-  const { status, stdout } = spawnSync(join(root, script), { encoding: 'utf8', env })
+  const { status, stdout } = spawnSync(join(root, script), parts, { encoding: 'utf8', env })
   const calls = readFileSync(join(folder, 'npm.calls'), 'utf8').trim().split('\n')
-  return { status, calls, last: stdout.trim().split('\n').at(-1) }
+  return { status, calls, stdout, last: stdout.trim().split('\n').at(-1) }
 }
 
 test('.ci/run runs npm test and then every other suite, and also counts suites that run in parallel', (t) => {
   const { scripts } = JSON.parse(readFileSync(join(root, 'package.json'), 'utf8'))
-  const suites = Object.keys(scripts).filter((name) => name.startsWith('test:'))
+  const suites = Object.keys(scripts).filter((name) => name.startsWith('test:') && name !== 'test:harness')
   const others = [...suites, 'build', 'check']
     .map((name) => (name === 'test:conformance' ? `run ${name} -- --short` : `run ${name}`))
-    .concat('start -- --check')
+    .concat('start -- --check', 'start -- --check --envoy')
   const { status, calls, last } = runCi(t)
   assert.deepEqual([calls[0], calls.slice(1).sort()], ['test', others.sort()])
-  const all = 2 * (suites.length + 2) + 2
+  const all = 2 * (suites.length + 2) + 3
   assert.deepEqual([status, last], [0, `${all} passed, 0 failed`])
   for (const failing of ['test:etcd', 'test:browser', 'test:kube']) {
     const run = runCi(t, failing)
@@ -206,6 +207,7 @@ test('.ci/long runs the same suites in their long form, and the files that only 
     calls.sort(),
     runCi(t)
       .calls.map((call) => `${call.replace(' -- --short', '')} (long)`)
+      .concat('run test:harness (long)')
       .sort(),
   )
   assert.equal(runCi(t, 'test:kube', '.ci/long').status, 1)
@@ -214,6 +216,16 @@ test('.ci/long runs the same suites in their long form, and the files that only 
     LONG_TESTS.filter((file: string) => !existsSync(join(root, file))),
     [],
   )
+})
+
+test('the parts of .ci/long add up to the whole, and an unknown part runs nothing', (t) => {
+  const long = (...parts: readonly string[]) => runCi(t, 'none', '.ci/long', ...parts)
+  const suitesOf = (...parts: readonly string[]) => long(...parts).calls.filter((call) => call !== 'run build (long)')
+  const parts = long('--list').stdout.trim().split('\n')
+  assert.deepEqual(parts.flatMap((part) => suitesOf(part)).sort(), suitesOf().sort())
+  assert.deepEqual(suitesOf('kube', 'etcd'), ['run test:etcd (long)', 'run test:kube (long)'])
+  const { status, calls } = long('etcd', 'kub')
+  assert.deepEqual([status, calls], [2, ['']])
 })
 
 test('.ci/run gives a suite its time budget, capped by the remainder of a total below 70 minutes', () => {
