@@ -30,6 +30,8 @@ export interface AclSettingsAndTokens {
    * the primary datacenter.
    */
   readonly hasLocalManagement?: boolean
+  /** Whether `acl.tokens.initial_management` is set. That token takes the place of the first bootstrap. */
+  readonly hasInitialManagement: boolean
   /**
    * Returns the secret with which this datacenter calls the primary: its member credential, or else its replication
    * token. Returns an empty string if it has neither.
@@ -55,6 +57,7 @@ export const ACLS_DISABLED_SETTINGS: AclSettingsAndTokens = {
   tokenTtlMs: 30_000,
   keyListPolicy: false,
   replicatesTokens: false,
+  hasInitialManagement: false,
   replicationToken: () => '',
   takeBootstrapReset: async () => undefined,
   replicationStatus: () => ACLReplicationStatus.of(),

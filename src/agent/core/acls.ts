@@ -46,6 +46,7 @@ export function createAclSettingsAndTokens(
       )
     },
     hasLocalManagement,
+    hasInitialManagement: Boolean(acl.tokens['initial_management']),
     replicationToken: () => replicationTokenSecret(state, tokens),
     recovery() {
       const all = [tokens.get('agent_recovery'), recoveryToken]

@@ -33,12 +33,15 @@ import { LOCAL_MANAGEMENT_TOKEN_DESCRIPTION, seedManagementToken } from './confi
 /**
  * Whether ACLs are in use although no bootstrap is recorded. Replication does not copy the bootstrap marker, so data
  * that comes from a secondary may lack it. The objects that `seedAcls()` creates before a bootstrap do not count.
+ *
+ * @param isClosed - whether the configuration rules out a first bootstrap, whatever the data
  */
-function lacksBootstrapMarker(tx: ReadTx): boolean {
+function lacksBootstrapMarker(tx: ReadTx, isClosed: boolean): boolean {
   if (tx.aclBootstrapIndex() !== undefined) return false
   const isSeeded = ({ AccessorID, Local, Description }: ACLToken) =>
     AccessorID === ANONYMOUS_ACCESSOR || (Local && Description === LOCAL_MANAGEMENT_TOKEN_DESCRIPTION)
   return (
+    isClosed ||
     !tx.aclTokens.all().every(isSeeded) ||
     tx.aclPolicies.all().some(({ ID }) => !builtinPolicies.some((builtin) => builtin.ID === ID)) ||
     tx.aclRoles.all().length > 0 ||
@@ -56,8 +59,8 @@ export const bootstrapTokens = defineWriteOperation({
     if (!acl.enabled) throw aclError('ACL_DISABLED', {})
     if (datacenter !== primaryDatacenter) throw aclError('BOOTSTRAP_NOT_PRIMARY', { primaryDatacenter })
     // A request can arrive before the leader has run seedAcls(), after a start or a restore.
-    if (state.read(lacksBootstrapMarker).value)
-      await state.write((tx) => lacksBootstrapMarker(tx) && tx.putAclBootstrap())
+    const lacksMarker = (tx: ReadTx) => lacksBootstrapMarker(tx, acl.hasInitialManagement)
+    if (state.read(lacksMarker).value) await state.write((tx) => lacksMarker(tx) && tx.putAclBootstrap())
     const last = state.read((tx) => tx.aclBootstrapIndex()).value
     const reset = last === undefined ? undefined : await acl.takeBootstrapReset()
     const createTime = formatGoTimestamp(clock.wallMs())
@@ -129,8 +132,7 @@ export async function seedAcls(
     const seed = (secret: string, description: string, local: boolean) =>
       seedManagementToken(tx, { secret, description, createTime, local }, dependencies.random)
     const initial = seed(options.primary ? options.initialManagement : '', INITIAL_MANAGEMENT_DESCRIPTION, false)
-    const isClosed = !options.primary || options.initialManagement !== '' || lacksBootstrapMarker(tx)
-    if (isClosed && tx.aclBootstrapIndex() === undefined) tx.putAclBootstrap()
+    if (lacksBootstrapMarker(tx, !options.primary || options.initialManagement !== '')) tx.putAclBootstrap()
     const local = seed(options.localManagement ?? '', LOCAL_MANAGEMENT_TOKEN_DESCRIPTION, true)
     return [
       ...(initial === 'barred' ? ['initial_management'] : []),

@@ -52,6 +52,12 @@ test('bootstrap is rejected when the configuration sets the initial management t
   await assert.rejects(bootstrap(dc1), { code: 'BOOTSTRAP_DONE' })
 })
 
+test('bootstrap is rejected before the leader has created the initial management token', async (context) => {
+  const all = await federation(['dc1'], { acl: { enabled: true, defaultPolicy: 'deny', hasInitialManagement: true } })
+  context.after(() => all.close())
+  await assert.rejects(bootstrap(all.of('dc1')), { code: 'BOOTSTRAP_DONE' })
+})
+
 /** Creates two tokens, with acl:read and acl:write. */
 async function readerAndWriter({ state }: Datacenter): Promise<readonly [reader: string, writer: string]> {
   const [reader, writer] = ['bbbbbbbb-0000-4000-8000-00000000000b', 'cccccccc-0000-4000-8000-00000000000c']
