@@ -24,8 +24,10 @@ interface LineLimits {
 export const AUDITED_SUCCESS_LIMITS: LineLimits = { any: 600, total: 6_000 }
 /** Applies per token and outcome (denied or error), across all operations. */
 const AUDITED_FAILURE_LIMITS: LineLimits = { any: 120, total: 240 }
-/** Maximum counters and event hashes in memory. At this limit the window ends early, so tokens never share a counter. */
-const MAX_TRACKED = 32_768
+/** Maximum counters in memory. At this limit the window ends early, so tokens never share a counter. */
+const MAX_COUNTERS = 32_768
+/** Maximum event hashes in memory. One token can reach this limit, so reaching it must not reset the counters. */
+const MAX_HASHES = 32_768
 
 /** The client of a request. */
 export interface AuditActor {
@@ -63,9 +65,7 @@ export interface AuditLogDependencies {
 
 interface Counter {
   readonly about: object
-  /** Hashes of the events that were logged beyond `LineLimits.any`. */
-  readonly seen: Set<string>
-  count: number
+  logged: number
   suppressed: number
 }
 
@@ -73,8 +73,9 @@ interface Counter {
 export class AuditLog {
   readonly #dependencies: AuditLogDependencies
   readonly #counters = new Map<string, Counter>()
+  /** Hashes of the events that were logged beyond `LineLimits.any`. */
+  readonly #seen = new Set<string>()
   #windowEnd: Timer | undefined
-  #tracked = 0
   #isClosed = false
 
   constructor(dependencies: AuditLogDependencies) {
@@ -122,7 +123,7 @@ export class AuditLog {
       if (suppressed > 0) this.#write({ ...about, suppressed })
     }
     this.#counters.clear()
-    this.#tracked = 0
+    this.#seen.clear()
   }
 
   #log(request: AuditedRequest, actor: AuditActor | Promise<AuditActor>, target: AuditTarget, error: unknown): void {
@@ -159,21 +160,27 @@ export class AuditLog {
   }
 
   #admit(about: object, event: object, limits: LineLimits): boolean {
-    if (this.#tracked + this.#counters.size >= MAX_TRACKED) this.#flush()
+    if (this.#counters.size >= MAX_COUNTERS) this.#flush()
     const key = JSON.stringify(about)
-    const counter = this.#counters.get(key) ?? { about, seen: new Set(), count: 0, suppressed: 0 }
+    const counter = this.#counters.get(key) ?? { about, logged: 0, suppressed: 0 }
     this.#counters.set(key, counter)
     this.#windowEnd ??= this.#dependencies.clock.after(WINDOW_MS, () => this.#flush())
-    if (++counter.count <= limits.any) return true
-    const digest = hash('sha256', JSON.stringify(event), 'base64')
-    if (limits.any + counter.seen.size < limits.total && !counter.seen.has(digest)) {
-      counter.seen.add(digest)
-      this.#tracked++
+    if (counter.logged < limits.any || (counter.logged < limits.total && this.#remember(event))) {
+      counter.logged++
       return true
     }
     counter.suppressed++
     this.#dependencies.metrics.count('hanse.audit.suppressed')
     return false
+  }
+
+  /** @returns whether the event is new */
+  #remember(event: object): boolean {
+    const digest = hash('sha256', JSON.stringify(event), 'base64')
+    if (this.#seen.has(digest)) return false
+    if (this.#seen.size >= MAX_HASHES) this.#seen.clear()
+    this.#seen.add(digest)
+    return true
   }
 
   #write(fields: object): void {

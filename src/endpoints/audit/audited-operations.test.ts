@@ -126,6 +126,25 @@ test('a flood of successful writes is bounded, and hides no other event', () => 
   assert.partialDeepStrictEqual(JSON.parse(lines.at(-1) ?? ''), { accessor: 'a', suppressed: total + 1 })
 })
 
+test('a flood that is spread over many operations does not reset the limits', () => {
+  let lines = 0
+  const write = () => void lines++
+  const audit = new AuditLog({
+    datacenter: 'dc1',
+    server: 's1',
+    write,
+    clock: new ManualClock(),
+    metrics: new Metrics(),
+  })
+  const { total } = AUDITED_SUCCESS_LIMITS
+  const operations = [...'ABCDEFG']
+  for (let n = 0; n < total + 10; n++) {
+    for (const operation of operations)
+      audit.note({ operation, isWrite: false, client: '10.0.0.1', actor: () => ({}) }, { name: `p${n}` })
+  }
+  assert.equal(lines, operations.length * total)
+})
+
 test('an operation that checks its credential itself is attributed to that credential', () =>
   withState(async (state) => {
     const lines: string[] = []
