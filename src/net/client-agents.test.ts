@@ -80,6 +80,7 @@ async function port(clock = new ManualClock()) {
   }
   const made = new ServerPort({
     admits: () => true,
+    refusal: () => undefined,
     host: '127.0.0.1',
     port: 0,
     identity: () => identity,

@@ -137,7 +137,7 @@ export interface ServerPortOptions {
    * Called for each connection before it is served. Returns the reason to refuse the connection, or undefined to accept
    * it. The callback may retain an accepted stream in order to close it later.
    */
-  readonly refusal?: (stream: Duplex, info: ConnectionInfo) => string | undefined
+  readonly refusal: (stream: Duplex, info: ConnectionInfo) => string | undefined
   /**
    * Enables auto-encrypt. If absent, only certificates from the CA in `identity` are accepted, and TLS without a client
    * certificate (protocol byte 7) is refused.

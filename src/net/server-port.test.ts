@@ -36,6 +36,7 @@ async function port(more: Partial<ServerPortOptions> = {}) {
   const infos: ConnectionInfo[] = []
   const made = new ServerPort({
     admits: () => true,
+    refusal: () => undefined,
     host: '127.0.0.1',
     port: 0,
     identity: () => identity,
@@ -393,6 +394,7 @@ test('ServerPort names the address and the setting when the port is taken', asyn
   const { at } = await port()
   const second = new ServerPort({
     admits: () => true,
+    refusal: () => undefined,
     ...at,
     identity: () => undefined,
     verifyIncoming: () => false,

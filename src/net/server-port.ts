@@ -305,7 +305,7 @@ export class ServerPort {
 
   #serve(stream: Socket, protocol: Protocol, info: ConnectionInfo) {
     const { handlers, metrics } = this.#options
-    const refusal = this.#options.refusal?.(stream, info)
+    const refusal = this.#options.refusal(stream, info)
     if (refusal !== undefined) return this.#refuse(stream, refusal, info.peerNames.join(', '))
     if (!this.#admit(stream, info)) return this.#refuse(stream, 'too many connections of this client')
     if (protocol === 'multiplex') {

@@ -41,6 +41,7 @@ function rsaIdentity(): TlsIdentity {
 async function serving(context: TestContext, identity: TlsIdentity): Promise<{ host: string; port: number }> {
   const port = new ServerPort({
     admits: () => true,
+    refusal: () => undefined,
     host: '127.0.0.1',
     port: 0,
     identity: () => identity,

@@ -34,6 +34,7 @@ function identityOf(authority: PemCertAndKey, datacenter: string, trusted: PemCe
 async function serverOfDc1(identity: TlsIdentity): Promise<ServerPort> {
   const port = new ServerPort({
     admits: () => true,
+    refusal: () => undefined,
     host: '127.0.0.1',
     port: 0,
     identity: () => identity,

@@ -26,6 +26,7 @@ const serverIdentity = identityOf('dc1')
 before(async () => {
   server = new ServerPort({
     admits: () => true,
+    refusal: () => undefined,
     host: '127.0.0.1',
     port: 0,
     identity: () => serverIdentity,

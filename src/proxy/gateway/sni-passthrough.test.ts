@@ -48,6 +48,7 @@ const exact = (routes: Record<string, readonly HostPort[]>): SniRoutes => ({
 async function serverPort(): Promise<ServerPort> {
   const made = new ServerPort({
     admits: () => true,
+    refusal: () => undefined,
     host: '127.0.0.1',
     port: 0,
     identity: () => identities.dc1,
