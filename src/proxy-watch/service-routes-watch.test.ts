@@ -152,10 +152,10 @@ test('an explicit upstream follows routes, and the routes of other services do n
 
 test("a backend's resolver or splitter reaches another namespace only with a grant", async (t) => {
   const { write, configOf } = await world(t)
-  const Target = GatewayTarget.of({ Service: 'shop_v2', Record: 'shop/flat' })
-  const putRoute = (more: Partial<KubernetesRoute>, target = Target) => {
-    const Filters = GatewayFilters.of({ Mirrors: [{ Target: target, Percent: 100 }] })
-    const Rules = [GatewayRule.of({ Filters, Backends: [GatewayBackend.of({ Weight: 1, Target: target })] })]
+  const Target = GatewayTarget.of({ Service: 'shop_v2' })
+  const putRoute = (more: Partial<KubernetesRoute>) => {
+    const Filters = GatewayFilters.of({ Mirrors: [{ Target, Percent: 100 }] })
+    const Rules = [GatewayRule.of({ Filters, Backends: [GatewayBackend.of({ Weight: 1, Target })] })]
     return write((tx) => tx.putKubernetesRoute({ ...route('HTTPRoute/shop/a'), Namespace: 'shop', Rules, ...more }))
   }
   const putEntry = (kind: string, fields: object) =>
@@ -169,7 +169,7 @@ test("a backend's resolver or splitter reaches another namespace only with a gra
       assert.deepEqual(targets.map(({ SNI }) => SNI.split('.')[0]).sort(), expected)
       return true
     })
-  await putRoute({})
+  await putRoute({ Grants: ['shop_*'] })
   await putEntry('router', { Routes: [{ Destination: { Service: 'bank_ledger' } }] })
   await reaches('shop_v2')
   await putEntry('resolver', { Redirect: { Service: 'bank_ledger' } })
@@ -177,8 +177,9 @@ test("a backend's resolver or splitter reaches another namespace only with a gra
   for (const permit of [
     () => putRoute({ Grants: ['bank_ledger'] }),
     () => putRoute({ Grants: ['bank_*'] }),
-    () => putRoute({ Services: route('', { CallerNamespace: 'shop' }).Services }),
-    () => putRoute({}, { ...Target, Record: 'shop/v2/flat' }),
+    () => putRoute({ Grants: ['shop_*'], Services: route('', { CallerNamespace: 'shop' }).Services }),
+    // A record that Hanse 0.2.0 wrote.
+    () => putRoute({ Grants: null }),
   ]) {
     await permit()
     await reaches('bank_ledger')

@@ -196,8 +196,9 @@ export const KubernetesRoute = struct('KubernetesRoute', {
   Hostnames: list(string),
   Rules: list(GatewayRule),
   /**
-   * The services in other namespaces to which a backend's splitter or resolver may send the route's requests:
-   * `bank_ledger`, `bank_*`, or `*` for all.
+   * The services to which a backend's splitter or resolver may send the route's requests, such as `bank_ledger` or
+   * `bank_*`, including the route's own namespace. An empty list restricts nothing: either the cluster has flat names,
+   * or Hanse 0.2.0 wrote the record, and the route must keep working until the controller adds its grants.
    */
   Grants: wireOmitEmpty(jsonOmitEmpty(list(string))),
 })

@@ -14,7 +14,7 @@ export type RouteGrantLookup = (kind: string, namespace: string) => readonly str
 
 export function createRouteGrantLookup({ grants, naming }: BackendResolverInputs): RouteGrantLookup {
   // Until all names are qualified, a config entry does not belong to a namespace.
-  if (naming?.mode !== 'qualified') return () => ['*']
+  if (naming?.mode !== 'qualified') return () => null
   const all = grants.toSorted(compareOldestFirst).flatMap(({ metadata: { namespace = '' }, spec }) => {
     const services = spec.to
       .filter(
@@ -26,7 +26,7 @@ export function createRouteGrantLookup({ grants, naming }: BackendResolverInputs
       .map((from) => ({ key: `${from.kind}/${from.namespace}`, namespace, services }))
   })
   const byRoute = new Map([...Map.groupBy(all, ({ key }) => key)].map(([key, own]) => [key, withinLimit(own)]))
-  return (kind, namespace) => byRoute.get(`${kind}/${namespace}`) ?? null
+  return (kind, namespace) => [namespaceWildcard(namespace), ...(byRoute.get(`${kind}/${namespace}`) ?? [])]
 }
 
 /** Takes services from the granting namespaces in turn, so that one namespace cannot displace all others. */

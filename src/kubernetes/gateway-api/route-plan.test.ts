@@ -273,12 +273,12 @@ test("a redirect to another namespace needs a ReferenceGrant, in the route's sta
     grants: [grantOf('default', 'bank_ledger'), grantOf('default', '*'), grantOf('bank', 'ledger', 'TCPRoute')],
   })
   assert.match(String(wrongWith(denied)), /^ResolvedRefs RefNotPermitted: backend "shop_cart" .* to "bank_ledger"/)
-  assert.deepEqual([denied.routes[0]?.record?.Grants, backendsOfEntry(denied)], [[], 0])
+  assert.deepEqual([denied.routes[0]?.record?.Grants, backendsOfEntry(denied)], [['shop_*'], 0])
   const flood = Array.from({ length: 500 }, (_, at) => grantOf('a', `service-${at}`))
   const granted = withObjects({ grants: [...flood, grantOf('bank', 'ledger')] })
   assert.deepEqual(
     [wrongWith(granted), granted.routes[0]?.record?.Grants?.length, backendsOfEntry(granted)],
-    [[], 128, 1],
+    [[], 129, 1],
   )
   assert.equal(withObjects({ reroutingEntries: () => undefined }).routes[0]?.isPending, true)
 })

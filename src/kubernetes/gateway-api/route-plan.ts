@@ -183,10 +183,8 @@ function referencesOf(kind: RouteKind, route: Route, accepted: readonly Attachme
   const resolved = new Map<RouteBackendRef, ResolvedBackend>()
   const problems: Condition[] = []
   const pending: string[] = []
-  const { namespace: Namespace = '' } = route.metadata
-  const Grants = context.grantsOf(kind, Namespace)
+  const Grants = context.grantsOf(kind, route.metadata.namespace ?? '')
   const permitted = permittedServices({
-    Namespace,
     Grants,
     Gateways: gateways.map(({ service }) => ({ Gateway: service, Listener: '' })),
     Services: accepted.flatMap(({ services }) => services),

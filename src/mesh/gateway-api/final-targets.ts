@@ -4,7 +4,7 @@
  * runs the same check for the route's status.
  */
 import { foldCase, intentionPatternCovers, namespaceWildcard, splitQualifiedName } from '#base'
-import type { ConfigEntry, GatewayTarget, KubernetesRoute } from '#codec'
+import type { ConfigEntry, KubernetesRoute } from '#codec'
 import type { ConfigEntrySource } from '../entries/entry-source.ts'
 import { meshError } from '../errors.ts'
 import { compileUpstreamChain } from '../proxy-config/upstream-chain.ts'
@@ -16,17 +16,12 @@ export const REROUTING_ENTRY_KINDS = ['service-resolver', 'service-splitter'] as
 export const PERMITTED_SERVICES_META_KEY = 'hanse/permitted-services'
 
 /** The fields of a route that determine which services it may reach. */
-export type RouteGrants = Pick<KubernetesRoute, 'Namespace' | 'Grants' | 'Gateways' | 'Services'>
+export type RouteGrants = Pick<KubernetesRoute, 'Grants' | 'Gateways' | 'Services'>
 
 /** Returns the services that a route may reach through a backend, as names and wildcards. */
-export function permittedServices(
-  { Namespace, Grants, Gateways, Services }: RouteGrants,
-  backend?: GatewayTarget,
-): readonly string[] {
+export function permittedServices({ Grants, Gateways, Services }: RouteGrants): readonly string[] {
   const isConsumerRoute = !Gateways?.length && Services?.every(({ CallerNamespace }) => CallerNamespace !== '')
-  // The controller of Hanse 0.2.0 sets no `Grants`, so only the record ID shows that the cluster has flat names.
-  const isFlat = backend?.Record.split('/')[2] === 'flat'
-  return isConsumerRoute || isFlat ? ['*'] : [namespaceWildcard(Namespace), ...(Grants ?? [])]
+  return isConsumerRoute || !Grants?.length ? ['*'] : Grants
 }
 
 /** The final targets of a backend that a route may not reach. */

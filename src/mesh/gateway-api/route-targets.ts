@@ -38,7 +38,7 @@ export const createRouteTargetResolver =
     const port = record && portOf(record, target)
     if (record && !port) return undefined
     const query = targetQuery(context, target, port, routeProtocolOf(target, route.Kind))
-    const ungranted = findUngrantedTargets(entries, query.chain, permittedServices(route, target))
+    const ungranted = findUngrantedTargets(entries, query.chain, permittedServices(route))
     if (ungranted === undefined || ungranted.primary.length > 0) return undefined
     return ungranted.failover.length === 0 ? query : withExcludedFailover(query, ungranted.failover)
   }
@@ -86,7 +86,8 @@ function targetQuery(
 }
 
 function withExcludedFailover(query: UpstreamQuery, excludedFailover: readonly string[]): UpstreamQuery {
-  const id = `${query.id}?${excludedFailoverLabel(excludedFailover)}`
+  // The label goes first, because isMissingBackend() reads the end of the ID.
+  const id = `?${excludedFailoverLabel(excludedFailover)}${query.id}`
   return { ...query, id, listener: { ...query.listener, Name: id }, excludedFailover }
 }
 
