@@ -368,22 +368,28 @@ test("the restrictions in values for Consul's chart are rendered", async () => {
   assert.deepEqual(JSON.parse(further).apiGateways.copiedAnnotations, ['lb.test/internal'])
 })
 
-test('a protection that the chart cannot provide is rejected, unless it is turned off', async () => {
-  const values = (isOn: boolean) => ({
+test('a value that earlier charts ignored is rejected only if its loss widens access', async () => {
+  const service = { loadBalancerSourceRanges: ['10.11.0.0/16'] }
+  const values = (type: string, consulNamespace: string) => ({
     global: { tls: { enabled: true }, enableConsulNamespaces: true },
     connectInject: { enabled: true },
     server: {
-      limits: { requestLimits: { mode: isOn ? 'enforcing' : 'disabled', readRate: 100, writeRate: -1 } },
-      serverCert: { secretName: isOn ? 'own' : null },
-      snapshotAgent: { enabled: isOn },
-      securityContext: null,
+      limits: { requestLimits: { mode: 'enforcing', readRate: 100 } },
+      serverCert: { secretName: 'own' },
+      snapshotAgent: { enabled: true },
+      connect: { enabled: true },
+      securityContext: 'runAsUser: 100',
       containerSecurityContext: { server: null },
       auditLogs: null,
+      exposeService: { enabled: true, additionalSpec: 'externalTrafficPolicy: Local' },
     },
-    ingressGateways: { enabled: true, defaults: { consulNamespace: isOn ? 'dmz' : 'default' } },
+    ui: { service: { type, ...service } },
+    meshGateway: { enabled: false, service },
+    ingressGateways: { enabled: true, gateways: [{ name: 'in', consulNamespace, service: { type, ...service } }] },
   })
-  await assert.rejects(render(values(true)), /requestLimits.*serverCert.*snapshotAgent.*consulNamespace/s)
-  await render(values(false))
-  const service = { loadBalancerSourceRanges: ['10.11.0.0/16'] }
-  await assert.rejects(render({ ui: { service } }), /"ui\.service\.loadBalancerSourceRanges" is unknown/)
+  await assert.rejects(
+    render(values('LoadBalancer', 'dmz')),
+    /"ui\.service\.loadBalancerSourceRanges" is unknown.*"ingressGateways.*Ranges" is unknown.*consulNamespace/s,
+  )
+  assert.match(String(await withoutEffect(values('ClusterIP', 'default'))), /limits.*serverCert.*snapshotAgent/)
 })

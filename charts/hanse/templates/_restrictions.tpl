@@ -57,25 +57,34 @@ strictest, and a different UID could not read the servers' existing data.
 {{- $service := default dict (.Values.connectInject.apiGateway.managedGatewayClass.copyAnnotations).service -}}
 {{- $service = include "hanse.asYaml" (list $service .) | fromYaml -}}
 {{- $keys := include "hanse.asYaml" (list (default list $service.annotations) .) | fromYamlArray | toStrings -}}
-{{- if or (omit $service "annotations") (contains " " (join "" $keys)) -}}
+{{- if and .Values.connectInject.apiGateway.enabled (or (and (not $keys) (omit $service "annotations")) (contains " " (join "" $keys))) -}}
 {{- fail "connectInject.apiGateway.managedGatewayClass.copyAnnotations.service.annotations must be a list of annotation keys" -}}
 {{- end -}}
 {{- toJson $keys -}}
 {{- end -}}
 
-{{/* Errors for the protections that this chart cannot provide, as a JSON list. */}}
+{{/* Whether each section of the values creates a LoadBalancer Service, as JSON. */}}
+{{- define "hanse.loadBalancerSections" -}}
+{{- $gateway := .Values.connectInject.apiGateway -}}{{- $sections := dict -}}
+{{- range $section, $types := dict
+      "ui" (and (include "hanse.isOn" (list .Values.ui.enabled .)) .Values.ui.service.enabled .Values.ui.service.type)
+      "dns" (and (include "hanse.isOn" (list .Values.dns.enabled .)) .Values.dns.type)
+      "server" (and (eq (toString .Values.server.exposeService.enabled) "true") .Values.server.exposeService.type)
+      "meshGateway" (and .Values.meshGateway.enabled .Values.meshGateway.service.enabled .Values.meshGateway.service.type)
+      "ingressGateways" (and .Values.ingressGateways.enabled .Values.ingressGateways)
+      "connectInject" (and $gateway.enabled (default "LoadBalancer" $gateway.managedGatewayClass.serviceType)) -}}
+{{- $_ := set $sections $section (contains "\"LoadBalancer\"" (toJson $types)) -}}
+{{- end -}}
+{{- toJson $sections -}}
+{{- end -}}
+
+{{/* Errors for the values whose loss would widen access, as a JSON list. Earlier charts accepted them, so no other value may be rejected here. */}}
 {{- define "hanse.restrictionErrors" -}}
-{{- $errors := list -}}{{- $server := .Values.server -}}{{- $tls := .Values.global.tls -}}
-{{- $rates := default dict (default dict $server.limits).requestLimits -}}
-{{- if and (eq (toString $rates.mode | lower) "enforce" "enforcing") (or (gt (float64 $rates.readRate) 0.0) (gt (float64 $rates.writeRate) 0.0)) -}}
-{{- $errors = append $errors "server.limits.requestLimits: the servers cannot enforce request rates. Remove the value; to limit connections, set \"limits\" in server.extraConfig" -}}
+{{- $errors := list -}}
+{{- range (include "hanse.keys" . | fromJson).ranges -}}
+{{- if get (include "hanse.loadBalancerSections" $ | fromJson) (splitList "." . | first) -}}
+{{- $errors = append $errors (printf "Value %q is unknown, so it would not restrict any client: use the additionalSpec or annotations that the chart's README lists for the Service" .) -}}
 {{- end -}}
-{{- /* With the CA's key, the controller issues an equivalent certificate. */ -}}
-{{- if and $tls.enabled (default dict $server.serverCert).secretName (not $tls.caKey.secretName) -}}
-{{- $errors = append $errors "server.serverCert: the controller issues the server certificate. Remove the value; to use your own CA, set global.tls.caCert and global.tls.caKey" -}}
-{{- end -}}
-{{- if and (eq (toString (default dict $server.snapshotAgent).enabled | lower) "true") (not $server.backup.recipients) -}}
-{{- $errors = append $errors "server.snapshotAgent.enabled: the chart has no snapshot agent, so there would be no backups. Configure server.backup, or remove the value" -}}
 {{- end -}}
 {{- range $section, $kind := include "hanse.listedGateways" . | fromJson -}}
 {{- $listed := get $.Values $section -}}

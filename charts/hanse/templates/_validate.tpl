@@ -19,12 +19,12 @@ settings.
 {{- end -}}
 
 {{/*
-Recursively checks the keys of .values, and appends to three lists in .found:
+Recursively checks the keys of .values, and appends to four lists in .found:
 - "refused": validation errors
 - "unused": values from Consul's chart that enable a feature this chart lacks
 - "unread": any other unknown values
-With .isPart, sections may be missing. Like Consul's chart, this chart accepts unknown keys, unless they look like a misspelling or
-an address restriction.
+- "ranges": those of "unread" that list the source ranges of a load balancer
+With .isPart, sections may be missing. Like Consul's chart, this chart accepts unknown keys, unless they look like a misspelling.
 */}}
 {{- define "hanse.checkKeys" -}}
 {{- $values := .values -}}{{- $known := .known -}}{{- $consul := .consul -}}{{- $path := .path -}}{{- $found := .found -}}{{- $isPart := .isPart -}}
@@ -54,10 +54,9 @@ an address restriction.
 {{- end -}}
 {{- if $isMisspelt -}}
 {{- $_ := set $found "refused" (append $found.refused (printf "Value \"%s%s\" is unknown: did you mean \"%s%s\"?" $path $key $path $nearest)) -}}
-{{- else if and $value (regexMatch "(?i)sourceRanges$|^additionalSpec$" $key) -}}
-{{- $_ := set $found "refused" (append $found.refused (printf "Value \"%s%s\" is unknown, so it would not restrict any client: use the additionalSpec or annotations that the chart's README lists for the Service" $path $key)) -}}
 {{- else if include "hanse.enablesAnything" (dict "value" $value) -}}
 {{- $_ := set $found "unread" (append $found.unread (printf "%s%s" $path $key)) -}}
+{{- if regexMatch "(?i)sourceRanges.*[0-9:]/[1-9]" (dict $key $value | toJson) -}}{{- $_ := set $found "ranges" (append $found.ranges (printf "%s%s" $path $key)) -}}{{- end -}}
 {{- end -}}
 {{- end -}}
 {{- end -}}
@@ -129,7 +128,10 @@ only where true would widen access.
 {{- end -}}
 {{- end -}}
 {{- end -}}
-{{- if $must -}}{{- $_ := set .found "refused" (append .found.refused (printf "%s is %q: it must be %s" .name $text $must)) -}}{{- end -}}
+{{- /* Earlier charts ignored these values, whatever their type. */ -}}
+{{- if and $must (has .name (list "server.connect" "server.auditLogs" "server.securityContext" "server.containerSecurityContext" "global.podSecurityContext")) -}}
+{{- $_ := set $values $key (ternary true (omit (fromYaml $text) "Error") (eq $key "connect")) -}}
+{{- else if $must -}}{{- $_ := set .found "refused" (append .found.refused (printf "%s is %q: it must be %s" .name $text $must)) -}}{{- end -}}
 {{- end -}}
 
 {{/* Whether a value enables anything. False, null, empty values and sections that contain only those do not. */}}
@@ -202,7 +204,7 @@ defaults from the previously installed chart.
 {{- define "hanse.keys" -}}
 {{- include "hanse.resolveApiGateway" . -}}
 {{- include "hanse.addNewValues" (dict "values" .Values "new" (include "hanse.newValues" . | fromJson)) -}}
-{{- $found := dict "refused" list "unused" list "unread" list "root" . -}}
+{{- $found := dict "refused" list "unused" list "unread" list "ranges" list "root" . -}}
 {{- $known := .Files.Get "known-values.json" | fromJson -}}{{- $consul := .Files.Get "consul-values.json" | fromJson -}}
 {{- include "hanse.checkKeys" (dict "values" .Values "known" $known "consul" $consul "path" "" "found" $found) -}}
 {{- include "hanse.normalizeGateways" (dict "values" .Values "known" $known "consul" $consul "found" $found) -}}
