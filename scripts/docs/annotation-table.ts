@@ -67,7 +67,7 @@ export const POD_SECTIONS: Readonly<Record<string, PodAnnotations>> = {
     'transparent-proxy-expose-prestop': [
       'boolean',
       '`global.enableConsulNamespaces`',
-      'Whether `preStop` hooks with `httpGet` are rewritten, like probes, to work without mTLS. Any client that can reach the pod can then call these hooks.',
+      'Whether `preStop` hooks with `httpGet` are rewritten, like probes, to work without mTLS. Before Kubernetes 1.29, any client that can reach the pod can then call these hooks.',
     ],
     'transparent-proxy-redirect-ipv6': [
       'boolean',

@@ -7,6 +7,13 @@ import { type Infer, int, list, string, struct } from '#codec'
 /** `Proxy.Config` key with a list of PodListener. A listener overrides any `Expose.Paths` entry with the same port. */
 export const POD_LISTENERS_CONFIG_KEY = 'pod_listeners'
 
+/**
+ * Where the kubelet's request and Envoy's environment hold the random key of a pod's lifecycle hooks. A listener whose
+ * `headers` include this header requires the key. The key is not in the listener, because any service can read the
+ * catalog. Source addresses cannot identify the kubelet, because they depend on the CNI plugin.
+ */
+export const POD_HOOK_KEY = { header: 'x-hanse-hook-key', variable: 'HANSE_HOOK_KEY' } as const
+
 const KINDS: readonly string[] = ['request', 'connect', 'scrape']
 const MAX_LISTENERS = 256
 const MAX_PORT = 65_535

@@ -69,6 +69,7 @@ for (const [Name, binary] of Object.entries({ old: OLD_ENVOY, new: ENVOY })) {
   describe(`${Name} Envoy`, () => {
     let [app, tls, tcp, admin, inbound, upstream] = [0, 0, 0, 0, 0, 0]
     let preStop: readonly string[] = []
+    let hookHeaders: Readonly<Record<string, string>> = {}
     /** The port of each listener, by its target. */
     const ports = new Map<string, number>()
     const at = (target: string) => ports.get(target) ?? 0
@@ -94,6 +95,11 @@ for (const [Name, binary] of Object.entries({ old: OLD_ENVOY, new: ENVOY })) {
       const sidecar = injectedSidecar({ metadata: { name: Name, annotations }, spec: { containers } }, () => free.pop())
       for (const { target, listenerPort } of sidecar.listeners) ports.set(target, listenerPort)
       preStop = sidecar.preStop.map((word) => word.replace('/19000', `/${admin}`))
+      const { spec } = sidecar.pod
+      const sent = spec.containers[0]?.lifecycle?.preStop?.httpGet?.httpHeaders ?? []
+      hookHeaders = Object.fromEntries(sent.map(({ name, value }) => [name, value]))
+      const variables = spec.initContainers?.[1]?.env as readonly { name: string; value: string }[]
+      const env = Object.fromEntries(variables.map(({ name, value }) => [name, value]))
       // A pod's author can edit the listeners in its annotation.
       const edited = [
         { kind: 'request', port: app, listenerPort: free.pop(), target: '/edited', headers: [AWKWARD, null] },
@@ -114,7 +120,9 @@ for (const [Name, binary] of Object.entries({ old: OLD_ENVOY, new: ENVOY })) {
       await datacenter.client.expect('PUT', '/v1/agent/service/register', { body })
       const words = ['connect', 'envoy', '-sidecar-for', Name, '-envoy-binary', binary, '-http-addr', agent]
       const flags = ['--concurrency', '1', '--log-level', 'warning', '--drain-time-s', '0']
-      const envoy = bed.programs.start(Name, [HANSE, ...words, '-admin-bind', `${LOOPBACK}:${admin}`, '--', ...flags])
+      const envoy = bed.programs.start(Name, [HANSE, ...words, '-admin-bind', `${LOOPBACK}:${admin}`, '--', ...flags], {
+        env,
+      })
       await eventually(
         'Envoy serves the probe',
         async () => {
@@ -180,13 +188,25 @@ for (const [Name, binary] of Object.entries({ old: OLD_ENVOY, new: ENVOY })) {
       assert.equal(await ask(at('/metrics'), '/metrics/../admin'), '404')
     })
 
+    test("a hook needs the pod's key, which neither the catalog nor the application gets", async () => {
+      const [name = '', key = ''] = Object.entries(hookHeaders)[0] ?? []
+      received = []
+      const answers = [{}, { [name]: 'wrong' }, hookHeaders].map((headers) => ask(at('/drain'), '/drain', { headers }))
+      assert.deepEqual(await Promise.all(answers), ['403', '403', '200 page /drain'])
+      assert.deepEqual(
+        received.map(({ headers }) => headers[name]),
+        [undefined],
+      )
+      assert.ok(!String((await datacenter.client.expect('GET', '/v1/agent/services')).body).includes(key))
+    })
+
     test("after Envoy's drain time, the delayed preStop hook and calls in both directions still work", async () => {
       const calls = async () => assert.equal(await ask(upstream, '/call'), '200 page /call')
       await eventually('the service calls itself', calls)
       const [shell = '', ...args] = preStop
       assert.match((await promisify(execFile)(shell, args)).stdout, /^HTTP\/1.1 200/)
       const startMs = performance.now()
-      assert.equal(await ask(at('/drain'), '/drain'), '200 page /drain')
+      assert.equal(await ask(at('/drain'), '/drain', { headers: hookHeaders }), '200 page /drain')
       assert.ok(performance.now() - startMs > 900)
       await calls()
     })

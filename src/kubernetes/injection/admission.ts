@@ -1,7 +1,7 @@
 /**
  * Mutating admission for pods: allows a pod unchanged, patches it to inject the sidecar, or rejects it with a reason.
  */
-import { errorMessageOf, HanseError } from '#base'
+import { errorMessageOf, HanseError, uuid } from '#base'
 import { CONNECT_INJECT_KEY, INJECTED_METADATA_KEYS } from './annotations.ts'
 import { injectSidecar, type PodServerConnection } from './injected-pod.ts'
 import { resolvePodMeshOptions, shouldInject } from './pod-options.ts'
@@ -54,7 +54,7 @@ export function admitPod(written: InjectablePod, namespace: string, context: Inj
 function inject(pod: InjectablePod, context: InjectionContext) {
   const { settings, servers, labelsOf, annotationsOf } = context
   const { namespace = '' } = pod.metadata
-  const options = resolvePodMeshOptions(pod, labelsOf(namespace), settings)
+  const options = resolvePodMeshOptions(pod, labelsOf(namespace), settings, uuid())
   const users = settings.openshift
     ? pickOpenShiftSidecarUids(pod, annotationsOf?.(namespace) ?? {})
     : DEFAULT_SIDECAR_UIDS

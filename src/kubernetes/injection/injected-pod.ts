@@ -7,7 +7,7 @@
 import { AnnotationReader, INJECTED_METADATA_KEYS, INJECTED_STATUS, MANAGED_BY_LABEL_VALUE } from './annotations.ts'
 import { buildEnvoyArguments } from './envoy-arguments.ts'
 import type { InjectionSettings } from './injection-settings.ts'
-import { withRewrittenProbesAndHooks } from './kubelet-handlers.ts'
+import { hookKeyEnvironment, withRewrittenProbesAndHooks } from './kubelet-handlers.ts'
 import { type ExposedPath, type PodMeshOptions, type PodService, servicesWithDedicatedSidecar } from './pod-options.ts'
 import { type Container, type InjectablePod, isNativeSidecar } from './pods.ts'
 import { DEFAULT_SIDECAR_UIDS, type SidecarUids } from './proxy-user.ts'
@@ -295,6 +295,7 @@ function sidecar(
     imagePullPolicy,
     restartPolicy: 'Always',
     command: ['envoy', ...buildEnvoyArguments(flags, annotations)],
+    ...hookKeyEnvironment(options.rewrittenHandlers),
     resources: resourcesOf(annotations, sidecarResources),
     lifecycle: { preStop: buildSidecarPreStopHook(pod, SIDECAR_PORTS.admin + index, settings) },
     // Application containers start only once Envoy has its configuration.

@@ -3,7 +3,7 @@
  * the application's ports accept only mTLS. No I/O.
  */
 import { GRPC_HEALTH_CHECK_PATH } from '#codec'
-import { PodListener } from '#mesh'
+import { POD_HOOK_KEY, PodListener } from '#mesh'
 import {
   type Container,
   type InjectablePod,
@@ -41,6 +41,8 @@ export interface ProbeRewriteOptions {
    * Whether preStop hooks are rewritten. postStart hooks are always rewritten, since the pod could not start otherwise.
    */
   readonly exposesPreStop: boolean
+  /** The key that rewritten hooks send to Envoy; undefined if the kubelet may not send a hook's headers. */
+  readonly hookKey: string | undefined
 }
 
 /** Returns the probes and hooks that must be rewritten in order to reach the application. */
@@ -61,10 +63,23 @@ export function findProbesAndHooksToRewrite(
       if (port === 0 || isDirect || (field === 'preStop' && !options.exposesPreStop)) return []
       const ports = { port, listenerPort: PROBE_AND_HOOK_BASE_PORTS[field] + index }
       const delayMs = field === 'preStop' && index < spec.containers.length ? options.drainSeconds * 1_000 : 0
-      const { exposedPath, ...change } = rewrite(written, ports, delayMs)
+      const { exposedPath, ...change } = rewrite(isHook ? withKey(written, options.hookKey) : written, ports, delayMs)
       return [{ container: container.name, field, ...change, ...(isHook ? {} : { exposedPath }) }]
     }),
   )
+}
+
+function withKey(hook: ProbeOrHookHandler, value: string | undefined): ProbeOrHookHandler {
+  if (value === undefined || !hook.httpGet) return hook
+  const own = hook.httpGet.httpHeaders?.filter(({ name }) => name.toLowerCase() !== POD_HOOK_KEY.header) ?? []
+  return { ...hook, httpGet: { ...hook.httpGet, httpHeaders: [...own, { name: POD_HOOK_KEY.header, value }] } }
+}
+
+/** Returns the fields of the sidecar container that give Envoy the key of the rewritten hooks. */
+export function hookKeyEnvironment(rewritten: readonly RewrittenProbeOrHook[]): Pick<Container, 'env'> {
+  const headers = rewritten.flatMap(({ handler }) => handler.httpGet?.httpHeaders ?? [])
+  const key = headers.findLast(({ name }) => name === POD_HOOK_KEY.header)
+  return key ? { env: [{ name: POD_HOOK_KEY.variable, value: key.value }] } : {}
 }
 
 function rewrite(written: ProbeOrHookHandler, ports: { port: number; listenerPort: number }, delayMs: number) {

@@ -113,12 +113,14 @@ export function shouldInject(
  * Resolves a pod's mesh options.
  *
  * @param namespaceLabels - labels of the pod's namespace, which can set defaults for all its pods
+ * @param hookKey - a random key for the lifecycle hooks of a pod that is about to be injected
  * @throws ANNOTATION_INVALID
  */
 export function resolvePodMeshOptions(
   pod: InjectablePod,
   namespaceLabels: Readonly<Record<string, string>>,
   settings: InjectionSettings,
+  hookKey?: string,
 ): PodMeshOptions {
   const annotations = new AnnotationReader(pod.metadata.annotations)
   for (const old of ['connect-service-protocol', 'connect-sync-period']) {
@@ -154,7 +156,7 @@ export function resolvePodMeshOptions(
   if (!isStored) assertValidNames(services, isNamespaced)
   const access = isStored
     ? storedAccess(annotations)
-    : plaintextAccess(pod, settings, { transparentProxy, metrics, excluded })
+    : plaintextAccess(pod, settings, { transparentProxy, metrics, excluded, hookKey })
   const ports = { metricsPort: metrics.port, servicePort: services[0]?.port ?? 0 }
   const withPodName = (text: string) => text.replaceAll('$POD_NAME', () => pod.metadata.name)
   const tags = [...annotations.escapedWords('service-tags'), ...annotations.escapedWords('connect-service-tags')]
@@ -230,7 +232,10 @@ const storedAccess = (annotations: AnnotationReader): PlaintextAccess => ({
 function plaintextAccess(
   pod: InjectablePod,
   settings: InjectionSettings,
-  options: Pick<PodMeshOptions, 'transparentProxy' | 'excluded'> & { metrics: Omit<PodMetricsSettings, 'program'> },
+  options: Pick<PodMeshOptions, 'transparentProxy' | 'excluded'> & {
+    metrics: Omit<PodMetricsSettings, 'program'>
+    hookKey: string | undefined
+  },
 ): PlaintextAccess {
   const { transparentProxy, metrics, excluded } = options
   const annotations = new AnnotationReader(pod.metadata.annotations)
@@ -238,10 +243,11 @@ function plaintextAccess(
   const sidecarPorts = [SIDECAR_PORTS.public, SIDECAR_PORTS.ready, ...(metrics.enabled ? [metrics.port] : [])]
   const directPorts = [...excluded.inboundPorts, ...sidecarPorts]
   const drainSeconds = appShutdownDelaySeconds(pod, settings)
-  // Any client can call a preStop hook that is exposed in plaintext. Earlier Hanse versions required mTLS for the hook,
-  // so exposing it is opt-in unless Consul namespaces are enabled.
+  // Earlier Hanse versions required mTLS for a preStop hook, so exposing it is opt-in unless namespaces are enabled.
   const exposesPreStop = annotations.bool('transparent-proxy-expose-prestop', settings.qualifiedNames)
-  const rewrite = { directPorts, drainSeconds, exposesPreStop }
+  // Kubelets send a hook's headers since 1.26, the oldest version that a cluster with native sidecars (1.29) admits.
+  const hookKey = settings.nativeSidecars ? options.hookKey : undefined
+  const rewrite = { directPorts, drainSeconds, exposesPreStop, hookKey }
   const rewrittenHandlers = transparentProxy && overwrites ? findProbesAndHooksToRewrite(pod, rewrite) : []
   const isScraped = transparentProxy && !metrics.enabled && exposesMetricsWithoutMtls(pod, settings)
   const scraped = isScraped ? buildPrometheusListeners(pod, directPorts) : []

@@ -126,7 +126,7 @@ function* handlerWarnings(pod: InjectablePod, options: PodMeshOptions, settings:
       !httpGet.host &&
       needsMtls(options, resolveContainerPort([container], httpGet.port))
     )
-      yield `the kubelet cannot reach the preStop hook of container "${name}": use an exec hook, or set transparent-proxy-expose-prestop and transparent-proxy-overwrite-probes, which lets any client call the hook`
+      yield `the kubelet cannot reach the preStop hook of container "${name}": use an exec hook, or set transparent-proxy-expose-prestop and transparent-proxy-overwrite-probes, which before Kubernetes 1.29 lets any client call the hook`
     else if (!isHeld && !canDelayShutdown(container, seconds))
       yield `the preStop hook of container "${name}" cannot be delayed, so calls may fail while the pod terminates: run the hook with "sh -c", or make the application keep serving for ${seconds} seconds`
   }

@@ -82,9 +82,21 @@ test('probes and hooks get listeners that bypass redirection, and that the store
   )
   const [app] = pod.spec.containers
   assert.deepEqual(app?.readinessProbe, { periodSeconds: 4, httpGet: { path: '/ready', port: 20_400, scheme: 'HTTP' } })
-  assert.deepEqual(app?.lifecycle?.preStop, { httpGet: { path: '/drain', port: 20_900 } })
+  assert.partialDeepStrictEqual(app?.lifecycle?.preStop, { httpGet: { path: '/drain', port: 20_900 } })
   for (const port of [20_300, 20_400, 20_800, 20_900])
     assert.ok(commandOf(pod, 0).includes(`-exclude-inbound-port=${port}`))
+})
+
+test("a pod's hooks get a key of their own, unless the kubelet may be too old to send it", () => {
+  const keyOf = (nativeSidecars: boolean) => {
+    const pod = stored(
+      podWith({ lifecycle: { postStart: { httpGet: { port: 9000 } } } }),
+      contextOf({ nativeSidecars }),
+    )
+    return pod.spec.containers[0]?.lifecycle?.postStart?.httpGet?.httpHeaders?.[0]?.value
+  }
+  assert.notEqual(keyOf(true), keyOf(true))
+  assert.equal(keyOf(false), undefined)
 })
 
 test('probes of another host, of an excluded port or of the sidecar stay as they are', () => {

@@ -7,7 +7,7 @@
  *
  * Source: https://kubernetes.io/docs/concepts/configuration/liveness-readiness-startup-probes/
  */
-import type { PodListener } from '#mesh'
+import { POD_HOOK_KEY, type PodListener } from '#mesh'
 import { packAny } from '../messages.ts'
 import type { HttpFilter } from './kinds.ts'
 
@@ -96,6 +96,18 @@ function envoy_on_response(handle)
   handle:headers():remove("location")
 end`
 
+const REQUIRE_HOOK_KEY = `
+local KEY, forward = os.getenv("${POD_HOOK_KEY.variable}"), envoy_on_request
+
+function envoy_on_request(handle)
+  if KEY == nil or handle:headers():get("${POD_HOOK_KEY.header}") ~= KEY then
+    handle:respond({[":status"] = "403"}, "")
+    return
+  end
+  handle:headers():remove("${POD_HOOK_KEY.header}")
+  forward(handle)
+end`
+
 /**
  * Builds the Lua filter for a probe, lifecycle hook or metrics listener.
  * @param cluster - the cluster for the application's port
@@ -109,6 +121,7 @@ export function podListenerLuaFilter(listener: PodListener, cluster: string): Ht
     `local SCHEME = "${protocol === 'https' ? 'https' : 'http'}"`,
     DROP_HEADERS,
     kind === 'scrape' ? SCRAPE : REQUEST,
+    ...(headers?.includes(POD_HOOK_KEY.header) ? [REQUIRE_HOOK_KEY] : []),
   ]
   return {
     name: 'envoy.filters.http.lua',

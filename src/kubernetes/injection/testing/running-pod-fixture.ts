@@ -3,6 +3,7 @@
  * registrations.
  */
 
+import { uuid } from '#base'
 import { POD_LISTENERS_CONFIG_KEY } from '#mesh'
 import { createPodRegistrationBuilder } from '../../registration/pod-instances.ts'
 import { injectSidecar } from '../injected-pod.ts'
@@ -48,7 +49,7 @@ export function injectedSidecar(written: InjectablePod, freePort: () => number |
   const metrics = { ...SETTINGS.metrics, enabled: false }
   const settings = { ...SETTINGS, qualifiedNames: true, overwriteProbes: true, drainSeconds: 1, metrics }
   const servers = { httpAddress: '', grpcAddress: '', caPem: '', authMethod: '' }
-  const pod = injectSidecar(written, resolvePodMeshOptions(written, {}, settings), settings, servers)
+  const pod = injectSidecar(written, resolvePodMeshOptions(written, {}, settings, uuid()), settings, servers)
   const options = resolvePodMeshOptions(pod, {}, settings)
   const ports = new Map(options.listeners.map(({ listenerPort }) => [listenerPort, freePort() ?? 0]))
   const listeners = options.listeners.map((each) => ({ ...each, listenerPort: ports.get(each.listenerPort) ?? 0 }))
@@ -56,5 +57,5 @@ export function injectedSidecar(written: InjectablePod, freePort: () => number |
     ...{ Path, LocalPathPort, ListenerPort: ports.get(listenerPort) },
   }))
   const preStop = pod.spec.initContainers?.[1]?.lifecycle?.preStop?.exec?.command ?? []
-  return { listeners, preStop, proxy: { Config: { [POD_LISTENERS_CONFIG_KEY]: listeners }, Expose: { Paths } } }
+  return { pod, listeners, preStop, proxy: { Config: { [POD_LISTENERS_CONFIG_KEY]: listeners }, Expose: { Paths } } }
 }
