@@ -367,7 +367,9 @@ export class RpcEndpoints {
     const datacenter = isOtherDatacenter(options.callerDatacenter, this.datacenter)
       ? options.callerDatacenter
       : undefined
-    const adapt = operation.adaptReply?.({ datacenter, remote: options.remote, ports: this.#options.ports }, args)
+    const isClientAgent = !options.isServerOf?.(undefined)
+    const reader = { datacenter, isClientAgent, remote: options.remote, ports: this.#options.ports }
+    const adapt = operation.adaptReply?.(reader, args)
     if (adapt) return encode(operation.reply, adapt(await this.#callRead(operation, args, options)))
     if (target !== undefined) return this.#forwardRead(operation, args, target, options)
     const result = await this.#reads.result(operation, args, options)

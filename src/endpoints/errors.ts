@@ -48,8 +48,8 @@ export const endpointError = errorTable({
   },
   CALLER_VERSION_UNKNOWN: {
     status: 503,
-    message: ({ datacenter }: { datacenter: string }) =>
-      `Cannot send config entries to "${datacenter}" yet: its servers are not in the WAN pool, so their version is unknown`,
+    message: ({ caller }: { caller: string }) =>
+      `Cannot send config entries to "${caller}" yet: gossip has not reported its version`,
   },
   INVALID_REQUEST: { status: 500, message: ({ text }: { text: string }) => text },
   GATEWAY_API_INVALID: {

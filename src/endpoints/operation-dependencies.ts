@@ -202,10 +202,12 @@ export type ConsulMember = Omit<FederatedServer, 'isHanse'>
 export interface ConsulMemberDirectory {
   /** Lists the members, oldest version first. */
   list(): readonly ConsulMember[]
+  /** Lists the datacenters that a server without a certificate may belong to, oldest version first. */
+  datacentersAt(remote: string): readonly string[]
   /**
    * Returns the oldest Consul version that an RPC caller may be compatible with; undefined if gossip does not tell.
    *
-   * @param datacenter - undefined for a caller in this datacenter
+   * @param datacenter - undefined unless the caller has the certificate of another datacenter
    */
   versionOf(datacenter: string | undefined, remote: string): string | undefined
   /** Records that a secondary has requested the config entries that are newer than `index`. */

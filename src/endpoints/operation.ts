@@ -161,8 +161,10 @@ interface ReplyAdapter<R> {
 
 /** The caller of a read over RPC. */
 export interface RpcReader {
-  /** The caller's datacenter, if it is a server of another datacenter. */
+  /** The caller's datacenter, if it has the server certificate of another datacenter. */
   readonly datacenter: string | undefined
+  /** False if certificates do not tell servers and client agents apart. */
+  readonly isClientAgent: boolean
   readonly remote: string
   readonly ports: OperationDependencies
 }

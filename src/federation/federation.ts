@@ -158,6 +158,7 @@ export class Federation {
     this.#consulReplication = new ConsulReplicationMonitor(options, { ...dependencies, members, router: this.router })
     this.consulMembers = {
       list: () => members.list(),
+      datacentersAt: (remote) => members.datacentersAt(remote),
       versionOf: (datacenter, remote) => members.versionOf(datacenter, remote),
       recordRound: (datacenter, index) => this.#consulReplication.record(datacenter, index),
     }

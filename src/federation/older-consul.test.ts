@@ -46,6 +46,7 @@ async function setUp(t: TestContext) {
     ports: () => ({
       consulMembers: {
         list: () => members().list(),
+        datacentersAt: (remote) => members().datacentersAt(remote),
         versionOf: (datacenter, remote) => members().versionOf(datacenter, remote),
         recordRound: (datacenter) => void rounds.push(datacenter),
       },
@@ -57,7 +58,7 @@ async function setUp(t: TestContext) {
     const Entry = decodeEntryValue(body)
     return all.of(where).endpoints.call(configEntry.apply, { ...ConfigEntryRequest.zero(), Kind: Entry.Kind, Entry })
   }
-  const replicate = async (callerDatacenter: string, Kinds = CONFIG_ENTRY_KINDS) => {
+  const replicate = async (callerDatacenter: string | undefined, Kinds = CONFIG_ENTRY_KINDS) => {
     const body = encode(ConfigEntryListAllRequest, ConfigEntryListAllRequest.of({ Kinds }))
     const reply = await endpoints.handle('ConfigEntry.ListAll', body, { remote: '10.1.0.1', callerDatacenter })
     return decode(IndexedGenericConfigEntries, reply).Entries
@@ -138,6 +139,34 @@ test('an intention that an older member would widen reaches it as a deny, and a 
     decode(IndexedIntentionMatches, await endpoints.handle('Intention.Match', body, { remote })).Matches?.[0]?.[0]
       ?.Action
   assert.deepEqual(await Promise.all(['10.0.0.2', '10.0.0.3', '10.9.9.9'].map(matched)), ['deny', '', 'deny'])
+})
+
+test('a secondary without a certificate is identified by its address', async (t) => {
+  const { lan, wan, rounds, write, replicate } = await setUp(t)
+  await write(intentions(admin('web')))
+  const action = async () =>
+    (await replicate(undefined)).find((each) => each.Kind === 'service-intentions')?.Sources?.[0]?.Action
+  await assert.rejects(action(), { code: 'CALLER_VERSION_UNKNOWN' })
+  wan.push({ ...server('old', '1.19.0:abc'), address: '10.2.0.1' })
+  assert.equal(await action(), 'deny')
+  lan.push(client('10.0.0.2', '1.17.0:abc'))
+  wan.push(server('new', '1.21.0:abc'), server('dc1', '1.21.0:hanse'))
+  assert.equal(await action(), '')
+  assert.deepEqual(rounds, ['old', 'new'])
+})
+
+test('a caller that gossip does not know yet is refused only what it could misread', async (t) => {
+  const { endpoints, write } = await setUp(t)
+  await write({ Kind: 'service-defaults', Name: 'db', Protocol: 'http', LocalRequestTimeoutMs: 5 })
+  await write(intentions(admin('web')))
+  for (const callerDatacenter of [undefined, 'dc2']) {
+    const read = (Kind: string) => {
+      const query = encode(ConfigEntryQuery, ConfigEntryQuery.of({ Kind, Name: 'db' }))
+      return endpoints.handle('ConfigEntry.Get', query, { remote: '10.0.0.2', callerDatacenter })
+    }
+    await read('service-defaults')
+    await assert.rejects(read('service-intentions'), { code: 'CALLER_VERSION_UNKNOWN' })
+  }
 })
 
 test('a write is not forwarded to a Consul primary that would drop one of its fields', async (t) => {

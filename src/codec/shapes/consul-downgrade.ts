@@ -39,11 +39,9 @@ export const downgradeIntentionsForConsul = (version: string, intentions: readon
 /** Returns an entry in the form that is safe for the version. */
 export function downgradeEntryForConsul(version: string, entry: ConfigEntry): ConfigEntry {
   if (findFieldsUnknownTo(version, entry).length === 0) return entry
-  // The hash 0 makes a secondary write the entry again after its upgrade, this time with all fields.
-  const Hash = 0
   // Consul cannot skip `Services`, because the keys of that map are maps.
-  if (entry.Kind === 'bound-api-gateway') return { ...entry, Hash, Services: null }
-  if (entry.Kind !== 'service-intentions') return { ...entry, Hash }
+  if (entry.Kind === 'bound-api-gateway') return { ...entry, Services: null }
+  if (entry.Kind !== 'service-intentions') return entry
   const left = downgradeRules(version, entry.Sources, (source) => ({ ...entry, Sources: [source] }))
-  return { ...entry, Hash, Sources: left?.length ? left : [placeholderSource(entry.Name)] }
+  return { ...entry, Sources: left?.length ? left : [placeholderSource(entry.Name)] }
 }

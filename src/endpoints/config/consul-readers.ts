@@ -13,6 +13,7 @@ import {
   type ConfigEntryListAllRequest,
   compareVersions,
   downgradeEntryForConsul,
+  findFieldsUnknownTo,
   type IndexedGenericConfigEntries,
   isConfigEntryKind,
 } from '#codec'
@@ -26,46 +27,66 @@ const ALL_KINDS_SINCE = CONSUL_ENTRY_HISTORY['file-system-certificate'].since
 
 type Downgrade<R> = (version: string, reply: R) => R
 
-const versionOf = ({ ports, datacenter, remote }: RpcReader) => ports.consulMembers?.versionOf(datacenter, remote)
+const adapterFor = <R>(downgrade: Downgrade<R>, version: string) =>
+  compareVersions(version, CONSUL_VERSION) < 0 ? (reply: R) => downgrade(version, reply) : undefined
 
-function adapter<R>(downgrade: Downgrade<R>, { ports, datacenter }: RpcReader, version: string | undefined) {
-  if (version !== undefined) {
-    return compareVersions(version, CONSUL_VERSION) < 0 ? (reply: R) => downgrade(version, reply) : undefined
-  }
-  if (datacenter === undefined || ports.consulMembers === undefined) return undefined
-  // A guess would either drop a restriction or deny permitted calls. After an error, the caller keeps its data and retries.
+/**
+ * Passes only the replies that are right for every version from `oldest` on. A guess would either drop a restriction or
+ * deny permitted calls. After an error, the caller keeps its data and retries.
+ */
+function adapterForUnknown<R>(downgrade: Downgrade<R>, oldest: string, caller: string) {
   return (reply: R) => {
-    if (isDeepStrictEqual(downgrade(OLDEST_SERVER_VERSION, reply), reply)) return reply
-    throw endpointError('CALLER_VERSION_UNKNOWN', { datacenter })
+    if (isDeepStrictEqual(downgrade(oldest, reply), reply)) return reply
+    throw endpointError('CALLER_VERSION_UNKNOWN', { caller })
   }
 }
 
 /** Returns an operation's `adaptReply`, which applies `downgrade` if the caller is an older Consul. */
-export const forOlderConsul =
-  <R>(downgrade: Downgrade<R>) =>
-  (reader: RpcReader) =>
-    adapter(downgrade, reader, versionOf(reader))
-
-function replicaOf(version: string, entry: ConfigEntry): ConfigEntry {
-  const replica = downgradeEntryForConsul(version, entry)
-  // The secondary may hold these intentions without their conditions, and it skips entries whose index has not risen.
-  const isForced = replica !== entry && entry.Kind === 'service-intentions'
-  return isForced ? { ...replica, ModifyIndex: Number.MAX_SAFE_INTEGER } : replica
+export function forOlderConsul<R>(downgrade: Downgrade<R>) {
+  return ({ ports: { consulMembers }, datacenter, isClientAgent, remote }: RpcReader) => {
+    if (consulMembers === undefined) return undefined
+    const version = consulMembers.versionOf(datacenter, remote)
+    if (version !== undefined) return adapterFor(downgrade, version)
+    // Gossip never identifies a server that has no certificate and calls through NAT.
+    if (datacenter === undefined && !isClientAgent) return undefined
+    return adapterForUnknown(downgrade, OLDEST_SERVER_VERSION, datacenter ?? remote)
+  }
 }
 
+function replicaOf(version: string, entry: ConfigEntry): ConfigEntry {
+  if (findFieldsUnknownTo(version, entry).length === 0) return entry
+  // The hash 0 makes a secondary write the entry again after its upgrade, this time with all fields.
+  const replica = { ...downgradeEntryForConsul(version, entry), Hash: 0 }
+  // The secondary may hold these intentions without their conditions, and it skips entries whose index has not risen.
+  return entry.Kind === 'service-intentions' ? { ...replica, ModifyIndex: Number.MAX_SAFE_INTEGER } : replica
+}
+
+const replicasOf: Downgrade<IndexedGenericConfigEntries> = (version, reply) => ({
+  ...reply,
+  Entries: reply.Entries.map((entry) => replicaOf(version, entry)),
+})
+
 /** The `adaptReply` of `ConfigEntry.ListAll`. It also records the caller's replication round. */
-export function forReplicatingServer(reader: RpcReader, args: ConfigEntryListAllRequest) {
+export function forReplicatingServer(
+  { ports: { consulMembers }, datacenter, remote }: RpcReader,
+  args: ConfigEntryListAllRequest,
+) {
   // Only Hanse sets this field.
-  if (args.NamespaceWildcards) return undefined
-  if (reader.datacenter !== undefined) reader.ports.consulMembers?.recordRound(reader.datacenter, args.MinQueryIndex)
+  if (args.NamespaceWildcards || consulMembers === undefined) return undefined
+  const callers = datacenter === undefined ? consulMembers.datacentersAt(remote) : [datacenter]
+  // A failed round must not be blamed on a datacenter that may not have made the call.
+  if (callers.length === 1 || args.MinQueryIndex > 0) {
+    for (const caller of callers) consulMembers.recordRound(caller, args.MinQueryIndex)
+  }
   // The listed kinds reveal an older version even if gossip does not know the caller yet, or is out of date.
-  const versions = (args.Kinds ?? []).filter(isConfigEntryKind).map((kind) => CONSUL_ENTRY_HISTORY[kind].since)
-  const listed = [...new Set([OLDEST_SERVER_VERSION, ...versions])].sort(compareVersions).at(-1)
-  const gossiped = versionOf(reader)
+  const listed = (args.Kinds ?? [])
+    .filter(isConfigEntryKind)
+    .map((kind) => CONSUL_ENTRY_HISTORY[kind].since)
+    .reduce((one, other) => (compareVersions(one, other) < 0 ? other : one), OLDEST_SERVER_VERSION)
+  const gossiped = callers[0] === undefined ? undefined : consulMembers.versionOf(callers[0], remote)
   const lacksKinds = (version?: string) => version !== undefined && compareVersions(version, ALL_KINDS_SINCE) < 0
-  return adapter<IndexedGenericConfigEntries>(
-    (version, reply) => ({ ...reply, Entries: reply.Entries.map((entry) => replicaOf(version, entry)) }),
-    reader,
-    lacksKinds(listed) && !lacksKinds(gossiped) ? listed : gossiped,
-  )
+  const version = lacksKinds(listed) && !lacksKinds(gossiped) ? listed : gossiped
+  return version === undefined
+    ? adapterForUnknown(replicasOf, listed, datacenter ?? remote)
+    : adapterFor(replicasOf, version)
 }

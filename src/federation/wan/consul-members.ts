@@ -14,6 +14,7 @@ interface Index {
   readonly members: readonly ConsulMember[]
   readonly byDatacenter: ReadonlyMap<string, string | undefined>
   readonly byAddress: ReadonlyMap<string, string | undefined>
+  readonly remoteServers: readonly { readonly datacenter: string; readonly address: string }[]
   readonly oldestClient: string | undefined
 }
 
@@ -38,7 +39,15 @@ function indexOf(lan: readonly Member[], wan: readonly Member[]): Index {
   const datacenters = [...Map.groupBy(servers, ({ datacenter }) => foldCase(datacenter))].map(
     ([name, all]) => [name, current(all)] as const,
   )
-  const addresses = [...Map.groupBy(clients, ({ address }) => address)]
+  const here = lan[0]?.tags.dc
+  const remoteServers = datacenters.flatMap(([datacenter, all]) =>
+    all
+      .filter((each) => each.datacenter !== here)
+      .map(({ address, build, status }) => ({ datacenter, address: canonicalHost(address), build, status })),
+  )
+  const addresses = [oldestFirst(remoteServers), clients].flatMap((all) => [
+    ...Map.groupBy(all, ({ address }) => address),
+  ])
   return {
     members: oldestFirst<ConsulMember>([
       ...datacenters.flatMap(([, all]) => all.filter(({ isHanse }) => !isHanse)),
@@ -48,6 +57,7 @@ function indexOf(lan: readonly Member[], wan: readonly Member[]): Index {
       datacenters.map(([name, [oldest]]) => [name, oldest?.isHanse ? CONSUL_VERSION : oldest?.build]),
     ),
     byAddress: new Map(addresses.map(([address, all]) => [address, current(all)[0]?.build])),
+    remoteServers: oldestFirst(remoteServers),
     oldestClient: current(clients)[0]?.build,
   }
 }
@@ -76,6 +86,13 @@ export class ConsulMembers {
   /** Lists the Consul members, oldest version first. */
   list(): readonly ConsulMember[] {
     return this.#index.members
+  }
+
+  /** Lists the datacenters that have a server at an address. If none has, the address could be any datacenter's NAT. */
+  datacentersAt(remote: string): readonly string[] {
+    const { remoteServers } = this.#index
+    const there = remoteServers.filter(({ address }) => address === canonicalHost(remote))
+    return [...new Set((there.length > 0 ? there : remoteServers).map(({ datacenter }) => datacenter))]
   }
 
   /** Returns the oldest version that an RPC caller may run. An unknown local address could be that of any client agent. */
