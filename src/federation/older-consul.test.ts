@@ -190,13 +190,16 @@ test('a write is not forwarded to a Consul primary that would drop one of its fi
 test('a secondary that fails or is silent is reported, whichever server it calls', async () => {
   const clock = new ManualClock()
   let acl = ACLReplicationStatus.of()
+  let isPeerSilent = false
   const monitor = (peer: () => ConsulReplicationMonitor): ConsulReplicationMonitor =>
     new ConsulReplicationMonitor(
       { datacenter: 'dc1', primaryDatacenter: 'dc1', nodeName: 'own', acls: true },
       {
         members: new ConsulMembers({ lan: pool([]), wan: pool([server('dc2', '1.17.0:abc')]) }),
         lan: pool([server('dc1', '1.21.0:hanse')]),
-        calls: { call: async () => encode(ObservedReplicationRounds, peer().own) },
+        calls: {
+          call: async () => (isPeerSilent ? assert.fail('no response') : encode(ObservedReplicationRounds, peer().own)),
+        },
         router: { forward: async () => encode(ACLReplicationStatus, acl) },
         clock,
         log: silentLogger,
@@ -221,7 +224,11 @@ test('a secondary that fails or is silent is reported, whichever server it calls
   assert.equal(await reported(), '')
   clock.advance(60_000)
   assert.match(await reported(), /no round for 12 minutes/)
+  for (let round = 0; round < 4; round++) one.record('dc2', 0)
+  clock.advance(1_000)
   other.record('dc2', 7)
+  isPeerSilent = true
+  assert.equal(await reported(), '', 'the secondary may have recovered with the server that does not respond')
   acl = ACLReplicationStatus.of({ LastError: '2026-01-01T00:00:00Z', LastErrorMessage: 'ACL not found' })
   assert.match(await reported(), /^[^,]+ACLs: its last round failed with "ACL not found"$/)
 })

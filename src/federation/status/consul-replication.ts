@@ -163,10 +163,11 @@ export class ConsulReplicationMonitor {
 /** @param servers - undefined for a server that did not respond, and which may be the one that the secondary calls */
 function configFailure(name: string, servers: readonly (ObservedReplicationRounds | undefined)[]): string | undefined {
   const seen = servers.flatMap((each) => each?.Datacenters?.find(({ Name }) => Name === name) ?? [])
+  if (seen.length < servers.length) return undefined
   const progressAgeMs = Math.min(...seen.map(({ ProgressAgeMs }) => ProgressAgeMs))
   const restarts = seen.flatMap(({ RestartAgesMs }) => RestartAgesMs ?? []).filter((ageMs) => ageMs <= progressAgeMs)
   if (restarts.length >= FAILED_ROUNDS) return 'config entries and intentions: its rounds keep failing'
-  if (seen.length < servers.length || progressAgeMs < SILENCE_MS) return undefined
+  if (progressAgeMs < SILENCE_MS) return undefined
   return `config entries and intentions: it has completed no round for ${Math.floor(progressAgeMs / 60_000)} minutes`
 }
 
