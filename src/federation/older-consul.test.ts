@@ -169,6 +169,18 @@ test('a caller that gossip does not know yet is refused only what it could misre
   }
 })
 
+test('each extension requires its own Consul version', async (t) => {
+  const { wan, write } = await setUp(t)
+  const extend = (Name: string, Arguments: object) =>
+    write({ Kind: 'service-defaults', Name: 'db', EnvoyExtensions: [{ Name, Arguments }] })
+  const lua = { Listener: 'inbound', Script: 'a' }
+  wan.push(server('old', '1.15.4:abc'))
+  await extend('builtin/lua', lua)
+  await assert.rejects(extend('builtin/lua', { ...lua, ProxyType: 'api-gateway' }), /\(api-gateway\).*"old"/)
+  const Config = { GrpcService: { Target: { URI: '127.0.0.1:9191' } } }
+  await assert.rejects(extend('builtin/ext-authz', { Config }), /ext-authz\).*"old"/)
+})
+
 test('a write is not forwarded to a Consul primary that would drop one of its fields', async (t) => {
   const { all, wan, write } = await setUp(t)
   wan.push(server('dc1', '1.16.0:abc'))

@@ -6,6 +6,7 @@
 
 import type { Kind } from '../schema/kind.ts'
 import { type ConfigEntry, type ConfigEntryKind, configEntryFields } from './config-entries.ts'
+import type { EnvoyExtension } from './config-entries-defaults.ts'
 
 /** The version of a field that no Consul receives, because Hanse sends it under another name. */
 const NEVER = '9999.0.0'
@@ -35,7 +36,7 @@ const HEADER_MODIFIERS = ['RequestHeaders', 'ResponseHeaders']
 export const CONSUL_ENTRY_HISTORY: Readonly<Record<ConfigEntryKind, KindHistory>> = {
   'service-defaults': {
     since: '1.5.0',
-    restrictions: { '1.13.0': ['MaxInboundConnections'], '1.16.0': ['EnvoyExtensions'] },
+    restrictions: { '1.13.0': ['MaxInboundConnections'], '1.15.0': ['EnvoyExtensions'] },
     others: {
       '1.10.0': ['Mode', 'TransparentProxy', 'UpstreamConfig'],
       '1.13.0': ['Destination'],
@@ -53,7 +54,7 @@ export const CONSUL_ENTRY_HISTORY: Readonly<Record<ConfigEntryKind, KindHistory>
   },
   'proxy-defaults': {
     since: '1.5.0',
-    restrictions: { '1.16.0': ['EnvoyExtensions'] },
+    restrictions: { '1.15.0': ['EnvoyExtensions'] },
     others: {
       '1.10.0': ['Mode', 'TransparentProxy'],
       '1.15.0': ['AccessLogs'],
@@ -145,6 +146,16 @@ export const CONSUL_ENTRY_HISTORY: Readonly<Record<ConfigEntryKind, KindHistory>
   'jwt-provider': { since: '1.16.0', restrictions: { '1.17.0': ['JSONWebKeySet.Remote.JWKSCluster'] } },
 }
 
+/** The extensions that are newer than the field `EnvoyExtensions`. */
+const EXTENSIONS_SINCE: ReadonlyMap<string, string> = new Map([
+  ['builtin/ext-authz', '1.16.0'],
+  ['builtin/http/localratelimit', '1.16.0'],
+  ['builtin/property-override', '1.16.0'],
+  ['builtin/wasm', '1.16.0'],
+  ['builtin/otel-access-logging', '1.17.0'],
+])
+const GATEWAY_EXTENSIONS_SINCE = '1.21.0'
+
 /** Sorts versions of the form `1.20.1`, oldest first. */
 export function compareVersions(one: string, other: string): number {
   const theirs = other.split('.')
@@ -173,6 +184,21 @@ function countValues(kind: Schema | undefined, value: unknown, path: readonly st
   return Object.values(value).reduce<number>((sum, each) => sum + countValues(item, each, path), 0)
 }
 
+function newerExtensions(entry: ConfigEntry): readonly NewerField[] {
+  const all = 'EnvoyExtensions' in entry ? entry.EnvoyExtensions : null
+  if (!all?.length) return []
+  const field = (which: string, since: string, matches: (extension: EnvoyExtension) => boolean) => ({
+    path: `EnvoyExtensions (${which})`,
+    since,
+    isRestriction: true,
+    count: all.filter(matches).length,
+  })
+  return [
+    ...[...EXTENSIONS_SINCE].map(([name, since]) => field(name, since, ({ Name }) => Name === name)),
+    field('api-gateway', GATEWAY_EXTENSIONS_SINCE, ({ Arguments }) => Arguments?.['ProxyType'] === 'api-gateway'),
+  ]
+}
+
 /** Lists the fields that an entry sets and that a Consul of this version would skip. */
 export function findFieldsUnknownTo(version: string, entry: ConfigEntry): readonly NewerField[] {
   const { restrictions = {}, others = {} } = CONSUL_ENTRY_HISTORY[entry.Kind]
@@ -183,5 +209,6 @@ export function findFieldsUnknownTo(version: string, entry: ConfigEntry): readon
       .flatMap(([since, paths]) =>
         paths.map((path) => ({ path, since, isRestriction, count: countValues(schema, entry, path.split('.')) })),
       )
-  return [...among(restrictions, true), ...among(others, false)].filter(({ count }) => count > 0)
+  const extensions = newerExtensions(entry).filter(({ since }) => compareVersions(version, since) < 0)
+  return [...among(restrictions, true), ...extensions, ...among(others, false)].filter(({ count }) => count > 0)
 }
