@@ -35,13 +35,14 @@ export interface BuildConfigInput {
   readonly machine: HostEnvironment
   readonly dev: boolean
   readonly problems: ConfigProblems
+  readonly warnings: string[]
 }
 
 /**
  * Builds the runtime configuration. Invalid values are added to `problems`, and the result is valid only if `problems`
  * stays empty.
  */
-export function buildConfig({ tree, reader, machine, dev, problems }: BuildConfigInput): RuntimeConfig {
+export function buildConfig({ tree, reader, machine, dev, problems, warnings }: BuildConfigInput): RuntimeConfig {
   const datacenter = reader.text('datacenter').toLowerCase()
   const primaryDatacenter = (reader.string('primary_datacenter') ?? reader.text('acl_datacenter')).toLowerCase()
   const invitationFile = reader.text('federation.invitation_file')
@@ -176,7 +177,7 @@ export function buildConfig({ tree, reader, machine, dev, problems }: BuildConfi
     services: buildServiceDefinitions(tree, problems),
     checks: buildCheckDefinitions(tree, problems),
     watches: buildWatches(tree, problems),
-    configEntries: buildConfigEntries(reader, problems),
+    configEntries: buildConfigEntries(reader, problems, warnings),
   }
 }
 

@@ -12,7 +12,11 @@ import type { ConfigTreeReader } from './read.ts'
 export const MAX_BOOTSTRAP_CONFIG_ENTRIES = 1000
 
 /** Returns the bootstrap config entries. Errors are added to `problems`. */
-export function buildConfigEntries(reader: ConfigTreeReader, problems: ConfigProblems): readonly ConfigEntry[] {
+export function buildConfigEntries(
+  reader: ConfigTreeReader,
+  problems: ConfigProblems,
+  warnings: string[],
+): readonly ConfigEntry[] {
   const key = 'config_entries.bootstrap'
   const fault = (problem: string) => {
     problems.add(configError('CONFIG_INVALID_VALUE', { key, place: reader.place(key), problem }))
@@ -26,7 +30,10 @@ export function buildConfigEntries(reader: ConfigTreeReader, problems: ConfigPro
     return fault(`there are ${list.length} entries, but the limit is ${MAX_BOOTSTRAP_CONFIG_ENTRIES}`)
   return list.flatMap((value, index) => {
     try {
-      const entry = decodeEntryValue(value)
+      // Earlier releases start with such an entry, so an error would stop the server in an upgrade.
+      const entry = decodeEntryValue(value, undefined, (conflict) => {
+        warnings.push(`"${key}", config entry ${index + 1}: ${conflict}, and only the last value applies`)
+      })
       validateEntry(normalizeAndHashEntry(entry))
       return [entry]
     } catch (error) {

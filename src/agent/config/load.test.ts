@@ -363,6 +363,9 @@ test('loadConfig() reads bootstrap config entries and reports an invalid one', (
     /"config_entries\.bootstrap" at .*:4: config entry 2: .*invalid config entry kind: nope/,
   )
   assert.match(faultOf('config_entries { bootstrap = [1] }').message, /config entry 1: /)
+  const twice = load(`config_entries { bootstrap { MeshGateway { Mode = "remote" } ${entry} } }`)
+  assert.deepEqual(twice.config.configEntries, [listed])
+  assert.match(twice.warnings.join(), /config entry 1: "MeshGateway" and "mesh_gateway" set the same field/)
   const secondary = load(`config_entries { bootstrap { ${entry} } }\nprimary_datacenter = "dc0"`)
   assert.ok(secondary.warnings.some((line) => /"config_entries" has no effect in a secondary/.test(line)))
 })

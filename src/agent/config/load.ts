@@ -93,7 +93,8 @@ export function loadConfig(input: LoadConfigInput): LoadedConfig {
   removeConflictingDevDefaults(tree, flags.dev)
 
   const reader = new ConfigTreeReader(tree, CONFIG_KEYS)
-  const config = buildConfig({ tree, reader, machine: input.machine ?? realHostEnvironment, dev: flags.dev, problems })
+  const machine = input.machine ?? realHostEnvironment
+  const config = buildConfig({ tree, reader, machine, dev: flags.dev, problems, warnings })
   validateConfig({ config, reader, problems, warnings })
   validateServicesAndChecks(config, problems, warnings)
   problems.throwIfAny()

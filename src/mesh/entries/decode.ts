@@ -31,9 +31,14 @@ function parsed(parse: () => unknown): unknown {
  * Decodes an entry from a parsed value.
  *
  * @param isIgnorable - whether an unknown key, such as `Sources[0].Namespace`, can be ignored
+ * @param onConflict - if set, a field with different values in two spellings is reported to it, and the last value applies
  * @throws HanseError ENTRY_DECODE
  */
-export function decodeEntryValue(value: unknown, isIgnorable: (key: string) => boolean = () => false): ConfigEntry {
+export function decodeEntryValue(
+  value: unknown,
+  isIgnorable: (key: string) => boolean = () => false,
+  onConflict?: (problem: string) => void,
+): ConfigEntry {
   if (typeof value !== 'object' || value === null || Array.isArray(value)) {
     fail('Payload does not contain a kind/Kind key at the top level')
   }
@@ -42,6 +47,7 @@ export function decodeEntryValue(value: unknown, isIgnorable: (key: string) => b
   if (typeof kind !== 'string') fail('Kind value in payload is not a string')
   if (!isConfigEntryKind(kind)) fail(`invalid config entry kind: ${kind}`)
   const { entry, problems } = configEntryFromJson(kind, value)
+  if (onConflict) for (const conflict of problems.conflicts.splice(0)) onConflict(conflict)
   throwIfInvalid({ ...problems, unknown: problems.unknown.filter((key) => !isIgnorable(key)) })
   return entry
 }
