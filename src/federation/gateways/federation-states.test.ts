@@ -4,7 +4,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { ManualClock, Metrics, silentLogger, systemRandom } from '#base'
-import { FederationState, Node, NodeService, ServiceConnect } from '#codec'
+import { FederationState, Node, NodeService, ServiceConnect, ServiceExport } from '#codec'
 import { State } from '#state'
 import { openMemoryStore } from '#store'
 import { diffFederationStates, FEDERATION_STATE_REPUBLISH_MS, FederationStateAntiEntropy } from './federation-states.ts'
@@ -25,6 +25,15 @@ test('diffFederationStates() upserts new and changed states, and deletes removed
 test('diffFederationStates() also upserts the lower indexes of a reinitialized primary', () => {
   const { upserts } = diffFederationStates([copy('dc1', 500)], [remote('dc1', 3)])
   assert.deepEqual(names(upserts), ['dc1'])
+})
+
+test('diffFederationStates() rewrites a replica that an earlier release stored without confirmed ages', () => {
+  const aged = (state: FederationState, NotBefore: number) => [
+    { ...state, ServiceExports: [ServiceExport.of({ NotBefore })] },
+  ]
+  const primary = aged(remote('dc2', 3), 60)
+  assert.deepEqual(diffFederationStates(aged(copy('dc2', 3), 0), primary).upserts, primary)
+  assert.deepEqual(diffFederationStates(aged(copy('dc2', 3), 60), primary).upserts, [])
 })
 
 test('the federation state is republished until it comes back through replication', async (t) => {

@@ -300,9 +300,11 @@ export function diffFederationStates(
     // Compare `UpdatedAt` as well as the index. After a promotion, the replica's index comes from the previous primary,
     // and may match the new primary's index by coincidence.
     if (copy?.UpdatedAt !== state.UpdatedAt) return false
-    // A replica written by an older release lacks the Kubernetes Services or the exports, and must be rewritten.
+    // A replica written by an older release lacks the Kubernetes Services, the exports or their confirmed ages.
     const isPartial =
-      (state.KubernetesServices && !copy.KubernetesServices) || (state.ServiceExports && !copy.ServiceExports)
+      (state.KubernetesServices && !copy.KubernetesServices) ||
+      (state.ServiceExports && !copy.ServiceExports) ||
+      state.ServiceExports?.some(({ NotBefore }, at) => NotBefore !== copy.ServiceExports?.[at]?.NotBefore)
     return copy.PrimaryModifyIndex === state.ModifyIndex && !isPartial
   }
   return {
