@@ -86,6 +86,19 @@ test('both Envoys negotiate a hybrid key exchange', async () => {
   assert.match(String(body), /ssl\.curves\.X25519MLKEM768: [1-9]/)
 })
 
+test('no request matches the permission with which `intention suggest` grants only routes', async () => {
+  const Header = [false, true].map((Invert) => ({ Name: 'x-routes-only', Present: true, Invert }))
+  const Permissions = [
+    { Action: 'allow', HTTP: { Header } },
+    { Action: 'deny', HTTP: { PathPrefix: '/' } },
+  ]
+  await write({ Kind: 'service-intentions', Name: 'api', Sources: [{ Name: 'web', Permissions }] })
+  await answers(/^403 /)
+  for (const value of ['', '1']) assert.match(await ask({ 'x-routes-only': value }), /^403 /)
+  await intend('allow')
+  await answers(/^200 /)
+})
+
 test('a Lua script runs for requests', async () => {
   await extend(lua('function envoy_on_response(handle) handle:headers():add("x-script", "seen") end'))
   await answers(/^200 from api seen$/)
