@@ -12,6 +12,8 @@ import { TestBed } from '../support/federation.ts'
 import { startInvited } from '../support/invited.ts'
 
 const PATH = '/v1/internal/multi-cluster-services'
+/** Later than any export of the invited member, which counts from its arrival in the primary. */
+const LATER = Math.floor(Date.now() / 1000) + 3600
 
 const put = (at: Datacenter, path: string, body: object) => at.client.expect('PUT', path, { body })
 const read = async (at: Datacenter) =>
@@ -43,7 +45,7 @@ test('exports need a grant, survive a restore, a restart and a promotion, and en
   dc1.startGateway(await bed.address())
   const dc2 = await startInvited(bed, dc1, { name: 'dc2', settings })
   for (const each of [dc1, dc2]) await put(each, PATH, { Settings: { Enabled: true } })
-  await exportApi(dc1, 200, 'http', 80)
+  await exportApi(dc1, LATER, 'http', 80)
   const address = await imports(dc1, 'dc1 80')
   await imports(dc2, 'dc1 80')
 
@@ -67,7 +69,7 @@ test('exports need a grant, survive a restore, a restart and a promotion, and en
   await put(dc2, PATH, { Delete: ['shop/api'] })
   await imports(dc1, 'dc1 80')
   const snapshot = await save(dc1)
-  await exportApi(dc1, 200, 'http', 8080)
+  await exportApi(dc1, LATER, 'http', 8080)
   await exportApi(dc2, 100, 'admin', 81)
   for (const each of [dc1, dc2]) await imports(each, 'dc2,dc1 81,8080')
   await put(dc1, '/v1/snapshot', snapshot)
@@ -94,7 +96,7 @@ test('exports need a grant, survive a restore, a restart and a promotion, and en
     })
     assert.equal(code, 0, output)
   })
-  await exportApi(dc1, 200, 'http', 8080)
+  await exportApi(dc1, LATER, 'http', 8080)
   await imports(dc2, 'dc2,dc1 82,8080')
   assert.equal(await imports(dc1, 'dc2,dc1 82,8080'), address)
 
