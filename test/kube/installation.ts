@@ -1,6 +1,7 @@
 /**
  * Test helpers for Helm releases: values for a small datacenter, and commands to install and query it.
  */
+import assert from 'node:assert/strict'
 import type { TestContext } from 'node:test'
 import { seconds } from '../support/eventually.ts'
 import type { Clusters } from './clusters.ts'
