@@ -14,6 +14,7 @@ import { installEtcd } from './etcd.mjs'
 import { installBuild, NEWEST_ETCD, PORCUPINE } from './go-builds.mjs'
 import { installHarness, OF_ONE_CLUSTER, OF_THE_HARNESS, OF_THREE_CLUSTERS, prepareClusters } from './kube-clusters.mjs'
 import { LONG_TESTS } from './long-tests.mjs'
+import { endToEndTests } from './node-tests.mjs'
 import { ensurePackages } from './packages.mjs'
 import { capture, isInPath } from './processes.mjs'
 import { added, conclude, runTests, testFiles } from './test-runs.mjs'
@@ -24,9 +25,9 @@ const NEWEST_ENVOY = { ...ENVOY, variable: 'HANSE_ENVOY' }
 
 const SUITES = {
   e2e: {
-    about: 'servers, gateways and whole federations as separate processes',
+    about: 'whole servers and federations, and simulations',
     programs: {},
-    folders: ['test/e2e-agent', 'test/e2e-local'],
+    files: endToEndTests(),
     root: false,
   },
   compat: {
@@ -160,7 +161,7 @@ if (options.prepare) {
 }
 await ensurePackages()
 const beside = suite.beside ? testFiles(suite.beside, { deep: true, ending: '.suite.ts' }) : []
-const found = [...beside, ...(suite.folders ?? [`test/${name}`]).flatMap((folder) => testFiles(folder))]
+const found = [...beside, ...(suite.files ?? testFiles(`test/${name}`))]
 const isShort = only.length === 0 && !options.all && process.env.HANSE_LONG !== '1'
 const deferred = isShort ? found.filter((file) => LONG_TESTS.includes(file)) : []
 if (deferred.length > 0) say(`Skipping slow tests (run them with --all or .ci/long): ${deferred.join(', ')}`)

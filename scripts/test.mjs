@@ -1,24 +1,25 @@
 /**
- * `npm test`: runs all tests that need no external programs. `npm test -- src/gossip` runs only the tests under that
- * path.
- *
- * Each test file that starts whole datacenters gets its own process. Unit tests in the same directory of `src/` share a
- * process.
+ * `npm test`: runs the unit tests. `npm test -- src/gossip` runs all tests under that path that need only Node,
+ * including those of `npm run test:e2e` and `npm run check`.
  */
+import { buildRelease } from './build.mjs'
+import { endToEndTests, unitTests } from './node-tests.mjs'
 import { ensurePackages } from './packages.mjs'
 import { byFolder, conclude, runTests, testFiles } from './test-runs.mjs'
 
-const CONCURRENT = 2
+/** One more than two cores can run, because many tests wait for sockets and timers. */
+const CONCURRENT = 3
 
 await ensurePackages()
 const wanted = process.argv.slice(2).map((path) => path.replace(/^\.\//, '').replace(/\/$/, ''))
-const matches = (file) => wanted.length === 0 || wanted.some((path) => file === path || file.startsWith(`${path}/`))
+const isWanted = (file) => wanted.some((path) => file === path || file.startsWith(`${path}/`))
+// Over a whole run, starting threads from the release saves more time than building it takes.
+if (wanted.length === 0) process.env.HANSE_PROGRAM ??= await buildRelease()
 
-const files = ['src', 'test/project', 'test/simulation', 'test/servers'].flatMap((folder) =>
-  testFiles(folder, { deep: true }),
-)
+const sharing = wanted.length === 0 ? unitTests() : [...unitTests(), ...testFiles('test/project')].filter(isWanted)
 // The largest groups come first, so that the parallel processes finish at about the same time.
-const groups = byFolder(files.filter(matches)).sort((one, other) => other.length - one.length)
+const groups = byFolder(sharing).sort((one, other) => other.length - one.length)
+const alone = endToEndTests().filter(isWanted)
 
-const totals = await runTests(groups, { concurrency: CONCURRENT })
+const totals = await runTests([...alone.map((file) => [file]), ...groups], { concurrency: CONCURRENT })
 process.exit(conclude(totals, 'npm test --'))

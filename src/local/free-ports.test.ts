@@ -1,3 +1,4 @@
+/** Tests that free ports are reserved across processes. */
 import assert from 'node:assert/strict'
 import { execFileSync } from 'node:child_process'
 import { execPath } from 'node:process'

@@ -120,10 +120,13 @@ test('the files of a folder share a process; a file that fails there but passes 
     const { conclude, runTests } = await import(${JSON.stringify(script('test-runs.mjs'))})
     process.exit(conclude(await runTests([${JSON.stringify(files)}], { concurrency: 1 }), 'npm test --'))`
   const { NODE_TEST_CONTEXT: _, ...env } = process.env
-  const run = spawnSync(process.execPath, ['--input-type=module', '-e', program], {
-    encoding: 'utf8',
-    env: { ...env, HANSE_PROGRAM: 'none' },
-  })
+  const runWith = (HANSE_LONG: string) =>
+    spawnSync(process.execPath, ['--input-type=module', '-e', program], {
+      encoding: 'utf8',
+      env: { ...env, HANSE_PROGRAM: 'none', HANSE_LONG },
+    })
+  assert.match(runWith('1').stdout, /^3 passed, 2 failed$/m, 'the long form retries nothing')
+  const run = runWith('')
   const lines = run.stdout.trim().split('\n').slice(-3)
   assert.deepEqual(lines, [
     `flaky, passed on retry: ${files[3]}`,
