@@ -28,6 +28,7 @@ export { validateConfigEntryDelete, validateConfigEntryWrite } from './entries/c
 export { decodeEntryJson, decodeEntryValue } from './entries/decode.ts'
 export { type ConfigEntryChange, ConfigEntrySet, type ConfigEntrySource } from './entries/entry-source.ts'
 export { findIntroducedEnvoyProblem, findIntroducedRegistrationProblem } from './entries/envoy/new-problems.ts'
+export { findIneffectiveSettings } from './entries/envoy/proxies.ts'
 export { findServiceNameForSniProblem } from './entries/envoy/values.ts'
 export {
   findEnvoyHeaderValueProblem,
@@ -42,7 +43,7 @@ export { intentionPrecedence } from './entries/intentions.ts'
 export type { EntryAclResource } from './entries/kind.ts'
 export { ENTRY_KINDS, getEntryKindDefinition } from './entries/kinds.ts'
 export { entryHash, normalizeAndHashEntry, normalizeEntry } from './entries/normalize.ts'
-export { findEntrySpellingProblems } from './entries/spellings.ts'
+export { findProxyTypeWarnings } from './entries/spellings.ts'
 export { validateEntry } from './entries/validate.ts'
 export { meshError } from './errors.ts'
 export {

@@ -3,8 +3,8 @@
  */
 import assert from 'node:assert/strict'
 import { after, test } from 'node:test'
-import { LogSink } from '#base'
-import { type ConfigEntryKind, configEntryFromJson } from '#codec'
+import { LogSink, silentLogger } from '#base'
+import { type ConfigEntryKind, configEntryFromJson, configEntryName } from '#codec'
 import { federation } from '../testing/fixture.ts'
 import { seedConfigEntries } from './config-entry-seed.ts'
 
@@ -28,4 +28,22 @@ test('seedConfigEntries() writes missing entries, keeps existing entries, and co
 
   await seedConfigEntries(state, { entries: [defaults('remote')], datacenter: 'dc1', log })
   assert.deepEqual(read(), written)
+})
+
+test('seedConfigEntries() writes the entries that 0.2.0 accepted, but none that Envoy would reject', async () => {
+  await state.write((tx) => tx.deleteConfigEntry('proxy-defaults', 'global'))
+  const Arguments = { proxy_type: 'api-gateway', Listener: 'inbound', Script: 'a', script: 'b' }
+  const UpstreamConfig = { Defaults: { EnvoyClusterJSON: '{' }, Overrides: [{ Name: 'db', EnvoyListenerJSON: '{' }] }
+  const entries = [
+    entryOf('proxy-defaults', { Name: 'global', Config: { bindPort: 1, envoy_local_cluster_json: '{' } }),
+    entryOf('service-defaults', {
+      Name: 'edge',
+      UpstreamConfig,
+      EnvoyExtensions: [{ Name: 'builtin/lua', Arguments }],
+    }),
+    entryOf('service-defaults', { Name: 'bad', UpstreamConfig, TransparentProxy: { OutboundListenerPort: 70_000 } }),
+  ]
+  await seedConfigEntries(state, { entries, datacenter: 'dc1', log: silentLogger })
+  const stored = state.read((tx) => entries.filter((each) => tx.configEntries.get(each.Kind, configEntryName(each))))
+  assert.deepEqual(stored.value.map(configEntryName), ['global', 'edge'])
 })

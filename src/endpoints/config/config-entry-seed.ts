@@ -4,13 +4,14 @@
  */
 import { errorMessageOf, type Logger } from '#base'
 import { type ConfigEntry, configEntryName } from '#codec'
-import { validateConfigEntryWrite } from '#mesh'
+import { findIneffectiveSettings, validateConfigEntryWrite } from '#mesh'
 import type { State } from '#state'
 import { bindApiGateways } from './api-gateway-bindings.ts'
 import { configEntrySourceForWrites } from './entry-source.ts'
 
 /**
- * Writes the missing entries. An entry that conflicts with stored entries is logged and skipped.
+ * Writes the missing entries. An entry that conflicts with stored entries is logged and skipped. An entry with an
+ * ineffective setting is written, so that its other settings apply; the federation status reports it.
  *
  * @throws HanseError STORE_* if the store cannot be written
  */
@@ -23,7 +24,9 @@ export async function seedConfigEntries(
     const { value: refused } = await state.write((tx) => {
       if (tx.configEntries.get(kind, name) !== undefined) return undefined
       try {
-        tx.putConfigEntry(validateConfigEntryWrite(configEntrySourceForWrites(tx), entry, datacenter))
+        tx.putConfigEntry(
+          validateConfigEntryWrite(configEntrySourceForWrites(tx), entry, datacenter, findIneffectiveSettings),
+        )
         bindApiGateways(tx, entry.Kind)
       } catch (error) {
         return errorMessageOf(error)

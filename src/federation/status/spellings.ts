@@ -1,9 +1,9 @@
 /**
- * Reports stored settings whose spelling a write would now reject. They come from earlier releases, from snapshots, or
- * from a primary that runs Consul.
+ * Reports stored settings that are ambiguous or have no effect. Most come from earlier releases, snapshots, bootstrap
+ * entries, or a primary that runs Consul.
  */
 import { configEntryName, findConflictingSpellings } from '#codec'
-import { findEntrySpellingProblems } from '#mesh'
+import { findIneffectiveSettings, findProxyTypeWarnings } from '#mesh'
 import type { State } from '#state'
 import type { FederationProblem } from './status.ts'
 
@@ -30,13 +30,15 @@ export function findAmbiguousSettingProblems(state: Pick<State, 'read'>): readon
       ),
     ...[...tx.configEntries.ofKind('proxy-defaults'), ...tx.configEntries.ofKind('service-defaults')].flatMap((entry) =>
       messagesOf(entry, () =>
-        [...findEntrySpellingProblems(entry)].map((text) => `${entry.Kind} "${configEntryName(entry)}": ${text}`),
+        [...findIneffectiveSettings(entry), ...findProxyTypeWarnings(entry)].map(
+          (text) => `${entry.Kind} "${configEntryName(entry)}": ${text}`,
+        ),
       ),
     ),
   ])
   return messages.slice(0, MAX_REPORTED).map((message) => ({
     Code: 'SETTING_AMBIGUOUS',
     Message: message.slice(0, MAX_MESSAGE_CHARACTERS),
-    Hint: 'write each field once, in its documented spelling. Until then, an extension with an ambiguous ProxyType applies to every kind of proxy that it could mean',
+    Hint: 'write each field once, in its documented spelling and format. Until then, an extension with an ambiguous ProxyType applies to every kind of proxy that it could mean',
   }))
 }

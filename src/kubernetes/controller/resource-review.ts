@@ -1,7 +1,7 @@
 /**
  * The validating webhook's decision on a custom resource. No I/O.
  */
-import { findIntroducedEnvoyProblem } from '#mesh'
+import { findIntroducedEnvoyProblem, findProxyTypeWarnings } from '#mesh'
 import { CUSTOM_RESOURCE_KINDS, type CustomResourceObject } from '../definitions/custom-resources.ts'
 import { buildDesiredConfigEntries, type DesiredConfigEntries } from '../definitions/desired-entries.ts'
 import type { ServiceNaming } from '../definitions/naming.ts'
@@ -47,5 +47,6 @@ export function admitCustomResource(
       `spec.destination.name: cannot change from "${old.name}" to "${next?.name}": delete this object and create a new one`,
     )
   }
-  return { rejection: undefined, warnings: warnings.slice(0, MAX_WARNINGS) }
+  const ambiguous = next?.entry ? findProxyTypeWarnings(next.entry) : []
+  return { rejection: undefined, warnings: [...ambiguous, ...warnings].slice(0, MAX_WARNINGS) }
 }

@@ -194,3 +194,11 @@ test('the protocol of ProxyDefaults becomes config.protocol, unless that is set'
   assert.deepEqual(protocolOf({ protocol: 'http', config: { protocol: 'grpc' } }), ['grpc', 'grpc'])
   assert.deepEqual(protocolOf({ protocol: '' }), ['', undefined])
 })
+
+test('a manifest that selects a gateway with proxyType is admitted with a warning', () => {
+  const lua = { name: 'builtin/lua', arguments: { proxyType: 'api-gateway', listener: 'inbound', script: 'a' } }
+  const object = { metadata: { name: 'edge', namespace: 'default' }, spec: { envoyExtensions: [lua] } }
+  const { rejection, warnings } = admitCustomResource('ServiceDefaults', object, undefined, 'dc1', FLAT_SERVICE_NAMING)
+  assert.equal(rejection, undefined)
+  assert.match(warnings.join(), /"proxyType" must be spelled "ProxyType"/)
+})

@@ -26,6 +26,7 @@ const CHAIN_KINDS: ReadonlySet<ConfigEntryKind> = new Set([
  * Validates a write against the existing config entries.
  *
  * @param datacenter - the datacenter that stores the entries; chains are compiled for it
+ * @param findTolerated - lists the problems of the normalized entry that do not cause a rejection
  * @returns the entry to store: normalized, with its hash
  * @throws HanseError ENTRY_INVALID, CHAIN_INVALID, CHAIN_TOO_LARGE
  */
@@ -33,6 +34,7 @@ export function validateConfigEntryWrite(
   source: ConfigEntrySource,
   entry: ConfigEntry,
   datacenter: string,
+  findTolerated?: (entry: ConfigEntry) => Iterable<string>,
 ): ConfigEntry {
   const stored = deepFreeze(normalizeAndHashEntry(entry))
   validateEntry(stored)
@@ -40,7 +42,7 @@ export function validateConfigEntryWrite(
   const change = { kind: stored.Kind, name: configEntryName(stored), entry: stored }
   const problem =
     findProblemIntroducedByWrite(source, overlayConfigEntryChange(source, change), change) ??
-    findIntroducedEnvoyProblem(stored, source.get(change.kind, change.name), datacenter) ??
+    findIntroducedEnvoyProblem(stored, source.get(change.kind, change.name), datacenter, findTolerated?.(stored)) ??
     takeoverProblem(source, stored)
   if (problem !== undefined) throw meshError('ENTRY_INVALID', { problem, kind: change.kind, name: change.name })
   checkChange(source, change, datacenter)

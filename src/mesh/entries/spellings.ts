@@ -1,6 +1,6 @@
 /**
  * Finds settings in free-form maps (`Arguments` and `Config`) whose spelling makes them ambiguous or ineffective. A write
- * may not add such a setting, and the federation status reports those that are already stored.
+ * may not add a setting that would be lost, and the federation status reports all that are stored.
  */
 import {
   type ConfigEntry,
@@ -10,7 +10,7 @@ import {
   newDecodeProblems,
   normalizeKey,
 } from '#codec'
-import { findAmbiguousArguments } from '../extensions/parse-extension.ts'
+import { findAmbiguousArguments, findAmbiguousProxyTypes } from '../extensions/parse-extension.ts'
 import { canonicalLimitKey, ESCAPE_HATCH_KEYS, msgpackToJsonObject } from '../opaque-config.ts'
 
 /**
@@ -37,10 +37,8 @@ function* configProblems(name: string, config: object | null): Generator<string>
   }
 }
 
-const argumentProblems = (at: string, { Name, Arguments }: EnvoyExtension): readonly string[] =>
-  findAmbiguousArguments({ Name, Arguments: msgpackToJsonObject(Arguments ?? {}) }).map(
-    (problem) => `${at}.Arguments: ${problem}`,
-  )
+const argumentProblems = (at: string, { Name, Arguments }: EnvoyExtension, find = findAmbiguousArguments) =>
+  find({ Name, Arguments: msgpackToJsonObject(Arguments ?? {}) }).map((problem) => `${at}.Arguments: ${problem}`)
 
 /** Lists the ambiguous or ineffective spellings in a config entry. */
 export function* findEntrySpellingProblems(entry: ConfigEntry): Generator<string> {
@@ -48,6 +46,15 @@ export function* findEntrySpellingProblems(entry: ConfigEntry): Generator<string
   if (entry.Kind === 'proxy-defaults') yield* configProblems('Config', entry.Config)
   yield* (entry.EnvoyExtensions ?? []).flatMap((each, index) => argumentProblems(`EnvoyExtensions[${index}]`, each))
 }
+
+/**
+ * Lists the extensions that apply to sidecars as well as gateways. They lose nothing, and published manifests have them.
+ * Rejecting one would leave a new cluster without the whole entry, unnoticed if the webhook was not running yet.
+ */
+export const findProxyTypeWarnings = (entry: ConfigEntry): readonly string[] =>
+  (('EnvoyExtensions' in entry && entry.EnvoyExtensions) || []).flatMap((each, index) =>
+    argumentProblems(`EnvoyExtensions[${index}]`, each, findAmbiguousProxyTypes),
+  )
 
 export function* findProxySpellingProblems(proxy: ConnectProxyConfig): Generator<string> {
   yield* configProblems('Proxy.Config', proxy.Config)
@@ -62,5 +69,6 @@ export function* findProxySpellingProblems(proxy: ConnectProxyConfig): Generator
     const { errors, conflicts, unknown } = options.problems
     yield* [...errors, ...conflicts, ...unknown.map((key) => `${key} is an unknown field`)]
     yield* argumentProblems(at, extension)
+    yield* argumentProblems(at, extension, findAmbiguousProxyTypes)
   }
 }

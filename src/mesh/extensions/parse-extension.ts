@@ -67,16 +67,20 @@ export const appliesToProxyKind = (extension: ConfiguredExtension, kind: string)
     ([, selected]) => selected === kind || (kind === PROXY_TYPE_DEFAULT && !PROXY_TYPES.has(selected)),
   )
 
+/** Lists the other spellings of `ProxyType` that make an extension apply to a second kind of proxy. */
+export function findAmbiguousProxyTypes(extension: ConfiguredExtension): readonly string[] {
+  const [exact, ...others] = selectedProxyKinds(extension)
+  return others
+    .filter(([, kind]) => kind !== exact?.[1])
+    .map(([key]) => `${quoted(key)} must be spelled "ProxyType" to select only gateways`)
+}
+
 /** Lists the arguments that have more than one reading. They do not keep a stored extension from being applied. */
 export function findAmbiguousArguments(extension: ConfiguredExtension): readonly string[] {
-  const [exact, ...others] = selectedProxyKinds(extension)
   const { ListenerType, Listener } = decodeArguments(LuaArguments, extension).value
   const schema = schemaOf(extension.Name)
   return [
     ...(schema ? decodeArguments(schema, extension).conflicts : []),
-    ...others
-      .filter(([, kind]) => kind !== exact?.[1])
-      .map(([key]) => `${quoted(key)} must be spelled "ProxyType" to select only gateways`),
     ...(ListenerType && Listener && ListenerType !== Listener ? ['ListenerType and Listener differ'] : []),
   ]
 }

@@ -29,10 +29,12 @@ export const findIntroducedEnvoyProblem = (
   entry: ConfigEntry,
   before: ConfigEntry | undefined,
   datacenter: string,
+  tolerated: Iterable<string> = [],
 ): string | undefined =>
-  firstNewProblem(findConfigEntryForEnvoyProblems(entry, datacenter), () =>
-    before ? findConfigEntryForEnvoyProblems(before, datacenter) : [],
-  )
+  firstNewProblem(findConfigEntryForEnvoyProblems(entry, datacenter), () => [
+    ...tolerated,
+    ...(before ? findConfigEntryForEnvoyProblems(before, datacenter) : []),
+  ])
 
 /** Returns why Envoy would reject a proxy registration, ignoring problems that the previous version also had. */
 export const findIntroducedRegistrationProblem = (

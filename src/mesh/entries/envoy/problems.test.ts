@@ -168,7 +168,6 @@ const extended = (more: object) => ({ Kind: 'service-defaults', Name: 'web', Env
 
 test('a setting that would be dropped is rejected, in an entry and in a registration', () => {
   const cases: [object, RegExp][] = [
-    [{ EnvoyExtensions: [lua({ proxy_type: 'api-gateway' })] }, /"proxy_type" must be spelled "ProxyType"/],
     [{ EnvoyExtensions: [lua({ script: 'b' })] }, /"Script" and "script" set the same field/],
     [{ EnvoyExtensions: [lua({ ListenerType: 'outbound' })] }, /ListenerType and Listener differ/],
     [{ EnvoyExtensions: [{ ...lua({}), Required: true, required: false }] }, /required" set the same field/],
@@ -192,6 +191,14 @@ test('a setting that would be dropped is rejected, in an entry and in a registra
   )
   write({ ...HTTP, Config: { envoy_extra_static_clusters_json: '{"name":"a"},{"name":"b"}' } })
   write(extended({ proxyType: 'connect-proxy', script: 'a' }))
+})
+
+test('proxyType is accepted in an entry, but not in a registration, which the status does not check', () => {
+  const fields = { EnvoyExtensions: [lua({ proxyType: 'api-gateway' })] }
+  assert.partialDeepStrictEqual(write({ ...HTTP, ...fields }), fields)
+  const given = ConnectProxyConfig.fromJson(fields, '', { unknownKeys: 'refuse' })
+  const problem = findIntroducedRegistrationProblem({ Kind: 'api-gateway', Port: 1, Proxy: given }, undefined, 'dc1')
+  assert.match(problem ?? '', /"proxyType" must be spelled "ProxyType"/)
 })
 
 test('a stored extension with proxy_type protects the gateway, still protects sidecars, and can be applied again', () => {

@@ -8,6 +8,7 @@
 import { canonicalHost, parseNanoseconds } from '#base'
 import {
   type AccessLogs,
+  type ConfigEntry,
   type MeshConfigEntry,
   type NodeService,
   normalizeKey,
@@ -180,6 +181,17 @@ function jsonStrings(text: string): string[] {
     return strings
   } catch {
     return []
+  }
+}
+
+/** Lists the settings that cannot take effect as written. Hanse 0.2.0 accepted such entries. */
+export function* findIneffectiveSettings(entry: ConfigEntry): ValidationProblems {
+  yield* findEntrySpellingProblems(entry)
+  if (entry.Kind === 'proxy-defaults') yield* escapeHatchProblems('Config', entry.Config)
+  if (entry.Kind !== 'service-defaults') return
+  yield* escapeHatchProblems('UpstreamConfig.Defaults', entry.UpstreamConfig?.Defaults)
+  for (const [at, override] of itemsWithFieldPaths('UpstreamConfig.Overrides', entry.UpstreamConfig?.Overrides)) {
+    yield* escapeHatchProblems(at, override)
   }
 }
 
