@@ -181,6 +181,54 @@ test('each extension requires its own Consul version', async (t) => {
   await assert.rejects(extend('builtin/ext-authz', { Config }), /ext-authz\).*"old"/)
 })
 
+test('a secondary does not receive an extension that it does not know, and a required one fails closed', async (t) => {
+  const { wan, write, replicate, problems } = await setUp(t)
+  const lua = { Name: 'builtin/lua', Arguments: { Listener: 'inbound', Script: 'a' } }
+  const gateway = { ...lua, Arguments: { ...lua.Arguments, proxyType: 'api-gateway' } }
+  const authz = {
+    Name: 'builtin/ext-authz',
+    Arguments: { Config: { GrpcService: { Target: { URI: '127.0.0.1:1' } } } },
+  }
+  const required = (extension: object) => ({ ...extension, Required: true })
+  const stored = {
+    db: [lua, authz],
+    edge: [required(gateway)],
+    open: [gateway],
+    tcp: [required(authz)],
+    web: [required(authz)],
+  }
+  for (const [Name, EnvoyExtensions] of Object.entries(stored))
+    await write({ Kind: 'service-defaults', Name, Protocol: Name === 'tcp' ? 'tcp' : 'http', EnvoyExtensions })
+  for (const Name of ['edge', 'open'])
+    await write({ Kind: 'api-gateway', Name, Listeners: [{ Name: 'l', Port: 80, Protocol: 'http' }] })
+  wan.push(server('old', '1.15.4:abc'), server('new', '1.21.0:abc'))
+  const [old, current] = [await replicate('old'), await replicate('new')]
+  const defaults = (all: typeof old) => all.filter((each) => each.Kind === 'service-defaults')
+  const gateways = (all: typeof old) => all.flatMap((each) => (each.Kind === 'api-gateway' ? each.Name : []))
+  const names = defaults(old).map((each) => each.EnvoyExtensions?.map(({ Name }) => Name) ?? [])
+  assert.deepEqual(names, [[lua.Name], [], [], [authz.Name], [lua.Name]])
+  assert.match(JSON.stringify(defaults(old).at(-1)?.EnvoyExtensions), /"Required":true.*inbound.*503/)
+  assert.deepEqual([gateways(old), gateways(current)], [['open'], ['edge', 'open']])
+  assert.partialDeepStrictEqual(
+    defaults(current).map((each) => each.EnvoyExtensions),
+    Object.values(stored),
+  )
+  assert.match(problems().join(), /"edge" sets EnvoyExtensions \(api-gateway\)/)
+})
+
+test('a secondary compares its downgraded replicas again after its last server is upgraded', async (t) => {
+  const { wan, write, replicate } = await setUp(t)
+  await write(intentions(admin('web')))
+  const Arguments = { ProxyType: 'api-gateway', Listener: 'inbound', Script: 'a' }
+  await write({ Kind: 'proxy-defaults', Name: 'global', EnvoyExtensions: [{ Name: 'builtin/lua', Arguments }] })
+  wan.push(server('new', '1.21.0:abc'))
+  const compared = (await replicate('new')).filter(({ ModifyIndex }) => ModifyIndex === Number.MAX_SAFE_INTEGER)
+  assert.deepEqual(
+    compared.map(({ Kind }) => Kind),
+    ['proxy-defaults', 'service-intentions'],
+  )
+})
+
 test('a write is not forwarded to a Consul primary that would drop one of its fields', async (t) => {
   const { all, wan, write } = await setUp(t)
   wan.push(server('dc1', '1.16.0:abc'))

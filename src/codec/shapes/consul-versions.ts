@@ -4,6 +4,7 @@
  * Where the exact release is not known, the table has a later one. Backports to Consul Enterprise are not counted.
  */
 
+import { normalizeKey } from '../schema/key-spellings.ts'
 import type { Kind } from '../schema/kind.ts'
 import { type ConfigEntry, type ConfigEntryKind, configEntryFields } from './config-entries.ts'
 import type { EnvoyExtension } from './config-entries-defaults.ts'
@@ -12,6 +13,9 @@ import type { EnvoyExtension } from './config-entries-defaults.ts'
 const NEVER = '9999.0.0'
 /** The first version whose tokens and roles have `TemplatedPolicies`. */
 export const TEMPLATED_POLICIES_SINCE = '1.17.0'
+
+/** The first version whose entries have `EnvoyExtensions`. */
+export const EXTENSIONS_FIELD_SINCE = '1.15.0'
 
 /** Field paths by first version. A path through a list or a map applies to every item. */
 type FieldsSince = Readonly<Record<string, readonly string[]>>
@@ -36,7 +40,7 @@ const HEADER_MODIFIERS = ['RequestHeaders', 'ResponseHeaders']
 export const CONSUL_ENTRY_HISTORY: Readonly<Record<ConfigEntryKind, KindHistory>> = {
   'service-defaults': {
     since: '1.5.0',
-    restrictions: { '1.13.0': ['MaxInboundConnections'], '1.15.0': ['EnvoyExtensions'] },
+    restrictions: { '1.13.0': ['MaxInboundConnections'], [EXTENSIONS_FIELD_SINCE]: ['EnvoyExtensions'] },
     others: {
       '1.10.0': ['Mode', 'TransparentProxy', 'UpstreamConfig'],
       '1.13.0': ['Destination'],
@@ -54,7 +58,7 @@ export const CONSUL_ENTRY_HISTORY: Readonly<Record<ConfigEntryKind, KindHistory>
   },
   'proxy-defaults': {
     since: '1.5.0',
-    restrictions: { '1.15.0': ['EnvoyExtensions'] },
+    restrictions: { [EXTENSIONS_FIELD_SINCE]: ['EnvoyExtensions'] },
     others: {
       '1.10.0': ['Mode', 'TransparentProxy'],
       '1.15.0': ['AccessLogs'],
@@ -184,6 +188,18 @@ function countValues(kind: Schema | undefined, value: unknown, path: readonly st
   return Object.values(value).reduce<number>((sum, each) => sum + countValues(item, each, path), 0)
 }
 
+/** Whether an extension applies to API gateways, in any spelling of `ProxyType`. */
+export const selectsApiGateways = ({ Arguments }: EnvoyExtension): boolean =>
+  Object.entries(Arguments ?? {}).some(([key, kind]) => normalizeKey(key) === 'proxytype' && kind === 'api-gateway')
+
+/** Whether a version reads the field `EnvoyExtensions`, but would find this extension invalid. */
+export function isExtensionInvalidIn(version: string, extension: EnvoyExtension): boolean {
+  const since = selectsApiGateways(extension) ? GATEWAY_EXTENSIONS_SINCE : EXTENSIONS_SINCE.get(extension.Name)
+  return (
+    since !== undefined && compareVersions(version, EXTENSIONS_FIELD_SINCE) >= 0 && compareVersions(version, since) < 0
+  )
+}
+
 function newerExtensions(entry: ConfigEntry): readonly NewerField[] {
   const all = 'EnvoyExtensions' in entry ? entry.EnvoyExtensions : null
   if (!all?.length) return []
@@ -195,7 +211,7 @@ function newerExtensions(entry: ConfigEntry): readonly NewerField[] {
   })
   return [
     ...[...EXTENSIONS_SINCE].map(([name, since]) => field(name, since, ({ Name }) => Name === name)),
-    field('api-gateway', GATEWAY_EXTENSIONS_SINCE, ({ Arguments }) => Arguments?.['ProxyType'] === 'api-gateway'),
+    field('api-gateway', GATEWAY_EXTENSIONS_SINCE, selectsApiGateways),
   ]
 }
 

@@ -13,12 +13,14 @@ import {
   type ConfigEntryListAllRequest,
   compareVersions,
   downgradeEntryForConsul,
+  EXTENSIONS_FIELD_SINCE,
   findFieldsUnknownTo,
   type IndexedGenericConfigEntries,
   isConfigEntryKind,
 } from '#codec'
 import { endpointError } from '../errors.ts'
 import type { RpcReader } from '../operation.ts'
+import { findInvalidExtensions, withoutInvalidExtensions } from './consul-extensions.ts'
 
 /** The oldest Consul version that can federate with Hanse. */
 const OLDEST_SERVER_VERSION = '1.10.0'
@@ -56,14 +58,27 @@ export function forOlderConsul<R>(downgrade: Downgrade<R>) {
 function replicaOf(version: string, entry: ConfigEntry): ConfigEntry {
   if (findFieldsUnknownTo(version, entry).length === 0) return entry
   // The hash 0 makes a secondary write the entry again after its upgrade, this time with all fields.
-  const replica = { ...downgradeEntryForConsul(version, entry), Hash: 0 }
-  // The secondary may hold these intentions without their conditions, and it skips entries whose index has not risen.
-  return entry.Kind === 'service-intentions' ? { ...replica, ModifyIndex: Number.MAX_SAFE_INTEGER } : replica
+  return { ...downgradeEntryForConsul(version, entry), Hash: 0 }
+}
+
+/**
+ * Makes a secondary compare an entry in every round if its replica depends on the version. The secondary skips entries
+ * whose index has not risen, and upgrading its last server, or Hanse, raises no index.
+ */
+function withForcedComparison(entry: ConfigEntry): ConfigEntry {
+  const newer =
+    entry.Kind === 'service-intentions'
+      ? findFieldsUnknownTo(OLDEST_SERVER_VERSION, entry)
+      : findInvalidExtensions(EXTENSIONS_FIELD_SINCE, entry)
+  return newer.length > 0 ? { ...entry, ModifyIndex: Number.MAX_SAFE_INTEGER } : entry
 }
 
 const replicasOf: Downgrade<IndexedGenericConfigEntries> = (version, reply) => ({
   ...reply,
-  Entries: reply.Entries.map((entry) => replicaOf(version, entry)),
+  Entries: withoutInvalidExtensions(
+    version,
+    reply.Entries.map((entry) => replicaOf(version, entry)),
+  ),
 })
 
 /** The `adaptReply` of `ConfigEntry.ListAll`. It also records the caller's replication round. */
@@ -86,7 +101,12 @@ export function forReplicatingServer(
   const gossiped = callers[0] === undefined ? undefined : consulMembers.versionOf(callers[0], remote)
   const lacksKinds = (version?: string) => version !== undefined && compareVersions(version, ALL_KINDS_SINCE) < 0
   const version = lacksKinds(listed) && !lacksKinds(gossiped) ? listed : gossiped
-  return version === undefined
-    ? adapterForUnknown(replicasOf, listed, datacenter ?? remote)
-    : adapterFor(replicasOf, version)
+  const adapt =
+    version === undefined
+      ? adapterForUnknown(replicasOf, listed, datacenter ?? remote)
+      : adapterFor(replicasOf, version)
+  return (reply: IndexedGenericConfigEntries) => {
+    const forced = { ...reply, Entries: reply.Entries.map(withForcedComparison) }
+    return adapt?.(forced) ?? forced
+  }
 }

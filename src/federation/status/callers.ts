@@ -76,10 +76,11 @@ export function findOlderConsulProblems(
   return found.slice(0, MAX_NAMED).map(({ entry, path, since }) => {
     const effect =
       entry.Kind === 'service-intentions' ? 'deny all calls from the affected sources' : 'do not enforce it'
+    const caveat = path.startsWith('EnvoyExtensions (') ? ', and may reject the traffic if it is required' : ''
     const older = members.filter(({ build }) => compareVersions(build, since) < 0)
     return {
       Code: 'CONSUL_TOO_OLD',
-      Message: `${entry.Kind} "${configEntryName(entry)}" sets ${path}, which requires Consul ${since}. These members are older, so they ${effect}: ${listed(older)}`,
+      Message: `${entry.Kind} "${configEntryName(entry)}" sets ${path}, which requires Consul ${since}. These members are older, so they ${effect}${caveat}: ${listed(older)}`,
       Hint: 'upgrade or migrate these members, or remove the field',
     }
   })
