@@ -4,7 +4,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { setTimeout as delay } from 'node:timers/promises'
-import { unpackRelease } from '../releases/released.ts'
+import { releasedProgram } from '../releases/released.ts'
 import { EtcdDatacenter, type EtcdServer } from '../support/etcd-datacenter.ts'
 import { eventually } from '../support/eventually.ts'
 import { HANSE } from '../support/programs.ts'
@@ -29,7 +29,7 @@ async function writeTo(server: EtcdServer, runs: () => boolean): Promise<readonl
 for (const release of ['dcb3d7b', '823aa0a'] as const) {
   test(`a rolling upgrade from ${release} loses no acknowledged write`, async (context) => {
     const dc = await EtcdDatacenter.make(context, ['s1', 's2', 's3'])
-    const earlier = unpackRelease(release, dc.root)
+    const earlier = releasedProgram(release)
     for (const server of dc.servers) server.command = earlier
     await dc.start()
     let running = true

@@ -6,7 +6,7 @@ import { after, test } from 'node:test'
 import { readEachOther } from '../support/datacenter.ts'
 import { eventually } from '../support/eventually.ts'
 import { TestBed } from '../support/federation.ts'
-import { RELEASES, supportsEnvoy, unpackRelease } from './released.ts'
+import { RELEASES, releasedProgram, supportsEnvoy } from './released.ts'
 
 const bed = new TestBed()
 after(() => bed.stop())
@@ -18,7 +18,7 @@ const sources = (action: string) => [
 
 for (const release of RELEASES.filter((each) => !supportsEnvoy(each))) {
   test(`a ${release} datacenter that joins denies callers matched by datacenter, and new such intentions are then rejected`, async (context) => {
-    const serverProgram = unpackRelease(release, bed.root)
+    const serverProgram = releasedProgram(release)
     const gateway = await bed.address()
     const label = (name: string) => `${release}-${name}`
     const dc1 = await bed.make({ name: 'dc1', label: label('dc1') })

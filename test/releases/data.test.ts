@@ -7,7 +7,7 @@ import { after, test } from 'node:test'
 import { eventually } from '../support/eventually.ts'
 import { HANSE, Programs } from '../support/programs.ts'
 import { fill, shown } from './everything.ts'
-import { RELEASES, type Release, supportsEnvoy, unpackRelease } from './released.ts'
+import { RELEASES, type Release, releasedProgram, supportsEnvoy } from './released.ts'
 import { Place } from './server.ts'
 import { missing } from './whole.ts'
 
@@ -32,7 +32,7 @@ const isWhole = (place: Place, release: Release, before: ReadonlyMap<string, unk
 for (const release of RELEASES) {
   test(`all data of a ${release} server survives an upgrade to this release, and a restore from its snapshot`, async () => {
     const place = await Place.make(join(folder, `data-${release}`))
-    const earlier = await place.start(programs, `a server of ${release}`, unpackRelease(release, folder))
+    const earlier = await place.start(programs, `a server of ${release}`, releasedProgram(release))
     await fill(place.client, release)
     const before = await shown(place.client, release)
     if (supportsEnvoy(release)) assert.match(JSON.stringify(before.get('/v1/health/connect/shop')), /"240\.0\.0\.\d+"/)
@@ -45,7 +45,7 @@ for (const release of RELEASES) {
     if (release === '77d8d88') {
       // The upgrade migrated the stored names, so the earlier release must reject the data directory.
       await assert.rejects(
-        place.start(programs, 'the earlier release again', unpackRelease(release, folder)),
+        place.start(programs, 'the earlier release again', releasedProgram(release)),
         /Start the version of Hanse that wrote it/,
       )
     }

@@ -12,7 +12,7 @@ import { type Envoy, startEnvoy } from '../support/envoy.ts'
 import { eventually } from '../support/eventually.ts'
 import { TestBed } from '../support/federation.ts'
 import { luaExtension, POD_NODE, registerInPod, registerPod } from './mesh-data.ts'
-import { RELEASES, supportsEnvoy, unpackRelease } from './released.ts'
+import { RELEASES, releasedProgram, supportsEnvoy } from './released.ts'
 
 const LOOPBACK = '127.0.0.1'
 const HOST = 'shop.example.com'
@@ -45,7 +45,7 @@ for (const release of RELEASES.filter(supportsEnvoy)) {
     const [http = 0, dns = 0, server = 0, serf_lan = 0, serf_wan = 0, grpc = 0, ...free] = await findFreePorts(15)
     const [toShop = 0, toMail = 0, ingress = 0, edge = 0] = free.splice(0, 4)
     const options = { name: 'dc1', label: release, ports: { http, dns, server, serf_lan, serf_wan, grpc } }
-    let datacenter = await bed.make({ ...options, serverProgram: unpackRelease(release, bed.root) })
+    let datacenter = await bed.make({ ...options, serverProgram: releasedProgram(release) })
     const earlier = datacenter.startServer()
     await datacenter.ready()
 

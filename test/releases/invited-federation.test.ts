@@ -13,7 +13,7 @@ import { TestBed } from '../support/federation.ts'
 import { invite, joined, makeInvited, memberOf, startInvited } from '../support/invited.ts'
 import { HANSE } from '../support/programs.ts'
 import { registerPod } from './mesh-data.ts'
-import { unpackRelease } from './released.ts'
+import { releasedProgram } from './released.ts'
 import { TOKEN } from './server.ts'
 import { missing } from './whole.ts'
 
@@ -27,7 +27,7 @@ const READ_ALL = 'node_prefix "" { policy = "read" } service_prefix "" { policy 
 const READER = randomUUID()
 
 const bed = new TestBed()
-const released = unpackRelease('298de0fd', bed.root)
+const released = releasedProgram('298de0fd')
 const stored = new Map<Datacenter, { readonly data: ReadonlyMap<string, unknown>; readonly snapshot: Buffer }>()
 let dc1: Datacenter
 let dc2: Datacenter

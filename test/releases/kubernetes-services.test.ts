@@ -7,14 +7,14 @@ import { type Datacenter, readEachOther } from '../support/datacenter.ts'
 import { askDns } from '../support/dns.ts'
 import { eventually } from '../support/eventually.ts'
 import { TestBed } from '../support/federation.ts'
-import { unpackRelease } from './released.ts'
+import { releasedProgram } from './released.ts'
 
 const ROUTE = '/v1/internal/kubernetes-services'
 const bed = new TestBed()
 after(() => bed.stop())
 
 test('1fa59881 ignores the records, keeps them in its store, and learns the pods after its upgrade', async () => {
-  const serverProgram = unpackRelease('1fa59881', bed.root)
+  const serverProgram = releasedProgram('1fa59881')
   const gateway = await bed.address()
   const secondary = { name: 'dc2', primaryGateways: [gateway] }
   const dc1 = await bed.make({ name: 'dc1' })

@@ -6,7 +6,7 @@ import { after, type TestContext, test } from 'node:test'
 import { type Datacenter, readEachOther } from '../support/datacenter.ts'
 import { eventually } from '../support/eventually.ts'
 import { TestBed } from '../support/federation.ts'
-import { unpackRelease } from './released.ts'
+import { releasedProgram } from './released.ts'
 
 const SOON = { timeoutMs: 60_000 }
 const bed = new TestBed()
@@ -14,7 +14,7 @@ after(() => bed.stop())
 
 /** Starts dc1 and dc2, and runs the last release in the datacenter `earlier`. */
 async function mixed(context: TestContext, earlier: string): Promise<readonly [Datacenter, Datacenter]> {
-  const serverProgram = unpackRelease('1fa59881', bed.root)
+  const serverProgram = releasedProgram('1fa59881')
   const options = (name: string) => ({ name, label: `${earlier}-${name}`, ...(name === earlier && { serverProgram }) })
   const gateway = await bed.address()
   const dc1 = await bed.make(options('dc1'))

@@ -11,7 +11,7 @@ import type { Datacenter } from '../support/datacenter.ts'
 import { eventually } from '../support/eventually.ts'
 import { TestBed } from '../support/federation.ts'
 import { LONG } from '../support/long.ts'
-import { RELEASES, unpackRelease } from './released.ts'
+import { RELEASES, releasedProgram } from './released.ts'
 
 const BEFORE_NAMED_ISSUERS = RELEASES.slice(0, RELEASES.indexOf('298de0fd'))
 
@@ -57,7 +57,7 @@ after(() => bed.stop())
 test('secondaries of earlier releases accept a named intermediate, and follow a rotation', async () => {
   const secondaries: Datacenter[] = []
   for (const release of LONG ? BEFORE_NAMED_ISSUERS : BEFORE_NAMED_ISSUERS.slice(-1)) {
-    const serverProgram = unpackRelease(release, bed.root)
+    const serverProgram = releasedProgram(release)
     secondaries.push(await bed.make({ name: `dc-${release}`, serverProgram, primaryGateways: [primaryGateway] }))
     secondaries.at(-1)?.startServer()
   }
@@ -74,7 +74,7 @@ test('secondaries of earlier releases accept a named intermediate, and follow a 
 test('a rolled-back primary keeps its roots and signs with the active one, and an upgrade restores its issuer', async () => {
   const [{ ActiveRootID }, { issuer }] = [await rootsOf(dc1), await newLeaf(dc1)]
   await dc1.server?.stop('SIGKILL')
-  const earlier = await bed.make({ name: 'dc1', ports: dc1.ports, serverProgram: unpackRelease('1fa59881', bed.root) })
+  const earlier = await bed.make({ name: 'dc1', ports: dc1.ports, serverProgram: releasedProgram('1fa59881') })
   earlier.startServer()
   await earlier.ready()
   const active = (await rootsOf(earlier)).Roots?.find(({ Active }) => Active)

@@ -6,13 +6,13 @@ import { after, test } from 'node:test'
 import { readEachOther } from '../support/datacenter.ts'
 import { eventually } from '../support/eventually.ts'
 import { TestBed } from '../support/federation.ts'
-import { unpackRelease } from './released.ts'
+import { releasedProgram } from './released.ts'
 
 const bed = new TestBed()
 after(() => bed.stop())
 
 test('a 1fa59881 datacenter that joins keeps every deny for a namespace, until the wildcard is deleted', async () => {
-  const serverProgram = unpackRelease('1fa59881', bed.root)
+  const serverProgram = releasedProgram('1fa59881')
   const gateway = await bed.address()
   const dc1 = await bed.make({ name: 'dc1' })
   const dc2 = await bed.make({ name: 'dc2', primaryGateways: [gateway], serverProgram })

@@ -8,7 +8,7 @@ import { after, test } from 'node:test'
 import type { Datacenter } from '../support/datacenter.ts'
 import { eventually } from '../support/eventually.ts'
 import { TestBed } from '../support/federation.ts'
-import { unpackRelease } from './released.ts'
+import { releasedProgram } from './released.ts'
 
 const bed = new TestBed()
 after(() => bed.stop())
@@ -27,7 +27,7 @@ async function activeRoot({ client }: Datacenter): Promise<string> {
 }
 
 test('a new token is valid in the secondaries immediately, across an upgrade and a rollback of the primary', async () => {
-  const serverProgram = unpackRelease('dcb3d7b', bed.root)
+  const serverProgram = releasedProgram('dcb3d7b')
   const gateway = await bed.address()
   const options = { name: 'dc1', token: MANAGEMENT, settings: { acl } }
   let dc1 = await bed.make({ ...options, serverProgram })

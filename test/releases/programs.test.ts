@@ -14,7 +14,7 @@ import { type Datacenter, readEachOther } from '../support/datacenter.ts'
 import { eventually } from '../support/eventually.ts'
 import { TestBed } from '../support/federation.ts'
 import { HANSE } from '../support/programs.ts'
-import { RELEASES, unpackRelease } from './released.ts'
+import { RELEASES, releasedProgram } from './released.ts'
 
 const bed = new TestBed()
 after(() => bed.stop())
@@ -30,7 +30,7 @@ async function serve(datacenter: Datacenter, name: string, port: number, upstrea
 
 for (const release of RELEASES) {
   test(`servers, gateways, sidecars and commands of ${release} and of this release work together`, async (context) => {
-    const earlier = unpackRelease(release, bed.root)
+    const earlier = releasedProgram(release)
     const primaryGateway = await bed.address()
     const label = (name: string) => `${release}-${name}`
     const dc1 = await bed.make({ name: 'dc1', label: label('dc1'), proxyProgram: earlier })

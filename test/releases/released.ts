@@ -2,7 +2,7 @@
  * Unpacks earlier releases from the git history, so that tests can run them with this checkout's packages.
  */
 import { execFileSync, spawnSync } from 'node:child_process'
-import { existsSync, mkdirSync, symlinkSync } from 'node:fs'
+import { existsSync, mkdirSync, mkdtempSync, renameSync, rmSync, symlinkSync } from 'node:fs'
 import { join } from 'node:path'
 import { fileURLToPath } from 'node:url'
 
@@ -36,9 +36,37 @@ export function unpackRelease(release: string, folder: string): string {
   execFileSync('tar', ['-x', '-C', place], { input: archive })
   symlinkSync(join(ROOT, 'node_modules'), join(place, 'node_modules'))
   // Releases with Envoy support generate the Envoy API definitions at install time.
-  if (existsSync(join(place, 'scripts', 'envoy-messages.mjs'))) {
-    const script = "await (await import('./scripts/envoy-messages.mjs')).ensureEnvoyMessages()"
-    execFileSync(process.execPath, ['--input-type=module', '--eval', script], { cwd: place })
-  }
+  callScript(place, 'envoy-messages.mjs', 'ensureEnvoyMessages')
   return program
+}
+
+/**
+ * Returns the `hanse` command of a release. It is built once per checkout, because freshly unpacked source takes several
+ * seconds to start. `77d8d88` has no build and runs from its source.
+ */
+export function releasedProgram(release: string): string {
+  const cache = join(ROOT, '.hanse', 'releases')
+  const place = join(cache, release)
+  if (!existsSync(place)) {
+    mkdirSync(cache, { recursive: true })
+    const staging = mkdtempSync(join(cache, 'partial-'))
+    try {
+      unpackRelease(release, staging)
+      callScript(join(staging, release), 'build.mjs', 'buildRelease')
+      renameSync(join(staging, release), place)
+    } catch (error) {
+      // A suite that runs in parallel may have finished first.
+      if (!existsSync(place)) throw error
+    } finally {
+      rmSync(staging, { recursive: true, force: true })
+    }
+  }
+  return join(place, existsSync(join(place, 'dist')) ? 'dist' : '', 'bin', 'hanse')
+}
+
+/** Calls a function of a release's script, if it has that script. Run as a command, the script would reinstall the packages. */
+function callScript(place: string, file: string, name: string): void {
+  if (!existsSync(join(place, 'scripts', file))) return
+  const script = `await (await import('./scripts/${file}')).${name}()`
+  execFileSync(process.execPath, ['--input-type=module', '--eval', script], { cwd: place })
 }

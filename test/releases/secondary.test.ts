@@ -7,7 +7,7 @@ import { after, test } from 'node:test'
 import type { Datacenter } from '../support/datacenter.ts'
 import { eventually } from '../support/eventually.ts'
 import { TestBed } from '../support/federation.ts'
-import { RELEASES, unpackRelease } from './released.ts'
+import { RELEASES, releasedProgram } from './released.ts'
 
 const bed = new TestBed()
 after(() => bed.stop())
@@ -29,7 +29,7 @@ async function holds(datacenter: Datacenter, names: readonly string[]): Promise<
 
 for (const release of RELEASES) {
   test(`a secondary with data from ${release} keeps replicating in this release, also after a snapshot restore`, async (context) => {
-    const serverProgram = unpackRelease(release, bed.root)
+    const serverProgram = releasedProgram(release)
     const primaryGateway = await bed.address()
     const dc1 = await bed.make({ name: 'dc1', label: `${release}-dc1`, serverProgram })
     const secondary = { name: 'dc2', label: `${release}-dc2`, primaryGateways: [primaryGateway] }

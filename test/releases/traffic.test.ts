@@ -14,7 +14,7 @@ import { ENVOY, type Envoy } from '../support/envoy.ts'
 import { eventually } from '../support/eventually.ts'
 import { TestBed } from '../support/federation.ts'
 import { HANSE, type Program } from '../support/programs.ts'
-import { unpackRelease } from './released.ts'
+import { releasedProgram } from './released.ts'
 
 const LOOPBACK = '127.0.0.1'
 /** More than the 200 after which a server of 1fa59881 closes a connection that carried them all. */
@@ -75,7 +75,7 @@ const hanse = (words: readonly string[], { client }: Datacenter) =>
 
 before(async () => {
   await once(application.listen(0, LOOPBACK), 'listening')
-  const released = unpackRelease('1fa59881', bed.root)
+  const released = releasedProgram('1fa59881')
   const gateway = await bed.address()
   current = await makeDatacenter('dc1', {})
   earlier = await makeDatacenter('dc2', { primaryGateways: [gateway], serverProgram: released })

@@ -18,7 +18,7 @@ import { type Datacenter, type DatacenterOptions, readEachOther } from '../suppo
 import { eventually } from '../support/eventually.ts'
 import { TestBed } from '../support/federation.ts'
 import { HANSE, type Program } from '../support/programs.ts'
-import { unpackRelease } from './released.ts'
+import { releasedProgram } from './released.ts'
 
 const PAGE = readFileSync(new URL('../../docs/trust/upgrade.md', import.meta.url), 'utf8')
 const SLOW = { timeoutMs: 120_000 }
@@ -94,7 +94,7 @@ async function statusWith(datacenter: Datacenter, token: string, path: string): 
 }
 
 test('a federation made by 1fa59881 gains all protections by the documented steps, without a failed call', async () => {
-  const program = unpackRelease('1fa59881', bed.root)
+  const program = releasedProgram('1fa59881')
   const released = { serverProgram: program, proxyProgram: program }
   let dc1 = await bed.make({ ...optionsOf('dc1'), ...released })
   await start(dc1, async () => {

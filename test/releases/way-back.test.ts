@@ -7,7 +7,7 @@ import { after, test } from 'node:test'
 import type { Datacenter } from '../support/datacenter.ts'
 import { eventually } from '../support/eventually.ts'
 import { TestBed } from '../support/federation.ts'
-import { unpackRelease } from './released.ts'
+import { releasedProgram } from './released.ts'
 
 const bed = new TestBed()
 after(() => bed.stop())
@@ -21,7 +21,7 @@ async function names({ client }: Datacenter): Promise<readonly string[]> {
 }
 
 test('a secondary keeps replicating while its primary is rolled back from a snapshot and upgraded again', async () => {
-  const serverProgram = unpackRelease('dcb3d7b', bed.root)
+  const serverProgram = releasedProgram('dcb3d7b')
   const gateway = await bed.address()
   const dc2 = await bed.make({ name: 'dc2', primaryGateways: [gateway] })
   dc2.startServer()
