@@ -52,7 +52,7 @@ async function publish(at: Datacenter, CreatedAt: number, Port: number): Promise
   const target = { Service: 'shop_api', Record: 'shop/api' }
   await registerPod(at.client, { service: 'shop_api', address: '127.0.0.1', port: 8080, sidecarPort: 20_000 })
   await put(at, SERVICES, { Put: [{ ...names, ID: 'shop/api', Service: 'shop_api', AppliesToVirtualIPs: true }] })
-  const Listeners = [{ Name: 'http', Port: 8080, Protocol: 'http' }]
+  const Listeners = [{ Name: 'http', Port: 8080, Protocol: 'HTTP' }]
   const Rules = [
     { Matches: [{ Path: { Type: 'prefix', Value: '/items' } }], Backends: [{ Target: target, Weight: 1 }] },
   ]
