@@ -68,6 +68,7 @@ test('validateConfigEntryWrite() names the field that Envoy would reject, and th
       /UpstreamConfig.Defaults.PassiveHealthCheck.MaxEjectionPercent must be from 0 to 100/,
     ],
     [{ ...HTTP, AccessLogs: { Enabled: true, JSONFormat: '{"a":"%NOPE%"}' } }, /AccessLogs.JSONFormat has the unknown/],
+    [{ ...HTTP, AccessLogs: { Enabled: true, TextFormat: '%PER_REQUEST_STATE(a)%' } }, /works only in headers/],
     [ingress(70_000, { Name: 'a' }), /Listeners\[0\].Port must be from 1 to 65535/],
     [ingress(80, { Name: 'a', Hosts: ['a.example'] }, { Name: 'b', Hosts: ['A.example:80'] }), /host of service "a"/],
     [{ Kind: 'terminating-gateway', Services: [{ Name: 'wiki' }, { Name: 'Wiki' }] }, /same service as "wiki"/],

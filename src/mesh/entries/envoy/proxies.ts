@@ -19,7 +19,7 @@ import {
 import { externalDestinationSni } from '../../names.ts'
 import { ESCAPE_HATCH_KEYS, withNormalizedKeys } from '../../opaque-config.ts'
 import { findIntegerRangeProblem, findNoControlCharactersProblem, findPortNumberProblem } from '../field-checks.ts'
-import { findEnvoyFormatStringProblem } from '../format-string.ts'
+import { findAccessLogFormatProblem } from '../format-string.ts'
 import { findEntrySpellingProblems, findProxySpellingProblems } from '../spellings.ts'
 import {
   EntryValidationContext,
@@ -167,10 +167,10 @@ function* listenerProblems(prefix: string, { Expose, TransparentProxy }: Listeni
 
 function* accessLogProblems(name: string, { Enabled, TextFormat, JSONFormat }: AccessLogs): ValidationProblems {
   if (!Enabled) return
-  yield* yieldFirstFieldProblem(`${name}.TextFormat`, findEnvoyFormatStringProblem(TextFormat))
+  yield* yieldFirstFieldProblem(`${name}.TextFormat`, findAccessLogFormatProblem(TextFormat))
   yield* yieldFirstFieldProblem(
     `${name}.JSONFormat`,
-    jsonStrings(JSONFormat).map(findEnvoyFormatStringProblem).find(Boolean),
+    jsonStrings(JSONFormat).map(findAccessLogFormatProblem).find(Boolean),
   )
 }
 
