@@ -17,7 +17,16 @@ const ENVOY = 'envoyproxy/envoy:v1.40.2'
 const kubeTests = (...names) => names.map((name) => `test/kube/${name}.test.ts`)
 
 /** Tests that need the harness: they partition or create clusters, kill containers, build images or run its CoreDNS. */
-export const OF_THE_HARNESS = kubeTests('changes', 'login', 'coredns', 'unchanged', 'migration', 'trust', 'trust-guide')
+export const OF_THE_HARNESS = kubeTests(
+  'changes',
+  'login',
+  'mesh',
+  'coredns',
+  'unchanged',
+  'migration',
+  'trust',
+  'trust-guide',
+)
 
 /** Tests that use a single cluster and can run in parallel. The slowest come first, to shorten the total time. */
 export const OF_ONE_CLUSTER = kubeTests(

@@ -194,6 +194,7 @@ async function runInClusters(wanted) {
   )
   if (ofThree.length > 0) {
     const three = await prepareClusters(options.contexts, [...names, 'dc3'])
+    if (three.problem) conclude(totals, `npm run test:${name} --`)
     stopAt(three)
     totals = added(totals, await runTests(eachAlone(ofThree), { concurrency: 1 }))
     await three.end()
