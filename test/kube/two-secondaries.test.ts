@@ -1,4 +1,4 @@
-/** Federates three clusters. */
+/** Tests a federation of three clusters, in which the two secondaries also reach each other. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { Clusters } from './clusters.ts'

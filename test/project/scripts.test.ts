@@ -125,7 +125,7 @@ test('the files of a folder share a process; a file that fails there but passes 
       encoding: 'utf8',
       env: { ...env, HANSE_PROGRAM: 'none', HANSE_LONG },
     })
-  assert.match(runWith('1').stdout, /^3 passed, 2 failed$/m, 'the long form retries nothing')
+  assert.match(runWith('1').stdout, /^failed; rerun with: .*\/d\.test\.mjs$/m, 'the long form retries nothing')
   const run = runWith('')
   const lines = run.stdout.trim().split('\n').slice(-3)
   assert.deepEqual(lines, [

@@ -110,7 +110,7 @@ export function findEnvoyFormatStringProblem(value: string): string | undefined 
 
 /** Like findEnvoyFormatStringProblem(), for an access log. Envoy knows `PER_REQUEST_STATE` only in header values. */
 export function findAccessLogFormatProblem(value: string): string | undefined {
-  return value.matchAll(PERCENT).some(([, name]) => name === 'PER_REQUEST_STATE')
+  return [...value.matchAll(PERCENT)].some(([, name]) => name === 'PER_REQUEST_STATE')
     ? 'has the Envoy variable PER_REQUEST_STATE, which works only in headers: use "%FILTER_STATE(key:PLAIN)%"'
     : findEnvoyFormatStringProblem(value)
 }
