@@ -36,6 +36,10 @@ async function checkPages(page: Page, traffic: KnownTraffic): Promise<void> {
   const [web, orders, stock, vault] = ['web', 'orders', 'stock', 'vault'].map((each) => traffic.shown(`market/${each}`))
   const [payments, ledger] = ['payments', 'ledger'].map((each) => traffic.shown(`bank/${each}`))
   const patterns = (...sources: readonly string[]) => sources.map((each) => new RegExp(each))
+  const median = (edge: string) => {
+    const ms = traffic.medians.get(edge) ?? Number.NaN
+    return ms < 999.5 ? `${Math.round(ms)} ms` : `${(ms / 1_000).toFixed(1)} s`
+  }
 
   // The map and the topology have the figures of the last minute, which may hold only a part of the load.
   await reads(page.locator('.map .calls'), [/^[\d.]+ req\/s, [\d.]+% errors$/])
@@ -59,9 +63,9 @@ async function checkPages(page: Page, traffic: KnownTraffic): Promise<void> {
   await reads(
     page.locator('.traffic-table tbody tr'),
     patterns(
-      `^${web} dc1 ${orders} dc1 [\\d.]+ req/s 5% [345]\\d\\d ms `,
-      `^${web} dc1 ${payments} dc2 [\\d.]+ req/s 20% [345]\\d\\d ms `,
-      `^${payments} dc2 ${orders} dc1 [\\d.]+ req/s 10% [345]\\d\\d ms `,
+      `^${web} dc1 ${orders} dc1 [\\d.]+ req/s 5% ${median('market/web market/orders')} `,
+      `^${web} dc1 ${payments} dc2 [\\d.]+ req/s 20% ${median('market/web bank/payments')} `,
+      `^${payments} dc2 ${orders} dc1 [\\d.]+ req/s 10% ${median('bank/payments market/orders')} `,
       `^${web} dc1 ${stock} dc1 30 conn`,
       `^${web} dc1 ${ledger} dc2 30 conn`,
       `^${web} dc1 ${vault} dc1 .* ${DENIED_CALLS} .*Allow`,

@@ -55,6 +55,8 @@ export class KnownTraffic {
   readonly market: Namespace
   readonly bank: Namespace
   readonly clusters: Clusters
+  /** The median latencies in milliseconds that checkFigures() has verified, by "source destination". */
+  readonly medians = new Map<string, number>()
   readonly #isQualified: boolean
 
   /** @param isQualified - whether the federation has namespaces */
@@ -203,6 +205,7 @@ export class KnownTraffic {
         `${source} to ${destination}: ${JSON.stringify({ ...counts, ...percentiles })}, shown as ${JSON.stringify(figures)}`,
       )
       for (const [name, range] of Object.entries(percentiles)) assertNear(figures, name, range, 0.1)
+      this.medians.set(`${source} ${destination}`, Number(figures.P50Ms))
     }
     const table = this.clusters.sh('hanse traffic -context dc2 -window 15m -edges')
     const row = `^${this.shown('market/web')} +dc1 +${this.shown('bank/payments')} +dc2 +[\\d.]+ +80% `
