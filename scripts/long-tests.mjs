@@ -5,19 +5,19 @@
  * They cover slow variations and failure scenarios. The files that cover a suite's main paths always run.
  */
 
+const inFolder = (folder, names) => names.match(/\S+/g).map((name) => `test/${folder}/${name}.test.ts`)
+
 export const LONG_TESTS = [
-  'test/netns/cluster-set.test.ts',
-  ...[
-    'changes',
-    'document',
-    'growth',
-    'migration',
-    'mistakes',
-    'neighbours',
-    'protocols',
-    'traffic',
-    'trust-guide',
-    'two-secondaries',
-    'variations',
-  ].map((name) => `test/kube/${name}.test.ts`),
+  ...inFolder('browser', 'broken many overfull'),
+  ...inFolder('compat', 'backups chaos dashboard envoy-gateway-moves envoy-service-returns rotate'),
+  ...inFolder('e2e-local', 'certificates mesh-identity mismatch promote-without-acls resume return stranger-primary'),
+  ...inFolder('etcd', 'bootstrap crash deaths faults gone leaving moving patroni readers strangers up upgrade upkeep'),
+  ...inFolder(
+    'kube',
+    `changes document gateways growth mesh migration mistakes neighbours protocols security traffic trust trust-guide
+    two-secondaries upgrade values variations`,
+  ),
+  ...inFolder('netns', 'cluster-set etcd-partition federation full-disk ipv6 systemd'),
+  ...inFolder('releases', 'caller-datacenters mesh-identity new-tokens secondary traffic way-back'),
+  ...inFolder('simulation', 'gossip'),
 ]
