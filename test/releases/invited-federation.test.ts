@@ -74,7 +74,8 @@ async function dataOf(at: Datacenter): Promise<ReadonlyMap<string, unknown>> {
   }
   const { ID, JoinedBy, ConfigWritePrefixes } = await memberOf(at, 'dc2')
   data.set('member', { ID, JoinedBy, ConfigWritePrefixes })
-  data.set('token', await at.as(READER).json('GET', '/v1/acl/token/self'))
+  const reader = at.as(READER)
+  data.set('token', await reader.json('GET', '/v1/acl/token/self').finally(() => reader.close()))
   return data
 }
 
@@ -122,6 +123,7 @@ before(async () => {
       const { Imports, Shared } = await at.client.get({ path: EXPORTS, kind: MultiClusterServices })
       const [merged] = Imports ?? []
       assert.deepEqual([merged?.Sources?.length, merged?.Ports?.[0]?.Port, Shared], [2, 81, ['shop/api']])
+      assert.ok(merged?.Address, 'the import has no virtual IP yet')
       stored.set(at, { data: await dataOf(at), snapshot: (await at.client.expect('GET', '/v1/snapshot')).body })
     })
   }
