@@ -8,10 +8,20 @@
 const inFolder = (folder, names) => names.match(/\S+/g).map((name) => `test/${folder}/${name}.test.ts`)
 
 export const LONG_TESTS = [
-  ...inFolder('browser', 'broken many overfull'),
-  ...inFolder('compat', 'backups chaos dashboard envoy-gateway-moves envoy-service-returns rotate'),
-  ...inFolder('e2e-local', 'certificates mesh-identity mismatch promote-without-acls resume return stranger-primary'),
-  ...inFolder('etcd', 'bootstrap crash deaths faults gone leaving moving patroni readers strangers up upgrade upkeep'),
+  ...inFolder('browser', 'broken caller-datacenters keys many overfull services'),
+  ...inFolder(
+    'compat',
+    'backups chaos dashboard envoy-gateway-moves envoy-service-returns rotate success-rate up-envoy',
+  ),
+  ...inFolder('e2e-agent', 'bad-start'),
+  ...inFolder(
+    'e2e-local',
+    'certificates mesh-identity mismatch promote-without-acls resume return snapshot stranger-primary up',
+  ),
+  ...inFolder(
+    'etcd',
+    'bootstrap crash deaths faults gone leaving moving named other-etcd patroni readers strangers up upgrade upkeep',
+  ),
   ...inFolder(
     'kube',
     `changes document gateways growth mesh migration mistakes neighbours protocols security traffic trust trust-guide

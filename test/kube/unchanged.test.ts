@@ -4,6 +4,7 @@
  */
 import assert from 'node:assert/strict'
 import { after, before, test } from 'node:test'
+import { LONG } from '../support/long.ts'
 import { Clusters } from './clusters.ts'
 import { Installation } from './installation.ts'
 import { KnownTraffic } from './known-traffic.ts'
@@ -163,58 +164,62 @@ test('a Service without pods fails over to the other cluster on each of its port
   await remote.expectCalls(CLIENT, { 'http://api': 'team-a:8080', 'http://api:9090': 'team-a:9090' })
 })
 
-test('rolling restarts of all workloads fail no call', async () => {
-  shop.apply('client.yaml')
-  const local = {
-    'http://frontend': SHOP_PAGE,
-    'postgres://postgres-read:5432': 'authenticated',
-    'http://etcd:2379/version': '{"etcdserver":"3.5.21","etcdcluster":"3.5.0"}',
-  }
-  const across = {
-    'http://api.virtual.team-a.ns.dc1.dc.consul': 'team-a:8080',
-    'http://api.virtual.team-b.ns.dc1.dc.consul:9090': 'team-b:9090',
-    'redis://redis.virtual.team-a.ns.dc1.dc.consul:6379/PING': '+PONG',
-  }
-  await shop.expectCalls(CLIENT, local)
-  await remote.expectCalls(CLIENT, across)
-  const restart = (namespace: Namespace, workloads: readonly string[]) =>
-    `${namespace.kubectl} rollout restart ${workloads.join(' ')} && ${namespace.rollouts(workloads)}`
-  const loads = [
-    { from: shop, pod: CLIENT, urls: Object.keys(local) },
-    { from: remote, pod: CLIENT, urls: Object.keys(across) },
-  ]
-  const oldPodsGone = 'while kubectl --context dc1 get pods --all-namespaces | grep -q Terminating; do sleep 0.5; done'
-  const steps = [
-    restart(teamA, TEAM),
-    restart(teamB, [API]),
-    restart(shop, DATABASES),
-    restart(shop, SHOP),
-    oldPodsGone,
-  ]
-  const { results, failures } = resultsDuring(clusters, loads, steps.join(' && '))
-  const expected = Object.entries({ ...local, ...across }).map(([url, result]) => [url, [result]])
-  assert.deepEqual(results, Object.fromEntries(expected), failures)
+// These two take longer than all the others together.
+if (LONG) {
+  test('rolling restarts of all workloads fail no call', async () => {
+    shop.apply('client.yaml')
+    const local = {
+      'http://frontend': SHOP_PAGE,
+      'postgres://postgres-read:5432': 'authenticated',
+      'http://etcd:2379/version': '{"etcdserver":"3.5.21","etcdcluster":"3.5.0"}',
+    }
+    const across = {
+      'http://api.virtual.team-a.ns.dc1.dc.consul': 'team-a:8080',
+      'http://api.virtual.team-b.ns.dc1.dc.consul:9090': 'team-b:9090',
+      'redis://redis.virtual.team-a.ns.dc1.dc.consul:6379/PING': '+PONG',
+    }
+    await shop.expectCalls(CLIENT, local)
+    await remote.expectCalls(CLIENT, across)
+    const restart = (namespace: Namespace, workloads: readonly string[]) =>
+      `${namespace.kubectl} rollout restart ${workloads.join(' ')} && ${namespace.rollouts(workloads)}`
+    const loads = [
+      { from: shop, pod: CLIENT, urls: Object.keys(local) },
+      { from: remote, pod: CLIENT, urls: Object.keys(across) },
+    ]
+    const oldPodsGone =
+      'while kubectl --context dc1 get pods --all-namespaces | grep -q Terminating; do sleep 0.5; done'
+    const steps = [
+      restart(teamA, TEAM),
+      restart(teamB, [API]),
+      restart(shop, DATABASES),
+      restart(shop, SHOP),
+      oldPodsGone,
+    ]
+    const { results, failures } = resultsDuring(clusters, loads, steps.join(' && '))
+    const expected = Object.entries({ ...local, ...across }).map(([url, result]) => [url, [result]])
+    assert.deepEqual(results, Object.fromEntries(expected), failures)
 
-  await teamA.expectCalls(API, { 'redis://redis-0.redis-headless:6379/SET/owner/restarted': '+OK' })
-  await prints(remote, 'redis-replica-0', 'redis-cli GET owner', /^restarted$/m)
-  await prints(shop, 'etcd-2', 'etcdctl --endpoints etcd:2379 get key', /^value$/m)
-})
+    await teamA.expectCalls(API, { 'redis://redis-0.redis-headless:6379/SET/owner/restarted': '+OK' })
+    await prints(remote, 'redis-replica-0', 'redis-cli GET owner', /^restarted$/m)
+    await prints(shop, 'etcd-2', 'etcdctl --endpoints etcd:2379 get key', /^value$/m)
+  })
 
-// Runs here to reuse this file's federation.
-test('a known load appears in the CLI and the UI, and its suggested intentions replace allow-all', async (t) => {
-  const everything = { name: '*', namespace: '*' }
-  const spec = { destination: everything, sources: [{ ...everything, action: 'allow' }] }
-  const type = { apiVersion: 'consul.hashicorp.com/v1alpha1', kind: 'ServiceIntentions' }
-  clusters.write('allow-all.json', { ...type, metadata: { name: 'allow-all', namespace: 'consul' }, spec })
-  clusters.sh('kubectl --context dc1 apply --filename allow-all.json')
-  const traffic = new KnownTraffic(clusters, { isQualified: true })
-  await t.test('both clusters show its figures', (each) => traffic.checkFigures(each))
-  await t.test('a call to a ClusterIP that an intention denies appears as denied', () => traffic.checkDenial())
-  await t.test('the web UI shows it', () => checkTrafficPages(traffic))
-  await t.test('the switch to default-deny fails none of its calls', () =>
-    traffic.checkDefaultDeny(
-      /delete the intention from \* to \*\.$/,
-      'sleep 5; kubectl --context dc1 delete --filename allow-all.json',
-    ),
-  )
-})
+  // Runs here to reuse this file's federation.
+  test('a known load appears in the CLI and the UI, and its suggested intentions replace allow-all', async (t) => {
+    const everything = { name: '*', namespace: '*' }
+    const spec = { destination: everything, sources: [{ ...everything, action: 'allow' }] }
+    const type = { apiVersion: 'consul.hashicorp.com/v1alpha1', kind: 'ServiceIntentions' }
+    clusters.write('allow-all.json', { ...type, metadata: { name: 'allow-all', namespace: 'consul' }, spec })
+    clusters.sh('kubectl --context dc1 apply --filename allow-all.json')
+    const traffic = new KnownTraffic(clusters, { isQualified: true })
+    await t.test('both clusters show its figures', (each) => traffic.checkFigures(each))
+    await t.test('a call to a ClusterIP that an intention denies appears as denied', () => traffic.checkDenial())
+    await t.test('the web UI shows it', () => checkTrafficPages(traffic))
+    await t.test('the switch to default-deny fails none of its calls', () =>
+      traffic.checkDefaultDeny(
+        /delete the intention from \* to \*\.$/,
+        'sleep 5; kubectl --context dc1 delete --filename allow-all.json',
+      ),
+    )
+  })
+}
