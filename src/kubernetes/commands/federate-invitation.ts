@@ -2,8 +2,8 @@
  * The steps of `hanse k8s federate` that list the federation's member datacenters and invite a secondary.
  */
 import { encodeSecretData } from '../api/resources.ts'
+import { FederationMembersReply } from '../controller/federation/trust-api.ts'
 import type { ControllerSettings } from '../controller/settings.ts'
-import { FederationMembersReply } from '../controller/trust-api.ts'
 import type { ClusterTools } from './cluster-tools.ts'
 import { execInServerPod } from './server-exec.ts'
 

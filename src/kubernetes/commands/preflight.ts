@@ -16,14 +16,14 @@ import {
   findReceivedSecretProblems,
   parseFederationKubeSecret,
   probePrimaryTls,
-} from '../controller/received-secret.ts'
+} from '../controller/federation/received-secret.ts'
+import { hasFederationManagedServerCA } from '../controller/federation/trust-api.ts'
 import {
   type ControllerSettings,
   isInstalledAsSecondary,
   joinsByInvitation,
   parseConfigMapSettings,
 } from '../controller/settings.ts'
-import { hasFederationManagedServerCA } from '../controller/trust-api.ts'
 import type { ClusterTools } from './cluster-tools.ts'
 import { injectedPodsSummary, RECREATE_PODS_HINT } from './dependents.ts'
 import { listFederationMembers } from './federate-invitation.ts'

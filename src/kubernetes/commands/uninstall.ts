@@ -6,9 +6,13 @@ import { errorMessageOf } from '#base'
 import type { KubeObject } from '../api/kube-api.ts'
 import { allSecretNames } from '../api/object-names.ts'
 import { NON_HELM_SECRETS_SELECTOR } from '../api/resources.ts'
-import { FINALIZER } from '../controller/entry-claims.ts'
-import { isLegacyGeneratedSecret, isManagedByRelease, releaseFieldManager } from '../controller/secret-ownership.ts'
-import { MANAGED_BY_LABELS } from '../controller/secrets.ts'
+import { FINALIZER } from '../controller/entries/entry-claims.ts'
+import {
+  isLegacyGeneratedSecret,
+  isManagedByRelease,
+  releaseFieldManager,
+} from '../controller/secrets/secret-ownership.ts'
+import { MANAGED_BY_LABELS } from '../controller/secrets/secrets.ts'
 import type { ControllerSettings } from '../controller/settings.ts'
 import { CONSUL_API_GROUP, CUSTOM_RESOURCE_KINDS } from '../definitions/custom-resources.ts'
 import { readDnsForwardingTarget, removeDomainForwarding } from './cluster-dns.ts'

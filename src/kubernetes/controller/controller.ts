@@ -17,7 +17,7 @@ import { CUSTOM_RESOURCE_KINDS, type CustomResourceObject } from '../definitions
 import { serviceNamingFromSettings } from '../definitions/naming.ts'
 import { kubernetesError } from '../errors.ts'
 import { CATALOG_RESYNC_MS, PodRegistrationReconciler } from '../registration/pod-registrations.ts'
-import { APPLICATION_AUTH_METHOD, buildDesiredAclObjects } from './acl-objects.ts'
+import { APPLICATION_AUTH_METHOD, buildDesiredAclObjects } from './acl/acl-objects.ts'
 import {
   bootstrapAclsFromSecret,
   type RoleNameMapping,
@@ -26,23 +26,25 @@ import {
   reconcileRoles,
   type TokenReviewCredentials,
   withActualRoleNames,
-} from './acl-setup.ts'
-import { AdmissionServer } from './admission-server.ts'
-import { reconcileServerCertificates } from './certificates.ts'
-import { reconcileConfigEntries } from './config-entries.ts'
-import { GatewayReconcileTasks } from './gateway-tasks.ts'
-import { reconcileGossipKey } from './gossip-key.ts'
+} from './acl/acl-setup.ts'
+import { deleteObsoleteAuthMethods, probeAllSecondaryLogins, probeSecondaryLogin } from './acl/login-probe.ts'
+import { reconcileReplicationToken } from './acl/replication-token.ts'
+import { AdmissionServer } from './admission/admission-server.ts'
+import { reconcileConfigEntries } from './entries/config-entries.ts'
+import { expectedFederationSettings, verifyFederationSecret } from './federation/received-secret.ts'
+import { hasFederationManagedServerCA, readFederationMembers } from './federation/trust-api.ts'
+import { startTrustTasks } from './federation/trust-tasks.ts'
+import { GatewayReconcileTasks } from './gateways/gateway-tasks.ts'
+import { fetchLinkedServices, type LinkedServicesByGateway } from './gateways/linked-services.ts'
 import { runWithLeaderElection } from './leader.ts'
 import { LeaderTasks } from './leader-tasks.ts'
-import { fetchLinkedServices, type LinkedServicesByGateway } from './linked-services.ts'
-import { deleteObsoleteAuthMethods, probeAllSecondaryLogins, probeSecondaryLogin } from './login-probe.ts'
 import { startMultiClusterTasks } from './multi-cluster-tasks.ts'
 import { buildPodRegistrationSettings } from './pod-release.ts'
-import { expectedFederationSettings, verifyFederationSecret } from './received-secret.ts'
 import type { Reconciler } from './reconciler.ts'
 import { MessageDeduplicator } from './repeat-filter.ts'
-import { reconcileReplicationToken } from './replication-token.ts'
-import { KubeSecretStore } from './secrets.ts'
+import { reconcileServerCertificates } from './secrets/certificates.ts'
+import { reconcileGossipKey } from './secrets/gossip-key.ts'
+import { KubeSecretStore } from './secrets/secrets.ts'
 import {
   type ControllerSettings,
   isInstalledAsSecondary,
@@ -51,8 +53,6 @@ import {
   type SecretKeyRef,
 } from './settings.ts'
 import { podsBlockingRollout } from './stuck-rollout.ts'
-import { hasFederationManagedServerCA, readFederationMembers } from './trust-api.ts'
-import { startTrustTasks } from './trust-tasks.ts'
 
 const SECOND_MS = 1_000
 const OLD_ENTRY_RECHECK_MS = 3 * SECOND_MS

@@ -4,7 +4,7 @@
 import type { HttpClient } from '#client'
 import { ACLBindingRule } from '#codec'
 import { type PodRegistrationSettings, SYSTEM_SERVICE_NAMES } from '../registration/pod-authorization.ts'
-import { podBindingRule, serviceAccountBindingRule } from './acl-objects.ts'
+import { podBindingRule, serviceAccountBindingRule } from './acl/acl-objects.ts'
 import type { ControllerSettings } from './settings.ts'
 
 /**

@@ -7,7 +7,7 @@ import { errorCodeOf, silentLogger, systemClock, systemRandom } from '#base'
 import { KubeServer } from '../../../test/support/kube-api.ts'
 import { KubeApi } from '../api/kube-api.ts'
 import { allSecretNames, secretNames } from '../api/object-names.ts'
-import { KubeSecretStore } from './secrets.ts'
+import { KubeSecretStore } from './secrets/secrets.ts'
 import { ServerApiClientPool } from './servers.ts'
 import { ControllerSettings } from './settings.ts'
 

@@ -19,8 +19,8 @@ import {
   COMPONENT_AUTH_METHOD,
   globalAuthMethodName,
   RECOVERY_AUTH_METHOD,
-} from './acl-objects.ts'
-import type { KubeSecretStore } from './secrets.ts'
+} from './acl/acl-objects.ts'
+import type { KubeSecretStore } from './secrets/secrets.ts'
 import { type ControllerSettings, isInstalledAsSecondary, joinsByInvitation, type SecretKeyRef } from './settings.ts'
 
 /** The servers' xDS port. */

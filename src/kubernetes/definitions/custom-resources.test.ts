@@ -3,7 +3,7 @@
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { admitCustomResource } from '../controller/resource-review.ts'
+import { admitCustomResource } from '../controller/admission/resource-review.ts'
 import { crdManifest, toCrdFieldName } from './crd-manifests.ts'
 import {
   CUSTOM_RESOURCE_KINDS,

@@ -4,7 +4,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { type ConfigEntry, configEntryName, configEntryToJson } from '#codec'
-import { admitCustomResource } from '../controller/resource-review.ts'
+import { admitCustomResource } from '../controller/admission/resource-review.ts'
 import { CUSTOM_RESOURCE_KINDS } from './custom-resources.ts'
 import { buildDesiredConfigEntries } from './desired-entries.ts'
 import { findRequiredMigrationEdits } from './migration-edits.ts'

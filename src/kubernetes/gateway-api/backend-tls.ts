@@ -5,7 +5,7 @@
  */
 import type { GatewayBackendTls } from '#codec'
 import type { KubeObject } from '../api/kube-api.ts'
-import type { ReferencedObjectLookup } from '../controller/referenced-objects.ts'
+import type { ReferencedObjectLookup } from '../controller/gateway-api/referenced-objects.ts'
 import type { BackendPort, BackendService } from './backends.ts'
 import { extractCaBundle, isReferenceProblem } from './certificates.ts'
 import {

@@ -6,7 +6,7 @@ import { GatewayCertificate, KubernetesGateway, KubernetesListener } from '#code
 import { findGatewayForEnvoyProblem } from '#mesh'
 import type { KubeResourceType } from '../api/kube-api.ts'
 import { decodeSecretValue } from '../api/resources.ts'
-import type { ReferencedObjectLookup, SecretOrConfigMap } from '../controller/referenced-objects.ts'
+import type { ReferencedObjectLookup, SecretOrConfigMap } from '../controller/gateway-api/referenced-objects.ts'
 import { isReferenceGranted, type ObjectReference, type ReferenceGrant } from './objects.ts'
 
 export const CONFIG_MAPS: KubeResourceType = {

@@ -9,7 +9,7 @@ import type { ACLRole, FederationMember } from '#codec'
 import type { CallContext } from '#endpoints'
 import type { ReadTx, WriteTx } from '#state'
 
-/** The controller of a secondary creates this auth method in the primary (kubernetes/controller/acl-objects.ts). */
+/** The controller of a secondary creates this auth method in the primary (kubernetes/controller/acl/acl-objects.ts). */
 const AUTH_METHOD_PREFIX = 'consul-k8s-component-auth-method-'
 const DELETIONS_PER_COMMIT = 32
 const MAX_NAMES_SHOWN = 5

@@ -4,7 +4,7 @@
 import { systemClock } from '#base'
 import { createCertificate, createCertificateAuthority } from '#codec'
 import { encodeSecretData } from '../../api/resources.ts'
-import type { ReferencedObjectLookup, SecretOrConfigMap } from '../../controller/referenced-objects.ts'
+import type { ReferencedObjectLookup, SecretOrConfigMap } from '../../controller/gateway-api/referenced-objects.ts'
 
 const dependencies = { clock: systemClock }
 const ca = createCertificateAuthority({}, dependencies)

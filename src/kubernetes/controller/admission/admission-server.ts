@@ -1,0 +1,140 @@
+/**
+ * The components that every controller replica runs, leader or not: the admission webhook with its certificate and
+ * `caBundle`, and the liveness and readiness probes.
+ */
+
+import { Informer, type InformerDependencies } from '../../api/informer.ts'
+import { secretNames } from '../../api/object-names.ts'
+import { MUTATING_WEBHOOKS, PODS, type Pod, VALIDATING_WEBHOOKS } from '../../api/resources.ts'
+import { serviceNamingFromSettings } from '../../definitions/naming.ts'
+import { PodAdmissionController } from '../../injection/pod-admissions.ts'
+import { ACLS_BOOTSTRAPPED_ANNOTATION, isControllerReady } from '../readiness.ts'
+import { Reconciler } from '../reconciler.ts'
+import { reconcileWebhookCertificate } from '../secrets/certificates.ts'
+import type { KubeSecretStore } from '../secrets/secrets.ts'
+import { buildPodServerConnection } from '../servers.ts'
+import { type ControllerSettings, isInstalledAsSecondary } from '../settings.ts'
+import { AdmissionWebhook } from './webhook.ts'
+import { reconcileWebhookConfiguration } from './webhook-configuration.ts'
+
+const HOUR_MS = 3_600_000
+
+export interface AdmissionServerOptions {
+  readonly settings: ControllerSettings
+  readonly port: number
+  readonly secrets: KubeSecretStore
+  /** The leader's reconcilers; empty while this replica is not the leader. */
+  readonly leaderReconcilers: () => readonly Reconciler[]
+}
+
+export class AdmissionServer {
+  readonly #options: AdmissionServerOptions
+  readonly #webhook: AdmissionWebhook
+  readonly #certificate: Reconciler
+  readonly #configurations: Reconciler[] = []
+  /** The names of the webhook configurations that have not been reconciled yet. */
+  readonly #pending = new Set<string>()
+  #caPem: string | undefined
+  #serverPods: readonly Pod[] | undefined
+  #hasAccess = false
+  #isBootstrapped: boolean
+
+  constructor(options: AdmissionServerOptions, dependencies: InformerDependencies) {
+    const { settings, secrets, port } = options
+    const { datacenter, injection } = settings
+    const names = secretNames(settings)
+    this.#options = options
+    // In a secondary, readiness does not wait for ACL setup, because the setup depends on the primary, which may be
+    // down.
+    this.#isBootstrapped = !settings.acls.manage || isInstalledAsSecondary(settings)
+    const servers = () => buildPodServerConnection(settings, names, secrets)
+    const bindingRuleSelector = settings.acls.manage ? settings.acls.bindingRuleSelector : undefined
+    const release = { settings: injection, servers, releaseNamespace: settings.namespace, bindingRuleSelector }
+    const pods = injection.enabled ? new PodAdmissionController(release, dependencies) : undefined
+    const admissions = { admitPod: pods?.admit, admitWorkload: pods?.admitWorkload }
+    const probes = { isReady: () => this.#isReady(dependencies.clock.wallMs()), stuck: () => this.#stuck() }
+    this.#webhook = new AdmissionWebhook({
+      port,
+      datacenter,
+      naming: serviceNamingFromSettings(settings),
+      log: dependencies.log,
+      ...admissions,
+      probes,
+    })
+    const run = async () => {
+      await secrets.ready
+      const certificate = await reconcileWebhookCertificate(settings, names, { secrets, clock: dependencies.clock })
+      if (certificate === undefined) return
+      await this.#webhook.useCertificate(certificate)
+      this.#caPem = certificate.caPem
+      for (const configuration of this.#configurations) configuration.trigger()
+    }
+    this.#certificate = new Reconciler({ name: 'the admission webhook', everyMs: HOUR_MS, run }, dependencies)
+    secrets.onChange(() => this.#certificate.trigger())
+    this.#reconcileConfigurations(dependencies)
+    if (injection.enabled && !this.#isBootstrapped) this.#watchServerPods(dependencies)
+  }
+
+  /**
+   * Called when another replica is the leader. This replica's readiness then stops waiting for the ACL bootstrap,
+   * because `helm install --wait` also waits for the leader.
+   */
+  onFollowing(): void {
+    this.#isBootstrapped = true
+  }
+
+  /** Called on the leader once ACL setup is complete, so that components can log in. */
+  onAccess(): void {
+    this.#isBootstrapped = true
+    this.#hasAccess = true
+    for (const configuration of this.#configurations) configuration.trigger()
+  }
+
+  /**
+   * Waits for the reconcilers to stop, which they do once the abort signal fires, and then closes the webhook server.
+   */
+  async close(): Promise<void> {
+    await Promise.all([this.#certificate, ...this.#configurations].map(({ done }) => done))
+    await this.#webhook.close()
+  }
+
+  #reconcileConfigurations(dependencies: InformerDependencies): void {
+    const { name: prefix, customResources, injection } = this.#options.settings
+    const validating = { resource: VALIDATING_WEBHOOKS, name: `${prefix}-controller` }
+    const annotations = () => (this.#hasAccess ? { [ACLS_BOOTSTRAPPED_ANNOTATION]: 'true' } : {})
+    const mutating = { resource: MUTATING_WEBHOOKS, name: `${prefix}-connect-injector`, annotations }
+    for (const each of [...(customResources ? [validating] : []), ...(injection.enabled ? [mutating] : [])]) {
+      this.#pending.add(each.name)
+      const onReconciled = (present: Readonly<Record<string, string>>) => {
+        this.#pending.delete(each.name)
+        if (present[ACLS_BOOTSTRAPPED_ANNOTATION] === 'true') this.#isBootstrapped = true
+      }
+      const options = { ...each, caPem: () => this.#caPem, onReconciled }
+      this.#configurations.push(reconcileWebhookConfiguration(options, dependencies))
+    }
+    if (!injection.enabled) return
+    // This webhook only warns, so readiness does not wait for it.
+    const workloads = { resource: VALIDATING_WEBHOOKS, name: `${prefix}-workloads`, onReconciled: () => {} }
+    this.#configurations.push(reconcileWebhookConfiguration({ ...workloads, caPem: () => this.#caPem }, dependencies))
+  }
+
+  #watchServerPods(dependencies: InformerDependencies): void {
+    const { namespace, release } = this.#options.settings
+    const labelSelector = `component=server,release=${release}`
+    const onChange = () => {
+      this.#serverPods = pods.all
+    }
+    const pods = new Informer<Pod>({ resource: PODS, namespace, labelSelector, onChange }, dependencies)
+  }
+
+  #isReady(wallMs: number): boolean {
+    const isAdmitting = this.#pending.size === 0
+    const facts = { isAdmitting, isBootstrapped: this.#isBootstrapped, serverPods: this.#serverPods }
+    return isControllerReady(facts, wallMs)
+  }
+
+  #stuck(): readonly string[] {
+    const all = [this.#certificate, ...this.#configurations, ...this.#options.leaderReconcilers()]
+    return all.filter(({ isStuck }) => isStuck).map(({ name }) => name)
+  }
+}

@@ -1,0 +1,52 @@
+/**
+ * The validating webhook's decision on a custom resource. No I/O.
+ */
+import { findIntroducedEnvoyProblem, findProxyTypeWarnings } from '#mesh'
+import { CUSTOM_RESOURCE_KINDS, type CustomResourceObject } from '../../definitions/custom-resources.ts'
+import { buildDesiredConfigEntries, type DesiredConfigEntries } from '../../definitions/desired-entries.ts'
+import type { ServiceNaming } from '../../definitions/naming.ts'
+import { hasFinalizer } from '../entries/entry-claims.ts'
+
+/** Maximum number of admission warnings. The Kubernetes API server would truncate a long list anyway. */
+const MAX_WARNINGS = 10
+
+/**
+ * Validates a custom resource. Returns the reason to reject it, if any, and the warnings for kubectl to print.
+ *
+ * @param before - the previous version, for updates
+ */
+export function admitCustomResource(
+  kindName: string,
+  object: CustomResourceObject,
+  before: CustomResourceObject | null | undefined,
+  datacenter: string,
+  naming: ServiceNaming,
+): Omit<DesiredConfigEntries, 'entries'> {
+  const rejected = (rejection: string) => ({ rejection, warnings: [] })
+  const kind = CUSTOM_RESOURCE_KINDS.find((each) => each.kind === kindName)
+  if (kind === undefined) return rejected(`unknown kind "${kindName}"`)
+  if (kind.onlyName !== undefined && object.metadata.name !== kind.onlyName) {
+    return rejected(`${kind.kind} resource name must be "${kind.onlyName}"`)
+  }
+  const { entries, rejection, warnings } = buildDesiredConfigEntries({ kind, object }, datacenter, naming)
+  if (rejection !== undefined) return rejected(rejection)
+  const earlier = before ? buildDesiredConfigEntries({ kind, object: before }, datacenter, naming).entries : []
+  for (const { name, entry } of entries) {
+    const problem =
+      entry && findIntroducedEnvoyProblem(entry, earlier.find((each) => each.name === name)?.entry, datacenter)
+    if (problem !== undefined) return rejected(problem)
+  }
+  const [old] = earlier
+  const [next] = entries
+  // An earlier Hanse version may have accepted and synced a spec that this version rejects.
+  const wasWritten = before && old && (old.entry !== undefined || hasFinalizer(before))
+  // Reject a rename if service names are flat (have no namespace). In that mode, a config entry is matched to its
+  // resource by name alone, so the old entry would be orphaned and stay in effect.
+  if (naming.mode === 'flat' && wasWritten && old.name !== next?.name) {
+    return rejected(
+      `spec.destination.name: cannot change from "${old.name}" to "${next?.name}": delete this object and create a new one`,
+    )
+  }
+  const ambiguous = next?.entry ? findProxyTypeWarnings(next.entry) : []
+  return { rejection: undefined, warnings: [...ambiguous, ...warnings].slice(0, MAX_WARNINGS) }
+}

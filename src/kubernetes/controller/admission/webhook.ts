@@ -1,0 +1,185 @@
+/**
+ * The admission webhook server. It validates custom resources (reporting the invalid field), injects the sidecar into
+ * new pods, and warns about the pod templates of workloads.
+ *
+ * The same server responds to the kubelet's probes: `/healthz` for readiness, `/livez` for liveness.
+ *
+ * Source: https://kubernetes.io/docs/reference/access-authn-authz/extensible-admission-controllers/
+ */
+import type { IncomingMessage, ServerResponse } from 'node:http'
+import { createServer, type Server } from 'node:https'
+import { errorMessageOf, type Logger } from '#base'
+import type { PemCertAndKey } from '#codec'
+import { listenOn, RateLimitedLog } from '#net'
+import type { CustomResourceObject } from '../../definitions/custom-resources.ts'
+import { FLAT_SERVICE_NAMING, type ServiceNaming } from '../../definitions/naming.ts'
+import { type AdmissionResponse, admitEphemeralContainers, type Workload } from '../../injection/admission.ts'
+import type { InjectablePod } from '../../injection/pods.ts'
+import { AdmissionReviewLimiter } from './in-flight-reviews.ts'
+import { admitCustomResource } from './resource-review.ts'
+
+/** Large enough for an AdmissionReview with both the old and the new object, each of which can be 1.5 MiB. */
+const MAX_REVIEW_BYTES = 4 * 1024 * 1024
+const REQUEST_TIMEOUT_MS = 10_000
+
+interface Review {
+  readonly apiVersion?: string
+  readonly request?: {
+    readonly uid: string
+    readonly kind: { readonly kind: string }
+    readonly operation: string
+    readonly namespace?: string
+    readonly object: CustomResourceObject | null
+    /** The previous version of the object, if the request is an update. */
+    readonly oldObject?: CustomResourceObject | null
+  }
+}
+
+interface ObjectReview<T> {
+  readonly apiVersion?: string
+  readonly request?: {
+    readonly uid: string
+    readonly namespace: string
+    readonly subResource?: string
+    readonly object: T | null
+    readonly oldObject?: T | null
+  }
+}
+
+/** Handles the admission review of a pod. */
+export type PodAdmissionHandler = (
+  pod: InjectablePod,
+  namespace: string,
+) => AdmissionResponse | Promise<AdmissionResponse>
+
+/** Handles the admission review of a Deployment or another workload. */
+export type WorkloadAdmissionHandler = (workload: Workload, namespace: string) => Promise<AdmissionResponse>
+
+interface WebhookOptions {
+  readonly port: number
+  readonly datacenter: string
+  /** How mesh services are named. Defaults to flat names, which have no namespace. */
+  readonly naming?: ServiceNaming
+  readonly log: Logger
+  /** Undefined if sidecar injection is disabled. */
+  readonly admitPod?: PodAdmissionHandler | undefined
+  readonly admitWorkload?: WorkloadAdmissionHandler | undefined
+  readonly probes: {
+    readonly isReady: () => boolean
+    /** The names of the reconcilers that are stuck. */
+    readonly stuck: () => readonly string[]
+  }
+}
+
+export class AdmissionWebhook {
+  readonly #options: WebhookOptions
+  #server: Server | undefined
+  readonly #reviews = new AdmissionReviewLimiter()
+  /** A rate-limited logger, because any pod can send requests to the webhook. */
+  readonly #log: RateLimitedLog
+
+  constructor(options: WebhookOptions) {
+    this.#options = options
+    this.#log = new RateLimitedLog(options.log)
+  }
+
+  /**
+   * Starts serving, or switches new connections to a new certificate.
+   * @throws LISTEN_IN_USE, LISTEN_FAILED
+   */
+  async useCertificate({ certPem, keyPem }: PemCertAndKey): Promise<void> {
+    if (this.#server !== undefined) return this.#server.setSecureContext({ cert: certPem, key: keyPem })
+    const options = {
+      cert: certPem,
+      key: keyPem,
+      requestTimeout: REQUEST_TIMEOUT_MS,
+      headersTimeout: REQUEST_TIMEOUT_MS,
+    }
+    const server = createServer(options, (request, response) => void this.#handle(request, response))
+    await listenOn(server, { host: '::', port: this.#options.port, setting: 'webhook port' })
+    this.#server = server
+  }
+
+  async close(): Promise<void> {
+    const server = this.#server
+    if (server === undefined) return
+    const closed = new Promise<void>((resolve) => server.close(() => resolve()))
+    server.closeAllConnections()
+    await closed
+  }
+
+  async #handle(request: IncomingMessage, response: ServerResponse): Promise<void> {
+    const end = (status: number, body: string) =>
+      response.writeHead(status, { 'Content-Type': 'application/json' }).end(body)
+    const { probes } = this.#options
+    if (request.method === 'GET' && request.url === '/healthz') return void end(probes.isReady() ? 200 : 503, '{}')
+    if (request.method === 'GET' && request.url === '/livez') {
+      const stuck = probes.stuck()
+      if (stuck.length > 0)
+        this.#log.warn('liveness', 'liveness probe failed: reconcilers are stuck', { stuck: stuck.join(', ') })
+      return void end(stuck.length === 0 ? 200 : 503, '{}')
+    }
+    const review = this.#reviewerAt(request.url?.split('?')[0])
+    if (request.method !== 'POST' || !review) return void end(404, '{}')
+    this.#reviews.begin(request)
+    try {
+      end(200, JSON.stringify(await review(await this.#bodyOf(request))))
+    } catch (error) {
+      this.#log.warn('review', 'failed to process an admission review', { error: errorMessageOf(error) })
+      end(400, '{}')
+    } finally {
+      this.#reviews.end(request)
+    }
+  }
+
+  #reviewerAt(path: string | undefined): ((text: string) => object | Promise<object>) | undefined {
+    const { admitPod, admitWorkload } = this.#options
+    if (path === '/validate') return (text) => this.#review(text)
+    if (path === '/mutate' && admitPod) return (text) => podReview(text, admitPod)
+    if (path === '/validate-workload' && admitWorkload) return (text) => workloadReview(text, admitWorkload)
+    return undefined
+  }
+
+  async #bodyOf(request: IncomingMessage): Promise<string> {
+    const chunks: Buffer[] = []
+    let length = 0
+    for await (const chunk of request) {
+      length += chunk.length
+      if (length > MAX_REVIEW_BYTES) throw new Error(`the admission review is larger than ${MAX_REVIEW_BYTES} bytes`)
+      this.#reviews.add(request, chunk.length)
+      chunks.push(chunk)
+    }
+    return Buffer.concat(chunks).toString('utf8')
+  }
+
+  #review(text: string): object {
+    const { apiVersion = 'admission.k8s.io/v1', request }: Review = JSON.parse(text)
+    if (request === undefined) throw new Error('the admission review has no request')
+    const { uid, kind, namespace, object, oldObject } = request
+    const { datacenter, naming = FLAT_SERVICE_NAMING } = this.#options
+    const response = (result: object) => ({ apiVersion, kind: 'AdmissionReview', response: { uid, ...result } })
+    if (object === null || object.metadata.deletionTimestamp !== undefined) return response({ allowed: true })
+    const placed = namespace ? { ...object, metadata: { ...object.metadata, namespace } } : object
+    const { rejection, warnings } = admitCustomResource(kind.kind, placed, oldObject, datacenter, naming)
+    if (rejection !== undefined) return response({ allowed: false, status: { code: 422, message: rejection } })
+    return response({ allowed: true, ...(warnings.length > 0 ? { warnings } : {}) })
+  }
+}
+
+async function podReview(text: string, admitPod: PodAdmissionHandler): Promise<object> {
+  const { apiVersion = 'admission.k8s.io/v1', request }: ObjectReview<InjectablePod> = JSON.parse(text)
+  if (!request?.object) throw new Error('the admission review has no pod')
+  const { uid, namespace, subResource, object, oldObject } = request
+  const result =
+    subResource === 'ephemeralcontainers'
+      ? admitEphemeralContainers(object, oldObject)
+      : await admitPod(object, namespace)
+  return { apiVersion, kind: 'AdmissionReview', response: { uid, ...result } }
+}
+
+async function workloadReview(text: string, admitWorkload: WorkloadAdmissionHandler): Promise<object> {
+  const { apiVersion = 'admission.k8s.io/v1', request }: ObjectReview<Workload> = JSON.parse(text)
+  if (!request?.object) throw new Error('the admission review has no workload')
+  const { uid, namespace, object } = request
+  return { apiVersion, kind: 'AdmissionReview', response: { uid, ...(await admitWorkload(object, namespace)) } }
+}

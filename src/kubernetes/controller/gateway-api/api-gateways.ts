@@ -1,0 +1,172 @@
+/**
+ * Gateway API controller: plans Gateways and routes, and publishes the result to the servers.
+ *
+ * Each public step runs as its own reconcile task, so that an unreachable primary datacenter delays only the config
+ * entries. No step acts before read() has made a plan from informers that have all synced.
+ */
+import { isDeepStrictEqual } from 'node:util'
+import type { HttpClient } from '#client'
+import type { InformerDependencies } from '../../api/informer.ts'
+import type { GatewayApiPlan } from '../../gateway-api/plan.ts'
+import type { RoutePlan } from '../../gateway-api/planned-route.ts'
+import type { RoutePlanningResult } from '../../gateway-api/route-plan.ts'
+import { applyServerRejection, rejectUnservableParents } from '../../gateway-api/route-status.ts'
+import type { NamespacesByServiceName } from '../../registration/pod-registrations.ts'
+import type { LocalAndPrimaryDatacenters } from '../entries/config-entries.ts'
+import { type ControllerSettings, joinsByInvitation } from '../settings.ts'
+import { GatewayApiConfigEntrySync } from './gateway-api-entries.ts'
+import { GatewayApiInformers } from './gateway-api-informers.ts'
+import { GatewayApiRecordSync } from './gateway-api-records.ts'
+import { GatewayApiRouteReconciler } from './gateway-api-routes.ts'
+import { type DesiredGateway, GatewayReconciler } from './gateway-workloads.ts'
+import type { ServiceRecordLookup } from './service-parents.ts'
+
+/** Resync interval: cached Gateway and route records older than this are read again from the servers. */
+const RESYNC_MS = 25_000
+
+interface Plan extends RoutePlanningResult {
+  readonly gateways: GatewayApiPlan['records']
+  readonly foreignEntries: ReadonlySet<string>
+}
+
+export class GatewayApiController {
+  readonly #settings: ControllerSettings
+  readonly #dependencies: InformerDependencies
+  readonly #informers: GatewayApiInformers
+  readonly #gateways: GatewayReconciler
+  readonly #routes: GatewayApiRouteReconciler
+  readonly #entries: GatewayApiConfigEntrySync
+  readonly #records = new GatewayApiRecordSync()
+  #plan: Plan | undefined
+  #resyncedMs = Number.NEGATIVE_INFINITY
+
+  /** Sets up the Gateway API informers. @param onChange - called when the plan must be recomputed */
+  constructor(settings: ControllerSettings, dependencies: InformerDependencies, onChange: () => void) {
+    this.#settings = settings
+    this.#dependencies = dependencies
+    this.#informers = new GatewayApiInformers(dependencies, onChange)
+    this.#gateways = new GatewayReconciler(settings, dependencies, this.#informers)
+    this.#routes = new GatewayApiRouteReconciler(settings, dependencies, this.#informers)
+    this.#entries = new GatewayApiConfigEntrySync(onChange)
+  }
+
+  /** The gateways that should exist. */
+  get wanted(): readonly DesiredGateway[] {
+    return this.#gateways.wanted
+  }
+
+  /**
+   * Recomputes the plan from the current Kubernetes objects.
+   *
+   * @param podNamespaces - the namespaces whose pods are registered as each service
+   * @returns whether `wanted` has changed, and whether write() has new work
+   */
+  async read(podNamespaces: NamespacesByServiceName = new Map()): Promise<{ gateways: boolean; entries: boolean }> {
+    await this.#informers.sync()
+    const before = this.#plan && this.wanted
+    const shared = { ...this.#routes.shared(), foreignEntries: this.#entries.foreign }
+    const gateways = await this.#gateways.plan(shared)
+    const routes = await this.#routes.plan(gateways.parents, shared, podNamespaces)
+    this.#plan = { ...routes, gateways: gateways.records, foreignEntries: shared.foreignEntries }
+    const entries = [...gateways.entries, ...routes.routes.flatMap(({ entry }) => entry ?? [])]
+    return {
+      gateways: !isDeepStrictEqual(before, this.wanted),
+      entries: this.#entries.plan(entries, shared.foreignEntries),
+    }
+  }
+
+  /** Reconciles the gateway workloads with the plan. */
+  run(): Promise<void> {
+    return this.#gateways.run(this.#entries.own, this.#published())
+  }
+
+  /** Updates the status of GatewayClasses, Gateways and ListenerSets. */
+  updateStatus(): Promise<void> {
+    return this.#gateways.updateStatus()
+  }
+
+  /** Updates the status of routes and policies. */
+  async updateRouteStatus(): Promise<void> {
+    // Some status conditions depend on the Hanse servers' state, so a new leader must query the servers before it
+    // overwrites those conditions.
+    if (this.#plan === undefined || !this.#hasAskedServers) return
+    const gaps = {
+      areServersOld: !this.#records.areSupported,
+      foreignEntries: this.#plan.foreignEntries,
+      writesEntries: !joinsByInvitation(this.#settings),
+    }
+    const routes = this.#plan.routes.map((plan) =>
+      rejectUnservableParents(applyServerRejection(plan, this.#rejectionOf(plan)), gaps),
+    )
+    await this.#routes.updateStatus({ routes, policies: this.#plan.policies }, this.#gateways.parentsOfOtherReleases())
+  }
+
+  /** Writes the planned config entries to the primary datacenter, and deletes obsolete ones. */
+  async write(client: HttpClient, place: LocalAndPrimaryDatacenters): Promise<void> {
+    if (this.#plan !== undefined) await this.#entries.write(client, place)
+  }
+
+  /**
+   * Writes the planned KubernetesGateway and KubernetesRoute records to this datacenter's servers, and deletes obsolete
+   * ones.
+   */
+  async publish(client: HttpClient): Promise<void> {
+    const plan = this.#plan
+    if (plan === undefined) return
+    const outcome = () => [
+      [this.#hasAskedServers, this.#records.areSupported, this.#published()],
+      plan.routes.map((route) => this.#rejectionOf(route)),
+    ]
+    const before = outcome()
+    const nowMs = this.#dependencies.clock.nowMs()
+    const isResync = nowMs - this.#resyncedMs >= RESYNC_MS
+    try {
+      if (isResync || this.#records.isStale) await this.#records.read(client)
+      // Read the existing `api-gateway` config entries first, so that a new Gateway cannot take over an
+      // operator-defined gateway of the same name.
+      if (isResync || plan.gateways.some(({ Service }) => !this.#records.hasGateway(Service))) {
+        await this.#entries.readForeignGateways(client, this.#settings.datacenter)
+      }
+      // The plan is stale, because the config entries with other owners have changed. Replanning triggers publish()
+      // again.
+      if (!isDeepStrictEqual(plan.foreignEntries, this.#entries.foreign)) return
+      if (isResync) this.#resyncedMs = nowMs
+      const routes = plan.routes.flatMap(({ record }) => record ?? [])
+      await this.#records.write(client, { gateways: plan.gateways, routes })
+    } finally {
+      if (!isDeepStrictEqual(outcome(), before)) this.#informers.onChange()
+    }
+  }
+
+  /** Sets the lookup for the cluster's KubernetesService records. Call it whenever the records may have changed. */
+  setServiceRecords(recordsOf: ServiceRecordLookup): void {
+    this.#routes.setServiceRecords(recordsOf)
+  }
+
+  /**
+   * Queries the servers for the inputs to route status: whether each backend without a Kubernetes Service exists in the
+   * mesh, and which config entries exist for the Services that routes use as a `parentRef` or as a backend.
+   */
+  readMeshNames(client: HttpClient): Promise<void> {
+    return this.#routes.readMeshNames(client)
+  }
+
+  /** Whether readMeshNames() must run before the status of some route can be computed. */
+  get needsMeshNames(): boolean {
+    return this.#routes.hasNewParents || this.#plan?.routes.some(({ isPending }) => isPending) === true
+  }
+
+  get #hasAskedServers(): boolean {
+    return Number.isFinite(this.#resyncedMs)
+  }
+
+  /** Service names of the gateways whose KubernetesGateway record on the servers is up to date. */
+  #published(): ReadonlySet<string> {
+    const stored = (this.#plan?.gateways ?? []).filter((gateway) => this.#records.isStored(gateway))
+    return new Set(stored.map(({ Service }) => Service))
+  }
+
+  #rejectionOf({ record }: RoutePlan): string | undefined {
+    return record && this.#records.rejectionOf(record)
+  }
+}

@@ -1,0 +1,237 @@
+/**
+ * Plans the Gateways and ListenerSets of the Gateway API, runs their workloads, and updates their status.
+ */
+import { errorMessageOf } from '#base'
+import type { InformerDependencies } from '../../api/informer.ts'
+import { FIELD_MANAGER, type KubeObject, type KubeResourceType } from '../../api/kube-api.ts'
+import { formatKubeTimestamp, isPodReady, SECRETS } from '../../api/resources.ts'
+import { serviceNamingFromSettings } from '../../definitions/naming.ts'
+import { kubernetesError } from '../../errors.ts'
+import { gatewayServiceAddresses } from '../../gateway-api/addresses.ts'
+import { CA_BUNDLE_DATA_KEY, CONFIG_MAPS, TLS_SECRET_DATA_KEYS } from '../../gateway-api/certificates.ts'
+import { configEntryKey } from '../../gateway-api/entries.ts'
+import { type GatewayWorkloadNames, toUniqueDnsLabel } from '../../gateway-api/gateway-names.ts'
+import { parentGatewayKey } from '../../gateway-api/listener-sets.ts'
+import {
+  compareOldestFirst,
+  GATEWAYS,
+  type Gateway,
+  LISTENER_SETS,
+  type ListenerSet,
+} from '../../gateway-api/objects.ts'
+import {
+  type GatewayApiPlan,
+  type GatewayApiPlanInputs,
+  type GatewayPlan,
+  planGateways,
+} from '../../gateway-api/plan.ts'
+import {
+  buildGatewayStatus,
+  buildListenerSetStatus,
+  type ObservedGatewayState,
+  orphanedListenerSetStatus,
+} from '../../gateway-api/statuses.ts'
+import { GATEWAY_UID_ANNOTATION, gatewayListenerPorts } from '../../gateway-api/workloads.ts'
+import { isNamespaceAllowed } from '../../injection/pod-options.ts'
+import { checkReservedServiceName } from '../../registration/pod-authorization.ts'
+import type { ControllerSettings, EdgeGateway } from '../settings.ts'
+import type { GatewayApiInformers, OptionalCrdInformer } from './gateway-api-informers.ts'
+import { GatewayClassReconciler } from './gateway-classes.ts'
+import { GatewayWorkloadClient } from './gateway-objects.ts'
+import { writeStatusIfChanged } from './gateway-status-writer.ts'
+import { ReferencedObjectWatcher } from './referenced-objects.ts'
+
+const KIND = 'api-gateway'
+const MAX_FAILURE_LENGTH = 1_000
+
+/** A gateway that should exist. */
+export interface DesiredGateway extends EdgeGateway {
+  /** Set if the gateway runs outside the release's namespace. Its pods then log in like injected pods. */
+  readonly placement?: GatewayWorkloadNames
+}
+
+const stays = ({ metadata }: KubeObject): boolean => metadata.deletionTimestamp === undefined
+const keyOf = ({ metadata }: KubeObject): string => `${metadata.namespace}/${metadata.name}`
+
+export class GatewayReconciler {
+  readonly #settings: ControllerSettings
+  readonly #dependencies: InformerDependencies
+  readonly #classes: GatewayClassReconciler
+  readonly #gateways: OptionalCrdInformer<Gateway>
+  readonly #listenerSets: OptionalCrdInformer<ListenerSet>
+  readonly #objects: GatewayWorkloadClient
+  readonly #secrets: ReferencedObjectWatcher
+  readonly #configMaps: ReferencedObjectWatcher
+  #plans: readonly GatewayPlan[] = []
+  #orphans: readonly ListenerSet[] = []
+  /** Mesh service names of the gateways whose configuration is stored on the servers. */
+  #published: ReadonlySet<string> = new Set()
+  /** Why the API server rejected a gateway's objects in the last run, keyed by the gateway's mesh service name. */
+  readonly #refusals = new Map<string, string>()
+
+  constructor(settings: ControllerSettings, dependencies: InformerDependencies, informers: GatewayApiInformers) {
+    this.#settings = settings
+    this.#dependencies = dependencies
+    this.#classes = new GatewayClassReconciler(settings, dependencies, informers)
+    this.#gateways = informers.discover(GATEWAYS)
+    this.#listenerSets = informers.discover(LISTENER_SETS)
+    this.#objects = new GatewayWorkloadClient(settings, dependencies, informers)
+    const namespace = settings.apiGateways.allNamespaces ? undefined : settings.namespace
+    const referenced = (resource: KubeResourceType, keys: readonly string[]) =>
+      new ReferencedObjectWatcher({ resource, keys, namespace, onChange: informers.onChange }, dependencies)
+    this.#secrets = referenced(SECRETS, TLS_SECRET_DATA_KEYS)
+    this.#configMaps = referenced(CONFIG_MAPS, [CA_BUNDLE_DATA_KEY])
+  }
+
+  /** The gateways that should exist. */
+  get wanted(): readonly DesiredGateway[] {
+    return this.#deployable().map((plan) => ({
+      ...{ kind: KIND, name: plan.name, ports: gatewayListenerPorts(plan) },
+      ...(plan.placement.isNamespaced && { placement: plan.placement }),
+    }))
+  }
+
+  /** Recomputes the plan from the current Kubernetes objects. All informers must have synced. */
+  async plan(shared: Pick<GatewayApiPlanInputs, 'grants' | 'labelsOf' | 'foreignEntries'>): Promise<GatewayApiPlan> {
+    const { datacenter, namespace, name: prefix, apiGateways } = this.#settings
+    const gateways = this.#gateways.all.filter((each) => stays(each) && this.#classes.isOwn(each.spec.gatewayClassName))
+    const objects: GatewayApiPlanInputs = {
+      ...{ ...shared, datacenter, namespace, prefix, allNamespaces: apiGateways.allNamespaces, gateways },
+      listenerSets: this.#listenerSets.all.filter(stays),
+      naming: serviceNamingFromSettings(this.#settings),
+      isRunning: (placement) => this.#objects.isRunning(placement),
+      addressesOf: (placement) => gatewayServiceAddresses(this.#objects.serviceOf(placement)).map(({ value }) => value),
+      secretOf: this.#secrets.get,
+      configMapOf: this.#configMaps.get,
+      rejectionReason: (gateway, placement) => this.#rejectionReason(gateway, placement),
+    }
+    const orphans = this.#findOrphans()
+    for (;;) {
+      const plan = planGateways(objects)
+      const settled = await Promise.all([this.#secrets.settle(), this.#configMaps.settle()])
+      if (settled.includes(false)) continue
+      this.#plans = plan.gateways
+      this.#orphans = orphans
+      return plan
+    }
+  }
+
+  /**
+   * Reconciles the gateway workloads with the plan. A failure for one gateway does not stop the others.
+   *
+   * A gateway starts only after the servers have its record or its config entry, because it could otherwise load an
+   * entry of the same name that someone else wrote.
+   *
+   * @param ownEntries - the config entries that the controller has stored
+   * @param records - mesh service names of the gateways whose planned records are stored
+   * @throws the first failure
+   */
+  async run(ownEntries: ReadonlySet<string>, records: ReadonlySet<string>): Promise<void> {
+    const failures: unknown[] = []
+    const [known, wanted] = [this.#plans, this.#deployable()]
+    const isStored = ({ name }: GatewayPlan) => records.has(name) || ownEntries.has(configEntryKey(KIND, name))
+    this.#published = new Set(wanted.filter(isStored).map(({ name }) => name))
+    this.#refusals.clear()
+    for (const plan of wanted) {
+      if (!this.#objects.isRunning(plan.placement) && !isStored(plan)) continue
+      await this.#objects.apply(plan).catch((error: unknown) => {
+        failures.push(error)
+        const isRefusal = kubernetesError.is(error, 'KUBE_STATUS') && Number(error.facts['statusCode']) < 429
+        if (isRefusal) this.#refusals.set(plan.name, errorMessageOf(error).slice(0, MAX_FAILURE_LENGTH))
+      })
+    }
+    const running = wanted.filter(({ addresses }) => addresses.withholds === undefined)
+    failures.push(...(await this.#objects.prune(running, known)))
+    if (failures.length > 0) throw failures[0]
+  }
+
+  /** Updates the status of all GatewayClasses, Gateways and ListenerSets. */
+  async updateStatus(): Promise<void> {
+    const { api, clock } = this.#dependencies
+    const now = formatKubeTimestamp(clock.wallMs())
+    const refusals: (Error | undefined)[] = [...(await this.#classes.updateStatus())]
+    for (const plan of this.#plans) {
+      const state = this.#stateOf(plan)
+      const { attachedListenerSets, ...status } = buildGatewayStatus(plan, state, now)
+      // Set `attachedListenerSets` only if the ListenerSet CRD is installed, because older Gateway CRDs lack the field.
+      const count = this.#listenerSets.resource && { attachedListenerSets }
+      refusals.push(await writeStatusIfChanged(api, GATEWAYS, plan.gateway, { ...status, ...count }))
+      for (const set of plan.listenerSets) {
+        refusals.push(
+          await writeStatusIfChanged(
+            api,
+            LISTENER_SETS,
+            set.listenerSet,
+            buildListenerSetStatus(set, plan, state, now),
+          ),
+        )
+      }
+    }
+    for (const set of this.#orphans)
+      refusals.push(await writeStatusIfChanged(api, LISTENER_SETS, set, orphanedListenerSetStatus(set, now)))
+    for (const refusal of refusals) if (refusal) throw refusal
+  }
+
+  /** The Gateways and ListenerSets that other releases serve, as `KIND/NAMESPACE/NAME`. */
+  parentsOfOtherReleases(): ReadonlySet<string> {
+    const isTheirs = ({ spec }: Gateway) => this.#classes.isOfOtherRelease(spec.gatewayClassName)
+    const gateways = new Set(this.#gateways.all.filter(isTheirs).map(keyOf))
+    const sets = this.#listenerSets.all.filter((set) => gateways.has(parentGatewayKey(set)))
+    return new Set([...[...gateways].map((key) => `Gateway/${key}`), ...sets.map((set) => `ListenerSet/${keyOf(set)}`)])
+  }
+
+  /**
+   * Finds ListenerSets whose parent Gateway is missing. Includes only ListenerSets whose status Hanse has written
+   * before, since the rest may be meant for another controller.
+   */
+  #findOrphans(): readonly ListenerSet[] {
+    const gateways = new Set(this.#gateways.all.filter(stays).map(keyOf))
+    return this.#listenerSets.all.filter((set) => {
+      const [parent, managers] = [parentGatewayKey(set), set.metadata.managedFields ?? []]
+      return parent !== '' && !gateways.has(parent) && managers.some(({ manager }) => manager === FIELD_MANAGER)
+    })
+  }
+
+  #stateOf({ gateway, name, placement }: GatewayPlan): ObservedGatewayState {
+    const pods = this.#objects.podsOf(placement).filter((pod) => {
+      const { [GATEWAY_UID_ANNOTATION]: uid = gateway.metadata.uid } = pod.metadata.annotations ?? {}
+      return stays(pod) && isPodReady(pod) && uid === gateway.metadata.uid
+    })
+    return {
+      service: this.#objects.serviceOf(placement),
+      readyPods: pods.map(({ spec }) => (spec?.volumes ?? []).flatMap(({ secret }) => secret?.secretName ?? [])),
+      isPublished: this.#published.has(name),
+      failure: this.#refusals.get(name),
+    }
+  }
+
+  /**
+   * Returns the plans of the gateways that can be deployed. Gateways without ports are excluded, because Kubernetes
+   * rejects a Service without ports.
+   */
+  #deployable(): readonly GatewayPlan[] {
+    return this.#plans.filter((plan) => plan.problem === undefined && gatewayListenerPorts(plan).length > 0)
+  }
+
+  /**
+   * Returns why a Gateway is rejected, if so. A gateway has a mesh identity, so a Gateway is only allowed in namespaces
+   * that may join the mesh.
+   */
+  #rejectionReason(gateway: Gateway, placement: GatewayWorkloadNames): string | undefined {
+    const { name, namespace = '' } = gateway.metadata
+    const { namespace: own, apiGateways, injection } = this.#settings
+    const { service, isNamespaced } = placement
+    if (namespace !== own && !isNamespaceAllowed(namespace, injection)) {
+      return `namespace "${namespace}" is excluded from the mesh by connectInject.k8sAllowNamespaces or k8sDenyNamespaces`
+    }
+    if (apiGateways.taken.includes(service)) return `the name "${service}" is already in use in the datacenter`
+    const problem = this.#classes.problemOf(gateway.spec.gatewayClassName) ?? this.#objects.clashOf(placement)
+    if (problem !== undefined || !isNamespaced) return problem
+    // A Service with the same name conflicts only if it is older than the Gateway, so that creating a Service cannot
+    // take a gateway down.
+    const sameName = this.#objects.foreignService(toUniqueDnsLabel(name), namespace)
+    if (sameName === undefined || compareOldestFirst(gateway, sameName) < 0)
+      return checkReservedServiceName(service, [])
+    return `the mesh identity "${service}" belongs to the older Service "${namespace}/${toUniqueDnsLabel(name)}": rename the Gateway`
+  }
+}

@@ -1,0 +1,234 @@
+/**
+ * Registers this cluster's gateways in the catalog: one service instance per pod, with the pod's current address and a
+ * health check that mirrors pod readiness.
+ *
+ * No agent runs for gateway pods, so they are registered on a synthetic catalog node, `<node>-virtual`, one per
+ * Kubernetes node.
+ */
+import { formatHostPort, type HostPort } from '#base'
+import { type HttpClient, nonNullList, serviceInstancesResource } from '#client'
+import { HealthCheck, type ServiceNode } from '#codec'
+import {
+  FAST_STATS_TAGS_CONFIG_KEY,
+  POD_MANAGED_BY_META_VALUE,
+  POD_UID_META_KEY,
+  VIRTUAL_NODE_NAME_SUFFIX,
+} from '#mesh'
+import { isPodReady, type Pod, type Service } from '../../api/resources.ts'
+import { kubernetesError } from '../../errors.ts'
+import type { NodeLocality, NodeLocalityCache } from '../../registration/node-localities.ts'
+import type { ControllerSettings, EdgeGateway } from '../settings.ts'
+import { resolveGatewayWanAddress, resolveServiceAddress } from './gateway-addresses.ts'
+
+/** The service that a gateway's instances belong to. */
+export interface GatewayService {
+  /** The service kind in the catalog, e.g. `mesh-gateway`. */
+  readonly kind: string
+  readonly name: string
+  /**
+   * Whether the gateway's Envoy extracts stats tags with the optimized tag extraction rules (see
+   * `FAST_STATS_TAGS_CONFIG_KEY`). Envoy reads the setting when its pod starts.
+   */
+  readonly hasFastStatsTags?: boolean
+}
+
+/** One gateway pod as a catalog instance. */
+export interface GatewayInstance {
+  readonly node: string
+  readonly nodeAddress: string
+  readonly id: string
+  readonly lan: HostPort
+  readonly wan: HostPort
+  readonly ready: boolean
+  readonly locality?: NodeLocality | undefined
+  /**
+   * The pod's identity. If set, the registration authorizes the pod's ACL token to act as the gateway
+   * (docs/decisions/0018-pod-identity.md).
+   */
+  readonly pod?: { readonly namespace: string; readonly name: string; readonly uid: string }
+}
+
+const READY_CHECK = 'Kubernetes Readiness Check'
+/** ID prefix of the health check that mirrors a gateway pod's readiness. */
+const READY_CHECK_ID_PREFIX = 'kubernetes-readiness/'
+/** Service meta key that marks instances the controller registered and may deregister. */
+const MANAGED_META_KEY = 'hanse-kubernetes'
+
+/**
+ * Converts mesh gateway pods to catalog instances.
+ *
+ * @throws GATEWAY_NO_ADDRESS while the gateways have no WAN address
+ */
+export function buildMeshGatewayInstances(
+  { meshGateway }: Pick<ControllerSettings, 'meshGateway'>,
+  pods: readonly Pod[],
+  service: Service | undefined,
+): readonly GatewayInstance[] {
+  return instancesIn(pods, meshGateway.port, (pod) => resolveGatewayWanAddress(meshGateway, service, pod))
+}
+
+/**
+ * Converts the pods of an ingress or terminating gateway to catalog instances.
+ *
+ * @param service - an ingress gateway's Service; the pod address is used until the Service has an external address
+ * @param isNamespaced - whether the pods run outside the release's namespace
+ */
+export function buildEdgeGatewayInstances(
+  { ports }: EdgeGateway,
+  pods: readonly Pod[],
+  service: Service | undefined,
+  isNamespaced = false,
+): readonly GatewayInstance[] {
+  const [port = 0] = ports
+  const instances = instancesIn(pods, port, (pod, lan) => {
+    if (service === undefined) return lan
+    try {
+      return resolveServiceAddress(service, pod)
+    } catch (error) {
+      if (kubernetesError.is(error, 'GATEWAY_NO_ADDRESS')) return lan
+      throw error
+    }
+  })
+  if (!isNamespaced) return instances
+  return instances.map((instance) => {
+    const { namespace = '', uid = '' } = pods.find(({ metadata }) => metadata.name === instance.id)?.metadata ?? {}
+    // Prefix the ID with `namespace:`, so that a tenant cannot overwrite another instance by choosing a pod name. No
+    // other kind of instance ID contains a colon.
+    return { ...instance, id: `${namespace}:${instance.id}`, pod: { namespace, name: instance.id, uid } }
+  })
+}
+
+/** Adds the locality of each instance's node. */
+export const withLocalities = (instances: readonly GatewayInstance[], nodes: NodeLocalityCache | undefined) =>
+  instances.map((each) => ({ ...each, locality: nodes?.of(each.node.slice(0, -VIRTUAL_NODE_NAME_SUFFIX.length)) }))
+
+/**
+ * Returns one instance per pod that has an IP. As in Kubernetes Services, a terminating pod still counts as ready while
+ * no other pod is ready, because the terminating pod accepts connections until it exits.
+ */
+function instancesIn(
+  pods: readonly Pod[],
+  port: number,
+  wanOf: (pod: Pod, lan: HostPort) => HostPort,
+): readonly GatewayInstance[] {
+  const stays = ({ metadata }: Pod) => metadata.deletionTimestamp === undefined
+  const isReplaced = pods.some((pod) => stays(pod) && isPodReady(pod))
+  return pods.flatMap((pod) => {
+    const { podIP = '', hostIP = '' } = pod.status ?? {}
+    const node = pod.spec?.nodeName ?? ''
+    if (podIP === '' || node === '') return []
+    const lan = { host: podIP, port }
+    return [
+      {
+        node: `${node}-virtual`,
+        nodeAddress: hostIP,
+        id: pod.metadata.name,
+        lan,
+        wan: wanOf(pod, lan),
+        ready: isPodReady(pod) && (stays(pod) || !isReplaced),
+      },
+    ]
+  })
+}
+
+/**
+ * Registers these instances, and deregisters the gateway's other controller-managed instances.
+ *
+ * @throws GATEWAY_NAME_TAKEN
+ */
+export async function reconcileGatewayInstances(
+  client: HttpClient,
+  service: GatewayService,
+  instances: readonly GatewayInstance[],
+): Promise<void> {
+  const all = await client.get(serviceInstancesResource(service.name))
+  const held = all.filter(isManaged)
+  // A new gateway must not capture the traffic of an existing service with the same name. An already registered gateway
+  // stays, even if a service takes its name later.
+  const isNew = held.length === 0 && service.kind !== 'mesh-gateway'
+  if (isNew && all.some(({ ServiceKind }) => ServiceKind !== service.kind)) {
+    throw kubernetesError('GATEWAY_NAME_TAKEN', { name: service.name })
+  }
+  for (const instance of instances) {
+    const there = held.find(({ Node, ServiceID }) => Node === instance.node && ServiceID === instance.id)
+    if (there?.ServiceMeta?.[MANAGED_META_KEY] === versionOf(instance)) continue
+    await client.expect('PUT', '/v1/catalog/register', { body: registration(service, instance) })
+  }
+  for (const { Node, ServiceID } of held) {
+    if (instances.some(({ node, id }) => node === Node && id === ServiceID)) continue
+    await client.expect('PUT', '/v1/catalog/deregister', { body: { Node, ServiceID } })
+  }
+}
+
+/**
+ * Deregisters the controller-managed instances of gateways that should no longer exist.
+ *
+ * @param namesOf - returns the desired gateways; called as late as possible, because new ones may appear meanwhile
+ */
+export async function deregisterObsoleteGateways(client: HttpClient, namesOf: () => readonly string[]): Promise<void> {
+  const filter = `CheckID matches "^${READY_CHECK_ID_PREFIX}"`
+  const checks = await client.get(
+    { path: '/v1/health/state/any', kind: nonNullList(HealthCheck) },
+    { query: { filter } },
+  )
+  for (const name of new Set(checks.map(({ ServiceName }) => ServiceName))) {
+    if (name === '' || namesOf().includes(name)) continue
+    // The check ID alone does not identify a gateway: the checks of application pods in a namespace named
+    // "kubernetes-readiness" have the same prefix.
+    const instances = (await client.get(serviceInstancesResource(name))).filter(isManaged)
+    for (const { Node, ServiceID } of instances) {
+      if (!namesOf().includes(name)) await client.expect('PUT', '/v1/catalog/deregister', { body: { Node, ServiceID } })
+    }
+  }
+}
+
+/**
+ * Whether the controller registered an instance as a gateway. The meta key alone is not proof, because an application
+ * pod can copy that key into its own metadata. But an application pod cannot register with a gateway kind.
+ */
+const isManaged = ({ ServiceKind, ServiceMeta }: ServiceNode): boolean =>
+  ServiceKind.endsWith('-gateway') && ServiceMeta?.[MANAGED_META_KEY] !== undefined
+
+/**
+ * A fingerprint of the registration, stored in the service meta so that one catalog read shows whether an update is
+ * needed.
+ */
+const versionOf = ({ lan, wan, ready, pod, locality }: GatewayInstance): string =>
+  [
+    ...[formatHostPort(lan.host, lan.port), formatHostPort(wan.host, wan.port), ready ? 'passing' : 'critical'],
+    ...(pod ? [pod.uid] : []),
+    ...(locality ? [`${locality.Region}/${locality.Zone}`] : []),
+  ].join(' ')
+
+function registration({ kind, name, hasFastStatsTags }: GatewayService, instance: GatewayInstance): object {
+  const { node, nodeAddress, id, lan, wan, ready, pod, locality } = instance
+  const addressOf = ({ host, port }: HostPort) => ({ Address: host, Port: port })
+  return {
+    Node: node,
+    Address: nodeAddress,
+    NodeMeta: { 'external-source': 'kubernetes', 'synthetic-node': 'true' },
+    Service: {
+      Kind: kind,
+      ID: id,
+      Service: name,
+      ...addressOf(lan),
+      TaggedAddresses: { lan: addressOf(lan), wan: addressOf(wan) },
+      ...(locality && { Locality: locality }),
+      ...(hasFastStatsTags ? { Proxy: { Config: { [FAST_STATS_TAGS_CONFIG_KEY]: true } } } : {}),
+      Meta: {
+        ...(kind === 'mesh-gateway' ? { 'consul-wan-federation': '1' } : {}),
+        ...(pod && { 'managed-by': POD_MANAGED_BY_META_VALUE, [POD_UID_META_KEY]: pod.uid }),
+        ...(pod && { 'k8s-namespace': pod.namespace, 'pod-name': pod.name }),
+        ...{ 'external-source': 'kubernetes', [MANAGED_META_KEY]: versionOf(instance) },
+      },
+    },
+    Check: {
+      Node: node,
+      CheckID: `${READY_CHECK_ID_PREFIX}${id}`,
+      Name: READY_CHECK,
+      Status: ready ? 'passing' : 'critical',
+      Output: ready ? 'The pod is ready' : 'The pod is not ready',
+      ServiceID: id,
+    },
+  }
+}

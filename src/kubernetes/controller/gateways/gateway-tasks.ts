@@ -1,0 +1,255 @@
+/**
+ * The controller's reconcile tasks for gateways: Gateway API workloads, ACL objects, catalog registration and cleanup.
+ */
+import { isDeepStrictEqual } from 'node:util'
+import { fetchActiveGossipKey } from '#federation'
+import { Informer } from '../../api/informer.ts'
+import { PODS, type Pod, SERVICES, type Service } from '../../api/resources.ts'
+import type { NamespacesByServiceName } from '../../registration/pod-registrations.ts'
+import { COMPONENT_AUTH_METHOD } from '../acl/acl-objects.ts'
+import { reconcileApiGatewayAcl } from '../acl/acl-setup.ts'
+import { reconcileFederationSecret } from '../federation/federation-secret.ts'
+import { readRotatedReplicationToken, readServerCAs } from '../federation/trust-api.ts'
+import { GatewayApiController } from '../gateway-api/api-gateways.ts'
+import { DefaultGatewayClassInstaller } from '../gateway-api/default-gateway-class.ts'
+import { GatewayApiRecordSync } from '../gateway-api/gateway-api-records.ts'
+import type { DesiredGateway } from '../gateway-api/gateway-workloads.ts'
+import type { ServiceRecordLookup } from '../gateway-api/service-parents.ts'
+import { Latch } from '../latch.ts'
+import type { LeaderTasks } from '../leader-tasks.ts'
+import type { Reconciler } from '../reconciler.ts'
+import { joinsByInvitation } from '../settings.ts'
+import {
+  buildEdgeGatewayInstances,
+  buildMeshGatewayInstances,
+  deregisterObsoleteGateways,
+  type GatewayInstance,
+  reconcileGatewayInstances,
+  withLocalities,
+} from './gateway-catalog.ts'
+
+const SECOND_MS = 1_000
+const MINUTE_MS = 60 * SECOND_MS
+const HOUR_MS = 60 * MINUTE_MS
+const MESH_GATEWAY = 'mesh-gateway'
+const EDGE_GATEWAYS = 'ingress-gateway,terminating-gateway,api-gateway'
+
+export class GatewayReconcileTasks {
+  readonly #tasks: LeaderTasks
+  #apiGateways: GatewayApiController | undefined
+  readonly #apiGatewaysKnown: Latch
+  #podNamespaces: NamespacesByServiceName = new Map()
+  readonly #podNamespacesKnown: Latch
+  #planning: Reconciler | undefined
+  #meshGateways: (() => Promise<readonly GatewayInstance[]>) | undefined
+
+  constructor(tasks: LeaderTasks) {
+    this.#tasks = tasks
+    this.#apiGatewaysKnown = new Latch(tasks.dependencies.signal)
+    this.#podNamespacesKnown = new Latch(tasks.dependencies.signal)
+  }
+
+  start(): void {
+    const { meshGateway, apiGateways, injection, acls } = this.#tasks.settings
+    if (meshGateway.enabled) this.#startMeshGatewayTasks()
+    if (!injection.enabled) this.#podNamespacesKnown.resolve()
+    const access = acls.manage ? this.#reconcileAcl() : undefined
+    const dependents = [access, this.#startEdgeGatewayTask(), this.#startCleanupTasks()]
+    if (apiGateways.enabled) this.#startGatewayApiTasks(dependents)
+    else this.#removeGatewayApiRecords()
+  }
+
+  /**
+   * Deletes all Gateway and route records when the Gateway API is disabled, so that sidecars stop applying the routes.
+   */
+  #removeGatewayApiRecords(): void {
+    this.#apiGatewaysKnown.resolve()
+    this.#tasks.start('Gateway API records', HOUR_MS, async () => {
+      await this.#tasks.localAclReady.promise
+      const [records, client] = [new GatewayApiRecordSync(), this.#tasks.servers.as('local')]
+      await records.read(client)
+      await records.write(client, { gateways: [], routes: [] })
+    })
+  }
+
+  /** Sets the lookup for KubernetesService records. Routes whose `parentRef` is a Service need these records. */
+  setServiceRecords(recordsOf: ServiceRecordLookup): void {
+    this.#apiGateways?.setServiceRecords(recordsOf)
+  }
+
+  /**
+   * Records which namespaces each service's pods run in. A route needs a ReferenceGrant to reach pods outside its own
+   * namespace.
+   */
+  setPodNamespaces(namespaces: NamespacesByServiceName): void {
+    this.#podNamespacesKnown.resolve()
+    if (isDeepStrictEqual(namespaces, this.#podNamespaces)) return
+    this.#podNamespaces = namespaces
+    this.#planning?.trigger()
+  }
+
+  /**
+   * Reconciles the ACL objects of API gateways. This is a separate task, so that a faulty Gateway cannot block the ACL
+   * setup of the release's own components.
+   */
+  #reconcileAcl(): Reconciler {
+    const { settings } = this.#tasks
+    const everyMs = settings.apiGateways.enabled ? 30 * SECOND_MS : HOUR_MS
+    return this.#tasks.start('ACL objects of gateways', everyMs, async () => {
+      await Promise.all([this.#tasks.localAclReady.promise, this.#apiGatewaysKnown.promise])
+      const inRelease = (this.#apiGateways?.wanted ?? []).filter(({ placement }) => placement === undefined)
+      await reconcileApiGatewayAcl(this.#tasks.management(), settings, inRelease)
+    })
+  }
+
+  #startMeshGatewayTasks(): void {
+    const { settings } = this.#tasks
+    const { name, namespace, release, meshGateway, federation } = settings
+    const onChange = () => {
+      for (const task of [catalog, secret]) task?.trigger()
+    }
+    const labelSelector = `component=${MESH_GATEWAY},release=${release}`
+    const pods = new Informer<Pod>({ resource: PODS, namespace, labelSelector, onChange }, this.#tasks.dependencies)
+    const service = new Informer<Service>(
+      { resource: SERVICES, namespace, fieldSelector: `metadata.name=${name}-mesh-gateway`, onChange },
+      this.#tasks.dependencies,
+    )
+    const instances = async (): Promise<readonly GatewayInstance[]> => {
+      await Promise.all([pods.ready, service.ready, this.#tasks.secrets.ready])
+      return buildMeshGatewayInstances(settings, pods.all, service.get(`${name}-mesh-gateway`))
+    }
+    this.#meshGateways = instances
+    const catalog = this.#tasks.start('mesh gateways in the catalog', 30 * SECOND_MS, async () => {
+      const found = await instances()
+      await this.#tasks.localAclReady.promise
+      const gateway = {
+        kind: MESH_GATEWAY,
+        name: meshGateway.service,
+        hasFastStatsTags: settings.injection.qualifiedNames,
+      }
+      await reconcileGatewayInstances(this.#tasks.servers.as('local'), gateway, found)
+    })
+    const secret = federation.createSecret
+      ? this.#tasks.start('the federation secret', MINUTE_MS, async () => {
+          await this.#tasks.localAclReady.promise
+          await this.writeFederationSecret()
+        })
+      : undefined
+    if (secret !== undefined) this.#tasks.secrets.onChange(() => secret.trigger())
+  }
+
+  /** Brings the federation secret up to date, if the release has one and this datacenter is still the primary. */
+  async writeFederationSecret(): Promise<void> {
+    const { settings, names, secrets, primary } = this.#tasks
+    if (!settings.federation.createSecret || !primary.isHere || this.#meshGateways === undefined) return
+    const gateways = await this.#meshGateways()
+    const client = this.#tasks.management()
+    const gossipKey = names.gossipKey.secretName === '' ? undefined : await fetchActiveGossipKey(client)
+    const replicationToken = settings.acls.manage ? await readRotatedReplicationToken(client) : undefined
+    const inUse = { gossipKey, replicationToken, serverCAs: await readServerCAs(client) }
+    await reconcileFederationSecret(settings, names, gateways, inUse, secrets)
+  }
+
+  /** Registers ingress, terminating and API gateways in the catalog. */
+  #startEdgeGatewayTask(): Reconciler | undefined {
+    const { name: prefix, namespace, release, gateways, apiGateways } = this.#tasks.settings
+    if (gateways.length === 0 && !apiGateways.enabled) return undefined
+    const scope = apiGateways.allNamespaces ? {} : { namespace }
+    const query = { ...scope, labelSelector: `component in (${EDGE_GATEWAYS}),release=${release}` }
+    const onChange = () => task.trigger()
+    const pods = new Informer<Pod>({ resource: PODS, ...query, onChange }, this.#tasks.dependencies)
+    const services = new Informer<Service>({ resource: SERVICES, ...query, onChange }, this.#tasks.dependencies)
+    const { nodes } = this.#tasks
+    nodes?.onChange(onChange)
+    const task = this.#tasks.start('edge gateways in the catalog', 30 * SECOND_MS, async () => {
+      await Promise.all([pods.ready, services.ready, nodes?.ready, this.#tasks.localAclReady.promise])
+      const problems: unknown[] = []
+      for (const gateway of this.edgeGateways) {
+        const place = gateway.placement ?? { namespace, shortName: gateway.name }
+        const own = pods.all.filter(
+          ({ metadata }) => metadata.namespace === place.namespace && metadata.labels?.['gateway'] === place.shortName,
+        )
+        const service = services.get(`${prefix}-${place.shortName}`, place.namespace)
+        const instances = withLocalities(
+          buildEdgeGatewayInstances(gateway, own, service, gateway.placement !== undefined),
+          nodes,
+        )
+        // A failure for one gateway must not block the others.
+        await reconcileGatewayInstances(this.#tasks.servers.as('local'), gateway, instances).catch((error: unknown) =>
+          problems.push(error),
+        )
+      }
+      for (const problem of problems) throw problem
+    })
+    return task
+  }
+
+  /** The gateways listed in the Helm values, plus those defined through the Gateway API. */
+  get edgeGateways(): readonly DesiredGateway[] {
+    return [...this.#tasks.settings.gateways, ...(this.#apiGateways?.wanted ?? [])]
+  }
+
+  /** Cleans up the tokens and catalog entries of gateways that no longer exist. */
+  #startCleanupTasks(): Reconciler {
+    const { meshGateway, namespace, release } = this.#tasks.settings
+    const labelSelector = `component in (${MESH_GATEWAY},${EDGE_GATEWAYS}),release=${release}`
+    const pods = async () => (await this.#tasks.dependencies.api.list<Pod>(PODS, namespace, { labelSelector })).items
+    this.#tasks.startTokenCleanup('gateways', COMPONENT_AUTH_METHOD, pods, namespace)
+    return this.#tasks.start('the cleanup of deleted gateways', HOUR_MS, async () => {
+      await this.#tasks.localAclReady.promise
+      // Wait until the Gateway objects have been read for the first time. Otherwise, existing API gateways would be
+      // mistaken for deleted gateways.
+      await this.#apiGatewaysKnown.promise
+      const names = () => [
+        ...(meshGateway.enabled ? [meshGateway.service] : []),
+        ...this.edgeGateways.map(({ name }) => name),
+      ]
+      await deregisterObsoleteGateways(this.#tasks.servers.as('local'), names)
+    })
+  }
+
+  /**
+   * Starts the Gateway API tasks.
+   * @param dependents - reconcilers to trigger when the set of gateways changes
+   */
+  #startGatewayApiTasks(dependents: readonly (Reconciler | undefined)[]): void {
+    const gateways = new GatewayApiController(this.#tasks.settings, this.#tasks.dependencies, () =>
+      this.#planning?.trigger(),
+    )
+    this.#apiGateways = gateways
+    this.#planning = this.#tasks.start('API gateways', 30 * SECOND_MS, async () => {
+      await this.#podNamespacesKnown.promise
+      const changed = await gateways.read(this.#podNamespaces)
+      if (changed.gateways) for (const task of dependents) task?.trigger()
+      if (changed.entries) entries.trigger()
+      if (gateways.needsMeshNames) names.trigger()
+      for (const task of [records, statuses]) task.trigger()
+      this.#apiGatewaysKnown.resolve()
+      try {
+        await gateways.run()
+      } finally {
+        await gateways.updateStatus()
+      }
+    })
+    const local = async () => {
+      await Promise.all([this.#apiGatewaysKnown.promise, this.#tasks.localAclReady.promise])
+      return this.#tasks.servers.as('local')
+    }
+    const start = (name: string, run: () => Promise<void>) => this.#tasks.start(name, 30 * SECOND_MS, run)
+    const records = start('Gateway API records', async () => gateways.publish(await local()))
+    const names = start('backends outside Kubernetes', async () => gateways.readMeshNames(await local()))
+    const defaultClass = new DefaultGatewayClassInstaller(this.#tasks.settings, this.#tasks.dependencies, () =>
+      creation.trigger(),
+    )
+    const creation = start('the GatewayClass', () => defaultClass.reconcile())
+    const statuses = start('the status of routes', () => gateways.updateRouteStatus())
+    const entries = this.#tasks.start('config entries of API gateways', 30 * SECOND_MS, async () => {
+      // A datacenter that joined by invitation is not allowed to write gateway and route config entries in the primary.
+      // Its gateways are configured from the local Gateway API records alone.
+      if (joinsByInvitation(this.#tasks.settings)) return
+      await this.#apiGatewaysKnown.promise
+      const { client, place } = await this.#tasks.entryWriter()
+      await gateways.write(client, place)
+    })
+  }
+}
