@@ -15,8 +15,8 @@ import {
   STATE_SCHEMA_VERSION,
   type StateHeader,
 } from './index-base.ts'
-import type { MigrationPlan } from './migration.ts'
-import { hasOldSchema, MigrationInputCollector, packStepsIntoTransactions } from './migrations.ts'
+import type { MigrationPlan } from './migrations/migration.ts'
+import { hasOldSchema, MigrationInputCollector, packStepsIntoTransactions } from './migrations/migrations.ts'
 import { Tables } from './tables.ts'
 import { type StateWatch, WatchRegistry } from './watches.ts'
 

@@ -2,15 +2,16 @@
  * In-memory tables, indexes and watches, derived from the store's change stream. The only module that decodes stored
  * records.
  */
-export { StoredRoots, StoredSigningCa } from './ca-declarations.ts'
-export type { ServiceInstance } from './catalog-accessors.ts'
+
+export type { ServiceInstance } from './catalog/catalog-accessors.ts'
+export { isNamedQueryOrTemplate } from './catalog/prepared-query-declarations.ts'
 export { stateError } from './errors.ts'
 export { STATE_SCHEMA_VERSION } from './index-base.ts'
-export { isNamedQueryOrTemplate } from './prepared-query-declarations.ts'
+export { DEFAULT_LOCK_DELAY_NS } from './kv/session-accessors.ts'
+export { sessionCheckIds } from './kv/session-declarations.ts'
+export { StoredRoots, StoredSigningCa } from './mesh/ca-declarations.ts'
 export { RecordJsonFormatter } from './record-json.ts'
 export { hasActiveRootPrivateKey, RestoredRecordValidator } from './restore.ts'
-export { DEFAULT_LOCK_DELAY_NS } from './session-accessors.ts'
-export { sessionCheckIds } from './session-declarations.ts'
 export { State, type StateWriteResult } from './state.ts'
 export type { ReadTx, StateReadResult, WriteTx } from './transactions.ts'
 export type { Watch } from './watches.ts'

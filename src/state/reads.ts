@@ -2,20 +2,20 @@
  * Assembles a ReadTx from the accessors of all tables. Before reading, every accessor calls `see` to record the watch
  * topic that its result depends on.
  */
-import { createAclReaders } from './acl-accessors.ts'
-import { createCaReaders } from './ca-accessors.ts'
-import { createCatalogReaders } from './catalog-accessors.ts'
-import { createConfigEntryReaders } from './config-entry-accessors.ts'
-import { createGatewayApiReaders } from './gateway-api-accessors.ts'
-import { createKubernetesServiceReaders } from './kubernetes-service-accessors.ts'
-import { createKvReaders } from './kv-accessors.ts'
-import { createMultiClusterReaders } from './multi-cluster-accessors.ts'
-import { createOperatorReaders } from './operator-accessors.ts'
-import { createPreparedQueryReaders } from './prepared-query-accessors.ts'
-import { createSessionReaders } from './session-accessors.ts'
+import { createAclReaders } from './acl/acl-accessors.ts'
+import { createCatalogReaders } from './catalog/catalog-accessors.ts'
+import { createPreparedQueryReaders } from './catalog/prepared-query-accessors.ts'
+import { createOperatorReaders } from './federation/operator-accessors.ts'
+import { createTrustReaders } from './federation/trust-accessors.ts'
+import { createGatewayApiReaders } from './kubernetes/gateway-api-accessors.ts'
+import { createKubernetesServiceReaders } from './kubernetes/kubernetes-service-accessors.ts'
+import { createMultiClusterReaders } from './kubernetes/multi-cluster-accessors.ts'
+import { createKvReaders } from './kv/kv-accessors.ts'
+import { createSessionReaders } from './kv/session-accessors.ts'
+import { createCaReaders } from './mesh/ca-accessors.ts'
+import { createConfigEntryReaders } from './mesh/config-entry-accessors.ts'
 import type { ReadSource } from './tables.ts'
 import type { ReadTx } from './transactions.ts'
-import { createTrustReaders } from './trust-accessors.ts'
 
 export function createReadTx(source: ReadSource): ReadTx {
   return {

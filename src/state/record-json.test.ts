@@ -5,12 +5,12 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { HanseError, seededRandom } from '#base'
 import { ACLAuthMethod, ACLToken, Session } from '#codec'
-import { aclAuthMethodsTable, aclTokensTable } from './acl-declarations.ts'
-import { configEntriesTable } from './config-entry-declarations.ts'
+import { aclAuthMethodsTable, aclTokensTable } from './acl/acl-declarations.ts'
 import { encodeStateHeader, STATE_HEADER_KEY } from './index-base.ts'
+import { sessionsTable } from './kv/session-declarations.ts'
+import { configEntriesTable } from './mesh/config-entry-declarations.ts'
 import { RecordJsonFormatter } from './record-json.ts'
 import { encodeRecord } from './records.ts'
-import { sessionsTable } from './session-declarations.ts'
 
 const json = new RecordJsonFormatter()
 

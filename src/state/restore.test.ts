@@ -14,7 +14,7 @@ import {
   type StoreEngine,
   storeError,
 } from '#store'
-import { StoredSigningCa } from './ca-declarations.ts'
+import { StoredSigningCa } from './mesh/ca-declarations.ts'
 import { RestoredRecordValidator } from './restore.ts'
 import type { State } from './state.ts'
 import { check, entry, node, service, stateOver, withState } from './testing/test-state.ts'

@@ -12,14 +12,7 @@
 import { sign, verify, X509Certificate } from 'node:crypto'
 import { StoreIdentity, UNKNOWN_DATA_ORIGIN } from '#codec'
 import type { KeyValueRecord, StoreEngine } from '#store'
-import {
-  caRootsRecordKey,
-  caRootsTable,
-  StoredRoots,
-  StoredSigningCa,
-  signingCaRecordKey,
-  signingCaTable,
-} from './ca-declarations.ts'
+import { storeIdKey, storeIdTable } from './federation/operator-declarations.ts'
 import {
   decodeStateHeader,
   encodeStateHeader,
@@ -27,8 +20,15 @@ import {
   STATE_SCHEMA_VERSION,
   type StateHeader,
 } from './index-base.ts'
-import { hasOldSchema } from './migrations.ts'
-import { storeIdKey, storeIdTable } from './operator-declarations.ts'
+import {
+  caRootsRecordKey,
+  caRootsTable,
+  StoredRoots,
+  StoredSigningCa,
+  signingCaRecordKey,
+  signingCaTable,
+} from './mesh/ca-declarations.ts'
+import { hasOldSchema } from './migrations/migrations.ts'
 import { decodeRecord, encodeRecord } from './records.ts'
 import { RevisionSlots } from './slots.ts'
 import { Tables } from './tables.ts'

@@ -45,8 +45,7 @@ import {
   aclPoliciesTable,
   aclRolesTable,
   aclTokensTable,
-} from './acl-declarations.ts'
-import { caRootsTable, type StoredRoots, type StoredSigningCa, signingCaTable } from './ca-declarations.ts'
+} from './acl/acl-declarations.ts'
 import {
   checksByInstanceKey,
   checksTable,
@@ -55,37 +54,38 @@ import {
   serviceKey,
   servicesTable,
   virtualIpsTable,
-} from './catalog-declarations.ts'
-import { configEntriesTable } from './config-entry-declarations.ts'
-import { kubernetesGatewaysTable, kubernetesRoutesTable } from './gateway-api-declarations.ts'
-import { copyStringSuffix, firstKeySegment, toUtf8SortKey } from './keys.ts'
-import { kubernetesServicesTable } from './kubernetes-service-declarations.ts'
-import { kvTable, tombstoneSlotForKvPrefix } from './kv-declarations.ts'
-import {
-  absentDatacenterExportsTable,
-  multiClusterSettingsTable,
-  serviceExportsTable,
-} from './multi-cluster-declarations.ts'
+} from './catalog/catalog-declarations.ts'
+import { preparedQueriesTable } from './catalog/prepared-query-declarations.ts'
+import { SERVICE_NAMES_TOPIC, ServiceNameIndex } from './catalog/service-names.ts'
 import {
   autopilotTable,
   federationStatesTable,
   followedPrimaryTable,
   replicationTermTable,
   storeIdTable,
-} from './operator-declarations.ts'
-import { preparedQueriesTable } from './prepared-query-declarations.ts'
-import { decodeRecord, withoutIndexFields } from './records.ts'
-import { SERVICE_NAMES_TOPIC, ServiceNameIndex } from './service-names.ts'
+} from './federation/operator-declarations.ts'
+import { federationTrustTable, memberReportsTable, trustSecretsTable } from './federation/trust-declarations.ts'
+import { copyStringSuffix, firstKeySegment, toUtf8SortKey } from './keys.ts'
+import { kubernetesGatewaysTable, kubernetesRoutesTable } from './kubernetes/gateway-api-declarations.ts'
+import { kubernetesServicesTable } from './kubernetes/kubernetes-service-declarations.ts'
+import {
+  absentDatacenterExportsTable,
+  multiClusterSettingsTable,
+  serviceExportsTable,
+} from './kubernetes/multi-cluster-declarations.ts'
+import { kvTable, tombstoneSlotForKvPrefix } from './kv/kv-declarations.ts'
 import {
   type LockDelay,
   lockDelaysTable,
   type SessionRenewal,
   sessionRenewalsTable,
   sessionsTable,
-} from './session-declarations.ts'
+} from './kv/session-declarations.ts'
+import { caRootsTable, type StoredRoots, type StoredSigningCa, signingCaTable } from './mesh/ca-declarations.ts'
+import { configEntriesTable } from './mesh/config-entry-declarations.ts'
+import { decodeRecord, withoutIndexFields } from './records.ts'
 import { RevisionSlots } from './slots.ts'
 import { type ChangeTracker, type Row, rowValues, Table, type TableDeclaration } from './table.ts'
-import { federationTrustTable, memberReportsTable, trustSecretsTable } from './trust-declarations.ts'
 import { prefixTopicId, type WatchTopic } from './watches.ts'
 
 /**

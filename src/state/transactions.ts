@@ -5,18 +5,18 @@
  * cover exactly that data. Records are frozen and shared by all readers, and an unchanged record is the same object in
  * the next read. A transaction is valid only inside the callback that received it.
  */
-import type { AclReaders, AclWriters } from './acl-accessors.ts'
-import type { CaReaders, CaWriters } from './ca-accessors.ts'
-import type { CatalogReaders, CatalogWriters } from './catalog-accessors.ts'
-import type { ConfigEntryReaders, ConfigEntryWriters } from './config-entry-accessors.ts'
-import type { GatewayApiReaders, GatewayApiWriters } from './gateway-api-accessors.ts'
-import type { KubernetesServiceReaders, KubernetesServiceWriters } from './kubernetes-service-accessors.ts'
-import type { KvReaders, KvWriters } from './kv-accessors.ts'
-import type { MultiClusterReaders, MultiClusterWriters } from './multi-cluster-accessors.ts'
-import type { OperatorReaders, OperatorWriters } from './operator-accessors.ts'
-import type { PreparedQueryReaders, PreparedQueryWriters } from './prepared-query-accessors.ts'
-import type { SessionReaders, SessionWriters } from './session-accessors.ts'
-import type { TrustReaders, TrustWriters } from './trust-accessors.ts'
+import type { AclReaders, AclWriters } from './acl/acl-accessors.ts'
+import type { CatalogReaders, CatalogWriters } from './catalog/catalog-accessors.ts'
+import type { PreparedQueryReaders, PreparedQueryWriters } from './catalog/prepared-query-accessors.ts'
+import type { OperatorReaders, OperatorWriters } from './federation/operator-accessors.ts'
+import type { TrustReaders, TrustWriters } from './federation/trust-accessors.ts'
+import type { GatewayApiReaders, GatewayApiWriters } from './kubernetes/gateway-api-accessors.ts'
+import type { KubernetesServiceReaders, KubernetesServiceWriters } from './kubernetes/kubernetes-service-accessors.ts'
+import type { MultiClusterReaders, MultiClusterWriters } from './kubernetes/multi-cluster-accessors.ts'
+import type { KvReaders, KvWriters } from './kv/kv-accessors.ts'
+import type { SessionReaders, SessionWriters } from './kv/session-accessors.ts'
+import type { CaReaders, CaWriters } from './mesh/ca-accessors.ts'
+import type { ConfigEntryReaders, ConfigEntryWriters } from './mesh/config-entry-accessors.ts'
 import type { Watch } from './watches.ts'
 
 /** The result of a read, with the index and the watch that a blocking query needs. */

@@ -1,21 +1,21 @@
 /**
  * Assembles a WriteTx from the accessors of each table family.
  */
-import { createAclWriters } from './acl-accessors.ts'
-import { createCaWriters } from './ca-accessors.ts'
-import { createCatalogWriters } from './catalog-accessors.ts'
-import { createConfigEntryWriters } from './config-entry-accessors.ts'
-import { createGatewayApiWriters } from './gateway-api-accessors.ts'
-import { createKubernetesServiceWriters } from './kubernetes-service-accessors.ts'
-import { createKvWriters } from './kv-accessors.ts'
-import { createMultiClusterWriters } from './multi-cluster-accessors.ts'
-import { createOperatorWriters } from './operator-accessors.ts'
+import { createAclWriters } from './acl/acl-accessors.ts'
+import { createCatalogWriters } from './catalog/catalog-accessors.ts'
+import { createPreparedQueryWriters } from './catalog/prepared-query-accessors.ts'
+import { createOperatorWriters } from './federation/operator-accessors.ts'
+import { createTrustWriters } from './federation/trust-accessors.ts'
+import { createGatewayApiWriters } from './kubernetes/gateway-api-accessors.ts'
+import { createKubernetesServiceWriters } from './kubernetes/kubernetes-service-accessors.ts'
+import { createMultiClusterWriters } from './kubernetes/multi-cluster-accessors.ts'
+import { createKvWriters } from './kv/kv-accessors.ts'
+import { createSessionWriters } from './kv/session-accessors.ts'
+import { createCaWriters } from './mesh/ca-accessors.ts'
+import { createConfigEntryWriters } from './mesh/config-entry-accessors.ts'
 import type { WritePlan } from './plan.ts'
-import { createPreparedQueryWriters } from './prepared-query-accessors.ts'
 import { createReadTx } from './reads.ts'
-import { createSessionWriters } from './session-accessors.ts'
 import type { WriteTx } from './transactions.ts'
-import { createTrustWriters } from './trust-accessors.ts'
 
 export function createWriteTx(plan: WritePlan): WriteTx {
   return {

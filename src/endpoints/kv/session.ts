@@ -2,7 +2,7 @@
  * Session.*: creating, destroying, renewing and reading sessions.
  *
  * Automatic invalidation happens elsewhere: in the transaction that changes a session's node or checks
- * (state/session-accessors.ts), and on the leader when its TTL expires (session-expiry.ts).
+ * (state/kv/session-accessors.ts), and on the leader when its TTL expires (session-expiry.ts).
  */
 
 import { formatDuration, parseDuration, uuid } from '#base'

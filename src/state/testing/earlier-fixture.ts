@@ -2,7 +2,7 @@
  * Test records in schema version 1, whose keys were lower-cased with toLowerCase().
  */
 import type { KeyValueRecord } from '#store'
-import { checksTable, nodesTable, servicesTable } from '../catalog-declarations.ts'
+import { checksTable, nodesTable, servicesTable } from '../catalog/catalog-declarations.ts'
 import { encodeRecord } from '../records.ts'
 import { check, node, service } from './test-state.ts'
 
