@@ -9,9 +9,13 @@ import { isDeepStrictEqual } from 'node:util'
 import type { SidecarConfig } from '#mesh'
 import { inboundGroupExtensionContext, withExtensions } from './extensions/apply.ts'
 import { withDualStack } from './resources/dual-stack.ts'
-import { inboundPortClusters, publicListener } from './resources/inbound.ts'
-import { groupInboundPorts, type InboundPortGroup, servicesDisabledByEscapeHatch } from './resources/inbound-groups.ts'
-import { CLOSE_CONNECTION_CHAIN, inboundFilterChainMatching } from './resources/inbound-selection.ts'
+import { inboundPortClusters, publicListener } from './resources/inbound/inbound.ts'
+import {
+  groupInboundPorts,
+  type InboundPortGroup,
+  servicesDisabledByEscapeHatch,
+} from './resources/inbound/inbound-groups.ts'
+import { CLOSE_CONNECTION_CHAIN, inboundFilterChainMatching } from './resources/inbound/inbound-selection.ts'
 import type { Listener, ProxyResources } from './resources/kinds.ts'
 import { type ListenerSettings, withListenerSettings } from './resources/listener-settings.ts'
 import type { RenderContext } from './resources/render-context.ts'

@@ -22,7 +22,7 @@ import { eventually } from '../../test/support/eventually.ts'
 import { assignVirtualIps, federation } from '../endpoints/testing/datacenters-fixture.ts'
 import { NODE, proxyWatcherFor, watchOptions } from '../proxy-watch/testing/watcher-fixture.ts'
 import { EnvoyMessageCodec } from './messages.ts'
-import { orderAggregateClusterMembers } from './resources/cluster-set.ts'
+import { orderAggregateClusterMembers } from './resources/outbound/cluster-set.ts'
 import { renderDesiredResources } from './resources-for.ts'
 
 const messages = await EnvoyMessageCodec.load()

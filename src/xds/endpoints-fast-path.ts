@@ -5,10 +5,10 @@
 import { isDeepStrictEqual } from 'node:util'
 import { ObjectIdentityMemo } from '#base'
 import type { ProxyConfig, ResolvedCluster, SidecarConfig } from '#mesh'
-import { clusterEndpoints, upstreamOfCluster } from './resources/clusters.ts'
 import type { LoadAssignment, ProxyResources } from './resources/kinds.ts'
-import { allUpstreams } from './resources/outbound.ts'
-import { outlierDetectionInputs, targetOutlierDetection } from './resources/outlier-detection.ts'
+import { clusterEndpoints, upstreamOfCluster } from './resources/outbound/clusters.ts'
+import { allUpstreams } from './resources/outbound/outbound.ts'
+import { outlierDetectionInputs, targetOutlierDetection } from './resources/outbound/outlier-detection.ts'
 
 /** The EDS resources that were generated from a proxy config. */
 export interface RenderedEndpoints extends Pick<ProxyResources, 'endpoints'> {

@@ -12,14 +12,7 @@ import {
   MIN_ENVOY_FOR_L4_ISSUER_CHECK,
   networkIssuerFilters,
   requiresIssuerCheck,
-} from './resources/issuer-rbac.ts'
-import {
-  isMeshTls,
-  trustAllIssuers,
-  trustAllowedCallerIssuers,
-  trustedIssuerSdsSecrets,
-  trustUpstreamIssuers,
-} from './resources/issuer-secrets.ts'
+} from './resources/authorization/issuer-rbac.ts'
 import type { Filter, FilterChain, ProxyResources } from './resources/kinds.ts'
 import {
   connectionManagerOf,
@@ -27,6 +20,13 @@ import {
   mapFilterChains,
 } from './resources/listener-settings.ts'
 import { type EnvoyBuild, isVersionAtLeast } from './resources/render-context.ts'
+import {
+  isMeshTls,
+  trustAllIssuers,
+  trustAllowedCallerIssuers,
+  trustedIssuerSdsSecrets,
+  trustUpstreamIssuers,
+} from './resources/tls/issuer-secrets.ts'
 
 export function withIssuerChecks(config: ProxyConfig, resources: ProxyResources, envoy: EnvoyBuild): ProxyResources {
   if (config.Kind === 'mesh-gateway' || !config.IssuerPolicy || !requiresIssuerCheck(config.IssuerPolicy))

@@ -11,14 +11,14 @@ import { withDenialLogs } from './denials/denial-logs.ts'
 import { gatewayExtensionContext, sidecarExtensionContext, withExtensions } from './extensions/apply.ts'
 import { withIssuerChecks } from './issuer-checks.ts'
 import { tryParseJsonObject } from './resources/access-logs.ts'
-import { withAlternateSecretPaths, withSafeFileWatches } from './resources/certificate-files.ts'
 import { withEscapeHatches } from './resources/escape-hatches.ts'
-import { withHybridKeyExchange } from './resources/key-exchange.ts'
 import type { ProxyResources } from './resources/kinds.ts'
 import { type ListenerSettings, withListenerSettings } from './resources/listener-settings.ts'
 import { renderBaseResources } from './resources/render.ts'
 import type { RenderContext } from './resources/render-context.ts'
 import { buildDefaultTracing, effectiveAccessLogSettings, type TelemetryDefaults } from './resources/telemetry.ts'
+import { withAlternateSecretPaths, withSafeFileWatches } from './resources/tls/certificate-files.ts'
+import { withHybridKeyExchange } from './resources/tls/key-exchange.ts'
 
 /** Returns the desired resources for an Envoy. */
 export function renderDesiredResources(

@@ -1,7 +1,7 @@
 /**
  * How intentions and routes interpret a request header that is missing, repeated or a comma-separated list.
  *
- * xds/resources/request-reader.ts implements the same interpretations for intentions in Envoy. Change both together.
+ * xds/resources/authorization/request-reader.ts implements the same interpretations for intentions in Envoy. Change both together.
  */
 
 /** The parts of an HTTP request that intentions and routes match on. */

@@ -6,7 +6,7 @@
  * therefore has two readings: `exact` (RFC 3986 normalization) and `generous` (as seen by a lenient server, which
  * decodes and merges as much as possible).
  *
- * xds/resources/request-reader.ts implements the same readings in Envoy. Change both together.
+ * xds/resources/authorization/request-reader.ts implements the same readings in Envoy. Change both together.
  */
 import { ObjectIdentityMemo } from '#base'
 import type { HttpPermission } from '#codec'

@@ -9,8 +9,9 @@
  *
  * Source: docs/protocol/xds.md §3, §8.
  */
-import { isMeshSecret } from '../resources/issuer-secrets.ts'
+
 import type { ResourceKind } from '../resources/kinds.ts'
+import { isMeshSecret } from '../resources/tls/issuer-secrets.ts'
 import { CHILD_RESOURCE_KIND } from './encoder.ts'
 import { FAIL_CLOSED_POLICY } from './fallback-policy.ts'
 import { NackFallbacks } from './fallbacks.ts'

@@ -5,7 +5,7 @@
 import { ObjectIdentityMemo } from '#base'
 import { isPlaceholderChain, type ProxyConfig, type ResolvedCluster } from '#mesh'
 import { extensionListenerDirection } from '../extensions/direction.ts'
-import { allUpstreams, candidateRouteConfigNames, routeConfigName } from '../resources/outbound.ts'
+import { allUpstreams, candidateRouteConfigNames, routeConfigName } from '../resources/outbound/outbound.ts'
 import type { ResourceFallbackPolicy } from './types.ts'
 
 const NO_NAMES: ReadonlySet<string> = new Set()

@@ -6,7 +6,7 @@ import { test } from 'node:test'
 import { seededRandom } from '#base'
 import type { ResolvedEndpoint } from '#mesh'
 import { EnvoyMessageCodec } from '../messages.ts'
-import { edsResourcesOf } from '../resources/discovery.ts'
+import { edsResourcesOf } from '../resources/outbound/discovery.ts'
 import { LoadAssignmentEncoder } from './load-assignment.ts'
 
 test('changing endpoints encode to the same bytes with and without the cache', async () => {

@@ -3,8 +3,9 @@
  * sent. References are found by field name, so that resources from extensions and escape-hatch overrides are covered
  * too.
  */
-import { isFileBackedSecret } from '../resources/certificate-files.ts'
+
 import type { Cluster, Listener, ResourceKind } from '../resources/kinds.ts'
+import { isFileBackedSecret } from '../resources/tls/certificate-files.ts'
 import { CONNECTION_REVOCATION_LISTENER } from '../revocation/tcp-close.ts'
 import type { EncodedResource } from './types.ts'
 

@@ -12,9 +12,9 @@
  */
 import type { ProxyConfig } from '#mesh'
 import { type Message, packAny } from '../messages.ts'
-import { isMeshTls } from '../resources/issuer-secrets.ts'
 import type { Filter, FilterChain, Listener, ProxyResources } from '../resources/kinds.ts'
 import { connectionManagerOf, mapFilterChains } from '../resources/listener-settings.ts'
+import { isMeshTls } from '../resources/tls/issuer-secrets.ts'
 import { ORIGINAL_DST_FILTER, PASSTHROUGH_CLUSTER } from '../resources/values.ts'
 import { enforcesIntentions } from '../revocation/tcp-close.ts'
 import { CEL_FILTER, XDS_SERVER_CLUSTER } from '../traffic/protocol.ts'

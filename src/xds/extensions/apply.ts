@@ -15,16 +15,16 @@ import {
   parseExtension,
   type SidecarConfig,
 } from '#mesh'
+import { ingressRouteConfigNames } from '../resources/gateways/ingress-routes.ts'
 import {
   groupInboundPorts,
   hasCustomListener,
   type InboundPortGroup,
   inboundPortClusterName,
-} from '../resources/inbound-groups.ts'
-import { ingressRouteConfigNames } from '../resources/ingress-routes.ts'
+} from '../resources/inbound/inbound-groups.ts'
+import { configuredPodListeners, podListenerClusterName } from '../resources/inbound/pod-listeners.ts'
 import type { ProxyResources, ResourceKind } from '../resources/kinds.ts'
-import { allUpstreams, candidateRouteConfigNames } from '../resources/outbound.ts'
-import { configuredPodListeners, podListenerClusterName } from '../resources/pod-listeners.ts'
+import { allUpstreams, candidateRouteConfigNames } from '../resources/outbound/outbound.ts'
 import { isVersionAtLeast, type RenderContext } from '../resources/render-context.ts'
 import { extensionAffectedDirections, extensionListenerDirection } from './direction.ts'
 import { createExtAuthzExtension } from './ext-authz.ts'

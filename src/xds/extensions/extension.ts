@@ -4,9 +4,9 @@
 import type { ExtensionGrpcService, ExtensionTarget } from '#codec'
 import type { ProxyExtension, ResolvedCluster, ResolvedUpstream } from '#mesh'
 import type { Message } from '../messages.ts'
+import { http2Options } from '../resources/inbound/local-cluster.ts'
 import type { Cluster, Filter, HttpFilter, Listener, ProxyResources, ResourceKind } from '../resources/kinds.ts'
 import { connectionManagerOf, mapFilterChains } from '../resources/listener-settings.ts'
-import { http2Options } from '../resources/local-cluster.ts'
 import { buildEnvoyAddress, msToProtoDuration } from '../resources/values.ts'
 import type { ListenerDirection } from './direction.ts'
 

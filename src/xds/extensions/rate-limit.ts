@@ -2,7 +2,7 @@
  * `builtin/http/localratelimit`: limits the request rate of each instance, across all downstream services.
  */
 import type { LocalRateLimitArguments } from '#codec'
-import { localRateLimitConfig } from '../resources/rate-limits.ts'
+import { localRateLimitConfig } from '../resources/inbound/rate-limits.ts'
 import { createListenerExtension, type Extension, insertBeforeTerminalFilter, updateHttpFilters } from './extension.ts'
 
 const FILTER = 'envoy.filters.http.local_ratelimit'

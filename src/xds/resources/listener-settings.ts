@@ -4,8 +4,8 @@
 import type { AccessLogs } from '#codec'
 import { type AnyMessage, type Message, typeUrlOf } from '../messages.ts'
 import { listenerAccessLogs, networkFilterAccessLogs } from './access-logs.ts'
+import { isExposedPathListener } from './inbound/pod-listeners.ts'
 import type { Filter, FilterChain, Listener } from './kinds.ts'
-import { isExposedPathListener } from './pod-listeners.ts'
 
 /** Envoy's HTTP connection manager. */
 export type HttpConnectionManagerConfig =

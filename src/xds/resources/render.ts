@@ -2,18 +2,18 @@
  * Renders a proxy config as xDS resources. Pure: equal configs produce equal resources.
  */
 import { inboundServices, type ProxyConfig, type SidecarConfig } from '#mesh'
-import { upstreamClusters, upstreamEndpoints } from './clusters.ts'
-import { externalDestinationEndpoints, externalDestinationRoutes } from './destinations.ts'
 import { withDualStack } from './dual-stack.ts'
-import { exposedPathListeners } from './exposed-paths.ts'
-import { applicationClusters, publicListener } from './inbound.ts'
-import { ingressResources } from './ingress.ts'
+import { ingressResources } from './gateways/ingress.ts'
+import { meshGatewayResources } from './gateways/mesh-gateway.ts'
+import { terminatingGatewayResources } from './gateways/terminating-gateway.ts'
+import { exposedPathListeners } from './inbound/exposed-paths.ts'
+import { applicationClusters, publicListener } from './inbound/inbound.ts'
 import type { ProxyResources, RouteConfiguration } from './kinds.ts'
-import { meshGatewayResources } from './mesh-gateway.ts'
-import { allUpstreams, upstreamListener, upstreamRoutes } from './outbound.ts'
-import { terminatingGatewayResources } from './terminating-gateway.ts'
-import { meshTlsSecrets } from './tls.ts'
-import { transparentProxyClusters, transparentProxyListeners } from './transparent.ts'
+import { upstreamClusters, upstreamEndpoints } from './outbound/clusters.ts'
+import { externalDestinationEndpoints, externalDestinationRoutes } from './outbound/destinations.ts'
+import { allUpstreams, upstreamListener, upstreamRoutes } from './outbound/outbound.ts'
+import { transparentProxyClusters, transparentProxyListeners } from './outbound/transparent.ts'
+import { meshTlsSecrets } from './tls/tls.ts'
 
 /** Returns all resources of a proxy. */
 export function renderBaseResources(proxyConfig: ProxyConfig): ProxyResources {

@@ -7,10 +7,10 @@ import { formatHostPort, type HostPort } from '#base'
 import { AccessLogs } from '#codec'
 import type { ProxyConfig } from '#mesh'
 import { packAny } from '../messages.ts'
-import { dnsClusterSettings } from './discovery.ts'
+import { http2Options } from './inbound/local-cluster.ts'
 import type { Cluster } from './kinds.ts'
 import type { HttpConnectionManagerConfig } from './listener-settings.ts'
-import { http2Options } from './local-cluster.ts'
+import { dnsClusterSettings } from './outbound/discovery.ts'
 import { buildEnvoyAddress } from './values.ts'
 
 /** The server settings `traffic.access_logs` and `traffic.tracing`. */

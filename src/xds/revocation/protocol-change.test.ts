@@ -4,7 +4,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import type { ProxyConfig } from '#mesh'
-import { LOCAL_APP_CLUSTER } from '../resources/local-cluster.ts'
+import { LOCAL_APP_CLUSTER } from '../resources/inbound/local-cluster.ts'
 import { servicesChangedToL7, withRetainedL4Clusters } from './protocol-change.ts'
 
 const sidecar = (Protocol: string, ...ports: readonly string[]) => {

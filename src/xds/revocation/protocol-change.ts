@@ -6,7 +6,7 @@
  * clusters with different names.
  */
 import { isL7Protocol, type ProxyConfig, type SidecarConfig } from '#mesh'
-import { inboundPortClusterName, servedInboundPorts } from '../resources/inbound-groups.ts'
+import { inboundPortClusterName, servedInboundPorts } from '../resources/inbound/inbound-groups.ts'
 import type { Cluster, LoadAssignment, ProxyResources, RouteConfiguration } from '../resources/kinds.ts'
 import {
   CONNECTION_REVOCATION_LISTENER,

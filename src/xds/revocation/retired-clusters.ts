@@ -5,7 +5,7 @@
  * connections. Without the cluster, Envoy would answer those requests with 503.
  */
 import { isL7Protocol, type ProxyConfig } from '#mesh'
-import { inboundPortClusterName, servedInboundPorts } from '../resources/inbound-groups.ts'
+import { inboundPortClusterName, servedInboundPorts } from '../resources/inbound/inbound-groups.ts'
 import type { Cluster, ProxyResources } from '../resources/kinds.ts'
 
 /**

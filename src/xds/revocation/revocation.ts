@@ -13,7 +13,7 @@
  * Reasons and alternatives: docs/decisions/0015-revocation.md.
  */
 import type { ProxyConfig } from '#mesh'
-import { rejectedIssuerPrincipal, requiresIssuerCheck } from '../resources/issuer-rbac.ts'
+import { rejectedIssuerPrincipal, requiresIssuerCheck } from '../resources/authorization/issuer-rbac.ts'
 import type { ProxyResources, RouteConfiguration } from '../resources/kinds.ts'
 import {
   extractRetainedL4Resources,

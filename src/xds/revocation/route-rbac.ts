@@ -7,13 +7,13 @@
  * override takes effect immediately.
  */
 import { type AnyMessage, type Message, packAny, typeUrlOf } from '../messages.ts'
+import { INTENTION_LUA_FILTER_NAME } from '../resources/authorization/request-reader.ts'
 import type { Filter, FilterChain, ProxyResources, RouteConfiguration } from '../resources/kinds.ts'
 import {
   connectionManagerOf,
   type HttpConnectionManagerConfig,
   mapFilterChains,
 } from '../resources/listener-settings.ts'
-import { INTENTION_LUA_FILTER_NAME } from '../resources/request-reader.ts'
 import { ADS_CONFIG_SOURCE } from '../resources/values.ts'
 
 const RBAC_TYPE_URL = typeUrlOf('envoy.extensions.filters.http.rbac.v3.RBAC')

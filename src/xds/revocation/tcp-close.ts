@@ -19,7 +19,7 @@ import {
 } from '#mesh'
 import { type Message, packAny } from '../messages.ts'
 import { httpConnectionManager } from '../resources/http-manager.ts'
-import { inboundPortClusterName, servedInboundPorts } from '../resources/inbound-groups.ts'
+import { inboundPortClusterName, servedInboundPorts } from '../resources/inbound/inbound-groups.ts'
 import type { Cluster, Listener, LoadAssignment, ProxyResources, RouteConfiguration } from '../resources/kinds.ts'
 import { buildEnvoyAddress, msToProtoDuration } from '../resources/values.ts'
 import { hasGracefulDefaultDeny, hasNewlyDeniedDatacenter, withDefaultPolicyFrom } from './graceful-default-deny.ts'

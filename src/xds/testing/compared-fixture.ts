@@ -10,9 +10,9 @@ import { createFileRegistry, fromBinary, fromJson, type JsonValue, toJson } from
 import { FileDescriptorSetSchema } from '@bufbuild/protobuf/wkt'
 import { DESCRIPTORS } from '../definitions/descriptors.ts'
 import { RESOURCE_KINDS, type ResourceKind } from '../resources/kinds.ts'
-import { DEFAULT_RETRY_POLICY } from '../resources/routes.ts'
+import { RETRY_BUDGET } from '../resources/outbound/upstream-limits.ts'
+import { DEFAULT_RETRY_POLICY } from '../resources/routes/routes.ts'
 import { withoutReadings } from '../resources/testing/readings-fixture.ts'
-import { RETRY_BUDGET } from '../resources/upstream-limits.ts'
 import { PASSTHROUGH_CLUSTER } from '../resources/values.ts'
 
 type Json = Readonly<Record<string, unknown>>

@@ -14,7 +14,7 @@ import type { ReportingProxy } from './report-streams.ts'
  */
 const SERVICES_CLUSTER = /^([^.]+)\.internal\.[^.]+\.consul$/
 
-/** Returns the datacenter whose servers or services a cluster reaches (resources/mesh-gateway.ts). */
+/** Returns the datacenter whose servers or services a cluster reaches (resources/gateways/mesh-gateway.ts). */
 function datacenterOfCluster(cluster: string, domain: string): string | undefined {
   const [, datacenter = ''] = cluster.split('.', 2)
   return cluster === serverSni(domain, datacenter) ? datacenter : SERVICES_CLUSTER.exec(cluster)?.[1]

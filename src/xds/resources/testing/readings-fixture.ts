@@ -3,8 +3,8 @@
  * metadata. Consul's rules cover only that case, so the result can be compared with recordings.
  */
 import { isDeepStrictEqual } from 'node:util'
-import type { RbacPermission } from '../request-conditions.ts'
-import { INTENTION_LUA_FILTER_NAME } from '../request-reader.ts'
+import type { RbacPermission } from '../authorization/request-conditions.ts'
+import { INTENTION_LUA_FILTER_NAME } from '../authorization/request-reader.ts'
 
 export const withoutReadings = (resource: unknown): unknown =>
   JSON.parse(JSON.stringify(resource), (key, value) => {

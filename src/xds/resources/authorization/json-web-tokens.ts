@@ -1,0 +1,192 @@
+/**
+ * JWT authentication: Envoy's jwt_authn filter verifies any tokens that it finds, and the RBAC filter for intentions
+ * then checks their claims. Only the RBAC filter rejects a request without a token, because the intentions determine
+ * which requests need a token.
+ */
+import { isIP } from 'node:net'
+import type { JwtProvider, JwtRequirement } from '#codec'
+import type { PublicListener } from '#mesh'
+import { type Message, packAny } from '../../messages.ts'
+import type { Cluster, HttpFilter } from '../kinds.ts'
+import { externalServerTlsSocket, type TrustedRoots } from '../tls/tls.ts'
+import { buildEnvoyAddress, msToProtoDuration } from '../values.ts'
+
+type MetadataMatcher = Message<'envoy.type.matcher.v3.MetadataMatcher'>
+type Provider = Message<'envoy.extensions.filters.http.jwt_authn.v3.JwtProvider'>
+type Requirement = Message<'envoy.extensions.filters.http.jwt_authn.v3.JwtRequirement'>
+type RemoteKeys = NonNullable<NonNullable<JwtProvider['JSONWebKeySet']>['Remote']>
+
+const NS_PER_MS = 1e6
+const FILTER = 'envoy.filters.http.jwt_authn'
+/** The default clock skew allowed between issuer and proxy. */
+const CLOCK_SKEW_SECONDS = 30
+const FETCH_TIMEOUT_MS = 5_000
+const CONNECT_TIMEOUT_MS = 5_000
+/** The cluster discovery types that need no further configuration. STRICT_DNS works for any host name. */
+const DISCOVERY = ['STRICT_DNS', 'LOGICAL_DNS', 'STATIC'] as const
+
+const payloadOf = (provider: string) => `jwt_payload_${provider}`
+const headerOf = (provider: string) => `jwt_header_${provider}`
+const clusterOf = (provider: string) => `jwks_cluster_${provider}`
+
+/** Returns the jwt_authn filter for the providers that the intentions reference; empty if there are none. */
+export function jwtAuthnFilter({ JwtProviders }: Pick<PublicListener, 'JwtProviders'>): HttpFilter[] {
+  if (JwtProviders.length === 0) return []
+  const each = JwtProviders.map(
+    ({ Name }): Requirement => ({
+      requires_any: { requirements: [{ provider_name: Name }, { allow_missing_or_failed: {} }] },
+    }),
+  )
+  const requires = each.length === 1 ? each[0]! : { requires_all: { requirements: each } }
+  return [
+    {
+      name: FILTER,
+      typed_config: packAny('envoy.extensions.filters.http.jwt_authn.v3.JwtAuthentication', {
+        providers: Object.fromEntries(JwtProviders.map((provider) => [provider.Name, providerOf(provider)])),
+        rules: [{ match: { prefix: '/' }, requires }],
+      }),
+    },
+  ]
+}
+
+function providerOf(provider: JwtProvider): Provider {
+  const { Name, Issuer, Audiences, Forwarding, CacheConfig, ClockSkewSeconds } = provider
+  const locations = (provider.Locations ?? []).filter((place) => place !== null)
+  const headers = locations.flatMap(({ Header }) => Header ?? [])
+  const parameters = locations.flatMap(({ QueryParam }) => QueryParam?.Name ?? [])
+  const cookies = locations.flatMap(({ Cookie }) => Cookie?.Name ?? [])
+  return {
+    ...(Issuer === '' ? { header_in_metadata: headerOf(Name) } : { issuer: Issuer }),
+    ...(Audiences?.length ? { audiences: Audiences } : {}),
+    ...keysOf(provider),
+    ...(headers.some(({ Forward }) => Forward) ? { forward: true } : {}),
+    ...(headers.length === 0
+      ? {}
+      : {
+          from_headers: headers.map(({ Name: name, ValuePrefix }) => ({
+            name,
+            ...(ValuePrefix === '' ? {} : { value_prefix: ValuePrefix }),
+          })),
+        }),
+    ...(parameters.length === 0 ? {} : { from_params: parameters }),
+    ...(cookies.length === 0 ? {} : { from_cookies: cookies }),
+    ...(Forwarding?.HeaderName ? { forward_payload_header: Forwarding.HeaderName } : {}),
+    ...(Forwarding?.PadForwardPayloadHeader ? { pad_forward_payload_header: true } : {}),
+    ...(CacheConfig?.Size ? { jwt_cache_config: { jwt_cache_size: CacheConfig.Size } } : {}),
+    payload_in_metadata: payloadOf(Name),
+    clock_skew_seconds: ClockSkewSeconds || CLOCK_SKEW_SECONDS,
+  }
+}
+
+function keysOf({ Name, JSONWebKeySet: keys }: JwtProvider): Pick<Provider, 'local_jwks' | 'remote_jwks'> {
+  const local = keys?.Local
+  if (local?.Filename) return { local_jwks: { filename: local.Filename } }
+  const remote = keys?.Remote
+  if (!remote) return { local_jwks: { inline_string: Buffer.from(local?.JWKS ?? '', 'base64').toString('utf8') } }
+  const cacheMs = Number(remote.CacheDuration) / NS_PER_MS
+  const retry = remote.RetryPolicy
+  return {
+    remote_jwks: {
+      http_uri: {
+        uri: remote.URI,
+        cluster: clusterOf(Name),
+        timeout: msToProtoDuration(remote.RequestTimeoutMs || FETCH_TIMEOUT_MS),
+      },
+      ...(cacheMs > 0 ? { cache_duration: msToProtoDuration(cacheMs) } : {}),
+      ...(remote.FetchAsynchronously ? { async_fetch: { fast_listener: true } } : {}),
+      ...(retry ? { retry_policy: { num_retries: retry.NumRetries, ...backOff(retry.RetryPolicyBackOff) } } : {}),
+    },
+  }
+}
+
+function backOff(
+  configured: NonNullable<RemoteKeys['RetryPolicy']>['RetryPolicyBackOff'],
+): Pick<Message<'envoy.config.core.v3.RetryPolicy'>, 'retry_back_off'> {
+  const [base, max] = [
+    Number(configured?.BaseInterval ?? 0) / NS_PER_MS,
+    Number(configured?.MaxInterval ?? 0) / NS_PER_MS,
+  ]
+  if (base <= 0) return {}
+  return {
+    retry_back_off: {
+      base_interval: msToProtoDuration(base),
+      ...(max > 0 ? { max_interval: msToProtoDuration(max) } : {}),
+    },
+  }
+}
+
+/** Returns the clusters for remote JWKS endpoints. */
+export const jwksClusters = ({ JwtProviders }: Pick<PublicListener, 'JwtProviders'>): Cluster[] =>
+  JwtProviders.flatMap(({ Name, JSONWebKeySet }) => {
+    const remote = JSONWebKeySet?.Remote
+    return remote && URL.canParse(remote.URI) ? [jwksCluster(clusterOf(Name), new URL(remote.URI), remote)] : []
+  })
+
+function jwksCluster(
+  name: string,
+  { protocol, hostname, port }: URL,
+  { JWKSCluster: configured }: RemoteKeys,
+): Cluster {
+  const host = hostname.replace(/^\[|\]$/g, '')
+  const isSecure = protocol === 'https:'
+  const wanted = DISCOVERY.find((type) => type === configured?.DiscoveryType) ?? DISCOVERY[0]
+  const address = buildEnvoyAddress({ Address: host, Port: Number(port) || (isSecure ? 443 : 80) })
+  return {
+    name,
+    // A host name needs DNS, even if STATIC is configured.
+    type: wanted === 'STATIC' && isIP(host) === 0 ? DISCOVERY[0] : wanted,
+    connect_timeout: msToProtoDuration(Number(configured?.ConnectTimeout || 0) / NS_PER_MS || CONNECT_TIMEOUT_MS),
+    load_assignment: { cluster_name: name, endpoints: [{ lb_endpoints: [{ endpoint: { address } }] }] },
+    // Keys are accepted only from a JWKS endpoint whose certificate is valid for this host.
+    ...(isSecure ? { transport_socket: externalServerTlsSocket(host, rootsOf(configured)) } : {}),
+  }
+}
+
+/** Returns the CAs that are configured for a JWKS endpoint. */
+function rootsOf(cluster: RemoteKeys['JWKSCluster']): TrustedRoots | undefined {
+  const { TrustedCA: ca, CaCertificateProviderInstance: instance } = cluster?.TLSCertificates ?? {}
+  if (instance) {
+    return {
+      ca_certificate_provider_instance: {
+        instance_name: instance.InstanceName || 'default',
+        certificate_name: instance.CertificateName,
+      },
+    }
+  }
+  if (ca?.InlineString) return { trusted_ca: { inline_string: ca.InlineString } }
+  if (ca?.InlineBytes?.length) return { trusted_ca: { inline_bytes: Buffer.from(ca.InlineBytes).toString('base64') } }
+  if (ca?.EnvironmentVariable) return { trusted_ca: { environment_variable: ca.EnvironmentVariable } }
+  return ca?.Filename ? { trusted_ca: { filename: ca.Filename } } : undefined
+}
+
+/**
+ * Returns the conditions on a verified JWT, one list per provider. A JWT is accepted if it meets all conditions of at
+ * least one provider. An unknown provider matches no JWT, so if all providers are unknown, nothing matches.
+ */
+export const jwtConditionsByProvider = (
+  requirement: JwtRequirement,
+  providers: readonly JwtProvider[],
+): readonly (readonly MetadataMatcher[])[] =>
+  (requirement.Providers ?? []).flatMap((wanted) => {
+    const provider = providers.find(({ Name }) => Name === wanted?.Name)
+    if (!wanted || !provider) return []
+    const claims = (wanted.VerifyClaims ?? []).filter((claim) => claim !== null)
+    const isVerified: MetadataMatcher =
+      provider.Issuer === ''
+        ? matcher([headerOf(provider.Name), 'alg'], { present_match: true })
+        : matcher([payloadOf(provider.Name), 'iss'], { string_match: { exact: provider.Issuer } })
+    return [
+      [
+        isVerified,
+        ...claims.map(({ Path, Value }) =>
+          matcher([payloadOf(provider.Name), ...(Path ?? [])], { string_match: { exact: Value } }),
+        ),
+      ],
+    ]
+  })
+
+const matcher = (path: readonly string[], value: Message<'envoy.type.matcher.v3.ValueMatcher'>): MetadataMatcher => ({
+  filter: FILTER,
+  path: path.map((key) => ({ key })),
+  value,
+})

@@ -1,0 +1,81 @@
+/**
+ * The route configurations (RDS) of an ingress or API gateway: one per port, and one per hostname that an SNI selects.
+ */
+import type { IngressListenerConfig, IngressVirtualHost, ResolvedUpstream } from '#mesh'
+import type { Route, RouteConfiguration } from '../kinds.ts'
+import { renderRouteTableEntry } from '../routes/route-table.ts'
+import { renderDiscoveryChainRoutes, toEnvoyHeaderFields } from '../routes/routes.ts'
+
+type Upstreams = ReadonlyMap<string, ResolvedUpstream>
+
+/**
+ * Returns the RDS name for a listener, or for one of its SNI hostnames.
+ * @param server - the hostname of one of the listener's `Servers`
+ */
+export const ingressRouteConfigName = ({ Port }: IngressListenerConfig, server?: string): string =>
+  server === undefined ? String(Port) : `${Port}/${server}`
+
+/** Returns the names that a listener's route configurations can have. */
+export const ingressRouteConfigNames = (listener: IngressListenerConfig): readonly string[] => [
+  ingressRouteConfigName(listener),
+  ...(listener.Servers ?? []).map(({ Hostname }) => ingressRouteConfigName(listener, Hostname)),
+]
+
+/** Responds with 421, so that an HTTP/2 client that reused a connection for a different host opens a new connection. */
+const MISDIRECTED: Route = { match: { prefix: '/' }, direct_response: { status: 421 } }
+
+/** Returns the route configurations of an L7 listener. */
+export function ingressRoutes(listener: IngressListenerConfig, upstreams: Upstreams): RouteConfiguration[] {
+  const { Port, TLS, Servers = [] } = listener
+  const table = { Port, IsTls: TLS.Enabled, Untimed: false }
+  // Cache rendered routes, because many virtual hosts can share a route.
+  const rendered = new Map<object, readonly Route[]>()
+  const hostRoutes = (host: IngressVirtualHost): readonly Route[] =>
+    (host.Routes ?? [host]).flatMap((route) => {
+      if (!('Backends' in route)) {
+        const upstream = upstreams.get(route.Upstream)
+        return upstream ? renderDiscoveryChainRoutes(upstream) : []
+      }
+      if (!rendered.has(route)) rendered.set(route, renderRouteTableEntry(route, table, upstreams))
+      return rendered.get(route) ?? []
+    })
+  const configuration = (hosts: readonly IngressVirtualHost[], server?: string): RouteConfiguration => {
+    const ignoresPorts = !hosts.some(dependsOnPort)
+    const taken = new Set(hosts.flatMap(({ Domains }) => Domains))
+    return {
+      name: ingressRouteConfigName(listener, server),
+      virtual_hosts: hosts.map((host) => ({
+        name: host.Name,
+        domains: ignoresPorts ? host.Domains : withPorts(host.Domains, Port, taken),
+        routes: host.IsMisdirected ? [MISDIRECTED] : hostRoutes(host),
+        ...toEnvoyHeaderFields(host),
+      })),
+      validate_clusters: true,
+      // Ignore the Host header's port, because clients may reach the listener through a different port, such as a
+      // NodePort.
+      ...(ignoresPorts ? { ignore_port_in_host_matching: true } : {}),
+    }
+  }
+  const served = Servers.filter((server) => server.TLS.Certificates.length > 0)
+  return [configuration(listener.Hosts), ...served.map(({ Hosts, Hostname }) => configuration(Hosts, Hostname))]
+}
+
+const PORT = /:[\d*]*$/
+
+/**
+ * Whether a virtual host lists a domain only as `host:port`. Such a domain never matches if
+ * `ignore_port_in_host_matching` is set.
+ */
+const dependsOnPort = ({ Domains }: IngressVirtualHost): boolean =>
+  Domains.some((domain) => PORT.test(domain) && !Domains.includes(domain.replace(PORT, '')))
+
+/**
+ * Adds `host:<port>` and `host:*` for each domain. A wildcard domain gets only `host:<port>`, because Envoy allows only
+ * one wildcard per domain.
+ */
+function withPorts(domains: readonly string[], port: number, taken: ReadonlySet<string>): readonly string[] {
+  const added = domains
+    .filter((name) => !PORT.test(name) && !name.endsWith('*'))
+    .flatMap((name) => [`${name}:${port}`, ...(name.startsWith('*') ? [] : [`${name}:*`])])
+  return [...domains, ...added.filter((name) => !taken.has(name))]
+}

@@ -1,0 +1,108 @@
+/**
+ * TLS termination on ingress and API gateways, and the selection of a filter chain by SNI.
+ */
+import { basename, dirname } from 'node:path'
+import { type IngressConfig, type IngressListenerConfig, type IngressTls, isL7Protocol } from '#mesh'
+import { packAny } from '../../messages.ts'
+import { selectFilterChainAction, sniPredicate } from '../inbound/inbound-selection.ts'
+import type { FilterChain, Listener, Secret, TransportSocket } from '../kinds.ts'
+import { leafSecretName, ROOTS_SECRET_NAME, tlsParameters } from '../tls/tls.ts'
+import { ADS_CONFIG_SOURCE, speaksHttp2, TLS_INSPECTOR } from '../values.ts'
+
+/** The name of the SDS secret with one of the gateway's certificates. */
+export const certificateSecretName = (certificate: string) => `certificate:${certificate}`
+
+/**
+ * Returns SDS secrets for the gateway's configured certificates. Envoy reads certificate files itself and reloads them
+ * when they change.
+ */
+export const ingressSecrets = ({ Certificates }: IngressConfig): Secret[] =>
+  Certificates.map(({ Name, AreFiles, Certificate, PrivateKey }) => ({
+    name: certificateSecretName(Name),
+    tls_certificate: AreFiles
+      ? {
+          certificate_chain: { filename: Certificate },
+          private_key: { filename: PrivateKey },
+          watched_directory: { path: watchedDirectory(Certificate) },
+        }
+      : { certificate_chain: { inline_string: Certificate }, private_key: { inline_string: PrivateKey } },
+  }))
+
+/**
+ * Returns the directory to watch for a certificate file: the volume root if the path goes through `..data`. The kubelet
+ * updates a volume by replacing the `..data` symlink, which triggers Envoy's reload. Top-level symlinks to new files
+ * are created later, so only paths through `..data` are sure to exist at that moment.
+ */
+function watchedDirectory(file: string): string {
+  const directory = dirname(file)
+  return basename(directory) === '..data' ? dirname(directory) : directory
+}
+
+/** Terminates TLS with the listener's certificates, or with the gateway's leaf certificate if the listener has none. */
+export function ingressTlsSocket(
+  { Service }: IngressConfig,
+  { Protocol, TLS }: Pick<IngressListenerConfig, 'Protocol' | 'TLS'>,
+): TransportSocket {
+  const names = TLS.Certificates.length === 0 ? [leafSecretName(Service)] : TLS.Certificates.map(certificateSecretName)
+  const alpn = !isL7Protocol(Protocol)
+    ? []
+    : speaksHttp2(Protocol) || TLS.OffersHttp2
+      ? ['h2', 'http/1.1']
+      : ['http/1.1']
+  return {
+    name: 'tls',
+    typed_config: packAny('envoy.extensions.transport_sockets.tls.v3.DownstreamTlsContext', {
+      common_tls_context: {
+        tls_params: tlsParameters(TLS),
+        tls_certificate_sds_secret_configs: names.map((name) => ({ name, sds_config: ADS_CONFIG_SOURCE })),
+        // If the listener serves the gateway's leaf certificate, clients in the mesh may present a client certificate,
+        // which is verified against the CA roots.
+        ...(TLS.Certificates.length === 0
+          ? { validation_context_sds_secret_config: { name: ROOTS_SECRET_NAME, sds_config: ADS_CONFIG_SOURCE } }
+          : {}),
+        ...(TLS.ClientCAs ? { validation_context: clientValidation(TLS) } : {}),
+        ...(alpn.length === 0 ? {} : { alpn_protocols: alpn }),
+      },
+      require_client_certificate: Boolean(TLS.ClientCAs) && !TLS.AllowsInsecureClients,
+    }),
+  }
+}
+
+/**
+ * Builds the validation context for client certificates. The client CAs are inlined in the listener instead of sent by
+ * SDS, so that changing them drains the connections that were verified against the old CAs.
+ */
+const clientValidation = ({ ClientCAs = '', AllowsInsecureClients }: IngressTls) => ({
+  trusted_ca: { inline_string: ClientCAs },
+  ...(AllowsInsecureClients ? ({ trust_chain_verification: 'ACCEPT_UNTRUSTED' } as const) : {}),
+})
+
+/**
+ * The name of the default filter chain, used if the SNI matches no hostname. The name cannot collide with a hostname.
+ */
+const OTHER_CLIENTS = '(other)'
+
+const specificity = (hostname: string): number => (hostname.startsWith('*') ? hostname.length : Number.MAX_SAFE_INTEGER)
+
+/**
+ * Returns the fields of a listener that selects a filter chain by SNI. Unlike `server_names`, a matcher can distinguish
+ * "no SNI" from "any SNI".
+ *
+ * @param chains - the filter chains, keyed by hostname
+ */
+export function sniFilterChainMatching(
+  chains: ReadonlyMap<string, FilterChain>,
+  other: FilterChain,
+): Pick<Listener, 'listener_filters' | 'filter_chain_matcher' | 'filter_chains'> {
+  const matchers = [...chains.keys()]
+    .sort((a, b) => specificity(b) - specificity(a))
+    .map((hostname) => ({
+      predicate: sniPredicate(hostname.replaceAll('.', '\\.').replace('*', '.+')),
+      on_match: selectFilterChainAction(hostname),
+    }))
+  return {
+    listener_filters: [TLS_INSPECTOR],
+    filter_chain_matcher: { matcher_list: { matchers }, on_no_match: selectFilterChainAction(OTHER_CLIENTS) },
+    filter_chains: [...chains, [OTHER_CLIENTS, other] as const].map(([name, chain]) => ({ name, ...chain })),
+  }
+}

@@ -1,0 +1,128 @@
+/**
+ * xDS resources for an ingress or API gateway, which forwards requests from external clients to mesh services under the
+ * gateway's identity.
+ *
+ * Source: docs/protocol/xds.md §4.
+ */
+import {
+  type IngressConfig,
+  type IngressListenerConfig,
+  type IngressVirtualHost,
+  isL7Protocol,
+  listBackendsAndMirrors,
+  type ResolvedUpstream,
+  type RouteTableEntry,
+} from '#mesh'
+import { CLOSE_CONNECTION_FILTER, tcpProxyFilterWithRetries, weightedTcpDestination } from '../http-manager.ts'
+import { inboundConnectionManager } from '../inbound/inbound-http.ts'
+import type { Cluster, Filter, FilterChain, Listener, ProxyResources } from '../kinds.ts'
+import { serviceImportTcpRetries } from '../outbound/cluster-set.ts'
+import { upstreamClusters, upstreamEndpoints } from '../outbound/clusters.ts'
+import { upstreamNetworkFilter, upstreamStatPrefix } from '../outbound/outbound.ts'
+import { CORS_FILTER } from '../routes/route-filters.ts'
+import { backendTlsClusterName, backendTlsResources } from '../tls/backend-tls.ts'
+import { meshTlsSecrets } from '../tls/tls.ts'
+import { buildEnvoyAddress } from '../values.ts'
+import { ingressRouteConfigName, ingressRoutes } from './ingress-routes.ts'
+import { ingressSecrets, ingressTlsSocket, sniFilterChainMatching } from './ingress-tls.ts'
+
+type Upstreams = ReadonlyMap<string, ResolvedUpstream>
+
+/** Returns all resources of an ingress or API gateway. */
+export function ingressResources(proxyConfig: IngressConfig): ProxyResources {
+  const { Listeners, Upstreams } = proxyConfig
+  const upstreams = new Map(Upstreams.map((upstream) => [upstream.ID, upstream]))
+  const hosts = Listeners.flatMap((listener) => [listener, ...(listener.Servers ?? [])]).flatMap(({ Hosts }) => Hosts)
+  const routes = [...new Set(hosts.flatMap(tableRoutesOf))]
+  const targets = routes.flatMap((route) =>
+    listBackendsAndMirrors(route).map((target) => ({ ...target, IsGrpc: route.IsGrpc })),
+  )
+  const backendTls = backendTlsResources(proxyConfig, targets, upstreams)
+  const hasTcpRoute = Listeners.some(({ Protocol, Hosts }) => !isL7Protocol(Protocol) && Hosts[0]?.Routes)
+  return {
+    secrets: [
+      ...meshTlsSecrets({ [proxyConfig.Service]: proxyConfig.Leaf }, proxyConfig.Roots),
+      ...ingressSecrets(proxyConfig),
+    ],
+    clusters: [...upstreamClusters(proxyConfig, routes), ...backendTls.clusters, ...(hasTcpRoute ? [NO_BACKEND] : [])],
+    endpoints: upstreamEndpoints(proxyConfig),
+    listeners: [
+      ...Listeners.flatMap((listener) => ingressListener(proxyConfig, listener, upstreams) ?? []),
+      ...backendTls.listeners,
+    ],
+    routes: Listeners.filter(({ Protocol }) => isL7Protocol(Protocol)).flatMap((each) =>
+      ingressRoutes(each, upstreams),
+    ),
+  }
+}
+
+const tableRoutesOf = ({ Routes = [] }: IngressVirtualHost): readonly RouteTableEntry[] =>
+  Routes.filter((route) => 'Backends' in route)
+
+function ingressListener(
+  proxyConfig: IngressConfig,
+  listener: IngressListenerConfig,
+  upstreams: Upstreams,
+): Listener | undefined {
+  const { Protocol, TLS, Servers } = listener
+  const filter = isL7Protocol(Protocol) ? httpFilter(proxyConfig, listener) : tcpFilter(listener, upstreams)
+  if (!filter) return undefined
+  const chain = {
+    filters: [filter],
+    ...(TLS.Enabled ? { transport_socket: ingressTlsSocket(proxyConfig, listener) } : {}),
+  }
+  const named = (Servers ?? []).map(({ Hostname, TLS: own }): [string, FilterChain] => [
+    Hostname,
+    own.Certificates.length === 0
+      ? { filters: [CLOSE_CONNECTION_FILTER] }
+      : {
+          filters: [httpFilter(proxyConfig, listener, Hostname)],
+          transport_socket: ingressTlsSocket(proxyConfig, { Protocol, TLS: own }),
+        },
+  ])
+  return {
+    name: listener.Name,
+    address: buildEnvoyAddress(listener),
+    ...(Servers ? sniFilterChainMatching(new Map(named), chain) : { filter_chains: [chain] }),
+    traffic_direction: 'OUTBOUND',
+  }
+}
+
+function httpFilter({ HTTP: mesh }: IngressConfig, listener: IngressListenerConfig, server?: string): Filter {
+  const { Port, Protocol: protocol, Hosts } = listener
+  return inboundConnectionManager({
+    ...{ statPrefix: `ingress_upstream_${Port}`, protocol, routes: ingressRouteConfigName(listener, server) },
+    ...{ mesh, access: undefined, forwardsCaller: false },
+    // Install the CORS filter even if no route uses CORS yet, because adding it later would drain the listener.
+    filters: Hosts.some(({ Routes }) => Routes) ? [CORS_FILTER] : [],
+  })
+}
+
+/** A cluster without endpoints, so that Envoy closes an invalid backend's share of the connections. */
+const NO_BACKEND = { name: 'invalid_backend', type: 'STATIC', connect_timeout: '1s' } as const satisfies Cluster
+
+function tcpFilter({ Protocol, Hosts: [host] }: IngressListenerConfig, upstreams: Upstreams): Filter | undefined {
+  if (!host?.Routes) {
+    const upstream = upstreams.get(host?.Upstream ?? '')
+    return upstream && upstreamNetworkFilter({ ...upstream, Protocol })
+  }
+  const backends = tableRoutesOf(host).flatMap(({ Backends }) => Backends)
+  const total = backends.reduce((sum, { Weight }) => sum + Weight, 0)
+  const splits = backends.flatMap(({ Upstream, TLS, Weight }) => {
+    const upstream = upstreams.get(Upstream)
+    const whole = (Cluster: string) => [{ Cluster, Weight: 100 }]
+    const own = !upstream?.Splits.length
+      ? whole(NO_BACKEND.name)
+      : TLS
+        ? whole(backendTlsClusterName(upstream, TLS, false))
+        : upstream.Splits
+    return own.map((split) => ({ ...split, Weight: (split.Weight * Weight) / total }))
+  })
+  const called = backends.map(({ Upstream }) => upstreams.get(Upstream))
+  const first = called.find(Boolean)
+  if (!first) return CLOSE_CONNECTION_FILTER
+  return tcpProxyFilterWithRetries(upstreamStatPrefix(first), {
+    ...weightedTcpDestination(splits),
+    ...serviceImportTcpRetries(called),
+  })
+}

@@ -1,0 +1,73 @@
+/**
+ * Tests the xDS resources of a mesh gateway: SNI names and the clusters that they route to.
+ */
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import { AccessLogs } from '#codec'
+import type { MeshGatewayProxyConfig } from '#mesh'
+import type { Cluster } from '../kinds.ts'
+import { meshGatewayResources } from './mesh-gateway.ts'
+
+const endpoint = (Address: string) => ({ Address, Port: 443, Healthy: true, Weight: 1 })
+const proxyConfig: MeshGatewayProxyConfig = {
+  ...{ Kind: 'mesh-gateway', ProxyID: 'gw', Service: 'mesh-gateway', Datacenter: 'dc1', Domain: 'consul.' },
+  ...{ TrustDomain: 'one.consul', Address: '10.0.0.1', Port: 443, ConnectTimeoutMs: 0, Config: {} },
+  AccessLogs: AccessLogs.of(),
+  Binds: [{ Name: 'default', Address: '10.0.0.1', Port: 443 }],
+  ExposesServers: true,
+  Servers: ['Server-1', 'server-2'].map((Node) => ({ Node, Address: '10.0.0.2', Port: 8300 })),
+  Services: [{ SNI: 'Web.default.dc1.internal.one.consul', Endpoints: [] }],
+  RevokedDatacenters: [],
+  OtherDatacenters: [
+    { Name: 'dc2', Gateways: [endpoint('a.example.com'), endpoint('192.0.2.1')], ServerGateways: [endpoint('a.com')] },
+    { Name: 'dc3', Gateways: [endpoint('192.0.2.2')], ServerGateways: [] },
+    { Name: 'dc4', Gateways: [], ServerGateways: [] },
+  ],
+}
+
+function discovery({ type, cluster_type }: Cluster): unknown {
+  if (type) return type
+  return cluster_type?.typed_config?.['all_addresses_in_single_endpoint'] ? 'LOGICAL_DNS' : 'STRICT_DNS'
+}
+
+/** The clusters with their discovery types, and the SNI names of the filter chains. */
+function told(change: Partial<MeshGatewayProxyConfig> = {}) {
+  const { clusters, listeners } = meshGatewayResources({ ...proxyConfig, ...change })
+  return {
+    clusters: Object.fromEntries(clusters.map((cluster) => [cluster.name, discovery(cluster)])),
+    names: (listeners[0]?.filter_chains ?? []).flatMap((chain) => chain.filter_chain_match?.server_names ?? ['any']),
+  }
+}
+
+test('SNI names route to services, to servers, and to the gateways of other datacenters', () => {
+  assert.deepEqual(told(), {
+    clusters: {
+      'web.default.dc1.internal.one.consul': 'EDS',
+      'dc2.internal.one.consul': 'STRICT_DNS',
+      'dc3.internal.one.consul': 'EDS',
+      'server.dc2.consul': 'STRICT_DNS',
+      'server.dc1.consul': 'EDS',
+      'server-1.server.dc1.consul': 'EDS',
+      'server-2.server.dc1.consul': 'EDS',
+    },
+    names: [
+      ...['*.dc2.internal.one.consul', '*.dc3.internal.one.consul', '*.server.dc2.consul'],
+      ...['server-1.server.dc1.consul', 'server-2.server.dc1.consul', 'any'],
+    ],
+  })
+})
+
+test('servers are reachable before the CA is initialized, and only through gateways that expose servers', () => {
+  const early = told({ TrustDomain: '', Services: [] })
+  assert.deepEqual(early.names, [
+    ...['*.server.dc2.consul', 'server-1.server.dc1.consul', 'server-2.server.dc1.consul', 'any'],
+  ])
+  const { names } = told({ ExposesServers: false })
+  assert.deepEqual(names, ['*.dc2.internal.one.consul', '*.dc3.internal.one.consul', 'any'])
+})
+
+test('logical_dns applies only to clusters with a single endpoint, as Envoy requires', () => {
+  const { clusters } = told({ Config: { envoy_dns_discovery_type: 'logical_dns' } })
+  assert.equal(clusters['server.dc2.consul'], 'LOGICAL_DNS')
+  assert.equal(clusters['dc2.internal.one.consul'], 'STRICT_DNS')
+})

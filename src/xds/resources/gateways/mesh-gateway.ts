@@ -1,0 +1,169 @@
+/**
+ * xDS resources for a mesh gateway, which routes connections by SNI without terminating TLS.
+ *
+ * Envoy lower-cases the requested SNI, so all names here are lower case.
+ *
+ * Source: docs/protocol/federation.md §6.
+ */
+import {
+  datacenterSni,
+  type GatewayBindAddress,
+  type MeshGatewayProxyConfig,
+  type ResolvedEndpoint,
+  serverSni,
+  usesIpFreebind,
+} from '#mesh'
+import { packAny } from '../../messages.ts'
+import { tcpProxyFilterWithRetries } from '../http-manager.ts'
+import type { Cluster, Filter, FilterChain, Listener, ProxyResources } from '../kinds.ts'
+import {
+  clusterDiscoverySettings,
+  dnsDiscoveryType,
+  edsResourcesOf,
+  fastRefreshDnsClusterSettings,
+} from '../outbound/discovery.ts'
+import { instanceOutlierDetection } from '../outbound/outlier-detection.ts'
+import { buildEnvoyAddress, msToProtoDuration, PANIC_MODE_DISABLED, TLS_INSPECTOR } from '../values.ts'
+
+const CONNECT_TIMEOUT_MS = 5_000
+
+/**
+ * Connect timeout for a remote gateway. It is short so that several remote gateways can be tried before the downstream
+ * sidecar times out.
+ */
+const REMOTE_CONNECT_TIMEOUT_MS = 1_000
+
+/** Cluster settings that recover quickly when a remote gateway moves or disappears. */
+export const REMOTE_GATEWAY_CLUSTER_SETTINGS: Partial<Cluster> = {
+  // Ejects an unreachable gateway. The first ejection lasts only a second, because the gateway may just not be
+  // listening yet. If most gateways are ejected, Envoy enters panic mode and uses all gateways.
+  outlier_detection: {
+    ...{ consecutive_5xx: 2, interval: '1s', base_ejection_time: '1s', max_ejection_time: '30s' },
+    max_ejection_percent: 100,
+  },
+  // Detect dead idle connections with TCP keepalive. Without it, the next request on a dead connection would hang.
+  upstream_connection_options: { tcp_keepalive: { keepalive_time: 5, keepalive_interval: 1, keepalive_probes: 3 } },
+}
+
+/** Returns all resources of a mesh gateway. */
+export function meshGatewayResources(proxyConfig: MeshGatewayProxyConfig): ProxyResources {
+  const remote = [...remoteServices(proxyConfig), ...remoteServers(proxyConfig)]
+  const servers = localServers(proxyConfig)
+  const services = proxyConfig.Services.map(({ SNI, Endpoints }) => ({ name: SNI.toLowerCase(), endpoints: Endpoints }))
+  const chains = [...remote, ...servers].flatMap(({ asked: sniPattern, name, statistics }): FilterChain[] =>
+    sniPattern === undefined
+      ? []
+      : [
+          {
+            filter_chain_match: { server_names: [sniPattern] },
+            filters: [tcpProxyFilterWithRetries(statistics, { cluster: name })],
+          },
+        ],
+  )
+  const clusters = [...services, ...remote, ...servers]
+  return {
+    secrets: [],
+    clusters: [
+      ...remote.map((each) => remoteCluster(proxyConfig, each)),
+      ...[...services, ...servers].map((each) => localCluster(proxyConfig, each)),
+    ],
+    endpoints: clusters.flatMap(({ name, endpoints }) => edsResourcesOf(name, endpoints)),
+    listeners: proxyConfig.Binds.map((bind) => ({
+      ...sniListener(bind, [...chains, { filters: bySni(LOCAL_STAT_PREFIX) }]),
+      ...(usesIpFreebind(bind, proxyConfig.Config) && { freebind: true }),
+    })),
+    routes: [],
+  }
+}
+
+/** A cluster and its endpoints. */
+interface Destination {
+  readonly name: string
+  readonly endpoints: readonly ResolvedEndpoint[]
+}
+
+interface NamedDestination extends Destination {
+  /**
+   * The SNI pattern for the filter chain; undefined if the cluster is selected only by an SNI that equals the cluster's
+   * name.
+   */
+  readonly asked?: string
+  readonly statistics: string
+}
+
+const LOCAL_STAT_PREFIX = 'mesh_gateway_local.default'
+
+/**
+ * Returns one destination per remote datacenter. Traffic for any service in that datacenter goes to the datacenter's
+ * gateways.
+ */
+function remoteServices({ TrustDomain, OtherDatacenters }: MeshGatewayProxyConfig): NamedDestination[] {
+  if (TrustDomain === '') return []
+  return OtherDatacenters.filter(({ Gateways }) => Gateways.length > 0).map(({ Name, Gateways }) => {
+    const name = datacenterSni(TrustDomain, Name).toLowerCase()
+    return { name, asked: `*.${name}`, endpoints: Gateways, statistics: `mesh_gateway_remote.default.${Name}` }
+  })
+}
+
+/** Returns the destinations for server-to-server traffic to other datacenters. */
+function remoteServers({ Domain, ExposesServers, OtherDatacenters }: MeshGatewayProxyConfig): NamedDestination[] {
+  const known = OtherDatacenters.filter(({ ServerGateways }) => ExposesServers && ServerGateways.length > 0)
+  return known.map(({ Name, ServerGateways }) => {
+    const name = serverSni(Domain, Name)
+    return { name, asked: `*.${name}`, endpoints: ServerGateways, statistics: `mesh_gateway_remote.default.${Name}` }
+  })
+}
+
+/**
+ * Returns the destinations for this datacenter's Hanse servers. There is one destination per server. An extra
+ * destination reaches any server, for clients that do not know a server's node name yet.
+ */
+function localServers({ Datacenter, Domain, ExposesServers, Servers }: MeshGatewayProxyConfig): NamedDestination[] {
+  if (!ExposesServers || Servers.length === 0) return []
+  const statistics = `mesh_gateway_local_server.default.${Datacenter}`
+  const all = Servers.map(({ Node, Address, Port }) => ({
+    name: serverSni(Domain, Datacenter, Node),
+    endpoints: [{ Address, Port, Healthy: true, Weight: 1 }],
+  }))
+  return [
+    { name: serverSni(Domain, Datacenter), endpoints: all.flatMap(({ endpoints }) => endpoints), statistics },
+    ...all.map((each) => ({ ...each, asked: each.name, statistics })),
+  ]
+}
+
+const localCluster = (proxyConfig: MeshGatewayProxyConfig, { name, endpoints }: Destination): Cluster => ({
+  name,
+  ...clusterDiscoverySettings(name, endpoints, dnsDiscoveryType(proxyConfig.Config, 'STRICT_DNS')),
+  connect_timeout: msToProtoDuration(proxyConfig.ConnectTimeoutMs || CONNECT_TIMEOUT_MS),
+  outlier_detection: instanceOutlierDetection(endpoints),
+  ...PANIC_MODE_DISABLED,
+})
+
+const remoteCluster = (proxyConfig: MeshGatewayProxyConfig, { name, endpoints }: Destination): Cluster => ({
+  name,
+  ...clusterDiscoverySettings(
+    name,
+    endpoints,
+    dnsDiscoveryType(proxyConfig.Config, 'STRICT_DNS'),
+    fastRefreshDnsClusterSettings,
+  ),
+  connect_timeout: msToProtoDuration(proxyConfig.ConnectTimeoutMs || REMOTE_CONNECT_TIMEOUT_MS),
+  ...REMOTE_GATEWAY_CLUSTER_SETTINGS,
+})
+
+/** Filters that forward a connection to the cluster named by its SNI. */
+const bySni = (statistics: string): Filter[] => [
+  {
+    name: 'envoy.filters.network.sni_cluster',
+    typed_config: packAny('envoy.extensions.filters.network.sni_cluster.v3.SniCluster', {}),
+  },
+  tcpProxyFilterWithRetries(statistics, { cluster: '' }),
+]
+
+/** Builds a listener that inspects the SNI. */
+export const sniListener = (bind: GatewayBindAddress, chains: readonly FilterChain[]): Listener => ({
+  name: `${bind.Name}:${bind.Address}:${bind.Port}`,
+  address: buildEnvoyAddress(bind),
+  filter_chains: chains,
+  listener_filters: [TLS_INSPECTOR],
+})

@@ -1,0 +1,57 @@
+/**
+ * TLS origination from a terminating gateway to external services, using files on the gateway's host. Envoy reloads the
+ * files when they change, and a missing file affects only the service that needs that file.
+ */
+import { isIP } from 'node:net'
+import { dirname } from 'node:path'
+import type { LinkedServiceConfig } from '#mesh'
+import { packAny } from '../../messages.ts'
+import type { Secret, TransportSocket } from '../kinds.ts'
+import { ADS_CONFIG_SOURCE } from '../values.ts'
+
+const caSecretName = ({ Name }: LinkedServiceConfig) => `authority:${Name}`
+const certificateName = ({ Name }: LinkedServiceConfig) => `client:${Name}`
+
+/** Returns the SDS secrets for a service's CA file and client certificate. */
+export function tlsOriginationSecrets(service: LinkedServiceConfig): Secret[] {
+  const { CAFile, CertFile, KeyFile } = service
+  if (CAFile === '') return []
+  const ca = { trusted_ca: { filename: CAFile }, watched_directory: { path: dirname(CAFile) } }
+  const own = {
+    certificate_chain: { filename: CertFile },
+    private_key: { filename: KeyFile },
+    watched_directory: { path: dirname(CertFile) },
+  }
+  return [
+    { name: caSecretName(service), validation_context: ca },
+    ...(CertFile === '' ? [] : [{ name: certificateName(service), tls_certificate: own }]),
+  ]
+}
+
+/**
+ * Originates TLS to a service. The service's certificate must be signed by the configured CA, and must match the SNI if
+ * one is set.
+ */
+export function tlsOriginationSocket(service: LinkedServiceConfig): TransportSocket {
+  const { CertFile, SNI } = service
+  const san_type = isIP(SNI) === 0 ? ('DNS' as const) : ('IP_ADDRESS' as const)
+  return {
+    name: 'tls',
+    typed_config: packAny('envoy.extensions.transport_sockets.tls.v3.UpstreamTlsContext', {
+      common_tls_context: {
+        tls_params: {},
+        ...(CertFile === ''
+          ? {}
+          : {
+              tls_certificate_sds_secret_configs: [{ name: certificateName(service), sds_config: ADS_CONFIG_SOURCE }],
+            }),
+        combined_validation_context: {
+          default_validation_context:
+            SNI === '' ? {} : { match_typed_subject_alt_names: [{ san_type, matcher: { exact: SNI } }] },
+          validation_context_sds_secret_config: { name: caSecretName(service), sds_config: ADS_CONFIG_SOURCE },
+        },
+      },
+      ...(SNI === '' ? {} : { sni: SNI }),
+    }),
+  }
+}

@@ -1,0 +1,148 @@
+/**
+ * xDS resources for a terminating gateway, which terminates mTLS on behalf of external services and forwards the
+ * traffic to them.
+ *
+ * Each service has its own SNIs, certificate and intentions. Connections with any other SNI are closed.
+ *
+ * Source: docs/protocol/xds.md §4.
+ */
+import { isIP } from 'node:net'
+import { isL7Protocol, type LinkedServiceConfig, type LinkedServiceTarget, type TerminatingGatewayConfig } from '#mesh'
+import { packAny } from '../../messages.ts'
+import { anyServiceSanMatchers, callerSanMatchers } from '../authorization/caller-sans.ts'
+import { networkRbacFilter } from '../authorization/intentions.ts'
+import { jwksClusters } from '../authorization/json-web-tokens.ts'
+import { singleClusterRoutes, tcpProxyFilterWithRetries } from '../http-manager.ts'
+import { inboundConnectionManager } from '../inbound/inbound-http.ts'
+import { http2Options } from '../inbound/local-cluster.ts'
+import type { Cluster, Filter, FilterChain, LoadAssignment, ProxyResources, RouteConfiguration } from '../kinds.ts'
+import { loadBalancingConfig } from '../outbound/clusters.ts'
+import {
+  clusterDiscoverySettings,
+  dnsClusterSettings,
+  dnsDiscoveryType,
+  edsResourcesOf,
+} from '../outbound/discovery.ts'
+import { instanceOutlierDetection } from '../outbound/outlier-detection.ts'
+import { hashPolicies } from '../routes/routes.ts'
+import { downstreamMtlsSocket, meshTlsSecrets } from '../tls/tls.ts'
+import { buildEnvoyAddress, msToProtoDuration, NO_TIMEOUTS, routeTimeout } from '../values.ts'
+import { sniListener } from './mesh-gateway.ts'
+import { tlsOriginationSecrets, tlsOriginationSocket } from './terminating-gateway-tls.ts'
+
+const CONNECT_TIMEOUT_MS = 5_000
+
+/** Returns all resources of a terminating gateway. */
+export function terminatingGatewayResources(proxyConfig: TerminatingGatewayConfig): ProxyResources {
+  const targets = proxyConfig.Services.flatMap((service) =>
+    service.Targets.map((target) => ({ service, target })),
+  ).sort((a, b) => (a.target.SNI < b.target.SNI ? -1 : 1))
+  const leafs = Object.fromEntries(proxyConfig.Services.map(({ Name, Leaf }) => [Name, Leaf]))
+  const chains = targets.map(({ service, target }) => chainOf(proxyConfig, service, target))
+  // Deduplicate the JWKS clusters, because several services may use the same JWT provider.
+  const keys = new Map(proxyConfig.Services.flatMap(jwksClusters).map((cluster) => [cluster.name, cluster]))
+  return {
+    secrets: [...meshTlsSecrets(leafs, proxyConfig.Roots), ...proxyConfig.Services.flatMap(tlsOriginationSecrets)],
+    clusters: [...targets.map(({ service, target }) => clusterOf(proxyConfig, service, target)), ...keys.values()],
+    endpoints: targets.flatMap(({ target }) => (target.IsAddress ? [] : edsResourcesOf(target.SNI, target.Endpoints))),
+    listeners: proxyConfig.Binds.map((bind) => ({
+      ...sniListener(bind, [...chains, CLOSE_CHAIN]),
+      traffic_direction: 'INBOUND',
+    })),
+    routes: targets.flatMap(({ service, target }) =>
+      isL7Protocol(service.Protocol) ? [routesTo(target.SNI, service)] : [],
+    ),
+  }
+}
+
+/** Closes connections whose SNI matches no linked service. */
+const CLOSE_CHAIN: FilterChain = {
+  filters: [
+    {
+      name: 'envoy.filters.network.direct_response',
+      typed_config: packAny('envoy.extensions.filters.network.direct_response.v3.Config', {}),
+    },
+  ],
+}
+
+function chainOf(
+  proxyConfig: TerminatingGatewayConfig,
+  service: LinkedServiceConfig,
+  { SNI }: LinkedServiceTarget,
+): FilterChain {
+  const { TLS, TrustDomain } = proxyConfig
+  const callers = isL7Protocol(service.Protocol)
+    ? anyServiceSanMatchers(TrustDomain)
+    : callerSanMatchers(service, TrustDomain)
+  return {
+    filter_chain_match: { server_names: [SNI.toLowerCase()] },
+    filters: filtersOf(proxyConfig, service, SNI),
+    transport_socket: downstreamMtlsSocket(service.Name, [], TLS.Incoming, callers),
+  }
+}
+
+function filtersOf(
+  { Datacenter, HTTP }: TerminatingGatewayConfig,
+  service: LinkedServiceConfig,
+  cluster: string,
+): Filter[] {
+  const { Name, Protocol: protocol } = service
+  const statPrefix = `upstream.${Name}.default.default.${Datacenter}`
+  if (!isL7Protocol(protocol)) return [networkRbacFilter(service), tcpProxyFilterWithRetries(statPrefix, { cluster })]
+  return [
+    inboundConnectionManager({
+      statPrefix,
+      protocol,
+      routes: cluster,
+      mesh: HTTP,
+      access: service,
+      forwardsCaller: true,
+    }),
+  ]
+}
+
+/**
+ * Builds the route configuration for a linked service, with Envoy's default timeouts disabled. The downstream proxy
+ * enforces the timeouts of its own route, and the gateway does not know those timeouts.
+ */
+const routesTo = (cluster: string, service: LinkedServiceConfig): RouteConfiguration => ({
+  ...singleClusterRoutes(cluster, cluster, cluster, {
+    ...NO_TIMEOUTS,
+    ...routeTimeout('timeout', service.RequestTimeoutMs),
+    ...hashPolicies(service.LoadBalancer),
+    ...(service.RewritesHost ? { auto_host_rewrite: true } : {}),
+  }),
+  validate_clusters: true,
+})
+
+function clusterOf(
+  proxyConfig: TerminatingGatewayConfig,
+  service: LinkedServiceConfig,
+  target: LinkedServiceTarget,
+): Cluster {
+  const { SNI: name, IsAddress, Endpoints } = target
+  const dnsType = dnsDiscoveryType(proxyConfig.Config, 'LOGICAL_DNS')
+  return {
+    name,
+    ...(IsAddress ? atAddress(target, dnsType) : clusterDiscoverySettings(name, Endpoints, dnsType)),
+    connect_timeout: msToProtoDuration(proxyConfig.ConnectTimeoutMs || service.ConnectTimeoutMs || CONNECT_TIMEOUT_MS),
+    ...loadBalancingConfig(service.LoadBalancer),
+    // A TCP cluster gets no outlier detection, because the outlier detection settings would change with the endpoints.
+    // Envoy replaces a cluster whenever its settings change, and tcp-close.ts cannot close the connections of a
+    // replaced cluster when a deny intention is added.
+    outlier_detection: isL7Protocol(service.Protocol) ? instanceOutlierDetection(Endpoints) : {},
+    ...(service.CAFile === '' ? {} : { transport_socket: tlsOriginationSocket(service) }),
+    ...http2Options(service.Protocol),
+  }
+}
+
+/** Discovery settings for a configured destination address, which has no health information. */
+function atAddress(
+  { SNI, Endpoints }: LinkedServiceTarget,
+  dnsType: Parameters<typeof dnsClusterSettings>[0],
+): Partial<Cluster> {
+  const lb_endpoints = Endpoints.map((endpoint) => ({ endpoint: { address: buildEnvoyAddress(endpoint) } }))
+  const load_assignment: LoadAssignment = { cluster_name: SNI, endpoints: [{ lb_endpoints }] }
+  const isNamed = Endpoints.some(({ Address }) => isIP(Address) === 0)
+  return isNamed ? dnsClusterSettings(dnsType, load_assignment) : { type: 'STATIC', load_assignment }
+}

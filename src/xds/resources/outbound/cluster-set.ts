@@ -1,0 +1,101 @@
+/**
+ * Load balancing among the datacenters that export a service.
+ *
+ * Each exporter is a member of an aggregate cluster. A single cluster cannot work: the exporters share the addresses of
+ * the local mesh gateways, and Envoy keeps only one endpoint for each address. An aggregate cluster assigns traffic to
+ * its members in order, and each member's overprovisioning factor limits the percentage that the member receives. A
+ * factor of 100/n therefore balances n members, and Envoy scales the remaining shares up when a member has no usable
+ * endpoint.
+ */
+import { hash } from 'node:crypto'
+import type { DiscoveryGraphNode } from '#codec'
+import {
+  getClusterSetLbPolicy,
+  type ResolvedCluster,
+  type ResolvedTarget,
+  type ResolvedUpstream,
+  type SidecarConfig,
+} from '#mesh'
+import type { TcpDestination } from '../http-manager.ts'
+import { http2Options } from '../inbound/local-cluster.ts'
+import type { Cluster, LoadAssignment } from '../kinds.ts'
+
+const isLocal = ({ Gateway }: ResolvedTarget): boolean => Gateway === 'none'
+
+/**
+ * Returns the overprovisioning factor that gives an exporting datacenter its share of the calls. Returns undefined if
+ * the datacenter should receive all calls while it has a usable endpoint.
+ */
+export function exportOverprovisioningFactor(
+  { ClusterSet: policy, Targets }: ResolvedCluster,
+  target: ResolvedTarget,
+): Pick<LoadAssignment, 'policy'> | undefined {
+  if (policy === undefined || policy === 'sticky') return undefined
+  const sharing = policy === 'balanced' ? Targets : Targets.filter((each) => !isLocal(each))
+  if (sharing.length === 1 || !sharing.includes(target)) return undefined
+  return { policy: { overprovisioning_factor: Math.max(1, Math.floor(100 / sharing.length)) } }
+}
+
+/**
+ * Returns the members of an aggregate cluster in order. An aggregate cluster ignores hash policies, so for session
+ * affinity each proxy gets its own order, by rendezvous hashing. The local datacenter stays first, because affinity to
+ * a single pod works only locally.
+ */
+export function orderAggregateClusterMembers(
+  { Node, ProxyID }: Pick<SidecarConfig, 'Node' | 'ProxyID'>,
+  { ClusterSet: policy, Targets }: ResolvedCluster,
+): readonly ResolvedTarget[] {
+  if (policy !== 'sticky') return Targets
+  const rank = (target: ResolvedTarget) =>
+    isLocal(target) ? '' : hash('sha256', JSON.stringify([Node, ProxyID, target.Datacenter]))
+  return Targets.toSorted((a, b) => (rank(a) < rank(b) ? -1 : 1))
+}
+
+/**
+ * Returns the additional cluster settings for a datacenter that exports a service.
+ *
+ * One HTTP/2 connection carries all requests to a gateway, and TCP needs a quarter of an hour to give up on a link that
+ * drops all packets. To detect that sooner, Envoy sends a PING when a request uses an idle connection. Periodic PINGs
+ * are not used, because gRPC servers disconnect clients that send them.
+ */
+export const serviceExportClusterSettings = (target: ResolvedTarget, protocol: string): Partial<Cluster> => ({
+  ...PANIC_IF_ALL_EJECTED,
+  ...(!isLocal(target) &&
+    http2Options(protocol, { connection_keepalive: { connection_idle_interval: '1s', timeout: '5s' } })),
+})
+
+/**
+ * Connect attempts for a call to a ServiceImport. Envoy cannot direct a retry to another member of an aggregate
+ * cluster, so a call may fail once at each gateway for each exporter that is down or has no ready pod. The number is
+ * constant, because changing it would make Envoy drain open TCP connections.
+ */
+export const SERVICE_IMPORT_CONNECT_ATTEMPTS = 10
+
+/** Whether a discovery chain node is the resolver node of a ServiceImport. */
+export const isServiceImportResolverNode = (node: DiscoveryGraphNode | null): boolean =>
+  node !== null && getClusterSetLbPolicy(node) !== undefined
+
+/** Whether an upstream calls a ServiceImport. */
+export const isServiceImportUpstream = (upstream: ResolvedUpstream | undefined): boolean =>
+  Object.values(upstream?.Chain.Nodes ?? {}).some(isServiceImportResolverNode)
+
+/**
+ * Returns the retry settings of a TCP proxy if one of its upstreams is a ServiceImport. The backoff gives Envoy's main
+ * thread time to eject a failing endpoint. Without it, a worker could spend all attempts on an exporter that refuses
+ * connections immediately.
+ */
+export const serviceImportTcpRetries = (upstreams: readonly (ResolvedUpstream | undefined)[]): TcpDestination =>
+  upstreams.some(isServiceImportUpstream)
+    ? {
+        max_connect_attempts: SERVICE_IMPORT_CONNECT_ATTEMPTS,
+        backoff_options: { base_interval: '0.025s', max_interval: '0.250s' },
+      }
+    : {}
+
+/**
+ * Enables panic mode for the case that outlier detection ejects every endpoint of every exporter. Envoy then ignores
+ * the ejections instead of failing all calls. That is safe because an exporter's cluster lists only healthy endpoints.
+ */
+export const PANIC_IF_ALL_EJECTED: Pick<Cluster, 'common_lb_config'> = {
+  common_lb_config: { healthy_panic_threshold: { value: 1 } },
+}

@@ -1,0 +1,195 @@
+/**
+ * Envoy clusters (CDS) and endpoints (EDS) for the targets of an upstream's discovery chain.
+ */
+import { ObjectIdentityMemo } from '#base'
+import type { LoadBalancer } from '#codec'
+import type { ResolvedCluster, ResolvedTarget, ResolvedUpstream, SidecarConfig } from '#mesh'
+import { packAny } from '../../messages.ts'
+import { http2Options } from '../inbound/local-cluster.ts'
+import type { Cluster, LoadAssignment } from '../kinds.ts'
+import { upstreamMtlsSocket } from '../tls/tls.ts'
+import { msToProtoDuration, PANIC_MODE_DISABLED } from '../values.ts'
+import {
+  exportOverprovisioningFactor,
+  orderAggregateClusterMembers,
+  PANIC_IF_ALL_EJECTED,
+  serviceExportClusterSettings,
+} from './cluster-set.ts'
+import { clusterDiscoverySettings, edsResourcesOf, withLocalityPriorities } from './discovery.ts'
+import { isInRemoteDatacenter, targetOutlierDetection } from './outlier-detection.ts'
+import { circuitBreakerThresholds, RETRY_BUDGET } from './upstream-limits.ts'
+
+/** The proxy config fields of any proxy that has upstreams. */
+type Caller = Pick<SidecarConfig, 'Node' | 'ProxyID' | 'Service' | 'Datacenter' | 'TLS' | 'Upstreams' | 'Clusters'>
+
+/**
+ * Returns the upstreams, followed by the backends of their Gateway API routes. The backends come last, so that an
+ * upstream's settings take precedence for a shared cluster.
+ */
+const withRouteBackends = (upstreams: readonly ResolvedUpstream[]): readonly ResolvedUpstream[] => [
+  ...upstreams,
+  ...upstreams.flatMap(({ Routing }) => Routing?.Upstreams ?? []),
+]
+
+/**
+ * Returns the deduplicated clusters of all upstreams.
+ *
+ * @param routes - the Gateway API routes that refer to the upstreams
+ */
+export function upstreamClusters(
+  proxyConfig: Caller,
+  routes = proxyConfig.Upstreams.flatMap(({ Routing }) => Routing?.Table.Routes ?? []),
+): Cluster[] {
+  const clusters = chainClusters(proxyConfig)
+  const retried = new Set(routes.flatMap(({ Retry, Backends }) => (Retry ? Backends.map((each) => each.Upstream) : [])))
+  if (retried.size === 0) return clusters
+  const upstreams = withRouteBackends(proxyConfig.Upstreams).filter(({ ID }) => retried.has(ID))
+  const names = new Set(upstreams.flatMap(({ ClusterOfNode }) => Object.values(ClusterOfNode)))
+  return clusters.map((cluster) => {
+    const thresholds = [{ ...cluster.circuit_breakers?.thresholds?.[0], ...RETRY_BUDGET }]
+    return names.has(cluster.name ?? '') ? { ...cluster, circuit_breakers: { thresholds } } : cluster
+  })
+}
+
+function chainClusters(proxyConfig: Caller): Cluster[] {
+  const byName = new Map(proxyConfig.Clusters.map((cluster) => [cluster.Name, cluster]))
+  return withRouteBackends(proxyConfig.Upstreams).flatMap((upstream) =>
+    Object.entries(upstream.ClusterOfNode).flatMap(([node, name]) => {
+      const cluster = byName.get(name)
+      byName.delete(name)
+      const balancer = upstream.Chain.Nodes?.[node]?.LoadBalancer ?? null
+      return cluster ? clustersOf(proxyConfig, cluster, upstream, balancer) : []
+    }),
+  )
+}
+
+/** Returns one cluster per target, plus an aggregate cluster for failover or for the exporters of a ServiceImport. */
+function clustersOf(
+  proxyConfig: Caller,
+  cluster: ResolvedCluster,
+  upstream: ResolvedUpstream,
+  balancer: LoadBalancer | null,
+): Cluster[] {
+  const outliers = targetOutlierDetection(proxyConfig.Datacenter, cluster, upstream)
+  const targets = cluster.Targets.map(
+    (target, index): Cluster => ({
+      ...targetCluster(proxyConfig, target, upstream, balancer),
+      outlier_detection: outliers[index]!,
+      ...(cluster.ClusterSet && serviceExportClusterSettings(target, upstream.Protocol)),
+    }),
+  )
+  if (!isAggregate(cluster)) return targets
+  const aggregate: Cluster = {
+    name: cluster.Name,
+    connect_timeout: msToProtoDuration(cluster.ConnectTimeoutMs),
+    lb_policy: 'CLUSTER_PROVIDED',
+    alt_stat_name: cluster.Name,
+    ...(cluster.ClusterSet && PANIC_IF_ALL_EJECTED),
+    // Envoy counts retries against the cluster that the route references, so the aggregate cluster needs the retry
+    // budget too.
+    circuit_breakers: { thresholds: [RETRY_BUDGET] },
+    cluster_type: {
+      name: 'envoy.clusters.aggregate',
+      typed_config: packAny('envoy.extensions.clusters.aggregate.v3.ClusterConfig', {
+        clusters: orderAggregateClusterMembers(proxyConfig, cluster).map(({ Name }) => Name),
+      }),
+    },
+  }
+  const members = targets.map(({ load_assignment: inline, ...member }, index) =>
+    inline ? { ...member, load_assignment: asMember(inline, cluster, cluster.Targets[index]!) } : member,
+  )
+  return [...members, aggregate]
+}
+
+/**
+ * Whether a cluster is rendered as an aggregate cluster. A ServiceImport's cluster always is, even with a single
+ * exporting datacenter, so that existing connection pools survive when a second exporter is added.
+ */
+const isAggregate = ({ Targets, ClusterSet }: ResolvedCluster): boolean =>
+  Targets.length > 1 || ClusterSet !== undefined
+
+const asMember = (assignment: LoadAssignment, cluster: ResolvedCluster, target: ResolvedTarget): LoadAssignment => ({
+  ...assignment,
+  ...(exportOverprovisioningFactor(cluster, target) ?? NO_SPILLOVER),
+})
+
+function targetCluster(
+  { Service, Datacenter, TLS }: Caller,
+  target: ResolvedTarget,
+  upstream: ResolvedUpstream,
+  balancer: LoadBalancer | null,
+): Cluster {
+  const { Name, SNI, SpiffeIDs, ConnectTimeoutMs, Endpoints } = target
+  const thresholds = {
+    ...circuitBreakerThresholds(upstream),
+    ...(isInRemoteDatacenter(Datacenter, target) ? RETRY_BUDGET : {}),
+  }
+  const discovery = clusterDiscoverySettings(Name, Endpoints)
+  return {
+    name: Name,
+    ...discovery,
+    ...(discovery.load_assignment && { load_assignment: ranked(discovery.load_assignment, target) }),
+    connect_timeout: msToProtoDuration(ConnectTimeoutMs),
+    ...loadBalancingConfig(balancer),
+    circuit_breakers: Object.keys(thresholds).length === 0 ? {} : { thresholds: [thresholds] },
+    transport_socket: upstreamMtlsSocket(Service, SNI, SpiffeIDs, TLS.Outgoing),
+    ...PANIC_MODE_DISABLED,
+    alt_stat_name: Name,
+    ...http2Options(upstream.Protocol),
+  }
+}
+
+/** Returns the upstream whose settings apply to a cluster: the first upstream that routes to the cluster. */
+export const upstreamOfCluster = (upstreams: readonly ResolvedUpstream[], name: string): ResolvedUpstream | undefined =>
+  withRouteBackends(upstreams).find(({ ClusterOfNode }) => Object.values(ClusterOfNode).includes(name))
+
+/** Returns the endpoints of all EDS clusters. */
+export const upstreamEndpoints = ({ Clusters }: Caller): LoadAssignment[] => Clusters.flatMap(clusterEndpoints)
+
+/**
+ * Keeps all requests on a target as long as the target has a healthy endpoint. By default, Envoy starts to fail over a
+ * share of the requests when fewer than 72 % of the endpoints are healthy.
+ */
+const NO_SPILLOVER: Pick<LoadAssignment, 'policy'> = { policy: { overprovisioning_factor: 100_000 } }
+
+const ranked = (assignment: LoadAssignment, { Tiers }: ResolvedTarget): LoadAssignment =>
+  Tiers ? { ...withLocalityPriorities(assignment, Tiers), ...NO_SPILLOVER } : assignment
+
+const endpointsCache = new ObjectIdentityMemo<readonly LoadAssignment[]>()
+
+/** Returns the endpoints of one cluster. Memoized, so that all proxies with the cluster share the same objects. */
+export const clusterEndpoints = (cluster: ResolvedCluster): readonly LoadAssignment[] =>
+  endpointsCache.get([cluster], () =>
+    cluster.Targets.flatMap((target) => {
+      const own = edsResourcesOf(target.Name, target.Endpoints).map((assignment) => ranked(assignment, target))
+      return isAggregate(cluster) ? own.map((assignment) => asMember(assignment, cluster, target)) : own
+    }),
+  )
+
+const POLICIES: Readonly<Record<string, NonNullable<Cluster['lb_policy']>>> = {
+  least_request: 'LEAST_REQUEST',
+  random: 'RANDOM',
+  ring_hash: 'RING_HASH',
+  maglev: 'MAGLEV',
+}
+
+/** The load balancing policy of a cluster, from a service's resolver. */
+export function loadBalancingConfig(balancer: LoadBalancer | null): Partial<Cluster> {
+  const policy = POLICIES[balancer?.Policy ?? '']
+  if (!balancer || !policy) return {}
+  const { LeastRequestConfig: least, RingHashConfig: ring } = balancer
+  return {
+    lb_policy: policy,
+    ...(policy === 'LEAST_REQUEST' && least?.ChoiceCount
+      ? { least_request_lb_config: { choice_count: least.ChoiceCount } }
+      : {}),
+    ...(policy === 'RING_HASH' && ring
+      ? {
+          ring_hash_lb_config: {
+            ...(ring.MinimumRingSize ? { minimum_ring_size: ring.MinimumRingSize } : {}),
+            ...(ring.MaximumRingSize ? { maximum_ring_size: ring.MaximumRingSize } : {}),
+          },
+        }
+      : {}),
+  }
+}

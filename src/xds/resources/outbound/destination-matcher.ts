@@ -1,0 +1,122 @@
+/**
+ * The `filter_chain_matcher` of the transparent proxy listener: selects a filter chain by the original destination's
+ * address, then its port, then the SNI or protocol of an external destination.
+ *
+ * Envoy drains a filter chain whenever the chain changes, including its `filter_chain_match`. With a matcher the
+ * addresses are outside the chains, so they can change without closing a connection.
+ */
+import type { AddressPort } from '#mesh'
+import { type Message, packAny } from '../../messages.ts'
+import type { Filter, FilterChain, Listener } from '../kinds.ts'
+
+type OnMatch = Message<'xds.type.matcher.v3.Matcher.OnMatch'>
+type Predicate = Message<'xds.type.matcher.v3.Matcher.MatcherList.Predicate'>
+type Input = 'DestinationIP' | 'DestinationPort' | 'ServerName' | 'TransportProtocol' | 'ApplicationProtocol'
+
+/** A filter chain, and the original destinations that select it. */
+export interface FilterChainWithAddresses {
+  /** The filter chain's name, which must be unique in the listener. */
+  readonly name: string
+  readonly filters: readonly Filter[]
+  /** Addresses that select the chain on any port. A match in any chain's `addressPorts` takes precedence. */
+  readonly addresses: readonly string[]
+  readonly addressPorts: readonly AddressPort[]
+}
+
+export type FilterChainsWithMatcher = Pick<Listener, 'filter_chains' | 'filter_chain_matcher'>
+
+/**
+ * Returns the filter chains that can be selected, and their matcher. If two chains list the same address, or the same
+ * address and port, the first chain wins.
+ *
+ * @param external - the chains of external destinations, whose `filter_chain_match` is moved into the matcher
+ */
+export function buildOriginalDstChainMatcher(
+  inMesh: readonly FilterChainWithAddresses[],
+  external: readonly FilterChain[],
+): FilterChainsWithMatcher {
+  const outside = external.map(({ filter_chain_match: match = {}, filters = [] }) => {
+    const { destination_port: Port = 0, prefix_ranges: ranges = [], server_names: [serverName = ''] = [] } = match
+    const addressPorts = ranges.map(({ address_prefix: Address = '' }) => ({ Address, Port }))
+    const name = `destination~${addressPorts[0]?.Address ?? serverName}:${Port}`
+    return { name, filters, addresses: [], addressPorts, match, serverName }
+  })
+  const byName = outside.filter(({ addressPorts }) => addressPorts.length === 0)
+  const byAddress = [...inMesh, ...outside].filter((each) => each.addresses.length + each.addressPorts.length > 0)
+  const filter_chains = [...byAddress, ...byName].map(({ name, filters }) => ({ name, filters }))
+  const otherwise = exactMatch('DestinationPort', actionsByName(byName), undefined)
+  const matcher = exactMatch('DestinationIP', actionsByAddress(byAddress), otherwise)?.matcher
+  return matcher ? { filter_chains, filter_chain_matcher: matcher } : { filter_chains }
+}
+
+function actionsByAddress(chains: readonly FilterChainWithAddresses[]): ReadonlyMap<string, OnMatch> {
+  const anyPort = new Map<string, OnMatch>()
+  const byPort = new Map<string, Map<string, OnMatch>>()
+  for (const { name, addresses, addressPorts } of chains) {
+    const action = select(name)
+    for (const address of addresses) if (!anyPort.has(address)) anyPort.set(address, action)
+    for (const { Address, Port } of addressPorts) {
+      const ports = byPort.get(Address) ?? new Map<string, OnMatch>()
+      if (!ports.has(String(Port))) byPort.set(Address, ports.set(String(Port), action))
+    }
+  }
+  const actions = new Map(anyPort)
+  // If an address has no action for a port, Envoy continues with the outer matcher's `on_no_match`.
+  for (const [address, ports] of byPort)
+    actions.set(address, exactMatch('DestinationPort', ports, anyPort.get(address))!)
+  return actions
+}
+
+interface NamedChain {
+  readonly name: string
+  readonly match: NonNullable<FilterChain['filter_chain_match']>
+  /** The SNI that selects the filter chain; empty for the chain of plaintext HTTP requests. */
+  readonly serverName: string
+}
+
+/** Returns, for each port, a matcher that selects an external destination's chain by SNI or by protocol. */
+function actionsByName(chains: readonly NamedChain[]): ReadonlyMap<string, OnMatch> {
+  return new Map(
+    [...Map.groupBy(chains, ({ match }) => String(match.destination_port))].map(([port, same]) => {
+      const matchers = same.map((chain) => ({ predicate: predicateOf(chain), on_match: select(chain.name) }))
+      return [port, { matcher: { matcher_list: { matchers } } }]
+    }),
+  )
+}
+
+function predicateOf({ serverName, match }: NamedChain): Predicate {
+  if (serverName !== '') return matches('ServerName', { exact: serverName, ignore_case: true })
+  // Envoy presents the detected protocols as one string of quoted names.
+  const protocols = (match.application_protocols ?? []).map((name) =>
+    matches('ApplicationProtocol', { contains: `'${name}'` }),
+  )
+  const transport = matches('TransportProtocol', { exact: match.transport_protocol ?? '' })
+  return { and_matcher: { predicate: [transport, { or_matcher: { predicate: protocols } }] } }
+}
+
+const inputOf = (name: Input) => ({
+  name,
+  typed_config: packAny(`envoy.extensions.matching.common_inputs.network.v3.${name}Input`, {}),
+})
+
+const matches = (input: Input, value_match: Message<'xds.type.matcher.v3.StringMatcher'>): Predicate => ({
+  single_predicate: { input: inputOf(input), value_match },
+})
+
+/**
+ * Builds an exact-match map on one input. Returns `otherwise` if there are no actions, because Envoy rejects an empty
+ * map.
+ */
+function exactMatch(
+  input: Input,
+  actions: ReadonlyMap<string, OnMatch>,
+  otherwise: OnMatch | undefined,
+): OnMatch | undefined {
+  if (actions.size === 0) return otherwise
+  const matcher_tree = { input: inputOf(input), exact_match_map: { map: Object.fromEntries(actions) } }
+  return { matcher: { matcher_tree, ...(otherwise ? { on_no_match: otherwise } : {}) } }
+}
+
+const select = (chain: string): OnMatch => ({
+  action: { name: 'chain', typed_config: { '@type': 'type.googleapis.com/google.protobuf.StringValue', value: chain } },
+})

@@ -1,0 +1,131 @@
+/**
+ * Transparent proxy resources for external destinations behind terminating gateways. The outbound listener matches an
+ * IP destination by address, and a host name by SNI or Host header.
+ */
+import { isIP } from 'node:net'
+import { datacenterSni, isL7Protocol, type SidecarConfig, type TransparentProxyDestination } from '#mesh'
+import { type Message, packAny } from '../../messages.ts'
+import { httpConnectionManager, tcpProxyFilterWithRetries } from '../http-manager.ts'
+import { http2Options } from '../inbound/local-cluster.ts'
+import type { Cluster, FilterChain, LoadAssignment, RouteConfiguration } from '../kinds.ts'
+import { DEFAULT_RETRY_POLICY } from '../routes/routes.ts'
+import { upstreamMtlsSocket } from '../tls/tls.ts'
+import { msToProtoDuration, NO_TIMEOUTS, PANIC_MODE_DISABLED, PASSTHROUGH_CLUSTER, routeTimeout } from '../values.ts'
+import { clusterDiscoverySettings, edsResourcesOf } from './discovery.ts'
+import { gatewayOutlierDetection } from './outlier-detection.ts'
+import { RETRY_BUDGET } from './upstream-limits.ts'
+
+type Action = Message<'envoy.config.route.v3.RouteAction'>
+type ListenerFilter = Message<'envoy.config.listener.v3.ListenerFilter'>
+type Predicate = Message<'envoy.config.listener.v3.ListenerFilterChainMatchPredicate'>
+
+/** Matches only plaintext HTTP. TLS traffic to the same port is not intercepted. */
+const PLAIN_REQUESTS = { transport_protocol: 'raw_buffer', application_protocols: ['http/1.0', 'http/1.1', 'h2c'] }
+
+const isHttp = ({ Protocol }: TransparentProxyDestination) => isL7Protocol(Protocol)
+const isNamed = ({ Address }: TransparentProxyDestination) => isIP(Address) === 0
+const portsOf = (destinations: readonly TransparentProxyDestination[]) => [
+  ...new Set(destinations.map(({ Port }) => Port)),
+]
+
+/**
+ * Returns one filter chain per L4 destination, and one per port for all HTTP destinations, which are distinguished by
+ * Host header.
+ */
+export function externalDestinationFilterChains(proxyConfig: SidecarConfig): FilterChain[] {
+  const { Destinations } = proxyConfig.Transparent
+  const byConnection = Destinations.filter((each) => !isHttp(each)).map((each): FilterChain => {
+    const { Address, Port, Target } = each
+    const where = isNamed(each)
+      ? { server_names: [Address] }
+      : { prefix_ranges: [{ address_prefix: Address, prefix_len: isIP(Address) === 6 ? 128 : 32 }] }
+    return {
+      filter_chain_match: { destination_port: Port, ...where },
+      filters: [tcpProxyFilterWithRetries(`upstream.${Target.Name}`, { cluster: Target.Name })],
+    }
+  })
+  const byRequest = portsOf(Destinations.filter(isHttp)).map((port): FilterChain => {
+    const routes = routesName(proxyConfig, port)
+    return {
+      filter_chain_match: { destination_port: port, ...PLAIN_REQUESTS },
+      filters: [httpConnectionManager({ statPrefix: `upstream.${routes}`, protocol: 'http', routes })],
+    }
+  })
+  return [...byConnection, ...byRequest]
+}
+
+const routesName = ({ TrustDomain, Datacenter }: SidecarConfig, port: number) =>
+  `destination.${port}.~http.default.${datacenterSni(TrustDomain, Datacenter)}`
+
+/**
+ * Returns each port's routes by host. Requests for other hosts pass through to their original destination, unless only
+ * mesh destinations are allowed.
+ */
+export function externalDestinationRoutes(proxyConfig: SidecarConfig): RouteConfiguration[] {
+  const { Destinations, MeshOnly } = proxyConfig.Transparent
+  const requests = Destinations.filter(isHttp)
+  return portsOf(requests).map((port) => {
+    const hosts = requests
+      .filter(({ Port }) => Port === port)
+      .map(({ Address, Target, RequestTimeoutMs }) =>
+        hostOf(Target.Name, Address, { ...DEFAULT_RETRY_POLICY, ...routeTimeout('timeout', RequestTimeoutMs) }),
+      )
+    return {
+      name: routesName(proxyConfig, port),
+      // Disable timeouts for passthrough requests, which are handled as HTTP only because they share a port with an
+      // external destination.
+      virtual_hosts: [...hosts, ...(MeshOnly ? [] : [hostOf(PASSTHROUGH_CLUSTER, '*', NO_TIMEOUTS)])],
+      validate_clusters: true,
+      ignore_port_in_host_matching: true,
+    }
+  })
+}
+
+const hostOf = (cluster: string, domain: string, action: Action) => ({
+  name: cluster,
+  domains: [domain],
+  routes: [{ match: { prefix: '/' }, route: { cluster, ...action } }],
+})
+
+/** Returns the TLS and HTTP inspectors, enabled only on the ports whose destinations are matched by name. */
+export function inspectorListenerFilters(destinations: readonly TransparentProxyDestination[]): ListenerFilter[] {
+  const requests = destinations.filter(isHttp)
+  const names = destinations.filter((each) => isHttp(each) || isNamed(each))
+  const tls: ListenerFilter = {
+    name: 'envoy.filters.listener.tls_inspector',
+    typed_config: packAny('envoy.extensions.filters.listener.tls_inspector.v3.TlsInspector', {}),
+    filter_disabled: exceptAt(portsOf(names)),
+  }
+  const http: ListenerFilter = {
+    name: 'envoy.filters.listener.http_inspector',
+    typed_config: packAny('envoy.extensions.filters.listener.http_inspector.v3.HttpInspector', {}),
+    filter_disabled: exceptAt(portsOf(requests)),
+  }
+  return [...(names.length > 0 ? [tls] : []), ...(requests.length > 0 ? [http] : [])]
+}
+
+function exceptAt(ports: readonly number[]): Predicate {
+  const rules = ports.map((port): Predicate => ({ destination_port_range: { start: port, end: port + 1 } }))
+  return { not_match: rules.length === 1 ? rules[0]! : { or_match: { rules } } }
+}
+
+/**
+ * Returns one cluster per destination address. The terminating gateway determines the destination from the cluster's
+ * SNI.
+ */
+export const externalDestinationClusters = ({ Service, Transparent, TLS }: SidecarConfig): Cluster[] =>
+  Transparent.Destinations.map(({ Protocol, Target: { Name, SNI, SpiffeIDs, ConnectTimeoutMs, Endpoints } }) => ({
+    name: Name,
+    ...clusterDiscoverySettings(Name, Endpoints),
+    connect_timeout: msToProtoDuration(ConnectTimeoutMs),
+    circuit_breakers: { thresholds: [RETRY_BUDGET] },
+    outlier_detection: gatewayOutlierDetection(Endpoints),
+    transport_socket: upstreamMtlsSocket(Service, SNI, SpiffeIDs, TLS.Outgoing),
+    ...PANIC_MODE_DISABLED,
+    alt_stat_name: Name,
+    ...http2Options(Protocol),
+  }))
+
+/** Returns the terminating gateway endpoints of each destination. */
+export const externalDestinationEndpoints = ({ Transparent }: SidecarConfig): LoadAssignment[] =>
+  Transparent.Destinations.flatMap(({ Target: { Name, Endpoints } }) => edsResourcesOf(Name, Endpoints))

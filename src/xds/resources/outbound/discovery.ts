@@ -1,0 +1,110 @@
+/**
+ * Service discovery type of a cluster: EDS for IP addresses, and DNS resolution by Envoy for host names.
+ */
+import { isIP } from 'node:net'
+import { ChunkedListMemo } from '#base'
+import type { ResolvedEndpoint } from '#mesh'
+import { type Message, packAny } from '../../messages.ts'
+import type { Cluster, LoadAssignment } from '../kinds.ts'
+import { ADS_CONFIG_SOURCE, buildEnvoyAddress } from '../values.ts'
+
+/**
+ * How a host name with several addresses is treated: as one endpoint per address (STRICT_DNS), or as a single endpoint
+ * (LOGICAL_DNS).
+ */
+export type DnsDiscoveryType = 'STRICT_DNS' | 'LOGICAL_DNS'
+
+/** Returns a gateway's configured `envoy_dns_discovery_type`, or `otherwise` if none is set. */
+export function dnsDiscoveryType(
+  config: Readonly<Record<string, unknown>>,
+  otherwise: DnsDiscoveryType,
+): DnsDiscoveryType {
+  const configured = String(config['envoy_dns_discovery_type'] ?? '').toUpperCase()
+  return configured === 'STRICT_DNS' || configured === 'LOGICAL_DNS' ? configured : otherwise
+}
+
+const named = new ChunkedListMemo((endpoints: readonly ResolvedEndpoint[]) =>
+  endpoints.filter(({ Address }) => isIP(Address) === 0),
+)
+const hasHostNames = (endpoints: readonly ResolvedEndpoint[]) => named.get(endpoints).length > 0
+
+/** Returns a cluster's discovery settings. */
+export function clusterDiscoverySettings(
+  name: string,
+  endpoints: readonly ResolvedEndpoint[],
+  dnsType: DnsDiscoveryType = 'STRICT_DNS',
+  lookUp: (dnsType: DnsDiscoveryType, endpoints: LoadAssignment) => Partial<Cluster> = dnsClusterSettings,
+): Partial<Cluster> {
+  if (!hasHostNames(endpoints)) return { type: 'EDS', eds_cluster_config: { eds_config: ADS_CONFIG_SOURCE } }
+  return lookUp(endpoints.length === 1 ? dnsType : 'STRICT_DNS', loadAssignment(name, endpoints))
+}
+
+/** Prefers IPv4, because many hosts can resolve a name to IPv6 addresses but have no route to them. */
+const DNS_LOOKUP_FAMILY = 'V4_PREFERRED'
+
+/** Settings for a cluster that Envoy resolves with DNS. */
+export const dnsClusterSettings = (
+  type: DnsDiscoveryType,
+  load_assignment: LoadAssignment,
+): Pick<Cluster, 'type' | 'load_assignment' | 'dns_lookup_family'> => ({
+  type,
+  dns_lookup_family: DNS_LOOKUP_FAMILY,
+  load_assignment,
+})
+
+/** Settings for a DNS cluster whose addresses change frequently: Envoy resolves the host name every second. */
+export const fastRefreshDnsClusterSettings = (
+  dnsType: DnsDiscoveryType,
+  load_assignment: LoadAssignment,
+): Partial<Cluster> => ({
+  cluster_type: {
+    name: 'envoy.clusters.dns',
+    typed_config: packAny('envoy.extensions.clusters.dns.v3.DnsCluster', {
+      dns_refresh_rate: '1s',
+      dns_lookup_family: DNS_LOOKUP_FAMILY,
+      all_addresses_in_single_endpoint: dnsType === 'LOGICAL_DNS',
+    }),
+  },
+  load_assignment,
+})
+
+/** Returns a cluster's EDS resource; none for a DNS cluster, whose endpoints are inline. */
+export const edsResourcesOf = (name: string, endpoints: readonly ResolvedEndpoint[]): LoadAssignment[] =>
+  hasHostNames(endpoints) ? [] : [loadAssignment(name, endpoints)]
+
+const lbEndpointCache = new WeakMap<ResolvedEndpoint, Message<'envoy.config.endpoint.v3.LbEndpoint'>>()
+
+/**
+ * Builds Envoy's LbEndpoint message. Memoized per endpoint, because typically only one of a cluster's thousands of
+ * endpoints changes.
+ */
+function lbEndpoint(endpoint: ResolvedEndpoint): Message<'envoy.config.endpoint.v3.LbEndpoint'> {
+  const known = lbEndpointCache.get(endpoint)
+  if (known) return known
+  const lb = {
+    endpoint: { address: buildEnvoyAddress(endpoint) },
+    health_status: endpoint.Healthy ? ('HEALTHY' as const) : ('UNHEALTHY' as const),
+    load_balancing_weight: endpoint.Weight,
+  }
+  lbEndpointCache.set(endpoint, lb)
+  return lb
+}
+
+const lbEndpoints = new ChunkedListMemo((endpoints: readonly ResolvedEndpoint[]) => endpoints.map(lbEndpoint))
+
+/**
+ * Converts a target's locality tiers (endpoints grouped by distance) to Envoy priority levels. Envoy uses a level when
+ * all nearer levels have no usable endpoint.
+ */
+export const withLocalityPriorities = (
+  assignment: LoadAssignment,
+  tiers: readonly (readonly ResolvedEndpoint[])[],
+): LoadAssignment => ({
+  ...assignment,
+  endpoints: tiers.map((tier, priority) => ({ priority, lb_endpoints: lbEndpoints.get(tier) })),
+})
+
+function loadAssignment(name: string, endpoints: readonly ResolvedEndpoint[]): LoadAssignment {
+  const lb_endpoints = lbEndpoints.get(endpoints)
+  return { cluster_name: name, ...(lb_endpoints.length === 0 ? {} : { endpoints: [{ lb_endpoints }] }) }
+}

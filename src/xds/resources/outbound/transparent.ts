@@ -1,0 +1,173 @@
+/**
+ * xDS resources for transparent proxy mode. The application's outbound connections are redirected to one listener,
+ * which routes them by original destination.
+ */
+import { isIP } from 'node:net'
+import {
+  type DirectlyDialedPods,
+  type SidecarConfig,
+  serviceSni,
+  serviceSpiffeId,
+  sniForEndpointSelector,
+  type TransparentProxyUpstream,
+} from '#mesh'
+import { CLOSE_CONNECTION_FILTER, tcpProxyFilter, tcpProxyFilterWithRetries } from '../http-manager.ts'
+import type { Cluster, FilterChain, Listener } from '../kinds.ts'
+import { upstreamMtlsSocket } from '../tls/tls.ts'
+import { buildEnvoyAddress, msToProtoDuration, ORIGINAL_DST_FILTER, PASSTHROUGH_CLUSTER } from '../values.ts'
+import {
+  buildOriginalDstChainMatcher,
+  type FilterChainsWithMatcher,
+  type FilterChainWithAddresses,
+} from './destination-matcher.ts'
+import {
+  externalDestinationClusters,
+  externalDestinationFilterChains,
+  inspectorListenerFilters,
+} from './destinations.ts'
+import { routeConfigName, upstreamNetworkFilter, upstreamStatPrefix } from './outbound.ts'
+
+/** The outbound listener binds to loopback, which is where the iptables or nftables rules redirect connections. */
+const ADDRESS = '127.0.0.1'
+const CONNECT_TIMEOUT_MS = 5_000
+
+/**
+ * Returns the listener for redirected connections. Envoy rejects a listener without filter chains, so no listener is
+ * returned if there are no filter chains. Redirected connections are then refused.
+ */
+export function transparentProxyListeners(proxyConfig: SidecarConfig): Listener[] {
+  const { Port, MeshOnly, RoutesPorts, Destinations } = proxyConfig.Transparent
+  if (Port === 0) return []
+  const routing = RoutesPorts ? routingByMatcher(proxyConfig) : { filter_chains: chainsByAddress(proxyConfig) }
+  if (MeshOnly && routing.filter_chains?.length === 0) return []
+  const passing = { filters: [tcpProxyFilter(`upstream.${PASSTHROUGH_CLUSTER}`, { cluster: PASSTHROUGH_CLUSTER })] }
+  return [
+    {
+      name: `outbound_listener:${ADDRESS}:${Port}`,
+      address: buildEnvoyAddress({ Address: ADDRESS, Port }),
+      ...routing,
+      listener_filters: [ORIGINAL_DST_FILTER, ...inspectorListenerFilters(Destinations)],
+      traffic_direction: 'OUTBOUND',
+      ...(MeshOnly ? {} : { default_filter_chain: passing }),
+    },
+  ]
+}
+
+/** Returns filter chains that each have their own `filter_chain_match`, as in Consul. */
+function chainsByAddress(proxyConfig: SidecarConfig): FilterChain[] {
+  const inMesh = proxyConfig.Transparent.Upstreams.flatMap((each) => upstreamChains(proxyConfig, each)).map(
+    ({ addresses, filters }) => ({ filter_chain_match: { prefix_ranges: prefixes(addresses) }, filters }),
+  )
+  const outside = externalDestinationFilterChains(proxyConfig)
+  return [...inMesh, ...repeatedAtPorts(inMesh, outside), ...outside]
+}
+
+/** Returns named filter chains, and the matcher that selects among them. */
+function routingByMatcher(proxyConfig: SidecarConfig): FilterChainsWithMatcher {
+  const { Upstreams, Pods, ClusterIPs, RefusedPorts } = proxyConfig.Transparent
+  const pods = Pods.map((each): FilterChainWithAddresses => {
+    const cluster = podsClusterName(proxyConfig, each)
+    const statPrefix = `upstream.${each.Service}.default.default.${proxyConfig.Datacenter}`
+    const filters = [tcpProxyFilterWithRetries(statPrefix, { cluster })]
+    return { name: cluster, filters, addresses: [], addressPorts: each.AddressPorts }
+  })
+  const refused = {
+    name: 'refused',
+    filters: [CLOSE_CONNECTION_FILTER],
+    addresses: ClusterIPs,
+    addressPorts: RefusedPorts,
+  }
+  const inMesh = [...Upstreams.flatMap((each) => upstreamChains(proxyConfig, each)), ...pods, refused]
+  return buildOriginalDstChainMatcher(inMesh, externalDestinationFilterChains(proxyConfig))
+}
+
+/**
+ * Copies the upstreams' filter chains for each port that an external destination uses. Envoy matches the destination
+ * port first and does not backtrack, so on those ports Envoy never considers a filter chain that has no port match.
+ * Each copy omits the addresses that an external destination claims on that port.
+ */
+function repeatedAtPorts(upstreams: readonly FilterChain[], destinations: readonly FilterChain[]): FilterChain[] {
+  const byPort = Map.groupBy(destinations, ({ filter_chain_match: match }) => match?.destination_port ?? 0)
+  return [...byPort].flatMap(([destination_port, chains]) => {
+    const taken = new Set(chains.flatMap(rangesOf).map(({ address_prefix }) => address_prefix))
+    return upstreams.flatMap((chain) => {
+      const prefix_ranges = rangesOf(chain).filter(({ address_prefix }) => !taken.has(address_prefix))
+      return prefix_ranges.length === 0 ? [] : [{ ...chain, filter_chain_match: { destination_port, prefix_ranges } }]
+    })
+  })
+}
+
+const rangesOf = ({ filter_chain_match: match }: FilterChain) => match?.prefix_ranges ?? []
+
+const prefixes = (addresses: readonly string[]) =>
+  addresses.map((address) => ({ address_prefix: address, prefix_len: isIP(address) === 6 ? 128 : 32 }))
+
+function upstreamChains(
+  proxyConfig: SidecarConfig,
+  { Upstream, Addresses, AddressPorts, InstanceAddresses }: TransparentProxyUpstream,
+): FilterChainWithAddresses[] {
+  const { TrustDomain, Datacenter } = proxyConfig
+  const filter = upstreamNetworkFilter(Upstream, routeConfigName(proxyConfig, Upstream))
+  const whole = { name: `upstream~${Upstream.ID}`, filters: [filter], addresses: Addresses, addressPorts: AddressPorts }
+  if (InstanceAddresses.length === 0) return [whole]
+  const cluster = instancesName(serviceSni(TrustDomain, { service: Upstream.Name, subset: '', datacenter: Datacenter }))
+  const filters = [tcpProxyFilterWithRetries(upstreamStatPrefix(Upstream), { cluster })]
+  return [whole, { name: cluster, filters, addresses: InstanceAddresses, addressPorts: [] }]
+}
+
+/** Returns the clusters that only redirected connections use. */
+export function transparentProxyClusters(proxyConfig: SidecarConfig): Cluster[] {
+  const { Port, MeshOnly, Upstreams, Pods } = proxyConfig.Transparent
+  if (Port === 0) return []
+  const direct = Upstreams.filter(({ InstanceAddresses }) => InstanceAddresses.length > 0)
+  return [
+    ...(MeshOnly ? [] : [originalDestination(PASSTHROUGH_CLUSTER)]),
+    ...direct.map(({ Upstream: { Name } }) => instancesCluster(proxyConfig, Name)),
+    ...Pods.map((each) => podsCluster(proxyConfig, each)),
+    ...externalDestinationClusters(proxyConfig),
+  ]
+}
+
+/** A passthrough cluster, which connects to the original destination. */
+const originalDestination = (name: string): Cluster => ({
+  name,
+  type: 'ORIGINAL_DST',
+  connect_timeout: msToProtoDuration(CONNECT_TIMEOUT_MS),
+  lb_policy: 'CLUSTER_PROVIDED',
+})
+
+const instancesName = (sni: string) => `passthrough~${sni}`
+
+function instancesCluster({ Service, TrustDomain, Datacenter, TLS }: SidecarConfig, service: string): Cluster {
+  const sni = serviceSni(TrustDomain, { service, subset: '', datacenter: Datacenter })
+  const identity = serviceSpiffeId(TrustDomain, Datacenter, service)
+  return {
+    ...originalDestination(instancesName(sni)),
+    transport_socket: upstreamMtlsSocket(Service, sni, [identity], TLS.Outgoing),
+  }
+}
+
+/**
+ * Returns the name of the cluster for dialing a service's pods directly. The name does not depend on individual pods,
+ * so the cluster and its filter chain stay unchanged while pods come and go.
+ */
+function podsClusterName(
+  { TrustDomain, Datacenter }: SidecarConfig,
+  { Service, PortName, SidecarPort }: DirectlyDialedPods,
+): string {
+  const sni = serviceSni(TrustDomain, { service: Service, subset: '', datacenter: Datacenter })
+  return `pods_${SidecarPort}${PortName && `_port_${PortName}`}~${sni}`
+}
+
+/** Connects to the sidecar of the pod that the application dialed. The SNI selects the application's port. */
+function podsCluster(proxyConfig: SidecarConfig, pods: DirectlyDialedPods): Cluster {
+  const { TrustDomain, Datacenter: datacenter, TLS } = proxyConfig
+  const { Service: service, PortName: port, SidecarPort } = pods
+  const sni = sniForEndpointSelector(TrustDomain, { service, datacenter, subset: '', host: '', port })
+  const identity = serviceSpiffeId(TrustDomain, datacenter, service)
+  return {
+    ...originalDestination(podsClusterName(proxyConfig, pods)),
+    original_dst_lb_config: { upstream_port_override: SidecarPort },
+    transport_socket: upstreamMtlsSocket(proxyConfig.Service, sni, [identity], TLS.Outgoing),
+  }
+}

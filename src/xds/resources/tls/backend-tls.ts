@@ -1,0 +1,103 @@
+/**
+ * TLS from a gateway to an application (BackendTLSPolicy), inside the mTLS connection to the application's sidecar.
+ *
+ * An Envoy cluster supports only one layer of TLS, so the traffic passes through Envoy twice. A cluster with the
+ * application's TLS connects to a listener on an abstract Unix socket, which forwards the bytes to the upstream's
+ * ordinary clusters. Envoy's internal listeners are not used, because they need an extension in the bootstrap
+ * configuration, which running gateways do not have.
+ */
+import { hash } from 'node:crypto'
+import type { GatewayBackendTls } from '#codec'
+import type { IngressConfig, ResolvedUpstream, RouteTableTarget } from '#mesh'
+import { packAny } from '../../messages.ts'
+import { certificateSecretName } from '../gateways/ingress-tls.ts'
+import { tcpProxyFilterWithRetries, weightedTcpDestination } from '../http-manager.ts'
+import { http2Options } from '../inbound/local-cluster.ts'
+import type { Cluster, ProxyResources, TransportSocket } from '../kinds.ts'
+import { serviceImportTcpRetries } from '../outbound/cluster-set.ts'
+import { RETRY_BUDGET } from '../outbound/upstream-limits.ts'
+import { ADS_CONFIG_SOURCE, buildEnvoyAddress, msToProtoDuration } from '../values.ts'
+import { type SanMatchers, SYSTEM_ROOTS } from './tls.ts'
+
+const digest = (...parts: readonly unknown[]): string => hash('sha256', JSON.stringify(parts)).slice(0, 32)
+
+/** The name of the cluster that speaks TLS to an upstream's application. */
+export const backendTlsClusterName = ({ ID }: ResolvedUpstream, tls: GatewayBackendTls, isGrpc: boolean): string =>
+  `backend_tls_${digest(ID, tls, isGrpc)}`
+
+/** Connect timeout, which covers both the mesh mTLS handshake and the application's TLS handshake. */
+const CONNECT_TIMEOUT_MS = 10_000
+
+/** A backend or mirror of a gateway route, and whether the route is a GRPCRoute. */
+export type GatewayBackendTarget = RouteTableTarget & { readonly IsGrpc: boolean }
+
+/** Returns the clusters and listeners that originate TLS to a gateway's backends. Backends without `TLS` need none. */
+export function backendTlsResources(
+  { Node, ProxyID, ClientCertificate = '' }: IngressConfig,
+  targets: readonly GatewayBackendTarget[],
+  upstreams: ReadonlyMap<string, ResolvedUpstream>,
+): Pick<ProxyResources, 'clusters' | 'listeners'> {
+  // The socket name depends on the proxy ID, because gateways in the same network namespace share abstract socket
+  // names.
+  const socketOf = ({ ID }: ResolvedUpstream) =>
+    buildEnvoyAddress({ Address: '', Port: 0, SocketPath: `@hanse-backend-tls-${digest(Node, ProxyID, ID)}` })
+  const clusters = new Map<string, Cluster>()
+  const called = new Set<ResolvedUpstream>()
+  for (const { Upstream, TLS, IsGrpc } of targets) {
+    const upstream = upstreams.get(Upstream)
+    if (!TLS || !upstream?.Splits.length) continue
+    const name = backendTlsClusterName(upstream, TLS, IsGrpc)
+    const endpoint = { address: socketOf(upstream) }
+    called.add(upstream)
+    clusters.set(name, {
+      name,
+      type: 'STATIC',
+      connect_timeout: msToProtoDuration(CONNECT_TIMEOUT_MS),
+      load_assignment: { cluster_name: name, endpoints: [{ lb_endpoints: [{ endpoint }] }] },
+      circuit_breakers: { thresholds: [RETRY_BUDGET] },
+      transport_socket: applicationTls(TLS, ClientCertificate),
+      ...http2Options(IsGrpc ? 'grpc' : 'http'),
+    })
+  }
+  const listeners = [...called].map((upstream) => ({
+    name: `backend_tls:${upstream.ID}`,
+    address: socketOf(upstream),
+    stat_prefix: 'backend_tls',
+    enable_reuse_port: false,
+    filter_chains: [
+      {
+        filters: [
+          tcpProxyFilterWithRetries('backend_tls', {
+            ...weightedTcpDestination(upstream.Splits),
+            ...serviceImportTcpRetries([upstream]),
+          }),
+        ],
+      },
+    ],
+  }))
+  return { clusters: [...clusters.values()], listeners }
+}
+
+function applicationTls(tls: GatewayBackendTls, clientCertificate: string): TransportSocket {
+  const { Hostname, CACertificates, DNSNames, URIs } = tls
+  const listed: SanMatchers = [
+    ...(DNSNames ?? []).map((exact) => ({ san_type: 'DNS', matcher: { exact } }) as const),
+    ...(URIs ?? []).map((exact) => ({ san_type: 'URI', matcher: { exact } }) as const),
+  ]
+  const certificate = { name: certificateSecretName(clientCertificate), sds_config: ADS_CONFIG_SOURCE }
+  return {
+    name: 'tls',
+    typed_config: packAny('envoy.extensions.transport_sockets.tls.v3.UpstreamTlsContext', {
+      common_tls_context: {
+        tls_params: { tls_maximum_protocol_version: 'TLSv1_3' },
+        ...(clientCertificate === '' ? {} : { tls_certificate_sds_secret_configs: [certificate] }),
+        validation_context: {
+          ...(CACertificates === '' ? SYSTEM_ROOTS : { trusted_ca: { inline_string: CACertificates } }),
+          match_typed_subject_alt_names:
+            listed.length > 0 ? listed : [{ san_type: 'DNS', matcher: { exact: Hostname } }],
+        },
+      },
+      sni: Hostname,
+    }),
+  }
+}

@@ -1,0 +1,151 @@
+/**
+ * mTLS settings for the mesh. Certificates are separate SDS resources, so that rotating a certificate changes no
+ * listener or cluster and closes no connection.
+ */
+import { isIP } from 'node:net'
+import type { MeshTlsParams, ProxyLeafCertificate } from '#mesh'
+import { CIPHER_SUITES } from '#net'
+import { type Message, packAny } from '../../messages.ts'
+import type { Secret, TransportSocket } from '../kinds.ts'
+import { ADS_CONFIG_SOURCE } from '../values.ts'
+
+/** The name of the SDS secret with the CA roots that verify downstream and upstream certificates. */
+export const ROOTS_SECRET_NAME = 'roots'
+/** The name of the secret with a service's leaf certificate. */
+export const leafSecretName = (service: string) => `leaf:${service}`
+
+/**
+ * Returns a proxy's SDS secrets: the leaf certificate of each service that the proxy represents, and the CA roots.
+ * Secrets that are not available yet, for example while the CA initializes, are omitted: Envoy waits for a missing
+ * secret, but would reject an empty secret.
+ */
+export function meshTlsSecrets(
+  leafs: Readonly<Record<string, ProxyLeafCertificate>>,
+  roots: readonly string[],
+): Secret[] {
+  const known = Object.entries(leafs).filter(([, { CertPEM, PrivateKeyPEM }]) => CertPEM !== '' && PrivateKeyPEM !== '')
+  const own = known.map(([service, { CertPEM, PrivateKeyPEM }]) => ({
+    name: leafSecretName(service),
+    tls_certificate: { certificate_chain: { inline_string: CertPEM }, private_key: { inline_string: PrivateKeyPEM } },
+  }))
+  const pem = roots.join('')
+  return pem === ''
+    ? own
+    : [...own, { name: ROOTS_SECRET_NAME, validation_context: { trusted_ca: { inline_string: pem } } }]
+}
+
+/** The TLS settings common to client and server. */
+type CommonContext = Message<'envoy.extensions.transport_sockets.tls.v3.CommonTlsContext'>
+const ownLeaf = (service: string, params: MeshTlsParams | undefined): CommonContext => ({
+  tls_params: params ? tlsParameters(params) : {},
+  tls_certificate_sds_secret_configs: [{ name: leafSecretName(service), sds_config: ADS_CONFIG_SOURCE }],
+})
+
+type TlsParameters = Message<'envoy.extensions.transport_sockets.tls.v3.TlsParameters'>
+
+/**
+ * TLS 1.2 cipher suites that OpenSSL supports and Envoy does not. Including any of these suites would make Envoy reject
+ * the whole cipher suite list.
+ */
+const UNKNOWN_TO_ENVOY = /^ECDHE-.*-AES(128-SHA256|256-SHA384)$/
+const VERSIONS = ['TLS_AUTO', 'TLSv1_0', 'TLSv1_1', 'TLSv1_2', 'TLSv1_3'] as const
+
+/**
+ * Converts the TLS settings of the `mesh` config entry. If Envoy supports none of the cipher suites, the list is sent
+ * unchanged and Envoy rejects it.
+ */
+export function tlsParameters({ MinVersion, MaxVersion, CipherSuites }: MeshTlsParams): TlsParameters {
+  const [min, max] = [MinVersion, MaxVersion].map((configured) => VERSIONS.find((version) => version === configured))
+  const known = CipherSuites.flatMap((name) => CIPHER_SUITES[name] ?? []).filter((name) => !UNKNOWN_TO_ENVOY.test(name))
+  return {
+    ...(min ? { tls_minimum_protocol_version: min } : {}),
+    ...(max ? { tls_maximum_protocol_version: max } : {}),
+    ...(CipherSuites.length === 0 ? {} : { cipher_suites: known.length === 0 ? CipherSuites : known }),
+  }
+}
+
+/** SAN matchers. A certificate must match at least one. */
+export type SanMatchers = NonNullable<
+  Message<'envoy.extensions.transport_sockets.tls.v3.CertificateValidationContext'>['match_typed_subject_alt_names']
+>
+
+/**
+ * Builds the transport socket that accepts mTLS connections for a service.
+ *
+ * @param callers - the identities that the handshake admits
+ */
+export function downstreamMtlsSocket(
+  service: string,
+  protocols: readonly string[],
+  params: MeshTlsParams | undefined,
+  callers: SanMatchers,
+): TransportSocket {
+  return {
+    name: 'tls',
+    typed_config: packAny('envoy.extensions.transport_sockets.tls.v3.DownstreamTlsContext', {
+      common_tls_context: {
+        ...ownLeaf(service, params),
+        combined_validation_context: {
+          default_validation_context: { match_typed_subject_alt_names: callers },
+          validation_context_sds_secret_config: { name: ROOTS_SECRET_NAME, sds_config: ADS_CONFIG_SOURCE },
+        },
+        ...(protocols.length === 0 ? {} : { alpn_protocols: protocols }),
+      },
+      require_client_certificate: true,
+    }),
+  }
+}
+
+/**
+ * Builds the transport socket for mTLS connections to a mesh service.
+ *
+ * @param spiffeIds - the identities accepted in the upstream's certificate
+ */
+export function upstreamMtlsSocket(
+  service: string,
+  sni: string,
+  spiffeIds: readonly string[],
+  params?: MeshTlsParams,
+): TransportSocket {
+  return {
+    name: 'tls',
+    typed_config: packAny('envoy.extensions.transport_sockets.tls.v3.UpstreamTlsContext', {
+      common_tls_context: {
+        ...ownLeaf(service, params),
+        combined_validation_context: {
+          default_validation_context: {
+            match_typed_subject_alt_names: spiffeIds.map((exact) => ({ san_type: 'URI', matcher: { exact } })),
+          },
+          validation_context_sds_secret_config: { name: ROOTS_SECRET_NAME, sds_config: ADS_CONFIG_SOURCE },
+        },
+      },
+      sni,
+    }),
+  }
+}
+
+/** The CAs that verify a server outside the mesh. */
+export type TrustedRoots = Pick<
+  Message<'envoy.extensions.transport_sockets.tls.v3.CertificateValidationContext'>,
+  'trusted_ca' | 'ca_certificate_provider_instance'
+>
+
+/** The system CA bundle, at the path that most distributions and images use. */
+export const SYSTEM_ROOTS: TrustedRoots = { trusted_ca: { filename: '/etc/ssl/certs/ca-certificates.crt' } }
+
+/** Builds the transport socket for a server outside the mesh, and verifies its host name or IP address. */
+export function externalServerTlsSocket(host: string, roots = SYSTEM_ROOTS): TransportSocket {
+  const isNamed = isIP(host) === 0
+  return {
+    name: 'tls',
+    typed_config: packAny('envoy.extensions.transport_sockets.tls.v3.UpstreamTlsContext', {
+      common_tls_context: {
+        validation_context: {
+          ...roots,
+          match_typed_subject_alt_names: [{ san_type: isNamed ? 'DNS' : 'IP_ADDRESS', matcher: { exact: host } }],
+        },
+      },
+      ...(isNamed ? { sni: host } : {}),
+    }),
+  }
+}
