@@ -28,7 +28,7 @@ import { ConnectionCloseSchedule } from './schedule.ts'
 import {
   connectionRevocationRoutes,
   enforcesIntentions,
-  servicesWithClosableConnections,
+  servicesWithDeniedCallers,
   servicesWithNewlyDeniedCallers,
   withTcpConnectionRevocation,
 } from './tcp-close.ts'
@@ -92,9 +92,8 @@ export class ConnectionRevoker {
   }
 
   /**
-   * Schedules the closing of all TCP connections if the intentions changed while Envoy was disconnected. All
-   * connections must be closed because this server does not know which downstream services the previous intentions
-   * admitted.
+   * Schedules the closing of TCP connections if the intentions changed while Envoy was disconnected. This affects every
+   * service that denies any caller, because this server does not know whom the previous intentions admitted.
    *
    * @param version - the version that the health check listener's route table has for `config` when no connections are
    *   being closed
@@ -103,7 +102,7 @@ export class ConnectionRevoker {
   catchUp(config: ProxyConfig, version: string | undefined): boolean {
     if (version === undefined || this.#resumedVersion === undefined) return false
     const hasMissed = version !== this.#resumedVersion
-    if (hasMissed) this.#schedule.add(servicesWithClosableConnections(config))
+    if (hasMissed) this.#schedule.add(servicesWithDeniedCallers(config))
     this.#resumedVersion = undefined
     return hasMissed
   }

@@ -6,6 +6,7 @@ import { test } from 'node:test'
 import { Intention } from '#codec'
 import { buildIntentionRules, intentionPrecedence, MIGRATION_ALIAS_DESCRIPTION, type ProxyConfig } from '#mesh'
 import type { Cluster } from '../resources/kinds.ts'
+import { ConnectionRevoker } from './revocation.ts'
 import { connectionRevocationRoutes, servicesWithNewlyDeniedCallers, withTcpConnectionRevocation } from './tcp-close.ts'
 
 const Public = { Protocol: 'tcp', Ports: [], LocalApp: { Port: 5432 }, DefaultAllow: true, Rules: [] }
@@ -60,6 +61,29 @@ test('adding or removing the alias of a caller closes no connections, but denyin
   assert.deepEqual(servicesWithNewlyDeniedCallers(switched, withSources('shop_web allow')), [])
   assert.deepEqual(servicesWithNewlyDeniedCallers(switched, withSources()), ['db'])
   assert.deepEqual(servicesWithNewlyDeniedCallers(switched, withSources('web deny alias', 'shop_web deny')), ['db'])
+})
+
+test('a change that Envoy missed closes connections only if the service denies a caller', () => {
+  /** Each source is `NAME ACTION`, followed by its datacenter if it has one. */
+  const closes = (DefaultAllow: boolean, ...sources: readonly string[]) => {
+    const intentions = sources.map((source) => {
+      const [SourceName = '', Action = '', SourceDatacenter = ''] = source.split(' ')
+      const Precedence = intentionPrecedence(SourceName, 'db')
+      return Intention.of({ SourceName, DestinationName: 'db', Action, SourceDatacenter, Precedence })
+    })
+    const Rules = buildIntentionRules('c.consul', intentions)
+    const config = { ...proxyConfig, Public: { ...Public, DefaultAllow, Rules } } as unknown as ProxyConfig
+    const revoker = new ConnectionRevoker()
+    revoker.resumeFrom('earlier')
+    revoker.catchUp(config, 'current')
+    return revoker.activeRoutes(config) !== undefined
+  }
+  assert.equal(closes(true), false)
+  assert.equal(closes(false, '* allow', 'web allow'), false)
+  assert.equal(closes(false, 'web allow'), true)
+  assert.equal(closes(false, '* allow dc1'), true)
+  assert.equal(closes(false, '* allow', 'web deny'), true)
+  assert.equal(closes(true, '* deny dc2'), true)
 })
 
 test('with graceful_default_deny, a new default closes no connections, but every other denial does', () => {

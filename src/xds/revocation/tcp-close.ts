@@ -50,6 +50,7 @@ interface L4Service {
   readonly isGraceful: boolean
 }
 
+const ALLOW_ALL: InboundIntentionPolicy = { DefaultAllow: true, Rules: [] }
 const DENY_ALL: InboundIntentionPolicy = { DefaultAllow: false, Rules: [] }
 
 type EnforcingConfig = SidecarConfig | TerminatingGatewayConfig
@@ -80,9 +81,11 @@ function l4Services(proxyConfig: EnforcingConfig): readonly L4Service[] {
 export const enforcesIntentions = (proxyConfig: ProxyConfig): proxyConfig is EnforcingConfig =>
   proxyConfig.Kind === 'connect-proxy' || proxyConfig.Kind === 'terminating-gateway'
 
-/** The services whose open connections can be closed. */
-export const servicesWithClosableConnections = (proxyConfig: ProxyConfig): readonly string[] =>
-  enforcesIntentions(proxyConfig) ? l4Services(proxyConfig).map(({ service }) => service) : []
+/** Returns the L4 services that deny any caller. The others have no connection to close, whatever they allowed before. */
+export const servicesWithDeniedCallers = (proxyConfig: ProxyConfig): readonly string[] =>
+  (enforcesIntentions(proxyConfig) ? l4Services(proxyConfig) : [])
+    .filter(({ said }) => deniesPreviouslyAllowedCaller(ALLOW_ALL, said))
+    .map(({ service }) => service)
 
 /** Maps each cluster behind an L4 listener to its service. */
 export const serviceByL4Cluster = (proxyConfig: ProxyConfig): ReadonlyMap<string, string> =>
