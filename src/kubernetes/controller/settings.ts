@@ -37,6 +37,8 @@ export const ControllerSettings = struct('ControllerSettings', {
   /** Name prefix of all the release's objects. */
   name: string,
   release: string,
+  /** `global.defaults`: the generation of defaults; empty if none is set. */
+  defaults: string,
   logJson: bool,
   namespace: string,
   datacenter: string,
