@@ -3,7 +3,7 @@
  *
  * Source: docs/protocol/federation.md §11; the public reference of the jwt auth method.
  */
-import { isLoopback } from '#base'
+import { isLoopback, NS_PER_MS } from '#base'
 import type { ACLAuthMethod } from '#codec'
 import type { IdentitySchema } from './bindings.ts'
 import { AuthMethodConfigReader, authMethodConfigError } from './config-reader.ts'
@@ -174,7 +174,6 @@ function mappings(reader: AuthMethodConfigReader, key: string): ReadonlyMap<stri
   return mapping
 }
 
-const NS_PER_MS = 1e6
 const LEEWAY_DEFAULT_MS = 150_000
 const SKEW_DEFAULT_MS = 60_000
 

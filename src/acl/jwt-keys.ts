@@ -9,7 +9,7 @@
  * Source: RFC 7517; OpenID Connect Discovery 1.0 §4.
  */
 import { createPublicKey, type KeyObject } from 'node:crypto'
-import { type BackoffLimits, type Clock, HANSE_VERSION } from '#base'
+import { type BackoffLimits, type Clock, HANSE_VERSION, HOUR_MS, MINUTE_MS } from '#base'
 import type { JsonValue } from '#codec'
 import type { HttpTransport } from './http-transport.ts'
 import { stringAtPath, tryParseJsonObject, valueAtPath } from './json-path.ts'
@@ -29,11 +29,11 @@ export type JwtKeyLocation =
   | { readonly type: 'jwks' | 'discovery'; readonly url: string; readonly caPem: string | undefined }
 
 /** How long fetched keys are cached. */
-export const JWKS_CACHE_TTL_MS = 5 * 60_000
+export const JWKS_CACHE_TTL_MS = 5 * MINUTE_MS
 /**
  * How long cached keys are used while the provider is failing. Bounded, because the provider may have revoked a key.
  */
-export const JWKS_MAX_STALE_MS = 60 * 60_000
+export const JWKS_MAX_STALE_MS = HOUR_MS
 /** Backoff after failed fetches. */
 export const JWKS_FETCH_BACKOFF: BackoffLimits = { minMs: 1_000, maxMs: 10_000 }
 /** Minimum time between a successful fetch and the next one. */

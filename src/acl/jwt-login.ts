@@ -7,7 +7,7 @@
  * Source: docs/protocol/federation.md §11; RFC 7519; the public reference of the jwt auth method.
  */
 import { compactVerify, decodeProtectedHeader } from 'jose'
-import { errorMessageOf, type HanseError } from '#base'
+import { errorMessageOf, type HanseError, SECOND_MS } from '#base'
 import type { JsonObject, JsonValue } from '#codec'
 import type { LoginIdentity } from './bindings.ts'
 import { aclError } from './errors.ts'
@@ -120,14 +120,12 @@ export function findJwtClaimsProblem(
   return timesProblem(claims, leeways, wallMs)
 }
 
-const MS_PER_S = 1000
-
 function timesProblem(claims: JsonObject, leeways: JwtTimeLeeways, wallMs: number): string | undefined {
   const times: (number | undefined)[] = []
   for (const name of ['exp', 'nbf', 'iat']) {
     const value = claims[name] ?? null
     if (value !== null && typeof value !== 'number') return `its "${name}" claim is not a number`
-    times.push(value === null ? undefined : value * MS_PER_S)
+    times.push(value === null ? undefined : value * SECOND_MS)
   }
   const [expires, begins, issued] = times
   if (expires === undefined && begins === undefined && issued === undefined) {

@@ -3,7 +3,7 @@
  *
  * Source: docs/protocol/rpc.md §10 "Login"; test/vectors/rpc-cross-dc.json.
  */
-import type { Random } from '#base'
+import { NS_PER_MS, type Random } from '#base'
 import { type ACLAuthMethod, ACLToken, encodeGoJson } from '#codec'
 import type { LoginGrants } from './bindings.ts'
 import { aclError } from './errors.ts'
@@ -12,7 +12,6 @@ import { generateUnusedUuid } from './prepare-policy.ts'
 import { formatGoTimestamp } from './prepare-token.ts'
 import type { AclObjectLookup } from './stored-objects.ts'
 
-const NS_PER_MS = 1e6
 /** Maximum number of entries in a login's meta, and maximum length of a key or value in characters. */
 export const MAX_LOGIN_META_ENTRIES = 64
 export const MAX_LOGIN_META_CHARACTERS = 512

@@ -3,7 +3,7 @@
  *
  * Source: test/vectors/http-acl.json "acl token".
  */
-import { formatDuration, type Random, tokenLookupHash } from '#base'
+import { formatDuration, NS_PER_MS, type Random, tokenLookupHash } from '#base'
 import type { ACLToken } from '#codec'
 import { ANONYMOUS_ACCESSOR, isUuid, RESERVED_ID_PREFIX } from './builtin-ids.ts'
 import { prepareAclIdentities } from './check-identities.ts'
@@ -12,8 +12,6 @@ import { tokenHash } from './hashes.ts'
 import { generateUnusedUuid } from './prepare-policy.ts'
 import { HIDDEN_SECRET, isTokenExpired } from './resolve.ts'
 import { type AclObjectLookup, resolveAclLinks } from './stored-objects.ts'
-
-const NS_PER_MS = 1e6
 
 /** The allowed range of a token's TTL, in nanoseconds. */
 export interface TokenTtlBounds {

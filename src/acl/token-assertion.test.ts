@@ -3,14 +3,13 @@
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { seededRandom, uuid } from '#base'
+import { HOUR_MS, seededRandom, uuid } from '#base'
 import { ACLToken } from '#codec'
 import { createTokenAssertion, isValidTokenAssertion, parseTokenAssertion } from './token-assertion.ts'
 import { isGuessableSecret, replaceSecretWithVerifier, signWithToken, verifyTokenSignature } from './token-keys.ts'
 
 const SECRET = '6f0c1b52-7a0e-4c55-9d0a-3f1f6a8c2b11'
 const NOW_MS = Date.UTC(2026, 0, 1, 0, 1)
-const HOUR_MS = 3_600_000
 const full = ACLToken.of({ SecretID: SECRET })
 const hashed = replaceSecretWithVerifier(full)
 

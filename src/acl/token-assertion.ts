@@ -5,7 +5,7 @@
  * An assertion is `hanse-assertion-1.<lookup hash>.<datacenter>.<expiry>.<signature>`. It authorizes requests in that
  * one datacenter until it expires, so the receiving datacenter cannot use it anywhere else.
  */
-import { foldCase, tokenLookupHash } from '#base'
+import { foldCase, HOUR_MS, MINUTE_MS, tokenLookupHash } from '#base'
 import { signWithToken, type VerifiableToken, verifyTokenSignature } from './token-keys.ts'
 
 const PREFIX = 'hanse-assertion-1.'
@@ -13,12 +13,12 @@ const ASSERTION = /^hanse-assertion-1\.([\w-]{43})\.([\w-]{1,64})\.([1-9]\d{0,11
 /**
  * An assertion's minimum lifetime, long enough to cover a blocking query and the clock skew between two datacenters.
  */
-const LIFETIME_MS = 60 * 60_000
+const LIFETIME_MS = HOUR_MS
 /**
  * Expiry times are rounded up to this interval, so that identical requests carry identical assertions and can be
  * coalesced into one RPC.
  */
-const ROUNDING_MS = 10 * 60_000
+const ROUNDING_MS = 10 * MINUTE_MS
 
 export interface TokenAssertion {
   readonly lookupHash: string

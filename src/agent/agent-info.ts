@@ -5,14 +5,13 @@
  */
 import os from 'node:os'
 import type { AgentMember, AgentSelf, AgentVersion } from '#api'
-import { BUILD_DATE, type Clock, CONSUL_VERSION, formatDuration, formatHostPort, HANSE_VERSION } from '#base'
+import { BUILD_DATE, type Clock, CONSUL_VERSION, formatDuration, formatHostPort, HANSE_VERSION, NS_PER_MS } from '#base'
 import type { GossipPool, Member } from '#gossip'
 import type { State } from '#state'
 import { ENVOY_VERSIONS } from '#xds'
 import type { RuntimeConfig } from './config/runtime.ts'
 import { firstTcpPort, type GrpcAddresses } from './listeners.ts'
 
-const NS_PER_MS = 1e6
 const STATUS: Readonly<Record<Member['status'], number>> = { none: 0, alive: 1, leaving: 2, left: 3, failed: 4 }
 
 /** Converts a gossip member to its HTTP API representation. */
@@ -197,7 +196,7 @@ export function hostInfo(clock: Clock): Readonly<Record<string, unknown>> {
       kernelArch: os.machine(),
     },
     Disk: null,
-    CollectionTime: clock.wallMs() * 1_000_000,
+    CollectionTime: clock.wallMs() * NS_PER_MS,
     Errors: null,
   }
 }

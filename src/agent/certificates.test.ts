@@ -3,14 +3,13 @@
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { ManualClock, Metrics, silentLogger } from '#base'
+import { DAY_MS, ManualClock, Metrics, silentLogger } from '#base'
 import { createCertificate, createCertificateAuthority } from '#codec'
 import type { TlsIdentity } from '#net'
 import { State } from '#state'
 import { openMemoryStore } from '#store'
 import { CertificateMonitor } from './certificates.ts'
 
-const DAY_MS = 86_400_000
 const LEAF = 'spiffe://x.consul/ns/default/dc/dc2/svc/web'
 
 test('expiry gauges report the remaining lifetime, count down, and are removed with their certificate', async (t) => {

@@ -6,7 +6,7 @@
  * `hanse.certificate.expiry` covers every certificate. The gauges that use Consul's metric names cover only the active
  * certificates.
  */
-import { type Clock, errorCodeOf, errorMessageOf, type Logger, type MetricLabels, type Metrics } from '#base'
+import { type Clock, errorCodeOf, errorMessageOf, type Logger, type MetricLabels, type Metrics, SECOND_MS } from '#base'
 import { type CertificateExpiry, CertificateExpiryTracker, readCARootsForClients, readSigningCertificate } from '#ca'
 import type { CARoot } from '#codec'
 import { readWanCertAndServerCa } from '#federation'
@@ -14,7 +14,6 @@ import type { TlsIdentity } from '#net'
 import type { ReadTx, State } from '#state'
 
 const MEASURE_INTERVAL_MS = 5_000
-const MS_PER_S = 1_000
 
 export interface CertificateMonitorDependencies {
   readonly state: State
@@ -111,7 +110,7 @@ export class CertificateMonitor {
     const { metrics } = this.#dependencies
     const gauges = this.#buildGauges(this.list())
     for (const { name, labels } of this.#gauges) metrics.dropGauge(name, labels)
-    for (const { name, labels, remainingMs } of gauges) metrics.gauge(name, Math.floor(remainingMs / MS_PER_S), labels)
+    for (const { name, labels, remainingMs } of gauges) metrics.gauge(name, Math.floor(remainingMs / SECOND_MS), labels)
     this.#gauges = gauges
   }
 

@@ -8,11 +8,13 @@
 import { generateKeyPair, type KeyObject } from 'node:crypto'
 import {
   type Clock,
+  DAY_MS,
   errorCodeOf,
   errorMessageOf,
   FairEvictionSet,
   HanseError,
   type Logger,
+  MINUTE_MS,
   type Random,
   type Timer,
 } from '#base'
@@ -36,7 +38,7 @@ import { connectCa, type RpcEndpoints } from '#endpoints'
 import type { State } from '#state'
 
 /** A leaf that has not been requested for this long is evicted and no longer renewed. */
-const EVICT_AFTER_MS = 24 * 3_600_000
+const EVICT_AFTER_MS = DAY_MS
 const MAX_TICK_MS = 60_000
 const MIN_TICK_MS = 100
 /**
@@ -49,7 +51,7 @@ const CA_WAIT_MS = 7_000
  * A leaf certificate is considered in use, and protected from eviction, for this long after a request. Active clients
  * poll more often than this.
  */
-const IN_USE_MS = 15 * 60_000
+const IN_USE_MS = 15 * MINUTE_MS
 
 /** A leaf certificate, with the index that a blocking query passes to wait for the next certificate. */
 export interface LeafCertResult {

@@ -2,13 +2,12 @@
  * Checks the server timeouts and limits in the operator docs against their constants.
  */
 import { test } from 'node:test'
+import { MINUTE_MS } from '#base'
 import { assertSays } from '../../test/support/pages.ts'
 import { LEADER_LEASE_TTL_MS } from './core/leadership.ts'
 import { MISSING_SERVER_TIMEOUT_MS } from './members/dead-servers.ts'
 import { MAX_CONCURRENT_PROBES } from './services/check-runner.ts'
 import { MAX_RESTORED_CHECK_STATE_AGE_MS } from './services/registry.ts'
-
-const MINUTE_MS = 60_000
 
 test('the docs state the actual timeouts and limits of servers and health checks', () => {
   assertSays('docs/operating/high-availability.md', [

@@ -8,14 +8,13 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { buffer } from 'node:stream/consumers'
 import { type TestContext, test } from 'node:test'
-import { Metrics, silentLogger, systemRandom, type Timer } from '#base'
+import { HOUR_MS, Metrics, silentLogger, systemRandom, type Timer } from '#base'
 import { buildSnapshotMeta, createArchiveStream, encodeRecords, readArchive } from '#snapshot'
 import type { BackupDestination } from './destination.ts'
 import { directoryBackupDestination } from './directory.ts'
 import { decryptBackup, generateBackupKey, isValidAgePublicKey } from './encryption.ts'
 import { BackupSchedule } from './schedule.ts'
 
-const HOUR_MS = 3_600_000
 const START_MS = Date.parse('2026-01-31T08:00:00Z')
 const key = await generateBackupKey()
 

@@ -7,7 +7,7 @@
  * schedule.
  */
 import type { Readable } from 'node:stream'
-import { type Clock, errorMessageOf, type Logger, type Metrics, type Random, sleep } from '#base'
+import { type Clock, errorMessageOf, HOUR_MS, type Logger, type Metrics, type Random, sleep } from '#base'
 import type { BackupDestination } from './destination.ts'
 import { directoryBackupDestination } from './directory.ts'
 import { backupError } from './errors.ts'
@@ -15,7 +15,7 @@ import { type S3Settings, s3BackupDestination } from './s3.ts'
 import { BackupSeries } from './series.ts'
 
 /** Maximum time for one attempt: listing, writing, verifying and pruning. */
-const ATTEMPT_TIMEOUT_MS = 3_600_000
+const ATTEMPT_TIMEOUT_MS = HOUR_MS
 const MAX_RETRY_MS = 60_000
 /**
  * When a backup is due, a follower waits so that the leader can write it first. The base delay is

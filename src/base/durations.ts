@@ -1,6 +1,13 @@
 /**
- * Parses and formats Go durations ("1h30m", "500ms", "1m0s"). Values are in nanoseconds, as on the wire.
+ * Time units, and Go durations ("1h30m", "500ms", "1m0s"). Durations are in nanoseconds, as on the wire.
  */
+
+export const NS_PER_MS = 1e6
+export const NS_PER_SECOND = 1e9
+export const SECOND_MS = 1_000
+export const MINUTE_MS = 60 * SECOND_MS
+export const HOUR_MS = 60 * MINUTE_MS
+export const DAY_MS = 24 * HOUR_MS
 
 /**
  * A duration in nanoseconds. It is a number up to 2^53 (104 days) and a bigint above that, so that stored values

@@ -27,7 +27,7 @@ export {
 export { closestMatch } from './closest-match.ts'
 export { type DeadlineHandle, DeadlineQueue } from './deadlines.ts'
 export * from './defaults.ts'
-export { formatDuration, type Nanoseconds, parseDuration, parseNanoseconds } from './durations.ts'
+export * from './durations.ts'
 export { environment } from './environment.ts'
 export {
   type ErrorCode,

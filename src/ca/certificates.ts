@@ -7,6 +7,7 @@
  * Source: docs/protocol/federation.md §9; test/vectors/identities.json.
  */
 import { createHash, type KeyObject, X509Certificate } from 'node:crypto'
+import { DAY_MS, MINUTE_MS } from '#base'
 import {
   CARoot,
   type CertificateRequest,
@@ -25,8 +26,6 @@ import {
 import { BUILT_IN_CA_PROVIDER } from './configuration.ts'
 import { formatSpiffeId, type SpiffeId, trustDomainForClusterId } from './names.ts'
 
-const MINUTE_MS = 60_000
-const DAY_MS = 86_400_000
 /**
  * Lifetime of a cross-signed root certificate. During this time, proxies that trust only the old root can verify
  * certificates issued under the new root.

@@ -7,13 +7,11 @@
  *
  * Source: test/vectors/identities.json; the public reference of the built-in CA provider.
  */
-import { formatDuration, parseDuration } from '#base'
+import { formatDuration, HOUR_MS, NS_PER_MS, parseDuration } from '#base'
 import { CAConfiguration, findConflictingSpellings } from '#codec'
 import { caError } from './errors.ts'
 
 export const BUILT_IN_CA_PROVIDER = 'consul'
-const HOUR_MS = 3_600_000
-const NS_PER_MS = 1e6
 /** Minimum leaf TTL, which leaves time for renewal and rotation. */
 export const MIN_LEAF_TTL_MS = HOUR_MS
 /**

@@ -3,12 +3,10 @@
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { systemClock } from '#base'
+import { DAY_MS, systemClock } from '#base'
 import { createCertificate, createCertificateAuthority } from '#codec'
 import { CertificateExpiryTracker } from './expiry.ts'
 import { Authorities, configured } from './testing/fixture.ts'
-
-const DAY_MS = 86_400_000
 
 test('CertificateExpiryTracker lists every root, intermediate, leaf and server certificate, earliest expiry first', () => {
   const all = new Authorities(['dc2'])

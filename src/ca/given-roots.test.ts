@@ -8,14 +8,13 @@ import { mkdtempSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { after, test } from 'node:test'
-import { systemClock } from '#base'
+import { DAY_MS, systemClock } from '#base'
 import { IndexedCARoots, signerFromPem } from '#codec'
 import { buildCARootsResponse, MAX_TRUSTED_ROOTS } from './authority.ts'
 import { buildCARootRecord, privateKeyToPem } from './certificates.ts'
 import { nextSecondaryCATickMs } from './secondary.ts'
 import { Authorities, configured, makeKey, type SignedLeaf } from './testing/fixture.ts'
 
-const DAY_MS = 86_400_000
 const directory = mkdtempSync(join(tmpdir(), 'hanse-roots-'))
 after(() => rmSync(directory, { recursive: true }))
 

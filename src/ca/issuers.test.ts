@@ -4,6 +4,7 @@
 import assert from 'node:assert/strict'
 import { X509Certificate } from 'node:crypto'
 import { test } from 'node:test'
+import { DAY_MS } from '#base'
 import { readPathLenConstraint } from '#codec'
 import { datacenterIssuers, MAX_ISSUERS_PER_DATACENTER, MAX_NEW_ISSUERS_PER_WINDOW } from './issuers.ts'
 import { ISSUER_REPLICATION_GRACE_MS } from './secondary-staging.ts'
@@ -11,7 +12,6 @@ import { BoundAuthorities } from './testing/bound-authorities.ts'
 import { verifies } from './testing/fixture.ts'
 import { withUpdatedFederationMember } from './trust-record.ts'
 
-const DAY_MS = 86_400_000
 const BOTH = ['dc1', 'dc2']
 
 test('an intermediate is named after its datacenter, with a generation that rises, and signs only leaves', () => {

@@ -3,7 +3,7 @@
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { errorMessageOf } from '#base'
+import { errorMessageOf, HOUR_MS } from '#base'
 import {
   applyLeafManagerInput,
   type LeafManagerEffect,
@@ -15,8 +15,6 @@ import {
 import { buildServiceSpiffeId, formatSpiffeId, parseSpiffeId } from './names.ts'
 import { newTokenBucket, takeRateLimitToken } from './rate-limit.ts'
 import { Authorities, configured } from './testing/fixture.ts'
-
-const HOUR_MS = 3_600_000
 
 /** A simulated agent in dc1. `issue` effects run only when the test calls `answer()`. */
 class Agent {

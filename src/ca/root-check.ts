@@ -3,6 +3,7 @@
  * verifies a trial certificate chain of each form that the mesh uses. Stored roots are not checked again.
  */
 import { type KeyObject, X509Certificate } from 'node:crypto'
+import { HOUR_MS } from '#base'
 import {
   type CertificateSigner,
   createCertificateRequest,
@@ -17,7 +18,7 @@ import { buildServiceSpiffeId, formatSpiffeId } from './names.ts'
 
 /** Tolerance for a root that was just created on a host whose clock is ahead. */
 const CLOCK_SKEW_MS = 60_000
-const TRIAL_TTL_MS = 3_600_000
+const TRIAL_TTL_MS = HOUR_MS
 const CURVES = ['secp224r1', 'prime256v1', 'secp384r1', 'secp521r1']
 const MIN_RSA_BITS = 2048
 

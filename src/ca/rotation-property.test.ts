@@ -3,9 +3,8 @@
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
+import { HOUR_MS } from '#base'
 import { Authorities, ChainChecker, configured, type SignedLeaf } from './testing/fixture.ts'
-
-const HOUR_MS = 3_600_000
 
 for (const seed of [1, 2, 3, 4]) {
   test(`every leaf in use verifies with every bundle in use, under random rotations and delays (seed ${seed})`, () => {

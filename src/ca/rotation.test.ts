@@ -5,12 +5,11 @@ import assert from 'node:assert/strict'
 import { X509Certificate } from 'node:crypto'
 import { test } from 'node:test'
 import { inspect } from 'node:util'
+import { DAY_MS, HOUR_MS } from '#base'
 import { summarizeCertificate } from '#codec'
 import { nextPrimaryCATickMs } from './primary.ts'
 import { Authorities, configured, subjectsOf, verifies } from './testing/fixture.ts'
 
-const HOUR_MS = 3_600_000
-const DAY_MS = 24 * HOUR_MS
 const P384 = configured({ PrivateKeyType: 'ec', PrivateKeyBits: 384 })
 
 test('applyPrimaryCAInput() initializes the CA with an active, stored root that has the recorded name', () => {

@@ -5,13 +5,12 @@ import assert from 'node:assert/strict'
 import { X509Certificate } from 'node:crypto'
 import { readFileSync } from 'node:fs'
 import { test } from 'node:test'
+import { DAY_MS, HOUR_MS } from '#base'
 import { IndexedCARoots, parseCertificateRequest, summarizeCertificate } from '#codec'
 import { buildCARootsResponse } from './authority.ts'
 import { applySecondaryCAInput, nextSecondaryCATickMs, type SecondaryCAInput } from './secondary.ts'
 import { Authorities, configured, makeKey, subjectsOf, verifies } from './testing/fixture.ts'
 
-const HOUR_MS = 3_600_000
-const DAY_MS = 24 * HOUR_MS
 const P384 = configured({ PrivateKeyType: 'ec', PrivateKeyBits: 384 })
 
 test('applySecondaryCAInput() gets an intermediate, publishes it with the root, and signs leafs with it', () => {

@@ -4,11 +4,9 @@
 import assert from 'node:assert/strict'
 import { X509Certificate } from 'node:crypto'
 import { test } from 'node:test'
+import { DAY_MS } from '#base'
 import { createCertificateRequest } from '#codec'
 import { Authorities, configured, makeKey, verifies } from './testing/fixture.ts'
-
-const HOUR_MS = 3_600_000
-const DAY_MS = 24 * HOUR_MS
 
 test('a certificate never outlives its issuer, and an expired CA signs nothing', () => {
   const all = new Authorities(['dc2'])

@@ -3,6 +3,7 @@
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
+import { DAY_MS } from '#base'
 import { PromotionProof, signerFromPem, splitPem } from '#codec'
 import { CompanyPki } from '../../test/support/company-ca.ts'
 import { MAX_TRUSTED_ROOTS } from './authority.ts'
@@ -12,7 +13,6 @@ import { newSecondaryCA } from './secondary.ts'
 import { BoundAuthorities } from './testing/bound-authorities.ts'
 import { Authorities, configured, verifies } from './testing/fixture.ts'
 
-const DAY_MS = 86_400_000
 const company = new CompanyPki()
 
 const activeId = (all: Authorities) => all.primary.authority?.rootId

@@ -15,7 +15,6 @@ export {
   effectiveCheckOutputMaxBytes,
   isCheckStatus,
   MAX_TIMER_DELAY_MS,
-  NS_PER_MS,
   type ProbeResult,
   truncateOutput,
 } from './results.ts'

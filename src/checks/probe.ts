@@ -5,10 +5,10 @@
  */
 import { isIP } from 'node:net'
 import type { SecureContextOptions } from 'node:tls'
-import { type Clock, errorCodeOf, errorMessageOf, type LogFields } from '#base'
+import { type Clock, errorCodeOf, errorMessageOf, type LogFields, NS_PER_MS } from '#base'
 import type { AgentCheckType } from '#codec'
 import { type TlsIdentity, toSecureContextOptions } from '#net'
-import { NS_PER_MS, type ProbeResult } from './results.ts'
+import type { ProbeResult } from './results.ts'
 
 /** Default timeout of network probes. */
 export const DEFAULT_PROBE_TIMEOUT_MS = 10_000

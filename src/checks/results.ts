@@ -16,7 +16,6 @@ export function isCheckStatus(text: string): text is ProbeResult['status'] {
 
 export const criticalResult = (output: string): ProbeResult => ({ status: 'critical', output })
 
-export const NS_PER_MS = 1e6
 /** The longest delay that Node's timers support. A longer delay overflows. */
 export const MAX_TIMER_DELAY_MS = 2 ** 31 - 1
 /** Default limit on the stored output of a check. */

@@ -5,10 +5,8 @@
  * Parsing stops at `--` or at the first argument that is not a flag.
  */
 import type { Readable, Writable } from 'node:stream'
-import { closestMatch, parseDuration } from '#base'
+import { closestMatch, NS_PER_MS, parseDuration } from '#base'
 import { cliError } from './errors.ts'
-
-const NS_PER_MS = 1e6
 
 /** Type and help text of a flag. */
 export interface FlagSpec {

@@ -10,7 +10,7 @@ import { basename, join } from 'node:path'
 import { Readable } from 'node:stream'
 import { pipeline } from 'node:stream/promises'
 import { createGzip } from 'node:zlib'
-import { errorCodeOf, errorMessageOf, formatDuration, sleep, systemClock } from '#base'
+import { errorCodeOf, errorMessageOf, formatDuration, NS_PER_MS, SECOND_MS, sleep, systemClock } from '#base'
 import { AGENT_MEMBERS_RESOURCE, AGENT_SELF_RESOURCE, FEDERATION_STATUS_RESOURCE, type QueryParams } from '#client'
 import { streamTarArchive } from '#snapshot'
 import { type AgentApi, withAgentApi } from './agent-api.ts'
@@ -22,8 +22,6 @@ const DURATION_MS = 300_000
 const INTERVAL_MS = 30_000
 /** Size limit of the captured debug log, which grows quickly on a busy agent. Lines beyond the limit are dropped. */
 const MAX_LOG_BYTES = 256 * 1024 * 1024
-const NS_PER_MS = 1e6
-const MS_PER_S = 1000
 /**
  * Maximum length of the directory name in the archive. Tar entry names are limited to 100 ASCII characters, and this
  * limit leaves room for the file names.
@@ -238,7 +236,7 @@ async function archive({ directory }: Plan, path: string, names: readonly string
   })
   try {
     const target = createWriteStream(path, { flags: 'wx', mode: OWNER_ONLY.file })
-    await pipeline(Readable.from(streamTarArchive(files, Math.floor(wallMs / MS_PER_S))), createGzip(), target)
+    await pipeline(Readable.from(streamTarArchive(files, Math.floor(wallMs / SECOND_MS))), createGzip(), target)
   } catch (error) {
     throw cliError('FILE_UNWRITABLE', { path, reason: errorMessageOf(error) }, error)
   }

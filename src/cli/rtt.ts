@@ -1,6 +1,7 @@
 /**
  * `hanse rtt`: the round-trip time between two nodes, estimated from their network coordinates.
  */
+import { SECOND_MS } from '#base'
 import { AGENT_SELF_RESOURCE, nonNullList } from '#client'
 import { type Coordinate, DatacenterMap, NodeCoordinate } from '#codec'
 import { type AgentApi, withAgentApi } from './agent-api.ts'
@@ -9,7 +10,6 @@ import type { Command } from './command.ts'
 import { cliError } from './errors.ts'
 
 const ERROR_PREFIX = 'Error getting coordinates'
-const MS_PER_S = 1000
 const NODES = { path: '/v1/coordinate/nodes', kind: nonNullList(NodeCoordinate) } as const
 const DATACENTERS = { path: '/v1/coordinate/datacenters', kind: nonNullList(DatacenterMap) } as const
 
@@ -76,7 +76,7 @@ export const command: Command = {
       const { coordinateDistanceSeconds } = await import('#gossip')
       const seconds = coordinateDistanceSeconds({ ...a, Vec: a.Vec ?? [] }, { ...b, Vec: b.Vec ?? [] })
       const kind = wan ? 'WAN' : 'LAN'
-      print(`Estimated ${first} <-> ${second} rtt: ${(seconds * MS_PER_S).toFixed(3)} ms (using ${kind} coordinates)`)
+      print(`Estimated ${first} <-> ${second} rtt: ${(seconds * SECOND_MS).toFixed(3)} ms (using ${kind} coordinates)`)
       return 0
     })
   },

@@ -5,6 +5,7 @@
 import assert from 'node:assert/strict'
 import { readFileSync } from 'node:fs'
 import { after, before, test } from 'node:test'
+import { NS_PER_SECOND } from '#base'
 import {
   DCSpecificRequest,
   DirEntry,
@@ -39,8 +40,6 @@ interface HandMade {
   readonly request_body_hex: string
   readonly response_header: { readonly Error: string }
 }
-
-const NS_PER_S = 1_000_000_000
 
 function register(where: Datacenter, service: string, Datacenter = ''): Promise<unknown> {
   const Service = NodeService.of({ Service: service, Port: 80 })
@@ -116,9 +115,9 @@ test('the timeout of a forwarded call covers the wait time of its blocking query
   const limits: number[] = []
   for (const asked of [
     {},
-    { MinQueryIndex: 1, MaxQueryTime: 16 * NS_PER_S },
+    { MinQueryIndex: 1, MaxQueryTime: 16 * NS_PER_SECOND },
     { MinQueryIndex: 1 },
-    { MinQueryIndex: 1, MaxQueryTime: 3600 * NS_PER_S },
+    { MinQueryIndex: 1, MaxQueryTime: 3600 * NS_PER_SECOND },
   ]) {
     await instances(dc1, 'web', { Datacenter: 'dc2', ...asked })
     limits.push(dc1.sent.at(-1)?.timeoutMs ?? 0)
@@ -209,8 +208,8 @@ test('a blocking query returns the unchanged result when it times out', async ()
 test('waitMs() applies the default, the cap and up to 1/16 of jitter', () => {
   const within = (ms: number, from: number) => assert.ok(ms >= from && ms <= (from * 17) / 16, `${ms} for ${from}`)
   within(dc1.endpoints.waitMs(0), 300_000)
-  within(dc1.endpoints.waitMs(10 * NS_PER_S), 10_000)
-  within(dc1.endpoints.waitMs(10_000 * NS_PER_S), 600_000)
+  within(dc1.endpoints.waitMs(10 * NS_PER_SECOND), 10_000)
+  within(dc1.endpoints.waitMs(10_000 * NS_PER_SECOND), 600_000)
 })
 
 test('a local or forwarded blocking query is cancelled with its request', async () => {
@@ -235,7 +234,7 @@ test('watchers miss nothing during a burst of writes: indexes only increase and 
   const follow = async (Key: string): Promise<void> => {
     let index = 0
     for (;;) {
-      const args = kvs.get.args.of({ Key, MinQueryIndex: index, MaxQueryTime: 20 * NS_PER_S })
+      const args = kvs.get.args.of({ Key, MinQueryIndex: index, MaxQueryTime: 20 * NS_PER_SECOND })
       const reply = await dc1.endpoints.call(kvs.get, args)
       assert.ok(reply.Index > index, `${Key}: ${reply.Index} after ${index}`)
       index = reply.Index

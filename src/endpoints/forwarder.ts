@@ -4,7 +4,7 @@
  * Source: docs/protocol/rpc.md §6 to §9.
  */
 
-import { errorMessageOf, type Metrics } from '#base'
+import { errorMessageOf, type Metrics, NS_PER_MS } from '#base'
 import {
   ACLTokenGetRequest,
   ACLTokenResponse,
@@ -42,7 +42,6 @@ const CA_ROOTS_CALL: RpcMethodSchema<DCSpecificRequest, IndexedCARoots> = {
 }
 const TOKEN_READ_TIMEOUT_MS = 10_000
 const PING_TIMEOUT_MS = 5_000
-const NS_PER_MS = 1e6
 
 /** The fields of an operation that are needed to forward a call. */
 export interface ForwardableOperation<A> {

@@ -9,7 +9,7 @@
  *
  * With a single-process store, memory is never stale and none of this has any cost.
  */
-import { type Clock, sleep } from '#base'
+import { type Clock, NS_PER_MS, sleep } from '#base'
 import type { QueryMeta } from '#codec'
 import type { State } from '#state'
 import { endpointError } from './errors.ts'
@@ -20,7 +20,6 @@ import type { StalenessReporter } from './operation-dependencies.ts'
 export const DEFAULT_MODE_MAX_STALENESS_MS = 2_000
 /** Reads in the default consistency mode stop waiting for the store once it has been unresponsive for this long. */
 export const STORE_UNRESPONSIVE_AFTER_MS = 5_000
-const NS_PER_MS = 1e6
 
 type Mode = Pick<ReadOperationArgs, 'RequireConsistent' | 'AllowStale' | 'MaxStaleDuration'>
 

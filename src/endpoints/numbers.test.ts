@@ -2,6 +2,7 @@
  * Checks that the operation limits in the operator docs match the constants.
  */
 import { test } from 'node:test'
+import { HOUR_MS } from '#base'
 import { QUERY_CACHE_LIMITS } from '#cache'
 import { assertSays } from '../../test/support/pages.ts'
 import { DEFAULT_MAX_KV_VALUE_BYTES, MAX_CONFIGURABLE_KV_VALUE_BYTES } from './kv/kvs.ts'
@@ -10,7 +11,6 @@ import { MAX_TXN_OPERATIONS } from './kv/txn.ts'
 import { MAX_REMOTE_BLOCKING_QUERIES } from './remote-blocking-queries.ts'
 import { MAX_CONCURRENT_SNAPSHOTS } from './snapshot/snapshots.ts'
 
-const HOUR_MS = 3_600_000
 const count = (value: number) => value.toLocaleString('en')
 
 test('the limits page lists the limits of operations', () => {

@@ -3,9 +3,9 @@
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
+import { NS_PER_MS } from '#base'
 import { blockingQueryWaitMs, forwardedArgsAndTimeout } from './timeouts.ts'
 
-const NS_PER_MS = 1_000_000
 const waits = { defaultMs: 16_000, maxMs: 32_000, callMs: 5_000 }
 
 test('blockingQueryWaitMs() returns the requested wait or the default, capped at the limit', () => {

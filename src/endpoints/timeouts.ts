@@ -1,7 +1,7 @@
 /**
  * Timeouts and jitter for blocking queries and for calls to other datacenters.
  */
-import type { Random } from '#base'
+import { NS_PER_MS, type Random } from '#base'
 
 /** The configured timeouts. */
 export interface QueryTimeouts {
@@ -20,7 +20,6 @@ const JITTER_FRACTION = 1 / 16
 const JITTER_STEPS = 16
 /** Extra time for the round trip when a blocking query is forwarded to another datacenter. */
 const FORWARD_MARGIN_MS = 7_000
-const NS_PER_MS = 1_000_000
 
 /** Returns the requested wait time in milliseconds, with the default and the cap applied but no jitter. */
 export function blockingQueryWaitMs({ defaultMs, maxMs }: QueryTimeouts, maxQueryTimeNs: number): number {

@@ -1,13 +1,14 @@
 /**
  * Client with which a secondary's CA calls the primary's CA through the mesh gateways.
  */
+import { NS_PER_SECOND } from '#base'
 import type { PrimaryCAClient } from '#ca'
 import { CASignRequest, DCSpecificRequest } from '#codec'
 import { connectCa, type RpcEndpoints } from '#endpoints'
 import type { PrimaryIdentityGuard } from './replication/primary-identity.ts'
 
 /** Wait time of the blocking query for the roots. */
-const ROOTS_WAIT_NS = 600 * 1e9
+const ROOTS_WAIT_NS = 600 * NS_PER_SECOND
 
 /**
  * Returns a client that fetches roots from the primary's CA and asks that CA to sign intermediate certificates.

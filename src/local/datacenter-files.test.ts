@@ -6,7 +6,7 @@ import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { test } from 'node:test'
-import { systemClock, systemRandom } from '#base'
+import { DAY_MS, systemClock, systemRandom } from '#base'
 import { certificatesFromPem, createCertificate, summarizeCertificate } from '#codec'
 import {
   datacenterFilePaths,
@@ -15,8 +15,6 @@ import {
   writeDatacenterFiles,
 } from './datacenter-files.ts'
 import { createFederationPlan } from './plan.ts'
-
-const DAY_MS = 86_400_000
 
 test('renewCertificateIfExpiring() reissues an expiring certificate from the same CA, and keeps a fresh one', async (t) => {
   const root = mkdtempSync(join(tmpdir(), 'hanse-files-'))

@@ -5,7 +5,7 @@
  */
 import { existsSync, readFileSync, renameSync, writeFileSync } from 'node:fs'
 import { join, sep } from 'node:path'
-import { systemClock, systemRandom } from '#base'
+import { DAY_MS, systemClock, systemRandom } from '#base'
 import {
   certificatesFromPem,
   createCertificate,
@@ -22,7 +22,6 @@ const CERTIFICATE_DAYS = 365
  * When a federation is resumed from its data directory, a certificate that expires within this many days is reissued.
  */
 const RENEWAL_DAYS = 90
-const DAY_MS = 86_400_000
 const DOMAIN = 'consul'
 const environment = { clock: systemClock, random: systemRandom }
 

@@ -2,7 +2,7 @@
  * Creates the watches for one proxy's config. RPC operations are called with the proxy's ACL token, so that the config
  * never contains an instance that the proxy could not read itself.
  */
-import { errorMessageOf, type Logger } from '#base'
+import { errorMessageOf, type Logger, NS_PER_MS } from '#base'
 import type { CompiledDiscoveryChain, QueryMeta } from '#codec'
 import type { AclPermissions, CallOperation, ReadOperation, ReadOperationArgs } from '#endpoints'
 import type { ReadTx } from '#state'
@@ -12,7 +12,6 @@ import { type BlockingQueryFn, BlockingWatch, type QueryWatch, StateWatch, type 
 
 /** Wait time of each blocking query. */
 const WAIT_MS = 300_000
-const NS_PER_MS = 1e6
 
 /** The watches that all proxy configs on a server share. */
 export interface SharedWatchPools {

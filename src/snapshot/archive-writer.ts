@@ -4,14 +4,13 @@
 import { createHash } from 'node:crypto'
 import { pipeline, Readable } from 'node:stream'
 import { createGzip } from 'node:zlib'
+import { SECOND_MS } from '#base'
 import { encodeSnapshotMeta, type SnapshotMeta } from './meta.ts'
 import { streamTarArchive, type TarFile } from './tar.ts'
 
 export const META_FILE = 'meta.json'
 export const STATE_FILE = 'state.bin'
 export const CHECKSUMS_FILE = 'SHA256SUMS'
-
-const MS_PER_S = 1000
 
 /** The text of SHA256SUMS, in the form that `sha256sum` prints and checks. */
 export function formatSha256Sums(metaSum: string, stateSum: string): string {
@@ -40,7 +39,7 @@ export function createArchiveStream(
   wallMs: number,
   onEnd: () => void,
 ): Readable {
-  const mtimeS = Math.floor(wallMs / MS_PER_S)
+  const mtimeS = Math.floor(wallMs / SECOND_MS)
   const gzip = createGzip()
   // Errors propagate to the stream's consumer.
   pipeline(Readable.from(streamTarArchive(filesOf(meta, state), mtimeS)), gzip, () => onEnd())

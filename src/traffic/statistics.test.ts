@@ -3,10 +3,11 @@
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
+import { MINUTE_MS } from '#base'
 import { decode, encode, TrafficEdgeCounters } from '#codec'
 import { MAX_SKETCH_BYTES } from './sketch.ts'
 import { computeTrafficStats, mergeEdgeCounters, sanitizeDatacenterCounters } from './statistics.ts'
-import { MINUTE_MS, StoreFixture, sample } from './testing/store-fixture.ts'
+import { StoreFixture, sample } from './testing/store-fixture.ts'
 
 const ENDS = { Source: 'web', SourceDatacenter: 'dc1', Destination: 'api', DestinationDatacenter: 'dc2' }
 const tally = (fields: Partial<TrafficEdgeCounters>) => TrafficEdgeCounters.of({ ...ENDS, ...fields })

@@ -2,13 +2,13 @@
  * Merges the traffic counters from several servers and datacenters, and computes the statistics that users
  * see: request rates, success rates and latency percentiles.
  */
+import { SECOND_MS } from '#base'
 import type { TrafficEdgeCounters, TrafficStats } from '#codec'
 import { CALLEE_COUNTER_FIELDS, CALLER_COUNTER_FIELDS, COUNTER_FIELDS } from './edge-counters.ts'
 import { VarintWriter } from './packing.ts'
 import { isValidTrafficPeer } from './samples.ts'
 import { LatencySketch, MAX_SKETCH_BYTES } from './sketch.ts'
 
-const MS_PER_S = 1000
 const sketch = new LatencySketch()
 
 /**
@@ -117,7 +117,7 @@ export function computeTrafficStats(edges: Iterable<TrafficEdgeCounters>, durati
   return {
     ...sum,
     DurationMs: durationMs,
-    RequestsPerSecond: durationMs > 0 ? (sum.Requests * MS_PER_S) / durationMs : 0,
+    RequestsPerSecond: durationMs > 0 ? (sum.Requests * SECOND_MS) / durationMs : 0,
     SuccessRate: sum.Requests > 0 ? Math.min(1, successes / sum.Requests) : null,
     P50Ms: sketch.quantile(0.5),
     P95Ms: sketch.quantile(0.95),

@@ -3,8 +3,9 @@
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
+import { MINUTE_MS } from '#base'
 import { MAX_LATENCY_POINTS, MAX_PEER_NAME_LENGTH, MAX_SAMPLES_PER_REPORT } from './samples.ts'
-import { EVERYTHING, MINUTE_MS, StoreFixture, sample } from './testing/store-fixture.ts'
+import { EVERYTHING, StoreFixture, sample } from './testing/store-fixture.ts'
 import { alignQueryWindow, chartStepBoundaries, MAX_SERIES_STEPS, RETENTION_MARGIN_MS } from './windows.ts'
 
 const peers = (count: number) => Array.from({ length: count }, (_, at) => sample(`peer-${at}`))

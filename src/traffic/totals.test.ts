@@ -3,7 +3,8 @@
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { EVERYTHING, MINUTE_MS, StoreFixture, sample } from './testing/store-fixture.ts'
+import { MINUTE_MS } from '#base'
+import { EVERYTHING, StoreFixture, sample } from './testing/store-fixture.ts'
 
 /** Returns `source>destination value` for each series of a metric. */
 function values(

@@ -5,7 +5,7 @@
  * An edge never moves to a different series, so counters never decrease. A series is removed when all its edges have
  * expired from the store, after an hour without traffic.
  */
-import { splitQualifiedName } from '#base'
+import { SECOND_MS, splitQualifiedName } from '#base'
 import type { TrafficSample } from '#codec'
 import {
   COUNTER_FIELDS,
@@ -20,7 +20,6 @@ export const OVERFLOW_LABEL = '(other)'
 
 /** The upper bounds of the latency histogram, in milliseconds. */
 const BOUNDS_MS = [1, 2.5, 5, 10, 25, 50, 100, 250, 500, 1000, 2500, 5000, 10_000, Number.POSITIVE_INFINITY]
-const MS_PER_S = 1000
 
 /** The counters of one set of labels. */
 export class PrometheusSeries {
@@ -167,7 +166,7 @@ function counter(
   return { name, type: 'counter', help, lines: (series) => (applies(series) ? [['', '', series.counts[at] ?? 0]] : []) }
 }
 
-const BUCKET_LABELS = BOUNDS_MS.map((ms) => `,le="${Number.isFinite(ms) ? ms / MS_PER_S : '+Inf'}"`)
+const BUCKET_LABELS = BOUNDS_MS.map((ms) => `,le="${Number.isFinite(ms) ? ms / SECOND_MS : '+Inf'}"`)
 
 function histogramLines(series: PrometheusSeries): Line[] {
   if (!isHttp(series)) return []
@@ -176,7 +175,7 @@ function histogramLines(series: PrometheusSeries): Line[] {
     count += series.buckets[at] ?? 0
     return ['_bucket', label, Math.round(count)]
   })
-  return [...buckets, ['_sum', '', series.sumMs / MS_PER_S], ['_count', '', Math.round(count)]]
+  return [...buckets, ['_sum', '', series.sumMs / SECOND_MS], ['_count', '', Math.round(count)]]
 }
 
 function denialLines(series: PrometheusSeries): Line[] {

@@ -5,9 +5,7 @@
  * five seconds, so a window whose length is a multiple of five seconds contains the same number of reports from every
  * proxy.
  */
-
-const SECOND_MS = 1000
-const MINUTE_MS = 60_000
+import { MINUTE_MS, SECOND_MS } from '#base'
 
 /** The interval at which proxies report. */
 export const TRAFFIC_REPORT_INTERVAL_MS = 5 * SECOND_MS

@@ -9,8 +9,9 @@ import { join } from 'node:path'
 import { test } from 'node:test'
 import { fileURLToPath } from 'node:url'
 import { parse } from 'yaml'
+import { MINUTE_MS } from '#base'
 import type { TrafficSample } from '#codec'
-import { EVERYTHING, MINUTE_MS, StoreFixture, sample } from '../../src/traffic/testing/store-fixture.ts'
+import { EVERYTHING, StoreFixture, sample } from '../../src/traffic/testing/store-fixture.ts'
 
 const doc = (path: string) => fileURLToPath(new URL(`../../docs/${path}`, import.meta.url))
 const RULES = doc('operating/alert-rules.yaml')

@@ -1,6 +1,7 @@
 /**
  * Configuration keys for scheduled backups and the audit log. These sections are specific to Hanse.
  */
+import { HOUR_MS } from '#base'
 import { type ConfigKeyTable, supportedKey, supportedSection } from './spec.ts'
 
 export const BACKUP_CONFIG_KEYS: ConfigKeyTable = {
@@ -9,7 +10,7 @@ export const BACKUP_CONFIG_KEYS: ConfigKeyTable = {
       'strings',
       'Public keys (from `hanse snapshot keygen`) used to encrypt the backups. Any one of the matching private keys can decrypt a backup. Backups are enabled if this list is not empty',
     ),
-    interval: supportedKey('duration', 'Time between backups; at least 1s', { default: 3_600_000 }),
+    interval: supportedKey('duration', 'Time between backups; at least 1s', { default: HOUR_MS }),
     retain: supportedKey('int', 'Number of backups to keep in each destination; at most 10000', { default: 48 }),
     directory: supportedKey('string', 'Directory for the backups', {
       unset: '`backups` in the data directory, unless `backup.s3.bucket_url` is set',

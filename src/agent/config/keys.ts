@@ -4,7 +4,9 @@
  *
  * Source: the public configuration reference of Consul 1.21.
  */
+
 import { DEFAULT_MAX_CONNECTIONS_PER_CLIENT, DEFAULT_TXN_MAX_BYTES } from '#api'
+import { DAY_MS } from '#base'
 import { DEFAULT_CA_CONFIGURATION } from '#ca'
 import { DEFAULT_MAX_CHECK_OUTPUT_BYTES } from '#checks'
 import { DEFAULT_QUERY_TIMEOUTS, kvs, session } from '#endpoints'
@@ -172,7 +174,7 @@ const LOG_KEYS: ConfigKeyTable = {
     default: 0,
   }),
   log_rotate_duration: supportedKey('duration', 'Rotate the log file when it is older than this; 0 means no limit', {
-    default: 86_400_000,
+    default: DAY_MS,
   }),
   log_rotate_max_files: supportedKey(
     'int',

@@ -1,7 +1,7 @@
 /**
  * Typed accessors for the merged configuration tree. Unset keys return the default from the key table.
  */
-import { parseDuration } from '#base'
+import { NS_PER_MS, parseDuration } from '#base'
 import type { ConfigKeySpec, ConfigKeyTable } from './spec.ts'
 import { type ConfigTree, type ConfigTreeValue, describeConfigKeySource } from './tree.ts'
 
@@ -111,5 +111,5 @@ export class ConfigTreeReader {
 
 /** Converts an already validated duration string to milliseconds. */
 export function durationStringToMs(text: string): number {
-  return (parseDuration(text) ?? 0) / 1e6
+  return (parseDuration(text) ?? 0) / NS_PER_MS
 }

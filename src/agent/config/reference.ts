@@ -3,6 +3,7 @@
  *
  * To regenerate it, run `node src/agent/config/reference.ts > docs/configuration.md` with the pinned Node version.
  */
+import { HOUR_MS } from '#base'
 import { CONFIG_KEYS, CONFIG_KEYS_BY_TOPIC } from './keys.ts'
 import { CHECK_CONFIG_KEYS, SERVICE_CHECK_CONFIG_KEYS, SERVICE_CONFIG_KEYS } from './keys-definitions.ts'
 import type { ConfigKeySpec, ConfigKeyTable } from './spec.ts'
@@ -150,7 +151,7 @@ function literal({ kind, default: value }: ConfigKeySpec): string {
 /** Formats a duration in the largest unit that gives an integer. */
 function durationText(ms: number): string {
   for (const [unit, unitMs] of [
-    ['h', 3_600_000],
+    ['h', HOUR_MS],
     ['m', 60_000],
     ['s', 1_000],
   ] as const) {

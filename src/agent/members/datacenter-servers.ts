@@ -3,7 +3,7 @@
  * pool, the leader from the lease, voters from the store, and health from an RPC to each server.
  */
 
-import { type Clock, errorMessageOf, formatDuration, formatHostPort, type Logger, sleep } from '#base'
+import { type Clock, errorMessageOf, formatDuration, formatHostPort, type Logger, NS_PER_MS, sleep } from '#base'
 import { AutopilotConfig, decode, EmptyReadRequest, encode, RaftStats } from '#codec'
 import { type DatacenterServer, endpointError, type ServerCluster, type StalenessReporter, status } from '#endpoints'
 import { isServerMemberEvent, type LocalServerRpcClient, parseServerMember } from '#federation'
@@ -21,7 +21,6 @@ const CALL_TIMEOUT_MS = 5_000
 /** How long an RPC waits for a leader to be elected. */
 const LEADER_WAIT_MS = 7_000
 const LEADER_POLL_MS = 100
-const NS_PER_MS = 1e6
 /** Dial errors caused by a certificate mismatch. */
 const CERTIFICATE_ERRORS = ['DIAL_UNKNOWN_CA', 'DIAL_REJECTED', 'DIAL_NAME_MISMATCH', 'DIAL_EXPIRED'] as const
 

@@ -13,7 +13,7 @@
  *
  * Source: Consul's documentation of autopilot, "dead server cleanup".
  */
-import { type Clock, errorMessageOf, type Logger, type Metrics } from '#base'
+import { type Clock, errorMessageOf, type Logger, type Metrics, NS_PER_MS } from '#base'
 import type { AutopilotConfig } from '#codec'
 import { type DatacenterServer, operator, type ServerCluster } from '#endpoints'
 import type { State } from '#state'
@@ -23,7 +23,6 @@ import type { StoreMembership } from '#store'
 const INTERVAL_MS = 10_000
 /** How long an etcd member's server must be missing from the LAN pool before the member is removed. */
 export const MISSING_SERVER_TIMEOUT_MS = 60_000
-const NS_PER_MS = 1e6
 
 /** Returns the servers to remove now. @param expected - the datacenter's expected number of servers */
 export function findRemovableDeadServers(

@@ -9,7 +9,7 @@
  * have re-formed yet. Such a node is marked unreachable after a grace period. Like a failed member, it is deregistered
  * after the reconnect timeout, even if the servers restart in between.
  */
-import { type Clock, errorMessageOf, foldCase, type Logger, sleep, type Timer } from '#base'
+import { type Clock, errorMessageOf, foldCase, type Logger, MINUTE_MS, sleep, type Timer } from '#base'
 import { DeregisterRequest, type Node } from '#codec'
 import { catalog, type RpcEndpoints } from '#endpoints'
 import type { GossipPool, Member } from '#gossip'
@@ -36,7 +36,7 @@ const MISSING_GRACE_MS = 30_000
  * Minimum time for which the current leader must see a node missing from gossip before deregistering it. This applies
  * even if an earlier leader marked the node unreachable long ago.
  */
-const REMOVAL_GRACE_MS = 10 * 60_000
+const REMOVAL_GRACE_MS = 10 * MINUTE_MS
 
 /** This server's node, and how long an unreachable node is retained. */
 export interface MemberReconcilerOptions {

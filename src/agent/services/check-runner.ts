@@ -6,12 +6,11 @@
  * the interval, because a service is often registered while it is still starting. Alias checks are not run here (see
  * alias-checks.ts).
  */
-import { type Clock, errorMessageOf, type Logger, type Random, type Timer } from '#base'
+import { type Clock, errorMessageOf, type Logger, NS_PER_MS, type Random, type Timer } from '#base'
 import {
   DEFAULT_MAX_CHECK_OUTPUT_BYTES,
   isProbedCheckKind,
   MAX_TIMER_DELAY_MS,
-  NS_PER_MS,
   PROBES_BY_CHECK_KIND,
   type ProbeDependencies,
   type ProbedCheckKind,

@@ -6,7 +6,7 @@
  * cause constant catalog writes.
  */
 import { isDeepStrictEqual } from 'node:util'
-import type { Clock, Logger, Random, Timer } from '#base'
+import { type Clock, type Logger, NS_PER_MS, type Random, type Timer } from '#base'
 import { isCheckStatus, type ProbeResult } from '#checks'
 import type { HealthCheck, NodeService } from '#codec'
 import type { State } from '#state'
@@ -226,7 +226,7 @@ export class LocalChecks {
     const nowMs = this.#dependencies.clock.nowMs()
     const services = new Map<string, string>()
     for (const { spec, record, criticalSinceMs } of this.#entries.values()) {
-      const limitMs = (spec?.type.DeregisterCriticalServiceAfter ?? 0) / 1e6
+      const limitMs = (spec?.type.DeregisterCriticalServiceAfter ?? 0) / NS_PER_MS
       if (limitMs <= 0 || record.ServiceID === '' || criticalSinceMs === undefined) continue
       if (nowMs - criticalSinceMs >= Math.max(limitMs, minimumMs)) services.set(record.ServiceID, record.CheckID)
     }

@@ -6,8 +6,8 @@
  */
 
 import type { AuthorizeRegistration, CheckStatus } from '#api'
-import { type Clock, errorMessageOf, type Logger, type Metrics, type Random } from '#base'
-import { DEFAULT_MAX_CHECK_OUTPUT_BYTES, effectiveCheckOutputMaxBytes, NS_PER_MS, truncateOutput } from '#checks'
+import { type Clock, errorMessageOf, type Logger, type Metrics, NS_PER_MS, type Random } from '#base'
+import { DEFAULT_MAX_CHECK_OUTPUT_BYTES, effectiveCheckOutputMaxBytes, truncateOutput } from '#checks'
 import type { AgentCheckDefinition, AgentServiceDefinition, HealthCheck, NodeService } from '#codec'
 import { type RpcEndpoints, withCentralConfig } from '#endpoints'
 import type { State, Watch } from '#state'

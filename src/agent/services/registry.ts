@@ -7,7 +7,7 @@
 
 import { isDeepStrictEqual } from 'node:util'
 import { type AuthorizeRegistration, apiError, type DefinitionValidationOptions } from '#api'
-import { type Clock, errorMessageOf, type Logger, type Random } from '#base'
+import { type Clock, errorMessageOf, type Logger, MINUTE_MS, type Random } from '#base'
 import type { AgentCheckDefinition, AgentServiceDefinition, NodeService } from '#codec'
 import {
   type AliasCheckTarget,
@@ -60,7 +60,7 @@ export interface LocalRegistryDependencies {
 }
 
 /** If the agent was down for longer than this, the check states in the catalog are too stale to restore at startup. */
-export const MAX_RESTORED_CHECK_STATE_AGE_MS = 5 * 60_000
+export const MAX_RESTORED_CHECK_STATE_AGE_MS = 5 * MINUTE_MS
 
 /**
  * Throws for an invalid definition. On a reload, a script check can pass configuration validation and still be rejected

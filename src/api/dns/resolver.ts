@@ -6,7 +6,17 @@
  */
 
 import { aclError } from '#acl'
-import { type Clock, type ErrorCode, errorCodeOf, errorMessageOf, ipToBytes, type Logger, parseDuration } from '#base'
+import {
+  type Clock,
+  type ErrorCode,
+  errorCodeOf,
+  errorMessageOf,
+  ipToBytes,
+  type Logger,
+  NS_PER_SECOND,
+  parseDuration,
+  SECOND_MS,
+} from '#base'
 import type { CacheValidity } from '#cache'
 import {
   type CheckServiceNode,
@@ -67,8 +77,6 @@ const MAX_WEIGHT = 65_535
 const RAW_META_PREFIX = 'rfc1035-'
 const UNKNOWN_TOKEN_REMEDY =
   'set a valid acl.tokens.dns; if it is unset, DNS uses acl.tokens.default. A DNS query over gRPC uses the token of the gRPC client'
-const MS_PER_S = 1000
-const NS_PER_S = 1e9
 
 export interface DnsResolverOptions {
   readonly endpoints: RpcEndpoints
@@ -198,7 +206,7 @@ export class DnsResolver {
 
   #soa(domain: string, minTtlSeconds = this.settings.soa.minTtlSeconds): DnsRecord {
     const { refreshSeconds, retrySeconds, expireSeconds } = this.settings.soa
-    const serial = Math.floor(this.#options.clock.wallMs() / MS_PER_S)
+    const serial = Math.floor(this.#options.clock.wallMs() / SECOND_MS)
     const numbers = [serial, refreshSeconds, retrySeconds, expireSeconds, minTtlSeconds]
     const [mname, rname] = [toDnsWireName(`ns.${domain}`), toDnsWireName(`hostmaster.${domain}`)]
     const data = { kind: 'soa', mname, rname, numbers } as const
@@ -317,7 +325,7 @@ export class DnsResolver {
     return this.#withTimeout(queryContext.signal, async (signal) => {
       const { Service, Nodes, DNS, Datacenter } = await endpoints.call(preparedQuery.execute, args, { signal })
       const ownTtl = DNS.TTL === '' ? undefined : parseDuration(DNS.TTL)
-      const ttl = ownTtl === undefined ? serviceTtl(this.settings, Service) : Math.floor(ownTtl / NS_PER_S)
+      const ttl = ownTtl === undefined ? serviceTtl(this.settings, Service) : Math.floor(ownTtl / NS_PER_SECOND)
       const where = { datacenter: Datacenter || datacenter, domain, ttl }
       return { ...this.#instances(question, Nodes ?? [], where), sources: undefined, choice: 'first' }
     })

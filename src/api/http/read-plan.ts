@@ -5,7 +5,7 @@
  * queries wait on the cached result. Uncacheable reads (another datacenter, consistent mode) call the operation every
  * time.
  */
-import { HanseError } from '#base'
+import { HanseError, NS_PER_MS } from '#base'
 import type { BlockingQueryCallbacks, CachedResult, CacheValidity } from '#cache'
 import type { QueryMeta, QueryOptions } from '#codec'
 import { type LeaderContact, type ReadOperation, type RpcEndpoints, UP_TO_DATE_LEADER_CONTACT } from '#endpoints'
@@ -97,7 +97,6 @@ export interface CachedRequest {
   readonly defaultToken: string | undefined
 }
 
-const NS_PER_MS = 1_000_000
 /** Headers of a read's error response. */
 export const READ_ERROR_HEADERS: HeaderList = [
   'X-Consul-Index',

@@ -3,9 +3,7 @@
  *
  * Counters and samples accumulate from the agent's start, and rates are per second over that period.
  */
-import type { MetricLabels, Metrics } from '#base'
-
-const MS_PER_S = 1000
+import { type MetricLabels, type Metrics, SECOND_MS } from '#base'
 
 interface Series {
   readonly name: string
@@ -23,7 +21,7 @@ function stampOf(wallMs: number): string {
 
 /** Formats the metrics for `/v1/agent/metrics`. @param uptimeMs - the period for computing rates */
 export function metricsJson(metrics: Metrics, wallMs: number, uptimeMs: number): unknown {
-  const seconds = Math.max(1, uptimeMs / MS_PER_S)
+  const seconds = Math.max(1, uptimeMs / SECOND_MS)
   return {
     Timestamp: stampOf(wallMs),
     Gauges: [...metrics.gauges.values()]

@@ -4,7 +4,7 @@
  * Every server reports on the whole federation, so `?dc=` has no effect. `?datacenter=` filters the results instead of
  * routing the request.
  */
-import { NAMESPACE_SEPARATOR, parseDuration, qualifiedName } from '#base'
+import { NAMESPACE_SEPARATOR, NS_PER_MS, parseDuration, qualifiedName } from '#base'
 import { TrafficQueryRequest, TrafficSeries, TrafficSummary } from '#codec'
 import { traffic } from '#endpoints'
 import { apiError } from '../errors.ts'
@@ -14,7 +14,6 @@ import { type Route, uncachedHandler } from '../http/route.ts'
 import type { RouteContext } from './read-route.ts'
 
 const DEFAULT_WINDOW = '1m'
-const NS_PER_MS = 1e6
 const RFC_3339 = /^\d{4}-\d\d-\d\dT\d\d:\d\d:\d\d(\.\d+)?(Z|[+-]\d\d:\d\d)$/
 
 export function trafficMetricsRoutes({ endpoints }: RouteContext): Route[] {

@@ -4,7 +4,7 @@
  *
  * As in Consul, session operations are available over RPC but not in the HTTP API.
  */
-import { errorMessageOf, HanseError } from '#base'
+import { errorMessageOf, HanseError, NS_PER_MS } from '#base'
 import {
   DirEntry,
   parseGoJson,
@@ -25,7 +25,6 @@ import type { RouteContext } from './read-route.ts'
 /** Default of `limits.txn_max_req_len`. */
 export const DEFAULT_TXN_MAX_BYTES = 524_288
 const CONFLICT = 409
-const NS_PER_MS = 1e6
 
 export function txnRoutes(context: RouteContext, maxBytes: number): Route[] {
   const put = uncachedHandler(async (request) => {

@@ -2,6 +2,7 @@
  * `hanse federation follow-primary`: confirms that a secondary should start replicating from its primary. Confirmation
  * is needed if the primary was rebuilt, or if the secondary already had data when it joined the federation.
  */
+import { HOUR_MS } from '#base'
 import { withAgentApi } from '../agent-api.ts'
 import { HTTP_CLIENT_FLAGS, readTextFile } from '../api-flags.ts'
 import type { Command } from '../command.ts'
@@ -10,7 +11,7 @@ import type { Command } from '../command.ts'
  * The timeout is long because -keep copies each of the secondary's objects to the primary in a separate write, possibly
  * over a slow WAN link.
  */
-const TIMEOUT_MS = 3_600_000
+const TIMEOUT_MS = HOUR_MS
 
 export const command: Command = {
   name: 'federation follow-primary',

@@ -5,13 +5,14 @@
  * again.
  */
 import { createReadStream } from 'node:fs'
+import { HOUR_MS } from '#base'
 import { withAgentApi } from '../agent-api.ts'
 import { API_FLAGS } from '../api-flags.ts'
 import type { Command } from '../command.ts'
 import { verifyHanseOrConsulSnapshotFile } from './file.ts'
 
 /** Time for the server to verify, store and load the snapshot. The largest snapshots take minutes. */
-const TIMEOUT_MS = 3_600_000
+const TIMEOUT_MS = HOUR_MS
 
 export const command: Command = {
   name: 'snapshot restore',

@@ -2,7 +2,7 @@
  * Fetches the data for `hanse traffic` and `hanse intention suggest`, from an agent's HTTP API or, with `-context`,
  * from a server pod.
  */
-import { HanseError } from '#base'
+import { HanseError, HOUR_MS } from '#base'
 import { type QueryParams, TRAFFIC_SUMMARY_RESOURCE } from '#client'
 import type { TrafficSummary } from '#codec'
 import type { ClusterTools } from '#kubernetes'
@@ -12,7 +12,7 @@ import { type CommandContext, type FlagSpecs, Flags } from '../command.ts'
 import { cliError } from '../errors.ts'
 
 const MIN_WINDOW_MS = 5_000
-const MAX_WINDOW_MS = 3_600_000
+const MAX_WINDOW_MS = HOUR_MS
 
 export const TRAFFIC_SOURCE_FLAGS: FlagSpecs = {
   ...HTTP_CLIENT_FLAGS,

@@ -6,6 +6,7 @@ import {
   errorMessageOf,
   escapeControlCharacters,
   foldCase,
+  HOUR_MS,
   isNamespaceName,
   qualifiedName,
   sleep,
@@ -29,7 +30,7 @@ const JSON_INDENT = '    '
 /** Default refresh interval of -watch. Matches the interval at which proxies report traffic. */
 const DEFAULT_INTERVAL_MS = 5_000
 const MIN_INTERVAL_MS = 1_000
-const MAX_INTERVAL_MS = 3_600_000
+const MAX_INTERVAL_MS = HOUR_MS
 const CLEAR_SCREEN = '\u001b[H\u001b[2J'
 
 /**

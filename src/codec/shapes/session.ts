@@ -4,14 +4,13 @@
  * A lock-delay is in nanoseconds in memory, on the wire and in JSON output. JSON input may also be a string ("15s") or
  * a small number of seconds, as Consul's clients send.
  */
-import { parseDuration } from '#base'
+import { NS_PER_SECOND, parseDuration } from '#base'
 import { goJsonError } from '../json/go-json-errors.ts'
 import { jsonOmitEmpty, type Kind, list, string, struct, withJsonCodec } from '../schema/schema.ts'
 import { clampedDurationNs, queryMeta, queryOptions, raftIndex } from './common.ts'
 
 /** A lock-delay number in JSON input is read as seconds if it is below this threshold, and as nanoseconds otherwise. */
 const MIN_LOCK_DELAY_NS = 1000
-const NS_PER_SECOND = 1_000_000_000
 
 const lockDelay: Kind<number> = withJsonCodec(clampedDurationNs, {
   toJson: (value) => value,

@@ -8,7 +8,7 @@
  * Source: RFC 5280 §4; docs/protocol/rpc.md §2 (names that servers need).
  */
 import { createPublicKey, generateKeyPairSync, type KeyObject } from 'node:crypto'
-import { type Clock, type Random, systemClock, systemRandom } from '#base'
+import { type Clock, DAY_MS, type Random, systemClock, systemRandom } from '#base'
 import { derBitString, derBoolean, derOid, derSequence, derValue } from './der.ts'
 import {
   authorityKeyIdExtension,
@@ -29,7 +29,6 @@ export const DEFAULT_CA_VALIDITY_DAYS = 1825
 /** Default validity of a certificate, in days. */
 export const DEFAULT_CERT_VALIDITY_DAYS = 365
 const MAX_DAYS = 365 * 200
-const DAY_MS = 86_400_000
 /** Certificates are backdated to tolerate clock skew between the issuing machine and the others. */
 const BACKDATE_MS = 60_000
 

@@ -11,7 +11,7 @@
  * Repair is needed only if a server without session support wrote to the same store. It handles sessions whose node or
  * checks are missing or critical, and locks whose session is missing.
  */
-import { type Clock, errorMessageOf, type Logger, parseDuration, type Timer } from '#base'
+import { type Clock, errorMessageOf, type Logger, NS_PER_MS, parseDuration, type Timer } from '#base'
 import type { Session } from '#codec'
 import { isStoreOutage, type ReadTx, type State, sessionCheckIds, type WriteTx } from '#state'
 import { type ExpiringItem, ExpiryTracker } from '../deadlines.ts'
@@ -34,8 +34,6 @@ const TTL_GRACE = 1.5
 const RETRY_MS = 10_000
 /** Maximum sessions invalidated, and lock-delays removed, per tick. */
 const MAX_PER_TICK = 64
-
-const NS_PER_MS = 1_000_000
 
 /** Invalidates expired sessions and removes expired lock-delays. @returns a function that stops the task */
 export function startExpiredSessionReaper(

@@ -6,7 +6,7 @@
  * retained for ABSENT_DATACENTER_RETENTION_MS, because the gateway addresses in that state are the only way to reach the
  * datacenter.
  */
-import { type Clock, errorMessageOf, type Logger } from '#base'
+import { type Clock, errorMessageOf, HOUR_MS, type Logger } from '#base'
 import type { FederationState } from '#codec'
 import type { State } from '#state'
 
@@ -18,7 +18,7 @@ const POLLS_PER_CLEANUP = 60
  * A datacenter that has not been in the WAN pool for this long counts as decommissioned. Gossip reaps failed members
  * after the same time.
  */
-export const ABSENT_DATACENTER_RETENTION_MS = 72 * 3_600_000
+export const ABSENT_DATACENTER_RETENTION_MS = 72 * HOUR_MS
 
 export interface DatacenterReaperDependencies {
   readonly state: State

@@ -20,6 +20,7 @@ import {
   InterruptibleSleep,
   type Logger,
   type Metrics,
+  NS_PER_MS,
   type Random,
 } from '#base'
 import type { QueryMeta } from '#codec'
@@ -61,7 +62,6 @@ export interface RecordsFromPrimary<T> {
 
 /** A primary server that has not heard from its store for longer than this may serve stale data. */
 export const MAX_PRIMARY_STALENESS_MS = 5_000
-const NS_PER_MS = 1e6
 
 /**
  * Converts the primary's list response. Consul servers respond even when their data is very stale, and merely report

@@ -2,7 +2,7 @@
  * The replicators that a secondary's leader runs: for federation states, config entries and, with ACLs enabled,
  * policies, roles and tokens. All use the replication token.
  */
-import { type Clock, errorMessageOf, type Logger, type Metrics, type Random } from '#base'
+import { type Clock, errorMessageOf, type Logger, type Metrics, NS_PER_MS, type Random } from '#base'
 import { isFormerFederationMember } from '#ca'
 import {
   type ACLReplicationStatus,
@@ -48,7 +48,6 @@ import {
 import { ReplicationFence } from './replication-term.ts'
 import { ReplicatedTokenVerifier } from './token-audit.ts'
 
-const NS_PER_MS = 1e6
 /**
  * Wait time of the blocking list query. Replication can stall for this long if the queried server loses the connection
  * to its store during the query.

@@ -3,10 +3,10 @@
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
+import { DAY_MS } from '#base'
 import type { CertificateExpiry } from '#ca'
 import { findCertificateExpiryProblems, toCertificateStatus } from './certificates.ts'
 
-const DAY_MS = 86_400_000
 const NOW_MS = Date.parse('2026-11-23T00:00:00Z')
 const CONTEXT = { datacenter: 'dc2', primaryDatacenter: 'dc1', domain: 'consul' }
 

@@ -7,7 +7,7 @@
  *
  * Source: docs/protocol/rpc.md §11.
  */
-import { type Clock, errorMessageOf, foldCase, formatHostPort, type Logger } from '#base'
+import { type Clock, errorMessageOf, foldCase, formatHostPort, type Logger, MINUTE_MS } from '#base'
 import {
   ACLReplicationStatus,
   DCSpecificRequest,
@@ -27,7 +27,7 @@ import type { FederationProblem } from './status.ts'
 /** This many rounds in a row that start from index 0 are more than a restart or an election explains. */
 const FAILED_ROUNDS = 4
 /** Longer than the longest blocking query, including its jitter. */
-const SILENCE_MS = 12 * 60_000
+const SILENCE_MS = 12 * MINUTE_MS
 const CALL_TIMEOUT_MS = 2_000
 const MAX_ERROR_CHARACTERS = 200
 

@@ -5,6 +5,7 @@
  *
  * Source: docs/protocol/gossip.md §7.
  */
+import { DAY_MS, HOUR_MS, MINUTE_MS } from '#base'
 
 /** The memberlist profiles: for a single network, for links between datacenters, and for a single host. */
 export type TimingProfile = 'lan' | 'wan' | 'local'
@@ -44,10 +45,10 @@ const COMMON = {
   leaveBroadcastMs: 5_000,
   leavePropagateDelayMs: 3_000,
   reconnectIntervalMs: 30_000,
-  reconnectTimeoutMs: 72 * 3_600_000,
-  tombstoneTimeoutMs: 24 * 3_600_000,
+  reconnectTimeoutMs: 72 * HOUR_MS,
+  tombstoneTimeoutMs: DAY_MS,
   reapIntervalMs: 15_000,
-  recentIntentMs: 5 * 60_000,
+  recentIntentMs: 5 * MINUTE_MS,
 } as const
 
 export const GOSSIP_TIMING_PROFILES: Readonly<Record<TimingProfile, GossipTiming>> = {

@@ -4,7 +4,7 @@
  *
  * Source: docs/protocol/gossip.md §11.
  */
-import { ipToBytes, parseDuration } from '#base'
+import { ipToBytes, NS_PER_MS, parseDuration } from '#base'
 import type { Member, MemberEventType, MemberStatus } from '../api.ts'
 import type { NodeRecord } from '../swim/node-table.ts'
 import { frameUserMessage } from '../swim/packet-sender.ts'
@@ -300,7 +300,7 @@ export class MemberTable {
       if (member.name === name) continue
       const timeoutMs = member.status === 'failed' ? timing.reconnectTimeoutMs : timing.tombstoneTimeoutMs
       const own = parseDuration(member.tags[RECONNECT_TIMEOUT_TAG] ?? '')
-      if (runtime.nowMs - member.goneMs > (own === undefined ? timeoutMs : own / 1e6)) this.#erase(member)
+      if (runtime.nowMs - member.goneMs > (own === undefined ? timeoutMs : own / NS_PER_MS)) this.#erase(member)
     }
     for (const [node, intent] of this.#intents) {
       if (runtime.nowMs - intent.atMs > timing.recentIntentMs) this.#intents.delete(node)

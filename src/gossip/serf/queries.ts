@@ -6,7 +6,7 @@
  *
  * Source: docs/protocol/gossip.md §10, §11.
  */
-import { bytesToIp, type DeadlineHandle, ipToBytes } from '#base'
+import { bytesToIp, type DeadlineHandle, ipToBytes, NS_PER_MS } from '#base'
 import type { SerfQueryOptions } from '../api.ts'
 import { gossipError } from '../errors.ts'
 import type { GossipDestination } from '../pool/effects.ts'
@@ -152,7 +152,7 @@ export class SerfQueryManager {
       Filters: filters.length === 0 ? null : filters,
       Flags: options.wantAck ? QUERY_FLAG_ACK : 0,
       RelayFactor: Math.min(Math.max(options.relayFactor ?? 0, 0), MAX_RELAY_FACTOR),
-      Timeout: Math.round(timeoutMs * 1e6),
+      Timeout: Math.round(timeoutMs * NS_PER_MS),
       Name: name,
       Payload: payload,
     }
@@ -196,7 +196,7 @@ export class SerfQueryManager {
     if (this.#incoming.size >= MAX_PENDING_QUERIES) return
     const id = this.#nextIncoming++
     const { runtime } = this.#context
-    const expiry = runtime.after(message.Timeout / 1e6, () => this.#incoming.delete(id))
+    const expiry = runtime.after(message.Timeout / NS_PER_MS, () => this.#incoming.delete(id))
     this.#incoming.set(id, { message, expiry })
     const { Name: name, LTime: ltime, SourceNode: from } = message
     const payload = Buffer.from(message.Payload ?? NO_BYTES)

@@ -10,7 +10,7 @@
 import type { IncomingMessage } from 'node:http'
 import { Agent, request as httpsRequest, type RequestOptions } from 'node:https'
 import { createInterface } from 'node:readline'
-import { errorMessageOf } from '#base'
+import { errorMessageOf, MINUTE_MS } from '#base'
 import { kubernetesError } from '../errors.ts'
 import { awaitWithWatchdogPaused } from './progress.ts'
 
@@ -85,7 +85,7 @@ export interface ListOptions<T> extends ListSelectors {
 
 const TIMEOUT_MS = 30_000
 /** Idle timeout of a watch. The API server sends a bookmark every minute and closes each watch after a few minutes. */
-const WATCH_IDLE_TIMEOUT_MS = 5 * 60_000
+const WATCH_IDLE_TIMEOUT_MS = 5 * MINUTE_MS
 /** The `timeoutSeconds` of a watch request. */
 const WATCH_TIMEOUT_SECONDS = 240
 const DEFAULT_PAGE_SIZE = 500

@@ -7,7 +7,7 @@
  */
 import { setMaxListeners } from 'node:events'
 import { isDeepStrictEqual } from 'node:util'
-import { type Clock, type Logger, type Random, sleep, uuid } from '#base'
+import { type Clock, HOUR_MS, type Logger, MINUTE_MS, type Random, SECOND_MS, sleep, uuid } from '#base'
 import { ACL_TOKEN_SELF_RESOURCE, type HttpClient } from '#client'
 import { Informer, type InformerDependencies } from '../api/informer.ts'
 import type { KubeApi } from '../api/kube-api.ts'
@@ -54,10 +54,7 @@ import {
 } from './settings.ts'
 import { podsBlockingRollout } from './stuck-rollout.ts'
 
-const SECOND_MS = 1_000
 const OLD_ENTRY_RECHECK_MS = 3 * SECOND_MS
-const MINUTE_MS = 60 * SECOND_MS
-const HOUR_MS = 60 * MINUTE_MS
 /** The key of the CA certificate in a federation secret. */
 const FEDERATION_CA_KEY = 'caCert'
 

@@ -3,7 +3,7 @@
  * readiness.
  */
 
-import { errorMessageOf } from '#base'
+import { errorMessageOf, MINUTE_MS } from '#base'
 import { ACL_TOKEN_SELF_RESOURCE, type HttpClient } from '#client'
 import type { InformerDependencies } from '../api/informer.ts'
 import { managementTokenSecretRef, secretNames } from '../api/object-names.ts'
@@ -20,7 +20,7 @@ import type { KubeSecretStore } from './secrets/secrets.ts'
 import { ServerApiClientPool } from './servers.ts'
 import type { ControllerSettings } from './settings.ts'
 
-const TOKEN_CLEANUP_INTERVAL_MS = 10 * 60_000
+const TOKEN_CLEANUP_INTERVAL_MS = 10 * MINUTE_MS
 /** Minimum interval between ACL reconciliations triggered by "ACL not found" errors. */
 const ACL_RETRY_INTERVAL_MS = 5_000
 

@@ -3,13 +3,11 @@
  */
 import assert from 'node:assert/strict'
 import { type TestContext, test } from 'node:test'
-import { ManualClock, silentLogger, waitForAbort } from '#base'
+import { ManualClock, SECOND_MS, silentLogger, waitForAbort } from '#base'
 import { eventually } from '../../../test/support/eventually.ts'
 import { KubeServer } from '../../../test/support/kube-api.ts'
 import { KubeApi } from '../api/kube-api.ts'
 import { LEASE_DURATION_SECONDS, runWithLeaderElection } from './leader.ts'
-
-const SECOND_MS = 1_000
 
 /** Runs a candidate until the test ends. */
 function controller(

@@ -1,12 +1,13 @@
 /**
  * Starts the leader's tasks for Multi-Cluster Services.
  */
+import { MINUTE_MS } from '#base'
 import { isNamespaceAllowed } from '../injection/pod-options.ts'
 import { withdrawServiceExports } from '../multi-cluster/export-writes.ts'
 import { MultiClusterController } from '../multi-cluster/multi-cluster-controller.ts'
 import type { LeaderTasks } from './leader-tasks.ts'
 
-const RESYNC_MS = 10 * 60_000
+const RESYNC_MS = 10 * MINUTE_MS
 
 export function startMultiClusterTasks(tasks: LeaderTasks): void {
   const { settings, dependencies } = tasks

@@ -3,7 +3,7 @@
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { errorMessageOf, ManualClock, seededRandom, silentLogger } from '#base'
+import { errorMessageOf, ManualClock, SECOND_MS, seededRandom, silentLogger } from '#base'
 import { eventually } from '../../../test/support/eventually.ts'
 import { KubeServer } from '../../../test/support/kube-api.ts'
 import { Informer } from '../api/informer.ts'
@@ -12,8 +12,6 @@ import { PODS } from '../api/resources.ts'
 import { Latch } from './latch.ts'
 import { RECONCILE_WATCHDOG_TIMEOUT_MS, Reconciler } from './reconciler.ts'
 import { MESSAGE_DEDUP_WINDOW_MS } from './repeat-filter.ts'
-
-const SECOND_MS = 1_000
 
 test('alternating errors with changing durations are each reported once, and repeated only after minutes', async () => {
   const clock = new ManualClock()

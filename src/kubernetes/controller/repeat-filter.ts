@@ -2,10 +2,10 @@
  * Deduplicates log messages and Events: a persistent failure is reported every two minutes instead of on every attempt,
  * even if its message alternates or contains a changing duration.
  */
-import type { Clock } from '#base'
+import { type Clock, MINUTE_MS } from '#base'
 
 /** A persistent failure is reported again after this time, because Kubernetes Events expire. */
-export const MESSAGE_DEDUP_WINDOW_MS = 2 * 60_000
+export const MESSAGE_DEDUP_WINDOW_MS = 2 * MINUTE_MS
 /** Maximum number of remembered messages. At this limit the set is cleared, so each message is reported once more. */
 const MAX_TEXTS = 1_024
 const DURATION_PATTERN = /\b\d+(?:\.\d+)? ?m?s\b/g

@@ -1,6 +1,7 @@
 /**
  * Translates one rule of a route to the rule of a KubernetesRoute record. No I/O.
  */
+import { HOUR_MS, MINUTE_MS, SECOND_MS } from '#base'
 import {
   GatewayBackend,
   GatewayFilters,
@@ -47,7 +48,7 @@ export interface RuleBackendResolver {
 const IS_GRPC: GatewayValueMatch = { Name: 'content-type', Type: 'regex', Value: 'application/grpc.*' }
 const PATH_TYPES = new Map(Object.entries({ Exact: 'exact', PathPrefix: 'prefix', RegularExpression: 'regex' }))
 const REDIRECT_CODES = [301, 302, 303, 307, 308]
-const UNIT_MS = new Map(Object.entries({ h: 3_600_000, m: 60_000, s: 1_000, ms: 1 }))
+const UNIT_MS = new Map(Object.entries({ h: HOUR_MS, m: MINUTE_MS, s: SECOND_MS, ms: 1 }))
 
 /** Translates the `matches` of a route rule. @throws InvalidRuleError */
 export function translateRuleMatches(kind: RouteKind, { matches = [] }: RouteRule): readonly GatewayRouteMatch[] {

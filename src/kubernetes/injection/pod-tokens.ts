@@ -3,7 +3,7 @@
  * - Tokens of deleted pods, because a pod cannot log out when it terminates.
  * - Tokens that still have a flat service name after the migration to namespace-qualified names.
  */
-import { type Clock, errorMessageOf } from '#base'
+import { type Clock, errorMessageOf, MINUTE_MS } from '#base'
 import { BINDING_RULES_RESOURCE, encodePathSegment, type HttpClient, nonNullList } from '#client'
 import { ACLTokenListStub, string, struct } from '#codec'
 import { isNamespaceName, POD_UID_META_KEY } from '#mesh'
@@ -12,7 +12,7 @@ import { PODS, type Pod } from '../api/resources.ts'
 import { USES_QUALIFIED_NAMES_META_KEY } from '../registration/pod-instances.ts'
 
 /** Tokens newer than this are skipped, since their pods have just started. */
-const MIN_TOKEN_AGE_MS = 5 * 60_000
+const MIN_TOKEN_AGE_MS = 5 * MINUTE_MS
 /** Matches the description of a login token, which ends with the pod's login metadata as JSON. */
 const DESCRIPTION = /^token created via login: (\{.*\})$/s
 const POD_NAME = /^[a-z0-9][a-z0-9.-]{0,252}$/

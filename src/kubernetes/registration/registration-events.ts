@@ -2,13 +2,13 @@
  * Reports the problems of pods or Services, in the log and in an Event on the object, and resolves the Event once the
  * problem is gone.
  */
-import { errorMessageOf } from '#base'
+import { errorMessageOf, MINUTE_MS } from '#base'
 import type { KubeResourceType, ObjectMeta } from '../api/kube-api.ts'
 import { type EventsDependencies, reportTaskEvent } from '../controller/events.ts'
 
 const SUBJECT = 'service registration'
 /** How often the Event for a persistent problem is written again. Kubernetes deletes Events after an hour. */
-const REPEAT_MS = 30 * 60_000
+const REPEAT_MS = 30 * MINUTE_MS
 /**
  * Maximum number of Events written per run, so that many rejected pods do not delay the registration of other pods. The
  * remaining Events are written in later runs.

@@ -6,14 +6,12 @@
  *
  * Source: Consul's documentation of service-router and service-splitter.
  */
-import type { Random } from '#base'
+import { NS_PER_MS, type Random } from '#base'
 import type { CompiledDiscoveryChain, DiscoveryRoute, HeaderModifiers, RouteDestination, RouteHttpMatch } from '#codec'
 import type { ResolvedUpstream } from '../proxy-config/types.ts'
 import { pickWeighted } from './dial-plan.ts'
 import { type MatchableRequest, routeHeaderValues } from './request-headers.ts'
 import { isFullRegexMatch, isPresenceOnly, matchesStringCondition } from './text-match.ts'
-
-const NS_PER_MS = 1e6
 
 /** The routing decision for one request. */
 export interface RequestRoute {

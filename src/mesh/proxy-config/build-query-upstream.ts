@@ -2,6 +2,7 @@
  * Builds an upstream from the result of a prepared query. It has the same form as a service upstream, with a
  * single-node discovery chain.
  */
+import { NS_PER_MS } from '#base'
 import {
   CompiledDiscoveryChain,
   DiscoveryGraphNode,
@@ -18,7 +19,6 @@ import { instancesToEndpoints } from './endpoints.ts'
 import { readOpaqueNumber, readOpaqueString, toUpstreamListener, type UpstreamContext } from './upstreams.ts'
 
 const CONNECT_TIMEOUT_MS = 5_000
-const NS_PER_MS = 1e6
 
 /** Returns a registration's prepared query upstreams. */
 export const preparedQueryUpstreams = ({ proxy }: UpstreamContext): readonly ReturnType<typeof Upstream.of>[] =>

@@ -4,6 +4,7 @@
  *
  * Source: docs/protocol/xds.md §4.
  */
+import { NS_PER_MS } from '#base'
 import type {
   CheckServiceNode,
   GatewayService,
@@ -28,8 +29,6 @@ import { buildIntentionRules } from './intention-rules.ts'
 import { filterToUniqueValidSnis } from './server-names.ts'
 import type { ProxyLeafCertificate } from './types.ts'
 import { readOpaqueNumber } from './upstreams.ts'
-
-const NS_PER_MS = 1e6
 
 /** Inputs for one linked service. */
 export interface LinkedServiceInputs {

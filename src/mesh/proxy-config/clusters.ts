@@ -5,14 +5,13 @@
  *
  * Source: docs/protocol/federation.md §8.
  */
+import { NS_PER_MS } from '#base'
 import type { CompiledDiscoveryChain, DiscoveryGraphNode, DiscoveryTarget } from '#codec'
 import { serviceSpiffeId } from '../names.ts'
 import { getClusterSetLbPolicy } from './cluster-set.ts'
 import { buildTargetEndpoints, type EndpointSources, effectiveMeshGatewayMode } from './endpoints.ts'
 import { localityPreferenceOf } from './locality.ts'
 import type { ResolvedCluster, ResolvedTarget, WeightedCluster } from './types.ts'
-
-const NS_PER_MS = 1e6
 
 type Resolver = NonNullable<DiscoveryGraphNode['Resolver']>
 

@@ -7,7 +7,7 @@
  * hijack the traffic of another service by claiming that service's address. If two services claim the same address, the
  * older service keeps it.
  */
-import { canonicalHost, foldCase, ObjectIdentityMemo } from '#base'
+import { canonicalHost, foldCase, NS_PER_MS, ObjectIdentityMemo } from '#base'
 import type { ImplicitUpstream } from '#codec'
 import { findSniProblem } from '../entries/envoy/values.ts'
 import { externalDestinationSni, sniForEndpointSelector } from '../names.ts'
@@ -25,7 +25,6 @@ import { buildUpstreamQuery, hasDiscoveryChain, type UpstreamContext, type Upstr
 
 /** The default port that outbound connections are redirected to. */
 const OUTBOUND_PORT_DEFAULT = 15_001
-const NS_PER_MS = 1e6
 
 /** A sidecar's implicit upstreams. */
 export interface TransparentProxyInputs {

@@ -2,6 +2,7 @@
  * Upstream queries of a sidecar: one discovery chain request per upstream, with the overrides from the registration and
  * the defaults.
  */
+import { NS_PER_MS } from '#base'
 import type {
   CompiledDiscoveryChain,
   KubernetesServicePort,
@@ -124,7 +125,7 @@ export function buildUpstreamQuery(
       overrideMeshGatewayMode:
         own?.MeshGateway.Mode || gatewayMode(config) || proxy.Proxy.MeshGateway.Mode || defaults.MeshGateway.Mode,
       overrideProtocol: readOpaqueString(config, 'protocol'),
-      overrideConnectTimeoutNs: readOpaqueNumber(config, 'connect_timeout_ms') * 1e6,
+      overrideConnectTimeoutNs: readOpaqueNumber(config, 'connect_timeout_ms') * NS_PER_MS,
     },
     config,
   }

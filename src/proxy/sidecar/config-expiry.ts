@@ -5,9 +5,7 @@
  * config expires soon. An unreachable agent may only be restarting, so in that case the config stays in effect for much
  * longer.
  */
-import { type Clock, formatDuration, type Logger, type Timer } from '#base'
-
-const NS_PER_MS = 1e6
+import { type Clock, DAY_MS, formatDuration, type Logger, NS_PER_MS, type Timer } from '#base'
 
 /** Why a sidecar gets no updates: the agent denies the sidecar's requests, or the agent is unreachable. */
 export type ConfigFetchFailure = 'refused' | 'unreachable'
@@ -15,7 +13,7 @@ export type ConfigFetchFailure = 'refused' | 'unreachable'
 /** How long the last config stays in effect, by type of failure. */
 export type ConfigGracePeriods = Readonly<Record<ConfigFetchFailure, number>>
 
-export const CONFIG_GRACE_PERIODS_MS: ConfigGracePeriods = { refused: 60_000, unreachable: 24 * 3_600_000 }
+export const CONFIG_GRACE_PERIODS_MS: ConfigGracePeriods = { refused: 60_000, unreachable: DAY_MS }
 
 /** Calls back when a sidecar's last config has expired. */
 export class ProxyConfigExpiry {

@@ -1,12 +1,12 @@
 /**
  * A traffic store with a clock that the test moves.
  */
+import { MINUTE_MS } from '#base'
 import { TrafficSample, type TrafficStats } from '#codec'
 import { computeTrafficStats, mergeEdgeCounters } from '../statistics.ts'
 import { TRAFFIC_LIMITS, type TrafficLimits, TrafficStore } from '../store.ts'
 import { alignQueryWindow } from '../windows.ts'
 
-export const MINUTE_MS = 60_000
 export const EVERYTHING = { serviceRead: () => true, serviceReadAll: () => true }
 
 export const sample = (Peer: string, fields: Partial<TrafficSample> = { Requests: 1 }): TrafficSample =>

@@ -1,13 +1,11 @@
 /**
  * Explains Gateway API routes in plain language, as lines of a tree. Each line names the route that it comes from.
  */
-import { formatDuration } from '#base'
+import { formatDuration, NS_PER_MS } from '#base'
 import type { GatewayRouteMatch, GatewayTarget, GatewayValueMatch } from '#codec'
 import type { RouteTableEntry, RouteTableFilters } from '#mesh'
 import type { ExplanationLine } from '../explained-line.ts'
 import type { PortRoutes, RouteFacts, RouteList } from './route-facts.ts'
-
-const NS_PER_MS = 1e6
 
 const line = (Depth: number, Text: string, Source = ''): ExplanationLine => ({ Depth, Text, Source })
 

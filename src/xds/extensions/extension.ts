@@ -1,6 +1,7 @@
 /**
  * Building blocks for Envoy extensions: changes to individual resources, and the clusters that extensions need.
  */
+import { NS_PER_MS } from '#base'
 import type { ExtensionGrpcService, ExtensionTarget } from '#codec'
 import type { ProxyExtension, ResolvedCluster, ResolvedUpstream } from '#mesh'
 import type { Message } from '../messages.ts'
@@ -58,7 +59,6 @@ export interface Extension {
   readonly clusters?: readonly Cluster[]
 }
 
-const NS_PER_MS = 1e6
 const TIMEOUT_MS = 1_000
 
 export const nanosToMillis = (ns: number | bigint): number => Number(ns) / NS_PER_MS

@@ -8,7 +8,7 @@
  * (revoke-old-credentials.ts).
  */
 import { createPublicKey } from 'node:crypto'
-import { credentialHash } from '#base'
+import { credentialHash, DAY_MS, HOUR_MS } from '#base'
 import { findActiveFederationMember, withUpdatedFederationMember } from '#ca'
 import { type FederationMember, type FederationTrust, RenewServerCertReply, RenewServerCertRequest } from '#codec'
 import { MEMBER_CREDENTIAL_SECRET_NAME } from '#endpoints'
@@ -19,7 +19,6 @@ import { defineMemberOperation } from '../member-authorization.ts'
 import { runningRotation } from '../rotation/rotation-record.ts'
 import {
   createServerCsr,
-  DAY_MS,
   generateServerKey,
   isSignedBy,
   issueServerCertificate,
@@ -47,7 +46,6 @@ export const RENEWAL_ID_SECRET_PREFIX = 'renewal/'
 const MIN_RENEWAL_INTERVAL_MS = 60_000
 /** Rate limit per member, because a renewal can modify the trust record, which every datacenter replicates. */
 const MAX_RENEWALS_PER_HOUR = 30
-const HOUR_MS = 3_600_000
 const NO_SIGNER = 'the primary has no active server CA to sign with yet'
 const TASK = 'renewing the server certificate'
 

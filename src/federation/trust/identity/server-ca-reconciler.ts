@@ -5,6 +5,7 @@
  * A new CA is staged when the `federation.server_ca` files change, when a promoted primary lacks the current CA's key,
  * or when a generated CA nears expiry. As in a rotation, the new CA is then activated and the old CAs are removed.
  */
+import { DAY_MS } from '#base'
 import { activeFederationMembers } from '#ca'
 import type { BlockingDatacenter, FederationTrust, ServerCA } from '#codec'
 import type { WriteTx } from '#state'
@@ -28,7 +29,7 @@ import {
   stageServerCa,
   updateServerCaList,
 } from './server-cas.ts'
-import { DAY_MS, parseFirstCertificate } from './server-certificates.ts'
+import { parseFirstCertificate } from './server-certificates.ts'
 import {
   readActiveServerCa,
   readActiveServerCaWithKey,

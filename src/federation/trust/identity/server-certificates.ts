@@ -2,7 +2,7 @@
  * The certificates that the primary issues to the servers of a member, and the CAs that verify them.
  */
 import { createPrivateKey, generateKeyPairSync, hash, type KeyObject, X509Certificate } from 'node:crypto'
-import type { Random } from '#base'
+import { DAY_MS, MINUTE_MS, type Random } from '#base'
 import {
   certificatesFromPem,
   createCertificateRequest,
@@ -17,11 +17,10 @@ import {
 } from '#codec'
 import { joinError } from '../join/errors.ts'
 
-export const DAY_MS = 86_400_000
 /** A certificate is renewed after a third of this time, so a member tolerates a 20-day outage of the primary. */
 const CERTIFICATE_LIFETIME_MS = 30 * DAY_MS
 /** How far a certificate's start time is backdated, to tolerate clock skew between datacenters. */
-const BACKDATE_MS = 10 * 60_000
+const BACKDATE_MS = 10 * MINUTE_MS
 const MEMBER_URI = 'hanse://member/'
 /**
  * OpenSSL's trust settings for serverAuth and clientAuth. Without them, OpenSSL ends a chain only at a self-signed

@@ -4,7 +4,7 @@
 import assert from 'node:assert/strict'
 import { createPublicKey } from 'node:crypto'
 import { type TestContext, test } from 'node:test'
-import { credentialHash, Metrics, silentLogger, systemClock, systemRandom } from '#base'
+import { credentialHash, DAY_MS, Metrics, MINUTE_MS, silentLogger, systemClock, systemRandom } from '#base'
 import { findActiveFederationMember, withUpdatedFederationMember } from '#ca'
 import { FederationTrust, RedeemInvitationRequest, ServerCA } from '#codec'
 import { MEMBER_CREDENTIAL_SECRET_NAME } from '#endpoints'
@@ -13,13 +13,12 @@ import { openMemoryStore } from '#store'
 import { peerRejectionReason } from '../identity/peer-check.ts'
 import { isCertOrCredentialRenewalDue, nextMemberCredential } from '../identity/renewal.ts'
 import { activateServerCa, generateServerCa, stageServerCa } from '../identity/server-cas.ts'
-import { DAY_MS, generateServerKey, issueServerCertificate } from '../identity/server-certificates.ts'
+import { generateServerKey, issueServerCertificate } from '../identity/server-certificates.ts'
 import { putJsonSecret, WAN_IDENTITY_SECRET_NAME } from '../identity/stored-identity.ts'
 import { redeemInvitation, storeInvitation } from './invitations.ts'
 import { wouldLegacyMembersRejectInvitee } from './invite-operations.ts'
 
 const NOW_MS = Date.now()
-const MINUTE_MS = 60_000
 
 async function primary(t: TestContext) {
   const engine = await openMemoryStore()

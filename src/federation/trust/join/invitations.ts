@@ -5,12 +5,11 @@
  * of the first request, so the joining datacenter can repeat that request if the response is lost, and nobody else can.
  */
 import { hash, type KeyObject } from 'node:crypto'
-import { credentialHash, type Random, uuid } from '#base'
+import { credentialHash, DAY_MS, type Random, uuid } from '#base'
 import { activeFederationMembers, findActiveFederationMember, withUpdatedFederationMember } from '#ca'
 import { FederationMember, type FederationTrust, type RedeemInvitationRequest } from '#codec'
 import type { WriteTx } from '#state'
 import { RENEWAL_ID_SECRET_PREFIX } from '../identity/renewal.ts'
-import { DAY_MS } from '../identity/server-certificates.ts'
 import { putJsonSecret, readJsonSecret, type TrustTablesReader } from '../identity/stored-identity.ts'
 import { MAX_MEMBER_DATACENTERS } from '../registration.ts'
 import { joinError } from './errors.ts'

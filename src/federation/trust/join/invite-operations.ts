@@ -3,7 +3,7 @@
  * for the federation secret.
  */
 import { GLOBAL_MANAGEMENT_ID } from '#acl'
-import { credentialHash, formatHostPort, parseDuration, uuid } from '#base'
+import { credentialHash, DAY_MS, formatHostPort, NS_PER_MS, parseDuration, uuid } from '#base'
 import { findActiveFederationMember, withIssuerBindingEnabled, withUpdatedFederationMember } from '#ca'
 import {
   Empty,
@@ -26,7 +26,6 @@ import {
   generateServerCa,
   stageServerCa,
 } from '../identity/server-cas.ts'
-import { DAY_MS } from '../identity/server-certificates.ts'
 import { readActiveServerCaWithKey, readIssuedWanCertificate } from '../identity/stored-identity.ts'
 import { type FederationJoinContext, readState } from './context.ts'
 import { joinError } from './errors.ts'
@@ -39,7 +38,6 @@ import {
 import { storeInvitation } from './invitations.ts'
 
 const DEFAULT_TTL = '15m'
-const NS_PER_MS = 1e6
 const MAX_PREFIXES = 64
 const MAX_PREFIX_CHARACTERS = 256
 

@@ -3,12 +3,13 @@
  * caller needs no client certificate.
  */
 import { createPublicKey } from 'node:crypto'
+import { DAY_MS } from '#base'
 import { findActiveFederationMember } from '#ca'
 import { RedeemInvitationReply, RedeemInvitationRequest } from '#codec'
 import { defineWriteOperation } from '#endpoints'
 import type { TlsIdentity } from '#net'
 import { isCredentialHash } from '../identity/renewal.ts'
-import { DAY_MS, generateServerKey, issueServerCertificate, publicKeyFromCsr } from '../identity/server-certificates.ts'
+import { generateServerKey, issueServerCertificate, publicKeyFromCsr } from '../identity/server-certificates.ts'
 import { readActiveServerCaWithKey } from '../identity/stored-identity.ts'
 import { type FederationJoinContext, readState } from './context.ts'
 import { joinError } from './errors.ts'

@@ -4,6 +4,7 @@
 import assert from 'node:assert/strict'
 import { X509Certificate } from 'node:crypto'
 import { test } from 'node:test'
+import { HOUR_MS } from '#base'
 import { subjectKeyIdOf } from '#ca'
 import {
   createCertificateAuthority,
@@ -17,7 +18,6 @@ import {
 import { membersBlockingIssuerBinding, withIssuersReconciled } from './issuer-binding.ts'
 import { mayHaveLegacyHanseMember } from './usage.ts'
 
-const HOUR_MS = 3_600_000
 const FACTS = { rootIds: ['root'], leafTtlMs: HOUR_MS, nowMs: Date.UTC(2027, 0, 1) }
 
 function issuer(Subject: string, more: Partial<MeshIssuer> = {}): MeshIssuer {

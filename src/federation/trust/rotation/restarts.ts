@@ -4,10 +4,11 @@
  * Servers that leave may only be restarting, for an upgrade or with `leave_on_terminate`. Rotation steps skip absent
  * members and take only seconds, so without this pause a restarting member would miss the new keys and be locked out.
  */
+import { MINUTE_MS } from '#base'
 import { activeFederationMembers } from '#ca'
 import type { BlockingDatacenter, FederationTrust } from '#codec'
 
-export const RESTART_GRACE_MS = 15 * 60_000
+export const RESTART_GRACE_MS = 15 * MINUTE_MS
 
 /** Returns the members that may be restarting. Always empty in a `-compromised` rotation, which must not wait. */
 export function possiblyRestartingMembers(

@@ -3,6 +3,7 @@
  * `caBundle`, and the liveness and readiness probes.
  */
 
+import { HOUR_MS } from '#base'
 import { Informer, type InformerDependencies } from '../../api/informer.ts'
 import { secretNames } from '../../api/object-names.ts'
 import { MUTATING_WEBHOOKS, PODS, type Pod, VALIDATING_WEBHOOKS } from '../../api/resources.ts'
@@ -16,8 +17,6 @@ import { buildPodServerConnection } from '../servers.ts'
 import { type ControllerSettings, isInstalledAsSecondary } from '../settings.ts'
 import { AdmissionWebhook } from './webhook.ts'
 import { reconcileWebhookConfiguration } from './webhook-configuration.ts'
-
-const HOUR_MS = 3_600_000
 
 export interface AdmissionServerOptions {
   readonly settings: ControllerSettings

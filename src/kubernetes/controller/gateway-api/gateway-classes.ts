@@ -1,6 +1,7 @@
 /**
  * Decides which GatewayClasses the controller serves, and writes their status.
  */
+import { MINUTE_MS } from '#base'
 import type { InformerDependencies } from '../../api/informer.ts'
 import { formatKubeTimestamp } from '../../api/resources.ts'
 import { findOtherOwningHelmRelease, isGatewayClassOfRelease } from '../../gateway-api/class-owner.ts'
@@ -12,7 +13,7 @@ import type { GatewayApiInformers, OptionalCrdInformer } from './gateway-api-inf
 import { writeStatusIfChanged } from './gateway-status-writer.ts'
 
 /** How long the controller omits `status.supportedFeatures` after the API server has rejected the field. */
-const FEATURES_RETRY_MS = 10 * 60_000
+const FEATURES_RETRY_MS = 10 * MINUTE_MS
 
 export class GatewayClassReconciler {
   readonly #settings: ControllerSettings['apiGateways']

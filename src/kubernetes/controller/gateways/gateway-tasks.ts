@@ -2,6 +2,7 @@
  * The controller's reconcile tasks for gateways: Gateway API workloads, ACL objects, catalog registration and cleanup.
  */
 import { isDeepStrictEqual } from 'node:util'
+import { HOUR_MS, MINUTE_MS, SECOND_MS } from '#base'
 import { fetchActiveGossipKey } from '#federation'
 import { Informer } from '../../api/informer.ts'
 import { PODS, type Pod, SERVICES, type Service } from '../../api/resources.ts'
@@ -28,9 +29,6 @@ import {
   withLocalities,
 } from './gateway-catalog.ts'
 
-const SECOND_MS = 1_000
-const MINUTE_MS = 60 * SECOND_MS
-const HOUR_MS = 60 * MINUTE_MS
 const MESH_GATEWAY = 'mesh-gateway'
 const EDGE_GATEWAYS = 'ingress-gateway,terminating-gateway,api-gateway'
 

@@ -1,7 +1,7 @@
 /**
  * Value checks shared by several config entry kinds and by proxy registrations. Each yields `<field> <reason>`.
  */
-import { formatDuration, ipToBytes, type Nanoseconds } from '#base'
+import { formatDuration, HOUR_MS, ipToBytes, type Nanoseconds, NS_PER_MS } from '#base'
 import { FilterEvaluationBudget, type HeaderModifiers } from '#codec'
 import { CIPHER_SUITES } from '#net'
 import { serviceSni } from '../../names.ts'
@@ -21,7 +21,6 @@ export type ValidationProblems = Generator<string>
 export const MAX_UINT32 = 2 ** 32 - 1
 /** Envoy rejects durations of about 292 years and more. */
 export const MAX_ENVOY_DURATION_MS = 9e12
-const NS_PER_MS = 1e6
 /** Envoy's limit on the number of headers that one route, virtual host or weighted cluster adds. */
 const MAX_ADDED_HEADERS = 1000
 const MAX_SNI_BYTES = 255
@@ -81,7 +80,7 @@ export const findUint32Problem = (value: number): string | undefined => findInte
 export function findDurationProblem(duration: Nanoseconds): string | undefined {
   const ms = Number(duration) / NS_PER_MS
   if (ms === 0 || (ms >= 1 && ms <= MAX_ENVOY_DURATION_MS)) return undefined
-  return `must be from 1ms to ${MAX_ENVOY_DURATION_MS / 3_600_000}h, not ${formatDuration(duration)}`
+  return `must be from 1ms to ${MAX_ENVOY_DURATION_MS / HOUR_MS}h, not ${formatDuration(duration)}`
 }
 
 /** Checks a TLS server name (SNI) that Envoy sends or uses in a filter chain match. */

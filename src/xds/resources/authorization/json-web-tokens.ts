@@ -4,6 +4,7 @@
  * which requests need a token.
  */
 import { isIP } from 'node:net'
+import { NS_PER_MS } from '#base'
 import type { JwtProvider, JwtRequirement } from '#codec'
 import type { PublicListener } from '#mesh'
 import { type Message, packAny } from '../../messages.ts'
@@ -16,7 +17,6 @@ type Provider = Message<'envoy.extensions.filters.http.jwt_authn.v3.JwtProvider'
 type Requirement = Message<'envoy.extensions.filters.http.jwt_authn.v3.JwtRequirement'>
 type RemoteKeys = NonNullable<NonNullable<JwtProvider['JSONWebKeySet']>['Remote']>
 
-const NS_PER_MS = 1e6
 const FILTER = 'envoy.filters.http.jwt_authn'
 /** The default clock skew allowed between issuer and proxy. */
 const CLOCK_SKEW_SECONDS = 30

@@ -3,12 +3,10 @@
  *
  * Registrations spell these settings in snake_case, and config entries in CamelCase.
  */
-import { parseNanoseconds } from '#base'
+import { NS_PER_MS, parseNanoseconds } from '#base'
 import { type ResolvedUpstream, withNormalizedKeys } from '#mesh'
 import type { Cluster } from '../kinds.ts'
 import { msToProtoDuration } from '../values.ts'
-
-const NS_PER_MS = 1e6
 
 type Configured = Pick<ResolvedUpstream, 'Config'>
 type Thresholds = NonNullable<NonNullable<Cluster['circuit_breakers']>['thresholds']>[number]

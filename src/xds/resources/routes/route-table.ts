@@ -1,6 +1,7 @@
 /**
  * Converts a Gateway API route table to Envoy routes: matches, weighted backends, timeouts, retries and mirrors.
  */
+import { NS_PER_MS } from '#base'
 import type { GatewayRouteMatch, GatewayValueMatch } from '#codec'
 import {
   firstChainNodeAfterRouter,
@@ -29,7 +30,6 @@ type Match = Message<'envoy.config.route.v3.RouteMatch'>
 type WeightedCluster = Message<'envoy.config.route.v3.WeightedCluster.ClusterWeight'>
 type Upstreams = ReadonlyMap<string, ResolvedUpstream>
 
-const NS_PER_MS = 1e6
 const FRACTIONS = 10_000
 const MILLION = 1_000_000
 

@@ -2,6 +2,7 @@
  * Converts an upstream's discovery chain to Envoy routes (RDS): matches, traffic splits, retries, timeouts and header
  * changes.
  */
+import { NS_PER_MS } from '#base'
 import type {
   DiscoveryGraphNode,
   DiscoveryRoute,
@@ -21,7 +22,6 @@ import { toHeaderMatcher, toMethodMatcher } from './matches.ts'
 type Action = Message<'envoy.config.route.v3.RouteAction'>
 type Match = Message<'envoy.config.route.v3.RouteMatch'>
 
-const NS_PER_MS = 1e6
 /** The Envoy weight that equals 100%. Config entries use percentages with two decimals, but Envoy needs integers. */
 const TOTAL_WEIGHT = 10_000
 const ALL: Match = { prefix: '/' }
