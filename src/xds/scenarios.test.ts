@@ -4,7 +4,8 @@
 import assert from 'node:assert/strict'
 import { readdirSync } from 'node:fs'
 import { test } from 'node:test'
-import { REMOTE_GATEWAY_CLUSTER_SETTINGS } from './resources/gateways/mesh-gateway.ts'
+import { REMOTE_GATEWAY_OUTLIER_DETECTION } from './resources/gateways/mesh-gateway.ts'
+import { HOPS } from './resources/hops.ts'
 import type { ResourceKind } from './resources/kinds.ts'
 import { ADS_CONFIG_SOURCE, NO_TIMEOUTS, PANIC_MODE_DISABLED } from './resources/values.ts'
 import { canonicalResources } from './testing/compared-fixture.ts'
@@ -36,9 +37,12 @@ function expected(scenario: Scenario, kind: ResourceKind): readonly object[] {
     return resources.map((cluster) => (cluster['type'] === 'EDS' ? { ...cluster, ...asOfServices(cluster) } : cluster))
   }
   if (scenario.name === 'mesh-gateway-two-datacenters' && kind === 'clusters') {
-    return resources.map((cluster) =>
-      isAway(cluster) ? { ...cluster, connect_timeout: '1s', ...REMOTE_GATEWAY_CLUSTER_SETTINGS } : cluster,
-    )
+    const remote = {
+      connect_timeout: '1s',
+      outlier_detection: REMOTE_GATEWAY_OUTLIER_DETECTION,
+      upstream_connection_options: { tcp_keepalive: HOPS.gatewayToRemote.tcpKeepalive },
+    }
+    return resources.map((cluster) => (isAway(cluster) ? { ...cluster, ...remote } : cluster))
   }
   if (scenario.name === 'ingress-http' && kind === 'routes') {
     return JSON.parse(JSON.stringify(resources).replace('"api.example.com:8080"', '$&,"api.example.com:*"'))

@@ -41,7 +41,7 @@ const SETS_HOST = { request_headers_to_add: [{ header: { key: 'host', value: 'ot
 const chain = (address_prefix: string, statPrefix: string, only: Route): FilterChain => ({
   filter_chain_match: { prefix_ranges: [{ address_prefix, prefix_len: 32 }] },
   filters: [
-    httpConnectionManager({
+    httpConnectionManager('upstream', {
       statPrefix,
       protocol: 'http',
       routes: { virtual_hosts: [{ name: 'all', domains: ['*'], routes: [only] }] },
@@ -60,7 +60,7 @@ for (const [name, binary] of [
       const listener = {
         ...{ name: 'shared', address: buildEnvoyAddress({ Address: '0.0.0.0', Port: port }), filter_chains: chains },
         default_filter_chain: {
-          filters: [httpConnectionManager({ statPrefix: 'rest', protocol: 'http', routes: 'shared' })],
+          filters: [httpConnectionManager('upstream', { statPrefix: 'rest', protocol: 'http', routes: 'shared' })],
         },
       }
       fed.feed([listener], [{ name: 'shared', virtual_hosts, validate_clusters: true, ...fields }])

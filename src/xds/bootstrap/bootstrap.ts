@@ -16,14 +16,7 @@ import { deferredClusterCreationOptions, usesQualifiedServiceNames } from './def
 import { bearerTokenInjectorFilter, loginGrpcMetadata, type ProxyLoginSettings } from './login.ts'
 import { type AppMetricsEndpoint, ENVOY_METRICS_PATH, mergedMetricsFilter } from './merged-metrics.ts'
 import { BootstrapSettings, type Environment, invalidSettingError } from './settings.ts'
-import {
-  buildAdminPathListener,
-  HTTP1_PROTOCOL_OPTIONS,
-  HTTP2_PROTOCOL_OPTIONS,
-  http2OptionsWithFilters,
-  singleEndpointCluster,
-  toEnvoyAddress,
-} from './static-resources.ts'
+import { buildAdminPathListener, singleEndpointCluster, toEnvoyAddress } from './static-resources.ts'
 import { buildStatsSinks } from './stats-sinks.ts'
 import { fastStatsTagExtractors, fixedStatsTags, statsTagExtractors } from './stats-tags.ts'
 import { addCredentialsFilter, type GrpcAuthMetadata, trafficStatsSink } from './traffic-reports.ts'
@@ -235,29 +228,28 @@ function adminPathListeners({ ready, servesLifecycle, prometheus }: BootstrapOpt
 
 const endpointAt = (at: HostPort | string) => (typeof at === 'string' ? { pipe: { path: at } } : toEnvoyAddress(at))
 
+const DISCOVERY = { ignore_health_on_host_removal: false }
+
 /** Returns the local clusters that the listeners of adminPathListeners() route to. */
 function localClusters({ admin, prometheus }: BootstrapOptions, wanted: ReadonlySet<string>): Cluster[] {
-  const own = { ignore_health_on_host_removal: false, connect_timeout: '5s', ...HTTP1_PROTOCOL_OPTIONS }
+  const named = (name: string) => ({ name, discovery: DISCOVERY, protocol: 'http' })
   const backend = { host: '127.0.0.1', port: prometheus.backendPort ?? 0 }
   const { service } = prometheus
   const fallback = service?.fallbackHost ? toEnvoyAddress({ ...service.at, host: service.fallbackHost }) : undefined
   return [
     ...[
-      singleEndpointCluster(ADMIN_CLUSTER, endpointAt(admin), own),
-      singleEndpointCluster(METRICS_BACKEND_CLUSTER, toEnvoyAddress(backend), own),
+      singleEndpointCluster('admin', endpointAt(admin), named(ADMIN_CLUSTER)),
+      singleEndpointCluster('admin', toEnvoyAddress(backend), named(METRICS_BACKEND_CLUSTER)),
     ].filter(({ name = '' }) => wanted.has(name)),
     ...(service === undefined
       ? []
-      : [singleEndpointCluster(SERVICE_METRICS_CLUSTER, toEnvoyAddress(service.at), own, fallback)]),
+      : [singleEndpointCluster('admin', toEnvoyAddress(service.at), named(SERVICE_METRICS_CLUSTER), fallback)]),
   ]
 }
 
-/**
- * Enables TCP keepalive on the xDS connection. Envoy rarely writes to the stream, so without keepalive it would wait
- * forever for a server whose host has gone down.
- */
-const KEEPALIVE: Pick<Cluster, 'upstream_connection_options'> = {
-  upstream_connection_options: { tcp_keepalive: { keepalive_time: 30, keepalive_interval: 10, keepalive_probes: 3 } },
+const UPSTREAM_CODEC = {
+  name: 'envoy.filters.http.upstream_codec',
+  typed_config: packAny('envoy.extensions.filters.http.upstream_codec.v3.UpstreamCodec', {}),
 }
 
 /**
@@ -276,14 +268,15 @@ function serverCluster(options: BootstrapOptions, reports: boolean): Cluster {
     ...(login ? [bearerTokenInjectorFilter(login)] : []),
     ...(reports ? [addCredentialsFilter(credentialsOf(options))] : []),
   ]
-  return singleEndpointCluster(XDS_SERVER_CLUSTER, endpointAt(at), {
-    ignore_health_on_host_removal: false,
-    connect_timeout: '1s',
-    ...(typeof at === 'string' ? {} : KEEPALIVE),
-    ...(filters.length > 0
-      ? http2OptionsWithFilters(filters, reports ? CONNECTION_PER_STREAM : {})
-      : HTTP2_PROTOCOL_OPTIONS),
-    ...(tls === undefined ? {} : { transport_socket: serverTls(tls) }),
+  return singleEndpointCluster('xdsServer', endpointAt(at), {
+    name: XDS_SERVER_CLUSTER,
+    discovery: DISCOVERY,
+    protocol: 'grpc',
+    http: {
+      ...(reports && CONNECTION_PER_STREAM),
+      ...(filters.length > 0 && { http_filters: [...filters, UPSTREAM_CODEC] }),
+    },
+    transport_socket: tls && serverTls(tls),
   })
 }
 

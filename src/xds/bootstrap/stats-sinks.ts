@@ -6,7 +6,7 @@ import { telemetryCollectorSocketPath } from '#mesh'
 import { type Message, packAny } from '../messages.ts'
 import type { Cluster } from '../resources/kinds.ts'
 import { type BootstrapSettings, invalidSettingError } from './settings.ts'
-import { HTTP2_PROTOCOL_OPTIONS, singleEndpointCluster } from './static-resources.ts'
+import { singleEndpointCluster } from './static-resources.ts'
 
 type StatsSink = Message<'envoy.config.metrics.v3.StatsSink'>
 type Address = Message<'envoy.config.core.v3.Address'>
@@ -49,18 +49,12 @@ export function buildStatsSinks(settings: BootstrapSettings, proxyId: string): S
           ]),
       ...(folder === undefined ? [] : [COLLECTOR_SINK]),
     ],
-    clusters:
-      folder === undefined
-        ? []
-        : [
-            singleEndpointCluster(
-              COLLECTOR_CLUSTER,
-              { pipe: { path: telemetryCollectorSocketPath(folder, proxyId) } },
-              HTTP2_PROTOCOL_OPTIONS,
-            ),
-          ],
+    clusters: folder === undefined ? [] : [collectorCluster(telemetryCollectorSocketPath(folder, proxyId))],
   }
 }
+
+const collectorCluster = (path: string) =>
+  singleEndpointCluster('internal', { pipe: { path } }, { name: COLLECTOR_CLUSTER, protocol: 'grpc' })
 
 const COLLECTOR_SINK: StatsSink = {
   name: 'envoy.stat_sinks.metrics_service',

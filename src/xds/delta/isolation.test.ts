@@ -3,7 +3,7 @@
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { tcpProxyFilterWithRetries } from '../resources/http-manager.ts'
+import { tcpProxyFilter } from '../resources/http-manager.ts'
 import type { Listener } from '../resources/kinds.ts'
 import { buildEnvoyAddress } from '../resources/values.ts'
 import { DeltaStream } from './delta-stream.ts'
@@ -32,7 +32,7 @@ async function slowEnvoy(initialVersions: Record<string, string> = {}) {
       },
       filter_chains: names.map((name, at) => ({
         filter_chain_match: { server_names: [`service-${at}`] },
-        filters: [tcpProxyFilterWithRetries(name, { cluster: 'any' })],
+        filters: [tcpProxyFilter('upstream', name, { cluster: 'any' })],
       })),
     }
     const all = { secrets: [], clusters: [], endpoints: [], listeners: [listener], routes: [] }

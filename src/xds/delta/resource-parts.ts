@@ -5,8 +5,7 @@
  * A closed part keeps its match condition, so that its traffic is rejected instead of falling through to another
  * service. If the match condition itself is invalid, only its valid portion is kept.
  */
-import { packAny } from '../messages.ts'
-import { CLOSE_CONNECTION_FILTER } from '../resources/http-manager.ts'
+import { CLOSE_CONNECTION_FILTER, httpConnectionManager } from '../resources/http-manager.ts'
 import type { FilterChain, Listener, ResourceKind, Route, RouteConfiguration } from '../resources/kinds.ts'
 import { buildEnvoyAddress } from '../resources/values.ts'
 import type { ListenerOrRouteKind } from './types.ts'
@@ -231,18 +230,12 @@ export function buildValidationProbeListener(kind: ListenerOrRouteKind, resource
     }
   }
   const routes: RouteConfiguration = resource
-  const manager = packAny('envoy.extensions.filters.network.http_connection_manager.v3.HttpConnectionManager', {
-    stat_prefix: VALIDATION_PROBE_LISTENER_NAME,
+  const manager = httpConnectionManager('internal', {
+    statPrefix: VALIDATION_PROBE_LISTENER_NAME,
+    protocol: 'http',
     // `validate_clusters` defaults to true for inline routes. Use the RDS default, so that the probe is validated like
     // the real resource.
-    route_config: { validate_clusters: false, ...routes },
-    http_filters: [
-      {
-        name: 'envoy.filters.http.router',
-        typed_config: packAny('envoy.extensions.filters.http.router.v3.Router', {}),
-      },
-    ],
+    routes: { validate_clusters: false, ...routes },
   })
-  const filters = [{ name: 'envoy.filters.network.http_connection_manager', typed_config: manager }]
-  return { ...PROBE_LISTENER_FIELDS, filter_chains: [{ filters }] }
+  return { ...PROBE_LISTENER_FIELDS, filter_chains: [{ filters: [manager] }] }
 }

@@ -5,7 +5,7 @@ import { NS_PER_MS } from '#base'
 import type { ExtensionGrpcService, ExtensionTarget } from '#codec'
 import type { ProxyExtension, ResolvedCluster, ResolvedUpstream } from '#mesh'
 import type { Message } from '../messages.ts'
-import { http2Options } from '../resources/inbound/local-cluster.ts'
+import { buildCluster } from '../resources/cluster.ts'
 import type { Cluster, Filter, HttpFilter, Listener, ProxyResources, ResourceKind } from '../resources/kinds.ts'
 import { connectionManagerOf, mapFilterChains } from '../resources/listener-settings.ts'
 import { buildEnvoyAddress, msToProtoDuration } from '../resources/values.ts'
@@ -132,7 +132,8 @@ export function resolveTargetCluster(
   { upstreams, clusterSuffix = '' }: ExtensionContext,
   { local, protocol }: { readonly local: string; readonly protocol: 'http' | 'grpc' },
 ): ExtensionTargetCluster {
-  const timeout = msToProtoDuration(nanosToMillis(Timeout) || TIMEOUT_MS)
+  const timeoutMs = nanosToMillis(Timeout) || TIMEOUT_MS
+  const timeout = msToProtoDuration(timeoutMs)
   if (Service?.Name) {
     const upstream = upstreams.find(({ Name }) => Name === Service.Name)
     const [cluster] = Object.values(upstream?.ClusterOfNode ?? {})
@@ -144,13 +145,7 @@ export function resolveTargetCluster(
   // Restore the scheme's default port, which the `URL` class omits.
   const address = buildEnvoyAddress({ Address, Port: Number(port || (scheme === 'https:' ? 443 : 80)) })
   const name = local + clusterSuffix
-  const cluster: Cluster = {
-    name,
-    type: 'STATIC',
-    connect_timeout: timeout,
-    load_assignment: { cluster_name: name, endpoints: [{ lb_endpoints: [{ endpoint: { address } }] }] },
-    ...http2Options(protocol),
-  }
+  const cluster = buildCluster('auxiliary', { name, endpoints: [{ address }], connectTimeoutMs: timeoutMs, protocol })
   return { cluster: name, timeout, clusters: [cluster] }
 }
 

@@ -5,14 +5,13 @@
 import type { LambdaArguments } from '#codec'
 import { LAMBDA_ARN_PATTERN, type ResolvedUpstream } from '#mesh'
 import { packAny } from '../messages.ts'
+import { buildCluster } from '../resources/cluster.ts'
 import type { Cluster, Filter } from '../resources/kinds.ts'
 import { connectionManagerOf } from '../resources/listener-settings.ts'
 import { candidateRouteConfigNames } from '../resources/outbound/outbound.ts'
 import { externalServerTlsSocket } from '../resources/tls/tls.ts'
-import { buildEnvoyAddress, msToProtoDuration } from '../resources/values.ts'
+import { buildEnvoyAddress } from '../resources/values.ts'
 import { type Extension, insertBeforeTerminalFilter, updateHttpFilters } from './extension.ts'
-
-const CONNECT_TIMEOUT_MS = 5_000
 
 /**
  * Creates the `builtin/aws/lambda` extension from its arguments.
@@ -64,16 +63,12 @@ function routesNameOf(filter: Filter): string {
 }
 
 /** Points a cluster at the Lambda API. The cluster keeps its name, because routes reference it. */
-const functionCluster = ({ name = '', alt_stat_name = name }: Cluster, host: string): Cluster => ({
-  name,
-  alt_stat_name,
-  type: 'LOGICAL_DNS',
-  connect_timeout: msToProtoDuration(CONNECT_TIMEOUT_MS),
-  load_assignment: {
-    cluster_name: name,
-    endpoints: [{ lb_endpoints: [{ endpoint: { address: buildEnvoyAddress({ Address: host, Port: 443 }) } }] }],
-  },
-  transport_socket: externalServerTlsSocket(host),
-  // This metadata tells the filter that the cluster is a Lambda endpoint.
-  metadata: { filter_metadata: { 'com.amazonaws.lambda': { egress_gateway: true } } },
-})
+const functionCluster = ({ name = '', alt_stat_name = name }: Cluster, host: string): Cluster =>
+  buildCluster('externalService', {
+    name,
+    discovery: { alt_stat_name, type: 'LOGICAL_DNS' },
+    endpoints: [{ address: buildEnvoyAddress({ Address: host, Port: 443 }) }],
+    transport_socket: externalServerTlsSocket(host),
+    // This metadata tells the filter that the cluster is a Lambda endpoint.
+    metadata: { filter_metadata: { 'com.amazonaws.lambda': { egress_gateway: true } } },
+  })

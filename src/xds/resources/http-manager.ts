@@ -1,8 +1,11 @@
 /**
- * Envoy's terminal network filters: the HTTP connection manager (L7) and the TCP proxy (L4).
+ * Builds every HTTP connection manager (L7) and TCP proxy (L4) that Hanse generates, with its hop's settings.
+ *
+ * The order of the fields must not change: Envoy drains a filter chain whose bytes change.
  */
 import type { WeightedCluster } from '#mesh'
 import { type Message, packAny } from '../messages.ts'
+import { HOPS, type Hop } from './hops.ts'
 import type { Filter, HttpFilter, RouteConfiguration } from './kinds.ts'
 import { ADS_CONFIG_SOURCE, speaksHttp2 } from './values.ts'
 
@@ -36,24 +39,21 @@ const GRPC_FILTERS: readonly HttpFilter[] = [
 ]
 
 /** Builds an HTTP connection manager filter. */
-export function httpConnectionManager({
-  statPrefix,
-  protocol,
-  routes,
-  filters = [],
-  more = {},
-}: HttpConnectionManagerOptions): Filter {
+export function httpConnectionManager(hop: Hop, options: HttpConnectionManagerOptions): Filter {
+  const { statPrefix, protocol, routes, filters = [], more } = options
+  const { codec_type, tracing, ...settings } = HOPS[hop].manager ?? {}
   return {
     name: 'envoy.filters.network.http_connection_manager',
     typed_config: packAny('envoy.extensions.filters.network.http_connection_manager.v3.HttpConnectionManager', {
       stat_prefix: statPrefix,
+      ...(codec_type && { codec_type }),
       ...(typeof routes === 'string'
         ? { rds: { config_source: ADS_CONFIG_SOURCE, route_config_name: routes } }
         : { route_config: routes }),
       http_filters: [...(protocol === 'grpc' ? GRPC_FILTERS : []), ...filters, ROUTER],
-      tracing: { random_sampling: {} },
+      ...(tracing && { tracing }),
       ...(speaksHttp2(protocol) ? { http2_protocol_options: {} } : {}),
-      upgrade_configs: [{ upgrade_type: 'websocket' }],
+      ...settings,
       ...more,
     }),
   }
@@ -82,23 +82,14 @@ export function weightedTcpDestination(splits: readonly WeightedCluster[]): TcpD
 }
 
 /** Builds a TCP proxy filter. */
-export const tcpProxyFilter = (statPrefix: string, destination: TcpDestination): Filter => ({
+export const tcpProxyFilter = (hop: Hop, statPrefix: string, destination: TcpDestination): Filter => ({
   name: 'envoy.filters.network.tcp_proxy',
   typed_config: packAny('envoy.extensions.filters.network.tcp_proxy.v3.TcpProxy', {
     stat_prefix: statPrefix,
+    ...HOPS[hop].tcpProxy,
     ...destination,
   }),
 })
-
-/**
- * Connect attempts per connection, the same number as in the built-in proxy. Retries are needed because an instance may
- * have just moved, or a host name may resolve to an unreachable address.
- */
-const CONNECT_ATTEMPTS = 4
-
-/** Builds a TCP proxy filter that retries failed connects on other endpoints. */
-export const tcpProxyFilterWithRetries = (statPrefix: string, destination: TcpDestination): Filter =>
-  tcpProxyFilter(statPrefix, { max_connect_attempts: CONNECT_ATTEMPTS, ...destination })
 
 /** Builds a route configuration that sends all requests to one cluster. */
 export const singleClusterRoutes = (

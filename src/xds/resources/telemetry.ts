@@ -7,7 +7,7 @@ import { formatHostPort, type HostPort } from '#base'
 import { AccessLogs } from '#codec'
 import type { ProxyConfig } from '#mesh'
 import { packAny } from '../messages.ts'
-import { http2Options } from './inbound/local-cluster.ts'
+import { buildCluster, inlineEndpoints } from './cluster.ts'
 import type { Cluster } from './kinds.ts'
 import type { HttpConnectionManagerConfig } from './listener-settings.ts'
 import { dnsClusterSettings } from './outbound/discovery.ts'
@@ -53,15 +53,14 @@ export function buildDefaultTracing(
  * not redirect Envoy's own connections.
  */
 function collectorCluster({ host, port }: HostPort): Cluster {
-  const lb_endpoints = [{ endpoint: { address: buildEnvoyAddress({ Address: host, Port: port }) } }]
-  const load_assignment = { cluster_name: COLLECTOR_CLUSTER, endpoints: [{ lb_endpoints }] }
-  return {
+  const address = buildEnvoyAddress({ Address: host, Port: port })
+  const load_assignment = inlineEndpoints(COLLECTOR_CLUSTER, [{ address }])
+  return buildCluster('auxiliary', {
     name: COLLECTOR_CLUSTER,
-    connect_timeout: '5s',
     ...(isIP(host) === 0
       ? // A name that resolves slowly must not delay the proxy's listeners.
         { ...dnsClusterSettings('STRICT_DNS', load_assignment), wait_for_warm_on_init: false }
       : { type: 'STATIC', load_assignment }),
-    ...http2Options('grpc'),
-  }
+    protocol: 'grpc',
+  })
 }

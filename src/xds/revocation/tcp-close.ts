@@ -199,7 +199,7 @@ const listenerAt = (address: Message<'envoy.config.core.v3.Address'>): Listener 
   filter_chains: [
     {
       filters: [
-        httpConnectionManager({
+        httpConnectionManager('revocation', {
           statPrefix: CONNECTION_REVOCATION_LISTENER,
           protocol: 'http',
           routes: CONNECTION_REVOCATION_LISTENER,

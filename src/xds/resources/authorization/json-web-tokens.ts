@@ -8,6 +8,7 @@ import { NS_PER_MS } from '#base'
 import type { JwtProvider, JwtRequirement } from '#codec'
 import type { PublicListener } from '#mesh'
 import { type Message, packAny } from '../../messages.ts'
+import { buildCluster } from '../cluster.ts'
 import type { Cluster, HttpFilter } from '../kinds.ts'
 import { externalServerTlsSocket, type TrustedRoots } from '../tls/tls.ts'
 import { buildEnvoyAddress, msToProtoDuration } from '../values.ts'
@@ -21,7 +22,6 @@ const FILTER = 'envoy.filters.http.jwt_authn'
 /** The default clock skew allowed between issuer and proxy. */
 const CLOCK_SKEW_SECONDS = 30
 const FETCH_TIMEOUT_MS = 5_000
-const CONNECT_TIMEOUT_MS = 5_000
 /** The cluster discovery types that need no further configuration. STRICT_DNS works for any host name. */
 const DISCOVERY = ['STRICT_DNS', 'LOGICAL_DNS', 'STATIC'] as const
 
@@ -131,15 +131,15 @@ function jwksCluster(
   const isSecure = protocol === 'https:'
   const wanted = DISCOVERY.find((type) => type === configured?.DiscoveryType) ?? DISCOVERY[0]
   const address = buildEnvoyAddress({ Address: host, Port: Number(port) || (isSecure ? 443 : 80) })
-  return {
+  return buildCluster('auxiliary', {
     name,
     // A host name needs DNS, even if STATIC is configured.
-    type: wanted === 'STATIC' && isIP(host) === 0 ? DISCOVERY[0] : wanted,
-    connect_timeout: msToProtoDuration(Number(configured?.ConnectTimeout || 0) / NS_PER_MS || CONNECT_TIMEOUT_MS),
-    load_assignment: { cluster_name: name, endpoints: [{ lb_endpoints: [{ endpoint: { address } }] }] },
+    discovery: { type: wanted === 'STATIC' && isIP(host) === 0 ? DISCOVERY[0] : wanted },
+    connectTimeoutMs: Number(configured?.ConnectTimeout || 0) / NS_PER_MS,
+    endpoints: [{ address }],
     // Keys are accepted only from a JWKS endpoint whose certificate is valid for this host.
     ...(isSecure ? { transport_socket: externalServerTlsSocket(host, rootsOf(configured)) } : {}),
-  }
+  })
 }
 
 /** Returns the CAs that are configured for a JWKS endpoint. */

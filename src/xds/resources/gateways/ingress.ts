@@ -13,9 +13,10 @@ import {
   type ResolvedUpstream,
   type RouteTableEntry,
 } from '#mesh'
-import { CLOSE_CONNECTION_FILTER, tcpProxyFilterWithRetries, weightedTcpDestination } from '../http-manager.ts'
+import { buildCluster } from '../cluster.ts'
+import { CLOSE_CONNECTION_FILTER, tcpProxyFilter, weightedTcpDestination } from '../http-manager.ts'
 import { inboundConnectionManager } from '../inbound/inbound-http.ts'
-import type { Cluster, Filter, FilterChain, Listener, ProxyResources } from '../kinds.ts'
+import type { Filter, FilterChain, Listener, ProxyResources } from '../kinds.ts'
 import { serviceImportTcpRetries } from '../outbound/cluster-set.ts'
 import { upstreamClusters, upstreamEndpoints } from '../outbound/clusters.ts'
 import { upstreamNetworkFilter, upstreamStatPrefix } from '../outbound/outbound.ts'
@@ -39,12 +40,13 @@ export function ingressResources(proxyConfig: IngressConfig): ProxyResources {
   )
   const backendTls = backendTlsResources(proxyConfig, targets, upstreams)
   const hasTcpRoute = Listeners.some(({ Protocol, Hosts }) => !isL7Protocol(Protocol) && Hosts[0]?.Routes)
+  const noBackend = hasTcpRoute ? [buildCluster('internal', NO_BACKEND)] : []
   return {
     secrets: [
       ...meshTlsSecrets({ [proxyConfig.Service]: proxyConfig.Leaf }, proxyConfig.Roots),
       ...ingressSecrets(proxyConfig),
     ],
-    clusters: [...upstreamClusters(proxyConfig, routes), ...backendTls.clusters, ...(hasTcpRoute ? [NO_BACKEND] : [])],
+    clusters: [...upstreamClusters(proxyConfig, routes), ...backendTls.clusters, ...noBackend],
     endpoints: upstreamEndpoints(proxyConfig),
     listeners: [
       ...Listeners.flatMap((listener) => ingressListener(proxyConfig, listener, upstreams) ?? []),
@@ -90,7 +92,7 @@ function ingressListener(
 
 function httpFilter({ HTTP: mesh }: IngressConfig, listener: IngressListenerConfig, server?: string): Filter {
   const { Port, Protocol: protocol, Hosts } = listener
-  return inboundConnectionManager({
+  return inboundConnectionManager('ingress', {
     ...{ statPrefix: `ingress_upstream_${Port}`, protocol, routes: ingressRouteConfigName(listener, server) },
     ...{ mesh, access: undefined, forwardsCaller: false },
     // Install the CORS filter even if no route uses CORS yet, because adding it later would drain the listener.
@@ -99,12 +101,12 @@ function httpFilter({ HTTP: mesh }: IngressConfig, listener: IngressListenerConf
 }
 
 /** A cluster without endpoints, so that Envoy closes an invalid backend's share of the connections. */
-const NO_BACKEND = { name: 'invalid_backend', type: 'STATIC', connect_timeout: '1s' } as const satisfies Cluster
+const NO_BACKEND = { name: 'invalid_backend', discovery: { type: 'STATIC' }, connectTimeoutMs: 1_000 } as const
 
 function tcpFilter({ Protocol, Hosts: [host] }: IngressListenerConfig, upstreams: Upstreams): Filter | undefined {
   if (!host?.Routes) {
     const upstream = upstreams.get(host?.Upstream ?? '')
-    return upstream && upstreamNetworkFilter({ ...upstream, Protocol })
+    return upstream && upstreamNetworkFilter('ingress', { ...upstream, Protocol })
   }
   const backends = tableRoutesOf(host).flatMap(({ Backends }) => Backends)
   const total = backends.reduce((sum, { Weight }) => sum + Weight, 0)
@@ -121,7 +123,7 @@ function tcpFilter({ Protocol, Hosts: [host] }: IngressListenerConfig, upstreams
   const called = backends.map(({ Upstream }) => upstreams.get(Upstream))
   const first = called.find(Boolean)
   if (!first) return CLOSE_CONNECTION_FILTER
-  return tcpProxyFilterWithRetries(upstreamStatPrefix(first), {
+  return tcpProxyFilter('ingress', upstreamStatPrefix(first), {
     ...weightedTcpDestination(splits),
     ...serviceImportTcpRetries(called),
   })

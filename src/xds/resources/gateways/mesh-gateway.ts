@@ -14,7 +14,9 @@ import {
   usesIpFreebind,
 } from '#mesh'
 import { packAny } from '../../messages.ts'
-import { tcpProxyFilterWithRetries } from '../http-manager.ts'
+import { buildCluster } from '../cluster.ts'
+import type { Hop } from '../hops.ts'
+import { tcpProxyFilter } from '../http-manager.ts'
 import type { Cluster, Filter, FilterChain, Listener, ProxyResources } from '../kinds.ts'
 import {
   clusterDiscoverySettings,
@@ -23,26 +25,18 @@ import {
   fastRefreshDnsClusterSettings,
 } from '../outbound/discovery.ts'
 import { instanceOutlierDetection } from '../outbound/outlier-detection.ts'
-import { buildEnvoyAddress, msToProtoDuration, PANIC_MODE_DISABLED, TLS_INSPECTOR } from '../values.ts'
-
-const CONNECT_TIMEOUT_MS = 5_000
+import { buildEnvoyAddress, PANIC_MODE_DISABLED, TLS_INSPECTOR } from '../values.ts'
 
 /**
- * Connect timeout for a remote gateway. It is short so that several remote gateways can be tried before the downstream
- * sidecar times out.
+ * Ejects an unreachable remote gateway. The first ejection lasts only a second, because the gateway may just not be
+ * listening yet. If most gateways are ejected, Envoy enters panic mode and uses all gateways.
  */
-const REMOTE_CONNECT_TIMEOUT_MS = 1_000
-
-/** Cluster settings that recover quickly when a remote gateway moves or disappears. */
-export const REMOTE_GATEWAY_CLUSTER_SETTINGS: Partial<Cluster> = {
-  // Ejects an unreachable gateway. The first ejection lasts only a second, because the gateway may just not be
-  // listening yet. If most gateways are ejected, Envoy enters panic mode and uses all gateways.
-  outlier_detection: {
-    ...{ consecutive_5xx: 2, interval: '1s', base_ejection_time: '1s', max_ejection_time: '30s' },
-    max_ejection_percent: 100,
-  },
-  // Detect dead idle connections with TCP keepalive. Without it, the next request on a dead connection would hang.
-  upstream_connection_options: { tcp_keepalive: { keepalive_time: 5, keepalive_interval: 1, keepalive_probes: 3 } },
+export const REMOTE_GATEWAY_OUTLIER_DETECTION: Cluster['outlier_detection'] = {
+  consecutive_5xx: 2,
+  interval: '1s',
+  base_ejection_time: '1s',
+  max_ejection_time: '30s',
+  max_ejection_percent: 100,
 }
 
 /** Returns all resources of a mesh gateway. */
@@ -50,16 +44,7 @@ export function meshGatewayResources(proxyConfig: MeshGatewayProxyConfig): Proxy
   const remote = [...remoteServices(proxyConfig), ...remoteServers(proxyConfig)]
   const servers = localServers(proxyConfig)
   const services = proxyConfig.Services.map(({ SNI, Endpoints }) => ({ name: SNI.toLowerCase(), endpoints: Endpoints }))
-  const chains = [...remote, ...servers].flatMap(({ asked: sniPattern, name, statistics }): FilterChain[] =>
-    sniPattern === undefined
-      ? []
-      : [
-          {
-            filter_chain_match: { server_names: [sniPattern] },
-            filters: [tcpProxyFilterWithRetries(statistics, { cluster: name })],
-          },
-        ],
-  )
+  const chains = [...sniChains('gatewayToRemote', remote), ...sniChains('gatewayToLocal', servers)]
   const clusters = [...services, ...remote, ...servers]
   return {
     secrets: [],
@@ -131,25 +116,30 @@ function localServers({ Datacenter, Domain, ExposesServers, Servers }: MeshGatew
   ]
 }
 
-const localCluster = (proxyConfig: MeshGatewayProxyConfig, { name, endpoints }: Destination): Cluster => ({
-  name,
-  ...clusterDiscoverySettings(name, endpoints, dnsDiscoveryType(proxyConfig.Config, 'STRICT_DNS')),
-  connect_timeout: msToProtoDuration(proxyConfig.ConnectTimeoutMs || CONNECT_TIMEOUT_MS),
-  outlier_detection: instanceOutlierDetection(endpoints),
-  ...PANIC_MODE_DISABLED,
-})
+const sniChains = (hop: Hop, destinations: readonly NamedDestination[]): FilterChain[] =>
+  destinations.flatMap(({ asked: sniPattern, name, statistics }) => {
+    const filters = [tcpProxyFilter(hop, statistics, { cluster: name })]
+    return sniPattern === undefined ? [] : [{ filter_chain_match: { server_names: [sniPattern] }, filters }]
+  })
 
-const remoteCluster = (proxyConfig: MeshGatewayProxyConfig, { name, endpoints }: Destination): Cluster => ({
-  name,
-  ...clusterDiscoverySettings(
+const localCluster = ({ Config, ConnectTimeoutMs }: MeshGatewayProxyConfig, { name, endpoints }: Destination) =>
+  buildCluster('gatewayToLocal', {
     name,
-    endpoints,
-    dnsDiscoveryType(proxyConfig.Config, 'STRICT_DNS'),
-    fastRefreshDnsClusterSettings,
-  ),
-  connect_timeout: msToProtoDuration(proxyConfig.ConnectTimeoutMs || REMOTE_CONNECT_TIMEOUT_MS),
-  ...REMOTE_GATEWAY_CLUSTER_SETTINGS,
-})
+    discovery: clusterDiscoverySettings(name, endpoints, dnsDiscoveryType(Config, 'STRICT_DNS')),
+    connectTimeoutMs: ConnectTimeoutMs,
+    outlier_detection: instanceOutlierDetection(endpoints),
+    ...PANIC_MODE_DISABLED,
+  })
+
+function remoteCluster({ Config, ConnectTimeoutMs }: MeshGatewayProxyConfig, { name, endpoints }: Destination) {
+  const dnsType = dnsDiscoveryType(Config, 'STRICT_DNS')
+  return buildCluster('gatewayToRemote', {
+    name,
+    discovery: clusterDiscoverySettings(name, endpoints, dnsType, fastRefreshDnsClusterSettings),
+    connectTimeoutMs: ConnectTimeoutMs,
+    outlier_detection: REMOTE_GATEWAY_OUTLIER_DETECTION,
+  })
+}
 
 /** Filters that forward a connection to the cluster named by its SNI. */
 const bySni = (statistics: string): Filter[] => [
@@ -157,7 +147,7 @@ const bySni = (statistics: string): Filter[] => [
     name: 'envoy.filters.network.sni_cluster',
     typed_config: packAny('envoy.extensions.filters.network.sni_cluster.v3.SniCluster', {}),
   },
-  tcpProxyFilterWithRetries(statistics, { cluster: '' }),
+  tcpProxyFilter('gatewayToLocal', statistics, { cluster: '' }),
 ]
 
 /** Builds a listener that inspects the SNI. */

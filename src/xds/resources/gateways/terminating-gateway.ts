@@ -8,14 +8,13 @@
  */
 import { isIP } from 'node:net'
 import { isL7Protocol, type LinkedServiceConfig, type LinkedServiceTarget, type TerminatingGatewayConfig } from '#mesh'
-import { packAny } from '../../messages.ts'
 import { anyServiceSanMatchers, callerSanMatchers } from '../authorization/caller-sans.ts'
 import { networkRbacFilter } from '../authorization/intentions.ts'
 import { jwksClusters } from '../authorization/json-web-tokens.ts'
-import { singleClusterRoutes, tcpProxyFilterWithRetries } from '../http-manager.ts'
+import { buildCluster, inlineEndpoints } from '../cluster.ts'
+import { CLOSE_CONNECTION_FILTER, singleClusterRoutes, tcpProxyFilter } from '../http-manager.ts'
 import { inboundConnectionManager } from '../inbound/inbound-http.ts'
-import { http2Options } from '../inbound/local-cluster.ts'
-import type { Cluster, Filter, FilterChain, LoadAssignment, ProxyResources, RouteConfiguration } from '../kinds.ts'
+import type { Cluster, Filter, FilterChain, ProxyResources, RouteConfiguration } from '../kinds.ts'
 import { loadBalancingConfig } from '../outbound/clusters.ts'
 import {
   clusterDiscoverySettings,
@@ -26,11 +25,9 @@ import {
 import { instanceOutlierDetection } from '../outbound/outlier-detection.ts'
 import { hashPolicies } from '../routes/routes.ts'
 import { downstreamMtlsSocket, meshTlsSecrets } from '../tls/tls.ts'
-import { buildEnvoyAddress, msToProtoDuration, NO_TIMEOUTS, routeTimeout } from '../values.ts'
+import { buildEnvoyAddress, NO_TIMEOUTS, routeTimeout } from '../values.ts'
 import { sniListener } from './mesh-gateway.ts'
 import { tlsOriginationSecrets, tlsOriginationSocket } from './terminating-gateway-tls.ts'
-
-const CONNECT_TIMEOUT_MS = 5_000
 
 /** Returns all resources of a terminating gateway. */
 export function terminatingGatewayResources(proxyConfig: TerminatingGatewayConfig): ProxyResources {
@@ -56,14 +53,7 @@ export function terminatingGatewayResources(proxyConfig: TerminatingGatewayConfi
 }
 
 /** Closes connections whose SNI matches no linked service. */
-const CLOSE_CHAIN: FilterChain = {
-  filters: [
-    {
-      name: 'envoy.filters.network.direct_response',
-      typed_config: packAny('envoy.extensions.filters.network.direct_response.v3.Config', {}),
-    },
-  ],
-}
+const CLOSE_CHAIN: FilterChain = { filters: [CLOSE_CONNECTION_FILTER] }
 
 function chainOf(
   proxyConfig: TerminatingGatewayConfig,
@@ -88,9 +78,10 @@ function filtersOf(
 ): Filter[] {
   const { Name, Protocol: protocol } = service
   const statPrefix = `upstream.${Name}.default.default.${Datacenter}`
-  if (!isL7Protocol(protocol)) return [networkRbacFilter(service), tcpProxyFilterWithRetries(statPrefix, { cluster })]
+  if (!isL7Protocol(protocol))
+    return [networkRbacFilter(service), tcpProxyFilter('externalService', statPrefix, { cluster })]
   return [
-    inboundConnectionManager({
+    inboundConnectionManager('externalService', {
       statPrefix,
       protocol,
       routes: cluster,
@@ -122,18 +113,18 @@ function clusterOf(
 ): Cluster {
   const { SNI: name, IsAddress, Endpoints } = target
   const dnsType = dnsDiscoveryType(proxyConfig.Config, 'LOGICAL_DNS')
-  return {
+  return buildCluster('externalService', {
     name,
-    ...(IsAddress ? atAddress(target, dnsType) : clusterDiscoverySettings(name, Endpoints, dnsType)),
-    connect_timeout: msToProtoDuration(proxyConfig.ConnectTimeoutMs || service.ConnectTimeoutMs || CONNECT_TIMEOUT_MS),
+    discovery: IsAddress ? atAddress(target, dnsType) : clusterDiscoverySettings(name, Endpoints, dnsType),
+    connectTimeoutMs: proxyConfig.ConnectTimeoutMs || service.ConnectTimeoutMs,
     ...loadBalancingConfig(service.LoadBalancer),
     // A TCP cluster gets no outlier detection, because the outlier detection settings would change with the endpoints.
     // Envoy replaces a cluster whenever its settings change, and tcp-close.ts cannot close the connections of a
     // replaced cluster when a deny intention is added.
     outlier_detection: isL7Protocol(service.Protocol) ? instanceOutlierDetection(Endpoints) : {},
     ...(service.CAFile === '' ? {} : { transport_socket: tlsOriginationSocket(service) }),
-    ...http2Options(service.Protocol),
-  }
+    protocol: service.Protocol,
+  })
 }
 
 /** Discovery settings for a configured destination address, which has no health information. */
@@ -141,8 +132,8 @@ function atAddress(
   { SNI, Endpoints }: LinkedServiceTarget,
   dnsType: Parameters<typeof dnsClusterSettings>[0],
 ): Partial<Cluster> {
-  const lb_endpoints = Endpoints.map((endpoint) => ({ endpoint: { address: buildEnvoyAddress(endpoint) } }))
-  const load_assignment: LoadAssignment = { cluster_name: SNI, endpoints: [{ lb_endpoints }] }
+  const endpoints = Endpoints.map((endpoint) => ({ address: buildEnvoyAddress(endpoint) }))
+  const load_assignment = inlineEndpoints(SNI, endpoints)
   const isNamed = Endpoints.some(({ Address }) => isIP(Address) === 0)
   return isNamed ? dnsClusterSettings(dnsType, load_assignment) : { type: 'STATIC', load_assignment }
 }

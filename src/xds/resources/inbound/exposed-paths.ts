@@ -11,7 +11,7 @@ import {
 import { httpConnectionManager } from '../http-manager.ts'
 import type { Cluster, Filter, FilterChain, Listener } from '../kinds.ts'
 import { buildEnvoyAddress, speaksHttp2 } from '../values.ts'
-import { LOCAL_APP_CLUSTER, localAppAtPort, localAppCluster, UNVERIFIED_TLS_SOCKET } from './local-cluster.ts'
+import { LOCAL_APP_CLUSTER, localAppAtPort, localAppCluster } from './local-cluster.ts'
 import { configuredPodListeners, exposedPathListenerName, podListenerClusters, podListeners } from './pod-listeners.ts'
 
 /** Returns the clusters of the exposed paths that cannot use the main application cluster. */
@@ -19,10 +19,9 @@ export function exposedPathClusters(proxyConfig: SidecarConfig): Cluster[] {
   const { Public } = proxyConfig
   const others = plainPaths(proxyConfig).filter((path) => !usesLocalAppCluster(Public, path))
   const ports = new Map(others.map((path) => [path.LocalPathPort, path.Protocol]))
-  const clusters = [...ports].map(([port, protocol]) => ({
-    ...localAppCluster(exposedCluster(port), localAppAtPort(Public.LocalApp, port), protocol),
-    ...(protocol === 'https' ? { transport_socket: UNVERIFIED_TLS_SOCKET } : {}),
-  }))
+  const clusters = [...ports].map(([port, protocol]) =>
+    localAppCluster('exposedPath', exposedCluster(port), localAppAtPort(Public.LocalApp, port), protocol),
+  )
   return [...clusters, ...podListenerClusters(proxyConfig)]
 }
 
@@ -78,7 +77,7 @@ function exposedFilter(path: ExposedPath, name: string, listener: PublicListener
   const { Path, LocalPathPort, Protocol } = path
   const cluster = usesLocalAppCluster(listener, path) ? LOCAL_APP_CLUSTER : exposedCluster(LocalPathPort)
   const routes = [{ match: { path: Path }, route: { cluster } }]
-  return httpConnectionManager({
+  return httpConnectionManager('exposedPath', {
     statPrefix: name,
     protocol: Protocol,
     routes: { name, virtual_hosts: [{ name, domains: ['*'], routes }] },

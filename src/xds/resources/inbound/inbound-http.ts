@@ -8,6 +8,7 @@ import { httpRbacFilter, type RbacInputs } from '../authorization/intentions.ts'
 import { ISSUER_FILTER_NAME } from '../authorization/issuer-rbac.ts'
 import { jwtAuthnFilter } from '../authorization/json-web-tokens.ts'
 import { INTENTION_LUA_FILTER_NAME, intentionLuaFilter } from '../authorization/request-reader.ts'
+import type { Hop } from '../hops.ts'
 import { type HttpConnectionManagerOptions, httpConnectionManager } from '../http-manager.ts'
 import type { Filter, HttpFilter } from '../kinds.ts'
 import type { HttpConnectionManagerConfig } from '../listener-settings.ts'
@@ -30,14 +31,9 @@ export interface InboundConnectionManagerOptions extends Omit<HttpConnectionMana
   readonly forwardsCaller: boolean
 }
 
-export function inboundConnectionManager({
-  mesh,
-  access,
-  forwardsCaller,
-  filters = [],
-  ...handling
-}: InboundConnectionManagerOptions): Filter {
-  return httpConnectionManager({
+export function inboundConnectionManager(hop: Hop, options: InboundConnectionManagerOptions): Filter {
+  const { mesh, access, forwardsCaller, filters = [], ...handling } = options
+  return httpConnectionManager(hop, {
     ...handling,
     filters: [...(access ? accessFilters({ ...access, ...mesh }) : []), ...filters],
     more: { ...normalization(mesh.Normalization), ...(forwardsCaller && !mesh.HidesCaller ? APPEND_CALLER : {}) },

@@ -75,7 +75,7 @@ const selectedChains = (proxyConfig: SidecarConfig, ports: readonly InboundPort[
 })
 
 const plaintextChain = (port: InboundPort): FilterChain => ({
-  filters: [tcpProxyFilter('permissive_public_listener', { cluster: inboundPortClusterName(port) })],
+  filters: [tcpProxyFilter('application', 'permissive_public_listener', { cluster: inboundPortClusterName(port) })],
 })
 
 /** The filter chain for mTLS connections to one port. */
@@ -118,7 +118,10 @@ export function filterChainsDenyingNamedPorts({ Public, Service, TLS, TrustDomai
   return [
     {
       filter_chain_match: { server_names: [`*${first.SNI.slice(first.Name.length).toLowerCase()}`] },
-      filters: [networkRbacFilter(nobody), tcpProxyFilter(PUBLIC_LISTENER, { cluster: LOCAL_APP_CLUSTER })],
+      filters: [
+        networkRbacFilter(nobody),
+        tcpProxyFilter('application', PUBLIC_LISTENER, { cluster: LOCAL_APP_CLUSTER }),
+      ],
       transport_socket: downstreamMtlsSocket(Service, [], TLS.Incoming, callerSanMatchers(nobody, TrustDomain)),
     },
   ]
@@ -147,13 +150,13 @@ function publicFilters(
           },
         ]
   if (!isL7Protocol(Protocol))
-    return [...limit, networkRbacFilter(listener), tcpProxyFilter(PUBLIC_LISTENER, { cluster })]
+    return [...limit, networkRbacFilter(listener), tcpProxyFilter('application', PUBLIC_LISTENER, { cluster })]
   const forwardsCaller = Protocol !== 'grpc'
   // A timeout configured as 0 is disabled; an unset timeout uses Envoy's default, unless `Untimed` disables that
   // default.
   const isTimed = Untimed || LocalApp.RequestTimeoutMs > 0 || 'local_request_timeout_ms' in config
   const isIdleTimed = Untimed || LocalApp.IdleTimeoutMs > 0 || 'local_idle_timeout_ms' in config
-  const manager = inboundConnectionManager({
+  const manager = inboundConnectionManager('application', {
     statPrefix: PUBLIC_LISTENER,
     protocol: Protocol,
     routes: withRateLimits(
@@ -204,8 +207,7 @@ export const inboundPortClusters = (ports: readonly InboundPort[]): Cluster[] =>
     const { service, port, protocol, isMain } = each
     const { LocalApp, MaxInboundConnections: max_connections } = service.Public
     const isLimited = max_connections > 0 && (isMain || isL7Protocol(protocol) || usesPerServiceResourceNames(service))
-    return {
-      ...localAppCluster(inboundPortClusterName(each), isMain ? LocalApp : localAppAtPort(LocalApp, port), protocol),
-      ...(isLimited ? { circuit_breakers: { thresholds: [{ max_connections }] } } : {}),
-    }
+    const app = isMain ? LocalApp : localAppAtPort(LocalApp, port)
+    const limits = isLimited ? { circuit_breakers: { thresholds: [{ max_connections }] } } : {}
+    return localAppCluster('application', inboundPortClusterName(each), app, protocol, limits)
   })

@@ -4,11 +4,12 @@
  */
 import { type LocalApp, POD_LISTENERS_CONFIG_KEY, type PodListener, parsePodListeners, type SidecarConfig } from '#mesh'
 import { packAny } from '../../messages.ts'
+import { buildCluster } from '../cluster.ts'
 import { httpConnectionManager } from '../http-manager.ts'
 import type { Cluster, Filter, HttpFilter, Listener } from '../kinds.ts'
 import { buildEnvoyAddress, msToProtoDuration, NO_TIMEOUTS } from '../values.ts'
 import { podListenerLuaFilter } from './kubelet-filter.ts'
-import { localAppAtPort, localAppCluster, UNVERIFIED_TLS_SOCKET } from './local-cluster.ts'
+import { localAppAtPort, localAppCluster } from './local-cluster.ts'
 
 /**
  * Minimum interval between Envoy's connection attempts for a TCP probe. Envoy also uses this interval while the port is
@@ -30,27 +31,11 @@ export function podListenerClusters(proxyConfig: SidecarConfig): Cluster[] {
   const listeners = configuredPodListeners(proxyConfig).toSorted((a, b) => b.delayMs - a.delayMs)
   return [...new Map(listeners.map((each) => [podListenerClusterName(each), each]))].map(([name, listener]) => {
     const app = localAppAtPort(proxyConfig.Public.LocalApp, listener.port)
-    return listener.kind === 'connect' ? connectCluster(name, app, listener) : requestCluster(name, app, listener)
+    if (listener.kind === 'connect') return connectCluster(name, app, listener)
+    // Like the kubelet, Envoy uses HTTP/1.1 regardless of the service's protocol.
+    return localAppCluster('kubelet', name, app, listener.protocol === 'https' ? 'https' : 'http')
   })
 }
-
-/**
- * Builds the cluster that forwards a listener's requests to the application. Like the kubelet, Envoy uses HTTP/1.1
- * regardless of the service's protocol, and opens a new connection for each request.
- */
-const requestCluster = (name: string, app: LocalApp, { protocol }: PodListener): Cluster => ({
-  ...localAppCluster(name, app, 'http'),
-  ...(protocol === 'https' ? { transport_socket: UNVERIFIED_TLS_SOCKET } : {}),
-  typed_extension_protocol_options: {
-    'envoy.extensions.upstreams.http.v3.HttpProtocolOptions': packAny(
-      'envoy.extensions.upstreams.http.v3.HttpProtocolOptions',
-      {
-        common_http_protocol_options: { max_requests_per_connection: 1 },
-        explicit_http_config: { http_protocol_options: {} },
-      },
-    ),
-  },
-})
 
 /**
  * Builds the cluster for a `tcpSocket` probe. Envoy only health-checks the port and routes no traffic to it, so no
@@ -58,13 +43,11 @@ const requestCluster = (name: string, app: LocalApp, { protocol }: PodListener):
  */
 function connectCluster(name: string, app: LocalApp, { delayMs }: PodListener): Cluster {
   const addresses = [...new Set([app.Address, app.FallbackAddress])].filter((each) => each !== '')
-  const lb_endpoints = addresses.map((Address) => ({
-    endpoint: { address: buildEnvoyAddress({ Address, Port: app.Port }) },
-  }))
   const interval = msToProtoDuration(Math.max(delayMs, MIN_CONNECT_INTERVAL_MS))
-  return {
-    ...{ name, type: 'STATIC', connect_timeout: '1s' },
-    load_assignment: { cluster_name: name, endpoints: [{ lb_endpoints }] },
+  return buildCluster('kubelet', {
+    name,
+    connectTimeoutMs: 1_000,
+    endpoints: addresses.map((Address) => ({ address: buildEnvoyAddress({ Address, Port: app.Port }) })),
     // Connect from loopback. MySQL blocks any other address after many empty connections, and blocking the pod IP would
     // also block mesh traffic.
     upstream_bind_config: {
@@ -80,7 +63,7 @@ function connectCluster(name: string, app: LocalApp, { delayMs }: PodListener): 
         ...{ no_traffic_healthy_interval: interval, interval },
       },
     ],
-  }
+  })
 }
 
 /** Returns the Envoy listeners for the pod's probes, lifecycle hooks and metrics. */
@@ -118,10 +101,9 @@ function managerOf(listener: PodListener): Filter {
     kind === 'connect'
       ? [clusterHealthFilter(cluster)]
       : [...(delayMs > 0 ? [delayFilter(delayMs)] : []), podListenerLuaFilter(listener, cluster)]
-  return httpConnectionManager({
+  return httpConnectionManager('kubelet', {
     ...{ statPrefix: name, protocol: 'http', filters },
     routes: { name, virtual_hosts: [{ name, domains: ['*'], routes }] },
-    more: { upgrade_configs: [], request_headers_timeout: '10s' },
   })
 }
 

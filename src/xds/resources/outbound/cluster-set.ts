@@ -16,8 +16,8 @@ import {
   type ResolvedUpstream,
   type SidecarConfig,
 } from '#mesh'
+import type { ClusterOptions } from '../cluster.ts'
 import type { TcpDestination } from '../http-manager.ts'
-import { http2Options } from '../inbound/local-cluster.ts'
 import type { Cluster, LoadAssignment } from '../kinds.ts'
 
 const isLocal = ({ Gateway }: ResolvedTarget): boolean => Gateway === 'none'
@@ -52,17 +52,14 @@ export function orderAggregateClusterMembers(
 }
 
 /**
- * Returns the additional cluster settings for a datacenter that exports a service.
+ * Returns the HTTP/2 options for a datacenter that exports a service.
  *
  * One HTTP/2 connection carries all requests to a gateway, and TCP needs a quarter of an hour to give up on a link that
  * drops all packets. To detect that sooner, Envoy sends a PING when a request uses an idle connection. Periodic PINGs
  * are not used, because gRPC servers disconnect clients that send them.
  */
-export const serviceExportClusterSettings = (target: ResolvedTarget, protocol: string): Partial<Cluster> => ({
-  ...PANIC_IF_ALL_EJECTED,
-  ...(!isLocal(target) &&
-    http2Options(protocol, { connection_keepalive: { connection_idle_interval: '1s', timeout: '5s' } })),
-})
+export const serviceExportHttp2Options = (target: ResolvedTarget): ClusterOptions['http2'] =>
+  isLocal(target) ? {} : { connection_keepalive: { connection_idle_interval: '1s', timeout: '5s' } }
 
 /**
  * Connect attempts for a call to a ServiceImport. Envoy cannot direct a retry to another member of an aggregate

@@ -5,15 +5,15 @@ import { ObjectIdentityMemo } from '#base'
 import type { LoadBalancer } from '#codec'
 import type { ResolvedCluster, ResolvedTarget, ResolvedUpstream, SidecarConfig } from '#mesh'
 import { packAny } from '../../messages.ts'
-import { http2Options } from '../inbound/local-cluster.ts'
+import { buildCluster } from '../cluster.ts'
 import type { Cluster, LoadAssignment } from '../kinds.ts'
 import { upstreamMtlsSocket } from '../tls/tls.ts'
-import { msToProtoDuration, PANIC_MODE_DISABLED } from '../values.ts'
+import { PANIC_MODE_DISABLED } from '../values.ts'
 import {
   exportOverprovisioningFactor,
   orderAggregateClusterMembers,
   PANIC_IF_ALL_EJECTED,
-  serviceExportClusterSettings,
+  serviceExportHttp2Options,
 } from './cluster-set.ts'
 import { clusterDiscoverySettings, edsResourcesOf, withLocalityPriorities } from './discovery.ts'
 import { isInRemoteDatacenter, targetOutlierDetection } from './outlier-detection.ts'
@@ -71,30 +71,42 @@ function clustersOf(
   balancer: LoadBalancer | null,
 ): Cluster[] {
   const outliers = targetOutlierDetection(proxyConfig.Datacenter, cluster, upstream)
-  const targets = cluster.Targets.map(
-    (target, index): Cluster => ({
-      ...targetCluster(proxyConfig, target, upstream, balancer),
-      outlier_detection: outliers[index]!,
-      ...(cluster.ClusterSet && serviceExportClusterSettings(target, upstream.Protocol)),
-    }),
-  )
+  const { Service, Datacenter, TLS } = proxyConfig
+  const thresholds = circuitBreakerThresholds(upstream)
+  const targets = cluster.Targets.map((target, index) => {
+    const { Name, SNI, SpiffeIDs, ConnectTimeoutMs, Endpoints } = target
+    const discovery = clusterDiscoverySettings(Name, Endpoints)
+    const options = {
+      name: Name,
+      discovery,
+      ...(discovery.load_assignment && { load_assignment: ranked(discovery.load_assignment, target) }),
+      connectTimeoutMs: ConnectTimeoutMs,
+      ...loadBalancingConfig(balancer),
+      circuit_breakers: Object.keys(thresholds).length === 0 ? {} : { thresholds: [thresholds] },
+      transport_socket: upstreamMtlsSocket(Service, SNI, SpiffeIDs, TLS.Outgoing),
+      ...(cluster.ClusterSet ? PANIC_IF_ALL_EJECTED : PANIC_MODE_DISABLED),
+      alt_stat_name: Name,
+      protocol: upstream.Protocol,
+      http2: cluster.ClusterSet && serviceExportHttp2Options(target),
+    }
+    const hop = isInRemoteDatacenter(Datacenter, target) ? 'remoteUpstream' : 'upstream'
+    return buildCluster(hop, options, { outlier_detection: outliers[index]! })
+  })
   if (!isAggregate(cluster)) return targets
-  const aggregate: Cluster = {
+  const aggregate = buildCluster('aggregate', {
     name: cluster.Name,
-    connect_timeout: msToProtoDuration(cluster.ConnectTimeoutMs),
+    connectTimeoutMs: cluster.ConnectTimeoutMs,
     lb_policy: 'CLUSTER_PROVIDED',
     alt_stat_name: cluster.Name,
     ...(cluster.ClusterSet && PANIC_IF_ALL_EJECTED),
-    // Envoy counts retries against the cluster that the route references, so the aggregate cluster needs the retry
-    // budget too.
-    circuit_breakers: { thresholds: [RETRY_BUDGET] },
+    circuit_breakers: {},
     cluster_type: {
       name: 'envoy.clusters.aggregate',
       typed_config: packAny('envoy.extensions.clusters.aggregate.v3.ClusterConfig', {
         clusters: orderAggregateClusterMembers(proxyConfig, cluster).map(({ Name }) => Name),
       }),
     },
-  }
+  })
   const members = targets.map(({ load_assignment: inline, ...member }, index) =>
     inline ? { ...member, load_assignment: asMember(inline, cluster, cluster.Targets[index]!) } : member,
   )
@@ -112,32 +124,6 @@ const asMember = (assignment: LoadAssignment, cluster: ResolvedCluster, target: 
   ...assignment,
   ...(exportOverprovisioningFactor(cluster, target) ?? NO_SPILLOVER),
 })
-
-function targetCluster(
-  { Service, Datacenter, TLS }: Caller,
-  target: ResolvedTarget,
-  upstream: ResolvedUpstream,
-  balancer: LoadBalancer | null,
-): Cluster {
-  const { Name, SNI, SpiffeIDs, ConnectTimeoutMs, Endpoints } = target
-  const thresholds = {
-    ...circuitBreakerThresholds(upstream),
-    ...(isInRemoteDatacenter(Datacenter, target) ? RETRY_BUDGET : {}),
-  }
-  const discovery = clusterDiscoverySettings(Name, Endpoints)
-  return {
-    name: Name,
-    ...discovery,
-    ...(discovery.load_assignment && { load_assignment: ranked(discovery.load_assignment, target) }),
-    connect_timeout: msToProtoDuration(ConnectTimeoutMs),
-    ...loadBalancingConfig(balancer),
-    circuit_breakers: Object.keys(thresholds).length === 0 ? {} : { thresholds: [thresholds] },
-    transport_socket: upstreamMtlsSocket(Service, SNI, SpiffeIDs, TLS.Outgoing),
-    ...PANIC_MODE_DISABLED,
-    alt_stat_name: Name,
-    ...http2Options(upstream.Protocol),
-  }
-}
 
 /** Returns the upstream whose settings apply to a cluster: the first upstream that routes to the cluster. */
 export const upstreamOfCluster = (upstreams: readonly ResolvedUpstream[], name: string): ResolvedUpstream | undefined =>

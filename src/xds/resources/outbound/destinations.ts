@@ -5,15 +5,14 @@
 import { isIP } from 'node:net'
 import { datacenterSni, isL7Protocol, type SidecarConfig, type TransparentProxyDestination } from '#mesh'
 import { type Message, packAny } from '../../messages.ts'
-import { httpConnectionManager, tcpProxyFilterWithRetries } from '../http-manager.ts'
-import { http2Options } from '../inbound/local-cluster.ts'
+import { buildCluster } from '../cluster.ts'
+import { httpConnectionManager, tcpProxyFilter } from '../http-manager.ts'
 import type { Cluster, FilterChain, LoadAssignment, RouteConfiguration } from '../kinds.ts'
 import { DEFAULT_RETRY_POLICY } from '../routes/routes.ts'
 import { upstreamMtlsSocket } from '../tls/tls.ts'
-import { msToProtoDuration, NO_TIMEOUTS, PANIC_MODE_DISABLED, PASSTHROUGH_CLUSTER, routeTimeout } from '../values.ts'
+import { NO_TIMEOUTS, PANIC_MODE_DISABLED, PASSTHROUGH_CLUSTER, routeTimeout, TLS_INSPECTOR } from '../values.ts'
 import { clusterDiscoverySettings, edsResourcesOf } from './discovery.ts'
 import { gatewayOutlierDetection } from './outlier-detection.ts'
-import { RETRY_BUDGET } from './upstream-limits.ts'
 
 type Action = Message<'envoy.config.route.v3.RouteAction'>
 type ListenerFilter = Message<'envoy.config.listener.v3.ListenerFilter'>
@@ -41,14 +40,16 @@ export function externalDestinationFilterChains(proxyConfig: SidecarConfig): Fil
       : { prefix_ranges: [{ address_prefix: Address, prefix_len: isIP(Address) === 6 ? 128 : 32 }] }
     return {
       filter_chain_match: { destination_port: Port, ...where },
-      filters: [tcpProxyFilterWithRetries(`upstream.${Target.Name}`, { cluster: Target.Name })],
+      filters: [tcpProxyFilter('externalDestination', `upstream.${Target.Name}`, { cluster: Target.Name })],
     }
   })
   const byRequest = portsOf(Destinations.filter(isHttp)).map((port): FilterChain => {
     const routes = routesName(proxyConfig, port)
     return {
       filter_chain_match: { destination_port: port, ...PLAIN_REQUESTS },
-      filters: [httpConnectionManager({ statPrefix: `upstream.${routes}`, protocol: 'http', routes })],
+      filters: [
+        httpConnectionManager('externalDestination', { statPrefix: `upstream.${routes}`, protocol: 'http', routes }),
+      ],
     }
   })
   return [...byConnection, ...byRequest]
@@ -91,11 +92,7 @@ const hostOf = (cluster: string, domain: string, action: Action) => ({
 export function inspectorListenerFilters(destinations: readonly TransparentProxyDestination[]): ListenerFilter[] {
   const requests = destinations.filter(isHttp)
   const names = destinations.filter((each) => isHttp(each) || isNamed(each))
-  const tls: ListenerFilter = {
-    name: 'envoy.filters.listener.tls_inspector',
-    typed_config: packAny('envoy.extensions.filters.listener.tls_inspector.v3.TlsInspector', {}),
-    filter_disabled: exceptAt(portsOf(names)),
-  }
+  const tls: ListenerFilter = { ...TLS_INSPECTOR, filter_disabled: exceptAt(portsOf(names)) }
   const http: ListenerFilter = {
     name: 'envoy.filters.listener.http_inspector',
     typed_config: packAny('envoy.extensions.filters.listener.http_inspector.v3.HttpInspector', {}),
@@ -114,17 +111,19 @@ function exceptAt(ports: readonly number[]): Predicate {
  * SNI.
  */
 export const externalDestinationClusters = ({ Service, Transparent, TLS }: SidecarConfig): Cluster[] =>
-  Transparent.Destinations.map(({ Protocol, Target: { Name, SNI, SpiffeIDs, ConnectTimeoutMs, Endpoints } }) => ({
-    name: Name,
-    ...clusterDiscoverySettings(Name, Endpoints),
-    connect_timeout: msToProtoDuration(ConnectTimeoutMs),
-    circuit_breakers: { thresholds: [RETRY_BUDGET] },
-    outlier_detection: gatewayOutlierDetection(Endpoints),
-    transport_socket: upstreamMtlsSocket(Service, SNI, SpiffeIDs, TLS.Outgoing),
-    ...PANIC_MODE_DISABLED,
-    alt_stat_name: Name,
-    ...http2Options(Protocol),
-  }))
+  Transparent.Destinations.map(({ Protocol, Target: { Name, SNI, SpiffeIDs, ConnectTimeoutMs, Endpoints } }) =>
+    buildCluster('externalDestination', {
+      name: Name,
+      discovery: clusterDiscoverySettings(Name, Endpoints),
+      connectTimeoutMs: ConnectTimeoutMs,
+      circuit_breakers: {},
+      outlier_detection: gatewayOutlierDetection(Endpoints),
+      transport_socket: upstreamMtlsSocket(Service, SNI, SpiffeIDs, TLS.Outgoing),
+      ...PANIC_MODE_DISABLED,
+      alt_stat_name: Name,
+      protocol: Protocol,
+    }),
+  )
 
 /** Returns the terminating gateway endpoints of each destination. */
 export const externalDestinationEndpoints = ({ Transparent }: SidecarConfig): LoadAssignment[] =>

@@ -18,11 +18,11 @@ function routedFilter(protocol: string, Filters = GatewayFilters.of()) {
   const record = KubernetesRoute.of({ Kind: 'HTTPRoute', Rules: [GatewayRule.of({ Filters })] })
   const { routes: Routes } = compileRoutes([record], () => undefined)
   const table = { Routes, Port: 0, IsTls: false, Untimed: true }
-  return upstreamNetworkFilter(withRouteTable(upstream(protocol), table, new Map()))
+  return upstreamNetworkFilter('upstream', withRouteTable(upstream(protocol), table, new Map()))
 }
 
 test("a route leaves an HTTP port's filter unchanged unless it needs CORS, and makes a TCP port HTTP", () => {
-  const plain = upstreamNetworkFilter(upstream('http'))
+  const plain = upstreamNetworkFilter('upstream', upstream('http'))
   assert.deepEqual(routedFilter('http'), plain)
   assert.deepEqual(routedFilter('tcp'), plain)
   assert.match(JSON.stringify(routedFilter('http', GatewayFilters.of({ CORS: GatewayCors.of() }))), /http\.cors/)

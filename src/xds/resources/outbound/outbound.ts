@@ -8,12 +8,8 @@ import {
   type ResolvedUpstream,
   type SidecarConfig,
 } from '#mesh'
-import {
-  httpConnectionManager,
-  type TcpDestination,
-  tcpProxyFilterWithRetries,
-  weightedTcpDestination,
-} from '../http-manager.ts'
+import type { Hop } from '../hops.ts'
+import { httpConnectionManager, type TcpDestination, tcpProxyFilter, weightedTcpDestination } from '../http-manager.ts'
 import type { Filter, Listener, RouteConfiguration } from '../kinds.ts'
 import { CORS_FILTER } from '../routes/route-filters.ts'
 import { renderRouteTable } from '../routes/route-table.ts'
@@ -45,7 +41,7 @@ const hasCors = ({ Routing }: ResolvedUpstream): boolean =>
 export const upstreamListener = (proxyConfig: SidecarConfig, upstream: ResolvedUpstream): Listener => ({
   name: upstream.Listener.Name,
   address: buildEnvoyAddress(upstream.Listener),
-  filter_chains: [{ filters: [upstreamNetworkFilter(upstream, routeConfigName(proxyConfig, upstream))] }],
+  filter_chains: [{ filters: [upstreamNetworkFilter('upstream', upstream, routeConfigName(proxyConfig, upstream))] }],
   traffic_direction: 'OUTBOUND',
   ...connectionBalanceConfig(upstream.Config['balance_outbound_connections']),
 })
@@ -104,16 +100,16 @@ export const upstreamStatPrefix = (upstream: ResolvedUpstream): string =>
  *
  * @param routes - the name of the upstream's route configuration
  */
-export function upstreamNetworkFilter(upstream: ResolvedUpstream, routes = upstream.ID): Filter {
+export function upstreamNetworkFilter(hop: Hop, upstream: ResolvedUpstream, routes = upstream.ID): Filter {
   const { Protocol, Splits } = upstream
   const statPrefix = upstreamStatPrefix(upstream)
   if (!isHttp(upstream))
-    return tcpProxyFilterWithRetries(statPrefix, {
+    return tcpProxyFilter(hop, statPrefix, {
       ...weightedTcpDestination(Splits),
       ...tcpHashPolicy(upstream),
       ...serviceImportTcpRetries([upstream]),
     })
-  return httpConnectionManager({
+  return httpConnectionManager(hop, {
     statPrefix,
     protocol: Protocol,
     routes,

@@ -11,10 +11,11 @@ import {
   sniForEndpointSelector,
   type TransparentProxyUpstream,
 } from '#mesh'
-import { CLOSE_CONNECTION_FILTER, tcpProxyFilter, tcpProxyFilterWithRetries } from '../http-manager.ts'
+import { buildCluster } from '../cluster.ts'
+import { CLOSE_CONNECTION_FILTER, tcpProxyFilter } from '../http-manager.ts'
 import type { Cluster, FilterChain, Listener } from '../kinds.ts'
 import { upstreamMtlsSocket } from '../tls/tls.ts'
-import { buildEnvoyAddress, msToProtoDuration, ORIGINAL_DST_FILTER, PASSTHROUGH_CLUSTER } from '../values.ts'
+import { buildEnvoyAddress, ORIGINAL_DST_FILTER, PASSTHROUGH_CLUSTER } from '../values.ts'
 import {
   buildOriginalDstChainMatcher,
   type FilterChainsWithMatcher,
@@ -29,7 +30,6 @@ import { routeConfigName, upstreamNetworkFilter, upstreamStatPrefix } from './ou
 
 /** The outbound listener binds to loopback, which is where the iptables or nftables rules redirect connections. */
 const ADDRESS = '127.0.0.1'
-const CONNECT_TIMEOUT_MS = 5_000
 
 /**
  * Returns the listener for redirected connections. Envoy rejects a listener without filter chains, so no listener is
@@ -40,7 +40,7 @@ export function transparentProxyListeners(proxyConfig: SidecarConfig): Listener[
   if (Port === 0) return []
   const routing = RoutesPorts ? routingByMatcher(proxyConfig) : { filter_chains: chainsByAddress(proxyConfig) }
   if (MeshOnly && routing.filter_chains?.length === 0) return []
-  const passing = { filters: [tcpProxyFilter(`upstream.${PASSTHROUGH_CLUSTER}`, { cluster: PASSTHROUGH_CLUSTER })] }
+  const passing = tcpProxyFilter('passthrough', `upstream.${PASSTHROUGH_CLUSTER}`, { cluster: PASSTHROUGH_CLUSTER })
   return [
     {
       name: `outbound_listener:${ADDRESS}:${Port}`,
@@ -48,7 +48,7 @@ export function transparentProxyListeners(proxyConfig: SidecarConfig): Listener[
       ...routing,
       listener_filters: [ORIGINAL_DST_FILTER, ...inspectorListenerFilters(Destinations)],
       traffic_direction: 'OUTBOUND',
-      ...(MeshOnly ? {} : { default_filter_chain: passing }),
+      ...(MeshOnly ? {} : { default_filter_chain: { filters: [passing] } }),
     },
   ]
 }
@@ -68,7 +68,7 @@ function routingByMatcher(proxyConfig: SidecarConfig): FilterChainsWithMatcher {
   const pods = Pods.map((each): FilterChainWithAddresses => {
     const cluster = podsClusterName(proxyConfig, each)
     const statPrefix = `upstream.${each.Service}.default.default.${proxyConfig.Datacenter}`
-    const filters = [tcpProxyFilterWithRetries(statPrefix, { cluster })]
+    const filters = [tcpProxyFilter('dialedDirectly', statPrefix, { cluster })]
     return { name: cluster, filters, addresses: [], addressPorts: each.AddressPorts }
   })
   const refused = {
@@ -107,11 +107,11 @@ function upstreamChains(
   { Upstream, Addresses, AddressPorts, InstanceAddresses }: TransparentProxyUpstream,
 ): FilterChainWithAddresses[] {
   const { TrustDomain, Datacenter } = proxyConfig
-  const filter = upstreamNetworkFilter(Upstream, routeConfigName(proxyConfig, Upstream))
+  const filter = upstreamNetworkFilter('upstream', Upstream, routeConfigName(proxyConfig, Upstream))
   const whole = { name: `upstream~${Upstream.ID}`, filters: [filter], addresses: Addresses, addressPorts: AddressPorts }
   if (InstanceAddresses.length === 0) return [whole]
   const cluster = instancesName(serviceSni(TrustDomain, { service: Upstream.Name, subset: '', datacenter: Datacenter }))
-  const filters = [tcpProxyFilterWithRetries(upstreamStatPrefix(Upstream), { cluster })]
+  const filters = [tcpProxyFilter('dialedDirectly', upstreamStatPrefix(Upstream), { cluster })]
   return [whole, { name: cluster, filters, addresses: InstanceAddresses, addressPorts: [] }]
 }
 
@@ -121,30 +121,26 @@ export function transparentProxyClusters(proxyConfig: SidecarConfig): Cluster[] 
   if (Port === 0) return []
   const direct = Upstreams.filter(({ InstanceAddresses }) => InstanceAddresses.length > 0)
   return [
-    ...(MeshOnly ? [] : [originalDestination(PASSTHROUGH_CLUSTER)]),
+    ...(MeshOnly ? [] : [buildCluster('passthrough', { name: PASSTHROUGH_CLUSTER, ...ORIGINAL_DST })]),
     ...direct.map(({ Upstream: { Name } }) => instancesCluster(proxyConfig, Name)),
     ...Pods.map((each) => podsCluster(proxyConfig, each)),
     ...externalDestinationClusters(proxyConfig),
   ]
 }
 
-/** A passthrough cluster, which connects to the original destination. */
-const originalDestination = (name: string): Cluster => ({
-  name,
-  type: 'ORIGINAL_DST',
-  connect_timeout: msToProtoDuration(CONNECT_TIMEOUT_MS),
-  lb_policy: 'CLUSTER_PROVIDED',
-})
+/** Makes a cluster connect to the original destination. */
+const ORIGINAL_DST = { discovery: { type: 'ORIGINAL_DST' }, lb_policy: 'CLUSTER_PROVIDED' } as const
 
 const instancesName = (sni: string) => `passthrough~${sni}`
 
 function instancesCluster({ Service, TrustDomain, Datacenter, TLS }: SidecarConfig, service: string): Cluster {
   const sni = serviceSni(TrustDomain, { service, subset: '', datacenter: Datacenter })
   const identity = serviceSpiffeId(TrustDomain, Datacenter, service)
-  return {
-    ...originalDestination(instancesName(sni)),
+  return buildCluster('dialedDirectly', {
+    name: instancesName(sni),
+    ...ORIGINAL_DST,
     transport_socket: upstreamMtlsSocket(Service, sni, [identity], TLS.Outgoing),
-  }
+  })
 }
 
 /**
@@ -165,9 +161,10 @@ function podsCluster(proxyConfig: SidecarConfig, pods: DirectlyDialedPods): Clus
   const { Service: service, PortName: port, SidecarPort } = pods
   const sni = sniForEndpointSelector(TrustDomain, { service, datacenter, subset: '', host: '', port })
   const identity = serviceSpiffeId(TrustDomain, datacenter, service)
-  return {
-    ...originalDestination(podsClusterName(proxyConfig, pods)),
+  return buildCluster('dialedDirectly', {
+    name: podsClusterName(proxyConfig, pods),
+    ...ORIGINAL_DST,
     original_dst_lb_config: { upstream_port_override: SidecarPort },
     transport_socket: upstreamMtlsSocket(proxyConfig.Service, sni, [identity], TLS.Outgoing),
-  }
+  })
 }

@@ -9,7 +9,7 @@ import type { Cluster } from '../kinds.ts'
 import { msToProtoDuration } from '../values.ts'
 
 type Configured = Pick<ResolvedUpstream, 'Config'>
-type Thresholds = NonNullable<NonNullable<Cluster['circuit_breakers']>['thresholds']>[number]
+export type Thresholds = NonNullable<NonNullable<Cluster['circuit_breakers']>['thresholds']>[number]
 
 /** The circuit breaker thresholds that are configured for an upstream. */
 export function circuitBreakerThresholds({ Config }: Configured): Thresholds {

@@ -10,13 +10,12 @@ import { hash } from 'node:crypto'
 import type { GatewayBackendTls } from '#codec'
 import type { IngressConfig, ResolvedUpstream, RouteTableTarget } from '#mesh'
 import { packAny } from '../../messages.ts'
+import { buildCluster } from '../cluster.ts'
 import { certificateSecretName } from '../gateways/ingress-tls.ts'
-import { tcpProxyFilterWithRetries, weightedTcpDestination } from '../http-manager.ts'
-import { http2Options } from '../inbound/local-cluster.ts'
+import { tcpProxyFilter, weightedTcpDestination } from '../http-manager.ts'
 import type { Cluster, ProxyResources, TransportSocket } from '../kinds.ts'
 import { serviceImportTcpRetries } from '../outbound/cluster-set.ts'
-import { RETRY_BUDGET } from '../outbound/upstream-limits.ts'
-import { ADS_CONFIG_SOURCE, buildEnvoyAddress, msToProtoDuration } from '../values.ts'
+import { ADS_CONFIG_SOURCE, buildEnvoyAddress } from '../values.ts'
 import { type SanMatchers, SYSTEM_ROOTS } from './tls.ts'
 
 const digest = (...parts: readonly unknown[]): string => hash('sha256', JSON.stringify(parts)).slice(0, 32)
@@ -24,9 +23,6 @@ const digest = (...parts: readonly unknown[]): string => hash('sha256', JSON.str
 /** The name of the cluster that speaks TLS to an upstream's application. */
 export const backendTlsClusterName = ({ ID }: ResolvedUpstream, tls: GatewayBackendTls, isGrpc: boolean): string =>
   `backend_tls_${digest(ID, tls, isGrpc)}`
-
-/** Connect timeout, which covers both the mesh mTLS handshake and the application's TLS handshake. */
-const CONNECT_TIMEOUT_MS = 10_000
 
 /** A backend or mirror of a gateway route, and whether the route is a GRPCRoute. */
 export type GatewayBackendTarget = RouteTableTarget & { readonly IsGrpc: boolean }
@@ -47,17 +43,15 @@ export function backendTlsResources(
     const upstream = upstreams.get(Upstream)
     if (!TLS || !upstream?.Splits.length) continue
     const name = backendTlsClusterName(upstream, TLS, IsGrpc)
-    const endpoint = { address: socketOf(upstream) }
-    called.add(upstream)
-    clusters.set(name, {
+    const cluster = buildCluster('backendTls', {
       name,
-      type: 'STATIC',
-      connect_timeout: msToProtoDuration(CONNECT_TIMEOUT_MS),
-      load_assignment: { cluster_name: name, endpoints: [{ lb_endpoints: [{ endpoint }] }] },
-      circuit_breakers: { thresholds: [RETRY_BUDGET] },
+      endpoints: [{ address: socketOf(upstream) }],
+      circuit_breakers: {},
       transport_socket: applicationTls(TLS, ClientCertificate),
-      ...http2Options(IsGrpc ? 'grpc' : 'http'),
+      protocol: IsGrpc ? 'grpc' : 'http',
     })
+    called.add(upstream)
+    clusters.set(name, cluster)
   }
   const listeners = [...called].map((upstream) => ({
     name: `backend_tls:${upstream.ID}`,
@@ -67,7 +61,7 @@ export function backendTlsResources(
     filter_chains: [
       {
         filters: [
-          tcpProxyFilterWithRetries('backend_tls', {
+          tcpProxyFilter('backendTls', 'backend_tls', {
             ...weightedTcpDestination(upstream.Splits),
             ...serviceImportTcpRetries([upstream]),
           }),

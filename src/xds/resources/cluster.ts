@@ -1,0 +1,71 @@
+/**
+ * Builds every Envoy cluster that Hanse generates, with the settings of its kind of hop.
+ *
+ * The order of the fields must not change: it is part of a resource's bytes and version.
+ */
+import { isL7Protocol } from '#mesh'
+import { type Message, packAny } from '../messages.ts'
+import { HOPS, type Hop } from './hops.ts'
+import type { Cluster, LoadAssignment } from './kinds.ts'
+import { msToProtoDuration, speaksHttp2 } from './values.ts'
+
+const HTTP_OPTIONS = 'envoy.extensions.upstreams.http.v3.HttpProtocolOptions'
+type Endpoint = Message<'envoy.config.endpoint.v3.Endpoint'>
+
+/** The fields that callers set directly. The builder adds the hop's thresholds to `circuit_breakers`, in place. */
+export type ClusterFields = Omit<
+  Cluster,
+  'connect_timeout' | 'upstream_connection_options' | 'typed_extension_protocol_options'
+>
+
+export interface ClusterOptions extends ClusterFields {
+  readonly name: string
+  /** How Envoy finds the endpoints. Defaults to a static cluster if `endpoints` is set. */
+  readonly discovery?: ClusterFields
+  readonly endpoints?: readonly Endpoint[]
+  /** The configured timeout. If it is 0 or unset, the hop's timeout applies. */
+  readonly connectTimeoutMs?: number
+  /** Defaults to `tcp`. */
+  readonly protocol?: string
+  readonly http?: Message<typeof HTTP_OPTIONS>
+  /** Applies only if the protocol uses HTTP/2. */
+  readonly http2?: Message<'envoy.config.core.v3.Http2ProtocolOptions'>
+}
+
+/** @param trailing - fields that are serialized after the protocol options */
+export function buildCluster(hop: Hop, options: ClusterOptions, trailing: ClusterFields = {}): Cluster {
+  const { name, discovery, endpoints, connectTimeoutMs, protocol = 'tcp', http, http2 = {}, ...fields } = options
+  const { connectTimeoutMs: defaultMs = connectTimeoutMs, thresholds, tcpKeepalive, upstreamHttp } = HOPS[hop]
+  const timeoutMs = connectTimeoutMs || defaultMs
+  const head: Cluster = {
+    name,
+    ...(discovery ?? (endpoints && { type: 'STATIC' })),
+    ...(timeoutMs !== undefined && { connect_timeout: msToProtoDuration(timeoutMs) }),
+    ...(endpoints && { load_assignment: inlineEndpoints(name, endpoints) }),
+    ...fields,
+  }
+  const { load_assignment = head.load_assignment, circuit_breakers = head.circuit_breakers } = trailing
+  const isUnixSocket = load_assignment?.endpoints?.[0]?.lb_endpoints?.[0]?.endpoint?.address?.pipe !== undefined
+  const configured = circuit_breakers?.thresholds?.[0]
+  const httpOptions = {
+    ...(isL7Protocol(protocol) && upstreamHttp),
+    ...(speaksHttp2(protocol) && { explicit_http_config: { http2_protocol_options: http2 } }),
+    ...http,
+  }
+  return {
+    ...head,
+    ...(tcpKeepalive && !isUnixSocket && { upstream_connection_options: { tcp_keepalive: tcpKeepalive } }),
+    ...(Object.keys(httpOptions).length > 0 && {
+      typed_extension_protocol_options: { [HTTP_OPTIONS]: packAny(HTTP_OPTIONS, httpOptions) },
+    }),
+    ...trailing,
+    // The configured thresholds are serialized first, and take precedence.
+    ...(thresholds && { circuit_breakers: { thresholds: [{ ...configured, ...thresholds, ...configured }] } }),
+  }
+}
+
+/** Builds the load assignment of a cluster whose endpoints have no health information. */
+export const inlineEndpoints = (cluster_name: string, endpoints: readonly Endpoint[]): LoadAssignment => ({
+  cluster_name,
+  endpoints: [{ lb_endpoints: endpoints.map((endpoint) => ({ endpoint })) }],
+})
