@@ -61,12 +61,12 @@ export const POD_SECTIONS: Readonly<Record<string, PodAnnotations>> = {
     ],
     'transparent-proxy-expose-metrics': [
       'boolean',
-      '`global.enableConsulNamespaces`',
+      '`true` with `global.enableConsulNamespaces` or `global.defaults: "0.3"`',
       "Whether the path in the pod's own `prometheus.io` annotations is reachable without mTLS. With `enable-metrics`, the application's metrics from that path are merged with the sidecar's metrics.",
     ],
     'transparent-proxy-expose-prestop': [
       'boolean',
-      '`global.enableConsulNamespaces`',
+      '`true` with `global.enableConsulNamespaces` or `global.defaults: "0.3"`',
       'Whether `preStop` hooks with `httpGet` are rewritten, like probes, to work without mTLS. Before Kubernetes 1.29, any client that can reach the pod can then call these hooks.',
     ],
     'transparent-proxy-redirect-ipv6': [
@@ -108,7 +108,7 @@ export const POD_SECTIONS: Readonly<Record<string, PodAnnotations>> = {
     ],
     'sidecar-proxy-before-init-containers': [
       'boolean',
-      '`true` if `global.enableConsulNamespaces` is on, otherwise `connectInject.sidecarProxy.beforeInitContainers`',
+      '`true` with `global.enableConsulNamespaces` or `global.defaults: "0.3"`, otherwise `connectInject.sidecarProxy.beforeInitContainers`',
       "Whether Envoy starts before the pod's own init containers, so that they use the mesh. Requires Kubernetes 1.29.",
     ],
     'sidecar-proxy-lifecycle-shutdown-grace-period-seconds': [
@@ -190,6 +190,7 @@ export const ANNOTATIONS_SET_BY_HANSE: PlacedAnnotations = {
   'transparent-proxy-status': ['Pod', '`enabled` if the pod was injected with transparent proxy.'],
   'transparent-proxy-ipv6-status': ['Pod', "`enabled` if the pod's IPv6 traffic is redirected too."],
   'namespaces-status': ['Pod', '`enabled` if the pod was injected with `global.enableConsulNamespaces`.'],
+  'defaults-status': ['Pod', 'The value of `global.defaults` when the pod was injected, if it was set.'],
   'exposed-paths': ['Pod', 'The paths and ports of the rewritten probes, as JSON.'],
   'pod-listeners': [
     'Pod',

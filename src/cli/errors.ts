@@ -84,8 +84,8 @@ export const cliError = errorTable({
     status: 403,
     message: ({ method }: { method: string }) =>
       `No binding rule of the auth method "${method}" matches the pod's ServiceAccount`,
-    hint: ({ isNamespaced }: { method: string; isNamespaced?: boolean }) =>
-      isNamespaced
+    hint: ({ hasQualifiedNames }: { method: string; hasQualifiedNames?: boolean }) =>
+      hasQualifiedNames
         ? 'run the pod with a ServiceAccount that matches connectInject.aclBindingRuleSelector'
         : 'set serviceAccountName to a ServiceAccount that has the same name as the service and matches connectInject.aclBindingRuleSelector. The default selector excludes the ServiceAccount "default". With global.enableConsulNamespaces, a pod can use any ServiceAccount',
   },

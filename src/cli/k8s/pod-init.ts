@@ -324,7 +324,7 @@ function loginsOf({ flags }: CommandContext, client: HttpClientOptions, pod: str
   return new PodAclTokenCache({
     method: flags.string('method') ?? '',
     meta: { pod, ...(uid === undefined ? {} : { uid }) },
-    isNamespaced: flags.bool('namespaced'),
+    hasQualifiedNames: flags.bool('namespaced'),
     file: flags.string('bearer-token-file') ?? '',
     fileByService: new Map(fileByService),
     client,

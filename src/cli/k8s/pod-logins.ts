@@ -37,7 +37,7 @@ export interface PodLoginOptions {
   /** Pod metadata that the servers store with each ACL token. */
   readonly meta: Readonly<Record<string, string>>
   /** Whether the pod's service names include the namespace, as in `prod_api`. */
-  readonly isNamespaced: boolean
+  readonly hasQualifiedNames: boolean
   /** Path of the token file for the ServiceAccount that the pod runs as. */
   readonly file: string
   /**
@@ -74,8 +74,8 @@ export class PodAclTokenCache {
   }
 
   get #meta(): Readonly<Record<string, string>> {
-    const { meta, isNamespaced } = this.#options
-    return isNamespaced ? { ...meta, [NAMESPACED_LOGIN_META_KEY]: 'true' } : meta
+    const { meta, hasQualifiedNames } = this.#options
+    return hasQualifiedNames ? { ...meta, [NAMESPACED_LOGIN_META_KEY]: 'true' } : meta
   }
 
   /** Returns the ServiceAccount token file that the pod logs in with for a service. */
@@ -91,7 +91,7 @@ export class PodAclTokenCache {
    * @throws SERVICE_NOT_OF_POD or POD_NOT_AUTHORIZED if the pod has no such token yet
    */
   async tokenForService(service: string): Promise<string> {
-    const { method, isNamespaced } = this.#options
+    const { method, hasQualifiedNames } = this.#options
     if (method === '') return ''
     const file = this.#fileOf(service)
     const token = await this.#login(file)
@@ -101,11 +101,11 @@ export class PodAclTokenCache {
     )
     if (verdict?.Allow === true) return token
     await this.#logOutIfOld(file)
-    throw cliError(isNamespaced ? 'POD_NOT_AUTHORIZED' : 'SERVICE_NOT_OF_POD', { service })
+    throw cliError(hasQualifiedNames ? 'POD_NOT_AUTHORIZED' : 'SERVICE_NOT_OF_POD', { service })
   }
 
   async #login(file: string): Promise<string> {
-    const { method, isNamespaced, clock } = this.#options
+    const { method, hasQualifiedNames, clock } = this.#options
     if (method === '') return ''
     const known = this.#tokens.get(file)?.secret
     if (known !== undefined && !(await this.#isTokenUnknown(known))) return known
@@ -115,7 +115,7 @@ export class PodAclTokenCache {
     ).catch((error: unknown) => {
       // A bare "Permission denied" means that no binding rule matched. All other login errors include a reason.
       if (!errorMessageOf(error).endsWith('403 (Permission denied)')) throw error
-      throw cliError('POD_LOGIN_DENIED', { method, isNamespaced })
+      throw cliError('POD_LOGIN_DENIED', { method, hasQualifiedNames })
     })
     this.#tokens.set(file, { secret: SecretID, sinceMs: clock.nowMs() })
     return SecretID

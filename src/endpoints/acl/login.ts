@@ -104,8 +104,12 @@ export const login = defineWriteOperation({
       if (tx.aclAuthMethods.get(name) !== method) throw aclError('AUTH_METHOD_NOT_FOUND', { name })
       const stored = aclLookupsForTokenWrite(tx, context)
       const all = tx.aclBindingRules.ofAuthMethod(method.Name)
-      const isNamespaced = Auth.Meta?.[NAMESPACED_LOGIN_META_KEY] === 'true'
-      const matching = matchingBindingRules(isNamespaced ? namespacedRules(name, all, identity) : all, identity, shape)
+      const hasQualifiedNames = Auth.Meta?.[NAMESPACED_LOGIN_META_KEY] === 'true'
+      const matching = matchingBindingRules(
+        hasQualifiedNames ? namespacedRules(name, all, identity) : all,
+        identity,
+        shape,
+      )
       // Read each binding rule by ID, so that the commit succeeds only if the rule still exists. A rule that was just
       // deleted must grant nothing.
       const rules = matching.flatMap(({ ID }) => tx.aclBindingRules.get(ID) ?? [])

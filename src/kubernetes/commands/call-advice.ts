@@ -1,12 +1,11 @@
 /**
  * Adapts the hints in a call diagnosis to Kubernetes. The servers write their hints for services that run on VMs.
  */
-import { foldCase, splitQualifiedName } from '#base'
+import { foldCase, resolveNaming, splitQualifiedName } from '#base'
 import type { CallDiagnosis } from '#client'
 import type { KubeObject } from '../api/kube-api.ts'
 import type { ControllerSettings } from '../controller/settings.ts'
 import { CONSUL_API_GROUP } from '../definitions/custom-resources.ts'
-import { serviceNamingFromSettings } from '../definitions/naming.ts'
 import { ANNOTATION_PREFIX } from '../injection/annotations.ts'
 import type { ClusterTools } from './cluster-tools.ts'
 import { ALL_NAMESPACES_ARGS, listObjectsIfAllowed } from './mesh-pods.ts'
@@ -52,7 +51,8 @@ export async function withKubernetesHints(hop: CallHop, context: CallHintContext
     return { ...hop, ...(await intentionAdvice(hop, context)) }
   if (hop.Name === 'upstream') return { ...hop, Hint: upstreamHint(context), Command: '' }
   if (runs('services register')) {
-    const naming = settings.injection.qualifiedNames ? '; specify a service in another namespace as NAMESPACE/NAME' : ''
+    const { hasQualifiedNames } = resolveNaming(settings.injection)
+    const naming = hasQualifiedNames ? '; specify a service in another namespace as NAMESPACE/NAME' : ''
     return check(`the service needs a running pod with a sidecar${naming}`)
   }
   if (runs('connect proxy -gateway'))
@@ -72,16 +72,17 @@ export async function withKubernetesHints(hop: CallHop, context: CallHintContext
 
 /** Returns the name and namespace that a custom resource or annotation uses for the call's source or destination. */
 function resourceName({ service, namespace }: CallEnd, settings: ControllerSettings) {
-  const { mode } = serviceNamingFromSettings(settings)
-  if (mode === 'flat') return { name: service, namespace }
+  const { hasQualifiedNames, isMigrating } = resolveNaming(settings.injection)
+  if (!hasQualifiedNames) return { name: service, namespace }
   const split = splitQualifiedName(service)
   // During a migration to namespace-qualified names, an unqualified name refers to the service in the pod's namespace.
-  return mode !== 'qualified' && split.name === service ? { name: service, namespace } : split
+  return isMigrating && split.name === service ? { name: service, namespace } : split
 }
 
 function upstreamHint({ destination, datacenter, settings }: CallHintContext): string {
   const { name, namespace } = resourceName(destination, settings)
-  const upstream = [settings.injection.qualifiedNames ? `${name}.${namespace}` : name, 'PORT', datacenter ?? []].flat()
+  const { hasQualifiedNames } = resolveNaming(settings.injection)
+  const upstream = [hasQualifiedNames ? `${name}.${namespace}` : name, 'PORT', datacenter ?? []].flat()
   return `add "${upstream.join(':')}" to the pod's annotation ${ANNOTATION_PREFIX}connect-service-upstreams, replacing PORT with a free local port`
 }
 
@@ -91,7 +92,7 @@ function upstreamHint({ destination, datacenter, settings }: CallHintContext): s
  */
 async function intentionAdvice(hop: CallHop, context: CallHintContext): Promise<Partial<CallHop>> {
   const { settings, tools } = context
-  const isQualified = settings.injection.qualifiedNames
+  const isQualified = resolveNaming(settings.injection).hasQualifiedNames
   // A resolver may have redirected the call, and the intention must be for the redirect target.
   const service = /^hanse intention create .* ([\w.-]+)$/.exec(hop.Command)?.[1] ?? context.destination.service
   const to = resourceName({ ...context.destination, service }, settings)

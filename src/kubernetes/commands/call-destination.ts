@@ -77,11 +77,10 @@ export function inferDestinationFromHostName(
 ): CallDestination {
   const { namespace = DEFAULT_NAMESPACE, name = text } = readings.at(-1) ?? {}
   const naming = serviceNamingFromSettings(settings)
-  const isFlat = naming.mode === 'flat' || naming.mode === 'prepare'
   // Use the text verbatim if it is already namespace-qualified, or if naming is flat, where a name may contain dots.
-  if (text.includes(NAMESPACE_SEPARATOR) || (naming.mode === 'flat' && !text.includes('/')))
+  if (text.includes(NAMESPACE_SEPARATOR) || (!naming.hasQualifiedNames && !text.includes('/')))
     return { namespace: readings[0]?.namespace ?? namespace, services: [text], hops: [] }
-  return { namespace, services: [isFlat ? name : meshServiceName(namespace, name, naming)], hops: [] }
+  return { namespace, services: [naming.callsUseFlatNames ? name : meshServiceName(namespace, name, naming)], hops: [] }
 }
 
 /** Resolves a dialed address to mesh services, using the cluster's Kubernetes Services. */
@@ -116,10 +115,10 @@ function throughService(
     const Hint = 'the call bypasses mTLS and intentions, or is blocked if the Mesh resource sets meshDestinationsOnly'
     return ends(hop('unknown', `the Service ${key} is outside the mesh: ${why}`, Hint))
   }
-  const prefersFlat = !settings.injection.qualifiedNames || settings.injection.nameMigration === 'prepare'
+  const { callsUseFlatNames } = serviceNamingFromSettings(settings)
   const record =
     records.find(({ ClusterIPs }) => ClusterIPs?.length) ??
-    records.find(({ AppliesToVirtualIPs }) => AppliesToVirtualIPs !== prefersFlat) ??
+    records.find(({ AppliesToVirtualIPs }) => AppliesToVirtualIPs !== callsUseFlatNames) ??
     records[0]
   if (isHeadless(service) && members.length > 0 && !records.some(({ DialedDirectly }) => DialedDirectly)) {
     const text = `the pods of the headless Service ${key} exclude inbound ports, so callers bypass the mesh when they dial these pods`

@@ -2,7 +2,7 @@
  * Reads a Helm release's injected pods and their Services, and passes them to the controller's `DesiredCatalogModel`.
  * The CLI and the controller therefore agree on service names, ports and rejected pods.
  */
-import { errorMessageOf, splitQualifiedName } from '#base'
+import { errorMessageOf, resolveNaming, splitQualifiedName } from '#base'
 import type { ProxyStatus } from '#codec'
 import { DEFAULT_NAMESPACE, VIRTUAL_NODE_NAME_SUFFIX } from '#mesh'
 import type { KubeObject } from '../api/kube-api.ts'
@@ -92,7 +92,12 @@ export async function loadDesiredCatalogModel(
   // started. The controller preserves such a pod's flat service names, so do the same here.
   const flatNamesOf = (uid: string) => {
     const pod = byUid.get(uid)
-    if (!injection.qualifiedNames || pod?.status?.phase !== 'Running' || hasQualifiedServiceNames(pod)) return []
+    if (
+      !resolveNaming(injection).hasQualifiedNames ||
+      pod?.status?.phase !== 'Running' ||
+      hasQualifiedServiceNames(pod)
+    )
+      return []
     const context = { settings: { ...injection, qualifiedNames: false }, services: model.services }
     return planPodRegistration(pod, context).instances.map((instance) => instance.name)
   }

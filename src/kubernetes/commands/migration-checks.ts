@@ -35,7 +35,7 @@ export async function checkQualifiedNameMigration(
 ): Promise<readonly Finding[]> {
   const { settings } = target
   const naming = serviceNamingFromSettings(settings)
-  if (naming.mode !== 'prepare' && naming.mode !== 'switch') return []
+  if (!naming.isMigrating) return []
   const pods = await list<PodWithPhase>(tools, 'pods', '--selector', INJECTED_PODS_SELECTOR)
   const flat = pods.filter(
     ({ metadata, status }) =>

@@ -5,6 +5,7 @@
  * A disconnected Envoy continues with its last configuration, so it does not enforce deny intentions written after it
  * was disconnected.
  */
+import { resolveNaming } from '#base'
 import { ProxiesReply, type ProxyStatus } from '#codec'
 import { DEFAULT_NAMESPACE } from '#mesh'
 import type { ControllerSettings } from '../controller/settings.ts'
@@ -155,7 +156,7 @@ function serviceFindings(model: DesiredCatalogModel): readonly Finding[] {
  * migration, when checkQualifiedNameMigration() reports them.
  */
 function flatPodFindings(pods: readonly MeshPod[], { injection }: ControllerSettings): readonly Finding[] {
-  if (!injection.qualifiedNames || injection.nameMigration !== '') return []
+  if (resolveNaming(injection).hasFlatNames) return []
   return pods
     .filter((pod) => !hasQualifiedServiceNames(pod))
     .map((pod) => {

@@ -122,7 +122,9 @@ const EXTRA_SETTINGS_FILE = 'further.json'
  * restarts before it is replaced must still start.
  */
 function settingsOf(text: string, further = '{}'): ControllerSettings {
-  return ControllerSettings.fromJson({ ...JSON.parse(text), ...JSON.parse(further) }, '', { unknownKeys: 'skip' })
+  const json = { ...JSON.parse(text), ...JSON.parse(further) }
+  const settings = ControllerSettings.fromJson(json, '', { unknownKeys: 'skip' })
+  return { ...settings, injection: { ...settings.injection, defaults: settings.defaults } }
 }
 
 /**

@@ -3,6 +3,7 @@
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
+import { NAMING_MODES, type NamingMode } from '#base'
 import { type ConfigEntry, configEntryName, configEntryToJson } from '#codec'
 import { admitCustomResource } from '../controller/admission/resource-review.ts'
 import { CUSTOM_RESOURCE_KINDS } from './custom-resources.ts'
@@ -12,8 +13,8 @@ import type { CustomResource } from './namespace-rules.ts'
 import type { ServiceNaming } from './naming.ts'
 import type { SpecObject } from './service-references.ts'
 
-const naming = (mode: ServiceNaming['mode'] = 'qualified'): ServiceNaming => ({
-  mode,
+const naming = (mode: NamingMode = 'qualified'): ServiceNaming => ({
+  ...NAMING_MODES[mode],
   releaseNamespace: 'mesh',
   reservedNames: ['consul', 'ingress-gateway'],
 })
@@ -27,18 +28,18 @@ const allow = (name: string, namespace = '', action = 'allow') => ({ name, names
 const intentions = (namespace: string, destination: SpecObject, sources: readonly SpecObject[] = [allow('web')]) =>
   resource('ServiceIntentions', `${namespace}/rules`, { destination, sources })
 
-function entriesOf(of: CustomResource, mode?: ServiceNaming['mode']): readonly ConfigEntry[] {
+function entriesOf(of: CustomResource, mode?: NamingMode): readonly ConfigEntry[] {
   const { rejection, warnings } = review(of, mode)
   assert.equal(rejection, undefined)
   return buildDesiredConfigEntries(of, 'dc1', naming(mode)).entries.map(
     ({ entry }) => entry ?? assert.fail(String(warnings)),
   )
 }
-const review = ({ kind, object }: CustomResource, mode?: ServiceNaming['mode']) =>
+const review = ({ kind, object }: CustomResource, mode?: NamingMode) =>
   admitCustomResource(kind.kind, object, undefined, 'dc1', naming(mode))
 
 /** For each entry, its name and then the names that it refers to. */
-const namesIn = (of: CustomResource, mode?: ServiceNaming['mode']) =>
+const namesIn = (of: CustomResource, mode?: NamingMode) =>
   entriesOf(of, mode).map((entry) => {
     const text = JSON.stringify(configEntryToJson({ ...entry, Name: '' } as ConfigEntry))
     const names = [...text.matchAll(/"(?:name|service)":"([^"/]+)"/gi)].map(([, name]) => name)

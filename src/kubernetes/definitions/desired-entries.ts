@@ -71,7 +71,7 @@ export function buildDesiredConfigEntries(
       if (kind.onlyName !== undefined && object.metadata.name !== kind.onlyName) {
         return { name, problem: `metadata.name: must be "${kind.onlyName}"` }
       }
-      if (naming.mode === 'flat') return { name, entry: resourceToConfigEntry(kind, object, datacenter) }
+      if (!naming.hasQualifiedNames) return { name, entry: resourceToConfigEntry(kind, object, datacenter) }
       const entry = resourceToConfigEntry(kind, renamedObject(resource, name, specOf()), datacenter, name)
       return { name, entry: { ...entry, Meta: { ...entry.Meta, [SOURCE_RESOURCE_META_KEY]: resourceKey(resource) } } }
     } catch (error) {
@@ -84,9 +84,9 @@ export function buildDesiredConfigEntries(
       () => migrationSpec(resource, naming, 'flat'),
     )
   const qualifiedForm = (specOf: () => SpecObject) => formOf(() => qualifiedEntryName(resource, naming), specOf)
-  if (naming.mode === 'flat') return onlyForm(flatForm(), [])
+  if (!naming.hasQualifiedNames) return onlyForm(flatForm(), [])
   const warnings = referenceWarnings(resource, naming)
-  if (naming.mode === 'qualified')
+  if (!naming.hasFlatNames)
     return onlyForm(
       qualifiedForm(() => qualifiedSpec(resource, naming)),
       warnings,
@@ -109,17 +109,17 @@ const onlyForm = (form: Form, warnings: readonly string[]): DesiredConfigEntries
 function bothForms(
   flat: Form,
   qualified: Form,
-  { mode }: ServiceNaming,
+  { callsUseFlatNames }: ServiceNaming,
   warnings: readonly string[],
 ): DesiredConfigEntries {
-  const [inUse, other] = mode === 'prepare' ? [flat, qualified] : [qualified, flat]
+  const [inUse, other] = callsUseFlatNames ? [flat, qualified] : [qualified, flat]
   const isOneEntry = qualified.name !== undefined && foldCase(qualified.name) === foldCase(flat.name ?? '')
   return {
     // Write the flat entry first. It is the older entry, and the servers reject adding a destination address to it once
     // a newer entry has the same address.
     entries: isOneEntry
       ? desired(inUse.entry ? inUse : other)
-      : [...desired(flat, mode === 'switch'), ...desired(qualified)],
+      : [...desired(flat, !callsUseFlatNames), ...desired(qualified)],
     rejection: flat.entry || qualified.entry ? undefined : inUse.problem,
     warnings: [
       ...(qualified.problem === undefined
@@ -168,7 +168,7 @@ function migrationSpec(resource: CustomResource, naming: ServiceNaming, form: 'f
     if (entryKind !== 'service-intentions' || distinct.length === 1) return distinct.map(reference.renamed)
     // Callers use only one of the two names in this migration step. Mark the unused name as an alias, so that sidecars
     // do not close connections when its intention source is added or removed.
-    const alias = distinct[naming.mode === 'prepare' ? 1 : 0]
+    const alias = distinct[naming.callsUseFlatNames ? 1 : 0]
     return distinct.map((name) => ({
       ...reference.renamed(name),
       ...(name === alias ? { description: MIGRATION_ALIAS_DESCRIPTION } : {}),
@@ -230,7 +230,7 @@ function referenceWarnings(resource: CustomResource, naming: ServiceNaming): rea
     if (namespace === '' && !impliesGateways && isReservedServiceName(name, naming)) {
       return `${field} refers to the service "${name}" in namespace "${implied}"; to refer to the chart's gateway instead, add "namespace: default"`
     }
-    return naming.mode === 'prepare' && isServiceIntentionsKind(resource.kind) && !hasFlatForm(reference)
+    return naming.callsUseFlatNames && isServiceIntentionsKind(resource.kind) && !hasFlatForm(reference)
       ? `${field} does not match callers in namespace "${namespace}" until the namespace migration reaches the step "switch"`
       : []
   })

@@ -2,21 +2,19 @@
  * How the controller names the services that Kubernetes objects refer to: flat, qualified with their namespace, or both
  * during a migration. No I/O.
  */
-import { foldCase } from '#base'
+import { foldCase, NAMING_MODES, type NamingOptions, resolveNaming } from '#base'
 import { qualifiedName } from '#mesh'
 import type { ControllerSettings } from '../controller/settings.ts'
 import { SYSTEM_SERVICE_NAMES } from '../registration/pod-authorization.ts'
 
-export interface ServiceNaming {
-  /** `prepare` and `switch` are the steps of a migration from `flat` to `qualified`. */
-  readonly mode: 'flat' | 'prepare' | 'switch' | 'qualified'
+export interface ServiceNaming extends NamingOptions {
   /** The only namespace whose resources may affect other namespaces. */
   readonly releaseNamespace: string
   /** The case-folded names of the servers and of the chart's gateways, which are never qualified. */
   readonly reservedNames: readonly string[]
 }
 
-export const FLAT_SERVICE_NAMING: ServiceNaming = { mode: 'flat', releaseNamespace: '', reservedNames: [] }
+export const FLAT_SERVICE_NAMING: ServiceNaming = { ...NAMING_MODES.flat, releaseNamespace: '', reservedNames: [] }
 
 export function serviceNamingFromSettings({
   injection,
@@ -24,10 +22,8 @@ export function serviceNamingFromSettings({
   meshGateway,
   gateways,
 }: ControllerSettings): ServiceNaming {
-  const { qualifiedNames, nameMigration } = injection
-  const step = nameMigration === 'prepare' || nameMigration === 'switch' ? nameMigration : 'qualified'
   const names = [...SYSTEM_SERVICE_NAMES, meshGateway.service, ...gateways.map(({ name }) => name)]
-  return { mode: qualifiedNames ? step : 'flat', releaseNamespace: namespace, reservedNames: names.map(foldCase) }
+  return { ...resolveNaming(injection), releaseNamespace: namespace, reservedNames: names.map(foldCase) }
 }
 
 export const isReservedServiceName = (name: string, { reservedNames }: ServiceNaming): boolean =>

@@ -4,6 +4,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { parseAllDocuments } from 'yaml'
+import { NAMING_MODES } from '#base'
 import { KubernetesService, type ServiceIntentions, TrafficEdge, TrafficStats } from '#codec'
 import { decodeEntryValue, normalizeEntry, suggestIntentions } from '#mesh'
 import { readClusterIntentions } from '../commands/cluster-intentions.ts'
@@ -18,7 +19,11 @@ import { isSpecObject } from './service-references.ts'
 import { renderResourcesAsYaml, suggestIntentionResources, type TargetCluster } from './suggested-resources.ts'
 
 const kind = CUSTOM_RESOURCE_KINDS.find(isServiceIntentionsKind)!
-const QUALIFIED: ServiceNaming = { mode: 'qualified', releaseNamespace: 'consul', reservedNames: ['ingress-gateway'] }
+const QUALIFIED: ServiceNaming = {
+  ...NAMING_MODES.qualified,
+  releaseNamespace: 'consul',
+  reservedNames: ['ingress-gateway'],
+}
 const at = (value: unknown, path: string): unknown =>
   path.split('.').reduce((inside, key) => (inside as Record<string, unknown> | undefined)?.[key], value)
 const SPEC_SCHEMA = at(crdManifest(kind), 'spec.versions.0.schema.openAPIV3Schema.properties.spec')
@@ -157,7 +162,7 @@ test('an entry of the API is adopted, and one of another cluster is left to that
 })
 
 test('no resources are suggested during a migration of names', () => {
-  const known = { naming: { ...QUALIFIED, mode: 'switch' }, objects: [] } as const
+  const known = { naming: { ...QUALIFIED, ...NAMING_MODES.switch }, objects: [] } as const
   assert.throws(() => resourcesFor(['web>api'], QUALIFIED, { known }), /migrating to namespace-qualified/)
 })
 

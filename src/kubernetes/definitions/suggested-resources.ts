@@ -80,10 +80,10 @@ function inSpecCase(value: unknown): unknown {
 function usesQualifiedNames({ known, entries, services, datacenter }: TargetCluster): boolean {
   const own = entries.filter((entry) => datacenterManagingEntry(entry, datacenter) === datacenter)
   const isMigrating = known
-    ? known.naming.mode === 'prepare' || known.naming.mode === 'switch'
+    ? known.naming.isMigrating
     : own.some(({ Sources }) => Sources?.some((each) => each?.Description === MIGRATION_ALIAS_DESCRIPTION))
   if (isMigrating) throw kubernetesError('NAMES_MIGRATING', {})
-  if (known) return known.naming.mode === 'qualified'
+  if (known) return known.naming.hasQualifiedNames
   return (
     own.some(({ Meta }) => Meta?.[SOURCE_RESOURCE_META_KEY] !== undefined) ||
     services.some(({ Namespace, Service }) => Service.startsWith(`${Namespace}_`))

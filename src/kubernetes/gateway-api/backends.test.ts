@@ -3,6 +3,7 @@
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
+import { NAMING_MODES, type NamingMode } from '#base'
 import { KubernetesRoute, NodeService, ServiceConfigResponse } from '#codec'
 import { ConfigEntrySet, createRouteTargetResolver } from '#mesh'
 import type { ServiceNaming } from '../definitions/naming.ts'
@@ -12,7 +13,11 @@ import type { ReferenceGrant } from './objects.ts'
 import { planGateways } from './plan.ts'
 import type { RouteBackendRef } from './route-objects.ts'
 
-const namingIn = (mode: ServiceNaming['mode']): ServiceNaming => ({ mode, releaseNamespace: 'mesh', reservedNames: [] })
+const namingIn = (mode: NamingMode): ServiceNaming => ({
+  ...NAMING_MODES[mode],
+  releaseNamespace: 'mesh',
+  reservedNames: [],
+})
 const grant: ReferenceGrant = {
   metadata: { name: 'grant', namespace: 'data' },
   spec: {
@@ -22,7 +27,7 @@ const grant: ReferenceGrant = {
 }
 const services = [{ metadata: { name: 'api', namespace: 'shop' }, spec: { ports: [{ port: 80 }, { port: 90 }] } }]
 
-const resolve = (backend: RouteBackendRef, mode: ServiceNaming['mode'] = 'qualified', namespace = 'shop') =>
+const resolve = (backend: RouteBackendRef, mode: NamingMode = 'qualified', namespace = 'shop') =>
   createBackendResolver({ grants: [grant], services, naming: namingIn(mode) })(
     'HTTPRoute',
     { metadata: { name: 'route', namespace }, spec: {} },
@@ -60,7 +65,7 @@ test("a route to a Service's second port calls that port, which a config entry c
 })
 
 test("a tenant's Gateway cannot take the identity of a service in the default namespace", () => {
-  const problemOf = (namespace: string, mode: ServiceNaming['mode']) => {
+  const problemOf = (namespace: string, mode: NamingMode) => {
     const spec = { gatewayClassName: 'consul', listeners: [{ name: 'http', port: 80, protocol: 'HTTP' }] }
     return planGateways({
       ...{ datacenter: 'dc1', namespace: 'mesh', naming: namingIn(mode), httpRoutes: [], tcpRoutes: [], grants: [] },

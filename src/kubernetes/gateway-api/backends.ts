@@ -105,7 +105,7 @@ export function findGatewayNamespaceProblem(
 
 export function createBackendResolver(objects: BackendResolverInputs): BackendResolver {
   const { grants, services = [], imports, podNamespaces, naming = FLAT_SERVICE_NAMING } = objects
-  const isQualified = naming.mode === 'switch' || naming.mode === 'qualified'
+  const isQualified = !naming.callsUseFlatNames
   const byName = Map.groupBy(services, ({ metadata }) => metadata.name)
   const importsByName = imports && Map.groupBy(imports, ({ metadata }) => metadata.name)
   return (routeKind, route, backend, grantless = []) => {
@@ -129,11 +129,7 @@ export function createBackendResolver(objects: BackendResolverInputs): BackendRe
     if (/[?*\p{Cc}\p{Cs}]/u.test(name)) return invalid('BackendNotFound', `${what} does not have a valid name`)
     // Reject a name that is already qualified. A backendRef in `default` could use it to reach a service of another
     // namespace without that namespace's ReferenceGrant.
-    if (
-      naming.mode === 'qualified' &&
-      name.includes(NAMESPACE_SEPARATOR) &&
-      from.namespace !== naming.releaseNamespace
-    ) {
+    if (!naming.hasFlatNames && name.includes(NAMESPACE_SEPARATOR) && from.namespace !== naming.releaseNamespace) {
       const message = `only routes in namespace "${naming.releaseNamespace}" can have a backend whose name contains "${NAMESPACE_SEPARATOR}"`
       return invalid('RefNotPermitted', message)
     }
@@ -169,7 +165,7 @@ export function createBackendResolver(objects: BackendResolverInputs): BackendRe
     return {
       target: GatewayTarget.of({ Service, Record, ...(port !== undefined && portFields(found)) }),
       ...{ service, port: found ?? ports[0] },
-      fitsEntry: naming.mode !== 'qualified' || found === undefined || found === ports[0],
+      fitsEntry: naming.hasFlatNames || found === undefined || found === ports[0],
       ...(isWrong && {
         problem: unresolved('BackendNotFound', `${what} has no port ${port}; requests go to its main port`),
       }),

@@ -121,7 +121,7 @@ export function planGateways(objects: GatewayApiPlanInputs): GatewayApiPlan {
 }
 
 const namespaceProblem = (namespace: string, { naming, allNamespaces }: GatewayApiPlanInputs): string | undefined =>
-  naming?.mode === 'qualified' && !allNamespaces ? findGatewayNamespaceProblem(namespace, naming) : undefined
+  naming && !naming.hasFlatNames && !allNamespaces ? findGatewayNamespaceProblem(namespace, naming) : undefined
 
 /** Tracks the mesh service names and object names already taken. Gateways claim their names oldest first. */
 class NameClaims {

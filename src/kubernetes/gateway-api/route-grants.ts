@@ -14,7 +14,7 @@ export type RouteGrantLookup = (kind: string, namespace: string) => readonly str
 
 export function createRouteGrantLookup({ grants, naming }: BackendResolverInputs): RouteGrantLookup {
   // Until all names are qualified, a config entry does not belong to a namespace.
-  if (naming?.mode !== 'qualified') return () => null
+  if (!naming || naming.hasFlatNames) return () => null
   const all = grants.toSorted(compareOldestFirst).flatMap(({ metadata: { namespace = '' }, spec }) => {
     const services = spec.to
       .filter(

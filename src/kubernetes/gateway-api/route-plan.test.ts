@@ -3,6 +3,7 @@
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
+import { NAMING_MODES } from '#base'
 import type { HttpRoute } from '#codec'
 import { ConfigEntrySet, decodeEntryValue, withoutUngrantedBackends } from '#mesh'
 import type { Gateway, GatewayListener, ReferenceGrant } from './objects.ts'
@@ -261,7 +262,7 @@ test("a redirect to another namespace needs a ReferenceGrant, in the route's sta
   })
   const withObjects = (objects: Objects) =>
     planned({
-      naming: { mode: 'qualified', releaseNamespace: 'edge', reservedNames: [] },
+      naming: { ...NAMING_MODES.qualified, releaseNamespace: 'edge', reservedNames: [] },
       httpRoutes: [route([TO_CART])],
       reroutingEntries: () => new ConfigEntrySet([redirect]),
       ...objects,

@@ -3,7 +3,7 @@
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { systemClock } from '#base'
+import { NAMING_MODES, systemClock } from '#base'
 import { createCertificateAuthority } from '#codec'
 import type { BackendTlsPolicy } from './backend-tls.ts'
 import { createCondition, GATEWAY_API_GROUP, type RouteKind } from './objects.ts'
@@ -45,7 +45,7 @@ function planned(
   }
   const { routes, policies } = planRoutes(parents, {
     ...{ datacenter: 'dc1', grants: [], labelsOf: () => ({}), routes: { [kind]: [route] } },
-    naming: { mode: 'qualified', releaseNamespace: 'mesh', reservedNames: [] },
+    naming: { ...NAMING_MODES.qualified, releaseNamespace: 'mesh', reservedNames: [] },
     services: [{ metadata: { name: 'cart', namespace: 'shop' }, spec: { ports } }],
     ...objects,
   })

@@ -96,10 +96,10 @@ const injectedWith = (pod: InjectablePod, settings: InjectionSettings) =>
 test('a pod stays namespaced or flat as it was injected, whatever its manifest claims', () => {
   const pod = podWith({ containers: [{ name: 'main', ports: [{ containerPort: 80 }] }] })
   const namespaced = injectedWith(pod, NAMESPACED)
-  assert.equal(resolvePodMeshOptions(namespaced, {}, CONTEXT.settings).isNamespaced, true)
+  assert.equal(resolvePodMeshOptions(namespaced, {}, CONTEXT.settings).hasQualifiedNames, true)
   assert.equal(namespaced.metadata.annotations?.['consul.hashicorp.com/connect-service-port'], undefined)
   const flat = injected(podWith({}, { 'consul.hashicorp.com/namespaces-status': 'enabled' }))
-  assert.equal(resolvePodMeshOptions(flat, {}, NAMESPACED).isNamespaced, false)
+  assert.equal(resolvePodMeshOptions(flat, {}, NAMESPACED).hasQualifiedNames, false)
 })
 
 test("Envoy starts before a pod's init containers if the pod is namespaced or asks for it", () => {

@@ -24,6 +24,8 @@ export const INJECTED_METADATA_KEYS = {
   listeners: `${PREFIX}pod-listeners`,
   /** `enabled` if the pod was injected with `global.enableConsulNamespaces`, and so logs in with a pod-bound token. */
   namespacesStatus: `${PREFIX}namespaces-status`,
+  /** The generation of defaults that the pod was injected with, if one was set. */
+  defaultsStatus: `${PREFIX}defaults-status`,
 } as const
 
 /** Value of the managed-by label. Dashboards select pods by it. */

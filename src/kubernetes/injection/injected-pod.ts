@@ -72,7 +72,7 @@ export function injectSidecar(
     ...pod,
     metadata: {
       ...metadata,
-      annotations: { ...withoutStatus(metadata.annotations), ...injectedAnnotations(pod, options) },
+      annotations: { ...withoutStatus(metadata.annotations), ...injectedAnnotations(pod, options, settings) },
       labels: {
         ...metadata.labels,
         [INJECTED_METADATA_KEYS.status]: INJECTED_STATUS,
@@ -99,17 +99,18 @@ export function injectSidecar(
 /** Whether Envoy starts before the pod's own init containers, so that they can call the mesh. */
 const startsSidecarFirst = (
   { metadata }: InjectablePod,
-  { isNamespaced }: PodMeshOptions,
+  options: PodMeshOptions,
   { sidecarFirst, nativeSidecars }: InjectionSettings,
 ): boolean =>
   new AnnotationReader(metadata.annotations).bool(
     'sidecar-proxy-before-init-containers',
-    isNamespaced || sidecarFirst,
+    options.startsSidecarFirst || sidecarFirst,
   ) && nativeSidecars
 
 const STATUS_KEYS: readonly string[] = [
   ...[INJECTED_METADATA_KEYS.transparentProxyStatus, INJECTED_METADATA_KEYS.ipv6Status],
   ...[INJECTED_METADATA_KEYS.exposedPaths, INJECTED_METADATA_KEYS.listeners, INJECTED_METADATA_KEYS.namespacesStatus],
+  INJECTED_METADATA_KEYS.defaultsStatus,
 ]
 
 /** Removes the status annotations of an earlier injection, in case the manifest was copied from a running pod. */
@@ -121,8 +122,8 @@ const withoutStatus = (annotations: Readonly<Record<string, string>> = {}) =>
  * additional service logs in with a separate ServiceAccount. That account's token can only be mounted from a Secret,
  * which must have the same name as the account.
  */
-const additionalServices = ({ spec }: InjectablePod, { services, isNamespaced }: PodMeshOptions) =>
-  services.length < 2 || isNamespaced
+const additionalServices = ({ spec }: InjectablePod, { services, sharesSidecar }: PodMeshOptions) =>
+  services.length < 2 || sharesSidecar
     ? []
     : services.flatMap(({ name }, index) =>
         name === spec.serviceAccountName ? [] : [{ name, file: tokenFile(index) }],
@@ -146,15 +147,21 @@ function volumesFor(
   ]
 }
 
-function injectedAnnotations({ metadata, spec }: InjectablePod, options: PodMeshOptions) {
-  const { transparentProxy, exposedPaths, listeners, metrics, services, isNamespaced } = options
+function injectedAnnotations(
+  { metadata, spec }: InjectablePod,
+  options: PodMeshOptions,
+  { defaults }: InjectionSettings,
+) {
+  const { transparentProxy, exposedPaths, listeners, metrics, services, hasQualifiedNames, recordsDefaultPort } =
+    options
   const scraped = listeners.find(({ kind }) => kind === 'scrape')
   const first = spec.containers.flatMap(({ ports }) => ports ?? [])[0]
   const port = first?.name ?? (first ? String(first.containerPort) : undefined)
   const isExplicit = metadata.annotations?.[INJECTED_METADATA_KEYS.servicePort] !== undefined || services.length > 1
   return {
     [INJECTED_METADATA_KEYS.status]: INJECTED_STATUS,
-    ...(isNamespaced ? { [INJECTED_METADATA_KEYS.namespacesStatus]: 'enabled' } : {}),
+    ...(defaults ? { [INJECTED_METADATA_KEYS.defaultsStatus]: defaults } : {}),
+    ...(hasQualifiedNames ? { [INJECTED_METADATA_KEYS.namespacesStatus]: 'enabled' } : {}),
     ...(transparentProxy ? { [INJECTED_METADATA_KEYS.transparentProxyStatus]: 'enabled' } : {}),
     ...(options.redirectsIPv6 ? { [INJECTED_METADATA_KEYS.ipv6Status]: 'enabled' } : {}),
     ...(exposedPaths.length > 0
@@ -162,8 +169,7 @@ function injectedAnnotations({ metadata, spec }: InjectablePod, options: PodMesh
       : {}),
     ...(listeners.length > 0 ? { [INJECTED_METADATA_KEYS.listeners]: JSON.stringify(listeners) } : {}),
     ...(scraped ? { 'prometheus.io/port': String(scraped.listenerPort) } : {}),
-    // With Consul namespaces enabled, no default port is recorded, because the pod's Services determine its ports.
-    ...(isExplicit || isNamespaced || port === undefined ? {} : { [INJECTED_METADATA_KEYS.servicePort]: port }),
+    ...(isExplicit || !recordsDefaultPort || port === undefined ? {} : { [INJECTED_METADATA_KEYS.servicePort]: port }),
     ...(metrics.enabled
       ? {
           'prometheus.io/scrape': 'true',
@@ -234,7 +240,7 @@ function initContainer(
               ({ name, file }) => `-service-token-file=${name}=${LOGIN_VOLUME_MOUNT.mountPath}/${file}`,
             ),
           ]),
-      ...(options.isNamespaced ? ['-namespaced'] : []),
+      ...(options.hasQualifiedNames ? ['-namespaced'] : []),
       // Serve the no-op lifecycle endpoints (such as `/graceful_shutdown`) only with native sidecars. Without native
       // sidecars, a Job must stop Envoy itself, and the no-op endpoint would wrongly report success.
       ...(nativeSidecars ? ['-answer-lifecycle'] : []),

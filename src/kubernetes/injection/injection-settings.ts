@@ -6,6 +6,8 @@ import { any, bool, type Infer, int, list, string, struct } from '#codec'
 /** The `connectInject` Helm values, plus the release's images and addresses. */
 export const InjectionSettings = struct('InjectionSettings', {
   enabled: bool,
+  /** The release's generation of defaults, copied from the controller's settings. */
+  defaults: string,
   /** Whether pods without the `connect-inject` annotation are injected. */
   byDefault: bool,
   /** Whether the namespace label `connect-inject` overrides `byDefault`. Implied by `qualifiedNames`. */

@@ -1,6 +1,7 @@
 /**
  * Decides what Prometheus scrapes in an injected pod: the sidecar's metrics, the application's, or both. No I/O.
  */
+import { resolveWorkloadOptions } from '#base'
 import { PodListener } from '#mesh'
 import { AnnotationReader, invalidAnnotationError } from './annotations.ts'
 import type { InjectionSettings } from './injection-settings.ts'
@@ -33,10 +34,11 @@ export function parsePrometheusAnnotations({
  *
  * @throws ANNOTATION_INVALID
  */
-export const exposesMetricsWithoutMtls = (
-  { metadata }: InjectablePod,
-  { qualifiedNames }: InjectionSettings,
-): boolean => new AnnotationReader(metadata.annotations).bool('transparent-proxy-expose-metrics', qualifiedNames)
+export const exposesMetricsWithoutMtls = ({ metadata }: InjectablePod, settings: InjectionSettings): boolean =>
+  new AnnotationReader(metadata.annotations).bool(
+    'transparent-proxy-expose-metrics',
+    resolveWorkloadOptions(settings).exposesMetrics,
+  )
 
 /**
  * Returns the application's endpoint if its metrics are merged with the sidecar's. The injector overwrites the pod's

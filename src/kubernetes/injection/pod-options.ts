@@ -2,6 +2,7 @@
  * Resolves a pod's mesh options from its annotations, its namespace's labels and the Helm values. No I/O.
  */
 import { isIP } from 'node:net'
+import { resolveNaming, resolveWorkloadOptions, type WorkloadOptions } from '#base'
 import { type Infer, int, string, struct } from '#codec'
 import { NAMESPACE_SEPARATOR, POD_LISTENERS_CONFIG_KEY, type PodListener, parsePodListeners } from '#mesh'
 import { AnnotationReader, INJECTED_METADATA_KEYS, invalidAnnotationError } from './annotations.ts'
@@ -49,10 +50,8 @@ export interface PodMetricsSettings {
   readonly program: MetricsEndpoint | undefined
 }
 
-/** A pod's resolved mesh options. */
-export interface PodMeshOptions {
-  /** Whether the pod's services have qualified names. This is decided at injection, for the life of the pod. */
-  readonly isNamespaced: boolean
+/** A pod's resolved mesh options. Its `WorkloadOptions` are decided at injection, for the life of the pod. */
+export interface PodMeshOptions extends WorkloadOptions {
   readonly services: readonly PodService[]
   readonly upstreams: readonly PodUpstream[]
   readonly transparentProxy: boolean
@@ -84,8 +83,8 @@ export function isNamespaceAllowed(namespace: string, { allowNamespaces, denyNam
 /**
  * Whether a namespace's `connect-inject` label has an effect. Opt-in, because earlier Hanse versions ignored the label.
  */
-export const honorsNamespaceInjectLabel = ({ namespaceLabel, qualifiedNames }: InjectionSettings): boolean =>
-  namespaceLabel || qualifiedNames
+export const honorsNamespaceInjectLabel = (settings: InjectionSettings): boolean =>
+  settings.namespaceLabel || resolveWorkloadOptions(settings).honorsNamespaceLabel
 
 /**
  * Whether a pod should be injected. The pod's annotation overrides the namespace's label, which overrides
@@ -130,8 +129,9 @@ export function resolvePodMeshOptions(
   }
   // An injected pod retains its options, even if the Helm values or namespace labels change later.
   const isStored = annotations.text('connect-inject-status') !== ''
-  const isNamespaced = isStored ? annotations.text('namespaces-status') === 'enabled' : settings.qualifiedNames
-  const naming = { namespace: pod.metadata.namespace ?? '', usesFlatNames: settings.nameMigration === 'prepare' }
+  const workload = resolveWorkloadOptions(isStored ? settingsAtInjection(annotations) : settings)
+  const { isMigrating, callsUseFlatNames } = resolveNaming(settings)
+  const naming = { namespace: pod.metadata.namespace ?? '', usesFlatNames: isMigrating && callsUseFlatNames }
   const ofNamespace = new AnnotationReader(namespaceLabels).bool('transparent-proxy', settings.transparentProxy)
   const transparentProxy = isStored
     ? annotations.text('transparent-proxy-status') === 'enabled'
@@ -140,7 +140,7 @@ export function resolvePodMeshOptions(
     ? annotations.text('transparent-proxy-ipv6-status') === 'enabled'
     : annotations.bool('transparent-proxy-redirect-ipv6', settings.redirectIPv6)
   const services = servicesOf(pod, annotations)
-  if (services.length > 1 && transparentProxy && !isNamespaced) {
+  if (services.length > 1 && transparentProxy && !workload.sharesSidecar) {
     throw invalidAnnotationError(
       'connect-service',
       annotations.text('connect-service'),
@@ -153,7 +153,7 @@ export function resolvePodMeshOptions(
     path: (annotations.text('prometheus-scrape-path') || settings.metrics.scrapePath).replace(/^(?!\/)/, '/'),
   }
   const excluded = exclusionsOf(annotations, !isStored && transparentProxy)
-  if (!isStored) assertValidNames(services, isNamespaced)
+  if (!isStored) assertValidNames(services, workload.hasQualifiedNames)
   const access = isStored
     ? storedAccess(annotations)
     : plaintextAccess(pod, settings, { transparentProxy, metrics, excluded, hookKey })
@@ -162,8 +162,9 @@ export function resolvePodMeshOptions(
   const tags = [...annotations.escapedWords('service-tags'), ...annotations.escapedWords('connect-service-tags')]
   const meta = Object.entries(annotations.group('service-meta-'))
   return {
-    ...{ isNamespaced, services, transparentProxy, excluded, ...access },
-    upstreams: parseUpstreamsAnnotation(annotations, isNamespaced ? naming : undefined),
+    ...workload,
+    ...{ services, transparentProxy, excluded, ...access },
+    upstreams: parseUpstreamsAnnotation(annotations, workload.hasQualifiedNames ? naming : undefined),
     redirectsIPv6: transparentProxy && redirectsIPv6,
     proxyConfig: access.listeners.length > 0 ? { [POD_LISTENERS_CONFIG_KEY]: access.listeners } : {},
     // The metrics merging annotations are only needed at injection. They are not parsed for a pod that is already
@@ -174,12 +175,14 @@ export function resolvePodMeshOptions(
   }
 }
 
-/**
- * Returns the services that each get a separate Envoy. With Consul namespaces enabled, one Envoy serves all of a pod's
- * services.
- */
-export const servicesWithDedicatedSidecar = ({ services, isNamespaced }: PodMeshOptions): readonly PodService[] =>
-  isNamespaced ? services.slice(0, 1) : services
+const settingsAtInjection = (annotations: AnnotationReader) => ({
+  defaults: annotations.text('defaults-status'),
+  qualifiedNames: annotations.text('namespaces-status') === 'enabled',
+})
+
+/** Returns the services that each get a separate Envoy. */
+export const servicesWithDedicatedSidecar = ({ services, sharesSidecar }: PodMeshOptions): readonly PodService[] =>
+  sharesSidecar ? services.slice(0, 1) : services
 
 /**
  * Parses the `transparent-proxy-exclude-*` annotations.
@@ -208,8 +211,8 @@ function isNetwork(text: string): boolean {
  * Rejects service names that contain `_` when Consul namespaces are enabled. A pod in `default` could otherwise call
  * itself `shop_api` and impersonate the service `api` of namespace `shop`.
  */
-function assertValidNames(services: readonly PodService[], isNamespaced: boolean): void {
-  const forged = isNamespaced ? services.find(({ name }) => name.includes(NAMESPACE_SEPARATOR)) : undefined
+function assertValidNames(services: readonly PodService[], hasQualifiedNames: boolean): void {
+  const forged = hasQualifiedNames ? services.find(({ name }) => name.includes(NAMESPACE_SEPARATOR)) : undefined
   if (forged !== undefined)
     throw invalidAnnotationError(
       'connect-service',
@@ -243,8 +246,10 @@ function plaintextAccess(
   const sidecarPorts = [SIDECAR_PORTS.public, SIDECAR_PORTS.ready, ...(metrics.enabled ? [metrics.port] : [])]
   const directPorts = [...excluded.inboundPorts, ...sidecarPorts]
   const drainSeconds = appShutdownDelaySeconds(pod, settings)
-  // Earlier Hanse versions required mTLS for a preStop hook, so exposing it is opt-in unless namespaces are enabled.
-  const exposesPreStop = annotations.bool('transparent-proxy-expose-prestop', settings.qualifiedNames)
+  const exposesPreStop = annotations.bool(
+    'transparent-proxy-expose-prestop',
+    resolveWorkloadOptions(settings).exposesPreStop,
+  )
   // Kubelets send a hook's headers since 1.26, the oldest version that a cluster with native sidecars (1.29) admits.
   const hookKey = settings.nativeSidecars ? options.hookKey : undefined
   const rewrite = { directPorts, drainSeconds, exposesPreStop, hookKey }

@@ -1,7 +1,7 @@
 /**
  * Warnings about a pod as its author wrote it: what will not work in the mesh, and how to fix it. No I/O.
  */
-import { foldCase } from '#base'
+import { foldCase, resolveNaming } from '#base'
 import { annotationWarnings, ignoredAnnotationMessage, SIDECAR_LIFECYCLE_NOTE } from './annotation-warnings.ts'
 import { AnnotationReader, CONNECT_INJECT_KEY, isTrueString } from './annotations.ts'
 import { unknownEnvoyFlags } from './envoy-arguments.ts'
@@ -46,13 +46,13 @@ function* startupWarnings(
   context: InjectionWarningContext,
 ) {
   const { settings, bindingRuleSelector = '' } = context
-  const logsInByAccount = !options.isNamespaced || settings.nameMigration === 'prepare'
+  const logsInByAccount = !options.hasQualifiedNames || resolveNaming(settings).callsUseFlatNames
   const isDefaultExcluded = /^\s*serviceaccount\.name\s*!=\s*"?default"?\s*(?:$|and\s)/.test(bindingRuleSelector)
   if (logsInByAccount && isDefaultExcluded && (spec.serviceAccountName || 'default') === 'default') {
     yield 'the ServiceAccount "default" is not allowed to log in, so the pod will not start: set serviceAccountName to an account with the same name as the Service, or use global.enableConsulNamespaces'
   }
   for (const { name } of options.services) {
-    const isReserved = !options.isNamespaced && ['consul', 'mesh-gateway'].includes(foldCase(name))
+    const isReserved = !options.hasQualifiedNames && ['consul', 'mesh-gateway'].includes(foldCase(name))
     if (isReserved || foldCase(name).endsWith('-sidecar-proxy'))
       yield `the service name "${name}" is reserved, so the pod will not start: choose another name`
   }

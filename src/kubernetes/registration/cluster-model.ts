@@ -4,7 +4,7 @@
  * The informers report changed objects, and update() replans only the pods and Services that depend on them. The cost
  * of a pod's change therefore grows with the size of its Services, and not with the size of the cluster.
  */
-import { foldCase } from '#base'
+import { foldCase, resolveNaming } from '#base'
 import type { KubernetesService } from '#codec'
 import { splitQualifiedName } from '#mesh'
 import type { KubeObject } from '../api/kube-api.ts'
@@ -210,7 +210,7 @@ export class DesiredCatalogModel {
     // datacenter.
     for (const [name, before] of this.#namespaces) {
       if (namespaces.has(name)) continue
-      const shortName = this.#settings.qualifiedNames ? splitQualifiedName(name).name : name
+      const shortName = resolveNaming(this.#settings).hasQualifiedNames ? splitQualifiedName(name).name : name
       const left = [...before].filter((namespace) => this.services.has(namespace, shortName))
       if (left.length > 0) namespaces.set(name, new Set(left))
     }
@@ -274,14 +274,14 @@ export class DesiredCatalogModel {
   #plan(pod: MeshPod, { rights, flatNamesOf }: ServerState): PodRegistrationPlan {
     const settings = this.#settings
     const { namespace = '' } = pod.metadata
-    const none = { pod, isNamespaced: false, instances: [] }
+    const none = { pod, hasQualifiedNames: false, instances: [] }
     if (belongsToOtherRelease(pod, this.#release)) return none
     try {
       if (!isNamespaceAllowed(namespace, settings)) throw kubernetesError('POD_NAMESPACE_DENIED', { namespace })
       if (!shouldRegisterPod(pod)) return none
       // Treat the names in the pod's previous plan as registered too, in case the servers have lost their data.
       const before = this.#plans.get(uidOf(pod))
-      const planned = before?.isNamespaced === false ? before.instances.map(({ name }) => name) : []
+      const planned = before?.hasQualifiedNames === false ? before.instances.map(({ name }) => name) : []
       const rules = createServiceNameAuthorizer(pod, {
         ...{ settings, reservedNames: this.#release.reservedNames },
         logins: rights && { rights, accounts: this.#accounts.get(namespace) ?? NO_ACCOUNTS },

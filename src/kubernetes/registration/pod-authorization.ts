@@ -5,13 +5,12 @@
  * controls all of the pod's labels and annotations, including those that mark it as injected, so no label or annotation
  * grants any permission.
  */
-import { foldCase } from '#base'
+import { foldCase, type NamingSettings, resolveNaming } from '#base'
 import { DEFAULT_NAMESPACE, isNamespaceName, NAMESPACE_SEPARATOR, qualifiedName } from '#mesh'
 import type { KubeObject } from '../api/kube-api.ts'
 import { kubernetesError } from '../errors.ts'
 import { AnnotationReader } from '../injection/annotations.ts'
 import { INIT_CONTAINER_NAME } from '../injection/injected-pod.ts'
-import type { InjectionSettings } from '../injection/injection-settings.ts'
 import type { InjectablePod } from '../injection/pods.ts'
 import { SIDECAR_SUFFIX } from './instance-ids.ts'
 import type { LoginPermissions, PodLoginSettings } from './login-permissions.ts'
@@ -76,7 +75,7 @@ export function checkReservedServiceName(service: string, reservedNames: readonl
 
 /** The inputs that determine which service names a pod may register. */
 export interface ServiceNameAuthorizerInputs {
-  readonly settings: Pick<InjectionSettings, 'qualifiedNames' | 'nameMigration'>
+  readonly settings: NamingSettings
   readonly reservedNames?: readonly string[]
   /** The ServiceAccounts of the pod's namespace and their permissions; undefined if ACLs are disabled. */
   readonly logins?: ServiceAccountPermissions | undefined
@@ -104,6 +103,7 @@ export function createServiceNameAuthorizer(
 ): ServiceNameAuthorizer {
   const { settings, reservedNames = SYSTEM_SERVICE_NAMES, logins, registeredNames = [] } = context
   const { namespace = '' } = pod.metadata
+  const naming = resolveNaming(settings)
   const accountName = serviceAccountNameOf(pod)
   // Use a stub if the ServiceAccount has been deleted, because the pod's ACL token remains valid.
   const own = logins?.accounts.get(accountName) ?? { metadata: { name: accountName, namespace } }
@@ -127,9 +127,9 @@ export function createServiceNameAuthorizer(
    * means a service in `default`, and `shop_api` means a service in `shop`.
    */
   const isForeign = (service: string): boolean =>
-    settings.qualifiedNames &&
+    naming.hasQualifiedNames &&
     !registeredNames.includes(service) &&
-    (service.includes(NAMESPACE_SEPARATOR) || (settings.nameMigration === '' && namespace !== DEFAULT_NAMESPACE))
+    (service.includes(NAMESPACE_SEPARATOR) || (!naming.hasFlatNames && namespace !== DEFAULT_NAMESPACE))
 
   return {
     accountService,

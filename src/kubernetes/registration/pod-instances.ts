@@ -90,7 +90,7 @@ const nodeOf = ({ spec }: MeshPod): string => `${spec.nodeName}${VIRTUAL_NODE_NA
 /** One of the services of a pod. */
 interface Instance extends PlannedServiceInstance {
   readonly pod: MeshPod
-  readonly isNamespaced: boolean
+  readonly hasQualifiedNames: boolean
   readonly options: PodMeshOptions
   readonly id: string
 }
@@ -99,7 +99,7 @@ export function buildPodRegistrations(
   plan: PodRegistrationPlan,
   context: RegistrationContext,
 ): readonly CatalogRegistration[] {
-  const { pod, isNamespaced } = plan
+  const { pod, hasQualifiedNames } = plan
   if (plan.instances.length === 0) return []
   // The options are parsed again because keeping them for every pod would cost more memory than the pod itself.
   const options = resolvePodMeshOptions(pod, {}, context.settings)
@@ -107,7 +107,7 @@ export function buildPodRegistrations(
   const instances = plan.instances.map((planned): Instance => {
     const additional = planned.isAdditional ? planned.name : undefined
     const owner = { node: nodeOf(pod), namespace, pod: name, uid, index: planned.index, additional }
-    return { ...planned, pod, isNamespaced, options, id: context.idOf(owner, planned.shortName) }
+    return { ...planned, pod, hasQualifiedNames, options, id: context.idOf(owner, planned.shortName) }
   })
   const Locality = context.localityOf?.(pod.spec.nodeName ?? '')
   const placed = Locality ? { Locality } : {}
@@ -130,12 +130,12 @@ export function buildPodRegistrations(
 }
 
 function proxyOf(instance: Instance, additional: readonly Instance[], context: RegistrationContext): object {
-  const { pod, id, name, port, options, isNamespaced } = instance
+  const { pod, id, name, port, options, hasQualifiedNames } = instance
   const podIP = pod.status?.podIP ?? ''
   // If `connect-service-port` is set, forward to 127.0.0.1 instead of the pod IP. Applications written for Consul set
   // that annotation, and may listen only on loopback.
   const usesPodIP =
-    isNamespaced &&
+    (hasQualifiedNames || options.flatNames.forwardToPodIP) &&
     options.transparentProxy &&
     new AnnotationReader(pod.metadata.annotations).text('connect-service-port') === ''
   const LocalServicePorts = namedPortsOf(instance, context)
@@ -155,7 +155,7 @@ function proxyOf(instance: Instance, additional: readonly Instance[], context: R
   if (instance.isAdditional) return { ...inbound, Config }
   // Set the list of additional proxies even if it is empty. Envoy then matches filter chains by SNI from the start, so
   // adding a Service later does not drain the listener.
-  const listed = options.isNamespaced
+  const listed = options.hasSharedListener
     ? { [ADDITIONAL_PROXIES_CONFIG_KEY]: additional.map((each) => each.id + SIDECAR_SUFFIX) }
     : {}
   return {
@@ -165,7 +165,7 @@ function proxyOf(instance: Instance, additional: readonly Instance[], context: R
       DestinationType: upstream.kind,
       // Use the unqualified name if Consul namespaces are disabled, even if they were enabled when the pod was
       // injected.
-      DestinationName: isNamespaced ? upstream.name : upstream.shortName,
+      DestinationName: hasQualifiedNames ? upstream.name : upstream.shortName,
       LocalBindPort: upstream.port,
       ...(upstream.datacenter === '' ? {} : { Datacenter: upstream.datacenter }),
     })),
@@ -205,9 +205,9 @@ function namedPortsOf(
  * include the ClusterIP, as a fallback for servers that do not have KubernetesService records yet.
  */
 function taggedAddressesOf(instance: Instance, context: RegistrationContext): object {
-  const { pod, options, service, port, isNamespaced } = instance
+  const { pod, options, service, port, hasQualifiedNames } = instance
   if (!options.transparentProxy) return {}
-  const hasVirtual = service !== undefined && !isNamespaced && !context.isServedOutside(service)
+  const hasVirtual = service !== undefined && !hasQualifiedNames && !context.isServedOutside(service)
   const { clusterIP, clusterIPs, ports } = (hasVirtual ? service.spec : undefined) ?? {}
   const tagged = (tag: string, Address: string | undefined, Port: number) =>
     Address && Address !== 'None' ? { [tag]: { Address, Port } } : {}
@@ -221,7 +221,7 @@ function taggedAddressesOf(instance: Instance, context: RegistrationContext): ob
 
 function envoyConfigOf({ pod, options, index }: Instance): object {
   const { metrics, redirectsIPv6 } = options
-  const hasPlaintextPeers = !options.isNamespaced && options.excluded.inboundPorts.length > 0
+  const hasPlaintextPeers = !options.hasQualifiedNames && options.excluded.inboundPorts.length > 0
   const { podIP = '', podIPs = [] } = pod.status ?? {}
   const metricsAddress = formatHostPort(isIPv6(podIP) ? '::' : '0.0.0.0', metrics.port + index)
   const hasIPv6 = isIPv6(podIP) || podIPs.some(({ ip }) => isIPv6(ip))
@@ -234,7 +234,7 @@ function envoyConfigOf({ pod, options, index }: Instance): object {
 
 function registration(
   service: { readonly ID: string; readonly Service: string; readonly [field: string]: unknown },
-  { pod, options, shortName, service: found, problem, host, isNamespaced }: Instance,
+  { pod, options, shortName, service: found, problem, host, hasQualifiedNames }: Instance,
 ): CatalogRegistration {
   const { metadata, status } = pod
   const namespace = metadata.namespace ?? ''
@@ -264,7 +264,7 @@ function registration(
         ...{ 'managed-by': POD_MANAGED_BY_META_VALUE, 'external-source': 'kubernetes', 'synthetic-node': 'true' },
         ...(metadata.uid ? { [POD_UID_META_KEY]: metadata.uid } : {}),
         ...(host === '' ? {} : { [POD_HOSTNAME_META_KEY]: host }),
-        ...(isNamespaced ? { [USES_QUALIFIED_NAMES_META_KEY]: 'true' } : {}),
+        ...(hasQualifiedNames ? { [USES_QUALIFIED_NAMES_META_KEY]: 'true' } : {}),
       },
     },
     Check: {

@@ -2,11 +2,11 @@
  * Decides which mesh services a pod offers, and on which ports. No I/O.
  *
  * A pod injected with Consul namespaces disabled has flat service names, and one mesh service per Envoy. A pod injected
- * with Consul namespaces enabled (`isNamespaced`) has qualified names, and one mesh service for each Kubernetes Service
+ * with Consul namespaces enabled (`hasQualifiedNames`) has qualified names, and one mesh service for each Kubernetes Service
  * that selects it. During a name migration, such a pod is also registered under its flat name. The controller,
  * admission and `hanse k8s` all use planPodRegistration().
  */
-import { foldCase } from '#base'
+import { foldCase, resolveNaming } from '#base'
 import { qualifiedName } from '#mesh'
 import { isPodReady } from '../api/resources.ts'
 import { kubernetesError } from '../errors.ts'
@@ -72,7 +72,7 @@ export interface PlannedServiceInstance {
 
 export interface PodRegistrationPlan {
   readonly pod: MeshPod
-  readonly isNamespaced: boolean
+  readonly hasQualifiedNames: boolean
   /** Empty if the pod does not belong in the catalog. Each Envoy's primary instance precedes its additional ones. */
   readonly instances: readonly PlannedServiceInstance[]
   /** A problem that affects only some of the pod's Services. */
@@ -120,21 +120,22 @@ export function planPodRegistration(
   const selecting = services.selecting(pod).filter(({ service }) => only === '' || service.metadata.name === only)
   const rules = given ?? createServiceNameAuthorizer(pod, { settings })
   const planning = { pod, options, selecting, settings, services, rules }
-  const isNamespaced = settings.qualifiedNames && options.isNamespaced
-  if (!isNamespaced) {
+  const naming = resolveNaming(settings)
+  const hasQualifiedNames = naming.hasQualifiedNames && options.hasQualifiedNames
+  if (!hasQualifiedNames) {
     const flat = flatInstances(planning)
     const denial = rules.flatDenial(flat.instances.map(({ name }) => name))
     if (denial !== undefined) throw denial
-    return { pod, isNamespaced, ...flat }
+    return { pod, hasQualifiedNames, ...flat }
   }
   const qualified = qualifiedInstances(planning)
-  if (settings.nameMigration === '') return { pod, isNamespaced, ...qualified }
+  if (!naming.hasFlatNames) return { pod, hasQualifiedNames, ...qualified }
   const flat = flatInstances(planning).instances
   // Omit the flat name if the pod is not authorized for it, e.g. because the pod uses the `default` ServiceAccount.
   // Such a pod could not have run before the migration.
-  if (rules.flatDenial(flat.map(({ name }) => name)) !== undefined) return { pod, isNamespaced, ...qualified }
-  const instances = withFlatNames(qualified.instances, flat, settings.nameMigration === 'prepare')
-  return { pod, isNamespaced, ...qualified, instances }
+  if (rules.flatDenial(flat.map(({ name }) => name)) !== undefined) return { pod, hasQualifiedNames, ...qualified }
+  const instances = withFlatNames(qualified.instances, flat, naming.callsUseFlatNames)
+  return { pod, hasQualifiedNames, ...qualified, instances }
 }
 
 type Planned = Pick<PodRegistrationPlan, 'instances' | 'warning'>
@@ -153,8 +154,8 @@ function readinessProblem(pod: MeshPod, selection?: PodServiceMatch): string | u
  * Assigns a service to an Envoy. With Consul namespaces, all of a pod's services share one Envoy. Without them, each
  * name in `connect-service` has a separate Envoy.
  */
-const envoyOf = ({ isNamespaced }: PodMeshOptions, position: number) =>
-  isNamespaced ? { index: 0, isAdditional: position > 0 } : { index: position, isAdditional: false }
+const envoyOf = ({ sharesSidecar }: PodMeshOptions, position: number) =>
+  sharesSidecar ? { index: 0, isAdditional: position > 0 } : { index: position, isAdditional: false }
 
 const notSelected = (name: string): string => `is not selected by any Service, so it receives no traffic for "${name}"`
 
@@ -174,6 +175,9 @@ function flatInstances({ pod, options, selecting, services }: Planning): Planned
   // Only a Service with a selector can provide the pod's flat service name.
   const naming = selecting.filter(({ listed }) => !listed)
   const hasHeadless = selecting.some(({ service }) => isHeadless(service))
+  // The Services of a flat name share one health check, so they must all accept a pod that is not ready.
+  const ignoresReadiness =
+    options.flatNames.publishNotReadyPods && selecting.every(({ service }) => service.spec?.publishNotReadyAddresses)
   const skipped: PodServiceMatch[] = []
   const instances = options.services.map(({ name: annotated, port: declared }, index): PlannedServiceInstance => {
     const name = annotated || defaultFlatServiceName(pod, naming)
@@ -201,7 +205,10 @@ function flatInstances({ pod, options, selecting, services }: Planning): Planned
     const isCalled = own !== undefined || !services.hasAnywhere(name)
     return {
       ...{ name, shortName: name, ...envoyOf(options, index), port, service: own?.service, host: '', memberships },
-      ...{ isCalled, problem: isCalled ? readinessProblem(pod) : notSelected(name) },
+      ...{
+        isCalled,
+        problem: isCalled ? readinessProblem(pod, ignoresReadiness ? own : undefined) : notSelected(name),
+      },
     }
   })
   return { instances, warning: leftOut(skipped, `the pod's Services have more than ${MAX_SERVICE_PORTS} ports`) }

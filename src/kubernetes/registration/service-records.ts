@@ -1,7 +1,7 @@
 /**
  * Builds the KubernetesService records of one Service from the plans of its pods. No I/O.
  */
-import { foldCase } from '#base'
+import { foldCase, resolveNaming, resolveWorkloadOptions } from '#base'
 import { KubernetesService, type KubernetesServicePort } from '#codec'
 import { findKubernetesServiceProblem, KUBERNETES_SERVICE_LIMITS, qualifiedName } from '#mesh'
 import { kubernetesError } from '../errors.ts'
@@ -63,7 +63,7 @@ export function findCrossNamespaceNameConflict(
 
 export function planServiceRecords(service: TrimmedKubeService, context: ServiceRecordPlanInputs): ServiceRecordPlan {
   if (isServiceIgnored(service)) return EMPTY_SERVICE_RECORD_PLAN
-  const { qualifiedNames, nameMigration } = context.settings
+  const { hasQualifiedNames, callsUseFlatNames } = resolveNaming(context.settings)
   const { name, namespace = '' } = service.metadata
   const members: Member[] = []
   const inMesh = new Set<string>()
@@ -83,12 +83,11 @@ export function planServiceRecords(service: TrimmedKubeService, context: Service
   const flatBefore = context.before.find(({ AppliesToVirtualIPs }) => !AppliesToVirtualIPs)
   const flatName = flatServiceOf(name, allFlat) ?? flatBefore?.Service ?? name
   const flat = allFlat.filter(({ instance }) => instance.name === flatName)
-  const prefersFlat = !qualifiedNames || nameMigration === 'prepare'
-  const [preferred, other] = prefersFlat ? [flat, qualified] : [qualified, flat]
+  const [preferred, other] = callsUseFlatNames ? [flat, qualified] : [qualified, flat]
   // A running pod cannot switch between flat and qualified names, so a Service can have a record for each naming mode.
   // Give the ClusterIP to the preferred mode's record, unless only the other mode's pods can serve the Service.
   const usesOther = !hasReady(preferred) && (hasReady(other) || (preferred.length === 0 && other.length > 0))
-  const isFlatOwner = prefersFlat !== usesOther
+  const isFlatOwner = callsUseFlatNames !== usesOther
 
   const { clusterIP, clusterIPs, sessionAffinity, trafficDistribution = '' } = service.spec ?? {}
   const addresses = isServedOutside || isHeadless(service) ? [] : (clusterIPs ?? (clusterIP ? [clusterIP] : []))
@@ -99,10 +98,10 @@ export function planServiceRecords(service: TrimmedKubeService, context: Service
       DialedDirectly: own.length > 0 && own.every(({ isDialedDirectly }) => isDialedDirectly),
       SessionAffinity: sessionAffinity === 'ClientIP',
       TrafficDistribution: context.settings.zoneAwareRouting ? trafficDistribution : '',
-      ...(isFlat ? flatFields(service, own, flatBefore) : qualifiedFields(service, own)),
+      ...(isFlat ? flatFields(service, own, flatBefore, context.settings) : qualifiedFields(service, own)),
     })
   const candidates = [
-    ...(qualifiedNames ? [recordOf(false, qualifiedName(namespace, name), qualified)] : []),
+    ...(hasQualifiedNames ? [recordOf(false, qualifiedName(namespace, name), qualified)] : []),
     ...(isFlatOwner || flat.length > 0 ? [recordOf(true, flatName, flat)] : []),
   ].filter(
     (record) =>
@@ -192,6 +191,7 @@ function flatFields(
   service: TrimmedKubeService,
   members: readonly Member[],
   before: KubernetesService | undefined,
+  settings: InjectionSettings,
 ): Partial<KubernetesService> {
   const routes = members.length === 0 ? routesWithoutPods(service, before) : mergedRoutes(members)
   const main = routes.find(({ isMain }) => isMain)
@@ -200,7 +200,9 @@ function flatFields(
     .filter((route) => route === main || !route.isMain)
     .slice(0, KUBERNETES_SERVICE_LIMITS.ports)
     .map(({ port, name, isMain }): KubernetesServicePort => ({ Port: port, Name: name, Protocol: '', Default: isMain }))
-  return { Ports, AnyPort: main !== undefined || routes.length === 0 }
+  const isClosed =
+    resolveWorkloadOptions(settings).flatNames.rejectUnknownPorts && Ports.length === tcpPortsOf(service).length
+  return { Ports, AnyPort: (main !== undefined && !isClosed) || routes.length === 0 }
 }
 
 /**

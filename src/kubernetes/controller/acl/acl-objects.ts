@@ -7,7 +7,9 @@
  * secret. The controller recognizes the objects that it owns by their description. Names are not enough for that,
  * because some are derived from Gateway names, which users choose.
  */
+
 import { gatewayKeysAclResource, POD_BINDING_POLICY_NAME, SERVICE_ACCOUNT_BIND_NAME } from '#acl'
+import { resolveNaming } from '#base'
 import { SYSTEM_SERVICE_NAMES } from '../../registration/pod-authorization.ts'
 import type { LinkedServicesByGateway } from '../gateways/linked-services.ts'
 import {
@@ -263,7 +265,7 @@ export function podBindingRule({ acls: { bindingRuleSelector } }: ControllerSett
  * migration to qualified names.
  */
 export const usesServiceAccountIdentity = ({ injection }: ControllerSettings): boolean =>
-  !injection.qualifiedNames || injection.nameMigration !== ''
+  resolveNaming(injection).hasFlatNames
 
 /**
  * Computes all ACL objects that the datacenter needs.
@@ -285,7 +287,7 @@ export function buildDesiredAclObjects(
   ]
   const forPods = [
     { rule: serviceAccountBindingRule(settings), isWanted: usesServiceAccountIdentity(settings) },
-    { rule: podBindingRule(settings), isWanted: settings.injection.qualifiedNames },
+    { rule: podBindingRule(settings), isWanted: resolveNaming(settings.injection).hasQualifiedNames },
   ]
   const recovery = meetsFederationPrerequisites(settings) ? [recoveryAcl(settings)] : []
   const here: AuthMethodsAndBindingRules = {

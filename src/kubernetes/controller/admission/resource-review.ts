@@ -42,7 +42,7 @@ export function admitCustomResource(
   const wasWritten = before && old && (old.entry !== undefined || hasFinalizer(before))
   // Reject a rename if service names are flat (have no namespace). In that mode, a config entry is matched to its
   // resource by name alone, so the old entry would be orphaned and stay in effect.
-  if (naming.mode === 'flat' && wasWritten && old.name !== next?.name) {
+  if (!naming.hasQualifiedNames && wasWritten && old.name !== next?.name) {
     return rejected(
       `spec.destination.name: cannot change from "${old.name}" to "${next?.name}": delete this object and create a new one`,
     )

@@ -3,13 +3,12 @@
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { silentLogger, systemClock } from '#base'
+import { NAMING_MODES, type NamingMode, silentLogger, systemClock } from '#base'
 import { eventually } from '../../../../test/support/eventually.ts'
 import { KubeServer } from '../../../../test/support/kube-api.ts'
 import { testServers } from '../../../../test/support/servers.ts'
 import { KubeApi } from '../../api/kube-api.ts'
 import { CUSTOM_RESOURCE_KINDS, type CustomResourceObject } from '../../definitions/custom-resources.ts'
-import type { ServiceNaming } from '../../definitions/naming.ts'
 import { MessageDeduplicator } from '../repeat-filter.ts'
 import { reconcileConfigEntries } from './config-entries.ts'
 import { FINALIZER } from './entry-claims.ts'
@@ -43,9 +42,9 @@ test('config entries with namespaces', { timeout: 60_000 }, async (context) => {
     objects.set(id, { metadata, spec })
   }
   /** Reconciles the kinds in the worst order: routers before the protocols that they need. */
-  const reconcile = (mode: ServiceNaming['mode'], datacenter = 'dc1') =>
+  const reconcile = (mode: NamingMode, datacenter = 'dc1') =>
     eventually('all kinds are reconciled', async () => {
-      const naming = { mode, releaseNamespace: 'mesh', reservedNames: ['consul'] }
+      const naming = { ...NAMING_MODES[mode], releaseNamespace: 'mesh', reservedNames: ['consul'] }
       const failures: unknown[] = []
       for (const kind of CUSTOM_RESOURCE_KINDS.toReversed()) {
         const ofKind = [...objects].flatMap(([id, object]) => (id.startsWith(`${kind.kind} `) ? [object] : []))
@@ -54,7 +53,7 @@ test('config entries with namespaces', { timeout: 60_000 }, async (context) => {
       }
       assert.deepEqual(failures, [])
     })
-  const remove = async (id: string, mode: ServiceNaming['mode']) => {
+  const remove = async (id: string, mode: NamingMode) => {
     apply(id, objects.get(id)?.spec ?? {}, { deletionTimestamp: '2026-03-01T00:00:00Z' })
     await reconcile(mode)
     objects.delete(id)

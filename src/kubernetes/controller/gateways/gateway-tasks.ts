@@ -2,7 +2,7 @@
  * The controller's reconcile tasks for gateways: Gateway API workloads, ACL objects, catalog registration and cleanup.
  */
 import { isDeepStrictEqual } from 'node:util'
-import { HOUR_MS, MINUTE_MS, SECOND_MS } from '#base'
+import { HOUR_MS, MINUTE_MS, resolveWorkloadOptions, SECOND_MS } from '#base'
 import { fetchActiveGossipKey } from '#federation'
 import { Informer } from '../../api/informer.ts'
 import { PODS, type Pod, SERVICES, type Service } from '../../api/resources.ts'
@@ -123,7 +123,7 @@ export class GatewayReconcileTasks {
       const gateway = {
         kind: MESH_GATEWAY,
         name: meshGateway.service,
-        hasFastStatsTags: settings.injection.qualifiedNames,
+        hasFastStatsTags: resolveWorkloadOptions(settings.injection).hasFastGatewayStatsTags,
       }
       await reconcileGatewayInstances(this.#tasks.servers.as('local'), gateway, found)
     })

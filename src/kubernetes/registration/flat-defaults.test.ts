@@ -1,0 +1,37 @@
+/**
+ * Tests what the defaults of 0.3 change for pods and Services with flat names.
+ */
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import { type PodFields, TestCluster, testPod, testService } from './testing/cluster-fixture.ts'
+
+const pod = (key: string, generation: string, fields: PodFields = {}) =>
+  testPod(key, { isFlat: true, ports: { http: 8080 }, annotations: { 'defaults-status': generation }, ...fields })
+
+test('a pod keeps the generation that it was injected with, even one that this version lacks', () => {
+  const sidecarOf = (defaults: string, ofPod: string) =>
+    new TestCluster({ defaults }).put(testService('shop/api'), pod('shop/api-1', ofPod)).sidecars('shop/api-1')[0]
+  assert.deepEqual(sidecarOf('0.3', ''), sidecarOf('', ''))
+  assert.deepEqual(sidecarOf('0.3', '0.2'), sidecarOf('', ''))
+  assert.deepEqual(sidecarOf('', '9.9'), sidecarOf('0.3', '0.3'))
+  const { DestinationServiceName, LocalServiceAddress, Config } = sidecarOf('0.3', '0.3')!.proxy
+  assert.deepEqual([DestinationServiceName, LocalServiceAddress, Config], ['api', '10.1.0.1', { additional_proxy_ids: [] }])
+})
+
+test('a pod that is not ready is published only if all of its Services ask for it', () => {
+  const cluster = new TestCluster({ defaults: '0.3' }).put(
+    testService('shop/db', undefined, { publishNotReadyAddresses: true }),
+    pod('shop/db-0', '0.3', { isReady: false }),
+  )
+  const status = () => cluster.sidecars('shop/db-0')[0]?.Check.Status
+  assert.equal(status(), 'passing')
+  cluster.put(testService('shop/db-clients'))
+  assert.equal(status(), 'critical')
+})
+
+test('a ClusterIP rejects unknown ports, unless several of its ports share the main target', () => {
+  const cluster = new TestCluster({ defaults: '0.3' }).put(testService('shop/api'), pod('shop/api-1', '0.3'))
+  assert.deepEqual(cluster.records('shop/api'), ['api 10.2.0.1 80>*'])
+  cluster.put(testService('shop/api', [80, 81].map((port) => ({ port, targetPort: 8080 }))))
+  assert.deepEqual(cluster.records('shop/api'), ['api 10.2.0.1 80>* AnyPort'])
+})
