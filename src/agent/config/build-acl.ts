@@ -2,16 +2,19 @@
  * Builds the ACL configuration from the merged configuration tree. A key in the `acl` section takes precedence over its
  * legacy equivalent.
  */
+import type { Defaults } from '#base'
 import type { ConfigTreeReader } from './read.ts'
 import type { AclConfig } from './runtime.ts'
 
 /** Builds the ACL settings, falling back to Consul's legacy keys if the current keys are unset. */
-export function buildAclConfig(reader: ConfigTreeReader): AclConfig {
+export function buildAclConfig(reader: ConfigTreeReader, defaults: Defaults): AclConfig {
   const named = (key: string, old: string) => (!reader.has(`acl.${key}`) && reader.has(old) ? old : `acl.${key}`)
   const intentionPolicy = reader.string('default_intention_policy')
+  const enabled = reader.bool('acl.enabled', defaults.acls || reader.text('acl_datacenter') !== '')
+  const policyKey = named('default_policy', 'acl_default_policy')
   return {
-    enabled: reader.bool('acl.enabled', reader.text('acl_datacenter') !== ''),
-    defaultPolicy: reader.text(named('default_policy', 'acl_default_policy')),
+    enabled,
+    defaultPolicy: defaults.acls && enabled && !reader.has(policyKey) ? 'deny' : reader.text(policyKey),
     downPolicy: reader.text(named('down_policy', 'acl_down_policy')),
     tokenTtlMs: Math.min(
       reader.durationMs(named('token_ttl', 'acl_ttl')),

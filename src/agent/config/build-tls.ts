@@ -2,6 +2,7 @@
  * Builds and validates the TLS settings of each interface (HTTPS, gRPC, internal RPC). The keys in an interface's
  * section take precedence over `tls.defaults`, which in turn takes precedence over the legacy top-level keys.
  */
+import type { Defaults } from '#base'
 import { CIPHER_SUITES } from '#net'
 import type { ConfigTreeReader } from './read.ts'
 import type { RuntimeConfig, TlsConfig, TlsInterfaceConfig } from './runtime.ts'
@@ -16,20 +17,28 @@ export const TLS_MIN_VERSION_VALUES: readonly string[] = [
   ...UNSUPPORTED_TLS_VERSIONS,
 ]
 
-export function buildTlsConfig(reader: ConfigTreeReader): TlsConfig {
+export function buildTlsConfig(reader: ConfigTreeReader, defaults: Defaults): TlsConfig {
   return {
-    internalRpc: buildInterface(reader, 'internal_rpc', 'verify_incoming_rpc'),
+    internalRpc: buildInterface(reader, 'internal_rpc', 'verify_incoming_rpc', defaults.tls),
     https: buildInterface(reader, 'https', 'verify_incoming_https'),
     grpc: buildInterface(reader, 'grpc'),
   }
 }
 
-function buildInterface(reader: ConfigTreeReader, name: string, oldVerifyIncoming?: string): TlsInterfaceConfig {
+function buildInterface(
+  reader: ConfigTreeReader,
+  name: string,
+  oldVerifyIncoming?: string,
+  verifiesByDefault = false,
+): TlsInterfaceConfig {
   const text = (key: string) =>
     reader.string(`tls.${name}.${key}`) ?? reader.string(`tls.defaults.${key}`) ?? reader.text(key)
-  const flag = (key: string) => reader.bool(`tls.${name}.${key}`, reader.bool(`tls.defaults.${key}`, reader.bool(key)))
+  const flag = (key: string, otherwise: boolean) =>
+    reader.bool(`tls.${name}.${key}`, reader.bool(`tls.defaults.${key}`, reader.bool(key, otherwise)))
   const isRpc = name === 'internal_rpc'
-  const verifyServerHostname = isRpc && flag('verify_server_hostname')
+  const verifyOutgoing = flag('verify_outgoing', verifiesByDefault)
+  const verifyServerHostname = isRpc && flag('verify_server_hostname', verifiesByDefault && verifyOutgoing)
+  const hasOldKey = oldVerifyIncoming !== undefined && reader.has(oldVerifyIncoming)
   const version = text('tls_min_version')
   return {
     caFile: caSetting(reader, name, 'ca_file', 'ca_path'),
@@ -37,10 +46,10 @@ function buildInterface(reader: ConfigTreeReader, name: string, oldVerifyIncomin
     certFile: text('cert_file'),
     keyFile: text('key_file'),
     verifyIncoming:
-      flag('verify_incoming') ||
-      (oldVerifyIncoming !== undefined && !reader.has(`tls.${name}.verify_incoming`) && reader.bool(oldVerifyIncoming)),
+      flag('verify_incoming', verifiesByDefault && !hasOldKey) ||
+      (hasOldKey && !reader.has(`tls.${name}.verify_incoming`) && reader.bool(oldVerifyIncoming)),
     // Hostname verification implies certificate verification.
-    verifyOutgoing: flag('verify_outgoing') || verifyServerHostname,
+    verifyOutgoing: verifyOutgoing || verifyServerHostname,
     verifyServerHostname,
     minVersion: (OLD_MIN_VERSIONS[version] ?? version) === 'TLSv1_3' ? 'TLSv1.3' : 'TLSv1.2',
     cipherSuites: cipherSuitesOf(text('tls_cipher_suites')),

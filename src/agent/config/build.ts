@@ -2,7 +2,7 @@
  * Converts the merged configuration tree to a `RuntimeConfig`, applying defaults, units and derived values. Constraints
  * that involve several keys are checked in validate.ts.
  */
-import { parseLogLevel } from '#base'
+import { type Defaults, parseLogLevel } from '#base'
 import { PLACEHOLDER_PRIMARY_NAME } from '#federation'
 import { buildAclConfig } from './build-acl.ts'
 import { buildAuditLogConfig, buildBackupSettings } from './build-backup.ts'
@@ -32,6 +32,7 @@ import { buildWatches } from './watches.ts'
 export interface BuildConfigInput {
   readonly tree: ConfigTree
   readonly reader: ConfigTreeReader
+  readonly defaults: Defaults
   readonly machine: HostEnvironment
   readonly dev: boolean
   readonly problems: ConfigProblems
@@ -42,7 +43,8 @@ export interface BuildConfigInput {
  * Builds the runtime configuration. Invalid values are added to `problems`, and the result is valid only if `problems`
  * stays empty.
  */
-export function buildConfig({ tree, reader, machine, dev, problems, warnings }: BuildConfigInput): RuntimeConfig {
+export function buildConfig(input: BuildConfigInput): RuntimeConfig {
+  const { tree, reader, defaults, machine, dev, problems, warnings } = input
   const datacenter = reader.text('datacenter').toLowerCase()
   const primaryDatacenter = (reader.string('primary_datacenter') ?? reader.text('acl_datacenter')).toLowerCase()
   const invitationFile = reader.text('federation.invitation_file')
@@ -135,7 +137,7 @@ export function buildConfig({ tree, reader, machine, dev, problems, warnings }: 
       readerThreads: reader.has('performance.reader_threads') ? reader.number('performance.reader_threads') : undefined,
     },
 
-    tls: buildTlsConfig(reader),
+    tls: buildTlsConfig(reader, defaults),
 
     logLevel: parseLogLevel(reader.text('log_level')) ?? 'info',
     logJson: reader.bool('log_json'),
@@ -172,7 +174,7 @@ export function buildConfig({ tree, reader, machine, dev, problems, warnings }: 
         ? 'configuration'
         : 'none',
     agentTlsForChecks: reader.bool('enable_agent_tls_for_checks'),
-    acl: buildAclConfig(reader),
+    acl: buildAclConfig(reader, defaults),
 
     services: buildServiceDefinitions(tree, problems),
     checks: buildCheckDefinitions(tree, problems),

@@ -36,6 +36,7 @@ export const AGENT_FLAGS: Readonly<Record<string, FlagSpec>> = {
   'data-dir': flag('string', 'data_dir'),
   datacenter: flag('string', 'datacenter'),
   'default-query-time': flag('string', 'default_query_time'),
+  defaults: flag('string', 'defaults'),
   'disable-host-node-id': flag('bool', 'disable_host_node_id'),
   'disable-keyring-file': flag('bool', 'disable_keyring_file'),
   'dns-port': flag('int', 'ports.dns'),

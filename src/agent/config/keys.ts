@@ -6,7 +6,7 @@
  */
 
 import { DEFAULT_MAX_CONNECTIONS_PER_CLIENT, DEFAULT_TXN_MAX_BYTES } from '#api'
-import { DAY_MS } from '#base'
+import { DAY_MS, DEFAULTS_GENERATIONS } from '#base'
 import { DEFAULT_CA_CONFIGURATION } from '#ca'
 import { DEFAULT_MAX_CHECK_OUTPUT_BYTES } from '#checks'
 import { DEFAULT_QUERY_TIMEOUTS, kvs, session } from '#endpoints'
@@ -27,6 +27,11 @@ import { WATCH_CONFIG_KEYS } from './keys-watches.ts'
 import { type ConfigKeyTable, fixedValueKey, ignoredKeys, supportedKey, supportedSection } from './spec.ts'
 
 const IDENTITY_KEYS: ConfigKeyTable = {
+  defaults: supportedKey(
+    'string',
+    'Generation of defaults. `0.3` enables mTLS between servers, ACLs that deny by default, and gossip encryption, unless other keys disable them',
+    { default: DEFAULTS_GENERATIONS[0] },
+  ),
   datacenter: supportedKey('string', 'Name of the datacenter, consisting of a-z, 0-9, `-` and `_`', { default: 'dc1' }),
   primary_datacenter: supportedKey(
     'string',

@@ -693,3 +693,38 @@ test("loadConfig() accepts the configuration that Consul's test SDK generates", 
 test("loadConfig() accepts a value size limit above the store's maximum, and reports the effective limit", () => {
   assert.match(load('limits { kv_max_value_size = 2000000 }').warnings.join(), /is capped at 983040 bytes/)
 })
+
+const RAISED = 'defaults = "0.3"\n'
+const MATERIAL = `tls { defaults { ca_file = "/ca" cert_file = "/c" key_file = "/k" } }\nencrypt = "${'A'.repeat(32)}"\n`
+
+test('the defaults of 0.3 verify servers and deny by default, and those of 0.2 change nothing', () => {
+  const { tls, acl } = load(MATERIAL, '-defaults=0.3').config
+  const { verifyIncoming, verifyOutgoing, verifyServerHostname } = tls.internalRpc
+  assert.ok(verifyIncoming && verifyOutgoing && verifyServerHostname)
+  assert.ok(!tls.https.verifyIncoming && !tls.grpc.verifyIncoming)
+  assert.deepEqual([acl.enabled, acl.defaultPolicy], [true, 'deny'])
+  assert.deepEqual(load('defaults = "0.2"').config, load('').config)
+  assert.match(faultOf('defaults = "0.4"').message, /"defaults" at .*"0.4" is not one of 0.2, 0.3/)
+})
+
+test('an explicit setting overrides the generation in every spelling, even from an earlier source', () => {
+  const configWith = (text: string) => load(MATERIAL, '-hcl', text, '-defaults=0.3').config
+  const spellings = (text: string) => [text, `tls { defaults { ${text} } }`, `tls { internal_rpc { ${text} } }`]
+  for (const text of [...spellings('verify_incoming = false'), 'verify_incoming_rpc = false'])
+    assert.equal(configWith(text).tls.internalRpc.verifyIncoming, false, text)
+  for (const text of spellings('verify_outgoing = false'))
+    assert.equal(configWith(text).tls.internalRpc.verifyOutgoing, false, text)
+  for (const text of spellings('verify_server_hostname = false'))
+    assert.equal(configWith(text).tls.internalRpc.verifyServerHostname, false, text)
+  for (const text of ['acl { default_policy = "allow" }', 'acl_default_policy = "allow"', 'acl { enabled = false }'])
+    assert.equal(configWith(text).acl.defaultPolicy, 'allow', text)
+})
+
+test('one error lists the certificates and keys that the generation lacks, and how to opt out', () => {
+  const { code, message } = faultOf(RAISED)
+  assert.equal(code, 'CONFIG_CONFLICT')
+  assert.match(message, /"ca_file", "cert_file", "key_file".*verify_outgoing = false.*encrypt = ""/)
+  const { warnings } = load(`${RAISED}encrypt = ""\nverify_incoming = false\nverify_outgoing = false`)
+  assert.match(warnings.join(), /gossip is not encrypted/)
+  assert.equal(loadConfig({ args: ['-dev', '-defaults=0.3'], machine }).config.acl.enabled, true)
+})

@@ -8,6 +8,7 @@
  */
 
 import { buildConfig } from './build.ts'
+import { buildDefaults } from './build-defaults.ts'
 import { type DecodeContext, decodeConfigTree } from './decode.ts'
 import { ConfigProblems, configError } from './errors.ts'
 import { type HostEnvironment, readConfigSources, readConfigValueFromFile, realHostEnvironment } from './files.ts'
@@ -94,8 +95,9 @@ export function loadConfig(input: LoadConfigInput): LoadedConfig {
 
   const reader = new ConfigTreeReader(tree, CONFIG_KEYS)
   const machine = input.machine ?? realHostEnvironment
-  const config = buildConfig({ tree, reader, machine, dev: flags.dev, problems, warnings })
-  validateConfig({ config, reader, problems, warnings })
+  const defaults = buildDefaults(reader, flags.dev, problems)
+  const config = buildConfig({ tree, reader, defaults, machine, dev: flags.dev, problems, warnings })
+  validateConfig({ config, reader, defaults, problems, warnings })
   validateServicesAndChecks(config, problems, warnings)
   problems.throwIfAny()
   const read = [...before, ...flags.sources].flatMap((source) => (source.type === 'text' ? [] : [source.path]))

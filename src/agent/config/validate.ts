@@ -6,9 +6,10 @@
  * Source: the public configuration reference; docs/protocol/federation.md §1.
  */
 import { isIP } from 'node:net'
-import { isCidr, parseHostPort, parseLogLevel } from '#base'
+import { type Defaults, isCidr, parseHostPort, parseLogLevel } from '#base'
 import { kvs, session } from '#endpoints'
 import { validateBackupSettings } from './build-backup.ts'
+import { findMissingCertificates, findMissingGossipKey } from './build-defaults.ts'
 import { parseAutoJoinProvider } from './build-network.ts'
 import { validateStoreConfig } from './build-store.ts'
 import { TLS_MIN_VERSION_VALUES, UNSUPPORTED_TLS_VERSIONS, validateTlsConfig } from './build-tls.ts'
@@ -27,6 +28,7 @@ export const MAX_META_VALUE_CHARACTERS = 512
 interface ValidationContext {
   readonly config: RuntimeConfig
   readonly reader: ConfigTreeReader
+  readonly defaults: Defaults
   readonly problems: ConfigProblems
   readonly warnings: string[]
 }
@@ -43,11 +45,7 @@ export function validateConfig(rules: ValidationContext): void {
   validateProxyTelemetry(rules.reader, (setting, reason) => invalid(rules, setting, reason))
   validateFederation(rules)
   validateAccess(rules)
-  validateTlsConfig(rules.config, rules.reader, {
-    invalid: (key, problem) => invalid(rules, key, problem),
-    conflict: (keys, problem) => conflict(rules, keys, problem),
-    warn: (line) => rules.warnings.push(line),
-  })
+  validateEncryption(rules)
   validateAutoEncrypt(rules)
   validateAddressLists(rules)
   validateValues(rules)
@@ -223,6 +221,23 @@ function validateFederation(rules: ValidationContext): void {
     conflict(rules, flag, 'it requires TLS between servers, but "tls.internal_rpc.key_file" is empty')
   if (!tls.verifyOutgoing)
     conflict(rules, flag, 'it requires TLS between servers, but "tls.internal_rpc.verify_outgoing" is false')
+}
+
+function validateEncryption(rules: ValidationContext): void {
+  const { config, reader, defaults, warnings } = rules
+  const certificates = findMissingCertificates(config, defaults)
+  const missing = [certificates, findMissingGossipKey(reader, defaults)].filter(Boolean)
+  if (missing.length > 0) conflict(rules, `"defaults" = "${reader.text('defaults')}"`, missing.join('; '))
+  // A template that failed to insert the key looks like an opt-out.
+  if (defaults.gossipEncryption && reader.string('encrypt') === '')
+    warnings.push(`"encrypt" at ${reader.place('encrypt')} is empty: without a stored keyring, gossip is not encrypted`)
+  // The checks of the individual TLS settings would report the same missing files again.
+  if (certificates !== undefined) return
+  validateTlsConfig(config, reader, {
+    invalid: (key, problem) => invalid(rules, key, problem),
+    conflict: (keys, problem) => conflict(rules, keys, problem),
+    warn: (line) => warnings.push(line),
+  })
 }
 
 function validateAutoEncrypt(rules: ValidationContext): void {

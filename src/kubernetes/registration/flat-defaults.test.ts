@@ -15,7 +15,10 @@ test('a pod keeps the generation that it was injected with, even one that this v
   assert.deepEqual(sidecarOf('0.3', '0.2'), sidecarOf('', ''))
   assert.deepEqual(sidecarOf('', '9.9'), sidecarOf('0.3', '0.3'))
   const { DestinationServiceName, LocalServiceAddress, Config } = sidecarOf('0.3', '0.3')!.proxy
-  assert.deepEqual([DestinationServiceName, LocalServiceAddress, Config], ['api', '10.1.0.1', { additional_proxy_ids: [] }])
+  assert.deepEqual(
+    [DestinationServiceName, LocalServiceAddress, Config],
+    ['api', '10.1.0.1', { additional_proxy_ids: [] }],
+  )
 })
 
 test('a pod that is not ready is published only if all of its Services ask for it', () => {
@@ -32,6 +35,11 @@ test('a pod that is not ready is published only if all of its Services ask for i
 test('a ClusterIP rejects unknown ports, unless several of its ports share the main target', () => {
   const cluster = new TestCluster({ defaults: '0.3' }).put(testService('shop/api'), pod('shop/api-1', '0.3'))
   assert.deepEqual(cluster.records('shop/api'), ['api 10.2.0.1 80>*'])
-  cluster.put(testService('shop/api', [80, 81].map((port) => ({ port, targetPort: 8080 }))))
+  cluster.put(
+    testService(
+      'shop/api',
+      [80, 81].map((port) => ({ port, targetPort: 8080 })),
+    ),
+  )
   assert.deepEqual(cluster.records('shop/api'), ['api 10.2.0.1 80>* AnyPort'])
 })
