@@ -2,19 +2,11 @@
  * Versioned defaults: resolves the generation of defaults and the naming mode into named options. No other file
  * compares a generation or a naming mode.
  */
-import { errorTable } from './errors.ts'
+import { defaultsError } from './defaults-errors.ts'
 
 /** The generations of defaults, oldest first. The oldest applies if none is set. */
 export const DEFAULTS_GENERATIONS = ['0.2', '0.3'] as const
 type Generation = (typeof DEFAULTS_GENERATIONS)[number]
-
-export const defaultsError = errorTable({
-  DEFAULTS_UNKNOWN: {
-    status: 400,
-    message: ({ generation }: { generation: string }) =>
-      `Unknown generation of defaults "${generation}": this version supports ${DEFAULTS_GENERATIONS.join(' and ')}`,
-  },
-})
 
 /**
  * Returns the options of a generation. An explicit setting overrides its option.
@@ -24,7 +16,8 @@ export const defaultsError = errorTable({
  */
 export function resolveDefaults(generation = '') {
   const position = DEFAULTS_GENERATIONS.findIndex((each) => generation === '' || each === generation)
-  if (position < 0) throw defaultsError('DEFAULTS_UNKNOWN', { generation })
+  if (position < 0)
+    throw defaultsError('DEFAULTS_UNKNOWN', { generation, supported: DEFAULTS_GENERATIONS.join(' and ') })
   const since = (first: Generation) => position >= DEFAULTS_GENERATIONS.indexOf(first)
   return {
     /** Servers use TLS and verify each other's certificates. */
