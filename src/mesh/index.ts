@@ -151,8 +151,8 @@ export {
 } from './proxy-config/build-mesh-gateway.ts'
 export { buildPreparedQueryUpstream, preparedQueryUpstreams } from './proxy-config/build-query-upstream.ts'
 export {
-  type AdditionalServiceInputs,
   buildSidecarConfig,
+  type InboundServiceInputs,
   resolveEnvoyExtensions,
   type SidecarInputs,
   sidecarClusters,
@@ -198,9 +198,9 @@ export {
   withTrafficDistribution,
 } from './proxy-config/locality.ts'
 export { podHostName } from './proxy-config/pods.ts'
-export { type ProxyConfig, proxyConfigToJson } from './proxy-config/proxy-config.ts'
+export { type ProxyConfig, proxyConfigToJson, toBuiltInSidecarConfig } from './proxy-config/proxy-config.ts'
 export { additionalProxyIds, MAX_ADDITIONAL_PROXIES } from './proxy-config/public-listener.ts'
-export { MeshGatewayProxyConfig, SidecarConfig } from './proxy-config/schema.ts'
+export { BuiltInSidecarConfig, MeshGatewayProxyConfig } from './proxy-config/schema.ts'
 export { filterToUniqueValidSnis } from './proxy-config/server-names.ts'
 export {
   implicitUpstreamQuery,

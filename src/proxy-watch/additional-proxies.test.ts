@@ -6,7 +6,6 @@ import { type TestContext, test } from 'node:test'
 import { ACLToken, ConnectProxyConfig, Node, NodeService, ProxyDefaults, ServiceDefaults, ServicePort } from '#codec'
 import {
   ADDITIONAL_PROXIES_CONFIG_KEY,
-  inboundServices,
   MAX_ADDITIONAL_PROXIES,
   POD_MANAGED_BY_META_VALUE,
   type ProxyConfig,
@@ -30,8 +29,7 @@ function sidecarConfig(proxyConfig: ProxyConfig) {
   assert.ok(proxyConfig.Kind === 'connect-proxy')
   return proxyConfig
 }
-const servicesOf = (proxyConfig: ProxyConfig) =>
-  inboundServices(sidecarConfig(proxyConfig)).map(({ Service }) => Service)
+const servicesOf = (proxyConfig: ProxyConfig) => sidecarConfig(proxyConfig).Services.map(({ Service }) => Service)
 
 async function pod(context: TestContext) {
   const datacenters = await federation(['dc1'], { acl: { enabled: true, defaultPolicy: 'deny' } })
@@ -66,7 +64,7 @@ test('a missing, denied, misplaced or repeated registration is reported, and the
   )
   const config = await current()
   assert.deepEqual(servicesOf(config), ['api', 'shop'])
-  assert.equal(config.Additional[0]?.Leaf.CertPEM, 'of shop')
+  assert.equal(config.Services[1]?.Leaf.CertPEM, 'of shop')
   assert.doesNotMatch(JSON.stringify(config), /payroll/)
   const reported = config.Unsupported.map((text) => /"(.*?)"/.exec(text)?.[1])
   assert.deepEqual(reported, ['missing', 'foreign', 'elsewhere', 'again'])
@@ -81,8 +79,8 @@ test('the list is bounded, and is never taken from proxy-defaults', async (conte
   await register(sidecar('primary', 'api'), ...ids.map((id) => sidecar(id, id)))
   assert.deepEqual(servicesOf(await current()), ['api'])
   await register(sidecar('primary', 'api', listing(...ids)))
-  const { Additional, Unsupported } = await current()
-  assert.equal(Additional.length, MAX_ADDITIONAL_PROXIES)
+  const { Services, Unsupported } = await current()
+  assert.equal(Services.length, 1 + MAX_ADDITIONAL_PROXIES)
   assert.deepEqual(Unsupported, [`more than ${MAX_ADDITIONAL_PROXIES} additional proxies`])
 })
 
@@ -127,7 +125,7 @@ test('a main port takes its protocol from service-defaults, else its own, else p
     ],
   })
   const protocols = async () =>
-    inboundServices(await current()).map(({ Public }) => [Public, ...Public.Ports].map((each) => each.Protocol).join())
+    (await current()).Services.map(({ Public }) => [Public, ...Public.Ports].map((each) => each.Protocol).join())
   await state.write((tx) =>
     tx.putConfigEntry(ProxyDefaults.of({ Kind: 'proxy-defaults', Name: 'global', Config: { protocol: 'http' } })),
   )

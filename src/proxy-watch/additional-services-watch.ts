@@ -4,7 +4,7 @@
  */
 import type { NodeService } from '#codec'
 import { configEntrySourceForReads } from '#endpoints'
-import { type AdditionalServiceInputs, matchIntentions, type ProxyLeafCertificate, resolveServiceConfig } from '#mesh'
+import { type InboundServiceInputs, matchIntentions, type ProxyLeafCertificate, resolveServiceConfig } from '#mesh'
 import type { ReadTx } from '#state'
 import { LeafCertWatch } from './leaf-watch.ts'
 import { jwtProviderNames } from './shared-sidecar-inputs.ts'
@@ -22,7 +22,7 @@ const LEAF_WAIT_MS = 2_000
  */
 const NO_LEAF: ProxyLeafCertificate = { CertPEM: '', PrivateKeyPEM: '', ValidBefore: '' }
 
-type Entries = Omit<AdditionalServiceInputs, 'leaf'>
+type Entries = Omit<InboundServiceInputs, 'leaf'>
 
 /** The protocol in a service's own service-defaults entry; empty if there is none. */
 export const readServiceDefaultsProtocol = (tx: ReadTx, { Proxy: own }: NodeService): string =>
@@ -46,7 +46,7 @@ export class AdditionalServicesWatch implements WatchHandle {
    */
   async get(
     proxies: readonly NodeService[],
-  ): Promise<{ readonly inputs: readonly AdditionalServiceInputs[]; readonly key: readonly unknown[] }> {
+  ): Promise<{ readonly inputs: readonly InboundServiceInputs[]; readonly key: readonly unknown[] }> {
     const services = proxies.map(({ Proxy: own }) => own.DestinationServiceName)
     this.#entries.keepOnly(services)
     this.#leafs.keepOnly(services)

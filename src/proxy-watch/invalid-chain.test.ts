@@ -30,7 +30,7 @@ test('an upstream whose chain becomes invalid keeps its last valid chain, and in
     assert.ok(proxyConfig.Kind === 'connect-proxy')
     return [
       proxyConfig.Clusters.map(({ Name }) => Name.split('.')[0]),
-      proxyConfig.Public.Rules.map(({ Action }) => Action),
+      proxyConfig.Services[0].Public.Rules.map(({ Action }) => Action),
     ]
   }
   assert.deepEqual(await told(redirect('api', 'next')), [['next'], []])
@@ -55,9 +55,9 @@ test('an upstream whose chain is invalid from the start has no endpoints, and in
     })
     const { proxyConfig } = await proxies.get({ id: WEB }, watchOptions())
     assert.ok(proxyConfig.Kind === 'connect-proxy')
-    const { Clusters, Public, Unsupported } = proxyConfig
+    const { Clusters, Services, Unsupported } = proxyConfig
     const clusters = Clusters.map(({ Name, Targets }) => `${Name.split('.')[0]} ${Targets[0]?.Endpoints.length}`)
-    return [...clusters, ...Public.Rules.map(({ Action }) => Action), ...Unsupported]
+    return [...clusters, ...Services[0].Public.Rules.map(({ Action }) => Action), ...Unsupported]
   }
   assert.deepEqual(await told(redirect('api', 'next'), redirect('next', 'api'), DENY), [
     'invalid~api 0',

@@ -18,7 +18,7 @@ function privateKeysIn(config: ProxyConfig): readonly PrivateKey[] {
     case 'mesh-gateway':
       return []
     case 'connect-proxy':
-      return [config, ...config.Additional].map(({ Service, Leaf }) => ['service', Service, Leaf.PrivateKeyPEM])
+      return config.Services.map(({ Service, Leaf }) => ['service', Service, Leaf.PrivateKeyPEM])
     case 'terminating-gateway':
       return config.Services.map(({ Name, Leaf }) => ['service', Name, Leaf.PrivateKeyPEM])
     case 'ingress-gateway':

@@ -3,7 +3,7 @@
  * advances a CA rotation only after the proxies have applied the current step (trust-report.ts).
  */
 import type { Clock, Timer } from '#base'
-import { inboundServices, type ProxyConfig, type ProxyIssuerPolicy, type ProxyLeafCertificate } from '#mesh'
+import type { ProxyConfig, ProxyIssuerPolicy, ProxyLeafCertificate } from '#mesh'
 
 /** How long a disconnected proxy stays in the ledger, in case it reconnects. */
 export const RECONNECT_GRACE_MS = 10_000
@@ -112,8 +112,7 @@ class Session implements TrustLedgerSession {
 
   applied(config: ProxyConfig, checksIssuers: boolean): void {
     if (!this.#entry || config.Kind === 'mesh-gateway') return
-    const holders =
-      config.Kind === 'connect-proxy' ? inboundServices(config) : 'Services' in config ? config.Services : [config]
+    const holders = 'Services' in config ? config.Services : [config]
     const leafs = holders.map(({ Leaf }) => Leaf)
     this.#ledger.record(this.#entry, { roots: config.Roots, policy: config.IssuerPolicy, leafs, checksIssuers })
   }

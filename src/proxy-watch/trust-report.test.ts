@@ -44,7 +44,8 @@ async function reporting(context: TestContext) {
   })
   const configOf = async (service: string) => {
     const config = (await proxies.get({ id: `${service}-sidecar-proxy` }, watchOptions())).proxyConfig as SidecarConfig
-    return { ...config, Leaf: { ...config.Leaf, CertPEM: '' } }
+    const [own] = config.Services
+    return { ...config, Services: [{ ...own, Leaf: { ...own.Leaf, CertPEM: '' } }] as const }
   }
   const trusted = () => {
     const { TrustedRoots, TrustedIssuers, Lagging } = reporter.report()

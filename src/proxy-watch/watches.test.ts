@@ -113,7 +113,8 @@ test('sidecars with the same upstreams share memoized inputs until one registrat
   const [{ proxyConfig: web }, second] = await Promise.all([next(), other()])
   assert.equal(second.proxyConfig.Clusters, web.Clusters)
   for (const [index, upstream] of web.Upstreams.entries()) assert.equal(second.proxyConfig.Upstreams[index], upstream)
-  assert.deepEqual([second.proxyConfig.Public.Port, second.proxyConfig.Public.LocalApp.Port], [4, 81])
+  const [{ Public }] = second.proxyConfig.Services
+  assert.deepEqual([Public.Port, Public.LocalApp.Port], [4, 81])
 
   const [{ proxyConfig: changed }] = await Promise.all([other(second.hash), register((all) => all.slice(1))])
   assert.deepEqual(

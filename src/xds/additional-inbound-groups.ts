@@ -6,7 +6,7 @@
  * required extension that fails therefore closes only the ports of that group.
  */
 import { isDeepStrictEqual } from 'node:util'
-import type { SidecarConfig } from '#mesh'
+import { primaryService, type SidecarConfig } from '#mesh'
 import { inboundGroupExtensionContext, withExtensions } from './extensions/apply.ts'
 import { withDualStack } from './resources/dual-stack.ts'
 import { inboundPortClusters, publicListener } from './resources/inbound/inbound.ts'
@@ -30,7 +30,7 @@ export function mergeInboundPortGroups(
   settings: ListenerSettings,
   context: RenderContext,
 ): ProxyResources {
-  const { Name } = proxyConfig.Public
+  const { Name } = primaryService(proxyConfig).Public
   const report = ({ Service }: InboundPortGroup['service'], reason: string) =>
     context.onProblem({ kind: 'listeners', names: [Name], reason: `service "${Service}": ${reason}` })
   for (const service of servicesDisabledByEscapeHatch(proxyConfig)) {

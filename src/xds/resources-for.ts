@@ -5,7 +5,7 @@
  * An invalid setting disables only the resources that it affects, and is reported as a problem.
  */
 import { errorMessageOf } from '#base'
-import type { ProxyConfig, SidecarConfig } from '#mesh'
+import type { InboundService, ProxyConfig } from '#mesh'
 import { mergeInboundPortGroups } from './additional-inbound-groups.ts'
 import { withDenialLogs } from './denials/denial-logs.ts'
 import { gatewayExtensionContext, sidecarExtensionContext, withExtensions } from './extensions/apply.ts'
@@ -48,13 +48,19 @@ export function renderFallbackResources(proxyConfig: ProxyConfig, context: Rende
     accessLogs: { ...proxyConfig.AccessLogs, Enabled: false },
     maxHeadersKb: maxHeadersKb(proxyConfig),
   }
-  if (!('Extensions' in proxyConfig)) return withAlternateSecretPaths(customized(proxyConfig, settings, context))
-  const required = withRequiredOnly(proxyConfig)
-  if (required.Kind !== 'connect-proxy') return withAlternateSecretPaths(customized(required, settings, context))
-  return customized({ ...required, Additional: required.Additional.map(withRequiredOnly) }, settings, context)
+  if (proxyConfig.Kind !== 'connect-proxy') {
+    const required = 'Extensions' in proxyConfig ? withRequiredOnly(proxyConfig) : proxyConfig
+    return withAlternateSecretPaths(customized(required, settings, context))
+  }
+  const [first, ...others] = proxyConfig.Services
+  return customized(
+    { ...proxyConfig, Services: [withRequiredOnly(first), ...others.map(withRequiredOnly)] },
+    settings,
+    context,
+  )
 }
 
-const withRequiredOnly = <T extends Pick<SidecarConfig, 'Extensions'>>(config: T): T => ({
+const withRequiredOnly = <T extends Pick<InboundService, 'Extensions'>>(config: T): T => ({
   ...config,
   Extensions: config.Extensions.filter(({ Required }) => Required),
 })
@@ -74,8 +80,8 @@ function withUserSettings(
 ): ProxyResources {
   const resources = withSafeFileWatches(renderBaseResources(proxyConfig), context.envoy)
   const listeners = resources.listeners.map((listener) => withListenerSettings(listener, settings))
-  if (!('Extensions' in proxyConfig)) return { ...resources, listeners }
   if (proxyConfig.Kind !== 'connect-proxy') {
+    if (!('Extensions' in proxyConfig)) return { ...resources, listeners }
     return withExtensions(gatewayExtensionContext(proxyConfig), { ...resources, listeners }, context)
   }
   const { publicListener, ...overridden } = withEscapeHatches(proxyConfig, { ...resources, listeners }, context)

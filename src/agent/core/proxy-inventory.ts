@@ -4,7 +4,7 @@
 import { formatHostPort } from '#base'
 import type { ProxyUpstream } from '#codec'
 import type { ConnectedProxy } from '#endpoints'
-import type { ProxyConfig, ResolvedCluster, ResolvedUpstream } from '#mesh'
+import { type ProxyConfig, primaryService, type ResolvedCluster, type ResolvedUpstream } from '#mesh'
 import type { ProxyConfigWatcher, ProxySubscriber } from '#proxy-watch'
 import type { ConnectedProxies } from '#xds'
 
@@ -65,14 +65,14 @@ function nackOf({ kind, names, reason }: EnvoyNack): ConnectedProxy['refusals'][
 
 const additionalOf = (proxyConfig: ProxyConfig | undefined) =>
   proxyConfig?.Kind === 'connect-proxy'
-    ? proxyConfig.Additional.map(({ ProxyID, Leaf }) => ({ id: ProxyID, certificateEnds: Leaf.ValidBefore }))
+    ? proxyConfig.Services.slice(1).map(({ ProxyID, Leaf }) => ({ id: ProxyID, certificateEnds: Leaf.ValidBefore }))
     : []
 
 function summarizeConfig(proxyConfig: ProxyConfig): NonNullable<ReturnType<ConnectedProxy['told']>> {
   if (proxyConfig.Kind !== 'connect-proxy') return { certificateEnds: '', upstreams: [] }
   const clusters = new Map(proxyConfig.Clusters.map((cluster) => [cluster.Name, cluster]))
   return {
-    certificateEnds: proxyConfig.Leaf.ValidBefore,
+    certificateEnds: primaryService(proxyConfig).Leaf.ValidBefore,
     upstreams: proxyConfig.Upstreams.map((upstream) => upstreamOf(upstream, clusters)),
   }
 }

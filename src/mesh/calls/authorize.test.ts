@@ -8,11 +8,11 @@ import { Intention, ServiceIntentions, SourceIntention } from '#codec'
 import {
   authorizeConnection,
   authorizeRequest,
+  BuiltInSidecarConfig,
   ConfigEntrySet,
   checkIntention,
   decodeEntryValue,
   normalizeEntry,
-  SidecarConfig,
   upsertIntention,
   validateEntry,
 } from '../index.ts'
@@ -21,15 +21,15 @@ import { computePathInterpretations } from './request-path.ts'
 
 const WEB = 'spiffe://t.consul/ns/default/dc/dc1/svc/web'
 
-function proxyConfig(permissions: readonly object[], { allow = false, protocol = 'http' } = {}): SidecarConfig {
+function proxyConfig(permissions: readonly object[], { allow = false, protocol = 'http' } = {}): BuiltInSidecarConfig {
   const rule = { Source: 'web', Principal: '', Action: '', Permissions: permissions }
   const Public = { Protocol: protocol, DefaultAllow: allow, Rules: [rule] }
-  return SidecarConfig.fromJson({ Kind: 'connect-proxy', TrustDomain: 't.consul', Public }, '', {
+  return BuiltInSidecarConfig.fromJson({ Kind: 'connect-proxy', TrustDomain: 't.consul', Public }, '', {
     unknownKeys: 'refuse',
   })
 }
 
-const asks = (of: SidecarConfig, target: string, method = 'GET', headers: Record<string, string[]> = {}) =>
+const asks = (of: BuiltInSidecarConfig, target: string, method = 'GET', headers: Record<string, string[]> = {}) =>
   authorizeRequest(of, WEB, { method, target, headers: new Map(Object.entries(headers)) })
 
 /** Request targets that some HTTP servers normalize to /admin/keys. */
@@ -95,7 +95,7 @@ test('a deny matches the caller name case-insensitively, in the sidecar and in t
     TrustDomain: 't.consul',
     Public: { Protocol: 'tcp', DefaultAllow: true, Rules },
   }
-  const sidecar = SidecarConfig.fromJson(json, '', { unknownKeys: 'refuse' })
+  const sidecar = BuiltInSidecarConfig.fromJson(json, '', { unknownKeys: 'refuse' })
   const isAllowed = (source: string) => [
     authorizeConnection(sidecar, serviceSpiffeId('t.consul', 'dc1', source)).allowed,
     checkIntention(entries, { source, datacenter: 'dc1', destination: 'api', defaultAllow: true }).allowed,
@@ -142,7 +142,7 @@ for (const strict of ['deny', '']) {
     })
     const Public = { Protocol: 'tcp', DefaultAllow: true, Rules: Sources.map(rule) }
     const value = { Kind: 'connect-proxy', TrustDomain: 't.consul', Public }
-    const sidecar = SidecarConfig.fromJson(value, '', { unknownKeys: 'refuse' })
+    const sidecar = BuiltInSidecarConfig.fromJson(value, '', { unknownKeys: 'refuse' })
     assert.equal(authorizeConnection(sidecar, WEB).allowed, false)
   })
 }

@@ -5,13 +5,13 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { type Random, seededRandom } from '#base'
 import {
+  BuiltInSidecarConfig,
   pickWeighted,
   planDialAttempts,
   type ResolvedCluster,
   type ResolvedEndpoint,
   type ResolvedTarget,
   type ResolvedUpstream,
-  SidecarConfig,
 } from '../index.ts'
 
 const endpoint = (Port: number, Weight = 1, Healthy = true): ResolvedEndpoint => ({
@@ -40,15 +40,15 @@ const cluster = (Name: string, ...Targets: ResolvedTarget[]): ResolvedCluster =>
 function proxyConfig(
   splits: Record<string, number>,
   ...Clusters: ResolvedCluster[]
-): [SidecarConfig, ResolvedUpstream] {
+): [BuiltInSidecarConfig, ResolvedUpstream] {
   const Splits = Object.entries(splits).map(([Cluster, Weight]) => ({ Cluster, Weight }))
-  const base = SidecarConfig.of({ Clusters })
-  const blank = SidecarConfig.fromJson({ Upstreams: [{}] }, '', { unknownKeys: 'refuse' }).Upstreams[0]!
+  const base = BuiltInSidecarConfig.of({ Clusters })
+  const blank = BuiltInSidecarConfig.fromJson({ Upstreams: [{}] }, '', { unknownKeys: 'refuse' }).Upstreams[0]!
   const upstream = { ...blank, Splits }
   return [{ ...base, Upstreams: [upstream] }, upstream]
 }
 
-const planOf = (...[all, upstream, random, dead = []]: [SidecarConfig, ResolvedUpstream, Random, number[]?]) => {
+const planOf = (...[all, upstream, random, dead = []]: [BuiltInSidecarConfig, ResolvedUpstream, Random, number[]?]) => {
   const chosen = pickWeighted(upstream.Splits, random)
   const found = all.Clusters.find(({ Name }) => Name === chosen?.Cluster)
   return planDialAttempts(found, { random, isAvoided: (attempt) => dead.includes(attempt.endpoint.Port) })

@@ -19,13 +19,13 @@ import {
 } from '#codec'
 import {
   authorizeConnection,
+  BuiltInSidecarConfig,
   ConfigEntrySet,
   checkIntention,
   listIntentions,
   matchIntentions,
   normalizeAndHashEntry,
   normalizeEntry,
-  SidecarConfig,
   validateEntry,
 } from '../index.ts'
 import { serviceSpiffeId } from '../names.ts'
@@ -48,9 +48,9 @@ const allows = (
   defaultAllow = false,
 ): boolean => checkIntention(entries, { source: name, datacenter, destination: 'api', defaultAllow }).allowed
 
-function sidecarOf(entries: ConfigEntrySet, DefaultAllow: boolean): SidecarConfig {
+function sidecarOf(entries: ConfigEntrySet, DefaultAllow: boolean): BuiltInSidecarConfig {
   const Rules = buildIntentionRules(TRUST_DOMAIN, matchIntentions(entries, { by: 'destination', name: 'api' }))
-  const value = SidecarConfig.of({ TrustDomain: TRUST_DOMAIN })
+  const value = BuiltInSidecarConfig.of({ TrustDomain: TRUST_DOMAIN })
   return { ...value, Public: { ...value.Public, Protocol: 'tcp', DefaultAllow, Rules } }
 }
 
@@ -108,8 +108,8 @@ test('the sidecar agrees with the check API, and software that ignores source da
   for (let round = 0; round < 500; round++) {
     const entries = randomEntries(random)
     const defaultAllow = random.int(2) === 0
-    const told = JSON.stringify(SidecarConfig.toJson(sidecarOf(entries, defaultAllow)))
-    const read = (json: unknown) => SidecarConfig.fromJson(json, '', { unknownKeys: 'skip' })
+    const told = JSON.stringify(BuiltInSidecarConfig.toJson(sidecarOf(entries, defaultAllow)))
+    const read = (json: unknown) => BuiltInSidecarConfig.fromJson(json, '', { unknownKeys: 'skip' })
     const [sidecar, older] = [read(JSON.parse(told)), read(skipped(JSON.parse(told)))]
     const copied = new ConfigEntrySet(
       entries.all('service-intentions').map((each) => asOthersRead(ServiceIntentions, each)),

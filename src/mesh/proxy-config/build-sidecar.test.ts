@@ -21,6 +21,7 @@ import {
 } from '#codec'
 import {
   authorizeConnection,
+  BuiltInSidecarConfig,
   buildSidecarConfig,
   buildUpstream,
   buildUpstreamQueries,
@@ -32,8 +33,9 @@ import {
   normalizeAndHashEntry,
   requiredGatewayDatacenters,
   resolveServiceConfig,
-  SidecarConfig,
+  type SidecarConfig,
   type SidecarInputs,
+  toBuiltInSidecarConfig,
 } from '../index.ts'
 
 interface RecordedProxy {
@@ -97,7 +99,7 @@ const FRONT = NodeService.of({
 })
 
 /** Mirrors the builder's caller: resolves defaults, compiles the chains and builds the config. */
-function rulesetOf(
+function configOf(
   proxy: NodeService,
   change: Partial<SidecarInputs & EndpointSources> = {},
   entries = laboratory,
@@ -126,6 +128,8 @@ function rulesetOf(
     ...change,
   })
 }
+
+const rulesetOf = (...inputs: Parameters<typeof configOf>) => toBuiltInSidecarConfig(configOf(...inputs))
 
 const seconds = (ms: number) => `${ms / 1000}s`
 
@@ -276,8 +280,8 @@ test('endpoints carry health and weight, and use WAN addresses across datacenter
 })
 
 test('buildSidecarConfig(): equal inputs give equal configs, which are frozen and serializable as JSON', () => {
-  const proxyConfig = rulesetOf(FRONT)
-  assert.deepEqual(JSON.parse(JSON.stringify(proxyConfig)), JSON.parse(JSON.stringify(rulesetOf(FRONT))))
+  const proxyConfig = configOf(FRONT)
+  assert.deepEqual(JSON.parse(JSON.stringify(proxyConfig)), JSON.parse(JSON.stringify(configOf(FRONT))))
   assert.ok(Object.isFrozen(proxyConfig) && Object.isFrozen(proxyConfig.Clusters[0]?.Targets[0]?.Endpoints))
 })
 
@@ -329,15 +333,15 @@ test('buildSidecarConfig() rejects a service that is not a sidecar', () => {
 
 test('a proxy config round-trips through JSON and msgpack', () => {
   const proxyConfig = rulesetOf(FRONT)
-  const json: unknown = JSON.parse(JSON.stringify(SidecarConfig.toJson(proxyConfig)))
-  assert.deepEqual(SidecarConfig.fromJson(json, '', { unknownKeys: 'refuse' }), proxyConfig)
-  assert.deepEqual(decode(SidecarConfig, encode(SidecarConfig, proxyConfig)), proxyConfig)
+  const json: unknown = JSON.parse(JSON.stringify(BuiltInSidecarConfig.toJson(proxyConfig)))
+  assert.deepEqual(BuiltInSidecarConfig.fromJson(json, '', { unknownKeys: 'refuse' }), proxyConfig)
+  assert.deepEqual(decode(BuiltInSidecarConfig, encode(BuiltInSidecarConfig, proxyConfig)), proxyConfig)
 })
 
 test('fuzz: corrupt msgpack or JSON of a proxy config fails only with typed errors', () => {
   const random = seededRandom(9)
-  const bytes = encode(SidecarConfig, rulesetOf(FRONT))
-  const text = JSON.stringify(SidecarConfig.toJson(rulesetOf(FRONT)))
+  const bytes = encode(BuiltInSidecarConfig, rulesetOf(FRONT))
+  const text = JSON.stringify(BuiltInSidecarConfig.toJson(rulesetOf(FRONT)))
   for (let round = 0; round < 1500; round++) {
     const broken = Buffer.from(bytes)
     broken[random.int(broken.length)] = random.int(256)
@@ -346,8 +350,8 @@ test('fuzz: corrupt msgpack or JSON of a proxy config fails only with typed erro
     const swapped =
       text.slice(0, at) + text.slice(at).replace(/":("[^"]*"|\d+|true|false|\{\}|\[\])/, `":${pieces[random.int(6)]}`)
     for (const read of [
-      () => decode(SidecarConfig, broken),
-      () => SidecarConfig.fromJson(JSON.parse(swapped), '', { unknownKeys: 'refuse' }),
+      () => decode(BuiltInSidecarConfig, broken),
+      () => BuiltInSidecarConfig.fromJson(JSON.parse(swapped), '', { unknownKeys: 'refuse' }),
     ]) {
       try {
         read()

@@ -32,7 +32,6 @@ import type {
   MeshTlsParams,
   ProxyExtension,
   ProxyLeafCertificate,
-  PublicListener,
   ResolvedCluster,
   SidecarConfig,
 } from './types.ts'
@@ -42,7 +41,7 @@ export interface SidecarInputs extends PublicListenerInputs {
   /** The result of buildUpstream() for each of buildUpstreamQueries(), in the same order. */
   readonly upstreams: readonly UpstreamWithClusters[]
   /** The additional registrations that the sidecar serves. */
-  readonly additional?: readonly AdditionalServiceInputs[]
+  readonly additional?: readonly InboundServiceInputs[]
   readonly leaf: ProxyLeafCertificate
   readonly roots: readonly string[]
   /** The application's health checks, if the sidecar exposes them. */
@@ -53,8 +52,8 @@ export interface SidecarInputs extends PublicListenerInputs {
   readonly transparent?: TransparentProxyInputs | undefined
 }
 
-/** Inputs to the inbound config of an additional service, for a sidecar that serves several services. */
-export type AdditionalServiceInputs = Pick<
+/** Inputs to the inbound config of one of a sidecar's services. */
+export type InboundServiceInputs = Pick<
   SidecarInputs,
   'proxy' | 'defaults' | 'intentions' | 'jwtProviders' | 'serviceProtocol' | 'leaf'
 >
@@ -89,10 +88,12 @@ export function sidecarConfigWithoutClusters(inputs: SidecarInputs): Omit<Sideca
   if (proxy.Kind !== 'connect-proxy') incomplete(proxy, `kind ${JSON.stringify(proxy.Kind)} is not connect-proxy`)
   const service = proxy.Proxy.DestinationServiceName
   if (service === '') incomplete(proxy, 'the registration has no destination service')
-  const Public = buildPublicListener(
-    { ...inputs, intentions: intentionsOf(inputs, inputs) },
-    inputs.transparent !== undefined,
-  )
+  const primary = inboundService(inputs, inputs)
+  const { Name, Address, Port } = primary.Public
+  const others = (inputs.additional ?? [])
+    .map((own) => inboundService(own, inputs))
+    .map((each) => ({ ...each, Public: { ...each.Public, Name, Address, Port, Shared: true } }))
+    .sort((a, b) => (a.Service < b.Service ? -1 : 1))
   const meshOnly = inputs.mesh?.TransparentProxy.MeshDestinationsOnly ?? false
   return deepFreeze({
     Kind: 'connect-proxy',
@@ -101,17 +102,14 @@ export function sidecarConfigWithoutClusters(inputs: SidecarInputs): Omit<Sideca
     Service: service,
     Datacenter: datacenter,
     TrustDomain: trustDomain,
-    Leaf: inputs.leaf,
     Roots: inputs.roots,
     IssuerPolicy: null,
     TLS: { Incoming: meshTlsParams(inputs.mesh, 'Incoming'), Outgoing: meshTlsParams(inputs.mesh, 'Outgoing') },
     AccessLogs: resolveAccessLogSettings(inputs),
-    Extensions: resolveEnvoyExtensions(inputs),
-    Public,
-    Additional: additionalServices(inputs, Public),
+    Services: [primary, ...others],
     ExposedPaths: exposedPaths(inputs),
     ExposedChecks: exposedChecks(inputs),
-    Config: msgpackToJsonObject(mergeOpaqueProxyConfig(inputs)),
+    Config: primary.Config,
     Transparent: buildTransparentProxyRules(inputs, inputs.transparent, meshOnly),
     Collector: inputs.collector ? telemetryCollectorUpstream(inputs.collector) : null,
     Unsupported: unsupported(inputs),
@@ -166,31 +164,25 @@ export function resolveEnvoyExtensions(
  * Returns the intentions to enforce for one of a sidecar's services. For a headless Service, the result also depends on
  * the sidecar's other services (see headless-intentions.ts).
  */
-function intentionsOf(own: AdditionalServiceInputs, inputs: SidecarInputs): AdditionalServiceInputs['intentions'] {
+function intentionsOf(own: InboundServiceInputs, inputs: SidecarInputs): InboundServiceInputs['intentions'] {
   if (!isHeadlessServiceProxy(own.proxy)) return own.intentions
-  const podService = (each: AdditionalServiceInputs) => ({ ...each, extensions: resolveEnvoyExtensions(each) })
+  const podService = (each: InboundServiceInputs) => ({ ...each, extensions: resolveEnvoyExtensions(each) })
   const others = [inputs, ...(inputs.additional ?? [])].filter((each) => each !== own)
   return intentionsForHeadlessService(podService(own), others.map(podService), inputs.defaultAllow)
 }
 
-/**
- * Builds the inbound config of the sidecar's additional services. They share the public listener and the proxy mode of
- * the primary registration.
- */
-function additionalServices(inputs: SidecarInputs, { Name, Address, Port }: PublicListener): InboundService[] {
-  const { datacenter, trustDomain, node, mesh, defaultAllow, additional = [] } = inputs
-  const services = additional.map((own) => {
-    const all = { datacenter, trustDomain, node, mesh, defaultAllow, ...own, intentions: intentionsOf(own, inputs) }
-    return {
-      ProxyID: own.proxy.ID,
-      Service: own.proxy.Proxy.DestinationServiceName,
-      Leaf: own.leaf,
-      Extensions: resolveEnvoyExtensions(own),
-      Public: { ...buildPublicListener(all, inputs.transparent !== undefined), Name, Address, Port, Shared: true },
-      Config: msgpackToJsonObject(mergeOpaqueProxyConfig(all)),
-    }
-  })
-  return services.sort((a, b) => (a.Service < b.Service ? -1 : 1))
+/** Builds the inbound config of one service. The proxy mode is the same for all services of a sidecar. */
+function inboundService(own: InboundServiceInputs, sidecar: SidecarInputs): InboundService {
+  const { datacenter, trustDomain, node, mesh, defaultAllow } = sidecar
+  const all = { datacenter, trustDomain, node, mesh, defaultAllow, ...own, intentions: intentionsOf(own, sidecar) }
+  return {
+    ProxyID: own.proxy.ID,
+    Service: own.proxy.Proxy.DestinationServiceName,
+    Leaf: own.leaf,
+    Extensions: resolveEnvoyExtensions(own),
+    Public: buildPublicListener(all, sidecar.transparent !== undefined),
+    Config: msgpackToJsonObject(mergeOpaqueProxyConfig(all)),
+  }
 }
 
 /** Lists the configured settings that a proxy config cannot express. */

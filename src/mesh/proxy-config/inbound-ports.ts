@@ -27,11 +27,11 @@ export interface SniRule {
   readonly port: InboundPort | undefined
 }
 
-/** The services that a sidecar serves, starting with the service of its primary registration. */
-export const inboundServices = (proxyConfig: SidecarConfig): readonly InboundService[] => [
-  proxyConfig,
-  ...proxyConfig.Additional,
-]
+/**
+ * The service of the proxy's own registration. It decides what exists once per sidecar: the listener's name and address,
+ * exposed paths, escape hatches, and the extensions for outbound traffic.
+ */
+export const primaryService = ({ Services }: SidecarConfig): InboundService => Services[0]
 
 /** Returns a service's ports, starting with the main port. A client-only service has no ports. */
 export function inboundPorts(service: InboundService): readonly InboundPort[] {
@@ -58,7 +58,9 @@ const quoted = (text: string) => text.toLowerCase().replace(/[.*+?^${}()|[\]\\]/
  * without a service name, such as a prepared query's SNI, selects the main port of the sidecar's primary service.
  */
 export function buildInboundSniRules(proxyConfig: SidecarConfig, ports: readonly InboundPort[]): readonly SniRule[] {
-  const { TrustDomain, Datacenter: datacenter, Public } = proxyConfig
+  const { TrustDomain, Datacenter: datacenter } = proxyConfig
+  const primary = primaryService(proxyConfig)
+  const { Public } = primary
   const instancesOf = ({ Service: service, Public: { Host } }: InboundService) => {
     // On a multi-service (`Shared`) listener, reject an SNI that contains another pod's host name. A caller with stale
     // endpoints may reach the wrong pod, and cannot detect that itself because all replicas have the same certificate
@@ -74,7 +76,7 @@ export function buildInboundSniRules(proxyConfig: SidecarConfig, ports: readonly
       const named = port.names.length === 0 ? [] : [`(?:${port.names.join('|')})\\.port\\.`]
       return { pattern: `(?:${[...named, ...(port.isMain ? [''] : [])].join('|')})${instancesOf(port.service)}`, port }
     })
-  const unserved = Public.Shared ? `.*\\.internal\\.${quoted(TrustDomain)}` : `.*\\.port\\.${instancesOf(proxyConfig)}`
+  const unserved = Public.Shared ? `.*\\.internal\\.${quoted(TrustDomain)}` : `.*\\.port\\.${instancesOf(primary)}`
   const own = ports.find(({ service, isMain }) => isMain && service.Service === proxyConfig.Service)
   return [...selected, { pattern: unserved, port: undefined }, { pattern: ANY_SNI, port: own }]
 }

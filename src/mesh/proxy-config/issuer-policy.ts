@@ -10,7 +10,14 @@ import { Intention } from '#codec'
 import { deepFreeze } from '../entries/deep-freeze.ts'
 import { buildIntentionRules } from './intention-rules.ts'
 import type { ProxyConfig } from './proxy-config.ts'
-import type { InboundService, IntentionRule, ProxyIssuerPolicy, ResolvedCluster, ResolvedTarget } from './types.ts'
+import type {
+  InboundService,
+  IntentionRule,
+  ProxyIssuerPolicy,
+  ResolvedCluster,
+  ResolvedTarget,
+  SidecarConfig,
+} from './types.ts'
 
 /** Higher than the precedence of any intention. */
 const REVOCATION_PRECEDENCE = 1_000
@@ -22,7 +29,7 @@ const isTrustedDatacenter = (policy: ProxyIssuerPolicy, datacenter: string): boo
 
 // The results are memoized, because the xDS server recognizes the unchanged parts of a config by object identity.
 const withRules = new ObjectIdentityMemo<unknown>()
-const services = new ObjectIdentityMemo<readonly InboundService[]>()
+const services = new ObjectIdentityMemo<SidecarConfig['Services']>()
 const clusterLists = new ObjectIdentityMemo<readonly ResolvedCluster[]>()
 const clusters = new ObjectIdentityMemo<ResolvedCluster>()
 
@@ -42,10 +49,10 @@ export function withIssuerPolicy(config: ProxyConfig, IssuerPolicy: ProxyIssuerP
     config.Clusters.map((cluster) => withTrustedEndpoints(cluster, IssuerPolicy)),
   )
   if (config.Kind !== 'connect-proxy') return { ...config, IssuerPolicy, Clusters }
-  const Additional = services.get([config.Additional, IssuerPolicy], () =>
-    config.Additional.map((each) => ({ ...each, Public: denying(each.Public) })),
-  )
-  return { ...config, IssuerPolicy, Clusters, Public: denying(config.Public), Additional }
+  const guarded = (service: InboundService) => ({ ...service, Public: denying(service.Public) })
+  const [first, ...others] = config.Services
+  const Services = services.get([config.Services, IssuerPolicy], () => [guarded(first), ...others.map(guarded)])
+  return { ...config, IssuerPolicy, Clusters, Services }
 }
 
 interface HasRules {

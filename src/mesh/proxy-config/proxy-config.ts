@@ -1,18 +1,23 @@
 /**
  * The union of all proxy config types, and the JSON form that is used to compare them.
  */
+
 import type { IngressConfig, TerminatingGatewayConfig } from './edge-gateway-types.ts'
 import { localityTiersToFailoverTargets } from './locality.ts'
-import { MeshGatewayProxyConfig, SidecarConfig } from './schema.ts'
+import { BuiltInSidecarConfig, MeshGatewayProxyConfig } from './schema.ts'
+import type { SidecarConfig } from './types.ts'
 
 /** The complete configuration of one proxy, discriminated by `Kind`. Consul calls this a config snapshot. */
 export type ProxyConfig = SidecarConfig | MeshGatewayProxyConfig | IngressConfig | TerminatingGatewayConfig
 
+export function toBuiltInSidecarConfig({ Services, ...config }: SidecarConfig): BuiltInSidecarConfig {
+  const [served, ...Additional] = Services
+  return { ...config, ...served, Additional, Clusters: config.Clusters.map(localityTiersToFailoverTargets) }
+}
+
 /** Converts a proxy config of any kind to JSON. The built-in proxies consume the sidecar and mesh gateway forms. */
 export function proxyConfigToJson(config: ProxyConfig): unknown {
-  if (config.Kind === 'connect-proxy') {
-    return SidecarConfig.toJson({ ...config, Clusters: config.Clusters.map(localityTiersToFailoverTargets) })
-  }
+  if (config.Kind === 'connect-proxy') return BuiltInSidecarConfig.toJson(toBuiltInSidecarConfig(config))
   if (config.Kind === 'mesh-gateway') return MeshGatewayProxyConfig.toJson(config)
   return JSON.parse(JSON.stringify(config, (_, value: unknown) => (typeof value === 'bigint' ? Number(value) : value)))
 }

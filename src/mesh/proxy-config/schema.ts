@@ -286,8 +286,8 @@ const InboundService: Struct<ruleset.InboundService> = struct('InboundService', 
   Config: entries(plainAny),
 })
 
-/** Schema of a sidecar's proxy config. */
-export const SidecarConfig: Struct<ruleset.SidecarConfig> = struct('SidecarRuleset', {
+/** A sidecar's config as built-in sidecars of all releases read it. They serve one service, which is at the top level. */
+export const BuiltInSidecarConfig: Struct<BuiltInSidecarConfig> = struct('SidecarRuleset', {
   Kind: stringEnum('connect-proxy'),
   ProxyID: string,
   Node: string,
@@ -311,7 +311,9 @@ export const SidecarConfig: Struct<ruleset.SidecarConfig> = struct('SidecarRules
   Upstreams: items(Upstream),
   Clusters: items(Cluster),
 })
-export type SidecarConfig = ruleset.SidecarConfig
+export interface BuiltInSidecarConfig extends Omit<ruleset.SidecarConfig, 'Services'>, ruleset.InboundService {
+  readonly Additional: readonly ruleset.InboundService[]
+}
 
 const GatewayBind: Struct<ruleset.GatewayBindAddress> = struct('GatewayBind', {
   Name: string,

@@ -20,11 +20,10 @@ export interface SidecarConfig {
   readonly Kind: 'connect-proxy'
   readonly ProxyID: string
   readonly Node: string
-  /** The service that the proxy represents. */
+  /** The service whose identity the proxy uses for outbound calls. */
   readonly Service: string
   readonly Datacenter: string
   readonly TrustDomain: string
-  readonly Leaf: ProxyLeafCertificate
   /** All trusted CA roots, as PEM. */
   readonly Roots: readonly string[]
   /** The CAs whose certificates the proxy accepts; null until the federation restricts them (issuer-policy.ts). */
@@ -32,11 +31,8 @@ export interface SidecarConfig {
   /** Mesh TLS parameters for incoming and outgoing connections. */
   readonly TLS: { readonly Incoming: MeshTlsParams; readonly Outgoing: MeshTlsParams }
   readonly AccessLogs: AccessLogs
-  /** Envoy extensions, in the order in which they are applied. */
-  readonly Extensions: readonly ProxyExtension[]
-  readonly Public: PublicListener
-  /** The services of the sidecar's additional registrations, sorted by name. They share the public listener. */
-  readonly Additional: readonly InboundService[]
+  /** The services that share the public listener: `Service`, then the others by name. */
+  readonly Services: readonly [InboundService, ...InboundService[]]
   readonly ExposedPaths: readonly ExposedPath[]
   /**
    * The paths exposed for health checks. These paths are not listed in `ExposedPaths`, because a sidecar from an
@@ -57,7 +53,12 @@ export interface SidecarConfig {
 }
 
 /** A service whose inbound traffic a sidecar serves. */
-export type InboundService = Pick<SidecarConfig, 'ProxyID' | 'Service' | 'Leaf' | 'Extensions' | 'Public' | 'Config'>
+export interface InboundService extends Pick<SidecarConfig, 'ProxyID' | 'Service' | 'Config'> {
+  readonly Leaf: ProxyLeafCertificate
+  /** Envoy extensions, in the order in which they are applied. */
+  readonly Extensions: readonly ProxyExtension[]
+  readonly Public: PublicListener
+}
 
 /** A proxy's leaf certificate and private key, as PEM. */
 export interface ProxyLeafCertificate {

@@ -9,7 +9,7 @@ import { once } from 'node:events'
 import { BlockList, createServer, isIPv6, type Server, type Socket } from 'node:net'
 import { connect } from 'node:tls'
 import { clientNetworkKey, errorMessageOf, FairEvictionSet, formatHostPort } from '#base'
-import { exposedPathsAndChecks, type SidecarConfig, XFCC_HEADER } from '#mesh'
+import { type BuiltInSidecarConfig, exposedPathsAndChecks, XFCC_HEADER } from '#mesh'
 import { listenOn, PendingConnections } from '#net'
 import { settleAllOrThrow } from '../apply-all.ts'
 import type { SidecarComponentDependencies } from './dependencies.ts'
@@ -65,7 +65,7 @@ export class ExposedPathListeners {
    * Opens and closes listeners to match the proxy config.
    * @throws LISTEN_IN_USE or LISTEN_FAILED, naming the path; the other listeners are still opened
    */
-  async apply(proxyConfig: SidecarConfig): Promise<void> {
+  async apply(proxyConfig: BuiltInSidecarConfig): Promise<void> {
     const wanted = new Map(
       portsOf(proxyConfig).map((port) => [JSON.stringify({ ...port, paths: [...port.paths] }), port]),
     )
@@ -163,7 +163,7 @@ async function encrypted(socket: Socket, signal: AbortSignal): Promise<Socket> {
 }
 
 /** Groups the paths that share a listener port and an application port. */
-function portsOf(proxyConfig: SidecarConfig): ExposedPort[] {
+function portsOf(proxyConfig: BuiltInSidecarConfig): ExposedPort[] {
   const { Public } = proxyConfig
   const host = Public.Address
   const { Address, ConnectTimeoutMs: connectTimeoutMs } = Public.LocalApp

@@ -15,12 +15,12 @@ import { errorMessageOf, FairEvictionSet, formatHostPort } from '#base'
 import {
   authorizeConnection,
   authorizeRequest,
+  type BuiltInSidecarConfig,
   isL7Protocol,
   type MatchableRequest,
   type NormalizedRequest,
   needsRequestNormalization,
   normalizeRequest,
-  type SidecarConfig,
 } from '#mesh'
 import {
   listenOn,
@@ -91,7 +91,7 @@ export class InboundListener {
   #server: TlsServer | undefined
   #address = ''
   #identity: TlsIdentity | undefined
-  #proxyConfig: SidecarConfig | undefined
+  #proxyConfig: BuiltInSidecarConfig | undefined
 
   constructor(dependencies: SidecarComponentDependencies, { count, timeoutMs }: HandshakeLimits) {
     this.#dependencies = dependencies
@@ -107,7 +107,7 @@ export class InboundListener {
    * @param identity - must be a new object only if its content has changed
    * @throws LISTEN_IN_USE or LISTEN_FAILED, naming the listener; the intentions are applied regardless
    */
-  async apply(proxyConfig: SidecarConfig, identity: TlsIdentity): Promise<void> {
+  async apply(proxyConfig: BuiltInSidecarConfig, identity: TlsIdentity): Promise<void> {
     this.#proxyConfig = proxyConfig
     this.#peers.apply(proxyConfig.IssuerPolicy)
     this.#closeForbidden(proxyConfig)
@@ -204,7 +204,7 @@ export class InboundListener {
     else void this.#forwardBytes(socket, proxyConfig)
   }
 
-  async #forwardBytes(socket: TLSSocket, { Public }: SidecarConfig): Promise<void> {
+  async #forwardBytes(socket: TLSSocket, { Public }: BuiltInSidecarConfig): Promise<void> {
     const { clock, refused } = this.#dependencies
     try {
       const left = new AbortController()
@@ -224,7 +224,7 @@ export class InboundListener {
     }
   }
 
-  #forwardRequests(call: InboundConnection, proxyConfig: SidecarConfig): void {
+  #forwardRequests(call: InboundConnection, proxyConfig: BuiltInSidecarConfig): void {
     const { clock, refused } = this.#dependencies
     const { Public } = proxyConfig
     const current = () => this.#proxyConfig && configForServerName(this.#proxyConfig, call.serverName)
@@ -269,7 +269,7 @@ export class InboundListener {
   }
 
   /** Decides how a downstream service's connection is forwarded; undefined if it is denied. */
-  #forwardingMode(proxyConfig: SidecarConfig, caller: string): 'bytes' | 'requests' | undefined {
+  #forwardingMode(proxyConfig: BuiltInSidecarConfig, caller: string): 'bytes' | 'requests' | undefined {
     const { allowed, byRequest, rule } = authorizeConnection(proxyConfig, caller)
     const { Protocol, LocalApp } = proxyConfig.Public
     const isParsed =
@@ -306,7 +306,7 @@ export class InboundListener {
     for (const call of this.#connections) this.#takeSlot(call)
   }
 
-  #closeForbidden(proxyConfig: SidecarConfig): void {
+  #closeForbidden(proxyConfig: BuiltInSidecarConfig): void {
     for (const { caller, serverName, socket, requests } of this.#connections) {
       const rules = configForServerName(proxyConfig, serverName)
       const mode = rules && this.#forwardingMode(rules, caller)

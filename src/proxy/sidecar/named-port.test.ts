@@ -4,7 +4,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { seededRandom } from '#base'
-import { SidecarConfig, sniForEndpointSelector } from '#mesh'
+import { BuiltInSidecarConfig, sniForEndpointSelector } from '#mesh'
 import { configForServerName } from './named-port.ts'
 
 const TRUST_DOMAIN = 'trust.consul'
@@ -24,7 +24,7 @@ test('a shared sidecar serves exactly the SNIs of its own service, pod and ports
       Ports: [{ Name, Port: 81, Protocol: 'http' }],
     }
     const plain = { Service, Datacenter: 'dc1', TrustDomain: TRUST_DOMAIN, Public }
-    const config = SidecarConfig.fromJson(plain, '', { unknownKeys: 'refuse' })
+    const config = BuiltInSidecarConfig.fromJson(plain, '', { unknownKeys: 'refuse' })
     for (let call = 0; call < 30; call++) {
       const among = (...usual: readonly string[]) => usual[random.int(usual.length + 1)] ?? word()
       const [service, host, port, subset] = [among(Service), among('', Host), among('', Name), among('')]

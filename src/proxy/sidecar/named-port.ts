@@ -2,10 +2,10 @@
  * Selects a port of the application by the SNI of the inbound connection.
  */
 import { ObjectIdentityMemo } from '#base'
-import { buildInboundSniRules, inboundPorts, type SidecarConfig } from '#mesh'
+import { type BuiltInSidecarConfig, buildInboundSniRules, inboundPorts } from '#mesh'
 
 const selections = new ObjectIdentityMemo<
-  readonly { readonly sni: RegExp; readonly config: SidecarConfig | undefined }[]
+  readonly { readonly sni: RegExp; readonly config: BuiltInSidecarConfig | undefined }[]
 >()
 
 /**
@@ -15,15 +15,20 @@ const selections = new ObjectIdentityMemo<
  *
  * @returns undefined if the sidecar has no such service or port
  */
-export function configForServerName(proxyConfig: SidecarConfig, serverName: string): SidecarConfig | undefined {
+export function configForServerName(
+  proxyConfig: BuiltInSidecarConfig,
+  serverName: string,
+): BuiltInSidecarConfig | undefined {
   const rules = selections.get([proxyConfig], () =>
-    buildInboundSniRules(proxyConfig, inboundPorts(proxyConfig)).map(({ pattern, port }) => {
-      const sni = new RegExp(`^(?:${pattern})$`, 'is')
-      if (!port || port.isMain) return { sni, config: port && proxyConfig }
-      const { Public } = proxyConfig
-      const LocalApp = { ...Public.LocalApp, SocketPath: '', Port: port.port }
-      return { sni, config: { ...proxyConfig, Public: { ...Public, Protocol: port.protocol, LocalApp } } }
-    }),
+    buildInboundSniRules({ ...proxyConfig, Services: [proxyConfig] }, inboundPorts(proxyConfig)).map(
+      ({ pattern, port }) => {
+        const sni = new RegExp(`^(?:${pattern})$`, 'is')
+        if (!port || port.isMain) return { sni, config: port && proxyConfig }
+        const { Public } = proxyConfig
+        const LocalApp = { ...Public.LocalApp, SocketPath: '', Port: port.port }
+        return { sni, config: { ...proxyConfig, Public: { ...Public, Protocol: port.protocol, LocalApp } } }
+      },
+    ),
   )
   return rules.find(({ sni }) => sni.test(serverName))?.config
 }

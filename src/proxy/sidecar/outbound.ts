@@ -10,6 +10,7 @@ import { createServer, type Server, type Socket } from 'node:net'
 import type { TLSSocket } from 'node:tls'
 import { errorMessageOf, formatHostPort } from '#base'
 import {
+  type BuiltInSidecarConfig,
   type DialAttempt,
   isL7Protocol,
   pickWeighted,
@@ -18,7 +19,6 @@ import {
   type ResolvedTarget,
   type ResolvedUpstream,
   routeRequest,
-  type SidecarConfig,
 } from '#mesh'
 import { dialTls, listenOn, listenOnUnixSocket, type TlsIdentity } from '#net'
 import { settleAllOrThrow } from '../apply-all.ts'
@@ -56,7 +56,7 @@ interface OpenUpstream {
 }
 
 interface CurrentConfig {
-  readonly proxyConfig: SidecarConfig
+  readonly proxyConfig: BuiltInSidecarConfig
   readonly identity: TlsIdentity
 }
 
@@ -85,7 +85,7 @@ export class OutboundListeners {
    * @param identity - must be a new object only if its content has changed
    * @throws LISTEN_IN_USE or LISTEN_FAILED, naming the listener; listeners that were open stay open
    */
-  async apply(proxyConfig: SidecarConfig, identity: TlsIdentity): Promise<void> {
+  async apply(proxyConfig: BuiltInSidecarConfig, identity: TlsIdentity): Promise<void> {
     this.#current = { proxyConfig, identity }
     this.#peers.apply(proxyConfig.IssuerPolicy)
     this.#unreachable.forgetUnhealthy(proxyConfig)

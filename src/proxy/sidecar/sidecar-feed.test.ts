@@ -7,13 +7,13 @@ import { createServer, type ServerResponse } from 'node:http'
 import { test } from 'node:test'
 import { ManualClock, seededRandom, silentLogger } from '#base'
 import { HttpClient } from '#client'
-import { SidecarConfig } from '#mesh'
+import { BuiltInSidecarConfig } from '#mesh'
 import { eventually } from '../../../test/support/eventually.ts'
 import { type SidecarConfigConsumer, watchSidecarConfig, withLastKnownEndpoints } from './sidecar-feed.ts'
 import { LOOPBACK, listening, sidecarConfigOf } from './testing/sidecar-fixture.ts'
 
 test('watchSidecarConfig() closes the sidecar a minute after its token is denied, and reopens it when access is restored', async () => {
-  const text = JSON.stringify(SidecarConfig.toJson(sidecarConfigOf({ service: 'web', port: 1 })))
+  const text = JSON.stringify(BuiltInSidecarConfig.toJson(sidecarConfigOf({ service: 'web', port: 1 })))
   let status = 200
   const waiting: ServerResponse[] = []
   const answer = (response: ServerResponse) => {
@@ -63,14 +63,14 @@ test('watchSidecarConfig() closes the sidecar a minute after its token is denied
 
 test('a sidecar keeps its known endpoints while a target is pending, and drops removed ones', () => {
   const before = sidecarConfigOf({ service: 'web', port: 1, upstream: { port: 2, to: 3, identity: 'api' } })
-  const emptied = (Pending: boolean): SidecarConfig => ({
+  const emptied = (Pending: boolean): BuiltInSidecarConfig => ({
     ...before,
     Clusters: before.Clusters.map((cluster) => ({
       ...cluster,
       Targets: cluster.Targets.map((target) => ({ ...target, Endpoints: [], SpiffeIDs: [], Pending })),
     })),
   })
-  const reached = ({ Clusters }: SidecarConfig) =>
+  const reached = ({ Clusters }: BuiltInSidecarConfig) =>
     Clusters.flatMap(({ Targets }) => Targets).map(({ Endpoints, SpiffeIDs }) => [Endpoints[0]?.Port, SpiffeIDs])
   const kept = withLastKnownEndpoints(emptied(true), before)
   assert.deepEqual(reached(kept), [[3, ['api']]])

@@ -3,7 +3,7 @@
  */
 import { type BackoffLimits, type Clock, errorMessageOf, HanseError, type Logger, type Random } from '#base'
 import { encodePathSegment, type HttpClient, watchApiResource, watchWithRetry } from '#client'
-import { type ResolvedTarget, SidecarConfig } from '#mesh'
+import { BuiltInSidecarConfig, type ResolvedTarget } from '#mesh'
 import { proxyError } from '../errors.ts'
 import { throwIfUnsupportedServer } from '../unsupported-server.ts'
 import { type ConfigGracePeriods, ProxyConfigExpiry } from './config-expiry.ts'
@@ -23,7 +23,7 @@ const DENIED_STATUSES: ReadonlySet<unknown> = new Set([401, 403, 404])
 
 /** Applies the configs that the agent sends. Implemented by Sidecar. */
 export interface SidecarConfigConsumer {
-  apply(proxyConfig: SidecarConfig): Promise<void>
+  apply(proxyConfig: BuiltInSidecarConfig): Promise<void>
   /** Closes all listeners and connections until the next call of `apply()`. */
   close(): void
 }
@@ -36,7 +36,7 @@ export interface SidecarConfigWatchDependencies {
 
 const configRequest = (proxyId: string) => ({
   path: `/v1/internal/proxy-snapshot/${encodePathSegment(proxyId)}`,
-  kind: SidecarConfig,
+  kind: BuiltInSidecarConfig,
 })
 
 /**
@@ -60,7 +60,7 @@ export async function watchSidecarConfig(
   const { client, log } = dependencies
   const request = configRequest(proxyId)
   const expiry = new ProxyConfigExpiry(graceMs, dependencies, () => consumer.close())
-  let last: SidecarConfig | undefined
+  let last: BuiltInSidecarConfig | undefined
   const blocking = { by: 'hash', wait: WAIT, query: { 'checks-issuers': 'true' } } as const
   await watchWithRetry(() => watchApiResource(client, request, blocking, dependencies), {
     ...dependencies,
@@ -87,7 +87,10 @@ export async function watchSidecarConfig(
  * Copies endpoints from the previous config into targets whose endpoints the server has not loaded yet (`Pending`), for
  * example after a server restart.
  */
-export function withLastKnownEndpoints(proxyConfig: SidecarConfig, before: SidecarConfig): SidecarConfig {
+export function withLastKnownEndpoints(
+  proxyConfig: BuiltInSidecarConfig,
+  before: BuiltInSidecarConfig,
+): BuiltInSidecarConfig {
   if (!proxyConfig.Clusters.some(({ Targets }) => Targets.some(({ Pending }) => Pending))) return proxyConfig
   // Targets are not matched by name, because a target's name changes when a failover is added.
   const keyOf = ({ TargetID, SNI, Gateway }: ResolvedTarget) => `${TargetID} ${SNI} ${Gateway}`
@@ -107,7 +110,7 @@ export function withLastKnownEndpoints(proxyConfig: SidecarConfig, before: Sidec
  *
  * @throws the agent's error
  */
-export function fetchSidecarConfig(proxyId: string, client: HttpClient): Promise<SidecarConfig> {
+export function fetchSidecarConfig(proxyId: string, client: HttpClient): Promise<BuiltInSidecarConfig> {
   return client.get(configRequest(proxyId))
 }
 

@@ -11,7 +11,7 @@
  */
 
 import { asTrustAnchor } from '#codec'
-import type { SidecarConfig } from '#mesh'
+import type { BuiltInSidecarConfig } from '#mesh'
 import { isSameTlsIdentity, RateLimitedLog, type TlsIdentity } from '#net'
 import { settleAllOrThrow } from '../apply-all.ts'
 import { drainConnections } from '../relay.ts'
@@ -22,7 +22,7 @@ import { OutboundListeners } from './outbound.ts'
 import { TrafficMeter } from './traffic-meter.ts'
 import { unsupportedSettings } from './unsupported.ts'
 
-type Direction = keyof SidecarConfig['TLS']
+type Direction = keyof BuiltInSidecarConfig['TLS']
 
 /** Proxies one service's inbound and outbound traffic according to the latest proxy config. */
 export class Sidecar {
@@ -54,7 +54,7 @@ export class Sidecar {
    *
    * @throws LISTEN_IN_USE, LISTEN_FAILED or SOCKET_FAILED, naming the listener; the other listeners are still opened
    */
-  async apply(proxyConfig: SidecarConfig): Promise<void> {
+  async apply(proxyConfig: BuiltInSidecarConfig): Promise<void> {
     this.#logUnsupported(proxyConfig)
     await settleAllOrThrow([
       this.#inbound.apply(proxyConfig, this.#identityOf(proxyConfig, 'Incoming')),
@@ -84,7 +84,7 @@ export class Sidecar {
     this.#exposed.close()
   }
 
-  #logUnsupported(proxyConfig: SidecarConfig): void {
+  #logUnsupported(proxyConfig: BuiltInSidecarConfig): void {
     const unsupported = new Set(unsupportedSettings(proxyConfig))
     for (const setting of unsupported) {
       if (!this.#logged.has(setting))
@@ -97,7 +97,7 @@ export class Sidecar {
    * Returns the TLS identity. The same object is returned while its content is unchanged, because a TLS secure context
    * is created once per identity object.
    */
-  #identityOf({ Leaf, Roots, TLS }: SidecarConfig, direction: Direction): TlsIdentity {
+  #identityOf({ Leaf, Roots, TLS }: BuiltInSidecarConfig, direction: Direction): TlsIdentity {
     const { MinVersion, CipherSuites } = TLS[direction]
     const next: TlsIdentity = {
       ...{ caPem: Roots.map(asTrustAnchor).join('\n'), certPem: Leaf.CertPEM, keyPem: Leaf.PrivateKeyPEM },

@@ -5,7 +5,7 @@
  * there until a higher-priority endpoint is reachable again.
  */
 import { type Clock, formatHostPort } from '#base'
-import type { DialAttempt, ResolvedTarget, SidecarConfig } from '#mesh'
+import type { BuiltInSidecarConfig, DialAttempt, ResolvedTarget } from '#mesh'
 
 /** How long after a failed connect an endpoint is placed last in the dial order. */
 export const FAILED_ENDPOINT_PENALTY_MS = 10_000
@@ -45,7 +45,7 @@ export class UnreachableEndpoints {
    * Forgets endpoints that the catalog reports as unhealthy, so that they are tried immediately when they become
    * healthy again.
    */
-  forgetUnhealthy({ Clusters }: SidecarConfig): void {
+  forgetUnhealthy({ Clusters }: BuiltInSidecarConfig): void {
     if (this.#avoided.size === 0 && this.#targets.size === 0) return
     const targets = Clusters.flatMap(({ Targets }) => Targets)
     const healthy = targets.flatMap((target) =>

@@ -5,7 +5,7 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { LogSink, Metrics, systemClock, systemRandom } from '#base'
 import { CompiledDiscoveryChain } from '#codec'
-import type { SidecarConfig } from '#mesh'
+import type { BuiltInSidecarConfig } from '#mesh'
 import { Sidecar } from './sidecar.ts'
 import { freePort, sidecarConfigOf, spiffe } from './testing/sidecar-fixture.ts'
 import { unsupportedSettings } from './unsupported.ts'
@@ -17,7 +17,7 @@ const plain = sidecarConfigOf({
 })
 
 /** The config with its upstream changed to HTTP and given a route to this destination. */
-function routed(Destination: object, change: Partial<SidecarConfig['Upstreams'][0]> = {}): SidecarConfig {
+function routed(Destination: object, change: Partial<BuiltInSidecarConfig['Upstreams'][0]> = {}): BuiltInSidecarConfig {
   const Nodes = {
     router: { Routes: [{ Definition: { Destination }, NextNode: 'api' }] },
     api: { LoadBalancer: { Policy: 'maglev' } },

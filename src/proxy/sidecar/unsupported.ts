@@ -3,7 +3,7 @@
  * log and by `hanse connect proxy -check`, because users would assume that a silently ignored setting is in effect.
  */
 import type { HeaderModifiers, ServiceRoute } from '#codec'
-import { KNOWN_RETRY_CONDITIONS, type ResolvedUpstream, type SidecarConfig } from '#mesh'
+import { type BuiltInSidecarConfig, KNOWN_RETRY_CONDITIONS, type ResolvedUpstream } from '#mesh'
 import { isModifiableHeader } from './headers.ts'
 
 /**
@@ -33,7 +33,7 @@ const POLICIES: ReadonlySet<string> = new Set(['', 'random', 'round_robin'])
 const ENVOY_VARIABLE = /%[A-Z][A-Z_0-9]+(\(.*\))?%/
 
 /** Returns the distinct settings that have no effect on the built-in sidecar. */
-export function unsupportedSettings(proxyConfig: SidecarConfig): readonly string[] {
+export function unsupportedSettings(proxyConfig: BuiltInSidecarConfig): readonly string[] {
   const { Unsupported, Config, Upstreams, TLS, Transparent, Public, AccessLogs, Extensions } = proxyConfig
   return [
     ...Unsupported,

@@ -9,14 +9,14 @@ import { connect, createServer as createNetServer } from 'node:net'
 import { test } from 'node:test'
 import { ManualClock } from '#base'
 import { CompiledDiscoveryChain } from '#codec'
-import type { SidecarConfig } from '#mesh'
+import type { BuiltInSidecarConfig } from '#mesh'
 import { eventually } from '../../../test/support/eventually.ts'
 import { freePort, LOOPBACK, listening, sidecar, sidecarConfigOf, spiffe } from './testing/sidecar-fixture.ts'
 
 interface Change {
   readonly protocol?: string
   readonly routes?: readonly object[]
-  readonly limits?: Partial<SidecarConfig['Upstreams'][0]['Limits']>
+  readonly limits?: Partial<BuiltInSidecarConfig['Upstreams'][0]['Limits']>
   /** The local request timeout of the destination sidecars. */
   readonly answerTimeoutMs?: number
   /** The clock of the caller's sidecar. */

@@ -3,7 +3,7 @@
  * services, and which are placeholders.
  */
 import { ObjectIdentityMemo } from '#base'
-import { isPlaceholderChain, type ProxyConfig, type ResolvedCluster } from '#mesh'
+import { isPlaceholderChain, type ProxyConfig, primaryService, type ResolvedCluster } from '#mesh'
 import { extensionListenerDirection } from '../extensions/direction.ts'
 import { allUpstreams, candidateRouteConfigNames, routeConfigName } from '../resources/outbound/outbound.ts'
 import type { ResourceFallbackPolicy } from './types.ts'
@@ -18,7 +18,8 @@ export const FAIL_CLOSED_POLICY: ResourceFallbackPolicy = {
 }
 
 export function buildResourceFallbackPolicy(proxyConfig: ProxyConfig): ResourceFallbackPolicy {
-  const required = 'Extensions' in proxyConfig ? proxyConfig.Extensions.filter(({ Required }) => Required) : []
+  const owner = proxyConfig.Kind === 'connect-proxy' ? primaryService(proxyConfig) : proxyConfig
+  const required = 'Extensions' in owner ? owner.Extensions.filter(({ Required }) => Required) : []
   // If an extension is required, a rejected listener must fail closed, because the listener's last good version may
   // lack the extension that is meant to protect the listener.
   const closesAll = required.some(

@@ -46,7 +46,7 @@ export function sidecarExtensionContext(proxyConfig: SidecarConfig, publicListen
   // Skip inbound extensions, even required ones, if the sidecar accepts no inbound traffic.
   const hasInbound = group.ports.length > 0 || hasCustomListener(proxyConfig)
   return {
-    extensions: proxyConfig.Extensions.filter(
+    extensions: group.service.Extensions.filter(
       (each) => hasInbound || extensionAffectedDirections(each).includes('outbound'),
     ),
     upstreams: allUpstreams(proxyConfig),
@@ -60,7 +60,7 @@ export function sidecarExtensionContext(proxyConfig: SidecarConfig, publicListen
     protocol: group.protocol,
     supportsLambda: true,
     clusterSuffix: clusterSuffixOf(group),
-    filtersL7Connections: proxyConfig.Public.Shared,
+    filtersL7Connections: group.service.Public.Shared,
   }
 }
 
@@ -75,7 +75,7 @@ export function inboundGroupExtensionContext(proxyConfig: SidecarConfig, group: 
     extensions,
     upstreams: upstreams.map((each) => ({ ...each, Chain: { ...each.Chain, EnvoyExtensions: null } })),
     clusters: [],
-    listeners: new Set([proxyConfig.Public.Name]),
+    listeners: new Set([group.service.Public.Name]),
     inbound: new Set(extendedClusters(group)),
     protocol: group.protocol,
     supportsLambda: true,

@@ -12,6 +12,7 @@ import {
   inboundPorts,
   isL7Protocol,
   type PublicListener,
+  primaryService,
   type SidecarConfig,
 } from '#mesh'
 import { type EnvoyMessageName, packAny } from '../messages.ts'
@@ -64,7 +65,8 @@ export function withEscapeHatches(
     }
   }
 
-  const { Config, Public, Upstreams, Clusters } = proxyConfig
+  const { Config, Upstreams, Clusters } = proxyConfig
+  const { Public } = primaryService(proxyConfig)
   const ofListeners = ['listeners', LISTENER, listeners] as const
   const ofClusters = ['clusters', CLUSTER, clusters] as const
   const ownPublic = replace(ofListeners, Public.Name, Config['envoy_public_listener_json'], (own) =>
@@ -110,7 +112,8 @@ const withMeshTls = (own: Cluster, replaced: Cluster | undefined): Cluster => ({
  * @throws Error if intentions cannot be enforced on the listener
  */
 function withIntentions(own: Listener, proxyConfig: SidecarConfig): Listener {
-  const { Public, Service, TLS, TrustDomain } = proxyConfig
+  const { TLS, TrustDomain } = proxyConfig
+  const { Public, Service } = primaryService(proxyConfig)
   const reserved = RESERVED_FILTER_NAMES.find((name) => hasKey(own, name))
   if (reserved) throw new Error(`"${reserved}" is reserved for the filters that enforce intentions`)
   if (own.udp_listener_config || own.address?.socket_address?.protocol === 'UDP') {
@@ -148,7 +151,9 @@ function withIntentions(own: Listener, proxyConfig: SidecarConfig): Listener {
  * wildcard `server_names` cannot cover every other SNI.
  */
 function otherSniFilter(proxyConfig: SidecarConfig): Filter {
-  const main = inboundPorts(proxyConfig).flatMap((port) => (port.isMain ? [{ ...port, names: [] }] : []))
+  const main = inboundPorts(primaryService(proxyConfig)).flatMap((port) =>
+    port.isMain ? [{ ...port, names: [] }] : [],
+  )
   const permissions = buildInboundSniRules(proxyConfig, main).flatMap(({ pattern, port }) => {
     const named = { requested_server_name: { safe_regex: { regex: `(?i)${pattern}` } } }
     return pattern === ANY_SNI ? [] : [port ? named : { not_rule: named }]

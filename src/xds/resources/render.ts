@@ -1,7 +1,7 @@
 /**
  * Renders a proxy config as xDS resources. Pure: equal configs produce equal resources.
  */
-import { inboundServices, type ProxyConfig, type SidecarConfig } from '#mesh'
+import type { ProxyConfig, SidecarConfig } from '#mesh'
 import { withDualStack } from './dual-stack.ts'
 import { ingressResources } from './gateways/ingress.ts'
 import { meshGatewayResources } from './gateways/mesh-gateway.ts'
@@ -30,7 +30,7 @@ function sidecarResources(proxyConfig: SidecarConfig): ProxyResources {
   const called = { ...proxyConfig, Upstreams }
   return {
     secrets: meshTlsSecrets(
-      Object.fromEntries(inboundServices(proxyConfig).map(({ Service, Leaf }) => [Service, Leaf])),
+      Object.fromEntries(proxyConfig.Services.map(({ Service, Leaf }) => [Service, Leaf])),
       proxyConfig.Roots,
     ),
     clusters: [

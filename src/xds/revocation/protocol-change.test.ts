@@ -1,23 +1,17 @@
 /**
  * Tests which connections are closed when a sidecar's protocol changes, and where requests go meanwhile.
  */
+
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import type { ProxyConfig } from '#mesh'
 import { LOCAL_APP_CLUSTER } from '../resources/inbound/local-cluster.ts'
+import { sidecarFromJson } from '../testing/sidecar-fixture.ts'
 import { servicesChangedToL7, withRetainedL4Clusters } from './protocol-change.ts'
 
 const sidecar = (Protocol: string, ...ports: readonly string[]) => {
   const Ports = ports.map((Name, index) => ({ Name, Port: 9_000 + index }))
   const Public = { Protocol, Ports, LocalApp: { Port: 8_080 }, DefaultAllow: true, Rules: [] }
-  return {
-    Kind: 'connect-proxy',
-    Service: 'shop',
-    Public,
-    Config: {},
-    Extensions: [],
-    Additional: [],
-  } as unknown as ProxyConfig
+  return sidecarFromJson({ Service: 'shop', Public })
 }
 
 test('connections are closed when a service changes to HTTP, but not when it loses a named port', () => {

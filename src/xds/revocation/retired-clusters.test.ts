@@ -1,16 +1,17 @@
 /**
  * Tests how long the cluster of a removed port is kept.
  */
+
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { SidecarConfig } from '#mesh'
 import { renderBaseResources } from '../resources/render.ts'
+import { sidecarFromJson } from '../testing/sidecar-fixture.ts'
 import { REMOVED_CLUSTER_GRACE_MS } from './retired-clusters.ts'
 import { ConnectionRevoker } from './revocation.ts'
 
 const sidecar = (Service: string) => {
   const Public = { Shared: true, Protocol: 'http', LocalApp: { Address: '127.0.0.1', Port: 80 } }
-  return SidecarConfig.fromJson({ Service, Public }, '', { unknownKeys: 'refuse' })
+  return sidecarFromJson({ Service, Public })
 }
 
 test('the cluster of a removed HTTP service is kept for a limited time', () => {

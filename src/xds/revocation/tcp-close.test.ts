@@ -1,24 +1,23 @@
 /**
  * Tests which clusters get the health check that closes open TCP connections.
  */
+
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { Intention } from '#codec'
-import { buildIntentionRules, intentionPrecedence, MIGRATION_ALIAS_DESCRIPTION, type ProxyConfig } from '#mesh'
+import { buildIntentionRules, intentionPrecedence, MIGRATION_ALIAS_DESCRIPTION } from '#mesh'
 import type { Cluster } from '../resources/kinds.ts'
+import { sidecarFromJson } from '../testing/sidecar-fixture.ts'
 import { ConnectionRevoker } from './revocation.ts'
 import { connectionRevocationRoutes, servicesWithNewlyDeniedCallers, withTcpConnectionRevocation } from './tcp-close.ts'
 
 const Public = { Protocol: 'tcp', Ports: [], LocalApp: { Port: 5432 }, DefaultAllow: true, Rules: [] }
-const proxyConfig = {
-  ...{ Kind: 'connect-proxy', Service: 'db', ProxyID: 'db-proxy', Node: 'n1', Datacenter: 'dc1' },
-  ...{ TrustDomain: 'c.consul', Public, Config: {}, Extensions: [], Additional: [] },
-} as unknown as ProxyConfig
+const DB = { Service: 'db', ProxyID: 'db-proxy', Node: 'n1', Datacenter: 'dc1', TrustDomain: 'c.consul', Public }
 
 test('an ORIGINAL_DST application cluster gets no health check', () => {
   const isChecked = (cluster: Cluster) => {
     const resources = { secrets: [], clusters: [cluster], endpoints: [], listeners: [], routes: [] }
-    return withTcpConnectionRevocation(proxyConfig, resources).clusters[0]?.health_checks !== undefined
+    return withTcpConnectionRevocation(sidecarFromJson(DB), resources).clusters[0]?.health_checks !== undefined
   }
   const address = { socket_address: { address: '127.0.0.1', port_value: 5432 } }
   const load_assignment = { cluster_name: 'local_app', endpoints: [{ lb_endpoints: [{ endpoint: { address } }] }] }
@@ -29,7 +28,7 @@ test('an ORIGINAL_DST application cluster gets no health check', () => {
 
 test("the port of Envoy's self-check listener avoids the application's ports", () => {
   const portWith = (Ports: readonly object[]) => {
-    const of = { ...proxyConfig, Public: { ...Public, LocalApp: { Port: 20_700 }, Ports } } as unknown as ProxyConfig
+    const of = sidecarFromJson({ ...DB, Public: { ...Public, LocalApp: { Port: 20_700 }, Ports } })
     const { listeners } = withTcpConnectionRevocation(of, {
       secrets: [],
       clusters: [],
@@ -52,7 +51,7 @@ test('adding or removing the alias of a caller closes no connections, but denyin
       return Intention.of({ SourceName, DestinationName: 'db', Action, Description, Precedence: 9 })
     })
     const Rules = buildIntentionRules('c.consul', intentions)
-    return { ...proxyConfig, Public: { ...Public, DefaultAllow: false, Rules } } as unknown as ProxyConfig
+    return sidecarFromJson(DB, { DefaultAllow: false, Rules })
   }
   const prepared = withSources('web allow', 'shop_web allow alias')
   const switched = withSources('web allow alias', 'shop_web allow')
@@ -72,7 +71,7 @@ test('a change that Envoy missed closes connections only if the service denies a
       return Intention.of({ SourceName, DestinationName: 'db', Action, SourceDatacenter, Precedence })
     })
     const Rules = buildIntentionRules('c.consul', intentions)
-    const config = { ...proxyConfig, Public: { ...Public, DefaultAllow, Rules } } as unknown as ProxyConfig
+    const config = sidecarFromJson(DB, { DefaultAllow, Rules })
     const revoker = new ConnectionRevoker()
     revoker.resumeFrom('earlier')
     revoker.catchUp(config, 'current')
@@ -94,8 +93,8 @@ test('with graceful_default_deny, a new default closes no connections, but every
       const Precedence = intentionPrecedence(SourceName, DestinationName)
       return Intention.of({ SourceName, DestinationName, Action, SourceDatacenter, Precedence })
     })
-    const policy = { ...Public, DefaultAllow, Rules: buildIntentionRules('c.consul', intentions) }
-    return { ...proxyConfig, Public: policy, Config: { graceful_default_deny: true } } as unknown as ProxyConfig
+    const policy = { DefaultAllow, Rules: buildIntentionRules('c.consul', intentions) }
+    return sidecarFromJson({ ...DB, Config: { graceful_default_deny: true } }, policy)
   }
   const web = 'web db allow'
   const after = graceful(false, web)
@@ -106,7 +105,7 @@ test('with graceful_default_deny, a new default closes no connections, but every
   ]) {
     assert.deepEqual(servicesWithNewlyDeniedCallers(before, after), [])
     assert.deepEqual(connectionRevocationRoutes(before), connectionRevocationRoutes(after))
-    assert.deepEqual(servicesWithNewlyDeniedCallers(before, { ...after, Config: {} } as ProxyConfig), ['db'])
+    assert.deepEqual(servicesWithNewlyDeniedCallers(before, sidecarFromJson(DB, after.Services[0].Public)), ['db'])
     for (const denial of ['job db deny', 'job * deny', '* db deny', '* * deny dc2']) {
       assert.deepEqual(servicesWithNewlyDeniedCallers(before, graceful(false, web, denial)), ['db'], denial)
       assert.notDeepEqual(

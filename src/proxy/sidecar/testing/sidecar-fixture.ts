@@ -7,7 +7,7 @@ import { connect, createServer, type Server, type Socket } from 'node:net'
 import { after } from 'node:test'
 import { type Clock, errorCodeOf, Metrics, type Random, silentLogger, systemClock, systemRandom } from '#base'
 import { createCertificate, createCertificateAuthority, type PemCertAndKey } from '#codec'
-import { SidecarConfig } from '#mesh'
+import { BuiltInSidecarConfig } from '#mesh'
 import { HANDSHAKE_LIMITS, type HandshakeLimits } from '../inbound.ts'
 import { Sidecar } from '../sidecar.ts'
 
@@ -74,7 +74,7 @@ export async function freePort(): Promise<number> {
  *
  * @returns the port
  */
-async function applyAtFreePort(proxy: Sidecar, configAt: (port: number) => SidecarConfig): Promise<number> {
+async function applyAtFreePort(proxy: Sidecar, configAt: (port: number) => BuiltInSidecarConfig): Promise<number> {
   for (let attempt = 1; ; attempt++) {
     const port = await freePort()
     try {
@@ -121,7 +121,7 @@ export function sidecarConfigOf({
   rules = [],
   issuer = ca,
   protocol = 'tcp',
-}: Wanted): SidecarConfig {
+}: Wanted): BuiltInSidecarConfig {
   const leaf = createCertificate(
     {
       ca: issuer,
@@ -156,7 +156,7 @@ export function sidecarConfigOf({
     Upstreams: upstream ? [{ ID: 'api', Listener: listener, Splits: [{ Weight: 100, Cluster: 'api' }] }] : [],
     Clusters: upstream ? [{ Name: 'api', Targets: [{ ...target, ConnectTimeoutMs: 1_000 }] }] : [],
   }
-  return SidecarConfig.fromJson(JSON.parse(JSON.stringify(plain)), '', { unknownKeys: 'refuse' })
+  return BuiltInSidecarConfig.fromJson(JSON.parse(JSON.stringify(plain)), '', { unknownKeys: 'refuse' })
 }
 
 interface Change {

@@ -8,13 +8,14 @@ import { ConnectProxyConfig, Node, NodeService, ServiceConfigResponse } from '#c
 import {
   authorizeConnection,
   authorizeRequest,
+  type BuiltInSidecarConfig,
   buildSidecarConfig,
   ConfigEntrySet,
   decodeEntryValue,
   matchIntentions,
   normalizeAndHashEntry,
-  type SidecarConfig,
   serviceSpiffeId,
+  toBuiltInSidecarConfig,
 } from '#mesh'
 import type { Message } from '../../messages.ts'
 import type { Filter, HttpFilter } from '../kinds.ts'
@@ -27,9 +28,9 @@ const TRUST_DOMAIN = 't.consul'
 const uri = (service: string, datacenter = 'dc1') => serviceSpiffeId(TRUST_DOMAIN, datacenter, service)
 
 /** The config of front's sidecar for these entries. */
-function rulesetOf(entries: readonly object[], protocol: string, defaultAllow: boolean): SidecarConfig {
+function rulesetOf(entries: readonly object[], protocol: string, defaultAllow: boolean): BuiltInSidecarConfig {
   const source = new ConfigEntrySet(entries.map((entry) => normalizeAndHashEntry(decodeEntryValue(entry))))
-  return buildSidecarConfig({
+  const config = buildSidecarConfig({
     datacenter: 'dc1',
     trustDomain: TRUST_DOMAIN,
     proxy: NodeService.of({ Kind: 'connect-proxy', Proxy: ConnectProxyConfig.of({ DestinationServiceName: 'front' }) }),
@@ -42,6 +43,7 @@ function rulesetOf(entries: readonly object[], protocol: string, defaultAllow: b
     leaf: { CertPEM: '', PrivateKeyPEM: '', ValidBefore: '' },
     roots: [],
   })
+  return toBuiltInSidecarConfig(config)
 }
 
 const rulesOf = ({ typed_config: config }: Filter | HttpFilter) =>

@@ -22,6 +22,7 @@ import {
   allowedDestinationPredicate,
   authorizeConnection,
   authorizeRequest,
+  BuiltInSidecarConfig,
   buildIntentionRules,
   ConfigEntrySet,
   type ConfigEntrySource,
@@ -32,7 +33,6 @@ import {
   IntentionDecisionTable,
   matchIntentions,
   normalizeAndHashEntry,
-  SidecarConfig,
   serviceSpiffeId,
   validateEntry,
 } from '#mesh'
@@ -113,8 +113,8 @@ function storeOf(entries: readonly ConfigEntry[]): ConfigEntrySource {
 const matching = (entries: readonly ConfigEntry[], name: string) =>
   matchIntentions(storeOf(entries), { by: 'destination', name })
 
-function sidecarOf(intentions: readonly Intention[], DefaultAllow: boolean, Protocol = 'tcp'): SidecarConfig {
-  const config = SidecarConfig.of({ TrustDomain: TRUST_DOMAIN })
+function sidecarOf(intentions: readonly Intention[], DefaultAllow: boolean, Protocol = 'tcp'): BuiltInSidecarConfig {
+  const config = BuiltInSidecarConfig.of({ TrustDomain: TRUST_DOMAIN })
   const Rules = buildIntentionRules(TRUST_DOMAIN, intentions)
   return { ...config, Public: { ...config.Public, Protocol, DefaultAllow, Rules } }
 }
@@ -126,7 +126,7 @@ const uriOf = ({ name, datacenter }: Caller) => serviceSpiffeId(TRUST_DOMAIN, da
 
 test('the API, both data planes and revocation agree with the documented precedence of namespace wildcards', () => {
   const random = seededRandom(36)
-  let earlier: { policy: SidecarConfig['Public']; allowed: readonly Caller[] } | undefined
+  let earlier: { policy: BuiltInSidecarConfig['Public']; allowed: readonly Caller[] } | undefined
   for (let round = 0; round < 200; round++) {
     const entries = randomEntries(random)
     const set = storeOf(entries)
@@ -202,9 +202,9 @@ for (const [software, unknown] of [
       )
       for (const replica of replicas) validateEntry(replica)
       const { Matches } = received(IndexedIntentionMatches, IndexedIntentionMatches.of({ Matches: [intentions] }))
-      const json = without(unknown, SidecarConfig.toJson(sidecarOf(intentions, defaultAllow)))
+      const json = without(unknown, BuiltInSidecarConfig.toJson(sidecarOf(intentions, defaultAllow)))
       const sidecars = [
-        SidecarConfig.fromJson(json, '', { unknownKeys: 'skip' }),
+        BuiltInSidecarConfig.fromJson(json, '', { unknownKeys: 'skip' }),
         sidecarOf(matching(replicas, destination), defaultAllow),
         sidecarOf(Matches?.[0]?.filter((each) => each !== null) ?? [], defaultAllow),
       ]

@@ -6,6 +6,7 @@ import {
   type ExposedPath,
   exposedPathsAndChecks,
   type PublicListener,
+  primaryService,
   type SidecarConfig,
 } from '#mesh'
 import { httpConnectionManager } from '../http-manager.ts'
@@ -16,7 +17,7 @@ import { configuredPodListeners, exposedPathListenerName, podListenerClusters, p
 
 /** Returns the clusters of the exposed paths that cannot use the main application cluster. */
 export function exposedPathClusters(proxyConfig: SidecarConfig): Cluster[] {
-  const { Public } = proxyConfig
+  const { Public } = primaryService(proxyConfig)
   const others = plainPaths(proxyConfig).filter((path) => !usesLocalAppCluster(Public, path))
   const ports = new Map(others.map((path) => [path.LocalPathPort, path.Protocol]))
   const clusters = [...ports].map(([port, protocol]) =>
@@ -49,7 +50,7 @@ const usesLocalAppCluster = ({ LocalApp, Protocol, Shared }: PublicListener, pat
 
 /** Returns one listener per exposed path. These paths are reachable without mTLS. */
 export function exposedPathListeners(proxyConfig: SidecarConfig): Listener[] {
-  const { Public } = proxyConfig
+  const { Public } = primaryService(proxyConfig)
   const listeners = plainPaths(proxyConfig).map((path): Listener => {
     const short = path.Path.replace(/[^a-zA-Z0-9]/g, '')
     const name = `exposed_path_filter_${short}_${path.ListenerPort}`

@@ -1,14 +1,7 @@
 /**
  * Decides which of a sidecar's ports Envoy serves, names their resources, and groups them by the extensions that apply.
  */
-import {
-  type InboundPort,
-  type InboundService,
-  inboundPorts,
-  inboundServices,
-  isL7Protocol,
-  type SidecarConfig,
-} from '#mesh'
+import { type InboundPort, type InboundService, inboundPorts, isL7Protocol, type SidecarConfig } from '#mesh'
 import { extensionAffectedDirections } from '../../extensions/direction.ts'
 import { LOCAL_APP_CLUSTER } from './local-cluster.ts'
 
@@ -23,7 +16,8 @@ export interface InboundPortGroup {
   readonly ports: readonly InboundPort[]
 }
 
-export const hasCustomListener = ({ Config }: InboundService): boolean => Boolean(Config['envoy_public_listener_json'])
+export const hasCustomListener = ({ Config }: Pick<InboundService, 'Config'>): boolean =>
+  Boolean(Config['envoy_public_listener_json'])
 const hasEscapeHatch = (service: InboundService): boolean =>
   hasCustomListener(service) || Boolean(service.Config['envoy_local_cluster_json'])
 
@@ -46,7 +40,7 @@ export function inboundPortClusterName({ service, port, protocol, isMain, names 
  * support only one service per sidecar.
  */
 export const servicesDisabledByEscapeHatch = (proxyConfig: SidecarConfig): readonly InboundService[] =>
-  proxyConfig.Additional.filter((each) => hasCustomListener(proxyConfig) || hasEscapeHatch(each))
+  proxyConfig.Services.slice(1).filter((each) => hasCustomListener(proxyConfig) || hasEscapeHatch(each))
 
 /**
  * Splits a sidecar's inbound ports into groups. The first group contains the primary service's main port, if that
@@ -54,9 +48,7 @@ export const servicesDisabledByEscapeHatch = (proxyConfig: SidecarConfig): reado
  */
 export function groupInboundPorts(proxyConfig: SidecarConfig): readonly [InboundPortGroup, ...InboundPortGroup[]] {
   const overridden = servicesDisabledByEscapeHatch(proxyConfig)
-  const [first, ...others] = inboundServices(proxyConfig)
-    .filter((each) => !overridden.includes(each))
-    .flatMap(groupsOf)
+  const [first, ...others] = proxyConfig.Services.filter((each) => !overridden.includes(each)).flatMap(groupsOf)
   return [first!, ...(hasCustomListener(proxyConfig) ? [] : others.filter(({ ports }) => ports.length > 0))]
 }
 

@@ -5,7 +5,7 @@
  * The conditions are in the listener's `filter_chain_matcher`, not in the filter chains. Envoy drains a filter chain
  * when any of its fields changes, but replaces the matcher without draining anything.
  */
-import { ANY_SNI, buildInboundSniRules, type InboundPort, inboundServices, type SidecarConfig } from '#mesh'
+import { ANY_SNI, buildInboundSniRules, type InboundPort, primaryService, type SidecarConfig } from '#mesh'
 import { type Message, packAny } from '../../messages.ts'
 import type { FilterChain, Listener } from '../kinds.ts'
 import { ORIGINAL_DST_FILTER, TLS_INSPECTOR } from '../values.ts'
@@ -27,7 +27,8 @@ export const CLOSE_CONNECTION_CHAIN: FilterChain = {
 }
 
 /** Whether the public listener selects the application port by SNI. If not, the listener serves only the main port. */
-export const selectsInboundPortBySni = ({ Public }: SidecarConfig): boolean => Public.Shared || Public.Ports.length > 0
+export const selectsInboundPortBySni = ({ Services }: SidecarConfig): boolean =>
+  Services.some(({ Public }) => Public.Shared || Public.Ports.length > 0)
 
 /**
  * The name of a port's filter chain, which is also the suffix of its route table's name. The chain for a single-service
@@ -52,12 +53,12 @@ export function inboundFilterChainMatching(
   proxyConfig: SidecarConfig,
   ports: readonly InboundPort[],
 ): Pick<Listener, 'listener_filters' | 'filter_chain_matcher'> {
-  const { Public } = proxyConfig
+  const { Public } = primaryService(proxyConfig)
   const plaintext = new Map(ports.filter(acceptsPlaintext).map((each) => [each.port, permissiveFilterChainName(each)]))
   const opened = [...plaintext.keys()].sort((a, b) => a - b)
   // A change of the listener filters drains all connections. If every service is permissive, the filters need not list
   // the ports, and so stay the same when a service is added.
-  const isAllPermissive = Public.Shared && inboundServices(proxyConfig).every((each) => each.Public.Permissive)
+  const isAllPermissive = Public.Shared && proxyConfig.Services.every((each) => each.Public.Permissive)
   const uninspected = isAllPermissive ? { not_match: portRange(Public.Port) } : anyPortOf(opened)
   const rules = buildInboundSniRules(proxyConfig, ports).map(({ pattern, port }) => ({
     pattern,

@@ -1,7 +1,14 @@
 /**
  * A sidecar's inbound resources: the public mTLS listener and the clusters for the local application.
  */
-import { type InboundPort, inboundServices, isL7Protocol, type PublicListener, type SidecarConfig } from '#mesh'
+import {
+  type InboundPort,
+  type InboundService,
+  isL7Protocol,
+  type PublicListener,
+  primaryService,
+  type SidecarConfig,
+} from '#mesh'
 import { packAny } from '../../messages.ts'
 import { anyServiceSanMatchers, callerSanMatchers } from '../authorization/caller-sans.ts'
 import { networkRbacFilter } from '../authorization/intentions.ts'
@@ -44,7 +51,7 @@ const CALLER_PARTS = ['trust-domain', 'partition', 'namespace', 'datacenter', 's
  * @param ports - defaults to the first group of ports; additional-inbound-groups.ts adds the others
  */
 export function publicListener(proxyConfig: SidecarConfig, ports = groupInboundPorts(proxyConfig)[0].ports): Listener {
-  const { Public, Config } = proxyConfig
+  const { Public, Config } = primaryService(proxyConfig)
   return {
     name: Public.Name,
     address: buildEnvoyAddress(Public),
@@ -79,13 +86,14 @@ const plaintextChain = (port: InboundPort): FilterChain => ({
 })
 
 /** The filter chain for mTLS connections to one port. */
-function meshChain({ TLS, TrustDomain, AccessLogs, Config }: SidecarConfig, port: InboundPort): FilterChain {
-  const { Public, Service, Extensions } = port.service
+function meshChain(proxyConfig: SidecarConfig, port: InboundPort): FilterChain {
+  const { TLS, TrustDomain } = proxyConfig
+  const { Public, Service } = port.service
   const listener = { ...Public, Protocol: port.protocol, Untimed: port.isUntimed }
   const callers = isL7Protocol(port.protocol)
     ? anyServiceSanMatchers(TrustDomain)
     : callerSanMatchers(Public, TrustDomain)
-  const namesCaller = isCallerRead({ Extensions, AccessLogs, Config })
+  const namesCaller = isCallerRead(proxyConfig, port.service)
   return {
     filters: publicFilters(listener, port.service.Config, { cluster: inboundPortClusterName(port), namesCaller }),
     transport_socket: downstreamMtlsSocket(Service, alpnProtocols(listener), TLS.Incoming, callers),
@@ -97,11 +105,7 @@ function meshChain({ TLS, TrustDomain, AccessLogs, Config }: SidecarConfig, port
  * and log or tracing formats that use metadata. If nothing reads them, the SPIFFE ID is not parsed, because parsing
  * costs more than everything else that a sidecar does per request.
  */
-const isCallerRead = ({
-  Extensions,
-  AccessLogs,
-  Config,
-}: Pick<SidecarConfig, 'Extensions' | 'AccessLogs' | 'Config'>): boolean =>
+const isCallerRead = ({ AccessLogs, Config }: SidecarConfig, { Extensions }: InboundService): boolean =>
   Extensions.length > 0 ||
   [AccessLogs.JSONFormat, AccessLogs.TextFormat, Config['envoy_listener_tracing_json']].some((text) =>
     /metadata/i.test(String(text)),
@@ -111,7 +115,9 @@ const isCallerRead = ({
  * A filter chain that denies connections to any named port. It is added to escape-hatch listeners, which serve only the
  * main port.
  */
-export function filterChainsDenyingNamedPorts({ Public, Service, TLS, TrustDomain }: SidecarConfig): FilterChain[] {
+export function filterChainsDenyingNamedPorts(proxyConfig: SidecarConfig): FilterChain[] {
+  const { TLS, TrustDomain } = proxyConfig
+  const { Public, Service } = primaryService(proxyConfig)
   const [first] = Public.Ports
   if (!first) return []
   const nobody = { ...Public, Protocol: 'tcp', DefaultAllow: false, Rules: [] }
@@ -193,7 +199,7 @@ const callerToMetadata = (): HttpFilter => ({
 
 /** Returns the clusters for the first group of ports, for exposed paths, and for the JWKS endpoints of all services. */
 export function applicationClusters(proxyConfig: SidecarConfig): Cluster[] {
-  const providers = inboundServices(proxyConfig).flatMap(({ Public }) => Public.JwtProviders)
+  const providers = proxyConfig.Services.flatMap(({ Public }) => Public.JwtProviders)
   return [
     ...inboundPortClusters(groupInboundPorts(proxyConfig)[0].ports),
     ...exposedPathClusters(proxyConfig),

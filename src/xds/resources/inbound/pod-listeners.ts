@@ -2,7 +2,14 @@
  * The listeners and clusters through which the kubelet and Prometheus reach a pod's application without mTLS. Each
  * listener serves a single path.
  */
-import { type LocalApp, POD_LISTENERS_CONFIG_KEY, type PodListener, parsePodListeners, type SidecarConfig } from '#mesh'
+import {
+  type LocalApp,
+  POD_LISTENERS_CONFIG_KEY,
+  type PodListener,
+  parsePodListeners,
+  primaryService,
+  type SidecarConfig,
+} from '#mesh'
 import { packAny } from '../../messages.ts'
 import { buildCluster } from '../cluster.ts'
 import { httpConnectionManager } from '../http-manager.ts'
@@ -30,7 +37,7 @@ export function podListenerClusters(proxyConfig: SidecarConfig): Cluster[] {
   // If several listeners share a cluster, the last listener's settings win, so sort the shortest interval last.
   const listeners = configuredPodListeners(proxyConfig).toSorted((a, b) => b.delayMs - a.delayMs)
   return [...new Map(listeners.map((each) => [podListenerClusterName(each), each]))].map(([name, listener]) => {
-    const app = localAppAtPort(proxyConfig.Public.LocalApp, listener.port)
+    const app = localAppAtPort(primaryService(proxyConfig).Public.LocalApp, listener.port)
     if (listener.kind === 'connect') return connectCluster(name, app, listener)
     // Like the kubelet, Envoy uses HTTP/1.1 regardless of the service's protocol.
     return localAppCluster('kubelet', name, app, listener.protocol === 'https' ? 'https' : 'http')
@@ -68,7 +75,7 @@ function connectCluster(name: string, app: LocalApp, { delayMs }: PodListener): 
 
 /** Returns the Envoy listeners for the pod's probes, lifecycle hooks and metrics. */
 export function podListeners(proxyConfig: SidecarConfig): Listener[] {
-  const { Address } = proxyConfig.Public
+  const { Address } = primaryService(proxyConfig).Public
   return configuredPodListeners(proxyConfig).map((listener) => ({
     // Use the same name as the listener of an exposed path on this port, so that switching between the two kinds
     // updates the listener in place.

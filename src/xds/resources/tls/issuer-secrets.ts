@@ -10,7 +10,6 @@ import {
   type DatacenterIssuerCa,
   type InboundIntentionPolicy,
   IntentionDecisionTable,
-  inboundServices,
   type ProxyConfig,
   type ProxyIssuerPolicy,
   parseServiceSpiffeId,
@@ -87,7 +86,7 @@ export function trustAllowedCallerIssuers(config: MeshTlsProxyConfig, socket: Tr
 }
 
 function callerPolicies(config: MeshTlsProxyConfig): readonly (readonly [service: string, InboundIntentionPolicy])[] {
-  if (config.Kind === 'connect-proxy') return inboundServices(config).map(({ Service, Public }) => [Service, Public])
+  if (config.Kind === 'connect-proxy') return config.Services.map(({ Service, Public }) => [Service, Public])
   return config.Kind === 'terminating-gateway' ? config.Services.map((service) => [service.Name, service]) : []
 }
 
