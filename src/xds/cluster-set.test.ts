@@ -22,8 +22,8 @@ import { eventually } from '../../test/support/eventually.ts'
 import { assignVirtualIps, federation } from '../endpoints/testing/datacenters-fixture.ts'
 import { NODE, proxyWatcherFor, watchOptions } from '../proxy-watch/testing/watcher-fixture.ts'
 import { EnvoyMessageCodec } from './messages.ts'
+import { renderResources } from './pipeline.ts'
 import { orderAggregateClusterMembers } from './resources/outbound/cluster-set.ts'
-import { renderDesiredResources } from './resources-for.ts'
 
 const messages = await EnvoyMessageCodec.load()
 const Service = 'shop_api'
@@ -77,7 +77,7 @@ async function importing(
   const upstream = config.Transparent.Upstreams.find(({ Upstream }) => Upstream.ID.includes('?clusterset=80'))
   const render = (policy: ProxyIssuerPolicy | null = null) => {
     const envoy = { version: '1.40.0', tls: 'BoringSSL' }
-    const { clusters, endpoints, listeners, routes } = renderDesiredResources(withIssuerPolicy(config, policy), {
+    const { clusters, endpoints, listeners, routes } = renderResources(withIssuerPolicy(config, policy), {
       envoy,
       messages,
       onProblem() {},

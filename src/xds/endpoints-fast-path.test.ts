@@ -9,7 +9,7 @@ import { federation } from '../endpoints/testing/datacenters-fixture.ts'
 import { check, NODE, proxyWatcherFor, registerSidecar, watchOptions } from '../proxy-watch/testing/watcher-fixture.ts'
 import { tryEndpointsOnlyUpdate } from './endpoints-fast-path.ts'
 import { EnvoyMessageCodec } from './messages.ts'
-import { renderDesiredResources } from './resources-for.ts'
+import { renderResources } from './pipeline.ts'
 
 test('instance changes update only endpoints, unless an extension or a DNS cluster is involved', async (context) => {
   const datacenters = await federation(['dc1'])
@@ -25,7 +25,7 @@ test('instance changes update only endpoints, unless an extension or a DNS clust
   const messages = await EnvoyMessageCodec.load()
   const onProblem = () => assert.fail('unexpected problem')
   const whole = (proxyConfig: ProxyConfig) =>
-    renderDesiredResources(proxyConfig, { envoy: { version: '1.40.0', tls: 'BoringSSL' }, messages, onProblem })
+    renderResources(proxyConfig, { envoy: { version: '1.40.0', tls: 'BoringSSL' }, messages, onProblem })
   const next = (hash = '') => proxies.get({ id: 'web-sidecar-proxy' }, watchOptions('', hash))
 
   const first = await next()

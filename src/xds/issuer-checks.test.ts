@@ -5,9 +5,8 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { type ProxyConfig, type ProxyIssuerPolicy, withIssuerPolicy } from '#mesh'
 import { EnvoyMessageCodec } from './messages.ts'
+import { renderResources } from './pipeline.ts'
 import type { ProxyResources } from './resources/kinds.ts'
-import { renderDesiredResources } from './resources-for.ts'
-import { withConnectionRevocation } from './revocation/revocation.ts'
 import { proxyConfigOf, readScenario } from './testing/scenario-fixture.ts'
 
 const messages = await EnvoyMessageCodec.load()
@@ -23,7 +22,7 @@ const ENFORCED: ProxyIssuerPolicy = {
 function render(config: ProxyConfig, change: Partial<ProxyIssuerPolicy> | null): ProxyResources {
   const withPolicy = withIssuerPolicy(config, change && { ...ENFORCED, ...change })
   const context = { envoy: { version: '1.40.0', tls: 'BoringSSL' }, messages, onProblem: () => assert.fail() }
-  return withConnectionRevocation(withPolicy, renderDesiredResources(withPolicy, context))
+  return renderResources(withPolicy, context)
 }
 
 /** Returns the names of the SDS secrets that verify a mesh identity. */

@@ -2,9 +2,7 @@
  * Makes Envoy enforce the federation's issuer policy: a datacenter's CA may sign certificates only for that
  * datacenter's services.
  *
- * The checks are added to the fully rendered resources, so that they also cover escape hatches and precede the filters
- * of extensions. Without a policy, the resources are unchanged. A revoked datacenter needs nothing here, because the
- * proxy config has a deny rule for it.
+ * A revoked datacenter needs nothing here, because the proxy config has a deny rule for it.
  */
 import type { ProxyConfig, ProxyIssuerPolicy } from '#mesh'
 import {
@@ -19,7 +17,7 @@ import {
   type HttpConnectionManagerConfig,
   mapFilterChains,
 } from './resources/listener-settings.ts'
-import { type EnvoyBuild, isVersionAtLeast } from './resources/render-context.ts'
+import { isVersionAtLeast, type RenderContext } from './resources/render-context.ts'
 import {
   isMeshTls,
   trustAllIssuers,
@@ -28,7 +26,11 @@ import {
   trustUpstreamIssuers,
 } from './resources/tls/issuer-secrets.ts'
 
-export function withIssuerChecks(config: ProxyConfig, resources: ProxyResources, envoy: EnvoyBuild): ProxyResources {
+export function withIssuerChecks(
+  config: ProxyConfig,
+  resources: ProxyResources,
+  { envoy }: RenderContext,
+): ProxyResources {
   if (config.Kind === 'mesh-gateway' || !config.IssuerPolicy || !requiresIssuerCheck(config.IssuerPolicy))
     return resources
   const policy = config.IssuerPolicy

@@ -22,10 +22,10 @@ import type { ProxyConfigSnapshot, ProxyConfigWatcher, RegisteredProxyRef, Trust
 import type { ConnectedProxies, StreamRegistration } from '../connected-proxies.ts'
 import { type RenderedEndpoints, tryEndpointsOnlyUpdate } from '../endpoints-fast-path.ts'
 import { TOKEN_METADATA_KEY } from '../login-metadata.ts'
+import { renderResources } from '../pipeline.ts'
 import type { EnvoyBuild } from '../resources/render-context.ts'
 import type { TelemetryDefaults } from '../resources/telemetry.ts'
-import { renderDesiredResources, renderFallbackResources } from '../resources-for.ts'
-import { ConnectionRevoker, withConnectionRevocation } from '../revocation/revocation.ts'
+import { ConnectionRevoker } from '../revocation/revocation.ts'
 import { CONNECTION_REVOCATION_LISTENER } from '../revocation/tcp-close.ts'
 import { DeltaStream } from './delta-stream.ts'
 import type { ResourceEncoder } from './encoder.ts'
@@ -277,8 +277,7 @@ class DeltaSession {
     const { desired, problems } =
       this.#withNewEndpoints(proxyConfig, encoder) ?? this.#renderAll(proxyConfig, encoder, fallbackPolicy)
     const onProblem = () => undefined
-    const plain = () =>
-      withConnectionRevocation(proxyConfig, renderFallbackResources(proxyConfig, { ...context, onProblem }))
+    const plain = () => renderResources(proxyConfig, { ...context, onProblem, isFallback: true })
     const substitutes = this.#stream.hasNacks ? encoder.encode(plain(), undefined, onProblem) : undefined
     this.#hasSubstitutes = substitutes !== undefined
     this.#memory.onGranted(Object.values(desired).reduce((sum, { size }) => sum + size, 0))
@@ -297,12 +296,13 @@ class DeltaSession {
   ): RenderedConfig {
     const problems: Nack[] = []
     const onProblem = (problem: Nack) => void problems.push(problem)
-    const context = { envoy: this.#envoy, messages: encoder.messages, onProblem }
-    const rendered = renderDesiredResources(proxyConfig, context, this.#dependencies.telemetry)
-    const previous = this.#endpoints?.proxyConfig
-    const quiet = { ...context, onProblem: () => undefined }
-    if (previous) this.#revocation.configChanged(previous, proxyConfig, () => renderDesiredResources(previous, quiet))
-    const resources = this.#revocation.apply(proxyConfig, rendered)
+    const resources = renderResources(proxyConfig, {
+      envoy: this.#envoy,
+      messages: encoder.messages,
+      onProblem,
+      telemetryDefaults: this.#dependencies.telemetry,
+      stream: { revoker: this.#revocation, previous: this.#endpoints?.proxyConfig },
+    })
     this.#endpoints = { proxyConfig, endpoints: resources.endpoints }
     return { desired: encoder.encode(resources, this.#desired, onProblem, fallbackPolicy), problems }
   }

@@ -116,9 +116,5 @@ function withLogs(listener: Listener): Listener {
   }
 }
 
-/**
- * Adds the denial logs for an Envoy with traffic reports enabled. Runs on the fully rendered resources, so that
- * escape-hatch listeners get the logs too.
- */
 export const withDenialLogs = (config: ProxyConfig, resources: ProxyResources): ProxyResources =>
   enforcesIntentions(config) ? { ...resources, listeners: resources.listeners.map(withLogs) } : resources

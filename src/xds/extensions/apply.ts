@@ -11,13 +11,14 @@ import {
   type IngressConfig,
   isL7Protocol,
   type ParsedExtension,
+  type ProxyConfig,
   type ProxyExtension,
   parseExtension,
   type SidecarConfig,
 } from '#mesh'
+import type { OverriddenResources } from '../resources/escape-hatches.ts'
 import { ingressRouteConfigNames } from '../resources/gateways/ingress-routes.ts'
 import {
-  groupInboundPorts,
   hasCustomListener,
   type InboundPortGroup,
   inboundPortClusterName,
@@ -36,18 +37,31 @@ import { createPropertyOverrideExtension } from './property-override.ts'
 import { createLocalRateLimitExtension } from './rate-limit.ts'
 import { createWasmExtension, supportsWasm } from './wasm.ts'
 
-/**
- * Builds the context for applying a sidecar's Envoy extensions to its upstreams and its first InboundPortGroup.
- *
- * @param publicListener - the name of the inbound mTLS listener
- */
-export function sidecarExtensionContext(proxyConfig: SidecarConfig, publicListener: string): ExtensionContext {
-  const [group] = groupInboundPorts(proxyConfig)
+/** Applies the extensions of a gateway, or of the service whose port group is being rendered. */
+export function withExtensions(
+  config: ProxyConfig,
+  { publicListener, ...resources }: OverriddenResources,
+  context: RenderContext,
+): ProxyResources {
+  if ('Extensions' in config) return applyExtensions(gatewayExtensionContext(config), resources, context)
+  const { group } = context
+  if (config.Kind !== 'connect-proxy' || !group) return resources
+  if (!group.isPrimary && (group.ports.length === 0 || group.service.Extensions.length === 0)) return resources
+  return applyExtensions(sidecarExtensionContext(config, group, publicListener), resources, context)
+}
+
+function sidecarExtensionContext(
+  proxyConfig: SidecarConfig,
+  group: InboundPortGroup,
+  publicListener = group.service.Public.Name,
+): ExtensionContext {
+  const { service, ports, isPrimary } = group
+  const affects = (each: ProxyExtension, direction: string) => extensionAffectedDirections(each).includes(direction)
   // Skip inbound extensions, even required ones, if the sidecar accepts no inbound traffic.
-  const hasInbound = group.ports.length > 0 || hasCustomListener(proxyConfig)
+  const hasInbound = ports.length > 0 || hasCustomListener(proxyConfig)
   return {
-    extensions: group.service.Extensions.filter(
-      (each) => hasInbound || extensionAffectedDirections(each).includes('outbound'),
+    extensions: service.Extensions.filter((each) =>
+      isPrimary ? hasInbound || affects(each, 'outbound') : affects(each, 'inbound'),
     ),
     upstreams: allUpstreams(proxyConfig),
     clusters: proxyConfig.Clusters,
@@ -58,29 +72,9 @@ export function sidecarExtensionContext(proxyConfig: SidecarConfig, publicListen
       ...configuredPodListeners(proxyConfig).map(podListenerClusterName),
     ]),
     protocol: group.protocol,
-    supportsLambda: true,
-    clusterSuffix: clusterSuffixOf(group),
-    filtersL7Connections: group.service.Public.Shared,
-  }
-}
-
-/**
- * Like sidecarExtensionContext(), for an additional InboundPortGroup. The group's extensions may call the sidecar's
- * upstreams, but cannot modify the upstreams' resources.
- */
-export function inboundGroupExtensionContext(proxyConfig: SidecarConfig, group: InboundPortGroup): ExtensionContext {
-  const extensions = group.service.Extensions.filter((each) => extensionAffectedDirections(each).includes('inbound'))
-  const upstreams = extensions.length === 0 ? [] : allUpstreams(proxyConfig)
-  return {
-    extensions,
-    upstreams: upstreams.map((each) => ({ ...each, Chain: { ...each.Chain, EnvoyExtensions: null } })),
-    clusters: [],
-    listeners: new Set([group.service.Public.Name]),
-    inbound: new Set(extendedClusters(group)),
-    protocol: group.protocol,
-    supportsLambda: true,
-    clusterSuffix: clusterSuffixOf(group),
-    filtersL7Connections: true,
+    lambda: isPrimary ? 'apply' : 'skip',
+    clusterSuffix: service.Public.Shared ? `_${service.Service}` : '',
+    filtersL7Connections: service.Public.Shared || !isPrimary,
   }
 }
 
@@ -93,33 +87,21 @@ const extendedClusters = ({ service, ports }: InboundPortGroup): readonly string
     .filter(({ isMain, protocol }) => isMain || isL7Protocol(protocol) || service.Public.Shared)
     .map(inboundPortClusterName)
 
-const clusterSuffixOf = ({ service }: InboundPortGroup): string => (service.Public.Shared ? `_${service.Service}` : '')
-
 /**
  * Builds the context for applying a gateway's Envoy extensions. The listeners and routes for traffic from outside the
  * mesh are treated as inbound.
  */
-export const gatewayExtensionContext = ({
-  Extensions,
-  Upstreams,
-  Clusters,
-  Listeners,
-}: IngressConfig): ExtensionContext => ({
+const gatewayExtensionContext = ({ Extensions, Upstreams, Clusters, Listeners }: IngressConfig): ExtensionContext => ({
   extensions: Extensions,
   upstreams: Upstreams,
   clusters: Clusters,
   listeners: new Set(Listeners.map(({ Name }) => Name)),
   inbound: new Set(Listeners.flatMap(ingressRouteConfigNames)),
   protocol: Listeners.find(({ Protocol }) => isL7Protocol(Protocol))?.Protocol ?? 'tcp',
-  supportsLambda: false,
+  lambda: 'report',
 })
 
-/** Returns a proxy's resources with its extensions applied. */
-export function withExtensions(
-  proxy: ExtensionContext,
-  resources: ProxyResources,
-  context: RenderContext,
-): ProxyResources {
+function applyExtensions(proxy: ExtensionContext, resources: ProxyResources, context: RenderContext): ProxyResources {
   const classifier = new ResourceClassifier(proxy)
   // The Lambda extension is configured on the upstream service but applied by the downstream proxy. The extension is
   // applied once per service, even if several upstreams point to that service.
@@ -129,7 +111,7 @@ export function withExtensions(
       .filter((each) => each.Name === 'builtin/aws/lambda')
       .map((each) => ({ said: { ...each, Arguments: { ...each.Arguments } }, upstream: Name })),
   )
-  if (!proxy.supportsLambda) {
+  if (proxy.lambda === 'report') {
     for (const { said: configured, upstream } of ofUpstreams) {
       context.onProblem({
         kind: 'clusters',
@@ -141,7 +123,7 @@ export function withExtensions(
   const own = proxy.extensions.filter(({ Name }) => Name !== 'builtin/aws/lambda')
   const all = [
     ...own.map((configured) => ({ said: configured, upstream: '' })),
-    ...(proxy.supportsLambda ? ofUpstreams : []),
+    ...(proxy.lambda === 'apply' ? ofUpstreams : []),
   ]
   return all.reduce(
     (current, { said: configured, upstream }) =>

@@ -23,8 +23,8 @@ export interface ExtensionContext {
   readonly inbound: ReadonlySet<string>
   /** The inbound protocol. */
   readonly protocol: string
-  /** Whether upstreams can be AWS Lambda functions. */
-  readonly supportsLambda: boolean
+  /** How to treat an upstream's AWS Lambda extension. Gateways report it as unsupported. */
+  readonly lambda: 'apply' | 'skip' | 'report'
   /**
    * Suffix for the names of clusters that extensions add. It prevents name collisions when one sidecar serves several
    * services.

@@ -11,6 +11,7 @@ import {
   buildInboundSniRules,
   inboundPorts,
   isL7Protocol,
+  type ProxyConfig,
   type PublicListener,
   primaryService,
   type SidecarConfig,
@@ -31,16 +32,16 @@ import { TLS_INSPECTOR } from './values.ts'
 const LISTENER = 'envoy.config.listener.v3.Listener'
 const CLUSTER = 'envoy.config.cluster.v3.Cluster'
 
-/**
- * Replaces generated resources with the overrides in a sidecar's configuration.
- *
- * @returns the resources, and the resulting name of the public listener
- */
+/** A proxy's resources, and the name of the public listener if an override has replaced it. */
+export type OverriddenResources = ProxyResources & { readonly publicListener?: string | undefined }
+
+/** Replaces generated resources with the overrides in a sidecar's configuration. */
 export function withEscapeHatches(
-  proxyConfig: SidecarConfig,
+  proxyConfig: ProxyConfig,
   resources: ProxyResources,
   context: RenderContext,
-): ProxyResources & { readonly publicListener: string } {
+): OverriddenResources {
+  if (proxyConfig.Kind !== 'connect-proxy' || !context.group?.isPrimary) return resources
   const listeners = new Map(resources.listeners.map((each) => [each.name ?? '', each]))
   const clusters = new Map(resources.clusters.map((each) => [each.name ?? '', each]))
   const endpoints = new Map(resources.endpoints.map((each) => [each.cluster_name ?? '', each]))
@@ -93,7 +94,7 @@ export function withEscapeHatches(
   }
   return {
     ...resources,
-    publicListener: ownPublic?.name ?? Public.Name,
+    publicListener: ownPublic?.name,
     listeners: [...listeners.values()],
     clusters: [...clusters.values()],
     endpoints: [...endpoints.values()],

@@ -20,6 +20,13 @@ export type ProxyResources = {
   readonly [K in ResourceKind]: readonly Message<(typeof RESOURCE_KINDS)[K]['message']>[]
 }
 
+export const NO_RESOURCES: ProxyResources = { secrets: [], clusters: [], endpoints: [], listeners: [], routes: [] }
+
+/** Keeps the last resource of each name. */
+export const distinctByName = <T extends { readonly name?: string }>(resources: readonly T[]): T[] => [
+  ...new Map(resources.map((each) => [each.name, each])).values(),
+]
+
 export type Secret = ProxyResources['secrets'][number]
 export type Cluster = ProxyResources['clusters'][number]
 export type LoadAssignment = ProxyResources['endpoints'][number]

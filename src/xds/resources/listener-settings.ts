@@ -1,11 +1,13 @@
 /**
  * Settings that apply to every listener of a proxy: access logs, tracing and the maximum header size.
  */
+
 import type { AccessLogs } from '#codec'
+import type { ProxyConfig } from '#mesh'
 import { type AnyMessage, type Message, typeUrlOf } from '../messages.ts'
 import { listenerAccessLogs, networkFilterAccessLogs } from './access-logs.ts'
 import { isExposedPathListener } from './inbound/pod-listeners.ts'
-import type { Filter, FilterChain, Listener } from './kinds.ts'
+import type { Cluster, Filter, FilterChain, Listener, ProxyResources } from './kinds.ts'
 
 /** Envoy's HTTP connection manager. */
 export type HttpConnectionManagerConfig =
@@ -13,9 +15,11 @@ export type HttpConnectionManagerConfig =
 
 const HTTP_MANAGER = typeUrlOf('envoy.extensions.filters.network.http_connection_manager.v3.HttpConnectionManager')
 const TCP_PROXY = typeUrlOf('envoy.extensions.filters.network.tcp_proxy.v3.TcpProxy')
+/** The highest request header size limit that Envoy accepts. */
+const MAX_HEADERS_KB = 8_192
 
-/** Settings of all listeners. */
-export interface ListenerSettings {
+/** The access logs and tracing of all listeners of a proxy. */
+export interface ProxyTelemetry {
   readonly accessLogs: AccessLogs
   /** Replaces the default tracing configuration. */
   readonly tracing?: HttpConnectionManagerConfig['tracing'] | undefined
@@ -24,8 +28,8 @@ export interface ListenerSettings {
    * itself.
    */
   readonly meshTracing?: HttpConnectionManagerConfig['tracing'] | undefined
-  /** The maximum size of request headers, in KiB; 0 uses Envoy's default. */
-  readonly maxHeadersKb: number
+  /** The cluster that `meshTracing` sends spans to. */
+  readonly collector?: Cluster
 }
 
 /** Returns a copy of the listener with `change` applied to each filter chain, including the default chain. */
@@ -41,14 +45,23 @@ export const connectionManagerOf = ({
 }: Filter): (AnyMessage & HttpConnectionManagerConfig) | undefined =>
   config?.['@type'] === HTTP_MANAGER ? config : undefined
 
-export function withListenerSettings(listener: Listener, settings: ListenerSettings): Listener {
+export function withListenerSettings(
+  { Config }: ProxyConfig,
+  resources: ProxyResources,
+  { telemetry }: { readonly telemetry: ProxyTelemetry },
+): ProxyResources {
+  const maxHeadersKb = Math.min(Math.trunc(Number(Config['max_request_headers_kb'])) || 0, MAX_HEADERS_KB)
+  return { ...resources, listeners: resources.listeners.map((each) => withSettings(each, telemetry, maxHeadersKb)) }
+}
+
+function withSettings(listener: Listener, settings: ProxyTelemetry, maxHeadersKb: number): Listener {
   const logs = networkFilterAccessLogs(settings.accessLogs)
   const logged = logs.length === 0 ? {} : { access_log: logs }
   const tracing = settings.tracing ?? (isExposedPathListener(listener) ? undefined : settings.meshTracing)
   const manager: HttpConnectionManagerConfig = {
     ...logged,
     ...(tracing ? { tracing } : {}),
-    ...(settings.maxHeadersKb > 0 ? { max_request_headers_kb: settings.maxHeadersKb } : {}),
+    ...(maxHeadersKb > 0 ? { max_request_headers_kb: maxHeadersKb } : {}),
   }
   const changed = mapFilterChains(listener, (chain) => ({
     ...chain,

@@ -1,8 +1,10 @@
 /**
  * Inputs for rendering one Envoy's resources, other than its proxy config.
  */
+
 import type { Nack } from '../delta/types.ts'
 import type { EnvoyMessageCodec } from '../messages.ts'
+import type { InboundPortGroup } from './inbound/inbound-groups.ts'
 
 /** The build information that an Envoy reports. */
 export interface EnvoyBuild {
@@ -20,6 +22,13 @@ export interface EnvoyBuild {
 export interface RenderContext {
   readonly envoy: EnvoyBuild
   readonly messages: Pick<EnvoyMessageCodec, 'read' | 'patched'>
+  /**
+   * Renders the fallback after a NACK. It omits access logs, tracing, hybrid key exchange and optional extensions,
+   * because one of them may have caused the NACK, and none of them decides who may call.
+   */
+  readonly isFallback?: boolean
+  /** The ports of a sidecar that are being rendered. Unset for a gateway, and after the groups are joined. */
+  readonly group?: InboundPortGroup
   /** Called for each user-supplied setting that cannot be applied, with the affected resources. */
   readonly onProblem: (problem: Nack) => void
 }

@@ -1,16 +1,19 @@
 /**
- * Tracing and access logs that a server turns on for all of its Envoys. They are defaults: a proxy's own settings, and
- * those of `proxy-defaults`, take precedence.
+ * Resolves a proxy's tracing and access logs. A server can turn them on for all of its Envoys, but a proxy's own
+ * settings and `proxy-defaults` take precedence.
  */
+
 import { isIP } from 'node:net'
-import { formatHostPort, type HostPort } from '#base'
+import { errorMessageOf, formatHostPort, type HostPort } from '#base'
 import { AccessLogs } from '#codec'
 import type { ProxyConfig } from '#mesh'
 import { packAny } from '../messages.ts'
+import { tryParseJsonObject } from './access-logs.ts'
 import { buildCluster, inlineEndpoints } from './cluster.ts'
 import type { Cluster } from './kinds.ts'
-import type { HttpConnectionManagerConfig } from './listener-settings.ts'
+import type { ProxyTelemetry } from './listener-settings.ts'
 import { dnsClusterSettings } from './outbound/discovery.ts'
+import type { RenderContext } from './render-context.ts'
 import { buildEnvoyAddress } from './values.ts'
 
 /** The server settings `traffic.access_logs` and `traffic.tracing`. */
@@ -23,20 +26,39 @@ export interface TelemetryDefaults {
 const COLLECTOR_CLUSTER = 'hanse_otlp_collector'
 /** The keys of a proxy's `Config` with which users set up their own tracer. */
 const OWN_TRACING_KEYS = ['envoy_listener_tracing_json', 'envoy_tracing_json']
+const TRACING = 'envoy.extensions.filters.network.http_connection_manager.v3.HttpConnectionManager.Tracing'
 
-export const effectiveAccessLogSettings = (
-  { AccessLogs: own }: ProxyConfig,
+/** Combines a proxy's own settings with the server's defaults, and reports the settings that are invalid. */
+export function resolveTelemetry(
+  config: ProxyConfig,
   defaults: TelemetryDefaults | undefined,
-): AccessLogs => (defaults?.accessLogs && !own.Enabled ? AccessLogs.of({ Enabled: true }) : own)
+  { isFallback, messages, onProblem }: RenderContext,
+): ProxyTelemetry {
+  const { AccessLogs: own, Config } = config
+  if (isFallback) return { accessLogs: { ...own, Enabled: false } }
+  const report = (reason: string) => onProblem({ kind: 'listeners', names: [], reason })
+  if (own.JSONFormat !== '' && !tryParseJsonObject(own.JSONFormat)) {
+    report('AccessLogs.JSONFormat is not a JSON object: using the default log format')
+  }
+  const accessLogs = defaults?.accessLogs && !own.Enabled ? AccessLogs.of({ Enabled: true }) : own
+  const tracing = Config['envoy_listener_tracing_json']
+  if (typeof tracing !== 'string' || tracing === '') return { accessLogs, ...buildDefaultTracing(config, defaults) }
+  try {
+    return { accessLogs, tracing: messages.read(TRACING, tracing) }
+  } catch (error) {
+    report(`envoy_listener_tracing_json: ${errorMessageOf(error)}`)
+    return { accessLogs }
+  }
+}
 
 /**
  * Returns the default tracer and its cluster; undefined if tracing is off, if the proxy has its own tracer, or for a
  * mesh gateway (which handles no HTTP).
  */
-export function buildDefaultTracing(
+function buildDefaultTracing(
   { Kind, Service, Config }: ProxyConfig,
   defaults: TelemetryDefaults | undefined,
-): { readonly tracing: HttpConnectionManagerConfig['tracing']; readonly cluster: Cluster } | undefined {
+): Pick<ProxyTelemetry, 'meshTracing' | 'collector'> | undefined {
   if (!defaults?.tracing || Kind === 'mesh-gateway' || OWN_TRACING_KEYS.some((key) => Config[key])) return undefined
   const { collector, samplingPercent } = defaults.tracing
   const authority = formatHostPort(collector.host, collector.port)
@@ -45,7 +67,10 @@ export function buildDefaultTracing(
     grpc_service: { envoy_grpc: { cluster_name: COLLECTOR_CLUSTER, authority }, timeout: '5s' },
   })
   const provider = { name: 'envoy.tracers.opentelemetry', typed_config }
-  return { tracing: { random_sampling: { value: samplingPercent }, provider }, cluster: collectorCluster(collector) }
+  return {
+    meshTracing: { random_sampling: { value: samplingPercent }, provider },
+    collector: collectorCluster(collector),
+  }
 }
 
 /**

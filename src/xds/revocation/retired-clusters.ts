@@ -6,7 +6,7 @@
  */
 import { isL7Protocol, type ProxyConfig } from '#mesh'
 import { inboundPortClusterName, servedInboundPorts } from '../resources/inbound/inbound-groups.ts'
-import type { Cluster, ProxyResources } from '../resources/kinds.ts'
+import { type Cluster, distinctByName, type ProxyResources } from '../resources/kinds.ts'
 
 /**
  * How long the cluster of a removed port is kept. The time is short, because the connections of a removed port get no
@@ -39,7 +39,7 @@ export class RecentlyRemovedClusters {
   apply(resources: ProxyResources): ProxyResources {
     if (this.#batches.length === 0) return resources
     const all = [...this.#batches.flatMap(({ clusters }) => clusters), ...resources.clusters]
-    return { ...resources, clusters: [...new Map(all.map((each) => [each.name, each])).values()] }
+    return { ...resources, clusters: distinctByName(all) }
   }
 
   /** Drops expired clusters. Returns whether any were dropped, and the time of the next expiry. */

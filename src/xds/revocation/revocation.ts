@@ -13,7 +13,6 @@
  * Reasons and alternatives: docs/decisions/0015-revocation.md.
  */
 import type { ProxyConfig } from '#mesh'
-import { rejectedIssuerPrincipal, requiresIssuerCheck } from '../resources/authorization/issuer-rbac.ts'
 import type { ProxyResources, RouteConfiguration } from '../resources/kinds.ts'
 import {
   extractRetainedL4Resources,
@@ -23,23 +22,10 @@ import {
   withRetainedL4Clusters,
 } from './protocol-change.ts'
 import { RecentlyRemovedClusters } from './retired-clusters.ts'
-import { withRouteRbac } from './route-rbac.ts'
 import { ConnectionCloseSchedule } from './schedule.ts'
-import {
-  connectionRevocationRoutes,
-  enforcesIntentions,
-  servicesWithDeniedCallers,
-  servicesWithNewlyDeniedCallers,
-  withTcpConnectionRevocation,
-} from './tcp-close.ts'
-import { withUpstreamDrain } from './upstream-drain.ts'
+import { connectionRevocationRoutes, servicesWithDeniedCallers, servicesWithNewlyDeniedCallers } from './tcp-close.ts'
 
-/** Adds the routes, health checks and listener that let a new deny intention take effect on open connections. */
-export function withConnectionRevocation(config: ProxyConfig, resources: ProxyResources): ProxyResources {
-  const policy = enforcesIntentions(config) ? config.IssuerPolicy : null
-  const denied = policy && requiresIssuerCheck(policy) ? rejectedIssuerPrincipal(config.TrustDomain, policy) : undefined
-  return withTcpConnectionRevocation(config, withRouteRbac(withUpstreamDrain(config, resources), denied))
-}
+type RenderPrevious = (options?: { readonly omitsRevocation: boolean }) => ProxyResources
 
 /** The result of advancing the schedule. */
 export interface ConnectionRevocationStep {
@@ -67,12 +53,12 @@ export class ConnectionRevoker {
    * @param renderPrevious - renders `previous`; called only if a service has changed from TCP to HTTP, or an L7
    *   port was removed
    */
-  configChanged(previous: ProxyConfig, current: ProxyConfig, renderPrevious: () => ProxyResources): void {
+  configChanged(previous: ProxyConfig, current: ProxyConfig, renderPrevious: RenderPrevious): void {
     this.#schedule.add(servicesWithNewlyDeniedCallers(previous, current))
-    this.#retired.configChanged(previous, current, renderPrevious)
+    this.#retired.configChanged(previous, current, () => renderPrevious({ omitsRevocation: true }))
     const services = servicesChangedToL7(previous, current)
     if (services.size === 0) return
-    const legacy = extractRetainedL4Resources(services, withConnectionRevocation(previous, renderPrevious()))
+    const legacy = extractRetainedL4Resources(services, renderPrevious())
     if (!legacy) return
     // Merge the kept resources instead of replacing them. Connections from an earlier protocol change of another
     // service may still be open, and cannot be closed once their clusters are gone.
@@ -80,10 +66,9 @@ export class ConnectionRevoker {
     this.#schedule.add(legacy.services)
   }
 
-  /** Like withConnectionRevocation(), and also keeps the clusters of connections that predate a protocol change. */
+  /** Adds the clusters of connections that predate a protocol change or the removal of their port. */
   apply(config: ProxyConfig, resources: ProxyResources): ProxyResources {
-    const revocable = withConnectionRevocation(config, resources)
-    return this.#retired.apply(this.#legacy ? withRetainedL4Clusters(config, revocable, this.#legacy) : revocable)
+    return this.#retired.apply(this.#legacy ? withRetainedL4Clusters(config, resources, this.#legacy) : resources)
   }
 
   /** Records which version of the health check listener's route table Envoy had when it connected. */

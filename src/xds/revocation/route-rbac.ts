@@ -6,7 +6,10 @@
  * one more request, up to ten minutes later. An RDS update applies to all connections at once, so a per-route RBAC
  * override takes effect immediately.
  */
+
+import type { ProxyConfig } from '#mesh'
 import { type AnyMessage, type Message, packAny, typeUrlOf } from '../messages.ts'
+import { rejectedIssuerPrincipal, requiresIssuerCheck } from '../resources/authorization/issuer-rbac.ts'
 import { INTENTION_LUA_FILTER_NAME } from '../resources/authorization/request-reader.ts'
 import type { Filter, FilterChain, ProxyResources, RouteConfiguration } from '../resources/kinds.ts'
 import {
@@ -15,6 +18,7 @@ import {
   mapFilterChains,
 } from '../resources/listener-settings.ts'
 import { ADS_CONFIG_SOURCE } from '../resources/values.ts'
+import { enforcesIntentions } from './tcp-close.ts'
 
 const RBAC_TYPE_URL = typeUrlOf('envoy.extensions.filters.http.rbac.v3.RBAC')
 
@@ -23,10 +27,11 @@ type Rbac = Message<'envoy.extensions.filters.http.rbac.v3.RBAC'>
 
 /**
  * Moves the inline routes of listeners with RBAC filters to RDS, and adds the RBAC policy to those route tables.
- *
- * @param denied - additional callers to deny. They are added only to the route tables, not to the listeners.
+ * Only the route tables deny the callers with a rejected issuer, so that a change of issuers changes no listener.
  */
-export function withRouteRbac(resources: ProxyResources, denied?: Principal): ProxyResources {
+export function withRouteRbac(config: ProxyConfig, resources: ProxyResources): ProxyResources {
+  const policy = enforcesIntentions(config) ? config.IssuerPolicy : null
+  const denied = policy && requiresIssuerCheck(policy) ? rejectedIssuerPrincipal(config.TrustDomain, policy) : undefined
   const routes: RouteConfiguration[] = []
   /** The RBAC overrides for route tables that already use RDS, by table name. */
   const rdsOverrides = new Map<string, PerFilter>()

@@ -28,9 +28,9 @@ import {
 } from '../../endpoints/testing/datacenters-fixture.ts'
 import { NODE, proxyWatcherFor, watchOptions } from '../../proxy-watch/testing/watcher-fixture.ts'
 import { EnvoyMessageCodec } from '../messages.ts'
+import { renderResources } from '../pipeline.ts'
 import type { ProxyResources, ResourceKind } from '../resources/kinds.ts'
 import type { RenderContext } from '../resources/render-context.ts'
-import { renderDesiredResources } from '../resources-for.ts'
 
 /** One recording. */
 export interface Scenario {
@@ -51,7 +51,7 @@ export const readScenario = (name: string): Scenario => JSON.parse(readFileSync(
 const messages = EnvoyMessageCodec.load()
 
 /**
- * Replays a scenario.
+ * Replays a scenario. Revocation is omitted, because Consul's recordings have none.
  *
  * @returns the generated resources, by type
  */
@@ -64,7 +64,7 @@ export async function replay(scenario: Scenario, change: Partial<RenderContext> 
     },
     ...change,
   }
-  return renderDesiredResources(await proxyConfigOf(scenario), context)
+  return renderResources(await proxyConfigOf(scenario), { ...context, omitsRevocation: true })
 }
 
 /** Replays a scenario's inputs, and returns the config of its proxy. */

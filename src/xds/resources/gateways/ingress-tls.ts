@@ -1,11 +1,14 @@
 /**
  * TLS termination on ingress and API gateways, and the selection of a filter chain by SNI.
  */
+
 import { basename, dirname } from 'node:path'
 import { type IngressConfig, type IngressListenerConfig, type IngressTls, isL7Protocol } from '#mesh'
 import { packAny } from '../../messages.ts'
 import { selectFilterChainAction, sniPredicate } from '../inbound/inbound-selection.ts'
 import type { FilterChain, Listener, Secret, TransportSocket } from '../kinds.ts'
+import type { RenderContext } from '../render-context.ts'
+import { secretFileFields } from '../tls/certificate-files.ts'
 import { leafSecretName, ROOTS_SECRET_NAME, tlsParameters } from '../tls/tls.ts'
 import { ADS_CONFIG_SOURCE, speaksHttp2, TLS_INSPECTOR } from '../values.ts'
 
@@ -16,17 +19,15 @@ export const certificateSecretName = (certificate: string) => `certificate:${cer
  * Returns SDS secrets for the gateway's configured certificates. Envoy reads certificate files itself and reloads them
  * when they change.
  */
-export const ingressSecrets = ({ Certificates }: IngressConfig): Secret[] =>
-  Certificates.map(({ Name, AreFiles, Certificate, PrivateKey }) => ({
+export function ingressSecrets({ Certificates }: IngressConfig, context: RenderContext): Secret[] {
+  const { file, watch } = secretFileFields(context)
+  return Certificates.map(({ Name, AreFiles, Certificate, PrivateKey }) => ({
     name: certificateSecretName(Name),
     tls_certificate: AreFiles
-      ? {
-          certificate_chain: { filename: Certificate },
-          private_key: { filename: PrivateKey },
-          watched_directory: { path: watchedDirectory(Certificate) },
-        }
+      ? { certificate_chain: file(Certificate), private_key: file(PrivateKey), ...watch(watchedDirectory(Certificate)) }
       : { certificate_chain: { inline_string: Certificate }, private_key: { inline_string: PrivateKey } },
   }))
+}
 
 /**
  * Returns the directory to watch for a certificate file: the volume root if the path goes through `..data`. The kubelet

@@ -4,6 +4,7 @@
  *
  * Source: docs/protocol/xds.md §4.
  */
+
 import {
   type IngressConfig,
   type IngressListenerConfig,
@@ -20,6 +21,7 @@ import type { Filter, FilterChain, Listener, ProxyResources } from '../kinds.ts'
 import { serviceImportTcpRetries } from '../outbound/cluster-set.ts'
 import { upstreamClusters, upstreamEndpoints } from '../outbound/clusters.ts'
 import { upstreamNetworkFilter, upstreamStatPrefix } from '../outbound/outbound.ts'
+import type { RenderContext } from '../render-context.ts'
 import { CORS_FILTER } from '../routes/route-filters.ts'
 import { backendTlsClusterName, backendTlsResources } from '../tls/backend-tls.ts'
 import { meshTlsSecrets } from '../tls/tls.ts'
@@ -30,7 +32,7 @@ import { ingressSecrets, ingressTlsSocket, sniFilterChainMatching } from './ingr
 type Upstreams = ReadonlyMap<string, ResolvedUpstream>
 
 /** Returns all resources of an ingress or API gateway. */
-export function ingressResources(proxyConfig: IngressConfig): ProxyResources {
+export function ingressResources(proxyConfig: IngressConfig, context: RenderContext): ProxyResources {
   const { Listeners, Upstreams } = proxyConfig
   const upstreams = new Map(Upstreams.map((upstream) => [upstream.ID, upstream]))
   const hosts = Listeners.flatMap((listener) => [listener, ...(listener.Servers ?? [])]).flatMap(({ Hosts }) => Hosts)
@@ -44,7 +46,7 @@ export function ingressResources(proxyConfig: IngressConfig): ProxyResources {
   return {
     secrets: [
       ...meshTlsSecrets({ [proxyConfig.Service]: proxyConfig.Leaf }, proxyConfig.Roots),
-      ...ingressSecrets(proxyConfig),
+      ...ingressSecrets(proxyConfig, context),
     ],
     clusters: [...upstreamClusters(proxyConfig, routes), ...backendTls.clusters, ...noBackend],
     endpoints: upstreamEndpoints(proxyConfig),

@@ -2,26 +2,26 @@
  * TLS origination from a terminating gateway to external services, using files on the gateway's host. Envoy reloads the
  * files when they change, and a missing file affects only the service that needs that file.
  */
+
 import { isIP } from 'node:net'
 import { dirname } from 'node:path'
 import type { LinkedServiceConfig } from '#mesh'
 import { packAny } from '../../messages.ts'
 import type { Secret, TransportSocket } from '../kinds.ts'
+import type { RenderContext } from '../render-context.ts'
+import { secretFileFields } from '../tls/certificate-files.ts'
 import { ADS_CONFIG_SOURCE } from '../values.ts'
 
 const caSecretName = ({ Name }: LinkedServiceConfig) => `authority:${Name}`
 const certificateName = ({ Name }: LinkedServiceConfig) => `client:${Name}`
 
 /** Returns the SDS secrets for a service's CA file and client certificate. */
-export function tlsOriginationSecrets(service: LinkedServiceConfig): Secret[] {
+export function tlsOriginationSecrets(service: LinkedServiceConfig, context: RenderContext): Secret[] {
   const { CAFile, CertFile, KeyFile } = service
   if (CAFile === '') return []
-  const ca = { trusted_ca: { filename: CAFile }, watched_directory: { path: dirname(CAFile) } }
-  const own = {
-    certificate_chain: { filename: CertFile },
-    private_key: { filename: KeyFile },
-    watched_directory: { path: dirname(CertFile) },
-  }
+  const { file, watch } = secretFileFields(context)
+  const ca = { trusted_ca: file(CAFile), ...watch(dirname(CAFile)) }
+  const own = { certificate_chain: file(CertFile), private_key: file(KeyFile), ...watch(dirname(CertFile)) }
   return [
     { name: caSecretName(service), validation_context: ca },
     ...(CertFile === '' ? [] : [{ name: certificateName(service), tls_certificate: own }]),

@@ -6,6 +6,7 @@
  *
  * Source: docs/protocol/xds.md §4.
  */
+
 import { isIP } from 'node:net'
 import { isL7Protocol, type LinkedServiceConfig, type LinkedServiceTarget, type TerminatingGatewayConfig } from '#mesh'
 import { anyServiceSanMatchers, callerSanMatchers } from '../authorization/caller-sans.ts'
@@ -23,6 +24,7 @@ import {
   edsResourcesOf,
 } from '../outbound/discovery.ts'
 import { instanceOutlierDetection } from '../outbound/outlier-detection.ts'
+import type { RenderContext } from '../render-context.ts'
 import { hashPolicies } from '../routes/routes.ts'
 import { downstreamMtlsSocket, meshTlsSecrets } from '../tls/tls.ts'
 import { buildEnvoyAddress, NO_TIMEOUTS, routeTimeout } from '../values.ts'
@@ -30,7 +32,10 @@ import { sniListener } from './mesh-gateway.ts'
 import { tlsOriginationSecrets, tlsOriginationSocket } from './terminating-gateway-tls.ts'
 
 /** Returns all resources of a terminating gateway. */
-export function terminatingGatewayResources(proxyConfig: TerminatingGatewayConfig): ProxyResources {
+export function terminatingGatewayResources(
+  proxyConfig: TerminatingGatewayConfig,
+  context: RenderContext,
+): ProxyResources {
   const targets = proxyConfig.Services.flatMap((service) =>
     service.Targets.map((target) => ({ service, target })),
   ).sort((a, b) => (a.target.SNI < b.target.SNI ? -1 : 1))
@@ -39,7 +44,10 @@ export function terminatingGatewayResources(proxyConfig: TerminatingGatewayConfi
   // Deduplicate the JWKS clusters, because several services may use the same JWT provider.
   const keys = new Map(proxyConfig.Services.flatMap(jwksClusters).map((cluster) => [cluster.name, cluster]))
   return {
-    secrets: [...meshTlsSecrets(leafs, proxyConfig.Roots), ...proxyConfig.Services.flatMap(tlsOriginationSecrets)],
+    secrets: [
+      ...meshTlsSecrets(leafs, proxyConfig.Roots),
+      ...proxyConfig.Services.flatMap((each) => tlsOriginationSecrets(each, context)),
+    ],
     clusters: [...targets.map(({ service, target }) => clusterOf(proxyConfig, service, target)), ...keys.values()],
     endpoints: targets.flatMap(({ target }) => (target.IsAddress ? [] : edsResourcesOf(target.SNI, target.Endpoints))),
     listeners: proxyConfig.Binds.map((bind) => ({

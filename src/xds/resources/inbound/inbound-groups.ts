@@ -14,6 +14,8 @@ export interface InboundPortGroup {
   /** The protocol that decides whether extensions add HTTP filters or network filters. */
   readonly protocol: string
   readonly ports: readonly InboundPort[]
+  /** Whether the resources that exist once per sidecar, such as its upstreams, are rendered with this group. */
+  readonly isPrimary?: boolean
 }
 
 export const hasCustomListener = ({ Config }: Pick<InboundService, 'Config'>): boolean =>
@@ -49,7 +51,10 @@ export const servicesDisabledByEscapeHatch = (proxyConfig: SidecarConfig): reado
 export function groupInboundPorts(proxyConfig: SidecarConfig): readonly [InboundPortGroup, ...InboundPortGroup[]] {
   const overridden = servicesDisabledByEscapeHatch(proxyConfig)
   const [first, ...others] = proxyConfig.Services.filter((each) => !overridden.includes(each)).flatMap(groupsOf)
-  return [first!, ...(hasCustomListener(proxyConfig) ? [] : others.filter(({ ports }) => ports.length > 0))]
+  return [
+    { ...first!, isPrimary: true },
+    ...(hasCustomListener(proxyConfig) ? [] : others.filter(({ ports }) => ports.length > 0)),
+  ]
 }
 
 /** Returns all inbound ports that Envoy serves, assuming that every extension can be applied. */

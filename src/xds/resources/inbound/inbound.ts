@@ -12,7 +12,6 @@ import {
 import { packAny } from '../../messages.ts'
 import { anyServiceSanMatchers, callerSanMatchers } from '../authorization/caller-sans.ts'
 import { networkRbacFilter } from '../authorization/intentions.ts'
-import { jwksClusters } from '../authorization/json-web-tokens.ts'
 import { singleClusterRoutes, tcpProxyFilter } from '../http-manager.ts'
 import type { Cluster, Filter, FilterChain, HttpFilter, Listener } from '../kinds.ts'
 import { downstreamMtlsSocket } from '../tls/tls.ts'
@@ -23,8 +22,7 @@ import {
   ORIGINAL_DST_FILTER,
   speaksHttp2,
 } from '../values.ts'
-import { exposedPathClusters } from './exposed-paths.ts'
-import { groupInboundPorts, inboundPortClusterName, usesPerServiceResourceNames } from './inbound-groups.ts'
+import { inboundPortClusterName, usesPerServiceResourceNames } from './inbound-groups.ts'
 import { inboundConnectionManager } from './inbound-http.ts'
 import {
   acceptsPlaintext,
@@ -45,12 +43,8 @@ const PUBLIC_LISTENER = 'public_listener'
 const CALLER_SPIFFE_ID_REGEX = '.*URI=spiffe://([^/]+.[^/]+)(?:/ap/([^/]+))?/ns/([^/]+)/dc/([^/]+)/svc/([^/;,]+).*'
 const CALLER_PARTS = ['trust-domain', 'partition', 'namespace', 'datacenter', 'service']
 
-/**
- * Builds the public listener, which accepts mTLS connections from the mesh.
- *
- * @param ports - defaults to the first group of ports; additional-inbound-groups.ts adds the others
- */
-export function publicListener(proxyConfig: SidecarConfig, ports = groupInboundPorts(proxyConfig)[0].ports): Listener {
+/** Builds the public listener, which accepts mTLS connections from the mesh. */
+export function publicListener(proxyConfig: SidecarConfig, ports: readonly InboundPort[]): Listener {
   const { Public, Config } = primaryService(proxyConfig)
   return {
     name: Public.Name,
@@ -196,16 +190,6 @@ const callerToMetadata = (): HttpFilter => ({
     })),
   }),
 })
-
-/** Returns the clusters for the first group of ports, for exposed paths, and for the JWKS endpoints of all services. */
-export function applicationClusters(proxyConfig: SidecarConfig): Cluster[] {
-  const providers = proxyConfig.Services.flatMap(({ Public }) => Public.JwtProviders)
-  return [
-    ...inboundPortClusters(groupInboundPorts(proxyConfig)[0].ports),
-    ...exposedPathClusters(proxyConfig),
-    ...jwksClusters({ JwtProviders: [...new Map(providers.map((each) => [each.Name, each])).values()] }),
-  ]
-}
 
 /** Returns one cluster per application port. */
 export const inboundPortClusters = (ports: readonly InboundPort[]): Cluster[] =>

@@ -3,33 +3,37 @@
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import type { ProxyResources } from '../kinds.ts'
-import { withAlternateSecretPaths, withSafeFileWatches } from './certificate-files.ts'
+import type { IngressConfig, LinkedServiceConfig } from '#mesh'
+import { ingressSecrets } from '../gateways/ingress-tls.ts'
+import { tlsOriginationSecrets } from '../gateways/terminating-gateway-tls.ts'
+import type { RenderContext } from '../render-context.ts'
 
-const watched_directory = { path: '/tls' }
-const inline = { name: 'leaf', tls_certificate: { private_key: { inline_string: 'PEM' } } }
-const RESOURCES: ProxyResources = {
-  ...{ clusters: [], endpoints: [], listeners: [], routes: [] },
-  secrets: [
-    inline,
-    { name: 'own', tls_certificate: { private_key: { filename: '/tls/..data/tls.key' }, watched_directory } },
-    { name: 'ca', validation_context: { trusted_ca: { filename: '/tls/ca.crt' }, watched_directory } },
-  ],
+const Certificates: IngressConfig['Certificates'] = [
+  { Name: 'inline', AreFiles: false, Certificate: 'PEM', PrivateKey: 'PEM' },
+  { Name: 'own', AreFiles: true, Certificate: '/tls/..data/tls.crt', PrivateKey: '/tls/..data/tls.key' },
+]
+const WATCH = { watched_directory: { path: '/tls' } }
+
+function secretsFor(version: string, isFallback = false) {
+  const context = { envoy: { version, tls: '' }, isFallback } as RenderContext
+  return [
+    ...ingressSecrets({ Certificates } as IngressConfig, context),
+    ...tlsOriginationSecrets({ CAFile: '/tls/ca.crt', CertFile: '', KeyFile: '' } as LinkedServiceConfig, context),
+  ].map((each) => each.tls_certificate ?? each.validation_context)
 }
 
+const secretsIn = (own: string, ca: string, watch = {}) => [
+  { certificate_chain: { inline_string: 'PEM' }, private_key: { inline_string: 'PEM' } },
+  { certificate_chain: { filename: `${own}/tls.crt` }, private_key: { filename: `${own}/tls.key` }, ...watch },
+  { trusted_ca: { filename: `${ca}/ca.crt` }, ...watch },
+]
+
 test('only an Envoy that survives missing files gets a watched directory', () => {
-  assert.equal(withSafeFileWatches(RESOURCES, { version: '1.40.0', tls: '' }), RESOURCES)
-  assert.deepEqual(withSafeFileWatches(RESOURCES, { version: '1.36.4', tls: '' }).secrets, [
-    inline,
-    { name: 'own', tls_certificate: { private_key: { filename: '/tls/tls.key' } } },
-    { name: 'ca', validation_context: { trusted_ca: { filename: '/tls/ca.crt' } } },
-  ])
+  assert.deepEqual(secretsFor('1.40.0'), secretsIn('/tls/..data', '/tls', WATCH))
+  assert.deepEqual(secretsFor('1.36.4'), secretsIn('/tls', '/tls'))
 })
 
 test('the substitute of a secret names the same files differently', () => {
-  assert.deepEqual(withAlternateSecretPaths(RESOURCES).secrets, [
-    inline,
-    { name: 'own', tls_certificate: { private_key: { filename: '/tls/..data/./tls.key' }, watched_directory } },
-    { name: 'ca', validation_context: { trusted_ca: { filename: '/tls/./ca.crt' }, watched_directory } },
-  ])
+  assert.deepEqual(secretsFor('1.40.0', true), secretsIn('/tls/..data/.', '/tls/.', WATCH))
+  assert.deepEqual(secretsFor('1.36.4', true), secretsIn('/tls/.', '/tls/.'))
 })

@@ -2,10 +2,11 @@
  * Post-quantum hybrid key exchange (X25519MLKEM768), which protects recorded traffic against future quantum computers.
  * Envoy offers the hybrid group first, and uses it if the peer supports it too.
  */
+import type { ProxyConfig } from '#mesh'
 import type { Message } from '../../messages.ts'
 import type { Cluster, Listener, ProxyResources, TransportSocket } from '../kinds.ts'
 import { mapFilterChains } from '../listener-settings.ts'
-import { type EnvoyBuild, isVersionAtLeast } from '../render-context.ts'
+import { isVersionAtLeast, type RenderContext } from '../render-context.ts'
 
 const GROUPS = ['X25519MLKEM768', 'X25519', 'P-256']
 /**
@@ -22,8 +23,12 @@ const SUPPORTED_TLS_LIBRARY = 'BoringSSL'
  * Adds the key exchange groups to every TLS context that does not configure its own groups, if this Envoy supports the
  * hybrid groups.
  */
-export function withHybridKeyExchange(resources: ProxyResources, { version, tls }: EnvoyBuild): ProxyResources {
-  if (tls !== SUPPORTED_TLS_LIBRARY || !isVersionAtLeast(version, MIN_ENVOY_VERSION)) return resources
+export function withHybridKeyExchange(
+  _: ProxyConfig,
+  resources: ProxyResources,
+  { envoy }: RenderContext,
+): ProxyResources {
+  if (envoy.tls !== SUPPORTED_TLS_LIBRARY || !isVersionAtLeast(envoy.version, MIN_ENVOY_VERSION)) return resources
   return {
     ...resources,
     clusters: resources.clusters.map(

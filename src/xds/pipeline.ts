@@ -1,0 +1,109 @@
+/**
+ * The stages that turn a proxy config into the xDS resources of one Envoy, in order.
+ *
+ * An invalid setting disables only the resources that it affects, and is reported as a problem.
+ */
+import type { InboundService, ProxyConfig } from '#mesh'
+import { withDenialLogs } from './denials/denial-logs.ts'
+import { withExtensions } from './extensions/apply.ts'
+import { withIssuerChecks } from './issuer-checks.ts'
+import { withEscapeHatches } from './resources/escape-hatches.ts'
+import { joinPortGroups } from './resources/inbound/join-groups.ts'
+import { NO_RESOURCES, type ProxyResources } from './resources/kinds.ts'
+import { type ProxyTelemetry, withListenerSettings } from './resources/listener-settings.ts'
+import { renderBaseResources } from './resources/render.ts'
+import type { RenderContext } from './resources/render-context.ts'
+import { resolveTelemetry, type TelemetryDefaults } from './resources/telemetry.ts'
+import { withHybridKeyExchange } from './resources/tls/key-exchange.ts'
+import type { ConnectionRevoker } from './revocation/revocation.ts'
+import { withRouteRbac } from './revocation/route-rbac.ts'
+import { withTcpConnectionRevocation } from './revocation/tcp-close.ts'
+import { withUpstreamDrain } from './revocation/upstream-drain.ts'
+
+export interface PipelineOptions extends Omit<RenderContext, 'group'> {
+  readonly telemetryDefaults?: TelemetryDefaults | undefined
+  readonly omitsRevocation?: boolean
+  /** The xDS stream that will send the resources, and the config that it rendered last. */
+  readonly stream?: { readonly revoker: ConnectionRevoker; readonly previous: ProxyConfig | undefined }
+}
+
+type StageContext = PipelineOptions & RenderContext & { readonly telemetry: ProxyTelemetry }
+type Stage = (config: ProxyConfig, resources: ProxyResources, context: StageContext) => ProxyResources
+
+const STAGES: readonly Stage[] = [
+  // These stages see one service at a time, so that its overrides and extensions cannot reach another service's ports.
+  forEachPortGroup([
+    (config, _, context) => renderBaseResources(config, context),
+    // Before escape hatches, whose listeners have their own logs and tracing.
+    withListenerSettings,
+    // Before extensions, so that replacing a listener does not remove a required extension.
+    withEscapeHatches,
+    withExtensions,
+  ]),
+  // No user configuration applies from here on, so none can undo the following stages.
+  // Before issuer checks, which replace the roots by which this stage recognizes mesh TLS. The fallback keeps these
+  // logs, because removing a listener's access log would drain all of its filter chains.
+  when(({ envoy }) => envoy.reports, [withDenialLogs]),
+  // The last stage that adds filters, so that no filter sees a caller with a forged identity.
+  withIssuerChecks,
+  when(({ isFallback }) => !isFallback, [withHybridKeyExchange, withTraceCollector]),
+  when(
+    ({ omitsRevocation }) => !omitsRevocation,
+    [
+      withUpstreamDrain,
+      // After all HTTP filters are final, because open connections obey the copies of the policies that this stage makes.
+      withRouteRbac,
+      withTcpConnectionRevocation,
+      // After route RBAC, because it redirects only routes that are in RDS. Last, because a retained cluster must stay
+      // exactly as Envoy has it: Envoy cannot close the connections of a cluster that was replaced.
+      withRetainedClusters,
+    ],
+  ),
+]
+
+/** Returns all resources of an Envoy. */
+export function renderResources(config: ProxyConfig, options: PipelineOptions): ProxyResources {
+  for (const what of 'Unsupported' in config ? config.Unsupported : []) {
+    options.onProblem({ kind: 'listeners', names: [], reason: `not supported: ${what}` })
+  }
+  const context = { ...options, telemetry: resolveTelemetry(config, options.telemetryDefaults, options) }
+  return run(STAGES, options.isFallback ? withoutOptionalExtensions(config) : config, NO_RESOURCES, context)
+}
+
+const run = (stages: readonly Stage[], ...[config, resources, context]: Parameters<Stage>): ProxyResources =>
+  stages.reduce((current, stage) => stage(config, current, context), resources)
+
+function when(applies: (context: StageContext) => boolean | undefined, stages: readonly Stage[]): Stage {
+  return (config, resources, context) => (applies(context) ? run(stages, config, resources, context) : resources)
+}
+
+/** Runs the stages for each port group of a sidecar and joins the results. For a gateway, they run once. */
+function forEachPortGroup(stages: readonly Stage[]): Stage {
+  return (config, resources, context) =>
+    config.Kind === 'connect-proxy'
+      ? joinPortGroups(config, context, (scope) => run(stages, config, resources, { ...context, ...scope }))
+      : run(stages, config, resources, context)
+}
+
+function withTraceCollector(_: ProxyConfig, resources: ProxyResources, { telemetry }: StageContext): ProxyResources {
+  return telemetry.collector ? { ...resources, clusters: [...resources.clusters, telemetry.collector] } : resources
+}
+
+/** Keeps the clusters of earlier configs that open connections still use. */
+function withRetainedClusters(config: ProxyConfig, resources: ProxyResources, context: StageContext): ProxyResources {
+  if (!context.stream) return resources
+  const { revoker, previous } = context.stream
+  const quiet = { envoy: context.envoy, messages: context.messages, onProblem: () => undefined }
+  if (previous) revoker.configChanged(previous, config, (more) => renderResources(previous, { ...quiet, ...more }))
+  return revoker.apply(config, resources)
+}
+
+function withoutOptionalExtensions(config: ProxyConfig): ProxyConfig {
+  const requiredOnly = <T extends Pick<InboundService, 'Extensions'>>(owner: T): T => ({
+    ...owner,
+    Extensions: owner.Extensions.filter(({ Required }) => Required),
+  })
+  if (config.Kind !== 'connect-proxy') return 'Extensions' in config ? requiredOnly(config) : config
+  const [first, ...others] = config.Services
+  return { ...config, Services: [requiredOnly(first), ...others.map(requiredOnly)] }
+}
