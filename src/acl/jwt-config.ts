@@ -3,7 +3,7 @@
  *
  * Source: docs/protocol/federation.md §11; the public reference of the jwt auth method.
  */
-import { isLoopback, NS_PER_MS } from '#base'
+import { isLoopback, NS_PER_MS, withoutBrackets } from '#base'
 import type { ACLAuthMethod } from '#codec'
 import type { IdentitySchema } from './bindings.ts'
 import { AuthMethodConfigReader, authMethodConfigError } from './config-reader.ts'
@@ -140,7 +140,7 @@ function keyLocation(reader: AuthMethodConfigReader): JwtKeyLocation {
 function isLocalHttp(url: string): boolean {
   if (!URL.canParse(url)) return false
   const { protocol, hostname } = new URL(url)
-  return protocol === 'http:' && isLoopback(hostname.replace(/^\[|\]$/g, ''))
+  return protocol === 'http:' && isLoopback(withoutBrackets(hostname))
 }
 
 function secureUrl(key: string, url: string): string {

@@ -4,7 +4,7 @@
  * The same rules apply to definitions in request bodies and in configuration files. The codec parses the definitions,
  * and this file checks their semantics.
  */
-import { ipToBytes } from '#base'
+import { isUnspecifiedIp, withoutBrackets } from '#base'
 import {
   type AgentCheckDefinition,
   type AgentCheckType,
@@ -34,7 +34,7 @@ export interface DefinitionValidationOptions {
 /** Validates a service definition. @throws HanseError INVALID_DEFINITION, SCRIPTS_DISABLED */
 export function validateServiceDefinition(service: AgentServiceDefinition, rules: DefinitionValidationOptions): void {
   if (service.Name === '') throw invalid('Missing service name')
-  if (isAnyAddress(service.Address)) throw invalid('Invalid service address')
+  if (isUnspecifiedIp(withoutBrackets(service.Address))) throw invalid('Invalid service address')
   validateMeta(service)
   const { Weights } = service
   if (Weights !== null && Weights.Passing < 1) throw invalid('Invalid Weights: Passing must be greater than 0')
@@ -157,11 +157,6 @@ const portOf = ({ Port, Ports }: AgentServiceDefinition): number => Port || (Por
 function nativeProblems(service: AgentServiceDefinition): string[] {
   const lacks = service.Connect?.Native === true && portOf(service) === 0 && service.SocketPath === ''
   return lacks ? ['Port or SocketPath must be set for a Connect native service.'] : []
-}
-
-function isAnyAddress(address: string): boolean {
-  const bytes = ipToBytes(address.replace(/^\[|\]$/g, ''))
-  return bytes?.every((byte) => byte === 0) ?? false
 }
 
 function invalid(text: string): Error {

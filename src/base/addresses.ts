@@ -3,6 +3,8 @@
  */
 import { isIP, isIPv4 } from 'node:net'
 
+export const IPV4_MAPPED_PREFIX = '::ffff:'
+
 /** A dialable address. The host is a name or an IP address, with IPv6 unbracketed. */
 export interface HostPort {
   readonly host: string
@@ -34,6 +36,19 @@ export function formatHostPort(host: string, port: number): string {
 export function isLoopback(host: string): boolean {
   return host === 'localhost' || host === '::1' || (isIPv4(host) && host.startsWith('127.'))
 }
+
+/** Removes the brackets around an IPv6 address, as in the `hostname` of a URL. */
+export const withoutBrackets = (host: string): string => host.replace(/^\[|\]$/g, '')
+
+/** Strips the prefix from an IPv4-mapped address, as reported by a dual-stack socket. */
+export const withoutIPv4Mapping = (address: string): string =>
+  address.startsWith(IPV4_MAPPED_PREFIX) ? address.slice(IPV4_MAPPED_PREFIX.length) : address
+
+/** Returns whether a bind address stands for all addresses of the host. */
+export const isWildcardAddress = (host: unknown): host is '0.0.0.0' | '::' => host === '0.0.0.0' || host === '::'
+
+/** Like `isWildcardAddress()`, but for validating input: it also recognizes other spellings, such as "0::0". */
+export const isUnspecifiedIp = (text: string): boolean => ipToBytes(text)?.every((byte) => byte === 0) ?? false
 
 /** Converts an IP address to 4 or 16 bytes. Returns undefined if `text` is not an IP address. */
 export function ipToBytes(text: string): Buffer | undefined {

@@ -2,16 +2,7 @@
  * base/: clock, randomness, errors, logging, metrics, durations and addresses. It is the only code that touches process
  * globals.
  */
-export {
-  bytesToIp,
-  canonicalHost,
-  clientNetworkKey,
-  formatHostPort,
-  type HostPort,
-  ipToBytes,
-  isLoopback,
-  parseHostPort,
-} from './addresses.ts'
+export * from './addresses.ts'
 export { Backoff, type BackoffLimits, backoffMs } from './backoff.ts'
 export { cgroupLimits } from './cgroup.ts'
 export { ChunkedListMemo } from './chunked-memo.ts'

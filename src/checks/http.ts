@@ -3,7 +3,7 @@
  */
 import http from 'node:http'
 import https from 'node:https'
-import { formatHostPort } from '#base'
+import { formatHostPort, withoutBrackets } from '#base'
 import { type RequestHeaders, withContentLength } from '#client'
 import type { AgentCheckType } from '#codec'
 import type { TlsIdentity } from '#net'
@@ -76,7 +76,7 @@ async function requestWithRedirects(
       return { status, output: `HTTP ${method} ${shown}: ${answer.code} ${answer.reason} Output: ${answer.body}` }
     } catch (error) {
       const port = Number(url.port) || (url.protocol === 'https:' ? 443 : 80)
-      const address = formatHostPort(url.hostname.replace(/^\[|\]$/g, ''), port)
+      const address = formatHostPort(withoutBrackets(url.hostname), port)
       return failed(shown, limit.aborted ? TIMED_OUT : formatDialError(address, error))
     }
   }
@@ -131,7 +131,7 @@ function request(
       headers: withContentLength(headers, body),
       signal,
       agent: false,
-      ...(secure ? probeTlsOptions(type, url.hostname.replace(/^\[|\]$/g, ''), identity) : {}),
+      ...(secure ? probeTlsOptions(type, withoutBrackets(url.hostname), identity) : {}),
     })
     outgoing.on('socket', (socket) => socket.unref())
     outgoing.on('error', reject)

@@ -6,7 +6,7 @@
  */
 import http from 'node:http'
 import { pipeline, Readable } from 'node:stream'
-import { errorCodeOf, errorMessageOf } from '#base'
+import { errorCodeOf, errorMessageOf, withoutBrackets } from '#base'
 import { codecError, parseGoJson } from '#codec'
 import { clientError } from './errors.ts'
 import type { ApiResource } from './resources.ts'
@@ -123,7 +123,7 @@ function parseAddress({ address, isTlsSocket = false }: HttpClientOptions): Serv
     secure,
     base: `${url.origin}${prefix}`,
     prefix,
-    connect: { host: url.hostname.replace(/^\[|\]$/g, ''), port },
+    connect: { host: withoutBrackets(url.hostname), port },
   }
 }
 

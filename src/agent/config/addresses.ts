@@ -2,6 +2,7 @@
  * Resolves address settings: IP addresses with or without brackets, `{{ … }}` templates, and Unix sockets.
  */
 import { isIP } from 'node:net'
+import { isWildcardAddress } from '#base'
 import { expandAddressTemplates } from './address-template.ts'
 import type { HostEnvironment } from './files.ts'
 import { isInNetwork, isSpecialPurposeAddress, parseNetwork } from './ip-networks.ts'
@@ -76,6 +77,5 @@ const isPrivate = within('10.0.0.0/8', '172.16.0.0/12', '192.168.0.0/16', '100.6
  */
 export function addressesOverlap(left: string, right: string): boolean {
   if (left.startsWith(UNIX_SOCKET_PREFIX) || right.startsWith(UNIX_SOCKET_PREFIX)) return false
-  const all = (address: string) => address === '0.0.0.0' || address === '::'
-  return left === right || all(left) || all(right)
+  return left === right || isWildcardAddress(left) || isWildcardAddress(right)
 }

@@ -1,6 +1,7 @@
 /**
  * Builds the address, port, gossip, DNS and limit settings from the merged configuration tree.
  */
+import { isWildcardAddress } from '#base'
 import { expandAddressTemplates } from './address-template.ts'
 import { addressesOverlap, defaultAdvertiseAddress, resolveAddress, resolveAddresses } from './addresses.ts'
 import { type ConfigProblems, configError } from './errors.ts'
@@ -134,7 +135,7 @@ export function buildAddresses(
   }
   const bindAddress = one('bind_addr')
   const clientAddresses = many('client_addr')
-  const isAny = bindAddress === '0.0.0.0' || bindAddress === '::'
+  const isAny = isWildcardAddress(bindAddress)
   const advertiseAddress = one('advertise_addr', isAny ? defaultAdvertiseAddress(bindAddress, machine) : bindAddress)
   return {
     bindAddress,

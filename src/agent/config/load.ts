@@ -7,6 +7,7 @@
  * read.
  */
 
+import { isWildcardAddress } from '#base'
 import { buildConfig } from './build.ts'
 import { buildDefaults } from './build-defaults.ts'
 import { type DecodeContext, decodeConfigTree } from './decode.ts'
@@ -139,14 +140,11 @@ function noteEmptyValue(key: string, { file, problems, warnings }: DecodeContext
     problems.add(configError('CONFIG_INVALID_VALUE', { key, place: file, problem: `the file is empty, so ${opened}` }))
 }
 
-/** Wildcard addresses, which cannot be advertised. */
-const ANY_ADDRESSES: ReadonlySet<unknown> = new Set(['0.0.0.0', '::'])
-
 /** Removes the -dev defaults that conflict with explicit settings. */
 function removeConflictingDevDefaults(tree: ConfigTree, dev: boolean): void {
   const isOwn = (key: string) => describeConfigKeySource(tree, key).startsWith(DEV_SOURCE)
   // Advertise the explicitly configured bind address instead of loopback.
-  if (dev && isOwn('advertise_addr') && !isOwn('bind_addr') && !ANY_ADDRESSES.has(tree['bind_addr'])) {
+  if (dev && isOwn('advertise_addr') && !isOwn('bind_addr') && !isWildcardAddress(tree['bind_addr'])) {
     delete tree['advertise_addr']
   }
   if (dev && tree['server'] === false) {

@@ -3,7 +3,7 @@
  * I/O.
  */
 import { serviceCheckDefinitions } from '#api'
-import { formatDuration, formatHostPort } from '#base'
+import { formatDuration, formatHostPort, withoutBrackets } from '#base'
 import { type CheckKind, inferCheckKind, isProbedCheckKind } from '#checks'
 import {
   type AgentCheckDefinition,
@@ -188,7 +188,7 @@ function freePort(service: string, taken: ReadonlySet<number>, before: number | 
 
 function defaultSidecarChecks(id: string, host: string, port: number): readonly AgentCheckType[] {
   // A registered IPv6 address may already have brackets.
-  const TCP = formatHostPort(host.replace(/^\[|\]$/g, ''), port)
+  const TCP = formatHostPort(withoutBrackets(host), port)
   return [
     AgentCheckType.of({ Name: 'Connect Sidecar Listening', TCP, Interval: SIDECAR_CHECK_NS }),
     AgentCheckType.of({ Name: `Connect Sidecar Aliasing ${id}`, AliasService: id }),

@@ -1,6 +1,7 @@
 /**
  * /v1/query: creating, updating, reading and executing prepared queries.
  */
+import { withoutIPv4Mapping } from '#base'
 import {
   CheckServiceNode,
   DCSpecificRequest,
@@ -139,7 +140,7 @@ function executeArgs(
  */
 function clientAddressOf(request: ApiRequest): string {
   const forwarded = request.header('x-forwarded-for')?.split(',')[0]?.trim()
-  return forwarded || request.remoteAddress.replace(/^::ffff:/, '')
+  return forwarded || withoutIPv4Mapping(request.remoteAddress)
 }
 
 async function execute(

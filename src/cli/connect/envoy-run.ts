@@ -1,7 +1,7 @@
 /**
  * Implements `hanse connect envoy`: finds or registers the proxy, builds its bootstrap configuration, and starts Envoy.
  */
-import { type HostPort, parseHostPort } from '#base'
+import { type HostPort, parseHostPort, withoutBrackets } from '#base'
 import { HttpClient, type HttpClientOptions } from '#client'
 import { FREEBIND_WAN_CONFIG_KEY } from '#mesh'
 import { buildGatewayServiceDefinition } from '#proxy'
@@ -123,7 +123,7 @@ function serviceMetrics(flags: Flags) {
   if (url?.protocol !== 'http:') {
     throw cliError('FLAG_VALUE', { flag, value, wanted: 'a URL such as http://127.0.0.1:8080/metrics' })
   }
-  const host = url.hostname.replace(/^\[|\]$/g, '')
+  const host = withoutBrackets(url.hostname)
   return { at: { host, port: Number(url.port) || 80 }, path: `${url.pathname}${url.search}` }
 }
 

@@ -2,7 +2,7 @@
  * Determines the xDS server for an Envoy bootstrap: the server's gRPC address, and the CA that verifies the server's
  * certificate.
  */
-import { type HostPort, parseHostPort } from '#base'
+import { type HostPort, parseHostPort, withoutBrackets } from '#base'
 import { AGENT_SELF_RESOURCE, type AgentSelf, clientError, type HttpClientOptions } from '#client'
 import type { XdsServer } from '#xds'
 import type { AgentApi } from '../agent-api.ts'
@@ -98,5 +98,5 @@ function isForbidden(error: unknown): boolean {
 function hostOf(address: string): string {
   if (address.startsWith('unix://')) return LOOPBACK
   const url = address.includes('://') ? address : `http://${address}`
-  return URL.canParse(url) ? new URL(url).hostname.replace(/^\[|\]$/g, '') : LOOPBACK
+  return URL.canParse(url) ? withoutBrackets(new URL(url).hostname) : LOOPBACK
 }

@@ -5,7 +5,7 @@
  * inside the transaction, because the required permissions depend on the existing entry, which may have changed in
  * between.
  */
-import { ipToBytes } from '#base'
+import { isUnspecifiedIp } from '#base'
 import {
   DEFAULT_WEIGHTS,
   DeregisterRequest,
@@ -111,8 +111,7 @@ export function rejectInvalidProxy(service: NodeService, before: NodeService | u
  * Rejects the unspecified address (0.0.0.0), which cannot be dialed, unless the service is already registered with it.
  */
 export function rejectUnspecifiedAddress({ Address }: NodeService, before: string | undefined): void {
-  const isAny = ipToBytes(Address)?.every((byte) => byte === 0) === true
-  if (isAny && Address !== before) throw invalid('Invalid service address')
+  if (isUnspecifiedIp(Address) && Address !== before) throw invalid('Invalid service address')
 }
 
 function completeChecks(args: RegisterRequest): readonly HealthCheck[] {

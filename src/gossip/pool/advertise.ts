@@ -3,9 +3,8 @@
  */
 import { isIP } from 'node:net'
 import { networkInterfaces } from 'node:os'
+import { isWildcardAddress } from '#base'
 import { gossipError } from '../errors.ts'
-
-const WILDCARDS = new Set(['0.0.0.0', '::', ''])
 
 /**
  * Returns the configured address, else the bind address, else the host's first non-loopback address.
@@ -17,7 +16,7 @@ export function resolveAdvertiseAddress(
   { bindAddress, advertiseAddress: configured }: { bindAddress: string; advertiseAddress?: string },
 ): string {
   const wanted = configured ?? bindAddress
-  if (!WILDCARDS.has(wanted)) {
+  if (wanted !== '' && !isWildcardAddress(wanted)) {
     if (isIP(wanted) === 0) throw gossipError('GOSSIP_ADVERTISE', { pool, address: wanted })
     return wanted
   }

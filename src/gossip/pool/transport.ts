@@ -5,14 +5,20 @@
  */
 import { createSocket, type Socket as UdpSocket } from 'node:dgram'
 import { connect, createServer, isIPv4, isIPv6, type Server, type Socket } from 'node:net'
-import { type CidrMatcher, errorCodeOf, errorMessageOf, formatHostPort } from '#base'
+import {
+  type CidrMatcher,
+  errorCodeOf,
+  errorMessageOf,
+  formatHostPort,
+  IPV4_MAPPED_PREFIX,
+  withoutIPv4Mapping,
+} from '#base'
 import { gossipError } from '../errors.ts'
 
 /** Kernel receive buffer, which holds packets while the thread is busy. */
 const RECEIVE_BUFFER_BYTES = 2 * 1024 * 1024
 /** Attempts to find an ephemeral port that is free for both UDP and TCP. */
 const MAX_PORT_TRIES = 20
-const V4_MAPPED = '::ffff:'
 
 export interface GossipTransportHandlers {
   datagram(bytes: Buffer, address: string, port: number): void
@@ -47,7 +53,7 @@ export class GossipTransport {
     // detector already notices the missing ack.
     udp.on('error', () => {})
     udp.on('message', (bytes, from) => {
-      if (allowed?.(from.address) !== false) handlers.datagram(bytes, withoutMapping(from.address), from.port)
+      if (allowed?.(from.address) !== false) handlers.datagram(bytes, withoutIPv4Mapping(from.address), from.port)
     })
     tcp.on('error', () => {})
     tcp.on('connection', (socket) => {
@@ -104,11 +110,6 @@ export class GossipTransport {
   }
 }
 
-/** Strips the prefix from an IPv4-mapped address, as reported by a dual-stack socket. */
-function withoutMapping(address: string): string {
-  return address.startsWith(V4_MAPPED) ? address.slice(V4_MAPPED.length) : address
-}
-
 function portOf(server: Server): number {
   const address = server.address()
   return typeof address === 'object' && address !== null ? address.port : 0
@@ -133,7 +134,7 @@ function bindUdp({ bindAddress }: GossipTransportOptions, port: number): Promise
       recvBufferSize: RECEIVE_BUFFER_BYTES,
       // Destinations are always IP addresses, so skip the asynchronous DNS lookup.
       lookup: (host, _options, callback) => {
-        const mapped = type === 'udp6' && isIPv4(host) ? `${V4_MAPPED}${host}` : host
+        const mapped = type === 'udp6' && isIPv4(host) ? `${IPV4_MAPPED_PREFIX}${host}` : host
         callback(null, mapped, type === 'udp6' ? 6 : 4)
       },
     })

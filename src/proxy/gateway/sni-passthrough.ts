@@ -18,6 +18,8 @@ import {
   FairEvictionSet,
   formatHostPort,
   type HostPort,
+  isLoopback,
+  isWildcardAddress,
   type LogFields,
   type Logger,
   type Metrics,
@@ -128,7 +130,6 @@ const MAX_LOG_KEYS = 16
  * bytes.
  */
 const RANDOM_END = 5 + 4 + 2 + 32
-const WILDCARD_HOSTS = new Set(['', '::', '0.0.0.0'])
 
 /** Forwards TLS connections by SNI. */
 export class SniGateway {
@@ -372,11 +373,8 @@ export class SniGateway {
 
   #isSelf({ host, port }: HostPort): boolean {
     const own = this.#address
-    const listening = port === own.port && (host === own.host || (WILDCARD_HOSTS.has(own.host) && isLoopback(host)))
+    const isWildcard = own.host === '' || isWildcardAddress(own.host)
+    const listening = port === own.port && (host === own.host || (isWildcard && isLoopback(host)))
     return listening || (this.#options.ownAddresses ?? []).some((each) => each.host === host && each.port === port)
   }
-}
-
-function isLoopback(host: string): boolean {
-  return host === 'localhost' || host === '::1' || host.startsWith('127.')
 }

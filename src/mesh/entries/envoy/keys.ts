@@ -3,6 +3,7 @@
  * checked, because the files are on the proxy's host.
  */
 import { createPrivateKey, createPublicKey, type KeyObject, X509Certificate } from 'node:crypto'
+import { withoutBrackets } from '#base'
 import type { FileSystemCertificate, InlineCertificate, JwtProvider } from '#codec'
 import {
   findMatchedHeaderNameProblem,
@@ -141,7 +142,7 @@ const HTTP_URI = /^https?:\/\/(?:[\w.~%:!$&'()*+,;=-]+@)?(?:[\w.-]+|\[[\da-f:.]+
 function uriProblem(uri: string): string | undefined {
   const url = HTTP_URI.test(uri) ? URL.parse(uri) : null
   // The message omits the URI because it may contain credentials.
-  if (url === null || findIpOrHostNameProblem(url.hostname.replace(/^\[|\]$/g, ''))) {
+  if (url === null || findIpOrHostNameProblem(withoutBrackets(url.hostname))) {
     return 'is not a valid http or https URL'
   }
   return undefined
