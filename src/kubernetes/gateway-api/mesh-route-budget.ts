@@ -4,8 +4,10 @@
  * Envoy needs a copy of a route for each port of its parents, and the servers watch each backend for each calling
  * service. Limits on route size and route count alone do not bound these two costs.
  */
+
 import type { KubernetesRoute } from '#codec'
 import { estimateRouteBytesPerHost } from '#mesh'
+import { NamespaceQuota } from '../api/namespace-quota.ts'
 import { type Condition, createCondition } from './objects.ts'
 
 const MAX_BYTES = 8 * 1024 * 1024
@@ -20,7 +22,8 @@ function backendsOf({ Rules }: KubernetesRoute): readonly string[] {
 }
 
 export class MeshRouteSizeLimiter {
-  readonly #used = new Map<string, { readonly bytes: number; readonly backends: Set<string> }>()
+  readonly #bytes = new NamespaceQuota(MAX_BYTES)
+  readonly #backends = new Map<string, Set<string>>()
 
   /**
    * Charges a route to its namespace's budget, once for each Service or ServiceImport port that it attaches to. Call it
@@ -30,21 +33,19 @@ export class MeshRouteSizeLimiter {
    */
   take(route: KubernetesRoute, ports: number): Condition | undefined {
     if (ports === 0) return undefined
-    const used = this.#used.get(route.Namespace) ?? { bytes: 0, backends: new Set<string>() }
-    const bytes = used.bytes + ports * estimateRouteBytesPerHost(route)
-    const added = new Set(backendsOf(route).filter((backend) => !used.backends.has(backend)))
+    const { Namespace } = route
+    const backends = this.#backends.get(Namespace) ?? new Set()
+    const routeBytes = ports * estimateRouteBytesPerHost(route)
+    const bytes = this.#bytes.usedBy(Namespace) + routeBytes
+    const added = new Set(backendsOf(route).filter((backend) => !backends.has(backend)))
     const exceeded = (what: string) =>
-      createCondition(
-        'Accepted',
-        false,
-        'LimitExceeded',
-        `the mesh routes of namespace "${route.Namespace}" would ${what}`,
-      )
+      createCondition('Accepted', false, 'LimitExceeded', `the mesh routes of namespace "${Namespace}" would ${what}`)
     if (bytes > MAX_BYTES)
       return exceeded(`take up ${bytes} bytes of a sidecar's configuration; the limit is ${MAX_BYTES}`)
-    if (used.backends.size + added.size > MAX_BACKENDS) return exceeded(`have more than ${MAX_BACKENDS} backends`)
-    for (const backend of added) used.backends.add(backend)
-    this.#used.set(route.Namespace, { ...used, bytes })
+    if (backends.size + added.size > MAX_BACKENDS) return exceeded(`have more than ${MAX_BACKENDS} backends`)
+    for (const backend of added) backends.add(backend)
+    this.#backends.set(Namespace, backends)
+    this.#bytes.take(Namespace, routeBytes)
     return undefined
   }
 }

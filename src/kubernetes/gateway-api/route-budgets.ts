@@ -4,8 +4,10 @@
  *
  * The servers also enforce the per-gateway limit, but only the controller can report a violation in a route's status.
  */
+
 import type { KubernetesRoute } from '#codec'
 import { createRouteSizeEstimator, MAX_GATEWAY_ROUTE_BYTES, selectRoutesWithinSizeLimit } from '#mesh'
+import { NamespaceQuota } from '../api/namespace-quota.ts'
 import type { RoutePlan } from './planned-route.ts'
 import type { RouteParent } from './route-parents.ts'
 import { markParentNotAccepted } from './route-status.ts'
@@ -48,7 +50,7 @@ export function enforceRouteSizeLimits(
       return [Service, { listeners, omitted, sizeOf: createRouteSizeEstimator({ Service, Listeners }) }]
     }),
   )
-  const used = new Map<string, number>()
+  const quota = new NamespaceQuota(MAX_NAMESPACE_BYTES)
   return plans.map((plan) => {
     const { record } = plan
     if (record === undefined) return plan
@@ -56,10 +58,9 @@ export function enforceRouteSizeLimits(
     const reasons = new Map<string | undefined, string>()
     for (const name of gatewaysOf(record)) {
       const gateway = gateways.get(name)
-      const bytes = (used.get(Namespace) ?? 0) + (gateway?.sizeOf(record) ?? 0)
       if (gateway?.omitted.has(record)) reasons.set(name, tooLarge("the Gateway's routes", MAX_GATEWAY_ROUTE_BYTES))
-      else if (bytes <= MAX_NAMESPACE_BYTES) used.set(Namespace, bytes)
-      else reasons.set(name, tooLarge(`the routes of namespace "${Namespace}" on all Gateways`, MAX_NAMESPACE_BYTES))
+      else if (!quota.take(Namespace, gateway?.sizeOf(record) ?? 0))
+        reasons.set(name, tooLarge(`the routes of namespace "${Namespace}" on all Gateways`, MAX_NAMESPACE_BYTES))
     }
     if (reasons.size === 0) return plan
     for (const { Gateway, Listener } of record.Gateways ?? []) {

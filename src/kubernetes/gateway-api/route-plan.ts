@@ -1,8 +1,10 @@
 /**
  * Attaches Gateway API routes to their parents, and computes their records, config entries and conditions. No I/O.
  */
+
 import type { GatewayTarget, ServiceParentRef } from '#codec'
 import { type ConfigEntrySource, findUngrantedTargets, GATEWAY_API_LIMITS, permittedServices } from '#mesh'
+import { NamespaceQuota } from '../api/namespace-quota.ts'
 import { type BackendTlsPolicyInputs, type BackendTlsPolicyPlan, BackendTlsPolicyResolver } from './backend-tls.ts'
 import {
   type BackendResolver,
@@ -83,7 +85,7 @@ interface Context {
   readonly grantsOf: RouteGrantLookup
   readonly policies: BackendTlsPolicyResolver
   /** The number of records so far, by namespace. The empty key has the total. */
-  readonly counts: Map<string, number>
+  readonly counts: NamespaceQuota
   readonly meshBudget: MeshRouteSizeLimiter
 }
 
@@ -98,7 +100,7 @@ export function planRoutes(parents: readonly RouteParent[], objects: RoutePlanIn
     resolve: createBackendResolver(objects),
     grantsOf: createRouteGrantLookup(objects),
     policies: new BackendTlsPolicyResolver(objects, parents),
-    counts: new Map(),
+    counts: new NamespaceQuota(GATEWAY_API_LIMITS.routesPerNamespace, GATEWAY_API_LIMITS.routes),
     meshBudget: new MeshRouteSizeLimiter(),
   }
   const routes = ROUTE_KINDS.flatMap((kind) => (objects.routes[kind] ?? []).map((route) => ({ kind, route })))
@@ -232,13 +234,10 @@ function resolvedCondition(problems: readonly Condition[]): Condition {
 /**
  * Counts a route toward the servers' limits on the number of routes. Returns `Accepted=False` if a limit is exceeded.
  */
-function takeRecord({ metadata: { namespace = '' } }: Route, counts: Map<string, number>): Condition | undefined {
-  const limits = [
-    { key: namespace, limit: GATEWAY_API_LIMITS.routesPerNamespace, place: `namespace "${namespace}"` },
-    { key: '', limit: GATEWAY_API_LIMITS.routes, place: 'the cluster' },
-  ]
-  const full = limits.find(({ key, limit }) => (counts.get(key) ?? 0) >= limit)
-  if (full) return createCondition('Accepted', false, 'LimitExceeded', `${full.place} has ${full.limit} older routes`)
-  for (const { key } of limits) counts.set(key, (counts.get(key) ?? 0) + 1)
-  return undefined
+function takeRecord({ metadata: { namespace = '' } }: Route, counts: NamespaceQuota): Condition | undefined {
+  if (counts.take(namespace, 1)) return undefined
+  const { routes, routesPerNamespace } = GATEWAY_API_LIMITS
+  const isOwnLimit = counts.usedBy(namespace) >= routesPerNamespace
+  const full = isOwnLimit ? `namespace "${namespace}" has ${routesPerNamespace}` : `the cluster has ${routes}`
+  return createCondition('Accepted', false, 'LimitExceeded', `${full} older routes`)
 }

@@ -1,8 +1,10 @@
 /**
  * Converts ServiceExport objects to the records that the Hanse servers store, and computes their conditions. No I/O.
  */
+
 import { type ExportedEndpointSlice, ExportedPort, encode, type MultiClusterServices, ServiceExport } from '#codec'
 import { findServiceExportProblem, isValidEndpointAddress, SERVICE_EXPORT_LIMITS, serviceExportId } from '#mesh'
+import { NamespaceQuota } from '../api/namespace-quota.ts'
 import { namespacedNameOf } from '../registration/trimmed-objects.ts'
 import type { Condition, EndpointSliceObject, ExportableService, PortSpec, ServiceExportObject } from './objects.ts'
 
@@ -106,27 +108,6 @@ function planExport(object: ServiceExportObject, context: ServiceExportContext):
   return { object, record: findServiceExportProblem(whole) === undefined ? whole : { ...bare, EndpointsOmitted: true } }
 }
 
-/** A quota with a cluster-wide limit and a per-namespace limit. */
-class Quota {
-  readonly #perNamespace: number
-  readonly #used = new Map<string, number>()
-  #free: number
-
-  constructor(total: number, perNamespace: number) {
-    this.#free = total
-    this.#perNamespace = perNamespace
-  }
-
-  /** Consumes part of the quota. @returns false, without consuming anything, if a limit would be exceeded */
-  take(namespace: string, amount: number): boolean {
-    const used = (this.#used.get(namespace) ?? 0) + amount
-    if (amount > this.#free || used > this.#perNamespace) return false
-    this.#used.set(namespace, used)
-    this.#free -= amount
-    return true
-  }
-}
-
 const withoutEndpoints = (record: ServiceExport): ServiceExport =>
   record.Slices?.length ? { ...record, Slices: null, EndpointsOmitted: true } : record
 
@@ -139,7 +120,8 @@ export function planServiceExports(
   context: ServiceExportContext,
 ): readonly ServiceExportPlan[] {
   const { exports: limit, exportsPerNamespace, totalBytes, bytesPerNamespace } = SERVICE_EXPORT_LIMITS
-  const [count, bytes] = [new Quota(limit, exportsPerNamespace), new Quota(totalBytes, bytesPerNamespace)]
+  const count = new NamespaceQuota(exportsPerNamespace, limit)
+  const bytes = new NamespaceQuota(bytesPerNamespace, totalBytes)
   const oldestFirst = objects.toSorted(byText((each) => `${each.metadata.creationTimestamp} ${namespacedNameOf(each)}`))
   const plans = oldestFirst.map((object): ServiceExportPlan => {
     const plan = planExport(object, context)
