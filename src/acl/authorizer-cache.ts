@@ -2,6 +2,7 @@
  * An LRU cache with one authorizer per policy set. Tokens with equal permissions share one authorizer object, so
  * response caches can use that object as their key and serve all of those tokens from one entry.
  */
+import { BoundedMap } from '#base'
 import type { ACLPolicy } from '#codec'
 import type { Authorizer, DefaultPolicy } from './authorizer.ts'
 import { compileAuthorizer } from './compile-authorizer.ts'
@@ -15,8 +16,8 @@ export const MAX_CACHED_POLICIES = 8192
 /** Caches authorizers and the parsed rules of their policies. */
 export class AuthorizerCache {
   readonly #defaultPolicy: DefaultPolicy
-  readonly #sets = new Map<string, Authorizer>()
-  readonly #parsed = new Map<string, PolicyRules>()
+  readonly #sets = new BoundedMap<string, Authorizer>({ maxEntries: MAX_CACHED_AUTHORIZERS })
+  readonly #parsed = new BoundedMap<string, PolicyRules>({ maxEntries: MAX_CACHED_POLICIES })
 
   constructor(options: { readonly defaultPolicy: DefaultPolicy }) {
     this.#defaultPolicy = options.defaultPolicy
@@ -36,21 +37,11 @@ export class AuthorizerCache {
       return `${ID}:${ModifyIndex}:${Hash?.toString('base64') ?? Rules}`
     })
     const set = [...new Set(keys)].sort().join(' ')
-    return lruGetOrCreate(this.#sets, set, MAX_CACHED_AUTHORIZERS, () => {
+    return this.#sets.touchOrCreate(set, () => {
       const rules = policies.map((policy, index) =>
-        lruGetOrCreate(this.#parsed, keys[index] ?? '', MAX_CACHED_POLICIES, () => parsePolicyRules(policy.Rules)),
+        this.#parsed.touchOrCreate(keys[index] ?? '', () => parsePolicyRules(policy.Rules)),
       )
       return compileAuthorizer(rules, { defaultPolicy: this.#defaultPolicy })
     })
   }
-}
-
-function lruGetOrCreate<T>(cache: Map<string, T>, key: string, limit: number, make: () => T): T {
-  const known = cache.get(key)
-  const value = known ?? make()
-  if (known !== undefined) cache.delete(key)
-  cache.set(key, value)
-  const oldest = cache.size > limit ? cache.keys().next().value : undefined
-  if (oldest !== undefined) cache.delete(oldest)
-  return value
 }

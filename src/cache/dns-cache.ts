@@ -5,6 +5,7 @@
  * periodically regenerated, so that load spreads over all instances. An entry is invalidated when its records, the DNS
  * token or that token's permissions change.
  */
+import { BoundedMap } from '#base'
 import type { CacheValidity } from './validity.ts'
 
 /** The parts of a resolved DNS query that decide how it is cached. */
@@ -62,11 +63,15 @@ export interface WorkerCacheableDnsEntry {
 
 /** A FIFO cache of encoded DNS answers, bounded by count and by memory. */
 export class DnsCache {
-  readonly #entries = new Map<string, CachedAnswer>()
+  readonly #entries = new BoundedMap<string, CachedAnswer>({
+    maxEntries: MAX_DNS_CACHE_ENTRIES,
+    maxWeight: MAX_DNS_CACHE_BYTES,
+    weigh: ({ bytes }) => bytes,
+    onRemoved: (entry) => entry.onDropped?.(),
+  })
   readonly #token: () => string
   /** The token that all current entries were resolved with. */
   #resolvedWith = ''
-  #bytes = 0
 
   /** @param token - returns the ACL token used for DNS queries */
   constructor(token: () => string) {
@@ -88,14 +93,13 @@ export class DnsCache {
     if (entry === undefined) return undefined
     for (const source of entry.sources) {
       if (source.invalidated) {
-        this.#drop(key)
+        this.#entries.delete(key)
         return undefined
       }
     }
     const before = entry.bytes
     const variant = next(entry)
-    this.#bytes += entry.bytes - before
-    this.#evict()
+    this.#entries.addWeight(entry.bytes - before)
     const out = Buffer.allocUnsafe(variant.length)
     variant.copy(out)
     out[0] = message[0] ?? 0
@@ -121,7 +125,6 @@ export class DnsCache {
   /** Stores a resolution. @param encode - encodes the answer in a new random order on each call */
   store(key: string, found: CacheableDnsResult, encode: () => Buffer): void {
     if (found.sources === undefined) return
-    this.#drop(key)
     const balanced = found.choice === 'any' && found.units.length > 1
     const bytes = ENTRY_BYTES + 2 * key.length + found.units.length * UNIT_BYTES
     this.#entries.set(key, {
@@ -133,28 +136,10 @@ export class DnsCache {
       bytes,
       onDropped: undefined,
     })
-    this.#bytes += bytes
-    this.#evict()
   }
 
   clear(): void {
-    for (const key of [...this.#entries.keys()]) this.#drop(key)
-  }
-
-  #evict(): void {
-    while (this.#entries.size > MAX_DNS_CACHE_ENTRIES || this.#bytes > MAX_DNS_CACHE_BYTES) {
-      const oldest = this.#entries.keys().next().value
-      if (oldest === undefined) return
-      this.#drop(oldest)
-    }
-  }
-
-  #drop(key: string): void {
-    const entry = this.#entries.get(key)
-    if (entry === undefined) return
-    this.#entries.delete(key)
-    this.#bytes -= entry.bytes
-    entry.onDropped?.()
+    this.#entries.clear()
   }
 }
 

@@ -5,7 +5,7 @@
  * all requests that are blocked on it. A result is dropped when it is invalidated or by LRU eviction (bounded by count
  * and by bytes), but stays usable for requests that hold it or block on it.
  */
-import type { Clock, Metrics, Timer } from '#base'
+import { BoundedMap, type Clock, type Metrics, type Timer } from '#base'
 import type { QueryMeta } from '#codec'
 import type { StateReadResult, Watch } from '#state'
 import { cacheError } from './errors.ts'
@@ -233,15 +233,23 @@ export class QueryCache {
   readonly #metrics: Metrics
   readonly #limits: QueryCacheLimits
   /** Cached results in LRU order, least recently used first. */
-  readonly #entries = new Map<string, CacheEntry>()
+  readonly #entries: BoundedMap<string, CacheEntry>
   readonly #groups = new Map<string, WaiterGroup>()
-  #totalBytes = 0
   #parked = 0
 
   constructor(options: { clock: Clock; metrics: Metrics; limits: QueryCacheLimits }) {
     this.#clock = options.clock
     this.#metrics = options.metrics
     this.#limits = options.limits
+    this.#entries = new BoundedMap({
+      maxEntries: options.limits.answers,
+      maxWeight: options.limits.maxBytes,
+      weigh: ({ bytes }) => bytes,
+      onRemoved: (entry) => {
+        entry.unwatch()
+        entry.result.validity.end()
+      },
+    })
     this.places = new BlockingQueryLimiter({ metrics: options.metrics, limit: options.limits.parkedWaiters })
   }
 
@@ -302,22 +310,17 @@ export class QueryCache {
     const entry = this.#entries.get(key)
     if (entry?.result !== result) return
     entry.bytes += bytes
-    this.#totalBytes += bytes
-    this.#evict()
+    this.#entries.addWeight(bytes)
   }
 
   #current<R extends QueryMeta>(query: CacheableQuery<R>): QueryResult<R> {
     const { key } = query
     if (query.volatile) return new QueryResult(this, query)
-    const entry = this.#entries.get(key)
-    if (entry !== undefined && !entry.result.watch.fired) {
-      this.#entries.delete(key)
-      this.#entries.set(key, entry)
-      return castResult(entry.result)
-    }
+    const entry = this.#entries.touch(key)
+    if (entry !== undefined && !entry.result.watch.fired) return castResult(entry.result)
     const waitedFor = this.#groups.get(key)?.result
     if (waitedFor !== undefined && !waitedFor.validity.invalidated) return castResult(waitedFor)
-    this.#drop(key)
+    this.#entries.delete(key)
     const result = new QueryResult(this, query)
     this.#insert(query, result)
     return result
@@ -325,32 +328,13 @@ export class QueryCache {
 
   #insert({ key, args }: CacheableQuery<QueryMeta>, result: QueryResult<QueryMeta>): void {
     const unwatch = result.watch.onFire(() => {
-      if (this.#entries.get(key)?.result === result) this.#drop(key)
+      if (this.#entries.get(key)?.result === result) this.#entries.delete(key)
     })
     // Estimate the reply's size from its item count, because some replies are never serialized and so have no byte
     // length. This applies to replies that are only the input of a filtered query, and to replies read by DNS.
     const replyBytes = Math.min(itemsOf(result.reply) * ITEM_BYTES, this.#limits.maxBytes * MAX_REPLY_SHARE)
     const bytes = estimateStringBytes(key) + estimateStringBytes(JSON.stringify(args) ?? '') + replyBytes
     this.#entries.set(key, { result, unwatch, bytes })
-    this.#totalBytes += bytes
-    this.#evict()
-  }
-
-  #drop(key: string): void {
-    const entry = this.#entries.get(key)
-    if (entry === undefined) return
-    this.#entries.delete(key)
-    this.#totalBytes -= entry.bytes
-    entry.unwatch()
-    entry.result.validity.end()
-  }
-
-  #evict(): void {
-    while (this.#entries.size > this.#limits.answers || this.#totalBytes > this.#limits.maxBytes) {
-      const oldest = this.#entries.keys().next().value
-      if (oldest === undefined) return
-      this.#drop(oldest)
-    }
   }
 
   #groupOf(query: CacheableQuery<QueryMeta>, result: QueryResult<QueryMeta>): WaiterGroup {

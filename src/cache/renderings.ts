@@ -2,6 +2,7 @@
  * A small LRU cache of the serialized forms (renderings) of one query result, keyed by format. It is bounded because
  * clients can request arbitrary format names.
  */
+import { BoundedMap } from '#base'
 
 /** Maximum renderings per result. The least recently used is evicted. */
 export const MAX_CACHED_FORMATS_PER_RESULT = 8
@@ -14,8 +15,13 @@ export type RenderedBytes = Buffer | Promise<Buffer>
 
 const lengthOf = (rendered: RenderedBytes): number => (rendered instanceof Promise ? 0 : rendered.length)
 
+const LIMITS = {
+  maxEntries: MAX_CACHED_FORMATS_PER_RESULT,
+  weigh: (rendered: RenderedBytes, format: string) => estimateStringBytes(format) + lengthOf(rendered),
+}
+
 export class RenderedFormatCache {
-  readonly #made = new Map<string, RenderedBytes>()
+  readonly #made = new BoundedMap(LIMITS)
   readonly #onGrowth: (byBytes: number) => void
 
   /** @param onGrowth - called with each change in the number of cached bytes */
@@ -25,22 +31,12 @@ export class RenderedFormatCache {
 
   /** Returns the cached rendering for a format, calling `make` on a miss. */
   get(format: string, make: () => RenderedBytes): RenderedBytes {
-    const known = this.#made.get(format)
-    if (known !== undefined) {
-      this.#made.delete(format)
-      this.#made.set(format, known)
-      return known
-    }
+    const known = this.#made.touch(format)
+    if (known !== undefined) return known
     const made = make()
+    const before = this.#made.weight
     this.#made.set(format, made)
-    let byBytes = estimateStringBytes(format) + lengthOf(made)
-    const [oldest] = this.#made.size > MAX_CACHED_FORMATS_PER_RESULT ? this.#made : []
-    if (oldest !== undefined) {
-      const [name, bytes] = oldest
-      this.#made.delete(name)
-      byBytes -= estimateStringBytes(name) + lengthOf(bytes)
-    }
-    this.#onGrowth(byBytes)
+    this.#onGrowth(this.#made.weight - before)
     if (made instanceof Promise) {
       // Do not rethrow a rendering failure here: the requests that await the promise already receive it.
       made.then(

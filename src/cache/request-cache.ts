@@ -5,6 +5,7 @@
  * Parsing a request costs more than the rest of an in-memory read (`npm run bench -- http`). Blocking queries are not
  * cached: their URLs change with every index, and they block far longer than parsing takes.
  */
+import { BoundedMap } from '#base'
 
 /** Maximum cached requests. The oldest is evicted first. */
 export const MAX_CACHED_REQUESTS = 8192
@@ -48,8 +49,14 @@ export const isCacheableRequest = (bytes: string): boolean => !bytes.slice(0, by
 
 /** A FIFO cache of parsed requests by their raw bytes, bounded by count and by memory. */
 export class RequestCache<R extends RequestWithResponseSize> {
-  readonly #entries = new Map<string, Entry<R>>()
-  #requestBytes = 0
+  readonly #entries = new BoundedMap<string, Entry<R>>({
+    maxEntries: MAX_CACHED_REQUESTS,
+    maxWeight: MAX_REQUEST_CACHE_BYTES,
+    weigh: (_, bytes) => requestBytes(bytes),
+    onRemoved: ({ heldBytes }) => {
+      this.#heldBytes -= heldBytes
+    },
+  })
   #heldBytes = 0
 
   get size(): number {
@@ -66,32 +73,11 @@ export class RequestCache<R extends RequestWithResponseSize> {
    */
   store(bytes: string, request: R): void {
     if (!isCacheableRequest(bytes)) return
-    this.#drop(bytes)
+    this.#entries.delete(bytes)
     const { heldBytes } = request.plan
     if (heldBytes > MAX_CACHED_BODY_BYTES) return
     this.#entries.set(bytes, { request, heldBytes })
-    this.#requestBytes += requestBytes(bytes)
     this.#heldBytes += heldBytes
-    if (!this.#isOverLimit) return
-    for (const oldest of this.#entries.keys()) {
-      this.#drop(oldest)
-      if (!this.#isOverLimit) return
-    }
-  }
-
-  get #isOverLimit(): boolean {
-    return (
-      this.#entries.size > MAX_CACHED_REQUESTS ||
-      this.#requestBytes > MAX_REQUEST_CACHE_BYTES ||
-      this.#heldBytes > MAX_CACHED_BODY_BYTES
-    )
-  }
-
-  #drop(bytes: string): void {
-    const entry = this.#entries.get(bytes)
-    if (entry === undefined) return
-    this.#entries.delete(bytes)
-    this.#requestBytes -= requestBytes(bytes)
-    this.#heldBytes -= entry.heldBytes
+    while (this.#heldBytes > MAX_CACHED_BODY_BYTES) this.#entries.evictOldest()
   }
 }

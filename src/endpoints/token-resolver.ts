@@ -31,7 +31,7 @@ import {
   parseTokenAssertion,
   policiesForDatacenter,
 } from '#acl'
-import { type Clock, clientNetworkKey, errorMessageOf, type Logger } from '#base'
+import { BoundedMap, type Clock, clientNetworkKey, errorMessageOf, type Logger } from '#base'
 import type { ACLPolicy, ACLRole, ACLToken, ACLTokenResponse } from '#codec'
 import type { ReadTx, State, Watch } from '#state'
 import { derivePodTokenPolicies } from './acl/pod-permissions.ts'
@@ -101,7 +101,7 @@ export class TokenResolver {
   readonly #authorizers: AuthorizerCache
   readonly #keys = new WeakMap<Authorizer, string>()
   /** Cached permissions in LRU order, least recently used first. */
-  readonly #resolved = new Map<string, Resolved>()
+  readonly #resolved = new BoundedMap<string, Resolved>({ maxEntries: MAX_CACHED_TOKENS })
   readonly #inFlight = new Map<string, Promise<AclPermissions>>()
   readonly #known = new FairSemaphore(KNOWN_TOKEN_LOOKUP_LIMITS, tooManyLookupsError)
   readonly #unknown = new FairSemaphore(UNKNOWN_TOKEN_LOOKUP_LIMITS, tooManyLookupsError)
@@ -204,9 +204,7 @@ export class TokenResolver {
     const { clock } = this.#options
     if (known.watch.fired || clock.wallMs() >= known.expiresWallMs || clock.nowMs() >= known.refreshAtMs)
       return undefined
-    this.#resolved.delete(secret)
-    this.#resolved.set(secret, known)
-    return known
+    return this.#resolved.touch(secret)
   }
 
   #fromTables(secret: string): AclPermissions | undefined {
@@ -363,10 +361,7 @@ export class TokenResolver {
       token.ExpirationTime === null ? Number.POSITIVE_INFINITY : Date.parse(token.ExpirationTime),
       parseTokenAssertion(secret)?.expiresWallMs ?? Number.POSITIVE_INFINITY,
     )
-    this.#resolved.delete(secret)
     this.#resolved.set(secret, { ...lifetime, permissions, expiresWallMs })
-    const oldest = this.#resolved.size > MAX_CACHED_TOKENS ? this.#resolved.keys().next().value : undefined
-    if (oldest !== undefined) this.#resolved.delete(oldest)
     return permissions
   }
 

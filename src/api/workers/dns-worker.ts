@@ -3,7 +3,7 @@
  * the main thread.
  */
 import { createSocket, type RemoteInfo, type Socket } from 'node:dgram'
-import type { Clock } from '#base'
+import { BoundedMap, type Clock } from '#base'
 import { type CacheGenerationCounters, type CacheHandle, MAX_WORKER_CACHE_STALENESS_MS } from '#cache'
 import { MAX_DNS_QUERY_BYTES } from '../dns/message.ts'
 import { type MessageFromWorker, type MessageToWorker, WORKER_DNS_CACHE_TOTAL_BYTES } from './messages.ts'
@@ -46,9 +46,10 @@ export class DnsWorker {
   readonly #generations: CacheGenerationCounters
   readonly #clock: Clock
   readonly #post: (message: MessageFromWorker) => void
-  readonly #answers = new Map<string, CachedAnswer>()
-  #bytes = 0
-  #maxBytes = WORKER_DNS_CACHE_TOTAL_BYTES
+  readonly #answers = new BoundedMap<string, CachedAnswer>({
+    maxWeight: WORKER_DNS_CACHE_TOTAL_BYTES,
+    weigh: ({ orders }, question) => orders.reduce((sum, each) => sum + bytesOf(each), OBJECT_BYTES + question.length),
+  })
   readonly #pending = new Map<number, PendingQuery>()
   #lastId = 0
 
@@ -67,8 +68,7 @@ export class DnsWorker {
 
   /** Sets the cache's size limit. With a limit of 0, every query goes to the main thread. */
   limit(maxBytes: number): void {
-    this.#maxBytes = maxBytes
-    this.#evict()
+    this.#answers.setMaxWeight(maxBytes)
   }
 
   onResponded({ id, answer, shared }: MessageToWorker & { readonly kind: 'datagram' }): void {
@@ -87,13 +87,11 @@ export class DnsWorker {
       known.cacheHandle.generation === shared.cacheHandle.generation
     ) {
       const order = known.made++ % known.maxOrders
-      this.#bytes += bytesOf(bytes) - bytesOf(known.orders[order])
+      const growth = bytesOf(bytes) - bytesOf(known.orders[order])
       known.orders[order] = bytes
-      this.#evict()
+      this.#answers.addWeight(growth)
       return
     }
-    this.#drop(question)
-    this.#bytes += OBJECT_BYTES + question.length + bytesOf(bytes)
     this.#answers.set(question, {
       cacheHandle: shared.cacheHandle,
       orders: [bytes],
@@ -101,23 +99,6 @@ export class DnsWorker {
       uses: 1,
       made: 1,
     })
-    this.#evict()
-  }
-
-  #evict(): void {
-    while (this.#bytes > this.#maxBytes) {
-      const [oldest] = this.#answers.keys()
-      if (oldest === undefined) return
-      this.#drop(oldest)
-    }
-  }
-
-  #drop(question: string): void {
-    const known = this.#answers.get(question)
-    if (known === undefined) return
-    this.#bytes -= OBJECT_BYTES + question.length
-    for (const order of known.orders) this.#bytes -= bytesOf(order)
-    this.#answers.delete(question)
   }
 
   #receive(socket: Socket, host: string, message: Buffer, from: RemoteInfo): void {

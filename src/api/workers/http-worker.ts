@@ -8,7 +8,7 @@
  */
 import { createServer, type Server, type Socket } from 'node:net'
 import { createServer as createTlsServer, type Server as TlsServer } from 'node:tls'
-import { type Clock, createMinorGcTrigger } from '#base'
+import { BoundedMap, type Clock, createMinorGcTrigger } from '#base'
 import {
   CachedBodyRefCounts,
   type CacheGenerationCounters,
@@ -49,7 +49,7 @@ interface CachedResponse extends Pick<WorkerCachedResponse, 'cacheHandle' | 'hea
   readonly untilMs: number
 }
 
-const bytesOf = (request: string, { head }: CachedResponse): number =>
+const bytesOf = ({ head }: CachedResponse, request: string): number =>
   ENTRY_BYTES + request.length + head[0].length + (head[1]?.length ?? 0)
 
 export class HttpWorker {
@@ -59,9 +59,7 @@ export class HttpWorker {
   readonly #pins: CachedBodyRefCounts
   readonly #link: MainThreadConnector
   readonly #raw: RawResponseWriter
-  readonly #responses = new Map<string, CachedResponse>()
-  #bytes = 0
-  #maxBytes = WORKER_HTTP_CACHE_TOTAL_BYTES
+  readonly #responses = new BoundedMap({ maxWeight: WORKER_HTTP_CACHE_TOTAL_BYTES, weigh: bytesOf })
   readonly #connections = new Map<number, ClientConnection>()
   #lastConnection = 0
   readonly #secure: TlsServer[] = []
@@ -109,8 +107,7 @@ export class HttpWorker {
 
   /** Sets the cache's size limit. With a limit of 0, every request goes to the main thread. */
   limit(maxBytes: number): void {
-    this.#maxBytes = maxBytes
-    this.#evict()
+    this.#responses.setMaxWeight(maxBytes)
   }
 
   /** Resolves once all connections are closed. The main thread closes them at shutdown. */
@@ -134,7 +131,7 @@ export class HttpWorker {
     this.#pins.pin(handle)
     if (!this.#generations.isValid(handle) || this.#clock.nowMs() > known.untilMs) {
       this.#pins.unpin(handle)
-      this.#drop(request, known)
+      this.#responses.delete(request)
       return false
     }
     const [before, after] = known.head
@@ -173,27 +170,8 @@ export class HttpWorker {
   }
 
   #store(request: string, { cacheHandle: handle, head, offset, length }: WorkerCachedResponse): void {
-    const before = this.#responses.get(request)
-    if (before !== undefined) this.#drop(request, before)
     const body = Buffer.from(this.#options.bodies, offset, length)
-    const serveCached = { cacheHandle: handle, head, body, untilMs: this.#clock.nowMs() + CACHE_TTL_MS }
-    this.#responses.set(request, serveCached)
-    this.#bytes += bytesOf(request, serveCached)
-    this.#evict()
-  }
-
-  /** Evicts the oldest entries. */
-  #evict(): void {
-    while (this.#bytes > this.#maxBytes) {
-      const [oldest] = this.#responses
-      if (oldest === undefined) return
-      this.#drop(...oldest)
-    }
-  }
-
-  #drop(request: string, serveCached: CachedResponse): void {
-    this.#responses.delete(request)
-    this.#bytes -= bytesOf(request, serveCached)
+    this.#responses.set(request, { cacheHandle: handle, head, body, untilMs: this.#clock.nowMs() + CACHE_TTL_MS })
   }
 }
 

@@ -3,6 +3,7 @@
  * compiles them with re2js, so a pattern is valid only if both engines accept it.
  */
 
+import { BoundedMap } from '#base'
 import { FilterEvaluationBudget } from '../bexpr/bexpr-budget.ts'
 import { createCostLimitedMatcher } from '../bexpr/bexpr-regex.ts'
 import { parseRegex, RegexCompileError, type RegexLimits } from './re2-parse.ts'
@@ -63,8 +64,11 @@ interface CachedRegex {
 }
 
 /** LRU cache, least recently used first. */
-const cache = new Map<string, CachedRegex>()
-let cachedStates = 0
+const cache = new BoundedMap<string, CachedRegex>({
+  maxEntries: MAX_CACHED_PATTERNS,
+  maxWeight: MAX_CACHED_STATES,
+  weigh: ({ states }) => states,
+})
 
 /**
  * Whether a pattern matches the entire text. Compiled patterns are cached, because a proxy matches the same few
@@ -74,21 +78,9 @@ let cachedStates = 0
  * @throws HanseError FILTER_TOO_COSTLY
  */
 export function proxyRegexMatches(pattern: string, text: string): boolean {
-  const { matches } = cachedRegex(pattern)
+  const { matches } = cache.touchOrCreate(pattern, compileWhole)
   if (matches instanceof RegexCompileError) throw matches
   return matches(text, new FilterEvaluationBudget())
-}
-
-function cachedRegex(pattern: string): CachedRegex {
-  const regex = cache.get(pattern) ?? compileWhole(pattern)
-  if (!cache.delete(pattern)) cachedStates += regex.states
-  for (const [oldest, { states }] of cache) {
-    if (cache.size < MAX_CACHED_PATTERNS && cachedStates <= MAX_CACHED_STATES) break
-    cache.delete(oldest)
-    cachedStates -= states
-  }
-  cache.set(pattern, regex)
-  return regex
 }
 
 function compileWhole(pattern: string): CachedRegex {

@@ -4,6 +4,7 @@
  *
  * Source: the public reference of /v1/query, "Prepared Query Templates".
  */
+import { BoundedMap } from '#base'
 import { compileCapturingRegex, type Json, type PreparedQuery, RegexCompileError, ServiceQuery } from '#codec'
 import { endpointError } from '../errors.ts'
 
@@ -55,9 +56,9 @@ export function renderQueryTemplate(query: PreparedQuery, name: string): Prepare
   return { ...query, Service: { ...service, Tags } }
 }
 
-/** Cache of recently compiled patterns, because the same templates are executed repeatedly. */
-const compiled = new Map<string, ReturnType<typeof compileCapturingRegex>>()
 const MAX_COMPILED = 64
+/** Cache of recently compiled patterns, because the same templates are executed repeatedly. */
+const compiled = new BoundedMap<string, ReturnType<typeof compileCapturingRegex>>({ maxEntries: MAX_COMPILED })
 
 /** Compiles a template's regular expression, with caching. @throws HanseError INVALID_REQUEST */
 function groupsOf(pattern: string): ReturnType<typeof compileCapturingRegex> {
@@ -65,8 +66,6 @@ function groupsOf(pattern: string): ReturnType<typeof compileCapturingRegex> {
   if (known) return known
   try {
     const made = compileCapturingRegex(pattern)
-    const oldest = compiled.keys().next().value
-    if (compiled.size >= MAX_COMPILED && oldest !== undefined) compiled.delete(oldest)
     compiled.set(pattern, made)
     return made
   } catch (error) {

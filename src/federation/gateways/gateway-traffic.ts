@@ -5,7 +5,7 @@
  * needs the same ACL permissions as for registering itself. A gateway whose token cannot register services needs
  * `event:write` on `mesh-gateway-traffic` instead.
  */
-import type { Clock, Metrics } from '#base'
+import { BoundedMap, type Clock, type Metrics } from '#base'
 import { Empty, GatewayTrafficRequest, NodeService } from '#codec'
 import { authorizeRegistration, type CallOperation } from '#endpoints'
 import type { GatewayTrafficStatus } from '../status/status.ts'
@@ -42,7 +42,7 @@ export interface GatewayTrafficDependencies {
 export class GatewayTrafficCollector {
   readonly #dependencies: GatewayTrafficDependencies
   /** The last report of each gateway, the newest last. */
-  readonly #reports = new Map<string, Report>()
+  readonly #reports = new BoundedMap<string, Report>({ maxEntries: MAX_GATEWAYS })
 
   /**
    * The datacenters that have a traffic gauge. A datacenter's gauge must be reset to 0 when gateways stop reporting
@@ -94,10 +94,7 @@ export class GatewayTrafficCollector {
       metrics.count('hanse.federation.bytes_sent', sent, { datacenter })
       metrics.count('hanse.federation.bytes_received', received, { datacenter })
     }
-    this.#reports.delete(gateway)
     this.#reports.set(gateway, { atMs, rates, passed })
-    const [oldest] = this.#reports.size > MAX_GATEWAYS ? this.#reports.keys() : []
-    if (oldest !== undefined) this.#reports.delete(oldest)
     this.measure()
   }
 

@@ -4,7 +4,7 @@
  * The dialer records the results. The WAN router uses the results for a circuit breaker, which fails calls fast while a
  * datacenter is down. The replicators use the results to retry on recovery, and diagnostics report them.
  */
-import { type Clock, errorCodeOf, errorMessageOf, HanseError } from '#base'
+import { BoundedMap, type Clock, errorCodeOf, errorMessageOf, HanseError } from '#base'
 import { netError } from '#net'
 import type { GatewayDialResult } from './gateway-order.ts'
 
@@ -14,6 +14,7 @@ import type { GatewayDialResult } from './gateway-order.ts'
 export const CIRCUIT_BREAKER_OPEN_MS = 5_000
 /** Maximum number of datacenters or gateways tracked; the oldest record is evicted. */
 export const MAX_REACHABILITY_RECORDS = 4_096
+const LIMITS = { maxEntries: MAX_REACHABILITY_RECORDS }
 /** How long a gateway that failed to reach a datacenter is deprioritized. */
 export const GATEWAY_FAILURE_TTL_MS = 60_000
 
@@ -38,13 +39,6 @@ export interface GatewayFailure {
   readonly wallMs: number
 }
 
-function remember<T>(map: Map<string, T>, key: string, value: T): void {
-  map.delete(key)
-  map.set(key, value)
-  const oldest = map.size > MAX_REACHABILITY_RECORDS ? map.keys().next() : undefined
-  if (oldest && !oldest.done) map.delete(oldest.value)
-}
-
 const routeKey = (datacenter: string, address: string): string => `${datacenter} ${address}`
 
 function gatewayAddressOfError(error: unknown): string {
@@ -61,14 +55,14 @@ export function isConnectFailure(error: unknown): boolean {
 /** Records whether each datacenter is reachable, and notifies listeners of changes. */
 export class ReachabilityTracker {
   readonly #clock: Clock
-  readonly #paths = new Map<string, DatacenterReachability>()
+  readonly #paths = new BoundedMap<string, DatacenterReachability>(LIMITS)
   /**
    * The errors of mesh gateways that could not be connected to, by "host:port". An entry is removed once the gateway
    * responds.
    */
-  readonly #gateways = new Map<string, GatewayFailure>()
+  readonly #gateways = new BoundedMap<string, GatewayFailure>(LIMITS)
   /** The result of the last dial for each pair of datacenter and gateway "host:port". */
-  readonly #routes = new Map<string, GatewayDialResult & { readonly error: string }>()
+  readonly #routes = new BoundedMap<string, GatewayDialResult & { readonly error: string }>(LIMITS)
   readonly #listeners = new Set<(datacenter: string, reachable: boolean) => void>()
 
   constructor(clock: Clock) {
@@ -103,7 +97,7 @@ export class ReachabilityTracker {
   succeeded(datacenter: string): void {
     const before = this.#paths.get(datacenter)
     const now = this.#clock.nowMs()
-    remember(this.#paths, datacenter, {
+    this.#paths.set(datacenter, {
       lastSuccessMs: now,
       lastFailureMs: before?.lastFailureMs,
       lastError: before?.lastError ?? '',
@@ -118,7 +112,7 @@ export class ReachabilityTracker {
   failed(datacenter: string, error: unknown): void {
     const before = this.#paths.get(datacenter)
     const down = before !== undefined && !before.reachable
-    remember(this.#paths, datacenter, {
+    this.#paths.set(datacenter, {
       lastSuccessMs: before?.lastSuccessMs,
       lastFailureMs: this.#clock.nowMs(),
       lastError: errorMessageOf(error),
@@ -132,16 +126,16 @@ export class ReachabilityTracker {
 
   gatewaySucceeded(datacenter: string, address: string): void {
     this.#gateways.delete(address)
-    remember(this.#routes, routeKey(datacenter, address), { answered: true, atMs: this.#clock.nowMs(), error: '' })
+    this.#routes.set(routeKey(datacenter, address), { answered: true, atMs: this.#clock.nowMs(), error: '' })
   }
 
   /** Records a failed dial through a gateway, caused by either the gateway or the servers behind it. */
   gatewayFailed(datacenter: string, address: string, error: unknown): void {
     const text = errorMessageOf(error)
     if (isConnectFailure(error)) {
-      remember(this.#gateways, address, { error: text, code: errorCodeOf(error) ?? '', wallMs: this.#clock.wallMs() })
+      this.#gateways.set(address, { error: text, code: errorCodeOf(error) ?? '', wallMs: this.#clock.wallMs() })
     } else this.#gateways.delete(address)
-    remember(this.#routes, routeKey(datacenter, address), { answered: false, atMs: this.#clock.nowMs(), error: text })
+    this.#routes.set(routeKey(datacenter, address), { answered: false, atMs: this.#clock.nowMs(), error: text })
   }
 
   /**

@@ -2,7 +2,7 @@
  * Federation diagnostics: combines the state of gossip, dialing and replication into one status, and logs each problem
  * without repeating it.
  */
-import { type Clock, formatHostPort, type Logger, type Metrics } from '#base'
+import { BoundedMap, type Clock, formatHostPort, type Logger, type Metrics } from '#base'
 import type { CertificateExpiry } from '#ca'
 import { type ConfigMismatchEvent, type GossipPool, MISMATCH_REPORT_INTERVAL_MS } from '#gossip'
 import type { GatewayLocator, MeshGatewayAddress } from '../gateways/gateway-locator.ts'
@@ -84,8 +84,10 @@ const stamp = (wallMs: number | undefined): string => (wallMs === undefined ? ''
 export class FederationDiagnostics {
   readonly #options: FederationDiagnosticsOptions
   readonly #dependencies: FederationDiagnosticsDependencies
-  readonly #mismatches = new Map<string, { readonly event: ConfigMismatchEvent; readonly seenMs: number }>()
-  readonly #logged = new Map<string, number>()
+  readonly #mismatches = new BoundedMap<string, { readonly event: ConfigMismatchEvent; readonly seenMs: number }>({
+    maxEntries: MAX_MISMATCHES,
+  })
+  readonly #logged = new BoundedMap<string, number>({ maxEntries: MAX_MISMATCHES })
   readonly #startedWallMs: number
   readonly #replication: ReplicationDiagnostics
   #wanOnlySinceMs: number | undefined
@@ -192,10 +194,7 @@ export class FederationDiagnostics {
 
   #recordMismatch(event: ConfigMismatchEvent): void {
     const key = `${event.kind} ${event.node ?? ''} ${event.address ?? ''}`
-    this.#mismatches.delete(key)
     this.#mismatches.set(key, { event, seenMs: this.#dependencies.clock.nowMs() })
-    const oldest = this.#mismatches.size > MAX_MISMATCHES ? this.#mismatches.keys().next() : undefined
-    if (oldest && !oldest.done) this.#mismatches.delete(oldest.value)
     this.#check()
   }
 
@@ -371,7 +370,6 @@ export class FederationDiagnostics {
       const key = `${level} ${problem.Code} ${problem.Message.slice(0, 120)}`
       const last = this.#logged.get(key)
       if (last !== undefined && now - last < LOG_REPEAT_MS) continue
-      if (this.#logged.size > MAX_MISMATCHES) this.#logged.clear()
       this.#logged.set(key, now)
       this.#dependencies.log[level](problem.Message, { code: problem.Code, remedy: problem.Hint })
     }

@@ -2,6 +2,7 @@
  * Reports configuration mismatches between nodes, each at most once a minute, so that the operator knows which setting
  * to change.
  */
+import { BoundedMap } from '#base'
 import type { ConfigMismatchEvent } from '../api.ts'
 import type { PoolCoreRuntime } from './runtime.ts'
 
@@ -17,7 +18,7 @@ const NAME_CONFLICT_THRESHOLD = 3
 
 export class ConfigMismatchReporter {
   readonly #runtime: PoolCoreRuntime
-  readonly #reported = new Map<string, number>()
+  readonly #reported = new BoundedMap<string, number>({ maxEntries: MAX_TRACKED_CONFIG_MISMATCHES })
   #claims: number[] = []
 
   constructor(runtime: PoolCoreRuntime) {
@@ -29,14 +30,7 @@ export class ConfigMismatchReporter {
     const key = `${finding.kind}/${finding.node ?? ''}/${finding.address ?? ''}`
     const before = this.#reported.get(key)
     if (before !== undefined && now - before < MISMATCH_REPORT_INTERVAL_MS) return
-    this.#reported.delete(key)
     this.#reported.set(key, now)
-    if (this.#reported.size > MAX_TRACKED_CONFIG_MISMATCHES) {
-      for (const oldest of this.#reported.keys()) {
-        this.#reported.delete(oldest)
-        break
-      }
-    }
     this.#runtime.count('hanse.gossip.mismatch')
     const { kind, node, address, detail } = finding
     this.#runtime.log('warn', detail, { kind, node, address })

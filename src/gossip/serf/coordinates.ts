@@ -6,7 +6,7 @@
  *
  * Source: Dabek et al., "Vivaldi"; Ledlie et al., "Network coordinates in the wild"; docs/protocol/gossip.md §13.
  */
-import type { Random } from '#base'
+import { BoundedMap, type Random } from '#base'
 
 /** A network coordinate, in seconds. The field names match the wire format. */
 export interface Coordinate {
@@ -85,7 +85,7 @@ export class CoordinateClient {
   #current = originCoordinate()
   #window: number[] = []
   #windowIndex = 0
-  readonly #latencies = new Map<string, number[]>()
+  readonly #latencies = new BoundedMap<string, number[]>({ maxEntries: MAX_LATENCY_PEERS })
   readonly #random: Random
 
   constructor(random: Random) {
@@ -124,14 +124,7 @@ export class CoordinateClient {
     const samples = this.#latencies.get(node) ?? []
     samples.push(rttS)
     if (samples.length > LATENCY_SAMPLES) samples.shift()
-    this.#latencies.delete(node)
     this.#latencies.set(node, samples)
-    if (this.#latencies.size > MAX_LATENCY_PEERS) {
-      for (const oldest of this.#latencies.keys()) {
-        this.#latencies.delete(oldest)
-        break
-      }
-    }
     return [...samples].sort((a, b) => a - b)[Math.floor(samples.length / 2)]!
   }
 

@@ -6,7 +6,7 @@
  * are memoized and kept in an LRU cache.
  */
 import { createHash, hash } from 'node:crypto'
-import { errorMessageOf } from '#base'
+import { BoundedMap, errorMessageOf } from '#base'
 import { EnvoyMessageCodec } from '../messages.ts'
 import { type ProxyResources, RESOURCE_KINDS, type ResourceKind } from '../resources/kinds.ts'
 import { FAIL_CLOSED_POLICY } from './fallback-policy.ts'
@@ -42,8 +42,11 @@ export class ResourceEncoder {
   /** The encoded form of each resource, memoized by the resource's object identity. */
   readonly #known = new WeakMap<object, EncodedResource>()
   /** LRU cache by version, most recently used last. */
-  readonly #cache = new Map<string, EncodedResource>()
-  #cachedBytes = 0
+  readonly #cache = new BoundedMap<string, EncodedResource>({
+    maxEntries: MAX_CACHED_RESOURCES,
+    maxWeight: MAX_CACHED_BYTES,
+    weigh: ({ bytes }) => bytes.length,
+  })
   /** The most recently encoded set of resources, keyed by its first resource. */
   readonly #last = new WeakMap<EncodedResource, ReadonlyMap<string, EncodedResource>>()
   readonly #assignments: LoadAssignmentEncoder
@@ -150,24 +153,9 @@ export class ResourceEncoder {
     // For endpoints, encoding and hashing the bytes is faster than JSON.stringify().
     const message = kind === 'endpoints' ? this.#assignments.parts(resource) : undefined
     const version = message ? hashOf(message) : hash('sha256', `${kind} ${JSON.stringify(resource)}`)
-    const encoded = this.#cache.get(version) ?? this.#encodeNew(kind, name, version, resource, message)
+    const encoded = this.#cache.touchOrCreate(version, () => this.#encodeNew(kind, name, version, resource, message))
     this.#known.set(resource, encoded)
-    this.#touch(encoded)
     return encoded
-  }
-
-  #touch(encoded: EncodedResource): void {
-    const forget = ({ version, bytes }: EncodedResource) => {
-      if (this.#cache.delete(version)) this.#cachedBytes -= bytes.length
-    }
-    forget(encoded)
-    this.#cache.set(encoded.version, encoded)
-    this.#cachedBytes += encoded.bytes.length
-    while (this.#cache.size > MAX_CACHED_RESOURCES || this.#cachedBytes > MAX_CACHED_BYTES) {
-      const [oldest] = this.#cache.values()
-      if (!oldest) return
-      forget(oldest)
-    }
   }
 
   /** Encodes a resource that is not in the cache. @throws XDS_MESSAGE_INVALID */

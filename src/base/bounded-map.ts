@@ -1,0 +1,86 @@
+/**
+ * A Map that evicts its oldest entries to stay within limits. It is a FIFO cache when read with `get()`, and an LRU
+ * cache when read with `touch()`.
+ */
+
+interface BoundedMapOptions<K, V> {
+  readonly maxEntries?: number
+  /** The limit for the sum of `weigh()` over all entries, usually in bytes. */
+  readonly maxWeight?: number
+  readonly weigh?: (value: V, key: K) => number
+  /** Called after an entry has been evicted, deleted or replaced. */
+  readonly onRemoved?: (value: V) => void
+}
+
+export class BoundedMap<K, V extends NonNullable<unknown>> extends Map<K, V> {
+  readonly #options: BoundedMapOptions<K, V>
+  readonly #maxEntries: number
+  #maxWeight: number
+  #weight = 0
+
+  constructor(options: BoundedMapOptions<K, V>) {
+    super()
+    this.#options = options
+    this.#maxEntries = options.maxEntries ?? Number.POSITIVE_INFINITY
+    this.#maxWeight = options.maxWeight ?? Number.POSITIVE_INFINITY
+  }
+
+  get weight(): number {
+    return this.#weight
+  }
+
+  /** Stores an entry as the newest one, even if the key exists. */
+  override set(key: K, value: V): this {
+    this.delete(key)
+    super.set(key, value)
+    this.addWeight(this.#options.weigh?.(value, key) ?? 0)
+    return this
+  }
+
+  /** Returns a value, and makes its entry the newest one. */
+  touch(key: K): V | undefined {
+    const value = this.get(key)
+    if (value === undefined) return undefined
+    super.delete(key)
+    super.set(key, value)
+    return value
+  }
+
+  /** Like `touch()`, but creates and stores a missing value. */
+  touchOrCreate(key: K, create: (key: K) => V): V {
+    const known = this.touch(key)
+    if (known !== undefined) return known
+    const value = create(key)
+    this.set(key, value)
+    return value
+  }
+
+  override delete(key: K): boolean {
+    const value = this.get(key)
+    if (value === undefined) return false
+    super.delete(key)
+    this.#weight -= this.#options.weigh?.(value, key) ?? 0
+    this.#options.onRemoved?.(value)
+    return true
+  }
+
+  override clear(): void {
+    for (const key of [...this.keys()]) this.delete(key)
+  }
+
+  /** Must be called after a stored value has changed in place, with the difference in its weight. */
+  addWeight(difference: number): void {
+    this.#weight += difference
+    while (this.size > this.#maxEntries || (this.#weight > this.#maxWeight && this.size > 0)) this.evictOldest()
+  }
+
+  setMaxWeight(maxWeight: number): void {
+    this.#maxWeight = maxWeight
+    this.addWeight(0)
+  }
+
+  evictOldest(): void {
+    const oldest = this.keys().next()
+    if (!oldest.done) this.delete(oldest.value)
+  }
+}
