@@ -229,6 +229,10 @@ export const METRIC_SECTIONS: Readonly<Record<string, MetricTable>> = {
       'version',
       'pre_release',
     ),
+    'hanse.retry.failures': counter(
+      'Failed attempts of background tasks that the server retries, such as `replication` or `leader_task`.',
+      'loop',
+    ),
     'consul.runtime.alloc_bytes': gauge('Bytes of memory that the runtime has allocated.'),
     'consul.runtime.sys_bytes': gauge('Resident memory of the process, in bytes.'),
     'consul.runtime.total_gc_pause_ns': gauge(

@@ -29,7 +29,7 @@ const REPORT_PATHS: ReadonlySet<string> = new Set([STREAM_METRICS_METHOD_PATH, S
  */
 export function startGrpcServices(
   options: ServerCoreOptions,
-  { clock, logSink, metrics }: ServerCoreDependencies,
+  { clock, random, logSink, metrics }: ServerCoreDependencies,
   { grpc, endpoints, state, traffic, federation }: ServerCore,
   { proxies: proxyConfigs, envoys: proxies, leafs }: LocalServiceComponents,
   { dns }: Pick<HttpAndDnsServers, 'dns'>,
@@ -40,7 +40,7 @@ export function startGrpcServices(
     const { createDataplaneHandlers, LoginTokenRenewer, ResourceEncoder, serveDeltaXds } = handlers
     const encoder = loadedOnce(() => ResourceEncoder.load())
     const telemetry = options.config.proxyTelemetry
-    const delta = { telemetry, proxyConfigs, proxies, encoder, clock, log: logSink.logger('agent.envoy') }
+    const delta = { telemetry, proxyConfigs, proxies, encoder, clock, metrics, log: logSink.logger('agent.envoy') }
     const renewal = new LoginTokenRenewer({ endpoints, clock, log: delta.log })
     const methods = new Map<string, Method>([
       ...createDataplaneHandlers({ endpoints, state, dns: (...question) => dns.respond(...question) }),
@@ -78,7 +78,13 @@ export function startGrpcServices(
   }
   // Close the gRPC ports first at shutdown, so that proxies move to other servers while all components still work.
   started.add(grpc.ports, (ports) => ports.close())
-  const certificate = new ServerCertificateManager(options, { leafs, clock, log: logSink.logger('agent.grpc') })
+  const certificate = new ServerCertificateManager(options, {
+    leafs,
+    clock,
+    random,
+    metrics,
+    log: logSink.logger('agent.grpc'),
+  })
   started.add(certificate, (running) => running.stop())
   if (grpc.addresses.grpcTls.length > 0) certificate.start()
   const streamed = new Set([DELTA_ADS_METHOD_PATH, ...REPORT_PATHS])

@@ -2,19 +2,18 @@
  * The certificate of the gRPC TLS port: either the configured certificate, or an automatically renewed server
  * certificate from the mesh CA. Proxies already trust the mesh CA, so the port needs no certificate files.
  */
-import { type Clock, errorMessageOf, type Logger, sleep } from '#base'
+import { type Logger, type RetryDependencies, RetryLoop, type RetryPolicy } from '#base'
 import type { GrpcTls, TlsIdentity } from '#net'
 import type { ServerCoreOptions } from './core/options.ts'
 import type { LeafCache } from './leaf-cache.ts'
 
 /** Wait time of each blocking query for a renewed certificate. */
 const WAIT_MS = 600_000
-const RETRY_MS = 1_000
+const RETRY: RetryPolicy = { name: 'server_certificate', minMs: 250, maxMs: 1_000 }
 
-export interface ServerCertificateDependencies {
+export interface ServerCertificateDependencies extends RetryDependencies {
   /** Undefined if the service mesh (`connect`) is disabled. */
   readonly leafs: LeafCache | undefined
-  readonly clock: Clock
   readonly log: Logger
 }
 
@@ -59,18 +58,16 @@ export class ServerCertificateManager {
   async #watchLeaf(leafs: LeafCache): Promise<void> {
     const { signal } = this.#stop
     const { domain } = this.#options.config
-    for (let minIndex = 0; !signal.aborted; ) {
-      try {
-        const { certificate, index } = await leafs.server(domain, { minIndex, waitMs: WAIT_MS, signal })
-        const { CertPEM: certPem, PrivateKeyPEM: keyPem } = certificate
-        if (index !== minIndex) this.#leaf = { caPem: '', certPem, keyPem }
-        minIndex = index
-      } catch (error) {
-        this.#dependencies.log.debug('the TLS certificate for the gRPC port is not available yet', {
-          error: errorMessageOf(error),
-        })
-        await sleep(this.#dependencies.clock, RETRY_MS, signal).catch(() => undefined)
-      }
+    let minIndex = 0
+    const attempt = async () => {
+      const { certificate, index } = await leafs.server(domain, { minIndex, waitMs: WAIT_MS, signal })
+      const { CertPEM: certPem, PrivateKeyPEM: keyPem } = certificate
+      if (index !== minIndex) this.#leaf = { caPem: '', certPem, keyPem }
+      minIndex = index
+      return 0
     }
+    await new RetryLoop(RETRY, this.#dependencies).run(signal, attempt, ({ reason }) =>
+      this.#dependencies.log.debug('the TLS certificate for the gRPC port is not available yet', { error: reason }),
+    )
   }
 }

@@ -60,6 +60,7 @@ export {
   ProcessUsage,
   residentMemoryBytes,
 } from './resource-usage.ts'
+export { type RetryDependencies, type RetryFailure, RetryLoop, type RetryPolicy } from './retry-loop.ts'
 export { credentialHash, tokenLookupHash } from './secret-hashes.ts'
 export { FairMemoryBudget } from './shared-bytes.ts'
 export { PerTickTaskLimiter } from './tick-budget.ts'

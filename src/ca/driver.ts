@@ -11,7 +11,7 @@
  * repeated on the newer state.
  */
 
-import { type Clock, errorMessageOf, HanseError, type Logger, type Random, type Timer } from '#base'
+import { errorMessageOf, HanseError, type Logger, type RetryDependencies, type Timer } from '#base'
 import type { CAConfiguration, FederationTrust, IndexedCARoots, IssuedCert } from '#codec'
 import type { State, Watch } from '#state'
 import {
@@ -61,7 +61,7 @@ const RETRY_DELAY_MS = 10_000
 /** Maximum number of attempts for a step that keeps conflicting with other servers' writes. */
 const MAX_CONFLICT_ATTEMPTS = 32
 
-export interface CADriverDependencies {
+export interface CADriverDependencies extends RetryDependencies {
   readonly state: State
   /**
    * The initial CA configuration of a federation. Once the CA is initialized, the stored configuration applies instead.
@@ -83,8 +83,6 @@ export interface CADriverDependencies {
   readonly members?: DatacenterTrustStatus | undefined
   /** The files in which the operator supplies the root. Only the primary uses their content. */
   readonly rootFiles?: RootCAFilePaths | undefined
-  readonly clock: Clock
-  readonly random: Random
   readonly log: Logger
 }
 

@@ -1,7 +1,7 @@
 /**
  * How a secondary's CA reaches the primary's CA, and the loop that watches the primary's roots.
  */
-import { Backoff, type BackoffLimits, type Clock, errorMessageOf, type Logger, type Random } from '#base'
+import { type Logger, type RetryDependencies, RetryLoop, type RetryPolicy } from '#base'
 import type { IndexedCARoots } from '#codec'
 import { netError } from '#net'
 import type { State } from '#state'
@@ -10,7 +10,7 @@ import type { State } from '#state'
  * Backoff for retrying the query for the primary's roots. The maximum is short, because a root rotation in the primary
  * must reach this datacenter soon after connectivity returns.
  */
-const ROOTS_RETRY: BackoffLimits = { minMs: 250, maxMs: 10_000 }
+const ROOTS_RETRY: RetryPolicy = { name: 'primary_roots', minMs: 250, maxMs: 10_000 }
 
 /** The calls that a secondary makes to the primary datacenter's CA. */
 export interface PrimaryCAClient {
@@ -25,12 +25,11 @@ export async function watchPrimaryRoots(
   primary: PrimaryCAClient,
   onRoots: (roots: IndexedCARoots) => Promise<void>,
   signal: AbortSignal,
-  dependencies: { readonly state: State; readonly clock: Clock; readonly random: Random; readonly log: Logger },
+  dependencies: RetryDependencies & { readonly state: State; readonly log: Logger },
 ): Promise<void> {
   const { state, log } = dependencies
-  const backoff = new Backoff(ROOTS_RETRY, dependencies)
   let index = 0
-  while (!signal.aborted) {
+  const attempt = async () => {
     // After a restore, the primary's roots are fetched again and compared with the local roots immediately.
     const refetch = new AbortController()
     const cancel = state.onRestored(() => refetch.abort(new Error('the local roots were restored from a snapshot')))
@@ -39,17 +38,16 @@ export async function watchPrimaryRoots(
       // A primary whose CA is not initialized yet returns no roots.
       if (roots.ActiveRootID !== '' && !signal.aborted) await onRoots(roots)
       index = roots.Index < index || refetch.signal.aborted ? 0 : roots.Index
-      backoff.reset()
     } catch (error) {
-      if (signal.aborted) return
       index = 0
-      if (refetch.signal.aborted) continue
-      if (backoff.failures === 0 && !netError.is(error, 'REMOTE_DC_UNREACHABLE')) {
-        log.warn('failed to read the roots of the primary datacenter, retrying', { error: errorMessageOf(error) })
-      }
-      await backoff.pause(signal)
+      if (!refetch.signal.aborted) throw error
     } finally {
       cancel()
     }
+    return 0
   }
+  await new RetryLoop(ROOTS_RETRY, dependencies).run(signal, attempt, ({ error, reason, count }) => {
+    if (count > 1 || netError.is(error, 'REMOTE_DC_UNREACHABLE')) return
+    log.warn('failed to read the roots of the primary datacenter, retrying', { error: reason })
+  })
 }

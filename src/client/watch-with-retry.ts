@@ -4,12 +4,10 @@
  * When the source or `onValue` fails, the source is reopened after a backoff, and its first value covers anything that
  * was missed. A repeated failure is reported only once, as is the recovery.
  */
-import { Backoff, type BackoffLimits, type Clock, errorMessageOf, type Random, sleep } from '#base'
+import { type BackoffLimits, type RetryDependencies, RetryLoop } from '#base'
 
 /** The callbacks and the retry backoff of a watch. */
-export interface WatchWithRetryOptions<T> {
-  readonly clock: Clock
-  readonly random: Random
+export interface WatchWithRetryOptions<T> extends RetryDependencies {
   readonly signal: AbortSignal
   readonly retry: BackoffLimits
   /** Called for each value. Calls are sequential: each call starts only after the previous call has finished. */
@@ -33,25 +31,17 @@ export async function watchWithRetry<T>(
   open: () => AsyncIterable<T>,
   options: WatchWithRetryOptions<T>,
 ): Promise<void> {
-  const { clock, signal, retry, onValue, onFailure, onRecovery } = options
-  const backoff = new Backoff(retry, options)
-  let reported: string | undefined
-  while (!signal.aborted) {
-    try {
-      for await (const value of open()) {
-        if (signal.aborted) return
-        await onValue(value)
-        backoff.reset()
-        if (reported !== undefined) onRecovery?.()
-        reported = undefined
-      }
-      throw new Error('the watched source ended unexpectedly')
-    } catch (error) {
-      if (signal.aborted) return
-      const pauseMs = backoff.nextMs()
-      if (errorMessageOf(error) !== reported) onFailure(error, pauseMs)
-      reported = errorMessageOf(error)
-      await sleep(clock, pauseMs, signal).catch(() => undefined)
+  const { signal, retry, onValue, onFailure, onRecovery } = options
+  const loop = new RetryLoop({ name: 'watch', ...retry }, options)
+  const attempt = async () => {
+    for await (const value of open()) {
+      signal.throwIfAborted()
+      await onValue(value)
+      if (loop.reset()) onRecovery?.()
     }
+    throw new Error('the watched source ended unexpectedly')
   }
+  await loop.run(signal, attempt, ({ error, delayMs, isRepeated }) => {
+    if (!isRepeated) onFailure(error, delayMs)
+  })
 }

@@ -384,7 +384,7 @@ export class Federation {
   }
 
   #startWanJoin(wan: GossipPool): void {
-    const { clock, random, log } = this.#dependencies
+    const { clock, random, log, metrics } = this.#dependencies
     const { primaryDatacenter } = this.#options
     this.#wanJoin?.stop()
     this.#wanJoin = undefined
@@ -393,6 +393,7 @@ export class Federation {
       wan,
       clock,
       random,
+      metrics,
       log: log.named('wan'),
       joined: () => this.router.servers(primaryDatacenter).some((server) => server.status === 'alive'),
     })
@@ -462,8 +463,8 @@ export class Federation {
   }
 
   #startRejoin(wan: GossipPool): void {
-    const { clock, random, log } = this.#dependencies
-    const rejoin = new WanRejoiner({ wan, clock, random, log: log.named('wan') })
+    const { clock, random, log, metrics } = this.#dependencies
+    const rejoin = new WanRejoiner({ wan, clock, random, metrics, log: log.named('wan') })
     this.#rejoin = rejoin
     this.#stops.push(() => rejoin.stop())
   }

@@ -3,7 +3,7 @@
  */
 import assert from 'node:assert/strict'
 import { type TestContext, test } from 'node:test'
-import { LogSink, Metrics, systemClock } from '#base'
+import { LogSink, Metrics, systemClock, systemRandom } from '#base'
 import type { Lease, StoreEngine } from '#store'
 import { openMemoryStore } from '#store'
 import { until } from '../services/testing/fixture.ts'
@@ -23,6 +23,7 @@ function contender(context: TestContext, engine: Pick<StoreEngine, 'lease'>, nam
   const leadership = new Leadership(server(name), {
     engine,
     clock: systemClock,
+    random: systemRandom,
     log: sink.logger('agent.server'),
     metrics,
     announce: () => void told.push(name),

@@ -9,7 +9,16 @@
  *
  * The lease's holder string identifies the leader, so that any server can report the leader's name and address.
  */
-import { type Clock, errorMessageOf, type Logger, type Metrics, sleep, waitForAbort } from '#base'
+import {
+  errorMessageOf,
+  type Logger,
+  type Metrics,
+  type RetryDependencies,
+  RetryLoop,
+  type RetryPolicy,
+  sleep,
+  waitForAbort,
+} from '#base'
 import type { Lease, StoreEngine } from '#store'
 
 const LEASE = 'leader'
@@ -22,9 +31,8 @@ export const LEADER_LEASE_TTL_MS = 2_000
 const LEADER_POLL_MS = 500
 /** The leader is considered unknown if lookups have failed for this long. */
 const LEADER_STALE_MS = 2 * LEADER_LEASE_TTL_MS
-const RETRY_MS = 500
-/** Delay between attempts to start a leader task. */
-const TASK_RETRY_MS = 1_000
+const RETRY: RetryPolicy = { name: 'leader_election', minMs: 250, maxMs: 500 }
+const TASK_RETRY: RetryPolicy = { name: 'leader_task', minMs: 250, maxMs: 1_000 }
 /** How long stepping down waits for leader tasks to stop. */
 const STOP_TIMEOUT_MS = 2_000
 /**
@@ -60,9 +68,8 @@ export function parseLeaseHolder(text: string): LeaderServer | undefined {
   return address && nodeId && name ? { address, nodeId, name } : undefined
 }
 
-export interface LeadershipDependencies {
+export interface LeadershipDependencies extends RetryDependencies {
   readonly engine: Pick<StoreEngine, 'lease'>
-  readonly clock: Clock
   readonly log: Logger
   readonly metrics: Metrics
   /** Announces the new leader to the LAN pool. */
@@ -205,7 +212,7 @@ export class Leadership {
   async #run(): Promise<void> {
     const { clock, log } = this.#dependencies
     const { signal: stop } = this.#stop
-    while (!stop.aborted) {
+    const attempt = async () => {
       this.#term = new AbortController()
       const signal = AbortSignal.any([stop, this.#term.signal])
       try {
@@ -213,11 +220,13 @@ export class Leadership {
         if (holdOffMs > 0) await sleep(clock, holdOffMs, signal)
         await this.#lead(await this.#lease.acquire(signal), signal)
       } catch (error) {
-        if (signal.aborted) continue
-        log.warn('failed to acquire leadership, retrying', { error: errorMessageOf(error) })
-        await sleep(clock, RETRY_MS, stop).catch(() => undefined)
+        if (!signal.aborted) throw error
       }
+      return 0
     }
+    await new RetryLoop(RETRY, this.#dependencies).run(stop, attempt, ({ reason }) =>
+      log.warn('failed to acquire leadership, retrying', { error: reason }),
+    )
   }
 
   async #lead(lease: AbortSignal, ended: AbortSignal): Promise<void> {
@@ -276,28 +285,26 @@ export class Leadership {
   }
 
   #startTask({ name, start }: LeaderTask, signal: AbortSignal): RunningLeaderTask {
-    const { clock, log } = this.#dependencies
+    const { log } = this.#dependencies
     const tried = Promise.withResolvers<void>()
     const stopped = new AbortController()
     const ended = AbortSignal.any([signal, stopped.signal])
-    const work = (async () => {
-      for (let failures = 0; !ended.aborted; failures++) {
-        try {
-          const stop = await start(ended)
-          tried.resolve()
-          await waitForAbort(stopped.signal)
-          await stop()
-          return
-        } catch (error) {
-          tried.resolve()
-          if (stopped.signal.aborted)
-            return log.debug('leader task failed to stop cleanly', { duty: name, error: errorMessageOf(error) })
-          if (signal.aborted) return
-          if (failures === 0) log.error('leader task failed, retrying', { duty: name, error: errorMessageOf(error) })
-          await sleep(clock, TASK_RETRY_MS, ended).catch(() => undefined)
-        }
+    const attempt = async (): Promise<'done'> => {
+      try {
+        const stop = await start(ended)
+        tried.resolve()
+        await waitForAbort(stopped.signal)
+        await stop()
+      } catch (error) {
+        tried.resolve()
+        if (!stopped.signal.aborted) throw error
+        log.debug('leader task failed to stop cleanly', { duty: name, error: errorMessageOf(error) })
       }
-    })()
+      return 'done'
+    }
+    const work = new RetryLoop(TASK_RETRY, this.#dependencies).run(ended, attempt, ({ count, reason }) => {
+      if (count === 1) log.error('leader task failed, retrying', { duty: name, error: reason })
+    })
     const running: RunningLeaderTask = {
       tried: tried.promise,
       stop: () => {

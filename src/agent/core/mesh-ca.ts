@@ -38,6 +38,7 @@ export function createMeshCa(
       state,
       clock: dependencies.clock,
       random: dependencies.random,
+      metrics: dependencies.metrics,
       log: dependencies.logSink.logger('agent.server.connect'),
       get primary() {
         return datacenter === config.primaryDatacenter ? undefined : primary

@@ -96,7 +96,7 @@ export async function startServerNetwork(
     (pools) => pools.shutdown(),
   )
   answering.connect({ gossip })
-  const joinDependencies = { clock, random, log: logSink.logger('agent') }
+  const joinDependencies = { clock, random, metrics, log: logSink.logger('agent') }
   const join = started.add(joinLan(gossip.lan, config, joinDependencies), (joining) => joining.stop())
 
   const verifyName = () => tls().internalRpc.verifyServerHostname

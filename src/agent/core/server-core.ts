@@ -77,7 +77,7 @@ export async function startServerCore(
   started: ComponentStack,
 ): Promise<ServerCore> {
   const { config, nodeId, primary } = options
-  const { logSink, metrics, clock } = dependencies
+  const { logSink, metrics, clock, random } = dependencies
   const { datacenter, domain, nodeName, acl } = config
   const isFederated = config.connect.enableMeshGatewayWanFederation
   const log = logSink.logger('agent.server')
@@ -93,7 +93,7 @@ export async function startServerCore(
   const { store, state, mustStop } = await openDatacenterState(options, dependencies, { ...network, ownStore }, started)
   // Write the recovery token only after the store is open. A second server on the same data directory fails to open the
   // store, and so cannot overwrite the first server's token.
-  const recoveryToken = acl.enabled ? makeRecoveryToken(options.dataDir, dependencies.random, log.named('acl')) : ''
+  const recoveryToken = acl.enabled ? makeRecoveryToken(options.dataDir, random, log.named('acl')) : ''
   const { engine, members = NOOP_STORE_MEMBERSHIP } = store
   await started.add(primary, (following) => following.stop()).watchStore(state)
 
@@ -121,7 +121,7 @@ export async function startServerCore(
   const invitations = createInvitationService(options, federation, network)
   const leadership = new Leadership(
     { address: rpcAddress, nodeId, name: nodeName },
-    { engine, clock, log, metrics, announce: () => announceLeader(gossip, nodeName, log) },
+    { engine, clock, random, log, metrics, announce: () => announceLeader(gossip, nodeName, log) },
   )
   const freshness = { knownLeader: () => leadership.leader !== undefined, lastContactMs: () => engine.staleMs() }
   const servers = new DatacenterServers(nodeId, config.autopilot, {

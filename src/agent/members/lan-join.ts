@@ -1,7 +1,7 @@
 /**
  * Joins the LAN gossip pool using the `start_join` and `retry_join` addresses.
  */
-import { Backoff, type Clock, errorMessageOf, type Logger, type Random, sleep } from '#base'
+import { errorMessageOf, type Logger, type RetryDependencies, RetryLoop, sleep } from '#base'
 import type { GossipPool } from '#gossip'
 import type { RuntimeConfig } from '../config/runtime.ts'
 
@@ -18,9 +18,10 @@ export interface LanJoinHandle {
  */
 const INITIAL_BACKOFF_MS = 500
 
-interface JoinDependencies {
-  readonly clock: Clock
-  readonly random: Random
+/** A join that reached no other member. Unlike a failure of the gossip pool itself, it is retried. */
+class NotJoinedError extends Error {}
+
+interface JoinDependencies extends RetryDependencies {
   readonly log: Logger
 }
 
@@ -38,11 +39,8 @@ type JoinedPool = Pick<GossipPool, 'localName' | 'members' | 'join'>
  * A server that becomes isolated later does not retry. By then the join addresses may belong to servers that use a
  * different store, and when servers with different stores meet, one of them shuts down.
  */
-export function joinLan(
-  lan: JoinedPool,
-  config: JoinSettings,
-  { clock, random, log }: JoinDependencies,
-): LanJoinHandle {
+export function joinLan(lan: JoinedPool, config: JoinSettings, dependencies: JoinDependencies): LanJoinHandle {
+  const { clock, log } = dependencies
   const stop = new AbortController()
   const { retryJoinIntervalMs: intervalMs, retryJoinMaxAttempts } = config
   /**
@@ -51,12 +49,10 @@ export function joinLan(
    */
   const isAlone = () => !lan.members().some(({ name, status }) => name !== lan.localName && status === 'alive')
   const join = async (addresses: readonly string[], maxAttempts: number, onTried: () => void) => {
+    if (addresses.length === 0) return
     const startedMs = clock.nowMs()
-    const pauses = new Backoff(
-      { minMs: Math.min(INITIAL_BACKOFF_MS, intervalMs), maxMs: intervalMs },
-      { clock, random },
-    )
-    while (addresses.length > 0 && !stop.signal.aborted) {
+    const policy = { name: 'lan_join', minMs: Math.min(INITIAL_BACKOFF_MS, intervalMs), maxMs: intervalMs }
+    const attempt = async () => {
       const { errors } = await lan.join(addresses, { ignoreOld: true })
       onTried()
       const hasJoined = !isAlone()
@@ -66,9 +62,11 @@ export function joinLan(
       const level = passedMs < intervalMs ? 'info' : 'warn'
       const error = hasJoined ? 'the members that responded have since left' : errors.join('; ')
       log[level]('failed to join any LAN member', { addresses: addresses.join(','), error })
-      if (passedMs >= (maxAttempts - 1) * intervalMs) return
-      await pauses.pause(stop.signal)
+      if (passedMs < (maxAttempts - 1) * intervalMs) throw new NotJoinedError(error)
     }
+    await new RetryLoop(policy, dependencies).untilSuccess(stop.signal, attempt, ({ error }) => {
+      if (!(error instanceof NotJoinedError)) throw error
+    })
   }
   const run = (addresses: readonly string[], maxAttempts: number) =>
     new Promise<void>((resolve) => {

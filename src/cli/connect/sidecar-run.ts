@@ -1,5 +1,5 @@
 /** `hanse connect proxy -sidecar-for`: runs the sidecar of one service. */
-import { errorMessageOf, type Logger, Metrics, sleep, systemClock, systemRandom } from '#base'
+import { type Logger, Metrics, RetryLoop, type RetryPolicy, systemClock, systemRandom } from '#base'
 import type { HttpClient } from '#client'
 import {
   CONFIG_GRACE_PERIODS_MS,
@@ -18,24 +18,19 @@ import { cliError } from '../errors.ts'
 import { DEFAULT_DRAIN_TIMEOUT_MS, drainGracefully, proxyLogger } from './proxy-run.ts'
 import { AGENT_SERVICES_RESOURCE, findSidecarIds } from './registered-proxy.ts'
 
-const AGENT_RETRY_MS = 1_000
+const AGENT_RETRY: RetryPolicy = { name: 'sidecar_lookup', minMs: 100, maxMs: 1_000 }
 
 /**
  * Finds the sidecar's ID. Retries while the agent is unavailable, for example during the agent's startup. @throws
  * NO_SIDECAR
  */
 async function findSidecar(client: HttpClient, serviceId: string, log: Logger, signal: AbortSignal): Promise<string> {
-  for (let reason = ''; ; ) {
-    try {
-      const [sidecar] = findSidecarIds(serviceId, Object.entries(await client.get(AGENT_SERVICES_RESOURCE)))
-      return sidecar
-    } catch (error) {
-      if (cliError.is(error, 'NO_SIDECAR') || signal.aborted) throw error
-      if (errorMessageOf(error) !== reason) log.warn('waiting for the agent', { reason: errorMessageOf(error) })
-      reason = errorMessageOf(error)
-    }
-    await sleep(systemClock, AGENT_RETRY_MS, signal)
-  }
+  const find = async () => findSidecarIds(serviceId, Object.entries(await client.get(AGENT_SERVICES_RESOURCE)))[0]
+  const loop = new RetryLoop(AGENT_RETRY, { clock: systemClock, random: systemRandom })
+  return loop.untilSuccess(signal, find, ({ error, reason, isRepeated }) => {
+    if (cliError.is(error, 'NO_SIDECAR')) throw error
+    if (!isRepeated) log.warn('waiting for the agent', { reason })
+  })
 }
 
 /** Runs the sidecar until it is stopped. @returns the exit status */

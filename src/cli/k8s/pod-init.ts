@@ -9,14 +9,15 @@ import { existsSync, readdirSync } from 'node:fs'
 import { isIP, isIPv6 } from 'node:net'
 import { join, resolve } from 'node:path'
 import {
-  Backoff,
-  errorMessageOf,
   formatHostPort,
   HanseError,
   type HostPort,
+  RetryLoop,
+  type RetryPolicy,
   splitQualifiedName,
   systemClock,
   systemRandom,
+  withoutBrackets,
 } from '#base'
 import { HttpClient, type HttpClientOptions } from '#client'
 import type { ProxyLoginSettings } from '#xds'
@@ -35,7 +36,7 @@ import { buildTokenFileSdsSecret } from './token-watch.ts'
  * Backoff for requests to the Hanse servers. The pod cannot start without the servers, so the requests are retried for
  * as long as the servers are starting or being replaced.
  */
-const RETRY = { minMs: 100, maxMs: 2_000 }
+const RETRY: RetryPolicy = { name: 'pod_init', minMs: 100, maxMs: 2_000 }
 /** Mode of the generated files. They contain ACL tokens, so only the owner and Envoy's group may read them. */
 const FILE_MODE = 0o440
 /** Readiness and admin ports of the pod's first Envoy. Each additional Envoy uses the next port. */
@@ -274,7 +275,7 @@ async function isInitialized(context: CommandContext, folder: string, address: s
   const called: HostPort[] = []
   if (url?.hostname) {
     const port = Number(url.port) || (url.protocol === 'https:' ? 443 : 80)
-    called.push({ host: url.hostname.replace(/^\[|\]$/g, ''), port })
+    called.push({ host: withoutBrackets(url.hostname), port })
   }
   // Probe both the Hanse servers' address and the redirector's address, because the pod may exclude either address from
   // redirection.
@@ -298,19 +299,11 @@ async function requestRedirection(address: string, pod: string, signal: AbortSig
  * reason
  */
 async function retryUntilSuccess<T>({ signal, warn }: CommandContext, work: () => Promise<T>): Promise<T> {
-  const backoff = new Backoff(RETRY, { clock: systemClock, random: systemRandom })
-  for (let last = ''; ; ) {
-    try {
-      return await work()
-    } catch (error) {
-      signal.throwIfAborted()
-      const hint = error instanceof HanseError && error.hint ? `: ${error.hint}` : ''
-      const reason = errorMessageOf(error) + hint
-      if (reason !== last) warn(`waiting: ${reason}`)
-      last = reason
-      await backoff.pause(signal)
-    }
-  }
+  const loop = new RetryLoop(RETRY, { clock: systemClock, random: systemRandom })
+  return loop.untilSuccess(signal, work, ({ error, reason, isRepeated }) => {
+    const hint = error instanceof HanseError && error.hint ? `: ${error.hint}` : ''
+    if (!isRepeated) warn(`waiting: ${reason}${hint}`)
+  })
 }
 
 function loginsOf({ flags }: CommandContext, client: HttpClientOptions, pod: string): PodAclTokenCache {

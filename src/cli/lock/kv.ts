@@ -2,7 +2,7 @@
  * The key/value and session operations that `hanse lock` uses.
  */
 import { setTimeout as pause } from 'node:timers/promises'
-import { Backoff, type BackoffLimits, errorMessageOf, systemClock, systemRandom } from '#base'
+import { errorMessageOf, RetryLoop, type RetryPolicy, systemClock, systemRandom } from '#base'
 import { encodePathSegment, type HttpClient, type QueryParams, type SendQuery, watchBlockingQuery } from '#client'
 import { type DirEntry, string, struct } from '#codec'
 import { conditionalWriteSucceeded, kvEntriesResource, kvPath } from '../kv/entries.ts'
@@ -107,7 +107,7 @@ export class LockSession {
  */
 const ACQUIRE_RETRY_MS = 1_000
 /** Delay between polls while the agent returns errors. Consul's CLI also uses one second. */
-const RETRY: BackoffLimits = { minMs: 1_000, maxMs: 1_000 }
+const RETRY: RetryPolicy = { name: 'lock', minMs: 1_000, maxMs: 1_000 }
 
 /** Waits before the next attempt to acquire a lock. */
 export function waitBeforeRetry(signal: AbortSignal): Promise<void> {
@@ -125,17 +125,20 @@ export async function waitUntilLockLost(
   watched: WatchedKeys & { isHeld(entries: readonly DirEntry[]): boolean },
   { retries, signal }: { readonly retries: number; readonly signal: AbortSignal },
 ): Promise<string> {
-  const backoff = new Backoff(RETRY, { clock: systemClock, random: systemRandom })
-  for (;;) {
-    try {
-      for await (const entries of kv.watch(watched, signal)) {
-        if (!watched.isHeld(entries)) return 'another client may hold the lock now'
-        backoff.reset()
-      }
-    } catch (error) {
-      if (signal.aborted) return 'it was released'
-      if (backoff.failures >= retries) return errorMessageOf(error)
-      await backoff.pause(signal)
+  const loop = new RetryLoop(RETRY, { clock: systemClock, random: systemRandom })
+  const attempt = async () => {
+    for await (const entries of kv.watch(watched, signal)) {
+      if (!watched.isHeld(entries)) return 'done'
+      loop.reset()
     }
+    return 0
+  }
+  try {
+    await loop.run(signal, attempt, ({ error, count }) => {
+      if (count > retries) throw error
+    })
+    return signal.aborted ? 'it was released' : 'another client may hold the lock now'
+  } catch (error) {
+    return errorMessageOf(error)
   }
 }

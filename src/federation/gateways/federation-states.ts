@@ -8,23 +8,19 @@
  * Source: docs/protocol/federation.md §5, docs/protocol/rpc.md §11.
  */
 import {
-  Backoff,
-  type BackoffLimits,
   type Clock,
-  errorMessageOf,
   foldCase,
-  InterruptibleSleep,
   type Logger,
   type Metrics,
   type Random,
+  RetryLoop,
+  type RetryPolicy,
   raceWithAbort,
-  sleep,
 } from '#base'
 import { CheckServiceNode, FederationState, type FederationStateReporter, type FederationStateRequest } from '#codec'
 import { deleteFederationStateRetainingExports, listMeshServiceNames } from '#endpoints'
 import { parseUpstreamId } from '#mesh'
 import type { ReadTx, State, StateReadResult, Watch, WriteTx } from '#state'
-import { PersistentFailureTracker } from '../replication/persistent-failure.ts'
 import { applyReplicaChanges, toReplicaChanges } from '../replication/replicated-writes.ts'
 import { type ReplicationDiff, type ReplicationSpec, readStringField } from '../replication/replication.ts'
 import {
@@ -39,7 +35,7 @@ import { PublishedServiceExportsCache, serializeExportsForComparison } from './p
  * The retry backoff for publishing. It is short, because other datacenters need the federation state to reach this
  * datacenter. A primary that recovers gets the state within seconds.
  */
-const RETRY: BackoffLimits = { minMs: 250, maxMs: 5_000 }
+const RETRY: RetryPolicy = { name: 'federation_state', minMs: 250, maxMs: 5_000 }
 /** Debounce: a burst of changes, such as a gateway and its check registering, is published once. */
 const DEBOUNCE_MS = 25
 /**
@@ -121,7 +117,7 @@ export class FederationStateAntiEntropy {
   readonly #datacenter: string
   readonly #dependencies: AntiEntropyDependencies
   readonly #stop = new AbortController()
-  readonly #pause: InterruptibleSleep
+  readonly #loop: RetryLoop
   /**
    * The service lists that were last published, and the ModifyIndex of the locally replicated federation state before
    * that write. The lists are remembered here because a Consul primary does not store them.
@@ -141,12 +137,17 @@ export class FederationStateAntiEntropy {
   constructor(datacenter: string, dependencies: AntiEntropyDependencies) {
     this.#datacenter = datacenter
     this.#dependencies = dependencies
-    this.#pause = new InterruptibleSleep(dependencies.clock)
+    this.#loop = new RetryLoop(RETRY, dependencies)
     this.#exports = new PublishedServiceExportsCache(dependencies)
   }
 
   start(): void {
-    void this.#run()
+    void this.#loop.run(
+      this.#stop.signal,
+      () => this.#publish(),
+      ({ level, reason }) =>
+        this.#dependencies.log[level]('failed to publish the mesh gateways to the primary', { error: reason }),
+    )
   }
 
   stop(): void {
@@ -155,94 +156,82 @@ export class FederationStateAntiEntropy {
 
   /** Cuts the retry backoff short, because the primary has just become reachable. */
   wake(): void {
-    this.#pause.end()
+    this.#loop.wake()
   }
 
-  async #run(): Promise<void> {
+  /** Publishes the federation state if it is out of date, and waits for the next change. */
+  async #publish(): Promise<number> {
     const { state, clock, log, apply, servers } = this.#dependencies
     const { signal } = this.#stop
-    const backoff = new Backoff(RETRY, this.#dependencies)
-    const failure = new PersistentFailureTracker(clock)
-    while (!signal.aborted) {
-      const { value: kubernetes, watch: kubernetesWatch } = this.#readKubernetes()
-      const { value, watch } = state.read((tx) => ({
-        ours: listLocalMeshGateways(tx),
-        ...serviceNamesToPublish(tx, kubernetes),
-        stored: tx.federationStates.get(this.#datacenter),
-      }))
-      this.#reportOmittedNames(value.omitted)
-      const services = value.services.join()
-      const records = serializeServicesForComparison(kubernetes.records)
-      const gateways = comparableForm(value.ours)
-      // Estimate an upper bound for the encoded size of everything but the exports. JSON is longer than msgpack, and
-      // each name needs a msgpack header of up to three bytes (counted as its comma plus two).
-      const otherBytes =
-        gateways.length +
-        services.length +
-        2 * value.services.length +
-        Math.min(records.length, MAX_PUBLISHED_SERVICES_BYTES)
-      const { value: exported, watch: exportWatch } = this.#exports.read(otherBytes)
-      const exports = serializeExportsForComparison(exported.records)
-      const watches = [watch, kubernetesWatch, exportWatch]
-      const copied = value.stored?.ModifyIndex
-      const last = this.#published
-      // A stored state that predates this server's write means that the primary was restored or replaced. In that case
-      // a missing list must be published again: it is no sign that the primary cannot store the list.
-      const isOlder = Date.parse(value.stored?.UpdatedAt ?? '') < (last?.sinceWallMs ?? 0)
-      const arrived = last?.before === copied || isOlder ? undefined : last
-      const knownServices = value.stored?.Services?.join() ?? arrived?.services ?? ''
-      const storedRecords = value.stored?.KubernetesServices
-      const knownRecords = storedRecords ? serializeServicesForComparison(storedRecords) : (arrived?.records ?? '')
-      const storedExports = value.stored?.ServiceExports
-      const knownExports = storedExports ? serializeExportsForComparison(storedExports) : (arrived?.exports ?? '')
-      const same =
-        value.stored !== undefined &&
-        comparableForm(value.stored.MeshGateways) === gateways &&
-        knownServices === services &&
-        knownRecords === records &&
-        knownExports === exports
-      try {
-        if (same) {
-          // A primary on an older Hanse release drops the Kubernetes Services and exports. Republish them periodically,
-          // so that they are stored once the primary is upgraded.
-          const isDropped =
-            (records !== '' && !storedRecords && Boolean(value.stored?.Services)) || (exports !== '' && !storedExports)
-          // Measure the interval from the last write, so that frequent catalog changes cannot postpone republishing
-          // forever.
-          const dueMs = (this.#published?.atMs ?? 0) + FEDERATION_STATE_REPUBLISH_MS
-          await this.#untilFired(watches, signal, isDropped ? Math.max(0, dueMs - clock.nowMs()) : undefined)
-          if (!watches.some(({ fired }) => fired)) this.#published = undefined
-          await sleep(clock, DEBOUNCE_MS, signal)
-          continue
-        }
-        const wallMs = clock.wallMs()
-        await apply({
-          Op: 'upsert',
-          State: FederationState.of({
-            Datacenter: this.#datacenter,
-            MeshGateways: value.ours.length === 0 ? null : value.ours,
-            Servers: servers(),
-            Services: value.services.length === 0 ? null : value.services,
-            KubernetesServices: kubernetes.records.length === 0 ? null : kubernetes.records,
-            ServiceExports: exported.records.length === 0 ? null : exported.records,
-            UpdatedAt: new Date(wallMs).toISOString(),
-          }),
-        })
-        const isRepeated = last?.services === services && last.records === records && last.exports === exports
-        const sinceWallMs = isRepeated ? Math.min(last.sinceWallMs, wallMs) : wallMs
-        this.#published = { services, records, exports, before: copied, atMs: clock.nowMs(), sinceWallMs }
-        backoff.reset()
-        failure.succeeded()
-        log.debug('published the mesh gateways to the primary', { gateways: value.ours.length })
-        // Nothing to publish until the write is replicated back or the catalog changes again.
-        await this.#untilFired(watches, signal, FEDERATION_STATE_REPUBLISH_MS)
-        await sleep(clock, DEBOUNCE_MS, signal)
-      } catch (error) {
-        if (signal.aborted) return
-        log[failure.failed()]('failed to publish the mesh gateways to the primary', { error: errorMessageOf(error) })
-        await this.#pause.wait(backoff.nextMs(), signal)
-      }
+    const { value: kubernetes, watch: kubernetesWatch } = this.#readKubernetes()
+    const { value, watch } = state.read((tx) => ({
+      ours: listLocalMeshGateways(tx),
+      ...serviceNamesToPublish(tx, kubernetes),
+      stored: tx.federationStates.get(this.#datacenter),
+    }))
+    this.#reportOmittedNames(value.omitted)
+    const services = value.services.join()
+    const records = serializeServicesForComparison(kubernetes.records)
+    const gateways = comparableForm(value.ours)
+    // Estimate an upper bound for the encoded size of everything but the exports. JSON is longer than msgpack, and
+    // each name needs a msgpack header of up to three bytes (counted as its comma plus two).
+    const otherBytes =
+      gateways.length +
+      services.length +
+      2 * value.services.length +
+      Math.min(records.length, MAX_PUBLISHED_SERVICES_BYTES)
+    const { value: exported, watch: exportWatch } = this.#exports.read(otherBytes)
+    const exports = serializeExportsForComparison(exported.records)
+    const watches = [watch, kubernetesWatch, exportWatch]
+    const copied = value.stored?.ModifyIndex
+    const last = this.#published
+    // A stored state that predates this server's write means that the primary was restored or replaced. In that case
+    // a missing list must be published again: it is no sign that the primary cannot store the list.
+    const isOlder = Date.parse(value.stored?.UpdatedAt ?? '') < (last?.sinceWallMs ?? 0)
+    const arrived = last?.before === copied || isOlder ? undefined : last
+    const knownServices = value.stored?.Services?.join() ?? arrived?.services ?? ''
+    const storedRecords = value.stored?.KubernetesServices
+    const knownRecords = storedRecords ? serializeServicesForComparison(storedRecords) : (arrived?.records ?? '')
+    const storedExports = value.stored?.ServiceExports
+    const knownExports = storedExports ? serializeExportsForComparison(storedExports) : (arrived?.exports ?? '')
+    const same =
+      value.stored !== undefined &&
+      comparableForm(value.stored.MeshGateways) === gateways &&
+      knownServices === services &&
+      knownRecords === records &&
+      knownExports === exports
+    if (same) {
+      // A primary on an older Hanse release drops the Kubernetes Services and exports. Republish them periodically,
+      // so that they are stored once the primary is upgraded.
+      const isDropped =
+        (records !== '' && !storedRecords && Boolean(value.stored?.Services)) || (exports !== '' && !storedExports)
+      // Measure the interval from the last write, so that frequent catalog changes cannot postpone republishing
+      // forever.
+      const dueMs = (this.#published?.atMs ?? 0) + FEDERATION_STATE_REPUBLISH_MS
+      await this.#untilFired(watches, signal, isDropped ? Math.max(0, dueMs - clock.nowMs()) : undefined)
+      if (!watches.some(({ fired }) => fired)) this.#published = undefined
+      return DEBOUNCE_MS
     }
+    const wallMs = clock.wallMs()
+    await apply({
+      Op: 'upsert',
+      State: FederationState.of({
+        Datacenter: this.#datacenter,
+        MeshGateways: value.ours.length === 0 ? null : value.ours,
+        Servers: servers(),
+        Services: value.services.length === 0 ? null : value.services,
+        KubernetesServices: kubernetes.records.length === 0 ? null : kubernetes.records,
+        ServiceExports: exported.records.length === 0 ? null : exported.records,
+        UpdatedAt: new Date(wallMs).toISOString(),
+      }),
+    })
+    const isRepeated = last?.services === services && last.records === records && last.exports === exports
+    const sinceWallMs = isRepeated ? Math.min(last.sinceWallMs, wallMs) : wallMs
+    this.#published = { services, records, exports, before: copied, atMs: clock.nowMs(), sinceWallMs }
+    log.debug('published the mesh gateways to the primary', { gateways: value.ours.length })
+    // Nothing to publish until the write is replicated back or the catalog changes again.
+    await this.#untilFired(watches, signal, FEDERATION_STATE_REPUBLISH_MS)
+    return DEBOUNCE_MS
   }
 
   #reportOmittedNames(omitted: number): void {

@@ -8,7 +8,7 @@
  * Only the primary's servers may push, as proven by their certificate. Pushed addresses never displace working gateways
  * (gateway-order.ts).
  */
-import { Backoff, type BackoffLimits, type Clock, errorMessageOf, type Logger, type Random } from '#base'
+import { errorMessageOf, type Logger, type RetryDependencies, RetryLoop, type RetryPolicy } from '#base'
 import { CheckServiceNode, Empty, encode, list, string, struct } from '#codec'
 import type { CallOperation } from '#endpoints'
 import { netError } from '#net'
@@ -31,7 +31,7 @@ const PUSH_TIMEOUT_MS = 10_000
  * The retry backoff for a push. Secondaries also learn the gateways through replication, so the push matters only when
  * replication is failing.
  */
-const RETRY: BackoffLimits = { minMs: 250, maxMs: 10_000 }
+const RETRY: RetryPolicy = { name: 'gateway_push', minMs: 250, maxMs: 10_000 }
 
 /**
  * The RPC operation with which a secondary receives the gateways. `onPushed` runs after the locator has been updated.
@@ -58,11 +58,9 @@ export function createGatewayPushOperation(
   }
 }
 
-export interface GatewaysPusherDependencies {
+export interface GatewaysPusherDependencies extends RetryDependencies {
   readonly state: State
   readonly router: Pick<WanRouter, 'datacenters' | 'servers' | 'forward'>
-  readonly clock: Clock
-  readonly random: Random
   readonly log: Logger
 }
 
@@ -115,11 +113,10 @@ export class PrimaryGatewaysPusher {
   /** A secondary's servers do not share pushed gateways with each other, so each server gets its own push. */
   async #push(datacenter: string, signal: AbortSignal): Promise<void> {
     const { state, router, log } = this.#dependencies
-    const backoff = new Backoff(RETRY, this.#dependencies)
     const pushed = new Set<string>()
-    while (!signal.aborted) {
+    await new RetryLoop(RETRY, this.#dependencies).run(signal, async () => {
       const gateways = state.read(listLocalMeshGateways).value
-      if (gateways.length === 0) return
+      if (gateways.length === 0) return 'done'
       const body = encode(
         PushPrimaryGatewaysRequest,
         PushPrimaryGatewaysRequest.of({ PrimaryDatacenter: this.#datacenter, MeshGateways: gateways }),
@@ -140,11 +137,11 @@ export class PrimaryGatewaysPusher {
         }),
       )
       const all = router.servers(datacenter)
-      if (signal.aborted || !router.datacenters().includes(datacenter)) return
+      if (signal.aborted || !router.datacenters().includes(datacenter)) return 'done'
       const ours = all.filter(({ isHanse }) => isHanse)
-      if (all.length > 0 && ours.length === 0) return
-      if (pushed.size > 0 && ours.every(({ node, status }) => status !== 'alive' || pushed.has(node))) return
-      await backoff.pause(signal)
-    }
+      if (all.length > 0 && ours.length === 0) return 'done'
+      if (pushed.size > 0 && ours.every(({ node, status }) => status !== 'alive' || pushed.has(node))) return 'done'
+      throw new Error('not all servers have received the push')
+    })
   }
 }

@@ -13,19 +13,17 @@
  * Source: docs/protocol/rpc.md §11.
  */
 import {
-  Backoff,
-  type BackoffLimits,
   type Clock,
   errorMessageOf,
-  InterruptibleSleep,
   type Logger,
   type Metrics,
   NS_PER_MS,
   type Random,
+  RetryLoop,
+  type RetryPolicy,
 } from '#base'
 import type { QueryMeta } from '#codec'
 import { federationError } from '../errors.ts'
-import { PersistentFailureTracker } from './persistent-failure.ts'
 import type { ReplicationFence } from './replication-term.ts'
 
 export interface ReplicationDiff<T> {
@@ -122,7 +120,7 @@ export const MIN_REPLICATION_INTERVAL_MS = 200
  * The retry backoff for replication. It is short, because replicas are stale until the next attempt. Replication
  * resumes within seconds after the primary recovers.
  */
-export const REPLICATION_BACKOFF: BackoffLimits = { minMs: 250, maxMs: 5_000 }
+export const REPLICATION_BACKOFF: RetryPolicy = { name: 'replication', minMs: 250, maxMs: 5_000 }
 /** Maximum number of unreadable records listed by name; the rest are only counted. */
 const MAX_LISTED_UNREADABLE = 8
 /** Maximum number of replicateNow() calls that wait for one round; further calls return immediately. */
@@ -150,7 +148,7 @@ export class Replicator<T extends ReplicatedRecord> {
   readonly #dependencies: ReplicatorDependencies
   readonly #stop = new AbortController()
   #resync = new AbortController()
-  readonly #pause: InterruptibleSleep
+  readonly #loop: RetryLoop
   /** Callbacks waiting for the result of the next round. */
   #waiting: ((worked: boolean) => void)[] = []
   /**
@@ -178,7 +176,7 @@ export class Replicator<T extends ReplicatedRecord> {
   constructor(type: ReplicationSpec<T>, dependencies: ReplicatorDependencies) {
     this.#type = type
     this.#dependencies = dependencies
-    this.#pause = new InterruptibleSleep(dependencies.clock)
+    this.#loop = new RetryLoop(REPLICATION_BACKOFF, dependencies)
   }
 
   get name(): string {
@@ -202,13 +200,13 @@ export class Replicator<T extends ReplicatedRecord> {
 
   /** Cuts the retry backoff short, because the primary has just become reachable. */
   wake(): void {
-    this.#pause.end()
+    this.#loop.wake()
   }
 
   /** Forces a full resync, e.g. after a restore that may have undone the last round's writes. */
   resync(): void {
     this.#resync.abort(new Error('a full resync was requested'))
-    this.#pause.end()
+    this.#loop.wake()
   }
 
   /**
@@ -235,41 +233,37 @@ export class Replicator<T extends ReplicatedRecord> {
     const { clock, log, metrics, onRound } = this.#dependencies
     const { signal } = this.#stop
     let lastIndex = 0
-    const backoff = new Backoff(REPLICATION_BACKOFF, this.#dependencies)
-    const failure = new PersistentFailureTracker(clock)
-    while (!signal.aborted) {
+    const attempt = async () => {
+      if (this.#resync.signal.aborted) lastIndex = 0
       this.#resync = new AbortController()
       const resyncSignal = this.#resync.signal
       const waiting = this.#waiting.splice(0)
       if (waiting.length > 0) lastIndex = 0
       try {
         const { index, changed } = await this.#round(lastIndex, AbortSignal.any([signal, resyncSignal]))
-        lastIndex = resyncSignal.aborted ? 0 : index
-        backoff.reset()
-        failure.succeeded()
+        lastIndex = index
         this.#status = { ...this.#status, index, lastSuccessWallMs: clock.wallMs(), failingSinceWallMs: undefined }
         this.#notifyWaiting(waiting, true)
         metrics.gauge(`consul.leader.replication.${this.#type.name}.index`, index)
         metrics.gauge(`consul.leader.replication.${this.#type.name}.status`, 1)
         if (changed > 0) log.debug('replicated', { type: this.#type.name, changed, index })
         onRound()
-        await this.#pause.wait(MIN_REPLICATION_INTERVAL_MS, signal)
-        if (resyncSignal.aborted) lastIndex = 0
+        return MIN_REPLICATION_INTERVAL_MS
       } catch (error) {
-        if (signal.aborted) return this.#notifyWaiting(waiting, false)
-        lastIndex = 0
-        if (resyncSignal.aborted) {
-          this.#waiting.unshift(...waiting)
-          continue
-        }
-        this.#isConfirmed = false
-        this.#failed(error)
-        this.#notifyWaiting([...waiting, ...this.#waiting.splice(0)], false)
-        log[failure.failed()]('replication failed', { type: this.#type.name, error: errorMessageOf(error) })
-        onRound(error)
-        await this.#pause.wait(backoff.nextMs(), signal)
+        if (signal.aborted) this.#notifyWaiting(waiting, false)
+        else this.#waiting.unshift(...waiting)
+        if (resyncSignal.aborted) return 0
+        throw error
       }
     }
+    await this.#loop.run(signal, attempt, ({ error, level, reason }) => {
+      lastIndex = 0
+      this.#isConfirmed = false
+      this.#failed(error)
+      this.#notifyWaiting(this.#waiting.splice(0), false)
+      log[level]('replication failed', { type: this.#type.name, error: reason })
+      onRound(error)
+    })
   }
 
   #failed(error: unknown): void {

@@ -1,27 +1,13 @@
 /**
  * The reconcile loop of the trust components: runs a function again whenever its inputs change, and retries failures.
  */
-import {
-  Backoff,
-  type BackoffLimits,
-  type Clock,
-  errorMessageOf,
-  InterruptibleSleep,
-  type Logger,
-  type Random,
-  sleep,
-} from '#base'
+import { type Logger, type RetryDependencies, type RetryFailure, RetryLoop, type RetryPolicy } from '#base'
 import type { ReadTx, State } from '#state'
-import { PersistentFailureTracker } from '../replication/persistent-failure.ts'
 
-const RETRY: BackoffLimits = { minMs: 100, maxMs: 2_000 }
-/** Delay that coalesces a burst of changes into one run. */
-const DEBOUNCE_MS = 10
+const RETRY: RetryPolicy = { name: 'trust', minMs: 100, maxMs: 2_000, debounceMs: 10 }
 const RESYNC_MS = 30_000
 
-export interface ReconcileDependencies {
-  readonly clock: Clock
-  readonly random: Random
+export interface ReconcileDependencies extends RetryDependencies {
   readonly log: Logger
 }
 
@@ -53,32 +39,10 @@ export function startReconcileLoop(
   work: () => Promise<void>,
   dependencies: ReconcileDependencies,
 ): () => void {
-  const { clock, log } = dependencies
-  const pause = new InterruptibleSleep(clock)
-  const backoff = new Backoff(RETRY, dependencies)
-  const failure = new PersistentFailureTracker(clock)
-  let isDue = false
-  const run = async () => {
-    while (!signal.aborted) {
-      isDue = false
-      let delayMs = RESYNC_MS
-      try {
-        await work()
-        backoff.reset()
-        failure.succeeded()
-      } catch (error) {
-        if (signal.aborted) return
-        log[failure.failed()](`failed to ${action}`, { error: errorMessageOf(error) })
-        delayMs = backoff.nextMs()
-      }
-      if (!isDue) await pause.wait(delayMs, signal)
-      await sleep(clock, DEBOUNCE_MS, signal).catch(() => undefined)
-    }
-  }
+  const loop = new RetryLoop(RETRY, dependencies)
+  const attempt = () => work().then(() => RESYNC_MS)
+  const report = ({ level, reason }: RetryFailure) => dependencies.log[level](`failed to ${action}`, { error: reason })
   // Defer the first run, because `work` may call the trigger function that is returned below.
-  queueMicrotask(() => void run())
-  return () => {
-    isDue = true
-    pause.end()
-  }
+  queueMicrotask(() => void loop.run(signal, attempt, report))
+  return () => loop.trigger()
 }

@@ -8,32 +8,21 @@
  *
  * Source: docs/protocol/federation.md §2.
  */
-import {
-  Backoff,
-  type BackoffLimits,
-  type Clock,
-  errorMessageOf,
-  InterruptibleSleep,
-  type Logger,
-  type Random,
-} from '#base'
+import { type Logger, type RetryDependencies, RetryLoop, type RetryPolicy } from '#base'
 import type { GossipPool } from '#gossip'
-import { PersistentFailureTracker } from '../replication/persistent-failure.ts'
 
 /**
  * The retry backoff for joining. It starts short, because a mesh gateway may be starting at the same time as this
  * server, and grows to a few seconds during a long outage.
  */
-const RETRY: BackoffLimits = { minMs: 100, maxMs: 5_000 }
+const RETRY: RetryPolicy = { name: 'wan_join', minMs: 100, maxMs: 5_000 }
 /** How often a joined secondary checks that it is still joined. */
 const CHECK_INTERVAL_MS = 1_000
 /** A TEST-NET address that is never dialed, because WAN gossip is routed through the mesh gateways by node name. */
 const PLACEHOLDER_ADDRESS = '192.0.2.2:8302'
 
-export interface WanJoinDependencies {
+export interface WanJoinDependencies extends RetryDependencies {
   readonly wan: Pick<GossipPool, 'join'>
-  readonly clock: Clock
-  readonly random: Random
   readonly log: Logger
   /** Whether the target datacenter is in the WAN pool. */
   readonly joined: () => boolean
@@ -47,7 +36,7 @@ export class WanJoiner {
   readonly #datacenter: string
   readonly #dependencies: WanJoinDependencies
   readonly #stop = new AbortController()
-  readonly #pause: InterruptibleSleep
+  readonly #loop: RetryLoop
   /** Forces a join even though one of the datacenter's servers is alive in the pool. */
   #forceJoin = false
   /** Why the last attempt failed; empty once joined. */
@@ -56,11 +45,21 @@ export class WanJoiner {
   constructor(datacenter: string, dependencies: WanJoinDependencies) {
     this.#datacenter = datacenter
     this.#dependencies = dependencies
-    this.#pause = new InterruptibleSleep(dependencies.clock)
+    this.#loop = new RetryLoop(RETRY, dependencies)
   }
 
   start(): void {
-    void this.#run()
+    void this.#loop.run(
+      this.#stop.signal,
+      () => this.#joinIfNeeded(),
+      ({ level, reason }) => {
+        this.lastError = reason
+        this.#dependencies.log[level]('failed to join the WAN pool; retrying', {
+          datacenter: this.#datacenter,
+          error: reason,
+        })
+      },
+    )
   }
 
   stop(): void {
@@ -69,43 +68,27 @@ export class WanJoiner {
 
   /** Retries immediately, because the primary has become reachable. */
   wake(): void {
-    this.#pause.end()
+    this.#loop.wake()
   }
 
   /** Forces another join, because the primary may have lost its member list. */
   rejoin(): void {
     this.#forceJoin = true
-    this.#pause.end()
+    this.#loop.wake()
   }
 
-  async #run(): Promise<void> {
-    const { wan, log, joined, clock } = this.#dependencies
-    const { signal } = this.#stop
-    const backoff = new Backoff(RETRY, this.#dependencies)
-    const failure = new PersistentFailureTracker(clock)
-    while (!signal.aborted) {
-      if (joined() && !this.#forceJoin) {
-        backoff.reset()
-        failure.succeeded()
-        this.lastError = ''
-        await this.#pause.wait(CHECK_INTERVAL_MS, signal)
-        continue
-      }
-      try {
-        const result = await wan.join([`*.${this.#datacenter}/${PLACEHOLDER_ADDRESS}`], { ignoreOld: true })
-        if (result.joined > 0) {
-          this.#forceJoin = false
-          log.info('joined the WAN pool', { datacenter: this.#datacenter })
-        } else this.lastError = result.errors.join('; ')
-      } catch (error) {
-        this.lastError = errorMessageOf(error)
-      }
-      if (joined() && !this.#forceJoin) continue
-      log[failure.failed()]('failed to join the WAN pool; retrying', {
-        datacenter: this.#datacenter,
-        error: this.lastError,
-      })
-      await this.#pause.wait(backoff.nextMs(), signal)
+  async #joinIfNeeded(): Promise<number> {
+    const { wan, log, joined } = this.#dependencies
+    const isNeeded = () => this.#forceJoin || !joined()
+    if (isNeeded()) {
+      const result = await wan.join([`*.${this.#datacenter}/${PLACEHOLDER_ADDRESS}`], { ignoreOld: true })
+      if (result.joined > 0) {
+        this.#forceJoin = false
+        log.info('joined the WAN pool', { datacenter: this.#datacenter })
+      } else this.lastError = result.errors.join('; ')
+      if (isNeeded()) throw new Error(this.lastError)
     }
+    this.lastError = ''
+    return CHECK_INTERVAL_MS
   }
 }

@@ -6,7 +6,7 @@
  * gateway address has changed. So each known datacenter is joined through its stored mesh gateways until one of that
  * datacenter's servers is in the pool.
  */
-import type { Clock, Logger, Random, Timer } from '#base'
+import type { Logger, RetryDependencies, Timer } from '#base'
 import type { GossipPool, Member } from '#gossip'
 import { WanJoiner } from './wan-join.ts'
 
@@ -20,11 +20,9 @@ const GOSSIP_GRACE_MS = 5_000
 /** Maximum number of joins started per check. */
 const MAX_JOINS_PER_CHECK = 16
 
-export interface WanRejoinDependencies {
+export interface WanRejoinDependencies extends RetryDependencies {
   /** The WAN gossip pool. Its `members()` must return the same array until a member changes. */
   readonly wan: Pick<GossipPool, 'join'> & { members(): readonly Pick<Member, 'tags'>[] }
-  readonly clock: Clock
-  readonly random: Random
   readonly log: Logger
 }
 

@@ -6,11 +6,11 @@
  * reported.
  */
 import { isDeepStrictEqual } from 'node:util'
-import { Backoff, type Clock, errorMessageOf, HanseError, type Logger, type Random, raceWithAbort } from '#base'
+import { type Clock, HanseError, type Logger, type Random, RetryLoop, type RetryPolicy, raceWithAbort } from '#base'
 import type { KubeApi, KubeObject, KubeResourceType, ListOptions } from './kube-api.ts'
 import { awaitWithWatchdogPaused } from './progress.ts'
 
-const RETRY = { minMs: 200, maxMs: 10_000 }
+const RETRY: RetryPolicy = { name: 'informer', minMs: 200, maxMs: 10_000 }
 const GONE = 410
 const FORBIDDEN = 403
 const NOT_FOUND = 404
@@ -70,31 +70,30 @@ export class Informer<T extends KubeObject> {
 
   async #listAndWatch(): Promise<void> {
     const { log, signal } = this.#dependencies
-    const backoff = new Backoff(RETRY, this.#dependencies)
+    const { resource, onNotServed, onForbidden } = this.#options
+    const loop = new RetryLoop(RETRY, this.#dependencies)
     let version = ''
-    while (!signal.aborted) {
+    const attempt = async () => {
       try {
         if (version === '') version = await this.#list()
         for await (const { type, object } of this.#watch(version)) {
           version = object.metadata.resourceVersion ?? version
-          backoff.reset()
+          loop.reset()
           if (type !== 'BOOKMARK') this.#applyEvent(type === 'DELETED', object)
         }
+        return 0
       } catch (error) {
-        if (signal.aborted) return
-        const status = error instanceof HanseError ? error.facts['statusCode'] : undefined
-        if (status === NOT_FOUND && this.#options.onNotServed) return this.#options.onNotServed()
-        if (status === FORBIDDEN) this.#options.onForbidden?.(error)
-        // 410 Gone: the resource version has expired, so relist to pick up missed changes.
-        if (status === GONE) version = ''
-        else
-          log.warn('failed to watch Kubernetes objects', {
-            kind: this.#options.resource.kind,
-            error: errorMessageOf(error),
-          })
-        await backoff.pause(signal)
+        if (signal.aborted || statusOf(error) !== NOT_FOUND || !onNotServed) throw error
+        onNotServed()
+        return 'done'
       }
     }
+    await loop.run(signal, attempt, ({ error, reason }) => {
+      if (statusOf(error) === FORBIDDEN) onForbidden?.(error)
+      // 410 Gone: the resource version has expired, so relist to pick up missed changes.
+      if (statusOf(error) === GONE) version = ''
+      else log.warn('failed to watch Kubernetes objects', { kind: resource.kind, error: reason })
+    })
   }
 
   #watch(version: string) {
@@ -135,5 +134,7 @@ export class Informer<T extends KubeObject> {
     return true
   }
 }
+
+const statusOf = (error: unknown) => (error instanceof HanseError ? error.facts['statusCode'] : undefined)
 
 const keyOf = ({ metadata }: KubeObject): string => `${metadata.namespace ?? ''}/${metadata.name}`

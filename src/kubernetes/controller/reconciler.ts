@@ -4,16 +4,22 @@
  *
  * Runs never overlap. A failure is first reported after it has lasted a few seconds, and then at regular intervals.
  */
-import { Backoff, type Clock, errorMessageOf, HanseError, type Logger, type Random, raceWithAbort, sleep } from '#base'
+import {
+  HanseError,
+  type Logger,
+  type RetryDependencies,
+  type RetryFailure,
+  RetryLoop,
+  raceWithAbort,
+  sleep,
+} from '#base'
 import { ReconcileProgress } from '../api/progress.ts'
 import { MessageDeduplicator } from './repeat-filter.ts'
 
 /** The retry backoff. It is short, because other components wait for a task's results and an attempt is cheap. */
-const RETRY = { minMs: 100, maxMs: 1_000 }
+const RETRY = { name: 'reconciler', minMs: 100, maxMs: 1_000, debounceMs: 20 }
 /** Failures are reported only after this long, since at startup tasks wait for each other and for the servers. */
 const FAILURE_GRACE_MS = 5_000
-/** Debounce: changes that arrive together cause one run. */
-const DEBOUNCE_MS = 20
 /**
  * A run counts as stuck after this long without progress. Waiting for the Kubernetes API or the Hanse servers counts as
  * progress.
@@ -35,9 +41,7 @@ export interface ReconcileTask {
   onProblem?(problem: unknown): void
 }
 
-export interface ReconcilerDependencies {
-  readonly clock: Clock
-  readonly random: Random
+export interface ReconcilerDependencies extends RetryDependencies {
   readonly log: Logger
   readonly signal: AbortSignal
 }
@@ -46,11 +50,10 @@ export class Reconciler {
   readonly #task: ReconcileTask
   readonly #dependencies: ReconcilerDependencies
   readonly #done: Promise<void>
-  #triggered = Promise.withResolvers<void>()
+  readonly #loop: RetryLoop
   readonly #repeatFilter: MessageDeduplicator
   /** Whether the last reported run succeeded; undefined until a run has been reported. */
   #isHealthy: boolean | undefined
-  #failingSinceMs: number | undefined
   /** The progress of the current run; undefined between runs. */
   #progress: ReconcileProgress | undefined
 
@@ -58,13 +61,13 @@ export class Reconciler {
     this.#task = task
     this.#dependencies = dependencies
     this.#repeatFilter = new MessageDeduplicator(dependencies.clock)
-    this.trigger()
-    this.#done = this.#loop()
+    this.#loop = new RetryLoop(RETRY, dependencies)
+    this.#done = this.#run()
   }
 
   /** Schedules an immediate run. */
   trigger(): void {
-    this.#triggered.resolve()
+    this.#loop.trigger()
   }
 
   get name(): string {
@@ -84,52 +87,46 @@ export class Reconciler {
     return this.#done
   }
 
-  async #loop(): Promise<void> {
-    const { signal } = this.#dependencies
-    const backoff = new Backoff(RETRY, this.#dependencies)
-    while (!signal.aborted) {
-      await this.#waitForTrigger(this.#task.everyMs)
-      await sleep(this.#dependencies.clock, DEBOUNCE_MS, signal).catch(() => undefined)
-      while (!signal.aborted && !(await this.#runOnce(signal))) await this.#waitForTrigger(backoff.nextMs())
-      backoff.reset()
-    }
+  async #run(): Promise<void> {
+    const { clock, signal } = this.#dependencies
+    // Debounce the first run too, so that the caller can finish its setup.
+    await sleep(clock, RETRY.debounceMs, signal).catch(() => undefined)
+    await this.#loop.run(
+      signal,
+      () => this.#runOnce(signal),
+      (failure) => this.#reportFailure(failure),
+    )
   }
 
-  async #runOnce(signal: AbortSignal): Promise<boolean> {
-    this.#triggered = Promise.withResolvers<void>()
+  async #runOnce(signal: AbortSignal): Promise<number> {
     this.#progress = new ReconcileProgress(this.#dependencies.clock)
     try {
       await raceWithAbort(
         this.#progress.track(() => this.#task.run(signal)),
         signal,
       )
-      this.#report(undefined)
-      return true
-    } catch (error) {
-      if (!signal.aborted) this.#report(error)
-      return false
+      this.#reportSuccess()
+      return this.#task.everyMs
     } finally {
       this.#progress = undefined
     }
   }
 
-  #report(problem: unknown): void {
-    const { clock, log } = this.#dependencies
+  #reportSuccess(): void {
     const { name, onProblem } = this.#task
-    if (problem === undefined) {
-      this.#failingSinceMs = undefined
-      this.#repeatFilter.reset()
-      if (this.#isHealthy) return
-      // The first success is not logged, but is still passed to `onProblem`, which may have to clear a Kubernetes Event
-      // left by a previous leader.
-      if (this.#isHealthy === false) log.info(`reconciled ${name}`)
-      this.#isHealthy = true
-      onProblem?.(undefined)
-      return
-    }
-    const reason = errorMessageOf(problem)
-    this.#failingSinceMs ??= clock.nowMs()
-    if (clock.nowMs() - this.#failingSinceMs < FAILURE_GRACE_MS) {
+    this.#repeatFilter.reset()
+    if (this.#isHealthy) return
+    // The first success is not logged, but is still passed to `onProblem`, which may have to clear a Kubernetes Event
+    // left by a previous leader.
+    if (this.#isHealthy === false) this.#dependencies.log.info(`reconciled ${name}`)
+    this.#isHealthy = true
+    onProblem?.(undefined)
+  }
+
+  #reportFailure({ error: problem, reason, failingForMs }: RetryFailure): void {
+    const { log } = this.#dependencies
+    const { name, onProblem } = this.#task
+    if (failingForMs < FAILURE_GRACE_MS) {
       log.debug(`waiting to reconcile ${name}`, { reason })
       return
     }
@@ -140,14 +137,5 @@ export class Reconciler {
     })
     this.#isHealthy = false
     onProblem?.(problem)
-  }
-
-  /** Resolves on the next trigger, on abort, or after the timeout. */
-  async #waitForTrigger(timeoutMs: number): Promise<void> {
-    const { clock, signal } = this.#dependencies
-    const waiting = new AbortController()
-    const either = AbortSignal.any([signal, waiting.signal])
-    await Promise.race([this.#triggered.promise, sleep(clock, timeoutMs, either).catch(() => undefined)])
-    waiting.abort()
   }
 }

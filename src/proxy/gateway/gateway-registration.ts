@@ -3,21 +3,20 @@
  * registration.
  */
 import {
-  Backoff,
-  type BackoffLimits,
   type Clock,
   errorMessageOf,
   formatHostPort,
   type HostPort,
   type Logger,
   type Random,
-  sleep,
+  RetryLoop,
+  type RetryPolicy,
 } from '#base'
 import { encodePathSegment, type HttpClient } from '#client'
 
 const CHECK_INTERVAL_MS = 5_000
 /** Other datacenters find the gateway by its registration, so retry quickly while the agent is starting. */
-const RETRY: BackoffLimits = { minMs: 50, maxMs: 5_000 }
+const RETRY: RetryPolicy = { name: 'gateway_registration', minMs: 50, maxMs: 5_000 }
 
 /** The name, ID and addresses that a gateway is registered with. */
 export interface GatewayRegistrationOptions {
@@ -106,28 +105,21 @@ export class GatewayRegistration {
   }
 
   async #run(): Promise<void> {
-    const { clock, log } = this.#dependencies
+    const { log } = this.#dependencies
     const { signal } = this.#stop
-    const backoff = new Backoff(RETRY, this.#dependencies)
-    while (!signal.aborted) {
-      try {
-        if (!(await this.#isRegistered(signal))) {
-          await this.#register(signal)
-          log.info('gateway registered', {
-            id: this.#options.id,
-            wan: formatHostPort(this.#options.wan.host, this.#options.wan.port),
-          })
-        }
-        backoff.reset()
-        await sleep(clock, CHECK_INTERVAL_MS, signal)
-      } catch (error) {
-        if (signal.aborted) return
-        if (backoff.failures === 0) {
-          log.warn('failed to register the gateway, retrying', { error: errorMessageOf(error) })
-        }
-        await backoff.pause(signal)
+    const attempt = async () => {
+      if (!(await this.#isRegistered(signal))) {
+        await this.#register(signal)
+        log.info('gateway registered', {
+          id: this.#options.id,
+          wan: formatHostPort(this.#options.wan.host, this.#options.wan.port),
+        })
       }
+      return CHECK_INTERVAL_MS
     }
+    await new RetryLoop(RETRY, this.#dependencies).run(signal, attempt, ({ count, reason }) => {
+      if (count === 1) log.warn('failed to register the gateway, retrying', { error: reason })
+    })
   }
 
   /**

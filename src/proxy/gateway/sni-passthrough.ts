@@ -203,7 +203,8 @@ export class SniGateway {
     const logErrors = (server: Server) =>
       server.on('error', (error) => this.#log.warn('accept', 'cannot accept connection', { error: error.message }))
     for (const server of [this.#server, ...this.#others.keys()]) logErrors(server)
-    const dependencies = { clock: this.#clock, log: this.#options.log ?? silentLogger, signal: this.#closing.signal }
+    const { log = silentLogger, random = systemRandom } = this.#options
+    const dependencies = { clock: this.#clock, random, log, signal: this.#closing.signal }
     for (const [server, at] of this.#late) {
       void listenWithRetry(server, { ...at, setting }, dependencies).then(() => logErrors(server))
     }

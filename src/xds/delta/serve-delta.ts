@@ -12,8 +12,11 @@ import {
   errorMessageOf,
   HanseError,
   type Logger,
+  type Metrics,
   ObjectIdentityMemo,
-  sleep,
+  RetryLoop,
+  type RetryPolicy,
+  systemRandom,
   type Timer,
 } from '#base'
 import { meshError, type ProxyConfig } from '#mesh'
@@ -42,8 +45,8 @@ import {
 
 /** Timeout of one blocking query for the proxy config. The token is authorized again after each query. */
 const CONFIG_WAIT_MS = 300_000
-/** Delay before retrying after the proxy config failed to build. */
-const RETRY_MS = 1_000
+/** The backoff after the proxy config failed to build. */
+const RETRY: RetryPolicy = { name: 'xds_config', minMs: 500, maxMs: 1_000 }
 /** Backoff before resending NACKed resources. The delay doubles with each attempt. */
 const RESEND_MS = { first: 1_000, longest: 30_000 }
 /** The abort reason of a stream that closes normally. */
@@ -59,6 +62,7 @@ export interface DeltaXdsDependencies {
   readonly encoder: () => Promise<ResourceEncoder>
   readonly telemetry?: TelemetryDefaults
   readonly clock: Clock
+  readonly metrics?: Metrics
   readonly log: Logger
 }
 
@@ -370,17 +374,17 @@ class DeltaSession {
 
   /** Watches the proxy config until the stream closes. @throws if the token is denied access to the proxy */
   async watchConfig(token: string, remoteAddress: string, signal: AbortSignal): Promise<void> {
-    const { proxyConfigs, clock } = this.#dependencies
+    const { proxyConfigs } = this.#dependencies
     const encoder = await this.#dependencies.encoder()
     let known: ProxyConfigSnapshot | undefined
-    while (!signal.aborted) {
+    const attempt = async () => {
       try {
         for await (const snapshot of proxyConfigs.follow(
           this.#name,
           { signal, token, remoteAddress, isEnvoy: true },
           () => CONFIG_WAIT_MS,
         )) {
-          if (signal.aborted) return
+          if (signal.aborted) return 'done'
           if (snapshot === known) continue
           this.#update(snapshot.proxyConfig, encoder)
           this.#rerender = () => this.#update(snapshot.proxyConfig, encoder)
@@ -388,19 +392,24 @@ class DeltaSession {
           this.#changed.resolve()
         }
       } catch (error) {
-        if (error instanceof HanseError && error.status === 403) throw error
-        if (meshError.is(error, 'UNKNOWN_PROXY')) await proxyConfigs.waitUntilRegistered(this.#name, signal)
-        else {
-          const facts = { proxy: this.#name.id, error: errorMessageOf(error) }
-          sharedOf(this.#dependencies).warnings.warn(
-            facts.proxy,
-            'failed to build the xDS configuration for Envoy',
-            facts,
-          )
-          await sleep(clock, RETRY_MS, signal).catch(() => undefined)
-        }
+        if (!meshError.is(error, 'UNKNOWN_PROXY')) throw error
+        await proxyConfigs.waitUntilRegistered(this.#name, signal)
       }
+      return 0
     }
+    await new RetryLoop(RETRY, { ...this.#dependencies, random: systemRandom }).run(
+      signal,
+      attempt,
+      ({ error, reason }) => {
+        if (error instanceof HanseError && error.status === 403) throw error
+        const facts = { proxy: this.#name.id, error: reason }
+        sharedOf(this.#dependencies).warnings.warn(
+          facts.proxy,
+          'failed to build the xDS configuration for Envoy',
+          facts,
+        )
+      },
+    )
   }
 
   /** Returns the next responses to send. The list may be empty if a change needs no response. */

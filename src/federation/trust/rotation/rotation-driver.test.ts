@@ -3,7 +3,7 @@
  */
 import assert from 'node:assert/strict'
 import { type TestContext, test } from 'node:test'
-import { Metrics, silentLogger, systemClock } from '#base'
+import { Metrics, silentLogger, systemClock, systemRandom } from '#base'
 import { type BlockingDatacenter, FederationMember, type FederationTrust } from '#codec'
 import { State } from '#state'
 import { openMemoryStore } from '#store'
@@ -21,7 +21,7 @@ async function drive(t: TestContext, step: RotationStep, unsettled: () => readon
     engine,
     datacenter: 'dc1',
   })
-  const driver = new RotationDriver({ ...dependencies, state, unsettled })
+  const driver = new RotationDriver({ ...dependencies, random: systemRandom, state, unsettled })
   const ran: string[] = []
   const stage =
     (name: string): RotationStep =>

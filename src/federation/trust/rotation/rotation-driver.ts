@@ -3,7 +3,14 @@
  *
  * All progress is in the store, so a rotation needs no client, and the next leader continues with the same step.
  */
-import { type Clock, errorMessageOf, escapeControlCharacters, InterruptibleSleep, type Logger } from '#base'
+import {
+  errorMessageOf,
+  escapeControlCharacters,
+  type Logger,
+  type RetryDependencies,
+  RetryLoop,
+  type RetryPolicy,
+} from '#base'
 import type { BlockingDatacenter, TrustRotation } from '#codec'
 import type { State, WriteTx } from '#state'
 import type { StagedRotation } from '../staged-rotation.ts'
@@ -17,9 +24,9 @@ import {
 } from './rotation-record.ts'
 
 /** How soon a waiting step runs again if neither the trust record nor a report changes. */
-const RETRY_MS = 1_000
-/** The shortest time between two runs of a waiting step, so that a stream of reports cannot keep the leader busy. */
-const MIN_INTERVAL_MS = 50
+const POLL_MS = 1_000
+/** The debounce ensures that a stream of reports cannot keep the leader busy. */
+const RETRY: RetryPolicy = { name: 'rotation', minMs: 250, maxMs: POLL_MS, debounceMs: 50 }
 /**
  * Minimum interval between updates of a step's `WaitingFor` text when only a duration in the text has changed. Each
  * update is replicated to all datacenters and printed by the CLI.
@@ -28,11 +35,10 @@ const REFRESH_MS = 60_000
 const MAX_WAITS = 64
 const MAX_REASON_LENGTH = 400
 
-export interface RotationDriverDependencies {
+export interface RotationDriverDependencies extends RetryDependencies {
   readonly state: State
   /** Returns the members that have not applied the latest trust record, or whose Kubernetes Secrets are out of date. */
   readonly unsettled: () => readonly BlockingDatacenter[]
-  readonly clock: Clock
   readonly log: Logger
 }
 
@@ -63,9 +69,11 @@ export class RotationDriver {
    * primary.
    */
   async run(signal: AbortSignal): Promise<void> {
-    const { state, clock, log } = this.#dependencies
-    const pause = new InterruptibleSleep(clock)
-    while (!signal.aborted) {
+    const { state, log } = this.#dependencies
+    const loop = new RetryLoop(RETRY, this.#dependencies)
+    let unwatch = () => {}
+    const attempt = async () => {
+      unwatch()
       const { value: rotation, watch } = state.read((tx) => {
         const trust = tx.federationTrust()
         const running = trust?.Primary === state.datacenter ? runningRotation(trust) : undefined
@@ -73,16 +81,14 @@ export class RotationDriver {
         if (running) tx.memberReports.all()
         return running
       })
-      try {
-        if (rotation && (await this.#advance(rotation, signal))) continue
-      } catch (error) {
-        if (!signal.aborted) log.warn('failed to record the progress of the rotation', { error: errorMessageOf(error) })
-      }
-      if (rotation) await pause.wait(MIN_INTERVAL_MS, signal)
-      const cancel = watch.onFire(() => pause.end())
-      await pause.wait(rotation ? RETRY_MS : Number.POSITIVE_INFINITY, signal)
-      cancel()
+      unwatch = watch.onFire(() => loop.trigger())
+      if (rotation === undefined) return Number.POSITIVE_INFINITY
+      return (await this.#advance(rotation, signal)) ? 0 : POLL_MS
     }
+    await loop.run(signal, attempt, ({ reason }) =>
+      log.warn('failed to record the progress of the rotation', { error: reason }),
+    )
+    unwatch()
   }
 
   /** Runs the current step once, and records the result. @returns whether the step is complete */

@@ -1,0 +1,156 @@
+/**
+ * The retry loop: runs an attempt again after each failure, with exponential backoff and jitter, and counts the
+ * failures in a metric. Reconcilers, watches and one-time operations all use it. Attempts never overlap.
+ */
+import { Backoff, type BackoffLimits } from './backoff.ts'
+import { type Clock, sleep } from './clock.ts'
+import { errorMessageOf } from './errors.ts'
+import type { Metrics } from './metrics.ts'
+import { InterruptibleSleep } from './pause.ts'
+import type { Random } from './random.ts'
+
+/** How long attempts may fail before `RetryFailure.level` asks for a warning. */
+export const FAILURE_WARNING_DELAY_MS = 10_000
+/** The most attempts per `minMs` that run without a pause, so that a watch which never blocks cannot spin. */
+export const MAX_UNPAUSED_ATTEMPTS = 100
+
+export interface RetryPolicy extends BackoffLimits {
+  /** The `loop` label of the metric. It must be a constant, to bound the number of series. */
+  readonly name: string
+  /** The delay between `trigger()` and the attempt, which coalesces a burst of changes. */
+  readonly debounceMs?: number
+}
+
+export interface RetryDependencies {
+  readonly clock: Clock
+  readonly random: Random
+  /** Absent in processes that serve no metrics. */
+  readonly metrics?: Metrics
+}
+
+/** A failed attempt, in the context of the failures since the last success. */
+export interface RetryFailure {
+  readonly error: unknown
+  /** The error's message. */
+  readonly reason: string
+  /** Whether the previous attempt failed for the same reason. */
+  readonly isRepeated: boolean
+  /** The number of consecutive failures, including this one. */
+  readonly count: number
+  readonly failingForMs: number
+  /**
+   * `warn` exactly once, when the failures persist. A starting server's first attempts fail until its peers are up, and
+   * operators would learn to ignore a warning that appears at every start.
+   */
+  readonly level: 'debug' | 'warn'
+  /** The delay until the next attempt. */
+  readonly delayMs: number
+}
+
+/** Reports a failure, or throws to give up. It is not called once the signal has aborted. */
+type FailureHandler = (failure: RetryFailure) => void
+
+export class RetryLoop {
+  readonly #policy: RetryPolicy
+  readonly #dependencies: RetryDependencies
+  readonly #backoff: Backoff
+  readonly #pause: InterruptibleSleep
+  #failing: { readonly sinceMs: number; readonly last: RetryFailure } | undefined
+  #isTriggered = false
+
+  constructor(policy: RetryPolicy, dependencies: RetryDependencies) {
+    this.#policy = policy
+    this.#dependencies = dependencies
+    this.#backoff = new Backoff(policy, dependencies)
+    this.#pause = new InterruptibleSleep(dependencies.clock)
+  }
+
+  /** Returns the result of the first attempt that succeeds. @throws the signal's abort reason */
+  async untilSuccess<T>(signal: AbortSignal, attempt: () => Promise<T>, onFailure?: FailureHandler): Promise<T> {
+    for (;;) {
+      signal.throwIfAborted()
+      this.#isTriggered = false
+      const startedMs = this.#dependencies.clock.nowMs()
+      try {
+        const result = await attempt()
+        this.reset()
+        return result
+      } catch (error) {
+        signal.throwIfAborted()
+        const failure = this.#recordFailure(error, startedMs)
+        onFailure?.(failure)
+        await this.#wait(failure.delayMs, signal)
+      }
+    }
+  }
+
+  /**
+   * Repeats `attempt` after successes too. Resolves once the signal has aborted and the current attempt has settled.
+   *
+   * @param attempt - returns the milliseconds until its next run, or 'done' to stop the loop
+   */
+  async run(signal: AbortSignal, attempt: () => Promise<number | 'done'>, onFailure?: FailureHandler): Promise<void> {
+    const { clock } = this.#dependencies
+    try {
+      for (;;) {
+        const burstEndMs = clock.nowMs() + this.#policy.minMs
+        let next: number | 'done' = 0
+        for (let count = 0; next === 0 && count < MAX_UNPAUSED_ATTEMPTS; count++) {
+          next = await this.untilSuccess(signal, attempt, onFailure)
+        }
+        if (next === 'done') return
+        await this.#wait(next || burstEndMs - clock.nowMs(), signal)
+      }
+    } catch (error) {
+      if (!signal.aborted) throw error
+    }
+  }
+
+  /** Records a success in the middle of an attempt, such as an event on a watch. @returns whether it is a recovery */
+  reset(): boolean {
+    const wasFailing = this.#failing !== undefined
+    this.#failing = undefined
+    this.#backoff.reset()
+    return wasFailing
+  }
+
+  /** Cuts the current pause short. Does nothing during an attempt. */
+  wake(): void {
+    this.#pause.end()
+  }
+
+  /** Requests another attempt after the debounce, even if one is running now. */
+  trigger(): void {
+    this.#isTriggered = true
+    this.wake()
+  }
+
+  async #wait(delayMs: number, signal: AbortSignal): Promise<void> {
+    const { debounceMs = 0 } = this.#policy
+    if (!this.#isTriggered) await this.#pause.wait(delayMs, signal)
+    if (this.#isTriggered) await sleep(this.#dependencies.clock, debounceMs, signal)
+  }
+
+  #recordFailure(error: unknown, startedMs: number): RetryFailure {
+    const { clock, metrics } = this.#dependencies
+    metrics?.count('hanse.retry.failures', 1, { loop: this.#policy.name })
+    const nowMs = clock.nowMs()
+    // An attempt that outlasted the longest delay, such as a quiet watch, has already spaced out the requests.
+    if (nowMs - startedMs >= this.#policy.maxMs) this.#backoff.reset()
+    const { sinceMs = nowMs, last } = this.#failing ?? {}
+    const reason = errorMessageOf(error)
+    const failingForMs = nowMs - sinceMs
+    const hasWarned = (last?.failingForMs ?? 0) >= FAILURE_WARNING_DELAY_MS
+    const failure: RetryFailure = {
+      error,
+      reason,
+      isRepeated: reason === last?.reason,
+      count: (last?.count ?? 0) + 1,
+      failingForMs,
+      level: !hasWarned && failingForMs >= FAILURE_WARNING_DELAY_MS ? 'warn' : 'debug',
+      delayMs: this.#backoff.nextMs(),
+    }
+    this.#failing = { sinceMs, last: failure }
+    return failure
+  }
+}
