@@ -1,10 +1,11 @@
 /**
- * `npm run chart`: generates the chart's CRDs from the config entry schemas, and its values schema and README from the comments in
- * `values.yaml`. A test checks that the generated files are up to date.
+ * `npm run chart`: generates the chart's CRDs from the config entry schemas, its table of versioned defaults, and its values schema
+ * and README from the comments in `values.yaml`. A test checks that the generated files are up to date.
  */
 import { readFileSync, writeFileSync } from 'node:fs'
 import { isMap, isScalar, type Pair, parseDocument, stringify, type YAMLMap } from 'yaml'
-import { CUSTOM_RESOURCE_KINDS, crdManifest } from '#kubernetes'
+import { DEFAULTS_GENERATIONS, resolveDefaults } from '#base'
+import { CUSTOM_RESOURCE_KINDS, crdManifest, DEFAULTED_VALUES } from '#kubernetes'
 
 const CHART = new URL('../charts/hanse/', import.meta.url)
 /** Matches "(type: NAME)" in a values.yaml comment. It declares a value's type when the default does not imply it. */
@@ -37,12 +38,21 @@ export function chartFiles(): ReadonlyMap<string, string> {
     ],
     // Templates cannot read values.schema.json, so they get a separate file.
     ['known-values.json', `${JSON.stringify(keysOf(schema))}\n`],
+    ['defaults.json', defaultsTable()],
     ['README.md', readme(values)],
   ])
 }
 
 /** A JSON replacer that omits `x-takes` (a value's type or allowed values), which only `known-values.json` uses. */
 const withoutTypes = (key: string, value: unknown): unknown => (key === 'x-takes' ? undefined : value)
+
+/** The Helm values of each generation of defaults, for `templates/_defaults.tpl`. */
+function defaultsTable(): string {
+  const valuesOf = (generation: string) =>
+    Object.fromEntries(DEFAULTED_VALUES.map(({ path, option }) => [path, resolveDefaults(generation)[option]]))
+  const values = Object.fromEntries(DEFAULTS_GENERATIONS.map((generation) => [generation, valuesOf(generation)]))
+  return `${JSON.stringify({ generations: DEFAULTS_GENERATIONS, values }, undefined, 2)}\n`
+}
 
 function customResources(): string {
   const manifests = CUSTOM_RESOURCE_KINDS.map((kind) =>

@@ -6,7 +6,13 @@
 # Alias of global.name, for compatibility with Consul's chart. (type: string)
 fullnameOverride: null
 
+# Do not set. The newest generation that these defaults support; it lets the chart detect "helm upgrade --reuse-values" from an earlier chart.
+valuesGeneration: "0.3"
+
 global:
+  # Generation of defaults. Use "0.3" for new installations: it enables TLS, ACLs, gossip encryption, namespaces and sidecar injection.
+  # Unset means "0.2", which enables none of them. Explicit values win. Read docs/defaults.md before you change it. (type: string)
+  defaults: null
   # Prefix for all object names. Cannot be changed after installation. Defaults to "<release>-consul". (type: string)
   name: null
   # Name of this cluster's datacenter. Must be unique in the federation, and cannot be changed after installation.
@@ -14,8 +20,8 @@ global:
   # DNS domain for service discovery.
   domain: consul
   # Make the Kubernetes namespace part of each service's name. If injected pods are already running, follow the migration in
-  # docs/kubernetes/namespaces.md.
-  enableConsulNamespaces: false
+  # docs/kubernetes/namespaces.md. "auto" follows global.defaults. (type: boolean)
+  enableConsulNamespaces: auto
   openshift:
     # Let OpenShift assign the UIDs of the chart's pods, and choose the UIDs of injected containers from each namespace's UID range.
     enabled: false
@@ -65,8 +71,8 @@ global:
       samplingPercent: "10"
 
   tls:
-    # Use TLS between all components. Required for federation.
-    enabled: false
+    # Use TLS between all components. Required for federation. "auto" follows global.defaults. (type: boolean)
+    enabled: auto
     # Serve the HTTP API only over HTTPS (port 8501).
     httpsOnly: true
     # Require a certificate from the release's CA on connections between servers, and verify the server name.
@@ -96,8 +102,8 @@ global:
     secretName: null
 
   gossipEncryption:
-    # Generate a gossip encryption key.
-    autoGenerate: false
+    # Generate a gossip encryption key. "auto" follows global.defaults, unless you supply a key. (type: boolean)
+    autoGenerate: auto
     # Name of a Secret that holds an existing gossip key. In a secondary, use the federation secret.
     secretName: ""
     # Key in that Secret. Ignored without secretName.
@@ -105,7 +111,8 @@ global:
 
   acls:
     # Enable ACLs with a default-deny policy, and manage the tokens, policies and auth methods of all components.
-    manageSystemACLs: false
+    # "auto" follows global.defaults. (type: boolean)
+    manageSystemACLs: auto
     # An existing ACL bootstrap token.
     bootstrapToken:
       # Name of the Secret that holds the bootstrap token. (type: string)
@@ -337,8 +344,8 @@ meshGateway:
 
 connectInject:
   # Inject an Envoy sidecar into pods that opt in with the annotation "consul.hashicorp.com/connect-inject: true", or through
-  # connectInject.namespaceLabel or connectInject.default.
-  enabled: false
+  # connectInject.namespaceLabel or connectInject.default. "auto" follows global.defaults. (type: boolean)
+  enabled: auto
   # Inject all pods, unless their annotation or their namespace's label opts them out. Does not apply to the release namespace.
   default: false
   # Inject the pods of namespaces that have the label "consul.hashicorp.com/connect-inject: true". Always on with

@@ -4,6 +4,7 @@
  */
 
 export { createInClusterClient, SERVICE_ACCOUNT_FOLDER } from './api/in-cluster.ts'
+export { DEFAULTED_VALUES } from './commands/chart-defaults.ts'
 export { addServerBlock, configureClusterDns } from './commands/cluster-dns.ts'
 export { readClusterIntentions } from './commands/cluster-intentions.ts'
 export { checkClusterStatus } from './commands/cluster-status.ts'

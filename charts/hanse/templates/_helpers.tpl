@@ -200,7 +200,7 @@ still be running during an upgrade. Settings added since then therefore go in a 
 {{- $showsMetrics := $inject.metrics.defaultEnabled -}}
 {{- if eq (toString $showsMetrics) "-" -}}{{- $showsMetrics = .Values.global.metrics.enabled -}}{{- end -}}
 {{- $invitation := .Values.global.federation.invitation -}}
-{{- dict "invitation" (dict "secretName" ($invitation.secretName | default "") "secretKey" ($invitation.secretKey | default ""))
+{{- $settings := dict "invitation" (dict "secretName" ($invitation.secretName | default "") "secretKey" ($invitation.secretKey | default ""))
     "multiClusterServices" (dict "enabled" $inject.multiClusterServices.enabled)
     "gateways" (include "hanse.gatewaySettings" . | fromJsonArray) "apiGateways" (include "hanse.apiGatewaySettings" . | fromJson) "injection" (dict
       "enabled" $inject.enabled "byDefault" $inject.default "zoneAwareRouting" (and $inject.enabled $inject.zoneAwareRouting.enabled)
@@ -218,7 +218,9 @@ still be running during an upgrade. Settings added since then therefore go in a 
       "concurrency" (int $inject.sidecarProxy.concurrency) "sidecarResources" $inject.sidecarProxy.resources
       "initResources" $inject.initContainer.resources
       "metrics" (dict "enabled" $showsMetrics "scrapePort" (int $inject.metrics.defaultPrometheusScrapePort)
-        "scrapePath" $inject.metrics.defaultPrometheusScrapePath "merged" $inject.metrics.defaultEnableMerging)) | toJson }}
+        "scrapePath" $inject.metrics.defaultPrometheusScrapePath "merged" $inject.metrics.defaultEnableMerging)) -}}
+{{- with .Values.global.defaults -}}{{- $_ := set $settings "defaults" . -}}{{- end -}}
+{{- toJson $settings }}
 {{- end -}}
 {{- define "hanse.controllerSettings" -}}
 {{- $name := include "hanse.name" . -}}

@@ -146,7 +146,7 @@ defaults from the previously installed chart.
 */}}
 {{- define "hanse.newValues" -}}
 {
-  "global": {"enableConsulNamespaces": false, "openshift": {"enabled": false}, "metrics": {"enabled": false, "enableAgentMetrics": false, "agentMetricsRetentionTime": "1m"},
+  "global": {"openshift": {"enabled": false}, "metrics": {"enabled": false, "enableAgentMetrics": false, "agentMetricsRetentionTime": "1m"},
     "traffic": {"enabled": true, "accessLogs": false, "tracing": {"otlpEndpoint": "", "samplingPercent": "10"}},
     "meshCA": {"secretName": null}, "federation": {"invitation": {"secretName": null}, "serverCA": {"secretName": null}}},
   "server": {
@@ -202,6 +202,7 @@ defaults from the previously installed chart.
 
 {{/* Runs "hanse.checkKeys" on all values, and returns the result as JSON. consul-values.json lists the keys that only Consul's chart has. */}}
 {{- define "hanse.keys" -}}
+{{- include "hanse.resolveDefaults" . -}}
 {{- include "hanse.resolveApiGateway" . -}}
 {{- include "hanse.addNewValues" (dict "values" .Values "new" (include "hanse.newValues" . | fromJson)) -}}
 {{- $found := dict "refused" list "unused" list "unread" list "ranges" list "root" . -}}
@@ -301,7 +302,7 @@ the primary datacenter from server.extraConfig if it is set only there. Every te
 {{- with .Values.connectInject.apiGateway.className -}}
 {{- if not (regexMatch "^[a-z0-9]([-.a-z0-9]{0,251}[a-z0-9])?$" .) -}}{{- $errors = append $errors (printf "connectInject.apiGateway.className is %q: it must be a lowercase DNS name" .) -}}{{- end -}}
 {{- end -}}
-{{- $errors = concat $errors (include "hanse.upgradeErrors" . | fromJsonArray) -}}
+{{- $errors = concat $errors (include "hanse.defaultsErrors" . | fromJsonArray) (include "hanse.upgradeErrors" . | fromJsonArray) -}}
 {{- with $errors -}}{{- fail (printf "\n\n%s\n" (join "\n" .)) -}}{{- end -}}
 {{- end -}}
 

@@ -87,6 +87,11 @@ metadata:
   labels:
     {{- $labels | nindent 4 }}
     component: controller
+  {{- if $global.defaults }}
+  annotations:
+    # The values that follow global.defaults, for "hanse k8s preflight".
+    hanse/defaulted-values: {{ join "," .Defaults.followed | quote }}
+  {{- end }}
 data:
   controller.json: |
     {{- include "hanse.controllerSettings" . | nindent 4 }}

@@ -79,5 +79,9 @@ data:
   scheduled-backup-and-audit.json: |
     {{- include "hanse.backupConfig" . | nindent 4 }}
   {{- end }}
+  {{- if $global.defaults }}
+  defaults.json: |
+    {{- include "hanse.serverDefaults" . | nindent 4 }}
+  {{- end }}
   extra-from-values.json: |
     {{- include "hanse.extraConfig" . | nindent 4 }}

@@ -1,0 +1,81 @@
+{{/*
+Versioned defaults. defaults.json has the values of each generation; "npm run chart" generates it from
+src/kubernetes/commands/chart-defaults.ts.
+*/}}
+
+{{/*
+Replaces each "auto" in the values of defaults.json with the value of the generation, in place and once. Records the outcome in .Defaults:
+- "generation": global.defaults, or the oldest generation if that is unset
+- "followed": the paths of the values that were replaced
+- "overridden": the paths of the values that are set, and differ from the generation's
+This runs before the values are validated, so it must expect any type.
+*/}}
+{{- define "hanse.resolveDefaults" -}}
+{{- if and (not .Defaults) (kindIs "map" .Values.global) -}}
+{{- $table := .Files.Get "defaults.json" | fromJson -}}
+{{- $given := ternary "" (toString .Values.global.defaults) (kindIs "invalid" .Values.global.defaults) -}}
+{{- $generation := $given | default (first $table.generations) -}}
+{{- if not (has $generation $table.generations) -}}
+{{- fail (printf "\n\nglobal.defaults is %q: it must be %s, or unset\n" $given (join " or " $table.generations)) -}}
+{{- end -}}
+{{- $followed := list -}}{{- $overridden := list -}}
+{{- range $path, $default := get $table.values $generation -}}
+{{- $section := $.Values.AsMap -}}{{- $key := splitList "." $path | last -}}
+{{- range splitList "." $path | initial -}}{{- $section = ternary (get $section .) dict (kindIs "map" (get $section .)) -}}{{- end -}}
+{{- $value := index $section $key -}}
+{{- /* "hanse.restoreDefault" rejects a null global.tls.enabled. */ -}}
+{{- if or (eq (toString $value) "auto") (and (kindIs "invalid" $value) (ne $path "global.tls.enabled")) -}}
+{{- $_ := set $section $key $default -}}{{- $followed = append $followed $path -}}
+{{- else if ne (toString $value | lower) (toString $default | lower) -}}{{- $overridden = append $overridden $path -}}{{- end -}}
+{{- end -}}
+{{- $gossip := "global.gossipEncryption.autoGenerate" -}}
+{{- if and $given (include "hanse.hasOwnGossipKey" .) -}}
+{{- if has $gossip $followed -}}{{- $_ := set .Values.global.gossipEncryption "autoGenerate" false -}}{{- end -}}
+{{- $followed = without $followed $gossip -}}{{- $overridden = without $overridden $gossip -}}
+{{- end -}}
+{{- $_ := set . "Defaults" (dict "generation" $generation "followed" $followed "overridden" $overridden) -}}
+{{- end -}}
+{{- end -}}
+
+{{/* Whether the user supplies a gossip key, in a Secret or in server.extraConfig. A generated key would override it. */}}
+{{- define "hanse.hasOwnGossipKey" -}}
+{{- if and (kindIs "map" .Values.global.gossipEncryption) (kindIs "map" .Values.server) -}}
+{{- $extra := .Values.server.extraConfig -}}
+{{- $text := ternary (toString $extra) (toJson $extra) (kindIs "string" $extra) -}}
+{{- if or .Values.global.gossipEncryption.secretName (regexMatch "\"encrypt\"\\s*:\\s*(\"[^\"]|\\{)" $text) -}}true{{- end -}}
+{{- end -}}
+{{- end -}}
+
+{{/* Errors in the use of global.defaults, as a JSON list. */}}
+{{- define "hanse.defaultsErrors" -}}
+{{- $errors := list -}}{{- $global := .Values.global -}}{{- $generation := .Defaults.generation -}}
+{{- $table := .Files.Get "defaults.json" | fromJson -}}
+{{- if and .Defaults.overridden (semverCompare (print "<" $generation) (.Values.valuesGeneration | default (first $table.generations))) -}}
+{{- $errors = append $errors (printf "global.defaults %q cannot change %s: --reuse-values carries over the defaults of an earlier chart, as if you had set them. Use --reset-then-reuse-values, or pass your values files" $generation (join ", " .Defaults.overridden)) -}}
+{{- end -}}
+{{- if and (include "hanse.secondary" .) (not $global.federation.invitation.secretName) $global.gossipEncryption.autoGenerate (has "global.gossipEncryption.autoGenerate" .Defaults.followed) -}}
+{{- $errors = append $errors "global.defaults encrypts gossip, so a secondary without an invitation requires the primary's key: point global.gossipEncryption.secretName and secretKey to it in the federation secret. If the primary has no key, set global.gossipEncryption.autoGenerate to false" -}}
+{{- end -}}
+{{- $installed := lookup "v1" "ConfigMap" .Release.Namespace (printf "%s-controller-config" (include "hanse.name" .)) -}}
+{{- $before := (dig "data" "further.json" "{}" $installed | fromJson).defaults | default $generation -}}
+{{- if semverCompare (print "<" $before) $generation -}}
+{{- $changed := list -}}
+{{- range $path := .Defaults.followed -}}
+{{- if ne (dig $before $path "" $table.values | toString) (dig $generation $path "" $table.values | toString) -}}{{- $changed = append $changed $path -}}{{- end -}}
+{{- end -}}
+{{- if not $global.defaults -}}
+{{- $errors = append $errors (printf "cannot unset global.defaults: the release has %q, and would lose those defaults. Pass the value again, or see docs/defaults.md to lower it" $before) -}}
+{{- else if $changed -}}
+{{- $errors = append $errors (printf "cannot lower global.defaults from %q to %q while these values follow it: %s. Set them explicitly; see docs/defaults.md" $before $generation (join ", " $changed)) -}}
+{{- end -}}
+{{- end -}}
+{{- toJson $errors -}}
+{{- end -}}
+
+{{/* The servers' generation. Servers enable TLS and ACLs by themselves, so a feature that the values disable must be disabled there too. */}}
+{{- define "hanse.serverDefaults" -}}
+{{- $global := .Values.global -}}
+{{- $config := dict "defaults" $global.defaults -}}
+{{- if not $global.acls.manageSystemACLs -}}{{- $_ := set $config "acl" (dict "enabled" false "default_policy" "allow") -}}{{- end -}}
+{{- toPrettyJson $config -}}
+{{- end -}}

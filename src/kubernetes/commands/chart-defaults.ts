@@ -1,0 +1,90 @@
+/**
+ * The Helm values that follow `global.defaults`. `npm run chart` generates the chart's `defaults.json` from this table,
+ * and preflight uses it to judge an upgrade. No I/O.
+ */
+import type { Defaults } from '#base'
+import { secretNames } from '../api/object-names.ts'
+import type { ControllerSettings } from '../controller/settings.ts'
+
+/** The parts of a running installation that a changed value can break. */
+export type Dependent = 'pods' | 'servers' | 'federation'
+
+/** A Helm value whose default in `values.yaml` is `auto`. */
+export interface DefaultedValue {
+  readonly path: string
+  readonly option: keyof Defaults
+  readonly feature: string
+  /** Whether a release has the feature, through this value or another. */
+  readonly isOn: (settings: ControllerSettings) => boolean
+  /** The consequence of enabling the feature, in any installation. */
+  readonly effect: string
+  /** How each dependent fails if the feature is switched under it, and the guide to follow instead. */
+  readonly migration?: { readonly guide: string; readonly breaks: Readonly<Partial<Record<Dependent, string>>> }
+}
+
+const SECURITY_GUIDE = 'docs/defaults.md#enable-tls-acls-or-gossip-encryption'
+const MUST_MATCH = 'the setting must be the same in all datacenters'
+
+export const DEFAULTED_VALUES: readonly DefaultedValue[] = [
+  {
+    path: 'global.tls.enabled',
+    option: 'tls',
+    feature: 'TLS',
+    isOn: ({ tls }) => tls.enabled,
+    effect: 'API clients must use HTTPS on port 8501',
+    migration: {
+      guide: SECURITY_GUIDE,
+      breaks: {
+        pods: 'sidecars cannot connect to the servers until their pods are recreated',
+        servers: 'RPCs between them fail until all have restarted',
+      },
+    },
+  },
+  {
+    path: 'global.acls.manageSystemACLs',
+    option: 'acls',
+    feature: 'ACLs',
+    isOn: ({ acls }) => acls.manage,
+    effect: 'API clients need a token, and calls need an intention',
+    migration: {
+      guide: SECURITY_GUIDE,
+      breaks: {
+        pods: 'whether a pod logs in is fixed when it is created, and the default intention changes',
+        federation: MUST_MATCH,
+      },
+    },
+  },
+  {
+    path: 'global.gossipEncryption.autoGenerate',
+    option: 'gossipEncryption',
+    feature: 'gossip encryption',
+    isOn: (settings) => secretNames(settings).gossipKey.secretName !== '',
+    effect: 'client agents outside the cluster need the key',
+    migration: {
+      guide: SECURITY_GUIDE,
+      breaks: { servers: 'they see each other as failed until all have restarted', federation: MUST_MATCH },
+    },
+  },
+  {
+    path: 'global.enableConsulNamespaces',
+    option: 'qualifiedNames',
+    feature: 'namespaces',
+    // In the first step of the migration, calls still use flat names.
+    isOn: ({ injection }) => injection.qualifiedNames && injection.nameMigration !== 'prepare',
+    effect: 'service names include their Kubernetes namespace',
+    migration: {
+      guide: 'docs/kubernetes/namespaces.md#migrate-from-flat-names',
+      breaks: {
+        pods: 'services are renamed, so calls can fail until the pods are recreated',
+        federation: MUST_MATCH,
+      },
+    },
+  },
+  {
+    path: 'connectInject.enabled',
+    option: 'injection',
+    feature: 'sidecar injection',
+    isOn: ({ injection }) => injection.enabled,
+    effect: 'new pods that opt in get a sidecar',
+  },
+]
