@@ -40,6 +40,7 @@ export const OF_ONE_CLUSTER = kubeTests(
   'rendering',
   'coredns',
   'api-gateway-values',
+  'defaults-values',
   'namespace-values',
   'traffic-values',
 )

@@ -349,8 +349,8 @@ connectInject:
   # Inject all pods, unless their annotation or their namespace's label opts them out. Does not apply to the release namespace.
   default: false
   # Inject the pods of namespaces that have the label "consul.hashicorp.com/connect-inject: true". Always on with
-  # global.enableConsulNamespaces.
-  namespaceLabel: false
+  # global.enableConsulNamespaces. "auto" follows global.defaults. (type: boolean)
+  namespaceLabel: auto
   # Ignored, and accepted for compatibility with Consul's chart. Use controller.replicas.
   replicas: 1
   # Namespaces in which pods may be injected. "*" allows all.
@@ -403,8 +403,8 @@ connectInject:
   drainSeconds: 2
   sidecarProxy:
     # Start Envoy before a pod's own init containers, so that they use the mesh. Requires Kubernetes 1.29. Always on with
-    # global.enableConsulNamespaces. A pod annotation can override it.
-    beforeInitContainers: false
+    # global.enableConsulNamespaces. A pod annotation can override it. "auto" follows global.defaults. (type: boolean)
+    beforeInitContainers: auto
     # Number of Envoy worker threads. A pod annotation can override it.
     concurrency: 2
     # Resource requests and limits of the sidecar. Pod annotations can override them.

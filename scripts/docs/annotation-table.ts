@@ -108,7 +108,7 @@ export const POD_SECTIONS: Readonly<Record<string, PodAnnotations>> = {
     ],
     'sidecar-proxy-before-init-containers': [
       'boolean',
-      '`true` with `global.enableConsulNamespaces` or `global.defaults: "0.3"`, otherwise `connectInject.sidecarProxy.beforeInitContainers`',
+      '`true` with `global.enableConsulNamespaces`, otherwise `connectInject.sidecarProxy.beforeInitContainers`',
       "Whether Envoy starts before the pod's own init containers, so that they use the mesh. Requires Kubernetes 1.29.",
     ],
     'sidecar-proxy-lifecycle-shutdown-grace-period-seconds': [
@@ -200,6 +200,7 @@ export const ANNOTATIONS_SET_BY_HANSE: PlacedAnnotations = {
     'Server and controller pods',
     'A checksum of the configuration, so that a change restarts the pods.',
   ],
+  'hanse/defaulted-values': ['Controller ConfigMap', 'The Helm values that follow `global.defaults`, if that is set.'],
   'hanse/servers': ['Server pods', 'The number of servers that the pod was configured for.'],
   'hanse/bootstrapped': [
     'MutatingWebhookConfiguration',

@@ -29,6 +29,10 @@ export function resolveDefaults(generation = '') {
     qualifiedNames: since('0.3'),
     /** The chart installs the sidecar injector. */
     injection: since('0.3'),
+    /** A namespace's `connect-inject` label has an effect, also with flat names. */
+    namespaceLabel: since('0.3'),
+    /** Envoy starts before a pod's own init containers, also with flat names. */
+    sidecarFirst: since('0.3'),
     /** `hanse k8s federate` joins secondaries by invitation instead of sharing the federation secret. */
     invitations: since('0.3'),
   } as const
@@ -77,10 +81,10 @@ export function resolveWorkloadOptions(settings: { readonly defaults: string; re
     hasQualifiedNames: qualifiedNames,
     /** One Envoy serves all of a pod's services. With flat names, each service has its own token and Envoy. */
     sharesSidecar: qualifiedNames,
-    /** A namespace's `connect-inject` label has an effect. */
-    honorsNamespaceLabel: isImproved,
-    /** Envoy starts before the pod's own init containers. */
-    startsSidecarFirst: isImproved,
+    /** A namespace's `connect-inject` label has an effect, regardless of the Helm value. */
+    honorsNamespaceLabel: qualifiedNames,
+    /** Envoy starts before the pod's own init containers, regardless of the Helm value. */
+    startsSidecarFirst: qualifiedNames,
     /** The path in a pod's `prometheus.io` annotations needs no mTLS. */
     exposesMetrics: isImproved,
     /** An `httpGet` preStop hook needs no mTLS. */

@@ -74,6 +74,15 @@ test('pods of a restricted namespace call each other through their proxies, unde
   assert.match(clusters.sh('hanse k8s status -context dc1 || true'), /^ok +pod consul-redirector-\w+/m)
 })
 
+test('preflight rejects the generation 0.3 while pods have flat names, unless the values keep those names', () => {
+  const preflight = 'hanse k8s preflight -context dc1 -defaults 0.3'
+  const report = clusters.sh(`! ${preflight}`)
+  assert.match(report, /^ok +defaults: changes global\.defaults from unset to 0\.3$/m)
+  assert.match(report, /^PROBLEM +defaults: enables namespaces .* pods have a sidecar.*\n.*namespaces\.md/m)
+  clusters.write('flat.json', primaryValues({ global: { enableConsulNamespaces: false } }))
+  assert.match(clusters.sh(`${preflight} -f flat.json`), /^ok +defaults: your values keep namespaces off/m)
+})
+
 /** Creates a pod with a server-side dry run. @returns the names of its init containers, or the rejection message */
 function admitted(namespace: string, annotations: object, runAsUser = 1_000): string {
   const containers = [{ name: 'main', image: IMAGE, securityContext: RESTRICTED.container }]

@@ -4,13 +4,16 @@
  */
 import assert from 'node:assert/strict'
 import { after, before, test } from 'node:test'
+import { fileURLToPath } from 'node:url'
 import { LONG } from '../support/long.ts'
 import { Clusters } from './clusters.ts'
+import { commandOf, readGuide } from './guide.ts'
 import { Installation } from './installation.ts'
 import { KnownTraffic } from './known-traffic.ts'
 import { checkTrafficPages } from './known-traffic-pages.ts'
 import { apply, loadDatabaseImage, Namespace, resultsDuring } from './unchanged-applications.ts'
 
+const QUICK_START = readGuide(fileURLToPath(new URL('../../docs/kubernetes.md', import.meta.url)))
 const FAILED = /^failed/
 const TEAM = ['deployment/api', 'statefulset/redis']
 const DATABASES = ['statefulset/postgres', 'statefulset/etcd']
@@ -36,7 +39,9 @@ before(() => {
     connectInject: { drainSeconds: 5 },
   })
   const values = '-primary-values small.json -secondary-values small.json'
-  clusters.sh(`hanse k8s federate -primary-context dc1 -secondary-context dc2 -enable-namespaces ${values}`)
+  // In the long run, document.test.ts covers invitations, so this file covers the federation secret.
+  const joining = LONG ? '-invite=false' : ''
+  clusters.sh(`${commandOf(QUICK_START, 'hanse k8s federate').command} ${joining} ${values}`)
   teamA = new Namespace(clusters, 'dc1', 'team-a')
   teamB = new Namespace(clusters, 'dc1', 'team-b')
   shop = new Namespace(clusters, 'dc1', 'shop')
@@ -116,6 +121,15 @@ test('no container has restarted, and hanse k8s check finds no problem', async (
   await clusters.until('all pods are well', 'hanse k8s check -context dc1', (text) =>
     /^ok +pods in the mesh/m.test(text),
   )
+})
+
+test('the secondary has joined as requested, and an upgrade cannot drop its generation by accident', () => {
+  const { global } = JSON.parse(
+    clusters.sh('helm get values consul --kube-context dc2 --namespace consul --output json'),
+  )
+  assert.deepEqual([global.defaults, 'invitation' in global.federation], ['0.3', !LONG])
+  clusters.write('dropped.json', { global: { name: 'consul', datacenter: 'dc2' } })
+  assert.match(clusters.sh('! hanse k8s preflight -context dc2 -f dropped.json'), /cannot unset global\.defaults/)
 })
 
 test('a client outside the mesh reads the metrics, and reaches a service only in permissive mode', async () => {

@@ -50,8 +50,12 @@ This runs before the values are validated, so it must expect any type.
 {{- define "hanse.defaultsErrors" -}}
 {{- $errors := list -}}{{- $global := .Values.global -}}{{- $generation := .Defaults.generation -}}
 {{- $table := .Files.Get "defaults.json" | fromJson -}}
-{{- if and .Defaults.overridden (semverCompare (print "<" $generation) (.Values.valuesGeneration | default (first $table.generations))) -}}
-{{- $errors = append $errors (printf "global.defaults %q cannot change %s: --reuse-values carries over the defaults of an earlier chart, as if you had set them. Use --reset-then-reuse-values, or pass your values files" $generation (join ", " .Defaults.overridden)) -}}
+{{- /* Namespaces imply these features, so their values then make no difference. */ -}}
+{{- $implied := ternary (list "connectInject.namespaceLabel" "connectInject.sidecarProxy.beforeInitContainers") list (eq (include "hanse.qualifiedNames" .) "true") -}}
+{{- $overridden := .Defaults.overridden -}}{{- $followed := .Defaults.followed -}}
+{{- range $implied -}}{{- $overridden = without $overridden . -}}{{- $followed = without $followed . -}}{{- end -}}
+{{- if and $overridden (semverCompare (print "<" $generation) (.Values.valuesGeneration | default (first $table.generations))) -}}
+{{- $errors = append $errors (printf "global.defaults %q cannot change %s: --reuse-values carries over the defaults of an earlier chart, as if you had set them. Use --reset-then-reuse-values, or pass your values files" $generation (join ", " $overridden)) -}}
 {{- end -}}
 {{- if and (include "hanse.secondary" .) (not $global.federation.invitation.secretName) $global.gossipEncryption.autoGenerate (has "global.gossipEncryption.autoGenerate" .Defaults.followed) -}}
 {{- $errors = append $errors "global.defaults encrypts gossip, so a secondary without an invitation requires the primary's key: point global.gossipEncryption.secretName and secretKey to it in the federation secret. If the primary has no key, set global.gossipEncryption.autoGenerate to false" -}}
@@ -60,7 +64,7 @@ This runs before the values are validated, so it must expect any type.
 {{- $before := (dig "data" "further.json" "{}" $installed | fromJson).defaults | default $generation -}}
 {{- if semverCompare (print "<" $before) $generation -}}
 {{- $changed := list -}}
-{{- range $path := .Defaults.followed -}}
+{{- range $path := $followed -}}
 {{- if ne (dig $before $path "" $table.values | toString) (dig $generation $path "" $table.values | toString) -}}{{- $changed = append $changed $path -}}{{- end -}}
 {{- end -}}
 {{- if not $global.defaults -}}
@@ -72,10 +76,13 @@ This runs before the values are validated, so it must expect any type.
 {{- toJson $errors -}}
 {{- end -}}
 
-{{/* The servers' generation. Servers enable TLS and ACLs by themselves, so a feature that the values disable must be disabled there too. */}}
+{{/* The servers' generation. It has secure defaults of its own, so a feature that the values disable must be disabled there too. */}}
 {{- define "hanse.serverDefaults" -}}
 {{- $global := .Values.global -}}
 {{- $config := dict "defaults" $global.defaults -}}
-{{- if not $global.acls.manageSystemACLs -}}{{- $_ := set $config "acl" (dict "enabled" false "default_policy" "allow") -}}{{- end -}}
+{{- /* server.extraConfig must still win: acl_datacenter enables ACLs only if acl.enabled is unset, and these TLS keys yield to all others. */ -}}
+{{- if not (or $global.acls.manageSystemACLs (contains "acl_datacenter" (include "hanse.extraConfig" .))) -}}{{- $_ := set $config "acl" (dict "enabled" false) -}}{{- end -}}
+{{- if not $global.tls.enabled -}}{{- range list "verify_incoming" "verify_outgoing" -}}{{- $_ := set $config . false -}}{{- end -}}{{- end -}}
+{{- if not (include "hanse.gossipSecret" .) -}}{{- $_ := set $config "encrypt" "" -}}{{- end -}}
 {{- toPrettyJson $config -}}
 {{- end -}}

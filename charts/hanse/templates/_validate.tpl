@@ -173,10 +173,10 @@ defaults from the previously installed chart.
     "gateways": [{"name": "terminating-gateway"}]
   },
   "connectInject": {
-    "drainSeconds": 2, "namespaceLabel": false,
+    "drainSeconds": 2,
     "consulNamespaces": {"mirroringK8S": true, "mirroringK8SPrefix": "", "consulDestinationNamespace": "default", "migration": ""},
     "cni": {"enabled": false, "namespace": "", "port": 20700, "resources": {"requests": {"memory": "50Mi", "cpu": "10m"}, "limits": {"memory": "200Mi"}}},
-    "sidecarProxy": {"beforeInitContainers": false, "concurrency": 2, "resources": {"requests": {"memory": "32Mi", "cpu": "20m"}, "limits": {}}},
+    "sidecarProxy": {"concurrency": 2, "resources": {"requests": {"memory": "32Mi", "cpu": "20m"}, "limits": {}}},
     "initContainer": {"resources": {"requests": {"memory": "25Mi", "cpu": "50m"}, "limits": {"memory": "200Mi"}}},
     "metrics": {"defaultEnabled": "-", "defaultPrometheusScrapePort": 20200, "defaultPrometheusScrapePath": "/metrics",
       "defaultEnableMerging": false},
@@ -202,9 +202,9 @@ defaults from the previously installed chart.
 
 {{/* Runs "hanse.checkKeys" on all values, and returns the result as JSON. consul-values.json lists the keys that only Consul's chart has. */}}
 {{- define "hanse.keys" -}}
-{{- include "hanse.resolveDefaults" . -}}
 {{- include "hanse.resolveApiGateway" . -}}
 {{- include "hanse.addNewValues" (dict "values" .Values "new" (include "hanse.newValues" . | fromJson)) -}}
+{{- include "hanse.resolveDefaults" . -}}
 {{- $found := dict "refused" list "unused" list "unread" list "ranges" list "root" . -}}
 {{- $known := .Files.Get "known-values.json" | fromJson -}}{{- $consul := .Files.Get "consul-values.json" | fromJson -}}
 {{- include "hanse.checkKeys" (dict "values" .Values "known" $known "consul" $consul "path" "" "found" $found) -}}

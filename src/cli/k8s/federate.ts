@@ -22,11 +22,11 @@ async function sideOf(context: CommandContext, side: 'primary' | 'secondary', da
 
 export const command: Command = {
   name: 'k8s federate',
-  help: `Installs the Helm chart in both clusters, copies an invitation (with \`-invite\`) or the federation secret from the primary to the
+  help: `Installs the Helm chart in both clusters, copies an invitation or the federation secret from the primary to the
 secondary (in memory, never through a file), and waits until each datacenter can query the other. If the command is interrupted, run
 it again to resume.
 An existing Helm release keeps its values, and therefore its Kubernetes object names. The values required for federation override
-the existing values, and the values files and \`-set\` flags are applied last. Without \`-invite\`, a datacenter that becomes a
+the existing values, and the values files and \`-set\` flags are applied last. Without an invitation, a datacenter that becomes a
 secondary adopts the primary's CA and gossip key.`,
   flags: {
     'primary-context': { kind: 'string', value: 'name', help: 'kubeconfig context of the primary cluster (required)' },
@@ -39,6 +39,11 @@ secondary adopts the primary's CA and gossip key.`,
     'secondary-datacenter': { kind: 'string', value: 'name', help: 'Name of the secondary datacenter (default: dc2)' },
     'primary-values': { kind: 'list', value: 'file', help: 'Additional Helm values file for the primary' },
     'secondary-values': { kind: 'list', value: 'file', help: 'Additional Helm values file for the secondary' },
+    defaults: {
+      kind: 'string',
+      value: 'generation',
+      help: 'Generation of defaults (global.defaults). 0.3 is recommended, and implies -invite and -enable-namespaces for new installations. Without this flag, a release keeps its generation',
+    },
     'enable-namespaces': {
       kind: 'bool',
       help: "Make the Kubernetes namespace part of each service's name (global.enableConsulNamespaces). Fails if injected pods are already running without this setting",
@@ -50,7 +55,7 @@ secondary adopts the primary's CA and gossip key.`,
     'config-write': {
       kind: 'list',
       value: 'prefix',
-      help: 'With -invite: allow the secondary to write config entries for services whose names start with this prefix; repeatable',
+      help: 'With an invitation: allow the secondary to write config entries for services whose names start with this prefix; repeatable',
     },
     set: { kind: 'list', value: 'key=value', help: 'Helm value for both clusters, as with helm --set; repeatable' },
     chart: { kind: 'string', value: 'directory', help: 'Path of the Helm chart (default: the bundled chart)' },
@@ -60,11 +65,13 @@ secondary adopts the primary's CA and gossip key.`,
   async run(context) {
     const { flags, print, signal } = context
     const { federateClusters } = await import('#kubernetes')
+    const explicit = (name: string) => (flags.string(name) === undefined ? undefined : flags.bool(name))
     const options = {
       primary: await sideOf(context, 'primary', 'dc1'),
       secondary: await sideOf(context, 'secondary', 'dc2'),
-      enableNamespaces: flags.bool('enable-namespaces'),
-      invite: flags.bool('invite'),
+      defaults: flags.string('defaults') || undefined,
+      enableNamespaces: explicit('enable-namespaces'),
+      invite: explicit('invite'),
       configWrite: flags.list('config-write'),
       release: flags.string('release') ?? 'consul',
       chart: flags.string('chart') ?? BUNDLED_CHART_PATH,

@@ -9,10 +9,16 @@ export const command: Command = {
   name: 'k8s preflight',
   help: `Validates values files as the Helm chart would. Then checks the cluster's Kubernetes version, its storage, and your RBAC permissions. For
 a secondary, also checks the federation secret and the Kubernetes API URL. Warns if an upgrade would disable ACLs, TLS, gossip
-encryption or sidecar injection. Makes no changes. Exits with status 1 if it finds a problem.`,
+encryption or sidecar injection. Lists what a new generation of defaults would change, and reports a problem if that needs a migration
+first. Makes no changes. Exits with status 1 if it finds a problem.`,
   flags: {
     ...KUBERNETES_CLUSTER_FLAGS,
     f: { kind: 'list', value: 'file', help: 'Helm values file; repeatable' },
+    defaults: {
+      kind: 'string',
+      value: 'generation',
+      help: "Check with this generation of defaults, such as 0.3. Without -f, uses the installed release's values",
+    },
     chart: { kind: 'string', value: 'directory', help: 'Path of the Helm chart (default: the bundled chart)' },
     offline: { kind: 'bool', help: 'Validate only the values, without contacting a cluster' },
   },
@@ -23,6 +29,7 @@ encryption or sidecar injection. Makes no changes. Exits with status 1 if it fin
       release: flags.string('release') ?? 'consul',
       chart: flags.string('chart') ?? BUNDLED_CHART_PATH,
       valuesFiles: flags.list('f'),
+      defaults: flags.string('defaults'),
     }
     const dependencies = { tools: await createKubectlAndHelm(context), clock: systemClock }
     return printFindings(await runPreflightChecks(options, dependencies, flags.bool('offline')), print)

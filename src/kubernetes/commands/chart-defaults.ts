@@ -2,15 +2,15 @@
  * The Helm values that follow `global.defaults`. `npm run chart` generates the chart's `defaults.json` from this table,
  * and preflight uses it to judge an upgrade. No I/O.
  */
-import type { Defaults } from '#base'
+import { type Defaults, resolveNaming, resolveWorkloadOptions } from '#base'
 import { secretNames } from '../api/object-names.ts'
 import type { ControllerSettings } from '../controller/settings.ts'
 
 /** The parts of a running installation that a changed value can break. */
-export type Dependent = 'pods' | 'servers' | 'federation'
+type Dependent = 'pods' | 'servers' | 'federation'
 
 /** A Helm value whose default in `values.yaml` is `auto`. */
-export interface DefaultedValue {
+interface DefaultedValue {
   readonly path: string
   readonly option: keyof Defaults
   readonly feature: string
@@ -69,8 +69,7 @@ export const DEFAULTED_VALUES: readonly DefaultedValue[] = [
     path: 'global.enableConsulNamespaces',
     option: 'qualifiedNames',
     feature: 'namespaces',
-    // In the first step of the migration, calls still use flat names.
-    isOn: ({ injection }) => injection.qualifiedNames && injection.nameMigration !== 'prepare',
+    isOn: ({ injection }) => !resolveNaming(injection).callsUseFlatNames,
     effect: 'service names include their Kubernetes namespace',
     migration: {
       guide: 'docs/kubernetes/namespaces.md#migrate-from-flat-names',
@@ -86,5 +85,21 @@ export const DEFAULTED_VALUES: readonly DefaultedValue[] = [
     feature: 'sidecar injection',
     isOn: ({ injection }) => injection.enabled,
     effect: 'new pods that opt in get a sidecar',
+  },
+  {
+    path: 'connectInject.namespaceLabel',
+    option: 'namespaceLabel',
+    feature: 'injection by namespace label',
+    isOn: ({ injection }) =>
+      injection.enabled && (injection.namespaceLabel || resolveWorkloadOptions(injection).honorsNamespaceLabel),
+    effect: "a namespace's connect-inject label decides whether its new pods get a sidecar",
+  },
+  {
+    path: 'connectInject.sidecarProxy.beforeInitContainers',
+    option: 'sidecarFirst',
+    feature: 'the mesh for init containers',
+    isOn: ({ injection }) =>
+      injection.enabled && (injection.sidecarFirst || resolveWorkloadOptions(injection).startsSidecarFirst),
+    effect: 'in new pods, their calls pass through the sidecar',
   },
 ]

@@ -1,10 +1,18 @@
 /**
- * The options of `hanse k8s federate`, and the secondary's settings that are derived from the primary's. No I/O.
+ * The options of `hanse k8s federate`, and the Helm values that follow from them. No I/O.
  */
+import { resolveDefaults, resolveNaming } from '#base'
 import { secretNames } from '../api/object-names.ts'
 import type { ControllerSettings } from '../controller/settings.ts'
 import type { ClusterTools } from './cluster-tools.ts'
-import { type InvitationJoinOptions, invitationSecretRef } from './federation-values.ts'
+import {
+  hasConsulNamespacesEnabled,
+  type InvitationJoinOptions,
+  invitationSecretRef,
+  primaryHelmValues,
+  withConsulNamespaces,
+  withGeneration,
+} from './federation-values.ts'
 import type { HelmValues } from './releases.ts'
 
 /** One of the two clusters to federate. */
@@ -23,15 +31,27 @@ export interface FederateOptions {
   readonly secondary: ClusterToFederate
   readonly release: string
   readonly chart: string
-  /** Enables `global.enableConsulNamespaces` in both clusters. Without it, each release keeps its setting. */
-  readonly enableNamespaces?: boolean
+  /** The generation of defaults for both clusters. Without it, each release keeps its generation. */
+  readonly defaults?: string | undefined
+  /**
+   * Enables `global.enableConsulNamespaces` in both clusters. False only keeps the generation from enabling it: a
+   * release that has namespaces keeps them.
+   */
+  readonly enableNamespaces?: boolean | undefined
   /**
    * Joins the secondary with an invitation instead of the shared federation secret. A secondary that already uses the
-   * federation secret is converted.
+   * federation secret is converted. If undefined, the generation decides for a secondary that has not joined yet.
    */
-  readonly invite?: boolean
+  readonly invite?: boolean | undefined
   /** Service name prefixes. An invited secondary may write config entries for the services that match. */
   readonly configWrite?: readonly string[]
+}
+
+/** The options, after the installed releases and the values files have been taken into account. */
+export interface FederatePlan extends FederateOptions {
+  readonly invite: boolean
+  /** Each cluster's generation of defaults; empty if it has none. */
+  readonly generations: { readonly primary: string; readonly secondary: string }
 }
 
 export function buildInvitationJoinOptions(
@@ -47,16 +67,36 @@ export function buildInvitationJoinOptions(
   }
 }
 
+export function plannedPrimaryValues(plan: FederatePlan, present: HelmValues | undefined): HelmValues {
+  const generation = plan.generations.primary
+  const values = withGeneration(primaryHelmValues(present, plan.primary.datacenter, plan.invite), generation, present)
+  return withConsulNamespaces(values, namespacesByFlag(plan, generation, present))
+}
+
 /**
- * Whether to enable Consul namespaces in the secondary. A new secondary inherits the primary's setting, because it
+ * Completes the values with which the secondary joins. A new secondary inherits the primary's namespaces, because it
  * replicates the primary's config entries. An existing secondary does not inherit the setting, because its pods may
  * still use flat (unqualified) service names.
  */
-export function shouldEnableSecondaryNamespaces(
-  options: FederateOptions,
+export function plannedSecondaryValues(
+  plan: FederatePlan,
+  joining: HelmValues,
   primary: ControllerSettings,
   present: HelmValues | undefined,
-): boolean {
-  const { qualifiedNames, nameMigration } = primary.injection
-  return options.enableNamespaces === true || (present === undefined && qualifiedNames && nameMigration === '')
+): HelmValues {
+  const generation = plan.generations.secondary
+  const inherits = present === undefined && !resolveNaming(primary.injection).hasFlatNames
+  const inherited = inherits ? withConsulNamespaces(joining, true) : joining
+  const values = withGeneration(inherited, generation, present, primary)
+  return withConsulNamespaces(values, namespacesByFlag(plan, generation, present))
+}
+
+/** The Helm value that `-enable-namespaces` sets, if any. */
+function namespacesByFlag(
+  { enableNamespaces }: FederatePlan,
+  generation: string,
+  present: HelmValues | undefined,
+): boolean | undefined {
+  const wouldBeEnabled = resolveDefaults(generation).qualifiedNames && !hasConsulNamespacesEnabled(present)
+  return enableNamespaces || wouldBeEnabled ? enableNamespaces : undefined
 }

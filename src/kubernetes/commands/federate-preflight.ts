@@ -1,25 +1,22 @@
 /**
  * The checks that `hanse k8s federate` runs on both clusters before it changes anything.
  */
-import { errorMessageOf, HanseError } from '#base'
+import { errorMessageOf, HanseError, resolveNaming } from '#base'
 import { secretNames } from '../api/object-names.ts'
 import type { ControllerSettings } from '../controller/settings.ts'
 import { kubernetesError } from '../errors.ts'
 import { INJECTED_PODS_SELECTOR } from '../injection/annotations.ts'
+import { DEFAULTED_VALUES } from './chart-defaults.ts'
 import type { ClusterTools } from './cluster-tools.ts'
+import { DEFAULTS_CHECK } from './defaults-check.ts'
 import {
   buildInvitationJoinOptions,
   type ClusterToFederate,
-  type FederateOptions,
-  shouldEnableSecondaryNamespaces,
+  type FederatePlan,
+  plannedPrimaryValues,
+  plannedSecondaryValues,
 } from './federate-options.ts'
-import {
-  hasConsulNamespacesEnabled,
-  invitedSecondaryHelmValues,
-  primaryHelmValues,
-  secondaryHelmValues,
-  withConsulNamespaces,
-} from './federation-values.ts'
+import { hasConsulNamespacesEnabled, invitedSecondaryHelmValues, secondaryHelmValues } from './federation-values.ts'
 import { renderChart, runClusterPreflightChecks } from './preflight.ts'
 import { type HelmValues, readHelmValues } from './releases.ts'
 
@@ -30,6 +27,16 @@ async function injectedPodCount(tools: ClusterTools): Promise<number> {
   return names.split('\n').filter((line) => line !== '').length
 }
 
+/** Lists the features that only one datacenter would have. With a generation, explicit values can cause that. */
+function describeMismatches(primary: ControllerSettings, secondary: ControllerSettings): readonly string[] {
+  return DEFAULTED_VALUES.flatMap(({ path, feature, isOn, migration }) => {
+    const rule = migration?.breaks.federation
+    if (rule === undefined || isOn(primary) === isOn(secondary)) return []
+    const where = isOn(primary) ? 'primary' : 'secondary'
+    return [`only the ${where} would have ${feature} (${path})\n  hint: ${rule}; see ${migration?.guide}`]
+  })
+}
+
 /**
  * Finds problems that would make federation fail halfway: values that the chart rejects, duplicate datacenter names,
  * and objects owned by another release.
@@ -37,15 +44,12 @@ async function injectedPodCount(tools: ClusterTools): Promise<number> {
  * @returns the URL of the secondary's Kubernetes API, which the primary uses to verify logins
  * @throws CLUSTERS_UNFIT, listing all problems
  */
-export async function preflightBothClusters(
-  given: FederateOptions,
-  invites: boolean,
-  print: (line: string) => void,
-): Promise<string> {
-  const { primary, secondary, release, chart, enableNamespaces = false } = given
+export async function preflightBothClusters(plan: FederatePlan, print: (line: string) => void): Promise<string> {
+  const { primary, secondary, release, chart, enableNamespaces, generations, invite: invites } = plan
   const problems: string[] = []
   const check = async (
     side: ClusterToFederate,
+    generation: string,
     valuesOver: (present: HelmValues | undefined) => HelmValues,
   ): Promise<ControllerSettings | undefined> => {
     let present: HelmValues | undefined
@@ -63,13 +67,20 @@ export async function preflightBothClusters(
     const rendered = await renderChart(options, side.tools)
     const found = 'level' in rendered ? [rendered] : await runClusterPreflightChecks(options, rendered, side.tools)
     for (const { level, what, text, hint } of found) {
+      if (level === 'ok' && what === DEFAULTS_CHECK) print(`   ${side.tools.name}: ${text}`)
       if (level !== 'problem') continue
       problems.push(`${side.tools.name}: ${what}: ${text}${hint === undefined ? '' : `\n  hint: ${hint}`}`)
     }
     if ('level' in rendered) return undefined
-    const { qualifiedNames, nameMigration } = rendered.settings.injection
-    const skipsMigration =
-      present !== undefined && !hasConsulNamespacesEnabled(present) && qualifiedNames && nameMigration === ''
+    if (rendered.settings.defaults !== generation) {
+      const text = `the chart renders global.defaults as "${rendered.settings.defaults}" instead of "${generation}"`
+      problems.push(
+        `${side.tools.name}: ${text}\n  hint: pass -defaults, and use a chart that supports that generation`,
+      )
+    }
+    const { hasFlatNames } = resolveNaming(rendered.settings.injection)
+    const isRejected = found.some(({ level, what }) => level === 'problem' && what === DEFAULTS_CHECK)
+    const skipsMigration = present !== undefined && !hasConsulNamespacesEnabled(present) && !hasFlatNames && !isRejected
     const pods = skipsMigration ? await injectedPodCount(side.tools) : 0
     if (pods > 0) {
       const text = `${side.tools.name}: namespaces: ${pods} injected pods have service names without a namespace. Once namespaces are enabled, calls to and from these pods can fail until the pods are restarted`
@@ -83,9 +94,7 @@ export async function preflightBothClusters(
   }
   const url = ['config', 'view', '--minify', '--output', 'jsonpath={.clusters[0].cluster.server}']
   const apiUrl = (await secondary.tools.kubectl(url)).trim()
-  const settings = await check(primary, (present) =>
-    withConsulNamespaces(primaryHelmValues(present, primary.datacenter, invites), enableNamespaces),
-  )
+  const settings = await check(primary, generations.primary, (present) => plannedPrimaryValues(plan, present))
   if (settings !== undefined) {
     const { datacenter, acls } = settings
     const names = secretNames(settings)
@@ -99,11 +108,11 @@ export async function preflightBothClusters(
       ...(names.gossipKey.secretName === '' ? {} : { gossipEncryptionKey: '' }),
     }
     const joining = { datacenter: secondary.datacenter, secret, secretName: names.federation, apiUrl }
-    const other = await check(secondary, (present) => {
+    const other = await check(secondary, generations.secondary, (present) => {
       const values = invites
         ? invitedSecondaryHelmValues(present, buildInvitationJoinOptions(secondary.datacenter, settings, present))
         : secondaryHelmValues(present, joining)
-      return withConsulNamespaces(values, shouldEnableSecondaryNamespaces(given, settings, present))
+      return plannedSecondaryValues(plan, values, settings, present)
     })
     if (invites && other?.datacenter === datacenter) {
       const hint = 'give each datacenter a unique name'
@@ -111,7 +120,9 @@ export async function preflightBothClusters(
         `${secondary.tools.name}: this datacenter and the primary are both named "${datacenter}"\n  hint: ${hint}`,
       )
     }
-    if (other && names.gossipKey.secretName === '' && secretNames(other).gossipKey.secretName !== '') {
+    if (other && (settings.defaults || other.defaults)) {
+      problems.push(...describeMismatches(settings, other).map((text) => `${secondary.tools.name}: ${text}`))
+    } else if (other && names.gossipKey.secretName === '' && secretNames(other).gossipKey.secretName !== '') {
       const hint =
         "configure a gossip key in the primary first, or remove global.gossipEncryption from the secondary's values"
       problems.push(

@@ -2,9 +2,13 @@
  * Tests how federate and preflight treat an existing release, with fake helm and kubectl.
  */
 import assert from 'node:assert/strict'
+import { mkdtempSync, rmSync, writeFileSync } from 'node:fs'
+import { tmpdir } from 'node:os'
+import { join } from 'node:path'
 import { test } from 'node:test'
 import { errorMessageOf, systemClock, systemRandom } from '#base'
 import { renderFederationSecret } from '#federation'
+import { DEFAULTED_VALUES } from './chart-defaults.ts'
 import { ClusterTools, type ToolRunOptions } from './cluster-tools.ts'
 import { federateClusters } from './federate.ts'
 import { runPreflightChecks } from './preflight.ts'
@@ -26,15 +30,25 @@ const PROTECTED = { ...OPEN, tls: { enabled: true }, acls: { manage: true }, gos
 const NAMESPACED = { ...PROTECTED, injection: { qualifiedNames: true } }
 
 const configMap = (settings: object) => ({ metadata: {}, data: { 'controller.json': JSON.stringify(settings) } })
-const SERVERS = { kind: 'StatefulSet', metadata: {}, spec: { replicas: 1, template: {}, volumeClaimTemplates: [] } }
-const manifests = (settings: object) =>
-  [configMap(settings), SERVERS].map((each) => JSON.stringify(each)).join('\n---\n')
+
+function manifests(settings: object, { servers, defaulted }: Cluster): string {
+  const spec = { replicas: servers, template: {}, volumeClaimTemplates: [] }
+  const metadata = { annotations: { 'hanse/defaulted-values': defaulted } }
+  const objects = [
+    { ...configMap(settings), metadata },
+    { kind: 'StatefulSet', metadata: {}, spec },
+  ]
+  return objects.map((each) => JSON.stringify(each)).join('\n---\n')
+}
 
 class Cluster extends ClusterTools {
   readonly calls: { readonly args: readonly string[]; readonly input: string }[] = []
   /** The settings that the chart would render. */
   next: object = PROTECTED
   notes = ''
+  servers = 1
+  /** The values that follow the generation, separated by commas. */
+  defaulted = ''
   /** The settings of the installed release. */
   installed: object = NAMESPACED
   /** Names of the injected pods, one per line. */
@@ -55,10 +69,10 @@ class Cluster extends ClusterTools {
 
   override async helm(args: readonly string[], { input = '' }: ToolRunOptions = {}): Promise<string> {
     this.calls.push({ args, input })
-    if (args[0] === 'template') return manifests(this.next)
+    if (args[0] === 'template') return manifests(this.next, this)
     if (args[0] === 'list') return this.#values instanceof Error ? '' : 'consul'
     if (args[0] === 'upgrade') return this.notes
-    if (args[1] === 'manifest') return manifests(this.installed)
+    if (args[1] === 'manifest') return manifests(this.installed, this)
     if (this.#values instanceof Error) throw this.#values
     return this.#values
   }
@@ -285,4 +299,87 @@ test('a secondary that has joined by invitation is not invited again, and never 
   assert.match(await federated(primary, secondary, false, { configWrite: ['shop_'] }), /has already joined/)
   assert.deepEqual([primary.commands, secondary.applied], [["'grant' '-dc=dc2' '-config-write=shop_'"], []])
   assert.equal(secondary.given('--install').global.federation.invitation.secretName, 'own')
+})
+
+const RAISED = { ...NAMESPACED, defaults: '0.3' }
+const BY_GENERATION = { defaults: '0.3', enableNamespaces: undefined }
+const WITHOUT_FLAGS = { enableNamespaces: undefined }
+const ONE_POD = JSON.stringify({ items: [{ metadata: { namespace: 'shop', name: 'web-1' }, spec: {} }] })
+
+/** Federates two clusters whose chart renders the generation 0.3. @returns the installed values of each */
+async function federatedWithGeneration(flags: object, primary = new Cluster(), secondary = new Cluster()) {
+  primary.next = RAISED
+  secondary.next = { ...RAISED, datacenter: 'dc2' }
+  await federated(primary, secondary, false, flags)
+  return [primary.given('--install'), secondary.given('--install')]
+}
+
+test('the generation invites, leaves its features to the chart, and survives a rerun without the flag', async () => {
+  const values = await federatedWithGeneration(BY_GENERATION)
+  for (const { global } of values) {
+    assert.deepEqual([global.defaults, global.tls, global.acls.manageSystemACLs], ['0.3', {}, undefined])
+  }
+  assert.equal(values[1].global.federation.invitation.secretName, 'consul-invitation')
+  assert.deepEqual(await federatedWithGeneration(WITHOUT_FLAGS, having(values[0]), having(values[1])), values)
+})
+
+test('a new secondary inherits the generation from the release, a values file or -set of the primary', async (t) => {
+  const folder = mkdtempSync(join(tmpdir(), 'hanse-values-'))
+  t.after(() => rmSync(folder, { recursive: true }))
+  const file = join(folder, 'values.yaml')
+  writeFileSync(file, 'global:\n  defaults: 0.3\n')
+  for (const [tools, valuesFiles, set] of [
+    [having({ global: { defaults: 0.3 } }), [], []],
+    [new Cluster(), [file], []],
+    [new Cluster(), [], ['a=b,global.defaults=0.3']],
+  ] as const) {
+    const primary = { tools, datacenter: 'dc1', valuesFiles, set }
+    const [, { global }] = await federatedWithGeneration({ ...WITHOUT_FLAGS, primary }, tools)
+    assert.deepEqual([global.defaults, global.federation.invitation.secretKey], ['0.3', 'invitation'])
+    // The installed primary of this fixture has flat names.
+    assert.equal(global.enableConsulNamespaces, false)
+  }
+})
+
+test('explicit flags and values win over the generation, which converts no secondary', async () => {
+  const flags = { defaults: '0.3', invite: false, enableNamespaces: false }
+  const values = await federatedWithGeneration(flags, having({ connectInject: { enabled: false } }))
+  assert.deepEqual([values[0].global.enableConsulNamespaces, values[0].connectInject.enabled], [false, false])
+  assert.equal(values[1].global.gossipEncryption.secretName, 'consul-federation')
+  assert.deepEqual(await federatedWithGeneration(BY_GENERATION, having(values[0]), having(values[1])), values)
+})
+
+test('nothing is installed with an unknown generation, a missing migration, or datacenters that would differ', async () => {
+  await assert.rejects(federatedWithGeneration({ defaults: '0.4' }), /Unknown generation of defaults "0\.4"/)
+  await assert.rejects(federatedWithGeneration(WITHOUT_FLAGS), /renders global\.defaults as "0\.3" instead of ""/)
+  const flat = Object.assign(having({}), {
+    installed: PROTECTED,
+    pods: ONE_POD,
+    defaulted: 'global.enableConsulNamespaces',
+  })
+  await assert.rejects(federatedWithGeneration(BY_GENERATION, flat), /enables namespaces .*\n.*namespaces\.md/)
+  assert.equal(flat.given('--install'), undefined)
+  const primary = Object.assign(new Cluster(), { next: RAISED })
+  const open = Object.assign(new Cluster(), { next: { ...RAISED, datacenter: 'dc2', acls: {} } })
+  await assert.rejects(federated(primary, open, false, BY_GENERATION), /only the primary would have ACLs/)
+})
+
+test('preflight lists what a generation enables, and rejects what would break pods, servers or a federation', async () => {
+  const enabled = async (wanted: string, state: Partial<Cluster>) => {
+    const defaulted = DEFAULTED_VALUES.map(({ path }) => path).join()
+    const tools = Object.assign(having({ own: 1 }), { installed: OPEN, next: RAISED, defaulted }, state)
+    const options = { release: 'consul', chart: 'chart', valuesFiles: [], defaults: '0.3' }
+    const findings = await runPreflightChecks(options, { tools, clock: systemClock }, false)
+    assert.deepEqual(tools.given('global.defaults=0.3'), { own: 1 })
+    return findings.flatMap(({ level, text }) => (level === wanted && /^enables (\w+)/.exec(text)?.[1]) || []).join(' ')
+  }
+  assert.equal(await enabled('ok', {}), 'TLS ACLs gossip namespaces')
+  assert.equal(await enabled('problem', { pods: ONE_POD }), 'TLS ACLs namespaces')
+  assert.equal(await enabled('problem', { servers: 3 }), 'TLS gossip')
+  const federation = { ...OPEN, tls: { enabled: true }, meshGateway: { enabled: true } }
+  assert.equal(await enabled('problem', { installed: federation }), 'ACLs gossip namespaces')
+  assert.equal(await enabled('problem', { pods: ONE_POD, defaulted: '' }), '')
+  const prepared = { ...RAISED, injection: { qualifiedNames: true, nameMigration: 'prepare' } }
+  assert.equal(await enabled('problem', { pods: ONE_POD, installed: PROTECTED, next: prepared }), '')
+  assert.equal(await enabled('problem', { pods: ONE_POD, installed: prepared }), 'namespaces')
 })

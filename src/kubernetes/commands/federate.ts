@@ -22,17 +22,13 @@ import {
   buildInvitationJoinOptions,
   type ClusterToFederate,
   type FederateOptions,
-  shouldEnableSecondaryNamespaces,
+  type FederatePlan,
+  plannedPrimaryValues,
+  plannedSecondaryValues,
 } from './federate-options.ts'
+import { planFederation } from './federate-plan.ts'
 import { preflightBothClusters } from './federate-preflight.ts'
-import {
-  hasOwnCaOrGossipKey,
-  invitationSecretRef,
-  invitedSecondaryHelmValues,
-  primaryHelmValues,
-  secondaryHelmValues,
-  withConsulNamespaces,
-} from './federation-values.ts'
+import { hasOwnCaOrGossipKey, invitedSecondaryHelmValues, secondaryHelmValues } from './federation-values.ts'
 import { toHelmArgsAndStdin } from './preflight.ts'
 import { type HelmValues, listReleaseSettings, readHelmValues } from './releases.ts'
 
@@ -58,7 +54,7 @@ export interface FederateDependencies {
  * Installs the primary and the secondary datacenter, and copies an invitation or the federation secret from the
  * primary's cluster to the secondary's. An existing Helm release is upgraded, and retains its values.
  *
- * @throws CLUSTERS_UNFIT, TOOL_FAILED, TOOL_MISSING, CHART_UNKNOWN, STEP_TIMEOUT; SECRET_*
+ * @throws CLUSTERS_UNFIT, DEFAULTS_UNKNOWN, TOOL_FAILED, TOOL_MISSING, CHART_UNKNOWN, STEP_TIMEOUT; SECRET_*
  */
 export async function federateClusters(options: FederateOptions, dependencies: FederateDependencies): Promise<void> {
   const { primary, secondary } = options
@@ -66,23 +62,15 @@ export async function federateClusters(options: FederateOptions, dependencies: F
   const until = (what: string, check: () => Promise<void>) => waitFor(what, check, dependencies)
 
   print('Running preflight checks on both clusters')
-  // A secondary that has joined by invitation never gets the federation secret. A failure to read the Helm values is
-  // ignored here, because the preflight checks report it.
-  const before = await readHelmValues(options.release, secondary.tools).catch(() => undefined)
-  const invites = options.invite === true || invitationSecretRef(before) !== undefined
-  if (!invites && options.configWrite?.length) throw kubernetesError('CLUSTERS_UNFIT', { problems: [NEEDS_INVITE] })
-  const apiUrl = await preflightBothClusters(options, invites, print)
+  const plan = await planFederation(options)
+  if (!plan.invite && plan.configWrite?.length) throw kubernetesError('CLUSTERS_UNFIT', { problems: [NEEDS_INVITE] })
+  const apiUrl = await preflightBothClusters(plan, print)
   print(`1. Installing "${primary.datacenter}" in ${primary.tools.name}: the primary datacenter, which holds the CA`)
-  const ofPrimary = primaryHelmValues(await readHelmValues(options.release, primary.tools), primary.datacenter, invites)
-  const primarySettings = await install(
-    primary,
-    options,
-    withConsulNamespaces(ofPrimary, options.enableNamespaces === true),
-    dependencies,
-  )
-  const secondarySettings = invites
-    ? await joinByInvitation(options, primarySettings, dependencies)
-    : await joinWithSecret(options, primarySettings, apiUrl, dependencies)
+  const ofPrimary = plannedPrimaryValues(plan, await readHelmValues(plan.release, primary.tools))
+  const primarySettings = await install(primary, plan, ofPrimary, dependencies)
+  const secondarySettings = plan.invite
+    ? await joinByInvitation(plan, primarySettings, dependencies)
+    : await joinWithSecret(plan, primarySettings, apiUrl, dependencies)
 
   print("6. Verifying that each datacenter can list the other's services")
   await until(`"${primary.datacenter}" to read "${secondary.datacenter}"`, () =>
@@ -109,7 +97,7 @@ async function routeThroughGateways({ tools }: ClusterToFederate, dependencies: 
 
 /** Copies the federation secret and installs the secondary. @returns the secondary's settings */
 async function joinWithSecret(
-  options: FederateOptions,
+  options: FederatePlan,
   primarySettings: ControllerSettings,
   apiUrl: string,
   dependencies: FederateDependencies,
@@ -152,16 +140,14 @@ async function joinWithSecret(
   )
   if (hasOwnCaOrGossipKey(present))
     print("   The secondary's CA and gossip key are replaced by the primary's, which all datacenters share")
-  const values = withConsulNamespaces(
-    secondaryHelmValues(present, { datacenter: secondary.datacenter, secret, secretName, apiUrl }),
-    shouldEnableSecondaryNamespaces(options, primarySettings, present),
-  )
+  const joining = secondaryHelmValues(present, { datacenter: secondary.datacenter, secret, secretName, apiUrl })
+  const values = plannedSecondaryValues(options, joining, primarySettings, present)
   return await install(secondary, options, values, dependencies)
 }
 
 /** Invites the secondary unless it has joined, and installs it. @returns the secondary's settings */
 async function joinByInvitation(
-  options: FederateOptions,
+  options: FederatePlan,
   settings: ControllerSettings,
   dependencies: FederateDependencies,
 ): Promise<ControllerSettings> {
@@ -192,10 +178,7 @@ async function joinByInvitation(
     await storeInvitation(invitation, joining.invitation, secondary.tools)
   }
   print(`5. Installing "${datacenter}" in ${secondary.tools.name}; its servers redeem the invitation`)
-  const values = withConsulNamespaces(
-    invitedSecondaryHelmValues(present, joining),
-    shouldEnableSecondaryNamespaces(options, settings, present),
-  )
+  const values = plannedSecondaryValues(options, invitedSecondaryHelmValues(present, joining), settings, present)
   const installed = await install(secondary, options, values, dependencies)
   const assertJoined = async () => {
     if (!(await hasJoined())) throw new Error('the datacenter has not redeemed the invitation yet')

@@ -4,8 +4,10 @@
  * Helm drops every value that an upgrade does not pass again, so the federation values are merged on top of the
  * release's existing values.
  */
+import { resolveDefaults } from '#base'
 import type { FederationSecret } from '#federation'
-import type { SecretKeyRef } from '../controller/settings.ts'
+import type { ControllerSettings, SecretKeyRef } from '../controller/settings.ts'
+import { DEFAULTED_VALUES } from './chart-defaults.ts'
 import { type HelmValues, isHelmValues } from './releases.ts'
 
 /** The inputs that a secondary needs to join a federation. */
@@ -30,8 +32,24 @@ function merged(...layers: readonly HelmValues[]): HelmValues {
 const at = (values: unknown, path: string): unknown =>
   path.split('.').reduce((section, key) => (isHelmValues(section) ? section[key] : undefined), values)
 
-/** Whether a boolean Helm value is true. Like the chart, accepts the string "true" too. */
-const isOn = (values: unknown, path: string): boolean => String(at(values, path)).trim().toLowerCase() === 'true'
+function withValue(values: HelmValues, path: string, value: unknown): HelmValues {
+  const [first = '', ...rest] = path.split('.')
+  return merged(values, { [first]: rest.reduceRight((inner, key) => ({ [key]: inner }), value) })
+}
+
+/** Returns `global.defaults`. Like the chart, accepts an unquoted 0.3, and treats null as empty. */
+export function generationIn(values: unknown): string | undefined {
+  const generation = at(values, 'global.defaults')
+  return generation === undefined ? undefined : String(generation ?? '')
+}
+
+/** Whether a boolean Helm value is true. Like the chart, accepts the string "true" too, and applies the generation. */
+function isOn(values: unknown, path: string): boolean {
+  const text = String(at(values, path) ?? 'auto')
+  const defaulted = DEFAULTED_VALUES.find((each) => each.path === path)
+  if (defaulted && text === 'auto') return resolveDefaults(generationIn(values))[defaulted.option]
+  return text.trim().toLowerCase() === 'true'
+}
 
 const listAt = (values: unknown, path: string): readonly unknown[] => {
   const list = at(values, path)
@@ -82,7 +100,8 @@ export function hasOwnCaOrGossipKey(present: HelmValues | undefined): boolean {
   return hasKeys && !isSecondary(present)
 }
 
-function isSecondary(present: HelmValues | undefined): boolean {
+/** Whether a release's values name another datacenter as the primary, or load a federation secret. */
+export function isSecondary(present: HelmValues | undefined): boolean {
   const named = (path: string) => String(at(present, path) ?? '').toLowerCase()
   // If `global.federation.primaryDatacenter` is not set, the chart uses the primary datacenter named in
   // `server.extraConfig`.
@@ -182,6 +201,30 @@ export function invitedSecondaryHelmValues(
 export const hasConsulNamespacesEnabled = (present: HelmValues | undefined): boolean =>
   isOn(present, 'global.enableConsulNamespaces')
 
-/** Enables Consul namespaces in the Helm values if `enable` is true, and otherwise returns the values unchanged. */
-export const withConsulNamespaces = (values: HelmValues, enable: boolean): HelmValues =>
-  enable ? merged(values, { global: { enableConsulNamespaces: true } }) : values
+/** Sets `global.enableConsulNamespaces`, unless `enable` is undefined. */
+export const withConsulNamespaces = (values: HelmValues, enable: boolean | undefined): HelmValues =>
+  enable === undefined ? values : withValue(values, 'global.enableConsulNamespaces', enable)
+
+/**
+ * Sets the generation, and leaves the features that it enables to the chart. A generated `true` would override the
+ * release's explicit `false`, and would hide a missing migration from preflight.
+ *
+ * @param primary - for a secondary, the primary's settings. The generation enables nothing that the primary must have
+ *   too, but lacks.
+ */
+export function withGeneration(
+  generated: HelmValues,
+  generation: string,
+  present: HelmValues | undefined,
+  primary?: ControllerSettings,
+): HelmValues {
+  if (generation === '') return generated
+  let values = withValue(generated, 'global.defaults', generation)
+  for (const { path, option, migration, isOn: isOnIn } of DEFAULTED_VALUES) {
+    if (!resolveDefaults(generation)[option]) continue
+    const isOffInPrimary = migration?.breaks.federation && primary && !isOnIn(primary)
+    if (isOffInPrimary && !isOn(present, path)) values = withValue(values, path, false)
+    else if (at(values, path) === true) values = withValue(values, path, at(present, path))
+  }
+  return values
+}

@@ -8,7 +8,7 @@ import { isIP } from 'node:net'
 import { connect } from 'node:tls'
 import { isDeepStrictEqual } from 'node:util'
 import { parseAllDocuments } from 'yaml'
-import { type Clock, errorCodeOf, errorMessageOf, HanseError } from '#base'
+import { type Clock, errorCodeOf, errorMessageOf, HanseError, resolveDefaults } from '#base'
 import type { KubeObject } from '../api/kube-api.ts'
 import type { Secret } from '../api/resources.ts'
 import {
@@ -25,12 +25,19 @@ import {
   parseConfigMapSettings,
 } from '../controller/settings.ts'
 import type { ClusterTools } from './cluster-tools.ts'
+import { checkDefaults } from './defaults-check.ts'
 import { injectedPodsSummary, RECREATE_PODS_HINT } from './dependents.ts'
 import { listFederationMembers } from './federate-invitation.ts'
 import type { Finding } from './finding.ts'
 import { checkGatewayApi } from './gateway-api-check.ts'
 import { checkInvitation } from './invitation-check.ts'
-import { type HelmReleaseRef, isReleaseInstalled, isSameRelease, owningHelmRelease } from './releases.ts'
+import {
+  type HelmReleaseRef,
+  isReleaseInstalled,
+  isSameRelease,
+  owningHelmRelease,
+  readHelmValues,
+} from './releases.ts'
 import { describeUpgradeEffects, securityFeaturesLostByUpgrade } from './upgrade-effects.ts'
 
 /** The release, chart and values to check. */
@@ -44,6 +51,8 @@ export interface PreflightOptions {
   readonly values?: object
   /** Individual values in Helm's --set syntax. */
   readonly set?: readonly string[]
+  /** A generation of defaults to check, on top of the values files or else the installed release's values. */
+  readonly defaults?: string | undefined
 }
 
 /** The result of rendering the chart. */
@@ -71,10 +80,11 @@ const warning = (what: string, text: string, hint: string): Finding => ({ level:
  * @param offline - skip the checks that need a cluster
  */
 export async function runPreflightChecks(
-  options: PreflightOptions,
+  given: PreflightOptions,
   { tools, clock }: { readonly tools: ClusterTools; readonly clock: Clock },
   offline: boolean,
 ): Promise<readonly Finding[]> {
+  const options = await applyDefaultsFlag(given, tools, offline)
   const rendered = await renderChart(options, tools)
   if ('level' in rendered) return [rendered]
   const findings: Finding[] = [ok('values', 'accepted by the chart')]
@@ -86,6 +96,20 @@ export async function runPreflightChecks(
   else if (isInstalledAsSecondary(settings))
     findings.push(...(await checkSecondary(settings, tools, clock).catch(failed(tools))))
   return findings
+}
+
+/** @throws DEFAULTS_UNKNOWN, TOOL_FAILED, TOOL_MISSING */
+async function applyDefaultsFlag(
+  options: PreflightOptions,
+  tools: ClusterTools,
+  offline: boolean,
+): Promise<PreflightOptions> {
+  const { defaults, release, valuesFiles, set = [] } = options
+  if (defaults === undefined) return options
+  // Validates the text before it becomes part of Helm's --set syntax.
+  resolveDefaults(defaults)
+  const values = offline || valuesFiles.length > 0 ? undefined : await readHelmValues(release, tools)
+  return { ...options, ...(values && { values }), set: [...set, `global.defaults=${defaults}`] }
 }
 
 /** Runs the checks that query the cluster, for an installation or an upgrade. */
@@ -292,7 +316,8 @@ async function checkUpgrade(
       warning('upgrade', loss, pods ? `keep the current Helm value, or after the upgrade ${RECREATE_PODS_HINT}` : hint),
     )
   }
-  return [ok('upgrade', text), ...losses, ...ignoredValues(notes)]
+  const defaults = await checkDefaults({ settings: before.settings, servers: there.spec.replicas }, next, tools)
+  return [ok('upgrade', text), ...defaults, ...losses, ...ignoredValues(notes)]
 }
 
 /**

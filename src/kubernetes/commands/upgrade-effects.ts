@@ -1,6 +1,7 @@
 /**
  * Predicts what an upgrade will interrupt, and for how long. No I/O.
  */
+import { resolveNaming } from '#base'
 import type { ControllerSettings } from '../controller/settings.ts'
 
 /** The state of a Helm release before or after an upgrade. */
@@ -53,7 +54,7 @@ export function securityFeaturesLostByUpgrade(
   if (before.acls.manage && !after.acls.manage) losses.push('disables ACLs (global.acls.manageSystemACLs)')
   if (before.tls.enabled && !after.tls.enabled) losses.push('disables TLS (global.tls.enabled)')
   if (encrypts(before) && !encrypts(after)) losses.push('disables gossip encryption (global.gossipEncryption)')
-  if (before.injection.qualifiedNames && !after.injection.qualifiedNames) {
+  if (resolveNaming(before.injection).hasQualifiedNames && !resolveNaming(after.injection).hasQualifiedNames) {
     losses.push('disables namespaces (global.enableConsulNamespaces)')
   }
   if (before.name !== after.name) {

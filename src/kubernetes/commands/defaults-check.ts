@@ -1,0 +1,65 @@
+/**
+ * The preflight check of `global.defaults`: lists what the generation changes in an installed release, and rejects the
+ * changes that need a migration first.
+ */
+import { isDeepStrictEqual } from 'node:util'
+import { resolveDefaults, resolveNaming, resolveWorkloadOptions } from '#base'
+import type { KubeObject } from '../api/kube-api.ts'
+import { type ControllerSettings, meetsFederationPrerequisites } from '../controller/settings.ts'
+import { DEFAULTED_VALUES } from './chart-defaults.ts'
+import type { ClusterTools } from './cluster-tools.ts'
+import { injectedPodsSummary } from './dependents.ts'
+import type { Finding } from './finding.ts'
+
+/** The chart's list of the values that the user left to the generation. */
+const DEFAULTED_VALUES_ANNOTATION = 'hanse/defaulted-values'
+export const DEFAULTS_CHECK = 'defaults'
+
+/**
+ * Compares an installed release with its upgrade. An explicit value is never rejected, because that is how a user
+ * migrates, or accepts the interruption.
+ *
+ * @throws TOOL_FAILED, TOOL_MISSING
+ */
+export async function checkDefaults(
+  { settings: before, servers }: { readonly settings: ControllerSettings; readonly servers: number },
+  { settings: after, objects }: { readonly settings: ControllerSettings; readonly objects: readonly KubeObject[] },
+  tools: ClusterTools,
+): Promise<readonly Finding[]> {
+  const what = DEFAULTS_CHECK
+  const findings = describeGenerationChange(before, after).map((text): Finding => ({ level: 'ok', what, text }))
+  const defaulted = objects.flatMap(({ metadata }) => metadata.annotations?.[DEFAULTED_VALUES_ANNOTATION]?.split(','))
+  const changed = DEFAULTED_VALUES.filter(({ path, isOn }) => defaulted.includes(path) && isOn(before) !== isOn(after))
+  if (changed.length === 0) return findings
+
+  const dependents = [
+    ['pods', (await injectedPodsSummary(before, tools))?.count],
+    ['servers', servers > 1 && `the release has ${servers} servers`],
+    ['federation', meetsFederationPrerequisites(before) && 'the release has mesh gateways for federation'],
+  ] as const
+  for (const { path, feature, isOn, effect, migration } of changed) {
+    const change = `${isOn(after) ? 'enables' : 'disables'} ${feature} (${path})`
+    const reasons = dependents.flatMap(([dependent, found]) => {
+      const failure = migration?.breaks[dependent]
+      return found && failure ? [`${found}: ${failure}`] : []
+    })
+    if (migration && reasons.length > 0) {
+      const hint = `follow ${migration.guide} first, or set ${path} to ${isOn(before)}`
+      findings.push({ level: 'problem', what, text: `${change}, but ${reasons.join('; ')}`, hint })
+    } else if (isOn(after)) findings.push({ level: 'ok', what, text: `${change}: ${effect}` })
+  }
+  return findings
+}
+
+function describeGenerationChange(before: ControllerSettings, after: ControllerSettings): readonly string[] {
+  if (before.defaults === after.defaults) return []
+  const lines = [`changes global.defaults from ${before.defaults || 'unset'} to ${after.defaults || 'unset'}`]
+  for (const { path, feature, option, isOn } of DEFAULTED_VALUES) {
+    if (resolveDefaults(after.defaults)[option] && !isOn(after)) lines.push(`your values keep ${feature} off (${path})`)
+  }
+  const optionsOf = ({ defaults }: ControllerSettings) => resolveWorkloadOptions({ ...after.injection, defaults })
+  const hasFlatPods = after.injection.enabled && resolveNaming(after.injection).hasFlatNames
+  if (hasFlatPods && !isDeepStrictEqual(optionsOf(before), optionsOf(after)))
+    lines.push('changes how pods with flat names are injected and reached; see docs/defaults.md')
+  return lines
+}

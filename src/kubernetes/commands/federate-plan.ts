@@ -1,0 +1,55 @@
+/**
+ * Decides which generation of defaults `hanse k8s federate` installs, and how the secondary joins. Both determine the
+ * values that the command passes to Helm, so they must be known before the chart is rendered.
+ */
+import { readFile, stat } from 'node:fs/promises'
+import { parse } from 'yaml'
+import { resolveDefaults } from '#base'
+import type { ClusterToFederate, FederateOptions, FederatePlan } from './federate-options.ts'
+import { generationIn, invitationSecretRef, isSecondary } from './federation-values.ts'
+import { type HelmValues, readHelmValues } from './releases.ts'
+
+/** Helm stores a release in a Secret, so usable values are far smaller. */
+const MAX_VALUES_FILE_BYTES = 8 * 1024 * 1024
+const SET_GENERATION = /(?:^|,)global\.defaults=([^,]*)/g
+
+/** @throws DEFAULTS_UNKNOWN */
+export async function planFederation(options: FederateOptions): Promise<FederatePlan> {
+  // A failure to read the Helm values is ignored here, because the preflight checks report it.
+  const read = ({ tools }: ClusterToFederate) => readHelmValues(options.release, tools).catch(() => undefined)
+  const [inPrimary, inSecondary] = await Promise.all([read(options.primary), read(options.secondary)])
+  const primary = (await findGeneration(options.primary, options.defaults, inPrimary)) ?? ''
+  const inherited = inSecondary === undefined ? primary : ''
+  const secondary = (await findGeneration(options.secondary, options.defaults, inSecondary)) ?? inherited
+  const defaults = [resolveDefaults(primary), resolveDefaults(secondary)]
+  // Only the flag converts a secondary, because an invited one can no longer sync its custom resources without a grant.
+  const byDefault = defaults.some(({ invitations }) => invitations) && !isSecondary(inSecondary)
+  // A secondary that has joined by invitation never gets the federation secret.
+  const invite = (options.invite ?? byDefault) || invitationSecretRef(inSecondary) !== undefined
+  return { ...options, invite, generations: { primary, secondary } }
+}
+
+/**
+ * Applies Helm's precedence: the release's values, the flag, the values files, and `-set`.
+ * @returns undefined if none of them has a generation
+ */
+async function findGeneration(
+  { valuesFiles, set }: ClusterToFederate,
+  flag: string | undefined,
+  present: HelmValues | undefined,
+): Promise<string | undefined> {
+  const inFiles = await Promise.all(valuesFiles.map(generationInFile))
+  const inSet = [...set.join(',').matchAll(SET_GENERATION)].map(([, value]) => (value === 'null' ? '' : value))
+  return [generationIn(present), flag, ...inFiles, ...inSet].findLast((each) => each !== undefined)
+}
+
+async function generationInFile(path: string): Promise<string | undefined> {
+  try {
+    const file = await stat(path)
+    if (!file.isFile() || file.size > MAX_VALUES_FILE_BYTES) return undefined
+    return generationIn(parse(await readFile(path, 'utf8'), { uniqueKeys: false, logLevel: 'error' }))
+  } catch {
+    // Helm reports an invalid file. If only Helm can read it, such as a URL, preflight notices a generation in it.
+    return undefined
+  }
+}

@@ -1,0 +1,86 @@
+/**
+ * Tests global.defaults in the chart. Needs Helm, but no cluster.
+ */
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import { merged, secondaryValues } from './installation.ts'
+import { type Rendered, render, renderUpgrade } from './rendering.ts'
+
+const RAISED = { global: { defaults: '0.3' } }
+const raised = (global: object) => merged(RAISED, { global })
+const features = (on: unknown) => ({
+  global: {
+    tls: { enabled: on },
+    acls: { manageSystemACLs: on },
+    gossipEncryption: { autoGenerate: on },
+    enableConsulNamespaces: on,
+  },
+  connectInject: { enabled: on },
+})
+
+const fileOf = (objects: readonly Rendered[], name: string) =>
+  JSON.parse(objects.find(({ data }) => data?.[name])?.data?.[name] ?? 'null')
+
+/** Lists the enabled features. Gossip encryption is represented by the name of its Secret. */
+function enabledIn(objects: readonly Rendered[]): string {
+  const { tls, acls, gossip } = fileOf(objects, 'controller.json')
+  const { enabled, qualifiedNames } = fileOf(objects, 'further.json').injection
+  const all = [tls.enabled && 'tls', acls.manage && 'acls', qualifiedNames && 'namespaces', enabled && 'injection']
+  return [...all, gossip.key.secretName].filter(Boolean).join(' ')
+}
+
+test('0.3 enables the recommended features, also unquoted, and reaches the servers and the controller', async () => {
+  const objects = await render(RAISED)
+  assert.equal(enabledIn(objects), 'tls acls namespaces injection consul-consul-gossip-encryption-key')
+  for (const file of ['defaults.json', 'further.json']) assert.equal(fileOf(objects, file).defaults, '0.3')
+  assert.match(JSON.stringify(objects), /"hanse\/defaulted-values":"[^"]*global\.tls\.enabled/)
+  assert.deepEqual(await render(raised({ defaults: 0.3, enableConsulNamespaces: null })), objects)
+})
+
+test('without a generation, no feature is enabled and no component gets the setting', async () => {
+  const objects = await render({})
+  assert.equal(enabledIn(objects), '')
+  assert.deepEqual([fileOf(objects, 'defaults.json'), fileOf(objects, 'further.json').defaults], [null, undefined])
+})
+
+test('unknown generations are rejected', async () => {
+  for (const defaults of ['0.4', false, { a: 1 }])
+    await assert.rejects(render(raised({ defaults })), /global\.defaults is ".*": it must be 0\.2 or 0\.3/)
+})
+
+test("explicit values and the user's own gossip key win", async () => {
+  const objects = await render(merged(RAISED, features(false)))
+  assert.equal(enabledIn(objects), '')
+  const optOuts = { acl: { enabled: false }, encrypt: '', verify_incoming: false, verify_outgoing: false }
+  assert.deepEqual(fileOf(objects, 'defaults.json'), { defaults: '0.3', ...optOuts })
+  const { namespaceLabel, sidecarFirst } = fileOf(objects, 'further.json').injection
+  assert.deepEqual([namespaceLabel, sidecarFirst], [true, true])
+  assert.doesNotMatch(JSON.stringify(objects), /"hanse\/defaulted-values":"[^"]*global\./)
+  assert.match(enabledIn(await render(raised({ gossipEncryption: { secretName: 'own', secretKey: 'k' } }))), / own$/)
+  assert.match(enabledIn(await render({ ...RAISED, server: { extraConfig: { encrypt: 'key' } } })), /injection$/)
+})
+
+test("an invited secondary generates its gossip key, and any other secondary needs the primary's", async () => {
+  const invited = raised({ datacenter: 'dc2', federation: { invitation: { secretName: 'invitation' } } })
+  assert.match(enabledIn(await render(invited)), /^tls acls namespaces injection .*-gossip-encryption-key$/)
+  const withSecret = secondaryValues('dc2', 'https://api.invalid', merged(RAISED, features('auto')))
+  assert.equal(enabledIn(await render(withSecret)), 'tls acls namespaces injection consul-federation')
+  const keyless = merged(withSecret, { global: { gossipEncryption: { secretName: '' } } })
+  await assert.rejects(render(keyless), /requires the primary's key/)
+})
+
+test('defaults that --reuse-values carries over from an earlier chart do not silently win', async () => {
+  const reused = (on: boolean) => render({ ...merged(RAISED, features(on)), valuesGeneration: null })
+  await assert.rejects(reused(false), /cannot change .*global\.tls\.enabled.*--reset-then-reuse-values/)
+  await reused(true)
+})
+
+test('an upgrade cannot drop the generation, and lowers it only with explicit values', async () => {
+  const maps = (await render(RAISED)).filter(({ kind }) => kind === 'ConfigMap')
+  const lowered = raised({ defaults: '0.2' })
+  await renderUpgrade(RAISED, [], maps)
+  await assert.rejects(renderUpgrade({}, [], maps), /cannot unset global\.defaults: the release has "0\.3"/)
+  await assert.rejects(renderUpgrade(lowered, [], maps), /cannot lower .*global\.acls\.manageSystemACLs/)
+  await renderUpgrade(merged(lowered, features(true)), [], maps)
+  await assert.rejects(renderUpgrade(raised({ datacenter: 'dc9' }), [], maps), /cannot change global\.datacenter/)
+})
