@@ -98,20 +98,7 @@ async function write({ name, endpoints }: Datacenter, api: string, body: Json): 
     const request = { ...ConfigEntryRequest.zero(), ...target, Kind: Entry.Kind, Op: 'upsert', Entry }
     await endpoints.call(configEntry.apply, request)
   } else if (api === 'PUT /v1/agent/service/register') {
-    const definition = AgentServiceDefinition.fromJson(normalizeDefinitionKeys(body), '', { unknownKeys: 'refuse' })
-    const Service = nodeServiceOf(definition)
-    const Checks = [...(definition.Checks ?? [])].map((check, index) =>
-      HealthCheck.of({
-        ...{ Node: NODE, CheckID: check?.CheckID || `service:${Service.ID}:${index}`, Name: check?.Name ?? '' },
-        ...{ ServiceID: Service.ID, ServiceName: Service.Service, Status: check?.Status || 'passing' },
-        // The port that the agent uses for a check if the sidecar exposes it.
-        ...{ ExposedPort: 21_500 + index, Definition: HealthCheckDefinition.of(check ?? {}) },
-      }),
-    )
-    await endpoints.call(
-      catalog.register,
-      RegisterRequest.of({ ...target, Node: NODE, Address: '127.0.0.1', Service, Checks }),
-    )
+    await endpoints.call(catalog.register, { ...agentRegistration(body), ...target })
   } else if (api === 'PUT /v1/catalog/register') {
     await endpoints.call(
       catalog.register,
@@ -121,6 +108,21 @@ async function write({ name, endpoints }: Datacenter, api: string, body: Json): 
     const Query = PreparedQuery.fromJson(body, '', { unknownKeys: 'skip' })
     await endpoints.call(preparedQuery.apply, PreparedQueryRequest.of({ ...target, Op: 'create', Query }))
   } else throw new Error(`no such input: ${api}`)
+}
+
+/** The catalog request that an agent sends for a service definition. */
+export function agentRegistration(body: Json): RegisterRequest {
+  const definition = AgentServiceDefinition.fromJson(normalizeDefinitionKeys(body), '', { unknownKeys: 'refuse' })
+  const Service = nodeServiceOf(definition)
+  const Checks = [...(definition.Checks ?? [])].map((check, index) =>
+    HealthCheck.of({
+      ...{ Node: NODE, CheckID: check?.CheckID || `service:${Service.ID}:${index}`, Name: check?.Name ?? '' },
+      ...{ ServiceID: Service.ID, ServiceName: Service.Service, Status: check?.Status || 'passing' },
+      // The port that the agent uses for a check if the sidecar exposes it.
+      ...{ ExposedPort: 21_500 + index, Definition: HealthCheckDefinition.of(check ?? {}) },
+    }),
+  )
+  return RegisterRequest.of({ Node: NODE, Address: '127.0.0.1', Service, Checks })
 }
 
 /** The catalog record that an agent creates from a service definition. */

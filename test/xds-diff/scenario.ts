@@ -1,0 +1,63 @@
+/**
+ * The data that the two compared trees exchange with run.ts: scenarios go in, and recordings come out.
+ */
+import { type BootstrapOptions, ENVOY_VERSIONS, type TelemetryDefaults } from '#xds'
+
+export const DATACENTERS = ['dc1', 'dc2', 'dc3']
+
+/** One write to a datacenter, dc1 by default. The body is JSON, so that each tree parses it with its own schemas. */
+export interface Write {
+  /** A `storedEntry` skips validation, like a config entry that was replicated from another release. */
+  readonly type:
+    | 'entry'
+    | 'storedEntry'
+    | 'register'
+    | 'query'
+    | 'services'
+    | 'exports'
+    | 'gatewayApi'
+    | 'federationState'
+    | 'trust'
+  readonly at?: string
+  readonly body: object
+}
+
+/** An Envoy that connects to dc1. */
+export interface EnvoySettings {
+  readonly id: string
+  readonly version: string
+  readonly tls: string
+  /** Whether Envoy can send denial logs. */
+  readonly reports: boolean
+  /** Whether Envoy is disconnected during each step's writes, and then resumes with the versions that it has. */
+  readonly reconnects?: boolean
+  /** Resource types, such as `Listener`. After the last step, a second Envoy NACKs all resources of these types. */
+  readonly rejects?: readonly string[]
+}
+
+export const CURRENT_ENVOY = { version: ENVOY_VERSIONS[0] ?? '', tls: 'BoringSSL', reports: true }
+
+export interface Scenario {
+  readonly name: string
+  readonly defaultAllow: boolean
+  readonly lacksCa?: boolean
+  /** A datacenter that does not respond to dc1. */
+  readonly unreachable?: string
+  readonly telemetry?: TelemetryDefaults
+  /** The Envoys connect after the first step, and receive the other steps as updates. */
+  readonly steps: readonly (readonly Write[])[]
+  /** Whether each step starts while the connection revocation of the previous step is still running. */
+  readonly overlaps?: boolean
+  readonly envoys: readonly EnvoySettings[]
+  readonly bootstraps: readonly BootstrapOptions[]
+}
+
+/** A resource as the server sent it. */
+export interface SentResource {
+  readonly typeUrl: string
+  readonly version: string
+  readonly bytes: Uint8Array
+}
+
+/** All outputs of one scenario, by a label that says where each was seen. A string is JSON. */
+export type Recording = Map<string, SentResource | string>
