@@ -22,6 +22,7 @@ import { withUpstreamDrain } from './revocation/upstream-drain.ts'
 
 export interface PipelineOptions extends Omit<RenderContext, 'group'> {
   readonly telemetryDefaults?: TelemetryDefaults | undefined
+  /** Skips the stages that act on open connections. Never set for the resources of a proxy's current config. */
   readonly omitsRevocation?: boolean
   /** The xDS stream that will send the resources, and the config that it rendered last. */
   readonly stream?: { readonly revoker: ConnectionRevoker; readonly previous: ProxyConfig | undefined }
@@ -31,7 +32,7 @@ type StageContext = PipelineOptions & RenderContext & { readonly telemetry: Prox
 type Stage = (config: ProxyConfig, resources: ProxyResources, context: StageContext) => ProxyResources
 
 const STAGES: readonly Stage[] = [
-  // These stages see one service at a time, so that its overrides and extensions cannot reach another service's ports.
+  // These stages see one service at a time, so that its extensions cannot change another service's filter chains.
   forEachPortGroup([
     (config, _, context) => renderBaseResources(config, context),
     // Before escape hatches, whose listeners have their own logs and tracing.
@@ -40,11 +41,13 @@ const STAGES: readonly Stage[] = [
     withEscapeHatches,
     withExtensions,
   ]),
-  // No user configuration applies from here on, so none can undo the following stages.
+
+  // Escape hatches and extensions are done, so they cannot remove what the following stages add.
+
   // Before issuer checks, which replace the roots by which this stage recognizes mesh TLS. The fallback keeps these
   // logs, because removing a listener's access log would drain all of its filter chains.
   when(({ envoy }) => envoy.reports, [withDenialLogs]),
-  // The last stage that adds filters, so that no filter sees a caller with a forged identity.
+  // The last stage that adds filters to mesh listeners, so that no HTTP filter runs for a caller with a forged identity.
   withIssuerChecks,
   when(({ isFallback }) => !isFallback, [withHybridKeyExchange, withTraceCollector]),
   when(
