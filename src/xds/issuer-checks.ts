@@ -12,11 +12,7 @@ import {
   requiresIssuerCheck,
 } from './resources/authorization/issuer-rbac.ts'
 import type { Filter, FilterChain, ProxyResources } from './resources/kinds.ts'
-import {
-  connectionManagerOf,
-  type HttpConnectionManagerConfig,
-  mapFilterChains,
-} from './resources/listener-settings.ts'
+import { connectionManagerOf, leadingHttpFilters, mapFilterChains } from './resources/listener-settings.ts'
 import { isVersionAtLeast, type RenderContext } from './resources/render-context.ts'
 import {
   isMeshTls,
@@ -62,13 +58,5 @@ export function withIssuerChecks(
 function withHttpIssuerFilter(filter: Filter, policy: ProxyIssuerPolicy): Filter {
   const manager = connectionManagerOf(filter)
   if (!manager) return filter
-  const first = httpIssuerFilter(policy)
-  const upgrade_configs = manager.upgrade_configs?.map((upgrade) =>
-    upgrade.filters?.length ? { ...upgrade, filters: [first, ...upgrade.filters] } : upgrade,
-  )
-  const changed: HttpConnectionManagerConfig = {
-    http_filters: [first, ...(manager.http_filters ?? [])],
-    ...(upgrade_configs && { upgrade_configs }),
-  }
-  return { ...filter, typed_config: { ...manager, ...changed } }
+  return { ...filter, typed_config: { ...manager, ...leadingHttpFilters(manager, [httpIssuerFilter(policy)]) } }
 }

@@ -10,6 +10,7 @@ import type { SidecarConfig } from './types.ts'
 /** The complete configuration of one proxy, discriminated by `Kind`. Consul calls this a config snapshot. */
 export type ProxyConfig = SidecarConfig | MeshGatewayProxyConfig | IngressConfig | TerminatingGatewayConfig
 
+/** Flattens the services and the locality tiers, which built-in sidecars do not know. */
 export function toBuiltInSidecarConfig({ Services, ...config }: SidecarConfig): BuiltInSidecarConfig {
   const [served, ...Additional] = Services
   return { ...config, ...served, Additional, Clusters: config.Clusters.map(localityTiersToFailoverTargets) }

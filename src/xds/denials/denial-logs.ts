@@ -13,7 +13,7 @@
 import type { ProxyConfig } from '#mesh'
 import { type Message, packAny } from '../messages.ts'
 import type { Filter, FilterChain, Listener, ProxyResources } from '../resources/kinds.ts'
-import { connectionManagerOf, mapFilterChains } from '../resources/listener-settings.ts'
+import { connectionManagerOf, mapFilterChains, withAccessLog } from '../resources/listener-settings.ts'
 import { isMeshTls } from '../resources/tls/issuer-secrets.ts'
 import { ORIGINAL_DST_FILTER, PASSTHROUGH_CLUSTER } from '../resources/values.ts'
 import { enforcesIntentions } from '../revocation/tcp-close.ts'
@@ -85,15 +85,12 @@ const UNMATCHED_CONNECTIONS = connectionLog({ response_flag_filter: { flags: ['N
  */
 const UNANSWERED_CONNECTIONS = connectionLog(cel(`response.size <= ${TLS_ALERT_BYTES}`))
 
-const logging = <T extends object>(config: T, log: AccessLog): T => ({
-  ...config,
-  access_log: [...('access_log' in config && Array.isArray(config.access_log) ? config.access_log : []), log],
-})
-
 const withLog = (chain: FilterChain, log: AccessLog, isLogged: (filter: Filter) => boolean): FilterChain => ({
   ...chain,
   filters: (chain.filters ?? []).map((filter) =>
-    filter.typed_config && isLogged(filter) ? { ...filter, typed_config: logging(filter.typed_config, log) } : filter,
+    filter.typed_config && isLogged(filter)
+      ? { ...filter, typed_config: withAccessLog(filter.typed_config, log) }
+      : filter,
   ),
 })
 
@@ -104,14 +101,14 @@ function withLogs(listener: Listener): Listener {
   const { filter_chains = [], default_filter_chain: others, listener_filters = [] } = listener
   if (filter_chains.some(({ transport_socket }) => isMeshTls(transport_socket))) {
     // A listener without L4 chains gets the log too: adding it later would drain the chains of all its services.
-    return mapFilterChains(logging(listener, DENIED_CONNECTIONS), (chain) =>
+    return mapFilterChains(withAccessLog(listener, DENIED_CONNECTIONS), (chain) =>
       isMeshTls(chain.transport_socket) ? withLog(chain, DENIED_REQUESTS, isManager) : chain,
     )
   }
   const isRedirected = listener_filters.some(({ name }) => name === ORIGINAL_DST_FILTER.name)
   if (listener.traffic_direction !== 'OUTBOUND' || !isRedirected) return listener
   return {
-    ...logging(listener, UNMATCHED_CONNECTIONS),
+    ...withAccessLog(listener, UNMATCHED_CONNECTIONS),
     ...(others && { default_filter_chain: withLog(others, UNANSWERED_CONNECTIONS, passesThrough) }),
   }
 }

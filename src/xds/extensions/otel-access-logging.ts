@@ -2,8 +2,8 @@
  * `builtin/otel-access-logging`: sends access logs to an OpenTelemetry collector.
  */
 import type { OtelAccessLoggingArguments } from '#codec'
-import { type AnyMessage, packAny, typeUrlOf } from '../messages.ts'
-import { mapFilterChains } from '../resources/listener-settings.ts'
+import { packAny } from '../messages.ts'
+import { mapTerminalFilters, withAccessLog } from '../resources/listener-settings.ts'
 import { msToProtoDuration } from '../resources/values.ts'
 import {
   buildGrpcServiceConfig,
@@ -17,12 +17,6 @@ import { buildExtensionRetryPolicy } from './wasm.ts'
 
 const LOCAL_CLUSTER = 'local_otel_collector'
 const LOG_NAME = 'otel-logs'
-/** The filters that support access logs. */
-const LOGGING_FILTER_TYPES: ReadonlySet<string> = new Set([
-  typeUrlOf('envoy.extensions.filters.network.http_connection_manager.v3.HttpConnectionManager'),
-  typeUrlOf('envoy.extensions.filters.network.tcp_proxy.v3.TcpProxy'),
-])
-
 export function createOtelAccessLogExtension(
   { ListenerType, Config: config }: OtelAccessLoggingArguments,
   proxy: ExtensionContext,
@@ -46,19 +40,8 @@ export function createOtelAccessLogExtension(
       },
     }),
   }
-  const logging = (filterConfig: AnyMessage): AnyMessage => ({
-    ...filterConfig,
-    access_log: [...(Array.isArray(filterConfig['access_log']) ? filterConfig['access_log'] : []), log],
-  })
   const change = createListenerExtension(ListenerType === 'outbound' ? 'outbound' : 'inbound', (listener) =>
-    mapFilterChains(listener, (chain) => ({
-      ...chain,
-      filters: (chain.filters ?? []).map((filter) =>
-        filter.typed_config && LOGGING_FILTER_TYPES.has(filter.typed_config['@type'])
-          ? { ...filter, typed_config: logging(filter.typed_config) }
-          : filter,
-      ),
-    })),
+    mapTerminalFilters(listener, (filterConfig) => withAccessLog(filterConfig, log)),
   )
   return { ...change, clusters: collector.clusters }
 }

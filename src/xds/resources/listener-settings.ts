@@ -7,7 +7,7 @@ import type { ProxyConfig } from '#mesh'
 import { type AnyMessage, type Message, typeUrlOf } from '../messages.ts'
 import { listenerAccessLogs, networkFilterAccessLogs } from './access-logs.ts'
 import { isExposedPathListener } from './inbound/pod-listeners.ts'
-import type { Cluster, Filter, FilterChain, Listener, ProxyResources } from './kinds.ts'
+import type { Cluster, Filter, FilterChain, HttpFilter, Listener, ProxyResources } from './kinds.ts'
 
 /** Envoy's HTTP connection manager. */
 export type HttpConnectionManagerConfig =
@@ -45,6 +45,34 @@ export const connectionManagerOf = ({
 }: Filter): (AnyMessage & HttpConnectionManagerConfig) | undefined =>
   config?.['@type'] === HTTP_MANAGER ? config : undefined
 
+/** Changes the configuration of each HTTP connection manager and TCP proxy of a listener. */
+export const mapTerminalFilters = (
+  listener: Listener,
+  change: (config: AnyMessage, isHttp: boolean) => AnyMessage,
+): Listener =>
+  mapFilterChains(listener, (chain) => ({
+    ...chain,
+    filters: (chain.filters ?? []).map((filter) => {
+      const config = filter.typed_config
+      const isHttp = config?.['@type'] === HTTP_MANAGER
+      return isHttp || config?.['@type'] === TCP_PROXY ? { ...filter, typed_config: change(config, isHttp) } : filter
+    }),
+  }))
+
+/** Returns the fields that put HTTP filters first, also for upgraded connections that have their own filters. */
+export function leadingHttpFilters(manager: HttpConnectionManagerConfig, first: readonly HttpFilter[]) {
+  const upgrade_configs = manager.upgrade_configs?.map((upgrade) =>
+    upgrade.filters?.length ? { ...upgrade, filters: [...first, ...upgrade.filters] } : upgrade,
+  )
+  return { http_filters: [...first, ...(manager.http_filters ?? [])], ...(upgrade_configs && { upgrade_configs }) }
+}
+
+/** Appends an access log to a listener or to the configuration of a terminal filter. */
+export const withAccessLog = <T extends object>(config: T, log: Message<'envoy.config.accesslog.v3.AccessLog'>): T => ({
+  ...config,
+  access_log: [...('access_log' in config && Array.isArray(config.access_log) ? config.access_log : []), log],
+})
+
 export function withListenerSettings(
   { Config }: ProxyConfig,
   resources: ProxyResources,
@@ -63,13 +91,6 @@ function withSettings(listener: Listener, settings: ProxyTelemetry, maxHeadersKb
     ...(tracing ? { tracing } : {}),
     ...(maxHeadersKb > 0 ? { max_request_headers_kb: maxHeadersKb } : {}),
   }
-  const changed = mapFilterChains(listener, (chain) => ({
-    ...chain,
-    filters: (chain.filters ?? []).map((filter) => {
-      const config = filter.typed_config
-      if (config?.['@type'] === HTTP_MANAGER) return { ...filter, typed_config: { ...config, ...manager } }
-      return config?.['@type'] === TCP_PROXY ? { ...filter, typed_config: { ...config, ...logged } } : filter
-    }),
-  }))
+  const changed = mapTerminalFilters(listener, (config, isHttp) => ({ ...config, ...(isHttp ? manager : logged) }))
   return { ...changed, ...listenerAccessLogs(settings.accessLogs) }
 }

@@ -11,7 +11,7 @@ import { INTENTION_LUA_FILTER_NAME, intentionLuaFilter } from '../authorization/
 import type { Hop } from '../hops.ts'
 import { type HttpConnectionManagerOptions, httpConnectionManager } from '../http-manager.ts'
 import type { Filter, HttpFilter } from '../kinds.ts'
-import type { HttpConnectionManagerConfig } from '../listener-settings.ts'
+import { type HttpConnectionManagerConfig, leadingHttpFilters } from '../listener-settings.ts'
 
 /** The HTTP settings of the `mesh` config entry. */
 export type MeshHttpSettings = Pick<PublicListener, 'HidesCaller' | 'Normalization'>
@@ -64,19 +64,12 @@ export function withIntentionsAndHttpSettings(
 ): HttpConnectionManagerConfig {
   const access = accessFilters(listener, ESCAPE_HATCH_RBAC_FILTER)
   const { common_http_protocol_options: headers, ...normalized } = normalization(listener.Normalization)
-  const { common_http_protocol_options: options, upgrade_configs: upgrades } = manager
+  const { common_http_protocol_options: options } = manager
   return {
     ...normalized,
     ...(headers ? { common_http_protocol_options: { ...options, ...headers } } : {}),
     ...(listener.HidesCaller ? { forward_client_cert_details: 'SANITIZE' } : {}),
-    http_filters: [...access, ...(manager.http_filters ?? [])],
-    ...(upgrades
-      ? {
-          upgrade_configs: upgrades.map((upgrade) =>
-            upgrade.filters?.length ? { ...upgrade, filters: [...access, ...upgrade.filters] } : upgrade,
-          ),
-        }
-      : {}),
+    ...leadingHttpFilters(manager, access),
   }
 }
 

@@ -5,8 +5,10 @@
  * The conditions are in the listener's `filter_chain_matcher`, not in the filter chains. Envoy drains a filter chain
  * when any of its fields changes, but replaces the matcher without draining anything.
  */
+
 import { ANY_SNI, buildInboundSniRules, type InboundPort, primaryService, type SidecarConfig } from '#mesh'
 import { type Message, packAny } from '../../messages.ts'
+import { CLOSE_CONNECTION_FILTER } from '../http-manager.ts'
 import type { FilterChain, Listener } from '../kinds.ts'
 import { ORIGINAL_DST_FILTER, TLS_INSPECTOR } from '../values.ts'
 import { inboundPortClusterName, usesPerServiceResourceNames } from './inbound-groups.ts'
@@ -16,15 +18,7 @@ type PortPredicate = Message<'envoy.config.listener.v3.ListenerFilterChainMatchP
 
 const CLOSED = 'closed'
 /** The filter chain that closes a connection before the TLS handshake, so that the caller tries another instance. */
-export const CLOSE_CONNECTION_CHAIN: FilterChain = {
-  name: CLOSED,
-  filters: [
-    {
-      name: 'envoy.filters.network.direct_response',
-      typed_config: packAny('envoy.extensions.filters.network.direct_response.v3.Config', {}),
-    },
-  ],
-}
+export const CLOSE_CONNECTION_CHAIN: FilterChain = { name: CLOSED, filters: [CLOSE_CONNECTION_FILTER] }
 
 /** Whether the public listener selects the application port by SNI. If not, the listener serves only the main port. */
 export const selectsInboundPortBySni = ({ Services }: SidecarConfig): boolean =>
