@@ -24,6 +24,8 @@ export function resolveDefaults(generation = '') {
     tls: since('0.3'),
     /** ACLs are enabled, and deny by default. */
     acls: since('0.3'),
+    /** A new `virtual` tagged address or `Destination` requires `mesh:write`. */
+    restrictedAddressClaims: since('0.3'),
     gossipEncryption: since('0.3'),
     /** Service names include their Kubernetes namespace. */
     qualifiedNames: since('0.3'),

@@ -21,6 +21,8 @@ export interface AclSettingsAndTokens {
   readonly tokenTtlMs: number
   /** Whether listing keys requires `list` permission instead of `read`. */
   readonly keyListPolicy: boolean
+  /** Whether claiming an address for a service requires `mesh:write`. */
+  readonly restrictsAddressClaims: boolean
   /**
    * Whether a secondary datacenter replicates the primary's tokens. Local tokens and logins require token replication.
    */
@@ -56,6 +58,7 @@ export const ACLS_DISABLED_SETTINGS: AclSettingsAndTokens = {
   downPolicy: 'extend-cache',
   tokenTtlMs: 30_000,
   keyListPolicy: false,
+  restrictsAddressClaims: false,
   replicatesTokens: false,
   hasInitialManagement: false,
   replicationToken: () => '',

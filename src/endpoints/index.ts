@@ -25,6 +25,7 @@ export {
   type AclSettingsAndTokens,
   isDefaultIntentionAllow,
 } from './acl-settings.ts'
+export { authorizeVirtualAddresses } from './address-claims.ts'
 export { AuditLog } from './audit/audit-log.ts'
 export { resolveAuditActor } from './audit/audited-calls.ts'
 export type { AuditTarget } from './audit/audited-operations.ts'

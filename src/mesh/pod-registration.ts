@@ -37,3 +37,5 @@ export const HEADLESS_SERVICE_CONFIG_KEY = 'headless_service'
 export const POD_MANAGED_BY_META_VALUE = 'consul-k8s-endpoints-controller'
 /** The catalog node of a pod is named after its Kubernetes node, with this suffix. */
 export const VIRTUAL_NODE_NAME_SUFFIX = '-virtual'
+/** The tagged addresses with a Service's ClusterIP and, in a dual-stack cluster, its second ClusterIP. */
+export const CLUSTER_IP_TAGS = ['virtual', 'dual_stack_virtual'] as const

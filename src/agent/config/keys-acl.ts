@@ -42,6 +42,11 @@ export const ACL_CONFIG_KEYS: ConfigKeyTable = {
     enable_key_list_policy: supportedKey('bool', 'Require the `list` permission, not just `read`, to list keys', {
       default: false,
     }),
+    restrict_address_claims: supportedKey(
+      'bool',
+      'Require `mesh:write` to give a service a new `virtual` tagged address or `Destination`',
+      { unset: 'true with defaults = "0.3", otherwise false' },
+    ),
     tokens: supportedSection('Tokens that the agent uses', {
       initial_management: supportedKey('string', 'Secret ID of the initial management token', { secret: true }),
       local_management: supportedKey(

@@ -40,6 +40,7 @@ export function createAclSettingsAndTokens(
     intentionPolicy: acl.intentionPolicy,
     tokenTtlMs: acl.tokenTtlMs,
     keyListPolicy: acl.enableKeyListPolicy,
+    restrictsAddressClaims: acl.restrictAddressClaims,
     get replicatesTokens() {
       return (
         datacenter !== config.primaryDatacenter && (acl.enableTokenReplication || hasLocalManagement || hasCredential())

@@ -12,7 +12,12 @@ import {
   string,
   struct,
 } from '#codec'
-import { type AclPermissions, authorizeRegistration, healthCheckFilterFields } from '#endpoints'
+import {
+  type AclPermissions,
+  authorizeRegistration,
+  authorizeVirtualAddresses,
+  healthCheckFilterFields,
+} from '#endpoints'
 import type { AgentBackend, AuthorizeRegistration, CheckStatus } from '../agent-backend.ts'
 import { validateCheckDefinition, validateServiceDefinition } from '../definition-rules.ts'
 import { apiError } from '../errors.ts'
@@ -165,6 +170,10 @@ function registerServiceHandler(context: RouteContext, agent: AgentBackend): Rou
     const replaceExistingChecks = hasQueryFlag(request.query, 'replace-existing-checks')
     const authorize: AuthorizeRegistration = (registration) => {
       authorizeRegistration(permissions, registration)
+      for (const service of registration.services) {
+        const [stored] = registration.held.services(service.ID)
+        authorizeVirtualAddresses(permissions, context.endpoints.acl, service, stored)
+      }
       rejectInvalidProxies(registration, agent.datacenter)
     }
     await agent.local.registerService(definition, { replaceExistingChecks, authorize })

@@ -17,6 +17,7 @@ import {
 } from '#codec'
 import { findIntroducedRegistrationProblem } from '#mesh'
 import type { WriteTx } from '#state'
+import { authorizeVirtualAddresses } from '../address-claims.ts'
 import { endpointError } from '../errors.ts'
 import { defineWriteOperation } from '../operation.ts'
 import { authorizeCatalogRegistration, authorizeDeregistration, SERF_HEALTH_CHECK_ID } from './registration-acl.ts'
@@ -46,6 +47,7 @@ export const register = defineWriteOperation({
       const name = writeNode(tx, args, context.datacenter)
       if (service !== undefined) {
         const before = tx.services.get(name, service.ID)
+        authorizeVirtualAddresses(context.permissions, context.acl, service, before)
         rejectUnspecifiedAddress(service, before?.Address)
         // Skip validation when the request comes from the agent that runs in this server. That agent syncs services
         // that it has already accepted, possibly under an earlier Hanse version.

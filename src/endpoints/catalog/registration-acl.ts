@@ -24,7 +24,7 @@ export const SERF_HEALTH_CHECK_ID = 'serfHealth'
 const NODE_CHECK_IDS: ReadonlySet<string> = new Set([SERF_HEALTH_CHECK_ID, '_node_maintenance'])
 
 type ServiceRecord = Pick<NodeService, 'ID' | 'Kind' | 'Service' | 'Port' | 'Proxy'> &
-  Partial<Pick<NodeService, 'Meta'>>
+  Partial<Pick<NodeService, 'Meta' | 'TaggedAddresses'>>
 type CheckRecord = Pick<HealthCheck, 'CheckID' | 'ServiceID' | 'ServiceName'>
 /** The node or service whose status and check output an alias check mirrors. */
 export interface AliasCheckTarget {

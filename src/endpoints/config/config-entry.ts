@@ -31,6 +31,7 @@ import {
   validateConfigEntryWrite,
   validateEntry,
 } from '#mesh'
+import { authorizeDestination } from '../address-claims.ts'
 import { QUERY_META_FIELDS, structWithCustomEncoding } from '../encoded-body.ts'
 import { endpointError } from '../errors.ts'
 import { configEntryFilterFields } from '../filter-fields.ts'
@@ -84,7 +85,11 @@ export const apply = defineWriteOperation({
   args: request,
   reply: bool,
   scope: 'primary',
-  authorize: (args, permissions) => requireConfigEntryWrite(entryOf(args), permissions),
+  authorize(args, permissions, facts) {
+    const entry = entryOf(args)
+    requireConfigEntryWrite(entry, permissions)
+    authorizeDestination(permissions, facts, entry)
+  },
   checkSent({ Entry, Op }, datacenter, ports) {
     requirePrimarySupportsIntention(ports, datacenter, Entry)
     if (Entry !== null && !Op.startsWith('delete')) requirePrimaryKnowsEntry(ports, datacenter, Entry)

@@ -4,6 +4,7 @@
  */
 import { RegisterRequest, type TxnCheckOp, type TxnNodeOp, type TxnServiceOp, type TxnSessionOp } from '#codec'
 import type { ReadTx, WriteTx } from '#state'
+import { authorizeVirtualAddresses } from '../address-claims.ts'
 import {
   normalizeCheckRegistration,
   normalizeServiceRegistration,
@@ -93,7 +94,7 @@ export function runServiceReadOp(tx: ReadTx, op: TxnServiceOp, { permissions }: 
 export function runServiceWriteOp(
   tx: WriteTx,
   op: TxnServiceOp,
-  { permissions, datacenter }: TxnContext,
+  { permissions, acl, datacenter }: TxnContext,
 ): TxnOpResults {
   if (op.Node === '') throw txnOpError('Must provide node')
   const id = serviceIdOf(op)
@@ -103,6 +104,7 @@ export function runServiceWriteOp(
   else {
     const services = [{ ...op.Service, ID: id }]
     authorizeRegistration(permissions, { services, checks: [], held: readExistingNodeRecords(tx, op.Node) })
+    authorizeVirtualAddresses(permissions, acl, op.Service, known)
   }
   checkIndex(op.Verb, known?.ModifyIndex, op.Service.ModifyIndex, serviceName(op))
   if (deletes) {

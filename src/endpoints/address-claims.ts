@@ -1,0 +1,45 @@
+/**
+ * ACL checks for `acl.restrict_address_claims`. Transparent proxies send all traffic for an address to the service that
+ * claims it, so a new claim requires `mesh:write`. A stored claim does not, so that the service's owner can update the
+ * rest of the record.
+ */
+import type { ConfigEntry, NodeService } from '#codec'
+import { CLUSTER_IP_TAGS } from '#mesh'
+import type { AclSettingsAndTokens } from './acl-settings.ts'
+import type { AclPermissions, AuthorizationContext } from './permissions.ts'
+
+type Instance = Partial<Pick<NodeService, 'TaggedAddresses'>>
+
+const virtualAddressesOf = (instance: Instance | undefined): readonly string[] =>
+  CLUSTER_IP_TAGS.flatMap((tag) => instance?.TaggedAddresses?.[tag]?.Address || [])
+
+function destinationsOf(entry: ConfigEntry | undefined): readonly string[] {
+  const destination = entry?.Kind === 'service-defaults' ? entry.Destination : undefined
+  return destination?.Addresses?.map((address) => `${address} ${destination.Port}`) ?? []
+}
+
+function authorizeClaims(permissions: AclPermissions, claims: readonly string[], stored: readonly string[]): void {
+  const held = new Set(stored)
+  if (claims.some((claim) => !held.has(claim))) permissions.need(permissions.allows.meshWrite(), 'mesh:write')
+}
+
+/** Authorizes an instance's `virtual` tagged addresses. @throws HanseError PERMISSION_DENIED */
+export function authorizeVirtualAddresses(
+  permissions: AclPermissions,
+  acl: AclSettingsAndTokens,
+  instance: Instance,
+  stored: Instance | undefined,
+): void {
+  if (acl.restrictsAddressClaims) authorizeClaims(permissions, virtualAddressesOf(instance), virtualAddressesOf(stored))
+}
+
+/** Authorizes the `Destination` of a `service-defaults` entry. @throws HanseError PERMISSION_DENIED */
+export function authorizeDestination(
+  permissions: AclPermissions,
+  { acl, readState }: AuthorizationContext,
+  entry: ConfigEntry,
+): void {
+  if (!acl.restrictsAddressClaims || entry.Kind !== 'service-defaults') return
+  const stored = readState((tx) => tx.configEntries.get(entry.Kind, entry.Name))
+  authorizeClaims(permissions, destinationsOf(entry), destinationsOf(stored))
+}
