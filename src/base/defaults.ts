@@ -39,6 +39,7 @@ export function resolveDefaults(generation = '') {
     invitations: since('0.3'),
   } as const
 }
+/** The options of a generation. */
 export type Defaults = ReturnType<typeof resolveDefaults>
 
 /** Which names services have: flat (`api`), qualified with their Kubernetes namespace (`shop_api`), or both. */
@@ -57,6 +58,7 @@ export const NAMING_MODES = {
   switch: { hasFlatNames: true, hasQualifiedNames: true, isMigrating: true, callsUseFlatNames: false },
   qualified: { hasFlatNames: false, hasQualifiedNames: true, isMigrating: false, callsUseFlatNames: false },
 } as const satisfies Record<string, NamingOptions>
+/** The name of a naming mode. */
 export type NamingMode = keyof typeof NAMING_MODES
 
 /** The naming mode as the chart renders it, after it has applied the generation. */
@@ -65,6 +67,7 @@ export interface NamingSettings {
   readonly nameMigration: string
 }
 
+/** Returns the options of a release's naming mode. */
 export function resolveNaming({ qualifiedNames, nameMigration }: NamingSettings): NamingOptions {
   if (!qualifiedNames) return NAMING_MODES.flat
   return NAMING_MODES[nameMigration === 'prepare' || nameMigration === 'switch' ? nameMigration : 'qualified']
@@ -111,4 +114,5 @@ export function resolveWorkloadOptions(settings: { readonly defaults: string; re
     },
   } as const
 }
+/** How the mesh treats pods and Services. */
 export type WorkloadOptions = ReturnType<typeof resolveWorkloadOptions>

@@ -22,7 +22,7 @@ const SOURCES = readTree('src', ['.ts'])
 /** Files that use the configuration, or receive a part of it unchanged. */
 const READERS = /^src\/(?:agent\/(?!config\/|reload)|cli\/(?:agent|log-file)\.ts|gossip\/|api\/dns\/)(?!.*\.test\.ts$)/
 /** The controller's files, except those that declare its settings or read the chart's values directly. */
-const CONTROLLER = /^src\/(?:kubernetes\/(?!settings|preflight)|cli\/k8s\/controller)(?!.*\.test\.ts$)/
+const CONTROLLER = /^src\/(?:kubernetes\/(?!settings|preflight)|cli\/k8s\/controller|base\/defaults)(?!.*\.test\.ts$)/
 
 test('every configuration field is read outside the code that builds and validates the configuration', () => {
   const fields = fieldsOf(SOURCES.get('src/agent/config/runtime.ts') ?? '')
@@ -52,7 +52,7 @@ test('the controller reads every setting that the chart writes for it', () => {
   const holders = {
     ...Object.fromEntries(fields.map(({ owner }) => [owner, part(owner)])),
     settings: { variable: 'settings', type: '(?:Pick<)?ControllerSettings\\b(?!\\[)' },
-    injection: { variable: '(?:injection|settings)', type: 'InjectionSettings\\b' },
+    injection: { variable: '(?:injection|settings)', type: '(?:Injection|Naming)Settings\\b' },
   }
   const readers = new Map([...SOURCES].filter(([path]) => CONTROLLER.test(path)))
   assert.deepEqual(unreadFields(fields, holders, readers), [])

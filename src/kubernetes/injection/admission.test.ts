@@ -102,6 +102,15 @@ test('a pod stays namespaced or flat as it was injected, whatever its manifest c
   assert.equal(resolvePodMeshOptions(flat, {}, NAMESPACED).hasQualifiedNames, false)
 })
 
+test('a pod keeps the generation of defaults that it was injected with, whatever its manifest claims', () => {
+  const raised = { ...CONTEXT.settings, defaults: '0.3' }
+  const pod = injectedWith(podWith({ containers: [{ name: 'main', ports: [{ containerPort: 80 }] }] }), raised)
+  const { hasSharedListener, hasQualifiedNames, services } = resolvePodMeshOptions(pod, {}, CONTEXT.settings)
+  assert.deepEqual([hasSharedListener, hasQualifiedNames, services[0]?.port], [true, false, 80])
+  const copied = injected(podWith({}, { 'consul.hashicorp.com/defaults-status': '0.3' }))
+  assert.equal(resolvePodMeshOptions(copied, {}, raised).hasSharedListener, false)
+})
+
 test("Envoy starts before a pod's init containers if the pod is namespaced or asks for it", () => {
   const positionOf = (settings: InjectionSettings, first = '') => {
     const annotations = { 'consul.hashicorp.com/sidecar-proxy-before-init-containers': first }

@@ -12,7 +12,7 @@ import { type Message, packAny } from '../messages.ts'
 import { networkFilterAccessLogs } from '../resources/access-logs.ts'
 import type { Cluster, Listener, Route } from '../resources/kinds.ts'
 import { TRAFFIC_REPORTS_METADATA_KEY, XDS_SERVER_CLUSTER } from '../traffic/protocol.ts'
-import { deferredClusterCreationOptions, usesQualifiedServiceNames } from './deferred-cluster-creation.ts'
+import { deferredClusterCreationOptions, hasSharedListener } from './deferred-cluster-creation.ts'
 import { bearerTokenInjectorFilter, loginGrpcMetadata, type ProxyLoginSettings } from './login.ts'
 import { type AppMetricsEndpoint, ENVOY_METRICS_PATH, mergedMetricsFilter } from './merged-metrics.ts'
 import { BootstrapSettings, type Environment, invalidSettingError } from './settings.ts'
@@ -306,7 +306,7 @@ function statsConfig(
   return {
     stats_tags: [
       ...fixedStatsTags(settings.tags('envoy_stats_tags')),
-      ...(usesQualifiedServiceNames(config) || config[FAST_STATS_TAGS_CONFIG_KEY] === true
+      ...(hasSharedListener(config) || config[FAST_STATS_TAGS_CONFIG_KEY] === true
         ? fastStatsTagExtractors()
         : statsTagExtractors({ omitDeprecated: omitDeprecatedTags })),
       ...fixedStatsTags({

@@ -16,13 +16,13 @@ export const DEFERRED_CLUSTER_CREATION: Fields = {
   cluster_manager: { enable_deferred_cluster_creation: true },
 }
 
-/** Whether a proxy's `Config` belongs to the sidecar of a pod that uses namespace-qualified service names. */
-export const usesQualifiedServiceNames = (config: Readonly<Record<string, unknown>>): boolean =>
+/** Whether a proxy's `Config` belongs to the sidecar of a pod with this option of `WorkloadOptions`. */
+export const hasSharedListener = (config: Readonly<Record<string, unknown>>): boolean =>
   Array.isArray(config[ADDITIONAL_PROXIES_CONFIG_KEY])
 
 /**
- * Enables deferred creation of clusters and stats, but only for pods that use namespace-qualified service names. It
+ * Enables deferred creation of clusters and stats, but only for the sidecars of pods with a shared listener. It
  * stays off for other proxies, because existing alerts may rely on the stats of unused clusters.
  */
 export const deferredClusterCreationOptions = (config: Readonly<Record<string, unknown>>): Fields =>
-  usesQualifiedServiceNames(config) ? DEFERRED_CLUSTER_CREATION : {}
+  hasSharedListener(config) ? DEFERRED_CLUSTER_CREATION : {}
