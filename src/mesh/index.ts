@@ -23,6 +23,13 @@ export { isFullRegexMatch, type StringMatchCondition } from './calls/text-match.
 export { compileDiscoveryChain } from './chains/compile.ts'
 export { serviceProtocol } from './chains/context.ts'
 export { resolveServiceConfig } from './chains/service-config.ts'
+export {
+  advertisedAddress,
+  carriesServers,
+  datacenterRoute,
+  type GatewayHop,
+  routeToTarget,
+} from './datacenter-route.ts'
 export { bindApiGateway, GATEWAY_BINDING_ENTRY_KINDS, hostnamePatternMatches } from './entries/bind-api-gateways.ts'
 export { validateConfigEntryDelete, validateConfigEntryWrite } from './entries/check-write.ts'
 export { decodeEntryJson, decodeEntryValue } from './entries/decode.ts'
@@ -171,7 +178,7 @@ export {
 export { getClusterSetLbPolicy } from './proxy-config/cluster-set.ts'
 export { telemetryCollectorQuery, telemetryCollectorSocketPath } from './proxy-config/collector.ts'
 export type * from './proxy-config/edge-gateway-types.ts'
-export { allInstancesTarget, type EndpointSources, effectiveMeshGatewayMode } from './proxy-config/endpoints.ts'
+export { allInstancesTarget, type EndpointSources } from './proxy-config/endpoints.ts'
 export { destinationServiceId, exposedPathsAndChecks, exposesChecks } from './proxy-config/exposed.ts'
 export { FREEBIND_WAN_CONFIG_KEY, usesIpFreebind } from './proxy-config/gateway-binds.ts'
 export * from './proxy-config/headless-intentions.ts'

@@ -28,12 +28,12 @@ import {
   buildUpstreamWithoutClusters,
   compileUpstreamChain,
   type DiscoveryChainClusters,
-  effectiveMeshGatewayMode,
   explicitUpstreamPortSettings,
   isPlaceholderChain,
   placeholderChain,
   type ResolvedUpstream,
   requiredGatewayDatacenters,
+  routeToTarget,
   targetsWholeService,
   toDiscoveryChainQuery,
   type UpstreamQuery,
@@ -142,7 +142,7 @@ export class UpstreamWatch {
         .of(query.listener.Name, () => new Memo())
         .get([query, chain], () => buildUpstreamWithoutClusters(query, chain))
       const isPending = (target: DiscoveryTarget) =>
-        effectiveMeshGatewayMode(target, datacenter) === 'none' && ofTarget(target) === PENDING
+        routeToTarget(target, datacenter).mode === 'none' && ofTarget(target) === PENDING
       const sources = { datacenter, instances: ofTarget, gateways: ofDatacenter, isPending }
       return { upstream, ...chainClusters.get([chain, ...inputs], () => buildChainClusters(query, chain, sources)) }
     })
@@ -162,7 +162,7 @@ export class UpstreamWatch {
     const { datacenter } = this.#factory.here
     const direct = new Map(
       targets.flatMap((target) =>
-        effectiveMeshGatewayMode(target, datacenter) === 'none' ? [[nameOf(target), target]] : [],
+        routeToTarget(target, datacenter).mode === 'none' ? [[nameOf(target), target]] : [],
       ),
     )
     this.#instances.keepOnly(direct.keys())

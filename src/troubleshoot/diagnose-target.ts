@@ -5,7 +5,7 @@
 import { formatHostPort } from '#base'
 import type { CheckServiceNode, HealthCheck } from '#codec'
 import { IMPLICIT_UPSTREAM_GATEWAY_MODE } from '#endpoints'
-import { effectiveMeshGatewayMode } from '#mesh'
+import { datacenterRoute, type GatewayHop } from '#mesh'
 import { diagnoseFailedQuery, sidecarStartCommand } from './diagnose-service.ts'
 import { type CallFacts, fetchedValueOr, type GatewaysByDatacenter, type TargetFacts } from './facts.ts'
 import { brokenHop, type HopDiagnosis, pluralize, shellQuote, unknownHop, warningHop, workingHop } from './hop.ts'
@@ -110,28 +110,24 @@ export function diagnoseMeshGateways(
   const isByName = fetchedValueOr(facts.caller.meshEndpoints, []).some(
     ({ Service }) => Service?.Proxy.Mode === 'transparent' && !findUpstream(Service, facts.question),
   )
-  const mode =
-    target.MeshGateway.Mode === '' && isByName
-      ? IMPLICIT_UPSTREAM_GATEWAY_MODE
-      : effectiveMeshGatewayMode(target, datacenter)
-  if (mode === 'none') {
+  const mode = target.MeshGateway.Mode || (isByName ? IMPLICIT_UPSTREAM_GATEWAY_MODE : '')
+  const { hops } = datacenterRoute(datacenter, Datacenter, mode)
+  if (hops.length === 0) {
     const text = `${target.Service} in ${Datacenter} is called directly, without mesh gateways: its sidecars must be reachable from ${datacenter}`
     const Hint = 'to go through gateways, set MeshGateway { Mode = "local" } in the config entry proxy-defaults/global'
     return [warningHop('gateway', text, { Hint })]
   }
-  const needed = mode === 'local' ? [datacenter, Datacenter] : [Datacenter]
-  return needed.map((name) => gatewayHop(facts, name, fetchedValueOr(theirs, {})))
+  return hops.map((hop) => gatewayHop(facts, hop, fetchedValueOr(theirs, {})))
 }
 
 function gatewayHop(
   { question, gateways, deadGateways }: CallFacts,
-  of: string,
+  { datacenter: of, side }: GatewayHop,
   theirs: GatewaysByDatacenter,
 ): HopDiagnosis {
   const { datacenter } = question
   if (!('value' in gateways)) return diagnoseFailedQuery('gateway', `the mesh gateways of ${of}`, gateways)
   const known = gateways.value[of] ?? []
-  const side = of === datacenter ? 'lan' : 'wan'
   if (known.length === 0) {
     if (gateways.isPartial) return unknownHop('gateway', `the mesh gateways of ${of} are not visible with this token`)
     if ((theirs[of] ?? []).length > 0 && of !== datacenter) {

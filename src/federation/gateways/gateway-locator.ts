@@ -11,6 +11,7 @@
  */
 import { formatHostPort, type Random, shuffled } from '#base'
 import type { CheckServiceNode, FederationState } from '#codec'
+import { advertisedAddress, carriesServers, datacenterRoute } from '#mesh'
 import { type GatewayDialResult, sortByLastDialResult } from './gateway-order.ts'
 
 export interface MeshGatewayAddress {
@@ -32,30 +33,16 @@ export const MAX_GATEWAY_ADDRESSES_PER_PUSH = 64
 /** Consecutive replication failures after which the leader dials the primary's gateways directly. */
 export const FAILURES_BEFORE_DIRECT_DIAL = 3
 
-function taggedAddress(entry: CheckServiceNode, tag: 'lan' | 'wan'): { host: string; port: number } | undefined {
-  const service = entry.Service
-  if (!service) return undefined
-  const tagged = service.TaggedAddresses?.[tag]
-  if (tagged && tagged.Address !== '') return { host: tagged.Address, port: tagged.Port }
-  const host = service.Address !== '' ? service.Address : (entry.Node?.Address ?? '')
-  return host === '' ? undefined : { host, port: service.Port }
-}
-
-/** Whether a gateway is marked for WAN federation and has no critical check. */
-function usable(entry: CheckServiceNode): boolean {
-  const marked = entry.Service?.Meta?.['consul-wan-federation'] === '1'
-  return marked && !(entry.Checks ?? []).some((check) => check.Status === 'critical')
-}
-
-/** The addresses of the usable gateways: `lan` from within their datacenter, `wan` from outside. */
+/** The addresses of the gateways that carry server traffic and have no critical check. */
 export function usableGatewayAddresses(
   gateways: readonly CheckServiceNode[] | null | undefined,
   tag: 'lan' | 'wan',
   source: MeshGatewayAddress['source'],
 ): readonly MeshGatewayAddress[] {
-  return (gateways ?? []).filter(usable).flatMap((entry) => {
-    const at = taggedAddress(entry, tag)
-    return at ? [{ ...at, source }] : []
+  return (gateways ?? []).flatMap(({ Node, Service, Checks }) => {
+    if (!Service || !carriesServers(Service) || Checks?.some(({ Status }) => Status === 'critical')) return []
+    const { Address: host, Port: port } = advertisedAddress(Service, tag, Node?.Address ?? '')
+    return host === '' ? [] : [{ host, port, source }]
   })
 }
 
@@ -139,10 +126,15 @@ export class GatewayLocator {
     random: Random,
     outcomeOf: (address: string) => GatewayDialResult | undefined = () => undefined,
   ): readonly MeshGatewayAddress[] {
-    const local = sortByLastDialResult(shuffled(this.local(), random), outcomeOf)
     const { datacenter: own, primaryDatacenter } = this.#options
+    const firstHop = (mode: 'local' | 'remote') => {
+      const [next] = datacenterRoute(own, datacenter, mode).hops
+      const gateways = next?.side === 'wan' ? this.of(next.datacenter) : this.local()
+      return sortByLastDialResult(shuffled(gateways, random), outcomeOf)
+    }
+    const local = firstHop('local')
     if (own === primaryDatacenter || datacenter !== primaryDatacenter) return local
-    const primary = sortByLastDialResult(shuffled(this.of(datacenter), random), outcomeOf)
+    const primary = firstHop('remote')
     const hasFailed = ({ host, port }: MeshGatewayAddress) => outcomeOf(formatHostPort(host, port))?.answered === false
     const all = distinct(this.dialsThroughLocal ? [...local, ...primary] : [...primary, ...local])
     return [...all.filter((gateway) => !hasFailed(gateway)), ...sortByLastDialResult(all.filter(hasFailed), outcomeOf)]

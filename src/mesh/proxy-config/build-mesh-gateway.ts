@@ -8,6 +8,7 @@
  * Source: docs/protocol/federation.md §6, §7.
  */
 import type { CheckServiceNode, Node, NodeService, ServiceConfigResponse } from '#codec'
+import { carriesServers, datacenterRoute } from '../datacenter-route.ts'
 import { deepFreeze } from '../entries/deep-freeze.ts'
 import { sidecarServesNamedPort } from '../named-ports.ts'
 import { sniForEndpointSelector } from '../names.ts'
@@ -53,9 +54,6 @@ export interface MeshGatewayInputs {
   readonly gateways: Readonly<Record<string, readonly CheckServiceNode[] | null>>
 }
 
-/** Whether a gateway also carries server-to-server traffic (WAN federation). */
-const carriesServers = (service: NodeService | null) => service?.Meta?.['consul-wan-federation'] === '1'
-
 /** Builds a mesh gateway's frozen proxy config. */
 export function buildMeshGatewayConfig(inputs: MeshGatewayInputs): MeshGatewayProxyConfig {
   const { datacenter, domain, trustDomain, proxy, node, servers, services, gateways } = inputs
@@ -81,16 +79,13 @@ export function buildMeshGatewayConfig(inputs: MeshGatewayInputs): MeshGatewayPr
     }),
     Services: trustDomain === '' ? [] : services,
     RevokedDatacenters: [],
-    OtherDatacenters: Object.entries(gateways).flatMap(([Name, instances]) => {
-      if (Name === datacenter) return []
-      const forServers = (instances ?? []).filter(({ Service }) => carriesServers(Service))
-      return [
-        {
-          Name,
-          Gateways: instancesToEndpoints(instances ?? [], 'wan', false),
-          ServerGateways: instancesToEndpoints(forServers, 'wan', false),
-        },
-      ]
+    OtherDatacenters: Object.keys(gateways).flatMap((Name) => {
+      const [next] = datacenterRoute(datacenter, Name, 'remote').hops
+      if (Name === datacenter || !next) return []
+      const instances = gateways[next.datacenter] ?? []
+      const forServers = instances.filter(({ Service }) => carriesServers(Service))
+      const Gateways = instancesToEndpoints(instances, next.side, false)
+      return [{ Name, Gateways, ServerGateways: instancesToEndpoints(forServers, next.side, false) }]
     }),
   })
 }

@@ -7,9 +7,10 @@
  */
 import { NS_PER_MS } from '#base'
 import type { CompiledDiscoveryChain, DiscoveryGraphNode, DiscoveryTarget } from '#codec'
+import { routeToTarget } from '../datacenter-route.ts'
 import { serviceSpiffeId } from '../names.ts'
 import { getClusterSetLbPolicy } from './cluster-set.ts'
-import { buildTargetEndpoints, type EndpointSources, effectiveMeshGatewayMode } from './endpoints.ts'
+import { buildTargetEndpoints, type EndpointSources } from './endpoints.ts'
 import { localityPreferenceOf } from './locality.ts'
 import type { ResolvedCluster, ResolvedTarget, WeightedCluster } from './types.ts'
 
@@ -100,7 +101,7 @@ function resolveTarget(
     // Expect the service's SPIFFE ID even for an external service, because its terminating gateway presents a
     // certificate for that service.
     SpiffeIDs: target.Peer === '' ? [serviceSpiffeId(trustDomain, target.Datacenter, target.Service)] : [],
-    Gateway: effectiveMeshGatewayMode(target, sources.datacenter),
+    Gateway: routeToTarget(target, sources.datacenter).mode,
     Endpoints: target.Peer === '' ? buildTargetEndpoints(target, sources) : [],
     Pending: sources.isPending?.(target) ?? false,
     ...(Prefers && { Prefers }),

@@ -6,19 +6,10 @@
 import { isIP } from 'node:net'
 import { ChunkedListMemo, canonicalHost } from '#base'
 import { type CheckServiceNode, DiscoveryTarget, type ServiceAddress } from '#codec'
+import { advertisedAddress, routeToTarget } from '../datacenter-route.ts'
 import { findPortNumberProblem } from '../entries/field-checks.ts'
 import { instanceLocality, localityPreferenceOf } from './locality.ts'
 import type { ResolvedEndpoint } from './types.ts'
-
-/**
- * Returns the effective mesh gateway mode for a proxy in `datacenter`. Returns `none` if the target is local or no mode
- * is set.
- */
-export function effectiveMeshGatewayMode(target: DiscoveryTarget, datacenter: string): 'none' | 'local' | 'remote' {
-  if (target.Datacenter === datacenter || target.Peer !== '') return 'none'
-  const mode = target.MeshGateway.Mode
-  return mode === 'local' || mode === 'remote' ? mode : 'none'
-}
 
 /** The catalog data that endpoints are built from. */
 export interface EndpointSources {
@@ -31,10 +22,9 @@ export interface EndpointSources {
 
 /** The endpoints of a target, in the order of its instances. */
 export function buildTargetEndpoints(target: DiscoveryTarget, sources: EndpointSources): readonly ResolvedEndpoint[] {
-  const gateway = effectiveMeshGatewayMode(target, sources.datacenter)
+  const [next] = routeToTarget(target, sources.datacenter).hops
+  if (next) return instancesToEndpoints(sources.gateways(next.datacenter), next.side, false)
   const away = target.Datacenter !== sources.datacenter
-  if (gateway === 'local') return instancesToEndpoints(sources.gateways(sources.datacenter), 'lan', false)
-  if (gateway === 'remote') return instancesToEndpoints(sources.gateways(target.Datacenter), 'wan', false)
   const side = away ? 'wan' : localityPreferenceOf(target, sources.datacenter) ? 'placed' : 'plain'
   return instancesToEndpoints(sources.instances(target), side, target.Subset.OnlyPassing)
 }
@@ -90,15 +80,11 @@ export const instancesToEndpoints = (
 
 function addressOf({ Node, Service }: CheckServiceNode, side: AddressKind): ServiceAddress | undefined {
   if (Node === null || Service === null) return undefined
-  const own = { Address: Service.Address || Node.Address, Port: Service.Port }
-  const tagged = side === 'plain' || side === 'placed' ? undefined : Service.TaggedAddresses?.[side]
-  const nodes = side === 'wan' && Service.Address === '' ? Node.TaggedAddresses?.['wan'] : undefined
-  const chosen = tagged?.Address
-    ? { Address: tagged.Address, Port: tagged.Port || own.Port }
-    : { ...own, Address: nodes || own.Address }
-  return isAddressAcceptedByEnvoy(chosen.Address) && findPortNumberProblem(chosen.Port) === undefined
-    ? chosen
-    : undefined
+  const nodeAddress = (side === 'wan' && Node.TaggedAddresses?.['wan']) || Node.Address
+  const chosen = advertisedAddress(Service, side === 'lan' || side === 'wan' ? side : undefined, nodeAddress)
+  const Port = chosen.Port || Service.Port
+  const isUsable = isAddressAcceptedByEnvoy(chosen.Address) && findPortNumberProblem(Port) === undefined
+  return isUsable ? { Address: chosen.Address, Port } : undefined
 }
 
 /**

@@ -12,9 +12,9 @@ import type {
   Upstream,
 } from '#codec'
 import type { ChainCompileRequest } from '../chains/context.ts'
+import { routeToTarget } from '../datacenter-route.ts'
 import { joinServiceAndPortName, upstreamId } from '../names.ts'
 import { mergeOpaqueConfigs } from '../opaque-config.ts'
-import { effectiveMeshGatewayMode } from './endpoints.ts'
 import type { UpstreamListener } from './types.ts'
 
 type Config = Readonly<Record<string, MsgpackValue>>
@@ -164,12 +164,6 @@ function gatewayMode(config: Config): string {
 
 /** Returns the datacenters whose mesh gateways a proxy in `datacenter` needs for a chain. */
 export function requiredGatewayDatacenters(chain: CompiledDiscoveryChain, datacenter: string): string[] {
-  const needed = new Set<string>()
-  for (const target of Object.values(chain.Targets ?? {})) {
-    if (target === null) continue
-    const gateway = effectiveMeshGatewayMode(target, datacenter)
-    if (gateway === 'local') needed.add(datacenter)
-    if (gateway === 'remote') needed.add(target.Datacenter)
-  }
-  return [...needed].sort()
+  const targets = Object.values(chain.Targets ?? {}).filter((target) => target !== null)
+  return [...new Set(targets.flatMap((target) => routeToTarget(target, datacenter).hops[0]?.datacenter ?? []))].sort()
 }

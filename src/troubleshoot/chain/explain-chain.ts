@@ -11,7 +11,7 @@ import type {
   DiscoveryTarget,
   RouteDestination,
 } from '#codec'
-import { localityPreferenceOf } from '#mesh'
+import { datacenterRoute, localityPreferenceOf } from '#mesh'
 import type { ExplanationLine } from '../explained-line.ts'
 import { explainRoutes } from '../routes/explain-routes.ts'
 import { describeRouteMatch } from './describe-match.ts'
@@ -164,9 +164,9 @@ class Explanation {
   }
 
   #gatewayPath({ MeshGateway: { Mode }, Datacenter }: DiscoveryTarget): string {
-    if (Mode === 'remote') return `through the mesh gateways of ${Datacenter}`
-    if (Mode !== 'local') return 'directly, without a mesh gateway'
-    return `through the mesh gateways of ${this.#facts.question.datacenter}, then those of ${Datacenter}`
+    const { hops } = datacenterRoute(this.#facts.question.datacenter, Datacenter, Mode)
+    if (hops.length === 0) return 'directly, without a mesh gateway'
+    return `through the mesh gateways of ${hops.map((hop) => hop.datacenter).join(', then those of ')}`
   }
 
   #sourceOfGateway({ Service, MeshGateway: { Mode } }: DiscoveryTarget): string {

@@ -1,0 +1,39 @@
+/**
+ * The route from one datacenter to another: the mesh gateways that a connection passes, and their addresses. Sidecars,
+ * mesh gateways, servers and diagnostics all use it. Pure.
+ */
+import type { DiscoveryTarget, NodeService, ServiceAddress } from '#codec'
+
+/** The mesh gateways of one datacenter, and the tagged address at which they are dialed. */
+export interface GatewayHop {
+  readonly datacenter: string
+  readonly side: 'lan' | 'wan'
+}
+
+export interface DatacenterRoute {
+  readonly mode: 'none' | 'local' | 'remote'
+  /** The client dials the first hop. Empty if the client dials the destination itself. */
+  readonly hops: readonly GatewayHop[]
+}
+
+const DIRECT: DatacenterRoute = { mode: 'none', hops: [] }
+
+/** Returns the route for a mesh gateway mode. Mesh gateways themselves use the mode `remote`. */
+export function datacenterRoute(from: string, to: string, mode: string): DatacenterRoute {
+  const remote: GatewayHop = { datacenter: to, side: 'wan' }
+  if (mode === 'local') return { mode, hops: [{ datacenter: from, side: 'lan' }, remote] }
+  return mode === 'remote' ? { mode, hops: [remote] } : DIRECT
+}
+
+/** Returns the route to a discovery chain target from a proxy in the datacenter `from`. */
+export const routeToTarget = ({ Datacenter, Peer, MeshGateway }: DiscoveryTarget, from: string): DatacenterRoute =>
+  Datacenter === from || Peer !== '' ? DIRECT : datacenterRoute(from, Datacenter, MeshGateway.Mode)
+
+/** Whether a mesh gateway also carries server-to-server traffic (WAN federation). */
+export const carriesServers = (gateway: NodeService | null): boolean => gateway?.Meta?.['consul-wan-federation'] === '1'
+
+/** Returns a service's tagged address, or else its own address, or else its node's. */
+export function advertisedAddress(service: NodeService, tag: string | undefined, nodeAddress: string): ServiceAddress {
+  const tagged = tag === undefined ? undefined : service.TaggedAddresses?.[tag]
+  return tagged?.Address ? tagged : { Address: service.Address || nodeAddress, Port: service.Port }
+}
