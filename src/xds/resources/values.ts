@@ -1,6 +1,7 @@
 /**
  * Small values shared by many xDS resources: addresses, durations, config sources and listener filters.
  */
+import { isIPv6 } from 'node:net'
 import { type Message, packAny } from '../messages.ts'
 import type { Cluster, Listener } from './kinds.ts'
 
@@ -22,6 +23,9 @@ export function buildEnvoyAddress(place: {
   if (SocketPath === '') return { socket_address: { address: Address, port_value: Port } }
   return { pipe: { path: SocketPath, ...(SocketMode === '' ? {} : { mode: Number.parseInt(SocketMode, 8) }) } }
 }
+
+/** Returns the CIDR range that contains only this IP address. */
+export const hostRange = (ip: string) => ({ address_prefix: ip, prefix_len: isIPv6(ip) ? 128 : 32 })
 
 /** The cap on durations, needed because Envoy rejects durations of about 292 years and more. */
 const MAX_DURATION_MS = 9e12

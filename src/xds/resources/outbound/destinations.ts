@@ -10,7 +10,14 @@ import { httpConnectionManager, tcpProxyFilter } from '../http-manager.ts'
 import type { Cluster, FilterChain, LoadAssignment, RouteConfiguration } from '../kinds.ts'
 import { DEFAULT_RETRY_POLICY } from '../routes/routes.ts'
 import { upstreamMtlsSocket } from '../tls/tls.ts'
-import { NO_TIMEOUTS, PANIC_MODE_DISABLED, PASSTHROUGH_CLUSTER, routeTimeout, TLS_INSPECTOR } from '../values.ts'
+import {
+  hostRange,
+  NO_TIMEOUTS,
+  PANIC_MODE_DISABLED,
+  PASSTHROUGH_CLUSTER,
+  routeTimeout,
+  TLS_INSPECTOR,
+} from '../values.ts'
 import { clusterDiscoverySettings, edsResourcesOf } from './discovery.ts'
 import { gatewayOutlierDetection } from './outlier-detection.ts'
 
@@ -35,9 +42,7 @@ export function externalDestinationFilterChains(proxyConfig: SidecarConfig): Fil
   const { Destinations } = proxyConfig.Transparent
   const byConnection = Destinations.filter((each) => !isHttp(each)).map((each): FilterChain => {
     const { Address, Port, Target } = each
-    const where = isNamed(each)
-      ? { server_names: [Address] }
-      : { prefix_ranges: [{ address_prefix: Address, prefix_len: isIP(Address) === 6 ? 128 : 32 }] }
+    const where = isNamed(each) ? { server_names: [Address] } : { prefix_ranges: [hostRange(Address)] }
     return {
       filter_chain_match: { destination_port: Port, ...where },
       filters: [tcpProxyFilter('externalDestination', `upstream.${Target.Name}`, { cluster: Target.Name })],

@@ -2,7 +2,6 @@
  * xDS resources for transparent proxy mode. The application's outbound connections are redirected to one listener,
  * which routes them by original destination.
  */
-import { isIP } from 'node:net'
 import {
   type DirectlyDialedPods,
   type SidecarConfig,
@@ -15,7 +14,7 @@ import { buildCluster } from '../cluster.ts'
 import { CLOSE_CONNECTION_FILTER, tcpProxyFilter } from '../http-manager.ts'
 import type { Cluster, FilterChain, Listener } from '../kinds.ts'
 import { upstreamMtlsSocket } from '../tls/tls.ts'
-import { buildEnvoyAddress, ORIGINAL_DST_FILTER, PASSTHROUGH_CLUSTER } from '../values.ts'
+import { buildEnvoyAddress, hostRange, ORIGINAL_DST_FILTER, PASSTHROUGH_CLUSTER } from '../values.ts'
 import {
   buildOriginalDstChainMatcher,
   type FilterChainsWithMatcher,
@@ -56,7 +55,7 @@ export function transparentProxyListeners(proxyConfig: SidecarConfig): Listener[
 /** Returns filter chains that each have their own `filter_chain_match`, as in Consul. */
 function chainsByAddress(proxyConfig: SidecarConfig): FilterChain[] {
   const inMesh = proxyConfig.Transparent.Upstreams.flatMap((each) => upstreamChains(proxyConfig, each)).map(
-    ({ addresses, filters }) => ({ filter_chain_match: { prefix_ranges: prefixes(addresses) }, filters }),
+    ({ addresses, filters }) => ({ filter_chain_match: { prefix_ranges: addresses.map(hostRange) }, filters }),
   )
   const outside = externalDestinationFilterChains(proxyConfig)
   return [...inMesh, ...repeatedAtPorts(inMesh, outside), ...outside]
@@ -98,9 +97,6 @@ function repeatedAtPorts(upstreams: readonly FilterChain[], destinations: readon
 }
 
 const rangesOf = ({ filter_chain_match: match }: FilterChain) => match?.prefix_ranges ?? []
-
-const prefixes = (addresses: readonly string[]) =>
-  addresses.map((address) => ({ address_prefix: address, prefix_len: isIP(address) === 6 ? 128 : 32 }))
 
 function upstreamChains(
   proxyConfig: SidecarConfig,
