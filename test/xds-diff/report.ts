@@ -2,7 +2,7 @@
  * Compares the recordings of two trees, and prints where they differ.
  */
 import { isDeepStrictEqual } from 'node:util'
-import { EnvoyMessageCodec, type EnvoyMessageName } from '../../src/xds/messages.ts'
+import { loadXdsHandlers } from '#xds'
 import type { Recording, Scenario, SentResource } from './scenario.ts'
 
 /** How many differing outputs of each type are explained. */
@@ -12,7 +12,8 @@ const MAX_VALUE_LENGTH = 300
 
 type Output = SentResource | string | undefined
 
-const messages = await EnvoyMessageCodec.load()
+const { ResourceEncoder } = await loadXdsHandlers()
+const { messages } = await ResourceEncoder.load()
 
 /** @returns whether all outputs are equal */
 export function report(
@@ -44,7 +45,7 @@ function explain(before: Output, after: Output): string[] {
 
 function decode(output: Output): unknown {
   if (typeof output !== 'object') return output && JSON.parse(output)
-  return messages.decoded(output.typeUrl.split('/')[1] as EnvoyMessageName, output.bytes)
+  return messages.decoded(output.typeUrl.split('/')[1] as Parameters<typeof messages.decoded>[0], output.bytes)
 }
 
 const isObject = (value: unknown): value is Record<string, unknown> => typeof value === 'object' && value !== null
