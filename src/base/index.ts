@@ -30,6 +30,7 @@ export {
   errorTable,
   HanseError,
 } from './errors.ts'
+export { escapeRegex } from './escape-regex.ts'
 export { surviveUncaughtErrors } from './failures.ts'
 export { FairEvictionSet } from './fair-slots.ts'
 export { foldCase } from './fold-case.ts'

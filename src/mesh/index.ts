@@ -19,7 +19,7 @@ export {
 } from './calls/request-normalization.ts'
 export { buildPathMatchers, MAX_PERCENT_DECODE_PASSES } from './calls/request-path.ts'
 export { applyChainRouter, KNOWN_RETRY_CONDITIONS, type RequestRoute, routeRequest } from './calls/route.ts'
-export { isFullRegexMatch, type StringMatchCondition } from './calls/text-match.ts'
+export { isFullRegexMatch, resolveTextMatch, type TextMatch } from './calls/text-match.ts'
 export { compileDiscoveryChain } from './chains/compile.ts'
 export { serviceProtocol } from './chains/context.ts'
 export { resolveServiceConfig } from './chains/service-config.ts'
@@ -175,7 +175,7 @@ export {
   toDiscoveryChainQuery,
   type UpstreamWithClusters,
 } from './proxy-config/build-upstream.ts'
-export { getClusterSetLbPolicy } from './proxy-config/cluster-set.ts'
+export { isServiceImportUpstream, SERVICE_IMPORT_CONNECT_ATTEMPTS } from './proxy-config/cluster-set.ts'
 export { telemetryCollectorQuery, telemetryCollectorSocketPath } from './proxy-config/collector.ts'
 export type * from './proxy-config/edge-gateway-types.ts'
 export { allInstancesTarget, type EndpointSources } from './proxy-config/endpoints.ts'
@@ -228,3 +228,7 @@ export {
   type UpstreamContext,
   type UpstreamQuery,
 } from './proxy-config/upstreams.ts'
+export { resolveHeaderModifiers, resolveMethodMatch, resolveValueMatch } from './routes/chain-routes.ts'
+export type * from './routes/model.ts'
+export { DEFAULT_RETRY, resolveTimeout } from './routes/policies.ts'
+export { backendTlsClusterName, resolveTableRoute, resolveUpstreamRoutes } from './routes/table-routes.ts'

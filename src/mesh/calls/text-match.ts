@@ -14,6 +14,23 @@ export interface StringMatchCondition {
   readonly IgnoreCase?: boolean
 }
 
+/** A single comparison of a string. Unlike in a StringMatchCondition, the value may be empty. */
+export interface TextMatch {
+  readonly type: 'exact' | 'regex' | 'prefix' | 'suffix' | 'contains'
+  readonly value: string
+  readonly ignoreCase?: boolean
+}
+
+/** Returns the comparison that a condition selects; undefined if the value only has to be present. */
+export function resolveTextMatch(condition: StringMatchCondition): TextMatch | undefined {
+  const { Exact, Prefix, Suffix, Contains, Regex, IgnoreCase: ignoreCase } = condition
+  if (Exact) return { type: 'exact', value: Exact, ignoreCase }
+  if (Regex) return { type: 'regex', value: Regex }
+  if (Prefix) return { type: 'prefix', value: Prefix, ignoreCase }
+  if (Suffix) return { type: 'suffix', value: Suffix, ignoreCase }
+  return Contains ? { type: 'contains', value: Contains, ignoreCase } : undefined
+}
+
 /**
  * Whether a string matches a condition.
  *

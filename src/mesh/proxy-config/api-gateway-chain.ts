@@ -1,7 +1,8 @@
 /**
- * Compiles the http-route rules for one host into a discovery chain, so that data planes need only one form of routing.
+ * Compiles the http-route rules for one host into a discovery chain.
  *
  * An http-route uses the splitter and resolver of each backend service, and takes the place of that service's router.
+ * The rules do not compile directly to the route model, because the HTTP API serves this chain in the proxy config.
  */
 import {
   CompiledDiscoveryChain,

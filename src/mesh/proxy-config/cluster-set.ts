@@ -16,7 +16,7 @@ import {
 import type { ConfigEntrySource } from '../entries/entry-source.ts'
 import { findSniProblem } from '../entries/envoy/values.ts'
 import { discoveryTargetId, serviceSni, sniForEndpointSelector } from '../names.ts'
-import type { ClusterSetLbPolicy } from './types.ts'
+import type { ClusterSetLbPolicy, ResolvedUpstream } from './types.ts'
 import type { ServiceImportPortSelection, ServicePortSettings, UpstreamQuery } from './upstreams.ts'
 
 type Exporter = ServiceImportPortSelection['exporters'][number]
@@ -70,6 +70,17 @@ const policyFor = ({ distribution, hasAffinity }: ServiceImportPortSelection): C
  */
 export const getClusterSetLbPolicy = ({ Resolver }: DiscoveryGraphNode): ClusterSetLbPolicy | undefined =>
   POLICIES.find((policy) => Resolver?.Failover?.Policy?.Mode === `${POLICY_PREFIX}${policy}`)
+
+/** Whether an upstream calls a ServiceImport. */
+export const isServiceImportUpstream = (upstream: ResolvedUpstream | undefined): boolean =>
+  Object.values(upstream?.Chain.Nodes ?? {}).some((node) => node && getClusterSetLbPolicy(node))
+
+/**
+ * Connect attempts for a call to a ServiceImport. Envoy cannot direct a retry to another member of an aggregate
+ * cluster, so a call may fail once at each gateway for each exporter that is down or has no ready pod. The number is
+ * constant, because changing it would make Envoy drain open TCP connections.
+ */
+export const SERVICE_IMPORT_CONNECT_ATTEMPTS = 10
 
 /**
  * Default connect timeout when several datacenters export the service. A call to an unreachable datacenter waits this

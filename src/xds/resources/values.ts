@@ -34,17 +34,6 @@ const MAX_DURATION_MS = 9e12
 export const msToProtoDuration = (ms: number): string =>
   `${(Math.min(ms, MAX_DURATION_MS) / 1000).toFixed(9).replace(/\.?0+$/, '')}s`
 
-/**
- * Converts a route timeout. In config entries, 0 keeps Envoy's default and a negative value disables the timeout. In
- * Envoy, 0 disables the timeout. Envoy uses whole milliseconds, so fractions are rounded up.
- */
-export function routeTimeout(
-  field: 'timeout' | 'idle_timeout',
-  ms: number,
-): Pick<Message<'envoy.config.route.v3.RouteAction'>, typeof field> {
-  return ms === 0 ? {} : { [field]: msToProtoDuration(ms < 0 ? 0 : Math.ceil(ms)) }
-}
-
 /** Disables both the request timeout and the idle timeout of a route. */
 export const NO_TIMEOUTS: Message<'envoy.config.route.v3.RouteAction'> = { timeout: '0s', idle_timeout: '0s' }
 

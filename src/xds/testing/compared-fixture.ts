@@ -8,10 +8,11 @@
 import { isDeepStrictEqual } from 'node:util'
 import { createFileRegistry, fromBinary, fromJson, type JsonValue, toJson } from '@bufbuild/protobuf'
 import { FileDescriptorSetSchema } from '@bufbuild/protobuf/wkt'
+import { DEFAULT_RETRY } from '#mesh'
 import { DESCRIPTORS } from '../definitions/descriptors.ts'
 import { RESOURCE_KINDS, type ResourceKind } from '../resources/kinds.ts'
 import { RETRY_BUDGET } from '../resources/outbound/upstream-limits.ts'
-import { DEFAULT_RETRY_POLICY } from '../resources/routes/routes.ts'
+import { renderForwarding } from '../resources/routes/routes.ts'
 import { withoutReadings } from '../resources/testing/readings-fixture.ts'
 import { PASSTHROUGH_CLUSTER } from '../resources/values.ts'
 
@@ -115,13 +116,10 @@ function canonicalize(value: unknown): unknown {
     if (key === 'max_ejection_percent' && each === 100) continue
     // By default Consul does not retry a request that failed to connect, and relies on the gateways of other
     // datacenters.
-    if (key === 'retry_policy' && isDeepStrictEqual(each, DEFAULT_RETRY_POLICY.retry_policy)) continue
-    // Consul sets no condition for NumRetries alone, so Envoy retries nothing. Hanse retries connection failures.
-    if (
-      key === 'retry_policy' &&
-      isDeepStrictEqual(each, { num_retries: DEFAULT_RETRY_POLICY.retry_policy?.num_retries })
-    )
+    if (key === 'retry_policy' && isDeepStrictEqual(each, renderForwarding({ retry: DEFAULT_RETRY }).retry_policy))
       continue
+    // Consul sets no condition for NumRetries alone, so Envoy retries nothing. Hanse retries connection failures.
+    if (key === 'retry_policy' && isDeepStrictEqual(each, { num_retries: DEFAULT_RETRY.retries })) continue
     // Consul sets neither: its Envoys eject nothing from a small cluster, and fail over while a target still has healthy instances.
     if (key === 'always_eject_one_host' || (key === 'policy' && 'cluster_name' in value)) continue
     if (key === 'retry_host_predicate' || key === 'host_selection_retry_max_attempts') continue

@@ -7,9 +7,9 @@
  */
 import { isDeepStrictEqual } from 'node:util'
 import type { HttpPermission } from '#codec'
-import { buildPathMatchers } from '#mesh'
+import { buildPathMatchers, resolveMethodMatch, resolveTextMatch, resolveValueMatch, type ValueMatch } from '#mesh'
 import type { Message } from '../../messages.ts'
-import { type HeaderCondition, toHeaderMatcher, toMethodMatcher, toStringMatcher } from '../routes/matches.ts'
+import { toHeaderMatcher, toStringMatcher } from '../routes/matches.ts'
 import { INTENTION_LUA_FILTER_NAME, REQUEST_METADATA_KEYS } from './request-reader.ts'
 
 export type RbacPermission = Message<'envoy.config.rbac.v3.Permission'>
@@ -42,8 +42,8 @@ export function toRbacPermission(http: HttpPermission | null, grants: boolean, i
   if (http === null) return { any: true }
   const rules = [
     ...pathRules(http, grants, isNormalized),
-    ...(http.Header ?? []).map((condition) => headerRule(condition, grants)),
-    ...(http.Methods?.length ? [{ header: toMethodMatcher(http.Methods) }] : []),
+    ...(http.Header ?? []).map((condition) => headerRule(resolveValueMatch(condition), grants)),
+    ...(http.Methods?.length ? [{ header: toHeaderMatcher(resolveMethodMatch(http.Methods)) }] : []),
   ]
   return rules.length === 0 ? { any: true } : allOfPermissions(rules)
 }
@@ -51,9 +51,9 @@ export function toRbacPermission(http: HttpPermission | null, grants: boolean, i
 function pathRules(http: HttpPermission, grants: boolean, isNormalized: boolean): RbacPermission[] {
   const conditions = buildPathMatchers(http, grants)
   if (!conditions) return []
-  const [literal = {}, exact = {}, generous = {}] = [conditions.literal, conditions.exact, conditions.generous].map(
-    toStringMatcher,
-  )
+  const [literal = {}, exact = {}, generous = {}] = [conditions.literal, conditions.exact, conditions.generous]
+    .map(resolveTextMatch)
+    .map((text) => text && toStringMatcher(text))
   const plain = allOfPermissions([not(has(REQUEST_METADATA_KEYS.exact)), { url_path: { path: exact } }])
   const exactly = reading([REQUEST_METADATA_KEYS.exact], { string_match: exact })
   const generously = reading([REQUEST_METADATA_KEYS.generous], { string_match: generous })
@@ -78,18 +78,18 @@ function pathRules(http: HttpPermission, grants: boolean, isNormalized: boolean)
  * Builds the RBAC permission for a header condition. A request without the header must match an inverted condition, so
  * Envoy's `invert_match`, which does not match such a request, is not sufficient.
  */
-function headerRule(condition: HeaderCondition, grants: boolean): RbacPermission {
-  const string_match = toStringMatcher(condition)
+function headerRule(condition: ValueMatch, grants: boolean): RbacPermission {
+  const string_match = condition.text && toStringMatcher(condition.text)
   if (!string_match) return { header: toHeaderMatcher(condition) }
-  const key = REQUEST_METADATA_KEYS.header(condition.Name)
+  const key = REQUEST_METADATA_KEYS.header(condition.name)
   const plain = allOfPermissions([
     not(has(key, REQUEST_METADATA_KEYS.some)),
-    { header: toHeaderMatcher({ ...condition, Invert: false }) },
+    { header: toHeaderMatcher({ ...condition, invert: false }) },
   ])
   const ambiguous =
-    grants === condition.Invert
+    grants === condition.invert
       ? reading([key, REQUEST_METADATA_KEYS.some], { list_match: { one_of: { string_match } } })
       : allOfPermissions(REQUEST_METADATA_KEYS.every.map((field) => reading([key, field], { string_match })))
   const matches = anyRule([plain, ambiguous])
-  return condition.Invert ? not(matches) : matches
+  return condition.invert ? not(matches) : matches
 }

@@ -1,10 +1,16 @@
 /**
  * The route configurations (RDS) of an ingress or API gateway: one per port, and one per hostname that an SNI selects.
  */
-import type { IngressListenerConfig, IngressVirtualHost, ResolvedUpstream } from '#mesh'
+import {
+  type IngressListenerConfig,
+  type IngressVirtualHost,
+  type ResolvedUpstream,
+  resolveHeaderModifiers,
+  resolveTableRoute,
+  resolveUpstreamRoutes,
+} from '#mesh'
 import type { Route, RouteConfiguration } from '../kinds.ts'
-import { renderRouteTableEntry } from '../routes/route-table.ts'
-import { renderDiscoveryChainRoutes, toEnvoyHeaderFields } from '../routes/routes.ts'
+import { renderHostHeaders, renderRoute } from '../routes/routes.ts'
 
 type Upstreams = ReadonlyMap<string, ResolvedUpstream>
 
@@ -27,16 +33,16 @@ const MISDIRECTED: Route = { match: { prefix: '/' }, direct_response: { status: 
 /** Returns the route configurations of an L7 listener. */
 export function ingressRoutes(listener: IngressListenerConfig, upstreams: Upstreams): RouteConfiguration[] {
   const { Port, TLS, Servers = [] } = listener
-  const table = { Port, IsTls: TLS.Enabled, Untimed: false }
+  const table = { Port, IsTls: TLS.Enabled, Untimed: false, upstreams }
   // Cache rendered routes, because many virtual hosts can share a route.
   const rendered = new Map<object, readonly Route[]>()
   const hostRoutes = (host: IngressVirtualHost): readonly Route[] =>
     (host.Routes ?? [host]).flatMap((route) => {
       if (!('Backends' in route)) {
         const upstream = upstreams.get(route.Upstream)
-        return upstream ? renderDiscoveryChainRoutes(upstream) : []
+        return upstream ? resolveUpstreamRoutes(upstream).flatMap(renderRoute) : []
       }
-      if (!rendered.has(route)) rendered.set(route, renderRouteTableEntry(route, table, upstreams))
+      if (!rendered.has(route)) rendered.set(route, renderRoute(resolveTableRoute(route, table)))
       return rendered.get(route) ?? []
     })
   const configuration = (hosts: readonly IngressVirtualHost[], server?: string): RouteConfiguration => {
@@ -48,7 +54,7 @@ export function ingressRoutes(listener: IngressListenerConfig, upstreams: Upstre
         name: host.Name,
         domains: ignoresPorts ? host.Domains : withPorts(host.Domains, Port, taken),
         routes: host.IsMisdirected ? [MISDIRECTED] : hostRoutes(host),
-        ...toEnvoyHeaderFields(host),
+        ...renderHostHeaders(resolveHeaderModifiers(host)),
       })),
       validate_clusters: true,
       // Ignore the Host header's port, because clients may reach the listener through a different port, such as a

@@ -6,6 +6,7 @@
  */
 
 import {
+  backendTlsClusterName,
   type IngressConfig,
   type IngressListenerConfig,
   type IngressVirtualHost,
@@ -23,7 +24,7 @@ import { upstreamClusters, upstreamEndpoints } from '../outbound/clusters.ts'
 import { upstreamNetworkFilter, upstreamStatPrefix } from '../outbound/outbound.ts'
 import type { RenderContext } from '../render-context.ts'
 import { CORS_FILTER } from '../routes/route-filters.ts'
-import { backendTlsClusterName, backendTlsResources } from '../tls/backend-tls.ts'
+import { backendTlsResources } from '../tls/backend-tls.ts'
 import { meshTlsSecrets } from '../tls/tls.ts'
 import { buildEnvoyAddress } from '../values.ts'
 import { ingressRouteConfigName, ingressRoutes } from './ingress-routes.ts'

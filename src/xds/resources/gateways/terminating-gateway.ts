@@ -8,7 +8,13 @@
  */
 
 import { isIP } from 'node:net'
-import { isL7Protocol, type LinkedServiceConfig, type LinkedServiceTarget, type TerminatingGatewayConfig } from '#mesh'
+import {
+  isL7Protocol,
+  type LinkedServiceConfig,
+  type LinkedServiceTarget,
+  resolveTimeout,
+  type TerminatingGatewayConfig,
+} from '#mesh'
 import { anyServiceSanMatchers, callerSanMatchers } from '../authorization/caller-sans.ts'
 import { networkRbacFilter } from '../authorization/intentions.ts'
 import { jwksClusters } from '../authorization/json-web-tokens.ts'
@@ -25,9 +31,9 @@ import {
 } from '../outbound/discovery.ts'
 import { instanceOutlierDetection } from '../outbound/outlier-detection.ts'
 import type { RenderContext } from '../render-context.ts'
-import { hashPolicies } from '../routes/routes.ts'
+import { renderForwarding } from '../routes/routes.ts'
 import { downstreamMtlsSocket, meshTlsSecrets } from '../tls/tls.ts'
-import { buildEnvoyAddress, NO_TIMEOUTS, routeTimeout } from '../values.ts'
+import { buildEnvoyAddress } from '../values.ts'
 import { sniListener } from './mesh-gateway.ts'
 import { tlsOriginationSecrets, tlsOriginationSocket } from './terminating-gateway-tls.ts'
 
@@ -106,9 +112,11 @@ function filtersOf(
  */
 const routesTo = (cluster: string, service: LinkedServiceConfig): RouteConfiguration => ({
   ...singleClusterRoutes(cluster, cluster, cluster, {
-    ...NO_TIMEOUTS,
-    ...routeTimeout('timeout', service.RequestTimeoutMs),
-    ...hashPolicies(service.LoadBalancer),
+    ...renderForwarding({
+      timeoutMs: resolveTimeout(service.RequestTimeoutMs) ?? 0,
+      idleTimeoutMs: 0,
+      hashPolicies: service.LoadBalancer?.HashPolicies,
+    }),
     ...(service.RewritesHost ? { auto_host_rewrite: true } : {}),
   }),
   validate_clusters: true,

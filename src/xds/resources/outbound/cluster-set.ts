@@ -8,12 +8,12 @@
  * endpoint.
  */
 import { hash } from 'node:crypto'
-import type { DiscoveryGraphNode } from '#codec'
 import {
-  getClusterSetLbPolicy,
+  isServiceImportUpstream,
   type ResolvedCluster,
   type ResolvedTarget,
   type ResolvedUpstream,
+  SERVICE_IMPORT_CONNECT_ATTEMPTS,
   type SidecarConfig,
 } from '#mesh'
 import type { ClusterOptions } from '../cluster.ts'
@@ -60,21 +60,6 @@ export function orderAggregateClusterMembers(
  */
 export const serviceExportHttp2Options = (target: ResolvedTarget): ClusterOptions['http2'] =>
   isLocal(target) ? {} : { connection_keepalive: { connection_idle_interval: '1s', timeout: '5s' } }
-
-/**
- * Connect attempts for a call to a ServiceImport. Envoy cannot direct a retry to another member of an aggregate
- * cluster, so a call may fail once at each gateway for each exporter that is down or has no ready pod. The number is
- * constant, because changing it would make Envoy drain open TCP connections.
- */
-export const SERVICE_IMPORT_CONNECT_ATTEMPTS = 10
-
-/** Whether a discovery chain node is the resolver node of a ServiceImport. */
-export const isServiceImportResolverNode = (node: DiscoveryGraphNode | null): boolean =>
-  node !== null && getClusterSetLbPolicy(node) !== undefined
-
-/** Whether an upstream calls a ServiceImport. */
-export const isServiceImportUpstream = (upstream: ResolvedUpstream | undefined): boolean =>
-  Object.values(upstream?.Chain.Nodes ?? {}).some(isServiceImportResolverNode)
 
 /**
  * Returns the retry settings of a TCP proxy if one of its upstreams is a ServiceImport. The backoff gives Envoy's main

@@ -3,21 +3,21 @@
  * IP destination by address, and a host name by SNI or Host header.
  */
 import { isIP } from 'node:net'
-import { datacenterSni, isL7Protocol, type SidecarConfig, type TransparentProxyDestination } from '#mesh'
+import {
+  DEFAULT_RETRY,
+  datacenterSni,
+  isL7Protocol,
+  resolveTimeout,
+  type SidecarConfig,
+  type TransparentProxyDestination,
+} from '#mesh'
 import { type Message, packAny } from '../../messages.ts'
 import { buildCluster } from '../cluster.ts'
 import { httpConnectionManager, tcpProxyFilter } from '../http-manager.ts'
 import type { Cluster, FilterChain, LoadAssignment, RouteConfiguration } from '../kinds.ts'
-import { DEFAULT_RETRY_POLICY } from '../routes/routes.ts'
+import { renderForwarding } from '../routes/routes.ts'
 import { upstreamMtlsSocket } from '../tls/tls.ts'
-import {
-  hostRange,
-  NO_TIMEOUTS,
-  PANIC_MODE_DISABLED,
-  PASSTHROUGH_CLUSTER,
-  routeTimeout,
-  TLS_INSPECTOR,
-} from '../values.ts'
+import { hostRange, NO_TIMEOUTS, PANIC_MODE_DISABLED, PASSTHROUGH_CLUSTER, TLS_INSPECTOR } from '../values.ts'
 import { clusterDiscoverySettings, edsResourcesOf } from './discovery.ts'
 import { gatewayOutlierDetection } from './outlier-detection.ts'
 
@@ -74,7 +74,11 @@ export function externalDestinationRoutes(proxyConfig: SidecarConfig): RouteConf
     const hosts = requests
       .filter(({ Port }) => Port === port)
       .map(({ Address, Target, RequestTimeoutMs }) =>
-        hostOf(Target.Name, Address, { ...DEFAULT_RETRY_POLICY, ...routeTimeout('timeout', RequestTimeoutMs) }),
+        hostOf(
+          Target.Name,
+          Address,
+          renderForwarding({ retry: DEFAULT_RETRY, timeoutMs: resolveTimeout(RequestTimeoutMs) }),
+        ),
       )
     return {
       name: routesName(proxyConfig, port),

@@ -6,14 +6,14 @@ import {
   isL7Protocol,
   PREPARED_QUERY_PREFIX,
   type ResolvedUpstream,
+  resolveUpstreamRoutes,
   type SidecarConfig,
 } from '#mesh'
 import type { Hop } from '../hops.ts'
 import { httpConnectionManager, type TcpDestination, tcpProxyFilter, weightedTcpDestination } from '../http-manager.ts'
 import type { Filter, Listener, RouteConfiguration } from '../kinds.ts'
 import { CORS_FILTER } from '../routes/route-filters.ts'
-import { renderRouteTable } from '../routes/route-table.ts'
-import { upstreamRouteConfiguration } from '../routes/routes.ts'
+import { renderRoute } from '../routes/routes.ts'
 import { buildEnvoyAddress, connectionBalanceConfig } from '../values.ts'
 import { serviceImportTcpRetries } from './cluster-set.ts'
 
@@ -54,9 +54,9 @@ export const upstreamListener = (proxyConfig: SidecarConfig, upstream: ResolvedU
 export function upstreamRoutes(proxyConfig: SidecarConfig, upstream: ResolvedUpstream): RouteConfiguration[] {
   if (!isHttp(upstream)) return []
   const host = upstream.Chain.Default ? hostOf(upstream) : upstream.Name
-  const { Routing } = upstream
-  const routes = Routing && renderRouteTable(Routing.Table, new Map(Routing.Upstreams.map((each) => [each.ID, each])))
-  return [upstreamRouteConfiguration(upstream, routeConfigName(proxyConfig, upstream), host, routes)]
+  const virtual_hosts = [{ name: host, domains: ['*'], routes: resolveUpstreamRoutes(upstream).flatMap(renderRoute) }]
+  // `validate_clusters` makes Envoy keep its current routes rather than accept a route to an unknown cluster.
+  return [{ name: routeConfigName(proxyConfig, upstream), virtual_hosts, validate_clusters: true }]
 }
 
 /**

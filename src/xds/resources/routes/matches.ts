@@ -1,56 +1,32 @@
 /**
  * Converts the request match conditions of routes and intentions to Envoy matchers.
  */
-import type { StringMatchCondition } from '#mesh'
+import type { RequestMatch, TextMatch, ValueMatch } from '#mesh'
 import type { Message } from '../../messages.ts'
+import { fieldRenderer } from './field-renderer.ts'
 
-type HeaderMatcher = Message<'envoy.config.route.v3.HeaderMatcher'>
-type StringMatcher = Message<'envoy.type.matcher.v3.StringMatcher'>
+/** Builds the matcher for a string. */
+export const toStringMatcher = ({
+  type,
+  value,
+  ignoreCase,
+}: TextMatch): Message<'envoy.type.matcher.v3.StringMatcher'> =>
+  type === 'regex' ? { safe_regex: { regex: value } } : { [type]: value, ...(ignoreCase && { ignore_case: true }) }
 
-/** A header condition from a config entry. Intentions support more fields than routes. */
-export interface HeaderCondition {
-  readonly Name: string
-  readonly Present: boolean
-  readonly Exact: string
-  readonly Prefix: string
-  readonly Suffix: string
-  readonly Contains?: string
-  readonly Regex: string
-  readonly Invert: boolean
-  readonly IgnoreCase?: boolean
-}
+/** Builds the matcher for a header. Envoy's matcher for a query parameter has the same fields. */
+export const toHeaderMatcher = fieldRenderer<ValueMatch, Message<'envoy.config.route.v3.HeaderMatcher'>>({
+  name: (name) => ({ name }),
+  text: (text) => ({ string_match: toStringMatcher(text) }),
+  present: () => ({ present_match: true }),
+  invert: () => ({ invert_match: true }),
+})
 
-/** The matcher for a condition on a value; undefined if the value only has to be present. */
-export function toStringMatcher(condition: StringMatchCondition): StringMatcher | undefined {
-  const { Exact, Prefix, Suffix, Contains, Regex, IgnoreCase } = condition
-  const folded = IgnoreCase ? { ignore_case: true } : {}
-  if (Exact) return { exact: Exact, ...folded }
-  if (Regex) return { safe_regex: { regex: Regex } }
-  if (Prefix) return { prefix: Prefix, ...folded }
-  if (Suffix) return { suffix: Suffix, ...folded }
-  return Contains ? { contains: Contains, ...folded } : undefined
-}
+const PATH_FIELDS = { exact: 'path', prefix: 'prefix', segments: 'path_separated_prefix' } as const
 
-/** Builds the matcher for a header condition. */
-export function toHeaderMatcher(condition: HeaderCondition): HeaderMatcher {
-  const { Name, Present, Invert } = condition
-  const found = toStringMatcher(condition)
-  return {
-    name: Name,
-    ...(found ? { string_match: found } : {}),
-    ...(!found && Present ? { present_match: true } : {}),
-    ...(Invert ? { invert_match: true } : {}),
-  }
-}
-
-/**
- * Escapes an HTTP method for use in a regex. Config entries written by earlier Hanse versions can contain any string as
- * a method.
- */
-const literal = (text: string): string => text.replace(/[.*+?^${}()|[\]\\]/g, '\\$&')
-
-/** Builds a matcher for any of the given methods. */
-export const toMethodMatcher = (methods: readonly string[]): HeaderMatcher => ({
-  name: ':method',
-  string_match: { safe_regex: { regex: methods.map(literal).join('|') } },
+/** Builds the match of a route. */
+export const toRouteMatch = fieldRenderer<RequestMatch, Message<'envoy.config.route.v3.RouteMatch'>>({
+  path: ({ type, value }) => (type === 'regex' ? { safe_regex: { regex: value } } : { [PATH_FIELDS[type]]: value }),
+  ignorePathCase: () => ({ case_sensitive: false }),
+  headers: (headers) => ({ headers: headers.map(toHeaderMatcher) }),
+  query: (query) => ({ query_parameters: query.map(toHeaderMatcher) }),
 })

@@ -1,82 +1,35 @@
 /**
- * Converts the filters of Gateway API routes to fields of Envoy routes: headers, redirects, rewrites and CORS.
- *
- * Each function takes the filters of a rule followed by those of a backend. The backend's filters win.
+ * Renders the filters of the route model as fields of Envoy routes: headers, path rewrites, redirects and CORS.
  */
-import type { GatewayHeaderFilter, GatewayPathChange, GatewayRedirect, GatewayValueMatch } from '#codec'
-import { escapeUnsafeFormatVariables, type RouteTable, type RouteTableFilters, withoutTrailingSlashes } from '#mesh'
+import { escapeRegex } from '#base'
+import type { GatewayCors } from '#codec'
+import { type AddedHeader, escapeUnsafeFormatVariables, type PathRewrite, type RouteRedirect } from '#mesh'
 import { type Message, packAny } from '../../messages.ts'
 import type { HttpFilter, Route } from '../kinds.ts'
 
-type Action = Message<'envoy.config.route.v3.RouteAction'>
 type Redirect = Message<'envoy.config.route.v3.RedirectAction'>
-type AddedHeader = Message<'envoy.config.core.v3.HeaderValueOption'>
 
-/** Returns the changes to request and response headers. */
-export function headerModifierRouteFields(filters: readonly RouteTableFilters[]): Route {
-  const request = headerChanges(filters.flatMap(({ RequestHeaders }) => RequestHeaders ?? []))
-  const response = headerChanges(filters.flatMap(({ ResponseHeaders }) => ResponseHeaders ?? []))
-  return {
-    ...(request.added.length > 0 ? { request_headers_to_add: request.added } : {}),
-    ...(request.removed.length > 0 ? { request_headers_to_remove: request.removed } : {}),
-    ...(response.added.length > 0 ? { response_headers_to_add: response.added } : {}),
-    ...(response.removed.length > 0 ? { response_headers_to_remove: response.removed } : {}),
-  }
+/** The fields for header changes, which are the same in a virtual host, a route and a weighted cluster. */
+export const HEADER_FIELDS = {
+  addToRequest: (headers: readonly AddedHeader[]) => ({ request_headers_to_add: headers.map(headerOption) }),
+  removeFromRequest: (names: readonly string[]) => ({ request_headers_to_remove: names }),
+  addToResponse: (headers: readonly AddedHeader[]) => ({ response_headers_to_add: headers.map(headerOption) }),
+  removeFromResponse: (names: readonly string[]) => ({ response_headers_to_remove: names }),
 }
 
-/**
- * Merges the header changes of several filters. Envoy removes headers before it adds any, so a removal must also cancel
- * what earlier filters add.
- */
-function headerChanges(filters: readonly GatewayHeaderFilter[]) {
-  let added: AddedHeader[] = []
-  const removed = new Set<string>()
-  for (const { Add, Set: set, Remove } of filters) {
-    const names = new Set(Remove?.map((name) => name.toLowerCase()))
-    for (const name of names) removed.add(name)
-    added = added.filter(({ header }) => !names.has(header?.key ?? ''))
-    for (const { Name, Value } of set ?? []) added.push(addedHeader(Name, Value, 'OVERWRITE_IF_EXISTS_OR_ADD'))
-    for (const { Name, Value } of Add ?? []) added.push(addedHeader(Name, Value, 'APPEND_IF_EXISTS_OR_ADD'))
-  }
-  return { added, removed: [...removed] }
-}
-
-const addedHeader = (name: string, text: string, action: NonNullable<AddedHeader['append_action']>): AddedHeader => ({
-  header: { key: name.toLowerCase(), value: escapeUnsafeFormatVariables(text.replaceAll('%', '%%')) },
-  append_action: action,
+const headerOption = ({ name, value, append }: AddedHeader): Message<'envoy.config.core.v3.HeaderValueOption'> => ({
+  header: { key: name, value: escapeUnsafeFormatVariables(value) },
+  append_action: append ? 'APPEND_IF_EXISTS_OR_ADD' : 'OVERWRITE_IF_EXISTS_OR_ADD',
 })
-
-const literal = (text: string): string => text.replace(/[.*+?^${}()|[\]\\]/g, '\\$&')
 
 /** Matches a whole path. Uses `\C` (any byte), because `.` would not match a path with malformed UTF-8. */
 const WHOLE_PATH = '^\\C*$'
 
-const replacing = (regex: string, text: string) => ({
-  regex_rewrite: { pattern: { regex }, substitution: text.replaceAll('\\', '\\\\') },
-})
-
-const absolute = (path: string): string => (path.startsWith('/') ? path : `/${path}`)
-
-/** Returns the route fields that replace the full path or its prefix. The query string is preserved. */
-function pathFields(
-  change: GatewayPathChange | null,
-  matched: GatewayValueMatch,
-): Pick<Action, 'prefix_rewrite' | 'regex_rewrite'> {
-  if (!change) return {}
-  if (change.Type === 'full') return replacing(WHOLE_PATH, absolute(change.Value))
-  const prefix = withoutTrailingSlashes(absolute(change.Value))
-  if (matched.Value === '/') return prefix === '' ? {} : { prefix_rewrite: `${prefix}/` }
-  return prefix === '' ? replacing(`^${literal(matched.Value)}/?`, '/') : { prefix_rewrite: prefix }
-}
-
-/** Returns the changes to the host and the path of a forwarded request. */
-export function urlRewriteActionFields(filters: readonly RouteTableFilters[], matched: GatewayValueMatch): Action {
-  const rewrites = filters.flatMap(({ Rewrite }) => Rewrite ?? [])
-  const host = rewrites.findLast(({ Hostname }) => Hostname !== '')?.Hostname
-  return {
-    ...(host ? { host_rewrite_literal: host } : {}),
-    ...pathFields(rewrites.findLast(({ Path }) => Path)?.Path ?? null, matched),
-  }
+/** Returns the fields that rewrite the path of a forwarded or redirected request. */
+export function pathRewriteFields({ type, value }: PathRewrite): Pick<Redirect, 'prefix_rewrite' | 'regex_rewrite'> {
+  if (type === 'prefix') return { prefix_rewrite: value }
+  const [regex, text] = type === 'full' ? [WHOLE_PATH, value] : [`^${escapeRegex(value)}/?`, '/']
+  return { regex_rewrite: { pattern: { regex }, substitution: text.replaceAll('\\', '\\\\') } }
 }
 
 const STATUS_CODES: Readonly<Record<number, Redirect['response_code']>> = {
@@ -93,27 +46,18 @@ const HOST_HAS_PORT = { name: ':authority', string_match: { safe_regex: { regex:
  * request whose Host header includes a port: Envoy can replace that port but not remove it, so `Location` then has an
  * explicit `:80` or `:443`.
  */
-export function redirectRoutes(
-  route: Route,
-  { Scheme, Hostname, Port, Path, StatusCode }: GatewayRedirect,
-  matched: GatewayValueMatch,
-  table: Pick<RouteTable, 'Port' | 'IsTls'>,
-): readonly Route[] {
+export function redirectRoutes(route: Route, { scheme, host, path, status, port, isDefaultPort }: RouteRedirect) {
   const redirect: Redirect = {
-    ...(Scheme === '' ? {} : { scheme_redirect: Scheme }),
-    ...(Hostname === '' ? {} : { host_redirect: Hostname }),
-    ...pathFields(Path, matched),
-    response_code: STATUS_CODES[StatusCode] ?? 'FOUND',
+    ...(scheme && { scheme_redirect: scheme }),
+    ...(host && { host_redirect: host }),
+    ...(path && pathRewriteFields(path)),
+    response_code: STATUS_CODES[status] ?? 'FOUND',
   }
-  const defaultPort = (Scheme === '' ? table.IsTls : Scheme === 'https') ? 443 : 80
-  const port = Port || (Scheme === '' ? table.Port : defaultPort)
-  const [plain, withPort] = [redirect, { ...redirect, port_redirect: port }].map((each) => ({
-    ...route,
-    redirect: each,
-  }))
-  if (port === 0 || (port === defaultPort && Hostname !== '')) return [plain!]
-  if (port !== defaultPort) return [withPort!]
-  return [{ ...withPort, match: { ...route.match, headers: [...(route.match?.headers ?? []), HOST_HAS_PORT] } }, plain!]
+  const plain: Route = { ...route, redirect }
+  if (port === 0 || (isDefaultPort && host)) return [plain]
+  const withPort: Route = { ...route, redirect: { ...redirect, port_redirect: port } }
+  if (!isDefaultPort) return [withPort]
+  return [{ ...withPort, match: { ...route.match, headers: [...(route.match?.headers ?? []), HOST_HAS_PORT] } }, plain]
 }
 
 const CORS = 'envoy.filters.http.cors'
@@ -123,9 +67,6 @@ export const CORS_FILTER: HttpFilter = {
   name: CORS,
   typed_config: packAny('envoy.extensions.filters.http.cors.v3.Cors', {}),
 }
-
-/** The Gateway API's default for how long browsers may cache a preflight response. */
-const CORS_MAX_AGE_SECONDS = 5
 
 /**
  * Formats allowed methods or headers. A list that contains `*` becomes just `*`. Envoy then echoes the requested method
@@ -140,19 +81,17 @@ const corsList = (items: readonly string[] | null): string => (items?.includes('
 function originMatch(origin: string): Message<'envoy.type.matcher.v3.StringMatcher'> {
   const text = origin.toLowerCase().replace(/^(http:.*):80$|^(https:.*):443$/, '$1$2')
   if (!text.includes('*')) return { exact: text }
-  return { safe_regex: { regex: text === '*' ? '.*' : text.split('*').map(literal).join('[^/:]+') } }
+  return { safe_regex: { regex: text === '*' ? '.*' : text.split('*').map(escapeRegex).join('[^/:]+') } }
 }
 
 /** Returns the route's CORS policy. */
-export function corsRouteFields(filters: readonly RouteTableFilters[]): Route {
-  const cors = filters.findLast((each) => each.CORS)?.CORS
-  if (!cors) return {}
+export function corsRouteFields(cors: GatewayCors): Route {
   const policy = packAny('envoy.extensions.filters.http.cors.v3.CorsPolicy', {
     allow_origin_string_match: (cors.AllowOrigins ?? []).map(originMatch),
     allow_methods: corsList(cors.AllowMethods),
     allow_headers: corsList(cors.AllowHeaders),
     expose_headers: (cors.ExposeHeaders ?? []).join(', '),
-    max_age: String(cors.MaxAgeSeconds || CORS_MAX_AGE_SECONDS),
+    max_age: String(cors.MaxAgeSeconds),
     allow_credentials: cors.AllowCredentials,
     forward_not_matching_preflights: false,
   })

@@ -1,260 +1,119 @@
 /**
- * Converts an upstream's discovery chain to Envoy routes (RDS): matches, traffic splits, retries, timeouts and header
- * changes.
+ * Renders the route model as Envoy routes (RDS): traffic splits, header changes, retries, timeouts and mirrors.
  */
 import { NS_PER_MS } from '#base'
-import type {
-  DiscoveryGraphNode,
-  DiscoveryRoute,
-  DiscoverySplit,
-  HeaderModifiers,
-  LoadBalancer,
-  RouteDestination,
-  RouteHttpMatch,
-} from '#codec'
-import { escapeUnsafeFormatVariables, type ResolvedUpstream } from '#mesh'
+import type { ForwardingPolicy, HeaderChanges, ResolvedRoute, RetryPolicy, RouteAction, RouteBranch } from '#mesh'
 import { type Message, packAny } from '../../messages.ts'
-import type { Route, RouteConfiguration } from '../kinds.ts'
-import { isServiceImportResolverNode, SERVICE_IMPORT_CONNECT_ATTEMPTS } from '../outbound/cluster-set.ts'
-import { msToProtoDuration, routeTimeout } from '../values.ts'
-import { toHeaderMatcher, toMethodMatcher } from './matches.ts'
+import type { Route } from '../kinds.ts'
+import { msToProtoDuration } from '../values.ts'
+import { fieldRenderer } from './field-renderer.ts'
+import { toRouteMatch } from './matches.ts'
+import { corsRouteFields, HEADER_FIELDS, pathRewriteFields, redirectRoutes } from './route-filters.ts'
 
 type Action = Message<'envoy.config.route.v3.RouteAction'>
-type Match = Message<'envoy.config.route.v3.RouteMatch'>
-
-/** The Envoy weight that equals 100%. Config entries use percentages with two decimals, but Envoy needs integers. */
-const TOTAL_WEIGHT = 10_000
-const ALL: Match = { prefix: '/' }
-
-/** The route configuration of an upstream. */
-export function upstreamRouteConfiguration(
-  upstream: ResolvedUpstream,
-  name: string,
-  host: string,
-  routes = renderDiscoveryChainRoutes(upstream),
-): RouteConfiguration {
-  return {
-    name,
-    virtual_hosts: [{ name: host, domains: ['*'], routes }],
-    // Makes Envoy keep its current routes rather than accept a route to an unknown cluster.
-    validate_clusters: true,
-  }
-}
-
-/** Returns a chain's routes in match order. */
-export function renderDiscoveryChainRoutes(upstream: ResolvedUpstream): Route[] {
-  const nodes = upstream.Chain.Nodes ?? {}
-  const start = nodes[upstream.Chain.StartNode]
-  if (!start) return []
-  if (start.Type !== 'router') return routeTo(upstream, upstream.Chain.StartNode, ALL, undefined)
-  return (start.Routes ?? []).flatMap((route) => (route ? routerRoute(upstream, route) : []))
-}
-
-function routerRoute(upstream: ResolvedUpstream, { Definition, NextNode }: DiscoveryRoute): Route[] {
-  const destination = Definition?.Destination ?? undefined
-  return routeTo(upstream, NextNode, matchOf(Definition?.Match?.HTTP ?? null), destination)
-}
-
-function routeTo(
-  upstream: ResolvedUpstream,
-  nodeName: string,
-  match: Match,
-  destination: RouteDestination | undefined,
-): Route[] {
-  // An API gateway rule without backends responds with 500, so that its requests do not fall through to the next rule.
-  if (nodeName === '') return [{ match, direct_response: { status: 500 } }]
-  const node = upstream.Chain.Nodes?.[nodeName]
-  if (!node) return []
-  const headers = toEnvoyHeaderFields(destination)
-  if (node.Type === 'splitter') {
-    const groups = splitGroups(upstream, node.Splits ?? [], destination)
-    return splitRoutes(groups, match).map((route) => ({ ...route, ...headers }))
-  }
-  const cluster = upstream.ClusterOfNode[nodeName]
-  return cluster === undefined ? [] : [{ match, route: { cluster, ...actionOf(destination, node) }, ...headers }]
-}
-
 type WeightedCluster = Message<'envoy.config.route.v3.WeightedCluster.ClusterWeight'>
-
-/** A group of traffic splits whose requests get the same timeouts, retries and hash policies. */
-interface SplitGroup {
-  readonly action: Action
-  readonly clusters: WeightedCluster[]
-  weight: number
-}
-
-/** Groups a splitter's splits. Groups with zero weight are omitted, because Envoy rejects them. */
-function splitGroups(
-  { Chain, ClusterOfNode }: ResolvedUpstream,
-  splits: readonly (DiscoverySplit | null)[],
-  destination: RouteDestination | undefined,
-): SplitGroup[] {
-  const groups = new Map<string, SplitGroup>()
-  for (const split of splits) {
-    if (!split) continue
-    // For a backend service with its own filters, an API gateway puts a single-route router after the split.
-    const own = Chain.Nodes?.[split.NextNode]?.Routes?.[0]
-    const resolver = own?.NextNode ?? split.NextNode
-    const [node, name] = [Chain.Nodes?.[resolver], ClusterOfNode[resolver]]
-    if (!node || name === undefined) continue
-    const action = actionOf(own?.Definition?.Destination ?? destination, node)
-    const key = JSON.stringify(action)
-    const group = groups.get(key) ?? { action, clusters: [], weight: 0 }
-    const weight = Math.round(split.Weight * (TOTAL_WEIGHT / 100))
-    group.clusters.push({ name, weight, ...toEnvoyHeaderFields(split.Definition ?? undefined) })
-    group.weight += weight
-    groups.set(key, group)
-  }
-  return [...groups.values()].filter(({ weight }) => weight > 0)
-}
+/** A branch and its Envoy routes, which have no cluster yet. Only a redirect may need more than one route. */
+type RenderedBranch = Omit<RouteBranch, 'action'> & { readonly routes: readonly Route[] }
 
 /**
- * Returns one route per group of splits, because Envoy sets timeouts and hash policies per route and not per weighted
- * cluster. Envoy draws one random number per request and compares every `runtime_fraction` with that number, so the
- * fractions are cumulative. The last route takes the remaining requests.
+ * Returns the Envoy routes for one route. Most Envoy settings are per route rather than per weighted cluster, so
+ * branches with different actions get separate routes. Envoy compares every `runtime_fraction` with the same random
+ * number, which makes the fractions cumulative. The last route takes the remaining requests.
  */
-function splitRoutes(groups: readonly SplitGroup[], match: Match): Route[] {
-  let numerator = 0
-  return groups.map(({ action, clusters, weight }, index) => {
-    numerator += weight
-    const fraction: Match = { runtime_fraction: { default_value: { numerator, denominator: 'TEN_THOUSAND' } } }
-    return {
-      match: index === groups.length - 1 ? match : { ...match, ...fraction },
-      route: { weighted_clusters: { clusters, total_weight: weight }, ...action },
-    }
+export function renderRoute({ match, branches, poolsBranches = false }: ResolvedRoute): Route[] {
+  const routeMatch = toRouteMatch(match)
+  const rendered = branches.map(({ fraction, cluster, action: { redirect, ...action } }) => {
+    const route = { match: routeMatch, ...renderAction(action) }
+    return { fraction, cluster, routes: redirect ? redirectRoutes(route, redirect) : [route] }
+  })
+  let sum = 0
+  return groupBranches(rendered, poolsBranches).flatMap((group, index, groups) => {
+    const routes = withClusters(group, poolsBranches)
+    if (index === groups.length - 1) return routes
+    for (const { fraction } of group) sum += fraction
+    const default_value = { numerator: Math.round(sum * 10_000), denominator: 'TEN_THOUSAND' } as const
+    return routes.map((each) => ({ ...each, match: { ...each.match, runtime_fraction: { default_value } } }))
   })
 }
 
-function matchOf(http: RouteHttpMatch | null): Match {
-  if (http === null) return ALL
-  const { PathExact, PathPrefix, PathRegex, CaseInsensitive, Header, QueryParam, Methods } = http
-  const path: Match =
-    PathExact !== ''
-      ? { path: PathExact }
-      : PathPrefix !== ''
-        ? { prefix: PathPrefix }
-        : PathRegex !== ''
-          ? { safe_regex: { regex: CaseInsensitive ? `(?i)${PathRegex}` : PathRegex } }
-          : ALL
-  const headers = [...(Header ?? []).map(toHeaderMatcher), ...(Methods?.length ? [toMethodMatcher(Methods)] : [])]
-  const parameters = (QueryParam ?? []).map(({ Name, Exact, Regex }) => {
-    const found = Exact !== '' ? { exact: Exact } : Regex !== '' ? { safe_regex: { regex: Regex } } : undefined
-    return { name: Name, ...(found ? { string_match: found } : { present_match: true }) }
-  })
-  return {
-    ...path,
-    ...(CaseInsensitive && !path.safe_regex ? { case_sensitive: false } : {}),
-    ...(headers.length === 0 ? {} : { headers }),
-    ...(parameters.length === 0 ? {} : { query_parameters: parameters }),
-  }
+/** Groups the branches that share an Envoy route. Pools with zero weight are omitted, because Envoy rejects them. */
+function groupBranches(branches: RenderedBranch[], pools: boolean): RenderedBranch[][] {
+  if (branches.length === 1 && !pools) return [branches]
+  const groups = [...Map.groupBy(branches, ({ routes }) => JSON.stringify(routes)).values()]
+  if (pools) return groups.filter((group) => totalWeight(group) > 0)
+  return groups.length === 1 ? groups : branches.map((branch) => [branch])
 }
 
-/** The settings of a route to a resolver node. The route's own RequestTimeout overrides the resolver's. */
-function actionOf(destination: RouteDestination | undefined, node: DiscoveryGraphNode): Action {
-  const { Resolver, LoadBalancer } = node
-  return {
-    ...hashPolicies(LoadBalancer),
-    ...(destination?.PrefixRewrite ? { prefix_rewrite: destination.PrefixRewrite } : {}),
-    ...routeTimeout('timeout', Number(destination?.RequestTimeout || Resolver?.RequestTimeout || 0) / NS_PER_MS),
-    ...routeTimeout('idle_timeout', Number(destination?.IdleTimeout ?? 0) / NS_PER_MS),
-    ...(isServiceImportResolverNode(node) ? SERVICE_IMPORT_RETRY_POLICY : retryPolicy(destination)),
-  }
+const totalWeight = (group: RenderedBranch[]) => group.reduce((sum, { cluster }) => sum + (cluster?.weight ?? 0), 0)
+
+function withClusters(group: RenderedBranch[], isPool: boolean): readonly Route[] {
+  const { routes } = group[0]!
+  const clusters = group.flatMap(({ cluster }) => (cluster ? renderCluster(cluster) : []))
+  const { name, weight: _, ...headers } = clusters[0] ?? {}
+  if (name === undefined) return routes
+  const isPlain = !isPool && clusters.length === 1 && Object.keys(headers).length === 0
+  const weighted_clusters = isPool ? { clusters, total_weight: totalWeight(group) } : { clusters }
+  const destination: Action = isPlain ? { cluster: name } : { weighted_clusters }
+  return routes.map((each) => ({ ...each, route: { ...destination, ...each.route } }))
 }
 
-type RetryPolicy = NonNullable<Action['retry_policy']>
+/** Renders the header changes of a virtual host. */
+export const renderHostHeaders = fieldRenderer<HeaderChanges, Message<'envoy.config.route.v3.VirtualHost'>>(
+  HEADER_FIELDS,
+)
 
-/** Retries a failed request on a different instance, if there is one. */
-export const RETRY_OTHER_HOST: RetryPolicy = {
-  retry_host_predicate: [
-    {
-      name: 'envoy.retry_host_predicates.previous_hosts',
-      typed_config: packAny('envoy.extensions.retry.host.previous_hosts.v3.PreviousHostsPredicate', {}),
-    },
-  ],
-  host_selection_retry_max_attempts: 5,
-}
-/**
- * The default retry policy: retry a request that failed to connect. An instance may have just stopped, or a gateway may
- * be gone.
- */
-export const DEFAULT_RETRY_POLICY: Action = {
-  retry_policy: { retry_on: 'connect-failure', num_retries: 3, ...RETRY_OTHER_HOST },
-}
+const renderCluster = fieldRenderer<NonNullable<RouteBranch['cluster']>, WeightedCluster>({
+  ...HEADER_FIELDS,
+  name: (name) => ({ name }),
+  weight: (weight) => ({ weight }),
+})
 
-/** The retry policy for a ServiceImport, to which no service-router applies. */
-export const SERVICE_IMPORT_RETRY_POLICY: Action = {
-  retry_policy: { ...DEFAULT_RETRY_POLICY.retry_policy, num_retries: SERVICE_IMPORT_CONNECT_ATTEMPTS - 1 },
-}
+const renderAction = fieldRenderer<Omit<RouteAction, 'redirect'>, Route>({
+  ...HEADER_FIELDS,
+  cors: corsRouteFields,
+  forward: (policy) => ({ route: renderForwarding(policy) }),
+  status: (status) => ({ direct_response: { status } }),
+})
 
-function retryPolicy(destination: RouteDestination | undefined): Action {
-  if (!destination) return DEFAULT_RETRY_POLICY
-  const { NumRetries, RetryOnConnectFailure, RetryOn, RetryOnStatusCodes } = destination
-  const codes = RetryOnStatusCodes ?? []
-  const conditions = [
-    ...(RetryOn ?? []),
-    ...(RetryOnConnectFailure ? ['connect-failure'] : []),
-    ...(codes.length > 0 ? ['retriable-status-codes'] : []),
-  ]
-  if (conditions.length === 0 && NumRetries === 0) return DEFAULT_RETRY_POLICY
-  return {
-    retry_policy: {
-      ...RETRY_OTHER_HOST,
-      // Default to `connect-failure`, because without a `retry_on` condition Envoy retries nothing, regardless of
-      // NumRetries.
-      retry_on: conditions.join(',') || 'connect-failure',
-      ...(NumRetries > 0 ? { num_retries: NumRetries } : {}),
-      ...(codes.length > 0 ? { retriable_status_codes: codes } : {}),
-    },
-  }
+/** Renders a route action, except for its cluster. */
+export const renderForwarding = fieldRenderer<ForwardingPolicy, Action>({
+  hostRewrite: (host) => ({ host_rewrite_literal: host }),
+  pathRewrite: pathRewriteFields,
+  timeoutMs: (ms) => ({ timeout: msToProtoDuration(ms) }),
+  idleTimeoutMs: (ms) => ({ idle_timeout: msToProtoDuration(ms) }),
+  retry: (policy) => ({ retry_policy: renderRetry(policy) }),
+  hashPolicies: (policies) => ({ hash_policy: policies.map(hashPolicy) }),
+  mirrors: (mirrors) => ({ request_mirror_policies: mirrors.map(mirrorPolicy) }),
+})
+
+const PREVIOUS_HOSTS = {
+  name: 'envoy.retry_host_predicates.previous_hosts',
+  typed_config: packAny('envoy.extensions.retry.host.previous_hosts.v3.PreviousHostsPredicate', {}),
 }
 
-/** The request and response header modifiers of a route or split. */
-export interface HeaderChanges {
-  readonly RequestHeaders: HeaderModifiers | null
-  readonly ResponseHeaders: HeaderModifiers | null
+const renderRetry = fieldRenderer<RetryPolicy, NonNullable<Action['retry_policy']>>({
+  conditions: (conditions) => ({ retry_on: conditions }),
+  prefersOtherInstance: () => ({ retry_host_predicate: [PREVIOUS_HOSTS], host_selection_retry_max_attempts: 5 }),
+  retries: (retries) => ({ num_retries: retries }),
+  statusCodes: (codes) => ({ retriable_status_codes: codes }),
+  perTryTimeoutMs: (ms) => ({ per_try_timeout: msToProtoDuration(ms) }),
+  // Envoy waits for a random time up to `base_interval`, so doubling gives the configured average.
+  backoffMs: (ms) => ({ retry_back_off: { base_interval: msToProtoDuration(2 * ms) } }),
+})
+
+function hashPolicy(policy: NonNullable<ForwardingPolicy['hashPolicies']>[number]) {
+  const { Field, FieldValue, CookieConfig, SourceIP, Terminal } = policy
+  const terminal = Terminal ? { terminal: true } : {}
+  if (SourceIP) return { connection_properties: { source_ip: true }, ...terminal }
+  if (Field === 'header') return { header: { header_name: FieldValue }, ...terminal }
+  if (Field === 'query_parameter') return { query_parameter: { name: FieldValue }, ...terminal }
+  const { Session = false, TTL = 0, Path = '' } = CookieConfig ?? {}
+  const ttl = Session ? { ttl: '0s' } : Number(TTL) > 0 ? { ttl: msToProtoDuration(Number(TTL) / NS_PER_MS) } : {}
+  return { cookie: { name: FieldValue, ...ttl, ...(Path ? { path: Path } : {}) }, ...terminal }
 }
 
-/** Converts header modifiers to the fields of an Envoy route or weighted cluster. */
-export function toEnvoyHeaderFields(
-  changes: HeaderChanges | undefined,
-): Pick<
-  Route,
-  'request_headers_to_add' | 'request_headers_to_remove' | 'response_headers_to_add' | 'response_headers_to_remove'
-> {
-  const request = changes?.RequestHeaders
-  const response = changes?.ResponseHeaders
-  const [requestAdds, responseAdds] = [added(request), added(response)]
-  return {
-    ...(requestAdds.length > 0 ? { request_headers_to_add: requestAdds } : {}),
-    ...(request?.Remove?.length ? { request_headers_to_remove: request.Remove } : {}),
-    ...(responseAdds.length > 0 ? { response_headers_to_add: responseAdds } : {}),
-    ...(response?.Remove?.length ? { response_headers_to_remove: response.Remove } : {}),
-  }
-}
-
-function added(headers: HeaderModifiers | null | undefined): Message<'envoy.config.core.v3.HeaderValueOption'>[] {
-  const option =
-    (append_action: 'APPEND_IF_EXISTS_OR_ADD' | 'OVERWRITE_IF_EXISTS_OR_ADD') =>
-    ([key, value]: readonly [string, string]) => ({
-      header: { key, value: escapeUnsafeFormatVariables(value) },
-      append_action,
-    })
-  return [
-    ...Object.entries(headers?.Add ?? {}).map(option('APPEND_IF_EXISTS_OR_ADD')),
-    ...Object.entries(headers?.Set ?? {}).map(option('OVERWRITE_IF_EXISTS_OR_ADD')),
-  ]
-}
-
-/** Returns the hash policies for consistent-hash load balancing (session affinity). */
-export function hashPolicies(balancer: LoadBalancer | null): Action {
-  const policies = (balancer?.HashPolicies ?? []).map(({ Field, FieldValue, CookieConfig, SourceIP, Terminal }) => {
-    const terminal = Terminal ? { terminal: true } : {}
-    if (SourceIP) return { connection_properties: { source_ip: true }, ...terminal }
-    if (Field === 'header') return { header: { header_name: FieldValue }, ...terminal }
-    if (Field === 'query_parameter') return { query_parameter: { name: FieldValue }, ...terminal }
-    const { Session = false, TTL = 0, Path = '' } = CookieConfig ?? {}
-    const ttl = Session ? { ttl: '0s' } : Number(TTL) > 0 ? { ttl: msToProtoDuration(Number(TTL) / NS_PER_MS) } : {}
-    return { cookie: { name: FieldValue, ...ttl, ...(Path ? { path: Path } : {}) }, ...terminal }
-  })
-  return policies.length === 0 ? {} : { hash_policy: policies }
+function mirrorPolicy({ cluster, percent }: NonNullable<ForwardingPolicy['mirrors']>[number]) {
+  const default_value = { numerator: Math.round((percent / 100) * 1_000_000), denominator: 'MILLION' } as const
+  const fraction = percent < 100 ? { runtime_fraction: { default_value } } : {}
+  return { cluster, ...fraction, disable_shadow_host_suffix_append: true }
 }

@@ -8,7 +8,7 @@
  */
 import { hash } from 'node:crypto'
 import type { GatewayBackendTls } from '#codec'
-import type { IngressConfig, ResolvedUpstream, RouteTableTarget } from '#mesh'
+import { backendTlsClusterName, type IngressConfig, type ResolvedUpstream, type RouteTableTarget } from '#mesh'
 import { packAny } from '../../messages.ts'
 import { buildCluster } from '../cluster.ts'
 import { certificateSecretName } from '../gateways/ingress-tls.ts'
@@ -19,10 +19,6 @@ import { ADS_CONFIG_SOURCE, buildEnvoyAddress } from '../values.ts'
 import { type SanMatchers, SYSTEM_ROOTS } from './tls.ts'
 
 const digest = (...parts: readonly unknown[]): string => hash('sha256', JSON.stringify(parts)).slice(0, 32)
-
-/** The name of the cluster that speaks TLS to an upstream's application. */
-export const backendTlsClusterName = ({ ID }: ResolvedUpstream, tls: GatewayBackendTls, isGrpc: boolean): string =>
-  `backend_tls_${digest(ID, tls, isGrpc)}`
 
 /** A backend or mirror of a gateway route, and whether the route is a GRPCRoute. */
 export type GatewayBackendTarget = RouteTableTarget & { readonly IsGrpc: boolean }
