@@ -30,7 +30,12 @@ export {
   type GatewayHop,
   routeToTarget,
 } from './datacenter-route.ts'
-export { bindApiGateway, GATEWAY_BINDING_ENTRY_KINDS, hostnamePatternMatches } from './entries/bind-api-gateways.ts'
+export {
+  bindApiGateway,
+  GATEWAY_BINDING_ENTRY_KINDS,
+  hostnamePatternMatches,
+  intersectHostnames,
+} from './entries/bind-api-gateways.ts'
 export { validateConfigEntryDelete, validateConfigEntryWrite } from './entries/check-write.ts'
 export { decodeEntryJson, decodeEntryValue } from './entries/decode.ts'
 export { type ConfigEntryChange, ConfigEntrySet, type ConfigEntrySource } from './entries/entry-source.ts'

@@ -2,7 +2,7 @@
  * Validates the listeners of a Gateway or ListenerSet, resolves their certificates, and finds their conflicts. No I/O.
  */
 import type { GatewayCertificate } from '#codec'
-import { findHostNameProblem, hostnamePatternMatches } from '#mesh'
+import { findHostNameProblem, intersectHostnames } from '#mesh'
 import { SIDECAR_PORTS } from '../injection/injected-pod.ts'
 import {
   type CertificateReferrer,
@@ -212,7 +212,7 @@ export function withHostnameOverlapWarning(plan: ListenerPlan, all: readonly Lis
   const overlaps = (other: ListenerPlan) => {
     const { port: otherPort, hostname: name = '' } = other.listener
     if (otherPort !== port || name === hostname || !isListenerServed(other)) return false
-    return hostnamePatternMatches(name, hostname) || hostnamePatternMatches(hostname, name)
+    return intersectHostnames(name, hostname) !== undefined
   }
   if (protocol !== 'HTTPS' || !isListenerServed(plan) || !all.some(overlaps)) return plan
   const message = `the hostname overlaps with that of another listener on port ${port}`

@@ -1,7 +1,7 @@
 /**
  * Finds the listeners of a Gateway or ListenerSet that accept a route. No I/O.
  */
-import { hostnamePatternMatches } from '#mesh'
+import { intersectHostnames } from '#mesh'
 import {
   type Condition,
   createCondition,
@@ -75,11 +75,8 @@ export function findAttachableListeners(
       plan: {
         listener: { hostname = '' },
       },
-    }) => hosts.length === 0 || hosts.some((host) => overlap(hostname, host)),
+    }) => hosts.length === 0 || hosts.some((host) => intersectHostnames(hostname, host) !== undefined),
   )
   if (fitting.length > 0) return { listeners: fitting, refusal: undefined }
   return none('NoMatchingListenerHostname', "no listener matches any of the route's hostnames")
 }
-
-const overlap = (one: string, other: string): boolean =>
-  hostnamePatternMatches(one, other) || hostnamePatternMatches(other, one)

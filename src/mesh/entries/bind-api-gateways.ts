@@ -65,8 +65,7 @@ function isCompatible(route: Route, { Protocol, Hostname }: Listener): boolean {
   const hosts = route.Hostnames ?? []
   return (
     Protocol === 'http' &&
-    (hosts.length === 0 ||
-      hosts.some((host) => hostnamePatternMatches(Hostname, host) || hostnamePatternMatches(host, Hostname)))
+    (hosts.length === 0 || hosts.some((host) => intersectHostnames(Hostname, host) !== undefined))
   )
 }
 
@@ -75,6 +74,10 @@ export function hostnamePatternMatches(name: string, other: string): boolean {
   if (name === '' || name === '*') return true
   return name.startsWith('*.') ? foldCase(other).endsWith(foldCase(name.slice(1))) : foldCase(name) === foldCase(other)
 }
+
+/** Returns the more specific of two hostnames, or undefined if no host matches both. */
+export const intersectHostnames = (one: string, other: string): string | undefined =>
+  hostnamePatternMatches(one, other) ? other : hostnamePatternMatches(other, one) ? one : undefined
 
 function certificateExists(source: ConfigEntrySource, { Kind, Name }: Pick<Reference, 'Kind' | 'Name'>): boolean {
   const kind = Kind === 'file-system-certificate' ? Kind : 'inline-certificate'

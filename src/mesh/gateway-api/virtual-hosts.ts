@@ -5,7 +5,7 @@
  * a listener, routes with a more specific hostname are tried first, and unmatched requests fall through to routes with
  * a less specific hostname.
  */
-import { hostnamePatternMatches } from '../entries/bind-api-gateways.ts'
+import { hostnamePatternMatches, intersectHostnames } from '../entries/bind-api-gateways.ts'
 import type { IngressVirtualHost, VirtualHostRoute } from '../proxy-config/edge-gateway-types.ts'
 import { compareMatchPrecedence } from './route-table.ts'
 
@@ -65,11 +65,7 @@ export function buildVirtualHosts(
   const byHost = new Map<string, Set<AttachedRoute>>([[listenerHostname, new Set()]])
   for (const route of attached) {
     for (const name of route.hostnames.length > 0 ? route.hostnames : [listenerHostname]) {
-      const host = hostnamePatternMatches(listenerHostname, name)
-        ? name.toLowerCase()
-        : hostnamePatternMatches(name, listenerHostname)
-          ? listenerHostname
-          : undefined
+      const host = intersectHostnames(listenerHostname, name)?.toLowerCase()
       if (host === undefined || coveringNames(host).find((each) => portHostnames.has(each)) !== listenerHostname)
         continue
       byHost.set(host, (byHost.get(host) ?? new Set()).add(route))

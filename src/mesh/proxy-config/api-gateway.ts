@@ -7,7 +7,7 @@
  */
 import { crc32 } from 'node:zlib'
 import type { ApiGateway, HttpRoute, Node, TcpRoute } from '#codec'
-import { bindApiGateway, hostnamePatternMatches } from '../entries/bind-api-gateways.ts'
+import { bindApiGateway, hostnamePatternMatches, intersectHostnames } from '../entries/bind-api-gateways.ts'
 import type { ConfigEntrySource } from '../entries/entry-source.ts'
 import { buildVirtualHostUpstream, type HttpRouteEntryRule } from './api-gateway-chain.ts'
 import { backendUpstreamQuery, type IngressPlan, virtualHostDomains, withoutDuplicateDomains } from './build-ingress.ts'
@@ -156,9 +156,7 @@ function hostsOf(gateway: string, { listener, http }: BoundListener): readonly R
   const own = listener.Hostname || '*'
   const routed = http.flatMap((route) => {
     const named = route.Hostnames?.length ? route.Hostnames : [own]
-    const here = named.flatMap((host) =>
-      hostnamePatternMatches(own, host) ? [host] : hostnamePatternMatches(host, own) ? [own] : [],
-    )
+    const here = named.flatMap((host) => intersectHostnames(own, host) ?? [])
     return [...new Set(here.map((host) => host.toLowerCase()))].map((host) => ({ host, rules: route.Rules ?? [] }))
   })
   const needsToken = [listener.Override, listener.Default].some((policy) => policy?.JWT)
