@@ -4,6 +4,7 @@
  * See sniForEndpointSelector() for the SNI format. Subsets are chosen by the caller, so the sidecar accepts any subset
  * name.
  */
+import { escapeRegex } from '#base'
 import { serviceSni } from '../names.ts'
 import type { InboundService, SidecarConfig } from './types.ts'
 
@@ -51,7 +52,7 @@ export function inboundPorts(service: InboundService): readonly InboundPort[] {
 }
 
 const LABEL = '[^.]+'
-const quoted = (text: string) => text.toLowerCase().replace(/[.*+?^${}()|[\]\\]/g, '\\$&')
+const quoted = (text: string) => escapeRegex(text.toLowerCase())
 
 /**
  * Returns the rules that map an inbound SNI to one of `ports`, which may be a subset of the sidecar's ports. An SNI

@@ -1,7 +1,7 @@
 /**
  * Converts intentions to the rules that a sidecar applies to downstream services, in precedence order.
  */
-import { DEFAULT_NAMESPACE, parseNamespaceWildcard } from '#base'
+import { DEFAULT_NAMESPACE, escapeRegex, parseNamespaceWildcard } from '#base'
 import type { Intention, IntentionPermission } from '#codec'
 import { compareIntentionPrecedence } from '../intentions/view.ts'
 import type { IntentionRule } from './types.ts'
@@ -54,7 +54,7 @@ function principal(trustDomain: string, { SourceName, SourceDatacenter }: Intent
 }
 
 /** Escapes a name first for a URI and then for a regex. */
-const escaped = (name: string) => encodeURIComponent(name).replace(/[.*+?^${}()|[\]\\]/g, '\\$&')
+const escaped = (name: string) => escapeRegex(encodeURIComponent(name))
 
 /**
  * Returns an intention's L7 permissions. The intention's JWT requirement is copied into each allow permission that has

@@ -6,7 +6,7 @@
  * sources that a more specific intention covers, and each permission excludes the requests that an earlier permission
  * matches.
  */
-import { foldCase, intentionPatternCovers, intentionWildcardRank, isWildcardName } from '#base'
+import { escapeRegex, foldCase, intentionPatternCovers, intentionWildcardRank, isWildcardName } from '#base'
 import type { IntentionPermission, JwtProvider, JwtRequirement } from '#codec'
 import { type IntentionRule, isL7Protocol, type PublicListener } from '#mesh'
 import { type Message, packAny } from '../../messages.ts'
@@ -98,7 +98,7 @@ const identity = ({ Principal: regex, Source }: IntentionRule): Principal => ({
 
 /** Returns a case-insensitive regex for a service name in a URI, because service names are case-insensitive. */
 function anySpelling(name: string): string {
-  const quoted = (text: string) => encodeURIComponent(text).replace(/[.*+?^${}()|[\]\\]/g, '\\$&')
+  const quoted = (text: string) => escapeRegex(encodeURIComponent(text))
   if (/^[!-~]*$/.test(name)) return `(?i:${quoted(name)})`
   const letters = [...name].map((letter) => {
     const sigmas = foldCase(letter) === foldCase('\u03c3') ? ['\u03c3', '\u03c2'] : []

@@ -6,6 +6,7 @@
  * connections. The L7 rules are therefore only in the route table (revocation/route-rbac.ts), and the L4 rule does not
  * list datacenters.
  */
+import { escapeRegex } from '#base'
 import type { ProxyIssuerPolicy } from '#mesh'
 import { type AnyMessage, type EnvoyMessageName, type Message, packAny, typeUrlOf } from '../../messages.ts'
 import type { Filter, HttpFilter } from '../kinds.ts'
@@ -25,7 +26,6 @@ const CALLER = {
   format: 'issuer=%DOWNSTREAM_PEER_ISSUER% %DOWNSTREAM_PEER_URI_SAN% %DOWNSTREAM_PEER_DNS_SAN%',
 }
 
-const quoted = (text: string) => text.replace(/[.*+?^${}()|[\]\\]/g, '\\$&')
 const matches = (key: string, regex: string): Principal => ({
   filter_state: { key, string_match: { safe_regex: { regex } } },
 })
@@ -33,14 +33,17 @@ const startsWith = (key: string, prefix: string): Principal => ({ filter_state: 
 
 /** Matches a certificate that `issuer` signed and that has exactly one SPIFFE ID, for a service in `datacenter`. */
 const issuedTo = (trustDomain: string, issuer: string, datacenter: string): Principal =>
-  matches(CALLER.key, `issuer=${issuer} spiffe://${quoted(trustDomain)}/ns/default/dc/${datacenter}/svc/[^/, ]+ [^/]*`)
+  matches(
+    CALLER.key,
+    `issuer=${issuer} spiffe://${escapeRegex(trustDomain)}/ns/default/dc/${datacenter}/svc/[^/, ]+ [^/]*`,
+  )
 
 /**
  * Returns a regex that matches an issuer's subject with any generation number (the `7` in `CN=dc2.7`), so that open
  * connections keep working after the issuer is rotated. For new connections, the TLS handshake checks that the issuer
  * is current.
  */
-const anyGeneration = (subject: string) => quoted(subject).replace(/\\\.\d+$/, '\\.\\d+')
+const anyGeneration = (subject: string) => escapeRegex(subject).replace(/\\\.\d+$/, '\\.\\d+')
 
 /**
  * Returns one principal per datacenter. It matches certificates whose issuer and SPIFFE ID both belong to that
@@ -49,7 +52,7 @@ const anyGeneration = (subject: string) => quoted(subject).replace(/\\\.\d+$/, '
 function matchingIssuerPrincipals(trustDomain: string, issuers: ProxyIssuerPolicy['Issuers']): Principal[] {
   return [...Map.groupBy(issuers, ({ Datacenter }) => Datacenter)].map(([datacenter, own]) => {
     const subjects = new Set(own.map(({ Subject }) => anyGeneration(Subject)))
-    return issuedTo(trustDomain, `(?:${[...subjects].join('|')})`, `(?i:${quoted(datacenter)})`)
+    return issuedTo(trustDomain, `(?:${[...subjects].join('|')})`, `(?i:${escapeRegex(datacenter)})`)
   })
 }
 
@@ -61,7 +64,7 @@ const PADDING = '(?:\\\\[0-9a-f]{2}|\\\\? )*'
 
 const revokedIssuers = ({ RevokedSubjects }: ProxyIssuerPolicy): Principal[] =>
   RevokedSubjects.map((subject) =>
-    matches(ISSUER.key, `(?i)${quoted(subject).replace('=', () => `=${PADDING}`)}${PADDING}`),
+    matches(ISSUER.key, `(?i)${escapeRegex(subject).replace('=', () => `=${PADDING}`)}${PADDING}`),
   )
 
 /** Whether the policy requires inbound filter chains to check the issuer of client certificates. */
