@@ -8,6 +8,7 @@ import { ChunkedListMemo, canonicalHost } from '#base'
 import { type CheckServiceNode, DiscoveryTarget, type ServiceAddress } from '#codec'
 import { advertisedAddress, routeToTarget } from '../datacenter-route.ts'
 import { findPortNumberProblem } from '../entries/field-checks.ts'
+import { CLUSTER_IP_TAGS } from '../pod-registration.ts'
 import { instanceLocality, localityPreferenceOf } from './locality.ts'
 import type { ResolvedEndpoint } from './types.ts'
 
@@ -118,15 +119,8 @@ export interface InstanceAddresses {
   readonly own: readonly string[]
 }
 
-/**
- * The key of the tagged address in which instances declare the service-wide address, such as a Kubernetes ClusterIP.
- */
-const SHARED_TAG = 'virtual'
-/**
- * Tagged addresses in the other IP family of a dual-stack cluster: the Service's second ClusterIP, and the pod's second
- * IP.
- */
-const DUAL_STACK_TAGS = { virtual: 'dual_stack_virtual', instance: 'dual_stack' } as const
+/** The tagged address with a pod's second IP in a dual-stack cluster. */
+const DUAL_STACK_TAG = 'dual_stack'
 
 /** A target for all instances of a service in a datacenter, regardless of its discovery chain. */
 export const allInstancesTarget = (Service: string, Datacenter: string): DiscoveryTarget =>
@@ -146,9 +140,7 @@ export function dialableServiceAddresses(
   const inMesh = instances.filter(({ Service }) => Service?.Kind !== 'terminating-gateway')
   return {
     shared: distinctIps(
-      instances.flatMap(({ Service }) =>
-        [SHARED_TAG, DUAL_STACK_TAGS.virtual].map((tag) => Service?.TaggedAddresses?.[tag]?.Address),
-      ),
+      instances.flatMap(({ Service }) => CLUSTER_IP_TAGS.map((tag) => Service?.TaggedAddresses?.[tag]?.Address)),
     ),
     own: distinctIps(inMesh.flatMap(instanceIps)),
   }
@@ -156,7 +148,7 @@ export function dialableServiceAddresses(
 
 /** Returns an instance's own IP addresses, in canonical form. */
 export const instanceIps = ({ Node, Service }: CheckServiceNode): readonly string[] =>
-  distinctIps([Service?.Address || Node?.Address, Service?.TaggedAddresses?.[DUAL_STACK_TAGS.instance]?.Address])
+  distinctIps([Service?.Address || Node?.Address, Service?.TaggedAddresses?.[DUAL_STACK_TAG]?.Address])
 
 const distinctIps = (addresses: readonly (string | undefined)[]): string[] =>
   [
