@@ -3,7 +3,7 @@
  * changes that need a migration first.
  */
 import { isDeepStrictEqual } from 'node:util'
-import { resolveDefaults, resolveNaming, resolveWorkloadOptions } from '#base'
+import { type Defaults, resolveDefaults, resolveNaming, resolveWorkloadOptions } from '#base'
 import type { KubeObject } from '../api/kube-api.ts'
 import { type ControllerSettings, meetsFederationPrerequisites } from '../controller/settings.ts'
 import { DEFAULTED_VALUES } from './chart-defaults.ts'
@@ -14,6 +14,14 @@ import type { Finding } from './finding.ts'
 /** The chart's list of the values that the user left to the generation. */
 const DEFAULTED_VALUES_ANNOTATION = 'hanse/defaulted-values'
 export const DEFAULTS_CHECK = 'defaults'
+
+/** The effects of the options that the servers apply themselves, without a Helm value. */
+const SERVER_EFFECTS: readonly (readonly [keyof Defaults, string])[] = [
+  [
+    'restrictedAddressClaims',
+    'with ACLs, a new virtual tagged address or Destination requires mesh:write (acl.restrict_address_claims)',
+  ],
+]
 
 /**
  * Compares an installed release with its upgrade. An explicit value is never rejected, because that is how a user
@@ -54,12 +62,14 @@ export async function checkDefaults(
 function describeGenerationChange(before: ControllerSettings, after: ControllerSettings): readonly string[] {
   if (before.defaults === after.defaults) return []
   const lines = [`changes global.defaults from ${before.defaults || 'unset'} to ${after.defaults || 'unset'}`]
+  const [old, next] = [resolveDefaults(before.defaults), resolveDefaults(after.defaults)]
+  for (const [option, effect] of SERVER_EFFECTS) if (next[option] && !old[option]) lines.push(effect)
   for (const { path, feature, option, isOn } of DEFAULTED_VALUES) {
-    if (resolveDefaults(after.defaults)[option] && !isOn(after)) lines.push(`your values keep ${feature} off (${path})`)
+    if (next[option] && !isOn(after)) lines.push(`your values keep ${feature} off (${path})`)
   }
   const optionsOf = ({ defaults }: ControllerSettings) => resolveWorkloadOptions({ ...after.injection, defaults })
   const hasFlatPods = after.injection.enabled && resolveNaming(after.injection).hasFlatNames
   if (hasFlatPods && !isDeepStrictEqual(optionsOf(before), optionsOf(after)))
-    lines.push('changes how pods with flat names are injected and reached; see docs/defaults.md')
+    lines.push('changes how pods with flat names are injected and reached; see docs/defaults.md#with-flat-names')
   return lines
 }

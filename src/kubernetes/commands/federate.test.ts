@@ -371,6 +371,7 @@ test('preflight lists what a generation enables, and rejects what would break po
     const options = { release: 'consul', chart: 'chart', valuesFiles: [], defaults: '0.3' }
     const findings = await runPreflightChecks(options, { tools, clock: systemClock }, false)
     assert.deepEqual(tools.given('global.defaults=0.3'), { own: 1 })
+    assert.ok(findings.some(({ text }) => text.includes('requires mesh:write')) || state.installed)
     return findings.flatMap(({ level, text }) => (level === wanted && /^enables (\w+)/.exec(text)?.[1]) || []).join(' ')
   }
   assert.equal(await enabled('ok', {}), 'TLS ACLs gossip namespaces')
