@@ -4,11 +4,10 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { Backoff } from './backoff.ts'
-import { ManualClock } from './clock.ts'
 import { seededRandom } from './random.ts'
 
 test('Backoff doubles its delay up to the limit, and resets after a success', () => {
-  const backoff = new Backoff({ minMs: 100, maxMs: 1_000 }, { clock: new ManualClock(), random: seededRandom(1) })
+  const backoff = new Backoff({ minMs: 100, maxMs: 1_000 }, seededRandom(1))
   const fullMs = [100, 200, 400, 800, 1_000, 1_000]
   for (const ms of fullMs) {
     const pauseMs = backoff.nextMs()

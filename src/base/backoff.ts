@@ -2,7 +2,6 @@
  * Exponential backoff with a cap and jitter, so that many clients waiting for the same thing do not retry at the same
  * moment.
  */
-import { type Clock, sleep } from './clock.ts'
 import type { Random } from './random.ts'
 
 /** The initial and maximum delay, before jitter. */
@@ -26,12 +25,12 @@ export function backoffMs({ minMs, maxMs }: BackoffLimits, failures: number, ran
 /** Counts consecutive failures and returns the delay after each. Call `reset()` after a success. */
 export class Backoff {
   readonly #limits: BackoffLimits
-  readonly #dependencies: { readonly clock: Clock; readonly random: Random }
+  readonly #random: Random
   #failures = 0
 
-  constructor(limits: BackoffLimits, dependencies: { readonly clock: Clock; readonly random: Random }) {
+  constructor(limits: BackoffLimits, random: Random) {
     this.#limits = limits
-    this.#dependencies = dependencies
+    this.#random = random
   }
 
   /** The number of failures since the last success. */
@@ -41,12 +40,7 @@ export class Backoff {
 
   /** Counts a failure. @returns the delay before the next attempt, in milliseconds */
   nextMs(): number {
-    return backoffMs(this.#limits, this.#failures++, this.#dependencies.random)
-  }
-
-  /** Sleeps for the next delay. Returns early, without an error, if the signal is aborted. */
-  async pause(signal: AbortSignal): Promise<void> {
-    await sleep(this.#dependencies.clock, this.nextMs(), signal).catch(() => undefined)
+    return backoffMs(this.#limits, this.#failures++, this.#random)
   }
 
   /** Records a success, so that the next delay is the initial one. */

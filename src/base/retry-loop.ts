@@ -61,7 +61,7 @@ export class RetryLoop {
   constructor(policy: RetryPolicy, dependencies: RetryDependencies) {
     this.#policy = policy
     this.#dependencies = dependencies
-    this.#backoff = new Backoff(policy, dependencies)
+    this.#backoff = new Backoff(policy, dependencies.random)
     this.#pause = new InterruptibleSleep(dependencies.clock)
   }
 

@@ -78,7 +78,7 @@ export class CatalogSync {
   constructor(node: string, dependencies: CatalogSyncDependencies) {
     this.#node = node
     this.#dependencies = dependencies
-    this.#backoff = new Backoff(RETRY, dependencies)
+    this.#backoff = new Backoff(RETRY, dependencies.random)
   }
 
   /** Resolves after the first full sync, whether or not it succeeded. */

@@ -118,8 +118,7 @@ export class DatacenterProbe {
   }
 
   #failed(datacenter: string): void {
-    const backoff =
-      this.#backoffs.get(datacenter) ?? new Backoff(UNREACHABLE_BACKOFF, { clock: this.#clock, random: this.#random })
+    const backoff = this.#backoffs.get(datacenter) ?? new Backoff(UNREACHABLE_BACKOFF, this.#random)
     this.#backoffs.set(datacenter, backoff)
     const delayMs = backoff.nextMs()
     this.#due.set(datacenter, this.#clock.nowMs() + delayMs)

@@ -4,7 +4,7 @@
  * Every step is idempotent, so an interrupted run can be repeated. The invitation or the federation secret is copied
  * between the clusters in memory only.
  */
-import { Backoff, type Clock, errorMessageOf, type Random, sleep } from '#base'
+import { type Clock, errorMessageOf, type Random, RetryLoop, type RetryPolicy, sleep } from '#base'
 import { parseFederationSecret, renderFederationSecret } from '#federation'
 import { secretNames } from '../api/object-names.ts'
 import type { ControllerSettings } from '../controller/settings.ts'
@@ -40,7 +40,7 @@ const STEP_TIMEOUT_SECONDS = 300
 const INVITE_TIMEOUT_SECONDS = 30
 const NEEDS_INVITE =
   '-config-write requires -invite, because a secondary that joins with the federation secret can already write every config entry'
-const POLL_BACKOFF = { minMs: 250, maxMs: 2_000 }
+const POLL_BACKOFF: RetryPolicy = { name: 'federate', minMs: 250, maxMs: 2_000 }
 
 export interface FederateDependencies {
   readonly clock: Clock
@@ -270,17 +270,8 @@ async function waitFor<T>(
   seconds = STEP_TIMEOUT_SECONDS,
 ): Promise<T> {
   const { clock, signal } = dependencies
-  const backoff = new Backoff(POLL_BACKOFF, dependencies)
   const deadlineMs = clock.nowMs() + seconds * 1_000
-  for (;;) {
-    try {
-      return await check()
-    } catch (error) {
-      signal.throwIfAborted()
-      if (clock.nowMs() > deadlineMs) {
-        throw kubernetesError('STEP_TIMEOUT', { what, seconds, reason: errorMessageOf(error) }, error)
-      }
-      await backoff.pause(signal)
-    }
-  }
+  return new RetryLoop(POLL_BACKOFF, dependencies).untilSuccess(signal, check, ({ error, reason }) => {
+    if (clock.nowMs() > deadlineMs) throw kubernetesError('STEP_TIMEOUT', { what, seconds, reason }, error)
+  })
 }

@@ -66,7 +66,7 @@ export class EtcdMemberProcess {
   constructor(options: EtcdMemberOptions, binary: EtcdBinary, dependencies: EtcdMemberDependencies) {
     this.#options = options
     this.#dependencies = dependencies
-    this.#restarts = new Backoff(RESTART_BACKOFF, dependencies)
+    this.#restarts = new Backoff(RESTART_BACKOFF, dependencies.random)
     this.#arguments = buildEtcdArguments(options, binary)
   }
 
