@@ -44,6 +44,9 @@ export const withoutBrackets = (host: string): string => host.replace(/^\[|\]$/g
 export const withoutIPv4Mapping = (address: string): string =>
   address.startsWith(IPV4_MAPPED_PREFIX) ? address.slice(IPV4_MAPPED_PREFIX.length) : address
 
+/** Returns the wildcard bind address of the same IP family as `host`. */
+export const wildcardAddress = (host: string): string => (host.includes(':') ? '::' : '0.0.0.0')
+
 /** Returns whether a bind address stands for all addresses of the host. */
 export const isWildcardAddress = (host: unknown): host is '0.0.0.0' | '::' => host === '0.0.0.0' || host === '::'
 

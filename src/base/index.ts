@@ -64,6 +64,7 @@ export {
 export { type RetryDependencies, type RetryFailure, RetryLoop, type RetryPolicy } from './retry-loop.ts'
 export { credentialHash, tokenLookupHash } from './secret-hashes.ts'
 export { FairMemoryBudget } from './shared-bytes.ts'
+export * from './sidecar-ports.ts'
 export { PerTickTaskLimiter } from './tick-budget.ts'
 export { BUILD_DATE, CONSUL_VERSION, HANSE_VERSION, PROTOCOL_VERSION } from './version.ts'
 export { escapeControlCharacters } from './visible-text.ts'

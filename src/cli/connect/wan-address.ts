@@ -6,7 +6,7 @@
 import { once } from 'node:events'
 import { createServer, isIP } from 'node:net'
 import { networkInterfaces } from 'node:os'
-import { errorCodeOf, type HostPort } from '#base'
+import { errorCodeOf, type HostPort, wildcardAddress } from '#base'
 
 const FIRST_UNPRIVILEGED_PORT = 1024
 
@@ -59,6 +59,6 @@ export async function chooseEnvoyWanBindMode(
   const found = await probe(wan)
   if (found !== 'no-address') return found === 'bound' ? 'bind' : 'none'
   if (process.platform !== 'linux') return 'none'
-  const anyAddress = { host: isIP(wan.host) === 6 ? '::' : '0.0.0.0', port: wan.port }
+  const anyAddress = { host: wildcardAddress(wan.host), port: wan.port }
   return isLanPort || (await probe(anyAddress)) === 'bound' ? 'freebind' : 'none'
 }

@@ -6,7 +6,7 @@
  * container was killed, and a new network namespace after a node restart.
  */
 import { existsSync, readdirSync } from 'node:fs'
-import { isIP, isIPv6 } from 'node:net'
+import { isIP } from 'node:net'
 import { join, resolve } from 'node:path'
 import {
   formatHostPort,
@@ -14,9 +14,11 @@ import {
   type HostPort,
   RetryLoop,
   type RetryPolicy,
+  SIDECAR_PORTS,
   splitQualifiedName,
   systemClock,
   systemRandom,
+  wildcardAddress,
   withoutBrackets,
 } from '#base'
 import { HttpClient, type HttpClientOptions } from '#client'
@@ -39,9 +41,6 @@ import { buildTokenFileSdsSecret } from './token-watch.ts'
 const RETRY: RetryPolicy = { name: 'pod_init', minMs: 100, maxMs: 2_000 }
 /** Mode of the generated files. They contain ACL tokens, so only the owner and Envoy's group may read them. */
 const FILE_MODE = 0o440
-/** Readiness and admin ports of the pod's first Envoy. Each additional Envoy uses the next port. */
-const FIRST_READY_PORT = 20_600
-const FIRST_ADMIN_PORT = 19_000
 
 export const command: Command = {
   name: 'k8s pod-init',
@@ -239,10 +238,10 @@ async function fetchBootstrap(
     const agent = new AgentApi(client, signal)
     return await generateEnvoyBootstrapJson(context, agent, http, await findProxy(agent, { id: proxy.ID }, node), {
       node,
-      admin: socket ?? { host: '127.0.0.1', port: FIRST_ADMIN_PORT + index },
+      admin: socket ?? { host: '127.0.0.1', port: SIDECAR_PORTS.admin + index },
       // Bind the readiness listener to the same IP family as the proxy's registered address. That address is the pod's
       // primary IP, which the kubelet probes.
-      ready: { host: isIPv6(proxy.Address) ? '::' : '0.0.0.0', port: FIRST_READY_PORT + index },
+      ready: { host: wildcardAddress(proxy.Address), port: SIDECAR_PORTS.ready + index },
       servesLifecycle: flags.bool('answer-lifecycle'),
       prometheus: { ...prometheus, service: hasFallback ? { ...service, fallbackHost: proxy.Address } : service },
       omitDeprecatedTags: false,

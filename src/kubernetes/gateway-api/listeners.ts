@@ -1,9 +1,9 @@
 /**
  * Validates the listeners of a Gateway or ListenerSet, resolves their certificates, and finds their conflicts. No I/O.
  */
+import { SIDECAR_PORTS } from '#base'
 import type { GatewayCertificate } from '#codec'
 import { findHostNameProblem, intersectHostnames } from '#mesh'
-import { SIDECAR_PORTS } from '../injection/injected-pod.ts'
 import {
   type CertificateReferrer,
   type CertificateResolverInputs,

@@ -4,6 +4,7 @@
  * Envoy runs as a native sidecar (a restartable init container): it starts before the application, stops after it, and
  * does not prevent a Job from completing. The volume with the pod's ACL token is not mounted in application containers.
  */
+import { SIDECAR_PORTS } from '#base'
 import { AnnotationReader, INJECTED_METADATA_KEYS, INJECTED_STATUS, MANAGED_BY_LABEL_VALUE } from './annotations.ts'
 import { buildEnvoyArguments } from './envoy-arguments.ts'
 import type { InjectionSettings } from './injection-settings.ts'
@@ -11,7 +12,6 @@ import { hookKeyEnvironment, withRewrittenProbesAndHooks } from './kubelet-handl
 import { type ExposedPath, type PodMeshOptions, type PodService, servicesWithDedicatedSidecar } from './pod-options.ts'
 import { type Container, type InjectablePod, isNativeSidecar } from './pods.ts'
 import { DEFAULT_SIDECAR_UIDS, type SidecarUids } from './proxy-user.ts'
-import { SIDECAR_PORTS } from './sidecar-ports.ts'
 import {
   appShutdownDelaySeconds,
   buildSidecarPreStopHook,
@@ -20,7 +20,6 @@ import {
 } from './termination.ts'
 import { upstreamEnvVars } from './upstream-annotation.ts'
 
-export { SIDECAR_PORTS }
 /** Name of the init container. */
 export const INIT_CONTAINER_NAME = 'consul-connect-inject-init'
 const VOLUME = 'consul-connect-inject-data'

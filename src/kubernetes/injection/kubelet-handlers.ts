@@ -2,6 +2,7 @@
  * Points the kubelet's probes and lifecycle hooks at plaintext listeners of the sidecar, because with transparent proxy
  * the application's ports accept only mTLS. No I/O.
  */
+import { PROBE_AND_HOOK_BASE_PORTS, SIDECAR_PORTS } from '#base'
 import { GRPC_HEALTH_CHECK_PATH } from '#codec'
 import { POD_HOOK_KEY, PodListener } from '#mesh'
 import {
@@ -12,7 +13,6 @@ import {
   type ProbeOrHookHandler,
   resolveContainerPort,
 } from './pods.ts'
-import { PROBE_AND_HOOK_BASE_PORTS, SIDECAR_PORTS } from './sidecar-ports.ts'
 
 const HOOKS = ['postStart', 'preStop'] as const
 const DEFAULT_PERIOD_SECONDS = 10

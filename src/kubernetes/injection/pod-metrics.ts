@@ -1,13 +1,12 @@
 /**
  * Decides what Prometheus scrapes in an injected pod: the sidecar's metrics, the application's, or both. No I/O.
  */
-import { resolveWorkloadOptions } from '#base'
+import { APPLICATION_METRICS_PORT, resolveWorkloadOptions } from '#base'
 import { PodListener } from '#mesh'
 import { AnnotationReader, invalidAnnotationError } from './annotations.ts'
 import type { InjectionSettings } from './injection-settings.ts'
 import { kubeletRequestTarget } from './kubelet-handlers.ts'
 import { type InjectablePod, resolveContainerPort } from './pods.ts'
-import { APPLICATION_METRICS_PORT } from './sidecar-ports.ts'
 
 /** An HTTP endpoint of the application that serves metrics. */
 export interface MetricsEndpoint {

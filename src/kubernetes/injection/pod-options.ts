@@ -2,7 +2,7 @@
  * Resolves a pod's mesh options from its annotations, its namespace's labels and the Helm values. No I/O.
  */
 import { isIP } from 'node:net'
-import { resolveNaming, resolveWorkloadOptions, type WorkloadOptions } from '#base'
+import { resolveNaming, resolveWorkloadOptions, SIDECAR_PORTS, type WorkloadOptions } from '#base'
 import { type Infer, int, string, struct } from '#codec'
 import { NAMESPACE_SEPARATOR, POD_LISTENERS_CONFIG_KEY, type PodListener, parsePodListeners } from '#mesh'
 import { AnnotationReader, INJECTED_METADATA_KEYS, invalidAnnotationError } from './annotations.ts'
@@ -15,7 +15,6 @@ import {
   type MetricsEndpoint,
 } from './pod-metrics.ts'
 import { type InjectablePod, resolveContainerPort } from './pods.ts'
-import { SIDECAR_PORTS } from './sidecar-ports.ts'
 import { appShutdownDelaySeconds } from './termination.ts'
 import { type PodUpstream, parseUpstreamsAnnotation } from './upstream-annotation.ts'
 

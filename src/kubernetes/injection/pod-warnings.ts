@@ -1,7 +1,7 @@
 /**
  * Warnings about a pod as its author wrote it: what will not work in the mesh, and how to fix it. No I/O.
  */
-import { foldCase, resolveNaming } from '#base'
+import { foldCase, resolveNaming, SIDECAR_PORTS } from '#base'
 import { annotationWarnings, ignoredAnnotationMessage, SIDECAR_LIFECYCLE_NOTE } from './annotation-warnings.ts'
 import { AnnotationReader, CONNECT_INJECT_KEY, isTrueString } from './annotations.ts'
 import { unknownEnvoyFlags } from './envoy-arguments.ts'
@@ -14,7 +14,6 @@ import {
   servicesWithDedicatedSidecar,
 } from './pod-options.ts'
 import { type InjectablePod, resolveContainerPort } from './pods.ts'
-import { SIDECAR_PORTS } from './sidecar-ports.ts'
 import { appShutdownDelaySeconds, canDelayShutdown, sidecarShutdownSeconds } from './termination.ts'
 
 /** The parts of a Helm release that the warnings depend on. */

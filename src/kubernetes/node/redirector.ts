@@ -6,13 +6,13 @@
  * and not from the request, so no client can choose different rules.
  */
 import { createServer, type IncomingMessage } from 'node:http'
-import { errorMessageOf, HanseError, type HostPort, type Logger } from '#base'
+import { errorMessageOf, HanseError, type HostPort, type Logger, SIDECAR_PORTS } from '#base'
 import { listenOn } from '#net'
 import type { KubeApi } from '../api/kube-api.ts'
 import { PODS } from '../api/resources.ts'
 import { kubernetesError } from '../errors.ts'
 import { INJECTED_METADATA_KEYS } from '../injection/annotations.ts'
-import { INIT_CONTAINER_NAME, SIDECAR_PORTS } from '../injection/injected-pod.ts'
+import { INIT_CONTAINER_NAME } from '../injection/injected-pod.ts'
 import type { InjectablePod } from '../injection/pods.ts'
 import type { PodNetworkNamespace } from './pod-network.ts'
 

@@ -8,6 +8,7 @@
  * its service meta.
  */
 import { hash } from 'node:crypto'
+import { SIDECAR_PORTS } from '#base'
 import { clientError, encodePathSegment, type HttpClient, nonNullList } from '#client'
 import { any, int, list, map, string, struct } from '#codec'
 import {
@@ -16,7 +17,6 @@ import {
   POD_UID_META_KEY,
   VIRTUAL_NODE_NAME_SUFFIX,
 } from '#mesh'
-import { SIDECAR_PORTS } from '../injection/injected-pod.ts'
 import { forEachConcurrently, type RejectedWrite } from './concurrent-writes.ts'
 import { InstanceIdAllocator, SIDECAR_SUFFIX } from './instance-ids.ts'
 import { type CatalogRegistration, USES_QUALIFIED_NAMES_META_KEY } from './pod-instances.ts'

@@ -4,7 +4,7 @@
  * Names, IDs and service meta match Consul's, so existing dashboards and scripts work.
  */
 import { isIPv6 } from 'node:net'
-import { formatHostPort } from '#base'
+import { formatHostPort, SIDECAR_PORTS, wildcardAddress } from '#base'
 import {
   ADDITIONAL_PROXIES_CONFIG_KEY,
   BYPASS_OWN_SERVICE_CONFIG_KEY,
@@ -17,7 +17,6 @@ import {
   VIRTUAL_NODE_NAME_SUFFIX,
 } from '#mesh'
 import { AnnotationReader } from '../injection/annotations.ts'
-import { SIDECAR_PORTS } from '../injection/injected-pod.ts'
 import type { InjectionSettings } from '../injection/injection-settings.ts'
 import { type PodMeshOptions, resolvePodMeshOptions } from '../injection/pod-options.ts'
 import { InstanceIdAllocator, SIDECAR_SUFFIX } from './instance-ids.ts'
@@ -223,7 +222,7 @@ function envoyConfigOf({ pod, options, index }: Instance): object {
   const { metrics, redirectsIPv6 } = options
   const hasPlaintextPeers = !options.hasQualifiedNames && options.excluded.inboundPorts.length > 0
   const { podIP = '', podIPs = [] } = pod.status ?? {}
-  const metricsAddress = formatHostPort(isIPv6(podIP) ? '::' : '0.0.0.0', metrics.port + index)
+  const metricsAddress = formatHostPort(wildcardAddress(podIP), metrics.port + index)
   const hasIPv6 = isIPv6(podIP) || podIPs.some(({ ip }) => isIPv6(ip))
   return {
     ...(metrics.enabled ? { envoy_prometheus_bind_addr: metricsAddress } : {}),

@@ -1,14 +1,13 @@
 /**
  * Resolves a KubernetesGateway record and its routes into the gateway's listeners and upstream queries.
  */
-import { foldCase } from '#base'
+import { foldCase, wildcardAddress } from '#base'
 import type { HttpRoute, KubernetesGateway, KubernetesListener, KubernetesRoute, Node } from '#codec'
 import type { ConfigEntrySource } from '../entries/entry-source.ts'
 import type { BoundListener } from '../proxy-config/api-gateway.ts'
 import { buildVirtualHostUpstream } from '../proxy-config/api-gateway-chain.ts'
 import { backendUpstreamQuery, type IngressPlan } from '../proxy-config/build-ingress.ts'
 import type { IngressListenerConfig, IngressTls } from '../proxy-config/edge-gateway-types.ts'
-import { wildcardAddress } from '../proxy-config/public-listener.ts'
 import type { UpstreamContext, UpstreamQuery } from '../proxy-config/upstreams.ts'
 import {
   bindConfigEntryRoutes,

@@ -6,13 +6,13 @@
  * into a discovery chain.
  */
 import { crc32 } from 'node:zlib'
+import { wildcardAddress } from '#base'
 import type { ApiGateway, HttpRoute, Node, TcpRoute } from '#codec'
 import { bindApiGateway, hostnamePatternMatches, intersectHostnames } from '../entries/bind-api-gateways.ts'
 import type { ConfigEntrySource } from '../entries/entry-source.ts'
 import { buildVirtualHostUpstream, type HttpRouteEntryRule } from './api-gateway-chain.ts'
 import { backendUpstreamQuery, type IngressPlan, virtualHostDomains, withoutDuplicateDomains } from './build-ingress.ts'
 import type { IngressCertificate, IngressListenerConfig, IngressTls, IngressVirtualHost } from './edge-gateway-types.ts'
-import { wildcardAddress } from './public-listener.ts'
 import type { UpstreamContext, UpstreamQuery } from './upstreams.ts'
 
 type Listener = NonNullable<ApiGateway['Listeners']>[number]

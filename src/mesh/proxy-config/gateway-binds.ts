@@ -4,9 +4,9 @@
  * Source: the public reference of gateways' options (`envoy_gateway_…`).
  */
 import { isIP } from 'node:net'
+import { wildcardAddress } from '#base'
 import type { NodeService, ServiceAddress } from '#codec'
 import { withNormalizedKeys } from '../opaque-config.ts'
-import { wildcardAddress } from './public-listener.ts'
 import type { GatewayBindAddress } from './types.ts'
 
 /** A gateway's opaque configuration, as JSON values. */

@@ -3,13 +3,13 @@
  *
  * Source: docs/protocol/xds.md §4.
  */
+import { wildcardAddress } from '#base'
 import type { GatewayService, IngressGateway, IngressListener, MsgpackValue, Node } from '#codec'
 import { findServiceNameForSniProblem } from '../entries/envoy/values.ts'
 import { isL7Protocol } from '../names.ts'
 import { splitQualifiedName } from '../namespaces.ts'
 import { backendUpstreamQuery, type IngressPlan, virtualHostDomains, withoutDuplicateDomains } from './build-ingress.ts'
 import type { IngressListenerConfig, IngressTls, IngressVirtualHost } from './edge-gateway-types.ts'
-import { wildcardAddress } from './public-listener.ts'
 import type { UpstreamContext, UpstreamQuery } from './upstreams.ts'
 
 type Service = NonNullable<IngressListener['Services']>[number]

@@ -2,6 +2,7 @@
  * Builds the inbound side of one sidecar registration: its ports and their protocols, its intentions and its limits.
  */
 import { isIP } from 'node:net'
+import { wildcardAddress } from '#base'
 import type { Intention, JwtProvider, MeshConfigEntry, MsgpackValue, Node, NodeService, ServicePort } from '#codec'
 import { namedPorts } from '../named-ports.ts'
 import { isL7Protocol, namedPortSni } from '../names.ts'
@@ -48,12 +49,6 @@ export function additionalProxyIds({ Kind, ID, Proxy: { Config } }: NodeService)
   const listed: readonly unknown[] = Array.isArray(ids) ? ids : []
   return [...new Set(listed.filter((id) => typeof id === 'string'))].filter((id) => id !== ID)
 }
-
-/**
- * Returns the bind address for a proxy registered without an address: the wildcard address in the same IP family as the
- * node's address.
- */
-export const wildcardAddress = (node: string): string => (node.includes(':') ? '::' : '0.0.0.0')
 
 /** Merges the opaque proxy configuration from the config entries and the registration. The registration wins. */
 export const mergeOpaqueProxyConfig = ({ defaults, proxy }: UpstreamContext): Config =>

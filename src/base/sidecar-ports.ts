@@ -1,5 +1,6 @@
 /**
- * The ports that the sidecar uses inside a pod.
+ * The ports that the sidecar uses inside a pod. They are in base/ so that the init container, which delays the start of
+ * every pod, need not load kubernetes/.
  */
 
 /** Ports of a pod's first sidecar. In a multi-service pod, each sidecar uses these ports plus its index. */
