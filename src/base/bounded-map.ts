@@ -12,6 +12,7 @@ interface BoundedMapOptions<K, V> {
   readonly onRemoved?: (value: V) => void
 }
 
+/** An entry that alone exceeds the weight limit evicts all entries, including itself. */
 export class BoundedMap<K, V extends NonNullable<unknown>> extends Map<K, V> {
   readonly #options: BoundedMapOptions<K, V>
   readonly #maxEntries: number

@@ -14,6 +14,7 @@ export const FAILURE_WARNING_DELAY_MS = 10_000
 /** The most attempts per `minMs` that run without a pause, so that a watch which never blocks cannot spin. */
 export const MAX_UNPAUSED_ATTEMPTS = 100
 
+/** The name and the delays of a loop. */
 export interface RetryPolicy extends BackoffLimits {
   /** The `loop` label of the metric. It must be a constant, to bound the number of series. */
   readonly name: string
@@ -21,6 +22,7 @@ export interface RetryPolicy extends BackoffLimits {
   readonly debounceMs?: number
 }
 
+/** The sources of time and jitter, and the registry that counts failures. */
 export interface RetryDependencies {
   readonly clock: Clock
   readonly random: Random
@@ -50,6 +52,7 @@ export interface RetryFailure {
 /** Reports a failure, or throws to give up. It is not called once the signal has aborted. */
 type FailureHandler = (failure: RetryFailure) => void
 
+/** Retries one task. It holds the backoff of that task, so tasks must not share an instance. */
 export class RetryLoop {
   readonly #policy: RetryPolicy
   readonly #dependencies: RetryDependencies
