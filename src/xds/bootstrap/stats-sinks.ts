@@ -2,6 +2,7 @@
  * Stats sinks that Envoy pushes its metrics to: StatsD, DogStatsD and the telemetry collector.
  */
 import { isIP } from 'node:net'
+import { withoutBrackets } from '#base'
 import { telemetryCollectorSocketPath } from '#mesh'
 import { type Message, packAny } from '../messages.ts'
 import type { Cluster } from '../resources/kinds.ts'
@@ -70,7 +71,7 @@ function sinkAddress(settings: BootstrapSettings, key: string): Address | undefi
   const url = settings.url(key)
   if (url === undefined) return undefined
   if (url.protocol === 'unix:' && key === 'envoy_dogstatsd_url') return { pipe: { path: url.pathname } }
-  const host = url.hostname.replace(/^\[|\]$/g, '')
+  const host = withoutBrackets(url.hostname)
   if (url.protocol !== 'udp:' || isIP(host) === 0 || url.port === '') {
     throw invalidSettingError(key, `"${url.href}" is not a udp:// URL with an IP address and a port`)
   }

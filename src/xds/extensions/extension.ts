@@ -1,7 +1,7 @@
 /**
  * Building blocks for Envoy extensions: changes to individual resources, and the clusters that extensions need.
  */
-import { NS_PER_MS } from '#base'
+import { NS_PER_MS, withoutBrackets } from '#base'
 import type { ExtensionGrpcService, ExtensionTarget } from '#codec'
 import type { ProxyExtension, ResolvedCluster, ResolvedUpstream } from '#mesh'
 import type { Message } from '../messages.ts'
@@ -141,7 +141,7 @@ export function resolveTargetCluster(
     return { cluster, timeout, clusters: [] }
   }
   const { hostname, port, protocol: scheme } = new URL(URI.includes('://') ? URI : `http://${URI}`)
-  const Address = hostname === 'localhost' ? '127.0.0.1' : hostname.replace(/^\[|\]$/g, '')
+  const Address = hostname === 'localhost' ? '127.0.0.1' : withoutBrackets(hostname)
   // Restore the scheme's default port, which the `URL` class omits.
   const address = buildEnvoyAddress({ Address, Port: Number(port || (scheme === 'https:' ? 443 : 80)) })
   const name = local + clusterSuffix

@@ -1,6 +1,8 @@
 /**
  * `builtin/http/localratelimit`: limits the request rate of each instance, across all downstream services.
  */
+
+import { SECOND_MS } from '#base'
 import type { LocalRateLimitArguments } from '#codec'
 import { localRateLimitConfig } from '../resources/inbound/rate-limits.ts'
 import { createListenerExtension, type Extension, insertBeforeTerminalFilter, updateHttpFilters } from './extension.ts'
@@ -17,7 +19,7 @@ export function createLocalRateLimitExtension({
   const typed_config = localRateLimitConfig({
     max: MaxTokens ?? 0,
     perFill: TokensPerFill ?? 1,
-    fillMs: (FillInterval ?? 1) * 1000,
+    fillMs: (FillInterval ?? 1) * SECOND_MS,
     enabled: FilterEnabled ?? 100,
     enforced: FilterEnforced ?? 100,
   })

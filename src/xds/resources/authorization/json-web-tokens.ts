@@ -4,7 +4,7 @@
  * which requests need a token.
  */
 import { isIP } from 'node:net'
-import { NS_PER_MS } from '#base'
+import { NS_PER_MS, withoutBrackets } from '#base'
 import type { JwtProvider, JwtRequirement } from '#codec'
 import type { PublicListener } from '#mesh'
 import { type Message, packAny } from '../../messages.ts'
@@ -127,7 +127,7 @@ function jwksCluster(
   { protocol, hostname, port }: URL,
   { JWKSCluster: configured }: RemoteKeys,
 ): Cluster {
-  const host = hostname.replace(/^\[|\]$/g, '')
+  const host = withoutBrackets(hostname)
   const isSecure = protocol === 'https:'
   const wanted = DISCOVERY.find((type) => type === configured?.DiscoveryType) ?? DISCOVERY[0]
   const address = buildEnvoyAddress({ Address: host, Port: Number(port) || (isSecure ? 443 : 80) })
