@@ -10,6 +10,7 @@ import { FAST_STATS_TAGS_CONFIG_KEY, TRAFFIC_REPORTS_CONFIG_KEY } from '#mesh'
 import { TOKEN_METADATA_KEY } from '../login-metadata.ts'
 import { type Message, packAny } from '../messages.ts'
 import { networkFilterAccessLogs } from '../resources/access-logs.ts'
+import { upstreamTlsSocket } from '../resources/cluster.ts'
 import type { Cluster, Listener, Route } from '../resources/kinds.ts'
 import { TRAFFIC_REPORTS_METADATA_KEY, XDS_SERVER_CLUSTER } from '../traffic/protocol.ts'
 import { deferredClusterCreationOptions, hasSharedListener } from './deferred-cluster-creation.ts'
@@ -281,17 +282,14 @@ function serverCluster(options: BootstrapOptions, reports: boolean): Cluster {
 }
 
 function serverTls({ roots, names }: NonNullable<XdsServer['tls']>): Cluster['transport_socket'] {
-  return {
-    name: 'tls',
-    typed_config: packAny('envoy.extensions.transport_sockets.tls.v3.UpstreamTlsContext', {
-      common_tls_context: {
-        validation_context: {
-          trusted_ca: { inline_string: roots },
-          match_typed_subject_alt_names: names.map((exact) => ({ san_type: kindOfName(exact), matcher: { exact } })),
-        },
+  return upstreamTlsSocket({
+    common_tls_context: {
+      validation_context: {
+        trusted_ca: { inline_string: roots },
+        match_typed_subject_alt_names: names.map((exact) => ({ san_type: kindOfName(exact), matcher: { exact } })),
       },
-    }),
-  }
+    },
+  })
 }
 
 function kindOfName(name: string) {

@@ -6,10 +6,11 @@
 import { isL7Protocol } from '#mesh'
 import { type Message, packAny } from '../messages.ts'
 import { HOPS, type Hop } from './hops.ts'
-import type { Cluster, LoadAssignment } from './kinds.ts'
+import type { Cluster, LoadAssignment, TransportSocket } from './kinds.ts'
 import { msToProtoDuration, speaksHttp2 } from './values.ts'
 
 const HTTP_OPTIONS = 'envoy.extensions.upstreams.http.v3.HttpProtocolOptions'
+const TLS_CONTEXT = 'envoy.extensions.transport_sockets.tls.v3.UpstreamTlsContext'
 type Endpoint = Message<'envoy.config.endpoint.v3.Endpoint'>
 
 /** The fields that callers set directly. The builder adds the hop's thresholds to `circuit_breakers`, in place. */
@@ -68,4 +69,9 @@ export function buildCluster(hop: Hop, options: ClusterOptions, trailing: Cluste
 export const inlineEndpoints = (cluster_name: string, endpoints: readonly Endpoint[]): LoadAssignment => ({
   cluster_name,
   endpoints: [{ lb_endpoints: endpoints.map((endpoint) => ({ endpoint })) }],
+})
+
+export const upstreamTlsSocket = (context: Message<typeof TLS_CONTEXT>): TransportSocket => ({
+  name: 'tls',
+  typed_config: packAny(TLS_CONTEXT, context),
 })

@@ -6,7 +6,7 @@
 import { isIP } from 'node:net'
 import { dirname } from 'node:path'
 import type { LinkedServiceConfig } from '#mesh'
-import { packAny } from '../../messages.ts'
+import { upstreamTlsSocket } from '../cluster.ts'
 import type { Secret, TransportSocket } from '../kinds.ts'
 import type { RenderContext } from '../render-context.ts'
 import { secretFileFields } from '../tls/certificate-files.ts'
@@ -35,23 +35,20 @@ export function tlsOriginationSecrets(service: LinkedServiceConfig, context: Ren
 export function tlsOriginationSocket(service: LinkedServiceConfig): TransportSocket {
   const { CertFile, SNI } = service
   const san_type = isIP(SNI) === 0 ? ('DNS' as const) : ('IP_ADDRESS' as const)
-  return {
-    name: 'tls',
-    typed_config: packAny('envoy.extensions.transport_sockets.tls.v3.UpstreamTlsContext', {
-      common_tls_context: {
-        tls_params: {},
-        ...(CertFile === ''
-          ? {}
-          : {
-              tls_certificate_sds_secret_configs: [{ name: certificateName(service), sds_config: ADS_CONFIG_SOURCE }],
-            }),
-        combined_validation_context: {
-          default_validation_context:
-            SNI === '' ? {} : { match_typed_subject_alt_names: [{ san_type, matcher: { exact: SNI } }] },
-          validation_context_sds_secret_config: { name: caSecretName(service), sds_config: ADS_CONFIG_SOURCE },
-        },
+  return upstreamTlsSocket({
+    common_tls_context: {
+      tls_params: {},
+      ...(CertFile === ''
+        ? {}
+        : {
+            tls_certificate_sds_secret_configs: [{ name: certificateName(service), sds_config: ADS_CONFIG_SOURCE }],
+          }),
+      combined_validation_context: {
+        default_validation_context:
+          SNI === '' ? {} : { match_typed_subject_alt_names: [{ san_type, matcher: { exact: SNI } }] },
+        validation_context_sds_secret_config: { name: caSecretName(service), sds_config: ADS_CONFIG_SOURCE },
       },
-      ...(SNI === '' ? {} : { sni: SNI }),
-    }),
-  }
+    },
+    ...(SNI === '' ? {} : { sni: SNI }),
+  })
 }

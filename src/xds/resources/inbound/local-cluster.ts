@@ -2,8 +2,7 @@
  * The Envoy cluster for one port of a sidecar's local application.
  */
 import type { LocalApp } from '#mesh'
-import { packAny } from '../../messages.ts'
-import { buildCluster, type ClusterFields } from '../cluster.ts'
+import { buildCluster, type ClusterFields, upstreamTlsSocket } from '../cluster.ts'
 import type { Hop } from '../hops.ts'
 import type { Cluster, TransportSocket } from '../kinds.ts'
 import { buildEnvoyAddress } from '../values.ts'
@@ -38,9 +37,6 @@ export function localAppCluster(
  * Skips certificate verification, because the application is local and the SANs in its certificate do not match the
  * local address.
  */
-const UNVERIFIED_TLS_SOCKET: TransportSocket = {
-  name: 'tls',
-  typed_config: packAny('envoy.extensions.transport_sockets.tls.v3.UpstreamTlsContext', {
-    common_tls_context: { tls_params: { tls_maximum_protocol_version: 'TLSv1_3' } },
-  }),
-}
+const UNVERIFIED_TLS_SOCKET: TransportSocket = upstreamTlsSocket({
+  common_tls_context: { tls_params: { tls_maximum_protocol_version: 'TLSv1_3' } },
+})

@@ -9,8 +9,7 @@
 import { hash } from 'node:crypto'
 import type { GatewayBackendTls } from '#codec'
 import { backendTlsClusterName, type IngressConfig, type ResolvedUpstream, type RouteTableTarget } from '#mesh'
-import { packAny } from '../../messages.ts'
-import { buildCluster } from '../cluster.ts'
+import { buildCluster, upstreamTlsSocket } from '../cluster.ts'
 import { certificateSecretName } from '../gateways/ingress-tls.ts'
 import { tcpProxyFilter, weightedTcpDestination } from '../http-manager.ts'
 import type { Cluster, ProxyResources, TransportSocket } from '../kinds.ts'
@@ -75,19 +74,15 @@ function applicationTls(tls: GatewayBackendTls, clientCertificate: string): Tran
     ...(URIs ?? []).map((exact) => ({ san_type: 'URI', matcher: { exact } }) as const),
   ]
   const certificate = { name: certificateSecretName(clientCertificate), sds_config: ADS_CONFIG_SOURCE }
-  return {
-    name: 'tls',
-    typed_config: packAny('envoy.extensions.transport_sockets.tls.v3.UpstreamTlsContext', {
-      common_tls_context: {
-        tls_params: { tls_maximum_protocol_version: 'TLSv1_3' },
-        ...(clientCertificate === '' ? {} : { tls_certificate_sds_secret_configs: [certificate] }),
-        validation_context: {
-          ...(CACertificates === '' ? SYSTEM_ROOTS : { trusted_ca: { inline_string: CACertificates } }),
-          match_typed_subject_alt_names:
-            listed.length > 0 ? listed : [{ san_type: 'DNS', matcher: { exact: Hostname } }],
-        },
+  return upstreamTlsSocket({
+    common_tls_context: {
+      tls_params: { tls_maximum_protocol_version: 'TLSv1_3' },
+      ...(clientCertificate === '' ? {} : { tls_certificate_sds_secret_configs: [certificate] }),
+      validation_context: {
+        ...(CACertificates === '' ? SYSTEM_ROOTS : { trusted_ca: { inline_string: CACertificates } }),
+        match_typed_subject_alt_names: listed.length > 0 ? listed : [{ san_type: 'DNS', matcher: { exact: Hostname } }],
       },
-      sni: Hostname,
-    }),
-  }
+    },
+    sni: Hostname,
+  })
 }

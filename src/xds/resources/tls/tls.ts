@@ -6,6 +6,7 @@ import { isIP } from 'node:net'
 import type { MeshTlsParams, ProxyLeafCertificate } from '#mesh'
 import { CIPHER_SUITES } from '#net'
 import { type Message, packAny } from '../../messages.ts'
+import { upstreamTlsSocket } from '../cluster.ts'
 import type { Secret, TransportSocket } from '../kinds.ts'
 import { ADS_CONFIG_SOURCE } from '../values.ts'
 
@@ -107,21 +108,18 @@ export function upstreamMtlsSocket(
   spiffeIds: readonly string[],
   params?: MeshTlsParams,
 ): TransportSocket {
-  return {
-    name: 'tls',
-    typed_config: packAny('envoy.extensions.transport_sockets.tls.v3.UpstreamTlsContext', {
-      common_tls_context: {
-        ...ownLeaf(service, params),
-        combined_validation_context: {
-          default_validation_context: {
-            match_typed_subject_alt_names: spiffeIds.map((exact) => ({ san_type: 'URI', matcher: { exact } })),
-          },
-          validation_context_sds_secret_config: { name: ROOTS_SECRET_NAME, sds_config: ADS_CONFIG_SOURCE },
+  return upstreamTlsSocket({
+    common_tls_context: {
+      ...ownLeaf(service, params),
+      combined_validation_context: {
+        default_validation_context: {
+          match_typed_subject_alt_names: spiffeIds.map((exact) => ({ san_type: 'URI', matcher: { exact } })),
         },
+        validation_context_sds_secret_config: { name: ROOTS_SECRET_NAME, sds_config: ADS_CONFIG_SOURCE },
       },
-      sni,
-    }),
-  }
+    },
+    sni,
+  })
 }
 
 /** The CAs that verify a server outside the mesh. */
@@ -136,16 +134,13 @@ export const SYSTEM_ROOTS: TrustedRoots = { trusted_ca: { filename: '/etc/ssl/ce
 /** Builds the transport socket for a server outside the mesh, and verifies its host name or IP address. */
 export function externalServerTlsSocket(host: string, roots = SYSTEM_ROOTS): TransportSocket {
   const isNamed = isIP(host) === 0
-  return {
-    name: 'tls',
-    typed_config: packAny('envoy.extensions.transport_sockets.tls.v3.UpstreamTlsContext', {
-      common_tls_context: {
-        validation_context: {
-          ...roots,
-          match_typed_subject_alt_names: [{ san_type: isNamed ? 'DNS' : 'IP_ADDRESS', matcher: { exact: host } }],
-        },
+  return upstreamTlsSocket({
+    common_tls_context: {
+      validation_context: {
+        ...roots,
+        match_typed_subject_alt_names: [{ san_type: isNamed ? 'DNS' : 'IP_ADDRESS', matcher: { exact: host } }],
       },
-      ...(isNamed ? { sni: host } : {}),
-    }),
-  }
+    },
+    ...(isNamed ? { sni: host } : {}),
+  })
 }
