@@ -248,14 +248,12 @@ export function resolver(c: Choices, Name: string): object {
 
 export function splitter(c: Choices, Name: string): object {
   const first = SERVICES.indexOf(Name)
-  const Splits = c
-    .pick([100], [50, 50], [0, 100], [33.33, 66.66, 0.01])
-    .map((Weight, at) => ({
-      Weight,
-      Service: SERVICES[(first + at) % SERVICES.length],
-      ServiceSubset: c.maybe('v1', 10),
-      ...headers(c),
-    }))
+  const Splits = c.pick([100], [50, 50], [0, 100], [33.33, 66.66, 0.01]).map((Weight, at) => ({
+    Weight,
+    Service: SERVICES[(first + at) % SERVICES.length],
+    ServiceSubset: c.maybe('v1', 10),
+    ...headers(c),
+  }))
   return { Kind: 'service-splitter', Name, Splits }
 }
 
@@ -389,13 +387,11 @@ export function apiGateway(c: Choices): object[] {
       Services: [{ Name: c.service() }],
     },
     ...c.some(4, (at) => httpRoute(c, `route${at}`)),
-    ...c
-      .subset(['api', 'edge'], 3)
-      .map((Name) => ({
-        Kind: 'service-defaults',
-        Name,
-        EnvoyExtensions: extensions(c, 'api-gateway', ['lua', 'ext-authz']),
-      })),
+    ...c.subset(['api', 'edge'], 3).map((Name) => ({
+      Kind: 'service-defaults',
+      Name,
+      EnvoyExtensions: extensions(c, 'api-gateway', ['lua', 'ext-authz']),
+    })),
   ]
 }
 
