@@ -3,11 +3,12 @@
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { NAMING_MODES, type NamingMode } from '#base'
+import { DEFAULTS_GENERATIONS, NAMING_MODES, type NamingMode } from '#base'
 import { KubernetesRoute, NodeService, ServiceConfigResponse } from '#codec'
 import { ConfigEntrySet, createRouteTargetResolver } from '#mesh'
 import type { ServiceNaming } from '../definitions/naming.ts'
 import { TestCluster, testPod, testService } from '../registration/testing/cluster-fixture.ts'
+import type { TrimmedKubeService } from '../registration/trimmed-objects.ts'
 import { createBackendResolver } from './backends.ts'
 import type { ReferenceGrant } from './objects.ts'
 import { planGateways } from './plan.ts'
@@ -77,10 +78,10 @@ test("a tenant's Gateway cannot take the identity of a service in the default na
   assert.deepEqual([problemOf('shop', 'switch'), problemOf('mesh', 'qualified')], [undefined, undefined])
 })
 
-test("with flat names, a backend's port leads to its targetPort and not to the pod's first port", () => {
-  const service = testService('shop/web', [{ port: 80, targetPort: 'public' }])
+/** Returns the pod port that a route to port 80 of the Service reaches, with flat names. */
+function podPortBehind(service: TrimmedKubeService, defaults = ''): number | undefined {
   const pod = testPod('shop/web-1', { isFlat: true, ports: { admin: 9000, public: 8080 } })
-  const cluster = new TestCluster().put(service, pod)
+  const cluster = new TestCluster({ defaults }).put(service, pod)
   const [sidecar] = cluster.sidecars('shop/web-1')
   const route = { metadata: { name: 'route', namespace: 'shop' }, spec: {} }
   const { target } = createBackendResolver({ grants: [], services: [service] })('HTTPRoute', route, {
@@ -96,5 +97,15 @@ test("with flat names, a backend's port leads to its targetPort and not to the p
     new ConfigEntrySet(),
     () => undefined,
   )(target, KubernetesRoute.of({ Kind: 'HTTPRoute' }))
-  assert.equal(sidecar?.proxy.LocalServicePorts?.find(({ Name }) => Name === query?.port)?.Port, 8080)
+  return sidecar?.proxy.LocalServicePorts?.find(({ Name }) => Name === query?.port)?.Port
+}
+
+test("with flat names, a backend's port leads to its targetPort and not to the pod's first port", () => {
+  const service = testService('shop/web', [{ port: 80, targetPort: 'public' }])
+  assert.equal(podPortBehind(service), 8080)
+})
+
+test('with flat names, a route reaches a headless Service in every generation of defaults', () => {
+  const service = testService('shop/web', [{ port: 80, targetPort: 'public' }], { clusterIP: 'None' })
+  for (const defaults of DEFAULTS_GENERATIONS) assert.equal(podPortBehind(service, defaults), 8080, defaults)
 })

@@ -200,8 +200,9 @@ function flatFields(
     .filter((route) => route === main || !route.isMain)
     .slice(0, KUBERNETES_SERVICE_LIMITS.ports)
     .map(({ port, name, isMain }): KubernetesServicePort => ({ Port: port, Name: name, Protocol: '', Default: isMain }))
-  const isClosed =
-    resolveWorkloadOptions(settings).flatNames.rejectUnknownPorts && Ports.length === tcpPortsOf(service).length
+  // A headless Service's record lists pod ports, so a route that names the Service's port relies on `AnyPort`.
+  const listsServicePorts = !isHeadless(service) && Ports.length === tcpPortsOf(service).length
+  const isClosed = resolveWorkloadOptions(settings).flatNames.rejectUnknownPorts && listsServicePorts
   return { Ports, AnyPort: (main !== undefined && !isClosed) || routes.length === 0 }
 }
 
