@@ -28,8 +28,7 @@ export function parsePrometheusAnnotations({
 }
 
 /**
- * Whether the endpoint in the pod's own `prometheus.io` annotations is served without mTLS. Earlier Hanse versions
- * required mTLS for that endpoint, so this is opt-in unless Consul namespaces are enabled.
+ * Whether the endpoint in the pod's own `prometheus.io` annotations is served without mTLS.
  *
  * @throws ANNOTATION_INVALID
  */

@@ -35,9 +35,8 @@ export const inboundFilterChainName = (port: InboundPort): string =>
 export const permissiveFilterChainName = (port: InboundPort): string => `permissive_${inboundPortClusterName(port)}`
 
 /**
- * Whether clients outside the mesh may connect to a port. Permissive mode opens all ports only on pods with
- * namespace-qualified service names. On other sidecars it opens only the main port, because operators rely on named
- * ports staying closed.
+ * Whether clients outside the mesh may connect to a port. Permissive mode opens all ports only on a `Shared` listener.
+ * On other sidecars it opens only the main port, because operators rely on named ports staying closed.
  */
 export const acceptsPlaintext = ({ service: { Public }, port }: InboundPort): boolean =>
   Public.Permissive && port !== 0 && port !== Public.Port && (Public.Shared || port === Public.LocalApp.Port)
