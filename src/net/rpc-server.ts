@@ -134,6 +134,8 @@ class RpcStreamServer implements RequestMemoryOwner {
   }
 
   #abort(): void {
+    // Creating an error is slow, and thousands of streams can close at once.
+    if (this.#running?.signal.aborted) return
     this.#running?.abort(netError('RPC_CLIENT_GONE', { client: this.#remote.address }))
   }
 

@@ -397,7 +397,7 @@ export class YamuxSession implements RequestMemoryOwner {
 
   resetStream(id: number): void {
     this.#streams.delete(id)
-    this.#settleWrite(id, netError('YAMUX_RESET', { stream: id }))
+    if (this.#writeDone.has(id)) this.#settleWrite(id, netError('YAMUX_RESET', { stream: id }))
     this.#waitingWrites = this.#waitingWrites.filter((write) => write.id !== id)
     this.#step({ type: 'reset', stream: id })
   }
