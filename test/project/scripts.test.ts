@@ -308,6 +308,12 @@ test('bin/hanse passes the memory-saving options only to a server, and only on a
   }
 })
 
+test('bin/hanse limits the heap growth of the built-in proxy', (t) => {
+  const { folder, hanse } = madeUpCheckout(t, { main: 'console.log(process.execArgv.join())' })
+  const { stdout } = hanse(join(folder, 'bin/hanse'), ['connect', 'proxy'])
+  assert.match(stdout, /--heap-growing-percent=\d+,--max-semi-space-size=\d+/)
+})
+
 test('servers and other commands use separate compile caches', (t) => {
   const { folder, hanse } = madeUpCheckout(t, { main: "console.log(require('node:module').getCompileCacheDir())" })
   const cacheOf = (command: string) => hanse(join(folder, 'bin/hanse'), [command]).stdout
