@@ -170,7 +170,7 @@ export const METRIC_SECTIONS: Readonly<Record<string, MetricTable>> = {
       'Outgoing RPCs rejected because all connections to the target were at their call limit.',
     ),
     'hanse.server_port.accepted': counter('Connections accepted on the server RPC port.', 'protocol'),
-    'hanse.server_port.refused': counter('Connections refused on the server RPC port.', 'reason'),
+    'hanse.server_port.refused': counter('Connections and streams refused on the server RPC port.', 'reason'),
     'hanse.server_port.memory_full': counter(
       'Incoming RPCs aborted because in-flight requests reached their memory limit (`REQUEST_MEMORY_FULL`).',
     ),

@@ -97,6 +97,16 @@ export interface ServerPortLimits {
    * clients can share one gateway's address.
    */
   readonly connectionsPerClient: number
+  /**
+   * Maximum yamux streams of all clients without a certificate from our CA. Above this limit, the server resets the
+   * oldest stream of the client with the most streams.
+   */
+  readonly anonymousStreams: number
+  /**
+   * Maximum yamux streams of one such client, across its connections. Further streams are reset unread. The limit is
+   * off if `connectionsPerClient` is 0, because one address may then stand for any number of clients.
+   */
+  readonly anonymousStreamsPerClient: number
   /** Maximum connections that have not yet selected a protocol. */
   readonly pendingConnections: number
   /** Timeout for selecting a protocol, including the TLS handshake. */
@@ -106,6 +116,10 @@ export interface ServerPortLimits {
 export const SERVER_PORT_LIMITS: ServerPortLimits = {
   connections: 4096,
   connectionsPerClient: 100,
+  // More than the 50,000 blocking queries that a server holds.
+  anonymousStreams: 65_536,
+  // Twice the number of concurrent calls that another server makes.
+  anonymousStreamsPerClient: 8192,
   pendingConnections: MAX_PENDING_CONNECTIONS,
   handshakeTimeoutMs: 5000,
 }

@@ -17,6 +17,7 @@ import { serveRpcStream } from './rpc-server.ts'
 import { PROTOCOL_BYTE, ServerPort } from './server-port.ts'
 import type { ConnectionInfo, ServerPortOptions } from './server-port-options.ts'
 import type { TlsIdentity } from './tls-identity.ts'
+import { YamuxSession } from './yamux-session.ts'
 
 const ca = createCertificateAuthority({})
 const dnsNames = ['server.dc1.consul', '*.server.dc1.consul']
@@ -455,4 +456,45 @@ test('ServerPort.close() closes open connections', async () => {
   await made.close()
   await Promise.all([closed(socket), closed(idle)])
   assert.equal(made.connectionCount, 0)
+})
+
+function multiplexed(socket: Socket): YamuxSession {
+  open.push(socket)
+  socket.write(Buffer.from([PROTOCOL_BYTE.multiplex]))
+  return new YamuxSession(socket, { role: 'client' })
+}
+
+/** Opens a stream and makes one call on it. The stream stays open. */
+async function servedStream(session: YamuxSession): Promise<Duplex> {
+  const stream = await session.openStream()
+  stream.write(ping)
+  await once(stream, 'data')
+  return stream
+}
+
+test('ServerPort limits the streams of a client across connections, unless the client has a certificate', async () => {
+  const { at, refused } = await port({ limits: { anonymousStreamsPerClient: 2, anonymousStreams: 2 } })
+  const [first, second] = [multiplexed(await dialTcp(at)), multiplexed(await dialTcp(at))]
+  await servedStream(first)
+  await servedStream(second)
+  await assert.rejects(servedStream(second), { code: 'YAMUX_REFUSED' })
+  assert.equal(refused('too many streams of this client'), 1)
+
+  const authenticated = multiplexed(await tls(at, undefined, true))
+  for (let each = 0; each < 3; each++) await servedStream(authenticated)
+  assert.equal(refused('too many streams'), 0)
+
+  first.close()
+  await eventually('the streams of a closed connection no longer count', () => servedStream(second))
+})
+
+test('ServerPort resets the oldest stream when clients without a certificate have too many in total', async () => {
+  const limits = { connectionsPerClient: 0, anonymousStreamsPerClient: 1, anonymousStreams: 2 }
+  const { at, refused } = await port({ limits })
+  const session = multiplexed(await dialTcp(at))
+  const reset = once(await servedStream(session), 'error')
+  await servedStream(session)
+  await servedStream(session)
+  assert.equal((await reset)[0].code, 'YAMUX_RESET')
+  assert.equal(refused('too many streams'), 1)
 })

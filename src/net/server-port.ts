@@ -9,7 +9,8 @@
  */
 import { once } from 'node:events'
 import { createServer, type Server, type Socket } from 'node:net'
-import { createServer as createTlsServer, type TLSSocket, type TlsOptions, type Server as TlsServer } from 'node:tls'
+import type { Duplex } from 'node:stream'
+import { createServer as createTlsServer, TLSSocket, type TlsOptions, type Server as TlsServer } from 'node:tls'
 import {
   type Clock,
   clientNetworkKey,
@@ -114,6 +115,8 @@ export class ServerPort {
   readonly #scheduler = new PerTickTaskLimiter(BATCHES_PER_TICK)
   /** Established connections, by client. */
   readonly #established: FairEvictionSet<Socket>
+  /** The yamux streams of clients without a certificate, by client. */
+  readonly #anonymousStreams: FairEvictionSet<Duplex>
   /** Sessions whose peer has not yet acknowledged this server's GoAway. */
   readonly #unacknowledged = new Set<YamuxSession>()
   #leaving = false
@@ -125,6 +128,7 @@ export class ServerPort {
     this.#clock = options.clock ?? systemClock
     this.#log = new RateLimitedLog(options.log ?? silentLogger, this.#clock)
     this.#established = new FairEvictionSet(this.#limits.connections)
+    this.#anonymousStreams = new FairEvictionSet(this.#limits.anonymousStreams)
     this.#pending = new PendingConnections({
       limit: this.#limits.pendingConnections,
       timeoutMs: this.#limits.handshakeTimeoutMs,
@@ -319,18 +323,42 @@ export class ServerPort {
   }
 
   #multiplex(stream: Socket, info: ConnectionInfo): void {
+    const authenticated = stream instanceof TLSSocket && stream.authorized
     const session: YamuxSession = new YamuxSession(stream, {
       role: 'server',
       clock: this.#clock,
       turn: () => this.#scheduler.wait(info.client),
       ...(this.#options.memory && { memory: this.#options.memory }),
-      onStream: (each) => this.#options.handlers.rpc(each, info),
-      accepting: () => this.#options.accepting?.() ?? true,
+      onStream: (each) => {
+        this.#options.handlers.rpc(each, info)
+        if (!authenticated) this.#trackAnonymousStream(each, info)
+      },
+      accepting: () => (this.#options.accepting?.() ?? true) && (authenticated || this.#admitAnonymousStream(info)),
       onClose: () => this.#sessions.delete(session),
     })
     this.#sessions.add(session)
     if (this.#leaving) this.#goAway(session)
     onConnectionDraining(stream, () => session.goAway())
+  }
+
+  #admitAnonymousStream({ client }: ConnectionInfo): boolean {
+    const { connectionsPerClient, anonymousStreamsPerClient: limit } = this.#limits
+    if (connectionsPerClient === 0 || this.#anonymousStreams.heldBy(client) < limit) return true
+    this.#reportStreamLimit('too many streams of this client', { from: client, limit })
+    return false
+  }
+
+  #trackAnonymousStream(stream: Duplex, { client }: ConnectionInfo): void {
+    stream.on('close', () => this.#anonymousStreams.release(client, stream))
+    const evicted = this.#anonymousStreams.acquire(client, stream)
+    if (evicted === undefined) return
+    this.#reportStreamLimit('too many streams', { limit: this.#anonymousStreams.limit })
+    evicted.destroy()
+  }
+
+  #reportStreamLimit(reason: string, fields: Readonly<Record<string, string | number>>): void {
+    this.#options.metrics?.count('hanse.server_port.refused', 1, { reason })
+    this.#log.warn(reason, 'stream reset', { reason, ...fields })
   }
 
   #refuse(socket: Socket, reason: string, detail = ''): void {
