@@ -41,10 +41,10 @@ test('the delay grows up to its limit, a success resets it, and each failure is 
   assert.equal(metrics.counters.get('hanse.retry.failures;loop=test')?.sum, 6)
 })
 
-test('a long attempt resets the delay, but not the count of failures', async () => {
+test('the delay also grows after a slow failure, such as a timeout of an overloaded peer', async () => {
   const { advance, failures } = await start((run, clock) => (run === 2 ? sleep(clock, 400).then(fail) : fail()))
   await advance(100, 400)
-  assert.partialDeepStrictEqual(failures[1], { count: 2, delayMs: 100 })
+  assert.partialDeepStrictEqual(failures[1], { count: 2, delayMs: 200 })
 })
 
 test('a persistent failure asks for one warning, and for another only after a success', async () => {

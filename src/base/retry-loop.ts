@@ -73,14 +73,13 @@ export class RetryLoop {
     for (;;) {
       signal.throwIfAborted()
       this.#isTriggered = false
-      const startedMs = this.#dependencies.clock.nowMs()
       try {
         const result = await attempt()
         this.reset()
         return result
       } catch (error) {
         signal.throwIfAborted()
-        const failure = this.#recordFailure(error, startedMs)
+        const failure = this.#recordFailure(error)
         onFailure?.(failure)
         await this.#wait(failure.delayMs, signal)
       }
@@ -134,12 +133,10 @@ export class RetryLoop {
     if (this.#isTriggered) await sleep(this.#dependencies.clock, debounceMs, signal)
   }
 
-  #recordFailure(error: unknown, startedMs: number): RetryFailure {
+  #recordFailure(error: unknown): RetryFailure {
     const { clock, metrics } = this.#dependencies
     metrics?.count('hanse.retry.failures', 1, { loop: this.#policy.name })
     const nowMs = clock.nowMs()
-    // An attempt that outlasted the longest delay, such as a quiet watch, has already spaced out the requests.
-    if (nowMs - startedMs >= this.#policy.maxMs) this.#backoff.reset()
     const { sinceMs = nowMs, last } = this.#failing ?? {}
     const reason = errorMessageOf(error)
     const failingForMs = nowMs - sinceMs
