@@ -84,7 +84,7 @@ interface Context {
   readonly resolve: BackendResolver
   readonly grantsOf: RouteGrantLookup
   readonly policies: BackendTlsPolicyResolver
-  /** The number of records so far, by namespace. The empty key has the total. */
+  /** The number of records so far. */
   readonly counts: NamespaceQuota
   readonly meshBudget: MeshRouteSizeLimiter
 }
