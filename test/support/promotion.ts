@@ -43,7 +43,7 @@ export async function entryNames({ client }: Datacenter): Promise<readonly strin
   return entries.map(({ Name }) => Name)
 }
 
-/** Writes a config entry through each datacenter, and waits until all have replicated all of those entries. */
+/** Writes a config entry through each datacenter, and waits until all have replicated those entries and the CA roots. */
 export async function replicatesEverywhere(prefix: string, datacenters: readonly Datacenter[]): Promise<void> {
   const names = datacenters.map(({ name }) => `${prefix}-${name}`)
   for (const each of datacenters) {
@@ -54,6 +54,10 @@ export async function replicatesEverywhere(prefix: string, datacenters: readonly
       const found = await entryNames(each)
       for (const name of names) assert.ok(found.includes(name), `${each.name} lacks ${name}`)
     }
+  })
+  await eventually('all datacenters have one trust domain', async () => {
+    const roots = await Promise.all(datacenters.map(({ client }) => client.json('GET', '/v1/connect/ca/roots')))
+    assert.equal(new Set((roots as { TrustDomain: string }[]).map(({ TrustDomain }) => TrustDomain)).size, 1)
   })
 }
 

@@ -26,6 +26,10 @@ function knownLag(core: TrustCore, { replicators, reachability }: ReplicaStateDe
   const { state, clock } = core.dependencies
   const followed = state.read((tx) => tx.followedPrimary()).value
   if (followed === undefined || !hasReplicatedFromPrimary(followed)) return 'it has never replicated from the primary'
+  // The CA fetches the roots on its own schedule. A primary without them would create a new trust domain.
+  if (followed.ClusterID !== '' && state.read((tx) => tx.caRoots()).value?.ClusterID !== followed.ClusterID) {
+    return "it has not received the primary's CA roots"
+  }
   const types = Object.entries(replicators.status)
   if (types.length === 0) return 'its leader has not started to replicate'
   const respondedMs = reachability.path(core.primary)?.lastSuccessMs ?? Number.NEGATIVE_INFINITY
