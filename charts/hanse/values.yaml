@@ -20,8 +20,8 @@ global:
   # DNS domain for service discovery.
   domain: consul
   # Make the Kubernetes namespace part of each service's name. If injected pods are already running, follow the migration in
-  # docs/kubernetes/namespaces.md. "auto" follows global.defaults. (type: boolean)
-  enableConsulNamespaces: auto
+  # docs/kubernetes/namespaces.md. If unset, follows global.defaults. (type: boolean)
+  enableConsulNamespaces: null
   openshift:
     # Let OpenShift assign the UIDs of the chart's pods, and choose the UIDs of injected containers from each namespace's UID range.
     enabled: false
@@ -102,8 +102,8 @@ global:
     secretName: null
 
   gossipEncryption:
-    # Generate a gossip encryption key. "auto" follows global.defaults, unless you supply a key. (type: boolean)
-    autoGenerate: auto
+    # Generate a gossip encryption key. If unset, follows global.defaults, unless you supply a key. (type: boolean)
+    autoGenerate: null
     # Name of a Secret that holds an existing gossip key. In a secondary, use the federation secret.
     secretName: ""
     # Key in that Secret. Ignored without secretName.
@@ -111,8 +111,8 @@ global:
 
   acls:
     # Enable ACLs with a default-deny policy, and manage the tokens, policies and auth methods of all components.
-    # "auto" follows global.defaults. (type: boolean)
-    manageSystemACLs: auto
+    # If unset, follows global.defaults. (type: boolean)
+    manageSystemACLs: null
     # An existing ACL bootstrap token.
     bootstrapToken:
       # Name of the Secret that holds the bootstrap token. (type: string)
@@ -344,13 +344,13 @@ meshGateway:
 
 connectInject:
   # Inject an Envoy sidecar into pods that opt in with the annotation "consul.hashicorp.com/connect-inject: true", or through
-  # connectInject.namespaceLabel or connectInject.default. "auto" follows global.defaults. (type: boolean)
-  enabled: auto
+  # connectInject.namespaceLabel or connectInject.default. If unset, follows global.defaults. (type: boolean)
+  enabled: null
   # Inject all pods, unless their annotation or their namespace's label opts them out. Does not apply to the release namespace.
   default: false
   # Inject the pods of namespaces that have the label "consul.hashicorp.com/connect-inject: true". Always on with
-  # global.enableConsulNamespaces. "auto" follows global.defaults. (type: boolean)
-  namespaceLabel: auto
+  # global.enableConsulNamespaces. If unset, follows global.defaults. (type: boolean)
+  namespaceLabel: null
   # Ignored, and accepted for compatibility with Consul's chart. Use controller.replicas.
   replicas: 1
   # Namespaces in which pods may be injected. "*" allows all.
@@ -403,8 +403,8 @@ connectInject:
   drainSeconds: 2
   sidecarProxy:
     # Start Envoy before a pod's own init containers, so that they use the mesh. Requires Kubernetes 1.29. Always on with
-    # global.enableConsulNamespaces. A pod annotation can override it. "auto" follows global.defaults. (type: boolean)
-    beforeInitContainers: auto
+    # global.enableConsulNamespaces. A pod annotation can override it. If unset, follows global.defaults. (type: boolean)
+    beforeInitContainers: null
     # Number of Envoy worker threads. A pod annotation can override it.
     concurrency: 2
     # Resource requests and limits of the sidecar. Pod annotations can override them.

@@ -2,9 +2,12 @@
  * Tests global.defaults in the chart. Needs Helm, but no cluster.
  */
 import assert from 'node:assert/strict'
+import { readFileSync } from 'node:fs'
 import { test } from 'node:test'
+import { parse } from 'yaml'
+import { DEFAULTED_VALUES } from '#kubernetes'
 import { merged, secondaryValues } from './installation.ts'
-import { type Rendered, render, renderUpgrade } from './rendering.ts'
+import { CHART, type Rendered, render, renderAsSubchart, renderUpgrade } from './rendering.ts'
 
 const RAISED = { global: { defaults: '0.3' } }
 const raised = (global: object) => merged(RAISED, { global })
@@ -83,4 +86,20 @@ test('an upgrade cannot drop the generation, and lowers it only with explicit va
   await assert.rejects(renderUpgrade(lowered, [], maps), /cannot lower .*global\.acls\.manageSystemACLs/)
   await renderUpgrade(merged(lowered, features(true)), [], maps)
   await assert.rejects(renderUpgrade(raised({ datacenter: 'dc9' }), [], maps), /cannot change global\.datacenter/)
+})
+
+test('the defaults that Helm stores in a release read as off, except where the chart rejects null', () => {
+  const values = parse(readFileSync(new URL('values.yaml', CHART), 'utf8'))
+  const isTruthy = (path: string) => path.split('.').reduce((section, key) => section[key], values)
+  assert.deepEqual(DEFAULTED_VALUES.map(({ path }) => path).filter(isTruthy), ['global.tls.enabled'])
+})
+
+test('a parent chart can set the generation, or have its own section global.defaults', async () => {
+  assert.match(enabledIn(await renderAsSubchart(RAISED)), /^tls acls namespaces injection /)
+  assert.equal(enabledIn(await renderAsSubchart(raised({ defaults: { team: 'a' } }))), '')
+})
+
+test('raising the generation over flat names warns of the skipped migration', async () => {
+  const maps = (await render({ connectInject: { enabled: true } })).filter(({ kind }) => kind === 'ConfigMap')
+  assert.match(JSON.stringify(await renderUpgrade(RAISED, [], maps)), /WARNING: this upgrade changes service names/)
 })

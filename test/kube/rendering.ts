@@ -24,23 +24,32 @@ export interface Rendered {
 const folder = mkdtempSync(join(tmpdir(), 'hanse-chart-'))
 after(() => rmSync(folder, { recursive: true }))
 
+const parent = join(folder, 'parent')
 // "helm template" omits NOTES.txt, so this copy of the chart renders the notes as an object.
-const chart = join(folder, 'hanse')
+const chart = join(parent, 'charts/hanse')
 cpSync(CHART, chart, { recursive: true })
 writeFileSync(
   join(chart, 'templates/notes.yaml'),
   `{{- define "notes" }}${readFileSync(new URL('templates/NOTES.txt', CHART), 'utf8')}{{ end }}
 {{ dict "kind" "Notes" "metadata" (dict "name" "notes") "data" (dict "text" (include "notes" .)) | toYaml }}`,
 )
+writeFileSync(join(parent, 'Chart.yaml'), 'apiVersion: v2\nname: parent\nversion: 1.0.0\n')
 
 /** Renders the release "consul" with these values. @throws with the chart's validation errors */
-export async function render(values: object, flags: readonly string[] = []): Promise<readonly Rendered[]> {
-  const args = ['template', 'consul', chart, '--namespace=mesh', '--values=-', ...flags]
+export async function render(
+  values: object,
+  flags: readonly string[] = [],
+  path = chart,
+): Promise<readonly Rendered[]> {
+  const args = ['template', 'consul', path, '--namespace=mesh', '--values=-', ...flags]
   const env = { PATH: process.env.PATH, HOME: folder, KUBECONFIG: join(folder, 'kubeconfig') }
   const running = promisify(execFile)('helm', args, { env, timeout: 60_000 })
   running.child.stdin?.end(JSON.stringify(values))
   return parseAllDocuments((await running).stdout).flatMap((document) => document.toJS() ?? [])
 }
+
+/** Renders the chart as a subchart, with these values of its parent. */
+export const renderAsSubchart = (values: object) => render(values, [], parent)
 
 /** The lines of the notes that list values without effect. */
 export async function withoutEffect(values: object): Promise<readonly string[]> {

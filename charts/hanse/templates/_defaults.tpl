@@ -4,7 +4,8 @@ src/kubernetes/commands/chart-defaults.ts.
 */}}
 
 {{/*
-Replaces each "auto" in the values of defaults.json with the value of the generation, in place and once. Records the outcome in .Defaults:
+Gives each value of defaults.json that is null or "auto" the value of the generation, in place and once. values.yaml uses null where it can,
+because earlier charts and readers of "helm get values --all" take null for false. Records the outcome in .Defaults:
 - "generation": global.defaults, or the oldest generation if that is unset
 - "followed": the paths of the values that were replaced
 - "overridden": the paths of the values that are set, and differ from the generation's
@@ -13,6 +14,8 @@ This runs before the values are validated, so it must expect any type.
 {{- define "hanse.resolveDefaults" -}}
 {{- if and (not .Defaults) (kindIs "map" .Values.global) -}}
 {{- $table := .Files.Get "defaults.json" | fromJson -}}
+{{- /* A parent chart shares "global" with all of its subcharts, and may have a section of the same name. */ -}}
+{{- if and (contains "/charts/" .Template.BasePath) (has (kindOf .Values.global.defaults) (list "map" "slice")) -}}{{- $_ := unset .Values.global "defaults" -}}{{- end -}}
 {{- $given := ternary "" (toString .Values.global.defaults) (kindIs "invalid" .Values.global.defaults) -}}
 {{- $generation := $given | default (first $table.generations) -}}
 {{- if not (has $generation $table.generations) -}}

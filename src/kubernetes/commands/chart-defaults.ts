@@ -9,7 +9,7 @@ import type { ControllerSettings } from '../controller/settings.ts'
 /** The parts of a running installation that a changed value can break. */
 type Dependent = 'pods' | 'servers' | 'federation'
 
-/** A Helm value whose default in `values.yaml` is `auto`. */
+/** A Helm value that follows the generation unless the user sets it. */
 interface DefaultedValue {
   readonly path: string
   readonly option: keyof Defaults
