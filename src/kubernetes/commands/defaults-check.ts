@@ -64,6 +64,8 @@ function describeGenerationChange(before: ControllerSettings, after: ControllerS
   const lines = [`changes global.defaults from ${before.defaults || 'unset'} to ${after.defaults || 'unset'}`]
   const [old, next] = [resolveDefaults(before.defaults), resolveDefaults(after.defaults)]
   for (const [option, effect] of SERVER_EFFECTS) if (next[option] && !old[option]) lines.push(effect)
+  if (next.acls && !old.acls && !after.acls.manage)
+    lines.push('if your own server configuration enables ACLs, they deny by default unless it sets acl.default_policy')
   for (const { path, feature, option, isOn } of DEFAULTED_VALUES) {
     if (next[option] && !isOn(after)) lines.push(`your values keep ${feature} off (${path})`)
   }

@@ -52,6 +52,8 @@ export interface FederatePlan extends FederateOptions {
   readonly invite: boolean
   /** Each cluster's generation of defaults; empty if it has none. */
   readonly generations: { readonly primary: string; readonly secondary: string }
+  /** Each release's values when the command started; undefined if it was not installed. */
+  readonly present: Readonly<Record<'primary' | 'secondary', HelmValues | undefined>>
 }
 
 export function buildInvitationJoinOptions(

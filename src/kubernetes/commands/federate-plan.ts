@@ -4,29 +4,48 @@
  */
 import { readFile, stat } from 'node:fs/promises'
 import { parse } from 'yaml'
-import { resolveDefaults } from '#base'
+import { errorMessageOf, HanseError, resolveDefaults } from '#base'
+import { kubernetesError } from '../errors.ts'
 import type { ClusterToFederate, FederateOptions, FederatePlan } from './federate-options.ts'
-import { generationIn, invitationSecretRef, isSecondary } from './federation-values.ts'
+import { generationIn, hasJoinedFederation, invitationSecretRef } from './federation-values.ts'
 import { type HelmValues, readHelmValues } from './releases.ts'
 
 /** Helm stores a release in a Secret, so usable values are far smaller. */
 const MAX_VALUES_FILE_BYTES = 8 * 1024 * 1024
 const SET_GENERATION = /(?:^|,)global\.defaults=([^,]*)/g
 
-/** @throws DEFAULTS_UNKNOWN */
+/** @throws CLUSTERS_UNFIT, DEFAULTS_UNKNOWN */
 export async function planFederation(options: FederateOptions): Promise<FederatePlan> {
-  // A failure to read the Helm values is ignored here, because the preflight checks report it.
-  const read = ({ tools }: ClusterToFederate) => readHelmValues(options.release, tools).catch(() => undefined)
-  const [inPrimary, inSecondary] = await Promise.all([read(options.primary), read(options.secondary)])
+  const [inPrimary, inSecondary] = await readBothReleases(options)
   const primary = (await findGeneration(options.primary, options.defaults, inPrimary)) ?? ''
   const inherited = inSecondary === undefined ? primary : ''
   const secondary = (await findGeneration(options.secondary, options.defaults, inSecondary)) ?? inherited
   const defaults = [resolveDefaults(primary), resolveDefaults(secondary)]
   // Only the flag converts a secondary, because an invited one can no longer sync its custom resources without a grant.
-  const byDefault = defaults.some(({ invitations }) => invitations) && !isSecondary(inSecondary)
+  const byDefault = defaults.some(({ invitations }) => invitations) && !hasJoinedFederation(inSecondary)
   // A secondary that has joined by invitation never gets the federation secret.
   const invite = (options.invite ?? byDefault) || invitationSecretRef(inSecondary) !== undefined
-  return { ...options, invite, generations: { primary, secondary } }
+  return {
+    ...options,
+    invite,
+    generations: { primary, secondary },
+    present: { primary: inPrimary, secondary: inSecondary },
+  }
+}
+
+/** An unreadable release must not count as a new one, which would inherit a generation and a way of joining. */
+async function readBothReleases({ release, primary, secondary }: FederateOptions) {
+  const problems: string[] = []
+  const read = ({ tools }: ClusterToFederate) =>
+    readHelmValues(release, tools).catch((error: unknown) => {
+      tools.signal.throwIfAborted()
+      const hint = error instanceof HanseError && error.hint ? `\n  hint: ${error.hint}` : ''
+      problems.push(`${tools.name}: values of release "${release}": ${errorMessageOf(error)}${hint}`)
+      return undefined
+    })
+  const values = [await read(primary), await read(secondary)] as const
+  if (problems.length > 0) throw kubernetesError('CLUSTERS_UNFIT', { problems })
+  return values
 }
 
 /**

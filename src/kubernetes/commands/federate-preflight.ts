@@ -1,7 +1,7 @@
 /**
  * The checks that `hanse k8s federate` runs on both clusters before it changes anything.
  */
-import { errorMessageOf, HanseError, resolveNaming } from '#base'
+import { resolveNaming } from '#base'
 import { secretNames } from '../api/object-names.ts'
 import type { ControllerSettings } from '../controller/settings.ts'
 import { kubernetesError } from '../errors.ts'
@@ -11,14 +11,13 @@ import type { ClusterTools } from './cluster-tools.ts'
 import { DEFAULTS_CHECK } from './defaults-check.ts'
 import {
   buildInvitationJoinOptions,
-  type ClusterToFederate,
   type FederatePlan,
   plannedPrimaryValues,
   plannedSecondaryValues,
 } from './federate-options.ts'
 import { hasConsulNamespacesEnabled, invitedSecondaryHelmValues, secondaryHelmValues } from './federation-values.ts'
 import { renderChart, runClusterPreflightChecks } from './preflight.ts'
-import { type HelmValues, readHelmValues } from './releases.ts'
+import type { HelmValues } from './releases.ts'
 
 /** Counts the injected pods in a cluster. */
 async function injectedPodCount(tools: ClusterTools): Promise<number> {
@@ -45,24 +44,10 @@ function describeMismatches(primary: ControllerSettings, secondary: ControllerSe
  * @throws CLUSTERS_UNFIT, listing all problems
  */
 export async function preflightBothClusters(plan: FederatePlan, print: (line: string) => void): Promise<string> {
-  const { primary, secondary, release, chart, enableNamespaces, generations, invite: invites } = plan
+  const { secondary, release, chart, enableNamespaces, generations, invite: invites } = plan
   const problems: string[] = []
-  const check = async (
-    side: ClusterToFederate,
-    generation: string,
-    valuesOver: (present: HelmValues | undefined) => HelmValues,
-  ): Promise<ControllerSettings | undefined> => {
-    let present: HelmValues | undefined
-    let values: HelmValues
-    try {
-      present = await readHelmValues(release, side.tools)
-      values = valuesOver(present)
-    } catch (error) {
-      side.tools.signal.throwIfAborted()
-      const hint = error instanceof HanseError && error.hint ? `\n  hint: ${error.hint}` : ''
-      problems.push(`${side.tools.name}: values of release "${release}": ${errorMessageOf(error)}${hint}`)
-      return undefined
-    }
+  const check = async (role: 'primary' | 'secondary', values: HelmValues): Promise<ControllerSettings | undefined> => {
+    const [side, generation, present] = [plan[role], generations[role], plan.present[role]]
     const options = { release, chart, valuesFiles: side.valuesFiles, values, set: side.set }
     const rendered = await renderChart(options, side.tools)
     const found = 'level' in rendered ? [rendered] : await runClusterPreflightChecks(options, rendered, side.tools)
@@ -94,7 +79,7 @@ export async function preflightBothClusters(plan: FederatePlan, print: (line: st
   }
   const url = ['config', 'view', '--minify', '--output', 'jsonpath={.clusters[0].cluster.server}']
   const apiUrl = (await secondary.tools.kubectl(url)).trim()
-  const settings = await check(primary, generations.primary, (present) => plannedPrimaryValues(plan, present))
+  const settings = await check('primary', plannedPrimaryValues(plan, plan.present.primary))
   if (settings !== undefined) {
     const { datacenter, acls } = settings
     const names = secretNames(settings)
@@ -108,12 +93,11 @@ export async function preflightBothClusters(plan: FederatePlan, print: (line: st
       ...(names.gossipKey.secretName === '' ? {} : { gossipEncryptionKey: '' }),
     }
     const joining = { datacenter: secondary.datacenter, secret, secretName: names.federation, apiUrl }
-    const other = await check(secondary, generations.secondary, (present) => {
-      const values = invites
-        ? invitedSecondaryHelmValues(present, buildInvitationJoinOptions(secondary.datacenter, settings, present))
-        : secondaryHelmValues(present, joining)
-      return plannedSecondaryValues(plan, values, settings, present)
-    })
+    const present = plan.present.secondary
+    const values = invites
+      ? invitedSecondaryHelmValues(present, buildInvitationJoinOptions(secondary.datacenter, settings, present))
+      : secondaryHelmValues(present, joining)
+    const other = await check('secondary', plannedSecondaryValues(plan, values, settings, present))
     if (invites && other?.datacenter === datacenter) {
       const hint = 'give each datacenter a unique name'
       problems.push(

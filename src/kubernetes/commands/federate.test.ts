@@ -384,3 +384,30 @@ test('preflight lists what a generation enables, and rejects what would break po
   assert.equal(await enabled('problem', { pods: ONE_POD, installed: PROTECTED, next: prepared }), '')
   assert.equal(await enabled('problem', { pods: ONE_POD, installed: prepared }), 'namespaces')
 })
+
+test('a secondary whose values cannot be read at first is not taken for a new one', async (t) => {
+  const [primary, secondary] = [having({ global: { defaults: '0.3' } }), having({})]
+  t.mock.method(secondary, 'helm', () => Promise.reject(new Error('timed out')), { times: 1 })
+  await assert.rejects(federatedWithGeneration(WITHOUT_FLAGS, primary, secondary), /values of release .*timed out/)
+  assert.equal(primary.given('--install'), undefined)
+})
+
+test('the generation does not convert a secondary that names its primary in server.extraConfig', async () => {
+  const global = { datacenter: 'dc2', federation: { enabled: true } }
+  for (const [extraConfig, isInvited] of [
+    ['{"primary_datacenter": "dc1"}', false],
+    [{ primary_datacenter: 'dc1' }, false],
+    [{ primary_datacenter: 'DC2' }, true],
+  ] as const) {
+    const secondary = having({ global, server: { extraConfig } })
+    const [, values] = await federatedWithGeneration(BY_GENERATION, new Cluster(), secondary)
+    assert.equal('invitation' in values.global.federation, isInvited)
+  }
+})
+
+test('preflight announces default deny for ACLs that the chart does not manage', async () => {
+  const tools = Object.assign(having({}), { installed: OPEN, next: { ...OPEN, defaults: '0.3' } })
+  const options = { release: 'consul', chart: 'chart', valuesFiles: [], defaults: '0.3' }
+  const findings = await runPreflightChecks(options, { tools, clock: systemClock }, false)
+  assert.match(JSON.stringify(findings), /unless it sets acl\.default_policy/)
+})

@@ -101,13 +101,21 @@ export function hasOwnCaOrGossipKey(present: HelmValues | undefined): boolean {
 }
 
 /** Whether a release's values name another datacenter as the primary, or load a federation secret. */
-export function isSecondary(present: HelmValues | undefined): boolean {
+function isSecondary(present: HelmValues | undefined): boolean {
   const named = (path: string) => String(at(present, path) ?? '').toLowerCase()
   // If `global.federation.primaryDatacenter` is not set, the chart uses the primary datacenter named in
   // `server.extraConfig`.
   const primary = named('global.federation.primaryDatacenter')
   if (primary === '') return isFederated(present) && listAt(present, 'server.extraVolumes').some(isFederationVolume)
   return isFederated(present) && primary !== (named('global.datacenter') || 'dc1')
+}
+
+/** Whether a release is a secondary, even if only `server.extraConfig` names its primary. */
+export function hasJoinedFederation(present: HelmValues | undefined): boolean {
+  const extra = JSON.stringify(at(present, 'server.extraConfig') ?? '').toLowerCase()
+  const [, primary] = /primary_datacenter\W+([\w-]+)/.exec(extra) ?? []
+  const own = String(at(present, 'global.datacenter') || 'dc1').toLowerCase()
+  return isSecondary(present) || (isFederated(present) && primary !== undefined && primary !== own)
 }
 
 const isFederationVolume = (volume: unknown): boolean =>
