@@ -4,15 +4,15 @@
  *
  * A revoked datacenter needs nothing here, because the proxy config has a deny rule for it.
  */
-import type { ProxyConfig, ProxyIssuerPolicy } from '#mesh'
+import type { ProxyConfig } from '#mesh'
 import {
   httpIssuerFilter,
   MIN_ENVOY_FOR_L4_ISSUER_CHECK,
   networkIssuerFilters,
   requiresIssuerCheck,
 } from './resources/authorization/issuer-rbac.ts'
-import type { Filter, FilterChain, ProxyResources } from './resources/kinds.ts'
-import { connectionManagerOf, leadingHttpFilters, mapFilterChains } from './resources/listener-settings.ts'
+import type { FilterChain, ProxyResources } from './resources/kinds.ts'
+import { isHttpChain, leadingHttpFilters, mapFilterChains, mapTerminalFilters } from './resources/listener-settings.ts'
 import { isVersionAtLeast, type RenderContext } from './resources/render-context.ts'
 import {
   isMeshTls,
@@ -33,13 +33,15 @@ export function withIssuerChecks(
   const l4 = isVersionAtLeast(envoy.version, MIN_ENVOY_FOR_L4_ISSUER_CHECK)
     ? networkIssuerFilters(config.TrustDomain, policy)
     : []
+  const l7 = [httpIssuerFilter(policy)]
   const checked = (chain: FilterChain): FilterChain => {
     const { transport_socket: socket, filters = [] } = chain
     if (!isMeshTls(socket)) return chain
-    const isL7 = filters.some((filter) => connectionManagerOf(filter))
+    const isL7 = isHttpChain(chain)
     return {
-      ...chain,
-      filters: isL7 ? filters.map((filter) => withHttpIssuerFilter(filter, policy)) : [...l4, ...filters],
+      ...(isL7
+        ? mapTerminalFilters(chain, (manager) => ({ ...manager, ...leadingHttpFilters(manager, l7) }))
+        : { ...chain, filters: [...l4, ...filters] }),
       ...(policy.Enforced && {
         transport_socket: isL7 ? trustAllIssuers(socket) : trustAllowedCallerIssuers(config, socket),
       }),
@@ -53,10 +55,4 @@ export function withIssuerChecks(
     secrets: [...resources.secrets, ...trustedIssuerSdsSecrets(config, policy, resources.clusters)],
     clusters: resources.clusters.map((cluster) => trustUpstreamIssuers(config, cluster)),
   }
-}
-
-function withHttpIssuerFilter(filter: Filter, policy: ProxyIssuerPolicy): Filter {
-  const manager = connectionManagerOf(filter)
-  if (!manager) return filter
-  return { ...filter, typed_config: { ...manager, ...leadingHttpFilters(manager, [httpIssuerFilter(policy)]) } }
 }

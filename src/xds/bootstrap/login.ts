@@ -11,6 +11,7 @@
  */
 import { LOGIN_BEARER_METADATA_KEY, LOGIN_META_METADATA_KEY, LOGIN_METHOD_METADATA_KEY } from '../login-metadata.ts'
 import { packAny } from '../messages.ts'
+import { luaFilter } from '../resources/http-manager.ts'
 import type { HttpFilter } from '../resources/kinds.ts'
 import { quoteLuaString } from './merged-metrics.ts'
 
@@ -65,7 +66,7 @@ export const bearerTokenSdsResponse = ({ bearerTokenFile }: ProxyLoginSettings):
  * unreadable, the stream opens without it.
  */
 export const bearerTokenInjectorFilter = ({ bearerTokenFile, secretFile }: ProxyLoginSettings): HttpFilter =>
-  secretFile === undefined ? luaFilter(bearerTokenFile) : credentialInjector(secretFile)
+  secretFile === undefined ? tokenFileReader(bearerTokenFile) : credentialInjector(secretFile)
 
 const credentialInjector = (path: string): HttpFilter => ({
   name: 'envoy.filters.http.credential_injector',
@@ -82,11 +83,8 @@ const credentialInjector = (path: string): HttpFilter => ({
   }),
 })
 
-const luaFilter = (bearerTokenFile: string): HttpFilter => ({
-  name: 'envoy.filters.http.lua',
-  typed_config: packAny('envoy.extensions.filters.http.lua.v3.Lua', {
-    default_source_code: {
-      inline_string: `
+const tokenFileReader = (bearerTokenFile: string): HttpFilter =>
+  luaFilter(`
 function envoy_on_request(handle)
   local file = io.open(${quoteLuaString(bearerTokenFile)}, "rb")
   if file == nil then return end
@@ -95,7 +93,4 @@ function envoy_on_request(handle)
   local token = #text <= ${MAX_BEARER_BYTES} and string.match(text, "^([%w._-]+)%s*$")
   if token then handle:headers():replace("${LOGIN_BEARER_METADATA_KEY}", token) end
 end
-`,
-    },
-  }),
-})
+`)

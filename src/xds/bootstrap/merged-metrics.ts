@@ -3,7 +3,7 @@
  * scrapes one port per pod, and the application's own port may require mTLS.
  */
 import type { HostPort } from '#base'
-import { packAny } from '../messages.ts'
+import { luaFilter } from '../resources/http-manager.ts'
 import type { HttpFilter } from '../resources/kinds.ts'
 
 /** The Prometheus path of Envoy's admin interface. */
@@ -42,11 +42,8 @@ export const quoteLuaString = (text: string): string =>
  * A Lua filter that fetches Envoy's and the application's metrics and concatenates them. If the request to the
  * application fails, the application's metrics are replaced by a comment line, which Prometheus ignores.
  */
-export const mergedMetricsFilter = ({ path, service, own, other }: Merged): HttpFilter => ({
-  name: 'envoy.filters.http.lua',
-  typed_config: packAny('envoy.extensions.filters.http.lua.v3.Lua', {
-    default_source_code: {
-      inline_string: `
+export const mergedMetricsFilter = ({ path, service, own, other }: Merged): HttpFilter =>
+  luaFilter(`
 function fetch(handle, cluster, path)
   local headers, body = handle:httpCall(
     cluster, {[":method"] = "GET", [":path"] = path, [":authority"] = "127.0.0.1"}, "", ${TIMEOUT_MS})
@@ -65,7 +62,4 @@ function envoy_on_request(handle)
   end
   handle:respond({[":status"] = "200", ["content-type"] = "text/plain; version=0.0.4"}, text .. metrics)
 end
-`,
-    },
-  }),
-})
+`)

@@ -11,9 +11,9 @@
  * The log configuration does not depend on intentions and contains no token, so it never causes a listener update.
  */
 import type { ProxyConfig } from '#mesh'
-import { type Message, packAny } from '../messages.ts'
-import type { Filter, FilterChain, Listener, ProxyResources } from '../resources/kinds.ts'
-import { connectionManagerOf, mapFilterChains, withAccessLog } from '../resources/listener-settings.ts'
+import { type AnyMessage, type Message, packAny } from '../messages.ts'
+import type { Listener, ProxyResources } from '../resources/kinds.ts'
+import { mapFilterChains, mapTerminalFilters, withAccessLog } from '../resources/listener-settings.ts'
 import { isMeshTls } from '../resources/tls/issuer-secrets.ts'
 import { ORIGINAL_DST_FILTER, PASSTHROUGH_CLUSTER } from '../resources/values.ts'
 import { enforcesIntentions } from '../revocation/tcp-close.ts'
@@ -85,31 +85,23 @@ const UNMATCHED_CONNECTIONS = connectionLog({ response_flag_filter: { flags: ['N
  */
 const UNANSWERED_CONNECTIONS = connectionLog(cel(`response.size <= ${TLS_ALERT_BYTES}`))
 
-const withLog = (chain: FilterChain, log: AccessLog, isLogged: (filter: Filter) => boolean): FilterChain => ({
-  ...chain,
-  filters: (chain.filters ?? []).map((filter) =>
-    filter.typed_config && isLogged(filter)
-      ? { ...filter, typed_config: withAccessLog(filter.typed_config, log) }
-      : filter,
-  ),
-})
-
-const isManager = (filter: Filter) => connectionManagerOf(filter) !== undefined
-const passesThrough = ({ typed_config }: Filter) => typed_config?.['cluster'] === PASSTHROUGH_CLUSTER
+const loggingDenials = (manager: AnyMessage) => withAccessLog(manager, DENIED_REQUESTS)
+const loggingPassthrough = (proxy: AnyMessage) =>
+  proxy['cluster'] === PASSTHROUGH_CLUSTER ? withAccessLog(proxy, UNANSWERED_CONNECTIONS) : proxy
 
 function withLogs(listener: Listener): Listener {
   const { filter_chains = [], default_filter_chain: others, listener_filters = [] } = listener
   if (filter_chains.some(({ transport_socket }) => isMeshTls(transport_socket))) {
     // A listener without L4 chains gets the log too: adding it later would drain the chains of all its services.
     return mapFilterChains(withAccessLog(listener, DENIED_CONNECTIONS), (chain) =>
-      isMeshTls(chain.transport_socket) ? withLog(chain, DENIED_REQUESTS, isManager) : chain,
+      isMeshTls(chain.transport_socket) ? mapTerminalFilters(chain, loggingDenials) : chain,
     )
   }
   const isRedirected = listener_filters.some(({ name }) => name === ORIGINAL_DST_FILTER.name)
   if (listener.traffic_direction !== 'OUTBOUND' || !isRedirected) return listener
   return {
     ...withAccessLog(listener, UNMATCHED_CONNECTIONS),
-    ...(others && { default_filter_chain: withLog(others, UNANSWERED_CONNECTIONS, passesThrough) }),
+    ...(others && { default_filter_chain: mapTerminalFilters(others, (manager) => manager, loggingPassthrough) }),
   }
 }
 

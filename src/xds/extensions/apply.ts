@@ -4,7 +4,6 @@
  * A required extension that cannot be applied fails closed: the listeners that the extension targets are removed,
  * because those listeners may rely on the extension for protection. An optional extension that fails changes nothing.
  */
-
 import { errorMessageOf } from '#base'
 import {
   exposedPathsAndChecks,
@@ -24,7 +23,7 @@ import {
   inboundPortClusterName,
 } from '../resources/inbound/inbound-groups.ts'
 import { configuredPodListeners, podListenerClusterName } from '../resources/inbound/pod-listeners.ts'
-import type { ProxyResources, ResourceKind } from '../resources/kinds.ts'
+import type { Listener, ProxyResources, ResourceKind } from '../resources/kinds.ts'
 import { allUpstreams, candidateRouteConfigNames } from '../resources/outbound/outbound.ts'
 import { isVersionAtLeast, type RenderContext } from '../resources/render-context.ts'
 import { extensionAffectedDirections, extensionListenerDirection } from './direction.ts'
@@ -109,10 +108,10 @@ function applyExtensions(proxy: ExtensionContext, resources: ProxyResources, con
   const ofUpstreams = [...called.values()].flatMap(({ Name, Chain }) =>
     (Chain.EnvoyExtensions ?? [])
       .filter((each) => each.Name === 'builtin/aws/lambda')
-      .map((each) => ({ said: { ...each, Arguments: { ...each.Arguments } }, upstream: Name })),
+      .map((each) => ({ configured: { ...each, Arguments: { ...each.Arguments } }, upstream: Name })),
   )
   if (proxy.lambda === 'report') {
-    for (const { said: configured, upstream } of ofUpstreams) {
+    for (const { configured, upstream } of ofUpstreams) {
       context.onProblem({
         kind: 'clusters',
         names: [],
@@ -122,11 +121,11 @@ function applyExtensions(proxy: ExtensionContext, resources: ProxyResources, con
   }
   const own = proxy.extensions.filter(({ Name }) => Name !== 'builtin/aws/lambda')
   const all = [
-    ...own.map((configured) => ({ said: configured, upstream: '' })),
+    ...own.map((configured) => ({ configured, upstream: '' })),
     ...(proxy.lambda === 'apply' ? ofUpstreams : []),
   ]
   return all.reduce(
-    (current, { said: configured, upstream }) =>
+    (current, { configured, upstream }) =>
       applyExtension(configured, current, { proxy, classifier, context, upstream }),
     resources,
   )
@@ -145,17 +144,11 @@ function applyExtension(configured: ProxyExtension, resources: ProxyResources, s
   const { classifier, context, upstream } = scope
   const fail = (kind: ResourceKind, names: readonly string[], reason: string) =>
     context.onProblem({ kind, names, reason: `extension "${configured.Name}": ${reason}` })
-  const isClosed = (placed: ResourceWithDirection) =>
-    placed.kind === 'listeners' && placed.direction === extensionListenerDirection(configured, upstream)
+  const isTargeted = (listener: Listener) =>
+    classifier.of('listeners', listener)?.direction === extensionListenerDirection(configured, upstream)
   const withoutEffect = (reason: string): ProxyResources => {
-    const closed = configured.Required
-      ? resources.listeners.filter((each) => classifier.some('listeners', each, isClosed))
-      : []
-    fail(
-      'listeners',
-      closed.map(({ name = '' }) => name),
-      reason,
-    )
+    const closed = configured.Required ? resources.listeners.filter(isTargeted) : []
+    fail('listeners', closed.map(nameOf), reason)
     return { ...resources, listeners: resources.listeners.filter((each) => !closed.includes(each)) }
   }
 
@@ -280,14 +273,5 @@ class ResourceClassifier {
       upstream !== undefined || ('traffic_direction' in resource && resource.traffic_direction === 'OUTBOUND')
     if (!isInbound && !isOutbound) return undefined
     return { kind, resource, direction: isInbound ? 'inbound' : 'outbound', upstream } as ResourceWithDirection
-  }
-
-  some<K extends ResourceKind>(
-    kind: K,
-    resource: ProxyResources[K][number],
-    fits: (placed: ResourceWithDirection) => boolean,
-  ): boolean {
-    const placed = this.of(kind, resource)
-    return placed !== undefined && fits(placed)
   }
 }

@@ -3,8 +3,10 @@
  * allowed it.
  */
 import type { ExtAuthzArguments, ExtensionStringMatcher } from '#codec'
+import { resolveTextMatch } from '#mesh'
 import { type Message, packAny } from '../messages.ts'
 import type { HttpFilter, Listener } from '../resources/kinds.ts'
+import { toStringMatcher } from '../resources/routes/matches.ts'
 import {
   buildGrpcServiceConfig,
   createListenerExtension,
@@ -46,10 +48,7 @@ export function createExtAuthzExtension(
     const changed = updateHttpFilters(listener, insert)
     return changed === listener ? withConnections(listener, Config, service, isRequired) : changed
   }
-  return {
-    ...createListenerExtension(ListenerType === 'outbound' ? 'outbound' : 'inbound', change),
-    clusters: service.clusters,
-  }
+  return { ...createListenerExtension(ListenerType, change), clusters: service.clusters }
 }
 
 function requestFilter(config: Config, service: ExtensionTargetCluster, isRequired: boolean): HttpFilter {
@@ -116,25 +115,9 @@ const matchers = (
   all: readonly ExtensionStringMatcher[] | null,
 ): { readonly [field: string]: Matchers } => (all?.length ? { [field]: { patterns: all.map(matcher) } } : {})
 
-function matcher({
-  Contains,
-  Exact,
-  IgnoreCase,
-  Prefix,
-  SafeRegex,
-  Suffix,
-}: ExtensionStringMatcher): Message<'envoy.type.matcher.v3.StringMatcher'> {
-  const found =
-    Exact !== ''
-      ? { exact: Exact }
-      : Prefix !== ''
-        ? { prefix: Prefix }
-        : Suffix !== ''
-          ? { suffix: Suffix }
-          : Contains !== ''
-            ? { contains: Contains }
-            : { safe_regex: { regex: SafeRegex } }
-  return { ...found, ...(IgnoreCase ? { ignore_case: true } : {}) }
+function matcher(configured: ExtensionStringMatcher): Message<'envoy.type.matcher.v3.StringMatcher'> {
+  const text = resolveTextMatch(configured) ?? { type: 'regex', value: configured.SafeRegex }
+  return { ...toStringMatcher(text), ...(configured.IgnoreCase && { ignore_case: true }) }
 }
 
 /**

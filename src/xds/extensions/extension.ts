@@ -7,7 +7,12 @@ import type { ProxyExtension, ResolvedCluster, ResolvedUpstream } from '#mesh'
 import type { Message } from '../messages.ts'
 import { buildCluster } from '../resources/cluster.ts'
 import type { Cluster, Filter, HttpFilter, Listener, ProxyResources, ResourceKind } from '../resources/kinds.ts'
-import { connectionManagerOf, mapFilterChains } from '../resources/listener-settings.ts'
+import {
+  type HttpConnectionManagerConfig,
+  isHttpChain,
+  mapFilterChains,
+  mapTerminalFilters,
+} from '../resources/listener-settings.ts'
 import { buildEnvoyAddress, msToProtoDuration } from '../resources/values.ts'
 import type { ListenerDirection } from './direction.ts'
 
@@ -63,37 +68,29 @@ const TIMEOUT_MS = 1_000
 
 export const nanosToMillis = (ns: number | bigint): number => Number(ns) / NS_PER_MS
 
-/** Creates an extension that modifies either the inbound or the outbound listeners. */
-export const createListenerExtension = (
-  direction: ListenerDirection,
-  change: (listener: Listener, upstream: string | undefined) => Listener,
-): Pick<Extension, 'change'> => ({
-  change: (placed) =>
-    placed.kind === 'listeners' && placed.direction === direction
-      ? change(placed.resource, placed.upstream)
-      : placed.resource,
-})
+/** Creates an extension that modifies the inbound listeners, unless `listenerType` is `outbound`. */
+export function createListenerExtension(listenerType: string, change: (listener: Listener) => Listener): Extension {
+  const direction = listenerType === 'outbound' ? 'outbound' : 'inbound'
+  return {
+    change: (placed) =>
+      placed.kind === 'listeners' && placed.direction === direction ? change(placed.resource) : placed.resource,
+  }
+}
 
 /** Changes a listener's HTTP filters. An L4 listener is returned unchanged, as the same object. */
 export function updateHttpFilters(
   listener: Listener,
-  change: (filters: readonly HttpFilter[], manager: Filter) => readonly HttpFilter[],
+  change: (filters: readonly HttpFilter[], manager: HttpConnectionManagerConfig) => readonly HttpFilter[],
 ): Listener {
-  if (!chainsOf(listener).some((chain) => chain.filters?.some((filter) => connectionManagerOf(filter)))) return listener
-  return mapFilterChains(listener, (chain) => ({
-    ...chain,
-    filters: (chain.filters ?? []).map((filter) => {
-      const manager = connectionManagerOf(filter)
-      if (!manager) return filter
-      return { ...filter, typed_config: { ...manager, http_filters: change(manager.http_filters ?? [], filter) } }
-    }),
-  }))
+  if (!listener.filter_chains?.some(isHttpChain) && !isHttpChain(listener.default_filter_chain)) return listener
+  return mapFilterChains(listener, (chain) =>
+    mapTerminalFilters(chain, (manager) => ({ ...manager, http_filters: change(manager.http_filters ?? [], manager) })),
+  )
 }
 
-const chainsOf = ({ filter_chains = [], default_filter_chain }: Listener) => [
-  ...filter_chains,
-  ...(default_filter_chain ? [default_filter_chain] : []),
-]
+/** Adds an HTTP filter before the router of each of the listener's L7 filter chains. */
+export const withHttpFilter = (listener: Listener, added: HttpFilter): Listener =>
+  updateHttpFilters(listener, (filters) => insertBeforeTerminalFilter(filters, added))
 
 /** Inserts a filter before the terminal filter (the router or TCP proxy). */
 export const insertBeforeTerminalFilter = <F>(filters: readonly F[], added: F): readonly F[] => [
@@ -105,7 +102,7 @@ export const insertBeforeTerminalFilter = <F>(filters: readonly F[], added: F): 
 /** Adds a network filter to the listener's L4 filter chains, or to all of its filter chains. */
 export const withNetworkFilter = (listener: Listener, added: Filter, includesL7 = false): Listener =>
   mapFilterChains(listener, (chain) =>
-    !includesL7 && chain.filters?.some((filter) => connectionManagerOf(filter))
+    !includesL7 && isHttpChain(chain)
       ? chain
       : { ...chain, filters: insertBeforeTerminalFilter(chain.filters ?? [], added) },
   )

@@ -6,8 +6,7 @@ import type { LambdaArguments } from '#codec'
 import { LAMBDA_ARN_PATTERN, type ResolvedUpstream } from '#mesh'
 import { packAny } from '../messages.ts'
 import { buildCluster } from '../resources/cluster.ts'
-import type { Cluster, Filter } from '../resources/kinds.ts'
-import { connectionManagerOf } from '../resources/listener-settings.ts'
+import type { Cluster } from '../resources/kinds.ts'
 import { candidateRouteConfigNames } from '../resources/outbound/outbound.ts'
 import { externalServerTlsSocket } from '../resources/tls/tls.ts'
 import { buildEnvoyAddress } from '../resources/values.ts'
@@ -40,9 +39,10 @@ export function createLambdaExtension(
       if (placed.kind === 'clusters' && clusters.has(placed.resource.name ?? ''))
         return functionCluster(placed.resource, host)
       if (placed.kind !== 'listeners' || placed.direction !== 'outbound') return placed.resource
-      return updateHttpFilters(placed.resource, (filters, manager) =>
-        routes.has(routesNameOf(manager)) ? insertBeforeTerminalFilter(filters, filter) : filters,
-      )
+      return updateHttpFilters(placed.resource, (filters, { rds, route_config }) => {
+        const name = rds?.route_config_name ?? route_config?.name ?? ''
+        return routes.has(name) ? insertBeforeTerminalFilter(filters, filter) : filters
+      })
     },
   }
 }
@@ -56,11 +56,6 @@ const ownClusters = ({ Name, Chain, ClusterOfNode }: ResolvedUpstream): readonly
     const target = Chain.Targets?.[Chain.Nodes?.[node]?.Resolver?.Target ?? '']
     return target?.Service === Name ? [cluster] : []
   })
-
-function routesNameOf(filter: Filter): string {
-  const manager = connectionManagerOf(filter)
-  return manager?.rds?.route_config_name ?? manager?.route_config?.name ?? ''
-}
 
 /** Points a cluster at the Lambda API. The cluster keeps its name, because routes reference it. */
 const functionCluster = ({ name = '', alt_stat_name = name }: Cluster, host: string): Cluster =>

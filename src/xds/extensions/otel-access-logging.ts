@@ -2,8 +2,8 @@
  * `builtin/otel-access-logging`: sends access logs to an OpenTelemetry collector.
  */
 import type { OtelAccessLoggingArguments } from '#codec'
-import { packAny } from '../messages.ts'
-import { mapTerminalFilters, withAccessLog } from '../resources/listener-settings.ts'
+import { type AnyMessage, packAny } from '../messages.ts'
+import { mapFilterChains, mapTerminalFilters, withAccessLog } from '../resources/listener-settings.ts'
 import { msToProtoDuration } from '../resources/values.ts'
 import {
   buildGrpcServiceConfig,
@@ -17,6 +17,7 @@ import { buildExtensionRetryPolicy } from './wasm.ts'
 
 const LOCAL_CLUSTER = 'local_otel_collector'
 const LOG_NAME = 'otel-logs'
+
 export function createOtelAccessLogExtension(
   { ListenerType, Config: config }: OtelAccessLoggingArguments,
   proxy: ExtensionContext,
@@ -40,8 +41,9 @@ export function createOtelAccessLogExtension(
       },
     }),
   }
-  const change = createListenerExtension(ListenerType === 'outbound' ? 'outbound' : 'inbound', (listener) =>
-    mapTerminalFilters(listener, (filterConfig) => withAccessLog(filterConfig, log)),
+  const logging = (filterConfig: AnyMessage) => withAccessLog(filterConfig, log)
+  const change = createListenerExtension(ListenerType, (listener) =>
+    mapFilterChains(listener, (chain) => mapTerminalFilters(chain, logging, logging)),
   )
   return { ...change, clusters: collector.clusters }
 }

@@ -1,11 +1,10 @@
 /**
  * `builtin/http/localratelimit`: limits the request rate of each instance, across all downstream services.
  */
-
 import { SECOND_MS } from '#base'
 import type { LocalRateLimitArguments } from '#codec'
 import { localRateLimitConfig } from '../resources/inbound/rate-limits.ts'
-import { createListenerExtension, type Extension, insertBeforeTerminalFilter, updateHttpFilters } from './extension.ts'
+import { createListenerExtension, type Extension, withHttpFilter } from './extension.ts'
 
 const FILTER = 'envoy.filters.http.local_ratelimit'
 
@@ -23,7 +22,5 @@ export function createLocalRateLimitExtension({
     enabled: FilterEnabled ?? 100,
     enforced: FilterEnforced ?? 100,
   })
-  return createListenerExtension('inbound', (listener) =>
-    updateHttpFilters(listener, (filters) => insertBeforeTerminalFilter(filters, { name: FILTER, typed_config })),
-  )
+  return createListenerExtension('inbound', (listener) => withHttpFilter(listener, { name: FILTER, typed_config }))
 }

@@ -11,10 +11,9 @@ import {
   type Extension,
   type ExtensionContext,
   type ExtensionTargetCluster,
-  insertBeforeTerminalFilter,
   nanosToMillis,
   resolveTargetCluster,
-  updateHttpFilters,
+  withHttpFilter,
   withNetworkFilter,
 } from './extension.ts'
 
@@ -51,22 +50,15 @@ export function createWasmExtension(
     ? resolveTargetCluster(remote.HttpURI, proxy, { local: LOCAL_CLUSTER, protocol: 'http' })
     : undefined
   const config = pluginOf(PluginConfig, source, isRequired)
-  const change = createListenerExtension(ListenerType === 'outbound' ? 'outbound' : 'inbound', (listener) =>
-    (Protocol || (isL7Protocol(proxy.protocol) ? 'http' : 'tcp')) === 'http'
-      ? updateHttpFilters(listener, (filters) =>
-          insertBeforeTerminalFilter(filters, {
-            name: 'envoy.filters.http.wasm',
-            typed_config: packAny('envoy.extensions.filters.http.wasm.v3.Wasm', { config }),
-          }),
-        )
-      : withNetworkFilter(
-          listener,
-          {
-            name: 'envoy.filters.network.wasm',
-            typed_config: packAny('envoy.extensions.filters.network.wasm.v3.Wasm', { config }),
-          },
-          ListenerType !== 'outbound' && proxy.filtersL7Connections,
-        ),
+  const isHttp = Protocol === '' ? isL7Protocol(proxy.protocol) : Protocol === 'http'
+  const layer = isHttp ? 'http' : 'network'
+  const filter = {
+    name: `envoy.filters.${layer}.wasm`,
+    typed_config: packAny(`envoy.extensions.filters.${layer}.wasm.v3.Wasm`, { config }),
+  }
+  const includesL7 = ListenerType !== 'outbound' && proxy.filtersL7Connections
+  const change = createListenerExtension(ListenerType, (listener) =>
+    isHttp ? withHttpFilter(listener, filter) : withNetworkFilter(listener, filter, includesL7),
   )
   return { ...change, clusters: source?.clusters ?? [] }
 }

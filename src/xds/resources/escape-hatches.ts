@@ -24,7 +24,12 @@ import { RESERVED_FILTER_NAMES, withIntentionsAndHttpSettings } from './inbound/
 import { selectsInboundPortBySni } from './inbound/inbound-selection.ts'
 import { LOCAL_APP_CLUSTER } from './inbound/local-cluster.ts'
 import type { Cluster, Filter, Listener, LoadAssignment, ProxyResources } from './kinds.ts'
-import { connectionManagerOf, type HttpConnectionManagerConfig, mapFilterChains } from './listener-settings.ts'
+import {
+  type HttpConnectionManagerConfig,
+  isHttpChain,
+  mapFilterChains,
+  mapTerminalFilters,
+} from './listener-settings.ts'
 import type { RenderContext } from './render-context.ts'
 import { downstreamMtlsSocket } from './tls/tls.ts'
 import { TLS_INSPECTOR } from './values.ts'
@@ -84,7 +89,7 @@ export function withEscapeHatches(
       context.onProblem({ kind: 'clusters', names: [name], reason })
       continue
     }
-    const own = replace(ofClusters, name, text, (cluster, replaced) => withMeshTls(cluster, replaced))
+    const own = replace(ofClusters, name, text, withMeshTls)
     const known = endpoints.get(name)
     endpoints.delete(name)
     if (own?.type === 'EDS' && known) {
@@ -121,8 +126,7 @@ function withIntentions(own: Listener, proxyConfig: SidecarConfig): Listener {
     throw new Error('UDP listeners are not supported: the mesh and its intentions apply only to TCP')
   }
   const enforced = mapFilterChains(own, (chain) => {
-    const filters = chain.filters ?? []
-    const hasL7Filter = isL7Protocol(Public.Protocol) && filters.some((filter) => connectionManagerOf(filter))
+    const hasL7Filter = isL7Protocol(Public.Protocol) && isHttpChain(chain)
     const callers = hasL7Filter ? anyServiceSanMatchers(TrustDomain) : callerSanMatchers(Public, TrustDomain)
     return {
       ...chain,
@@ -130,10 +134,7 @@ function withIntentions(own: Listener, proxyConfig: SidecarConfig): Listener {
       filters: [
         ...(selectsInboundPortBySni(proxyConfig) ? [otherSniFilter(proxyConfig)] : []),
         networkRbacFilter(Public, hasL7Filter),
-        ...filters.map((filter) => {
-          const manager = connectionManagerOf(filter)
-          return manager ? { ...filter, typed_config: { ...manager, ...intentionOverrides(manager, Public) } } : filter
-        }),
+        ...mapTerminalFilters(chain, (manager) => ({ ...manager, ...intentionOverrides(manager, Public) })).filters,
       ],
     }
   })

@@ -38,6 +38,12 @@ const GRPC_FILTERS: readonly HttpFilter[] = [
   },
 ]
 
+/** Builds the HTTP filter that runs a Lua script. */
+export const luaFilter = (inline_string: string): HttpFilter => ({
+  name: 'envoy.filters.http.lua',
+  typed_config: packAny('envoy.extensions.filters.http.lua.v3.Lua', { default_source_code: { inline_string } }),
+})
+
 /** Builds an HTTP connection manager filter. */
 export function httpConnectionManager(hop: Hop, options: HttpConnectionManagerOptions): Filter {
   const { statPrefix, protocol, routes, filters = [], more } = options

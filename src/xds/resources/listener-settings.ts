@@ -1,7 +1,6 @@
 /**
  * Settings that apply to every listener of a proxy: access logs, tracing and the maximum header size.
  */
-
 import type { AccessLogs } from '#codec'
 import type { ProxyConfig } from '#mesh'
 import { type AnyMessage, type Message, typeUrlOf } from '../messages.ts'
@@ -45,19 +44,22 @@ export const connectionManagerOf = ({
 }: Filter): (AnyMessage & HttpConnectionManagerConfig) | undefined =>
   config?.['@type'] === HTTP_MANAGER ? config : undefined
 
-/** Changes the configuration of each HTTP connection manager and TCP proxy of a listener. */
+/** Changes the configuration of a filter chain's HTTP connection managers, and optionally of its TCP proxies. */
 export const mapTerminalFilters = (
-  listener: Listener,
-  change: (config: AnyMessage, isHttp: boolean) => AnyMessage,
-): Listener =>
-  mapFilterChains(listener, (chain) => ({
-    ...chain,
-    filters: (chain.filters ?? []).map((filter) => {
-      const config = filter.typed_config
-      const isHttp = config?.['@type'] === HTTP_MANAGER
-      return isHttp || config?.['@type'] === TCP_PROXY ? { ...filter, typed_config: change(config, isHttp) } : filter
-    }),
-  }))
+  chain: FilterChain,
+  http: (manager: AnyMessage & HttpConnectionManagerConfig) => AnyMessage,
+  tcp?: (proxy: AnyMessage) => AnyMessage,
+): FilterChain & { readonly filters: readonly Filter[] } => ({
+  ...chain,
+  filters: (chain.filters ?? []).map((filter) => {
+    const config = filter.typed_config
+    if (config?.['@type'] === HTTP_MANAGER) return { ...filter, typed_config: http(config) }
+    return tcp && config?.['@type'] === TCP_PROXY ? { ...filter, typed_config: tcp(config) } : filter
+  }),
+})
+
+export const isHttpChain = (chain: FilterChain | undefined): boolean =>
+  chain?.filters?.some(connectionManagerOf) ?? false
 
 /** Returns the fields that put HTTP filters first, also for upgraded connections that have their own filters. */
 export function leadingHttpFilters(manager: HttpConnectionManagerConfig, first: readonly HttpFilter[]) {
@@ -91,6 +93,7 @@ function withSettings(listener: Listener, settings: ProxyTelemetry, maxHeadersKb
     ...(tracing ? { tracing } : {}),
     ...(maxHeadersKb > 0 ? { max_request_headers_kb: maxHeadersKb } : {}),
   }
-  const changed = mapTerminalFilters(listener, (config, isHttp) => ({ ...config, ...(isHttp ? manager : logged) }))
+  const adding = (fields: object) => (config: AnyMessage) => ({ ...config, ...fields })
+  const changed = mapFilterChains(listener, (chain) => mapTerminalFilters(chain, adding(manager), adding(logged)))
   return { ...changed, ...listenerAccessLogs(settings.accessLogs) }
 }

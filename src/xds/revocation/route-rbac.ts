@@ -6,16 +6,15 @@
  * one more request, up to ten minutes later. An RDS update applies to all connections at once, so a per-route RBAC
  * override takes effect immediately.
  */
-
 import type { ProxyConfig } from '#mesh'
 import { type AnyMessage, type Message, packAny, typeUrlOf } from '../messages.ts'
 import { rejectedIssuerPrincipal, requiresIssuerCheck } from '../resources/authorization/issuer-rbac.ts'
 import { INTENTION_LUA_FILTER_NAME } from '../resources/authorization/request-reader.ts'
-import type { Filter, FilterChain, ProxyResources, RouteConfiguration } from '../resources/kinds.ts'
+import type { FilterChain, ProxyResources, RouteConfiguration } from '../resources/kinds.ts'
 import {
-  connectionManagerOf,
   type HttpConnectionManagerConfig,
   mapFilterChains,
+  mapTerminalFilters,
 } from '../resources/listener-settings.ts'
 import { ADS_CONFIG_SOURCE } from '../resources/values.ts'
 import { enforcesIntentions } from './tcp-close.ts'
@@ -37,23 +36,19 @@ export function withRouteRbac(config: ProxyConfig, resources: ProxyResources): P
   const rdsOverrides = new Map<string, PerFilter>()
   const listeners = resources.listeners.map((listener) => {
     let position = 0
-    const toRds = (filter: Filter, chain: FilterChain): Filter => {
-      const manager = connectionManagerOf(filter)
-      const rules = manager && rbacOverridesOf(manager, denied)
-      if (manager?.rds?.route_config_name && rules) rdsOverrides.set(manager.rds.route_config_name, rules)
-      if (!manager?.route_config || !rules) return filter
+    const toRds = (manager: AnyMessage & HttpConnectionManagerConfig, chain: FilterChain): AnyMessage => {
+      const rules = rbacOverridesOf(manager, denied)
+      if (manager.rds?.route_config_name && rules) rdsOverrides.set(manager.rds.route_config_name, rules)
+      if (!manager.route_config || !rules) return manager
       const { route_config: inside, ...rest } = manager
       // Prefer the chain's name to its position. Positions shift when a chain is added or removed, so open connections
       // could get another service's route table.
       const name = `${listener.name}#${(listener.filter_chain_matcher && chain.name) || position++}`
       routes.push(withOverrides({ ...inside, name }, rules))
-      return {
-        ...filter,
-        typed_config: { ...rest, rds: { config_source: ADS_CONFIG_SOURCE, route_config_name: name } },
-      }
+      return { ...rest, rds: { config_source: ADS_CONFIG_SOURCE, route_config_name: name } }
     }
     return mapFilterChains(listener, (chain) =>
-      chain.filters ? { ...chain, filters: chain.filters.map((each) => toRds(each, chain)) } : chain,
+      chain.filters ? mapTerminalFilters(chain, (manager) => toRds(manager, chain)) : chain,
     )
   })
   if (routes.length === 0 && rdsOverrides.size === 0) return resources

@@ -8,7 +8,7 @@
  * Source: https://kubernetes.io/docs/concepts/configuration/liveness-readiness-startup-probes/
  */
 import { POD_HOOK_KEY, type PodListener } from '#mesh'
-import { packAny } from '../../messages.ts'
+import { luaFilter } from '../http-manager.ts'
 import type { HttpFilter } from '../kinds.ts'
 
 /** The same limit as in the kubelet, which fails a probe at the tenth redirect. */
@@ -123,10 +123,5 @@ export function podListenerLuaFilter(listener: PodListener, cluster: string): Ht
     kind === 'scrape' ? SCRAPE : REQUEST,
     ...(headers?.includes(POD_HOOK_KEY.header) ? [REQUIRE_HOOK_KEY] : []),
   ]
-  return {
-    name: 'envoy.filters.http.lua',
-    typed_config: packAny('envoy.extensions.filters.http.lua.v3.Lua', {
-      default_source_code: { inline_string: source.join('\n') },
-    }),
-  }
+  return luaFilter(source.join('\n'))
 }
