@@ -3,7 +3,6 @@
  *
  * Source: docs/protocol/xds.md §1.
  */
-import { isIP } from 'node:net'
 import type { HostPort } from '#base'
 import type { AccessLogsConfig } from '#codec'
 import { FAST_STATS_TAGS_CONFIG_KEY, TRAFFIC_REPORTS_CONFIG_KEY } from '#mesh'
@@ -12,6 +11,7 @@ import { type Message, packAny } from '../messages.ts'
 import { networkFilterAccessLogs } from '../resources/access-logs.ts'
 import { upstreamTlsSocket } from '../resources/cluster.ts'
 import type { Cluster, Listener, Route } from '../resources/kinds.ts'
+import { exactSans, hostSans } from '../resources/tls/tls.ts'
 import { TRAFFIC_REPORTS_METADATA_KEY, XDS_SERVER_CLUSTER } from '../traffic/protocol.ts'
 import { deferredClusterCreationOptions, hasSharedListener } from './deferred-cluster-creation.ts'
 import { bearerTokenInjectorFilter, loginGrpcMetadata, type ProxyLoginSettings } from './login.ts'
@@ -282,19 +282,9 @@ function serverCluster(options: BootstrapOptions, reports: boolean): Cluster {
 }
 
 function serverTls({ roots, names }: NonNullable<XdsServer['tls']>): Cluster['transport_socket'] {
-  return upstreamTlsSocket({
-    common_tls_context: {
-      validation_context: {
-        trusted_ca: { inline_string: roots },
-        match_typed_subject_alt_names: names.map((exact) => ({ san_type: kindOfName(exact), matcher: { exact } })),
-      },
-    },
-  })
-}
-
-function kindOfName(name: string) {
-  if (isIP(name) !== 0) return 'IP_ADDRESS' as const
-  return name.includes('://') ? ('URI' as const) : ('DNS' as const)
+  const sans = names.flatMap((name) => (name.includes('://') ? exactSans('URI', [name]) : hostSans(name)))
+  const validation_context = { trusted_ca: { inline_string: roots }, match_typed_subject_alt_names: sans }
+  return upstreamTlsSocket({ common_tls_context: { validation_context } })
 }
 
 function statsConfig(

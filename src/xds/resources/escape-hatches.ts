@@ -19,7 +19,7 @@ import {
 import { type EnvoyMessageName, packAny } from '../messages.ts'
 import { anyServiceSanMatchers, callerSanMatchers } from './authorization/caller-sans.ts'
 import { networkRbacFilter } from './authorization/intentions.ts'
-import { alpnProtocols, filterChainsDenyingNamedPorts } from './inbound/inbound.ts'
+import { filterChainsDenyingNamedPorts } from './inbound/inbound.ts'
 import { RESERVED_FILTER_NAMES, withIntentionsAndHttpSettings } from './inbound/inbound-http.ts'
 import { selectsInboundPortBySni } from './inbound/inbound-selection.ts'
 import { LOCAL_APP_CLUSTER } from './inbound/local-cluster.ts'
@@ -31,7 +31,7 @@ import {
   mapTerminalFilters,
 } from './listener-settings.ts'
 import type { RenderContext } from './render-context.ts'
-import { downstreamMtlsSocket } from './tls/tls.ts'
+import { alpnProtocols, downstreamMtlsSocket } from './tls/tls.ts'
 import { TLS_INSPECTOR } from './values.ts'
 
 const LISTENER = 'envoy.config.listener.v3.Listener'
@@ -130,7 +130,7 @@ function withIntentions(own: Listener, proxyConfig: SidecarConfig): Listener {
     const callers = hasL7Filter ? anyServiceSanMatchers(TrustDomain) : callerSanMatchers(Public, TrustDomain)
     return {
       ...chain,
-      transport_socket: downstreamMtlsSocket(Service, alpnProtocols(Public), TLS.Incoming, callers),
+      transport_socket: downstreamMtlsSocket(Service, alpnProtocols(Public.Protocol), TLS.Incoming, callers),
       filters: [
         ...(selectsInboundPortBySni(proxyConfig) ? [otherSniFilter(proxyConfig)] : []),
         networkRbacFilter(Public, hasL7Filter),

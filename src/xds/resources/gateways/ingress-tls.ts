@@ -1,16 +1,22 @@
 /**
  * TLS termination on ingress and API gateways, and the selection of a filter chain by SNI.
  */
-
 import { basename, dirname } from 'node:path'
-import { type IngressConfig, type IngressListenerConfig, type IngressTls, isL7Protocol } from '#mesh'
-import { packAny } from '../../messages.ts'
+import type { IngressConfig, IngressListenerConfig, IngressTls } from '#mesh'
 import { selectFilterChainAction, sniPredicate } from '../inbound/inbound-selection.ts'
 import type { FilterChain, Listener, Secret, TransportSocket } from '../kinds.ts'
 import type { RenderContext } from '../render-context.ts'
 import { secretFileFields } from '../tls/certificate-files.ts'
-import { leafSecretName, ROOTS_SECRET_NAME, tlsParameters } from '../tls/tls.ts'
-import { ADS_CONFIG_SOURCE, speaksHttp2, TLS_INSPECTOR } from '../values.ts'
+import {
+  alpnProtocols,
+  type CommonTlsContext,
+  downstreamTlsSocket,
+  leafSecretName,
+  ROOTS_SECRET_NAME,
+  sdsSecret,
+  tlsParameters,
+} from '../tls/tls.ts'
+import { TLS_INSPECTOR } from '../values.ts'
 
 /** The name of the SDS secret with one of the gateway's certificates. */
 export const certificateSecretName = (certificate: string) => `certificate:${certificate}`
@@ -45,28 +51,16 @@ export function ingressTlsSocket(
   { Protocol, TLS }: Pick<IngressListenerConfig, 'Protocol' | 'TLS'>,
 ): TransportSocket {
   const names = TLS.Certificates.length === 0 ? [leafSecretName(Service)] : TLS.Certificates.map(certificateSecretName)
-  const alpn = !isL7Protocol(Protocol)
-    ? []
-    : speaksHttp2(Protocol) || TLS.OffersHttp2
-      ? ['h2', 'http/1.1']
-      : ['http/1.1']
-  return {
-    name: 'tls',
-    typed_config: packAny('envoy.extensions.transport_sockets.tls.v3.DownstreamTlsContext', {
-      common_tls_context: {
-        tls_params: tlsParameters(TLS),
-        tls_certificate_sds_secret_configs: names.map((name) => ({ name, sds_config: ADS_CONFIG_SOURCE })),
-        // If the listener serves the gateway's leaf certificate, clients in the mesh may present a client certificate,
-        // which is verified against the CA roots.
-        ...(TLS.Certificates.length === 0
-          ? { validation_context_sds_secret_config: { name: ROOTS_SECRET_NAME, sds_config: ADS_CONFIG_SOURCE } }
-          : {}),
-        ...(TLS.ClientCAs ? { validation_context: clientValidation(TLS) } : {}),
-        ...(alpn.length === 0 ? {} : { alpn_protocols: alpn }),
-      },
-      require_client_certificate: Boolean(TLS.ClientCAs) && !TLS.AllowsInsecureClients,
-    }),
+  const common: CommonTlsContext = {
+    tls_params: tlsParameters(TLS),
+    tls_certificate_sds_secret_configs: names.map(sdsSecret),
+    // If the listener serves the gateway's leaf certificate, clients in the mesh may present a client certificate,
+    // which is verified against the CA roots.
+    ...(TLS.Certificates.length === 0 && { validation_context_sds_secret_config: sdsSecret(ROOTS_SECRET_NAME) }),
+    ...(TLS.ClientCAs ? { validation_context: clientValidation(TLS) } : {}),
   }
+  const requiresClientCert = Boolean(TLS.ClientCAs) && !TLS.AllowsInsecureClients
+  return downstreamTlsSocket(common, alpnProtocols(Protocol, TLS.OffersHttp2), requiresClientCert)
 }
 
 /**

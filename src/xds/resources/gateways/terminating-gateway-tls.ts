@@ -2,15 +2,13 @@
  * TLS origination from a terminating gateway to external services, using files on the gateway's host. Envoy reloads the
  * files when they change, and a missing file affects only the service that needs that file.
  */
-
-import { isIP } from 'node:net'
 import { dirname } from 'node:path'
 import type { LinkedServiceConfig } from '#mesh'
 import { upstreamTlsSocket } from '../cluster.ts'
 import type { Secret, TransportSocket } from '../kinds.ts'
 import type { RenderContext } from '../render-context.ts'
 import { secretFileFields } from '../tls/certificate-files.ts'
-import { ADS_CONFIG_SOURCE } from '../values.ts'
+import { hostSans, sdsSecret } from '../tls/tls.ts'
 
 const caSecretName = ({ Name }: LinkedServiceConfig) => `authority:${Name}`
 const certificateName = ({ Name }: LinkedServiceConfig) => `client:${Name}`
@@ -34,19 +32,13 @@ export function tlsOriginationSecrets(service: LinkedServiceConfig, context: Ren
  */
 export function tlsOriginationSocket(service: LinkedServiceConfig): TransportSocket {
   const { CertFile, SNI } = service
-  const san_type = isIP(SNI) === 0 ? ('DNS' as const) : ('IP_ADDRESS' as const)
   return upstreamTlsSocket({
     common_tls_context: {
       tls_params: {},
-      ...(CertFile === ''
-        ? {}
-        : {
-            tls_certificate_sds_secret_configs: [{ name: certificateName(service), sds_config: ADS_CONFIG_SOURCE }],
-          }),
+      ...(CertFile === '' ? {} : { tls_certificate_sds_secret_configs: [sdsSecret(certificateName(service))] }),
       combined_validation_context: {
-        default_validation_context:
-          SNI === '' ? {} : { match_typed_subject_alt_names: [{ san_type, matcher: { exact: SNI } }] },
-        validation_context_sds_secret_config: { name: caSecretName(service), sds_config: ADS_CONFIG_SOURCE },
+        default_validation_context: SNI === '' ? {} : { match_typed_subject_alt_names: hostSans(SNI) },
+        validation_context_sds_secret_config: sdsSecret(caSecretName(service)),
       },
     },
     ...(SNI === '' ? {} : { sni: SNI }),

@@ -14,14 +14,8 @@ import { anyServiceSanMatchers, callerSanMatchers } from '../authorization/calle
 import { networkRbacFilter } from '../authorization/intentions.ts'
 import { singleClusterRoutes, tcpProxyFilter } from '../http-manager.ts'
 import type { Cluster, Filter, FilterChain, HttpFilter, Listener } from '../kinds.ts'
-import { downstreamMtlsSocket } from '../tls/tls.ts'
-import {
-  buildEnvoyAddress,
-  connectionBalanceConfig,
-  msToProtoDuration,
-  ORIGINAL_DST_FILTER,
-  speaksHttp2,
-} from '../values.ts'
+import { alpnProtocols, downstreamMtlsSocket } from '../tls/tls.ts'
+import { buildEnvoyAddress, connectionBalanceConfig, msToProtoDuration, ORIGINAL_DST_FILTER } from '../values.ts'
 import { inboundPortClusterName, usesPerServiceResourceNames } from './inbound-groups.ts'
 import { inboundConnectionManager } from './inbound-http.ts'
 import {
@@ -90,7 +84,7 @@ function meshChain(proxyConfig: SidecarConfig, port: InboundPort): FilterChain {
   const namesCaller = isCallerRead(proxyConfig, port.service)
   return {
     filters: publicFilters(listener, port.service.Config, { cluster: inboundPortClusterName(port), namesCaller }),
-    transport_socket: downstreamMtlsSocket(Service, alpnProtocols(listener), TLS.Incoming, callers),
+    transport_socket: downstreamMtlsSocket(Service, alpnProtocols(port.protocol), TLS.Incoming, callers),
   }
 }
 
@@ -126,10 +120,6 @@ export function filterChainsDenyingNamedPorts(proxyConfig: SidecarConfig): Filte
     },
   ]
 }
-
-/** The ALPN protocols that an L7 listener offers. */
-export const alpnProtocols = ({ Protocol }: PublicListener): readonly string[] =>
-  !isL7Protocol(Protocol) ? [] : speaksHttp2(Protocol) ? ['h2', 'http/1.1'] : ['http/1.1']
 
 function publicFilters(
   listener: PublicListener,

@@ -14,8 +14,8 @@ import { certificateSecretName } from '../gateways/ingress-tls.ts'
 import { tcpProxyFilter, weightedTcpDestination } from '../http-manager.ts'
 import type { Cluster, ProxyResources, TransportSocket } from '../kinds.ts'
 import { serviceImportTcpRetries } from '../outbound/cluster-set.ts'
-import { ADS_CONFIG_SOURCE, buildEnvoyAddress } from '../values.ts'
-import { type SanMatchers, SYSTEM_ROOTS } from './tls.ts'
+import { buildEnvoyAddress } from '../values.ts'
+import { exactSans, SYSTEM_ROOTS, sdsSecret } from './tls.ts'
 
 const digest = (...parts: readonly unknown[]): string => hash('sha256', JSON.stringify(parts)).slice(0, 32)
 
@@ -69,18 +69,15 @@ export function backendTlsResources(
 
 function applicationTls(tls: GatewayBackendTls, clientCertificate: string): TransportSocket {
   const { Hostname, CACertificates, DNSNames, URIs } = tls
-  const listed: SanMatchers = [
-    ...(DNSNames ?? []).map((exact) => ({ san_type: 'DNS', matcher: { exact } }) as const),
-    ...(URIs ?? []).map((exact) => ({ san_type: 'URI', matcher: { exact } }) as const),
-  ]
-  const certificate = { name: certificateSecretName(clientCertificate), sds_config: ADS_CONFIG_SOURCE }
+  const listed = [...exactSans('DNS', DNSNames ?? []), ...exactSans('URI', URIs ?? [])]
+  const certificate = sdsSecret(certificateSecretName(clientCertificate))
   return upstreamTlsSocket({
     common_tls_context: {
       tls_params: { tls_maximum_protocol_version: 'TLSv1_3' },
       ...(clientCertificate === '' ? {} : { tls_certificate_sds_secret_configs: [certificate] }),
       validation_context: {
         ...(CACertificates === '' ? SYSTEM_ROOTS : { trusted_ca: { inline_string: CACertificates } }),
-        match_typed_subject_alt_names: listed.length > 0 ? listed : [{ san_type: 'DNS', matcher: { exact: Hostname } }],
+        match_typed_subject_alt_names: listed.length > 0 ? listed : exactSans('DNS', [Hostname]),
       },
     },
     sni: Hostname,

@@ -14,13 +14,11 @@ import {
   type ProxyIssuerPolicy,
   parseServiceSpiffeId,
 } from '#mesh'
-import type { Message } from '../../messages.ts'
 import type { Cluster, Secret, TransportSocket } from '../kinds.ts'
-import { leafSecretName, ROOTS_SECRET_NAME } from './tls.ts'
+import { commonTlsContextOf, leafSecretName, ROOTS_SECRET_NAME, withCommonTlsFields } from './tls.ts'
 
 /** The config of a proxy that terminates or originates mesh TLS. */
 export type MeshTlsProxyConfig = Exclude<ProxyConfig, { readonly Kind: 'mesh-gateway' }>
-type CommonContext = Message<'envoy.extensions.transport_sockets.tls.v3.CommonTlsContext'>
 
 /** The name of the SDS secret that contains the issuing CAs of all datacenters. */
 const ALL_ISSUERS = 'issuers'
@@ -34,20 +32,16 @@ export const isMeshSecret = (name: string): boolean =>
 /** A SHA-256 hash that matches no certificate. Pinning it makes every handshake fail. */
 const NO_CERTIFICATE = '0'.repeat(64)
 
-const commonContextOf = (socket: TransportSocket | undefined) =>
-  socket?.typed_config?.['common_tls_context'] as CommonContext | undefined
-
 /** Whether a transport socket verifies a mesh identity against the roots. */
 export const isMeshTls = (socket: TransportSocket | undefined): socket is TransportSocket =>
-  commonContextOf(socket)?.combined_validation_context?.validation_context_sds_secret_config?.name === ROOTS_SECRET_NAME
+  commonTlsContextOf(socket)?.combined_validation_context?.validation_context_sds_secret_config?.name ===
+  ROOTS_SECRET_NAME
 
 function trusting(socket: TransportSocket, name: string): TransportSocket {
-  const common = commonContextOf(socket)
-  const combined = common?.combined_validation_context
+  const combined = commonTlsContextOf(socket)?.combined_validation_context
   const validation_context_sds_secret_config = { ...combined?.validation_context_sds_secret_config, name }
   const combined_validation_context = { ...combined, validation_context_sds_secret_config }
-  const common_tls_context: CommonContext = { ...common, combined_validation_context }
-  return { ...socket, typed_config: { ...socket.typed_config!, common_tls_context } }
+  return withCommonTlsFields(socket, { combined_validation_context })
 }
 
 /**
@@ -55,7 +49,7 @@ function trusting(socket: TransportSocket, name: string): TransportSocket {
  * such ID, as for a prepared query without a result.
  */
 function datacenterOf({ Datacenter }: MeshTlsProxyConfig, socket: TransportSocket): string {
-  const validation = commonContextOf(socket)?.combined_validation_context?.default_validation_context
+  const validation = commonTlsContextOf(socket)?.combined_validation_context?.default_validation_context
   const uri = validation?.match_typed_subject_alt_names?.[0]?.matcher?.exact
   return (parseServiceSpiffeId(uri ?? '')?.datacenter ?? Datacenter).toLowerCase()
 }
@@ -80,7 +74,7 @@ export const trustAllIssuers = (socket: TransportSocket): TransportSocket => tru
  * because Envoy 1.36 has no other way to check issuers at L4.
  */
 export function trustAllowedCallerIssuers(config: MeshTlsProxyConfig, socket: TransportSocket): TransportSocket {
-  const leaf = commonContextOf(socket)?.tls_certificate_sds_secret_configs?.[0]?.name
+  const leaf = commonTlsContextOf(socket)?.tls_certificate_sds_secret_configs?.[0]?.name
   const [service] = callerPolicies(config).find(([name]) => leafSecretName(name) === leaf) ?? []
   return trusting(socket, service === undefined ? ALL_ISSUERS : callersSecretName(service))
 }

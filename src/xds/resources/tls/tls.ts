@@ -3,12 +3,12 @@
  * listener or cluster and closes no connection.
  */
 import { isIP } from 'node:net'
-import type { MeshTlsParams, ProxyLeafCertificate } from '#mesh'
+import { isL7Protocol, type MeshTlsParams, type ProxyLeafCertificate } from '#mesh'
 import { CIPHER_SUITES } from '#net'
 import { type Message, packAny } from '../../messages.ts'
 import { upstreamTlsSocket } from '../cluster.ts'
 import type { Secret, TransportSocket } from '../kinds.ts'
-import { ADS_CONFIG_SOURCE } from '../values.ts'
+import { ADS_CONFIG_SOURCE, speaksHttp2 } from '../values.ts'
 
 /** The name of the SDS secret with the CA roots that verify downstream and upstream certificates. */
 export const ROOTS_SECRET_NAME = 'roots'
@@ -35,11 +35,28 @@ export function meshTlsSecrets(
     : [...own, { name: ROOTS_SECRET_NAME, validation_context: { trusted_ca: { inline_string: pem } } }]
 }
 
-/** The TLS settings common to client and server. */
-type CommonContext = Message<'envoy.extensions.transport_sockets.tls.v3.CommonTlsContext'>
-const ownLeaf = (service: string, params: MeshTlsParams | undefined): CommonContext => ({
+/** Refers to a secret that comes over the same ADS stream. */
+export const sdsSecret = (name: string) => ({ name, sds_config: ADS_CONFIG_SOURCE })
+
+export type CommonTlsContext = Message<'envoy.extensions.transport_sockets.tls.v3.CommonTlsContext'>
+
+/** The mTLS settings common to client and server. */
+const meshTlsContext = (service: string, params: MeshTlsParams | undefined, peers: SanMatchers): CommonTlsContext => ({
   tls_params: params ? tlsParameters(params) : {},
-  tls_certificate_sds_secret_configs: [{ name: leafSecretName(service), sds_config: ADS_CONFIG_SOURCE }],
+  tls_certificate_sds_secret_configs: [sdsSecret(leafSecretName(service))],
+  combined_validation_context: {
+    default_validation_context: { match_typed_subject_alt_names: peers },
+    validation_context_sds_secret_config: sdsSecret(ROOTS_SECRET_NAME),
+  },
+})
+
+export const commonTlsContextOf = (socket: TransportSocket | undefined) =>
+  socket?.typed_config?.['common_tls_context'] as CommonTlsContext | undefined
+
+/** Replaces fields of a TLS socket's common context. */
+export const withCommonTlsFields = (socket: TransportSocket, fields: CommonTlsContext): TransportSocket => ({
+  ...socket,
+  typed_config: { ...socket.typed_config!, common_tls_context: { ...commonTlsContextOf(socket), ...fields } },
 })
 
 type TlsParameters = Message<'envoy.extensions.transport_sockets.tls.v3.TlsParameters'>
@@ -70,6 +87,12 @@ export type SanMatchers = NonNullable<
   Message<'envoy.extensions.transport_sockets.tls.v3.CertificateValidationContext'>['match_typed_subject_alt_names']
 >
 
+export const exactSans = (san_type: SanMatchers[number]['san_type'], names: readonly string[]): SanMatchers =>
+  names.map((exact) => ({ san_type, matcher: { exact } }))
+
+/** Matches a certificate for a host name or an IP address. */
+export const hostSans = (host: string): SanMatchers => exactSans(isIP(host) === 0 ? 'DNS' : 'IP_ADDRESS', [host])
+
 /**
  * Builds the transport socket that accepts mTLS connections for a service.
  *
@@ -81,21 +104,24 @@ export function downstreamMtlsSocket(
   params: MeshTlsParams | undefined,
   callers: SanMatchers,
 ): TransportSocket {
-  return {
-    name: 'tls',
-    typed_config: packAny('envoy.extensions.transport_sockets.tls.v3.DownstreamTlsContext', {
-      common_tls_context: {
-        ...ownLeaf(service, params),
-        combined_validation_context: {
-          default_validation_context: { match_typed_subject_alt_names: callers },
-          validation_context_sds_secret_config: { name: ROOTS_SECRET_NAME, sds_config: ADS_CONFIG_SOURCE },
-        },
-        ...(protocols.length === 0 ? {} : { alpn_protocols: protocols }),
-      },
-      require_client_certificate: true,
-    }),
-  }
+  return downstreamTlsSocket(meshTlsContext(service, params, callers), protocols, true)
 }
+
+export const downstreamTlsSocket = (
+  common: CommonTlsContext,
+  alpn: readonly string[],
+  requiresClientCert: boolean,
+) => ({
+  name: 'tls',
+  typed_config: packAny('envoy.extensions.transport_sockets.tls.v3.DownstreamTlsContext', {
+    common_tls_context: { ...common, ...(alpn.length > 0 && { alpn_protocols: alpn }) },
+    require_client_certificate: requiresClientCert,
+  }),
+})
+
+/** The ALPN protocols that an L7 listener offers. */
+export const alpnProtocols = (protocol: string, offersHttp2 = false): readonly string[] =>
+  !isL7Protocol(protocol) ? [] : offersHttp2 || speaksHttp2(protocol) ? ['h2', 'http/1.1'] : ['http/1.1']
 
 /**
  * Builds the transport socket for mTLS connections to a mesh service.
@@ -108,18 +134,7 @@ export function upstreamMtlsSocket(
   spiffeIds: readonly string[],
   params?: MeshTlsParams,
 ): TransportSocket {
-  return upstreamTlsSocket({
-    common_tls_context: {
-      ...ownLeaf(service, params),
-      combined_validation_context: {
-        default_validation_context: {
-          match_typed_subject_alt_names: spiffeIds.map((exact) => ({ san_type: 'URI', matcher: { exact } })),
-        },
-        validation_context_sds_secret_config: { name: ROOTS_SECRET_NAME, sds_config: ADS_CONFIG_SOURCE },
-      },
-    },
-    sni,
-  })
+  return upstreamTlsSocket({ common_tls_context: meshTlsContext(service, params, exactSans('URI', spiffeIds)), sni })
 }
 
 /** The CAs that verify a server outside the mesh. */
@@ -133,14 +148,6 @@ export const SYSTEM_ROOTS: TrustedRoots = { trusted_ca: { filename: '/etc/ssl/ce
 
 /** Builds the transport socket for a server outside the mesh, and verifies its host name or IP address. */
 export function externalServerTlsSocket(host: string, roots = SYSTEM_ROOTS): TransportSocket {
-  const isNamed = isIP(host) === 0
-  return upstreamTlsSocket({
-    common_tls_context: {
-      validation_context: {
-        ...roots,
-        match_typed_subject_alt_names: [{ san_type: isNamed ? 'DNS' : 'IP_ADDRESS', matcher: { exact: host } }],
-      },
-    },
-    ...(isNamed ? { sni: host } : {}),
-  })
+  const validation_context = { ...roots, match_typed_subject_alt_names: hostSans(host) }
+  return upstreamTlsSocket({ common_tls_context: { validation_context }, ...(isIP(host) === 0 && { sni: host }) })
 }
