@@ -39,6 +39,9 @@ export const packAny = <N extends EnvoyMessageName>(name: N, message: Message<N>
   ...message,
 })
 
+/** Wraps a string as an Any. */
+export const packString = (value: string): AnyMessage => ({ '@type': `${TYPE_URL}google.protobuf.StringValue`, value })
+
 /** Encodes Envoy messages as protobuf, and parses user-supplied JSON messages. */
 export class EnvoyMessageCodec {
   readonly #registry: Registry

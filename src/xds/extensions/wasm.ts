@@ -3,7 +3,7 @@
  */
 import type { ExtensionRetryPolicy, WasmArguments } from '#codec'
 import { isL7Protocol, type ProxyExtension } from '#mesh'
-import { type AnyMessage, type Message, packAny } from '../messages.ts'
+import { type Message, packAny, packString } from '../messages.ts'
 import { isVersionAtLeast } from '../resources/render-context.ts'
 import { msToProtoDuration } from '../resources/values.ts'
 import {
@@ -74,7 +74,7 @@ function pluginOf(plugin: PluginArguments, source: ExtensionTargetCluster | unde
       vm_id: VmID,
       runtime: `envoy.wasm.runtime.${Runtime || RUNTIME}`,
       code: Code.Local ? { local: { filename: Code.Local.Filename } } : { remote: remoteCode(Code.Remote!, source!) },
-      ...(VmConfig.Configuration === '' ? {} : { configuration: textValue(VmConfig.Configuration) }),
+      ...(VmConfig.Configuration === '' ? {} : { configuration: packString(VmConfig.Configuration) }),
       ...(variables.HostEnvKeys?.length || variables.KeyValues
         ? {
             environment_variables: {
@@ -84,7 +84,7 @@ function pluginOf(plugin: PluginArguments, source: ExtensionTargetCluster | unde
           }
         : {}),
     },
-    ...(Configuration === '' ? {} : { configuration: textValue(Configuration) }),
+    ...(Configuration === '' ? {} : { configuration: packString(Configuration) }),
     failure_policy: isRequired ? 'FAIL_CLOSED' : 'FAIL_OPEN',
     ...(allowed.length === 0
       ? {}
@@ -95,8 +95,6 @@ function pluginOf(plugin: PluginArguments, source: ExtensionTargetCluster | unde
         }),
   }
 }
-
-const textValue = (value: string): AnyMessage => ({ '@type': 'type.googleapis.com/google.protobuf.StringValue', value })
 
 const remoteCode = (
   { HttpURI, SHA256, RetryPolicy }: NonNullable<PluginArguments['VmConfig']['Code']['Remote']>,

@@ -3,7 +3,7 @@
  */
 import { basename, dirname } from 'node:path'
 import type { IngressConfig, IngressListenerConfig, IngressTls } from '#mesh'
-import { selectFilterChainAction, sniPredicate } from '../inbound/inbound-selection.ts'
+import { selectFilterChainAction, sniPredicate } from '../connection-matchers.ts'
 import type { FilterChain, Listener, Secret, TransportSocket } from '../kinds.ts'
 import type { RenderContext } from '../render-context.ts'
 import { secretFileFields } from '../tls/certificate-files.ts'

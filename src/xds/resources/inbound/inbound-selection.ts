@@ -5,16 +5,12 @@
  * The conditions are in the listener's `filter_chain_matcher`, not in the filter chains. Envoy drains a filter chain
  * when any of its fields changes, but replaces the matcher without draining anything.
  */
-
 import { ANY_SNI, buildInboundSniRules, type InboundPort, primaryService, type SidecarConfig } from '#mesh'
-import { type Message, packAny } from '../../messages.ts'
+import { anyPortOf, matches, selectFilterChainAction, sniPredicate } from '../connection-matchers.ts'
 import { CLOSE_CONNECTION_FILTER } from '../http-manager.ts'
 import type { FilterChain, Listener } from '../kinds.ts'
 import { ORIGINAL_DST_FILTER, TLS_INSPECTOR } from '../values.ts'
 import { inboundPortClusterName, usesPerServiceResourceNames } from './inbound-groups.ts'
-
-type Predicate = Message<'xds.type.matcher.v3.Matcher.MatcherList.Predicate'>
-type PortPredicate = Message<'envoy.config.listener.v3.ListenerFilterChainMatchPredicate'>
 
 const CLOSED = 'closed'
 /** The filter chain that closes a connection before the TLS handshake, so that the caller tries another instance. */
@@ -52,7 +48,7 @@ export function inboundFilterChainMatching(
   // A change of the listener filters drains all connections. If every service is permissive, the filters need not list
   // the ports, and so stay the same when a service is added.
   const isAllPermissive = Public.Shared && proxyConfig.Services.every((each) => each.Public.Permissive)
-  const uninspected = isAllPermissive ? { not_match: portRange(Public.Port) } : anyPortOf(opened)
+  const uninspected = isAllPermissive ? { not_match: anyPortOf([Public.Port]) } : anyPortOf(opened)
   const rules = buildInboundSniRules(proxyConfig, ports).map(({ pattern, port }) => ({
     pattern,
     on_match: selectFilterChainAction(port ? inboundFilterChainName(port) : CLOSED),
@@ -76,36 +72,4 @@ export function inboundFilterChainMatching(
   }
 }
 
-const portRange = (port: number): PortPredicate => ({ destination_port_range: { start: port, end: port + 1 } })
-
-/** Matches any of the ports. A single port is not wrapped in `or_match`, which requires at least two rules. */
-function anyPortOf(ports: readonly number[]): PortPredicate | undefined {
-  const rules = ports.map(portRange)
-  return rules.length > 1 ? { or_match: { rules } } : rules[0]
-}
-
-/** The action of a `filter_chain_matcher` that selects a filter chain by its name. */
-export const selectFilterChainAction = (value: string): Message<'xds.type.matcher.v3.Matcher.OnMatch'> => ({
-  action: { name: value, typed_config: { '@type': 'type.googleapis.com/google.protobuf.StringValue', value } },
-})
-
-const hasPort = (port: number): Predicate => ({
-  single_predicate: {
-    input: {
-      name: 'port',
-      typed_config: packAny('envoy.extensions.matching.common_inputs.network.v3.DestinationPortInput', {}),
-    },
-    value_match: { exact: String(port) },
-  },
-})
-
-/** Matches a connection whose whole SNI matches a regex, ignoring case. */
-export const sniPredicate = (pattern: string): Predicate => ({
-  single_predicate: {
-    input: {
-      name: 'sni',
-      typed_config: packAny('envoy.extensions.matching.common_inputs.network.v3.ServerNameInput', {}),
-    },
-    value_match: { safe_regex: { google_re2: {}, regex: `(?i)${pattern}` } },
-  },
-})
+const hasPort = (port: number) => matches('DestinationPort', { exact: String(port) }, 'port')

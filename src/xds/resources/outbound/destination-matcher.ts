@@ -6,12 +6,15 @@
  * addresses are outside the chains, so they can change without closing a connection.
  */
 import type { AddressPort } from '#mesh'
-import { type Message, packAny } from '../../messages.ts'
+import {
+  type Input,
+  inputOf,
+  matches,
+  type OnMatch,
+  type Predicate,
+  selectFilterChainAction,
+} from '../connection-matchers.ts'
 import type { Filter, FilterChain, Listener } from '../kinds.ts'
-
-type OnMatch = Message<'xds.type.matcher.v3.Matcher.OnMatch'>
-type Predicate = Message<'xds.type.matcher.v3.Matcher.MatcherList.Predicate'>
-type Input = 'DestinationIP' | 'DestinationPort' | 'ServerName' | 'TransportProtocol' | 'ApplicationProtocol'
 
 /** A filter chain, and the original destinations that select it. */
 export interface FilterChainWithAddresses {
@@ -94,15 +97,6 @@ function predicateOf({ serverName, match }: NamedChain): Predicate {
   return { and_matcher: { predicate: [transport, { or_matcher: { predicate: protocols } }] } }
 }
 
-const inputOf = (name: Input) => ({
-  name,
-  typed_config: packAny(`envoy.extensions.matching.common_inputs.network.v3.${name}Input`, {}),
-})
-
-const matches = (input: Input, value_match: Message<'xds.type.matcher.v3.StringMatcher'>): Predicate => ({
-  single_predicate: { input: inputOf(input), value_match },
-})
-
 /**
  * Builds an exact-match map on one input. Returns `otherwise` if there are no actions, because Envoy rejects an empty
  * map.
@@ -117,6 +111,4 @@ function exactMatch(
   return { matcher: { matcher_tree, ...(otherwise ? { on_no_match: otherwise } : {}) } }
 }
 
-const select = (chain: string): OnMatch => ({
-  action: { name: 'chain', typed_config: { '@type': 'type.googleapis.com/google.protobuf.StringValue', value: chain } },
-})
+const select = (chain: string) => selectFilterChainAction(chain, 'chain')

@@ -13,6 +13,7 @@ import {
 } from '#mesh'
 import { type Message, packAny } from '../../messages.ts'
 import { buildCluster } from '../cluster.ts'
+import { anyPortOf } from '../connection-matchers.ts'
 import { httpConnectionManager, tcpProxyFilter } from '../http-manager.ts'
 import type { Cluster, FilterChain, LoadAssignment, RouteConfiguration } from '../kinds.ts'
 import { renderForwarding } from '../routes/routes.ts'
@@ -23,7 +24,6 @@ import { gatewayOutlierDetection } from './outlier-detection.ts'
 
 type Action = Message<'envoy.config.route.v3.RouteAction'>
 type ListenerFilter = Message<'envoy.config.listener.v3.ListenerFilter'>
-type Predicate = Message<'envoy.config.listener.v3.ListenerFilterChainMatchPredicate'>
 
 /** Matches only plaintext HTTP. TLS traffic to the same port is not intercepted. */
 const PLAIN_REQUESTS = { transport_protocol: 'raw_buffer', application_protocols: ['http/1.0', 'http/1.1', 'h2c'] }
@@ -101,18 +101,13 @@ const hostOf = (cluster: string, domain: string, action: Action) => ({
 export function inspectorListenerFilters(destinations: readonly TransparentProxyDestination[]): ListenerFilter[] {
   const requests = destinations.filter(isHttp)
   const names = destinations.filter((each) => isHttp(each) || isNamed(each))
-  const tls: ListenerFilter = { ...TLS_INSPECTOR, filter_disabled: exceptAt(portsOf(names)) }
+  const tls: ListenerFilter = { ...TLS_INSPECTOR, filter_disabled: { not_match: anyPortOf(portsOf(names)) } }
   const http: ListenerFilter = {
     name: 'envoy.filters.listener.http_inspector',
     typed_config: packAny('envoy.extensions.filters.listener.http_inspector.v3.HttpInspector', {}),
-    filter_disabled: exceptAt(portsOf(requests)),
+    filter_disabled: { not_match: anyPortOf(portsOf(requests)) },
   }
   return [...(names.length > 0 ? [tls] : []), ...(requests.length > 0 ? [http] : [])]
-}
-
-function exceptAt(ports: readonly number[]): Predicate {
-  const rules = ports.map((port): Predicate => ({ destination_port_range: { start: port, end: port + 1 } }))
-  return { not_match: rules.length === 1 ? rules[0]! : { or_match: { rules } } }
 }
 
 /**

@@ -1,0 +1,34 @@
+/**
+ * The conditions with which a listener selects a filter chain or disables a listener filter.
+ */
+import { type Message, packAny, packString } from '../messages.ts'
+
+export type OnMatch = Message<'xds.type.matcher.v3.Matcher.OnMatch'>
+export type Predicate = Message<'xds.type.matcher.v3.Matcher.MatcherList.Predicate'>
+export type Input = 'DestinationIP' | 'DestinationPort' | 'ServerName' | 'TransportProtocol' | 'ApplicationProtocol'
+type StringMatcher = Message<'xds.type.matcher.v3.StringMatcher'>
+type PortPredicate = Message<'envoy.config.listener.v3.ListenerFilterChainMatchPredicate'>
+
+export const inputOf = (input: Input, name: string = input) => ({
+  name,
+  typed_config: packAny(`envoy.extensions.matching.common_inputs.network.v3.${input}Input`, {}),
+})
+
+export const matches = (input: Input, value_match: StringMatcher, name?: string): Predicate => ({
+  single_predicate: { input: inputOf(input, name), value_match },
+})
+
+/** Matches a connection whose whole SNI matches a regex, ignoring case. */
+export const sniPredicate = (pattern: string): Predicate =>
+  matches('ServerName', { safe_regex: { google_re2: {}, regex: `(?i)${pattern}` } }, 'sni')
+
+/** The action of a `filter_chain_matcher` that selects a filter chain by its name. */
+export const selectFilterChainAction = (chain: string, name = chain): OnMatch => ({
+  action: { name, typed_config: packString(chain) },
+})
+
+/** Matches any of the ports. A single port is not wrapped in `or_match`, which requires at least two rules. */
+export function anyPortOf(ports: readonly number[]): PortPredicate | undefined {
+  const rules = ports.map((port) => ({ destination_port_range: { start: port, end: port + 1 } }))
+  return rules.length > 1 ? { or_match: { rules } } : rules[0]
+}
