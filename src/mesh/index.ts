@@ -164,10 +164,10 @@ export {
 export { buildPreparedQueryUpstream, preparedQueryUpstreams } from './proxy-config/build-query-upstream.ts'
 export {
   buildSidecarConfig,
+  distinctClusters,
   type InboundServiceInputs,
   resolveEnvoyExtensions,
   type SidecarInputs,
-  sidecarClusters,
   sidecarConfigWithoutClusters,
 } from './proxy-config/build-sidecar.ts'
 export { buildLinkedService, buildTerminatingGatewayConfig } from './proxy-config/build-terminating-gateway.ts'

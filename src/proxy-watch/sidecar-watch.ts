@@ -13,13 +13,13 @@ import { ObjectIdentityMemo } from '#base'
 import type { HealthCheck, NodeService } from '#codec'
 import {
   destinationServiceId,
+  distinctClusters,
   exposesChecks,
   instanceLocality,
   localityWarnings,
   type ResolvedCluster,
   rankEndpointsByLocality,
   type SidecarConfig,
-  sidecarClusters,
   sidecarConfigWithoutClusters,
   telemetryCollectorQuery,
   type UpstreamContext,
@@ -84,7 +84,7 @@ export class SidecarWatch {
     ])
     const upstreams = [...shared.upstreams, ...queries]
     const unranked = clusters.get([shared, ...queries, ...(collector ? [collector] : [])], () =>
-      sidecarClusters({ transparent, upstreams, collector }),
+      distinctClusters({ transparent, upstreams, collector }),
     )
     const place = instanceLocality(node, proxy)
     const warnings = [...ofProxy, ...localityWarnings(unranked, place)]

@@ -104,7 +104,7 @@ const responders = (entry: Entry, count: number, path = '/', headers: object = {
   })
 
 const admin = async ({ admin: client }: Envoy, path: string) => String((await client.request('GET', path)).body)
-const sidecarClusters = () => admin(envoys[0]!, '/clusters')
+const distinctClusters = () => admin(envoys[0]!, '/clusters')
 
 /** Waits until a check passes at every hop. */
 const atEveryHop = (what: string, check: (hop: Entry) => Promise<void>, hops: readonly Entry[] = HOPS) =>
@@ -441,13 +441,13 @@ async function startInstances(service: string, ...ids: readonly string[]): Promi
 function hasEndpoint(id: string, flags: string) {
   const { port } = instances.get(id)!.address() as AddressInfo
   const line = new RegExp(`:${port}::health_flags::${flags}$`, 'm')
-  return eventually(`${id} is ${flags}`, async () => assert.match(await sidecarClusters(), line))
+  return eventually(`${id} is ${flags}`, async () => assert.match(await distinctClusters(), line))
 }
 
 async function failOver(service: string, Service: string): Promise<void> {
   await write('service-resolver', service, { Failover: { '*': { Service } } })
   await eventually('Envoy has the failover', async () =>
-    assert.match(await sidecarClusters(), new RegExp(`^failover-target~1~${service}\\.`, 'm')),
+    assert.match(await distinctClusters(), new RegExp(`^failover-target~1~${service}\\.`, 'm')),
   )
 }
 
@@ -465,7 +465,7 @@ test('the last healthy instance is never ejected, whatever MaxEjectionPercent al
   await hasEndpoint('tuned-critical', '/failed_eds_health')
   await responders('tuned', 12, '/bug')
   assert.match((await responders('tuned', 6)).join(), /^200 tuned-[ab]$/)
-  assert.equal((await sidecarClusters()).match(/^tuned.*outlier_check/gm)?.length, 1)
+  assert.equal((await distinctClusters()).match(/^tuned.*outlier_check/gm)?.length, 1)
 })
 
 test('instances that share an address, as behind a load balancer, count as one and are not ejected', async () => {
@@ -479,7 +479,7 @@ test('instances that share an address, as behind a load balancer, count as one a
   assert.deepEqual(await responders('twice', 8, '/bug'), ['500 twice-a'])
   assert.deepEqual(await responders('twice', 2), ['200 twice-a'])
   // Envoy's workers learn of an ejection up to a second later, so responses alone would not show it.
-  assert.doesNotMatch(await sidecarClusters(), /^twice.*outlier_check/m)
+  assert.doesNotMatch(await distinctClusters(), /^twice.*outlier_check/m)
 })
 
 test('no request fails while a rolling restart replaces the cluster', async () => {
@@ -525,7 +525,7 @@ test('an ejected instance is called again when it is the only healthy one', asyn
   await hasEndpoint(id, '/failed_eds_health')
   await eventually(
     'nothing is ejected',
-    async () => assert.doesNotMatch(await sidecarClusters(), /^shrinking.*outlier_check/m),
+    async () => assert.doesNotMatch(await distinctClusters(), /^shrinking.*outlier_check/m),
     {
       // Shorter than the ejection.
       timeoutMs: 20_000,
@@ -545,7 +545,7 @@ test('500s at one URL cause neither an outage nor a failover', async () => {
     await startInstances(service, ...ids)
     for (const each of await responders(service, 25, '/bug')) assert.match(each, new RegExp(`^500 ${service}-`))
     for (const each of await responders(service, 10)) assert.match(each, new RegExp(`^200 ${service}-`))
-    assert.match(await sidecarClusters(), new RegExp(`^failover-target~0~${service}\\..*::healthy$`, 'm'))
+    assert.match(await distinctClusters(), new RegExp(`^failover-target~0~${service}\\..*::healthy$`, 'm'))
   }
 })
 

@@ -6,7 +6,8 @@ import { deepFreeze } from '../entries/deep-freeze.ts'
 import { appliesToProxyKind } from '../extensions/parse-extension.ts'
 import { mergeOpaqueConfigs, msgpackToJsonObject } from '../opaque-config.ts'
 import {
-  meshTlsParams,
+  distinctClusters,
+  meshTlsSettings,
   resolveAccessLogSettings,
   resolveEnvoyExtensions,
   unsupportedExtensions,
@@ -49,9 +50,8 @@ export interface IngressConfigInputs extends UpstreamContext {
 
 /** Builds the frozen proxy config of an ingress or API gateway. */
 export function buildIngressConfig(inputs: IngressConfigInputs): IngressConfig {
-  const { kind, proxy, node, datacenter, trustDomain, defaults, plan, leaf, roots } = inputs
+  const { kind, proxy, node, datacenter, trustDomain, defaults, plan, leaf } = inputs
   const own = inputs.upstreams.map(({ upstream }) => upstream)
-  const clusters = new Map(inputs.upstreams.flatMap((each) => each.clusters.map((cluster) => [cluster.Name, cluster])))
   const hasExtensions = kind === 'api-gateway'
   return deepFreeze({
     Kind: kind,
@@ -61,9 +61,7 @@ export function buildIngressConfig(inputs: IngressConfigInputs): IngressConfig {
     Datacenter: datacenter,
     TrustDomain: trustDomain,
     Leaf: leaf,
-    Roots: roots,
-    IssuerPolicy: null,
-    TLS: { Incoming: meshTlsParams(inputs.mesh, 'Incoming'), Outgoing: meshTlsParams(inputs.mesh, 'Outgoing') },
+    ...meshTlsSettings(inputs),
     HTTP: inboundHttpSettings(inputs.mesh),
     AccessLogs: resolveAccessLogSettings(inputs),
     Extensions: hasExtensions ? resolveEnvoyExtensions(inputs, (each) => appliesToProxyKind(each, kind)) : [],
@@ -73,7 +71,7 @@ export function buildIngressConfig(inputs: IngressConfigInputs): IngressConfig {
     Certificates: plan.certificates,
     ...(plan.clientCertificate ? { ClientCertificate: plan.clientCertificate } : {}),
     Upstreams: [...own, ...(plan.compose?.(own) ?? [])],
-    Clusters: [...clusters.values()].sort((a, b) => (a.Name < b.Name ? -1 : 1)),
+    Clusters: distinctClusters({ upstreams: inputs.upstreams }),
   })
 }
 

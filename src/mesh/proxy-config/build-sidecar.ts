@@ -64,10 +64,10 @@ export type InboundServiceInputs = Pick<
  * @throws HanseError RULESET_INCOMPLETE if the registration is not a sidecar
  */
 export const buildSidecarConfig = (inputs: SidecarInputs): SidecarConfig =>
-  deepFreeze({ ...sidecarConfigWithoutClusters(inputs), Clusters: sidecarClusters(inputs) })
+  deepFreeze({ ...sidecarConfigWithoutClusters(inputs), Clusters: distinctClusters(inputs) })
 
-/** Returns the deduplicated clusters of a sidecar's upstreams. */
-export function sidecarClusters({
+/** Returns the deduplicated clusters of a proxy's upstreams. */
+export function distinctClusters({
   transparent,
   upstreams,
   collector,
@@ -102,9 +102,7 @@ export function sidecarConfigWithoutClusters(inputs: SidecarInputs): Omit<Sideca
     Service: service,
     Datacenter: datacenter,
     TrustDomain: trustDomain,
-    Roots: inputs.roots,
-    IssuerPolicy: null,
-    TLS: { Incoming: meshTlsParams(inputs.mesh, 'Incoming'), Outgoing: meshTlsParams(inputs.mesh, 'Outgoing') },
+    ...meshTlsSettings(inputs),
     AccessLogs: resolveAccessLogSettings(inputs),
     Services: [primary, ...others],
     ExposedPaths: exposedPaths(inputs),
@@ -130,7 +128,14 @@ export const resolveAccessLogSettings = ({
   readonly defaults: Pick<ServiceConfigResponse, 'AccessLogs'>
 }): AccessLogs => (own.AccessLogs.Enabled ? own.AccessLogs : defaults.AccessLogs)
 
-export function meshTlsParams(mesh: MeshConfigEntry | undefined, direction: 'Incoming' | 'Outgoing'): MeshTlsParams {
+/** Returns the roots and TLS parameters of a proxy config. withIssuerPolicy() adds the policy later. */
+export const meshTlsSettings = ({ roots, mesh }: Pick<SidecarInputs, 'roots' | 'mesh'>) => ({
+  Roots: roots,
+  IssuerPolicy: null,
+  TLS: { Incoming: meshTlsParams(mesh, 'Incoming'), Outgoing: meshTlsParams(mesh, 'Outgoing') },
+})
+
+function meshTlsParams(mesh: MeshConfigEntry | undefined, direction: 'Incoming' | 'Outgoing'): MeshTlsParams {
   const { TLSMinVersion = '', TLSMaxVersion = '', CipherSuites = null } = mesh?.TLS?.[direction] ?? {}
   return { MinVersion: TLSMinVersion, MaxVersion: TLSMaxVersion, CipherSuites: CipherSuites ?? [] }
 }

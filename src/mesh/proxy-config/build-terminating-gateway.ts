@@ -20,7 +20,7 @@ import type {
 import { deepFreeze } from '../entries/deep-freeze.ts'
 import { externalDestinationSni, serviceSni } from '../names.ts'
 import { mergeOpaqueConfigs, msgpackToJsonObject } from '../opaque-config.ts'
-import { meshTlsParams, resolveAccessLogSettings, unsupportedExtensions } from './build-sidecar.ts'
+import { meshTlsSettings, resolveAccessLogSettings, unsupportedExtensions } from './build-sidecar.ts'
 import type { LinkedServiceConfig, LinkedServiceTarget, TerminatingGatewayConfig } from './edge-gateway-types.ts'
 import { instancesToEndpoints, isAddressAcceptedByEnvoy } from './endpoints.ts'
 import { gatewayBindAddresses } from './gateway-binds.ts'
@@ -103,7 +103,7 @@ export interface TerminatingGatewayInputs {
 
 /** Builds a terminating gateway's frozen proxy config. */
 export function buildTerminatingGatewayConfig(inputs: TerminatingGatewayInputs): TerminatingGatewayConfig {
-  const { proxy, node, datacenter, trustDomain, services, roots, unsupported } = inputs
+  const { proxy, node, datacenter, trustDomain, services, unsupported } = inputs
   const config = mergeOpaqueConfigs(inputs.defaults.ProxyConfig, proxy.Proxy.Config)
   const Config = msgpackToJsonObject(config)
   return deepFreeze({
@@ -115,9 +115,7 @@ export function buildTerminatingGatewayConfig(inputs: TerminatingGatewayInputs):
     TrustDomain: trustDomain,
     Binds: gatewayBindAddresses(proxy, node.Address, Config),
     ConnectTimeoutMs: readOpaqueNumber(config, 'connect_timeout_ms'),
-    Roots: roots,
-    IssuerPolicy: null,
-    TLS: { Incoming: meshTlsParams(inputs.mesh, 'Incoming'), Outgoing: meshTlsParams(inputs.mesh, 'Outgoing') },
+    ...meshTlsSettings(inputs),
     HTTP: inboundHttpSettings(inputs.mesh),
     AccessLogs: resolveAccessLogSettings(inputs),
     Config,

@@ -8,6 +8,7 @@ import type { HeaderModifiers, JwtProvider, LoadBalancer } from '#codec'
 import type { RouteTableEntry } from '../gateway-api/route-table-types.ts'
 import type { InboundHttpSettings } from './inbound-http.ts'
 import type {
+  CommonMtlsProxyConfig,
   GatewayBindAddress,
   IntentionRule,
   MeshTlsParams,
@@ -16,32 +17,15 @@ import type {
   ResolvedCluster,
   ResolvedEndpoint,
   ResolvedUpstream,
-  SidecarConfig,
 } from './types.ts'
 
 /** The complete configuration of one ingress or API gateway. */
-export interface IngressConfig {
+export interface IngressConfig extends CommonMtlsProxyConfig {
   readonly Kind: 'ingress-gateway' | 'api-gateway'
-  readonly ProxyID: string
-  readonly Node: string
-  /** The gateway's service name, which is its identity towards upstreams. */
-  readonly Service: string
-  readonly Datacenter: string
-  readonly TrustDomain: string
   readonly Leaf: ProxyLeafCertificate
-  /** All trusted CA roots, as PEM. */
-  readonly Roots: readonly string[]
-  readonly IssuerPolicy: SidecarConfig['IssuerPolicy']
-  /** Mesh TLS parameters for incoming and outgoing connections. */
-  readonly TLS: SidecarConfig['TLS']
   readonly HTTP: InboundHttpSettings
-  readonly AccessLogs: SidecarConfig['AccessLogs']
   /** Envoy extensions, in the order in which they are applied. */
   readonly Extensions: readonly ProxyExtension[]
-  /** The opaque, user-supplied proxy configuration. */
-  readonly Config: Readonly<Record<string, unknown>>
-  /** Configured settings that a proxy config cannot express, and that no data plane implements. */
-  readonly Unsupported: readonly string[]
   readonly Listeners: readonly IngressListenerConfig[]
   /** Certificates that listeners serve instead of the leaf certificate. */
   readonly Certificates: readonly IngressCertificate[]
@@ -128,23 +112,12 @@ export type VirtualHostRoute =
   | (Pick<RouteTableEntry, 'Match' | 'IsGrpc'> & { readonly Upstream: string })
 
 /** The complete configuration of one terminating gateway. */
-export interface TerminatingGatewayConfig {
+export interface TerminatingGatewayConfig extends CommonMtlsProxyConfig {
   readonly Kind: 'terminating-gateway'
-  readonly ProxyID: string
-  readonly Node: string
-  readonly Service: string
-  readonly Datacenter: string
-  readonly TrustDomain: string
   readonly Binds: readonly GatewayBindAddress[]
   /** Connect timeout; 0 uses the data plane's default. */
   readonly ConnectTimeoutMs: number
-  readonly Roots: readonly string[]
-  readonly IssuerPolicy: SidecarConfig['IssuerPolicy']
-  readonly TLS: SidecarConfig['TLS']
   readonly HTTP: InboundHttpSettings
-  readonly AccessLogs: SidecarConfig['AccessLogs']
-  readonly Config: Readonly<Record<string, unknown>>
-  readonly Unsupported: readonly string[]
   /** The services linked to the gateway. */
   readonly Services: readonly LinkedServiceConfig[]
 }

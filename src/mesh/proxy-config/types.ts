@@ -15,22 +15,36 @@ import type {
 } from '#codec'
 import type { RouteTable } from '../gateway-api/route-table-types.ts'
 
-/** The complete configuration of one sidecar. */
-export interface SidecarConfig {
-  readonly Kind: 'connect-proxy'
+/** The fields of every proxy config. */
+interface CommonProxyConfig {
+  /** The proxy's service ID; empty for a mesh gateway that is not registered yet. */
   readonly ProxyID: string
-  readonly Node: string
-  /** The service whose identity the proxy uses for outbound calls. */
+  /** The service whose identity a sidecar uses for outbound calls, or a gateway's own service. */
   readonly Service: string
   readonly Datacenter: string
+  /** Empty until the datacenter's CA is initialized. Until then, a mesh gateway routes only traffic to Hanse servers. */
   readonly TrustDomain: string
+  readonly AccessLogs: AccessLogs
+  /** The opaque, user-supplied proxy configuration, such as Envoy escape-hatch overrides. */
+  readonly Config: Readonly<Record<string, unknown>>
+}
+
+/** The fields of every proxy that terminates or originates mesh TLS. */
+export interface CommonMtlsProxyConfig extends CommonProxyConfig {
+  readonly Node: string
   /** All trusted CA roots, as PEM. */
   readonly Roots: readonly string[]
   /** The CAs whose certificates the proxy accepts; null until the federation restricts them (issuer-policy.ts). */
   readonly IssuerPolicy: ProxyIssuerPolicy | null
   /** Mesh TLS parameters for incoming and outgoing connections. */
   readonly TLS: { readonly Incoming: MeshTlsParams; readonly Outgoing: MeshTlsParams }
-  readonly AccessLogs: AccessLogs
+  /** Configured settings that a proxy config cannot express, and that no data plane implements. */
+  readonly Unsupported: readonly string[]
+}
+
+/** The complete configuration of one sidecar. */
+export interface SidecarConfig extends CommonMtlsProxyConfig {
+  readonly Kind: 'connect-proxy'
   /** The services that share the public listener: `Service`, then the others by name. */
   readonly Services: readonly [InboundService, ...InboundService[]]
   readonly ExposedPaths: readonly ExposedPath[]
@@ -39,13 +53,9 @@ export interface SidecarConfig {
    * earlier Hanse version would then open them to every client.
    */
   readonly ExposedChecks: readonly ExposedCheck[]
-  /** The opaque, user-supplied proxy configuration, including Envoy escape-hatch overrides. */
-  readonly Config: Readonly<Record<string, unknown>>
   readonly Transparent: TransparentProxyRules
   /** The telemetry collector upstream that receives Envoy's metrics, if configured. */
   readonly Collector: ResolvedUpstream | null
-  /** Configured settings that a proxy config cannot express, and that no data plane implements. */
-  readonly Unsupported: readonly string[]
   /** The upstreams, in registration order. */
   readonly Upstreams: readonly ResolvedUpstream[]
   /** The clusters of all upstreams, deduplicated and sorted by name. */
@@ -397,17 +407,10 @@ export interface ResolvedEndpoint {
 }
 
 /** The complete configuration of one mesh gateway: where each SNI is routed. It contains no private key. */
-export interface MeshGatewayProxyConfig {
+export interface MeshGatewayProxyConfig extends CommonProxyConfig {
   readonly Kind: 'mesh-gateway'
-  /** The gateway's service ID; empty if the gateway is not registered yet. */
-  readonly ProxyID: string
-  /** The name of the gateway's own service. */
-  readonly Service: string
-  readonly Datacenter: string
   /** The DNS domain in the TLS server names of the Hanse servers; `consul` by default. */
   readonly Domain: string
-  /** Empty until the datacenter's CA is initialized. Until then, the gateway routes only traffic to Hanse servers. */
-  readonly TrustDomain: string
   /** The gateway's registered address and port; empty and 0 if it is not registered yet. */
   readonly Address: string
   readonly Port: number
@@ -420,9 +423,6 @@ export interface MeshGatewayProxyConfig {
   readonly ExposesServers: boolean
   /** Connect timeout; 0 uses the data plane's default. */
   readonly ConnectTimeoutMs: number
-  readonly AccessLogs: AccessLogs
-  /** The opaque, user-supplied proxy configuration. */
-  readonly Config: Readonly<Record<string, unknown>>
   /** All servers in the local datacenter. */
   readonly Servers: readonly MeshGatewayServerTarget[]
   /** All services and subsets in the local datacenter. */
