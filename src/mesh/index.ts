@@ -2,7 +2,7 @@
  * mesh/: pure functions for config entries, intentions, discovery chains and proxy configs.
  */
 
-export { type AuthorizationConfig, authorizeConnection, authorizeRequest } from './calls/authorize.ts'
+export { authorizeConnection, authorizeRequest } from './calls/authorize.ts'
 export {
   deniesPreviouslyAllowedCaller,
   type InboundIntentionPolicy,
@@ -38,19 +38,14 @@ export {
 } from './entries/bind-api-gateways.ts'
 export { validateConfigEntryDelete, validateConfigEntryWrite } from './entries/check-write.ts'
 export { decodeEntryJson, decodeEntryValue } from './entries/decode.ts'
-export { type ConfigEntryChange, ConfigEntrySet, type ConfigEntrySource } from './entries/entry-source.ts'
+export { ConfigEntrySet, type ConfigEntrySource } from './entries/entry-source.ts'
 export { findIntroducedEnvoyProblem, findIntroducedRegistrationProblem } from './entries/envoy/new-problems.ts'
 export { findIneffectiveSettings } from './entries/envoy/proxies.ts'
-export { findServiceNameForSniProblem } from './entries/envoy/values.ts'
 export {
-  findEnvoyHeaderValueProblem,
   findHostNameProblem,
-  findHttpMethodProblem,
-  findMatchedHeaderNameProblem,
-  findModifiedHeaderNameProblem,
   findRegexProblem,
 } from './entries/field-checks.ts'
-export { escapeUnsafeFormatVariables, findEnvoyFormatStringProblem } from './entries/format-string.ts'
+export { escapeUnsafeFormatVariables } from './entries/format-string.ts'
 export { intentionPrecedence } from './entries/intentions.ts'
 export type { EntryAclResource } from './entries/kind.ts'
 export { ENTRY_KINDS, getEntryKindDefinition } from './entries/kinds.ts'
@@ -86,7 +81,6 @@ export * from './gateway-api/route-table.ts'
 export {
   createRouteTargetResolver,
   isMissingBackend,
-  type RouteBackendStateReader,
   withRouteTable,
 } from './gateway-api/route-targets.ts'
 export * from './gateway-api/service-routes.ts'
@@ -111,7 +105,6 @@ export {
   compareIntentionPrecedence,
   evaluateIntentions,
   findExactIntention,
-  type IntentionSource,
   intentionById,
   listIntentions,
   matchIntentions,
@@ -133,12 +126,9 @@ export { type ExportWithDatacenter, mergeExportsIntoServiceImport } from './mult
 export { isPortName, MAX_NAMED_PORTS_PER_SERVICE, namedPorts } from './named-ports.ts'
 export {
   datacenterSni,
-  type EndpointSelector,
-  externalDestinationSni,
   isL7Protocol,
   joinServiceAndPodHostName,
   joinServiceAndPortName,
-  namedPortSni,
   PREPARED_QUERY_PREFIX,
   parseServiceSpiffeId,
   parseUpstreamId,

@@ -19,6 +19,11 @@ export interface StatsSinks {
 }
 
 const COLLECTOR_CLUSTER = 'consul_telemetry_collector_loopback'
+/** The setting, the name and the message type of each kind of StatsD sink. */
+const STATSD_SINKS = [
+  ['envoy_statsd_url', 'envoy.stat_sinks.statsd', 'envoy.config.metrics.v3.StatsdSink'],
+  ['envoy_dogstatsd_url', 'envoy.stat_sinks.dog_statsd', 'envoy.config.metrics.v3.DogStatsdSink'],
+] as const
 
 /**
  * Builds the configured sinks.
@@ -26,32 +31,15 @@ const COLLECTOR_CLUSTER = 'consul_telemetry_collector_loopback'
  * @throws BOOTSTRAP_SETTING
  */
 export function buildStatsSinks(settings: BootstrapSettings, proxyId: string): StatsSinks {
-  const statsd = sinkAddress(settings, 'envoy_statsd_url')
-  const dogstatsd = sinkAddress(settings, 'envoy_dogstatsd_url')
+  const statsd = STATSD_SINKS.flatMap(([key, name, type]) => {
+    const address = sinkAddress(settings, key)
+    return address ? [{ name, typed_config: packAny(type, { address }) }] : []
+  })
   const folder = settings.text('envoy_telemetry_collector_bind_socket_dir')
-  return {
-    sinks: [
-      ...settings.messages('envoy_extra_stats_sinks_json'),
-      ...(statsd === undefined
-        ? []
-        : [
-            {
-              name: 'envoy.stat_sinks.statsd',
-              typed_config: packAny('envoy.config.metrics.v3.StatsdSink', { address: statsd }),
-            },
-          ]),
-      ...(dogstatsd === undefined
-        ? []
-        : [
-            {
-              name: 'envoy.stat_sinks.dog_statsd',
-              typed_config: packAny('envoy.config.metrics.v3.DogStatsdSink', { address: dogstatsd }),
-            },
-          ]),
-      ...(folder === undefined ? [] : [COLLECTOR_SINK]),
-    ],
-    clusters: folder === undefined ? [] : [collectorCluster(telemetryCollectorSocketPath(folder, proxyId))],
-  }
+  const sinks = [...settings.messages('envoy_extra_stats_sinks_json'), ...statsd]
+  if (folder === undefined) return { sinks, clusters: [] }
+  const collector = collectorCluster(telemetryCollectorSocketPath(folder, proxyId))
+  return { sinks: [...sinks, COLLECTOR_SINK], clusters: [collector] }
 }
 
 const collectorCluster = (path: string) =>

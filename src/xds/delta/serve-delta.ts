@@ -52,7 +52,7 @@ const RESEND_MS = { first: 1_000, longest: 30_000 }
 /** The abort reason of a stream that closes normally. */
 const CLOSED_NORMALLY = 'over'
 /** Maximum number of streams. Further streams are rejected with an error that advises trying another server. */
-export const MAX_XDS_STREAMS = 5_000
+const MAX_XDS_STREAMS = 5_000
 
 /** The dependencies of the stream handler. */
 export interface DeltaXdsDependencies {
@@ -397,19 +397,13 @@ class DeltaSession {
       }
       return 0
     }
-    await new RetryLoop(RETRY, { ...this.#dependencies, random: systemRandom }).run(
-      signal,
-      attempt,
-      ({ error, reason }) => {
-        if (error instanceof HanseError && error.status === 403) throw error
-        const facts = { proxy: this.#name.id, error: reason }
-        sharedOf(this.#dependencies).warnings.warn(
-          facts.proxy,
-          'failed to build the xDS configuration for Envoy',
-          facts,
-        )
-      },
-    )
+    const { warnings } = sharedOf(this.#dependencies)
+    const loop = new RetryLoop(RETRY, { ...this.#dependencies, random: systemRandom })
+    await loop.run(signal, attempt, ({ error, reason }) => {
+      if (error instanceof HanseError && error.status === 403) throw error
+      const facts = { proxy: this.#name.id, error: reason }
+      warnings.warn(facts.proxy, 'failed to build the xDS configuration for Envoy', facts)
+    })
   }
 
   /** Returns the next responses to send. The list may be empty if a change needs no response. */
