@@ -15,6 +15,7 @@ import {
 import { MEMBER_CREDENTIAL_SECRET_NAME, WRITE_FENCE_KEY } from '#endpoints'
 import type { WriteTx } from '#state'
 import { type RotationTarget, runningRotation, unfinishedRotationTargets } from '../rotation/rotation-record.ts'
+import { sharedClusterId } from './notice.ts'
 import { withPrimaryRoleTakenOver } from './takeover.ts'
 
 /** The `trustSecrets` key of the credential that a primary will authenticate with if it is demoted to a secondary. */
@@ -39,7 +40,7 @@ export function applyPromotion(
     // Reset the version to 0, so that any record from the new primary is accepted as newer.
     tx.putFederationTrust({ ...trust, ...notice, Version: 0 })
     // Accept the new primary without `hanse federation follow-primary`. Its store ID is recorded on first contact.
-    const ClusterID = tx.caRoots()?.ClusterID ?? ''
+    const ClusterID = sharedClusterId(tx)
     const followed = { Datacenter: notice.Primary, ClusterID, EndIsNoted: true, Copies: AclIdMapping.of() }
     tx.putFollowedPrimary(FollowedPrimary.of(followed))
   }

@@ -14,6 +14,7 @@ import {
   ReplicaStateRequest,
 } from '#codec'
 import { WRITE_FENCE_KEY } from '#endpoints'
+import { StoredRoots } from '#state'
 import { federation } from '../../../endpoints/testing/datacenters-fixture.ts'
 import type { TrustCore } from '../trust-core.ts'
 import { PrimaryHandover } from './handover.ts'
@@ -49,6 +50,7 @@ async function primary(
   const start = () => new PrimaryHandover(core, { ...wire, access: 'call', scope: 'here', run: async () => CURRENT })
   const { operation } = start()
   return {
+    state,
     handOver: () => endpoints.call(operation, { Notice }),
     /** Runs the task of a newly elected leader, which knows nothing of a handover in progress. */
     elect: () => start() && reconcile(),
@@ -97,4 +99,11 @@ test('a Consul datacenter prevents a promotion, and is named', async (context) =
   const dc1 = await primary(context, () => CURRENT, [{ Datacenter: 'dc3', Reason: 'server "s3" runs Consul' }])
   await assert.rejects(dc1.handOver(), /"dc3" would not switch to the new primary, because server "s3" runs Consul/)
   assert.deepEqual(dc1.outcome(), UNCHANGED)
+})
+
+test('a demoted primary expects the cluster ID in lower case, as its successor reports it', async (context) => {
+  const { state, handOver } = await primary(context, () => CURRENT)
+  await state.write((tx) => tx.putCaRoots(StoredRoots.of({ ClusterID: 'ONE' })))
+  await handOver()
+  assert.equal(state.read((tx) => tx.followedPrimary()).value?.ClusterID, 'one')
 })

@@ -134,3 +134,10 @@ test('a candidate lags unless it has the same records as another secondary, or p
     /newer list of member datacenters/,
   )
 })
+
+test('a primary whose cluster_id has capitals accepts the signature of a secondary', async () => {
+  await useCluster('one')
+  const signed = await signedBy()
+  await useCluster('ONE')
+  assert.equal(refusalOf(signed), undefined)
+})

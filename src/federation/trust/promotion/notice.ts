@@ -42,9 +42,12 @@ export function isNewerPromotion(
   return laterMs === 0 ? notice.Primary < known.Primary : laterMs > 0
 }
 
+/** The cluster ID as secondaries know it, from the trust domain. Only the first primary keeps a `cluster_id`'s capitals. */
+export const sharedClusterId = (tx: ReadTx): string => tx.caRoots()?.ClusterID.toLowerCase() ?? ''
+
 function signedPart(tx: ReadTx, { Primary, Epoch, Promotion }: PromotionNotice): Buffer {
   const { From, At, AccessorID, MemberID, PrimaryLost } = Promotion
-  const clusterId = tx.caRoots()?.ClusterID ?? ''
+  const clusterId = sharedClusterId(tx)
   return Buffer.from(
     JSON.stringify([clusterId, Primary, MemberID, Epoch, From, Date.parse(At), PrimaryLost, AccessorID]),
   )

@@ -8,6 +8,7 @@ import type { ReachabilityTracker } from '../../gateways/reachability.ts'
 import type { ReplicationManager } from '../../replication/replicators.ts'
 import type { TrustCore } from '../trust-core.ts'
 import { pingDatacenter } from './calls.ts'
+import { sharedClusterId } from './notice.ts'
 import { readReplicationProgress } from './progress.ts'
 
 /**
@@ -27,7 +28,7 @@ function knownLag(core: TrustCore, { replicators, reachability }: ReplicaStateDe
   const followed = state.read((tx) => tx.followedPrimary()).value
   if (followed === undefined || !hasReplicatedFromPrimary(followed)) return 'it has never replicated from the primary'
   // The CA fetches the roots on its own schedule. A primary without them would create a new trust domain.
-  if (followed.ClusterID !== '' && state.read((tx) => tx.caRoots()).value?.ClusterID !== followed.ClusterID) {
+  if (followed.ClusterID !== '' && state.read(sharedClusterId).value !== followed.ClusterID) {
     return "it has not received the primary's CA roots"
   }
   const types = Object.entries(replicators.status)
