@@ -15,7 +15,7 @@ import { MeshGatewayProxyConfig } from '#mesh'
 import { dialTls, RpcConnectionPool, ServerPort, serveRpcStream, type TlsIdentity } from '#net'
 import { eventually } from '../../../test/support/eventually.ts'
 import { buildSniRoutes, type SniRoutes } from './routes.ts'
-import { GATEWAY_LIMITS, SniGateway, type SniGatewayOptions } from './sni-passthrough.ts'
+import { GATEWAY_LIMITS, reachesBindAddress, SniGateway, type SniGatewayOptions } from './sni-passthrough.ts'
 
 const ca = createCertificateAuthority({})
 const identityOf = (datacenter: string): TlsIdentity => {
@@ -222,6 +222,12 @@ test('SniGateway never connects to itself', async () => {
   await assert.rejects(toServer(made.address, { servername: 'loop.consul' }), { code: 'DIAL_CLOSED' })
   assert.ok(lines.some((line) => line.includes('this gateway itself')))
   assert.equal(made.counters.get('loop.consul')?.connections, 0)
+})
+
+test('a gateway on a wildcard address recognizes itself in short loopback addresses too', () => {
+  for (const host of ['127.0.0.1', '127.1', 'localhost']) assert.ok(reachesBindAddress(host, '0.0.0.0'), host)
+  assert.ok(!reachesBindAddress('192.0.2.9', '0.0.0.0'))
+  assert.ok(!reachesBindAddress('127.1', '192.0.2.9'))
 })
 
 test('SniGateway.setRoutes() affects new connections only', async () => {

@@ -373,9 +373,14 @@ export class SniGateway {
   }
 
   #isSelf({ host, port }: HostPort): boolean {
-    const own = this.#address
-    const isWildcard = own.host === '' || isWildcardAddress(own.host)
-    const listening = port === own.port && (host === own.host || (isWildcard && isLoopback(host)))
+    const listening = port === this.#address.port && reachesBindAddress(host, this.#address.host)
     return listening || (this.#options.ownAddresses ?? []).some((each) => each.host === host && each.port === port)
   }
+}
+
+/** Whether a connection to `host` arrives at a local listener that is bound to `bound`. */
+export function reachesBindAddress(host: string, bound: string): boolean {
+  const isWildcard = bound === '' || isWildcardAddress(bound)
+  // The system resolver also accepts short forms, such as "127.1".
+  return host === bound || (isWildcard && (isLoopback(host) || host.startsWith('127.')))
 }
