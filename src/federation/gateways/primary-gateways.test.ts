@@ -3,7 +3,7 @@
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { Metrics, seededRandom, silentLogger, systemClock } from '#base'
+import { LogSink, Metrics, seededRandom, silentLogger, systemClock } from '#base'
 import { Node, NodeService } from '#codec'
 import { State } from '#state'
 import { openMemoryStore } from '#store'
@@ -50,4 +50,15 @@ test('gateways are pushed to Hanse servers in all datacenters, and never to Cons
   pusher.start()
   await eventually('all pushes are sent', () => told.length >= 2)
   assert.deepEqual(told.toSorted(), ['h1', 'h2'])
+})
+
+test('a push that cannot read the state logs the reason', async (context) => {
+  const lines: string[] = []
+  const log = new LogSink({ level: 'warn', write: (line) => lines.push(line) }).logger('federation')
+  const state = { read: () => assert.fail('unreadable state') } as unknown as State
+  const router = { datacenters: () => ['dc2'], servers: () => [], forward: async () => Buffer.of(0x80) }
+  const pusher = new PrimaryGatewaysPusher('dc1', { clock: systemClock, log, state, router, random: seededRandom(1) })
+  context.after(() => pusher.stop())
+  pusher.pushTo('dc2')
+  await eventually('the failure is logged', () => lines.some((line) => line.includes('unreadable state')))
 })

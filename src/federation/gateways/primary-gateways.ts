@@ -32,6 +32,8 @@ const PUSH_TIMEOUT_MS = 10_000
  * replication is failing.
  */
 const RETRY: RetryPolicy = { name: 'gateway_push', minMs: 250, maxMs: 10_000 }
+/** The usual failure while a secondary is unreachable, which needs no warning of its own. */
+const INCOMPLETE = 'not all servers have received the push'
 
 /**
  * The RPC operation with which a secondary receives the gateways. `onPushed` runs after the locator has been updated.
@@ -114,7 +116,7 @@ export class PrimaryGatewaysPusher {
   async #push(datacenter: string, signal: AbortSignal): Promise<void> {
     const { state, router, log } = this.#dependencies
     const pushed = new Set<string>()
-    await new RetryLoop(RETRY, this.#dependencies).run(signal, async () => {
+    const attempt = async (): Promise<'done'> => {
       const gateways = state.read(listLocalMeshGateways).value
       if (gateways.length === 0) return 'done'
       const body = encode(
@@ -141,7 +143,11 @@ export class PrimaryGatewaysPusher {
       const ours = all.filter(({ isHanse }) => isHanse)
       if (all.length > 0 && ours.length === 0) return 'done'
       if (pushed.size > 0 && ours.every(({ node, status }) => status !== 'alive' || pushed.has(node))) return 'done'
-      throw new Error('not all servers have received the push')
+      throw new Error(INCOMPLETE)
+    }
+    await new RetryLoop(RETRY, this.#dependencies).run(signal, attempt, ({ reason, isRepeated }) => {
+      if (reason === INCOMPLETE || isRepeated) return
+      log.warn('failed to push the mesh gateways, retrying', { datacenter, error: reason })
     })
   }
 }
