@@ -38,10 +38,19 @@ export async function checkDefaults(
   const findings = describeGenerationChange(before, after).map((text): Finding => ({ level: 'ok', what, text }))
   const defaulted = objects.flatMap(({ metadata }) => metadata.annotations?.[DEFAULTED_VALUES_ANNOTATION]?.split(','))
   const changed = DEFAULTED_VALUES.filter(({ path, isOn }) => defaulted.includes(path) && isOn(before) !== isOn(after))
-  if (changed.length === 0) return findings
+  const injectsFlatPods = after.injection.enabled && !resolveNaming(after.injection).hasQualifiedNames
+  const leavesLoopback = injectsFlatPods && !forwardsToPodIP(before) && forwardsToPodIP(after)
+  if (changed.length === 0 && !leavesLoopback) return findings
 
+  const pods = (await injectedPodsSummary(before, tools))?.count
+  if (pods && leavesLoopback) {
+    const text = `${pods}. With transparent proxy, an application that listens only on 127.0.0.1 becomes unreachable when its pod is recreated, because Envoy then connects to the pod IP`
+    const hint =
+      'make such applications listen on 0.0.0.0, or set the annotation consul.hashicorp.com/connect-service-port in their pod templates'
+    findings.push({ level: 'warning', what, text, hint })
+  }
   const dependents = [
-    ['pods', (await injectedPodsSummary(before, tools))?.count],
+    ['pods', pods],
     ['servers', servers > 1 && `the release has ${servers} servers`],
     ['federation', meetsFederationPrerequisites(before) && 'the release has mesh gateways for federation'],
   ] as const
@@ -58,6 +67,9 @@ export async function checkDefaults(
   }
   return findings
 }
+
+const forwardsToPodIP = ({ injection, defaults }: ControllerSettings): boolean =>
+  resolveWorkloadOptions({ ...injection, defaults }).flatNames.forwardToPodIP
 
 function describeGenerationChange(before: ControllerSettings, after: ControllerSettings): readonly string[] {
   if (before.defaults === after.defaults) return []

@@ -53,8 +53,9 @@ export async function preflightBothClusters(plan: FederatePlan, print: (line: st
     const found = 'level' in rendered ? [rendered] : await runClusterPreflightChecks(options, rendered, side.tools)
     for (const { level, what, text, hint } of found) {
       if (level === 'ok' && what === DEFAULTS_CHECK) print(`   ${side.tools.name}: ${text}`)
-      if (level !== 'problem') continue
-      problems.push(`${side.tools.name}: ${what}: ${text}${hint === undefined ? '' : `\n  hint: ${hint}`}`)
+      const report = `${side.tools.name}: ${what}: ${text}${hint === undefined ? '' : `\n  hint: ${hint}`}`
+      if (level === 'warning' && what === DEFAULTS_CHECK) print(`Warning: ${report}`)
+      if (level === 'problem') problems.push(report)
     }
     if ('level' in rendered) return undefined
     if (rendered.settings.defaults !== generation) {

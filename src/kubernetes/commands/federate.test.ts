@@ -411,3 +411,16 @@ test('preflight announces default deny for ACLs that the chart does not manage',
   const findings = await runPreflightChecks(options, { tools, clock: systemClock }, false)
   assert.match(JSON.stringify(findings), /unless it sets acl\.default_policy/)
 })
+
+test('raising the generation under pods with flat names warns about applications on loopback', async () => {
+  const installed = { ...PROTECTED, injection: { enabled: true } }
+  const next = { ...installed, defaults: '0.3' }
+  const output = (state: Partial<Cluster>) => {
+    const primary = Object.assign(having({}), { installed, next }, state)
+    const secondary = Object.assign(new Cluster(), { next: { ...next, datacenter: 'dc2' } })
+    return federated(primary, secondary, false, { defaults: '0.3' })
+  }
+  assert.match(await output({ pods: ONE_POD }), /Warning: .*1 pod has .*listens only on.*\n.*connect-service-port/)
+  assert.doesNotMatch(await output({}), /listens only on/)
+  assert.doesNotMatch(await output({ pods: ONE_POD, installed: next }), /listens only on/)
+})
