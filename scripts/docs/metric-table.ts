@@ -230,7 +230,7 @@ export const METRIC_SECTIONS: Readonly<Record<string, MetricTable>> = {
       'pre_release',
     ),
     'hanse.retry.failures': counter(
-      'Failed attempts of background tasks that the server retries, such as `replication` or `leader_task`.',
+      'Failed attempts of background tasks that the server retries, such as `replication` or `leader_task`. Not all retries count; those of the store and of catalog sync do not.',
       'loop',
     ),
     'consul.runtime.alloc_bytes': gauge('Bytes of memory that the runtime has allocated.'),

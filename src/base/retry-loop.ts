@@ -1,6 +1,9 @@
 /**
  * The retry loop: runs an attempt again after each failure, with exponential backoff and jitter, and counts the
- * failures in a metric. Reconcilers, watches and one-time operations all use it. Attempts never overlap.
+ * failures in a metric. Attempts never overlap. Only a success resets the backoff, so an attempt that never returns,
+ * such as a watch, calls `reset()` when it makes progress.
+ *
+ * Retries with a fixed delay or their own scheduling, such as those of the store, do not use it and are not counted.
  */
 import { Backoff, type BackoffLimits } from './backoff.ts'
 import { type Clock, sleep } from './clock.ts'
