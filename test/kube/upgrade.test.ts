@@ -38,6 +38,8 @@ function loadPod(): object {
     name: 'load',
     image: IMAGE,
     command: ['node', '/load/program/load.ts'],
+    // Without a request, a busy node starves the client for longer than the servers wait for its TLS handshake.
+    resources: { requests: { cpu: '100m' } },
     env,
     volumeMounts,
   }
