@@ -39,8 +39,17 @@ export function startGrpcServices(
     const handlers = await loadXdsHandlers()
     const { createDataplaneHandlers, LoginTokenRenewer, ResourceEncoder, serveDeltaXds } = handlers
     const encoder = loadedOnce(() => ResourceEncoder.load())
-    const telemetry = options.config.proxyTelemetry
-    const delta = { telemetry, proxyConfigs, proxies, encoder, clock, metrics, log: logSink.logger('agent.envoy') }
+    const { defaults, proxyTelemetry: telemetry } = options.config
+    const delta = {
+      defaults,
+      telemetry,
+      proxyConfigs,
+      proxies,
+      encoder,
+      clock,
+      metrics,
+      log: logSink.logger('agent.envoy'),
+    }
     const renewal = new LoginTokenRenewer({ endpoints, clock, log: delta.log })
     const methods = new Map<string, Method>([
       ...createDataplaneHandlers({ endpoints, state, dns: (...question) => dns.respond(...question) }),

@@ -96,7 +96,12 @@ function withTraceCollector(_: ProxyConfig, resources: ProxyResources, { telemet
 function withRetainedClusters(config: ProxyConfig, resources: ProxyResources, context: StageContext): ProxyResources {
   if (!context.stream) return resources
   const { revoker, previous } = context.stream
-  const quiet = { envoy: context.envoy, messages: context.messages, onProblem: () => undefined }
+  const quiet = {
+    envoy: context.envoy,
+    defaults: context.defaults,
+    messages: context.messages,
+    onProblem: () => undefined,
+  }
   if (previous) revoker.configChanged(previous, config, (more) => renderResources(previous, { ...quiet, ...more }))
   return revoker.apply(config, resources)
 }

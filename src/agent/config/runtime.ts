@@ -2,7 +2,7 @@
  * Types of the runtime configuration: frozen, with defaults applied and with units in the field names.
  */
 import type { BackupSettings } from '#backup'
-import type { LogLevel } from '#base'
+import type { Defaults, LogLevel } from '#base'
 import type { CAConfiguration, ConfigEntry } from '#codec'
 import type { TelemetryDefaults } from '#xds'
 import type { CheckDefinitionBody, ServiceDefinitionBody } from './definitions.ts'
@@ -316,6 +316,7 @@ export interface RuntimeConfig {
   readonly collectsTraffic: boolean
   readonly proxyTelemetry: TelemetryDefaults
   readonly telemetry: TelemetryConfig
+  readonly defaults: Defaults
 
   readonly limits: LimitsConfig
   readonly defaultQueryTimeMs: number

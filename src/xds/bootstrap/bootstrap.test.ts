@@ -43,6 +43,8 @@ function ours(options: BootstrapOptions): Json {
   const {
     dynamic_resources: dynamic,
     static_resources: fixed,
+    bootstrap_extensions: extensions,
+    node,
     ...rest
   } = buildBootstrap({ ...options, config: { ...options.config, envoy_traffic_reports: false } })
   const [server, ...clusters] = fixed?.clusters ?? []
@@ -57,7 +59,15 @@ function ours(options: BootstrapOptions): Json {
   })
   const ads_config = { ...ads, grpc_services }
   const static_resources = { ...fixed, clusters: [plainServer, ...clusters] }
-  return plain({ ...rest, static_resources, dynamic_resources: { ...dynamic, ads_config } })
+  assert.equal(extensions?.[0]?.name, 'envoy.bootstrap.internal_listener')
+  const { hanse_stable_listeners: stable, ...metadata } = node?.metadata ?? {}
+  assert.equal(stable, 'true')
+  return plain({
+    ...rest,
+    node: { ...node, metadata },
+    static_resources,
+    dynamic_resources: { ...dynamic, ads_config },
+  })
 }
 
 const OPTIONS = 'envoy.extensions.upstreams.http.v3.HttpProtocolOptions'

@@ -11,6 +11,7 @@ import { type Message, packAny } from '../messages.ts'
 import { networkFilterAccessLogs } from '../resources/access-logs.ts'
 import { upstreamTlsSocket } from '../resources/cluster.ts'
 import type { Cluster, Listener, Route } from '../resources/kinds.ts'
+import { STABLE_LISTENERS_METADATA_KEY } from '../resources/render-context.ts'
 import { exactSans, hostSans } from '../resources/tls/tls.ts'
 import { TRAFFIC_REPORTS_METADATA_KEY, XDS_SERVER_CLUSTER } from '../traffic/protocol.ts'
 import { deferredClusterCreationOptions, hasSharedListener } from './deferred-cluster-creation.ts'
@@ -80,6 +81,10 @@ export interface BootstrapOptions {
 /** Envoy's bootstrap message. */
 export type Bootstrap = Message<'envoy.config.bootstrap.v3.Bootstrap'>
 
+const INTERNAL_LISTENERS = {
+  name: 'envoy.bootstrap.internal_listener',
+  typed_config: { '@type': 'type.googleapis.com/envoy.extensions.bootstrap.internal_listener.v3.InternalListener' },
+}
 const ADMIN_CLUSTER = 'self_admin'
 const METRICS_BACKEND_CLUSTER = 'prometheus_backend'
 const SERVICE_METRICS_CLUSTER = 'service_metrics'
@@ -125,9 +130,11 @@ export function buildBootstrap(options: BootstrapOptions): Bootstrap {
         ...(node === undefined ? {} : { node_name: node }),
         namespace: 'default',
         partition: 'default',
+        [STABLE_LISTENERS_METADATA_KEY]: 'true',
         ...(reports ? { [TRAFFIC_REPORTS_METADATA_KEY]: 'true' } : {}),
       },
     },
+    bootstrap_extensions: [INTERNAL_LISTENERS],
     layered_runtime: { layers: [{ name: 'base', static_layer: { 're2.max_program_size.error_level': 1_048_576 } }] },
     static_resources: {
       clusters: [

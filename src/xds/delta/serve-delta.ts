@@ -9,6 +9,7 @@ import { aclError } from '#acl'
 import {
   type Clock,
   clientNetworkKey,
+  type Defaults,
   errorMessageOf,
   HanseError,
   type Logger,
@@ -60,6 +61,7 @@ export interface DeltaXdsDependencies {
   readonly proxies: ConnectedProxies
   /** Loads the encoder lazily, on the first stream. */
   readonly encoder: () => Promise<ResourceEncoder>
+  readonly defaults?: Defaults
   readonly telemetry?: TelemetryDefaults
   readonly clock: Clock
   readonly metrics?: Metrics
@@ -276,7 +278,7 @@ class DeltaSession {
   }
 
   #update(proxyConfig: ProxyConfig, encoder: ResourceEncoder): void {
-    const context = { envoy: this.#envoy, messages: encoder.messages }
+    const context = { envoy: this.#envoy, defaults: this.#dependencies.defaults, messages: encoder.messages }
     const fallbackPolicy = buildResourceFallbackPolicy(proxyConfig)
     const { desired, problems } =
       this.#withNewEndpoints(proxyConfig, encoder) ?? this.#renderAll(proxyConfig, encoder, fallbackPolicy)
@@ -302,6 +304,7 @@ class DeltaSession {
     const onProblem = (problem: Nack) => void problems.push(problem)
     const resources = renderResources(proxyConfig, {
       envoy: this.#envoy,
+      defaults: this.#dependencies.defaults,
       messages: encoder.messages,
       onProblem,
       telemetryDefaults: this.#dependencies.telemetry,

@@ -8,6 +8,7 @@
 import { BinaryReader, BinaryWriter, WireType } from '@bufbuild/protobuf/wire'
 import { typeUrlOf } from '../messages.ts'
 import { RESOURCE_KINDS, type ResourceKind } from '../resources/kinds.ts'
+import { STABLE_LISTENERS_METADATA_KEY } from '../resources/render-context.ts'
 import { DENIAL_LOG_EXTENSIONS, TRAFFIC_REPORTS_METADATA_KEY } from '../traffic/protocol.ts'
 import type { DeltaRequest, DeltaResponse } from './types.ts'
 
@@ -22,6 +23,7 @@ export interface EnvoyNode {
   readonly tls: string
   /** Set if Envoy's bootstrap enables traffic reports, and Envoy was built with the extensions that log denials. */
   readonly reports?: true
+  readonly stableListeners?: true
 }
 
 /** A decoded request. Envoy's `node` message stays undecoded, since that message is the same in every request. */
@@ -139,11 +141,13 @@ export function decodeEnvoyNode(bytes: Uint8Array): EnvoyNode {
   let hasVersion = false
   let tls = ''
   let reports = false
+  let stableListeners = false
   readFields(bytes, {
     1: (reader) => (id = nodeText(reader, 'the node ID')),
     3: (reader) => {
       const metadata = reader.bytes()
       nodeName = structText(metadata, 'node_name')
+      stableListeners = structText(metadata, STABLE_LISTENERS_METADATA_KEY) === 'true'
       reports = structText(metadata, TRAFFIC_REPORTS_METADATA_KEY) === 'true'
     },
     8: (reader) =>
@@ -162,7 +166,14 @@ export function decodeEnvoyNode(bytes: Uint8Array): EnvoyNode {
   // hasExtensions() scans the whole Node, so call it once here rather than in the metadata handler above, which runs as
   // often as the client repeats that field.
   reports &&= hasExtensions(bytes, DENIAL_LOG_EXTENSIONS)
-  return { id, nodeName, version: hasVersion ? numbers.join('.') : '', tls, ...(reports ? { reports } : {}) }
+  return {
+    id,
+    nodeName,
+    version: hasVersion ? numbers.join('.') : '',
+    tls,
+    ...(reports ? { reports } : {}),
+    ...(stableListeners ? { stableListeners } : {}),
+  }
 }
 
 /**

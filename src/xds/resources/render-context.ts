@@ -2,9 +2,13 @@
  * Inputs for rendering one Envoy's resources, other than its proxy config.
  */
 
+import type { Defaults } from '#base'
 import type { Nack } from '../delta/types.ts'
 import type { EnvoyMessageCodec } from '../messages.ts'
 import type { InboundPortGroup } from './inbound/inbound-groups.ts'
+
+/** The node metadata key with which a bootstrap sets {@link EnvoyBuild.stableListeners}. */
+export const STABLE_LISTENERS_METADATA_KEY = 'hanse_stable_listeners'
 
 /** The build information that an Envoy reports. */
 export interface EnvoyBuild {
@@ -17,10 +21,17 @@ export interface EnvoyBuild {
    * log streams.
    */
   readonly reports?: boolean
+  /**
+   * Whether Envoy's bootstrap enables internal listeners, and asks for listeners that configuration changes leave
+   * intact. Other Envoys keep the listeners of 0.2, because changing them in a server upgrade would close connections.
+   */
+  readonly stableListeners?: boolean
 }
 
 export interface RenderContext {
   readonly envoy: EnvoyBuild
+  /** The server's generation of defaults. Unset means the oldest. */
+  readonly defaults?: Defaults | undefined
   readonly messages: Pick<EnvoyMessageCodec, 'read' | 'patched'>
   /**
    * Renders the fallback after a NACK. It omits access logs, tracing, hybrid key exchange and optional extensions,
