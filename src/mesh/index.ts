@@ -85,6 +85,18 @@ export {
 } from './gateway-api/route-targets.ts'
 export * from './gateway-api/service-routes.ts'
 export {
+  ANY_INSTANCE,
+  acceptsInstanceSni,
+  confirmInstanceRouting,
+  declaresInstanceRouting,
+  INSTANCE_ROUTING_META,
+  INSTANCE_SNI_PATTERN,
+  instanceKey,
+  instanceSni,
+  parseInstanceSni,
+  routesToInstances,
+} from './instance-routing.ts'
+export {
   createLegacyIntention,
   removeIntention,
   removeLegacyIntention,
