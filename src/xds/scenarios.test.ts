@@ -6,7 +6,7 @@ import { readdirSync } from 'node:fs'
 import { test } from 'node:test'
 import { REMOTE_GATEWAY_OUTLIER_DETECTION } from './resources/gateways/mesh-gateway.ts'
 import { HOPS } from './resources/hops.ts'
-import type { ResourceKind } from './resources/kinds.ts'
+import type { BaseResourceKind } from './resources/kinds.ts'
 import { ADS_CONFIG_SOURCE, NO_TIMEOUTS, PANIC_MODE_DISABLED } from './resources/values.ts'
 import { canonicalResources } from './testing/compared-fixture.ts'
 import { readScenario, replay, SCENARIOS, type Scenario } from './testing/scenario-fixture.ts'
@@ -21,7 +21,7 @@ import { readScenario, replay, SCENARIOS, type Scenario } from './testing/scenar
  * - Hanse's gateways serve a host whatever port the Host header has.
  * - Hanse rediscovers the gateways of other datacenters after they move.
  */
-function expected(scenario: Scenario, kind: ResourceKind): readonly object[] {
+function expected(scenario: Scenario, kind: BaseResourceKind): readonly object[] {
   const recorded = withOutboundRds(scenario.resources ?? {})[kind] ?? []
   const isOfGateway = kind === 'clusters' && scenario.proxy.includes('-gateway mesh')
   const isAway = ({ name }: { readonly name?: unknown }) => String(name).startsWith('dc2.')
@@ -81,7 +81,7 @@ const withoutEarlierAllow = (resources: readonly object[]): readonly object[] =>
     key === 'rules' && Array.isArray(value) ? value.filter((rule) => !rule.not_rule?.and_rules) : value,
   )
 
-function withGrpcCheck(resources: readonly object[], kind: ResourceKind): readonly object[] {
+function withGrpcCheck(resources: readonly object[], kind: BaseResourceKind): readonly object[] {
   const text = JSON.stringify(resources)
   if (kind === 'clusters') {
     const http2 = { explicit_http_config: { http2_protocol_options: {} } }
@@ -109,7 +109,7 @@ for (const name of names.filter((each) => only?.includes(each) ?? true)) {
   if (!resources) continue
   test(`${name}: ${scenario.what}`, async () => {
     const told = await replay(scenario)
-    for (const kind of Object.keys(resources) as ResourceKind[]) {
+    for (const kind of Object.keys(resources) as BaseResourceKind[]) {
       assert.deepEqual(canonicalResources(kind, told[kind]), canonicalResources(kind, expected(scenario, kind)), kind)
     }
   })

@@ -32,7 +32,14 @@ function resources(told: Readonly<Partial<Record<ResourceKind, readonly string[]
       }),
     )
   const [secrets, clusters, endpoints, listeners, routes] = KINDS.map(of)
-  return { secrets: secrets!, clusters: clusters!, endpoints: endpoints!, listeners: listeners!, routes: routes! }
+  return {
+    secrets: secrets!,
+    clusters: clusters!,
+    endpoints: endpoints!,
+    listeners: listeners!,
+    routes: routes!,
+    extensionConfigs: of('extensionConfigs'),
+  }
 }
 
 const KEEPING: ResourceFallbackPolicy = { ...FAIL_CLOSED_POLICY, failsClosed: () => false }
@@ -451,5 +458,36 @@ test('under random updates a listener never references a missing cluster, and En
         [...all.values()].map(({ name, version }) => `${name}:${version}`).sort()
       assert.deepEqual(versions(envoy.has.get(kind)!), versions(wanted[kind]), `seed ${seed}: ${kind}`)
     }
+  }
+})
+
+test('an ECDS update waits for its new cluster, and the old cluster is removed after its ACK', () => {
+  const stream = new DeltaStream()
+  stream.request(asks('clusters', { initialVersions: { dns1: '1' } }))
+  stream.request(asks('extensionConfigs', { subscribe: ['tcp'], initialVersions: { tcp: '1' } }))
+  stream.update(resources({ clusters: ['dns1'], extensionConfigs: ['tcp@dns1'] }))
+  assert.deepEqual(taking(stream), [])
+  stream.update(resources({ clusters: ['dns2'], extensionConfigs: ['tcp:2@dns2'] }))
+  const [first, ...others] = stream.next()
+  assert.deepEqual(said([first!, ...others]), ['clusters +dns2:1'])
+  stream.request(asks('clusters', { responseNonce: first!.nonce }))
+  assert.deepEqual(taking(stream), ['extensionConfigs +tcp:2', 'clusters -dns1'])
+})
+
+test('a rejected ECDS resource is removed if it enforces intentions, and otherwise keeps its cluster', () => {
+  for (const [mark, expected] of [
+    ['!', ['extensionConfigs -filter', 'clusters -dns']],
+    ['', []],
+  ] as const) {
+    const stream = new DeltaStream()
+    stream.request(asks('clusters'))
+    stream.request(asks('extensionConfigs', { subscribe: ['filter'] }))
+    stream.update(resources({ clusters: ['dns'], extensionConfigs: [`${mark}filter@dns`] }))
+    taking(stream)
+    stream.update(resources({ extensionConfigs: [`${mark}filter:2`] }))
+    stream.request(asks('extensionConfigs', { responseNonce: stream.next()[0]!.nonce, errorDetail: 'invalid' }))
+    assert.deepEqual(taking(stream), expected)
+    stream.retry()
+    assert.equal(taking(stream)[0], 'extensionConfigs +filter:2')
   }
 })

@@ -17,10 +17,10 @@ import { FAIL_CLOSED_POLICY } from './fallback-policy.ts'
 import { NackFallbacks } from './fallbacks.ts'
 import type { NackIsolationProbe, ResourceCodec } from './isolation.ts'
 import { isListenerOrRouteKind, VALIDATION_PROBE_LISTENER_NAME } from './resource-parts.ts'
-import { Subscription } from './subscription.ts'
+import { Subscription, TRAFFIC_KINDS } from './subscription.ts'
 import type { DeltaRequest, DeltaResponse, EncodedResource, EncodedResources, Nack } from './types.ts'
 
-const SEND_ORDER: readonly ResourceKind[] = ['secrets', 'clusters', 'endpoints', 'listeners', 'routes']
+const SEND_ORDER: readonly ResourceKind[] = ['secrets', 'clusters', 'endpoints', ...TRAFFIC_KINDS]
 /** The resource types that other resources reference, in removal order. */
 const REMOVAL_ORDER: readonly ResourceKind[] = ['endpoints', 'clusters', 'secrets']
 
@@ -190,7 +190,7 @@ export class DeltaStream {
    * after next() has returned no responses.
    */
   isAcked(kind: ResourceKind, name: string): boolean {
-    const isBusy = this.#holdsIntentions || this.#isInFlight(['listeners', 'routes'])
+    const isBusy = this.#holdsIntentions || this.#isInFlight(TRAFFIC_KINDS)
     return !isBusy && this.#subscriptions.get(kind)?.has(name) === true
   }
 
@@ -205,7 +205,7 @@ export class DeltaStream {
    * method after next().
    */
   get hasAckedTrust(): boolean {
-    const isBusy = this.#holdsIntentions || this.#isInFlight(['secrets', 'listeners', 'routes'])
+    const isBusy = this.#holdsIntentions || this.#isInFlight(['secrets', ...TRAFFIC_KINDS])
     // Consider only NACKs of mesh secrets, so that a gateway's missing certificate file does not delay a mesh CA
     // rotation.
     const rejected = [...(this.#subscriptions.get('secrets')?.rejections.keys() ?? [])]
@@ -217,7 +217,7 @@ export class DeltaStream {
    * that blocks the ACK may be one of the clusters to remove.
    */
   #mayRemove(): boolean {
-    if (this.#isInFlight(['secrets', 'endpoints', 'listeners', 'routes'])) return false
+    if (this.#isInFlight(['secrets', 'endpoints', ...TRAFFIC_KINDS])) return false
     const inFlight = this.#subscriptions.get('clusters')?.inFlight ?? []
     return (
       inFlight.length < MAX_CDS_IN_FLIGHT &&
@@ -240,13 +240,15 @@ export class DeltaStream {
     const subscription = this.#subscriptions.get(kind)
     if (!subscription) return undefined
     if (subscription.inFlight.length > 0 && kind !== 'clusters') {
-      return isListenerOrRouteKind(kind) ? this.#intentionsAhead(kind, subscription, all) : undefined
+      return TRAFFIC_KINDS.includes(kind) ? this.#intentionsAhead(kind, subscription, all) : undefined
     }
     const unsent = this.#unsent(kind, subscription, all)
     if (subscription.inFlight.length > 0 && (unsent.length === 0 || !this.#mayPipeline(subscription))) return undefined
     const { ready, removed } = isListenerOrRouteKind(kind)
       ? this.#listenersOrRoutes(kind, subscription, unsent, all)
-      : { ready: unsent.filter((each) => kind !== 'clusters' || !this.#waitsForMembers(each, all)), removed: [] }
+      : kind === 'extensionConfigs'
+        ? this.#extensionConfigs(subscription, unsent, all)
+        : { ready: unsent.filter((each) => kind !== 'clusters' || !this.#waitsForMembers(each, all)), removed: [] }
     const resources = subscription.nextBatch(kind === 'secrets' ? nextSecrets(ready) : ready)
     // Subscribed resources that do not exist are reported as removed. Otherwise Envoy would wait for those resources
     // until its fetch timeout expires, and would withhold the CDS ACK in the meantime.
@@ -267,7 +269,7 @@ export class DeltaStream {
     // New listeners are not sent early: a new listener may take over the address of an old listener, and the old
     // listener must be removed in the same response.
     const urgent = this.#unsent(kind, subscription, all).filter(
-      (each) => each.enforces && (kind === 'routes' || subscription.has(each.name)),
+      (each) => each.enforces && (kind !== 'listeners' || subscription.has(each.name)),
     )
     const ready = urgent.filter((each) => !this.#waitsForClusters(each, all))
     return ready.length === 0 ? undefined : this.#send(kind, subscription, ready, [])
@@ -299,6 +301,24 @@ export class DeltaStream {
     return {
       ready: ready.filter(({ name, enforces }) => enforces || known.has(name)),
       removed: [...closed, ...gone.filter((name) => accepted.get(name)?.enforces ?? true)],
+    }
+  }
+
+  /**
+   * Envoy closes new connections to a filter chain that lacks an ECDS resource. A resource is therefore removed only to
+   * fail closed. Envoy unsubscribes from the others once their filter chains have drained.
+   */
+  #extensionConfigs(subscription: Subscription, unsent: readonly EncodedResource[], all: EncodedResources) {
+    const isStale = (name: string) => {
+      const wanted = all.extensionConfigs.get(name)
+      if (wanted) return wanted.enforces && !this.#offered('extensionConfigs', subscription, name, all)
+      // A listener references a missing resource if that resource could not be encoded.
+      return [...all.listeners.values()].some(({ extensionConfigs }) => extensionConfigs?.includes(name))
+    }
+    return {
+      // A listener has already waited for the clusters of its new resources, and is warming until they arrive.
+      ready: unsent.filter((each) => !subscription.has(each.name) || !this.#waitsForClusters(each, all)),
+      removed: [...subscription.known.keys()].filter(isStale),
     }
   }
 
@@ -341,7 +361,7 @@ export class DeltaStream {
       const resource = this.#offered(kind, subscription, name, all)
       if (!resource) continue
       if (subscription.known.get(name) !== resource.version) unsent.push(resource)
-      else if (isListenerOrRouteKind(kind)) subscription.recognize(resource)
+      else if (TRAFFIC_KINDS.includes(kind)) subscription.recognize(resource)
     }
     return unsent
   }
@@ -380,8 +400,9 @@ export class DeltaStream {
     return waits
   }
 
-  #waitsForClusters({ clusters, enforces }: EncodedResource, all: EncodedResources): boolean {
-    if (!clusters.some((name) => this.#isWarming(name, all))) return false
+  #waitsForClusters({ clusters, extensionConfigs = [], enforces }: EncodedResource, all: EncodedResources): boolean {
+    const indirect = extensionConfigs.flatMap((name) => all.extensionConfigs.get(name)?.clusters ?? [])
+    if (![...clusters, ...indirect].some((name) => this.#isWarming(name, all))) return false
     if (enforces) {
       this.#intentionsHeldSinceMs ??= this.#nowMs
       if (!this.#isBefore(this.#intentionsHeldSinceMs + CDS_ACK_WAIT_MS)) return false

@@ -78,6 +78,7 @@ export class ResourceEncoder {
       clusters: of('clusters'),
       endpoints: of('endpoints'),
       listeners: of('listeners'),
+      extensionConfigs: of('extensionConfigs'),
       routes: of('routes'),
     }
   }
@@ -91,7 +92,7 @@ export class ResourceEncoder {
     policy = FAIL_CLOSED_POLICY,
   ): ReadonlyMap<string, EncodedResource> {
     const all = new Map<string, EncodedResource>()
-    for (const resource of resources) {
+    for (const resource of resources ?? []) {
       const name = String((resource as Readonly<Record<string, unknown>>)[RESOURCE_KINDS[kind].key] ?? '')
       try {
         all.set(name, this.#encoded(kind, name, resource))
@@ -101,6 +102,7 @@ export class ResourceEncoder {
         const instead = isListenerOrRouteKind(kind)
           ? this.#fallback(kind, resource as ListenerOrRouteConfig, earlier, policy)
           : earlier
+        if (kind === 'extensionConfigs' && earlier?.enforces) continue
         if (instead) all.set(name, instead)
       }
     }

@@ -10,7 +10,7 @@
 import type { ResourceKind } from '../resources/kinds.ts'
 import { NackFaultIsolation, type NackIsolationProbe, type ResourceCodec } from './isolation.ts'
 import { isListenerOrRouteKind, rejectAllRouteConfig, splitResource } from './resource-parts.ts'
-import type { Subscription } from './subscription.ts'
+import { type Subscription, TRAFFIC_KINDS } from './subscription.ts'
 import type {
   DeltaResponse,
   EncodedResource,
@@ -233,7 +233,7 @@ export class NackFallbacks {
    */
   clustersInUse(subscriptions: Subscriptions): ReadonlySet<string> {
     const names = new Set<string>()
-    for (const kind of ['listeners', 'routes'] as const) {
+    for (const kind of TRAFFIC_KINDS) {
       const subscription = subscriptions.get(kind)
       if (!subscription) continue
       for (const [name, resource] of subscription.accepted) {
@@ -242,6 +242,10 @@ export class NackFallbacks {
         // If Envoy received its version of the resource on an earlier stream, the content of that version is unknown.
         // Assume that the version references every cluster from the earlier stream.
         for (const each of resource?.clusters ?? earlierClusters(subscriptions)) names.add(each)
+        for (const config of resource?.extensionConfigs ?? []) {
+          const accepted = subscriptions.get('extensionConfigs')?.accepted.get(config)
+          for (const each of accepted?.clusters ?? earlierClusters(subscriptions)) names.add(each)
+        }
       }
     }
     for (const name of names) {

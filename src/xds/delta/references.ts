@@ -9,7 +9,7 @@ import { isFileBackedSecret } from '../resources/tls/certificate-files.ts'
 import { CONNECTION_REVOCATION_LISTENER } from '../revocation/tcp-close.ts'
 import type { EncodedResource } from './types.ts'
 
-type References = Pick<EncodedResource, 'children' | 'clusters' | 'enforces' | 'readsFiles'>
+type References = Pick<EncodedResource, 'children' | 'extensionConfigs' | 'clusters' | 'enforces' | 'readsFiles'>
 
 const NONE: References = { children: [], clusters: [], enforces: false }
 
@@ -31,20 +31,27 @@ export function findResourceReferences(kind: ResourceKind, name: string, resourc
 function findReferences(root: unknown): References {
   const children = new Set<string>()
   const clusters = new Set<string>()
+  const configs = new Set<string>()
   let enforces = false
   /** Collects the references in `value`. `key` is the value's field name; for a list item, the list's field name. */
   const visit = (value: unknown, key: string, outerKey: string): void => {
     if (typeof value === 'string') {
       if (key === 'route_config_name') children.add(value)
-      else if (key === '@type') enforces ||= value.includes('.rbac.')
+      else if (key === '@type' || key === 'type_url' || key === 'type_urls') enforces ||= value.includes('.rbac.')
       else if (CLUSTER_FIELDS.has(key) || (key === 'name' && outerKey === 'clusters')) clusters.add(value)
     } else if (Array.isArray(value)) for (const each of value) visit(each, key, outerKey)
     else if (typeof value === 'object' && value !== null) {
+      if ('config_discovery' in value && 'name' in value) configs.add(String(value.name))
       for (const [inner, each] of Object.entries(value)) visit(each, inner, key)
     }
   }
   visit(root, '', '')
-  return { children: [...children], clusters: [...clusters], enforces }
+  return {
+    children: [...children],
+    clusters: [...clusters],
+    enforces,
+    ...(configs.size > 0 && { extensionConfigs: [...configs] }),
+  }
 }
 
 const CLUSTER_FIELDS: ReadonlySet<string> = new Set(['cluster', 'clusters', 'cluster_name'])

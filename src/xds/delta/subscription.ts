@@ -3,8 +3,8 @@
  * NACKed. Pure.
  */
 
+import type { ResourceKind } from '../resources/kinds.ts'
 import type { NackIsolationProbe } from './isolation.ts'
-import { isListenerOrRouteKind } from './resource-parts.ts'
 import type { DeltaRequest, DeltaResponse, EncodedResource } from './types.ts'
 
 const WILDCARD = '*'
@@ -12,6 +12,9 @@ const WILDCARD = '*'
 const UNCERTAIN = ''
 /** Memory overhead of a set or map entry, excluding its strings. */
 const ENTRY_BYTES = 64
+
+/** The resource types that route to clusters and can enforce intentions. */
+export const TRAFFIC_KINDS: readonly ResourceKind[] = ['listeners', 'extensionConfigs', 'routes']
 
 /** A version of a resource that Envoy has NACKed. */
 export interface NackedVersion {
@@ -38,7 +41,7 @@ export class Subscription {
   /** Subscribed names for which Envoy waits for a response. */
   readonly awaited = new Set<string>()
   /**
-   * Listeners and route configurations that Envoy has ACKed. For a resource from an earlier stream, the value is
+   * The resources of TRAFFIC_KINDS that Envoy has ACKed. For a resource from an earlier stream, the value is
    * undefined until recognize() supplies the content.
    */
   readonly accepted = new Map<string, EncodedResource | undefined>()
@@ -65,7 +68,7 @@ export class Subscription {
     this.isWildcard = subscribe.length === 0
     for (const [name, version] of Object.entries(initialVersions)) {
       this.known.set(name, version)
-      if (isListenerOrRouteKind(kind)) this.accepted.set(name, undefined)
+      if (TRAFFIC_KINDS.includes(kind)) this.accepted.set(name, undefined)
       const bytes = name.length + version.length + ENTRY_BYTES
       this.#initial ??= new Map()
       this.#initial.set(name, bytes)
@@ -159,7 +162,7 @@ export class Subscription {
   acked({ kind, resources, removed }: DeltaResponse): void {
     for (const resource of resources) {
       const { name, version } = resource
-      if (isListenerOrRouteKind(kind) && this.known.has(name)) this.accepted.set(name, resource)
+      if (TRAFFIC_KINDS.includes(kind) && this.known.has(name)) this.accepted.set(name, resource)
       this.keepRejections(name, (each) => each !== version)
     }
     for (const name of removed) this.accepted.delete(name)

@@ -11,6 +11,8 @@ export interface EncodedResource {
   readonly bytes: Uint8Array
   /** The child resources (EDS or RDS) that Envoy requests again when it receives this resource. */
   readonly children: readonly string[]
+  /** The ECDS resources that a listener references. Envoy keeps them across listener updates. */
+  readonly extensionConfigs?: readonly string[]
   /** The clusters that the resource routes to. For an aggregate cluster, its members. */
   readonly clusters: readonly string[]
   /**

@@ -23,7 +23,7 @@ import {
   inboundPortClusterName,
 } from '../resources/inbound/inbound-groups.ts'
 import { configuredPodListeners, podListenerClusterName } from '../resources/inbound/pod-listeners.ts'
-import type { Listener, ProxyResources, ResourceKind } from '../resources/kinds.ts'
+import type { BaseResourceKind, Listener, ProxyResources } from '../resources/kinds.ts'
 import { allUpstreams, candidateRouteConfigNames } from '../resources/outbound/outbound.ts'
 import { isVersionAtLeast, type RenderContext } from '../resources/render-context.ts'
 import { extensionAffectedDirections, extensionListenerDirection } from './direction.ts'
@@ -142,7 +142,7 @@ interface Scope {
 
 function applyExtension(configured: ProxyExtension, resources: ProxyResources, scope: Scope): ProxyResources {
   const { classifier, context, upstream } = scope
-  const fail = (kind: ResourceKind, names: readonly string[], reason: string) =>
+  const fail = (kind: BaseResourceKind, names: readonly string[], reason: string) =>
     context.onProblem({ kind, names, reason: `extension "${configured.Name}": ${reason}` })
   const isTargeted = (listener: Listener) =>
     classifier.of('listeners', listener)?.direction === extensionListenerDirection(configured, upstream)
@@ -169,7 +169,7 @@ function applyExtension(configured: ProxyExtension, resources: ProxyResources, s
     return withoutEffect(errorMessageOf(error))
   }
   let isUsed = false
-  const changed = <K extends ResourceKind>(kind: K): ProxyResources[K] =>
+  const changed = <K extends BaseResourceKind>(kind: K): ProxyResources[K] =>
     resources[kind].flatMap((resource) => {
       const placed = classifier.of(kind, resource)
       if (!placed) return [resource]
@@ -265,7 +265,7 @@ class ResourceClassifier {
   /**
    * Classifies one resource. Returns undefined if the resource is neither inbound nor outbound, such as a JWKS cluster.
    */
-  of<K extends ResourceKind>(kind: K, resource: ProxyResources[K][number]): ResourceWithDirection | undefined {
+  of<K extends BaseResourceKind>(kind: K, resource: ProxyResources[K][number]): ResourceWithDirection | undefined {
     const name = nameOf(resource)
     const upstream = this.#upstreams.get(name)
     const isInbound = (kind === 'listeners' ? this.#proxy.listeners : this.#proxy.inbound).has(name)

@@ -6,7 +6,7 @@ import type { ExtensionGrpcService, ExtensionTarget } from '#codec'
 import type { ProxyExtension, ResolvedCluster, ResolvedUpstream } from '#mesh'
 import type { Message } from '../messages.ts'
 import { buildCluster } from '../resources/cluster.ts'
-import type { Cluster, Filter, HttpFilter, Listener, ProxyResources, ResourceKind } from '../resources/kinds.ts'
+import type { BaseResourceKind, Cluster, Filter, HttpFilter, Listener, ProxyResources } from '../resources/kinds.ts'
 import {
   type HttpConnectionManagerConfig,
   isHttpChain,
@@ -44,14 +44,14 @@ export interface ExtensionContext {
 
 /** A resource with its direction and upstream. */
 export type ResourceWithDirection = {
-  readonly [K in ResourceKind]: {
+  readonly [K in BaseResourceKind]: {
     readonly kind: K
     readonly resource: ProxyResources[K][number]
     readonly direction: ListenerDirection
     /** The upstream that the resource belongs to; undefined if the resource is not specific to one upstream. */
     readonly upstream: string | undefined
   }
-}[ResourceKind]
+}[BaseResourceKind]
 
 /** One extension of one proxy. */
 export interface Extension {

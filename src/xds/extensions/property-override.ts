@@ -5,10 +5,10 @@
  */
 import type { PropertyPatch } from '#codec'
 import type { EnvoyMessageCodec } from '../messages.ts'
-import { RESOURCE_KINDS, type ResourceKind } from '../resources/kinds.ts'
+import { type BaseResourceKind, RESOURCE_KINDS } from '../resources/kinds.ts'
 import type { Extension, ResourceWithDirection } from './extension.ts'
 
-const KIND_OF_TYPE: Readonly<Record<string, ResourceKind>> = {
+const KIND_OF_TYPE: Readonly<Record<string, BaseResourceKind>> = {
   cluster: 'clusters',
   'cluster-load-assignment': 'endpoints',
   listener: 'listeners',

@@ -1,5 +1,5 @@
 /**
- * The xDS resource types (SDS, CDS, EDS, LDS, RDS), in the order in which Envoy needs them.
+ * The xDS resource types (SDS, CDS, EDS, LDS, ECDS, RDS), in the order in which Envoy needs them.
  */
 import type { EnvoyMessageName, Message } from '../messages.ts'
 
@@ -9,16 +9,20 @@ export const RESOURCE_KINDS = {
   clusters: { message: 'envoy.config.cluster.v3.Cluster', key: 'name' },
   endpoints: { message: 'envoy.config.endpoint.v3.ClusterLoadAssignment', key: 'cluster_name' },
   listeners: { message: 'envoy.config.listener.v3.Listener', key: 'name' },
+  extensionConfigs: { message: 'envoy.config.core.v3.TypedExtensionConfig', key: 'name' },
   routes: { message: 'envoy.config.route.v3.RouteConfiguration', key: 'name' },
 } as const satisfies Readonly<Record<string, { readonly message: EnvoyMessageName; readonly key: string }>>
 
 /** An xDS resource type. */
 export type ResourceKind = keyof typeof RESOURCE_KINDS
 
+/** The resource types that every proxy has, and that extensions can change. */
+export type BaseResourceKind = Exclude<ResourceKind, 'extensionConfigs'>
+
 /** All resources of one proxy, by type. Names are unique within a type. */
 export type ProxyResources = {
-  readonly [K in ResourceKind]: readonly Message<(typeof RESOURCE_KINDS)[K]['message']>[]
-}
+  readonly [K in BaseResourceKind]: readonly Message<(typeof RESOURCE_KINDS)[K]['message']>[]
+} & { readonly extensionConfigs?: readonly ExtensionConfig[] }
 
 export const NO_RESOURCES: ProxyResources = { secrets: [], clusters: [], endpoints: [], listeners: [], routes: [] }
 
@@ -32,6 +36,7 @@ export type Cluster = ProxyResources['clusters'][number]
 export type LoadAssignment = ProxyResources['endpoints'][number]
 export type Listener = ProxyResources['listeners'][number]
 export type RouteConfiguration = ProxyResources['routes'][number]
+export type ExtensionConfig = Message<'envoy.config.core.v3.TypedExtensionConfig'>
 export type Filter = Message<'envoy.config.listener.v3.Filter'>
 export type FilterChain = Message<'envoy.config.listener.v3.FilterChain'>
 export type HttpFilter = Message<'envoy.extensions.filters.network.http_connection_manager.v3.HttpFilter'>
