@@ -39,6 +39,14 @@ const NEWER = {
 }
 /** Envoy fields that the package does not have yet, by file: the text to find, and the text to insert after it. */
 const NEWER_FIELDS = {
+  'envoy/config/common/mutation_rules/v3/mutation_rules.proto': [
+    'message HeaderMutation {',
+    'message RemoveOnMatch { type.matcher.v3.StringMatcher key_matcher = 1; } RemoveOnMatch remove_on_match = 3;',
+  ],
+  'envoy/extensions/http/original_ip_detection/xff/v3/xff.proto': [
+    'message XffConfig {',
+    'message Cidrs { repeated envoy.config.core.v3.CidrRange cidrs = 1; } Cidrs xff_trusted_cidrs = 2; google.protobuf.BoolValue skip_xff_append = 3;',
+  ],
   'envoy/config/rbac/v3/rbac.proto': [
     'message Permission {',
     'message SourcedMetadata { type.matcher.v3.MetadataMatcher metadata_matcher = 1; } SourcedMetadata sourced_metadata = 14;',

@@ -26,6 +26,8 @@ export function resolveDefaults(generation = '') {
     acls: since('0.3'),
     /** A new `virtual` tagged address or `Destination` requires `mesh:write`. */
     restrictedAddressClaims: since('0.3'),
+    /** Ingress and API gateways remove `X-Forwarded-*` headers, unless a trusted proxy sent them. */
+    sanitizedForwardingHeaders: since('0.3'),
     gossipEncryption: since('0.3'),
     /** Service names include their Kubernetes namespace. */
     qualifiedNames: since('0.3'),

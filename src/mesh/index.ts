@@ -37,6 +37,7 @@ export {
   intersectHostnames,
 } from './entries/bind-api-gateways.ts'
 export { validateConfigEntryDelete, validateConfigEntryWrite } from './entries/check-write.ts'
+export { selectClientAddressMeta, type TrustedProxies } from './entries/client-address.ts'
 export { decodeEntryJson, decodeEntryValue } from './entries/decode.ts'
 export { ConfigEntrySet, type ConfigEntrySource } from './entries/entry-source.ts'
 export { findIntroducedEnvoyProblem, findIntroducedRegistrationProblem } from './entries/envoy/new-problems.ts'

@@ -110,7 +110,8 @@ function planOf(
     const entries = withoutUngrantedBackends(configEntrySourceForReads(tx), context.datacenter)
     const gateway = tx.kubernetesGateways.get(name)
     if (!gateway || !isConfiguredByKubernetesGateway(gateway, name, entries, context.datacenter)) {
-      return planApiGateway({ ...context, listeners: readApiGatewayListeners(entries, name) })
+      const plan = planApiGateway({ ...context, listeners: readApiGatewayListeners(entries, name) })
+      return { ...plan, meta: entries.get(kind, name)?.Meta }
     }
     const routes = tx.kubernetesRoutes.ofGateway(name)
     const resolve = createRouteTargetResolver(context, tx, entries, (service) =>
@@ -118,7 +119,7 @@ function planOf(
     )
     const permitted = withoutUnauthorizedPrivateKeys(gateway, allows)
     const plan = planKubernetesGateway({ ...context, gateway: permitted.gateway, routes, entries, resolve })
-    return { ...plan, unsupported: [...plan.unsupported, ...permitted.warnings] }
+    return { ...plan, meta: gateway.Meta, unsupported: [...plan.unsupported, ...permitted.warnings] }
   }
   const links = listGatewayLinks(tx, name).filter(({ GatewayKind }) => GatewayKind === kind)
   return planIngressGateway({ ...context, entry: tx.configEntries.get(kind, name), links })

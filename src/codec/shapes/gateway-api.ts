@@ -4,7 +4,7 @@
  * The controller has resolved all references and checked their ReferenceGrants. These records are not config entries and
  * are never replicated, so they can have features that Consul and earlier releases do not know.
  */
-import { bool, float, int, jsonOmitEmpty, list, pointer, string, struct, wireOmitEmpty } from '../schema/schema.ts'
+import { bool, float, int, jsonOmitEmpty, list, map, pointer, string, struct, wireOmitEmpty } from '../schema/schema.ts'
 import { queryMeta, queryOptions } from './common.ts'
 
 /** A condition on a path, a header or a query parameter. */
@@ -247,6 +247,8 @@ export const KubernetesGateway = struct('KubernetesGateway', {
   Certificates: list(GatewayCertificate),
   /** The name of the certificate that the gateway presents to backends with `TLS`, if any. */
   ClientCertificate: string,
+  /** The settings that an `api-gateway` entry has in its `Meta`. Earlier servers reject the field. */
+  Meta: jsonOmitEmpty(wireOmitEmpty(map(string))),
 })
 export type KubernetesGateway = ReturnType<typeof KubernetesGateway.of>
 

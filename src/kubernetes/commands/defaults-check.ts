@@ -36,6 +36,7 @@ export async function checkDefaults(
 ): Promise<readonly Finding[]> {
   const what = DEFAULTS_CHECK
   const findings = describeGenerationChange(before, after).map((text): Finding => ({ level: 'ok', what, text }))
+  findings.push(...forwardingHeaderWarnings(before, after))
   const defaulted = objects.flatMap(({ metadata }) => metadata.annotations?.[DEFAULTED_VALUES_ANNOTATION]?.split(','))
   const changed = DEFAULTED_VALUES.filter(({ path, isOn }) => defaulted.includes(path) && isOn(before) !== isOn(after))
   const injectsFlatPods = after.injection.enabled && !resolveNaming(after.injection).hasQualifiedNames
@@ -66,6 +67,17 @@ export async function checkDefaults(
     } else if (isOn(after)) findings.push({ level: 'ok', what, text: `${change}: ${effect}` })
   }
   return findings
+}
+
+function forwardingHeaderWarnings(before: ControllerSettings, after: ControllerSettings): readonly Finding[] {
+  const sanitizes = ({ defaults }: ControllerSettings) => resolveDefaults(defaults).sanitizedForwardingHeaders
+  const hasGateways = before.apiGateways.enabled || before.gateways.some(({ kind }) => kind === 'ingress-gateway')
+  if (!hasGateways || sanitizes(before) || !sanitizes(after)) return []
+  const text =
+    "ingress and API gateways stop trusting X-Forwarded-* headers by default. Behind a load balancer that terminates TLS, applications would see the load balancer's address and the scheme http"
+  const hint =
+    'set the annotation hanse/trusted-proxies on such Gateways and IngressGateways first; see docs/operating/client-addresses.md'
+  return [{ level: 'warning', what: DEFAULTS_CHECK, text, hint }]
 }
 
 const forwardsToPodIP = ({ injection, defaults }: ControllerSettings): boolean =>

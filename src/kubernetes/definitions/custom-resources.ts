@@ -5,7 +5,14 @@
  * object, except for intentions, which are named after their destination service.
  */
 import { type ConfigEntry, type ConfigEntryKind, isConfigEntryKind } from '#codec'
-import { decodeEntryValue, ENTRY_KINDS, getEntryKindDefinition, normalizeEntry, validateEntry } from '#mesh'
+import {
+  decodeEntryValue,
+  ENTRY_KINDS,
+  getEntryKindDefinition,
+  normalizeEntry,
+  selectClientAddressMeta,
+  validateEntry,
+} from '#mesh'
 import type { KubeObject, KubeResourceType } from '../api/kube-api.ts'
 import { kubernetesError } from '../errors.ts'
 
@@ -121,11 +128,13 @@ export function resourceToConfigEntry(
   // Reject a destination in a non-default namespace. Otherwise, intentions meant for a service in one namespace would
   // apply to that service name in all namespaces.
   if (isIntentions) for (const key of Object.keys(destination ?? {})) isDefaultTenancyField(spec, `destination.${key}`)
+  const { meta, problems } = selectClientAddressMeta(kind.entryKind === 'ingress-gateway' ? metadata.annotations : {})
+  if (problems.length > 0) throw new Error(`annotation ${problems[0]}`)
   const value = {
     ...(isIntentions ? rest : kind.entryKind === 'proxy-defaults' ? withProtocolInConfig(spec) : spec),
     Kind: kind.entryKind,
     ...(kind.entryKind === NAMELESS ? {} : { Name: name ?? (named ? destination.name : metadata.name) }),
-    Meta: { [EXTERNAL_SOURCE_META_KEY]: EXTERNAL_SOURCE_KUBERNETES, [SOURCE_DATACENTER_META_KEY]: datacenter },
+    Meta: { ...meta, [EXTERNAL_SOURCE_META_KEY]: EXTERNAL_SOURCE_KUBERNETES, [SOURCE_DATACENTER_META_KEY]: datacenter },
   }
   const entry = normalizeEntry(decodeEntryValue(value, (key) => isDefaultTenancyField(spec, key)))
   validateEntry(entry)

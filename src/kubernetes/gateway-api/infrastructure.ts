@@ -54,3 +54,12 @@ export function infrastructureMetadata({ spec }: Gateway, isNamespaced: boolean)
     ),
   }
 }
+
+const TRAFFIC_POLICY = 'hanse/external-traffic-policy'
+
+/** Reads the `externalTrafficPolicy` that a Gateway's annotation selects for its Service. */
+export function requestedTrafficPolicy({ metadata }: Gateway): { policy?: string; problems: readonly string[] } {
+  const policy = metadata.annotations?.[TRAFFIC_POLICY]
+  if (policy === 'Local' || policy === 'Cluster') return { policy, problems: [] }
+  return { problems: policy === undefined ? [] : [`"${TRAFFIC_POLICY}" must be "Local" or "Cluster"`] }
+}

@@ -5,7 +5,12 @@
  */
 import { errorMessageOf } from '#base'
 import { type ConfigEntry, type GatewayCertificate, KubernetesGateway } from '#codec'
-import { findGatewayForEnvoyProblem, findKubernetesGatewayProblem, GATEWAY_API_LIMITS } from '#mesh'
+import {
+  findGatewayForEnvoyProblem,
+  findKubernetesGatewayProblem,
+  GATEWAY_API_LIMITS,
+  selectClientAddressMeta,
+} from '#mesh'
 import type { ServiceNaming } from '../definitions/naming.ts'
 import { type GatewayAddressPlan, planGatewayAddresses } from './addresses.ts'
 import { findGatewayNamespaceProblem } from './backends.ts'
@@ -23,6 +28,7 @@ import {
   configEntryKey,
 } from './entries.ts'
 import { deriveGatewayWorkloadNames, type GatewayWorkloadNames } from './gateway-names.ts'
+import { requestedTrafficPolicy } from './infrastructure.ts'
 import {
   type ListenerSetPlan,
   type ListenerSetPlanInputs,
@@ -196,6 +202,9 @@ function gatewayPlan(
   const own = planListeners(gateway, from, readable)
   const fields = unsupportedGatewayFields(gateway, isNamespaced)
   const ignored = [...fields.ignored, ...own.flatMap(({ listener }) => unsupportedListenerFields(listener).ignored)]
+  // Rejecting the Gateway for a typing error would take its listeners down.
+  for (const { problems } of [selectClientAddressMeta(gateway.metadata.annotations), requestedTrafficPolicy(gateway)])
+    ignored.unshift(...problems.map((each) => `annotation ${each}`))
   const isRunning = objects.isRunning?.(placement) === true
   const assigned = objects.addressesOf?.(placement) ?? []
   const addresses = planGatewayAddresses(gateway, assigned, { mayRequest: isNamespaced, isRunning })
@@ -259,11 +268,13 @@ function recordOf(
 ): KubernetesGateway {
   const served = selectListenersToServe(listeners)
   const certificates = [...listenerCertificates(served), ...(clientCertificate ? [clientCertificate] : [])]
+  const { meta } = selectClientAddressMeta(metadata.annotations)
   const record = KubernetesGateway.of({
     ...{ Service, Namespace: metadata.namespace ?? '', Name: metadata.name },
     Listeners: served.map(toKubernetesListener),
     Certificates: [...new Map(certificates.map((each) => [each.Name, each])).values()],
     ClientCertificate: clientCertificate?.Name ?? '',
+    Meta: Object.keys(meta).length > 0 ? meta : null,
   })
   // Omit the certificates from the Envoy check: they were already validated, with caching, when they were resolved.
   const Listeners = record.Listeners?.map((each) => ({ ...each, Certificates: [], ClientCAs: '' })) ?? null
@@ -282,7 +293,12 @@ function entryOf(
   objects: GatewayApiPlanInputs,
 ): ConfigEntry {
   const Listeners = selectListenersToServe(own, isExpressibleInConfigEntry).map(toConfigEntryListener)
-  return assertEnvoyAccepts(gateway, buildManagedConfigEntry('api-gateway', name, { Listeners }, objects), objects)
+  const { meta } = selectClientAddressMeta(gateway.metadata.annotations)
+  return assertEnvoyAccepts(
+    gateway,
+    buildManagedConfigEntry('api-gateway', name, { Listeners }, objects, meta),
+    objects,
+  )
 }
 
 const certificateEntry = (secret: string, objects: GatewayApiPlanInputs): ConfigEntry =>

@@ -7,7 +7,7 @@ import { CONNECT_INJECT_KEY } from '../injection/annotations.ts'
 import type { PodServerConnection } from '../injection/injected-pod.ts'
 import { CERTIFICATES_MOUNT_PATH } from './certificates.ts'
 import { toUniqueDnsLabel } from './gateway-names.ts'
-import { copiedGatewayAnnotations, infrastructureMetadata } from './infrastructure.ts'
+import { copiedGatewayAnnotations, infrastructureMetadata, requestedTrafficPolicy } from './infrastructure.ts'
 import type { GatewayPlan } from './plan.ts'
 
 /** Placeholder for the gateway's name in the templates. */
@@ -127,7 +127,16 @@ function specOf({ kind, spec }: Manifest, plan: GatewayPlan, credentials: Gatewa
       protocol: 'TCP',
     }))
     const loadBalancerIP = spec?.['type'] === 'LoadBalancer' ? plan.addresses.requested : undefined
-    return { spec: { ...spec, ports, ...(loadBalancerIP && { loadBalancerIP }) } }
+    // Kubernetes rejects the field in a ClusterIP Service.
+    const policy = spec?.['type'] !== 'ClusterIP' && requestedTrafficPolicy(plan.gateway).policy
+    return {
+      spec: {
+        ...spec,
+        ports,
+        ...(loadBalancerIP && { loadBalancerIP }),
+        ...(policy && { externalTrafficPolicy: policy }),
+      },
+    }
   }
   if (kind !== 'Deployment') return {}
   const template = spec?.['template'] as PodTemplate

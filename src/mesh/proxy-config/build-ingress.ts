@@ -2,6 +2,7 @@
  * Builds the proxy config of an ingress or API gateway, and the upstream queries for its backend services.
  */
 import type { MeshConfigEntry, MsgpackValue, Node } from '#codec'
+import { readClientAddressSettings } from '../entries/client-address.ts'
 import { deepFreeze } from '../entries/deep-freeze.ts'
 import { appliesToProxyKind } from '../extensions/parse-extension.ts'
 import { mergeOpaqueConfigs, msgpackToJsonObject } from '../opaque-config.ts'
@@ -30,6 +31,8 @@ export interface IngressPlan {
   readonly listeners: readonly IngressListenerConfig[]
   readonly certificates: readonly IngressCertificate[]
   readonly clientCertificate?: string
+  /** The `Meta` of the config entry or record that defines the listeners. */
+  readonly meta?: Readonly<Record<string, string>> | null | undefined
   readonly queries: readonly UpstreamQuery[]
   /** Derives additional upstreams from the upstreams that were built for `queries`. */
   readonly compose?: (built: readonly ResolvedUpstream[]) => readonly ResolvedUpstream[]
@@ -53,6 +56,7 @@ export function buildIngressConfig(inputs: IngressConfigInputs): IngressConfig {
   const { kind, proxy, node, datacenter, trustDomain, defaults, plan, leaf } = inputs
   const own = inputs.upstreams.map(({ upstream }) => upstream)
   const hasExtensions = kind === 'api-gateway'
+  const { settings: ClientAddress, problems } = readClientAddressSettings(plan.meta)
   return deepFreeze({
     Kind: kind,
     ProxyID: proxy.ID,
@@ -63,10 +67,11 @@ export function buildIngressConfig(inputs: IngressConfigInputs): IngressConfig {
     Leaf: leaf,
     ...meshTlsSettings(inputs),
     HTTP: inboundHttpSettings(inputs.mesh),
+    ClientAddress,
     AccessLogs: resolveAccessLogSettings(inputs),
     Extensions: hasExtensions ? resolveEnvoyExtensions(inputs, (each) => appliesToProxyKind(each, kind)) : [],
     Config: msgpackToJsonObject(mergeOpaqueConfigs(defaults.ProxyConfig, proxy.Proxy.Config)),
-    Unsupported: [...plan.unsupported, ...(hasExtensions ? [] : unsupportedExtensions(kind, defaults))],
+    Unsupported: [...plan.unsupported, ...problems, ...(hasExtensions ? [] : unsupportedExtensions(kind, defaults))],
     Listeners: plan.listeners,
     Certificates: plan.certificates,
     ...(plan.clientCertificate ? { ClientCertificate: plan.clientCertificate } : {}),

@@ -5,6 +5,7 @@
  * These values include private keys and must be treated as secrets.
  */
 import type { HeaderModifiers, JwtProvider, LoadBalancer } from '#codec'
+import type { ClientAddressSettings } from '../entries/client-address.ts'
 import type { RouteTableEntry } from '../gateway-api/route-table-types.ts'
 import type { InboundHttpSettings } from './inbound-http.ts'
 import type {
@@ -24,6 +25,7 @@ export interface IngressConfig extends CommonMtlsProxyConfig {
   readonly Kind: 'ingress-gateway' | 'api-gateway'
   readonly Leaf: ProxyLeafCertificate
   readonly HTTP: InboundHttpSettings
+  readonly ClientAddress?: ClientAddressSettings
   /** Envoy extensions, in the order in which they are applied. */
   readonly Extensions: readonly ProxyExtension[]
   readonly Listeners: readonly IngressListenerConfig[]

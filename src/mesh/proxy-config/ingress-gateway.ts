@@ -58,7 +58,13 @@ export function planIngressGateway(inputs: IngressGatewayPlanInputs): IngressPla
     })
     return [{ ...common, Name: `${Protocol}:${Address}:${Port}`, Hosts: withoutDuplicateDomains(hosts) }]
   })
-  return { listeners, certificates: [], queries: [...queries.values()], unsupported: unsupported(entry) }
+  return {
+    listeners,
+    meta: entry?.Meta,
+    certificates: [],
+    queries: [...queries.values()],
+    unsupported: unsupported(entry),
+  }
 }
 
 /**

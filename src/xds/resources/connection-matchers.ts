@@ -5,7 +5,13 @@ import { type Message, packAny, packString } from '../messages.ts'
 
 export type OnMatch = Message<'xds.type.matcher.v3.Matcher.OnMatch'>
 export type Predicate = Message<'xds.type.matcher.v3.Matcher.MatcherList.Predicate'>
-export type Input = 'DestinationIP' | 'DestinationPort' | 'ServerName' | 'TransportProtocol' | 'ApplicationProtocol'
+export type Input =
+  | 'DestinationIP'
+  | 'DestinationPort'
+  | 'SourceIP'
+  | 'ServerName'
+  | 'TransportProtocol'
+  | 'ApplicationProtocol'
 type StringMatcher = Message<'xds.type.matcher.v3.StringMatcher'>
 type PortPredicate = Message<'envoy.config.listener.v3.ListenerFilterChainMatchPredicate'>
 

@@ -3,6 +3,7 @@
  */
 import { foldCase } from '#base'
 import type { ApiGateway, IngressGateway, IngressListener, TcpRoute, TerminatingGateway } from '#codec'
+import { selectClientAddressMeta } from '../client-address.ts'
 import { findTlsVersionsProblems } from '../defaults.ts'
 import { findNoControlCharactersProblem, findPortNumberProblem } from '../field-checks.ts'
 import { findPassiveHealthCheckProblems, findUpstreamLimitsProblems } from './proxies.ts'
@@ -48,10 +49,11 @@ function* linkProblems(
 }
 
 export function* findIngressGatewayProblems(
-  { TLS, Defaults, Listeners }: IngressGateway,
+  { TLS, Defaults, Listeners, Meta }: IngressGateway,
   check: EntryValidationContext,
 ): ValidationProblems {
   yield* tlsProblems('TLS', TLS.TLSMinVersion, TLS.TLSMaxVersion, TLS.CipherSuites)
+  yield* metaProblems(Meta)
   if (Defaults) yield* limitProblems('Defaults', Defaults)
   for (const [name, listener] of itemsWithFieldPaths('Listeners', Listeners)) {
     yield* yieldFirstFieldProblem(`${name}.Port`, findPortNumberProblem(listener.Port))
@@ -66,6 +68,9 @@ export function* findIngressGatewayProblems(
     }
   }
 }
+
+const metaProblems = (meta: IngressGateway['Meta']) =>
+  selectClientAddressMeta(meta).problems.map((problem) => `Meta ${problem}`)
 
 function* limitProblems(name: string, limits: NonNullable<IngressGateway['Defaults']>): ValidationProblems {
   yield* findUpstreamLimitsProblems(name, limits)
@@ -104,7 +109,8 @@ export function* findTerminatingGatewayProblems(
   }
 }
 
-export function* findApiGatewayProblems({ Listeners }: ApiGateway): ValidationProblems {
+export function* findApiGatewayProblems({ Listeners, Meta }: ApiGateway): ValidationProblems {
+  yield* metaProblems(Meta)
   for (const [at, { Hostname, TLS }] of itemsWithFieldPaths('Listeners', Listeners)) {
     if (Hostname !== '') yield* yieldFirstFieldProblem(`${at}.Hostname`, findVirtualHostDomainProblem(Hostname))
     yield* tlsProblems(`${at}.TLS`, TLS.MinVersion, TLS.MaxVersion, TLS.CipherSuites)

@@ -89,15 +89,21 @@ export function sniFilterChainMatching(
   chains: ReadonlyMap<string, FilterChain>,
   other: FilterChain,
 ): Pick<Listener, 'listener_filters' | 'filter_chain_matcher' | 'filter_chains'> {
-  const matchers = [...chains.keys()]
+  return {
+    listener_filters: [TLS_INSPECTOR],
+    filter_chain_matcher: sniMatcher([...chains.keys()]),
+    filter_chains: [...chains, [OTHER_CLIENTS, other] as const].map(([name, chain]) => ({ name, ...chain })),
+  }
+}
+
+/** Builds the matcher that selects one of the filter chains by SNI, or that chain's copy whose name has a prefix. */
+export function sniMatcher(chains: readonly string[], prefix = ''): NonNullable<Listener['filter_chain_matcher']> {
+  const matchers = chains
+    .filter((name) => name !== OTHER_CLIENTS)
     .sort((a, b) => specificity(b) - specificity(a))
     .map((hostname) => ({
       predicate: sniPredicate(hostname.replaceAll('.', '\\.').replace('*', '.+')),
-      on_match: selectFilterChainAction(hostname),
+      on_match: selectFilterChainAction(prefix + hostname),
     }))
-  return {
-    listener_filters: [TLS_INSPECTOR],
-    filter_chain_matcher: { matcher_list: { matchers }, on_no_match: selectFilterChainAction(OTHER_CLIENTS) },
-    filter_chains: [...chains, [OTHER_CLIENTS, other] as const].map(([name, chain]) => ({ name, ...chain })),
-  }
+  return { matcher_list: { matchers }, on_no_match: selectFilterChainAction(prefix + OTHER_CLIENTS) }
 }

@@ -27,6 +27,7 @@ import { CORS_FILTER } from '../routes/route-filters.ts'
 import { backendTlsResources } from '../tls/backend-tls.ts'
 import { meshTlsSecrets } from '../tls/tls.ts'
 import { buildEnvoyAddress } from '../values.ts'
+import { withClientAddressDetection, withClientAddressHeader } from './ingress-client-address.ts'
 import { ingressRouteConfigName, ingressRoutes } from './ingress-routes.ts'
 import { ingressSecrets, ingressTlsSocket, sniFilterChainMatching } from './ingress-tls.ts'
 
@@ -52,11 +53,13 @@ export function ingressResources(proxyConfig: IngressConfig, context: RenderCont
     clusters: [...upstreamClusters(proxyConfig, routes), ...backendTls.clusters, ...noBackend],
     endpoints: upstreamEndpoints(proxyConfig),
     listeners: [
-      ...Listeners.flatMap((listener) => ingressListener(proxyConfig, listener, upstreams) ?? []),
+      ...Listeners.flatMap((listener) => ingressListener(proxyConfig, listener, upstreams) ?? []).map((listener) =>
+        withClientAddressDetection(proxyConfig, listener, context),
+      ),
       ...backendTls.listeners,
     ],
     routes: Listeners.filter(({ Protocol }) => isL7Protocol(Protocol)).flatMap((each) =>
-      ingressRoutes(each, upstreams),
+      ingressRoutes(each, upstreams).map((routes) => withClientAddressHeader(proxyConfig, routes, context)),
     ),
   }
 }
