@@ -14,6 +14,8 @@ import {
   POD_HOSTNAME_META_KEY,
   POD_MANAGED_BY_META_VALUE,
   POD_UID_META_KEY,
+  TERMINATING_CHECK_NOTES,
+  TERMINATING_CONFIG_KEY,
   VIRTUAL_NODE_NAME_SUFFIX,
 } from '#mesh'
 import { AnnotationReader } from '../injection/annotations.ts'
@@ -26,6 +28,7 @@ import {
   type PodRegistrationPlan,
   planPodRegistration,
   shouldRegisterPod,
+  TERMINATING_PROBLEM,
 } from './pod-plan.ts'
 import { isHeadless, ServiceIndex } from './service-index.ts'
 import { namespaceScopedPortName } from './service-ports.ts'
@@ -227,6 +230,7 @@ function envoyConfigOf({ pod, options, index }: Instance): object {
   return {
     ...(metrics.enabled ? { envoy_prometheus_bind_addr: metricsAddress } : {}),
     ...(redirectsIPv6 && hasIPv6 ? { dual_stack: true } : {}),
+    ...(pod.metadata.deletionTimestamp === undefined ? {} : { [TERMINATING_CONFIG_KEY]: true }),
     ...(hasPlaintextPeers ? { [BYPASS_OWN_SERVICE_CONFIG_KEY]: true } : {}),
   }
 }
@@ -271,6 +275,7 @@ function registration(
       Status: problem === undefined ? 'passing' : 'critical',
       Output:
         problem === undefined ? 'Kubernetes health checks passing' : `Pod "${namespace}/${metadata.name}" ${problem}`,
+      ...(problem === TERMINATING_PROBLEM && { Notes: TERMINATING_CHECK_NOTES }),
       ServiceID: service.ID,
     },
   }

@@ -140,14 +140,14 @@ export function planPodRegistration(
 
 type Planned = Pick<PodRegistrationPlan, 'instances' | 'warning'>
 
-/**
- * Returns why a pod is unhealthy, if so. A terminating pod is unhealthy at once, so that callers stop sending requests
- * before the pod stops responding.
- */
+/** The problem of a pod that is terminating, but still ready. Callers use such a pod only if they have no other. */
+export const TERMINATING_PROBLEM = 'is terminating'
+
+/** Returns why a pod is unhealthy, if so. As in an EndpointSlice, `publishNotReadyAddresses` covers termination too. */
 function readinessProblem(pod: MeshPod, selection?: PodServiceMatch): string | undefined {
-  const isPublished = selection?.service.spec?.publishNotReadyAddresses === true || isPodReady(pod)
-  const isServing = pod.metadata.deletionTimestamp === undefined && (selection?.listed?.isReady ?? isPublished)
-  return isServing ? undefined : 'is not ready'
+  if (!selection?.listed && selection?.service.spec?.publishNotReadyAddresses) return undefined
+  if (!(selection?.listed?.isReady ?? isPodReady(pod))) return 'is not ready'
+  return pod.metadata.deletionTimestamp === undefined ? undefined : TERMINATING_PROBLEM
 }
 
 /**

@@ -14,7 +14,7 @@ import { sidecarServesNamedPort } from '../named-ports.ts'
 import { sniForEndpointSelector } from '../names.ts'
 import { mergeOpaqueConfigs, msgpackToJsonObject } from '../opaque-config.ts'
 import { resolveAccessLogSettings } from './build-sidecar.ts'
-import { instancesToEndpoints } from './endpoints.ts'
+import { instancesToEndpoints, withTerminatingFallback } from './endpoints.ts'
 import { gatewayBindAddresses } from './gateway-binds.ts'
 import { selectInstancesByPodHostName } from './pods.ts'
 import type { MeshGatewayProxyConfig, MeshGatewayServiceTarget } from './types.ts'
@@ -93,12 +93,13 @@ export function buildMeshGatewayConfig(inputs: MeshGatewayInputs): MeshGatewayPr
 /** Builds a mesh gateway's frozen config for one service, subset or pod, on one port. */
 export function buildMeshGatewayService(of: MeshGatewayServiceInputs): MeshGatewayServiceTarget {
   const instances = of.host === '' ? of.instances : selectInstancesByPodHostName(of.instances, of.host)
-  return deepFreeze({
+  const target = {
     SNI: sniForEndpointSelector(of.trustDomain, of),
     Endpoints: instancesToEndpoints(
       instances.filter(({ Service }) => sidecarServesNamedPort(Service, of.port)),
       'plain',
       of.onlyPassing,
     ),
-  })
+  }
+  return deepFreeze(withTerminatingFallback([target])[0]!)
 }

@@ -10,7 +10,7 @@ import type { CompiledDiscoveryChain, DiscoveryGraphNode, DiscoveryTarget } from
 import { routeToTarget } from '../datacenter-route.ts'
 import { serviceSpiffeId } from '../names.ts'
 import { getClusterSetLbPolicy } from './cluster-set.ts'
-import { buildTargetEndpoints, type EndpointSources } from './endpoints.ts'
+import { buildTargetEndpoints, type EndpointSources, withTerminatingFallback } from './endpoints.ts'
 import { localityPreferenceOf } from './locality.ts'
 import type { ResolvedCluster, ResolvedTarget, WeightedCluster } from './types.ts'
 
@@ -66,23 +66,29 @@ function clusterOf(
   const ConnectTimeoutMs = Number(Resolver.ConnectTimeout) / NS_PER_MS
   const ClusterSet = getClusterSetLbPolicy(node)
   if (ClusterSet) {
-    const Targets = targets.map((target) => {
+    const exporters = targets.map((target) => {
       // Disable locality priorities when calls are balanced across the datacenters that export a service. With
       // priorities, each priority level within a datacenter would get that whole datacenter's share of the calls.
       const own = ClusterSet === 'balanced' && targets.length > 1 ? { ...target, PrioritizeByLocality: null } : target
-      const resolved = resolveTarget(`exporter_${clusterName(chain, target)}`, own, trustDomain, sources)
-      return { ...resolved, ConnectTimeoutMs, Endpoints: resolved.Endpoints.filter(({ Healthy }) => Healthy) }
+      return resolveTarget(`exporter_${clusterName(chain, target)}`, own, trustDomain, sources)
     })
+    const Targets = withTerminatingFallback(exporters).map((each) => ({
+      ...each,
+      ConnectTimeoutMs,
+      Endpoints: each.Endpoints.filter(({ Healthy }) => Healthy),
+    }))
     return { Name: clusterName(chain, node), ConnectTimeoutMs, Targets, ClusterSet }
   }
   const Name = clusterName(chain, primary)
   return {
     Name,
     ConnectTimeoutMs,
-    Targets: targets.map((target, index) => {
-      const name = targets.length === 1 ? Name : `failover-target~${index}~${Name}`
-      return { ...resolveTarget(name, target, trustDomain, sources), ConnectTimeoutMs }
-    }),
+    Targets: withTerminatingFallback(
+      targets.map((target, index) => {
+        const name = targets.length === 1 ? Name : `failover-target~${index}~${Name}`
+        return { ...resolveTarget(name, target, trustDomain, sources), ConnectTimeoutMs }
+      }),
+    ),
   }
 }
 

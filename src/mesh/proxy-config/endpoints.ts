@@ -9,6 +9,7 @@ import { type CheckServiceNode, DiscoveryTarget, type ServiceAddress } from '#co
 import { advertisedAddress, routeToTarget } from '../datacenter-route.ts'
 import { findPortNumberProblem } from '../entries/field-checks.ts'
 import { CLUSTER_IP_TAGS } from '../pod-registration.ts'
+import { TERMINATING_CHECK_NOTES } from '../pod-termination.ts'
 import { instanceLocality, localityPreferenceOf } from './locality.ts'
 import type { ResolvedEndpoint } from './types.ts'
 
@@ -100,12 +101,31 @@ export const isAddressAcceptedByEnvoy = (address: string): boolean => /^[!-$&-~]
  */
 const MAX_WEIGHT = 65_535
 
-function health({ Service, Checks }: CheckServiceNode, onlyPassing: boolean): { Healthy: boolean; Weight: number } {
-  const states = (Checks ?? []).map(({ Status }) => Status)
-  const warning = states.includes('warning')
-  const Healthy = !states.includes('critical') && !(onlyPassing && states.some((state) => state !== 'passing'))
-  const weight = warning ? Service?.Weights?.Warning : Service?.Weights?.Passing
-  return { Healthy, Weight: weight === undefined || weight < 1 ? 1 : Math.min(weight, MAX_WEIGHT) }
+function health(
+  { Service, Checks }: CheckServiceNode,
+  onlyPassing: boolean,
+): Pick<ResolvedEndpoint, 'Healthy' | 'Weight' | 'Terminating'> {
+  const checks = Checks ?? []
+  const failing = checks.filter(({ Status }) => (onlyPassing ? Status !== 'passing' : Status === 'critical'))
+  const Healthy = failing.length === 0
+  const weight = checks.some(({ Status }) => Status === 'warning')
+    ? Service?.Weights?.Warning
+    : Service?.Weights?.Passing
+  const Weight = weight === undefined || weight < 1 ? 1 : Math.min(weight, MAX_WEIGHT)
+  const isTerminating = !Healthy && failing.every(({ Notes }) => Notes === TERMINATING_CHECK_NOTES)
+  return isTerminating ? { Healthy, Weight, Terminating: true } : { Healthy, Weight }
+}
+
+/** Makes terminating pods healthy if none of the targets has a healthy endpoint, as kube-proxy does. */
+export function withTerminatingFallback<T extends { readonly Endpoints: readonly ResolvedEndpoint[] }>(
+  targets: readonly T[],
+): readonly T[] {
+  if (targets.some(({ Endpoints }) => Endpoints.some(({ Healthy }) => Healthy))) return targets
+  return targets.map((target) =>
+    target.Endpoints.some(({ Terminating }) => Terminating)
+      ? { ...target, Endpoints: target.Endpoints.map((each) => (each.Terminating ? { ...each, Healthy: true } : each)) }
+      : target,
+  )
 }
 
 /**

@@ -402,6 +402,8 @@ export interface ResolvedEndpoint {
   readonly Port: number
   readonly Healthy: boolean
   readonly Weight: number
+  /** Set if the instance would be healthy, except that its pod is terminating. */
+  readonly Terminating?: true
   /** The endpoint's locality. Set only if the target has `Prefers`. */
   readonly Place?: InstanceLocality
 }

@@ -1,0 +1,15 @@
+/**
+ * The names by which the injector, the controller, the servers and Envoy coordinate a pod's termination.
+ */
+
+/** The `Notes` of the critical check of a pod that is terminating, but still ready. */
+export const TERMINATING_CHECK_NOTES = 'terminating'
+/** `Proxy.Config` key that is true once the controller has seen that the pod is terminating. */
+export const TERMINATING_CONFIG_KEY = 'pod_terminating'
+/** Marks the response to a request that a sidecar did not forward to its application, so any request can be retried. */
+export const REFUSED_HEADER = 'x-hanse-refused'
+
+/** The preStop hooks that Envoy serves on its readiness port. The delay in seconds is appended to each path. */
+export const TERMINATION_HOOK_PATHS = { sidecar: '/prestop/sidecar/', application: '/prestop/application/' } as const
+/** How much longer than its delay an application's shutdown can be held while calls still arrive. */
+export const MAX_SHUTDOWN_HOLD_SECONDS = 6
