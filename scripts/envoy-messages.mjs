@@ -37,7 +37,7 @@ const NEWER = {
       bool all_addresses_in_single_endpoint = 9;
     }`,
 }
-/** Envoy fields that the package does not have yet, by file: the text to find, and the text to insert after it. */
+/** Envoy fields that the package does not have yet, by file: pairs of a text to find and a text to insert after it. */
 const NEWER_FIELDS = {
   'envoy/config/common/mutation_rules/v3/mutation_rules.proto': [
     'message HeaderMutation {',
@@ -46,6 +46,12 @@ const NEWER_FIELDS = {
   'envoy/extensions/http/original_ip_detection/xff/v3/xff.proto': [
     'message XffConfig {',
     'message Cidrs { repeated envoy.config.core.v3.CidrRange cidrs = 1; } Cidrs xff_trusted_cidrs = 2; google.protobuf.BoolValue skip_xff_append = 3;',
+  ],
+  'envoy/config/core/v3/protocol.proto': [
+    'message HttpProtocolOptions {',
+    'google.protobuf.UInt32Value max_response_headers_kb = 7;',
+    'message Http1ProtocolOptions {',
+    'repeated type.matcher.v3.StringMatcher ignore_http_11_upgrade = 11;',
   ],
   'envoy/config/rbac/v3/rbac.proto': [
     'message Permission {',
@@ -143,8 +149,8 @@ async function makeModules() {
   const load = (file) => {
     const path = FOLDERS.map((folder) => join(folder, file)).find(existsSync)
     let text = path === undefined ? NEWER[file] : readFileSync(path, 'utf8')
-    const [known, added] = NEWER_FIELDS[file] ?? []
-    if (known) text = text.replace(known, `${known}\n${added}`)
+    const pairs = NEWER_FIELDS[file] ?? []
+    for (let at = 0; at < pairs.length; at += 2) text = text.replace(pairs[at], `$&\n${pairs[at + 1]}`)
     if (files.has(file) || text === undefined || file.startsWith('google/')) return
     files.set(file, { name: file, package: '', messages: [], enums: [], needs: new Set() })
     protobuf.parse.filename = file

@@ -28,6 +28,8 @@ export function resolveDefaults(generation = '') {
     restrictedAddressClaims: since('0.3'),
     /** Ingress and API gateways remove `X-Forwarded-*` headers, unless a trusted proxy sent them. */
     sanitizedForwardingHeaders: since('0.3'),
+    /** A sidecar's requests have no timeout unless one is configured, instead of Envoy's 15 seconds. */
+    untimedRequests: since('0.3'),
     gossipEncryption: since('0.3'),
     /** Service names include their Kubernetes namespace. */
     qualifiedNames: since('0.3'),

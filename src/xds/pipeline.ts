@@ -8,6 +8,7 @@ import { withDenialLogs } from './denials/denial-logs.ts'
 import { withExtensions } from './extensions/apply.ts'
 import { withIssuerChecks } from './issuer-checks.ts'
 import { withEscapeHatches } from './resources/escape-hatches.ts'
+import { withHopSettings, withListenerSockets } from './resources/hop-settings.ts'
 import { joinPortGroups } from './resources/inbound/join-groups.ts'
 import { NO_RESOURCES, type ProxyResources } from './resources/kinds.ts'
 import { type ProxyTelemetry, withListenerSettings } from './resources/listener-settings.ts'
@@ -35,6 +36,9 @@ const STAGES: readonly Stage[] = [
   // These stages see one service at a time, so that its extensions cannot change another service's filter chains.
   forEachPortGroup([
     (config, _, context) => renderBaseResources(config, context),
+    // Before everything that users configure, which takes precedence.
+    withHopSettings,
+    withListenerSockets,
     // Before escape hatches, whose listeners have their own logs and tracing.
     withListenerSettings,
     // Before extensions, so that replacing a listener does not remove a required extension.
@@ -62,6 +66,8 @@ const STAGES: readonly Stage[] = [
       withRetainedClusters,
     ],
   ),
+  // Again, for the clusters and listeners that later stages have added.
+  withHopSettings,
 ]
 
 /** Returns all resources of an Envoy. */

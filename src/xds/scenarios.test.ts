@@ -5,7 +5,6 @@ import assert from 'node:assert/strict'
 import { readdirSync } from 'node:fs'
 import { test } from 'node:test'
 import { REMOTE_GATEWAY_OUTLIER_DETECTION } from './resources/gateways/mesh-gateway.ts'
-import { HOPS } from './resources/hops.ts'
 import type { BaseResourceKind } from './resources/kinds.ts'
 import { ADS_CONFIG_SOURCE, NO_TIMEOUTS, PANIC_MODE_DISABLED } from './resources/values.ts'
 import { canonicalResources } from './testing/compared-fixture.ts'
@@ -40,7 +39,6 @@ function expected(scenario: Scenario, kind: BaseResourceKind): readonly object[]
     const remote = {
       connect_timeout: '1s',
       outlier_detection: REMOTE_GATEWAY_OUTLIER_DETECTION,
-      upstream_connection_options: { tcp_keepalive: HOPS.gatewayToRemote.tcpKeepalive },
     }
     return resources.map((cluster) => (isAway(cluster) ? { ...cluster, ...remote } : cluster))
   }

@@ -1,12 +1,14 @@
 /**
  * Runs a real Envoy that gets its configuration from a test server over xDS.
  */
+
 import { mkdirSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { HttpClient } from '#client'
 import { AccessLogsConfig } from '#codec'
 import { findFreePorts } from '#local'
 import { buildBootstrap } from '#xds'
+import { linuxVersion } from '../../src/cli/connect/linux-version.ts'
 import type { Datacenter } from './datacenter.ts'
 import { eventually } from './eventually.ts'
 import type { Program, Programs } from './programs.ts'
@@ -83,6 +85,7 @@ function bootstrap({ id, node, token = '', dnsPort }: Registered, xdsPort: numbe
 function reportingBootstrap(proxy: Registered, datacenter: string, xds: number, admin: number) {
   const { id, node, token = '', reports } = proxy
   const built = buildBootstrap({
+    linux: linuxVersion(),
     ...{ proxyId: id, service: id, datacenter, ...(node === undefined ? {} : { node }) },
     server: { at: { host: '127.0.0.1', port: xds }, token },
     admin: { host: '127.0.0.1', port: admin },

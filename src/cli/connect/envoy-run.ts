@@ -12,6 +12,7 @@ import type { CommandContext, Flags } from '../command.ts'
 import { cliError } from '../errors.ts'
 import { advertisedAddresses, parseAddressFlag } from './addresses.ts'
 import { checkEnvoyVersion, execEnvoy, findEnvoyBinary } from './envoy-binary.ts'
+import { ANY_LINUX, linuxVersion } from './linux-version.ts'
 import { findProxy, type ProxySelector, ProxyService } from './registered-proxy.ts'
 import { chooseEnvoyWanBindMode } from './wan-address.ts'
 import { resolveXdsServer } from './xds-server.ts'
@@ -63,6 +64,8 @@ export interface EnvoySettings {
   readonly servesLifecycle: boolean
   readonly prometheus: ReturnType<typeof parsePrometheusFlags>
   readonly omitDeprecatedTags: boolean
+  /** Defaults to this host's version. */
+  readonly linux?: string
   readonly login?: Parameters<typeof buildBootstrap>[0]['login']
 }
 
@@ -81,6 +84,7 @@ export async function generateEnvoyBootstrapJson(
 ): Promise<string> {
   const { Config, AccessLogs, DestinationServiceName } = proxy.Proxy
   const bootstrap = buildBootstrap({
+    linux: linuxVersion(),
     ...settings,
     proxyId: proxy.ID,
     service: DestinationServiceName || proxy.Service,
@@ -102,6 +106,8 @@ function settingsOf(flags: Flags, proxy: ProxyService): EnvoySettings {
     adminLog: flags.string('admin-access-log-path'),
     servesLifecycle: flags.bool('answer-lifecycle'),
     omitDeprecatedTags: flags.bool('omit-deprecated-tags'),
+    // A printed bootstrap may be used on another host, or after a kernel rollback.
+    ...(flags.bool('bootstrap') && linuxVersion() && { linux: ANY_LINUX }),
   }
 }
 

@@ -9,6 +9,7 @@ import { createFileRegistry, fromBinary, fromJson, type JsonValue, toJson } from
 import { FileDescriptorSetSchema } from '@bufbuild/protobuf/wkt'
 import { ProxyDefaults } from '#codec'
 import { DESCRIPTORS } from '../definitions/descriptors.ts'
+import { withoutServerSettings } from '../testing/hop-fixture.ts'
 import { type Bootstrap, type BootstrapOptions, buildBootstrap } from './bootstrap.ts'
 
 type Json = Readonly<Record<string, unknown>>
@@ -31,9 +32,20 @@ const FRONT: BootstrapOptions = {
   environment: {},
 }
 
+/** Removes the settings of the table of hops, where Consul leaves Envoy's defaults. */
+const withoutHopSettings = (bootstrap: unknown): unknown =>
+  JSON.parse(JSON.stringify(bootstrap), (key, value) => {
+    if (key === 'clusters') return value.map(withoutServerSettings)
+    if (!value?.stream_idle_timeout) return value
+    return Object.fromEntries(Object.entries(value).filter(([name]) => !/_(timeout|kb|protocol_options)$/.test(name)))
+  })
+
 /** Normalizes a message by round-tripping it through the protobuf library. */
 const plain = (message: unknown): Json =>
-  toJson(schema, fromJson(schema, message as JsonValue, { registry }), { registry, useProtoFieldName: true }) as Json
+  toJson(schema, fromJson(schema, withoutHopSettings(message) as JsonValue, { registry }), {
+    registry,
+    useProtoFieldName: true,
+  }) as Json
 
 /**
  * Hanse's bootstrap without its intended differences from Consul's. Consul's sends the node in every message, has no

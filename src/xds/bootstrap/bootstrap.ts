@@ -11,7 +11,7 @@ import { type Message, packAny } from '../messages.ts'
 import { networkFilterAccessLogs } from '../resources/access-logs.ts'
 import { upstreamTlsSocket } from '../resources/cluster.ts'
 import type { Cluster, Listener, Route } from '../resources/kinds.ts'
-import { STABLE_LISTENERS_METADATA_KEY } from '../resources/render-context.ts'
+import { LINUX_METADATA_KEY, STABLE_LISTENERS_METADATA_KEY } from '../resources/render-context.ts'
 import { exactSans, hostSans } from '../resources/tls/tls.ts'
 import { TRAFFIC_REPORTS_METADATA_KEY, XDS_SERVER_CLUSTER } from '../traffic/protocol.ts'
 import { deferredClusterCreationOptions, hasSharedListener } from './deferred-cluster-creation.ts'
@@ -76,6 +76,8 @@ export interface BootstrapOptions {
   readonly config: Readonly<Record<string, unknown>>
   readonly accessLogs: AccessLogsConfig
   readonly environment: Environment
+  /** The lowest version of Linux that Envoy may run on, such as `6.8`, which decides its socket options. */
+  readonly linux?: string
 }
 
 /** Envoy's bootstrap message. */
@@ -131,6 +133,7 @@ export function buildBootstrap(options: BootstrapOptions): Bootstrap {
         namespace: 'default',
         partition: 'default',
         [STABLE_LISTENERS_METADATA_KEY]: 'true',
+        ...(options.linux && { [LINUX_METADATA_KEY]: options.linux }),
         ...(reports ? { [TRAFFIC_REPORTS_METADATA_KEY]: 'true' } : {}),
       },
     },

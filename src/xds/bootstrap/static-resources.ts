@@ -5,6 +5,8 @@ import { isIP } from 'node:net'
 import type { HostPort } from '#base'
 import type { Message } from '../messages.ts'
 import { buildCluster, type ClusterOptions, inlineEndpoints } from '../resources/cluster.ts'
+import { withServerSettings } from '../resources/hop-clusters.ts'
+import { withClientSettings } from '../resources/hop-settings.ts'
 import type { Hop } from '../resources/hops.ts'
 import { httpConnectionManager } from '../resources/http-manager.ts'
 import type { Cluster, HttpFilter, Listener, Route } from '../resources/kinds.ts'
@@ -30,7 +32,7 @@ export function singleEndpointCluster(
   const type = host === undefined || isIP(host) !== 0 ? 'STATIC' : 'STRICT_DNS'
   const load_assignment = inlineEndpoints(options.name, [endpoint])
   const trailing = { ...(transport_socket && { transport_socket }), load_assignment }
-  return buildCluster(hop, { ...options, discovery: { type, ...discovery } }, trailing)
+  return withServerSettings(buildCluster(hop, { ...options, discovery: { type, ...discovery } }, trailing))
 }
 
 /** A listener that exposes one path of a local cluster. */
@@ -63,6 +65,6 @@ export function buildAdminPathListener(options: AdminPathListenerOptions): Liste
   return {
     name,
     address: options.acceptsIPv4 && at.host === '::' ? bothFamilies : toEnvoyAddress(at),
-    filter_chains: [{ filters: [manager] }],
+    filter_chains: [{ filters: [withClientSettings(manager)] }],
   }
 }

@@ -8,7 +8,7 @@
 import { BinaryReader, BinaryWriter, WireType } from '@bufbuild/protobuf/wire'
 import { typeUrlOf } from '../messages.ts'
 import { RESOURCE_KINDS, type ResourceKind } from '../resources/kinds.ts'
-import { STABLE_LISTENERS_METADATA_KEY } from '../resources/render-context.ts'
+import { LINUX_METADATA_KEY, STABLE_LISTENERS_METADATA_KEY } from '../resources/render-context.ts'
 import { DENIAL_LOG_EXTENSIONS, TRAFFIC_REPORTS_METADATA_KEY } from '../traffic/protocol.ts'
 import type { DeltaRequest, DeltaResponse } from './types.ts'
 
@@ -24,6 +24,7 @@ export interface EnvoyNode {
   /** Set if Envoy's bootstrap enables traffic reports, and Envoy was built with the extensions that log denials. */
   readonly reports?: true
   readonly stableListeners?: true
+  readonly linux?: string
 }
 
 /** A decoded request. Envoy's `node` message stays undecoded, since that message is the same in every request. */
@@ -141,12 +142,14 @@ export function decodeEnvoyNode(bytes: Uint8Array): EnvoyNode {
   let hasVersion = false
   let tls = ''
   let reports = false
+  let linux = ''
   let stableListeners = false
   readFields(bytes, {
     1: (reader) => (id = nodeText(reader, 'the node ID')),
     3: (reader) => {
       const metadata = reader.bytes()
       nodeName = structText(metadata, 'node_name')
+      linux = structText(metadata, LINUX_METADATA_KEY)
       stableListeners = structText(metadata, STABLE_LISTENERS_METADATA_KEY) === 'true'
       reports = structText(metadata, TRAFFIC_REPORTS_METADATA_KEY) === 'true'
     },
@@ -172,6 +175,7 @@ export function decodeEnvoyNode(bytes: Uint8Array): EnvoyNode {
     version: hasVersion ? numbers.join('.') : '',
     tls,
     ...(reports ? { reports } : {}),
+    ...(/^\d{1,3}\.\d{1,3}$/.test(linux) ? { linux } : {}),
     ...(stableListeners ? { stableListeners } : {}),
   }
 }

@@ -1,15 +1,16 @@
 /**
- * Builds every Envoy cluster that Hanse generates, with the settings of its kind of hop.
+ * Builds every Envoy cluster that Hanse generates, and tags it with its kind of hop for hop-clusters.ts.
  *
  * The order of the fields must not change: it is part of a resource's bytes and version.
  */
 import { isL7Protocol } from '#mesh'
 import { type Message, packAny } from '../messages.ts'
-import { HOPS, type Hop } from './hops.ts'
+import { HOPS, type Hop, hopTag } from './hops.ts'
 import type { Cluster, LoadAssignment, TransportSocket } from './kinds.ts'
 import { msToProtoDuration, speaksHttp2 } from './values.ts'
 
-const HTTP_OPTIONS = 'envoy.extensions.upstreams.http.v3.HttpProtocolOptions'
+/** The key and type of a cluster's HTTP protocol options. */
+export const HTTP_OPTIONS = 'envoy.extensions.upstreams.http.v3.HttpProtocolOptions'
 const TLS_CONTEXT = 'envoy.extensions.transport_sockets.tls.v3.UpstreamTlsContext'
 type Endpoint = Message<'envoy.config.endpoint.v3.Endpoint'>
 
@@ -36,7 +37,7 @@ export interface ClusterOptions extends ClusterFields {
 /** @param trailing - fields that are serialized after the protocol options */
 export function buildCluster(hop: Hop, options: ClusterOptions, trailing: ClusterFields = {}): Cluster {
   const { name, discovery, endpoints, connectTimeoutMs, protocol = 'tcp', http, http2 = {}, ...fields } = options
-  const { connectTimeoutMs: defaultMs = connectTimeoutMs, thresholds, tcpKeepalive, upstreamHttp } = HOPS[hop]
+  const { connectTimeoutMs: defaultMs = connectTimeoutMs, thresholds, upstreamHttp } = HOPS[hop]
   const timeoutMs = connectTimeoutMs || defaultMs
   const head: Cluster = {
     name,
@@ -45,8 +46,7 @@ export function buildCluster(hop: Hop, options: ClusterOptions, trailing: Cluste
     ...(endpoints && { load_assignment: inlineEndpoints(name, endpoints) }),
     ...fields,
   }
-  const { load_assignment = head.load_assignment, circuit_breakers = head.circuit_breakers } = trailing
-  const isUnixSocket = load_assignment?.endpoints?.[0]?.lb_endpoints?.[0]?.endpoint?.address?.pipe !== undefined
+  const { circuit_breakers = head.circuit_breakers } = trailing
   const configured = circuit_breakers?.thresholds?.[0]
   const httpOptions = {
     ...(isL7Protocol(protocol) && upstreamHttp),
@@ -55,7 +55,7 @@ export function buildCluster(hop: Hop, options: ClusterOptions, trailing: Cluste
   }
   return {
     ...head,
-    ...(tcpKeepalive && !isUnixSocket && { upstream_connection_options: { tcp_keepalive: tcpKeepalive } }),
+    ...hopTag(hop, protocol),
     ...(Object.keys(httpOptions).length > 0 && {
       typed_extension_protocol_options: { [HTTP_OPTIONS]: packAny(HTTP_OPTIONS, httpOptions) },
     }),

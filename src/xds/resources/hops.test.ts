@@ -5,35 +5,33 @@ import assert from 'node:assert/strict'
 import { globSync, readFileSync } from 'node:fs'
 import { basename } from 'node:path'
 import { test } from 'node:test'
-import { readScenario, replay } from '../testing/scenario-fixture.ts'
+import { resolveDefaults } from '#base'
+import { EnvoyMessageCodec } from '../messages.ts'
+import { renderResources } from '../pipeline.ts'
+import { proxyConfigOf, readScenario, replay } from '../testing/scenario-fixture.ts'
 import { buildCluster } from './cluster.ts'
-import { HOPS } from './hops.ts'
+import { withServerSettings } from './hop-clusters.ts'
+import { HOP_TAG, NO_CIRCUIT_BREAKERS } from './hops.ts'
+import type { ProxyResources } from './kinds.ts'
 
 const sources = globSync('src/xds/**/*.ts')
   .filter((path) => !/\.test\.ts$|\/(testing|definitions)\//.test(path))
   .map((path) => ({ name: basename(path), text: readFileSync(path, 'utf8') }))
 const filesWith = (pattern: RegExp, among = sources) =>
-  among.filter(({ text }) => pattern.test(text)).map(({ name }) => name)
+  among
+    .filter(({ text }) => pattern.test(text))
+    .map(({ name }) => name)
+    .sort()
 
 test('only the builders create terminal filters and set the connection options of clusters', () => {
   assert.deepEqual(filesWith(/packAny\(\s*'[\w.]+\.(TcpProxy|HttpConnectionManager)'/), ['http-manager.ts'])
   assert.deepEqual(filesWith(/\b(connect_timeout|upstream_connection_options|typed_extension_protocol_options):/), [
     'cluster.ts',
+    'hop-clusters.ts',
   ])
   const others = sources.filter(({ text }) => !text.includes('buildCluster('))
   assert.deepEqual(filesWith(/\btype: '(STATIC|EDS|\w+_DNS|ORIGINAL_DST)'|cluster_type: \{/, others), ['discovery.ts'])
 })
-
-// Mark every row, so that a resource shows whether it was built from the table.
-const idle_timeout = '4321s'
-const max_retries = 4321
-for (const row of Object.values(HOPS)) {
-  Object.assign(row, {
-    thresholds: { max_retries },
-    tcpProxy: { idle_timeout },
-    manager: { stream_idle_timeout: idle_timeout },
-  })
-}
 
 const SCENARIOS = [
   'api-gateway-tcp',
@@ -47,22 +45,99 @@ const SCENARIOS = [
   'tproxy-dialed-directly',
 ]
 
+const OLD = { version: '1.40.0', tls: '' }
+const NEW = { ...OLD, stableListeners: true, linux: '6.15' }
+const messages = await EnvoyMessageCodec.load()
+
+const objectsIn = (value: unknown): Record<string, unknown>[] =>
+  typeof value === 'object' && value !== null ? [{ ...value }, ...Object.values(value).flatMap(objectsIn)] : []
+const terminalFilters = (resources: ProxyResources) =>
+  objectsIn(resources).filter((each) => /\.(TcpProxy|HttpConnectionManager)$/.test(String(each['@type'])))
+const idleTimeoutOf = (filter: Record<string, unknown>) => filter['idle_timeout'] ?? filter['stream_idle_timeout']
+
 for (const name of SCENARIOS) {
-  test(`the table's settings reach every cluster and filter chain of ${name}`, async () => {
-    const { clusters, listeners } = await replay(readScenario(name))
-    assert.ok(clusters.length > 0 && listeners.length > 0)
-    for (const each of clusters)
-      assert.equal(each.circuit_breakers?.thresholds?.[0]?.max_retries, max_retries, each.name)
-    for (const chain of listeners.flatMap((each) => [...(each.filter_chains ?? []), each.default_filter_chain])) {
-      const config = chain?.filters?.at(-1)?.typed_config
-      if (!config || config['@type'].includes('direct_response')) continue
-      assert.equal(config['idle_timeout'] ?? config['stream_idle_timeout'], idle_timeout, String(config['stat_prefix']))
+  test(`the table reaches every cluster and listener of ${name}, but no listener of an older Envoy`, async () => {
+    const config = await proxyConfigOf(readScenario(name))
+    const render = (envoy: typeof OLD) =>
+      renderResources(config, { envoy, messages, onProblem: ({ reason }) => assert.fail(reason) })
+    const resources = render(NEW)
+    assert.ok(resources.clusters.length > 0 && terminalFilters(resources).length > 0)
+    assert.deepEqual(
+      objectsIn(resources).filter((each) => HOP_TAG in each),
+      [],
+    )
+    for (const each of resources.clusters)
+      assert.equal(each.circuit_breakers?.thresholds?.[0]?.max_retries, NO_CIRCUIT_BREAKERS.max_retries, each.name)
+    for (const each of terminalFilters(resources)) assert.ok(idleTimeoutOf(each), String(each['stat_prefix']))
+    for (const { name, address, socket_options } of resources.listeners) {
+      const host = address?.socket_address?.address
+      if (!host?.startsWith('127.')) assert.equal(socket_options !== undefined, host !== undefined, name)
     }
+    const old = render(OLD)
+    assert.deepEqual(terminalFilters(old).filter(idleTimeoutOf), [])
+    assert.doesNotMatch(JSON.stringify(old), /socket_options|transport_socket_connect_timeout/)
   })
 }
 
 test('configured timeouts and thresholds take precedence over the table', () => {
-  const circuit_breakers = { thresholds: [{ max_retries: 0 }] }
-  const cluster = buildCluster('passthrough', { name: 'a', connectTimeoutMs: 250, circuit_breakers })
-  assert.deepEqual(cluster, { name: 'a', connect_timeout: '0.25s', circuit_breakers })
+  const circuit_breakers = { thresholds: [{ max_requests: 0 }] }
+  const cluster = withServerSettings(
+    buildCluster('passthrough', { name: 'a', connectTimeoutMs: 250, circuit_breakers }),
+  )
+  assert.equal(cluster.connect_timeout, '0.25s')
+  assert.deepEqual(cluster.circuit_breakers?.thresholds, [{ ...NO_CIRCUIT_BREAKERS, max_requests: 0 }])
+})
+
+test('an older Envoy keeps the clusters through which a deny closes TCP connections', () => {
+  for (const hop of ['application', 'externalService'] as const) {
+    const cluster = buildCluster(hop, { name: 'a', connectTimeoutMs: 1_000 })
+    assert.deepEqual(withServerSettings(cluster), { name: 'a', connect_timeout: '1s' })
+  }
+})
+
+test('a cluster gets only the socket options that suit its kernel, protocol and address', () => {
+  const namesOf = (protocol: string, linux?: string, config = {}) =>
+    withServerSettings(
+      buildCluster('upstream', { name: 'a', protocol }),
+      { linux },
+      config,
+    ).upstream_bind_config?.socket_options?.map(({ name }) => name)
+  assert.equal(namesOf('grpc'), undefined)
+  assert.deepEqual(namesOf('grpc', '5.4'), [18])
+  assert.equal(namesOf('http', '6.8'), undefined)
+  assert.deepEqual(namesOf('tcp', '6.8', { envoy_tcp_user_timeout_ms: 20_000 }), [18])
+  assert.deepEqual(namesOf('tcp', '6.15'), [44])
+  for (const address of [{ pipe: { path: '/a' } }, { envoy_internal_address: { server_listener_name: 'a' } }]) {
+    const cluster = withServerSettings(buildCluster('upstream', { name: 'a', endpoints: [{ address }] }), NEW)
+    assert.doesNotMatch(JSON.stringify(cluster), /socket_options|keepalive/)
+  }
+})
+
+test("gateways apply Consul's keepalive keys within the kernel's limits", () => {
+  for (const hop of ['gatewayToRemote', 'externalService'] as const) {
+    const keepaliveOf = (keys: object) => {
+      const config = Object.fromEntries(
+        Object.entries(keys).map(([key, value]) => [`envoy_gateway_remote_tcp_${key}`, value]),
+      )
+      return withServerSettings(buildCluster(hop, { name: 'a' }), NEW, config).upstream_connection_options
+        ?.tcp_keepalive
+    }
+    assert.deepEqual(keepaliveOf({ keepalive_time: '60', keepalive_interval: 1e9, keepalive_probes: 500 }), {
+      keepalive_time: 60,
+      keepalive_interval: 32_767,
+      keepalive_probes: 127,
+    })
+    assert.deepEqual(keepaliveOf({ keepalive_time: 'soon', keepalive_probes: -1 }), keepaliveOf({}))
+    assert.equal(keepaliveOf({ enable_keepalive: false }), undefined)
+  }
+})
+
+test('defaults 0.3 remove the request timeout of sidecars, but not of edge gateways', async () => {
+  const isUntimed = async (name: string, generation: string) =>
+    JSON.stringify(await replay(readScenario(name), { envoy: NEW, defaults: resolveDefaults(generation) })).includes(
+      '"timeout":"0s"',
+    )
+  assert.equal(await isUntimed('inbound-l7-permissions', '0.2'), false)
+  assert.equal(await isUntimed('inbound-l7-permissions', '0.3'), true)
+  assert.equal(await isUntimed('ingress-http', '0.3'), false)
 })

@@ -1,25 +1,124 @@
 /**
- * The kinds of hop that Envoy forwards traffic over, and the connection settings of each. cluster.ts and
- * http-manager.ts apply them. Envoy's default applies to every setting that a row omits.
+ * The kinds of hop that Envoy forwards traffic over, and the connection settings of each. The builders in cluster.ts and
+ * http-manager.ts tag each resource with its hop, and hop-settings.ts applies the hop's `client` and `server`.
  *
- * Changing `tcpProxy` or `manager` changes filter chains, which makes Envoy drain their connections.
+ * Changing `client`, `tcpProxy` or `manager` changes listeners, which makes Envoy drain their connections.
+ * docs/operating/connection-settings.md is generated from this table.
  */
 import type { Message } from '../messages.ts'
-import type { Cluster } from './kinds.ts'
 import { RETRY_BUDGET, type Thresholds } from './outbound/upstream-limits.ts'
 
-interface HopSettings {
+/** TCP keepalive, in seconds. */
+export interface TcpKeepalive {
+  readonly keepalive_time: number
+  readonly keepalive_interval: number
+  readonly keepalive_probes: number
+}
+
+/** How Envoy detects a peer that has gone silent, and what it accepts from a live one. A timeout of 0 is disabled. */
+export interface PeerSettings {
+  /** Absent for a peer on the same host. Must be absent if the peer may be an internal listener. */
+  readonly keepalive?: TcpKeepalive
+  /** Whether the kernel gives up early on unacknowledged data, during which it sends no keepalive probes. */
+  readonly limitsRetransmission?: boolean
+  /** For a connection without requests. Towards a client, also for a TCP connection without data. */
+  readonly idleTimeoutMs: number
+  readonly headers: { readonly kilobytes: number; readonly count: number }
+}
+
+/** The settings of a hop's listener. */
+export interface ClientSettings extends PeerSettings {
+  readonly streamIdleTimeoutMs: number
+  readonly headersTimeoutMs: number
+  readonly http2Streams: number
+  /** Whether routes without a timeout keep Envoy's 15 seconds in every generation of defaults. */
+  readonly isTimed: boolean
+}
+
+/** The settings of a hop's cluster. */
+export interface ServerSettings extends PeerSettings {
+  /** Replaces `idleTimeoutMs` for HTTP/1.1, where a server closes an idle connection without notice. */
+  readonly http1IdleTimeoutMs?: number
+  /** HTTP/2 PINGs: periodic, or only with a request that follows `afterMs` of silence. */
+  readonly ping?: { readonly afterMs: number; readonly timeoutMs: number; readonly isPeriodic: boolean }
+}
+
+/** One row of the table. */
+export interface HopSettings {
+  readonly client: ClientSettings
+  readonly server: ServerSettings
+  /** Whether a request with a safe method is retried if its connection closes before the response starts. */
+  readonly retriesSafeRequests?: boolean
+  /** Whether revocation closes TCP connections through the cluster, which is impossible once it was replaced. */
+  readonly isRevocable?: boolean
+  /** Whether Consul's `envoy_gateway_remote_tcp_*` keys configure the cluster's keepalive. */
+  readonly hasKeepaliveKeys?: boolean
   /** The cluster's connect timeout, unless one is configured. */
   readonly connectTimeoutMs?: number
-  /** The cluster's circuit breaker thresholds. Each configured threshold takes precedence. */
+  /** The cluster's circuit breaker thresholds, besides {@link NO_CIRCUIT_BREAKERS}. Configured ones take precedence. */
   readonly thresholds?: Thresholds
-  /** TCP keepalive on the cluster's connections, in seconds. */
-  readonly tcpKeepalive?: NonNullable<Cluster['upstream_connection_options']>['tcp_keepalive']
   /** The protocol options of an HTTP cluster. */
   readonly upstreamHttp?: Message<'envoy.extensions.upstreams.http.v3.HttpProtocolOptions'>
   readonly tcpProxy?: Message<'envoy.extensions.filters.network.tcp_proxy.v3.TcpProxy'>
   readonly manager?: Message<'envoy.extensions.filters.network.http_connection_manager.v3.HttpConnectionManager'>
 }
+
+/** A limit that is never reached. Envoy cannot turn circuit breakers or the HTTP/2 stream limit off. */
+export const UNLIMITED = 2 ** 31 - 1
+
+/** The thresholds of every hop. Envoy's defaults are 1,024 connections or requests, and 3 concurrent retries. */
+export const NO_CIRCUIT_BREAKERS: Thresholds = {
+  max_connections: UNLIMITED,
+  max_pending_requests: UNLIMITED,
+  max_requests: UNLIMITED,
+  max_retries: UNLIMITED,
+}
+
+/** Without an idle timeout, only this stops an unauthenticated client from holding a connection forever. */
+export const TLS_HANDSHAKE_TIMEOUT_MS = 60_000
+
+const HOUR_MS = 3_600_000
+/** The application decides what is too large. Go's HTTP server, which is the most generous, accepts 1 MiB. */
+const LARGE_HEADERS = { kilobytes: 1_024, count: 10_000 }
+/** The application's own keepalive probes end at its sidecar, so each hop across the network needs its own. */
+const PROBED = {
+  keepalive: { keepalive_time: 10, keepalive_interval: 3, keepalive_probes: 4 },
+  limitsRetransmission: true,
+}
+
+const LOCAL_CLIENT: ClientSettings = {
+  idleTimeoutMs: 0,
+  streamIdleTimeoutMs: 0,
+  headersTimeoutMs: 0,
+  headers: LARGE_HEADERS,
+  http2Streams: UNLIMITED,
+  isTimed: false,
+}
+const MESH_CLIENT: ClientSettings = { ...LOCAL_CLIENT, ...PROBED }
+/** A client without a mesh certificate, which may be hostile, or on a mobile network. */
+const PUBLIC_CLIENT: ClientSettings = {
+  keepalive: { keepalive_time: 60, keepalive_interval: 15, keepalive_probes: 4 },
+  idleTimeoutMs: HOUR_MS,
+  streamIdleTimeoutMs: 300_000,
+  headersTimeoutMs: 60_000,
+  headers: { kilobytes: 60, count: 100 },
+  http2Streams: 1_024,
+  isTimed: true,
+}
+
+const LOCAL_SERVER: ServerSettings = { idleTimeoutMs: HOUR_MS, headers: LARGE_HEADERS }
+/** Envoy closes an idle connection before the application does: Gunicorn waits 2 s, Node.js and Apache 5 s. */
+const APPLICATION: ServerSettings = { ...LOCAL_SERVER, http1IdleTimeoutMs: 1_500 }
+const NETWORK_SERVER: ServerSettings = { ...LOCAL_SERVER, ...PROBED }
+/**
+ * TCP's probes end at the first mesh gateway, so only a PING tests the whole path. It is not periodic, because it
+ * reaches the application behind a sidecar that forwards TCP, and gRPC servers disconnect clients that ping often.
+ */
+const PING_WITH_REQUEST = { afterMs: 10_000, timeoutMs: 10_000, isPeriodic: false }
+
+const LOCAL = { client: LOCAL_CLIENT, server: LOCAL_SERVER }
+const OUTBOUND = { client: LOCAL_CLIENT, server: NETWORK_SERVER }
+const GATEWAY = { client: MESH_CLIENT, server: NETWORK_SERVER }
 
 /** As many attempts as in the built-in proxy. An instance may have just moved, or a resolved address be unreachable. */
 const RETRIES = { max_connect_attempts: 4 }
@@ -28,56 +127,97 @@ const HTTP1 = { explicit_http_config: { http_protocol_options: {} } }
 
 const TABLE = {
   /** From a sidecar's public listener to its application. */
-  application: { manager: PROXIED },
+  application: {
+    client: MESH_CLIENT,
+    server: APPLICATION,
+    retriesSafeRequests: true,
+    isRevocable: true,
+    manager: PROXIED,
+  },
   /** From a client without mTLS to one path of the application. */
-  exposedPath: { manager: PROXIED },
+  exposedPath: { client: PUBLIC_CLIENT, server: APPLICATION, retriesSafeRequests: true, manager: PROXIED },
   /** From the kubelet or Prometheus to the application. Like the kubelet, Envoy opens a connection for each request. */
   kubelet: {
+    client: { ...PUBLIC_CLIENT, headersTimeoutMs: 10_000 },
+    server: LOCAL_SERVER,
     upstreamHttp: { common_http_protocol_options: { max_requests_per_connection: 1 }, ...HTTP1 },
     manager: { ...PROXIED, upgrade_configs: [], request_headers_timeout: '10s' },
   },
   /** To a mesh service. A sidecar's listeners use this row for remote targets too, because targets come and go. */
-  upstream: { tcpProxy: RETRIES, manager: PROXIED },
+  upstream: { ...OUTBOUND, tcpProxy: RETRIES, manager: PROXIED },
   /** To a mesh service in another datacenter. */
-  remoteUpstream: { thresholds: RETRY_BUDGET },
+  remoteUpstream: { ...OUTBOUND, server: { ...NETWORK_SERVER, ping: PING_WITH_REQUEST }, thresholds: RETRY_BUDGET },
   /** To the members of an aggregate cluster. Envoy counts retries against the cluster that the route references. */
-  aggregate: { thresholds: RETRY_BUDGET },
+  aggregate: { ...LOCAL, thresholds: RETRY_BUDGET },
   /** From a sidecar to the sidecar of the instance whose address the application dialed. */
-  dialedDirectly: { connectTimeoutMs: 5_000, tcpProxy: RETRIES },
+  dialedDirectly: { ...OUTBOUND, connectTimeoutMs: 5_000, tcpProxy: RETRIES },
   /** From a sidecar to an original destination outside the mesh. */
-  passthrough: { connectTimeoutMs: 5_000 },
+  passthrough: { ...OUTBOUND, connectTimeoutMs: 5_000 },
   /** From a sidecar to the terminating gateway of an external destination. */
-  externalDestination: { thresholds: RETRY_BUDGET, tcpProxy: RETRIES, manager: PROXIED },
+  externalDestination: { ...OUTBOUND, thresholds: RETRY_BUDGET, tcpProxy: RETRIES, manager: PROXIED },
   /** From a terminating gateway to a linked service, or from a proxy to AWS Lambda. */
-  externalService: { connectTimeoutMs: 5_000, tcpProxy: RETRIES, manager: PROXIED },
+  externalService: {
+    ...GATEWAY,
+    // A new connection may need a TLS handshake, so this stays just below the 60 s of most load balancers.
+    server: { ...NETWORK_SERVER, http1IdleTimeoutMs: 50_000 },
+    retriesSafeRequests: true,
+    isRevocable: true,
+    hasKeepaliveKeys: true,
+    connectTimeoutMs: 5_000,
+    tcpProxy: RETRIES,
+    manager: PROXIED,
+  },
   /** From an external client into an ingress or API gateway. */
-  ingress: { tcpProxy: RETRIES, manager: PROXIED },
+  ingress: { ...OUTBOUND, client: PUBLIC_CLIENT, retriesSafeRequests: true, tcpProxy: RETRIES, manager: PROXIED },
   /** TLS from a gateway to an application. The timeout covers both the mesh's and the application's handshake. */
-  backendTls: { connectTimeoutMs: 10_000, thresholds: RETRY_BUDGET, tcpProxy: RETRIES },
+  backendTls: { ...LOCAL, connectTimeoutMs: 10_000, thresholds: RETRY_BUDGET, tcpProxy: RETRIES },
   /** From a mesh gateway to a service or server in its datacenter. */
-  gatewayToLocal: { connectTimeoutMs: 5_000, tcpProxy: RETRIES },
+  gatewayToLocal: { ...GATEWAY, connectTimeoutMs: 5_000, tcpProxy: RETRIES },
   /** From a mesh gateway to another datacenter's gateways. */
   gatewayToRemote: {
+    ...GATEWAY,
+    // Short, because the next request on a dead idle connection would hang although other gateways are up.
+    server: { ...NETWORK_SERVER, keepalive: { keepalive_time: 5, keepalive_interval: 1, keepalive_probes: 3 } },
+    hasKeepaliveKeys: true,
     // Short, so that several gateways can be tried before the downstream sidecar times out.
     connectTimeoutMs: 1_000,
-    // Without keepalive, the next request on a dead idle connection would hang.
-    tcpKeepalive: { keepalive_time: 5, keepalive_interval: 1, keepalive_probes: 3 },
     tcpProxy: RETRIES,
   },
-  /** To the xDS server. Envoy rarely writes to the stream, so only keepalive detects that the server's host is down. */
+  /** To the xDS server. PINGs also detect a frozen server, and a dead one behind a load balancer. */
   xdsServer: {
+    ...LOCAL,
+    server: {
+      ...LOCAL_SERVER,
+      keepalive: PROBED.keepalive,
+      // gRPC servers disconnect clients that ping too often, and a busy server needs time to respond.
+      ping: { afterMs: 16_000, timeoutMs: 10_000, isPeriodic: true },
+    },
     connectTimeoutMs: 1_000,
-    tcpKeepalive: { keepalive_time: 30, keepalive_interval: 10, keepalive_probes: 3 },
   },
   /** Envoy's own calls to a JWKS endpoint, a trace collector or an extension's service. */
-  auxiliary: { connectTimeoutMs: 5_000 },
+  auxiliary: { ...OUTBOUND, connectTimeoutMs: 5_000 },
   /** To Envoy's admin interface and to local metrics endpoints. */
-  admin: { connectTimeoutMs: 5_000, upstreamHttp: HTTP1, manager: { codec_type: 'HTTP1' } },
+  admin: {
+    client: { ...PUBLIC_CLIENT, keepalive: undefined },
+    server: APPLICATION,
+    connectTimeoutMs: 5_000,
+    upstreamHttp: HTTP1,
+    manager: { codec_type: 'HTTP1' },
+  },
   /** The health checks that Envoy sends to itself to close denied connections. */
-  revocation: { manager: PROXIED },
+  revocation: { ...LOCAL, manager: PROXIED },
   /** Resources that connect to nothing outside this Envoy. */
-  internal: {},
+  internal: LOCAL,
 } satisfies Record<string, HopSettings>
 
 export type Hop = keyof typeof TABLE
 export const HOPS: Readonly<Record<Hop, HopSettings>> = TABLE
+
+/** The key under which a builder records a resource's hop. A symbol survives object spreads, and is never encoded. */
+export const HOP_TAG = Symbol('hop')
+
+/** A cluster or a terminal filter's configuration, which has a tag until its hop's settings are applied. */
+export type Tagged<T> = T & { readonly [HOP_TAG]?: { readonly hop: Hop; readonly protocol: string } }
+
+/** Returns the tag to spread into a resource. */
+export const hopTag = (hop: Hop, protocol: string): object => ({ [HOP_TAG]: { hop, protocol } })

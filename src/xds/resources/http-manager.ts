@@ -1,11 +1,11 @@
 /**
- * Builds every HTTP connection manager (L7) and TCP proxy (L4) that Hanse generates, with its hop's settings.
+ * Builds every HTTP connection manager (L7) and TCP proxy (L4) that Hanse generates, tagged with its hop.
  *
  * The order of the fields must not change: Envoy drains a filter chain whose bytes change.
  */
 import type { WeightedCluster } from '#mesh'
 import { type Message, packAny } from '../messages.ts'
-import { HOPS, type Hop } from './hops.ts'
+import { HOPS, type Hop, hopTag } from './hops.ts'
 import type { Filter, HttpFilter, RouteConfiguration } from './kinds.ts'
 import { ADS_CONFIG_SOURCE, speaksHttp2 } from './values.ts'
 
@@ -61,6 +61,7 @@ export function httpConnectionManager(hop: Hop, options: HttpConnectionManagerOp
       ...(speaksHttp2(protocol) ? { http2_protocol_options: {} } : {}),
       ...settings,
       ...more,
+      ...hopTag(hop, protocol),
     }),
   }
 }
@@ -94,6 +95,7 @@ export const tcpProxyFilter = (hop: Hop, statPrefix: string, destination: TcpDes
     stat_prefix: statPrefix,
     ...HOPS[hop].tcpProxy,
     ...destination,
+    ...hopTag(hop, 'tcp'),
   }),
 })
 

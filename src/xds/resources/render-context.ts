@@ -9,6 +9,8 @@ import type { InboundPortGroup } from './inbound/inbound-groups.ts'
 
 /** The node metadata key with which a bootstrap sets {@link EnvoyBuild.stableListeners}. */
 export const STABLE_LISTENERS_METADATA_KEY = 'hanse_stable_listeners'
+/** The node metadata key with which a bootstrap sets {@link EnvoyBuild.linux}. */
+export const LINUX_METADATA_KEY = 'hanse_linux'
 
 /** The build information that an Envoy reports. */
 export interface EnvoyBuild {
@@ -26,6 +28,8 @@ export interface EnvoyBuild {
    * intact. Other Envoys keep the listeners of 0.2, because changing them in a server upgrade would close connections.
    */
   readonly stableListeners?: boolean
+  /** The lowest version of Linux that Envoy may be running on, such as `6.8`. Unset for other and unknown systems. */
+  readonly linux?: string
 }
 
 export interface RenderContext {

@@ -1,0 +1,96 @@
+/**
+ * Applies a hop's `server` settings to a cluster: circuit breakers, dead peer detection and HTTP protocol options.
+ */
+import { isL7Protocol, type ProxyConfig } from '#mesh'
+import { type Message, packAny } from '../messages.ts'
+import { HTTP_OPTIONS } from './cluster.ts'
+import { HOP_TAG, HOPS, NO_CIRCUIT_BREAKERS, type ServerSettings, type Tagged } from './hops.ts'
+import type { Cluster } from './kinds.ts'
+import type { EnvoyBuild } from './render-context.ts'
+import { HTTP2_USER_TIMEOUT_MS, retransmissionOptions } from './socket-options.ts'
+import { msToProtoDuration, speaksHttp2 } from './values.ts'
+
+type Config = ProxyConfig['Config']
+type HttpOptions = Message<typeof HTTP_OPTIONS>
+
+/** Linux rejects higher values, and Envoy would then fail every connection. */
+const MAX_KEEPALIVE_SECONDS = 32_767
+const MAX_KEEPALIVE_PROBES = 127
+const MAX_USER_TIMEOUT_MS = 2 ** 31 - 1
+
+/** Applies the settings of a tagged cluster's hop, and removes the tag. The cluster's own fields take precedence. */
+export function withServerSettings(
+  tagged: Tagged<Cluster>,
+  envoy: Pick<EnvoyBuild, 'stableListeners' | 'linux'> = {},
+  config: Config = {},
+): Cluster {
+  const { [HOP_TAG]: tag, ...cluster } = tagged
+  if (!tag) return tagged
+  const { hop, protocol } = tag
+  const { server: defaults, isRevocable, hasKeepaliveKeys } = HOPS[hop]
+  // A server upgrade must not replace this cluster: a later deny could not close the connections that are open now.
+  if (isRevocable && !isL7Protocol(protocol) && !envoy.stableListeners) return cluster
+  const server = hasKeepaliveKeys ? withConfiguredKeepalive(defaults, config) : defaults
+  const [configured, ...otherPriorities] = cluster.circuit_breakers?.thresholds ?? []
+  const thresholds = [{ ...NO_CIRCUIT_BREAKERS, ...configured }, ...otherPriorities]
+  // TCP_USER_TIMEOUT would override the number of keepalive probes that the user has configured.
+  const userTimeoutMs =
+    positiveInteger(config['envoy_tcp_user_timeout_ms'], MAX_USER_TIMEOUT_MS) ??
+    (speaksHttp2(protocol) && server === defaults ? HTTP2_USER_TIMEOUT_MS : 0)
+  const socket_options = retransmissionOptions(server, envoy.linux, userTimeoutMs)
+  const address = cluster.load_assignment?.endpoints?.[0]?.lb_endpoints?.[0]?.endpoint?.address
+  const usesTcp = address === undefined || address.socket_address !== undefined
+  const http = cluster.typed_extension_protocol_options?.[HTTP_OPTIONS] as HttpOptions | undefined
+  return {
+    ...cluster,
+    circuit_breakers: { ...cluster.circuit_breakers, thresholds },
+    ...(usesTcp && server.keepalive && { upstream_connection_options: { tcp_keepalive: server.keepalive } }),
+    ...(usesTcp && socket_options[0] && { upstream_bind_config: { socket_options, ...cluster.upstream_bind_config } }),
+    ...(isL7Protocol(protocol) && {
+      typed_extension_protocol_options: { [HTTP_OPTIONS]: packAny(HTTP_OPTIONS, httpOptions(server, http)) },
+    }),
+  }
+}
+
+function httpOptions(server: ServerSettings, own: HttpOptions = {}): HttpOptions {
+  const { idleTimeoutMs, http1IdleTimeoutMs = idleTimeoutMs, headers, ping } = server
+  const { http_protocol_options: http1, http2_protocol_options: http2 } = own.explicit_http_config ?? {}
+  return {
+    ...own,
+    common_http_protocol_options: {
+      idle_timeout: msToProtoDuration(http2 ? idleTimeoutMs : http1IdleTimeoutMs),
+      max_headers_count: headers.count,
+      max_response_headers_kb: headers.kilobytes,
+      ...own.common_http_protocol_options,
+    },
+    explicit_http_config: http2
+      ? { http2_protocol_options: { ...(ping && { connection_keepalive: pingSettings(ping) }), ...http2 } }
+      : { http_protocol_options: { enable_trailers: true, ...http1 } },
+  }
+}
+
+const pingSettings = ({ afterMs, timeoutMs, isPeriodic }: NonNullable<ServerSettings['ping']>) => ({
+  [isPeriodic ? 'interval' : 'connection_idle_interval']: msToProtoDuration(afterMs),
+  timeout: msToProtoDuration(timeoutMs),
+})
+
+/** Applies Consul's keepalive keys. Returns the same object if none is set. */
+function withConfiguredKeepalive(server: ServerSettings, config: Config): ServerSettings {
+  const read = (name: string) => config[`envoy_gateway_remote_tcp_${name}`]
+  if (String(read('enable_keepalive')) === 'false') return { ...server, keepalive: undefined }
+  const time = positiveInteger(read('keepalive_time'), MAX_KEEPALIVE_SECONDS)
+  const interval = positiveInteger(read('keepalive_interval'), MAX_KEEPALIVE_SECONDS)
+  const probes = positiveInteger(read('keepalive_probes'), MAX_KEEPALIVE_PROBES)
+  if (!server.keepalive || !(time ?? interval ?? probes)) return server
+  const keepalive = {
+    keepalive_time: time ?? server.keepalive.keepalive_time,
+    keepalive_interval: interval ?? server.keepalive.keepalive_interval,
+    keepalive_probes: probes ?? server.keepalive.keepalive_probes,
+  }
+  return { ...server, keepalive }
+}
+
+function positiveInteger(value: unknown, max: number): number | undefined {
+  const number = typeof value === 'string' || typeof value === 'number' ? Math.trunc(Number(value)) : 0
+  return number > 0 ? Math.min(number, max) : undefined
+}

@@ -1,0 +1,118 @@
+/**
+ * The pipeline stages that apply the table of hops, and a hop's `client` settings as fields of a listener.
+ *
+ * Only an Envoy with stable listeners gets the settings of listeners and routes. For any other Envoy, a server upgrade
+ * would change the listeners and so close their connections.
+ */
+import type { ProxyConfig } from '#mesh'
+import type { AnyMessage } from '../messages.ts'
+import { withServerSettings } from './hop-clusters.ts'
+import { type ClientSettings, HOP_TAG, HOPS, type Hop, type Tagged, TLS_HANDSHAKE_TIMEOUT_MS } from './hops.ts'
+import { isExposedPathListener } from './inbound/pod-listeners.ts'
+import type { Filter, FilterChain, Listener, ProxyResources } from './kinds.ts'
+import { connectionManagerOf, type HttpConnectionManagerConfig, mapFilterChains } from './listener-settings.ts'
+import type { RenderContext } from './render-context.ts'
+import { withRouteSettings } from './routes/hop-routes.ts'
+import { listenerSocketOptions } from './socket-options.ts'
+import { msToProtoDuration } from './values.ts'
+
+const hopOf = (filter?: { readonly typed_config?: Tagged<AnyMessage> }) => filter?.typed_config?.[HOP_TAG]?.hop
+
+/** Applies the settings of every tagged resource and removes its tag, so that a second run affects only new resources. */
+export function withHopSettings(
+  config: ProxyConfig,
+  resources: ProxyResources,
+  context: RenderContext,
+): ProxyResources {
+  const { envoy, defaults } = context
+  const hopOfRoutes = new Map<string | undefined, Hop>()
+  const change = (chain: FilterChain): FilterChain => {
+    const { filters = [], transport_socket } = chain
+    const terminal = filters.at(-1)
+    const hop = hopOf(terminal)
+    if (!terminal || !hop) return chain
+    if (!envoy.stableListeners) return { ...chain, filters: filters.with(-1, untagged(terminal)) }
+    const rds = connectionManagerOf(terminal)?.rds
+    if (rds) hopOfRoutes.set(rds.route_config_name, hop)
+    return {
+      ...(transport_socket && { transport_socket_connect_timeout: msToProtoDuration(TLS_HANDSHAKE_TIMEOUT_MS) }),
+      ...chain,
+      filters: filters.with(-1, withClientSettings(terminal, defaults)),
+    }
+  }
+  const listeners = resources.listeners.map((listener) => mapFilterChains(listener, change))
+  const routes = resources.routes.map((table) => {
+    const hop = hopOfRoutes.get(table.name)
+    return hop ? withRouteSettings(table, HOPS[hop], defaults) : table
+  })
+  const clusters = resources.clusters.map((cluster) => withServerSettings(cluster, envoy, config.Config))
+  return { ...resources, clusters, listeners, routes }
+}
+
+/** Applies the settings of a tagged terminal filter's hop, and removes the tag. Its own fields take precedence. */
+export function withClientSettings(filter: Filter, defaults?: RenderContext['defaults']): Filter {
+  const hop = hopOf(filter)
+  if (!hop) return filter
+  const { client } = HOPS[hop]
+  const manager = connectionManagerOf(filter)
+  if (!manager) {
+    const idle_timeout = filter.typed_config?.['idle_timeout'] ?? msToProtoDuration(client.idleTimeoutMs)
+    return untagged(filter, { idle_timeout })
+  }
+  return untagged(filter, {
+    ...managerFields(client, manager),
+    ...(manager.route_config && { route_config: withRouteSettings(manager.route_config, HOPS[hop], defaults) }),
+  })
+}
+
+function untagged(filter: Filter, fields: object = {}): Filter {
+  const { [HOP_TAG]: _, ...config }: Tagged<AnyMessage> = filter.typed_config!
+  return { ...filter, typed_config: { ...config, ...fields } }
+}
+
+const HTTP1: HttpConnectionManagerConfig['http_protocol_options'] = {
+  accept_http_10: true,
+  // HTTP/1.1 requires a host. This name is reserved, so no application or intention trusts it.
+  default_host_for_http_10: 'unknown.invalid',
+  enable_trailers: true,
+  // Envoy removes these offers instead of responding with 403. Forwarding them would let h2c, SPDY or TLS tunnel
+  // requests past L7 intentions. RE2 has no negation, but `websocket` is the only registered upgrade with a "w".
+  ignore_http_11_upgrade: [{ safe_regex: { regex: '[^wW].*' } }],
+}
+
+const managerFields = (client: ClientSettings, own: HttpConnectionManagerConfig): HttpConnectionManagerConfig => ({
+  stream_idle_timeout: own.stream_idle_timeout ?? msToProtoDuration(client.streamIdleTimeoutMs),
+  request_headers_timeout: own.request_headers_timeout ?? msToProtoDuration(client.headersTimeoutMs),
+  max_request_headers_kb: own.max_request_headers_kb ?? client.headers.kilobytes,
+  common_http_protocol_options: {
+    idle_timeout: msToProtoDuration(client.idleTimeoutMs),
+    max_headers_count: client.headers.count,
+    ...own.common_http_protocol_options,
+  },
+  http_protocol_options: { ...HTTP1, ...own.http_protocol_options },
+  http2_protocol_options: { max_concurrent_streams: client.http2Streams, ...own.http2_protocol_options },
+})
+
+/** Adds dead peer detection to the listeners that accept connections from the network. */
+export function withListenerSockets(
+  config: ProxyConfig,
+  resources: ProxyResources,
+  { envoy }: RenderContext,
+): ProxyResources {
+  if (!envoy.stableListeners) return resources
+  const listeners = resources.listeners.map((listener) => {
+    const socket_options = listenerSocketOptions(HOPS[hopOfSocket(config, listener)].client, envoy.linux)
+    return socket_options.length === 0 ? listener : { socket_options, ...listener }
+  })
+  return { ...resources, listeners }
+}
+
+/** Ignores the filter chains, which come and go: a change of socket options would drain the whole listener. */
+function hopOfSocket({ Kind }: ProxyConfig, listener: Listener): Hop {
+  if (!listener.address?.socket_address) return 'internal'
+  if (Kind === 'mesh-gateway') return 'gatewayToLocal'
+  if (Kind === 'terminating-gateway') return 'externalService'
+  if (Kind !== 'connect-proxy') return 'ingress'
+  if (isExposedPathListener(listener)) return 'exposedPath'
+  return listener.traffic_direction === 'INBOUND' ? 'application' : 'upstream'
+}

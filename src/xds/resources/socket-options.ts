@@ -1,0 +1,50 @@
+/**
+ * The Linux socket options with which Envoy detects a dead peer. Envoy passes their numbers to the kernel, and fails the
+ * connection or listener if the kernel does not know one. So an Envoy on an unknown system gets none.
+ */
+import type { Message } from '../messages.ts'
+import type { PeerSettings } from './hops.ts'
+import { isVersionAtLeast } from './render-context.ts'
+
+type SocketOption = Message<'envoy.config.core.v3.SocketOption'>
+
+const SO_KEEPALIVE = { level: 1, name: 9 }
+const TCP_KEEPIDLE = { level: 6, name: 4 }
+const TCP_KEEPINTVL = { level: 6, name: 5 }
+const TCP_KEEPCNT = { level: 6, name: 6 }
+const TCP_USER_TIMEOUT = { level: 6, name: 18 }
+const TCP_RTO_MAX_MS = { level: 6, name: 44 }
+const FIRST_LINUX_WITH_RTO_MAX = [6, 15]
+
+/** With this cap on the backoff, the 15 retransmissions of `tcp_retries2` take about 22 s instead of 15 minutes. */
+const MAX_RETRANSMISSION_INTERVAL_MS = 1_500
+
+/**
+ * The TCP_USER_TIMEOUT of HTTP/2 connections. The option also closes a live connection whose receiver has stopped
+ * reading, which is how TCP and HTTP/1.1 apply backpressure. HTTP/2 has its own flow control, and keeps reading.
+ */
+export const HTTP2_USER_TIMEOUT_MS = 20_000
+
+/**
+ * Returns the options that limit how long data may stay unacknowledged.
+ *
+ * @param linux - the kernel's version
+ */
+export function retransmissionOptions(peer: PeerSettings, linux?: string, userTimeoutMs = 0): SocketOption[] {
+  if (!linux || !peer.limitsRetransmission) return []
+  if (userTimeoutMs > 0) return [{ ...TCP_USER_TIMEOUT, int_value: userTimeoutMs }]
+  if (!isVersionAtLeast(linux, FIRST_LINUX_WITH_RTO_MAX)) return []
+  return [{ ...TCP_RTO_MAX_MS, int_value: MAX_RETRANSMISSION_INTERVAL_MS }]
+}
+
+/** Returns the options of a listening socket, which accepted connections inherit. */
+export function listenerSocketOptions(peer: PeerSettings, linux?: string): SocketOption[] {
+  if (!linux || !peer.keepalive) return []
+  return [
+    { ...SO_KEEPALIVE, int_value: 1 },
+    { ...TCP_KEEPIDLE, int_value: peer.keepalive.keepalive_time },
+    { ...TCP_KEEPINTVL, int_value: peer.keepalive.keepalive_interval },
+    { ...TCP_KEEPCNT, int_value: peer.keepalive.keepalive_probes },
+    ...retransmissionOptions(peer, linux),
+  ]
+}

@@ -1,0 +1,24 @@
+/**
+ * Test fixture: removes the settings of the table of hops, where Consul's recordings leave Envoy's defaults.
+ */
+import { HTTP_OPTIONS } from '../resources/cluster.ts'
+import { UNLIMITED } from '../resources/hops.ts'
+
+const FIELDS = new Set([
+  'upstream_connection_options',
+  'connection_keepalive',
+  'enable_trailers',
+  'max_headers_count',
+  'max_response_headers_kb',
+])
+
+/** Returns a cluster without the settings of its hop. Configured limits remain. */
+export const withoutServerSettings = <T extends object>(cluster: T): T =>
+  JSON.parse(JSON.stringify(cluster), (key, value) => {
+    if (FIELDS.has(key) || value === UNLIMITED) return undefined
+    if (key === 'common_http_protocol_options' && Object.keys(value).join() === 'idle_timeout') return undefined
+    if (key === 'circuit_breakers' && JSON.stringify(value) === '{"thresholds":[{}]}') return undefined
+    const isHttp1 =
+      key === 'typed_extension_protocol_options' && value[HTTP_OPTIONS]?.explicit_http_config?.http_protocol_options
+    return isHttp1 ? undefined : value
+  })

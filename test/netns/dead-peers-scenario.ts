@@ -1,0 +1,87 @@
+/**
+ * Dead peer detection between two Envoy sidecars. dead-peers.test.ts runs this file in a network namespace.
+ */
+import assert from 'node:assert/strict'
+import { execFileSync } from 'node:child_process'
+import { type EventEmitter, once } from 'node:events'
+import { connect as connectHttp2, createServer as createHttp2Server } from 'node:http2'
+import { connect, createServer, type Socket } from 'node:net'
+import type { Duplex } from 'node:stream'
+import { after, test } from 'node:test'
+import { setTimeout as sleep } from 'node:timers/promises'
+import { linuxVersion } from '../../src/cli/connect/linux-version.ts'
+import { isVersionAtLeast } from '../../src/xds/resources/render-context.ts'
+import { TestBed } from '../support/federation.ts'
+import { startSidecarPairs } from '../support/sidecar-pairs.ts'
+
+const DETECTION_MS = 30_000
+/** More than all buffers on the path hold. */
+const PAYLOAD = Buffer.alloc(128 << 20)
+const ignore = () => undefined
+
+execFileSync('ip', ['link', 'set', 'lo', 'up'])
+const bed = new TestBed()
+after(() => bed.stop())
+const [tcp, http2] = [createServer(), createHttp2Server({ maxSessionMemory: 1_000 })]
+const ports = await startSidecarPairs(bed, { tcp, http2 })
+const session = connectHttp2(`http://127.0.0.1:${ports.http2.upstream}`, { maxSessionMemory: 1_000 }).on(
+  'error',
+  ignore,
+)
+
+/** Returns both ends of an established connection. */
+async function openTcp(): Promise<[Socket, Socket]> {
+  const client = connect(ports.tcp.upstream, '127.0.0.1').on('error', ignore)
+  const [server] = await once(tcp, 'connection')
+  server.on('error', ignore).write('a')
+  await once(client, 'data')
+  return [client.pause(), server]
+}
+
+async function openStream(): Promise<[Duplex, Duplex]> {
+  const client = session.request({ ':method': 'POST' }).on('error', ignore)
+  const [server] = await once(http2, 'stream')
+  server.on('error', ignore).respond()
+  await once(client, 'response')
+  return [client, server]
+}
+
+const closed = (end: EventEmitter) => new Promise((resolve) => end.once('close', resolve))
+
+function receive(end: Duplex, bytes: number): Promise<void> {
+  let missing = bytes
+  return new Promise((resolve, reject) => {
+    end.on('close', () => reject(new Error(`closed with ${missing} bytes missing`))).resume()
+    end.on('data', ({ length }) => {
+      missing -= length
+      if (missing === 0) resolve()
+    })
+  })
+}
+
+test('a connection stays open while it is idle, or while its receiver does not read', {
+  timeout: 120_000,
+}, async () => {
+  const idle = [...(await openTcp()), ...(await openStream())]
+  const [upload, download, stream] = [await openTcp(), await openTcp(), await openStream()]
+  const senders = [upload[0], download[1], stream[0]]
+  for (const end of senders) end.write(PAYLOAD)
+  await sleep(DETECTION_MS + 10_000)
+  for (const end of senders) assert.ok(end.writableLength > 0 && !end.destroyed)
+  for (const end of idle) end.write('a')
+  await Promise.all(idle.map((end) => receive(end, 1)))
+  await Promise.all([upload[1], download[0], stream[1]].map((end) => receive(end, PAYLOAD.length)))
+  for (const end of [...idle, ...senders]) end.destroy()
+})
+
+test('both ends of a connection close within 30 seconds of a cut link', { timeout: DETECTION_MS }, async () => {
+  const [idle, stream] = [await openTcp(), await openStream()]
+  const busy = isVersionAtLeast(linuxVersion() ?? '', [6, 15]) ? await openTcp() : []
+  // Lets the delayed ACKs pass, so that the idle connections have no unacknowledged data.
+  await sleep(500)
+  const cut = `{ ${ports.tcp.inbound}, ${ports.http2.inbound} }`
+  const input = `table ip cut { chain in { type filter hook input priority 0; tcp dport ${cut} drop; tcp sport ${cut} drop; }; }\n`
+  execFileSync('nft', ['-f', '-'], { input })
+  for (const end of [...busy, stream[0]]) end.write('a')
+  await Promise.all([...idle, ...busy, ...stream].map((end) => closed(end.resume())))
+})
