@@ -202,3 +202,10 @@ test('a manifest that selects a gateway with proxyType is admitted with a warnin
   assert.equal(rejection, undefined)
   assert.match(warnings.join(), /"proxyType" must be spelled "ProxyType"/)
 })
+
+test("an IngressGateway's trusted proxies become Meta, and admission rejects invalid ones", () => {
+  const key = 'hanse/trusted-proxies'
+  const trusting = (value: string) => ({ metadata: { name: 'edge', annotations: { [key]: value } }, spec: {} })
+  assert.equal(resourceToConfigEntry(kindOf('IngressGateway'), trusting('2'), 'dc1').Meta?.[key], '2')
+  assert.match(validateCustomResource('IngressGateway', trusting('two'), 'dc1') ?? '', /annotation .* is "two"/)
+})

@@ -165,3 +165,21 @@ test('the hostname of an unserved listener does not fall through to a wildcard l
     ['https'],
   )
 })
+
+test('annotations for client addresses reach the record, the entry and the Service; an invalid one trusts nothing', () => {
+  const annotations = {
+    'hanse/trusted-proxies': 'some',
+    'hanse/proxy-protocol': 'required',
+    'hanse/external-traffic-policy': 'Local',
+  }
+  const { metadata, spec } = gateway('api', [HTTP], 'consul')
+  const { plan, wrong } = gatewayWith({}, { gateways: [{ metadata: { ...metadata, annotations }, spec }] })
+  const meta = { 'hanse/trusted-proxies': 'none', 'hanse/proxy-protocol': 'required' }
+  assert.deepEqual(plan.record?.Meta, meta)
+  assert.partialDeepStrictEqual({ ...plan.entry?.Meta }, meta)
+  assert.match(wrong, /FieldsIgnored: .*"hanse\/trusted-proxies" is "some", but must be/)
+  const service = (type: string) =>
+    JSON.stringify(buildGatewayWorkloads([{ kind: 'Service', metadata, spec: { type } }], plan, {}))
+  assert.match(service('LoadBalancer'), /"externalTrafficPolicy":"Local"/)
+  assert.doesNotMatch(service('ClusterIP'), /externalTrafficPolicy/)
+})
