@@ -56,6 +56,10 @@ export const METRIC_SECTIONS: Readonly<Record<string, MetricTable>> = {
       'data_plane',
     ),
     'hanse.proxies.refusals': gauge("xDS resources that this server's Envoys currently reject (NACK).", 'datacenter'),
+    'hanse.proxies.limit_reached': counter(
+      'Requests and connections that reached a limit in a proxy that reports to this server. `hanse federation status` names the services.',
+      'limit',
+    ),
     'hanse.traffic.proxies': gauge('Proxies that report their traffic to this server.'),
     'hanse.traffic.stored_edges': gauge('Number of caller-callee pairs in the traffic history of this server.'),
     'hanse.traffic.stored_bytes': gauge('Size of the traffic history that this server holds in memory.'),

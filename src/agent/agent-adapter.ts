@@ -163,7 +163,11 @@ export class AgentAdapter implements AgentBackend {
     const { node, service } = await proxies.localSidecar(id, token)
     const { traffic } = core
     const reporter = { service: service.Proxy.DestinationServiceName, proxy: proxyInstanceKey(node.Node, service.ID) }
-    return traffic && ((samples) => traffic.report(reporter, samples))
+    if (!traffic) return undefined
+    return ({ Samples, Limits }) => {
+      traffic.report(reporter, Samples ?? [])
+      traffic.reachedLimits.report(reporter.service, service.Kind, Limits ?? [])
+    }
   }
 
   monitor(listener: LogListener): () => void {

@@ -64,7 +64,14 @@ export function startGrpcServices(
         (report) => endpoints.call(federation.trafficOperation, report),
         delta.log,
       )
-      const collector = new EnvoyTrafficCollector({ sink: traffic, state, clock, domain, onGateway })
+      const collector = new EnvoyTrafficCollector({
+        sink: traffic,
+        limits: traffic.reachedLimits,
+        state,
+        clock,
+        domain,
+        onGateway,
+      })
       const defaultAllow = isDefaultIntentionAllow(acl)
       const denials = new DenialCollector({ sink: traffic, state, clock, metrics, defaultAllow })
       methods.set(STREAM_ACCESS_LOGS_METHOD_PATH, (call) =>

@@ -16,7 +16,7 @@ import type {
   NodeService,
   ProxiesReply,
   ProxiesRequest,
-  TrafficSample,
+  TrafficReport,
   UserEvent,
 } from '#codec'
 import type { CallOptions, RegistrationToAuthorize } from '#endpoints'
@@ -188,7 +188,7 @@ export interface AgentBackend {
    * Returns a function that records a local sidecar's traffic report; undefined if traffic collection is disabled.
    * Rejects tokens that may not fetch the sidecar's config.
    */
-  trafficRecorder(proxyId: string, token: string): Promise<((samples: readonly TrafficSample[]) => void) | undefined>
+  trafficRecorder(proxyId: string, token: string): Promise<((report: TrafficReport) => void) | undefined>
 
   /**
    * The received user events, oldest first. Includes only events whose node, service and tag filters match this agent.

@@ -37,6 +37,15 @@ export const Member = struct('Member', { Name: string, Addr: string, Port: int, 
 export type Member = ReturnType<typeof Member.of>
 
 const Problem = struct('Problem', { Code: string, Message: string, Hint: string })
+const ReachedLimit = struct('ReachedLimit', {
+  Service: string,
+  Limit: string,
+  Upstream: string,
+  Count: uint,
+  LastAt: string,
+  Message: string,
+  Hint: string,
+})
 const Gateway = struct('Gateway', { Address: string, Healthy: bool, Source: string, LastError: string })
 const ReplicationType = struct('ReplicationType', {
   Running: bool,
@@ -98,6 +107,7 @@ export const FederationStatus = struct('FederationStatus', {
   Datacenters: nonNullList(DatacenterStatus),
   Certificates: nonNullList(CertificateStatus),
   Problems: nonNullList(Problem),
+  ReachedLimits: nonNullList(ReachedLimit),
   Protections: nonNullList(SecurityFeatureStatus),
   ...history,
 })

@@ -17,7 +17,8 @@ export const MAX_PEER_NAME_LENGTH = 256
  */
 const MAX_COUNT = 2 ** 40
 
-const isCount = (value: number): boolean => value >= 0 && value <= MAX_COUNT
+/** Whether a reported counter is in range. */
+export const isCount = (value: number): boolean => value >= 0 && value <= MAX_COUNT
 const isName = (name: string): boolean =>
   name.length <= MAX_PEER_NAME_LENGTH && !/[\p{Cc}\p{Cs}\p{Zl}\p{Zp}\p{Bidi_Control}]/u.test(name)
 

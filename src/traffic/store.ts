@@ -15,6 +15,7 @@ import {
 import { TrafficHistory } from './history.ts'
 import { VarintWriter } from './packing.ts'
 import { FairShareQuota, type QuotaLimits, type ServiceQuotaUsage } from './quota.ts'
+import { ReachedLimits, type ReachedLimitsOptions } from './reached-limits.ts'
 import {
   areSampleValuesInRange,
   fillAccumulatorFromSample,
@@ -91,11 +92,7 @@ export const TRAFFIC_LIMITS: TrafficLimits = {
 }
 
 /** The arguments of a `TrafficStore`. */
-export interface TrafficStoreOptions {
-  readonly datacenter: string
-  readonly wallMs: () => number
-  /** Called for each dropped sample, so that a metric can count the drops. */
-  readonly onDropped?: (reason: 'invalid' | 'limit') => void
+export interface TrafficStoreOptions extends ReachedLimitsOptions {
   /**
    * Called when the store starts tracking a service, so that the store's owner can start calling `expire()`
    * periodically.
@@ -158,6 +155,7 @@ const detached = (text: string): string => Buffer.from(text).toString()
 
 /** Stores the traffic metrics that this server's proxies report. */
 export class TrafficStore implements TrafficSink {
+  readonly reachedLimits: ReachedLimits
   readonly #options: TrafficStoreOptions
   readonly #quotas: Readonly<Record<Resource | EdgeResource, FairShareQuota>>
   readonly #totals: PrometheusSeriesRegistry
@@ -181,6 +179,7 @@ export class TrafficStore implements TrafficSink {
     const { edges, deniedEdges, bytes, proxies, ...series } = options.limits ?? TRAFFIC_LIMITS
     this.#totals = new PrometheusSeriesRegistry(series)
     this.#options = options
+    this.reachedLimits = new ReachedLimits(options)
     this.#quotas = {
       edges: new FairShareQuota(edges),
       deniedEdges: new FairShareQuota(deniedEdges),

@@ -37,6 +37,7 @@ export function startTrafficStore(
       if (!isStopped) timer ??= clock.every(EXPIRY_INTERVAL_MS, expire)
     },
     onDropped: (reason) => metrics.count('hanse.traffic.dropped_samples', 1, { reason }),
+    onLimitReached: (limit, count) => metrics.count('hanse.proxies.limit_reached', count, { limit }),
   })
   started.add(store, () => {
     isStopped = true

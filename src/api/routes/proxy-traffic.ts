@@ -25,7 +25,7 @@ export function proxyTrafficReportRoute(agent: AgentBackend): Route {
     if (samples.length > MAX_SAMPLES_PER_REPORT) {
       throw apiError('BAD_BODY', { problem: `a traffic report may have at most ${MAX_SAMPLES_PER_REPORT} samples` })
     }
-    record(samples)
+    record(report)
     return EMPTY_RESPONSE
   })
   return { pattern: '/v1/internal/proxy-traffic/', methods: { PUT } }

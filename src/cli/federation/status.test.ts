@@ -8,7 +8,7 @@ import type { CertificateStatus, DatacenterStatus, FederationStatus } from '#fed
 import { runCommand } from '../test-run.ts'
 
 /** Fails to compile if the server's status type diverges from the type that the CLI reads. */
-const asRead = (status: FederationStatus): StatusAnswer => status
+const asRead = (status: FederationStatus): StatusAnswer => ({ ...status, ReachedLimits: [] })
 
 const SINCE = '2026-11-23T08:37:43.000Z'
 const DC1: DatacenterStatus = {
@@ -201,4 +201,11 @@ Leaf certificates that expire later: 2
 `),
     stdout,
   )
+})
+
+test('reached limits are listed without failing the command', async () => {
+  const limit = { Service: 'web', Limit: 'RateLimits', Upstream: '', Count: 1, LastAt: '', Message: 'M', Hint: 'H' }
+  const ran = await ask({ ...status([DC1]), ReachedLimits: [limit] })
+  assert.match(ran.stdout, /\nLimits reached:\n {2}M\n {4}hint: H\n/)
+  assert.equal(ran.status, 0)
 })

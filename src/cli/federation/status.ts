@@ -135,6 +135,11 @@ function problems(found: readonly NamedProblem[]): string {
   return `Problems:\n${texts.join('\n')}`
 }
 
+function reachedLimits({ ReachedLimits }: FederationStatus): string {
+  if (ReachedLimits.length === 0) return ''
+  return ['Limits reached:', ...ReachedLimits.map(({ Message, Hint }) => `  ${Message}\n    hint: ${Hint}`)].join('\n')
+}
+
 function rpcErrors({ Datacenters }: FederationStatus): string {
   const failing = Datacenters.filter(({ RPC }) => !RPC.OK && RPC.LastError !== '')
   return failing
@@ -159,6 +164,7 @@ As seen by ${status.Node} in ${status.Datacenter}`
     formatStatusChangesTable(status),
     formatSecurityFeatures(status.Protections),
     rpcErrors(status),
+    reachedLimits(status),
     problems(problemsOf(status)),
   ]
   return blocks.filter((block) => block !== '').join('\n\n')
@@ -172,7 +178,8 @@ export const command: Command = {
   name: 'federation status',
   help: `Shows the agent's view of each datacenter in the federation, the traffic through the mesh gateways, the expiry of the local
 datacenter's certificates, recent changes, and which protections are in effect. For each problem, names the setting involved and how
-to fix it. Exits with status 1 if a datacenter is degraded or unreachable, or if there is any problem.`,
+to fix it. Exits with status 1 if a datacenter is degraded or unreachable, or if there is any problem. Also lists the limits that local
+proxies have recently reached, which do not affect the exit status.`,
   flags: {
     ...HTTP_CLIENT_FLAGS,
     format: { kind: 'string', value: 'pretty or json', help: 'Output format (default: pretty)' },

@@ -31,6 +31,8 @@ export const TrafficSubqueryRequest = struct('TrafficPartRequest', {
    */
   BoundsMs: list(uint),
   MaxTallies: uint,
+  /** Requests a server's reached limits instead of its traffic. */
+  WantsReachedLimits: bool,
 })
 export type TrafficSubqueryRequest = ReturnType<typeof TrafficSubqueryRequest.of>
 
@@ -38,11 +40,23 @@ export type TrafficSubqueryRequest = ReturnType<typeof TrafficSubqueryRequest.of
 export const ReportingProxyCount = struct('ReportingService', { Service: string, Proxies: uint })
 export type ReportingProxyCount = ReturnType<typeof ReportingProxyCount.of>
 
+/** A limit that a service's proxies of one kind have recently reached. */
+export const ReachedLimit = struct('ReachedLimit', {
+  Service: string,
+  Kind: string,
+  Limit: string,
+  Upstream: string,
+  Count: uint,
+  LastMs: uint,
+})
+export type ReachedLimit = ReturnType<typeof ReachedLimit.of>
+
 /** One server's partial result for a traffic query, filtered by the request's ACL token. */
 export const ServerTrafficResult = struct('ServerTrafficPart', {
   IsDisabled: bool,
   SinceMs: uint,
   Reporting: list(ReportingProxyCount),
+  ReachedLimits: list(ReachedLimit),
   Tallies: list(TrafficEdgeCounters),
   IsTruncated: bool,
 })

@@ -4,7 +4,7 @@
  * Service names are qualified (`<namespace>_<service>`), and a sidecar's traffic is attributed to its service. Times
  * are milliseconds since the epoch.
  */
-import { bool, bytes, float, list, pointer, string, struct, uint } from '../schema/schema.ts'
+import { bool, bytes, float, jsonOmitEmpty, list, pointer, string, struct, uint } from '../schema/schema.ts'
 
 /** Counts over a period. `Requests` is 0 for TCP traffic. */
 const counts = {
@@ -71,8 +71,15 @@ export const TrafficEdgeCounters = struct('EdgeTally', {
 })
 export type TrafficEdgeCounters = ReturnType<typeof TrafficEdgeCounters.of>
 
+/** How often a proxy has reached a limit since its previous report. `Upstream` is set for an upstream's limit. */
+export const LimitSample = struct('LimitSample', { Limit: string, Upstream: string, Count: uint })
+export type LimitSample = ReturnType<typeof LimitSample.of>
+
 /** The body of `PUT /v1/internal/proxy-traffic/:id`: the traffic report of a built-in sidecar. */
-export const TrafficReport = struct('TrafficReport', { Samples: list(TrafficSample) })
+export const TrafficReport = struct('TrafficReport', {
+  Samples: list(TrafficSample),
+  Limits: jsonOmitEmpty(list(LimitSample)),
+})
 export type TrafficReport = ReturnType<typeof TrafficReport.of>
 
 /** Traffic statistics for a pair of services (an edge), for one service, or for one interval of a time series. */

@@ -8,8 +8,15 @@
  */
 import { errorMessageOf } from '#base'
 import { blockingQueryClientKey } from '#cache'
-import { DatacenterTrafficResult, decode, encode, ServerTrafficResult, TrafficSubqueryRequest } from '#codec'
-import { MAX_SERIES_STEPS, mergeEdgeCounters } from '#traffic'
+import {
+  DatacenterTrafficResult,
+  decode,
+  encode,
+  type ReachedLimit,
+  ServerTrafficResult,
+  TrafficSubqueryRequest,
+} from '#codec'
+import { MAX_SERIES_STEPS, mergeEdgeCounters, mergeReachedLimits } from '#traffic'
 import { ANY_DATACENTER, type CallContext, defineCallOperation } from '../operation.ts'
 import type { DatacenterServer, ServerCluster } from '../operation-dependencies.ts'
 import { computeTrafficReportCoverage, countReportingProxiesByService } from './coverage.ts'
@@ -70,6 +77,10 @@ async function readLocalTraffic(context: CallContext, args: TrafficSubqueryReque
   const { ports, state, permissions } = context
   const { traffic } = ports
   if (!traffic) return ServerTrafficResult.of({ IsDisabled: true })
+  if (args.WantsReachedLimits) {
+    const ReachedLimits = traffic.reachedLimits.read((service) => permissions.allows.serviceRead(service))
+    return ServerTrafficResult.of({ ReachedLimits })
+  }
   const { reads, sinceMs } = requireTrafficQueryState(context)
   return reads.run(fairQueueClientKey(context), () => {
     const view = new TrafficEdgeFilter(permissions, args)
@@ -167,4 +178,12 @@ export function collectDatacenterTraffic(
       })
     },
   )
+}
+
+/** Returns the limits that this datacenter's proxies have recently reached, from the servers that respond. */
+export async function collectReachedLimits(context: CallContext, Token: string): Promise<readonly ReachedLimit[]> {
+  // A server of 0.2 ignores the flag, and requires a valid time range.
+  const args = TrafficSubqueryRequest.of({ Token, WantsReachedLimits: true, BoundsMs: [0, 1] })
+  const outcomes = await queryAllServers(context, args)
+  return mergeReachedLimits(outcomes.flatMap((each) => ('part' in each ? (each.part.ReachedLimits ?? []) : [])))
 }

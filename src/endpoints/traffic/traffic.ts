@@ -29,7 +29,7 @@ import { requireTrafficQueryState, trafficQueryCacheKey } from './queries.ts'
 import { type CoalescingQueryQueue, TRAFFIC_QUERY_CACHE_TTL_MS } from './query-limits.ts'
 import { authorizeServiceFilter, validateTrafficQueryFilter } from './visibility.ts'
 
-export { queryDatacenterTraffic, queryServerTraffic } from './partial-results.ts'
+export { collectReachedLimits, queryDatacenterTraffic, queryServerTraffic } from './partial-results.ts'
 
 const invalid = (problem: string) => trafficError('TRAFFIC_QUERY_INVALID', { problem })
 

@@ -4,8 +4,9 @@
  */
 import { FederationStatus as StatusReply } from '#client'
 import { DCSpecificRequest } from '#codec'
-import type { CallOperation } from '#endpoints'
+import { type CallOperation, traffic } from '#endpoints'
 import { federationError } from '../errors.ts'
+import { describeReachedLimits } from './reached-limits.ts'
 import type { FederationStatus } from './status.ts'
 
 /** The status operation, called by other datacenters and the HTTP API. */
@@ -26,7 +27,10 @@ export function createFederationStatusOperation(
     reply: StatusReply,
     scope: 'datacenter',
     authorize: (_, rights) => rights.need(rights.allows.agentRead(node), 'agent:read', node),
-    run: status,
+    run: async (context, { Token }) => {
+      const [view, reached] = await Promise.all([status(), traffic.collectReachedLimits(context, Token)])
+      return { ...view, ReachedLimits: describeReachedLimits(reached) }
+    },
   }
 }
 

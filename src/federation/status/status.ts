@@ -126,3 +126,15 @@ export interface FederationView {
   /** Problems that are not specific to one datacenter. */
   readonly Problems: readonly FederationProblem[]
 }
+
+/** A limit that a service's proxies have recently reached. */
+export interface ReachedLimitStatus extends Omit<FederationProblem, 'Code'> {
+  readonly Service: string
+  readonly Limit: string
+  /** The called service, for the limit of an upstream; otherwise empty. */
+  readonly Upstream: string
+  /** The requests and connections that have reached the limit since it was first listed. */
+  readonly Count: number
+  /** RFC 3339 time of the last report. */
+  readonly LastAt: string
+}

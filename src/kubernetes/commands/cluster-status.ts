@@ -169,7 +169,9 @@ async function federationFindings(
   }
   const answer = await execInServerPod('hanse federation status -format json', { settings, server }, tools)
   if (typeof answer !== 'string') return [answer]
-  const { Problems, Datacenters } = FederationStatus.fromJson(JSON.parse(answer), '', { unknownKeys: 'skip' })
+  const { Problems, Datacenters, ReachedLimits } = FederationStatus.fromJson(JSON.parse(answer), '', {
+    unknownKeys: 'skip',
+  })
   const found = (what: string, { Message, Hint }: { readonly Message: string; readonly Hint: string }): Finding => ({
     level: 'problem',
     what,
@@ -178,6 +180,7 @@ async function federationFindings(
   })
   return [
     ...Problems.map((each) => found('federation', each)),
+    ...ReachedLimits.map((each): Finding => ({ ...found('limits', each), level: 'warning' })),
     ...Datacenters.flatMap(({ Name, State, Since, Problems: own }): readonly Finding[] => {
       const what = `datacenter ${Name}`
       if (State === 'ok' && own.length === 0) return [{ level: 'ok', what, text: State }]

@@ -269,7 +269,9 @@ export class SniGateway {
     this.#open.add(connection)
     this.#scheduleTimeoutCheck()
     const gone = this.#pending.take(connection)
-    if (gone) this.#refuse(gone, 'too many connections without a handshake')
+    if (!gone) return
+    this.traffic.limits.reached('BuiltInHandshakes')
+    this.#refuse(gone, 'too many connections without a handshake')
   }
 
   #scheduleTimeoutCheck(): void {
@@ -317,7 +319,9 @@ export class SniGateway {
   #handshakeContinued(connection: Connection): void {
     this.#pending.leave(connection)
     const gone = this.#slots.acquire(connection.network, connection)
-    if (gone) this.#refuse(gone, 'too many connections')
+    if (!gone) return
+    this.traffic.limits.reached('BuiltInConnections')
+    this.#refuse(gone, 'too many connections')
   }
 
   #noEndpoint(connection: Connection, reason: string): void {

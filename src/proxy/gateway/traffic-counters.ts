@@ -3,6 +3,7 @@
  * startup.
  */
 import type { Socket } from 'node:net'
+import { LimitCounters } from '../limit-counters.ts'
 
 /** The traffic to and from one datacenter. */
 export interface GatewayTrafficTotals {
@@ -13,6 +14,7 @@ export interface GatewayTrafficTotals {
 
 /** Traffic by datacenter. The number of entries is bounded by the routes. */
 export class TrafficCounters {
+  readonly limits = new LimitCounters()
   /** Holds wrapper objects rather than sockets, to reduce garbage collection cost: see gateway-connection.ts. */
   readonly #open = new Map<string, Set<{ upstream: Socket | undefined }>>()
   readonly #ended = new Map<string, { sent: number; received: number }>()

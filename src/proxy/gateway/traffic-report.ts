@@ -19,7 +19,7 @@ export interface TrafficReportOptions {
 }
 
 /**
- * Reports until the signal aborts. A failed report loses nothing, because each report contains totals rather than
+ * Reports until the signal aborts. A failed report loses no bytes, because each report contains totals rather than
  * deltas.
  */
 export async function reportTraffic(
@@ -28,8 +28,9 @@ export async function reportTraffic(
 ): Promise<void> {
   let isLogged = false
   while (!signal.aborted) {
-    const body = { Service: service, Address: formatHostPort(lan.host, lan.port), Passed: traffic.totals }
-    const failure = await client.request('PUT', '/v1/internal/gateway-traffic', { body, signal }).then(
+    const report = { Service: service, Address: formatHostPort(lan.host, lan.port), Passed: traffic.totals }
+    const put = (body: object) => client.request('PUT', '/v1/internal/gateway-traffic', { body, signal })
+    const failure = await traffic.limits.sendWith(report, put).then(
       (response) =>
         response.status === 200 ? undefined : { status: response.status, text: response.body.toString().trim() },
       (error: unknown) => ({ status: 0, text: errorMessageOf(error) }),

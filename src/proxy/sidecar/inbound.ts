@@ -96,8 +96,10 @@ export class InboundListener {
   constructor(dependencies: SidecarComponentDependencies, { count, timeoutMs }: HandshakeLimits) {
     this.#dependencies = dependencies
     this.#peers = new IssuerPolicyEnforcer(dependencies.clock)
-    const onRefused = (_: Socket, reason: string) =>
+    const onRefused = (_: Socket, reason: string) => {
+      if (reason.startsWith('too many')) dependencies.traffic.limits.reached('BuiltInHandshakes')
       dependencies.refused(reason, `at most ${count} TLS handshakes may be pending, each for up to ${timeoutMs} ms`)
+    }
     this.#pending = new PendingConnections({ limit: count, timeoutMs, clock: dependencies.clock, onRefused })
   }
 
@@ -293,6 +295,7 @@ export class InboundListener {
   #takeSlot(call: InboundConnection): void {
     const gone = this.#slots.acquire(call.caller, call)
     if (!gone) return
+    this.#dependencies.traffic.limits.reached('MaxInboundConnections')
     this.#dependencies.refused(
       'limit',
       `more than ${this.#slots.limit} connections, most of them from "${gone.caller}"`,

@@ -13,6 +13,7 @@ import {
   type BuiltInSidecarConfig,
   type DialAttempt,
   isL7Protocol,
+  parseServiceSpiffeId,
   pickWeighted,
   planDialAttempts,
   type ResolvedEndpoint,
@@ -140,13 +141,15 @@ export class OutboundListeners {
   }
 
   #accept(socket: Socket, open: OpenUpstream): void {
-    const { metrics, refused } = this.#dependencies
+    const { metrics, refused, traffic } = this.#dependencies
     const { ID, Protocol, Limits } = open.upstream
     socket.on('error', () => {
       // Socket errors are handled by the 'close' event that follows.
     })
     const isFull = Limits.MaxConnections > 0 && open.connections >= Limits.MaxConnections
     if (this.#sockets.size >= DEFAULT_MAX_INBOUND_CONNECTIONS || isFull) {
+      if (isFull) traffic.limits.reached('MaxConnections', this.#serviceOf(open))
+      else traffic.limits.reached('BuiltInConnections')
       refused(
         'limit',
         isFull
@@ -195,6 +198,7 @@ export class OutboundListeners {
       allows: () => {
         const { MaxConcurrentRequests } = open.upstream.Limits
         if (MaxConcurrentRequests === 0 || activeRequests(open) < MaxConcurrentRequests) return true
+        traffic.limits.reached('MaxConcurrentRequests', this.#serviceOf(open))
         refused('limit', `upstream "${open.upstream.ID}" has reached its MaxConcurrentRequests limit`)
         return false
       },
@@ -249,6 +253,12 @@ export class OutboundListeners {
   /** Returns the SPIFFE ID of a cluster's first target, which receives the traffic when there is no failover. */
   #firstCalleeOf(cluster: string): string {
     return calleeOf(this.#current?.proxyConfig.Clusters.find(({ Name }) => Name === cluster)?.Targets[0])
+  }
+
+  /** Returns the first service that an upstream calls. Unlike the upstream's ID, ACL rules apply to that name. */
+  #serviceOf({ upstream }: OpenUpstream): string | undefined {
+    const [cluster = ''] = Object.values(upstream.ClusterOfNode)
+    return parseServiceSpiffeId(this.#firstCalleeOf(upstream.Splits[0]?.Cluster ?? cluster))?.service
   }
 
   /**

@@ -10,6 +10,7 @@ import type { Clock } from '#base'
 import { TrafficSample } from '#codec'
 import { parseServiceSpiffeId } from '#mesh'
 import { GRPC_SERVER_ERRORS, LatencySketch, MAX_SAMPLES_PER_REPORT } from '#traffic'
+import { LimitCounters } from '../limit-counters.ts'
 
 /**
  * Maximum number of services tracked per direction. Inbound and outbound each get half of a report's samples, so that a
@@ -66,6 +67,7 @@ interface MeteredSocket {
  * does not identify a service.
  */
 export class TrafficMeter {
+  readonly limits = new LimitCounters()
   readonly #clock: Clock
   readonly #callees = new Map<string, PeerCounts>()
   readonly #callers = new Map<string, PeerCounts>()

@@ -3,7 +3,7 @@
  */
 import { type Clock, errorMessageOf, type Logger, sleep } from '#base'
 import { encodePathSegment, type HttpClient } from '#client'
-import { TrafficReport } from '#codec'
+import { TrafficSample } from '#codec'
 import { TRAFFIC_REPORT_INTERVAL_MS } from '#traffic'
 import { isUnknownPathResponse } from '../unsupported-server.ts'
 import type { TrafficMeter } from './traffic-meter.ts'
@@ -32,13 +32,13 @@ interface ReportDependencies {
  */
 export async function reportSidecarTraffic(
   proxyId: string,
-  meter: Pick<TrafficMeter, 'take'>,
+  meter: TrafficMeter,
   { signal, ...dependencies }: ReportDependencies & { readonly signal: AbortSignal },
 ): Promise<void> {
   const pause = (ms: number) => sleep(dependencies.clock, ms, signal).catch(() => undefined)
   for (;;) {
     const isLast = signal.aborted
-    const isWanted = await send(proxyId, TrafficReport.of({ Samples: meter.take() }), dependencies)
+    const isWanted = await send(proxyId, meter, dependencies)
     if (isLast) return
     await pause(isWanted ? TRAFFIC_REPORT_INTERVAL_MS : TRAFFIC_REPORT_BACKOFF_MS)
     if (isWanted) continue
@@ -50,13 +50,14 @@ export async function reportSidecarTraffic(
 }
 
 /** Sends one report. @returns false if the server does not collect traffic */
-async function send(proxyId: string, report: TrafficReport, { client, log }: ReportDependencies): Promise<boolean> {
+async function send(proxyId: string, meter: TrafficMeter, { client, log }: ReportDependencies): Promise<boolean> {
   const failed = (error: string) => log.debug('failed to report traffic to the agent', { error })
   try {
-    const { status, body } = await client.request('PUT', `/v1/internal/proxy-traffic/${encodePathSegment(proxyId)}`, {
-      body: TrafficReport.toJson(report),
-      timeoutMs: TIMEOUT_MS,
-    })
+    const path = `/v1/internal/proxy-traffic/${encodePathSegment(proxyId)}`
+    const Samples = meter.take().map((sample) => TrafficSample.toJson(sample))
+    const { status, body } = await meter.limits.sendWith({ Samples }, (report) =>
+      client.request('PUT', path, { body: report, timeoutMs: TIMEOUT_MS }),
+    )
     if (status === DISABLED || isUnknownPathResponse(status, body.toString())) return false
     if (status !== 200) failed(body.toString().trim())
   } catch (error) {

@@ -1,5 +1,5 @@
 /**
- * Tests how long the collector remembers the callee of a cluster.
+ * Tests how long the collector remembers the callee of a cluster, and how it names reached limits.
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
@@ -8,7 +8,7 @@ import { ServiceResolver } from '#codec'
 import { service, withState } from '../../state/testing/test-state.ts'
 import { EnvoyTrafficCollector } from './collector.ts'
 import type { ReportingProxy } from './report-streams.ts'
-import { clusterOf, metricsReport } from './testing/report-fixture.ts'
+import { clusterOf, metricsReport, statistic } from './testing/report-fixture.ts'
 
 test('a callee that depends on a config entry follows it, although reports keep naming the cluster', () =>
   withState(async (state) => {
@@ -17,6 +17,7 @@ test('a callee that depends on a config entry follows it, although reports keep 
     const collector = new EnvoyTrafficCollector({
       state,
       clock,
+      limits: { report: () => assert.fail('no limit was reached') },
       sink: {
         report: (_, samples) => {
           peers = samples.map(({ Peer }) => Peer)
@@ -40,4 +41,21 @@ test('a callee that depends on a config entry follows it, although reports keep 
     await state.write((tx) => tx.putConfigEntry(resolver))
     clock.advance(5_000)
     assert.deepEqual(report(), ['api', 'db'])
+  }))
+
+test('overflows of any cluster count as reached limits, but gRPC methods with such names do not', () =>
+  withState(async (state) => {
+    const reached: string[] = []
+    const collector = new EnvoyTrafficCollector({
+      state,
+      clock: new ManualClock(),
+      sink: { report: () => {}, reportDenials: () => {} },
+      limits: {
+        report: (_, __, samples) => reached.push(...samples.map(({ Limit, Upstream }) => `${Limit} ${Upstream}`)),
+      },
+    })
+    const scopes = ['local_app', 'custom', clusterOf('grpc'), 'local_app.grpc.a.b', `${clusterOf('db')}.grpc.a.b`]
+    const report = Buffer.concat(scopes.map((scope) => statistic(`cluster.${scope}.upstream_cx_overflow`, 1)))
+    collector.receive(report, { node: 'n', service: service('gateway', { Kind: 'mesh-gateway' }) } as ReportingProxy)
+    assert.deepEqual(reached, ['MaxInboundConnections ', 'MaxConnections ', 'MaxConnections grpc'])
   }))

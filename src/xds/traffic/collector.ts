@@ -2,12 +2,20 @@
  * Collects the traffic that Envoys report through the metrics service (bootstrap/traffic-reports.ts).
  */
 import { type Clock, HanseError, type Timer } from '#base'
+import type { NodeService } from '#codec'
 import { configEntrySourceForReads, resolvePreparedQuery } from '#endpoints'
 import { additionalProxyIds, MAX_ADDITIONAL_PROXIES } from '#mesh'
 import type { ReadTx, State } from '#state'
-import { proxyInstanceKey, type TrafficSink } from '#traffic'
+import { proxyInstanceKey, type ReachedLimits, type TrafficSink } from '#traffic'
 import { type CalledService, findServiceForCluster } from './callees.ts'
-import { type ClusterStats, readMetricsReport, type StatSuffixes, statSuffixes } from './metrics-report.ts'
+import { overflowToSample, servicesWithLimit } from './limit-samples.ts'
+import {
+  type ClusterStats,
+  type Overflow,
+  readMetricsReport,
+  type StatSuffixes,
+  statSuffixes,
+} from './metrics-report.ts'
 import { type ReportingProxy, serviceOfProxy } from './report-streams.ts'
 import { clusterStatsToSamples } from './samples.ts'
 
@@ -27,6 +35,7 @@ interface KnownCallee {
 /** The dependencies of `EnvoyTrafficCollector`. */
 export interface TrafficCollectorDependencies {
   readonly sink: TrafficSink
+  readonly limits: Pick<ReachedLimits, 'report'>
   readonly state: State
   readonly clock: Clock
   /** The configured domain, which is the name suffix of a mesh gateway's server clusters. */
@@ -54,18 +63,23 @@ export class EnvoyTrafficCollector {
   receive(message: Buffer, proxy: ReportingProxy): void {
     const { sink, clock, onGateway } = this.#dependencies
     const { node, service } = proxy
-    const clusters = readMetricsReport(message, service.Kind === 'mesh-gateway' ? this.#gatewaySuffixes : undefined)
+    const suffixes = service.Kind === 'mesh-gateway' ? this.#gatewaySuffixes : undefined
+    const overflows: Overflow[] = []
+    const clusters = readMetricsReport(message, suffixes, overflows)
+    if (this.#callees.size >= CALLEES.max) this.#callees.clear()
+    this.#expiry ??= clock.after(CALLEES.ttlMs, this.#forgetCallees)
+    if (overflows.length > 0) this.#reportLimits(proxy, overflows)
     if (service.Kind === 'mesh-gateway') {
       onGateway?.(proxy, clusters)
       return
     }
-    if (this.#callees.size >= CALLEES.max) this.#callees.clear()
-    this.#expiry ??= clock.after(CALLEES.ttlMs, this.#forgetCallees)
     // Ignore a terminating gateway's statistics, because its callers' proxies already report the same traffic.
     const samples =
       service.Kind === 'terminating-gateway' ? [] : clusterStatsToSamples(clusters, (name) => this.#calleeOf(name))
     sink.report({ service: serviceOfProxy(service), proxy: proxyInstanceKey(node, service.ID) }, samples)
-    this.#reportAdditional(proxy)
+    // All outbound calls are attributed to the primary service, so the other services would appear not to be reporting.
+    for (const other of this.#additionalProxies(proxy))
+      sink.report({ service: serviceOfProxy(other), proxy: proxyInstanceKey(node, other.ID) }, [])
   }
 
   readonly #forgetCallees = (): void => {
@@ -77,17 +91,22 @@ export class EnvoyTrafficCollector {
     this.#expiry = this.#callees.size > 0 ? clock.after(CALLEES.ttlMs, this.#forgetCallees) : undefined
   }
 
-  /**
-   * Records an empty report for each additional service of a sidecar. All outbound calls are attributed to the primary
-   * service, so the other services would otherwise appear not to be reporting.
-   */
-  #reportAdditional({ node, service, rights }: ReportingProxy): void {
-    const { sink, state } = this.#dependencies
-    for (const id of additionalProxyIds(service)?.slice(0, MAX_ADDITIONAL_PROXIES) ?? []) {
-      const other = state.read((tx) => tx.services.get(node, id)).value
-      if (other?.Kind !== 'connect-proxy' || other === service) continue
-      const name = serviceOfProxy(other)
-      if (rights.allows.serviceWrite(name)) sink.report({ service: name, proxy: proxyInstanceKey(node, other.ID) }, [])
+  /** Returns the other registrations that a shared sidecar serves and may report for. */
+  #additionalProxies({ node, service, rights }: ReportingProxy): readonly NodeService[] {
+    return (additionalProxyIds(service)?.slice(0, MAX_ADDITIONAL_PROXIES) ?? []).flatMap((id) => {
+      const other = this.#dependencies.state.read((tx) => tx.services.get(node, id)).value
+      if (other?.Kind !== 'connect-proxy' || other === service) return []
+      return rights.allows.serviceWrite(serviceOfProxy(other)) ? [other] : []
+    })
+  }
+
+  #reportLimits(proxy: ReportingProxy, overflows: readonly Overflow[]): void {
+    const { limits, state } = this.#dependencies
+    const proxies = [proxy.service, ...this.#additionalProxies(proxy)]
+    const samples = overflows.map((overflow) => overflowToSample(overflow, (name) => this.#calleeOf(name)))
+    for (const [limit, same] of Map.groupBy(samples, ({ Limit }) => Limit)) {
+      const services = state.read((tx) => servicesWithLimit(tx, proxies, limit)).value
+      for (const service of services) limits.report(service, proxy.service.Kind, same)
     }
   }
 

@@ -4,8 +4,8 @@
  *
  * Source: Envoy's metrics_service.proto (StreamMetricsMessage), and Prometheus' metrics.proto (MetricFamily).
  */
-import { GRPC_SERVER_ERRORS } from '#traffic'
-import { CLUSTER_STAT_FIELDS } from './protocol.ts'
+import { GRPC_SERVER_ERRORS, type ProxyLimit } from '#traffic'
+import { CLUSTER_LIMIT_STATS, CLUSTER_STAT_FIELDS, INBOUND_LIMIT_STATS } from './protocol.ts'
 
 /** gRPC failure counts, summed over all methods: one for UNAVAILABLE, and one for all other server errors. */
 type GrpcStat = 'grpcUnavailable' | 'grpcErrors'
@@ -22,10 +22,18 @@ export interface ClusterStats extends Record<Stat, number> {
   quantiles: number[]
 }
 
+/** How often Envoy has reached a limit since its previous report. `cluster` is empty for the limit of a filter. */
+export interface Overflow {
+  readonly limit: ProxyLimit
+  readonly cluster: string
+  readonly count: number
+}
+
 /** Maximum number of clusters in one report. */
 export const MAX_CLUSTERS_PER_REPORT = 2_000
 /** Maximum number of quantiles read per cluster. Envoy sends ten. */
 const MAX_QUANTILES = 16
+const MAX_OVERFLOWS = 200
 const MAX_NAME_BYTES = 1_024
 /** Upper limit for reported values, higher than a proxy can count in one interval. */
 const MAX_VALUE = 2 ** 40
@@ -36,9 +44,11 @@ const PREFIX = 'cluster.'
  * three components, so a gRPC statistic can have the same suffix as any other statistic. This infix distinguishes them.
  */
 const GRPC_INFIX = '.consul.grpc.'
+/** Matches the scope of a gRPC method in a cluster that is not an upstream, such as the application's cluster. */
+const LOCAL_GRPC_SCOPE = /^[^.]+\.grpc\.(?!default\.)/
 const GRPC_UNAVAILABLE = 14
 /**
- * The name suffixes of the statistics to read. Each non-gRPC suffix includes the domain at the end of the cluster's
+ * The name suffixes of the statistics to read. Each traffic suffix includes the domain at the end of the cluster's
  * name. That excludes the duplicates that Envoy keeps under `<cluster>.retry`, `.external` and others.
  */
 const endingsOf = (domains: readonly string[]) => [
@@ -49,6 +59,12 @@ const endingsOf = (domains: readonly string[]) => [
       nameBytes: name.length,
     })),
   ),
+  ...Object.entries({ ...CLUSTER_LIMIT_STATS, ...INBOUND_LIMIT_STATS }).map(([name, limit]) => ({
+    limit,
+    isWholeName: name in INBOUND_LIMIT_STATS,
+    bytes: Buffer.from(name in INBOUND_LIMIT_STATS ? name : `.${name}`),
+    nameBytes: name.length,
+  })),
   ...GRPC_SERVER_ERRORS.map((code) => ({
     stat: code === GRPC_UNAVAILABLE ? ('grpcUnavailable' as const) : ('grpcErrors' as const),
     bytes: Buffer.from(`.${code}`),
@@ -138,7 +154,7 @@ class Cursor {
    * Reads a statistic's name; undefined if the statistic is not needed. The suffix is checked on the raw bytes first,
    * because decoding strings is the most expensive step.
    */
-  wantedName(end: number): { readonly stat: Stat; readonly cluster: string } | undefined {
+  wantedName(end: number): { readonly stat: Stat; readonly cluster: string } | Omit<Overflow, 'count'> | undefined {
     const stop = this.span(end)
     const start = this.at
     const name = this.#bytes
@@ -147,14 +163,19 @@ class Cursor {
     const endings = this.#suffixes[endingKey(name, stop)]
     if (endings === undefined) return undefined
     for (let each = 0; each < endings.length; each++) {
-      const { stat, bytes, nameBytes } = endings[each]!
+      const ending = endings[each]!
+      const { bytes, nameBytes } = ending
       const from = stop - bytes.length
       if (from < start) continue
       let at = 0
       while (at < bytes.length && name[from + at] === bytes[at]) at++
       if (at < bytes.length) continue
+      if ('limit' in ending && ending.isWholeName)
+        return from === start ? { limit: ending.limit, cluster: '' } : undefined
       const { cluster, hasMethod } = this.#scope(start, stop - nameBytes - 1 - start)
-      return cluster !== undefined && isGrpc(stat) === hasMethod ? { stat, cluster } : undefined
+      if (cluster === undefined) return undefined
+      if ('stat' in ending) return isGrpc(ending.stat) === hasMethod ? { stat: ending.stat, cluster } : undefined
+      return hasMethod || LOCAL_GRPC_SCOPE.test(cluster) ? undefined : { limit: ending.limit, cluster }
     }
     return undefined
   }
@@ -216,16 +237,22 @@ const noStats = (): ClusterStats => ({
 /**
  * Returns the statistics of the mesh's clusters, keyed by each cluster's stat name.
  *
+ * @param overflows - receives the limits that Envoy has reached
  * @throws Error if the message is malformed, or has too many clusters or a value out of range
  */
-export function readMetricsReport(message: Buffer, suffixes = SERVICE_SUFFIXES): Map<string, ClusterStats> {
+export function readMetricsReport(
+  message: Buffer,
+  suffixes = SERVICE_SUFFIXES,
+  overflows: Overflow[] = [],
+): Map<string, ClusterStats> {
   const clusters = new Map<string, ClusterStats>()
   const grpcCounts: GrpcCount[] = []
   const cursor = new Cursor(message, suffixes)
   const end = message.length
+  const found = { clusters, grpcCounts, overflows }
   while (cursor.at < end) {
     const tag = cursor.varint(end)
-    if (tag === TAG.family) readFamily(cursor, cursor.span(end), clusters, grpcCounts)
+    if (tag === TAG.family) readFamily(cursor, cursor.span(end), found)
     else cursor.skip(tag, end)
   }
   // Add gRPC counts only to clusters that other statistics have reported. Any caller can craft a method name that makes
@@ -235,6 +262,12 @@ export function readMetricsReport(message: Buffer, suffixes = SERVICE_SUFFIXES):
     if (stats) stats[stat] += count
   }
   return clusters
+}
+
+interface Found {
+  readonly clusters: Map<string, ClusterStats>
+  readonly grpcCounts: GrpcCount[]
+  readonly overflows: Overflow[]
 }
 
 interface GrpcCount {
@@ -247,10 +280,15 @@ interface GrpcCount {
  * Reads one statistic (a MetricFamily). Envoy writes the name first, so the rest of an unwanted statistic is not even
  * read.
  */
-function readFamily(cursor: Cursor, end: number, clusters: Map<string, ClusterStats>, grpcCounts: GrpcCount[]): void {
+function readFamily(cursor: Cursor, end: number, { clusters, grpcCounts, overflows }: Found): void {
   const wanted = cursor.at < end && cursor.varint(end) === TAG.name ? cursor.wantedName(end) : undefined
   if (wanted === undefined) {
     cursor.at = end
+    return
+  }
+  if ('limit' in wanted) {
+    const count = readMetrics(cursor, end, noStats(), 'errors').errors
+    if (count > 0 && overflows.length < MAX_OVERFLOWS) overflows.push({ ...wanted, count })
     return
   }
   const { stat, cluster } = wanted

@@ -44,3 +44,16 @@ export const CLUSTER_STAT_FIELDS = {
   upstream_cx_tx_bytes_total: 'bytesSent',
   upstream_cx_rx_bytes_total: 'bytesReceived',
 } as const
+
+/** Maps the overflow counters of a cluster's circuit breakers to their limits. */
+export const CLUSTER_LIMIT_STATS = {
+  upstream_cx_overflow: 'MaxConnections',
+  upstream_rq_pending_overflow: 'MaxPendingRequests',
+  upstream_rq_active_overflow: 'MaxConcurrentRequests',
+} as const
+
+/** Maps the counters of a sidecar's inbound filters to their limits. */
+export const INBOUND_LIMIT_STATS = {
+  'connection_limit.inbound_connection_limit.limited_connections': 'MaxInboundConnections',
+  'local_ratelimit.http_local_rate_limit.enforced': 'RateLimits',
+} as const
