@@ -325,7 +325,7 @@ test('filters change headers, and their values stay text', async () => {
   assert.deepEqual([headers['x-internal'], headers['x-public']], [undefined, 'yes'])
 })
 
-test('the gateway adds no X-Forwarded-For, keeps a given X-Forwarded-Proto, and drops x-envoy headers', async () => {
+test('with an earlier bootstrap, the gateway leaves X-Forwarded headers alone, and drops x-envoy headers', async () => {
   const forwarded = async (sent: Record<string, string>) => {
     const { headers } = (await ask('/', sent)).seen
     return ['x-forwarded-for', 'x-forwarded-proto', 'x-envoy-expected-rq-timeout-ms'].map((name) => headers[name])
