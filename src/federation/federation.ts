@@ -40,7 +40,7 @@ import { TrustRuntime } from './trust/trust-runtime.ts'
 import { ConsulMembers } from './wan/consul-members.ts'
 import type { LocalServerRpcClient } from './wan/local-servers.ts'
 import { WanRouter } from './wan/router.ts'
-import { parseServerMember } from './wan/servers.ts'
+import { allServersRouteInstances, parseServerMember } from './wan/servers.ts'
 import { WanFloodJoiner } from './wan/wan-flood.ts'
 import { WanJoiner } from './wan/wan-join.ts'
 import type { WanLink } from './wan/wan-link.ts'
@@ -328,7 +328,7 @@ export class Federation {
   }
 
   #startAntiEntropy(endpoints: RpcEndpoints): () => void {
-    const { state, clock, random, log, metrics } = this.#dependencies
+    const { state, clock, random, log, metrics, lan } = this.#dependencies
     const antiEntropy = new FederationStateAntiEntropy(this.#options.datacenter, {
       state,
       clock,
@@ -343,8 +343,14 @@ export class Federation {
       },
     })
     this.#antiEntropy = antiEntropy
+    const checkServers = () => antiEntropy.setInstanceRouting(allServersRouteInstances(lan.members()))
+    checkServers()
+    const stopChecking = lan.on((event) => {
+      if ('members' in event && event.members.some((member) => parseServerMember(member))) checkServers()
+    })
     antiEntropy.start()
     return () => {
+      stopChecking()
       antiEntropy.stop()
       if (this.#antiEntropy === antiEntropy) this.#antiEntropy = undefined
     }

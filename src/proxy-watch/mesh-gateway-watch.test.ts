@@ -56,6 +56,7 @@ test('a mesh gateway config has servers, services, their subsets, and the gatewa
     ...{ Kind: 'mesh-gateway', ProxyID: '', Service: 'mesh-gateway', Datacenter: 'dc1', Domain: 'consul' },
     ...{ TrustDomain: '', Address: '', Port: 0, Binds: [], ExposesServers: false, ConnectTimeoutMs: 0, Config: {} },
     AccessLogs: AccessLogs.of(),
+    RoutesInstances: false,
     Services: [],
     Servers: [{ Node: NODE, Address: '10.0.0.1', Port: 8300 }],
     RevokedDatacenters: [],

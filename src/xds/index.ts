@@ -8,6 +8,7 @@ export { bearerTokenSdsResponse, isValidForCredentialInjector, type ProxyLoginSe
 export { ConnectedProxies, type ConnectedProxy } from './connected-proxies.ts'
 export type { DeltaXdsDependencies } from './delta/serve-delta.ts'
 export { DELTA_ADS_METHOD_PATH, loadXdsHandlers } from './on-demand.ts'
+export { envoySelectsInstances } from './resources/gateways/instance-selection.ts'
 export type { TelemetryDefaults } from './resources/telemetry.ts'
 export { STREAM_ACCESS_LOGS_METHOD_PATH, STREAM_METRICS_METHOD_PATH } from './traffic/protocol.ts'
 export { ENVOY_VERSIONS } from './versions.ts'

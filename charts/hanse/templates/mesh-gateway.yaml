@@ -73,6 +73,10 @@ spec:
         chart: consul-helm
         release: {{ .Release.Name }}
         component: mesh-gateway
+        {{- if not (and (eq $gateway.proxy "Envoy") (regexMatch ":[a-z-]*v1\\.3[67]\\b" (include "hanse.envoyImage" .))) }}
+        # Callers in other datacenters may select single instances through this pod. Envoy needs version 1.38 for that.
+        hanse-instance-routing: "true"
+        {{- end }}
       {{- with $gateway.annotations }}
       annotations:
         {{- include "hanse.asYaml" (list . $) | nindent 8 }}

@@ -50,7 +50,9 @@ function isOlder(version: string, than: string): boolean {
 }
 
 /**
- * Checks the output of `envoy --version`. Versions newer than the supported ones are accepted. @throws ENVOY_VERSION
+ * Returns the version that `envoy --version` prints. Versions newer than the supported ones are accepted.
+ *
+ * @throws ENVOY_VERSION
  */
 export async function checkEnvoyVersion(program: string, { env, signal }: Pick<CommandContext, 'env' | 'signal'>) {
   const [stdout, stderr] = [new TruncatingOutputBuffer(VERSION_BYTES), new TruncatingOutputBuffer(VERSION_BYTES)]
@@ -58,7 +60,7 @@ export async function checkEnvoyVersion(program: string, { env, signal }: Pick<C
   signal.throwIfAborted()
   const version = /\/(\d+\.\d+\.\d+)[^/]*\//.exec(stdout.text)?.[1]
   const oldest = ENVOY_VERSIONS.at(-1) ?? ''
-  if (version !== undefined && !isOlder(version, oldest)) return
+  if (version !== undefined && !isOlder(version, oldest)) return version
   throw cliError('ENVOY_VERSION', { program, version: version ?? '(unknown)', versions: supported() })
 }
 

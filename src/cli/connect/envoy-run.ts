@@ -5,7 +5,7 @@ import { type HostPort, parseHostPort, withoutBrackets } from '#base'
 import { HttpClient, type HttpClientOptions } from '#client'
 import { FREEBIND_WAN_CONFIG_KEY } from '#mesh'
 import { buildGatewayServiceDefinition } from '#proxy'
-import { type BootstrapOptions, buildBootstrap } from '#xds'
+import { type BootstrapOptions, buildBootstrap, envoySelectsInstances } from '#xds'
 import { AgentApi } from '../agent-api.ts'
 import { httpClientOptionsFromFlags } from '../api-flags.ts'
 import type { CommandContext, Flags } from '../command.ts'
@@ -35,13 +35,13 @@ export async function runEnvoy(context: CommandContext): Promise<number> {
   const isPrinted = flags.bool('bootstrap')
   // Check the Envoy binary first, so that a failure leaves no registration behind.
   const program = isPrinted ? '' : findEnvoyBinary(context)
-  if (!isPrinted && !flags.bool('ignore-envoy-compatibility')) await checkEnvoyVersion(program, context)
+  const version = isPrinted || flags.bool('ignore-envoy-compatibility') ? '' : await checkEnvoyVersion(program, context)
   const http = httpClientOptionsFromFlags(context)
   const client = new HttpClient(http)
   let bootstrap: string
   try {
     const agent = new AgentApi(client, context.signal)
-    if (flags.bool('register')) await registerGateway(flags, agent, kind)
+    if (flags.bool('register')) await registerGateway(flags, agent, kind, version)
     const proxy = await proxyOf(flags, agent, wanted)
     bootstrap = await generateEnvoyBootstrapJson(context, agent, http, proxy, settingsOf(flags, proxy))
   } finally {
@@ -181,7 +181,13 @@ function proxySelectorOf(flags: Flags, kind: string | undefined): ProxySelector 
   throw cliError('ARGUMENTS', { message: 'One of -sidecar-for, -proxy-id or -gateway is required' })
 }
 
-async function registerGateway(flags: Flags, agent: AgentApi, kind: string | undefined): Promise<void> {
+/** @param version - Envoy's version; empty if unknown. Every supported version accepts instance SNIs. */
+async function registerGateway(
+  flags: Flags,
+  agent: AgentApi,
+  kind: string | undefined,
+  version: string,
+): Promise<void> {
   if (kind === undefined) throw cliError('ARGUMENTS', { message: '-register requires -gateway' })
   const { lan, wan } = advertisedAddresses(flags)
   const service = flags.string('service') ?? kind
@@ -203,6 +209,9 @@ async function registerGateway(flags: Flags, agent: AgentApi, kind: string | und
     { service, id: flags.string('proxy-id') ?? service, lan, wan, exposeServers },
     {
       kind,
+      routesInstances:
+        kind === 'mesh-gateway' &&
+        (version === '' ? !flags.bool('ignore-envoy-compatibility') : envoySelectsInstances(version)),
       ...(deregisterAfter === undefined ? {} : { deregisterAfter }),
       ...(config === undefined ? {} : { config }),
     },

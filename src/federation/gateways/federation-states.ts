@@ -19,7 +19,7 @@ import {
 } from '#base'
 import { CheckServiceNode, FederationState, type FederationStateReporter, type FederationStateRequest } from '#codec'
 import { deleteFederationStateRetainingExports, listMeshServiceNames } from '#endpoints'
-import { parseUpstreamId } from '#mesh'
+import { confirmInstanceRouting, parseUpstreamId } from '#mesh'
 import type { ReadTx, State, StateReadResult, Watch, WriteTx } from '#state'
 import { applyReplicaChanges, toReplicaChanges } from '../replication/replicated-writes.ts'
 import { type ReplicationDiff, type ReplicationSpec, readStringField } from '../replication/replication.ts'
@@ -132,6 +132,9 @@ export class FederationStateAntiEntropy {
     | undefined
   readonly #exports: PublishedServiceExportsCache
   #hasOmittedNames = false
+  #routesInstances = false
+  /** Resolves when an input other than the state has changed since the current round began. */
+  #changed = Promise.withResolvers<void>()
   #kubernetes: StateReadResult<PublishedKubernetesServices> | undefined
 
   constructor(datacenter: string, dependencies: AntiEntropyDependencies) {
@@ -159,13 +162,20 @@ export class FederationStateAntiEntropy {
     this.#loop.wake()
   }
 
+  /** Sets whether all servers of this datacenter support instance routing. */
+  setInstanceRouting(isSupported: boolean): void {
+    if (isSupported !== this.#routesInstances) this.#changed.resolve()
+    this.#routesInstances = isSupported
+  }
+
   /** Publishes the federation state if it is out of date, and waits for the next change. */
   async #publish(): Promise<number> {
     const { state, clock, log, apply, servers } = this.#dependencies
     const { signal } = this.#stop
+    this.#changed = Promise.withResolvers()
     const { value: kubernetes, watch: kubernetesWatch } = this.#readKubernetes()
     const { value, watch } = state.read((tx) => ({
-      ours: listLocalMeshGateways(tx),
+      ours: listLocalMeshGateways(tx).map((each) => (this.#routesInstances ? confirmInstanceRouting(each) : each)),
       ...serviceNamesToPublish(tx, kubernetes),
       stored: tx.federationStates.get(this.#datacenter),
     }))
@@ -263,9 +273,9 @@ export class FederationStateAntiEntropy {
     return this.#kubernetes
   }
 
-  /** Waits until a watch fires or the timeout passes. @throws the signal's reason */
+  /** Waits until an input changes or the timeout passes. @throws the signal's reason */
   async #untilFired(watches: readonly Watch[], signal: AbortSignal, timeoutMs?: number): Promise<void> {
-    const { promise, resolve } = Promise.withResolvers<void>()
+    const { promise, resolve } = this.#changed
     const cancels = watches.map((watch) => watch.onFire(resolve))
     const timer = timeoutMs === undefined ? undefined : this.#dependencies.clock.after(timeoutMs, resolve)
     try {

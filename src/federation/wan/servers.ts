@@ -26,6 +26,8 @@ const CALLER_DATACENTERS_TAG = 'ft_cd'
 const NAMESPACE_WILDCARDS_TAG = 'ft_nw'
 /** Advertises support for federation trust: the trust record and the reports. */
 const TRUST_TAG = 'ft_tr'
+/** Advertises that the server configures mesh gateways for instance routing. */
+const INSTANCE_ROUTING_TAG = 'ft_ir'
 
 /**
  * Inputs for a server's gossip tags. Other servers enable features based on the tags `acls`, `ft_fs` (federation
@@ -72,6 +74,7 @@ export function buildServerGossipTags(options: ServerTagOptions, wanJoinPort?: n
     [CALLER_DATACENTERS_TAG]: '1',
     [NAMESPACE_WILDCARDS_TAG]: '1',
     [TRUST_TAG]: '1',
+    [INSTANCE_ROUTING_TAG]: '1',
   }
   if (options.bootstrap) tags.bootstrap = '1'
   if (options.expect !== undefined) tags.expect = String(options.expect)
@@ -84,6 +87,16 @@ export function buildServerGossipTags(options: ServerTagOptions, wanJoinPort?: n
   if (authorities !== undefined) tags[TRUSTED_CAS_TAG] = authorities
   return tags
 }
+
+/** Whether all servers among the members support instance routing, including failed servers that may return. */
+export const allServersRouteInstances = (members: readonly Member[]): boolean =>
+  members.every(
+    (member) =>
+      member.status === 'left' ||
+      member.status === 'none' ||
+      !parseServerMember(member) ||
+      member.tags[INSTANCE_ROUTING_TAG] === '1',
+  )
 
 /** Length of the truncated hash of a CA's public key. */
 const CA_FINGERPRINT_BYTES = 8

@@ -10,6 +10,7 @@
 import type { CheckServiceNode, Node, NodeService, ServiceConfigResponse } from '#codec'
 import { carriesServers, datacenterRoute } from '../datacenter-route.ts'
 import { deepFreeze } from '../entries/deep-freeze.ts'
+import { declaresInstanceRouting, instanceSniWildcard } from '../instance-routing.ts'
 import { sidecarServesNamedPort } from '../named-ports.ts'
 import { sniForEndpointSelector } from '../names.ts'
 import { mergeOpaqueConfigs, msgpackToJsonObject } from '../opaque-config.ts'
@@ -70,6 +71,7 @@ export function buildMeshGatewayConfig(inputs: MeshGatewayInputs): MeshGatewayPr
     Port: proxy.Port,
     Binds: gatewayBindAddresses(proxy, node.Address, Config),
     ExposesServers: carriesServers(proxy),
+    RoutesInstances: declaresInstanceRouting(proxy),
     ConnectTimeoutMs: readOpaqueNumber(config, 'connect_timeout_ms'),
     AccessLogs: resolveAccessLogSettings(inputs),
     Config,
@@ -93,8 +95,11 @@ export function buildMeshGatewayConfig(inputs: MeshGatewayInputs): MeshGatewayPr
 /** Builds a mesh gateway's frozen config for one service, subset or pod, on one port. */
 export function buildMeshGatewayService(of: MeshGatewayServiceInputs): MeshGatewayServiceTarget {
   const instances = of.host === '' ? of.instances : selectInstancesByPodHostName(of.instances, of.host)
+  const SNI = sniForEndpointSelector(of.trustDomain, of)
   const target = {
-    SNI: sniForEndpointSelector(of.trustDomain, of),
+    SNI,
+    InstanceSNI:
+      instanceSniWildcard({ SNI, Service: of.service, ServiceSubset: of.subset, Datacenter: of.datacenter }) ?? '',
     Endpoints: instancesToEndpoints(
       instances.filter(({ Service }) => sidecarServesNamedPort(Service, of.port)),
       'plain',

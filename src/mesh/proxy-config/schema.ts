@@ -327,6 +327,7 @@ const GatewayServer: Struct<ruleset.MeshGatewayServerTarget> = struct('GatewaySe
 })
 const GatewayService: Struct<ruleset.MeshGatewayServiceTarget> = struct('GatewayService', {
   SNI: string,
+  InstanceSNI: jsonOmitEmpty(wireOmitEmpty(string)),
   Endpoints: items(Endpoint),
 })
 const GatewayDatacenter: Struct<ruleset.RemoteDatacenterGateways> = struct('GatewayDatacenter', {
@@ -347,6 +348,7 @@ export const MeshGatewayProxyConfig: Struct<ruleset.MeshGatewayProxyConfig> = st
   Port: number,
   Binds: items(GatewayBind),
   ExposesServers: bool,
+  RoutesInstances: jsonOmitEmpty(wireOmitEmpty(bool)),
   ConnectTimeoutMs: number,
   AccessLogs,
   Config: entries(plainAny),

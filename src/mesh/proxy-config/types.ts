@@ -423,6 +423,8 @@ export interface MeshGatewayProxyConfig extends CommonProxyConfig {
    * traffic regardless.
    */
   readonly ExposesServers: boolean
+  /** Whether the registration declares instance routing. The built-in gateway routes to instances regardless. */
+  readonly RoutesInstances?: boolean
   /** Connect timeout; 0 uses the data plane's default. */
   readonly ConnectTimeoutMs: number
   /** All servers in the local datacenter. */
@@ -454,6 +456,8 @@ export interface MeshGatewayServerTarget {
 /** The sidecars of a service or subset, and the SNI that selects them. */
 export interface MeshGatewayServiceTarget {
   readonly SNI: string
+  /** The wildcard for the SNIs of single instances (instance-routing.ts); empty or unset if there are none. */
+  readonly InstanceSNI?: string
   readonly Endpoints: readonly ResolvedEndpoint[]
 }
 

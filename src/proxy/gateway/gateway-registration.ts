@@ -13,6 +13,7 @@ import {
   type RetryPolicy,
 } from '#base'
 import { encodePathSegment, type HttpClient } from '#client'
+import { INSTANCE_ROUTING_META } from '#mesh'
 
 const CHECK_INTERVAL_MS = 5_000
 /** Other datacenters find the gateway by its registration, so retry quickly while the agent is starting. */
@@ -36,13 +37,15 @@ export interface GatewayDefinitionOptions {
   readonly kind?: string
   /** How long the gateway's health check may be critical before the gateway is deregistered. */
   readonly deregisterAfter?: string
+  /** Whether the gateway is a mesh gateway that supports instance routing. */
+  readonly routesInstances?: boolean
   readonly config?: Readonly<Record<string, unknown>>
 }
 
 /** Returns the service definition that registers a gateway with an agent. */
 export function buildGatewayServiceDefinition(
   { service, id, lan, wan, exposeServers }: GatewayRegistrationOptions,
-  { kind = 'mesh-gateway', deregisterAfter = '6h', config }: GatewayDefinitionOptions = {},
+  { kind = 'mesh-gateway', deregisterAfter = '6h', routesInstances, config }: GatewayDefinitionOptions = {},
 ): object {
   const title = kind.replace(/(^|-)([a-z])/g, (_, dash, letter) => `${dash && ' '}${letter.toUpperCase()}`)
   return {
@@ -51,7 +54,7 @@ export function buildGatewayServiceDefinition(
     Name: service,
     Address: lan.host,
     Port: lan.port,
-    Meta: exposeServers ? { 'consul-wan-federation': '1' } : {},
+    Meta: { ...(exposeServers && { 'consul-wan-federation': '1' }), ...(routesInstances && INSTANCE_ROUTING_META) },
     TaggedAddresses: { lan: { Address: lan.host, Port: lan.port }, wan: { Address: wan.host, Port: wan.port } },
     ...(config === undefined ? {} : { Proxy: { Config: config } }),
     Check: {
@@ -136,7 +139,7 @@ export class GatewayRegistration {
   }
 
   async #register(signal: AbortSignal): Promise<void> {
-    const body = buildGatewayServiceDefinition(this.#options)
+    const body = buildGatewayServiceDefinition(this.#options, { routesInstances: true })
     await this.#dependencies.client.expect('PUT', '/v1/agent/service/register', { signal, body })
     this.#registered = true
   }

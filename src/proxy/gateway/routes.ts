@@ -4,7 +4,15 @@
  * Source: docs/protocol/federation.md §6 (routes), §7 (names).
  */
 import { formatHostPort, type HostPort } from '#base'
-import { datacenterSni, type MeshGatewayProxyConfig, type ResolvedEndpoint, serverSni } from '#mesh'
+import {
+  datacenterSni,
+  instanceKey,
+  type MeshGatewayProxyConfig,
+  type MeshGatewayServiceTarget,
+  parseInstanceSni,
+  type ResolvedEndpoint,
+  serverSni,
+} from '#mesh'
 import { proxyError } from '../errors.ts'
 
 /** Maximum number of exact and wildcard routes in one table. */
@@ -22,6 +30,8 @@ export interface SniRoutes {
   readonly wildcards: readonly WildcardRoute[]
   /** The remote datacenter of each route that leaves this datacenter, by route name. */
   readonly elsewhere?: ReadonlyMap<string, string>
+  /** The targets whose instances have their own SNIs, by the wildcard for those SNIs. */
+  readonly instances?: ReadonlyMap<string, MeshGatewayServiceTarget>
 }
 
 /** A matched route. `name` is the exact name, or `*` followed by the suffix. */
@@ -41,7 +51,7 @@ export const NO_ROUTES: SniRoutes = { exact: new Map(), wildcards: [] }
  * The local datacenter has these routes:
  * - `server.<dc>.<domain>`: any Hanse server, for the first join
  * - `<node>.server.<dc>.<domain>`: one Hanse server
- * - the SNI of each service and subset
+ * - the SNI of each service and subset, and of their instances
  *
  * For a remote datacenter, the same server names and everything under `<dc>.internal.<trust domain>` are routed to that
  * datacenter's gateways.
@@ -70,7 +80,10 @@ export function buildSniRoutes(proxyConfig: MeshGatewayProxyConfig): SniRoutes {
     exact.set(own, endpoints)
   }
   for (const { Node, endpoint } of servers) exact.set(serverSni(Domain, Datacenter, Node), [endpoint])
-  return { exact, wildcards, elsewhere }
+  const instances = new Map(
+    Services.flatMap((each) => (each.InstanceSNI ? [[each.InstanceSNI.toLowerCase(), each]] : [])),
+  )
+  return { exact, wildcards, elsewhere, instances }
 }
 
 function healthy(endpoints: readonly ResolvedEndpoint[]): readonly HostPort[] {
@@ -82,12 +95,14 @@ export class SniRouteTable {
   readonly #exact: ReadonlyMap<string, readonly HostPort[]>
   readonly #wildcards: ReadonlyMap<string, readonly HostPort[]>
   readonly #elsewhere: ReadonlyMap<string, string>
+  readonly #instances: SniRoutes['instances']
 
   /** Indexes a route table. @throws GATEWAY_TOO_MANY_ROUTES */
   constructor(table: SniRoutes) {
     const routes = table.exact.size + table.wildcards.length
     if (routes > MAX_SNI_ROUTES) throw proxyError('GATEWAY_TOO_MANY_ROUTES', { routes, limit: MAX_SNI_ROUTES })
     this.#exact = table.exact
+    this.#instances = table.instances
     this.#elsewhere = table.elsewhere ?? new Map()
     this.#wildcards = new Map(table.wildcards.map(({ suffix, endpoints }) => [suffix.toLowerCase(), endpoints]))
   }
@@ -104,7 +119,16 @@ export class SniRouteTable {
       const endpoints = this.#wildcards.get(suffix)
       if (endpoints) return this.#found(`*${suffix}`, endpoints)
     }
-    return undefined
+    return this.#matchInstance(sni)
+  }
+
+  /** The route is named after the target, so that instances add no counters or metric labels. */
+  #matchInstance(sni: string): MatchedSniRoute | undefined {
+    const instance = parseInstanceSni(sni)
+    const target = instance && this.#instances?.get(instance.wildcard)
+    if (!instance || !target) return undefined
+    const named = target.Endpoints.find((each) => each.Healthy && instanceKey(each) === instance.key)
+    return this.#found(target.SNI.toLowerCase(), healthy(named ? [named] : target.Endpoints))
   }
 
   #found(name: string, endpoints: readonly HostPort[]): MatchedSniRoute {

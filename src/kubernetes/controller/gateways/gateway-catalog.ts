@@ -10,6 +10,7 @@ import { type HttpClient, nonNullList, serviceInstancesResource } from '#client'
 import { HealthCheck, type ServiceNode } from '#codec'
 import {
   FAST_STATS_TAGS_CONFIG_KEY,
+  INSTANCE_ROUTING_META,
   POD_MANAGED_BY_META_VALUE,
   POD_UID_META_KEY,
   VIRTUAL_NODE_NAME_SUFFIX,
@@ -40,6 +41,8 @@ export interface GatewayInstance {
   readonly lan: HostPort
   readonly wan: HostPort
   readonly ready: boolean
+  /** Whether the pod is a mesh gateway that supports instance routing. */
+  readonly routesInstances?: boolean
   readonly locality?: NodeLocality | undefined
   /**
    * The pod's identity. If set, the registration authorizes the pod's ACL token to act as the gateway
@@ -53,6 +56,8 @@ const READY_CHECK = 'Kubernetes Readiness Check'
 const READY_CHECK_ID_PREFIX = 'kubernetes-readiness/'
 /** Service meta key that marks instances the controller registered and may deregister. */
 const MANAGED_META_KEY = 'hanse-kubernetes'
+/** The chart sets this label on the mesh gateway pods that support instance routing. Pods of earlier charts lack it. */
+const INSTANCE_ROUTING_LABEL = 'hanse-instance-routing'
 
 /**
  * Converts mesh gateway pods to catalog instances.
@@ -126,6 +131,7 @@ function instancesIn(
         lan,
         wan: wanOf(pod, lan),
         ready: isPodReady(pod) && (stays(pod) || !isReplaced),
+        ...(pod.metadata.labels?.[INSTANCE_ROUTING_LABEL] === 'true' && { routesInstances: true }),
       },
     ]
   })
@@ -193,11 +199,12 @@ const isManaged = ({ ServiceKind, ServiceMeta }: ServiceNode): boolean =>
  * A fingerprint of the registration, stored in the service meta so that one catalog read shows whether an update is
  * needed.
  */
-const versionOf = ({ lan, wan, ready, pod, locality }: GatewayInstance): string =>
+const versionOf = ({ lan, wan, ready, pod, locality, routesInstances }: GatewayInstance): string =>
   [
     ...[formatHostPort(lan.host, lan.port), formatHostPort(wan.host, wan.port), ready ? 'passing' : 'critical'],
     ...(pod ? [pod.uid] : []),
     ...(locality ? [`${locality.Region}/${locality.Zone}`] : []),
+    ...(routesInstances ? ['instances'] : []),
   ].join(' ')
 
 function registration({ kind, name, hasFastStatsTags }: GatewayService, instance: GatewayInstance): object {
@@ -217,6 +224,7 @@ function registration({ kind, name, hasFastStatsTags }: GatewayService, instance
       ...(hasFastStatsTags ? { Proxy: { Config: { [FAST_STATS_TAGS_CONFIG_KEY]: true } } } : {}),
       Meta: {
         ...(kind === 'mesh-gateway' ? { 'consul-wan-federation': '1' } : {}),
+        ...(instance.routesInstances && INSTANCE_ROUTING_META),
         ...(pod && { 'managed-by': POD_MANAGED_BY_META_VALUE, [POD_UID_META_KEY]: pod.uid }),
         ...(pod && { 'k8s-namespace': pod.namespace, 'pod-name': pod.name }),
         ...{ 'external-source': 'kubernetes', [MANAGED_META_KEY]: versionOf(instance) },

@@ -25,6 +25,9 @@ const proxyConfig: MeshGatewayProxyConfig = {
   ],
 }
 
+const REMOTE_SERVICES = ['dc2', 'dc3', 'dc4'].map((name) => `*.${name}.internal.one.consul`)
+const REMOTE_SERVERS = ['dc2', 'dc3', 'dc4'].map((name) => `*.server.${name}.consul`)
+
 function discovery({ type, cluster_type }: Cluster): unknown {
   if (type) return type
   return cluster_type?.typed_config?.['all_addresses_in_single_endpoint'] ? 'LOGICAL_DNS' : 'STRICT_DNS'
@@ -32,7 +35,7 @@ function discovery({ type, cluster_type }: Cluster): unknown {
 
 /** The clusters with their discovery types, and the SNI names of the filter chains. */
 function told(change: Partial<MeshGatewayProxyConfig> = {}) {
-  const { clusters, listeners } = meshGatewayResources({ ...proxyConfig, ...change })
+  const { clusters, listeners } = meshGatewayResources({ ...proxyConfig, ...change }, { version: '1.40.0', tls: '' })
   return {
     clusters: Object.fromEntries(clusters.map((cluster) => [cluster.name, discovery(cluster)])),
     names: (listeners[0]?.filter_chains ?? []).flatMap((chain) => chain.filter_chain_match?.server_names ?? ['any']),
@@ -46,12 +49,16 @@ test('SNI names route to services, to servers, and to the gateways of other data
       'dc2.internal.one.consul': 'STRICT_DNS',
       'dc3.internal.one.consul': 'EDS',
       'server.dc2.consul': 'STRICT_DNS',
+      'dc4.internal.one.consul': 'EDS',
+      'server.dc3.consul': 'EDS',
+      'server.dc4.consul': 'EDS',
       'server.dc1.consul': 'EDS',
       'server-1.server.dc1.consul': 'EDS',
       'server-2.server.dc1.consul': 'EDS',
     },
     names: [
-      ...['*.dc2.internal.one.consul', '*.dc3.internal.one.consul', '*.server.dc2.consul'],
+      ...REMOTE_SERVICES,
+      ...REMOTE_SERVERS,
       ...['server-1.server.dc1.consul', 'server-2.server.dc1.consul', 'any'],
     ],
   })
@@ -59,11 +66,16 @@ test('SNI names route to services, to servers, and to the gateways of other data
 
 test('servers are reachable before the CA is initialized, and only through gateways that expose servers', () => {
   const early = told({ TrustDomain: '', Services: [] })
-  assert.deepEqual(early.names, [
-    ...['*.server.dc2.consul', 'server-1.server.dc1.consul', 'server-2.server.dc1.consul', 'any'],
-  ])
+  assert.deepEqual(early.names, [...REMOTE_SERVERS, 'server-1.server.dc1.consul', 'server-2.server.dc1.consul', 'any'])
   const { names } = told({ ExposesServers: false })
-  assert.deepEqual(names, ['*.dc2.internal.one.consul', '*.dc3.internal.one.consul', 'any'])
+  assert.deepEqual(names, [...REMOTE_SERVICES, 'any'])
+})
+
+test('the listener stays the same when all servers, services and remote gateways disappear', () => {
+  const envoy = { version: '1.40.0', tls: '', stableListeners: true }
+  const OtherDatacenters = proxyConfig.OtherDatacenters.map(({ Name }) => ({ Name, Gateways: [], ServerGateways: [] }))
+  const empty = { ...proxyConfig, OtherDatacenters, Servers: [], Services: [] }
+  assert.deepEqual(meshGatewayResources(empty, envoy).listeners, meshGatewayResources(proxyConfig, envoy).listeners)
 })
 
 test('logical_dns applies only to clusters with a single endpoint, as Envoy requires', () => {

@@ -20,12 +20,15 @@ import { tcpProxyFilter } from '../http-manager.ts'
 import type { Cluster, Filter, FilterChain, Listener, ProxyResources } from '../kinds.ts'
 import {
   clusterDiscoverySettings,
+  dnsClusterSettings,
   dnsDiscoveryType,
   edsResourcesOf,
   fastRefreshDnsClusterSettings,
 } from '../outbound/discovery.ts'
 import { instanceOutlierDetection } from '../outbound/outlier-detection.ts'
+import { type EnvoyBuild, isVersionAtLeast } from '../render-context.ts'
 import { buildEnvoyAddress, PANIC_MODE_DISABLED, TLS_INSPECTOR } from '../values.ts'
+import { instanceLoadBalancer, instanceSelectionFilters, keyedLoadAssignment } from './instance-selection.ts'
 
 /**
  * Ejects an unreachable remote gateway. The first ejection lasts only a second, because the gateway may just not be
@@ -40,21 +43,34 @@ export const REMOTE_GATEWAY_OUTLIER_DETECTION: Cluster['outlier_detection'] = {
 }
 
 /** Returns all resources of a mesh gateway. */
-export function meshGatewayResources(proxyConfig: MeshGatewayProxyConfig): ProxyResources {
+export function meshGatewayResources(proxyConfig: MeshGatewayProxyConfig, envoy: EnvoyBuild): ProxyResources {
   const remote = [...remoteServices(proxyConfig), ...remoteServers(proxyConfig)]
   const servers = localServers(proxyConfig)
   const services = proxyConfig.Services.map(({ SNI, Endpoints }) => ({ name: SNI.toLowerCase(), endpoints: Endpoints }))
-  const chains = [...sniChains('gatewayToRemote', remote), ...sniChains('gatewayToLocal', servers)]
+  const routesInstances =
+    (envoy.stableListeners || proxyConfig.RoutesInstances) && isVersionAtLeast(envoy.version, [1, 36])
+  const instances = routesInstances ? instanceClusters(proxyConfig, envoy) : []
+  const chains = [
+    ...sniChains('gatewayToRemote', remote),
+    ...(envoy.stableListeners ? anyServerChain(proxyConfig) : sniChains('gatewayToLocal', servers)),
+    {
+      filters: routesInstances ? instanceSelectionFilters(LOCAL_STAT_PREFIX, envoy.version) : bySni(LOCAL_STAT_PREFIX),
+    },
+  ]
   const clusters = [...services, ...remote, ...servers]
   return {
     secrets: [],
     clusters: [
       ...remote.map((each) => remoteCluster(proxyConfig, each)),
       ...[...services, ...servers].map((each) => localCluster(proxyConfig, each)),
+      ...instances.map(({ cluster }) => cluster),
     ],
-    endpoints: clusters.flatMap(({ name, endpoints }) => edsResourcesOf(name, endpoints)),
+    endpoints: [
+      ...clusters.flatMap(({ name, endpoints }) => edsResourcesOf(name, endpoints)),
+      ...instances.flatMap(({ endpoints }) => endpoints),
+    ],
     listeners: proxyConfig.Binds.map((bind) => ({
-      ...sniListener(bind, [...chains, { filters: bySni(LOCAL_STAT_PREFIX) }]),
+      ...sniListener(bind, chains),
       ...(usesIpFreebind(bind, proxyConfig.Config) && { freebind: true }),
     })),
     routes: [],
@@ -77,14 +93,15 @@ interface NamedDestination extends Destination {
 }
 
 const LOCAL_STAT_PREFIX = 'mesh_gateway_local.default'
+const serverStatPrefix = (datacenter: string) => `mesh_gateway_local_server.default.${datacenter}`
 
 /**
  * Returns one destination per remote datacenter. Traffic for any service in that datacenter goes to the datacenter's
- * gateways.
+ * gateways. A datacenter without gateways is included, because removing its filter chain would close its connections.
  */
 function remoteServices({ TrustDomain, OtherDatacenters }: MeshGatewayProxyConfig): NamedDestination[] {
   if (TrustDomain === '') return []
-  return OtherDatacenters.filter(({ Gateways }) => Gateways.length > 0).map(({ Name, Gateways }) => {
+  return OtherDatacenters.map(({ Name, Gateways }) => {
     const name = datacenterSni(TrustDomain, Name).toLowerCase()
     return { name, asked: `*.${name}`, endpoints: Gateways, statistics: `mesh_gateway_remote.default.${Name}` }
   })
@@ -92,8 +109,8 @@ function remoteServices({ TrustDomain, OtherDatacenters }: MeshGatewayProxyConfi
 
 /** Returns the destinations for server-to-server traffic to other datacenters. */
 function remoteServers({ Domain, ExposesServers, OtherDatacenters }: MeshGatewayProxyConfig): NamedDestination[] {
-  const known = OtherDatacenters.filter(({ ServerGateways }) => ExposesServers && ServerGateways.length > 0)
-  return known.map(({ Name, ServerGateways }) => {
+  if (!ExposesServers) return []
+  return OtherDatacenters.map(({ Name, ServerGateways }) => {
     const name = serverSni(Domain, Name)
     return { name, asked: `*.${name}`, endpoints: ServerGateways, statistics: `mesh_gateway_remote.default.${Name}` }
   })
@@ -105,7 +122,7 @@ function remoteServers({ Domain, ExposesServers, OtherDatacenters }: MeshGateway
  */
 function localServers({ Datacenter, Domain, ExposesServers, Servers }: MeshGatewayProxyConfig): NamedDestination[] {
   if (!ExposesServers || Servers.length === 0) return []
-  const statistics = `mesh_gateway_local_server.default.${Datacenter}`
+  const statistics = serverStatPrefix(Datacenter)
   const all = Servers.map(({ Node, Address, Port }) => ({
     name: serverSni(Domain, Datacenter, Node),
     endpoints: [{ Address, Port, Healthy: true, Weight: 1 }],
@@ -114,6 +131,12 @@ function localServers({ Datacenter, Domain, ExposesServers, Servers }: MeshGatew
     { name: serverSni(Domain, Datacenter), endpoints: all.flatMap(({ endpoints }) => endpoints), statistics },
     ...all.map((each) => ({ ...each, asked: each.name, statistics })),
   ]
+}
+
+/** One filter chain for all local servers, which stays the same when servers come and go. */
+function anyServerChain({ Datacenter, Domain, ExposesServers }: MeshGatewayProxyConfig): FilterChain[] {
+  const filter_chain_match = { server_names: [`*.${serverSni(Domain, Datacenter)}`] }
+  return ExposesServers ? [{ filter_chain_match, filters: bySni(serverStatPrefix(Datacenter)) }] : []
 }
 
 const sniChains = (hop: Hop, destinations: readonly NamedDestination[]): FilterChain[] =>
@@ -129,6 +152,28 @@ const localCluster = ({ Config, ConnectTimeoutMs }: MeshGatewayProxyConfig, { na
     connectTimeoutMs: ConnectTimeoutMs,
     outlier_detection: instanceOutlierDetection(endpoints),
     ...PANIC_MODE_DISABLED,
+  })
+
+/**
+ * Returns each target's cluster for instance SNIs, whose traffic counts in the statistics of the target's main cluster.
+ * It has no outlier detection: the caller ejects a failing instance, and must not reach another one in its place.
+ */
+const instanceClusters = ({ Services, ConnectTimeoutMs }: MeshGatewayProxyConfig, { version }: EnvoyBuild) =>
+  Services.flatMap(({ SNI, InstanceSNI, Endpoints }) => {
+    if (!InstanceSNI) return []
+    const name = InstanceSNI.toLowerCase()
+    const assignment = keyedLoadAssignment(name, Endpoints)
+    const cluster = buildCluster('gatewayToLocal', {
+      name,
+      alt_stat_name: SNI.toLowerCase(),
+      discovery: clusterDiscoverySettings(name, Endpoints, 'STRICT_DNS', (type) =>
+        dnsClusterSettings(type, assignment),
+      ),
+      connectTimeoutMs: ConnectTimeoutMs,
+      ...instanceLoadBalancer(Endpoints.length, version),
+      ...PANIC_MODE_DISABLED,
+    })
+    return [{ cluster, endpoints: cluster.type === 'EDS' ? [assignment] : [] }]
   })
 
 function remoteCluster({ Config, ConnectTimeoutMs }: MeshGatewayProxyConfig, { name, endpoints }: Destination) {
