@@ -147,6 +147,7 @@ function stateOf(given: object) {
     Services: null,
     KubernetesServices: null,
     ServiceExports: null,
+    GatewayRoutes: null,
     CreateIndex: 0,
     ModifyIndex: 0,
   }

@@ -145,6 +145,7 @@ export {
   PREPARED_QUERY_PREFIX,
   parseServiceSpiffeId,
   parseUpstreamId,
+  publishedSubsetName,
   SIDECAR_RULES_CHECK_PREFIX,
   serverSni,
   serviceSni,

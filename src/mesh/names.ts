@@ -28,6 +28,9 @@ export function serviceSni(
   return `${subset === '' ? '' : `${subset}.`}${service}.default.${datacenter}.internal.${trustDomain}`
 }
 
+/** The name under which a federation state lists a subset. */
+export const publishedSubsetName = (service: string, subset: string): string => `${subset}.${service}`.toLowerCase()
+
 /** The SNI for a named port of a service. */
 export function namedPortSni(trustDomain: string, port: string, { service, datacenter }: DestinationService): string {
   return `${port}.port.${serviceSni(trustDomain, { service, datacenter, subset: '' })}`

@@ -36,6 +36,7 @@ import {
   resolveServiceConfig,
 } from '#mesh'
 import type { ServiceInstance, StoredRoots } from '#state'
+import { RetainedSubsets, type Subsets } from './retained-subsets.ts'
 import { filterInstancesBySubset } from './subset-instances.ts'
 import type { WatchFactory } from './watch-factory.ts'
 import { Memo, type QueryWatch, type StateWatch, WatchMap } from './watches.ts'
@@ -58,6 +59,9 @@ export class MeshGatewayWatch {
   readonly #terminatingGateways: QueryWatch<IndexedNodesWithGateways>
   readonly #links: StateWatch<readonly GatewayLink[]>
   readonly #gateways: QueryWatch<DatacenterIndexedCheckServiceNodes>
+  /** The names of all datacenters. `#gateways` omits those that have no gateway at the moment. */
+  readonly #datacenters: StateWatch<readonly string[]>
+  readonly #subsets = new WatchMap<RetainedSubsets>()
   /** The memoized config of each service, keyed by service name. */
   readonly #services = new WatchMap<Memo<readonly MeshGatewayServiceTarget[]>>()
 
@@ -67,6 +71,7 @@ export class MeshGatewayWatch {
     this.#caRoots = factory.stateWatch()
     this.#defaults = factory.stateWatch()
     this.#resolvers = factory.stateWatch()
+    this.#datacenters = factory.stateWatch()
     this.#links = factory.stateWatch()
     this.#servers = factory.read(
       health.serviceNodes,
@@ -101,6 +106,7 @@ export class MeshGatewayWatch {
         .ofKind(TERMINATING_GATEWAY)
         .flatMap(({ Name }) => listGatewayLinks(tx, Name).filter(isTerminatingLink)),
     )
+    const datacenters = this.#datacenters.get([], (tx) => tx.federationStates.all().map(({ Datacenter }) => Datacenter))
     const [servers, sidecars, natives, terminatingGateways, gateways] = await Promise.all([
       this.#servers.get(),
       this.#sidecars.get(),
@@ -125,15 +131,15 @@ export class MeshGatewayWatch {
       defaults,
       servers: servers.Nodes ?? [],
       services: this.#servicesOf(called, resolvers, trustDomain),
-      gateways: gateways.DatacenterNodes ?? {},
+      gateways: { ...Object.fromEntries(datacenters.map((name) => [name, null])), ...gateways.DatacenterNodes },
     })
   }
 
   /** Stops all watches. */
   end(): void {
     const catalog = [this.#servers, this.#sidecars, this.#natives, this.#terminatingGateways, this.#gateways]
-    const tables = [this.#caRoots, this.#defaults, this.#resolvers, this.#links]
-    for (const part of [...tables, ...catalog, this.#services]) part.end()
+    const tables = [this.#caRoots, this.#defaults, this.#resolvers, this.#links, this.#datacenters]
+    for (const part of [...tables, ...catalog, this.#services, this.#subsets]) part.end()
   }
 
   /** Returns every service that is reachable in the mesh, each followed by the service's subsets. */
@@ -148,14 +154,20 @@ export class MeshGatewayWatch {
     byService.delete('')
     const resolverOf = new Map(resolvers.map((resolver) => [resolver.Name.toLowerCase(), resolver]))
     this.#services.keepOnly(byService.keys())
+    this.#subsets.keepOnly(byService.keys())
     const targets = [...byService].flatMap(([service, called]) => {
       const instances = called.map(({ instance }) => instance)
       const resolver = resolverOf.get(service.toLowerCase())
+      const subsets = this.#subsets
+        .of(service, () => new RetainedSubsets(this.#factory))
+        .get(resolver, (subset) => spellings.has(foldCase(`${subset}.${service}`)))
       const records = instances.flatMap(({ Node, Service, Checks }) => [Node, Service, ...(Checks ?? [])])
       const of = { datacenter: this.#factory.here.datacenter, trustDomain, service }
       return this.#services
         .of(service, () => new Memo())
-        .get([trustDomain, resolver, ...records], () => withSubsets(of, instances, resolver))
+        .get([trustDomain, resolver, subsets, ...records], () =>
+          withSubsets(of, instances, subsets, resolver?.DefaultSubset),
+        )
         .map((target) => ({ SNI: target.SNI, service, target }))
     })
     return filterToUniqueValidSnis(targets, ({ service }) => service).map(({ target }) => target)
@@ -187,11 +199,11 @@ function linkedInstances(
 function withSubsets(
   of: Pick<MeshGatewayServiceInputs, 'datacenter' | 'trustDomain' | 'service'>,
   instances: readonly CheckServiceNode[],
-  resolver: ServiceResolver | undefined,
+  all: Subsets,
+  defaultSubset = '',
 ): readonly MeshGatewayServiceTarget[] {
-  const all = resolver?.Subsets ?? {}
   // A request without a subset gets the resolver's default subset.
-  const wanted = [['', all[resolver?.DefaultSubset ?? '']] as const, ...Object.entries(all)]
+  const wanted = [['', all[defaultSubset]] as const, ...Object.entries(all)]
   const subsets = wanted.map(([subset, definition]) => ({
     ...{ ...of, subset, host: '', onlyPassing: definition?.OnlyPassing ?? false },
     instances: definition ? filterInstancesBySubset(instances, definition.Filter) : instances,

@@ -10,6 +10,7 @@
  * services on which the gateway's token has `service:write`, as the public documentation of terminating gateways
  * requires. The other services are listed in `Unsupported`.
  */
+import { foldCase } from '#base'
 import { trustDomainForClusterId } from '#ca'
 import {
   type GatewayService,
@@ -34,6 +35,7 @@ import {
 } from '#mesh'
 import type { ReadTx, ServiceInstance, StoredRoots } from '#state'
 import { LeafCertWatch } from './leaf-watch.ts'
+import { RetainedSubsets } from './retained-subsets.ts'
 import { jwtProviderNames } from './shared-sidecar-inputs.ts'
 import { filterInstancesBySubset } from './subset-instances.ts'
 import type { WatchFactory } from './watch-factory.ts'
@@ -58,9 +60,10 @@ export class TerminatingGatewayWatch {
   readonly #links: StateWatch<readonly GatewayService[]>
   readonly #mesh: StateWatch<MeshConfigEntry | undefined>
   readonly #leafs: LeafCertWatch
-  /** `#settings`, `#instances` and `#services` are keyed by service name. */
+  /** The following maps are keyed by service name. */
   readonly #settings = new WatchMap<StateWatch<LinkedServiceSettings>>()
   readonly #instances = new WatchMap<QueryWatch<IndexedCheckServiceNodes>>()
+  readonly #subsets = new WatchMap<RetainedSubsets>()
   readonly #services = new WatchMap<Memo<LinkedServiceConfig>>()
 
   constructor(factory: WatchFactory) {
@@ -91,8 +94,9 @@ export class TerminatingGatewayWatch {
     const authorized = links.filter(({ Service }) => allows.serviceWrite(Service.Name))
     const unauthorized = links.filter((link) => !authorized.includes(link))
     const names = authorized.map(({ Service }) => Service.Name)
-    for (const parts of [this.#settings, this.#instances, this.#services, this.#leafs]) parts.keepOnly(names)
-    const services = await Promise.all(authorized.map((link) => this.#serviceOf(link, trustDomain)))
+    for (const parts of [this.#settings, this.#instances, this.#subsets, this.#services, this.#leafs])
+      parts.keepOnly(names)
+    const services = await Promise.all(authorized.map((link) => this.#serviceOf(link, trustDomain, names)))
     return buildTerminatingGatewayConfig({
       ...{ datacenter: this.#factory.here.datacenter, trustDomain, proxy, node, defaults, services },
       mesh: this.#mesh.get([], (tx) => tx.configEntries.get('mesh', 'mesh')),
@@ -105,16 +109,19 @@ export class TerminatingGatewayWatch {
 
   /** Stops all watches. */
   end(): void {
-    const named = [this.#settings, this.#instances, this.#services, this.#leafs]
+    const named = [this.#settings, this.#instances, this.#subsets, this.#services, this.#leafs]
     for (const part of [this.#caRoots, this.#defaults, this.#links, this.#mesh, ...named]) part.end()
   }
 
-  async #serviceOf(link: GatewayService, trustDomain: string): Promise<LinkedServiceConfig> {
+  async #serviceOf(link: GatewayService, trustDomain: string, linked: readonly string[]): Promise<LinkedServiceConfig> {
     const { datacenter, defaultAllow } = this.#factory.here
     const { Name } = link.Service
     const settings = this.#settings
       .of(Name, () => this.#factory.stateWatch())
       .get([Name], (tx) => readSettings(tx, Name))
+    const subsets = this.#subsets
+      .of(Name, () => new RetainedSubsets(this.#factory))
+      .get(settings.resolver, (subset) => linked.some((other) => foldCase(other) === foldCase(`${subset}.${Name}`)))
     const args = ServiceSpecificRequest.of({ Datacenter: datacenter, ServiceName: Name })
     const [leaf, { Nodes }] = await Promise.all([
       this.#leafs.get(Name),
@@ -122,8 +129,7 @@ export class TerminatingGatewayWatch {
     ])
     return this.#services
       .of(Name, () => new Memo())
-      .get([link, trustDomain, settings, leaf, Nodes], () => {
-        const subsets = settings.resolver?.Subsets ?? {}
+      .get([link, trustDomain, settings, subsets, leaf, Nodes], () => {
         // A request without a subset gets the resolver's default subset.
         const wanted = [['', subsets[settings.resolver?.DefaultSubset ?? '']] as const, ...Object.entries(subsets)]
         const instances = wanted.map(([subset, part]) => ({

@@ -2,13 +2,14 @@
  * Creates the watches for one proxy's config. RPC operations are called with the proxy's ACL token, so that the config
  * never contains an instance that the proxy could not read itself.
  */
-import { errorMessageOf, type Logger, NS_PER_MS } from '#base'
+import { type Clock, errorMessageOf, type Logger, NS_PER_MS } from '#base'
 import type { CompiledDiscoveryChain, QueryMeta } from '#codec'
 import type { AclPermissions, CallOperation, ReadOperation, ReadOperationArgs } from '#endpoints'
 import type { ReadTx } from '#state'
 import type { ProxyWatchDependencies, ProxyWatchServer } from './dependencies.ts'
+import { newSubsetWaitMs } from './new-subsets.ts'
 import { SharedWatches, type WatchRef } from './shared-watches.ts'
-import { type BlockingQueryFn, BlockingWatch, type QueryWatch, StateWatch, type WatchHandle } from './watches.ts'
+import { Alarm, type BlockingQueryFn, BlockingWatch, type QueryWatch, StateWatch, type WatchHandle } from './watches.ts'
 
 /** Wait time of each blocking query. */
 const WAIT_MS = 300_000
@@ -42,11 +43,22 @@ type Compile = (tx: ReadTx) => CompiledDiscoveryChain
  */
 class SharedChain implements WatchHandle {
   readonly #part: StateWatch<CompiledDiscoveryChain>
+  readonly #alarm: Alarm
+  readonly #datacenter: string
+  readonly #clock: Clock
   readonly #log: Logger
   #lastValid: CompiledDiscoveryChain | undefined
+  /** When the chain began to wait for another datacenter's gateways; undefined if it is not waiting. */
+  #waitingSinceMs: number | undefined
 
-  constructor(part: StateWatch<CompiledDiscoveryChain>, log: Logger) {
-    this.#part = part
+  constructor(datacenter: string, { state, clock, log }: ProxyWatchDependencies, onChange: () => void) {
+    this.#part = new StateWatch(state, onChange)
+    this.#alarm = new Alarm(clock, () => {
+      this.#part.end()
+      onChange()
+    })
+    this.#datacenter = datacenter
+    this.#clock = clock
     this.#log = log
   }
 
@@ -59,7 +71,7 @@ class SharedChain implements WatchHandle {
   get(compile: Compile, placeholder: Compile): CompiledDiscoveryChain {
     return this.#part.get([], (tx) => {
       try {
-        this.#lastValid = compile(tx)
+        this.#lastValid = this.#onceRoutable(tx, compile(tx))
         return this.#lastValid
       } catch (error) {
         const chain = this.#lastValid ?? placeholder(tx)
@@ -75,6 +87,20 @@ class SharedChain implements WatchHandle {
 
   end(): void {
     this.#part.end()
+    this.#alarm.end()
+  }
+
+  /** Returns `next`, or the previous chain while remote gateways may not know a subset that `next` adds. */
+  #onceRoutable(tx: ReadTx, next: CompiledDiscoveryChain): CompiledDiscoveryChain {
+    const previous = this.#lastValid
+    if (!previous) return next
+    const nowMs = this.#clock.nowMs()
+    const sinceMs = this.#waitingSinceMs ?? nowMs
+    const untilMs = sinceMs + newSubsetWaitMs(tx, this.#datacenter, previous, next)
+    const waits = nowMs < untilMs
+    this.#waitingSinceMs = waits ? sinceMs : undefined
+    this.#alarm.set(waits ? untilMs : undefined)
+    return waits ? previous : next
   }
 }
 
@@ -122,6 +148,11 @@ export class WatchFactory {
     this.#owner = owner
   }
 
+  /** Creates an alarm that rebuilds the proxy config. */
+  alarm(): Alarm {
+    return new Alarm(this.dependencies.clock, this.#owner.onChange)
+  }
+
   /** Creates a watch on this server's state. */
   stateWatch<T>(): StateWatch<T> {
     return new StateWatch(this.dependencies.state, this.#owner.onChange)
@@ -133,8 +164,7 @@ export class WatchFactory {
    * @param key - must identify all inputs of the chain other than config entries
    */
   chain(key: string): DiscoveryChainRef {
-    const { state, log } = this.dependencies
-    const make = (onChange: () => void) => new SharedChain(new StateWatch(state, onChange), log)
+    const make = (onChange: () => void) => new SharedChain(this.here.datacenter, this.dependencies, onChange)
     return this.#pools.chains.use(key, this.#owner.onChange, make)
   }
 

@@ -5,7 +5,7 @@
  * Inputs are compared by identity: records from the state and memoized values keep their object identity while they are
  * unchanged.
  */
-import { type BackoffLimits, type Clock, type Random, sleep } from '#base'
+import { type BackoffLimits, type Clock, type Random, sleep, type Timer } from '#base'
 import { watchWithRetry } from '#client'
 import type { ReadTx, State } from '#state'
 
@@ -43,6 +43,31 @@ export class Memo<T> implements WatchHandle {
 
   end(): void {
     this.#cached = undefined
+  }
+}
+
+/** Reports a change at a given time, for values that expire. */
+export class Alarm implements WatchHandle {
+  readonly #clock: Clock
+  readonly #onChange: () => void
+  #timer: Timer | undefined
+
+  constructor(clock: Clock, onChange: () => void) {
+    this.#clock = clock
+    this.#onChange = onChange
+  }
+
+  /** Replaces the time of the alarm. Undefined cancels the alarm. */
+  set(atMs: number | undefined): void {
+    this.end()
+    if (atMs === undefined) return
+    // A timer can fire a millisecond early, when the value has not expired yet.
+    const ring = () => (this.#clock.nowMs() < atMs ? this.set(atMs) : this.#onChange())
+    this.#timer = this.#clock.after(Math.max(0, atMs - this.#clock.nowMs()), ring)
+  }
+
+  end(): void {
+    this.#timer?.cancel()
   }
 }
 

@@ -139,6 +139,7 @@ test('a write fires only the affected watches', () =>
             Services: null,
             KubernetesServices: null,
             ServiceExports: null,
+            GatewayRoutes: null,
             CreateIndex: 0,
             ModifyIndex: 0,
           }),

@@ -36,6 +36,8 @@ export const FederationState = struct('FederationState', {
   KubernetesServices: wireOnly(wireOmitEmpty(list(FederatedKubernetesService))),
   /** Hanse extension: the Services that the datacenter exports with Multi-Cluster Services. */
   ServiceExports: wireOnly(wireOmitEmpty(list(ServiceExport))),
+  /** Hanse extension: the subsets that the datacenter's mesh gateways know, as `<subset>.<service>`. Null if unknown. */
+  GatewayRoutes: wireOnly(wireOmitEmpty(pointer(struct('GatewayRoutes', { Subsets: list(string) })))),
   ...raftIndex,
 })
 export type FederationState = ReturnType<typeof FederationState.of>

@@ -3,12 +3,14 @@
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { Metrics, seededRandom, silentLogger, sleep, systemClock } from '#base'
-import { ConnectProxyConfig, type FederationState, Node, NodeService } from '#codec'
+import { ManualClock, Metrics, seededRandom, silentLogger, sleep, systemClock } from '#base'
+import { ConnectProxyConfig, type FederationState, Node, NodeService, ServiceResolver } from '#codec'
+import { INSTANCE_ROUTING_META, routesToInstances } from '#mesh'
 import { State } from '#state'
 import { openMemoryStore } from '#store'
 import { eventually } from '../../../test/support/eventually.ts'
 import { FederationStateAntiEntropy } from './federation-states.ts'
+import { SUBSET_SETTLE_MS } from './published-subsets.ts'
 
 async function openState() {
   const engine = await openMemoryStore()
@@ -31,7 +33,16 @@ async function openState() {
 function registerGateway(state: State, port: number) {
   return state.write((tx) => {
     tx.putNode(Node.of({ Node: 's2', Address: '127.0.0.1', Datacenter: 'dc2' }))
-    tx.putService('s2', NodeService.of({ Kind: 'mesh-gateway', ID: 'gw', Service: 'mesh-gateway', Port: port }))
+    tx.putService(
+      's2',
+      NodeService.of({
+        Kind: 'mesh-gateway',
+        ID: 'gw',
+        Service: 'mesh-gateway',
+        Port: port,
+        Meta: INSTANCE_ROUTING_META,
+      }),
+    )
   })
 }
 
@@ -126,6 +137,41 @@ test('services are published only once to a primary that does not store them', a
   await eventually('the state is published', () => told === 1)
   await sleep(systemClock, 150)
   assert.equal(told, 1)
+  antiEntropy.stop()
+  await close()
+})
+
+test('subsets are published after a delay, and instance routing only while all servers support it', async () => {
+  const { state, close } = await openState()
+  await registerGateway(state, 8443)
+  const Subsets = { v1: { Filter: '', OnlyPassing: false } }
+  await state.write((tx) => tx.putConfigEntry(ServiceResolver.of({ Name: 'web', Subsets })))
+  const clock = new ManualClock()
+  const antiEntropy = new FederationStateAntiEntropy('dc2', {
+    metrics: new Metrics(),
+    state,
+    clock,
+    random: seededRandom(1),
+    log: silentLogger,
+    servers: () => [],
+    apply: async ({ State: given }) => void (await state.write((tx) => tx.putFederationState(given!))),
+  })
+  const published = (what: string, holds: (stored: FederationState) => boolean) =>
+    eventually(what, () => {
+      clock.advance(SUBSET_SETTLE_MS / 4)
+      const stored = state.read((tx) => tx.federationStates.get('dc2')).value
+      return stored !== undefined && holds(stored)
+    })
+  antiEntropy.start()
+  await eventually('the first state has no subsets', () => {
+    const routes = state.read((tx) => tx.federationStates.get('dc2')).value?.GatewayRoutes
+    return Boolean(routes && !routes.Subsets?.length)
+  })
+  await published('the subset', ({ GatewayRoutes }) => GatewayRoutes?.Subsets?.join() === 'v1.web')
+  for (const isSupported of [true, false]) {
+    antiEntropy.setInstanceRouting(isSupported)
+    await published('the support', ({ MeshGateways }) => routesToInstances(MeshGateways ?? []) === isSupported)
+  }
   antiEntropy.stop()
   await close()
 })

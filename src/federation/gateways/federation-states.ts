@@ -30,6 +30,7 @@ import {
   serializeServicesForComparison,
 } from './published-kubernetes-services.ts'
 import { PublishedServiceExportsCache, serializeExportsForComparison } from './published-service-exports.ts'
+import { PublishedSubsets } from './published-subsets.ts'
 
 /**
  * The retry backoff for publishing. It is short, because other datacenters need the federation state to reach this
@@ -123,7 +124,7 @@ export class FederationStateAntiEntropy {
    * that write. The lists are remembered here because a Consul primary does not store them.
    */
   #published:
-    | (Readonly<Record<'services' | 'records' | 'exports', string>> & {
+    | (Readonly<Record<'services' | 'records' | 'exports' | 'subsets', string>> & {
         readonly before: number | undefined
         readonly atMs: number
         /** The `UpdatedAt` of the first write with these lists. */
@@ -131,6 +132,7 @@ export class FederationStateAntiEntropy {
       })
     | undefined
   readonly #exports: PublishedServiceExportsCache
+  readonly #subsets = new PublishedSubsets()
   #hasOmittedNames = false
   #routesInstances = false
   /** Resolves when an input other than the state has changed since the current round began. */
@@ -177,10 +179,12 @@ export class FederationStateAntiEntropy {
     const { value, watch } = state.read((tx) => ({
       ours: listLocalMeshGateways(tx).map((each) => (this.#routesInstances ? confirmInstanceRouting(each) : each)),
       ...serviceNamesToPublish(tx, kubernetes),
+      subsets: this.#subsets.read(tx, this.#datacenter, clock.nowMs()),
       stored: tx.federationStates.get(this.#datacenter),
     }))
     this.#reportOmittedNames(value.omitted)
     const services = value.services.join()
+    const subsets = value.subsets.routes?.Subsets?.join() ?? ''
     const records = serializeServicesForComparison(kubernetes.records)
     const gateways = comparableForm(value.ours)
     // Estimate an upper bound for the encoded size of everything but the exports. JSON is longer than msgpack, and
@@ -188,6 +192,7 @@ export class FederationStateAntiEntropy {
     const otherBytes =
       gateways.length +
       services.length +
+      2 * subsets.length +
       2 * value.services.length +
       Math.min(records.length, MAX_PUBLISHED_SERVICES_BYTES)
     const { value: exported, watch: exportWatch } = this.#exports.read(otherBytes)
@@ -204,10 +209,13 @@ export class FederationStateAntiEntropy {
     const knownRecords = storedRecords ? serializeServicesForComparison(storedRecords) : (arrived?.records ?? '')
     const storedExports = value.stored?.ServiceExports
     const knownExports = storedExports ? serializeExportsForComparison(storedExports) : (arrived?.exports ?? '')
+    const storedRoutes = value.stored?.GatewayRoutes
+    const knownSubsets = storedRoutes ? (storedRoutes.Subsets ?? []).join() : (arrived?.subsets ?? '')
     const same =
       value.stored !== undefined &&
       comparableForm(value.stored.MeshGateways) === gateways &&
       knownServices === services &&
+      knownSubsets === subsets &&
       knownRecords === records &&
       knownExports === exports
     if (same) {
@@ -218,7 +226,11 @@ export class FederationStateAntiEntropy {
       // Measure the interval from the last write, so that frequent catalog changes cannot postpone republishing
       // forever.
       const dueMs = (this.#published?.atMs ?? 0) + FEDERATION_STATE_REPUBLISH_MS
-      await this.#untilFired(watches, signal, isDropped ? Math.max(0, dueMs - clock.nowMs()) : undefined)
+      await this.#untilFired(
+        watches,
+        signal,
+        Math.min(value.subsets.nextMs, isDropped ? dueMs : Number.POSITIVE_INFINITY),
+      )
       if (!watches.some(({ fired }) => fired)) this.#published = undefined
       return DEBOUNCE_MS
     }
@@ -232,15 +244,21 @@ export class FederationStateAntiEntropy {
         Services: value.services.length === 0 ? null : value.services,
         KubernetesServices: kubernetes.records.length === 0 ? null : kubernetes.records,
         ServiceExports: exported.records.length === 0 ? null : exported.records,
+        GatewayRoutes: value.subsets.routes,
         UpdatedAt: new Date(wallMs).toISOString(),
       }),
     })
-    const isRepeated = last?.services === services && last.records === records && last.exports === exports
+    const isRepeated =
+      last?.services === services && last.records === records && last.exports === exports && last.subsets === subsets
     const sinceWallMs = isRepeated ? Math.min(last.sinceWallMs, wallMs) : wallMs
-    this.#published = { services, records, exports, before: copied, atMs: clock.nowMs(), sinceWallMs }
+    this.#published = { services, records, exports, subsets, before: copied, atMs: clock.nowMs(), sinceWallMs }
     log.debug('published the mesh gateways to the primary', { gateways: value.ours.length })
     // Nothing to publish until the write is replicated back or the catalog changes again.
-    await this.#untilFired(watches, signal, FEDERATION_STATE_REPUBLISH_MS)
+    await this.#untilFired(
+      watches,
+      signal,
+      Math.min(value.subsets.nextMs, clock.nowMs() + FEDERATION_STATE_REPUBLISH_MS),
+    )
     return DEBOUNCE_MS
   }
 
@@ -273,11 +291,14 @@ export class FederationStateAntiEntropy {
     return this.#kubernetes
   }
 
-  /** Waits until an input changes or the timeout passes. @throws the signal's reason */
-  async #untilFired(watches: readonly Watch[], signal: AbortSignal, timeoutMs?: number): Promise<void> {
+  /** Waits until an input changes or the deadline passes, which may be infinite. @throws the signal's reason */
+  async #untilFired(watches: readonly Watch[], signal: AbortSignal, deadlineMs: number): Promise<void> {
     const { promise, resolve } = this.#changed
     const cancels = watches.map((watch) => watch.onFire(resolve))
-    const timer = timeoutMs === undefined ? undefined : this.#dependencies.clock.after(timeoutMs, resolve)
+    const { clock } = this.#dependencies
+    const timer = Number.isFinite(deadlineMs)
+      ? clock.after(Math.max(0, deadlineMs - clock.nowMs()), resolve)
+      : undefined
     try {
       await raceWithAbort(promise, signal)
     } finally {
@@ -299,9 +320,10 @@ export function diffFederationStates(
     // Compare `UpdatedAt` as well as the index. After a promotion, the replica's index comes from the previous primary,
     // and may match the new primary's index by coincidence.
     if (copy?.UpdatedAt !== state.UpdatedAt) return false
-    // A replica written by an older release lacks the Kubernetes Services, the exports or their confirmed ages.
+    // A replica written by an older release lacks the Kubernetes Services, the routes, the exports or their confirmed ages.
     const isPartial =
       (state.KubernetesServices && !copy.KubernetesServices) ||
+      (state.GatewayRoutes && !copy.GatewayRoutes) ||
       (state.ServiceExports && !copy.ServiceExports) ||
       state.ServiceExports?.some(({ NotBefore }, at) => NotBefore !== copy.ServiceExports?.[at]?.NotBefore)
     return copy.PrimaryModifyIndex === state.ModifyIndex && !isPartial

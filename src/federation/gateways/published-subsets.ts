@@ -1,0 +1,39 @@
+/**
+ * Selects the subsets that a datacenter publishes in its federation state as known to its mesh gateways. Callers in
+ * other datacenters wait for them (proxy-watch/new-subsets.ts).
+ */
+import type { FederationState } from '#codec'
+import { publishedSubsetName } from '#mesh'
+import type { ReadTx } from '#state'
+
+/** The time that the gateways get to apply a new subset before it is published. */
+export const SUBSET_SETTLE_MS = 2_000
+/** Size limit of the list. Above it, no list is published, and callers wait for a fixed time. */
+const MAX_SUBSET_BYTES = 32 * 1024
+
+/** Tracks when each subset arrived in this datacenter. */
+export class PublishedSubsets {
+  #readyAtMs: ReadonlyMap<string, number> | undefined
+
+  /** Returns the routes to publish, and the time at which the next subset becomes ready; Infinity if none is waiting. */
+  read(
+    tx: ReadTx,
+    datacenter: string,
+    nowMs: number,
+  ): { readonly routes: FederationState['GatewayRoutes']; readonly nextMs: number } {
+    const names = tx.configEntries
+      .ofKind('service-resolver')
+      .flatMap(({ Name, Subsets }) => Object.keys(Subsets ?? {}).map((subset) => publishedSubsetName(Name, subset)))
+    if (names.join().length > MAX_SUBSET_BYTES) return { routes: null, nextMs: Number.POSITIVE_INFINITY }
+    // A new leader starts from what its predecessor published.
+    const known =
+      this.#readyAtMs ??
+      new Map(tx.federationStates.get(datacenter)?.GatewayRoutes?.Subsets?.map((name) => [name, nowMs]))
+    const all = names.sort().map((name) => [name, known.get(name) ?? nowMs + SUBSET_SETTLE_MS] as const)
+    this.#readyAtMs = new Map(all)
+    return {
+      routes: { Subsets: all.flatMap(([name, atMs]) => (atMs <= nowMs ? [name] : [])) },
+      nextMs: Math.min(...all.flatMap(([, atMs]) => (atMs > nowMs ? [atMs] : []))),
+    }
+  }
+}
