@@ -157,7 +157,7 @@ test('a call has enough attempts to get past the gateways of exporters that are 
   const tcp = (await importing(context, EVERYWHERE)).render()
   assert.match(tcp.callers, /"max_connect_attempts":10,"cluster":"clusterset_80~[^"]*","backoff_options"/)
   const http = (await importing(context, { dc2: 'http', dc3: 'http' })).render()
-  assert.match(http.callers, /"cluster":"clusterset_80~[^{]*\{"retry_on":"connect-failure","num_retries":9/)
+  assert.match(http.callers, /"cluster":"clusterset_80~[^{]*\{"retry_on":"connect-failure[^"]*","num_retries":9/)
 })
 
 test('with session affinity, callers prefer the local datacenter and spread over the others', async (context) => {

@@ -9,6 +9,7 @@ import { connect, createServer as createTcpServer, type Socket } from 'node:net'
 import { text } from 'node:stream/consumers'
 import { after, test } from 'node:test'
 import { TestBed } from '../support/federation.ts'
+import { LONG } from '../support/long.ts'
 import { startSidecarPairs } from '../support/sidecar-pairs.ts'
 
 /** More than each of Envoy's default limits of 1,024. */
@@ -61,9 +62,10 @@ test('HTTP/1.0 works with and without a Host header', async () => {
 
 test('WebSocket is the only tunnel, and other upgrade offers are ignored', async () => {
   const offer = (name: string) => call('GET /', `Connection: Upgrade\r\nUpgrade: ${name}\r\n`)
-  for (const name of ['TLS/1.2', 'h2c', 'SPDY/3.1', 'h2c, TLS/1.3'])
-    assert.match(await offer(name), /upgrade=undefined/)
-  for (const name of ['websocket', 'WebSocket']) assert.match(await offer(name), /^HTTP\/1.1 101/)
+  for (const response of await Promise.all(['TLS/1.2', 'h2c', 'SPDY/3.1', 'h2c, TLS/1.3'].map(offer)))
+    assert.match(response, /upgrade=undefined/)
+  for (const response of await Promise.all(['websocket', 'WebSocket'].map(offer)))
+    assert.match(response, /^HTTP\/1.1 101/)
   assert.doesNotMatch(await offer('h2c, websocket'), /h2c/)
   assert.match(await call('CONNECT api:80'), /^HTTP\/1.1 40[34]/)
 })
@@ -96,7 +98,7 @@ test('more than 1,024 streams are open on one HTTP/2 connection', { timeout: 60_
   assert.equal(responses.filter(([headers]) => headers[':status'] === 200).length, MANY)
 })
 
-test('more than 1,024 TCP connections are open', async (context) => {
+test('more than 1,024 TCP connections are open', { skip: !LONG }, async (context) => {
   const open = async () => {
     const socket = connect(ports.tcp.upstream, '127.0.0.1')
     context.after(() => socket.destroy())

@@ -1,7 +1,7 @@
 /**
  * The pipeline stages that apply the table of hops, and a hop's `client` settings as fields of a listener.
  *
- * Only an Envoy with stable listeners gets the settings of listeners and routes. For any other Envoy, a server upgrade
+ * Only an Envoy with stable listeners gets the `client` settings. For any other Envoy, a server upgrade
  * would change the listeners and so close their connections.
  */
 import type { ProxyConfig } from '#mesh'
@@ -12,7 +12,7 @@ import { isExposedPathListener } from './inbound/pod-listeners.ts'
 import type { Filter, FilterChain, Listener, ProxyResources } from './kinds.ts'
 import { connectionManagerOf, type HttpConnectionManagerConfig, mapFilterChains } from './listener-settings.ts'
 import type { RenderContext } from './render-context.ts'
-import { withRouteSettings } from './routes/hop-routes.ts'
+import { withRefusalRetries, withRouteSettings } from './routes/hop-routes.ts'
 import { listenerSocketOptions } from './socket-options.ts'
 import { msToProtoDuration } from './values.ts'
 
@@ -31,9 +31,9 @@ export function withHopSettings(
     const terminal = filters.at(-1)
     const hop = hopOf(terminal)
     if (!terminal || !hop) return chain
-    if (!envoy.stableListeners) return { ...chain, filters: filters.with(-1, untagged(terminal)) }
     const rds = connectionManagerOf(terminal)?.rds
     if (rds) hopOfRoutes.set(rds.route_config_name, hop)
+    if (!envoy.stableListeners) return { ...chain, filters: filters.with(-1, untagged(terminal)) }
     return {
       ...(transport_socket && { transport_socket_connect_timeout: msToProtoDuration(TLS_HANDSHAKE_TIMEOUT_MS) }),
       ...chain,
@@ -43,7 +43,9 @@ export function withHopSettings(
   const listeners = resources.listeners.map((listener) => mapFilterChains(listener, change))
   const routes = resources.routes.map((table) => {
     const hop = hopOfRoutes.get(table.name)
-    return hop ? withRouteSettings(table, HOPS[hop], defaults) : table
+    if (!hop) return table
+    const own = envoy.stableListeners ? withRouteSettings(table, HOPS[hop], defaults) : table
+    return HOPS[hop].retriesRefusals ? withRefusalRetries(own) : own
   })
   const clusters = resources.clusters.map((cluster) => withServerSettings(cluster, envoy, config.Config))
   return { ...resources, clusters, listeners, routes }

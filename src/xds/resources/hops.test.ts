@@ -141,3 +141,14 @@ test('defaults 0.3 remove the request timeout of sidecars, but not of edge gatew
   assert.equal(await isUntimed('inbound-l7-permissions', '0.3'), true)
   assert.equal(await isUntimed('ingress-http', '0.3'), false)
 })
+
+test('an edge gateway retries refusals for all methods, and resets only for safe methods', async () => {
+  const {
+    routes: [table],
+  } = await replay(readScenario('ingress-http'), { envoy: NEW })
+  const [safe, other] = table?.virtual_hosts?.[0]?.routes ?? []
+  assert.equal(safe?.match?.headers?.at(-1)?.name, ':method')
+  assert.equal(safe?.route?.retry_policy?.retry_on, 'connect-failure,reset,refused-stream,retriable-headers')
+  assert.equal(other?.route?.retry_policy?.retry_on, 'connect-failure,refused-stream,retriable-headers')
+  assert.deepEqual(table?.response_headers_to_remove, [other?.route?.retry_policy?.retriable_headers?.[0]?.name])
+})

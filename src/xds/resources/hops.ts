@@ -49,6 +49,8 @@ export interface HopSettings {
   readonly server: ServerSettings
   /** Whether a request with a safe method is retried if its connection closes before the response starts. */
   readonly retriesSafeRequests?: boolean
+  /** Whether any request is retried that the next proxy refused without passing it to the application. */
+  readonly retriesRefusals?: boolean
   /** Whether revocation closes TCP connections through the cluster, which is impossible once it was replaced. */
   readonly isRevocable?: boolean
   /** Whether Consul's `envoy_gateway_remote_tcp_*` keys configure the cluster's keepalive. */
@@ -144,7 +146,7 @@ const TABLE = {
     manager: { ...PROXIED, upgrade_configs: [], request_headers_timeout: '10s' },
   },
   /** To a mesh service. A sidecar's listeners use this row for remote targets too, because targets come and go. */
-  upstream: { ...OUTBOUND, tcpProxy: RETRIES, manager: PROXIED },
+  upstream: { ...OUTBOUND, retriesRefusals: true, tcpProxy: RETRIES, manager: PROXIED },
   /** To a mesh service in another datacenter. */
   remoteUpstream: { ...OUTBOUND, server: { ...NETWORK_SERVER, ping: PING_WITH_REQUEST }, thresholds: RETRY_BUDGET },
   /** To the members of an aggregate cluster. Envoy counts retries against the cluster that the route references. */
@@ -168,7 +170,14 @@ const TABLE = {
     manager: PROXIED,
   },
   /** From an external client into an ingress or API gateway. */
-  ingress: { ...OUTBOUND, client: PUBLIC_CLIENT, retriesSafeRequests: true, tcpProxy: RETRIES, manager: PROXIED },
+  ingress: {
+    ...OUTBOUND,
+    client: PUBLIC_CLIENT,
+    retriesSafeRequests: true,
+    retriesRefusals: true,
+    tcpProxy: RETRIES,
+    manager: PROXIED,
+  },
   /** TLS from a gateway to an application. The timeout covers both the mesh's and the application's handshake. */
   backendTls: { ...LOCAL, connectTimeoutMs: 10_000, thresholds: RETRY_BUDGET, tcpProxy: RETRIES },
   /** From a mesh gateway to a service or server in its datacenter. */

@@ -15,7 +15,7 @@ import { RETRY_BUDGET } from '../resources/outbound/upstream-limits.ts'
 import { renderForwarding } from '../resources/routes/routes.ts'
 import { withoutReadings } from '../resources/testing/readings-fixture.ts'
 import { PASSTHROUGH_CLUSTER } from '../resources/values.ts'
-import { withoutServerSettings } from './hop-fixture.ts'
+import { withoutRefusalRetries, withoutServerSettings } from './hop-fixture.ts'
 
 type Json = Readonly<Record<string, unknown>>
 
@@ -30,7 +30,7 @@ export function canonicalResources(
   const schema = registry.getMessage(message)!
   const options = { registry, useProtoFieldName: true }
   const entries = resources.map((resource) => {
-    const own = kind === 'clusters' ? withoutServerSettings(resource) : resource
+    const own = kind === 'clusters' ? withoutServerSettings(resource) : withoutRefusalRetries(resource)
     const value = fromJson(schema, canonicalize(withoutReadings(withoutNames(own))) as JsonValue, options)
     return [String((resource as Json)[key]), inOrder(toJson(schema, value, options))] as const
   })

@@ -1,8 +1,11 @@
 /**
  * Test fixture: removes the settings of the table of hops, where Consul's recordings leave Envoy's defaults.
  */
+
+import { REFUSED_HEADER } from '#mesh'
 import { HTTP_OPTIONS } from '../resources/cluster.ts'
 import { UNLIMITED } from '../resources/hops.ts'
+import { REFUSAL_CONDITIONS } from '../resources/routes/hop-routes.ts'
 
 const FIELDS = new Set([
   'upstream_connection_options',
@@ -21,4 +24,12 @@ export const withoutServerSettings = <T extends object>(cluster: T): T =>
     const isHttp1 =
       key === 'typed_extension_protocol_options' && value[HTTP_OPTIONS]?.explicit_http_config?.http_protocol_options
     return isHttp1 ? undefined : value
+  })
+
+/** Returns a resource without the retries of refused requests. */
+export const withoutRefusalRetries = <T extends object>(resource: T): T =>
+  JSON.parse(JSON.stringify(resource), (key, value) => {
+    if (key === 'retriable_headers' || (key === 'response_headers_to_remove' && value[0] === REFUSED_HEADER))
+      return undefined
+    return key === 'retry_on' ? value.replace(`,${REFUSAL_CONDITIONS}`, '') : value
   })

@@ -1,9 +1,9 @@
 /**
- * Applies a hop's request timeout and stale connection retry to the routes that configure neither.
+ * Applies a hop's default request timeout and its retries to routes.
  */
 import { isDeepStrictEqual } from 'node:util'
 import type { Defaults } from '#base'
-import { DEFAULT_RETRY } from '#mesh'
+import { DEFAULT_RETRY, REFUSED_HEADER } from '#mesh'
 import type { HopSettings } from '../hops.ts'
 import type { Route, RouteConfiguration } from '../kinds.ts'
 import { renderForwarding } from './routes.ts'
@@ -16,6 +16,9 @@ const SAFE_METHOD = { name: ':method', string_match: { safe_regex: { regex: 'GET
 /** Retries twice, because the next connection in the pool may be stale too. */
 const SAFE_RETRY = { retry_on: 'reset', num_retries: 2, retriable_request_headers: [SAFE_METHOD] }
 const CONNECT_RETRY = renderForwarding({ retry: DEFAULT_RETRY }).retry_policy
+const REFUSED = [{ name: REFUSED_HEADER, present_match: true }]
+/** The conditions that {@link withRefusalRetries} appends to `retry_on`. */
+export const REFUSAL_CONDITIONS = 'refused-stream,retriable-headers'
 
 /** Returns a route configuration with the defaults of its listener's hop. */
 export function withRouteSettings(
@@ -30,6 +33,25 @@ export function withRouteSettings(
     const route = isUntimed ? { ...each, route: { ...each.route, timeout: each.route.timeout ?? '0s' } } : each
     return row.retriesSafeRequests ? withSafeRetry(route) : [route]
   }
+  return mapRoutes(table, change)
+}
+
+/**
+ * Extends every retry policy to the requests that a terminating sidecar, or an HTTP/2 connection that is closing, has
+ * refused. No application has processed them, so their method does not matter.
+ */
+export const withRefusalRetries = (table: RouteConfiguration): RouteConfiguration => ({
+  ...mapRoutes(table, (each) => {
+    const policy = each.route?.retry_policy
+    if (!policy) return [each]
+    const retry_on = `${policy.retry_on},${REFUSAL_CONDITIONS}`
+    return [{ ...each, route: { ...each.route, retry_policy: { ...policy, retry_on, retriable_headers: REFUSED } } }]
+  }),
+  // An application that proxies the response would otherwise pass the marker on, and have its own request repeated.
+  response_headers_to_remove: [...(table.response_headers_to_remove ?? []), REFUSED_HEADER],
+})
+
+function mapRoutes(table: RouteConfiguration, change: (route: Route) => Route[]): RouteConfiguration {
   const hosts = table.virtual_hosts ?? []
   return { ...table, virtual_hosts: hosts.map((host) => ({ ...host, routes: (host.routes ?? []).flatMap(change) })) }
 }
