@@ -171,6 +171,18 @@ export const NON_POD_ANNOTATIONS: PlacedAnnotations = {
     'Service (label)',
     'With `"true"`, the controller ignores this Service when it derives the service name of a pod.',
   ],
+  'hanse/trusted-proxies': [
+    'Gateway, IngressGateway (annotation)',
+    'The [proxies that may set `X-Forwarded-*`](../operating/client-addresses.md#trusted-proxies): `none`, `all`, a number, or a list of CIDRs.',
+  ],
+  'hanse/proxy-protocol': [
+    'Gateway, IngressGateway (annotation)',
+    'Whether listeners expect the [PROXY protocol](../operating/client-addresses.md#proxy-protocol): `none`, `optional` or `required`.',
+  ],
+  'hanse/external-traffic-policy': [
+    'Gateway (annotation)',
+    "The `externalTrafficPolicy` of the Gateway's Service: `Local` or `Cluster`.",
+  ],
   'migrate-entry': [
     '[custom resource](custom-resources.md) (annotation)',
     'With `"true"`, the resource takes over an existing config entry of the same kind and name.',

@@ -72,6 +72,7 @@ export function annotationReference(): ReferencePage {
   const files = [
     ...readSourceFiles('src/kubernetes'),
     ...readSourceFiles('src/acl'),
+    ...readSourceFiles('src/mesh/entries'),
     ...readSourceFiles('charts/hanse/templates', '.yaml'),
   ]
   const documented = [...Object.values(POD_SECTIONS), NON_POD_ANNOTATIONS, ANNOTATIONS_SET_BY_HANSE].flatMap(
