@@ -4,7 +4,7 @@
 import assert from 'node:assert/strict'
 import { connect } from 'node:net'
 import { test } from 'node:test'
-import { HttpClient } from '#client'
+import { FEDERATION_STATUS_RESOURCE, HttpClient } from '#client'
 import { ACLToken } from '#codec'
 import { findFreePorts } from '#local'
 import { GRPC_STATUS } from '#net'
@@ -99,6 +99,13 @@ test('reports of Envoys', async (context) => {
     assert.deepEqual(recorded.calls[0]?.arguments[1].Passed, {
       dc2: { Connections: 2, BytesSent: 40, BytesReceived: 600 },
     })
+  })
+
+  await context.test('the status lists the limits that a built-in mesh gateway reports', async () => {
+    const body = { Service: 'mesh-gateway', Limits: [{ Limit: 'BuiltInConnections', Count: 3 }] }
+    await client.expect('PUT', '/v1/internal/gateway-traffic', { body })
+    const { ReachedLimits } = await client.get(FEDERATION_STATUS_RESOURCE)
+    assert.match(ReachedLimits[0]?.Message ?? '', /"mesh-gateway" reached BuiltInConnections 3 times/)
   })
 
   await context.test('malformed, huge and too frequent reports end the stream', async () => {

@@ -8,6 +8,7 @@ import { CheckServiceNode } from './catalog.ts'
 import { queryMeta, queryOptions, raftIndex } from './common.ts'
 import { FederatedKubernetesService } from './kubernetes-service.ts'
 import { ServiceExport } from './multi-cluster.ts'
+import { LimitSample } from './traffic.ts'
 
 /** A server that reports its datacenter's federation state. `ID` is its node ID. */
 export const FederationStateReporter = struct('SpeakingServer', { ID: string, Name: string, Address: string })
@@ -128,6 +129,7 @@ export const GatewayTrafficRequest = struct('GatewayTrafficRequest', {
    * False if they are cumulative.
    */
   IsDelta: bool,
+  Limits: wireOmitEmpty(list(LimitSample)),
   Token: string,
 })
 export type GatewayTrafficRequest = ReturnType<typeof GatewayTrafficRequest.of>

@@ -138,8 +138,9 @@ export function createGatewayTrafficOperation(traffic: GatewayTrafficCollector):
         held: { node: '', services: () => [], checks: () => [] },
       })
     },
-    run: async (_, request) => {
+    run: async ({ ports }, request) => {
       traffic.report(request)
+      ports.traffic?.reachedLimits.report(request.Service, 'mesh-gateway', request.Limits ?? [])
       return Empty.of()
     },
   }
