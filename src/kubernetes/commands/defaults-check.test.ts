@@ -1,0 +1,21 @@
+/**
+ * Tests the warnings that preflight gives when the generation of defaults is raised.
+ */
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import { ControllerSettings } from '../controller/settings.ts'
+import type { ClusterTools } from './cluster-tools.ts'
+import { checkDefaults } from './defaults-check.ts'
+
+test('a release with gateways is warned that 0.3 distrusts forwarding headers', async () => {
+  const warns = async (defaults: string, enabled: boolean) => {
+    const settings = ControllerSettings.of({
+      defaults,
+      apiGateways: { ...ControllerSettings.of().apiGateways, enabled },
+    })
+    const upgrade = { settings: { ...settings, defaults: '0.3' }, objects: [] }
+    const findings = await checkDefaults({ settings, servers: 1 }, upgrade, {} as ClusterTools)
+    return findings.some(({ level, hint }) => level === 'warning' && hint?.includes('hanse/trusted-proxies'))
+  }
+  assert.deepEqual([await warns('', true), await warns('', false), await warns('0.3', true)], [true, false, false])
+})
