@@ -13,8 +13,8 @@ import { netError } from './errors.ts'
 import { cachedSecureContext, type TlsIdentity } from './tls-identity.ts'
 
 export const DIAL_TIMEOUT_MS = 10_000
-/** Idle time before the first TCP keepalive probe. */
-export const KEEPALIVE_DELAY_MS = 30_000
+/** Idle time before the first TCP keepalive probe. Node sends ten probes, one per second, and then gives up. */
+export const KEEPALIVE_DELAY_MS = 15_000
 /** The protocol byte that announces TLS. Another protocol byte follows inside the TLS stream. */
 const TLS_BYTE = 3
 

@@ -72,6 +72,10 @@ export class ConnectionRelay implements Drainable {
     this.#copy(upstream, client, false)
   }
 
+  get sockets(): readonly Socket[] {
+    return [this.#client, this.#upstream]
+  }
+
   get quiet(): boolean {
     return !this.#awaitsResponse && this.#clock.nowMs() - this.#lastDataMs >= IDLE_THRESHOLD_MS
   }

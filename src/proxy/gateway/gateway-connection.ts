@@ -108,6 +108,11 @@ export class GatewayConnection<T> implements Drainable {
     return this.#client
   }
 
+  /** Both sockets, once relaying has started. */
+  get sockets(): readonly Socket[] {
+    return this.#relay?.sockets ?? []
+  }
+
   /** Whether the connection is idle. Always false until relaying has started. */
   get quiet(): boolean {
     return this.#relay?.quiet ?? false

@@ -31,6 +31,7 @@ import {
   type Timer,
 } from '#base'
 import { listeningAddress, listenOn, MAX_PENDING_CONNECTIONS, PendingConnectionLimiter, RateLimitedLog } from '#net'
+import { startDeadPeerChecks } from '../dead-peers.ts'
 import { proxyError } from '../errors.ts'
 import { drainConnections } from '../relay.ts'
 import {
@@ -59,7 +60,8 @@ export interface GatewayLimits extends ConnectionSetupTimeouts {
 }
 
 export const GATEWAY_LIMITS: GatewayLimits = {
-  connections: 8192,
+  // At about 10 KiB each, this many connections fit in the chart's default memory limit.
+  connections: 32_768,
   pendingConnections: MAX_PENDING_CONNECTIONS,
   handshakeTimeoutMs: 30_000,
   peekTimeoutMs: 5000,
@@ -155,6 +157,7 @@ export class SniGateway {
   #routes = new SniRouteTable(NO_ROUTES)
   /** The timer for timeout checks. Set while any connection has a timeout to check. */
   #timeoutTimer: Timer | undefined
+  #deadPeerChecks: Timer | undefined
   /**
    * The listen address. Cached because every connection needs the address, and the system call takes longer than a
    * route lookup.
@@ -200,6 +203,7 @@ export class SniGateway {
       throw error
     }
     this.#address = listeningAddress(this.#server) ?? this.#address
+    this.#deadPeerChecks = startDeadPeerChecks(this.#clock, () => [...this.#open].flatMap(({ sockets }) => sockets))
     const logErrors = (server: Server) =>
       server.on('error', (error) => this.#log.warn('accept', 'cannot accept connection', { error: error.message }))
     for (const server of [this.#server, ...this.#others.keys()]) logErrors(server)
@@ -259,6 +263,7 @@ export class SniGateway {
   /** Stops listening and destroys all connections. */
   async close(): Promise<void> {
     this.#closing.abort()
+    this.#deadPeerChecks?.cancel()
     const closed = this.#servers.map((server) => new Promise<void>((resolve) => server.close(() => resolve())))
     for (const connection of this.#open) connection.cut()
     await Promise.all(closed)

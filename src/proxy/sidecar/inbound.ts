@@ -23,6 +23,7 @@ import {
   normalizeRequest,
 } from '#mesh'
 import {
+  KEEPALIVE_DELAY_MS,
   listenOn,
   MAX_PENDING_CONNECTIONS,
   PendingConnections,
@@ -130,6 +131,11 @@ export class InboundListener {
     this.#dependencies.log.info('inbound listener open', { address, service: proxyConfig.Service })
   }
 
+  /** The connections from other proxies. */
+  get peerSockets(): Iterable<Socket> {
+    return this.#peers.sockets
+  }
+
   /** Stops accepting connections. Open connections continue. */
   stopListening(): void {
     this.#server?.close()
@@ -146,6 +152,8 @@ export class InboundListener {
   #newServer(identity: TlsIdentity): TlsServer {
     const server = createServer({
       ...toClientAuthContextOptions(identity),
+      keepAlive: true,
+      keepAliveInitialDelay: KEEPALIVE_DELAY_MS,
       requestCert: true,
       rejectUnauthorized: true,
     })

@@ -80,6 +80,11 @@ export class OutboundListeners {
     this.#unreachable = new UnreachableEndpoints(dependencies.clock)
   }
 
+  /** The connections to other proxies. */
+  get peerSockets(): Iterable<Socket> {
+    return this.#peers.sockets
+  }
+
   /**
    * Opens and closes listeners to match the proxy config, and uses its endpoints for new connections and requests.
    *

@@ -25,6 +25,11 @@ export class IssuerPolicyEnforcer {
     this.#clock = clock
   }
 
+  /** The admitted connections that are still open. */
+  get sockets(): Iterable<TLSSocket> {
+    return this.#peers.keys()
+  }
+
   /**
    * Tracks a new connection if the policy accepts its peer.
    *

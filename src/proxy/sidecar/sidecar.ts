@@ -10,10 +10,12 @@
  * Source: docs/protocol/federation.md §7, §8, §10.
  */
 
+import type { Timer } from '#base'
 import { asTrustAnchor } from '#codec'
 import type { BuiltInSidecarConfig } from '#mesh'
 import { isSameTlsIdentity, RateLimitedLog, type TlsIdentity } from '#net'
 import { settleAllOrThrow } from '../apply-all.ts'
+import { startDeadPeerChecks } from '../dead-peers.ts'
 import { drainConnections } from '../relay.ts'
 import type { SidecarDependencies } from './dependencies.ts'
 import { ExposedPathListeners } from './exposed.ts'
@@ -34,6 +36,7 @@ export class Sidecar {
   readonly #identities = new Map<Direction, TlsIdentity>()
   /** The unsupported settings that have already been logged. */
   #logged: ReadonlySet<string> = new Set()
+  #deadPeerChecks: Timer | undefined
 
   constructor(dependencies: SidecarDependencies, limits: HandshakeLimits = HANDSHAKE_LIMITS) {
     this.#dependencies = dependencies
@@ -56,6 +59,10 @@ export class Sidecar {
    */
   async apply(proxyConfig: BuiltInSidecarConfig): Promise<void> {
     this.#logUnsupported(proxyConfig)
+    this.#deadPeerChecks ??= startDeadPeerChecks(this.#dependencies.clock, () => [
+      ...this.#inbound.peerSockets,
+      ...this.#outbound.peerSockets,
+    ])
     await settleAllOrThrow([
       this.#inbound.apply(proxyConfig, this.#identityOf(proxyConfig, 'Incoming')),
       this.#outbound.apply(proxyConfig, this.#identityOf(proxyConfig, 'Outgoing')),
@@ -79,6 +86,8 @@ export class Sidecar {
 
   /** Closes all listeners and destroys all connections. Applying a new config reopens the sidecar. */
   close(): void {
+    this.#deadPeerChecks?.cancel()
+    this.#deadPeerChecks = undefined
     this.#inbound.close()
     this.#outbound.close()
     this.#exposed.close()
