@@ -17,6 +17,7 @@ import { connect as connectTls } from 'node:tls'
  */
 export type Order = { readonly port: number; readonly servername: string } & (
   | { readonly kind: 'connections'; readonly count: number }
+  | { readonly kind: 'hold'; readonly count: number }
   | { readonly kind: 'bytes'; readonly count: number }
 )
 
@@ -88,8 +89,26 @@ async function carry(socket: Socket, bytes: number): Promise<void> {
   await done
 }
 
+/** Opens connections and leaves them open. Once all are open, each carries data, which proves that it still works. */
+async function hold(port: number, hello: Buffer, count: number): Promise<number> {
+  const shares = await Promise.all(
+    Array.from({ length: CONNECTING }, async (_, first) => {
+      const sockets: Socket[] = []
+      for (let index = first; index < count; index += CONNECTING) sockets.push(await shaken(port, hello))
+      return sockets
+    }),
+  )
+  await Promise.all(
+    shares.map(async (sockets) => {
+      for (const socket of sockets) if (!socket.destroyed) await carry(socket, CHUNK.length)
+    }),
+  )
+  return shares.flat().filter(({ destroyed }) => !destroyed).length
+}
+
 async function follow({ port, servername, kind, count }: Order): Promise<number> {
   const hello = await recordedHello(servername)
+  if (kind === 'hold') return hold(port, hello, count)
   if (kind === 'bytes') {
     const each = Math.ceil(count / 2 / CARRYING / CHUNK.length) * CHUNK.length
     await Promise.all(

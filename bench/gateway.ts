@@ -50,7 +50,7 @@ backend service
  * Starts the client or the server of gateway-ends.ts.
  * @returns the process and its first message
  */
-async function end(role: string): Promise<{ readonly child: ChildProcess; readonly said: number }> {
+export async function end(role: string): Promise<{ readonly child: ChildProcess; readonly said: number }> {
   const child = fork(new URL('./gateway-ends.ts', import.meta.url), [role])
   const [said] = await once(child, 'message')
   return { child, said }
@@ -60,7 +60,7 @@ async function end(role: string): Promise<{ readonly child: ChildProcess; readon
  * Registers the test server as the sidecar of a service.
  * @returns the SNI by which gateways route to it
  */
-async function register(server: ServerProcess, port: number): Promise<string> {
+export async function register(server: ServerProcess, port: number): Promise<string> {
   const Service = {
     ...{ Kind: 'connect-proxy', Service: 'api-sidecar-proxy', Port: port },
     Proxy: { DestinationServiceName: 'api' },
@@ -99,8 +99,8 @@ export async function run(): Promise<readonly BenchResult[]> {
     /** Measures the proxy's CPU time per byte or per connection. */
     const cost = async (
       { program, port }: (typeof proxies)[number],
-      kind: Order['kind'],
-      loads: Readonly<Record<Order['kind'], number>> = LOADS,
+      kind: keyof typeof LOADS,
+      loads: Readonly<Record<keyof typeof LOADS, number>> = LOADS,
     ) => {
       const before = cpuUsOf(program.pid)
       const answer = once(client, 'message')
@@ -108,7 +108,7 @@ export async function run(): Promise<readonly BenchResult[]> {
       const [done] = await Promise.race([answer, isGone])
       return (cpuUsOf(program.pid) - before) / done
     }
-    const costs = async (kind: Order['kind']): Promise<[number, number]> => {
+    const costs = async (kind: keyof typeof LOADS): Promise<[number, number]> => {
       const rounds: number[][] = [[], []]
       for (const proxy of proxies) await cost(proxy, kind, WARM)
       for (let round = 0; round < ROUNDS; round++) {
@@ -136,7 +136,8 @@ export async function run(): Promise<readonly BenchResult[]> {
   }
 }
 
-async function listening(program: Program, port: number): Promise<void> {
+/** Waits until a proxy accepts connections. */
+export async function listening(program: Program, port: number): Promise<void> {
   await eventually(`${program.name} listens`, async () => {
     if (!program.running) throw new Error(`the process exited:\n${program.output.slice(-2_000)}`)
     const socket = connect(port, LOOPBACK)

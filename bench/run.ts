@@ -30,6 +30,7 @@ const BENCHMARKS: Readonly<Record<string, () => Promise<{ run(): Promise<readonl
   transparent: () => import('./transparent.ts'),
   traffic: () => import('./traffic.ts'),
   gateway: () => import('./gateway.ts'),
+  'gateway-connections': () => import('./gateway-connections.ts'),
   pods: () => import('./pods.ts'),
   'kube-1': async () => ({ run: (await import('./kube.ts')).runWithOneServer }),
   'kube-3': async () => ({ run: (await import('./kube.ts')).runWithThreeServers }),
