@@ -23,11 +23,29 @@ test("config write accepts HCL, also from standard input, and prints a singleton
   const answers: CannedResponses = { 'PUT /v1/config': { body: 'true' } }
   const hcl = 'kind = "mesh"\ntransparent_proxy {\n  mesh_destinations_only = true\n}\n'
   const ran = await runCommand(['config', 'write', '-'], { answers, stdin: Readable.from([hcl]) })
-  assert.equal(ran.both, 'Config entry written: mesh/mesh\n')
-  assert.deepEqual(JSON.parse(ran.asked[0]?.body ?? ''), {
+  assert.equal(ran.stdout, 'Config entry written: mesh/mesh\n')
+  assert.deepEqual(JSON.parse(ran.asked.at(-1)?.body ?? ''), {
     kind: 'mesh',
     transparent_proxy: { mesh_destinations_only: true },
   })
+})
+
+test('config write and delete warn of a change that drains connections', async () => {
+  const entry = { Kind: 'service-defaults', Name: 'web', Protocol: 'http' }
+  const answers: CannedResponses = {
+    'GET /v1/config/service-defaults/web': { body: JSON.stringify({ ...entry, CreateIndex: 1, ModifyIndex: 1 }) },
+    'GET /v1/config/proxy-defaults/global': { status: 404, body: '' },
+    'PUT /v1/config': { body: 'true' },
+    'DELETE /v1/config/service-defaults/web': { body: '{}' },
+  }
+  const write = (fields: object) =>
+    runCommand(['config', 'write', file('web.json', JSON.stringify({ ...entry, ...fields }))], { answers })
+  assert.equal((await write({ MaxInboundConnections: 5 })).stderr, '')
+  const deleted = await runCommand(['config', 'delete', '-kind=service-defaults', '-name=web'], { answers })
+  for (const { status, stderr } of [await write({ Protocol: 'grpc' }), deleted]) {
+    assert.equal(status, 0)
+    assert.match(stderr, /^Warning: Changing the protocol makes Envoy drain/)
+  }
 })
 
 test('config write -cas exits with status 1 if the entry has changed', async () => {

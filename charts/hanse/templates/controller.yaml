@@ -240,6 +240,6 @@ webhooks:
     rules:
       - apiGroups: [consul.hashicorp.com]
         apiVersions: [v1alpha1]
-        operations: [CREATE, UPDATE]
+        operations: [CREATE, UPDATE, DELETE]
         resources: ["*"]
 {{- end }}

@@ -6,6 +6,7 @@ import { API_FLAGS } from '../api-flags.ts'
 import type { Command, CommandContext } from '../command.ts'
 import { getHclOrJsonStringField, readHclOrJsonFile } from '../entry-text.ts'
 import { cliError } from '../errors.ts'
+import { warnOfDrains } from './drain-warnings.ts'
 import {
   CAS_FLAGS,
   CONFIG_ENTRY_FLAGS,
@@ -56,6 +57,7 @@ export const command: Command = {
     const entry = await entryOf(context)
     const label = `${entry.kind}/${entry.name}`
     return withAgentApi(context, async (agent) => {
+      await warnOfDrains(context, agent, entry)
       const { body } = await agent.send(`Error deleting config entry ${label}`, 'DELETE', configEntryApiPath(entry), {
         query,
       })

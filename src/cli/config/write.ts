@@ -5,6 +5,7 @@ import { withAgentApi } from '../agent-api.ts'
 import { API_FLAGS } from '../api-flags.ts'
 import type { Command } from '../command.ts'
 import { getHclOrJsonStringField, readHclOrJsonFile } from '../entry-text.ts'
+import { warnOfDrains } from './drain-warnings.ts'
 import { CAS_FLAGS, casQueryFromFlags, configEntryNameOrDefault } from './entry-name.ts'
 
 export const command: Command = {
@@ -19,8 +20,10 @@ written in the primary datacenter and replicated from there.`,
     const query = casQueryFromFlags(flags)
     const entry = await readHclOrJsonFile(args[0] ?? '', 'Failed to decode config entry input', context)
     const kind = getHclOrJsonStringField(entry, 'Kind')
-    const label = `${kind}/${configEntryNameOrDefault(kind, getHclOrJsonStringField(entry, 'Name'))}`
+    const name = configEntryNameOrDefault(kind, getHclOrJsonStringField(entry, 'Name'))
+    const label = `${kind}/${name}`
     return withAgentApi(context, async (agent) => {
+      await warnOfDrains(context, agent, { kind, name }, entry)
       const doing = `Error writing config entry ${label}`
       const { body } = await agent.send(doing, 'PUT', '/v1/config', { query, body: entry })
       const written = body.toString('utf8').trim() === 'true'

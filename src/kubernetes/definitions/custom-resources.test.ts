@@ -3,7 +3,7 @@
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { admitCustomResource } from '../controller/admission/resource-review.ts'
+import { admitCustomResource, deletionWarnings } from '../controller/admission/resource-review.ts'
 import { crdManifest, toCrdFieldName } from './crd-manifests.ts'
 import {
   CUSTOM_RESOURCE_KINDS,
@@ -208,4 +208,13 @@ test("an IngressGateway's trusted proxies become Meta, and admission rejects inv
   const trusting = (value: string) => ({ metadata: { name: 'edge', annotations: { [key]: value } }, spec: {} })
   assert.equal(resourceToConfigEntry(kindOf('IngressGateway'), trusting('2'), 'dc1').Meta?.[key], '2')
   assert.match(validateCustomResource('IngressGateway', trusting('two'), 'dc1') ?? '', /annotation .* is "two"/)
+})
+
+test('admission warns of an update or a deletion that drains connections', () => {
+  const speaking = (protocol: string) => ({ metadata: { name: 'web', namespace: 'default' }, spec: { protocol } })
+  const changeTo = (protocol: string) =>
+    admitCustomResource('ServiceDefaults', speaking(protocol), speaking('http'), 'dc1', FLAT_SERVICE_NAMING).warnings
+  assert.deepEqual(changeTo('http'), [])
+  assert.match(changeTo('grpc').join(), /^Changing the protocol/)
+  assert.deepEqual(deletionWarnings('ServiceDefaults', speaking('http'), 'dc1', FLAT_SERVICE_NAMING), changeTo('tcp'))
 })

@@ -1,7 +1,7 @@
 /**
  * The validating webhook's decision on a custom resource. No I/O.
  */
-import { findIntroducedEnvoyProblem, findProxyTypeWarnings } from '#mesh'
+import { findDrainWarnings, findIntroducedEnvoyProblem, findProxyTypeWarnings } from '#mesh'
 import { CUSTOM_RESOURCE_KINDS, type CustomResourceObject } from '../../definitions/custom-resources.ts'
 import { buildDesiredConfigEntries, type DesiredConfigEntries } from '../../definitions/desired-entries.ts'
 import type { ServiceNaming } from '../../definitions/naming.ts'
@@ -48,5 +48,28 @@ export function admitCustomResource(
     )
   }
   const ambiguous = next?.entry ? findProxyTypeWarnings(next.entry) : []
-  return { rejection: undefined, warnings: [...ambiguous, ...warnings].slice(0, MAX_WARNINGS) }
+  return {
+    rejection: undefined,
+    warnings: [...ambiguous, ...drainWarnings(earlier, entries), ...warnings].slice(0, MAX_WARNINGS),
+  }
+}
+
+/** Returns the warnings for kubectl to print when a custom resource is deleted. */
+export function deletionWarnings(
+  kindName: string,
+  object: CustomResourceObject,
+  datacenter: string,
+  naming: ServiceNaming,
+): readonly string[] {
+  const kind = CUSTOM_RESOURCE_KINDS.find((each) => each.kind === kindName)
+  return kind ? drainWarnings(buildDesiredConfigEntries({ kind, object }, datacenter, naming).entries, []) : []
+}
+
+function drainWarnings(before: DesiredConfigEntries['entries'], after: DesiredConfigEntries['entries']): string[] {
+  const entryOf = (entries: typeof before, name: string) => entries.find((each) => each.name === name)?.entry
+  return [
+    ...new Set(
+      [...before, ...after].flatMap(({ name }) => findDrainWarnings(entryOf(before, name), entryOf(after, name))),
+    ),
+  ]
 }

@@ -16,7 +16,7 @@ import { FLAT_SERVICE_NAMING, type ServiceNaming } from '../../definitions/namin
 import { type AdmissionResponse, admitEphemeralContainers, type Workload } from '../../injection/admission.ts'
 import type { InjectablePod } from '../../injection/pods.ts'
 import { AdmissionReviewLimiter } from './in-flight-reviews.ts'
-import { admitCustomResource } from './resource-review.ts'
+import { admitCustomResource, deletionWarnings } from './resource-review.ts'
 
 /** Large enough for an AdmissionReview with both the old and the new object, each of which can be 1.5 MiB. */
 const MAX_REVIEW_BYTES = 4 * 1024 * 1024
@@ -158,11 +158,14 @@ export class AdmissionWebhook {
     const { uid, kind, namespace, object, oldObject } = request
     const { datacenter, naming = FLAT_SERVICE_NAMING } = this.#options
     const response = (result: object) => ({ apiVersion, kind: 'AdmissionReview', response: { uid, ...result } })
-    if (object === null || object.metadata.deletionTimestamp !== undefined) return response({ allowed: true })
+    const allowed = (warnings: readonly string[]) =>
+      response({ allowed: true, ...(warnings.length > 0 && { warnings }) })
+    if (object === null) return allowed(oldObject ? deletionWarnings(kind.kind, oldObject, datacenter, naming) : [])
+    if (object.metadata.deletionTimestamp !== undefined) return allowed([])
     const placed = namespace ? { ...object, metadata: { ...object.metadata, namespace } } : object
     const { rejection, warnings } = admitCustomResource(kind.kind, placed, oldObject, datacenter, naming)
     if (rejection !== undefined) return response({ allowed: false, status: { code: 422, message: rejection } })
-    return response({ allowed: true, ...(warnings.length > 0 ? { warnings } : {}) })
+    return allowed(warnings)
   }
 }
 
