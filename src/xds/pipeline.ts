@@ -20,11 +20,14 @@ import type { ConnectionRevoker } from './revocation/revocation.ts'
 import { withRouteRbac } from './revocation/route-rbac.ts'
 import { withTcpConnectionRevocation } from './revocation/tcp-close.ts'
 import { withUpstreamDrain } from './revocation/upstream-drain.ts'
+import { withConstantListenerFields } from './stability/listener-fields.ts'
+import { type ListenerVersions, withRetainedChains } from './stability/retained-chains.ts'
 
 export interface PipelineOptions extends Omit<RenderContext, 'group'> {
   readonly telemetryDefaults?: TelemetryDefaults | undefined
   /** Skips the stages that act on open connections. Never set for the resources of a proxy's current config. */
   readonly omitsRevocation?: boolean
+  readonly listenerVersions?: ListenerVersions
   /** The xDS stream that will send the resources, and the config that it rendered last. */
   readonly stream?: { readonly revoker: ConnectionRevoker; readonly previous: ProxyConfig | undefined }
 }
@@ -66,8 +69,11 @@ const STAGES: readonly Stage[] = [
       withRetainedClusters,
     ],
   ),
+  when(({ envoy }) => envoy.stableListeners, [withConstantListenerFields]),
   // Again, for the clusters and listeners that later stages have added.
   withHopSettings,
+  // Last, because a retained filter chain must stay exactly as Envoy has it.
+  when(({ envoy }) => envoy.stableListeners, [withRetainedChains]),
 ]
 
 /** Returns all resources of an Envoy. */

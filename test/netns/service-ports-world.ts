@@ -75,6 +75,8 @@ export async function startWorld(): Promise<void> {
     const options = { folder: bed.root, datacenter: world.dc1, id, node: 'clients', binary }
     return startEnvoy(bed.programs, {
       ...options,
+      // One client has the current bootstrap, whose listeners differ from those of older pods.
+      reports: index === 0,
       flags: ['--drain-time-s', '1', '--config-yaml', JSON.stringify(DEFERRED_CLUSTER_CREATION)],
     })
   })

@@ -15,7 +15,12 @@ export const ENVOY_ADMIN_FLAGS: FlagSpecs = {
   },
 }
 
-const Listener = struct('Listener', { name: string, filter_chains: nonNullList(any), filter_chain_matcher: any })
+const Listener = struct('Listener', {
+  name: string,
+  filter_chains: nonNullList(any),
+  filter_chain_matcher: any,
+  internal_listener: any,
+})
 const CONFIG = {
   path: '/config_dump',
   kind: struct('ConfigDump', {
@@ -154,7 +159,8 @@ function upstreamsIn({ configs }: ReturnType<typeof CONFIG.kind.of>): readonly E
     ...each.static_listeners.map(({ listener }) => listener),
     ...each.dynamic_listeners.flatMap(({ active_state }) => active_state?.listener ?? []),
   ])
-  return listeners.flatMap(({ name, filter_chains: chains, filter_chain_matcher: matcher }) => {
+  return listeners.flatMap(({ name, filter_chains: chains, filter_chain_matcher: matcher, internal_listener }) => {
+    if (internal_listener) return []
     if (name.startsWith(OUTBOUND_LISTENER_NAME)) {
       if (matcher) return matchedUpstreams(matcher, chains, routes)
       const upstreams = chains.flatMap((chain) => {
@@ -165,8 +171,12 @@ function upstreamsIn({ configs }: ReturnType<typeof CONFIG.kind.of>): readonly E
       return [...new Map(upstreams.map((each) => [JSON.stringify(each), each])).values()]
     }
     if (NON_UPSTREAM_LISTENERS.test(name)) return []
+    // A chain that the matcher does not select only serves connections from before a change.
+    const selected = matcher
+      ? chains.filter((chain) => valuesOf(matcher, 'value').includes(Object(chain).name))
+      : chains
     return [
-      { id: name.replace(/:(?:[^:]*:\d+|\[[^\]]*\]:\d+|\/.*)$/, ''), ips: [], clusters: clustersIn(chains, routes) },
+      { id: name.replace(/:(?:[^:]*:\d+|\[[^\]]*\]:\d+|\/.*)$/, ''), ips: [], clusters: clustersIn(selected, routes) },
     ]
   })
 }

@@ -114,6 +114,11 @@ export class DeltaStream {
     return this.#fallbacks.isolates || [...this.#subscriptions.values()].some(({ rejections }) => rejections.size > 0)
   }
 
+  /** The version of each listener that Envoy has accepted. */
+  get listenerVersions(): ReadonlyMap<string, string> {
+    return this.#subscriptions.get('listeners')?.acceptedVersions ?? new Map()
+  }
+
   /** Memory used by the resource names and versions that the client sent. */
   get clientBytes(): number {
     let bytes = 0

@@ -9,6 +9,7 @@ import { createHash, hash } from 'node:crypto'
 import { BoundedMap, errorMessageOf } from '#base'
 import { EnvoyMessageCodec } from '../messages.ts'
 import { type ProxyResources, RESOURCE_KINDS, type ResourceKind } from '../resources/kinds.ts'
+import { versionSuffixes } from '../stability/chain-history.ts'
 import { FAIL_CLOSED_POLICY } from './fallback-policy.ts'
 import { LoadAssignmentEncoder } from './load-assignment.ts'
 import { findResourceReferences } from './references.ts'
@@ -154,7 +155,9 @@ export class ResourceEncoder {
     if (known) return known
     // For endpoints, encoding and hashing the bytes is faster than JSON.stringify().
     const message = kind === 'endpoints' ? this.#assignments.parts(resource) : undefined
-    const version = message ? hashOf(message) : hash('sha256', `${kind} ${JSON.stringify(resource)}`)
+    const version = message
+      ? hashOf(message)
+      : hash('sha256', `${kind} ${JSON.stringify(resource)}`) + (versionSuffixes.get(resource) ?? '')
     const encoded = this.#cache.touchOrCreate(version, () => this.#encodeNew(kind, name, version, resource, message))
     this.#known.set(resource, encoded)
     return encoded

@@ -87,6 +87,12 @@ function numbered(texts: readonly string[]): string[] {
   })
 }
 
+/** Renames another generation of a filter chain, so that the listener's matcher selects it in the part's place. */
+function namedLike({ name }: { readonly name?: string }, variant: Variant): Variant {
+  if (!('name' in variant.value) || variant.value.name === name) return variant
+  return { ...variant, id: `${variant.id} ${name}`, value: { ...variant.value, name } }
+}
+
 /** The fault isolation state of one resource on one stream. */
 export class NackFaultIsolation {
   readonly #kind: ListenerOrRouteKind
@@ -320,7 +326,7 @@ export class NackFaultIsolation {
       const id = ids[index]!
       const variants = [
         { id, value, outcome: '' },
-        ...others.flatMap((byKey) => byKey.get(keys[index]!) ?? []),
+        ...others.flatMap((byKey) => byKey.get(keys[index]!) ?? []).map((each) => namedLike(value, each)),
         ...closed.map((each, at) => ({ id: `${id} closed ${at}`, value: each, outcome: 'is closed' })),
       ]
       return variants.filter((variant, at) => variants.findIndex((each) => each.id === variant.id) === at)

@@ -8,6 +8,7 @@
 import { CLOSE_CONNECTION_FILTER, httpConnectionManager } from '../resources/http-manager.ts'
 import type { FilterChain, Listener, ResourceKind, Route, RouteConfiguration } from '../resources/kinds.ts'
 import { buildEnvoyAddress } from '../resources/values.ts'
+import { baseChainName } from '../stability/chain-history.ts'
 import type { ListenerOrRouteKind } from './types.ts'
 
 export type ListenerOrRouteConfig = Listener | RouteConfiguration
@@ -99,7 +100,7 @@ function splitListener({ filter_chains: chains = [], ...frame }: Listener): Spli
 }
 
 function chainLabel({ name: own, filter_chain_match: match, filters = [] }: FilterChain): string {
-  const name = match?.server_names?.[0] ?? own ?? filters.at(-1)?.typed_config?.['stat_prefix']
+  const name = match?.server_names?.[0] ?? (own && baseChainName(own)) ?? filters.at(-1)?.typed_config?.['stat_prefix']
   return `filter chain ${JSON.stringify(name ?? match ?? '')}`
 }
 

@@ -31,6 +31,7 @@ import type { EnvoyBuild } from '../resources/render-context.ts'
 import type { TelemetryDefaults } from '../resources/telemetry.ts'
 import { ConnectionRevoker } from '../revocation/revocation.ts'
 import { CONNECTION_REVOCATION_LISTENER } from '../revocation/tcp-close.ts'
+import { isRetaining, versionSuffixOf } from '../stability/chain-history.ts'
 import { DeltaStream } from './delta-stream.ts'
 import type { ResourceEncoder } from './encoder.ts'
 import { buildResourceFallbackPolicy } from './fallback-policy.ts'
@@ -246,6 +247,7 @@ class DeltaSession {
   /** Processes one request from Envoy. Throws GrpcError if the stream exceeds its memory budget. */
   handleRequest({ kind, typeUrl, ...request }: DecodedDeltaRequest): void {
     const { log } = this.#dependencies
+    const versions = kind === 'listeners' && this.#envoy.stableListeners && this.#stream.listenerVersions
     const nack = kind && this.#stream.request({ kind, ...request })
     const identityBytes = this.#name.id.length + (this.#name.node?.length ?? 0)
     this.#memory.onProcessed(identityBytes + this.#stream.clientBytes + this.#revocation.clientBytes)
@@ -262,12 +264,30 @@ class DeltaSession {
         this.#resendMs = RESEND_MS.first
       }
     }
+    if (versions && this.#hasNewChainHistory(versions)) {
+      // Disables the endpoints-only fast path.
+      this.#endpoints = undefined
+      this.#rerender?.()
+    }
     if (!this.#hasSubstitutes && this.#stream.hasNacks) this.#rerender?.()
     if (kind === 'routes') {
       this.#revocation.resumeFrom(request.initialVersions[CONNECTION_REVOCATION_LISTENER])
       if (this.#catchUp()) this.#rerender?.()
     }
     this.#changed.resolve()
+  }
+
+  /**
+   * Whether the last request has revealed filter chains that the desired resources do not account for: those of an
+   * earlier stream or an overtaken update, or retained ones whose HTTP clients can now reconnect.
+   */
+  #hasNewChainHistory(before: ReadonlyMap<string, string>): boolean {
+    return [...this.#stream.listenerVersions].some(([name, version]) => {
+      const [now, earlier, desired] = [version, before.get(name), this.#desired?.listeners.get(name)?.version].map(
+        versionSuffixOf,
+      )
+      return now !== '' && now !== earlier && (now !== desired || isRetaining(version))
+    })
   }
 
   #warn({ kind, names, reason }: Nack): void {
@@ -283,7 +303,13 @@ class DeltaSession {
     const { desired, problems } =
       this.#withNewEndpoints(proxyConfig, encoder) ?? this.#renderAll(proxyConfig, encoder, fallbackPolicy)
     const onProblem = () => undefined
-    const plain = () => renderResources(proxyConfig, { ...context, onProblem, isFallback: true })
+    const plain = () =>
+      renderResources(proxyConfig, {
+        ...context,
+        onProblem,
+        listenerVersions: this.#stream.listenerVersions,
+        isFallback: true,
+      })
     const substitutes = this.#stream.hasNacks ? encoder.encode(plain(), undefined, onProblem) : undefined
     this.#hasSubstitutes = substitutes !== undefined
     this.#memory.onGranted(Object.values(desired).reduce((sum, { size }) => sum + size, 0))
@@ -307,6 +333,7 @@ class DeltaSession {
       defaults: this.#dependencies.defaults,
       messages: encoder.messages,
       onProblem,
+      listenerVersions: this.#stream.listenerVersions,
       telemetryDefaults: this.#dependencies.telemetry,
       stream: { revoker: this.#revocation, previous: this.#endpoints?.proxyConfig },
     })

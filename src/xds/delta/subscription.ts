@@ -63,12 +63,18 @@ export class Subscription {
   #nameBytes = 0
   /** The `initial_resource_versions` entries that are still in `known`, with their sizes in bytes. */
   #initial: Map<string, number> | undefined
+  /** The listener versions from an earlier stream that contain a chain history, until Envoy accepts another. */
+  readonly #resumed = new Map<string, string>()
 
   constructor({ kind, subscribe, initialVersions }: DeltaRequest) {
     this.isWildcard = subscribe.length === 0
     for (const [name, version] of Object.entries(initialVersions)) {
       this.known.set(name, version)
       if (TRAFFIC_KINDS.includes(kind)) this.accepted.set(name, undefined)
+      if (kind === 'listeners' && version.includes('~')) {
+        this.#resumed.set(name, version)
+        this.#nameBytes += name.length + version.length
+      }
       const bytes = name.length + version.length + ENTRY_BYTES
       this.#initial ??= new Map()
       this.#initial.set(name, bytes)
@@ -79,6 +85,11 @@ export class Subscription {
   /** Memory used by the resource names and versions that the client sent. */
   get clientBytes(): number {
     return this.#nameBytes
+  }
+
+  /** The version of each listener that Envoy has accepted, on this stream or an earlier one. */
+  get acceptedVersions(): ReadonlyMap<string, string> {
+    return new Map([...this.accepted].map(([name, each]) => [name, each?.version ?? this.#resumed.get(name) ?? '']))
   }
 
   get isBisecting(): boolean {
@@ -100,7 +111,9 @@ export class Subscription {
    * version from an earlier stream, the content of Envoy's resource is now known too.
    */
   recognize(resource: EncodedResource): void {
-    if (this.#initial?.has(resource.name)) this.accepted.set(resource.name, resource)
+    if (!this.#initial?.has(resource.name)) return
+    this.accepted.set(resource.name, resource)
+    this.#forgetResumed(resource.name)
   }
 
   isRejected({ name, version }: EncodedResource): boolean {
@@ -164,6 +177,7 @@ export class Subscription {
       const { name, version } = resource
       if (TRAFFIC_KINDS.includes(kind) && this.known.has(name)) this.accepted.set(name, resource)
       this.keepRejections(name, (each) => each !== version)
+      this.#forgetResumed(name)
     }
     for (const name of removed) this.accepted.delete(name)
   }
@@ -215,7 +229,14 @@ export class Subscription {
     return unsent
   }
 
+  #forgetResumed(name: string): void {
+    const version = this.#resumed.get(name)
+    if (version !== undefined) this.#nameBytes -= name.length + version.length
+    this.#resumed.delete(name)
+  }
+
   #drop(name: string): void {
+    this.#forgetResumed(name)
     this.#forgetVersion(name)
     this.awaited.delete(name)
     this.leaving.delete(name)

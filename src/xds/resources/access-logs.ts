@@ -40,13 +40,16 @@ const DEFAULT_JSON_FORMAT: Readonly<Record<string, string>> = {
 export const networkFilterAccessLogs = (logs: AccessLogs): readonly AccessLog[] =>
   logs.Enabled ? [{ name: 'Consul Listener Filter Log', typed_config: loggerOf(logs) }] : []
 
+/** The name of the log from listenerAccessLogs(). */
+export const LISTENER_LOG_NAME = 'Consul Listener Log'
+
 /** Returns the listener's access log, for connections that match no filter chain. */
 export const listenerAccessLogs = (logs: AccessLogs): Pick<Listener, 'access_log'> =>
   logs.Enabled && !logs.DisableListenerLogs
     ? {
         access_log: [
           {
-            name: 'Consul Listener Log',
+            name: LISTENER_LOG_NAME,
             filter: { response_flag_filter: { flags: ['NR'] } },
             typed_config: loggerOf(logs),
           },

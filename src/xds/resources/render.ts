@@ -21,15 +21,19 @@ import { meshTlsSecrets } from './tls/tls.ts'
 
 /** Returns the resources of a gateway, or of one port group of a sidecar. */
 export function renderBaseResources(proxyConfig: ProxyConfig, context: RenderContext): ProxyResources {
-  if (proxyConfig.Kind === 'connect-proxy') return sidecarResources(proxyConfig, context.group!)
+  if (proxyConfig.Kind === 'connect-proxy') return sidecarResources(proxyConfig, context.group!, context)
   if (proxyConfig.Kind === 'mesh-gateway') return meshGatewayResources(proxyConfig, context.envoy)
   return proxyConfig.Kind === 'terminating-gateway'
     ? terminatingGatewayResources(proxyConfig, context)
     : ingressResources(proxyConfig, context)
 }
 
-function sidecarResources(proxyConfig: SidecarConfig, { ports, isPrimary }: InboundPortGroup): ProxyResources {
-  const shared = isPrimary ? sidecarWideResources(proxyConfig) : NO_RESOURCES
+function sidecarResources(
+  proxyConfig: SidecarConfig,
+  { ports, isPrimary }: InboundPortGroup,
+  context: RenderContext,
+): ProxyResources {
+  const shared = isPrimary ? sidecarWideResources(proxyConfig, context) : NO_RESOURCES
   return {
     ...shared,
     clusters: [...inboundPortClusters(ports), ...shared.clusters],
@@ -37,7 +41,7 @@ function sidecarResources(proxyConfig: SidecarConfig, { ports, isPrimary }: Inbo
   }
 }
 
-function sidecarWideResources(proxyConfig: SidecarConfig): ProxyResources {
+function sidecarWideResources(proxyConfig: SidecarConfig, context: RenderContext): ProxyResources {
   const providers = proxyConfig.Services.flatMap(({ Public }) => Public.JwtProviders)
   // Explicit upstreams come first, because they carry the user's upstream settings.
   const Upstreams = allUpstreams(proxyConfig)
@@ -58,7 +62,7 @@ function sidecarWideResources(proxyConfig: SidecarConfig): ProxyResources {
       ...exposedPathListeners(proxyConfig),
       ...proxyConfig.Upstreams.map((upstream) => upstreamListener(proxyConfig, upstream)),
       ...(proxyConfig.Collector ? [upstreamListener(proxyConfig, proxyConfig.Collector)] : []),
-      ...transparentProxyListeners(proxyConfig).map((listener) => withDualStack(proxyConfig, listener)),
+      ...transparentProxyListeners(proxyConfig, context.envoy).map((listener) => withDualStack(proxyConfig, listener)),
     ],
     // An upstream with both a listener and a virtual IP occurs twice.
     routes: distinctByName([

@@ -15,7 +15,7 @@ import {
   mapTerminalFilters,
 } from '../listener-settings.ts'
 import type { RenderContext } from '../render-context.ts'
-import { sniMatcher } from './ingress-tls.ts'
+import { OTHER_CLIENTS, sniMatcher } from './ingress-tls.ts'
 
 /** The patterns also match underscores, because CGI and WSGI applications cannot distinguish them from dashes. */
 const ENVOY_HEADERS = 'x[-_]envoy[-_].*'
@@ -80,7 +80,7 @@ function withTrustedProxies(listener: Listener, trusted: TrustedProxies): Listen
       }),
     },
   }
-  const chains = listener.filter_chains.map((chain) => ({ ...chain, name: chain.name ?? 'clients' }))
+  const chains = listener.filter_chains.map((chain) => ({ ...chain, name: chain.name ?? OTHER_CLIENTS }))
   const select = (prefix: string): OnMatch =>
     listener.filter_chain_matcher
       ? {
@@ -89,7 +89,7 @@ function withTrustedProxies(listener: Listener, trusted: TrustedProxies): Listen
             prefix,
           ),
         }
-      : selectFilterChainAction(`${prefix}clients`)
+      : selectFilterChainAction(prefix + OTHER_CLIENTS)
   return {
     ...listener,
     filter_chain_matcher: {

@@ -75,7 +75,7 @@ const clientValidation = ({ ClientCAs = '', AllowsInsecureClients }: IngressTls)
 /**
  * The name of the default filter chain, used if the SNI matches no hostname. The name cannot collide with a hostname.
  */
-const OTHER_CLIENTS = '(other)'
+export const OTHER_CLIENTS = '(other)'
 
 const specificity = (hostname: string): number => (hostname.startsWith('*') ? hostname.length : Number.MAX_SAFE_INTEGER)
 

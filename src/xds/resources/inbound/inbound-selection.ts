@@ -72,4 +72,5 @@ export function inboundFilterChainMatching(
   }
 }
 
-const hasPort = (port: number) => matches('DestinationPort', { exact: String(port) }, 'port')
+/** Matches a connection by its destination port. */
+export const hasPort = (port: number) => matches('DestinationPort', { exact: String(port) }, 'port')

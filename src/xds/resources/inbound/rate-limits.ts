@@ -7,7 +7,7 @@ import type { HttpFilter, Route, RouteConfiguration } from '../kinds.ts'
 import { msToProtoDuration } from '../values.ts'
 
 /** The filter name that routes refer to. The rate limit extension uses a different name and has its own limit. */
-const FILTER = 'instance_rate_limits'
+export const RATE_LIMIT_FILTER_NAME = 'instance_rate_limits'
 const STAT_PREFIX = 'local_ratelimit'
 
 /** A token bucket. */
@@ -48,7 +48,7 @@ export const rateLimitFilter = (limits: readonly RateLimit[]): HttpFilter[] =>
     ? []
     : [
         {
-          name: FILTER,
+          name: RATE_LIMIT_FILTER_NAME,
           typed_config: packAny('envoy.extensions.filters.http.local_ratelimit.v3.LocalRateLimit', {
             stat_prefix: STAT_PREFIX,
           }),
@@ -69,7 +69,7 @@ function limitedRoutes(route: Route, limits: readonly RateLimit[]): readonly Rou
     ...route,
     match: matchOf(limit) ?? route.match ?? {},
     typed_per_filter_config: {
-      [FILTER]: localRateLimitConfig({ max: limit.Burst, perFill: limit.PerSecond, fillMs: 1_000 }),
+      [RATE_LIMIT_FILTER_NAME]: localRateLimitConfig({ max: limit.Burst, perFill: limit.PerSecond, fillMs: 1_000 }),
     },
   }))
   return limits.some((limit) => !matchOf(limit)) ? routes : [...routes, route]

@@ -5,6 +5,7 @@
  * Envoy drains a filter chain whenever the chain changes, including its `filter_chain_match`. With a matcher the
  * addresses are outside the chains, so they can change without closing a connection.
  */
+import { isIP } from 'node:net'
 import type { AddressPort } from '#mesh'
 import {
   type Input,
@@ -50,6 +51,12 @@ export function buildOriginalDstChainMatcher(
   const otherwise = exactMatch('DestinationPort', actionsByName(byName), undefined)
   const matcher = exactMatch('DestinationIP', actionsByAddress(byAddress), otherwise)?.matcher
   return matcher ? { filter_chains, filter_chain_matcher: matcher } : { filter_chains }
+}
+
+/** Whether a chain belongs to an external destination that is selected by SNI or protocol, not by address. */
+export function isSelectedByName({ name = '' }: FilterChain): boolean {
+  const host = /^destination~(.*):\d+$/.exec(name)?.[1]
+  return host !== undefined && isIP(host) === 0
 }
 
 function actionsByAddress(chains: readonly FilterChainWithAddresses[]): ReadonlyMap<string, OnMatch> {

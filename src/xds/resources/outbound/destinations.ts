@@ -97,16 +97,18 @@ const hostOf = (cluster: string, domain: string, action: Action) => ({
   routes: [{ match: { prefix: '/' }, route: { cluster, ...action } }],
 })
 
+/** Detects plaintext HTTP. */
+export const HTTP_INSPECTOR: ListenerFilter = {
+  name: 'envoy.filters.listener.http_inspector',
+  typed_config: packAny('envoy.extensions.filters.listener.http_inspector.v3.HttpInspector', {}),
+}
+
 /** Returns the TLS and HTTP inspectors, enabled only on the ports whose destinations are matched by name. */
 export function inspectorListenerFilters(destinations: readonly TransparentProxyDestination[]): ListenerFilter[] {
   const requests = destinations.filter(isHttp)
   const names = destinations.filter((each) => isHttp(each) || isNamed(each))
   const tls: ListenerFilter = { ...TLS_INSPECTOR, filter_disabled: { not_match: anyPortOf(portsOf(names)) } }
-  const http: ListenerFilter = {
-    name: 'envoy.filters.listener.http_inspector',
-    typed_config: packAny('envoy.extensions.filters.listener.http_inspector.v3.HttpInspector', {}),
-    filter_disabled: { not_match: anyPortOf(portsOf(requests)) },
-  }
+  const http: ListenerFilter = { ...HTTP_INSPECTOR, filter_disabled: { not_match: anyPortOf(portsOf(requests)) } }
   return [...(names.length > 0 ? [tls] : []), ...(requests.length > 0 ? [http] : [])]
 }
 

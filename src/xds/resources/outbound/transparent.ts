@@ -13,6 +13,7 @@ import {
 import { buildCluster } from '../cluster.ts'
 import { CLOSE_CONNECTION_FILTER, tcpProxyFilter } from '../http-manager.ts'
 import type { Cluster, FilterChain, Listener } from '../kinds.ts'
+import type { EnvoyBuild } from '../render-context.ts'
 import { upstreamMtlsSocket } from '../tls/tls.ts'
 import { buildEnvoyAddress, hostRange, ORIGINAL_DST_FILTER, PASSTHROUGH_CLUSTER } from '../values.ts'
 import {
@@ -30,19 +31,24 @@ import { routeConfigName, upstreamNetworkFilter, upstreamStatPrefix } from './ou
 /** The outbound listener binds to loopback, which is where the iptables or nftables rules redirect connections. */
 const ADDRESS = '127.0.0.1'
 
+/** The name of the listener for redirected connections. */
+export const outboundListenerName = ({ Transparent }: SidecarConfig): string =>
+  `outbound_listener:${ADDRESS}:${Transparent.Port}`
+
 /**
  * Returns the listener for redirected connections. Envoy rejects a listener without filter chains, so no listener is
  * returned if there are no filter chains. Redirected connections are then refused.
  */
-export function transparentProxyListeners(proxyConfig: SidecarConfig): Listener[] {
+export function transparentProxyListeners(proxyConfig: SidecarConfig, { stableListeners }: EnvoyBuild): Listener[] {
   const { Port, MeshOnly, RoutesPorts, Destinations } = proxyConfig.Transparent
   if (Port === 0) return []
-  const routing = RoutesPorts ? routingByMatcher(proxyConfig) : { filter_chains: chainsByAddress(proxyConfig) }
+  const routing =
+    RoutesPorts || stableListeners ? routingByMatcher(proxyConfig) : { filter_chains: chainsByAddress(proxyConfig) }
   if (MeshOnly && routing.filter_chains?.length === 0) return []
   const passing = tcpProxyFilter('passthrough', `upstream.${PASSTHROUGH_CLUSTER}`, { cluster: PASSTHROUGH_CLUSTER })
   return [
     {
-      name: `outbound_listener:${ADDRESS}:${Port}`,
+      name: outboundListenerName(proxyConfig),
       address: buildEnvoyAddress({ Address: ADDRESS, Port }),
       ...routing,
       listener_filters: [ORIGINAL_DST_FILTER, ...inspectorListenerFilters(Destinations)],

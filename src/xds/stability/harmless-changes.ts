@@ -1,0 +1,84 @@
+/**
+ * Decides whether open connections may stay on an earlier version of a filter chain. Only the differences that are
+ * listed here are harmless. Any other might be a new restriction, such as a JWT or an extension, and drains the chain.
+ */
+import { isDeepStrictEqual } from 'node:util'
+import { typeUrlOf } from '../messages.ts'
+import { ISSUER_FILTER_NAME } from '../resources/authorization/issuer-rbac.ts'
+import { RATE_LIMIT_FILTER_NAME } from '../resources/inbound/rate-limits.ts'
+import type { Filter, FilterChain } from '../resources/kinds.ts'
+import { connectionManagerOf, isHttpChain } from '../resources/listener-settings.ts'
+import { commonTlsContextOf, withCommonTlsFields } from '../resources/tls/tls.ts'
+import { configTypeOf } from './filter-discovery.ts'
+import { RECONNECT_FILTER_PREFIX, reconnectFiltersOf } from './graceful-reconnect.ts'
+
+/** The circumstances of a change. */
+export interface ChangeScope {
+  /** Whether the listener's clients are an application or external clients, to which no intention applies. */
+  readonly isOutbound: boolean
+  /** Whether connections from before the issuer checks may stay. */
+  readonly keepsUnchecked: boolean
+}
+
+const TCP_PROXY = typeUrlOf('envoy.extensions.filters.network.tcp_proxy.v3.TcpProxy')
+const CONNECTION_LIMIT = 'envoy.filters.network.connection_limit'
+const httpFilterNames = (...names: string[]) => names.map((name) => `envoy.filters.http.${name}`)
+const OPTIONAL_HTTP_FILTERS = httpFilterNames('cors', 'header_to_metadata')
+const ROUTING_HTTP_FILTERS = httpFilterNames('cors', 'router', 'grpc_stats', 'grpc_http1_bridge')
+
+/** Whether a chain checks the issuer of its callers' certificates in a filter. */
+const checksIssuer = ({ filters = [] }: FilterChain): boolean =>
+  filters
+    .flatMap((each) => [each, ...(connectionManagerOf(each)?.http_filters ?? [])])
+    .some(({ name }) => name === ISSUER_FILTER_NAME)
+
+/** Whether the connections of `earlier` may stay open, now that new connections get `current`. */
+export function isHarmlessChange(earlier: FilterChain, current: FilterChain, scope: ChangeScope): boolean {
+  // A restriction on requests must reach open HTTP connections, so their clients must reconnect.
+  const reconnects = !isHttpChain(earlier) || reconnectFiltersOf(earlier).length > 0
+  const ignoresIssuer = scope.keepsUnchecked && reconnects && !checksIssuer(earlier)
+  const ignored = new Set([
+    ...[CONNECTION_LIMIT, ...OPTIONAL_HTTP_FILTERS],
+    ...(reconnects ? [RATE_LIMIT_FILTER_NAME] : []),
+    ...(ignoresIssuer ? [ISSUER_FILTER_NAME] : []),
+  ])
+  const matters = ({ name = '' }: Filter) => !ignored.has(name) && !name.startsWith(RECONNECT_FILTER_PREFIX)
+  // An outbound TCP connection was routed when it was opened. That also holds if its port gets an HTTPRoute.
+  const isRouted = scope.isOutbound && !isHttpChain(earlier)
+  const essenceOf = ({ name: _, filters = [], transport_socket: socket, ...rest }: FilterChain) => ({
+    ...rest,
+    socket: socketEssence(socket, scope.isOutbound, ignoresIssuer),
+    filters: filters
+      .filter((each) => matters(each) && !(ignoresIssuer && settingsOf(each)['stat_prefix'] === 'issuer'))
+      .map((each) => (isRouted && onlyRoutes(each) ? 'routed' : filterEssence(each, matters))),
+  })
+  return isDeepStrictEqual(essenceOf(earlier), essenceOf(current))
+}
+
+/** Returns a filter's settings, also from within a TypedStruct. */
+const settingsOf = ({ typed_config: config }: Filter): Readonly<Record<string, unknown>> =>
+  Object(config?.['type_url'] ? config['value'] : config)
+
+const onlyRoutes = (filter: Filter): boolean =>
+  connectionManagerOf(filter)?.http_filters?.every(
+    ({ name = '' }) => ROUTING_HTTP_FILTERS.includes(name) || name.startsWith(RECONNECT_FILTER_PREFIX),
+  ) ?? configTypeOf(filter.typed_config) === TCP_PROXY
+
+function filterEssence(filter: Filter, matters: (filter: Filter) => boolean): object {
+  const manager = connectionManagerOf(filter)
+  if (!manager && configTypeOf(filter.typed_config) !== TCP_PROXY) return filter
+  const ignored = { access_log: null, tracing: null, max_request_headers_kb: null, stat_prefix: null }
+  return { ...settingsOf(filter), ...ignored, http_filters: manager?.http_filters?.filter(matters) }
+}
+
+function socketEssence(socket: FilterChain['transport_socket'], isOutbound: boolean, ignoresIssuer: boolean) {
+  if (!socket) return undefined
+  const { combined_validation_context: validation, tls_params } = commonTlsContextOf(socket) ?? {}
+  return withCommonTlsFields(socket, {
+    // The fallback after a NACK omits the hybrid key exchange.
+    tls_params: { ...tls_params, ecdh_curves: [] },
+    // A gateway's own certificates matter only during the handshake.
+    ...(isOutbound && { tls_certificate_sds_secret_configs: [] }),
+    ...(ignoresIssuer && { combined_validation_context: { ...validation, validation_context_sds_secret_config: {} } }),
+  })
+}

@@ -1,0 +1,153 @@
+/**
+ * Keeps the earlier version of a changed filter chain in its listener, so that Envoy does not drain its connections.
+ * The new version gets another name, and the listener's matcher selects it for new connections.
+ *
+ * Reasons and alternatives: docs/decisions/0023-retained-filter-chains.md.
+ */
+import { hash } from 'node:crypto'
+import type { ProxyConfig, ProxyIssuerPolicy } from '#mesh'
+import { findResourceReferences } from '../delta/references.ts'
+import type { FilterChain, Listener, ProxyResources } from '../resources/kinds.ts'
+import { isVersionAtLeast, type RenderContext } from '../resources/render-context.ts'
+import {
+  baseChainName,
+  type ChainHistory,
+  chainGenerationName,
+  decodeHistory,
+  encodeHistory,
+  unchangedSuffix,
+  versionSuffixes,
+} from './chain-history.ts'
+import { matcherOf, supportsMatcher, withRenamedChains } from './chain-selection.ts'
+import { MIN_ENVOY_FOR_RECONNECT, withReconnectFilter, withReconnects } from './graceful-reconnect.ts'
+import { isHarmlessChange } from './harmless-changes.ts'
+
+/** The version of each listener that Envoy has accepted, by name. */
+export type ListenerVersions = ReadonlyMap<string, string>
+
+/** The server cannot see which retained chains still have connections, and Envoy pays memory for each. */
+export const maxRetainedChains = (selected: number): number => 32 + 2 * selected
+
+interface Result {
+  readonly listener: Listener
+  readonly selected: readonly FilterChain[]
+  /** The retained chains that Envoy has stopped selecting. Until its ACK, a client would reconnect to the same chain. */
+  readonly outdated: readonly FilterChain[]
+}
+
+/** The pipeline stage. Every filter chain must have a name. */
+export function withRetainedChains(
+  config: ProxyConfig,
+  resources: ProxyResources,
+  { envoy, listenerVersions }: RenderContext & { readonly listenerVersions?: ListenerVersions },
+): ProxyResources {
+  const policy = config.Kind === 'mesh-gateway' ? null : config.IssuerPolicy
+  const reconnects = isVersionAtLeast(envoy.version, MIN_ENVOY_FOR_RECONNECT)
+  const results = resources.listeners.map((listener): Result => {
+    if (!supportsMatcher(listener)) return { listener, selected: [], outdated: [] }
+    const { filter_chains: chains = [] } = listener
+    const rendered = { ...listener, filter_chains: reconnects ? chains.map(withReconnectFilter) : chains }
+    try {
+      return succeeding(listenerVersions?.get(listener.name ?? '') ?? '', rendered, policy)
+    } catch {
+      // The client has reported a version that no server wrote.
+      return succeeding('', rendered, policy)
+    }
+  })
+  const all = (key: 'selected' | 'outdated') => results.flatMap((each) => each[key])
+  return {
+    ...resources,
+    listeners: results.map(({ listener }) => listener),
+    routes: withReconnects(resources.routes, all('outdated'), all('selected')),
+  }
+}
+
+const digest = (text: string) => hash('sha256', text).slice(0, 24)
+
+/** Returns the listener that follows the one with `version`. */
+function succeeding(version: string, rendered: Listener, policy: ProxyIssuerPolicy | null): Result {
+  const { filter_chains: chains = [], filter_chain_matcher: _, ...wide } = rendered
+  const fields = digest(JSON.stringify(Object.entries(wide).sort(([a], [b]) => (a < b ? -1 : 1))))
+  const json = JSON.stringify(chains)
+  const renderedHash = digest(fields + json)
+  const unchanged = unchangedSuffix(version, renderedHash)
+  const before = unchanged ? undefined : decodeHistory(version)
+  if (before?.fields !== fields) {
+    versionSuffixes.set(
+      rendered,
+      unchanged ?? encodeHistory({ fields, selected: chains, retained: [], unchecked: [] }, renderedHash),
+    )
+    return { listener: rendered, selected: chains, outdated: [] }
+  }
+  // Parsing drops undefined members, which the chains of the history lack too.
+  const history = nextHistory(before, JSON.parse(json), rendered.traffic_direction === 'OUTBOUND', policy)
+  const { selected, retained } = history
+  const names = new Map(
+    chains.flatMap(({ name = '' }, at) => (name === selected[at]!.name ? [] : [[name, selected[at]!.name!]])),
+  )
+  const listener =
+    names.size + retained.length === 0
+      ? rendered
+      : {
+          ...rendered,
+          filter_chains: [...selected, ...retained],
+          filter_chain_matcher: withRenamedChains(matcherOf(rendered), names),
+        }
+  versionSuffixes.set(listener, encodeHistory(history, renderedHash))
+  const wasRetained = new Set(before.retained)
+  return { listener, selected, outdated: retained.filter((chain) => wasRetained.has(chain)) }
+}
+
+function nextHistory(
+  before: ChainHistory,
+  chains: readonly FilterChain[],
+  isOutbound: boolean,
+  policy: ProxyIssuerPolicy | null,
+): ChainHistory {
+  const revoked = policy?.RevokedDatacenters ?? []
+  const unchecked = isOutbound ? [] : uncheckedDatacenters(before, policy)
+  const scope = {
+    isOutbound,
+    keepsUnchecked: unchecked.length > 0 && !unchecked.some((name) => revoked.includes(name)),
+  }
+  const earlier = [...before.selected, ...before.retained]
+  const bases = new Set(chains.map(({ name }) => name))
+  // A service's own name may look like a generation of another's.
+  const byName = Map.groupBy(earlier, ({ name }) => (bases.has(name) ? name : baseChainName(name)))
+  const taken = new Set([...earlier, ...chains].map(({ name }) => name))
+  const kept = new Set<FilterChain>()
+  const selected = chains.map((chain) => {
+    const { name: base = '' } = chain
+    const versions = byName.get(base) ?? []
+    const text = JSON.stringify(chain)
+    const same = versions.find((each) => JSON.stringify({ ...each, name: base }) === text)
+    const harmless = versions.filter(
+      (each) => each !== same && isHarmlessChange(each, chain, scope) && !routesTo(each, revoked),
+    )
+    for (const each of harmless) kept.add(each)
+    if (same || harmless.length === 0) return same ?? chain
+    let generation = 2
+    while (taken.has(chainGenerationName(base, generation))) generation++
+    return { ...chain, name: chainGenerationName(base, generation) }
+  })
+  const retained = earlier.filter((chain) => kept.has(chain)).slice(0, maxRetainedChains(chains.length))
+  return { fields: before.fields, selected, retained, unchecked: retained.length > 0 ? unchecked : [] }
+}
+
+/**
+ * Returns the members of the federation at the time when issuer checks began. Any of them may have opened a connection
+ * under a forged identity, so revoking one must drain the chains from before that time.
+ */
+function uncheckedDatacenters(before: ChainHistory, policy: ProxyIssuerPolicy | null): readonly string[] {
+  if (!policy?.Enforced) return []
+  if (before.unchecked.length > 0) return before.unchecked
+  return [
+    ...new Set([...policy.Issuers.map(({ Datacenter }) => Datacenter.toLowerCase()), ...policy.RevokedDatacenters]),
+  ]
+}
+
+const routesTo = (chain: FilterChain, datacenters: readonly string[]): boolean =>
+  datacenters.length > 0 &&
+  findResourceReferences('routes', '', chain).clusters.some((cluster) =>
+    datacenters.some((name) => cluster.toLowerCase().includes(`.${name}.internal.`)),
+  )

@@ -1,0 +1,142 @@
+/**
+ * Config changes and a server restart close no open connection through real Envoys, and still take effect.
+ */
+import assert from 'node:assert/strict'
+import { once } from 'node:events'
+import { readFileSync } from 'node:fs'
+import { connect as connectHttp2, createServer as createHttp2Server } from 'node:http2'
+import { type AddressInfo, connect, createServer, type Server } from 'node:net'
+import { join } from 'node:path'
+import type { Duplex } from 'node:stream'
+import { type TestContext, test } from 'node:test'
+import { findFreePorts } from '#local'
+import { ENVOY, type Envoy, OLD_ENVOY, startEnvoy } from '../support/envoy.ts'
+import { eventually } from '../support/eventually.ts'
+import { TestBed } from '../support/federation.ts'
+
+const LOOPBACK = '127.0.0.1'
+const ignore = () => undefined
+const read = async ({ admin }: Envoy, path: string) => (await admin.request('GET', path)).body.toString()
+
+async function echoes(stream: Duplex): Promise<void> {
+  assert.ok(stream.writable, 'the connection is open')
+  stream.write('ping')
+  assert.equal(String(await once(stream, 'data', { signal: AbortSignal.timeout(5_000) })), 'ping')
+}
+
+/** Starts a server and the sidecars of `web`, which calls the echo services `db` (TCP) and `api` (HTTP/2). */
+async function startMesh(t: TestContext, binary: string) {
+  const bed = new TestBed()
+  t.after(() => bed.stop())
+  const [http = 0, dns = 0, server = 0, serf_lan = 0, serf_wan = 0, grpc = 0, db = 0, api = 0, ...free] =
+    await findFreePorts(11)
+  const datacenter = await bed.make({ name: 'dc1', ports: { http, dns, server, serf_lan, serf_wan, grpc } })
+  const program = datacenter.startServer()
+  await datacenter.ready()
+  const write = (body: object) => datacenter.client.expect('PUT', '/v1/config', { body })
+  await write({ Kind: 'service-defaults', Name: 'api', Protocol: 'http2' })
+  const start = async (Name: string, application: Server, proxy: object = {}) => {
+    await once(application.listen(0, LOOPBACK).unref(), 'listening')
+    const SidecarService = { Port: free.pop(), Proxy: proxy, Checks: [{ TTL: '1h', Status: 'passing' }] }
+    const body = {
+      Name,
+      Address: LOOPBACK,
+      Port: (application.address() as AddressInfo).port,
+      Connect: { SidecarService },
+    }
+    await datacenter.client.expect('PUT', '/v1/agent/service/register', { body })
+    const flags = ['--drain-time-s', '1', '--file-flush-interval-msec', '50']
+    return startEnvoy(bed.programs, {
+      folder: bed.root,
+      datacenter,
+      id: `${Name}-sidecar-proxy`,
+      binary,
+      flags,
+      reports: true,
+    })
+  }
+  const Upstreams = Object.entries({ db, api }).map(([DestinationName, LocalBindPort]) => ({
+    DestinationName,
+    LocalBindPort,
+  }))
+  const envoys = await Promise.all([
+    start(
+      'db',
+      createServer((socket) => socket.on('error', ignore).pipe(socket)),
+    ),
+    start(
+      'api',
+      createHttp2Server((request, response) => request.on('error', ignore).pipe(response)),
+    ),
+    start('web', createServer(), { Upstreams }),
+  ])
+  const open = async (path = '/') => {
+    const session = connectHttp2(`http://${LOOPBACK}:${api}`).on('error', ignore)
+    const streams: Duplex[] = [connect(db, LOOPBACK), session.request({ ':method': 'POST', ':path': path })]
+    for (const each of [session, ...streams]) t.after(() => void each.destroy())
+    await Promise.all(streams.map((each) => echoes(each.on('error', ignore))))
+    return streams
+  }
+  return { datacenter, program, envoys, write, open, log: join(bed.root, 'access.log') }
+}
+
+async function changesCloseNothing(t: TestContext, binary: string): Promise<void> {
+  const { datacenter, program, envoys, write, open, log } = await startMesh(t, binary)
+  const [db, api, web] = envoys
+  const held: Duplex[] = []
+  await eventually('the mesh carries calls', async () => void held.push(...(await open())))
+  const applied = async (text: string, ...affected: Envoy[]) => {
+    await eventually(`Envoy has ${text}`, async () => {
+      for (const envoy of affected) assert.ok((await read(envoy, '/config_dump')).includes(text))
+    })
+    held.push(...(await open()))
+  }
+  const logs = (Path: string) =>
+    write({
+      Kind: 'proxy-defaults',
+      Name: 'global',
+      AccessLogs: { Enabled: true, Type: 'file', Path, TextFormat: '%REQ(:PATH)% %UPSTREAM_CLUSTER%' },
+    })
+  const logged = (line: RegExp) =>
+    eventually(`the log has ${line}`, async () => {
+      for (const stream of await open('/short')) stream.end()
+      assert.match(readFileSync(log, 'utf8'), line)
+    })
+
+  await logs(`${log}/missing/file`)
+  await eventually('Envoy rejects the log file', async () => {
+    for (const envoy of envoys) assert.match(await read(envoy, '/stats'), /lds.update_rejected: [1-9]/)
+  })
+  await logs(log)
+  await applied(`${log}"`, ...envoys)
+  // The callee logs requests only after the caller's pooled connection has moved to the new filter chain.
+  if (binary === ENVOY) await logged(/^\/short \S*local_app/m)
+  await write({ Kind: 'service-resolver', Name: 'db', DefaultSubset: 'all', Subsets: { all: { OnlyPassing: true } } })
+  await logged(/^- all\.db\./m)
+  const [OutboundListenerPort] = await findFreePorts(1)
+  await write({ Kind: 'mesh', AllowEnablingPermissiveMutualTLS: true })
+  await write({
+    Kind: 'service-defaults',
+    Name: 'db',
+    MaxInboundConnections: 900,
+    Mode: 'transparent',
+    TransparentProxy: { OutboundListenerPort },
+    MutualTLSMode: 'permissive',
+  })
+  await applied('permissive_public_listener', db)
+
+  await program.stop()
+  datacenter.startServer()
+  await datacenter.ready()
+  await write({ Kind: 'proxy-defaults', Name: 'global', AccessLogs: { Enabled: true, TextFormat: 'restarted' } })
+  await applied('restarted', db, api, web)
+  await eventually('all drains have ended', async () => {
+    for (const envoy of envoys)
+      assert.doesNotMatch(await read(envoy, '/stats'), /^listener_manager.total_\w+_(?:draining|warming): [1-9]/m)
+  })
+  await Promise.all(held.map(echoes))
+}
+
+test('config changes, a rejected one and a server restart close no connection', (t) => changesCloseNothing(t, ENVOY))
+
+test('the same holds for the oldest Envoy', { skip: !process.env.HANSE_LONG }, (t) => changesCloseNothing(t, OLD_ENVOY))
