@@ -18,7 +18,7 @@ export interface ResourceDescription {
 const NO_EFFECT = 'Accepted for compatibility with Consul. Has no effect.'
 const ENTERPRISE = 'Not supported (Consul Enterprise). Setting this field is an error.'
 const PEER_TARGET = 'Cluster peering is not supported: a target that sets `peer` has no endpoints.'
-const TIMEOUT = 'Default 15 s. A negative value turns the timeout off.'
+const TIMEOUT = 'Default 15 s; none on sidecars with defaults `0.3`. A negative value turns the timeout off.'
 const SDS = 'Not supported: gateways do not load certificates from an external SDS server.'
 
 const under = (prefix: string, fields: FieldDescriptions): FieldDescriptions =>
@@ -214,7 +214,7 @@ export const RESOURCES: Readonly<Record<string, ResourceDescription>> = {
         ...TARGET,
         requestTimeout: `The timeout for the whole request, including retries. Overrides the resolver's \`requestTimeout\`. ${TIMEOUT}`,
         idleTimeout:
-          'How long a request may go without sending or receiving data. Default 5 minutes. A negative value turns the timeout off.',
+          'How long a request may go without sending or receiving data. Default 5 minutes on ingress and API gateways, and none on sidecars. A negative value turns the timeout off.',
         prefixRewrite: 'Replaces the matched `pathPrefix` or `pathExact`.',
         numRetries: 'The maximum number of retries. Without a retry condition, connection failures are retried.',
         retryOnConnectFailure: 'Retries when the connection fails.',

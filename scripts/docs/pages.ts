@@ -2,6 +2,7 @@
  * The generated reference pages, by path.
  */
 import { annotationReference } from './annotations.ts'
+import { connectionSettingsReference } from './connection-settings.ts'
 import { customResourceReference } from './custom-resources.ts'
 import { ERRORS_PAGE, errorReference } from './error-page.ts'
 import { routeReference } from './http-routes.ts'
@@ -10,6 +11,7 @@ import type { ReferencePage } from './reference.ts'
 
 export const REFERENCES: Readonly<Record<string, () => ReferencePage | Promise<ReferencePage>>> = {
   [ERRORS_PAGE]: errorReference,
+  'docs/operating/connection-settings.md': connectionSettingsReference,
   'docs/reference/annotations.md': annotationReference,
   'docs/reference/custom-resources.md': customResourceReference,
   'docs/reference/http-routes.md': routeReference,

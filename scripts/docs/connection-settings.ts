@@ -1,0 +1,127 @@
+/**
+ * Generates docs/operating/connection-settings.md from the table of hops and the comments of its rows.
+ */
+import { readFileSync } from 'node:fs'
+import {
+  HOPS,
+  type HopSettings,
+  type PeerSettings,
+  TLS_HANDSHAKE_TIMEOUT_MS,
+  UNLIMITED,
+} from '../../src/xds/resources/hops.ts'
+import { HTTP2_USER_TIMEOUT_MS } from '../../src/xds/resources/socket-options.ts'
+import { code, findDocMismatches, page, type ReferencePage, ROOT, table } from './reference.ts'
+
+const time = (ms: number) => (ms === 0 ? 'none' : ms > 60_000 ? `${ms / 60_000} min` : `${ms / 1_000} s`)
+const count = (value: number) => (value === UNLIMITED ? 'no limit' : value.toLocaleString('en-US'))
+const yes = (value?: boolean) => (value ? 'yes' : 'no')
+
+const PEER_COLUMNS = ['TCP keepalive', 'Limits retransmission', 'Header size and count']
+const peerCells = ({ keepalive: probe, limitsRetransmission, headers }: PeerSettings) => [
+  probe ? `${probe.keepalive_time} s + ${probe.keepalive_probes} × ${probe.keepalive_interval} s` : 'none',
+  yes(limitsRetransmission),
+  `${count(headers.kilobytes)} KiB; ${count(headers.count)}`,
+]
+
+/** Renders one line for all hops that have the same cells. */
+function groupedTable(columns: readonly string[], cellsOf: (row: HopSettings) => readonly string[]): string {
+  const groups = Map.groupBy(Object.entries(HOPS), ([, row]) => cellsOf(row).join())
+  const rows = [...groups.values()].map((hops) => [
+    hops.map(([name]) => code(name)).join(', '),
+    ...cellsOf(hops[0]![1]),
+  ])
+  return table(['Hops', ...columns], rows)
+}
+
+const clientTable = () =>
+  groupedTable(
+    [...PEER_COLUMNS, 'Idle connection', 'Idle stream', 'Time to send headers', 'Request timeout', 'HTTP/2 streams'],
+    ({ client }) => [
+      ...peerCells(client),
+      ...[client.idleTimeoutMs, client.streamIdleTimeoutMs, client.headersTimeoutMs].map(time),
+      client.isTimed ? '15 s' : '15 s; none with `0.3`',
+      count(client.http2Streams),
+    ],
+  )
+
+const serverTable = () =>
+  groupedTable([...PEER_COLUMNS, 'Idle in the pool: HTTP/1.1; HTTP/2', 'HTTP/2 PING; timeout'], ({ server }) => {
+    const { ping, idleTimeoutMs, http1IdleTimeoutMs = idleTimeoutMs } = server
+    const when = ping?.isPeriodic ? 'every' : 'with a request, if silent for'
+    return [
+      ...peerCells(server),
+      `${time(http1IdleTimeoutMs)}; ${time(idleTimeoutMs)}`,
+      ping ? `${when} ${time(ping.afterMs)}; ${time(ping.timeoutMs)}` : 'none',
+    ]
+  })
+
+const EVERY_HOP = `## On every hop
+
+- **Circuit breakers** are off unless you [configure a limit](limits.md). Each limit is independent: with only \`MaxConnections\`, any number of requests can wait.
+- **HTTP/1.0** is accepted. A request without a \`Host\` header gets the host \`unknown.invalid\`.
+- **Trailers** are forwarded, also over HTTP/1.1. A route to a \`tcp\` port drops them, and accepts 100 response headers with 60 KiB.
+- **WebSocket** is the only upgrade. Envoy removes offers such as \`h2c\`, \`TLS/1.2\` and \`SPDY/3.1\` from the request, and rejects \`CONNECT\`, because such a
+  tunnel would bypass L7 intentions. Use the protocol \`tcp\` for a port that needs them.
+- A client must complete its **TLS handshake** within ${time(TLS_HANDSHAKE_TIMEOUT_MS)}.`
+
+const RETRIES = `A *safe request* (GET, HEAD, OPTIONS or TRACE) is retried if the connection closes before the response starts, unless its route has its own retry policy.
+A *refused request* has not reached the application, for example because the pod is terminating, and is retried with any method.`
+
+const DEAD_PEERS = `## Dead peers
+
+TCP keepalive detects a dead peer on an idle connection. While data is unacknowledged, the kernel retransmits instead. Hops that limit retransmission give up as follows:
+
+| Connection | Socket option | Closed after |
+|---|---|---|
+| HTTP/2 and gRPC, towards the server | \`TCP_USER_TIMEOUT\` | ${time(HTTP2_USER_TIMEOUT_MS)} |
+| Others, on Linux 6.15 or later | \`TCP_RTO_MAX_MS\` | About 22 s |
+| Others, on older kernels or with \`hanse connect envoy -bootstrap\` | None | About 15 minutes, as without the mesh |
+
+On other operating systems, Envoy uses only keepalive towards servers, and PINGs. These keys in a proxy's \`Config\`, or in \`proxy-defaults\`, change the settings towards servers:
+
+| Key | Effect |
+|---|---|
+| \`envoy_tcp_user_timeout_ms\` | Sets \`TCP_USER_TIMEOUT\` for all protocols, on any Linux. **It also closes a live connection whose receiver does not read for that long** |
+| \`envoy_gateway_remote_tcp_keepalive_time\`, \`…_interval\`, \`…_probes\` | Keepalive of \`gatewayToRemote\` and \`externalService\`. Times are in seconds |
+| \`envoy_gateway_remote_tcp_enable_keepalive\` | \`false\` turns that keepalive off |
+
+## Older proxies
+
+An Envoy that was started by Hanse 0.2 or by consul-dataplane keeps Envoy's defaults towards clients, because changing a listener closes its connections.
+It also gets no retries of safe requests, and no limit on retransmission. Its TCP connections to the application, or from a terminating gateway, stay
+limited to 1,024, so that [a deny can still close them](../decisions/0015-revocation.md). Restart the proxy with this version to get all settings.`
+
+/** Returns the page. A row without a comment is a problem. */
+export function connectionSettingsReference(): ReferencePage {
+  const source = readFileSync(new URL('src/xds/resources/hops.ts', ROOT), 'utf8')
+  const comments = source.slice(source.indexOf('const TABLE')).matchAll(/^ {2}\/\*\*(.*?)\*\/\n {2}(\w+):/gms)
+  const summaries = new Map(
+    [...comments].map(([, text = '', name = '']) => [
+      name,
+      text
+        .replace(/[\s*]+/g, ' ')
+        .split('. ')[0]!
+        .trim(),
+    ]),
+  )
+  const hops = Object.entries(HOPS).map(([name, row]) => [
+    code(name),
+    summaries.get(name) ?? '',
+    yes(row.retriesSafeRequests),
+    yes(row.retriesRefusals),
+  ])
+  const text = page('Connection settings', 'connection-settings.ts', [
+    'The timeouts, limits and keepalives that Envoy uses on each kind of hop. Configured values take precedence. Escape-hatch overrides get none of these settings.',
+    table(['Hop', 'Path', 'Retries safe requests', 'Retries refused requests'], hops),
+    RETRIES,
+    EVERY_HOP,
+    '## Towards clients (listeners)',
+    clientTable(),
+    'The [request timeout](service-mesh.md#timeouts-and-load-balancing) depends on the [generation of defaults](../defaults.md). Probes, terminating gateways and ports with an L7 `appProtocol` have none.',
+    '## Towards servers (clusters)',
+    serverTable(),
+    'Envoy opens another HTTP/2 connection when all streams of a connection are in use.',
+    DEAD_PEERS,
+  ])
+  return { text, problems: findDocMismatches(Object.keys(HOPS), summaries.keys()) }
+}
