@@ -1,5 +1,6 @@
 /**
- * Provides Kubernetes clusters with this checkout's image for `npm run test:kube`, `test:conformance` and `bench:kube`.
+ * Provides Kubernetes clusters with this checkout's image for `npm run test:kube`, `test:conformance`,
+ * `test:resilience` and `bench:kube`.
  *
  * By default, the harness in `test/harness` creates the clusters, and they are deleted afterwards. `--contexts a,b`
  * uses existing clusters from the user's kubeconfig. Clusters that the harness did not create need neither the harness
@@ -65,31 +66,38 @@ export async function installHarness() {
  *
  * @param {string | undefined} contexts - comma-separated contexts of existing clusters
  * @param {string[]} [created] - the clusters to create if `contexts` is not given
+ * @param {{ workers?: Record<string, number>, hasImage?: boolean }} [options] - `workers` is the number of worker nodes
+ *   by cluster; with `hasImage`, running clusters keep the image that they have
  * @returns {Promise<{ problem?: string, hint?: string, names: string[], isHarness?: boolean, end: () => Promise<unknown> }>}
  *   `end` deletes the clusters that were created
  */
-export async function prepareClusters(contexts, created = ['dc1', 'dc2']) {
+export async function prepareClusters(contexts, created = ['dc1', 'dc2'], { workers = {}, hasImage = false } = {}) {
   const names = contexts?.split(',') ?? created
   process.env.KUBE_HARNESS = HARNESS
   process.env.HANSE_KUBE_CONTEXTS = names.join()
-  const clusters = { names, end: async () => {}, ...(await (contexts === undefined ? create(names) : find(names))) }
-  if (clusters.isHarness && (await loadImage(names)) !== 0) {
+  const clusters = {
+    names,
+    end: async () => {},
+    ...(await (contexts === undefined ? create(names, workers) : find(names))),
+  }
+  if (clusters.isHarness && !hasImage && (await loadImage(names)) !== 0) {
     Object.assign(clusters, { problem: 'failed to build or load the image', hint: 'see the output above' })
   }
   if (clusters.problem) await clusters.end()
   return clusters
 }
 
-async function create(names) {
+async function create(names, workers) {
   const installed = await installHarness()
   if (installed.problem) return installed
   // `up` prints shell export statements.
   const script = 'set -e; exports=$("$0" "$@"); eval "$exports"; printf "%s\\n%s" "$KUBECONFIG" "$PATH"'
-  const up = await capture('bash', ['-c', script, join(HARNESS, 'up'), ...names])
+  const sized = names.flatMap((name) => ['--workers', String(workers[name] ?? 0), name])
+  const up = await capture('bash', ['-c', script, join(HARNESS, 'up'), ...sized])
   const end = () => run(join(HARNESS, 'down'), names)
   const [path = '', kubeconfig = ''] = up.output.split('\n').reverse()
   if (up.code !== 0 || !existsSync(kubeconfig)) {
-    const hint = `run "test/harness/up ${names.join(' ')}", and check the log files that it names`
+    const hint = `run "test/harness/up ${sized.join(' ')}", and check the log files that it names`
     return { problem: `the clusters did not start: ${up.output}`, hint, end }
   }
   process.env.KUBECONFIG = kubeconfig

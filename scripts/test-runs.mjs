@@ -49,11 +49,12 @@ export function testFiles(folder, { deep = false, ending = '.test.ts' } = {}) {
  * Runs each group of test files in one process, then retries each failed file in its own process.
  *
  * @param {string[][]} groups - the files of each process
- * @param {{ concurrency: number, envOf?: (place: number) => Record<string, string> }} options - with a `concurrency`
- *   above 1, a process's output is printed when it exits; `envOf` returns the environment for each concurrent slot
+ * @param {{ concurrency: number, envOf?: (place: number) => Record<string, string>, retries?: boolean }} options - with
+ *   a `concurrency` above 1, a process's output is printed when it exits; `envOf` returns the environment for each
+ *   concurrent slot
  * @returns {Promise<Totals>}
  */
-export async function runTests(groups, { concurrency, envOf = () => ({}) }) {
+export async function runTests(groups, { concurrency, envOf = () => ({}), retries = !IS_LONG }) {
   // Tests start servers from the built release, because users run it and it starts twice as fast as the source.
   if (groups.flat().some((file) => file.startsWith('test/'))) process.env.HANSE_PROGRAM ??= await buildRelease()
   const folder = mkdtempSync(join(tmpdir(), 'hanse-test-'))
@@ -70,7 +71,7 @@ export async function runTests(groups, { concurrency, envOf = () => ({}) }) {
 
     const failed = [...results].filter(([, counts]) => counts.failed > 0).map(([file]) => file)
     const flaky = []
-    for (const file of IS_LONG || failed.length > MAX_REPEATED_FILES ? [] : failed) {
+    for (const file of !retries || failed.length > MAX_REPEATED_FILES ? [] : failed) {
       process.stdout.write(`\nretrying in its own process: ${file}\n`)
       const counts = (await runProcess([file], { folder, isQuiet: false, env: envOf(0) })).get(file)
       results.set(file, counts)

@@ -17,6 +17,7 @@ const CHECKOUT = fileURLToPath(new URL('../../', import.meta.url))
 /** Generous, because commands are slow on a busy machine. */
 const COMMAND_MS = 600_000
 const WAIT_MS = 240_000
+const OUTPUT_BYTES = 16 * 1024 * 1024
 /** System namespaces, which cleanup does not delete. */
 const SYSTEM_NAMESPACE = '/(default|kube-.*|local-path-storage)$'
 
@@ -47,14 +48,15 @@ export class Clusters {
   readonly names: readonly string[]
   readonly #env: Readonly<Record<string, string | undefined>>
 
-  constructor() {
+  /** Cleans the clusters, unless the test reuses what is installed in them. */
+  constructor({ isReused = false } = {}) {
     const contexts = process.env.HANSE_KUBE_CONTEXTS?.split(',')
     if (contexts === undefined) throw new Error('HANSE_KUBE_CONTEXTS is not set: run "npm run test:kube"')
     this.names = contexts.map((_, at) => `dc${at + 1}`)
     const path = `${join(CHECKOUT, 'dist', 'bin')}:${process.env.PATH}`
     this.#env = { ...process.env, PATH: path, HELM_CACHE_HOME: this.folder, KUBECONFIG: this.#kubeconfig(contexts) }
     symlinkSync(join(CHECKOUT, 'charts'), join(this.folder, 'charts'))
-    this.clean(this.names)
+    if (!isReused) this.clean(this.names)
   }
 
   /** Runs a shell command and returns its stdout. @throws with the command's output if it fails */
@@ -105,11 +107,15 @@ export class Clusters {
 
   /** Sends SIGKILL to a container of a harness cluster, which Kubernetes itself cannot do. The kubelet restarts it. */
   kill(name: string, namespace: string, pod: string): void {
-    const path = '{.status.containerStatuses[0].containerID}'
-    const id = this.sh(`kubectl --context ${name} --namespace ${namespace} get pod ${pod} --output jsonpath='${path}'`)
-    const cluster = process.env.HANSE_KUBE_CONTEXTS?.split(',')[this.names.indexOf(name)]
-    const enter = join(process.env.KUBE_HARNESS ?? '', 'enter')
-    this.sh(`${enter} ${cluster} ctr --namespace k8s.io tasks kill --signal SIGKILL ${id.replace('containerd://', '')}`)
+    const path = '{.spec.nodeName} {.status.containerStatuses[0].containerID}'
+    const read = `kubectl --context ${name} --namespace ${namespace} get pod ${pod} --output jsonpath='${path}'`
+    const [node = '', id] = this.sh(read).split(' containerd://')
+    this.onNode(node, `ctr --namespace k8s.io tasks kill --signal SIGKILL ${id}`)
+  }
+
+  /** Runs a command on a node of a harness cluster. `node` is the name of the Node object. */
+  onNode(node: string, command: string): string {
+    return this.sh(`"$KUBE_HARNESS/enter" ${node.replace(/-node$/, '')} ${command}`)
   }
 
   /** Removes the working directory. The clusters stay up for the next file. */
@@ -134,7 +140,7 @@ export class Clusters {
   }
 
   #run(command: string, env: Readonly<Record<string, string | undefined>>): string {
-    const options = { cwd: this.folder, env, encoding: 'utf8', timeout: COMMAND_MS } as const
+    const options = { cwd: this.folder, env, encoding: 'utf8', timeout: COMMAND_MS, maxBuffer: OUTPUT_BYTES } as const
     const { status, stdout, stderr, error } = spawnSync('bash', ['-c', command], options)
     if (error) throw error
     if (status !== 0) throw new Error(`"${command}" ended with ${status}: ${stderr}${stdout}`.slice(0, 4_000))

@@ -191,7 +191,7 @@ test('.ci/run runs npm test and then every other suite, and also counts suites t
   const { scripts } = JSON.parse(readFileSync(join(root, 'package.json'), 'utf8'))
   const suites = Object.keys(scripts).filter((name) => name.startsWith('test:') && name !== 'test:harness')
   const others = [...suites, 'build', 'check']
-    .map((name) => (name === 'test:conformance' ? `run ${name} -- --short` : `run ${name}`))
+    .map((name) => (/conformance|resilience/.test(name) ? `run ${name} -- --short` : `run ${name}`))
     .concat('start -- --check', 'start -- --check --envoy')
   const { status, calls, last } = runCi(t)
   assert.deepEqual([calls[0], calls.slice(1).sort()], ['test', others.sort()])

@@ -1,0 +1,234 @@
+/**
+ * The events that the suite applies. Each event's last step restores the installation, so events can run in any order.
+ */
+import assert from 'node:assert/strict'
+import { setTimeout as delay } from 'node:timers/promises'
+import type { Random } from '#base'
+import { IMAGE } from '../kube/clusters.ts'
+import type { Federation } from './federation.ts'
+import {
+  CONTEXTS,
+  ECHO_REPLICAS,
+  echoDefaults,
+  echoService,
+  entry,
+  intentions,
+  NAMESPACES,
+  proxyDefaults,
+} from './manifests.ts'
+import { HANG_MS } from './pods/protocol.ts'
+import { addThirdDatacenter, removeThirdDatacenter } from './third-datacenter.ts'
+
+/** Long enough to show a call that hangs. */
+const OUTAGE_MS = HANG_MS + 10_000
+const ALLOWED = { caller: 'allow', guest: 'allow' } as const
+
+/** One change. If it returns a command's output, a warning in that output can announce a drain. */
+export type Step = (federation: Federation, random: Random) => unknown
+
+/** Something that happens to a running mesh. */
+export interface MeshEvent {
+  /** The row's title in the table of results. */
+  readonly title: string
+  readonly steps: readonly Step[]
+  /** Calls may fail, but no more than without the mesh. */
+  readonly isOutage?: boolean
+  readonly killsContainers?: boolean
+}
+
+const apply =
+  (...items: object[]): Step =>
+  (federation) =>
+    federation.apply('dc1', ...items)
+const remove =
+  (...items: object[]): Step =>
+  (federation) =>
+    federation.delete('dc1', ...items)
+const addAndRemove = (...items: object[]): Step[] => [apply(...items), remove(...items)]
+const inBothClusters =
+  (...commands: string[]): Step =>
+  (federation) => {
+    for (const context of CONTEXTS) for (const command of commands) federation.kubectl(context, command)
+  }
+const gatewaysOfSecondary =
+  (command: string): Step =>
+  (federation) =>
+    federation.kubectl('dc2', `${command} deployment/consul-mesh-gateway --namespace consul`)
+
+const scaleEcho =
+  (more: number): Step =>
+  (federation) => {
+    for (const context of CONTEXTS) {
+      const scale = `scale deployment/echo --replicas ${ECHO_REPLICAS[context] + more}`
+      for (const namespace of NAMESPACES) federation.kubectl(context, `${scale} --namespace ${namespace}`)
+    }
+  }
+
+function nodeOfLeader(federation: Federation): string {
+  const read = "get lease consul-controller --namespace consul --output jsonpath='{.spec.holderIdentity}'"
+  const leader = federation.kubectl('dc1', read)
+  return federation.pods.find(({ name }) => name === leader)?.node ?? assert.fail(`leader "${leader}" is on no node`)
+}
+
+function nodeOfGateway({ pods }: Federation, random: Random): string {
+  const gateways = pods.filter(({ context, role }) => context === 'dc1' && role === 'mesh-gateway')
+  return gateways[random.int(gateways.length)]?.node ?? assert.fail('dc1 has no gateway')
+}
+
+const drain =
+  (choose: typeof nodeOfGateway): Step =>
+  (federation, random) => {
+    const node = choose(federation, random)
+    try {
+      federation.kubectl('dc1', `drain ${node} --delete-emptydir-data --ignore-daemonsets --timeout 200s`)
+    } finally {
+      federation.kubectl('dc1', `uncordon ${node}`)
+    }
+  }
+
+const killServers: Step = async ({ clusters, pods }, random) => {
+  for (const context of CONTEXTS) {
+    const servers = pods.filter((pod) => pod.context === context && pod.role === 'server')
+    const { name, restarts } = servers[random.int(servers.length)] ?? assert.fail(`${context} has no server`)
+    clusters.kill(context, 'consul', name)
+    const count = "--output jsonpath='{.status.containerStatuses[0].restartCount}'"
+    const read = `kubectl --context ${context} --namespace consul get pod ${name} ${count}`
+    await clusters.until(`${name} has restarted`, read, (text) => Number(text) > restarts)
+  }
+}
+
+/** Changes the image's tag, which replaces the servers, controllers and gateways as a new release does. */
+const upgrade: Step = ({ clusters, pods }) => {
+  const tag = `docker.io/library/hanse:upgrade-${Date.now()}`
+  for (const node of new Set(pods.flatMap((pod) => pod.node ?? []))) {
+    clusters.onNode(node, `ctr --namespace k8s.io images tag docker.io/library/${IMAGE} ${tag}`)
+  }
+  for (const context of CONTEXTS) {
+    const flags = `--kube-context ${context} --namespace consul --reuse-values --set global.image=${tag}`
+    clusters.sh(`helm upgrade consul ./charts/hanse ${flags}`)
+  }
+}
+
+const losePower: Step = async (federation, random) => {
+  const node = nodeOfGateway(federation, random)
+  const until = (status: string) =>
+    federation.kubectl('dc1', `wait node/${node} --for condition=Ready=${status} --timeout 120s`)
+  federation.clusters.sh(`"$KUBE_HARNESS/node" off ${node}`)
+  try {
+    await delay(OUTAGE_MS)
+    until('Unknown')
+  } finally {
+    federation.clusters.sh(`"$KUBE_HARNESS/node" on ${node}`)
+  }
+  until('True')
+}
+
+const cutLink: Step = async ({ clusters }) => {
+  const link = clusters.linkOf('dc2')
+  clusters.sh(`ip link set ${link} down`)
+  await delay(OUTAGE_MS)
+  clusters.sh(`ip link set ${link} up`)
+}
+
+const resolver = (spec: object) => entry('ServiceResolver', 'echo', spec)
+const route = { match: { http: { pathPrefix: '/slow' } }, destination: { requestTimeout: '20s' } }
+
+/** The events, by the name that selects them on the command line. */
+export const EVENTS: Readonly<Record<string, MeshEvent>> = {
+  'other-intentions': {
+    title: "Another service's intention is added and removed; a description is edited",
+    steps: [...addAndRemove(intentions('extra', { caller: 'allow' })), apply(intentions('echo', ALLOWED, 'edited'))],
+  },
+  'other-caller': {
+    title: 'Another caller is allowed, denied and removed',
+    steps: [
+      apply(intentions('echo', { ...ALLOWED, extra: 'allow' })),
+      apply(intentions('echo', { ...ALLOWED, extra: 'deny' })),
+      apply(intentions('echo', ALLOWED)),
+    ],
+  },
+  wildcard: {
+    title: 'Another caller is allowed to call `*`, and removed',
+    steps: addAndRemove(intentions('*', { extra: 'allow' })),
+  },
+  service: {
+    title: 'A service is added and removed',
+    steps: addAndRemove(...echoService('dc1', 'mesh', 'extra', 1), intentions('extra', { caller: 'allow' })),
+  },
+  routing: {
+    title: 'Timeouts, failover and a router are set and removed',
+    steps: [
+      ...addAndRemove(
+        entry('ServiceRouter', 'echo', { routes: [route] }),
+        resolver({ connectTimeout: '7s', requestTimeout: '20s', failover: { '*': { datacenters: CONTEXTS } } }),
+      ),
+      apply(echoDefaults({ localConnectTimeoutMs: 7_000, localRequestTimeoutMs: 20_000 })),
+      apply(echoDefaults()),
+    ],
+  },
+  subset: {
+    title: '`defaultSubset` is set and removed',
+    steps: addAndRemove(resolver({ defaultSubset: 'v1', subsets: { v1: { filter: 'Service.Meta.version == v1' } } })),
+  },
+  'connection-limit': {
+    title: '`maxInboundConnections` is set and removed',
+    steps: [apply(echoDefaults({ maxInboundConnections: 5_000 })), apply(echoDefaults())],
+  },
+  'access-logs': {
+    title: 'Access logs are switched on and off',
+    steps: [true, false].map((enabled) => apply(proxyDefaults({ accessLogs: { enabled } }))),
+  },
+  destination: {
+    title: 'The first `destination` with a host name is added and removed',
+    steps: addAndRemove(
+      entry('ServiceDefaults', 'extra', { protocol: 'tcp', destination: { addresses: ['extra.test'], port: 443 } }),
+      entry('TerminatingGateway', 'extra-gateway', { services: [{ name: 'extra', namespace: 'mesh' }] }, 'consul'),
+      intentions('extra', { caller: 'allow' }),
+    ),
+  },
+  'root-rotation': {
+    title: "The mesh's root CA is rotated",
+    steps: [
+      ({ clusters, primary }) => clusters.sh(primary.consulAsManager('federation rotate -auto-approve mesh-root')),
+    ],
+  },
+  'datacenter-leaves': {
+    title: 'A datacenter joins and leaves',
+    steps: [addThirdDatacenter, (federation) => removeThirdDatacenter(federation, 'leave')],
+  },
+  'datacenter-evicted': {
+    title: 'A datacenter joins and is evicted',
+    steps: [addThirdDatacenter, (federation) => removeThirdDatacenter(federation, 'evict')],
+  },
+  scale: { title: 'The application scales up and down', steps: [scaleEcho(1), scaleEcho(0)] },
+  rollout: {
+    title: 'Rolling restart of the application',
+    steps: [inBothClusters(...NAMESPACES.map((name) => `rollout restart deployment/echo --namespace ${name}`))],
+  },
+  'gateway-rollout': {
+    title: 'Rolling restart of the mesh gateways',
+    steps: [inBothClusters('rollout restart deployment/consul-mesh-gateway --namespace consul')],
+  },
+  'only-gateway': {
+    title: 'A mesh gateway is removed, the only one is replaced, and one is added',
+    steps: ['scale --replicas 1', 'rollout restart', 'scale --replicas 2'].map(gatewaysOfSecondary),
+  },
+  'leader-drain': { title: "The node of the controller's leader is drained", steps: [drain(nodeOfLeader)] },
+  'gateway-drain': { title: 'The node of a mesh gateway is drained', steps: [drain(nodeOfGateway)] },
+  upgrade: { title: 'A Helm upgrade replaces all servers, controllers and gateways', steps: [upgrade] },
+  'server-crash': { title: 'A server crashes in each cluster', steps: [killServers], killsContainers: true },
+  'power-loss': {
+    title: 'A node with a mesh gateway loses power for a minute',
+    steps: [losePower],
+    isOutage: true,
+    killsContainers: true,
+  },
+  'cut-link': {
+    title: `The link between the clusters is cut for ${OUTAGE_MS / 1000} seconds`,
+    steps: [cutLink],
+    isOutage: true,
+  },
+}
+
+/** The events of the short form. */
+export const SHORT_EVENTS = ['subset', 'leader-drain']

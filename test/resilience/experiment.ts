@@ -1,0 +1,157 @@
+/**
+ * Applies events under load. The load never pauses, so a late effect of one step fails a later one.
+ */
+import assert from 'node:assert/strict'
+import { setTimeout as delay } from 'node:timers/promises'
+import { errorMessageOf, type Random } from '#base'
+import { eventually } from '../support/eventually.ts'
+import { Caller } from './callers.ts'
+import type { MeshEvent } from './events.ts'
+import type { Federation } from './federation.ts'
+import { CONTEXTS, ECHO_REPLICAS, intentions, NAMESPACES } from './manifests.ts'
+import { Outcome, timeOf } from './outcome.ts'
+import { HANG_MS } from './pods/protocol.ts'
+import { drainsBetween, type Proxies, readProxies, rejectionsBetween } from './proxies.ts'
+
+/** How long the load runs after a step has settled. No event signals that nothing will fail. */
+const OBSERVE_MS = 3_000
+/** Includes the controller's sync and the replication to the secondary. */
+const DENY_MS = 10_000
+const DRAIN_WARNING = /^Warning: .*\b(drain|close)/im
+
+/** A federation under load. */
+export class Experiment {
+  readonly #federation: Federation
+  readonly #callers: readonly Caller[]
+  readonly #guest: Caller
+  #proxies: Proxies
+
+  private constructor(federation: Federation, callers: readonly Caller[], guest: Caller) {
+    this.#federation = federation
+    this.#callers = callers
+    this.#guest = guest
+    this.#proxies = readProxies(federation)
+  }
+
+  /** Waits until all routes work, and starts the load. */
+  static async start(federation: Federation): Promise<Experiment> {
+    const callers: Caller[] = []
+    for (const context of CONTEXTS) {
+      for (const namespace of NAMESPACES) callers.push(await Caller.of(federation, context, namespace, 'caller'))
+    }
+    const guest = await Caller.of(federation, 'dc1', 'mesh', 'guest')
+    await Promise.all(callers.map((caller) => caller.untilServed()))
+    for (const caller of callers) {
+      await caller.send('report')
+      await caller.send('load', caller.routes)
+    }
+    return new Experiment(federation, callers, guest)
+  }
+
+  /** Stops the load. */
+  async stop(): Promise<void> {
+    for (const caller of [...this.#callers, this.#guest]) {
+      await caller.send('load', [])
+      await caller.send('release')
+    }
+  }
+
+  /** Applies an event, and then denies `guest`. All steps run even if one fails, to restore the installation. */
+  async run(event: MeshEvent, random: Random): Promise<Outcome> {
+    const outcome = new Outcome(event)
+    const attempt = (what: string, work: () => Promise<unknown>) => {
+      outcome.note(what)
+      return work().catch((error) => outcome.problems.push(`${what}: ${errorMessageOf(error)}`))
+    }
+    await attempt('allow guest', async () => {
+      this.#setGuest('allow')
+      await this.#holdConnections()
+      await this.#collect(outcome, [])
+    })
+    for (const [at, step] of event.steps.entries()) {
+      await attempt(`step ${at + 1}`, () => this.#observe(outcome, () => step(this.#federation, random)))
+      await attempt('connect to every pod', () => this.#holdConnections())
+    }
+    await attempt('deny guest', () => this.#deny(outcome))
+    await attempt('check the other callers', async () => {
+      await this.#collect(outcome, [])
+      await this.#checkProxies(outcome, false)
+    })
+    return outcome
+  }
+
+  async #observe(outcome: Outcome, change: () => unknown): Promise<void> {
+    const { isOutage, killsContainers } = outcome.event
+    const before = this.#federation.pods
+    const outageAtMs = isOutage ? Date.now() : undefined
+    const output = await change()
+    outcome.note('applied')
+    await this.#federation.settle()
+    outcome.note('settled')
+    if (isOutage) await this.#recover(outcome)
+    await delay(OBSERVE_MS)
+    const restarts = new Map(this.#federation.pods.map((pod) => [pod.uid, pod.restarts]))
+    const stopped = before.filter((pod) => restarts.get(pod.uid) !== pod.restarts)
+    for (const { namespace, name, node, uid } of stopped) {
+      outcome.note(`${namespace}/${name} on ${node} has stopped`)
+      if (restarts.has(uid) && !killsContainers) outcome.problems.push(`a container of ${name} on ${node} crashed`)
+    }
+    await this.#collect(outcome, stopped, outageAtMs)
+    await this.#checkProxies(outcome, DRAIN_WARNING.test(String(output)))
+  }
+
+  /** Waits for the end of an outage. The calls that fail until then count towards it. */
+  async #recover(outcome: Outcome): Promise<void> {
+    await Promise.all(this.#callers.map((caller) => caller.untilServed()))
+    outcome.note('all calls succeed')
+  }
+
+  async #collect(outcome: Outcome, stopped: Federation['pods'], outageAtMs?: number): Promise<void> {
+    const reports = await Promise.all(this.#callers.map((caller) => caller.send('report')))
+    const routes = this.#callers.flatMap((caller) => caller.routes)
+    outcome.add(routes, reports, stopped, outageAtMs)
+  }
+
+  async #checkProxies(outcome: Outcome, wasWarned: boolean): Promise<void> {
+    const before = this.#proxies
+    const read = () => {
+      this.#proxies = readProxies(this.#federation)
+      for (const [pod, { isConnected }] of this.#proxies) assert.ok(isConnected, `${pod} has none`)
+    }
+    await eventually('every Envoy has an xDS stream', read, { timeoutMs: HANG_MS, pollMs: 1_000 })
+    outcome.problems.push(...rejectionsBetween(before, this.#proxies))
+    const drains = drainsBetween(before, this.#proxies)
+    if (drains.length === 0) return
+    if (wasWarned) outcome.hasAnnouncedDrain = true
+    else outcome.problems.push(...drains.map((drain) => `${timeOf(Date.now())}: ${drain}`))
+    // Otherwise these connections would close during an unrelated event.
+    await Promise.all(this.#callers.map((caller) => caller.send('release')))
+    await this.#holdConnections(this.#callers)
+  }
+
+  async #holdConnections(callers: readonly Caller[] = [...this.#callers, this.#guest]): Promise<void> {
+    await Promise.all(callers.map((caller) => caller.holdConnections(this.#federation.pods)))
+  }
+
+  #setGuest(action: 'allow' | 'deny'): void {
+    this.#federation.apply('dc1', intentions('echo', { caller: 'allow', guest: action }))
+  }
+
+  async #deny(outcome: Outcome): Promise<void> {
+    const guest = this.#guest
+    assert.notDeepEqual(await guest.send('held'), [], 'guest has no connections')
+    this.#setGuest('deny')
+    const areClosed = async () => {
+      const open = await guest.send('held')
+      assert.ok(open.length === 0, `still open: ${open.join('; ')}`)
+    }
+    outcome.denyMs = await eventually("guest's connections close", areClosed, { timeoutMs: DENY_MS, pollMs: 100 })
+    // A sidecar keeps its explicit upstreams after a deny, so only the destination can reject these calls.
+    const explicit = guest.routes.filter(({ mode }) => mode === 'explicit')
+    const local = guest.routes.filter(({ from, to }) => from === to)
+    for (let round = 0; round < ECHO_REPLICAS.dc1; round++) {
+      const { served } = await guest.send('probe', [...explicit, ...local])
+      assert.ok(served.length === 0, `still served: ${served.join('; ')}`)
+    }
+  }
+}

@@ -1,0 +1,127 @@
+/**
+ * Installs the recommended federation with the workload, and reads and changes its Kubernetes objects.
+ */
+import assert from 'node:assert/strict'
+import { readFileSync } from 'node:fs'
+import type { Clusters } from '../kube/clusters.ts'
+import { Installation } from '../kube/installation.ts'
+import { eventually } from '../support/eventually.ts'
+import { CONTEXTS, type Context, echoDefaults, intentions, proxyDefaults, workload } from './manifests.ts'
+
+const SETTLE_MS = 240_000
+const ENTRY_KINDS = 'servicerouters,serviceresolvers,serviceintentions,servicedefaults,proxydefaults'
+
+/** A pod that has not been removed yet. */
+export interface Pod {
+  readonly context: Context
+  readonly namespace: string
+  readonly name: string
+  readonly uid: string
+  readonly node: string | undefined
+  /** The chart's component, or the workload's name. */
+  readonly role: string | undefined
+  readonly restarts: number
+}
+
+/** The fields of Pods, Deployments, StatefulSets and custom resources that the suite reads. */
+interface Item {
+  kind: string
+  metadata: Record<'name' | 'namespace' | 'uid', string> & {
+    generation?: number
+    deletionTimestamp?: string
+    labels?: Record<string, string>
+  }
+  spec: { nodeName?: string; replicas?: number }
+  status?: Partial<Record<'observedGeneration' | 'replicas' | 'updatedReplicas' | 'readyReplicas', number>> & {
+    conditions?: { type: string; status: string; observedGeneration?: number }[]
+    containerStatuses?: { restartCount: number }[]
+    initContainerStatuses?: { restartCount: number }[]
+  }
+}
+
+function isSettled({ kind, metadata, spec, status = {} }: Item): boolean {
+  if (metadata.deletionTimestamp) return false
+  if (spec.replicas !== undefined) {
+    const counts = [status.replicas, status.updatedReplicas, status.readyReplicas]
+    return status.observedGeneration === metadata.generation && counts.every((count) => count === spec.replicas)
+  }
+  const condition = status.conditions?.find(({ type }) => type === (kind === 'Pod' ? 'Ready' : 'Synced'))
+  return condition?.status === 'True' && (condition.observedGeneration ?? metadata.generation) === metadata.generation
+}
+
+function podOf(context: Context, { metadata: { name, namespace, uid, labels }, spec, status }: Item): Pod {
+  const containers = [...(status?.initContainerStatuses ?? []), ...(status?.containerStatuses ?? [])]
+  const restarts = containers.reduce((sum, { restartCount }) => sum + restartCount, 0)
+  return { context, namespace, name, uid, node: spec.nodeName, role: labels?.component ?? labels?.app, restarts }
+}
+
+/** Both clusters, with Hanse and the workload. */
+export class Federation {
+  readonly clusters: Clusters
+  readonly primary: Installation
+  /** The pods at the end of the last `settle()`. */
+  pods: readonly Pod[] = []
+
+  constructor(clusters: Clusters) {
+    this.clusters = clusters
+    this.primary = new Installation(clusters, 'dc1')
+  }
+
+  /** Installs Hanse with the values that the production checklist recommends. A small secondary starts sooner. */
+  install({ hasSmallSecondary = false }): void {
+    const checklist = readFileSync(new URL('../../docs/production.md', import.meta.url), 'utf8')
+    const values = /## Recommended values.*?```yaml\n(.*?)```/s.exec(checklist)?.[1]
+    assert.ok(values, 'docs/production.md has no recommended values')
+    this.clusters.write('values.yaml', values)
+    this.clusters.write('small.json', { server: { replicas: 1 }, meshGateway: { replicas: 1 } })
+    const files = `-primary-values values.yaml -secondary-values ${hasSmallSecondary ? 'small.json' : 'values.yaml'}`
+    this.clusters.sh(`hanse k8s federate -primary-context dc1 -secondary-context dc2 -defaults 0.3 ${files}`)
+  }
+
+  /** Creates or updates the workload. */
+  async deploy(): Promise<void> {
+    for (const context of CONTEXTS) this.apply(context, ...workload(context))
+    this.apply('dc1', proxyDefaults(), echoDefaults(), intentions('echo', { caller: 'allow', guest: 'allow' }))
+    await this.settle()
+  }
+
+  /** Runs kubectl. @returns its standard output */
+  kubectl(context: Context, command: string): string {
+    return this.clusters.sh(`kubectl --context ${context} ${command}`)
+  }
+
+  /** Creates or updates objects. @returns kubectl's output, with the warnings of admission webhooks */
+  apply(context: Context, ...items: readonly object[]): string {
+    this.clusters.write('objects.json', { apiVersion: 'v1', kind: 'List', items })
+    return this.kubectl(context, 'apply --filename objects.json 2>&1')
+  }
+
+  /** Deletes objects. @returns kubectl's output, with the warnings of admission webhooks */
+  delete(context: Context, ...items: readonly object[]): string {
+    this.clusters.write('objects.json', { apiVersion: 'v1', kind: 'List', items })
+    return this.kubectl(context, 'delete --ignore-not-found --filename objects.json 2>&1')
+  }
+
+  /** Waits for the address of a Service's load balancer. */
+  addressOf(context: Context, namespace: string, name: string): Promise<string> {
+    const read = `get service ${name} --namespace ${namespace} --output jsonpath='{.status.loadBalancer.ingress[0].ip}'`
+    return this.clusters.until(`${name} has an address`, `kubectl --context ${context} ${read}`, Boolean)
+  }
+
+  /** Waits until all rollouts are complete, all pods are ready or gone, and all custom resources are synced. */
+  async settle(): Promise<void> {
+    const pods: Pod[] = []
+    for (const context of CONTEXTS) {
+      const kinds = `deployments,statefulsets,pods${context === 'dc1' ? `,${ENTRY_KINDS}` : ''}`
+      const attempt = () => {
+        const { items }: { items: Item[] } = JSON.parse(this.kubectl(context, `get ${kinds} --all-namespaces -o json`))
+        const waiting = items.filter((item) => !isSettled(item))
+        const names = waiting.map(({ kind, metadata }) => `${kind} ${metadata.namespace}/${metadata.name}`)
+        if (waiting.length > 0) throw new Error(names.join(', '))
+        pods.push(...items.filter(({ kind }) => kind === 'Pod').map((item) => podOf(context, item)))
+      }
+      await eventually(`${context} has settled`, attempt, { timeoutMs: SETTLE_MS, pollMs: 1_500 })
+    }
+    this.pods = pods
+  }
+}

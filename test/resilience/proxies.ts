@@ -1,0 +1,102 @@
+/**
+ * Finds faults in the Envoys that calls do not show yet: a draining filter chain closes its connections only after ten
+ * minutes, and an Envoy that rejects an update keeps its last configuration.
+ */
+import type { Federation } from './federation.ts'
+
+/** The callers, services and datacenters that events remove. Their own filter chains may go with them. */
+const REMOVABLE = /guest|extra|dc3/
+
+/** Prints a line of JSON for each Envoy of a node. One `kubectl exec` per pod would cost more CPU than the load. */
+const READ_ENVOYS = `for pid in $(pgrep -x envoy); do
+  admin() { nsenter --target $pid --net curl --silent --fail --max-time 20 --noproxy '*' "http://127.0.0.1:19000/$1" | tr -d ' \\n'; }
+  stats=$(admin 'stats?format=json&filter=_draining$|update_rejected$|connected_state$')
+  echo "[\\"$(nsenter --target $pid --uts hostname)\\", $stats, $(admin 'config_dump?resource=dynamic_listeners')]"
+done`
+
+interface Chain {
+  name?: string
+  filter_chain_match?: object
+}
+interface Listener {
+  name: string
+  filter_chains?: Chain[]
+  default_filter_chain?: Chain
+}
+type Line = [
+  string,
+  { stats: { name?: string; value: number }[] },
+  { configs?: { active_state?: { listener: Listener } }[] },
+]
+
+interface EnvoyState {
+  readonly drainingChains: number
+  readonly drainingListeners: number
+  readonly rejected: number
+  readonly isConnected: boolean
+  /** The configuration of each filter chain, by its listener and its name or match. */
+  readonly chains: ReadonlyMap<string, string>
+}
+
+/** The sidecars and gateways, by cluster, pod name and number of restarts. */
+export type Proxies = ReadonlyMap<string, EnvoyState>
+
+function stateOf([, { stats }, { configs = [] }]: Line): EnvoyState {
+  const sum = (suffix: string) => stats.reduce((all, { name, value }) => all + (name?.endsWith(suffix) ? value : 0), 0)
+  const chains = new Map<string, string>()
+  for (const listener of configs.flatMap(({ active_state }) => active_state?.listener ?? [])) {
+    for (const chain of (listener.filter_chains ?? []).concat(listener.default_filter_chain ?? [])) {
+      chains.set(
+        `${listener.name} ${chain.name ?? JSON.stringify(chain.filter_chain_match ?? {})}`,
+        JSON.stringify(chain),
+      )
+    }
+  }
+  return {
+    drainingChains: sum('.total_filter_chains_draining'),
+    drainingListeners: sum('.total_listeners_draining'),
+    rejected: sum('.update_rejected'),
+    isConnected: sum('control_plane.connected_state') === 1,
+    chains,
+  }
+}
+
+/** Reads the admin interface of every Envoy, except the sidecar of `guest`, which loses its upstreams at each deny. */
+export function readProxies({ clusters, pods }: Federation): Proxies {
+  clusters.write('envoys.sh', READ_ENVOYS)
+  const wanted = pods.filter(({ namespace, role }) =>
+    namespace === 'mesh' ? role !== 'guest' : role === 'mesh-gateway',
+  )
+  const proxies = new Map<string, EnvoyState>()
+  for (const [node = '', ofNode] of Map.groupBy(wanted, (pod) => pod.node)) {
+    const lines = clusters.onNode(node, 'bash < envoys.sh').split('\n')
+    for (const { context, name, restarts } of ofNode) {
+      const line = lines.find((one) => one.startsWith(`["${name}"`))
+      if (line === undefined) throw new Error(`pod ${name} on ${node} has no Envoy`)
+      proxies.set(`${context}/${name}#${restarts}`, stateOf(JSON.parse(line)))
+    }
+  }
+  return proxies
+}
+
+/** Describes the listeners and filter chains that started to drain, although their connections should stay open. */
+export function drainsBetween(before: Proxies, after: Proxies): string[] {
+  return [...after].flatMap(([pod, now]) => {
+    const old = before.get(pod)
+    if (!old) return []
+    // The gauges also fall, when an earlier drain ends, so compare the configurations too.
+    const replaced = [...old.chains].filter(([key, config]) => now.chains.get(key) !== config)
+    const needed = replaced.filter(([key, config]) => now.chains.has(key) || !REMOVABLE.test(config))
+    const drains = needed.map(([key]) => `${pod} drains the filter chain ${key}`)
+    const unexplained = now.drainingChains - old.drainingChains - replaced.length
+    if (unexplained > 0) drains.push(`${pod} drains ${unexplained} filter chains that existed or changed briefly`)
+    if (now.drainingListeners > old.drainingListeners) drains.push(`${pod} drains a whole listener`)
+    return drains
+  })
+}
+
+/** Describes the Envoys that rejected an update. */
+export const rejectionsBetween = (before: Proxies, after: Proxies): string[] =>
+  [...after].flatMap(([pod, { rejected }]) =>
+    rejected > (before.get(pod)?.rejected ?? 0) ? `${pod} rejected an xDS update (NACK)` : [],
+  )
