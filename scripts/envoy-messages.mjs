@@ -61,6 +61,7 @@ const NEWER_FIELDS = {
     'message TcpProxy {',
     'message Backoff { google.protobuf.Duration base_interval = 1; google.protobuf.Duration max_interval = 2; } Backoff backoff_options = 18;',
   ],
+  'envoy/extensions/transport_sockets/tls/v3/tls.proto': ['message UpstreamTlsContext {', 'bool auto_host_sni = 6;'],
   'envoy/extensions/wasm/v3/wasm.proto': [
     'bool fail_open = 5;',
     'enum FailurePolicy { UNSPECIFIED = 0; FAIL_CLOSED = 2; FAIL_OPEN = 3; } FailurePolicy failure_policy = 7;',

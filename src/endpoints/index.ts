@@ -51,6 +51,7 @@ export {
   readExistingNodeRecords,
   requireServiceWrite,
 } from './catalog/registration-acl.ts'
+export { ROUTABLE_INSTANCE_LIMITS, watchRoutableInstances } from './catalog/routable-instances.ts'
 export {
   deleteFederationStateRetainingExports,
   findClusterSetService,

@@ -8,6 +8,7 @@ import * as catalog from './catalog/catalog.ts'
 import * as coordinate from './catalog/coordinate.ts'
 import * as health from './catalog/health.ts'
 import * as proxies from './catalog/proxies.ts'
+import { watchRoutableInstances } from './catalog/routable-instances.ts'
 import * as configEntry from './config/config-entry.ts'
 import * as discoveryChain from './config/discovery-chain.ts'
 import * as intention from './config/intention.ts'
@@ -139,6 +140,7 @@ export const allRpcOperations: readonly AnyOperation[] = [
   operator.autopilotState,
   proxies.listDatacenterProxies,
   proxies.listLocalProxies,
+  watchRoutableInstances,
   preparedQuery.apply,
   preparedQuery.execute,
   preparedQuery.executeRemote,

@@ -26,6 +26,7 @@ export { resolveServiceConfig } from './chains/service-config.ts'
 export {
   advertisedAddress,
   carriesServers,
+  type DatacenterRoute,
   datacenterRoute,
   type GatewayHop,
   routeToTarget,
@@ -137,7 +138,7 @@ export {
   serviceExportId,
 } from './multi-cluster/exports.ts'
 export { type ExportWithDatacenter, mergeExportsIntoServiceImport } from './multi-cluster/merge.ts'
-export { isPortName, MAX_NAMED_PORTS_PER_SERVICE, namedPorts } from './named-ports.ts'
+export { isPortName, MAX_NAMED_PORTS_PER_SERVICE, namedPorts, sidecarServesNamedPort } from './named-ports.ts'
 export {
   datacenterSni,
   isL7Protocol,
@@ -189,7 +190,7 @@ export {
 export { isServiceImportUpstream, SERVICE_IMPORT_CONNECT_ATTEMPTS } from './proxy-config/cluster-set.ts'
 export { telemetryCollectorQuery, telemetryCollectorSocketPath } from './proxy-config/collector.ts'
 export type * from './proxy-config/edge-gateway-types.ts'
-export { allInstancesTarget, type EndpointSources } from './proxy-config/endpoints.ts'
+export { allInstancesTarget, type EndpointSources, instancesToEndpoints } from './proxy-config/endpoints.ts'
 export { destinationServiceId, exposedPathsAndChecks, exposesChecks } from './proxy-config/exposed.ts'
 export { FREEBIND_WAN_CONFIG_KEY, usesIpFreebind } from './proxy-config/gateway-binds.ts'
 export * from './proxy-config/headless-intentions.ts'
@@ -218,6 +219,12 @@ export {
 export { podHostName } from './proxy-config/pods.ts'
 export { type ProxyConfig, proxyConfigToJson, toBuiltInSidecarConfig } from './proxy-config/proxy-config.ts'
 export { additionalProxyIds, MAX_ADDITIONAL_PROXIES } from './proxy-config/public-listener.ts'
+export {
+  gatewayPathId,
+  isValidRoutableInstance,
+  type RemoteTargetState,
+  targetsNeedingRemoteState,
+} from './proxy-config/remote-targets.ts'
 export { BuiltInSidecarConfig, MeshGatewayProxyConfig } from './proxy-config/schema.ts'
 export { filterToUniqueValidSnis } from './proxy-config/server-names.ts'
 export {
@@ -232,6 +239,7 @@ export {
   hasSessionAffinity,
   isPlaceholderChain,
   placeholderChain,
+  portNameForTarget,
 } from './proxy-config/upstream-chain.ts'
 export {
   buildUpstreamQueries,

@@ -31,8 +31,8 @@ export function instanceKey(endpoint: ServiceAddress): string {
 }
 
 /** Returns the SNI of one instance of a target. Undefined for a single pod, an external SNI or an overlong name. */
-export const instanceSni = (target: Target, endpoint: ServiceAddress): string | undefined =>
-  instanceSniWildcard(target)?.replace(ANY_INSTANCE, instanceKey(endpoint))
+export const instanceSni = (target: Target, key: string): string | undefined =>
+  instanceSniWildcard(target)?.replace(ANY_INSTANCE, key)
 
 /** Returns a target's instance SNI with `ANY_INSTANCE` for the key; undefined if the target has no instance SNIs. */
 export function instanceSniWildcard({ SNI, Service, ServiceSubset, Datacenter }: Target): string | undefined {

@@ -5,6 +5,7 @@
  * - an upstream's chain: its query, the config entries that the chain references, and the service's Kubernetes Service
  * - a target's instances: service health in the target's datacenter; one watch for all upstreams with that target
  * - a datacenter's gateways: its federation state
+ * - the state of targets behind gateways: see remote-targets-watch.ts
  * - a chain's clusters: the chain, its instances and gateways; shared by all proxies
  * - an upstream: its query and its chain
  */
@@ -41,6 +42,7 @@ import {
   withTrafficDistribution,
 } from '#mesh'
 import type { ReadTx } from '#state'
+import { RemoteTargetsWatch } from './remote-targets-watch.ts'
 import type { DiscoveryChainRef, WatchFactory } from './watch-factory.ts'
 import { Memo, type QueryWatch, REMOTE_INITIAL_FETCH_TIMEOUT_MS, type StateWatch, WatchMap } from './watches.ts'
 
@@ -93,12 +95,14 @@ export class UpstreamWatch {
   readonly #instances = new WatchMap<QueryWatch<IndexedCheckServiceNodes>>()
   /** The mesh gateway watches, keyed by datacenter. */
   readonly #gateways = new WatchMap<StateWatch<readonly CheckServiceNode[]>>()
+  readonly #remote: RemoteTargetsWatch
   #tokenWarnings: readonly string[] = []
   /** The services whose discovery chain failed to compile and was replaced by a placeholder. */
   #invalid: readonly string[] = []
 
   constructor(factory: WatchFactory) {
     this.#factory = factory
+    this.#remote = new RemoteTargetsWatch(factory)
   }
 
   /**
@@ -126,7 +130,10 @@ export class UpstreamWatch {
       )
     })
     const targets = queries.map((query, index) => watchedTargets(query, chains[index]!, datacenter))
-    const instances = await this.#instancesOf(targets.flat())
+    const [instances, states] = await Promise.all([
+      this.#instancesOf(targets.flat()),
+      this.#remote.get(queries, chains),
+    ])
     this.#invalid = [...new Set(chains.filter(isPlaceholderChain).map(({ ServiceName }) => ServiceName))]
     const gateways = this.#gatewaysOf(chains)
     return queries.map((query, index) => {
@@ -135,7 +142,7 @@ export class UpstreamWatch {
       const ofTarget = (target: DiscoveryTarget) => (isValid && instances.get(nameOf(target))) || NONE
       const ofDatacenter = (name: string) => (isValid && gateways.get(name)) || NONE
       const inputs = [
-        ...targets[index]!.map(ofTarget),
+        ...targets[index]!.map((target) => states.get(target) ?? ofTarget(target)),
         ...requiredGatewayDatacenters(chain, datacenter).map(ofDatacenter),
       ]
       const upstream = this.#upstreams
@@ -143,14 +150,15 @@ export class UpstreamWatch {
         .get([query, chain], () => buildUpstreamWithoutClusters(query, chain))
       const isPending = (target: DiscoveryTarget) =>
         routeToTarget(target, datacenter).mode === 'none' && ofTarget(target) === PENDING
-      const sources = { datacenter, instances: ofTarget, gateways: ofDatacenter, isPending }
+      const remote = (id: string) => states.get(chain.Targets![id]!)
+      const sources = { datacenter, instances: ofTarget, gateways: ofDatacenter, isPending, remote }
       return { upstream, ...chainClusters.get([chain, ...inputs], () => buildChainClusters(query, chain, sources)) }
     })
   }
 
   /** Stops all watches. */
   end(): void {
-    for (const parts of [this.#chains, this.#upstreams, this.#instances, this.#gateways]) parts.end()
+    for (const parts of [this.#chains, this.#upstreams, this.#instances, this.#gateways, this.#remote]) parts.end()
   }
 
   /**

@@ -183,8 +183,16 @@ export class WatchFactory {
     key: string,
     make: (onChange: () => void) => P,
   ): Pick<WatchRef<P>, 'part' | 'end'> {
-    const { token, rightsKey, onChange } = this.#owner
-    const use = this.#pools.parts.use(JSON.stringify([token, rightsKey, key]), onChange, make)
+    const { token, rightsKey } = this.#owner
+    return this.serverWatch(JSON.stringify([token, rightsKey, key]), make)
+  }
+
+  /** Like sharedWatch(), but shared between all proxies. The caller must check the proxy's permissions. */
+  serverWatch<P extends WatchHandle>(
+    key: string,
+    make: (onChange: () => void) => P,
+  ): Pick<WatchRef<P>, 'part' | 'end'> {
+    const use = this.#pools.parts.use(key, this.#owner.onChange, make)
     // The cast is safe: each key is only used with one `make` function.
     return { part: use.part as P, end: () => use.end() }
   }

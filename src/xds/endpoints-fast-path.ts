@@ -74,12 +74,18 @@ const replacements = new ObjectIdentityMemo<Replacements | undefined>()
 function replacementsOf(old: ResolvedCluster, now: ResolvedCluster): Replacements | undefined {
   const withoutEndpoints = ({ Targets, ...cluster }: ResolvedCluster) => [
     cluster,
-    Targets.map(({ Endpoints: _, Tiers: _tiers, ...target }) => target),
+    Targets.map(({ Endpoints, Tiers: _, Remote, ...target }) => [
+      target,
+      // CDS contains a remote target's gateways, and depends on whether it has no, one or several instances.
+      Remote && [Endpoints, { ...Remote, Instances: Remote.Instances && Math.min(Remote.Instances.length, 2) }],
+    ]),
   ]
   const [from, to] = [clusterEndpoints(old), clusterEndpoints(now)]
   // The fast path requires EDS for every target. Endpoints that Envoy resolves by DNS are inlined in the cluster
   // instead.
-  const usesEds = from.length === old.Targets.length && to.length === from.length
+  const usesEds = [from, to].every((all) =>
+    old.Targets.every(({ Name }) => all.some((each) => each.cluster_name === Name)),
+  )
   if (!usesEds || !isDeepStrictEqual(withoutEndpoints(old), withoutEndpoints(now))) return undefined
   return from.map((each, index) => [each, to[index]!] as const)
 }

@@ -12,6 +12,7 @@ import { withHopSettings, withListenerSockets } from './resources/hop-settings.t
 import { joinPortGroups } from './resources/inbound/join-groups.ts'
 import { NO_RESOURCES, type ProxyResources } from './resources/kinds.ts'
 import { type ProxyTelemetry, withListenerSettings } from './resources/listener-settings.ts'
+import { withMeshGatewayListener } from './resources/outbound/remote-instances.ts'
 import { renderBaseResources } from './resources/render.ts'
 import type { RenderContext } from './resources/render-context.ts'
 import { resolveTelemetry, type TelemetryDefaults } from './resources/telemetry.ts'
@@ -57,6 +58,8 @@ const STAGES: readonly Stage[] = [
   // The last stage that adds filters to mesh listeners, so that no HTTP filter runs for a caller with a forged identity.
   withIssuerChecks,
   when(({ isFallback }) => !isFallback, [withHybridKeyExchange, withTraceCollector]),
+  // After the stages that change TLS settings, because it wraps transport sockets.
+  withMeshGatewayListener,
   when(
     ({ omitsRevocation }) => !omitsRevocation,
     [

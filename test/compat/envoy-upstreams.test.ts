@@ -535,17 +535,27 @@ test('an ejected instance is called again when it is the only healthy one', asyn
   assert.match((await responders('shrinking', 6)).join(), /^200 shrinking-[ab]$/)
 })
 
-test('500s at one URL cause neither an outage nor a failover', async () => {
-  for (const [service, failover, ids] of [
-    ['lonely', 'none', ['a']],
-    ['guarded', 'spare', ['a']],
-    ['several', 'spare', ['a', 'b', 'c']],
+test('requests fail over when all instances return 500', async () => {
+  await failOver('several', 'spare')
+  await startInstances('several', 'a', 'b', 'c')
+  await eventually('the failover target responds', async () => {
+    await call('several', '/bug')
+    assert.equal((await responders('several', 1, '/bug')).join(), '500 spare')
+  })
+  assert.deepEqual(await responders('several', 5), ['200 spare'])
+})
+
+test('500s at one URL cause no outage if the failover target has no instance, or an unreachable one', async () => {
+  await startInstance('dead', 'dead-a')
+  stopInstance('dead-a')
+  for (const [service, failover] of [
+    ['lonely', 'none'],
+    ['guarded', 'dead'],
   ] as const) {
     await failOver(service, failover)
-    await startInstances(service, ...ids)
-    for (const each of await responders(service, 25, '/bug')) assert.match(each, new RegExp(`^500 ${service}-`))
-    for (const each of await responders(service, 10)) assert.match(each, new RegExp(`^200 ${service}-`))
-    assert.match(await distinctClusters(), new RegExp(`^failover-target~0~${service}\\..*::healthy$`, 'm'))
+    await startInstances(service, 'a')
+    assert.deepEqual(await responders(service, 25, '/bug'), [`500 ${service}-a`])
+    assert.deepEqual(await responders(service, 10), [`200 ${service}-a`])
   }
 })
 

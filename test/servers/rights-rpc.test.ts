@@ -316,6 +316,7 @@ const ROWS: Readonly<Record<string, Row | Open>> = {
     shows: DONE,
   },
   'Hanse.PrimaryGateways': { open: 'authorized by certificate, not by token' },
+  'Hanse.RoutableInstances': { open: 'authorized by certificate, not by token' },
   'Status.Leader': { open: OLD },
   'Status.Peers': { open: OLD },
   'Status.Ping': { open: OLD },

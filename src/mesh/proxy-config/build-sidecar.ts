@@ -73,7 +73,10 @@ export function distinctClusters({
   collector,
 }: Pick<SidecarInputs, 'transparent' | 'upstreams' | 'collector'>): readonly ResolvedCluster[] {
   const built = [...implicitMeshUpstreams(transparent), ...upstreams, ...(collector ? [collector] : [])]
-  const clusters = new Map(built.flatMap((each) => each.clusters.map((cluster) => [cluster.Name, cluster])))
+  const all = built.flatMap((each) => each.clusters)
+  // A TCP upstream and an HTTP route can share a cluster. The version for pooled connections works for both.
+  const pooled = all.filter(({ Targets }) => Targets.some(({ Remote }) => Remote?.IsPooled))
+  const clusters = new Map([...all, ...pooled].map((cluster) => [cluster.Name, cluster]))
   return deepFreeze([...clusters.values()].sort((a, b) => (a.Name < b.Name ? -1 : 1)))
 }
 

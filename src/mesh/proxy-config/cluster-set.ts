@@ -4,7 +4,7 @@
  *
  * Routers, splitters, redirects and failover policies do not apply, because they could route to a service or datacenter
  * that has not been exported. Other datacenters are always reached through mesh gateways, because pod addresses may
- * overlap. A proxy's config therefore needs no query to another datacenter.
+ * overlap.
  */
 import {
   type ClusterSetService,

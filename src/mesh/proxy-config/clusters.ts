@@ -12,6 +12,7 @@ import { serviceSpiffeId } from '../names.ts'
 import { getClusterSetLbPolicy } from './cluster-set.ts'
 import { buildTargetEndpoints, type EndpointSources, withTerminatingFallback } from './endpoints.ts'
 import { localityPreferenceOf } from './locality.ts'
+import { type RemoteTargetState, resolveRemoteTarget, withoutVacantTargets } from './remote-targets.ts'
 import type { ResolvedCluster, ResolvedTarget, WeightedCluster } from './types.ts'
 
 type Resolver = NonNullable<DiscoveryGraphNode['Resolver']>
@@ -19,6 +20,7 @@ type Resolver = NonNullable<DiscoveryGraphNode['Resolver']>
 /** Endpoint sources, some of which may still be waiting for their first result. */
 export interface TargetEndpointSources extends EndpointSources {
   readonly isPending?: (target: DiscoveryTarget) => boolean
+  readonly remote?: (targetId: string) => RemoteTargetState | undefined
 }
 
 /** Builds a discovery chain's clusters, keyed by resolver node. */
@@ -30,7 +32,7 @@ export function buildResolverClusters(
   const clusters = new Map<string, ResolvedCluster>()
   for (const [key, node] of Object.entries(chain.Nodes ?? {})) {
     const cluster = node === null ? undefined : clusterOf(chain, node, trustDomain, sources)
-    if (cluster !== undefined) clusters.set(key, cluster)
+    if (cluster !== undefined) clusters.set(key, { ...cluster, Targets: withoutVacantTargets(cluster.Targets) })
   }
   return clusters
 }
@@ -70,7 +72,7 @@ function clusterOf(
       // Disable locality priorities when calls are balanced across the datacenters that export a service. With
       // priorities, each priority level within a datacenter would get that whole datacenter's share of the calls.
       const own = ClusterSet === 'balanced' && targets.length > 1 ? { ...target, PrioritizeByLocality: null } : target
-      return resolveTarget(`exporter_${clusterName(chain, target)}`, own, trustDomain, sources)
+      return resolveTarget(`exporter_${clusterName(chain, target)}`, own, chain, trustDomain, sources)
     })
     const Targets = withTerminatingFallback(exporters).map((each) => ({
       ...each,
@@ -86,7 +88,7 @@ function clusterOf(
     Targets: withTerminatingFallback(
       targets.map((target, index) => {
         const name = targets.length === 1 ? Name : `failover-target~${index}~${Name}`
-        return { ...resolveTarget(name, target, trustDomain, sources), ConnectTimeoutMs }
+        return { ...resolveTarget(name, target, chain, trustDomain, sources), ConnectTimeoutMs }
       }),
     ),
   }
@@ -95,9 +97,11 @@ function clusterOf(
 function resolveTarget(
   Name: string,
   target: DiscoveryTarget,
+  { Protocol }: CompiledDiscoveryChain,
   trustDomain: string,
   sources: TargetEndpointSources,
 ): Omit<ResolvedTarget, 'ConnectTimeoutMs'> {
+  const remote = sources.remote?.(target.ID)
   const Prefers = localityPreferenceOf(target, sources.datacenter)
   return {
     Name,
@@ -111,6 +115,7 @@ function resolveTarget(
     Endpoints: target.Peer === '' ? buildTargetEndpoints(target, sources) : [],
     Pending: sources.isPending?.(target) ?? false,
     ...(Prefers && { Prefers }),
+    ...(remote && { Remote: resolveRemoteTarget(target, Protocol, remote) }),
   }
 }
 

@@ -11,7 +11,7 @@ import { findPortNumberProblem } from '../entries/field-checks.ts'
 import { CLUSTER_IP_TAGS } from '../pod-registration.ts'
 import { TERMINATING_CHECK_NOTES } from '../pod-termination.ts'
 import { instanceLocality, localityPreferenceOf } from './locality.ts'
-import type { ResolvedEndpoint } from './types.ts'
+import type { ResolvedEndpoint, ResolvedTarget } from './types.ts'
 
 /** The catalog data that endpoints are built from. */
 export interface EndpointSources {
@@ -99,7 +99,7 @@ export const isAddressAcceptedByEnvoy = (address: string): boolean => /^[!-$&-~]
  * The maximum instance weight that agents accept. Envoy rejects a cluster if the sum of its endpoint weights does not
  * fit in 32 bits.
  */
-const MAX_WEIGHT = 65_535
+export const MAX_WEIGHT = 65_535
 
 function health(
   { Service, Checks }: CheckServiceNode,
@@ -116,11 +116,18 @@ function health(
   return isTerminating ? { Healthy, Weight, Terminating: true } : { Healthy, Weight }
 }
 
+type TargetHealth = Pick<ResolvedTarget, 'Endpoints' | 'Remote'>
+
+/** Whether a target is known to have no healthy instance behind its mesh gateways. */
+export const isVacant = ({ Remote }: TargetHealth): boolean => Remote?.Instances?.length === 0
+
+/** Whether a target can take calls, as far as this server knows. */
+export const isServing = (target: TargetHealth): boolean =>
+  !isVacant(target) && target.Endpoints.some(({ Healthy }) => Healthy)
+
 /** Makes terminating pods healthy if none of the targets has a healthy endpoint, as kube-proxy does. */
-export function withTerminatingFallback<T extends { readonly Endpoints: readonly ResolvedEndpoint[] }>(
-  targets: readonly T[],
-): readonly T[] {
-  if (targets.some(({ Endpoints }) => Endpoints.some(({ Healthy }) => Healthy))) return targets
+export function withTerminatingFallback<T extends TargetHealth>(targets: readonly T[]): readonly T[] {
+  if (targets.some(isServing)) return targets
   return targets.map((target) =>
     target.Endpoints.some(({ Terminating }) => Terminating)
       ? { ...target, Endpoints: target.Endpoints.map((each) => (each.Terminating ? { ...each, Healthy: true } : each)) }

@@ -384,6 +384,25 @@ export interface ResolvedTarget {
   readonly Prefers?: LocalityPreference
   /** `Endpoints` grouped by their distance from the proxy, nearest first. A group may be empty. */
   readonly Tiers?: readonly (readonly ResolvedEndpoint[])[]
+  /** Set for some targets whose `Endpoints` are mesh gateways. Envoy only. */
+  readonly Remote?: RemoteTarget
+}
+
+/** The state of a target behind mesh gateways. */
+export interface RemoteTarget {
+  /** Changes when a gateway joins or leaves the route to the target. */
+  readonly PathID: string
+  /** Whether requests share pooled connections, which a gateway cannot balance. */
+  readonly IsPooled: boolean
+  /** The healthy instances; unset if they are unknown. */
+  readonly Instances?: readonly RemoteInstance[]
+}
+
+/** An instance behind mesh gateways, and the SNI that selects it. */
+export interface RemoteInstance {
+  readonly Key: string
+  readonly SNI: string
+  readonly Weight: number
 }
 
 /** Whether callers prefer endpoints in the same zone or on the same node. */

@@ -5,6 +5,7 @@
 import { ObjectIdentityMemo } from '#base'
 import { isPlaceholderChain, type ProxyConfig, primaryService, type ResolvedCluster } from '#mesh'
 import { extensionListenerDirection } from '../extensions/direction.ts'
+import { renderedTargets } from '../resources/outbound/last-resort.ts'
 import { allUpstreams, candidateRouteConfigNames, routeConfigName } from '../resources/outbound/outbound.ts'
 import type { ResourceFallbackPolicy } from './types.ts'
 
@@ -52,6 +53,6 @@ const pendingNames = new ObjectIdentityMemo<ReadonlySet<string>>()
  */
 const pendingOf = (clusters: readonly ResolvedCluster[]): ReadonlySet<string> =>
   pendingNames.get([clusters], () => {
-    const names = clusters.flatMap(({ Targets }) => Targets.flatMap(({ Name, Pending }) => (Pending ? [Name] : [])))
+    const names = clusters.flatMap(renderedTargets).flatMap(({ Name, Pending }) => (Pending ? [Name] : []))
     return names.length === 0 ? NO_NAMES : new Set(names)
   })

@@ -24,6 +24,7 @@ import {
 } from '../resources/inbound/inbound-groups.ts'
 import { configuredPodListeners, podListenerClusterName } from '../resources/inbound/pod-listeners.ts'
 import type { BaseResourceKind, Listener, ProxyResources } from '../resources/kinds.ts'
+import { renderedTargets } from '../resources/outbound/last-resort.ts'
 import { allUpstreams, candidateRouteConfigNames } from '../resources/outbound/outbound.ts'
 import { isVersionAtLeast, type RenderContext } from '../resources/render-context.ts'
 import { extensionAffectedDirections, extensionListenerDirection } from './direction.ts'
@@ -252,7 +253,9 @@ class ResourceClassifier {
 
   constructor(proxy: ExtensionContext) {
     this.#proxy = proxy
-    const targets = new Map(proxy.clusters.map(({ Name, Targets }) => [Name, Targets.map((target) => target.Name)]))
+    const targets = new Map(
+      proxy.clusters.map((each) => [each.Name, renderedTargets(each).map((target) => target.Name)]),
+    )
     for (const upstream of proxy.upstreams) {
       const { Name, Listener, ClusterOfNode } = upstream
       const clusters = Object.values(ClusterOfNode)

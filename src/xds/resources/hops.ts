@@ -149,6 +149,10 @@ const TABLE = {
   upstream: { ...OUTBOUND, retriesRefusals: true, tcpProxy: RETRIES, manager: PROXIED },
   /** To a mesh service in another datacenter. */
   remoteUpstream: { ...OUTBOUND, server: { ...NETWORK_SERVER, ping: PING_WITH_REQUEST }, thresholds: RETRY_BUDGET },
+  /** To one instance in another datacenter, through the internal listener of `toMeshGateway`. */
+  remoteInstance: { ...LOCAL, server: { ...LOCAL_SERVER, ping: PING_WITH_REQUEST }, thresholds: RETRY_BUDGET },
+  /** From a proxy's internal listener to a mesh gateway, for the connections of `remoteInstance`. */
+  toMeshGateway: { ...OUTBOUND, tcpProxy: RETRIES },
   /** To the members of an aggregate cluster. Envoy counts retries against the cluster that the route references. */
   aggregate: { ...LOCAL, thresholds: RETRY_BUDGET },
   /** From a sidecar to the sidecar of the instance whose address the application dialed. */

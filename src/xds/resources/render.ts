@@ -54,7 +54,7 @@ function sidecarWideResources(proxyConfig: SidecarConfig, context: RenderContext
     clusters: [
       ...exposedPathClusters(proxyConfig),
       ...jwksClusters({ JwtProviders: [...new Map(providers.map((each) => [each.Name, each])).values()] }),
-      ...upstreamClusters(called),
+      ...upstreamClusters(called, context.envoy),
       ...transparentProxyClusters(proxyConfig),
     ],
     endpoints: [...upstreamEndpoints(proxyConfig), ...externalDestinationEndpoints(proxyConfig)],

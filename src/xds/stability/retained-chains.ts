@@ -2,7 +2,7 @@
  * Keeps the earlier version of a changed filter chain in its listener, so that Envoy does not drain its connections.
  * The new version gets another name, and the listener's matcher selects it for new connections.
  *
- * Reasons and alternatives: docs/decisions/0023-retained-filter-chains.md.
+ * Reasons and alternatives: docs/decisions/0024-retained-filter-chains.md.
  */
 import { hash } from 'node:crypto'
 import type { ProxyConfig, ProxyIssuerPolicy } from '#mesh'

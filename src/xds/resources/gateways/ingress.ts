@@ -50,7 +50,7 @@ export function ingressResources(proxyConfig: IngressConfig, context: RenderCont
       ...meshTlsSecrets({ [proxyConfig.Service]: proxyConfig.Leaf }, proxyConfig.Roots),
       ...ingressSecrets(proxyConfig, context),
     ],
-    clusters: [...upstreamClusters(proxyConfig, routes), ...backendTls.clusters, ...noBackend],
+    clusters: [...upstreamClusters(proxyConfig, context.envoy, routes), ...backendTls.clusters, ...noBackend],
     endpoints: upstreamEndpoints(proxyConfig),
     listeners: [
       ...Listeners.flatMap((listener) => ingressListener(proxyConfig, listener, upstreams) ?? []).map((listener) =>

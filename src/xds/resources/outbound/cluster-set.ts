@@ -24,7 +24,8 @@ const isLocal = ({ Gateway }: ResolvedTarget): boolean => Gateway === 'none'
 
 /**
  * Returns the overprovisioning factor that gives an exporting datacenter its share of the calls. Returns undefined if
- * the datacenter should receive all calls while it has a usable endpoint.
+ * the datacenter should receive all calls while it has a usable endpoint. The shares follow the numbers of healthy
+ * instances, and are equal while one of those numbers is unknown.
  */
 export function exportOverprovisioningFactor(
   { ClusterSet: policy, Targets }: ResolvedCluster,
@@ -33,8 +34,12 @@ export function exportOverprovisioningFactor(
   if (policy === undefined || policy === 'sticky') return undefined
   const sharing = policy === 'balanced' ? Targets : Targets.filter((each) => !isLocal(each))
   if (sharing.length === 1 || !sharing.includes(target)) return undefined
-  return { policy: { overprovisioning_factor: Math.max(1, Math.floor(100 / sharing.length)) } }
+  const weightOf = sharing.every((each) => isLocal(each) || each.Remote?.Instances) ? instanceCount : () => 1
+  const total = sharing.reduce((sum, each) => sum + weightOf(each), 0)
+  return { policy: { overprovisioning_factor: Math.max(1, Math.floor((100 * weightOf(target)) / (total || 1))) } }
 }
+
+const instanceCount = ({ Remote, Endpoints }: ResolvedTarget): number => (Remote?.Instances ?? Endpoints).length
 
 /**
  * Returns the members of an aggregate cluster in order. An aggregate cluster ignores hash policies, so for session

@@ -7,6 +7,7 @@ import type { ResolvedCluster, ResolvedTarget, ResolvedUpstream, SidecarConfig }
 import { packAny } from '../../messages.ts'
 import { buildCluster } from '../cluster.ts'
 import type { Cluster, LoadAssignment } from '../kinds.ts'
+import type { EnvoyBuild } from '../render-context.ts'
 import { upstreamMtlsSocket } from '../tls/tls.ts'
 import { PANIC_MODE_DISABLED } from '../values.ts'
 import {
@@ -16,7 +17,14 @@ import {
   serviceExportHttp2Options,
 } from './cluster-set.ts'
 import { clusterDiscoverySettings, edsResourcesOf, withLocalityPriorities } from './discovery.ts'
+import { lastResortTargets, renderedTargets } from './last-resort.ts'
 import { isInRemoteDatacenter, targetOutlierDetection } from './outlier-detection.ts'
+import {
+  choosingInstances,
+  connectionRenewal,
+  remoteInstanceEndpoints,
+  selectableInstances,
+} from './remote-instances.ts'
 import { circuitBreakerThresholds, RETRY_BUDGET } from './upstream-limits.ts'
 
 /** The proxy config fields of any proxy that has upstreams. */
@@ -38,9 +46,10 @@ const withRouteBackends = (upstreams: readonly ResolvedUpstream[]): readonly Res
  */
 export function upstreamClusters(
   proxyConfig: Caller,
+  envoy: EnvoyBuild,
   routes = proxyConfig.Upstreams.flatMap(({ Routing }) => Routing?.Table.Routes ?? []),
 ): Cluster[] {
-  const clusters = chainClusters(proxyConfig)
+  const clusters = chainClusters(proxyConfig, envoy)
   const retried = new Set(routes.flatMap(({ Retry, Backends }) => (Retry ? Backends.map((each) => each.Upstream) : [])))
   if (retried.size === 0) return clusters
   const upstreams = withRouteBackends(proxyConfig.Upstreams).filter(({ ID }) => retried.has(ID))
@@ -51,14 +60,14 @@ export function upstreamClusters(
   })
 }
 
-function chainClusters(proxyConfig: Caller): Cluster[] {
+function chainClusters(proxyConfig: Caller, envoy: EnvoyBuild): Cluster[] {
   const byName = new Map(proxyConfig.Clusters.map((cluster) => [cluster.Name, cluster]))
   return withRouteBackends(proxyConfig.Upstreams).flatMap((upstream) =>
     Object.entries(upstream.ClusterOfNode).flatMap(([node, name]) => {
       const cluster = byName.get(name)
       byName.delete(name)
       const balancer = upstream.Chain.Nodes?.[node]?.LoadBalancer ?? null
-      return cluster ? clustersOf(proxyConfig, cluster, upstream, balancer) : []
+      return cluster ? clustersOf(proxyConfig, cluster, upstream, balancer, envoy) : []
     }),
   )
 }
@@ -69,11 +78,15 @@ function clustersOf(
   cluster: ResolvedCluster,
   upstream: ResolvedUpstream,
   balancer: LoadBalancer | null,
+  envoy: EnvoyBuild,
 ): Cluster[] {
-  const outliers = targetOutlierDetection(proxyConfig.Datacenter, cluster, upstream)
+  // Only an Envoy with a current bootstrap has internal listeners.
+  const instancesOf = envoy.stableListeners ? selectableInstances : undefined
+  const all = renderedTargets(cluster)
+  const outliers = targetOutlierDetection(proxyConfig.Datacenter, cluster, upstream, instancesOf)
   const { Service, Datacenter, TLS } = proxyConfig
   const thresholds = circuitBreakerThresholds(upstream)
-  const targets = cluster.Targets.map((target, index) => {
+  const targets = all.map((target, index) => {
     const { Name, SNI, SpiffeIDs, ConnectTimeoutMs, Endpoints } = target
     const discovery = clusterDiscoverySettings(Name, Endpoints)
     const options = {
@@ -89,8 +102,11 @@ function clustersOf(
       protocol: upstream.Protocol,
       http2: cluster.ClusterSet && serviceExportHttp2Options(target),
     }
+    const detection = outliers[index] && { outlier_detection: outliers[index] }
+    if (instancesOf?.(target))
+      return buildCluster('remoteInstance', choosingInstances(options, target, upstream), detection)
     const hop = isInRemoteDatacenter(Datacenter, target) ? 'remoteUpstream' : 'upstream'
-    return buildCluster(hop, options, { outlier_detection: outliers[index]! })
+    return buildCluster(hop, { ...options, ...connectionRenewal(target, upstream) }, detection)
   })
   if (!isAggregate(cluster)) return targets
   const aggregate = buildCluster('aggregate', {
@@ -103,12 +119,14 @@ function clustersOf(
     cluster_type: {
       name: 'envoy.clusters.aggregate',
       typed_config: packAny('envoy.extensions.clusters.aggregate.v3.ClusterConfig', {
-        clusters: orderAggregateClusterMembers(proxyConfig, cluster).map(({ Name }) => Name),
+        clusters: [...orderAggregateClusterMembers(proxyConfig, cluster), ...lastResortTargets(cluster)].map(
+          ({ Name }) => Name,
+        ),
       }),
     },
   })
   const members = targets.map(({ load_assignment: inline, ...member }, index) =>
-    inline ? { ...member, load_assignment: asMember(inline, cluster, cluster.Targets[index]!) } : member,
+    inline ? { ...member, load_assignment: asMember(inline, cluster, all[index]!) } : member,
   )
   return [...members, aggregate]
 }
@@ -146,8 +164,11 @@ const endpointsCache = new ObjectIdentityMemo<readonly LoadAssignment[]>()
 /** Returns the endpoints of one cluster. Memoized, so that all proxies with the cluster share the same objects. */
 export const clusterEndpoints = (cluster: ResolvedCluster): readonly LoadAssignment[] =>
   endpointsCache.get([cluster], () =>
-    cluster.Targets.flatMap((target) => {
-      const own = edsResourcesOf(target.Name, target.Endpoints).map((assignment) => ranked(assignment, target))
+    renderedTargets(cluster).flatMap((target) => {
+      const own = [
+        ...edsResourcesOf(target.Name, target.Endpoints).map((assignment) => ranked(assignment, target)),
+        ...remoteInstanceEndpoints(target),
+      ]
       return isAggregate(cluster) ? own.map((assignment) => asMember(assignment, cluster, target)) : own
     }),
   )

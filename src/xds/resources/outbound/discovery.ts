@@ -104,7 +104,8 @@ export const withLocalityPriorities = (
   endpoints: tiers.map((tier, priority) => ({ priority, lb_endpoints: lbEndpoints.get(tier) })),
 })
 
-function loadAssignment(name: string, endpoints: readonly ResolvedEndpoint[]): LoadAssignment {
+/** Builds the load assignment of a cluster. */
+export function loadAssignment(name: string, endpoints: readonly ResolvedEndpoint[]): LoadAssignment {
   const lb_endpoints = lbEndpoints.get(endpoints)
   return { cluster_name: name, ...(lb_endpoints.length === 0 ? {} : { endpoints: [{ lb_endpoints }] }) }
 }

@@ -4,11 +4,12 @@
  * Ejection must not cause an outage. Clusters never fall back to unhealthy endpoints (`PANIC_MODE_DISABLED`), but Envoy
  * counts unhealthy endpoints too when it applies `max_ejection_percent`. The limits here therefore depend on how many
  * endpoints are healthy. They always leave one healthy endpoint in the cluster, unless a failover target can take the
- * requests.
+ * requests (see last-resort.ts).
  */
 import { ChunkedListMemo } from '#base'
 import type { ResolvedCluster, ResolvedEndpoint, ResolvedTarget, ResolvedUpstream } from '#mesh'
 import type { Cluster } from '../kinds.ts'
+import { hasLastResort } from './last-resort.ts'
 import { configuredOutlierDetection } from './upstream-limits.ts'
 
 type OutlierDetection = NonNullable<Cluster['outlier_detection']>
@@ -34,10 +35,10 @@ const EJECT_UNREACHABLE: OutlierDetection = {
 }
 
 /**
- * Uses a longer ejection time for an unreachable datacenter. No health check reports that a datacenter is unreachable,
- * and each new attempt to reach the datacenter delays a request by the connect timeout.
+ * Uses a longer ejection time if another target takes the calls. No health check reports that a datacenter is
+ * unreachable, and each new attempt at a failing target delays or fails a request.
  */
-const EJECT_UNREACHABLE_DATACENTER: OutlierDetection = {
+const EJECT_FOR_FAILOVER: OutlierDetection = {
   ...EJECT_UNREACHABLE,
   base_ejection_time: '10s',
   max_ejection_time: '60s',
@@ -58,14 +59,33 @@ export const instanceOutlierDetection = (endpoints: Endpoints): OutlierDetection
 export const gatewayOutlierDetection = (endpoints: Endpoints): OutlierDetection =>
   leavingOneHealthyEndpoint(endpoints, EJECT_UNREACHABLE)
 
+/** Outlier detection for the mesh gateways that all clusters of remote instances share. Only TCP failures reach it. */
+export const SHARED_GATEWAY_OUTLIER_DETECTION: OutlierDetection = {
+  ...EJECT_UNREACHABLE,
+  consecutive_local_origin_failure: 1,
+  base_ejection_time: '3s',
+}
+
+const ALSO_FOR_5XX: OutlierDetection = { enforcing_consecutive_5xx: ALL }
+
 /**
- * Outlier detection for the mesh gateways through which a ServiceImport reaches an exporting datacenter. With several
- * gateways, each is ejected after one failure, so that a call can fail over from an unreachable datacenter before it
- * runs out of attempts.
+ * Outlier detection for remote instances without a further target. The ejection is short, because a gateway may have
+ * caused the failures. Only healthy instances are listed, so the limit need not depend on their number.
  */
-const exporterOutlierDetection = (endpoints: Endpoints): OutlierDetection => ({
-  ...EJECT_UNREACHABLE_DATACENTER,
-  ...(healthyCount(endpoints) > 1 ? { consecutive_local_origin_failure: 1 } : {}),
+const EJECT_REMOTE_INSTANCES: OutlierDetection = {
+  ...EJECT_UNREACHABLE,
+  ...ALSO_FOR_5XX,
+  base_ejection_time: '3s',
+  max_ejection_percent: ALL / 2,
+}
+
+/**
+ * Outlier detection for a remote target that calls can leave. With several endpoints, each is ejected after one
+ * failure, so that a call can fail over from an unreachable datacenter before it runs out of attempts.
+ */
+const leavingDatacenter = (endpoints: number): OutlierDetection => ({
+  ...EJECT_FOR_FAILOVER,
+  ...(endpoints > 1 ? { consecutive_local_origin_failure: 1 } : {}),
 })
 
 /**
@@ -79,36 +99,39 @@ const zoneEjection = ({ Tiers }: ResolvedTarget): OutlierDetection => (Tiers ? {
 export const isInRemoteDatacenter = (datacenter: string, { SNI }: ResolvedTarget): boolean =>
   SNI.includes('.internal.') && !SNI.includes(`.${datacenter}.internal.`)
 
-/** The outlier detection of each target of an upstream's cluster, in failover order. */
+/**
+ * The outlier detection of each target of an upstream's cluster, in failover order.
+ *
+ * @param instancesOf - returns the remote instances that replace a target's gateways as its endpoints
+ */
 export function targetOutlierDetection(
   datacenter: string,
-  { Targets, ClusterSet }: ResolvedCluster,
+  cluster: ResolvedCluster,
   upstream: Pick<ResolvedUpstream, 'Config'>,
+  instancesOf?: (target: ResolvedTarget) => readonly unknown[] | undefined,
 ): OutlierDetection[] {
+  const { Targets, ClusterSet } = cluster
   const configured = configuredOutlierDetection(upstream)
   const isConfigured = Object.keys(configured).length > 0
-  const lastUsable = Targets.findLastIndex(({ Endpoints }) => healthyCount(Endpoints) > 0)
-  return Targets.map((target, index) => {
+  const usable = Targets.filter(({ Endpoints }) => healthyCount(Endpoints) > 0)
+  // A 5xx response may eject a whole target only if calls can return to a last resort.
+  const canReturn = usable.length > 1 && usable.some((each) => hasLastResort(cluster, each))
+  return Targets.map((target) => {
     const { Endpoints } = target
     const remote = isInRemoteDatacenter(datacenter, target)
-    if (ClusterSet && isConfigured) return { max_ejection_percent: ALL, ...ALWAYS_EJECT_ONE_HOST, ...configured }
-    if (ClusterSet) return remote ? exporterOutlierDetection(Endpoints) : EJECT_UNREACHABLE
-    if (index >= lastUsable) {
-      return remote && !isConfigured
-        ? gatewayOutlierDetection(Endpoints)
-        : leavingOneHealthyEndpoint(Endpoints, { ...zoneEjection(target), ...configured })
+    const instances = instancesOf?.(target)
+    const canLeave = ClusterSet || (usable.includes(target) && (canReturn || target !== usable.at(-1)))
+    if (!canLeave) {
+      if (instances) return isConfigured ? { ...ALWAYS_EJECT_ONE_HOST, ...configured } : EJECT_REMOTE_INSTANCES
+      if (remote && !isConfigured) return gatewayOutlierDetection(Endpoints)
+      return leavingOneHealthyEndpoint(Endpoints, { ...zoneEjection(target), ...configured })
     }
-    // If the user configured both a passive health check and failover, 5xx responses should trigger failover too.
-    if (isConfigured)
-      return {
-        ...(remote ? { max_ejection_percent: ALL } : zoneEjection(target)),
-        ...ALWAYS_EJECT_ONE_HOST,
-        ...configured,
-      }
-    if (remote) return EJECT_UNREACHABLE_DATACENTER
-    // Never let 5xx responses eject the last healthy endpoint, because they alone must not start a failover. Envoy has
-    // a single ejection limit, which covers both connection failures and 5xx responses.
-    return healthyCount(Endpoints) > 1 ? leavingOneHealthyEndpoint(Endpoints, zoneEjection(target)) : EJECT_UNREACHABLE
+    if (isConfigured) return { max_ejection_percent: ALL, ...ALWAYS_EJECT_ONE_HOST, ...configured }
+    if (ClusterSet && !remote) return EJECT_UNREACHABLE
+    return {
+      ...(remote ? leavingDatacenter(instances?.length ?? healthyCount(Endpoints)) : EJECT_FOR_FAILOVER),
+      ...(canReturn && ALSO_FOR_5XX),
+    }
   })
 }
 

@@ -1,0 +1,65 @@
+/**
+ * Targets behind mesh gateways: their healthy instances, and the gateways that their connections pass.
+ */
+import { hash } from 'node:crypto'
+import type { CheckServiceNode, CompiledDiscoveryChain, DiscoveryTarget, RoutableInstance } from '#codec'
+import { routeToTarget } from '../datacenter-route.ts'
+import { instanceSni } from '../instance-routing.ts'
+import { isL7Protocol } from '../names.ts'
+import { instancesToEndpoints, isServing, isVacant, MAX_WEIGHT } from './endpoints.ts'
+import type { RemoteTarget, ResolvedTarget } from './types.ts'
+
+/** A server's knowledge of a target behind mesh gateways. */
+export interface RemoteTargetState {
+  /** The result of gatewayPathId(). */
+  readonly pathId: string
+  /** Undefined if unknown. */
+  readonly instances: readonly RoutableInstance[] | undefined
+}
+
+/**
+ * Returns the targets whose remote state matters. A TCP upstream needs it only to choose between targets, because the
+ * mesh gateway picks a healthy instance for each connection.
+ */
+export function targetsNeedingRemoteState(
+  { Targets, Protocol }: CompiledDiscoveryChain,
+  here: string,
+): DiscoveryTarget[] {
+  const targets = Object.values(Targets ?? {}).filter((target) => target !== null)
+  if (targets.length < 2 && !isL7Protocol(Protocol)) return []
+  return targets.filter((target) => routeToTarget(target, here).mode !== 'none')
+}
+
+/** Identifies a set of healthy gateways. Both addresses count, because gateways may share a load balancer. */
+export function gatewayPathId(gateways: readonly CheckServiceNode[]): string {
+  const endpoints = (['lan', 'wan'] as const).flatMap((side) => instancesToEndpoints(gateways, side, false))
+  const addresses = endpoints.flatMap(({ Address, Port, Healthy }) => (Healthy ? `${Address}:${Port}` : []))
+  return hash('sha256', addresses.sort().join()).slice(0, 8)
+}
+
+/** Validates an instance that another datacenter has sent. */
+export const isValidRoutableInstance = ({ Key, Weight }: RoutableInstance): boolean =>
+  /^[0-9a-f]{12}$/.test(Key) && Weight >= 1 && Weight <= MAX_WEIGHT
+
+/** Converts the state of a target to its form in a proxy config. */
+export function resolveRemoteTarget(
+  target: DiscoveryTarget,
+  protocol: string,
+  { pathId, instances }: RemoteTargetState,
+): RemoteTarget {
+  const Instances = instances?.flatMap(({ Key, Weight }) => {
+    const SNI = instanceSni(target, Key)
+    return SNI === undefined ? [] : { Key, Weight, SNI }
+  })
+  const isComplete = Instances !== undefined && Instances.length === instances?.length
+  return { PathID: pathId, IsPooled: isL7Protocol(protocol), ...(isComplete && { Instances }) }
+}
+
+/**
+ * Removes the gateways of targets that have no healthy instance, so that calls fail over without trying them. If no
+ * target would remain, the gateways stay: they learn of a new instance before the caller does.
+ */
+export function withoutVacantTargets(targets: readonly ResolvedTarget[]): readonly ResolvedTarget[] {
+  if (!targets.some(isServing)) return targets
+  return targets.map((each) => (isVacant(each) ? { ...each, Endpoints: [] } : each))
+}

@@ -1,0 +1,55 @@
+/**
+ * Tests a server's subscription to the instances in another datacenter.
+ */
+import assert from 'node:assert/strict'
+import { EventEmitter, once } from 'node:events'
+import { test } from 'node:test'
+import { ManualClock, seededRandom, silentLogger, systemClock } from '#base'
+import { federation } from '../endpoints/testing/datacenters-fixture.ts'
+import { DatacenterSubscription, GATEWAY_HEAD_START_MS, TargetInstances } from './remote-instances.ts'
+import { check, registerSidecar } from './testing/watcher-fixture.ts'
+
+const API = { Service: 'api', Subset: '', Port: '' }
+const ignore = () => {}
+
+test('a subscription follows health, and distinguishes no instances from unknown ones', async (context) => {
+  const datacenters = await federation(['dc1'])
+  const dc1 = datacenters.of('dc1')
+  await registerSidecar(dc1, 'api')
+  const dependencies = { endpoints: dc1.endpoints, clock: systemClock, random: seededRandom(1), log: silentLogger }
+  const subscription = new DatacenterSubscription('dc1', dependencies)
+  // The clock's timers do not keep the process alive.
+  const alive = setInterval(ignore, 1_000)
+  context.after(() => {
+    clearInterval(alive)
+    subscription.end()
+    return datacenters.close()
+  })
+  const events = new EventEmitter()
+  const targets = [API, { ...API, Port: 'absent' }, { ...API, Subset: 'constructor' }].map((selector) =>
+    subscription.add(selector, () => events.emit('change'), ignore),
+  )
+  const counts = () => targets.map(({ instances }) => instances?.length)
+  await once(events, 'change')
+  assert.deepEqual(counts(), [1, 0, undefined])
+  await Promise.all([once(events, 'change'), check(dc1, 'api', 'critical')])
+  assert.deepEqual(counts(), [0, 0, undefined])
+})
+
+test('a removed instance leaves at once, a new one waits for the gateways, and an invalid list is unknown', async () => {
+  const clock = new ManualClock()
+  const target = new TargetInstances(API, clock, ignore, ignore)
+  const shown = () => target.instances?.map(({ Key }) => Key[0]).join('')
+  const receive = (keys: string, Weight = 1) => {
+    const Instances = [...keys].map((key) => ({ Key: key.repeat(12), Weight }))
+    target.update({ Position: 0, Version: keys, Routable: true, Instances })
+    return shown()
+  }
+  assert.equal(receive('ab'), 'ab')
+  assert.equal(receive('bc'), 'b')
+  await clock.advance(GATEWAY_HEAD_START_MS)
+  assert.equal(shown(), 'bc')
+  assert.equal(receive('d'), undefined)
+  assert.equal(receive('a.'), undefined)
+  assert.equal(receive('a', 2 ** 32), undefined)
+})

@@ -1,0 +1,138 @@
+/**
+ * Watches what a proxy needs to know about its targets behind mesh gateways. All proxies of a server share the watches.
+ *
+ * Each input and what it depends on:
+ * - the gateways on the route to a datacenter: federation states
+ * - a target's healthy instances: see remote-instances.ts
+ */
+import { ObjectIdentityMemo, type Timer } from '#base'
+import type { CompiledDiscoveryChain, DiscoveryTarget } from '#codec'
+import {
+  type DatacenterRoute,
+  gatewayPathId,
+  portNameForTarget,
+  type RemoteTargetState,
+  routesToInstances,
+  routeToTarget,
+  targetsNeedingRemoteState,
+  type UpstreamQuery,
+} from '#mesh'
+import type { ProxyWatchDependencies } from './dependencies.ts'
+import {
+  DatacenterSubscription,
+  GATEWAY_HEAD_START_MS,
+  type TargetInstances,
+  type TargetSelector,
+} from './remote-instances.ts'
+import type { WatchRef } from './shared-watches.ts'
+import type { WatchFactory } from './watch-factory.ts'
+import { StateWatch, type WatchHandle, WatchMap } from './watches.ts'
+
+interface GatewayPath {
+  readonly id: string
+  readonly routesToInstances: boolean
+}
+
+/** Watches the gateways on one route. A change is published late, so that new connections already take the new path. */
+class GatewayPathWatch implements WatchHandle {
+  path: GatewayPath
+  readonly #watch: StateWatch<GatewayPath>
+  readonly #timers = new Set<Timer>()
+
+  constructor({ hops }: DatacenterRoute, { state, clock }: ProxyWatchDependencies, onChange: () => void) {
+    const read = () =>
+      this.#watch.get([], (tx) => {
+        const gateways = hops.map(({ datacenter }) => tx.federationStates.get(datacenter)?.MeshGateways ?? [])
+        return { id: gatewayPathId(gateways.flat()), routesToInstances: routesToInstances(gateways.at(-1) ?? []) }
+      })
+    this.#watch = new StateWatch(state, () => {
+      const path = read()
+      const timer = clock.after(GATEWAY_HEAD_START_MS, () => {
+        this.#timers.delete(timer)
+        if (path.id === this.path.id && path.routesToInstances === this.path.routesToInstances) return
+        this.path = path
+        onChange()
+      })
+      this.#timers.add(timer)
+    })
+    this.path = read()
+  }
+
+  end(): void {
+    this.#watch.end()
+    for (const timer of this.#timers) timer.cancel()
+  }
+}
+
+/** Gives equal states the same identity, by which the clusters of a chain are memoized. */
+const states = new ObjectIdentityMemo<RemoteTargetState>()
+
+type Ref<P extends WatchHandle> = Pick<WatchRef<P>, 'part' | 'end'>
+
+/** The watches for the remote targets of one proxy. */
+export class RemoteTargetsWatch implements WatchHandle {
+  readonly #factory: WatchFactory
+  readonly #paths = new WatchMap<Ref<GatewayPathWatch>>()
+  readonly #instances = new WatchMap<Ref<TargetInstances>>()
+  #isEnded = false
+
+  constructor(factory: WatchFactory) {
+    this.#factory = factory
+  }
+
+  /** Returns the state of each target that needs one. `chains` is in the order of `queries`. */
+  async get(
+    queries: readonly UpstreamQuery[],
+    chains: readonly CompiledDiscoveryChain[],
+  ): Promise<ReadonlyMap<DiscoveryTarget, RemoteTargetState>> {
+    const factory = this.#factory
+    const { datacenter } = factory.here
+    const needed = queries.flatMap((query, index) =>
+      targetsNeedingRemoteState(chains[index]!, datacenter).map((target) => ({ query, target })),
+    )
+    this.#isEnded = false
+    const permissions = needed.length > 0 ? await factory.permissions() : undefined
+    if (this.#isEnded) return new Map()
+    const keys: string[] = []
+    const use = <P extends WatchHandle>(map: WatchMap<Ref<P>>, id: unknown, make: (onChange: () => void) => P): P => {
+      const key = JSON.stringify(id)
+      keys.push(key)
+      return map.of(key, () => factory.serverWatch(key, make)).part
+    }
+    const watched = needed.map(({ query, target }) => {
+      const { Datacenter, Service, ServiceSubset: Subset } = target
+      const route = routeToTarget(target, datacenter)
+      const { path } = use(this.#paths, route, (notify) => new GatewayPathWatch(route, factory.dependencies, notify))
+      if (!path.routesToInstances || target.External || !permissions?.allows.serviceRead(Service))
+        return { target, path }
+      const selector = { Service, Subset, Port: portNameForTarget(query, target) }
+      const watch = use(this.#instances, [Datacenter, selector], (notify) =>
+        subscribe(factory, Datacenter, selector, notify),
+      )
+      return { target, path, watch }
+    })
+    this.#paths.keepOnly(keys)
+    this.#instances.keepOnly(keys)
+    await Promise.all(watched.map(({ watch }) => watch?.settled))
+    return new Map(
+      watched.map(({ target, path, watch }) => {
+        const instances = watch?.instances
+        return [target, states.get(instances ? [path, instances] : [path], () => ({ pathId: path.id, instances }))]
+      }),
+    )
+  }
+
+  end(): void {
+    this.#isEnded = true
+    this.#paths.end()
+    this.#instances.end()
+  }
+}
+
+function subscribe(factory: WatchFactory, datacenter: string, selector: TargetSelector, onChange: () => void) {
+  // The target outlives the proxy that needed it first, so it must not retain that proxy's callback.
+  const { part, end } = factory
+    .withOnChange(onChange)
+    .serverWatch(`instances in ${datacenter}`, () => new DatacenterSubscription(datacenter, factory.dependencies))
+  return part.add(selector, onChange, end)
+}

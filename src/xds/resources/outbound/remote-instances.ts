@@ -1,0 +1,167 @@
+/**
+ * Load balancing over the instances behind mesh gateways. Each instance is an endpoint whose host name is its SNI.
+ * Envoy keeps one endpoint per address, so these endpoints have internal addresses instead of the gateways' addresses:
+ *
+ *     target's cluster (mTLS) -> internal listener (TCP proxy) -> cluster of mesh gateways
+ *
+ * See docs/decisions/0023-remote-instances.md.
+ */
+import { isIP } from 'node:net'
+import type { ProxyConfig, RemoteInstance, ResolvedTarget, ResolvedUpstream } from '#mesh'
+import { packAny } from '../../messages.ts'
+import { buildCluster, type ClusterOptions } from '../cluster.ts'
+import { tcpProxyFilter } from '../http-manager.ts'
+import type { Cluster, Listener, LoadAssignment, ProxyResources } from '../kinds.ts'
+import type { RenderContext } from '../render-context.ts'
+import { ADS_CONFIG_SOURCE, speaksHttp2 } from '../values.ts'
+import { PANIC_IF_ALL_EJECTED } from './cluster-set.ts'
+import { dnsClusterSettings, loadAssignment } from './discovery.ts'
+import { SHARED_GATEWAY_OUTLIER_DETECTION } from './outlier-detection.ts'
+
+const MESH_GATEWAYS = 'mesh_gateways'
+/** The namespace of the cluster metadata that names the cluster of gateways. */
+const METADATA = 'hanse.mesh_gateways'
+/** The maximum age of a pooled connection for which a mesh gateway chose the instance. */
+const SERVICE_CONNECTION_AGE = '10s'
+/**
+ * The maximum age of a connection to one instance. A gateway that lags behind may have substituted another instance,
+ * and a stopping gateway waits only slightly longer for its connections to end.
+ */
+const INSTANCE_CONNECTION_AGE = '30s'
+/** The number of unresponsive gateways that use up a target's connect timeout. */
+const GATEWAYS_PER_CONNECT_TIMEOUT = 5
+const MIN_GATEWAY_CONNECT_TIMEOUT_MS = 1_000
+
+const healthyGateways = ({ Endpoints }: ResolvedTarget) => Endpoints.filter(({ Healthy }) => Healthy)
+const usesGatewayCluster = (target: ResolvedTarget) => target.Remote?.IsPooled && healthyGateways(target).length > 0
+const gatewayClusterName = ({ Gateway, Datacenter }: ResolvedTarget) =>
+  Gateway === 'local' ? MESH_GATEWAYS : `${MESH_GATEWAYS}~${Datacenter}`
+
+/** Differs from the cluster's name, so that neither form of the cluster ever gets the endpoints of the other. */
+const edsName = ({ Name }: ResolvedTarget) => `instances~${Name}`
+
+/** Returns the instances among which Envoy can choose; undefined if the mesh gateway has to choose. */
+export const selectableInstances = (target: ResolvedTarget): readonly RemoteInstance[] | undefined =>
+  target.Remote?.Instances?.length && usesGatewayCluster(target) ? target.Remote.Instances : undefined
+
+/** Returns the EDS resource with a target's selectable instances, if it has any. */
+export function remoteInstanceEndpoints(target: ResolvedTarget): LoadAssignment[] {
+  const lb_endpoints = selectableInstances(target)?.map(({ Key, SNI, Weight }) => {
+    // A new path replaces the endpoints. Envoy then drains their pools, which may pass a gateway that is stopping.
+    const envoy_internal_address = {
+      server_listener_name: MESH_GATEWAYS,
+      endpoint_id: `${Key}-${target.Remote?.PathID}`,
+    }
+    return {
+      endpoint: { address: { envoy_internal_address }, hostname: SNI },
+      // By default Envoy hashes the address, which changes with the path.
+      metadata: { filter_metadata: { 'envoy.lb': { hash_key: Key } } },
+      health_status: 'HEALTHY' as const,
+      load_balancing_weight: Weight,
+    }
+  })
+  return lb_endpoints ? [{ cluster_name: edsName(target), endpoints: [{ lb_endpoints }] }] : []
+}
+
+/** Changes the options of a target's cluster so that Envoy chooses the instance. */
+export function choosingInstances(
+  { load_assignment: _, transport_socket: tls, ...options }: ClusterOptions,
+  target: ResolvedTarget,
+  upstream: ResolvedUpstream,
+): ClusterOptions {
+  return {
+    ...options,
+    discovery: { type: 'EDS', eds_cluster_config: { eds_config: ADS_CONFIG_SOURCE, service_name: edsName(target) } },
+    transport_socket: { ...tls, typed_config: { ...tls!.typed_config!, auto_host_sni: true } },
+    ...PANIC_IF_ALL_EJECTED,
+    metadata: { filter_metadata: { [METADATA]: { cluster: gatewayClusterName(target) } } },
+    ...connectionAge(INSTANCE_CONNECTION_AGE, upstream),
+  }
+}
+
+/**
+ * Returns the options that renew pooled connections if a mesh gateway chooses the instance. A new path changes the
+ * cluster, which drains its pools.
+ */
+export const connectionRenewal = ({ Remote }: ResolvedTarget, upstream: ResolvedUpstream): Partial<ClusterOptions> =>
+  Remote?.IsPooled
+    ? {
+        metadata: { filter_metadata: { 'hanse.gateway_path': { id: Remote.PathID } } },
+        ...connectionAge(SERVICE_CONNECTION_AGE, upstream),
+      }
+    : {}
+
+/**
+ * An old connection takes no new requests, and stays open until its streams end. With HTTP/2 it could thus exhaust
+ * a `MaxConnections` that was chosen for one connection per gateway.
+ */
+function connectionAge(
+  max_connection_duration: string,
+  { Protocol, Limits }: ResolvedUpstream,
+): Partial<ClusterOptions> {
+  const http = { common_http_protocol_options: { max_connection_duration } }
+  if (!speaksHttp2(Protocol)) return { http: { ...http, explicit_http_config: { http_protocol_options: {} } } }
+  return Limits.MaxConnections > 0 ? {} : { http }
+}
+
+/**
+ * Connects the clusters of remote instances to the mesh gateways. The listener is constant and always present, because
+ * Envoy gets endpoints before listeners, and because removing a listener closes its connections.
+ */
+export function withMeshGatewayListener(
+  config: ProxyConfig,
+  resources: ProxyResources,
+  { envoy }: RenderContext,
+): ProxyResources {
+  if (!envoy.stableListeners || !('Clusters' in config)) return resources
+  const targets = config.Clusters.flatMap(({ Targets }) => Targets.filter(usesGatewayCluster))
+  const gateways = [...Map.groupBy(targets, gatewayClusterName)].map(([name, users]) => gatewayCluster(name, users))
+  return {
+    ...resources,
+    clusters: [...gateways, ...resources.clusters.map(passingMetadata)],
+    listeners: [...resources.listeners, gatewayListener()],
+  }
+}
+
+/** The endpoints are inline, so that the cluster is ready before the EDS clusters that depend on it. */
+function gatewayCluster(name: string, targets: readonly ResolvedTarget[]): Cluster {
+  const gateways = healthyGateways(targets[0]!)
+  const load_assignment = loadAssignment(name, gateways)
+  // Use the shortest timeout, so that no service's setting makes the others wait for a dead gateway.
+  const timeoutMs = Math.min(...targets.map(({ ConnectTimeoutMs }) => ConnectTimeoutMs))
+  return buildCluster('toMeshGateway', {
+    name,
+    discovery: gateways.every(({ Address }) => isIP(Address))
+      ? { type: 'STATIC', load_assignment }
+      : dnsClusterSettings('STRICT_DNS', load_assignment),
+    connectTimeoutMs: Math.max(MIN_GATEWAY_CONNECT_TIMEOUT_MS, Math.ceil(timeoutMs / GATEWAYS_PER_CONNECT_TIMEOUT)),
+    outlier_detection: SHARED_GATEWAY_OUTLIER_DETECTION,
+    ...PANIC_IF_ALL_EJECTED,
+  })
+}
+
+function passingMetadata(cluster: Cluster): Cluster {
+  const { metadata, transport_socket } = cluster
+  if (!metadata?.filter_metadata?.[METADATA] || !transport_socket) return cluster
+  const typed_config = packAny('envoy.extensions.transport_sockets.internal_upstream.v3.InternalUpstreamTransport', {
+    passthrough_metadata: [{ kind: { cluster: {} }, name: METADATA }],
+    transport_socket,
+  })
+  return { ...cluster, transport_socket: { name: 'envoy.transport_sockets.internal_upstream', typed_config } }
+}
+
+function gatewayListener(): Listener {
+  const format_string = { text_format_source: { inline_string: `%DYNAMIC_METADATA(${METADATA}:cluster)%` } }
+  const selectCluster = {
+    name: 'envoy.filters.network.set_filter_state',
+    typed_config: packAny('envoy.extensions.filters.network.set_filter_state.v3.Config', {
+      on_new_connection: [{ object_key: 'envoy.tcp_proxy.cluster', format_string }],
+    }),
+  }
+  return {
+    name: MESH_GATEWAYS,
+    stat_prefix: MESH_GATEWAYS,
+    internal_listener: {},
+    filter_chains: [{ filters: [selectCluster, tcpProxyFilter('toMeshGateway', MESH_GATEWAYS, { cluster: '' })] }],
+  }
+}
