@@ -27,7 +27,7 @@ async function retransmittedSegments(): Promise<string | undefined> {
 async function stalledSockets(): Promise<ReadonlySet<string>> {
   const table = (await readKernelTable('tcp')) + (await readKernelTable('tcp6'))
   return new Set(
-    table.matchAll(STALLED_SOCKET).map(([, localPort = '', address = '', port = '']) => {
+    [...table.matchAll(STALLED_SOCKET)].map(([, localPort = '', address = '', port = '']) => {
       // The kernel prints an address as little-endian 32-bit words.
       const host = bytesToIp(Buffer.from(address, 'hex').swap32())
       return `${Number.parseInt(localPort, 16)} ${host} ${Number.parseInt(port, 16)}`

@@ -7,7 +7,7 @@ import { execFileSync } from 'node:child_process'
 import { once } from 'node:events'
 import { connect, createServer, type Socket } from 'node:net'
 import { type TestContext, test } from 'node:test'
-import { SniGateway } from '../../src/proxy/gateway/sni-passthrough.ts'
+import { SniGateway } from '#proxy'
 import { LOOPBACK, pair, sidecarConfigOf, spiffe } from '../../src/proxy/sidecar/testing/sidecar-fixture.ts'
 
 execFileSync('ip', ['link', 'set', 'lo', 'up'])
