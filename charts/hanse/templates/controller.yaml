@@ -36,7 +36,7 @@ rules:
     verbs: [get, create, patch]
   - apiGroups: [coordination.k8s.io]
     resources: [leases]
-    verbs: [get, create, update]
+    verbs: [get, list, watch, create, update]
 ---
 apiVersion: rbac.authorization.k8s.io/v1
 kind: RoleBinding
@@ -126,7 +126,8 @@ spec:
     spec:
       serviceAccountName: {{ $name }}-controller
       enableServiceLinks: false
-      terminationGracePeriodSeconds: 15
+      # After SIGTERM, the controller works for up to 30 seconds, until another replica is ready.
+      terminationGracePeriodSeconds: 45
       securityContext:
         {{- include "hanse.podSecurity" . | nindent 8 }}
       {{- include "hanse.placement" $of | nindent 6 }}

@@ -49,12 +49,15 @@ const serverPod = (spec: object) => ({ metadata: { name: 'consul-server-0', name
  *
  * @returns a function that returns a probe's HTTP status
  */
-async function start(context: TestContext, kube: KubeServer): Promise<(path: string) => Promise<number | undefined>> {
+async function start(
+  context: TestContext,
+  kube: KubeServer,
+  end = new AbortController(),
+): Promise<(path: string) => Promise<number | undefined>> {
   const spare = createServer().listen(0, '127.0.0.1')
   await once(spare, 'listening')
   const { port } = spare.address() as AddressInfo
   await once(spare.close(), 'close')
-  const end = new AbortController()
   const api = new KubeApi(kube.optionsOf('controller'))
   const running = runController(
     { settings: SETTINGS, identity: 'controller', webhookPort: port, clusterCaPem: '' },
@@ -113,4 +116,37 @@ test('after a restart of the cluster the controller is ready before the servers 
   const probe = await start(context, kube)
   await eventually('it is ready', async () => (await probe('/healthz')) === 200)
   assert.equal(await probe('/livez'), 200)
+})
+
+const LEASE = '/apis/coordination.k8s.io/v1/namespaces/mesh/leases/consul-controller'
+
+test('a standby watches the pods before it leads', async (context) => {
+  const kube = await KubeServer.start(context)
+  const lease = { metadata: { name: 'consul-controller' }, spec: { holderIdentity: 'other' } }
+  kube.put(LEASE, lease)
+  await start(context, kube)
+  await eventually('it watches', () => kube.requests.some((each) => /^GET \/api\/v1\/pods\?.*watch/.test(each)))
+  assert.partialDeepStrictEqual(kube.objects.get(LEASE), lease)
+})
+
+test('an evicted leader keeps the Lease and its webhook until its replacement is ready', async (context) => {
+  const kube = await KubeServer.start(context)
+  const end = new AbortController()
+  const probe = await start(context, kube, end)
+  const heldBy = (holderIdentity: string) =>
+    assert.partialDeepStrictEqual(kube.objects.get(LEASE), { spec: { holderIdentity } })
+  const putPod = (name: string, metadata: object, status: string) => {
+    const pod = { metadata: { name, ...metadata }, status: { conditions: [{ type: 'Ready', status }] } }
+    kube.put(`/api/v1/namespaces/mesh/pods/${name}`, pod)
+  }
+  await eventually('it leads', () => heldBy('controller'))
+  putPod('controller', { deletionTimestamp: '2030-01-01T00:00:00Z' }, 'True')
+  putPod('replacement', {}, 'False')
+  end.abort()
+  const polls = () => kube.requests.filter((each) => decodeURIComponent(each).includes('component=controller')).length
+  await eventually('it has waited beyond the minimum', () => polls() > 7)
+  heldBy('controller')
+  assert.equal(await probe('/livez'), 200)
+  putPod('replacement', {}, 'True')
+  await eventually('it releases the Lease', () => heldBy(''))
 })

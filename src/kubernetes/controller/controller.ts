@@ -7,7 +7,7 @@
  */
 import { setMaxListeners } from 'node:events'
 import { isDeepStrictEqual } from 'node:util'
-import { type Clock, HOUR_MS, type Logger, MINUTE_MS, type Random, SECOND_MS, sleep, uuid } from '#base'
+import { type Clock, HOUR_MS, type Logger, MINUTE_MS, type Random, SECOND_MS, sleep, uuid, waitForAbort } from '#base'
 import { ACL_TOKEN_SELF_RESOURCE, type HttpClient } from '#client'
 import { Informer, type InformerDependencies } from '../api/informer.ts'
 import type { KubeApi } from '../api/kube-api.ts'
@@ -17,6 +17,7 @@ import { CUSTOM_RESOURCE_KINDS, type CustomResourceObject } from '../definitions
 import { serviceNamingFromSettings } from '../definitions/naming.ts'
 import { kubernetesError } from '../errors.ts'
 import { CATALOG_RESYNC_MS, PodRegistrationReconciler } from '../registration/pod-registrations.ts'
+import { RegistrationInformers } from '../registration/registration-informers.ts'
 import { APPLICATION_AUTH_METHOD, buildDesiredAclObjects } from './acl/acl-objects.ts'
 import {
   bootstrapAclsFromSecret,
@@ -36,6 +37,7 @@ import { hasFederationManagedServerCA, readFederationMembers } from './federatio
 import { startTrustTasks } from './federation/trust-tasks.ts'
 import { GatewayReconcileTasks } from './gateways/gateway-tasks.ts'
 import { fetchLinkedServices, type LinkedServicesByGateway } from './gateways/linked-services.ts'
+import { waitForHandover } from './handover.ts'
 import { runWithLeaderElection } from './leader.ts'
 import { LeaderTasks } from './leader-tasks.ts'
 import { startMultiClusterTasks } from './multi-cluster-tasks.ts'
@@ -78,25 +80,31 @@ export interface ControllerOptions {
   readonly clusterCaPem: string
 }
 
-/** Runs until the signal is aborted. */
+/** Runs until the signal is aborted and another replica can take over. */
 export async function runController(
   options: ControllerOptions,
   dependencies: ControllerDependencies,
   signal: AbortSignal,
 ): Promise<void> {
   const { settings, identity } = options
-  const { namespace, name } = settings
+  const { namespace, name, release, injection, acls } = settings
   // Every request and reconciler adds a listener to the signal, so remove the listener limit.
   const scoped = (until: AbortSignal) => {
     setMaxListeners(0, until)
     return { ...dependencies, api: dependencies.api.until(until), signal: until }
   }
-  const secrets = new KubeSecretStore(settings, allSecretNames(settings), scoped(signal))
+  const running = new AbortController()
+  // Admission ends first: after a Helm upgrade, this replica would inject pods with outdated settings.
+  const admitting = new AbortController()
+  const secrets = new KubeSecretStore(settings, allSecretNames(settings), scoped(running.signal))
+  const informers = injection.enabled
+    ? new RegistrationInformers(injection, acls.manage, scoped(running.signal))
+    : undefined
   let leader: Leader | undefined
   const leaderReconcilers = () => leader?.reconcilers ?? []
   const admission = new AdmissionServer(
     { settings, port: options.webhookPort, secrets, leaderReconcilers },
-    scoped(signal),
+    scoped(admitting.signal),
   )
   const lease = { namespace, name: `${name}-controller`, identity, onFollowing: () => admission.onFollowing() }
   const work = (leading: AbortSignal) => {
@@ -104,10 +112,18 @@ export async function runController(
     // Lease.
     const term = scoped(leading)
     leader = new Leader(options, term, new KubeSecretStore(settings, secrets, term), () => admission.onAccess())
-    return leader.work()
+    return leader.work(informers)
   }
-  await runWithLeaderElection(lease, dependencies, work, signal)
-  await admission.close()
+  const stop = async () => {
+    await waitForHandover({ namespace, release, identity, onReplaced: () => admitting.abort() }, dependencies)
+    admitting.abort()
+    running.abort()
+  }
+  await Promise.all([
+    runWithLeaderElection(lease, dependencies, work, running.signal),
+    waitForAbort(signal).then(stop),
+    waitForAbort(admitting.signal).then(() => admission.close()),
+  ])
 }
 
 /** The reconcile tasks of one leadership term. */
@@ -136,7 +152,8 @@ class Leader {
     return this.#tasks.reconcilers
   }
 
-  async work(): Promise<void> {
+  /** @param informers - undefined if injection is disabled */
+  async work(informers: RegistrationInformers | undefined): Promise<void> {
     const { settings } = this.#options
     const material = this.#tasks.start('keys and certificates', HOUR_MS, () => this.#reconcileSecrets())
     this.#tasks.secrets.onChange(() => material.trigger())
@@ -150,7 +167,7 @@ class Leader {
     if (settings.servers.updatePartition === 0) this.#replaceServers()
     this.#gateways.start()
     startTrustTasks(this.#tasks, () => this.#gateways.writeFederationSecret())
-    if (settings.injection.enabled) this.#startPodTasks()
+    if (informers) this.#startPodTasks(informers)
     startMultiClusterTasks(this.#tasks)
     if (settings.customResources) this.#startCustomResourceTasks()
     await this.#tasks.stopped()
@@ -320,7 +337,7 @@ class Leader {
     })
   }
 
-  #startPodTasks(): void {
+  #startPodTasks(informers: RegistrationInformers): void {
     const onChange = () => task.trigger()
     const { settings } = this.#options
     const release = buildPodRegistrationSettings(settings, () => this.#tasks.management())
@@ -330,6 +347,7 @@ class Leader {
       onChange,
       release,
       this.#tasks.nodes,
+      informers,
     )
     const task = this.#tasks.start('injected pods in the catalog', CATALOG_RESYNC_MS, async () => {
       await this.#tasks.localAclReady.promise

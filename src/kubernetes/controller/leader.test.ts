@@ -3,7 +3,7 @@
  */
 import assert from 'node:assert/strict'
 import { type TestContext, test } from 'node:test'
-import { ManualClock, SECOND_MS, silentLogger, waitForAbort } from '#base'
+import { ManualClock, SECOND_MS, silentLogger, systemRandom, waitForAbort } from '#base'
 import { eventually } from '../../../test/support/eventually.ts'
 import { KubeServer } from '../../../test/support/kube-api.ts'
 import { KubeApi } from '../api/kube-api.ts'
@@ -17,11 +17,11 @@ function controller(
   clock: ManualClock,
   { hangs = false } = {},
 ) {
-  const state = { works: false, terms: 0 }
+  const state = { works: false, terms: 0, follows: false, stop: () => end.abort() }
   const end = new AbortController()
   const ended = runWithLeaderElection(
-    { namespace: 'consul', name: 'controller', identity },
-    { api: new KubeApi(kube.optionsOf(identity)), clock, log: silentLogger },
+    { namespace: 'consul', name: 'controller', identity, onFollowing: () => (state.follows = true) },
+    { api: new KubeApi(kube.optionsOf(identity)), clock, random: systemRandom, log: silentLogger },
     async (signal) => {
       state.works = true
       const isFirst = ++state.terms === 1
@@ -75,4 +75,15 @@ test('a controller regains a lost Lease even if the work of its last term never 
   await until('it has lost the Lease', () => !only.works)
   kube.silentFor.clear()
   await until('it leads again', () => only.works)
+})
+
+test('a standby takes a released Lease without waiting for its next poll', async (context) => {
+  const kube = await KubeServer.start(context)
+  const clock = new ManualClock()
+  const first = controller(context, kube, 'first', clock)
+  await eventually('the first controller leads', () => first.works)
+  const second = controller(context, kube, 'second', clock)
+  await eventually('the second controller follows', () => second.follows)
+  first.stop()
+  await eventually('the second controller leads', () => second.works)
 })

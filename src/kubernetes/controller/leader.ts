@@ -7,7 +7,8 @@
  *
  * Source: the Lease API, https://kubernetes.io/docs/concepts/architecture/leases/
  */
-import { type Clock, errorMessageOf, type Logger, sleep, waitForAbort } from '#base'
+import { type Clock, errorMessageOf, type Logger, type Random, sleep, waitForAbort } from '#base'
+import { Informer } from '../api/informer.ts'
 import type { KubeApi } from '../api/kube-api.ts'
 import { LEASES, type Lease } from '../api/resources.ts'
 
@@ -16,7 +17,7 @@ export const LEASE_DURATION_SECONDS = 15
 const RENEW_INTERVAL_MS = 5_000
 /** The leader steps down after this long without a renewal, before another replica can take over. */
 const RENEW_DEADLINE_MS = 10_000
-/** How often a standby replica polls the Lease. */
+/** How often a standby replica checks whether the Lease has expired. A watch reports a release at once. */
 const POLL_INTERVAL_MS = 2_000
 /** How soon a failed renewal is retried. */
 const RETRY_MS = 1_000
@@ -40,6 +41,7 @@ export interface LeaderElectionOptions {
 export interface LeaderElectionDependencies {
   readonly api: KubeApi
   readonly clock: Clock
+  readonly random: Random
   readonly log: Logger
 }
 
@@ -62,11 +64,22 @@ export async function runWithLeaderElection(
 ): Promise<void> {
   const { clock, log } = dependencies
   const election = new Election(options, dependencies)
+  let wake = new AbortController()
+  const onObject = (lease: Lease | undefined) => {
+    if (!lease?.spec?.holderIdentity) wake.abort()
+  }
+  const watched = { resource: LEASES, namespace: options.namespace, fieldSelector: `metadata.name=${options.name}` }
+  new Informer<Lease>(
+    { ...watched, onObject, onChange: () => {} },
+    { ...dependencies, api: dependencies.api.until(signal), signal },
+  )
+  signal.addEventListener('abort', () => wake.abort())
   while (!signal.aborted) {
+    wake = new AbortController()
     const heldMs = await election.tryAcquire(signal)
     if (heldMs === undefined) {
       options.onFollowing?.()
-      await sleep(clock, POLL_INTERVAL_MS, signal).catch(() => undefined)
+      await sleep(clock, POLL_INTERVAL_MS, wake.signal).catch(() => undefined)
       continue
     }
     log.info('this controller is now the leader', { identity: options.identity })

@@ -1,15 +1,12 @@
 /**
  * Registers injected pods in the catalog and publishes the cluster's Services. Runs on the leader.
  */
-import { errorMessageOf } from '#base'
+import { errorMessageOf, raceWithAbort } from '#base'
 import type { HttpClient } from '#client'
-import { Informer, type InformerDependencies } from '../api/informer.ts'
-import type { KubeObject } from '../api/kube-api.ts'
-import { PODS, SERVICE_ACCOUNTS, SERVICES } from '../api/resources.ts'
+import type { InformerDependencies } from '../api/informer.ts'
+import { PODS, SERVICES } from '../api/resources.ts'
 import { kubernetesError } from '../errors.ts'
-import { INJECTED_PODS_SELECTOR } from '../injection/annotations.ts'
 import type { InjectionSettings } from '../injection/injection-settings.ts'
-import { isNamespaceAllowed } from '../injection/pod-options.ts'
 import { DesiredCatalogModel, type NamespacesByServiceName } from './cluster-model.ts'
 import { LoginPermissions } from './login-permissions.ts'
 import type { NodeLocalityCache } from './node-localities.ts'
@@ -18,21 +15,13 @@ import { PodCatalogCache } from './pod-catalog.ts'
 import { buildPodRegistrations } from './pod-instances.ts'
 import { extractRecordLimitMessage, ServiceRecordSync } from './record-catalog.ts'
 import { RegistrationEventReporter } from './registration-events.ts'
-import {
-  ENDPOINT_SLICES,
-  type MeshPod,
-  trimEndpointSlice,
-  trimPod,
-  trimService,
-  trimServiceAccount,
-} from './trimmed-objects.ts'
+import { RegistrationInformers } from './registration-informers.ts'
+import type { MeshPod } from './trimmed-objects.ts'
 
 export type { NamespacesByServiceName }
 
 /** Catalog resync interval, to detect external writes and data lost by the servers. */
 export const CATALOG_RESYNC_MS = 30_000
-/** A smaller page size than the default, because parsing a page holds three copies of it in memory. */
-const PODS_PER_PAGE = 200
 
 /**
  * Registers a Helm release's injected pods in the catalog. Each pod is registered only under the service names that the
@@ -44,8 +33,7 @@ export class PodRegistrationReconciler {
   readonly #dependencies: InformerDependencies
   readonly #onChange: () => void
   readonly #model: DesiredCatalogModel
-  readonly #pods: Informer<MeshPod>
-  readonly #informers: readonly { readonly ready: Promise<void> }[]
+  readonly #informers: RegistrationInformers
   readonly #catalog: PodCatalogCache
   readonly #records = new ServiceRecordSync()
   readonly #podEvents: RegistrationEventReporter
@@ -69,6 +57,7 @@ export class PodRegistrationReconciler {
     onChange: () => void,
     release = DEFAULT_REGISTRATION_SETTINGS,
     nodes?: NodeLocalityCache,
+    informers = new RegistrationInformers(settings, release.login !== undefined, dependencies),
   ) {
     this.#nodes = nodes
     nodes?.onChange((node) => {
@@ -82,34 +71,9 @@ export class PodRegistrationReconciler {
     this.#catalog = new PodCatalogCache(release.name)
     this.#podEvents = new RegistrationEventReporter(PODS, dependencies)
     this.#serviceEvents = new RegistrationEventReporter(SERVICES, dependencies)
-    const model = new DesiredCatalogModel(settings, release)
-    this.#model = model
-    this.#pods = new Informer<MeshPod>(
-      {
-        resource: PODS,
-        labelSelector: INJECTED_PODS_SELECTOR,
-        pageSize: PODS_PER_PAGE,
-        trim: trimPod,
-        onObject: model.onPod,
-        onChange,
-      },
-      dependencies,
-    )
-    const inMesh = {
-      onChange,
-      filter: ({ metadata }: KubeObject) => isNamespaceAllowed(metadata.namespace ?? '', settings),
-    }
-    const accounts = { ...inMesh, resource: SERVICE_ACCOUNTS, trim: trimServiceAccount, onObject: model.onAccount }
-    this.#informers = [
-      this.#pods,
-      ...(nodes ? [nodes] : []),
-      new Informer({ ...inMesh, resource: SERVICES, trim: trimService, onObject: model.onService }, dependencies),
-      new Informer(
-        { ...inMesh, resource: ENDPOINT_SLICES, trim: trimEndpointSlice, onObject: model.onSlice },
-        dependencies,
-      ),
-      ...(release.login ? [new Informer(accounts, dependencies)] : []),
-    ]
+    this.#model = new DesiredCatalogModel(settings, release)
+    this.#informers = informers
+    informers.subscribe(this.#model, onChange, dependencies.signal)
   }
 
   /**
@@ -125,8 +89,8 @@ export class PodRegistrationReconciler {
 
   /** The cached injected pods, trimmed. The cache may lag behind the cluster. */
   async pods(): Promise<readonly MeshPod[]> {
-    await this.#pods.ready
-    return this.#pods.all
+    await raceWithAbort(this.#informers.pods.ready, this.#dependencies.signal)
+    return this.#informers.pods.all
   }
 
   /**
@@ -134,7 +98,7 @@ export class PodRegistrationReconciler {
    * @throws POD_REFUSED, after all other pods have been written; errors from reaching the servers
    */
   async reconcile(client: HttpClient): Promise<void> {
-    await Promise.all(this.#informers.map(({ ready }) => ready))
+    await raceWithAbort(Promise.all([this.#informers.ready, this.#nodes?.ready]), this.#dependencies.signal)
     await this.#read(client)
     this.#plan()
     try {
@@ -196,7 +160,7 @@ export class PodRegistrationReconciler {
     })
     this.#isPlanned = true
     for (const uid of pods) this.#pendingPods.add(uid)
-    for (const { metadata, spec } of this.#relabeledNodes.size > 0 ? this.#pods.all : []) {
+    for (const { metadata, spec } of this.#relabeledNodes.size > 0 ? this.#informers.pods.all : []) {
       if (this.#relabeledNodes.has(spec.nodeName ?? '')) this.#pendingPods.add(metadata.uid ?? '')
     }
     this.#relabeledNodes.clear()
