@@ -4,7 +4,7 @@
 
 export { type Bootstrap, type BootstrapOptions, buildBootstrap, type XdsServer } from './bootstrap/bootstrap.ts'
 export { DEFERRED_CLUSTER_CREATION } from './bootstrap/deferred-cluster-creation.ts'
-export { bearerTokenSdsResponse, isValidForCredentialInjector, type ProxyLoginSettings } from './bootstrap/login.ts'
+export type { ProxyLoginSettings } from './bootstrap/login.ts'
 export { ConnectedProxies, type ConnectedProxy } from './connected-proxies.ts'
 export type { DeltaXdsDependencies } from './delta/serve-delta.ts'
 export { DELTA_ADS_METHOD_PATH, loadXdsHandlers } from './on-demand.ts'

@@ -21,12 +21,7 @@ const POD: TestPod = { namespace: 'shop', name: 'cart-1', uid: 'uid-1', account:
 
 const CLEAN_EXIT = { code: 0, signal: null }
 
-async function runningPod(
-  context: TestContext,
-  binary: string,
-  isNamespaced: boolean,
-  { inotifyInstances = 1_024, tokenEnd = '' } = {},
-) {
+async function runningPod(context: TestContext, binary: string, isNamespaced: boolean, { tokenEnd = '' } = {}) {
   const bed = new TestBed()
   context.after(() => bed.stop())
   const [http = 0, server = 0, serf_lan = 0, serf_wan = 0, grpc = 0, adminPort = 0, Port = 0] = await findFreePorts(7)
@@ -72,7 +67,7 @@ async function runningPod(
   const init = await bed.programs.hanse([
     ...['k8s', 'pod-init', '-pod=shop/cart-1', '-pod-uid=uid-1', '-node=n1', `-folder=${folder}`],
     ...[`-http-addr=127.0.0.1:${http}`, `-grpc-addr=127.0.0.1:${grpc}`, `-method=${POD_METHOD}`],
-    ...[`-bearer-token-file=${file}`, `-namespaced=${isNamespaced}`, `-inotify-instances=${inotifyInstances}`],
+    ...[`-bearer-token-file=${file}`, `-namespaced=${isNamespaced}`],
   ])
   assert.equal(init.code, 0, init.output)
   // A pod has its own network namespace; here the fixed admin and readiness ports must be replaced.
@@ -80,7 +75,12 @@ async function runningPod(
   const bootstrap = JSON.parse(readFileSync(join(folder, 'envoy-bootstrap.json'), 'utf8'))
   bootstrap.admin.address.socket_address.port_value = adminPort
   bootstrap.static_resources.listeners = []
-  writeFileSync(config, JSON.stringify(bootstrap))
+  writeFileSync(
+    config,
+    JSON.stringify(bootstrap)
+      .replace('"port_value":19000', `"port_value":${adminPort}`)
+      .replace('"refresh_delay":"10s"', '"refresh_delay":"0.1s"'),
+  )
   const logFile = join(folder, 'envoy.log')
   const logging = ['--log-level', 'debug', '--log-path', logFile, '--file-flush-interval-msec', '10']
   const start = () =>
@@ -89,7 +89,14 @@ async function runningPod(
   let changes = 0
   return {
     ...{ client, kubernetes, log, start, dump, createMethod, rotate },
-    initOutput: init.output,
+    /** Replaces the token, and waits until Envoy has read the file again. */
+    async rotateWhileRunning() {
+      rotate()
+      const reads = async () =>
+        Number(String((await admin.expect('GET', '/stats?filter=sds.hanse_login.update_success')).body).split(': ')[1])
+      const before = await reads()
+      await eventually('Envoy has the token', async () => (await reads()) > before)
+    },
     unmountToken: () => rmSync(volume, { recursive: true }),
     quit: () => admin.expect('POST', '/quitquitquit'),
     envoyLog: () => readFileSync(logFile, 'utf8'),
@@ -125,7 +132,7 @@ describe('a pod whose ACL token is lost', { concurrency: true }, () => {
     pod.start()
     await pod.follows('shop_renamed')
     assert.equal(pod.kubernetes.reviewed.length, 1, 'a known token needs no login')
-    pod.rotate()
+    await pod.rotateWhileRunning()
     await pod.deleteTokens()
     await pod.follows()
     await pod.reportsTraffic()
@@ -147,7 +154,7 @@ describe('a pod whose ACL token is lost', { concurrency: true }, () => {
     const pod = await runningPod(context, OLD_ENVOY, false)
     const first = pod.start()
     await pod.follows()
-    pod.rotate()
+    await pod.rotateWhileRunning()
     await pod.client.expect('DELETE', `/v1/acl/auth-method/${POD_METHOD}`)
     await pod.createMethod()
     await pod.follows()
@@ -182,19 +189,14 @@ describe('a pod whose ACL token is lost', { concurrency: true }, () => {
     })
   }
 
-  for (const [cause, binary, options] of [
-    ['the node has few inotify instances', ENVOY, { inotifyInstances: 128 }],
-    ['the token ends with a newline', OLD_ENVOY, { tokenEnd: '\n' }],
-  ] as const) {
-    test(`recovers without a file watch if ${cause}`, async (context) => {
-      const pod = await runningPod(context, binary, true, options)
-      assert.equal(pod.initOutput.includes('max_user_instances'), 'inotifyInstances' in options)
-      pod.start()
-      await pod.follows()
-      pod.rotate()
-      await pod.deleteTokens()
-      await pod.follows()
-      assert.doesNotMatch(await pod.dump(), /hanse_login/)
-    })
-  }
+  test('recovers if the token ends with a newline, and watches no file', async (context) => {
+    const pod = await runningPod(context, OLD_ENVOY, true, { tokenEnd: '\n' })
+    const envoy = pod.start()
+    await pod.follows()
+    await pod.rotateWhileRunning()
+    await pod.deleteTokens()
+    await pod.follows()
+    assert.doesNotMatch(pod.envoyLog(), /added watch for/)
+    assert.deepEqual(await envoy.stop(), CLEAN_EXIT)
+  })
 })

@@ -194,7 +194,7 @@ async function waitingPod(context: TestContext, pod: TestPod, rule: object, flag
     /** Waits for pod-init to succeed, and returns the `node` of the only bootstrap file. */
     async envoyNode() {
       assert.equal(await ended, 0)
-      assert.deepEqual(readdirSync(folder).sort(), ['envoy-bootstrap.json', 'envoy-login-0.json', 'token'])
+      assert.deepEqual(readdirSync(folder).sort(), ['envoy-bootstrap.json', 'token'])
       const { id, cluster } = JSON.parse(readFileSync(join(folder, 'envoy-bootstrap.json'), 'utf8')).node
       return { id, cluster }
     },

@@ -7,7 +7,7 @@
  */
 import { existsSync, readdirSync } from 'node:fs'
 import { isIP } from 'node:net'
-import { join, resolve } from 'node:path'
+import { join } from 'node:path'
 import {
   formatHostPort,
   HanseError,
@@ -32,7 +32,6 @@ import { writeFileSet } from '../file-set.ts'
 import { PodAclTokenCache } from './pod-logins.ts'
 import { type RegisteredProxy, waitForProxyRegistrations } from './pod-proxies.ts'
 import { isRedirectedToProxy } from './pod-redirection.ts'
-import { buildTokenFileSdsSecret } from './token-watch.ts'
 
 /**
  * Backoff for requests to the Hanse servers. The pod cannot start without the servers, so the requests are retried for
@@ -77,7 +76,7 @@ Envoy, and redirects the pod's traffic to Envoy. The admission webhook adds this
     'inotify-instances': {
       kind: 'number',
       value: 'count',
-      help: 'Assume this value for fs.inotify.max_user_instances (default: read from the node). Envoy watches the ServiceAccount token file only if the value is at least 1024',
+      help: 'Ignored, because Envoy needs no inotify instances to read the ServiceAccount token',
     },
     'proxy-uid': {
       kind: 'string',
@@ -187,25 +186,13 @@ async function writeBootstraps(
   for (const [index, proxy] of proxies.entries()) {
     const service = proxy.Proxy.DestinationServiceName
     const proxyToken = flags.bool('gateway') ? token : await logins.tokenForService(service)
-    const login = await withSecretFile(context, logins.describe(service), index)
+    const login = logins.describe(service)
     const bootstrap = await fetchBootstrap(context, withToken(http, proxyToken), { proxy, node, index, login })
     const unqualified = flags.bool('namespaced') ? splitQualifiedName(service).name : service
     const name = proxies.length === 1 ? 'envoy-bootstrap' : `envoy-bootstrap-${unqualified}`
     write(join(required(context, 'folder'), `${name}.json`), bootstrap)
   }
   return { token, proxyId: proxies[0]?.ID ?? '' }
-}
-
-/**
- * Writes the Envoy secret file that makes Envoy watch its ServiceAccount token, and returns `login` with the file's
- * path. Returns `login` unchanged if Envoy cannot watch the token.
- */
-async function withSecretFile(context: CommandContext, login: ProxyLoginSettings | undefined, index: number) {
-  const secret = login && (await buildTokenFileSdsSecret(context, login))
-  if (login === undefined || secret === undefined) return login
-  const secretFile = resolve(required(context, 'folder'), `envoy-login-${index}.json`)
-  write(secretFile, secret)
-  return { ...login, secretFile }
 }
 
 /** One of the pod's Envoys. */

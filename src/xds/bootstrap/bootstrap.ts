@@ -15,7 +15,13 @@ import { LINUX_METADATA_KEY, STABLE_LISTENERS_METADATA_KEY } from '../resources/
 import { exactSans, hostSans } from '../resources/tls/tls.ts'
 import { TRAFFIC_REPORTS_METADATA_KEY, XDS_SERVER_CLUSTER } from '../traffic/protocol.ts'
 import { deferredClusterCreationOptions, hasSharedListener } from './deferred-cluster-creation.ts'
-import { bearerTokenInjectorFilter, loginGrpcMetadata, type ProxyLoginSettings } from './login.ts'
+import {
+  BEARER_TOKEN_CLUSTER,
+  BEARER_TOKEN_INJECTOR,
+  bearerTokenReader,
+  loginGrpcMetadata,
+  type ProxyLoginSettings,
+} from './login.ts'
 import { type AppMetricsEndpoint, ENVOY_METRICS_PATH, mergedMetricsFilter } from './merged-metrics.ts'
 import { BootstrapSettings, type Environment, invalidSettingError } from './settings.ts'
 import { buildAdminPathListener, singleEndpointCluster, toEnvoyAddress } from './static-resources.ts'
@@ -141,6 +147,8 @@ export function buildBootstrap(options: BootstrapOptions): Bootstrap {
     layered_runtime: { layers: [{ name: 'base', static_layer: { 're2.max_program_size.error_level': 1_048_576 } }] },
     static_resources: {
       clusters: [
+        // Envoy requires an SDS cluster to precede the clusters that use it.
+        ...bearerTokenClusters(options),
         serverCluster(options, reports),
         ...localClusters(options, new Set(shown.map(({ cluster }) => cluster))),
         ...sinkClusters,
@@ -270,13 +278,20 @@ const UPSTREAM_CODEC = {
  */
 const CONNECTION_PER_STREAM = { common_http_protocol_options: { max_requests_per_connection: 1 } }
 
+/** The endpoint receives no request, but Envoy runs a cluster's filters only after it has selected one. */
+function bearerTokenClusters({ login, admin }: BootstrapOptions): Cluster[] {
+  if (!login) return []
+  const http = { http_filters: [bearerTokenReader(login), UPSTREAM_CODEC] }
+  return [singleEndpointCluster('admin', endpointAt(admin), { name: BEARER_TOKEN_CLUSTER, protocol: 'http', http })]
+}
+
 function serverCluster(options: BootstrapOptions, reports: boolean): Cluster {
   const {
     server: { at, tls },
     login,
   } = options
   const filters = [
-    ...(login ? [bearerTokenInjectorFilter(login)] : []),
+    ...(login ? [BEARER_TOKEN_INJECTOR] : []),
     ...(reports ? [addCredentialsFilter(credentialsOf(options))] : []),
   ]
   return singleEndpointCluster('xdsServer', endpointAt(at), {
