@@ -10,6 +10,7 @@ import { withIssuerChecks } from './issuer-checks.ts'
 import { withEscapeHatches } from './resources/escape-hatches.ts'
 import { withHopSettings, withListenerSockets } from './resources/hop-settings.ts'
 import { joinPortGroups } from './resources/inbound/join-groups.ts'
+import { withTermination } from './resources/inbound/termination.ts'
 import { NO_RESOURCES, type ProxyResources } from './resources/kinds.ts'
 import { type ProxyTelemetry, withListenerSettings } from './resources/listener-settings.ts'
 import { withMeshGatewayListener } from './resources/outbound/remote-instances.ts'
@@ -66,6 +67,8 @@ const STAGES: readonly Stage[] = [
       withUpstreamDrain,
       // After all HTTP filters are final, because open connections obey the copies of the policies that this stage makes.
       withRouteRbac,
+      // After the inbound routes have moved to RDS.
+      when(({ envoy }) => envoy.stableListeners, [withTermination]),
       withTcpConnectionRevocation,
       // After route RBAC, because it redirects only routes that are in RDS. Last, because a retained cluster must stay
       // exactly as Envoy has it: Envoy cannot close the connections of a cluster that was replaced.

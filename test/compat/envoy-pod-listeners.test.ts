@@ -3,14 +3,12 @@
  * and the sidecar's hook are the injector's, moved to free ports.
  */
 import assert from 'node:assert/strict'
-import { execFile } from 'node:child_process'
 import { once } from 'node:events'
 import { createServer, type IncomingMessage, request, type ServerResponse } from 'node:http'
 import { createServer as createHttpsServer } from 'node:https'
 import { createServer as createTcpServer, type Server } from 'node:net'
 import { text } from 'node:stream/consumers'
 import { after, before, describe, test } from 'node:test'
-import { promisify } from 'node:util'
 import { systemClock, systemRandom } from '#base'
 import { createCertificateAuthority } from '#codec'
 import { findFreePorts } from '#local'
@@ -68,14 +66,15 @@ const REDIRECTS = ['/go?login', '/go?http://HOST/a/../go?/login', '/go?/broken',
 for (const [Name, binary] of Object.entries({ old: OLD_ENVOY, new: ENVOY })) {
   describe(`${Name} Envoy`, () => {
     let [app, tls, tcp, admin, inbound, upstream] = [0, 0, 0, 0, 0, 0]
-    let preStop: readonly string[] = []
+    let preStop = ''
+    let ready = 0
     let hookHeaders: Readonly<Record<string, string>> = {}
     /** The port of each listener, by its target. */
     const ports = new Map<string, number>()
     const at = (target: string) => ports.get(target) ?? 0
 
     before(async () => {
-      const free = [...(await findFreePorts(20))]
+      const free = [...(await findFreePorts(21))]
       ;[app = 0, tls = 0, tcp = 0, admin = 0, inbound = 0, upstream = 0] = free.splice(0, 6)
       const ca = createCertificateAuthority({ days: 1 }, { clock: systemClock, random: systemRandom })
       await listening(createServer(application), app)
@@ -94,7 +93,8 @@ for (const [Name, binary] of Object.entries({ old: OLD_ENVOY, new: ENVOY })) {
       const annotations = { 'prometheus.io/scrape': 'true', 'prometheus.io/port': String(app) }
       const sidecar = injectedSidecar({ metadata: { name: Name, annotations }, spec: { containers } }, () => free.pop())
       for (const { target, listenerPort } of sidecar.listeners) ports.set(target, listenerPort)
-      preStop = sidecar.preStop.map((word) => word.replace('/19000', `/${admin}`))
+      preStop = sidecar.preStop
+      ready = free.pop() ?? 0
       const { spec } = sidecar.pod
       const sent = spec.containers[0]?.lifecycle?.preStop?.httpGet?.httpHeaders ?? []
       hookHeaders = Object.fromEntries(sent.map(({ name, value }) => [name, value]))
@@ -119,6 +119,7 @@ for (const [Name, binary] of Object.entries({ old: OLD_ENVOY, new: ENVOY })) {
       const body = { Name, Address: LOOPBACK, Port: app, Connect: { SidecarService: { Port: inbound, Proxy: proxy } } }
       await datacenter.client.expect('PUT', '/v1/agent/service/register', { body })
       const words = ['connect', 'envoy', '-sidecar-for', Name, '-envoy-binary', binary, '-http-addr', agent]
+      words.push('-answer-lifecycle', `-envoy-ready-bind-address=${LOOPBACK}`, `-envoy-ready-bind-port=${ready}`)
       const flags = ['--concurrency', '1', '--log-level', 'warning', '--drain-time-s', '0']
       const envoy = bed.programs.start(Name, [HANSE, ...words, '-admin-bind', `${LOOPBACK}:${admin}`, '--', ...flags], {
         env,
@@ -203,8 +204,11 @@ for (const [Name, binary] of Object.entries({ old: OLD_ENVOY, new: ENVOY })) {
     test("after Envoy's drain time, the delayed preStop hook and calls in both directions still work", async () => {
       const calls = async () => assert.equal(await ask(upstream, '/call'), '200 page /call')
       await eventually('the service calls itself', calls)
-      const [shell = '', ...args] = preStop
-      assert.match((await promisify(execFile)(shell, args)).stdout, /^HTTP\/1.1 200/)
+      // The hook returns only when the application stops listening.
+      ask(ready, preStop, { headers: hookHeaders }).catch(() => {})
+      await eventually('Envoy drains', async () =>
+        assert.match(await ask(admin, '/stats?filter=self_ready.upstream_rq_total'), /: [1-9]/),
+      )
       const startMs = performance.now()
       assert.equal(await ask(at('/drain'), '/drain', { headers: hookHeaders }), '200 page /drain')
       assert.ok(performance.now() - startMs > 900)

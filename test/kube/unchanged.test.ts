@@ -32,11 +32,9 @@ let remote: Namespace
 before(() => {
   clusters = new Clusters()
   loadDatabaseImage(clusters)
-  // Many pods restart at once on few cores, so callers can take longer than usual to learn of a terminating pod.
   clusters.write('small.json', {
     server: { replicas: 1 },
     meshGateway: { replicas: 1 },
-    connectInject: { drainSeconds: 5 },
   })
   const values = '-primary-values small.json -secondary-values small.json'
   // In the long run, document.test.ts covers invitations, so this file covers the federation secret.

@@ -5,19 +5,15 @@
  * does not prevent a Job from completing. The volume with the pod's ACL token is not mounted in application containers.
  */
 import { SIDECAR_PORTS } from '#base'
+import { POD_HOOK_KEY } from '#mesh'
 import { AnnotationReader, INJECTED_METADATA_KEYS, INJECTED_STATUS, MANAGED_BY_LABEL_VALUE } from './annotations.ts'
 import { buildEnvoyArguments } from './envoy-arguments.ts'
 import type { InjectionSettings } from './injection-settings.ts'
-import { hookKeyEnvironment, withRewrittenProbesAndHooks } from './kubelet-handlers.ts'
+import { withRewrittenProbesAndHooks } from './kubelet-handlers.ts'
 import { type ExposedPath, type PodMeshOptions, type PodService, servicesWithDedicatedSidecar } from './pod-options.ts'
 import { type Container, type InjectablePod, isNativeSidecar } from './pods.ts'
 import { DEFAULT_SIDECAR_UIDS, type SidecarUids } from './proxy-user.ts'
-import {
-  appShutdownDelaySeconds,
-  buildSidecarPreStopHook,
-  extendedGracePeriod,
-  withShutdownDelay,
-} from './termination.ts'
+import { buildSidecarPreStopHook, extendedGracePeriod, planShutdown, withShutdownDelay } from './termination.ts'
 import { upstreamEnvVars } from './upstream-annotation.ts'
 
 /** Name of the init container. */
@@ -62,7 +58,7 @@ export function injectSidecar(
   const sidecars = servicesWithDedicatedSidecar(options).map((service, index) =>
     sidecar({ service, index, users }, pod, options, settings, servers),
   )
-  const drainSeconds = appShutdownDelaySeconds(pod, settings)
+  const shutdown = planShutdown(pod, settings, options.hookKey)
   const own = [initContainer(pod, options, settings, servers, users), ...(settings.nativeSidecars ? sidecars : [])]
   const others = applications(spec.initContainers ?? [])
   const running = startsSidecarFirst(pod, options, settings) ? 0 : others.findIndex(isNativeSidecar)
@@ -80,9 +76,9 @@ export function injectSidecar(
     },
     spec: {
       ...spec,
-      ...extendedGracePeriod(pod, drainSeconds),
+      ...extendedGracePeriod(pod, shutdown),
       containers: [
-        ...applications(spec.containers).map((container) => withShutdownDelay(container, drainSeconds)),
+        ...applications(spec.containers).map((container) => withShutdownDelay(container, shutdown)),
         // Without native sidecar support, run Envoy as a regular container. As an init container it would never exit,
         // so the application would never start.
         ...(settings.nativeSidecars ? [] : sidecars.map(({ restartPolicy: _, ...container }) => container)),
@@ -300,9 +296,9 @@ function sidecar(
     imagePullPolicy,
     restartPolicy: 'Always',
     command: ['envoy', ...buildEnvoyArguments(flags, annotations)],
-    ...hookKeyEnvironment(options.rewrittenHandlers),
+    ...(options.hookKey && { env: [{ name: POD_HOOK_KEY.variable, value: options.hookKey }] }),
     resources: resourcesOf(annotations, sidecarResources),
-    lifecycle: { preStop: buildSidecarPreStopHook(pod, SIDECAR_PORTS.admin + index, settings) },
+    lifecycle: { preStop: buildSidecarPreStopHook(pod, index, settings, options.hookKey) },
     // Application containers start only once Envoy has its configuration.
     startupProbe: { ...probe, periodSeconds: 1, failureThreshold: 600 },
     readinessProbe: { ...probe, periodSeconds: 10 },

@@ -75,13 +75,6 @@ function withKey(hook: ProbeOrHookHandler, value: string | undefined): ProbeOrHo
   return { ...hook, httpGet: { ...hook.httpGet, httpHeaders: [...own, { name: POD_HOOK_KEY.header, value }] } }
 }
 
-/** Returns the fields of the sidecar container that give Envoy the key of the rewritten hooks. */
-export function hookKeyEnvironment(rewritten: readonly RewrittenProbeOrHook[]): Pick<Container, 'env'> {
-  const headers = rewritten.flatMap(({ handler }) => handler.httpGet?.httpHeaders ?? [])
-  const key = headers.findLast(({ name }) => name === POD_HOOK_KEY.header)
-  return key ? { env: [{ name: POD_HOOK_KEY.variable, value: key.value }] } : {}
-}
-
 function rewrite(written: ProbeOrHookHandler, ports: { port: number; listenerPort: number }, delayMs: number) {
   const { tcpSocket: _, ...rest } = written
   const { httpGet, grpc, periodSeconds = DEFAULT_PERIOD_SECONDS } = written

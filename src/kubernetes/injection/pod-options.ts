@@ -62,6 +62,8 @@ export interface PodMeshOptions extends WorkloadOptions {
   readonly proxyConfig: Readonly<Record<string, unknown>>
   /** The probes and hooks to rewrite; empty for a pod that is already injected. */
   readonly rewrittenHandlers: readonly RewrittenProbeOrHook[]
+  /** The key that hooks send to Envoy; undefined if the pod is already injected, or its kubelet may not send headers. */
+  readonly hookKey: string | undefined
   readonly excluded: {
     readonly inboundPorts: readonly number[]
     readonly outboundPorts: readonly number[]
@@ -220,7 +222,7 @@ function assertValidNames(services: readonly PodService[], hasQualifiedNames: bo
     )
 }
 
-type PlaintextAccess = Pick<PodMeshOptions, 'exposedPaths' | 'listeners' | 'rewrittenHandlers'>
+type PlaintextAccess = Pick<PodMeshOptions, 'exposedPaths' | 'listeners' | 'rewrittenHandlers' | 'hookKey'>
 
 const storedAccess = (annotations: AnnotationReader): PlaintextAccess => ({
   exposedPaths: annotations
@@ -228,6 +230,7 @@ const storedAccess = (annotations: AnnotationReader): PlaintextAccess => ({
     .map((each) => ExposedPath.fromJson(each, '', { unknownKeys: 'skip' })),
   listeners: parsePodListeners(annotations.objects('pod-listeners')),
   rewrittenHandlers: [],
+  hookKey: undefined,
 })
 
 /** Chooses how the kubelet and Prometheus reach a new pod's application. */
@@ -257,6 +260,7 @@ function plaintextAccess(
   const scraped = isScraped ? buildPrometheusListeners(pod, directPorts) : []
   return {
     rewrittenHandlers,
+    hookKey,
     exposedPaths: rewrittenHandlers.flatMap(({ exposedPath }) => exposedPath ?? []),
     listeners: [...rewrittenHandlers.flatMap(({ listener }) => listener ?? []), ...scraped],
   }

@@ -113,13 +113,25 @@ test('probes of another host, of an excluded port or of the sidecar stay as they
 test('the delay before shutdown is added to the grace period, and a pod without one ends at once', () => {
   const endOf = (terminationGracePeriodSeconds: number) => {
     const { spec } = stored(podWith({}, {}, { terminationGracePeriodSeconds }))
-    return [spec.terminationGracePeriodSeconds, spec.containers[0]?.lifecycle?.preStop?.sleep?.seconds]
+    return [spec.terminationGracePeriodSeconds, spec.containers[0]?.lifecycle?.preStop?.httpGet?.path]
   }
   assert.deepEqual([0, 1, 7_200].map(endOf), [
     [0, undefined],
-    [3, 2],
-    [7_202, 2],
+    [9, '/prestop/application/2'],
+    [7_208, '/prestop/application/2'],
   ])
+})
+
+test('Envoy holds the shutdown only if that keeps the order in which the containers stop', () => {
+  const hooksOf = (...sleeps: number[]) => {
+    const containers = sleeps.map((seconds, at) => ({ name: `c${at}`, lifecycle: { preStop: { sleep: { seconds } } } }))
+    const { spec } = stored(podWith({}, {}, { containers }))
+    const hooks = [spec.initContainers?.[1], ...spec.containers].map((each) => each?.lifecycle?.preStop)
+    return hooks.map((hook) => hook?.httpGet?.path ?? hook?.sleep?.seconds)
+  }
+  assert.deepEqual(hooksOf(5, 5), ['/prestop/sidecar/5', '/prestop/application/5', '/prestop/application/5'])
+  assert.deepEqual(hooksOf(1, 5), ['/prestop/sidecar/0', 2, 5])
+  assert.deepEqual(hooksOf(60), ['/prestop/sidecar/0', 60])
 })
 
 test("an application's own preStop hook is delayed if it names a shell, and otherwise gets a warning", () => {

@@ -27,6 +27,7 @@ import { BootstrapSettings, type Environment, invalidSettingError } from './sett
 import { buildAdminPathListener, singleEndpointCluster, toEnvoyAddress } from './static-resources.ts'
 import { buildStatsSinks } from './stats-sinks.ts'
 import { fastStatsTagExtractors, fixedStatsTags, statsTagExtractors } from './stats-tags.ts'
+import { READY_CLUSTER, terminationHookFilters, terminationHookRoutes } from './termination-hooks.ts'
 import { addCredentialsFilter, type GrpcAuthMetadata, trafficStatsSink } from './traffic-reports.ts'
 
 /** The xDS server that a proxy connects to. */
@@ -64,7 +65,8 @@ export interface BootstrapOptions {
   /** The address of the readiness listener. */
   readonly ready?: HostPort
   /**
-   * Whether the readiness listener also serves consul-dataplane's lifecycle endpoints (graceful startup and shutdown).
+   * Whether the readiness listener also serves consul-dataplane's lifecycle endpoints (graceful startup and shutdown),
+   * and a pod's preStop hooks.
    */
   readonly servesLifecycle?: boolean
   readonly prometheus: {
@@ -144,7 +146,13 @@ export function buildBootstrap(options: BootstrapOptions): Bootstrap {
       },
     },
     bootstrap_extensions: [INTERNAL_LISTENERS],
-    layered_runtime: { layers: [{ name: 'base', static_layer: { 're2.max_program_size.error_level': 1_048_576 } }] },
+    layered_runtime: {
+      layers: [
+        { name: 'base', static_layer: { 're2.max_program_size.error_level': 1_048_576 } },
+        // The preStop hook changes the runtime through the admin interface.
+        ...(options.servesLifecycle ? [{ name: 'admin', admin_layer: {} }] : []),
+      ],
+    },
     static_resources: {
       clusters: [
         // Envoy requires an SDS cluster to precede the clusters that use it.
@@ -210,6 +218,7 @@ const dynamicResources = (options: BootstrapOptions): Bootstrap['dynamic_resourc
 const LIFECYCLE_ROUTES: readonly Route[] = [
   { match: { path: '/graceful_startup' }, route: { cluster: ADMIN_CLUSTER, prefix_rewrite: '/ready' } },
   { match: { path: '/graceful_shutdown' }, direct_response: { status: 200 } },
+  ...terminationHookRoutes(ADMIN_CLUSTER),
 ]
 
 /** Returns the listeners that expose selected paths of the admin interface. */
@@ -240,17 +249,24 @@ function adminPathListeners({ ready, servesLifecycle, prometheus }: BootstrapOpt
     ...shown('envoy_metrics_listener', 'envoy_metrics', stats, { prefix: '/stats' }, '/stats'),
     ...shown('envoy_ready_listener', 'envoy_ready', ready, { path: '/ready' }, '/ready').map((each) =>
       // Accept IPv4 too, because Kubernetes Jobs call the lifecycle endpoints on 127.0.0.1, even in IPv6 pods.
-      servesLifecycle === true ? { ...each, extraRoutes: LIFECYCLE_ROUTES, acceptsIPv4: true } : each,
+      servesLifecycle === true
+        ? { ...each, extraRoutes: LIFECYCLE_ROUTES, filters: terminationHookFilters(ADMIN_CLUSTER), acceptsIPv4: true }
+        : each,
     ),
   ]
 }
 
 const endpointAt = (at: HostPort | string) => (typeof at === 'string' ? { pipe: { path: at } } : toEnvoyAddress(at))
 
+const dialable = (at: HostPort): HostPort => (['0.0.0.0', '::'].includes(at.host) ? { ...at, host: '127.0.0.1' } : at)
+
 const DISCOVERY = { ignore_health_on_host_removal: false }
 
 /** Returns the local clusters that the listeners of adminPathListeners() route to. */
-function localClusters({ admin, prometheus }: BootstrapOptions, wanted: ReadonlySet<string>): Cluster[] {
+function localClusters(
+  { admin, prometheus, ready, servesLifecycle }: BootstrapOptions,
+  wanted: ReadonlySet<string>,
+): Cluster[] {
   const named = (name: string) => ({ name, discovery: DISCOVERY, protocol: 'http' })
   const backend = { host: '127.0.0.1', port: prometheus.backendPort ?? 0 }
   const { service } = prometheus
@@ -260,6 +276,9 @@ function localClusters({ admin, prometheus }: BootstrapOptions, wanted: Readonly
       singleEndpointCluster('admin', endpointAt(admin), named(ADMIN_CLUSTER)),
       singleEndpointCluster('admin', toEnvoyAddress(backend), named(METRICS_BACKEND_CLUSTER)),
     ].filter(({ name = '' }) => wanted.has(name)),
+    ...(ready && servesLifecycle
+      ? [singleEndpointCluster('admin', toEnvoyAddress(dialable(ready)), named(READY_CLUSTER))]
+      : []),
     ...(service === undefined
       ? []
       : [singleEndpointCluster('admin', toEnvoyAddress(service.at), named(SERVICE_METRICS_CLUSTER), fallback)]),

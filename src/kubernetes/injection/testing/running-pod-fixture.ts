@@ -56,6 +56,6 @@ export function injectedSidecar(written: InjectablePod, freePort: () => number |
   const Paths = options.exposedPaths.map(({ path: Path, port: LocalPathPort, listenerPort }) => ({
     ...{ Path, LocalPathPort, ListenerPort: ports.get(listenerPort) },
   }))
-  const preStop = pod.spec.initContainers?.[1]?.lifecycle?.preStop?.exec?.command ?? []
+  const preStop = pod.spec.initContainers?.[1]?.lifecycle?.preStop?.httpGet?.path ?? ''
   return { pod, listeners, preStop, proxy: { Config: { [POD_LISTENERS_CONFIG_KEY]: listeners }, Expose: { Paths } } }
 }

@@ -1,0 +1,47 @@
+/**
+ * The xDS resources that a terminating sidecar's preStop hook uses (bootstrap/termination-hooks.ts). The hook switches
+ * the routes on through Envoy's runtime, so it needs no server at that moment.
+ */
+import { type ProxyConfig, REFUSED_HEADER, TERMINATING_CONFIG_KEY } from '#mesh'
+import { buildCluster } from '../cluster.ts'
+import type { ProxyResources, Route, RouteConfiguration } from '../kinds.ts'
+import { inboundPortClusterName, servedInboundPorts } from './inbound-groups.ts'
+
+/** Followed by an application port, this is the runtime key with the percentage of its requests that Envoy refuses. */
+export const REFUSAL_RUNTIME_PREFIX = 'hanse.refused.'
+/** An empty cluster, by which the hook sees that the servers know of the termination. */
+export const TERMINATING_CLUSTER = 'pod_terminating'
+
+const refusal = (port: number): Route => ({
+  match: {
+    prefix: '/',
+    runtime_fraction: { default_value: { numerator: 0 }, runtime_key: `${REFUSAL_RUNTIME_PREFIX}${port}` },
+  },
+  direct_response: { status: 503 },
+  response_headers_to_add: [{ header: { key: REFUSED_HEADER, value: 'terminating' } }],
+})
+
+/** A response from the application must not carry the marker, or the caller would repeat a request that has run. */
+const withoutMarker = (route: Route): Route => ({
+  ...route,
+  response_headers_to_remove: [...(route.response_headers_to_remove ?? []), REFUSED_HEADER],
+})
+
+/** Adds the refusal to each inbound route table of a sidecar, and the cluster that reports the termination. */
+export function withTermination(config: ProxyConfig, resources: ProxyResources): ProxyResources {
+  if (config.Kind !== 'connect-proxy') return resources
+  const ports = new Map(servedInboundPorts(config).map((each) => [inboundPortClusterName(each), each.port]))
+  const withRefusal = (table: RouteConfiguration): RouteConfiguration => {
+    const [host, ...others] = table.virtual_hosts ?? []
+    const port = ports.get(host?.routes?.at(-1)?.route?.cluster ?? '')
+    if (!port || !host?.routes) return table
+    return {
+      ...table,
+      virtual_hosts: [{ ...host, routes: [refusal(port), ...host.routes.map(withoutMarker)] }, ...others],
+    }
+  }
+  const routes = resources.routes.map(withRefusal)
+  if (config.Config[TERMINATING_CONFIG_KEY] !== true) return { ...resources, routes }
+  const marker = buildCluster('internal', { name: TERMINATING_CLUSTER, endpoints: [] })
+  return { ...resources, routes, clusters: [...resources.clusters, marker] }
+}
