@@ -30,6 +30,9 @@ global:
   image: ""
   # Envoy image, used by sidecars and gateways.
   imageEnvoy: envoyproxy/envoy:v1.40.2
+  # Create a PodDisruptionBudget for each gateway, and for a controller with several replicas. Delete your own budgets for these pods first,
+  # because Kubernetes cannot evict a pod that has two. If unset, follows global.defaults. (type: boolean)
+  disruptionBudgets: null
   # Image pull policy: Always, IfNotPresent or Never.
   imagePullPolicy: IfNotPresent
   # Image pull secrets for the chart's pods, as a list of `- name: …`. Not added to injected pods.
@@ -399,7 +402,7 @@ connectInject:
       limits:
         memory: 200Mi
   # Seconds that application containers keep running after pod termination starts, so that callers can stop sending requests. Requires
-  # Kubernetes 1.30. The injector adds these seconds to the pod's grace period.
+  # Kubernetes 1.30. While calls still arrive, the sidecar waits up to 6 seconds longer. The injector adds both to the pod's grace period.
   drainSeconds: 2
   sidecarProxy:
     # Start Envoy before a pod's own init containers, so that they use the mesh. Requires Kubernetes 1.29. Always on with
@@ -541,7 +544,7 @@ ingressGateways:
         cpu: 50m
       limits:
         memory: 500Mi
-    # Termination grace period. The pod keeps accepting connections until 10 seconds before the period ends.
+    # Termination grace period. The pod serves until 10 seconds before the period ends, and then waits for running calls.
     terminationGracePeriodSeconds: 30
     # Pod affinity, as a YAML string. By default, pods prefer different nodes. (type: string)
     affinity: null

@@ -39,6 +39,8 @@ export function resolveDefaults(generation = '') {
     namespaceLabel: since('0.3'),
     /** Envoy starts before a pod's own init containers, also with flat names. */
     sidecarFirst: since('0.3'),
+    /** The chart creates PodDisruptionBudgets for gateways, which would conflict with a user's own. */
+    disruptionBudgets: since('0.3'),
     /** `hanse k8s federate` joins secondaries by invitation instead of sharing the federation secret. */
     invitations: since('0.3'),
   } as const

@@ -26,7 +26,7 @@ const Address = '127.0.0.1'
 const PROTOCOLS = { http: 'http', grpc: 'grpc', tcp: 'tcp', last: 'http' } as const
 type Service = keyof typeof PROTOCOLS
 const SERVICES = Object.keys(PROTOCOLS) as Service[]
-const PATIENT = { timeoutMs: 90_000 }
+const PATIENT = { timeoutMs: 45_000 }
 const injected = injectedSidecar({ metadata: { name: 'pod' }, spec: { containers: [{ name: 'app' }] } }, () => 0)
 const appHook = injected.pod.spec.containers[0]?.lifecycle?.preStop?.httpGet
 const KEY = appHook?.httpHeaders?.[0]?.value ?? ''

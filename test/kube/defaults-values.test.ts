@@ -58,7 +58,7 @@ test("explicit values and the user's own gossip key win", async () => {
   assert.deepEqual(fileOf(objects, 'defaults.json'), { defaults: '0.3', ...optOuts })
   const { namespaceLabel, sidecarFirst } = fileOf(objects, 'further.json').injection
   assert.deepEqual([namespaceLabel, sidecarFirst], [true, true])
-  assert.doesNotMatch(JSON.stringify(objects), /"hanse\/defaulted-values":"[^"]*global\./)
+  assert.doesNotMatch(JSON.stringify(objects), /"hanse\/defaulted-values":"[^"]*global\.(?!disruptionBudgets)/)
   assert.match(enabledIn(await render(raised({ gossipEncryption: { secretName: 'own', secretKey: 'k' } }))), / own$/)
   assert.match(enabledIn(await render({ ...RAISED, server: { extraConfig: { encrypt: 'key' } } })), /injection$/)
 })

@@ -241,7 +241,30 @@ test("the production checklist's values all take effect, and add disruption budg
   const values = merged(primaryValues({ connectInject: { enabled: true } }), parse(recommended))
   assert.deepEqual(await withoutEffect(values), [])
   const budgets = (await render(values)).filter(({ kind }) => kind === 'PodDisruptionBudget')
-  assert.deepEqual(budgets.map(({ metadata }) => metadata.name).sort(), ['consul-controller', 'consul-server'])
+  assert.deepEqual(budgets.map(({ metadata }) => metadata.name).sort(), [
+    'consul-controller',
+    'consul-mesh-gateway',
+    'consul-server',
+  ])
+})
+
+test('each gateway gets a budget that lets a single replica go, and an image without bash only sleeps', async () => {
+  const gateways = {
+    ingressGateways: { enabled: true },
+    terminatingGateways: { enabled: true },
+    connectInject: { enabled: true, apiGateway: { enabled: true } },
+  }
+  const budgetsOf = (objects: readonly Rendered[]) =>
+    objects.filter(({ kind, metadata }) => kind === 'PodDisruptionBudget' && metadata.name.endsWith('-gateway'))
+  const objects = await render(primaryValues({ ...gateways, global: { disruptionBudgets: true } }))
+  assert.partialDeepStrictEqual(budgetsOf(objects), Array(3).fill({ spec: { maxUnavailable: 1 } }))
+  assert.ok(objects.some(({ data }) => data?.['further.json']?.includes('"kind":"PodDisruptionBudget"')))
+  assert.equal(JSON.stringify(objects).match(/drain_listeners\?graceful/g)?.length, 4)
+  const plain = await render(
+    primaryValues({ ...gateways, global: { imageEnvoy: 'envoyproxy/envoy:distroless-v1.40.2' } }),
+  )
+  assert.deepEqual(budgetsOf(plain), [])
+  assert.doesNotMatch(JSON.stringify(plain), /drain_listeners/)
 })
 
 test('one value turns on backups, and the servers accept the settings for a volume, a bucket and the audit log', async () => {

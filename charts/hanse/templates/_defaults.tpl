@@ -67,7 +67,8 @@ This runs before the values are validated, so it must expect any type.
 {{- $before := (dig "data" "further.json" "{}" $installed | fromJson).defaults | default $generation -}}
 {{- if semverCompare (print "<" $before) $generation -}}
 {{- $changed := list -}}
-{{- range $path := $followed -}}
+{{- /* Losing the budgets interrupts nothing. */ -}}
+{{- range $path := without $followed "global.disruptionBudgets" -}}
 {{- if ne (dig $before $path "" $table.values | toString) (dig $generation $path "" $table.values | toString) -}}{{- $changed = append $changed $path -}}{{- end -}}
 {{- end -}}
 {{- if not $global.defaults -}}

@@ -203,7 +203,7 @@ all gateways share, including mesh gateways.
   securityContext:
     {{- include "hanse.containerSecurity" $root | nindent 4 }}
   # Hot restart binds a socket that would conflict with other Envoys in the host network.
-  command: [envoy, --config-path, /consul/{{ $component }}/envoy-bootstrap.json, --log-level, warning, --disable-hot-restart]
+  command: [envoy, --config-path, /consul/{{ $component }}/envoy-bootstrap.json, --log-level, warning, --disable-hot-restart, --drain-strategy, immediate]
   volumeMounts:
     - { name: tmp, mountPath: /tmp }
     - { name: bootstrap, mountPath: /consul/{{ $component }}, readOnly: true }
@@ -220,7 +220,6 @@ placeholder "GATEWAY-NAME" and adds the ports. @param list: kind, the gateway's 
 {{- define "hanse.edgeGateway" -}}
 {{- $kind := index . 0 -}}{{- $gateway := index . 1 -}}{{- $defaults := index . 2 -}}{{- $root := index . 3 -}}
 {{- $labels := include "hanse.labels" $root -}}
-{{- $canSleep := semverCompare ">=1.30-0" $root.Capabilities.KubeVersion.Version -}}
 {{- $object := printf "%s-%s" (include "hanse.name" $root) $gateway.name -}}
 {{- $isTerminating := eq $kind "terminating-gateway" -}}
 {{- $ports := ternary (list (dict "port" 8443)) ($gateway.service | default dict).ports $isTerminating -}}
@@ -338,14 +337,10 @@ spec:
             - { name: gateway-{{ .port }}, containerPort: {{ .port }} }
             {{- end }}
             - { name: ready, containerPort: {{ include "hanse.readyPort" $root }} }
-          # Keep accepting connections until clients have seen the endpoint removal. Envoy closes the remaining ones when it exits.
+          # Keep accepting connections until clients have seen the endpoint removal.
           lifecycle:
             {{- $sleep := max (sub $seconds 10) 1 }}
-            {{- if $canSleep }}
-            preStop: { sleep: { seconds: {{ $sleep }} } }
-            {{- else }}
-            preStop: { exec: { command: [sleep, "{{ $sleep }}"] } }
-            {{- end }}
+            {{- include "hanse.gatewayPreStop" (dict "root" $root "accepts" $sleep "ends" (sub $seconds 2) "sleeps" $sleep) | nindent 12 }}
           # Envoy is ready once all its listeners are up. Probe often during startup, and less often afterwards.
           startupProbe:
             httpGet: { path: /ready, port: ready }
@@ -357,4 +352,7 @@ spec:
             failureThreshold: 2
           resources:
             {{- include "hanse.asYaml" (list $gateway.resources $root) | nindent 12 }}
+{{- if $root.Values.global.disruptionBudgets }}
+{{ include "hanse.disruptionBudget" (list $object (dict "component" $kind "gateway" $gateway.name) $root) }}
+{{- end }}
 {{- end -}}

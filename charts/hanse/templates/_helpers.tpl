@@ -159,6 +159,9 @@ podAntiAffinity:
             app: consul
             release: {{ .release }}
             component: {{ .component }}
+            {{- with .gateway }}
+            gateway: {{ . }}
+            {{- end }}
 {{- end -}}
 
 {{/* Renders a value as YAML. A string is evaluated as a template. */}}
@@ -183,7 +186,7 @@ affinity:
 {{- if $of.affinity }}
   {{- include "hanse.asYaml" (list $of.affinity $root) | nindent 2 }}
 {{- else }}
-  {{- include "hanse.spread" (dict "release" $root.Release.Name "component" .component) | nindent 2 }}
+  {{- include "hanse.spread" (dict "release" $root.Release.Name "component" .component "gateway" (ternary $of.name "" (hasSuffix "-gateway" .component))) | nindent 2 }}
 {{- end }}
 {{- with $root.Values.global.imagePullSecrets }}
 imagePullSecrets:
@@ -219,6 +222,7 @@ still be running during an upgrade. Settings added since then therefore go in a 
       "initResources" $inject.initContainer.resources
       "metrics" (dict "enabled" $showsMetrics "scrapePort" (int $inject.metrics.defaultPrometheusScrapePort)
         "scrapePath" $inject.metrics.defaultPrometheusScrapePath "merged" $inject.metrics.defaultEnableMerging)) -}}
+{{- if .Values.global.disruptionBudgets -}}{{- $_ := set $settings "disruptionBudgets" true -}}{{- end -}}
 {{- with .Values.global.defaults -}}{{- $_ := set $settings "defaults" . -}}{{- end -}}
 {{- toJson $settings }}
 {{- end -}}

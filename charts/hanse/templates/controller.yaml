@@ -179,24 +179,8 @@ spec:
             failureThreshold: 6
           resources:
             {{- include "hanse.asYaml" (list .Values.controller.resources $) | nindent 12 }}
-{{- if and .Values.connectInject.enabled (gt (int .Values.controller.replicas) 1) }}
----
-# Injected pods cannot be created while no controller is running. With one replica, a budget would only block node drains.
-apiVersion: policy/v1
-kind: PodDisruptionBudget
-metadata:
-  name: {{ $name }}-controller
-  namespace: {{ .Release.Namespace }}
-  labels:
-    {{- $labels | nindent 4 }}
-    component: controller
-spec:
-  maxUnavailable: 1
-  selector:
-    matchLabels:
-      app: consul
-      release: {{ .Release.Name }}
-      component: controller
+{{- if and (or .Values.connectInject.enabled $global.disruptionBudgets) (gt (int .Values.controller.replicas) 1) }}
+{{ include "hanse.disruptionBudget" (list (print $name "-controller") (dict "component" "controller") .) }}
 {{- end }}
 {{- if or .Values.controller.enabled .Values.connectInject.enabled }}
 ---

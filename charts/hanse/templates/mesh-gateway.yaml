@@ -85,7 +85,7 @@ spec:
       serviceAccountName: {{ $name }}-mesh-gateway
       automountServiceAccountToken: false
       enableServiceLinks: false
-      terminationGracePeriodSeconds: 30
+      terminationGracePeriodSeconds: 60
       {{- if $gateway.hostNetwork }}
       hostNetwork: true
       {{- end }}
@@ -152,6 +152,8 @@ spec:
             {{- if or $gateway.hostNetwork $gateway.hostPort }}
             # Drain briefly, because the replacement pod cannot start until this one releases the port.
             - -drain-timeout=2s
+            {{- else }}
+            - -drain-timeout=35s
             {{- end }}
           volumeMounts:
             - { name: tmp, mountPath: /tmp }
@@ -171,9 +173,9 @@ spec:
           {{- if not (or $gateway.hostNetwork $gateway.hostPort) }}
           # Keep accepting connections for a while: Kubernetes routes to a terminating pod as long as no other pod is ready.
           lifecycle:
-            {{- if and (eq $gateway.proxy "Envoy") (semverCompare ">=1.30-0" .Capabilities.KubeVersion.Version) }}
-            # Envoy closes all connections when it exits. After this delay, most clients have moved to other gateways.
-            preStop: { sleep: { seconds: 20 } }
+            {{- if eq $gateway.proxy "Envoy" }}
+            # A mesh gateway cannot ask callers to reconnect, so it waits until their pooled connections expire, after 30 seconds.
+            {{- include "hanse.gatewayPreStop" (dict "root" . "accepts" 20 "stopsListening" true "ends" 55 "sleeps" 40) | nindent 12 }}
             {{- else }}
             preStop: { exec: { command: [sleep, "5"] } }
             {{- end }}
@@ -189,4 +191,7 @@ spec:
             failureThreshold: 2
           resources:
             {{- include "hanse.asYaml" (list $gateway.resources $) | nindent 12 }}
+{{- if $global.disruptionBudgets }}
+{{ include "hanse.disruptionBudget" (list (print $name "-mesh-gateway") (dict "component" "mesh-gateway") .) }}
+{{- end }}
 {{- end }}

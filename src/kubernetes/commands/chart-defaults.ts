@@ -102,4 +102,11 @@ export const DEFAULTED_VALUES: readonly DefaultedValue[] = [
       injection.enabled && (injection.sidecarFirst || resolveWorkloadOptions(injection).startsSidecarFirst),
     effect: 'in new pods, their calls pass through the sidecar',
   },
+  {
+    path: 'global.disruptionBudgets',
+    option: 'disruptionBudgets',
+    feature: 'disruption budgets',
+    isOn: ({ disruptionBudgets }) => disruptionBudgets,
+    effect: 'delete your own budgets for the gateways and the controller, because a pod with two cannot be evicted',
+  },
 ]

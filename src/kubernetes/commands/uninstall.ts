@@ -42,7 +42,7 @@ export interface UninstallOptions {
 }
 
 /** Timeout for each step: stopping the controller, `helm uninstall`, and termination of the other pods. */
-const TERMINATION_TIMEOUT_SECONDS = 60
+const TERMINATION_TIMEOUT_SECONDS = 90
 
 /**
  * Uninstalls a release and, with `deleteData`, deletes its data.

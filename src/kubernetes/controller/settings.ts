@@ -39,6 +39,8 @@ export const ControllerSettings = struct('ControllerSettings', {
   release: string,
   /** `global.defaults`: the generation of defaults; empty if none is set. */
   defaults: string,
+  /** `global.disruptionBudgets`: whether gateways have PodDisruptionBudgets. */
+  disruptionBudgets: bool,
   logJson: bool,
   namespace: string,
   datacenter: string,

@@ -1,5 +1,5 @@
 /**
- * Watches, writes and deletes the Deployments, Services and ServiceAccounts of Gateway API gateways.
+ * Watches, writes and deletes the Kubernetes objects that run Gateway API gateways.
  */
 import type { Informer, InformerDependencies } from '../../api/informer.ts'
 import type { KubeObject, KubeResourceType } from '../../api/kube-api.ts'
@@ -31,6 +31,13 @@ import type { ControllerSettings } from '../settings.ts'
 import type { GatewayApiInformers } from './gateway-api-informers.ts'
 
 const KIND = 'api-gateway'
+const BUDGETS: KubeResourceType = {
+  group: 'policy',
+  version: 'v1',
+  plural: 'poddisruptionbudgets',
+  kind: 'PodDisruptionBudget',
+  namespaced: true,
+}
 
 export class GatewayWorkloadClient {
   readonly #settings: ControllerSettings
@@ -65,6 +72,7 @@ export class GatewayWorkloadClient {
       { resource: SERVICE_ACCOUNTS, cache: watch(SERVICE_ACCOUNTS) },
       { resource: SERVICES, cache: this.#services },
       { resource: DEPLOYMENTS, cache: this.#deployments },
+      ...(settings.disruptionBudgets ? [{ resource: BUDGETS, cache: watch(BUDGETS) }] : []),
     ]
     this.#pods = informers.watch({ resource: PODS, ...scope, labelSelector: `component=${KIND},release=${release}` })
     const fieldSelector = `metadata.name=${secretNames(settings).caCert.secretName}`
@@ -129,7 +137,9 @@ export class GatewayWorkloadClient {
    * Returns an error message if an unrelated Deployment, Service or ServiceAccount has the name that the gateway needs.
    */
   clashOf({ objectName, namespace }: GatewayWorkloadNames): string | undefined {
-    const clash = this.#kinds.find(({ cache }) => {
+    const clash = this.#kinds.find(({ resource, cache }) => {
+      // A user's own budget takes the place of the generated one.
+      if (resource === BUDGETS) return false
       const there = cache.get(objectName, namespace)
       return there !== undefined && !isGatewayWorkloadOfRelease(this.#settings.release, there)
     })
@@ -158,6 +168,7 @@ export class GatewayWorkloadClient {
       // next plan will reject the Gateway.
       if (this.clashOf(placement) !== undefined) return
       const there = cache.get(placement.objectName, placement.namespace)
+      if (there && !this.#own(cache, placement)) continue
       if (contentOf(there) !== contentOf(object)) await this.#dependencies.api.apply(resource, object)
     }
   }
