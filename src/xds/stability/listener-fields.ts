@@ -34,7 +34,7 @@ export function withConstantListenerFields(config: ProxyConfig, resources: Proxy
 function withConstantFilters(config: ProxyConfig, listener: Listener): Parts {
   const { name, listener_filters: filters = [], filter_chains: chains = [] } = listener
   if (config.Kind === 'connect-proxy') {
-    if (name === outboundListenerName(config)) return splitOffNamedDestinations(listener)
+    if (name === outboundListenerName(config)) return splitOffNamedDestinations(config, listener)
     const isPublic = name === primaryService(config).Public.Name && listener.address?.socket_address
     return isPublic && !hasCustomListener(config) ? publicListener(config, listener) : { listeners: [listener] }
   }
