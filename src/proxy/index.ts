@@ -6,6 +6,7 @@
 export { createGatewayConfigSource } from './gateway/gateway-feed.ts'
 export { buildGatewayServiceDefinition, GatewayRegistration } from './gateway/gateway-registration.ts'
 export { MeshGateway } from './gateway/mesh-gateway.ts'
+export { SniGateway } from './gateway/sni-passthrough.ts'
 export { reportTraffic } from './gateway/traffic-report.ts'
 export { CONFIG_GRACE_PERIODS_MS, type ConfigGracePeriods } from './sidecar/config-expiry.ts'
 export { Sidecar } from './sidecar/sidecar.ts'
