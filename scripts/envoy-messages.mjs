@@ -59,7 +59,12 @@ const NEWER_FIELDS = {
   ],
   'envoy/extensions/filters/network/tcp_proxy/v3/tcp_proxy.proto': [
     'message TcpProxy {',
-    'message Backoff { google.protobuf.Duration base_interval = 1; google.protobuf.Duration max_interval = 2; } Backoff backoff_options = 18;',
+    'message Backoff { google.protobuf.Duration base_interval = 1; google.protobuf.Duration max_interval = 2; } Backoff backoff_options = 18; ' +
+      'enum ConnectMode { IMMEDIATE = 0; ON_DOWNSTREAM_DATA = 1; ON_DOWNSTREAM_TLS_HANDSHAKE = 2; } ConnectMode upstream_connect_mode = 21; google.protobuf.UInt32Value max_early_data_bytes = 22;',
+  ],
+  'envoy/extensions/filters/network/set_filter_state/v3/set_filter_state.proto': [
+    'message Config {',
+    'repeated common.set_filter_state.v3.FilterStateValue on_downstream_tls_handshake = 2;',
   ],
   'envoy/extensions/transport_sockets/tls/v3/tls.proto': ['message UpstreamTlsContext {', 'bool auto_host_sni = 6;'],
   'envoy/extensions/wasm/v3/wasm.proto': [

@@ -41,6 +41,7 @@ export {
   kubernetesServicesByMeshName,
   namedPortUpstreamIds,
   remoteKubernetesServices,
+  remoteServiceNames,
 } from './catalog/kubernetes-virtual-ips.ts'
 export * as proxies from './catalog/proxies.ts'
 export {

@@ -207,6 +207,7 @@ export {
   buildIntentionRules,
   MALFORMED_QUALIFIED_NAME_REGEX,
   MIGRATION_ALIAS_DESCRIPTION,
+  namespaceRegex,
 } from './proxy-config/intention-rules.ts'
 export { withIssuerPolicy } from './proxy-config/issuer-policy.ts'
 export {

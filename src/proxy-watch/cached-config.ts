@@ -38,10 +38,14 @@ export class ProxyConfigSnapshot {
   }
 }
 
+/** How much a config tells about the possible callers. */
+export type CallerDetail = 'none' | 'datacenters' | 'names'
+
 /** Builds one proxy's config for one token, and rebuilds it after each change. */
 export class CachedProxyConfig {
   readonly #factory: WatchFactory
   readonly #issuers: StateWatch<ProxyIssuerPolicy | null>
+  readonly #callers: ReturnType<WatchFactory['knownCallers']> | undefined
   #sidecar: SidecarWatch | undefined
   #meshGateway: MeshGatewayWatch | undefined
   #ingress: IngressWatch | undefined
@@ -56,9 +60,11 @@ export class CachedProxyConfig {
     dependencies: ProxyWatchDependencies,
     shared: SharedWatchPools,
     owner: Omit<WatchOwner, 'onChange'>,
+    callers: CallerDetail,
   ) {
     this.#factory = new WatchFactory(here, dependencies, shared, { ...owner, onChange: () => this.#invalidate() })
     this.#issuers = this.#factory.stateWatch()
+    if (callers !== 'none') this.#callers = this.#factory.knownCallers(callers === 'names')
   }
 
   /**
@@ -87,6 +93,7 @@ export class CachedProxyConfig {
   end(): void {
     for (const parts of [this.#sidecar, this.#meshGateway, this.#ingress, this.#terminatingGateway]) parts?.end()
     this.#issuers.end()
+    this.#callers?.end()
   }
 
   #invalidate(): void {
@@ -95,7 +102,9 @@ export class CachedProxyConfig {
   }
 
   async #build(proxy: AuthorizedProxy): Promise<ProxyConfigSnapshot> {
-    const config = await this.#buildConfig(proxy)
+    const built = await this.#buildConfig(proxy)
+    const KnownCallers = this.#callers?.part.current
+    const config = KnownCallers && built.Kind !== 'mesh-gateway' ? { ...built, KnownCallers } : built
     const { dependencies, here } = this.#factory
     const policy = this.#issuers.get([], (tx) => readIssuerPolicy(dependencies.state, tx, here.datacenter))
     return new ProxyConfigSnapshot(withIssuerPolicy(config, policy))

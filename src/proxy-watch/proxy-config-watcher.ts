@@ -17,7 +17,7 @@ import {
   type RegisteredProxy,
   withAdditionalProxies,
 } from './additional-proxies.ts'
-import { CachedProxyConfig, type ProxyConfigSnapshot } from './cached-config.ts'
+import { CachedProxyConfig, type CallerDetail, type ProxyConfigSnapshot } from './cached-config.ts'
 import type { ProxyWatchDependencies, ProxyWatchServer } from './dependencies.ts'
 import { ProxyKeyAuditor } from './key-audit.ts'
 import { type ProxySubscriber, ProxySubscribers } from './subscribers.ts'
@@ -49,6 +49,8 @@ export interface ProxyConfigClient {
   readonly remoteAddress?: string
   /** Whether the config is for an xDS stream. */
   readonly isEnvoy?: boolean
+  /** Whether the config must list its `KnownCallers`. */
+  readonly hasLanes?: boolean
 }
 
 /** Options of a blocking query for a proxy config. */
@@ -138,7 +140,7 @@ export class ProxyConfigWatcher {
    */
   async *follow(
     name: ProxyRef,
-    { signal, token, remoteAddress, isEnvoy }: ProxyConfigClient,
+    { signal, token, remoteAddress, isEnvoy, hasLanes }: ProxyConfigClient,
     waitMs: () => number,
   ): AsyncGenerator<ProxyConfigSnapshot, void> {
     const { clock, endpoints } = this.#dependencies
@@ -150,7 +152,8 @@ export class ProxyConfigWatcher {
       const rights = await this.#authorizeCurrent(name, registered, token, auditor)
       if (!rights) continue
       const proxy = authorizeAdditionalProxies(registered, rights)
-      const entry = this.#acquire(name, token, rights.key)
+      const callers = !hasLanes ? 'none' : rights.allows.serviceReadAll() ? 'names' : 'datacenters'
+      const entry = this.#acquire(name, token, rights.key, callers)
       const ends = [watch.onFire(onChange), entry.proxyConfig.onChange(onChange), () => this.#release(entry)]
       try {
         const snapshot = await entry.proxyConfig.get(proxy)
@@ -307,9 +310,9 @@ export class ProxyConfigWatcher {
     return isOurs ? this.#dependencies.presence.trackRequest(service.ID) : () => {}
   }
 
-  #acquire(name: ProxyRef, token: string, rightsKey: string): CacheEntry {
-    const key = `${JSON.stringify(name)} ${token} ${rightsKey}`
-    const entry = this.#cache.get(key) ?? { key, proxyConfig: this.#create({ token, rightsKey }), refCount: 0 }
+  #acquire(name: ProxyRef, token: string, rightsKey: string, callers: CallerDetail): CacheEntry {
+    const key = `${JSON.stringify(name)} ${token} ${rightsKey} ${callers}`
+    const entry = this.#cache.get(key) ?? { key, proxyConfig: this.#create({ token, rightsKey }, callers), refCount: 0 }
     this.#cache.set(key, entry)
     this.#idle.get(entry)?.cancel()
     this.#idle.delete(entry)
@@ -317,8 +320,8 @@ export class ProxyConfigWatcher {
     return entry
   }
 
-  #create(client: { readonly token: string; readonly rightsKey: string }): CachedProxyConfig {
-    return new CachedProxyConfig(this.#here, this.#dependencies, this.#pools, client)
+  #create(client: { readonly token: string; readonly rightsKey: string }, callers: CallerDetail): CachedProxyConfig {
+    return new CachedProxyConfig(this.#here, this.#dependencies, this.#pools, client, callers)
   }
 
   #release(entry: CacheEntry): void {

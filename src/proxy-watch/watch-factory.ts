@@ -7,6 +7,7 @@ import type { CompiledDiscoveryChain, QueryMeta } from '#codec'
 import type { AclPermissions, CallOperation, ReadOperation, ReadOperationArgs } from '#endpoints'
 import type { ReadTx } from '#state'
 import type { ProxyWatchDependencies, ProxyWatchServer } from './dependencies.ts'
+import { KnownCallersWatch } from './known-callers.ts'
 import { newSubsetWaitMs } from './new-subsets.ts'
 import { SharedWatches, type WatchRef } from './shared-watches.ts'
 import { Alarm, type BlockingQueryFn, BlockingWatch, type QueryWatch, StateWatch, type WatchHandle } from './watches.ts'
@@ -19,12 +20,14 @@ export interface SharedWatchPools {
   readonly queries: SharedWatches<QueryWatch<unknown>>
   readonly chains: SharedWatches<SharedChain>
   readonly parts: SharedWatches<WatchHandle>
+  readonly callers: SharedWatches<KnownCallersWatch>
 }
 
 export const createWatchPools = (): SharedWatchPools => ({
   queries: new SharedWatches(),
   chains: new SharedWatches(),
   parts: new SharedWatches(),
+  callers: new SharedWatches(),
 })
 
 /** The ACL token that a proxy's watches use, and the callback that the watches call after a change. */
@@ -166,6 +169,13 @@ export class WatchFactory {
   chain(key: string): DiscoveryChainRef {
     const make = (onChange: () => void) => new SharedChain(this.here.datacenter, this.dependencies, onChange)
     return this.#pools.chains.use(key, this.#owner.onChange, make)
+  }
+
+  /** Returns the shared watch on the mesh's callers. */
+  knownCallers(listsNames: boolean): WatchRef<KnownCallersWatch> {
+    const { dependencies, here } = this
+    const make = (onChange: () => void) => new KnownCallersWatch(dependencies, here.datacenter, listsNames, onChange)
+    return this.#pools.callers.use(String(listsNames), this.#owner.onChange, make)
   }
 
   /** Returns a factory with the same token and a different change callback. */

@@ -19,9 +19,17 @@ const ENFORCED: ProxyIssuerPolicy = {
   ...{ RevokedSubjects: [], RevokedDatacenters: [] },
 }
 
-function render(config: ProxyConfig, change: Partial<ProxyIssuerPolicy> | null): ProxyResources {
+function render(
+  config: ProxyConfig,
+  change: Partial<ProxyIssuerPolicy> | null,
+  stableListeners = false,
+): ProxyResources {
   const withPolicy = withIssuerPolicy(config, change && { ...ENFORCED, ...change })
-  const context = { envoy: { version: '1.40.0', tls: 'BoringSSL' }, messages, onProblem: () => assert.fail() }
+  const context = {
+    envoy: { version: '1.40.0', tls: 'BoringSSL', stableListeners },
+    messages,
+    onProblem: () => assert.fail(),
+  }
   return renderResources(withPolicy, context)
 }
 
@@ -70,4 +78,11 @@ test('a revoked upstream loses its endpoints, fails every handshake, and drains 
   const drained = after.listeners.filter((listener) => JSON.stringify(listener).includes('revoked_datacenters'))
   assert.ok(drained.length > 0)
   for (const { name } of drained) assert.match(name ?? '', /dc=dc2/)
+})
+
+test('with lanes, an eviction changes no filter chain that still has callers or targets', async () => {
+  const config = await proxyConfigOf(readScenario('failover-datacenters'))
+  const listeners = (RevokedDatacenters: string[]) =>
+    render(config, { RevokedDatacenters }, true).listeners.filter(({ address }) => address)
+  assert.deepEqual(listeners(['dc2']), listeners([]))
 })

@@ -18,6 +18,8 @@ import { renderBaseResources } from './resources/render.ts'
 import type { RenderContext } from './resources/render-context.ts'
 import { resolveTelemetry, type TelemetryDefaults } from './resources/telemetry.ts'
 import { withHybridKeyExchange } from './resources/tls/key-exchange.ts'
+import { usesLanes, withLanes } from './revocation/lanes/lanes.ts'
+import type { LaneLedger } from './revocation/lanes/ledger.ts'
 import type { ConnectionRevoker } from './revocation/revocation.ts'
 import { withRouteRbac } from './revocation/route-rbac.ts'
 import { withTcpConnectionRevocation } from './revocation/tcp-close.ts'
@@ -30,6 +32,8 @@ export interface PipelineOptions extends Omit<RenderContext, 'group'> {
   /** Skips the stages that act on open connections. Never set for the resources of a proxy's current config. */
   readonly omitsRevocation?: boolean
   readonly listenerVersions?: ListenerVersions
+  /** The lanes that the Envoy has. Rendering updates them. */
+  readonly lanes?: LaneLedger | undefined
   /** The xDS stream that will send the resources, and the config that it rendered last. */
   readonly stream?: { readonly revoker: ConnectionRevoker; readonly previous: ProxyConfig | undefined }
 }
@@ -69,7 +73,10 @@ const STAGES: readonly Stage[] = [
       withRouteRbac,
       // After the inbound routes have moved to RDS.
       when(({ envoy }) => envoy.stableListeners, [withTermination]),
-      withTcpConnectionRevocation,
+      (config, resources, context) =>
+        usesLanes(config, context.envoy)
+          ? withLanes(config, resources, context)
+          : withTcpConnectionRevocation(config, resources),
       // After route RBAC, because it redirects only routes that are in RDS. Last, because a retained cluster must stay
       // exactly as Envoy has it: Envoy cannot close the connections of a cluster that was replaced.
       withRetainedClusters,

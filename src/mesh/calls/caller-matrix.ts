@@ -59,12 +59,17 @@ export class IntentionDecisionTable {
   }
 
   allows(service: string, datacenter: string): boolean {
+    const rule = this.ruleFor(service, datacenter)
+    return rule ? rule.Action === 'allow' : this.#defaultAllow
+  }
+
+  /** Returns the rule that decides about a caller; undefined if the default policy does. */
+  ruleFor(service: string, datacenter: string): IntentionRule | undefined {
     const known = classesOf(service).find((name) => this.services.has(name))
     const rules = this.#byService.get(known ?? UNLISTED_SOURCE_PLACEHOLDER) ?? []
-    const rule = pickHighestPrecedenceRule(
+    return pickHighestPrecedenceRule(
       rules.filter(({ SourceDatacenter }) => SourceDatacenter === '' || SourceDatacenter === datacenter),
     )
-    return rule ? rule.Action === 'allow' : this.#defaultAllow
   }
 }
 

@@ -38,7 +38,7 @@ const ANY_NAME = '[^/]+'
 export const MALFORMED_QUALIFIED_NAME_REGEX = '(?:-[^/_]*|[^/_]*-|[^/_]*[^a-zA-Z0-9/_-][^/_]*|[a-zA-Z0-9-]{64,})?_[^/]*'
 
 /** Returns the regex for the services of a namespace wildcard, or undefined for any other source. */
-function namespaceRegex(source: string): string | undefined {
+export function namespaceRegex(source: string): string | undefined {
   const namespace = parseNamespaceWildcard(source)
   if (namespace === undefined) return undefined
   const qualified = `${namespace}_[^/]*`

@@ -36,6 +36,8 @@ export interface CommonMtlsProxyConfig extends CommonProxyConfig {
   readonly Roots: readonly string[]
   /** The CAs whose certificates the proxy accepts; null until the federation restricts them (issuer-policy.ts). */
   readonly IssuerPolicy: ProxyIssuerPolicy | null
+  /** Set only for an Envoy with lanes. */
+  readonly KnownCallers?: KnownCallers
   /** Mesh TLS parameters for incoming and outgoing connections. */
   readonly TLS: { readonly Incoming: MeshTlsParams; readonly Outgoing: MeshTlsParams }
   /** Configured settings that a proxy config cannot express, and that no data plane implements. */
@@ -78,6 +80,9 @@ export interface ProxyLeafCertificate {
   /** The certificate's expiry time, in RFC 3339 format. */
   readonly ValidBefore: string
 }
+
+/** The datacenters that may call a proxy, each with its namespace wildcards and services. All names are case-folded. */
+export type KnownCallers = readonly { readonly Datacenter: string; readonly Sources: readonly string[] }[]
 
 /** An intermediate CA that signs the leaf certificates of one datacenter. */
 export interface DatacenterIssuerCa {

@@ -56,6 +56,8 @@ export class DeltaStream {
   readonly #fallbacks = new NackFallbacks()
   #resources: EncodedResources | undefined
   #policy = FAIL_CLOSED_POLICY
+  /** Withholds LDS while the desired listeners depend on state that Envoy has not reported yet. */
+  holdsListeners = false
   #sent = 0
   #nowMs = 0
   #wakeMs = Infinity
@@ -243,7 +245,7 @@ export class DeltaStream {
 
   #changes(kind: ResourceKind, all: EncodedResources): DeltaResponse | undefined {
     const subscription = this.#subscriptions.get(kind)
-    if (!subscription) return undefined
+    if (!subscription || (kind === 'listeners' && this.holdsListeners)) return undefined
     if (subscription.inFlight.length > 0 && kind !== 'clusters') {
       return TRAFFIC_KINDS.includes(kind) ? this.#intentionsAhead(kind, subscription, all) : undefined
     }

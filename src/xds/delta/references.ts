@@ -6,6 +6,7 @@
 
 import type { Cluster, Listener, ResourceKind } from '../resources/kinds.ts'
 import { isFileBackedSecret } from '../resources/tls/certificate-files.ts'
+import { isLaneListener } from '../revocation/lanes/lane-port.ts'
 import { CONNECTION_REVOCATION_LISTENER } from '../revocation/tcp-close.ts'
 import type { EncodedResource } from './types.ts'
 
@@ -24,7 +25,11 @@ export function findResourceReferences(kind: ResourceKind, name: string, resourc
   const references = findReferences(resource)
   return {
     ...references,
-    enforces: references.enforces || direction === 'INBOUND' || name === CONNECTION_REVOCATION_LISTENER,
+    enforces:
+      references.enforces ||
+      direction === 'INBOUND' ||
+      name === CONNECTION_REVOCATION_LISTENER ||
+      isLaneListener(resource),
   }
 }
 

@@ -29,12 +29,15 @@ import { TOKEN_METADATA_KEY } from '../login-metadata.ts'
 import { renderResources } from '../pipeline.ts'
 import type { EnvoyBuild } from '../resources/render-context.ts'
 import type { TelemetryDefaults } from '../resources/telemetry.ts'
+import { supportsLanes, usesLanes } from '../revocation/lanes/lanes.ts'
+import { LaneLedger } from '../revocation/lanes/ledger.ts'
 import { ConnectionRevoker } from '../revocation/revocation.ts'
 import { CONNECTION_REVOCATION_LISTENER } from '../revocation/tcp-close.ts'
 import { isRetaining, versionSuffixOf } from '../stability/chain-history.ts'
 import { DeltaStream } from './delta-stream.ts'
 import type { ResourceEncoder } from './encoder.ts'
 import { buildResourceFallbackPolicy } from './fallback-policy.ts'
+import { withLaneVersions } from './lane-versions.ts'
 import { StreamMemoryTracker, XdsMemoryBudgets } from './memory-budget.ts'
 import type { DeltaResponse, EncodedResources, Nack, ResourceFallbackPolicy } from './types.ts'
 import {
@@ -229,6 +232,7 @@ class DeltaSession {
     this.#memory = memory
     this.#name = nameOf(node)
     this.#envoy = node
+    this.#stream.holdsListeners = supportsLanes(node)
     const proxy = { id: node.id, node: this.#name.node ?? '', version: node.version }
     this.#presence = dependencies.proxies.add(proxy, () => [...this.#problems, ...this.#stream.nacks])
   }
@@ -270,6 +274,7 @@ class DeltaSession {
       this.#rerender?.()
     }
     if (!this.#hasSubstitutes && this.#stream.hasNacks) this.#rerender?.()
+    if (kind === 'clusters' && this.#stream.holdsListeners) this.#resumeLanes(request.initialVersions)
     if (kind === 'routes') {
       this.#revocation.resumeFrom(request.initialVersions[CONNECTION_REVOCATION_LISTENER])
       if (this.#catchUp()) this.#rerender?.()
@@ -290,6 +295,14 @@ class DeltaSession {
     })
   }
 
+  /** Takes over the lanes that Envoy reports in its first CDS request. */
+  #resumeLanes(versions: DecodedDeltaRequest['initialVersions']): void {
+    this.#stream.holdsListeners = false
+    this.#revocation.lanes = new LaneLedger(versions)
+    this.#endpoints = undefined
+    this.#rerender?.()
+  }
+
   #warn({ kind, names, reason }: Nack): void {
     this.#presence.countNack()
     const facts = { proxy: this.#name.id, kind, names: names.join(', '), reason }
@@ -308,6 +321,7 @@ class DeltaSession {
         ...context,
         onProblem,
         listenerVersions: this.#stream.listenerVersions,
+        lanes: this.#revocation.lanes,
         isFallback: true,
       })
     const substitutes = this.#stream.hasNacks ? encoder.encode(plain(), undefined, onProblem) : undefined
@@ -328,7 +342,10 @@ class DeltaSession {
   ): RenderedConfig {
     const problems: Nack[] = []
     const onProblem = (problem: Nack) => void problems.push(problem)
+    const lanes = usesLanes(proxyConfig, this.#envoy) ? (this.#revocation.lanes ?? new LaneLedger()) : undefined
+    this.#revocation.lanes = lanes
     const resources = renderResources(proxyConfig, {
+      lanes,
       envoy: this.#envoy,
       defaults: this.#dependencies.defaults,
       messages: encoder.messages,
@@ -338,7 +355,10 @@ class DeltaSession {
       stream: { revoker: this.#revocation, previous: this.#endpoints?.proxyConfig },
     })
     this.#endpoints = { proxyConfig, endpoints: resources.endpoints }
-    return { desired: encoder.encode(resources, this.#desired, onProblem, fallbackPolicy), problems }
+    return {
+      desired: withLaneVersions(encoder.encode(resources, this.#desired, onProblem, fallbackPolicy), lanes),
+      problems,
+    }
   }
 
   /** Fast path for an update that changes only endpoints. @returns undefined if anything else has changed */
@@ -411,7 +431,7 @@ class DeltaSession {
       try {
         for await (const snapshot of proxyConfigs.follow(
           this.#name,
-          { signal, token, remoteAddress, isEnvoy: true },
+          { signal, token, remoteAddress, isEnvoy: true, hasLanes: supportsLanes(this.#envoy) },
           () => CONFIG_WAIT_MS,
         )) {
           if (signal.aborted) return 'done'

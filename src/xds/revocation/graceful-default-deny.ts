@@ -15,7 +15,7 @@ export const hasGracefulDefaultDeny = (config: Readonly<Record<string, unknown>>
  * Whether a rule is a `*` to `*` intention that acts as a default. A rule that denies one specific datacenter is
  * treated as a revocation instead.
  */
-const isDefault = ({
+export const isDefaultRule = ({
   Source,
   Precedence,
   SourceDatacenter,
@@ -41,5 +41,5 @@ export const withDefaultPolicyFrom = (
   other: InboundIntentionPolicy,
 ): InboundIntentionPolicy => ({
   DefaultAllow: other.DefaultAllow,
-  Rules: [...policy.Rules.filter((rule) => !isDefault(rule)), ...other.Rules.filter(isDefault)],
+  Rules: [...policy.Rules.filter((rule) => !isDefaultRule(rule)), ...other.Rules.filter(isDefaultRule)],
 })

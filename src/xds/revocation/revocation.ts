@@ -6,14 +6,17 @@
  * enough.
  * - HTTP connections: route-rbac.ts repeats the RBAC policy in the route table, which applies to open connections at
  *   once.
- * - TCP connections: tcp-close.ts fails a health check of the local cluster, at the times that schedule.ts chooses.
- * - TCP connections to a service that has become HTTP: protocol-change.ts keeps their cluster until they are closed.
+ * - TCP connections and running streams: lanes/ fails a health check of the denied caller's own cluster.
+ * - TCP connections of an Envoy without lanes: tcp-close.ts fails a health check of the cluster that all callers share,
+ *   at the times that schedule.ts chooses. protocol-change.ts keeps that cluster when the service becomes HTTP.
  * - Outbound connections to a revoked datacenter: upstream-drain.ts.
  *
  * Reasons and alternatives: docs/decisions/0015-revocation.md.
  */
 import type { ProxyConfig } from '#mesh'
 import type { ProxyResources, RouteConfiguration } from '../resources/kinds.ts'
+import { laneCheckRoutes } from './lanes/lanes.ts'
+import type { LaneLedger } from './lanes/ledger.ts'
 import {
   extractRetainedL4Resources,
   mergeRetainedL4Resources,
@@ -41,10 +44,12 @@ export class ConnectionRevoker {
   readonly #retired = new RecentlyRemovedClusters()
   #legacy: RetainedL4Resources | undefined
   #resumedVersion: string | undefined
+  /** The Envoy's lanes; undefined while the proxy uses none. */
+  lanes: LaneLedger | undefined
 
   /** Memory used by the data that this object retains from Envoy's requests. */
   get clientBytes(): number {
-    return this.#resumedVersion?.length ?? 0
+    return (this.#resumedVersion?.length ?? 0) + (this.lanes?.clientBytes ?? 0)
   }
 
   /**
@@ -54,8 +59,9 @@ export class ConnectionRevoker {
    *   port was removed
    */
   configChanged(previous: ProxyConfig, current: ProxyConfig, renderPrevious: RenderPrevious): void {
-    this.#schedule.add(servicesWithNewlyDeniedCallers(previous, current))
     this.#retired.configChanged(previous, current, () => renderPrevious({ omitsRevocation: true }))
+    if (this.lanes) return
+    this.#schedule.add(servicesWithNewlyDeniedCallers(previous, current))
     const services = servicesChangedToL7(previous, current)
     if (services.size === 0) return
     const legacy = extractRetainedL4Resources(services, renderPrevious())
@@ -86,7 +92,7 @@ export class ConnectionRevoker {
    */
   catchUp(config: ProxyConfig, version: string | undefined): boolean {
     if (version === undefined || this.#resumedVersion === undefined) return false
-    const hasMissed = version !== this.#resumedVersion
+    const hasMissed = !this.lanes && version !== this.#resumedVersion
     if (hasMissed) this.#schedule.add(servicesWithDeniedCallers(config))
     this.#resumedVersion = undefined
     return hasMissed
@@ -94,6 +100,8 @@ export class ConnectionRevoker {
 
   /** Returns the route table for the health check listener while a revocation is in progress; otherwise undefined. */
   activeRoutes(config: ProxyConfig): RouteConfiguration | undefined {
+    const failing = this.lanes?.lanes.filter(({ isFailing }) => isFailing)
+    if (failing) return failing.length === 0 ? undefined : laneCheckRoutes(failing)
     return this.#schedule.isIdle ? undefined : connectionRevocationRoutes(config, this.#schedule.current, true)
   }
 
@@ -105,13 +113,14 @@ export class ConnectionRevoker {
   step(nowMs: number, isAcked: boolean): ConnectionRevocationStep {
     const before = this.#schedule.current
     const { hasExpired, nextMs: expiryMs } = this.#retired.step(nowMs)
-    const roundMs = this.#schedule.step(nowMs, isAcked)
-    const nextMs = roundMs === undefined ? expiryMs : Math.min(roundMs, expiryMs ?? roundMs)
+    const lanes = this.lanes?.step(nowMs, isAcked)
+    const times = [expiryMs, lanes?.nextMs, this.#schedule.step(nowMs, isAcked)].filter((each) => each !== undefined)
+    const nextMs = times.length === 0 ? undefined : Math.min(...times)
     if (this.#legacy && this.#schedule.isIdle) {
       this.#legacy = undefined
       return { changed: 'all', nextMs }
     }
     if (hasExpired) return { changed: 'all', nextMs }
-    return { changed: this.#schedule.current === before ? 'nothing' : 'routes', nextMs }
+    return { changed: lanes?.changed ?? (this.#schedule.current === before ? 'nothing' : 'routes'), nextMs }
   }
 }

@@ -53,7 +53,8 @@ interface L4Service {
 const ALLOW_ALL: InboundIntentionPolicy = { DefaultAllow: true, Rules: [] }
 const DENY_ALL: InboundIntentionPolicy = { DefaultAllow: false, Rules: [] }
 
-type EnforcingConfig = SidecarConfig | TerminatingGatewayConfig
+/** The config of a proxy that enforces intentions. */
+export type EnforcingConfig = SidecarConfig | TerminatingGatewayConfig
 
 function l4Services(proxyConfig: EnforcingConfig): readonly L4Service[] {
   if (proxyConfig.Kind === 'terminating-gateway') {
@@ -124,18 +125,7 @@ function withoutOwnAliases(policy: InboundIntentionPolicy, other: InboundIntenti
 export function withTcpConnectionRevocation(proxyConfig: ProxyConfig, resources: ProxyResources): ProxyResources {
   const services = enforcesIntentions(proxyConfig) && proxyConfig.TrustDomain !== '' ? l4Services(proxyConfig) : []
   if (!enforcesIntentions(proxyConfig) || services.length === 0) return resources
-  const socket = socketOf(proxyConfig)
   const byCluster = serviceByL4Cluster(proxyConfig)
-  const withCheckAddress = ({ endpoints = [], ...rest }: LoadAssignment): LoadAssignment => ({
-    ...rest,
-    endpoints: endpoints.map(({ lb_endpoints = [], ...locality }) => ({
-      ...locality,
-      lb_endpoints: lb_endpoints.map((each) => ({
-        ...each,
-        endpoint: { ...each.endpoint, health_check_config: { address: socket } },
-      })),
-    })),
-  })
   const edsNames = new Set(resources.endpoints.map((each) => each.cluster_name))
   const checked = new Set<string>()
   const clusters = resources.clusters.map((cluster) => {
@@ -147,22 +137,30 @@ export function withTcpConnectionRevocation(proxyConfig: ProxyConfig, resources:
     // application instead of the loopback listener.
     if (!cluster.load_assignment && !edsNames.has(name)) return cluster
     checked.add(name)
-    return {
-      ...withCheck(cluster, service),
-      ...(cluster.load_assignment ? { load_assignment: withCheckAddress(cluster.load_assignment) } : {}),
-    }
+    return withRevocationCheck(proxyConfig, cluster, service)
   })
   const { listeners, routes } = connectionRevocationResources(proxyConfig)
   return {
     ...resources,
     clusters,
     endpoints: resources.endpoints.map((each) =>
-      checked.has(each.cluster_name ?? '') ? withCheckAddress(each) : each,
+      checked.has(each.cluster_name ?? '') ? withCheckAddress(proxyConfig, each) : each,
     ),
     listeners: [...resources.listeners, ...listeners],
     routes: [...resources.routes, ...routes],
   }
 }
+
+const withCheckAddress = (config: EnforcingConfig, { endpoints = [], ...rest }: LoadAssignment): LoadAssignment => ({
+  ...rest,
+  endpoints: endpoints.map(({ lb_endpoints = [], ...locality }) => ({
+    ...locality,
+    lb_endpoints: lb_endpoints.map((each) => ({
+      ...each,
+      endpoint: { ...each.endpoint, health_check_config: { address: socketOf(config) } },
+    })),
+  })),
+})
 
 /** The loopback listener that responds to the health checks, and its route table. */
 export const connectionRevocationResources = (
@@ -214,21 +212,34 @@ const pathOf = (service: string) => `/${encodeURIComponent(service)}`
 /** Selects a plaintext transport socket for health checks on a cluster that uses TLS. */
 const PLAIN = { plain: true }
 
-const withCheck = (cluster: Cluster, service: string): Cluster => ({
+/** The transport socket without TLS. */
+export const PLAINTEXT_SOCKET = {
+  name: 'envoy.transport_sockets.raw_buffer',
+  typed_config: packAny('envoy.extensions.transport_sockets.raw_buffer.v3.RawBuffer', {}),
+}
+
+/** Builds the health check of a service or a lane. */
+export const revocationHealthCheck = (subject: string): Message<'envoy.config.core.v3.HealthCheck'> => ({
+  http_health_check: { path: pathOf(subject), host: CONNECTION_REVOCATION_LISTENER },
+  ...{
+    interval: msToProtoDuration(HEALTH_CHECK_INTERVAL_MS),
+    no_traffic_interval: msToProtoDuration(HEALTH_CHECK_INTERVAL_MS),
+    timeout: msToProtoDuration(10 * HEALTH_CHECK_INTERVAL_MS),
+  },
+  ...{ healthy_threshold: 1, unhealthy_threshold: UNREACHABLE_THRESHOLD },
+})
+
+/** Makes a cluster close its connections when the health check of `subject` fails. */
+export const withRevocationCheck = (config: EnforcingConfig, cluster: Cluster, subject = ''): Cluster => ({
   ...cluster,
+  ...(cluster.load_assignment && { load_assignment: withCheckAddress(config, cluster.load_assignment) }),
   close_connections_on_host_health_failure: true,
   // By default, Envoy keeps a removed endpoint for as long as the endpoint's health check passes. The health checks
   // added here normally always pass, so removed endpoints would never go away.
   ignore_health_on_host_removal: true,
   health_checks: [
     {
-      http_health_check: { path: pathOf(service), host: CONNECTION_REVOCATION_LISTENER },
-      ...{
-        interval: msToProtoDuration(HEALTH_CHECK_INTERVAL_MS),
-        no_traffic_interval: msToProtoDuration(HEALTH_CHECK_INTERVAL_MS),
-        timeout: msToProtoDuration(10 * HEALTH_CHECK_INTERVAL_MS),
-      },
-      ...{ healthy_threshold: 1, unhealthy_threshold: UNREACHABLE_THRESHOLD },
+      ...revocationHealthCheck(subject),
       ...(cluster.transport_socket ? { transport_socket_match_criteria: PLAIN } : {}),
     },
   ],
@@ -238,10 +249,7 @@ const withCheck = (cluster: Cluster, service: string): Cluster => ({
           {
             name: 'plain',
             match: PLAIN,
-            transport_socket: {
-              name: 'envoy.transport_sockets.raw_buffer',
-              typed_config: packAny('envoy.extensions.transport_sockets.raw_buffer.v3.RawBuffer', {}),
-            },
+            transport_socket: PLAINTEXT_SOCKET,
           },
         ],
       }
@@ -274,11 +282,16 @@ export function connectionRevocationRoutes(
       ]
     },
   )
+  return healthCheckRoutes(hash('sha256', JSON.stringify(rules)), closing, isUnfinished)
+}
+
+/** Builds a route table in which the health checks of the `closing` services or lanes fail. */
+export function healthCheckRoutes(name: string, closing: Iterable<string>, isUnfinished = false): RouteConfiguration {
   return {
     name: CONNECTION_REVOCATION_LISTENER,
     virtual_hosts: [
       {
-        name: hash('sha256', JSON.stringify(rules)),
+        name,
         domains: ['*'],
         routes: [
           ...[...closing].map((service) => ({ match: { path: pathOf(service) }, direct_response: { status: 503 } })),

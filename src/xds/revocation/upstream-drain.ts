@@ -10,8 +10,14 @@ import type { ProxyConfig } from '#mesh'
 import { findResourceReferences } from '../delta/references.ts'
 import type { FilterChain, ProxyResources } from '../resources/kinds.ts'
 import { mapFilterChains } from '../resources/listener-settings.ts'
+import type { RenderContext } from '../resources/render-context.ts'
+import { supportsLanes } from './lanes/lanes.ts'
 
-export function withUpstreamDrain(config: ProxyConfig, resources: ProxyResources): ProxyResources {
+export function withUpstreamDrain(
+  config: ProxyConfig,
+  resources: ProxyResources,
+  { envoy }: RenderContext,
+): ProxyResources {
   if (!('Clusters' in config) || !config.IssuerPolicy?.RevokedDatacenters.length) return resources
   const { RevokedDatacenters } = config.IssuerPolicy
   /** The revoked datacenters that each cluster routes to. */
@@ -25,16 +31,21 @@ export function withUpstreamDrain(config: ProxyConfig, resources: ProxyResources
   )
   if (byCluster.size === 0) return resources
   const routes = new Map(resources.routes.map((each) => [each.name, each]))
-  const revokedBehind = (resource: object | undefined): readonly string[] => {
+  const clustersBehind = (resource: object | undefined): readonly string[] => {
     const { clusters, children } = findResourceReferences('routes', '', resource ?? {})
-    return [
-      ...clusters.flatMap((name) => byCluster.get(name) ?? []),
-      ...children.flatMap((name) => revokedBehind(routes.get(name))),
-    ]
+    return [...clusters, ...children.flatMap((name) => clustersBehind(routes.get(name)))]
   }
+  const inUse = new Set(
+    config.Clusters.filter(({ Targets }) =>
+      Targets.some(({ Datacenter }) => !RevokedDatacenters.includes(Datacenter.toLowerCase())),
+    ).map(({ Name }) => Name),
+  )
   const marked = (chain: FilterChain): FilterChain => {
-    const revoked_datacenters = [...new Set(revokedBehind(chain))].sort()
+    const clusters = clustersBehind(chain)
+    const revoked_datacenters = [...new Set(clusters.flatMap((name) => byCluster.get(name) ?? []))].sort()
     if (revoked_datacenters.length === 0) return chain
+    // Draining would also close the connections to the other targets. An older Envoy may already have the metadata.
+    if (supportsLanes(envoy) && clusters.some((name) => inUse.has(name))) return chain
     const filter_metadata = { ...chain.metadata?.filter_metadata, hanse: { revoked_datacenters } }
     return { ...chain, metadata: { ...chain.metadata, filter_metadata } }
   }

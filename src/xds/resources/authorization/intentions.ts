@@ -35,6 +35,9 @@ export type RbacInputs = Pick<PublicListener, 'Rules' | 'DefaultAllow' | 'Protoc
  */
 type L7Handling = 'judged here' | 'judged later' | 'not seen'
 
+/** The statistics prefix of the network filter that enforces intentions. */
+export const NETWORK_RBAC_STAT_PREFIX = 'connect_authz'
+
 /**
  * Builds the network (L4) RBAC filter.
  *
@@ -44,7 +47,7 @@ export const networkRbacFilter = (listener: RbacInputs, hasL7Filter = false): Fi
   name: 'envoy.filters.network.rbac',
   typed_config: packAny('envoy.extensions.filters.network.rbac.v3.RBAC', {
     rules: accessRules(listener, hasL7Filter ? 'judged later' : 'not seen'),
-    stat_prefix: 'connect_authz',
+    stat_prefix: NETWORK_RBAC_STAT_PREFIX,
   }),
 })
 
@@ -97,7 +100,7 @@ const identity = ({ Principal: regex, Source }: IntentionRule): Principal => ({
 })
 
 /** Returns a case-insensitive regex for a service name in a URI, because service names are case-insensitive. */
-function anySpelling(name: string): string {
+export function anySpelling(name: string): string {
   const quoted = (text: string) => escapeRegex(encodeURIComponent(text))
   if (/^[!-~]*$/.test(name)) return `(?i:${quoted(name)})`
   const letters = [...name].map((letter) => {

@@ -24,10 +24,14 @@ export type MeshTlsProxyConfig = Exclude<ProxyConfig, { readonly Kind: 'mesh-gat
 const ALL_ISSUERS = 'issuers'
 const datacenterSecretName = (datacenter: string) => `issuers:${datacenter}`
 const callersSecretName = (service: string) => `callers:${service}`
+/** The name of the secret with both the trusted CAs and the allowed SANs of an L4 service with lanes. */
+export const handshakeSecretName = (service: string) => `handshake:${service}`
 /** Whether a secret has certificates of the mesh CA, as opposed to certificates that a user has configured. */
 export const isMeshSecret = (name: string): boolean =>
   [ROOTS_SECRET_NAME, ALL_ISSUERS].includes(name) ||
-  [leafSecretName, datacenterSecretName, callersSecretName].some((nameOf) => name.startsWith(nameOf('')))
+  [leafSecretName, datacenterSecretName, callersSecretName, handshakeSecretName].some((nameOf) =>
+    name.startsWith(nameOf('')),
+  )
 
 /** A SHA-256 hash that matches no certificate. Pinning it makes every handshake fail. */
 const NO_CERTIFICATE = '0'.repeat(64)

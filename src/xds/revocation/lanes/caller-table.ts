@@ -1,0 +1,38 @@
+/**
+ * A table with a value for every possible caller, by datacenter and source. The most specific entry applies.
+ */
+import { intentionWildcardRank, matchingIntentionPatterns } from '#base'
+import { OTHERS } from './grants.ts'
+
+/** Null stands for no value. A source is a case-folded service name, a namespace wildcard, or OTHERS. */
+export type CallerTable<T> = ReadonlyMap<string, ReadonlyMap<string, T | null>>
+
+function lookUpSource<T>(row: ReadonlyMap<string, T | null> | undefined, source: string): T | null {
+  return row?.get(matchingIntentionPatterns(source).find((each) => row.has(each)) ?? OTHERS) ?? null
+}
+
+/** Returns the value for a caller. */
+export const lookUpCaller = <T>(table: CallerTable<T>, datacenter: string, source: string): T | null =>
+  lookUpSource(table.get(datacenter) ?? table.get(OTHERS), source)
+
+/** Returns the sources that a table distinguishes in a datacenter. */
+export const sourcesIn = (table: CallerTable<unknown>, datacenter: string): Iterable<string> =>
+  (table.get(datacenter) ?? table.get(OTHERS))?.keys() ?? []
+
+/** Builds a table in a fixed order, least specific source first, without entries that repeat a wildcard's value. */
+export function buildCallerTable<T>(
+  datacenters: Iterable<string>,
+  sourcesOf: (datacenter: string) => Iterable<string>,
+  valueFor: (datacenter: string, source: string) => T | null,
+): CallerTable<T> {
+  const rowOf = (datacenter: string) => {
+    const row = new Map<string, T | null>()
+    const sources = [...new Set(sourcesOf(datacenter))].sort()
+    for (const source of sources.sort((a, b) => intentionWildcardRank(b) - intentionWildcardRank(a))) {
+      const value = valueFor(datacenter, source)
+      if (JSON.stringify(value) !== JSON.stringify(lookUpSource(row, source))) row.set(source, value)
+    }
+    return row
+  }
+  return new Map([...new Set(datacenters)].sort().map((datacenter) => [datacenter, rowOf(datacenter)]))
+}

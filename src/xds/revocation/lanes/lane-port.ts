@@ -1,0 +1,153 @@
+/**
+ * The two ends of one inbound port's lanes: the entry cluster that the public filter chain uses, and the destination.
+ *
+ * A lane connects to a sidecar's application directly. A destination with load balancing, TLS or health checks must
+ * remain one cluster, so its lanes join again in a second internal listener, the exit.
+ */
+import { packAny } from '../../messages.ts'
+import { buildCluster, inlineEndpoints } from '../../resources/cluster.ts'
+import { withServerSettings } from '../../resources/hop-clusters.ts'
+import { httpConnectionManager, tcpProxyFilter } from '../../resources/http-manager.ts'
+import type { Cluster, Filter, Listener, Route, RouteConfiguration, TransportSocket } from '../../resources/kinds.ts'
+import { NO_TIMEOUTS } from '../../resources/values.ts'
+import { type EnforcingConfig, PLAINTEXT_SOCKET, withRevocationCheck } from '../tcp-close.ts'
+import { digest } from './grants.ts'
+
+/** An inbound port with lanes. */
+export interface LanePort {
+  /** The name of the entry cluster, and of the internal listener that selects the lane. */
+  readonly name: string
+  readonly service: string
+  readonly isL7: boolean
+  /** The cluster that the port would use without lanes. */
+  readonly cluster: string
+  readonly entry: Cluster
+  /** The cluster of each lane, apart from its name and its health check's path. */
+  readonly template: Cluster
+  /** A hash of `template`. */
+  readonly backend: string
+  readonly exit?: { readonly listener: Listener; readonly routes: readonly RouteConfiguration[] }
+}
+
+/** All lanes share their statistics, so that the number of time series does not grow with the number of callers. */
+export const LANE_STATS = 'lanes'
+/** Whether a listener selects lanes, and so decides which callers are admitted. */
+export const isLaneListener = ({ stat_prefix }: Listener): boolean => stat_prefix === LANE_STATS
+/** Carries the caller's address to the exit, for hash policies. The exit removes the header. */
+const SOURCE_HEADER = 'x-hanse-lane-source'
+
+/** Passes the caller's identity to the internal listener. */
+const INTERNAL_SOCKET: TransportSocket = {
+  name: 'envoy.transport_sockets.internal_upstream',
+  typed_config: packAny('envoy.extensions.transport_sockets.internal_upstream.v3.InternalUpstreamTransport', {
+    transport_socket: PLAINTEXT_SOCKET,
+  }),
+}
+
+/** The settings that need a real socket, and so move to the lanes. */
+const SOCKET_FIELDS = ['upstream_bind_config', 'upstream_connection_options'] as const
+
+const atListener = (server_listener_name: string) => [{ address: { envoy_internal_address: { server_listener_name } } }]
+
+const pick = (cluster: Cluster, ...fields: readonly (keyof Cluster)[]): Cluster =>
+  Object.fromEntries(fields.flatMap((field) => (field in cluster ? [[field, cluster[field]]] : [])))
+
+/**
+ * Describes the lanes in front of a cluster.
+ *
+ * @param route - the route to the cluster; undefined for an L4 port
+ */
+export function lanePort(config: EnforcingConfig, service: string, destination: Cluster, route?: Route): LanePort {
+  const { name: cluster = '', load_assignment, transport_socket } = destination
+  const isL7 = route !== undefined
+  const name = `lanes:${isL7 ? 'http' : 'tcp'}:${cluster}`
+  const endpoints = load_assignment?.endpoints?.flatMap(({ lb_endpoints = [] }) => lb_endpoints) ?? []
+  const isDirect =
+    config.Kind === 'connect-proxy' &&
+    !config.Config['envoy_local_cluster_json'] &&
+    !transport_socket &&
+    endpoints.length === 1
+  const exitName = `${name}:exit`
+  const usesHttp2 = JSON.stringify(destination).includes('"http2_protocol_options"')
+  const entry = withServerSettings(
+    buildCluster('internal', {
+      ...{ name, alt_stat_name: `${LANE_STATS}_entry`, endpoints: atListener(name), transport_socket: INTERNAL_SOCKET },
+      protocol: !isL7 ? 'tcp' : usesHttp2 ? 'http2' : 'http',
+    }),
+  )
+  const lane = withServerSettings(
+    buildCluster('internal', { name: LANE_STATS, alt_stat_name: LANE_STATS, endpoints: atListener(exitName) }),
+  )
+  const connecting = isDirect && {
+    ...pick(destination, 'connect_timeout', ...SOCKET_FIELDS),
+    load_assignment: inlineEndpoints(LANE_STATS, [endpoints[0]?.endpoint ?? {}]),
+  }
+  const template = withRevocationCheck(config, { ...lane, ...connecting })
+  const port = { name, service, isL7, cluster, template, backend: digest(template) }
+  if (!isDirect) return { ...port, entry, exit: exitOf(exitName, cluster, route) }
+  // The entry takes the place of the application's cluster, with its limits, HTTP settings and statistics.
+  const settings = { ...destination }
+  for (const field of SOCKET_FIELDS) delete settings[field]
+  const address = pick(entry, 'name', 'load_assignment', 'transport_socket')
+  return { ...port, entry: { alt_stat_name: cluster, ...settings, ...address } }
+}
+
+function exitOf(name: string, cluster: string, route: Route | undefined): NonNullable<LanePort['exit']> {
+  const filter = route ? exitManager(name) : tcpProxyFilter('externalService', `${LANE_STATS}_exit`, { cluster })
+  const listener = {
+    name,
+    stat_prefix: `${LANE_STATS}_exit`,
+    internal_listener: {},
+    filter_chains: [{ filters: [filter] }],
+  }
+  if (!route) return { listener, routes: [] }
+  const forward = {
+    match: { prefix: '/' },
+    route: { cluster, ...balancingOf(route).balancing, ...NO_TIMEOUTS },
+    request_headers_to_remove: [SOURCE_HEADER],
+  }
+  return { listener, routes: [{ name, virtual_hosts: [{ name, domains: ['*'], routes: [forward] }] }] }
+}
+
+/** Forwards requests unchanged. The public listener has already applied every limit and policy. */
+const exitManager = (routes: string): Filter =>
+  httpConnectionManager('internal', {
+    ...{ statPrefix: `${LANE_STATS}_exit`, protocol: 'http2', routes },
+    more: {
+      generate_request_id: false,
+      forward_client_cert_details: 'ALWAYS_FORWARD_ONLY',
+      server_header_transformation: 'PASS_THROUGH',
+      max_request_headers_kb: 8_192,
+      upgrade_configs: [{ upgrade_type: 'websocket' }],
+      http2_protocol_options: { allow_connect: true },
+      original_ip_detection_extensions: [
+        {
+          name: 'source',
+          typed_config: packAny('envoy.extensions.http.original_ip_detection.custom_header.v3.CustomHeaderConfig', {
+            header_name: SOURCE_HEADER,
+          }),
+        },
+      ],
+    },
+  })
+
+/** Separates the fields of a route's action that need the destination's real endpoints. */
+function balancingOf({ route: { hash_policy, retry_policy, auto_host_rewrite, ...rest } = {} }: Route) {
+  return {
+    balancing: {
+      ...(hash_policy && { hash_policy }),
+      ...(retry_policy && { retry_policy }),
+      ...(auto_host_rewrite && { auto_host_rewrite }),
+    },
+    rest,
+  }
+}
+
+/** Sends the requests of a public route into the port's lanes. */
+export function routeIntoLanes(route: Route, { name: cluster, exit }: LanePort): Route {
+  if (!exit) return { ...route, route: { ...route.route, cluster } }
+  const header = { key: SOURCE_HEADER, value: '%DOWNSTREAM_REMOTE_ADDRESS_WITHOUT_PORT%' }
+  const source = { header, append_action: 'OVERWRITE_IF_EXISTS_OR_ADD' } as const
+  const request_headers_to_add = [...(route.request_headers_to_add ?? []), source]
+  return { ...route, route: { ...balancingOf(route).rest, cluster }, request_headers_to_add }
+}

@@ -1,0 +1,122 @@
+/**
+ * One lane: the callers that it admitted, whether new intentions revoke it, and the timing of its closing. Pure: time
+ * is an argument.
+ */
+import { intentionPatternCovers } from '#base'
+import type { Cluster } from '../../resources/kinds.ts'
+import { buildCallerTable, type CallerTable, lookUpCaller, sourcesIn } from './caller-table.ts'
+import { coversGrant, type Grants, OTHERS } from './grants.ts'
+import { encodeLaneRecord, type LaneRecord } from './lane-record.ts'
+
+/** Envoy's default drain time, after which a removed filter chain has no connections. */
+export const DRAIN_MS = 600_000
+/** How long a new lane needs to pass a health check. Envoy closes connections only when a healthy host fails. */
+const FIRST_CHECK_MS = 1_000
+/** How long short requests get to finish, because a revoked L7 lane may also carry requests that are still allowed. */
+const REQUEST_GRACE_MS = 200
+/**
+ * How long a revoked lane's health check fails, passes, and fails again, each counted from Envoy's ACK. The second
+ * round is for an Envoy that was too busy to see the first transition.
+ */
+const ROUNDS_MS = [2_000, 1_500, 2_000]
+
+/** Why a lane's caller has lost access: by a real denial, a removed migration alias, or a new default policy. */
+export type Loss = 'denied' | 'alias' | 'default'
+
+/** A lane of one Envoy. */
+export class Lane {
+  /** The name of the lane's cluster and filter chain. */
+  readonly name: string
+  readonly serial: number
+  record: LaneRecord
+  /** The settings that the lane's cluster is built from; undefined if only an earlier server knew them. */
+  template: Cluster | undefined
+  readonly #resumedVersion: string
+  #ackedMs: number | undefined
+  #drainEndMs: number | undefined
+  /** The index into ROUNDS_MS. */
+  #round = -1
+  #roundEndMs: number | undefined
+
+  constructor(name: string, serial: number, record: LaneRecord, resumedVersion = '') {
+    this.name = name
+    this.serial = serial
+    this.record = record
+    this.#resumedVersion = resumedVersion
+  }
+
+  /** The cluster's xDS version. A cluster with unknown settings keeps its version, so that it is never sent. */
+  get version(): string {
+    return this.template ? encodeLaneRecord(this.record) : this.#resumedVersion
+  }
+
+  /** Whether the lane's health check must fail now. */
+  get isFailing(): boolean {
+    return this.#round % 2 === 0
+  }
+
+  /** Whether the lane's connections are closed, so that its cluster can be removed. */
+  get isClosed(): boolean {
+    return this.#round >= ROUNDS_MS.length
+  }
+
+  /** Stops the lane from taking new connections. */
+  retire(state: 'draining' | 'revoked'): void {
+    if (this.record.state !== 'revoked') this.record = { ...this.record, state }
+  }
+
+  /**
+   * Records the current grants of the callers that the lane admitted before or admits now.
+   *
+   * @param routes - the lane of each caller's new connections
+   * @returns the reasons for which admitted callers have lost access
+   */
+  review(grants: Grants, routes: CallerTable<string> = new Map()): ReadonlySet<Loss> {
+    const { admitted: before, datacenter: own, source: pattern } = this.record
+    const losses = new Set<Loss>()
+    const isInside = (source: string) => intentionPatternCovers(pattern, source)
+    const admitted = buildCallerTable(
+      own === OTHERS ? [OTHERS, ...grants.datacenters, ...before.keys(), ...routes.keys()] : [own],
+      (datacenter) =>
+        pattern.endsWith(OTHERS)
+          ? [pattern, ...grants.sources, ...sourcesIn(before, datacenter), ...sourcesIn(routes, datacenter)].filter(
+              isInside,
+            )
+          : [pattern],
+      (datacenter, source) => {
+        const old = lookUpCaller(before, datacenter, source)
+        if (!old && lookUpCaller(routes, datacenter, source) !== this.name) return null
+        const now = grants.of(datacenter, source)
+        if (!old || (now && coversGrant(now, old))) return now
+        if (old[0] === 'default' && grants.isByDefault(datacenter, source)) losses.add('default')
+        else losses.add(old[0] === 'alias' && !grants.isByName(datacenter, source) ? 'alias' : 'denied')
+        return old
+      },
+    )
+    this.record = { ...this.record, admitted }
+    return losses
+  }
+
+  /**
+   * Advances the lane's closing. Call it only while Envoy has ACKed the current listeners and routes.
+   *
+   * @param hasPort - whether the lane's port still exists
+   * @returns when to step again
+   */
+  step(nowMs: number, hasPort: boolean): number | undefined {
+    this.#ackedMs ??= nowMs
+    if (this.record.state !== 'revoked') {
+      const isDraining = this.record.state === 'draining' || !hasPort
+      this.#drainEndMs = isDraining ? (this.#drainEndMs ?? nowMs + DRAIN_MS) : undefined
+      if (nowMs < (this.#drainEndMs ?? Infinity)) return this.#drainEndMs
+      this.retire('revoked')
+    }
+    const graceMs = Math.max(this.record.isL7 ? REQUEST_GRACE_MS : 0, this.#ackedMs + FIRST_CHECK_MS - nowMs)
+    this.#roundEndMs ??= nowMs + (ROUNDS_MS[this.#round] ?? graceMs)
+    if (nowMs >= this.#roundEndMs) {
+      this.#round++
+      this.#roundEndMs = undefined
+    }
+    return this.#roundEndMs
+  }
+}

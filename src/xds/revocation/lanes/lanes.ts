@@ -1,0 +1,143 @@
+/**
+ * The pipeline stage that gives each caller a lane: its own filter chain and cluster behind the public listener.
+ *
+ *     public filter chain → entry cluster → internal listener → the lane's TCP proxy → the lane's cluster → application
+ *
+ * Failing the health check of a lane's cluster closes that caller's connections and streams, and no others. ledger.ts
+ * decides which lanes exist. Reasons and costs: docs/decisions/0015-revocation.md.
+ */
+import type { ProxyConfig } from '#mesh'
+import { hasCustomListener } from '../../resources/inbound/inbound-groups.ts'
+import {
+  distinctByName,
+  type ExtensionConfig,
+  type FilterChain,
+  type ProxyResources,
+  type Route,
+  type RouteConfiguration,
+  type Secret,
+} from '../../resources/kinds.ts'
+import { connectionManagerOf, mapFilterChains } from '../../resources/listener-settings.ts'
+import { type EnvoyBuild, isVersionAtLeast } from '../../resources/render-context.ts'
+import { commonTlsContextOf, leafSecretName } from '../../resources/tls/tls.ts'
+import { hasGracefulDefaultDeny } from '../graceful-default-deny.ts'
+import {
+  connectionRevocationResources,
+  type EnforcingConfig,
+  enforcesIntentions,
+  healthCheckRoutes,
+} from '../tcp-close.ts'
+import { type LanePort, lanePort, routeIntoLanes } from './lane-port.ts'
+import { laneResources } from './lane-resources.ts'
+import { LaneLedger, type ServicePolicy } from './ledger.ts'
+import { constantHttpChain, constantTcpChain } from './public-chains.ts'
+
+/** The oldest Envoy with `envoy.hashable_string`. */
+const MIN_ENVOY_FOR_LANES = [1, 38, 0]
+
+/** Whether an Envoy's version and bootstrap allow lanes. */
+export const supportsLanes = ({ stableListeners, version }: EnvoyBuild): boolean =>
+  stableListeners === true && isVersionAtLeast(version, MIN_ENVOY_FOR_LANES)
+
+/** Whether a proxy gets lanes. An escape-hatch public listener does not, because it may route anywhere. */
+export const usesLanes = (config: ProxyConfig, envoy: EnvoyBuild): boolean =>
+  supportsLanes(envoy) && enforcesIntentions(config) && !(config.Kind === 'connect-proxy' && hasCustomListener(config))
+
+/** Builds the route table of the health check listener. */
+export const laneCheckRoutes = (failing: readonly { readonly serial: number }[]): RouteConfiguration =>
+  healthCheckRoutes(
+    'lanes',
+    failing.map(({ serial }) => String(serial)),
+  )
+
+function policiesOf(config: EnforcingConfig): ReadonlyMap<string, ServicePolicy> {
+  const services =
+    config.Kind === 'connect-proxy'
+      ? config.Services.map(({ Service, Public, Config }) => [Service, Public, Config] as const)
+      : config.Services.map((service) => [service.Name, service, config.Config] as const)
+  return new Map(
+    services.map(([name, intentions, own]) => [name, { intentions, isGraceful: hasGracefulDefaultDeny(own) }]),
+  )
+}
+
+interface LaneContext {
+  /** The lanes that the Envoy already has. The fallback after a NACK only reads them. */
+  readonly lanes?: LaneLedger | undefined
+  readonly isFallback?: boolean
+}
+
+/** Adds lanes to every filter chain that accepts callers from the mesh. */
+export function withLanes(config: ProxyConfig, resources: ProxyResources, context: LaneContext): ProxyResources {
+  if (!enforcesIntentions(config)) return resources
+  const policies = policiesOf(config)
+  const { ports, redirected } = redirect(config, resources, [...policies.keys()])
+  const ledger = context.lanes ?? new LaneLedger()
+  if (!context.lanes || !context.isFallback) {
+    const datacenter = config.Datacenter.toLowerCase()
+    ledger.update({ ports: [...ports.values()], policies, datacenter, known: config.KnownCallers ?? [] })
+  }
+  if (ledger.lanes.length === 0) return redirected
+  const { clusters, listeners, routes } = laneResources(ledger, ports)
+  return {
+    ...redirected,
+    clusters: [...redirected.clusters, ...clusters],
+    // Envoy adds listeners in order, and a public filter chain needs its internal listener.
+    listeners: [...listeners, ...redirected.listeners, ...connectionRevocationResources(config).listeners],
+    routes: [...routes, ...redirected.routes, laneCheckRoutes([])],
+  }
+}
+
+/** Points the public filter chains and their routes at entry clusters, and returns the ports that they need. */
+function redirect(config: EnforcingConfig, resources: ProxyResources, services: readonly string[]) {
+  const serviceByLeaf = new Map(services.map((service) => [leafSecretName(service), service]))
+  const clusters = new Map(resources.clusters.map((each) => [each.name, each]))
+  const ports = new Map<string, LanePort>()
+  const serviceByRoutes = new Map<string | undefined, string>()
+  const secrets: Secret[] = []
+  const extensionConfigs: ExtensionConfig[] = []
+  const portOf = (service: string, name: string | undefined, route?: Route) => {
+    const cluster = clusters.get(name)
+    // The Lambda filter needs its own cluster, and has no streams to close.
+    if (!cluster || cluster.metadata?.filter_metadata?.['com.amazonaws.lambda']) return undefined
+    const port = lanePort(config, service, cluster, route)
+    ports.set(port.name, port)
+    return port
+  }
+  const constant = (chain: FilterChain): FilterChain => {
+    const leaf = commonTlsContextOf(chain.transport_socket)?.tls_certificate_sds_secret_configs?.[0]?.name
+    const [service, terminal] = [serviceByLeaf.get(leaf ?? ''), chain.filters?.at(-1)]
+    if (service === undefined || !terminal) return chain
+    const rds = connectionManagerOf(terminal)?.rds
+    if (rds) {
+      serviceByRoutes.set(rds.route_config_name, service)
+      return constantHttpChain(chain)
+    }
+    const port = portOf(service, String(terminal.typed_config?.['cluster']))
+    if (!port) return chain
+    const moved = constantTcpChain(chain, service, port.name, resources.secrets)
+    secrets.push(...moved.secrets)
+    extensionConfigs.push(...moved.extensionConfigs)
+    return moved.chain
+  }
+  const isPublic = (name = '') => config.Kind !== 'connect-proxy' || name === config.Services[0].Public.Name
+  const listeners = resources.listeners.map((each) => (isPublic(each.name) ? mapFilterChains(each, constant) : each))
+  const routes = resources.routes.map((table) => {
+    const service = serviceByRoutes.get(table.name)
+    if (service === undefined) return table
+    const intoLanes = (route: Route) => {
+      const port = portOf(service, route.route?.cluster, route)
+      return port ? routeIntoLanes(route, port) : route
+    }
+    const virtual_hosts = (table.virtual_hosts ?? []).map((host) => ({
+      ...host,
+      routes: (host.routes ?? []).map(intoLanes),
+    }))
+    return { ...table, virtual_hosts }
+  })
+  const redirected: ProxyResources = {
+    ...{ ...resources, listeners, routes },
+    secrets: [...resources.secrets, ...distinctByName(secrets)],
+    extensionConfigs: [...(resources.extensionConfigs ?? []), ...distinctByName(extensionConfigs)],
+  }
+  return { ports, redirected }
+}

@@ -1,0 +1,138 @@
+/**
+ * Tests which lanes a change closes, on one xDS stream and after a reconnect.
+ */
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import { Intention } from '#codec'
+import { buildIntentionRules, intentionPrecedence, MIGRATION_ALIAS_DESCRIPTION } from '#mesh'
+import { lookUpCaller } from './caller-table.ts'
+import { type Clause, coversGrant } from './grants.ts'
+import { DRAIN_MS } from './lane.ts'
+import { LANE_LIMITS } from './lane-budget.ts'
+import { type LaneInputs, LaneLedger, MAX_UNROUTED_LANES } from './ledger.ts'
+
+/** @param rules - `+source` allows, `~source` allows as an alias, `-source` denies; `@dc` outranks other rules */
+function inputs(rules: string, { backend = 'a', isGraceful = false, datacenters = ['dc1', 'dc2'] } = {}): LaneInputs {
+  const intentions = rules.split(' ').map((rule) => {
+    const [SourceName = '', SourceDatacenter = ''] = rule.slice(1).split('@')
+    return Intention.of({
+      ...{ SourceName, SourceDatacenter, Action: rule[0] === '-' ? 'deny' : 'allow' },
+      Precedence: SourceDatacenter ? 1_000 : intentionPrecedence(SourceName, SourceName === '*' ? '*' : 'db'),
+      Description: rule[0] === '~' ? MIGRATION_ALIAS_DESCRIPTION : '',
+    })
+  })
+  const Rules = buildIntentionRules('mesh', intentions)
+  return {
+    ports: [{ name: 'port', service: 'db', isL7: false, cluster: 'db', entry: {}, template: {}, backend }],
+    policies: new Map([['db', { intentions: { Rules, DefaultAllow: false }, isGraceful }]]),
+    datacenter: 'dc1',
+    known: datacenters.map((Datacenter) => ({ Datacenter, Sources: ['shop_*', 'ops_*', 'ops_cron'] })),
+  }
+}
+
+function laneOf(ledger: LaneLedger, caller: string): string | null {
+  const [source = '', datacenter = 'dc1'] = caller.split('@')
+  return lookUpCaller(ledger.ports.get('port')!.routes, datacenter, source)
+}
+
+const graceful = (rules: string) => inputs(rules, { isGraceful: true })
+const CASES: readonly (readonly [string, readonly (string | LaneInputs)[], Readonly<Record<string, string>>])[] = [
+  ['a deny', ['+web +job', '+web +job +new', '+web'], { web: 'open', job: 'revoked', 'job@dc2': 'revoked' }],
+  [
+    'an eviction',
+    ['+web +*', '-*@dc2 +web +*'],
+    { web: 'open', any: 'open', 'web@dc2': 'revoked', 'any@dc2': 'revoked' },
+  ],
+  ['a join', [inputs('+web', { datacenters: [] }), '+web', '-*@dc2 +web'], { web: 'open', 'web@dc2': 'revoked' }],
+  ['a deny beside a wildcard', ['+job -evil +*', '-job -evil +*'], { job: 'revoked', any: 'open' }],
+  ['a deny in a wildcard', ['+*', '-ops_job +*'], { ops_job: 'revoked', ops_cron: 'open', shop_web: 'open' }],
+  ['an exact allow', ['+*', '+shop_web +*'], { shop_web: 'open' }],
+  ['a deny after an exact allow', ['+*', '+shop_web +*', '-shop_web +*'], { shop_web: 'revoked', ops_job: 'open' }],
+  ['a deleted allow', ['+web +job +*', '+*', '-job +*'], { web: 'open', job: 'revoked', any: 'open' }],
+  ['default-deny', ['+*', '+ops_cron +shop_* -*'], { ops_cron: 'open', shop_web: 'open', ops_job: 'revoked' }],
+  ['graceful default-deny', ['+*', '-*', '-ops_cron -*'].map(graceful), { shop_web: 'draining', ops_cron: 'revoked' }],
+  ['a removed alias', ['+shop_web ~web', '+shop_web'], { shop_web: 'open', web: 'draining' }],
+  ['a deny with an alias', ['+shop_web ~web', '-*'], { shop_web: 'revoked', web: 'revoked' }],
+  [
+    'a new port',
+    ['+web +job', inputs('+web +job', { backend: 'b' }), inputs('+web', { backend: 'b' })],
+    { web: 'open', job: 'revoked' },
+  ],
+]
+
+for (const [event, steps, expected] of CASES) {
+  test(`${event} affects only the lanes of callers that lose access, also if Envoy was disconnected`, () => {
+    for (const reconnects of [false, true]) {
+      let ledger = new LaneLedger()
+      let held: (readonly [string, string | null])[] | undefined
+      for (const step of steps) {
+        if (reconnects)
+          ledger = new LaneLedger(Object.fromEntries(ledger.lanes.map((each) => [each.name, each.version])))
+        ledger.update(typeof step === 'string' ? inputs(step) : step)
+        held ??= Object.keys(expected).map((caller) => [caller, laneOf(ledger, caller)])
+      }
+      const stateOf = (lane: string | null) => ledger.lanes.find(({ name }) => name === lane)?.record.state
+      assert.deepEqual(Object.fromEntries(held!.map(([caller, lane]) => [caller, stateOf(lane)])), expected)
+    }
+  })
+}
+
+test('callers beyond the limit share a lane that is still revocable, and old lanes are limited too', () => {
+  const rules = Array.from({ length: 300 }, (_, index) => `+s${index}`)
+  const ledger = new LaneLedger()
+  ledger.update(inputs(rules.join(' ')))
+  assert.equal(ledger.lanes.length, LANE_LIMITS.named + 2)
+  const [own, shared] = [laneOf(ledger, 's0'), laneOf(ledger, 's299')]
+  assert.equal(laneOf(ledger, 'other'), null)
+  ledger.update(inputs(rules.slice(0, -1).join(' ')))
+  const open = () => ledger.lanes.filter(({ record }) => record.state === 'open').map(({ name }) => name)
+  assert.deepEqual(
+    [own, shared, laneOf(ledger, 's298')].map((name) => open().includes(name!)),
+    [true, false, true],
+  )
+  for (const backend of 'bcd') ledger.update(inputs(rules.join(' '), { backend }))
+  assert.equal(open().length, LANE_LIMITS.named + 2 + MAX_UNROUTED_LANES)
+})
+
+test('lanes with an unreadable version or without a port are closed and removed, but only after an ACK', () => {
+  const ledger = new LaneLedger({ 'lane:7:a': '{', 'lane:8:b': '[1]', local_app: 'hash' })
+  ledger.update(inputs('+web'))
+  ledger.update({ ...inputs('+web'), ports: [] })
+  assert.deepEqual(ledger.step(0, false), { changed: 'nothing', nextMs: undefined })
+  const failedMs = new Map<number, number>()
+  for (let nowMs: number | undefined = 0; nowMs !== undefined; ) {
+    const result = ledger.step(nowMs, true)
+    for (const { serial, isFailing } of ledger.lanes)
+      if (isFailing && !failedMs.has(serial)) failedMs.set(serial, nowMs)
+    if (result.changed === 'nothing') nowMs = result.nextMs
+  }
+  assert.deepEqual([failedMs.get(7), failedMs.get(8), ledger.lanes], [1_000, 1_000, []])
+  assert.ok(failedMs.get(9)! > DRAIN_MS)
+})
+
+test('permissions count as narrowed unless they allow all that they allowed before', () => {
+  const allow = (path: string, ...methods: string[]): Clause => [true, path, methods, []]
+  const deny = (path: string): Clause => [false, path, [], []]
+  const widenings: readonly (readonly [Clause[], Clause[]])[] = [
+    [[allow('/a/b')], [allow('/a')]],
+    [[allow('/a ')], [allow('/a')]],
+    [[allow('/a', 'GET')], [allow('/a', 'GET', 'PUT')]],
+    [[[true, '/a', [], ['jwt']], deny('/a')], [allow('/a')]],
+    [
+      [deny('/a'), allow('')],
+      [deny('/a/b'), allow('')],
+    ],
+    [
+      [allow('/a'), deny(''), allow('')],
+      [allow('/b'), allow('/a'), deny(''), allow('')],
+    ],
+    [
+      [deny('/a'), allow('')],
+      [allow('/a'), deny('/a'), allow('')],
+    ],
+  ]
+  for (const [narrow, wide] of widenings) {
+    const results = [coversGrant(['rule', wide], ['rule', narrow]), coversGrant(['rule', narrow], ['rule', wide])]
+    assert.deepEqual(results, [true, false], JSON.stringify(narrow))
+  }
+})

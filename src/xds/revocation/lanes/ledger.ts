@@ -1,0 +1,216 @@
+/**
+ * The lanes of one Envoy over time. A lane stays until one of its callers loses access, so that a connection remains
+ * revocable whatever else changes. Pure: time is an argument.
+ */
+import { matchingIntentionPatterns } from '#base'
+import type { InboundIntentionPolicy, KnownCallers } from '#mesh'
+import { REMOVED_CLUSTER_GRACE_MS } from '../retired-clusters.ts'
+import { buildCallerTable, type CallerTable } from './caller-table.ts'
+import { digest, Grants, OTHERS } from './grants.ts'
+import { DRAIN_MS, Lane } from './lane.ts'
+import { wantedLanes } from './lane-budget.ts'
+import type { LanePort } from './lane-port.ts'
+import { decodeLaneRecords } from './lane-record.ts'
+
+/** The most lanes that take no new connections, such as those to an earlier application port. The oldest are closed. */
+export const MAX_UNROUTED_LANES = 256
+/** The most lanes that are taken over from a reconnecting Envoy. */
+const MAX_RESUMED_LANES = 8_192
+const LANE_NAME = /^lane:(\d{1,12}):/
+
+/** A service's intentions, and whether it has `graceful_default_deny`. */
+export interface ServicePolicy {
+  readonly intentions: InboundIntentionPolicy
+  readonly isGraceful: boolean
+}
+
+/** The parts of a proxy config that decide its lanes. */
+export interface LaneInputs {
+  readonly ports: readonly LanePort[]
+  readonly policies: ReadonlyMap<string, ServicePolicy>
+  readonly datacenter: string
+  readonly known: KnownCallers
+}
+
+/** A port, and the lanes of its callers. */
+export interface RoutedPort {
+  port: LanePort
+  grants: Grants
+  /** The name of the lane for each caller's new connections. */
+  routes: CallerTable<string>
+  /** A hash of the lanes that take new connections, as desired and as Envoy last ACKed them. */
+  routing: string
+  ackedRouting?: string
+  /** How long a removed port keeps working, because callers learn of the removal later. */
+  removal?: { readonly keepMs: number; untilMs?: number } | undefined
+}
+
+const keyOf = (...parts: readonly [port: string, datacenter: string, source: string]) => parts.join('\n')
+
+/** The lanes of one xDS stream. */
+export class LaneLedger {
+  #lanes: Lane[] = []
+  readonly #ports = new Map<string, RoutedPort>()
+  #serial = 0
+  /** The reported lanes. They are decoded by the first update, which happens only for an authorized proxy. */
+  #resumed: (readonly [name: string, version: string])[]
+
+  /** @param versions - the versions of the clusters that Envoy already has */
+  constructor(versions: Readonly<Record<string, string>> = {}) {
+    this.#resumed = Object.entries(versions)
+      .filter(([name]) => LANE_NAME.test(name))
+      .slice(0, MAX_RESUMED_LANES)
+  }
+
+  /** All lanes, oldest first. */
+  get lanes(): readonly Lane[] {
+    return this.#lanes
+  }
+
+  get ports(): ReadonlyMap<string, Readonly<RoutedPort>> {
+    return this.#ports
+  }
+
+  /** Memory used by the versions that are not decoded yet. */
+  get clientBytes(): number {
+    return this.#resumed.reduce((sum, [name, version]) => sum + name.length + version.length, 0)
+  }
+
+  /** Revokes the lanes of callers that have lost access, and adds lanes for new callers. */
+  update(inputs: LaneInputs): void {
+    this.#resume()
+    this.#updatePorts(inputs)
+    this.#revoke(inputs.policies)
+    const routed = new Map<string, Lane>()
+    const unrouted: Lane[] = []
+    for (const lane of this.#lanes) {
+      const { port: name, datacenter, source, backend, state } = lane.record
+      const port = this.#ports.get(name)?.port
+      if (port?.backend === backend) lane.template = port.template
+      if (port?.backend === backend && state === 'open') routed.set(keyOf(name, datacenter, source), lane)
+      else if (state !== 'revoked') unrouted.push(lane)
+    }
+    for (const lane of unrouted.slice(0, -MAX_UNROUTED_LANES)) lane.retire('revoked')
+    const before = this.#lanes.length
+    this.#addLanes(inputs, routed)
+    const byPort = Map.groupBy(routed.values(), ({ record }) => record.port)
+    for (const [name, each] of this.#ports) {
+      route(each, byPort.get(name) ?? [], routed)
+      if (before === 0 || before === this.#lanes.length) each.ackedRouting ??= each.routing
+    }
+  }
+
+  #resume(): void {
+    const records = decodeLaneRecords(this.#resumed.map(([, version]) => version))
+    for (const [index, [name, version]] of this.#resumed.entries()) {
+      const serial = Number(LANE_NAME.exec(name)?.[1])
+      this.#serial = Math.max(this.#serial, serial)
+      this.#lanes.push(new Lane(name, serial, records[index]!, version))
+    }
+    this.#lanes.sort((a, b) => a.serial - b.serial)
+    this.#resumed = []
+  }
+
+  #updatePorts({ ports, policies }: LaneInputs): void {
+    const clusters = new Set(ports.map(({ cluster }) => cluster))
+    for (const each of this.#ports.values()) {
+      const { cluster, service, isL7 } = each.port
+      // After a change from HTTP to TCP, requests keep arriving over the draining filter chain.
+      each.removal ??= { keepMs: isL7 && clusters.has(cluster) ? DRAIN_MS : REMOVED_CLUSTER_GRACE_MS }
+      const policy = policies.get(service)
+      if (policy) each.grants = new Grants(policy.intentions, isL7)
+    }
+    for (const port of ports) {
+      const grants = new Grants(policies.get(port.service)!.intentions, port.isL7)
+      const before = this.#ports.get(port.name) ?? { routes: new Map(), routing: '' }
+      this.#ports.set(port.name, { ...before, port, grants, removal: undefined })
+    }
+  }
+
+  #revoke(policies: LaneInputs['policies']): void {
+    const reviewed = this.#lanes.flatMap((lane) => {
+      const { port, service, isL7, state } = lane.record
+      const policy = policies.get(service)
+      const grants = this.#ports.get(port)?.grants ?? (policy && new Grants(policy.intentions, isL7))
+      if (!grants || state === 'revoked') return []
+      const losses = lane.review(grants)
+      const isDenied = losses.has('denied') || (losses.has('default') && !policy?.isGraceful)
+      return losses.size === 0 ? [] : [{ lane, service, isDenied, isAlias: losses.has('alias') }]
+    })
+    // A migration to qualified names removes only aliases. A real denial also removes the rule for the main name.
+    const denying = new Set(reviewed.filter(({ isDenied }) => isDenied).map(({ service }) => service))
+    for (const { lane, service, isDenied, isAlias } of reviewed) {
+      lane.retire(isDenied || (isAlias && denying.has(service)) ? 'revoked' : 'draining')
+    }
+  }
+
+  #addLanes({ datacenter: here, known }: LaneInputs, routed: Map<string, Lane>): void {
+    const wanted = [...this.#ports.values()].flatMap(({ port, grants }) =>
+      wantedLanes(grants, here, known).map((lane) => ({ ...lane, port })),
+    )
+    for (const { port, datacenter, source, limit } of wanted.sort((a, b) => b.limit - a.limit || 0)) {
+      const key = keyOf(port.name, datacenter, source)
+      if (routed.has(key) || routed.size - 2 * this.#ports.size >= limit) continue
+      const { service, isL7, backend } = port
+      const serial = ++this.#serial
+      const lane = new Lane(`lane:${serial}:${datacenter}/${source}:${service}`, serial, {
+        ...{ port: port.name, service, isL7, backend, datacenter, source },
+        ...{ state: 'open', admitted: new Map() },
+      })
+      lane.template = port.template
+      this.#lanes.push(lane)
+      routed.set(key, lane)
+    }
+  }
+
+  /**
+   * Advances the closing of lanes and the removal of ports.
+   *
+   * @param isAcked - whether Envoy has ACKed the current listeners and routes
+   * @returns what must be rendered again, and when to step again
+   */
+  step(nowMs: number, isAcked: boolean): { changed: 'nothing' | 'routes' | 'all'; nextMs: number | undefined } {
+    if (!isAcked) return { changed: 'nothing', nextMs: undefined }
+    let nextMs = Infinity
+    let changesAll = false
+    let changesRoutes = false
+    for (const [name, each] of this.#ports) {
+      changesAll ||= each.port.isL7 && each.ackedRouting !== each.routing
+      each.ackedRouting = each.routing
+      if (!each.removal) continue
+      each.removal.untilMs ??= nowMs + each.removal.keepMs
+      if (nowMs < each.removal.untilMs) nextMs = Math.min(nextMs, each.removal.untilMs)
+      else changesAll = this.#ports.delete(name)
+    }
+    for (const lane of this.#lanes) {
+      const wasFailing = lane.isFailing
+      nextMs = Math.min(nextMs, lane.step(nowMs, this.#ports.has(lane.record.port)) ?? Infinity)
+      changesRoutes ||= lane.isFailing !== wasFailing
+      changesAll ||= lane.isClosed
+    }
+    if (changesAll) this.#lanes = this.#lanes.filter(({ isClosed }) => !isClosed)
+    const changed = changesAll ? 'all' : changesRoutes ? 'routes' : 'nothing'
+    return { changed, nextMs: nextMs === Infinity ? undefined : nextMs }
+  }
+}
+
+/** Sends each allowed caller of a port to its most specific lane, and records the caller there. */
+function route(routedPort: RoutedPort, lanes: readonly Lane[], byKey: ReadonlyMap<string, Lane>): void {
+  const { port, grants } = routedPort
+  const byDatacenter = Map.groupBy(lanes, ({ record }) => record.datacenter)
+  routedPort.routes = buildCallerTable(
+    [...grants.datacenters, ...byDatacenter.keys()],
+    (datacenter) => [
+      OTHERS,
+      ...grants.sources,
+      ...(byDatacenter.get(datacenter) ?? []).map(({ record }) => record.source),
+    ],
+    (datacenter, source) => {
+      if (!grants.of(datacenter, source)) return null
+      const own = matchingIntentionPatterns(source).map((each) => byKey.get(keyOf(port.name, datacenter, each)))
+      return (own.find(Boolean) ?? byKey.get(keyOf(port.name, OTHERS, OTHERS)))?.name ?? null
+    },
+  )
+  routedPort.routing = digest(lanes.map(({ name }) => name))
+  for (const lane of lanes) lane.review(grants, routedPort.routes)
+}

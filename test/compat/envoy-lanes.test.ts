@@ -1,0 +1,284 @@
+/**
+ * Lanes in a real Envoy with the default drain time: a deny ends exactly the denied caller's TCP connections, gRPC
+ * streams and WebSockets, and other changes end nothing.
+ */
+import assert from 'node:assert/strict'
+import { once } from 'node:events'
+import { createServer as createHttpServer } from 'node:http'
+import { connect as connectHttp2, createServer as createHttp2Server } from 'node:http2'
+import { request } from 'node:https'
+import { type AddressInfo, createServer, type Server } from 'node:net'
+import type { Duplex } from 'node:stream'
+import { buffer, text } from 'node:stream/consumers'
+import { after, before, describe, test } from 'node:test'
+import { type ConnectionOptions, connect } from 'node:tls'
+import { IndexedCARoots } from '#codec'
+import { findFreePorts } from '#local'
+import type { Datacenter } from '../support/datacenter.ts'
+import { type Envoy, startEnvoy } from '../support/envoy.ts'
+import { identityOf } from '../support/envoy-service.ts'
+import { eventually } from '../support/eventually.ts'
+import { TestBed } from '../support/federation.ts'
+import { echoApplication, GREETING } from '../support/held-connection.ts'
+
+const LOOPBACK = '127.0.0.1'
+const PROTOCOLS = ['tcp', 'http', 'grpc'] as const
+type Protocol = (typeof PROTOCOLS)[number]
+const MESSAGE = Buffer.from([0, 0, 0, 0, 1, 65])
+/** The promise is 2 s. The rest is for a busy machine. */
+const CLOSING = { timeoutMs: 20_000 }
+const bed = new TestBed()
+const cleanups: (() => void)[] = []
+let datacenter: Datacenter
+
+before(async () => {
+  const [http = 0, dns = 0, server = 0, serf_lan = 0, serf_wan = 0, grpc = 0] = await findFreePorts(6)
+  datacenter = await bed.make({ name: 'dc1', ports: { http, dns, server, serf_lan, serf_wan, grpc } })
+  datacenter.startServer()
+  await datacenter.ready()
+})
+
+after(async () => {
+  for (const cleanup of cleanups) cleanup()
+  await bed.stop()
+})
+
+const ignore = () => undefined
+const echo = (stream: Duplex) => stream.on('error', ignore).pipe(stream)
+const APPLICATIONS: Readonly<Record<Protocol, () => Server>> = {
+  tcp: echoApplication,
+  http: () =>
+    createHttpServer(({ headers, socket }, response) =>
+      response.end(JSON.stringify({ ...headers, port: socket.localPort })),
+    ).on('upgrade', (_, socket) => {
+      socket.write('HTTP/1.1 101 Switching Protocols\r\nConnection: Upgrade\r\nUpgrade: websocket\r\n\r\n')
+      echo(socket)
+    }),
+  grpc: () =>
+    createHttp2Server().on('stream', (stream) => {
+      stream.respond({ ':status': 200, 'content-type': 'application/grpc' })
+      echo(stream)
+    }),
+}
+
+async function listen(server: Server): Promise<number> {
+  await once(server.listen(0, LOOPBACK), 'listening')
+  cleanups.push(() => server.close())
+  return (server.address() as AddressInfo).port
+}
+
+const put = (path: string, body: object) => datacenter.client.expect('PUT', `/v1/${path}`, { body })
+const start = (id: string) => startEnvoy(bed.programs, { folder: bed.root, datacenter, id, reports: true })
+const admin = async (envoy: Envoy, path: string) => String((await envoy.admin.request('GET', path)).body)
+const allow = (Name: string) => ({ Name, Action: 'allow' })
+const deny = (Name: string) => ({ Name, Action: 'deny' })
+const intend = (Name: string, ...Sources: readonly object[]) =>
+  put('config', { Kind: 'service-intentions', Name, Sources })
+
+interface Target {
+  readonly name: string
+  readonly protocol: Protocol
+  readonly envoy: Envoy
+  readonly address: { readonly port: number; readonly servername?: string }
+}
+
+async function startSidecar(name: string, protocol: Protocol, application = APPLICATIONS[protocol]()) {
+  await put('config', { Kind: 'service-defaults', Name: name, Protocol: protocol })
+  const [port = 0] = await findFreePorts(1)
+  const moveTo = (Port: number) =>
+    put('agent/service/register', { Name: name, Address: LOOPBACK, Port, Connect: { SidecarService: { Port: port } } })
+  await moveTo(await listen(application))
+  return { name, protocol, moveTo, address: { port }, envoy: await start(`${name}-sidecar-proxy`) }
+}
+
+const optionsOf = async ({ address }: Target, caller: string) => ({
+  ...{ host: LOOPBACK, ...address },
+  ...(await identityOf(datacenter, caller)),
+})
+
+async function openStream(protocol: Protocol, options: ConnectionOptions): Promise<Duplex> {
+  const socket = connect(options).on('error', ignore)
+  cleanups.push(() => socket.destroy())
+  if (protocol === 'grpc') {
+    const session = connectHttp2('https://test', { createConnection: () => socket }).on('error', ignore)
+    return session
+      .request({ ':method': 'POST', ':path': '/chat/Say', 'content-type': 'application/grpc' })
+      .on('error', ignore)
+  }
+  if (protocol === 'http')
+    socket.write('GET /chat HTTP/1.1\r\nHost: test\r\nConnection: Upgrade\r\nUpgrade: websocket\r\n\r\n')
+  assert.match(String(await nextData(socket)), protocol === 'tcp' ? new RegExp(GREETING) : /^HTTP\/1.1 101/)
+  return socket
+}
+
+const hasEnded = (stream: Duplex) => stream.readableEnded || stream.destroyed
+const nextData = (stream: Duplex) =>
+  new Promise<unknown>((resolve) => {
+    const settle = (data: unknown) => {
+      stream.off('end', settle).off('close', settle)
+      resolve(data)
+    }
+    if (hasEnded(stream)) resolve(undefined)
+    else stream.once('data', settle).on('end', settle).on('close', settle)
+  })
+
+async function assertEchoes(stream: Duplex): Promise<void> {
+  stream.write(MESSAGE)
+  assert.deepEqual(await nextData(stream), MESSAGE)
+}
+
+/** Opens a connection or stream, and leaves it idle. */
+async function hold(target: Target, caller: string): Promise<Duplex> {
+  let stream: Duplex | undefined
+  await eventually(`${caller} reaches ${target.name}`, async () => {
+    stream = await openStream(target.protocol, await optionsOf(target, caller))
+    await assertEchoes(stream)
+  })
+  return stream!
+}
+
+const ends = (stream: Duplex) => eventually('the stream ends', () => assert.ok(hasEnded(stream)), CLOSING)
+
+async function get(target: Target, caller: string) {
+  const [response] = await once(request({ ...(await optionsOf(target, caller)), agent: false }).end(), 'response')
+  return { status: response.statusCode, body: await text(response) }
+}
+
+/** Returns the public listener's filter chains. Envoy would drain one that changes. */
+async function publicChains({ envoy }: Target): Promise<unknown> {
+  const { configs } = JSON.parse(await admin(envoy, '/config_dump?resource=dynamic_listeners'))
+  type Dumped = { active_state?: { listener: { traffic_direction?: string } } }
+  const found = configs.find((each: Dumped) => each.active_state?.listener.traffic_direction === 'INBOUND')
+  return found.active_state.listener.filter_chains
+}
+
+/** Allows and denies other callers, and returns the stream of `web`, which must survive that. */
+async function denyOneCaller(target: Target, report: (message: string) => void): Promise<Duplex> {
+  const { name } = target
+  const [web, batch] = await Promise.all([hold(target, 'web'), hold(target, 'batch')])
+  const chains = await publicChains(target)
+  await intend(name, allow('web'), allow('batch'), allow('monitor'), deny('*'))
+  const monitor = await hold(target, 'monitor')
+  await intend(name, allow('web'), allow('monitor'), deny('*'))
+  const deniedMs = performance.now()
+  await ends(batch)
+  report(`${name}: closed after ${Math.round(performance.now() - deniedMs)} ms`)
+  await assert.rejects(async () => assertEchoes(await openStream(target.protocol, await optionsOf(target, 'batch'))))
+  await Promise.all([web, monitor].map(assertEchoes))
+  assert.deepEqual(await publicChains(target), chains)
+  return web
+}
+
+const BOTH = [allow('web'), allow('batch'), deny('*')]
+
+describe('while the server runs', { concurrency: true }, () => {
+  for (const protocol of PROTOCOLS) {
+    test(`a deny ends only the denied caller's stream, also after the application has moved: ${protocol}`, async (t) => {
+      await intend(protocol, ...BOTH)
+      const target = await startSidecar(protocol, protocol)
+      const web = await denyOneCaller(target, (message) => t.diagnostic(message))
+      if (protocol === 'http') assert.equal((await get(target, 'web')).status, 200)
+
+      const moved = APPLICATIONS[protocol]()
+      let connections = 0
+      await target.moveTo(await listen(moved.on('connection', () => connections++)))
+      await intend(protocol, allow('*'))
+      await eventually('new streams reach the new port', async () => {
+        await hold(target, 'web')
+        assert.ok(connections > 0)
+      })
+      await hold(target, 'batch')
+      await assertEchoes(web)
+      await intend(protocol, allow('*'), deny('web'))
+      await ends(web)
+      if (protocol === 'http') assert.equal((await get(target, 'web')).status, 403)
+      assert.match(await admin(target.envoy, '/stats?filter=cluster.local_app.upstream_cx_total'), /: [1-9]/)
+    })
+  }
+
+  test('a terminating gateway ends only the denied streams, and still balances each request', async (t) => {
+    const register = async (Node: string, protocol: Protocol) => {
+      const Service = { Service: `far-${protocol}`, Port: await listen(APPLICATIONS[protocol]()) }
+      await put('catalog/register', { Node, Address: LOOPBACK, Service })
+    }
+    for (const protocol of PROTOCOLS) {
+      await put('config', { Kind: 'service-defaults', Name: `far-${protocol}`, Protocol: protocol })
+      await intend(`far-${protocol}`, ...BOTH)
+      await register('far', protocol)
+    }
+    await register('farther', 'http')
+    const gateway = { Kind: 'terminating-gateway', Name: 'exit' }
+    await put('config', { ...gateway, Services: PROTOCOLS.map((protocol) => ({ Name: `far-${protocol}` })) })
+    const [port = 0] = await findFreePorts(1)
+    await put('agent/service/register', { ...gateway, Address: LOOPBACK, Port: port })
+    const envoy = await start('exit')
+    const { TrustDomain } = await datacenter.client.get({ path: '/v1/connect/ca/roots', kind: IndexedCARoots })
+    const targetOf = (protocol: Protocol, name = `far-${protocol}`): Target => ({
+      ...{ name, protocol, envoy },
+      address: { port, servername: `${name}.default.dc1.internal.${TrustDomain}` },
+    })
+    await Promise.all(PROTOCOLS.map((each) => denyOneCaller(targetOf(each), (message) => t.diagnostic(message))))
+
+    const seen = async () => JSON.parse((await get(targetOf('http'), 'web')).body)
+    const [first, second] = [await seen(), await seen()]
+    assert.notEqual(first.port, second.port)
+    assert.match(first['x-forwarded-client-cert'], /svc\/web/)
+    assert.doesNotMatch(Object.keys(first).join(), /hanse|x-forwarded-for/)
+  })
+
+  test('a half-closed connection gets its whole response, and one to a stopped application is closed', async () => {
+    const application = createServer({ allowHalfOpen: true }, (socket) => {
+      const chunks: Buffer[] = []
+      socket.on('error', ignore).on('data', (chunk: Buffer) => chunks.push(chunk))
+      socket.on('end', () => socket.end(Buffer.concat([MESSAGE, ...chunks])))
+    })
+    const target = await startSidecar('half', 'tcp', application)
+    const options = { ...(await optionsOf(target, 'web')), allowHalfOpen: true }
+    for (const bytes of [0, 10, 5_000_000]) {
+      const socket = connect(options, () => socket.end(Buffer.alloc(bytes)))
+      assert.equal((await buffer(socket)).length, MESSAGE.length + bytes)
+    }
+    application.close()
+    await ends(
+      connect(await optionsOf(target, 'web'))
+        .on('error', ignore)
+        .resume(),
+    )
+    await eventually('no connection is left', async () =>
+      assert.match(await admin(target.envoy, `/stats?filter=_${options.port}.downstream_cx_active`), /: 0/),
+    )
+  })
+})
+
+test('after a server restart, a missed deny or narrowed permission ends streams, and a missed allow does not', async () => {
+  const paths = (Name: string, ...prefixes: readonly string[]) => ({
+    Name,
+    Permissions: [
+      ...prefixes.map((PathPrefix) => ({ Action: 'allow', HTTP: { PathPrefix } })),
+      { Action: 'deny', HTTP: { PathPrefix: '/' } },
+    ],
+  })
+  await intend('chat', paths('web', '/chat'), paths('batch', '/chat'))
+  const target = await startSidecar('chat', 'http')
+  // Only the default policy allows these registered services.
+  const [kept, dropped] = [await hold(target, 'tcp'), await hold(target, 'grpc')]
+  assert.equal((await get(target, 'web')).status, 403)
+  const [widened, narrowed] = [await hold(target, 'web'), await hold(target, 'batch')]
+
+  process.kill(target.envoy.program.pid, 'SIGSTOP')
+  try {
+    await datacenter.server?.stop()
+    datacenter.startServer()
+    await datacenter.ready()
+    await intend('chat', allow('tcp'), paths('web', '/news', '/chat'), paths('batch', '/news'), deny('*'))
+    const [unused = 0] = await findFreePorts(1)
+    await target.moveTo(unused)
+  } finally {
+    process.kill(target.envoy.program.pid, 'SIGCONT')
+  }
+  await Promise.all([dropped, narrowed].map(ends))
+  await Promise.all([kept, widened].map(assertEchoes))
+  assert.equal((await get(target, 'tcp')).status, 503)
+  await intend('chat', deny('*'))
+  await Promise.all([kept, widened].map(ends))
+})
