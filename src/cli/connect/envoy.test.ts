@@ -34,6 +34,12 @@ interface Printed {
 }
 const printed = ({ stdout }: { readonly stdout: string }): Printed => JSON.parse(stdout)
 
+const HANSE_METADATA = {
+  hanse_reports: 'true',
+  hanse_stable_listeners: 'true',
+  ...(process.platform === 'linux' && { hanse_linux: '3.0' }),
+}
+
 test('-bootstrap prints the settings of the registered sidecar, with the xDS port that the agent reports', async () => {
   const ran = await bootstrap(['-sidecar-for', 'web', '-token', 'secret'])
   assert.equal(ran.stderr, '')
@@ -41,7 +47,7 @@ test('-bootstrap prints the settings of the registered sidecar, with the xDS por
   assert.deepEqual(node, {
     cluster: 'web',
     id: 'web-sidecar-proxy',
-    metadata: { namespace: 'default', partition: 'default', hanse_reports: 'true' },
+    metadata: { namespace: 'default', partition: 'default', ...HANSE_METADATA },
   })
   for (const part of ['"port_value": 8502', '"value": "secret"', '"tag_name": "a"'])
     assert.ok(ran.stdout.includes(part))
@@ -57,7 +63,7 @@ test('a proxy on another node is read from the catalog', async () => {
     node_name: 'k8s-1',
     namespace: 'default',
     partition: 'default',
-    hanse_reports: 'true',
+    ...HANSE_METADATA,
   })
   assert.match(ran.stdout, /"dc2"/)
   const none = await bootstrap(['-proxy-id', 'other', '-node-name', 'k8s-1'], answers)
