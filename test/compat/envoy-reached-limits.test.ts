@@ -5,14 +5,15 @@
 import assert from 'node:assert/strict'
 import { once } from 'node:events'
 import { createServer, request } from 'node:http'
-import { connect } from 'node:net'
 import { type TestContext, test } from 'node:test'
+import { connect } from 'node:tls'
 import { Metrics, silentLogger, systemClock, systemRandom } from '#base'
 import { FEDERATION_STATUS_RESOURCE, HttpClient } from '#client'
 import { ACLToken } from '#codec'
 import { findFreePorts } from '#local'
 import { fetchSidecarConfig, reportSidecarTraffic, Sidecar } from '#proxy'
 import { ENVOY, OLD_ENVOY, startEnvoy } from '../support/envoy.ts'
+import { identityOf } from '../support/envoy-service.ts'
 import { eventually } from '../support/eventually.ts'
 import { TestBed } from '../support/federation.ts'
 import { testServers } from '../support/servers.ts'
@@ -84,10 +85,11 @@ async function startProxies(
     open.on('error', () => undefined)
     context.after(() => void open.destroy())
   }
+  const identity = await identityOf({ client }, 'job')
   let rounds = 0
   return async () => {
     for (let count = rounds++ < 50 ? 3 : 0; count > 0; count--) {
-      hold(connect(web, LOOPBACK))
+      hold(connect(web, LOOPBACK, identity))
       for (const port of [viaWeb, viaIngress, viaBuiltIn])
         hold(request({ host: LOOPBACK, port, headers: { host: 'api.test' }, agent: false }).end())
     }

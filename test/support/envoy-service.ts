@@ -31,7 +31,7 @@ export async function startService(
 }
 
 /** Returns TLS client options with the service's leaf certificate. */
-export async function identityOf({ client }: Datacenter, service: string) {
+export async function identityOf({ client }: Pick<Datacenter, 'client'>, service: string) {
   const leaf = await client.get({ path: `/v1/agent/connect/ca/leaf/${service}`, kind: IssuedCert })
   const { Roots } = await client.get({ path: '/v1/connect/ca/roots', kind: IndexedCARoots })
   const ca = (Roots ?? []).map(({ RootCert }) => RootCert)
