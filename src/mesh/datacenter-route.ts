@@ -10,6 +10,7 @@ export interface GatewayHop {
   readonly side: 'lan' | 'wan'
 }
 
+/** The mesh gateways that a connection to another datacenter passes. */
 export interface DatacenterRoute {
   readonly mode: 'none' | 'local' | 'remote'
   /** The client dials the first hop. Empty if the client dials the destination itself. */

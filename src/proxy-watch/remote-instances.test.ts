@@ -6,7 +6,7 @@ import { EventEmitter, once } from 'node:events'
 import { test } from 'node:test'
 import { ManualClock, seededRandom, silentLogger, systemClock } from '#base'
 import { federation } from '../endpoints/testing/datacenters-fixture.ts'
-import { DatacenterSubscription, GATEWAY_HEAD_START_MS, TargetInstances } from './remote-instances.ts'
+import { DatacenterSubscription, NEW_INSTANCE_MS, TargetInstances } from './remote-instances.ts'
 import { check, registerSidecar } from './testing/watcher-fixture.ts'
 
 const API = { Service: 'api', Subset: '', Port: '' }
@@ -36,20 +36,19 @@ test('a subscription follows health, and distinguishes no instances from unknown
   assert.deepEqual(counts(), [0, 0, undefined])
 })
 
-test('a removed instance leaves at once, a new one waits for the gateways, and an invalid list is unknown', async () => {
+test('an added instance is new for a while, and an invalid list is unknown', async () => {
   const clock = new ManualClock()
   const target = new TargetInstances(API, clock, ignore, ignore)
-  const shown = () => target.instances?.map(({ Key }) => Key[0]).join('')
+  const shown = () => target.instances?.map(({ Key, IsNew }) => `${Key[0]}${IsNew ? '+' : ''}`).join('')
   const receive = (keys: string, Weight = 1) => {
     const Instances = [...keys].map((key) => ({ Key: key.repeat(12), Weight }))
     target.update({ Position: 0, Version: keys, Routable: true, Instances })
     return shown()
   }
   assert.equal(receive('ab'), 'ab')
-  assert.equal(receive('bc'), 'b')
-  await clock.advance(GATEWAY_HEAD_START_MS)
+  assert.equal(receive('bc'), 'bc+')
+  await clock.advance(NEW_INSTANCE_MS)
   assert.equal(shown(), 'bc')
-  assert.equal(receive('d'), undefined)
   assert.equal(receive('a.'), undefined)
   assert.equal(receive('a', 2 ** 32), undefined)
 })

@@ -5,15 +5,15 @@
 import { RetryLoop, type RetryPolicy, sleep, type Timer } from '#base'
 import type { ChangedTarget, RoutableInstance, WatchedTarget } from '#codec'
 import { ROUTABLE_INSTANCE_LIMITS, watchRoutableInstances } from '#endpoints'
-import { isValidRoutableInstance } from '#mesh'
+import { isValidRoutableInstance, type RemoteTargetState } from '#mesh'
 import type { ProxyWatchDependencies } from './dependencies.ts'
 import { REMOTE_INITIAL_FETCH_TIMEOUT_MS, type WatchHandle } from './watches.ts'
 
 /**
- * The head start that mesh gateways get on a change, before callers open the connections that depend on it. A gateway
- * sends a connection for an unknown instance to another one, where the connection then stays.
+ * How long an instance counts as new. A gateway that does not know it yet sends its connections to another instance, so
+ * callers renew those connections afterwards.
  */
-export const GATEWAY_HEAD_START_MS = 1_000
+export const NEW_INSTANCE_MS = 2_000
 
 const RETRY: RetryPolicy = { name: 'remote_instances', minMs: 100, maxMs: 2_000, debounceMs: 10 }
 /** The pause between two polls, which coalesces the changes of a busy datacenter. */
@@ -27,7 +27,7 @@ export type TargetSelector = Omit<WatchedTarget, 'Version'>
 /** The instances of one target, shared by all proxies that call it. */
 export class TargetInstances implements WatchHandle {
   /** Undefined while the instances are unknown. */
-  instances: readonly RoutableInstance[] | undefined
+  instances: RemoteTargetState['instances']
   /** The target's entry in the next poll. */
   request: WatchedTarget
   /** Resolves after the first reply or failure, or after a short wait. */
@@ -36,8 +36,8 @@ export class TargetInstances implements WatchHandle {
   readonly #first = Promise.withResolvers<void>()
   readonly #clock: Dependencies['clock']
   readonly #onChange: () => void
-  /** The time from which callers may use each instance, by key. */
-  #usableMs = new Map<string, number>()
+  /** The time until which each instance is new, by key. */
+  #newUntilMs = new Map<string, number>()
   #timer: Timer | undefined
 
   constructor(selector: TargetSelector, clock: Dependencies['clock'], onChange: () => void, onEnd: () => void) {
@@ -57,8 +57,8 @@ export class TargetInstances implements WatchHandle {
     const all = change?.Instances ?? []
     const isValid = all.length <= ROUTABLE_INSTANCE_LIMITS.instancesPerTarget && all.every(isValidRoutableInstance)
     const listed = change?.Routable && isValid ? all : undefined
-    const usableMs = this.#clock.nowMs() + (this.instances ? GATEWAY_HEAD_START_MS : 0)
-    this.#usableMs = new Map(listed?.map(({ Key }) => [Key, this.#usableMs.get(Key) ?? usableMs]))
+    const newUntilMs = this.#clock.nowMs() + (this.instances ? NEW_INSTANCE_MS : 0)
+    this.#newUntilMs = new Map(listed?.map(({ Key }) => [Key, this.#newUntilMs.get(Key) ?? newUntilMs]))
     this.#publish(listed)
     this.#first.resolve()
   }
@@ -66,11 +66,9 @@ export class TargetInstances implements WatchHandle {
   #publish(listed: readonly RoutableInstance[] | undefined): void {
     this.#timer?.cancel()
     const nowMs = this.#clock.nowMs()
-    const nextMs = Math.min(...[...this.#usableMs.values()].filter((ms) => ms > nowMs))
+    const nextMs = Math.min(...[...this.#newUntilMs.values()].filter((ms) => ms > nowMs))
     if (nextMs < Infinity) this.#timer = this.#clock.after(nextMs - nowMs, () => this.#publish(listed))
-    const usable = listed?.filter(({ Key }) => this.#usableMs.get(Key)! <= nowMs)
-    // If all instances are new, the gateway chooses among them in the meantime.
-    const instances = listed?.length && !usable?.length ? undefined : usable
+    const instances = listed?.map((each) => ({ ...each, IsNew: this.#newUntilMs.get(each.Key)! > nowMs }))
     if (JSON.stringify(instances) === JSON.stringify(this.instances)) return
     this.instances = instances
     this.#onChange()

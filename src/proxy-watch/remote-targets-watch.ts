@@ -18,22 +18,20 @@ import {
   type UpstreamQuery,
 } from '#mesh'
 import type { ProxyWatchDependencies } from './dependencies.ts'
-import {
-  DatacenterSubscription,
-  GATEWAY_HEAD_START_MS,
-  type TargetInstances,
-  type TargetSelector,
-} from './remote-instances.ts'
+import { DatacenterSubscription, type TargetInstances, type TargetSelector } from './remote-instances.ts'
 import type { WatchRef } from './shared-watches.ts'
 import type { WatchFactory } from './watch-factory.ts'
 import { StateWatch, type WatchHandle, WatchMap } from './watches.ts'
+
+/** The time that gateways and load balancers get to learn of a new path, before callers renew their connections. */
+const GATEWAY_HEAD_START_MS = 1_000
 
 interface GatewayPath {
   readonly id: string
   readonly routesToInstances: boolean
 }
 
-/** Watches the gateways on one route. A change is published late, so that new connections already take the new path. */
+/** Watches the gateways on one route. A new ID is published late, so that new connections already take the new path. */
 class GatewayPathWatch implements WatchHandle {
   path: GatewayPath
   readonly #watch: StateWatch<GatewayPath>
@@ -45,13 +43,18 @@ class GatewayPathWatch implements WatchHandle {
         const gateways = hops.map(({ datacenter }) => tx.federationStates.get(datacenter)?.MeshGateways ?? [])
         return { id: gatewayPathId(gateways.flat()), routesToInstances: routesToInstances(gateways.at(-1) ?? []) }
       })
+    const publish = (change: Partial<GatewayPath>) => {
+      const path = { ...this.path, ...change }
+      if (path.id === this.path.id && path.routesToInstances === this.path.routesToInstances) return
+      this.path = path
+      onChange()
+    }
     this.#watch = new StateWatch(state, () => {
-      const path = read()
+      const { id, ...support } = read()
+      publish(support)
       const timer = clock.after(GATEWAY_HEAD_START_MS, () => {
         this.#timers.delete(timer)
-        if (path.id === this.path.id && path.routesToInstances === this.path.routesToInstances) return
-        this.path = path
-        onChange()
+        publish({ id })
       })
       this.#timers.add(timer)
     })

@@ -7,14 +7,14 @@ import { routeToTarget } from '../datacenter-route.ts'
 import { instanceSni } from '../instance-routing.ts'
 import { isL7Protocol } from '../names.ts'
 import { instancesToEndpoints, isServing, isVacant, MAX_WEIGHT } from './endpoints.ts'
-import type { RemoteTarget, ResolvedTarget } from './types.ts'
+import type { RemoteInstance, RemoteTarget, ResolvedTarget } from './types.ts'
 
 /** A server's knowledge of a target behind mesh gateways. */
 export interface RemoteTargetState {
   /** The result of gatewayPathId(). */
   readonly pathId: string
   /** Undefined if unknown. */
-  readonly instances: readonly RoutableInstance[] | undefined
+  readonly instances: readonly Omit<RemoteInstance, 'SNI'>[] | undefined
 }
 
 /**
@@ -47,9 +47,9 @@ export function resolveRemoteTarget(
   protocol: string,
   { pathId, instances }: RemoteTargetState,
 ): RemoteTarget {
-  const Instances = instances?.flatMap(({ Key, Weight }) => {
-    const SNI = instanceSni(target, Key)
-    return SNI === undefined ? [] : { Key, Weight, SNI }
+  const Instances = instances?.flatMap((instance) => {
+    const SNI = instanceSni(target, instance.Key)
+    return SNI === undefined ? [] : { ...instance, SNI }
   })
   const isComplete = Instances !== undefined && Instances.length === instances?.length
   return { PathID: pathId, IsPooled: isL7Protocol(protocol), ...(isComplete && { Instances }) }

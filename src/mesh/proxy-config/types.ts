@@ -406,6 +406,8 @@ export interface RemoteTarget {
 /** An instance behind mesh gateways, and the SNI that selects it. */
 export interface RemoteInstance {
   readonly Key: string
+  /** Whether some mesh gateways may not know the instance yet. */
+  readonly IsNew: boolean
   readonly SNI: string
   readonly Weight: number
 }

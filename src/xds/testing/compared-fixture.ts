@@ -40,7 +40,7 @@ export function canonicalResources(
 /** Consul has no last resort after its failover targets, and keeps its connections when mesh gateways change. */
 const withoutRebalancing = (resources: readonly object[]): readonly object[] =>
   JSON.parse(JSON.stringify(resources), (key, value) => {
-    if (key === 'metadata' && value.filter_metadata?.['hanse.gateway_path']) return undefined
+    if (key === 'metadata' && value.filter_metadata?.['hanse_gateway_path']) return undefined
     if (!Array.isArray(value)) return value
     return value.filter((each) => !/^failover-target~0\d/.test(each?.name ?? each?.cluster_name ?? each))
   })

@@ -20,7 +20,7 @@ import { SHARED_GATEWAY_OUTLIER_DETECTION } from './outlier-detection.ts'
 
 const MESH_GATEWAYS = 'mesh_gateways'
 /** The namespace of the cluster metadata that names the cluster of gateways. */
-const METADATA = 'hanse.mesh_gateways'
+const METADATA = 'hanse_mesh_gateways'
 /** The maximum age of a pooled connection for which a mesh gateway chose the instance. */
 const SERVICE_CONNECTION_AGE = '10s'
 /**
@@ -46,11 +46,11 @@ export const selectableInstances = (target: ResolvedTarget): readonly RemoteInst
 
 /** Returns the EDS resource with a target's selectable instances, if it has any. */
 export function remoteInstanceEndpoints(target: ResolvedTarget): LoadAssignment[] {
-  const lb_endpoints = selectableInstances(target)?.map(({ Key, SNI, Weight }) => {
-    // A new path replaces the endpoints. Envoy then drains their pools, which may pass a gateway that is stopping.
+  const lb_endpoints = selectableInstances(target)?.map(({ Key, SNI, Weight, IsNew }) => {
+    // A new ID makes Envoy drain the endpoint's pools, which may pass a stopping gateway or reach a substitute.
     const envoy_internal_address = {
       server_listener_name: MESH_GATEWAYS,
-      endpoint_id: `${Key}-${target.Remote?.PathID}`,
+      endpoint_id: `${Key}-${target.Remote?.PathID}${IsNew ? '-new' : ''}`,
     }
     return {
       endpoint: { address: { envoy_internal_address }, hostname: SNI },
@@ -86,7 +86,7 @@ export function choosingInstances(
 export const connectionRenewal = ({ Remote }: ResolvedTarget, upstream: ResolvedUpstream): Partial<ClusterOptions> =>
   Remote?.IsPooled
     ? {
-        metadata: { filter_metadata: { 'hanse.gateway_path': { id: Remote.PathID } } },
+        metadata: { filter_metadata: { hanse_gateway_path: { id: Remote.PathID } } },
         ...connectionAge(SERVICE_CONNECTION_AGE, upstream),
       }
     : {}
