@@ -29,7 +29,7 @@ export function canonicalResources(
   const { message, key } = RESOURCE_KINDS[kind]
   const schema = registry.getMessage(message)!
   const options = { registry, useProtoFieldName: true }
-  const entries = withoutRebalancing(resources).map((resource) => {
+  const entries = withoutLastResort(resources).map((resource) => {
     const own = kind === 'clusters' ? withoutServerSettings(resource) : withoutRefusalRetries(resource)
     const value = fromJson(schema, canonicalize(withoutReadings(withoutNames(own))) as JsonValue, options)
     return [String((resource as Json)[key]), inOrder(toJson(schema, value, options))] as const
@@ -37,10 +37,9 @@ export function canonicalResources(
   return Object.fromEntries(entries.sort(([a], [b]) => (a < b ? -1 : 1)))
 }
 
-/** Consul has no last resort after its failover targets, and keeps its connections when mesh gateways change. */
-const withoutRebalancing = (resources: readonly object[]): readonly object[] =>
-  JSON.parse(JSON.stringify(resources), (key, value) => {
-    if (key === 'metadata' && value.filter_metadata?.['hanse_gateway_path']) return undefined
+/** Consul has no last resort after its failover targets. */
+const withoutLastResort = (resources: readonly object[]): readonly object[] =>
+  JSON.parse(JSON.stringify(resources), (_, value) => {
     if (!Array.isArray(value)) return value
     return value.filter((each) => !/^failover-target~0\d/.test(each?.name ?? each?.cluster_name ?? each))
   })

@@ -80,16 +80,14 @@ export function choosingInstances(
 }
 
 /**
- * Returns the options that renew pooled connections if a mesh gateway chooses the instance. A new path changes the
- * cluster, which drains its pools.
+ * Returns the options that renew pooled connections if a mesh gateway chooses the instance. Without a maximum age, a new
+ * path changes the cluster. That drains its pools, but also makes Envoy forget which gateways it has ejected.
  */
-export const connectionRenewal = ({ Remote }: ResolvedTarget, upstream: ResolvedUpstream): Partial<ClusterOptions> =>
-  Remote?.IsPooled
-    ? {
-        metadata: { filter_metadata: { hanse_gateway_path: { id: Remote.PathID } } },
-        ...connectionAge(SERVICE_CONNECTION_AGE, upstream),
-      }
-    : {}
+export function connectionRenewal({ Remote }: ResolvedTarget, upstream: ResolvedUpstream): Partial<ClusterOptions> {
+  if (!Remote?.IsPooled) return {}
+  const age = connectionAge(SERVICE_CONNECTION_AGE, upstream)
+  return age.http ? age : { metadata: { filter_metadata: { hanse_gateway_path: { id: Remote.PathID } } } }
+}
 
 /**
  * An old connection takes no new requests, and stays open until its streams end. With HTTP/2 it could thus exhaust
