@@ -19,7 +19,8 @@ import { TestBed } from '../support/federation.ts'
 import { LONG } from '../support/long.ts'
 
 const Address = '127.0.0.1'
-const SLOW = { skip: !LONG }
+/** The short form shares its machine with other tests. */
+const REACTION_MS = LONG ? 5_000 : 9_000
 const bed = new TestBed()
 const instances = new Map<string, Http2SecureServer>()
 const held: Http2ServerResponse[] = []
@@ -27,6 +28,7 @@ const broken = new Set<string>()
 let dc1: Datacenter
 let dc2: Datacenter
 let sidecar: Envoy
+let ingress: Envoy
 let gateways: readonly Envoy[]
 /** HTTP/1.1 in gateway mode `local`, and HTTP/2 in mode `remote`. */
 let direct: readonly number[]
@@ -90,7 +92,7 @@ async function tally(port: number, headers = {}): Promise<Record<string, number>
   return counts
 }
 
-const spreads = (ports: readonly number[], counts: Record<string, number>, timeoutMs = 5_000) =>
+const spreads = (ports: readonly number[], counts: Record<string, number>, timeoutMs = REACTION_MS) =>
   Promise.all(
     ports.map((port) =>
       eventually(`calls reach ${Object.keys(counts)}`, async () => assert.deepEqual(await tally(port), counts), {
@@ -149,7 +151,10 @@ before(async () => {
   ].map((each, index) => ({ ...each, DestinationName: 'api', LocalBindPort: ports[index] }))
   const Connect = { SidecarService: { Port, Proxy: { Upstreams } } }
   await put(dc1, 'agent/service/register', { Name: 'web', Port: 1, Connect })
-  ;[sidecar] = await Promise.all([start(dc1, 'web-sidecar-proxy'), start(dc1, 'ingress', { binary: OLD_ENVOY })])
+  ;[sidecar, ingress] = await Promise.all([
+    start(dc1, 'web-sidecar-proxy'),
+    start(dc1, 'ingress', { binary: OLD_ENVOY }),
+  ])
   await spreads(ports, { a: 6, b: 6 }, 30_000)
 })
 
@@ -201,36 +206,44 @@ test('calls fail back, fail over on 5xx, and return when the other datacenter ha
   await spreads([...direct, ...failingOver], { a: 6, c: 6 })
 })
 
-test('without the remote servers no call fails, and connections are renewed without cutting calls', SLOW, async () => {
-  await withoutFailedCalls(async () => {
-    await dc2.server?.stop()
-    await eventually('the gateways choose the instances', async () =>
-      assert.doesNotMatch(await admin(sidecar, '/clusters'), /envoy:\/\/mesh_gateways/),
-    )
-    const finish = await holdCalls(direct)
-    await eventually('all three clusters have renewed a connection', async () =>
-      assert.equal((await admin(sidecar, '/stats')).match(/upstream_cx_max_duration_reached: [1-9]/g)?.length, 3),
-    )
-    await finish()
-    dc2.startServer()
-    await eventually('the sidecar chooses the instances', async () =>
-      assert.match(await admin(sidecar, '/clusters'), /envoy:\/\/mesh_gateways/),
-    )
-  })
+test('no cluster was rejected or waited in vain for its endpoints', async () => {
+  for (const envoy of [sidecar, ingress]) {
+    assert.deepEqual((await admin(envoy, '/stats')).match(/.*(init_fetch_timeout|update_rejected): [1-9].*/g), null)
+  }
 })
 
-test('no call fails while the mesh gateways of both datacenters are replaced', SLOW, async () => {
-  await withoutFailedCalls(async () => {
-    for (const [index, datacenter] of [dc1, dc2].entries()) {
-      const [port = 0] = await findFreePorts(1)
-      await startGateway(datacenter, 'successor', port)
-      await setHealth(datacenter, 'gateway', 'fail')
-      const isIdle = async () =>
-        assert.doesNotMatch(await admin(gateways[index]!, '/stats'), /\.internal\..*upstream_cx_active: [1-9]/)
-      // Shorter than the maximum age of a connection.
-      await eventually('no service connection passes the old gateway', isIdle, { timeoutMs: 15_000 })
-      await gateways[index]!.program.stop()
-    }
+if (LONG) {
+  test('without the remote servers no call fails, and connections are renewed without cutting calls', async () => {
+    await withoutFailedCalls(async () => {
+      await dc2.server?.stop()
+      await eventually('the gateways choose the instances', async () =>
+        assert.doesNotMatch(await admin(sidecar, '/clusters'), /envoy:\/\/mesh_gateways/),
+      )
+      const finish = await holdCalls(direct)
+      await eventually('all three clusters have renewed a connection', async () =>
+        assert.equal((await admin(sidecar, '/stats')).match(/upstream_cx_max_duration_reached: [1-9]/g)?.length, 3),
+      )
+      await finish()
+      dc2.startServer()
+      await eventually('the sidecar chooses the instances', async () =>
+        assert.match(await admin(sidecar, '/clusters'), /envoy:\/\/mesh_gateways/),
+      )
+    })
   })
-  await spreads(direct, { a: 6, c: 6 }, 15_000)
-})
+
+  test('no call fails while the mesh gateways of both datacenters are replaced', async () => {
+    await withoutFailedCalls(async () => {
+      for (const [index, datacenter] of [dc1, dc2].entries()) {
+        const [port = 0] = await findFreePorts(1)
+        await startGateway(datacenter, 'successor', port)
+        await setHealth(datacenter, 'gateway', 'fail')
+        const isIdle = async () =>
+          assert.doesNotMatch(await admin(gateways[index]!, '/stats'), /\.internal\..*upstream_cx_active: [1-9]/)
+        // Shorter than the maximum age of a connection.
+        await eventually('no service connection passes the old gateway', isIdle, { timeoutMs: 15_000 })
+        await gateways[index]!.program.stop()
+      }
+    })
+    await spreads(direct, { a: 6, c: 6 }, 15_000)
+  })
+}
