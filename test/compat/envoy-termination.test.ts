@@ -218,23 +218,28 @@ describe('a terminating pod', { concurrency: true }, () => {
   })
 })
 
+/** Runs the chart's preStop hook with shorter times. */
+function runGatewayHook(admin: number, { stopsListening }: { stopsListening: boolean }) {
+  const template = readFileSync(new URL('../../charts/hanse/templates/_termination.tpl', import.meta.url), 'utf8')
+  const script = (/ admin\(\).* done\n/s.exec(template)?.[0] ?? '')
+    .replace('19000', String(admin))
+    .replace('{{ .accepts }}', '1')
+    .replace('{{ .ends }}', '36')
+    .replace(/\{\{- if .stopsListening \}\}(.*)\{\{- end \}\}/s, stopsListening ? '$1' : '')
+  return promisify(execFile)('bash', ['-c', script])
+}
+
 test('a terminating mesh gateway fails no call without a catalog update', { skip: !LONG }, async () => {
   const services = ['http', 'grpc', 'tcp'] as const
   for (const each of services) await dc1.client.expect('PUT', `/v1/agent/service/deregister/${each}-leaving`)
   const spare = await startGateway(dc1, 'spare')
-  const template = readFileSync(new URL('../../charts/hanse/templates/_termination.tpl', import.meta.url), 'utf8')
-  const script = (/ admin\(\).* done\n/s.exec(template)?.[0] ?? '')
-    .replace('19000', String(gateway.admin))
-    .replace('{{ .accepts }}', '1')
-    .replace('{{ .ends }}', '36')
-    .replaceAll(/\{\{.*\}\}/g, '')
   await underLoad(services, async (moreCalls) => {
     await eventually(
       'the other datacenter uses both gateways',
       async () => /: [1-9]/.test(await post(spare.admin, '/stats?filter=internal.*upstream_cx_total')),
       PATIENT,
     )
-    await promisify(execFile)('bash', ['-c', script])
+    await runGatewayHook(gateway.admin, { stopsListening: true })
     assert.doesNotMatch(
       await post(gateway.admin, '/stats?filter=mesh_gateway_local.default.*cx_active|internal.*upstream_cx_active'),
       /: [1-9]/,
@@ -242,4 +247,25 @@ test('a terminating mesh gateway fails no call without a catalog update', { skip
     await gateway.envoy.stop()
     await moreCalls()
   })
+})
+
+test('a terminating ingress gateway asks clients to reconnect, and finishes a request', { skip: !LONG }, async () => {
+  const [Port = 0] = await findFreePorts(1)
+  const Listeners = [{ Port, Protocol: 'http', Services: [{ Name: 'last', Hosts: ['*'] }] }]
+  await dc1.client.expect('PUT', '/v1/config', { body: { Kind: 'ingress-gateway', Name: 'edge', Listeners } })
+  const pod = await startPod('last', 'next')
+  const edge = await startProxy(dc1, 'edge', { Kind: 'ingress-gateway' })
+  const answersWith = (connection: string | null) =>
+    eventually(`the Connection header is ${connection}`, async () => {
+      const response = await fetch(`http://${Address}:${Port}/`)
+      assert.deepEqual([await response.text(), response.headers.get('connection')], ['next', connection])
+    })
+  await answersWith(null)
+  const running = post(Port, '/slow')
+  const stopped = runGatewayHook(edge.admin, { stopsListening: false }).then(() => edge.envoy.stop())
+  await answersWith('close')
+  assert.equal(await Promise.race([stopped, pause(3_000, 'waiting')]), 'waiting')
+  pod.finish()
+  assert.equal(await running, '200 next')
+  assert.deepEqual(await stopped, { code: 0, signal: null })
 })

@@ -21,7 +21,8 @@ const WORKLOADS = {
   Service: '/api/v1/namespaces/consul/services',
   Deployment: '/apis/apps/v1/namespaces/consul/deployments',
 }
-const manifests = Object.keys(WORKLOADS).map((kind) => ({
+const BUDGET = '/apis/policy/v1/namespaces/consul/poddisruptionbudgets/consul-shop'
+const manifests = [...Object.keys(WORKLOADS), 'PodDisruptionBudget'].map((kind) => ({
   kind,
   metadata: {
     name: 'consul-GATEWAY-NAME',
@@ -33,6 +34,7 @@ const manifests = Object.keys(WORKLOADS).map((kind) => ({
 const settings = ControllerSettings.fromJson(
   {
     ...{ name: 'consul', release: 'consul', namespace: 'consul', datacenter: 'dc1' },
+    disruptionBudgets: true,
     injection: { allowNamespaces: ['*'] },
     apiGateways: { enabled: true, className: 'consul', manifests },
   },
@@ -84,6 +86,7 @@ test('objects that the controller owns', { timeout: 60_000 }, async (context) =>
     await eventually('the other Gateway runs', async () => {
       await reconcile()
       assert.deepEqual([workloadsOf('shop'), await entries('http-route')], [3, ['team.shop']])
+      assert.ok(kube.objects.has(BUDGET))
     })
     for (const name of rejected) {
       const status = JSON.stringify(kube.objects.get(`${GROUP}/namespaces/team/gateways/${name}/status`))
@@ -98,6 +101,7 @@ test('objects that the controller owns', { timeout: 60_000 }, async (context) =>
     await eventually('only the objects created for the Gateways are deleted', async () => {
       await reconcile()
       assert.deepEqual([workloadsOf('shop'), await entries('api-gateway')], [0, ['machines']])
+      assert.ok(!kube.objects.has(BUDGET))
     })
     assert.deepEqual(
       taken.map(({ path }) => kube.objects.get(path)),

@@ -43,3 +43,20 @@ test('a ClusterIP rejects unknown ports, unless several of its ports share the m
   )
   assert.deepEqual(cluster.records('shop/api'), ['api 10.2.0.1 80>* AnyPort'])
 })
+
+test('a terminating pod is marked as a fallback only while it is ready, and stays healthy if it is published', () => {
+  const stateOf = (isReady: boolean, publishNotReadyAddresses: boolean) => {
+    const running = pod('shop/db-0', '0.3', { isReady })
+    const evicted = { ...running, metadata: { ...running.metadata, deletionTimestamp: '2030-01-01T00:00:00Z' } }
+    const cluster = new TestCluster({ defaults: '0.3' }).put(
+      testService('shop/db', undefined, { publishNotReadyAddresses }),
+      evicted,
+    )
+    const { Check, proxy } = cluster.sidecars('shop/db-0')[0]!
+    assert.partialDeepStrictEqual(proxy.Config, { pod_terminating: true })
+    return [Check.Status, Check['Notes']]
+  }
+  assert.deepEqual(stateOf(true, false), ['critical', 'terminating'])
+  assert.deepEqual(stateOf(false, false), ['critical', undefined])
+  assert.deepEqual(stateOf(false, true), ['passing', undefined])
+})
