@@ -23,7 +23,7 @@ export const READY_CLUSTER = 'self_ready'
 /** Envoy's Lua has no timers, so a hook sleeps by requesting this path. The status is 202 while the shutdown is held. */
 const PAUSE_PATH = '/prestop/pause'
 const PAUSE = '0.05s'
-const HOLD_RUNTIME_KEY = 'hanse.holds_shutdown'
+const HOLD_RUNTIME_KEY = 'termination.holds_shutdown'
 /** Time for the calls that Envoy accepted just before it began to refuse to reach the application. */
 const SETTLE_MS = 250
 /** An application that still listens this long after its release means to serve, and may be the last instance. */

@@ -8,7 +8,7 @@ import type { ProxyResources, Route, RouteConfiguration } from '../kinds.ts'
 import { inboundPortClusterName, servedInboundPorts } from './inbound-groups.ts'
 
 /** Followed by an application port, this is the runtime key with the percentage of its requests that Envoy refuses. */
-export const REFUSAL_RUNTIME_PREFIX = 'hanse.refused.'
+export const REFUSAL_RUNTIME_PREFIX = 'termination.refused.'
 /** An empty cluster, by which the hook sees that the servers know of the termination. */
 export const TERMINATING_CLUSTER = 'pod_terminating'
 
