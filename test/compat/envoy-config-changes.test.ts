@@ -13,10 +13,20 @@ import { findFreePorts } from '#local'
 import { ENVOY, type Envoy, OLD_ENVOY, startEnvoy } from '../support/envoy.ts'
 import { eventually } from '../support/eventually.ts'
 import { TestBed } from '../support/federation.ts'
+import { invite } from '../support/invited.ts'
 
 const LOOPBACK = '127.0.0.1'
+/** The long form adds the first invitation, a server restart and the oldest Envoy. */
+const IS_LONG = Boolean(process.env.HANSE_LONG)
 const ignore = () => undefined
 const read = async ({ admin }: Envoy, path: string) => (await admin.request('GET', path)).body.toString()
+
+const echoServer = () => createServer((socket) => socket.on('error', ignore).pipe(socket))
+
+async function listening(server: Server): Promise<number> {
+  await once(server.listen(0, LOOPBACK).unref(), 'listening')
+  return (server.address() as AddressInfo).port
+}
 
 async function echoes(stream: Duplex): Promise<void> {
   assert.ok(stream.writable, 'the connection is open')
@@ -24,55 +34,61 @@ async function echoes(stream: Duplex): Promise<void> {
   assert.equal(String(await once(stream, 'data', { signal: AbortSignal.timeout(5_000) })), 'ping')
 }
 
-/** Starts a server and the sidecars of `web`, which calls the echo services `db` (TCP) and `api` (HTTP/2). */
+/** Starts a mesh in which `web` calls the echo services `db` (TCP), `api` (HTTP/2) and `outside` (behind a gateway). */
 async function startMesh(t: TestContext, binary: string) {
   const bed = new TestBed()
   t.after(() => bed.stop())
-  const [http = 0, dns = 0, server = 0, serf_lan = 0, serf_wan = 0, grpc = 0, db = 0, api = 0, ...free] =
-    await findFreePorts(11)
+  const [http = 0, dns = 0, server = 0, serf_lan = 0, serf_wan = 0, grpc = 0, db = 0, api = 0, outside = 0, ...free] =
+    await findFreePorts(13)
   const datacenter = await bed.make({ name: 'dc1', ports: { http, dns, server, serf_lan, serf_wan, grpc } })
   const program = datacenter.startServer()
   await datacenter.ready()
   const write = (body: object) => datacenter.client.expect('PUT', '/v1/config', { body })
   await write({ Kind: 'service-defaults', Name: 'api', Protocol: 'http2' })
+  const flags = ['--drain-time-s', '1', '--file-flush-interval-msec', '50']
+  const run = (id: string) =>
+    startEnvoy(bed.programs, { folder: bed.root, datacenter, id, binary, flags, reports: true })
   const start = async (Name: string, application: Server, proxy: object = {}) => {
-    await once(application.listen(0, LOOPBACK).unref(), 'listening')
     const SidecarService = { Port: free.pop(), Proxy: proxy, Checks: [{ TTL: '1h', Status: 'passing' }] }
     const body = {
       Name,
       Address: LOOPBACK,
-      Port: (application.address() as AddressInfo).port,
+      Port: await listening(application),
       Connect: { SidecarService },
     }
     await datacenter.client.expect('PUT', '/v1/agent/service/register', { body })
-    const flags = ['--drain-time-s', '1', '--file-flush-interval-msec', '50']
-    return startEnvoy(bed.programs, {
-      folder: bed.root,
-      datacenter,
-      id: `${Name}-sidecar-proxy`,
-      binary,
-      flags,
-      reports: true,
-    })
+    return run(`${Name}-sidecar-proxy`)
   }
-  const Upstreams = Object.entries({ db, api }).map(([DestinationName, LocalBindPort]) => ({
+  const startGateway = async () => {
+    const Service = { Service: 'outside', Port: await listening(echoServer()) }
+    await datacenter.client.expect('PUT', '/v1/catalog/register', {
+      body: { Node: 'outside', Address: LOOPBACK, Service },
+    })
+    await write({ Kind: 'terminating-gateway', Name: 'egress', Services: [{ Name: 'outside' }] })
+    const body = { Kind: 'terminating-gateway', Name: 'egress', Address: LOOPBACK, Port: free.pop() }
+    await datacenter.client.expect('PUT', '/v1/agent/service/register', { body })
+    return run('egress')
+  }
+  const Upstreams = Object.entries({ db, api, outside }).map(([DestinationName, LocalBindPort]) => ({
     DestinationName,
     LocalBindPort,
   }))
   const envoys = await Promise.all([
-    start(
-      'db',
-      createServer((socket) => socket.on('error', ignore).pipe(socket)),
-    ),
+    start('db', echoServer()),
     start(
       'api',
       createHttp2Server((request, response) => request.on('error', ignore).pipe(response)),
     ),
     start('web', createServer(), { Upstreams }),
+    startGateway(),
   ])
   const open = async (path = '/') => {
     const session = connectHttp2(`http://${LOOPBACK}:${api}`).on('error', ignore)
-    const streams: Duplex[] = [connect(db, LOOPBACK), session.request({ ':method': 'POST', ':path': path })]
+    const streams: Duplex[] = [
+      connect(db, LOOPBACK),
+      connect(outside, LOOPBACK),
+      session.request({ ':method': 'POST', ':path': path }),
+    ]
     for (const each of [session, ...streams]) t.after(() => void each.destroy())
     await Promise.all(streams.map((each) => echoes(each.on('error', ignore))))
     return streams
@@ -82,7 +98,7 @@ async function startMesh(t: TestContext, binary: string) {
 
 async function changesCloseNothing(t: TestContext, binary: string): Promise<void> {
   const { datacenter, program, envoys, write, open, log } = await startMesh(t, binary)
-  const [db, api, web] = envoys
+  const [db, api] = envoys
   const held: Duplex[] = []
   await eventually('the mesh carries calls', async () => void held.push(...(await open())))
   const applied = async (text: string, ...affected: Envoy[]) => {
@@ -113,7 +129,7 @@ async function changesCloseNothing(t: TestContext, binary: string): Promise<void
   if (binary === ENVOY) await logged(/^\/short \S*local_app/m)
   await write({ Kind: 'service-resolver', Name: 'db', DefaultSubset: 'all', Subsets: { all: { OnlyPassing: true } } })
   await logged(/^- all\.db\./m)
-  const [OutboundListenerPort] = await findFreePorts(1)
+  const [OutboundListenerPort, Port] = await findFreePorts(2)
   await write({ Kind: 'mesh', AllowEnablingPermissiveMutualTLS: true })
   await write({
     Kind: 'service-defaults',
@@ -124,12 +140,26 @@ async function changesCloseNothing(t: TestContext, binary: string): Promise<void
     MutualTLSMode: 'permissive',
   })
   await applied('permissive_public_listener', db)
+  if (IS_LONG && binary === ENVOY) {
+    const gateway = {
+      Kind: 'mesh-gateway',
+      Name: 'gateway',
+      Address: LOOPBACK,
+      Port,
+      Meta: { 'consul-wan-federation': '1' },
+    }
+    await datacenter.client.expect('PUT', '/v1/agent/service/register', { body: gateway })
+    await invite(datacenter, 'dc2')
+    await applied('hanse_mesh_issuer', db, api)
+  }
 
-  await program.stop()
-  datacenter.startServer()
-  await datacenter.ready()
-  await write({ Kind: 'proxy-defaults', Name: 'global', AccessLogs: { Enabled: true, TextFormat: 'restarted' } })
-  await applied('restarted', db, api, web)
+  if (IS_LONG) {
+    await program.stop()
+    datacenter.startServer()
+    await datacenter.ready()
+  }
+  await write({ Kind: 'proxy-defaults', Name: 'global', AccessLogs: { Enabled: true, TextFormat: 'final format' } })
+  await applied('final format', ...envoys)
   await eventually('all drains have ended', async () => {
     for (const envoy of envoys)
       assert.doesNotMatch(await read(envoy, '/stats'), /^listener_manager.total_\w+_(?:draining|warming): [1-9]/m)
@@ -137,6 +167,6 @@ async function changesCloseNothing(t: TestContext, binary: string): Promise<void
   await Promise.all(held.map(echoes))
 }
 
-test('config changes, a rejected one and a server restart close no connection', (t) => changesCloseNothing(t, ENVOY))
+test('accepted and rejected config changes close no connection', (t) => changesCloseNothing(t, ENVOY))
 
-test('the same holds for the oldest Envoy', { skip: !process.env.HANSE_LONG }, (t) => changesCloseNothing(t, OLD_ENVOY))
+test('the same holds for the oldest Envoy', { skip: !IS_LONG }, (t) => changesCloseNothing(t, OLD_ENVOY))

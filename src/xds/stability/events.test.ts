@@ -1,0 +1,182 @@
+/**
+ * Renders each event of docs/operating/connections.md. An event may change an existing filter chain or a listener-wide
+ * field if and only if the CLI and the admission webhook warn of it.
+ */
+import assert from 'node:assert/strict'
+import { readFileSync } from 'node:fs'
+import { test } from 'node:test'
+import { isDeepStrictEqual } from 'node:util'
+import {
+  DRAINING_CHANGES,
+  decodeEntryJson,
+  findDrainWarnings,
+  type ProxyConfig,
+  type ProxyIssuerPolicy,
+  withIssuerPolicy,
+} from '#mesh'
+import { ResourceEncoder } from '../delta/encoder.ts'
+import { renderResources } from '../pipeline.ts'
+import { LaneLedger } from '../revocation/lanes/ledger.ts'
+import { CONNECTION_REVOCATION_LISTENER } from '../revocation/tcp-close.ts'
+import { DRAINING_EVENTS, type MeshEvent, ROUTINE_EVENTS } from '../testing/events-fixture.ts'
+import { proxyConfigOf, readScenario } from '../testing/scenario-fixture.ts'
+import { maxRetainedChains } from './retained-chains.ts'
+
+const encoder = await ResourceEncoder.load()
+const onProblem = ({ reason }: { reason: string }) => assert.fail(reason)
+
+/** An Envoy's listeners. Each update sees only their versions, as a server does to which Envoy has just reconnected. */
+class Listeners {
+  versions = new Map<string, string>()
+  readonly lanes = new LaneLedger()
+  version = '1.40.0'
+  resources: ReturnType<typeof renderResources> | undefined
+
+  /** Applies a config, and returns what Envoy would drain. */
+  update(config: ProxyConfig): string[] {
+    const envoy = { version: this.version, tls: 'BoringSSL', reports: true, stableListeners: true }
+    const before = this.resources?.listeners.filter(({ name }) => name !== CONNECTION_REVOCATION_LISTENER) ?? []
+    const now = renderResources(config, {
+      envoy,
+      messages: encoder.messages,
+      onProblem,
+      lanes: this.lanes,
+      listenerVersions: this.versions,
+    })
+    const encoded = encoder.encode(now, undefined, onProblem).listeners
+    this.versions = new Map([...encoded].map(([name, { version }]) => [name, version]))
+    this.resources = now
+    return before.flatMap(({ filter_chains: chains = [], filter_chain_matcher: _, ...fields }) => {
+      const {
+        filter_chains: kept = [],
+        filter_chain_matcher: __,
+        ...next
+      } = now.listeners.find(({ name }) => name === fields.name) ?? {}
+      if (!isDeepStrictEqual(fields, next)) return [`${fields.name}`]
+      const texts = new Set(kept.map((chain) => JSON.stringify(chain)))
+      assert.equal(new Set(kept.map(({ name }) => name)).size, kept.length)
+      return chains.filter((chain) => !texts.has(JSON.stringify(chain))).map(({ name }) => `${fields.name} ${name}`)
+    })
+  }
+}
+
+const configs = new Map<string, Promise<ProxyConfig>>()
+
+function configOf(name: string, writes: MeshEvent['writes'] = []): Promise<ProxyConfig> {
+  const key = JSON.stringify([name, writes])
+  const scenario = readScenario(name)
+  const more = writes.map((body) => ({ api: 'ID' in body ? 'PUT /v1/agent/service/register' : 'PUT /v1/config', body }))
+  if (!configs.has(key)) configs.set(key, proxyConfigOf({ ...scenario, inputs: [...scenario.inputs, ...more] }))
+  return configs.get(key)!
+}
+
+function warningsOf(scenario: string, { setup = [], writes }: MeshEvent): string[] {
+  const earlier = [...readScenario(scenario).inputs.map(({ body }) => body), ...setup]
+  const decoded = (body: object | undefined) => body && decodeEntryJson(JSON.stringify(body))
+  return writes
+    .filter((body) => !('ID' in body))
+    .flatMap((body) => {
+      const before = earlier.findLast(
+        (each) => !('ID' in each) && each['Kind'] === body['Kind'] && each['Name'] === body['Name'],
+      )
+      return findDrainWarnings(decoded(before), decoded(body))
+    })
+}
+
+async function play(scenario: string, { setup = [], writes }: MeshEvent) {
+  const [before, after] = [await configOf(scenario, setup), await configOf(scenario, [...setup, ...writes])]
+  const envoy = new Listeners()
+  envoy.update(before)
+  return { envoy, before, after, drained: envoy.update(after) }
+}
+
+for (const [name, event] of Object.entries(ROUTINE_EVENTS)) {
+  test(`${name}: nothing drains`, async () => {
+    for (const scenario of event.scenarios) {
+      const { envoy, before, after, drained } = await play(scenario, event)
+      assert.deepEqual([...drained, ...warningsOf(scenario, event)], [], scenario)
+      const { versions } = envoy
+      envoy.update(after)
+      assert.deepEqual(envoy.versions, versions, 'a reconnect sends no listener')
+      assert.deepEqual(
+        envoy.update(before).filter((each) => !event.adds?.test(each)),
+        [],
+        `${scenario}, undone`,
+      )
+    }
+  })
+}
+
+for (const [change] of DRAINING_CHANGES) {
+  test(`${change}: Envoy drains, and the warning and the manual say so`, async () => {
+    const event = DRAINING_EVENTS[change]!
+    for (const scenario of event.scenarios) {
+      assert.notDeepEqual((await play(scenario, event)).drained, [])
+      assert.deepEqual(
+        warningsOf(scenario, event).map((each) => each.split(' makes ')[0]),
+        [change],
+      )
+    }
+    assert.ok(readFileSync('docs/operating/connections.md', 'utf8').includes(`| ${change} |`))
+  })
+}
+
+const enforced = (members: string[], RevokedDatacenters: string[] = [], generation = 1): ProxyIssuerPolicy => ({
+  Enforced: true,
+  Issuers: members.map((Datacenter) => ({
+    Datacenter,
+    Subject: `CN=${Datacenter}.${generation}`,
+    CertPEM: `${generation}`,
+  })),
+  RevokedSubjects: RevokedDatacenters.map((name) => `CN=${name}.1`),
+  RevokedDatacenters,
+})
+
+test('invitations, a rotation and the eviction of an invited datacenter drain nothing', async () => {
+  for (const scenario of ['inbound-http', 'inbound-tcp-intentions', 'terminating-plain', 'ingress-tls']) {
+    const config = await configOf(scenario)
+    const envoy = new Listeners()
+    for (const policy of [
+      null,
+      enforced(['dc1']),
+      enforced(['dc1', 'dc2']),
+      enforced(['dc1', 'dc2'], [], 2),
+      enforced(['dc1'], ['dc2']),
+    ]) {
+      const drained = envoy.update(withIssuerPolicy(config, policy))
+      assert.deepEqual(drained, [], `${scenario} ${JSON.stringify(policy)}`)
+    }
+  }
+})
+
+test('connections without issuer checks drain if a datacenter that could forge them is evicted, and on Envoy 1.36', async () => {
+  const config = await configOf('inbound-http')
+  const [envoy, old] = [new Listeners(), Object.assign(new Listeners(), { version: '1.36.4' })]
+  for (const each of [envoy, old]) each.update(config)
+  assert.match(old.update(withIssuerPolicy(config, enforced(['dc1']))).join(), /public_listener/)
+  assert.deepEqual(envoy.update(withIssuerPolicy(config, enforced(['dc1', 'dc2']))), [])
+  assert.match(envoy.update(withIssuerPolicy(config, enforced(['dc1'], ['dc2']))).join(), /public_listener\S* 0(?:,|$)/)
+})
+
+test('retained chains are limited, and a restriction drains all of them', async () => {
+  const config = await configOf('inbound-http')
+  const envoy = new Listeners()
+  for (let round = 0; round < 40; round++) {
+    envoy.update({ ...config, AccessLogs: { ...config.AccessLogs, Enabled: true, TextFormat: `${round}` } })
+  }
+  const chains = () =>
+    envoy.resources?.listeners.find(({ name }) => name?.startsWith('public_listener'))?.filter_chains?.length
+  assert.equal(chains(), 1 + maxRetainedChains(1))
+  envoy.update(await configOf('inbound-jwt'))
+  assert.equal(chains(), 1)
+})
+
+test('a corrupt version counts as no history', async () => {
+  const config = await configOf('inbound-http')
+  const envoy = new Listeners()
+  envoy.update(config)
+  const { versions } = envoy
+  envoy.versions = new Map([...versions.keys()].map((name) => [name, 'a~retaining.b.corrupt']))
+  envoy.update(config)
+  assert.deepEqual(envoy.versions, versions)
+})
