@@ -258,6 +258,7 @@ test('after a server restart, a missed deny or narrowed permission ends streams,
       { Action: 'deny', HTTP: { PathPrefix: '/' } },
     ],
   })
+  await put('config', { Kind: 'service-defaults', Name: 'chat', Protocol: 'http' })
   await intend('chat', paths('web', '/chat'), paths('batch', '/chat'))
   const target = await startSidecar('chat', 'http')
   // Only the default policy allows these registered services.
