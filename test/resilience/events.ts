@@ -5,7 +5,7 @@ import assert from 'node:assert/strict'
 import { setTimeout as delay } from 'node:timers/promises'
 import type { Random } from '#base'
 import { IMAGE } from '../kube/clusters.ts'
-import type { Federation } from './federation.ts'
+import type { Federation, Pod } from './federation.ts'
 import {
   CONTEXTS,
   ECHO_REPLICAS,
@@ -23,7 +23,7 @@ import { addThirdDatacenter, removeThirdDatacenter } from './third-datacenter.ts
 const OUTAGE_MS = HANG_MS + 10_000
 const ALLOWED = { caller: 'allow', guest: 'allow' } as const
 
-/** One change. If it returns a command's output, a warning in that output can announce a drain. */
+/** One change. The suite waits until the clusters have settled after it. */
 export type Step = (federation: Federation, random: Random) => unknown
 
 /** Something that happens to a running mesh. */
@@ -64,10 +64,20 @@ const scaleEcho =
     }
   }
 
-function nodeOfLeader(federation: Federation): string {
+function leaderOf(federation: Federation): Pod {
   const read = "get lease consul-controller --namespace consul --output jsonpath='{.spec.holderIdentity}'"
   const leader = federation.kubectl('dc1', read)
-  return federation.pods.find(({ name }) => name === leader)?.node ?? assert.fail(`leader "${leader}" is on no node`)
+  return federation.pods.find(({ name }) => name === leader) ?? assert.fail(`the leader "${leader}" has no pod`)
+}
+
+const nodeOfLeader = (federation: Federation) => leaderOf(federation).node ?? assert.fail('the leader is on no node')
+
+/** The critical moment of a drain, without the wait for a gateway and a server. */
+const deleteLeaderAndEcho: Step = (federation) => {
+  const leader = leaderOf(federation)
+  const pods = [leader, ...federation.pods.filter(({ node, role }) => node === leader.node && role === 'echo')]
+  const objects = pods.map(({ name, namespace }) => ({ apiVersion: 'v1', kind: 'Pod', metadata: { name, namespace } }))
+  federation.delete('dc1', ...objects)
 }
 
 function nodeOfGateway({ pods }: Federation, random: Random): string {
@@ -213,6 +223,10 @@ export const EVENTS: Readonly<Record<string, MeshEvent>> = {
     title: 'A mesh gateway is removed, the only one is replaced, and one is added',
     steps: ['scale --replicas 1', 'rollout restart', 'scale --replicas 2'].map(gatewaysOfSecondary),
   },
+  'leader-stop': {
+    title: "The controller's leader and an application pod stop together",
+    steps: [deleteLeaderAndEcho],
+  },
   'leader-drain': { title: "The node of the controller's leader is drained", steps: [drain(nodeOfLeader)] },
   'gateway-drain': { title: 'The node of a mesh gateway is drained', steps: [drain(nodeOfGateway)] },
   upgrade: { title: 'A Helm upgrade replaces all servers, controllers and gateways', steps: [upgrade] },
@@ -231,4 +245,4 @@ export const EVENTS: Readonly<Record<string, MeshEvent>> = {
 }
 
 /** The events of the short form. */
-export const SHORT_EVENTS = ['subset', 'leader-drain']
+export const SHORT_EVENTS = ['connection-limit', 'leader-stop']

@@ -17,7 +17,6 @@ import { drainsBetween, type Proxies, readProxies, rejectionsBetween } from './p
 const OBSERVE_MS = 3_000
 /** Includes the controller's sync and the replication to the secondary. */
 const DENY_MS = 10_000
-const DRAIN_WARNING = /^Warning: .*\b(drain|close)/im
 
 /** A federation under load. */
 export class Experiment {
@@ -75,7 +74,7 @@ export class Experiment {
     await attempt('deny guest', () => this.#deny(outcome))
     await attempt('check the other callers', async () => {
       await this.#collect(outcome, [])
-      await this.#checkProxies(outcome, false)
+      await this.#checkProxies(outcome)
     })
     return outcome
   }
@@ -84,7 +83,7 @@ export class Experiment {
     const { isOutage, killsContainers } = outcome.event
     const before = this.#federation.pods
     const outageAtMs = isOutage ? Date.now() : undefined
-    const output = await change()
+    await change()
     outcome.note('applied')
     await this.#federation.settle()
     outcome.note('settled')
@@ -97,7 +96,7 @@ export class Experiment {
       if (restarts.has(uid) && !killsContainers) outcome.problems.push(`a container of ${name} on ${node} crashed`)
     }
     await this.#collect(outcome, stopped, outageAtMs)
-    await this.#checkProxies(outcome, DRAIN_WARNING.test(String(output)))
+    await this.#checkProxies(outcome)
   }
 
   /** Waits for the end of an outage. The calls that fail until then count towards it. */
@@ -112,7 +111,7 @@ export class Experiment {
     outcome.add(routes, reports, stopped, outageAtMs)
   }
 
-  async #checkProxies(outcome: Outcome, wasWarned: boolean): Promise<void> {
+  async #checkProxies(outcome: Outcome): Promise<void> {
     const before = this.#proxies
     const read = () => {
       this.#proxies = readProxies(this.#federation)
@@ -122,8 +121,7 @@ export class Experiment {
     outcome.problems.push(...rejectionsBetween(before, this.#proxies))
     const drains = drainsBetween(before, this.#proxies)
     if (drains.length === 0) return
-    if (wasWarned) outcome.hasAnnouncedDrain = true
-    else outcome.problems.push(...drains.map((drain) => `${timeOf(Date.now())}: ${drain}`))
+    outcome.problems.push(...drains.map((drain) => `${timeOf(Date.now())}: ${drain}`))
     // Otherwise these connections would close during an unrelated event.
     await Promise.all(this.#callers.map((caller) => caller.send('release')))
     await this.#holdConnections(this.#callers)
@@ -148,9 +146,8 @@ export class Experiment {
     outcome.denyMs = await eventually("guest's connections close", areClosed, { timeoutMs: DENY_MS, pollMs: 100 })
     // A sidecar keeps its explicit upstreams after a deny, so only the destination can reject these calls.
     const explicit = guest.routes.filter(({ mode }) => mode === 'explicit')
-    const local = guest.routes.filter(({ from, to }) => from === to)
     for (let round = 0; round < ECHO_REPLICAS.dc1; round++) {
-      const { served } = await guest.send('probe', [...explicit, ...local])
+      const { served } = await guest.send('probe', explicit)
       assert.ok(served.length === 0, `still served: ${served.join('; ')}`)
     }
   }

@@ -90,16 +90,16 @@ export class Federation {
     return this.clusters.sh(`kubectl --context ${context} ${command}`)
   }
 
-  /** Creates or updates objects. @returns kubectl's output, with the warnings of admission webhooks */
-  apply(context: Context, ...items: readonly object[]): string {
+  /** Creates or updates objects. */
+  apply(context: Context, ...items: readonly object[]): void {
     this.clusters.write('objects.json', { apiVersion: 'v1', kind: 'List', items })
-    return this.kubectl(context, 'apply --filename objects.json 2>&1')
+    this.kubectl(context, 'apply --filename objects.json')
   }
 
-  /** Deletes objects. @returns kubectl's output, with the warnings of admission webhooks */
-  delete(context: Context, ...items: readonly object[]): string {
+  /** Deletes objects. */
+  delete(context: Context, ...items: readonly object[]): void {
     this.clusters.write('objects.json', { apiVersion: 'v1', kind: 'List', items })
-    return this.kubectl(context, 'delete --ignore-not-found --filename objects.json 2>&1')
+    this.kubectl(context, 'delete --ignore-not-found --filename objects.json')
   }
 
   /** Waits for the address of a Service's load balancer. */

@@ -44,10 +44,14 @@ function deployment({ name, namespace, program, probePort, replicas, annotations
     // Slow DNS lookups of one path must not delay those of the other paths.
     env: [{ name: 'UV_THREADPOOL_SIZE', value: '64' }],
     volumeMounts: [{ name: 'programs', mountPath: '/programs' }],
-    resources: { requests: { cpu: '50m' } },
+    resources: { requests: { cpu: name === 'caller' ? '150m' : '50m' } },
     readinessProbe: { httpGet: { port: probePort }, periodSeconds: 2, timeoutSeconds: 5 },
   }
-  const inject = { 'consul.hashicorp.com/connect-inject': String(namespace === 'mesh') }
+  const inject = {
+    'consul.hashicorp.com/connect-inject': String(namespace === 'mesh'),
+    // The load needs several times the default request, and a busy node gives a container only its share.
+    'consul.hashicorp.com/sidecar-proxy-cpu-request': name === 'caller' ? '250m' : '100m',
+  }
   const template = {
     metadata: { labels, annotations: { ...inject, ...annotations } },
     spec: {

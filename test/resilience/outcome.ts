@@ -33,7 +33,6 @@ export class Outcome {
   readonly timeline: string[] = []
   /** The time from applying the deny until the denied caller's last connection closed. */
   denyMs: number | undefined
-  hasAnnouncedDrain = false
   readonly #mesh = { calls: 0, failed: 0, closed: 0 }
   readonly #plain = { calls: 0, failed: 0, closed: 0 }
 
@@ -85,7 +84,7 @@ export class Outcome {
     const cells = [
       this.event.title + (this.problems.length > 0 ? ' (**failed**)' : ''),
       ...[this.#mesh, this.#plain].map(({ failed, calls }) => `${failed} of ${calls.toLocaleString('en')}`),
-      this.hasAnnouncedDrain ? 'drained, after a warning' : this.#mesh.closed,
+      this.#mesh.closed,
       this.#plain.closed,
       this.denyMs === undefined ? 'no effect' : `${(this.denyMs / 1000).toFixed(1)} s`,
     ]

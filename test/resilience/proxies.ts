@@ -4,14 +4,22 @@
  */
 import type { Federation } from './federation.ts'
 
-/** The callers, services and datacenters that events remove. Their own filter chains may go with them. */
-const REMOVABLE = /guest|extra|dc3/
+/**
+ * The filter chains of the callers, services and datacenters that events remove. A deny also replaces the lane for
+ * unknown datacenters. That closes its connections at once, so a caller that used the lane would notice.
+ */
+const REMOVABLE = /guest|extra|dc3|lane:\d+:\*\//
 
 /** Prints a line of JSON for each Envoy of a node. One `kubectl exec` per pod would cost more CPU than the load. */
 const READ_ENVOYS = `for pid in $(pgrep -x envoy); do
   admin() { nsenter --target $pid --net curl --silent --fail --max-time 20 --noproxy '*' "http://127.0.0.1:19000/$1" | tr -d ' \\n'; }
-  stats=$(admin 'stats?format=json&filter=_draining$|update_rejected$|connected_state$')
-  echo "[\\"$(nsenter --target $pid --uts hostname)\\", $stats, $(admin 'config_dump?resource=dynamic_listeners')]"
+  stats() { admin 'stats?format=json&filter=_draining$|update_rejected$|connected_state$'; }
+  # The statistics and the listeners must describe the same moment.
+  for attempt in 1 2 3; do
+    stats=$(stats) listeners=$(admin 'config_dump?resource=dynamic_listeners')
+    [ "$stats" != "$(stats)" ] || break
+  done
+  echo "[\\"$(nsenter --target $pid --uts hostname)\\", $stats, $listeners]"
 done`
 
 interface Chain {

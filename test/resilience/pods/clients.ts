@@ -1,5 +1,5 @@
 /**
- * Clients of the echo server for each protocol. They never retry, so every failure is visible.
+ * Clients of the echo server for each protocol. They have no retry policy, so every failure is visible.
  */
 import { randomBytes } from 'node:crypto'
 import { Agent, request } from 'node:http'
@@ -18,7 +18,8 @@ const GRPC_HEADERS = {
 const PINGS: Record<ConnectionKind, Buffer> = {
   'gRPC stream': grpcMessage('?'),
   WebSocket: Buffer.from([0x81, 0x80, 1, 2, 3, 4]),
-  'idle TCP': Buffer.from('?'),
+  // Long enough for a sidecar to see at once that a denied caller's passthrough connection is not TLS.
+  'idle TCP': Buffer.from('what is your name?'),
 }
 
 const agent = new Agent({ keepAlive: true, timeout: 60_000 })
@@ -50,7 +51,7 @@ function callHttp({ host, port = PORTS.http }: Path, method: string): Promise<st
 }
 
 /** Like a gRPC channel, uses one connection until it closes or receives GOAWAY. */
-function callGrpc({ host }: Path): Promise<string> {
+function attemptGrpc({ host }: Path): Promise<string> {
   let session = channels.get(host)
   if (!session || session.closed || session.destroyed) session = newSession(host)
   channels.set(host, session)
@@ -65,6 +66,10 @@ function callGrpc({ host }: Path): Promise<string> {
   }, reject)
   return unlessHung(session, promise)
 }
+
+/** Every gRPC library repeats a stream once that crossed a GOAWAY, and so was never processed (gRFC A6). */
+const callGrpc = (path: Path) =>
+  attemptGrpc(path).catch((error) => (/REFUSED_STREAM/.test(error.message) ? attemptGrpc(path) : Promise.reject(error)))
 
 /** Makes one call. @returns the pod that responded */
 export async function call(path: Path, kind: CallKind): Promise<string> {
