@@ -21,6 +21,8 @@ import { addThirdDatacenter, removeThirdDatacenter } from './third-datacenter.ts
 
 /** Long enough to show a call that hangs. */
 const OUTAGE_MS = HANG_MS + 10_000
+/** How long callers in another datacenter wait before they use a new subset. */
+const REMOTE_SUBSET_MS = 10_000
 const ALLOWED = { caller: 'allow', guest: 'allow' } as const
 
 /** One change. The suite waits until the clusters have settled after it. */
@@ -141,6 +143,7 @@ const cutLink: Step = async ({ clusters }) => {
 }
 
 const resolver = (spec: object) => entry('ServiceResolver', 'echo', spec)
+const subset = resolver({ defaultSubset: 'v1', subsets: { v1: { filter: 'Service.Meta.version == v1' } } })
 const route = { match: { http: { pathPrefix: '/slow' } }, destination: { requestTimeout: '20s' } }
 
 /** The events, by the name that selects them on the command line. */
@@ -178,7 +181,7 @@ export const EVENTS: Readonly<Record<string, MeshEvent>> = {
   },
   subset: {
     title: '`defaultSubset` is set and removed',
-    steps: addAndRemove(resolver({ defaultSubset: 'v1', subsets: { v1: { filter: 'Service.Meta.version == v1' } } })),
+    steps: [apply(subset), () => delay(REMOTE_SUBSET_MS), remove(subset)],
   },
   'connection-limit': {
     title: '`maxInboundConnections` is set and removed',

@@ -6,8 +6,11 @@ import type { FederationState } from '#codec'
 import { publishedSubsetName } from '#mesh'
 import type { ReadTx } from '#state'
 
-/** The time that the gateways get to apply a new subset before it is published. */
-export const SUBSET_SETTLE_MS = 2_000
+/**
+ * The time that the gateways get to apply a new subset before it is published. It outlasts a leader election, during
+ * which a gateway's server can lag behind the leader.
+ */
+export const SUBSET_SETTLE_MS = 10_000
 /** Size limit of the list. Above it, no list is published, and callers wait for a fixed time. */
 const MAX_SUBSET_BYTES = 32 * 1024
 
