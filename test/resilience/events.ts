@@ -248,4 +248,4 @@ export const EVENTS: Readonly<Record<string, MeshEvent>> = {
 }
 
 /** The events of the short form. */
-export const SHORT_EVENTS = ['connection-limit', 'leader-stop']
+export const SHORT_EVENTS = ['leader-stop']
