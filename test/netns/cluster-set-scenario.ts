@@ -210,7 +210,8 @@ test('a port leads to all and only the datacenters that export it, through the m
     ...{ 'far:81': ['dc2', 'dc3'] },
   })
   await expectCalls({ [`${addresses.get('api')}:82`]: 'dc3 extra.port.shop_api' })
-  const clusters = String((await world.envoys[0]!.admin.request('GET', '/clusters')).body)
+  // This Envoy has an older bootstrap, so its endpoints are the gateways and not the instances behind them.
+  const clusters = String((await world.envoys[1]!.admin.request('GET', '/clusters')).body)
   const endpoints = (name: Name) => {
     const pattern = new RegExp(
       `^exporter_clusterset_80~shop_api\\.default\\.${name}\\.\\S*::(\\S+)::health_flags`,
