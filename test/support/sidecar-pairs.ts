@@ -1,5 +1,5 @@
 /**
- * A datacenter in which one Envoy sidecar calls several applications, each behind an Envoy of the oldest version.
+ * A datacenter in which the oldest supported Envoy calls several applications, each behind the newest Envoy.
  */
 import { once } from 'node:events'
 import type { AddressInfo, Server } from 'node:net'
@@ -38,8 +38,8 @@ export async function startSidecarPairs<P extends string>(bed: TestBed, applicat
   await register('web', 1, { Port: free.pop(), Proxy: { Upstreams } })
   const common = { folder: bed.root, datacenter, reports: 'on-request' } as const
   await Promise.all([
-    startEnvoy(bed.programs, { ...common, id: 'web-sidecar-proxy' }),
-    ...names.map((name) => startEnvoy(bed.programs, { ...common, id: `${name}-sidecar-proxy`, binary: OLD_ENVOY })),
+    startEnvoy(bed.programs, { ...common, id: 'web-sidecar-proxy', binary: OLD_ENVOY }),
+    ...names.map((name) => startEnvoy(bed.programs, { ...common, id: `${name}-sidecar-proxy` })),
   ])
   return ports
 }
