@@ -9,8 +9,9 @@ import { connect as connectHttp2, createServer as createHttp2Server } from 'node
 import { request } from 'node:https'
 import { type AddressInfo, createServer, type Server } from 'node:net'
 import type { Duplex } from 'node:stream'
-import { buffer, text } from 'node:stream/consumers'
+import { text } from 'node:stream/consumers'
 import { after, before, describe, test } from 'node:test'
+import { setTimeout } from 'node:timers/promises'
 import { type ConnectionOptions, connect } from 'node:tls'
 import { IndexedCARoots } from '#codec'
 import { findFreePorts } from '#local'
@@ -226,6 +227,24 @@ describe('while the server runs', { concurrency: true }, () => {
     assert.doesNotMatch(Object.keys(first).join(), /hanse|x-forwarded-for/)
   })
 
+  for (const protocol of ['tcp', 'http'] as const) {
+    test(`a slow reader gets all that the application wrote before it closed: ${protocol}`, async () => {
+      const body = 'x'.repeat(12_000_000)
+      const application = createServer((socket) =>
+        socket
+          .on('error', ignore)
+          .once('data', () => socket.end(`HTTP/1.0 200 OK\r\n\r\n${body}`, () => socket.destroy())),
+      )
+      const options = await optionsOf(await startSidecar(`slow-${protocol}`, protocol, application), 'web')
+      const asked = request({ ...options, agent: false, headers: { connection: 'keep-alive' } }).end()
+      const [response] = await once(asked, 'response')
+      let bytes = 0
+      for await (const chunk of response) bytes += await setTimeout(2, chunk.length)
+      asked.destroy()
+      assert.equal(bytes, body.length)
+    })
+  }
+
   test('a half-closed connection gets its whole response, and one to a stopped application is closed', async () => {
     const application = createServer({ allowHalfOpen: true }, (socket) => {
       const chunks: Buffer[] = []
@@ -234,9 +253,11 @@ describe('while the server runs', { concurrency: true }, () => {
     })
     const target = await startSidecar('half', 'tcp', application)
     const options = { ...(await optionsOf(target, 'web')), allowHalfOpen: true }
-    for (const bytes of [0, 10, 5_000_000]) {
+    for (const bytes of [0, 10, 12_000_000]) {
       const socket = connect(options, () => socket.end(Buffer.alloc(bytes)))
-      assert.equal((await buffer(socket)).length, MESSAGE.length + bytes)
+      let received = 0
+      for await (const chunk of socket) received += await setTimeout(2, chunk.length)
+      assert.equal(received, MESSAGE.length + bytes)
     }
     application.close()
     await ends(
