@@ -4,11 +4,13 @@
 
 export { type Bootstrap, type BootstrapOptions, buildBootstrap, type XdsServer } from './bootstrap/bootstrap.ts'
 export { DEFERRED_CLUSTER_CREATION } from './bootstrap/deferred-cluster-creation.ts'
+export { ANY_LINUX, linuxVersion } from './bootstrap/linux-version.ts'
 export type { ProxyLoginSettings } from './bootstrap/login.ts'
 export { ConnectedProxies, type ConnectedProxy } from './connected-proxies.ts'
 export type { DeltaXdsDependencies } from './delta/serve-delta.ts'
 export { DELTA_ADS_METHOD_PATH, loadXdsHandlers } from './on-demand.ts'
 export { envoySelectsInstances } from './resources/gateways/instance-selection.ts'
+export { isVersionAtLeast } from './resources/render-context.ts'
 export type { TelemetryDefaults } from './resources/telemetry.ts'
 export { STREAM_ACCESS_LOGS_METHOD_PATH, STREAM_METRICS_METHOD_PATH } from './traffic/protocol.ts'
 export { ENVOY_VERSIONS } from './versions.ts'

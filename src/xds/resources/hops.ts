@@ -5,6 +5,7 @@
  * Changing `client`, `tcpProxy` or `manager` changes listeners, which makes Envoy drain their connections.
  * docs/operating/connection-settings.md is generated from this table.
  */
+import { HOUR_MS } from '#base'
 import type { Message } from '../messages.ts'
 import { RETRY_BUDGET, type Thresholds } from './outbound/upstream-limits.ts'
 
@@ -79,7 +80,6 @@ export const NO_CIRCUIT_BREAKERS: Thresholds = {
 /** Without an idle timeout, only this stops an unauthenticated client from holding a connection forever. */
 export const TLS_HANDSHAKE_TIMEOUT_MS = 60_000
 
-const HOUR_MS = 3_600_000
 /** The application decides what is too large. Go's HTTP server, which is the most generous, accepts 1 MiB. */
 const LARGE_HEADERS = { kilobytes: 1_024, count: 10_000 }
 /** The application's own keepalive probes end at its sidecar, so each hop across the network needs its own. */
