@@ -51,7 +51,10 @@ function defaultsTable(): string {
   const valuesOf = (generation: string) =>
     Object.fromEntries(DEFAULTED_VALUES.map(({ path, option }) => [path, resolveDefaults(generation)[option]]))
   const values = Object.fromEntries(DEFAULTS_GENERATIONS.map((generation) => [generation, valuesOf(generation)]))
-  return `${JSON.stringify({ generations: DEFAULTS_GENERATIONS, values }, undefined, 2)}\n`
+  const sidecarCpuRequests = Object.fromEntries(
+    DEFAULTS_GENERATIONS.map((each) => [each, resolveDefaults(each).largerSidecarCpuRequest ? '100m' : '20m']),
+  )
+  return `${JSON.stringify({ generations: DEFAULTS_GENERATIONS, values, sidecarCpuRequests }, undefined, 2)}\n`
 }
 
 function customResources(): string {

@@ -410,11 +410,10 @@ connectInject:
     beforeInitContainers: null
     # Number of Envoy worker threads. A pod annotation can override it.
     concurrency: 2
-    # Resource requests and limits of the sidecar. Pod annotations can override them.
+    # Resource requests and limits of the sidecar. Pod annotations can override them. If unset, the CPU request follows global.defaults.
     resources:
       requests:
         memory: 32Mi
-        cpu: 20m
       limits: {}
   initContainer:
     # Resource requests and limits of the injected init container.

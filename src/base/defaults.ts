@@ -41,6 +41,8 @@ export function resolveDefaults(generation = '') {
     sidecarFirst: since('0.3'),
     /** The chart creates PodDisruptionBudgets for gateways, which would conflict with a user's own. */
     disruptionBudgets: since('0.3'),
+    /** Sidecars request 100m of CPU instead of 20m, which can make pods unschedulable on full nodes. */
+    largerSidecarCpuRequest: since('0.3'),
     /** `hanse k8s federate` joins secondaries by invitation instead of sharing the federation secret. */
     invitations: since('0.3'),
   } as const

@@ -46,6 +46,14 @@ test('without a generation, no feature is enabled and no component gets the sett
   assert.deepEqual([fileOf(objects, 'defaults.json'), fileOf(objects, 'further.json').defaults], [null, undefined])
 })
 
+test("the sidecar's CPU request follows the generation unless it is set", async () => {
+  const requesting = (cpu: unknown) => ({ connectInject: { sidecarProxy: { resources: { requests: { cpu } } } } })
+  const cpuOf = async (values: object) =>
+    fileOf(await render(values), 'further.json').injection.sidecarResources.requests.cpu
+  const all = [requesting(null), RAISED, merged(RAISED, requesting(0))]
+  assert.deepEqual(await Promise.all(all.map(cpuOf)), ['20m', '100m', 0])
+})
+
 test('unknown generations are rejected', async () => {
   for (const defaults of ['0.4', false, { a: 1 }])
     await assert.rejects(render(raised({ defaults })), /global\.defaults is ".*": it must be 0\.2 or 0\.3/)

@@ -40,6 +40,16 @@ This runs before the values are validated, so it must expect any type.
 {{- end -}}
 {{- end -}}
 
+{{/* The sidecar's resources with the generation's CPU request, as JSON under the key "resources". */}}
+{{- define "hanse.sidecarResources" -}}
+{{- include "hanse.resolveDefaults" . -}}
+{{- $resources := .Values.connectInject.sidecarProxy.resources -}}
+{{- if and (kindIs "map" $resources) (kindIs "map" $resources.requests) (kindIs "invalid" $resources.requests.cpu) -}}
+{{- $_ := set $resources.requests "cpu" (get (.Files.Get "defaults.json" | fromJson).sidecarCpuRequests .Defaults.generation) -}}
+{{- end -}}
+{{- toJson (dict "resources" $resources) -}}
+{{- end -}}
+
 {{/* Whether the user supplies a gossip key, in a Secret or in server.extraConfig. A generated key would override it. */}}
 {{- define "hanse.hasOwnGossipKey" -}}
 {{- if and (kindIs "map" .Values.global.gossipEncryption) (kindIs "map" .Values.server) -}}

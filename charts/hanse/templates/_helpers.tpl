@@ -218,7 +218,7 @@ still be running during an upgrade. Settings added since then therefore go in a 
       "drainSeconds" (ternary (int $inject.drainSeconds) 0 (semverCompare ">=1.30-0" .Capabilities.KubeVersion.Version))
       "image" (include "hanse.image" .) "envoyImage" (include "hanse.envoyImage" .)
       "imagePullPolicy" (.Values.global.imagePullPolicy | default "IfNotPresent")
-      "concurrency" (int $inject.sidecarProxy.concurrency) "sidecarResources" $inject.sidecarProxy.resources
+      "concurrency" (int $inject.sidecarProxy.concurrency) "sidecarResources" (include "hanse.sidecarResources" . | fromJson).resources
       "initResources" $inject.initContainer.resources
       "metrics" (dict "enabled" $showsMetrics "scrapePort" (int $inject.metrics.defaultPrometheusScrapePort)
         "scrapePath" $inject.metrics.defaultPrometheusScrapePath "merged" $inject.metrics.defaultEnableMerging)) -}}

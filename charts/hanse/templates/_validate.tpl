@@ -176,7 +176,7 @@ defaults from the previously installed chart.
     "drainSeconds": 2,
     "consulNamespaces": {"mirroringK8S": true, "mirroringK8SPrefix": "", "consulDestinationNamespace": "default", "migration": ""},
     "cni": {"enabled": false, "namespace": "", "port": 20700, "resources": {"requests": {"memory": "50Mi", "cpu": "10m"}, "limits": {"memory": "200Mi"}}},
-    "sidecarProxy": {"concurrency": 2, "resources": {"requests": {"memory": "32Mi", "cpu": "20m"}, "limits": {}}},
+    "sidecarProxy": {"concurrency": 2, "resources": {"requests": {"memory": "32Mi"}, "limits": {}}},
     "initContainer": {"resources": {"requests": {"memory": "25Mi", "cpu": "50m"}, "limits": {"memory": "200Mi"}}},
     "metrics": {"defaultEnabled": "-", "defaultPrometheusScrapePort": 20200, "defaultPrometheusScrapePath": "/metrics",
       "defaultEnableMerging": false},

@@ -88,6 +88,9 @@ function describeGenerationChange(before: ControllerSettings, after: ControllerS
   const lines = [`changes global.defaults from ${before.defaults || 'unset'} to ${after.defaults || 'unset'}`]
   const [old, next] = [resolveDefaults(before.defaults), resolveDefaults(after.defaults)]
   for (const [option, effect] of SERVER_EFFECTS) if (next[option] && !old[option]) lines.push(effect)
+  const hasOtherResources = !isDeepStrictEqual(before.injection.sidecarResources, after.injection.sidecarResources)
+  if (before.injection.enabled && hasOtherResources && next.largerSidecarCpuRequest && !old.largerSidecarCpuRequest)
+    lines.push('new sidecars request 100m of CPU by default instead of 20m, so nodes and quotas need room for that')
   if (next.acls && !old.acls && !after.acls.manage)
     lines.push('if your own server configuration enables ACLs, they deny by default unless it sets acl.default_policy')
   for (const { path, feature, option, isOn } of DEFAULTED_VALUES) {

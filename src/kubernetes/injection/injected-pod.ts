@@ -323,6 +323,15 @@ function resourcesOf(annotations: AnnotationReader, values: unknown): object {
         return quantity === undefined ? [] : [[of, quantity]]
       }),
     )
-  const { requests = {}, limits = {} } = (values ?? {}) as { readonly requests?: object; readonly limits?: object }
-  return { requests: { ...requests, ...annotated('request') }, limits: { ...limits, ...annotated('limit') } }
+  const given = (values ?? {}) as Partial<Record<'requests' | 'limits', { readonly cpu?: unknown }>>
+  const limits = { ...given.limits, ...annotated('limit') }
+  // Kubernetes rejects a pod whose request exceeds its limit.
+  const capped = millicoresOf(given.requests?.cpu) > millicoresOf(limits.cpu) && { cpu: limits.cpu }
+  return { requests: { ...given.requests, ...capped, ...annotated('request') }, limits }
+}
+
+/** Converts a CPU quantity such as `0.5` or `500m`; NaN for anything else. */
+function millicoresOf(quantity: unknown): number {
+  const [, number, milli] = /^([\d.]+)(m?)$/.exec(String(quantity)) ?? []
+  return Number(number) * (milli ? 1 : 1_000)
 }

@@ -50,6 +50,14 @@ const listenersOf = (pod: InjectablePod) =>
   )
 const warningsOf = (pod: InjectablePod, context = contextOf()) => podTemplateWarnings(pod, 'shop', context).join('\n')
 
+test("the sidecar's default CPU request never exceeds its limit", () => {
+  const context = contextOf({ sidecarResources: { requests: { cpu: '100m' } } })
+  for (const [limit, request] of Object.entries({ '50m': '50m', '0.05': '0.05', '1': '100m' })) {
+    const { spec } = stored(podWith({}, { 'sidecar-proxy-cpu-limit': limit }), context)
+    assert.deepEqual(spec.initContainers?.[1]?.['resources'], { requests: { cpu: request }, limits: { cpu: limit } })
+  }
+})
+
 test("a probe's path is read as the kubelet reads it", () => {
   const targets = {
     '': '/',
