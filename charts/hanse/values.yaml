@@ -402,7 +402,7 @@ connectInject:
       limits:
         memory: 200Mi
   # Seconds that application containers keep running after pod termination starts, so that callers can stop sending requests. Requires
-  # Kubernetes 1.30. While calls still arrive, the sidecar waits up to 6 seconds longer. The injector adds both to the pod's grace period.
+  # Kubernetes 1.30. If callers are late, the sidecar waits up to 6 seconds longer. The injector adds both to the pod's grace period.
   drainSeconds: 2
   sidecarProxy:
     # Start Envoy before a pod's own init containers, so that they use the mesh. Requires Kubernetes 1.29. Always on with

@@ -12,18 +12,25 @@ import { text } from 'node:stream/consumers'
 import { after, before, describe, test } from 'node:test'
 import { setTimeout as pause } from 'node:timers/promises'
 import { promisify } from 'node:util'
+import { AccessLogsConfig } from '#codec'
 import { findFreePorts } from '#local'
-import { POD_HOOK_KEY, REFUSED_HEADER, TERMINATING_CHECK_NOTES, TERMINATING_CONFIG_KEY } from '#mesh'
+import {
+  FAST_STATS_TAGS_CONFIG_KEY,
+  POD_HOOK_KEY,
+  REFUSED_HEADER,
+  TERMINATING_CHECK_NOTES,
+  TERMINATING_CONFIG_KEY,
+} from '#mesh'
+import { buildBootstrap, linuxVersion } from '#xds'
 import { injectedSidecar } from '../../src/kubernetes/injection/testing/running-pod-fixture.ts'
 import { type Datacenter, readEachOther } from '../support/datacenter.ts'
 import { ENVOY, OLD_ENVOY } from '../support/envoy.ts'
 import { eventually } from '../support/eventually.ts'
 import { TestBed } from '../support/federation.ts'
 import { LONG } from '../support/long.ts'
-import { HANSE } from '../support/programs.ts'
 
 const Address = '127.0.0.1'
-const PROTOCOLS = { http: 'http', grpc: 'grpc', tcp: 'tcp', last: 'http' } as const
+const PROTOCOLS = { http: 'http', grpc: 'grpc', tcp: 'tcp', last: 'http', alive: 'http' } as const
 type Service = keyof typeof PROTOCOLS
 const SERVICES = Object.keys(PROTOCOLS) as Service[]
 const PATIENT = { timeoutMs: 45_000 }
@@ -32,7 +39,7 @@ const appHook = injected.pod.spec.containers[0]?.lifecycle?.preStop?.httpGet
 const KEY = appHook?.httpHeaders?.[0]?.value ?? ''
 
 const bed = new TestBed()
-const agents = new Map<Datacenter, string>()
+const xdsPorts = new Map<Datacenter, number>()
 const cleanups: (() => void)[] = []
 /** Each caller's upstream ports, in the order of SERVICES. */
 const callers: (readonly number[])[] = []
@@ -65,7 +72,7 @@ async function startDatacenter(name: string, primaryGateways?: readonly string[]
   const [http = 0, dns = 0, server = 0, serf_lan = 0, serf_wan = 0, grpc = 0] = await findFreePorts(6)
   const ports = { http, dns, server, serf_lan, serf_wan, grpc }
   const datacenter = await bed.make({ name, ports, ...(primaryGateways && { primaryGateways }) })
-  agents.set(datacenter, `${Address}:${http}`)
+  xdsPorts.set(datacenter, grpc)
   datacenter.startServer()
   await datacenter.ready()
   return datacenter
@@ -78,9 +85,25 @@ async function startProxy(datacenter: Datacenter, ID: string, fields: object, bi
       body: { Kind: 'connect-proxy', ID, Name: ID, Address, Port, ...fields, ...more },
     })
   await register()
-  const words = `connect envoy -proxy-id ${ID} -http-addr ${agents.get(datacenter)} -admin-bind ${Address}:${admin}
-    -answer-lifecycle -envoy-ready-bind-address ${Address} -envoy-ready-bind-port ${ready}`.split(/\s+/)
-  const command = [HANSE, ...words, '-envoy-binary', binary, '--', '--concurrency', '2', '--log-level', 'warning']
+  const at = (port = 0) => ({ host: Address, port })
+  const bootstrap = buildBootstrap({
+    ...{
+      proxyId: ID,
+      service: ID,
+      datacenter: datacenter.name,
+      server: { at: at(xdsPorts.get(datacenter)), token: '' },
+    },
+    ...{ admin: at(admin), ready: at(ready), servesLifecycle: true, prometheus: { path: '/metrics' } },
+    ...{
+      omitDeprecatedTags: true,
+      config: { [FAST_STATS_TAGS_CONFIG_KEY]: true },
+      accessLogs: AccessLogsConfig.of(),
+      linux: linuxVersion(),
+      environment: {},
+    },
+  })
+  const flags = '--concurrency 2 --log-level warning --disable-hot-restart --drain-strategy immediate'.split(' ')
+  const command = [binary, '--config-yaml', JSON.stringify(bootstrap), ...flags]
   const envoy = bed.programs.start(ID, command, { env: { [POD_HOOK_KEY.variable]: KEY } })
   await eventually(
     `${ID} is ready`,
@@ -88,7 +111,7 @@ async function startProxy(datacenter: Datacenter, ID: string, fields: object, bi
     PATIENT,
   )
   const hook = (path = '', key = KEY) => post(ready, path, { [POD_HOOK_KEY.header]: key })
-  return { envoy, Port, admin, register, hook }
+  return { envoy, Port, admin, ready, register, hook }
 }
 
 const startGateway = (datacenter: Datacenter, id: string) =>
@@ -194,6 +217,30 @@ describe('a terminating pod', { concurrency: true }, () => {
       })
     })
   }
+
+  test('serves again if it outlives a cancelled hook, and refuses only once', { skip: !LONG }, async () => {
+    const pod = await startPod('alive', 'alive')
+    const answers = (status: RegExp) =>
+      eventually(
+        `calls get ${status}`,
+        async () => assert.match(await call('alive', callers[0] ?? []), status),
+        PATIENT,
+      )
+    const startHook = () =>
+      request({ host: Address, port: pod.ready, path: injected.preStop, headers: { [POD_HOOK_KEY.header]: KEY } })
+        .on('error', () => {})
+        .end()
+    const first = startHook()
+    await answers(/^503/)
+    first.destroy()
+    await answers(/^200/)
+    startHook()
+    await underLoad(['alive'], async (moreCalls) => {
+      assert.equal(await pod.hook(appHook?.path), '200')
+      await moreCalls()
+    })
+    assert.deepEqual(await pod.envoy.stop(), { code: 0, signal: null })
+  })
 
   test('serves while no other is ready, and finishes a running request', async () => {
     const pod = await startPod('last', 'only')

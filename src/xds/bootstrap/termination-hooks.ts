@@ -3,8 +3,8 @@
  * calls even if the control plane never tells the callers.
  *
  * 1. The sidecar's hook asks HTTP callers to close their connections. The application's hook waits.
- * 2. After the delay, the sidecar releases the application's hook as soon as no call has arrived for a second. If the
- *    servers do not know of the termination yet, the sidecar first starts to refuse calls, for a few seconds.
+ * 2. After the delay, the sidecar releases the application's hook once the servers know of the termination and no call
+ *    has arrived for a second. If the time is up and the servers still do not know, it first refuses calls, briefly.
  * 3. The sidecar refuses calls to ports that the application has closed, and returns when running requests are done.
  *
  * A refused connection is closed before the TLS handshake, and a refused request is marked, so callers retry both on
@@ -22,16 +22,23 @@ import { NO_TIMEOUTS } from '../resources/values.ts'
 export const READY_CLUSTER = 'self_ready'
 /** Envoy's Lua has no timers, so a hook sleeps by requesting this path. The status is 202 while the shutdown is held. */
 const PAUSE_PATH = '/prestop/pause'
-const PAUSE = '0.05s'
+const PAUSE = '0.1s'
+/** Marks the request with which Envoy starts its own drain. Unlike a hook's request, no client can cancel it halfway. */
+const DRAIN_HEADER = 'x-hanse-drain'
 const HOLD_RUNTIME_KEY = 'termination.holds_shutdown'
 /** Time for the calls that Envoy accepted just before it began to refuse to reach the application. */
 const SETTLE_MS = 250
 /** An application that still listens this long after its release means to serve, and may be the last instance. */
-const MAX_EARLY_REFUSAL_MS = 5_000
+const MAX_EARLY_REFUSAL_MS = 2_000
+/** Linux walks the whole node's socket table to list the ports, so Envoy does that often only while they should close. */
+const FAST_POLLING_MS = 5_000
+const SLOW_POLL_INTERVAL_MS = 1_000
 /** Linux lists the listening sockets first, so the rest of a large table need not be read. */
 const MAX_CONNECTED_SOCKETS = 200
 
 const script = (adminCluster: string) => String.raw`
+local KEY = os.getenv("${POD_HOOK_KEY.variable}")
+
 local function call(handle, cluster, method, path)
   local headers, body = handle:httpCall(cluster, {[":method"] = method, [":path"] = path, [":authority"] = "pod"}, "", 0)
   assert(headers[":status"]:sub(1, 1) == "2", path .. " failed")
@@ -39,6 +46,10 @@ local function call(handle, cluster, method, path)
 end
 local function admin(handle, method, path) return (call(handle, "${adminCluster}", method, path)) end
 local function pause(handle) return select(2, call(handle, "${READY_CLUSTER}", "GET", "${PAUSE_PATH}")) == "202" end
+local function sleep(handle, ms)
+  local due_ms = handle:timestamp() + ms
+  repeat pause(handle) until handle:timestamp() >= due_ms
+end
 local function hold(handle, percent) admin(handle, "POST", "/runtime_modify?${HOLD_RUNTIME_KEY}=" .. percent) end
 
 local function inbound_total(handle, suffix)
@@ -80,60 +91,75 @@ local function find_inbound(handle)
   return listener, ports
 end
 
--- Refuses the calls to closed ports, or all calls. Returns whether a port is still open.
-local function refuse(handle, inbound, refuses_all)
-  local open, is_serving, query = listening_ports(), false, ""
-  for _, port in ipairs(inbound.ports) do
-    is_serving = is_serving or open[port]
-    query = query .. "${REFUSAL_RUNTIME_PREFIX}" .. port .. ((refuses_all or not open[port]) and "=100&" or "=&")
+local function has_any(open, ports)
+  for _, port in ipairs(ports) do
+    if open[port] then return true end
   end
-  local limit = (refuses_all or not is_serving) and "0" or ""
-  query = query .. "envoy.resource_limits.listener." .. inbound.listener .. ".connection_limit=" .. limit
+  return false
+end
+
+-- Refuses requests for the other ports, and connections if no port is left. Returns whether one is left.
+local function accept_only(handle, inbound, open)
+  local is_serving = has_any(open, inbound.ports)
+  local query = "envoy.resource_limits.listener." .. inbound.listener .. ".connection_limit=" .. (is_serving and "" or "0")
+  for _, port in ipairs(inbound.ports) do
+    query = query .. "&${REFUSAL_RUNTIME_PREFIX}" .. port .. (open[port] and "=" or "=100")
+  end
   if query ~= inbound.query then admin(handle, "POST", "/runtime_modify?" .. query) end
   inbound.query = query
   return is_serving
 end
 
--- Follows the application's ports until the given time. Returns false as soon as all are closed.
-local function watch(handle, inbound, until_ms, refuses_all)
-  while refuse(handle, inbound, refuses_all) do
-    if handle:timestamp() >= until_ms then return true end
-    pause(handle)
-  end
-  return false
-end
-
-local function release_application(handle, inbound, due_ms)
+-- Waits a limited time for the callers to leave. Silence alone proves nothing, because some callers call rarely.
+local function wait_for_callers(handle, due_ms)
   local before
   for second = -1, ${MAX_SHUTDOWN_HOLD_SECONDS - 2} do
-    watch(handle, inbound, due_ms + second * 1000)
-    local calls = inbound_total(handle, ".._total")
-    if calls == before then break end
+    -- A starved Envoy must not take two samples in quick succession for a quiet second.
+    sleep(handle, math.max(due_ms + second * 1000 - handle:timestamp(), before and 800 or 0))
+    local calls = servers_know(handle) and inbound_total(handle, ".._total")
+    if calls and calls == before then return end
     before = calls
   end
+end
+
+-- Runs once, and follows the ports until Envoy exits, so a pod that lives on is never left refusing calls.
+local function drain(handle, seconds)
+  local due_ms = handle:timestamp() + seconds * 1000
+  if admin(handle, "GET", "/runtime"):find("${HOLD_RUNTIME_KEY}", 1, true) then return end
+  hold(handle, 100)
+  local listener, ports = find_inbound(handle)
+  if listener == nil or #ports == 0 then return hold(handle, 0) end
+  local inbound = {listener = listener, ports = ports}
+  if seconds > 0 then wait_for_callers(handle, due_ms) end
   -- Callers that were told and still call have no other instance, or want this one.
-  if servers_know(handle) then return end
-  watch(handle, inbound, handle:timestamp() + ${SETTLE_MS}, true)
-  hold(handle, 0)
-  for _ = 1, ${MAX_EARLY_REFUSAL_MS / 1_000} do
-    if not watch(handle, inbound, handle:timestamp() + 1000, true) or servers_know(handle) then return end
+  local refuses_early = seconds > 0 and not servers_know(handle)
+  if refuses_early then
+    accept_only(handle, inbound, {})
+    sleep(handle, ${SETTLE_MS})
   end
+  hold(handle, 0)
+  if refuses_early then sleep(handle, ${MAX_EARLY_REFUSAL_MS}) end
+  local fast_until_ms = handle:timestamp() + ${FAST_POLLING_MS}
+  while true do
+    local is_serving = accept_only(handle, inbound, listening_ports())
+    sleep(handle, is_serving and handle:timestamp() < fast_until_ms and 0 or ${SLOW_POLL_INTERVAL_MS})
+  end
+end
+
+local function is_from_this_pod(handle)
+  local info = handle:streamInfo()
+  return info:downstreamDirectRemoteAddress():match("^(.*):") == info:downstreamLocalAddress():match("^(.*):")
 end
 
 local function sidecar_hook(handle, seconds)
-  local due_ms = handle:timestamp() + seconds * 1000
-  local listener, ports = find_inbound(handle)
+  if handle:headers():get("${DRAIN_HEADER}") then return is_from_this_pod(handle) and drain(handle, seconds) end
+  local request = {[":method"] = "GET", [":path"] = handle:headers():get(":path"), [":authority"] = "pod"}
+  request["${POD_HOOK_KEY.header}"], request["${DRAIN_HEADER}"] = KEY, "true"
+  handle:httpCall("${READY_CLUSTER}", request, "", 0, true)
   admin(handle, "POST", "/drain_listeners?graceful&inboundonly&skip_exit")
-  if listener == nil or #ports == 0 then return end
-  local inbound = {listener = listener, ports = ports}
-  if seconds > 0 then
-    hold(handle, 100)
-    release_application(handle, inbound, due_ms)
-    hold(handle, 0)
-  end
-  watch(handle, inbound, math.huge)
-  while inbound_total(handle, "rq_active") > 0 do
-    for _ = 1, 5 do pause(handle) end
+  local _, ports = find_inbound(handle)
+  while has_any(listening_ports(), ports) or inbound_total(handle, "rq_active") > 0 do
+    sleep(handle, ${SLOW_POLL_INTERVAL_MS})
   end
 end
 
@@ -146,7 +172,6 @@ local function application_hook(handle, seconds)
 end
 
 local HOOKS = {["${TERMINATION_HOOK_PATHS.sidecar}"] = sidecar_hook, ["${TERMINATION_HOOK_PATHS.application}"] = application_hook}
-local KEY = os.getenv("${POD_HOOK_KEY.variable}")
 
 function envoy_on_request(handle)
   local path, seconds = (handle:headers():get(":path") or ""):match("^([%a/]+)(%d+)$")
