@@ -228,20 +228,27 @@ describe('while the server runs', { concurrency: true }, () => {
   })
 
   for (const protocol of ['tcp', 'http'] as const) {
-    test(`a slow reader gets all that the application wrote before it closed: ${protocol}`, async () => {
+    test(`a caller gets all that the application wrote before a close or a reset: ${protocol}`, async () => {
       const body = 'x'.repeat(12_000_000)
       const application = createServer((socket) =>
         socket
           .on('error', ignore)
           .once('data', () => socket.end(`HTTP/1.0 200 OK\r\n\r\n${body}`, () => socket.destroy())),
       )
-      const options = await optionsOf(await startSidecar(`slow-${protocol}`, protocol, application), 'web')
+      const target = await startSidecar(`slow-${protocol}`, protocol, application)
+      const options = await optionsOf(target, 'web')
       const asked = request({ ...options, agent: false, headers: { connection: 'keep-alive' } }).end()
       const [response] = await once(asked, 'response')
       let bytes = 0
       for await (const chunk of response) bytes += await setTimeout(2, chunk.length)
       asked.destroy()
       assert.equal(bytes, body.length)
+
+      application.removeAllListeners('connection').on('connection', (socket) => {
+        const answer = 'HTTP/1.1 200 OK\r\nContent-Length: 2\r\nConnection: close\r\n\r\nok'
+        socket.on('error', ignore).once('data', () => socket.write(answer, () => socket.resetAndDestroy()))
+      })
+      for (let count = 0; count < 15; count++) assert.deepEqual(await get(target, 'web'), { status: 200, body: 'ok' })
     })
   }
 

@@ -74,8 +74,13 @@ function ours(options: BootstrapOptions): Json {
   assert.equal(extensions?.[0]?.name, 'envoy.bootstrap.internal_listener')
   const { hanse_stable_listeners: stable, ...metadata } = node?.metadata ?? {}
   assert.equal(stable, 'true')
+  const layers = rest.layered_runtime?.layers?.map(({ static_layer = {}, ...layer }) => ({
+    ...layer,
+    static_layer: Object.fromEntries(Object.entries(static_layer).filter(([key]) => !key.includes('_rst_'))),
+  }))
   return plain({
     ...rest,
+    layered_runtime: { layers },
     node: { ...node, metadata },
     static_resources,
     dynamic_resources: { ...dynamic, ads_config },

@@ -95,6 +95,14 @@ const INTERNAL_LISTENERS = {
   name: 'envoy.bootstrap.internal_listener',
   typed_config: { '@type': 'type.googleapis.com/envoy.extensions.bootstrap.internal_listener.v3.InternalListener' },
 }
+/**
+ * A TCP proxy that forwards a reset discards the bytes that arrived just before it, such as a complete HTTP response.
+ * The values are strings, because Envoy logs a stack trace for a Boolean or a number if it does not know the guard.
+ */
+const FLUSH_AFTER_RESET = {
+  'envoy.reloadable_features.propagate_upstream_rst_through_tunneled_tcp_proxy': '0',
+  'envoy.reloadable_features.propagate_downstream_rst_to_upstream': '0',
+}
 const ADMIN_CLUSTER = 'self_admin'
 const METRICS_BACKEND_CLUSTER = 'prometheus_backend'
 const SERVICE_METRICS_CLUSTER = 'service_metrics'
@@ -148,7 +156,7 @@ export function buildBootstrap(options: BootstrapOptions): Bootstrap {
     bootstrap_extensions: [INTERNAL_LISTENERS],
     layered_runtime: {
       layers: [
-        { name: 'base', static_layer: { 're2.max_program_size.error_level': 1_048_576 } },
+        { name: 'base', static_layer: { 're2.max_program_size.error_level': 1_048_576, ...FLUSH_AFTER_RESET } },
         // The preStop hook changes the runtime through the admin interface.
         ...(options.servesLifecycle ? [{ name: 'admin', admin_layer: {} }] : []),
       ],
