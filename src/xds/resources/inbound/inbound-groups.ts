@@ -20,7 +20,8 @@ export interface InboundPortGroup {
 
 export const hasCustomListener = ({ Config }: Pick<InboundService, 'Config'>): boolean =>
   Boolean(Config['envoy_public_listener_json'])
-const hasEscapeHatch = (service: InboundService): boolean =>
+/** Whether an escape hatch replaces a service's public listener or its application's cluster. */
+export const hasEscapeHatch = (service: Pick<InboundService, 'Config'>): boolean =>
   hasCustomListener(service) || Boolean(service.Config['envoy_local_cluster_json'])
 
 /**

@@ -62,11 +62,7 @@ export function lanePort(config: EnforcingConfig, service: string, destination: 
   const isL7 = route !== undefined
   const name = `lanes:${isL7 ? 'http' : 'tcp'}:${cluster}`
   const endpoints = load_assignment?.endpoints?.flatMap(({ lb_endpoints = [] }) => lb_endpoints) ?? []
-  const isDirect =
-    config.Kind === 'connect-proxy' &&
-    !config.Config['envoy_local_cluster_json'] &&
-    !transport_socket &&
-    endpoints.length === 1
+  const isDirect = config.Kind === 'connect-proxy' && !transport_socket && endpoints.length === 1
   const exitName = `${name}:exit`
   const usesHttp2 = JSON.stringify(destination).includes('"http2_protocol_options"')
   const entry = withServerSettings(

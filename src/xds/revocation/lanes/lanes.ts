@@ -7,7 +7,7 @@
  * decides which lanes exist. Reasons and costs: docs/decisions/0015-revocation.md.
  */
 import type { ProxyConfig } from '#mesh'
-import { hasCustomListener } from '../../resources/inbound/inbound-groups.ts'
+import { hasEscapeHatch } from '../../resources/inbound/inbound-groups.ts'
 import {
   distinctByName,
   type ExtensionConfig,
@@ -39,9 +39,12 @@ const MIN_ENVOY_FOR_LANES = [1, 38, 0]
 export const supportsLanes = ({ stableListeners, version }: EnvoyBuild): boolean =>
   stableListeners === true && isVersionAtLeast(version, MIN_ENVOY_FOR_LANES)
 
-/** Whether a proxy gets lanes. An escape-hatch public listener does not, because it may route anywhere. */
+/**
+ * Whether a proxy gets lanes. An escape-hatch listener may route anywhere, and an escape-hatch cluster may need the
+ * caller's real connection, for PROXY protocol or the original destination.
+ */
 export const usesLanes = (config: ProxyConfig, envoy: EnvoyBuild): boolean =>
-  supportsLanes(envoy) && enforcesIntentions(config) && !(config.Kind === 'connect-proxy' && hasCustomListener(config))
+  supportsLanes(envoy) && enforcesIntentions(config) && !(config.Kind === 'connect-proxy' && hasEscapeHatch(config))
 
 /** Builds the route table of the health check listener. */
 export const laneCheckRoutes = (failing: readonly { readonly serial: number }[]): RouteConfiguration =>

@@ -1,0 +1,25 @@
+/**
+ * Tests the resources of a proxy with lanes. test/compat/envoy-lanes.test.ts tests their effect on connections.
+ */
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import type { SidecarConfig } from '#mesh'
+import { EnvoyMessageCodec } from '../../messages.ts'
+import { renderResources } from '../../pipeline.ts'
+import { proxyConfigOf, readScenario } from '../../testing/scenario-fixture.ts'
+
+const messages = await EnvoyMessageCodec.load()
+const envoy = { version: '1.40.0', tls: 'BoringSSL', stableListeners: true }
+
+async function lanesOf(change: Partial<SidecarConfig>) {
+  const config = await proxyConfigOf(readScenario('inbound-http'))
+  assert.ok(config.Kind === 'connect-proxy')
+  const { clusters } = renderResources({ ...config, ...change }, { envoy, messages, onProblem: () => assert.fail() })
+  return clusters.filter(({ name }) => name?.startsWith('lane:'))
+}
+
+test('an escape-hatch cluster gets its connections directly from the public listener', async () => {
+  const envoy_local_cluster_json = JSON.stringify({ name: 'local_app', type: 'ORIGINAL_DST' })
+  assert.notDeepEqual(await lanesOf({}), [])
+  assert.deepEqual(await lanesOf({ Config: { envoy_local_cluster_json } }), [])
+})
