@@ -80,9 +80,17 @@ test('a revoked upstream loses its endpoints, fails every handshake, and drains 
   for (const { name } of drained) assert.match(name ?? '', /dc=dc2/)
 })
 
-test('with lanes, an eviction changes no filter chain that still has callers or targets', async () => {
+test('with lanes, an eviction drains an upstream with other targets only if no local gateway ends its connections', async () => {
   const config = await proxyConfigOf(readScenario('failover-datacenters'))
-  const listeners = (RevokedDatacenters: string[]) =>
-    render(config, { RevokedDatacenters }, true).listeners.filter(({ address }) => address)
-  assert.deepEqual(listeners(['dc2']), listeners([]))
+  assert.ok(config.Kind === 'connect-proxy')
+  const listeners = (Gateway: 'local' | 'remote' | 'none', RevokedDatacenters: string[]) => {
+    const Clusters = config.Clusters.map((each) => ({
+      ...each,
+      Targets: each.Targets.map((target) => ({ ...target, Gateway })),
+    }))
+    return render({ ...config, Clusters }, { RevokedDatacenters }, true).listeners.filter(({ address }) => address)
+  }
+  assert.deepEqual(listeners('local', ['dc2']), listeners('local', []))
+  for (const mode of ['remote', 'none'] as const)
+    assert.match(JSON.stringify(listeners(mode, ['dc2'])), /revoked_datacenters/)
 })

@@ -40,12 +40,22 @@ export function withUpstreamDrain(
       Targets.some(({ Datacenter }) => !RevokedDatacenters.includes(Datacenter.toLowerCase())),
     ).map(({ Name }) => Name),
   )
+  const bypassesGateway = new Set(
+    config.Clusters.filter(({ Targets }) =>
+      Targets.some(
+        ({ Datacenter, Gateway }) => Gateway !== 'local' && RevokedDatacenters.includes(Datacenter.toLowerCase()),
+      ),
+    ).map(({ Name }) => Name),
+  )
   const marked = (chain: FilterChain): FilterChain => {
     const clusters = clustersBehind(chain)
     const revoked_datacenters = [...new Set(clusters.flatMap((name) => byCluster.get(name) ?? []))].sort()
     if (revoked_datacenters.length === 0) return chain
-    // Draining would also close the connections to the other targets. An older Envoy may already have the metadata.
-    if (supportsLanes(envoy) && clusters.some((name) => inUse.has(name))) return chain
+    // Draining also closes the connections to other targets, whereas a local mesh gateway closes only the revoked ones.
+    const isLeftToGateway =
+      clusters.some((name) => inUse.has(name)) && !clusters.some((name) => bypassesGateway.has(name))
+    // An older Envoy may already have the metadata.
+    if (supportsLanes(envoy) && isLeftToGateway) return chain
     const filter_metadata = { ...chain.metadata?.filter_metadata, hanse: { revoked_datacenters } }
     return { ...chain, metadata: { ...chain.metadata, filter_metadata } }
   }
