@@ -33,6 +33,8 @@ export interface LanePort {
 export const LANE_STATS = 'lanes'
 /** Whether a listener selects lanes, and so decides which callers are admitted. */
 export const isLaneListener = ({ stat_prefix }: Listener): boolean => stat_prefix === LANE_STATS
+/** The public filter chain already buffers for a slow reader. With Envoy's default, a lane would add megabytes. */
+export const LANE_BUFFERS = { per_connection_buffer_limit_bytes: 65_536 }
 /** Carries the caller's address to the exit, for hash policies. The exit removes the header. */
 const SOURCE_HEADER = 'x-hanse-lane-source'
 
@@ -78,7 +80,7 @@ export function lanePort(config: EnforcingConfig, service: string, destination: 
     ...pick(destination, 'connect_timeout', ...SOCKET_FIELDS),
     load_assignment: inlineEndpoints(LANE_STATS, [endpoints[0]?.endpoint ?? {}]),
   }
-  const template = withRevocationCheck(config, { ...lane, ...connecting })
+  const template = withRevocationCheck(config, { ...lane, ...LANE_BUFFERS, ...connecting })
   const port = { name, service, isL7, cluster, template, backend: digest(template) }
   if (!isDirect) return { ...port, entry, exit: exitOf(exitName, cluster, route) }
   // The entry takes the place of the application's cluster, with its limits, HTTP settings and statistics.

@@ -2,7 +2,7 @@
  * Renders the lanes of a ledger: for each port an internal listener that selects the caller's filter chain, and for each
  * lane a cluster.
  */
-import { escapeRegex, intentionWildcardRank } from '#base'
+import { escapeRegex, intentionWildcardRank, isNamespaceWildcard } from '#base'
 import { namespaceRegex } from '#mesh'
 import { packAny } from '../../messages.ts'
 import { anySpelling } from '../../resources/authorization/intentions.ts'
@@ -14,7 +14,7 @@ import { revocationHealthCheck } from '../tcp-close.ts'
 import type { CallerTable } from './caller-table.ts'
 import { OTHERS } from './grants.ts'
 import type { Lane } from './lane.ts'
-import { LANE_STATS, type LanePort } from './lane-port.ts'
+import { LANE_BUFFERS, LANE_STATS, type LanePort } from './lane-port.ts'
 import type { LaneLedger, RoutedPort } from './ledger.ts'
 import { CALLER_STATE_KEY } from './public-chains.ts'
 
@@ -36,9 +36,9 @@ export function laneResources(
 ): Pick<ProxyResources, 'clusters' | 'listeners' | 'routes'> {
   const routed = [...ledger.ports].map(([name, each]) => ({ ...each, port: ports.get(name) ?? each.port }))
   const byPort = Map.groupBy(ledger.lanes, ({ record }) => record.port)
-  const clusterOf = ({ name, serial, template, record: { port, backend } }: Lane): Cluster => {
+  const clusterOf = ({ name, serial, template, record: { port, backend, source } }: Lane): Cluster => {
     const current = ledger.ports.get(port)?.port.backend === backend ? ports.get(port)?.template : undefined
-    return { ...(current ?? template), name, health_checks: [revocationHealthCheck(String(serial))] }
+    return { ...(current ?? template), name, health_checks: [healthCheckOf(serial, source)] }
   }
   return {
     clusters: [...routed.map(entryOf), ...ledger.lanes.map(clusterOf)],
@@ -48,6 +48,14 @@ export function laneResources(
     ]),
     routes: routed.flatMap(({ port }) => port.exit?.routes ?? []),
   }
+}
+
+/** Under a wildcard, most lanes are those of namespaces that never call, so their checks decide Envoy's idle CPU use. */
+function healthCheckOf(serial: number, source: string) {
+  const check = revocationHealthCheck(String(serial))
+  if (!isNamespaceWildcard(source)) return check
+  // The first check of a starting Envoy fails, and the next must pass before the lane can be closed.
+  return { ...check, interval: '1s', no_traffic_healthy_interval: '1s', unhealthy_interval: check.interval }
 }
 
 /**
@@ -67,6 +75,7 @@ function selectingListener(name: string, lanes: readonly Lane[], routes: CallerT
     name,
     stat_prefix: LANE_STATS,
     internal_listener: {},
+    ...LANE_BUFFERS,
     filter_chains: [...chains, CLOSE_CONNECTION_CHAIN],
     filter_chain_matcher: {
       matcher_list: { matchers: rows.flatMap(([datacenter, row]) => matchersOf(datacenter, row)) },

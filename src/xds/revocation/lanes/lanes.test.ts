@@ -23,3 +23,10 @@ test('an escape-hatch cluster gets its connections directly from the public list
   assert.notDeepEqual(await lanesOf({}), [])
   assert.deepEqual(await lanesOf({ Config: { envoy_local_cluster_json } }), [])
 })
+
+test('a mesh with many namespaces costs a sidecar fewer than 70 health checks a second', async () => {
+  const Sources = Array.from({ length: 100 }, (_, index) => `team${index}_*`)
+  const lanes = await lanesOf({ KnownCallers: [{ Datacenter: 'dc1', Sources }] })
+  const rates = lanes.map(({ health_checks }) => 1 / Number.parseFloat(String(health_checks?.[0]?.interval)))
+  assert.ok(lanes.length > 60 && rates.reduce((sum, rate) => sum + rate) < 70, String(rates))
+})
