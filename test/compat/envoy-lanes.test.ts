@@ -37,6 +37,8 @@ before(async () => {
   datacenter = await bed.make({ name: 'dc1', ports: { http, dns, server, serf_lan, serf_wan, grpc } })
   datacenter.startServer()
   await datacenter.ready()
+  const AccessLogs = { Enabled: true, TextFormat: 'to %UPSTREAM_CLUSTER% at %UPSTREAM_HOST%' }
+  await put('config', { Kind: 'proxy-defaults', Name: 'global', AccessLogs })
 })
 
 after(async () => {
@@ -69,7 +71,14 @@ async function listen(server: Server): Promise<number> {
 }
 
 const put = (path: string, body: object) => datacenter.client.expect('PUT', `/v1/${path}`, { body })
-const start = (id: string) => startEnvoy(bed.programs, { folder: bed.root, datacenter, id, reports: true })
+const start = (id: string) =>
+  startEnvoy(bed.programs, {
+    folder: bed.root,
+    datacenter,
+    id,
+    reports: true,
+    flags: ['--file-flush-interval-msec', '200'],
+  })
 const admin = async (envoy: Envoy, path: string) => String((await envoy.admin.request('GET', path)).body)
 const allow = (Name: string) => ({ Name, Action: 'allow' })
 const deny = (Name: string) => ({ Name, Action: 'deny' })
@@ -194,6 +203,9 @@ describe('while the server runs', { concurrency: true }, () => {
       await ends(web)
       if (protocol === 'http') assert.equal((await get(target, 'web')).status, 403)
       assert.match(await admin(target.envoy, '/stats?filter=cluster.local_app.upstream_cx_total'), /: [1-9]/)
+      await eventually('the log names the application', () =>
+        assert.match(target.envoy.program.output, /to local_app at 127\.0\.0\.1:\d+/),
+      )
     })
   }
 

@@ -86,8 +86,15 @@ export function lanePort(config: EnforcingConfig, service: string, destination: 
   // The entry takes the place of the application's cluster, with its limits, HTTP settings and statistics.
   const settings = { ...destination }
   for (const field of SOCKET_FIELDS) delete settings[field]
-  const address = pick(entry, 'name', 'load_assignment', 'transport_socket')
+  const named = atListener(name).map((each) => ({ ...each, hostname: addressText(endpoints[0]?.endpoint?.address) }))
+  const address = { ...pick(entry, 'name', 'transport_socket'), load_assignment: inlineEndpoints(name, named) }
   return { ...port, entry: { alt_stat_name: cluster, ...settings, ...address } }
+}
+
+/** Formats an address as Envoy's access logs do. */
+function addressText({ pipe, socket_address }: Listener['address'] = {}): string {
+  const { address = '', port_value } = socket_address ?? {}
+  return pipe?.path ?? `${address.includes(':') ? `[${address}]` : address}:${port_value}`
 }
 
 function exitOf(name: string, cluster: string, route: Route | undefined): NonNullable<LanePort['exit']> {

@@ -37,10 +37,21 @@ const DENY_ALL = [
   httpRbacFilter({ Rules: [], DefaultAllow: false, Protocol: 'http', JwtProviders: [] }),
 ]
 
+/** An entry cluster's endpoint has an internal address. In a sidecar, its host name is the application's address. */
+const loggingApplication = <T extends object>(filter: T): T =>
+  'access_log' in filter && filter.access_log
+    ? {
+        ...filter,
+        access_log: JSON.parse(
+          JSON.stringify(filter.access_log).replace(/%UPSTREAM_(HOST|REMOTE_ADDRESS)%/g, '%UPSTREAM_HOST_NAME%'),
+        ),
+      }
+    : filter
+
 /** Returns an L7 filter chain that does not depend on intentions. */
 export function constantHttpChain(chain: FilterChain): FilterChain {
   const { filters } = mapTerminalFilters(chain, (manager) => ({
-    ...manager,
+    ...loggingApplication(manager),
     http_filters: (manager.http_filters ?? []).map((own) => DENY_ALL.find(({ name }) => name === own.name) ?? own),
   }))
   return { ...chain, filters: [STORE_CALLER, ...filters] }
@@ -59,7 +70,7 @@ export function constantTcpChain(chain: FilterChain, service: string, cluster: s
   const proxied = mapTerminalFilters(
     chain,
     (manager) => manager,
-    (proxy) => ({ ...proxy, cluster, ...waitsForCaller }),
+    (proxy) => ({ ...loggingApplication(proxy), cluster, ...waitsForCaller }),
   )
   const extensionConfigs: ExtensionConfig[] = []
   const filters = proxied.filters.map((own) => {
