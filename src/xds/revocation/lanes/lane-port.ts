@@ -24,7 +24,7 @@ export interface LanePort {
   readonly entry: Cluster
   /** The cluster of each lane, apart from its name and its health check's path. */
   readonly template: Cluster
-  /** A hash of `template`. */
+  /** A hash of all settings of the lanes' clusters. */
   readonly backend: string
   readonly exit?: { readonly listener: Listener; readonly routes: readonly RouteConfiguration[] }
 }
@@ -35,6 +35,11 @@ export const LANE_STATS = 'lanes'
 export const isLaneListener = ({ stat_prefix }: Listener): boolean => stat_prefix === LANE_STATS
 /** The public filter chain already buffers for a slow reader. With Envoy's default, a lane would add megabytes. */
 export const LANE_BUFFERS = { per_connection_buffer_limit_bytes: 65_536 }
+/**
+ * Under a wildcard, most lanes are those of namespaces that never call, so their checks decide Envoy's idle CPU use.
+ * Recovery stays fast: a starting Envoy's first check fails, and only a healthy lane can be closed.
+ */
+export const NAMESPACE_CHECK = { interval: '1s', no_traffic_healthy_interval: '1s', unhealthy_interval: '0.5s' }
 /** Carries the caller's address to the exit, for hash policies. The exit removes the header. */
 const SOURCE_HEADER = 'x-hanse-lane-source'
 
@@ -81,7 +86,7 @@ export function lanePort(config: EnforcingConfig, service: string, destination: 
     load_assignment: inlineEndpoints(LANE_STATS, [endpoints[0]?.endpoint ?? {}]),
   }
   const template = withRevocationCheck(config, { ...lane, ...LANE_BUFFERS, ...connecting })
-  const port = { name, service, isL7, cluster, template, backend: digest(template) }
+  const port = { name, service, isL7, cluster, template, backend: digest([template, NAMESPACE_CHECK]) }
   if (!isDirect) return { ...port, entry, exit: exitOf(exitName, cluster, route) }
   // The entry takes the place of the application's cluster, with its limits, HTTP settings and statistics.
   const settings = { ...destination }

@@ -14,7 +14,7 @@ import { revocationHealthCheck } from '../tcp-close.ts'
 import type { CallerTable } from './caller-table.ts'
 import { OTHERS } from './grants.ts'
 import type { Lane } from './lane.ts'
-import { LANE_BUFFERS, LANE_STATS, type LanePort } from './lane-port.ts'
+import { LANE_BUFFERS, LANE_STATS, type LanePort, NAMESPACE_CHECK } from './lane-port.ts'
 import type { LaneLedger, RoutedPort } from './ledger.ts'
 import { CALLER_STATE_KEY } from './public-chains.ts'
 
@@ -38,7 +38,8 @@ export function laneResources(
   const byPort = Map.groupBy(ledger.lanes, ({ record }) => record.port)
   const clusterOf = ({ name, serial, template, record: { port, backend, source } }: Lane): Cluster => {
     const current = ledger.ports.get(port)?.port.backend === backend ? ports.get(port)?.template : undefined
-    return { ...(current ?? template), name, health_checks: [healthCheckOf(serial, source)] }
+    const check = { ...revocationHealthCheck(String(serial)), ...(isNamespaceWildcard(source) && NAMESPACE_CHECK) }
+    return { ...(current ?? template), name, health_checks: [check] }
   }
   return {
     clusters: [...routed.map(entryOf), ...ledger.lanes.map(clusterOf)],
@@ -48,14 +49,6 @@ export function laneResources(
     ]),
     routes: routed.flatMap(({ port }) => port.exit?.routes ?? []),
   }
-}
-
-/** Under a wildcard, most lanes are those of namespaces that never call, so their checks decide Envoy's idle CPU use. */
-function healthCheckOf(serial: number, source: string) {
-  const check = revocationHealthCheck(String(serial))
-  if (!isNamespaceWildcard(source)) return check
-  // The first check of a starting Envoy fails, and the next must pass before the lane can be closed.
-  return { ...check, interval: '1s', no_traffic_healthy_interval: '1s', unhealthy_interval: check.interval }
 }
 
 /**

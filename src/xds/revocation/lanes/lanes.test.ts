@@ -14,7 +14,12 @@ const envoy = { version: '1.40.0', tls: 'BoringSSL', stableListeners: true }
 async function lanesOf(change: Partial<SidecarConfig>) {
   const config = await proxyConfigOf(readScenario('inbound-http'))
   assert.ok(config.Kind === 'connect-proxy')
-  const { clusters } = renderResources({ ...config, ...change }, { envoy, messages, onProblem: () => assert.fail() })
+  const [own] = config.Services
+  const Services = [{ ...own, Public: { ...own.Public, Rules: [], DefaultAllow: true } }] as const
+  const { clusters } = renderResources(
+    { ...config, Services, ...change },
+    { envoy, messages, onProblem: () => assert.fail() },
+  )
   return clusters.filter(({ name }) => name?.startsWith('lane:'))
 }
 
