@@ -16,10 +16,9 @@ const time = (ms: number) => (ms === 0 ? 'none' : ms > 60_000 ? `${ms / 60_000} 
 const count = (value: number) => (value === UNLIMITED ? 'no limit' : value.toLocaleString('en-US'))
 const yes = (value?: boolean) => (value ? 'yes' : 'no')
 
-const PEER_COLUMNS = ['TCP keepalive', 'Limits retransmission', 'Header size and count']
-const peerCells = ({ keepalive: probe, limitsRetransmission, headers }: PeerSettings) => [
+const PEER_COLUMNS = ['TCP keepalive', 'Header size and count']
+const peerCells = ({ keepalive: probe, headers }: PeerSettings) => [
   probe ? `${probe.keepalive_time} s + ${probe.keepalive_probes} × ${probe.keepalive_interval} s` : 'none',
-  yes(limitsRetransmission),
   `${count(headers.kilobytes)} KiB; ${count(headers.count)}`,
 ]
 
@@ -45,15 +44,19 @@ const clientTable = () =>
   )
 
 const serverTable = () =>
-  groupedTable([...PEER_COLUMNS, 'Idle in the pool: HTTP/1.1; HTTP/2', 'HTTP/2 PING; timeout'], ({ server }) => {
-    const { ping, idleTimeoutMs, http1IdleTimeoutMs = idleTimeoutMs } = server
-    const when = ping?.isPeriodic ? 'every' : 'with a request, if silent for'
-    return [
-      ...peerCells(server),
-      `${time(http1IdleTimeoutMs)}; ${time(idleTimeoutMs)}`,
-      ping ? `${when} ${time(ping.afterMs)}; ${time(ping.timeoutMs)}` : 'none',
-    ]
-  })
+  groupedTable(
+    [...PEER_COLUMNS, 'Limits retransmission', 'Idle in the pool: HTTP/1.1; HTTP/2', 'HTTP/2 PING; timeout'],
+    ({ server }) => {
+      const { ping, idleTimeoutMs, http1IdleTimeoutMs = idleTimeoutMs } = server
+      const when = ping?.isPeriodic ? 'every' : 'with a request, if silent for'
+      return [
+        ...peerCells(server),
+        yes(server.limitsRetransmission),
+        `${time(http1IdleTimeoutMs)}; ${time(idleTimeoutMs)}`,
+        ping ? `${when} ${time(ping.afterMs)}; ${time(ping.timeoutMs)}` : 'none',
+      ]
+    },
+  )
 
 const EVERY_HOP = `## On every hop
 
@@ -69,13 +72,17 @@ A *refused request* has not reached the application, for example because the pod
 
 const DEAD_PEERS = `## Dead peers
 
-TCP keepalive detects a dead peer on an idle connection. While data is unacknowledged, the kernel retransmits instead. Hops that limit retransmission give up as follows:
+TCP keepalive detects a dead peer on an idle connection. While data is unacknowledged, the kernel retransmits instead. Hops that limit retransmission give up on a server as follows:
 
 | Connection | Socket option | Closed after |
 |---|---|---|
-| HTTP/2 and gRPC, towards the server | \`TCP_USER_TIMEOUT\` | ${time(HTTP2_USER_TIMEOUT_MS)} |
+| HTTP/2 and gRPC | \`TCP_USER_TIMEOUT\` | ${time(HTTP2_USER_TIMEOUT_MS)} |
 | Others, on Linux 6.15 or later | \`TCP_RTO_MAX_MS\` | About 22 s |
 | Others, on older kernels or with \`hanse connect envoy -bootstrap\` | None | About 15 minutes, as without the mesh |
+
+Towards a client, Envoy retransmits for about 15 minutes, as the application would, because both options can cut off a slow download.
+With \`TCP_RTO_MAX_MS\`, a TCP server that half-closes its connection and then stops reading for three seconds can lose the end of a large upload.
+For such a server, set a high \`envoy_tcp_user_timeout_ms\` on its callers and gateways, which replaces that option.
 
 On other operating systems, Envoy uses only keepalive towards servers, and PINGs. These keys in a proxy's \`Config\`, or in \`proxy-defaults\`, change the settings towards servers:
 

@@ -11,6 +11,7 @@ import { after, test } from 'node:test'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { isVersionAtLeast, linuxVersion } from '#xds'
 import { TestBed } from '../support/federation.ts'
+import { LONG } from '../support/long.ts'
 import { startSidecarPairs } from '../support/sidecar-pairs.ts'
 
 const DETECTION_MS = 30_000
@@ -73,6 +74,21 @@ test('a connection stays open while it is idle, or while its receiver does not r
   for (const end of [...idle, ...senders]) end.destroy()
 })
 
+test('a client that half-closes and then pauses gets the whole response', {
+  skip: !LONG,
+  timeout: 60_000,
+}, async () => {
+  // For some of these sizes, the end of the response is in the kernel's buffer when the sidecar closes its socket.
+  const downloads: [Socket, number][] = []
+  for (let bytes = 4 << 20; bytes <= 12 << 20; bytes += 1 << 20) {
+    const [client, server] = await openTcp()
+    server.end(PAYLOAD.subarray(0, bytes))
+    downloads.push([client.end(), bytes])
+  }
+  await sleep(10_000)
+  await Promise.all(downloads.map(([client, bytes]) => receive(client, bytes)))
+})
+
 test('both ends of a connection close within 30 seconds of a cut link', { timeout: DETECTION_MS }, async () => {
   const [idle, stream] = [await openTcp(), await openStream()]
   const busy = isVersionAtLeast(linuxVersion() ?? '', [6, 15]) ? await openTcp() : []
@@ -81,6 +97,6 @@ test('both ends of a connection close within 30 seconds of a cut link', { timeou
   const cut = `{ ${ports.tcp.inbound}, ${ports.http2.inbound} }`
   const input = `table ip cut { chain in { type filter hook input priority 0; tcp dport ${cut} drop; tcp sport ${cut} drop; }; }\n`
   execFileSync('nft', ['-f', '-'], { input })
-  for (const end of [...busy, stream[0]]) end.write('a')
+  for (const client of [busy[0], stream[0]]) client?.write('a')
   await Promise.all([...idle, ...busy, ...stream].map((end) => closed(end.resume())))
 })

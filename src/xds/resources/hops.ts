@@ -18,10 +18,8 @@ export interface TcpKeepalive {
 
 /** How Envoy detects a peer that has gone silent, and what it accepts from a live one. A timeout of 0 is disabled. */
 export interface PeerSettings {
-  /** Absent for a peer on the same host. Must be absent if the peer may be an internal listener. */
+  /** Absent for a peer on the same host. */
   readonly keepalive?: TcpKeepalive
-  /** Whether the kernel gives up early on unacknowledged data, during which it sends no keepalive probes. */
-  readonly limitsRetransmission?: boolean
   /** For a connection without requests. Towards a client, also for a TCP connection without data. */
   readonly idleTimeoutMs: number
   readonly headers: { readonly kilobytes: number; readonly count: number }
@@ -38,6 +36,8 @@ export interface ClientSettings extends PeerSettings {
 
 /** The settings of a hop's cluster. */
 export interface ServerSettings extends PeerSettings {
+  /** Whether the kernel gives up early on unacknowledged data, during which it sends no keepalive probes. */
+  readonly limitsRetransmission?: boolean
   /** Replaces `idleTimeoutMs` for HTTP/1.1, where a server closes an idle connection without notice. */
   readonly http1IdleTimeoutMs?: number
   /** HTTP/2 PINGs: periodic, or only with a request that follows `afterMs` of silence. */
@@ -96,7 +96,7 @@ const LOCAL_CLIENT: ClientSettings = {
   http2Streams: UNLIMITED,
   isTimed: false,
 }
-const MESH_CLIENT: ClientSettings = { ...LOCAL_CLIENT, ...PROBED }
+const MESH_CLIENT: ClientSettings = { ...LOCAL_CLIENT, keepalive: PROBED.keepalive }
 /** A client without a mesh certificate, which may be hostile, or on a mobile network. */
 const PUBLIC_CLIENT: ClientSettings = {
   keepalive: { keepalive_time: 60, keepalive_interval: 15, keepalive_probes: 4 },

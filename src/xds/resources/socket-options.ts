@@ -3,7 +3,7 @@
  * connection or listener if the kernel does not know one. So an Envoy on an unknown system gets none.
  */
 import type { Message } from '../messages.ts'
-import type { PeerSettings } from './hops.ts'
+import type { PeerSettings, ServerSettings } from './hops.ts'
 import { isVersionAtLeast } from './render-context.ts'
 
 type SocketOption = Message<'envoy.config.core.v3.SocketOption'>
@@ -30,14 +30,17 @@ export const HTTP2_USER_TIMEOUT_MS = 20_000
  *
  * @param linux - the kernel's version
  */
-export function retransmissionOptions(peer: PeerSettings, linux?: string, userTimeoutMs = 0): SocketOption[] {
+export function retransmissionOptions(peer: ServerSettings, linux?: string, userTimeoutMs = 0): SocketOption[] {
   if (!linux || !peer.limitsRetransmission) return []
   if (userTimeoutMs > 0) return [{ ...TCP_USER_TIMEOUT, int_value: userTimeoutMs }]
   if (!isVersionAtLeast(linux, FIRST_LINUX_WITH_RTO_MAX)) return []
   return [{ ...TCP_RTO_MAX_MS, int_value: MAX_RETRANSMISSION_INTERVAL_MS }]
 }
 
-/** Returns the options of a listening socket, which accepted connections inherit. */
+/**
+ * Returns the options of a listening socket, which accepted connections inherit. They do not limit retransmission: with
+ * TCP_RTO_MAX_MS, Linux discards the unsent data of a closed socket as soon as the client pauses for three seconds.
+ */
 export function listenerSocketOptions(peer: PeerSettings, linux?: string): SocketOption[] {
   if (!linux || !peer.keepalive) return []
   return [
@@ -45,6 +48,5 @@ export function listenerSocketOptions(peer: PeerSettings, linux?: string): Socke
     { ...TCP_KEEPIDLE, int_value: peer.keepalive.keepalive_time },
     { ...TCP_KEEPINTVL, int_value: peer.keepalive.keepalive_interval },
     { ...TCP_KEEPCNT, int_value: peer.keepalive.keepalive_probes },
-    ...retransmissionOptions(peer, linux),
   ]
 }
