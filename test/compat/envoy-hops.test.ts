@@ -8,6 +8,7 @@ import { connect as connectHttp2, createServer as createHttp2Server } from 'node
 import { connect, createServer as createTcpServer, type Socket } from 'node:net'
 import { text } from 'node:stream/consumers'
 import { after, test } from 'node:test'
+import { eventually } from '../support/eventually.ts'
 import { TestBed } from '../support/federation.ts'
 import { LONG } from '../support/long.ts'
 import { startSidecarPairs } from '../support/sidecar-pairs.ts'
@@ -89,6 +90,16 @@ test('if the application closes the connection, a GET is repeated and a POST is 
 test('the sidecar closes an idle connection to the application', { timeout: 20_000 }, async () => {
   assert.match(await call('GET /'), OK)
   if (!lastSocket.closed) await once(lastSocket, 'close')
+})
+
+test("a property override of a cluster's HTTP options takes precedence", async () => {
+  const ResourceFilter = { ResourceType: 'cluster', TrafficDirection: 'inbound' }
+  const Patches = [{ ResourceFilter, Op: 'add', Path: '/common_http_protocol_options/max_headers_count', Value: 20 }]
+  const EnvoyExtensions = [{ Name: 'builtin/property-override', Arguments: { ProxyType: 'connect-proxy', Patches } }]
+  await ports.put('config', { Kind: 'service-defaults', Name: 'http', Protocol: 'http', EnvoyExtensions })
+  const headers = Array.from({ length: 30 }, (_, index) => `echo-${index}: a\r\n`).join('')
+  await eventually('the limit applies', async () => assert.match(await call('GET /', headers), /^HTTP\/1.1 502/))
+  assert.match(await call('GET /'), OK)
 })
 
 test('more than 1,024 streams are open on one HTTP/2 connection', { timeout: 60_000 }, async (context) => {

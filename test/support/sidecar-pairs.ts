@@ -13,7 +13,8 @@ const Checks = [{ Name: 'ready', TTL: '1h', Status: 'passing' }]
 /**
  * Starts a service for each protocol. All Envoys have the product's bootstrap.
  *
- * @returns for each protocol, the port of the caller's upstream listener and of the destination's public listener
+ * @returns for each protocol, the port of the caller's upstream listener and of the destination's public listener;
+ *   and `put`, which writes to the HTTP API
  */
 export async function startSidecarPairs<P extends string>(bed: TestBed, applications: Readonly<Record<P, Server>>) {
   const names = Object.keys(applications) as P[]
@@ -41,5 +42,5 @@ export async function startSidecarPairs<P extends string>(bed: TestBed, applicat
     startEnvoy(bed.programs, { ...common, id: 'web-sidecar-proxy', binary: OLD_ENVOY }),
     ...names.map((name) => startEnvoy(bed.programs, { ...common, id: `${name}-sidecar-proxy` })),
   ])
-  return ports
+  return { ...ports, put }
 }

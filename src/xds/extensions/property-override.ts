@@ -5,6 +5,7 @@
  */
 import type { PropertyPatch } from '#codec'
 import type { EnvoyMessageCodec } from '../messages.ts'
+import { withPatchedHttpOptions } from '../resources/hop-clusters.ts'
 import { type BaseResourceKind, RESOURCE_KINDS } from '../resources/kinds.ts'
 import type { Extension, ResourceWithDirection } from './extension.ts'
 
@@ -20,8 +21,8 @@ export function createPropertyOverrideExtension(
   messages: Pick<EnvoyMessageCodec, 'patched'>,
 ): Extension {
   return {
-    change: (placed) =>
-      patches
+    change: (placed) => {
+      const patched = patches
         .filter((patch) => appliesTo(patch, placed))
         .reduce<object>(
           (resource, { Op, Path, Value }) =>
@@ -32,7 +33,9 @@ export function createPropertyOverrideExtension(
               Op === 'remove' ? undefined : Value,
             ),
           placed.resource,
-        ),
+        )
+      return placed.kind === 'clusters' && patched !== placed.resource ? withPatchedHttpOptions(patched) : patched
+    },
   }
 }
 

@@ -69,6 +69,31 @@ function httpOptions(server: ServerSettings, own: HttpOptions = {}): HttpOptions
   }
 }
 
+/**
+ * Copies the deprecated HTTP fields of an HTTP/1.1 cluster into its typed options. A property override can patch only
+ * those fields, and Envoy ignores them if the cluster has typed options.
+ */
+export function withPatchedHttpOptions(cluster: Cluster): Cluster {
+  const own = cluster.typed_extension_protocol_options?.[HTTP_OPTIONS] as HttpOptions | undefined
+  const http1 = own?.explicit_http_config?.http_protocol_options
+  if (!own || !http1) return cluster
+  const { explicit_http_config: _, common_http_protocol_options: common, ...others } = own
+  const { upstream_http_protocol_options, http2_protocol_options, protocol_selection } = cluster
+  const http_protocol_options = { ...http1, ...cluster.http_protocol_options }
+  // The kubelet's probes, which get a connection for each request, stay on HTTP/1.1.
+  const http2 = common?.max_requests_per_connection !== 1 && http2_protocol_options && { http2_protocol_options }
+  const options: HttpOptions = {
+    ...others,
+    ...(upstream_http_protocol_options && { upstream_http_protocol_options }),
+    common_http_protocol_options: { ...common, ...cluster.common_http_protocol_options },
+    ...(protocol_selection === 'USE_DOWNSTREAM_PROTOCOL'
+      ? { use_downstream_protocol_config: { http_protocol_options, ...http2 } }
+      : { explicit_http_config: http2 || { http_protocol_options } }),
+  }
+  const typed = { ...cluster.typed_extension_protocol_options, [HTTP_OPTIONS]: packAny(HTTP_OPTIONS, options) }
+  return { ...cluster, typed_extension_protocol_options: typed }
+}
+
 const pingSettings = ({ afterMs, timeoutMs, isPeriodic }: NonNullable<ServerSettings['ping']>) => ({
   [isPeriodic ? 'interval' : 'connection_idle_interval']: msToProtoDuration(afterMs),
   timeout: msToProtoDuration(timeoutMs),
