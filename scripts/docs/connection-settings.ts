@@ -67,7 +67,8 @@ const EVERY_HOP = `## On every hop
   tunnel would bypass L7 intentions. Use the protocol \`tcp\` for a port that needs them.
 - A client must complete its **TLS handshake** within ${time(TLS_HANDSHAKE_TIMEOUT_MS)}.`
 
-const RETRIES = `A *safe request* (GET, HEAD, OPTIONS or TRACE) is retried if the connection closes before the response starts, unless its route has its own retry policy.
+const RETRIES = `A *safe request* (GET, HEAD, OPTIONS or TRACE) is retried once if the connection closes before the response starts. Callers do not retry the resulting 503 by default.
+Ingress and API gateways retry up to three times, unless the route's retry policy differs from the default or its backend is a ServiceImport.
 A *refused request* has not reached the application, for example because the pod is terminating, and is retried with any method.`
 
 const DEAD_PEERS = `## Dead peers

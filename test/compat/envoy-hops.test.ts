@@ -22,7 +22,7 @@ const http = createServer({ maxHeaderSize: 1_000_000, keepAliveTimeout: 0 }, asy
   const { url = '', socket, headers } = request
   lastSocket = socket
   attempts.set(url, (attempts.get(url) ?? 0) + 1)
-  if (url.startsWith('/stale') && attempts.get(url) === 1) return void socket.destroy()
+  if (url === '/crash' || (url.startsWith('/stale') && attempts.get(url) === 1)) return void socket.destroy()
   await text(request)
   response.writeHead(
     200,
@@ -85,6 +85,11 @@ test('if the application closes the connection, a GET is repeated and a POST is 
   assert.match(await call('GET /stale-get'), OK)
   assert.match(await call('POST /stale-post', 'Content-Length: 0\r\n'), /^HTTP\/1.1 503/)
   assert.deepEqual([attempts.get('/stale-get'), attempts.get('/stale-post')], [2, 1])
+})
+
+test('a GET that always fails is repeated only once on the whole path', async () => {
+  assert.match(await call('GET /crash'), /^HTTP\/1.1 503/)
+  assert.equal(attempts.get('/crash'), 2)
 })
 
 test('the sidecar closes an idle connection to the application', { timeout: 20_000 }, async () => {

@@ -13,8 +13,8 @@ import { renderForwarding } from './routes.ts'
  * retried, because many APIs do not make them idempotent.
  */
 const SAFE_METHOD = { name: ':method', string_match: { safe_regex: { regex: 'GET|HEAD|OPTIONS|TRACE' } } }
-/** Retries twice, because the next connection in the pool may be stale too. */
-const SAFE_RETRY = { retry_on: 'reset', num_retries: 2, retriable_request_headers: [SAFE_METHOD] }
+/** Retries only once (RFC 9110 §9.2.2), because a caller's own retry policy multiplies the attempts. */
+const SAFE_RETRY = { retry_on: 'reset', num_retries: 1, retriable_request_headers: [SAFE_METHOD] }
 const CONNECT_RETRY = renderForwarding({ retry: DEFAULT_RETRY }).retry_policy
 const REFUSED = [{ name: REFUSED_HEADER, present_match: true }]
 /** The conditions that {@link withRefusalRetries} appends to `retry_on`. */
