@@ -34,7 +34,14 @@ function groupedTable(columns: readonly string[], cellsOf: (row: HopSettings) =>
 
 const clientTable = () =>
   groupedTable(
-    [...PEER_COLUMNS, 'Idle connection', 'Idle stream', 'Time to send headers', 'Request timeout', 'HTTP/2 streams'],
+    [
+      ...PEER_COLUMNS,
+      'Idle HTTP connection',
+      'Idle stream',
+      'Time to send headers',
+      'Request timeout',
+      'HTTP/2 streams',
+    ],
     ({ client }) => [
       ...peerCells(client),
       ...[client.idleTimeoutMs, client.streamIdleTimeoutMs, client.headersTimeoutMs].map(time),
@@ -61,6 +68,7 @@ const serverTable = () =>
 const EVERY_HOP = `## On every hop
 
 - **Circuit breakers** are off unless you [configure a limit](limits.md). Each limit is independent: with only \`MaxConnections\`, any number of requests can wait.
+- **TCP connections** have no idle timeout.
 - **HTTP/1.0** is accepted. A request without a \`Host\` header gets the host \`unknown.invalid\`.
 - **Trailers** are forwarded, also over HTTP/1.1. A route to a \`tcp\` port drops them, and accepts 100 response headers with 60 KiB.
 - **WebSocket** is the only upgrade. Envoy removes offers such as \`h2c\`, \`TLS/1.2\` and \`SPDY/3.1\` from the request, and rejects \`CONNECT\`, because such a

@@ -57,10 +57,7 @@ export function withClientSettings(filter: Filter, defaults?: RenderContext['def
   if (!hop) return filter
   const { client } = HOPS[hop]
   const manager = connectionManagerOf(filter)
-  if (!manager) {
-    const idle_timeout = filter.typed_config?.['idle_timeout'] ?? msToProtoDuration(client.idleTimeoutMs)
-    return untagged(filter, { idle_timeout })
-  }
+  if (!manager) return untagged(filter, { idle_timeout: filter.typed_config?.['idle_timeout'] ?? '0s' })
   return untagged(filter, {
     ...managerFields(client, manager),
     ...(manager.route_config && { route_config: withRouteSettings(manager.route_config, HOPS[hop], defaults) }),

@@ -69,6 +69,7 @@ for (const name of SCENARIOS) {
     for (const each of resources.clusters)
       assert.equal(each.circuit_breakers?.thresholds?.[0]?.max_retries, NO_CIRCUIT_BREAKERS.max_retries, each.name)
     for (const each of terminalFilters(resources)) assert.ok(idleTimeoutOf(each), String(each['stat_prefix']))
+    for (const each of terminalFilters(resources)) assert.equal(each['idle_timeout'] ?? '0s', '0s')
     for (const { name, address, socket_options } of resources.listeners) {
       const host = address?.socket_address?.address
       if (!host?.startsWith('127.')) assert.equal(socket_options !== undefined, host !== undefined, name)

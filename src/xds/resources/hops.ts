@@ -20,7 +20,7 @@ export interface TcpKeepalive {
 export interface PeerSettings {
   /** Absent for a peer on the same host. */
   readonly keepalive?: TcpKeepalive
-  /** For a connection without requests. Towards a client, also for a TCP connection without data. */
+  /** For an HTTP connection without requests. Only its two ends decide when a proxied TCP connection is idle. */
   readonly idleTimeoutMs: number
   readonly headers: { readonly kilobytes: number; readonly count: number }
 }
