@@ -136,7 +136,7 @@ export function connectionSettingsReference(): ReferencePage {
     'The [request timeout](service-mesh.md#timeouts-and-load-balancing) depends on the [generation of defaults](../defaults.md). Probes, terminating gateways and ports with an L7 `appProtocol` have none.',
     '## Towards servers (clusters)',
     serverTable(),
-    'Envoy opens another HTTP/2 connection when all streams of a connection are in use.',
+    'Envoy opens another HTTP/2 connection when all streams of a connection are in use. For a remote exporter of a ServiceImport, the PING follows 1 s of silence and times out after 5 s.',
     DEAD_PEERS,
   ])
   return { text, problems: findDocMismatches(Object.keys(HOPS), summaries.keys()) }

@@ -15,6 +15,7 @@ function circuitBreakerHint({ Service, Kind, Limit, Upstream }: ReachedLimit): s
     return `raise Limits.${Limit} in the UpstreamConfig of service-defaults "${Service}", or in the upstream's Config`
   if (Upstream !== '' && Kind === 'ingress-gateway')
     return `raise ${Limit} for the service, or under Defaults, in the ingress-gateway entry "${Service}"`
+  if (Kind === 'terminating-gateway') return 'restart the gateway with this version of Hanse, which removes the limit'
   return "raise the circuit breaker threshold in the proxy's upstream limits, escape hatch or Envoy extension"
 }
 
