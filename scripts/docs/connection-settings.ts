@@ -73,6 +73,8 @@ const EVERY_HOP = `## On every hop
 - **Trailers** are forwarded, also over HTTP/1.1. A route to a \`tcp\` port drops them, and accepts 100 response headers with 60 KiB.
 - **WebSocket** is the only upgrade. Envoy removes offers such as \`h2c\`, \`TLS/1.2\` and \`SPDY/3.1\` from the request, and rejects \`CONNECT\`, because such a
   tunnel would bypass L7 intentions. Use the protocol \`tcp\` for a port that needs them.
+- Envoy **delays closing** an HTTP connection for 1 s, so that a client that is still uploading gets an early response. The same timer can cut off a response of
+  several MiB if the client sends \`Connection: close\` or uses HTTP/1.0, and reads slowly. Use keep-alive or the protocol \`tcp\` for such downloads.
 - A client must complete its **TLS handshake** within ${time(TLS_HANDSHAKE_TIMEOUT_MS)}.`
 
 const RETRIES = `A *safe request* (GET, HEAD, OPTIONS or TRACE) is retried once if the connection closes before the response starts. Callers do not retry the resulting 503 by default.
