@@ -128,13 +128,17 @@ async function find(names) {
 
 /**
  * Builds the image from the Dockerfile and loads it into the harness's clusters. Prints the build output only on
- * failure.
+ * failure. HANSE_IMAGE_FILE names a tar file in which the first of several suites leaves the image for the others.
  */
 async function loadImage(names) {
   const image = join(HARNESS, 'image')
   // Concurrent runs use the same tag, so hold the lock until the image is loaded.
-  const script = `set -e; "$0" base; "$0" tag envoyproxy/envoy:latest ${ENVOY}; "$0" build -t ${IMAGE} .
-    "$0" load "$@" -- ${IMAGE} ${ENVOY}`
+  const script = `set -e; "$0" base; "$0" tag envoyproxy/envoy:latest ${ENVOY}
+    if [ ! -f "$HANSE_IMAGE_FILE" ]; then
+      "$0" build -t ${IMAGE} .
+      [ -z "$HANSE_IMAGE_FILE" ] || "$0" save ${IMAGE} "$HANSE_IMAGE_FILE"
+    fi
+    "$0" load "$@" -- "\${HANSE_IMAGE_FILE:-${IMAGE}}" ${ENVOY}`
   const { code, output } = await capture('flock', [image, 'bash', '-c', script, image, ...names])
   if (code !== 0) process.stdout.write(output)
   return code

@@ -9,14 +9,12 @@ import { Clusters } from '../kube/clusters.ts'
 import { EVENTS, SHORT_EVENTS } from './events.ts'
 import { Experiment } from './experiment.ts'
 import { Federation } from './federation.ts'
+import { options } from './options.ts'
 import { type Outcome, tableOf } from './outcome.ts'
 
 /** Longer than the waits of an event, so that two events never overlap. */
 const LIMIT = { timeout: 1_800_000 }
 
-const options: { seed: number; events: string[]; short?: boolean; reuse?: boolean } = JSON.parse(
-  process.env.HANSE_RESILIENCE ?? assert.fail('HANSE_RESILIENCE is not set: run "npm run test:resilience"'),
-)
 const all = Object.keys(EVENTS)
 const names =
   options.events.length > 0 ? options.events : shuffled(options.short ? SHORT_EVENTS : all, seededRandom(options.seed))
@@ -32,7 +30,7 @@ let experiment: Experiment
 before(async () => {
   clusters = new Clusters({ isReused: options.reuse })
   const federation = new Federation(clusters)
-  if (!options.reuse) federation.install({ hasSmallSecondary: options.short })
+  if (!options.reuse) federation.install()
   await federation.deploy()
   experiment = await Experiment.start(federation)
 }, LIMIT)

@@ -77,7 +77,8 @@ const nodeOfLeader = (federation: Federation) => leaderOf(federation).node ?? as
 /** The critical moment of a drain, without the wait for a gateway and a server. */
 const deleteLeaderAndEcho: Step = (federation) => {
   const leader = leaderOf(federation)
-  const pods = [leader, ...federation.pods.filter(({ node, role }) => node === leader.node && role === 'echo')]
+  const echoes = federation.pods.filter(({ node, role }) => node === leader.node && role === 'echo')
+  const pods = [leader, ...NAMESPACES.flatMap((name) => echoes.find(({ namespace }) => namespace === name) ?? [])]
   const objects = pods.map(({ name, namespace }) => ({ apiVersion: 'v1', kind: 'Pod', metadata: { name, namespace } }))
   federation.delete('dc1', ...objects)
 }
@@ -145,6 +146,14 @@ const cutLink: Step = async ({ clusters }) => {
 const resolver = (spec: object) => entry('ServiceResolver', 'echo', spec)
 const subset = resolver({ defaultSubset: 'v1', subsets: { v1: { filter: 'Service.Meta.version == v1' } } })
 const route = { match: { http: { pathPrefix: '/slow' } }, destination: { requestTimeout: '20s' } }
+const destination = entry('ServiceDefaults', 'extra', {
+  protocol: 'tcp',
+  destination: { addresses: ['extra.test'], port: 443 },
+})
+const accessToDestination = [
+  entry('TerminatingGateway', 'extra-gateway', { services: [{ name: 'extra', namespace: 'mesh' }] }, 'consul'),
+  intentions('extra', { caller: 'allow' }),
+]
 
 /** The events, by the name that selects them on the command line. */
 export const EVENTS: Readonly<Record<string, MeshEvent>> = {
@@ -193,11 +202,7 @@ export const EVENTS: Readonly<Record<string, MeshEvent>> = {
   },
   destination: {
     title: 'The first `destination` with a host name is added and removed',
-    steps: addAndRemove(
-      entry('ServiceDefaults', 'extra', { protocol: 'tcp', destination: { addresses: ['extra.test'], port: 443 } }),
-      entry('TerminatingGateway', 'extra-gateway', { services: [{ name: 'extra', namespace: 'mesh' }] }, 'consul'),
-      intentions('extra', { caller: 'allow' }),
-    ),
+    steps: [apply(destination), ...addAndRemove(...accessToDestination), remove(destination)],
   },
   'root-rotation': {
     title: "The mesh's root CA is rotated",
@@ -248,4 +253,4 @@ export const EVENTS: Readonly<Record<string, MeshEvent>> = {
 }
 
 /** The events of the short form. */
-export const SHORT_EVENTS = ['leader-stop']
+export const SHORT_EVENTS = ['other-caller', 'leader-stop']

@@ -7,6 +7,7 @@ import type { Clusters } from '../kube/clusters.ts'
 import { Installation } from '../kube/installation.ts'
 import { eventually } from '../support/eventually.ts'
 import { CONTEXTS, type Context, echoDefaults, intentions, proxyDefaults, workload } from './manifests.ts'
+import { options } from './options.ts'
 
 const SETTLE_MS = 240_000
 const ENTRY_KINDS = 'servicerouters,serviceresolvers,serviceintentions,servicedefaults,proxydefaults'
@@ -67,15 +68,15 @@ export class Federation {
     this.primary = new Installation(clusters, 'dc1')
   }
 
-  /** Installs Hanse with the values that the production checklist recommends. A small secondary starts sooner. */
-  install({ hasSmallSecondary = false }): void {
+  /** Installs Hanse with the values that the production checklist recommends. */
+  install(): void {
     const checklist = readFileSync(new URL('../../docs/production.md', import.meta.url), 'utf8')
     const values = /## Recommended values.*?```yaml\n(.*?)```/s.exec(checklist)?.[1]
     assert.ok(values, 'docs/production.md has no recommended values')
     this.clusters.write('values.yaml', values)
-    this.clusters.write('small.json', { server: { replicas: 1 }, meshGateway: { replicas: 1 } })
-    const files = `-primary-values values.yaml -secondary-values ${hasSmallSecondary ? 'small.json' : 'values.yaml'}`
-    this.clusters.sh(`hanse k8s federate -primary-context dc1 -secondary-context dc2 -defaults 0.3 ${files}`)
+    const size = options.short ? '-set server.replicas=1 -set meshGateway.replicas=1' : ''
+    const flags = `-primary-values values.yaml -secondary-values values.yaml ${size}`
+    this.clusters.sh(`hanse k8s federate -primary-context dc1 -secondary-context dc2 -defaults 0.3 ${flags}`)
   }
 
   /** Creates or updates the workload. */

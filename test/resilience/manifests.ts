@@ -5,6 +5,7 @@ import { createHash } from 'node:crypto'
 import { readdirSync, readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { IMAGE } from '../kube/clusters.ts'
+import { options } from './options.ts'
 import { CONTROL_PORT, PORTS } from './pods/protocol.ts'
 
 /** The clusters. `dc1` is the primary, and has three workers. */
@@ -13,8 +14,8 @@ export type Context = (typeof CONTEXTS)[number]
 export const NAMESPACES = ['mesh', 'plain'] as const
 export type Namespace = (typeof NAMESPACES)[number]
 
-/** One echo pod runs on each node that accepts pods. */
-export const ECHO_REPLICAS = { dc1: 3, dc2: 1 } as const
+/** In the full form, one echo pod runs on each node that accepts pods. */
+export const ECHO_REPLICAS = { dc1: options.short ? 2 : 3, dc2: 1 } as const
 /** The local ports of the callers' explicit upstreams. */
 export const UPSTREAM_PORTS = { dc1: 5001, dc2: 5002 } as const
 
@@ -49,8 +50,6 @@ function deployment({ name, namespace, program, probePort, replicas, annotations
   }
   const inject = {
     'consul.hashicorp.com/connect-inject': String(namespace === 'mesh'),
-    // The load needs several times the default request, and a busy node gives a container only its share.
-    'consul.hashicorp.com/sidecar-proxy-cpu-request': name === 'caller' ? '250m' : '100m',
   }
   const template = {
     metadata: { labels, annotations: { ...inject, ...annotations } },
@@ -84,7 +83,7 @@ export function echoService(context: Context, namespace: Namespace, name: string
   }
   const nodeSelectorTerms = [{ matchExpressions: [{ key: HOSTNAME, operator: 'NotIn', values: ['dc1-node'] }] }]
   const affinity = { nodeAffinity: { requiredDuringSchedulingIgnoredDuringExecution: { nodeSelectorTerms } } }
-  const placement = context === 'dc1' ? { topologySpreadConstraints: [spread], affinity } : {}
+  const placement = context === 'dc1' && !options.short ? { topologySpreadConstraints: [spread], affinity } : {}
   const annotations = { 'consul.hashicorp.com/service-meta-version': 'v1' }
   const ports = Object.entries(PORTS).map(([protocol, port]) => ({ name: protocol, appProtocol: protocol, port }))
   const type = namespace === 'mesh' ? 'ClusterIP' : 'LoadBalancer'
