@@ -4,6 +4,7 @@
  */
 import { validateHeaderName, validateHeaderValue } from 'node:http'
 import type { HeaderModifiers } from '#codec'
+import { REFUSED_HEADER } from '#mesh'
 
 /** Hop-by-hop headers, and headers that the proxy writes itself. */
 const HOP_BY_HOP_HEADERS: ReadonlySet<string> = new Set([
@@ -14,6 +15,8 @@ const HOP_BY_HOP_HEADERS: ReadonlySet<string> = new Set([
   'proxy-connection',
   'transfer-encoding',
   'upgrade',
+  // Passed on, the marker would make a calling Envoy repeat a request that has run.
+  REFUSED_HEADER,
 ])
 /** Framing headers: the body length and the trailer names. */
 const FRAMING_HEADERS: ReadonlySet<string> = new Set(['content-length', 'trailer'])

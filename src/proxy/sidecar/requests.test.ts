@@ -11,6 +11,7 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { test } from 'node:test'
 import { systemRandom } from '#base'
+import { REFUSED_HEADER } from '#mesh'
 import { LOOPBACK, pair, rule, sidecarConfigOf } from './testing/sidecar-fixture.ts'
 
 const PUBLIC = [
@@ -76,6 +77,12 @@ async function raw(port: number, text: string): Promise<string> {
   await once(socket, 'close')
   return answer
 }
+
+test('an application cannot mark its response as refused', async () => {
+  const { upstreamPort } = await service((_, response) => response.setHeader(REFUSED_HEADER, 'copied').end())
+  const { status, response } = await ask(upstreamPort, '/public', { method: 'POST' })
+  assert.deepEqual([status, response.headers[REFUSED_HEADER]], [200, undefined])
+})
 
 test('each request on a keep-alive connection is authorized separately', async () => {
   const { upstreamPort, seen } = await service()
