@@ -170,6 +170,8 @@ test('only the listed operations are public', () => {
     'Status.Ping',
     'Status.RaftStats',
     'ConnectCA.Roots',
+    // Requires a server's certificate.
+    'Hanse.RoutableInstances',
     // Authorized against the objects they access: see prepared-query.test.ts, session.test.ts, txn.test.ts.
     'PreparedQuery.Execute',
     'PreparedQuery.ExecuteRemote',

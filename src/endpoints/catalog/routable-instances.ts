@@ -16,11 +16,11 @@ import {
   type WatchedTarget,
 } from '#codec'
 import { acceptsInstanceSni, instanceKey, instancesToEndpoints, sidecarServesNamedPort } from '#mesh'
-import type { ReadTx } from '#state'
+import type { ReadTx, Watch } from '#state'
 import { endpointError } from '../errors.ts'
 import { checkServiceNodeFilterFields } from '../filter-fields.ts'
 import { satisfiesConsistencyMode } from '../freshness.ts'
-import { ANY_DATACENTER, defineCallOperation } from '../operation.ts'
+import { ANY_DATACENTER, type CallContext, defineCallOperation } from '../operation.ts'
 import { applyFilterExpression } from '../selection.ts'
 import { listMeshCapableInstances } from './gateway-links.ts'
 
@@ -42,33 +42,68 @@ export const watchRoutableInstances = defineCallOperation({
   scope: 'datacenter',
   callers: () => ANY_DATACENTER,
   publicReason: 'only servers may call it, and it reveals only how many instances their mesh traffic can reach',
-  async run({ state, clock, ports, signal }, { Targets }) {
+  async run(context, { Targets }) {
+    const { state, clock, ports, metrics, signal } = context
     const { targets: limit, waitMs } = ROUTABLE_INSTANCE_LIMITS
     if (!Targets?.length) return RoutableInstancesReply.of()
     if (Targets.length > limit) throw endpointError('INVALID_REQUEST', { text: `More than ${limit} targets` })
+    if (Targets.length === limit) metrics.count('hanse.catalog.limit_reached', 1, { limit: 'watched_targets' })
     if (!satisfiesConsistencyMode(ports.freshness, QueryOptions.of())) await state.consistent()
-    const read = () => state.read((tx) => RoutableInstancesReply.of({ Changed: changedTargets(tx, Targets) }))
-    const { value, watch } = read()
-    if (value.Changed?.length) return value
+    const { Changed, watches } = changedTargets(context, Targets)
+    if (Changed.length > 0) return { Changed }
     const pause = new InterruptibleSleep(clock)
-    const unwatch = watch.onFire(() => pause.end())
-    await pause.wait(waitMs, signal() ?? new AbortController().signal).finally(unwatch)
-    return watch.fired ? read().value : value
+    const cancels = watches.map((watch) => watch.onFire(() => pause.end()))
+    try {
+      await pause.wait(waitMs, signal() ?? new AbortController().signal)
+      return { Changed: watches.some(({ fired }) => fired) ? changedTargets(context, Targets).Changed : [] }
+    } finally {
+      for (const cancel of cancels) cancel()
+    }
   },
 })
 
-function changedTargets(tx: ReadTx, targets: readonly WatchedTarget[]): ChangedTarget[] {
-  const changed: ChangedTarget[] = []
+type Context = Pick<CallContext, 'state' | 'metrics' | 'limitedLog'>
+
+/** The version of each polled target. All other servers repeat their polls all the time, and few targets change. */
+const versions = new WeakMap<Context['state'], Map<string, { readonly version: string; readonly watch: Watch }>>()
+const MAX_CACHED_VERSIONS = 4 * ROUTABLE_INSTANCE_LIMITS.targets
+/** Longer than any SNI. */
+const MAX_CACHED_KEY_LENGTH = 300
+
+function changedTargets(context: Context, targets: readonly WatchedTarget[]) {
+  const { state } = context
+  if ((versions.get(state)?.size ?? Infinity) > MAX_CACHED_VERSIONS) versions.set(state, new Map())
+  const cache = versions.get(state)!
+  const Changed: ChangedTarget[] = []
+  const watches: Watch[] = []
   let count = 0
   for (const [Position, target] of targets.entries()) {
-    const Instances = healthyInstances(tx, target)
+    const key = JSON.stringify([target.Service, target.Subset, target.Port])
+    const cached = cache.get(key)
+    if (cached?.version === target.Version && !cached.watch.fired) {
+      watches.push(cached.watch)
+      continue
+    }
+    const { value, watch } = state.read((tx) => healthyInstances(tx, target))
+    const Instances = withinLimit(context, target.Service, value)
     const Version = hash('sha256', JSON.stringify(Instances), 'base64').slice(0, 12)
+    if (key.length <= MAX_CACHED_KEY_LENGTH) cache.set(key, { version: Version, watch })
+    watches.push(watch)
     if (Version === target.Version) continue
-    changed.push({ Position, Version, Routable: Instances !== null, Instances })
-    count += Instances?.length ?? 0
+    Changed.push({ Position, Version, Routable: Instances !== null, Instances })
+    count += value?.length ?? 0
     if (count > ROUTABLE_INSTANCE_LIMITS.instancesPerReply) break
   }
-  return changed
+  return { Changed, watches }
+}
+
+function withinLimit({ metrics, limitedLog }: Context, service: string, instances: RoutableInstance[] | null) {
+  const { instancesPerTarget: limit } = ROUTABLE_INSTANCE_LIMITS
+  if (!instances || instances.length <= limit) return instances
+  metrics.count('hanse.catalog.limit_reached', 1, { limit: 'routable_instances' })
+  const message = 'a service has too many instances to list for other datacenters: the mesh gateways balance its calls'
+  limitedLog.warn('routable instances', message, { service, limit })
+  return null
 }
 
 /** Selects the same instances as a mesh gateway does for the target's SNI. Returns null if callers cannot choose. */
@@ -85,7 +120,6 @@ function healthyInstances(tx: ReadTx, { Service, Subset, Port }: WatchedTarget):
     const selected = applyFilterExpression(all, subset?.Filter ?? '', checkServiceNodeFilterFields)
     const serving = selected.filter((each) => sidecarServesNamedPort(each.Service, Port))
     const healthy = instancesToEndpoints(serving, 'plain', subset?.OnlyPassing ?? false).filter((each) => each.Healthy)
-    if (healthy.length > ROUTABLE_INSTANCE_LIMITS.instancesPerTarget) return null
     return healthy.map((each) => ({ Key: instanceKey(each), Weight: each.Weight }))
   } catch (error) {
     // One invalid filter must not fail the other targets.
