@@ -84,6 +84,9 @@ test('an instance SNI reaches its instance, or else a healthy instance of the sa
   }
   const stats = await envoys[0].admin.expect('GET', '/stats', { query: { filter: 'upstream_cx_total' } })
   assert.match(String(stats.body), new RegExp(`cluster.${service}.upstream_cx_total: ${instances.length + 1}\n`))
+  // Both clusters of a target would count their first endpoints here, if both had all statistics.
+  const changes = await envoys[0].admin.expect('GET', '/stats', { query: { filter: 'membership_change' } })
+  assert.match(String(changes.body), new RegExp(`cluster.${service}.membership_change: 1\n`))
 
   const [failing = 0, healthy] = v1
   await register(failing, 'critical')

@@ -44,14 +44,24 @@ export function instanceSelectionFilters(statPrefix: string, envoyVersion: strin
 
 const MIN_RING_SIZE = 64
 
+const STATISTICS = ['total', 'active', 'connect_fail', 'none_healthy', 'rx_bytes_total', 'tx_bytes_total']
+/** Envoy runs the tag regexes for each statistic of each cluster, so a full set would double a gateway's startup time. */
+const FEW_STATISTICS = {
+  typed_filter_metadata: {
+    'envoy.stats_matcher': packAny('envoy.config.metrics.v3.StatsMatcher', {
+      inclusion_list: { patterns: STATISTICS.map((name) => ({ suffix: `.upstream_cx_${name}` })) },
+    }),
+  },
+}
+
 /**
- * The load balancer of a target's instance cluster. Each endpoint gets at least two points on the ring, because Envoy's
+ * The settings of a target's instance cluster. Each endpoint gets at least two points on the ring, because Envoy's
  * rounding may take one away. The size is a power of two, so that the cluster rarely changes.
  */
-export function instanceLoadBalancer(endpoints: number, envoyVersion: string): ClusterFields {
+export function instanceClusterFields(endpoints: number, envoyVersion: string): ClusterFields {
   if (!envoySelectsInstances(envoyVersion)) return {}
   const minimum_ring_size = Math.max(MIN_RING_SIZE, 2 ** Math.ceil(Math.log2(2 * endpoints)))
-  return { lb_policy: 'RING_HASH', ring_hash_lb_config: { minimum_ring_size } }
+  return { lb_policy: 'RING_HASH', ring_hash_lb_config: { minimum_ring_size }, metadata: FEW_STATISTICS }
 }
 
 type LbEndpoint = Message<'envoy.config.endpoint.v3.LbEndpoint'>

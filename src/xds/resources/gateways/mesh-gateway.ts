@@ -28,7 +28,7 @@ import {
 import { instanceOutlierDetection } from '../outbound/outlier-detection.ts'
 import { type EnvoyBuild, isVersionAtLeast } from '../render-context.ts'
 import { buildEnvoyAddress, PANIC_MODE_DISABLED, TLS_INSPECTOR } from '../values.ts'
-import { instanceLoadBalancer, instanceSelectionFilters, keyedLoadAssignment } from './instance-selection.ts'
+import { instanceClusterFields, instanceSelectionFilters, keyedLoadAssignment } from './instance-selection.ts'
 
 /**
  * Ejects an unreachable remote gateway. The first ejection lasts only a second, because the gateway may just not be
@@ -170,8 +170,9 @@ const instanceClusters = ({ Services, ConnectTimeoutMs }: MeshGatewayProxyConfig
         dnsClusterSettings(type, assignment),
       ),
       connectTimeoutMs: ConnectTimeoutMs,
-      ...instanceLoadBalancer(Endpoints.length, version),
-      ...PANIC_MODE_DISABLED,
+      ...instanceClusterFields(Endpoints.length, version),
+      // By default Envoy may hold a health change back for a second, while callers already select the instance.
+      common_lb_config: { ...PANIC_MODE_DISABLED.common_lb_config, update_merge_window: '0s' },
     })
     return [{ cluster, endpoints: cluster.type === 'EDS' ? [assignment] : [] }]
   })
