@@ -9,8 +9,7 @@ import { INSTANCE_ROUTING_META, routesToInstances } from '#mesh'
 import { State } from '#state'
 import { openMemoryStore } from '#store'
 import { eventually } from '../../../test/support/eventually.ts'
-import { FederationStateAntiEntropy } from './federation-states.ts'
-import { SUBSET_SETTLE_MS } from './published-subsets.ts'
+import { FederationStateAntiEntropy, GATEWAY_RECONFIGURATION_MS } from './federation-states.ts'
 
 async function openState() {
   const engine = await openMemoryStore()
@@ -158,7 +157,7 @@ test('subsets are published after a delay, and instance routing only while all s
   })
   const published = (what: string, holds: (stored: FederationState) => boolean) =>
     eventually(what, () => {
-      clock.advance(SUBSET_SETTLE_MS / 4)
+      clock.advance(GATEWAY_RECONFIGURATION_MS / 10)
       const stored = state.read((tx) => tx.federationStates.get('dc2')).value
       return stored !== undefined && holds(stored)
     })
@@ -169,8 +168,10 @@ test('subsets are published after a delay, and instance routing only while all s
   })
   await published('the subset', ({ GatewayRoutes }) => GatewayRoutes?.Subsets?.join() === 'v1.web')
   for (const isSupported of [true, false]) {
+    const sinceMs = clock.nowMs()
     antiEntropy.setInstanceRouting(isSupported)
     await published('the support', ({ MeshGateways }) => routesToInstances(MeshGateways ?? []) === isSupported)
+    assert.equal(clock.nowMs() - sinceMs >= GATEWAY_RECONFIGURATION_MS, isSupported)
   }
   antiEntropy.stop()
   await close()

@@ -19,7 +19,7 @@ import {
 } from '#base'
 import { CheckServiceNode, FederationState, type FederationStateReporter, type FederationStateRequest } from '#codec'
 import { deleteFederationStateRetainingExports, listMeshServiceNames } from '#endpoints'
-import { confirmInstanceRouting, parseUpstreamId } from '#mesh'
+import { confirmInstanceRouting, parseUpstreamId, routesToInstances } from '#mesh'
 import type { ReadTx, State, StateReadResult, Watch, WriteTx } from '#state'
 import { applyReplicaChanges, toReplicaChanges } from '../replication/replicated-writes.ts'
 import { type ReplicationDiff, type ReplicationSpec, readStringField } from '../replication/replication.ts'
@@ -31,6 +31,12 @@ import {
 } from './published-kubernetes-services.ts'
 import { PublishedServiceExportsCache, serializeExportsForComparison } from './published-service-exports.ts'
 import { PublishedSubsets } from './published-subsets.ts'
+
+/**
+ * The time that running gateways get to reconnect and to load their new clusters after the last server was upgraded.
+ * Until then, they would close every connection that has an instance SNI.
+ */
+export const GATEWAY_RECONFIGURATION_MS = 300_000
 
 /**
  * The retry backoff for publishing. It is short, because other datacenters need the federation state to reach this
@@ -134,7 +140,8 @@ export class FederationStateAntiEntropy {
   readonly #exports: PublishedServiceExportsCache
   readonly #subsets = new PublishedSubsets()
   #hasOmittedNames = false
-  #routesInstances = false
+  /** When to start confirming the gateways' support for instance routing; Infinity while a server lacks it. */
+  #confirmAtMs = Infinity
   /** Resolves when an input other than the state has changed since the current round began. */
   #changed = Promise.withResolvers<void>()
   #kubernetes: StateReadResult<PublishedKubernetesServices> | undefined
@@ -166,8 +173,12 @@ export class FederationStateAntiEntropy {
 
   /** Sets whether all servers of this datacenter support instance routing. */
   setInstanceRouting(isSupported: boolean): void {
-    if (isSupported !== this.#routesInstances) this.#changed.resolve()
-    this.#routesInstances = isSupported
+    if (isSupported === Number.isFinite(this.#confirmAtMs)) return
+    const { state, clock } = this.#dependencies
+    const gateways = state.read((tx) => tx.federationStates.get(this.#datacenter)).value?.MeshGateways ?? []
+    const isUpgrade = gateways.length > 0 && !gateways.some((each) => routesToInstances([each]))
+    this.#confirmAtMs = isSupported ? clock.nowMs() + (isUpgrade ? GATEWAY_RECONFIGURATION_MS : 0) : Infinity
+    this.#changed.resolve()
   }
 
   /** Publishes the federation state if it is out of date, and waits for the next change. */
@@ -175,13 +186,15 @@ export class FederationStateAntiEntropy {
     const { state, clock, log, apply, servers } = this.#dependencies
     const { signal } = this.#stop
     this.#changed = Promise.withResolvers()
+    const confirms = clock.nowMs() >= this.#confirmAtMs
     const { value: kubernetes, watch: kubernetesWatch } = this.#readKubernetes()
     const { value, watch } = state.read((tx) => ({
-      ours: listLocalMeshGateways(tx).map((each) => (this.#routesInstances ? confirmInstanceRouting(each) : each)),
+      ours: listLocalMeshGateways(tx).map((each) => (confirms ? confirmInstanceRouting(each) : each)),
       ...serviceNamesToPublish(tx, kubernetes),
       subsets: this.#subsets.read(tx, this.#datacenter, clock.nowMs()),
       stored: tx.federationStates.get(this.#datacenter),
     }))
+    const nextMs = Math.min(value.subsets.nextMs, confirms ? Infinity : this.#confirmAtMs)
     this.#reportOmittedNames(value.omitted)
     const services = value.services.join()
     const subsets = value.subsets.routes?.Subsets?.join() ?? ''
@@ -226,11 +239,7 @@ export class FederationStateAntiEntropy {
       // Measure the interval from the last write, so that frequent catalog changes cannot postpone republishing
       // forever.
       const dueMs = (this.#published?.atMs ?? 0) + FEDERATION_STATE_REPUBLISH_MS
-      await this.#untilFired(
-        watches,
-        signal,
-        Math.min(value.subsets.nextMs, isDropped ? dueMs : Number.POSITIVE_INFINITY),
-      )
+      await this.#untilFired(watches, signal, Math.min(nextMs, isDropped ? dueMs : Number.POSITIVE_INFINITY))
       if (!watches.some(({ fired }) => fired)) this.#published = undefined
       return DEBOUNCE_MS
     }
@@ -254,11 +263,7 @@ export class FederationStateAntiEntropy {
     this.#published = { services, records, exports, subsets, before: copied, atMs: clock.nowMs(), sinceWallMs }
     log.debug('published the mesh gateways to the primary', { gateways: value.ours.length })
     // Nothing to publish until the write is replicated back or the catalog changes again.
-    await this.#untilFired(
-      watches,
-      signal,
-      Math.min(value.subsets.nextMs, clock.nowMs() + FEDERATION_STATE_REPUBLISH_MS),
-    )
+    await this.#untilFired(watches, signal, Math.min(nextMs, clock.nowMs() + FEDERATION_STATE_REPUBLISH_MS))
     return DEBOUNCE_MS
   }
 
