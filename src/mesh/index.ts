@@ -95,7 +95,6 @@ export {
   INSTANCE_ROUTING_META,
   INSTANCE_SNI_PATTERN,
   instanceKey,
-  instanceSni,
   parseInstanceSni,
   routesToInstances,
 } from './instance-routing.ts'

@@ -30,11 +30,7 @@ export function instanceKey(endpoint: ServiceAddress): string {
   return key
 }
 
-/** Returns the SNI of one instance of a target. Undefined for a single pod, an external SNI or an overlong name. */
-export const instanceSni = (target: Target, key: string): string | undefined =>
-  instanceSniWildcard(target)?.replace(ANY_INSTANCE, key)
-
-/** Returns a target's instance SNI with `ANY_INSTANCE` for the key; undefined if the target has no instance SNIs. */
+/** Returns a target's instance SNI with `ANY_INSTANCE` for the key; undefined for a pod, an external or a long SNI. */
 export function instanceSniWildcard({ SNI, Service, ServiceSubset, Datacenter }: Target): string | undefined {
   const subset = ServiceSubset && `${ServiceSubset}.`
   const start = SNI.lastIndexOf(`${subset}${Service}.default.${Datacenter}.internal.`)

@@ -28,6 +28,8 @@ export type TargetSelector = Omit<WatchedTarget, 'Version'>
 export class TargetInstances implements WatchHandle {
   /** Undefined while the instances are unknown. */
   instances: RemoteTargetState['instances']
+  /** False if the last reply left the choice of the instance to the mesh gateways. */
+  isRoutable = true
   /** The target's entry in the next poll. */
   request: WatchedTarget
   /** Resolves after the first reply or failure, or after a short wait. */
@@ -59,17 +61,18 @@ export class TargetInstances implements WatchHandle {
     const listed = change?.Routable && isValid ? all : undefined
     const newUntilMs = this.#clock.nowMs() + (this.instances ? NEW_INSTANCE_MS : 0)
     this.#newUntilMs = new Map(listed?.map(({ Key }) => [Key, this.#newUntilMs.get(Key) ?? newUntilMs]))
-    this.#publish(listed)
+    this.#publish(listed, change ? listed !== undefined : this.isRoutable)
     this.#first.resolve()
   }
 
-  #publish(listed: readonly RoutableInstance[] | undefined): void {
+  #publish(listed: readonly RoutableInstance[] | undefined, isRoutable = true): void {
     this.#timer?.cancel()
     const nowMs = this.#clock.nowMs()
     const nextMs = Math.min(...[...this.#newUntilMs.values()].filter((ms) => ms > nowMs))
     if (nextMs < Infinity) this.#timer = this.#clock.after(nextMs - nowMs, () => this.#publish(listed))
     const instances = listed?.map((each) => ({ ...each, IsNew: this.#newUntilMs.get(each.Key)! > nowMs }))
-    if (JSON.stringify(instances) === JSON.stringify(this.instances)) return
+    if (isRoutable === this.isRoutable && JSON.stringify(instances) === JSON.stringify(this.instances)) return
+    this.isRoutable = isRoutable
     this.instances = instances
     this.#onChange()
   }

@@ -38,10 +38,18 @@ class GatewayPathWatch implements WatchHandle {
   readonly #timers = new Set<Timer>()
 
   constructor({ hops }: DatacenterRoute, { state, clock }: ProxyWatchDependencies, onChange: () => void) {
+    let isSupported = false
     const read = () =>
       this.#watch.get([], (tx) => {
-        const gateways = hops.map(({ datacenter }) => tx.federationStates.get(datacenter)?.MeshGateways ?? [])
-        return { id: gatewayPathId(gateways.flat()), routesToInstances: routesToInstances(gateways.at(-1) ?? []) }
+        const records = hops.map(({ datacenter }) => tx.federationStates.get(datacenter))
+        const destination = records.at(-1)
+        // The moment between two gateways says nothing about support, and a change replaces the callers' clusters.
+        if (!destination || destination.MeshGateways?.length)
+          isSupported = routesToInstances(destination?.MeshGateways ?? [])
+        return {
+          id: gatewayPathId(records.flatMap((each) => each?.MeshGateways ?? [])),
+          routesToInstances: isSupported,
+        }
       })
     const publish = (change: Partial<GatewayPath>) => {
       const path = { ...this.path, ...change }
@@ -119,8 +127,9 @@ export class RemoteTargetsWatch implements WatchHandle {
     await Promise.all(watched.map(({ watch }) => watch?.settled))
     return new Map(
       watched.map(({ target, path, watch }) => {
-        const instances = watch?.instances
-        return [target, states.get(instances ? [path, instances] : [path], () => ({ pathId: path.id, instances }))]
+        const { instances, isRoutable = false } = watch ?? {}
+        const key = watch && isRoutable ? [path, instances ?? watch] : [path]
+        return [target, states.get(key, () => ({ pathId: path.id, isRoutable, instances }))]
       }),
     )
   }

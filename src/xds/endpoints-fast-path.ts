@@ -76,8 +76,8 @@ function replacementsOf(old: ResolvedCluster, now: ResolvedCluster): Replacement
     cluster,
     Targets.map(({ Endpoints, Tiers: _, Remote, ...target }) => [
       target,
-      // CDS contains a remote target's gateways, and depends on whether it has no, one or several instances.
-      Remote && [Endpoints, { ...Remote, Instances: Remote.Instances && Math.min(Remote.Instances.length, 2) }],
+      // CDS contains a remote target's gateways, but not its instances.
+      Remote && [Endpoints, { ...Remote, Instances: undefined }],
     ]),
   ]
   const [from, to] = [clusterEndpoints(old), clusterEndpoints(now)]

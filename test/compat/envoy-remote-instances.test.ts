@@ -9,6 +9,7 @@ import { createSecureServer, type Http2SecureServer, type Http2ServerResponse } 
 import type { AddressInfo } from 'node:net'
 import { text } from 'node:stream/consumers'
 import { after, before, test } from 'node:test'
+import { setTimeout as delay } from 'node:timers/promises'
 import { findFreePorts } from '#local'
 import { INSTANCE_ROUTING_META } from '#mesh'
 import { type Datacenter, readEachOther } from '../support/datacenter.ts'
@@ -19,8 +20,9 @@ import { TestBed } from '../support/federation.ts'
 import { LONG } from '../support/long.ts'
 
 const Address = '127.0.0.1'
-/** The short form shares its machine with other tests. */
-const REACTION_MS = LONG ? 5_000 : 9_000
+const REACTION_MS = 5_000
+/** More than the buffers between an instance and its caller hold. */
+const LARGE = Buffer.alloc(12 << 20)
 const bed = new TestBed()
 const instances = new Map<string, Http2SecureServer>()
 const held: Http2ServerResponse[] = []
@@ -64,10 +66,11 @@ const setHealth = (datacenter: Datacenter, id: string, status: 'pass' | 'fail') 
 async function startInstance(datacenter: Datacenter, ID: string): Promise<void> {
   await eventually('the CA is ready', () => identityOf(datacenter, 'api'))
   const { cert, key } = await identityOf(datacenter, 'api')
-  const server = createSecureServer({ cert, key, allowHTTP1: true }, ({ url }, response) => {
+  const server = createSecureServer({ cert, key, allowHTTP1: true }, ({ url, httpVersionMajor }, response) => {
+    if (url === '/large' && httpVersionMajor === 1) response.setHeader('connection', 'close')
     response.writeHead(broken.has(ID) ? 500 : 200)
     if (url === '/hold') held.push(response)
-    else response.end(ID)
+    else response.end(url === '/large' ? LARGE : ID)
   })
   await once(server.listen(0, Address), 'listening')
   instances.set(ID, server)
@@ -128,6 +131,7 @@ async function holdCalls(ports: readonly number[]): Promise<() => Promise<void>>
 }
 
 const admin = async ({ admin }: Envoy, path: string) => String((await admin.request('GET', path)).body)
+const replacedClusters = () => admin(sidecar, '/stats?filter=cluster_modified')
 
 before(async () => {
   const [first = 0, second = 0, Port = 0, ...ports] = await findFreePorts(7)
@@ -165,6 +169,7 @@ after(async () => {
 
 test('calls spread evenly, reach a new instance and leave an unhealthy or removed one', async () => {
   const all = [...direct, ...failingOver]
+  const replaced = await replacedClusters()
   const finish = await holdCalls([...all, ...all])
   await startInstance(dc2, 'c')
   await spreads(all, { a: 4, b: 4, c: 4 })
@@ -175,6 +180,7 @@ test('calls spread evenly, reach a new instance and leave an unhealthy or remove
   await finish()
   await setHealth(dc2, 'a', 'pass')
   await spreads(all, { a: 6, c: 6 })
+  assert.equal(await replacedClusters(), replaced)
 })
 
 test('a hash policy selects the same remote instance from every proxy and in both gateway modes', async () => {
@@ -190,6 +196,12 @@ test('a hash policy selects the same remote instance from every proxy and in bot
     assert.deepEqual(chosen, new Set(['a', 'c']))
   })
   await writeResolver({ RequestTimeout: '5m' })
+  // Replacing every cluster keeps Envoy busy, which must not count towards the next test's reaction time.
+  for (const envoy of [sidecar, ingress]) {
+    await eventually('the hash policy is gone', async () =>
+      assert.doesNotMatch(await admin(envoy, '/config_dump?resource=dynamic_active_clusters'), /RING_HASH/),
+    )
+  }
 })
 
 test('calls fail back, fail over on 5xx, and return when the other datacenter has no healthy instance', async () => {
@@ -213,12 +225,26 @@ test('no cluster was rejected or waited in vain for its endpoints', async () => 
 })
 
 if (LONG) {
+  test('a slow reader gets all of a response after which the instance closes the connection', async () => {
+    const read = async (port: number) => {
+      const options = { host: Address, port, path: '/large', headers: { host: 'api.ingress.consul' }, agent: false }
+      const [response] = await once(request(options).end(), 'response')
+      let bytes = 0
+      for await (const chunk of response) bytes += await delay(10, chunk.length)
+      assert.equal(bytes, LARGE.length)
+    }
+    await Promise.all([...direct, ...failingOver].map(read))
+  })
+
   test('without the remote servers no call fails, and connections are renewed without cutting calls', async () => {
+    const replaced = await replacedClusters()
     await withoutFailedCalls(async () => {
       await dc2.server?.stop()
       await eventually('the gateways choose the instances', async () =>
-        assert.doesNotMatch(await admin(sidecar, '/clusters'), /envoy:\/\/mesh_gateways/),
+        assert.doesNotMatch(await admin(sidecar, '/clusters'), /hostname::i--/),
       )
+      assert.equal(await replacedClusters(), replaced)
+      await sidecar.admin.request('POST', '/reset_counters')
       const finish = await holdCalls(direct)
       await eventually('all three clusters have renewed a connection', async () =>
         assert.equal((await admin(sidecar, '/stats')).match(/upstream_cx_max_duration_reached: [1-9]/g)?.length, 3),
@@ -226,7 +252,7 @@ if (LONG) {
       await finish()
       dc2.startServer()
       await eventually('the sidecar chooses the instances', async () =>
-        assert.match(await admin(sidecar, '/clusters'), /envoy:\/\/mesh_gateways/),
+        assert.match(await admin(sidecar, '/clusters'), /hostname::i--/),
       )
     })
   })

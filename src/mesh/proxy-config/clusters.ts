@@ -102,6 +102,7 @@ function resolveTarget(
   sources: TargetEndpointSources,
 ): Omit<ResolvedTarget, 'ConnectTimeoutMs'> {
   const remote = sources.remote?.(target.ID)
+  const Endpoints = target.Peer === '' ? buildTargetEndpoints(target, sources) : []
   const Prefers = localityPreferenceOf(target, sources.datacenter)
   return {
     Name,
@@ -112,10 +113,10 @@ function resolveTarget(
     // certificate for that service.
     SpiffeIDs: target.Peer === '' ? [serviceSpiffeId(trustDomain, target.Datacenter, target.Service)] : [],
     Gateway: routeToTarget(target, sources.datacenter).mode,
-    Endpoints: target.Peer === '' ? buildTargetEndpoints(target, sources) : [],
+    Endpoints,
     Pending: sources.isPending?.(target) ?? false,
     ...(Prefers && { Prefers }),
-    ...(remote && { Remote: resolveRemoteTarget(target, Protocol, remote) }),
+    ...(remote && { Remote: resolveRemoteTarget(target, Protocol, Endpoints, remote) }),
   }
 }
 

@@ -4,7 +4,7 @@
 import { hash } from 'node:crypto'
 import type { CheckServiceNode, CompiledDiscoveryChain, DiscoveryTarget, RoutableInstance } from '#codec'
 import { routeToTarget } from '../datacenter-route.ts'
-import { instanceSni } from '../instance-routing.ts'
+import { ANY_INSTANCE, instanceSniWildcard } from '../instance-routing.ts'
 import { isL7Protocol } from '../names.ts'
 import { instancesToEndpoints, isServing, isVacant, MAX_WEIGHT } from './endpoints.ts'
 import type { RemoteInstance, RemoteTarget, ResolvedTarget } from './types.ts'
@@ -13,6 +13,8 @@ import type { RemoteInstance, RemoteTarget, ResolvedTarget } from './types.ts'
 export interface RemoteTargetState {
   /** The result of gatewayPathId(). */
   readonly pathId: string
+  /** See `RemoteTarget.IsRoutable`. */
+  readonly isRoutable: boolean
   /** Undefined if unknown. */
   readonly instances: readonly Omit<RemoteInstance, 'SNI'>[] | undefined
 }
@@ -45,14 +47,13 @@ export const isValidRoutableInstance = ({ Key, Weight }: RoutableInstance): bool
 export function resolveRemoteTarget(
   target: DiscoveryTarget,
   protocol: string,
-  { pathId, instances }: RemoteTargetState,
+  Gateways: RemoteTarget['Gateways'],
+  { pathId, isRoutable, instances }: RemoteTargetState,
 ): RemoteTarget {
-  const Instances = instances?.flatMap((instance) => {
-    const SNI = instanceSni(target, instance.Key)
-    return SNI === undefined ? [] : { ...instance, SNI }
-  })
-  const isComplete = Instances !== undefined && Instances.length === instances?.length
-  return { PathID: pathId, IsPooled: isL7Protocol(protocol), ...(isComplete && { Instances }) }
+  const wildcard = isRoutable ? instanceSniWildcard(target) : undefined
+  const Instances = wildcard && instances?.map((each) => ({ ...each, SNI: wildcard.replace(ANY_INSTANCE, each.Key) }))
+  const IsRoutable = wildcard !== undefined
+  return { PathID: pathId, IsPooled: isL7Protocol(protocol), IsRoutable, Gateways, ...(Instances && { Instances }) }
 }
 
 /**

@@ -399,6 +399,10 @@ export interface RemoteTarget {
   readonly PathID: string
   /** Whether requests share pooled connections, which a gateway cannot balance. */
   readonly IsPooled: boolean
+  /** Whether the gateways accept instance SNIs for the target. It stays true while the instances are unknown. */
+  readonly IsRoutable: boolean
+  /** The gateways that the proxy dials, even if the target's `Endpoints` were removed. */
+  readonly Gateways: readonly ResolvedEndpoint[]
   /** The healthy instances; unset if they are unknown. */
   readonly Instances?: readonly RemoteInstance[]
 }

@@ -26,6 +26,7 @@ import { configuredPodListeners, podListenerClusterName } from '../resources/inb
 import type { BaseResourceKind, Listener, ProxyResources } from '../resources/kinds.ts'
 import { renderedTargets } from '../resources/outbound/last-resort.ts'
 import { allUpstreams, candidateRouteConfigNames } from '../resources/outbound/outbound.ts'
+import { instancesEdsName } from '../resources/outbound/remote-instances.ts'
 import { isVersionAtLeast, type RenderContext } from '../resources/render-context.ts'
 import { extensionAffectedDirections, extensionListenerDirection } from './direction.ts'
 import { createExtAuthzExtension } from './ext-authz.ts'
@@ -254,7 +255,10 @@ class ResourceClassifier {
   constructor(proxy: ExtensionContext) {
     this.#proxy = proxy
     const targets = new Map(
-      proxy.clusters.map((each) => [each.Name, renderedTargets(each).map((target) => target.Name)]),
+      proxy.clusters.map((each) => [
+        each.Name,
+        renderedTargets(each).flatMap((target) => [target.Name, instancesEdsName(target)]),
+      ]),
     )
     for (const upstream of proxy.upstreams) {
       const { Name, Listener, ClusterOfNode } = upstream

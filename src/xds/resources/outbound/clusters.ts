@@ -22,8 +22,8 @@ import { isInRemoteDatacenter, targetOutlierDetection } from './outlier-detectio
 import {
   choosingInstances,
   connectionRenewal,
+  hasInstanceEndpoints,
   remoteInstanceEndpoints,
-  selectableInstances,
 } from './remote-instances.ts'
 import { circuitBreakerThresholds, RETRY_BUDGET } from './upstream-limits.ts'
 
@@ -81,9 +81,9 @@ function clustersOf(
   envoy: EnvoyBuild,
 ): Cluster[] {
   // Only an Envoy with a current bootstrap has internal listeners.
-  const instancesOf = envoy.stableListeners ? selectableInstances : undefined
+  const hasInstances = envoy.stableListeners ? hasInstanceEndpoints : undefined
   const all = renderedTargets(cluster)
-  const outliers = targetOutlierDetection(proxyConfig.Datacenter, cluster, upstream, instancesOf)
+  const outliers = targetOutlierDetection(proxyConfig.Datacenter, cluster, upstream, hasInstances)
   const { Service, Datacenter, TLS } = proxyConfig
   const thresholds = circuitBreakerThresholds(upstream)
   const targets = all.map((target, index) => {
@@ -103,7 +103,7 @@ function clustersOf(
       http2: cluster.ClusterSet && serviceExportHttp2Options(target),
     }
     const detection = outliers[index] && { outlier_detection: outliers[index] }
-    if (instancesOf?.(target))
+    if (hasInstances?.(target))
       return buildCluster('remoteInstance', choosingInstances(options, target, upstream), detection)
     const hop = isInRemoteDatacenter(Datacenter, target) ? 'remoteUpstream' : 'upstream'
     return buildCluster(hop, { ...options, ...connectionRenewal(target, upstream) }, detection)

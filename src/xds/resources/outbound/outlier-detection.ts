@@ -69,13 +69,12 @@ export const SHARED_GATEWAY_OUTLIER_DETECTION: OutlierDetection = {
 const ALSO_FOR_5XX: OutlierDetection = { enforcing_consecutive_5xx: ALL }
 
 /**
- * Outlier detection for remote instances without a further target. The ejection is short, because a gateway may have
- * caused the failures. Only healthy instances are listed, so the limit need not depend on their number.
+ * Outlier detection for remote instances without a further target. The ejection outlasts the connect timeout that
+ * each attempt at a dead instance costs. Only healthy instances are listed, so the limit need not depend on their number.
  */
 const EJECT_REMOTE_INSTANCES: OutlierDetection = {
-  ...EJECT_UNREACHABLE,
+  ...EJECT_FOR_FAILOVER,
   ...ALSO_FOR_5XX,
-  base_ejection_time: '3s',
   max_ejection_percent: ALL / 2,
 }
 
@@ -83,9 +82,9 @@ const EJECT_REMOTE_INSTANCES: OutlierDetection = {
  * Outlier detection for a remote target that calls can leave. With several endpoints, each is ejected after one
  * failure, so that a call can fail over from an unreachable datacenter before it runs out of attempts.
  */
-const leavingDatacenter = (endpoints: number): OutlierDetection => ({
+const leavingDatacenter = (mayHaveSeveral: boolean): OutlierDetection => ({
   ...EJECT_FOR_FAILOVER,
-  ...(endpoints > 1 ? { consecutive_local_origin_failure: 1 } : {}),
+  ...(mayHaveSeveral ? { consecutive_local_origin_failure: 1 } : {}),
 })
 
 /**
@@ -102,24 +101,25 @@ export const isInRemoteDatacenter = (datacenter: string, { SNI }: ResolvedTarget
 /**
  * The outlier detection of each target of an upstream's cluster, in failover order.
  *
- * @param instancesOf - returns the remote instances that replace a target's gateways as its endpoints
+ * @param hasInstances - whether remote instances replace a target's gateways as its endpoints
  */
 export function targetOutlierDetection(
   datacenter: string,
   cluster: ResolvedCluster,
   upstream: Pick<ResolvedUpstream, 'Config'>,
-  instancesOf?: (target: ResolvedTarget) => readonly unknown[] | undefined,
+  hasInstances?: (target: ResolvedTarget) => boolean,
 ): OutlierDetection[] {
   const { Targets, ClusterSet } = cluster
   const configured = configuredOutlierDetection(upstream)
   const isConfigured = Object.keys(configured).length > 0
-  const usable = Targets.filter(({ Endpoints }) => healthyCount(Endpoints) > 0)
-  // A 5xx response may eject a whole target only if calls can return to a last resort.
-  const canReturn = usable.length > 1 && usable.some((each) => hasLastResort(cluster, each))
   return Targets.map((target) => {
     const { Endpoints } = target
     const remote = isInRemoteDatacenter(datacenter, target)
-    const instances = instancesOf?.(target)
+    const instances = hasInstances?.(target)
+    // A cluster of remote instances stays the same when it loses its endpoints.
+    const usable = Targets.filter((each) => healthyCount(each.Endpoints) > 0 || (instances && each === target))
+    // A 5xx response may eject a whole target only if calls can return to a last resort.
+    const canReturn = usable.length > 1 && usable.some((each) => hasLastResort(cluster, each))
     const canLeave = ClusterSet || (usable.includes(target) && (canReturn || target !== usable.at(-1)))
     if (!canLeave) {
       if (instances) return isConfigured ? { ...ALWAYS_EJECT_ONE_HOST, ...configured } : EJECT_REMOTE_INSTANCES
@@ -129,7 +129,7 @@ export function targetOutlierDetection(
     if (isConfigured) return { max_ejection_percent: ALL, ...ALWAYS_EJECT_ONE_HOST, ...configured }
     if (ClusterSet && !remote) return EJECT_UNREACHABLE
     return {
-      ...(remote ? leavingDatacenter(instances?.length ?? healthyCount(Endpoints)) : EJECT_FOR_FAILOVER),
+      ...(remote ? leavingDatacenter(instances || healthyCount(Endpoints) > 1) : EJECT_FOR_FAILOVER),
       ...(canReturn && ALSO_FOR_5XX),
     }
   })

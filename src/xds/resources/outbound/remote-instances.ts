@@ -21,7 +21,7 @@ import { SHARED_GATEWAY_OUTLIER_DETECTION } from './outlier-detection.ts'
 const MESH_GATEWAYS = 'mesh_gateways'
 /** The namespace of the cluster metadata that names the cluster of gateways. */
 const METADATA = 'hanse_mesh_gateways'
-/** The maximum age of a pooled connection for which a mesh gateway chose the instance. */
+/** The maximum age of a pooled connection whose endpoint is a mesh gateway. */
 const SERVICE_CONNECTION_AGE = '10s'
 /**
  * The maximum age of a connection to one instance. A gateway that lags behind may have substituted another instance,
@@ -32,21 +32,30 @@ const INSTANCE_CONNECTION_AGE = '30s'
 const GATEWAYS_PER_CONNECT_TIMEOUT = 5
 const MIN_GATEWAY_CONNECT_TIMEOUT_MS = 1_000
 
-const healthyGateways = ({ Endpoints }: ResolvedTarget) => Endpoints.filter(({ Healthy }) => Healthy)
-const usesGatewayCluster = (target: ResolvedTarget) => target.Remote?.IsPooled && healthyGateways(target).length > 0
 const gatewayClusterName = ({ Gateway, Datacenter }: ResolvedTarget) =>
   Gateway === 'local' ? MESH_GATEWAYS : `${MESH_GATEWAYS}~${Datacenter}`
 
 /** Differs from the cluster's name, so that neither form of the cluster ever gets the endpoints of the other. */
-const edsName = ({ Name }: ResolvedTarget) => `instances~${Name}`
+export const instancesEdsName = ({ Name }: ResolvedTarget): string => `instances~${Name}`
 
-/** Returns the instances among which Envoy can choose; undefined if the mesh gateway has to choose. */
-export const selectableInstances = (target: ResolvedTarget): readonly RemoteInstance[] | undefined =>
-  target.Remote?.Instances?.length && usesGatewayCluster(target) ? target.Remote.Instances : undefined
+/**
+ * Whether a target's endpoints are instances rather than gateways. Health and reachability have no say in it, because
+ * Envoy can take a quarter of a second to replace a cluster, and applies no intention in the meantime.
+ */
+export const hasInstanceEndpoints = ({ Remote }: ResolvedTarget): boolean =>
+  Boolean(Remote?.IsPooled && Remote.IsRoutable)
 
-/** Returns the EDS resource with a target's selectable instances, if it has any. */
+function instancesOf({ Endpoints, Remote, SNI }: ResolvedTarget): readonly RemoteInstance[] {
+  if (!Endpoints.some(({ Healthy }) => Healthy)) return []
+  if (Remote?.Instances?.length) return Remote.Instances
+  // The service's SNI lets the gateway choose. With two such endpoints, one failure does not eject the whole target.
+  return ['any0', 'any1'].map((Key) => ({ Key, SNI, Weight: 1, IsNew: false }))
+}
+
+/** Returns the EDS resource with a target's instances, if its endpoints are instances. */
 export function remoteInstanceEndpoints(target: ResolvedTarget): LoadAssignment[] {
-  const lb_endpoints = selectableInstances(target)?.map(({ Key, SNI, Weight, IsNew }) => {
+  if (!hasInstanceEndpoints(target)) return []
+  const lb_endpoints = instancesOf(target).map(({ Key, SNI, Weight, IsNew }) => {
     // A new ID makes Envoy drain the endpoint's pools, which may pass a stopping gateway or reach a substitute.
     const envoy_internal_address = {
       server_listener_name: MESH_GATEWAYS,
@@ -60,7 +69,7 @@ export function remoteInstanceEndpoints(target: ResolvedTarget): LoadAssignment[
       load_balancing_weight: Weight,
     }
   })
-  return lb_endpoints ? [{ cluster_name: edsName(target), endpoints: [{ lb_endpoints }] }] : []
+  return [{ cluster_name: instancesEdsName(target), endpoints: [{ lb_endpoints }] }]
 }
 
 /** Changes the options of a target's cluster so that Envoy chooses the instance. */
@@ -71,7 +80,10 @@ export function choosingInstances(
 ): ClusterOptions {
   return {
     ...options,
-    discovery: { type: 'EDS', eds_cluster_config: { eds_config: ADS_CONFIG_SOURCE, service_name: edsName(target) } },
+    discovery: {
+      type: 'EDS',
+      eds_cluster_config: { eds_config: ADS_CONFIG_SOURCE, service_name: instancesEdsName(target) },
+    },
     transport_socket: { ...tls, typed_config: { ...tls!.typed_config!, auto_host_sni: true } },
     ...PANIC_IF_ALL_EJECTED,
     metadata: { filter_metadata: { [METADATA]: { cluster: gatewayClusterName(target) } } },
@@ -112,7 +124,7 @@ export function withMeshGatewayListener(
   { envoy }: RenderContext,
 ): ProxyResources {
   if (!envoy.stableListeners || !('Clusters' in config)) return resources
-  const targets = config.Clusters.flatMap(({ Targets }) => Targets.filter(usesGatewayCluster))
+  const targets = config.Clusters.flatMap(({ Targets }) => Targets.filter(({ Remote }) => Remote?.IsPooled))
   const gateways = [...Map.groupBy(targets, gatewayClusterName)].map(([name, users]) => gatewayCluster(name, users))
   return {
     ...resources,
@@ -123,7 +135,7 @@ export function withMeshGatewayListener(
 
 /** The endpoints are inline, so that the cluster is ready before the EDS clusters that depend on it. */
 function gatewayCluster(name: string, targets: readonly ResolvedTarget[]): Cluster {
-  const gateways = healthyGateways(targets[0]!)
+  const gateways = targets[0]!.Remote!.Gateways.filter(({ Healthy }) => Healthy)
   const load_assignment = loadAssignment(name, gateways)
   // Use the shortest timeout, so that no service's setting makes the others wait for a dead gateway.
   const timeoutMs = Math.min(...targets.map(({ ConnectTimeoutMs }) => ConnectTimeoutMs))
