@@ -40,7 +40,7 @@ export {
 export { validateConfigEntryDelete, validateConfigEntryWrite } from './entries/check-write.ts'
 export { selectClientAddressMeta, type TrustedProxies } from './entries/client-address.ts'
 export { decodeEntryJson, decodeEntryValue } from './entries/decode.ts'
-export { DRAINING_CHANGES, findDrainWarnings } from './entries/draining-changes.ts'
+export { DRAINING_CHANGES, drainWarning, findDrainWarnings } from './entries/draining-changes.ts'
 export { ConfigEntrySet, type ConfigEntrySource } from './entries/entry-source.ts'
 export { findIntroducedEnvoyProblem, findIntroducedRegistrationProblem } from './entries/envoy/new-problems.ts'
 export { findIneffectiveSettings } from './entries/envoy/proxies.ts'

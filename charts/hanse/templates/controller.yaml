@@ -227,4 +227,19 @@ webhooks:
         apiVersions: [v1alpha1]
         operations: [CREATE, UPDATE, DELETE]
         resources: ["*"]
+  {{- if .Values.connectInject.apiGateway.enabled }}
+  # This webhook only warns. It has its own path, because a controller of an earlier release rejects unknown kinds at /validate.
+  - name: gateways.consul.hashicorp.com
+    admissionReviewVersions: [v1]
+    sideEffects: None
+    failurePolicy: Ignore
+    timeoutSeconds: 2
+    clientConfig:
+      service:
+        name: {{ $name }}-controller-webhook
+        namespace: {{ .Release.Namespace }}
+        path: /validate-gateway
+    rules:
+      - { apiGroups: [gateway.networking.k8s.io], apiVersions: [v1], operations: [UPDATE], resources: [gateways] }
+  {{- end }}
 {{- end }}

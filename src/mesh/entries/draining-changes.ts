@@ -136,8 +136,9 @@ export function findDrainWarnings(before: Entry, after: Entry, proxyDefaults?: C
   const [defaultProtocol = 'tcp'] = textsAt(proxyDefaults, 'Config.protocol')
   return DRAINING_CHANGES.filter(
     ([, kinds, applies]) => kinds.includes(kind) && applies(before, after, defaultProtocol),
-  ).map(
-    ([change]) =>
-      `${change} makes Envoy drain the affected connections: any that are open close within its drain time (10 minutes by default)`,
-  )
+  ).map(([change]) => drainWarning(change))
 }
+
+/** Returns the warning for one of DRAINING_CHANGES. */
+export const drainWarning = (change: string): string =>
+  `${change} makes Envoy drain the affected connections: any that are open close within its drain time (10 minutes by default)`

@@ -56,6 +56,7 @@ export class AdmissionServer {
       port,
       datacenter,
       naming: serviceNamingFromSettings(settings),
+      gatewayClass: settings.apiGateways.className,
       log: dependencies.log,
       ...admissions,
       probes,

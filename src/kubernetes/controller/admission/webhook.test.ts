@@ -6,6 +6,7 @@ import { once } from 'node:events'
 import type { ClientRequest, IncomingMessage } from 'node:http'
 import { request } from 'node:https'
 import { type AddressInfo, connect, createServer } from 'node:net'
+import { text } from 'node:stream/consumers'
 import { test } from 'node:test'
 import { silentLogger } from '#base'
 import { createCertificate, createCertificateAuthority } from '#codec'
@@ -65,6 +66,44 @@ test('endless or collectively large reviews do not block other reviews', async (
   state.stuck.push('a reconciler')
   assert.equal(await probed('/livez'), 503)
   for (const asked of [...endless, ...largest]) asked.destroy()
+})
+
+test('a deletion or a Gateway update is always allowed, with a warning if it drains connections', async (context) => {
+  const ca = createCertificateAuthority({})
+  const port = await freePort()
+  const probes = { isReady: () => true, stuck: () => [] }
+  const webhook = new AdmissionWebhook({ port, datacenter: 'dc1', gatewayClass: 'consul', log: silentLogger, probes })
+  await webhook.useCertificate(createCertificate({ ca, commonName: 'webhook', dnsNames: ['webhook'] }))
+  context.after(() => webhook.close())
+  const warnings = async (kind: string, oldObject: object, object: object | null) => {
+    const path = kind === 'Gateway' ? '/validate-gateway' : '/validate'
+    const sent = request({ host: '127.0.0.1', port, ca: ca.certPem, servername: 'webhook', method: 'POST', path })
+    sent.end(JSON.stringify({ request: { uid: '1', kind: { kind }, oldObject, object } }))
+    const { response } = JSON.parse(await text((await once(sent, 'response'))[0]))
+    assert.equal(response.allowed, true)
+    return String(response.warnings ?? '')
+  }
+  const metadata = { name: 'api' }
+  assert.match(await warnings('ServiceDefaults', { metadata, spec: { protocol: 'http' } }, null), /the protocol/)
+  assert.equal(await warnings('ServiceDefaults', { metadata, spec: { protocol: [7] } }, null), '')
+  assert.equal(await warnings('Unknown', { metadata }, null), '')
+
+  const https = { name: 'web', port: 443, protocol: 'HTTPS', tls: { certificateRefs: [{ name: 'a' }] } }
+  const gateway = (spec: object = {}) => ({
+    metadata,
+    spec: { gatewayClassName: 'consul', listeners: [https], ...spec },
+  })
+  const renewed = { ...https, name: 'renamed', tls: { certificateRefs: [{ name: 'b' }] } }
+  const moved = { ...https, port: 8443 }
+  assert.equal(await warnings('Gateway', gateway(), gateway({ listeners: [moved, renewed] })), '')
+  const mutual = { tls: { frontend: { default: { validation: { caCertificateRefs: [{ name: 'ca' }] } } } } }
+  for (const change of [{ listeners: [moved] }, mutual]) {
+    assert.match(await warnings('Gateway', gateway(), gateway(change)), /gateway listener/)
+    const other = { gatewayClassName: 'other' }
+    assert.equal(await warnings('Gateway', gateway(other), gateway({ ...other, ...change })), '')
+  }
+  const annotated = { ...gateway(), metadata: { ...metadata, annotations: { 'hanse/proxy-protocol': 'required' } } }
+  assert.match(await warnings('Gateway', gateway(), annotated), /client address/)
 })
 
 test('a webhook whose port is in use fails until the port is free, and then serves', async (context) => {

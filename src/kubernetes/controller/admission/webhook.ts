@@ -1,6 +1,6 @@
 /**
  * The admission webhook server. It validates custom resources (reporting the invalid field), injects the sidecar into
- * new pods, and warns about the pod templates of workloads.
+ * new pods, and warns about the pod templates of workloads and about changes that drain connections.
  *
  * The same server responds to the kubelet's probes: `/healthz` for readiness, `/livez` for liveness.
  *
@@ -13,8 +13,10 @@ import type { PemCertAndKey } from '#codec'
 import { listenOn, RateLimitedLog } from '#net'
 import type { CustomResourceObject } from '../../definitions/custom-resources.ts'
 import { FLAT_SERVICE_NAMING, type ServiceNaming } from '../../definitions/naming.ts'
+import type { Gateway } from '../../gateway-api/objects.ts'
 import { type AdmissionResponse, admitEphemeralContainers, type Workload } from '../../injection/admission.ts'
 import type { InjectablePod } from '../../injection/pods.ts'
+import { gatewayDrainWarnings } from './gateway-review.ts'
 import { AdmissionReviewLimiter } from './in-flight-reviews.ts'
 import { admitCustomResource, deletionWarnings } from './resource-review.ts'
 
@@ -60,6 +62,8 @@ interface WebhookOptions {
   readonly datacenter: string
   /** How mesh services are named. Defaults to flat names, which have no namespace. */
   readonly naming?: ServiceNaming
+  /** The GatewayClass whose Gateways get drain warnings. */
+  readonly gatewayClass?: string
   readonly log: Logger
   /** Undefined if sidecar injection is disabled. */
   readonly admitPod?: PodAdmissionHandler | undefined
@@ -133,8 +137,9 @@ export class AdmissionWebhook {
   }
 
   #reviewerAt(path: string | undefined): ((text: string) => object | Promise<object>) | undefined {
-    const { admitPod, admitWorkload } = this.#options
+    const { admitPod, admitWorkload, gatewayClass = '' } = this.#options
     if (path === '/validate') return (text) => this.#review(text)
+    if (path === '/validate-gateway') return (text) => gatewayReview(text, gatewayClass)
     if (path === '/mutate' && admitPod) return (text) => podReview(text, admitPod)
     if (path === '/validate-workload' && admitWorkload) return (text) => workloadReview(text, admitWorkload)
     return undefined
@@ -178,6 +183,13 @@ async function podReview(text: string, admitPod: PodAdmissionHandler): Promise<o
       ? admitEphemeralContainers(object, oldObject)
       : await admitPod(object, namespace)
   return { apiVersion, kind: 'AdmissionReview', response: { uid, ...result } }
+}
+
+function gatewayReview(text: string, className: string): object {
+  const { apiVersion = 'admission.k8s.io/v1', request }: ObjectReview<Gateway> = JSON.parse(text)
+  if (!request?.object || !request.oldObject) throw new Error('the admission review is not an update of a Gateway')
+  const warnings = gatewayDrainWarnings(request.oldObject, request.object, className)
+  return { apiVersion, kind: 'AdmissionReview', response: { uid: request.uid, allowed: true, warnings } }
 }
 
 async function workloadReview(text: string, admitWorkload: WorkloadAdmissionHandler): Promise<object> {
