@@ -491,3 +491,18 @@ test('a rejected ECDS resource is removed if it enforces intentions, and otherwi
     assert.equal(taking(stream)[0], 'extensionConfigs +filter:2')
   }
 })
+
+test('a chain history outlasts a version without one, but not its listener', () => {
+  const stream = new DeltaStream()
+  stream.request(asks('listeners', { initialVersions: { in: '1~a' } }))
+  const historyAfter = (...listeners: string[]) => {
+    stream.update(resources({ listeners }))
+    taking(stream)
+    return stream.listenerVersions.get('in')
+  }
+  assert.deepEqual(
+    ['in:2', 'in:3~b', 'in:4', 'other'].map((each) => historyAfter(each)),
+    ['1~a', '3~b', '3~b', undefined],
+  )
+  assert.equal(stream.clientBytes, 0)
+})

@@ -116,9 +116,9 @@ export class DeltaStream {
     return this.#fallbacks.isolates || [...this.#subscriptions.values()].some(({ rejections }) => rejections.size > 0)
   }
 
-  /** The version of each listener that Envoy has accepted. */
+  /** A snapshot of each listener's last accepted version with a chain history. */
   get listenerVersions(): ReadonlyMap<string, string> {
-    return this.#subscriptions.get('listeners')?.acceptedVersions ?? new Map()
+    return new Map(this.#subscriptions.get('listeners')?.histories)
   }
 
   /** Memory used by the resource names and versions that the client sent. */

@@ -4,6 +4,7 @@
  */
 
 import type { ResourceKind } from '../resources/kinds.ts'
+import { versionSuffixOf } from '../stability/chain-history.ts'
 import type { NackIsolationProbe } from './isolation.ts'
 import type { DeltaRequest, DeltaResponse, EncodedResource } from './types.ts'
 
@@ -63,16 +64,22 @@ export class Subscription {
   #nameBytes = 0
   /** The `initial_resource_versions` entries that are still in `known`, with their sizes in bytes. */
   #initial: Map<string, number> | undefined
-  /** The listener versions from an earlier stream that contain a chain history, until Envoy accepts another. */
-  readonly #resumed = new Map<string, string>()
+  /**
+   * The last accepted version of each listener that has a chain history. A listener with closed parts has none, but its
+   * other filter chains must keep their names.
+   */
+  readonly histories = new Map<string, string>()
+  /** The sizes of the entries of `histories` that the client sent. */
+  readonly #historyBytes = new Map<string, number>()
 
   constructor({ kind, subscribe, initialVersions }: DeltaRequest) {
     this.isWildcard = subscribe.length === 0
     for (const [name, version] of Object.entries(initialVersions)) {
       this.known.set(name, version)
       if (TRAFFIC_KINDS.includes(kind)) this.accepted.set(name, undefined)
-      if (kind === 'listeners' && version.includes('~')) {
-        this.#resumed.set(name, version)
+      if (kind === 'listeners' && versionSuffixOf(version)) {
+        this.histories.set(name, version)
+        this.#historyBytes.set(name, name.length + version.length)
         this.#nameBytes += name.length + version.length
       }
       const bytes = name.length + version.length + ENTRY_BYTES
@@ -85,11 +92,6 @@ export class Subscription {
   /** Memory used by the resource names and versions that the client sent. */
   get clientBytes(): number {
     return this.#nameBytes
-  }
-
-  /** The version of each listener that Envoy has accepted, on this stream or an earlier one. */
-  get acceptedVersions(): ReadonlyMap<string, string> {
-    return new Map([...this.accepted].map(([name, each]) => [name, each?.version ?? this.#resumed.get(name) ?? '']))
   }
 
   get isBisecting(): boolean {
@@ -111,9 +113,7 @@ export class Subscription {
    * version from an earlier stream, the content of Envoy's resource is now known too.
    */
   recognize(resource: EncodedResource): void {
-    if (!this.#initial?.has(resource.name)) return
-    this.accepted.set(resource.name, resource)
-    this.#forgetResumed(resource.name)
+    if (this.#initial?.has(resource.name)) this.#accept(resource)
   }
 
   isRejected({ name, version }: EncodedResource): boolean {
@@ -175,9 +175,8 @@ export class Subscription {
   acked({ kind, resources, removed }: DeltaResponse): void {
     for (const resource of resources) {
       const { name, version } = resource
-      if (TRAFFIC_KINDS.includes(kind) && this.known.has(name)) this.accepted.set(name, resource)
+      if (TRAFFIC_KINDS.includes(kind) && this.known.has(name)) this.#accept(resource)
       this.keepRejections(name, (each) => each !== version)
-      this.#forgetResumed(name)
     }
     for (const name of removed) this.accepted.delete(name)
   }
@@ -229,14 +228,22 @@ export class Subscription {
     return unsent
   }
 
-  #forgetResumed(name: string): void {
-    const version = this.#resumed.get(name)
-    if (version !== undefined) this.#nameBytes -= name.length + version.length
-    this.#resumed.delete(name)
+  #accept(resource: EncodedResource): void {
+    const { name, version } = resource
+    this.accepted.set(name, resource)
+    if (!versionSuffixOf(version)) return
+    this.#forgetHistory(name)
+    this.histories.set(name, version)
+  }
+
+  #forgetHistory(name: string): void {
+    this.#nameBytes -= this.#historyBytes.get(name) ?? 0
+    this.#historyBytes.delete(name)
+    this.histories.delete(name)
   }
 
   #drop(name: string): void {
-    this.#forgetResumed(name)
+    this.#forgetHistory(name)
     this.#forgetVersion(name)
     this.awaited.delete(name)
     this.leaving.delete(name)
