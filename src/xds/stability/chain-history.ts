@@ -17,11 +17,12 @@ export interface ChainHistory {
   readonly retained: readonly FilterChain[]
   /** The datacenters that could forge a caller's identity on the retained chains that check no issuer. */
   readonly unchecked: readonly string[]
+  /** A hash of the revocations against which the retained chains were checked. */
+  readonly revocations?: string
 }
 
-/** The limits allow several thousand chains. A larger listener has no history, so a changed chain drains. */
-const MAX_JSON_BYTES = 8 * 1024 * 1024
-const MAX_VERSION_LENGTH = 512 * 1024
+/** Envoy reports all listener versions in one request. If that exceeded gRPC's 4 MiB, Envoy could never reconnect. */
+const MAX_VERSION_BYTES = 1024 * 1024
 
 const GENERATION = /#v\d+$/
 /** Returns a chain's name without its generation. */
@@ -39,36 +40,56 @@ export const versionSuffixOf = (version = ''): string =>
 /** Whether a version of a listener has retained or renamed chains. */
 export const isRetaining = (version: string): boolean => versionSuffixOf(version).startsWith('~retaining.')
 
-/** Returns the suffix of a version that has exactly the rendered chains; otherwise undefined. */
-export function unchangedSuffix(version: string, renderedHash: string): string | undefined {
-  const suffix = versionSuffixOf(version)
-  return version.length <= MAX_VERSION_LENGTH && suffix.startsWith(`~plain.${renderedHash}.`) ? suffix : undefined
-}
+/** Whether a version's history already accounts for the rendered chains. */
+export const isVersionOf = (version: string, renderedHash: string): boolean => version.split('.', 2)[1] === renderedHash
 
 /** Matches the fields of an escape-hatch listener that Envoy redacts in its config dump, which shows the version. */
 const SENSITIVE =
   /"(?:private_key\w*|password|pkcs12|session_ticket_keys|\w*secret|secret_access_key|credentials|users)":/
 
-/** Returns the version suffix for a history; empty if the history cannot be stored. */
-export function encodeHistory(history: ChainHistory, renderedHash: string): string {
-  const json = JSON.stringify(history)
-  if (json.length > MAX_JSON_BYTES || SENSITIVE.test(json)) return ''
-  const isPlain = history.retained.length === 0 && !history.selected.some(({ name = '' }) => GENERATION.test(name))
-  const compressed = deflateRawSync(json, { level: 3 }).toString('base64url')
-  return compressed.length > MAX_VERSION_LENGTH
-    ? ''
-    : `~${isPlain ? 'plain' : 'retaining'}.${renderedHash}.${compressed}`
-}
+/** Reads and writes the histories of one render. Its limits apply to all listeners of the proxy together. */
+export class HistoryCodec {
+  #readableBytes: number
+  #writableBytes: number
+  #versionBytes = MAX_VERSION_BYTES
 
-/**
- * Returns the history in a version, if it has one. The version comes from the client, and the result is not validated.
- *
- * @throws if the history is corrupt or too large
- */
-export function decodeHistory(version: string): ChainHistory | undefined {
-  const [, , compressed] = version.length <= MAX_VERSION_LENGTH ? version.split('.', 3) : []
-  if (!compressed) return undefined
-  return JSON.parse(
-    inflateRawSync(Buffer.from(compressed, 'base64url'), { maxOutputLength: MAX_JSON_BYTES }).toString(),
-  )
+  /** @param maxBytes - the limit for the uncompressed histories */
+  constructor(maxBytes: number) {
+    this.#readableBytes = maxBytes
+    this.#writableBytes = maxBytes
+  }
+
+  /** Returns the version suffix for a history; empty if the history cannot be stored. */
+  encode(history: ChainHistory, renderedHash: string): string {
+    const json = JSON.stringify(history)
+    if (json.length > this.#writableBytes || SENSITIVE.test(json)) return ''
+    this.#writableBytes -= json.length
+    const isPlain = history.retained.length === 0 && !history.selected.some(({ name = '' }) => GENERATION.test(name))
+    const compressed = deflateRawSync(json, { level: 3 }).toString('base64url')
+    return this.keep(`~${isPlain ? 'plain' : 'retaining'}.${renderedHash}.${compressed}`)
+  }
+
+  /** Returns the suffix of a version whose history stays the same; empty if there is no room for it. */
+  keep(version: string): string {
+    const suffix = versionSuffixOf(version)
+    if (suffix.length > this.#versionBytes) return ''
+    this.#versionBytes -= suffix.length
+    return suffix
+  }
+
+  /**
+   * Returns the history in a version, if it has one. The version comes from the client, and the result is not validated.
+   *
+   * @throws if the history is corrupt or too large
+   */
+  decode(version: string): ChainHistory | undefined {
+    const [, , compressed] = version.split('.', 3)
+    const maxOutputLength = this.#readableBytes
+    if (!compressed || maxOutputLength === 0) return undefined
+    // A failed attempt may have cost as much as the limit allows.
+    this.#readableBytes = 0
+    const json = inflateRawSync(Buffer.from(compressed, 'base64url'), { maxOutputLength })
+    this.#readableBytes = maxOutputLength - json.length
+    return JSON.parse(json.toString())
+  }
 }

@@ -13,9 +13,9 @@ import {
   baseChainName,
   type ChainHistory,
   chainGenerationName,
-  decodeHistory,
-  encodeHistory,
-  unchangedSuffix,
+  HistoryCodec,
+  isRetaining,
+  isVersionOf,
   versionSuffixes,
 } from './chain-history.ts'
 import { matcherOf, supportsMatcher, withRenamedChains } from './chain-selection.ts'
@@ -27,6 +27,10 @@ export type ListenerVersions = ReadonlyMap<string, string>
 
 /** The server cannot see which retained chains still have connections, and Envoy pays memory for each. */
 export const maxRetainedChains = (selected: number): number => 32 + 2 * selected
+
+const MIB = 1024 * 1024
+/** Follows the proxy's real size, so that a small proxy cannot make the server decompress a huge history. */
+const maxHistoryBytes = (renderedBytes: number) => Math.min(MIB + maxRetainedChains(1) * renderedBytes, 16 * MIB)
 
 interface Result {
   readonly listener: Listener
@@ -43,15 +47,20 @@ export function withRetainedChains(
 ): ProxyResources {
   const policy = config.Kind === 'mesh-gateway' ? null : config.IssuerPolicy
   const reconnects = isVersionAtLeast(envoy.version, MIN_ENVOY_FOR_RECONNECT)
-  const results = resources.listeners.map((listener): Result => {
-    if (!supportsMatcher(listener)) return { listener, selected: [], outdated: [] }
+  const listeners = resources.listeners.map((listener) => {
+    if (!supportsMatcher(listener)) return { listener, json: '' }
     const { filter_chains: chains = [] } = listener
-    const rendered = { ...listener, filter_chains: reconnects ? chains.map(withReconnectFilter) : chains }
+    const filter_chains = reconnects ? chains.map(withReconnectFilter) : chains
+    return { listener: { ...listener, filter_chains }, json: JSON.stringify(filter_chains) }
+  })
+  const codec = new HistoryCodec(maxHistoryBytes(listeners.reduce((sum, { json }) => sum + json.length, 0)))
+  const results = listeners.map(({ listener, json }): Result => {
+    if (json === '') return { listener, selected: [], outdated: [] }
     try {
-      return succeeding(listenerVersions?.get(listener.name ?? '') ?? '', rendered, policy)
+      return succeeding(listenerVersions?.get(listener.name ?? '') ?? '', listener, json, policy, codec)
     } catch {
       // The client has reported a version that no server wrote.
-      return succeeding('', rendered, policy)
+      return succeeding('', listener, json, policy, codec)
     }
   })
   const all = (key: 'selected' | 'outdated') => results.flatMap((each) => each[key])
@@ -63,24 +72,32 @@ export function withRetainedChains(
 }
 
 const digest = (text: string) => hash('sha256', text).slice(0, 24)
+const revocationsOf = (policy: ProxyIssuerPolicy | null) => digest(`${policy?.Enforced} ${policy?.RevokedDatacenters}`)
 
-/** Returns the listener that follows the one with `version`. */
-function succeeding(version: string, rendered: Listener, policy: ProxyIssuerPolicy | null): Result {
+/** Returns the listener that follows the one with `version`. @param json - the rendered filter chains */
+function succeeding(
+  version: string,
+  rendered: Listener,
+  json: string,
+  policy: ProxyIssuerPolicy | null,
+  codec: HistoryCodec,
+): Result {
   const { filter_chains: chains = [], filter_chain_matcher: _, ...wide } = rendered
   const fields = digest(JSON.stringify(Object.entries(wide).sort(([a], [b]) => (a < b ? -1 : 1))))
-  const json = JSON.stringify(chains)
-  const renderedHash = digest(fields + json)
-  const unchanged = unchangedSuffix(version, renderedHash)
-  const before = unchanged ? undefined : decodeHistory(version)
+  const renderedHash = digest(fields + digest(json))
+  const hasChains = isVersionOf(version, renderedHash)
+  const isPlain = hasChains && !isRetaining(version)
+  const before = isPlain ? undefined : codec.decode(version)
   if (before?.fields !== fields) {
-    versionSuffixes.set(
-      rendered,
-      unchanged ?? encodeHistory({ fields, selected: chains, retained: [], unchecked: [] }, renderedHash),
-    )
+    const first = { fields, selected: chains, retained: [], unchecked: [] }
+    versionSuffixes.set(rendered, isPlain ? codec.keep(version) : codec.encode(first, renderedHash))
     return { listener: rendered, selected: chains, outdated: [] }
   }
+  const isCurrent = hasChains && before.revocations === revocationsOf(policy)
   // Parsing drops undefined members, which the chains of the history lack too.
-  const history = nextHistory(before, JSON.parse(json), rendered.traffic_direction === 'OUTBOUND', policy)
+  const history = isCurrent
+    ? before
+    : nextHistory(before, JSON.parse(json), rendered.traffic_direction === 'OUTBOUND', policy)
   const { selected, retained } = history
   const names = new Map(
     chains.flatMap(({ name = '' }, at) => (name === selected[at]!.name ? [] : [[name, selected[at]!.name!]])),
@@ -93,7 +110,7 @@ function succeeding(version: string, rendered: Listener, policy: ProxyIssuerPoli
           filter_chains: [...selected, ...retained],
           filter_chain_matcher: withRenamedChains(matcherOf(rendered), names),
         }
-  versionSuffixes.set(listener, encodeHistory(history, renderedHash))
+  versionSuffixes.set(listener, isCurrent ? codec.keep(version) : codec.encode(history, renderedHash))
   const wasRetained = new Set(before.retained)
   return { listener, selected, outdated: retained.filter((chain) => wasRetained.has(chain)) }
 }
@@ -131,7 +148,8 @@ function nextHistory(
     return { ...chain, name: chainGenerationName(base, generation) }
   })
   const retained = earlier.filter((chain) => kept.has(chain)).slice(0, maxRetainedChains(chains.length))
-  return { fields: before.fields, selected, retained, unchecked: retained.length > 0 ? unchecked : [] }
+  const history = { fields: before.fields, selected, retained, unchecked: [] }
+  return retained.length === 0 ? history : { ...history, unchecked, revocations: revocationsOf(policy) }
 }
 
 /**
