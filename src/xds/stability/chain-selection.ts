@@ -15,7 +15,9 @@ export const supportsMatcher = ({ filter_chain_matcher, filter_chains = [] }: Li
   filter_chain_matcher !== undefined ||
   filter_chains.every((chain) => Object.keys(chain.filter_chain_match ?? {}).every((key) => key === 'server_names'))
 
-const serverNamesOf = (chain: FilterChain) => chain.filter_chain_match?.server_names ?? []
+/** Envoy lowercases a connection's SNI and `server_names`, but not the values in a matcher. */
+const serverNamesOf = ({ filter_chain_match: match }: FilterChain) =>
+  (match?.server_names ?? []).map((name) => name.toLowerCase())
 
 /** Names every filter chain, and turns the default chain into a regular one, so that a matcher can select each. */
 export function withNamedChains({ default_filter_chain: fallback, ...listener }: Listener): Listener {
