@@ -33,7 +33,7 @@ import { supportsLanes, usesLanes } from '../revocation/lanes/lanes.ts'
 import { LaneLedger } from '../revocation/lanes/ledger.ts'
 import { ConnectionRevoker } from '../revocation/revocation.ts'
 import { CONNECTION_REVOCATION_LISTENER } from '../revocation/tcp-close.ts'
-import { isRetaining, versionSuffixOf } from '../stability/chain-history.ts'
+import { isSwitching, versionSuffixOf } from '../stability/chain-history.ts'
 import { DeltaStream } from './delta-stream.ts'
 import type { ResourceEncoder } from './encoder.ts'
 import { buildResourceFallbackPolicy } from './fallback-policy.ts'
@@ -291,7 +291,7 @@ class DeltaSession {
       const [now, earlier, desired] = [version, before.get(name), this.#desired?.listeners.get(name)?.version].map(
         versionSuffixOf,
       )
-      return now !== '' && now !== earlier && (now !== desired || isRetaining(version))
+      return now !== '' && now !== earlier && (now !== desired || isSwitching(version))
     })
   }
 

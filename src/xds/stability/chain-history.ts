@@ -2,7 +2,7 @@
  * Stores a listener's filter chains in its xDS version. Envoy reports the version when it reconnects, so every server
  * can tell which chains Envoy has, and the servers store nothing.
  *
- * A version is `<content hash>~<plain|retaining>.<hash of the rendered chains>.<compressed history>`.
+ * A version is `<content hash>~<plain|retaining|switching>.<hash of the rendered chains>.<compressed history>`.
  */
 import { deflateRawSync, inflateRawSync } from 'node:zlib'
 import type { FilterChain } from '../resources/kinds.ts'
@@ -38,7 +38,10 @@ export const versionSuffixOf = (version = ''): string =>
   version.includes('~') ? version.slice(version.indexOf('~')) : ''
 
 /** Whether a version of a listener has retained or renamed chains. */
-export const isRetaining = (version: string): boolean => versionSuffixOf(version).startsWith('~retaining.')
+export const isRetaining = (version: string): boolean => /^~(?:retaining|switching)\./.test(versionSuffixOf(version))
+
+/** Whether a version is the first to retain a chain, whose HTTP clients can reconnect once Envoy has ACKed it. */
+export const isSwitching = (version: string): boolean => versionSuffixOf(version).startsWith('~switching.')
 
 /** Whether a version's history already accounts for the rendered chains. */
 export const isVersionOf = (version: string, renderedHash: string): boolean => version.split('.', 2)[1] === renderedHash
@@ -60,13 +63,14 @@ export class HistoryCodec {
   }
 
   /** Returns the version suffix for a history; empty if the history cannot be stored. */
-  encode(history: ChainHistory, renderedHash: string): string {
+  encode(history: ChainHistory, renderedHash: string, switches = false): string {
     const json = JSON.stringify(history)
     if (json.length > this.#writableBytes || SENSITIVE.test(json)) return ''
     this.#writableBytes -= json.length
     const isPlain = history.retained.length === 0 && !history.selected.some(({ name = '' }) => GENERATION.test(name))
     const compressed = deflateRawSync(json, { level: 3 }).toString('base64url')
-    return this.keep(`~${isPlain ? 'plain' : 'retaining'}.${renderedHash}.${compressed}`)
+    const state = isPlain ? 'plain' : 'retaining'
+    return this.keep(`~${switches ? 'switching' : state}.${renderedHash}.${compressed}`)
   }
 
   /** Returns the suffix of a version whose history stays the same; empty if there is no room for it. */

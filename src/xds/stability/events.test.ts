@@ -20,6 +20,7 @@ import { LaneLedger } from '../revocation/lanes/ledger.ts'
 import { CONNECTION_REVOCATION_LISTENER } from '../revocation/tcp-close.ts'
 import { DRAINING_EVENTS, type MeshEvent, ROUTINE_EVENTS } from '../testing/events-fixture.ts'
 import { proxyConfigOf, readScenario } from '../testing/scenario-fixture.ts'
+import { isSwitching } from './chain-history.ts'
 import { maxRetainedChains } from './retained-chains.ts'
 
 const encoder = await ResourceEncoder.load()
@@ -169,6 +170,16 @@ test('retained chains are limited, and a restriction drains all of them', async 
   assert.equal(chains(), 1 + maxRetainedChains(1))
   envoy.update(await configOf('inbound-jwt'))
   assert.equal(chains(), 1)
+})
+
+test('only the update that retains a chain needs another render after its ACK', async () => {
+  const { setup, writes } = ROUTINE_EVENTS['a new service']!
+  const { envoy, before, after } = await play('inbound-tcp-none', { scenarios: [], setup: setup!, writes })
+  const switches = (config: ProxyConfig) => {
+    envoy.update({ ...config, AccessLogs: { ...config.AccessLogs, Enabled: true } })
+    return isSwitching(envoy.versions.get('outbound_listener:127.0.0.1:15001')!)
+  }
+  assert.deepEqual([switches(before), switches(after)], [true, false])
 })
 
 test('a corrupt version counts as no history', async () => {

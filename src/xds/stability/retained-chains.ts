@@ -110,9 +110,11 @@ function succeeding(
           filter_chains: [...selected, ...retained],
           filter_chain_matcher: withRenamedChains(matcherOf(rendered), names),
         }
-  versionSuffixes.set(listener, isCurrent ? codec.keep(version) : codec.encode(history, renderedHash))
   const wasRetained = new Set(before.retained)
-  return { listener, selected, outdated: retained.filter((chain) => wasRetained.has(chain)) }
+  const outdated = retained.filter((chain) => wasRetained.has(chain))
+  const switches = outdated.length < retained.length
+  versionSuffixes.set(listener, isCurrent ? codec.keep(version) : codec.encode(history, renderedHash, switches))
+  return { listener, selected, outdated }
 }
 
 function nextHistory(
