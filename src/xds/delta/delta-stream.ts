@@ -12,6 +12,7 @@
 
 import type { ResourceKind } from '../resources/kinds.ts'
 import { isMeshSecret } from '../resources/tls/issuer-secrets.ts'
+import { versionSuffixOf } from '../stability/chain-history.ts'
 import { CHILD_RESOURCE_KIND } from './encoder.ts'
 import { FAIL_CLOSED_POLICY } from './fallback-policy.ts'
 import { NackFallbacks } from './fallbacks.ts'
@@ -273,10 +274,13 @@ export class DeltaStream {
    */
   #intentionsAhead(kind: ResourceKind, subscription: Subscription, all: EncodedResources): DeltaResponse | undefined {
     if (subscription.inFlight.length >= MAX_LDS_RDS_IN_FLIGHT || subscription.isBisecting) return undefined
+    // A chain history builds on the ACKed version. Two versions in flight would each get a successor, without end.
+    const sent = subscription.inFlight.flatMap(({ response }) => response.resources)
+    const unsettled = new Set(sent.filter(({ version }) => versionSuffixOf(version)).map(({ name }) => name))
     // New listeners are not sent early: a new listener may take over the address of an old listener, and the old
     // listener must be removed in the same response.
     const urgent = this.#unsent(kind, subscription, all).filter(
-      (each) => each.enforces && (kind !== 'listeners' || subscription.has(each.name)),
+      (each) => each.enforces && !unsettled.has(each.name) && (kind !== 'listeners' || subscription.has(each.name)),
     )
     const ready = urgent.filter((each) => !this.#waitsForClusters(each, all))
     return ready.length === 0 ? undefined : this.#send(kind, subscription, ready, [])
