@@ -10,6 +10,7 @@ import { join } from 'node:path'
 import type { Duplex } from 'node:stream'
 import { type TestContext, test } from 'node:test'
 import { findFreePorts } from '#local'
+import { releasedProgram } from '../releases/released.ts'
 import { ENVOY, type Envoy, OLD_ENVOY, startEnvoy } from '../support/envoy.ts'
 import { eventually } from '../support/eventually.ts'
 import { TestBed } from '../support/federation.ts'
@@ -158,7 +159,10 @@ async function changesCloseNothing(t: TestContext, binary: string): Promise<void
     datacenter.startServer()
     await datacenter.ready()
   }
-  await write({ Kind: 'proxy-defaults', Name: 'global', AccessLogs: { Enabled: true, TextFormat: 'final format' } })
+  // Later changes arrive while Envoy is still applying earlier ones.
+  for (const TextFormat of ['a', 'b', 'c', 'd', 'final format']) {
+    await write({ Kind: 'proxy-defaults', Name: 'global', AccessLogs: { Enabled: true, TextFormat } })
+  }
   await applied('final format', ...envoys)
   await eventually('all drains have ended', async () => {
     for (const envoy of envoys)
@@ -170,3 +174,24 @@ async function changesCloseNothing(t: TestContext, binary: string): Promise<void
 test('accepted and rejected config changes close no connection', (t) => changesCloseNothing(t, ENVOY))
 
 test('the same holds for the oldest Envoy', { skip: !IS_LONG }, (t) => changesCloseNothing(t, OLD_ENVOY))
+
+test('current Envoys follow a rollback of their server to 0.2.0, and its next upgrade', {
+  skip: !IS_LONG,
+}, async (t) => {
+  const { datacenter, envoys, write, open } = await startMesh(t, ENVOY)
+  for (const [round, program] of [releasedProgram('298de0fd'), undefined].entries()) {
+    await eventually('the mesh carries calls', () => open())
+    await datacenter.server?.stop()
+    datacenter.startServer(program)
+    await datacenter.ready()
+    await write({ Kind: 'proxy-defaults', Name: 'global', AccessLogs: { Enabled: true, TextFormat: `round ${round}` } })
+    for (const envoy of envoys) {
+      await eventually("Envoy has only this server's listeners", async () => {
+        assert.ok((await read(envoy, '/config_dump')).includes(`round ${round}`))
+        assert.doesNotMatch(await read(envoy, '/stats'), /^listener_manager.total_\w+_(?:draining|warming): [1-9]/m)
+      })
+      assert.deepEqual((await read(envoy, '/stats')).match(/.*update_rejected: [1-9]/g), null)
+    }
+    await open()
+  }
+})
