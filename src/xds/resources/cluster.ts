@@ -30,13 +30,11 @@ export interface ClusterOptions extends ClusterFields {
   /** Defaults to `tcp`. */
   readonly protocol?: string
   readonly http?: Message<typeof HTTP_OPTIONS>
-  /** Applies only if the protocol uses HTTP/2. */
-  readonly http2?: Message<'envoy.config.core.v3.Http2ProtocolOptions'>
 }
 
 /** @param trailing - fields that are serialized after the protocol options */
 export function buildCluster(hop: Hop, options: ClusterOptions, trailing: ClusterFields = {}): Cluster {
-  const { name, discovery, endpoints, connectTimeoutMs, protocol = 'tcp', http, http2 = {}, ...fields } = options
+  const { name, discovery, endpoints, connectTimeoutMs, protocol = 'tcp', http, ...fields } = options
   const { connectTimeoutMs: defaultMs = connectTimeoutMs, thresholds, upstreamHttp } = HOPS[hop]
   const timeoutMs = connectTimeoutMs || defaultMs
   const head: Cluster = {
@@ -50,7 +48,7 @@ export function buildCluster(hop: Hop, options: ClusterOptions, trailing: Cluste
   const configured = circuit_breakers?.thresholds?.[0]
   const httpOptions = {
     ...(isL7Protocol(protocol) && upstreamHttp),
-    ...(speaksHttp2(protocol) && { explicit_http_config: { http2_protocol_options: http2 } }),
+    ...(speaksHttp2(protocol) && { explicit_http_config: { http2_protocol_options: {} } }),
     ...http,
   }
   return {

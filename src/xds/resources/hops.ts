@@ -117,6 +117,8 @@ const NETWORK_SERVER: ServerSettings = { ...LOCAL_SERVER, ...PROBED }
  * reaches the application behind a sidecar that forwards TCP, and gRPC servers disconnect clients that ping often.
  */
 const PING_WITH_REQUEST = { afterMs: 10_000, timeoutMs: 10_000, isPeriodic: false }
+/** Gives up sooner, because another datacenter can take the calls. */
+const EXPORTER_PING = { ...PING_WITH_REQUEST, afterMs: 1_000, timeoutMs: 5_000 }
 
 const LOCAL = { client: LOCAL_CLIENT, server: LOCAL_SERVER }
 const OUTBOUND = { client: LOCAL_CLIENT, server: NETWORK_SERVER }
@@ -151,6 +153,10 @@ const TABLE = {
   remoteUpstream: { ...OUTBOUND, server: { ...NETWORK_SERVER, ping: PING_WITH_REQUEST }, thresholds: RETRY_BUDGET },
   /** To one instance in another datacenter, through the internal listener of `toMeshGateway`. */
   remoteInstance: { ...LOCAL, server: { ...LOCAL_SERVER, ping: PING_WITH_REQUEST }, thresholds: RETRY_BUDGET },
+  /** Like `remoteUpstream`, for a ServiceImport. */
+  importedUpstream: { ...OUTBOUND, server: { ...NETWORK_SERVER, ping: EXPORTER_PING }, thresholds: RETRY_BUDGET },
+  /** Like `remoteInstance`, for a ServiceImport. */
+  importedInstance: { ...LOCAL, server: { ...LOCAL_SERVER, ping: EXPORTER_PING }, thresholds: RETRY_BUDGET },
   /** From a proxy's internal listener to a mesh gateway, for the connections of `remoteInstance`. */
   toMeshGateway: { ...OUTBOUND, tcpProxy: RETRIES },
   /** To the members of an aggregate cluster. Envoy counts retries against the cluster that the route references. */

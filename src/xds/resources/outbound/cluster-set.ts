@@ -16,7 +16,6 @@ import {
   SERVICE_IMPORT_CONNECT_ATTEMPTS,
   type SidecarConfig,
 } from '#mesh'
-import type { ClusterOptions } from '../cluster.ts'
 import type { TcpDestination } from '../http-manager.ts'
 import type { Cluster, LoadAssignment } from '../kinds.ts'
 
@@ -55,16 +54,6 @@ export function orderAggregateClusterMembers(
     isLocal(target) ? '' : hash('sha256', JSON.stringify([Node, ProxyID, target.Datacenter]))
   return Targets.toSorted((a, b) => (rank(a) < rank(b) ? -1 : 1))
 }
-
-/**
- * Returns the HTTP/2 options for a datacenter that exports a service.
- *
- * One HTTP/2 connection carries all requests to a gateway, and TCP needs a quarter of an hour to give up on a link that
- * drops all packets. To detect that sooner, Envoy sends a PING when a request uses an idle connection. Periodic PINGs
- * are not used, because gRPC servers disconnect clients that send them.
- */
-export const serviceExportHttp2Options = (target: ResolvedTarget): ClusterOptions['http2'] =>
-  isLocal(target) ? {} : { connection_keepalive: { connection_idle_interval: '1s', timeout: '5s' } }
 
 /**
  * Returns the retry settings of a TCP proxy if one of its upstreams is a ServiceImport. The backoff gives Envoy's main

@@ -10,12 +10,7 @@ import type { Cluster, LoadAssignment } from '../kinds.ts'
 import type { EnvoyBuild } from '../render-context.ts'
 import { upstreamMtlsSocket } from '../tls/tls.ts'
 import { PANIC_MODE_DISABLED } from '../values.ts'
-import {
-  exportOverprovisioningFactor,
-  orderAggregateClusterMembers,
-  PANIC_IF_ALL_EJECTED,
-  serviceExportHttp2Options,
-} from './cluster-set.ts'
+import { exportOverprovisioningFactor, orderAggregateClusterMembers, PANIC_IF_ALL_EJECTED } from './cluster-set.ts'
 import { clusterDiscoverySettings, edsResourcesOf, withLocalityPriorities } from './discovery.ts'
 import { lastResortTargets, renderedTargets } from './last-resort.ts'
 import { isInRemoteDatacenter, targetOutlierDetection } from './outlier-detection.ts'
@@ -86,6 +81,8 @@ function clustersOf(
   const outliers = targetOutlierDetection(proxyConfig.Datacenter, cluster, upstream, hasInstances)
   const { Service, Datacenter, TLS } = proxyConfig
   const thresholds = circuitBreakerThresholds(upstream)
+  const instanceHop = cluster.ClusterSet ? 'importedInstance' : 'remoteInstance'
+  const remoteHop = cluster.ClusterSet ? 'importedUpstream' : 'remoteUpstream'
   const targets = all.map((target, index) => {
     const { Name, SNI, SpiffeIDs, ConnectTimeoutMs, Endpoints } = target
     const discovery = clusterDiscoverySettings(Name, Endpoints)
@@ -100,12 +97,11 @@ function clustersOf(
       ...(cluster.ClusterSet ? PANIC_IF_ALL_EJECTED : PANIC_MODE_DISABLED),
       alt_stat_name: Name,
       protocol: upstream.Protocol,
-      http2: cluster.ClusterSet && serviceExportHttp2Options(target),
     }
     const detection = outliers[index] && { outlier_detection: outliers[index] }
     if (hasInstances?.(target))
-      return buildCluster('remoteInstance', choosingInstances(options, target, upstream), detection)
-    const hop = isInRemoteDatacenter(Datacenter, target) ? 'remoteUpstream' : 'upstream'
+      return buildCluster(instanceHop, choosingInstances(options, target, upstream), detection)
+    const hop = isInRemoteDatacenter(Datacenter, target) ? remoteHop : 'upstream'
     return buildCluster(hop, { ...options, ...connectionRenewal(target, upstream) }, detection)
   })
   if (!isAggregate(cluster)) return targets
