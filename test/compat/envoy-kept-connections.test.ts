@@ -187,6 +187,10 @@ test('a TCP connection stays open when an unrelated subset of its service is rem
   const kept = exit.call('ledger')
   await kept.hears(GREETING)
   assert.match(await exit.clusters(), /^old\.ledger\./m)
+  // The gateway retains a removed subset for minutes, unless 64 newer ones displace it.
+  await write({ ...resolver, Subsets: Object.fromEntries(Array.from({ length: 64 }, (_, at) => [`v${at}`, {}])) })
+  await eventually('the new subsets exist', async () => assert.match(await exit.clusters(), /^v63\.ledger\./m))
+  assert.match(await exit.clusters(), /^old\.ledger\./m)
   await write(resolver)
   await eventually('the subset is gone', async () => assert.doesNotMatch(await exit.clusters(), /^old\.ledger\./m))
   assert.equal(kept.socket.closed, false)
