@@ -15,6 +15,7 @@ import { ENVOY, type Envoy, OLD_ENVOY, startEnvoy } from '../support/envoy.ts'
 import { eventually } from '../support/eventually.ts'
 import { TestBed } from '../support/federation.ts'
 import { invite } from '../support/invited.ts'
+import { longTest } from '../support/long-test.ts'
 
 const LOOPBACK = '127.0.0.1'
 /** The long form adds the first invitation, a server restart and the oldest Envoy. */
@@ -173,11 +174,9 @@ async function changesCloseNothing(t: TestContext, binary: string): Promise<void
 
 test('accepted and rejected config changes close no connection', (t) => changesCloseNothing(t, ENVOY))
 
-test('the same holds for the oldest Envoy', { skip: !IS_LONG }, (t) => changesCloseNothing(t, OLD_ENVOY))
+longTest('the same holds for the oldest Envoy', (t) => changesCloseNothing(t, OLD_ENVOY))
 
-test('current Envoys follow a rollback of their server to 0.2.0, and its next upgrade', {
-  skip: !IS_LONG,
-}, async (t) => {
+longTest('current Envoys follow a rollback of their server to 0.2.0, and its next upgrade', async (t) => {
   const { datacenter, envoys, write, open } = await startMesh(t, ENVOY)
   for (const [round, program] of [releasedProgram('298de0fd'), undefined].entries()) {
     await eventually('the mesh carries calls', () => open())

@@ -11,6 +11,7 @@ import { after, test } from 'node:test'
 import { eventually } from '../support/eventually.ts'
 import { TestBed } from '../support/federation.ts'
 import { LONG } from '../support/long.ts'
+import { longTest } from '../support/long-test.ts'
 import { startSidecarPairs } from '../support/sidecar-pairs.ts'
 
 /** More than each of Envoy's default limits of 1,024. */
@@ -114,7 +115,7 @@ test('more than 1,024 streams are open on one HTTP/2 connection', { timeout: 60_
   assert.equal(responses.filter(([headers]) => headers[':status'] === 200).length, MANY)
 })
 
-test('more than 1,024 TCP connections are open', { skip: !LONG }, async (context) => {
+longTest('more than 1,024 TCP connections are open', async (context) => {
   const open = async () => {
     const socket = connect(ports.tcp.upstream, '127.0.0.1')
     context.after(() => socket.destroy())

@@ -28,6 +28,7 @@ import { ENVOY, OLD_ENVOY } from '../support/envoy.ts'
 import { eventually } from '../support/eventually.ts'
 import { TestBed } from '../support/federation.ts'
 import { LONG } from '../support/long.ts'
+import { longTest } from '../support/long-test.ts'
 
 const Address = '127.0.0.1'
 const PROTOCOLS = { http: 'http', grpc: 'grpc', tcp: 'tcp', last: 'http', alive: 'http' } as const
@@ -218,7 +219,7 @@ describe('a terminating pod', { concurrency: true }, () => {
     })
   }
 
-  test('serves again if it outlives a cancelled hook, and refuses only once', { skip: !LONG }, async () => {
+  longTest('serves again if it outlives a cancelled hook, and refuses only once', async () => {
     const pod = await startPod('alive', 'alive')
     const answers = (status: RegExp) =>
       eventually(
@@ -276,7 +277,7 @@ function runGatewayHook(admin: number, { stopsListening }: { stopsListening: boo
   return promisify(execFile)('bash', ['-c', script])
 }
 
-test('a terminating mesh gateway fails no call without a catalog update', { skip: !LONG }, async () => {
+longTest('a terminating mesh gateway fails no call without a catalog update', async () => {
   const services = ['http', 'grpc', 'tcp'] as const
   for (const each of services) await dc1.client.expect('PUT', `/v1/agent/service/deregister/${each}-leaving`)
   const spare = await startGateway(dc1, 'spare')
@@ -296,7 +297,7 @@ test('a terminating mesh gateway fails no call without a catalog update', { skip
   })
 })
 
-test('a terminating ingress gateway asks clients to reconnect, and finishes a request', { skip: !LONG }, async () => {
+longTest('a terminating ingress gateway asks clients to reconnect, and finishes a request', async () => {
   const [Port = 0] = await findFreePorts(1)
   const Listeners = [{ Port, Protocol: 'http', Services: [{ Name: 'last', Hosts: ['*'] }] }]
   await dc1.client.expect('PUT', '/v1/config', { body: { Kind: 'ingress-gateway', Name: 'edge', Listeners } })

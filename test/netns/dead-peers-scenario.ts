@@ -12,6 +12,7 @@ import { setTimeout as sleep } from 'node:timers/promises'
 import { isVersionAtLeast, linuxVersion } from '#xds'
 import { TestBed } from '../support/federation.ts'
 import { LONG } from '../support/long.ts'
+import { longTest } from '../support/long-test.ts'
 import { startSidecarPairs } from '../support/sidecar-pairs.ts'
 
 const DETECTION_MS = 30_000
@@ -74,20 +75,21 @@ test('a connection stays open while it is idle, or while its receiver does not r
   for (const end of [...idle, ...senders]) end.destroy()
 })
 
-test('a client that half-closes and then pauses gets the whole response', {
-  skip: !LONG,
-  timeout: 60_000,
-}, async () => {
-  // For some of these sizes, the end of the response is in the kernel's buffer when the sidecar closes its socket.
-  const downloads: [Socket, number][] = []
-  for (let bytes = 4 << 20; bytes <= 12 << 20; bytes += 1 << 20) {
-    const [client, server] = await openTcp()
-    server.end(PAYLOAD.subarray(0, bytes))
-    downloads.push([client.end(), bytes])
-  }
-  await sleep(10_000)
-  await Promise.all(downloads.map(([client, bytes]) => receive(client, bytes)))
-})
+longTest(
+  'a client that half-closes and then pauses gets the whole response',
+  async () => {
+    // For some of these sizes, the end of the response is in the kernel's buffer when the sidecar closes its socket.
+    const downloads: [Socket, number][] = []
+    for (let bytes = 4 << 20; bytes <= 12 << 20; bytes += 1 << 20) {
+      const [client, server] = await openTcp()
+      server.end(PAYLOAD.subarray(0, bytes))
+      downloads.push([client.end(), bytes])
+    }
+    await sleep(10_000)
+    await Promise.all(downloads.map(([client, bytes]) => receive(client, bytes)))
+  },
+  60_000,
+)
 
 test('both ends of a connection close within 30 seconds of a cut link', { timeout: DETECTION_MS }, async () => {
   const [idle, stream] = [await openTcp(), await openStream()]
