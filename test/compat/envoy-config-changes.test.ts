@@ -15,7 +15,7 @@ import { ENVOY, type Envoy, OLD_ENVOY, startEnvoy } from '../support/envoy.ts'
 import { eventually } from '../support/eventually.ts'
 import { TestBed } from '../support/federation.ts'
 import { invite } from '../support/invited.ts'
-import { longTest } from '../support/long-test.ts'
+import { longTest } from '../support/long.ts'
 
 const LOOPBACK = '127.0.0.1'
 /** The long form adds the first invitation, a server restart and the oldest Envoy. */

@@ -10,8 +10,7 @@ import { text } from 'node:stream/consumers'
 import { after, test } from 'node:test'
 import { eventually } from '../support/eventually.ts'
 import { TestBed } from '../support/federation.ts'
-import { LONG } from '../support/long.ts'
-import { longTest } from '../support/long-test.ts'
+import { longTest } from '../support/long.ts'
 import { startSidecarPairs } from '../support/sidecar-pairs.ts'
 
 /** More than each of Envoy's default limits of 1,024. */

@@ -27,8 +27,7 @@ import { type Datacenter, readEachOther } from '../support/datacenter.ts'
 import { ENVOY, OLD_ENVOY } from '../support/envoy.ts'
 import { eventually } from '../support/eventually.ts'
 import { TestBed } from '../support/federation.ts'
-import { LONG } from '../support/long.ts'
-import { longTest } from '../support/long-test.ts'
+import { LONG, longTest } from '../support/long.ts'
 
 const Address = '127.0.0.1'
 const PROTOCOLS = { http: 'http', grpc: 'grpc', tcp: 'tcp', last: 'http', alive: 'http' } as const

@@ -11,8 +11,7 @@ import { after, test } from 'node:test'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { isVersionAtLeast, linuxVersion } from '#xds'
 import { TestBed } from '../support/federation.ts'
-import { LONG } from '../support/long.ts'
-import { longTest } from '../support/long-test.ts'
+import { longTest } from '../support/long.ts'
 import { startSidecarPairs } from '../support/sidecar-pairs.ts'
 
 const DETECTION_MS = 30_000
