@@ -64,6 +64,7 @@ for (const [version, binary] of [
   describe(`the ${version}est Envoy`, { timeout: 90_000 }, () => {
     let pod: Awaited<ReturnType<typeof newPod>>
     let envoy: Envoy
+    const hasLanes = version === 'new'
     const named = (...names: readonly string[]) => names.map((name) => `${version}_${name}`)
     const responds = (name: string, expected: string, path = '/') =>
       eventually(`${name} responds with ${expected}`, async () => assert.equal(await pod.get(name, path), expected))
@@ -84,7 +85,14 @@ for (const [version, binary] of [
     before(async () => {
       pod = await newPod(datacenter, `pod-${version}`)
       await pod.register({ name: 'job', port: 0 })
-      envoy = await startEnvoy(bed.programs, { folder: bed.root, datacenter, id: pod.id, node: POD_NODE, binary })
+      envoy = await startEnvoy(bed.programs, {
+        folder: bed.root,
+        datacenter,
+        id: pod.id,
+        node: POD_NODE,
+        binary,
+        reports: hasLanes && 'on-request',
+      })
     })
 
     test('a pod without a port accepts no handshake', async () => {
@@ -158,7 +166,11 @@ for (const [version, binary] of [
       assert.match(await exchange(socket, upgrade), /^HTTP\/1.1 101/)
       assert.equal(await exchange(socket, 'ping'), 'ping')
       const routes = (await admin('/config_dump?resource=dynamic_route_configs')).replace(/\s/g, '')
-      const untimed = new RegExp(`"cluster":"local_app_${api}_\\w+","timeout":"0s","idle_timeout":"0s"`, 'g')
+      const prefix = hasLanes ? 'lanes:http:' : ''
+      const untimed = new RegExp(
+        `"cluster":"${prefix}local_app_${api}_\\w+","timeout":"0s",(?:(?!"cluster":).)*?"idle_timeout":"0s"`,
+        'g',
+      )
       assert.equal(routes.match(untimed)?.length, 3)
     })
 
@@ -275,7 +287,7 @@ for (const [version, binary] of [
       )
     })
 
-    test('a TCP connection is closed when its port becomes HTTP, so that it cannot bypass L7 intentions', async () => {
+    test('a TCP connection whose port becomes HTTP cannot bypass L7 intentions', async () => {
       const [api = '', db = ''] = named('api', 'changing')
       const services = (Protocol: string) => [
         { name: api, port: ports.one },
@@ -284,6 +296,11 @@ for (const [version, binary] of [
       await pod.register(...services('tcp'))
       const socket = await greeted(`second.port.${db}`)
       await pod.register(...services('http'))
+      if (hasLanes) {
+        assert.equal(await exchange(socket, 'still allowed'), 'still allowed')
+        await write({ Kind: 'service-defaults', Name: db, Protocol: 'http' })
+        await intend(db, { Permissions: [{ Action: 'deny', HTTP: { PathPrefix: '/admin' } }] })
+      }
       await eventually('the connection is closed', () => assert.ok(socket.closed))
     })
 

@@ -321,8 +321,9 @@ test("a terminating gateway applies the resolver's timeout and load balancer, to
   const timeouts = (expected: string) =>
     eventually(`the routes have the timeout ${expected}`, async () => {
       const routes = await admin('exit', '/config_dump?resource=dynamic_route_configs')
-      assert.deepEqual(routes.match(/(?<="timeout": ")[^"]+/g), [expected, expected])
-      assert.deepEqual(routes.match(/(?<="idle_timeout": ")[^"]+/g), ['0s', '0s'])
+      // Each target has a public route, and an untimed one behind its lanes.
+      assert.deepEqual(routes.match(/(?<="timeout": ")[^"]+/g)?.sort(), [expected, expected, '0s', '0s'].sort())
+      assert.deepEqual(routes.match(/(?<="idle_timeout": ")[^"]+/g), ['0s', '0s', '0s', '0s'])
     })
   await resolve({ RequestTimeout: '50ms' })
   await timeouts('0.050s')

@@ -166,7 +166,9 @@ export class ParityWorld {
 
   async startEnvoy(id: string, { binary = ENVOY, token = ROOT_TOKEN } = {}): Promise<Envoy> {
     const { bed, datacenter } = this
-    const envoy = await startEnvoy(bed.programs, { folder: bed.root, datacenter, id, binary, token })
+    // The product's bootstrap enables lanes, so the two versions cover both ways of enforcing intentions.
+    const reports = binary === ENVOY && 'on-request'
+    const envoy = await startEnvoy(bed.programs, { folder: bed.root, datacenter, id, binary, token, reports })
     this.envoys.set(id, envoy)
     return envoy
   }
