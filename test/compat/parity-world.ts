@@ -20,7 +20,8 @@ import { eventually } from '../support/eventually.ts'
 import { TestBed } from '../support/federation.ts'
 
 export const LOOPBACK = '127.0.0.1'
-const CLUSTER_ID = '11111111-2222-3333-4444-555555555555'
+/** Random, because the address of an Envoy's health check listener derives from it, and test files run concurrently. */
+const CLUSTER_ID = randomUUID()
 export const TRUST_DOMAIN = `${CLUSTER_ID}.consul`
 const ROOT_TOKEN = 'root-token'
 
@@ -214,7 +215,11 @@ export class ParityWorld {
     const Sources = [...sources, { Name: 'api', Action: 'allow' }, { Name: 'probe', Permissions }]
     for (const Name of ['api', 'wiki']) await this.write({ Kind: 'service-intentions', Name, Sources })
     const probe = this.leaf('probe')
-    for (const listener of this.inbound) await responds(listener, { path }, probe, 200)
+    for (const listener of this.inbound) {
+      // Intentions that a test wrote directly may allow the probe every path.
+      await responds(listener, { path: '/' }, probe, 403)
+      await responds(listener, { path }, probe, 200)
+    }
   }
 }
 
