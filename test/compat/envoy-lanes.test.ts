@@ -284,6 +284,9 @@ describe('while the server runs', { concurrency: true }, () => {
         .on('error', ignore)
         .resume(),
     )
+    const statistics = await admin(target.envoy, '/stats?filter=cluster.lanes')
+    assert.match(statistics, /lanes.upstream_cx_connect_fail: 1/)
+    assert.doesNotMatch(statistics, /upstream_rq/)
     await eventually('no connection is left', async () =>
       assert.match(await admin(target.envoy, `/stats?filter=_${options.port}.downstream_cx_active`), /: 0/),
     )

@@ -40,6 +40,18 @@ export const LANE_BUFFERS = { per_connection_buffer_limit_bytes: 65_536 }
  * Recovery stays fast: a starting Envoy's first check fails, and only a healthy lane can be closed.
  */
 export const NAMESPACE_CHECK = { interval: '1s', no_traffic_healthy_interval: '1s', unhealthy_interval: '0.5s' }
+/** Envoy runs the tag regexes for each statistic of a new cluster, which delays its start and the next deny. */
+const FEW_STATISTICS = {
+  typed_filter_metadata: {
+    'envoy.stats_matcher': packAny('envoy.config.metrics.v3.StatsMatcher', {
+      inclusion_list: {
+        patterns: ['total', 'active', 'connect_fail', 'connect_timeout'].map((name) => ({
+          suffix: `.upstream_cx_${name}`,
+        })),
+      },
+    }),
+  },
+}
 /** Carries the caller's address to the exit, for hash policies. The exit removes the header. */
 const SOURCE_HEADER = 'x-hanse-lane-source'
 
@@ -85,7 +97,7 @@ export function lanePort(config: EnforcingConfig, service: string, destination: 
     ...pick(destination, 'connect_timeout', ...SOCKET_FIELDS),
     load_assignment: inlineEndpoints(LANE_STATS, [endpoints[0]?.endpoint ?? {}]),
   }
-  const template = withRevocationCheck(config, { ...lane, ...LANE_BUFFERS, ...connecting })
+  const template = withRevocationCheck(config, { ...lane, ...LANE_BUFFERS, ...connecting, metadata: FEW_STATISTICS })
   const port = { name, service, isL7, cluster, template, backend: digest([template, NAMESPACE_CHECK]) }
   if (!isDirect) return { ...port, entry, exit: exitOf(exitName, cluster, route) }
   // The entry takes the place of the application's cluster, with its limits, HTTP settings and statistics.
