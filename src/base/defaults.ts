@@ -30,6 +30,8 @@ export function resolveDefaults(generation = '') {
     sanitizedForwardingHeaders: since('0.3'),
     /** A sidecar's requests have no timeout unless one is configured, instead of Envoy's 15 seconds. */
     untimedRequests: since('0.3'),
+    /** A ServiceImport's clusters get calls in proportion to their ready pods, instead of equal shares. */
+    proportionalImportShares: since('0.3'),
     gossipEncryption: since('0.3'),
     /** Service names include their Kubernetes namespace. */
     qualifiedNames: since('0.3'),

@@ -4,6 +4,7 @@
  */
 import assert from 'node:assert/strict'
 import { type TestContext, test } from 'node:test'
+import { resolveDefaults } from '#base'
 import {
   ConnectProxyConfig,
   ExportedPort,
@@ -21,6 +22,7 @@ import { StoredRoots } from '#state'
 import { eventually } from '../../test/support/eventually.ts'
 import { assignVirtualIps, federation } from '../endpoints/testing/datacenters-fixture.ts'
 import { NODE, proxyWatcherFor, watchOptions } from '../proxy-watch/testing/watcher-fixture.ts'
+import { tryEndpointsOnlyUpdate } from './endpoints-fast-path.ts'
 import { EnvoyMessageCodec } from './messages.ts'
 import { renderResources } from './pipeline.ts'
 import { orderAggregateClusterMembers } from './resources/outbound/cluster-set.ts'
@@ -151,6 +153,32 @@ test('exporters share the calls evenly, unless trafficDistribution prefers the l
   assert.deepEqual(await shares(''), [33, 33, 33])
   for (const each of ['PreferClose', 'PreferSameZone', 'PreferSameNode'])
     assert.deepEqual(await shares(each), [100, 50, 50])
+})
+
+test('the shares follow the numbers of instances only with defaults 0.3, also in an EDS-only update', async (context) => {
+  const { config, cluster } = await importing(context, { dc1: 'http', dc2: 'http' })
+  const [local, remote] = cluster!.Targets
+  const Endpoints = [{ Address: '10.0.0.2', Port: 8443, Healthy: true, Weight: 1 }]
+  const withRemote = (keys?: readonly string[]) => {
+    const Instances = keys?.map((Key) => ({ Key, SNI: Key, Weight: 1, IsNew: false }))
+    const Remote = { ...remote!.Remote!, IsRoutable: true, ...(Instances && { Instances }) }
+    return { ...config, Clusters: [{ ...cluster!, Targets: [local!, { ...remote!, Endpoints, Remote }] }] }
+  }
+  const [unknown, known] = [withRemote(), withRemote(['a', 'b', 'c'])]
+  const envoy = { version: '1.40.0', tls: 'BoringSSL', stableListeners: true }
+  for (const [generation, [near, far]] of Object.entries({ '0.2': [50, 50], '0.3': [25, 75] })) {
+    const options = { envoy, messages, defaults: resolveDefaults(generation), onProblem() {} }
+    const [before, after] = [renderResources(unknown, options).endpoints, renderResources(known, options).endpoints]
+    const shares = (all: typeof before) => all.map(({ policy }) => policy?.overprovisioning_factor)
+    // The remote target has one EDS resource with its gateways, and one with its instances.
+    assert.deepEqual(shares(before), [50, 50, 50])
+    assert.deepEqual(shares(after), [near, far, far])
+    assert.equal(after.at(-1)?.endpoints?.[0]?.lb_endpoints?.length, 3)
+    assert.deepEqual(
+      tryEndpointsOnlyUpdate(known, { proxyConfig: unknown, endpoints: before }, options.defaults),
+      after,
+    )
+  }
 })
 
 test('a call has enough attempts to get past the gateways of exporters that are down', async (context) => {

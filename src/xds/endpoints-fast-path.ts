@@ -3,7 +3,7 @@
  * other resources are not regenerated.
  */
 import { isDeepStrictEqual } from 'node:util'
-import { ObjectIdentityMemo } from '#base'
+import { type Defaults, ObjectIdentityMemo } from '#base'
 import type { ProxyConfig, ResolvedCluster, SidecarConfig } from '#mesh'
 import type { LoadAssignment, ProxyResources } from './resources/kinds.ts'
 import { clusterEndpoints, upstreamOfCluster } from './resources/outbound/clusters.ts'
@@ -24,6 +24,7 @@ export interface RenderedEndpoints extends Pick<ProxyResources, 'endpoints'> {
 export function tryEndpointsOnlyUpdate(
   proxyConfig: ProxyConfig,
   before: RenderedEndpoints,
+  defaults?: Defaults,
 ): ProxyResources['endpoints'] | undefined {
   if (proxyConfig === before.proxyConfig) return before.endpoints
   if (proxyConfig.Kind !== 'connect-proxy' || before.proxyConfig.Kind !== 'connect-proxy') return undefined
@@ -35,7 +36,8 @@ export function tryEndpointsOnlyUpdate(
   const replaced = new Map<LoadAssignment, LoadAssignment>()
   for (const [index, cluster] of Clusters.entries()) {
     if (cluster === old[index]) continue
-    const pairs = replacements.get([old[index]!, cluster], () => replacementsOf(old[index]!, cluster))
+    const inputs = [...(defaults ? [defaults] : []), old[index]!, cluster]
+    const pairs = replacements.get(inputs, () => replacementsOf(old[index]!, cluster, defaults))
     if (!pairs || !hasSameOutlierDetection(proxyConfig, old[index]!, cluster)) return undefined
     for (const [from, to] of pairs) replaced.set(from, to)
   }
@@ -71,7 +73,7 @@ type Replacements = readonly (readonly [from: LoadAssignment, to: LoadAssignment
 /** The EDS resources to replace, memoized by the old and the new version of a cluster, which many proxies share. */
 const replacements = new ObjectIdentityMemo<Replacements | undefined>()
 
-function replacementsOf(old: ResolvedCluster, now: ResolvedCluster): Replacements | undefined {
+function replacementsOf(old: ResolvedCluster, now: ResolvedCluster, defaults?: Defaults): Replacements | undefined {
   const withoutEndpoints = ({ Targets, ...cluster }: ResolvedCluster) => [
     cluster,
     Targets.map(({ Endpoints, Tiers: _, Remote, ...target }) => [
@@ -80,7 +82,7 @@ function replacementsOf(old: ResolvedCluster, now: ResolvedCluster): Replacement
       Remote && [Endpoints, { ...Remote, Instances: undefined }],
     ]),
   ]
-  const [from, to] = [clusterEndpoints(old), clusterEndpoints(now)]
+  const [from, to] = [clusterEndpoints(old, defaults), clusterEndpoints(now, defaults)]
   // The fast path requires EDS for every target. Endpoints that Envoy resolves by DNS are inlined in the cluster
   // instead.
   const usesEds = [from, to].every((all) =>

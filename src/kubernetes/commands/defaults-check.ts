@@ -21,6 +21,8 @@ const SERVER_EFFECTS: readonly (readonly [keyof Defaults, string])[] = [
     'restrictedAddressClaims',
     'with ACLs, a new virtual tagged address or Destination requires mesh:write (acl.restrict_address_claims)',
   ],
+  ['untimedRequests', 'Envoy sidecars have no default request timeout, instead of 15 seconds'],
+  ['proportionalImportShares', "a ServiceImport's clusters get calls in proportion to their ready pods, not equally"],
 ]
 
 /**

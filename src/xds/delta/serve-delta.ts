@@ -363,7 +363,8 @@ class DeltaSession {
 
   /** Fast path for an update that changes only endpoints. @returns undefined if anything else has changed */
   #withNewEndpoints(proxyConfig: ProxyConfig, encoder: ResourceEncoder): RenderedConfig | undefined {
-    const endpoints = this.#endpoints && tryEndpointsOnlyUpdate(proxyConfig, this.#endpoints)
+    const endpoints =
+      this.#endpoints && tryEndpointsOnlyUpdate(proxyConfig, this.#endpoints, this.#dependencies.defaults)
     if (!endpoints || !this.#desired) return undefined
     let isEncoded = true
     const encoded = encoder.encodeKind('endpoints', endpoints, undefined, () => {

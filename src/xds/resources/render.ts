@@ -54,10 +54,10 @@ function sidecarWideResources(proxyConfig: SidecarConfig, context: RenderContext
     clusters: [
       ...exposedPathClusters(proxyConfig),
       ...jwksClusters({ JwtProviders: [...new Map(providers.map((each) => [each.Name, each])).values()] }),
-      ...upstreamClusters(called, context.envoy),
+      ...upstreamClusters(called, context),
       ...transparentProxyClusters(proxyConfig),
     ],
-    endpoints: [...upstreamEndpoints(proxyConfig), ...externalDestinationEndpoints(proxyConfig)],
+    endpoints: [...upstreamEndpoints(proxyConfig, context), ...externalDestinationEndpoints(proxyConfig)],
     listeners: [
       ...exposedPathListeners(proxyConfig),
       ...proxyConfig.Upstreams.map((upstream) => upstreamListener(proxyConfig, upstream)),

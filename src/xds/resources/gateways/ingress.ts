@@ -50,8 +50,8 @@ export function ingressResources(proxyConfig: IngressConfig, context: RenderCont
       ...meshTlsSecrets({ [proxyConfig.Service]: proxyConfig.Leaf }, proxyConfig.Roots),
       ...ingressSecrets(proxyConfig, context),
     ],
-    clusters: [...upstreamClusters(proxyConfig, context.envoy, routes), ...backendTls.clusters, ...noBackend],
-    endpoints: upstreamEndpoints(proxyConfig),
+    clusters: [...upstreamClusters(proxyConfig, context, routes), ...backendTls.clusters, ...noBackend],
+    endpoints: upstreamEndpoints(proxyConfig, context),
     listeners: [
       ...Listeners.flatMap((listener) => ingressListener(proxyConfig, listener, upstreams) ?? []).map((listener) =>
         withClientAddressDetection(proxyConfig, listener, context),

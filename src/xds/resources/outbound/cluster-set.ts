@@ -8,6 +8,7 @@
  * endpoint.
  */
 import { hash } from 'node:crypto'
+import type { Defaults } from '#base'
 import {
   isServiceImportUpstream,
   type ResolvedCluster,
@@ -23,17 +24,19 @@ const isLocal = ({ Gateway }: ResolvedTarget): boolean => Gateway === 'none'
 
 /**
  * Returns the overprovisioning factor that gives an exporting datacenter its share of the calls. Returns undefined if
- * the datacenter should receive all calls while it has a usable endpoint. The shares follow the numbers of healthy
- * instances, and are equal while one of those numbers is unknown.
+ * the datacenter should receive all calls while it has a usable endpoint. Proportional shares follow the numbers of
+ * healthy instances, and are equal while one of those numbers is unknown.
  */
 export function exportOverprovisioningFactor(
   { ClusterSet: policy, Targets }: ResolvedCluster,
   target: ResolvedTarget,
+  defaults: Defaults | undefined,
 ): Pick<LoadAssignment, 'policy'> | undefined {
   if (policy === undefined || policy === 'sticky') return undefined
   const sharing = policy === 'balanced' ? Targets : Targets.filter((each) => !isLocal(each))
   if (sharing.length === 1 || !sharing.includes(target)) return undefined
-  const weightOf = sharing.every((each) => isLocal(each) || each.Remote?.Instances) ? instanceCount : () => 1
+  const areCountsKnown = sharing.every((each) => isLocal(each) || each.Remote?.Instances)
+  const weightOf = defaults?.proportionalImportShares && areCountsKnown ? instanceCount : () => 1
   const total = sharing.reduce((sum, each) => sum + weightOf(each), 0)
   return { policy: { overprovisioning_factor: Math.max(1, Math.floor((100 * weightOf(target)) / (total || 1))) } }
 }

@@ -1,13 +1,13 @@
 /**
  * Envoy clusters (CDS) and endpoints (EDS) for the targets of an upstream's discovery chain.
  */
-import { ObjectIdentityMemo } from '#base'
+import { type Defaults, ObjectIdentityMemo } from '#base'
 import type { LoadBalancer } from '#codec'
 import type { ResolvedCluster, ResolvedTarget, ResolvedUpstream, SidecarConfig } from '#mesh'
 import { packAny } from '../../messages.ts'
 import { buildCluster } from '../cluster.ts'
 import type { Cluster, LoadAssignment } from '../kinds.ts'
-import type { EnvoyBuild } from '../render-context.ts'
+import type { RenderContext } from '../render-context.ts'
 import { upstreamMtlsSocket } from '../tls/tls.ts'
 import { PANIC_MODE_DISABLED } from '../values.ts'
 import { exportOverprovisioningFactor, orderAggregateClusterMembers, PANIC_IF_ALL_EJECTED } from './cluster-set.ts'
@@ -41,10 +41,10 @@ const withRouteBackends = (upstreams: readonly ResolvedUpstream[]): readonly Res
  */
 export function upstreamClusters(
   proxyConfig: Caller,
-  envoy: EnvoyBuild,
+  context: RenderContext,
   routes = proxyConfig.Upstreams.flatMap(({ Routing }) => Routing?.Table.Routes ?? []),
 ): Cluster[] {
-  const clusters = chainClusters(proxyConfig, envoy)
+  const clusters = chainClusters(proxyConfig, context)
   const retried = new Set(routes.flatMap(({ Retry, Backends }) => (Retry ? Backends.map((each) => each.Upstream) : [])))
   if (retried.size === 0) return clusters
   const upstreams = withRouteBackends(proxyConfig.Upstreams).filter(({ ID }) => retried.has(ID))
@@ -55,14 +55,14 @@ export function upstreamClusters(
   })
 }
 
-function chainClusters(proxyConfig: Caller, envoy: EnvoyBuild): Cluster[] {
+function chainClusters(proxyConfig: Caller, context: RenderContext): Cluster[] {
   const byName = new Map(proxyConfig.Clusters.map((cluster) => [cluster.Name, cluster]))
   return withRouteBackends(proxyConfig.Upstreams).flatMap((upstream) =>
     Object.entries(upstream.ClusterOfNode).flatMap(([node, name]) => {
       const cluster = byName.get(name)
       byName.delete(name)
       const balancer = upstream.Chain.Nodes?.[node]?.LoadBalancer ?? null
-      return cluster ? clustersOf(proxyConfig, cluster, upstream, balancer, envoy) : []
+      return cluster ? clustersOf(proxyConfig, cluster, upstream, balancer, context) : []
     }),
   )
 }
@@ -73,7 +73,7 @@ function clustersOf(
   cluster: ResolvedCluster,
   upstream: ResolvedUpstream,
   balancer: LoadBalancer | null,
-  envoy: EnvoyBuild,
+  { envoy, defaults }: RenderContext,
 ): Cluster[] {
   // Only an Envoy with a current bootstrap has internal listeners.
   const hasInstances = envoy.stableListeners ? hasInstanceEndpoints : undefined
@@ -122,7 +122,7 @@ function clustersOf(
     },
   })
   const members = targets.map(({ load_assignment: inline, ...member }, index) =>
-    inline ? { ...member, load_assignment: asMember(inline, cluster, all[index]!) } : member,
+    inline ? { ...member, load_assignment: asMember(inline, cluster, all[index]!, defaults) } : member,
   )
   return [...members, aggregate]
 }
@@ -134,9 +134,14 @@ function clustersOf(
 const isAggregate = ({ Targets, ClusterSet }: ResolvedCluster): boolean =>
   Targets.length > 1 || ClusterSet !== undefined
 
-const asMember = (assignment: LoadAssignment, cluster: ResolvedCluster, target: ResolvedTarget): LoadAssignment => ({
+const asMember = (
+  assignment: LoadAssignment,
+  cluster: ResolvedCluster,
+  target: ResolvedTarget,
+  defaults: Defaults | undefined,
+): LoadAssignment => ({
   ...assignment,
-  ...(exportOverprovisioningFactor(cluster, target) ?? NO_SPILLOVER),
+  ...(exportOverprovisioningFactor(cluster, target, defaults) ?? NO_SPILLOVER),
 })
 
 /** Returns the upstream whose settings apply to a cluster: the first upstream that routes to the cluster. */
@@ -144,7 +149,8 @@ export const upstreamOfCluster = (upstreams: readonly ResolvedUpstream[], name: 
   withRouteBackends(upstreams).find(({ ClusterOfNode }) => Object.values(ClusterOfNode).includes(name))
 
 /** Returns the endpoints of all EDS clusters. */
-export const upstreamEndpoints = ({ Clusters }: Caller): LoadAssignment[] => Clusters.flatMap(clusterEndpoints)
+export const upstreamEndpoints = ({ Clusters }: Caller, { defaults }: RenderContext): LoadAssignment[] =>
+  Clusters.flatMap((cluster) => clusterEndpoints(cluster, defaults))
 
 /**
  * Keeps all requests on a target as long as the target has a healthy endpoint. By default, Envoy starts to fail over a
@@ -158,14 +164,14 @@ const ranked = (assignment: LoadAssignment, { Tiers }: ResolvedTarget): LoadAssi
 const endpointsCache = new ObjectIdentityMemo<readonly LoadAssignment[]>()
 
 /** Returns the endpoints of one cluster. Memoized, so that all proxies with the cluster share the same objects. */
-export const clusterEndpoints = (cluster: ResolvedCluster): readonly LoadAssignment[] =>
-  endpointsCache.get([cluster], () =>
+export const clusterEndpoints = (cluster: ResolvedCluster, defaults: Defaults | undefined): readonly LoadAssignment[] =>
+  endpointsCache.get(defaults ? [defaults, cluster] : [cluster], () =>
     renderedTargets(cluster).flatMap((target) => {
       const own = [
         ...edsResourcesOf(target.Name, target.Endpoints).map((assignment) => ranked(assignment, target)),
         ...remoteInstanceEndpoints(target),
       ]
-      return isAggregate(cluster) ? own.map((assignment) => asMember(assignment, cluster, target)) : own
+      return isAggregate(cluster) ? own.map((assignment) => asMember(assignment, cluster, target, defaults)) : own
     }),
   )
 
