@@ -517,3 +517,15 @@ test('a listener with a chain history has only one version in flight, and holds 
   stream.request(asks('listeners', { responseNonce: first!.nonce }))
   assert.deepEqual(said(stream.next()), ['listeners +in:3~c'])
 })
+
+test('intentions and trust do not count as ACKed while listeners are withheld', () => {
+  const stream = new DeltaStream()
+  stream.request(asks('listeners', { initialVersions: { in: '1' } }))
+  stream.request(asks('routes', { subscribe: ['checks'], initialVersions: { checks: '1' } }))
+  stream.update(resources({ listeners: ['!in:2'], routes: ['!checks'] }))
+  for (const holds of [true, false]) {
+    stream.holdsListeners = holds
+    taking(stream)
+    assert.deepEqual([stream.isAcked('routes', 'checks'), stream.hasAckedTrust], [!holds, !holds])
+  }
+})

@@ -198,7 +198,7 @@ export class DeltaStream {
    * after next() has returned no responses.
    */
   isAcked(kind: ResourceKind, name: string): boolean {
-    const isBusy = this.#holdsIntentions || this.#isInFlight(TRAFFIC_KINDS)
+    const isBusy = this.holdsListeners || this.#holdsIntentions || this.#isInFlight(TRAFFIC_KINDS)
     return !isBusy && this.#subscriptions.get(kind)?.has(name) === true
   }
 
@@ -213,7 +213,7 @@ export class DeltaStream {
    * method after next().
    */
   get hasAckedTrust(): boolean {
-    const isBusy = this.#holdsIntentions || this.#isInFlight(['secrets', ...TRAFFIC_KINDS])
+    const isBusy = this.holdsListeners || this.#holdsIntentions || this.#isInFlight(['secrets', ...TRAFFIC_KINDS])
     // Consider only NACKs of mesh secrets, so that a gateway's missing certificate file does not delay a mesh CA
     // rotation.
     const rejected = [...(this.#subscriptions.get('secrets')?.rejections.keys() ?? [])]
