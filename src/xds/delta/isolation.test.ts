@@ -10,7 +10,7 @@ import { DeltaStream } from './delta-stream.ts'
 import { ResourceEncoder } from './encoder.ts'
 import { FAIL_CLOSED_POLICY } from './fallback-policy.ts'
 import { NACK_FAULT_ISOLATION_TIMEOUT_MS } from './fallbacks.ts'
-import { VALIDATION_PROBE_LISTENER_NAME } from './resource-parts.ts'
+import { buildValidationProbeListener, VALIDATION_PROBE_LISTENER_NAME } from './resource-parts.ts'
 
 const ROUND_TRIP_MS = 20
 const REQUEST = { kind: 'listeners', subscribe: [], unsubscribe: [], initialVersions: {} } as const
@@ -92,4 +92,9 @@ test("an unchanged chain stays open though another chain's file is gone", async 
     tell([...many('bad'), 'file', 'unchanged'], 'file').map(({ chains }) => chains.at(-1)),
     ['unchanged', 'unchanged'],
   )
+})
+
+test('the probe for an internal listener is not internal, because Envoy rejects that together with an address', () => {
+  const probe = buildValidationProbeListener('listeners', { name: 'lanes', internal_listener: {} })
+  assert.deepEqual(['address' in probe, 'internal_listener' in probe], [true, false])
 })

@@ -222,7 +222,7 @@ const PROBE_LISTENER_FIELDS = {
 /** Builds a listener that Envoy accepts if and only if the resource's content is valid. */
 export function buildValidationProbeListener(kind: ListenerOrRouteKind, resource: ListenerOrRouteConfig): Listener {
   if (kind === 'listeners') {
-    const { additional_addresses: _, filter_chains: chains = [], ...frame }: Listener = resource
+    const { additional_addresses: _, internal_listener: __, filter_chains: chains = [], ...frame }: Listener = resource
     return {
       ...frame,
       ...PROBE_LISTENER_FIELDS,
