@@ -108,7 +108,7 @@ export interface EnvoyAdminState {
 const OUTBOUND_LISTENER_NAME = 'outbound_listener'
 /** Matches the listeners that do not belong to an upstream. */
 const NON_UPSTREAM_LISTENERS =
-  /^(?:public_listener|outbound_listener|open_connections(?::|$)|mesh_gateways$|named_destinations$|exposed_path_|envoy_|default|http:)/
+  /^(?:public_listener|outbound_listener|open_connections(?::|$)|mesh_gateways$|named_destinations(?:_tls)?$|exposed_path_|envoy_|default|http:)/
 
 /** Queries Envoy's admin API. @throws ARGUMENTS if the address is missing; API_UNREACHABLE and other client errors */
 export async function queryEnvoyAdmin({ flags, signal }: CommandContext): Promise<EnvoyAdminState> {

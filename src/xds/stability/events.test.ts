@@ -122,6 +122,19 @@ for (const [change] of DRAINING_CHANGES) {
   })
 }
 
+test('the HTTP inspector runs only on a port with an HTTP destination', async () => {
+  const event = ROUTINE_EVENTS['an HTTP destination on the port of a TLS destination']!
+  const { envoy, before, after } = await play(event.scenarios[0]!, event)
+  const inspectorsOf = (config: ProxyConfig) => {
+    envoy.update(config)
+    const listener = (wanted: unknown) => envoy.resources?.listeners.find(({ name }) => name === wanted)
+    const byPort = listener('outbound_listener:127.0.0.1:15001')?.filter_chain_matcher?.on_no_match?.matcher
+    const next = byPort?.matcher_tree?.exact_match_map?.map?.['443']?.action?.typed_config?.['value']
+    return listener(next)?.listener_filters?.flatMap(({ name = '' }) => /(\w+)_inspector/.exec(name)?.[1] ?? [])
+  }
+  assert.deepEqual([before, after].map(inspectorsOf), [['tls'], ['tls', 'http']])
+})
+
 const enforced = (members: string[], RevokedDatacenters: string[] = [], generation = 1): ProxyIssuerPolicy => ({
   Enforced: true,
   Issuers: members.map((Datacenter) => ({

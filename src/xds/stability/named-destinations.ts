@@ -1,5 +1,5 @@
 /**
- * Moves the transparent proxy's TLS and HTTP inspectors to a second listener, with the filter chains that need them.
+ * Moves the transparent proxy's TLS and HTTP inspectors to separate listeners, with the filter chains that need them.
  *
  * An inspector stalls server-first protocols, so it may run only on the ports of destinations with a host name. Listing
  * those ports in the outbound listener would drain all of its connections whenever the list changes.
@@ -11,14 +11,17 @@ import { buildCluster } from '../resources/cluster.ts'
 import { selectFilterChainAction } from '../resources/connection-matchers.ts'
 import { tcpProxyFilter } from '../resources/http-manager.ts'
 import type { Cluster, FilterChain, Listener } from '../resources/kinds.ts'
+import { isHttpChain } from '../resources/listener-settings.ts'
 import { isSelectedByName } from '../resources/outbound/destination-matcher.ts'
 import { HTTP_INSPECTOR } from '../resources/outbound/destinations.ts'
 import { buildEnvoyAddress, ORIGINAL_DST_FILTER, TLS_INSPECTOR } from '../resources/values.ts'
 import type { ChainMatcher } from './chain-selection.ts'
 
-const NAME = 'named_destinations'
+const TLS_AND_HTTP = 'named_destinations'
+/** The listener for ports without an HTTP destination. The HTTP inspector would stall text that has no newline. */
+const TLS_ONLY = 'named_destinations_tls'
 
-/** The PROXY protocol carries a connection's original addresses to the second listener. */
+/** The PROXY protocol carries a connection's original addresses to an inspecting listener. */
 const READ_ADDRESSES = {
   name: 'envoy.filters.listener.proxy_protocol',
   typed_config: packAny('envoy.extensions.filters.listener.proxy_protocol.v3.ProxyProtocol', {}),
@@ -35,60 +38,69 @@ const WRITE_ADDRESSES = {
 }
 
 /**
- * Returns the second listener's abstract Unix socket. An internal listener would lose responses: Envoy 1.40 turns the
+ * Returns a listener's abstract Unix socket. An internal listener would lose responses: Envoy 1.40 turns the
  * close after `Connection: close` into a reset.
  */
-function socketOf({ Datacenter, Node, ProxyID }: SidecarConfig) {
-  const id = hash('sha256', JSON.stringify([Datacenter, Node, ProxyID])).slice(0, 16)
+function socketOf({ Datacenter, Node, ProxyID }: SidecarConfig, listener: string) {
+  const id = hash('sha256', JSON.stringify([Datacenter, Node, ProxyID, listener])).slice(0, 16)
   return buildEnvoyAddress({ Address: '', Port: 0, SocketPath: `@hanse-destinations-${id}` })
 }
 
 /**
- * Splits the outbound listener in two. The second listener exists even without destinations, because passthrough
- * connections on the port of a removed destination may still use it.
+ * Splits the inspecting listeners off the outbound listener. They exist even without destinations, because passthrough
+ * connections on the port of a removed destination may still use them.
  */
 export function splitOffNamedDestinations(
   config: SidecarConfig,
   outbound: Listener,
 ): { listeners: Listener[]; clusters: Cluster[] } {
   const { filter_chains: chains = [], filter_chain_matcher: matcher = {}, default_filter_chain, access_log } = outbound
-  const address = socketOf(config)
   const named = chains.filter(isSelectedByName)
   // The matcher by port follows the matcher by address, if there is one (destination-matcher.ts).
   const byPort = named.length === 0 ? undefined : (matcher.on_no_match?.matcher ?? matcher)
-  const forwarding: FilterChain = {
-    name: NAME,
-    filters: [tcpProxyFilter('passthrough', NAME, { cluster: NAME })],
-  }
-  const outer = byPort && byPort !== matcher ? { ...matcher, on_no_match: { matcher: forwarded(byPort) } } : undefined
+  // Both have the TLS chains, so that nothing drains when their port gains or loses an HTTP destination.
+  const inspecting = [
+    { name: TLS_AND_HTTP, inspectors: [TLS_INSPECTOR, HTTP_INSPECTOR], own: named },
+    { name: TLS_ONLY, inspectors: [TLS_INSPECTOR], own: named.filter((chain) => !isHttpChain(chain)) },
+  ]
+  const forwarding = inspecting.map(({ name }) => ({
+    name,
+    filters: [tcpProxyFilter('passthrough', name, { cluster: name })],
+  }))
+  const inner = byPort ? forwarded(byPort, named) : matcher
   const listeners: Listener[] = [
     {
       ...outbound,
       listener_filters: [ORIGINAL_DST_FILTER],
-      filter_chains: [...chains.filter((chain) => !isSelectedByName(chain)), forwarding],
-      filter_chain_matcher: outer ?? (byPort ? forwarded(byPort) : matcher),
+      filter_chains: [...chains.filter((chain) => !isSelectedByName(chain)), ...forwarding],
+      filter_chain_matcher: byPort && byPort !== matcher ? { ...matcher, on_no_match: { matcher: inner } } : inner,
     },
   ]
-  if (byPort || default_filter_chain) {
+  const clusters: Cluster[] = []
+  for (const { name, inspectors, own } of inspecting) {
+    if (own.length === 0 && !default_filter_chain) continue
+    const address = socketOf(config, name)
     listeners.push({
-      name: NAME,
+      name,
       address,
-      stat_prefix: NAME,
+      stat_prefix: name,
       enable_reuse_port: false,
       traffic_direction: 'OUTBOUND',
-      listener_filters: [READ_ADDRESSES, TLS_INSPECTOR, HTTP_INSPECTOR],
-      filter_chains: named,
+      listener_filters: [READ_ADDRESSES, ...inspectors],
+      filter_chains: own,
       filter_chain_matcher: byPort ?? {},
       ...(default_filter_chain && { default_filter_chain }),
       ...(access_log && { access_log }),
     })
+    if (own.length === 0) continue
+    clusters.push(buildCluster('internal', { name, endpoints: [{ address }], transport_socket: WRITE_ADDRESSES }))
   }
-  const cluster = buildCluster('internal', { name: NAME, endpoints: [{ address }], transport_socket: WRITE_ADDRESSES })
-  return { listeners, clusters: byPort ? [cluster] : [] }
+  return { listeners, clusters }
 }
 
-function forwarded({ matcher_tree: tree }: ChainMatcher): ChainMatcher {
-  const ports = Object.keys(tree?.exact_match_map?.map ?? {})
-  const map = Object.fromEntries(ports.map((port) => [port, selectFilterChainAction(NAME)]))
+function forwarded({ matcher_tree: tree }: ChainMatcher, named: readonly FilterChain[]): ChainMatcher {
+  const httpPorts = new Set(named.filter(isHttpChain).map(({ name = '' }) => name.split(':').at(-1)))
+  const actionOf = (port: string) => selectFilterChainAction(httpPorts.has(port) ? TLS_AND_HTTP : TLS_ONLY)
+  const map = Object.fromEntries(Object.keys(tree?.exact_match_map?.map ?? {}).map((port) => [port, actionOf(port)]))
   return { matcher_tree: { ...tree, exact_match_map: { map } } }
 }

@@ -138,6 +138,15 @@ export const ROUTINE_EVENTS: Readonly<Record<string, MeshEvent>> = {
     ...calling(defaults('outside', { ...OUTSIDE, Protocol: 'http' }), linking('outside')),
     adds: /destination~/,
   },
+  'an HTTP destination on the port of a TLS destination': {
+    ...on(
+      TCP,
+      defaults('site', { Protocol: 'http', Destination: { Addresses: ['example.org'], Port: 443 } }),
+      linking('outside', 'site'),
+    ),
+    setup: [...CALLER, defaults('outside', OUTSIDE), linking('outside')],
+    adds: /destination~:443/,
+  },
   'permissive mode': { ...on(TCP, MAY_PERMIT, PERMISSIVE), setup: [TRANSPARENT], adds: /permissive/ },
   'permissive mode on a shared sidecar': {
     ...on(TCP, MAY_PERMIT, PERMISSIVE),
