@@ -210,7 +210,7 @@ test('.ci/long runs the same suites in their long form, and the files that only 
     calls.sort(),
     runCi(t)
       .calls.map((call) => `${call.replace(' -- --short', '')} (long)`)
-      .concat('run test:harness (long)')
+      .concat('run test:harness (long)', 'run test:resilience -- --secret (long)')
       .sort(),
   )
   assert.equal(runCi(t, 'test:kube', '.ci/long').status, 1)

@@ -6,7 +6,7 @@ import assert from 'node:assert/strict'
 import { after, before, test } from 'node:test'
 import { seededRandom, shuffled } from '#base'
 import { Clusters } from '../kube/clusters.ts'
-import { EVENTS, SHORT_EVENTS } from './events.ts'
+import { EVENTS, SECRET_EVENTS, SHORT_EVENTS } from './events.ts'
 import { Experiment } from './experiment.ts'
 import { Federation } from './federation.ts'
 import { options } from './options.ts'
@@ -15,12 +15,15 @@ import { type Outcome, tableOf } from './outcome.ts'
 /** Longer than the waits of an event, so that two events never overlap. */
 const LIMIT = { timeout: 1_800_000 }
 
-const all = Object.keys(EVENTS)
-const names =
-  options.events.length > 0 ? options.events : shuffled(options.short ? SHORT_EVENTS : all, seededRandom(options.seed))
+const available = options.secret ? { ...EVENTS, ...SECRET_EVENTS } : EVENTS
+const all = Object.keys(available)
+const usual = options.secret
+  ? Object.keys(SECRET_EVENTS)
+  : shuffled(options.short ? SHORT_EVENTS : all, seededRandom(options.seed))
+const names = options.events.length > 0 ? options.events : usual
 const events = names.map((name) => ({
   name,
-  event: EVENTS[name] ?? assert.fail(`unknown event "${name}": the events are ${all.join(', ')}`),
+  event: available[name] ?? assert.fail(`unknown event "${name}": the events are ${all.join(', ')}`),
 }))
 
 const outcomes = new Map<string, Outcome>()

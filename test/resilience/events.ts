@@ -17,7 +17,12 @@ import {
   proxyDefaults,
 } from './manifests.ts'
 import { HANG_MS } from './pods/protocol.ts'
-import { addThirdDatacenter, removeThirdDatacenter } from './third-datacenter.ts'
+import {
+  addThirdDatacenterBySecret,
+  deleteThirdDatacenter,
+  inviteThirdDatacenter,
+  removeThirdDatacenter,
+} from './third-datacenter.ts'
 
 /** Long enough to show a call that hangs. */
 const OUTAGE_MS = HANG_MS + 10_000
@@ -212,11 +217,11 @@ export const EVENTS: Readonly<Record<string, MeshEvent>> = {
   },
   'datacenter-leaves': {
     title: 'A datacenter joins and leaves',
-    steps: [addThirdDatacenter, (federation) => removeThirdDatacenter(federation, 'leave')],
+    steps: [inviteThirdDatacenter, (federation) => removeThirdDatacenter(federation, 'leave')],
   },
   'datacenter-evicted': {
     title: 'A datacenter joins and is evicted',
-    steps: [addThirdDatacenter, (federation) => removeThirdDatacenter(federation, 'evict')],
+    steps: [inviteThirdDatacenter, (federation) => removeThirdDatacenter(federation, 'evict')],
   },
   scale: { title: 'The application scales up and down', steps: [scaleEcho(1), scaleEcho(0)] },
   rollout: {
@@ -249,6 +254,18 @@ export const EVENTS: Readonly<Record<string, MeshEvent>> = {
     title: `The link between the clusters is cut for ${OUTAGE_MS / 1000} seconds`,
     steps: [cutLink],
     isOutage: true,
+  },
+}
+
+/** The events of a federation that has had no invitation. They run in this order, because they cannot be undone. */
+export const SECRET_EVENTS: Readonly<Record<string, MeshEvent>> = {
+  'secret-join': { title: 'A datacenter joins with the federation secret', steps: [addThirdDatacenterBySecret] },
+  'first-invitation': {
+    title: "The federation's first invitation is created",
+    steps: [
+      ({ clusters, primary }) => clusters.sh(`${primary.consulAsManager('federation invite -dc dc4')} > /dev/null`),
+      deleteThirdDatacenter,
+    ],
   },
 }
 

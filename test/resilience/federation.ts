@@ -75,7 +75,7 @@ export class Federation {
     assert.ok(values, 'docs/production.md has no recommended values')
     this.clusters.write('values.yaml', values)
     const size = options.short ? '-set server.replicas=1 -set meshGateway.replicas=1' : ''
-    const flags = `-primary-values values.yaml -secondary-values values.yaml ${size}`
+    const flags = `-primary-values values.yaml -secondary-values values.yaml -invite=${!options.secret} ${size}`
     this.clusters.sh(`hanse k8s federate -primary-context dc1 -secondary-context dc2 -defaults 0.3 ${flags}`)
   }
 

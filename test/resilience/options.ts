@@ -3,7 +3,17 @@
  */
 import assert from 'node:assert/strict'
 
-/** With `short`, each cluster has one node, one server and one mesh gateway. */
-export const options: { seed: number; events: string[]; short?: boolean; reuse?: boolean } = JSON.parse(
+interface Options {
+  seed: number
+  events: string[]
+  /** Each cluster has one node, one server and one mesh gateway. */
+  short: boolean
+  /** The secondary joins with the federation secret, so the federation has had no invitation. */
+  secret: boolean
+  reuse: boolean
+}
+
+/** The options of this run. */
+export const options: Options = JSON.parse(
   process.env.HANSE_RESILIENCE ?? assert.fail('HANSE_RESILIENCE is not set: run "npm run test:resilience"'),
 )
