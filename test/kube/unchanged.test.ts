@@ -218,6 +218,8 @@ if (LONG) {
 
   // Runs here to reuse this file's federation.
   test('a known load appears in the CLI and the UI, and its suggested intentions replace allow-all', async (t) => {
+    // A node with two cores has no room for the CPU requests of more sidecars.
+    for (const namespace of [teamA, teamB, shop]) namespace.sh('delete deployments,statefulsets --all')
     const everything = { name: '*', namespace: '*' }
     const spec = { destination: everything, sources: [{ ...everything, action: 'allow' }] }
     const type = { apiVersion: 'consul.hashicorp.com/v1alpha1', kind: 'ServiceIntentions' }
