@@ -43,6 +43,7 @@ export {
   remoteKubernetesServices,
   remoteServiceNames,
 } from './catalog/kubernetes-virtual-ips.ts'
+export { listLocalMeshGateways } from './catalog/local-mesh-gateways.ts'
 export * as proxies from './catalog/proxies.ts'
 export {
   type AliasCheckTarget,

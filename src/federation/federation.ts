@@ -10,12 +10,18 @@ import {
   type FederationStateReporter,
   FederationStateRequest,
 } from '#codec'
-import { type AnyOperation, type ConsulMemberDirectory, federationState, type RpcEndpoints } from '#endpoints'
+import {
+  type AnyOperation,
+  type ConsulMemberDirectory,
+  federationState,
+  listLocalMeshGateways,
+  type RpcEndpoints,
+} from '#endpoints'
 import type { Gossip, GossipEvent, GossipPool } from '#gossip'
 import { RpcConnectionPool } from '#net'
 import type { State } from '#state'
 import { startDatacenterReaper } from './gateways/datacenter-reaper.ts'
-import { FederationStateAntiEntropy, listLocalMeshGateways } from './gateways/federation-states.ts'
+import { FederationStateAntiEntropy } from './gateways/federation-states.ts'
 import { createGatewayTrafficOperation, type GatewayTrafficOperation } from './gateways/gateway-traffic.ts'
 import { createGatewayPushOperation, PrimaryGatewaysPusher } from './gateways/primary-gateways.ts'
 import { DatacenterProbe } from './gateways/probe.ts'

@@ -2,7 +2,7 @@
  * Watches what a proxy needs to know about its targets behind mesh gateways. All proxies of a server share the watches.
  *
  * Each input and what it depends on:
- * - the gateways on the route to a datacenter: federation states
+ * - the gateways on the route to a datacenter: see datacenter-gateways.ts
  * - a target's healthy instances: see remote-instances.ts
  */
 import { ObjectIdentityMemo, type Timer } from '#base'
@@ -17,6 +17,7 @@ import {
   targetsNeedingRemoteState,
   type UpstreamQuery,
 } from '#mesh'
+import { readMeshGateways } from './datacenter-gateways.ts'
 import type { ProxyWatchDependencies } from './dependencies.ts'
 import { DatacenterSubscription, type TargetInstances, type TargetSelector } from './remote-instances.ts'
 import type { WatchRef } from './shared-watches.ts'
@@ -37,17 +38,17 @@ class GatewayPathWatch implements WatchHandle {
   readonly #watch: StateWatch<GatewayPath>
   readonly #timers = new Set<Timer>()
 
-  constructor({ hops }: DatacenterRoute, { state, clock }: ProxyWatchDependencies, onChange: () => void) {
+  constructor({ hops }: DatacenterRoute, here: string, { state, clock }: ProxyWatchDependencies, onChange: () => void) {
     let isSupported = false
     const read = () =>
       this.#watch.get([], (tx) => {
-        const records = hops.map(({ datacenter }) => tx.federationStates.get(datacenter))
-        const destination = records.at(-1)
+        const last = hops.at(-1)
+        const destination = last && tx.federationStates.get(last.datacenter)
         // The moment between two gateways says nothing about support, and a change replaces the callers' clusters.
         if (!destination || destination.MeshGateways?.length)
           isSupported = routesToInstances(destination?.MeshGateways ?? [])
         return {
-          id: gatewayPathId(records.flatMap((each) => each?.MeshGateways ?? [])),
+          id: gatewayPathId(hops.flatMap(({ datacenter }) => readMeshGateways(tx, datacenter, here))),
           routesToInstances: isSupported,
         }
       })
@@ -113,7 +114,11 @@ export class RemoteTargetsWatch implements WatchHandle {
     const watched = needed.map(({ query, target }) => {
       const { Datacenter, Service, ServiceSubset: Subset } = target
       const route = routeToTarget(target, datacenter)
-      const { path } = use(this.#paths, route, (notify) => new GatewayPathWatch(route, factory.dependencies, notify))
+      const { path } = use(
+        this.#paths,
+        route,
+        (notify) => new GatewayPathWatch(route, datacenter, factory.dependencies, notify),
+      )
       if (!path.routesToInstances || target.External || !permissions?.allows.serviceRead(Service))
         return { target, path }
       const selector = { Service, Subset, Port: portNameForTarget(query, target) }

@@ -98,9 +98,16 @@ test('with default deny, a service is an upstream only while an intention allows
 
 test('a service in another datacenter is reached through gateways at a local virtual IP, without a local registration', async () => {
   await world(DENIED, async ({ write, told }) => {
-    const gateway = NodeService.of({ Kind: 'mesh-gateway', Service: 'mesh-gateway', Address: '10.0.0.9', Port: 8443 })
+    const gateway = NodeService.of({
+      Kind: 'mesh-gateway',
+      ID: 'g',
+      Service: 'mesh-gateway',
+      Address: '10.0.0.9',
+      Port: 8443,
+    })
     const MeshGateways = [{ Node: Node.of({ Node: 'g' }), Service: gateway, Checks: [] }]
     await write((tx) => {
+      tx.putService(NODE, gateway)
       tx.putFederationState(FederationState.of({ Datacenter: 'dc1', MeshGateways }))
       tx.putFederationState(FederationState.of({ Datacenter: 'dc2', Services: ['api', 'hidden'] }))
       tx.putConfigEntry(intention('api', 'allow'))
@@ -111,6 +118,11 @@ test('a service in another datacenter is reached through gateways at a local vir
     const [target] = cluster?.Targets ?? []
     assert.deepEqual([target?.Gateway, target?.SNI], ['local', 'api.default.dc2.internal.c.consul'])
     assert.deepEqual(target?.Endpoints, [{ Address: '10.0.0.9', Port: 8443, Healthy: true, Weight: 1 }])
+
+    // The gateway is replaced while the primary is unreachable, so the federation state still has the old address.
+    await write((tx) => tx.putService(NODE, { ...gateway, Address: '10.0.0.10' }))
+    const updated = (await told()).proxyConfig.Clusters.find(({ Name }) => Name.includes('dc2'))
+    assert.deepEqual(updated?.Targets[0]?.Endpoints, [{ Address: '10.0.0.10', Port: 8443, Healthy: true, Weight: 1 }])
   })
 })
 

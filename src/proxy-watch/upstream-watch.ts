@@ -4,7 +4,7 @@
  * Each input and what it depends on:
  * - an upstream's chain: its query, the config entries that the chain references, and the service's Kubernetes Service
  * - a target's instances: service health in the target's datacenter; one watch for all upstreams with that target
- * - a datacenter's gateways: its federation state
+ * - a datacenter's gateways: see datacenter-gateways.ts
  * - the state of targets behind gateways: see remote-targets-watch.ts
  * - a chain's clusters: the chain, its instances and gateways; shared by all proxies
  * - an upstream: its query and its chain
@@ -42,9 +42,11 @@ import {
   withTrafficDistribution,
 } from '#mesh'
 import type { ReadTx } from '#state'
+import { DatacenterGatewaysWatch } from './datacenter-gateways.ts'
 import { RemoteTargetsWatch } from './remote-targets-watch.ts'
+import type { WatchRef } from './shared-watches.ts'
 import type { DiscoveryChainRef, WatchFactory } from './watch-factory.ts'
-import { Memo, type QueryWatch, REMOTE_INITIAL_FETCH_TIMEOUT_MS, type StateWatch, WatchMap } from './watches.ts'
+import { Memo, type QueryWatch, REMOTE_INITIAL_FETCH_TIMEOUT_MS, WatchMap } from './watches.ts'
 
 /** A shared empty list, whose stable identity keeps memoized values valid. */
 const NONE: readonly CheckServiceNode[] = []
@@ -94,7 +96,7 @@ export class UpstreamWatch {
   /** The watches on each target's instances, keyed by `nameOf(target)`. */
   readonly #instances = new WatchMap<QueryWatch<IndexedCheckServiceNodes>>()
   /** The mesh gateway watches, keyed by datacenter. */
-  readonly #gateways = new WatchMap<StateWatch<readonly CheckServiceNode[]>>()
+  readonly #gateways = new WatchMap<Pick<WatchRef<DatacenterGatewaysWatch>, 'part' | 'end'>>()
   readonly #remote: RemoteTargetsWatch
   #tokenWarnings: readonly string[] = []
   /** The services whose discovery chain failed to compile and was replaced by a placeholder. */
@@ -130,17 +132,18 @@ export class UpstreamWatch {
       )
     })
     const targets = queries.map((query, index) => watchedTargets(query, chains[index]!, datacenter))
+    // Before the await, so that an end() in the meantime releases these shared watches too.
+    const gatewayWatches = this.#watchGateways(chains)
     const [instances, states] = await Promise.all([
       this.#instancesOf(targets.flat()),
       this.#remote.get(queries, chains),
     ])
     this.#invalid = [...new Set(chains.filter(isPlaceholderChain).map(({ ServiceName }) => ServiceName))]
-    const gateways = this.#gatewaysOf(chains)
     return queries.map((query, index) => {
       const chain = chains[index]!
       const isValid = !isPlaceholderChain(chain)
       const ofTarget = (target: DiscoveryTarget) => (isValid && instances.get(nameOf(target))) || NONE
-      const ofDatacenter = (name: string) => (isValid && gateways.get(name)) || NONE
+      const ofDatacenter = (name: string) => (isValid && gatewayWatches.get(name)?.gateways) || NONE
       const inputs = [
         ...targets[index]!.map((target) => states.get(target) ?? ofTarget(target)),
         ...requiredGatewayDatacenters(chain, datacenter).map(ofDatacenter),
@@ -192,13 +195,16 @@ export class UpstreamWatch {
     return new Map(await Promise.all(asked))
   }
 
-  #gatewaysOf(chains: readonly CompiledDiscoveryChain[]): ReadonlyMap<string, readonly CheckServiceNode[]> {
-    const needed = new Set(chains.flatMap((chain) => requiredGatewayDatacenters(chain, this.#factory.here.datacenter)))
+  #watchGateways(chains: readonly CompiledDiscoveryChain[]): ReadonlyMap<string, DatacenterGatewaysWatch> {
+    const { here, dependencies } = this.#factory
+    const needed = new Set(chains.flatMap((chain) => requiredGatewayDatacenters(chain, here.datacenter)))
     this.#gateways.keepOnly(needed)
     return new Map(
       [...needed].map((name) => {
-        const part = this.#gateways.of(name, () => this.#factory.stateWatch())
-        return [name, part.get([], (tx) => tx.federationStates.get(name)?.MeshGateways ?? NONE)]
+        const make = (notify: () => void) =>
+          new DatacenterGatewaysWatch(dependencies.state, name, here.datacenter, notify)
+        const { part } = this.#gateways.of(name, () => this.#factory.serverWatch(`gateways of ${name}`, make))
+        return [name, part]
       }),
     )
   }

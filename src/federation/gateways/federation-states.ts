@@ -18,7 +18,7 @@ import {
   raceWithAbort,
 } from '#base'
 import { CheckServiceNode, FederationState, type FederationStateReporter, type FederationStateRequest } from '#codec'
-import { deleteFederationStateRetainingExports, listMeshServiceNames } from '#endpoints'
+import { deleteFederationStateRetainingExports, listLocalMeshGateways, listMeshServiceNames } from '#endpoints'
 import { confirmInstanceRouting, parseUpstreamId, routesToInstances } from '#mesh'
 import type { ReadTx, State, StateReadResult, Watch, WriteTx } from '#state'
 import { applyReplicaChanges, toReplicaChanges } from '../replication/replicated-writes.ts'
@@ -60,18 +60,6 @@ const MAX_SERVICES = 10_000
  * ports beyond the limit are omitted.
  */
 const MAX_NAME_BYTES = 480 * 1024
-
-/** The mesh gateways in this datacenter's catalog, in a stable order. */
-export function listLocalMeshGateways(tx: ReadTx): readonly CheckServiceNode[] {
-  return tx.services
-    .ofKind('mesh-gateway')
-    .map(({ node, service }) => ({
-      Node: node,
-      Service: service,
-      Checks: tx.checks.forInstance(node.Node, service.ID),
-    }))
-    .sort((a, b) => (`${a.Node.Node}/${a.Service.ID}` < `${b.Node.Node}/${b.Service.ID}` ? -1 : 1))
-}
 
 /**
  * Returns the sorted names of the services and named ports to publish to other datacenters, and how many were omitted

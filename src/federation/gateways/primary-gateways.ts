@@ -10,11 +10,10 @@
  */
 import { errorMessageOf, type Logger, type RetryDependencies, RetryLoop, type RetryPolicy } from '#base'
 import { CheckServiceNode, Empty, encode, list, string, struct } from '#codec'
-import type { CallOperation } from '#endpoints'
+import { type CallOperation, listLocalMeshGateways } from '#endpoints'
 import { netError } from '#net'
 import type { State } from '#state'
 import type { WanRouter } from '../wan/router.ts'
-import { listLocalMeshGateways } from './federation-states.ts'
 import type { GatewayLocator } from './gateway-locator.ts'
 
 /** The push request: the primary's mesh gateways from its catalog. */

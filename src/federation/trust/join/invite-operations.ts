@@ -15,8 +15,13 @@ import {
   ServerCAExport,
   ServerCARequest,
 } from '#codec'
-import { type AclPermissions, type CallContext, defineCallOperation, defineWriteOperation } from '#endpoints'
-import { listLocalMeshGateways } from '../../gateways/federation-states.ts'
+import {
+  type AclPermissions,
+  type CallContext,
+  defineCallOperation,
+  defineWriteOperation,
+  listLocalMeshGateways,
+} from '#endpoints'
 import { usableGatewayAddresses } from '../../gateways/gateway-locator.ts'
 import { membersNotTrustingCa, type ServerCaReconciler } from '../identity/server-ca-reconciler.ts'
 import {
