@@ -330,6 +330,16 @@ export async function isDomainForwardingConfigured(forwarded: ForwardedDomain, t
 }
 
 /**
+ * Makes the kubelets mount the edited ConfigMaps now. A kubelet does so when a pod's annotations change, and otherwise
+ * only at its periodic sync, up to 90 seconds later. That sync remains for a user who may not annotate the pods.
+ */
+async function remountConfigMaps(tools: Tools): Promise<void> {
+  const annotate = ['annotate', 'pods', '--namespace', NAMESPACE, '--selector', 'k8s-app=kube-dns', '--overwrite']
+  for (const change of ['hanse/remount=true', 'hanse/remount-'])
+    await tools.kubectl([...annotate, change]).catch(() => {})
+}
+
+/**
  * Configures cluster DNS so that pods can resolve the mesh DNS names of the datacenter that runs in this cluster.
  *
  * @param release - Helm release name; may be undefined if the namespace has only one
@@ -342,9 +352,10 @@ export async function configureClusterDns(
 ): Promise<ForwardedDomain & Readonly<Record<'furtherDomains' | 'notes', readonly string[]>>> {
   const settings = await readReleaseSettings(release, tools)
   const forwarded = await readDnsForwardingTarget(settings, tools)
-  await configureDomainForwarding(forwarded, tools)
   const furtherDomains = additionalDnsDomains(settings)
-  for (const domain of furtherDomains) await configureDomainForwarding({ ...forwarded, domain }, tools)
+  for (const domain of [forwarded.domain, ...furtherDomains]) {
+    if (await configureDomainForwarding({ ...forwarded, domain }, tools)) await remountConfigMaps(tools)
+  }
   const removed = settings.multiClusterServices.enabled
     ? []
     : await removeClusterSetDnsForwarding(forwarded.address, tools)
