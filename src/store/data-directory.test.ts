@@ -2,11 +2,11 @@
  * Tests opening a data directory: permissions, locking, and rejection of invalid files without modifying them.
  */
 import assert from 'node:assert/strict'
-import { spawn } from 'node:child_process'
+import { execFileSync, spawn } from 'node:child_process'
 import { chmodSync, mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync, statSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
-import { execPath, getuid, pid } from 'node:process'
+import { execPath, pid } from 'node:process'
 import { DatabaseSync } from 'node:sqlite'
 import { type TestContext, test } from 'node:test'
 import { fileURLToPath } from 'node:url'
@@ -118,20 +118,18 @@ test('openSqlite() reports a directory that cannot be created or written', async
   }
 })
 
-test('openSqlite() reports a directory that this user cannot write', async (t) => {
+test('openSqlite() reports a directory that this user cannot write', (t) => {
   const root = temporary(t)
   const directory = join(root, 'data')
   mkdirSync(directory)
   chmodSync(root, 0o755)
   chmodSync(directory, 0o555)
-  // Root can write anywhere, so drop privileges while opening the directory.
-  const superUser = getuid?.() === 0
-  if (superUser) process.seteuid?.(65_534)
-  try {
-    await assert.rejects(openSqlite({ directory }), { code: 'STORE_UNWRITABLE' })
-  } finally {
-    if (superUser) process.seteuid?.(0)
-  }
+  // Root can write anywhere. The child drops privileges after its import, since other users may not read the checkout.
+  const script = `const { openSqlite } = await import(process.argv[1])
+    if (process.getuid() === 0) process.setuid(65_534)
+    await openSqlite({ directory: process.argv[2] }).then((engine) => engine.close(), ({ code }) => console.log(code))`
+  const args = ['--eval', script, import.meta.resolve('./sqlite-engine.ts'), directory]
+  assert.equal(execFileSync(execPath, args, { encoding: 'utf8' }), 'STORE_UNWRITABLE\n')
   assert.deepEqual(readdirSync(directory), [])
 })
 
