@@ -232,6 +232,7 @@ export const ANNOTATIONS_SET_BY_HANSE: PlacedAnnotations = {
   ],
   'hanse/exported-labels': ['ServiceImports', 'The keys of the labels that come from a ServiceExport.'],
   'hanse/exported-annotations': ['ServiceImports', 'The keys of the annotations that come from a ServiceExport.'],
+  'hanse/remount': ['Cluster DNS pod', 'Set and removed at once, so that the kubelet mounts the edited ConfigMap.'],
   'hanse/stub-domains': ['The kube-dns ConfigMap', 'The stub domains that `hanse k8s dns` added.'],
 }
 

@@ -25,6 +25,7 @@ const CUSTOM_CONFIG_MAP = 'coredns-custom'
 const DNS_SERVICES = ['kube-dns', 'kube-dns-upstream', 'coredns']
 /** Annotation on the kube-dns ConfigMap that records the stub domains written by Hanse, since JSON has no comments. */
 const STUB_DOMAINS_ANNOTATION = 'hanse/stub-domains'
+const REMOUNT_ANNOTATION = 'hanse/remount'
 
 type Tools = Pick<ClusterTools, 'get' | 'kubectl'>
 
@@ -335,7 +336,7 @@ export async function isDomainForwardingConfigured(forwarded: ForwardedDomain, t
  */
 async function remountConfigMaps(tools: Tools): Promise<void> {
   const annotate = ['annotate', 'pods', '--namespace', NAMESPACE, '--selector', 'k8s-app=kube-dns', '--overwrite']
-  for (const change of ['hanse/remount=true', 'hanse/remount-'])
+  for (const change of [`${REMOUNT_ANNOTATION}=true`, `${REMOUNT_ANNOTATION}-`])
     await tools.kubectl([...annotate, change]).catch(() => {})
 }
 
