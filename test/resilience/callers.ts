@@ -95,6 +95,6 @@ export class Caller {
         if (failed.length > 0) throw new Error(failed.join('; '))
       }
     }
-    await eventually('all calls succeed', attempt, { timeoutMs: 120_000, pollMs: 1_000 })
+    await eventually('all calls succeed', attempt, { pollMs: 1_000 })
   }
 }
