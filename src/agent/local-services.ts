@@ -95,10 +95,10 @@ function makeProxyConfigWatcher(
   local: RegisteredServices,
   leafs: LeafCache | undefined,
 ): ProxyConfigWatcher {
-  const { datacenter, domain, nodeName, acl } = config
+  const { datacenter, domain, nodeName, acl, defaults } = config
   const log = logSink.logger('agent')
   return new ProxyConfigWatcher(
-    { datacenter, domain, nodeName, defaultAllow: isDefaultIntentionAllow(acl) },
+    { datacenter, domain, nodeName, defaults, defaultAllow: isDefaultIntentionAllow(acl) },
     {
       ...core,
       presence: new SidecarLivenessMonitor(nodeName, { board: local, clock, log }),

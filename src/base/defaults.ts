@@ -32,6 +32,8 @@ export function resolveDefaults(generation = '') {
     untimedRequests: since('0.3'),
     /** A ServiceImport's clusters get calls in proportion to their ready pods, instead of equal shares. */
     proportionalImportShares: since('0.3'),
+    /** Transparent proxies reach pod IPs and peers over mTLS, and close connections to denied Services. */
+    meshAddresses: since('0.3'),
     gossipEncryption: since('0.3'),
     /** Service names include their Kubernetes namespace. */
     qualifiedNames: since('0.3'),
@@ -113,6 +115,8 @@ export function resolveWorkloadOptions(settings: { readonly defaults: string; re
     hasSharedListener: isImproved,
     /** The injector sets `connect-service-port`, which makes Envoy reach the application on loopback. */
     recordsDefaultPort: !isImproved,
+    /** Sidecars learn load balancer addresses and all container ports, and enforce `internalTrafficPolicy`. */
+    publishesAllAddresses: isRaised,
     /** Options for services with flat names. Services with qualified names always behave this way. */
     flatNames: {
       /** Envoy reaches the application at the pod IP, instead of trying loopback first. */

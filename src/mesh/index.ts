@@ -198,6 +198,7 @@ export {
   buildServiceImportRoutes,
   clusterIpsOf,
   explicitUpstreamPortSettings,
+  externalIpsOf,
   type ImplicitUpstreamRoute,
 } from './proxy-config/implicit-routes.ts'
 export * from './proxy-config/inbound-ports.ts'
@@ -216,7 +217,8 @@ export {
   rankEndpointsByLocality,
   withTrafficDistribution,
 } from './proxy-config/locality.ts'
-export { podHostName } from './proxy-config/pods.ts'
+export * from './proxy-config/mesh-addresses.ts'
+export { isPodRegistration, type PodPort, podHostName, podPortsOf } from './proxy-config/pods.ts'
 export { type ProxyConfig, proxyConfigToJson, toBuiltInSidecarConfig } from './proxy-config/proxy-config.ts'
 export { additionalProxyIds, MAX_ADDITIONAL_PROXIES } from './proxy-config/public-listener.ts'
 export {

@@ -31,6 +31,8 @@ export const LOCAL_FALLBACK_ADDRESS_CONFIG_KEY = 'local_fallback_address'
  * in plaintext.
  */
 export const BYPASS_OWN_SERVICE_CONFIG_KEY = 'bypass_own_service'
+/** `Proxy.Config` key with the comma-separated ports that a pod does not redirect to its sidecar. */
+export const EXCLUDED_PORTS_CONFIG_KEY = 'excluded_inbound_ports'
 /** `Proxy.Config` key that is true if the service represents a headless Kubernetes Service. */
 export const HEADLESS_SERVICE_CONFIG_KEY = 'headless_service'
 /** The `managed-by` meta value of the registrations that the controller writes for pods. */

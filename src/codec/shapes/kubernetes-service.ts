@@ -40,6 +40,12 @@ export const KubernetesService = struct('KubernetesService', {
    * The Service's ClusterIPs. Empty if the Service is headless, or if all pods that can serve it are outside the mesh.
    */
   ClusterIPs: list(string),
+  /** The load balancer and external IPs. Unlike a ClusterIP, each belongs to the Service only on its `Ports`. */
+  ExternalIPs: jsonOmitEmpty(wireOmitEmpty(list(string))),
+  /** The ports whose target no pod redirects to its sidecar, and which thus need no intention. */
+  ExcludedPorts: jsonOmitEmpty(wireOmitEmpty(list(int))),
+  /** Whether the ClusterIPs lead only to pods on the caller's node: `internalTrafficPolicy: Local`. */
+  NodeLocal: jsonOmitEmpty(wireOmitEmpty(bool)),
   Ports: list(KubernetesServicePort),
   /**
    * If true, a connection to a ClusterIP on a port that is not in `Ports` is routed to the main port. If false, such a

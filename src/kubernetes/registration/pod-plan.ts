@@ -163,6 +163,9 @@ const notSelected = (name: string): string => `is not selected by any Service, s
 const isIntercepted = ({ transparentProxy, excluded }: PodMeshOptions, routes: readonly PortMapping[]): boolean =>
   transparentProxy && !routes.some(({ target }) => excluded.inboundPorts.includes(target))
 
+const isAnyIntercepted = (options: PodMeshOptions, routes: readonly PortMapping[]): boolean =>
+  isIntercepted(options, routes) || routes.some((route) => isIntercepted(options, [route]))
+
 const leftOut = (selections: readonly PodServiceMatch[], reason: string) =>
   selections.length === 0
     ? undefined
@@ -197,7 +200,7 @@ function flatInstances({ pod, options, selecting, services }: Planning): Planned
         continue
       }
       namedPorts += count
-      const isDialedDirectly = hasHeadless && options.excluded.inboundPorts.length === 0
+      const isDialedDirectly = hasHeadless && isAnyIntercepted(options, routes)
       memberships.push({ service: selection.service, isFlat: true, isOwn, routes, isDialedDirectly })
     }
     // A pod that no Kubernetes Service selects, such as a Job's pod, may share a service's ServiceAccount and name.
@@ -283,7 +286,7 @@ function serviceInstance(selection: PodServiceMatch, planning: Planning, mainTar
     const kept = routes.filter(({ isMain, target }) => isMain || !inboundPorts.includes(target))
     routes = withPodPorts(kept, free)
   }
-  const isDialedDirectly = selecting.some((each) => isHeadless(each.service)) && isIntercepted(options, routes)
+  const isDialedDirectly = selecting.some((each) => isHeadless(each.service)) && isAnyIntercepted(options, routes)
   const hasPort = routes.length === 0 || routes.some(({ target }) => target > 0)
   return {
     ...{ name: qualifiedName(namespace, name), shortName: name, index: 0, isAdditional: true, service, isCalled: true },

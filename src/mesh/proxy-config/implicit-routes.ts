@@ -27,9 +27,14 @@ export interface ImplicitUpstreamRoute extends PortSelection {
   readonly clusterIps: readonly { readonly address: string; readonly port: number }[]
 }
 
+const canonicalIps = (addresses: readonly string[] | null): readonly string[] =>
+  (addresses ?? []).filter((address) => isIP(address) && isAddressAcceptedByEnvoy(address)).map(canonicalHost)
+
 /** Returns the ClusterIPs of a Service in canonical form. */
-export const clusterIpsOf = ({ ClusterIPs }: KubernetesService): readonly string[] =>
-  (ClusterIPs ?? []).filter((address) => isIP(address) && isAddressAcceptedByEnvoy(address)).map(canonicalHost)
+export const clusterIpsOf = ({ ClusterIPs }: KubernetesService): readonly string[] => canonicalIps(ClusterIPs)
+
+/** Returns the load balancer and external IPs of a Service in canonical form. */
+export const externalIpsOf = ({ ExternalIPs }: KubernetesService): readonly string[] => canonicalIps(ExternalIPs)
 
 /**
  * Returns the settings of the Service port that an explicit upstream or a gateway calls. These callers get no session

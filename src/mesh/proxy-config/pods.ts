@@ -2,10 +2,10 @@
  * Individual pods of a service, which callers select by host name or dial at their own IPs. Readiness is ignored,
  * because replicas must be able to reach each other before they are ready.
  */
-import type { CheckServiceNode } from '#codec'
+import type { CheckServiceNode, NodeService } from '#codec'
 import { findPortNumberProblem } from '../entries/field-checks.ts'
 import { isPortName, namedPorts } from '../named-ports.ts'
-import { POD_HOSTNAME_META_KEY } from '../pod-registration.ts'
+import { EXCLUDED_PORTS_CONFIG_KEY, POD_HOSTNAME_META_KEY, POD_MANAGED_BY_META_VALUE } from '../pod-registration.ts'
 import { instanceIps } from './endpoints.ts'
 
 /** Returns the host name of an instance's pod; empty if the host name is missing or is not a DNS label. */
@@ -34,6 +34,18 @@ export interface PodPort {
   /** The port's name in the sidecar's registration; empty for the default port. */
   readonly name: string
   readonly sidecarPort: number
+  /** Whether connections to the port bypass the pod's sidecar. */
+  readonly isExcluded: boolean
+}
+
+/** Whether a registration claims to be a pod's. */
+export const isPodRegistration = ({ Meta }: Partial<Pick<NodeService, 'Meta'>>): boolean =>
+  Meta?.['managed-by'] === POD_MANAGED_BY_META_VALUE
+
+function isExcluded(sidecar: NodeService, port: number): boolean {
+  if (isPodRegistration(sidecar) && sidecar.Proxy.Mode !== 'transparent') return true
+  const ports = sidecar.Proxy.Config?.[EXCLUDED_PORTS_CONFIG_KEY]
+  return typeof ports === 'string' && ports.split(',').includes(String(port))
 }
 
 /** Returns the application ports of a service's pods. Each pod's default port comes before its named ports. */
@@ -44,7 +56,9 @@ export const podPortsOf = (instances: readonly CheckServiceNode[]): readonly Pod
     const ports = [{ Name: '', Port: Service.Proxy.LocalServicePort }, ...namedPorts(Service)]
     return instanceIps(instance).flatMap((address) =>
       ports.flatMap(({ Name, Port }) =>
-        isPort(Port) ? { address, port: Port, name: Name, sidecarPort: Service.Port } : [],
+        isPort(Port)
+          ? { address, port: Port, name: Name, sidecarPort: Service.Port, isExcluded: isExcluded(Service, Port) }
+          : [],
       ),
     )
   })

@@ -1,0 +1,36 @@
+/**
+ * The addresses of Kubernetes Services and pods that a transparent proxy routes or blocks, apart from those of its
+ * upstreams. See docs/decisions/0027-mesh-addresses.md.
+ */
+import type { KubernetesService } from '#codec'
+import { clusterIpsOf, externalIpsOf } from './implicit-routes.ts'
+import type { PodPort } from './pods.ts'
+import type { AddressPort } from './types.ts'
+
+/** The addresses of one mesh service. */
+export interface ServiceAddresses {
+  /** The pod ports that an allowed caller reaches over mTLS. */
+  readonly pods: readonly PodPort[]
+  /** The destinations that a denied caller's sidecar closes. Port 0 matches any port. */
+  readonly guarded: readonly AddressPort[]
+}
+
+/** The part of the datacenter's addresses that concerns one caller. */
+export interface CallerAddresses {
+  /** The pods of the services that the caller may call, by service name. */
+  readonly pods: ReadonlyMap<string, readonly PodPort[]>
+  /** The `guarded` destinations of all other services. */
+  readonly denied: readonly AddressPort[]
+}
+
+/** Returns the destinations at which kube-proxy would lead a connection to a Service's sidecars. */
+export function guardedAddressesOf(record: KubernetesService): readonly AddressPort[] {
+  const ports = (record.Ports ?? []).map(({ Port }) => Port).filter((port) => !record.ExcludedPorts?.includes(port))
+  const atPorts = (Address: string) => ports.map((Port) => ({ Address, Port }))
+  return [
+    ...clusterIpsOf(record).flatMap((Address) =>
+      record.ExcludedPorts?.length ? atPorts(Address) : { Address, Port: 0 },
+    ),
+    ...externalIpsOf(record).flatMap(atPorts),
+  ]
+}
