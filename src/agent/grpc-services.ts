@@ -67,6 +67,7 @@ export function startGrpcServices(
       const collector = new EnvoyTrafficCollector({
         sink: traffic,
         limits: traffic.reachedLimits,
+        instances: traffic.instances,
         state,
         clock,
         domain,

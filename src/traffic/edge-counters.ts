@@ -2,8 +2,9 @@
  * The traffic counters of one edge (a source and destination service) over a period, and their binary encoding.
  */
 import type { TrafficEdgeCounters } from '#codec'
-import type { VarintReader, VarintWriter } from './packing.ts'
+import { type VarintReader, VarintWriter } from './packing.ts'
 import { LatencySketch } from './sketch.ts'
+import { StatusCounts } from './statuses.ts'
 
 /** The source and destination services that identify an edge in the traffic graph. */
 export type EdgeServicePair = Pick<
@@ -35,30 +36,50 @@ export const COUNTER_INDEX_BY_FIELD = Object.fromEntries(
   COUNTER_FIELDS.map((name, at) => [name, at]),
 ) as Readonly<CounterValues>
 
+/** The mask bit of a record that lists its statuses. Without it, every request got a 200, which then takes no space. */
+const LISTS_STATUSES = 1 << COUNTER_FIELDS.length
+const scratch = new VarintWriter()
+
 /** A reusable accumulator for traffic counters and a latency histogram. */
 export class TrafficAccumulator {
   readonly counts = new Float64Array(COUNTER_FIELDS.length)
   readonly latency = new LatencySketch()
+  readonly statuses = new StatusCounts()
 
   clear(): void {
     this.counts.fill(0)
     this.latency.clear()
+    this.statuses.clear()
   }
 
   get isEmpty(): boolean {
-    return this.latency.count === 0 && this.counts.every((count) => count === 0)
+    return this.latency.count === 0 && this.statuses.size === 0 && this.counts.every((count) => count === 0)
+  }
+
+  /** Returns the record that servers exchange. */
+  toCounters(ends: EdgeServicePair, Step: number): TrafficEdgeCounters {
+    const { Source, SourceDatacenter, Destination, DestinationDatacenter } = ends
+    scratch.length = 0
+    this.latency.pack(scratch)
+    const Latency = scratch.length === 0 ? null : Buffer.from(scratch.bytes.subarray(0, scratch.length))
+    const Statuses = this.statuses.toBytes(scratch)
+    const counts = {} as CounterValues
+    for (const name of COUNTER_FIELDS)
+      counts[name] = Math.min(this.counts[COUNTER_INDEX_BY_FIELD[name]] ?? 0, Number.MAX_SAFE_INTEGER)
+    return { Source, SourceDatacenter, Destination, DestinationDatacenter, Step, ...counts, Latency, Statuses }
   }
 
   /**
-   * Encodes this accumulator in three parts: a bit mask of the non-zero counters, their values, and the latency
-   * histogram.
+   * Encodes this accumulator in four parts: a bit mask of the non-zero counters, their values, the statuses, and the
+   * latency histogram.
    */
   pack(packer: VarintWriter): void {
     const { counts } = this
-    let mask = 0
+    let mask = this.statuses.isOnly(200, counts[COUNTER_INDEX_BY_FIELD.Requests] ?? 0) ? 0 : LISTS_STATUSES
     for (let at = 0; at < counts.length; at++) if (counts[at] !== 0) mask |= 1 << at
     packer.uint(mask)
     for (let at = 0; at < counts.length; at++) if (counts[at] !== 0) packer.uint(counts[at] ?? 0)
+    if (mask & LISTS_STATUSES) this.statuses.pack(packer)
     this.latency.pack(packer)
   }
 
@@ -69,9 +90,13 @@ export class TrafficAccumulator {
   unpack(unpacker: VarintReader, end: number): void {
     const { counts } = this
     counts[COUNTER_INDEX_BY_FIELD.OpenConnections] = 0
-    for (let mask = unpacker.uint(), at = 0; mask !== 0; mask >>= 1, at++) {
+    const earlierRequests = counts[COUNTER_INDEX_BY_FIELD.Requests] ?? 0
+    const bits = unpacker.uint()
+    for (let mask = bits & ~LISTS_STATUSES, at = 0; mask !== 0; mask >>= 1, at++) {
       if (mask & 1) counts[at] = (counts[at] ?? 0) + unpacker.uint()
     }
+    if (bits & LISTS_STATUSES) this.statuses.unpack(unpacker)
+    else this.statuses.add(200, (counts[COUNTER_INDEX_BY_FIELD.Requests] ?? 0) - earlierRequests)
     this.latency.unpack(unpacker, end)
   }
 }

@@ -5,10 +5,12 @@
 
 export type { EdgeServicePair } from './edge-counters.ts'
 export { GRPC_SERVER_ERRORS } from './grpc-errors.ts'
+export { type InstanceTrafficStore, parseInstanceSource } from './instances.ts'
 export { isProxyLimit, mergeReachedLimits, type ProxyLimit, type ReachedLimits } from './reached-limits.ts'
 export { isValidTrafficPeer, MAX_LATENCY_POINTS, MAX_PEER_NAME_LENGTH, MAX_SAMPLES_PER_REPORT } from './samples.ts'
 export { LatencySketch } from './sketch.ts'
 export { computeTrafficStats, mergeEdgeCounters, sanitizeDatacenterCounters } from './statistics.ts'
+export { isCountedStatus, isGrpcStatus } from './statuses.ts'
 export {
   proxyInstanceKey,
   type ReportingProxyIdentity,

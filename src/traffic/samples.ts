@@ -40,8 +40,13 @@ export const areSampleValuesInRange = (sample: TrafficSample): boolean =>
   isCount(sample.OpenConnections) &&
   isCount(sample.BytesSent) &&
   isCount(sample.BytesReceived) &&
+  (sample.Statuses ?? []).every(({ Count }) => isCount(Count)) &&
   (sample.Latency?.length ?? 0) <= MAX_LATENCY_POINTS &&
   (sample.Latency ?? []).every(({ Ms, Count }) => isCount(Ms) && isCount(Count))
+
+const GOLDEN_RATIO = 0.6180339887498949
+/** Returns the next of a sequence of evenly distributed offsets for `fillAccumulatorFromSample`. */
+export const nextDitherOffset = (offset: number): number => (offset + GOLDEN_RATIO) % 1
 
 /**
  * Overwrites `tally` with the counters and latencies of a validated sample.
@@ -66,6 +71,7 @@ export function fillAccumulatorFromSample(tally: TrafficAccumulator, sample: Tra
   counts[COUNTER_INDEX_BY_FIELD.BytesSent] = Math.round(sample.BytesSent)
   counts[COUNTER_INDEX_BY_FIELD.BytesReceived] = Math.round(sample.BytesReceived)
   counts[COUNTER_INDEX_BY_FIELD.DeniedAtCaller] = Math.round(sample.Denied)
+  for (const { Code, Count } of sample.Statuses ?? []) tally.statuses.add(Code, Math.round(Count))
   let carry = offset
   for (const { Ms, Count } of sample.Latency ?? []) {
     const whole = Math.floor(carry + Count)

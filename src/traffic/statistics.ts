@@ -8,8 +8,10 @@ import { CALLEE_COUNTER_FIELDS, CALLER_COUNTER_FIELDS, COUNTER_FIELDS } from './
 import { VarintWriter } from './packing.ts'
 import { isValidTrafficPeer } from './samples.ts'
 import { LatencySketch, MAX_SKETCH_BYTES } from './sketch.ts'
+import { MAX_STATUS_BYTES, StatusCounts } from './statuses.ts'
 
 const sketch = new LatencySketch()
+const statuses = new StatusCounts()
 
 /**
  * Adds two counts, capped at the largest safe integer, so that the sum can be encoded even if another datacenter
@@ -33,6 +35,9 @@ export function mergeEdgeCounters(tallies: Iterable<TrafficEdgeCounters>): Traff
     if (others.length === 0) return first
     const sum = { ...first }
     for (const other of others) for (const name of COUNTER_FIELDS) sum[name] = plus(sum[name], other[name])
+    statuses.clear()
+    for (const { Statuses } of group) statuses.merge(Statuses)
+    sum.Statuses = statuses.toBytes(packer)
     sketch.clear()
     for (const { Latency } of group) sketch.merge(Latency)
     packer.length = 0
@@ -63,10 +68,11 @@ export function sanitizeDatacenterCounters(
       tally.Step >= 0 &&
       tally.Step < steps &&
       (tally.Latency?.length ?? 0) <= MAX_SKETCH_BYTES &&
+      (tally.Statuses?.length ?? 0) <= MAX_STATUS_BYTES &&
       COUNTER_FIELDS.every((name) => Number.isSafeInteger(tally[name]) && tally[name] >= 0)
     if (!isValid || !(isCaller || (isCallee && tally.DeniedAtCallee > 0))) return []
     if (isCaller && isCallee) return [tally]
-    const own = { ...tally, Latency: isCaller ? tally.Latency : null }
+    const own = isCaller ? { ...tally } : { ...tally, Latency: null, Statuses: null }
     for (const name of isCaller ? CALLEE_COUNTER_FIELDS : CALLER_COUNTER_FIELDS) own[name] = 0
     return [own]
   })
@@ -90,6 +96,7 @@ export function computeTrafficStats(edges: Iterable<TrafficEdgeCounters>, durati
     BytesReceived: 0,
   }
   let successes = 0
+  statuses.clear()
   sketch.clear()
   for (const edge of edges) {
     const isHttp = edge.Requests > 0 || edge.DeniedRequests > 0
@@ -113,6 +120,7 @@ export function computeTrafficStats(edges: Iterable<TrafficEdgeCounters>, durati
     sum.BytesSent = plus(sum.BytesSent, edge.BytesSent)
     sum.BytesReceived = plus(sum.BytesReceived, edge.BytesReceived)
     sketch.merge(edge.Latency)
+    statuses.merge(edge.Statuses)
   }
   return {
     ...sum,
@@ -122,5 +130,6 @@ export function computeTrafficStats(edges: Iterable<TrafficEdgeCounters>, durati
     P50Ms: sketch.quantile(0.5),
     P95Ms: sketch.quantile(0.95),
     P99Ms: sketch.quantile(0.99),
+    Statuses: statuses.byName(),
   }
 }

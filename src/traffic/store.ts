@@ -5,15 +5,9 @@
  * The store has no timers. Instead, every report and query first removes expired data.
  */
 import type { TrafficEdgeCounters, TrafficSample } from '#codec'
-import {
-  COUNTER_FIELDS,
-  COUNTER_INDEX_BY_FIELD,
-  type CounterValues,
-  type EdgeServicePair,
-  TrafficAccumulator,
-} from './edge-counters.ts'
+import { COUNTER_INDEX_BY_FIELD, type EdgeServicePair, TrafficAccumulator } from './edge-counters.ts'
 import { TrafficHistory } from './history.ts'
-import { VarintWriter } from './packing.ts'
+import { type InstanceLimits, InstanceTrafficStore } from './instances.ts'
 import { FairShareQuota, type QuotaLimits, type ServiceQuotaUsage } from './quota.ts'
 import { ReachedLimits, type ReachedLimitsOptions } from './reached-limits.ts'
 import {
@@ -21,6 +15,7 @@ import {
   fillAccumulatorFromSample,
   isValidTrafficPeer,
   MAX_SAMPLES_PER_REPORT,
+  nextDitherOffset,
 } from './samples.ts'
 import {
   formatTrafficForPrometheus,
@@ -29,7 +24,7 @@ import {
   type SeriesLimits,
   type ServiceReadAuthorizer,
 } from './totals.ts'
-import { TRAFFIC_REPORT_INTERVAL_MS } from './windows.ts'
+import { PROXY_TIMEOUT_MS } from './windows.ts'
 
 /**
  * The identity of a proxy that reports traffic. Both fields must come from authentication, never from the untrusted
@@ -66,7 +61,7 @@ export interface TrafficSink {
 }
 
 /** The limits of a `TrafficStore`. */
-export interface TrafficLimits extends SeriesLimits {
+export interface TrafficLimits extends SeriesLimits, InstanceLimits {
   readonly edges: QuotaLimits
   /**
    * The quota for edges that record denied callers. It is separate from `edges`, so that a client that can merely reach
@@ -86,6 +81,8 @@ export const TRAFFIC_LIMITS: TrafficLimits = {
   deniedEdges: { perService: 1000, total: 20_000 },
   bytes: { perService: 16 * MIB, total: 256 * MIB },
   proxies: { perService: 20_000, total: 100_000 },
+  instances: { perService: 2000, total: 20_000 },
+  instanceBytes: { perService: 8 * MIB, total: 32 * MIB },
   edgeSeries: { perService: 500, total: 2000 },
   deniedSeries: { perService: 100, total: 2000 },
   destinationSeries: { perService: 500, total: 800 },
@@ -101,11 +98,8 @@ export interface TrafficStoreOptions extends ReachedLimitsOptions {
   readonly limits?: TrafficLimits
 }
 
-/** How long a proxy is considered active after its last report. */
-const PROXY_TIMEOUT_MS = 3 * TRAFFIC_REPORT_INTERVAL_MS
 /** The bytes charged to the quota for storing one proxy's open connection count for one upstream. */
 const OPEN_ENTRY_BYTES = 16
-const GOLDEN_RATIO = 0.6180339887498949
 
 type Resource = 'edges' | 'bytes' | 'proxies'
 type EdgeResource = 'edges' | 'deniedEdges'
@@ -116,7 +110,7 @@ const resourceOf = (key: string): EdgeResource => (key.startsWith('<') ? 'denied
 interface Service {
   readonly name: string
   readonly edges: Map<string, Edge>
-  readonly accounts: Readonly<Record<keyof TrafficLimits, ServiceQuotaUsage>>
+  readonly accounts: Readonly<Record<Exclude<keyof TrafficLimits, keyof InstanceLimits>, ServiceQuotaUsage>>
 }
 
 /**
@@ -156,6 +150,7 @@ const detached = (text: string): string => Buffer.from(text).toString()
 /** Stores the traffic metrics that this server's proxies report. */
 export class TrafficStore implements TrafficSink {
   readonly reachedLimits: ReachedLimits
+  readonly instances: InstanceTrafficStore
   readonly #options: TrafficStoreOptions
   readonly #quotas: Readonly<Record<Resource | EdgeResource, FairShareQuota>>
   readonly #totals: PrometheusSeriesRegistry
@@ -178,6 +173,7 @@ export class TrafficStore implements TrafficSink {
   constructor(options: TrafficStoreOptions) {
     const { edges, deniedEdges, bytes, proxies, ...series } = options.limits ?? TRAFFIC_LIMITS
     this.#totals = new PrometheusSeriesRegistry(series)
+    this.instances = new InstanceTrafficStore(options, options.limits ?? TRAFFIC_LIMITS)
     this.#options = options
     this.reachedLimits = new ReachedLimits(options)
     this.#quotas = {
@@ -234,17 +230,9 @@ export class TrafficStore implements TrafficSink {
   ): { tallies: TrafficEdgeCounters[]; isTruncated: boolean } {
     this.expire()
     const tallies: TrafficEdgeCounters[] = []
-    const packer = new VarintWriter()
     for (const [edge, Step, tally] of this.#history.read(bounds, [...this.#edges].filter(selects))) {
       if (tallies.length >= limit) return { tallies, isTruncated: true }
-      const { Source, SourceDatacenter, Destination, DestinationDatacenter } = edge
-      packer.length = 0
-      tally.latency.pack(packer)
-      const Latency = packer.length === 0 ? null : Buffer.from(packer.bytes.subarray(0, packer.length))
-      const counts = {} as CounterValues
-      for (const name of COUNTER_FIELDS)
-        counts[name] = Math.min(tally.counts[COUNTER_INDEX_BY_FIELD[name]] ?? 0, Number.MAX_SAFE_INTEGER)
-      tallies.push({ Source, SourceDatacenter, Destination, DestinationDatacenter, Step, ...counts, Latency })
+      tallies.push(tally.toCounters(edge, Step))
     }
     return { tallies, isTruncated: this.#truncatedMs >= (bounds[0] ?? 0) }
   }
@@ -267,7 +255,7 @@ export class TrafficStore implements TrafficSink {
   /** The store's current size, for metrics. While all values are 0, there is no need to call `expire()`. */
   get usage(): Record<Resource, number> {
     const { bytes, proxies } = this.#quotas
-    return { edges: this.#edges.size, bytes: bytes.used, proxies: proxies.used }
+    return { edges: this.#edges.size, bytes: bytes.used + this.instances.bytes, proxies: proxies.used }
   }
 
   /**
@@ -275,7 +263,7 @@ export class TrafficStore implements TrafficSink {
    * there are no reports or queries.
    */
   expire(): number {
-    const nowMs = this.#options.wallMs()
+    const nowMs = this.instances.expire()
     if (!this.#history.advance(nowMs)) return nowMs
     for (const [key, proxy] of this.#proxies) {
       if (Math.abs(nowMs - proxy.reportedMs) <= PROXY_TIMEOUT_MS) continue
@@ -342,7 +330,7 @@ export class TrafficStore implements TrafficSink {
       return
     }
     edge ??= this.#newEdge(service, detached(key))
-    edge.offset = (edge.offset + GOLDEN_RATIO) % 1
+    edge.offset = nextDitherOffset(edge.offset)
     edge.series.add(sample, tally)
     const open = tally.counts[COUNTER_INDEX_BY_FIELD.OpenConnections] ?? 0
     if (open > 0 && proxy !== undefined) {

@@ -9,6 +9,8 @@ import { MINUTE_MS, SECOND_MS } from '#base'
 
 /** The interval at which proxies report. */
 export const TRAFFIC_REPORT_INTERVAL_MS = 5 * SECOND_MS
+/** How long a proxy is considered active after its last report. */
+export const PROXY_TIMEOUT_MS = 3 * TRAFFIC_REPORT_INTERVAL_MS
 /** The longest window of a query. */
 export const MAX_QUERY_WINDOW_MS = 60 * MINUTE_MS
 

@@ -26,7 +26,7 @@ export function startTrafficStore(
     metrics.gauge('hanse.traffic.proxies', proxies)
     metrics.gauge('hanse.traffic.stored_edges', edges)
     metrics.gauge('hanse.traffic.stored_bytes', bytes)
-    if (proxies + edges > 0) return
+    if (proxies + edges + bytes > 0) return
     timer?.cancel()
     timer = undefined
   }

@@ -52,6 +52,7 @@ function queryOf({ query }: ApiRequest): TrafficQueryRequest {
     WindowMs: Math.round(windowNs / NS_PER_MS),
     EndMs: endOf(query.get('end') ?? ''),
     IsGroupedByDatacenter: group !== '',
+    WantsInstances: query.has('pods') && query.get('pods') !== 'false',
   })
 }
 

@@ -10,6 +10,14 @@ import { TrafficEdgeCounters } from './traffic.ts'
  */
 const filter = { Service: string, Namespace: string, InDatacenter: string }
 
+/** The calls that instances received, if the request has `WantsInstances`. */
+const instances = {
+  /** `Source` names the instance, and `Destination` its service. */
+  Instances: list(TrafficEdgeCounters),
+  /** False at a limit, and in the result of a server before 0.3. */
+  HasAllInstances: bool,
+}
+
 /** A client's query for the traffic in a time window. An `EndMs` of 0 means that the window ends now. */
 export const TrafficQueryRequest = struct('TrafficRequest', {
   Token: string,
@@ -18,6 +26,7 @@ export const TrafficQueryRequest = struct('TrafficRequest', {
   EndMs: uint,
   /** Whether to aggregate traffic by source and destination datacenter instead of by service. */
   IsGroupedByDatacenter: bool,
+  WantsInstances: bool,
 })
 export type TrafficQueryRequest = ReturnType<typeof TrafficQueryRequest.of>
 
@@ -31,6 +40,7 @@ export const TrafficSubqueryRequest = struct('TrafficPartRequest', {
    */
   BoundsMs: list(uint),
   MaxTallies: uint,
+  WantsInstances: bool,
   /** Requests a server's reached limits instead of its traffic. */
   WantsReachedLimits: bool,
 })
@@ -55,6 +65,7 @@ export type ReachedLimit = ReturnType<typeof ReachedLimit.of>
 export const ServerTrafficResult = struct('ServerTrafficPart', {
   IsDisabled: bool,
   SinceMs: uint,
+  ...instances,
   Reporting: list(ReportingProxyCount),
   ReachedLimits: list(ReachedLimit),
   Tallies: list(TrafficEdgeCounters),
@@ -77,6 +88,7 @@ export const DatacenterTrafficResult = struct('DatacenterTrafficPart', {
    */
   FirstSinceMs: uint,
   Proxies: uint,
+  ...instances,
   SilentServices: list(string),
   IsTruncated: bool,
   AllowsWithoutIntention: bool,

@@ -4,7 +4,19 @@
  * Service names are qualified (`<namespace>_<service>`), and a sidecar's traffic is attributed to its service. Times
  * are milliseconds since the epoch.
  */
-import { bool, bytes, float, jsonOmitEmpty, list, pointer, string, struct, uint } from '../schema/schema.ts'
+import {
+  bool,
+  bytes,
+  float,
+  jsonOmitEmpty,
+  list,
+  map,
+  pointer,
+  string,
+  struct,
+  uint,
+  wireOmitEmpty,
+} from '../schema/schema.ts'
 
 /** Counts over a period. `Requests` is 0 for TCP traffic. */
 const counts = {
@@ -28,6 +40,10 @@ const counts = {
 export const LatencyPoint = struct('LatencyPoint', { Ms: float, Count: float })
 export type LatencyPoint = ReturnType<typeof LatencyPoint.of>
 
+/** `Count` responses had this HTTP status, or this gRPC status if `Code` is below 100. */
+export const StatusCount = struct('StatusCount', { Code: uint, Count: uint })
+export type StatusCount = ReturnType<typeof StatusCount.of>
+
 /** The traffic between the reporting proxy's service and one other service, since the previous report. */
 export const TrafficSample = struct('TrafficSample', {
   Peer: string,
@@ -40,6 +56,7 @@ export const TrafficSample = struct('TrafficSample', {
   IsInbound: bool,
   ...counts,
   Latency: list(LatencyPoint),
+  Statuses: jsonOmitEmpty(list(StatusCount)),
 })
 export type TrafficSample = ReturnType<typeof TrafficSample.of>
 
@@ -68,6 +85,8 @@ export const TrafficEdgeCounters = struct('EdgeTally', {
   DeniedRequests: uint,
   /** The latency histogram in its binary encoding. */
   Latency: bytes,
+  /** The number of responses with each status, in their binary encoding. */
+  Statuses: wireOmitEmpty(bytes),
 })
 export type TrafficEdgeCounters = ReturnType<typeof TrafficEdgeCounters.of>
 
@@ -96,6 +115,11 @@ export const TrafficStats = struct('TrafficFigures', {
   P50Ms: pointer(float),
   P95Ms: pointer(float),
   P99Ms: pointer(float),
+  /**
+   * The number of responses for each HTTP status ("503") and each gRPC failure ("UNAVAILABLE"). A gRPC failure also has
+   * an HTTP status. Built-in sidecars and servers before 0.3 count no statuses.
+   */
+  Statuses: jsonOmitEmpty(map(uint)),
 })
 export type TrafficStats = ReturnType<typeof TrafficStats.of>
 
@@ -115,6 +139,16 @@ export type TrafficEdge = ReturnType<typeof TrafficEdge.of>
 /** The calls that one service received in one datacenter. */
 export const ServiceTraffic = struct('ServiceTraffic', { Service: string, Datacenter: string, Figures: TrafficStats })
 export type ServiceTraffic = ReturnType<typeof ServiceTraffic.of>
+
+/** The calls that a sidecar passed to one instance of a service. `Instance` is a pod's name, or a service ID. */
+export const InstanceTraffic = struct('InstanceTraffic', {
+  Service: string,
+  Datacenter: string,
+  Node: string,
+  Instance: string,
+  Figures: TrafficStats,
+})
+export type InstanceTraffic = ReturnType<typeof InstanceTraffic.of>
 
 /** Describes how complete the traffic data is for calls that originate in one datacenter. */
 export const TrafficCoverage = struct('TrafficCoverage', {
@@ -149,6 +183,8 @@ export const TrafficCoverage = struct('TrafficCoverage', {
   IsLocal: bool,
   /** The action for calls that match no intention: `allow` or `deny`. Empty if the datacenter did not respond. */
   DefaultIntentionPolicy: string,
+  /** Whether requested instances are missing, because a server runs an earlier release or reached a limit. */
+  LacksInstances: jsonOmitEmpty(bool),
 })
 export type TrafficCoverage = ReturnType<typeof TrafficCoverage.of>
 
@@ -164,6 +200,8 @@ export const TrafficSummary = struct('TrafficSummary', {
   Datacenters: list(TrafficCoverage),
   Services: list(ServiceTraffic),
   Edges: list(TrafficEdge),
+  /** Only with the parameter `pods`. */
+  Instances: jsonOmitEmpty(list(InstanceTraffic)),
 })
 export type TrafficSummary = ReturnType<typeof TrafficSummary.of>
 

@@ -43,6 +43,7 @@ const NOT_ACCEPTED =
 interface Contribution {
   readonly coverage: TrafficCoverage
   readonly tallies: readonly TrafficEdgeCounters[]
+  readonly instances?: readonly TrafficEdgeCounters[]
   readonly firstSinceMs?: number
 }
 
@@ -51,6 +52,7 @@ export interface MergedTraffic {
   readonly coverage: readonly TrafficCoverage[]
   /** The traffic counts, one per source-destination edge and time step. */
   readonly tallies: readonly TrafficEdgeCounters[]
+  readonly instances: readonly TrafficEdgeCounters[]
   readonly view: TrafficEdgeFilter
   /** The time at which each responding datacenter started collecting traffic data. */
   readonly firstSinceMs: ReadonlyMap<string, number | undefined>
@@ -62,14 +64,22 @@ export interface MergedTraffic {
  */
 export async function queryTrafficInAllDatacenters(
   context: CallContext,
-  query: TrafficQueryFilter & { readonly Token: string },
+  query: TrafficQueryFilter & { readonly Token: string; readonly WantsInstances: boolean },
   bounds: readonly number[],
 ): Promise<MergedTraffic> {
-  const { Token, Service, Namespace, InDatacenter } = query
+  const { Token, Service, Namespace, InDatacenter, WantsInstances } = query
   const datacenters = knownDatacenters(context)
   const share = Math.floor(MAX_TALLIES / datacenters.length)
   const MaxTallies = Math.min(Math.max(share, MIN_TALLIES_PER_DATACENTER), MAX_EDGE_COUNTERS_PER_RESPONSE)
-  const args = TrafficSubqueryRequest.of({ Token, Service, Namespace, InDatacenter, BoundsMs: bounds, MaxTallies })
+  const args = TrafficSubqueryRequest.of({
+    Token,
+    Service,
+    Namespace,
+    InDatacenter,
+    BoundsMs: bounds,
+    WantsInstances,
+    MaxTallies,
+  })
   const contributions = await Promise.all(
     datacenters.map(async (datacenter) =>
       datacenter === context.datacenter
@@ -87,7 +97,14 @@ export async function queryTrafficInAllDatacenters(
     SilentServices: (each.SilentServices ?? []).filter((service) => view.canRead(service)),
   }))
   const firstSinceMs = new Map(contributions.map((each) => [each.coverage.Datacenter, each.firstSinceMs]))
-  return { coverage, tallies: view.apply(contributions.flatMap(({ tallies }) => tallies)), view, firstSinceMs }
+  const instances = contributions.flatMap((each) => each.instances ?? []).filter((row) => view.showsInstance(row))
+  return {
+    coverage,
+    instances,
+    tallies: view.apply(contributions.flatMap(({ tallies }) => tallies)),
+    view,
+    firstSinceMs,
+  }
 }
 
 /**
@@ -115,7 +132,7 @@ async function queryDatacenter(
   // Skip Consul datacenters, whose servers would log an error for each call to this unknown RPC method.
   if (requireTrafficQueryState(context).runsConsul(datacenter))
     return failedContribution(datacenter, 'unsupported', 'its servers run Consul')
-  const records = args.MaxTallies + 1
+  const records = (args.WantsInstances ? 2 : 1) * args.MaxTallies + 1
   const replyLimits = { records, values: records * MAX_VALUES_PER_RECORD + MAX_NON_REPORTING_SERVICES }
   const to = { datacenter, timeoutMs: RPC_TIMEOUT_MS, repeatable: true, replyLimits }
   try {
@@ -137,7 +154,7 @@ async function queryDatacenter(
 function validatedContribution(
   { datacenter: here, permissions, wallMs }: CallContext,
   datacenter: string,
-  { BoundsMs }: TrafficSubqueryRequest,
+  { BoundsMs, WantsInstances }: TrafficSubqueryRequest,
   part: DatacenterTrafficResult,
 ): Contribution {
   const isForbidden = part.IsFiltered && part.IsAnonymous && permissions.authenticated
@@ -152,11 +169,14 @@ function validatedContribution(
     SilentServices: silent.slice(0, MAX_NON_REPORTING_SERVICES),
     IsTruncated: part.IsTruncated,
     IsFiltered: part.IsFiltered,
+    LacksInstances: WantsInstances && !part.HasAllInstances && status !== 'disabled',
     IsLocal: datacenter === here,
     DefaultIntentionPolicy: part.AllowsWithoutIntention ? 'allow' : 'deny',
   })
   const tallies = ownTallies(part.Tallies ?? [], datacenter, (BoundsMs ?? []).length - 1)
-  return { coverage, tallies, firstSinceMs: part.FirstSinceMs }
+  const own = (part.Instances ?? []).filter((row) => WantsInstances && row.DestinationDatacenter === datacenter)
+  const instances = sanitizeDatacenterCounters(own, datacenter, 1)
+  return { coverage, tallies, instances, firstSinceMs: part.FirstSinceMs }
 }
 
 /**

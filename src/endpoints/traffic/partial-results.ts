@@ -85,9 +85,14 @@ async function readLocalTraffic(context: CallContext, args: TrafficSubqueryReque
   return reads.run(fairQueueClientKey(context), () => {
     const view = new TrafficEdgeFilter(permissions, args)
     const { tallies, isTruncated } = traffic.read(args.BoundsMs ?? [], (edge) => view.shows(edge), args.MaxTallies)
+    const instances = args.WantsInstances
+      ? traffic.instances.read(args.BoundsMs ?? [], (row) => view.showsInstance(row), args.MaxTallies)
+      : undefined
     const reporting = state.read((tx) => countReportingProxiesByService(tx, traffic.reporters())).value
     return ServerTrafficResult.of({
       SinceMs: sinceMs,
+      Instances: instances?.tallies ?? null,
+      HasAllInstances: instances?.isTruncated === false,
       Reporting: reporting.filter(({ Service }) => view.canRead(Service)),
       Tallies: view.apply(tallies),
       IsTruncated: isTruncated,
@@ -162,6 +167,7 @@ export function collectDatacenterTraffic(
       const { proxies, silent } = state.read((tx) => computeTrafficReportCoverage(tx, reporting, canRead)).value
       const tallies = mergeEdgeCounters(parts.flatMap(({ Tallies }) => Tallies ?? []))
       const isTooLarge = tallies.length > args.MaxTallies || silent.length > MAX_NON_REPORTING_SERVICES
+      const instances = mergeEdgeCounters(parts.flatMap(({ Instances }) => Instances ?? []))
       const problems = missing.map(({ server, problem }) => `server ${server}: ${problem}`)
       return DatacenterTrafficResult.of({
         Status: missing.length === 0 ? 'ok' : 'partial',
@@ -169,6 +175,8 @@ export function collectDatacenterTraffic(
         SinceMs: Math.max(0, ...parts.map(({ SinceMs }) => SinceMs)),
         FirstSinceMs: parts.length === 0 ? 0 : Math.min(...parts.map(({ SinceMs }) => SinceMs)),
         Proxies: proxies,
+        Instances: instances.slice(0, args.MaxTallies),
+        HasAllInstances: instances.length <= args.MaxTallies && parts.every(({ HasAllInstances }) => HasAllInstances),
         SilentServices: silent.slice(0, MAX_NON_REPORTING_SERVICES),
         IsTruncated: isTooLarge || parts.some(({ IsTruncated }) => IsTruncated),
         AllowsWithoutIntention,

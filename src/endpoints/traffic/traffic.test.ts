@@ -54,6 +54,7 @@ async function world(context: TestContext, names: readonly string[], options: Fe
   const request = (query: Partial<TrafficQueryRequest>) => TrafficQueryRequest.of({ WindowMs: 10_000, ...query })
   return {
     all,
+    stores,
     clock,
     report(datacenter: string, service: string, samples: readonly Partial<TrafficSample>[], id = service) {
       const complete = samples.map((each) => TrafficSample.of(each))
@@ -366,4 +367,36 @@ test('a limit drops the same edges, whichever server of the datacenter is asked'
     const { Tallies, IsTruncated } = await mesh.all.of('dc1').endpoints.call(queryDatacenterTraffic, request)
     assert.deepEqual([Tallies?.map(({ Source }) => Source), IsTruncated], [['s1'], true])
   }
+})
+
+test('statuses are added up across datacenters', async (context) => {
+  const mesh = await world(context, ['dc1', 'dc2'])
+  const calls = (Code: number) => ({ Peer: 'api', PeerDatacenter: 'dc1', Requests: 2, Statuses: [{ Code, Count: 2 }] })
+  mesh.report('dc1', 'web', [200, 200, 404, 999].map(calls))
+  mesh.report('dc2', 'web', [200, 14].map(calls))
+  mesh.clock.advance(1_000)
+  assert.deepEqual((await mesh.summary()).Services?.[0]?.Figures.Statuses, { 200: 6, 404: 2, UNAVAILABLE: 2 })
+})
+
+test('pods are listed on request, if the token may read their service and their node', async (context) => {
+  const mesh = await world(context, ['dc1', 'dc2'], ACLS)
+  for (const datacenter of ['dc1', 'dc2']) {
+    await mesh.grant(datacenter, 'service "api" { policy = "read" } node "n1" { policy = "read" }')
+    for (const [service, Node] of [
+      ['api', 'n1'],
+      ['api', 'n2'],
+      ['db', 'n1'],
+    ] as const)
+      mesh.stores
+        .get(datacenter)
+        ?.instances.report(service, { Node, Instance: 'p' }, [TrafficSample.of({ Requests: 3 })])
+  }
+  mesh.clock.advance(1_000)
+  const { Instances, Datacenters } = await mesh.summary({ Token: TOKEN, WantsInstances: true })
+  assert.deepEqual(
+    Instances?.map(({ Figures, ...names }) => `${Object.values(names)} ${Figures.Requests}`),
+    ['api,dc1,n1,p 3', 'api,dc2,n1,p 3'],
+  )
+  assert.ok(Datacenters?.every(({ LacksInstances }) => !LacksInstances))
+  assert.deepEqual((await mesh.summary({ Token: TOKEN })).Instances, [])
 })

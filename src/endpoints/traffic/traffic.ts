@@ -19,6 +19,7 @@ import {
   computeTrafficStats,
   MAX_QUERY_WINDOW_MS,
   mergeEdgeCounters,
+  parseInstanceSource,
   TRAFFIC_REPORT_INTERVAL_MS,
 } from '#traffic'
 import { type CallContext, defineCallOperation } from '../operation.ts'
@@ -45,7 +46,7 @@ export const summary = defineCallOperation({
   run: (context, args) =>
     shared(requireTrafficQueryState(context).summaries, context, args, async () => {
       const [StartMs, EndMs] = alignQueryWindow(...periodOf(context, args))
-      const { coverage, tallies, view, firstSinceMs } = await queryTrafficInAllDatacenters(context, args, [
+      const { coverage, tallies, instances, view, firstSinceMs } = await queryTrafficInAllDatacenters(context, args, [
         StartMs,
         EndMs,
       ])
@@ -62,7 +63,12 @@ export const summary = defineCallOperation({
         Destination: IsGroupedByDatacenter ? '' : edge.Destination,
         DestinationDatacenter: edge.DestinationDatacenter,
       }))
-      return TrafficSummary.of({ StartMs, EndMs, Datacenters: coverage, Services: services, Edges: edges })
+      const Instances = sums(instances, figures, (row) => ({
+        Service: row.Destination,
+        Datacenter: row.DestinationDatacenter,
+        ...parseInstanceSource(row.Source)!,
+      }))
+      return TrafficSummary.of({ StartMs, EndMs, Datacenters: coverage, Services: services, Edges: edges, Instances })
     }),
 })
 

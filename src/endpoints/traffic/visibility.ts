@@ -8,7 +8,7 @@
  */
 import { foldCase, isNamespaceName, splitQualifiedName } from '#base'
 import type { TrafficEdgeCounters, TrafficQueryRequest } from '#codec'
-import { type EdgeServicePair, MAX_PEER_NAME_LENGTH, mergeEdgeCounters } from '#traffic'
+import { type EdgeServicePair, MAX_PEER_NAME_LENGTH, mergeEdgeCounters, parseInstanceSource } from '#traffic'
 import type { AclPermissions, TokenAgnosticPermissions } from '../permissions.ts'
 import { trafficError } from './errors.ts'
 
@@ -78,6 +78,13 @@ export class TrafficEdgeFilter {
   shows({ Source, SourceDatacenter, Destination, DestinationDatacenter }: EdgeServicePair): boolean {
     if (!this.canRead(Destination)) return false
     return this.matches(Destination, DestinationDatacenter) || this.matches(Source, SourceDatacenter)
+  }
+
+  /** Whether an instance's counters are shown. As in the catalog, the token must be able to read its node too. */
+  showsInstance({ Source, Destination, DestinationDatacenter }: EdgeServicePair): boolean {
+    if (!this.canRead(Destination) || !this.matches(Destination, DestinationDatacenter)) return false
+    const instance = parseInstanceSource(Source)
+    return instance !== undefined && this.#permissions.allows.nodeRead(instance.Node)
   }
 
   /**

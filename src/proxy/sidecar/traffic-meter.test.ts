@@ -47,7 +47,7 @@ async function withFailover(protocol: string, app: Server, rules: Wanted['rules'
   return { api, web, port, clock }
 }
 
-type Count = Exclude<keyof TrafficSample, 'Peer' | 'PeerDatacenter' | 'IsInbound' | 'Latency'>
+type Count = Exclude<keyof TrafficSample, 'Peer' | 'PeerDatacenter' | 'IsInbound' | 'Latency' | 'Statuses'>
 
 /** Collects reports until a peer's totals reach the expected values. @returns all samples */
 async function counted(proxy: Sidecar, peer: string, wanted: Partial<Record<Count, number>>): Promise<TrafficSample[]> {

@@ -1,12 +1,12 @@
 /**
  * Collects the traffic that Envoys report through the metrics service (bootstrap/traffic-reports.ts).
  */
-import { type Clock, HanseError, type Timer } from '#base'
+import { type Clock, HanseError, lazy, type Timer } from '#base'
 import type { NodeService } from '#codec'
 import { configEntrySourceForReads, resolvePreparedQuery } from '#endpoints'
 import { additionalProxyIds, MAX_ADDITIONAL_PROXIES } from '#mesh'
 import type { ReadTx, State } from '#state'
-import { proxyInstanceKey, type ReachedLimits, type TrafficSink } from '#traffic'
+import { type InstanceTrafficStore, proxyInstanceKey, type ReachedLimits, type TrafficSink } from '#traffic'
 import { type CalledService, findServiceForCluster } from './callees.ts'
 import { overflowToSample, servicesWithLimit } from './limit-samples.ts'
 import {
@@ -17,7 +17,7 @@ import {
   statSuffixes,
 } from './metrics-report.ts'
 import { type ReportingProxy, serviceOfProxy } from './report-streams.ts'
-import { clusterStatsToSamples } from './samples.ts'
+import { clusterStatsToSamples, receivedSamples } from './samples.ts'
 
 /** TTL and maximum size of the cache that maps cluster names to called services. */
 const CALLEES = { ttlMs: 5_000, max: 20_000 }
@@ -36,6 +36,7 @@ interface KnownCallee {
 export interface TrafficCollectorDependencies {
   readonly sink: TrafficSink
   readonly limits: Pick<ReachedLimits, 'report'>
+  readonly instances?: Pick<InstanceTrafficStore, 'report'>
   readonly state: State
   readonly clock: Clock
   /** The configured domain, which is the name suffix of a mesh gateway's server clusters. */
@@ -47,7 +48,7 @@ export interface TrafficCollectorDependencies {
 /** Delivers the reports of one server's Envoys to its traffic store. */
 export class EnvoyTrafficCollector {
   readonly #dependencies: TrafficCollectorDependencies
-  readonly #gatewaySuffixes: StatSuffixes
+  readonly #gatewaySuffixes: () => StatSuffixes
   readonly #callees = new Map<string, KnownCallee>()
   /**
    * Prunes `#callees`. A timer is needed so that these client-supplied names are freed even if no more reports arrive.
@@ -56,14 +57,14 @@ export class EnvoyTrafficCollector {
 
   constructor(dependencies: TrafficCollectorDependencies) {
     this.#dependencies = dependencies
-    this.#gatewaySuffixes = statSuffixes(dependencies.domain)
+    this.#gatewaySuffixes = lazy(() => statSuffixes(dependencies.domain))
   }
 
   /** Handles one StreamMetricsMessage. @throws Error if it is malformed */
   receive(message: Buffer, proxy: ReportingProxy): void {
     const { sink, clock, onGateway } = this.#dependencies
     const { node, service } = proxy
-    const suffixes = service.Kind === 'mesh-gateway' ? this.#gatewaySuffixes : undefined
+    const suffixes = service.Kind === 'mesh-gateway' ? this.#gatewaySuffixes() : undefined
     const overflows: Overflow[] = []
     const clusters = readMetricsReport(message, suffixes, overflows)
     if (this.#callees.size >= CALLEES.max) this.#callees.clear()
@@ -77,9 +78,20 @@ export class EnvoyTrafficCollector {
     const samples =
       service.Kind === 'terminating-gateway' ? [] : clusterStatsToSamples(clusters, (name) => this.#calleeOf(name))
     sink.report({ service: serviceOfProxy(service), proxy: proxyInstanceKey(node, service.ID) }, samples)
+    const others = this.#additionalProxies(proxy)
     // All outbound calls are attributed to the primary service, so the other services would appear not to be reporting.
-    for (const other of this.#additionalProxies(proxy))
+    for (const other of others)
       sink.report({ service: serviceOfProxy(other), proxy: proxyInstanceKey(node, other.ID) }, [])
+    if (service.Kind === 'connect-proxy') this.#reportReceived(node, [service, ...others], clusters)
+  }
+
+  #reportReceived(Node: string, proxies: readonly NodeService[], clusters: ReadonlyMap<string, ClusterStats>): void {
+    const services = proxies.map(serviceOfProxy)
+    for (const [service, samples] of Map.groupBy(receivedSamples(clusters, services), ({ Peer }) => Peer)) {
+      const proxy = proxies[services.indexOf(service)]!
+      const Instance = proxy.Meta?.['pod-name'] || proxy.Proxy.DestinationServiceID || proxy.ID
+      this.#dependencies.instances?.report(service, { Node, Instance }, samples)
+    }
   }
 
   readonly #forgetCallees = (): void => {

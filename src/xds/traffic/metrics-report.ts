@@ -4,12 +4,13 @@
  *
  * Source: Envoy's metrics_service.proto (StreamMetricsMessage), and Prometheus' metrics.proto (MetricFamily).
  */
-import { GRPC_SERVER_ERRORS, type ProxyLimit } from '#traffic'
+import { lazy } from '#base'
+import type { StatusCount } from '#codec'
+import { isCountedStatus, isGrpcStatus, type ProxyLimit } from '#traffic'
+import { LOCAL_APP_CLUSTER } from '../resources/inbound/local-cluster.ts'
 import { CLUSTER_LIMIT_STATS, CLUSTER_STAT_FIELDS, INBOUND_LIMIT_STATS } from './protocol.ts'
 
-/** gRPC failure counts, summed over all methods: one for UNAVAILABLE, and one for all other server errors. */
-type GrpcStat = 'grpcUnavailable' | 'grpcErrors'
-type Stat = (typeof CLUSTER_STAT_FIELDS)[keyof typeof CLUSTER_STAT_FIELDS] | GrpcStat
+type Stat = (typeof CLUSTER_STAT_FIELDS)[keyof typeof CLUSTER_STAT_FIELDS]
 
 /**
  * One cluster's statistics in an Envoy metrics report. Counters are the increase since the previous report;
@@ -20,6 +21,8 @@ export interface ClusterStats extends Record<Stat, number> {
   latency: number
   /** Pairs of a quantile, from 0 to 1, and its response time in milliseconds. */
   quantiles: number[]
+  /** The responses for each status. gRPC failures are summed over all methods. */
+  statuses: { readonly Code: number; Count: number }[]
 }
 
 /** How often Envoy has reached a limit since its previous report. `cluster` is empty for the limit of a filter. */
@@ -46,16 +49,22 @@ const PREFIX = 'cluster.'
 const GRPC_INFIX = '.consul.grpc.'
 /** Matches the scope of a gRPC method in a cluster that is not an upstream, such as the application's cluster. */
 const LOCAL_GRPC_SCOPE = /^[^.]+\.grpc\.(?!default\.)/
-const GRPC_UNAVAILABLE = 14
+const LOCAL_PREFIX = Buffer.from(PREFIX + LOCAL_APP_CLUSTER)
+/** Matches the scope of one of the application's clusters, or of a gRPC method in it. */
+const LOCAL_SCOPE = new RegExp(`^cluster\\.(${LOCAL_APP_CLUSTER}[^.]*)(\\.grpc\\.|$)`)
+const STATUSES = Array.from({ length: 600 }, (_, code) => code).filter(isCountedStatus)
+const HTTP_STATUS_STATS = STATUSES.filter((code) => !isGrpcStatus(code)).map(
+  (code) => [`upstream_rq_${code}`, code] as const,
+)
 /**
- * The name suffixes of the statistics to read. Each traffic suffix includes the domain at the end of the cluster's
- * name. That excludes the duplicates that Envoy keeps under `<cluster>.retry`, `.external` and others.
+ * The name suffixes of the statistics to read; a number stands for a status. Each traffic suffix includes the end of the
+ * cluster's name. That excludes the duplicates that Envoy keeps under `<cluster>.retry`, `.external` and others.
  */
-const endingsOf = (domains: readonly string[]) => [
-  ...domains.flatMap((domain) =>
-    Object.entries(CLUSTER_STAT_FIELDS).map(([name, stat]) => ({
+const endingsOf = (clusterEnds: readonly string[]) => [
+  ...clusterEnds.flatMap((end) =>
+    [...Object.entries(CLUSTER_STAT_FIELDS), ...HTTP_STATUS_STATS].map(([name, stat]) => ({
       stat,
-      bytes: Buffer.from(`.${domain}.${name}`),
+      bytes: Buffer.from(`${end}.${name}`),
       nameBytes: name.length,
     })),
   ),
@@ -65,13 +74,13 @@ const endingsOf = (domains: readonly string[]) => [
     bytes: Buffer.from(name in INBOUND_LIMIT_STATS ? name : `.${name}`),
     nameBytes: name.length,
   })),
-  ...GRPC_SERVER_ERRORS.map((code) => ({
-    stat: code === GRPC_UNAVAILABLE ? ('grpcUnavailable' as const) : ('grpcErrors' as const),
+  ...STATUSES.filter(isGrpcStatus).map((code) => ({
+    stat: code,
     bytes: Buffer.from(`.${code}`),
     nameBytes: `${code}`.length,
   })),
 ]
-const isGrpc = (stat: Stat): stat is GrpcStat => stat === 'grpcErrors' || stat === 'grpcUnavailable'
+const isGrpc = (stat: Stat | number): boolean => typeof stat === 'number' && isGrpcStatus(stat)
 /** Hashes the last two bytes of a name. */
 const endingKey = (name: Buffer, end: number): number => (name[end - 2]! * 31 + name[end - 1]!) & 1023
 
@@ -79,15 +88,17 @@ const endingKey = (name: Buffer, end: number): number => (name[end - 2]! * 31 + 
  * Builds the lookup table from endingKey() to the matching suffixes. Most slots are empty. The table covers clusters
  * whose names end in `domain` or in `.consul`, the end of every trust domain.
  */
-export function statSuffixes(domain = 'consul') {
-  const all = endingsOf([...new Set(['consul', domain.replace(/\.+$/, '').toLowerCase()])])
-  return Array.from({ length: 1024 }, (_, key) => {
-    const endings = all.filter(({ bytes }) => endingKey(bytes, bytes.length) === key)
-    return endings.length > 0 ? endings : undefined
-  })
+export const statSuffixes = (domain = 'consul'): StatSuffixes =>
+  suffixTable([...new Set(['.consul', `.${domain.replace(/\.+$/, '').toLowerCase()}`])])
+
+function suffixTable(clusterEnds: readonly string[]) {
+  const byKey = Map.groupBy(endingsOf(clusterEnds), ({ bytes }) => endingKey(bytes, bytes.length))
+  return Array.from({ length: 1024 }, (_, key) => byKey.get(key))
 }
-export type StatSuffixes = ReturnType<typeof statSuffixes>
-const SERVICE_SUFFIXES = statSuffixes()
+export type StatSuffixes = ReturnType<typeof suffixTable>
+const serviceSuffixes = lazy(statSuffixes)
+/** The names of the application's clusters have no common end. */
+const localSuffixes = lazy(() => suffixTable(['']))
 
 /** Protobuf tags: the field number, shifted, and the wire type. */
 const TAG = {
@@ -154,14 +165,18 @@ class Cursor {
    * Reads a statistic's name; undefined if the statistic is not needed. The suffix is checked on the raw bytes first,
    * because decoding strings is the most expensive step.
    */
-  wantedName(end: number): { readonly stat: Stat; readonly cluster: string } | Omit<Overflow, 'count'> | undefined {
+  wantedName(
+    end: number,
+  ): { readonly stat: Stat | number; readonly cluster: string } | Omit<Overflow, 'count'> | undefined {
     const stop = this.span(end)
     const start = this.at
     const name = this.#bytes
     this.at = stop
     if (stop - start < PREFIX.length || stop - start > MAX_NAME_BYTES) return undefined
-    const endings = this.#suffixes[endingKey(name, stop)]
-    if (endings === undefined) return undefined
+    const key = endingKey(name, stop)
+    if (this.#suffixes[key] === undefined) return undefined
+    const isLocal = this.#isLocal(start)
+    const endings = (isLocal ? localSuffixes() : this.#suffixes)[key]!
     for (let each = 0; each < endings.length; each++) {
       const ending = endings[each]!
       const { bytes, nameBytes } = ending
@@ -174,10 +189,19 @@ class Cursor {
         return from === start ? { limit: ending.limit, cluster: '' } : undefined
       const { cluster, hasMethod } = this.#scope(start, stop - nameBytes - 1 - start)
       if (cluster === undefined) return undefined
-      if ('stat' in ending) return isGrpc(ending.stat) === hasMethod ? { stat: ending.stat, cluster } : undefined
+      // The name of an upstream can start like that of the application's cluster.
+      const isDuplicate = isLocal && cluster.includes('.') && !cluster.endsWith('.consul')
+      if ('stat' in ending)
+        return !isDuplicate && isGrpc(ending.stat) === hasMethod ? { stat: ending.stat, cluster } : undefined
       return hasMethod || LOCAL_GRPC_SCOPE.test(cluster) ? undefined : { limit: ending.limit, cluster }
     }
     return undefined
+  }
+
+  #isLocal(start: number): boolean {
+    let at = LOCAL_PREFIX.length - 1
+    while (at >= 0 && this.#bytes[start + at] === LOCAL_PREFIX[at]) at--
+    return at < 0
   }
 
   /** Decodes a statistic's name without its last component. Results are cached, one per hash of the bytes. */
@@ -190,7 +214,8 @@ class Cursor {
     const infix = text.indexOf(GRPC_INFIX)
     const stop = infix < 0 ? text.length : infix + '.consul'.length
     const cluster = text.startsWith(PREFIX) ? text.slice(PREFIX.length, stop) : undefined
-    const scope = { start, length, cluster, hasMethod: infix >= 0 }
+    const [, local, method] = LOCAL_SCOPE.exec(text) ?? []
+    const scope = { start, length, cluster: local ?? cluster, hasMethod: infix >= 0 || Boolean(method) }
     this.#scopes.set(hash, scope)
     return scope
   }
@@ -219,10 +244,7 @@ class Cursor {
 const noStats = (): ClusterStats => ({
   responses: 0,
   errors: 0,
-  gatewayTimeouts: 0,
   timeouts: 0,
-  grpcUnavailable: 0,
-  grpcErrors: 0,
   attempts: 0,
   latency: 0,
   connections: 0,
@@ -232,55 +254,52 @@ const noStats = (): ClusterStats => ({
   bytesSent: 0,
   bytesReceived: 0,
   quantiles: [],
+  statuses: [],
 })
 
 /**
- * Returns the statistics of the mesh's clusters, keyed by each cluster's stat name.
+ * Returns the statistics of the mesh's and the application's clusters, keyed by each cluster's stat name.
  *
  * @param overflows - receives the limits that Envoy has reached
  * @throws Error if the message is malformed, or has too many clusters or a value out of range
  */
 export function readMetricsReport(
   message: Buffer,
-  suffixes = SERVICE_SUFFIXES,
+  suffixes = serviceSuffixes(),
   overflows: Overflow[] = [],
 ): Map<string, ClusterStats> {
   const clusters = new Map<string, ClusterStats>()
-  const grpcCounts: GrpcCount[] = []
+  const statuses: Found['statuses'] = []
   const cursor = new Cursor(message, suffixes)
   const end = message.length
-  const found = { clusters, grpcCounts, overflows }
+  const found = { clusters, statuses, overflows }
   while (cursor.at < end) {
     const tag = cursor.varint(end)
     if (tag === TAG.family) readFamily(cursor, cursor.span(end), found)
     else cursor.skip(tag, end)
   }
-  // Add gRPC counts only to clusters that other statistics have reported. Any caller can craft a method name that makes
-  // an inbound statistic look like an upstream cluster's.
-  for (const { cluster, stat, count } of grpcCounts) {
-    const stats = clusters.get(cluster)
-    if (stats) stats[stat] += count
+  // Add statuses only to clusters that other statistics have reported. Any caller can craft a gRPC method name that
+  // makes an inbound statistic look like an upstream cluster's.
+  for (const { cluster, Code, Count } of statuses) {
+    const own = clusters.get(cluster)?.statuses
+    const known = own?.find((each) => each.Code === Code)
+    if (known) known.Count += Count
+    else own?.push({ Code, Count })
   }
   return clusters
 }
 
 interface Found {
   readonly clusters: Map<string, ClusterStats>
-  readonly grpcCounts: GrpcCount[]
+  readonly statuses: (StatusCount & { readonly cluster: string })[]
   readonly overflows: Overflow[]
-}
-
-interface GrpcCount {
-  readonly cluster: string
-  readonly stat: GrpcStat
-  readonly count: number
 }
 
 /**
  * Reads one statistic (a MetricFamily). Envoy writes the name first, so the rest of an unwanted statistic is not even
  * read.
  */
-function readFamily(cursor: Cursor, end: number, { clusters, grpcCounts, overflows }: Found): void {
+function readFamily(cursor: Cursor, end: number, { clusters, statuses, overflows }: Found): void {
   const wanted = cursor.at < end && cursor.varint(end) === TAG.name ? cursor.wantedName(end) : undefined
   if (wanted === undefined) {
     cursor.at = end
@@ -292,9 +311,9 @@ function readFamily(cursor: Cursor, end: number, { clusters, grpcCounts, overflo
     return
   }
   const { stat, cluster } = wanted
-  if (isGrpc(stat)) {
-    const count = readMetrics(cursor, end, noStats(), stat)[stat]
-    if (count > 0) grpcCounts.push({ cluster, stat, count })
+  if (typeof stat === 'number') {
+    const Count = readMetrics(cursor, end, noStats(), 'responses').responses
+    if (Count > 0) statuses.push({ cluster, Code: stat, Count })
     return
   }
   let stats = clusters.get(cluster)

@@ -33,7 +33,6 @@ export const MAX_TRAFFIC_REPORT_BYTES = 4 * 1024 * 1024
 export const CLUSTER_STAT_FIELDS = {
   upstream_rq_completed: 'responses',
   upstream_rq_5xx: 'errors',
-  upstream_rq_504: 'gatewayTimeouts',
   upstream_rq_timeout: 'timeouts',
   upstream_rq_total: 'attempts',
   upstream_rq_time: 'latency',

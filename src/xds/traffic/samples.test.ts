@@ -8,7 +8,7 @@ import type { ConfigEntrySource } from '#mesh'
 import { findServiceForCluster } from './callees.ts'
 import { quantilesToLatencyPoints } from './latency.ts'
 import { MAX_CLUSTERS_PER_REPORT, readMetricsReport } from './metrics-report.ts'
-import { clusterStatsToSamples } from './samples.ts'
+import { clusterStatsToSamples, receivedSamples } from './samples.ts'
 import { clusterOf, metricsReport, QUANTILES, TRUST_DOMAIN } from './testing/report-fixture.ts'
 
 const RESOLVERS = [
@@ -71,6 +71,7 @@ test('retries, and the copies of a statistic, are not counted as requests', () =
   assert.deepEqual(sample, {
     ...{ Peer: 'api', PeerDatacenter: 'dc1', IsInbound: false, Requests: 10, Errors: 1, Denied: 0, Latency: [] },
     ...{ Connections: 2, FailedConnections: 1, OpenConnections: 2, BytesSent: 500, BytesReceived: 900 },
+    Statuses: [{ Code: 200, Count: 9 }],
   })
 })
 
@@ -116,6 +117,21 @@ test('the method or the status of a gRPC call cannot name another callee', () =>
   assert.deepEqual(
     found.map(({ Peer, Requests, Errors }) => [Peer, Requests, Errors]),
     [['api', 1, 0]],
+  )
+})
+
+test("the application's clusters count for their own services, without copies or upstreams of a similar name", () => {
+  const stats = { upstream_rq_completed: 3, upstream_rq_200: 3, 'external.upstream_rq_200': 3, 'grpc.a.B.Get.13': 1 }
+  const clusters = { local_app: stats, local_app_shop_b_80_grpc: stats, [clusterOf('local_app')]: stats }
+  const found = [
+    ...receivedSamples(readMetricsReport(metricsReport(clusters)), ['shop', 'shop_b']),
+    ...samples(clusters),
+  ]
+  assert.deepEqual(
+    found.map(
+      ({ Peer, Requests, Errors, Statuses }) => `${Peer} ${Requests} ${Errors} ${Statuses?.map(Object.values)}`,
+    ),
+    ['shop 3 1 200,3,13,1', 'shop_b 3 1 200,3,13,1', 'local_app 3 1 200,3,13,1'],
   )
 })
 

@@ -6,9 +6,13 @@
  * responses are then attributed to its members in proportion to their attempts.
  */
 import type { TrafficSample } from '#codec'
+import { GRPC_SERVER_ERRORS } from '#traffic'
+import { LOCAL_APP_CLUSTER } from '../resources/inbound/local-cluster.ts'
 import type { CalledService } from './callees.ts'
 import { quantilesToLatencyPoints } from './latency.ts'
 import type { ClusterStats } from './metrics-report.ts'
+
+const GRPC_UNAVAILABLE = 14
 
 type Sample = { -readonly [Field in keyof TrafficSample]: TrafficSample[Field] }
 
@@ -38,6 +42,23 @@ export function clusterStatsToSamples(
   return samples
 }
 
+/**
+ * Returns one sample for each of the application's clusters, with the service that it belongs to as the peer.
+ *
+ * @param services - the sidecar's services. Clusters whose names include none of them belong to the first.
+ */
+export function receivedSamples(
+  clusters: ReadonlyMap<string, ClusterStats>,
+  services: readonly string[],
+): TrafficSample[] {
+  const local = [...clusters.keys()].filter((name) => name.startsWith(LOCAL_APP_CLUSTER) && !name.includes('.'))
+  return clusterStatsToSamples(new Map(local.map((name) => [name, clusters.get(name)!])), (name) => {
+    const named = /^_(.+)_\d+_[^_]+$/.exec(name.slice(LOCAL_APP_CLUSTER.length))?.[1]
+    const service = services.find((each) => each === named) ?? services[0] ?? ''
+    return { service, datacenter: '', group: name, isMember: false }
+  })
+}
+
 const connectionSample = ({ service, datacenter }: CalledService, stats: ClusterStats): Sample => ({
   Peer: service,
   PeerDatacenter: datacenter,
@@ -51,6 +72,7 @@ const connectionSample = ({ service, datacenter }: CalledService, stats: Cluster
   BytesSent: stats.bytesSent,
   BytesReceived: stats.bytesReceived,
   Latency: [],
+  Statuses: null,
 })
 
 /**
@@ -58,8 +80,11 @@ const connectionSample = ({ service, datacenter }: CalledService, stats: Cluster
  * gRPC call is also counted as UNAVAILABLE. A timeout is also counted as a 504, unless the response had begun. If the
  * overlap is unknown, the lower estimate is used.
  */
-const errorsOf = ({ errors, grpcUnavailable, grpcErrors, timeouts, gatewayTimeouts }: ClusterStats): number =>
-  Math.max(errors, grpcUnavailable) + grpcErrors + Math.max(0, timeouts - gatewayTimeouts)
+function errorsOf({ errors, timeouts, statuses }: ClusterStats): number {
+  const count = (code: number) => statuses.find(({ Code }) => Code === code)?.Count ?? 0
+  const grpcErrors = GRPC_SERVER_ERRORS.reduce((sum, code) => sum + count(code), 0)
+  return grpcErrors + Math.max(0, errors - count(GRPC_UNAVAILABLE)) + Math.max(0, timeouts - count(504))
+}
 
 /**
  * The statistics by which an aggregate cluster's responses are attributed to its members; the first nonzero statistic
@@ -74,18 +99,18 @@ const WEIGHTS = ['attempts', 'bytesReceived', 'connectFailures'] as const
 const LATE_WEIGHTS = [...WEIGHTS, 'openConnections'] as const
 
 function shareResponses(cluster: Member, members: readonly Member[]): void {
-  const { responses, latency, quantiles } = cluster.stats
+  const { responses, latency, quantiles, statuses } = cluster.stats
   const errors = errorsOf(cluster.stats)
-  // Check all three counts: Envoy counts a response when it begins, but the latency and the gRPC status may come in a
+  // Check all counts: Envoy counts a response when it begins, but the latency and the gRPC status may come in a
   // later report.
-  if (responses === 0 && errors === 0 && latency === 0) return
+  if (responses === 0 && errors === 0 && latency === 0 && statuses.length === 0) return
   const points = quantilesToLatencyPoints(latency, quantiles)
   const weight = (responses > 0 ? WEIGHTS : LATE_WEIGHTS).find((each) => members.some(({ stats }) => stats[each] > 0))
   if (weight === undefined) {
     // Drop latencies that cannot be attributed to a member. Recording them on the aggregate cluster would show traffic
     // to a primary target that received no calls.
     const Latency = members.length > 0 && responses === 0 ? [] : points
-    Object.assign(cluster.sample, { Requests: responses, Errors: errors, Latency })
+    Object.assign(cluster.sample, { Requests: responses, Errors: errors, Latency, Statuses: statuses })
     return
   }
   const total = members.reduce((sum, { stats }) => sum + stats[weight], 0)
@@ -96,6 +121,7 @@ function shareResponses(cluster: Member, members: readonly Member[]): void {
     const part = (count: number) => Math.round((count * after) / total) - Math.round((count * before) / total)
     sample.Requests = part(responses)
     sample.Errors = part(errors)
+    sample.Statuses = statuses.map(({ Code, Count }) => ({ Code, Count: part(Count) }))
     if (after > before) sample.Latency = points.map(({ Ms, Count }) => ({ Ms, Count: (Count * stats[weight]) / total }))
     before = after
   }
