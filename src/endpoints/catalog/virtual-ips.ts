@@ -2,10 +2,10 @@
  * Virtual IP allocation. Each mesh service, and each of its named ports and individually callable pods, gets an address
  * from 240.0.0.1 upwards, which transparent proxy clients dial.
  *
- * A service gets its virtual IP when its first sidecar registers. The leader allocates virtual IPs for config entries
- * and for services in other datacenters, and releases the virtual IPs of services that are no longer registered or
- * configured. Each datacenter allocates independently, so the same address means different services in different
- * datacenters.
+ * A service gets its virtual IP when its first sidecar registers. The leader allocates virtual IPs for config entries,
+ * parents of Gateway API routes and services in other datacenters, and releases the virtual IPs of services that are no
+ * longer registered or configured. Each datacenter allocates independently, so the same address means different
+ * services in different datacenters.
  */
 import { type Clock, errorMessageOf, foldCase, isWildcardName, type Logger, type Metrics, type Timer } from '#base'
 import { activeFederationMembers } from '#ca'
@@ -119,9 +119,12 @@ function namesWithAddresses(
     for (const name of names) wanted.set(foldCase(name), name)
   }
   want(listMeshServiceNames(tx))
-  const configured = PER_SERVICE_KINDS.flatMap((kind) => tx.configEntries.ofKind(kind).map(({ Name }) => Name)).filter(
-    (name) => name !== '' && !isWildcardName(name),
-  )
+  const records = kubernetesServicesByMeshName(tx)
+  const parents = tx.kubernetesRoutes.all().flatMap(({ Services }) => Services ?? [])
+  const configured = [
+    ...PER_SERVICE_KINDS.flatMap((kind) => tx.configEntries.ofKind(kind).map(({ Name }) => Name)),
+    ...parents.flatMap(({ Service, ClusterSet }) => (!ClusterSet && records.has(foldCase(Service)) ? Service : [])),
+  ].filter((name) => name !== '' && !isWildcardName(name))
   const withoutInstances = new Set(configured.map(foldCase).filter((key) => !wanted.has(key)))
   want(configured)
   for (const state of tx.federationStates.all()) if (state.Datacenter !== here) want(remoteNames(state, here))
@@ -129,7 +132,6 @@ function namesWithAddresses(
   want(serviceImportVirtualIpNames(tx, here))
   want([...held].flatMap(([key, name]) => (!wanted.has(key) && tx.services.named(name).length > 0 ? [name] : [])))
 
-  const records = kubernetesServicesByMeshName(tx)
   const listed = new Set(
     [...records].flatMap(([service, own]) =>
       (findKubernetesServiceForVirtualIps(own)?.Hosts ?? []).map((host) => joinServiceAndPodHostName(service, host)),
