@@ -17,10 +17,13 @@ export const KUBERNETES_SERVICE_LIMITS = {
   records: 20_000,
   /** Maximum number of records per Kubernetes namespace, so that one tenant cannot exhaust the datacenter's limit. */
   recordsPerNamespace: 5_000,
+  /** Additional records for namespaces with few records, so that a few full namespaces cannot lock out all others. */
+  reserve: { records: 10_000, perNamespace: 100 },
   /** Maximum length of `ID` and `Service`. */
   nameLength: 256,
   /** Kubernetes assigns one ClusterIP per IP family. */
   clusterIps: 2,
+  externalIps: 16,
   ports: 256,
   hosts: 512,
 } as const
@@ -44,7 +47,7 @@ function nameProblem(field: string, name: string): string | undefined {
 
 /** Returns the first reason why a record is invalid, or undefined if it is valid. */
 export function findKubernetesServiceProblem(record: KubernetesService): string | undefined {
-  const { clusterIps, hosts } = KUBERNETES_SERVICE_LIMITS
+  const { clusterIps, externalIps, ports, hosts } = KUBERNETES_SERVICE_LIMITS
   return (
     findKubernetesServiceIdProblem(record.ID) ??
     labelProblem('Namespace', record.Namespace) ??
@@ -53,6 +56,8 @@ export function findKubernetesServiceProblem(record: KubernetesService): string 
     // `?` is rejected because upstream IDs use it as the separator before a port, host or datacenter.
     (/[?*]/.test(record.Service) ? `Service ${quoted(record.Service)} contains "?" or "*"` : undefined) ??
     listProblem('ClusterIPs', record.ClusterIPs ?? [], clusterIps, clusterIpProblem) ??
+    listProblem('ExternalIPs', record.ExternalIPs ?? [], externalIps, clusterIpProblem) ??
+    listProblem('ExcludedPorts', (record.ExcludedPorts ?? []).map(String), ports, () => undefined) ??
     portsProblem(record.Ports ?? []) ??
     (/^.{0,253}$/.test(record.TrafficDistribution) ? undefined : 'TrafficDistribution is too long') ??
     listProblem('Hosts', record.Hosts ?? [], hosts, (host) =>

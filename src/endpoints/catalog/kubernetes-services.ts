@@ -62,14 +62,14 @@ type Records = readonly KubernetesService[]
  * slightly over its limit, so a write that does not increase the count is always allowed.
  */
 function limitProblem(before: Records, after: Records, puts: Records): string | undefined {
-  const { records: limit, recordsPerNamespace } = KUBERNETES_SERVICE_LIMITS
-  if (after.length > Math.max(limit, before.length)) return `the datacenter has reached the limit of ${limit} records`
+  const { records: limit, recordsPerNamespace, reserve } = KUBERNETES_SERVICE_LIMITS
   if (after.length <= recordsPerNamespace) return undefined
   const [had, has] = [before, after].map((records) => Map.groupBy(records, ({ Namespace }) => Namespace))
-  const full = puts.find(
-    ({ Namespace }) =>
-      (has?.get(Namespace)?.length ?? 0) > Math.max(recordsPerNamespace, had?.get(Namespace)?.length ?? 0),
-  )
+  const growingBeyond = (count: number) =>
+    puts.find(({ Namespace }) => (has?.get(Namespace)?.length ?? 0) > Math.max(count, had?.get(Namespace)?.length ?? 0))
+  const total = growingBeyond(reserve.perNamespace) ? limit : limit + reserve.records
+  if (after.length > Math.max(total, before.length)) return `the datacenter has reached the limit of ${total} records`
+  const full = growingBeyond(recordsPerNamespace)
   return full && `namespace "${full.Namespace}" has reached the limit of ${recordsPerNamespace} records`
 }
 
