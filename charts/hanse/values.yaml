@@ -387,6 +387,8 @@ connectInject:
     defaultOverwriteProbes: true
     # Also redirect IPv6 traffic. If false, inbound and outbound IPv6 traffic bypasses mTLS and intentions.
     defaultRedirectIPv6: true
+    # The CIDRs in which sidecars route the externalIPs of Services over mTLS, with defaults 0.3. Any Service can claim these addresses.
+    externalIPRanges: []
   cni:
     # Install the redirection rules from a privileged DaemonSet (the redirector), so that application pods do not need NET_ADMIN.
     enabled: false

@@ -74,7 +74,7 @@ export function startGrpcServices(
         onGateway,
       })
       const defaultAllow = isDefaultIntentionAllow(acl)
-      const denials = new DenialCollector({ sink: traffic, state, clock, metrics, defaultAllow })
+      const denials = new DenialCollector({ sink: traffic, state, clock, metrics, defaultAllow, defaults })
       methods.set(STREAM_ACCESS_LOGS_METHOD_PATH, (call) =>
         reports.serve(call, (message, proxy) => denials.collect(message, proxy)),
       )

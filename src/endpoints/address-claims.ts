@@ -4,14 +4,18 @@
  * rest of the record.
  */
 import type { ConfigEntry, NodeService } from '#codec'
-import { CLUSTER_IP_TAGS } from '#mesh'
+import { CLUSTER_IP_TAGS, isPodRegistration } from '#mesh'
 import type { AclSettingsAndTokens } from './acl-settings.ts'
 import type { AclPermissions, AuthorizationContext } from './permissions.ts'
 
-type Instance = Partial<Pick<NodeService, 'TaggedAddresses'>>
+type Instance = Partial<Pick<NodeService, 'TaggedAddresses' | 'Address' | 'Meta'>>
 
-const virtualAddressesOf = (instance: Instance | undefined): readonly string[] =>
-  CLUSTER_IP_TAGS.flatMap((tag) => instance?.TaggedAddresses?.[tag]?.Address || [])
+const virtualAddressesOf = (instance: Instance = {}): readonly string[] => [
+  ...CLUSTER_IP_TAGS.flatMap((tag) => instance.TaggedAddresses?.[tag]?.Address || []),
+  ...(isPodRegistration(instance)
+    ? [`pod ${instance.Address} ${instance.TaggedAddresses?.['dual_stack']?.Address}`]
+    : []),
+]
 
 function destinationsOf(entry: ConfigEntry | undefined): readonly string[] {
   const destination = entry?.Kind === 'service-defaults' ? entry.Destination : undefined
@@ -23,7 +27,7 @@ function authorizeClaims(permissions: AclPermissions, claims: readonly string[],
   if (claims.some((claim) => !held.has(claim))) permissions.need(permissions.allows.meshWrite(), 'mesh:write')
 }
 
-/** Authorizes an instance's `virtual` tagged addresses. @throws HanseError PERMISSION_DENIED */
+/** Authorizes an instance's `virtual` tagged addresses, and a pod's IPs. @throws HanseError PERMISSION_DENIED */
 export function authorizeVirtualAddresses(
   permissions: AclPermissions,
   acl: AclSettingsAndTokens,

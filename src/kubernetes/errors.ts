@@ -207,6 +207,12 @@ export const kubernetesError = errorTable({
       `The pod receives no mesh traffic for some of its Services (${names}), because ${reason}`,
     hint: () => 'add the label consul.hashicorp.com/service-ignore: "true" to Services that the mesh does not need',
   },
+  SERVICE_EXTERNAL_IP: {
+    status: 422,
+    message: ({ address }: { address: string }) => `Calls from the mesh to the external IP ${address} do not use mTLS`,
+    hint: () =>
+      'call the ClusterIP, or add the address to the Helm value connectInject.transparentProxy.externalIPRanges',
+  },
   SERVICE_LIMIT: {
     status: 422,
     message: ({ reason }: { reason: string }) => `The Service exceeds a limit of the mesh: ${reason}`,

@@ -177,12 +177,13 @@ export class SharedSidecarInputs implements WatchHandle {
       routingOf ? applyRoutesToExplicitUpstream(query, built[index]!, routingOf, here) : built[index]!,
     )
     const implicit = unnamed && { routes: unnamed.routes, upstreams: built.slice(questions.length) }
-    const transparent = implicit && routingOf ? applyRoutesToImplicitUpstreams(implicit, routingOf, here) : implicit
+    const routed = implicit && routingOf ? applyRoutesToImplicitUpstreams(implicit, routingOf, here) : implicit
+    const transparent = routed && { ...routed, addresses: unnamed?.addresses }
     const warnings = [...new Set([...this.#upstreams.warnings, ...this.#routes.warnings])]
     const serviceInputs = this.#serviceInputs.get(
       [
         ...[caRoots, defaults, intentions, jwtProviders, mesh, leaf, ...upstreams.map(({ upstream }) => upstream)],
-        ...[...(transparent ? transparentProxyRulesCacheKey(transparent) : []), ...warnings],
+        ...[...(transparent ? transparentProxyRulesCacheKey(transparent) : []), transparent?.addresses, ...warnings],
       ],
       () => ({ caRoots, trustDomain, defaults, intentions, jwtProviders, mesh, leaf, warnings }),
     )

@@ -151,6 +151,11 @@ export class WatchFactory {
     this.#owner = owner
   }
 
+  /** Rebuilds the proxy config. */
+  notify(): void {
+    this.#owner.onChange()
+  }
+
   /** Creates an alarm that rebuilds the proxy config. */
   alarm(): Alarm {
     return new Alarm(this.dependencies.clock, this.#owner.onChange)

@@ -223,6 +223,7 @@ still be running during an upgrade. Settings added since then therefore go in a 
       "metrics" (dict "enabled" $showsMetrics "scrapePort" (int $inject.metrics.defaultPrometheusScrapePort)
         "scrapePath" $inject.metrics.defaultPrometheusScrapePath "merged" $inject.metrics.defaultEnableMerging)) -}}
 {{- if .Values.global.disruptionBudgets -}}{{- $_ := set $settings "disruptionBudgets" true -}}{{- end -}}
+{{- with $inject.transparentProxy.externalIPRanges -}}{{- $_ := set $settings.injection "externalIPRanges" . -}}{{- end -}}
 {{- with .Values.global.defaults -}}{{- $_ := set $settings "defaults" . -}}{{- end -}}
 {{- toJson $settings }}
 {{- end -}}

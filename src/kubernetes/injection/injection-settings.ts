@@ -28,6 +28,8 @@ export const InjectionSettings = struct('InjectionSettings', {
   transparentProxy: bool,
   overwriteProbes: bool,
   redirectIPv6: bool,
+  /** The CIDRs in which sidecars route the `externalIPs` of Services. */
+  externalIPRanges: list(string),
   /**
    * Port of the per-node redirector, which installs the pods' traffic redirection rules; 0 if each pod's init container
    * installs them.

@@ -4,11 +4,12 @@
  * Kubernetes Services.
  */
 import { isIP } from 'node:net'
-import { canonicalHost } from '#base'
+import { canonicalHost, type Defaults } from '#base'
 import { type ClusterSetService, ImplicitUpstream, type KubernetesService, type KubernetesServicePort } from '#codec'
-import { joinServiceAndPodHostName, joinServiceAndPortName, upstreamId } from '../names.ts'
+import { isL7Protocol, joinServiceAndPodHostName, joinServiceAndPortName, upstreamId } from '../names.ts'
 import { resolveServiceImportPort, serviceImportUpstreamIdSuffix } from './cluster-set.ts'
 import { isAddressAcceptedByEnvoy } from './endpoints.ts'
+import type { AddressPort } from './types.ts'
 import type { ServicePortSettings, UpstreamQuery } from './upstreams.ts'
 
 /** The named port that an upstream selects, and the settings of the corresponding Kubernetes Service port. */
@@ -25,6 +26,8 @@ export interface ImplicitUpstreamRoute extends PortSelection {
   readonly virtualPorts: readonly number[]
   /** The ClusterIPs and ports that route to the upstream. Port 0 matches any port without a route of its own. */
   readonly clusterIps: readonly { readonly address: string; readonly port: number }[]
+  /** The load balancer and external IPs that route to the upstream. */
+  readonly externalIps?: readonly AddressPort[]
 }
 
 const canonicalIps = (addresses: readonly string[] | null): readonly string[] =>
@@ -51,9 +54,14 @@ export function explicitUpstreamPortSettings(
 }
 
 /** Returns the routes of one callable service, named port or pod. The first route is the catch-all (`isFallback`). */
-export function buildImplicitUpstreamRoutes(called: ImplicitUpstream, here: string): readonly ImplicitUpstreamRoute[] {
+export function buildImplicitUpstreamRoutes(
+  called: ImplicitUpstream,
+  here: string,
+  defaults?: Defaults,
+): readonly ImplicitUpstreamRoute[] {
   type Draft = ImplicitUpstreamRoute & {
     virtualPorts: number[]
+    externalIps: AddressPort[]
     clusterIps: ImplicitUpstreamRoute['clusterIps'][number][]
   }
   const routes = new Map<string, Draft>()
@@ -61,12 +69,24 @@ export function buildImplicitUpstreamRoutes(called: ImplicitUpstream, here: stri
     const id = idOf(called, selection, here)
     const known = routes.get(id)
     if (known) return known
-    const route = { ...selection, called, id, isFallback: routes.size === 0, virtualPorts: [], clusterIps: [] }
+    const route = {
+      ...selection,
+      called,
+      id,
+      isFallback: routes.size === 0,
+      virtualPorts: [],
+      clusterIps: [],
+      externalIps: [],
+    }
     routes.set(id, route)
     return route
   }
-  const routeOf = (record: KubernetesService | undefined, port: KubernetesServicePort | undefined) =>
-    routeTo(record && port ? selectionOf(called, record, port, here) : { port: called.Port })
+  const routeOf = (
+    record: KubernetesService | undefined,
+    port: KubernetesServicePort | undefined,
+    isNodeLocal = false,
+  ) =>
+    routeTo(record && port ? selectionOf(called, record, port, { here, defaults, isNodeLocal }) : { port: called.Port })
 
   const records = called.Destination === null ? (called.Kubernetes ?? []) : []
   const virtual = records.find(({ AppliesToVirtualIPs }) => AppliesToVirtualIPs)
@@ -81,13 +101,15 @@ export function buildImplicitUpstreamRoutes(called: ImplicitUpstream, here: stri
   }
   for (const record of records) {
     for (const address of clusterIpsOf(record)) {
-      const main = record.AnyPort ? routeOf(record, mainPortOf(record)) : undefined
+      const main = record.AnyPort ? routeOf(record, mainPortOf(record), record.NodeLocal) : undefined
       main?.clusterIps.push({ address, port: 0 })
       for (const port of record.Ports ?? []) {
-        const route = routeOf(record, port)
+        const route = routeOf(record, port, record.NodeLocal)
         if (route !== main) route.clusterIps.push({ address, port: port.Port })
       }
     }
+    for (const Address of externalIpsOf(record))
+      for (const port of record.Ports ?? []) routeOf(record, port).externalIps.push({ Address, Port: port.Port })
   }
   return [...routes.values()]
 }
@@ -112,12 +134,13 @@ function selectionOf(
   { Host, Datacenter }: ImplicitUpstream,
   { SessionAffinity }: KubernetesService,
   { Name: port, Protocol: protocol, Default: isMain }: KubernetesServicePort,
-  here: string,
+  { here, defaults, isNodeLocal }: { here: string; defaults: Defaults | undefined; isNodeLocal: boolean },
 ): PortSelection {
   if (Host !== '') return { port }
-  // Session affinity works only in the local datacenter. In a remote datacenter the mesh gateway picks the pod, and the
-  // gateway cannot see the client's address.
-  return { port, servicePort: { protocol, isMain, hasAffinity: SessionAffinity && Datacenter === here } }
+  // For a TCP port in another datacenter, the mesh gateway picks the pod, and it cannot see the client's address.
+  const picksPod = Datacenter === here || (defaults?.meshAddresses === true && isL7Protocol(protocol))
+  const hasAffinity = SessionAffinity && picksPod
+  return { port, servicePort: { protocol, isMain, hasAffinity, ...(isNodeLocal && { isNodeLocal }) } }
 }
 
 /**
@@ -129,7 +152,7 @@ function idOf({ Service, Host, Datacenter }: ImplicitUpstream, selection: PortSe
   const { port, servicePort } = selection
   const id = upstreamId(joinServiceAndPortName(joinServiceAndPodHostName(Service, Host), port), Datacenter, here)
   if (!servicePort) return id
-  const { protocol, isMain, hasAffinity } = servicePort
+  const { protocol, isMain, hasAffinity, isNodeLocal } = servicePort
   const role = isMain ? (port === '' ? '' : '?main') : '?secondary'
-  return `${id}${role}${protocol && `?protocol=${protocol}`}${hasAffinity ? '?affinity' : ''}`
+  return `${id}${role}${protocol && `?protocol=${protocol}`}${hasAffinity ? '?affinity' : ''}${isNodeLocal ? '?local' : ''}`
 }

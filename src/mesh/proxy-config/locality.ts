@@ -14,6 +14,9 @@ import type {
   ResolvedTarget,
 } from './types.ts'
 
+/** The mode of a target whose callers use only the endpoints on their own node. */
+const NODE_LOCAL = 'internalTrafficPolicy: Local'
+
 /**
  * Maps a target's `PrioritizeByLocality.Mode` to the preferred proximity. Config entries can set only `failover`; the
  * others come from Kubernetes Services.
@@ -23,6 +26,7 @@ const PROXIMITY_OF_MODE: ReadonlyMap<string, LocalityPreference> = new Map([
   ['PreferClose', 'zone'],
   ['PreferSameZone', 'zone'],
   ['PreferSameNode', 'node'],
+  [NODE_LOCAL, 'only-node'],
 ])
 
 /**
@@ -68,6 +72,15 @@ function trafficDistributionOf(records: readonly KubernetesService[]): string {
   return others.every((each) => PROXIMITY_OF_MODE.get(each) === PROXIMITY_OF_MODE.get(first)) ? first : ''
 }
 
+/** Confines the local targets of a chain's own service to the caller's node. Failover targets stay as they are. */
+export function withNodeLocalTargets(chain: CompiledDiscoveryChain): CompiledDiscoveryChain {
+  const targets = Object.entries(chain.Targets ?? {}).map(([id, target]) => {
+    const isOwn = target?.Service === chain.ServiceName && target.Datacenter === chain.Datacenter
+    return [id, isOwn ? { ...target, PrioritizeByLocality: { Mode: NODE_LOCAL } } : target] as const
+  })
+  return { ...chain, Targets: Object.fromEntries(targets) }
+}
+
 type Clusters = readonly ResolvedCluster[]
 
 /**
@@ -103,7 +116,11 @@ class PerLocalityCache<T extends object> {
   get(value: T, caller: InstanceLocality): T {
     const { prefers, made } = this.#entryOf(value)
     if (prefers.size === 0) return value
-    const key = JSON.stringify([caller.Region, caller.Zone, prefers.has('node') ? caller.Node : ''])
+    const key = JSON.stringify([
+      caller.Region,
+      caller.Zone,
+      prefers.has('node') || prefers.has('only-node') ? caller.Node : '',
+    ])
     if (!made.has(key)) made.set(key, deepFreeze(this.#rank(value, caller)))
     return made.get(key)!
   }
@@ -149,6 +166,7 @@ export const localityTiersToFailoverTargets = (cluster: ResolvedCluster): Resolv
  */
 function rankedTarget(target: ResolvedTarget, { Node, Region, Zone }: InstanceLocality): ResolvedTarget {
   if (target.Prefers === undefined) return target
+  if (target.Prefers === 'only-node') return { ...target, Endpoints: endpointsOnNode(target.Endpoints, Node) }
   const tests: ((place: InstanceLocality) => boolean)[] = []
   if (target.Prefers === 'node') tests.push((place) => place.Node === Node)
   // Compare the region too, because some clouds use the same zone names in every region.
@@ -162,4 +180,11 @@ function rankedTarget(target: ResolvedTarget, { Node, Region, Zone }: InstanceLo
     Tiers.at(place ? tests.findIndex((isNear) => isNear(place)) : -1)!.push(endpoint)
   }
   return { ...target, Tiers }
+}
+
+/** Like kube-proxy, falls back to the node's terminating pods, even if other nodes have ready pods. */
+function endpointsOnNode(endpoints: readonly ResolvedEndpoint[], node: string): readonly ResolvedEndpoint[] {
+  const local = endpoints.filter(({ Place }) => Place?.Node === node)
+  if (local.some(({ Healthy }) => Healthy)) return local
+  return local.map((each) => (each.Terminating ? { ...each, Healthy: true } : each))
 }

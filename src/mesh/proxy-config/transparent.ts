@@ -5,17 +5,20 @@
  * Each address has one destination, however the address is spelled. Virtual IPs assigned by this datacenter or by an
  * operator have the highest precedence, followed by the ClusterIPs of Kubernetes Services, so that a service cannot
  * hijack the traffic of another service by claiming that service's address. If two services claim the same address, the
- * older service keeps it.
+ * older service keeps it. Load balancer and external IPs have the lowest precedence.
  */
 import { canonicalHost, foldCase, NS_PER_MS, ObjectIdentityMemo } from '#base'
-import type { ImplicitUpstream } from '#codec'
+import type { ImplicitUpstream, Node } from '#codec'
 import { findSniProblem } from '../entries/envoy/values.ts'
 import { externalDestinationSni, sniForEndpointSelector } from '../names.ts'
 import { BYPASS_OWN_SERVICE_CONFIG_KEY, POD_UID_META_KEY } from '../pod-registration.ts'
 import type { UpstreamWithClusters } from './build-upstream.ts'
 import { instanceIps, isAddressAcceptedByEnvoy } from './endpoints.ts'
 import { clusterIpsOf, type ImplicitUpstreamRoute } from './implicit-routes.ts'
+import type { CallerAddresses } from './mesh-addresses.ts'
+import type { PodPort } from './pods.ts'
 import type {
+  AddressPort,
   DirectlyDialedPods,
   TransparentProxyDestination,
   TransparentProxyRules,
@@ -31,6 +34,8 @@ export interface TransparentProxyInputs {
   readonly routes: readonly ImplicitUpstreamRoute[]
   /** The result of buildUpstream() for the implicitUpstreamQuery() of each route, in the same order. */
   readonly upstreams: readonly UpstreamWithClusters[]
+  /** Set with the option `meshAddresses`. */
+  readonly addresses?: CallerAddresses | undefined
 }
 
 /** Whether the sidecar is in transparent proxy mode. */
@@ -65,6 +70,8 @@ export function implicitUpstreamQuery(context: UpstreamContext, route: ImplicitU
   }
 }
 
+type SidecarContext = UpstreamContext & { readonly node: Node }
+
 const NONE: TransparentProxyRules = {
   Port: 0,
   MeshOnly: false,
@@ -78,22 +85,23 @@ const NONE: TransparentProxyRules = {
 
 /** Builds the routing rules for connections that use no explicit upstream. */
 export function buildTransparentProxyRules(
-  context: UpstreamContext,
+  context: SidecarContext,
   inputs: TransparentProxyInputs | undefined,
   meshOnly: boolean,
 ): TransparentProxyRules {
   if (!inputs) return NONE
   const { TransparentProxy: own } = context.proxy.Proxy
-  const bypassesItself = context.proxy.Proxy.Config?.[BYPASS_OWN_SERVICE_CONFIG_KEY] === true
-  const pairs = pairsOf(inputs).filter(({ called }) => !(bypassesItself && isItself(context, called)))
+  const all = pairsOf(inputs)
+  const pairs = all.filter(({ called }) => !isBypassed(context, called))
+  const Destinations = destinationsOf(context, pairs)
   return {
     Port: own.OutboundListenerPort || context.defaults.TransparentProxy.OutboundListenerPort || OUTBOUND_PORT_DEFAULT,
     MeshOnly: meshOnly,
     // A pod's sidecar routes by destination port from the start, because enabling that later would drain the pod's
     // connections.
     RoutesPorts: isPod(context) || pairs.some(({ route, called }) => route.clusterSet || called.Kubernetes?.length),
-    ...meshRules(context, inputs.routes, pairs.filter(isInMesh), meshOnly),
-    Destinations: destinationsOf(context, pairs),
+    ...meshRules(context, inputs, all.filter(isInMesh), Destinations, meshOnly),
+    Destinations,
   }
 }
 
@@ -146,6 +154,9 @@ const isPod = ({ proxy }: UpstreamContext): boolean => proxy.Meta?.[POD_UID_META
 const isItself = ({ proxy, datacenter }: UpstreamContext, { Service, Datacenter }: ImplicitUpstream): boolean =>
   Datacenter === datacenter && foldCase(Service) === foldCase(proxy.Proxy.DestinationServiceName)
 
+const isBypassed = (context: UpstreamContext, called: ImplicitUpstream): boolean =>
+  context.proxy.Proxy.Config?.[BYPASS_OWN_SERVICE_CONFIG_KEY] === true && isItself(context, called)
+
 const oldestFirst = (pairs: readonly Pair[]): readonly Pair[] =>
   pairs.toSorted((a, b) => a.called.CreateIndex - b.called.CreateIndex)
 
@@ -168,19 +179,22 @@ const hasDialablePods = ({ Kubernetes }: ImplicitUpstream, byDefaults: boolean):
   (Kubernetes ?? []).some((record) => byDefaults || record.DialedDirectly)
 
 /**
- * Whether config entries enable `DialedDirectly` for a service. Always false for the proxy's own service, because its
- * instances may call each other on ports that bypass the sidecar, where nothing would terminate mTLS.
+ * Whether config entries enable `DialedDirectly` for another service. The proxy's own peers count only with the option
+ * `meshAddresses`, because they may call each other on ports that bypass the sidecar, where nothing terminates mTLS.
  */
 const isDialedByDefaults = (context: UpstreamContext, called: ImplicitUpstream): boolean =>
   called.DialedDirectly && !isItself(context, called)
 
 function meshRules(
-  context: UpstreamContext,
-  routes: readonly ImplicitUpstreamRoute[],
-  pairs: readonly Pair[],
+  context: SidecarContext,
+  { routes, addresses }: TransparentProxyInputs,
+  all: readonly Pair[],
+  destinations: readonly AddressPort[],
   meshOnly: boolean,
-): Pick<TransparentProxyRules, 'Upstreams' | 'ClusterIPs' | 'RefusedPorts' | 'Pods'> {
-  const byAge = oldestFirst(pairs.filter(({ route }) => route.isFallback))
+): Pick<TransparentProxyRules, 'Upstreams' | 'ClusterIPs' | 'RefusedPorts' | 'Pods' | 'Denied'> {
+  const services = oldestFirst(all.filter(({ route }) => route.isFallback))
+  const isRouted = ({ called }: Pair) => !isBypassed(context, called)
+  const [pairs, byAge] = [all.filter(isRouted), services.filter(isRouted)]
   const imported = new Set(routes.flatMap(({ clusterSet, called }) => (clusterSet ? called.Address : [])))
   const taken = new Set([...byAge.map(({ called }) => called.Address), ...imported])
   const claim = (addressesOf: (pair: Pair) => readonly string[]) =>
@@ -190,10 +204,24 @@ function meshRules(
   const shared = claim(({ built }) => claimable(built.addresses().shared))
   // A connection to the pod's own IP never leaves the pod, so it uses passthrough. MeshDestinationsOnly disables
   // passthrough, so in that mode the connection must go through the pod's own inbound listener.
+  const ownIps = instanceIps({ Node: context.node, Service: context.proxy, Checks: null })
   const local = isPod(context) ? instanceIps({ Node: null, Service: context.proxy, Checks: null }) : []
-  const Pods = podRules(context, byAge, meshOnly ? taken : new Set([...taken, ...local]))
+  const Pods = podRules(context, services, addresses, meshOnly ? taken : new Set([...taken, ...local]))
   for (const address of local) taken.add(address)
-  const own = claim(({ called, built }) => (isDialedByDefaults(context, called) ? built.addresses().own : []))
+  const external = new Set(destinations.map(keyOf))
+  const isFree = (each: AddressPort) => !taken.has(each.Address) && !external.has(keyOf(each))
+  const Denied = addresses?.denied.filter(isFree)
+  // A pod's other ports may accept plaintext, so nothing there would terminate mTLS.
+  for (const ports of addresses?.pods.values() ?? []) for (const { address } of ports) taken.add(address)
+  const own = claim(({ called, built }) => {
+    if (isDialedByDefaults(context, called)) return built.addresses().own
+    const dialsPeers = addresses !== undefined && called.DialedDirectly && !isPod(context)
+    return dialsPeers ? built.addresses().own.filter((each) => !ownIps.includes(each)) : []
+  })
+  for (const { Address, Port } of Denied ?? []) if (Port === 0) taken.add(Address)
+  const claimExternal = (each: AddressPort) =>
+    isFree(each) && !isReservedForVirtualIps(each.Address) && external.add(keyOf(each))
+  const externalIps = new Map(oldestFirst(pairs).map(({ route }) => [route, route.externalIps?.filter(claimExternal)]))
   const claimedBy = (route: ImplicitUpstreamRoute) => {
     const { called } = route
     const virtual = manual.has(called) || route.clusterSet ? [called.Address, ...(manual.get(called) ?? [])] : []
@@ -206,6 +234,7 @@ function meshRules(
       AddressPorts: [
         ...virtual.flatMap((Address) => route.virtualPorts.map((Port) => ({ Address, Port }))),
         ...ofCluster.flatMap(({ address, port }) => (port === 0 ? [] : { Address: address, Port: port })),
+        ...(externalIps.get(route) ?? []),
       ],
       InstanceAddresses: (route.isFallback && own.get(called)) || [],
     }
@@ -223,7 +252,29 @@ function meshRules(
     AddressPorts: same.flatMap(({ AddressPorts }) => AddressPorts),
     InstanceAddresses: same.flatMap(({ InstanceAddresses }) => InstanceAddresses),
   }))
-  return { Upstreams, ClusterIPs: [...clusterIps.values(), ...imported].flat(), RefusedPorts, Pods }
+  return {
+    Upstreams,
+    ClusterIPs: [...clusterIps.values(), ...imported].flat(),
+    RefusedPorts,
+    Pods,
+    ...(Denied && { Denied }),
+  }
+}
+
+const keyOf = ({ Address, Port }: AddressPort): string => `${Address} ${Port}`
+
+/** Returns the ports at which the application may dial a service's pods. */
+function dialablePodPorts(
+  context: UpstreamContext,
+  { called, built }: Pair,
+  addresses: CallerAddresses | undefined,
+): readonly PodPort[] {
+  const byDefaults = isDialedByDefaults(context, called)
+  // Peers dial each other as soon as DNS has their IPs, so they do not wait for the address table.
+  if (hasDialablePods(called, byDefaults))
+    return built.podPorts().filter(({ isExcluded }) => !isExcluded || (byDefaults && !addresses))
+  const isWhole = called.Datacenter === context.datacenter && called.Port === '' && called.Host === ''
+  return (isWhole && addresses?.pods.get(called.Service)) || []
 }
 
 /**
@@ -231,15 +282,20 @@ function meshRules(
  * headless Services: if a caller has L7 permissions on the ClusterIP Service, the headless Service denies that caller
  * (see headless-intentions.ts).
  */
-function podRules(context: UpstreamContext, byAge: readonly Pair[], taken: ReadonlySet<string>): DirectlyDialedPods[] {
+function podRules(
+  context: UpstreamContext,
+  byAge: readonly Pair[],
+  addresses: CallerAddresses | undefined,
+  taken: ReadonlySet<string>,
+): DirectlyDialedPods[] {
   const { trustDomain, datacenter } = context
   const claimed = new Set<string>()
   const isHeadless = ({ called }: Pair) => Number(!called.Kubernetes?.some(({ ClusterIPs }) => ClusterIPs?.length))
   const preferred = byAge.toSorted((a, b) => isHeadless(a) - isHeadless(b))
-  return preferred.flatMap(({ called, built }) => {
-    if (!hasDialablePods(called, isDialedByDefaults(context, called))) return []
+  return preferred.flatMap((pair) => {
+    const { called } = pair
     const selection = { service: called.Service, datacenter, subset: '', host: '' }
-    const free = built.podPorts().filter(({ address, port, name }) => {
+    const free = dialablePodPorts(context, pair, addresses).filter(({ address, port, name }) => {
       if (name !== '' && findSniProblem(sniForEndpointSelector(trustDomain, { ...selection, port: name }))) return false
       const key = `${address} ${port}`
       return !taken.has(address) && !claimed.has(key) && claimed.add(key)

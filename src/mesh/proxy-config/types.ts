@@ -280,6 +280,8 @@ export interface TransparentProxyRules {
    */
   readonly RefusedPorts: readonly AddressPort[]
   readonly Pods: readonly DirectlyDialedPods[]
+  /** The addresses of denied services, which are closed instead of passed through. Port 0 matches any port. */
+  readonly Denied?: readonly AddressPort[]
   readonly Destinations: readonly TransparentProxyDestination[]
 }
 
@@ -417,7 +419,7 @@ export interface RemoteInstance {
 }
 
 /** Whether callers prefer endpoints in the same zone or on the same node. */
-export type LocalityPreference = 'zone' | 'node'
+export type LocalityPreference = 'zone' | 'node' | 'only-node'
 
 /** Where an instance runs. The region and the zone are empty if they are unknown. */
 export interface InstanceLocality {

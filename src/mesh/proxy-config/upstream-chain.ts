@@ -21,6 +21,7 @@ import { serviceProtocol } from '../chains/context.ts'
 import type { ConfigEntrySource } from '../entries/entry-source.ts'
 import { isL7Protocol, sniForEndpointSelector } from '../names.ts'
 import { compileServiceImportChain, exportedPortName } from './cluster-set.ts'
+import { withNodeLocalTargets } from './locality.ts'
 import type { ServicePortSettings, UpstreamQuery } from './upstreams.ts'
 
 type Query = Pick<
@@ -109,6 +110,7 @@ function servicePortChain(
   // splitters require such an entry, and adding it must not make long-lived streams time out.
   if (isL7Protocol(settings.protocol) && isL7Protocol(compiled.Protocol)) compiled = withoutDefaultTimeouts(compiled)
   if (settings.hasAffinity) compiled = withAffinity(compiled)
+  if (settings.isNodeLocal) compiled = withNodeLocalTargets(compiled)
   // The cluster name prefix lists each setting in which this cluster differs from the service's plain cluster.
   const hasOtherCodec = protocol !== '' && upstreamCodec(protocol) !== upstreamCodec(ofEntries)
   return withClusterPrefix(compiled, [
@@ -116,6 +118,7 @@ function servicePortChain(
     leavesNamedPort(compiled, query) ? `from_${originHash(query)}` : '',
     hasOtherCodec ? upstreamCodec(protocol) : '',
     settings.hasAffinity ? AFFINITY_PREFIX : '',
+    settings.isNodeLocal ? `Local_${originHash(query)}` : '',
   ])
 }
 

@@ -26,6 +26,8 @@ export interface ServicePortSettings {
   readonly isMain: boolean
   /** Whether connections from one client IP go to the same pod. */
   readonly hasAffinity: boolean
+  /** Whether only the pods on the caller's node receive its calls. */
+  readonly isNodeLocal?: boolean
 }
 
 /** The port of a ServiceImport that an upstream calls. */

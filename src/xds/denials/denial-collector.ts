@@ -3,7 +3,7 @@
  *
  * The Envoy's xDS stream may be on another server, so everything about the proxy is read from the catalog.
  */
-import { type Clock, foldCase, type Metrics } from '#base'
+import { type Clock, type Defaults, foldCase, type Metrics } from '#base'
 import { trustDomainForClusterId } from '#ca'
 import { TrafficSample } from '#codec'
 import { configEntrySourceForReads, DeniedDestinationResolver, listGatewayLinks } from '#endpoints'
@@ -28,6 +28,7 @@ export interface DenialCollectorDependencies {
   readonly sink: Pick<TrafficSink, 'reportDenials'>
   /** Whether a call that no intention covers is allowed. */
   readonly defaultAllow: boolean
+  readonly defaults?: Defaults
   readonly clock: Clock
   readonly metrics: Pick<Metrics, 'count'>
 }
@@ -54,7 +55,11 @@ export class DenialCollector {
 
   constructor(dependencies: DenialCollectorDependencies) {
     this.#dependencies = dependencies
-    this.#addresses = new DeniedDestinationResolver(dependencies.state, dependencies.defaultAllow)
+    this.#addresses = new DeniedDestinationResolver(
+      dependencies.state,
+      dependencies.defaultAllow,
+      dependencies.defaults,
+    )
   }
 
   /** Counts the denials in one message. @throws Error if the message is malformed */
@@ -112,7 +117,7 @@ export class DenialCollector {
     const isOutbound = !entry.isHttp && entry.localUri === '' && entry.tlsFailure === ''
     if (!isOutbound || proxy.Kind !== 'connect-proxy') return undefined
     const service = proxy.Proxy.DestinationServiceName
-    const owner = this.#addresses.deniedOwner(service, entry.destination)
+    const owner = this.#addresses.deniedOwner(service, entry.destination, entry.destinationPort)
     const sample = owner && TrafficSample.of({ Peer: owner.service, PeerDatacenter: owner.datacenter, Denied })
     return sample && { service, sample }
   }

@@ -12,8 +12,9 @@
  */
 import type { ProxyConfig } from '#mesh'
 import { type AnyMessage, type Message, packAny } from '../messages.ts'
-import type { Listener, ProxyResources } from '../resources/kinds.ts'
+import type { FilterChain, Listener, ProxyResources } from '../resources/kinds.ts'
 import { mapFilterChains, mapTerminalFilters, withAccessLog } from '../resources/listener-settings.ts'
+import { DENIED_CHAIN } from '../resources/outbound/transparent.ts'
 import { isMeshTls } from '../resources/tls/issuer-secrets.ts'
 import { ORIGINAL_DST_FILTER, PASSTHROUGH_CLUSTER } from '../resources/values.ts'
 import { enforcesIntentions } from '../revocation/tcp-close.ts'
@@ -35,9 +36,9 @@ const common_config = {
   grpc_service: { envoy_grpc: { cluster_name: XDS_SERVER_CLUSTER } },
 } as const
 
-const connectionLog = (filter: LogFilter): AccessLog => ({
+const connectionLog = (filter?: LogFilter): AccessLog => ({
   name: 'hanse_denials',
-  filter,
+  ...(filter && { filter }),
   typed_config: packAny('envoy.extensions.access_loggers.grpc.v3.TcpGrpcAccessLogConfig', { common_config }),
 })
 
@@ -89,6 +90,15 @@ const loggingDenials = (manager: AnyMessage) => withAccessLog(manager, DENIED_RE
 const loggingPassthrough = (proxy: AnyMessage) =>
   proxy['cluster'] === PASSTHROUGH_CLUSTER ? withAccessLog(proxy, UNANSWERED_CONNECTIONS) : proxy
 
+const loggingClosed = (chain: FilterChain): FilterChain =>
+  chain.name === DENIED_CHAIN
+    ? mapTerminalFilters(
+        chain,
+        (manager) => manager,
+        (proxy) => withAccessLog(proxy, connectionLog()),
+      )
+    : chain
+
 function withLogs(listener: Listener): Listener {
   const { filter_chains = [], default_filter_chain: others, listener_filters = [] } = listener
   if (filter_chains.some(({ transport_socket }) => isMeshTls(transport_socket))) {
@@ -101,6 +111,7 @@ function withLogs(listener: Listener): Listener {
   if (listener.traffic_direction !== 'OUTBOUND' || !isRedirected) return listener
   return {
     ...withAccessLog(listener, UNMATCHED_CONNECTIONS),
+    filter_chains: filter_chains.map(loggingClosed),
     ...(others && { default_filter_chain: mapTerminalFilters(others, (manager) => manager, loggingPassthrough) }),
   }
 }

@@ -25,6 +25,7 @@ export interface AccessLogEntry {
   readonly tlsFailure: string
   /** The IP address that the client dialed. */
   readonly destination: string
+  readonly destinationPort: number
 }
 
 /** Calls `visit` for each length-delimited field of a message. */
@@ -51,6 +52,17 @@ function fieldsOf(message: Uint8Array | undefined): readonly (Uint8Array | undef
 const text = (bytes: Uint8Array | undefined): string =>
   bytes ? Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length).toString('utf8', 0, MAX_TEXT_BYTES) : ''
 
+/** Reads the `port_value` of a SocketAddress. Call it after fieldsOf(), which rejects groups. */
+function portOf(address: Uint8Array = new Uint8Array()): number {
+  const reader = new BinaryReader(address)
+  while (reader.pos < reader.len) {
+    const [number, type] = reader.tag()
+    if (number === 3 && type === WireType.Varint) return reader.uint32()
+    reader.skip(type, number)
+  }
+  return 0
+}
+
 function readEntry(bytes: Uint8Array, isHttp: boolean): AccessLogEntry {
   const { 1: commonProperties, 4: response } = fieldsOf(bytes)
   const { 3: localAddress, 4: tls, 25: termination, 28: tlsFailure } = fieldsOf(commonProperties)
@@ -64,6 +76,7 @@ function readEntry(bytes: Uint8Array, isHttp: boolean): AccessLogEntry {
     details: text(isHttp ? fieldsOf(response)[6] : termination),
     tlsFailure: text(tlsFailure),
     destination: text(fieldsOf(fieldsOf(localAddress)[1])[2]),
+    destinationPort: portOf(fieldsOf(localAddress)[1]),
   }
 }
 

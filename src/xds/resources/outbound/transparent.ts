@@ -31,6 +31,9 @@ import { routeConfigName, upstreamNetworkFilter, upstreamStatPrefix } from './ou
 /** The outbound listener binds to loopback, which is where the iptables or nftables rules redirect connections. */
 const ADDRESS = '127.0.0.1'
 
+/** The filter chain that closes connections to services that intentions deny. */
+export const DENIED_CHAIN = 'denied'
+
 /** The name of the listener for redirected connections. */
 export const outboundListenerName = ({ Transparent }: SidecarConfig): string =>
   `outbound_listener:${ADDRESS}:${Transparent.Port}`
@@ -69,7 +72,7 @@ function chainsByAddress(proxyConfig: SidecarConfig): FilterChain[] {
 
 /** Returns named filter chains, and the matcher that selects among them. */
 function routingByMatcher(proxyConfig: SidecarConfig): FilterChainsWithMatcher {
-  const { Upstreams, Pods, ClusterIPs, RefusedPorts } = proxyConfig.Transparent
+  const { Upstreams, Pods, ClusterIPs, RefusedPorts, Denied = [] } = proxyConfig.Transparent
   const pods = Pods.map((each): FilterChainWithAddresses => {
     const cluster = podsClusterName(proxyConfig, each)
     const statPrefix = `upstream.${each.Service}.default.default.${proxyConfig.Datacenter}`
@@ -82,7 +85,14 @@ function routingByMatcher(proxyConfig: SidecarConfig): FilterChainsWithMatcher {
     addresses: ClusterIPs,
     addressPorts: RefusedPorts,
   }
-  const inMesh = [...Upstreams.flatMap((each) => upstreamChains(proxyConfig, each)), ...pods, refused]
+  const denied = {
+    name: DENIED_CHAIN,
+    // No cluster has this name, so the TCP proxy closes the connection. Unlike a direct response, it has an access log.
+    filters: [tcpProxyFilter('passthrough', DENIED_CHAIN, { cluster: '(denied)' })],
+    addresses: Denied.flatMap(({ Address, Port }) => (Port === 0 ? Address : [])),
+    addressPorts: Denied.filter(({ Port }) => Port !== 0),
+  }
+  const inMesh = [...Upstreams.flatMap((each) => upstreamChains(proxyConfig, each)), ...pods, refused, denied]
   return buildOriginalDstChainMatcher(inMesh, externalDestinationFilterChains(proxyConfig))
 }
 

@@ -1,0 +1,44 @@
+/**
+ * Finds the sidecars behind pod IPs.
+ */
+import { ObjectIdentityMemo } from '#base'
+import type { NodeService } from '#codec'
+import { isPodRegistration, POD_UID_META_KEY, type PodPort, podPortsOf } from '#mesh'
+import type { ReadTx } from '#state'
+
+/** One sidecar registration of a pod, with the ports that the pod redirects to it. */
+export interface PodSidecar {
+  readonly sidecar: NodeService
+  readonly ports: readonly PodPort[]
+}
+
+const known = new ObjectIdentityMemo<PodSidecar>()
+const withPorts = (sidecar: NodeService): PodSidecar =>
+  known.get([sidecar], () => {
+    const ports = podPortsOf([{ Node: null, Service: sidecar, Checks: null }]).filter(({ isExcluded }) => !isExcluded)
+    // The default port can be a named port too.
+    const distinct = Map.groupBy(ports, ({ address, port }) => `${address} ${port}`)
+    return { sidecar, ports: Array.from(distinct.values(), ([first]) => first!) }
+  })
+
+const uidOf = ({ Meta }: NodeService) => Meta?.[POD_UID_META_KEY]
+
+/** Returns the sidecars of all pods, oldest first. Omits a stopped pod whose IP a newer pod already has. */
+export function currentPodSidecars(tx: ReadTx): readonly PodSidecar[] {
+  const sidecars = tx.services
+    .ofMesh()
+    .filter((service) => service.Kind === 'connect-proxy' && isPodRegistration(service))
+    .sort((a, b) => a.CreateIndex - b.CreateIndex)
+  const pods = Array.from(Map.groupBy(sidecars, uidOf).values(), ([first]) => first!)
+  const holders = new Map(pods.map((first) => [first.Address, uidOf(first)]))
+  return sidecars.filter((sidecar) => holders.get(sidecar.Address) === uidOf(sidecar)).map(withPorts)
+}
+
+/** Whether config entries put a service in permissive mTLS mode. */
+export const isPermissiveService = ({ configEntries }: ReadTx, service: string): boolean =>
+  (configEntries.get('service-defaults', service)?.MutualTLSMode ||
+    configEntries.get('proxy-defaults', 'global')?.MutualTLSMode) === 'permissive'
+
+/** Whether a pod's sidecar accepts plaintext on any port of a registration. */
+export const mayAcceptPlaintext = (tx: ReadTx, sidecar: NodeService): boolean =>
+  isPermissiveService(tx, sidecar.Proxy.DestinationServiceName)
