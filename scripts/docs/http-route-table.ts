@@ -308,7 +308,7 @@ export const ROUTE_SECTIONS: Readonly<Record<string, Readonly<Record<string, Rou
       'acl:write and operator:write',
     ],
     'PUT /v1/federation/grant': [
-      'Sets which config entries an invited datacenter may write (`hanse federation grant`). The body specifies the `Datacenter` and its complete new list of `ConfigWritePrefixes`.',
+      'Sets which config entries an invited datacenter may write (`hanse federation grant`). The body specifies the `Datacenter` and its complete new list of `ConfigWritePrefixes`. If `PreviousPrefixes` is set, the write fails unless that is the current list.',
       'acl:write and operator:write',
     ],
     'GET /v1/federation/server-ca': [
@@ -428,6 +428,19 @@ export const ROUTE_SECTIONS: Readonly<Record<string, Readonly<Record<string, Rou
     ],
     'PUT /v1/internal/kubernetes-services': [
       'Publishes (`Put`) or removes (`Delete`) Kubernetes Services, up to 64 per request.',
+      'mesh:write',
+    ],
+    'GET /v1/internal/local-intentions': [
+      "Lists the `service-intentions` entries that apply only to this datacenter's instances, filtered by `intention:read`.",
+      'mesh:read',
+      'index',
+    ],
+    'PUT /v1/internal/local-intentions': [
+      'Writes a local `service-intentions` entry. Also needs `intention:write` on its destination.',
+      'mesh:write',
+    ],
+    'DELETE /v1/internal/local-intentions': [
+      'Deletes the local entry for the destination `?name=`. Also needs `intention:write` on it.',
       'mesh:write',
     ],
     'PUT /v1/internal/service-virtual-ip': ['Assigns manual virtual IPs to a service.', 'mesh:write'],

@@ -49,6 +49,10 @@ export function resolveDefaults(generation = '') {
     largerSidecarCpuRequest: since('0.3'),
     /** `hanse k8s federate` joins secondaries by invitation instead of sharing the federation secret. */
     invitations: since('0.3'),
+    /** An invited cluster's ServiceIntentions govern the calls into its own pods, also without a grant. */
+    localIntentions: since('0.3'),
+    /** If the servers reject an edit of a ServiceIntentions, its new denies and removed allows still take effect. */
+    narrowsOnRejectedEdit: since('0.3'),
   } as const
 }
 /** The options of a generation. */

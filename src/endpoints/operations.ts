@@ -83,6 +83,8 @@ export const allRpcOperations: readonly AnyOperation[] = [
   configEntry.get,
   configEntry.list,
   configEntry.listAll,
+  configEntry.applyLocalIntentions,
+  configEntry.listLocalIntentions,
   configEntry.resolveServiceConfig,
   connectCa.roots,
   connectCa.configurationGet,

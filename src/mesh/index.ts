@@ -52,6 +52,7 @@ export { escapeUnsafeFormatVariables } from './entries/format-string.ts'
 export { intentionPrecedence } from './entries/intentions.ts'
 export type { EntryAclResource } from './entries/kind.ts'
 export { ENTRY_KINDS, getEntryKindDefinition } from './entries/kinds.ts'
+export { findMissingGrant, isNameGranted } from './entries/member-grants.ts'
 export { entryHash, normalizeAndHashEntry, normalizeEntry } from './entries/normalize.ts'
 export { findProxyTypeWarnings } from './entries/spellings.ts'
 export { validateEntry } from './entries/validate.ts'
@@ -106,6 +107,7 @@ export {
   updateLegacyIntention,
   upsertIntention,
 } from './intentions/edit.ts'
+export { mergeLocalIntentions } from './intentions/local.ts'
 export {
   type IntentionSuggestion,
   type ServiceCall,

@@ -31,6 +31,7 @@ import type {
   PreparedQuery,
   ReplicationTerm,
   ServiceExport,
+  ServiceIntentions,
   ServiceVirtualIp,
   Session,
   StoreIdentity,
@@ -83,6 +84,7 @@ import {
 } from './kv/session-declarations.ts'
 import { caRootsTable, type StoredRoots, type StoredSigningCa, signingCaTable } from './mesh/ca-declarations.ts'
 import { configEntriesTable } from './mesh/config-entry-declarations.ts'
+import { localIntentionsTable } from './mesh/local-intention-declarations.ts'
 import { decodeRecord, withoutIndexFields } from './records.ts'
 import { RevisionSlots } from './slots.ts'
 import { type ChangeTracker, type Row, rowValues, Table, type TableDeclaration } from './table.ts'
@@ -134,6 +136,7 @@ export class Tables {
   readonly aclBindingRules: Table<ACLBindingRule>
   readonly aclMeta: Table<ACLBootstrap>
   readonly configEntries: Table<ConfigEntry>
+  readonly localIntentions: Table<ServiceIntentions>
   readonly caRoots: Table<StoredRoots>
   readonly caAuthority: Table<StoredSigningCa>
   readonly autopilot: Table<AutopilotConfig>
@@ -177,6 +180,7 @@ export class Tables {
     this.aclBindingRules = this.#add(aclBindingRulesTable)
     this.aclMeta = this.#add(aclMetaTable)
     this.configEntries = this.#add(configEntriesTable)
+    this.localIntentions = this.#add(localIntentionsTable)
     this.caRoots = this.#add(caRootsTable)
     this.caAuthority = this.#add(signingCaTable)
     this.autopilot = this.#add(autopilotTable)

@@ -319,6 +319,17 @@ const ROWS: Readonly<Record<string, Row | Open>> = {
     body: { Put: [{ ID: 'hr/payroll', Namespace: 'hr', Name: 'payroll', Service: 'payroll' }] },
     shows: /true/,
   },
+  'GET /v1/internal/local-intentions': { needs: [mesh('read')], shows: /^\[/ },
+  'PUT /v1/internal/local-intentions': {
+    needs: [mesh('write'), intentions('write')],
+    body: { Kind: 'service-intentions', Name: 'payroll', Sources: [{ Name: 'local', Action: 'deny' }] },
+    shows: /true/,
+  },
+  'DELETE /v1/internal/local-intentions': {
+    needs: [mesh('write'), intentions('write')],
+    path: '?name=payroll',
+    shows: /true/,
+  },
   'PUT /v1/internal/service-virtual-ip': {
     needs: [mesh('write')],
     body: { Service: 'payroll', ManualVIPs: ['10.96.0.7'] },

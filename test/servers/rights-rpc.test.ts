@@ -136,6 +136,12 @@ const ROWS: Readonly<Record<string, Row | Open>> = {
   'Hanse.GatewayAPIList': { needs: [mesh('read')], shows: DONE },
   'Hanse.KubernetesServiceApply': { needs: [mesh('write')], args: { Delete: ['hr/payroll'] }, shows: DONE },
   'Hanse.KubernetesServiceList': { needs: [mesh('read')], shows: DONE },
+  'Hanse.LocalIntentionsApply': {
+    needs: [mesh('write'), intentions('write')],
+    args: { Op: 'delete', Entry: { Kind: 'service-intentions', Name: 'payroll' } },
+    shows: DONE,
+  },
+  'Hanse.LocalIntentionsList': { needs: [mesh('read')], shows: DONE },
   'Hanse.MultiClusterServiceList': { needs: [mesh('read'), 'service_prefix "" { policy = "read" }'], shows: DONE },
   'Hanse.ServiceExportApply': { needs: [mesh('write')], args: { Delete: ['hr/payroll'] }, shows: DONE },
   'Hanse.ServiceImport': {

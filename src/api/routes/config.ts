@@ -17,6 +17,7 @@ import { lazyJsonContent, lazyJsonListContent, type ReadResponseContent } from '
 import { MAX_JSON_BODY_BYTES, parseUintParam } from '../http/request.ts'
 import { jsonResponse, TEXT_CONTENT_TYPE_HEADER } from '../http/response.ts'
 import { type ReadPlanRequest, type Route, type RouteHandler, uncachedHandler } from '../http/route.ts'
+import { localIntentionsRoute } from './local-intentions.ts'
 import { createReadHandler, type RouteContext } from './read-route.ts'
 
 export function configEntryRoutes(context: RouteContext): Route[] {
@@ -27,6 +28,7 @@ export function configEntryRoutes(context: RouteContext): Route[] {
       methods: { GET: getHandler(context), DELETE: deleteHandler(context) },
       rejectsParams: 'partition',
     },
+    localIntentionsRoute(context),
   ]
 }
 

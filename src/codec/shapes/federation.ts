@@ -39,6 +39,8 @@ export const FederationState = struct('FederationState', {
   ServiceExports: wireOnly(wireOmitEmpty(list(ServiceExport))),
   /** Hanse extension: the subsets that the datacenter's mesh gateways know, as `<subset>.<service>`. Null if unknown. */
   GatewayRoutes: wireOnly(wireOmitEmpty(pointer(struct('GatewayRoutes', { Subsets: list(string) })))),
+  /** Hanse extension: the calls that the datacenter's local intentions may allow, as `<destination> <source>`. */
+  LocalAllows: wireOnly(wireOmitEmpty(list(string))),
   ...raftIndex,
 })
 export type FederationState = ReturnType<typeof FederationState.of>

@@ -8,6 +8,7 @@ import { ImplicitUpstream, IndexedImplicitUpstreams, type KubernetesService, Ser
 import { allowedDestinationPredicate, CLUSTER_SET_DOMAIN, parseUpstreamId } from '#mesh'
 import type { ReadTx } from '#state'
 import { requireServiceRead } from '../acl-filters.ts'
+import { callableDestinationPredicate } from '../config/callable-destinations.ts'
 import { configEntrySourceForReads } from '../config/entry-source.ts'
 import { defineReadOperation } from '../operation.ts'
 import { filterVisibleItems } from '../permissions.ts'
@@ -37,7 +38,7 @@ export const listImplicitUpstreams = defineReadOperation({
   authorize: requireServiceRead,
   query(tx, { ServiceName: source }, { datacenter, allowsWithoutIntention: defaultAllow }) {
     const question = { source, datacenter, defaultAllow, allowsRequests: true }
-    const isCallable = allowedDestinationPredicate(configEntrySourceForReads(tx), question)
+    const isCallable = callableDestinationPredicate(tx, question)
     // As in Consul, a non-Kubernetes service is its own upstream only if an intention explicitly allows it to call
     // itself. A default policy of `allow` is not enough.
     const callsItself =

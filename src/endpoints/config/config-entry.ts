@@ -45,6 +45,8 @@ import { requireMembersKnowRestrictions, requirePrimaryKnowsEntry } from './cons
 import { configEntrySourceForReads, configEntrySourceForWrites } from './entry-source.ts'
 import { validateResolverSubsets } from './subset-checks.ts'
 
+export { applyLocalIntentions, listLocalIntentions } from './local-intentions.ts'
+
 const request = structWithCustomEncoding(ConfigEntryRequest, {
   Kind: true,
   Op: true,

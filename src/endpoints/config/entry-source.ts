@@ -1,13 +1,52 @@
 /**
  * Adapts state transactions to `ConfigEntrySource`, through which the mesh logic reads config entries.
  */
-import { foldCase } from '#base'
-import { type ConfigEntry, type ConfigEntryKind, type ConfigEntryOfKind, configEntryName } from '#codec'
-import type { ConfigEntrySource } from '#mesh'
+import { foldCase, matchingIntentionPatterns, ObjectIdentityMemo } from '#base'
+import {
+  type ConfigEntry,
+  type ConfigEntryKind,
+  type ConfigEntryOfKind,
+  configEntryName,
+  type ServiceIntentions,
+} from '#codec'
+import { type ConfigEntrySource, mergeLocalIntentions } from '#mesh'
 import type { ReadTx } from '#state'
 
-/** Returns an entry source for reads, which watches each requested entry individually. */
+const merges = new ObjectIdentityMemo<ServiceIntentions>()
+
+/**
+ * Returns an entry source for reads, which watches each requested entry individually. Its intentions are those that this
+ * datacenter enforces: the federation's, merged with the local ones.
+ */
 export function configEntrySourceForReads(tx: ReadTx): ConfigEntrySource {
+  const replicated = replicatedConfigEntrySource(tx)
+  const merged = (local: ServiceIntentions): ConfigEntry => {
+    const shared = matchingIntentionPatterns(local.Name).map((name) => replicated.get('service-intentions', name))
+    return merges.get([local, ...shared.filter((each) => each !== undefined)], () =>
+      mergeLocalIntentions(local, shared),
+    )
+  }
+  return {
+    ...replicated,
+    get(kind, name) {
+      const local = kind === 'service-intentions' ? tx.localIntentions.get(name) : undefined
+      const entry = local && merged(local)
+      return entry && isOfKind(kind, entry) ? entry : replicated.get(kind, name)
+    },
+    all(kind) {
+      const local = kind === 'service-intentions' ? tx.localIntentions.all() : []
+      if (local.length === 0) return replicated.all(kind)
+      const entries = [...replicated.all('service-intentions'), ...local.map(merged)]
+      return [...new Map(entries.map((entry) => [foldCase(configEntryName(entry)), entry]))]
+        .sort(([a], [b]) => (a < b ? -1 : 1))
+        .map(([, entry]) => entry)
+        .filter((entry) => isOfKind(kind, entry))
+    },
+  }
+}
+
+/** Like `configEntrySourceForReads()`, but without this datacenter's local intentions. */
+export function replicatedConfigEntrySource(tx: ReadTx): ConfigEntrySource {
   return {
     get: (kind, name) => tx.configEntries.get(kind, name),
     all: (kind) => tx.configEntries.ofKind(kind),

@@ -7,10 +7,10 @@
  * request, such as an intention write by ID. A write that changes nothing always succeeds.
  */
 import { aclError } from '#acl'
-import { foldCase, isWildcardName, parseNamespaceWildcard } from '#base'
+import { foldCase } from '#base'
 import { activeFederationMembers, findActiveFederationMember } from '#ca'
 import { type ACLPolicy, type ACLRole, type ConfigEntry, configEntryName } from '#codec'
-import { getEntryKindDefinition } from '#mesh'
+import { findMissingGrant, isNameGranted } from '#mesh'
 import type { ReadTx, WriteTx } from '#state'
 import type { StateAccess } from '../acl-preconditions.ts'
 
@@ -131,46 +131,17 @@ const ROLES: Limits<ACLRole> = {
   },
 }
 
-/**
- * Whether a member datacenter's granted prefixes cover a service name, or every service that a wildcard matches.
- * `default_*` is treated like `*`, because service names in the default namespace have no prefix.
- */
-function isGranted(tx: ReadTx, member: string, name: string): boolean {
-  const isUnbounded = name === '*' || parseNamespaceWildcard(name) === 'default'
-  const start = isUnbounded ? '' : foldCase(isWildcardName(name) ? name.slice(0, -1) : name)
-  const prefixes = findActiveFederationMember(tx.federationTrust(), member)?.ConfigWritePrefixes ?? []
-  return prefixes.some((prefix) => start.startsWith(foldCase(prefix)))
-}
+const prefixesOf = (tx: ReadTx, member: string): readonly string[] =>
+  findActiveFederationMember(tx.federationTrust(), member)?.ConfigWritePrefixes ?? []
 
 const ENTRIES: Limits<ConfigEntry> = {
   check(tx, member, entry) {
-    const name = configEntryName(entry)
-    const denied = `a local token of "${member}" may not change ${entry.Kind} "${name}"`
-    const { write, referencedServices } = getEntryKindDefinition(entry.Kind)
-    if (write === 'mesh') {
-      throw refusal(
-        `${denied}, which affects the whole mesh. Write the entry in the primary datacenter; \`hanse federation grant\` applies only to per-service config entries`,
-      )
-    }
-    // Referenced services must be granted too. Otherwise the member datacenter could route this service's traffic to
-    // any other service, where the requests would arrive with the original callers' identities.
-    const missing = [name, ...(referencedServices?.(entry) ?? [])].find((each) => each && !isGranted(tx, member, each))
-    if (missing !== undefined) {
-      throw refusal(
-        `${denied}: the service "${missing}" has not been granted to "${member}" with \`hanse federation grant\` in the primary datacenter`,
-      )
-    }
-    // Two fields affect other services: `Destination` captures traffic to addresses outside the mesh, and
-    // `EnvoyExtensions` can patch the proxies of downstream services.
-    const isFarReaching = entry.Kind === 'service-defaults' && (entry.Destination || entry.EnvoyExtensions?.length)
-    if (isFarReaching && !isGranted(tx, member, '*')) {
-      throw refusal(
-        `${denied}: Destination and EnvoyExtensions affect other services, so setting them requires a \`hanse federation grant\` that covers all services`,
-      )
-    }
+    const reason = findMissingGrant(member, prefixesOf(tx, member), entry)
+    if (reason !== undefined) throw refusal(reason)
   },
   checkCount(tx, member) {
-    const granted = tx.configEntries.all().filter((entry) => isGranted(tx, member, configEntryName(entry)))
+    const prefixes = prefixesOf(tx, member)
+    const granted = tx.configEntries.all().filter((entry) => isNameGranted(prefixes, configEntryName(entry)))
     checkCount(member, granted.length, MAX_MEMBER_CONFIG_ENTRIES, 'config entries')
   },
 }

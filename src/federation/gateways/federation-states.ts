@@ -18,7 +18,12 @@ import {
   raceWithAbort,
 } from '#base'
 import { CheckServiceNode, FederationState, type FederationStateReporter, type FederationStateRequest } from '#codec'
-import { deleteFederationStateRetainingExports, listLocalMeshGateways, listMeshServiceNames } from '#endpoints'
+import {
+  deleteFederationStateRetainingExports,
+  listLocalMeshGateways,
+  listMeshServiceNames,
+  summarizeLocalAllows,
+} from '#endpoints'
 import { confirmInstanceRouting, parseUpstreamId, routesToInstances } from '#mesh'
 import type { ReadTx, State, StateReadResult, Watch, WriteTx } from '#state'
 import { applyReplicaChanges, toReplicaChanges } from '../replication/replicated-writes.ts'
@@ -118,7 +123,7 @@ export class FederationStateAntiEntropy {
    * that write. The lists are remembered here because a Consul primary does not store them.
    */
   #published:
-    | (Readonly<Record<'services' | 'records' | 'exports' | 'subsets', string>> & {
+    | (Readonly<Record<'services' | 'records' | 'exports' | 'subsets' | 'allows', string>> & {
         readonly before: number | undefined
         readonly atMs: number
         /** The `UpdatedAt` of the first write with these lists. */
@@ -132,6 +137,7 @@ export class FederationStateAntiEntropy {
   #confirmAtMs = Infinity
   /** Resolves when an input other than the state has changed since the current round began. */
   #changed = Promise.withResolvers<void>()
+  #allows: StateReadResult<readonly string[]> | undefined
   #kubernetes: StateReadResult<PublishedKubernetesServices> | undefined
 
   constructor(datacenter: string, dependencies: AntiEntropyDependencies) {
@@ -188,17 +194,21 @@ export class FederationStateAntiEntropy {
     const subsets = value.subsets.routes?.Subsets?.join() ?? ''
     const records = serializeServicesForComparison(kubernetes.records)
     const gateways = comparableForm(value.ours)
+    if (this.#allows === undefined || this.#allows.watch.fired) this.#allows = state.read(summarizeLocalAllows)
+    const { value: localAllows, watch: allowsWatch } = this.#allows
+    const allows = localAllows.join()
     // Estimate an upper bound for the encoded size of everything but the exports. JSON is longer than msgpack, and
     // each name needs a msgpack header of up to three bytes (counted as its comma plus two).
     const otherBytes =
       gateways.length +
       services.length +
       2 * subsets.length +
+      2 * allows.length +
       2 * value.services.length +
       Math.min(records.length, MAX_PUBLISHED_SERVICES_BYTES)
     const { value: exported, watch: exportWatch } = this.#exports.read(otherBytes)
     const exports = serializeExportsForComparison(exported.records)
-    const watches = [watch, kubernetesWatch, exportWatch]
+    const watches = [watch, kubernetesWatch, exportWatch, allowsWatch]
     const copied = value.stored?.ModifyIndex
     const last = this.#published
     // A stored state that predates this server's write means that the primary was restored or replaced. In that case
@@ -212,18 +222,22 @@ export class FederationStateAntiEntropy {
     const knownExports = storedExports ? serializeExportsForComparison(storedExports) : (arrived?.exports ?? '')
     const storedRoutes = value.stored?.GatewayRoutes
     const knownSubsets = storedRoutes ? (storedRoutes.Subsets ?? []).join() : (arrived?.subsets ?? '')
+    const storedAllows = value.stored?.LocalAllows
     const same =
       value.stored !== undefined &&
       comparableForm(value.stored.MeshGateways) === gateways &&
       knownServices === services &&
       knownSubsets === subsets &&
+      (storedAllows?.join() ?? arrived?.allows ?? '') === allows &&
       knownRecords === records &&
       knownExports === exports
     if (same) {
       // A primary on an older Hanse release drops the Kubernetes Services and exports. Republish them periodically,
       // so that they are stored once the primary is upgraded.
       const isDropped =
-        (records !== '' && !storedRecords && Boolean(value.stored?.Services)) || (exports !== '' && !storedExports)
+        (records !== '' && !storedRecords && Boolean(value.stored?.Services)) ||
+        (exports !== '' && !storedExports) ||
+        (allows !== '' && !storedAllows)
       // Measure the interval from the last write, so that frequent catalog changes cannot postpone republishing
       // forever.
       const dueMs = (this.#published?.atMs ?? 0) + FEDERATION_STATE_REPUBLISH_MS
@@ -242,13 +256,18 @@ export class FederationStateAntiEntropy {
         KubernetesServices: kubernetes.records.length === 0 ? null : kubernetes.records,
         ServiceExports: exported.records.length === 0 ? null : exported.records,
         GatewayRoutes: value.subsets.routes,
+        LocalAllows: localAllows.length === 0 ? null : localAllows,
         UpdatedAt: new Date(wallMs).toISOString(),
       }),
     })
     const isRepeated =
-      last?.services === services && last.records === records && last.exports === exports && last.subsets === subsets
+      last?.services === services &&
+      last.records === records &&
+      last.exports === exports &&
+      last.subsets === subsets &&
+      last.allows === allows
     const sinceWallMs = isRepeated ? Math.min(last.sinceWallMs, wallMs) : wallMs
-    this.#published = { services, records, exports, subsets, before: copied, atMs: clock.nowMs(), sinceWallMs }
+    this.#published = { services, records, exports, subsets, allows, before: copied, atMs: clock.nowMs(), sinceWallMs }
     log.debug('published the mesh gateways to the primary', { gateways: value.ours.length })
     // Nothing to publish until the write is replicated back or the catalog changes again.
     await this.#untilFired(watches, signal, Math.min(nextMs, clock.nowMs() + FEDERATION_STATE_REPUBLISH_MS))
@@ -317,6 +336,7 @@ export function diffFederationStates(
     const isPartial =
       (state.KubernetesServices && !copy.KubernetesServices) ||
       (state.GatewayRoutes && !copy.GatewayRoutes) ||
+      (state.LocalAllows && !copy.LocalAllows) ||
       (state.ServiceExports && !copy.ServiceExports) ||
       state.ServiceExports?.some(({ NotBefore }, at) => NotBefore !== copy.ServiceExports?.[at]?.NotBefore)
     return copy.PrimaryModifyIndex === state.ModifyIndex && !isPartial

@@ -1,11 +1,18 @@
 /**
- * Read (ReadTx) and write (WriteTx) accessors for config entries. Callers validate the entries.
+ * Read (ReadTx) and write (WriteTx) accessors for config entries and local intentions. Callers validate the entries.
  */
-import { type ConfigEntry, type ConfigEntryKind, type ConfigEntryOfKind, configEntryName } from '#codec'
+import {
+  type ConfigEntry,
+  type ConfigEntryKind,
+  type ConfigEntryOfKind,
+  configEntryName,
+  type ServiceIntentions,
+} from '#codec'
 import { preventConcurrentTableWrites, type WritePlan } from '../plan.ts'
 import { rowValues } from '../table.ts'
 import type { ReadSource } from '../tables.ts'
 import { configEntryKey } from './config-entry-declarations.ts'
+import { localIntentionsKey } from './local-intention-declarations.ts'
 
 /** Reads config entries. Names are case-insensitive, and lists are sorted by kind, then by name. */
 export interface ConfigEntriesReader {
@@ -16,15 +23,36 @@ export interface ConfigEntriesReader {
 
 export interface ConfigEntryReaders {
   readonly configEntries: ConfigEntriesReader
+  /** The intentions that apply only to this datacenter's instances, by destination. */
+  readonly localIntentions: {
+    get(name: string): ServiceIntentions | undefined
+    all(): readonly ServiceIntentions[]
+  }
 }
 
 export interface ConfigEntryWriters {
   putConfigEntry(entry: ConfigEntry): boolean
   deleteConfigEntry(kind: ConfigEntryKind, name: string): boolean
+  putLocalIntentions(entry: ServiceIntentions): boolean
+  deleteLocalIntentions(name: string): boolean
 }
 
 export function createConfigEntryReaders(source: ReadSource): ConfigEntryReaders {
-  return { configEntries: configEntriesReader(source) }
+  return {
+    configEntries: configEntriesReader(source),
+    localIntentions: {
+      get(name) {
+        const [{ localIntentions }, key] = [source.tables(), localIntentionsKey(name)]
+        source.see(localIntentions.recordTopic(key))
+        return localIntentions.get(key)?.value
+      },
+      all() {
+        const { localIntentions } = source.tables()
+        source.see(localIntentions.allTopic())
+        return rowValues(localIntentions.rows)
+      },
+    },
+  }
 }
 
 function configEntriesReader(source: ReadSource): ConfigEntriesReader {
@@ -55,6 +83,8 @@ function isOfKind<K extends ConfigEntryKind>(entry: ConfigEntry, kind: K): entry
 
 export function createConfigEntryWriters(plan: WritePlan): ConfigEntryWriters {
   return {
+    putLocalIntentions: (entry) => plan.put(plan.tables().localIntentions, localIntentionsKey(entry.Name), entry),
+    deleteLocalIntentions: (name) => plan.delete(plan.tables().localIntentions, localIntentionsKey(name)),
     putConfigEntry: (entry) =>
       preventConcurrentTableWrites(
         plan,

@@ -1,0 +1,35 @@
+/**
+ * /v1/internal/local-intentions: the intentions that apply only to this datacenter's instances.
+ */
+import { configEntryToJson, DCSpecificRequest, LocalIntentionsRequest, ServiceIntentions } from '#codec'
+import { configEntry } from '#endpoints'
+import { decodeEntryJson } from '#mesh'
+import { apiError } from '../errors.ts'
+import { lazyJsonListContent } from '../http/read-plan.ts'
+import { type ApiRequest, MAX_JSON_BODY_BYTES } from '../http/request.ts'
+import { jsonResponse } from '../http/response.ts'
+import { type Route, uncachedHandler } from '../http/route.ts'
+import { createReadHandler, type RouteContext } from './read-route.ts'
+
+export function localIntentionsRoute(context: RouteContext): Route {
+  const apply = async (Op: string, Entry: ServiceIntentions, request: ApiRequest) => {
+    const args = LocalIntentionsRequest.of({ Op, Entry, Datacenter: request.datacenter })
+    return jsonResponse(await context.endpoints.call(configEntry.applyLocalIntentions, args, request), request.pretty)
+  }
+  const GET = createReadHandler(context, {
+    operation: configEntry.listLocalIntentions,
+    format: 'local intentions',
+    args: (_, target) => DCSpecificRequest.of(target),
+    present: ({ Entries }) => lazyJsonListContent(() => Entries, configEntryToJson),
+  })
+  const PUT = uncachedHandler(async (request) => {
+    const entry = decodeEntryJson((await request.body(MAX_JSON_BODY_BYTES)).toString())
+    if (entry.Kind !== 'service-intentions')
+      throw apiError('BAD_PARAMETER', { text: 'Kind must be "service-intentions"' })
+    return await apply('upsert', entry, request)
+  })
+  const DELETE = uncachedHandler((request) =>
+    apply('delete', ServiceIntentions.of({ Name: request.query.get('name') ?? '' }), request),
+  )
+  return { pattern: '/v1/internal/local-intentions', methods: { GET, PUT, DELETE } }
+}

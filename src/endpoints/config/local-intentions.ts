@@ -1,0 +1,79 @@
+/**
+ * RPC operations for local intentions, with which a datacenter governs the calls into its own instances. They are not
+ * replicated, so writing them needs neither a grant nor the primary. entry-source.ts merges them into the federation's.
+ */
+import { intentionNamespace } from '#base'
+import {
+  bool,
+  DCSpecificRequest,
+  encode,
+  IndexedLocalIntentions,
+  LocalIntentionsRequest,
+  ServiceIntentions,
+} from '#codec'
+import { validateConfigEntryWrite } from '#mesh'
+import type { ReadTx } from '#state'
+import { endpointError } from '../errors.ts'
+import { defineReadOperation, defineWriteOperation } from '../operation.ts'
+import { filterVisibleItems } from '../permissions.ts'
+import { requireConfigEntryWrite } from './config-entry-acl.ts'
+import { configEntrySourceForWrites } from './entry-source.ts'
+
+/** The cost of merging an entry grows with its sources times its datacenters. */
+const LIMITS = { entries: 16_384, entriesPerNamespace: 512, entryBytes: 64 * 1024, datacenters: 32 } as const
+
+/** Lists the local intentions of a datacenter, as they were written. */
+export const listLocalIntentions = defineReadOperation({
+  name: 'Hanse.LocalIntentionsList',
+  args: DCSpecificRequest,
+  reply: IndexedLocalIntentions,
+  scope: 'datacenter',
+  authorize: (_, permissions) => permissions.need(permissions.allows.meshRead(), 'mesh:read'),
+  query: (tx) => IndexedLocalIntentions.of({ Entries: tx.localIntentions.all() }),
+  filter(reply, { allows }) {
+    const { items, filtered } = filterVisibleItems(reply.Entries, ({ Name }) => allows.intentionRead(Name))
+    return { reply: { ...reply, Entries: items }, filtered }
+  },
+})
+
+/** Writes or deletes the local intentions of one destination. @returns true */
+export const applyLocalIntentions = defineWriteOperation({
+  name: 'Hanse.LocalIntentionsApply',
+  args: LocalIntentionsRequest,
+  reply: bool,
+  scope: 'datacenter',
+  authorize({ Entry }, permissions) {
+    permissions.need(permissions.allows.meshWrite(), 'mesh:write')
+    requireConfigEntryWrite(Entry, permissions)
+  },
+  async run({ state, datacenter, metrics }, { Op, Entry }) {
+    if (Op !== 'upsert' && Op !== 'delete') throw invalid(`the operation "${Op}" is unknown`)
+    if (Entry.Name === '') throw invalid('the destination has no name')
+    await state.write((tx) => {
+      if (Op === 'delete') return tx.deleteLocalIntentions(Entry.Name)
+      const problem = limitProblem(tx, Entry)
+      if (problem !== undefined) {
+        metrics.count('hanse.catalog.limit_reached', 1, { limit: 'local_intentions' })
+        throw invalid(problem)
+      }
+      const stored = validateConfigEntryWrite(configEntrySourceForWrites(tx), Entry, datacenter)
+      return stored.Kind === 'service-intentions' && tx.putLocalIntentions(stored)
+    })
+    return true
+  },
+})
+
+const invalid = (problem: string) =>
+  endpointError('INVALID_REQUEST', { text: `Cannot write local intentions: ${problem}` })
+
+function limitProblem(tx: ReadTx, entry: ServiceIntentions): string | undefined {
+  const { entries, entriesPerNamespace, entryBytes, datacenters } = LIMITS
+  if (encode(ServiceIntentions, entry).length > entryBytes) return `the entry is larger than ${entryBytes} bytes`
+  if (new Set(entry.Sources?.flatMap((each) => each?.Datacenter || [])).size > datacenters)
+    return `the sources name more than ${datacenters} datacenters`
+  if (tx.localIntentions.get(entry.Name) !== undefined) return undefined
+  const [all, namespace] = [tx.localIntentions.all(), intentionNamespace(entry.Name)]
+  if (all.length >= entries) return `the datacenter has reached the limit of ${entries} entries`
+  if (all.filter(({ Name }) => intentionNamespace(Name) === namespace).length < entriesPerNamespace) return undefined
+  return `namespace "${namespace}" has reached the limit of ${entriesPerNamespace} entries`
+}

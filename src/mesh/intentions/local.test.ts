@@ -1,0 +1,68 @@
+/**
+ * Compares merged local intentions with a direct statement of the rule, for many random sets of intentions.
+ */
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import { matchingIntentionPatterns } from '#base'
+import { HttpPermission, IntentionPermission, JwtRequirement, ServiceIntentions, SourceIntention } from '#codec'
+import { ConfigEntrySet } from '../entries/entry-source.ts'
+import { intentionPrecedence } from '../entries/intentions.ts'
+import { mergeLocalIntentions } from './local.ts'
+import { checkIntention, compareIntentionPrecedence } from './view.ts'
+
+let seed = 1
+function below(limit: number): number {
+  seed = (seed * 48_271) % 2_147_483_647
+  return seed % limit
+}
+
+function randomEntries(PathPrefix: string, mayNeedJwt: boolean): ServiceIntentions[] {
+  const rules = [IntentionPermission.of({ Action: 'allow', HTTP: HttpPermission.of({ PathPrefix }) })]
+  return ['a_api', 'a_*', '*'].flatMap((destination) => {
+    const Sources = ['a_web', 'b_web', 'a_*', '*'].flatMap((Name) =>
+      ['', 'dc1', 'dc2'].flatMap((Datacenter) => {
+        if (below(8) > 0) return []
+        const Action = ['allow', 'deny', ''][below(destination === 'a_api' ? 3 : 2)] ?? ''
+        const Precedence = intentionPrecedence(Name, destination)
+        return SourceIntention.of({ Name, Datacenter, Action, Precedence, Permissions: Action ? null : rules })
+      }),
+    )
+    const JWT = mayNeedJwt && below(3) === 0 ? JwtRequirement.of() : null
+    return Sources.length > 0 ? [ServiceIntentions.of({ Name: destination, Sources, JWT })] : []
+  })
+}
+
+/** Yields the deciding intention of the primary's entries, of the local ones and of the merge, for each caller. */
+function* decisions(mayNeedJwt: boolean) {
+  for (let round = 0; round < 500; round++) {
+    const [shared, local] = [randomEntries('/primary', mayNeedJwt), randomEntries('/local', false)]
+    const sharedFor = ({ Name }: ServiceIntentions) =>
+      matchingIntentionPatterns(Name).map((name) => shared.find((each) => each.Name === name))
+    const merged = [...shared, ...local.map((entry) => mergeLocalIntentions(entry, sharedFor(entry)))]
+    const sets = [shared, local, merged].map((entries) => new ConfigEntrySet(entries))
+    for (const source of ['a_web', 'b_web', 'a_other', 'c_other']) {
+      for (const datacenter of ['dc1', 'dc2', 'dc3']) {
+        const query = { source, datacenter, destination: 'a_api', defaultAllow: false }
+        yield sets.map((set) => checkIntention(set, query).intention)
+      }
+    }
+  }
+}
+
+test("local intentions follow the usual precedence, but never lift the primary's denies and L7 rules", () => {
+  for (const [primary, local, merged] of decisions(false)) {
+    const localWins =
+      !primary ||
+      (local &&
+        compareIntentionPrecedence(local, primary) <= 0 &&
+        (local.Action === 'deny' || primary.Action === 'allow'))
+    const expected = localWins ? local : primary
+    assert.deepEqual([merged?.Action, merged?.Permissions], [expected?.Action, expected?.Permissions])
+  }
+})
+
+test("local intentions never lift the primary's JWT requirement", () => {
+  for (const [primary, , merged] of decisions(true)) {
+    if (primary?.JWT) assert.ok(merged?.Action === 'deny' || merged?.JWT)
+  }
+})

@@ -1,0 +1,83 @@
+/**
+ * Merges a datacenter's local intentions into the federation's. Both follow the usual precedence, except that a local
+ * intention never admits a call that the federation's intentions deny or restrict.
+ *
+ * The result is an ordinary entry, so sidecars, `intention check` and revocation need no special case.
+ */
+import { isDeepStrictEqual } from 'node:util'
+import { foldCase, intentionWildcardRank, matchingIntentionPatterns } from '#base'
+import { type ServiceIntentions, SourceIntention } from '#codec'
+import { intentionPrecedence } from '../entries/intentions.ts'
+
+const keyOf = (name: string, datacenter: string): string => `${datacenter} ${foldCase(name)}`
+const sourcesOf = (entry: ServiceIntentions | undefined) => (entry?.Sources ?? []).filter((each) => each !== null)
+const indexOf = (sources: readonly SourceIntention[]) =>
+  new Map(
+    // An old entry may list one source twice, in different case. The stricter one comes last, and wins.
+    sources
+      .filter(({ Peer }) => Peer === '')
+      .sort((a, b) => strictness(a) - strictness(b))
+      .map((each) => [keyOf(each.Name, each.Datacenter), each]),
+  )
+const strictness = ({ Action }: SourceIntention): number => (Action === 'deny' ? 2 : Number(Action !== 'allow'))
+const breadth = ({ Name, Datacenter }: SourceIntention): number => 2 * intentionWildcardRank(Name) + Number(!Datacenter)
+const DENY = SourceIntention.of({ Action: 'deny' })
+
+/** Returns the source that decides for a class of callers: those that no narrower name or datacenter matches. */
+function winner(sources: ReadonlyMap<string, SourceIntention>, name: string, datacenter: string) {
+  return matchingIntentionPatterns(name)
+    .map((each) => sources.get(keyOf(each, datacenter)) ?? sources.get(keyOf(each, '')))
+    .find((each) => each !== undefined)
+}
+
+/**
+ * Returns the entry that a datacenter enforces for the destination of a local entry.
+ * @param shared - the federation's entries for `matchingIntentionPatterns(local.Name)`, in that order
+ */
+export function mergeLocalIntentions(
+  local: ServiceIntentions,
+  shared: readonly (ServiceIntentions | undefined)[],
+): ServiceIntentions {
+  const [same] = shared
+  if (same && isDeepStrictEqual([same.Sources, same.JWT], [local.Sources, local.JWT])) return same
+  const JWT = same?.JWT ?? local.JWT
+  const [ours, theirs] = [indexOf(sourcesOf(local)), shared.map((entry) => indexOf(sourcesOf(entry)))]
+  const result = new Map<string, SourceIntention>()
+
+  const decide = (name: string, datacenter: string): SourceIntention | undefined => {
+    const own = winner(ours, name, datacenter)
+    const winners = theirs.map((each) => winner(each, name, datacenter))
+    const level = winners.findIndex((each) => each !== undefined)
+    const other = winners[level]
+    if (own === undefined) return winners[0]
+    if (other === undefined) return own
+    if (level === 0 && breadth(other) < breadth(own)) return other
+    if (own.Action === 'deny') return own
+    const jwt = shared[level]?.JWT ?? null
+    if (other.Action === 'allow' && jwt === null) return own
+    if (level === 0) return other
+    // Leave the caller to the entry with the wider destination, unless a wider source here would capture the caller.
+    if (winner(result, name, datacenter) === undefined) return undefined
+    return isDeepStrictEqual(jwt, JWT) ? other : DENY
+  }
+
+  const all = [...theirs, ours].flatMap((each) => [...each.values()])
+  const names = [...new Map(all.map(({ Name }) => [foldCase(Name), Name])).values()]
+  const datacenters = new Set(['', ...all.map(({ Datacenter }) => Datacenter)])
+  for (const Name of names.sort((a, b) => intentionWildcardRank(b) - intentionWildcardRank(a))) {
+    for (const Datacenter of datacenters) {
+      const decided = decide(Name, Datacenter)
+      if (decided === undefined) continue
+      const [key, wider] = [keyOf(Name, Datacenter), winner(result, Name, Datacenter)]
+      const { Action, Permissions } = decided
+      if (key === keyOf(decided.Name, decided.Datacenter) && [ours.get(key), theirs[0]?.get(key)].includes(decided)) {
+        result.set(key, decided)
+      } else if (wider?.Action !== Action || wider.Permissions !== Permissions) {
+        const Precedence = intentionPrecedence(Name, local.Name)
+        result.set(key, SourceIntention.of({ Name, Datacenter, Action, Permissions, Precedence, Type: 'consul' }))
+      }
+    }
+  }
+  const peers = sourcesOf(same).filter(({ Peer }) => Peer !== '')
+  return { ...(same ?? local), JWT, Sources: [...result.values(), ...peers].sort((a, b) => breadth(a) - breadth(b)) }
+}
