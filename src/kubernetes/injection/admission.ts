@@ -2,8 +2,10 @@
  * Mutating admission for pods: allows a pod unchanged, patches it to inject the sidecar, or rejects it with a reason.
  */
 import { errorMessageOf, HanseError, uuid } from '#base'
+import { adaptAddedContainers } from './added-containers.ts'
 import { CONNECT_INJECT_KEY, INJECTED_METADATA_KEYS } from './annotations.ts'
 import { injectSidecar, type PodServerConnection } from './injected-pod.ts'
+import { derivePodIdentity, recordsIdentity } from './pod-identity.ts'
 import { resolvePodMeshOptions, shouldInject } from './pod-options.ts'
 import { type InjectionWarningContext, injectedPodWarnings, uninjectedPodWarnings } from './pod-warnings.ts'
 import type { InjectablePod } from './pods.ts'
@@ -18,6 +20,8 @@ export interface InjectionContext extends InjectionWarningContext {
   readonly servers: () => PodServerConnection
   /** The labels of a namespace; empty if it is unknown. */
   readonly labelsOf: (namespace: string) => Readonly<Record<string, string>>
+  /** The `service-name` annotation of the pod's ServiceAccount. */
+  readonly accountService?: string
   /** The annotations of a namespace. */
   readonly annotationsOf?: (namespace: string) => Readonly<Record<string, string>>
 }
@@ -40,11 +44,11 @@ export function admitPod(written: InjectablePod, namespace: string, context: Inj
     if (!isSelectedForInjection(pod, namespace, context)) {
       // The API server reinvokes the webhook for an injected pod if a later webhook has changed it.
       assertNoContainerUsesProxyUid(pod)
-      return { allowed: true }
+      const isInjected = pod.metadata.annotations?.[INJECTED_METADATA_KEYS.status] !== undefined
+      return patched(pod, isInjected ? adaptAddedContainers(pod, context.settings) : pod)
     }
     const { injected, warnings } = inject(pod, context)
-    const patch = Buffer.from(JSON.stringify(changes(pod, injected))).toString('base64')
-    return { allowed: true, patchType: 'JSONPatch', patch, ...(warnings.length > 0 ? { warnings } : {}) }
+    return { ...patched(pod, injected), ...(warnings.length > 0 ? { warnings } : {}) }
   } catch (error) {
     return rejection(error)
   }
@@ -54,7 +58,8 @@ export function admitPod(written: InjectablePod, namespace: string, context: Inj
 function inject(pod: InjectablePod, context: InjectionContext) {
   const { settings, servers, labelsOf, annotationsOf } = context
   const { namespace = '' } = pod.metadata
-  const options = resolvePodMeshOptions(pod, labelsOf(namespace), settings, uuid())
+  const identity = recordsIdentity(settings) ? derivePodIdentity(pod, context.accountService).name : undefined
+  const options = { ...resolvePodMeshOptions(pod, labelsOf(namespace), settings, uuid()), identity }
   const users = settings.openshift
     ? pickOpenShiftSidecarUids(pod, annotationsOf?.(namespace) ?? {})
     : DEFAULT_SIDECAR_UIDS
@@ -156,6 +161,12 @@ export function wouldInjectIfNamespaceLabeled(
 function rejection(error: unknown): AdmissionResponse {
   const code = error instanceof HanseError ? error.status : 500
   return { allowed: false, status: { code, message: errorMessageOf(error) } }
+}
+
+function patched(before: InjectablePod, after: InjectablePod): AdmissionResponse {
+  const operations = before === after ? [] : changes(before, after)
+  if (operations.length === 0) return { allowed: true }
+  return { allowed: true, patchType: 'JSONPatch', patch: Buffer.from(JSON.stringify(operations)).toString('base64') }
 }
 
 /** Builds the JSON Patch for the pod fields that injection replaces. */

@@ -10,14 +10,15 @@ import { AnnotationReader, INJECTED_METADATA_KEYS, INJECTED_STATUS, MANAGED_BY_L
 import { buildEnvoyArguments } from './envoy-arguments.ts'
 import type { InjectionSettings } from './injection-settings.ts'
 import { withRewrittenProbesAndHooks } from './kubelet-handlers.ts'
+import { identityVariables } from './pod-identity.ts'
 import { type ExposedPath, type PodMeshOptions, type PodService, servicesWithDedicatedSidecar } from './pod-options.ts'
-import { type Container, type InjectablePod, isNativeSidecar } from './pods.ts'
+import { type Container, INIT_CONTAINER_NAME, type InjectablePod, isNativeSidecar } from './pods.ts'
 import { DEFAULT_SIDECAR_UIDS, type SidecarUids } from './proxy-user.ts'
 import { buildSidecarPreStopHook, extendedGracePeriod, planShutdown, withShutdownDelay } from './termination.ts'
 import { upstreamEnvVars } from './upstream-annotation.ts'
 
-/** Name of the init container. */
-export const INIT_CONTAINER_NAME = 'consul-connect-inject-init'
+export { INIT_CONTAINER_NAME }
+
 const VOLUME = 'consul-connect-inject-data'
 const DATA_DIR = '/consul/connect-inject'
 /** A dedicated projected token for login, because many pods disable `automountServiceAccountToken`. */
@@ -147,8 +148,7 @@ function injectedAnnotations(
   options: PodMeshOptions,
   { defaults }: InjectionSettings,
 ) {
-  const { transparentProxy, exposedPaths, listeners, metrics, services, hasQualifiedNames, recordsDefaultPort } =
-    options
+  const { transparentProxy, listeners, metrics, services, hasQualifiedNames, recordsDefaultPort } = options
   const scraped = listeners.find(({ kind }) => kind === 'scrape')
   const first = spec.containers.flatMap(({ ports }) => ports ?? [])[0]
   const port = first?.name ?? (first ? String(first.containerPort) : undefined)
@@ -159,10 +159,7 @@ function injectedAnnotations(
     ...(hasQualifiedNames ? { [INJECTED_METADATA_KEYS.namespacesStatus]: 'enabled' } : {}),
     ...(transparentProxy ? { [INJECTED_METADATA_KEYS.transparentProxyStatus]: 'enabled' } : {}),
     ...(options.redirectsIPv6 ? { [INJECTED_METADATA_KEYS.ipv6Status]: 'enabled' } : {}),
-    ...(exposedPaths.length > 0
-      ? { [INJECTED_METADATA_KEYS.exposedPaths]: JSON.stringify(exposedPaths.map(pathOf)) }
-      : {}),
-    ...(listeners.length > 0 ? { [INJECTED_METADATA_KEYS.listeners]: JSON.stringify(listeners) } : {}),
+    ...plaintextAccessAnnotations(options),
     ...(scraped ? { 'prometheus.io/port': String(scraped.listenerPort) } : {}),
     ...(isExplicit || !recordsDefaultPort || port === undefined ? {} : { [INJECTED_METADATA_KEYS.servicePort]: port }),
     ...(metrics.enabled
@@ -175,6 +172,17 @@ function injectedAnnotations(
       : {}),
   }
 }
+
+/** The annotations from which the controller learns the sidecar's plaintext listeners. */
+export const plaintextAccessAnnotations = ({
+  exposedPaths,
+  listeners,
+}: Pick<PodMeshOptions, 'exposedPaths' | 'listeners'>) => ({
+  ...(exposedPaths.length > 0
+    ? { [INJECTED_METADATA_KEYS.exposedPaths]: JSON.stringify(exposedPaths.map(pathOf)) }
+    : {}),
+  ...(listeners.length > 0 ? { [INJECTED_METADATA_KEYS.listeners]: JSON.stringify(listeners) } : {}),
+})
 
 const pathOf = ({ path, port, listenerPort, protocol }: ExposedPath): object => ({
   ...{ path, port, listenerPort },
@@ -260,6 +268,7 @@ function initContainer(
       fieldOf('NODE_NAME', 'spec.nodeName'),
       ...(isRedirected ? [fieldOf('HOST_IP', 'status.hostIP')] : []),
       ...(caPem === '' ? [] : [{ name: 'HANSE_CA_PEM', value: caPem }]),
+      ...identityVariables(options.identity),
     ],
     resources: initResources,
     securityContext: { ...user, runAsGroup: users.proxy, allowPrivilegeEscalation: false },

@@ -43,6 +43,8 @@ export interface ProbeRewriteOptions {
   readonly exposesPreStop: boolean
   /** The key that rewritten hooks send to Envoy; undefined if the kubelet may not send a hook's headers. */
   readonly hookKey: string | undefined
+  /** Set for a pod that is already injected. All handlers on `directPorts` then stay as they are. */
+  readonly usedListenerPorts?: readonly number[]
 }
 
 /** Returns the probes and hooks that must be rewritten in order to reach the application. */
@@ -51,6 +53,14 @@ export function findProbesAndHooksToRewrite(
   options: ProbeRewriteOptions,
 ): readonly RewrittenProbeOrHook[] {
   const containers = [...spec.containers, ...(spec.initContainers ?? []).filter(isNativeSidecar)]
+  const isInjected = options.usedListenerPorts !== undefined
+  const used = new Set(options.usedListenerPorts)
+  const allocate = (preferred: number): number => {
+    let port = preferred
+    while (used.has(port)) port++
+    used.add(port)
+    return port
+  }
   return [...PROBE_KINDS, ...HOOKS].flatMap((field) =>
     containers.flatMap((container, index): RewrittenProbeOrHook[] => {
       const isHook = field === 'postStart' || field === 'preStop'
@@ -59,9 +69,9 @@ export function findProbesAndHooksToRewrite(
       // Skip a handler that sets `host`, because the kubelet then connects to that host instead of the pod.
       if (written === undefined || action === undefined || ('host' in action && action.host)) return []
       const port = resolveContainerPort([container, ...containers], action.port)
-      const isDirect = options.directPorts.includes(port) && (isHook || written.tcpSocket !== undefined)
+      const isDirect = options.directPorts.includes(port) && (isInjected || isHook || written.tcpSocket !== undefined)
       if (port === 0 || isDirect || (field === 'preStop' && !options.exposesPreStop)) return []
-      const ports = { port, listenerPort: PROBE_AND_HOOK_BASE_PORTS[field] + index }
+      const ports = { port, listenerPort: allocate(PROBE_AND_HOOK_BASE_PORTS[field] + index) }
       const delayMs = field === 'preStop' && index < spec.containers.length ? options.drainSeconds * 1_000 : 0
       const { exposedPath, ...change } = rewrite(isHook ? withKey(written, options.hookKey) : written, ports, delayMs)
       return [{ container: container.name, field, ...change, ...(isHook ? {} : { exposedPath }) }]

@@ -5,20 +5,25 @@
 import { errorMessageOf } from '#base'
 import { Informer, type InformerDependencies } from '../api/informer.ts'
 import type { KubeObject } from '../api/kube-api.ts'
-import { NAMESPACES } from '../api/resources.ts'
+import { NAMESPACES, SERVICE_ACCOUNTS } from '../api/resources.ts'
 import {
   type AdmissionResponse,
   admitPod,
   type InjectionContext,
+  isSelectedForInjection,
   podTemplateOf,
   podTemplateWarnings,
   type Workload,
   wouldInjectIfNamespaceLabeled,
 } from './admission.ts'
+import { AnnotationReader } from './annotations.ts'
+import { recordsIdentity, serviceAccountNameOf } from './pod-identity.ts'
 import type { InjectablePod } from './pods.ts'
 
 /** Timeout for reading a pod's Namespace, well below the webhook's timeout of 10 seconds. */
 const LOOKUP_TIMEOUT_MS = 2_000
+/** A ServiceAccount has no cached copy, so its lookup gets most of the remaining time. */
+const ACCOUNT_TIMEOUT_MS = 7_000
 
 /** The inputs of admission that are the same in every namespace. */
 export type ReleaseInjectionContext = Omit<InjectionContext, 'labelsOf' | 'annotationsOf'>
@@ -37,8 +42,10 @@ export class PodAdmissionController {
 
   readonly admit = async (pod: InjectablePod, name: string): Promise<AdmissionResponse> => {
     // Fast path: skip the Namespace lookup if no namespace label could cause this pod to be injected.
-    const namespace = wouldInjectIfNamespaceLabeled(pod, name, this.#release) ? await this.#namespace(name) : undefined
-    return admitPod(pod, name, this.#contextIn(namespace))
+    if (!wouldInjectIfNamespaceLabeled(pod, name, this.#release)) return admitPod(pod, name, this.#contextIn(undefined))
+    const context = this.#contextIn(await this.#namespace(name))
+    const accountService = isSelectedForInjection(pod, name, context) ? await this.#accountService(pod, name) : ''
+    return admitPod(pod, name, { ...context, accountService })
   }
 
   /** Always admits the workload, but returns any warnings about its pod template. */
@@ -46,6 +53,20 @@ export class PodAdmissionController {
     const template = podTemplateOf(workload)
     const warnings = template && podTemplateWarnings(template, name, this.#contextIn(await this.#namespace(name)))
     return { allowed: true, ...(warnings?.length ? { warnings } : {}) }
+  }
+
+  /**
+   * Reads the `service-name` annotation of a pod's ServiceAccount, if the pod's identity depends on it.
+   * @throws the lookup's error, because a guessed identity would last for the pod's life
+   */
+  async #accountService(pod: InjectablePod, namespace: string): Promise<string> {
+    const { settings, bindingRuleSelector } = this.#release
+    if (bindingRuleSelector === undefined || !recordsIdentity(settings)) return ''
+    const api = this.#dependencies.api.until(AbortSignal.timeout(ACCOUNT_TIMEOUT_MS))
+    const name = serviceAccountNameOf(pod)
+    // The controller may list ServiceAccounts, but not get them.
+    const { items } = await api.list(SERVICE_ACCOUNTS, namespace, { fieldSelector: `metadata.name=${name}` })
+    return new AnnotationReader(items[0]?.metadata.annotations).text('service-name')
   }
 
   #contextIn(namespace: KubeObject | undefined): InjectionContext {

@@ -8,6 +8,7 @@ import { NAMESPACE_SEPARATOR, POD_LISTENERS_CONFIG_KEY, type PodListener, parseP
 import { AnnotationReader, INJECTED_METADATA_KEYS, invalidAnnotationError } from './annotations.ts'
 import type { InjectionSettings } from './injection-settings.ts'
 import { findProbesAndHooksToRewrite, type RewrittenProbeOrHook } from './kubelet-handlers.ts'
+import { recordedIdentityOf } from './pod-identity.ts'
 import {
   appMetricsEndpointToMerge,
   buildPrometheusListeners,
@@ -51,6 +52,8 @@ export interface PodMetricsSettings {
 
 /** A pod's resolved mesh options. Its `WorkloadOptions` are decided at injection, for the life of the pod. */
 export interface PodMeshOptions extends WorkloadOptions {
+  /** The pod's fixed identity, without the namespace; undefined if its Services decide. */
+  readonly identity: string | undefined
   readonly services: readonly PodService[]
   readonly upstreams: readonly PodUpstream[]
   readonly transparentProxy: boolean
@@ -130,7 +133,8 @@ export function resolvePodMeshOptions(
   }
   // An injected pod retains its options, even if the Helm values or namespace labels change later.
   const isStored = annotations.text('connect-inject-status') !== ''
-  const workload = resolveWorkloadOptions(isStored ? settingsAtInjection(annotations) : settings)
+  const identity = recordedIdentityOf(pod)
+  const workload = resolveWorkloadOptions(isStored ? settingsAtInjection(annotations, identity) : settings)
   const { isMigrating, callsUseFlatNames } = resolveNaming(settings)
   const naming = { namespace: pod.metadata.namespace ?? '', usesFlatNames: isMigrating && callsUseFlatNames }
   const ofNamespace = new AnnotationReader(namespaceLabels).bool('transparent-proxy', settings.transparentProxy)
@@ -164,6 +168,7 @@ export function resolvePodMeshOptions(
   const meta = Object.entries(annotations.group('service-meta-'))
   return {
     ...workload,
+    identity,
     ...{ services, transparentProxy, excluded, ...access },
     upstreams: parseUpstreamsAnnotation(annotations, workload.hasQualifiedNames ? naming : undefined),
     redirectsIPv6: transparentProxy && redirectsIPv6,
@@ -176,9 +181,9 @@ export function resolvePodMeshOptions(
   }
 }
 
-const settingsAtInjection = (annotations: AnnotationReader) => ({
+const settingsAtInjection = (annotations: AnnotationReader, identity: string | undefined) => ({
   defaults: annotations.text('defaults-status'),
-  qualifiedNames: annotations.text('namespaces-status') === 'enabled',
+  qualifiedNames: identity !== undefined || annotations.text('namespaces-status') === 'enabled',
 })
 
 /** Returns the services that each get a separate Envoy. */

@@ -3,6 +3,9 @@
  */
 import type { Pod } from '../api/resources.ts'
 
+/** Name of the init container. */
+export const INIT_CONTAINER_NAME = 'consul-connect-inject-init'
+
 /** A probe or a lifecycle hook. */
 export interface ProbeOrHookHandler {
   readonly httpGet?: {

@@ -1,33 +1,19 @@
 /**
- * Chooses the service names of a pod. No I/O.
+ * Chooses the service names of a pod that has no fixed identity (injection/pod-identity.ts). No I/O.
  */
+
+import {
+  MAX_NAME_LENGTH,
+  sanitizeServiceName,
+  serviceAccountNameOf,
+  workloadNameOf,
+} from '../injection/pod-identity.ts'
 import { isHeadless, type PodServiceMatch } from './service-index.ts'
 import type { MeshPod } from './trimmed-objects.ts'
 
-const MAX_NAME_LENGTH = 63
 const CLIENT_SUFFIX = '-client'
 
-export const serviceAccountNameOf = ({ spec }: MeshPod): string => spec.serviceAccountName || 'default'
-
-/**
- * The name of the Deployment, CronJob, StatefulSet or other workload that created a pod. Falls back to the pod's name.
- */
-export function workloadNameOf({ metadata: { name, labels, ownerReferences } }: MeshPod): string {
-  const owner = ownerReferences?.find(({ controller }) => controller)
-  if (owner === undefined) return name
-  // Strip the suffix that a CronJob appends to its Jobs' names: the scheduled time in minutes since 1970.
-  if (owner.kind === 'Job') return owner.name.replace(/-\d{8}$/, '')
-  const suffix = `-${labels?.['pod-template-hash'] ?? labels?.['rollouts-pod-template-hash']}`
-  return owner.name.endsWith(suffix) ? owner.name.slice(0, -suffix.length) : owner.name
-}
-
-/** Turns the name of a Kubernetes object, which may be long and contain dots, into a DNS label. */
-export const sanitizeServiceName = (name: string): string =>
-  name
-    .toLowerCase()
-    .replaceAll(/[^a-z0-9]/g, '-')
-    .slice(0, MAX_NAME_LENGTH)
-    .replaceAll(/^-+|-+$/g, '')
+export { sanitizeServiceName, serviceAccountNameOf, workloadNameOf }
 
 /**
  * Chooses the Service whose name is the pod's identity in outbound calls, when Consul namespaces are enabled. Older

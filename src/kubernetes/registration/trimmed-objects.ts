@@ -5,6 +5,7 @@
 import type { KubeObject, KubeResourceType, ObjectMeta } from '../api/kube-api.ts'
 import { isPodReady, type Service } from '../api/resources.ts'
 import { INIT_CONTAINER_NAME } from '../injection/injected-pod.ts'
+import { isIdentityVariable } from '../injection/pod-identity.ts'
 import { type Container, type InjectablePod, isNativeSidecar } from '../injection/pods.ts'
 
 export const ENDPOINT_SLICES: KubeResourceType = {
@@ -97,7 +98,9 @@ function trimInitContainer(container: Container): readonly Container[] {
   if (name !== INIT_CONTAINER_NAME)
     return ports && isNativeSidecar(container) ? [{ name, ports, restartPolicy: 'Always' }] : []
   const words: readonly unknown[] = Array.isArray(command) ? command : []
-  return [{ name, command: words.filter((word) => typeof word === 'string' && word.startsWith(SERVER_ADDRESS_FLAG)) }]
+  const flags = words.filter((word) => typeof word === 'string' && word.startsWith(SERVER_ADDRESS_FLAG))
+  const identity = container.env?.find(isIdentityVariable)
+  return [{ name, command: flags, ...(identity && { env: [identity] }) }]
 }
 
 export const trimService = ({ metadata, spec = {} }: TrimmedKubeService): TrimmedKubeService => ({

@@ -1,0 +1,100 @@
+/**
+ * The identity with which a pod calls other services. The injector derives it from the pod alone, and records it in the
+ * init container, which nobody can edit afterwards. No I/O.
+ *
+ * Reasons: docs/decisions/0025-fixed-pod-identity.md.
+ */
+import { foldCase, resolveNaming, resolveWorkloadOptions } from '#base'
+import { AnnotationReader } from './annotations.ts'
+import type { InjectionSettings } from './injection-settings.ts'
+import { INIT_CONTAINER_NAME, type InjectablePod } from './pods.ts'
+
+const IDENTITY_VARIABLE = 'HANSE_IDENTITY'
+/** The length limit of a DNS label. */
+export const MAX_NAME_LENGTH = 63
+/** The label with which Argo Rollouts tells a Rollout's revisions apart. */
+export const ROLLOUT_HASH_LABEL = 'rollouts-pod-template-hash'
+const VERSION_LABELS = ['version', 'app.kubernetes.io/version']
+const VARIANT_SUFFIX = /(?<=.)(?:-(?:v\d+(?:-\d+)*|primary|canary|stable|preview|blue|green))+$/
+/** The workloads that are rolled out as variants. The StatefulSet `db-primary` has a role, and is no variant of `db`. */
+const KINDS_WITH_VARIANTS = ['ReplicaSet', 'Deployment', 'Rollout', 'DaemonSet']
+
+/** A pod, with the fields that name its workload. At admission, most pods have only a `generateName`. */
+export interface OwnedPod extends InjectablePod {
+  readonly metadata: InjectablePod['metadata'] & {
+    readonly generateName?: string
+    readonly ownerReferences?: readonly {
+      readonly kind: string
+      readonly name: string
+      readonly controller?: boolean
+    }[]
+  }
+}
+
+/** A pod's identity without its namespace, and where the name comes from. */
+export interface PodIdentity {
+  readonly name: string
+  readonly source: 'annotation' | 'ServiceAccount' | 'workload'
+}
+
+const ownerOf = ({ metadata }: OwnedPod) => metadata.ownerReferences?.find(({ controller }) => controller)
+const withoutSuffix = (name: string, suffix: string) => (name.endsWith(suffix) ? name.slice(0, -suffix.length) : name)
+
+/** The name of a pod's ServiceAccount. */
+export const serviceAccountNameOf = ({ spec }: InjectablePod): string => spec.serviceAccountName || 'default'
+
+/**
+ * The name of the Deployment, CronJob, StatefulSet or other workload that created a pod. Falls back to the pod's name.
+ */
+export function workloadNameOf(pod: OwnedPod): string {
+  const { name, generateName = '', labels } = pod.metadata
+  const owner = ownerOf(pod)
+  if (owner === undefined) return name || generateName
+  // Strip the suffix that a CronJob appends to its Jobs' names: the scheduled time in minutes since 1970.
+  if (owner.kind === 'Job') return owner.name.replace(/-\d{8}$/, '')
+  return withoutSuffix(owner.name, `-${labels?.['pod-template-hash'] ?? labels?.[ROLLOUT_HASH_LABEL]}`)
+}
+
+/** Turns the name of a Kubernetes object, which may be long and contain dots, into a DNS label. */
+export const sanitizeServiceName = (name: string): string =>
+  name
+    .toLowerCase()
+    .replaceAll(/[^a-z0-9]/g, '-')
+    .slice(0, MAX_NAME_LENGTH)
+    .replaceAll(/^-+|-+$/g, '')
+
+/**
+ * Derives the identity of a pod that is about to be injected.
+ *
+ * @param accountService - the `service-name` annotation of the pod's ServiceAccount, which counts only with ACLs
+ */
+export function derivePodIdentity(pod: OwnedPod, accountService = ''): PodIdentity {
+  const [annotated] = new AnnotationReader(pod.metadata.annotations).words('connect-service')
+  if (annotated !== undefined) return { name: foldCase(annotated), source: 'annotation' }
+  const account = accountService || serviceAccountNameOf(pod)
+  if (account !== 'default') return { name: sanitizeServiceName(account), source: 'ServiceAccount' }
+  const workload = sanitizeServiceName(workloadNameOf(pod))
+  if (!KINDS_WITH_VARIANTS.includes(ownerOf(pod)?.kind ?? '')) return { name: workload, source: 'workload' }
+  const versions = VERSION_LABELS.map((key) => `-${sanitizeServiceName(pod.metadata.labels?.[key] ?? '')}`)
+  const name = versions.reduce(withoutSuffix, workload.replace(VARIANT_SUFFIX, ''))
+  return { name: sanitizeServiceName(name), source: 'workload' }
+}
+
+/** Whether the injector records identities. During a name migration, a pod's two names must correspond instead. */
+export const recordsIdentity = (settings: InjectionSettings): boolean =>
+  resolveNaming(settings).hasQualifiedNames &&
+  resolveWorkloadOptions(settings).flatNames.forwardToPodIP &&
+  !resolveNaming(settings).isMigrating
+
+/** The init container's environment variables that record an identity. */
+export const identityVariables = (value: string | undefined): readonly object[] =>
+  value ? [{ name: IDENTITY_VARIABLE, value }] : []
+
+/** Whether an environment variable records the identity. */
+export const isIdentityVariable = (variable: object): variable is { readonly value?: string } =>
+  'name' in variable && variable.name === IDENTITY_VARIABLE
+
+/** Returns the identity that the injector recorded; undefined if the pod's Services decide its identity. */
+export const recordedIdentityOf = ({ spec }: InjectablePod): string | undefined =>
+  spec.initContainers?.find(({ name }) => name === INIT_CONTAINER_NAME)?.env?.find(isIdentityVariable)?.value ||
+  undefined
