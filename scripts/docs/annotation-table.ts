@@ -163,6 +163,10 @@ export const NON_POD_ANNOTATIONS: PlacedAnnotations = {
     'Namespace (label)',
     'Whether pods in the namespace use transparent proxy by default. The pod annotation overrides this label.',
   ],
+  'hanse/audit': [
+    'Namespace (label)',
+    'With `"true"`, the namespace is in [audit mode](../kubernetes/audit-mode.md). Requires `connectInject.allowAuditMode`.',
+  ],
   'service-name': [
     'ServiceAccount (annotation)',
     "The service that the account logs in as, instead of the account's own name.",

@@ -443,6 +443,12 @@ export const ROUTE_SECTIONS: Readonly<Record<string, Readonly<Record<string, Rou
       'Deletes the local entry for the destination `?name=`. Also needs `intention:write` on it.',
       'mesh:write',
     ],
+    'GET /v1/internal/namespace-policies': [
+      'Lists the namespaces that are in audit mode or have port exceptions.',
+      'mesh:read',
+      'index',
+    ],
+    'PUT /v1/internal/namespace-policies': ["Replaces one namespace's audit mode and port exceptions.", 'mesh:write'],
     'PUT /v1/internal/service-virtual-ip': ['Assigns manual virtual IPs to a service.', 'mesh:write'],
     'GET /v1/internal/troubleshoot/call': [
       'Diagnoses a call from `?source=` to `?destination=` (`hanse troubleshoot call`).',

@@ -60,6 +60,10 @@ export const endpointError = errorTable({
     status: 400,
     message: ({ problem }: { problem: string }) => `Cannot write Service exports: ${problem}`,
   },
+  NAMESPACE_POLICY_INVALID: {
+    status: 400,
+    message: ({ problem }: { problem: string }) => `Cannot write the namespace policy: ${problem}`,
+  },
   KUBERNETES_SERVICE_INVALID: {
     status: 400,
     message: ({ problem }: { problem: string }) => `Cannot write Kubernetes Services: ${problem}`,

@@ -73,6 +73,8 @@ export const allRpcOperations: readonly AnyOperation[] = [
   catalog.listImplicitUpstreams,
   catalog.listKubernetesServices,
   catalog.applyKubernetesServices,
+  catalog.listNamespacePolicies,
+  catalog.applyNamespacePolicy,
   catalog.listGatewayApi,
   catalog.applyGatewayApi,
   catalog.listMultiClusterServices,

@@ -156,6 +156,7 @@ export {
   sniForEndpointSelector,
   upstreamId,
 } from './names.ts'
+export { findNamespacePolicyProblem, NAMESPACE_POLICY_LIMITS, withAuditMode } from './namespace-policy.ts'
 export * from './namespaces.ts'
 export { withNormalizedKeys } from './opaque-config.ts'
 export * from './pod-listeners.ts'

@@ -10,6 +10,7 @@ import { createTrustReaders } from './federation/trust-accessors.ts'
 import { createGatewayApiReaders } from './kubernetes/gateway-api-accessors.ts'
 import { createKubernetesServiceReaders } from './kubernetes/kubernetes-service-accessors.ts'
 import { createMultiClusterReaders } from './kubernetes/multi-cluster-accessors.ts'
+import { createNamespacePolicyReaders } from './kubernetes/namespace-policy-accessors.ts'
 import { createKvReaders } from './kv/kv-accessors.ts'
 import { createSessionReaders } from './kv/session-accessors.ts'
 import { createCaReaders } from './mesh/ca-accessors.ts'
@@ -28,6 +29,7 @@ export function createReadTx(source: ReadSource): ReadTx {
     ...createCaReaders(source),
     ...createSessionReaders(source),
     ...createPreparedQueryReaders(source),
+    ...createNamespacePolicyReaders(source),
     ...createKubernetesServiceReaders(source),
     ...createGatewayApiReaders(source),
     ...createMultiClusterReaders(source),

@@ -25,6 +25,7 @@ import type {
   KubernetesService,
   MemberTrustReport,
   MultiClusterSettings,
+  NamespacePolicy,
   Node,
   NodeCoordinate,
   NodeService,
@@ -74,6 +75,7 @@ import {
   multiClusterSettingsTable,
   serviceExportsTable,
 } from './kubernetes/multi-cluster-declarations.ts'
+import { namespacePoliciesTable } from './kubernetes/namespace-policy-declarations.ts'
 import { kvTable, tombstoneSlotForKvPrefix } from './kv/kv-declarations.ts'
 import {
   type LockDelay,
@@ -149,6 +151,7 @@ export class Tables {
   readonly preparedQueries: Table<PreparedQuery>
   readonly virtualAddresses: Table<ServiceVirtualIp>
   readonly kubernetesServices: Table<KubernetesService>
+  readonly namespacePolicies: Table<NamespacePolicy>
   readonly kubernetesGateways: Table<KubernetesGateway>
   readonly kubernetesRoutes: Table<KubernetesRoute>
   readonly multiClusterSettings: Table<MultiClusterSettings>
@@ -193,6 +196,7 @@ export class Tables {
     this.preparedQueries = this.#add(preparedQueriesTable)
     this.virtualAddresses = this.#add(virtualIpsTable)
     this.kubernetesServices = this.#add(kubernetesServicesTable)
+    this.namespacePolicies = this.#add(namespacePoliciesTable)
     this.kubernetesGateways = this.#add(kubernetesGatewaysTable)
     this.kubernetesRoutes = this.#add(kubernetesRoutesTable)
     this.multiClusterSettings = this.#add(multiClusterSettingsTable)

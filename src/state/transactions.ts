@@ -13,6 +13,7 @@ import type { TrustReaders, TrustWriters } from './federation/trust-accessors.ts
 import type { GatewayApiReaders, GatewayApiWriters } from './kubernetes/gateway-api-accessors.ts'
 import type { KubernetesServiceReaders, KubernetesServiceWriters } from './kubernetes/kubernetes-service-accessors.ts'
 import type { MultiClusterReaders, MultiClusterWriters } from './kubernetes/multi-cluster-accessors.ts'
+import type { NamespacePolicyReaders, NamespacePolicyWriters } from './kubernetes/namespace-policy-accessors.ts'
 import type { KvReaders, KvWriters } from './kv/kv-accessors.ts'
 import type { SessionReaders, SessionWriters } from './kv/session-accessors.ts'
 import type { CaReaders, CaWriters } from './mesh/ca-accessors.ts'
@@ -37,6 +38,7 @@ export interface ReadTx
     AclReaders,
     CaReaders,
     SessionReaders,
+    NamespacePolicyReaders,
     KubernetesServiceReaders,
     GatewayApiReaders,
     MultiClusterReaders,
@@ -59,6 +61,7 @@ export interface WriteTx
     AclWriters,
     CaWriters,
     SessionWriters,
+    NamespacePolicyWriters,
     KubernetesServiceWriters,
     GatewayApiWriters,
     MultiClusterWriters,

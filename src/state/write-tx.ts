@@ -9,6 +9,7 @@ import { createTrustWriters } from './federation/trust-accessors.ts'
 import { createGatewayApiWriters } from './kubernetes/gateway-api-accessors.ts'
 import { createKubernetesServiceWriters } from './kubernetes/kubernetes-service-accessors.ts'
 import { createMultiClusterWriters } from './kubernetes/multi-cluster-accessors.ts'
+import { createNamespacePolicyWriters } from './kubernetes/namespace-policy-accessors.ts'
 import { createKvWriters } from './kv/kv-accessors.ts'
 import { createSessionWriters } from './kv/session-accessors.ts'
 import { createCaWriters } from './mesh/ca-accessors.ts'
@@ -29,6 +30,7 @@ export function createWriteTx(plan: WritePlan): WriteTx {
     ...createCaWriters(plan),
     ...createSessionWriters(plan),
     ...createPreparedQueryWriters(plan),
+    ...createNamespacePolicyWriters(plan),
     ...createKubernetesServiceWriters(plan),
     ...createGatewayApiWriters(plan),
     ...createMultiClusterWriters(plan),

@@ -143,6 +143,8 @@ const ROWS: Readonly<Record<string, Row | Open>> = {
   },
   'Hanse.LocalIntentionsList': { needs: [mesh('read')], shows: DONE },
   'Hanse.MultiClusterServiceList': { needs: [mesh('read'), 'service_prefix "" { policy = "read" }'], shows: DONE },
+  'Hanse.NamespacePolicyApply': { needs: [mesh('write')], args: { Policy: { Namespace: 'hr' } }, shows: DONE },
+  'Hanse.NamespacePolicyList': { needs: [mesh('read')], shows: DONE },
   'Hanse.ServiceExportApply': { needs: [mesh('write')], args: { Delete: ['hr/payroll'] }, shows: DONE },
   'Hanse.ServiceImport': {
     open: 'without service:read, it tells only whether the datacenter imports',

@@ -37,6 +37,7 @@ import { gatewayApiRoute } from './gateway-api.ts'
 import { kubernetesSecretsRoute } from './kubernetes-secrets.ts'
 import { kubernetesServicesRoute } from './kubernetes-services.ts'
 import { multiClusterServicesRoute } from './multi-cluster-services.ts'
+import { namespacePoliciesRoute } from './namespace-policies.ts'
 import {
   type CommonReadArgs,
   createReadHandler,
@@ -63,6 +64,7 @@ export function catalogRoutes(context: RouteContext): Route[] {
     { pattern: '/v1/catalog/gateway-services/', methods: { GET: gatewayServicesHandler(context) } },
     { pattern: '/v1/internal/service-virtual-ip', methods: { PUT: virtualIpHandler(context) } },
     kubernetesServicesRoute(context),
+    namespacePoliciesRoute(context),
     gatewayApiRoute(context),
     multiClusterServicesRoute(context),
     kubernetesSecretsRoute(context),

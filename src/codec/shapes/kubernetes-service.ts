@@ -74,6 +74,8 @@ export const FederatedKubernetesService = struct('FederatedKubernetesService', {
   Ports: wireOmitEmpty(list(KubernetesServicePort)),
   Hosts: wireOmitEmpty(list(string)),
   SessionAffinity: wireOmitEmpty(bool),
+  /** Whether the Service's namespace is in audit mode, so that callers need no intention to get it as an upstream. */
+  Audit: jsonOmitEmpty(wireOmitEmpty(bool)),
 })
 export type FederatedKubernetesService = ReturnType<typeof FederatedKubernetesService.of>
 

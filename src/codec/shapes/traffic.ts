@@ -17,6 +17,7 @@ import {
   uint,
   wireOmitEmpty,
 } from '../schema/schema.ts'
+import { OutsideCaller } from './namespace-policy.ts'
 
 /** Counts over a period. `Requests` is 0 for TCP traffic. */
 const counts = {
@@ -200,6 +201,7 @@ export const TrafficSummary = struct('TrafficSummary', {
   Datacenters: list(TrafficCoverage),
   Services: list(ServiceTraffic),
   Edges: list(TrafficEdge),
+  OutsideCallers: jsonOmitEmpty(list(OutsideCaller)),
   /** Only with the parameter `pods`. */
   Instances: jsonOmitEmpty(list(InstanceTraffic)),
 })

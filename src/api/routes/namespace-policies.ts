@@ -1,0 +1,28 @@
+/**
+ * /v1/internal/namespace-policies: audit mode and port exceptions, as the Kubernetes controller publishes them.
+ */
+import { DCSpecificRequest, NamespacePolicy, NamespacePolicyRequest } from '#codec'
+import { catalog } from '#endpoints'
+import { lazyJsonListContent } from '../http/read-plan.ts'
+import { decodeJsonBody, MAX_JSON_BODY_BYTES } from '../http/request.ts'
+import { jsonResponse } from '../http/response.ts'
+import { type Route, uncachedHandler } from '../http/route.ts'
+import { createReadHandler, type RouteContext } from './read-route.ts'
+
+const BODY = { type: 'structs.NamespacePolicy', path: 'NamespacePolicy' }
+
+export function namespacePoliciesRoute(context: RouteContext): Route {
+  const GET = createReadHandler(context, {
+    operation: catalog.listNamespacePolicies,
+    format: 'namespace policies',
+    args: (_, target) => DCSpecificRequest.of(target),
+    present: (reply) => lazyJsonListContent(() => reply.Policies, NamespacePolicy.toJson),
+  })
+  const PUT = uncachedHandler(async (request) => {
+    const Policy = decodeJsonBody(NamespacePolicy, await request.body(MAX_JSON_BODY_BYTES), BODY)
+    const args = NamespacePolicyRequest.of({ Datacenter: request.datacenter, Policy })
+    await context.endpoints.call(catalog.applyNamespacePolicy, args, request)
+    return jsonResponse(true, request.pretty)
+  })
+  return { pattern: '/v1/internal/namespace-policies', methods: { GET, PUT } }
+}

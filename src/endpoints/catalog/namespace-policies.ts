@@ -1,0 +1,41 @@
+/**
+ * RPC operations for namespace policies. A write needs `mesh:write`, so that no service's token can turn on audit mode.
+ */
+import { bool, DCSpecificRequest, IndexedNamespacePolicies, NamespacePolicyRequest } from '#codec'
+import { findNamespacePolicyProblem, NAMESPACE_POLICY_LIMITS } from '#mesh'
+import { endpointError } from '../errors.ts'
+import { defineReadOperation, defineWriteOperation } from '../operation.ts'
+
+const invalid = (problem: string) => endpointError('NAMESPACE_POLICY_INVALID', { problem })
+
+/** Lists the namespaces of a datacenter that are in audit mode or have port exceptions. */
+export const listNamespacePolicies = defineReadOperation({
+  name: 'Hanse.NamespacePolicyList',
+  args: DCSpecificRequest,
+  reply: IndexedNamespacePolicies,
+  scope: 'datacenter',
+  authorize: (_, permissions) => permissions.need(permissions.allows.meshRead(), 'mesh:read'),
+  query: (tx) => IndexedNamespacePolicies.of({ Policies: tx.namespacePolicies.all() }),
+})
+
+/** Replaces the policy of one namespace. @returns true */
+export const applyNamespacePolicy = defineWriteOperation({
+  name: 'Hanse.NamespacePolicyApply',
+  args: NamespacePolicyRequest,
+  reply: bool,
+  scope: 'datacenter',
+  authorize: (_, permissions) => permissions.need(permissions.allows.meshWrite(), 'mesh:write'),
+  async run({ state, metrics }, { Policy: policy }) {
+    const problem = findNamespacePolicyProblem(policy)
+    if (problem !== undefined) throw invalid(problem)
+    const { namespaces: limit } = NAMESPACE_POLICY_LIMITS
+    await state.write((tx) => {
+      if (!policy.Audit && !policy.Exceptions?.length) return tx.deleteNamespacePolicy(policy.Namespace)
+      if (tx.namespacePolicies.get(policy.Namespace) || tx.namespacePolicies.all().length < limit)
+        return tx.putNamespacePolicy(policy)
+      metrics.count('hanse.catalog.limit_reached', 1, { limit: 'namespace_policies' })
+      throw invalid(`the datacenter has reached the limit of ${limit} policies`)
+    })
+    return true
+  },
+})

@@ -1,0 +1,45 @@
+/**
+ * Reads and writes namespace policies: audit mode and port exceptions.
+ */
+import type { NamespacePolicy } from '#codec'
+import type { WritePlan } from '../plan.ts'
+import { rowValues } from '../table.ts'
+import type { ReadSource } from '../tables.ts'
+import { namespacePolicyKey } from './namespace-policy-declarations.ts'
+
+export interface NamespacePolicyReaders {
+  readonly namespacePolicies: {
+    get(namespace: string): NamespacePolicy | undefined
+    all(): readonly NamespacePolicy[]
+  }
+}
+
+export interface NamespacePolicyWriters {
+  putNamespacePolicy(policy: NamespacePolicy): boolean
+  deleteNamespacePolicy(namespace: string): boolean
+}
+
+export function createNamespacePolicyReaders(source: ReadSource): NamespacePolicyReaders {
+  return {
+    namespacePolicies: {
+      get(namespace) {
+        const { namespacePolicies } = source.tables()
+        source.see(namespacePolicies.recordTopic(namespacePolicyKey(namespace)))
+        return namespacePolicies.get(namespacePolicyKey(namespace))?.value
+      },
+      all() {
+        const { namespacePolicies } = source.tables()
+        source.see(namespacePolicies.allTopic())
+        return rowValues(namespacePolicies.rows)
+      },
+    },
+  }
+}
+
+export function createNamespacePolicyWriters(plan: WritePlan): NamespacePolicyWriters {
+  return {
+    putNamespacePolicy: (policy) =>
+      plan.put(plan.tables().namespacePolicies, namespacePolicyKey(policy.Namespace), policy),
+    deleteNamespacePolicy: (namespace) => plan.delete(plan.tables().namespacePolicies, namespacePolicyKey(namespace)),
+  }
+}
