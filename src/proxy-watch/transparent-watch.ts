@@ -3,6 +3,7 @@
  *
  * Each input and what it depends on:
  * - reachable services: virtual IPs, intentions, service settings; one query that all sidecars of the service share
+ * - pod IPs and denied addresses: the reachable services; see address-watch.ts
  * - each upstream query: the settings of that service and of the sidecar
  */
 import { type IndexedImplicitUpstreams, ServiceSpecificRequest } from '#codec'
@@ -10,12 +11,14 @@ import { catalog } from '#endpoints'
 import {
   buildImplicitUpstreamRoutes,
   buildServiceImportRoutes,
+  type CallerAddresses,
   type ImplicitUpstreamRoute,
   implicitUpstreamQuery,
   isTransparentProxy,
   type UpstreamContext,
   type UpstreamQuery,
 } from '#mesh'
+import { CallerAddressesWatch } from './address-watch.ts'
 import type { WatchFactory } from './watch-factory.ts'
 import { Memo, type QueryWatch, WatchMap } from './watches.ts'
 
@@ -23,6 +26,7 @@ import { Memo, type QueryWatch, WatchMap } from './watches.ts'
 export interface ImplicitUpstreams {
   readonly routes: readonly ImplicitUpstreamRoute[]
   readonly queries: readonly UpstreamQuery[]
+  readonly addresses: CallerAddresses | undefined
 }
 
 /** The watches for one sidecar's implicit upstreams. */
@@ -36,6 +40,7 @@ export class ImplicitUpstreamsWatch {
   readonly #routes = new Memo<readonly ImplicitUpstreamRoute[]>()
   /** The memoized query of each implicit upstream. */
   readonly #queries = new WatchMap<Memo<UpstreamQuery>>()
+  #addresses: CallerAddressesWatch | undefined
 
   constructor(factory: WatchFactory) {
     this.#factory = factory
@@ -51,9 +56,14 @@ export class ImplicitUpstreamsWatch {
     const ServiceName = proxy.Proxy.DestinationServiceName
     this.#called.keepOnly([ServiceName])
     const follow = () => this.#factory.read(catalog.listImplicitUpstreams, ServiceSpecificRequest.of({ ServiceName }))
-    const { Upstreams, ClusterSets } = await this.#called.of(ServiceName, follow).get()
+    // Before the await, so that an end() in the meantime releases this watch too.
+    if (this.#factory.here.defaults?.meshAddresses) this.#addresses ??= new CallerAddressesWatch(this.#factory)
+    const services = await this.#called.of(ServiceName, follow).get()
+    const { Upstreams, ClusterSets } = services
     const routes = this.#routes.get([Upstreams, ClusterSets], () => [
-      ...(Upstreams ?? []).flatMap((called) => buildImplicitUpstreamRoutes(called, datacenter)),
+      ...(Upstreams ?? []).flatMap((called) =>
+        buildImplicitUpstreamRoutes(called, datacenter, this.#factory.here.defaults),
+      ),
       ...(ClusterSets ?? []).flatMap(buildServiceImportRoutes),
     ])
     this.#queries.keepOnly(routes.map(({ id }) => id))
@@ -64,11 +74,12 @@ export class ImplicitUpstreamsWatch {
           implicitUpstreamQuery(context, route),
         ),
     )
-    return { routes, queries }
+    return { routes, queries, addresses: this.#addresses?.get(services) }
   }
 
   /** Stops all watches. */
   end(): void {
-    for (const part of [this.#called, this.#routes, this.#queries]) part.end()
+    for (const part of [this.#called, this.#routes, this.#queries, this.#addresses]) part?.end()
+    this.#addresses = undefined
   }
 }

@@ -1,5 +1,5 @@
 /**
- * The world of service-ports-scenario.ts and cluster-set-scenario.ts: two datacenters, the transparent sidecars of two
+ * The world of the scenarios that call Kubernetes Services: two datacenters, the transparent sidecars of two
  * client pods on the newest and the oldest Envoy, and stand-ins for the sidecars of called pods. It changes the process's
  * network namespace.
  */
@@ -13,6 +13,7 @@ import { networkInterfaces } from 'node:os'
 import { text } from 'node:stream/consumers'
 import { createSecureContext, createServer, type TLSSocket } from 'node:tls'
 import { findFreePorts } from '#local'
+import { EXCLUDED_PORTS_CONFIG_KEY, POD_MANAGED_BY_META_VALUE } from '#mesh'
 import { DEFERRED_CLUSTER_CREATION } from '#xds'
 import type { Datacenter } from '../support/datacenter.ts'
 import { ENVOY, type Envoy, OLD_ENVOY, startEnvoy } from '../support/envoy.ts'
@@ -45,20 +46,25 @@ function redirectClients(): void {
   execFileSync('nft', [`table ip nat { chain output { type nat hook output priority -100; ${rules.join(' ')} }; }`])
 }
 
-export async function startDatacenter(name: string, gateway: number): Promise<Datacenter> {
+export async function startDatacenter(name: string, gateway: number, settings = {}): Promise<Datacenter> {
   const [http = 0, dns = 0, server = 0, serf_lan = 0, serf_wan = 0, grpc = 0] = await findFreePorts(6)
   const ports = { http, dns, server, serf_lan, serf_wan, grpc }
-  const made = await bed.make({ name, ports, ...(name === 'dc1' ? {} : { primaryGateways: ['127.0.0.1:8443'] }) })
+  const made = await bed.make({
+    name,
+    ports,
+    settings,
+    ...(name === 'dc1' ? {} : { primaryGateways: ['127.0.0.1:8443'] }),
+  })
   made.startServer()
   made.startGateway(`127.0.0.1:${gateway}`)
   await made.ready()
   return made
 }
 
-export async function startWorld(): Promise<void> {
+export async function startWorld(settings = {}): Promise<void> {
   redirectClients()
-  world.dc1 = await startDatacenter('dc1', 8443)
-  world.dc2 = await startDatacenter('dc2', GATEWAY_PORTS.builtIn)
+  world.dc1 = await startDatacenter('dc1', 8443, settings)
+  world.dc2 = await startDatacenter('dc2', GATEWAY_PORTS.builtIn, settings)
   const gateway = { Kind: 'mesh-gateway', Name: 'envoy-gateway', Address: '127.0.0.1', Port: GATEWAY_PORTS.envoy }
   await put('/v1/agent/service/register', gateway, world.dc2)
   await write('proxy-defaults', 'global', { MeshGateway: { Mode: 'local' } })
@@ -104,6 +110,8 @@ export interface Pod {
   readonly datacenter?: Datacenter
   readonly isReady?: boolean
   readonly sidecarPort?: number
+  readonly node?: string
+  readonly excludedPorts?: readonly number[]
 }
 
 /**
@@ -140,16 +148,21 @@ export async function startPod(pod: Pod): Promise<void> {
 
 export async function registerPod(pod: Pod): Promise<void> {
   const { name, address, services, datacenter, isReady = true, sidecarPort = SIDECAR_PORT } = pod
+  const Config = { [EXCLUDED_PORTS_CONFIG_KEY]: pod.excludedPorts?.join() }
   for (const [service, { '': LocalServicePort, ...named }] of Object.entries(services)) {
     const LocalServicePorts = Object.entries(named).map(([Name, Port]) => ({ Name, Port }))
     const ID = `${name}-${service}`
     const Service = {
       ...{ Kind: 'connect-proxy', ID, Service: `${service}-proxy`, Address: address, Port: sidecarPort },
-      Meta: { 'k8s-hostname': name },
-      Proxy: { DestinationServiceName: service, LocalServicePort, LocalServicePorts },
+      Meta: { 'k8s-hostname': name, 'pod-uid': name, 'managed-by': POD_MANAGED_BY_META_VALUE },
+      Proxy: { DestinationServiceName: service, LocalServicePort, LocalServicePorts, Mode: 'transparent', Config },
     }
     const Check = { CheckID: ID, Name: ID, ServiceID: ID, Status: isReady ? 'passing' : 'critical' }
-    await put('/v1/catalog/register', { Node: name, Address: address, Service, Check }, datacenter)
+    await put(
+      '/v1/catalog/register',
+      { Node: pod.node ?? name, Address: address, SkipNodeUpdate: pod.node !== undefined, Service, Check },
+      datacenter,
+    )
   }
 }
 

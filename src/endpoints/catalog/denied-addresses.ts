@@ -2,10 +2,11 @@
  * Maps the destination address of a denied connection to the service that a transparent proxy tried to reach. The proxy
  * itself knows only the address, because it has no upstream for a service that intentions deny.
  */
-import { canonicalHost } from '#base'
-import { CLUSTER_SET_DOMAIN, checkIntention, clusterIpsOf, parseUpstreamId } from '#mesh'
+import { canonicalHost, type Defaults } from '#base'
+import { CLUSTER_SET_DOMAIN, guardedAddressesOf, parseUpstreamId } from '#mesh'
 import type { ReadTx, State, StateReadResult } from '#state'
-import { configEntrySourceForReads } from '../config/entry-source.ts'
+import { callableDestinationPredicate } from '../config/callable-destinations.ts'
+import { currentPodSidecars, isPermissiveService } from './pod-addresses.ts'
 import { findClusterSetService } from './service-imports.ts'
 
 /** A service in one datacenter. */
@@ -14,31 +15,28 @@ export interface ServiceInDatacenter {
   readonly datacenter: string
 }
 
-type Owners = ReadonlyMap<string, ServiceInDatacenter & { readonly isClusterIp: boolean }>
+type Owner = ServiceInDatacenter & { readonly isVirtual: boolean }
+/** By `<address> <port>`, where port 0 stands for any port. Several services can share a pod's port. */
+type Owners = ReadonlyMap<string, readonly Owner[]>
 
-function ownersOf(tx: ReadTx, here: string): Owners {
-  const owners = new Map<string, ServiceInDatacenter & { isClusterIp: boolean }>()
+function ownersOf(tx: ReadTx, here: string, withPods: boolean): Owners {
+  const owners = new Map<string, Owner[]>()
+  const add = (key: string, service: string) =>
+    (owners.get(key) ?? owners.set(key, []).get(key))?.push({ service, datacenter: here, isVirtual: false })
   for (const record of tx.kubernetesServices.all()) {
     // Without a virtual IP the service is not in the mesh, and no intention applies to it.
     if (tx.virtualAddresses.get(record.Service) === undefined) continue
-    const owner = { service: record.Service, datacenter: here, isClusterIp: true }
-    for (const address of clusterIpsOf(record)) owners.set(address, owner)
+    for (const { Address, Port } of guardedAddressesOf(record)) add(`${Address} ${Port}`, record.Service)
   }
+  for (const { sidecar, ports } of withPods ? currentPodSidecars(tx) : [])
+    for (const { address, port } of ports) add(`${address} ${port}`, sidecar.Proxy.DestinationServiceName)
   for (const { Service, Address, Manual } of tx.virtualAddresses.all()) {
     const { service, datacenter } = parseUpstreamId(Service, here)
-    const owner = { service, datacenter, isClusterIp: false }
-    for (const address of [Address, ...(Manual ?? [])]) owners.set(canonicalHost(address), owner)
+    const owner = { service, datacenter, isVirtual: true }
+    for (const address of [Address, ...(Manual ?? [])]) owners.set(`${canonicalHost(address)} 0`, [owner])
   }
   return owners
 }
-
-/**
- * Whether a service is in permissive mTLS mode. A proxy with no upstream for a ClusterIP connects in plaintext, and a
- * permissive service accepts that connection.
- */
-const isPermissive = ({ configEntries }: ReadTx, service: string): boolean =>
-  (configEntries.get('service-defaults', service)?.MutualTLSMode ||
-    configEntries.get('proxy-defaults', 'global')?.MutualTLSMode) === 'permissive'
 
 /**
  * Chooses the datacenter to report for a denied call to a ServiceImport, since the call never reached any datacenter.
@@ -50,30 +48,50 @@ function exporterOf(tx: ReadTx, here: string, service: string): string {
 }
 
 /**
- * Finds the service behind the destination of a denied connection: a ClusterIP, virtual IP or ServiceImport address.
+ * Finds the service behind the destination of a denied connection.
  */
 export class DeniedDestinationResolver {
   readonly #state: State
   readonly #defaultAllow: boolean
+  readonly #hasMeshAddresses: boolean
   #owners: StateReadResult<Owners> | undefined
+  #callable: (StateReadResult<(service: string) => boolean> & { readonly source: string }) | undefined
 
-  constructor(state: State, defaultAllow: boolean) {
+  constructor(state: State, defaultAllow: boolean, defaults?: Defaults) {
+    this.#hasMeshAddresses = defaults?.meshAddresses ?? false
     this.#state = state
     this.#defaultAllow = defaultAllow
   }
 
   /** Returns the service at an address, if intentions deny all calls from `source` to that service. */
-  deniedOwner(source: string, address: string): ServiceInDatacenter | undefined {
+  deniedOwner(source: string, address: string, port: number): ServiceInDatacenter | undefined {
     const here = this.#state.datacenter
-    if (!this.#owners || this.#owners.watch.fired) this.#owners = this.#state.read((tx) => ownersOf(tx, here))
-    const owner = this.#owners.value.get(canonicalHost(address))
+    if (!this.#owners || this.#owners.watch.fired)
+      this.#owners = this.#state.read((tx) => ownersOf(tx, here, this.#hasMeshAddresses))
+    const ip = canonicalHost(address)
+    const owners = this.#owners.value.get(`${ip} 0`) ?? this.#owners.value.get(`${ip} ${port}`) ?? []
+    const [owner] = owners
     if (!owner) return undefined
-    const { service, datacenter, isClusterIp } = owner
-    const question = { source, datacenter: here, defaultAllow: this.#defaultAllow, allowsRequests: true }
+    const { service, datacenter, isVirtual } = owner
+    if (owners.map((each) => each.service).some(this.#callableBy(source))) return undefined
     return this.#state.read((tx) => {
-      if (checkIntention(configEntrySourceForReads(tx), { ...question, destination: service }).allowed) return undefined
-      if (isClusterIp && isPermissive(tx, service)) return undefined
+      // With older defaults, the proxy connects in plaintext, and a permissive service accepts the connection.
+      if (!this.#hasMeshAddresses && !isVirtual && isPermissiveService(tx, service)) return undefined
       return { service, datacenter: datacenter === CLUSTER_SET_DOMAIN ? exporterOf(tx, here, service) : datacenter }
     }).value
+  }
+
+  /** Keeps the last result, because it reads all intentions, and a log message has many entries of one source. */
+  #callableBy(source: string): (service: string) => boolean {
+    if (this.#callable?.source !== source || this.#callable.watch.fired) {
+      const question = {
+        source,
+        datacenter: this.#state.datacenter,
+        defaultAllow: this.#defaultAllow,
+        allowsRequests: true,
+      }
+      this.#callable = { source, ...this.#state.read((tx) => callableDestinationPredicate(tx, question)) }
+    }
+    return this.#callable.value
   }
 }

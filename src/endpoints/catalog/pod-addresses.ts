@@ -5,6 +5,7 @@ import { ObjectIdentityMemo } from '#base'
 import type { NodeService } from '#codec'
 import { isPodRegistration, POD_UID_META_KEY, type PodPort, podPortsOf } from '#mesh'
 import type { ReadTx } from '#state'
+import { readSidecarPolicy } from '../config/audit-mode.ts'
 
 /** One sidecar registration of a pod, with the ports that the pod redirects to it. */
 export interface PodSidecar {
@@ -39,6 +40,6 @@ export const isPermissiveService = ({ configEntries }: ReadTx, service: string):
   (configEntries.get('service-defaults', service)?.MutualTLSMode ||
     configEntries.get('proxy-defaults', 'global')?.MutualTLSMode) === 'permissive'
 
-/** Whether a pod's sidecar accepts plaintext on any port of a registration. */
+/** Whether a pod's sidecar is permissive, or its namespace has audit mode or a port exception. */
 export const mayAcceptPlaintext = (tx: ReadTx, sidecar: NodeService): boolean =>
-  isPermissiveService(tx, sidecar.Proxy.DestinationServiceName)
+  readSidecarPolicy(tx, sidecar) !== undefined || isPermissiveService(tx, sidecar.Proxy.DestinationServiceName)

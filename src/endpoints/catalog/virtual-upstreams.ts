@@ -48,10 +48,15 @@ export const listImplicitUpstreams = defineReadOperation({
     const settings = upstreamSettingsLookup(tx)
     const recordsOf = kubernetesLookup(tx, datacenter)
     const isAnnounced = announcementLookup(tx)
+    const denied: string[] = []
     const Upstreams = tx.virtualAddresses.all().flatMap(({ Service: id, Address, Manual, CreateIndex }) => {
       const target = parseUpstreamId(id, datacenter)
       const { service: Service, host: Host, port: Port, datacenter: Datacenter } = target
-      if (Datacenter === CLUSTER_SET_DOMAIN || !isCallable(Service)) return []
+      if (Datacenter === CLUSTER_SET_DOMAIN) return []
+      if (!isCallable(Service)) {
+        if (id === Service) denied.push(Service)
+        return []
+      }
       // Skip a remote service that its datacenter no longer advertises, even though its virtual IP still exists for a
       // short time. Without the service's KubernetesService record, traffic for all of its ports would be routed to a
       // single port.
@@ -69,7 +74,11 @@ export const listImplicitUpstreams = defineReadOperation({
       ]
     })
     const imports = listClusterSetServices(tx, datacenter, isCallable).filter(({ Address }) => Address !== '')
-    return IndexedImplicitUpstreams.of({ Upstreams, ClusterSets: imports.length > 0 ? imports : null })
+    return IndexedImplicitUpstreams.of({
+      Upstreams,
+      ClusterSets: imports.length > 0 ? imports : null,
+      Denied: denied.length > 0 ? denied : null,
+    })
   },
   filter(reply, { allows }) {
     const isVisible = ({ Service }: { readonly Service: string }) => allows.serviceRead(Service)
@@ -77,7 +86,8 @@ export const listImplicitUpstreams = defineReadOperation({
       filterVisibleItems(reply.Upstreams, isVisible),
       filterVisibleItems(reply.ClusterSets, isVisible),
     ]
-    const visible = { Upstreams: upstreams.items, ClusterSets: imports.items }
+    const Denied = reply.Denied?.filter((name) => allows.serviceRead(name)) ?? null
+    const visible = { Upstreams: upstreams.items, ClusterSets: imports.items, Denied }
     return { reply: { ...reply, ...visible }, filtered: upstreams.filtered || imports.filtered }
   },
 })

@@ -47,6 +47,11 @@ export interface TrimmedKubeService extends KubeObject {
     readonly publishNotReadyAddresses?: boolean
     readonly sessionAffinity?: string
     readonly trafficDistribution?: string
+    readonly internalTrafficPolicy?: string
+    readonly externalIPs?: readonly string[]
+  }
+  readonly status?: {
+    readonly loadBalancer?: { readonly ingress?: readonly { readonly ip?: string; readonly ipMode?: string }[] }
   }
 }
 
@@ -103,15 +108,18 @@ function trimInitContainer(container: Container): readonly Container[] {
   return [{ name, command: flags, ...(identity && { env: [identity] }) }]
 }
 
-export const trimService = ({ metadata, spec = {} }: TrimmedKubeService): TrimmedKubeService => ({
+export const trimService = ({ metadata, spec = {}, status }: TrimmedKubeService): TrimmedKubeService => ({
   metadata: {
     ...pick(metadata, ['name', 'namespace', 'uid', 'creationTimestamp']),
     labels: consulKeys(metadata.labels),
   },
   spec: pick(spec, [
-    ...(['type', 'clusterIP', 'clusterIPs', 'selector', 'ports'] as const),
-    ...(['publishNotReadyAddresses', 'sessionAffinity', 'trafficDistribution'] as const),
+    ...(['type', 'clusterIP', 'clusterIPs', 'externalIPs', 'selector', 'ports'] as const),
+    ...(['publishNotReadyAddresses', 'sessionAffinity', 'trafficDistribution', 'internalTrafficPolicy'] as const),
   ]),
+  ...(status?.loadBalancer?.ingress && {
+    status: { loadBalancer: { ingress: status.loadBalancer.ingress.map((each) => pick(each, ['ip', 'ipMode'])) } },
+  }),
 })
 
 const NOT_READY = { ready: false } as const

@@ -140,7 +140,7 @@ export class TestCluster {
   put(...objects: readonly (MeshPod | TrimmedKubeService | EndpointSlice)[]): this {
     const { model } = this
     for (const object of objects) {
-      if ('status' in object) replace(this.pods, namespacedNameOf(object), trimPod(object), model.onPod)
+      if (isPod(object)) replace(this.pods, namespacedNameOf(object), trimPod(object), model.onPod)
       else if ('endpoints' in object)
         replace(this.slices, namespacedNameOf(object), trimEndpointSlice(object), model.onSlice)
       else replace(this.services, namespacedNameOf(object), trimService(object as TrimmedKubeService), model.onService)
@@ -210,6 +210,9 @@ export class TestCluster {
     return problem === undefined ? '' : errorMessageOf(problem)
   }
 }
+
+const isPod = (object: KubeObject & { readonly spec?: object }): object is MeshPod =>
+  'containers' in (object.spec ?? {})
 
 function replace<T>(
   objects: Map<string, T>,

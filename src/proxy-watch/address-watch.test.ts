@@ -1,0 +1,157 @@
+/**
+ * Tests which pod IPs, external addresses and denied addresses a transparent proxy gets with defaults 0.3.
+ */
+import assert from 'node:assert/strict'
+import { type TestContext, test } from 'node:test'
+import { resolveDefaults } from '#base'
+import {
+  ConnectProxyConfig,
+  KubernetesRoute,
+  KubernetesService,
+  KubernetesServicePort,
+  Node,
+  NodeService,
+  ServiceParentRef,
+} from '#codec'
+import { type AddressPort, decodeEntryValue, POD_MANAGED_BY_META_VALUE } from '#mesh'
+import { StoredRoots, type WriteTx } from '#state'
+import { assignVirtualIps, federation } from '../endpoints/testing/datacenters-fixture.ts'
+import { ADDRESS_TABLE_LIMITS, readAddressTable } from './address-table.ts'
+import { NODE, proxyWatcherFor, watchOptions } from './testing/watcher-fixture.ts'
+
+type Change = (tx: WriteTx) => unknown
+
+/** @param ID - the service's name, a hyphen and a number */
+const sidecar = (ID: string, Address: string, Meta = {}): Change => {
+  const proxy = ConnectProxyConfig.of({
+    DestinationServiceName: ID.split('-')[0]!,
+    Mode: 'transparent',
+    LocalServicePort: 80,
+  })
+  return (tx) =>
+    tx.putService(
+      NODE,
+      NodeService.of({ Kind: 'connect-proxy', ID, Service: 'proxy', Address, Port: 20_000, Meta, Proxy: proxy }),
+    )
+}
+const pod = (id: string, address: string) =>
+  sidecar(id, address, { 'managed-by': POD_MANAGED_BY_META_VALUE, 'pod-uid': id })
+const Ports = [KubernetesServicePort.of({ Port: 80, Default: true })]
+const service =
+  (ID: string, address: string, more: Partial<KubernetesService> = {}): Change =>
+  (tx) =>
+    tx.putKubernetesService(KubernetesService.of({ ID, Service: ID, ClusterIPs: [address], Ports, ...more }))
+const entry =
+  (Kind: string, Name: string, more: object): Change =>
+  (tx) =>
+    tx.putConfigEntry(decodeEntryValue({ Kind, Name, ...more }))
+const allow = (name: string) =>
+  entry('service-intentions', name, { Sources: [{ Name: 'web', Action: 'allow', Precedence: 9 }] })
+const permissive = (name: string) => entry('service-defaults', name, { MutualTLSMode: 'permissive' })
+const texts = (list: readonly AddressPort[] = []) => list.map(({ Address, Port }) => `${Address}:${Port}`).sort()
+
+/** Applies the changes in order, in a mesh that denies by default. */
+async function mesh(context: TestContext, ...changes: readonly Change[]) {
+  const all = await federation(['dc1'], { acl: { intentionPolicy: 'deny' } })
+  context.after(() => all.close())
+  const dc1 = all.of('dc1')
+  await dc1.state.write((tx) => {
+    tx.putCaRoots(StoredRoots.of({ ClusterID: 'c' }))
+    tx.putNode(Node.of({ Node: NODE, Address: '10.0.0.1' }))
+  })
+  for (const change of changes) {
+    await dc1.state.write((tx) => void change(tx))
+    while (await assignVirtualIps(dc1.state)) {}
+  }
+  /** Returns the rules of the sidecar `web-1`. */
+  async function rules(generation = '0.3') {
+    const { proxies } = proxyWatcherFor(dc1, undefined, false, resolveDefaults(generation))
+    const { proxyConfig } = await proxies.get({ id: 'web-1' }, watchOptions()).finally(() => proxies.close())
+    assert.ok(proxyConfig.Kind === 'connect-proxy')
+    const { Pods, Denied, Upstreams } = proxyConfig.Transparent
+    return {
+      pods: Pods.map(({ Service, AddressPorts }) => `${Service} ${texts(AddressPorts)}`),
+      denied: texts(Denied),
+      routed: Object.fromEntries(Upstreams.map(({ Upstream, AddressPorts }) => [Upstream.ID, texts(AddressPorts)])),
+      instances: Upstreams.flatMap(({ InstanceAddresses }) => InstanceAddresses),
+    }
+  }
+  return { state: dc1.state, rules }
+}
+const WEB = pod('web-1', '10.1.0.1')
+
+test('a sidecar knows allowed pods, denied Services and denied permissive pods, but never closes its own IP', async (context) => {
+  const { rules } = await mesh(
+    context,
+    WEB,
+    permissive('web'),
+    pod('api-1', '10.1.0.2'),
+    allow('api'),
+    pod('open-1', '10.1.0.3'),
+    permissive('open'),
+    pod('strict-1', '10.1.0.4'),
+    service('strict', '10.96.0.4'),
+  )
+  const [now, earlier] = [await rules(), await rules('0.2')]
+  assert.deepEqual([now.pods, now.denied], [['api 10.1.0.2:80'], ['10.1.0.3:80', '10.96.0.4:0']])
+  assert.deepEqual([earlier.pods, earlier.denied], [[], []])
+})
+
+test('a reused pod IP belongs to the newer pod', async (context) => {
+  const { rules } = await mesh(context, WEB, allow('*'), pod('old-1', '10.1.0.2'), pod('new-1', '10.1.0.2'))
+  assert.deepEqual((await rules()).pods, ['new 10.1.0.2:80'])
+})
+
+test('an external IP captures no ClusterIP, pod IP, virtual IP or external destination', async (context) => {
+  const ExternalIPs = ['10.96.0.2', '10.96.0.3', '10.1.0.2', '240.0.0.99', '192.0.2.1', '192.0.2.2']
+  const outside = entry('service-defaults', 'outside', { Destination: { Addresses: ['192.0.2.1'], Port: 80 } })
+  const { rules } = await mesh(
+    context,
+    WEB,
+    service('evil', '10.96.0.9', { ExternalIPs }),
+    ...['evil', 'api', 'outside'].map(allow),
+    outside,
+    pod('api-1', '10.1.0.2'),
+    service('api', '10.96.0.2'),
+    pod('db-1', '10.1.0.3'),
+    service('db', '10.96.0.3'),
+  )
+  assert.deepEqual((await rules()).routed['evil'], ['10.96.0.9:80', '192.0.2.2:80'])
+})
+
+test('peers on machines dial each other through the mesh, but not with older defaults', async (context) => {
+  const direct = entry('service-defaults', 'web', { TransparentProxy: { DialedDirectly: true } })
+  const { rules } = await mesh(context, sidecar('web-1', ''), sidecar('web-2', '10.0.0.2'), allow('web'), direct)
+  assert.deepEqual([(await rules()).instances, (await rules('0.2')).instances], [['10.0.0.2'], []])
+})
+
+test("a route's parent is an upstream without pods or config entries", async (context) => {
+  const Services = [ServiceParentRef.of({ Service: 'api', Record: 'api', Port: 80 })]
+  const route: Change = (tx) => tx.putKubernetesRoute(KubernetesRoute.of({ ID: 'r', Kind: 'HTTPRoute', Services }))
+  const { rules } = await mesh(
+    context,
+    WEB,
+    allow('*'),
+    service('api', '10.96.0.2', { AppliesToVirtualIPs: true }),
+    route,
+  )
+  assert.ok((await rules('0.2')).routed['api']?.includes('10.96.0.2:80'))
+})
+
+test('namespaces that fill the address table take nothing from a small one', async (context) => {
+  const large = {
+    ExternalIPs: Array.from({ length: 16 }, (_, at) => `192.0.2.${at}`),
+    Ports: Array.from({ length: 100 }, (_, at) => KubernetesServicePort.of({ Port: at + 1 })),
+  }
+  const greedy = ['a', 'b', 'c', 'd', 'e']
+  const { state } = await mesh(
+    context,
+    ...greedy.map((Namespace) => service(Namespace, '10.96.0.1', { ...large, Namespace })),
+    service('small', '10.96.0.2'),
+  )
+  const { services, size, overLimit } = state.read(readAddressTable).value
+  assert.deepEqual(
+    [texts(services.get('small')?.guarded), size, overLimit],
+    [['10.96.0.2:0'], ADDRESS_TABLE_LIMITS.guarded.total, greedy],
+  )
+})

@@ -1,0 +1,79 @@
+/**
+ * Calls through real transparent Envoys with defaults 0.3: pod IPs, load balancer addresses, denied Services and
+ * `internalTrafficPolicy`. mesh-addresses.test.ts runs this file.
+ */
+import assert from 'node:assert/strict'
+import { Resolver } from 'node:dns/promises'
+import { after, before, test } from 'node:test'
+import { TrafficSummary } from '#codec'
+import { eventually } from '../support/eventually.ts'
+import {
+  CLIENTS,
+  call,
+  expectCalls,
+  publish,
+  put,
+  startPlainServer,
+  startPod,
+  startWorld,
+  stopWorld,
+  world,
+  write,
+} from './service-ports-world.ts'
+
+const MAIN = { Port: 80, Default: true, Protocol: 'http' }
+
+before(() => startWorld({ defaults: '0.3', acl: { enabled: false } }))
+after(stopWorld)
+
+async function answersOf(destination: string, from = 1): Promise<readonly string[]> {
+  const calls = Array.from({ length: 20 }, () => call(CLIENTS[0], destination, { from }))
+  return [...new Set((await Promise.all(calls)).map((answer) => answer.split(' ')[0]!))].sort()
+}
+
+test('every address of a permissive Service uses mTLS, and is closed once the caller is denied', async () => {
+  await write('mesh', 'mesh', { AllowEnablingPermissiveMutualTLS: true })
+  await write('service-defaults', 'web', { MutualTLSMode: 'permissive' })
+  const services = { web: { '': 8080, metrics: 9090 } }
+  await startPod({ name: 'web-a', address: '10.1.0.1', services, excludedPorts: [9090] })
+  const Ports = [MAIN, { Port: 90, Name: 'metrics' }]
+  await publish('web', { ClusterIPs: ['10.96.0.1'], ExternalIPs: ['10.77.0.1'], Ports, ExcludedPorts: [90] })
+  const inMesh = ['10.96.0.1:80', '10.77.0.1:80', '10.1.0.1:8080']
+  const outside = ['10.77.0.1:22', '10.1.0.1:9090']
+  for (const [address = '', port] of [...inMesh, ...outside, '10.96.0.1:90'].map((each) => each.split(':')))
+    await startPlainServer(address, Number(port))
+  const all = (destinations: readonly string[], answer: string) =>
+    Object.fromEntries(destinations.map((each) => [each, answer]))
+  await expectCalls({ ...all(inMesh, 'web-a web'), ...all(outside, 'plain') })
+
+  await write('service-intentions', 'web', { Sources: [{ Name: 'redis', Action: 'deny' }] })
+  await expectCalls({ ...all(inMesh, 'closed'), ...all([...outside, '10.96.0.1:90'], 'plain') })
+  await eventually('the denials are reported', async () => {
+    const { Edges } = await world.dc1.client.get({ path: '/v1/internal/traffic?window=5m', kind: TrafficSummary })
+    assert.ok(Edges?.some(({ Destination, Figures }) => Destination === 'web' && Figures.Denied >= inMesh.length))
+  })
+})
+
+test("internalTrafficPolicy confines the ClusterIP to the caller's node, but not the load balancer address", async () => {
+  const services = { agent: { '': 8080 } }
+  await startPod({ name: 'near', address: '10.1.1.1', services, node: 'clients' })
+  await startPod({ name: 'far', address: '10.1.1.2', services })
+  await publish('agent', { ClusterIPs: ['10.96.0.2'], ExternalIPs: ['10.77.0.2'], Ports: [MAIN], NodeLocal: true })
+  await eventually('both pods serve', async () => assert.deepEqual(await answersOf('10.77.0.2'), ['far', 'near']))
+  assert.deepEqual(await answersOf('10.96.0.2'), ['near'])
+  await put('/v1/catalog/deregister', { Node: 'clients', ServiceID: 'near-agent' })
+  await expectCalls({ '10.96.0.2': 'no healthy upstream', '10.77.0.2': 'far agent' })
+})
+
+test('session affinity holds on an HTTP port in another datacenter', async () => {
+  const { dc1, dc2: datacenter } = world
+  for (const at of [1, 2])
+    await startPod({ name: `cart-${at}`, address: `10.2.0.${at}`, services: { cart: { '': 8080 } }, datacenter })
+  await publish('cart', { Ports: [MAIN], SessionAffinity: true }, datacenter)
+  const resolver = new Resolver()
+  resolver.setServers([`127.0.0.1:${dc1.ports.dns}`])
+  await eventually('each caller keeps to one pod', async () => {
+    const [address = ''] = await resolver.resolve4('cart.virtual.dc2.consul')
+    for (const from of [1, 2, 3]) assert.match((await answersOf(address, from)).join(), /^cart-\d$/)
+  })
+})
