@@ -201,6 +201,8 @@ export const KubernetesRoute = struct('KubernetesRoute', {
    * or Hanse 0.2.0 wrote the record, and the route must keep working until the controller adds its grants.
    */
   Grants: wireOmitEmpty(jsonOmitEmpty(list(string))),
+  /** The last good spec, as JSON. Only the controller reads it. */
+  Source: wireOmitEmpty(jsonOmitEmpty(string)),
 })
 export type KubernetesRoute = ReturnType<typeof KubernetesRoute.of>
 
@@ -249,6 +251,8 @@ export const KubernetesGateway = struct('KubernetesGateway', {
   ClientCertificate: string,
   /** The settings that an `api-gateway` entry has in its `Meta`. Earlier servers reject the field. */
   Meta: jsonOmitEmpty(wireOmitEmpty(map(string))),
+  /** The last good spec, as JSON. Only the controller reads it. */
+  Source: wireOmitEmpty(jsonOmitEmpty(string)),
 })
 export type KubernetesGateway = ReturnType<typeof KubernetesGateway.of>
 

@@ -109,9 +109,9 @@ test('objects that the controller owns', { timeout: 60_000 }, async (context) =>
     )
   })
 
-  const putGateway = (more: object = {}) => {
+  const putGateway = (more: object = {}, identity: { uid?: string } = {}) => {
     const spec = { gatewayClassName: 'consul', listeners: [{ name: 'http', port: 80, protocol: 'HTTP' }], ...more }
-    kube.put(`${GROUP}/gateways/team.shop`, { metadata: { name: 'shop', namespace: 'team' }, ...{ spec } })
+    kube.put(`${GROUP}/gateways/team.shop`, { metadata: { name: 'shop', namespace: 'team', ...identity }, ...{ spec } })
   }
   const untilWorkloads = (count: number) =>
     eventually(`the Gateway has ${count} objects`, async () => {
@@ -119,7 +119,19 @@ test('objects that the controller owns', { timeout: 60_000 }, async (context) =>
       assert.equal(workloadsOf('shop'), count)
     })
 
-  await context.test('a Gateway that is no longer accepted keeps its Service until it is deleted', async () => {
+  await context.test('an invalid edit deletes nothing, even if the controller restarts', async () => {
+    putGateway({}, { uid: 'same' })
+    await untilWorkloads(3)
+    putGateway({ infrastructure: { parametersRef: { name: 'options' } } }, { uid: 'same' })
+    gateways = new GatewayApiController(settings, dependencies, () => {})
+    await gateways.loadLastGood(client)
+    await reconcile()
+    assert.equal(workloadsOf('shop'), 3)
+    const status = JSON.stringify(kube.objects.get(`${GROUP}/namespaces/team/gateways/shop/status`))
+    assert.match(status, /InvalidParameters.*LastGoodConfiguration/)
+  })
+
+  await context.test('a Gateway that is replaced by an invalid one keeps its Service until it is deleted', async () => {
     for (const change of [{ tls: { crl: {} } }, { listeners: [{ name: 'dns', port: 53, protocol: 'UDP' }] }]) {
       putGateway()
       await untilWorkloads(3)
@@ -157,9 +169,10 @@ test('objects that the controller owns', { timeout: 60_000 }, async (context) =>
   await context.test('a gateway whose entry was overwritten accepts only the routes that have an entry', async () => {
     const spec = { parentRefs: [{ name: 'shop' }], rules: [redirect] }
     kube.put(`${GROUP}/httproutes/team.redirect`, { metadata: { name: 'redirect', namespace: 'team' }, ...{ spec } })
-    await eventually('the redirect is not accepted', async () =>
-      assert.deepEqual(await acceptance(), ['Accepted', 'UnsupportedValue']),
-    )
+    await eventually('the redirect is not accepted', async () => {
+      await gateways.publish(client)
+      assert.deepEqual(await acceptance(), ['Accepted', 'UnsupportedValue'])
+    })
     await client.expect('DELETE', '/v1/config/api-gateway/shop')
   })
 

@@ -3,8 +3,9 @@
  *
  * Intentions refer to a gateway by its mesh identity. If several Gateways have the same identity, the oldest wins.
  */
+
 import { errorMessageOf } from '#base'
-import { type ConfigEntry, type GatewayCertificate, KubernetesGateway } from '#codec'
+import { type ConfigEntry, encode, type GatewayCertificate, KubernetesGateway } from '#codec'
 import {
   findGatewayForEnvoyProblem,
   findKubernetesGatewayProblem,
@@ -27,8 +28,10 @@ import {
   type ConfigEntryBuildContext,
   configEntryKey,
 } from './entries.ts'
+import { restoreBrokenListeners, restoreGateway } from './gateway-fallback.ts'
 import { deriveGatewayWorkloadNames, type GatewayWorkloadNames } from './gateway-names.ts'
 import { requestedTrafficPolicy } from './infrastructure.ts'
+import { decodeSource, encodeSource, type SourceLookup } from './last-good.ts'
 import {
   type ListenerSetPlan,
   type ListenerSetPlanInputs,
@@ -61,6 +64,9 @@ export interface GatewayApiPlanInputs extends ConfigEntryBuildContext, ListenerS
   readonly listenerSets?: readonly ListenerSet[]
   /** Returns the reason to reject a Gateway, if any. */
   readonly rejectionReason: (gateway: Gateway, placement: GatewayWorkloadNames) => string | undefined
+  /** Returns why a GatewayClass is not accepted, if so. */
+  readonly classProblemOf?: (name: string) => string | undefined
+  readonly gatewaySourceOf?: SourceLookup
   /** Whether a gateway has a Deployment. */
   readonly isRunning?: (placement: GatewayWorkloadNames) => boolean
   /** Returns the addresses of a gateway's Service. */
@@ -90,6 +96,8 @@ export interface GatewayPlan {
   readonly entry: ConfigEntry | undefined
   /** Names of the Secrets that the gateway's pods mount. */
   readonly secrets: readonly string[]
+  /** The plan of an invalid edit. If it is set, the other fields describe the last good configuration. */
+  readonly edit?: GatewayPlan
 }
 
 export interface GatewayApiPlan {
@@ -107,12 +115,19 @@ export function planGateways(objects: GatewayApiPlanInputs): GatewayApiPlan {
   const gateways = objects.gateways.toSorted(compareOldestFirst).map((gateway) => {
     const { name, namespace = '' } = gateway.metadata
     const placement = deriveGatewayWorkloadNames(gateway, { prefix: 'consul', ...objects })
+    const good = decodeSource(gateway, objects.gatewaySourceOf?.(placement.service))
+    const classProblem = objects.classProblemOf?.(gateway.spec.gatewayClassName)
     // A rejected Gateway does not reserve its name.
     const rejection =
       objects.rejectionReason(gateway, placement) ??
       namespaceProblem(namespace, objects) ??
+      (good ? undefined : classProblem) ??
       claims.claim(namespace, placement)
-    return gatewayPlan(gateway, placement, listenerSets.get(`${namespace}/${name}`) ?? [], rejection, objects)
+    const planOf = (version: Gateway, problem?: string) =>
+      gatewayPlan(version, placement, listenerSets.get(`${namespace}/${name}`) ?? [], problem, objects)
+    const plan = planOf(gateway, rejection ?? classProblem)
+    // A Gateway that has lost the right to its name or namespace must not keep running.
+    return withSource(good && rejection === undefined ? withFallback(plan, good, planOf) : plan)
   })
   const withEntry = gateways.filter((plan) => plan.entry !== undefined)
   return {
@@ -124,6 +139,25 @@ export function planGateways(objects: GatewayApiPlanInputs): GatewayApiPlan {
       ...withEntry.flatMap(({ entry }) => entry ?? []),
     ],
   }
+}
+
+/** Returns the plan that serves an edit: its own, unless the edit breaks what the last good spec can still serve. */
+function withFallback(edit: GatewayPlan, good: Gateway, planOf: (version: Gateway) => GatewayPlan): GatewayPlan {
+  const canRun = ({ problem, addresses }: GatewayPlan) => problem === undefined && addresses.withholds !== 'all'
+  if (canRun(edit) && edit.listeners.every(isListenerServed)) return edit
+  const working = planOf(good).listeners.flatMap((each) => (isListenerServed(each) ? each.listener : []))
+  const restored = canRun(edit)
+    ? restoreBrokenListeners(edit.gateway, good, edit.listeners, working)
+    : restoreGateway(edit.gateway, good)
+  const plan = restored && planOf(restored)
+  return plan && canRun(plan) && plan.listeners.length > 0 ? { ...plan, edit } : edit
+}
+
+function withSource(plan: GatewayPlan): GatewayPlan {
+  const { record, gateway } = plan
+  if (record === undefined) return plan
+  const Source = encodeSource(gateway, GATEWAY_API_LIMITS.gatewayBytes - encode(KubernetesGateway, record).length)
+  return { ...plan, record: { ...record, Source } }
 }
 
 const namespaceProblem = (namespace: string, { naming, allNamespaces }: GatewayApiPlanInputs): string | undefined =>

@@ -19,9 +19,15 @@ export interface RoutePlan {
   readonly kind: RouteKind
   readonly route: Route
   readonly parents: readonly RouteParentPlan[]
+  /** The condition that reports invalid rules or fields. */
+  readonly fault?: Condition | undefined
   /** The record to store on the servers; undefined if no parent serves the route. */
   readonly record?: KubernetesRoute | undefined
   readonly entry?: ConfigEntry | undefined
   /** Whether the conditions are provisional, because a backend or parent has not been looked up on the servers yet. */
   readonly isPending?: boolean
 }
+
+/** Returns the `ID` of a route's record. */
+export const routeIdOf = ({ kind, route: { metadata } }: Pick<RoutePlan, 'kind' | 'route'>): string =>
+  `${kind}/${metadata.namespace}/${metadata.name}`

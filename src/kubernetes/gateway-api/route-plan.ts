@@ -150,6 +150,7 @@ function planRoute(kind: RouteKind, route: Route, context: Context): RoutePlan {
     kind,
     route,
     parents,
+    fault: translated.rejection ?? translated.partial,
     isPending: references.pending.length > 0 || accepted.some((each) => each.isPending),
   }
   if (rejection !== undefined) return plan

@@ -2,17 +2,25 @@
  * Merges this controller's conditions into the status of routes and policies. Other controllers write to the same
  * status. No I/O.
  */
+
 import { isDeepStrictEqual } from 'node:util'
 import type { KubeObject } from '../api/kube-api.ts'
 import type { BackendTlsPolicyPlan } from './backend-tls.ts'
 import { configEntryKey } from './entries.ts'
+import { EDIT_APPLIED_CONDITION } from './last-good.ts'
 import { type Condition, createCondition, FIELDS_SUPPORTED_CONDITION } from './objects.ts'
 import type { RouteParentPlan, RoutePlan } from './planned-route.ts'
 import type { ParentReference } from './route-objects.ts'
 import { type ConditionTimeAndGeneration, GATEWAY_CONTROLLER_NAME, withTransitionTimes } from './statuses.ts'
 
 /** The condition types that this controller sets and removes. */
-const OWN_TYPES: readonly string[] = ['Accepted', 'ResolvedRefs', 'PartiallyInvalid', FIELDS_SUPPORTED_CONDITION]
+const OWN_TYPES: readonly string[] = [
+  'Accepted',
+  'ResolvedRefs',
+  'PartiallyInvalid',
+  FIELDS_SUPPORTED_CONDITION,
+  EDIT_APPLIED_CONDITION,
+]
 /** Size limits from the CRDs. The API server rejects a status that exceeds any of them. */
 const MAX_PARENTS = 32
 const MAX_ANCESTORS = 16
@@ -59,7 +67,7 @@ export function rejectUnservableParents(plan: RoutePlan, gaps: RouteRecordSuppor
  */
 export function markParentNotAccepted(parent: RouteParentPlan, reason: string, message: string): RouteParentPlan {
   const changed = (each: Condition) => {
-    if (each.type === 'PartiallyInvalid') return []
+    if (each.type === 'PartiallyInvalid' || each.type === EDIT_APPLIED_CONDITION) return []
     return each.type === 'Accepted' && each.status === 'True'
       ? createCondition('Accepted', false, reason, message)
       : each

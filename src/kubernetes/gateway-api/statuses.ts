@@ -3,8 +3,10 @@
  *
  * Source: the reference of the Gateway API, its standard conditions and their reasons.
  */
+
 import type { Service } from '../api/resources.ts'
 import { gatewayServiceAddresses } from './addresses.ts'
+import { fallbackCondition } from './last-good.ts'
 import type { ListenerSetPlan } from './listener-sets.ts'
 import { allowsInvalidClientCerts, isListenerServed, type ListenerPlan } from './listeners.ts'
 import {
@@ -62,10 +64,11 @@ const NO_LISTENER = 'no listener can be served'
 const UNPUBLISHED = notProgrammed('Pending', 'the servers do not have the configuration yet')
 
 export function buildGatewayStatus(plan: GatewayPlan, state: ObservedGatewayState, now: string) {
-  const { gateway, problem, listeners, listenerSets, unresolved } = plan
+  const { gateway, problem, listenerSets, unresolved, edit } = plan
+  const listeners = edit?.listeners.map((each) => editedListener(each, edit, plan)) ?? plan.listeners
   const invalid = listeners.find((each) => conditionOf(each, 'ResolvedRefs'))
   const conditions = [
-    acceptedOf(plan),
+    acceptedOf(edit ?? plan),
     programmedOf(plan, state),
     unresolved ??
       (invalid
@@ -82,6 +85,7 @@ export function buildGatewayStatus(plan: GatewayPlan, state: ObservedGatewayStat
         ]
       : []),
     ...ignoredFieldsConditions(plan.ignored),
+    ...(edit ? [fallbackCondition(`the last good configuration keeps serving: ${faultOf(edit)}`)] : []),
   ]
   return {
     addresses:
@@ -89,6 +93,23 @@ export function buildGatewayStatus(plan: GatewayPlan, state: ObservedGatewayStat
     attachedListenerSets: listenerSets.filter((each) => each.listeners.some(isListenerServed)).length,
     ...statusOf(gateway, conditions, listeners, plan, state, now),
   }
+}
+
+/** Returns what to report for a listener of an invalid edit: its own fault, or the listener that serves instead. */
+function editedListener(own: ListenerPlan, edit: GatewayPlan, { listeners }: GatewayPlan): ListenerPlan {
+  const served = listeners.find(({ listener }) => listener.name === own.listener.name)
+  if (edit.problem === undefined && !isListenerServed(own)) return { ...own, routes: served?.routes ?? 0 }
+  return served ?? { ...own, problems: [...own.problems, notProgrammed('Invalid', faultOf(edit))] }
+}
+
+function faultOf({ problem, addresses, listeners }: GatewayPlan): string {
+  const broken = listeners.find((each) => !isListenerServed(each))
+  return (
+    problem ??
+    (broken && `listener "${broken.listener.name}": ${broken.problems[0]?.message}`) ??
+    addresses.unusable ??
+    ''
+  )
 }
 
 export function buildListenerSetStatus(

@@ -8,7 +8,7 @@ import { isDeepStrictEqual } from 'node:util'
 import type { HttpClient } from '#client'
 import type { InformerDependencies } from '../../api/informer.ts'
 import type { GatewayApiPlan } from '../../gateway-api/plan.ts'
-import type { RoutePlan } from '../../gateway-api/planned-route.ts'
+import { type RoutePlan, routeIdOf } from '../../gateway-api/planned-route.ts'
 import type { RoutePlanningResult } from '../../gateway-api/route-plan.ts'
 import { applyServerRejection, rejectUnservableParents } from '../../gateway-api/route-status.ts'
 import type { NamespacesByServiceName } from '../../registration/pod-registrations.ts'
@@ -55,6 +55,11 @@ export class GatewayApiController {
     return this.#gateways.wanted
   }
 
+  /** Reads the last good specs from the servers, once. Without them, read() would tear down an invalid Gateway. */
+  async loadLastGood(client: HttpClient): Promise<void> {
+    if (this.#plan === undefined) await this.#records.read(client)
+  }
+
   /**
    * Recomputes the plan from the current Kubernetes objects.
    *
@@ -65,8 +70,8 @@ export class GatewayApiController {
     await this.#informers.sync()
     const before = this.#plan && this.wanted
     const shared = { ...this.#routes.shared(), foreignEntries: this.#entries.foreign }
-    const gateways = await this.#gateways.plan(shared)
-    const routes = await this.#routes.plan(gateways.parents, shared, podNamespaces)
+    const gateways = await this.#gateways.plan({ ...shared, gatewaySourceOf: this.#records.gatewaySourceOf })
+    const routes = await this.#routes.plan(gateways.parents, shared, podNamespaces, this.#records)
     this.#plan = { ...routes, gateways: gateways.records, foreignEntries: shared.foreignEntries }
     const entries = [...gateways.entries, ...routes.routes.flatMap(({ entry }) => entry ?? [])]
     return {
@@ -95,7 +100,9 @@ export class GatewayApiController {
       foreignEntries: this.#plan.foreignEntries,
       writesEntries: !joinsByInvitation(this.#settings),
     }
-    const routes = this.#plan.routes.map((plan) =>
+    // A route's status describes what the servers have, so it waits until they have answered the write.
+    const settled = this.#plan.routes.filter((plan) => this.#records.isSettled(routeIdOf(plan), plan.record))
+    const routes = settled.map((plan) =>
       rejectUnservableParents(applyServerRejection(plan, this.#rejectionOf(plan)), gaps),
     )
     await this.#routes.updateStatus({ routes, policies: this.#plan.policies }, this.#gateways.parentsOfOtherReleases())
@@ -114,7 +121,7 @@ export class GatewayApiController {
     const plan = this.#plan
     if (plan === undefined) return
     const outcome = () => [
-      [this.#hasAskedServers, this.#records.areSupported, this.#published()],
+      [this.#hasAskedServers, this.#records.areSupported, this.#records.revision, this.#published()],
       plan.routes.map((route) => this.#rejectionOf(route)),
     ]
     const before = outcome()

@@ -83,6 +83,35 @@ test('the servers', { timeout: 60_000 }, async (context) => {
     assert.equal(second.rejectionOf(route('a')), undefined)
   })
 
+  await context.test(
+    'keep the last good route if they reject its edit, but not if they reject that route',
+    async () => {
+      const ID = 'HTTPRoute/a/b'
+      const route = (generation: number, Hostnames: string[]) =>
+        KubernetesRoute.of({
+          ID,
+          Kind: 'HTTPRoute',
+          Namespace: 'a',
+          Name: 'b',
+          Hostnames,
+          Source: JSON.stringify({ generation }),
+        })
+      const afterRestart = async (record: KubernetesRoute) => {
+        const sync = new GatewayApiRecordSync()
+        await sync.read(client)
+        assert.equal(sync.isSettled(ID, record), false)
+        await sync.write(client, { gateways: [], routes: [record] })
+        return sync
+      }
+      const [good, edit] = [route(1, []), route(2, ['not a name'])]
+      assert.ok((await afterRestart(good)).isSettled(ID, good))
+      const sync = await afterRestart(edit)
+      assert.equal(sync.routeSourceOf(ID), good.Source)
+      assert.match(sync.editRejectionOf(ID, edit.Source) ?? '', /Hostnames/)
+      assert.equal((await afterRestart(route(1, ['not a name']))).routeSourceOf(ID), undefined)
+    },
+  )
+
   await context.test('get a route without its grants while they run Hanse 0.2.0, and the grants later', async (t) => {
     const route = KubernetesRoute.of({
       ID: 'HTTPRoute/a/b',

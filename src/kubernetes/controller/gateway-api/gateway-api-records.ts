@@ -1,10 +1,12 @@
 /**
  * Syncs KubernetesGateway and KubernetesRoute records to the servers. The records are cached between resyncs.
  */
+
 import { foldCase } from '#base'
 import { clientError, type HttpClient } from '#client'
 import { KubernetesGateway, KubernetesRoute, list, struct } from '#codec'
 import { GATEWAY_API_LIMITS } from '#mesh'
+import { sourceGeneration } from '../../gateway-api/last-good.ts'
 
 const RECORDS = {
   path: '/v1/internal/gateway-api',
@@ -14,6 +16,9 @@ const RECORDS = {
 const MAX_BATCH_CHARACTERS = 256 * 1024
 /** HTTP status codes that mean a record is invalid or too large. Other errors are not caused by the record. */
 const REJECTED: readonly unknown[] = [400, 413]
+
+/** The fields that earlier servers reject, and without which a record still works. */
+const NEWER_FIELDS = ['Grants', 'Source']
 
 export interface DesiredGatewayApiRecords {
   readonly gateways: readonly KubernetesGateway[]
@@ -28,6 +33,7 @@ interface Change {
   /** The record to write; undefined for a deletion. */
   readonly json?: unknown
   readonly text: string
+  readonly source?: string
 }
 
 /** Serializes a record for comparison, treating an empty list and null as equal. */
@@ -48,11 +54,17 @@ const putsOf = ({ gateways, routes }: DesiredGatewayApiRecords): readonly Change
   // controller's config entries, so its route records must already exist.
   ...routes.map((route): Change => {
     const json = KubernetesRoute.toJson(route)
-    return { table: 'Routes', key: route.ID, json, text: textOf(json) }
+    return { table: 'Routes', key: route.ID, json, text: textOf(json), source: route.Source }
   }),
   ...gateways.map((gateway): Change => {
     const json = KubernetesGateway.toJson(gateway)
-    return { table: 'Gateways', key: foldCase(gateway.Service), json, text: gatewayText(gateway) }
+    return {
+      table: 'Gateways',
+      key: foldCase(gateway.Service),
+      json,
+      text: gatewayText(gateway),
+      source: gateway.Source,
+    }
   }),
 ]
 
@@ -65,6 +77,32 @@ export class GatewayApiRecordSync {
   #mayRetry = false
   /** The records that the servers rejected, by table and key. They are not sent again before the next read(). */
   readonly #rejected = new Map<string, { readonly text: string; readonly error: Error }>()
+
+  /** The `Source` of each stored record, by table and key. */
+  readonly #sources = new Map<string, string>()
+  /** The rejected edits of routes that have a last good spec, by ID. They are tried again after the next read(). */
+  readonly #rejectedEdits = new Map<string, { readonly source: string; readonly reason: string }>()
+  #revision = 0
+
+  readonly gatewaySourceOf = (service: string) => this.#sources.get(`Gateways/${foldCase(service)}`)
+  readonly routeSourceOf = (id: string) => this.#sources.get(`Routes/${id}`)
+
+  /** Returns the servers' reason if they rejected the edit of a route with this `Source`. */
+  editRejectionOf(id: string, source: string): string | undefined {
+    const rejected = this.#rejectedEdits.get(id)
+    return rejected?.source === source ? rejected.reason : undefined
+  }
+
+  /** Changes whenever the servers have applied a write or rejected an edit. */
+  get revision(): number {
+    return this.#revision
+  }
+
+  /** Whether the servers have stored or rejected a route's record, or deleted it if `route` is undefined. */
+  isSettled(id: string, route: KubernetesRoute | undefined): boolean {
+    if (this.#stored === undefined || (route && this.rejectionOf(route) !== undefined)) return true
+    return this.#stored.Routes.get(id) === (route && textOf(KubernetesRoute.toJson(route)))
+  }
 
   /** Whether the cache may be wrong, so that read() must precede write(). */
   get isStale(): boolean {
@@ -96,8 +134,14 @@ export class GatewayApiRecordSync {
     const response = await client.getAllowingNotFound(RECORDS.path)
     const found = response.status === 404 ? undefined : client.decode(RECORDS, response)
     const stored = { Gateways: new Map<string, string>(), Routes: new Map<string, string>() }
-    for (const { table, key, text } of putsOf({ gateways: found?.Gateways ?? [], routes: found?.Routes ?? [] })) {
+    this.#sources.clear()
+    this.#rejectedEdits.clear()
+    for (const { table, key, text, source } of putsOf({
+      gateways: found?.Gateways ?? [],
+      routes: found?.Routes ?? [],
+    })) {
       stored[table].set(key, text)
+      if (source) this.#sources.set(`${table}/${key}`, source)
     }
     this.#stored = found && stored
     this.#isStale = found === undefined
@@ -140,8 +184,13 @@ export class GatewayApiRecordSync {
         for (const part of [batch.slice(0, half), batch.slice(half)]) await this.#applyAccepted(client, part)
         return
       }
-      for (const { table, key, text, json } of batch) {
+      for (const { table, key, text, json, source } of batch) {
         if (json === undefined) throw error
+        if (table === 'Routes' && source && this.#canFallBack(key, source)) {
+          this.#rejectedEdits.set(key, { source, reason: error.message })
+          this.#revision++
+          continue
+        }
         this.#rejected.set(`${table}/${key}`, { text, error })
         // Delete the rejected route's previous record, because it may have a backend that is no longer permitted.
         if (table === 'Routes' && this.#stored?.Routes.has(key)) await this.#apply(client, [{ table, key, text: '' }])
@@ -149,21 +198,36 @@ export class GatewayApiRecordSync {
     }
   }
 
+  /** Whether a rejected record is an edit, rather than the last good spec that was planned in place of one. */
+  #canFallBack(id: string, source: string): boolean {
+    const good = this.routeSourceOf(id)
+    return good !== undefined && sourceGeneration(good) !== sourceGeneration(source)
+  }
+
   async #apply(client: HttpClient, batch: readonly Change[]): Promise<void> {
-    const lists = Map.groupBy(batch, ({ table, json }) => (json === undefined ? 'Delete' : 'Put') + table)
-    const body = Object.fromEntries([...lists].map(([name, all]) => [name, all.map(({ json, key }) => json ?? key)]))
-    try {
-      await client.expect('PUT', RECORDS.path, { body })
-    } catch (error) {
-      // A server of Hanse 0.2.0 rejects `Grants`. The first resync after the server's upgrade adds the field.
-      if (!clientError.is(error, 'API_STATUS') || !error.message.includes('unknown field "Grants"')) throw error
-      const PutRoutes = lists.get('PutRoutes')?.map(({ json }) => Object.assign({}, json, { Grants: undefined }))
-      await client.expect('PUT', RECORDS.path, { body: { ...body, PutRoutes } })
-    }
-    for (const { table, key, json, text } of batch) {
+    await send(client, batch)
+    this.#revision++
+    for (const { table, key, json, text, source } of batch) {
+      if (source) this.#sources.set(`${table}/${key}`, source)
+      else this.#sources.delete(`${table}/${key}`)
       if (json === undefined) this.#stored?.[table].delete(key)
       else this.#stored?.[table].set(key, text)
     }
+  }
+}
+
+/** Sends a batch, without the fields that the server rejects. The first resync after its upgrade adds them. */
+async function send(client: HttpClient, batch: readonly Change[], omitted: object = {}): Promise<void> {
+  const lists = Map.groupBy(batch, ({ table, json }) => (json === undefined ? 'Delete' : 'Put') + table)
+  const itemOf = ({ json, key }: Change) => (json === undefined ? key : Object.assign({}, json, omitted))
+  const body = Object.fromEntries([...lists].map(([name, all]) => [name, all.map(itemOf)]))
+  try {
+    await client.expect('PUT', RECORDS.path, { body })
+  } catch (error) {
+    if (!clientError.is(error, 'API_STATUS')) throw error
+    const field = NEWER_FIELDS.find((each) => !(each in omitted) && error.message.includes(`unknown field "${each}"`))
+    if (field === undefined) throw error
+    await send(client, batch, { ...omitted, [field]: undefined })
   }
 }
 

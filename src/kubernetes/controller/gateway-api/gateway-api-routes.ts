@@ -1,6 +1,7 @@
 /**
  * Watches routes and the objects that they refer to, plans the routes, and updates the status of routes and policies.
  */
+
 import type { HttpClient } from '#client'
 import type { Informer, InformerDependencies } from '../../api/informer.ts'
 import type { KubeObject } from '../../api/kube-api.ts'
@@ -11,9 +12,10 @@ import { BACKEND_TLS_POLICIES, type BackendTlsPolicy } from '../../gateway-api/b
 import { BACKEND_SERVICE_IMPORTS, type BackendService, trimBackendService } from '../../gateway-api/backends.ts'
 import { CA_BUNDLE_DATA_KEY, CONFIG_MAPS } from '../../gateway-api/certificates.ts'
 import { REFERENCE_GRANTS, type ReferenceGrant, type RouteKind } from '../../gateway-api/objects.ts'
+import { planRoutesWithFallback, type StoredRoutes } from '../../gateway-api/route-fallback.ts'
 import { ROUTE_API_VERSIONS, type Route, routeResource } from '../../gateway-api/route-objects.ts'
 import type { RouteParent } from '../../gateway-api/route-parents.ts'
-import { planRoutes, type RoutePlanInputs, type RoutePlanningResult } from '../../gateway-api/route-plan.ts'
+import type { RoutePlanInputs, RoutePlanningResult } from '../../gateway-api/route-plan.ts'
 import { computePolicyStatusUpdate, computeRouteStatusUpdate } from '../../gateway-api/route-status.ts'
 import { isNamespaceAllowed } from '../../injection/pod-options.ts'
 import { forEachConcurrently } from '../../registration/concurrent-writes.ts'
@@ -85,6 +87,7 @@ export class GatewayApiRouteReconciler {
     parents: readonly RouteParent[],
     shared: SharedObjects,
     podNamespaces: NamespacesByServiceName,
+    stored: StoredRoutes,
   ): Promise<RoutePlanningResult> {
     for (;;) {
       const unlisted = new Set<string>()
@@ -94,7 +97,8 @@ export class GatewayApiRouteReconciler {
       }
       const objects = this.#objects()
       const attachToService = this.#settings.apiGateways.meshRoutes ? this.#serviceParents.attacher(objects) : undefined
-      const plan = planRoutes(parents, { ...shared, ...objects, podNamespaces, isMeshService, attachToService })
+      const inputs = { ...shared, ...objects, podNamespaces, isMeshService, attachToService }
+      const plan = planRoutesWithFallback(parents, inputs, stored)
       this.#unlisted = [...unlisted]
       if (await this.#configMaps.settle()) return plan
     }

@@ -1,14 +1,17 @@
 /**
  * Writes the status of GatewayClasses, Gateways and ListenerSets, and keeps the conditions of other controllers.
  */
+
 import { isDeepStrictEqual } from 'node:util'
 import type { KubeApi, KubeObject, KubeResourceType } from '../../api/kube-api.ts'
 import { kubernetesError } from '../../errors.ts'
+import { EDIT_APPLIED_CONDITION } from '../../gateway-api/last-good.ts'
 import { type Condition, FIELDS_SUPPORTED_CONDITION } from '../../gateway-api/objects.ts'
 
 /** Condition types that the controller removes from the status when they no longer apply. */
 const OPTIONAL_CONDITIONS = [
   FIELDS_SUPPORTED_CONDITION,
+  EDIT_APPLIED_CONDITION,
   'InsecureFrontendValidationMode',
   'Conflicted',
   'OverlappingTLSConfig',

@@ -92,7 +92,9 @@ export class GatewayReconciler {
   }
 
   /** Recomputes the plan from the current Kubernetes objects. All informers must have synced. */
-  async plan(shared: Pick<GatewayApiPlanInputs, 'grants' | 'labelsOf' | 'foreignEntries'>): Promise<GatewayApiPlan> {
+  async plan(
+    shared: Pick<GatewayApiPlanInputs, 'grants' | 'labelsOf' | 'foreignEntries' | 'gatewaySourceOf'>,
+  ): Promise<GatewayApiPlan> {
     const { datacenter, namespace, name: prefix, apiGateways } = this.#settings
     const gateways = this.#gateways.all.filter((each) => stays(each) && this.#classes.isOwn(each.spec.gatewayClassName))
     const objects: GatewayApiPlanInputs = {
@@ -103,6 +105,7 @@ export class GatewayReconciler {
       addressesOf: (placement) => gatewayServiceAddresses(this.#objects.serviceOf(placement)).map(({ value }) => value),
       secretOf: this.#secrets.get,
       configMapOf: this.#configMaps.get,
+      classProblemOf: (name) => this.#classes.problemOf(name),
       rejectionReason: (gateway, placement) => this.#rejectionReason(gateway, placement),
     }
     const orphans = this.#findOrphans()
@@ -225,7 +228,7 @@ export class GatewayReconciler {
       return `namespace "${namespace}" is excluded from the mesh by connectInject.k8sAllowNamespaces or k8sDenyNamespaces`
     }
     if (apiGateways.taken.includes(service)) return `the name "${service}" is already in use in the datacenter`
-    const problem = this.#classes.problemOf(gateway.spec.gatewayClassName) ?? this.#objects.clashOf(placement)
+    const problem = this.#objects.clashOf(placement)
     if (problem !== undefined || !isNamespaced) return problem
     // A Service with the same name conflicts only if it is older than the Gateway, so that creating a Service cannot
     // take a gateway down.

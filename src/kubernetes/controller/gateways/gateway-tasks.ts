@@ -216,7 +216,8 @@ export class GatewayReconcileTasks {
     )
     this.#apiGateways = gateways
     this.#planning = this.#tasks.start('API gateways', 30 * SECOND_MS, async () => {
-      await this.#podNamespacesKnown.promise
+      await Promise.all([this.#podNamespacesKnown.promise, this.#tasks.localAclReady.promise])
+      await gateways.loadLastGood(this.#tasks.servers.as('local'))
       const changed = await gateways.read(this.#podNamespaces)
       if (changed.gateways) for (const task of dependents) task?.trigger()
       if (changed.entries) entries.trigger()

@@ -1,0 +1,152 @@
+/**
+ * Tests what keeps serving after an invalid edit of a Gateway or route, and what does not.
+ */
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import type { Condition, Gateway, GatewayListener, ReferenceGrant } from './objects.ts'
+import { type GatewayApiPlanInputs, planGateways } from './plan.ts'
+import { planRoutesWithFallback } from './route-fallback.ts'
+import type { Route } from './route-objects.ts'
+import { buildGatewayStatus } from './statuses.ts'
+import { TLS_DATA } from './testing/certificates.ts'
+
+const from = (value: string) => ({ allowedRoutes: { namespaces: { from: value } } })
+const HTTP: GatewayListener = { name: 'http', port: 80, protocol: 'HTTP', ...from('All') }
+const https = (name: string) => ({
+  ...HTTP,
+  name: 'https',
+  port: 443,
+  protocol: 'HTTPS',
+  tls: { certificateRefs: [{ name }] },
+})
+const UNSUPPORTED = { infrastructure: { parametersRef: { name: 'options' } } }
+const to = (name: string) => ({ backendRefs: [{ name, namespace: 'bank', port: 80 }] })
+const BAD_RULE = { ...to('v2'), matches: [{ path: { type: 'RegularExpression', value: '(?=a)' } }] }
+const GRANT: ReferenceGrant = {
+  metadata: { name: 'shop', namespace: 'bank' },
+  spec: {
+    from: [{ group: 'gateway.networking.k8s.io', kind: 'HTTPRoute', namespace: 'shop' }],
+    to: [{ group: '', kind: 'Service' }],
+  },
+}
+
+type Edit = Partial<GatewayApiPlanInputs> & { gateway?: object; route?: object; uid?: string; rejection?: string }
+
+const summary = (conditions: readonly Condition[] = []) =>
+  conditions.map(({ type, status, message }) => `${type}=${status} ${message}`).join('\n')
+
+/** Applies edits in turn, and returns what the last one serves. Only the records' sources carry over, as in a restart. */
+function after(...edits: Edit[]) {
+  let sources: (string | undefined)[] = []
+  const apply = ({ uid = 'u', ...edit }: Edit, generation: number) => {
+    const gateway: Gateway = {
+      metadata: { name: 'edge', namespace: 'consul', uid, generation },
+      spec: { gatewayClassName: 'consul', listeners: [HTTP, https('good')], ...edit.gateway },
+    }
+    const route: Route = {
+      metadata: { name: 'cart', namespace: 'shop', uid, generation },
+      spec: { parentRefs: [{ name: 'edge', namespace: 'consul' }], rules: [to('v1')], ...edit.route },
+    }
+    const inputs: GatewayApiPlanInputs = {
+      datacenter: 'dc1',
+      namespace: 'consul',
+      gateways: [gateway],
+      grants: [GRANT],
+      labelsOf: (name) => ({ 'kubernetes.io/metadata.name': name }),
+      secretOf: (namespace, name) => (name === 'good' ? { metadata: { name, namespace }, data: TLS_DATA } : 'missing'),
+      rejectionReason: () => undefined,
+      gatewaySourceOf: () => sources[0],
+      ...edit,
+    }
+    const { gateways, parents } = planGateways(inputs)
+    const stored = { routeSourceOf: () => sources[1], editRejectionOf: () => edit.rejection }
+    const { routes } = planRoutesWithFallback(parents, { ...inputs, routes: { HTTPRoute: [route] } }, stored)
+    const [plan, { record, parents: attached }] = [gateways[0]!, routes[0]!]
+    sources = [plan.record?.Source, record?.Source]
+    const status = buildGatewayStatus(plan, { service: undefined, readyPods: [], isPublished: true }, '')
+    return {
+      sources,
+      ports: plan.record?.Listeners?.map(({ Port }) => Port),
+      backends: record?.Rules?.map(({ Backends }) => Backends?.[0]?.Target.Service),
+      hostnames: record?.Hostnames,
+      gatewayStatus: summary(status.conditions),
+      routeStatus: summary(attached[0]?.conditions),
+    }
+  }
+  const result = edits.map((edit, at) => apply(edit, at + 1)).at(-1)!
+  assert.deepEqual(apply(edits.at(-1)!, edits.length), result, 'planning again changes nothing')
+  return result
+}
+
+test('a rejected Gateway keeps its listeners and routes, and opens no new listener', () => {
+  const listeners = [HTTP, https('good'), { ...HTTP, name: 'internal', port: 81 }]
+  for (const edit of [{ gateway: { ...UNSUPPORTED, listeners } }, { classProblemOf: () => 'parametersRef' }]) {
+    const { ports, backends, gatewayStatus } = after({}, edit)
+    assert.deepEqual([ports, backends], [[80, 443], ['v1']])
+    assert.match(gatewayStatus, /Accepted=False.*EditApplied=False.*parametersRef/s)
+    assert.equal(after(edit).ports, undefined)
+    assert.equal(after({}, { ...edit, uid: 'recreated' }).ports, undefined)
+    assert.doesNotMatch(after({}, edit, {}).gatewayStatus, /EditApplied/)
+  }
+  assert.equal(after({}, { rejectionReason: () => 'the namespace is excluded' }).ports, undefined)
+})
+
+test('an invalid edit of a Gateway can narrow access, but not widen it', () => {
+  const edit = (listener: object, more = {}) => ({ gateway: { ...more, listeners: [{ ...HTTP, ...listener }] } })
+  const shop = { from: 'Selector', selector: { matchLabels: { 'kubernetes.io/metadata.name': 'shop' } } }
+  for (const [before, now] of [
+    [from('All'), from('Same')],
+    [from('Same'), from('All')],
+    [{ allowedRoutes: { namespaces: shop } }, from('Same')],
+    [from('All'), { allowedRoutes: { namespaces: shop, kinds: [{ kind: 'GRPCRoute' }] } }],
+  ] as const) {
+    const { ports, backends } = after(edit(before), edit(now, UNSUPPORTED))
+    assert.deepEqual([ports, backends], [[80], undefined])
+  }
+  assert.deepEqual(after({}, edit({}, UNSUPPORTED)).ports, [80])
+  const tls = { frontend: { default: { validation: { caCertificateRefs: [{ name: 'missing' }] } } } }
+  for (const more of [{}, UNSUPPORTED]) assert.deepEqual(after({}, { gateway: { tls, ...more } }).ports, [80])
+})
+
+test('a listener survives a mistyped Secret and a conflicting newcomer, while the rest of the edit applies', () => {
+  const listeners = [
+    HTTP,
+    https('typo'),
+    { name: 'tcp', port: 80, protocol: 'TCP' },
+    { ...HTTP, name: 'new', port: 81 },
+  ]
+  const { ports, gatewayStatus } = after({}, { gateway: { listeners } })
+  assert.deepEqual(ports, [80, 443, 81])
+  assert.match(gatewayStatus, /ResolvedRefs=False.*EditApplied=False/s)
+  assert.deepEqual(after({}, { secretOf: () => 'deleted' }).ports, [80])
+})
+
+test('a route falls back to its last good rules', () => {
+  const hostnames = Array.from({ length: 16 }, (_, at) => `h${at}.test`)
+  const set = Array.from({ length: 40 }, (_, at) => ({ name: `h${at}`, value: 'x'.repeat(4_000) }))
+  const large = { ...to('v2'), filters: [{ type: 'RequestHeaderModifier', requestHeaderModifier: { set } }] }
+  for (const [edit, status] of [
+    [{ route: { rules: [BAD_RULE] } }, /Accepted=False.*EditApplied=False Fall Back to generation 1/s],
+    [{ route: { rules: [to('v2'), BAD_RULE] } }, /Accepted=True.*PartiallyInvalid=True Fall Back to generation 1/s],
+    [{ route: { rules: [large], hostnames } }, /Accepted=False.*limit.*EditApplied=False/s],
+    [{ route: { rules: [to('v2')] }, rejection: 'too new' }, /Accepted=False too new.*EditApplied=False/s],
+  ] as const) {
+    const { backends, routeStatus } = after({}, edit, edit)
+    assert.deepEqual(backends, ['v1'])
+    assert.match(routeStatus, status)
+    assert.deepEqual(after({}, edit, { route: { rules: [to('v3')] } }).backends, ['v3'])
+  }
+})
+
+test('a fallback does not serve what the edit or a revoked grant withdraws', () => {
+  const rules = [BAD_RULE]
+  assert.deepEqual(after({}, { route: { rules } }, { route: { rules }, grants: [] }).backends, [''])
+  const narrowed = after(
+    { route: { hostnames: ['a.test', 'b.test'] } },
+    { route: { rules, hostnames: ['b.test', 'c.test'] } },
+  )
+  assert.deepEqual(narrowed.hostnames, ['b.test'])
+  const protectedRule = { ...to('v1'), filters: [{ type: 'ExternalAuth', externalAuth: {} }] }
+  assert.deepEqual(after({}, { route: { rules: [protectedRule, to('v2')] } }).backends, [undefined, 'v2'])
+  assert.equal(after({ route: { rules: [to('v1'), to('admin')] } }, { route: { rules } }).backends, undefined)
+})
