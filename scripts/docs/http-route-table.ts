@@ -421,6 +421,11 @@ export const ROUTE_SECTIONS: Readonly<Record<string, Readonly<Record<string, Rou
       'Publishes or removes ServiceExports, up to 64 per request.',
       'mesh:write',
     ],
+    'GET /v1/internal/port-protocols': [
+      'Lists the protocol of each port of the Kubernetes Services, and the reason for it. `service` selects one service.',
+      'service:read',
+      'index',
+    ],
     'GET /v1/internal/kubernetes-services': [
       'Lists the Kubernetes Services that the controller has published.',
       'mesh:read',

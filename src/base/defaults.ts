@@ -121,6 +121,8 @@ export function resolveWorkloadOptions(settings: { readonly defaults: string; re
     recordsDefaultPort: !isImproved,
     /** Sidecars learn load balancer addresses and all container ports, and enforce `internalTrafficPolicy`. */
     publishesAllAddresses: isRaised,
+    /** A Service port without `appProtocol` takes its protocol from its name. */
+    readsPortNames: qualifiedNames && isRaised,
     /** Options for services with flat names. Services with qualified names always behave this way. */
     flatNames: {
       /** Envoy reaches the application at the pod IP, instead of trying loopback first. */

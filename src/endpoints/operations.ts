@@ -72,6 +72,7 @@ export const allRpcOperations: readonly AnyOperation[] = [
   catalog.virtualIpForService,
   catalog.listImplicitUpstreams,
   catalog.listKubernetesServices,
+  catalog.listPortProtocols,
   catalog.applyKubernetesServices,
   catalog.listNamespacePolicies,
   catalog.applyNamespacePolicy,

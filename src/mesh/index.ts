@@ -22,6 +22,7 @@ export { applyChainRouter, KNOWN_RETRY_CONDITIONS, type RequestRoute, routeReque
 export { isFullRegexMatch, resolveTextMatch, type TextMatch } from './calls/text-match.ts'
 export { compileDiscoveryChain } from './chains/compile.ts'
 export { serviceProtocol } from './chains/context.ts'
+export { compileServiceChain } from './chains/port-chains.ts'
 export { resolveServiceConfig } from './chains/service-config.ts'
 export {
   advertisedAddress,
@@ -162,6 +163,14 @@ export { withNormalizedKeys } from './opaque-config.ts'
 export * from './pod-listeners.ts'
 export * from './pod-registration.ts'
 export * from './pod-termination.ts'
+export {
+  effectivePortProtocols,
+  explainPortProtocol,
+  KEEP_HTTP_VERSION_CONFIG_KEY,
+  keepsHttpVersion,
+  type PortProtocolSource,
+  resolvePortProtocol,
+} from './port-protocols.ts'
 export { planApiGateway, readApiGatewayListeners } from './proxy-config/api-gateway.ts'
 export { firstChainNodeAfterRouter } from './proxy-config/api-gateway-chain.ts'
 export { buildIngressConfig, type IngressPlan } from './proxy-config/build-ingress.ts'
@@ -232,6 +241,7 @@ export {
 } from './proxy-config/remote-targets.ts'
 export { BuiltInSidecarConfig, MeshGatewayProxyConfig } from './proxy-config/schema.ts'
 export { filterToUniqueValidSnis } from './proxy-config/server-names.ts'
+export { withMatchedTargetPorts } from './proxy-config/target-ports.ts'
 export {
   implicitUpstreamQuery,
   isTransparentProxy,
@@ -245,6 +255,7 @@ export {
   isPlaceholderChain,
   placeholderChain,
   portNameForTarget,
+  usesClientHttpVersion,
 } from './proxy-config/upstream-chain.ts'
 export {
   buildUpstreamQueries,

@@ -95,11 +95,13 @@ function portsProblem(ports: readonly KubernetesServicePort[]): string | undefin
   const { ports: limit } = KUBERNETES_SERVICE_LIMITS
   if (ports.length > limit) return `Ports has ${ports.length} entries; the limit is ${limit}`
   const seen = new Set<number>()
-  for (const { Port, Name, Protocol } of ports) {
+  for (const { Port, Name, Protocol, PortName, ProtocolSource } of ports) {
     if (Port < 1 || Port > 65_535) return `Ports: ${Port} is not between 1 and 65535`
     if (seen.has(Port)) return `Ports: ${Port} is listed twice`
     seen.add(Port)
     if (Name !== '' && !isPortName(Name)) return `Ports: name ${quoted(Name)} is not a lowercase DNS label`
+    if (PortName !== '' && !isPortName(PortName)) return `Ports: name ${quoted(PortName)} is not a lowercase DNS label`
+    if (!/^[\w-]{0,32}$/.test(ProtocolSource)) return `Ports: protocol source ${quoted(ProtocolSource)} is invalid`
     if (!PROTOCOLS.includes(Protocol)) return `Ports: protocol ${quoted(Protocol)} is not tcp, http, http2 or grpc`
   }
   return undefined

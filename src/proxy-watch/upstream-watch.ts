@@ -21,6 +21,7 @@ import {
   configEntrySourceForReads,
   findKubernetesServiceForVirtualIps,
   health,
+  kubernetesPortsIn,
   remoteKubernetesServices,
 } from '#endpoints'
 import {
@@ -39,6 +40,7 @@ import {
   toDiscoveryChainQuery,
   type UpstreamQuery,
   type UpstreamWithClusters,
+  withMatchedTargetPorts,
   withTrafficDistribution,
 } from '#mesh'
 import type { ReadTx } from '#state'
@@ -210,17 +212,19 @@ export class UpstreamWatch {
   }
 }
 
+function recordOf(tx: ReadTx, service: string, datacenter: string, here: string) {
+  if (datacenter === here) return findKubernetesServiceForVirtualIps(tx.kubernetesServices.ofService(service))
+  const remote = tx.federationStates.get(datacenter)
+  return remote && remoteKubernetesServices(remote).get(foldCase(service))
+}
+
 /**
  * Adds the Kubernetes Service port's settings to a query. Not needed for implicit upstreams or route backends, whose
  * queries already have them.
  */
 function withServicePort(tx: ReadTx, query: UpstreamQuery, here: string): UpstreamQuery {
   const { name, datacenter, port } = query
-  const remote = datacenter === here ? undefined : tx.federationStates.get(datacenter)
-  const record =
-    datacenter === here
-      ? findKubernetesServiceForVirtualIps(tx.kubernetesServices.ofService(name))
-      : remote && remoteKubernetesServices(remote).get(foldCase(name))
+  const record = recordOf(tx, name, datacenter, here)
   return { ...query, servicePort: record && explicitUpstreamPortSettings(record, port) }
 }
 
@@ -231,9 +235,11 @@ function withServicePort(tx: ReadTx, query: UpstreamQuery, here: string): Upstre
 function chainOf(tx: ReadTx, query: UpstreamQuery, here: string): CompiledDiscoveryChain {
   const { chain, isOptional } = query
   try {
-    const compiled = compileUpstreamChain(
-      configEntrySourceForReads(tx),
-      isOptional || query.servicePort ? query : withServicePort(tx, query, here),
+    const complete = isOptional || query.servicePort ? query : withServicePort(tx, query, here)
+    const compiled = withMatchedTargetPorts(
+      compileUpstreamChain({ ...configEntrySourceForReads(tx), kubernetes: kubernetesPortsIn(tx) }, complete),
+      complete,
+      (service, datacenter) => recordOf(tx, service, datacenter, here),
     )
     return withTrafficDistribution(compiled, here, (service) => tx.kubernetesServices.ofService(service))
   } catch (error) {

@@ -35,7 +35,7 @@ import {
 } from '../wan-addresses.ts'
 import { gatewayApiRoute } from './gateway-api.ts'
 import { kubernetesSecretsRoute } from './kubernetes-secrets.ts'
-import { kubernetesServicesRoute } from './kubernetes-services.ts'
+import { kubernetesServicesRoute, portProtocolsRoute } from './kubernetes-services.ts'
 import { multiClusterServicesRoute } from './multi-cluster-services.ts'
 import { namespacePoliciesRoute } from './namespace-policies.ts'
 import {
@@ -64,6 +64,7 @@ export function catalogRoutes(context: RouteContext): Route[] {
     { pattern: '/v1/catalog/gateway-services/', methods: { GET: gatewayServicesHandler(context) } },
     { pattern: '/v1/internal/service-virtual-ip', methods: { PUT: virtualIpHandler(context) } },
     kubernetesServicesRoute(context),
+    portProtocolsRoute(context),
     namespacePoliciesRoute(context),
     gatewayApiRoute(context),
     multiClusterServicesRoute(context),

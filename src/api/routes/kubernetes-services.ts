@@ -1,7 +1,13 @@
 /**
- * /v1/internal/kubernetes-services: the Kubernetes Services that the controller publishes.
+ * /v1/internal/kubernetes-services and port-protocols: the Kubernetes Services that the controller publishes.
  */
-import { DCSpecificRequest, KubernetesService, KubernetesServicesRequest } from '#codec'
+import {
+  DCSpecificRequest,
+  KubernetesService,
+  KubernetesServicesRequest,
+  PortProtocol,
+  ServiceSpecificRequest,
+} from '#codec'
 import { catalog } from '#endpoints'
 import { lazyJsonListContent } from '../http/read-plan.ts'
 import { decodeJsonBody, MAX_JSON_BODY_BYTES } from '../http/request.ts'
@@ -25,4 +31,15 @@ export function kubernetesServicesRoute(context: RouteContext): Route {
     return jsonResponse(true, request.pretty)
   })
   return { pattern: '/v1/internal/kubernetes-services', methods: { GET, PUT } }
+}
+
+/** Lists the protocols of the Services' ports. `?service=` limits them to one service. */
+export function portProtocolsRoute(context: RouteContext): Route {
+  const GET = createReadHandler(context, {
+    operation: catalog.listPortProtocols,
+    format: 'port protocols',
+    args: ({ query }, target) => ServiceSpecificRequest.of({ ...target, ServiceName: query.get('service') ?? '' }),
+    present: (reply) => lazyJsonListContent(() => reply.Ports, PortProtocol.toJson),
+  })
+  return { pattern: '/v1/internal/port-protocols', methods: { GET } }
 }

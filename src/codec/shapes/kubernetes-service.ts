@@ -16,7 +16,7 @@ export const KubernetesServicePort = struct('KubernetesServicePort', {
    * traffic. If empty, the traffic goes to the default port of every instance.
    */
   Name: string,
-  /** `http`, `http2`, `grpc` or `tcp`, from `appProtocol`; empty if the Service specifies none. */
+  /** `http`, `http2`, `grpc` or `tcp`, from `appProtocol` or the port's name; empty if the Service specifies none. */
   Protocol: string,
   /**
    * Whether this is the Service's main port. The main port takes its protocol from the service's config entries. If the
@@ -24,6 +24,10 @@ export const KubernetesServicePort = struct('KubernetesServicePort', {
    * port.
    */
   Default: bool,
+  /** The port's name in the Service, or else its number. Empty before defaults 0.3. */
+  PortName: jsonOmitEmpty(wireOmitEmpty(string)),
+  /** What decided `Protocol`, or why it is empty; see mesh/port-protocols.ts. Empty before defaults 0.3. */
+  ProtocolSource: jsonOmitEmpty(wireOmitEmpty(string)),
 })
 export type KubernetesServicePort = ReturnType<typeof KubernetesServicePort.of>
 
@@ -94,3 +98,21 @@ export const IndexedKubernetesServices = struct('IndexedKubernetesServices', {
   ...queryMeta,
 })
 export type IndexedKubernetesServices = ReturnType<typeof IndexedKubernetesServices.of>
+
+/** The protocol that sidecars use for a port of a Kubernetes Service. */
+export const PortProtocol = struct('PortProtocol', {
+  Service: string,
+  Port: int,
+  Name: string,
+  Protocol: string,
+  /** A code for `Reason`. */
+  Source: string,
+  Reason: string,
+  /** How to make the mesh parse the port's requests; empty if it already does. */
+  Fix: string,
+})
+export type PortProtocol = ReturnType<typeof PortProtocol.of>
+
+/** Response with the protocols of ports. */
+export const IndexedPortProtocols = struct('IndexedPortProtocols', { Ports: list(PortProtocol), ...queryMeta })
+export type IndexedPortProtocols = ReturnType<typeof IndexedPortProtocols.of>

@@ -42,6 +42,7 @@ export { gatewayServices } from './gateway-services.ts'
 export { applyKubernetesServices, listKubernetesServices } from './kubernetes-services.ts'
 export { applyServiceExports, getServiceImport, listMultiClusterServices } from './multi-cluster-services.ts'
 export { applyNamespacePolicy, listNamespacePolicies } from './namespace-policies.ts'
+export { listPortProtocols } from './port-protocols.ts'
 export { virtualIpForService } from './virtual-ips.ts'
 export { listImplicitUpstreams } from './virtual-upstreams.ts'
 

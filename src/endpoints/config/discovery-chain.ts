@@ -3,11 +3,12 @@
  * config entries, evaluated for the requested datacenter.
  */
 import { DiscoveryChainRequest, DiscoveryChainResponse } from '#codec'
-import { compileDiscoveryChain } from '#mesh'
+import { compileServiceChain } from '#mesh'
 import type { ReadTx } from '#state'
 import { endpointError } from '../errors.ts'
 import { defineReadOperation } from '../operation.ts'
 import { configEntrySourceForReads } from './entry-source.ts'
+import { kubernetesPortsIn } from './kubernetes-ports.ts'
 
 export const get = defineReadOperation({
   name: 'DiscoveryChain.Get',
@@ -20,7 +21,8 @@ export const get = defineReadOperation({
   authorize: ({ Name }, permissions) => permissions.need(permissions.allows.serviceRead(Name), 'service:read', Name),
   query(tx, args, context) {
     const address = tx.virtualAddresses.get(args.Name)
-    const Chain = compileDiscoveryChain(configEntrySourceForReads(tx), {
+    const source = { ...configEntrySourceForReads(tx), kubernetes: kubernetesPortsIn(tx) }
+    const Chain = compileServiceChain(source, {
       service: args.Name,
       datacenter: args.EvaluateInDatacenter === '' ? context.datacenter : args.EvaluateInDatacenter,
       trustDomain: trustDomainOf(tx),

@@ -11,6 +11,7 @@ import {
 } from '#codec'
 import { type ConfigEntrySource, mergeLocalIntentions } from '#mesh'
 import type { ReadTx } from '#state'
+import { kubernetesPortsIn } from './kubernetes-ports.ts'
 
 const merges = new ObjectIdentityMemo<ServiceIntentions>()
 
@@ -69,6 +70,7 @@ export function configEntrySourceForWrites(tx: ReadTx): ConfigEntrySource {
     return names
   }
   return {
+    kubernetes: kubernetesPortsIn(tx),
     get: (kind, name) => {
       const entry = namesOf(kind).get(foldCase(name))
       return entry && isOfKind(kind, entry) ? entry : undefined

@@ -12,6 +12,7 @@ import { kubernetesError } from '../errors.ts'
 import { AnnotationReader } from '../injection/annotations.ts'
 import type { InjectionSettings } from '../injection/injection-settings.ts'
 import { isNamespaceAllowed } from '../injection/pod-options.ts'
+import { withMainPortFirst } from './main-port.ts'
 import {
   belongsToOtherRelease,
   createServiceNameAuthorizer,
@@ -152,6 +153,11 @@ export class DesiredCatalogModel {
     return this.#outcomes.get(key) ?? EMPTY_SERVICE_RECORD_PLAN
   }
 
+  /** Whether update() has seen the Service `namespace/name`. */
+  isPlanned(key: string): boolean {
+    return this.#outcomes.has(key)
+  }
+
   readonly isShared = (name: string): boolean => this.#shared.has(foldCase(name))
 
   readonly isServedOutside = (service: TrimmedKubeService): boolean =>
@@ -219,6 +225,11 @@ export class DesiredCatalogModel {
   }
 
   update(servers: ServerState): ChangedPodsAndServices {
+    for (const key of this.#staleServices) {
+      const service = this.services.get(key)
+      const ordered = service && withMainPortFirst(service, servers.recordsOf(key))
+      if (ordered !== service) this.onService(ordered, service)
+    }
     this.#findAffectedPods(servers.rights !== this.#rights)
     this.#rights = servers.rights
     const [pods, services] = [this.#stalePods, this.#staleServices]

@@ -9,6 +9,8 @@ import {
   ADDITIONAL_PROXIES_CONFIG_KEY,
   BYPASS_OWN_SERVICE_CONFIG_KEY,
   HEADLESS_SERVICE_CONFIG_KEY,
+  KEEP_HTTP_VERSION_CONFIG_KEY,
+  keepsHttpVersion,
   LOCAL_FALLBACK_ADDRESS_CONFIG_KEY,
   MAX_NAMED_PORTS_PER_SERVICE,
   POD_HOSTNAME_META_KEY,
@@ -131,6 +133,8 @@ export function buildPodRegistrations(
   })
 }
 
+const routesOf = ({ memberships }: Instance) => memberships.flatMap(({ routes }) => routes)
+
 function proxyOf(instance: Instance, additional: readonly Instance[], context: RegistrationContext): object {
   const { pod, id, name, port, options, hasQualifiedNames } = instance
   const podIP = pod.status?.podIP ?? ''
@@ -142,7 +146,9 @@ function proxyOf(instance: Instance, additional: readonly Instance[], context: R
     new AnnotationReader(pod.metadata.annotations).text('connect-service-port') === ''
   const LocalServicePorts = namedPortsOf(instance, context)
   const isOfHeadless = instance.memberships.some(({ isFlat, service }) => !isFlat && isHeadless(service))
+  const keptVersions = routesOf(instance).filter((each) => keepsHttpVersion(each.protocol, each.protocolSource))
   const Config = {
+    ...(keptVersions.length > 0 && { [KEEP_HTTP_VERSION_CONFIG_KEY]: keptVersions.map(({ target }) => target) }),
     ...(usesPodIP ? {} : { [LOCAL_FALLBACK_ADDRESS_CONFIG_KEY]: podIP }),
     ...(isOfHeadless ? { [HEADLESS_SERVICE_CONFIG_KEY]: true } : {}),
   }

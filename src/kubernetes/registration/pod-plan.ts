@@ -273,7 +273,7 @@ function serviceInstance(selection: PodServiceMatch, planning: Planning, mainTar
   const { pod, options, selecting } = planning
   const { service } = selection
   const { name, namespace = '' } = service.metadata
-  let routes = mapServicePorts(selection, pod)
+  let routes = mapServicePorts(selection, pod, options)
   if (mainTarget > 0) routes = withMainTargetPort(routes, mainTarget)
   if (isHeadless(service)) {
     // Add the pod's remaining ports to a headless Service. Skip excluded ports, which bypass the mesh, and other

@@ -2,22 +2,13 @@
  * Maps the ports of a Kubernetes Service to the ports of one pod. No I/O.
  */
 import { hash } from 'node:crypto'
-import { MAX_NAMED_PORTS_PER_SERVICE } from '#mesh'
+import { MAX_NAMED_PORTS_PER_SERVICE, type PortProtocolSource, resolvePortProtocol } from '#mesh'
 import { isNativeSidecar } from '../injection/pods.ts'
 import { isHeadless, type PodServiceMatch } from './service-index.ts'
 import { type MeshPod, namespacedNameOf, type ServicePortSpec, type TrimmedKubeService } from './trimmed-objects.ts'
 
 /** Maximum number of Service ports per sidecar. One named port is reserved for namespaceScopedPortName(). */
 export const MAX_SERVICE_PORTS = MAX_NAMED_PORTS_PER_SERVICE - 1
-
-const PROTOCOLS: ReadonlyMap<string, string> = new Map([
-  ['http', 'http'],
-  ['http2', 'http2'],
-  ['grpc', 'grpc'],
-  ['tcp', 'tcp'],
-  ['kubernetes.io/h2c', 'http2'],
-  ['kubernetes.io/ws', 'http'],
-])
 
 /** Maps a Service port to its target port on one pod. */
 export interface PortMapping {
@@ -28,6 +19,8 @@ export interface PortMapping {
   /** The pod's port; 0 if the pod has no container port with the `targetPort`'s name. */
   readonly target: number
   readonly protocol: string
+  /** Undefined for a port that the Service does not list. */
+  readonly protocolSource?: PortProtocolSource
   readonly isMain: boolean
 }
 
@@ -57,19 +50,25 @@ function targetOf(
   return (pod && declaredContainerPorts(pod).find((each) => each.name === targetPort)?.containerPort) ?? 0
 }
 
-/** A Service's TCP ports with their targets in a pod. The first is the main port. */
-export function mapServicePorts(selection: PodServiceMatch, pod?: MeshPod): readonly PortMapping[] {
+/** A Service's TCP ports with their targets in a pod. The first is the main port; see main-port.ts. */
+export function mapServicePorts(
+  selection: PodServiceMatch,
+  pod?: MeshPod,
+  { readsPortNames } = { readsPortNames: false },
+): readonly PortMapping[] {
   return tcpPortsOf(selection.service)
     .slice(0, MAX_SERVICE_PORTS)
     .map((spec, index) => {
       const target = targetOf(spec, selection, pod)
+      const { protocol, source } = resolvePortProtocol(spec, { hasQualifiedNames: true, readsPortNames })
       return {
         // Use the target port for a headless Service, because its clients dial the pod directly, without port
         // translation.
         port: isHeadless(selection.service) && target > 0 ? target : spec.port,
         name: spec.name || String(spec.port),
         target,
-        protocol: PROTOCOLS.get(spec.appProtocol?.toLowerCase() ?? '') ?? '',
+        protocol,
+        protocolSource: source,
         isMain: index === 0,
       }
     })

@@ -2,7 +2,7 @@
  * Builds the KubernetesService records of one Service from the plans of its pods. No I/O.
  */
 import { foldCase, resolveNaming, resolveWorkloadOptions } from '#base'
-import { KubernetesService, type KubernetesServicePort } from '#codec'
+import { KubernetesService, KubernetesServicePort } from '#codec'
 import { findKubernetesServiceProblem, KUBERNETES_SERVICE_LIMITS, qualifiedName } from '#mesh'
 import { kubernetesError } from '../errors.ts'
 import type { InjectionSettings } from '../injection/injection-settings.ts'
@@ -98,7 +98,7 @@ export function planServiceRecords(service: TrimmedKubeService, context: Service
       DialedDirectly: own.length > 0 && own.every(({ isDialedDirectly }) => isDialedDirectly),
       SessionAffinity: sessionAffinity === 'ClientIP',
       TrafficDistribution: context.settings.zoneAwareRouting ? trafficDistribution : '',
-      ...(isFlat ? flatFields(service, own, flatBefore, context.settings) : qualifiedFields(service, own)),
+      ...(isFlat ? flatFields(service, own, flatBefore, context.settings) : qualifiedFields(service, own, context)),
     })
   const candidates = [
     ...(hasQualifiedNames ? [recordOf(false, qualifiedName(namespace, name), qualified)] : []),
@@ -153,12 +153,14 @@ const hostsOf = (members: readonly Member[]): readonly string[] =>
  * disagree about a port, as they may during a rollout, the most common mapping wins.
  */
 function mergedRoutes(members: readonly Member[]): readonly PortMapping[] {
-  const counted = new Map<string, { readonly route: PortMapping; count: number }>()
+  const counted = new Map<string, { route: PortMapping; count: number }>()
   for (const route of members.flatMap(({ routes }) => routes)) {
     const key = `${route.port} ${route.isMain ? 'main' : 'other'} ${route.name}`
     const entry = counted.get(key) ?? { route, count: 0 }
     counted.set(key, entry)
     entry.count++
+    // Callers follow the first pod that reads port names. An older pod's sidecar passes their requests on as TCP.
+    if (entry.route.protocolSource === 'older-defaults') entry.route = route
   }
   const byPort = new Map<number, PortMapping>()
   for (const [, { route }] of [...counted].sort(([a, x], [b, y]) => y.count - x.count || (a < b ? -1 : 1))) {
@@ -171,9 +173,16 @@ function mergedRoutes(members: readonly Member[]): readonly PortMapping[] {
 const distinct = (routes: readonly PortMapping[]): readonly PortMapping[] =>
   routes.filter(({ port }, at) => routes.findIndex((other) => other.port === port) === at)
 
-function qualifiedFields(service: TrimmedKubeService, members: readonly Member[]): Partial<KubernetesService> {
-  const routes = members.length === 0 ? distinct(mapServicePorts({ service })) : mergedRoutes(members)
-  const Ports = routes.slice(0, KUBERNETES_SERVICE_LIMITS.ports).map(({ port, name, protocol, isMain }, at) => {
+function qualifiedFields(
+  service: TrimmedKubeService,
+  members: readonly Member[],
+  { settings }: ServiceRecordPlanInputs,
+): Partial<KubernetesService> {
+  const options = resolveWorkloadOptions(settings)
+  const routes =
+    members.length === 0 ? distinct(mapServicePorts({ service }, undefined, options)) : mergedRoutes(members)
+  const Ports = routes.slice(0, KUBERNETES_SERVICE_LIMITS.ports).map((route, at) => {
+    const { port, name, protocol, protocolSource: ProtocolSource = 'none', isMain } = route
     const Default = isMain && at === 0
     // The main port can be unnamed only if it is every pod's default port. That always holds for a pod with a single
     // port, which registers no named ports.
@@ -182,7 +191,10 @@ function qualifiedFields(service: TrimmedKubeService, members: readonly Member[]
         member.routes.length === 1 ||
         member.routes.some((each) => each.isMain && each.name === name && each.target > 0),
     )
-    return { Port: port, Name: isMain && isDefaultOfAll ? '' : name, Protocol: protocol, Default }
+    // Earlier servers reject these fields.
+    const details = (options.readsPortNames || ProtocolSource === 'name') && { PortName: name, ProtocolSource }
+    const Name = isMain && isDefaultOfAll ? '' : name
+    return KubernetesServicePort.of({ Port: port, Name, Protocol: protocol, Default, ...details })
   })
   return { Ports, AppliesToVirtualIPs: true, Hosts: hostsOf(members).slice(0, KUBERNETES_SERVICE_LIMITS.hosts) }
 }
@@ -199,7 +211,7 @@ function flatFields(
     // Omit extra ports that share the main port's target. `AnyPort` covers them, using the service's protocol.
     .filter((route) => route === main || !route.isMain)
     .slice(0, KUBERNETES_SERVICE_LIMITS.ports)
-    .map(({ port, name, isMain }): KubernetesServicePort => ({ Port: port, Name: name, Protocol: '', Default: isMain }))
+    .map(({ port, name, isMain }) => KubernetesServicePort.of({ Port: port, Name: name, Default: isMain }))
   // A headless Service's record lists pod ports, so a route that names the Service's port relies on `AnyPort`.
   const listsServicePorts = !isHeadless(service) && Ports.length === tcpPortsOf(service).length
   const isClosed = resolveWorkloadOptions(settings).flatNames.rejectUnknownPorts && listsServicePorts

@@ -4,7 +4,7 @@
  */
 import { canonicalHost, formatHostPort, HanseError, isWildcardName } from '#base'
 import { type ConfigEntry, type ConfigEntryKind, configEntryName, type ServiceDefaults } from '#codec'
-import { compileDiscoveryChain } from '../chains/compile.ts'
+import { compileServiceChain, declaredL7Ports } from '../chains/port-chains.ts'
 import { meshError } from '../errors.ts'
 import { isL7Protocol } from '../names.ts'
 import { findProblemIntroducedByWrite } from './consul-validation.ts'
@@ -93,7 +93,9 @@ function checkPermissive(source: ConfigEntrySource, entry: ConfigEntry): void {
 function checkChange(before: ConfigEntrySource, change: ConfigEntryChange, datacenter: string): void {
   const after = overlayConfigEntryChange(before, change)
   const protocolOf = protocolsIn(after, datacenter)
-  if (change.kind === 'service-intentions') checkIntentions(after, change.name, protocolOf)
+  // A port can lose its protocol at any time. That must not block an edit, which may add a deny.
+  if (change.kind === 'service-intentions' && !hasPermissions(before, change.name))
+    checkIntentions(after, change.name, protocolOf)
   if (change.kind === 'ingress-gateway') checkIngress(after, change.name, undefined, protocolOf)
   if (change.kind !== 'proxy-defaults' && !CHAIN_KINDS.has(change.kind)) return
   const protocolBefore = protocolsIn(before, datacenter)
@@ -105,7 +107,7 @@ function checkChange(before: ConfigEntrySource, change: ConfigEntryChange, datac
     const failure = failureOf(() => check(after, protocolOf))
     if (failure && failure.message !== failureOf(() => check(before, protocolBefore))?.message) throw failure
   }
-  if (change.kind !== 'proxy-defaults') protocolOf(change.name)
+  if (change.kind !== 'proxy-defaults' && change.entry) protocolOf(change.name)
   const services = change.kind === 'proxy-defaults' ? allServices(after) : dependents(after, change.name)
   for (const service of services) {
     rejectNewFailure((source, protocols) => {
@@ -140,7 +142,7 @@ function protocolsIn(source: ConfigEntrySource, datacenter: string): ProtocolOf 
   const protocols = new Map<string, string>()
   return (service) => {
     const protocol =
-      protocols.get(service) ?? compileDiscoveryChain(source, { service, datacenter, trustDomain: '' }).Protocol
+      protocols.get(service) ?? compileServiceChain(source, { service, datacenter, trustDomain: '' }).Protocol
     protocols.set(service, protocol)
     return protocol
   }
@@ -192,9 +194,19 @@ function allServices(source: ConfigEntrySource): string[] {
 
 type ProtocolOf = (service: string) => string
 
+const hasPermissions = (source: ConfigEntrySource, service: string): boolean =>
+  source.get('service-intentions', service)?.Sources?.some((from) => from?.Permissions?.length) === true
+
+/**
+ * Whether a service's ports may give it an L7 protocol. With defaults 0.3, its Service need not exist yet, or be known
+ * here. That is safe, because on a TCP port a sidecar denies the callers that have L7 permissions.
+ */
+const mayHaveL7Ports = (source: ConfigEntrySource, service: string): boolean =>
+  declaredL7Ports(source, service).length > 0 ||
+  (!source.get('service-defaults', service)?.Protocol && source.kubernetes?.readsPortNames() === true)
+
 function checkIntentions(source: ConfigEntrySource, service: string, protocolOf: ProtocolOf): void {
-  const entry = source.get('service-intentions', service)
-  if (!entry?.Sources?.some((from) => (from?.Permissions ?? []).length > 0)) return
+  if (!hasPermissions(source, service) || mayHaveL7Ports(source, service)) return
   const protocol = protocolOf(service)
   if (isL7Protocol(protocol)) return
   throw meshError('ENTRY_INVALID', {
@@ -215,6 +227,8 @@ function checkIngress(
       if (Name === '*' || (only !== undefined && only !== Name)) continue
       const protocol = protocolOf(Name)
       if (protocol === Protocol) continue
+      const mainPorts = declaredL7Ports(source, Name).filter(({ Default }) => Default)
+      if (mainPorts.some((port) => Protocol === 'tcp' || Protocol === port.Protocol)) continue
       throw meshError('ENTRY_INVALID', {
         problem: `service ${JSON.stringify(Name)} has protocol ${JSON.stringify(protocol)}, which does not match defined listener protocol ${JSON.stringify(Protocol)}`,
         kind: 'ingress-gateway',

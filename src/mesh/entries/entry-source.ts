@@ -2,13 +2,28 @@
  * Read access to config entries, from a server's state store or from an in-memory set in tests. Either source can be
  * viewed with one pending write applied.
  */
-import { type ConfigEntry, type ConfigEntryKind, type ConfigEntryOfKind, configEntryName } from '#codec'
+import {
+  type ConfigEntry,
+  type ConfigEntryKind,
+  type ConfigEntryOfKind,
+  configEntryName,
+  type KubernetesServicePort,
+} from '#codec'
 
 /** Finds config entries by kind and name. */
 export interface ConfigEntrySource {
   get<K extends ConfigEntryKind>(kind: K, name: string): ConfigEntryOfKind<K> | undefined
   /** Sorted by name. */
   all<K extends ConfigEntryKind>(kind: K): readonly ConfigEntryOfKind<K>[]
+  /** Absent if only config entries decide protocols. */
+  readonly kubernetes?: KubernetesPortSource | undefined
+}
+
+/** The Kubernetes Services of all datacenters. */
+interface KubernetesPortSource {
+  portsOf(service: string): readonly KubernetesServicePort[]
+  /** Whether any cluster has defaults 0.3 or later. */
+  readsPortNames(): boolean
 }
 
 /** A single write. `entry` is undefined for a deletion. */
@@ -61,6 +76,7 @@ function sortedByName<E extends ConfigEntry>(entries: E[]): E[] {
 /** Returns a view of `source` with the change applied. The entries are not copied. */
 export function overlayConfigEntryChange(source: ConfigEntrySource, change: ConfigEntryChange): ConfigEntrySource {
   return {
+    kubernetes: source.kubernetes,
     get: (kind, name) => {
       if (kind !== change.kind || name !== change.name) return source.get(kind, name)
       return change.entry !== undefined && isOf(kind, change.entry) ? change.entry : undefined

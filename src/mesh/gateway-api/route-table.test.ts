@@ -47,9 +47,9 @@ test('an invalid BackendTLSPolicy fails the requests of a gateway, but not those
 })
 
 const PORTS = [
-  { Port: 80, Name: '', Protocol: '', Default: true },
-  { Port: 81, Name: 'h2c', Protocol: 'http2', Default: false },
-  { Port: 82, Name: 'plain', Protocol: '', Default: false },
+  { Port: 80, Name: '', Protocol: '', Default: true, PortName: '', ProtocolSource: '' },
+  { Port: 81, Name: 'h2c', Protocol: 'http2', Default: false, PortName: '', ProtocolSource: '' },
+  { Port: 82, Name: 'plain', Protocol: '', Default: false, PortName: '', ProtocolSource: '' },
 ]
 
 const IMPORT = ClusterSetService.of({

@@ -1,7 +1,7 @@
 /**
  * Maps the backends of Gateway API routes to upstreams, for gateways and sidecars alike.
  */
-import type { ClusterSetService, GatewayTarget, KubernetesService, KubernetesServicePort } from '#codec'
+import { type ClusterSetService, type GatewayTarget, type KubernetesService, KubernetesServicePort } from '#codec'
 import type { ConfigEntrySource } from '../entries/entry-source.ts'
 import { findServiceNameForSniProblem } from '../entries/envoy/values.ts'
 import { joinServiceAndPortName } from '../names.ts'
@@ -10,7 +10,12 @@ import type { UpstreamWithClusters } from '../proxy-config/build-upstream.ts'
 import { resolveServiceImportPort, serviceImportUpstreamIdSuffix } from '../proxy-config/cluster-set.ts'
 import type { ResolvedUpstream } from '../proxy-config/types.ts'
 import { excludedFailoverLabel } from '../proxy-config/upstream-chain.ts'
-import { buildUpstreamQuery, type UpstreamContext, type UpstreamQuery } from '../proxy-config/upstreams.ts'
+import {
+  buildUpstreamQuery,
+  servicePortSettings,
+  type UpstreamContext,
+  type UpstreamQuery,
+} from '../proxy-config/upstreams.ts'
 import { findUngrantedTargets, permittedServices } from './final-targets.ts'
 import { listBackendsAndMirrors, type RouteTable, type RouteTargetResolver } from './route-table.ts'
 
@@ -50,7 +55,7 @@ export const createRouteTargetResolver =
 const routeProtocolOf = ({ TLS }: GatewayTarget, routeKind: string): UpstreamQuery['routeProtocol'] =>
   TLS || routeKind === 'TCPRoute' ? undefined : routeKind === 'GRPCRoute' ? 'http2' : 'http'
 
-const DEFAULT_PORT: KubernetesServicePort = { Port: 0, Name: '', Protocol: '', Default: true }
+const DEFAULT_PORT = KubernetesServicePort.of({ Default: true })
 
 /**
  * Finds the Service port that a backend refers to. Tries the port name first, because a headless Service's record lists
@@ -81,7 +86,7 @@ function targetQuery(
   const { Name: port, Protocol: protocol, Default: isMain } = found ?? DEFAULT_PORT
   const settings = found ? `?${isMain ? 'main' : 'secondary'}${protocol && `?protocol=${protocol}`}` : ''
   const id = `?route=${routeProtocol ?? 'tcp'}:${joinServiceAndPortName(name, port)}${settings}${NotFound ? NOT_FOUND : ''}`
-  const servicePort = found && { protocol, isMain, hasAffinity: false }
+  const servicePort = found && servicePortSettings(found, false)
   return { ...backendQuery(context, name, id), port, routeProtocol, servicePort }
 }
 

@@ -17,7 +17,12 @@ import type { ConfigEntrySource } from '../entries/entry-source.ts'
 import { findSniProblem } from '../entries/envoy/values.ts'
 import { discoveryTargetId, serviceSni, sniForEndpointSelector } from '../names.ts'
 import type { ClusterSetLbPolicy, ResolvedUpstream } from './types.ts'
-import type { ServiceImportPortSelection, ServicePortSettings, UpstreamQuery } from './upstreams.ts'
+import {
+  type ServiceImportPortSelection,
+  type ServicePortSettings,
+  servicePortSettings,
+  type UpstreamQuery,
+} from './upstreams.ts'
 
 type Exporter = ServiceImportPortSelection['exporters'][number]
 
@@ -102,9 +107,7 @@ export function compileServiceImportChain(
   const { service, datacenter: here, trustDomain } = request
   const { port, exporters, hasAffinity } = selection
   const source = withoutRerouting(entries)
-  const candidates = exporters.map(({ Protocol: protocol, Default: isMain }) =>
-    compile(source, { protocol, isMain, hasAffinity }),
-  )
+  const candidates = exporters.map((exporter) => compile(source, servicePortSettings(exporter, hasAffinity)))
   // If the exporting datacenters disagree on the protocol, fall back to TCP, which works with all of them.
   const agreed = candidates.every(({ Protocol }) => Protocol === candidates[0]!.Protocol) ? candidates[0] : undefined
   const base = agreed ?? compile(source, { protocol: 'tcp', isMain: false, hasAffinity })

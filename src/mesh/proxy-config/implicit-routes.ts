@@ -10,7 +10,7 @@ import { isL7Protocol, joinServiceAndPodHostName, joinServiceAndPortName, upstre
 import { resolveServiceImportPort, serviceImportUpstreamIdSuffix } from './cluster-set.ts'
 import { isAddressAcceptedByEnvoy } from './endpoints.ts'
 import type { AddressPort } from './types.ts'
-import type { ServicePortSettings, UpstreamQuery } from './upstreams.ts'
+import { type ServicePortSettings, servicePortSettings, type UpstreamQuery } from './upstreams.ts'
 
 /** The named port that an upstream selects, and the settings of the corresponding Kubernetes Service port. */
 type PortSelection = Pick<UpstreamQuery, 'port' | 'servicePort' | 'clusterSet'>
@@ -50,7 +50,7 @@ export function explicitUpstreamPortSettings(
   port: string,
 ): ServicePortSettings | undefined {
   const found = Ports?.find(({ Name, Default }) => (port === '' ? Default : !Default && Name === port))
-  return found && { protocol: found.Protocol, isMain: found.Default, hasAffinity: false }
+  return found && servicePortSettings(found, false)
 }
 
 /** Returns the routes of one callable service, named port or pod. The first route is the catch-all (`isFallback`). */
@@ -133,14 +133,15 @@ const mainPortOf = ({ Ports }: KubernetesService) => Ports?.find(({ Default }) =
 function selectionOf(
   { Host, Datacenter }: ImplicitUpstream,
   { SessionAffinity }: KubernetesService,
-  { Name: port, Protocol: protocol, Default: isMain }: KubernetesServicePort,
+  called: KubernetesServicePort,
   { here, defaults, isNodeLocal }: { here: string; defaults: Defaults | undefined; isNodeLocal: boolean },
 ): PortSelection {
+  const { Name: port, Protocol: protocol } = called
   if (Host !== '') return { port }
   // For a TCP port in another datacenter, the mesh gateway picks the pod, and it cannot see the client's address.
   const picksPod = Datacenter === here || (defaults?.meshAddresses === true && isL7Protocol(protocol))
   const hasAffinity = SessionAffinity && picksPod
-  return { port, servicePort: { protocol, isMain, hasAffinity, ...(isNodeLocal && { isNodeLocal }) } }
+  return { port, servicePort: { ...servicePortSettings(called, hasAffinity), ...(isNodeLocal && { isNodeLocal }) } }
 }
 
 /**

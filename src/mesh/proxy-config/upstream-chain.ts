@@ -13,13 +13,14 @@ import {
   type DiscoveryTarget,
   LoadBalancer,
   RouteDestination,
-  ServiceDefaults,
   ServiceRoute,
 } from '#codec'
 import { compileDiscoveryChain } from '../chains/compile.ts'
 import { serviceProtocol } from '../chains/context.ts'
+import { compileServiceChain, withUniformProtocol } from '../chains/port-chains.ts'
 import type { ConfigEntrySource } from '../entries/entry-source.ts'
-import { isL7Protocol, sniForEndpointSelector } from '../names.ts'
+import { meshError } from '../errors.ts'
+import { isL7Protocol, serviceSni, sniForEndpointSelector } from '../names.ts'
 import { compileServiceImportChain, exportedPortName } from './cluster-set.ts'
 import { withNodeLocalTargets } from './locality.ts'
 import type { ServicePortSettings, UpstreamQuery } from './upstreams.ts'
@@ -30,7 +31,6 @@ type Query = Pick<
 >
 
 const DEFAULTS_KINDS: ReadonlySet<string> = new Set(['proxy-defaults', 'service-defaults'])
-const L7_KINDS: ReadonlySet<string> = new Set(['service-router', 'service-splitter'])
 
 const defaultsOf = (source: ConfigEntrySource): ConfigEntrySource => ({
   get: (kind, name) => (DEFAULTS_KINDS.has(kind) ? source.get(kind, name) : undefined),
@@ -76,18 +76,28 @@ export function compileUpstreamChain(source: ConfigEntrySource, query: Query): C
   }
   if (servicePort) return servicePortChain(source, query, servicePort)
   if (query.routeProtocol) return servicePortChain(source, query, { protocol: '', isMain: true, hasAffinity: false })
-  if (port === '') return compileDiscoveryChain(source, chain)
+  if (port === '') return compileServiceChain(source, chain)
   const compiled = withSelectionSnis(compileAs('tcp', defaultsOf(source), query), query)
   const Targets = mapValues(compiled.Targets, (target) => ({ ...target, Name: target.SNI }))
   // Drop the hash prefix. The cluster of a named port is named after its SNI alone, and dashboards depend on that name.
   return { ...compiled, CustomizationHash: '', Targets }
 }
 
+/** Returns the named port that an upstream reaches on one target of its compiled chain; empty for the default port. */
+export function portNameForTarget(query: Query, target: DiscoveryTarget): string {
+  if (!query.servicePort || query.clusterSet) return assumedPortName(query, target)
+  // Only the SNI shows whether withMatchedTargetPorts() has chosen another port.
+  const { Service: service, ServiceSubset: subset, Datacenter: datacenter, SNI } = target
+  const plain = serviceSni(query.chain.trustDomain, { service, subset, datacenter })
+  if (SNI === plain) return ''
+  return SNI.endsWith(`.port.${plain}`) ? SNI.slice(0, SNI.indexOf('.')) : assumedPortName(query, target)
+}
+
 /**
- * Returns the named port that an upstream reaches on one target of its chain. If a Kubernetes Service's main port is
+ * Returns the named port to use on a target whose own ports are unknown. If a Kubernetes Service's main port is
  * routed to another service or datacenter, the result is empty, which selects that target's default port.
  */
-export function portNameForTarget(query: Query, { Service, Datacenter }: DiscoveryTarget): string {
+function assumedPortName(query: Query, { Service, Datacenter }: DiscoveryTarget): string {
   const { chain, port, servicePort, clusterSet } = query
   if (clusterSet) return exportedPortName(clusterSet, Datacenter)
   const isOwn = Service === chain.service && Datacenter === chain.datacenter
@@ -101,13 +111,14 @@ function servicePortChain(
 ): CompiledDiscoveryChain {
   const { chain, port } = query
   const ofEntries = serviceProtocol(source, chain.service)
-  const protocol = withRouteProtocol(portProtocol(source, query, settings), ofEntries, query)
+  const ofPort = portProtocol(source, query, settings)
+  const protocol = withRouteProtocol(ofPort, ofEntries, query)
   let compiled = withSelectionSnis(
-    protocol ? compileAs(protocol, source, query) : compileDiscoveryChain(source, chain),
+    protocol ? compileAs(protocol, source, query) : compileUndeclared(source, query, ofEntries),
     query,
   )
-  // A port with an L7 `appProtocol` has no default timeouts, even if a config entry also sets the protocol. Routers and
-  // splitters require such an entry, and adding it must not make long-lived streams time out.
+  // A port with an L7 protocol has no default timeouts, even if a config entry also sets the protocol. Adding such an
+  // entry must not make long-lived streams time out.
   if (isL7Protocol(settings.protocol) && isL7Protocol(compiled.Protocol)) compiled = withoutDefaultTimeouts(compiled)
   if (settings.hasAffinity) compiled = withAffinity(compiled)
   if (settings.isNodeLocal) compiled = withNodeLocalTargets(compiled)
@@ -117,6 +128,7 @@ function servicePortChain(
     port && `${settings.isMain ? 'main' : 'port'}_${port}`,
     leavesNamedPort(compiled, query) ? `from_${originHash(query)}` : '',
     hasOtherCodec ? upstreamCodec(protocol) : '',
+    settings.keepsVersion && ofPort !== '' && protocol === 'http' ? CLIENT_VERSION_PREFIX : '',
     settings.hasAffinity ? AFFINITY_PREFIX : '',
     settings.isNodeLocal ? `Local_${originHash(query)}` : '',
   ])
@@ -128,7 +140,7 @@ function servicePortChain(
  * endpoints.
  */
 const leavesNamedPort = ({ Targets }: CompiledDiscoveryChain, query: Query): boolean =>
-  Object.values(Targets ?? {}).some((target) => target && portNameForTarget(query, target) !== query.port)
+  Object.values(Targets ?? {}).some((target) => target && assumedPortName(query, target) !== query.port)
 
 const originHash = ({ chain }: Query): string => hash('sha256', `${chain.datacenter}/${chain.service}`).slice(0, 16)
 
@@ -137,6 +149,12 @@ const originHash = ({ chain }: Query): string => hash('sha256', `${chain.datacen
  * this marker.
  */
 const AFFINITY_PREFIX = 'ClientIP'
+
+const CLIENT_VERSION_PREFIX = 'AnyHTTP'
+
+/** Whether a sidecar forwards a chain's requests in the HTTP version in which it received them. */
+export const usesClientHttpVersion = (chain: CompiledDiscoveryChain): boolean =>
+  chain.CustomizationHash.includes(CLIENT_VERSION_PREFIX)
 
 /** Whether a chain belongs to a Kubernetes Service with session affinity. */
 export const hasSessionAffinity = (chain: CompiledDiscoveryChain): boolean =>
@@ -171,15 +189,20 @@ const upstreamCodec = (protocol: string): string => (protocol === 'http2' || pro
  * Compiles a chain as if all its services had the given protocol. Unlike a protocol override, this leaves the
  * customization hash, and so the cluster names, unchanged.
  */
-function compileAs(Protocol: string, source: ConfigEntrySource, { chain }: Query): CompiledDiscoveryChain {
-  const get: ConfigEntrySource['get'] = (kind, name) => {
-    if (L7_KINDS.has(kind) && !isL7Protocol(Protocol)) return undefined
-    if (kind !== 'service-defaults') return source.get(kind, name)
-    const defaults = source.get('service-defaults', name) ?? ServiceDefaults.of({ Name: name })
-    // The cast is safe: the kind is service-defaults.
-    return { ...defaults, Protocol } as never
+const compileAs = (protocol: string, source: ConfigEntrySource, { chain }: Query): CompiledDiscoveryChain =>
+  compileDiscoveryChain(withUniformProtocol(source, protocol), { ...chain, overrideProtocol: '' })
+
+/**
+ * Compiles the chain of a main port that declares no protocol. Its entries may rely on a protocol that the port has
+ * lost, or that only another port has. The port then keeps working without its routers and splitters.
+ */
+function compileUndeclared(source: ConfigEntrySource, query: Query, ofEntries: string): CompiledDiscoveryChain {
+  try {
+    return compileDiscoveryChain(source, query.chain)
+  } catch (error) {
+    if (!meshError.is(error, 'CHAIN_INVALID') || isL7Protocol(ofEntries)) throw error
+    return compileAs('tcp', source, query)
   }
-  return compileDiscoveryChain({ get, all: (kind) => source.all(kind) }, { ...chain, overrideProtocol: '' })
 }
 
 const mapValues = <T>(record: Readonly<Record<string, T | null>> | null, change: (value: T) => T) =>
@@ -188,7 +211,7 @@ const mapValues = <T>(record: Readonly<Record<string, T | null>> | null, change:
 function withSelectionSnis(compiled: CompiledDiscoveryChain, query: Query): CompiledDiscoveryChain {
   const { host = '', chain } = query
   const Targets = mapValues(compiled.Targets, (target) => {
-    const port = portNameForTarget(query, target)
+    const port = assumedPortName(query, target)
     if (target.Peer !== '' || (port === '' && host === '')) return target
     const { Service: service, ServiceSubset: subset, Datacenter: datacenter } = target
     return { ...target, SNI: sniForEndpointSelector(chain.trustDomain, { service, subset, datacenter, host, port }) }

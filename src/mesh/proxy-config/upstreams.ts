@@ -2,6 +2,7 @@
  * Upstream queries of a sidecar: one discovery chain request per upstream, with the overrides from the registration and
  * the defaults.
  */
+
 import { NS_PER_MS } from '#base'
 import type {
   CompiledDiscoveryChain,
@@ -15,13 +16,16 @@ import type { ChainCompileRequest } from '../chains/context.ts'
 import { routeToTarget } from '../datacenter-route.ts'
 import { joinServiceAndPortName, upstreamId } from '../names.ts'
 import { mergeOpaqueConfigs } from '../opaque-config.ts'
+import { keepsHttpVersion } from '../port-protocols.ts'
 import type { UpstreamListener } from './types.ts'
 
 type Config = Readonly<Record<string, MsgpackValue>>
 
 /** The settings of the Kubernetes Service port that an upstream calls. */
 export interface ServicePortSettings {
-  /** From `appProtocol`; empty if the Service specifies none. */
+  /** See keepsHttpVersion(). */
+  readonly keepsVersion?: true
+  /** From `appProtocol` or the port's name; empty if the Service specifies none. */
   readonly protocol: string
   readonly isMain: boolean
   /** Whether connections from one client IP go to the same pod. */
@@ -169,3 +173,11 @@ export function requiredGatewayDatacenters(chain: CompiledDiscoveryChain, datace
   const targets = Object.values(chain.Targets ?? {}).filter((target) => target !== null)
   return [...new Set(targets.flatMap((target) => routeToTarget(target, datacenter).hops[0]?.datacenter ?? []))].sort()
 }
+
+/** Returns the settings for calls to a port of a Kubernetes Service. */
+export const servicePortSettings = (port: KubernetesServicePort, hasAffinity: boolean): ServicePortSettings => ({
+  protocol: port.Protocol,
+  isMain: port.Default,
+  hasAffinity,
+  ...(keepsHttpVersion(port.Protocol, port.ProtocolSource) && { keepsVersion: true }),
+})

@@ -63,6 +63,15 @@ export function buildCluster(hop: Hop, options: ClusterOptions, trailing: Cluste
   }
 }
 
+/** Makes an HTTP/1.1 cluster forward each request in the HTTP version in which Envoy received it. */
+export function withClientHttpVersion(cluster: Cluster): Cluster {
+  const own = cluster.typed_extension_protocol_options?.[HTTP_OPTIONS] as Message<typeof HTTP_OPTIONS> | undefined
+  const { explicit_http_config: _, ...others } = own ?? {}
+  const use_downstream_protocol_config = { http_protocol_options: {}, http2_protocol_options: {} }
+  const options = packAny(HTTP_OPTIONS, { ...others, use_downstream_protocol_config })
+  return { ...cluster, typed_extension_protocol_options: { [HTTP_OPTIONS]: options } }
+}
+
 /** Builds the load assignment of a cluster whose endpoints have no health information. */
 export const inlineEndpoints = (cluster_name: string, endpoints: readonly Endpoint[]): LoadAssignment => ({
   cluster_name,

@@ -55,6 +55,8 @@ export function withServerSettings(
 function httpOptions(server: ServerSettings, own: HttpOptions = {}): HttpOptions {
   const { idleTimeoutMs, http1IdleTimeoutMs = idleTimeoutMs, headers, ping } = server
   const { http_protocol_options: http1, http2_protocol_options: http2 } = own.explicit_http_config ?? {}
+  const http_protocol_options = { enable_trailers: true, ...http1 }
+  const http2_protocol_options = { ...(ping && { connection_keepalive: pingSettings(ping) }), ...http2 }
   return {
     ...own,
     common_http_protocol_options: {
@@ -63,9 +65,9 @@ function httpOptions(server: ServerSettings, own: HttpOptions = {}): HttpOptions
       max_response_headers_kb: headers.kilobytes,
       ...own.common_http_protocol_options,
     },
-    explicit_http_config: http2
-      ? { http2_protocol_options: { ...(ping && { connection_keepalive: pingSettings(ping) }), ...http2 } }
-      : { http_protocol_options: { enable_trailers: true, ...http1 } },
+    ...(own.use_downstream_protocol_config
+      ? { use_downstream_protocol_config: { http_protocol_options, http2_protocol_options } }
+      : { explicit_http_config: http2 ? { http2_protocol_options } : { http_protocol_options } }),
   }
 }
 

@@ -5,6 +5,7 @@ import {
   type InboundPort,
   type InboundService,
   isL7Protocol,
+  KEEP_HTTP_VERSION_CONFIG_KEY,
   type PublicListener,
   primaryService,
   type SidecarConfig,
@@ -12,6 +13,7 @@ import {
 import { packAny } from '../../messages.ts'
 import { anyServiceSanMatchers, callerSanMatchers } from '../authorization/caller-sans.ts'
 import { networkRbacFilter } from '../authorization/intentions.ts'
+import { withClientHttpVersion } from '../cluster.ts'
 import { singleClusterRoutes, tcpProxyFilter } from '../http-manager.ts'
 import type { Cluster, Filter, FilterChain, HttpFilter, Listener } from '../kinds.ts'
 import { alpnProtocols, downstreamMtlsSocket } from '../tls/tls.ts'
@@ -189,5 +191,7 @@ export const inboundPortClusters = (ports: readonly InboundPort[]): Cluster[] =>
     const isLimited = max_connections > 0 && (isMain || isL7Protocol(protocol) || usesPerServiceResourceNames(service))
     const app = isMain ? LocalApp : localAppAtPort(LocalApp, port)
     const limits = isLimited ? { circuit_breakers: { thresholds: [{ max_connections }] } } : {}
-    return localAppCluster('application', inboundPortClusterName(each), app, protocol, limits)
+    const cluster = localAppCluster('application', inboundPortClusterName(each), app, protocol, limits)
+    const kept = service.Config[KEEP_HTTP_VERSION_CONFIG_KEY]
+    return protocol === 'http' && Array.isArray(kept) && kept.includes(port) ? withClientHttpVersion(cluster) : cluster
   })

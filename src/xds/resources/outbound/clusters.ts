@@ -3,9 +3,16 @@
  */
 import { type Defaults, ObjectIdentityMemo } from '#base'
 import type { LoadBalancer } from '#codec'
-import type { ResolvedCluster, ResolvedTarget, ResolvedUpstream, SidecarConfig } from '#mesh'
+import {
+  type ProxyConfig,
+  type ResolvedCluster,
+  type ResolvedTarget,
+  type ResolvedUpstream,
+  type SidecarConfig,
+  usesClientHttpVersion,
+} from '#mesh'
 import { packAny } from '../../messages.ts'
-import { buildCluster } from '../cluster.ts'
+import { buildCluster, withClientHttpVersion } from '../cluster.ts'
 import type { Cluster, LoadAssignment } from '../kinds.ts'
 import type { RenderContext } from '../render-context.ts'
 import { upstreamMtlsSocket } from '../tls/tls.ts'
@@ -23,7 +30,8 @@ import {
 import { circuitBreakerThresholds, RETRY_BUDGET } from './upstream-limits.ts'
 
 /** The proxy config fields of any proxy that has upstreams. */
-type Caller = Pick<SidecarConfig, 'Node' | 'ProxyID' | 'Service' | 'Datacenter' | 'TLS' | 'Upstreams' | 'Clusters'>
+type Caller = Pick<SidecarConfig, 'Node' | 'ProxyID' | 'Service' | 'Datacenter' | 'TLS' | 'Upstreams' | 'Clusters'> &
+  Pick<ProxyConfig, 'Kind'>
 
 /**
  * Returns the upstreams, followed by the backends of their Gateway API routes. The backends come last, so that an
@@ -83,7 +91,7 @@ function clustersOf(
   const thresholds = circuitBreakerThresholds(upstream)
   const instanceHop = cluster.ClusterSet ? 'importedInstance' : 'remoteInstance'
   const remoteHop = cluster.ClusterSet ? 'importedUpstream' : 'remoteUpstream'
-  const targets = all.map((target, index) => {
+  const built = all.map((target, index) => {
     const { Name, SNI, SpiffeIDs, ConnectTimeoutMs, Endpoints } = target
     const discovery = clusterDiscoverySettings(Name, Endpoints)
     const options = {
@@ -104,6 +112,9 @@ function clustersOf(
     const hop = isInRemoteDatacenter(Datacenter, target) ? remoteHop : 'upstream'
     return buildCluster(hop, { ...options, ...connectionRenewal(target, upstream) }, detection)
   })
+  // A gateway's clients choose their HTTP version with the gateway, so it says nothing about the application.
+  const keepsVersion = proxyConfig.Kind === 'connect-proxy' && usesClientHttpVersion(upstream.Chain)
+  const targets = keepsVersion ? built.map(withClientHttpVersion) : built
   if (!isAggregate(cluster)) return targets
   const aggregate = buildCluster('aggregate', {
     name: cluster.Name,

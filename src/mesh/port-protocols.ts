@@ -1,0 +1,104 @@
+/**
+ * Derives the protocol of a Kubernetes Service's port from its `appProtocol` or its name, and explains the result.
+ */
+import type { WorkloadOptions } from '#base'
+import { type KubernetesService, type KubernetesServicePort, PortProtocol } from '#codec'
+import { serviceProtocol } from './chains/context.ts'
+import type { ConfigEntrySource } from './entries/entry-source.ts'
+import { isL7Protocol } from './names.ts'
+
+const APP_PROTOCOLS: ReadonlyMap<string, string> = new Map([
+  ['http', 'http'],
+  ['http2', 'http2'],
+  ['grpc', 'grpc'],
+  ['tcp', 'tcp'],
+  ['kubernetes.io/h2c', 'http2'],
+  ['kubernetes.io/ws', 'http'],
+])
+
+/** Istio's convention, `<protocol>[-<suffix>]`. The first match wins. A gRPC-Web server may lack HTTP/2. */
+const NAMED_PROTOCOLS: readonly (readonly [RegExp, string])[] = [
+  [/^(?:http|grpc-web)(?:-|$)/, 'http'],
+  [/^http2(?:-|$)/, 'http2'],
+  [/^grpc(?:-|$)/, 'grpc'],
+  [/^(?:tcp|tls|https|mongo|mysql|redis)(?:-|$)/, 'tcp'],
+]
+
+const SET_APP_PROTOCOL = 'set its appProtocol to http, http2 or grpc'
+const IF_HTTP = 'if the port serves HTTP or gRPC without TLS,'
+const SET_SERVICE_DEFAULTS = 'set the protocol in a ServiceDefaults to http, http2 or grpc'
+
+const EXPLANATIONS = {
+  'service-defaults': ['the service-defaults entry sets the protocol', SET_SERVICE_DEFAULTS],
+  'proxy-defaults': ['the proxy-defaults entry sets the protocol', SET_APP_PROTOCOL],
+  appProtocol: ["the port's appProtocol sets the protocol", SET_APP_PROTOCOL],
+  name: ["the port's name sets the protocol", SET_APP_PROTOCOL],
+  'other-appProtocol': ["the port's appProtocol is not one that the mesh parses", SET_APP_PROTOCOL],
+  'older-defaults': [
+    'the port has no HTTP appProtocol, and port names count only for pods injected with defaults 0.3',
+    SET_APP_PROTOCOL,
+  ],
+  'flat-names': [
+    'appProtocol and port names count only with mesh namespaces',
+    `enable namespaces or, for the main port, ${SET_SERVICE_DEFAULTS}`,
+  ],
+  none: [
+    'the port has no appProtocol, and its name gives no protocol',
+    `${SET_APP_PROTOCOL}, or name it so (a suffix is allowed, as in http-admin)`,
+  ],
+} as const
+
+/** What decided a port's protocol, or why nothing did. */
+export type PortProtocolSource = keyof typeof EXPLANATIONS
+
+/** Whether this version knows a source. Another datacenter may run a later version. */
+const isSource = (text: string): text is PortProtocolSource => Object.hasOwn(EXPLANATIONS, text)
+
+/** Returns the protocol that a Service's port declares; empty if it declares none. */
+export function resolvePortProtocol(
+  { name = '', appProtocol = '' }: { readonly name?: string; readonly appProtocol?: string },
+  { hasQualifiedNames, readsPortNames }: Pick<WorkloadOptions, 'hasQualifiedNames' | 'readsPortNames'>,
+): { readonly protocol: string; readonly source: PortProtocolSource } {
+  if (!hasQualifiedNames) return { protocol: '', source: 'flat-names' }
+  if (appProtocol !== '') {
+    const protocol = APP_PROTOCOLS.get(appProtocol.toLowerCase())
+    return protocol ? { protocol, source: 'appProtocol' } : { protocol: '', source: 'other-appProtocol' }
+  }
+  if (!readsPortNames) return { protocol: '', source: 'older-defaults' }
+  const protocol = NAMED_PROTOCOLS.find(([pattern]) => pattern.test(name))?.[1]
+  return protocol ? { protocol, source: 'name' } : { protocol: '', source: 'none' }
+}
+
+/** Says why a port has its protocol and, if that is TCP, how to change it. */
+export function explainPortProtocol(source: PortProtocolSource, protocol = ''): Pick<PortProtocol, 'Reason' | 'Fix'> {
+  const [Reason, fix] = EXPLANATIONS[source]
+  return { Reason, Fix: isL7Protocol(protocol) ? '' : `${IF_HTTP} ${fix}` }
+}
+
+/** Whether sidecars forward each request in the client's HTTP version. A port named `http` may serve h2c or gRPC. */
+export const keepsHttpVersion = (protocol: string, source = ''): boolean => protocol === 'http' && source === 'name'
+
+/** `Proxy.Config` key with the application ports to which keepsHttpVersion() applies. */
+export const KEEP_HTTP_VERSION_CONFIG_KEY = 'keep_http_version_ports'
+
+/** Returns the protocols that sidecars use for a Service's ports, taking config entries into account. */
+export const effectivePortProtocols = (entries: ConfigEntrySource, record: KubernetesService): PortProtocol[] =>
+  (record.Ports ?? []).map((port) => {
+    const [Protocol, Source] = effectiveProtocol(entries, record, port)
+    const Name = port.PortName || (record.AppliesToVirtualIPs ? port.Name : '')
+    const explanation = explainPortProtocol(Source, Protocol)
+    return PortProtocol.of({ Service: record.Service, Port: port.Port, Name, Protocol, Source, ...explanation })
+  })
+
+function effectiveProtocol(
+  entries: ConfigEntrySource,
+  { Service, AppliesToVirtualIPs }: KubernetesService,
+  { Default, Protocol, ProtocolSource }: KubernetesServicePort,
+): readonly [string, PortProtocolSource] {
+  const configured = Default ? serviceProtocol(entries, Service) : 'tcp'
+  if (Default && entries.get('service-defaults', Service)?.Protocol) return [configured, 'service-defaults']
+  if (Protocol === '' && configured !== 'tcp') return [configured, 'proxy-defaults']
+  if (isSource(ProtocolSource)) return [Protocol || 'tcp', ProtocolSource]
+  if (Protocol !== '') return [Protocol, 'appProtocol']
+  return ['tcp', AppliesToVirtualIPs ? 'older-defaults' : 'flat-names']
+}
