@@ -170,6 +170,8 @@ export interface ConnectedProxy {
   readonly refusals: readonly ProxyNack[]
   /** Returns a summary of the last configuration pushed to the proxy, or undefined if none was pushed yet. */
   told(): { readonly certificateEnds: string; readonly upstreams: readonly ProxyUpstream[] } | undefined
+  /** Returns a service's application ports in the last configuration that Envoy acknowledged. */
+  acknowledgedPorts?(service: string): readonly number[]
   /** Returns the other proxy registrations that this Envoy serves, if it is the sidecar of several services. */
   additional?(): readonly { readonly id: string; readonly certificateEnds: string }[]
 }

@@ -3,6 +3,7 @@
  * change has no effect.
  */
 import type { Clock, Metrics } from '#base'
+import type { ProxyConfig } from '#mesh'
 import type { Nack } from './delta/types.ts'
 
 /** An Envoy with an open xDS stream. */
@@ -14,6 +15,8 @@ export interface ConnectedProxy {
   readonly sinceMs: number
   /** The resources that Envoy rejected (NACK) or that could not be generated. */
   readonly refusals: readonly Nack[]
+  /** The last config whose listeners, with everything that they need, Envoy has ACKed. */
+  readonly acknowledged?: ProxyConfig | undefined
 }
 
 type Identity = Pick<ConnectedProxy, 'id' | 'node' | 'version'>
@@ -22,6 +25,7 @@ type Identity = Pick<ConnectedProxy, 'id' | 'node' | 'version'>
 export interface StreamRegistration {
   /** Counts a NACK, or a resource that could not be generated. */
   countNack(): void
+  acknowledge(config: ProxyConfig): void
   end(): void
 }
 
@@ -34,6 +38,7 @@ class Stream implements ConnectedProxy {
   readonly node: string
   readonly version: string
   readonly sinceMs: number
+  acknowledged: ProxyConfig | undefined
   readonly #nacks: () => readonly Nack[]
 
   constructor({ id, node, version }: Identity, sinceMs: number, refusals: () => readonly Nack[]) {
@@ -80,6 +85,9 @@ export class ConnectedProxies {
     this.#updateGauge()
     return {
       countNack: () => this.#metrics.count('hanse.xds.refused'),
+      acknowledge: (config) => {
+        connected.acknowledged = config
+      },
       end: () => {
         this.#all.delete(connected)
         this.#updateGauge()

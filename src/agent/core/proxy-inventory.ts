@@ -4,7 +4,7 @@
 import { formatHostPort } from '#base'
 import type { ProxyUpstream } from '#codec'
 import type { ConnectedProxy } from '#endpoints'
-import { type ProxyConfig, primaryService, type ResolvedCluster, type ResolvedUpstream } from '#mesh'
+import { inboundPorts, type ProxyConfig, primaryService, type ResolvedCluster, type ResolvedUpstream } from '#mesh'
 import type { ProxyConfigWatcher, ProxySubscriber } from '#proxy-watch'
 import type { ConnectedProxies } from '#xds'
 
@@ -37,7 +37,14 @@ export class ProxyInventory {
       const follower = followers.get(keyOf(proxy))
       followers.delete(keyOf(proxy))
       const told = () => follower && summarizeConfig(follower.proxyConfig)
-      return { ...proxy, dataPlane: 'envoy' as const, told, additional: () => additionalOf(follower?.proxyConfig) }
+      const acknowledgedPorts = (service: string) => servedPortsOf(envoy.acknowledged, service)
+      return {
+        ...proxy,
+        dataPlane: 'envoy' as const,
+        told,
+        acknowledgedPorts,
+        additional: () => additionalOf(follower?.proxyConfig),
+      }
     })
     return [...connected, ...[...followers.values()].filter(({ isEnvoy }) => !isEnvoy).map(builtIn)]
   }
@@ -61,6 +68,13 @@ type EnvoyNack = ReturnType<ConnectedProxies['list']>[number]['refusals'][number
 
 function nackOf({ kind, names, reason }: EnvoyNack): ConnectedProxy['refusals'][number] {
   return { Kind: kind, Names: names, Reason: reason }
+}
+
+/** A service's filter chains are rendered before its certificate is issued, but accept no connection until then. */
+function servedPortsOf(proxyConfig: ProxyConfig | undefined, name: string): readonly number[] {
+  const services = proxyConfig?.Kind === 'connect-proxy' ? proxyConfig.Services : []
+  const service = services.find(({ Service, Leaf }) => Service === name && Leaf.CertPEM !== '')
+  return service ? inboundPorts(service).map(({ port }) => port) : []
 }
 
 const additionalOf = (proxyConfig: ProxyConfig | undefined) =>

@@ -2,7 +2,7 @@
  * Hanse extension: status schemas for the Envoy and built-in proxies that get their configuration from a datacenter's
  * servers.
  */
-import { int, list, string, struct } from '../schema/schema.ts'
+import { int, jsonOmitEmpty, list, string, struct, wireOmitEmpty } from '../schema/schema.ts'
 import { queryOptions } from './common.ts'
 
 /** An xDS update that Envoy rejected (NACK). `Kind` is secrets, clusters, endpoints, listeners or routes. */
@@ -48,6 +48,8 @@ export const ProxyStatus = struct('ProxyStatus', {
   CertificateEnds: string,
   Upstreams: list(ProxyUpstream),
   Refusals: list(ProxyNack),
+  /** The service's application ports in the last configuration that Envoy acknowledged. Only in a query by service. */
+  AcknowledgedPorts: jsonOmitEmpty(wireOmitEmpty(list(int))),
 })
 export type ProxyStatus = ReturnType<typeof ProxyStatus.of>
 

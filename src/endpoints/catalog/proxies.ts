@@ -106,7 +106,16 @@ const withAdditional = (proxy: ConnectedProxy): readonly ConnectedProxy[] => [
  */
 function visible(
   tx: ReadTx,
-  { id: ID, node: Node, dataPlane: DataPlane, version: Version, sinceMs, refusals, told }: ConnectedProxy,
+  {
+    id: ID,
+    node: Node,
+    dataPlane: DataPlane,
+    version: Version,
+    sinceMs,
+    refusals,
+    told,
+    acknowledgedPorts,
+  }: ConnectedProxy,
   wanted: string,
   permissions: AclPermissions,
 ): readonly ProxyStatus[] {
@@ -119,5 +128,5 @@ function visible(
   const ServiceID = registered?.Proxy.DestinationServiceID || (registered?.Kind === 'connect-proxy' ? Service : ID)
   const Since = new Date(sinceMs).toISOString()
   const facts = { ID, Node, Service, ServiceID, DataPlane, Version, Since, CertificateEnds, Upstreams, Refusals }
-  return [ProxyStatus.of(facts)]
+  return [ProxyStatus.of({ ...facts, AcknowledgedPorts: (wanted !== '' && acknowledgedPorts?.(Service)) || null })]
 }

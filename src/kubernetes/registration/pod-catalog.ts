@@ -101,6 +101,10 @@ export class PodCatalogCache {
     this.ids = new InstanceIdAllocator(release)
   }
 
+  /** Returns a pod's instance of a service. */
+  readonly instanceOf = (uid: string, name: string) =>
+    this.#registered.get(uid)?.find(({ service }) => service === name)
+
   readonly flatNamesOf = (uid: string): readonly string[] =>
     (this.#registered.get(uid) ?? []).filter(({ isFlat }) => isFlat).map(({ service }) => service)
 

@@ -1,13 +1,14 @@
 /**
  * Registers injected pods in the catalog and publishes the cluster's Services. Runs on the leader.
  */
-import { errorMessageOf, raceWithAbort } from '#base'
+import { errorMessageOf, raceWithAbort, resolveNaming, sleep } from '#base'
 import type { HttpClient } from '#client'
 import type { InformerDependencies } from '../api/informer.ts'
 import { PODS, SERVICES } from '../api/resources.ts'
 import { kubernetesError } from '../errors.ts'
 import type { InjectionSettings } from '../injection/injection-settings.ts'
 import { DesiredCatalogModel, type NamespacesByServiceName } from './cluster-model.ts'
+import { EndpointHandover } from './endpoint-handover.ts'
 import { LoginPermissions } from './login-permissions.ts'
 import type { NodeLocalityCache } from './node-localities.ts'
 import { DEFAULT_REGISTRATION_SETTINGS, type PodRegistrationSettings } from './pod-authorization.ts'
@@ -16,12 +17,15 @@ import { buildPodRegistrations } from './pod-instances.ts'
 import { extractRecordLimitMessage, ServiceRecordSync } from './record-catalog.ts'
 import { RegistrationEventReporter } from './registration-events.ts'
 import { RegistrationInformers } from './registration-informers.ts'
+import { findAcknowledgedEndpoints } from './sidecar-acks.ts'
 import type { MeshPod } from './trimmed-objects.ts'
 
 export type { NamespacesByServiceName }
 
 /** Catalog resync interval, to detect external writes and data lost by the servers. */
 export const CATALOG_RESYNC_MS = 30_000
+/** The interval between runs while pods are joining or leaving a Service. */
+const HANDOVER_POLL_MS = 200
 
 /**
  * Registers a Helm release's injected pods in the catalog. Each pod is registered only under the service names that the
@@ -36,6 +40,9 @@ export class PodRegistrationReconciler {
   readonly #informers: RegistrationInformers
   readonly #catalog: PodCatalogCache
   readonly #records = new ServiceRecordSync()
+  readonly #handover = new EndpointHandover()
+  #isAskingSidecars = false
+  #isRunScheduled = false
   readonly #podEvents: RegistrationEventReporter
   readonly #serviceEvents: RegistrationEventReporter
   /** The pods (by UID) and Services (by `namespace/name`) that may still have to be written to the servers. */
@@ -87,6 +94,10 @@ export class PodRegistrationReconciler {
   /** Returns the desired records of the Service `<namespace>/<name>`. Complete once `namespaces` is defined. */
   readonly recordsOf = (key: string) => this.#model.outcomeOf(key).records
 
+  /** Whether the servers have the record and the endpoints of the Service `<namespace>/<name>`. */
+  readonly isPublished = (key: string): boolean =>
+    this.#model.isPlanned(key) && !this.#pendingServices.has(key) && !this.#handover.hasJoiningPods(key)
+
   /** The cached injected pods, trimmed. The cache may lag behind the cluster. */
   async pods(): Promise<readonly MeshPod[]> {
     await raceWithAbort(this.#informers.pods.ready, this.#dependencies.signal)
@@ -100,17 +111,59 @@ export class PodRegistrationReconciler {
   async reconcile(client: HttpClient): Promise<void> {
     await raceWithAbort(Promise.all([this.#informers.ready, this.#nodes?.ready]), this.#dependencies.signal)
     await this.#read(client)
+    // The stored records say which port of each Service is its main port.
+    const needsRecords = !this.#isPlanned && resolveNaming(this.#settings).hasQualifiedNames
+    if (needsRecords && this.#recordsError !== undefined) throw this.#recordsError
     this.#plan()
     try {
-      // Write the pods first, because a KubernetesService record may refer to their named ports.
+      await this.#writeFirstRecords(client)
+      // Write the pods before the other records, because a record may refer to their named ports.
       const refused = await this.#writePods(client)
       if (this.#recordsError !== undefined) throw this.#recordsError
       await this.#writeRecords(client)
       if (this.#model.dropUnusedPorts()) this.#onChange()
       if (refused !== undefined) throw refused
     } finally {
+      this.#continueHandover(client)
       await Promise.all([this.#podEvents.report(), this.#serviceEvents.report()])
     }
+  }
+
+  /** Works in the background, so that a server that does not respond delays neither other pods nor the timeouts. */
+  #continueHandover(client: HttpClient): void {
+    const { clock, log, signal } = this.#dependencies
+    const { waiting, isIdle } = this.#handover
+    if (isIdle || this.#isRunScheduled) return
+    this.#isRunScheduled = true
+    const runAgain = () => {
+      this.#isRunScheduled = false
+      this.#onChange()
+    }
+    sleep(clock, HANDOVER_POLL_MS, signal).then(runAgain, () => undefined)
+    if (waiting.length === 0 || this.#isAskingSidecars) return
+    this.#isAskingSidecars = true
+    void findAcknowledgedEndpoints(client, waiting, this.#catalog.instanceOf)
+      .then((found) => {
+        for (const endpoint of found) this.#handover.acknowledge(endpoint)
+        if (found.length > 0) this.#onChange()
+      })
+      .catch((error: unknown) => log.debug('failed to read the state of sidecars', { error: errorMessageOf(error) }))
+      .finally(() => {
+        this.#isAskingSidecars = false
+      })
+  }
+
+  /**
+   * Writes the records of Services that have none yet. Callers that saw an instance first would build filter chains
+   * without its ports and protocols, and drain them a moment later. #writeRecords() reports any rejection.
+   */
+  async #writeFirstRecords(client: HttpClient): Promise<void> {
+    if (this.#pendingPods.size === 0) return
+    const isFirst = (key: string) =>
+      this.#records.recordsOf(key).length === 0 && this.recordsOf(key).every((each) => each.AppliesToVirtualIPs)
+    // A new Service may have the ClusterIP of a deleted one.
+    const keys = [...this.#pendingServices].filter((key) => isFirst(key) || !this.#model.isPlanned(key))
+    await this.#records.write(client, new Set(keys), this.recordsOf)
   }
 
   async #read(client: HttpClient): Promise<void> {
@@ -159,7 +212,12 @@ export class PodRegistrationReconciler {
       recordsOf: this.#records.recordsOf,
     })
     this.#isPlanned = true
-    for (const uid of pods) this.#pendingPods.add(uid)
+    const nowMs = this.#dependencies.clock.nowMs()
+    for (const uid of pods) {
+      this.#pendingPods.add(uid)
+      this.#handover.observe(uid, model.planOf(uid), nowMs)
+    }
+    this.#handover.advance(nowMs, this.#pendingPods, (key) => model.isPlanned(key))
     for (const { metadata, spec } of this.#relabeledNodes.size > 0 ? this.#informers.pods.all : []) {
       if (this.#relabeledNodes.has(spec.nodeName ?? '')) this.#pendingPods.add(metadata.uid ?? '')
     }
@@ -209,7 +267,7 @@ export class PodRegistrationReconciler {
         (uid) => model.planOf(uid) === undefined,
         (uid) => {
           const plan = model.planOf(uid)
-          return plan ? buildPodRegistrations(plan, context) : []
+          return plan ? buildPodRegistrations(this.#handover.adjust(plan), context) : []
         },
       )
       const errors = rejections.map(({ item: uid, error }) => {

@@ -220,6 +220,12 @@ export class DeltaStream {
     return !isBusy && this.#subscriptions.has('listeners') && !rejected.some(isMeshSecret)
   }
 
+  /** Whether Envoy has ACKed all desired listeners, and nothing is on its way. Call this method after next(). */
+  get isSettled(): boolean {
+    const isBusy = this.#isHolding || this.#isInFlight(['clusters', 'endpoints'])
+    return !isBusy && this.hasAckedTrust && this.#subscriptions.get('listeners')?.rejections.size === 0
+  }
+
   /**
    * Whether unused resources may be removed now. The wait for the CDS ACK has a timeout, because the warming cluster
    * that blocks the ACK may be one of the clusters to remove.

@@ -473,6 +473,7 @@ class DeltaSession {
     for (const fault of this.#stream.takeFaults()) this.#warn(fault)
     this.#scheduleResend()
     this.#recordTrust()
+    if (this.#endpoints && this.#stream.isSettled) this.#presence.acknowledge(this.#endpoints.proxyConfig)
     this.#waits = responses.length > 0 || !this.#stepRevocation()
     return responses
   }
