@@ -148,9 +148,17 @@ test('datacenters join by invitation', async (t) => {
     assert.equal(existsSync(join(bed.root, 'never')), false)
   })
 
-  await t.test('grant replaces the prefixes', async () => {
+  await t.test('grant replaces, adds and removes prefixes, and names those that it revokes', async () => {
     await run(page.next('sh', 'hanse federation grant'), dc1.ports.http)
     assert.deepEqual((await memberOf(dc1, 'dc3')).ConfigWritePrefixes, ['billing-', 'shop-'])
+    const grant = (flags: string, status = 0) => run(`hanse federation grant -dc dc3 ${flags}`, dc1.ports.http, status)
+    await grant('-add pay- -remove shop-')
+    assert.deepEqual((await memberOf(dc1, 'dc3')).ConfigWritePrefixes, ['billing-', 'pay-'])
+    assert.match(await grant('-remove pay-api', 1), /Cannot remove the prefix "pay-api"/)
+    assert.match(
+      await grant('-config-write shop- -config-write billing-'),
+      /Revoked the grant for services that begin with "pay-", which/,
+    )
   })
 
   await t.test('a rotation of the CA and a conversion fail no call, and close the old connections', async () => {

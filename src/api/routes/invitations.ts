@@ -22,9 +22,9 @@ import type { RouteContext } from './read-route.ts'
 
 /**
  * Maximum request body size. Large enough for an invitation, or for a request to the grant route with the longest
- * allowed list of name prefixes.
+ * allowed lists of name prefixes.
  */
-const MAX_BODY_BYTES = 32 * 1024
+const MAX_BODY_BYTES = 64 * 1024
 
 async function bodyOf<T>(kind: Kind<T>, name: string, request: ApiRequest): Promise<T> {
   return decodeJsonBody(kind, await request.body(MAX_BODY_BYTES), { type: `structs.${name}`, path: '' })

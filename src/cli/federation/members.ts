@@ -11,7 +11,8 @@ import { cliError } from '../errors.ts'
 import { formatSecurityFeatures } from './protections.ts'
 
 const ERROR_PREFIX = 'Error listing federation members'
-const MEMBERS: ApiResource<FederationMembers> = { path: '/v1/federation/members', kind: FederationMembers }
+/** The federation's current and former members. */
+export const MEMBERS: ApiResource<FederationMembers> = { path: '/v1/federation/members', kind: FederationMembers }
 const EMPTY_CELL = '-'
 const CA_ID_SHOWN = 12
 

@@ -13,7 +13,11 @@ export const FederationInviteBody = struct('InviteBody', {
 })
 
 /** The HTTP body of `hanse federation grant`. */
-export const GrantConfigWriteBody = struct('GrantBody', { Datacenter: string, ConfigWritePrefixes: list(string) })
+export const GrantConfigWriteBody = struct('GrantBody', {
+  Datacenter: string,
+  ConfigWritePrefixes: list(string),
+  PreviousPrefixes: list(string),
+})
 
 /** The HTTP body of `hanse federation join`. */
 export const FederationJoinBody = struct('JoinBody', { Invitation: string })
@@ -47,6 +51,8 @@ export const GrantConfigWriteRequest = struct('GrantRequest', {
   Token: string,
   Member: string,
   ConfigWritePrefixes: list(string),
+  /** Unless null, the request fails if these are not the member's current prefixes. */
+  PreviousPrefixes: list(string),
 })
 export type GrantConfigWriteRequest = ReturnType<typeof GrantConfigWriteRequest.of>
 

@@ -56,12 +56,17 @@ export const createInvitationInPrimary = (
   primary: InstalledRelease,
 ): Promise<string> => run(['invite', ...grantFlags(datacenter, prefixes)], INVITATION, primary)
 
-/** Replaces the service name prefixes for which an already joined datacenter may write config entries. */
+/** Replaces the service name prefixes for which an already joined datacenter may write config entries. @returns the command's report */
 export const setConfigWritePrefixes = (
   datacenter: string,
   prefixes: readonly string[],
   primary: InstalledRelease,
-): Promise<string> => run(['grant', ...grantFlags(datacenter, prefixes)], /^Datacenter .* may /m, primary)
+): Promise<string> =>
+  run(
+    ['grant', ...grantFlags(datacenter, prefixes)],
+    /^Datacenter .* may .*(?:\nRevoked .*ServiceExports\.)?/m,
+    primary,
+  )
 
 /** Stores an invitation in a Secret in the secondary's cluster. The invitation is passed to kubectl on stdin. */
 export async function storeInvitation(

@@ -170,7 +170,7 @@ async function joinByInvitation(
     (await hasServerVolumeClaims(release, secondary.tools))
   ) {
     print(`4. "${datacenter}" has already joined, and needs no invitation`)
-    if (configWrite.length > 0) await setConfigWritePrefixes(datacenter, configWrite, inPrimary)
+    if (configWrite.length > 0) print(await setConfigWritePrefixes(datacenter, configWrite, inPrimary))
   } else {
     print(`4. Inviting "${datacenter}", and storing the invitation in ${secondary.tools.name}`)
     const create = () => createInvitationInPrimary(datacenter, configWrite, inPrimary)

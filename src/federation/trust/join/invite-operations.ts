@@ -179,7 +179,7 @@ export function createGrantConfigWriteOperation(context: FederationJoinContext) 
     scope: 'primary',
     checkSent: () => core.requireSupport(),
     authorize: authorizeTrustChange,
-    async run(call, { Member, ConfigWritePrefixes }) {
+    async run(call, { Member, ConfigWritePrefixes, PreviousPrefixes }) {
       const refused = (reason: string) => joinError('GRANT_NOT_POSSIBLE', { datacenter: Member.slice(0, 64), reason })
       core.requireRecord()
       const reason = callerRefusal(context, call) ?? prefixesRefusal(ConfigWritePrefixes)
@@ -189,6 +189,8 @@ export function createGrantConfigWriteOperation(context: FederationJoinContext) 
         const member = findActiveFederationMember(tx.federationTrust(), Member)
         if (!member) throw refused('it is not a member of the federation')
         if (!member.CredentialHashes?.length) throw refused('it did not join by invitation')
+        if (PreviousPrefixes && JSON.stringify(PreviousPrefixes) !== JSON.stringify(member.ConfigWritePrefixes ?? []))
+          throw refused('its prefixes were changed concurrently. Run the command again')
         tx.updateFederationTrust((trust) =>
           withUpdatedFederationMember(trust, Member, (each) => ({ ...each, ...granted })),
         )
