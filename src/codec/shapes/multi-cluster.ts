@@ -1,7 +1,18 @@
 /**
  * Schemas of Multi-Cluster Services: the Services that each datacenter exports, and the imports that result.
  */
-import { bool, int, list, map, pointer, string, struct, wireOmitEmpty, wireOnly } from '../schema/schema.ts'
+import {
+  bool,
+  int,
+  jsonOmitEmpty,
+  list,
+  map,
+  pointer,
+  string,
+  struct,
+  wireOmitEmpty,
+  wireOnly,
+} from '../schema/schema.ts'
 import { queryMeta, queryOptions } from './common.ts'
 import { KubernetesServicePort } from './kubernetes-service.ts'
 
@@ -178,6 +189,8 @@ const multiClusterServices = {
    * not been granted those service names (`hanse federation grant`).
    */
   NotGranted: list(string),
+  /** Whether a secondary has yet to replicate the other datacenters' exports, so that `Imports` may be incomplete. */
+  AwaitsReplication: jsonOmitEmpty(bool),
   Imports: list(ServiceImport),
 }
 

@@ -230,3 +230,13 @@ test('an invited datacenter cannot win a conflict by backdating its export', asy
   await publish('dc1', [exported('shop/api', { CreatedAt: 1, NotBefore: 60 })])
   assert.deepEqual(await sources(), ['shop/api dc3,dc1,dc2'], 'the exporting datacenter uses the confirmed age too')
 })
+
+test("a secondary's imports are incomplete until it has replicated the federation states", async (t) => {
+  const all = await federation(['dc1', 'dc2'])
+  t.after(() => all.close())
+  const awaits = async (name: string) =>
+    (await all.of(name).endpoints.call(catalog.listMultiClusterServices, DCSpecificRequest.of())).AwaitsReplication
+  assert.deepEqual([await awaits('dc1'), await awaits('dc2')], [false, true])
+  await all.of('dc2').state.write((tx) => tx.putFederationState(FederationState.of({ Datacenter: 'dc1' })))
+  assert.equal(await awaits('dc2'), false)
+})

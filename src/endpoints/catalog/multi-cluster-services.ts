@@ -5,7 +5,7 @@
  * An export redirects traffic in every datacenter, so a write needs `mesh:write`.
  */
 import { ObjectIdentityMemo } from '#base'
-import { findActiveFederationMember } from '#ca'
+import { findActiveFederationMember, isFormerFederationMember } from '#ca'
 import {
   bool,
   DCSpecificRequest,
@@ -47,13 +47,14 @@ export const listMultiClusterServices = defineReadOperation({
     // listed.
     permissions.need(permissions.allows.serviceReadAll(), 'service:read', '*')
   },
-  query(tx, _, { datacenter, isFederated }) {
+  query(tx, _, { datacenter, primaryDatacenter, isFederated }) {
     const trust = tx.federationTrust()
     const isAccepted = createExportPermissionCheck(trust, datacenter)
     const stored = indexValidServiceExports(tx.federationStates.get(datacenter)?.ServiceExports ?? null)
     const Exports = tx.serviceExports.all()
-    // Without federation, this datacenter is the whole cluster set.
-    const shared = isFederated ? [...stored.values()].filter(isAccepted) : Exports
+    const isSecondary = datacenter !== primaryDatacenter
+    // Without federation, a primary is the whole cluster set. A secondary without mesh gateways shares nothing.
+    const shared = isFederated || isSecondary ? [...stored.values()].filter(isAccepted) : Exports
     return IndexedMultiClusterServices.of({
       Enabled: tx.isMultiClusterEnabled(),
       Exports,
@@ -62,6 +63,11 @@ export const listMultiClusterServices = defineReadOperation({
         : [],
       Shared: shared.map(serviceExportId),
       SharedWithoutEndpoints: shared.filter(({ EndpointsOmitted }) => EndpointsOmitted).map(serviceExportId),
+      AwaitsReplication:
+        isFederated &&
+        isSecondary &&
+        tx.federationStates.all().length === 0 &&
+        !isFormerFederationMember(trust, datacenter),
       Imports: listServiceImports(tx, datacenter),
     })
   },

@@ -207,6 +207,11 @@ export class MultiClusterController {
       },
     )
     this.#reportForeign(foreign.map(serviceExportId))
+    if (this.#servers.AwaitsReplication) {
+      // The existing objects may describe exports of other clusters that the servers do not know yet.
+      const missing = wanted.filter((merged) => !live.has(serviceExportId(merged)))
+      return await runAllWrites(missing.map((merged) => () => this.#writeImport(resource, merged, undefined)))
+    }
     const slices = wanted.flatMap((merged) => buildImportEndpointSlices(merged, this.#owner, { resource, uid: '' }))
     await runAllWrites([
       ...wanted.map((merged) => () => this.#writeImport(resource, merged, live.get(serviceExportId(merged)))),
