@@ -21,7 +21,7 @@ const KEY_IN_CHART = /^ +(hanse\/[\w-]+):/gm
 /** These look like keys, but are an API version, a controller name, a condition type and config entry metadata. */
 const NOT_ANNOTATIONS = new Set([
   ...['v1alpha1', 'gateway-controller', 'FieldsSupported'],
-  ...['source-datacenter', 'hanse/gateway-api', 'hanse/kubernetes-resource'],
+  ...['source-datacenter', 'hanse/gateway-api', 'hanse/kubernetes-resource', 'hanse/copies', 'hanse/inherited-from'],
 ])
 
 /** Evaluates an accessor's argument: a literal, a template, a constant, or a variable that ranges over literals. */

@@ -7,13 +7,13 @@
  */
 import { setMaxListeners } from 'node:events'
 import { isDeepStrictEqual } from 'node:util'
-import { type Clock, HOUR_MS, type Logger, MINUTE_MS, type Random, SECOND_MS, sleep, uuid, waitForAbort } from '#base'
+import { type Clock, HOUR_MS, type Logger, MINUTE_MS, type Random, SECOND_MS, uuid, waitForAbort } from '#base'
 import { ACL_TOKEN_SELF_RESOURCE, type HttpClient } from '#client'
 import { Informer, type InformerDependencies } from '../api/informer.ts'
 import type { KubeApi } from '../api/kube-api.ts'
 import { allSecretNames } from '../api/object-names.ts'
 import { hasStartedWithSecret, PODS, type Pod } from '../api/resources.ts'
-import { CUSTOM_RESOURCE_KINDS, type CustomResourceObject } from '../definitions/custom-resources.ts'
+import { CUSTOM_RESOURCE_KINDS } from '../definitions/custom-resources.ts'
 import { serviceNamingFromSettings } from '../definitions/naming.ts'
 import { kubernetesError } from '../errors.ts'
 import { CATALOG_RESYNC_MS, PodRegistrationReconciler } from '../registration/pod-registrations.ts'
@@ -31,7 +31,7 @@ import {
 import { deleteObsoleteAuthMethods, probeAllSecondaryLogins, probeSecondaryLogin } from './acl/login-probe.ts'
 import { reconcileReplicationToken } from './acl/replication-token.ts'
 import { AdmissionServer } from './admission/admission-server.ts'
-import { reconcileConfigEntries } from './entries/config-entries.ts'
+import { startConfigEntryTask } from './entries/entry-tasks.ts'
 import { expectedFederationSettings, verifyFederationSecret } from './federation/received-secret.ts'
 import { hasFederationManagedServerCA, readFederationMembers } from './federation/trust-api.ts'
 import { startTrustTasks } from './federation/trust-tasks.ts'
@@ -43,7 +43,6 @@ import { LeaderTasks } from './leader-tasks.ts'
 import { startMultiClusterTasks } from './multi-cluster-tasks.ts'
 import { buildPodRegistrationSettings } from './pod-release.ts'
 import type { Reconciler } from './reconciler.ts'
-import { MessageDeduplicator } from './repeat-filter.ts'
 import { reconcileServerCertificates } from './secrets/certificates.ts'
 import { reconcileGossipKey } from './secrets/gossip-key.ts'
 import { KubeSecretStore } from './secrets/secrets.ts'
@@ -56,7 +55,6 @@ import {
 } from './settings.ts'
 import { podsBlockingRollout } from './stuck-rollout.ts'
 
-const OLD_ENTRY_RECHECK_MS = 3 * SECOND_MS
 /** The key of the CA certificate in a federation secret. */
 const FEDERATION_CA_KEY = 'caCert'
 
@@ -363,26 +361,6 @@ class Leader {
 
   #startCustomResourceTasks(): void {
     const naming = serviceNamingFromSettings(this.#options.settings)
-    for (const kind of CUSTOM_RESOURCE_KINDS) {
-      let isRecheckScheduled = false
-      const repeatFilter = new MessageDeduplicator(this.#tasks.dependencies.clock)
-      const onChange = () => task.trigger()
-      const objects = new Informer<CustomResourceObject>({ resource: kind, onChange }, this.#tasks.dependencies)
-      const task = this.#tasks.start(`config entries of kind ${kind.entryKind}`, 30 * SECOND_MS, async () => {
-        await objects.ready
-        if (objects.all.length === 0) return
-        const { client, place } = await this.#tasks.entryWriter()
-        const dependencies = { ...this.#tasks.dependencies, repeatFilter, client }
-        const isWaiting = await reconcileConfigEntries(kind, objects.all, place, dependencies, naming)
-        if (!isWaiting || isRecheckScheduled) return
-        // Poll, because no Kubernetes event signals that a replaced config entry has become unused and can be deleted.
-        isRecheckScheduled = true
-        const recheck = () => {
-          isRecheckScheduled = false
-          task.trigger()
-        }
-        void sleep(dependencies.clock, OLD_ENTRY_RECHECK_MS, dependencies.signal).then(recheck, () => undefined)
-      })
-    }
+    for (const kind of CUSTOM_RESOURCE_KINDS) startConfigEntryTask(this.#tasks, kind, naming)
   }
 }

@@ -113,6 +113,7 @@ test('config entries with namespaces', { timeout: 60_000 }, async (context) => {
     })
     await reconcile('qualified')
     await remove('ServiceIntentions default/evil', 'qualified')
+    apply('ServiceIntentions shop/rules', { ...intentions('api'), sources: [{ name: 'other', action: 'allow' }] })
     await reconcile('qualified', 'dc2')
     assert.match(statusOf('shop', 'serviceintentions/rules'), /managed in different datacenter/)
     assert.deepEqual(await stored('service-intentions'), before)

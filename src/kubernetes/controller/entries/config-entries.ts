@@ -2,13 +2,13 @@
  * Syncs custom resources to config entries in the primary datacenter: writes the entry when the custom resource
  * changes, corrects drift, and deletes the entry when the custom resource is deleted.
  *
- * An entry created by another datacenter or tool is never overwritten; the custom resource's status then names the
- * entry's owner. The annotation `consul.hashicorp.com/migrate-entry: "true"` adopts such an entry.
+ * Clusters with identical resources share the entry (entry-copies.ts). Different content, or an entry from another tool,
+ * is a conflict that the status reports. The annotation `consul.hashicorp.com/migrate-entry: "true"` adopts such an entry.
  */
-import { type Clock, errorMessageOf, foldCase, HanseError, type Logger } from '#base'
+import { type Clock, type Defaults, errorMessageOf, foldCase, HanseError, type Logger, resolveDefaults } from '#base'
 import { encodePathSegment, type HttpClient, nonNullList } from '#client'
 import { any, configEntryToJson as bodyOf, bool, type ConfigEntry, configEntryName as nameOf } from '#codec'
-import { decodeEntryValue, entryHash, normalizeEntry } from '#mesh'
+import { decodeEntryValue, normalizeEntry } from '#mesh'
 import type { KubeApi, KubeObject } from '../../api/kube-api.ts'
 import { formatKubeTimestamp } from '../../api/resources.ts'
 import {
@@ -17,12 +17,10 @@ import {
   type CustomResourceKind,
   type CustomResourceObject,
   configEntryNameForResource,
-  EXTERNAL_SOURCE_KUBERNETES,
-  EXTERNAL_SOURCE_META_KEY,
-  SOURCE_DATACENTER_META_KEY,
 } from '../../definitions/custom-resources.ts'
 import { type DesiredConfigEntry, resourceKey } from '../../definitions/desired-entries.ts'
 import { FLAT_SERVICE_NAMING, type ServiceNaming } from '../../definitions/naming.ts'
+import { readFederationMembers } from '../federation/trust-api.ts'
 import type { MessageDeduplicator } from '../repeat-filter.ts'
 import {
   type ConfigEntryClaim,
@@ -31,6 +29,22 @@ import {
   hasFinalizer,
   isMarkedForDeletion,
 } from './entry-claims.ts'
+import {
+  copiesOf,
+  type FederationView,
+  hasSameContent,
+  isBarred,
+  isForfeited,
+  isSameEntry,
+  type LocalAndPrimaryDatacenters,
+  missingGrantOf,
+  ownerOfEntry,
+  replacementFor,
+  withOwnCopy,
+  withoutOwnCopy,
+} from './entry-copies.ts'
+import { deleteLocalIntentions, type LocalOutcomes, syncLocalIntentions } from './local-intentions.ts'
+import { writeOrKeepLastGood } from './rejected-edits.ts'
 import { reasonToRetainUnqualifiedEntry } from './replaced-entries.ts'
 
 const MIGRATE_ANNOTATION = `${CONSUL_API_GROUP}/migrate-entry`
@@ -51,10 +65,12 @@ export interface ConfigEntriesDependencies {
   readonly repeatFilter: MessageDeduplicator
 }
 
-/** The local datacenter, and the primary that stores the config entries. */
-export interface LocalAndPrimaryDatacenters {
-  readonly datacenter: string
-  readonly primaryDatacenter: string
+export type { LocalAndPrimaryDatacenters }
+
+/** The release's settings that affect how entries are written. */
+export interface ConfigEntriesOptions extends Pick<FederationView, 'needsGrants'> {
+  readonly defaults: Defaults
+  readonly isInvited: boolean
 }
 
 /** Reasons for `Synced=False`. All but the last are named as in Consul's controller. */
@@ -87,13 +103,13 @@ export async function reconcileConfigEntries(
   place: LocalAndPrimaryDatacenters,
   dependencies: ConfigEntriesDependencies,
   naming: ServiceNaming = FLAT_SERVICE_NAMING,
+  options: ConfigEntriesOptions = { defaults: resolveDefaults(), isInvited: false, needsGrants: true },
 ): Promise<boolean> {
-  if (objects.length === 0) return false
-  const held = await readStoredConfigEntries(kind, place, dependencies.client)
   const claims = new ConfigEntryOwnership(kind, objects, place.datacenter, naming)
-  const stored = held instanceof HanseError ? [] : [...held.values()]
-  const abandoned = claims.abandoned(stored.filter((entry) => isManagedByThisCluster(entry, place)))
-  const round = { kind, place, dependencies, held, claims }
+  const round = await beginRound({ kind, dependencies, claims, options }, place)
+  const stored = round.held instanceof HanseError ? [] : [...round.held.values()]
+  const isListed = (entry: ConfigEntry) => copiesOf(entry).includes(place.datacenter)
+  const abandoned = claims.abandoned(stored.filter((entry) => isManagedByThisCluster(entry, place) || isListed(entry)))
   const failures: unknown[] = []
   let isWaiting = false
   for (const claim of claims.all) {
@@ -103,16 +119,57 @@ export async function reconcileConfigEntries(
       failures.push(error)
     }
   }
+  const leftovers = [
+    ...(abandoned.get(undefined) ?? []).filter(isListed),
+    ...stored.filter((entry) => isForfeited(entry, round.place) && !isListed(entry) && !claims.ownerOf(nameOf(entry))),
+  ]
+  for (const entry of leftovers) {
+    // No resource is affected, and other entries may still depend on this one, so leave a failure to the next resync.
+    await releaseEntry(entry, round).catch((error: unknown) => {
+      const facts = { kind: entry.Kind, name: nameOf(entry), reason: errorMessageOf(error) }
+      if (dependencies.repeatFilter.isDue(`${facts.name}: ${facts.reason}`))
+        dependencies.log.warn('failed to release a config entry', facts)
+    })
+  }
   if (failures.length > 0) throw failures[0]
   return isWaiting
 }
 
 interface ReconcileContext {
   readonly kind: CustomResourceKind
-  readonly place: LocalAndPrimaryDatacenters
+  readonly place: FederationView
+  readonly options: ConfigEntriesOptions
+  readonly local: LocalOutcomes
   readonly dependencies: ConfigEntriesDependencies
   readonly held: ReadonlyMap<string, ConfigEntry> | HanseError
   readonly claims: ConfigEntryOwnership
+}
+
+/** Syncs the local intentions, which must not wait for the primary, and then reads the entries and the members. */
+async function beginRound(
+  given: Omit<ReconcileContext, 'place' | 'held' | 'local'>,
+  datacenters: LocalAndPrimaryDatacenters,
+): Promise<ReconcileContext> {
+  const { kind, claims, options, dependencies } = given
+  const { client } = dependencies
+  const place = { ...datacenters, members: [], needsGrants: options.needsGrants }
+  const isPrimary = place.datacenter === place.primaryDatacenter
+  try {
+    const hasLocal = options.isInvited && kind.entryKind === 'service-intentions'
+    const local: LocalOutcomes = hasLocal
+      ? await syncLocalIntentions(kind, claims, options.defaults.localIntentions, client)
+      : new Map()
+    if (claims.all.length === 0 && !isPrimary) return { ...given, place, local, held: new Map() }
+    const held = await readStoredConfigEntries(kind, place, client)
+    if (held instanceof HanseError) return { ...given, place, local, held }
+    const isShared = (entry: ConfigEntry) =>
+      copiesOf(entry).length > 0 || (ownerOfEntry(entry, place) ?? place.datacenter) !== place.datacenter
+    const reply = !isPrimary || [...held.values()].some(isShared) ? await readFederationMembers(client) : undefined
+    return { ...given, place: { ...place, members: reply?.Members ?? [] }, local, held }
+  } catch (error) {
+    if (error instanceof HanseError) return { ...given, place, local: new Map(), held: error }
+    throw error
+  }
 }
 
 /** Returns the stored config entries of a kind by case-folded name, or the error that prevented reading them. */
@@ -142,30 +199,27 @@ async function reconcileResource(
   abandoned: readonly ConfigEntry[],
   round: ReconcileContext,
 ): Promise<boolean> {
-  const { kind, place, dependencies, held } = round
+  const { kind, dependencies, held } = round
   const { object, rejection } = claim
   try {
     if (isMarkedForDeletion(object)) {
       if (!hasFinalizer(object)) return false
       if (held instanceof HanseError) throw held
-      for (const entry of abandoned) await deleteConfigEntry(entry, place, dependencies.client)
+      for (const entry of abandoned) await releaseEntry(entry, round)
       await removeFinalizer(kind, object, dependencies)
       return false
     }
     // A rejected resource keeps the entries that it wrote earlier, because traffic may depend on them.
     if (rejection !== undefined) throw new NotSyncedError('InvalidSpecError', rejection)
     if (held instanceof HanseError) throw held
-    await writeEntries(claim, held, round)
+    const notes = await writeEntries(claim, held, round)
     // Delete the old entries only after their replacements have been stored.
     const kept: string[] = []
     for (const entry of abandoned) kept.push(...(await removeReplacedEntry(entry, claim, round)))
-    await updateStatus(kind, object, synced([...claim.warnings, ...kept], dependencies.clock), dependencies)
+    await updateStatus(kind, object, synced([...notes, ...claim.warnings, ...kept], dependencies.clock), dependencies)
     return kept.length > 0
   } catch (thrown) {
-    // Do not retry a write that the primary denied. If permission is granted later, the periodic resync writes the
-    // entry.
-    const isDenied = thrown instanceof HanseError && GRANT_REFUSAL.test(thrown.message)
-    const error = isDenied ? new NotSyncedError('NotGrantedError', thrown.message) : thrown
+    const error = classified(thrown)
     await updateStatus(kind, object, notSynced(error, dependencies.clock), dependencies)
     // Errors that need user action are not retried until the object changes.
     if (!(error instanceof NotSyncedError)) throw error
@@ -173,13 +227,23 @@ async function reconcileResource(
   }
 }
 
-/** Writes a custom resource's config entries. If one write fails, the remaining entries are still written. */
+/** A write that the primary denied is not retried. If permission is granted later, the periodic resync writes the entry. */
+const classified = (error: unknown): unknown =>
+  error instanceof HanseError && GRANT_REFUSAL.test(error.message)
+    ? new NotSyncedError('NotGrantedError', error.message)
+    : error
+
+/**
+ * Writes a custom resource's config entries. If one write fails, the remaining entries are still written.
+ * @returns notes for the status
+ */
 async function writeEntries(
   claim: ConfigEntryClaim,
   held: ReadonlyMap<string, ConfigEntry>,
   round: ReconcileContext,
-): Promise<void> {
-  const { kind, place, dependencies, claims } = round
+): Promise<ReadonlySet<string>> {
+  const { kind, dependencies, claims } = round
+  const notes = new Set<string>()
   const { object, entries } = claim
   if (entries.some(({ name }) => claims.ownerOf(name) === claim)) await addFinalizer(kind, object, dependencies.api)
   const write = async ({ name, entry, isAlias }: DesiredConfigEntry) => {
@@ -190,15 +254,85 @@ async function writeEntries(
       const message = `the older ${kind.kind} "${resourceKey(owner)}" defines the same config entry`
       throw new NotSyncedError('DuplicateError', message)
     }
-    const there = held.get(foldCase(name))
-    if (there !== undefined && entryHash(there) === entryHash(entry)) return
-    if (there !== undefined) assertOwned(there, object, place)
-    await writeConfigEntry(entry, there, place, dependencies.client)
+    const note = await syncEntry(entry, held.get(foldCase(name)), object, round)
+    if (note !== undefined) notes.add(note)
   }
   const failures: unknown[] = []
   for (const desired of entries) await write(desired).catch((error: unknown) => failures.push(error))
   // Throw a transient error if there is one, because the caller retries only transient errors.
   if (failures.length > 0) throw failures.find((error) => !(error instanceof NotSyncedError)) ?? failures[0]
+  return notes
+}
+
+/** Syncs one entry to the primary, and combines the result with that of the local intentions. @returns a note for the status */
+async function syncEntry(
+  entry: ConfigEntry,
+  there: ConfigEntry | undefined,
+  object: CustomResourceObject,
+  round: ReconcileContext,
+): Promise<string | undefined> {
+  const local = round.local.get(nameOf(entry))
+  try {
+    const note = await syncToPrimary(entry, there, object, round)
+    // The primary has the current version, which an outdated local one must not widen.
+    if (typeof local === 'object') await deleteLocalIntentions(nameOf(entry), round.dependencies.client)
+    return note
+  } catch (thrown) {
+    const error = classified(thrown)
+    if (local === undefined || !(error instanceof NotSyncedError)) throw error
+    if (local !== 'stored') throw local.error
+    const scope = `applies only to calls into the pods of "${round.place.datacenter}", and the primary's denies take precedence`
+    if (there === undefined) return `without \`hanse federation grant\`, this resource ${scope}`
+    throw new NotSyncedError(error.reason, `${error.message}; this version ${scope}`)
+  }
+}
+
+async function syncToPrimary(
+  entry: ConfigEntry,
+  there: ConfigEntry | undefined,
+  object: CustomResourceObject,
+  round: ReconcileContext,
+): Promise<string | undefined> {
+  const { place, options, dependencies } = round
+  const write = (next: ConfigEntry) => writeConfigEntry(next, there, place, dependencies.client)
+  const missingGrant = missingGrantOf(place.datacenter, entry, place)
+  const owner = there && ownerOfEntry(there, place)
+  const adopts = object.metadata.annotations?.[MIGRATE_ANNOTATION] === 'true'
+  const isListed = there !== undefined && copiesOf(there).includes(place.datacenter)
+  if (there !== undefined && owner !== place.datacenter) {
+    if (hasSameContent(there, entry)) {
+      if (missingGrant !== undefined) return `identical to the resource in "${owner}", which manages the config entry`
+      if (!isListed) await write(withOwnCopy(there, place))
+      return undefined
+    }
+    // A listed secondary does not adopt: it would undo every edit that has not reached its own cluster yet.
+    const mayReplace =
+      place.datacenter === place.primaryDatacenter
+        ? adopts ||
+          isListed ||
+          (owner !== undefined && options.defaults.localIntentions && isBarred(owner, there, place))
+        : adopts && !isListed
+    if (!mayReplace) throw conflict(owner, place)
+  }
+  const next =
+    there === undefined ? entry : replacementFor(there, entry, place, adopts && isListed && owner ? [owner] : [])
+  if (there !== undefined && isSameEntry(there, next)) return undefined
+  if (missingGrant !== undefined) throw new NotSyncedError('NotGrantedError', `Permission denied: ${missingGrant}`)
+  await writeOrKeepLastGood(
+    next,
+    there,
+    options.defaults.narrowsOnRejectedEdit && (owner === place.datacenter || isListed),
+    write,
+  )
+  return undefined
+}
+
+/** Gives up this cluster's part in an entry, and deletes the entry if that was its last copy. */
+async function releaseEntry(entry: ConfigEntry, { place, dependencies: { client } }: ReconcileContext): Promise<void> {
+  // A cluster that has lost its grant cannot take itself off the list, and does not inherit either.
+  if (!isManagedByThisCluster(entry, place) && isBarred(place.datacenter, entry, place)) return
+  const rest = withoutOwnCopy(entry, place)
+  await (rest === undefined ? deleteConfigEntry(entry, place, client) : writeConfigEntry(rest, entry, place, client))
 }
 
 /**
@@ -210,16 +344,17 @@ async function writeEntries(
 async function removeReplacedEntry(
   entry: ConfigEntry,
   { object, entries }: ConfigEntryClaim,
-  { kind, place, dependencies: { client } }: ReconcileContext,
+  round: ReconcileContext,
 ): Promise<readonly string[]> {
+  const { kind, dependencies } = round
   const name = nameOf(entry)
   const kept = (reason: string) => [`the old config entry "${name}" is not deleted yet: ${reason}`]
   try {
     const isFlatName = foldCase(name) === foldCase(configEntryNameForResource(kind, object)) && name !== '*'
     const replacements = entries.map((each) => each.name)
-    const use = isFlatName ? await reasonToRetainUnqualifiedEntry(name, replacements, client) : undefined
+    const use = isFlatName ? await reasonToRetainUnqualifiedEntry(name, replacements, dependencies.client) : undefined
     if (use !== undefined) return kept(use)
-    await deleteConfigEntry(entry, place, client)
+    await releaseEntry(entry, round)
     return []
   } catch (error) {
     if (!(error instanceof HanseError)) throw error
@@ -227,20 +362,17 @@ async function removeReplacedEntry(
   }
 }
 
-function assertOwned(there: ConfigEntry, { metadata }: CustomResourceObject, place: LocalAndPrimaryDatacenters): void {
-  if (isManagedByThisCluster(there, place) || metadata.annotations?.[MIGRATE_ANNOTATION] === 'true') return
-  const datacenter = there.Meta?.[SOURCE_DATACENTER_META_KEY]
+function conflict(owner: string | undefined, { datacenter }: LocalAndPrimaryDatacenters): NotSyncedError {
   const message =
-    there.Meta?.[EXTERNAL_SOURCE_META_KEY] === EXTERNAL_SOURCE_KUBERNETES && datacenter !== undefined
-      ? `config entry managed in different datacenter: "${datacenter}"`
+    owner !== undefined
+      ? `config entry managed in different datacenter: "${owner}". The resource in "${datacenter}" differs from the one in "${owner}": make them identical, or delete one`
       : `config entry already exists in Consul and is not managed by Kubernetes; annotate with ${MIGRATE_ANNOTATION}: "true" to take it over`
-  throw new NotSyncedError('ExternallyManagedConfigError', message)
+  return new NotSyncedError('ExternallyManagedConfigError', message)
 }
 
 /** Whether an entry was created from a custom resource in this cluster. */
-export const isManagedByThisCluster = ({ Meta }: ConfigEntry, { datacenter }: LocalAndPrimaryDatacenters): boolean =>
-  Meta?.[EXTERNAL_SOURCE_META_KEY] === EXTERNAL_SOURCE_KUBERNETES &&
-  (Meta[SOURCE_DATACENTER_META_KEY] ?? datacenter) === datacenter
+export const isManagedByThisCluster = (entry: ConfigEntry, place: LocalAndPrimaryDatacenters): boolean =>
+  ownerOfEntry(entry, place) === place.datacenter
 
 /** Writes a config entry with check-and-set against the stored entry's ModifyIndex. */
 export async function writeConfigEntry(
@@ -310,7 +442,9 @@ async function updateStatus(
   const isSame =
     before?.status === condition.status &&
     before.reason === condition.reason &&
-    (before.message === condition.message || !repeatFilter.isDue(`${namespace}/${name}: ${condition.message}`))
+    (before.message === condition.message ||
+      // Only server errors are throttled, because their text may differ with each retry.
+      (condition.reason === 'ConsulAgentError' && !repeatFilter.isDue(`${namespace}/${name}: ${condition.message}`)))
   if (isSame) return
   const lastTransitionTime = before?.status === condition.status ? before.lastTransitionTime : now
   const lastSyncedTime = condition.status === 'True' ? now : status?.lastSyncedTime

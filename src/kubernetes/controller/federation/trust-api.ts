@@ -19,7 +19,14 @@ const REPLICATION_TOKEN = {
 
 /** The fields of GET /v1/federation/members that the controller and `hanse k8s` use. */
 export const FederationMembersReply = struct('Members', {
-  Members: nonNullList(struct('Member', { Datacenter: string, Status: string, JoinedBy: string })),
+  Members: nonNullList(
+    struct('Member', {
+      Datacenter: string,
+      Status: string,
+      JoinedBy: string,
+      ConfigWritePrefixes: nonNullList(string),
+    }),
+  ),
   ServerCAs: nonNullList(struct('ServerCA', { Source: string })),
 })
 export type FederationMembersReply = Infer<typeof FederationMembersReply>

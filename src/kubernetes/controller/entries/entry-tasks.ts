@@ -1,0 +1,80 @@
+/**
+ * Starts the leader's task for each kind of custom resource, and triggers it when another cluster changes an entry.
+ */
+import { errorMessageOf, resolveDefaults, SECOND_MS, sleep } from '#base'
+import { type SendQuery, watchBlockingQuery, watchWithRetry } from '#client'
+import { Informer } from '../../api/informer.ts'
+import type { CustomResourceKind, CustomResourceObject } from '../../definitions/custom-resources.ts'
+import type { ServiceNaming } from '../../definitions/naming.ts'
+import type { LeaderTasks } from '../leader-tasks.ts'
+import { MessageDeduplicator } from '../repeat-filter.ts'
+import { joinsByInvitation, meetsFederationPrerequisites } from '../settings.ts'
+import { reconcileConfigEntries } from './config-entries.ts'
+
+const RESYNC_MS = 30 * SECOND_MS
+const OLD_ENTRY_RECHECK_MS = 3 * SECOND_MS
+/** Limits how often changes of other clusters trigger a run, which reads all entries of its kind from the primary. */
+const WATCH_PAUSE_MS = 2 * SECOND_MS
+
+/** Starts the task that syncs the custom resources of one kind. */
+export function startConfigEntryTask(tasks: LeaderTasks, kind: CustomResourceKind, naming: ServiceNaming): void {
+  const { settings, dependencies } = tasks
+  const { clock, signal, log } = dependencies
+  const repeatFilter = new MessageDeduplicator(clock)
+  const mayBeFederated = meetsFederationPrerequisites(settings)
+  const options = {
+    defaults: resolveDefaults(settings.defaults),
+    isInvited: joinsByInvitation(settings),
+    needsGrants: settings.acls.manage,
+  }
+  const onChange = () => task.trigger()
+  const objects = new Informer<CustomResourceObject>({ resource: kind, onChange }, dependencies)
+  const reconcile = async () => {
+    const { client, place } = await tasks.entryWriter()
+    if (objects.all.length > 0) firstResource.resolve()
+    return await reconcileConfigEntries(
+      kind,
+      objects.all,
+      place,
+      { ...dependencies, repeatFilter, client },
+      naming,
+      options,
+    )
+  }
+  const logFailure = (error: unknown) =>
+    log.debug('failed to check for changed config entries', { kind: kind.entryKind, reason: errorMessageOf(error) })
+  const watchEntries = () => {
+    const ask: SendQuery = (path, query) => tasks.servers.as('local').expect('GET', path, { query, signal })
+    void watchWithRetry(() => watchBlockingQuery({ path: `/v1/config/${kind.entryKind}` }, { ask, clock, signal }), {
+      ...dependencies,
+      retry: { minMs: WATCH_PAUSE_MS, maxMs: RESYNC_MS },
+      onValue() {
+        onChange()
+        return sleep(clock, WATCH_PAUSE_MS, signal)
+      },
+      onFailure: logFailure,
+    })
+  }
+  // Started outside a run, where its pending request would keep the run's watchdog paused.
+  const firstResource = Promise.withResolvers<void>()
+  if (mayBeFederated) void firstResource.promise.then(watchEntries)
+
+  let isRecheckScheduled = false
+  const task = tasks.start(`config entries of kind ${kind.entryKind}`, RESYNC_MS, async () => {
+    await objects.ready
+    if (objects.all.length === 0) {
+      // Without resources there are only leftovers to remove, which can wait for the next resync.
+      if (mayBeFederated) await reconcile().catch(logFailure)
+      return
+    }
+    const isWaiting = await reconcile()
+    if (!isWaiting || isRecheckScheduled) return
+    // Poll, because no Kubernetes event signals that a replaced config entry has become unused and can be deleted.
+    isRecheckScheduled = true
+    const recheck = () => {
+      isRecheckScheduled = false
+      onChange()
+    }
+    void sleep(clock, OLD_ENTRY_RECHECK_MS, signal).then(recheck, () => undefined)
+  })
+}

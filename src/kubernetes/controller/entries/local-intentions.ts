@@ -1,0 +1,63 @@
+/**
+ * Stores an invited cluster's ServiceIntentions in its own servers, where they govern the calls into its own pods. All
+ * of them are stored, with or without a grant, so that no call fails when a grant or the primary's copy comes or goes.
+ */
+import { foldCase } from '#base'
+import { type HttpClient, nonNullList } from '#client'
+import { any, type ConfigEntry, configEntryName, configEntryToJson } from '#codec'
+import { decodeEntryValue, normalizeEntry } from '#mesh'
+import { type CustomResourceKind, configEntryNameForResource } from '../../definitions/custom-resources.ts'
+import { type ConfigEntryOwnership, isMarkedForDeletion } from './entry-claims.ts'
+import { isSameEntry } from './entry-copies.ts'
+import { writeOrKeepLastGood } from './rejected-edits.ts'
+import { reasonToRetainUnqualifiedEntry } from './replaced-entries.ts'
+
+const LOCAL_INTENTIONS = { path: '/v1/internal/local-intentions', kind: nonNullList(any) }
+
+/** The outcome for each desired entry, by name. Empty if local intentions are off, or the servers are too old. */
+export type LocalOutcomes = ReadonlyMap<string, 'stored' | { readonly error: unknown }>
+
+/** Deletes the local intentions of one destination, if there are any. */
+export async function deleteLocalIntentions(name: string, client: HttpClient): Promise<void> {
+  await client.expect('DELETE', LOCAL_INTENTIONS.path, { query: { name } })
+}
+
+/** Makes the local intentions match the resources. Needs no other datacenter. @throws if a read or a deletion fails */
+export async function syncLocalIntentions(
+  kind: CustomResourceKind,
+  claims: ConfigEntryOwnership,
+  isEnabled: boolean,
+  client: HttpClient,
+): Promise<LocalOutcomes> {
+  const outcomes = new Map<string, 'stored' | { readonly error: unknown }>()
+  const found = (await client.find(LOCAL_INTENTIONS))?.map((each) => normalizeEntry(decodeEntryValue(each)))
+  if (found === undefined || !isEnabled) {
+    for (const entry of found ?? []) await deleteLocalIntentions(configEntryName(entry), client)
+    return outcomes
+  }
+  const stored = new Map(found.map((entry) => [foldCase(configEntryName(entry)), entry]))
+  const put = (entry: ConfigEntry) => client.expect('PUT', LOCAL_INTENTIONS.path, { body: configEntryToJson(entry) })
+  for (const claim of claims.all) {
+    for (const { name, entry } of claim.entries) {
+      if (entry === undefined || claims.ownerOf(name) !== claim) continue
+      const there = stored.get(foldCase(name))
+      outcomes.set(name, 'stored')
+      if (there !== undefined && isSameEntry(there, entry)) continue
+      await writeOrKeepLastGood(entry, there, true, put).catch((error: unknown) => outcomes.set(name, { error }))
+    }
+  }
+  for (const [claim, entries] of claims.abandoned(found)) {
+    const isStillNeeded = async (name: string) => {
+      if (claim === undefined || isMarkedForDeletion(claim.object)) return false
+      const replacements = claim.entries.map((each) => each.name)
+      if (claim.rejection !== undefined || replacements.some((each) => typeof outcomes.get(each) === 'object'))
+        return true
+      if (name === '*' || foldCase(name) !== foldCase(configEntryNameForResource(kind, claim.object))) return false
+      return await reasonToRetainUnqualifiedEntry(name, replacements, client).then(Boolean, () => true)
+    }
+    for (const name of entries.map(configEntryName)) {
+      if (!(await isStillNeeded(name))) await deleteLocalIntentions(name, client)
+    }
+  }
+  return outcomes
+}
