@@ -117,7 +117,7 @@ async function upsert(
   const { value } = await state.write((tx) => {
     const old = tx.configEntries.get(entry.Kind, name)
     if (conditional && (old?.ModifyIndex ?? 0) !== entry.ModifyIndex) return false
-    const stored = validateConfigEntryWrite(configEntrySourceForWrites(tx), entry, datacenter)
+    const stored = validateConfigEntryWrite(configEntrySourceForWrites(tx, ports), entry, datacenter)
     validateResolverSubsets(tx, old, stored)
     requireEnforceableIntentions(ports, tx, old, stored)
     requireMembersKnowRestrictions(ports, old, stored)
@@ -128,14 +128,18 @@ async function upsert(
   return value
 }
 
-async function remove({ state, datacenter }: CallContext, entry: ConfigEntry, conditional: boolean): Promise<boolean> {
+async function remove(
+  { state, datacenter, ports }: CallContext,
+  entry: ConfigEntry,
+  conditional: boolean,
+): Promise<boolean> {
   const name = configEntryName(entry)
   const { value } = await state.write((tx) => {
     const old = tx.configEntries.get(entry.Kind, name)
     if (conditional && (old?.ModifyIndex ?? 0) !== entry.ModifyIndex) return false
     // Deleting a missing entry succeeds.
     if (old === undefined) return true
-    validateConfigEntryDelete(configEntrySourceForWrites(tx), entry.Kind, name, datacenter)
+    validateConfigEntryDelete(configEntrySourceForWrites(tx, ports), entry.Kind, name, datacenter)
     const deleted = tx.deleteConfigEntry(entry.Kind, name)
     bindApiGateways(tx, entry.Kind)
     return deleted

@@ -11,6 +11,7 @@ import {
 } from '#codec'
 import { type ConfigEntrySource, mergeLocalIntentions } from '#mesh'
 import type { ReadTx } from '#state'
+import type { OperationDependencies } from '../operation-dependencies.ts'
 import { kubernetesPortsIn } from './kubernetes-ports.ts'
 
 const merges = new ObjectIdentityMemo<ServiceIntentions>()
@@ -59,7 +60,10 @@ export function replicatedConfigEntrySource(tx: ReadTx): ConfigEntrySource {
  * by name adds a commit precondition. Validation may touch any number of entries, and a transaction can have only a
  * limited number of preconditions. Config entry writes are serialized, so the entries stay valid until the commit.
  */
-export function configEntrySourceForWrites(tx: ReadTx): ConfigEntrySource {
+export function configEntrySourceForWrites(
+  tx: ReadTx,
+  federation: Pick<OperationDependencies, 'consulMembers'> = {},
+): ConfigEntrySource {
   const byKind = new Map<ConfigEntryKind, ReadonlyMap<string, ConfigEntry>>()
   const namesOf = (kind: ConfigEntryKind) => {
     const known = byKind.get(kind)
@@ -70,7 +74,8 @@ export function configEntrySourceForWrites(tx: ReadTx): ConfigEntrySource {
     return names
   }
   return {
-    kubernetes: kubernetesPortsIn(tx),
+    // Consul knows nothing of ports, and would fail to replicate an entry that relies on their protocols.
+    kubernetes: federation.consulMembers?.list().length ? undefined : kubernetesPortsIn(tx),
     get: (kind, name) => {
       const entry = namesOf(kind).get(foldCase(name))
       return entry && isOfKind(kind, entry) ? entry : undefined

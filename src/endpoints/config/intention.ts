@@ -92,7 +92,7 @@ export const apply = defineWriteOperation({
     requireDefaultTenancy(given)
     const issue = { id: given.ID === '' ? uuid(random) : given.ID, now: new Date(clock.wallMs()).toISOString() }
     const { value } = await state.write((tx) => {
-      const entries = configEntrySourceForWrites(tx)
+      const entries = configEntrySourceForWrites(tx, ports)
       // Authorize again: the ID may refer to an intention that this server had not seen when the request arrived.
       requireWrite(permissions, args, entries)
       if (args.CAS) checkIntentionIndex(entries, given)
