@@ -99,6 +99,10 @@ function describeGenerationChange(before: ControllerSettings, after: ControllerS
     if (next[option] && !isOn(after)) lines.push(`your values keep ${feature} off (${path})`)
   }
   const optionsOf = ({ defaults }: ControllerSettings) => resolveWorkloadOptions({ ...after.injection, defaults })
+  if (after.injection.enabled && optionsOf(after).readsPortNames && !optionsOf(before).readsPortNames)
+    lines.push(
+      'for recreated pods, a port name such as http or grpc sets the protocol; set appProtocol: tcp on such a port if it uses TLS',
+    )
   const hasFlatPods = after.injection.enabled && resolveNaming(after.injection).hasFlatNames
   if (hasFlatPods && !isDeepStrictEqual(optionsOf(before), optionsOf(after)))
     lines.push('changes how pods with flat names are injected and reached; see docs/defaults.md#with-flat-names')

@@ -9,7 +9,7 @@
  * Source: GEP-1294 and GEP-1748 of the Gateway API.
  */
 import { GatewayTarget, type KubernetesService, ServiceParentRef } from '#codec'
-import { qualifiedName } from '#mesh'
+import { isL7Protocol, qualifiedName, resolvePortProtocol } from '#mesh'
 import { BACKEND_SERVICE_IMPORTS, type BackendPort, type BackendService } from './backends.ts'
 import { type Condition, createCondition, type RouteKind } from './objects.ts'
 import type { ParentReference, Route } from './route-objects.ts'
@@ -17,6 +17,7 @@ import type { RoutePlanInputs, ServiceRouteAttachment } from './route-plan.ts'
 import { translateRoute } from './route-record.ts'
 
 export interface ServiceRouteAttacherInputs extends Pick<RoutePlanInputs, 'routes' | 'services' | 'imports'> {
+  readonly readsPortNames?: boolean
   /** Returns the records that the controller publishes for the Service `<namespace>/<name>`. */
   recordsOf(key: string): readonly KubernetesService[]
   /**
@@ -25,11 +26,6 @@ export interface ServiceRouteAttacherInputs extends Pick<RoutePlanInputs, 'route
    */
   overridingKindOf(service: string): string | undefined
 }
-
-const HTTP_PROTOCOLS: ReadonlySet<string> = new Set([
-  ...['http', 'http2', 'grpc'],
-  ...['kubernetes.io/h2c', 'kubernetes.io/ws'],
-])
 
 const keyOf = ({ metadata }: BackendService): string => `${metadata.namespace}/${metadata.name}`
 const notAccepted = (reason: string, message: string) => createCondition('Accepted', false, reason, message)
@@ -97,7 +93,7 @@ function isValid(route: Route): boolean {
   return validity.get(route)!
 }
 
-function parentResolver({ services = [], imports, recordsOf }: ServiceRouteAttacherInputs) {
+function parentResolver({ services = [], imports, recordsOf, readsPortNames = false }: ServiceRouteAttacherInputs) {
   const byKey = (all: readonly BackendService[]) => new Map(all.map((each) => [keyOf(each), each]))
   const known = { Service: byKey(services), ServiceImport: byKey(imports ?? []) }
   return (routeKind: RouteKind, { metadata }: Route, parent: ParentReference): ServiceRouteAttachment | undefined => {
@@ -125,7 +121,7 @@ function parentResolver({ services = [], imports, recordsOf }: ServiceRouteAttac
       const reason = 'it has the label service-ignore, or none of its ready pods is injected with a transparent proxy'
       return refused('NoMatchingParent', `${what} is not in the mesh: ${reason}`)
     }
-    const ports = httpPortsOf(object, parent, what)
+    const ports = httpPortsOf(object, parent, what, readsPortNames)
     if (!Array.isArray(ports)) return ports
     const fields = {
       ...{ Service: record?.Service ?? qualifiedName(namespace, name), Record: record?.ID ?? '', ClusterSet },
@@ -136,13 +132,14 @@ function parentResolver({ services = [], imports, recordsOf }: ServiceRouteAttac
 }
 
 /**
- * Returns the HTTP ports that a parentRef selects. A port without `appProtocol` is assumed to be HTTP only if it is the
+ * Returns the HTTP ports that a parentRef selects. A port without an HTTP protocol is assumed to be HTTP only if it is the
  * sole selected port, because an HTTP route would break TLS or any other protocol on that port.
  */
 function httpPortsOf(
   { spec }: BackendService,
   { port, sectionName }: ParentReference,
   what: string,
+  readsPortNames: boolean,
 ): BackendPort[] | ServiceRouteAttachment {
   const selected = (spec?.ports ?? []).filter(
     ({ protocol = 'TCP', ...each }) =>
@@ -153,8 +150,10 @@ function httpPortsOf(
     const wanted = [port ?? [], sectionName === undefined ? [] : `named "${sectionName}"`].flat()
     return refused('NoMatchingParent', [`${what} has no TCP port`, ...wanted].join(' '))
   }
-  const ports = selected.filter(({ appProtocol }) =>
-    appProtocol ? HTTP_PROTOCOLS.has(appProtocol.toLowerCase()) : selected.length === 1,
+  const ports = selected.filter(
+    (each) =>
+      isL7Protocol(resolvePortProtocol(each, { hasQualifiedNames: true, readsPortNames }).protocol) ||
+      (!each.appProtocol && selected.length === 1),
   )
   if (ports.length > 0) return ports
   return refused(

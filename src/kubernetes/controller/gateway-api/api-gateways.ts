@@ -19,6 +19,7 @@ import { GatewayApiInformers } from './gateway-api-informers.ts'
 import { GatewayApiRecordSync } from './gateway-api-records.ts'
 import { GatewayApiRouteReconciler } from './gateway-api-routes.ts'
 import { type DesiredGateway, GatewayReconciler } from './gateway-workloads.ts'
+import { NewBackendGate } from './new-backends.ts'
 import type { ServiceRecordLookup } from './service-parents.ts'
 
 /** Resync interval: cached Gateway and route records older than this are read again from the servers. */
@@ -37,6 +38,7 @@ export class GatewayApiController {
   readonly #routes: GatewayApiRouteReconciler
   readonly #entries: GatewayApiConfigEntrySync
   readonly #records = new GatewayApiRecordSync()
+  readonly #newBackends = new NewBackendGate()
   #plan: Plan | undefined
   #resyncedMs = Number.NEGATIVE_INFINITY
 
@@ -118,6 +120,10 @@ export class GatewayApiController {
    * ones.
    */
   async publish(client: HttpClient): Promise<void> {
+    await this.#newBackends.wait(
+      () => this.#plan?.routes.flatMap(({ record }) => record ?? []) ?? [],
+      this.#dependencies,
+    )
     const plan = this.#plan
     if (plan === undefined) return
     const outcome = () => [
@@ -146,7 +152,8 @@ export class GatewayApiController {
   }
 
   /** Sets the lookup for the cluster's KubernetesService records. Call it whenever the records may have changed. */
-  setServiceRecords(recordsOf: ServiceRecordLookup): void {
+  setServiceRecords(recordsOf: ServiceRecordLookup, isPublished?: (key: string) => boolean): void {
+    if (isPublished) this.#newBackends.isPublished = isPublished
     this.#routes.setServiceRecords(recordsOf)
   }
 

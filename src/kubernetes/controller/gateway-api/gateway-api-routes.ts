@@ -2,6 +2,7 @@
  * Watches routes and the objects that they refer to, plans the routes, and updates the status of routes and policies.
  */
 
+import { resolveWorkloadOptions } from '#base'
 import type { HttpClient } from '#client'
 import type { Informer, InformerDependencies } from '../../api/informer.ts'
 import type { KubeObject } from '../../api/kube-api.ts'
@@ -89,6 +90,7 @@ export class GatewayApiRouteReconciler {
     podNamespaces: NamespacesByServiceName,
     stored: StoredRoutes,
   ): Promise<RoutePlanningResult> {
+    const { readsPortNames } = resolveWorkloadOptions(this.#settings.injection)
     for (;;) {
       const unlisted = new Set<string>()
       const isMeshService = (name: string) => {
@@ -96,7 +98,9 @@ export class GatewayApiRouteReconciler {
         return this.#meshNames.has(name)
       }
       const objects = this.#objects()
-      const attachToService = this.#settings.apiGateways.meshRoutes ? this.#serviceParents.attacher(objects) : undefined
+      const attachToService = this.#settings.apiGateways.meshRoutes
+        ? this.#serviceParents.attacher({ ...objects, readsPortNames })
+        : undefined
       const inputs = { ...shared, ...objects, podNamespaces, isMeshService, attachToService }
       const plan = planRoutesWithFallback(parents, inputs, stored)
       this.#unlisted = [...unlisted]

@@ -71,8 +71,8 @@ export class GatewayReconcileTasks {
   }
 
   /** Sets the lookup for KubernetesService records. Routes whose `parentRef` is a Service need these records. */
-  setServiceRecords(recordsOf: ServiceRecordLookup): void {
-    this.#apiGateways?.setServiceRecords(recordsOf)
+  setServiceRecords(recordsOf: ServiceRecordLookup, isPublished: (key: string) => boolean): void {
+    this.#apiGateways?.setServiceRecords(recordsOf, isPublished)
   }
 
   /**
