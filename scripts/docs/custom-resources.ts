@@ -123,7 +123,7 @@ export function customResourceReference(resources = RESOURCES): ReferencePage {
       ['Kind', 'Config entry', '`metadata.name`', 'ACL to read the entry', 'ACL to write it'],
       kinds.map(({ kind, resource }) => overviewRow(kind, resource)),
     ),
-    `- Create each resource in one cluster only. The controller does not overwrite an entry that another cluster or tool created, unless the resource
+    `- [Identical resources in several clusters](../kubernetes/gitops.md) share one entry. The controller does not overwrite a different entry that another cluster or tool created, unless the resource
   has the annotation [\`migrate-entry\`](annotations.md#on-other-objects).
 - The webhook [validates](../operating/service-mesh.md#validation-on-write) a resource when you apply it. The \`Synced\` condition in its status
   shows whether the entry was written, and \`status.lastSyncedTime\` shows when.

@@ -101,7 +101,7 @@ test('a secondary is converted without a failed call, and loses its auth method 
   await untilSynced(clusters, 'dc2', 'api', /^True/)
   allowWeb(clusters, 'dc2', 'billing')
   await untilSynced(clusters, 'dc2', 'billing', /^False NotGrantedError/)
-  run(/^primary federation grant/, '-config-write ""')
+  run(/^primary federation grant/, '-add ""')
   await untilSynced(clusters, 'dc2', 'billing', /^True/)
 })
 
