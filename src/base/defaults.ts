@@ -100,6 +100,8 @@ export function resolveWorkloadOptions(settings: { readonly defaults: string; re
   return {
     /** The pod's services have qualified names, and the pod logs in with a pod-bound token. */
     hasQualifiedNames: qualifiedNames,
+    /** The injector derives the pod's identity from the pod itself, and its sidecar decides calls per pod port. */
+    hasFixedIdentity: qualifiedNames && isRaised,
     /** One Envoy serves all of a pod's services. With flat names, each service has its own token and Envoy. */
     sharesSidecar: qualifiedNames,
     /** A namespace's `connect-inject` label has an effect, regardless of the Helm value. */

@@ -148,6 +148,7 @@ function stateOf(given: object) {
     KubernetesServices: null,
     ServiceExports: null,
     GatewayRoutes: null,
+    RenamedCallers: null,
     LocalAllows: null,
     CreateIndex: 0,
     ModifyIndex: 0,

@@ -122,6 +122,7 @@ export {
   compareIntentionPrecedence,
   evaluateIntentions,
   findExactIntention,
+  type IntentionDecision,
   intentionById,
   listIntentions,
   matchIntentions,
@@ -204,7 +205,6 @@ export type * from './proxy-config/edge-gateway-types.ts'
 export { allInstancesTarget, type EndpointSources, instancesToEndpoints } from './proxy-config/endpoints.ts'
 export { destinationServiceId, exposedPathsAndChecks, exposesChecks } from './proxy-config/exposed.ts'
 export { FREEBIND_WAN_CONFIG_KEY, usesIpFreebind } from './proxy-config/gateway-binds.ts'
-export * from './proxy-config/headless-intentions.ts'
 export {
   buildImplicitUpstreamRoutes,
   buildServiceImportRoutes,
@@ -213,6 +213,7 @@ export {
   externalIpsOf,
   type ImplicitUpstreamRoute,
 } from './proxy-config/implicit-routes.ts'
+export * from './proxy-config/inbound-policies.ts'
 export * from './proxy-config/inbound-ports.ts'
 export { planIngressGateway } from './proxy-config/ingress-gateway.ts'
 export {
@@ -231,6 +232,7 @@ export {
 } from './proxy-config/locality.ts'
 export * from './proxy-config/mesh-addresses.ts'
 export { isPodRegistration, type PodPort, podHostName, podPortsOf } from './proxy-config/pods.ts'
+export * from './proxy-config/port-intentions.ts'
 export { type ProxyConfig, proxyConfigToJson, toBuiltInSidecarConfig } from './proxy-config/proxy-config.ts'
 export { additionalProxyIds, MAX_ADDITIONAL_PROXIES } from './proxy-config/public-listener.ts'
 export {
@@ -239,6 +241,7 @@ export {
   type RemoteTargetState,
   targetsNeedingRemoteState,
 } from './proxy-config/remote-targets.ts'
+export * from './proxy-config/renamed-callers.ts'
 export { BuiltInSidecarConfig, MeshGatewayProxyConfig } from './proxy-config/schema.ts'
 export { filterToUniqueValidSnis } from './proxy-config/server-names.ts'
 export { withMatchedTargetPorts } from './proxy-config/target-ports.ts'

@@ -26,6 +26,7 @@ export const KUBERNETES_SERVICE_LIMITS = {
   externalIps: 16,
   ports: 256,
   hosts: 512,
+  sharedIntentions: 32,
 } as const
 
 const PROTOCOLS: readonly string[] = ['', 'tcp', 'http', 'http2', 'grpc']
@@ -59,6 +60,12 @@ export function findKubernetesServiceProblem(record: KubernetesService): string 
     listProblem('ExternalIPs', record.ExternalIPs ?? [], externalIps, clusterIpProblem) ??
     listProblem('ExcludedPorts', (record.ExcludedPorts ?? []).map(String), ports, () => undefined) ??
     portsProblem(record.Ports ?? []) ??
+    listProblem(
+      'SharesIntentionsWith',
+      record.SharesIntentionsWith ?? [],
+      KUBERNETES_SERVICE_LIMITS.sharedIntentions,
+      (name) => nameProblem('name', name),
+    ) ??
     (/^.{0,253}$/.test(record.TrafficDistribution) ? undefined : 'TrafficDistribution is too long') ??
     listProblem('Hosts', record.Hosts ?? [], hosts, (host) =>
       isHostName(host) ? undefined : 'is not a lowercase DNS label',

@@ -35,6 +35,23 @@ export const BYPASS_OWN_SERVICE_CONFIG_KEY = 'bypass_own_service'
 export const EXCLUDED_PORTS_CONFIG_KEY = 'excluded_inbound_ports'
 /** `Proxy.Config` key that is true if the service represents a headless Kubernetes Service. */
 export const HEADLESS_SERVICE_CONFIG_KEY = 'headless_service'
+/** `Proxy.Config` key that is true if the service is the pod's fixed identity. The sidecar then decides calls per port. */
+export const FIXED_IDENTITY_CONFIG_KEY = 'fixed_identity'
+/** `Proxy.Config` key that is true for every service of such a pod. */
+export const SHARED_INTENTIONS_CONFIG_KEY = 'shared_intentions'
+/** `Proxy.Config` key that is true if the pod is prepared for a Service that does not select it, and so is no endpoint. */
+export const STANDBY_CONFIG_KEY = 'standby'
+/** `Proxy.Config` key with the names under which a running pod has called before a Service changed its identity. */
+export const EARLIER_IDENTITIES_CONFIG_KEY = 'earlier_identities'
+/** The most earlier identities that are kept for one pod, oldest first. */
+export const MAX_EARLIER_IDENTITIES = 16
+
+/** Returns the earlier identities in a sidecar's `Proxy.Config`. */
+export function earlierIdentitiesOf(config: Readonly<Record<string, unknown>> | null | undefined): readonly string[] {
+  const names = config?.[EARLIER_IDENTITIES_CONFIG_KEY]
+  return Array.isArray(names) ? names.slice(0, MAX_EARLIER_IDENTITIES).filter((name) => typeof name === 'string') : []
+}
+
 /** The `managed-by` meta value of the registrations that the controller writes for pods. */
 export const POD_MANAGED_BY_META_VALUE = 'consul-k8s-endpoints-controller'
 /** The catalog node of a pod is named after its Kubernetes node, with this suffix. */

@@ -3,7 +3,14 @@
  * Rebuilds the config when an input changes.
  */
 import { createHash } from 'node:crypto'
-import { meshError, type ProxyConfig, type ProxyIssuerPolicy, proxyConfigToJson, withIssuerPolicy } from '#mesh'
+import {
+  meshError,
+  type ProxyConfig,
+  type ProxyIssuerPolicy,
+  proxyConfigToJson,
+  withIssuerPolicy,
+  withRenamedCallers,
+} from '#mesh'
 import { type AuthorizedProxy, isSameProxy } from './additional-proxies.ts'
 import { AsyncMemo } from './async-memo.ts'
 import type { ProxyWatchDependencies, ProxyWatchServer } from './dependencies.ts'
@@ -46,6 +53,7 @@ export class CachedProxyConfig {
   readonly #factory: WatchFactory
   readonly #issuers: StateWatch<ProxyIssuerPolicy | null>
   readonly #callers: ReturnType<WatchFactory['knownCallers']> | undefined
+  readonly #renamed: ReturnType<WatchFactory['renamedCallers']>
   #sidecar: SidecarWatch | undefined
   #meshGateway: MeshGatewayWatch | undefined
   #ingress: IngressWatch | undefined
@@ -64,6 +72,7 @@ export class CachedProxyConfig {
   ) {
     this.#factory = new WatchFactory(here, dependencies, shared, { ...owner, onChange: () => this.#invalidate() })
     this.#issuers = this.#factory.stateWatch()
+    this.#renamed = this.#factory.renamedCallers()
     if (callers !== 'none') this.#callers = this.#factory.knownCallers(callers === 'names')
   }
 
@@ -93,6 +102,7 @@ export class CachedProxyConfig {
   end(): void {
     for (const parts of [this.#sidecar, this.#meshGateway, this.#ingress, this.#terminatingGateway]) parts?.end()
     this.#issuers.end()
+    this.#renamed.end()
     this.#callers?.end()
   }
 
@@ -107,7 +117,7 @@ export class CachedProxyConfig {
     const config = KnownCallers && built.Kind !== 'mesh-gateway' ? { ...built, KnownCallers } : built
     const { dependencies, here } = this.#factory
     const policy = this.#issuers.get([], (tx) => readIssuerPolicy(dependencies.state, tx, here.datacenter))
-    return new ProxyConfigSnapshot(withIssuerPolicy(config, policy))
+    return new ProxyConfigSnapshot(withIssuerPolicy(withRenamedCallers(config, this.#renamed.part.current), policy))
   }
 
   #buildConfig(proxy: AuthorizedProxy): Promise<ProxyConfig> {

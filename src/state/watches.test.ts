@@ -140,6 +140,7 @@ test('a write fires only the affected watches', () =>
             KubernetesServices: null,
             ServiceExports: null,
             GatewayRoutes: null,
+            RenamedCallers: null,
             LocalAllows: null,
             CreateIndex: 0,
             ModifyIndex: 0,

@@ -11,6 +11,7 @@ import {
   isHeadlessServiceProxy,
   isL7Protocol,
   POD_MANAGED_BY_META_VALUE,
+  SHARED_INTENTIONS_CONFIG_KEY,
   serviceSpiffeId,
 } from '#mesh'
 import { diagnoseFailedQuery, sidecarRegistrationOf } from './diagnose-service.ts'
@@ -21,7 +22,7 @@ import { findUpstream } from './upstream.ts'
 /** Returns the decision that the destination's sidecar makes for this call. */
 export function diagnoseIntention(
   facts: CallFacts,
-  { target, service, intentions, isAllowed }: TargetFacts,
+  { target, service, intentions, isAllowed, allowsSomeRequests }: TargetFacts,
 ): HopDiagnosis {
   const { source, datacenter, request } = facts.question
   const name = target.Service
@@ -43,14 +44,29 @@ export function diagnoseIntention(
   }
   const defaultAllow = facts.allowsWithoutIntention
   const { intention, allowed } = evaluateIntentions(intentions.value, { source, datacenter, defaultAllow })
-  const isHeadless = fetchedValueOr(service.meshEndpoints, [])
-    .flatMap(sidecarRegistrationOf)
-    .some(isHeadlessServiceProxy)
+  const sidecars = fetchedValueOr(service.meshEndpoints, []).flatMap(sidecarRegistrationOf)
+  const shares = sidecars.some(({ Proxy: { Config } }) => Config?.[SHARED_INTENTIONS_CONFIG_KEY] === true)
+  const isHeadless = !shares && sidecars.some(isHeadlessServiceProxy)
   if (allowed && !isAllowed.value && isHeadless) {
     const text = `the headless Service ${name} denies ${source}, because another Service on the same pod port restricts that caller`
     const Hint = `an intention whose destination is exactly "${name}" overrides the inherited restriction`
     return brokenHop('intention', text, { Hint, Command: `hanse intention create -allow ${pair}` })
   }
+  const allowsSome = fetchedValueOr(allowsSomeRequests ?? isAllowed, false)
+  const hasPermissions = (intention?.Permissions ?? []).length > 0
+  const origin = shares
+    ? `the identity or another Service of the pods of ${name}, or for an earlier name of ${source}`
+    : `an earlier name of ${source}`
+  const inherited = { Hint: 'see docs/kubernetes/identities.md', Command: 'hanse intention list' }
+  if (!isAllowed.value && allowsSome && !hasPermissions)
+    return unknownHop('intention', `L7 permissions decide each request: those for ${origin}`, inherited)
+  if (!isAllowed.value && !allowsSome && (shares ? allowed || hasPermissions : allowed && intention))
+    return brokenHop('intention', `an intention denies the call: one for ${origin}`, inherited)
+  if (isAllowed.value && !allowed && shares)
+    return workingHop(
+      'intention',
+      `${name} is in audit mode, or inherits an allow from the identity or another Service of its pods`,
+    )
   if (!intention) {
     if (isAllowed.value && needsIntentionToItself(facts, target.Datacenter)) {
       const text = `${source} has no route to itself: a service needs an intention to call itself, even if the default policy allows the call`

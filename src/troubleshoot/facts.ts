@@ -76,6 +76,8 @@ export interface TargetFacts {
   readonly intentions: FetchResult<readonly Intention[]>
   /** The result of the intention check for the source service, in the target's datacenter. */
   readonly isAllowed: FetchResult<boolean>
+  /** Like `isAllowed`, but L7 permissions count as an allow. Consul and earlier versions repeat `isAllowed`. */
+  readonly allowsSomeRequests?: FetchResult<boolean>
 }
 
 /** One cluster that the call may be routed to, with its targets in failover order. */

@@ -139,7 +139,7 @@ async function targetFacts(
 ): Promise<TargetFacts> {
   const { Service, Datacenter, Subset } = target
   const service = serviceFacts(client, Service, Datacenter)
-  const [known, chosen, authority, gateways, intentions, isAllowed] = await Promise.all([
+  const [known, chosen, authority, gateways, intentions, isAllowed, allowsSomeRequests] = await Promise.all([
     service,
     Subset.Filter === ''
       ? service.then(({ meshEndpoints: speakers }) => speakers)
@@ -159,14 +159,16 @@ async function targetFacts(
       ({ Matches }) => (Matches?.[0] ?? []).flatMap((each) => each ?? []),
     ),
     allows(client, question, target),
+    allows(client, question, target, true),
   ])
-  return { target, service: known, chosen, authority, gateways, intentions, isAllowed }
+  return { target, service: known, chosen, authority, gateways, intentions, isAllowed, allowsSomeRequests }
 }
 
 function allows(
   client: TroubleshootClient,
   { source, datacenter }: CallDiagnosisQuery,
   { Service, Datacenter }: Pick<DiscoveryTarget, 'Service' | 'Datacenter'>,
+  AllowsRequests = false,
 ): Promise<FetchResult<boolean>> {
   const Check = {
     SourceNS: 'default',
@@ -176,6 +178,7 @@ function allows(
     SourcePartition: '',
     DestinationPartition: '',
     SourceType: 'consul',
+    AllowsRequests,
     SourceDatacenter: datacenter,
   }
   const args = IntentionQueryRequest.of({ Datacenter, Check })

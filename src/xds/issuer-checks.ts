@@ -11,6 +11,7 @@ import {
   networkIssuerFilters,
   requiresIssuerCheck,
 } from './resources/authorization/issuer-rbac.ts'
+import { chainPolicyName } from './resources/inbound/chain-policies.ts'
 import type { FilterChain, ProxyResources } from './resources/kinds.ts'
 import { isHttpChain, leadingHttpFilters, mapFilterChains, mapTerminalFilters } from './resources/listener-settings.ts'
 import { isVersionAtLeast, type RenderContext } from './resources/render-context.ts'
@@ -43,7 +44,9 @@ export function withIssuerChecks(
         ? mapTerminalFilters(chain, (manager) => ({ ...manager, ...leadingHttpFilters(manager, l7) }))
         : { ...chain, filters: [...l4, ...filters] }),
       ...(policy.Enforced && {
-        transport_socket: isL7 ? trustAllIssuers(socket) : trustAllowedCallerIssuers(config, socket),
+        transport_socket: isL7
+          ? trustAllIssuers(socket)
+          : trustAllowedCallerIssuers(config, socket, (service) => chainPolicyName(config, service, chain)),
       }),
     }
   }

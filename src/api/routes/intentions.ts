@@ -199,7 +199,13 @@ function matchHandler(context: RouteContext): RouteHandler {
 function checkHandler(context: RouteContext): RouteHandler {
   return uncachedHandler(async (request) => {
     const { datacenter, query, pretty } = request
-    const spaces = { SourceNS: '', DestinationNS: '', SourcePartition: '', DestinationPartition: '' }
+    const spaces = {
+      AllowsRequests: false,
+      SourceNS: '',
+      DestinationNS: '',
+      SourcePartition: '',
+      DestinationPartition: '',
+    }
     const { SourcePeer, ...pair } = pairOf(request)
     if (SourcePeer !== '') throw apiError('BAD_PARAMETER', { text: 'Cannot check calls from a cluster peer' })
     const Check = { ...spaces, ...pair, SourceType: query.get('source-type') || 'consul' }

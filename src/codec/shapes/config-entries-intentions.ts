@@ -260,6 +260,8 @@ const IntentionQueryCheck = struct('IntentionQueryCheck', {
   SourceType: string,
   /** The datacenter of the source service. Empty means the queried datacenter. */
   SourceDatacenter: wireOmitEmpty(string),
+  /** Hanse extension: whether an intention with L7 permissions counts as an allow. */
+  AllowsRequests: wireOmitEmpty(bool),
 })
 const IntentionQueryExact = struct('IntentionQueryExact', {
   SourceNS: string,

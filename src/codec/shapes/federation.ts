@@ -41,6 +41,8 @@ export const FederationState = struct('FederationState', {
   GatewayRoutes: wireOnly(wireOmitEmpty(pointer(struct('GatewayRoutes', { Subsets: list(string) })))),
   /** Hanse extension: the calls that the datacenter's local intentions may allow, as `<destination> <source>`. */
   LocalAllows: wireOnly(wireOmitEmpty(list(string))),
+  /** Hanse extension: the identities of running pods that a Service has changed, as `<name> <earlier name>`. */
+  RenamedCallers: wireOnly(wireOmitEmpty(list(string))),
   ...raftIndex,
 })
 export type FederationState = ReturnType<typeof FederationState.of>

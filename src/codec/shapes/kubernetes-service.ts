@@ -64,6 +64,8 @@ export const KubernetesService = struct('KubernetesService', {
   Hosts: list(string),
   /** Whether the Service has `sessionAffinity: ClientIP`. */
   SessionAffinity: bool,
+  /** The identities of the Service's pods, and their other services on its ports, whose allows it can inherit. */
+  SharesIntentionsWith: jsonOmitEmpty(wireOmitEmpty(list(string))),
   /** The Service's `trafficDistribution`; empty unless zone-aware routing is enabled. */
   TrafficDistribution: jsonOmitEmpty(wireOmitEmpty(string)),
 })
@@ -78,6 +80,7 @@ export const FederatedKubernetesService = struct('FederatedKubernetesService', {
   Ports: wireOmitEmpty(list(KubernetesServicePort)),
   Hosts: wireOmitEmpty(list(string)),
   SessionAffinity: wireOmitEmpty(bool),
+  SharesIntentionsWith: jsonOmitEmpty(wireOmitEmpty(list(string))),
   /** Whether the Service's namespace is in audit mode, so that callers need no intention to get it as an upstream. */
   Audit: jsonOmitEmpty(wireOmitEmpty(bool)),
 })

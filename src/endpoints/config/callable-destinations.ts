@@ -9,6 +9,7 @@ import { allowedDestinationPredicate } from '#mesh'
 import type { ReadTx } from '#state'
 import { remoteServiceNames } from '../catalog/kubernetes-virtual-ips.ts'
 import { configEntrySourceForReads, replicatedConfigEntrySource } from './entry-source.ts'
+import { withInheritedAllows } from './inherited-allows.ts'
 
 const MAX_SUMMARY_BYTES = 16 * 1024
 const sizeOf = (pairs: readonly string[]): number => pairs.reduce((sum, each) => sum + Buffer.byteLength(each) + 3, 0)
@@ -62,5 +63,5 @@ export function callableDestinationPredicate(
       tests.push((name) => offered.has(foldCase(name)) && isListed(name) && isNotDenied(name) && !isExternal(name))
     }
   }
-  return (destination) => tests.some((test) => test(destination))
+  return withInheritedAllows(tx, (destination) => tests.some((test) => test(destination)))
 }

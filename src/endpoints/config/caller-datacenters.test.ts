@@ -65,7 +65,7 @@ test('an intention with a source datacenter is written, read, checked and delete
     ['web', '', 'deny'],
   ])
   const names = { SourceNS: '', SourceName: 'web', DestinationNS: '', DestinationName: 'api' }
-  const rest = { SourcePartition: '', DestinationPartition: '' }
+  const rest = { AllowsRequests: false, SourcePartition: '', DestinationPartition: '' }
   const allowed = async (SourceDatacenter: string) => {
     const Check = { ...names, ...rest, SourceType: '', SourceDatacenter }
     return (await dc1.endpoints.call(intention.check, IntentionQueryRequest.of({ Check }))).Allowed

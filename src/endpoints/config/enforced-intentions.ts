@@ -1,46 +1,113 @@
 /**
- * Decides a call as the destination's sidecars do, including the denials that a headless Service inherits.
+ * Decides a call as the destination's sidecars do, including what a service inherits from the other services of its
+ * pods, and a caller from its earlier names.
  */
-import type { NodeService } from '#codec'
+
+import { foldCase, isWildcardName } from '#base'
+import type { Intention, NodeService } from '#codec'
 import {
   additionalProxyIds,
-  checkIntention,
+  applicationPortsOf,
+  buildIntentionRules,
+  type checkIntention,
   evaluateIntentions,
+  hasFixedIdentity,
+  type IntentionDecision,
   intentionsForHeadlessService,
+  intentionsForPodPort,
   isHeadlessServiceProxy,
   matchIntentions,
+  POD_UID_META_KEY,
   type PodService,
   resolveEnvoyExtensions,
   resolveServiceConfig,
+  restrictionsOfEarlierNames,
+  STANDBY_CONFIG_KEY,
+  sidecarPodNamespace,
 } from '#mesh'
 import type { ReadTx, ServiceInstance } from '#state'
+import { readSidecarIntentions } from './audit-mode.ts'
 import { configEntrySourceForReads } from './entry-source.ts'
+import { readRenamedCallers } from './renamed-callers.ts'
 
-/** Whether every sidecar of the destination admits the source. */
-export function checkEnforcedIntention(tx: ReadTx, query: Parameters<typeof checkIntention>[1]) {
+/**
+ * Whether every sidecar of the destination admits the source: on its main port, and without an explicit restriction on
+ * another port.
+ *
+ * @param here - this server's datacenter
+ */
+export function checkEnforcedIntention(
+  tx: ReadTx,
+  query: Parameters<typeof checkIntention>[1],
+  here = query.datacenter,
+): IntentionDecision {
+  const { destination, defaultAllow } = query
   const entries = configEntrySourceForReads(tx)
-  const decision = checkIntention(entries, query)
-  if (!decision.allowed) return decision
+  const renamed = readRenamedCallers(tx, here).filter(({ name }) => name === foldCase(query.source))
+  const decide = (intentions: readonly Intention[]) => {
+    const rules = renamed.length > 0 ? buildIntentionRules('', intentions) : []
+    return evaluateIntentions([...restrictionsOfEarlierNames(rules, defaultAllow, renamed), ...intentions], query)
+  }
   const podService = (proxy: NodeService): PodService => {
     const service = proxy.Proxy.DestinationServiceName
     const defaults = resolveServiceConfig(entries, { service, mode: '', meshGatewayMode: '', upstreams: [] })
-    const intentions = matchIntentions(entries, { by: 'destination', name: service })
-    return { proxy, intentions, extensions: resolveEnvoyExtensions({ proxy, defaults }) }
+    return {
+      proxy,
+      intentions: readSidecarIntentions(tx, proxy),
+      extensions: resolveEnvoyExtensions({ proxy, defaults }),
+    }
   }
-  const isDenied = tx.services.connectFor(query.destination).some((instance) => {
-    if (!isHeadlessServiceProxy(instance.service)) return false
-    const others = otherProxiesOfSidecar(tx, instance).map(podService)
-    const intentions = intentionsForHeadlessService(podService(instance.service), others, query.defaultAllow)
-    return !evaluateIntentions(intentions, query).allowed
-  })
-  return { ...decision, allowed: !isDenied }
+  const decideAt = (own: PodService, others: readonly PodService[]): IntentionDecision => {
+    if (![own, ...others].some(({ proxy }) => hasFixedIdentity(proxy)))
+      return decide(
+        isHeadlessServiceProxy(own.proxy) ? intentionsForHeadlessService(own, others, defaultAllow) : own.intentions,
+      )
+    const [main = decide(own.intentions), ...further] = applicationPortsOf(own).map((port) =>
+      decide(intentionsForPodPort(own, others, port, defaultAllow)),
+    )
+    return (
+      further.find(({ allowed, intention }) => !allowed && intention && !isWildcardName(intention.DestinationName)) ??
+      main
+    )
+  }
+  // Replicas decide alike, so each combination of services and ports is evaluated once.
+  const decisions = new Map<string, IntentionDecision>()
+  for (const instance of tx.services.connectFor(destination)) {
+    const { service: own } = instance
+    if (own.Kind !== 'connect-proxy' || own.Proxy.Config?.[STANDBY_CONFIG_KEY] === true) continue
+    const others = otherProxiesOfSidecar(tx, instance)
+    const key = JSON.stringify([own, ...others].map(decidingFieldsOf))
+    if (!decisions.has(key)) decisions.set(key, decideAt(podService(own), others.map(podService)))
+  }
+  const all = [...decisions.values()]
+  return (
+    all.find(({ allowed }) => !allowed) ??
+    all[0] ??
+    decide(matchIntentions(entries, { by: 'destination', name: destination }))
+  )
 }
+
+const decidingFieldsOf = (proxy: NodeService) => [
+  proxy.Proxy.DestinationServiceName,
+  proxy.Proxy.EnvoyExtensions?.length ? proxy.ID : '',
+  sidecarPodNamespace(proxy),
+  applicationPortsOf({ proxy }),
+  hasFixedIdentity(proxy),
+  isHeadlessServiceProxy(proxy),
+]
 
 /** Returns the other registrations that the same Envoy serves. */
 function otherProxiesOfSidecar(tx: ReadTx, { node, service: own }: ServiceInstance): readonly NodeService[] {
-  const sameListener = tx.services
-    .ofNode(node.Node)
-    .filter(({ Kind, Address, Port }) => Kind === 'connect-proxy' && Address === own.Address && Port === own.Port)
+  const uid = own.Meta?.[POD_UID_META_KEY]
+  // Only pods inherit, so a service on machines needs no scan of its nodes.
+  const candidates = uid
+    ? tx.services.ofPod(uid).flatMap((each) => (each.node.Node === node.Node ? each.service : []))
+    : isHeadlessServiceProxy(own)
+      ? tx.services.ofNode(node.Node)
+      : []
+  const sameListener = candidates.filter(
+    ({ Kind, Address, Port }) => Kind === 'connect-proxy' && Address === own.Address && Port === own.Port,
+  )
   const served = sameListener
     .map((primary) => [primary.ID, ...(additionalProxyIds(primary) ?? [])])
     .filter((ids) => ids.includes(own.ID))

@@ -320,8 +320,8 @@ export const check = defineCallOperation({
     const { intentionPolicy } = acl
     const defaultAllow = intentionPolicy ? intentionPolicy === 'allow' : permissions.allows.intentionDefaultAllow()
     const datacenter = Check.SourceDatacenter || here
-    const query = { source, datacenter, destination, defaultAllow }
-    const { value } = state.read((tx) => checkEnforcedIntention(tx, query))
+    const query = { source, datacenter, destination, defaultAllow, allowsRequests: Check.AllowsRequests }
+    const { value } = state.read((tx) => checkEnforcedIntention(tx, query, here))
     return { Allowed: value.allowed }
   },
 })

@@ -21,6 +21,7 @@ import { CheckServiceNode, FederationState, type FederationStateReporter, type F
 import {
   deleteFederationStateRetainingExports,
   listLocalMeshGateways,
+  listLocalRenames,
   listMeshServiceNames,
   summarizeLocalAllows,
 } from '#endpoints'
@@ -123,7 +124,7 @@ export class FederationStateAntiEntropy {
    * that write. The lists are remembered here because a Consul primary does not store them.
    */
   #published:
-    | (Readonly<Record<'services' | 'records' | 'exports' | 'subsets' | 'allows', string>> & {
+    | (Readonly<Record<'services' | 'records' | 'exports' | 'subsets' | 'allows' | 'renames', string>> & {
         readonly before: number | undefined
         readonly atMs: number
         /** The `UpdatedAt` of the first write with these lists. */
@@ -186,6 +187,7 @@ export class FederationStateAntiEntropy {
       ours: listLocalMeshGateways(tx).map((each) => (confirms ? confirmInstanceRouting(each) : each)),
       ...serviceNamesToPublish(tx, kubernetes),
       subsets: this.#subsets.read(tx, this.#datacenter, clock.nowMs()),
+      renames: listLocalRenames(tx),
       stored: tx.federationStates.get(this.#datacenter),
     }))
     const nextMs = Math.min(value.subsets.nextMs, confirms ? Infinity : this.#confirmAtMs)
@@ -196,6 +198,7 @@ export class FederationStateAntiEntropy {
     const gateways = comparableForm(value.ours)
     if (this.#allows === undefined || this.#allows.watch.fired) this.#allows = state.read(summarizeLocalAllows)
     const { value: localAllows, watch: allowsWatch } = this.#allows
+    const renames = value.renames.join()
     const allows = localAllows.join()
     // Estimate an upper bound for the encoded size of everything but the exports. JSON is longer than msgpack, and
     // each name needs a msgpack header of up to three bytes (counted as its comma plus two).
@@ -204,6 +207,7 @@ export class FederationStateAntiEntropy {
       services.length +
       2 * subsets.length +
       2 * allows.length +
+      2 * renames.length +
       2 * value.services.length +
       Math.min(records.length, MAX_PUBLISHED_SERVICES_BYTES)
     const { value: exported, watch: exportWatch } = this.#exports.read(otherBytes)
@@ -229,6 +233,7 @@ export class FederationStateAntiEntropy {
       knownServices === services &&
       knownSubsets === subsets &&
       (storedAllows?.join() ?? arrived?.allows ?? '') === allows &&
+      (value.stored.RenamedCallers?.join() ?? arrived?.renames ?? '') === renames &&
       knownRecords === records &&
       knownExports === exports
     if (same) {
@@ -257,6 +262,7 @@ export class FederationStateAntiEntropy {
         ServiceExports: exported.records.length === 0 ? null : exported.records,
         GatewayRoutes: value.subsets.routes,
         LocalAllows: localAllows.length === 0 ? null : localAllows,
+        RenamedCallers: value.renames.length === 0 ? null : value.renames,
         UpdatedAt: new Date(wallMs).toISOString(),
       }),
     })
@@ -265,9 +271,20 @@ export class FederationStateAntiEntropy {
       last.records === records &&
       last.exports === exports &&
       last.subsets === subsets &&
-      last.allows === allows
+      last.allows === allows &&
+      last.renames === renames
     const sinceWallMs = isRepeated ? Math.min(last.sinceWallMs, wallMs) : wallMs
-    this.#published = { services, records, exports, subsets, allows, before: copied, atMs: clock.nowMs(), sinceWallMs }
+    this.#published = {
+      services,
+      records,
+      exports,
+      subsets,
+      allows,
+      renames,
+      before: copied,
+      atMs: clock.nowMs(),
+      sinceWallMs,
+    }
     log.debug('published the mesh gateways to the primary', { gateways: value.ours.length })
     // Nothing to publish until the write is replicated back or the catalog changes again.
     await this.#untilFired(watches, signal, Math.min(nextMs, clock.nowMs() + FEDERATION_STATE_REPUBLISH_MS))
@@ -336,6 +353,7 @@ export function diffFederationStates(
     const isPartial =
       (state.KubernetesServices && !copy.KubernetesServices) ||
       (state.GatewayRoutes && !copy.GatewayRoutes) ||
+      (state.RenamedCallers && !copy.RenamedCallers) ||
       (state.LocalAllows && !copy.LocalAllows) ||
       (state.ServiceExports && !copy.ServiceExports) ||
       state.ServiceExports?.some(({ NotBefore }, at) => NotBefore !== copy.ServiceExports?.[at]?.NotBefore)

@@ -58,12 +58,16 @@ export function kubernetesServicesToPublish(tx: ReadTx): PublishedKubernetesServ
 
 const hasNamedPorts = ({ Ports }: FederatedKubernetesService): boolean => (Ports ?? []).some(({ Name }) => Name !== '')
 
-const federated = ({ Service, Ports, SessionAffinity }: KubernetesService, hosts: readonly string[]) =>
+const federated = (
+  { Service, Ports, SharesIntentionsWith, SessionAffinity }: KubernetesService,
+  hosts: readonly string[],
+) =>
   FederatedKubernetesService.of({
     Service,
     Ports: Ports?.length ? Ports : null,
     Hosts: hosts.length === 0 ? null : hosts.slice(0, KUBERNETES_SERVICE_LIMITS.hosts),
     SessionAffinity,
+    SharesIntentionsWith,
   })
 
 /** Either a Service's basic data or its list of pods. Each can be omitted separately to meet the size limit. */

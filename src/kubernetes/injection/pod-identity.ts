@@ -82,9 +82,7 @@ export function derivePodIdentity(pod: OwnedPod, accountService = ''): PodIdenti
 
 /** Whether the injector records identities. During a name migration, a pod's two names must correspond instead. */
 export const recordsIdentity = (settings: InjectionSettings): boolean =>
-  resolveNaming(settings).hasQualifiedNames &&
-  resolveWorkloadOptions(settings).flatNames.forwardToPodIP &&
-  !resolveNaming(settings).isMigrating
+  resolveWorkloadOptions(settings).hasFixedIdentity && !resolveNaming(settings).isMigrating
 
 /** The init container's environment variables that record an identity. */
 export const identityVariables = (value: string | undefined): readonly object[] =>

@@ -267,9 +267,10 @@ export class DesiredCatalogModel {
     for (const [uid, { pod, instances }] of this.#plans) {
       const { namespace, annotations } = pod.metadata
       // A pod that is rejected or belongs to no Service can be affected by any Service in its namespace, because the
-      // pod's name and health depend on which Service names exist.
+      // pod's name and health depend on which Service names exist. A pod also stands by for the Services of its rollout.
       const dependsOnNames = () =>
-        instances.length === 0 || instances.some(({ memberships }) => memberships.length === 0)
+        instances.length === 0 ||
+        instances.some(({ memberships: [first] }) => !first || changed.ofSameRollout(first.service).length > 0)
       const isAffected =
         isEveryPod ||
         (namespaces.has(namespace) && (dependsOnNames() || changed.selecting(pod).length > 0)) ||

@@ -18,6 +18,7 @@ import {
   VIRTUAL_NODE_NAME_SUFFIX,
 } from '#mesh'
 import { forEachConcurrently, type RejectedWrite } from './concurrent-writes.ts'
+import { earlierFieldOf, type NamedInstance, withEarlierIdentities } from './earlier-identities.ts'
 import { InstanceIdAllocator, SIDECAR_SUFFIX } from './instance-ids.ts'
 import { type CatalogRegistration, USES_QUALIFIED_NAMES_META_KEY } from './pod-instances.ts'
 
@@ -54,12 +55,10 @@ const NodeServices = struct('NodeServices', {
 const TxnErrors = struct('TxnResponse', { Errors: list(struct('TxnError', { What: string })) })
 
 /** A registered instance and the hash of its registration. */
-interface RegisteredInstance {
+interface RegisteredInstance extends NamedInstance {
   readonly node: string
-  readonly id: string
   /** The hash of the registration; empty if unknown. */
   readonly content: string
-  readonly service: string
   /** True for an application instance (not a sidecar) of a pod that was injected without Consul namespaces. */
   readonly isFlat: boolean
 }
@@ -75,10 +74,12 @@ const instanceOf = (
     Kind,
     Service,
     Meta,
+    Proxy: proxy,
   }: Omit<CatalogRegistration['Service'], 'Meta'> & { readonly Meta: CatalogRegistration['Service']['Meta'] | null },
 ): RegisteredInstance => ({
   ...{ node, id: String(ID), content: Meta?.[CONTENT_HASH_META] ?? '' },
   ...{ service: String(Service), isFlat: !Kind && !Meta?.[USES_QUALIFIED_NAMES_META_KEY] },
+  ...earlierFieldOf(proxy),
 })
 
 const deletionOf = ({ node, id }: RegisteredInstance) => ({
@@ -197,7 +198,7 @@ export class PodCatalogCache {
     })
     const existing = uids.filter((uid) => !isDeleted(uid))
     const refused = await forEachConcurrently(existing, async (uid) => {
-      const registrations = registrationsOf(uid)
+      const registrations = withEarlierIdentities(registrationsOf(uid), this.#registered.get(uid) ?? [])
       try {
         await this.#writePod(client, uid, withContents(registrations))
       } catch (error) {

@@ -8,6 +8,7 @@ import { formatHostPort, SIDECAR_PORTS, wildcardAddress } from '#base'
 import {
   ADDITIONAL_PROXIES_CONFIG_KEY,
   BYPASS_OWN_SERVICE_CONFIG_KEY,
+  FIXED_IDENTITY_CONFIG_KEY,
   HEADLESS_SERVICE_CONFIG_KEY,
   KEEP_HTTP_VERSION_CONFIG_KEY,
   keepsHttpVersion,
@@ -16,6 +17,8 @@ import {
   POD_HOSTNAME_META_KEY,
   POD_MANAGED_BY_META_VALUE,
   POD_UID_META_KEY,
+  SHARED_INTENTIONS_CONFIG_KEY,
+  STANDBY_CONFIG_KEY,
   TERMINATING_CHECK_NOTES,
   TERMINATING_CONFIG_KEY,
   VIRTUAL_NODE_NAME_SUFFIX,
@@ -29,6 +32,7 @@ import {
   type PlannedServiceInstance,
   type PodRegistrationPlan,
   planPodRegistration,
+  type ServiceMembership,
   shouldRegisterPod,
   TERMINATING_PROBLEM,
 } from './pod-plan.ts'
@@ -133,7 +137,8 @@ export function buildPodRegistrations(
   })
 }
 
-const routesOf = ({ memberships }: Instance) => memberships.flatMap(({ routes }) => routes)
+const routesOf = ({ memberships, standbyRoutes }: Instance) =>
+  standbyRoutes ?? memberships.flatMap(({ routes }) => routes)
 
 function proxyOf(instance: Instance, additional: readonly Instance[], context: RegistrationContext): object {
   const { pod, id, name, port, options, hasQualifiedNames } = instance
@@ -145,11 +150,15 @@ function proxyOf(instance: Instance, additional: readonly Instance[], context: R
     options.transparentProxy &&
     new AnnotationReader(pod.metadata.annotations).text('connect-service-port') === ''
   const LocalServicePorts = namedPortsOf(instance, context)
+  const isFixed = hasQualifiedNames && options.identity !== undefined
   const isOfHeadless = instance.memberships.some(({ isFlat, service }) => !isFlat && isHeadless(service))
   const keptVersions = routesOf(instance).filter((each) => keepsHttpVersion(each.protocol, each.protocolSource))
   const Config = {
     ...(keptVersions.length > 0 && { [KEEP_HTTP_VERSION_CONFIG_KEY]: keptVersions.map(({ target }) => target) }),
     ...(usesPodIP ? {} : { [LOCAL_FALLBACK_ADDRESS_CONFIG_KEY]: podIP }),
+    ...(isFixed ? { [SHARED_INTENTIONS_CONFIG_KEY]: true } : {}),
+    ...(isFixed && !instance.isAdditional ? { [FIXED_IDENTITY_CONFIG_KEY]: true } : {}),
+    ...(instance.standbyRoutes ? { [STANDBY_CONFIG_KEY]: true } : {}),
     ...(isOfHeadless ? { [HEADLESS_SERVICE_CONFIG_KEY]: true } : {}),
   }
   const inbound = {
@@ -190,10 +199,13 @@ function proxyOf(instance: Instance, additional: readonly Instance[], context: R
  * consumes a virtual IP.
  */
 function namedPortsOf(
-  { pod, name, port, memberships, isCalled }: Instance,
+  { pod, name, port, memberships, standbyRoutes, isCalled }: Instance,
   context: RegistrationContext,
 ): readonly object[] {
-  const routes = memberships.flatMap(({ isFlat, routes }) =>
+  const served: readonly Pick<ServiceMembership, 'isFlat' | 'routes'>[] = standbyRoutes
+    ? [{ isFlat: false, routes: standbyRoutes }]
+    : memberships
+  const routes = served.flatMap(({ isFlat, routes }) =>
     isFlat || routes.length > 1 || routes[0]?.protocol ? routes : [],
   )
   const ports = routes

@@ -15,7 +15,7 @@ import type { InjectionSettings } from '../injection/injection-settings.ts'
 import { type PodMeshOptions, resolvePodMeshOptions } from '../injection/pod-options.ts'
 import { createServiceNameAuthorizer, type ServiceNameAuthorizer } from './pod-authorization.ts'
 import { chooseClientOnlyServiceName, choosePrimaryService, defaultFlatServiceName } from './pod-names.ts'
-import { isHeadless, type PodServiceMatch, type ServiceIndex } from './service-index.ts'
+import { isHeadless, isServiceIgnored, type PodServiceMatch, type ServiceIndex } from './service-index.ts'
 import {
   declaredContainerPorts,
   MAX_SERVICE_PORTS,
@@ -68,6 +68,8 @@ export interface PlannedServiceInstance {
   /** The pod's host name, if the pod can be called individually. */
   readonly host: string
   readonly memberships: readonly ServiceMembership[]
+  /** For a pod with a fixed identity: the ports that it keeps ready for a Service that does not select it. */
+  readonly standbyRoutes?: readonly PortMapping[]
 }
 
 export interface PodRegistrationPlan {
@@ -230,13 +232,15 @@ function qualifiedInstances(planning: Planning): Planned {
   const named = (name: string) => allowed.find(({ service }) => service.metadata.name === name)
   const preferred = choosePrimaryService(pod, allowed, rules.accountService)
   const names = options.services.map(
-    ({ name }) =>
+    ({ name }, index) =>
+      (index === 0 && options.identity) ||
       foldCase(name) ||
       preferred?.service.metadata.name ||
       chooseClientOnlyServiceName(pod, rules.accountService, isTaken),
   )
   for (const name of names) {
-    const denial = rules.qualifiedDenial(name, named(name) === undefined && isTaken(name))
+    // A Service that is created later must not take a running pod's identity away.
+    const denial = rules.qualifiedDenial(name, name !== options.identity && named(name) === undefined && isTaken(name))
     if (denial !== undefined) throw denial
   }
   const others = allowed.filter(({ service }) => !names.includes(service.metadata.name))
@@ -248,6 +252,8 @@ function qualifiedInstances(planning: Planning): Planned {
     const own = named(shortName)
     if (own !== undefined)
       return { ...serviceInstance(own, selected, hasOwnPort ? port : 0), ...envoyOf(options, index) }
+    if (shortName === options.identity)
+      return { ...identityInstance(shortName, selected, preferred, hasOwnPort), ...envoyOf(options, index) }
     const name = qualifiedName(namespace, shortName)
     const isCalled = preferred !== undefined || !isTaken(shortName)
     return {
@@ -256,11 +262,72 @@ function qualifiedInstances(planning: Planning): Planned {
       ...{ isCalled, problem: isCalled ? readinessProblem(pod) : notSelected(name) },
     }
   })
+  const additional = others.slice(0, room).map((selection) => serviceInstance(selection, selected, 0))
+  const standby = otherServicesOfRollout(selected, names).slice(0, room - additional.length)
   return {
-    instances: [...primaries, ...others.slice(0, room).map((selection) => serviceInstance(selection, selected, 0))],
+    instances: [...primaries, ...additional, ...standby.map((service) => standbyInstance(service, selected, 0))],
     warning:
       leftOut(reserved, 'the name is reserved') ??
       leftOut(others.slice(room), `a pod can belong to at most ${MAX_SERVICES_PER_POD} Services`),
+  }
+}
+
+/** Plans the instance of a fixed identity if no Service with that name selects the pod. */
+function identityInstance(
+  shortName: string,
+  planning: Planning,
+  preferred: PodServiceMatch | undefined,
+  hasOwnPort: boolean,
+): PlannedServiceInstance {
+  const { pod, options, services } = planning
+  const { namespace = '' } = pod.metadata
+  const { name: annotated = '', port = 0 } = options.services[0] ?? {}
+  const namesake = services.get(`${namespace}/${shortName}`)
+  if (namesake && !isServiceIgnored(namesake)) return standbyInstance(namesake, planning, hasOwnPort ? port : 0)
+  const name = qualifiedName(namespace, shortName)
+  // Explicit upstreams call a pod by the name in its annotation, and expect the port of its Service.
+  const target = annotated && !hasOwnPort && preferred ? mapServicePorts(preferred, pod)[0]?.target : 0
+  return {
+    name,
+    shortName,
+    index: 0,
+    isAdditional: false,
+    port: target || port,
+    service: undefined,
+    host: '',
+    memberships: [],
+    isCalled: !namesake,
+    problem: namesake ? standsBy(shortName) : readinessProblem(pod),
+    ...(namesake && { standbyRoutes: [] }),
+  }
+}
+
+const standsBy = (name: string): string =>
+  `is not selected by the Service "${name}", so it receives none of its traffic`
+
+/** The Services that select other revisions of the pod's workload. Their intentions apply to a canary too. */
+function otherServicesOfRollout({ pod, options, services, selecting, rules }: Planning, names: readonly string[]) {
+  if (options.identity === undefined) return []
+  const own = new Set(services.selecting(pod).map(({ service }) => service))
+  const related = selecting.slice(0, MAX_SERVICES_PER_POD).flatMap(({ service }) => services.ofSameRollout(service))
+  return [...new Set(related)]
+    .filter((service) => !own.has(service))
+    .filter((service) => !isServiceIgnored(service) && !names.includes(service.metadata.name))
+    .filter(({ metadata: { namespace = '', name } }) => !rules.isReserved(qualifiedName(namespace, name)))
+    .sort((a, b) => (a.metadata.name < b.metadata.name ? -1 : 1))
+}
+
+/** Plans an instance that gets no traffic but has the Service's ports, so that a switch changes no filter chain. */
+function standbyInstance(service: TrimmedKubeService, planning: Planning, mainTarget: number): PlannedServiceInstance {
+  const instance = serviceInstance({ service }, planning, mainTarget)
+  const standbyRoutes = instance.memberships.flatMap(({ routes }) => routes)
+  return {
+    ...instance,
+    memberships: [],
+    standbyRoutes,
+    host: '',
+    isCalled: false,
+    problem: standsBy(instance.shortName),
   }
 }
 

@@ -3,6 +3,7 @@
  */
 import { foldCase } from '#base'
 import { AnnotationReader } from '../injection/annotations.ts'
+import { ROLLOUT_HASH_LABEL } from '../injection/pod-identity.ts'
 import { SetMap } from './set-map.ts'
 import {
   type EndpointSlice,
@@ -45,6 +46,16 @@ const ageOf = ({ service: { metadata } }: PodServiceMatch): string => `${metadat
 const valuesOf = (names: readonly string[], labels: Readonly<Record<string, string>> = {}): string =>
   names.map((name) => (Object.hasOwn(labels, name) ? labels[name] : '?')).join(' ')
 
+/**
+ * A key that is equal for the Services of one rollout. Argo Rollouts adds a hash to their selectors, and Flagger appends
+ * `-primary` to a label's value.
+ */
+function rolloutKeyOf({ metadata, spec }: TrimmedKubeService): string {
+  const labels = Object.entries(spec?.selector ?? {}).filter(([name]) => name !== ROLLOUT_HASH_LABEL)
+  const terms = labels.map(([name, value]) => `${name}=${value.replace(/-primary$/, '')}`)
+  return `${metadata.namespace}/${terms.length === 0 ? metadata.name : terms.sort().join(' ')}`
+}
+
 /** The Services of one namespace whose selectors use the same label names. */
 interface SelectorGroup {
   readonly names: readonly string[]
@@ -55,6 +66,7 @@ export class ServiceIndex {
   readonly #services = new Map<string, TrimmedKubeService>()
   readonly #namespacesByName = new SetMap<string>()
   readonly #groups = new Map<string, Map<string, SelectorGroup>>()
+  readonly #byRollout = new SetMap<TrimmedKubeService>()
   readonly #slices = new SetMap<EndpointSlice>()
   /** The slices of Services without a selector, by `namespace/address`. */
   readonly #listing = new SetMap<EndpointSlice>()
@@ -88,10 +100,16 @@ export class ServiceIndex {
     return this.#slices.get(key)
   }
 
+  /** The Services that select the same workload as this one, in any of its revisions. */
+  ofSameRollout(service: TrimmedKubeService): readonly TrimmedKubeService[] {
+    return [...this.#byRollout.get(rolloutKeyOf(service))]
+  }
+
   add(service: TrimmedKubeService): void {
     const { namespace = '', name } = service.metadata
     this.#services.set(namespacedNameOf(service), service)
     this.#namespacesByName.add(name, namespace)
+    this.#byRollout.add(rolloutKeyOf(service), service)
     const names = Object.keys(service.spec?.selector ?? {}).sort()
     if (names.length === 0) {
       for (const slice of this.slicesOf(namespacedNameOf(service))) this.#list(slice)
@@ -107,6 +125,7 @@ export class ServiceIndex {
     const { namespace = '', name } = service.metadata
     this.#services.delete(namespacedNameOf(service))
     this.#namespacesByName.delete(name, namespace)
+    this.#byRollout.delete(rolloutKeyOf(service), service)
     for (const slice of this.slicesOf(namespacedNameOf(service))) this.#unlist(slice)
     const names = Object.keys(service.spec?.selector ?? {}).sort()
     const groups = this.#groups.get(namespace)

@@ -17,6 +17,7 @@ import {
   serviceScopedPortName,
   tcpPortsOf,
 } from './service-ports.ts'
+import { servicesSharingIntentions } from './shared-intentions.ts'
 import { type EndpointSlice, namespacedNameOf, podIPsOf, type TrimmedKubeService } from './trimmed-objects.ts'
 
 export interface ServiceRecordPlanInputs {
@@ -96,6 +97,7 @@ export function planServiceRecords(service: TrimmedKubeService, context: Service
       ...{ ID: namespacedNameOf(service) + (isFlat ? '/flat' : ''), Namespace: namespace, Name: name, Service },
       ClusterIPs: isFlat === isFlatOwner ? addresses : [],
       DialedDirectly: own.length > 0 && own.every(({ isDialedDirectly }) => isDialedDirectly),
+      SharesIntentionsWith: isFlat ? null : servicesSharingIntentions(Service, context.plans),
       SessionAffinity: sessionAffinity === 'ClientIP',
       TrafficDistribution: context.settings.zoneAwareRouting ? trafficDistribution : '',
       ...(isFlat ? flatFields(service, own, flatBefore, context.settings) : qualifiedFields(service, own, context)),

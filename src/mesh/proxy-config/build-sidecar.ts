@@ -19,7 +19,15 @@ import { msgpackToJsonObject } from '../opaque-config.ts'
 import type { UpstreamWithClusters } from './build-upstream.ts'
 import { telemetryCollectorUpstream } from './collector.ts'
 import { exposedChecks, exposedPaths } from './exposed.ts'
-import { intentionsForHeadlessService, isHeadlessServiceProxy } from './headless-intentions.ts'
+import { buildIntentionRules } from './intention-rules.ts'
+import {
+  applicationPortsOf,
+  hasFixedIdentity,
+  intentionsForHeadlessService,
+  intentionsForPodPort,
+  isHeadlessServiceProxy,
+  servicesDecidingPort,
+} from './port-intentions.ts'
 import {
   buildPublicListener,
   isPermissiveMtls,
@@ -170,20 +178,42 @@ export function resolveEnvoyExtensions(
 
 /**
  * Returns the intentions to enforce for one of a sidecar's services. For a headless Service, the result also depends on
- * the sidecar's other services (see headless-intentions.ts).
+ * the sidecar's other services (see port-intentions.ts).
  */
 function intentionsOf(own: InboundServiceInputs, inputs: SidecarInputs): InboundServiceInputs['intentions'] {
   if (!isHeadlessServiceProxy(own.proxy)) return own.intentions
-  const podService = (each: InboundServiceInputs) => ({ ...each, extensions: resolveEnvoyExtensions(each) })
-  const others = [inputs, ...(inputs.additional ?? [])].filter((each) => each !== own)
-  return intentionsForHeadlessService(podService(own), others.map(podService), inputs.defaultAllow)
+  return intentionsForHeadlessService(podService(own), otherServices(own, inputs), inputs.defaultAllow)
+}
+
+const podService = (inputs: InboundServiceInputs) => ({ ...inputs, extensions: resolveEnvoyExtensions(inputs) })
+
+const otherServices = (own: InboundServiceInputs, sidecar: SidecarInputs) =>
+  [sidecar, ...(sidecar.additional ?? [])].filter((each) => each !== own).map(podService)
+
+/** Gives each port of a service the rules that it shares with the pod's identity and the other services on the port. */
+function withPortPolicies(
+  service: InboundService,
+  inputs: InboundServiceInputs,
+  sidecar: SidecarInputs,
+): InboundService {
+  const [own, others] = [podService(inputs), otherServices(inputs, sidecar)]
+  const PortPolicies = applicationPortsOf(own).map((Port) => {
+    const providers = [own, ...servicesDecidingPort(others, Port)].flatMap(({ jwtProviders = [] }) => jwtProviders)
+    return {
+      Port,
+      Rules: buildIntentionRules(sidecar.trustDomain, intentionsForPodPort(own, others, Port, sidecar.defaultAllow)),
+      JwtProviders: [...new Map(providers.map((each) => [each.Name, each])).values()],
+    }
+  })
+  const { Rules, JwtProviders } = PortPolicies[0] ?? service.Public
+  return { ...service, Public: { ...service.Public, Rules, JwtProviders }, PortPolicies }
 }
 
 /** Builds the inbound config of one service. The proxy mode is the same for all services of a sidecar. */
 function inboundService(own: InboundServiceInputs, sidecar: SidecarInputs): InboundService {
   const { datacenter, trustDomain, node, mesh, defaultAllow } = sidecar
   const all = { datacenter, trustDomain, node, mesh, defaultAllow, ...own, intentions: intentionsOf(own, sidecar) }
-  return {
+  const service = {
     ProxyID: own.proxy.ID,
     Service: own.proxy.Proxy.DestinationServiceName,
     Leaf: own.leaf,
@@ -191,6 +221,7 @@ function inboundService(own: InboundServiceInputs, sidecar: SidecarInputs): Inbo
     Public: buildPublicListener(all, sidecar.transparent !== undefined),
     Config: msgpackToJsonObject(mergeOpaqueProxyConfig(all)),
   }
+  return hasFixedIdentity(sidecar.proxy) ? withPortPolicies(service, own, sidecar) : service
 }
 
 /** Lists the configured settings that a proxy config cannot express. */

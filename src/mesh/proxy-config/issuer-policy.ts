@@ -8,6 +8,7 @@
 import { ObjectIdentityMemo } from '#base'
 import { Intention } from '#codec'
 import { deepFreeze } from '../entries/deep-freeze.ts'
+import { mapInboundRules } from './inbound-policies.ts'
 import { buildIntentionRules } from './intention-rules.ts'
 import type { ProxyConfig } from './proxy-config.ts'
 import type {
@@ -49,7 +50,7 @@ export function withIssuerPolicy(config: ProxyConfig, IssuerPolicy: ProxyIssuerP
     config.Clusters.map((cluster) => withTrustedEndpoints(cluster, IssuerPolicy)),
   )
   if (config.Kind !== 'connect-proxy') return { ...config, IssuerPolicy, Clusters }
-  const guarded = (service: InboundService) => ({ ...service, Public: denying(service.Public) })
+  const guarded = (service: InboundService) => mapInboundRules(service, denying)
   const [first, ...others] = config.Services
   const Services = services.get([config.Services, IssuerPolicy], () => [guarded(first), ...others.map(guarded)])
   return { ...config, IssuerPolicy, Clusters, Services }

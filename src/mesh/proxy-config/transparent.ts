@@ -280,7 +280,7 @@ function dialablePodPorts(
 /**
  * Assigns each pod IP and port to the oldest callable service that serves the port. ClusterIP Services are preferred to
  * headless Services: if a caller has L7 permissions on the ClusterIP Service, the headless Service denies that caller
- * (see headless-intentions.ts).
+ * (see port-intentions.ts).
  */
 function podRules(
   context: UpstreamContext,

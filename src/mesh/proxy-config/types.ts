@@ -70,7 +70,12 @@ export interface InboundService extends Pick<SidecarConfig, 'ProxyID' | 'Service
   /** Envoy extensions, in the order in which they are applied. */
   readonly Extensions: readonly ProxyExtension[]
   readonly Public: PublicListener
+  /** Set for a pod with a fixed identity. `Public.Rules` then covers only the main port; see inboundPolicyOf(). */
+  readonly PortPolicies?: readonly PortPolicy[]
 }
+
+/** The intention rules of one application port. */
+export type PortPolicy = Pick<PublicListener, 'Port' | 'Rules' | 'JwtProviders'>
 
 /** A proxy's leaf certificate and private key, as PEM. */
 export interface ProxyLeafCertificate {

@@ -65,6 +65,8 @@ export interface ServicesReader {
    * write no tombstone when an instance drops out of this set.
    */
   ofMesh(): readonly NodeService[]
+  /** The sidecars of pods whose identity has changed while they ran. */
+  renamed(): readonly NodeService[]
   /**
    * Sorted service names, each with its instances' tags in first-seen order. Watches fire only when names or tags
    * change.
@@ -222,6 +224,11 @@ function servicesReads(source: ReadSource): ServicesReader {
       const { services } = source.tables()
       source.see(services.allTopic())
       return rowValues(services.rows)
+    },
+    renamed() {
+      const { services } = source.tables()
+      source.see(services.bucketTopic('renamed', ''))
+      return rowValues(services.bucket('renamed', ''))
     },
     ofMesh() {
       const { services } = source.tables()

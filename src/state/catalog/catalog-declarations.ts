@@ -64,6 +64,7 @@ export const servicesTable: TableDeclaration<NodeService> = {
     // This secondary index lists all mesh instances under a single value. The index shares the table's tombstone slot,
     // which every deletion writes anyway.
     mesh: { of: ({ Kind, Connect }) => (Kind !== '' || Connect.Native ? [''] : []), slot: () => 'services' },
+    renamed: { of: ({ Proxy: { Config } }) => (Config?.['earlier_identities'] ? [''] : []), slot: () => 'services' },
   },
   slots: (key) => [`services.node:${firstKeySegment(key)}`],
   compact: (service) => {

@@ -12,6 +12,7 @@ import { hash } from 'node:crypto'
 import {
   deniesPreviouslyAllowedCaller,
   type InboundIntentionPolicy,
+  inboundPolicyOf,
   isL7Protocol,
   type ProxyConfig,
   type SidecarConfig,
@@ -67,11 +68,11 @@ function l4Services(proxyConfig: EnforcingConfig): readonly L4Service[] {
     }))
   }
   const ports = servedInboundPorts(proxyConfig).filter(({ protocol }) => !isL7Protocol(protocol))
-  const services = [...Map.groupBy(ports, ({ service }) => service)].map(([{ Service, Public, Config }, own]) => ({
-    service: Service,
-    said: Public,
+  const services = [...Map.groupBy(ports, (port) => inboundPolicyOf(port).name)].map(([service, own]) => ({
+    service,
+    said: inboundPolicyOf(own[0]!).listener,
     clusters: own.map(inboundPortClusterName),
-    isGraceful: hasGracefulDefaultDeny(Config),
+    isGraceful: hasGracefulDefaultDeny(own[0]!.service.Config),
   }))
   // Sort by name, so that the route table's version does not change when a different service becomes the sidecar's
   // primary service.

@@ -4,6 +4,7 @@
 import {
   type InboundPort,
   type InboundService,
+  inboundPolicyOf,
   isL7Protocol,
   KEEP_HTTP_VERSION_CONFIG_KEY,
   type PublicListener,
@@ -78,7 +79,8 @@ const plaintextChain = (port: InboundPort): FilterChain => ({
 /** The filter chain for mTLS connections to one port. */
 function meshChain(proxyConfig: SidecarConfig, port: InboundPort): FilterChain {
   const { TLS, TrustDomain } = proxyConfig
-  const { Public, Service } = port.service
+  const { Service } = port.service
+  const Public = inboundPolicyOf(port).listener
   const listener = { ...Public, Protocol: port.protocol, Untimed: port.isUntimed }
   const callers = isL7Protocol(port.protocol)
     ? anyServiceSanMatchers(TrustDomain)

@@ -10,6 +10,7 @@ import {
   type DatacenterIssuerCa,
   type InboundIntentionPolicy,
   IntentionDecisionTable,
+  inboundPoliciesOf,
   type ProxyConfig,
   type ProxyIssuerPolicy,
   parseServiceSpiffeId,
@@ -77,14 +78,19 @@ export const trustAllIssuers = (socket: TransportSocket): TransportSocket => tru
  * The check is in the TLS handshake because no other check runs before a server-first protocol sends its greeting, and
  * because Envoy 1.36 has no other way to check issuers at L4.
  */
-export function trustAllowedCallerIssuers(config: MeshTlsProxyConfig, socket: TransportSocket): TransportSocket {
+export function trustAllowedCallerIssuers(
+  config: MeshTlsProxyConfig,
+  socket: TransportSocket,
+  policyNameOf: (service: string) => string,
+): TransportSocket {
   const leaf = commonTlsContextOf(socket)?.tls_certificate_sds_secret_configs?.[0]?.name
   const [service] = callerPolicies(config).find(([name]) => leafSecretName(name) === leaf) ?? []
-  return trusting(socket, service === undefined ? ALL_ISSUERS : callersSecretName(service))
+  return trusting(socket, service === undefined ? ALL_ISSUERS : callersSecretName(policyNameOf(service)))
 }
 
 function callerPolicies(config: MeshTlsProxyConfig): readonly (readonly [service: string, InboundIntentionPolicy])[] {
-  if (config.Kind === 'connect-proxy') return config.Services.map(({ Service, Public }) => [Service, Public])
+  if (config.Kind === 'connect-proxy')
+    return config.Services.flatMap(inboundPoliciesOf).map(({ name, listener }) => [name, listener])
   return config.Kind === 'terminating-gateway' ? config.Services.map((service) => [service.Name, service]) : []
 }
 

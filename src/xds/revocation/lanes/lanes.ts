@@ -6,7 +6,8 @@
  * Failing the health check of a lane's cluster closes that caller's connections and streams, and no others. ledger.ts
  * decides which lanes exist. Reasons and costs: docs/decisions/0015-revocation.md.
  */
-import type { ProxyConfig } from '#mesh'
+import { inboundPoliciesOf, type ProxyConfig } from '#mesh'
+import { chainPolicyName } from '../../resources/inbound/chain-policies.ts'
 import { hasEscapeHatch } from '../../resources/inbound/inbound-groups.ts'
 import {
   distinctByName,
@@ -56,7 +57,9 @@ export const laneCheckRoutes = (failing: readonly { readonly serial: number }[])
 function policiesOf(config: EnforcingConfig): ReadonlyMap<string, ServicePolicy> {
   const services =
     config.Kind === 'connect-proxy'
-      ? config.Services.map(({ Service, Public, Config }) => [Service, Public, Config] as const)
+      ? config.Services.flatMap((service) =>
+          inboundPoliciesOf(service).map(({ name, listener }) => [name, listener, service.Config] as const),
+        )
       : config.Services.map((service) => [service.Name, service, config.Config] as const)
   return new Map(
     services.map(([name, intentions, own]) => [name, { intentions, isGraceful: hasGracefulDefaultDeny(own) }]),
@@ -108,8 +111,10 @@ function redirect(config: EnforcingConfig, resources: ProxyResources, services: 
   }
   const constant = (chain: FilterChain): FilterChain => {
     const leaf = commonTlsContextOf(chain.transport_socket)?.tls_certificate_sds_secret_configs?.[0]?.name
-    const [service, terminal] = [serviceByLeaf.get(leaf ?? ''), chain.filters?.at(-1)]
-    if (service === undefined || !terminal) return chain
+    const [owner, terminal] = [serviceByLeaf.get(leaf ?? ''), chain.filters?.at(-1)]
+    if (owner === undefined || !terminal) return chain
+    // For its lanes, a port with its own rules counts as a service.
+    const service = chainPolicyName(config, owner, chain)
     const rds = connectionManagerOf(terminal)?.rds
     if (rds) {
       serviceByRoutes.set(rds.route_config_name, service)

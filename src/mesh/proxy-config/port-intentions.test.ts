@@ -7,8 +7,8 @@ import { isWildcardName, seededRandom } from '#base'
 import { ConnectProxyConfig, Intention, IntentionPermission, JwtRequirement, NodeService } from '#codec'
 import { intentionPrecedence } from '../entries/intentions.ts'
 import { evaluateIntentions } from '../intentions/view.ts'
-import { intentionsForHeadlessService, type PodService } from './headless-intentions.ts'
 import { buildIntentionRules, MIGRATION_ALIAS_DESCRIPTION } from './intention-rules.ts'
+import { intentionsForHeadlessService, type PodService } from './port-intentions.ts'
 
 const EFFECTS = {
   allow: { Action: 'allow' },

@@ -1,9 +1,11 @@
 /**
- * Prevents callers from using a headless Service to bypass the intentions of the pod's other services. Most
- * StatefulSets have a headless Service and a ClusterIP Service on the same port, and operators write intentions only
- * for the ClusterIP Service.
+ * Decides the calls to a pod port that several Services share, so that a caller cannot bypass a restriction through
+ * another Service, and a canary's Service needs no intentions. For a pod without a fixed identity, only a headless
+ * Service inherits, and only restrictions.
  *
  * The result is an ordinary list of intentions, so RBAC filters, SAN matchers and revocation need no special case.
+ *
+ * Reasons: docs/decisions/0025-fixed-pod-identity.md.
  */
 import { isDeepStrictEqual } from 'node:util'
 import { foldCase, intentionWildcardRank, isWildcardName, matchingIntentionPatterns } from '#base'
@@ -12,7 +14,7 @@ import { intentionPrecedence } from '../entries/intentions.ts'
 import { targetsOutboundListeners } from '../extensions/parse-extension.ts'
 import { compareIntentionPrecedence, pickHighestPrecedenceRule } from '../intentions/view.ts'
 import { namedPorts } from '../named-ports.ts'
-import { HEADLESS_SERVICE_CONFIG_KEY } from '../pod-registration.ts'
+import { FIXED_IDENTITY_CONFIG_KEY, HEADLESS_SERVICE_CONFIG_KEY } from '../pod-registration.ts'
 import { MIGRATION_ALIAS_DESCRIPTION } from './intention-rules.ts'
 import type { ProxyExtension } from './types.ts'
 
@@ -42,11 +44,9 @@ export function intentionsForHeadlessService(
   others: readonly PodService[],
   defaultAllow: boolean,
 ): readonly Intention[] {
-  const ports = portsOf(own)
-  const siblings = others.filter((other) => portsOf(other).some((port) => ports.includes(port)))
-  const isGuarded = siblings.some(({ extensions }) =>
-    extensions.some((each) => isGuard(each) && !own.extensions.some((same) => isDeepStrictEqual(same, each))),
-  )
+  const ports = applicationPortsOf(own)
+  const siblings = others.filter((other) => applicationPortsOf(other).some((port) => ports.includes(port)))
+  const isGuarded = siblings.some((each) => hasOtherGuard(each, own))
   const exact = siblings.map(({ intentions }) => intentions.filter(hasExactDestination))
   if (!isGuarded && !exact.flat().some(restricts)) return own.intentions
 
@@ -58,10 +58,73 @@ export function intentionsForHeadlessService(
     const isRestricted = isGuarded || ofSiblings.some((each) => restricts(each.winner(source, datacenter)))
     return isRestricted ? DENY : (found ?? byDefault)
   }
+  return tabulate(own, exact.flat(), decide, { byDefault, keepsOrigins: false })
+}
 
-  // A matching intention cannot fall through to one with lower precedence, so compute the final decision for each class
-  // of callers. Start with the broadest class, and add an intention for a narrower class only if its decision differs.
-  const all = [...own.intentions, ...exact.flat()].filter(({ SourcePeer }) => SourcePeer === '')
+/** Whether a sidecar's primary registration is the fixed identity of a pod. */
+export const hasFixedIdentity = (proxy: NodeService): boolean =>
+  proxy.Proxy.Config?.[FIXED_IDENTITY_CONFIG_KEY] === true
+
+/** Returns the services that have a say in the calls to a port: the identity, and those that serve the port. */
+export const servicesDecidingPort = <T extends PodService>(services: readonly T[], port: number): readonly T[] =>
+  services.filter((each) => hasFixedIdentity(each.proxy) || applicationPortsOf(each).includes(port))
+
+/**
+ * Returns the intentions that a pod with a fixed identity enforces for one port of one service. Only intentions with an
+ * exact destination are inherited.
+ */
+export function intentionsForPodPort(
+  own: PodService,
+  others: readonly PodService[],
+  port: number,
+  defaultAllow: boolean,
+): readonly Intention[] {
+  const siblings = servicesDecidingPort(others, port).map((service) => ({
+    service,
+    isOnPort: applicationPortsOf(service).includes(port),
+    exact: new BySource(service.intentions.filter(hasExactDestination)),
+  }))
+  const isGuarded = siblings.some(({ service, isOnPort }) => isOnPort && hasOtherGuard(service, own))
+  const inherited = siblings.flatMap(({ exact }) => exact.all())
+  const takesAllows = !own.intentions.some(hasExactDestination)
+  if (!isGuarded && !inherited.some((each) => takesAllows || restricts(each))) return own.intentions
+
+  const usual = new BySource(own.intentions)
+  const byDefault = defaultAllow ? ALLOW : DENY
+  const decide = (source: string, datacenter: string): Intention => {
+    const found = usual.winner(source, datacenter)
+    const isOwn = found !== undefined && hasExactDestination(found)
+    if (isGuarded && !isOwn) return DENY
+    const verdicts = siblings.flatMap(({ exact, isOnPort }) => {
+      const verdict = exact.winner(source, datacenter)
+      // `*` and L7 permissions describe the identity's own ports. They must not void the intentions of a metrics Service.
+      return verdict && (isOnPort || !isOwn || deniesByName(verdict)) ? [verdict] : []
+    })
+    const base = (takesAllows ? verdicts[0] : undefined) ?? found ?? byDefault
+    const all = [...verdicts, base]
+    const denial = all.find(({ Action }) => Action === 'deny')
+    if (denial) return denial
+    const [first = base, ...further] = all.filter(restricts)
+    // One intention cannot express that a request must pass two different lists of permissions.
+    return further.every((each) => isDeepStrictEqual(effectOf(each), effectOf(first))) ? first : DENY
+  }
+  return tabulate(own, inherited, decide, { byDefault, keepsOrigins: true })
+}
+
+/**
+ * Turns a decision function into intentions. A matching intention cannot fall through to one with lower precedence, so
+ * each class of callers gets its final decision, starting with the broadest class.
+ *
+ * @param keepsOrigins - whether intentions stay even if they change no decision. Revocation needs them to tell a caller
+ *   that is allowed by name from the callers that lose access when a wildcard goes.
+ */
+function tabulate(
+  own: PodService,
+  inherited: readonly Intention[],
+  decide: (source: string, datacenter: string) => Intention,
+  { byDefault, keepsOrigins }: { readonly byDefault: Intention; readonly keepsOrigins: boolean },
+): readonly Intention[] {
+  const all = [...own.intentions, ...inherited].filter(({ SourcePeer }) => SourcePeer === '')
   const names = new Map(['*', ...all.map(({ SourceName }) => SourceName)].map((name) => [foldCase(name), name]))
   const datacenters = new Set(['', ...all.map(({ SourceDatacenter }) => SourceDatacenter)])
   const mainNames = new Set([
@@ -69,23 +132,35 @@ export function intentionsForHeadlessService(
     ...all.filter((each) => !isAlias(each)).map(({ SourceName }) => foldCase(SourceName)),
   ])
   const DestinationName = own.proxy.Proxy.DestinationServiceName
-  const result = new BySource([])
+  const result = new BySource(keepsOrigins ? own.intentions.filter((each) => !hasExactDestination(each)) : [])
   for (const SourceName of [...names.values()].sort((a, b) => intentionWildcardRank(b) - intentionWildcardRank(a))) {
     const Precedence = intentionPrecedence(SourceName, DestinationName)
     // Preserve the description that marks a source as an alias, so that removing the alias after a name migration does
     // not close connections.
     const Description = mainNames.has(foldCase(SourceName)) ? '' : MIGRATION_ALIAS_DESCRIPTION
     for (const SourceDatacenter of datacenters) {
-      const effect = effectOf(decide(SourceName, SourceDatacenter))
-      if (isDeepStrictEqual(effect, effectOf(result.winner(SourceName, SourceDatacenter) ?? byDefault))) continue
+      const decision = decide(SourceName, SourceDatacenter)
+      const effect = effectOf(decision)
+      const isOrigin =
+        hasExactDestination(decision) &&
+        foldCase(decision.SourceName) === foldCase(SourceName) &&
+        decision.SourceDatacenter === SourceDatacenter
+      const isImplied = isDeepStrictEqual(effect, effectOf(result.winner(SourceName, SourceDatacenter) ?? byDefault))
+      if (isImplied && !(keepsOrigins && isOrigin)) continue
       result.add(Intention.of({ ...effect, SourceName, SourceDatacenter, DestinationName, Precedence, Description }))
     }
   }
   return result.all()
 }
 
-const portsOf = ({ proxy }: PodService): readonly number[] =>
-  [proxy.Proxy.LocalServicePort, ...namedPorts(proxy).map(({ Port }) => Port)].filter((port) => port > 0)
+/** The application ports of a sidecar registration, the main port first. */
+export const applicationPortsOf = ({ proxy }: Pick<PodService, 'proxy'>): readonly number[] =>
+  [...new Set([proxy.Proxy.LocalServicePort, ...namedPorts(proxy).map(({ Port }) => Port)])].filter((port) => port > 0)
+
+const hasOtherGuard = ({ extensions }: PodService, own: PodService): boolean =>
+  extensions.some((each) => isGuard(each) && !own.extensions.some((same) => isDeepStrictEqual(same, each)))
+
+const deniesByName = ({ Action, SourceName }: Intention): boolean => Action === 'deny' && !isWildcardName(SourceName)
 
 const isGuard = ({ Name, Required, Arguments }: ProxyExtension): boolean =>
   Required && GUARDS.includes(Name) && !targetsOutboundListeners({ Name, Arguments })
