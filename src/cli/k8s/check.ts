@@ -10,15 +10,23 @@ export const command: Command = {
   help: `Runs the checks of \`hanse k8s status\`, then checks each pod in the mesh: whether the pod's Envoy is connected to a server,
 accepts its xDS configuration, and matches the sidecar that would be injected into new pods. Also finds pods that are stuck
 in Init, pods that should have a sidecar but have none, pods whose service name does not include their namespace yet, and
-service names that several namespaces share. Suggests a fix for each problem.`,
+service names that several namespaces share. Warns of callers outside the mesh that sidecars refuse, and of NetworkPolicies that
+block the mesh. Suggests a fix for each problem.
+
+With -preview, examines one namespace instead, which need not have joined the mesh: lists each workload's identity, each
+port's protocol, and what breaks in the mesh.`,
   exits: { 1: 'a problem was found' },
   flags: {
     ...KUBERNETES_CLUSTER_FLAGS,
     release: { kind: 'string', value: 'name', help: 'Name of the Helm release, if the namespace has several' },
+    preview: { kind: 'string', value: 'namespace', help: 'Show what joining the mesh means for this namespace' },
   },
   async run(context) {
-    const { checkClusterStatus } = await import('#kubernetes')
+    const { checkClusterStatus, previewNamespace } = await import('#kubernetes')
     const tools = await createKubectlAndHelm(context)
+    const namespace = context.flags.string('preview')
+    if (namespace)
+      return printFindings(await previewNamespace(namespace, context.flags.string('release'), tools), context.print)
     const options = { pods: true }
     const findings = await checkClusterStatus(tools, context.flags.string('release'), systemClock.wallMs(), options)
     return printFindings(findings, context.print)

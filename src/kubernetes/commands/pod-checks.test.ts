@@ -57,6 +57,25 @@ test("a stuck pod is explained by the controller's Event, the controller's rules
   assert.match(waiting, /reports: connection refused => .*kubectl --context dc1 logs waiting --namespace a --container/)
 })
 
+test("API gateways in other namespaces are checked, unless they belong to another release's servers", async () => {
+  const cluster = new FakeCluster()
+  const gateway = (key: string, servers: string) =>
+    podIn('Running', key, { spec: { initContainers: [{ name: 'init', command: [`consul-server.${servers}.svc`] }] } })
+  cluster.apiGatewayPods = [gateway('a/edge-1', 'consul'), gateway('b/edge-2', 'other')]
+  assert.match(await check(cluster), /^problem pod a\/edge-1: Envoy is not connected[^\n]*$/)
+})
+
+test('a LoadBalancer in front of injected pods is one warning', async () => {
+  const cluster = new FakeCluster({ qualifiedNames: true })
+  cluster.pods = [1, 2].map((at) => podIn('Running', `a/web-${at}`, { owner: { kind: 'StatefulSet', name: 'web' } }))
+  cluster.objects['services'] = [testService('a/web', undefined, { type: 'LoadBalancer' })]
+  cluster.proxies = [1, 2].map((at) => ({ ID: `web-${at}-web-sidecar-proxy`, Service: 'a_web' }))
+  assert.match(
+    await check(cluster),
+    /^ok .*\nwarning Service a\/web: .*port 8080 of StatefulSet a\/web .*LoadBalancer[^\n]*$/,
+  )
+})
+
 test('a flat name that namespaces share is one warning', async () => {
   const cluster = new FakeCluster()
   cluster.pods = ['staging/orders-1', 'prod/orders-2'].map((key) => podIn('Running', key, { isFlat: true }))

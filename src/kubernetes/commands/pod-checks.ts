@@ -22,8 +22,12 @@ import {
   isPodActive,
   listInjectedPods,
   listObjects,
+  listObjectsIfAllowed,
   loadDesiredCatalogModel,
 } from './mesh-pods.ts'
+import { checkBlockedCalls } from './preview/blocked-calls.ts'
+import { membersOf } from './preview/members.ts'
+import { ObjectReader } from './preview/reader.ts'
 import { execInServerPod, type ServerExecTarget } from './server-exec.ts'
 import { checkUninjectedPods, RESTART_HINT } from './uninjected-pods.ts'
 import {
@@ -60,7 +64,7 @@ export async function checkMeshPods(
   // Read the pods before the proxies. A pod that starts in between would otherwise seem to have no Envoy.
   const [injected, gateways, uninjected] = await Promise.all([
     isInjecting ? listInjectedPods(settings, tools) : NO_PODS,
-    listObjects<MeshPod>(tools, 'pods', '--selector', `${GATEWAY_SELECTOR},release=${settings.release}`),
+    listGatewayPods(settings, tools),
     isInjecting ? checkUninjectedPods(settings, tools) : [],
   ])
   const result = await execInServerPod('hanse connect status -format json', target, tools)
@@ -100,7 +104,28 @@ export async function checkMeshPods(
   ]
 }
 
-/** Reports pods that the controller rejects, pods stuck in Init, service name clashes and Service errors. */
+/** Lists the release's gateway pods. An API gateway may run in the namespace of its Gateway. */
+async function listGatewayPods(
+  { name, namespace, release }: ControllerSettings,
+  tools: ClusterTools,
+): Promise<readonly MeshPod[]> {
+  const [here, anywhere] = await Promise.all([
+    listObjects<MeshPod>(tools, 'pods', '--selector', `${GATEWAY_SELECTOR},release=${release}`),
+    listObjectsIfAllowed<MeshPod>(
+      tools,
+      'pods',
+      ...ALL_NAMESPACES_ARGS,
+      '--selector',
+      `component=api-gateway,release=${release}`,
+    ),
+  ])
+  // A release in another namespace may have the same name, so compare the servers that the pod connects to.
+  const isOwn = ({ spec }: MeshPod) =>
+    JSON.stringify(spec.initContainers ?? []).includes(`${name}-server.${namespace}.svc`)
+  return [...here, ...anywhere.filter((pod) => pod.metadata.namespace !== namespace && isOwn(pod))]
+}
+
+/** Reports pods that the controller rejects, pods stuck in Init, name clashes, Service errors and blocked calls. */
 async function registrationFindings(
   pods: readonly MeshPod[],
   isConnected: (pod: MeshPod) => boolean,
@@ -128,7 +153,9 @@ async function registrationFindings(
     if (rejection !== undefined) return [{ level: 'problem', what, ...rejection }]
     return plan?.warning === undefined ? [] : [{ level: 'warning', what, ...errorToPodDiagnosis(plan.warning) }]
   })
-  return [...(await Promise.all(ofPods)).flat(), ...serviceFindings(model)]
+  const reader = new ObjectReader(tools, ALL_NAMESPACES_ARGS)
+  const blocked = checkBlockedCalls(membersOf(pods, model, settings.injection), settings, reader)
+  return [...(await Promise.all([...ofPods, blocked])).flat(), ...serviceFindings(model)]
 }
 
 /**

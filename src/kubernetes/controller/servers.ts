@@ -24,7 +24,7 @@ import type { KubeSecretStore } from './secrets/secrets.ts'
 import { type ControllerSettings, isInstalledAsSecondary, joinsByInvitation, type SecretKeyRef } from './settings.ts'
 
 /** The servers' xDS port. */
-const GRPC_PORT = 8502
+export const GRPC_PORT = 8502
 
 /**
  * Returns the addresses, CA and auth method that pods use for login and xDS.

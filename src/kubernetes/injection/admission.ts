@@ -55,7 +55,7 @@ export function admitPod(written: InjectablePod, namespace: string, context: Inj
 }
 
 /** Returns the pod with its sidecar, and any warnings. @throws if the pod must be rejected */
-function inject(pod: InjectablePod, context: InjectionContext) {
+export function inject(pod: InjectablePod, context: InjectionContext) {
   const { settings, servers, labelsOf, annotationsOf } = context
   const { namespace = '' } = pod.metadata
   const identity = recordsIdentity(settings) ? derivePodIdentity(pod, context.accountService).name : undefined

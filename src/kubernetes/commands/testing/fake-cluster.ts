@@ -22,7 +22,10 @@ export class FakeCluster extends ClusterTools {
   readonly objects: Record<string, KubeObject[]> = {}
   /** The `kubectl` and `helm` subcommands that change something. */
   readonly changes: string[] = []
+  /** kubectl's error message for a resource. */
+  readonly failures: Record<string, string> = {}
   pods: MeshPod[] = []
+  apiGatewayPods: MeshPod[] = []
   proxies: { readonly ID: string; readonly Service: string }[] = []
   log = ''
   /** Answers the other commands that run in a server. */
@@ -61,7 +64,10 @@ export class FakeCluster extends ClusterTools {
     if (kind === 'configmaps')
       return list([{ metadata: {}, data: { 'controller.json': JSON.stringify(this.settings) } }])
     if (kind === 'pod') return JSON.stringify(pods.find(({ metadata }) => metadata.name === name)) ?? ''
+    if (kind in this.failures) throw new Error(this.failures[kind])
     if (kind !== 'pods') return list((this.objects[kind] ?? []).filter(isHere))
+    if (selector === '') return list(pods)
+    if (selector.startsWith('component=api-gateway')) return list(this.apiGatewayPods)
     if (selector.includes('component')) return list(selector.includes('component=server') ? [SERVER] : [])
     if (!selector.startsWith('!')) return list(pods.filter(isInjected))
     const line = ({ metadata: { namespace, name, deletionTimestamp, labels, annotations }, spec }: MeshPod) =>

@@ -1,0 +1,55 @@
+/**
+ * Reads the custom resources and namespace labels that decide a port's protocol, and whether it accepts plaintext.
+ */
+import type { KubeObject } from '../../api/kube-api.ts'
+import type { ControllerSettings } from '../../controller/settings.ts'
+import { CONSUL_API_GROUP, type Condition } from '../../definitions/custom-resources.ts'
+import { PORT_EXCEPTIONS, type PortException } from '../../definitions/port-exceptions.ts'
+import type { Member } from './members.ts'
+import type { ObjectReader } from './reader.ts'
+
+interface Resource extends KubeObject {
+  readonly status?: { readonly conditions?: readonly Condition[] }
+}
+
+/** A ServiceDefaults or a ProxyDefaults. */
+interface Defaults extends Resource {
+  readonly spec?: {
+    readonly protocol?: string
+    readonly mutualTLSMode?: string
+    readonly config?: { readonly protocol?: string }
+  }
+}
+
+/** The resources that are in effect. */
+export interface Configured {
+  readonly exceptions: readonly PortException[]
+  readonly proxyDefaults: Defaults['spec']
+  readonly serviceDefaults: (member: Member, shortName: string) => Defaults['spec']
+  readonly namespaceOf: (name: string) => KubeObject['metadata'] | undefined
+}
+
+const isSynced = ({ status }: Resource): boolean =>
+  status?.conditions?.some((each) => each.type === 'Synced' && each.status === 'True') === true
+
+/** Reads this cluster's resources. Config entries that were written elsewhere are not included. */
+export async function readConfigured(reader: ObjectReader, settings: ControllerSettings): Promise<Configured> {
+  const synced = async <T extends Resource>(plural: string, scope?: readonly string[]) =>
+    (await reader.list<T>(`${plural}.${CONSUL_API_GROUP}`, scope)).filter(isSynced)
+  const [exceptions, ofServices, [ofProxies], namespaces] = await Promise.all([
+    synced<PortException>(PORT_EXCEPTIONS.plural),
+    synced<Defaults>('servicedefaults'),
+    synced<Defaults>('proxydefaults', ['--namespace', settings.namespace]),
+    reader.list<KubeObject>('namespaces', []),
+  ])
+  const byName = new Map(namespaces.map(({ metadata }) => [metadata.name, metadata]))
+  return {
+    exceptions,
+    proxyDefaults: ofProxies?.spec,
+    serviceDefaults: ({ namespace, options }, name) =>
+      ofServices.find(
+        ({ metadata }) => metadata.name === name && (metadata.namespace === namespace || !options.hasQualifiedNames),
+      )?.spec,
+    namespaceOf: (name) => byName.get(name),
+  }
+}

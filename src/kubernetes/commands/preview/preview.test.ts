@@ -1,0 +1,137 @@
+/**
+ * Tests what `hanse k8s check -preview` says about a namespace that has not joined the mesh.
+ */
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import { AUDIT_LABEL } from '../../definitions/port-exceptions.ts'
+import { testService } from '../../registration/testing/cluster-fixture.ts'
+import { FakeCluster, podIn } from '../testing/fake-cluster.ts'
+import { previewNamespace } from './preview.ts'
+
+const POLICIES = 'networkpolicies.networking.k8s.io'
+const object = (name: string, fields: object, namespace = 'shop') => ({ metadata: { name, namespace }, ...fields })
+
+/** Two replicas of the Deployment `web-v1`, behind the Service `web`. */
+function shop({ annotations = {}, type = 'ClusterIP', defaults = '0.3' } = {}): FakeCluster {
+  const cluster = new FakeCluster({
+    qualifiedNames: true,
+    transparentProxy: true,
+    allowAuditMode: true,
+    allowPortExceptions: true,
+  })
+  Object.assign(cluster.settings, { defaults })
+  cluster.pods = ['a', 'b'].map((suffix) => {
+    const pod = podIn('Running', `shop/web-${suffix}`, {
+      ports: { http: 8080, metrics: 9100 },
+      owner: { kind: 'ReplicaSet', name: 'web-v1-5d9' },
+    })
+    return { ...pod, metadata: { ...pod.metadata, annotations, labels: { app: 'web', 'pod-template-hash': '5d9' } } }
+  })
+  cluster.objects['services'] = [
+    testService(
+      'shop/web',
+      [
+        { name: 'http', port: 80, targetPort: 'http' },
+        { name: 'hook', port: 443, targetPort: 8443 },
+      ],
+      { type },
+    ),
+  ]
+  cluster.objects['namespaces'] = [{ metadata: { name: 'shop', labels: { [AUDIT_LABEL]: 'true' } } }]
+  return cluster
+}
+
+async function expect(cluster: FakeCluster, level: string, patterns: readonly RegExp[]): Promise<void> {
+  const findings = (await previewNamespace('shop', undefined, cluster)).filter((each) => each.level === level)
+  const lines = findings.map(({ what, text, hint }) => `${what}: ${text}${hint ? ` => ${hint}` : ''}`)
+  assert.equal(lines.length, patterns.length, lines.join('\n'))
+  for (const [at, pattern] of patterns.entries()) assert.match(lines[at] ?? '', pattern)
+  assert.deepEqual(cluster.changes, [])
+}
+
+test('each workload has one identity, even without pods, and each port a protocol with its reason', async () => {
+  const cluster = shop()
+  const template = { spec: { serviceAccountName: 'batch', containers: [{ name: 'main' }] } }
+  cluster.objects['deployments,statefulsets,daemonsets,cronjobs'] = [
+    object('report', { kind: 'CronJob', spec: { jobTemplate: { spec: { template } } } }),
+    object('web-v1', { kind: 'Deployment', spec: { template } }),
+  ]
+  await expect(cluster, 'ok', [
+    /^Deployment shop\/web-v1: identity shop\/web$/,
+    /^CronJob shop\/report: identity shop\/batch$/,
+    /^Service shop\/web port 80: http, because the port's name[^;]*$/,
+    /^Service shop\/web port 443: tcp, because .*; .*set its appProtocol/,
+  ])
+  await expect(shop({ defaults: '0.2' }), 'ok', [/shop\/web, which can change/, /80: tcp, .*0\.3/, /443: tcp/])
+  cluster.objects['namespaces'] = []
+  await expect(cluster, 'warning', [/^namespace shop: .* => add the label hanse\/audit=true/])
+})
+
+test('callers from outside the mesh are named with their ports, until a synced exception covers them', async () => {
+  const cluster = shop({ type: 'LoadBalancer' })
+  const service = { namespace: 'shop', name: 'web' }
+  const podMetricsEndpoints = [{ port: 'metrics' }]
+  Object.assign(cluster.objects, {
+    'ingresses.networking.k8s.io': [
+      object('front', { spec: { defaultBackend: { service: { name: 'web', port: { name: 'http' } } } } }),
+    ],
+    'validatingwebhookconfigurations,mutatingwebhookconfigurations,apiservices': [
+      object('guard', { kind: 'ValidatingWebhookConfiguration', webhooks: [{ clientConfig: { service } }] }),
+      object('v1.shop', { kind: 'APIService', spec: { service } }),
+      object('v1.other', { kind: 'APIService', spec: { service: { ...service, namespace: 'other' } } }),
+    ],
+    'servicemonitors.monitoring.coreos.com': [object('web', { spec: { endpoints: [{ port: 'http' }] } })],
+    'podmonitors.monitoring.coreos.com': [
+      object('all', { spec: { namespaceSelector: { any: true }, podMetricsEndpoints } }, 'ops'),
+      object('own', { spec: { podMetricsEndpoints } }, 'ops'),
+    ],
+  })
+  await expect(cluster, 'warning', [
+    /^Service shop\/web: once audit mode ends, port 8080 .*LoadBalancer => apply .*\{service: web, ports: \[8080\]\}/,
+    /^Service shop\/web: .*port 8443/,
+    /^Ingress shop\/front: .*port 8080/,
+    /^ValidatingWebhookConfiguration guard: .*port 8443 .*API server/,
+    /^APIService v1.shop: .*port 8443/,
+    /^ServiceMonitor shop\/web: .*port 8080/,
+    /^PodMonitor ops\/all: .*port 9100/,
+  ])
+  const exception = (status: string, ports: number[]) =>
+    object('web', { spec: { service: 'web', ports }, status: { conditions: [{ type: 'Synced', status }] } })
+  cluster.objects['portexceptions.consul.hashicorp.com'] = [exception('True', [8080, 8443]), exception('False', [9100])]
+  await expect(cluster, 'warning', [/^PodMonitor ops\/all/])
+})
+
+test("a NetworkPolicy is reported until it allows the sidecar's ports", async () => {
+  const cluster = shop({ annotations: { 'prometheus.io/scrape': 'true', 'prometheus.io/port': '9100' } })
+  const policy = (ports: readonly (number | string)[], peer: object) => {
+    const rule = { ports: ports.map((port) => ({ port })) }
+    return object('p', {
+      spec: {
+        policyTypes: ['Ingress', 'Egress'],
+        ingress: [{ ...rule, from: [peer] }],
+        egress: [{ ...rule, to: [peer] }],
+      },
+    })
+  }
+  const own = policy(['http', 9100], { podSelector: { matchLabels: { app: 'web' } } })
+  const [ingress, egress] = [/20000 to the ingress/, /20000 to the egress/]
+  cluster.objects[POLICIES] = [own]
+  await expect(cluster, 'warning', [ingress, /from port 9100 to 20299/, /reach the Hanse servers/, egress])
+  const servers = policy([], { namespaceSelector: { matchLabels: { 'kubernetes.io/metadata.name': 'consul' } } })
+  cluster.objects[POLICIES] = [own, servers]
+  await expect(cluster, 'warning', [ingress, egress])
+  cluster.objects[POLICIES] = [own, servers, policy([20_000], { podSelector: {} })]
+  await expect(cluster, 'warning', [])
+})
+
+test('rejected pods, pods that stay outside and unreadable resources are reported, but missing CRDs are not', async () => {
+  const annotated = (name: string, value: string) => shop({ annotations: { [`consul.hashicorp.com/${name}`]: value } })
+  await expect(annotated('transparent-proxy', 'maybe'), 'problem', [/web-v1: its pods would be rejected: .*"maybe"/])
+  const cluster = annotated('connect-inject', 'false')
+  cluster.failures[POLICIES] = 'Error from server (Forbidden)'
+  cluster.failures['podmonitors.monitoring.coreos.com'] = `error: the server doesn't have a resource type "podmonitors"`
+  await expect(cluster, 'warning', [
+    /stays outside/,
+    /^not checked: could not list networkpolicies\S+ \(forbidden\) =>/,
+  ])
+})

@@ -1,0 +1,186 @@
+/**
+ * `hanse k8s check -preview`: shows what joining the mesh means for a namespace, and changes nothing.
+ *
+ * The pods pass through the injector's and the controller's own code, so the preview cannot disagree with them.
+ */
+import { errorMessageOf } from '#base'
+import { explainPortProtocol, type PortProtocolSource, resolvePortProtocol } from '#mesh'
+import type { KubeObject } from '../../api/kube-api.ts'
+import type { ControllerSettings } from '../../controller/settings.ts'
+import { AUDIT_LABEL } from '../../definitions/port-exceptions.ts'
+import {
+  type InjectionContext,
+  inject,
+  isSelectedForInjection,
+  podTemplateOf,
+  type Workload,
+} from '../../injection/admission.ts'
+import { AnnotationReader, CONNECT_INJECT_KEY, INJECTED_METADATA_KEYS } from '../../injection/annotations.ts'
+import { recordedIdentityOf, serviceAccountNameOf } from '../../injection/pod-identity.ts'
+import { uninjectedPodWarnings } from '../../injection/pod-warnings.ts'
+import { isServiceIgnored } from '../../registration/service-index.ts'
+import { type MeshPod, namespacedNameOf } from '../../registration/trimmed-objects.ts'
+import type { ClusterTools } from '../cluster-tools.ts'
+import type { Finding } from '../finding.ts'
+import { isPodActive, listObjects, loadDesiredCatalogModel } from '../mesh-pods.ts'
+import { readReleaseSettings } from '../releases.ts'
+import { explainPodRejection } from '../waiting-pods.ts'
+import { checkBlockedCalls, isAudited } from './blocked-calls.ts'
+import { type Configured, readConfigured } from './configured.ts'
+import { describeWorkload, distinctFindings, type Member, membersOf, type ServedPort } from './members.ts'
+import { ObjectReader } from './reader.ts'
+
+/** The controller plans only pods that have an address. This one is reserved for documentation (RFC 5737). */
+const UNASSIGNED_IP = '192.0.2.1'
+
+/**
+ * Lists each workload's identity, each port's protocol, and what breaks in the mesh.
+ * @throws RELEASE_UNKNOWN, TOOL_FAILED, TOOL_MISSING
+ */
+export async function previewNamespace(
+  namespace: string,
+  release: string | undefined,
+  tools: ClusterTools,
+): Promise<readonly Finding[]> {
+  const what = `namespace ${namespace}`
+  const settings = await readReleaseSettings(release, tools)
+  if (!settings.injection.enabled)
+    return [{ level: 'problem', what, text: 'sidecar injection is off', hint: 'set connectInject.enabled' }]
+  const scope = ['--namespace', namespace]
+  const reader = new ObjectReader(tools, scope)
+  const [existing, workloads, accounts, configured] = await Promise.all([
+    listObjects<MeshPod>(tools, 'pods', ...scope),
+    reader.list<Workload & KubeObject>('deployments,statefulsets,daemonsets,cronjobs'),
+    settings.acls.manage ? reader.list<KubeObject>('serviceaccounts') : [],
+    readConfigured(reader, settings),
+    // The catalog model takes forbidden Services for none, which would hide every finding about them.
+    listObjects(tools, 'services', ...scope),
+  ])
+  const active = existing.filter(isPodActive)
+  const running = new Set(active.map(describeWorkload))
+  const written = [...active, ...workloads.flatMap(templatePod).filter((pod) => !running.has(describeWorkload(pod)))]
+  if (written.length === 0)
+    return [{ level: 'warning', what, text: 'has no workloads, or does not exist' }, ...reader.gaps]
+  const context = injectionContext(settings, configured)
+  const admitted = written.map((pod) => {
+    const account = accounts.find(({ metadata }) => metadata.name === serviceAccountNameOf(pod))
+    return dryRun(pod, {
+      ...context,
+      accountService: new AnnotationReader(account?.metadata.annotations).text('service-name'),
+    })
+  })
+  const pods = admitted.flatMap(({ pod }) => pod ?? [])
+  const model = await loadDesiredCatalogModel(pods, settings, tools, [scope])
+  const members = membersOf(pods, model, settings.injection)
+  const isJoining = members.some(({ pod }) => !existing.includes(pod) && running.has(describeWorkload(pod)))
+  return distinctFindings([
+    ...members.map(identityFinding),
+    ...members.flatMap((member) => member.ports.flatMap((port) => protocolFindings(member, port, configured))),
+    ...admitted.flatMap(({ findings }) => findings),
+    ...pods.flatMap((pod): Finding[] => {
+      const rejection = explainPodRejection(pod, model.planOf(pod.metadata.uid ?? ''), [])
+      return rejection ? [{ level: 'problem', what: describeWorkload(pod), ...rejection }] : []
+    }),
+    ...(await checkBlockedCalls(members, settings, reader)),
+    ...(isJoining && !isAudited(namespace, configured, settings) ? [auditAdvice(what, settings)] : []),
+  ])
+}
+
+/** Stands for the pods of a workload that has none now, such as a CronJob. */
+function templatePod(workload: Workload & KubeObject): MeshPod[] {
+  const {
+    kind = '',
+    metadata: { name, namespace = '' },
+  } = workload
+  const template = podTemplateOf(workload)
+  if (template === undefined) return []
+  const ownerReferences = [{ kind, name, controller: true }]
+  return [
+    {
+      metadata: { ...template.metadata, name, namespace, uid: `${kind}/${name}`, ownerReferences },
+      spec: template.spec,
+    },
+  ]
+}
+
+function injectionContext(settings: ControllerSettings, { namespaceOf }: Configured): InjectionContext {
+  const { injection, name, namespace, servers, acls } = settings
+  const address = `http://${name}-server.${namespace}.svc:${servers.port}`
+  return {
+    settings: injection,
+    releaseNamespace: namespace,
+    bindingRuleSelector: acls.manage ? acls.bindingRuleSelector : undefined,
+    servers: () => ({ httpAddress: address, grpcAddress: address, caPem: '', authMethod: '' }),
+    labelsOf: (each) => ({ ...namespaceOf(each)?.labels, [CONNECT_INJECT_KEY]: 'true' }),
+    annotationsOf: (each) => namespaceOf(each)?.annotations ?? {},
+  }
+}
+
+/** Returns the pod with its sidecar, unless it gets none, and what admission has to say. */
+function dryRun(
+  pod: MeshPod,
+  context: InjectionContext,
+): { readonly pod?: MeshPod; readonly findings: readonly Finding[] } {
+  const { namespace = '', annotations } = pod.metadata
+  if (annotations?.[INJECTED_METADATA_KEYS.status]) return { pod, findings: [] }
+  const what = describeWorkload(pod)
+  const warning = (text: string): Finding => ({ level: 'warning', what, text })
+  try {
+    if (!isSelectedForInjection(pod, namespace, context)) {
+      const reasons = uninjectedPodWarnings(pod, context.labelsOf(namespace), context)
+      const hint = 'let it join, or open the ports that it calls with a PortException'
+      return {
+        findings: [
+          ...reasons.map(warning),
+          { ...warning('stays outside the mesh, so sidecars refuse its calls'), hint },
+        ],
+      }
+    }
+    const { injected, warnings } = inject(pod, context)
+    const placed = {
+      spec: { nodeName: 'unscheduled', ...injected.spec },
+      status: { podIP: UNASSIGNED_IP, ...pod.status },
+    }
+    return { pod: { ...injected, ...placed }, findings: warnings.map(warning) }
+  } catch (error) {
+    return { findings: [{ level: 'problem', what, text: `its pods would be rejected: ${errorMessageOf(error)}` }] }
+  }
+}
+
+function identityFinding({ pod, namespace, options, instances: [{ name, shortName }] }: Member): Finding {
+  const isFixed = recordedIdentityOf(pod) !== undefined || options.services[0]?.name
+  const text = `identity ${name === shortName ? name : `${namespace}/${shortName}`}${isFixed ? '' : ', which can change with the Services that select its pods'}`
+  return { level: 'ok', what: describeWorkload(pod), text }
+}
+
+function protocolFindings(member: Member, port: ServedPort, configured: Configured): Finding[] {
+  if (isServiceIgnored(port.service)) return []
+  const what = `Service ${namespacedNameOf(port.service)} port ${port.spec.port}`
+  if (member.options.excluded.inboundPorts.includes(port.target))
+    return [{ level: 'ok', what, text: 'excluded from the mesh' }]
+  const { protocol, source } = protocolOf(member, port, configured)
+  const { Reason, Fix } = explainPortProtocol(source, protocol)
+  return [{ level: 'ok', what, text: `${protocol || 'tcp'}, because ${Reason}${Fix && `; ${Fix}`}` }]
+}
+
+function protocolOf(
+  member: Member,
+  { service, spec, target }: ServedPort,
+  { serviceDefaults, proxyDefaults }: Configured,
+): { readonly protocol: string; readonly source: PortProtocolSource } {
+  const declared = resolvePortProtocol(spec, member.options)
+  const main = member.instances.find((each) => each.service === service && each.isCalled && each.port === target)
+  const [own, shared] = [
+    main && serviceDefaults(member, main.shortName)?.protocol,
+    main && proxyDefaults?.config?.protocol,
+  ]
+  if (own) return { protocol: own, source: 'service-defaults' }
+  return shared && declared.protocol === '' ? { protocol: shared, source: 'proxy-defaults' } : declared
+}
+
+function auditAdvice(what: string, { acls, injection }: ControllerSettings): Finding {
+  const text = `a pod that joins refuses callers without a sidecar, including the pods that have not restarted yet${acls.manage ? ', and calls that no intention allows' : ''}`
+  const first = injection.allowAuditMode ? '' : 'set connectInject.allowAuditMode, which needs defaults 0.3, and '
+  const hint = `${first}add the label ${AUDIT_LABEL}=true before you restart the pods, to accept and record these calls; see docs/kubernetes/audit-mode.md`
+  return { level: 'warning', what, text, hint }
+}
