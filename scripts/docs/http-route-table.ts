@@ -372,7 +372,7 @@ export const ROUTE_SECTIONS: Readonly<Record<string, Readonly<Record<string, Rou
     ],
     'GET /v1/internal/proxies': ['Lists the connected proxies. `?service=` filters them by service.', 'service:read'],
     'GET /v1/internal/traffic': [
-      'Returns the observed traffic in all datacenters, per service and per caller-callee pair. Accepts `?window=`, `?end=`, `?service=`, `?namespace=`, `?datacenter=` and `?group=datacenter`.',
+      'Returns the observed traffic in all datacenters, per service and per caller-callee pair. Accepts `?window=`, `?end=`, `?service=`, `?namespace=`, `?datacenter=`, `?pods` and `?group=datacenter`.',
       'service:read',
     ],
     'GET /v1/internal/traffic/series': [

@@ -5,6 +5,7 @@ import assert from 'node:assert/strict'
 import { after, before, test } from 'node:test'
 import type { Locator, Page } from 'playwright-core'
 import type { TrafficSummary } from '#codec'
+import { explainPortProtocol } from '#mesh'
 import { eventually } from '../support/eventually.ts'
 import { assertUsable, follow, picture, shows } from './browser.ts'
 import { LocalFederation } from './local-federation.ts'
@@ -61,7 +62,11 @@ before(async () => {
     { Ms: 4, Count: 540 },
     { Ms: 2_000, Count: 60 },
   ]
-  await report('mobile', [{ Peer: 'shop_web', Requests: 600, Errors: 15, Latency }])
+  const Statuses = Object.entries({ 200: 573, 404: 12, 503: 15 }).map(([code, Count]) => ({
+    Code: Number(code),
+    Count,
+  }))
+  await report('mobile', [{ Peer: 'shop_web', Requests: 600, Errors: 15, Latency, Statuses }])
   await report('shop_web', [
     {
       Peer: 'orders',
@@ -136,6 +141,8 @@ test('a service has charts of rate, errors and latency, or of connections for TC
   await received.getByRole('img', { name: /^Errors from .* at most 2\.5%$/ }).waitFor()
   const made = page.getByRole('region', { name: 'Calls made' })
   await reads(made.getByRole('rowheader'), [/^bank\/payments dc2$/, /^shop\/cart/, /^orders/])
+  await reads(received.locator('.statuses li'), [/^200 ×573$/, /^404 ×12$/, /^503 ×15$/])
+  await reads(made.locator('td .wrong'), [/^20%$/, /^4$/, /^25%$/])
   await assertUsable(page, 'the traffic of a service')
 
   // The first step is from before the servers started, so its rate is unknown rather than 0.
@@ -146,9 +153,38 @@ test('a service has charts of rate, errors and latency, or of connections for TC
   await page.setViewportSize({ width: 390, height: 844 })
   await made.getByRole('link', { name: 'orders' }).click()
   await reads(page.locator('.chart h3'), [/New connections/, /Open connections/, /Throughput/])
+  await shows(page, 'TCP connections have no request figures')
   await assertUsable(page, 'TCP traffic on a phone')
   await follow(page, '/ui/dc1/services/consul/traffic?window=1h')
   await shows(page, 'No calls in the last hour')
+})
+
+test('a service lists its pods and its callers from outside the mesh, and explains a TCP port', async () => {
+  const own = await federation.open('/ui/dc1/services/shop_web')
+  const web = { Service: 'shop_web', Datacenter: 'dc1' }
+  // Only Envoy and the controller produce these rows, and this suite runs neither.
+  await own.route(/\/v1\/internal\/traffic\?.*pods=true/, async (route) => {
+    const summary = (await (await route.fetch()).json()) as TrafficSummary
+    const { Figures: all } = summary.Services![0]!
+    const half = { ...all, Requests: 300, RequestsPerSecond: all.RequestsPerSecond / 2 }
+    const Instances = [
+      { ...web, Instance: 'web-5d9c7-x2x4k', Figures: { ...half, Errors: 0, Statuses: { 200: 288, 404: 12 } } },
+      { ...web, Instance: 'web-5d9c7-q7m2c', Figures: { ...half, Statuses: { 200: 285, 503: 15 } } },
+    ]
+    const OutsideCallers = [{ ...web, Port: 9100, Address: '10.1.0.7', Connections: 20, LastMs: summary.EndMs }]
+    await route.fulfill({ json: { ...summary, Instances, OutsideCallers } })
+  })
+  const json = [{ Port: 9100, Protocol: 'tcp', ...explainPortProtocol('none') }]
+  await own.route(/\/port-protocols/, (route) => route.fulfill({ json }))
+  await follow(own, '/ui/dc1/services/shop_web/traffic')
+  await reads(own.getByRole('table', { name: 'Instances' }).locator('.wrong'), [/^5%$/, /^503$/])
+  await own.getByRole('row', { name: /^10\.1\.0\.7 shop\/ ?web dc1 9100 20 / }).waitFor()
+  await shows(own, /^Port 9100 is treated as TCP.*set its appProtocol/)
+  await own.setViewportSize({ width: 1280, height: 1160 })
+  await picture(own, 'service-pods')
+  await assertUsable(own, 'pods and outside callers')
+  await own.unrouteAll({ behavior: 'ignoreErrors' })
+  await own.close()
 })
 
 test('pods and nodes have the names that kubectl knows, and sidecars are not counted', async () => {

@@ -65,7 +65,7 @@ before(async () => {
   await dc1.expect('PUT', '/v1/config', { body: { Kind: 'service-intentions', Name: 'bank_ledger', Meta, Sources } })
   await report(dc1, 'ingress', [http('shop_web', 3_600, 12)])
   await report(dc1, 'shop_web', [
-    http('shop_recommendations', 2_400, 3),
+    http('shop_recommendationservice', 2_400, 3),
     http('shop_cart', 900, 5, { Errors: 9 }),
     http('bank_payments', 300, 80, { PeerDatacenter: 'dc2', Errors: 60 }),
     { Peer: 'my_db', Denied: 4 },
@@ -105,6 +105,8 @@ async function boxes(): Promise<readonly { x: number }[]> {
 
 test('the graph and the table show the calls of both datacenters, in light and dark and on a phone', async () => {
   await counts(rows(), 8)
+  const name = await node('recommendationservice').locator('.name').boundingBox()
+  assert.ok(name!.height < 20, 'a long word stays on one line')
   assert.deepEqual(await graph().locator('.band').allTextContents(), ['dc1', 'dc2'])
   await edge(/^shop\/web in dc1 to bank\/payments in dc2: [\d.]+ req\/s 20% errors$/).waitFor()
   await edge(/^shop\/cart in dc1 to my_db in dc1: 3 conn/).waitFor()
@@ -125,8 +127,8 @@ test('the graph and the table show the calls of both datacenters, in light and d
 
 test('new figures appear without moving anything', async () => {
   const earlier = await boxes()
-  await report(dc1, 'shop_web', [http('shop_recommendations', 2_400, 3, { Errors: 2_400 })])
-  await edge(/to shop\/recommendations .* 50% errors$/).waitFor()
+  await report(dc1, 'shop_web', [http('shop_recommendationservice', 2_400, 3, { Errors: 2_400 })])
+  await edge(/to shop\/recommendationservice .* 50% errors$/).waitFor()
   assert.deepEqual(await boxes(), earlier)
 })
 

@@ -4,11 +4,12 @@
 import assert from 'node:assert/strict'
 import { once } from 'node:events'
 import { writeFileSync } from 'node:fs'
-import { createServer } from 'node:https'
+import { createServer as createPlainServer } from 'node:http'
+import { createServer, get } from 'node:https'
 import type { AddressInfo } from 'node:net'
 import { join } from 'node:path'
 import { type TestContext, test } from 'node:test'
-import { HttpClient } from '#client'
+import { HttpClient, TRAFFIC_SUMMARY_RESOURCE } from '#client'
 import { ACLToken, IssuedCert, ProxyDefaults } from '#codec'
 import { findFreePorts } from '#local'
 import { alignQueryWindow, computeTrafficStats, mergeEdgeCounters } from '#traffic'
@@ -71,7 +72,9 @@ async function startMesh(context: TestContext) {
       mergeEdgeCounters(tallies).map((edge) => [edge.Destination, computeTrafficStats([edge], WINDOW_MS)]),
     )
   }
-  return { client, put, grpcPorts, callsOf }
+  const podsOf = async (service: string) =>
+    (await client.get(TRAFFIC_SUMMARY_RESOURCE, { query: { service, pods: 'true' } })).Instances ?? []
+  return { client, put, grpcPorts, callsOf, podsOf }
 }
 
 async function startCaller(
@@ -83,13 +86,30 @@ async function startCaller(
   const bed = new TestBed()
   context.after(() => bed.stop())
   const [Port, adminPort = 0, ...ports] = await findFreePorts(2 + UPSTREAMS.length)
+  const app = createPlainServer(({ url = '' }, response) => response.writeHead(Number(url.slice(1))).end())
+  context.after(() => app.close().closeAllConnections())
+  await once(app.listen(0, LOOPBACK), 'listening')
+  await put('/v1/config', { Kind: 'service-defaults', Name: service, Protocol: 'http' })
+  await put('/v1/config', { Kind: 'service-intentions', Name: service, Sources: [{ Name: 'api', Action: 'allow' }] })
+  const { CertPEM: cert, PrivateKeyPEM: key } = await client.get({
+    path: '/v1/agent/connect/ca/leaf/api',
+    kind: IssuedCert,
+  })
+  const receive = (status: number) =>
+    once(
+      get(`https://${LOOPBACK}:${Port}/${status}`, { cert, key, agent: false, rejectUnauthorized: false }, (response) =>
+        response.resume(),
+      ),
+      'close',
+    )
   const proxyId = `${service}-sidecar-proxy`
   const Upstreams = UPSTREAMS.map((DestinationName, index) => ({ DestinationName, LocalBindPort: ports[index] }))
   const Service = {
     Kind: 'connect-proxy',
     Service: proxyId,
     Port,
-    Proxy: { DestinationServiceName: service, Upstreams },
+    Meta: { 'pod-name': `${service}-0` },
+    Proxy: { DestinationServiceName: service, Upstreams, LocalServicePort: (app.address() as AddressInfo).port },
   }
   await put('/v1/catalog/register', { Node: 'apps', Address: LOOPBACK, Service })
   const body = { ServiceIdentities: [{ ServiceName: service }] }
@@ -117,13 +137,13 @@ async function startCaller(
     return each
   })
   await eventually('Envoy is ready', () => admin!.expect('GET', '/ready').catch(() => assert.fail(program.output)))
-  return { program, admin: admin!, api: api!, shop: shop!, db: db!, gone: gone! }
+  return { program, receive, admin: admin!, api: api!, shop: shop!, db: db!, gone: gone! }
 }
 
 test('Envoys report their calls', { concurrency: true }, async (context) => {
   const mesh = await startMesh(context)
   const run = async (each: TestContext, service: string, binary: string) => {
-    const { program, admin, api, shop, db, gone } = await startCaller(each, mesh, service, binary)
+    const { program, receive, admin, api, shop, db, gone } = await startCaller(each, mesh, service, binary)
     for (let round = 0; round < 4; round++) {
       const paths = Array.from({ length: 25 }, (_, index) => (index < 2 ? '/bug' : index < 7 ? '/slow' : '/'))
       await Promise.all(paths.map((path) => api.request('GET', path)))
@@ -131,13 +151,29 @@ test('Envoys report their calls', { concurrency: true }, async (context) => {
       await db.request('GET', '/')
     }
     await assert.rejects(gone.request('POST', '/'))
+    await Promise.all([200, 200, 404, 503].map(receive))
     await eventually('the figures are those of the load', () => {
       const to = mesh.callsOf(service)
       assert.deepEqual(Object.keys(to).sort(), ['api', 'db', 'gone', 'spare'])
       assert.deepEqual([to.api?.Requests, to.api?.Errors, to.spare?.Requests, to.spare?.Errors], [100, 8, 4, 1])
+      assert.deepEqual(
+        [to.api?.Statuses, to.spare?.Statuses],
+        [
+          { 200: 92, 500: 8 },
+          { 200: 3, 500: 1 },
+        ],
+      )
       assert.ok(to.api!.P50Ms! < SLOW_MS * 0.9 && to.api!.P95Ms! > SLOW_MS * 0.9, JSON.stringify(to.api))
       assert.deepEqual([to.db?.Requests, to.db?.Connections, to.gone?.Connections], [0, 1, 0])
       assert.ok(to.db!.BytesReceived > 4_000 && to.db!.BytesSent > 0 && to.gone!.FailedConnections > 0)
+    })
+    await eventually('the pod has its own figures', async () => {
+      const pods = (await mesh.podsOf(service)).map(({ Instance, Figures }) => [
+        Instance,
+        Figures.Errors,
+        { ...Figures.Statuses },
+      ])
+      assert.deepEqual(pods, [[`${service}-0`, 1, { 200: 2, 404: 1, 503: 1 }]])
     })
     const stats = (await admin.expect('GET', '/stats')).body.toString()
     assert.match(stats, /^cluster\.api\..*\.consul\.upstream_rq_total: 100$/m, "Envoy's own statistics stay cumulative")

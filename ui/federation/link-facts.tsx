@@ -5,7 +5,7 @@ import type { ComponentChildren } from 'preact'
 import type { DatacenterStatus } from '#client'
 import { HealthIcon } from '../parts/health.tsx'
 import { pluralize, RelativeTime } from '../parts/parts.tsx'
-import { formatTrafficStats } from '../parts/traffic-figures.ts'
+import { TrafficText } from '../parts/traffic-cells.tsx'
 import { ElapsedTime, formatByteRate, formatMilliseconds } from '../parts/units.tsx'
 import { certificateName } from './certificate-names.ts'
 import type { DatacenterLink, LinkDirection } from './directions.ts'
@@ -30,7 +30,7 @@ export function DatacenterLinkDetails({
     ['Round trip', () => (tookMs === undefined ? <span class="soft">unknown</span> : formatMilliseconds(tookMs))],
     [
       'Service calls',
-      ({ calls }) => (calls === undefined ? <span class="soft">unknown</span> : formatTrafficStats(calls)),
+      ({ calls }) => (calls === undefined ? <span class="soft">unknown</span> : <TrafficText figures={calls} />),
     ],
     ['Gateway traffic', (direction) => <Traffic direction={direction} />],
     ['Servers (gossip)', withStatus(serverCountsText)],

@@ -63,6 +63,10 @@ export function errorRate({ Requests, Errors, Connections, FailedConnections }: 
   return attempts === 0 ? null : FailedConnections / attempts
 }
 
+/** Whether there were connections but no requests, as with TCP. */
+export const hasOnlyConnections = ({ Requests, Connections, OpenConnections }: TrafficStats): boolean =>
+  Requests === 0 && Connections + OpenConnections > 0
+
 /** Maps the traffic's error rate to a health status. */
 export function trafficHealth(figures: TrafficStats): Health {
   const share = errorRate(figures) ?? 0
@@ -94,7 +98,8 @@ export function formatTrafficStats(figures: TrafficStats): string {
  */
 export function sumTrafficStats(all: readonly TrafficStats[]): TrafficStats {
   if (all.length === 1 && all[0] !== undefined) return all[0]
-  const sum = (name: keyof TrafficStats) => all.reduce((total, figures) => total + (figures[name] ?? 0), 0)
+  const sum = (name: Exclude<keyof TrafficStats, 'Statuses'>) =>
+    all.reduce((total, figures) => total + (figures[name] ?? 0), 0)
   const [Requests, Errors] = [sum('Requests'), sum('Errors')]
   const successes = all.reduce((total, figures) => total + figures.Requests * (figures.SuccessRate ?? 0), 0)
   return {

@@ -27,6 +27,8 @@ export interface TrafficStats {
   readonly P50Ms: number | null
   readonly P95Ms: number | null
   readonly P99Ms: number | null
+  /** The number of responses for each HTTP status and gRPC failure. */
+  readonly Statuses?: Readonly<Record<string, number>>
 }
 
 /**
@@ -48,6 +50,25 @@ export interface ServiceTraffic {
   readonly Figures: TrafficStats
 }
 
+/** The calls that one pod or other instance received. */
+export interface InstanceTraffic extends ServiceTraffic {
+  readonly Node: string
+  readonly Instance: string
+}
+
+/** The plaintext connections from one address to one port. */
+export interface OutsideCaller {
+  readonly Service: string
+  readonly Datacenter: string
+  readonly Port: number
+  /** Empty for the sum of the addresses beyond the limit. */
+  readonly Address: string
+  readonly Origin: string
+  readonly Caller: string
+  readonly Connections: number
+  readonly LastMs: number
+}
+
 /**
  * The traffic collection status of one datacenter, which shows whether any calls from that datacenter may be missing.
  */
@@ -62,6 +83,7 @@ export interface TrafficCoverage {
   readonly IsTruncated: boolean
   /** Whether ACLs may hide some of this datacenter's services from the token. */
   readonly IsFiltered: boolean
+  readonly LacksInstances?: boolean
 }
 
 /** The traffic of the federation in one period. */
@@ -71,6 +93,8 @@ export interface TrafficSummary {
   readonly Datacenters: readonly TrafficCoverage[] | null
   readonly Services: readonly ServiceTraffic[] | null
   readonly Edges: readonly TrafficEdge[] | null
+  readonly Instances?: readonly InstanceTraffic[]
+  readonly OutsideCallers?: readonly OutsideCaller[]
 }
 
 /** One interval of a traffic time series. */
@@ -99,6 +123,7 @@ export type TrafficQuery = {
   readonly datacenter?: string | undefined
   /** Aggregates the results into one edge per pair of datacenters, without service names. */
   readonly group?: 'datacenter'
+  readonly pods?: 'true'
 }
 
 const TRAFFIC_UNSUPPORTED_ERROR = new RequestError(

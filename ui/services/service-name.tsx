@@ -15,6 +15,7 @@ export function ServiceName({ name, namespace }: ServiceNameProps) {
   return (
     <bdi class="name" title={name}>
       <span class="soft">{namespace}/</span>
+      <wbr />
       {nameWithoutNamespace(name, namespace)}
     </bdi>
   )

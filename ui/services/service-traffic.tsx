@@ -1,36 +1,24 @@
 /**
  * The traffic tab: charts of the calls that a service received and made, and the metrics of each caller and callee.
  */
-import { useState } from 'preact/hooks'
 import { type NamespaceLookup, useNamespaces } from '../intentions/namespaces.ts'
 import { Notice, QueryResultView } from '../parts/parts.tsx'
 import { pageUrl } from '../parts/router.ts'
 import { FilterSelect, type ListFilter, selectedFilterValue } from '../parts/search.tsx'
 import { MissingTrafficBanner, NonReportingServicesNotice } from '../parts/traffic-coverage.tsx'
-import {
-  errorRate,
-  formatCompactNumber,
-  formatTrafficVolume,
-  latencyText,
-  NO_VALUE_PLACEHOLDER,
-  percentText,
-  TRAFFIC_WINDOW_FILTER,
-} from '../parts/traffic-figures.ts'
+import { hasOnlyConnections, TRAFFIC_WINDOW_FILTER } from '../parts/traffic-figures.ts'
 import { withQueryParams } from '../server/request.ts'
-import {
-  type TrafficSeries,
-  type TrafficStats,
-  type TrafficSummary,
-  useTraffic,
-  useTrafficSeries,
-} from '../server/traffic.ts'
+import { type TrafficSeries, type TrafficSummary, useTraffic, useTrafficSeries } from '../server/traffic.ts'
+import { FiguresTable } from './figures-table.tsx'
 import {
   filterNonReportingServices,
   findCallersAndCallees,
   type ServiceRef,
   type TrafficPeer,
 } from './observed-calls.ts'
+import { OutsideCallers } from './outside-callers.tsx'
 import { ServiceName } from './service-name.tsx'
+import { TcpPorts } from './tcp-ports.tsx'
 import { TrafficCharts } from './traffic-charts.tsx'
 
 /** The time window options, without "last minute", which has too few data points for a chart. */
@@ -38,14 +26,12 @@ const PERIOD: ListFilter = {
   ...TRAFFIC_WINDOW_FILTER,
   options: Object.fromEntries(Object.entries(TRAFFIC_WINDOW_FILTER.options).filter(([value]) => value !== '1m')),
 }
-/** Number of callers or callees shown, busiest first, until the user expands the table. */
-const INITIAL_PEER_COUNT = 10
 
 /** Shows the traffic of a service's instances in one datacenter. */
 export function ServiceTraffic({ datacenter, service }: { readonly datacenter: string; readonly service: string }) {
   const period = selectedFilterValue(PERIOD)
   const query = { service, datacenter, window: period }
-  const [series, summary] = [useTrafficSeries(query), useTraffic(query)]
+  const [series, summary] = [useTrafficSeries(query), useTraffic({ ...query, pods: 'true' })]
   const error = series.error ?? summary.error
   const live = {
     ...(series.value && summary.value && { value: { series: series.value, summary: summary.value } }),
@@ -86,11 +72,16 @@ function Figures({ service, period, series, summary }: FiguresProps) {
   return (
     <>
       <MissingTrafficBanner datacenters={coverage} />
-      {callers.length + callees.length === 0 && (
+      {callers.length + callees.length === 0 && !summary.Instances && !summary.OutsideCallers && (
         <Notice title={`No calls in the ${period}`}>
           <p>Sidecars and gateways report the calls that go through the mesh, every few seconds.</p>
         </Notice>
       )}
+      <TcpPorts
+        datacenter={service.datacenter}
+        service={service.name}
+        hasOnlyConnections={hasOnlyConnections(series.InboundTotal)}
+      />
       {callers.length > 0 && (
         <section aria-labelledby="inbound-heading">
           <h2 id="inbound-heading">Calls received</h2>
@@ -98,6 +89,8 @@ function Figures({ service, period, series, summary }: FiguresProps) {
           <PeerTable heading="Caller" peers={callers} {...table} />
         </section>
       )}
+      <Pods summary={summary} datacenter={service.datacenter} />
+      <OutsideCallers callers={summary.OutsideCallers ?? []} />
       {callees.length > 0 && (
         <section aria-labelledby="outbound-heading">
           <h2 id="outbound-heading">Calls made</h2>
@@ -110,13 +103,25 @@ function Figures({ service, period, series, summary }: FiguresProps) {
   )
 }
 
-const COLUMNS: Readonly<Record<string, (figures: TrafficStats) => string>> = {
-  Volume: (figures) => formatTrafficVolume(figures) || NO_VALUE_PLACEHOLDER,
-  Errors: (figures) => percentText(errorRate(figures)),
-  Denied: ({ Denied }) => formatCompactNumber(Denied),
-  p50: ({ P50Ms }) => latencyText(P50Ms),
-  p95: ({ P95Ms }) => latencyText(P95Ms),
-  p99: ({ P99Ms }) => latencyText(P99Ms),
+function Pods({ summary, datacenter }: { readonly summary: TrafficSummary; readonly datacenter: string }) {
+  const instances = summary.Instances ?? []
+  if (instances.length === 0) return null
+  // Outside Kubernetes, instances on different nodes often have the same ID.
+  const needsNodes = new Set(instances.map(({ Instance }) => Instance)).size < instances.length
+  const rows = instances.map(({ Node, Instance, Figures }) => ({
+    key: `${Instance}/${Node}`,
+    name: <bdi>{needsNodes ? `${Instance} on ${Node}` : Instance}</bdi>,
+    figures: Figures,
+  }))
+  return (
+    <section aria-labelledby="instances-heading">
+      <h2 id="instances-heading">Calls to each instance</h2>
+      <FiguresTable heading="Instance" rows={rows} without="Denied" />
+      {summary.Datacenters?.some((each) => each.Datacenter === datacenter && each.LacksInstances) && (
+        <p class="soft">Some instances are missing, because a server runs an earlier release or reached a limit.</p>
+      )}
+    </section>
+  )
 }
 
 interface PeerTableProps {
@@ -127,51 +132,21 @@ interface PeerTableProps {
 }
 
 function PeerTable({ heading, datacenter, peers, namespaceOf }: PeerTableProps) {
-  const [isAll, setAll] = useState(false)
-  const weightOf = ({ figures }: TrafficPeer) => figures.Requests || figures.Connections + figures.Denied
-  const shown = peers
-    .toSorted((left, right) => weightOf(right) - weightOf(left) || left.name.localeCompare(right.name))
-    .slice(0, isAll ? undefined : INITIAL_PEER_COUNT)
-  return (
-    <>
-      {/* biome-ignore lint/a11y/noNoninteractiveTabindex: a wide table must be scrollable by keyboard */}
-      <div class="scrolled" tabIndex={0}>
-        <table class="peers" aria-label={`${heading}s`}>
-          <thead>
-            <tr>
-              {[heading, ...Object.keys(COLUMNS)].map((name) => (
-                <th scope="col" key={name}>
-                  {name}
-                </th>
-              ))}
-            </tr>
-          </thead>
-          <tbody>
-            {shown.map(({ name, datacenter: where, figures }) => (
-              <tr key={`${where}/${name}`}>
-                <th scope="row">
-                  {name === '' ? (
-                    <span class="soft">services that your token cannot read</span>
-                  ) : (
-                    <a href={pageUrl(where, 'services', name, 'traffic')}>
-                      <ServiceName name={name} namespace={namespaceOf(name)} />
-                    </a>
-                  )}{' '}
-                  {where !== datacenter && where !== '' && <bdi class="badge">{where}</bdi>}
-                </th>
-                {Object.entries(COLUMNS).map(([column, text]) => (
-                  <td key={column}>{text(figures)}</td>
-                ))}
-              </tr>
-            ))}
-          </tbody>
-        </table>
-      </div>
-      {peers.length > shown.length && (
-        <button type="button" onClick={() => setAll(true)}>
-          Show {peers.length - shown.length} more
-        </button>
-      )}
-    </>
-  )
+  const rows = peers.map(({ name, datacenter: where, figures }) => ({
+    key: `${name}/${where}`,
+    figures,
+    name: (
+      <>
+        {name === '' ? (
+          <span class="soft">services that your token cannot read</span>
+        ) : (
+          <a href={pageUrl(where, 'services', name, 'traffic')}>
+            <ServiceName name={name} namespace={namespaceOf(name)} />
+          </a>
+        )}{' '}
+        {where !== datacenter && where !== '' && <bdi class="badge">{where}</bdi>}
+      </>
+    ),
+  }))
+  return <FiguresTable heading={heading} rows={rows} />
 }

@@ -14,6 +14,7 @@ import { ConnectorLines } from '../parts/curves.tsx'
 import { compareHealthWorstFirst, type Health, HealthIcon, healthOfCheckCounts } from '../parts/health.tsx'
 import { Loading, Notice, QueryResultView } from '../parts/parts.tsx'
 import { pageUrl } from '../parts/router.ts'
+import { deniedClass, errorClass } from '../parts/traffic-cells.tsx'
 import { MissingTrafficBanner, NonReportingServicesNotice } from '../parts/traffic-coverage.tsx'
 import { formatTrafficStats, trafficHealth } from '../parts/traffic-figures.ts'
 import { type LiveQueryState, useLiveQueries } from '../server/live.ts'
@@ -322,11 +323,9 @@ function Column({ title, datacenter, side, decide, onEdit }: ColumnProps) {
   )
 }
 
-const FIGURE_LOOKS: Readonly<Partial<Record<Health, string>>> = { critical: 'wrong', warning: 'doubtful' }
-
 function CallFigures({ figures }: { readonly figures: TrafficStats | null }) {
   const text = figures === null ? 'idle' : formatTrafficStats(figures)
-  const look = figures && (figures.Denied > 0 ? 'wrong' : FIGURE_LOOKS[trafficHealth(figures)])
+  const look = figures && (deniedClass(figures) ?? errorClass(figures))
   return (
     <span class={`figures ${look ?? 'soft'}`} title={`In the last minute: ${text}`}>
       {text}

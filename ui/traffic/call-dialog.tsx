@@ -7,10 +7,18 @@ import { useIntentionDecisions } from '../intentions/decisions.ts'
 import { DEFAULT_NAMESPACE, nameWithoutNamespace } from '../intentions/namespaces.ts'
 import { Dialog } from '../parts/dialog.tsx'
 import { CopyButton, DefinitionList } from '../parts/parts.tsx'
-import { durationSeconds, latencyText, percentText, requestRateText } from '../parts/traffic-figures.ts'
+import { errorClass, StatusCodes } from '../parts/traffic-cells.tsx'
+import {
+  durationSeconds,
+  hasOnlyConnections,
+  latencyText,
+  percentText,
+  requestRateText,
+} from '../parts/traffic-figures.ts'
 import { formatByteRate } from '../parts/units.tsx'
 import type { TrafficStats } from '../server/traffic.ts'
 import { EdgeIntentionDialog } from '../services/edge-intention.tsx'
+import { TcpPorts } from '../services/tcp-ports.tsx'
 import { formatCallLabel, type ServicePairTraffic } from './calls.ts'
 
 interface CallDialogProps {
@@ -28,6 +36,9 @@ export function CallDetailsDialog(props: CallDialogProps) {
   return (
     <Dialog title={formatCallLabel(call)} onDone={async () => {}} onClose={onClose}>
       <Figures figures={call.figures} />
+      {hasOnlyConnections(call.figures) && (
+        <TcpPorts datacenter={call.to.datacenter} service={call.to.service} hasOnlyConnections />
+      )}
     </Dialog>
   )
 }
@@ -90,7 +101,8 @@ function Figures({ figures }: { readonly figures: TrafficStats }) {
       rows={[
         ['Requests', Requests === 0 ? '' : `${count(Requests)} (${requestRateText(RequestsPerSecond)})`],
         ['Success rate', SuccessRate === null ? '' : percentText(SuccessRate)],
-        ['Errors', Errors === 0 ? '' : count(Errors)],
+        ['Errors', Errors === 0 ? '' : <span class={errorClass(figures)}>{count(Errors)}</span>],
+        ['Status codes', figures.Statuses ? <StatusCodes figures={figures} /> : ''],
         ['Denied', Denied === 0 ? '' : count(Denied)],
         ['Latency', P50Ms === null ? '' : latencies],
         ['Connections', Connections + OpenConnections + FailedConnections === 0 ? '' : connections],

@@ -4,6 +4,7 @@
  */
 import { useMemo, useState } from 'preact/hooks'
 import { type ListFilter, selectedFilterValue } from '../parts/search.tsx'
+import { deniedClass, errorClass } from '../parts/traffic-cells.tsx'
 import {
   errorRate,
   formatCompactNumber,
@@ -11,7 +12,6 @@ import {
   latencyText,
   NO_VALUE_PLACEHOLDER,
   percentText,
-  trafficHealth,
 } from '../parts/traffic-figures.ts'
 import { ServiceName } from '../services/service-name.tsx'
 import { type CallParticipant, formatCallLabel, type ServicePairTraffic, severityRank, trafficVolume } from './calls.ts'
@@ -29,7 +29,6 @@ const ORDERS: Readonly<Record<string, (call: ServicePairTraffic) => number>> = {
   latency: ({ figures }) => -(figures.P95Ms ?? -1),
 }
 const ROWS_AT_ONCE = 50
-const ERROR_CLASSES: Readonly<Record<string, string>> = { critical: 'wrong', warning: 'doubtful' }
 
 interface CallTableProps {
   readonly calls: readonly ServicePairTraffic[]
@@ -87,13 +86,13 @@ function Row({
       <End title="Caller" end={from} />
       <End title="Callee" end={to} />
       <td data-label="Rate">{formatTrafficVolume(figures) || NO_VALUE_PLACEHOLDER}</td>
-      <td data-label="Errors" class={ERROR_CLASSES[trafficHealth(figures)]}>
+      <td data-label="Errors" class={errorClass(figures)}>
         {percentText(errorRate(figures))}
       </td>
       <td data-label="p50">{latencyText(figures.P50Ms)}</td>
       <td data-label="p95">{latencyText(figures.P95Ms)}</td>
       <td data-label="p99">{latencyText(figures.P99Ms)}</td>
-      <td data-label="Denied" class={isDenied ? 'wrong' : undefined}>
+      <td data-label="Denied" class={deniedClass(figures)}>
         {formatCompactNumber(figures.Denied)}
       </td>
       <td>

@@ -4,7 +4,7 @@
  */
 import { DEFAULT_NAMESPACE, type NamespaceLookup, serviceLabel } from '../intentions/namespaces.ts'
 import { trafficHealth } from '../parts/traffic-figures.ts'
-import type { TrafficEdge, TrafficStats } from '../server/traffic.ts'
+import type { OutsideCaller, TrafficEdge, TrafficStats } from '../server/traffic.ts'
 
 /** The label shown in place of callers that the ACL token cannot read. */
 export const HIDDEN_CALLERS_LABEL = 'hidden callers'
@@ -125,5 +125,22 @@ export function filterCalls(calls: readonly ServicePairTraffic[], filter: CallFi
       (only !== 'errors' || figures.Errors + figures.FailedConnections > 0) &&
       (only !== 'denied' || figures.Denied > 0) &&
       (only !== 'remote' || from.datacenter !== to.datacenter),
+  )
+}
+
+/** Applies the page's filters to the callers from outside the mesh, which have no errors, denials or datacenter. */
+export function filterOutsideCallers(
+  callers: readonly OutsideCaller[],
+  filter: CallFilter,
+  namespaceOf: NamespaceLookup,
+): readonly OutsideCaller[] {
+  if (filter.only !== 'all' || filter.source + filter.destination !== '') return []
+  const text = filter.text.toLowerCase().replace('/', '_')
+  return callers.filter(
+    ({ Service, Datacenter, Address }) =>
+      `${Service} ${Address}`.toLowerCase().includes(text) &&
+      ['', `${Datacenter}/${Service}`].includes(filter.focus) &&
+      ['', Datacenter].includes(filter.datacenter) &&
+      ['', namespaceOf(Service) ?? DEFAULT_NAMESPACE].includes(filter.namespace),
   )
 }

@@ -9,11 +9,15 @@
 import { nameWithoutNamespace } from '../intentions/namespaces.ts'
 import { assignGraphColumns, balanceGraphColumns } from './columns.ts'
 import type { GraphEdge, GraphNode, TrafficGraphData } from './graph.ts'
+import { lineLengthFor } from './names.ts'
 
 /** The width of the edge label area to the left of a node, and the height of one label's row. */
 export const [LABEL_WIDTH, ROW_HEIGHT] = [88, 42]
 export const ARROW_WIDTH = 7
-const [NODE_WIDTH, NODE_HEIGHT, TALL_NODE_HEIGHT, LANE_HEIGHT] = [136, 46, 64, 2]
+const [MIN_NODE_WIDTH, MAX_NODE_WIDTH] = [136, 320]
+/** A generous average for a character of a name, and the room for a node's padding and health icon. */
+const [CHARACTER_WIDTH, NODE_INSET] = [7.8, 42]
+const [NODE_HEIGHT, TALL_NODE_HEIGHT, LANE_HEIGHT] = [46, 64, 2]
 /** The vertical distance between parallel edges that cross a column together. */
 const TRACK_GAP = 6
 /** A service name longer than this may wrap, so it gets a taller node. */
@@ -80,10 +84,11 @@ export function layOutTrafficGraph(
   datacenters: readonly string[],
   available: number,
 ): TrafficGraphLayout {
-  const pitch = MIN_BEND + LABEL_WIDTH + NODE_WIDTH
+  const nodeWidth = Math.min(MAX_NODE_WIDTH, Math.max(MIN_NODE_WIDTH, ...graph.nodes.map(widthFor)))
+  const pitch = MIN_BEND + LABEL_WIDTH + nodeWidth
   const links = graph.edges.map(({ from, to }) => ({ from: from.key, to: to.key }))
   const bandOfNode = new Map(graph.nodes.map(({ key, datacenter }) => [key, datacenter]))
-  const visibleColumns = 1 + Math.floor((available - 2 * PADDING - NODE_WIDTH) / pitch)
+  const visibleColumns = 1 + Math.floor((available - 2 * PADDING - nodeWidth) / pitch)
   const byCalls = assignGraphColumns([...bandOfNode.keys()], links, Math.max(MIN_COLUMNS, visibleColumns))
   const columns = balanceGraphColumns(byCalls, links, bandOfNode, visibleColumns)
   const { slots, nodeSlots, chains } = slotsOf(graph, columns)
@@ -94,9 +99,9 @@ export function layOutTrafficGraph(
   // an edge starts in the last column.
   const before = graph.edges.some(({ to }) => columns.get(to.key) === 0) ? LABEL_WIDTH + MIN_BEND / 2 : 0
   const after = graph.edges.some(({ from }) => columns.get(from.key) === count - 1) ? MIN_BEND / 2 : 0
-  const fixed = 2 * PADDING + before + after + count * NODE_WIDTH + (count - 1) * LABEL_WIDTH
+  const fixed = 2 * PADDING + before + after + count * nodeWidth + (count - 1) * LABEL_WIDTH
   const bend = Math.max(MIN_BEND, Math.min(MAX_BEND, Math.floor((available - fixed) / Math.max(1, count - 1))))
-  const leftOf = ({ column }: Slot) => PADDING + before + column * (NODE_WIDTH + bend + LABEL_WIDTH)
+  const leftOf = ({ column }: Slot) => PADDING + before + column * (nodeWidth + bend + LABEL_WIDTH)
   const roomAfter = (column: number) => (column < 0 || column === count - 1 ? MIN_BEND / 2 + PADDING : bend)
 
   const boxes = new Map<string, LayoutBox>()
@@ -106,18 +111,26 @@ export function layOutTrafficGraph(
     ([, left], [, right]) => bandOf(left) - bandOf(right) || left.column - right.column || left.y - right.y,
   )
   for (const [node, slot] of inReadingOrder) {
-    boxes.set(node.key, { left: leftOf(slot), top: slot.y - slot.height / 2, width: NODE_WIDTH, height: slot.height })
+    boxes.set(node.key, { left: leftOf(slot), top: slot.y - slot.height / 2, width: nodeWidth, height: slot.height })
     const entering = [...chains]
       .filter(([edge]) => edge.to === node)
       .sort(([, left], [, right]) => (left.at(-2)?.y ?? 0) - (right.at(-2)?.y ?? 0))
     for (const [row, [edge, chain]] of entering.entries()) {
       const y = slot.y + (row - (entering.length - 1) / 2) * ROW_HEIGHT
-      routes.set(edge.key, { path: pathOf(chain, y, leftOf, roomAfter), x: leftOf(slot), y })
+      routes.set(edge.key, { path: pathOf(chain, y, leftOf, roomAfter, nodeWidth), x: leftOf(slot), y })
     }
   }
   const last = bands.at(-1)
   const height = last ? last.top + last.height : 0
   return { width: fixed + (count - 1) * bend, height, left: PADDING + before, bands, boxes, routes }
+}
+
+/** The width at which a node's name breaks only between words. A namespace shares its line with the latency. */
+function widthFor({ isGroup, label, end: { service, namespace } }: GraphNode): number {
+  const characters = isGroup
+    ? label.length
+    : Math.max(lineLengthFor(nameWithoutNamespace(service, namespace)), (namespace?.length ?? 0) + 5)
+  return Math.ceil(characters * CHARACTER_WIDTH) + NODE_INSET
 }
 
 function newSlot(datacenter: string, column: number, height: number): Slot {
@@ -247,17 +260,18 @@ function pathOf(
   endY: number,
   leftOf: (slot: Slot) => number,
   roomAfter: (column: number) => number,
+  nodeWidth: number,
 ): string {
   const [from, ...rest] = chain
   const callee = rest.at(-1)
   if (from === undefined || callee === undefined) return ''
-  let [x, y, previous, heading] = [leftOf(from) + NODE_WIDTH, from.y, from, 1]
+  let [x, y, previous, heading] = [leftOf(from) + nodeWidth, from.y, from, 1]
   let path = `M${x} ${y}`
   for (const [index, slot] of rest.entries()) {
     const isLast = index === rest.length - 1
     const isTurn = slot.column === previous.column
     if (isTurn) heading = -heading
-    const [left, right] = [leftOf(slot) - LABEL_WIDTH, isLast ? leftOf(slot) - ARROW_WIDTH : leftOf(slot) + NODE_WIDTH]
+    const [left, right] = [leftOf(slot) - LABEL_WIDTH, isLast ? leftOf(slot) - ARROW_WIDTH : leftOf(slot) + nodeWidth]
     const [entry, exit] = heading === 1 ? [left, right] : [right, left]
     const nextY = isLast ? endY : trackOf(slot, callee)
     // Make taller U-turns wider, so that U-turns between the same two columns nest instead of overlapping.

@@ -21,11 +21,14 @@ import { formatCallLabel, type ServicePairTraffic, severityRank, trafficSeverity
 import type { GraphEdge, GraphNode, TrafficGraphData } from './graph.ts'
 import { ARROW_WIDTH, type EdgePath, LABEL_WIDTH, type LayoutBox, layOutTrafficGraph, ROW_HEIGHT } from './layout.ts'
 import { trafficPageUrl } from './links.ts'
+import { wordsWithin } from './names.ts'
 
 /** Minimum zoom factor. A graph that is still too wide at this scale scrolls horizontally. */
 const MIN_ZOOM = 0.85
 /** If the graph has more edges than this, edge labels include the caller's name, because lines become hard to trace. */
 const MAX_PLAIN_EDGES = 12
+/** The number of characters that fit in an edge's label. */
+const LABEL_CHARACTERS = 13
 /** A node taller than this many pixels shows its name at the top, since its middle may be off the screen. */
 const MAX_CENTERED_HEIGHT = 400
 /**
@@ -225,7 +228,11 @@ function EdgeLabel({ edge, route: { x, y }, namesCaller, events, onOpen }: EdgeL
     <>
       <span class="unseen">{formatCallLabel(edge)}: </span>
       <span>{formatTrafficVolume(figures)}</span>{' '}
-      {problem === '' && namesCaller ? <bdi aria-hidden="true">{caller}</bdi> : <strong>{problem}</strong>}
+      {problem === '' && namesCaller ? (
+        <bdi aria-hidden="true">{wordsWithin(caller, LABEL_CHARACTERS)}</bdi>
+      ) : (
+        <strong>{problem}</strong>
+      )}
     </>
   )
   const [call] = calls

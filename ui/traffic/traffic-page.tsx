@@ -7,12 +7,20 @@ import { ANY_NAMESPACE, buildNamespaceFilter, useNamespaces } from '../intention
 import { formatCountOfTotal, Notice, Page, QueryResultView } from '../parts/parts.tsx'
 import { currentRoute, pageUrl } from '../parts/router.ts'
 import { type ListFilter, NothingFound, SearchBar, searchText, selectedFilterValue } from '../parts/search.tsx'
+import { TrafficText } from '../parts/traffic-cells.tsx'
 import { MissingTrafficBanner, NonReportingServicesNotice } from '../parts/traffic-coverage.tsx'
-import { formatTrafficStats, TRAFFIC_WINDOW_FILTER } from '../parts/traffic-figures.ts'
+import { TRAFFIC_WINDOW_FILTER } from '../parts/traffic-figures.ts'
 import { type TrafficStats, type TrafficSummary, useTraffic } from '../server/traffic.ts'
+import { OutsideCallers } from '../services/outside-callers.tsx'
 import { CallDetailsDialog } from './call-dialog.tsx'
 import { CALL_SORT_OPTIONS, CallTable } from './call-table.tsx'
-import { type CallFilter, edgesToServicePairTraffic, filterCalls, type ServicePairTraffic } from './calls.ts'
+import {
+  type CallFilter,
+  edgesToServicePairTraffic,
+  filterCalls,
+  filterOutsideCallers,
+  type ServicePairTraffic,
+} from './calls.ts'
 import { buildTrafficGraph, type TrafficGraphData } from './graph.ts'
 import { trafficPageUrl } from './links.ts'
 import { TrafficGraph } from './traffic-graph.tsx'
@@ -31,8 +39,12 @@ const GROUPING: ListFilter = {
 export function TrafficPage({ datacenter }: { readonly datacenter: string }) {
   const live = useTraffic({ window: selectedFilterValue(TRAFFIC_WINDOW_FILTER) })
   const edges = live.value?.Edges
+  const outside = live.value?.OutsideCallers ?? []
   const namespaceOf = useNamespaces(
-    (edges ?? []).flatMap(({ Source, Destination }) => [Source, Destination]),
+    [
+      ...(edges ?? []).flatMap(({ Source, Destination }) => [Source, Destination]),
+      ...outside.map(({ Service }) => Service),
+    ],
     { infersUnlisted: true },
   )
   const calls = useMemo(() => edgesToServicePairTraffic(edges ?? [], namespaceOf), [edges, namespaceOf])
@@ -54,6 +66,7 @@ export function TrafficPage({ datacenter }: { readonly datacenter: string }) {
       >
         {(summary) => <Calls {...{ datacenters, summary, calls, filter }} onOpen={setOpened} />}
       </QueryResultView>
+      <OutsideCallers callers={filterOutsideCallers(outside, filter, namespaceOf)} />
       {calls.length > 0 && live.value !== undefined && <LateStart summary={live.value} />}
       <NonReportingServicesNotice datacenters={live.value?.Datacenters ?? null} />
       {opened !== undefined && (
@@ -235,7 +248,12 @@ function Selection({ filter: { focus, source, destination }, calls, totals }: Se
         )}
         {source !== '' && ` from ${group(source)}`}
         {destination !== '' && ` to ${group(destination)}`}
-        {total !== undefined && <span class="soft"> · receives {formatTrafficStats(total)}</span>}
+        {total !== undefined && (
+          <span class="soft">
+            {' '}
+            · receives <TrafficText figures={total} />
+          </span>
+        )}
       </p>
       <a href={trafficPageUrl()}>Show all services</a>
     </div>

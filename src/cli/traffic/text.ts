@@ -5,6 +5,7 @@ import { splitQualifiedName } from '#base'
 import type { TrafficCoverage, TrafficStats, TrafficSummary } from '#codec'
 import { formatColumns } from '../columns.ts'
 import { humanDuration } from '../human-duration.ts'
+import type { TcpPort } from './tcp-ports.ts'
 
 const EMPTY_CELL = '-'
 const MAX_NAMES_SHOWN = 20
@@ -53,7 +54,6 @@ function figureCells(figures: TrafficStats): readonly string[] {
 /** Returns notes that explain why some or all of a datacenter's traffic data is missing. */
 function datacenterGaps({ Datacenter, Status, Detail, SilentServices, IsTruncated }: TrafficCoverage): string[] {
   const silent = (SilentServices ?? []).map(displayServiceName)
-  const more = silent.length > MAX_NAMES_SHOWN ? ` and ${silent.length - MAX_NAMES_SHOWN} more` : ''
   const share = Status === 'partial' ? 'some calls' : 'the calls'
   return [
     ...(Status === 'ok'
@@ -62,9 +62,7 @@ function datacenterGaps({ Datacenter, Status, Detail, SilentServices, IsTruncate
     ...(IsTruncated ? ['a limit was reached, so some calls are missing'] : []),
     ...(silent.length === 0
       ? []
-      : [
-          `calls from these services are missing, because a proxy does not report its traffic: ${silent.slice(0, MAX_NAMES_SHOWN).join(', ')}${more}`,
-        ]),
+      : [`calls from these services are missing, because a proxy does not report its traffic: ${namesText(silent)}`]),
   ].map((text) => `${Datacenter}: ${text}`)
 }
 
@@ -103,36 +101,115 @@ export function findPartialTrafficCoverage(summaries: readonly TrafficSummary[])
 export const formatPartialTrafficCoverage = ({ Datacenter, SinceMs }: PartialTrafficCoverage): string =>
   `${Datacenter}: calls before ${formatTimestamp(SinceMs)} may be missing, because a server only started collecting traffic data at that time`
 
-export function formatTrafficSummary(summary: TrafficSummary, view: 'services' | 'edges'): string {
-  const { StartMs, EndMs } = summary
-  const titles = view === 'edges' ? ['Source', 'From', 'Destination', 'To'] : ['Service', 'Datacenter']
-  const rows =
-    view === 'edges'
-      ? (summary.Edges ?? []).map((edge) => [
-          edge.Source === '' ? '(hidden)' : displayServiceName(edge.Source),
-          edge.SourceDatacenter || EMPTY_CELL,
-          displayServiceName(edge.Destination),
-          edge.DestinationDatacenter || EMPTY_CELL,
-          ...figureCells(edge.Figures),
-        ])
-      : (summary.Services ?? []).map(({ Service, Datacenter, Figures }) => [
-          displayServiceName(Service),
-          Datacenter || EMPTY_CELL,
-          ...figureCells(Figures),
-        ])
-  // Sorting by name keeps each row in its place under -watch.
-  const keyOf = (row: readonly string[]) => row.slice(0, titles.length).join('\0')
-  rows.sort((a, b) => (keyOf(a) < keyOf(b) ? -1 : 1))
-  const period = formatTimeRange(StartMs, EndMs)
+/** The tables of `hanse traffic`. */
+export type TrafficView = 'services' | 'edges' | 'pods' | 'outside'
+
+/** What `formatTrafficSummary` shows. */
+export interface TrafficTextOptions {
+  readonly view: TrafficView
+  readonly showsCodes: boolean
+  readonly tcpPorts: readonly TcpPort[]
+}
+
+const NAME_TITLES = {
+  services: ['Service', 'Datacenter'],
+  edges: ['Source', 'From', 'Destination', 'To'],
+  pods: ['Service', 'Datacenter', 'Pod', 'Node'],
+}
+const OUTSIDE_TITLES = ['Service', 'Datacenter', 'Port', 'Address', 'Caller', 'Connections', 'First seen', 'Last seen']
+const ORIGINS: Readonly<Record<string, string>> = { joining: '(no sidecar yet)', mesh: '(hidden)' }
+
+const serviceCells = (service: string, datacenter: string): string[] => [
+  service === '' ? '(hidden)' : displayServiceName(service),
+  datacenter || EMPTY_CELL,
+]
+
+const statusesText = ({ Statuses }: TrafficStats): string =>
+  Object.entries(Statuses ?? {})
+    .map(([status, count]) => `${status}:${count}`)
+    .join(',') || EMPTY_CELL
+
+function rowsOf(summary: TrafficSummary, { view, showsCodes }: TrafficTextOptions): string[][] {
+  const cells = (figures: TrafficStats) => [...figureCells(figures), ...(showsCodes ? [statusesText(figures)] : [])]
+  switch (view) {
+    case 'services':
+      return (summary.Services ?? []).map((row) => [
+        ...serviceCells(row.Service, row.Datacenter),
+        ...cells(row.Figures),
+      ])
+    case 'edges':
+      return (summary.Edges ?? []).map((row) => [
+        ...serviceCells(row.Source, row.SourceDatacenter),
+        ...serviceCells(row.Destination, row.DestinationDatacenter),
+        ...cells(row.Figures),
+      ])
+    case 'pods':
+      return (summary.Instances ?? []).map((row) => [
+        ...serviceCells(row.Service, row.Datacenter),
+        row.Instance,
+        row.Node,
+        // A denied call never reaches the pod, so 0 would mislead.
+        ...cells(row.Figures).with(FIGURE_TITLES.indexOf('Denied'), EMPTY_CELL),
+      ])
+    case 'outside':
+      return (summary.OutsideCallers ?? []).map((row) => [
+        ...serviceCells(row.Service, row.Datacenter),
+        String(row.Port),
+        row.Address || '(others)',
+        displayServiceName(row.Caller) || (ORIGINS[row.Origin] ?? EMPTY_CELL),
+        String(row.Connections),
+        ...[row.FirstMs, row.LastMs].map(formatTimestamp),
+      ])
+  }
+}
+
+function emptyText({ Edges }: TrafficSummary, view: TrafficView, period: string): string {
+  if (view === 'outside') return `Neither audit mode nor a port exception admitted a caller from ${period}.`
+  if (view === 'pods') return `No Envoy sidecar passed a call to its application from ${period}.`
   // An empty services table does not always mean that there is no traffic: the selected services may make calls but
   // receive none.
-  const empty =
-    (summary.Edges ?? []).length === 0
-      ? `No calls from ${period}.`
-      : `No calls received from ${period}. Use -edges to see outbound calls.`
+  return Edges?.length
+    ? `No calls received from ${period}. Use -edges to see outbound calls.`
+    : `No calls from ${period}.`
+}
+
+function namesText(all: readonly string[]): string {
+  const names = [...new Set(all)]
+  const more = names.length > MAX_NAMES_SHOWN ? ` and ${names.length - MAX_NAMES_SHOWN} more` : ''
+  return `${names.slice(0, MAX_NAMES_SHOWN).join(', ')}${more}`
+}
+
+/** Says what a table of figures leaves out. */
+function omissions({ OutsideCallers, Datacenters }: TrafficSummary, tcpPorts: readonly TcpPort[]): string[] {
+  const portsText = (rows: readonly Pick<TcpPort, 'Service' | 'Port'>[]) =>
+    namesText(rows.map(({ Service, Port }) => `${displayServiceName(Service)}:${Port}`))
+  const byCause = Map.groupBy(tcpPorts, ({ Reason, Fix }) => `${Reason}; ${Fix}`)
+  return [
+    ...[...byCause].map(([cause, ports]) => `${portsText(ports)}: treated as TCP, because ${cause}`),
+    ...(OutsideCallers?.length
+      ? [`${portsText(OutsideCallers)}: also called from outside the mesh; use -outside to see the callers`]
+      : []),
+    ...(Datacenters ?? [])
+      .filter(({ LacksInstances }) => LacksInstances)
+      .map(
+        ({ Datacenter }) =>
+          `${Datacenter}: some pods are missing, because a server runs an earlier release or reached a limit`,
+      ),
+  ]
+}
+
+/** Renders one table, and the notes below it. */
+export function formatTrafficSummary(summary: TrafficSummary, options: TrafficTextOptions): string {
+  const { view, showsCodes, tcpPorts } = options
+  const titles =
+    view === 'outside' ? OUTSIDE_TITLES : [...NAME_TITLES[view], ...FIGURE_TITLES, ...(showsCodes ? ['Codes'] : [])]
+  // Sorting by name keeps each row in its place under -watch.
+  const rows = rowsOf(summary, options).sort((a, b) => (a.join('\0') < b.join('\0') ? -1 : 1))
+  const period = formatTimeRange(summary.StartMs, summary.EndMs)
   const table =
-    rows.length === 0 ? empty : `Calls from ${period}\n\n${formatColumns([[...titles, ...FIGURE_TITLES], ...rows])}`
+    rows.length === 0 ? emptyText(summary, view, period) : `Calls from ${period}\n\n${formatColumns([titles, ...rows])}`
   const notes = [
+    ...(view === 'outside' ? [] : omissions(summary, tcpPorts)),
     ...describeTrafficDataGaps(summary),
     ...findPartialTrafficCoverage([summary]).map(formatPartialTrafficCoverage),
   ]

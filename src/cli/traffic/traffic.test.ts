@@ -55,6 +55,31 @@ dc1: calls before 1970-01-01T00:01:30Z may be missing, because a server only sta
   assert.match((await runCommand(['traffic', '-edges'], { answers })).stdout, /^\(hidden\) +- +shop\/api +dc1 +10000 /m)
 })
 
+test('pods, status codes and outside callers have their own tables, and TCP ports are explained', async () => {
+  const api = { Service: 'shop_api', Datacenter: 'dc1' }
+  const body = {
+    Datacenters: [{ Datacenter: 'dc1', Status: 'ok', LacksInstances: true }],
+    Services: [{ ...api, Figures: TCP }],
+    Instances: [{ ...api, Node: 'n1', Instance: 'api-0', Figures: { ...HTTP, Statuses: { 200: 7, INTERNAL: 1 } } }],
+    OutsideCallers: [{ ...api, Port: 9100, Address: '10.0.0.9', Origin: 'outside', Connections: 4 }],
+  }
+  const port = { Service: 'shop_api', Port: 80, Protocol: 'tcp', Reason: 'it has no name', Fix: 'name it' }
+  const answers = {
+    [ROUTE]: { body },
+    [`${ROUTE}&pods=true`]: { body },
+    'GET /v1/internal/port-protocols?dc=dc1': { body: [port, { ...port, Port: 81, Protocol: 'http' }] },
+  }
+  const output = async (...flags: string[]) => (await runCommand(['traffic', ...flags], { answers })).stdout
+  const pods = await output('-pods', '-codes')
+  assert.match(pods, /^shop\/api +dc1 +api-0 +n1 +10000 .* 200:7,INTERNAL:1$/m)
+  assert.match(
+    pods,
+    /^shop\/api:80: treated as TCP, because it has no name; name it\nshop\/api:9100: .*\ndc1: some pods/m,
+  )
+  assert.match(await output('-outside'), /^shop\/api +dc1 +9100 +10\.0\.0\.9 +- +4 /m)
+  assert.equal(JSON.parse(await output('-format=json')).TcpPorts[0].Fix, 'name it')
+})
+
 test('filters become parameters, and -datacenter does not forward the request', async () => {
   for (const [flags, query] of [
     ['-service=shop/api -datacenter=dc2', 'window=1m&service=shop_api&datacenter=dc2'],
@@ -81,6 +106,7 @@ test('an empty table is explained if the service only makes calls, or the datace
 test('bad flags fail before any request', async () => {
   for (const [flags, message] of [
     ['-window=2h', /"2h" is not a duration from 5s to 1h/],
+    ['-edges -pods', /-edges cannot be combined with -pods/],
     ['-interval=0s', /"0s" is not a duration from 1s to 1h/],
     ['-context=dc1 -token=secret', /^-context cannot be combined with -token\n$/],
   ] as const) {

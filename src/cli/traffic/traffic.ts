@@ -13,6 +13,7 @@ import {
   systemClock,
 } from '#base'
 import { encodeGoJson, TrafficSummary } from '#codec'
+import type { AgentApi } from '../agent-api.ts'
 import type { Command, CommandContext, Flags } from '../command.ts'
 import { cliError } from '../errors.ts'
 import { parseNamespaceFlag } from '../namespaces.ts'
@@ -24,7 +25,8 @@ import {
   TRAFFIC_SOURCE_FLAGS,
   withLocalAgentApi,
 } from './source.ts'
-import { formatTrafficSummary } from './text.ts'
+import { fetchTcpPorts, type TcpPort, TcpPortNotes } from './tcp-ports.ts'
+import { formatTrafficSummary, type TrafficView } from './text.ts'
 
 const JSON_INDENT = '    '
 /** Default refresh interval of -watch. Matches the interval at which proxies report traffic. */
@@ -46,8 +48,33 @@ function queryOf(flags: Flags): Readonly<Record<string, string>> {
     : given && qualifiedName(namespace ?? '', given)
   // With -service, omit the namespace parameter, because the qualified service name already includes the namespace.
   const scope = service === '' ? { namespace } : { service }
-  const query = { window: parseWindowFlag(flags, '1m'), ...scope, datacenter: flags.string('datacenter') }
+  const query = {
+    window: parseWindowFlag(flags, '1m'),
+    ...scope,
+    datacenter: flags.string('datacenter'),
+    pods: flags.bool('pods') && 'true',
+  }
   return Object.fromEntries(Object.entries(query).flatMap(([key, value]) => (value ? [[key, value]] : [])))
+}
+
+/** @throws ARGUMENTS */
+function viewOf(flags: Flags): TrafficView {
+  const [view = 'services', other] = (['edges', 'pods', 'outside'] as const).filter((name) => flags.bool(name))
+  if (other !== undefined) throw cliError('ARGUMENTS', { message: `-${view} cannot be combined with -${other}` })
+  return view
+}
+
+interface Result {
+  readonly summary: TrafficSummary
+  readonly tcpPorts: readonly TcpPort[]
+}
+
+const jsonOf = ({ summary, tcpPorts }: Result) =>
+  Object.assign({}, TrafficSummary.toJson(summary), TcpPortNotes.toJson({ TcpPorts: tcpPorts }))
+
+async function readFromAgent(agent: AgentApi, query: Readonly<Record<string, string>>): Promise<Result> {
+  const summary = withKnownDatacenter(await fetchTrafficSummary(agent, query), query['datacenter'])
+  return { summary, tcpPorts: await fetchTcpPorts(agent, summary, query['service']) }
 }
 
 function intervalOf(flags: Flags): number {
@@ -95,10 +122,13 @@ export const command: Command = {
   name: 'traffic',
   help: `Shows the calls that each service received in all datacenters: requests per second, success rate, latency percentiles, denied
 calls, open and failed connections, and bytes per second. Lines below the table list the datacenters and services whose calls
-are missing. A token sees only the services that it may read.`,
+are missing, and say why a port is treated as TCP. A token sees only the services that it may read.`,
   flags: {
     ...TRAFFIC_SOURCE_FLAGS,
     edges: { kind: 'bool', help: 'Show one row for each pair of caller and callee' },
+    pods: { kind: 'bool', help: 'Show one row for each pod or other instance, with the calls that it received' },
+    outside: { kind: 'bool', help: 'Show the callers without mTLS that audit mode or a port exception admitted' },
+    codes: { kind: 'bool', help: 'Add a column with the number of responses for each HTTP status and gRPC failure' },
     service: {
       kind: 'string',
       value: 'name',
@@ -127,28 +157,30 @@ are missing. A token sees only the services that it may read.`,
     const { flags, stdout, print } = context
     const isJson = flags.choice('format', ['pretty', 'json']) === 'json'
     const [query, intervalMs] = [queryOf(flags), intervalOf(flags)]
-    const pretty = (summary: TrafficSummary) =>
-      escapeControlCharacters(formatTrafficSummary(summary, flags.bool('edges') ? 'edges' : 'services'))
-    const frame = (summary: TrafficSummary) => {
-      if (isJson) return `${encodeGoJson(TrafficSummary.toJson(summary))}\n`
-      return 'isTTY' in stdout && stdout.isTTY ? `${CLEAR_SCREEN}${pretty(summary)}\n` : `${pretty(summary)}\n\n`
+    const [view, showsCodes] = [viewOf(flags), flags.bool('codes')]
+    const pretty = ({ summary, tcpPorts }: Result) =>
+      escapeControlCharacters(formatTrafficSummary(summary, { view, showsCodes, tcpPorts }))
+    const frame = (result: Result) => {
+      if (isJson) return `${encodeGoJson(jsonOf(result))}\n`
+      return 'isTTY' in stdout && stdout.isTTY ? `${CLEAR_SCREEN}${pretty(result)}\n` : `${pretty(result)}\n\n`
     }
-    const show = async (ask: () => Promise<TrafficSummary>) => {
-      const read = async () => withKnownDatacenter(await ask(), query['datacenter'])
+    const show = async (read: () => Promise<Result>) => {
       if (flags.bool('watch')) await watch(context, intervalMs, async () => frame(await read()))
-      else if (isJson) print(encodeGoJson(TrafficSummary.toJson(await read()), { indent: JSON_INDENT }))
+      else if (isJson) print(encodeGoJson(jsonOf(await read()), { indent: JSON_INDENT }))
       else print(pretty(await read()))
       return 0
     }
     const cluster = await kubectlFromContextFlag(context)
-    if (cluster === undefined)
-      return withLocalAgentApi(context, (agent) => show(() => fetchTrafficSummary(agent, query)))
+    if (cluster === undefined) return withLocalAgentApi(context, (agent) => show(() => readFromAgent(agent, query)))
     const { runHanseInServerPod } = await import('#kubernetes')
     const words = ['traffic', '-format=json', ...Object.entries(query).map(([key, value]) => `-${key}=${value}`)]
-    return show(async () =>
-      TrafficSummary.fromJson(await runHanseInServerPod(words, flags.string('release'), cluster), '', {
-        unknownKeys: 'skip',
-      }),
-    )
+    return show(async () => {
+      const json = await runHanseInServerPod(words, flags.string('release'), cluster)
+      const summary = withKnownDatacenter(
+        TrafficSummary.fromJson(json, '', { unknownKeys: 'skip' }),
+        query['datacenter'],
+      )
+      return { summary, tcpPorts: TcpPortNotes.fromJson(json, '', { unknownKeys: 'skip' }).TcpPorts ?? [] }
+    })
   },
 }
