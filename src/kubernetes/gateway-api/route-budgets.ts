@@ -18,6 +18,9 @@ import { markParentNotAccepted } from './route-status.ts'
  */
 const MAX_NAMESPACE_BYTES = 4 * MAX_GATEWAY_ROUTE_BYTES
 
+/** Maximum total size of all routes across all gateways. */
+const MAX_CLUSTER_BYTES = 8 * MAX_NAMESPACE_BYTES
+
 const tooLarge = (what: string, limit: number): string =>
   `${what} would take more than ${limit / 1024 ** 2} MiB of configuration once expanded for each listener, hostname, match and backend`
 
@@ -50,7 +53,7 @@ export function enforceRouteSizeLimits(
       return [Service, { listeners, omitted, sizeOf: createRouteSizeEstimator({ Service, Listeners }) }]
     }),
   )
-  const quota = new NamespaceQuota(MAX_NAMESPACE_BYTES)
+  const quota = new NamespaceQuota(MAX_NAMESPACE_BYTES, MAX_CLUSTER_BYTES)
   return plans.map((plan) => {
     const { record } = plan
     if (record === undefined) return plan
@@ -58,9 +61,11 @@ export function enforceRouteSizeLimits(
     const reasons = new Map<string | undefined, string>()
     for (const name of gatewaysOf(record)) {
       const gateway = gateways.get(name)
+      const bytes = gateway?.sizeOf(record) ?? 0
       if (gateway?.omitted.has(record)) reasons.set(name, tooLarge("the Gateway's routes", MAX_GATEWAY_ROUTE_BYTES))
-      else if (!quota.take(Namespace, gateway?.sizeOf(record) ?? 0))
+      else if (quota.usedBy(Namespace) + bytes > MAX_NAMESPACE_BYTES)
         reasons.set(name, tooLarge(`the routes of namespace "${Namespace}" on all Gateways`, MAX_NAMESPACE_BYTES))
+      else if (!quota.take(Namespace, bytes)) reasons.set(name, tooLarge("the cluster's routes", MAX_CLUSTER_BYTES))
     }
     if (reasons.size === 0) return plan
     for (const { Gateway, Listener } of record.Gateways ?? []) {

@@ -56,3 +56,10 @@ test('large matches count several times against the limit of inherited matches',
   assert.ok(served.length < 1_600, `${served.length} matches`)
   assert.match(unsupported.join(), /some hostnames do not inherit the wildcard routes/)
 })
+
+test("one namespace's hostnames cannot use up the inherited matches of another's", () => {
+  const greedy = Array.from({ length: 20 }, (_, at) => route('greedy', `r${at}`, 1, [`${at}.test`]))
+  const { served } = planOf([route('base', 'any', 100), ...greedy, route('small', 'a', 1, ['small.test'])])
+  const fallbacks = served.filter((_, at) => served[at - 1] === 'small/a')
+  assert.deepEqual(fallbacks, ['base/any', 'base/any'])
+})

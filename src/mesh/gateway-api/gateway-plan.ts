@@ -22,6 +22,8 @@ import {
   type AttachedRoute,
   buildHttp421VirtualHosts,
   buildVirtualHosts,
+  fairInheritanceLimit,
+  type InheritedRouteBudget,
   MAX_INHERITED_ROUTES,
 } from './virtual-hosts.ts'
 
@@ -59,7 +61,14 @@ export function isConfiguredByKubernetesGateway(
 }
 
 /** Resolves a Gateway's record into its listeners and upstream queries. */
-export const planKubernetesGateway = (inputs: KubernetesGatewayInputs): IngressPlan => new Planner(inputs).plan()
+export function planKubernetesGateway(inputs: KubernetesGatewayInputs): IngressPlan {
+  const newBudget = () => ({ left: MAX_INHERITED_ROUTES, demands: new Map<string, number>() })
+  const budget = newBudget()
+  const plan = new Planner(inputs, budget).plan()
+  if (budget.left >= 0) return plan
+  const perNamespace = fairInheritanceLimit(budget.demands.values())
+  return { ...new Planner(inputs, { ...newBudget(), perNamespace }).plan(), unsupported: plan.unsupported }
+}
 
 type Opened = Pick<IngressListenerConfig, 'TLS' | 'Hosts' | 'Servers'>
 
@@ -74,12 +83,13 @@ class Planner {
   readonly #compiled = new Map<KubernetesRoute, AttachedRoute>()
   readonly #entryRoutes = new Map<string, ConfigEntryRoute>()
   readonly #queries = new Map<string, UpstreamQuery>()
-  readonly #budget = { left: MAX_INHERITED_ROUTES }
+  readonly #budget: InheritedRouteBudget
   readonly #unsupported: string[] = []
 
-  constructor(inputs: KubernetesGatewayInputs) {
+  constructor(inputs: KubernetesGatewayInputs, budget: InheritedRouteBudget) {
     const { gateway, routes, entries, datacenter } = inputs
     this.#inputs = inputs
+    this.#budget = budget
     this.#configEntryBindings = bindConfigEntryRoutes(entries, gateway, datacenter)
     this.#certificates = new Set(gateway.Certificates?.map(({ Name }) => Name))
     const { kept, omitted } = selectRoutesWithinSizeLimit(gateway, routes)
@@ -186,6 +196,7 @@ class Planner {
       hostnames: record.Hostnames ?? [],
       routes,
       closesHosts: false,
+      namespace: record.Namespace,
       bytes: estimateRouteBytes(record),
     }
     this.#compiled.set(record, attached)

@@ -23,6 +23,8 @@ export interface AttachedRoute {
   readonly closesHosts: boolean
   /** The route's estimated size in one virtual host. */
   readonly bytes?: number
+  /** Unset for a config entry. */
+  readonly namespace?: string
 }
 
 /** Returns the patterns that match a hostname, most specific first: `a.b.c`, `*.b.c`, `*.c`, `*`. */
@@ -43,6 +45,21 @@ const BYTES_PER_MATCH = 1024
 /** The number of routes that a gateway's virtual hosts may still inherit; negative if the limit was exceeded. */
 export interface InheritedRouteBudget {
   left: number
+  /** The routes that each namespace's hostnames have asked to inherit. */
+  readonly demands?: Map<string, number>
+  readonly perNamespace?: number
+}
+
+/** Returns the highest limit per namespace under which all namespaces together stay within MAX_INHERITED_ROUTES. */
+export function fairInheritanceLimit(demands: Iterable<number>): number {
+  const sorted = [...demands].sort((a, b) => a - b)
+  let left = MAX_INHERITED_ROUTES
+  for (const [at, demand] of sorted.entries()) {
+    const share = left / (sorted.length - at)
+    if (demand > share) return share
+    left -= demand
+  }
+  return MAX_INHERITED_ROUTES
 }
 
 const hostOf = (Name: string, Domains: readonly string[], Routes: readonly VirtualHostRoute[]): IngressVirtualHost => ({
@@ -87,6 +104,11 @@ export function buildVirtualHosts(
     const inherited = covering.map((name) => tables.get(name) ?? [])
     const count = covering.reduce((sum, name) => sum + (weights.get(name) ?? 0), 0)
     if (count === 0 || table.some(matchesEverything)) return hostOf(host, [host], table)
+    // A hostname belongs to the namespace of its oldest route.
+    const namespace = byHost.get(host)?.values().next().value?.namespace ?? ''
+    const demand = (budget.demands?.get(namespace) ?? 0) + count
+    budget.demands?.set(namespace, demand)
+    if (demand > (budget.perNamespace ?? demand)) return hostOf(host, [host], table)
     budget.left -= count
     return hostOf(host, [host], budget.left < 0 ? table : [...new Set([table, ...inherited].flat())])
   })
