@@ -71,6 +71,7 @@ export {
 } from './gateway-api/envoy-problems.ts'
 export * from './gateway-api/final-targets.ts'
 export { isConfiguredByKubernetesGateway, planKubernetesGateway } from './gateway-api/gateway-plan.ts'
+export { withPlaintextEndpoints } from './gateway-api/plaintext-backends.ts'
 export {
   findGatewayApiRecordKeyProblem,
   findKubernetesGatewayProblem,

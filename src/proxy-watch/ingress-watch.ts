@@ -8,6 +8,7 @@
  * - upstreams: the queries; see upstream-watch.ts
  * - leaf certificate and roots: this server's certificates and the CA
  */
+
 import type { Authorizer } from '#acl'
 import { trustDomainForClusterId } from '#ca'
 import type { MeshConfigEntry, ServiceConfigResponse } from '#codec'
@@ -29,10 +30,12 @@ import {
   resolveServiceConfig,
   type UpstreamContext,
   withoutUngrantedBackends,
+  withPlaintextEndpoints,
 } from '#mesh'
 import type { ReadTx, ServiceInstance, StoredRoots } from '#state'
 import { withoutUnauthorizedPrivateKeys } from './gateway-keys.ts'
 import { LeafCertWatch } from './leaf-watch.ts'
+import { plaintextCallPredicate } from './plaintext-calls.ts'
 import { UpstreamWatch } from './upstream-watch.ts'
 import type { WatchFactory } from './watch-factory.ts'
 import type { StateWatch } from './watches.ts'
@@ -63,7 +66,7 @@ export class IngressWatch {
    * @throws CA_NOT_READY until the CA is initialized
    */
   async build(kind: IngressConfig['Kind'], { node, service: proxy }: ServiceInstance): Promise<IngressConfig> {
-    const { datacenter } = this.#factory.here
+    const { datacenter, defaultAllow } = this.#factory.here
     const { allows, key } = await this.#factory.permissions()
     const caRoots = this.#caRoots.get([], (tx) => tx.caRoots())
     const trustDomain = trustDomainForClusterId(caRoots?.ClusterID ?? '')
@@ -76,10 +79,14 @@ export class IngressWatch {
       }),
     )
     const context = { datacenter, trustDomain, proxy, defaults, node }
-    const plan = this.#plan.get([trustDomain, proxy, defaults, node, key], (tx) => planOf(tx, kind, context, allows))
+    const plan = this.#plan.get([trustDomain, proxy, defaults, node, key], (tx) =>
+      planOf(tx, kind, context, allows, defaultAllow),
+    )
     this.#leafs.keepOnly([proxy.Service])
     const [leaf, built] = await Promise.all([this.#leafs.get(proxy.Service), this.#upstreams.build(plan.queries)])
-    const upstreams = built.filter((each) => !isMissingBackend(each))
+    const upstreams = built
+      .map((each, at) => withPlaintextEndpoints(plan.queries[at]!, each))
+      .filter((each) => !isMissingBackend(each))
     const roots = (caRoots?.Roots ?? []).map(({ RootCert }) => RootCert)
     const mesh = this.#mesh.get([], (tx) => tx.configEntries.get('mesh', 'mesh'))
     const proxyConfig = buildIngressConfig({ ...context, kind, plan, upstreams, leaf, roots, mesh })
@@ -104,6 +111,7 @@ function planOf(
   kind: IngressConfig['Kind'],
   context: UpstreamContext & Pick<ServiceInstance, 'node'>,
   allows: Authorizer,
+  defaultAllow: boolean,
 ): IngressPlan {
   const { Service: name } = context.proxy
   if (kind === 'api-gateway') {
@@ -114,8 +122,12 @@ function planOf(
       return { ...plan, meta: entries.get(kind, name)?.Meta }
     }
     const routes = tx.kubernetesRoutes.ofGateway(name)
-    const resolve = createRouteTargetResolver(context, tx, entries, (service) =>
-      findClusterSetService(tx, context.datacenter, service),
+    const resolve = createRouteTargetResolver(
+      context,
+      tx,
+      entries,
+      (service) => findClusterSetService(tx, context.datacenter, service),
+      plaintextCallPredicate(tx, context, defaultAllow),
     )
     const permitted = withoutUnauthorizedPrivateKeys(gateway, allows)
     const plan = planKubernetesGateway({ ...context, gateway: permitted.gateway, routes, entries, resolve })

@@ -191,3 +191,28 @@ test("a backend's resolver or splitter reaches another namespace only with a gra
   await putEntry('splitter', { Splits: [{ Weight: 50 }, { Weight: 50, Service: 'bank_ledger' }] })
   await reaches()
 })
+
+test('a sidecar gets the endpoints of a backend without sidecars only if nothing restricts the call', async (t) => {
+  const { write, configOf } = await world(t)
+  const Plaintext = [{ Record: '', Port: 0, IsHttp2: false, Endpoints: [{ Address: '10.1.0.1', Port: 80 }] }]
+  await write((tx) => tx.putKubernetesRoute({ ...route('HTTPRoute/shop/a'), Plaintext }))
+  const expect = async (entry: object, isReached: boolean) => {
+    await write((tx) => tx.putConfigEntry(decodeEntryValue(entry)))
+    await eventually(`${JSON.stringify(entry)} applies`, async () =>
+      assert.equal(JSON.stringify((await configOf('web-shop')).Clusters).includes('10.1.0.1'), isReached),
+    )
+  }
+  for (const Name of ['api', 'v2']) {
+    const intention = (source: object) => ({ Kind: 'service-intentions', Name, Sources: [{ Name: 'web', ...source }] })
+    const allow = intention({ Action: 'allow' })
+    for (const restriction of [
+      intention({ Action: 'deny' }),
+      intention({ Permissions: [{ Action: 'allow', HTTP: { PathPrefix: '/public' } }] }),
+      { ...allow, JWT: { Providers: [{ Name: 'login' }] } },
+    ]) {
+      await expect(restriction, false)
+      await expect(allow, true)
+    }
+  }
+  await expect({ Kind: 'mesh', TransparentProxy: { MeshDestinationsOnly: true } }, false)
+})

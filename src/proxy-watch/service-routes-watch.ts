@@ -7,6 +7,7 @@
  *   and the backends' resolvers and splitters
  * - backends: their queries; see upstream-watch.ts
  */
+
 import { ObjectIdentityMemo } from '#base'
 import type { KubernetesService, ServiceParentRef } from '#codec'
 import { configEntrySourceForReads, findClusterSetService } from '#endpoints'
@@ -24,9 +25,11 @@ import {
   type UpstreamContext,
   type UpstreamQuery,
   type UpstreamWithClusters,
+  withPlaintextEndpoints,
   withRouteTable,
 } from '#mesh'
 import type { ReadTx } from '#state'
+import { plaintextCallPredicate } from './plaintext-calls.ts'
 import { UpstreamWatch } from './upstream-watch.ts'
 import type { WatchFactory } from './watch-factory.ts'
 import { Memo, type StateWatch, WatchMap } from './watches.ts'
@@ -84,11 +87,12 @@ export class ServiceRoutesWatch {
     const tables = routed.map((name) =>
       this.#tables
         .of(name, () => this.#factory.stateWatch())
-        .get([trustDomain, defaults], (tx) => tablesOf(tx, context, name)),
+        .get([trustDomain, defaults], (tx) => tablesOf(tx, context, name, this.#factory.here.defaultAllow)),
     )
     const queries = new Map(tables.flat().flatMap((each) => each.queries.map((query) => [query.id, query] as const)))
     this.#queries.keepOnly(queries.keys())
-    const built = await this.#backends.build([...queries.values()].map((query) => this.#stable(query)))
+    const stable = [...queries.values()].map((query) => this.#stable(query))
+    const built = (await this.#backends.build(stable)).map((each, at) => withPlaintextEndpoints(stable[at]!, each))
     if (routed.length === 0) return undefined
     const backends = new Map(built.flatMap((each) => (isMissingBackend(each) ? [] : [[each.upstream.ID, each]])))
     const routings = new Map(routed.map((name, at) => [name, tables[at]!.map((each) => routingOf(each, backends))]))
@@ -106,7 +110,7 @@ export class ServiceRoutesWatch {
   }
 }
 
-function tablesOf(tx: ReadTx, context: UpstreamContext, service: string): readonly PortTable[] {
+function tablesOf(tx: ReadTx, context: UpstreamContext, service: string, defaultAllow: boolean): readonly PortTable[] {
   const ports = findServicePortsWithRoutes(
     tx.kubernetesRoutes.ofService(service),
     service,
@@ -114,8 +118,12 @@ function tablesOf(tx: ReadTx, context: UpstreamContext, service: string): readon
   )
   const entries = configEntrySourceForReads(tx)
   const isOverridden = findOverridingEntryKind(entries, service) !== undefined
-  const resolve = createRouteTargetResolver(context, tx, entries, (name) =>
-    findClusterSetService(tx, context.datacenter, name),
+  const resolve = createRouteTargetResolver(
+    context,
+    tx,
+    entries,
+    (name) => findClusterSetService(tx, context.datacenter, name),
+    plaintextCallPredicate(tx, context, defaultAllow, service),
   )
   return ports.flatMap(({ parent, routes: records }) => {
     const record = tx.kubernetesServices.ofService(service).find(({ ID }) => ID === parent.Record)

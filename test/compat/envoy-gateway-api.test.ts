@@ -469,6 +469,30 @@ test("an operator's route and a backend's resolver apply, but the controller's o
   })
 })
 
+test('a backend without sidecars gets the allowed requests in plaintext, until it joins the mesh', async () => {
+  const target = { Record: 'shop/legacy', Port: 80 }
+  const Endpoints = [{ Address: LOOPBACK, Port: await listening(createServer(echo('plaintext'))) }]
+  const legacy = route('legacy', ['http'], [{ Backends: [to('legacy', {}, target)] }], ['legacy.test'])
+  await publish({ PutRoutes: [{ ...legacy, Plaintext: [{ ...target, Endpoints }] }] })
+  const call = () => who('/', { host: 'legacy.test' })
+  for (const [Action, expected] of [
+    ['deny', 403],
+    ['allow', 'plaintext'],
+  ]) {
+    const body = { Kind: 'service-intentions', Name: 'legacy', Sources: [{ Name: 'edge', Action }] }
+    await datacenter.client.expect('PUT', '/v1/config', { body })
+    await eventually(`the ${Action} applies`, async () => assert.equal(await call(), expected))
+  }
+  const joined = backend('legacy', createServer(echo('meshed')))
+  const seen = new Set<unknown>(['plaintext'])
+  await eventually('the meshed instance gets the requests', async () => {
+    for (let count = 0; count < 50; count++) seen.add(await call())
+    assert.ok(seen.has('meshed'))
+  })
+  await joined
+  assert.deepEqual([...seen], ['plaintext', 'meshed'])
+})
+
 test('the server refuses a route that Envoy would reject, and Envoy has rejected no cluster, listener or route', async () => {
   const bad = route('bad', ['http'], [{ Matches: [{ Path: { Type: 'regex', Value: '(?=a)' } }] }])
   await assert.rejects(publish({ PutRoutes: [bad] }), /Rules\[0\]\.Matches\[0\]\.Path\.Value .* not a valid RE2/)

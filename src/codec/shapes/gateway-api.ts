@@ -182,6 +182,15 @@ export const ServiceParentRef = struct('ServiceParent', {
 })
 export type ServiceParentRef = ReturnType<typeof ServiceParentRef.of>
 
+/** The endpoints without a sidecar of the targets that have this `Record` and `Port`. */
+export const PlaintextBackend = struct('PlaintextBackend', {
+  Record: string,
+  Port: int,
+  IsHttp2: bool,
+  Endpoints: list(struct('PlaintextEndpoint', { Address: string, Port: int })),
+})
+export type PlaintextBackend = ReturnType<typeof PlaintextBackend.of>
+
 /** An accepted HTTPRoute, GRPCRoute or TCPRoute. */
 export const KubernetesRoute = struct('KubernetesRoute', {
   /** `<Kind>/<Namespace>/<Name>` */
@@ -201,6 +210,7 @@ export const KubernetesRoute = struct('KubernetesRoute', {
    * or Hanse 0.2.0 wrote the record, and the route must keep working until the controller adds its grants.
    */
   Grants: wireOmitEmpty(jsonOmitEmpty(list(string))),
+  Plaintext: wireOmitEmpty(jsonOmitEmpty(list(PlaintextBackend))),
   /** The last good spec, as JSON. Only the controller reads it. */
   Source: wireOmitEmpty(jsonOmitEmpty(string)),
 })

@@ -352,7 +352,7 @@ class Leader {
       try {
         await pods.reconcile(this.#tasks.servers.as('local'))
       } finally {
-        this.#gateways.setServiceRecords(pods.recordsOf, pods.isPublished)
+        this.#gateways.setServiceRecords(pods.recordsOf, pods.endpointsOf, pods.isPublished)
         if (pods.namespaces !== undefined) this.#gateways.setPodNamespaces(pods.namespaces)
       }
     })

@@ -5,10 +5,12 @@
  * pods in another namespace. If nothing in the cluster uses the name, the name refers to a service on VMs or in another
  * datacenter. Access to such a service is restricted only by intentions.
  */
+
 import { foldCase } from '#base'
 import { GatewayTarget } from '#codec'
 import { DEFAULT_NAMESPACE, NAMESPACE_SEPARATOR, qualifiedName } from '#mesh'
 import type { KubeObject, KubeResourceType } from '../api/kube-api.ts'
+import type { Service } from '../api/resources.ts'
 import { FLAT_SERVICE_NAMING, meshServiceName, type ServiceNaming } from '../definitions/naming.ts'
 import { type Condition, createCondition, isReferenceGranted, type ReferenceGrant } from './objects.ts'
 import type { Route, RouteBackendRef } from './route-objects.ts'
@@ -28,17 +30,28 @@ export interface BackendPort {
 
 /** The fields of a Service or ServiceImport that are needed to resolve a backend or a parent. */
 export interface BackendService extends KubeObject {
-  readonly spec?: { readonly type?: string; readonly clusterIP?: string; readonly ports?: readonly BackendPort[] }
+  readonly spec?: {
+    readonly type?: string
+    readonly clusterIP?: string
+    readonly clusterIPs?: readonly string[]
+    readonly selector?: object
+    readonly ports?: readonly BackendPort[]
+  }
+  readonly status?: Service['status']
 }
 
 /**
  * Trims a Service to the `BackendService` fields to save memory, because the controller caches every Service of the
  * cluster.
  */
-export function trimBackendService({ metadata, spec }: BackendService): BackendService {
+export function trimBackendService({ metadata, spec, status }: BackendService): BackendService {
   const { name, namespace = '', creationTimestamp = '' } = metadata
-  const { type = '', clusterIP = '', ports = [] } = spec ?? {}
-  return { metadata: { name, namespace, creationTimestamp }, spec: { type, clusterIP, ports } }
+  const { type = '', clusterIP = '', ports = [], clusterIPs, selector } = spec ?? {}
+  return {
+    metadata: { name, namespace, creationTimestamp },
+    spec: { type, clusterIP, ports, ...(clusterIPs && { clusterIPs }), ...(selector && { selector }) },
+    ...(type === 'LoadBalancer' && { status }),
+  }
 }
 
 export interface BackendResolverInputs {

@@ -2,11 +2,12 @@
  * Attaches Gateway API routes to their parents, and computes their records, config entries and conditions. No I/O.
  */
 
-import type { GatewayTarget, ServiceParentRef } from '#codec'
+import type { GatewayTarget, PlaintextBackend, ServiceParentRef } from '#codec'
 import { type ConfigEntrySource, findUngrantedTargets, GATEWAY_API_LIMITS, permittedServices } from '#mesh'
 import { NamespaceQuota } from '../api/namespace-quota.ts'
 import { type BackendTlsPolicyInputs, type BackendTlsPolicyPlan, BackendTlsPolicyResolver } from './backend-tls.ts'
 import {
+  type BackendPort,
   type BackendResolver,
   type BackendResolverInputs,
   createBackendResolver,
@@ -24,6 +25,7 @@ import {
   type NamespaceLabelLookup,
   type RouteKind,
 } from './objects.ts'
+import { type PlaintextEndpointLookup, withPlaintextBackends } from './plaintext-backends.ts'
 import type { RoutePlan } from './planned-route.ts'
 import { enforceRouteSizeLimits } from './route-budgets.ts'
 import { buildRouteConfigEntry } from './route-entries.ts'
@@ -61,6 +63,9 @@ export interface RoutePlanInputs extends BackendResolverInputs, ConfigEntryBuild
   readonly attachToService?:
     | ((kind: RouteKind, route: Route, parent: ParentReference) => ServiceRouteAttachment | undefined)
     | undefined
+  readonly plaintextOf?: PlaintextEndpointLookup
+  /** Returns the protocol that a Service port declares; empty if it declares none. */
+  readonly protocolOf?: (port: BackendPort) => string
   /** Whether the mesh has a service of this name; undefined while that is not known. Defaults to false. */
   readonly isMeshService?: (name: string) => boolean | undefined
   /** Returns the datacenter's resolvers and splitters; undefined while they are not known. Defaults to none. */
@@ -90,6 +95,14 @@ interface Context {
 }
 
 const MAX_LISTED_PROBLEMS = 8
+const PLAINTEXT_NOTE =
+  'a backend has no sidecars: it gets plaintext, and only from callers that intentions allow without L7 permissions'
+/** A name can resolve to anything at any time, including Envoy's admin port. */
+const EXTERNAL_NAME = {
+  endpoints: [],
+  problem:
+    'the type ExternalName is not supported; list its addresses in an EndpointSlice, or use a terminating gateway',
+}
 
 /** Plans all routes, and updates each listener's count of attached routes. */
 export function planRoutes(parents: readonly RouteParent[], objects: RoutePlanInputs): RoutePlanningResult {
@@ -141,7 +154,7 @@ function planRoute(kind: RouteKind, route: Route, context: Context): RoutePlan {
     isInEntry: listeners.some(({ isInEntry }) => isInEntry),
     conditions: [
       refusal ?? own ?? acceptedCondition(),
-      resolvedCondition(references.problems),
+      resolvedCondition(references.problems, references.plaintext.size > 0),
       ...(refusal === undefined && translated.partial ? [translated.partial] : []),
       ...ignoredFieldsConditions(translated.ignored),
     ],
@@ -170,7 +183,9 @@ function planRoute(kind: RouteKind, route: Route, context: Context): RoutePlan {
     ...plan,
     record:
       Gateways.length + Services.length > 0
-        ? { ...translated.record, Gateways, Services, Grants: references.Grants }
+        ? withPlaintextBackends({ ...translated.record, Gateways, Services, Grants: references.Grants }, [
+            ...references.plaintext.values(),
+          ])
         : undefined,
     entry: translated.partial
       ? undefined
@@ -180,7 +195,7 @@ function planRoute(kind: RouteKind, route: Route, context: Context): RoutePlan {
 
 /** Resolves the backends of one route, and collects their problems. */
 function referencesOf(kind: RouteKind, route: Route, accepted: readonly Attachment[], context: Context) {
-  const { isMeshService = () => false, reroutingEntries, datacenter } = context.objects
+  const { isMeshService = () => false, reroutingEntries, datacenter, plaintextOf, protocolOf } = context.objects
   const gateways = accepted.flatMap(({ parent }) => parent ?? [])
   const grantless = gateways.length > 0 ? [] : accepted.flatMap((each) => each.grantless ?? [])
   const resolved = new Map<RouteBackendRef, ResolvedBackend>()
@@ -200,8 +215,24 @@ function referencesOf(kind: RouteKind, route: Route, accepted: readonly Attachme
       entries && ungrantedTargetsCondition(service, findUngrantedTargets(entries, { service, datacenter }, permitted))
     if (problem) problems.push(problem)
   }
+  const plaintext = new Map<string, PlaintextBackend>()
+  const checkEndpoints = ({ target: { Service, Record, Port }, service, port }: ResolvedBackend) => {
+    if (service === undefined || Record === '') return
+    const found = service.spec?.type === 'ExternalName' ? EXTERNAL_NAME : port && plaintextOf?.(service, port)
+    if (port && found?.endpoints.length) {
+      const IsHttp2 = ['http2', 'grpc'].includes(protocolOf?.(port) ?? '')
+      plaintext.set(`${Record}:${Port}`, { Record, Port, IsHttp2, Endpoints: found.endpoints })
+    }
+    if (found?.problem === undefined) return
+    // The Service may be a placeholder for a mesh service on VMs or in another datacenter.
+    const isKnown = isMeshService(Service)
+    if (isKnown === undefined) pending.push(Service)
+    const message = `Service "${service.metadata.namespace}/${service.metadata.name}" cannot be reached: ${found.problem}`
+    if (!isKnown) problems.push(createCondition('ResolvedRefs', false, 'UnsupportedValue', message))
+  }
   return {
     Grants,
+    plaintext,
     permitted,
     problems,
     pending,
@@ -214,6 +245,7 @@ function referencesOf(kind: RouteKind, route: Route, accepted: readonly Attachme
       if (isKnown === undefined) pending.push(target.Service)
       if (problem !== undefined && !isKnown) problems.push(problem)
       checkFinalTargets(target)
+      checkEndpoints(found)
       // BackendTLSPolicy does not apply to a TCPRoute: it forwards the client's raw bytes, which may already be TLS.
       if (service === undefined || gateways.length === 0 || kind === 'TCPRoute') return target
       const TLS = context.policies.use(service, port, gateways)
@@ -226,8 +258,9 @@ function referencesOf(kind: RouteKind, route: Route, accepted: readonly Attachme
   }
 }
 
-function resolvedCondition(problems: readonly Condition[]): Condition {
-  if (problems[0] === undefined) return createCondition('ResolvedRefs', true, 'ResolvedRefs')
+function resolvedCondition(problems: readonly Condition[], hasPlaintext: boolean): Condition {
+  if (problems[0] === undefined)
+    return createCondition('ResolvedRefs', true, 'ResolvedRefs', hasPlaintext ? PLAINTEXT_NOTE : '')
   const messages = [...new Set(problems.map(({ message }) => message))]
   return { ...problems[0], message: messages.slice(0, MAX_LISTED_PROBLEMS).join('; ') }
 }

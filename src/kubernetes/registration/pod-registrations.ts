@@ -1,6 +1,7 @@
 /**
  * Registers injected pods in the catalog and publishes the cluster's Services. Runs on the leader.
  */
+
 import { errorMessageOf, raceWithAbort, resolveNaming, sleep } from '#base'
 import type { HttpClient } from '#client'
 import type { InformerDependencies } from '../api/informer.ts'
@@ -17,6 +18,7 @@ import { buildPodRegistrations } from './pod-instances.ts'
 import { extractRecordLimitMessage, ServiceRecordSync } from './record-catalog.ts'
 import { RegistrationEventReporter } from './registration-events.ts'
 import { RegistrationInformers } from './registration-informers.ts'
+import { isServiceIgnored } from './service-index.ts'
 import { findAcknowledgedEndpoints } from './sidecar-acks.ts'
 import type { MeshPod } from './trimmed-objects.ts'
 
@@ -97,6 +99,14 @@ export class PodRegistrationReconciler {
   /** Whether the servers have the record and the endpoints of the Service `<namespace>/<name>`. */
   readonly isPublished = (key: string): boolean =>
     this.#model.isPlanned(key) && !this.#pendingServices.has(key) && !this.#handover.hasJoiningPods(key)
+
+  /** Returns the EndpointSlices of the Service `<namespace>/<name>`, and whether calls to it bypass the mesh. */
+  readonly endpointsOf = (key: string) => {
+    const { services, isServedOutside } = this.#model
+    const service = services.get(key)
+    const isOutside = service !== undefined && (isServiceIgnored(service) || isServedOutside(service))
+    return { isOutside, slices: services.slicesOf(key) }
+  }
 
   /** The cached injected pods, trimmed. The cache may lag behind the cluster. */
   async pods(): Promise<readonly MeshPod[]> {

@@ -2,6 +2,7 @@
  * The limits and the validation of KubernetesGateway and KubernetesRoute records. The servers reject invalid records.
  * The controller runs the same checks first, so that one invalid object does not fail a whole batch of writes.
  */
+import { isIP } from 'node:net'
 import { encode, type GatewayTarget, KubernetesGateway, KubernetesRoute } from '#codec'
 import { isNamespaceName } from '../namespaces.ts'
 
@@ -14,6 +15,8 @@ export const GATEWAY_API_LIMITS = {
   /** Encoded bytes of one gateway, which can have hundreds of certificates. */
   gatewayBytes: 768 * 1024,
   routeBytes: 128 * 1024,
+  /** Endpoints of one backend without sidecars. */
+  plaintextEndpoints: 256,
   gateways: 1_000,
   routes: 20_000,
   /** Per-namespace quotas, so that one tenant cannot exhaust the datacenter's limits. */
@@ -94,6 +97,11 @@ export function findKubernetesRouteProblem(route: KubernetesRoute): string | und
     namespaceProblem(Namespace) ??
     (ID === `${Kind}/${Namespace}/${Name}` ? undefined : 'ID is not <Kind>/<Namespace>/<Name>') ??
     sizeProblem(encode(KubernetesRoute, route).length, GATEWAY_API_LIMITS.routeBytes) ??
+    firstProblem(route.Plaintext, ({ Endpoints }) =>
+      firstProblem(Endpoints, ({ Address, Port }) =>
+        isIP(Address) && !Address.includes('%') ? portProblem(Port, 1) : `${quoted(Address)} is not an IP address`,
+      ),
+    ) ??
     firstProblem(route.Gateways, ({ Gateway }) => serviceProblem('Gateways.Gateway', Gateway)) ??
     firstProblem(
       route.Services,

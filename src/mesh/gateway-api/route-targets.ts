@@ -1,6 +1,7 @@
 /**
  * Maps the backends of Gateway API routes to upstreams, for gateways and sidecars alike.
  */
+
 import { type ClusterSetService, type GatewayTarget, type KubernetesService, KubernetesServicePort } from '#codec'
 import type { ConfigEntrySource } from '../entries/entry-source.ts'
 import { findServiceNameForSniProblem } from '../entries/envoy/values.ts'
@@ -17,6 +18,7 @@ import {
   type UpstreamQuery,
 } from '../proxy-config/upstreams.ts'
 import { findUngrantedTargets, permittedServices } from './final-targets.ts'
+import { withPlaintextQuery } from './plaintext-backends.ts'
 import { listBackendsAndMirrors, type RouteTable, type RouteTargetResolver } from './route-table.ts'
 
 /** The state needed to resolve a route's backends. A state store read transaction satisfies this interface. */
@@ -34,6 +36,7 @@ export const createRouteTargetResolver =
     source: RouteBackendStateReader,
     entries: ConfigEntrySource,
     importOf: ServiceImportLookup,
+    allowsPlaintext?: (backend: string) => boolean,
   ): RouteTargetResolver =>
   (target, route) => {
     const { Service, Record } = target
@@ -45,7 +48,9 @@ export const createRouteTargetResolver =
     const query = targetQuery(context, target, port, routeProtocolOf(target, route.Kind))
     const ungranted = findUngrantedTargets(entries, query.chain, permittedServices(route))
     if (ungranted === undefined || ungranted.primary.length > 0) return undefined
-    return ungranted.failover.length === 0 ? query : withExcludedFailover(query, ungranted.failover)
+    const granted = ungranted.failover.length === 0 ? query : withExcludedFailover(query, ungranted.failover)
+    const plaintext = route.Plaintext?.find((each) => each.Record === Record && each.Port === target.Port)
+    return plaintext ? withPlaintextQuery(granted, plaintext, allowsPlaintext?.(Service) === true) : granted
   }
 
 /**

@@ -258,6 +258,8 @@ export interface ResolvedUpstream {
   readonly Limits: UpstreamLimits
   /** The opaque, user-supplied upstream configuration, such as passive health checks and escape-hatch overrides. */
   readonly Config: Readonly<Record<string, unknown>>
+  /** Set for a route's backend that has no sidecars, and that the proxy may not call. Envoy only. */
+  readonly IsDenied?: boolean
   /** Gateway API routes that replace the routing of `Chain`, and the upstreams that they refer to. Envoy only. */
   readonly Routing?: { readonly Table: RouteTable; readonly Upstreams: readonly ResolvedUpstream[] }
 }
@@ -392,6 +394,8 @@ export interface ResolvedTarget {
    * endpoints and the SPIFFE IDs that it expects from those endpoints.
    */
   readonly Pending: boolean
+  /** Set for a route's backend that has no sidecars. Envoy only. */
+  readonly IsPlaintext?: boolean
   /** Set if callers prefer the endpoints in their own zone, or on their own node. */
   readonly Prefers?: LocalityPreference
   /** `Endpoints` grouped by their distance from the proxy, nearest first. A group may be empty. */

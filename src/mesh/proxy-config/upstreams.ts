@@ -9,6 +9,7 @@ import type {
   KubernetesServicePort,
   MsgpackValue,
   NodeService,
+  PlaintextBackend,
   ServiceConfigResponse,
   Upstream,
 } from '#codec'
@@ -63,6 +64,8 @@ export interface UpstreamQuery {
   readonly routeProtocol?: 'http' | 'http2' | undefined
   /** The services that the backend of a Gateway API route must not fail over to. */
   readonly excludedFailover?: readonly string[] | undefined
+  /** Set if the backend of a Gateway API route has no sidecars. */
+  readonly plaintext?: PlaintextBackend | 'denied'
   /** The default datacenter for the targets of the upstream's discovery chain. */
   readonly datacenter: string
   readonly chain: ChainCompileRequest

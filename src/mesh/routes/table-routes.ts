@@ -62,6 +62,8 @@ function branchesOf(entry: RouteTableEntry, table: Table, fraction: number, back
   const common = { addToRequest, removeFromRequest, addToResponse, removeFromResponse, cors }
   const redirect = own?.Redirect ?? rule.Redirect
   if (redirect) return [{ fraction, action: { ...common, redirect: redirectOf(redirect, entry, table) } }]
+  if (backend && table.upstreams.get(backend.Upstream)?.IsDenied)
+    return [{ fraction, action: { ...common, status: 403 } }]
   const clusters = backend ? clustersOf(backend, entry, table) : []
   // Use 503 for gRPC routes, because it converts to the gRPC status UNAVAILABLE.
   if (clusters.length === 0) return [{ fraction, action: { ...common, status: entry.IsGrpc ? 503 : 500 } }]

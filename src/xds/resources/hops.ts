@@ -190,6 +190,8 @@ const TABLE = {
   },
   /** TLS from a gateway to an application. The timeout covers both the mesh's and the application's handshake. */
   backendTls: { ...LOCAL, connectTimeoutMs: 10_000, thresholds: RETRY_BUDGET, tcpProxy: RETRIES },
+  /** To a route's backend that has no sidecar. */
+  plaintextBackend: { ...OUTBOUND, server: { ...APPLICATION, ...PROBED } },
   /** From a mesh gateway to a service or server in its datacenter. */
   gatewayToLocal: { ...GATEWAY, connectTimeoutMs: 5_000, tcpProxy: RETRIES },
   /** From a mesh gateway to another datacenter's gateways. */

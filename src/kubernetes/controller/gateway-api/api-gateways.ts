@@ -4,6 +4,7 @@
  * Each public step runs as its own reconcile task, so that an unreachable primary datacenter delays only the config
  * entries. No step acts before read() has made a plan from informers that have all synced.
  */
+
 import { isDeepStrictEqual } from 'node:util'
 import type { HttpClient } from '#client'
 import type { InformerDependencies } from '../../api/informer.ts'
@@ -20,6 +21,7 @@ import { GatewayApiRecordSync } from './gateway-api-records.ts'
 import { GatewayApiRouteReconciler } from './gateway-api-routes.ts'
 import { type DesiredGateway, GatewayReconciler } from './gateway-workloads.ts'
 import { NewBackendGate } from './new-backends.ts'
+import type { ServiceEndpointsLookup } from './plaintext-backends.ts'
 import type { ServiceRecordLookup } from './service-parents.ts'
 
 /** Resync interval: cached Gateway and route records older than this are read again from the servers. */
@@ -152,9 +154,13 @@ export class GatewayApiController {
   }
 
   /** Sets the lookup for the cluster's KubernetesService records. Call it whenever the records may have changed. */
-  setServiceRecords(recordsOf: ServiceRecordLookup, isPublished?: (key: string) => boolean): void {
+  setServiceRecords(
+    recordsOf: ServiceRecordLookup,
+    endpointsOf: ServiceEndpointsLookup,
+    isPublished?: (key: string) => boolean,
+  ): void {
     if (isPublished) this.#newBackends.isPublished = isPublished
-    this.#routes.setServiceRecords(recordsOf)
+    this.#routes.setServiceRecords(recordsOf, endpointsOf)
   }
 
   /**

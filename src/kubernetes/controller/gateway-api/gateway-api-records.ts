@@ -18,7 +18,7 @@ const MAX_BATCH_CHARACTERS = 256 * 1024
 const REJECTED: readonly unknown[] = [400, 413]
 
 /** The fields that earlier servers reject, and without which a record still works. */
-const NEWER_FIELDS = ['Grants', 'Source']
+const NEWER_FIELDS = ['Grants', 'Source', 'Plaintext']
 
 export interface DesiredGatewayApiRecords {
   readonly gateways: readonly KubernetesGateway[]

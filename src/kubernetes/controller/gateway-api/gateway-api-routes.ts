@@ -4,6 +4,7 @@
 
 import { resolveWorkloadOptions } from '#base'
 import type { HttpClient } from '#client'
+import { resolvePortProtocol } from '#mesh'
 import type { Informer, InformerDependencies } from '../../api/informer.ts'
 import type { KubeObject } from '../../api/kube-api.ts'
 import { formatKubeTimestamp, NAMESPACES, SERVICES } from '../../api/resources.ts'
@@ -24,6 +25,7 @@ import type { NamespacesByServiceName } from '../../registration/pod-registratio
 import type { ControllerSettings } from '../settings.ts'
 import type { GatewayApiInformers, OptionalCrdInformer } from './gateway-api-informers.ts'
 import { MeshServiceExistenceChecker } from './mesh-service-names.ts'
+import { PlaintextBackendTracker, type ServiceEndpointsLookup } from './plaintext-backends.ts'
 import { ReferencedObjectWatcher } from './referenced-objects.ts'
 import { ReroutingEntryCache } from './rerouting-entries.ts'
 import { ServiceParentRefTracker, type ServiceRecordLookup } from './service-parents.ts'
@@ -48,6 +50,7 @@ export class GatewayApiRouteReconciler {
   readonly #namespaces: Informer<KubeObject>
   readonly #services: Informer<BackendService>
   readonly #configMaps: ReferencedObjectWatcher
+  readonly #plaintext: PlaintextBackendTracker
   readonly #meshNames = new MeshServiceExistenceChecker()
   readonly #rerouting = new ReroutingEntryCache()
   readonly #serviceParents = new ServiceParentRefTracker()
@@ -59,6 +62,7 @@ export class GatewayApiRouteReconciler {
     this.#settings = settings
     this.#dependencies = dependencies
     this.#onChange = onChange
+    this.#plaintext = new PlaintextBackendTracker(dependencies, onChange)
     const routes = (kind: RouteKind) =>
       informers.discover<Route>(routeResource(kind), { versions: ROUTE_API_VERSIONS[kind] })
     this.#routes = { HTTPRoute: routes('HTTPRoute'), GRPCRoute: routes('GRPCRoute'), TCPRoute: routes('TCPRoute') }
@@ -104,7 +108,7 @@ export class GatewayApiRouteReconciler {
       const inputs = { ...shared, ...objects, podNamespaces, isMeshService, attachToService }
       const plan = planRoutesWithFallback(parents, inputs, stored)
       this.#unlisted = [...unlisted]
-      if (await this.#configMaps.settle()) return plan
+      if ((await this.#configMaps.settle()) && (await this.#plaintext.settle())) return plan
     }
   }
 
@@ -118,6 +122,9 @@ export class GatewayApiRouteReconciler {
       routes: { HTTPRoute: HTTPRoute.all, GRPCRoute: GRPCRoute.all, TCPRoute: TCPRoute.all },
       services: this.#services.all.filter(isAllowed),
       imports: this.#imports?.all.filter(isAllowed),
+      plaintextOf: this.#plaintext.lookup(this.#services.all),
+      protocolOf: (port) =>
+        resolvePortProtocol(port, { ...resolveWorkloadOptions(injection), hasQualifiedNames: true }).protocol,
       policies: this.#policies.all,
       reroutingEntries: this.#rerouting.get,
       configMapOf: this.#configMaps.get,
@@ -135,7 +142,8 @@ export class GatewayApiRouteReconciler {
     return this.#serviceParents.hasNewParents
   }
 
-  setServiceRecords(recordsOf: ServiceRecordLookup): void {
+  setServiceRecords(recordsOf: ServiceRecordLookup, endpointsOf: ServiceEndpointsLookup): void {
+    this.#plaintext.setEndpoints(endpointsOf)
     if (this.#serviceParents.setRecords(recordsOf)) this.#onChange()
   }
 

@@ -1,6 +1,7 @@
 /**
  * The controller's reconcile tasks for gateways: Gateway API workloads, ACL objects, catalog registration and cleanup.
  */
+
 import { isDeepStrictEqual } from 'node:util'
 import { HOUR_MS, MINUTE_MS, resolveWorkloadOptions, SECOND_MS } from '#base'
 import { fetchActiveGossipKey } from '#federation'
@@ -15,6 +16,7 @@ import { GatewayApiController } from '../gateway-api/api-gateways.ts'
 import { DefaultGatewayClassInstaller } from '../gateway-api/default-gateway-class.ts'
 import { GatewayApiRecordSync } from '../gateway-api/gateway-api-records.ts'
 import type { DesiredGateway } from '../gateway-api/gateway-workloads.ts'
+import type { ServiceEndpointsLookup } from '../gateway-api/plaintext-backends.ts'
 import type { ServiceRecordLookup } from '../gateway-api/service-parents.ts'
 import { Latch } from '../latch.ts'
 import type { LeaderTasks } from '../leader-tasks.ts'
@@ -71,8 +73,12 @@ export class GatewayReconcileTasks {
   }
 
   /** Sets the lookup for KubernetesService records. Routes whose `parentRef` is a Service need these records. */
-  setServiceRecords(recordsOf: ServiceRecordLookup, isPublished: (key: string) => boolean): void {
-    this.#apiGateways?.setServiceRecords(recordsOf, isPublished)
+  setServiceRecords(
+    recordsOf: ServiceRecordLookup,
+    endpointsOf: ServiceEndpointsLookup,
+    isPublished: (key: string) => boolean,
+  ): void {
+    this.#apiGateways?.setServiceRecords(recordsOf, endpointsOf, isPublished)
   }
 
   /**

@@ -101,12 +101,13 @@ function clustersOf(
       connectTimeoutMs: ConnectTimeoutMs,
       ...loadBalancingConfig(balancer),
       circuit_breakers: Object.keys(thresholds).length === 0 ? {} : { thresholds: [thresholds] },
-      transport_socket: upstreamMtlsSocket(Service, SNI, SpiffeIDs, TLS.Outgoing),
+      ...(!target.IsPlaintext && { transport_socket: upstreamMtlsSocket(Service, SNI, SpiffeIDs, TLS.Outgoing) }),
       ...(cluster.ClusterSet ? PANIC_IF_ALL_EJECTED : PANIC_MODE_DISABLED),
       alt_stat_name: Name,
       protocol: upstream.Protocol,
     }
     const detection = outliers[index] && { outlier_detection: outliers[index] }
+    if (target.IsPlaintext) return buildCluster('plaintextBackend', options, detection)
     if (hasInstances?.(target))
       return buildCluster(instanceHop, choosingInstances(options, target, upstream), detection)
     const hop = isInRemoteDatacenter(Datacenter, target) ? remoteHop : 'upstream'

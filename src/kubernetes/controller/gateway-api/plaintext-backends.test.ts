@@ -1,0 +1,101 @@
+/**
+ * Tests which endpoints a route gets for a backend without sidecars, and what its status says.
+ */
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import { silentLogger, systemClock, systemRandom } from '#base'
+import { eventually } from '../../../../test/support/eventually.ts'
+import { KubeServer } from '../../../../test/support/kube-api.ts'
+import { KubeApi } from '../../api/kube-api.ts'
+import { planGateways } from '../../gateway-api/plan.ts'
+import { planRoutes } from '../../gateway-api/route-plan.ts'
+import { INJECTED_METADATA_KEYS, INJECTED_STATUS } from '../../injection/annotations.ts'
+import { PlaintextBackendTracker } from './plaintext-backends.ts'
+
+const metadata = { name: 'legacy', namespace: 'shop' }
+const shared = {
+  datacenter: 'dc1',
+  namespace: 'consul',
+  grants: [],
+  labelsOf: () => ({}),
+  rejectionReason: () => undefined,
+}
+const gateway = {
+  metadata,
+  spec: { gatewayClassName: 'consul', listeners: [{ name: 'http', port: 80, protocol: 'HTTP' }] },
+}
+const route = {
+  metadata,
+  spec: { parentRefs: [{ name: 'legacy' }], rules: [{ backendRefs: [{ name: 'legacy', port: 80 }] }] },
+}
+const SELECTOR = { selector: { app: 'legacy' } }
+const [OWN, MESHED, FOREIGN, NODE, CLUSTER_IP, MACHINE] = [
+  '10.1.0.1',
+  '10.1.0.2',
+  '10.1.0.3',
+  '10.2.0.1',
+  '10.3.0.1',
+  '192.0.2.1',
+] as const
+
+test('a backend without sidecars', async (context) => {
+  const kube = await KubeServer.start(context)
+  const api = new KubeApi(kube.optionsOf('controller'))
+  const ending = new AbortController()
+  context.after(() => {
+    ending.abort(new Error('the test has ended'))
+    api.close()
+  })
+  const putPod = (name: string, namespace: string, ip: string, labels = {}) => {
+    const pod = { metadata: { name, namespace, labels }, status: { podIPs: [{ ip }], hostIP: NODE } }
+    kube.put(`/api/v1/pods/${name}`, pod)
+  }
+  putPod('own', 'shop', OWN)
+  putPod('meshed', 'shop', MESHED, { [INJECTED_METADATA_KEYS.status]: INJECTED_STATUS })
+  putPod('foreign', 'bank', FOREIGN)
+  const onChange = context.mock.fn()
+  const dependencies = { api, clock: systemClock, random: systemRandom, log: silentLogger, signal: ending.signal }
+  const tracker = new PlaintextBackendTracker(dependencies, onChange)
+  const { parents } = planGateways({ ...shared, gateways: [gateway] })
+  /** Returns the route's endpoints, or else its `ResolvedRefs` condition. */
+  const plan = async (addresses: readonly string[], spec: object = {}, isOutside = true): Promise<string> => {
+    const services = [{ metadata, spec: { clusterIP: CLUSTER_IP, ports: [{ port: 80 }], ...spec } }]
+    const slices = [{ metadata, ports: [{ port: 8080 }], endpoints: addresses.map((each) => ({ addresses: [each] })) }]
+    tracker.setEndpoints(() => ({ isOutside, slices }))
+    const inputs = { ...shared, services, routes: { HTTPRoute: [route] }, plaintextOf: tracker.lookup(services) }
+    const planned = planRoutes(parents, inputs).routes[0]!
+    if (!(await tracker.settle())) return plan(addresses, spec, isOutside)
+    const { status, message } = planned.parents[0]!.conditions[1]!
+    const endpoints = planned.record?.Plaintext?.[0]?.Endpoints?.map(({ Address, Port }) => `${Address}:${Port}`)
+    return endpoints?.join() ?? `${status} ${message}`
+  }
+
+  await context.test("is the only reason to watch the cluster's pods", async () => {
+    assert.equal(await plan([MESHED], SELECTOR, false), 'True ')
+    assert.deepEqual(kube.requests, [])
+  })
+
+  await context.test('gets no address of the mesh, the proxy or another namespace', async () => {
+    const reserved = ['127.0.0.1', '0.0.0.0', '169.254.0.1', '::1', `::ffff:${FOREIGN}`, '::ffff:a01:3', 'localhost']
+    for (const address of [FOREIGN, MESHED, NODE, CLUSTER_IP, ...reserved]) {
+      assert.match(await plan([address]), /^False .*its endpoint/, address)
+    }
+    assert.match(await plan([], { type: 'ExternalName' }), /^False .*ExternalName/)
+    assert.equal(await plan([MACHINE, FOREIGN]), `${MACHINE}:8080`)
+    assert.match(await plan([MACHINE], SELECTOR), /^False .*known pod/)
+  })
+
+  await context.test('retains its old pods while it joins the mesh', async () => {
+    assert.equal(await plan([OWN], SELECTOR), `${OWN}:8080`)
+    assert.equal(await plan([OWN, MESHED], SELECTOR, false), `${OWN}:8080`)
+    assert.equal(await plan([MESHED], SELECTOR, false), 'True ')
+  })
+
+  await context.test('loses an address that a pod of another namespace reuses', async () => {
+    await plan([OWN])
+    onChange.mock.resetCalls()
+    putPod('reuser', 'bank', OWN)
+    await eventually('a new plan is requested', async () => assert.ok(onChange.mock.callCount() > 0))
+    assert.match(await plan([OWN]), /^False .*another namespace/)
+  })
+})

@@ -1,0 +1,142 @@
+/**
+ * Tracks the endpoints of the route backends that have no sidecars.
+ *
+ * Checking an address needs all pods of the cluster, so that informer starts only when a route has such a backend.
+ */
+import { isDeepStrictEqual } from 'node:util'
+import { Informer, type InformerDependencies } from '../../api/informer.ts'
+import { PODS, type Pod } from '../../api/resources.ts'
+import type { BackendPort, BackendService } from '../../gateway-api/backends.ts'
+import {
+  type AddressOwner,
+  findPlaintextEndpoints,
+  type PlaintextEndpointLookup,
+  type PlaintextEndpoints,
+} from '../../gateway-api/plaintext-backends.ts'
+import { INJECTED_METADATA_KEYS, INJECTED_STATUS } from '../../injection/annotations.ts'
+import { SetMap } from '../../registration/set-map.ts'
+import { type EndpointSlice, namespacedNameOf } from '../../registration/trimmed-objects.ts'
+
+const PODS_PER_PAGE = 200
+const NODE: AddressOwner = { kind: 'node', namespace: '' }
+const SERVICE: AddressOwner = { kind: 'Service', namespace: '' }
+
+/** Returns the EndpointSlices of the Service `<namespace>/<name>`, and whether only pods outside the mesh serve it. */
+export type ServiceEndpointsLookup = (key: string) => {
+  readonly isOutside: boolean
+  readonly slices: Iterable<EndpointSlice>
+}
+
+interface Backend {
+  readonly service: BackendService
+  readonly port: BackendPort
+  readonly found: PlaintextEndpoints | undefined
+}
+
+const isInjected = ({ metadata }: Pod): boolean => metadata.labels?.[INJECTED_METADATA_KEYS.status] === INJECTED_STATUS
+
+function trim(pod: Pod): Pod {
+  const { name, namespace = '' } = pod.metadata
+  const { podIPs = [], hostIP = '' } = pod.status ?? {}
+  const labels = isInjected(pod) && { labels: { [INJECTED_METADATA_KEYS.status]: INJECTED_STATUS } }
+  return { metadata: { name, namespace, ...labels }, status: { podIPs, hostIP } }
+}
+
+/** A pod that has ended still reports an address, which another pod may have by now. */
+const filter = ({ status }: Pod): boolean => status?.phase !== 'Succeeded' && status?.phase !== 'Failed'
+
+const addressesOf = ({ spec, status }: BackendService) => [
+  ...(spec?.clusterIPs ?? [spec?.clusterIP]),
+  ...(status?.loadBalancer?.ingress ?? []).map(({ ip }) => ip),
+]
+
+export class PlaintextBackendTracker {
+  readonly #dependencies: InformerDependencies
+  readonly #onChange: () => void
+  readonly #podsByAddress = new SetMap<Pod>()
+  readonly #podsByNodeAddress = new SetMap<Pod>()
+  #serviceAddresses: ReadonlySet<string | undefined> = new Set()
+  #pods: Informer<Pod> | undefined
+  #arePodsListed = false
+  #endpointsOf: ServiceEndpointsLookup | undefined
+  /** The backends of the last plan. */
+  #backends = new Map<string, Backend>()
+  /** The addresses whose owners the last plan depends on. */
+  readonly #checked = new Set<string>()
+
+  constructor(dependencies: InformerDependencies, onChange: () => void) {
+    this.#dependencies = dependencies
+    this.#onChange = onChange
+  }
+
+  /** Call this whenever the endpoints of Services may have changed. */
+  setEndpoints(endpointsOf: ServiceEndpointsLookup): void {
+    this.#endpointsOf = endpointsOf
+    if ([...this.#backends.values()].some((each) => !isDeepStrictEqual(this.#find(each), each.found))) this.#onChange()
+  }
+
+  /**
+   * Returns the lookup for a new plan. Its results are valid only if settle() then returns true.
+   * @param services - all Services of the cluster
+   */
+  lookup(services: readonly BackendService[]): PlaintextEndpointLookup {
+    const before = this.#backends
+    this.#backends = new Map()
+    this.#checked.clear()
+    if (this.#pods) this.#serviceAddresses = new Set(services.flatMap(addressesOf))
+    return (service, port) => {
+      const key = `${namespacedNameOf(service)}:${port.port}`
+      if (!this.#backends.has(key)) {
+        this.#backends.set(key, { service, port, found: this.#find({ service, port, found: before.get(key)?.found }) })
+      }
+      return this.#backends.get(key)?.found
+    }
+  }
+
+  /** Waits for the pods, if the plan needed them before they were listed. @returns whether the plan is valid */
+  async settle(): Promise<boolean> {
+    if (this.#pods === undefined || this.#arePodsListed) return true
+    await this.#pods.ready
+    this.#arePodsListed = true
+    return false
+  }
+
+  #find({ service, port, found: before }: Backend): PlaintextEndpoints | undefined {
+    const { isOutside = false, slices = [] } = this.#endpointsOf?.(namespacedNameOf(service)) ?? {}
+    // A Service that joins the mesh retains its old pods here. The servers switch over once a meshed pod is healthy.
+    if (!isOutside && !before?.endpoints.length) return undefined
+    const found = findPlaintextEndpoints(service, port, [...slices], this.#ownersOf)
+    return isOutside || found.endpoints.length > 0 ? found : undefined
+  }
+
+  readonly #ownersOf = (address: string): readonly AddressOwner[] => {
+    this.#checked.add(address)
+    this.#pods ??= new Informer<Pod>(
+      { resource: PODS, pageSize: PODS_PER_PAGE, filter, trim, onObject: this.#onPod, onChange: () => {} },
+      this.#dependencies,
+    )
+    const pods = [...this.#podsByAddress.get(address)].map(
+      (pod): AddressOwner => ({
+        kind: isInjected(pod) ? 'meshed pod' : 'pod',
+        namespace: pod.metadata.namespace ?? '',
+      }),
+    )
+    return [
+      ...pods,
+      ...(this.#podsByNodeAddress.get(address).size > 0 ? [NODE] : []),
+      ...(this.#serviceAddresses.has(address) ? [SERVICE] : []),
+    ]
+  }
+
+  readonly #onPod = (now: Pod | undefined, before: Pod | undefined): void => {
+    if (before) this.#index(before, 'delete')
+    if (now) this.#index(now, 'add')
+  }
+
+  #index(pod: Pod, verb: 'add' | 'delete'): void {
+    const { podIPs = [], hostIP = '' } = pod.status ?? {}
+    this.#podsByNodeAddress[verb](hostIP, pod)
+    for (const { ip } of podIPs) this.#podsByAddress[verb](ip, pod)
+    if (podIPs.some(({ ip }) => this.#checked.has(ip))) this.#onChange()
+  }
+}

@@ -1,0 +1,24 @@
+/**
+ * Decides whether a proxy may call a route's backend that has no sidecar to enforce intentions.
+ */
+import { checkEnforcedIntention } from '#endpoints'
+import type { UpstreamContext } from '#mesh'
+import type { ReadTx } from '#state'
+
+/**
+ * Returns the decision for each backend. L7 permissions and JWTs count as a deny, because nothing would check them.
+ *
+ * @param parent - the Service that a sidecar's application has called; undefined for a gateway
+ */
+export const plaintextCallPredicate =
+  (tx: ReadTx, { proxy, datacenter }: UpstreamContext, defaultAllow: boolean, parent?: string) =>
+  (backend: string): boolean => {
+    const source = parent === undefined ? proxy.Service : proxy.Proxy.DestinationServiceName
+    const isAllowed = (destination: string) => {
+      const { allowed, intention } = checkEnforcedIntention(tx, { source, destination, datacenter, defaultAllow })
+      return allowed && !intention?.JWT
+    }
+    if (parent === undefined) return isAllowed(backend)
+    const isMeshOnly = tx.configEntries.get('mesh', 'mesh')?.TransparentProxy.MeshDestinationsOnly
+    return !isMeshOnly && isAllowed(parent) && isAllowed(backend)
+  }
