@@ -1,0 +1,65 @@
+/**
+ * Tests that a task notices another cluster's change of an entry without waiting for its resync.
+ */
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import { silentLogger, systemClock, systemRandom } from '#base'
+import { eventually } from '../../../../test/support/eventually.ts'
+import { KubeServer } from '../../../../test/support/kube-api.ts'
+import { testServers } from '../../../../test/support/servers.ts'
+import { KubeApi } from '../../api/kube-api.ts'
+import { CUSTOM_RESOURCE_KINDS } from '../../definitions/custom-resources.ts'
+import { FLAT_SERVICE_NAMING } from '../../definitions/naming.ts'
+import { LeaderTasks } from '../leader-tasks.ts'
+import type { KubeSecretStore } from '../secrets/secrets.ts'
+import { ControllerSettings } from '../settings.ts'
+import { FINALIZER } from './entry-claims.ts'
+import { startConfigEntryTask } from './entry-tasks.ts'
+
+test('a conflict ends as soon as the other cluster has the same content', { timeout: 28_000 }, async (context) => {
+  const ending = new AbortController()
+  context.after(() => ending.abort(new Error('the test has ended')))
+  const kube = await KubeServer.start(context)
+  const api = new KubeApi(kube.optionsOf('controller'))
+  context.after(() => api.close())
+  const { client } = await (await testServers(context, { bootstrap_expect: 1 })).start('s1')
+  const Meta = { 'external-source': 'kubernetes', 'consul.hashicorp.com/source-datacenter': 'dc2' }
+  const write = (Protocol: string) =>
+    client.expect('PUT', '/v1/config', { body: { Kind: 'service-defaults', Name: 'api', Protocol, Meta } })
+  await eventually('the server accepts writes', async () => void (await write('tcp')))
+
+  const group = '/apis/consul.hashicorp.com/v1alpha1'
+  const object = { metadata: { name: 'api', namespace: 'shop', finalizers: [FINALIZER] }, spec: { protocol: 'http' } }
+  kube.put(`${group}/servicedefaults/api`, object)
+  const values = {
+    name: 'consul',
+    namespace: 'consul',
+    datacenter: 'dc1',
+    tls: { enabled: true },
+    meshGateway: { enabled: true },
+  }
+  const dependencies = { api, clock: systemClock, random: systemRandom, log: silentLogger, signal: ending.signal }
+  const tasks = new LeaderTasks(
+    ControllerSettings.fromJson(values, '', { unknownKeys: 'refuse' }),
+    dependencies,
+    {} as KubeSecretStore,
+  )
+  // The servers' Service has no DNS name outside a cluster.
+  context.mock.method(tasks.servers, 'as', () => client)
+  tasks.globalAclReady.resolve()
+  startConfigEntryTask(
+    tasks,
+    CUSTOM_RESOURCE_KINDS.find(({ kind }) => kind === 'ServiceDefaults') ?? assert.fail(),
+    FLAT_SERVICE_NAMING,
+  )
+
+  const status = () => JSON.stringify(kube.objects.get(`${group}/namespaces/shop/servicedefaults/api/status`))
+  for (const [expected, next] of [
+    [/differs/, 'http'],
+    [/"True"/, 'tcp'],
+    [/differs/, 'tcp'],
+  ] as const) {
+    await eventually(`the status matches ${expected}`, () => assert.match(status(), expected))
+    await write(next)
+  }
+})
