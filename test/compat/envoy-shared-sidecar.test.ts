@@ -9,7 +9,7 @@ import { createServer as createTcpServer, type Socket } from 'node:net'
 import { after, before, describe, test } from 'node:test'
 import { ProxiesReply } from '#codec'
 import { findFreePorts } from '#local'
-import { HEADLESS_SERVICE_CONFIG_KEY, LOCAL_FALLBACK_ADDRESS_CONFIG_KEY } from '#mesh'
+import { FIXED_IDENTITY_CONFIG_KEY, HEADLESS_SERVICE_CONFIG_KEY, LOCAL_FALLBACK_ADDRESS_CONFIG_KEY } from '#mesh'
 import type { Datacenter } from '../support/datacenter.ts'
 import { ENVOY, type Envoy, OLD_ENVOY, startEnvoy } from '../support/envoy.ts'
 import { eventually } from '../support/eventually.ts'
@@ -244,6 +244,34 @@ for (const [version, binary] of [
       assert.equal(await exchange(kept, 'still here'), 'still here')
       await intend(headless, { Action: 'allow' })
       await greeted(headless)
+    })
+
+    test('with a fixed identity, a restriction holds on its port through every Service, and on no other port', async () => {
+      const [id = '', wide = '', db = '', site = ''] = named('id', 'wide', 'db-only', 'site')
+      const Port = await application(createTcpServer((socket) => void socket.pipe(socket).write(GREETING)))
+      const further = [
+        { Name: 'own', Port },
+        { Name: 'http', Port: ports.one, Protocol: 'http' },
+      ]
+      const services = [
+        { name: id, port: 0, proxy: { Config: { [FIXED_IDENTITY_CONFIG_KEY]: true } } },
+        { name: wide, port: ports.database, ports: further },
+      ]
+      await pod.register(...services)
+      const [shared, unshared] = [await greeted(wide), await greeted(`own.port.${wide}`)]
+      await pod.register(...services, { name: db, port: ports.database }, { name: site, ...httpPort(ports.one) })
+      await greeted(db)
+      assert.equal(await exchange(shared, 'still here'), 'still here')
+      await write({ Kind: 'service-defaults', Name: site, Protocol: 'http' })
+      await intend(site, { Permissions: [{ Action: 'deny', HTTP: { PathPrefix: '/admin' } }] })
+      await intend(db, { Action: 'deny' })
+      await eventually('the connection is closed', () => assert.ok(shared.closed))
+      const refused = pod.dial(wide).on('data', () => assert.fail('the application greeted a denied caller'))
+      await eventually('a new connection is refused', () => assert.ok(refused.closed))
+      await responds(`http.port.${wide}`, '403 RBAC: access denied', '/admin')
+      await responds(`http.port.${wide}`, '200 one')
+      await greeted(`own.port.${wide}`)
+      assert.equal(await exchange(unshared, 'still here'), 'still here')
     })
 
     test('each service has its own extensions, and a required one that fails closes only that service', async () => {

@@ -149,7 +149,7 @@ injected pods. A matchCondition cannot read namespace labels, so each of the fir
   {{- end }}
 ---
 # Kubernetes controllers create a workload's pods, so users never see the injector's warnings and rejections. This webhook gives them as
-# warnings when the workload is applied. It never rejects anything.
+# warnings when the workload is applied, and warns if a Service changes the identity of running pods. It never rejects anything.
 apiVersion: admissionregistration.k8s.io/v1
 kind: ValidatingWebhookConfiguration
 metadata:
@@ -158,7 +158,8 @@ metadata:
     {{- $labels | nindent 4 }}
     component: connect-injector
 webhooks:
-  - name: {{ $name }}-workloads.consul.hashicorp.com
+  {{- range $kind := list "workload" "service" }}
+  - name: {{ $name }}-{{ $kind }}s.consul.hashicorp.com
     admissionReviewVersions: [v1]
     sideEffects: None
     failurePolicy: Ignore
@@ -167,10 +168,14 @@ webhooks:
       service:
         name: {{ $name }}-controller-webhook
         namespace: {{ $own }}
-        path: /validate-workload
+        path: /validate-{{ $kind }}
     rules:
+      {{- if eq $kind "service" }}
+      - { apiGroups: [""], apiVersions: [v1], operations: [CREATE, UPDATE, DELETE], resources: [services] }
+      {{- else }}
       - { apiGroups: [apps], apiVersions: [v1], operations: [CREATE, UPDATE], resources: [deployments, statefulsets, daemonsets] }
       - { apiGroups: [batch], apiVersions: [v1], operations: [CREATE, UPDATE], resources: [jobs, cronjobs] }
+      {{- end }}
     namespaceSelector:
       {{- toYaml (set (deepCopy $selector) "matchExpressions" $limits) | nindent 6 }}
     objectSelector:
@@ -181,4 +186,5 @@ webhooks:
       - name: is-not-a-kubernetes-controller
         expression: '!request.userInfo.username.startsWith("system:serviceaccount:kube-system:")'
     {{- end }}
+  {{- end }}
 {{- end }}

@@ -79,4 +79,23 @@ test('data hidden from the token is reported as unknown, and a sidecar token wit
     assert.match((await run('troubleshoot call web peers')).stdout, /the headless Service peers denies web/)
     assert.equal(await checkAfter('-allow web peers'), 'Allowed\n')
   })
+
+  await context.test('what a canary Service inherits from its identity is reported', async () => {
+    const configs = {
+      shop: { additional_proxy_ids: ['next'], fixed_identity: true },
+      next: { shared_intentions: true },
+    }
+    for (const [name, Config] of Object.entries(configs)) {
+      const proxy = { DestinationServiceName: name, LocalServicePort: 80, Config }
+      const Service = { Kind: 'connect-proxy', ID: name, Service: `${name}-sidecar-proxy`, Port: 20_001, Proxy: proxy }
+      const body = { Node: 'pod', Address: '127.0.0.1', Service: { ...Service, Meta: { 'pod-uid': 'u' } } }
+      await server.client.expect('PUT', '/v1/catalog/register', { token: MANAGEMENT, body })
+    }
+    await run('intention create -allow api shop')
+    await run('intention create -deny web shop')
+    assert.equal((await run('intention check api next')).stdout, 'Allowed\n')
+    assert.equal((await run('intention check web next')).stdout, 'Denied\n')
+    assert.match((await run('troubleshoot call api next')).stdout, /inherits an allow/)
+    assert.match((await run('troubleshoot call web next')).stdout, /an intention denies the call: one for the identity/)
+  })
 })

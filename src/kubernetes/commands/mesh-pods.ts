@@ -10,7 +10,7 @@ import { reservedServiceNames } from '../controller/pod-release.ts'
 import type { ControllerSettings } from '../controller/settings.ts'
 import { INJECTED_METADATA_KEYS, INJECTED_PODS_SELECTOR } from '../injection/annotations.ts'
 import { DesiredCatalogModel } from '../registration/cluster-model.ts'
-import { belongsToOtherRelease, DEFAULT_REGISTRATION_SETTINGS } from '../registration/pod-authorization.ts'
+import { ANY_LOGIN, belongsToOtherRelease, DEFAULT_REGISTRATION_SETTINGS } from '../registration/pod-authorization.ts'
 import { planPodRegistration } from '../registration/pod-plan.ts'
 import type { EndpointSlice, MeshPod, TrimmedKubeService } from '../registration/trimmed-objects.ts'
 import type { ClusterTools } from './cluster-tools.ts'
@@ -54,12 +54,6 @@ export async function listInjectedPods(
     (pod) => isPodActive(pod) && !belongsToOtherRelease(pod, { ...DEFAULT_REGISTRATION_SETTINGS, name, namespace }),
   )
 }
-
-/**
- * Assumes that every pod can log in, because the ACL binding rules are not available here. If the rules reject a pod,
- * the controller reports that in a Kubernetes Event.
- */
-const ANY_LOGIN = { allows: () => true, allowsPodLogin: () => true }
 
 /**
  * Builds the controller's `DesiredCatalogModel`, which computes how each pod is registered in the catalog.

@@ -3,6 +3,7 @@
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
+import { adaptAddedContainers } from './added-containers.ts'
 import { admitEphemeralContainers, admitPod, type InjectionContext, isSelectedForInjection } from './admission.ts'
 import { injectSidecar } from './injected-pod.ts'
 import { InjectionSettings } from './injection-settings.ts'
@@ -138,4 +139,25 @@ test("a namespaced pod's upstreams have qualified names, by default in the pod's
   for (const text of ['db.a_b:1', 'db.:1', 'db.prod.part:1', 'db.svc.prod.ns.other.peer:1', 'db.svc.prod.ns:1:dc2'])
     assert.throws(() => upstreamsOf(text), /expected NAME\[\.NAMESPACE\]/, text)
   assert.throws(() => upstreamsOf('db.prod:1', CONTEXT.settings), /requires global\.enableConsulNamespaces/)
+})
+
+test('a container that a later webhook adds gets a working probe and a shutdown delay, once', () => {
+  const settings = { ...CONTEXT.settings, overwriteProbes: true, drainSeconds: 2 }
+  const probed = (name: string, port: number) => ({ name, readinessProbe: { httpGet: { path: '/up', port } } })
+  const written = podWith({ containers: [probed('main', 80)] })
+  const first = injectSidecar(written, resolvePodMeshOptions(written, {}, settings, 'key'), settings, CONTEXT.servers())
+  const extended = { ...first, spec: { ...first.spec, containers: [probed('added', 81), ...first.spec.containers] } }
+  const pod = adaptAddedContainers(extended, settings)
+  const [added, main] = pod.spec.containers
+  const port = added?.readinessProbe?.httpGet?.port
+  assert.deepEqual(main, first.spec.containers[0])
+  assert.deepEqual(added?.lifecycle, main?.lifecycle)
+  const { listeners } = resolvePodMeshOptions(pod, {}, settings)
+  assert.deepEqual(
+    listeners.flatMap((each) => (each.listenerPort === port ? each.port : [])),
+    [81],
+  )
+  assert.ok(String(pod.spec.initContainers?.[0]?.['command']).includes(`-exclude-inbound-port=${port}`))
+  const isPatched = (each: InjectablePod) => 'patch' in admitPod(each, 'default', { ...CONTEXT, settings })
+  assert.deepEqual([first, extended, pod].map(isPatched), [false, true, false])
 })

@@ -43,6 +43,12 @@ export interface ServiceAccountPermissions {
   readonly accounts: ReadonlyMap<string, KubeObject>
 }
 
+/**
+ * Assumes that every pod can log in, for callers that cannot read the ACL binding rules. If the rules reject a pod,
+ * the controller reports that in a Kubernetes Event.
+ */
+export const ANY_LOGIN = { allows: () => true, allowsPodLogin: () => true }
+
 /** The pod registration settings of a Helm release with the chart's default names and without ACLs. */
 export const DEFAULT_REGISTRATION_SETTINGS: PodRegistrationSettings = {
   name: 'consul',

@@ -7,8 +7,11 @@ import { HttpClient, serviceHealthResource } from '#client'
 import { ADDITIONAL_PROXIES_CONFIG_KEY, POD_MANAGED_BY_META_VALUE } from '#mesh'
 import { eventually } from '../../../test/support/eventually.ts'
 import { testServers } from '../../../test/support/servers.ts'
+import { InjectionSettings } from '../injection/injection-settings.ts'
 import { PodCatalogCache } from './pod-catalog.ts'
-import type { CatalogRegistration } from './pod-instances.ts'
+import { buildPodRegistrations, type CatalogRegistration } from './pod-instances.ts'
+import { planPodRegistration } from './pod-plan.ts'
+import { ServiceIndex } from './service-index.ts'
 import { type PodFields, TestCluster, testPod, testService } from './testing/cluster-fixture.ts'
 
 /** Envoy cannot listen on one port for two upstreams. */
@@ -45,6 +48,39 @@ test('pods in the catalog of a real server', { timeout: 120_000 }, async (contex
       assert.deepEqual([await count('pay'), await count('pay-sidecar-proxy')], [0, 0])
     }
     assert.equal(await count('a_pay'), 1)
+  })
+
+  await context.test("a deny of a pod's earlier name applies, also after the controller has restarted", async () => {
+    const body = { Kind: 'service-intentions', Name: 'vault', Sources: [{ Name: 'c_worker', Action: 'deny' }] }
+    await client.expect('PUT', '/v1/config', { body })
+    const isAllowed = async (source: string) =>
+      /true/.test(
+        String(
+          (await client.request('GET', '/v1/connect/intentions/check', { query: { source, destination: 'vault' } }))
+            .body,
+        ),
+      )
+    const settings = InjectionSettings.of({ qualifiedNames: true })
+    const pod = testPod('c/worker')
+    for (const name of ['worker', 'worker-metrics', 'worker-v1', 'worker-v1']) {
+      const restarted = new PodCatalogCache('consul')
+      await restarted.read(client)
+      const plan = planPodRegistration(pod, { settings, services: new ServiceIndex([testService(`c/${name}`)]) })
+      const registrations = buildPodRegistrations(plan, {
+        settings,
+        idOf: restarted.ids.idOf,
+        isShared: () => false,
+        isServedOutside: () => false,
+      })
+      await restarted.write(
+        client,
+        new Set(['uid-c-worker']),
+        () => false,
+        () => registrations,
+      )
+      assert.equal(await isAllowed(`c_${name}`), false, name)
+    }
+    assert.equal(await isAllowed('c_worker-metrics'), true)
   })
 
   await context.test('registrations beyond the size limit are rejected without a request', async (inner) => {

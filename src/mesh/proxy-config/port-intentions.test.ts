@@ -1,5 +1,5 @@
 /**
- * Tests how the intentions of a pod's other services restrict the callers of its headless Service.
+ * Tests how the intentions of a pod's other services apply to the callers of one of its Services.
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
@@ -7,8 +7,9 @@ import { isWildcardName, seededRandom } from '#base'
 import { ConnectProxyConfig, Intention, IntentionPermission, JwtRequirement, NodeService } from '#codec'
 import { intentionPrecedence } from '../entries/intentions.ts'
 import { evaluateIntentions } from '../intentions/view.ts'
+import { FIXED_IDENTITY_CONFIG_KEY } from '../pod-registration.ts'
 import { buildIntentionRules, MIGRATION_ALIAS_DESCRIPTION } from './intention-rules.ts'
-import { intentionsForHeadlessService, type PodService } from './port-intentions.ts'
+import { intentionsForHeadlessService, intentionsForPodPort, type PodService } from './port-intentions.ts'
 
 const EFFECTS = {
   allow: { Action: 'allow' },
@@ -97,4 +98,57 @@ test('the enforced intentions decide as the rule does, for any intentions', () =
       }
     }
   }
+})
+
+const asIdentity = (own: PodService): PodService => ({
+  ...own,
+  proxy: { ...own.proxy, Proxy: { ...own.proxy.Proxy, Config: { [FIXED_IDENTITY_CONFIG_KEY]: true } } },
+})
+
+/** The effects for three callers on a pod with a fixed identity. */
+function effects(own: PodService, ...others: readonly PodService[]): string {
+  const intentions = intentionsForPodPort(own, others, own.proxy.Proxy.LocalServicePort, false)
+  return ['a_web', 'a_job', 'b_web']
+    .map((source) => evaluateIntentions(intentions, { source, datacenter: 'dc1', defaultAllow: false }).intention)
+    .map((found) => (found ? found.Action || 'l7' : 'deny'))
+    .join(' ')
+}
+
+test('a restriction holds through every Service on its port, and on no other port', () => {
+  const rules = [intention('a_job', 'a_api', 'deny'), intention('a_web', 'a_api', 'l7')]
+  for (const destination of ['a_*', 'a_other']) {
+    const other = service('a_other', [intention('a_*', destination, 'allow')])
+    assert.equal(effects(other, service('a_api', rules)), 'l7 deny deny')
+    assert.equal(effects(other, service('a_api', rules, 9100)), 'allow allow deny')
+  }
+  assert.equal(
+    effects(service('a_other', [intention('a_web', 'a_other', 'jwt')]), service('a_api', rules)),
+    'deny deny deny',
+  )
+})
+
+test('only a Service without intentions takes the allows of the identity and of its port', () => {
+  const identity = asIdentity(service('a_id', [intention('a_web', 'a_id', 'allow')], 0))
+  const sibling = service('a_api', [intention('b_*', 'a_api', 'allow')])
+  const elsewhere = service('a_metrics', [intention('*', 'a_metrics', 'allow')], 9100)
+  assert.equal(
+    effects(service('a_v2', [intention('*', '*', 'deny')]), identity, sibling, elsewhere),
+    'allow deny allow',
+  )
+  assert.equal(effects(service('a_v2', [intention('a_job', 'a_v2', 'allow')]), identity, sibling), 'deny allow deny')
+})
+
+test("on another port, only a deny by name outranks a Service's own intentions", () => {
+  const identity = asIdentity(service('a_id', [intention('a_job', 'a_id', 'deny'), intention('*', 'a_id', 'deny')]))
+  const metrics = service('a_metrics', [intention('a_*', 'a_metrics', 'allow'), intention('*', '*', 'allow')], 9100)
+  assert.equal(effects(metrics, identity), 'allow deny deny')
+})
+
+test('an inherited allow stays a rule of its own under a wildcard, so that its caller has a lane', () => {
+  const own = service('a_v2', [intention('*', '*', 'allow')])
+  const intentions = intentionsForPodPort(own, [service('a_api', [intention('a_web', 'a_api', 'allow')])], 2379, false)
+  assert.deepEqual(
+    intentions.map(({ SourceName }) => SourceName),
+    ['*', 'a_web'],
+  )
 })

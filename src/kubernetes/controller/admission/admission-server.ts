@@ -9,6 +9,7 @@ import { secretNames } from '../../api/object-names.ts'
 import { MUTATING_WEBHOOKS, PODS, type Pod, VALIDATING_WEBHOOKS } from '../../api/resources.ts'
 import { serviceNamingFromSettings } from '../../definitions/naming.ts'
 import { PodAdmissionController } from '../../injection/pod-admissions.ts'
+import { createServiceReviewer } from '../../registration/identity-warnings.ts'
 import { ACLS_BOOTSTRAPPED_ANNOTATION, isControllerReady } from '../readiness.ts'
 import { Reconciler } from '../reconciler.ts'
 import { reconcileWebhookCertificate } from '../secrets/certificates.ts'
@@ -59,6 +60,7 @@ export class AdmissionServer {
       gatewayClass: settings.apiGateways.className,
       log: dependencies.log,
       ...admissions,
+      serviceWarnings: pods && createServiceReviewer(injection, settings.acls.manage, dependencies.api),
       probes,
     })
     const run = async () => {

@@ -16,6 +16,8 @@ import { FLAT_SERVICE_NAMING, type ServiceNaming } from '../../definitions/namin
 import type { Gateway } from '../../gateway-api/objects.ts'
 import { type AdmissionResponse, admitEphemeralContainers, type Workload } from '../../injection/admission.ts'
 import type { InjectablePod } from '../../injection/pods.ts'
+import type { createServiceReviewer } from '../../registration/identity-warnings.ts'
+import type { TrimmedKubeService } from '../../registration/trimmed-objects.ts'
 import { gatewayDrainWarnings } from './gateway-review.ts'
 import { AdmissionReviewLimiter } from './in-flight-reviews.ts'
 import { admitCustomResource, deletionWarnings } from './resource-review.ts'
@@ -68,6 +70,7 @@ interface WebhookOptions {
   /** Undefined if sidecar injection is disabled. */
   readonly admitPod?: PodAdmissionHandler | undefined
   readonly admitWorkload?: WorkloadAdmissionHandler | undefined
+  readonly serviceWarnings?: ReturnType<typeof createServiceReviewer> | undefined
   readonly probes: {
     readonly isReady: () => boolean
     /** The names of the reconcilers that are stuck. */
@@ -137,10 +140,11 @@ export class AdmissionWebhook {
   }
 
   #reviewerAt(path: string | undefined): ((text: string) => object | Promise<object>) | undefined {
-    const { admitPod, admitWorkload, gatewayClass = '' } = this.#options
+    const { admitPod, admitWorkload, serviceWarnings, gatewayClass = '' } = this.#options
     if (path === '/validate') return (text) => this.#review(text)
     if (path === '/validate-gateway') return (text) => gatewayReview(text, gatewayClass)
     if (path === '/mutate' && admitPod) return (text) => podReview(text, admitPod)
+    if (path === '/validate-service' && serviceWarnings) return (text) => serviceReview(text, serviceWarnings)
     if (path === '/validate-workload' && admitWorkload) return (text) => workloadReview(text, admitWorkload)
     return undefined
   }
@@ -197,4 +201,12 @@ async function workloadReview(text: string, admitWorkload: WorkloadAdmissionHand
   if (!request?.object) throw new Error('the admission review has no workload')
   const { uid, namespace, object } = request
   return { apiVersion, kind: 'AdmissionReview', response: { uid, ...(await admitWorkload(object, namespace)) } }
+}
+
+async function serviceReview(text: string, warningsOf: ReturnType<typeof createServiceReviewer>): Promise<object> {
+  const { apiVersion = 'admission.k8s.io/v1', request }: ObjectReview<TrimmedKubeService> = JSON.parse(text)
+  if (request === undefined) throw new Error('the admission review has no request')
+  const { uid, namespace, object, oldObject } = request
+  const warnings = await warningsOf({ before: oldObject ?? undefined, after: object ?? undefined }, namespace)
+  return { apiVersion, kind: 'AdmissionReview', response: { uid, allowed: true, warnings } }
 }

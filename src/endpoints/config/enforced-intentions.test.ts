@@ -1,0 +1,42 @@
+/**
+ * Tests the intentions that apply because of what another datacenter publishes about its pods.
+ */
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import { FederatedKubernetesService, FederationState, ServiceIntentions, SourceIntention } from '#codec'
+import { federation } from '../testing/datacenters-fixture.ts'
+import { callableDestinationPredicate } from './callable-destinations.ts'
+import { checkEnforcedIntention } from './enforced-intentions.ts'
+
+test("another datacenter's canary is an upstream, and its renamed caller stays denied", async (context) => {
+  const datacenters = await federation(['dc1'])
+  context.after(() => datacenters.close())
+  const { state } = datacenters.of('dc1')
+  const intend = (Name: string, sources: Record<string, string>) => {
+    const Sources = Object.entries(sources).map(([Name, Action]) => SourceIntention.of({ Name, Action, Precedence: 9 }))
+    return state.write((tx) => tx.putConfigEntry(ServiceIntentions.of({ Kind: 'service-intentions', Name, Sources })))
+  }
+  const KubernetesServices = [FederatedKubernetesService.of({ Service: 'api-v2', SharesIntentionsWith: ['api'] })]
+  const published = FederationState.of({
+    Datacenter: 'dc2',
+    KubernetesServices,
+    RenamedCallers: ['metrics worker', '* worker'],
+  })
+  await state.write((tx) => tx.putFederationState(published))
+  await intend('api', { web: 'allow', worker: 'deny' })
+
+  const callsCanary = (source: string) =>
+    state.read((tx) => callableDestinationPredicate(tx, { source, datacenter: 'dc1', defaultAllow: false })('api-v2'))
+      .value
+  assert.deepEqual(['web', 'worker', 'other'].map(callsCanary), [true, false, false])
+  await intend('api-v2', { other: 'allow' })
+  assert.equal(callsCanary('web'), false)
+
+  const allows = (source: string, datacenter: string) =>
+    state.read((tx) =>
+      checkEnforcedIntention(tx, { source, datacenter, destination: 'api', defaultAllow: true }, 'dc1'),
+    ).value.allowed
+  assert.deepEqual([allows('metrics', 'dc2'), allows('metrics', 'dc1'), allows('other', 'dc2')], [false, true, true])
+  await intend('api', { metrics: 'allow', worker: 'deny' })
+  assert.equal(allows('metrics', 'dc2'), true)
+})
