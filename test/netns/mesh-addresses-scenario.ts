@@ -32,7 +32,7 @@ async function answersOf(destination: string, from = 1): Promise<readonly string
 }
 
 test('every address of a permissive Service uses mTLS, and is closed once the caller is denied', async () => {
-  await write('mesh', 'mesh', { AllowEnablingPermissiveMutualTLS: true })
+  await put('/v1/config', { Kind: 'mesh', AllowEnablingPermissiveMutualTLS: true })
   await write('service-defaults', 'web', { MutualTLSMode: 'permissive' })
   const services = { web: { '': 8080, metrics: 9090 } }
   await startPod({ name: 'web-a', address: '10.1.0.1', services, excludedPorts: [9090] })
@@ -67,6 +67,8 @@ test("internalTrafficPolicy confines the ClusterIP to the caller's node, but not
 
 test('session affinity holds on an HTTP port in another datacenter', async () => {
   const { dc1, dc2: datacenter } = world
+  // This gateway's registration does not declare instance routing.
+  await put('/v1/agent/service/deregister/envoy-gateway', {}, datacenter)
   for (const at of [1, 2])
     await startPod({ name: `cart-${at}`, address: `10.2.0.${at}`, services: { cart: { '': 8080 } }, datacenter })
   await publish('cart', { Ports: [MAIN], SessionAffinity: true }, datacenter)

@@ -8,6 +8,7 @@ import { formatHostPort, SIDECAR_PORTS, wildcardAddress } from '#base'
 import {
   ADDITIONAL_PROXIES_CONFIG_KEY,
   BYPASS_OWN_SERVICE_CONFIG_KEY,
+  EXCLUDED_PORTS_CONFIG_KEY,
   FIXED_IDENTITY_CONFIG_KEY,
   HEADLESS_SERVICE_CONFIG_KEY,
   KEEP_HTTP_VERSION_CONFIG_KEY,
@@ -37,7 +38,7 @@ import {
   TERMINATING_PROBLEM,
 } from './pod-plan.ts'
 import { isHeadless, ServiceIndex } from './service-index.ts'
-import { namespaceScopedPortName } from './service-ports.ts'
+import { declaredContainerPorts, namespaceScopedPortName } from './service-ports.ts'
 import type { MeshPod, TrimmedKubeService } from './trimmed-objects.ts'
 
 export type { TrimmedKubeService }
@@ -149,7 +150,9 @@ function proxyOf(instance: Instance, additional: readonly Instance[], context: R
     (hasQualifiedNames || options.flatNames.forwardToPodIP) &&
     options.transparentProxy &&
     new AnnotationReader(pod.metadata.annotations).text('connect-service-port') === ''
-  const LocalServicePorts = namedPortsOf(instance, context)
+  const unlisted = usesPodIP ? unlistedPortsOf(instance, additional) : []
+  const LocalServicePorts = [...namedPortsOf(instance, context), ...unlisted].slice(0, MAX_NAMED_PORTS_PER_SERVICE)
+  const excluded = options.excluded.inboundPorts.join()
   const isFixed = hasQualifiedNames && options.identity !== undefined
   const isOfHeadless = instance.memberships.some(({ isFlat, service }) => !isFlat && isHeadless(service))
   const keptVersions = routesOf(instance).filter((each) => keepsHttpVersion(each.protocol, each.protocolSource))
@@ -159,6 +162,7 @@ function proxyOf(instance: Instance, additional: readonly Instance[], context: R
     ...(isFixed ? { [SHARED_INTENTIONS_CONFIG_KEY]: true } : {}),
     ...(isFixed && !instance.isAdditional ? { [FIXED_IDENTITY_CONFIG_KEY]: true } : {}),
     ...(instance.standbyRoutes ? { [STANDBY_CONFIG_KEY]: true } : {}),
+    ...(excluded === '' ? {} : { [EXCLUDED_PORTS_CONFIG_KEY]: excluded }),
     ...(isOfHeadless ? { [HEADLESS_SERVICE_CONFIG_KEY]: true } : {}),
   }
   const inbound = {
@@ -192,6 +196,17 @@ function proxyOf(instance: Instance, additional: readonly Instance[], context: R
       })),
     },
   }
+}
+
+/** Returns the container ports that no Service targets. The pod's identity serves them, for callers of the pod IP. */
+function unlistedPortsOf(instance: Instance, additional: readonly Instance[]): readonly object[] {
+  const { pod, options, isAdditional, hasQualifiedNames } = instance
+  if (isAdditional || !hasQualifiedNames || !options.publishesAllAddresses) return []
+  const served = [instance, ...additional].flatMap((each) => [each.port, ...routesOf(each).map(({ target }) => target)])
+  return [...new Set(declaredContainerPorts(pod).map(({ containerPort }) => containerPort))]
+    .filter((port) => !served.includes(port) && !options.excluded.inboundPorts.includes(port))
+    .map((Port) => ({ Name: `pod-${Port}`, Port }))
+    .filter(({ Name }) => routesOf(instance).every(({ name }) => name !== Name))
 }
 
 /**

@@ -8,6 +8,7 @@ import { kubernetesError } from '../errors.ts'
 import type { InjectionSettings } from '../injection/injection-settings.ts'
 import { checkReservedServiceName } from './pod-authorization.ts'
 import type { PlannedServiceInstance, PodRegistrationPlan, ServiceMembership } from './pod-plan.ts'
+import { addressFields, findExternalIpProblem } from './service-addresses.ts'
 import { isHeadless, isServiceIgnored } from './service-index.ts'
 import {
   MAX_SERVICE_PORTS,
@@ -18,7 +19,13 @@ import {
   tcpPortsOf,
 } from './service-ports.ts'
 import { servicesSharingIntentions } from './shared-intentions.ts'
-import { type EndpointSlice, namespacedNameOf, podIPsOf, type TrimmedKubeService } from './trimmed-objects.ts'
+import {
+  type EndpointSlice,
+  type MeshPod,
+  namespacedNameOf,
+  podIPsOf,
+  type TrimmedKubeService,
+} from './trimmed-objects.ts'
 
 export interface ServiceRecordPlanInputs {
   readonly settings: InjectionSettings
@@ -45,6 +52,7 @@ export interface ServiceRecordPlan {
 export const EMPTY_SERVICE_RECORD_PLAN: ServiceRecordPlan = { records: [], names: [], isServedOutside: false }
 
 interface Member extends ServiceMembership {
+  readonly pod: MeshPod
   readonly instance: PlannedServiceInstance
 }
 
@@ -72,7 +80,7 @@ export function planServiceRecords(service: TrimmedKubeService, context: Service
     for (const address of podIPsOf(pod)) inMesh.add(address)
     for (const instance of instances) {
       for (const each of instance.memberships)
-        if (each.service.metadata.name === name) members.push({ ...each, instance })
+        if (each.service.metadata.name === name) members.push({ ...each, pod, instance })
     }
   }
   const hasOutside = [...context.slices].some(({ endpoints }) =>
@@ -96,10 +104,11 @@ export function planServiceRecords(service: TrimmedKubeService, context: Service
     KubernetesService.of({
       ...{ ID: namespacedNameOf(service) + (isFlat ? '/flat' : ''), Namespace: namespace, Name: name, Service },
       ClusterIPs: isFlat === isFlatOwner ? addresses : [],
-      DialedDirectly: own.length > 0 && own.every(({ isDialedDirectly }) => isDialedDirectly),
+      DialedDirectly: own.some(({ isDialedDirectly }) => isDialedDirectly),
       SharesIntentionsWith: isFlat ? null : servicesSharingIntentions(Service, context.plans),
       SessionAffinity: sessionAffinity === 'ClientIP',
       TrafficDistribution: context.settings.zoneAwareRouting ? trafficDistribution : '',
+      ...(isFlat === isFlatOwner && addresses.length > 0 && addressFields(service, own, context.settings)),
       ...(isFlat ? flatFields(service, own, flatBefore, context.settings) : qualifiedFields(service, own, context)),
     })
   const candidates = [
@@ -125,7 +134,9 @@ export function planServiceRecords(service: TrimmedKubeService, context: Service
     problem:
       members.length === 0
         ? undefined
-        : (limitProblem(service, qualified, invalid.find(Boolean)) ?? clashes.find(Boolean)),
+        : (limitProblem(service, qualified, invalid.find(Boolean)) ??
+          clashes.find(Boolean) ??
+          findExternalIpProblem(service, context.settings)),
   }
 }
 
