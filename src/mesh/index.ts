@@ -117,6 +117,7 @@ export {
   type SuggestedIntentionsEntry,
   suggestIntentions,
 } from './intentions/suggest.ts'
+export { type NamespaceSuggestion, suggestForNamespace } from './intentions/suggest-namespace.ts'
 export {
   allowedDestinationPredicate,
   checkIntention,

@@ -3,7 +3,7 @@
  */
 import { isIP } from 'node:net'
 import { intentionNamespace, isNamespaceName } from '#base'
-import { type NamespacePolicy, ServiceIntentions, SourceIntention } from '#codec'
+import { type Intention, type NamespacePolicy, ServiceIntentions, SourceIntention } from '#codec'
 import { type ConfigEntrySource, overlayConfigEntryChange } from './entries/entry-source.ts'
 import { intentionPrecedence } from './entries/intentions.ts'
 import { isSameIntentionSource } from './intentions/view.ts'
@@ -53,3 +53,7 @@ export function withAuditMode(entries: ConfigEntrySource): ConfigEntrySource {
   const entry = { ...stored, Sources: [...others, ALLOW_ALL] }
   return overlayConfigEntryChange(entries, { kind: 'service-intentions', name: '*', entry })
 }
+
+/** Whether an intention is the one that `withAuditMode()` adds. */
+export const isAuditIntention = ({ DestinationName, Description }: Intention): boolean =>
+  DestinationName === '*' && Description === ALLOW_ALL.Description

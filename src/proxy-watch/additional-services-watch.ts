@@ -3,8 +3,8 @@
  * intentions and leaf certificates.
  */
 import type { NodeService } from '#codec'
-import { configEntrySourceForReads } from '#endpoints'
-import { type InboundServiceInputs, matchIntentions, type ProxyLeafCertificate, resolveServiceConfig } from '#mesh'
+import { configEntrySourceForReads, readSidecarIntentions } from '#endpoints'
+import { type InboundServiceInputs, type ProxyLeafCertificate, resolveServiceConfig } from '#mesh'
 import type { ReadTx } from '#state'
 import { LeafCertWatch } from './leaf-watch.ts'
 import { jwtProviderNames } from './shared-sidecar-inputs.ts'
@@ -68,7 +68,7 @@ export class AdditionalServicesWatch implements WatchHandle {
 
 function entriesOf(tx: ReadTx, proxy: NodeService): Entries {
   const service = proxy.Proxy.DestinationServiceName
-  const intentions = matchIntentions(configEntrySourceForReads(tx), { by: 'destination', name: service })
+  const intentions = readSidecarIntentions(tx, proxy)
   return {
     proxy,
     defaults: resolveServiceConfig(configEntrySourceForReads(tx), {

@@ -23,12 +23,11 @@ import {
   type ServiceConfigResponse,
   ServiceName,
 } from '#codec'
-import { configEntrySourceForReads } from '#endpoints'
+import { configEntrySourceForReads, readSidecarIntentions } from '#endpoints'
 import {
   applyRoutesToExplicitUpstream,
   applyRoutesToImplicitUpstreams,
   buildUpstreamQueries,
-  matchIntentions,
   POD_NAMESPACE_META_KEY,
   type ProxyLeafCertificate,
   resolveServiceConfig,
@@ -158,9 +157,7 @@ export class SharedSidecarInputs implements WatchHandle {
     )
     const context = { datacenter: this.#datacenter, trustDomain, proxy: this.#proxy, defaults }
     const questions = this.#queries.get([trustDomain, defaults], () => buildUpstreamQueries(context))
-    const intentions = this.#intentions.get([], (tx) =>
-      matchIntentions(configEntrySourceForReads(tx), { by: 'destination', name: service }),
-    )
+    const intentions = this.#intentions.get([], (tx) => readSidecarIntentions(tx, this.#proxy))
     const jwtProviders = this.#jwtProviders.get([intentions], (tx) =>
       jwtProviderNames(intentions).flatMap((name) => tx.configEntries.get('jwt-provider', name) ?? []),
     )

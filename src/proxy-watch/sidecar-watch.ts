@@ -28,6 +28,7 @@ import {
 } from '#mesh'
 import type { AuthorizedProxy } from './additional-proxies.ts'
 import { AdditionalServicesWatch, readServiceDefaultsProtocol } from './additional-services-watch.ts'
+import { PlaintextWatch } from './plaintext-watch.ts'
 import { PreparedQueryWatch } from './prepared-query-watch.ts'
 import { acquireSharedSidecarInputs, type SharedSidecarInputs } from './shared-sidecar-inputs.ts'
 import { UpstreamWatch } from './upstream-watch.ts'
@@ -44,6 +45,7 @@ export class SidecarWatch {
   #shared: { readonly proxy: NodeService; readonly use: ReturnType<typeof acquireSharedSidecarInputs> } | undefined
   readonly #rules = new Memo<Omit<SidecarConfig, 'Clusters'>>()
   readonly #queries: PreparedQueryWatch
+  readonly #plaintext: PlaintextWatch
   readonly #collectorQuery = new Memo<UpstreamQuery | undefined>()
   /**
    * The watches on the application's health checks and on the telemetry collector. Both are created lazily, because few
@@ -58,6 +60,7 @@ export class SidecarWatch {
   constructor(factory: WatchFactory) {
     this.#factory = factory
     this.#queries = new PreparedQueryWatch(factory)
+    this.#plaintext = new PlaintextWatch(factory)
   }
 
   /**
@@ -88,10 +91,11 @@ export class SidecarWatch {
     )
     const place = instanceLocality(node, proxy)
     const warnings = [...ofProxy, ...localityWarnings(unranked, place)]
+    const Plaintext = this.#plaintext.get(proxy, listed)
     const rules = this.#rules.get(
       [
         ...[serviceInputs, proxy, node, checks, collector?.upstream, ...queries.map(({ upstream }) => upstream)],
-        ...[serviceProtocol, ...(additional?.key ?? []), ...warnings],
+        ...[Plaintext, serviceProtocol, ...(additional?.key ?? []), ...warnings],
       ],
       () => {
         const roots = (serviceInputs.caRoots?.Roots ?? []).map(({ RootCert }) => RootCert)
@@ -101,6 +105,7 @@ export class SidecarWatch {
         })
         return {
           ...made,
+          ...(Plaintext && { Plaintext }),
           Unsupported: [
             ...made.Unsupported,
             ...serviceInputs.warnings,
@@ -118,6 +123,7 @@ export class SidecarWatch {
     for (const part of [
       this.#shared?.use,
       this.#queries,
+      this.#plaintext,
       this.#checks,
       this.#collector,
       this.#additional,

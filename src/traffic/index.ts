@@ -6,6 +6,13 @@
 export type { EdgeServicePair } from './edge-counters.ts'
 export { GRPC_SERVER_ERRORS } from './grpc-errors.ts'
 export { type InstanceTrafficStore, parseInstanceSource } from './instances.ts'
+export {
+  isValidOutsideCaller,
+  MAX_OUTSIDE_CALLERS_PER_RESPONSE,
+  mergeOutsideCallers,
+  type OutsideCallerSample,
+  type OutsideCallers,
+} from './outside-callers.ts'
 export { isProxyLimit, mergeReachedLimits, type ProxyLimit, type ReachedLimits } from './reached-limits.ts'
 export { isValidTrafficPeer, MAX_LATENCY_POINTS, MAX_PEER_NAME_LENGTH, MAX_SAMPLES_PER_REPORT } from './samples.ts'
 export { LatencySketch } from './sketch.ts'

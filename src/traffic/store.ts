@@ -8,6 +8,7 @@ import type { TrafficEdgeCounters, TrafficSample } from '#codec'
 import { COUNTER_INDEX_BY_FIELD, type EdgeServicePair, TrafficAccumulator } from './edge-counters.ts'
 import { TrafficHistory } from './history.ts'
 import { type InstanceLimits, InstanceTrafficStore } from './instances.ts'
+import { OutsideCallers } from './outside-callers.ts'
 import { FairShareQuota, type QuotaLimits, type ServiceQuotaUsage } from './quota.ts'
 import { ReachedLimits, type ReachedLimitsOptions } from './reached-limits.ts'
 import {
@@ -150,6 +151,7 @@ const detached = (text: string): string => Buffer.from(text).toString()
 /** Stores the traffic metrics that this server's proxies report. */
 export class TrafficStore implements TrafficSink {
   readonly reachedLimits: ReachedLimits
+  readonly outsideCallers: OutsideCallers
   readonly instances: InstanceTrafficStore
   readonly #options: TrafficStoreOptions
   readonly #quotas: Readonly<Record<Resource | EdgeResource, FairShareQuota>>
@@ -176,6 +178,7 @@ export class TrafficStore implements TrafficSink {
     this.instances = new InstanceTrafficStore(options, options.limits ?? TRAFFIC_LIMITS)
     this.#options = options
     this.reachedLimits = new ReachedLimits(options)
+    this.outsideCallers = new OutsideCallers(options)
     this.#quotas = {
       edges: new FairShareQuota(edges),
       deniedEdges: new FairShareQuota(deniedEdges),

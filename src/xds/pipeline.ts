@@ -7,6 +7,7 @@ import type { InboundService, ProxyConfig } from '#mesh'
 import { withDenialLogs } from './denials/denial-logs.ts'
 import { withExtensions } from './extensions/apply.ts'
 import { withIssuerChecks } from './issuer-checks.ts'
+import { withPlaintextPorts } from './plaintext.ts'
 import { withEscapeHatches } from './resources/escape-hatches.ts'
 import { withHopSettings, withListenerSockets } from './resources/hop-settings.ts'
 import { joinPortGroups } from './resources/inbound/join-groups.ts'
@@ -82,6 +83,8 @@ const STAGES: readonly Stage[] = [
       withRetainedClusters,
     ],
   ),
+  // After the stages that enforce intentions, none of which applies to a caller without a certificate.
+  withPlaintextPorts,
   when(({ envoy }) => envoy.stableListeners, [withConstantListenerFields]),
   // Again, for the clusters and listeners that later stages have added.
   withHopSettings,

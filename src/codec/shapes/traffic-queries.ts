@@ -3,6 +3,7 @@
  * merged.
  */
 import { bool, list, string, struct, uint } from '../schema/schema.ts'
+import { OutsideCaller } from './namespace-policy.ts'
 import { TrafficEdgeCounters } from './traffic.ts'
 
 /**
@@ -43,6 +44,8 @@ export const TrafficSubqueryRequest = struct('TrafficPartRequest', {
   WantsInstances: bool,
   /** Requests a server's reached limits instead of its traffic. */
   WantsReachedLimits: bool,
+  /** Unset by servers of earlier releases, whose limit on a reply has no room for these records. */
+  WantsOutsideCallers: bool,
 })
 export type TrafficSubqueryRequest = ReturnType<typeof TrafficSubqueryRequest.of>
 
@@ -69,6 +72,7 @@ export const ServerTrafficResult = struct('ServerTrafficPart', {
   Reporting: list(ReportingProxyCount),
   ReachedLimits: list(ReachedLimit),
   Tallies: list(TrafficEdgeCounters),
+  OutsideCallers: list(OutsideCaller),
   IsTruncated: bool,
 })
 export type ServerTrafficResult = ReturnType<typeof ServerTrafficResult.of>
@@ -96,5 +100,6 @@ export const DatacenterTrafficResult = struct('DatacenterTrafficPart', {
   /** Whether the datacenter evaluated the query with the anonymous token's permissions. */
   IsAnonymous: bool,
   Tallies: list(TrafficEdgeCounters),
+  OutsideCallers: list(OutsideCaller),
 })
 export type DatacenterTrafficResult = ReturnType<typeof DatacenterTrafficResult.of>

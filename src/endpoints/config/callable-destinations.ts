@@ -5,9 +5,10 @@
  * A datacenter publishes a summary of its local intentions in its federation state, as "<destination> <source>".
  */
 import { foldCase, intentionNamespace, matchingIntentionPatterns, namespaceWildcard, ObjectIdentityMemo } from '#base'
-import { allowedDestinationPredicate } from '#mesh'
+import { allowedDestinationPredicate, withAuditMode } from '#mesh'
 import type { ReadTx } from '#state'
 import { remoteServiceNames } from '../catalog/kubernetes-virtual-ips.ts'
+import { auditedAnywherePredicate } from './audit-mode.ts'
 import { configEntrySourceForReads, replicatedConfigEntrySource } from './entry-source.ts'
 import { withInheritedAllows } from './inherited-allows.ts'
 
@@ -50,12 +51,17 @@ export function callableDestinationPredicate(
   const replicated = replicatedConfigEntrySource(tx)
   const tests = [allowedDestinationPredicate(replicated, query)]
   if (tx.localIntentions.all().length > 0) tests.push(allowedDestinationPredicate(configEntrySourceForReads(tx), query))
+  // An external destination captures addresses in the caller's sidecar, which no other datacenter or label may cause.
+  const isExternal = (name: string) => Boolean(replicated.get('service-defaults', name)?.Destination)
+  const isAudited = auditedAnywherePredicate(tx, query.datacenter)
+  if (isAudited) {
+    const isAdmitted = allowedDestinationPredicate(withAuditMode(configEntrySourceForReads(tx)), query)
+    tests.push((name) => isAudited(name) && isAdmitted(name) && !isExternal(name))
+  }
   const others = tx.federationStates.all().filter((each) => each.LocalAllows && each.Datacenter !== query.datacenter)
   if (others.length > 0 && !query.defaultAllow) {
     const isNotDenied = allowedDestinationPredicate(replicated, { ...query, defaultAllow: true })
     const sources = matchingIntentionPatterns(query.source)
-    // An external destination captures addresses in the caller's sidecar, which another datacenter must not cause.
-    const isExternal = (name: string) => Boolean(replicated.get('service-defaults', name)?.Destination)
     for (const state of others) {
       const [offered, pairs] = [remoteServiceNames(state), summaries.get([state], () => new Set(state.LocalAllows))]
       const isListed = (name: string) =>

@@ -6,8 +6,19 @@
  * list reports the failure.
  */
 import { errorMessageOf } from '#base'
-import { type DatacenterTrafficResult, TrafficCoverage, type TrafficEdgeCounters, TrafficSubqueryRequest } from '#codec'
-import { isValidTrafficPeer, sanitizeDatacenterCounters } from '#traffic'
+import {
+  type DatacenterTrafficResult,
+  type OutsideCaller,
+  TrafficCoverage,
+  type TrafficEdgeCounters,
+  TrafficSubqueryRequest,
+} from '#codec'
+import {
+  isValidOutsideCaller,
+  isValidTrafficPeer,
+  MAX_OUTSIDE_CALLERS_PER_RESPONSE,
+  sanitizeDatacenterCounters,
+} from '#traffic'
 import { endpointError } from '../errors.ts'
 import type { CallContext } from '../operation.ts'
 import { collectDatacenterTraffic, queryDatacenterTraffic, SERVER_QUERY_TIMEOUT_MS } from './partial-results.ts'
@@ -44,6 +55,7 @@ interface Contribution {
   readonly coverage: TrafficCoverage
   readonly tallies: readonly TrafficEdgeCounters[]
   readonly instances?: readonly TrafficEdgeCounters[]
+  readonly outside?: readonly OutsideCaller[]
   readonly firstSinceMs?: number
 }
 
@@ -53,6 +65,7 @@ export interface MergedTraffic {
   /** The traffic counts, one per source-destination edge and time step. */
   readonly tallies: readonly TrafficEdgeCounters[]
   readonly instances: readonly TrafficEdgeCounters[]
+  readonly outside: readonly OutsideCaller[]
   readonly view: TrafficEdgeFilter
   /** The time at which each responding datacenter started collecting traffic data. */
   readonly firstSinceMs: ReadonlyMap<string, number | undefined>
@@ -77,6 +90,7 @@ export async function queryTrafficInAllDatacenters(
     Namespace,
     InDatacenter,
     BoundsMs: bounds,
+    WantsOutsideCallers: bounds.length === 2,
     WantsInstances,
     MaxTallies,
   })
@@ -101,6 +115,7 @@ export async function queryTrafficInAllDatacenters(
   return {
     coverage,
     instances,
+    outside: view.outsideCallers(contributions.flatMap((each) => each.outside ?? [])),
     tallies: view.apply(contributions.flatMap(({ tallies }) => tallies)),
     view,
     firstSinceMs,
@@ -132,7 +147,7 @@ async function queryDatacenter(
   // Skip Consul datacenters, whose servers would log an error for each call to this unknown RPC method.
   if (requireTrafficQueryState(context).runsConsul(datacenter))
     return failedContribution(datacenter, 'unsupported', 'its servers run Consul')
-  const records = (args.WantsInstances ? 2 : 1) * args.MaxTallies + 1
+  const records = (args.WantsInstances ? 2 : 1) * args.MaxTallies + MAX_OUTSIDE_CALLERS_PER_RESPONSE + 1
   const replyLimits = { records, values: records * MAX_VALUES_PER_RECORD + MAX_NON_REPORTING_SERVICES }
   const to = { datacenter, timeoutMs: RPC_TIMEOUT_MS, repeatable: true, replyLimits }
   try {
@@ -176,7 +191,10 @@ function validatedContribution(
   const tallies = ownTallies(part.Tallies ?? [], datacenter, (BoundsMs ?? []).length - 1)
   const own = (part.Instances ?? []).filter((row) => WantsInstances && row.DestinationDatacenter === datacenter)
   const instances = sanitizeDatacenterCounters(own, datacenter, 1)
-  return { coverage, tallies, instances, firstSinceMs: part.FirstSinceMs }
+  const outside = (part.OutsideCallers ?? [])
+    .filter((each) => each.Datacenter === datacenter && isValidOutsideCaller(each))
+    .slice(0, MAX_OUTSIDE_CALLERS_PER_RESPONSE)
+  return { coverage, tallies, outside, instances, firstSinceMs: part.FirstSinceMs }
 }
 
 /**

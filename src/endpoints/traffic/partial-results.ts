@@ -16,7 +16,13 @@ import {
   ServerTrafficResult,
   TrafficSubqueryRequest,
 } from '#codec'
-import { MAX_SERIES_STEPS, mergeEdgeCounters, mergeReachedLimits } from '#traffic'
+import {
+  MAX_OUTSIDE_CALLERS_PER_RESPONSE,
+  MAX_SERIES_STEPS,
+  mergeEdgeCounters,
+  mergeOutsideCallers,
+  mergeReachedLimits,
+} from '#traffic'
 import { ANY_DATACENTER, type CallContext, defineCallOperation } from '../operation.ts'
 import type { DatacenterServer, ServerCluster } from '../operation-dependencies.ts'
 import { computeTrafficReportCoverage, countReportingProxiesByService } from './coverage.ts'
@@ -88,6 +94,10 @@ async function readLocalTraffic(context: CallContext, args: TrafficSubqueryReque
     const instances = args.WantsInstances
       ? traffic.instances.read(args.BoundsMs ?? [], (row) => view.showsInstance(row), args.MaxTallies)
       : undefined
+    const outside = traffic.outsideCallers.read(
+      args.BoundsMs ?? [],
+      (service) => args.WantsOutsideCallers && view.canRead(service) && view.matches(service, context.datacenter),
+    )
     const reporting = state.read((tx) => countReportingProxiesByService(tx, traffic.reporters())).value
     return ServerTrafficResult.of({
       SinceMs: sinceMs,
@@ -95,7 +105,8 @@ async function readLocalTraffic(context: CallContext, args: TrafficSubqueryReque
       HasAllInstances: instances?.isTruncated === false,
       Reporting: reporting.filter(({ Service }) => view.canRead(Service)),
       Tallies: view.apply(tallies),
-      IsTruncated: isTruncated,
+      OutsideCallers: view.outsideCallers(outside.records),
+      IsTruncated: isTruncated || outside.isTruncated,
     })
   })
 }
@@ -166,7 +177,11 @@ export function collectDatacenterTraffic(
       const canRead = (service: string) => permissions.allows.serviceRead(service)
       const { proxies, silent } = state.read((tx) => computeTrafficReportCoverage(tx, reporting, canRead)).value
       const tallies = mergeEdgeCounters(parts.flatMap(({ Tallies }) => Tallies ?? []))
-      const isTooLarge = tallies.length > args.MaxTallies || silent.length > MAX_NON_REPORTING_SERVICES
+      const outside = mergeOutsideCallers(parts.flatMap(({ OutsideCallers }) => OutsideCallers ?? []))
+      const isTooLarge =
+        outside.length > MAX_OUTSIDE_CALLERS_PER_RESPONSE ||
+        tallies.length > args.MaxTallies ||
+        silent.length > MAX_NON_REPORTING_SERVICES
       const instances = mergeEdgeCounters(parts.flatMap(({ Instances }) => Instances ?? []))
       const problems = missing.map(({ server, problem }) => `server ${server}: ${problem}`)
       return DatacenterTrafficResult.of({
@@ -175,6 +190,7 @@ export function collectDatacenterTraffic(
         SinceMs: Math.max(0, ...parts.map(({ SinceMs }) => SinceMs)),
         FirstSinceMs: parts.length === 0 ? 0 : Math.min(...parts.map(({ SinceMs }) => SinceMs)),
         Proxies: proxies,
+        OutsideCallers: outside.slice(0, MAX_OUTSIDE_CALLERS_PER_RESPONSE),
         Instances: instances.slice(0, args.MaxTallies),
         HasAllInstances: instances.length <= args.MaxTallies && parts.every(({ HasAllInstances }) => HasAllInstances),
         SilentServices: silent.slice(0, MAX_NON_REPORTING_SERVICES),

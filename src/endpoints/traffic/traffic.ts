@@ -46,10 +46,11 @@ export const summary = defineCallOperation({
   run: (context, args) =>
     shared(requireTrafficQueryState(context).summaries, context, args, async () => {
       const [StartMs, EndMs] = alignQueryWindow(...periodOf(context, args))
-      const { coverage, tallies, instances, view, firstSinceMs } = await queryTrafficInAllDatacenters(context, args, [
-        StartMs,
-        EndMs,
-      ])
+      const { coverage, tallies, instances, outside, view, firstSinceMs } = await queryTrafficInAllDatacenters(
+        context,
+        args,
+        [StartMs, EndMs],
+      )
       const figures = (edges: readonly TrafficEdgeCounters[]) => figuresOver(edges, StartMs, EndMs, firstSinceMs)
       const { IsGroupedByDatacenter } = args
       const received = tallies.filter((edge) => view.matches(edge.Destination, edge.DestinationDatacenter))
@@ -68,7 +69,15 @@ export const summary = defineCallOperation({
         Datacenter: row.DestinationDatacenter,
         ...parseInstanceSource(row.Source)!,
       }))
-      return TrafficSummary.of({ StartMs, EndMs, Datacenters: coverage, Services: services, Edges: edges, Instances })
+      return TrafficSummary.of({
+        StartMs,
+        EndMs,
+        Datacenters: coverage,
+        Services: services,
+        Edges: edges,
+        OutsideCallers: IsGroupedByDatacenter || outside.length === 0 ? null : outside,
+        Instances,
+      })
     }),
 })
 

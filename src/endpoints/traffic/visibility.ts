@@ -7,7 +7,7 @@
  * otherwise use filters to identify it.
  */
 import { foldCase, isNamespaceName, splitQualifiedName } from '#base'
-import type { TrafficEdgeCounters, TrafficQueryRequest } from '#codec'
+import type { OutsideCaller, TrafficEdgeCounters, TrafficQueryRequest } from '#codec'
 import { type EdgeServicePair, MAX_PEER_NAME_LENGTH, mergeEdgeCounters, parseInstanceSource } from '#traffic'
 import type { AclPermissions, TokenAgnosticPermissions } from '../permissions.ts'
 import { trafficError } from './errors.ts'
@@ -78,6 +78,17 @@ export class TrafficEdgeFilter {
   shows({ Source, SourceDatacenter, Destination, DestinationDatacenter }: EdgeServicePair): boolean {
     if (!this.canRead(Destination)) return false
     return this.matches(Destination, DestinationDatacenter) || this.matches(Source, SourceDatacenter)
+  }
+
+  /** Returns the plaintext callers of the matching services, without the names and pods that the token may not read. */
+  outsideCallers(records: readonly OutsideCaller[]): OutsideCaller[] {
+    return records
+      .filter(({ Service, Datacenter }) => this.canRead(Service) && this.matches(Service, Datacenter))
+      .map((each) => ({
+        ...each,
+        PortServices: (each.PortServices ?? []).filter((name) => this.canRead(name)),
+        ...(each.Caller !== '' && !this.canRead(each.Caller) && { Caller: REDACTED_SOURCE_SERVICE, Address: '' }),
+      }))
   }
 
   /** Whether an instance's counters are shown. As in the catalog, the token must be able to read its node too. */

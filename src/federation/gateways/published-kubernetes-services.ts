@@ -6,7 +6,12 @@
  */
 import { foldCase } from '#base'
 import { encode, FederatedKubernetesService, type KubernetesService } from '#codec'
-import { findKubernetesServiceForVirtualIps, kubernetesServicesByMeshName, namedPortUpstreamIds } from '#endpoints'
+import {
+  findKubernetesServiceForVirtualIps,
+  isAuditedService,
+  kubernetesServicesByMeshName,
+  namedPortUpstreamIds,
+} from '#endpoints'
 import { KUBERNETES_SERVICE_LIMITS, parseUpstreamId, splitQualifiedName } from '#mesh'
 import type { ReadTx } from '#state'
 
@@ -50,7 +55,7 @@ export function kubernetesServicesToPublish(tx: ReadTx): PublishedKubernetesServ
     const record = findKubernetesServiceForVirtualIps(own)
     if (record === undefined) continue
     const hosts = addresses.flatMap(({ host }) => (host === '' ? [] : [host]))
-    records.push(federated(record, hosts))
+    records.push({ ...federated(record, hosts), Audit: isAuditedService(tx, record) })
   }
   const needRecord = new Set(records.filter(hasNamedPorts).map(({ Service }) => foldCase(Service)))
   return { names, needRecord, ...trimToSizeLimit(records) }

@@ -8,7 +8,7 @@ import { pickHighestPrecedenceRule } from '../intentions/view.ts'
 import type { IntentionRule, PublicListener } from '../proxy-config/types.ts'
 
 /** A service's intention rules and default policy. */
-export type InboundIntentionPolicy = Pick<PublicListener, 'Rules' | 'DefaultAllow'>
+export type InboundIntentionPolicy = Pick<PublicListener, 'Rules' | 'DefaultAllow' | 'IsAudited'>
 
 /**
  * Placeholder for all source services or datacenters that appear in no intention rule. The value cannot collide with a

@@ -2,7 +2,13 @@
  * Computes the intentions that keep observed calls working once the default is deny and no intention allows `*` to call
  * `*`. A call gets a suggestion only if it is allowed now, so a suggestion never overrides a deny.
  */
-import { foldCase, intentionPatternCovers, isWildcardName, matchingIntentionPatterns } from '#base'
+import {
+  foldCase,
+  intentionPatternCovers,
+  isWildcardName,
+  matchingIntentionPatterns,
+  parseNamespaceWildcard,
+} from '#base'
 import {
   type ConfigEntry,
   HttpPermission,
@@ -37,6 +43,8 @@ export interface IntentionSuggestionInputs {
   readonly routes: readonly DatacenterRoutes[]
   /** Whether to suggest intentions only for observed calls, and not for calls inferred from routing rules. */
   readonly observedOnly: boolean
+  /** A namespace whose intentions from a wildcard to all of its services are replaced too. */
+  readonly namespace?: string
 }
 
 /** A service-to-service call that was observed in traffic or inferred from routing rules. */
@@ -81,7 +89,7 @@ export interface IntentionSuggestion {
   readonly widened: readonly ServiceCall[]
   /** Allow-only intentions that no observed or inferred call uses. */
   readonly unused: readonly Intention[]
-  /** The intentions that allow `*` to call `*`. */
+  /** The wildcard intentions that the suggestions replace. */
   readonly allowAll: readonly Intention[]
 }
 
@@ -100,9 +108,6 @@ const ROUTES_ONLY = IntentionPermission.fromJson(
   { unknownKeys: 'refuse' },
 )
 
-const allowsAll = ({ SourceName, SourcePeer, DestinationName, Action }: Intention): boolean =>
-  SourceName === '*' && SourcePeer === '' && DestinationName === '*' && Action === 'allow'
-
 const permissionsOf = (intention: Intention | undefined) =>
   (intention?.Permissions ?? []).filter((each) => each !== null)
 
@@ -117,11 +122,11 @@ const matchesAnyRequest = ({ HTTP }: IntentionPermission): boolean =>
   HTTP === null || (HTTP.PathPrefix === '/' && !HTTP.Header?.length && !HTTP.Methods?.length)
 
 /**
- * Whether all of an edge's traffic was denied. `Requests` and `Connections` include denied calls, because the caller's
- * proxy counts them too.
+ * Whether all of an edge's traffic was denied. `Requests` includes denied calls. `Connections` includes only those that
+ * the callee denied, so received bytes must count as a sign of success too.
  */
-const isOnlyDenied = ({ Denied, Requests, Connections, OpenConnections }: TrafficStats): boolean =>
-  Denied > 0 && (Requests > 0 ? Requests <= Denied : Connections <= Denied && OpenConnections === 0)
+const isOnlyDenied = ({ Denied, Requests, Connections, OpenConnections, BytesReceived }: TrafficStats): boolean =>
+  Denied > 0 && (Requests > 0 ? Requests <= Denied : Connections <= Denied && OpenConnections + BytesReceived === 0)
 
 const keyOf = ({ caller, destination, datacenter }: ServiceCall): string =>
   foldCase(JSON.stringify([caller.name, caller.datacenter, destination, datacenter]))
@@ -135,7 +140,16 @@ class Policy {
   readonly #intentions: ReadonlyMap<string, readonly Intention[]>
   readonly #datacenters: readonly TrafficCoverage[]
 
-  constructor({ entries, datacenters }: IntentionSuggestionInputs) {
+  /** Whether an intention is a wildcard allow that the user means to delete. */
+  readonly isReplaced: (intention: Intention) => boolean
+
+  constructor({ entries, datacenters, namespace = '' }: IntentionSuggestionInputs) {
+    this.isReplaced = ({ SourceName, SourcePeer, DestinationName, Action }) =>
+      SourcePeer === '' &&
+      Action === 'allow' &&
+      (DestinationName === '*'
+        ? SourceName === '*'
+        : isWildcardName(SourceName) && parseNamespaceWildcard(DestinationName) === namespace)
     const own = entries.filter((entry) => entry.Kind === 'service-intentions')
     this.entries = new Map(own.map((entry) => [foldCase(entry.Name), entry]))
     this.#intentions = new Map(own.map((entry) => [foldCase(entry.Name), intentionsFromConfigEntry(entry)]))
@@ -206,7 +220,7 @@ function descriptionOf({ reason, observed, destination }: ServiceCall): string {
 function sourceFor(call: ServiceCall, current: Intention | undefined, policy: Policy): SourceIntention | undefined {
   const { name: Name, datacenter } = call.caller
   const permissions = permissionsOf(current)
-  if (current !== undefined && !allowsAll(current)) {
+  if (current !== undefined && !policy.isReplaced(current)) {
     // Requests that match no L7 permission rely on the default policy, so they will need a catch-all permission. No
     // catch-all is needed for a service that the application dials but whose requests are routed elsewhere.
     const needsDefault = permissions.length > 0 && !permissions.some(matchesAnyRequest) && policy.allowsByDefault(call)
@@ -238,7 +252,7 @@ function createRoutesOnlyCheck(calls: readonly ServiceCall[], entries: readonly 
   return (call: ServiceCall): boolean =>
     l7.has(foldCase(call.destination)) &&
     !receiving.has(namesOf(call)) &&
-    policy.matching(call).every((each) => allowsAll(each) || each.Action === 'deny')
+    policy.matching(call).every((each) => policy.isReplaced(each) || each.Action === 'deny')
 }
 
 function changedEntry(name: string, before: ServiceIntentions | undefined, all: readonly SuggestedIntentionSource[]) {
@@ -291,7 +305,9 @@ export function suggestIntentions(inputs: IntentionSuggestionInputs): IntentionS
   implied.sort((a, b) => Number(a.reason === 'dialed') - Number(b.reason === 'dialed'))
   const inferred = distinct(implied).filter((call) => !seen.has(pairOf(call)) && policy.now(call).allowed)
 
-  const used = new Set<Intention | undefined>()
+  // A caller that only sends cannot be told from a denied one, so its intention is never reported as unused.
+  const sending = edges.filter(({ Figures }) => Figures.Requests === 0 && Figures.BytesSent > 0)
+  const used = new Set(sending.map((edge) => policy.now(observedCall(edge)).intention))
   const jwtChanges: ServiceCall[] = []
   const widened: ServiceCall[] = []
   const suggested: SuggestedIntentionSource[] = []
@@ -316,7 +332,10 @@ export function suggestIntentions(inputs: IntentionSuggestionInputs): IntentionS
   const all = policy.all()
   const unused = all.filter(
     (each) =>
-      !used.has(each) && !allowsAll(each) && onlyGrants(each) && each.Description !== MIGRATION_ALIAS_DESCRIPTION,
+      !used.has(each) &&
+      !policy.isReplaced(each) &&
+      onlyGrants(each) &&
+      each.Description !== MIGRATION_ALIAS_DESCRIPTION,
   )
-  return { entries, denied, jwtChanges, widened, unused, allowAll: all.filter(allowsAll) }
+  return { entries, denied, jwtChanges, widened, unused, allowAll: all.filter(policy.isReplaced) }
 }

@@ -15,6 +15,7 @@ import {
 import { deepFreeze } from '../entries/deep-freeze.ts'
 import { meshError } from '../errors.ts'
 import { appliesToProxyKind } from '../extensions/parse-extension.ts'
+import { isAuditIntention } from '../namespace-policy.ts'
 import { msgpackToJsonObject } from '../opaque-config.ts'
 import type { UpstreamWithClusters } from './build-upstream.ts'
 import { telemetryCollectorUpstream } from './collector.ts'
@@ -218,7 +219,10 @@ function inboundService(own: InboundServiceInputs, sidecar: SidecarInputs): Inbo
     Service: own.proxy.Proxy.DestinationServiceName,
     Leaf: own.leaf,
     Extensions: resolveEnvoyExtensions(own),
-    Public: buildPublicListener(all, sidecar.transparent !== undefined),
+    Public: {
+      ...buildPublicListener(all, sidecar.transparent !== undefined),
+      ...(own.intentions.some(isAuditIntention) && { IsAudited: true }),
+    },
     Config: msgpackToJsonObject(mergeOpaqueProxyConfig(all)),
   }
   return hasFixedIdentity(sidecar.proxy) ? withPortPolicies(service, own, sidecar) : service

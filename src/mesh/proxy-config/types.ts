@@ -49,6 +49,8 @@ export interface SidecarConfig extends CommonMtlsProxyConfig {
   readonly Kind: 'connect-proxy'
   /** The services that share the public listener: `Service`, then the others by name. */
   readonly Services: readonly [InboundService, ...InboundService[]]
+  /** Set in audit mode, and if a port has an exception. Envoy only. */
+  readonly Plaintext?: PlaintextAccess
   readonly ExposedPaths: readonly ExposedPath[]
   /**
    * The paths exposed for health checks. These paths are not listed in `ExposedPaths`, because a sidecar from an
@@ -153,6 +155,8 @@ export interface PublicListener {
    * intentions.
    */
   readonly Permissive: boolean
+  /** Whether `Rules` include the allow of audit mode. */
+  readonly IsAudited?: boolean
   readonly DefaultAllow: boolean
   /** The intention rules. The first rule that matches the downstream service wins. */
   readonly Rules: readonly IntentionRule[]
@@ -162,6 +166,18 @@ export interface PublicListener {
   readonly HidesCaller: boolean
   /** How requests are normalized before intentions are evaluated. */
   readonly Normalization: RequestNormalization
+}
+
+/** Where a pod accepts plaintext connections, which it reports to the servers. */
+export interface PlaintextAccess {
+  /** Whether all ports are open. */
+  readonly Audit: boolean
+  /** The ports with an exception. */
+  readonly Ports: readonly number[]
+  /** The pod's own IP addresses. */
+  readonly Addresses: readonly string[]
+  /** In audit mode, the addresses of pods that have a sidecar. */
+  readonly MeshAddresses: readonly string[]
 }
 
 /** A request rate limit for one path, or for all requests if no path is set. */

@@ -1,19 +1,20 @@
 /**
- * Counts the denied calls in the access logs that Envoys send to this server (denial-logs.ts).
+ * Counts the denied calls (denial-logs.ts) and the plaintext connections (plaintext.ts) that Envoys log to this server.
  *
  * The Envoy's xDS stream may be on another server, so everything about the proxy is read from the catalog.
  */
 import { type Clock, type Defaults, foldCase, type Metrics } from '#base'
 import { trustDomainForClusterId } from '#ca'
-import { TrafficSample } from '#codec'
-import { configEntrySourceForReads, DeniedDestinationResolver, listGatewayLinks } from '#endpoints'
+import { type NodeService, TrafficSample } from '#codec'
+import { configEntrySourceForReads, DeniedDestinationResolver, listGatewayLinks, readSidecarPolicy } from '#endpoints'
 import { checkIntention } from '#mesh'
 import { authorizeAdditionalProxies, readIssuerPolicy, withAdditionalProxies } from '#proxy-watch'
 import type { ReadTx, State } from '#state'
-import type { TrafficSink } from '#traffic'
+import type { OutsideCallers, TrafficSink } from '#traffic'
 import { type ReportingProxy, serviceOfProxy } from '../traffic/report-streams.ts'
 import { deniedCallFromLogEntry, type InboundDenialContext } from './inbound-denials.ts'
 import { type AccessLogEntry, decodeAccessLogEntries } from './log-entries.ts'
+import { PlaintextCallerResolver } from './plaintext-callers.ts'
 
 /**
  * Rate limits for decoding denial logs, in bytes per second. One entry is about 700 bytes. Each service may use
@@ -25,7 +26,7 @@ export const MAX_DENIAL_LOG_BYTES_PER_SECOND = { perService: 2 << 20, total: 8 <
 /** The dependencies of a `DenialCollector`. */
 export interface DenialCollectorDependencies {
   readonly state: State
-  readonly sink: Pick<TrafficSink, 'reportDenials'>
+  readonly sink: Pick<TrafficSink, 'reportDenials'> & { readonly outsideCallers?: OutsideCallers }
   /** Whether a call that no intention covers is allowed. */
   readonly defaultAllow: boolean
   readonly defaults?: Defaults
@@ -40,21 +41,27 @@ function servicesOf(tx: ReadTx, proxy: ReportingProxy): readonly string[] {
     const links = listGatewayLinks(tx, service.Service).filter(({ GatewayKind }) => GatewayKind === service.Kind)
     return links.map(({ Service }) => Service.Name).filter((name) => rights.allows.serviceWrite(name))
   }
-  const node = tx.nodes.get(proxy.node)
+  return sidecarsOf(tx, proxy).map(({ Proxy: own }) => own.DestinationServiceName)
+}
+
+function sidecarsOf(tx: ReadTx, { node: name, service, rights }: ReportingProxy): readonly NodeService[] {
+  const node = tx.nodes.get(name)
   if (service.Kind !== 'connect-proxy' || !node) return []
   const { additional } = authorizeAdditionalProxies(withAdditionalProxies(tx, { node, service }), rights)
-  return [service, ...additional].map(({ Proxy: own }) => own.DestinationServiceName)
+  return [service, ...additional]
 }
 
 /** Converts Envoy's gRPC access log messages into traffic samples that count denied calls. */
 export class DenialCollector {
   readonly #dependencies: DenialCollectorDependencies
   readonly #addresses: DeniedDestinationResolver
+  readonly #callers: PlaintextCallerResolver
   /** The bytes that have been decoded in the current second. */
   #spent = { second: 0, total: 0, byService: new Map<string, number>() }
 
   constructor(dependencies: DenialCollectorDependencies) {
     this.#dependencies = dependencies
+    this.#callers = new PlaintextCallerResolver(dependencies.state, dependencies.clock)
     this.#addresses = new DeniedDestinationResolver(
       dependencies.state,
       dependencies.defaultAllow,
@@ -67,10 +74,19 @@ export class DenialCollector {
     const { state, sink, metrics } = this.#dependencies
     if (!this.#admits(serviceOfProxy(proxy.service), message.length)) {
       metrics.count('hanse.traffic.denial_logs_dropped')
+      if (state.read((tx) => readSidecarPolicy(tx, proxy.service)).value?.Audit)
+        sink.outsideCallers?.reportDropped(serviceOfProxy(proxy.service))
       return
     }
+    const entries = decodeAccessLogEntries(message)
+    const connections = entries.flatMap(({ plaintext }) => plaintext ?? [])
+    const sidecars = connections.length === 0 ? [] : state.read((tx) => sidecarsOf(tx, proxy)).value
+    for (const each of connections) sink.outsideCallers?.report(this.#callers.sampleOf(each, sidecars))
     // Group identical entries and evaluate each group once, because a retrying client produces many duplicates.
-    const alike = Map.groupBy(decodeAccessLogEntries(message), (entry) => JSON.stringify(entry))
+    const alike = Map.groupBy(
+      entries.filter(({ plaintext }) => !plaintext),
+      (entry) => JSON.stringify(entry),
+    )
     const counted = state.read((tx) => {
       const facts = this.#factsOf(tx, proxy)
       return [...alike.values()].flatMap((same) => this.#sampleOf(same[0]!, same.length, proxy, facts) ?? [])

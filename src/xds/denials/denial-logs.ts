@@ -36,11 +36,19 @@ const common_config = {
   grpc_service: { envoy_grpc: { cluster_name: XDS_SERVER_CLUSTER } },
 } as const
 
-const connectionLog = (filter?: LogFilter): AccessLog => ({
+/** Builds a log of connections or requests that Envoy sends to its server. All such logs of a kind share one stream. */
+export const serverAccessLog = (kind: 'Tcp' | 'Http', filter?: LogFilter): AccessLog => ({
   name: 'hanse_denials',
   ...(filter && { filter }),
-  typed_config: packAny('envoy.extensions.access_loggers.grpc.v3.TcpGrpcAccessLogConfig', { common_config }),
+  typed_config: packAny(
+    kind === 'Tcp'
+      ? 'envoy.extensions.access_loggers.grpc.v3.TcpGrpcAccessLogConfig'
+      : 'envoy.extensions.access_loggers.grpc.v3.HttpGrpcAccessLogConfig',
+    { common_config },
+  ),
 })
+
+const connectionLog = (filter?: LogFilter) => serverAccessLog('Tcp', filter)
 
 const cel = (expression: string): LogFilter => ({
   extension_filter: {

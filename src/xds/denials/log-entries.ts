@@ -1,5 +1,5 @@
 /**
- * Decodes the messages of Envoy's gRPC access log. Only the fields that identify a denial are read; paths, headers and
+ * Decodes the messages of Envoy's gRPC access log. Only the fields that identify a call are read; paths, headers and
  * metadata are skipped.
  *
  * Source: Envoy's als.proto (StreamAccessLogsMessage) and data/accesslog/v3/accesslog.proto.
@@ -10,6 +10,19 @@ import { BinaryReader, WireType } from '@bufbuild/protobuf/wire'
 export const MAX_LOG_ENTRIES_PER_MESSAGE = 1_000
 /** Strings are truncated to this length, which exceeds any valid SPIFFE ID, subject or address. */
 const MAX_TEXT_BYTES = 1_024
+
+/** The name of the cluster and of the route by which a sidecar serves plaintext (plaintext.ts). */
+export const PLAINTEXT_NAME = 'plaintext'
+/** The values `TcpPeriodic` and `DownstreamPeriodic` of AccessLogType. */
+const PERIODIC_TYPES = [2, 5]
+
+/** A connection that audit mode or a port exception has admitted. */
+export interface PlaintextConnection {
+  readonly source: string
+  readonly port: number
+  /** False if the entry only says that the connection is still open. */
+  readonly isNew: boolean
+}
 
 /** One request or connection that may have been denied. Missing fields are empty strings. */
 export interface AccessLogEntry {
@@ -26,6 +39,7 @@ export interface AccessLogEntry {
   /** The IP address that the client dialed. */
   readonly destination: string
   readonly destinationPort: number
+  readonly plaintext?: PlaintextConnection
 }
 
 /** Calls `visit` for each length-delimited field of a message. */
@@ -52,12 +66,12 @@ function fieldsOf(message: Uint8Array | undefined): readonly (Uint8Array | undef
 const text = (bytes: Uint8Array | undefined): string =>
   bytes ? Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length).toString('utf8', 0, MAX_TEXT_BYTES) : ''
 
-/** Reads the `port_value` of a SocketAddress. Call it after fieldsOf(), which rejects groups. */
-function portOf(address: Uint8Array = new Uint8Array()): number {
-  const reader = new BinaryReader(address)
+/** Reads a numeric field. Call it after fieldsOf(), which rejects groups. */
+function numberOf(field: number, message: Uint8Array = new Uint8Array()): number {
+  const reader = new BinaryReader(message)
   while (reader.pos < reader.len) {
     const [number, type] = reader.tag()
-    if (number === 3 && type === WireType.Varint) return reader.uint32()
+    if (number === field && type === WireType.Varint) return reader.uint32()
     reader.skip(type, number)
   }
   return 0
@@ -65,9 +79,25 @@ function portOf(address: Uint8Array = new Uint8Array()): number {
 
 function readEntry(bytes: Uint8Array, isHttp: boolean): AccessLogEntry {
   const { 1: commonProperties, 4: response } = fieldsOf(bytes)
-  const { 3: localAddress, 4: tls, 25: termination, 28: tlsFailure } = fieldsOf(commonProperties)
+  const {
+    3: localAddress,
+    4: tls,
+    15: cluster,
+    19: route,
+    20: remoteAddress,
+    25: termination,
+    28: tlsFailure,
+  } = fieldsOf(commonProperties)
   const { 4: localCertificate, 5: peerCertificate } = fieldsOf(tls)
   const { 1: peerSan, 3: peerIssuer } = fieldsOf(peerCertificate)
+  const destination = text(fieldsOf(fieldsOf(localAddress)[1])[2])
+  const port = numberOf(3, fieldsOf(localAddress)[1])
+  const plaintext = !tls &&
+    text(isHttp ? route : cluster) === PLAINTEXT_NAME && {
+      source: text(fieldsOf(fieldsOf(remoteAddress)[1])[2]),
+      port,
+      isNew: !PERIODIC_TYPES.includes(numberOf(33, commonProperties)),
+    }
   return {
     isHttp,
     localUri: text(fieldsOf(fieldsOf(localCertificate)[1])[1]),
@@ -75,8 +105,9 @@ function readEntry(bytes: Uint8Array, isHttp: boolean): AccessLogEntry {
     peerIssuer: text(peerIssuer),
     details: text(isHttp ? fieldsOf(response)[6] : termination),
     tlsFailure: text(tlsFailure),
-    destination: text(fieldsOf(fieldsOf(localAddress)[1])[2]),
-    destinationPort: portOf(fieldsOf(localAddress)[1]),
+    destination,
+    destinationPort: port,
+    ...(plaintext && { plaintext }),
   }
 }
 

@@ -17,8 +17,8 @@ export const OTHERS = '*'
  */
 export type Clause = readonly [allows: boolean, path: string, methods: readonly string[], conditions: readonly string[]]
 
-/** The kinds of rule that admit a caller: an intention, a migration alias, or the default policy. */
-export const GRANT_BASES = ['rule', 'alias', 'default'] as const
+/** The kinds of rule that admit a caller: an intention, a migration alias, the default policy, or audit mode. */
+export const GRANT_BASES = ['rule', 'alias', 'default', 'audit'] as const
 
 /** A caller's access. The first matching clause decides, and a request that matches none is denied. */
 export type Grant = readonly [basis: (typeof GRANT_BASES)[number], clauses: readonly Clause[]]
@@ -31,6 +31,7 @@ export class Grants {
   readonly #table: IntentionDecisionTable
   readonly #defaultAllow: boolean
   readonly #isL7: boolean
+  readonly #isAudited: boolean
   readonly #byRule = new Map<IntentionRule | undefined, Grant | null>()
   /** The services and namespace wildcards that the intentions name. */
   readonly sources: readonly string[]
@@ -41,6 +42,7 @@ export class Grants {
     this.#table = tables.get([policy], () => new IntentionDecisionTable(policy))
     this.#defaultAllow = policy.DefaultAllow
     this.#isL7 = isL7
+    this.#isAudited = policy.IsAudited === true
     this.sources = [...this.#table.services].filter(Boolean)
     this.datacenters = [...this.#table.datacenters].filter(Boolean)
   }
@@ -50,7 +52,9 @@ export class Grants {
     const rule = this.#table.ruleFor(source, datacenter)
     if (!this.#byRule.has(rule)) {
       const clauses = this.#clausesOf(rule)
-      this.#byRule.set(rule, clauses.some(([allows]) => allows) ? [basisOf(rule), clauses] : null)
+      // The rule's precedence says nothing, because the services that share a port merge their rules.
+      const isByAudit = this.#isAudited && (!rule || (rule.Source === OTHERS && rule.Action === 'allow'))
+      this.#byRule.set(rule, clauses.some(([allows]) => allows) ? [isByAudit ? 'audit' : basisOf(rule), clauses] : null)
     }
     return this.#byRule.get(rule) ?? null
   }

@@ -20,8 +20,8 @@ const REQUEST_GRACE_MS = 200
  */
 const ROUNDS_MS = [2_000, 1_500, 2_000]
 
-/** Why a lane's caller has lost access: by a real denial, a removed migration alias, or a new default policy. */
-export type Loss = 'denied' | 'alias' | 'default'
+/** Why a lane's caller has lost access: by a real denial, a removed migration alias, a new default policy, or the end of audit mode. */
+export type Loss = 'denied' | 'alias' | 'default' | 'audit'
 
 /** A lane of one Envoy. */
 export class Lane {
@@ -88,12 +88,15 @@ export class Lane {
         if (!old && lookUpCaller(routes, datacenter, source) !== this.name) return null
         const now = grants.of(datacenter, source)
         if (!old || (now && coversGrant(now, old))) return now
-        if (old[0] === 'default' && grants.isByDefault(datacenter, source)) losses.add('default')
+        if ((old[0] === 'default' || old[0] === 'audit') && grants.isByDefault(datacenter, source)) losses.add(old[0])
         else losses.add(old[0] === 'alias' && !grants.isByName(datacenter, source) ? 'alias' : 'denied')
         return old
       },
     )
     this.record = { ...this.record, admitted }
+    // The end of audit mode must not close the connections that a caller opened here before it got its intention.
+    const grantsNow = () => [...admitted.values()].flatMap((row) => [...row.values()])
+    if (losses.has('audit') && grantsNow().some((grant) => grant && grant[0] !== 'audit')) losses.delete('audit')
     return losses
   }
 

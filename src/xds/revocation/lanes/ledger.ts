@@ -134,7 +134,7 @@ export class LaneLedger {
       const grants = this.#ports.get(port)?.grants ?? (policy && new Grants(policy.intentions, isL7))
       if (!grants || state === 'revoked') return []
       const losses = lane.review(grants)
-      const isDenied = losses.has('denied') || (losses.has('default') && !policy?.isGraceful)
+      const isDenied = losses.has('denied') || losses.has('audit') || (losses.has('default') && !policy?.isGraceful)
       return losses.size === 0 ? [] : [{ lane, service, isDenied, isAlias: losses.has('alias') }]
     })
     // A migration to qualified names removes only aliases. A real denial also removes the rule for the main name.

@@ -1,0 +1,69 @@
+/**
+ * Finds out who opened a logged plaintext connection (plaintext.ts). That must happen when the entry arrives, because
+ * pods come and go, and their addresses are reused.
+ */
+import { BoundedMap, type Clock, canonicalHost, intentionNamespace } from '#base'
+import type { NodeService, OutsideCaller } from '#codec'
+import { namedPorts } from '#mesh'
+import { listPodSidecars, podAddressesOf } from '#proxy-watch'
+import type { ReadTx, State, StateReadResult } from '#state'
+import type { OutsideCallerSample } from '#traffic'
+import type { PlaintextConnection } from './log-entries.ts'
+
+/** How long an address keeps its meaning after its pod is gone, because Envoy buffers its log. */
+const LATE_ENTRY_MS = 15_000
+const MAX_RECENT_ADDRESSES = 10_000
+
+type Origin = Pick<OutsideCaller, 'Origin' | 'Caller'>
+type Owner = Origin & { readonly joinedNamespace?: string }
+const OUTSIDE: Origin = { Origin: 'outside', Caller: '' }
+
+function readOwners(tx: ReadTx): ReadonlyMap<string, Owner> {
+  const owners = new Map<string, Owner>()
+  for (const { Namespace, JoiningPods } of tx.namespacePolicies.all()) {
+    const owner = { Origin: 'joining', Caller: '', joinedNamespace: Namespace }
+    for (const address of (JoiningPods ?? []).flatMap(({ Addresses }) => Addresses ?? []))
+      owners.set(canonicalHost(address), owner)
+  }
+  // Without transparent proxy, a pod's direct calls stay plaintext whatever the intentions say.
+  for (const sidecar of listPodSidecars(tx).filter((each) => each.Proxy.Mode === 'transparent')) {
+    const owner = { Origin: 'mesh', Caller: sidecar.Proxy.DestinationServiceName }
+    for (const address of podAddressesOf(sidecar)) owners.set(address, owner)
+  }
+  return owners
+}
+
+/** Converts plaintext connections to samples for the traffic store. */
+export class PlaintextCallerResolver {
+  readonly #state: State
+  readonly #clock: Clock
+  readonly #recent = new BoundedMap<string, { owner: Owner; seenMs: number }>({ maxEntries: MAX_RECENT_ADDRESSES })
+  #owners: StateReadResult<ReadonlyMap<string, Owner>> | undefined
+
+  constructor(state: State, clock: Clock) {
+    this.#state = state
+    this.#clock = clock
+  }
+
+  /** @param sidecars - the registrations of the called pod, starting with its identity */
+  sampleOf({ source, port: Port, isNew }: PlaintextConnection, sidecars: readonly NodeService[]): OutsideCallerSample {
+    const nameOf = (each: NodeService) => each.Proxy.DestinationServiceName
+    const [Service = ''] = sidecars.map(nameOf)
+    const servesPort = (each: NodeService) =>
+      each.Proxy.LocalServicePort === Port || namedPorts(each).some((named) => named.Port === Port)
+    const Address = canonicalHost(source)
+    const { joinedNamespace, ...origin } = this.#ownerOf(Address)
+    // Another namespace restarts its pods on its own schedule.
+    const isForeign = joinedNamespace !== undefined && joinedNamespace !== intentionNamespace(Service)
+    const PortServices = sidecars.filter(servesPort).map(nameOf)
+    return { Service, Port, PortServices, Address, ...(isForeign ? OUTSIDE : origin), Connections: Number(isNew) }
+  }
+
+  #ownerOf(address: string): Owner {
+    if (!this.#owners || this.#owners.watch.fired) this.#owners = this.#state.read(readOwners)
+    const [owner, nowMs] = [this.#owners.value.get(address), this.#clock.nowMs()]
+    if (owner) this.#recent.set(address, { owner, seenMs: nowMs })
+    const recent = this.#recent.get(address)
+    return recent && nowMs - recent.seenMs < LATE_ENTRY_MS ? recent.owner : OUTSIDE
+  }
+}

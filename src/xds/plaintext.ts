@@ -1,0 +1,151 @@
+/**
+ * The pipeline stage that admits and logs plaintext connections to a pod in audit mode or with port exceptions.
+ *
+ * A filter chain depends on nothing but its port, so an excepted port keeps its connections when audit mode ends.
+ * Reasons: docs/decisions/0028-audit-mode.md.
+ */
+import { escapeRegex } from '#base'
+import { isL7Protocol, type ProxyConfig, primaryService } from '#mesh'
+import { serverAccessLog } from './denials/denial-logs.ts'
+import { PLAINTEXT_NAME } from './denials/log-entries.ts'
+import { buildCluster } from './resources/cluster.ts'
+import { inputOf, matches, selectFilterChainAction } from './resources/connection-matchers.ts'
+import { httpConnectionManager, tcpProxyFilter } from './resources/http-manager.ts'
+import { hasCustomListener, servedInboundPorts } from './resources/inbound/inbound-groups.ts'
+import { hasPort } from './resources/inbound/inbound-selection.ts'
+import type { FilterChain, Listener, ProxyResources } from './resources/kinds.ts'
+import type { RenderContext } from './resources/render-context.ts'
+import { NO_TIMEOUTS, ORIGINAL_DST_FILTER } from './resources/values.ts'
+
+const STAT_PREFIX = 'plaintext_public_listener'
+/** How often an open connection is logged again, so that it stays in the servers' record. */
+const LOG_INTERVAL = '30s'
+const ONE_REQUEST = { common_http_protocol_options: { max_requests_per_connection: 1 } }
+
+const chainName = (port: number | 'other' | 'mesh') => `${PLAINTEXT_NAME}:${port}`
+
+/** Connects to the pod's IP, so a port on loopback stays as unreachable as it is without a sidecar. */
+const plaintextCluster = () =>
+  buildCluster('application', {
+    name: PLAINTEXT_NAME,
+    discovery: { type: 'ORIGINAL_DST' },
+    lb_policy: 'CLUSTER_PROVIDED',
+    http: {
+      ...ONE_REQUEST,
+      use_downstream_protocol_config: { http_protocol_options: { enable_trailers: true }, http2_protocol_options: {} },
+    },
+  })
+
+/** Logs neither a connection that the application refused, nor its end, when the caller's pod may already be gone. */
+function tcpChain(port: number | 'other', isLogged: boolean): FilterChain {
+  const proxy = tcpProxyFilter('application', STAT_PREFIX, { cluster: PLAINTEXT_NAME })
+  const logs = {
+    access_log: [serverAccessLog('Tcp', { log_type_filter: { types: ['TcpUpstreamConnected', 'TcpPeriodic'] } })],
+    access_log_options: { flush_access_log_on_connected: true, access_log_flush_interval: LOG_INTERVAL },
+  }
+  return {
+    name: chainName(port),
+    filters: [{ ...proxy, typed_config: { ...proxy.typed_config!, ...(isLogged && logs) } }],
+  }
+}
+
+/**
+ * Serves a pod of the mesh that connected before its sidecar knew of this one. The first response asks it to reconnect,
+ * which moves it to mTLS without a failed call.
+ */
+function reconnectingChain(isLogged: boolean): FilterChain {
+  const route = { name: PLAINTEXT_NAME, match: { prefix: '/' }, route: { cluster: PLAINTEXT_NAME, ...NO_TIMEOUTS } }
+  const logs = {
+    access_log: [serverAccessLog('Http', { log_type_filter: { types: ['DownstreamStart', 'DownstreamPeriodic'] } })],
+    access_log_options: { flush_access_log_on_new_request: true, access_log_flush_interval: LOG_INTERVAL },
+  }
+  const manager = httpConnectionManager('application', {
+    statPrefix: STAT_PREFIX,
+    protocol: 'http',
+    routes: { name: PLAINTEXT_NAME, virtual_hosts: [{ name: PLAINTEXT_NAME, domains: ['*'], routes: [route] }] },
+    more: { ...ONE_REQUEST, ...(isLogged && logs) },
+  })
+  return { name: chainName('mesh'), filters: [manager] }
+}
+
+const isAnyOf = (input: 'DestinationIP' | 'DestinationPort', values: readonly (string | number)[]) =>
+  matches(input, { safe_regex: { google_re2: {}, regex: values.map((each) => escapeRegex(String(each))).join('|') } })
+
+const tree = (
+  input: 'SourceIP' | 'DestinationPort',
+  chains: readonly (readonly [key: string | number, chain: string])[],
+) =>
+  chains.length > 0 && {
+    matcher_tree: {
+      input: inputOf(input),
+      exact_match_map: { map: Object.fromEntries(chains.map(([key, chain]) => [key, selectFilterChainAction(chain)])) },
+    },
+  }
+
+/** The pipeline stage. It must run before the listener filters are made constant. */
+export function withPlaintextPorts(
+  config: ProxyConfig,
+  resources: ProxyResources,
+  context: RenderContext,
+): ProxyResources {
+  if (config.Kind !== 'connect-proxy' || !config.Plaintext || config.Transparent.Port === 0) return resources
+  const { Audit, Ports, Addresses, MeshAddresses } = config.Plaintext
+  const { Public } = primaryService(config)
+  const own = resources.listeners.find(({ name }) => name === Public.Name)
+  const matcher = own?.filter_chain_matcher
+  if (!own || !matcher || !context.envoy.stableListeners || hasCustomListener(config)) {
+    const reason =
+      'plaintext is refused: audit mode and port exceptions need a current bootstrap and the generated public listener'
+    context.onProblem({ kind: 'listeners', names: [], reason })
+    return resources
+  }
+  const isLogged = context.envoy.reports === true
+  const served = servedInboundPorts(config)
+  const listed = served.map(({ port }) => port)
+  const opened = [...new Set([...Ports, ...(Audit ? listed : [])])].sort((a, b) => a - b)
+  // Connections to a port that no Service lists were on the shared chain until the port got its exception.
+  const hasShared = Audit || Ports.some((port) => !listed.includes(port))
+  const isL7 = (port: number) => served.every((each) => each.port !== port || isL7Protocol(each.protocol))
+  const reconnected = Audit ? [...new Set(listed)].filter(isL7) : []
+
+  // A neighbour on the network can send this pod packets for any address, and those are redirected too.
+  const isForApplication = [isAnyOf('DestinationIP', Addresses), { not_matcher: hasPort(Public.Port) }]
+  const toPorts = (ports?: readonly number[]) => ({
+    and_matcher: { predicate: [...isForApplication, ...(ports ? [isAnyOf('DestinationPort', ports)] : [])] },
+  })
+  const byPort = {
+    ...tree(
+      'DestinationPort',
+      opened.map((port) => [port, chainName(port)]),
+    ),
+    ...(Audit && { on_no_match: selectFilterChainAction(chainName('other')) }),
+  }
+  const bySource = {
+    ...tree(
+      'SourceIP',
+      MeshAddresses.map((address) => [address, chainName('mesh')]),
+    ),
+    on_no_match: { matcher: byPort },
+  }
+  const matchers = [
+    ...(reconnected.length > 0 ? [{ predicate: toPorts(reconnected), on_match: { matcher: bySource } }] : []),
+    { predicate: toPorts(Audit ? undefined : opened), on_match: { matcher: byPort } },
+    ...(matcher.matcher_list?.matchers ?? []),
+  ]
+  const listener: Listener = {
+    ...own,
+    listener_filters: [ORIGINAL_DST_FILTER, ...(own.listener_filters ?? [])],
+    filter_chains: [
+      ...(own.filter_chains ?? []),
+      ...opened.map((port) => tcpChain(port, isLogged)),
+      ...(hasShared ? [tcpChain('other', isLogged)] : []),
+      ...(Audit ? [reconnectingChain(isLogged)] : []),
+    ],
+    filter_chain_matcher: { ...matcher, matcher_list: { matchers } },
+  }
+  return {
+    ...resources,
+    clusters: [...resources.clusters, plaintextCluster()],
+    listeners: resources.listeners.map((each) => (each === own ? listener : each)),
+  }
+}
