@@ -465,6 +465,11 @@ connectInject:
       nodeSelector: null
       # Pod tolerations, as a YAML string. (type: string)
       tolerations: null
+  # Let a namespace with the label hanse/audit=true accept and record plaintext, and calls that no intention covers. Requires
+  # global.defaults "0.3".
+  allowAuditMode: false
+  # Let PortException resources open single ports of their namespace's pods to clients outside the mesh. Requires global.defaults "0.3".
+  allowPortExceptions: false
   zoneAwareRouting:
     # Register pods with the region and zone of their node, and apply the trafficDistribution of Services. Also required for
     # PrioritizeByLocality. Grants the controller read access to Nodes.

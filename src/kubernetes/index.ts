@@ -19,8 +19,9 @@ export { runHanseInServerPod } from './commands/server-shell.ts'
 export { uninstallRelease } from './commands/uninstall.ts'
 export { runController } from './controller/controller.ts'
 export { ControllerSettings, readControllerSettings } from './controller/settings.ts'
-export { crdManifest } from './definitions/crd-manifests.ts'
+export { crdManifest, portExceptionManifest } from './definitions/crd-manifests.ts'
 export { CUSTOM_RESOURCE_KINDS } from './definitions/custom-resources.ts'
+export { portExceptionFor } from './definitions/port-exceptions.ts'
 export {
   datacenterManagingEntry,
   renderResourcesAsYaml,

@@ -63,6 +63,10 @@ This runs before the values are validated, so it must expect any type.
 {{- define "hanse.defaultsErrors" -}}
 {{- $errors := list -}}{{- $global := .Values.global -}}{{- $generation := .Defaults.generation -}}
 {{- $table := .Files.Get "defaults.json" | fromJson -}}
+{{- /* With the oldest defaults, a denied caller's sidecar falls back to plaintext, which these features would admit. */ -}}
+{{- if and (or .Values.connectInject.allowAuditMode .Values.connectInject.allowPortExceptions) (or (eq $generation (first $table.generations)) (ne (include "hanse.qualifiedNames" .) "true") .Values.connectInject.consulNamespaces.migration) -}}
+{{- $errors = append $errors "connectInject.allowAuditMode and allowPortExceptions require global.defaults 0.3 or later, global.enableConsulNamespaces, and no running migration of names" -}}
+{{- end -}}
 {{- /* Namespaces imply these features, so their values then make no difference. */ -}}
 {{- $implied := ternary (list "connectInject.namespaceLabel" "connectInject.sidecarProxy.beforeInitContainers") list (eq (include "hanse.qualifiedNames" .) "true") -}}
 {{- $overridden := .Defaults.overridden -}}{{- $followed := .Defaults.followed -}}

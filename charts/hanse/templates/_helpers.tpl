@@ -224,6 +224,7 @@ still be running during an upgrade. Settings added since then therefore go in a 
         "scrapePath" $inject.metrics.defaultPrometheusScrapePath "merged" $inject.metrics.defaultEnableMerging)) -}}
 {{- if .Values.global.disruptionBudgets -}}{{- $_ := set $settings "disruptionBudgets" true -}}{{- end -}}
 {{- with $inject.transparentProxy.externalIPRanges -}}{{- $_ := set $settings.injection "externalIPRanges" . -}}{{- end -}}
+{{- range list "allowAuditMode" "allowPortExceptions" -}}{{- if get $inject . -}}{{- $_ := set $settings.injection . true -}}{{- end -}}{{- end -}}
 {{- with .Values.global.defaults -}}{{- $_ := set $settings "defaults" . -}}{{- end -}}
 {{- toJson $settings }}
 {{- end -}}

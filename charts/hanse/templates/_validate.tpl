@@ -180,7 +180,7 @@ defaults from the previously installed chart.
     "initContainer": {"resources": {"requests": {"memory": "25Mi", "cpu": "50m"}, "limits": {"memory": "200Mi"}}},
     "metrics": {"defaultEnabled": "-", "defaultPrometheusScrapePort": 20200, "defaultPrometheusScrapePath": "/metrics",
       "defaultEnableMerging": false},
-    "multiClusterServices": {"enabled": false}, "zoneAwareRouting": {"enabled": false},
+    "multiClusterServices": {"enabled": false}, "zoneAwareRouting": {"enabled": false}, "allowAuditMode": false, "allowPortExceptions": false,
     "apiGateway": {
       "enabled": false, "allNamespaces": false, "meshRoutes": false,
       "managedGatewayClass": {

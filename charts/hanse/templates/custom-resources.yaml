@@ -1758,4 +1758,98 @@ spec:
                 lastSyncedTime:
                   type: string
                   format: date-time
+---
+apiVersion: apiextensions.k8s.io/v1
+kind: CustomResourceDefinition
+metadata:
+  name: portexceptions.consul.hashicorp.com
+  labels:
+    component: crd
+  annotations:
+    helm.sh/resource-policy: keep
+spec:
+  group: consul.hashicorp.com
+  scope: Namespaced
+  names:
+    kind: PortException
+    listKind: PortExceptionList
+    plural: portexceptions
+    singular: portexception
+    shortNames:
+      - port-exception
+  versions:
+    - name: v1alpha1
+      served: true
+      storage: true
+      subresources:
+        status: {}
+      additionalPrinterColumns:
+        - name: Service
+          type: string
+          jsonPath: .spec.service
+        - name: Ports
+          type: string
+          jsonPath: .spec.ports
+        - name: Synced
+          type: string
+          jsonPath: .status.conditions[?(@.type=="Synced")].status
+        - name: Age
+          type: date
+          jsonPath: .metadata.creationTimestamp
+      schema:
+        openAPIV3Schema:
+          type: object
+          description: Opens ports of pods in this namespace to clients outside the mesh
+          required:
+            - spec
+          properties:
+            apiVersion:
+              type: string
+            kind:
+              type: string
+            metadata:
+              type: object
+            spec:
+              type: object
+              required:
+                - service
+                - ports
+              properties:
+                service:
+                  type: string
+                  pattern: ^[a-z0-9][a-z0-9.-]{0,127}$
+                  description: The identity of the pods, or a Service that selects them
+                ports:
+                  type: array
+                  minItems: 1
+                  maxItems: 64
+                  items:
+                    type: integer
+                    minimum: 1
+                    maximum: 65535
+                  description: Container ports
+            status:
+              type: object
+              properties:
+                conditions:
+                  type: array
+                  items:
+                    type: object
+                    required:
+                      - status
+                      - type
+                    properties:
+                      type:
+                        type: string
+                      status:
+                        type: string
+                      reason:
+                        type: string
+                      message:
+                        type: string
+                      lastTransitionTime:
+                        type: string
+                lastSyncedTime:
+                  type: string
+                  format: date-time
 {{- end }}

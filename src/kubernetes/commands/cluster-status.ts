@@ -11,6 +11,7 @@ import { MESSAGE_DEDUP_WINDOW_MS } from '../controller/repeat-filter.ts'
 import type { ControllerSettings } from '../controller/settings.ts'
 import { CONSUL_API_GROUP, CUSTOM_RESOURCE_KINDS, type CustomResourceObject } from '../definitions/custom-resources.ts'
 import { checkApiGatewayStatus } from './api-gateway-status.ts'
+import { checkAuditMode } from './audit-status.ts'
 import { additionalDnsDomains, diagnoseDnsForwarding, readDnsForwardingTarget } from './cluster-dns.ts'
 import type { ClusterTools } from './cluster-tools.ts'
 import type { Finding } from './finding.ts'
@@ -70,7 +71,7 @@ export async function checkClusterStatus(
   const server = pods.find((pod) => pod.metadata.labels?.component === 'server' && isPodReady(pod))
   const parts = [federationFindings(settings, server, tools), controllerFindings(settings, events, tools, nowMs)]
   if (settings.customResources) parts.push(configEntryFindings(tools))
-  if (settings.injection.enabled) parts.push(dnsFindings(settings, tools))
+  if (settings.injection.enabled) parts.push(dnsFindings(settings, tools), checkAuditMode(settings, tools))
   if (settings.apiGateways.enabled) parts.push(checkApiGatewayStatus(settings, tools))
   if (server) {
     parts.push(checkGatewayServices({ settings, server }, tools))

@@ -15,6 +15,7 @@ import {
 import { MANAGED_BY_LABELS } from '../controller/secrets/secrets.ts'
 import type { ControllerSettings } from '../controller/settings.ts'
 import { CONSUL_API_GROUP, CUSTOM_RESOURCE_KINDS } from '../definitions/custom-resources.ts'
+import { PORT_EXCEPTIONS } from '../definitions/port-exceptions.ts'
 import { readDnsForwardingTarget, removeDomainForwarding } from './cluster-dns.ts'
 import type { ClusterTools } from './cluster-tools.ts'
 import { uninstallWarnings } from './dependents.ts'
@@ -164,7 +165,7 @@ async function definitionsOf(
   tools: ClusterTools,
 ): Promise<readonly string[]> {
   if (others.some(({ customResources }) => customResources)) return []
-  const names = CUSTOM_RESOURCE_KINDS.map(({ plural }) => `${plural}.${CONSUL_API_GROUP}`)
+  const names = [...CUSTOM_RESOURCE_KINDS, PORT_EXCEPTIONS].map(({ plural }) => `${plural}.${CONSUL_API_GROUP}`)
   const all = (await tools.get<List>(['customresourcedefinitions', ...names]))?.items ?? []
   const isOwn = (owner: HelmReleaseRef | undefined) =>
     owner === undefined ? isFromManifests : isSameRelease(owner, own)

@@ -13,6 +13,7 @@ import { Informer, type InformerDependencies } from '../api/informer.ts'
 import type { KubeApi } from '../api/kube-api.ts'
 import { allSecretNames } from '../api/object-names.ts'
 import { hasStartedWithSecret, PODS, type Pod } from '../api/resources.ts'
+import { NamespacePolicyController } from '../audit/policy-controller.ts'
 import { CUSTOM_RESOURCE_KINDS } from '../definitions/custom-resources.ts'
 import { serviceNamingFromSettings } from '../definitions/naming.ts'
 import { kubernetesError } from '../errors.ts'
@@ -166,6 +167,7 @@ class Leader {
     this.#gateways.start()
     startTrustTasks(this.#tasks, () => this.#gateways.writeFederationSecret())
     if (informers) this.#startPodTasks(informers)
+    if (informers) this.#startNamespacePolicyTask()
     startMultiClusterTasks(this.#tasks)
     if (settings.customResources) this.#startCustomResourceTasks()
     await this.#tasks.stopped()
@@ -332,6 +334,16 @@ class Leader {
         log.info('deleting a server pod that blocks the rollout', { pod: metadata.name })
         await api.remove(PODS, metadata.name, namespace)
       }
+    })
+  }
+
+  #startNamespacePolicyTask(): void {
+    const policies = new NamespacePolicyController(this.#options.settings, this.#tasks.dependencies, () =>
+      task.trigger(),
+    )
+    const task = this.#tasks.start('audit mode and port exceptions', CATALOG_RESYNC_MS, async () => {
+      await this.#tasks.localAclReady.promise
+      await policies.reconcile(this.#tasks.servers.as('local'))
     })
   }
 

@@ -6,7 +6,9 @@
  * https://kubernetes.io/docs/tasks/extend-kubernetes/custom-resources/custom-resource-definitions/
  */
 import { configEntryFields, type Kind } from '#codec'
+import type { KubeResourceType } from '../api/kube-api.ts'
 import { CONSUL_API_GROUP, type CustomResourceKind } from './custom-resources.ts'
+import { PORT_EXCEPTIONS } from './port-exceptions.ts'
 
 type Schema = Readonly<Record<string, unknown>>
 
@@ -113,7 +115,66 @@ const CONDITION: Schema = {
 
 /** Returns the CRD of one kind. */
 export function crdManifest(kind: CustomResourceKind): object {
-  const { plural, version, entryKind } = kind
+  return manifestOf(kind, {
+    shortNames: [kind.entryKind],
+    root: { description: `The config entry "${kind.entryKind}" of the primary datacenter` },
+    spec: specSchema(kind),
+    columns: [
+      {
+        name: 'Synced',
+        type: 'string',
+        description: 'Whether the config entry is in the primary datacenter',
+        jsonPath: '.status.conditions[?(@.type=="Synced")].status',
+      },
+      {
+        name: 'Last Synced',
+        type: 'date',
+        description: 'When the config entry was last written to the primary datacenter',
+        jsonPath: '.status.lastSyncedTime',
+      },
+    ],
+  })
+}
+
+/** Returns the CRD of PortException. Its schema is all the validation that the resource needs. */
+export const portExceptionManifest = (): object =>
+  manifestOf(PORT_EXCEPTIONS, {
+    shortNames: ['port-exception'],
+    root: { description: 'Opens ports of pods in this namespace to clients outside the mesh', required: ['spec'] },
+    spec: {
+      type: 'object',
+      required: ['service', 'ports'],
+      properties: {
+        service: {
+          type: 'string',
+          pattern: '^[a-z0-9][a-z0-9.-]{0,127}$',
+          description: 'The identity of the pods, or a Service that selects them',
+        },
+        ports: {
+          type: 'array',
+          minItems: 1,
+          maxItems: 64,
+          items: { type: 'integer', minimum: 1, maximum: 65_535 },
+          description: 'Container ports',
+        },
+      },
+    },
+    columns: [
+      { name: 'Service', type: 'string', jsonPath: '.spec.service' },
+      { name: 'Ports', type: 'string', jsonPath: '.spec.ports' },
+      { name: 'Synced', type: 'string', jsonPath: '.status.conditions[?(@.type=="Synced")].status' },
+    ],
+  })
+
+interface ManifestParts {
+  readonly shortNames: readonly string[]
+  readonly root: Schema
+  readonly spec: Schema
+  readonly columns: readonly object[]
+}
+
+function manifestOf(kind: KubeResourceType, { shortNames, root, spec, columns }: ManifestParts): object {
+  const { plural, version } = kind
   return {
     apiVersion: 'apiextensions.k8s.io/v1',
     kind: 'CustomResourceDefinition',
@@ -132,7 +193,7 @@ export function crdManifest(kind: CustomResourceKind): object {
         listKind: `${kind.kind}List`,
         plural,
         singular: kind.kind.toLowerCase(),
-        shortNames: [entryKind],
+        shortNames,
       },
       versions: [
         {
@@ -141,29 +202,18 @@ export function crdManifest(kind: CustomResourceKind): object {
           storage: true,
           subresources: { status: {} },
           additionalPrinterColumns: [
-            {
-              name: 'Synced',
-              type: 'string',
-              description: 'Whether the config entry is in the primary datacenter',
-              jsonPath: '.status.conditions[?(@.type=="Synced")].status',
-            },
-            {
-              name: 'Last Synced',
-              type: 'date',
-              description: 'When the config entry was last written to the primary datacenter',
-              jsonPath: '.status.lastSyncedTime',
-            },
+            ...columns,
             { name: 'Age', type: 'date', jsonPath: '.metadata.creationTimestamp' },
           ],
           schema: {
             openAPIV3Schema: {
               type: 'object',
-              description: `The config entry "${entryKind}" of the primary datacenter`,
+              ...root,
               properties: {
                 apiVersion: { type: 'string' },
                 kind: { type: 'string' },
                 metadata: { type: 'object' },
-                spec: specSchema(kind),
+                spec,
                 status: {
                   type: 'object',
                   properties: {

@@ -1,6 +1,9 @@
 /**
  * The audit label and the PortException resource. Neither is a config entry: they apply only to their own cluster's pods.
  */
+
+import { splitQualifiedName } from '#base'
+import type { ExceptedPort } from '#codec'
 import type { KubeObject, KubeResourceType } from '../api/kube-api.ts'
 import { CONSUL_API_GROUP, type Condition } from './custom-resources.ts'
 
@@ -31,3 +34,15 @@ export const exceptedPorts = (
   objects.flatMap(({ metadata, spec }) =>
     metadata.namespace === namespace && names.includes(spec.service) ? spec.ports : [],
   )
+
+/** Returns a resource for one port. Applying it leaves the exceptions of the service's other ports as they are. */
+export function portExceptionFor({ Service, Port }: ExceptedPort): PortException {
+  const { namespace, name } = splitQualifiedName(Service.toLowerCase())
+  const { group, version, kind } = PORT_EXCEPTIONS
+  return {
+    apiVersion: `${group}/${version}`,
+    kind,
+    metadata: { name: `${name}-port-${Port}`, namespace },
+    spec: { service: name, ports: [Port] },
+  }
+}

@@ -25,6 +25,9 @@ export const InjectionSettings = struct('InjectionSettings', {
   nameMigration: string,
   /** Whether pods are registered with their node's locality, and `trafficDistribution` applies. */
   zoneAwareRouting: bool,
+  /** Whether namespaces may use the audit label, and PortException resources. */
+  allowAuditMode: bool,
+  allowPortExceptions: bool,
   transparentProxy: bool,
   overwriteProbes: bool,
   redirectIPv6: bool,

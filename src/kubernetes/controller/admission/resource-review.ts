@@ -5,6 +5,7 @@ import { findDrainWarnings, findIntroducedEnvoyProblem, findProxyTypeWarnings } 
 import { CUSTOM_RESOURCE_KINDS, type CustomResourceObject } from '../../definitions/custom-resources.ts'
 import { buildDesiredConfigEntries, type DesiredConfigEntries } from '../../definitions/desired-entries.ts'
 import type { ServiceNaming } from '../../definitions/naming.ts'
+import { PORT_EXCEPTIONS } from '../../definitions/port-exceptions.ts'
 import { hasFinalizer } from '../entries/entry-claims.ts'
 
 /** Maximum number of admission warnings. The Kubernetes API server would truncate a long list anyway. */
@@ -24,6 +25,7 @@ export function admitCustomResource(
 ): Omit<DesiredConfigEntries, 'entries'> {
   const rejected = (rejection: string) => ({ rejection, warnings: [] })
   const kind = CUSTOM_RESOURCE_KINDS.find((each) => each.kind === kindName)
+  if (kindName === PORT_EXCEPTIONS.kind) return { rejection: undefined, warnings: [] }
   if (kind === undefined) return rejected(`unknown kind "${kindName}"`)
   if (kind.onlyName !== undefined && object.metadata.name !== kind.onlyName) {
     return rejected(`${kind.kind} resource name must be "${kind.onlyName}"`)

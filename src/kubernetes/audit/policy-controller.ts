@@ -1,0 +1,135 @@
+/**
+ * Publishes audit labels and PortExceptions to the cluster's servers, and reports each exception's status.
+ */
+import { isDeepStrictEqual } from 'node:util'
+import { errorMessageOf, HanseError } from '#base'
+import { type HttpClient, nonNullList } from '#client'
+import { NamespacePolicy } from '#codec'
+import { OptionalCrdInformer } from '../api/discovered-informer.ts'
+import { Informer, type InformerDependencies } from '../api/informer.ts'
+import type { KubeObject } from '../api/kube-api.ts'
+import { formatKubeTimestamp, NAMESPACES, PODS } from '../api/resources.ts'
+import { namespaceOf } from '../definitions/namespace-rules.ts'
+import { AUDIT_LABEL, PORT_EXCEPTIONS, type PortException } from '../definitions/port-exceptions.ts'
+import { INJECTED_METADATA_KEYS } from '../injection/annotations.ts'
+import type { InjectionSettings } from '../injection/injection-settings.ts'
+import { type MeshPod, trimPod } from '../registration/trimmed-objects.ts'
+import { isAudited, planNamespacePolicies } from './policy-plan.ts'
+
+const POLICIES = { path: '/v1/internal/namespace-policies', kind: nonNullList(NamespacePolicy) }
+/** So that one namespace's resources cannot delay the policies of the others. */
+const MAX_STATUS_WRITES_PER_RUN = 32
+
+const statusOf = (error: unknown) => (error instanceof HanseError ? error.facts['statusCode'] : undefined)
+
+/** Runs on the leader. */
+export class NamespacePolicyController {
+  readonly #settings: InjectionSettings
+  readonly #dependencies: InformerDependencies
+  readonly #onChange: () => void
+  readonly #namespaces: Informer<KubeObject> | undefined
+  readonly #exceptions: OptionalCrdInformer<PortException> | undefined
+  /** The pods without a sidecar, for each namespace in audit mode. */
+  readonly #pods = new Map<string, { readonly informer: Informer<MeshPod>; readonly stop: AbortController }>()
+
+  constructor(
+    settings: { readonly injection: InjectionSettings; readonly customResources: boolean },
+    dependencies: InformerDependencies,
+    onChange: () => void,
+  ) {
+    this.#settings = settings.injection
+    this.#dependencies = dependencies
+    this.#onChange = onChange
+    if (settings.injection.allowAuditMode)
+      this.#namespaces = new Informer(
+        { resource: NAMESPACES, labelSelector: `${AUDIT_LABEL}=true`, onChange },
+        dependencies,
+      )
+    if (settings.customResources)
+      this.#exceptions = new OptionalCrdInformer({ resource: PORT_EXCEPTIONS, onChange }, dependencies)
+  }
+
+  /** @throws the first failed write, after the other namespaces have been written */
+  async reconcile(client: HttpClient): Promise<void> {
+    // An informer that has not listed yet would look as if all labels and exceptions had been removed.
+    await Promise.all([this.#namespaces?.ready, this.#exceptions?.ready])
+    const audited = await this.#audited()
+    const exceptions = this.#exceptions?.all ?? []
+    const { policies, problems } = planNamespacePolicies(audited, exceptions, this.#settings)
+    const stored = await this.#read(client)
+    const failures = new Map<string, unknown>()
+    for (const Namespace of new Set([...stored.keys(), ...policies.keys()])) {
+      const body = NamespacePolicy.toJson(policies.get(Namespace) ?? NamespacePolicy.of({ Namespace }))
+      if (isDeepStrictEqual(body, stored.get(Namespace))) continue
+      await client.expect('PUT', POLICIES.path, { body }).catch((error: unknown) => failures.set(Namespace, error))
+    }
+    await this.#writeStatuses(exceptions, (object) => {
+      const failure = failures.get(namespaceOf(object))
+      return problems.get(object) ?? (failure === undefined ? '' : errorMessageOf(failure))
+    })
+    if (failures.size > 0) throw failures.values().next().value
+  }
+
+  /** Returns the stored policies as JSON, by namespace. */
+  async #read(client: HttpClient): Promise<ReadonlyMap<string, unknown>> {
+    const { allowAuditMode, allowPortExceptions } = this.#settings
+    const response = await client.getAllowingNotFound(POLICIES.path).catch((error: unknown) => {
+      // A release that manages its own ACLs and uses neither feature need not grant `mesh:read`.
+      if (allowAuditMode || allowPortExceptions || statusOf(error) !== 403) throw error
+    })
+    const stored = !response || response.status === 404 ? [] : client.decode(POLICIES, response)
+    return new Map(stored.map((each) => [each.Namespace, NamespacePolicy.toJson(each)]))
+  }
+
+  #audited() {
+    const namespaces = (this.#namespaces?.all ?? []).filter((each) => isAudited(each, this.#settings))
+    const names = new Set(namespaces.map(({ metadata }) => metadata.name))
+    for (const [name, { stop }] of this.#pods) {
+      if (names.has(name)) continue
+      stop.abort()
+      this.#pods.delete(name)
+    }
+    return Promise.all(
+      namespaces.map(async (namespace) => {
+        const informer = this.#pods.get(namespace.metadata.name)?.informer ?? this.#watchPods(namespace.metadata.name)
+        await informer.ready
+        return { namespace, pods: informer.all }
+      }),
+    )
+  }
+
+  #watchPods(namespace: string): Informer<MeshPod> {
+    const stop = new AbortController()
+    const informer = new Informer<MeshPod>(
+      {
+        resource: PODS,
+        namespace,
+        labelSelector: `!${INJECTED_METADATA_KEYS.status}`,
+        filter: ({ spec }) => !spec.hostNetwork,
+        trim: trimPod,
+        onChange: this.#onChange,
+      },
+      { ...this.#dependencies, signal: AbortSignal.any([this.#dependencies.signal, stop.signal]) },
+    )
+    this.#pods.set(namespace, { informer, stop })
+    return informer
+  }
+
+  /** Each write triggers another run, which continues with the remaining objects. */
+  async #writeStatuses(objects: readonly PortException[], problemOf: (object: PortException) => string): Promise<void> {
+    const { api, clock } = this.#dependencies
+    const outdated = objects.filter((each) => each.status?.conditions?.[0]?.message !== problemOf(each))
+    for (const object of outdated.slice(0, MAX_STATUS_WRITES_PER_RUN)) {
+      const message = problemOf(object)
+      const outcome = message === '' ? { status: 'True', reason: '' } : { status: 'False', reason: 'NotApplied' }
+      const conditions = [
+        { type: 'Synced', ...outcome, message, lastTransitionTime: formatKubeTimestamp(clock.wallMs()) },
+      ]
+      await api
+        .merge(PORT_EXCEPTIONS, object.metadata, { status: { conditions } }, 'status')
+        .catch((error: unknown) => {
+          if (statusOf(error) !== 404) throw error
+        })
+    }
+  }
+}
