@@ -6,6 +6,7 @@ import { type ApiResource, nonNullList } from '#client'
 import {
   KubernetesRoute,
   KubernetesService,
+  NamespacePolicy,
   ServiceIntentions,
   ServiceResolver,
   ServiceRouter,
@@ -32,6 +33,8 @@ export const IntentionSuggestCommandInputs = struct('SuggestInputs', {
   Routes: nonNullList(struct('DatacenterRoutes', { Datacenter: string, Routes: nonNullList(KubernetesRoute) })),
   /** The Kubernetes Services of the local datacenter. */
   Services: nonNullList(KubernetesService),
+  /** The local datacenter's policy for `-namespace`, if there is one. */
+  Policies: nonNullList(NamespacePolicy),
   /** Warnings about inputs that could not be read, or were filtered by ACLs. */
   Warnings: nonNullList(string),
 })
@@ -42,11 +45,13 @@ const GATEWAY_API = {
   kind: struct('GatewayApi', { Routes: nonNullList(KubernetesRoute) }),
 }
 const KUBERNETES_SERVICES = { path: '/v1/internal/kubernetes-services', kind: nonNullList(KubernetesService) }
+const NAMESPACE_POLICIES = { path: '/v1/internal/namespace-policies', kind: nonNullList(NamespacePolicy) }
 
 /** Fetches traffic, config entries, Gateway API routes and Kubernetes Services. @throws REQUEST_FAILED */
 export async function fetchIntentionSuggestInputs(
   agent: AgentApi,
   window: string,
+  namespace = '',
 ): Promise<IntentionSuggestCommandInputs> {
   const Warnings: string[] = []
   const entries = async <T>(kind: string, schema: ApiResource<T>['kind']) => {
@@ -81,7 +86,12 @@ export async function fetchIntentionSuggestInputs(
     agent.get('failed to read the Kubernetes Services', KUBERNETES_SERVICES).catch(optional),
     Promise.all(routes).then((each) => each.flat()),
   ])
-  return { Traffic, Intentions, Routers, Splitters, Resolvers, Routes, Services, Warnings: Warnings.sort() }
+  const policies =
+    namespace === ''
+      ? []
+      : await agent.get('failed to read the namespaces in audit mode', NAMESPACE_POLICIES).catch(optional)
+  const Policies = policies.filter(({ Namespace }) => Namespace === namespace)
+  return { Policies, Traffic, Intentions, Routers, Splitters, Resolvers, Routes, Services, Warnings: Warnings.sort() }
 }
 
 /** Reads the saved output of `hanse traffic -format=json`, with or without `-watch`. @throws FILE_UNREADABLE */

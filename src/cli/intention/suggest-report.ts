@@ -1,8 +1,8 @@
 /**
  * The report of `hanse intention suggest`: the observed period, the changes, unused intentions and warnings.
  */
-import type { TrafficSummary } from '#codec'
-import type { IntentionSuggestion, ServiceCall, SuggestedIntentionSource } from '#mesh'
+import type { NamespacePolicy, TrafficSummary } from '#codec'
+import type { IntentionSuggestion, NamespaceSuggestion, ServiceCall, SuggestedIntentionSource } from '#mesh'
 import { formatColumns } from '../columns.ts'
 import {
   describeTrafficDataGaps,
@@ -54,7 +54,9 @@ export function intentionSuggestionWarnings(
   const gaps = describeTrafficDataGaps(current)
   const savedGaps = saved.flatMap(describeTrafficDataGaps).filter((gap) => !gaps.includes(gap))
   const warnings = [
-    ...(edges.length === 0 ? ['no calls were observed'] : []),
+    ...(edges.length === 0 && !summaries.some(({ OutsideCallers }) => OutsideCallers?.length)
+      ? ['no calls were observed']
+      : []),
     ...gaps,
     ...savedGaps.map((gap) => `in the saved traffic, ${gap}`),
     ...(hidden.size === 0
@@ -115,10 +117,58 @@ function tcpDisconnectWarning(summaries: readonly TrafficSummary[]): string[] {
   return section(title, ['Destination'], names.sort())
 }
 
+/** The suggestion for `-namespace`, and the namespace's current policy. */
+export interface NamespaceReport {
+  readonly policy: NamespacePolicy
+  readonly suggestion: NamespaceSuggestion
+}
+
+const AUDIT_LABEL = 'hanse/audit'
+const MAX_EXAMPLES = 4
+const examples = (names: readonly string[]) =>
+  names.slice(0, MAX_EXAMPLES).join(', ') + (names.length > MAX_EXAMPLES ? ' and others' : '')
+
+/** Returns the reasons why a namespace's record may lack calls. */
+export function namespaceWarnings({ policy, suggestion }: NamespaceReport): string[] {
+  const waiting = (policy.JoiningPods ?? []).filter(({ IsTerminating }) => !IsTerminating).map(({ Name }) => Name)
+  if (waiting.length > 0)
+    return [`the output lacks the calls of pods that have no sidecar yet: restart ${examples(waiting)}`]
+  const warnings = suggestion.unexplained.map(
+    ({ Service, Port }) =>
+      `a pod called port ${Port} of ${displayServiceName(Service)} before it had a sidecar, and no such call has been reported since: wait for it, or shorten -window`,
+  )
+  return [...new Set(warnings)]
+}
+
+function namespaceSections({ policy, suggestion: { exceptions, allowAll } }: NamespaceReport): string[] {
+  const steps = [
+    ...allowAll.map(
+      (each) =>
+        `delete the intention from ${callerText(each.SourceName, each.SourceDatacenter)} to ${displayServiceName(each.DestinationName)}`,
+    ),
+    ...(policy.Audit ? [`run "kubectl label namespace ${policy.Namespace} ${AUDIT_LABEL}-"`] : []),
+  ]
+  return [
+    ...section(
+      'Suggested port exceptions, each of which admits every client outside the mesh:',
+      ['Destination', 'Port', 'Called from'],
+      exceptions.map(({ Service, Port, Addresses }) => [
+        displayServiceName(Service),
+        String(Port),
+        examples(Addresses),
+      ]),
+    ),
+    steps.length > 0
+      ? `To deny all other calls once the resources are synced, ${steps.join(', and ')}.`
+      : `To allow and record the calls that have no intention, give namespace ${policy.Namespace} the label ${AUDIT_LABEL}=true.`,
+  ]
+}
+
 export function formatSuggestionReport(
   suggestion: IntentionSuggestion,
   summaries: readonly [TrafficSummary, ...TrafficSummary[]],
   warnings: readonly string[],
+  namespace?: NamespaceReport,
 ): string {
   const { entries, denied, unused, allowAll } = suggestion
   const periods = observedTrafficTimeRanges(summaries).map(({ StartMs, EndMs }) => formatTimeRange(StartMs, EndMs))
@@ -161,11 +211,19 @@ export function formatSuggestionReport(
         displayServiceName(each.DestinationName),
       ]),
     ),
-    ...(steps.length === 0
+    ...(namespace ? namespaceSections(namespace) : []),
+    ...(namespace || steps.length === 0
       ? []
       : [...tcpDisconnectWarning(summaries), `To deny all other calls afterwards, ${steps.join(', and ')}.`]),
     ...(warnings.length === 0
       ? []
-      : [[...warnings, 'switching to default-deny now can break calls'].map((text) => `WARNING: ${text}`).join('\n')]),
+      : [
+          [
+            ...warnings,
+            `${namespace?.policy.Audit ? 'ending audit mode' : 'switching to default-deny'} now can break calls`,
+          ]
+            .map((text) => `WARNING: ${text}`)
+            .join('\n'),
+        ]),
   ].join('\n\n')
 }

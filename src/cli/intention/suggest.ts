@@ -1,11 +1,18 @@
 /**
  * `hanse intention suggest`: prints the intentions that the observed traffic needs under default-deny.
  */
-import { escapeControlCharacters } from '#base'
-import { encodeGoJson, Intention, ServiceIntentions, SourceIntention } from '#codec'
+import { escapeControlCharacters, isNamespaceName } from '#base'
+import { encodeGoJson, Intention, NamespacePolicy, ServiceIntentions, SourceIntention } from '#codec'
 import type { ClusterTools } from '#kubernetes'
-import type { IntentionSuggestion, ServiceCall, SuggestedIntentionSource, SuggestedIntentionsEntry } from '#mesh'
+import type {
+  IntentionSuggestion,
+  NamespaceSuggestion,
+  ServiceCall,
+  SuggestedIntentionSource,
+  SuggestedIntentionsEntry,
+} from '#mesh'
 import type { Command, CommandContext } from '../command.ts'
+import { cliError } from '../errors.ts'
 import {
   kubectlFromContextFlag,
   parseWindowFlag,
@@ -23,11 +30,14 @@ import {
   describeSuggestionReason,
   formatSuggestionReport,
   intentionSuggestionWarnings,
+  namespaceWarnings,
   observedTrafficTimeRanges,
 } from './suggest-report.ts'
 
 const JSON_INDENT = '    '
 const STATUS_INCOMPLETE = 2
+
+type Suggestion = IntentionSuggestion & Partial<NamespaceSuggestion>
 
 interface Output {
   readonly text: string
@@ -50,10 +60,14 @@ function entryJson({ entry: { Name, Sources, JWT, Meta } }: SuggestedIntentionsE
   }
 }
 
-async function asEntries({ entries }: IntentionSuggestion, inputs: IntentionSuggestCommandInputs): Promise<Output> {
+async function asEntries(
+  { entries, exceptions = [] }: Suggestion,
+  inputs: IntentionSuggestCommandInputs,
+): Promise<Output> {
   const { datacenterManagingEntry } = await import('#kubernetes')
   const lines: string[] = []
-  const warnings: string[] = []
+  const warnings =
+    exceptions.length > 0 ? ['the output omits port exceptions, which are not config entries. Use -format=yaml'] : []
   for (const each of entries) {
     // Omit entries that a Kubernetes resource manages, because the controller would revert a `hanse config write`.
     const owner = datacenterManagingEntry(each.before, localDatacenter(inputs))
@@ -67,12 +81,14 @@ async function asEntries({ entries }: IntentionSuggestion, inputs: IntentionSugg
 }
 
 async function asResources(
-  { entries }: IntentionSuggestion,
+  { entries, exceptions = [] }: Suggestion,
   inputs: IntentionSuggestCommandInputs,
   { flags }: CommandContext,
   cluster: ClusterTools | undefined,
 ): Promise<Output> {
-  const { readClusterIntentions, renderResourcesAsYaml, suggestIntentionResources } = await import('#kubernetes')
+  const { portExceptionFor, readClusterIntentions, renderResourcesAsYaml, suggestIntentionResources } = await import(
+    '#kubernetes'
+  )
   const { resources, warnings } = suggestIntentionResources(entries, {
     datacenter: localDatacenter(inputs),
     releaseNamespace: releaseNamespaceFromFlags(flags),
@@ -80,7 +96,7 @@ async function asResources(
     entries: inputs.Intentions,
     known: cluster && (await readClusterIntentions(flags.string('release'), cluster)),
   })
-  return { text: renderResourcesAsYaml(resources).trimEnd(), warnings }
+  return { text: renderResourcesAsYaml([...resources, ...exceptions.map(portExceptionFor)]).trimEnd(), warnings }
 }
 
 const callJson = ({ caller, destination, datacenter }: ServiceCall) => ({
@@ -102,6 +118,11 @@ observed. The command changes nothing.`,
   exits: { [STATUS_INCOMPLETE]: 'the output may not cover all calls; see the warnings' },
   flags: {
     ...TRAFFIC_SOURCE_FLAGS,
+    namespace: {
+      kind: 'string',
+      value: 'name',
+      help: 'Suggest the intentions and port exceptions that this namespace needs to leave audit mode, or to delete its wildcard intention',
+    },
     window: { kind: 'string', value: 'duration', help: 'Period to consider, from 5s to 1h (default: 1h)' },
     include: {
       kind: 'list',
@@ -126,6 +147,9 @@ observed. The command changes nothing.`,
     const { flags, print, warn } = context
     const format = flags.choice('format', ['yaml', 'entries', 'json'])
     const window = parseWindowFlag(flags, '1h')
+    const namespace = (flags.string('namespace') ?? '').toLowerCase()
+    if (flags.has('namespace') && !isNamespaceName(namespace))
+      throw cliError('FLAG_VALUE', { flag: 'namespace', value: namespace, wanted: 'the name of one namespace' })
     const saved = flags.list('include').flatMap(readSavedTrafficSummaries)
     const cluster = await kubectlFromContextFlag(context)
 
@@ -134,22 +158,34 @@ observed. The command changes nothing.`,
         print(encodeGoJson(IntentionSuggestCommandInputs.toJson(inputs)))
         return 0
       }
-      const { suggestIntentions } = await import('#mesh')
+      const { suggestForNamespace, suggestIntentions } = await import('#mesh')
       const summaries = [inputs.Traffic, ...saved] as const
-      const suggestion = suggestIntentions({
+      const observed = {
         edges: summaries.flatMap(({ Edges }) => Edges ?? []),
         datacenters: inputs.Traffic.Datacenters ?? [],
         entries: [...inputs.Intentions, ...inputs.Routers, ...inputs.Splitters, ...inputs.Resolvers],
         routes: inputs.Routes.map(({ Datacenter, Routes }) => ({ datacenter: Datacenter, routes: Routes })),
         observedOnly: flags.bool('observed-only'),
-      })
-      const warnings = [...intentionSuggestionWarnings(summaries, suggestion), ...inputs.Warnings]
+      }
+      const policy = inputs.Policies[0] ?? NamespacePolicy.of({ Namespace: namespace })
+      const callers = summaries
+        .flatMap(({ OutsideCallers }) => OutsideCallers ?? [])
+        .filter(({ Datacenter }) => Datacenter === localDatacenter(inputs))
+      const scoped =
+        namespace === '' ? undefined : { policy, suggestion: suggestForNamespace(observed, policy, callers) }
+      const suggestion = scoped?.suggestion ?? suggestIntentions(observed)
+      const warnings = [
+        ...intentionSuggestionWarnings(summaries, suggestion),
+        ...(scoped ? namespaceWarnings(scoped) : []),
+        ...inputs.Warnings,
+      ]
       if (format === 'json') {
         const report = {
           Periods: observedTrafficTimeRanges(summaries),
           LateStarts: findPartialTrafficCoverage(summaries),
           Entries: suggestion.entries.map(entryJson),
           Changes: suggestion.entries.flatMap(({ changes }) => changes.map(changeJson)),
+          ...(scoped && { PortExceptions: scoped.suggestion.exceptions }),
           Denied: suggestion.denied.map(callJson),
           Unused: suggestion.unused.map((each) => Intention.toJson(each)),
           Warnings: warnings,
@@ -159,15 +195,23 @@ observed. The command changes nothing.`,
         const output = await (format === 'yaml' ? asResources : asEntries)(suggestion, inputs, context, cluster)
         warnings.push(...output.warnings)
         if (output.text !== '') print(output.text)
-        warn(escapeControlCharacters(formatSuggestionReport(suggestion, summaries, warnings)))
+        warn(escapeControlCharacters(formatSuggestionReport(suggestion, summaries, warnings, scoped)))
       }
       return warnings.length === 0 ? 0 : STATUS_INCOMPLETE
     }
 
     if (cluster === undefined)
-      return withLocalAgentApi(context, async (agent) => suggest(await fetchIntentionSuggestInputs(agent, window)))
+      return withLocalAgentApi(context, async (agent) =>
+        suggest(await fetchIntentionSuggestInputs(agent, window, namespace)),
+      )
     const { runHanseInServerPod } = await import('#kubernetes')
-    const words = ['intention', 'suggest', '-dump-inputs', `-window=${window}`]
+    const words = [
+      'intention',
+      'suggest',
+      '-dump-inputs',
+      `-window=${window}`,
+      ...(namespace ? [`-namespace=${namespace}`] : []),
+    ]
     const json = await runHanseInServerPod(words, flags.string('release'), cluster)
     return suggest(IntentionSuggestCommandInputs.fromJson(json, '', { unknownKeys: 'skip' }))
   },
