@@ -107,14 +107,19 @@ export function hourOfHistory(proxies = 50): number {
   const store = new TrafficStore({ datacenter: 'dc1', wallMs: () => nowMs })
   const counts = { Requests: TIMES.count, Errors: 3, OpenConnections: 4, BytesSent: 120_000, BytesReceived: 900_000 }
   const rest = { PeerDatacenter: '', IsInbound: false, Denied: 0, Connections: 1, FailedConnections: 0 }
+  const Statuses = [
+    { Code: 200, Count: counts.Requests - counts.Errors },
+    { Code: 503, Count: counts.Errors },
+  ]
   for (; nowMs < MAX_QUERY_WINDOW_MS * 1.1; nowMs += TRAFFIC_REPORT_INTERVAL_MS) {
     for (const at of numbers(proxies)) {
       const samples = upstreamsOf(at, proxies).map((Peer) => {
         const factor = 0.7 + 0.6 * Math.random()
         const times = TIMES.times.map((ms) => ms * factor)
-        return { ...counts, ...rest, Peer, Latency: pointsOf(TIMES.count, times) }
+        return { ...counts, ...rest, Peer, Statuses, Latency: pointsOf(TIMES.count, times) }
       })
       store.report({ service: `s${at}`, proxy: `p${at}` }, samples)
+      store.instances.report(`s${at}`, { Node: NODE, Instance: `p${at}` }, samples.slice(0, 1))
     }
   }
   return store.usage.bytes / proxies

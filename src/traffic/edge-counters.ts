@@ -75,11 +75,12 @@ export class TrafficAccumulator {
    */
   pack(packer: VarintWriter): void {
     const { counts } = this
-    let mask = this.statuses.isOnly(200, counts[COUNTER_INDEX_BY_FIELD.Requests] ?? 0) ? 0 : LISTS_STATUSES
+    const requests = counts[COUNTER_INDEX_BY_FIELD.Requests] ?? 0
+    let mask = this.statuses.isOnly(200, requests) ? 0 : LISTS_STATUSES
     for (let at = 0; at < counts.length; at++) if (counts[at] !== 0) mask |= 1 << at
     packer.uint(mask)
     for (let at = 0; at < counts.length; at++) if (counts[at] !== 0) packer.uint(counts[at] ?? 0)
-    if (mask & LISTS_STATUSES) this.statuses.pack(packer)
+    if (mask & LISTS_STATUSES) this.statuses.pack(packer, requests)
     this.latency.pack(packer)
   }
 
@@ -95,8 +96,9 @@ export class TrafficAccumulator {
     for (let mask = bits & ~LISTS_STATUSES, at = 0; mask !== 0; mask >>= 1, at++) {
       if (mask & 1) counts[at] = (counts[at] ?? 0) + unpacker.uint()
     }
-    if (bits & LISTS_STATUSES) this.statuses.unpack(unpacker)
-    else this.statuses.add(200, (counts[COUNTER_INDEX_BY_FIELD.Requests] ?? 0) - earlierRequests)
+    const requests = (counts[COUNTER_INDEX_BY_FIELD.Requests] ?? 0) - earlierRequests
+    if (bits & LISTS_STATUSES) this.statuses.unpack(unpacker, requests)
+    else this.statuses.add(200, requests)
     this.latency.unpack(unpacker, end)
   }
 }

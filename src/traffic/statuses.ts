@@ -15,7 +15,7 @@ export const MAX_STATUSES = 32
 export const MAX_STATUS_BYTES = 1 + MAX_STATUSES * 10
 
 /** Whether a code is a gRPC failure. */
-export const isGrpcStatus = (code: number): boolean => GRPC_NAMES[code - 1] !== undefined
+export const isGrpcStatus = (code: number): boolean => code >= 1 && code <= GRPC_NAMES.length
 /** Whether responses with this code are counted. */
 export const isCountedStatus = (code: number): boolean => isGrpcStatus(code) || (code >= 100 && code < 600)
 
@@ -46,18 +46,37 @@ export class StatusCounts {
     return count === 0 ? this.size === 0 : this.size === 1 && this.#codes[0] === code && this.#counts[0] === count
   }
 
-  pack(packer: VarintWriter): void {
-    packer.uint(this.size)
+  /**
+   * Writes the number of listed statuses shifted left by one bit, and then each code and count. The low bit means that
+   * all other `requests` got a 200, which is then not listed.
+   */
+  pack(packer: VarintWriter, requests = 0): void {
+    let responses = 0
+    let ok = -1
     for (let at = 0; at < this.size; at++) {
+      if (this.#codes[at] === 200) ok = at
+      if (!isGrpcStatus(this.#codes[at]!)) responses += this.#counts[at]!
+    }
+    const implied = responses === requests ? ok : -1
+    packer.uint(this.size * 2 - (implied < 0 ? 0 : 1))
+    for (let at = 0; at < this.size; at++) {
+      if (at === implied) continue
       packer.uint(this.#codes[at]!)
       packer.uint(this.#counts[at]!)
     }
   }
 
   /** Adds packed counts, which may be malformed if they come from another datacenter. */
-  unpack(unpacker: VarintReader): void {
-    for (let left = Math.min(unpacker.uint(), MAX_STATUSES); left > 0; left--)
-      this.add(unpacker.uint(), unpacker.uint())
+  unpack(unpacker: VarintReader, requests = 0): void {
+    const header = Math.min(unpacker.uint(), 2 * MAX_STATUSES)
+    let others = requests
+    for (let left = header >> 1; left > 0; left--) {
+      const code = unpacker.uint()
+      const count = unpacker.uint()
+      this.add(code, count)
+      if (!isGrpcStatus(code)) others -= count
+    }
+    if (header & 1) this.add(200, others)
   }
 
   merge(packed: Uint8Array | null): void {

@@ -193,3 +193,17 @@ test('a series has the finest steps that are stored, at whatever second it is as
     assert.deepEqual(steps, [5, 20, 60, 180])
   }
 })
+
+test('statuses survive downsampling, and requests without a status do not become 200s', () => {
+  const fixture = new StoreFixture()
+  for (const counts of [{ 200: 9 }, { 200: 7, 503: 2, 13: 4 }, { 404: 9 }, { 200: 1 }, {}]) {
+    const Statuses = Object.entries<number | undefined>(counts).map(([code, Count = 0]) => ({
+      Code: Number(code),
+      Count,
+    }))
+    fixture.report('web', [sample('api', { Requests: 9, Statuses })])
+    fixture.nowMs += 5_000
+  }
+  fixture.nowMs += 30 * MINUTE_MS
+  assert.deepEqual(fixture.figures(60 * MINUTE_MS).Statuses, { 200: 17, 404: 9, 503: 2, INTERNAL: 4 })
+})
