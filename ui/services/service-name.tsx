@@ -15,7 +15,6 @@ export function ServiceName({ name, namespace }: ServiceNameProps) {
   return (
     <bdi class="name" title={name}>
       <span class="soft">{namespace}/</span>
-      <wbr />
       {nameWithoutNamespace(name, namespace)}
     </bdi>
   )

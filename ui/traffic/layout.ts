@@ -84,24 +84,29 @@ export function layOutTrafficGraph(
   datacenters: readonly string[],
   available: number,
 ): TrafficGraphLayout {
-  const nodeWidth = Math.min(MAX_NODE_WIDTH, Math.max(MIN_NODE_WIDTH, ...graph.nodes.map(widthFor)))
-  const pitch = MIN_BEND + LABEL_WIDTH + nodeWidth
+  const pitch = MIN_BEND + LABEL_WIDTH + MIN_NODE_WIDTH
   const links = graph.edges.map(({ from, to }) => ({ from: from.key, to: to.key }))
   const bandOfNode = new Map(graph.nodes.map(({ key, datacenter }) => [key, datacenter]))
-  const visibleColumns = 1 + Math.floor((available - 2 * PADDING - nodeWidth) / pitch)
+  const visibleColumns = 1 + Math.floor((available - 2 * PADDING - MIN_NODE_WIDTH) / pitch)
   const byCalls = assignGraphColumns([...bandOfNode.keys()], links, Math.max(MIN_COLUMNS, visibleColumns))
   const columns = balanceGraphColumns(byCalls, links, bandOfNode, visibleColumns)
   const { slots, nodeSlots, chains } = slotsOf(graph, columns)
   const count = Math.max(0, ...columns.values()) + 1
+  const widths = Array.from({ length: count }, (_, column) => {
+    const own = graph.nodes.filter(({ key }) => columns.get(key) === column)
+    return Math.min(MAX_NODE_WIDTH, Math.max(MIN_NODE_WIDTH, ...own.map(widthFor)))
+  })
+  const widthOf = ({ column }: Slot) => widths[column] ?? MIN_NODE_WIDTH
+  const widthBefore = (column: number) => widths.slice(0, column).reduce((sum, width) => sum + width, 0)
   const bands = arrange(slots, datacenters, count)
 
   // Add a left margin for edge labels only if an edge ends in the first column. Add a right margin for U-turns only if
   // an edge starts in the last column.
   const before = graph.edges.some(({ to }) => columns.get(to.key) === 0) ? LABEL_WIDTH + MIN_BEND / 2 : 0
   const after = graph.edges.some(({ from }) => columns.get(from.key) === count - 1) ? MIN_BEND / 2 : 0
-  const fixed = 2 * PADDING + before + after + count * nodeWidth + (count - 1) * LABEL_WIDTH
+  const fixed = 2 * PADDING + before + after + widthBefore(count) + (count - 1) * LABEL_WIDTH
   const bend = Math.max(MIN_BEND, Math.min(MAX_BEND, Math.floor((available - fixed) / Math.max(1, count - 1))))
-  const leftOf = ({ column }: Slot) => PADDING + before + column * (nodeWidth + bend + LABEL_WIDTH)
+  const leftOf = ({ column }: Slot) => PADDING + before + widthBefore(column) + column * (bend + LABEL_WIDTH)
   const roomAfter = (column: number) => (column < 0 || column === count - 1 ? MIN_BEND / 2 + PADDING : bend)
 
   const boxes = new Map<string, LayoutBox>()
@@ -111,13 +116,18 @@ export function layOutTrafficGraph(
     ([, left], [, right]) => bandOf(left) - bandOf(right) || left.column - right.column || left.y - right.y,
   )
   for (const [node, slot] of inReadingOrder) {
-    boxes.set(node.key, { left: leftOf(slot), top: slot.y - slot.height / 2, width: nodeWidth, height: slot.height })
+    boxes.set(node.key, {
+      left: leftOf(slot),
+      top: slot.y - slot.height / 2,
+      width: widthOf(slot),
+      height: slot.height,
+    })
     const entering = [...chains]
       .filter(([edge]) => edge.to === node)
       .sort(([, left], [, right]) => (left.at(-2)?.y ?? 0) - (right.at(-2)?.y ?? 0))
     for (const [row, [edge, chain]] of entering.entries()) {
       const y = slot.y + (row - (entering.length - 1) / 2) * ROW_HEIGHT
-      routes.set(edge.key, { path: pathOf(chain, y, leftOf, roomAfter, nodeWidth), x: leftOf(slot), y })
+      routes.set(edge.key, { path: pathOf(chain, y, leftOf, roomAfter, widthOf), x: leftOf(slot), y })
     }
   }
   const last = bands.at(-1)
@@ -260,18 +270,21 @@ function pathOf(
   endY: number,
   leftOf: (slot: Slot) => number,
   roomAfter: (column: number) => number,
-  nodeWidth: number,
+  widthOf: (slot: Slot) => number,
 ): string {
   const [from, ...rest] = chain
   const callee = rest.at(-1)
   if (from === undefined || callee === undefined) return ''
-  let [x, y, previous, heading] = [leftOf(from) + nodeWidth, from.y, from, 1]
+  let [x, y, previous, heading] = [leftOf(from) + widthOf(from), from.y, from, 1]
   let path = `M${x} ${y}`
   for (const [index, slot] of rest.entries()) {
     const isLast = index === rest.length - 1
     const isTurn = slot.column === previous.column
     if (isTurn) heading = -heading
-    const [left, right] = [leftOf(slot) - LABEL_WIDTH, isLast ? leftOf(slot) - ARROW_WIDTH : leftOf(slot) + nodeWidth]
+    const [left, right] = [
+      leftOf(slot) - LABEL_WIDTH,
+      isLast ? leftOf(slot) - ARROW_WIDTH : leftOf(slot) + widthOf(slot),
+    ]
     const [entry, exit] = heading === 1 ? [left, right] : [right, left]
     const nextY = isLast ? endY : trackOf(slot, callee)
     // Make taller U-turns wider, so that U-turns between the same two columns nest instead of overlapping.
