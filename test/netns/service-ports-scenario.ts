@@ -93,6 +93,44 @@ test('each port of a ClusterIP reaches its target with its protocol, and other p
   })
 })
 
+test('a port is found by name in a datacenter that has another main port, and an unlisted port is refused', async () => {
+  const web = { Port: 8000, PortName: 'http', Protocol: 'http', ProtocolSource: 'name' }
+  const other = { Port: 9000, PortName: 'admin' }
+  await startPod({
+    name: 'cart-far',
+    address: '10.2.9.1',
+    services: { cart: { '': 9090, http: 8080 } },
+    datacenter: world.dc2,
+  })
+  await publish(
+    'cart',
+    {
+      Ports: [
+        { ...other, Default: true },
+        { ...web, Name: 'http' },
+      ],
+    },
+    world.dc2,
+  )
+  await publish('cart', {
+    ClusterIPs: ['10.96.9.1'],
+    Ports: [
+      { ...web, Default: true },
+      { ...other, Name: 'admin' },
+    ],
+  })
+  await write('service-resolver', 'cart', { Failover: { '*': { Datacenters: ['dc2'] } } })
+  await write('service-router', 'cart', { Routes: [{ Destination: { NumRetries: 1 } }] })
+  const virtual = await virtualIp('cart.virtual.consul')
+  await expectCalls({
+    '10.96.9.1:8000': 'cart-far http.port.cart',
+    '10.96.9.1:9000': 'cart-far cart',
+    [`${virtual}:8000`]: 'cart-far http.port.cart',
+    [`${virtual}:80`]: 'cart-far http.port.cart',
+    [`${virtual}:81`]: 'closed',
+  })
+})
+
 test('an explicit upstream uses appProtocol, and no route has a default timeout', async () => {
   const [response] = (await once(request(`http://127.0.0.1:${EXPLICIT_PORT}/`).end(), 'response')) as [IncomingMessage]
   assert.deepEqual([await text(response), response.headers.server], ['api-a api', 'envoy'])

@@ -22,6 +22,8 @@ export interface ImplicitUpstreamRoute extends PortSelection {
   readonly id: string
   /** Whether this is the catch-all route of the service's virtual IPs, used for ports without a route of their own. */
   readonly isFallback: boolean
+  /** Set on the catch-all route if, of the virtual IP that Hanse assigns, it receives only these ports. */
+  readonly onlyPorts?: readonly number[]
   /** The virtual IP ports that route to the upstream. */
   readonly virtualPorts: readonly number[]
   /** The ClusterIPs and ports that route to the upstream. Port 0 matches any port without a route of its own. */
@@ -29,6 +31,9 @@ export interface ImplicitUpstreamRoute extends PortSelection {
   /** The load balancer and external IPs that route to the upstream. */
   readonly externalIps?: readonly AddressPort[]
 }
+
+/** `http://api.virtual.consul` names no port, and so means the main port. */
+const IMPLIED_PORT = 80
 
 const canonicalIps = (addresses: readonly string[] | null): readonly string[] =>
   (addresses ?? []).filter((address) => isIP(address) && isAddressAcceptedByEnvoy(address)).map(canonicalHost)
@@ -60,6 +65,7 @@ export function buildImplicitUpstreamRoutes(
   defaults?: Defaults,
 ): readonly ImplicitUpstreamRoute[] {
   type Draft = ImplicitUpstreamRoute & {
+    onlyPorts?: readonly number[]
     virtualPorts: number[]
     externalIps: AddressPort[]
     clusterIps: ImplicitUpstreamRoute['clusterIps'][number][]
@@ -95,6 +101,12 @@ export function buildImplicitUpstreamRoutes(
     return [routeOf(virtual, named)]
   }
   const fallback = routeOf(virtual, virtual && mainPortOf(virtual))
+  const mainPort = virtual && mainPortOf(virtual)
+  // Only a record with defaults 0.3 has port names.
+  if (mainPort?.PortName) {
+    const isTaken = virtual?.Ports?.some(({ Port }) => Port === IMPLIED_PORT)
+    fallback.onlyPorts = isTaken ? [mainPort.Port] : [mainPort.Port, IMPLIED_PORT]
+  }
   for (const port of virtual?.Ports ?? []) {
     const route = routeOf(virtual, port)
     if (route !== fallback) route.virtualPorts.push(port.Port)

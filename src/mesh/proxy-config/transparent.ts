@@ -228,10 +228,13 @@ function meshRules(
     const ofCluster = route.clusterIps.filter(({ address }) => clusterIps.get(called)?.includes(address))
     return {
       Addresses: [
-        ...(route.isFallback ? [...virtual, ...(shared.get(called) ?? [])] : []),
+        ...(route.isFallback
+          ? [...virtual.filter((each) => !route.onlyPorts || each !== called.Address), ...(shared.get(called) ?? [])]
+          : []),
         ...ofCluster.flatMap(({ address, port }) => (port === 0 ? address : [])),
       ],
       AddressPorts: [
+        ...(virtual.length > 0 ? (route.onlyPorts ?? []) : []).map((Port) => ({ Address: called.Address, Port })),
         ...virtual.flatMap((Address) => route.virtualPorts.map((Port) => ({ Address, Port }))),
         ...ofCluster.flatMap(({ address, port }) => (port === 0 ? [] : { Address: address, Port: port })),
         ...(externalIps.get(route) ?? []),
@@ -254,7 +257,11 @@ function meshRules(
   }))
   return {
     Upstreams,
-    ClusterIPs: [...clusterIps.values(), ...imported].flat(),
+    ClusterIPs: [
+      ...clusterIps.values(),
+      ...imported,
+      ...byAge.flatMap(({ route, called }) => (route.onlyPorts ? called.Address : [])),
+    ].flat(),
     RefusedPorts,
     Pods,
     ...(Denied && { Denied }),
