@@ -58,3 +58,5 @@ export const POD_MANAGED_BY_META_VALUE = 'consul-k8s-endpoints-controller'
 export const VIRTUAL_NODE_NAME_SUFFIX = '-virtual'
 /** The tagged addresses with a Service's ClusterIP and, in a dual-stack cluster, its second ClusterIP. */
 export const CLUSTER_IP_TAGS = ['virtual', 'dual_stack_virtual'] as const
+/** The `Notes` of the critical check of an instance whose sidecar does not serve it yet. */
+export const JOINING_CHECK_NOTES = 'joining'

@@ -9,7 +9,12 @@ import { createServer as createTcpServer, type Socket } from 'node:net'
 import { after, before, describe, test } from 'node:test'
 import { ProxiesReply } from '#codec'
 import { findFreePorts } from '#local'
-import { FIXED_IDENTITY_CONFIG_KEY, HEADLESS_SERVICE_CONFIG_KEY, LOCAL_FALLBACK_ADDRESS_CONFIG_KEY } from '#mesh'
+import {
+  FIXED_IDENTITY_CONFIG_KEY,
+  HEADLESS_SERVICE_CONFIG_KEY,
+  KEEP_HTTP_VERSION_CONFIG_KEY,
+  LOCAL_FALLBACK_ADDRESS_CONFIG_KEY,
+} from '#mesh'
 import type { Datacenter } from '../support/datacenter.ts'
 import { ENVOY, type Envoy, OLD_ENVOY, startEnvoy } from '../support/envoy.ts'
 import { eventually } from '../support/eventually.ts'
@@ -128,6 +133,20 @@ for (const [version, binary] of [
       }
       assert.deepEqual(await connected(`?service=${shop}`), [`${pod.id}-${shop}`])
       assert.deepEqual(await connected(''), [pod.id])
+    })
+
+    test('acknowledged ports serve the first call, and a port named http keeps the HTTP version', async () => {
+      const [plain = '', h2c = ''] = named('plain', 'h2c')
+      const proxy = { Config: { [KEEP_HTTP_VERSION_CONFIG_KEY]: [ports.one, ports.grpc] } }
+      await pod.register({ name: plain, ...httpPort(ports.one), proxy }, { name: h2c, ...httpPort(ports.grpc), proxy })
+      await eventually('Envoy acknowledges the port', async () => {
+        const reply = await datacenter.client.get({ path: `/v1/internal/proxies?service=${h2c}`, kind: ProxiesReply })
+        assert.deepEqual(reply.Proxies?.[0]?.AcknowledgedPorts, [ports.grpc])
+      })
+      assert.equal(await pod.get(plain), '200 one')
+      const session = http2Connect('http://h2c', { createConnection: () => pod.dial(h2c) })
+      assert.equal(await exchange(session.request({ ':method': 'POST' }), 'ping'), 'ping')
+      session.destroy()
     })
 
     test('L7 intentions apply on each L7 port of their service, and deny on its L4 ports', async () => {

@@ -106,7 +106,8 @@ export class DesiredCatalogModel {
   }
 
   readonly onService = (now: TrimmedKubeService | undefined, before: TrimmedKubeService | undefined): void => {
-    if (before !== undefined) this.services.delete(before)
+    // The index may hold a copy with another order of ports.
+    if (before !== undefined) this.services.delete(this.services.get(namespacedNameOf(before)) ?? before)
     if (now !== undefined) this.services.add(now)
     else this.#areNamespacesStale = true
     for (const service of [before, now]) {

@@ -22,6 +22,9 @@ const MAX_HOLD_MS = ACK_TIMEOUT_MS + 2 * SECOND_MS
 /** Keeps a pod's registrations, including those that it is leaving, within one transaction. */
 const MAX_INSTANCES = 30
 
+/** The problem of an instance in step 1. */
+export const JOINING_PROBLEM = 'is waiting for its sidecar to serve the Service'
+
 interface Move {
   readonly uid: string
   readonly instance: PlannedServiceInstance
@@ -142,7 +145,7 @@ export class EndpointHandover {
       if (move.step === 'waiting' && planned) {
         instances.set(name, {
           ...planned,
-          problem: planned.problem ?? 'is waiting for its sidecar to serve the Service',
+          problem: planned.problem ?? JOINING_PROBLEM,
         })
       } else if (!isJoining(move) && !planned?.isCalled) {
         const isHealthy = move.step === 'held' && isPodReady(pod) && pod.metadata.deletionTimestamp === undefined

@@ -11,6 +11,7 @@ import {
   EXCLUDED_PORTS_CONFIG_KEY,
   FIXED_IDENTITY_CONFIG_KEY,
   HEADLESS_SERVICE_CONFIG_KEY,
+  JOINING_CHECK_NOTES,
   KEEP_HTTP_VERSION_CONFIG_KEY,
   keepsHttpVersion,
   LOCAL_FALLBACK_ADDRESS_CONFIG_KEY,
@@ -27,6 +28,7 @@ import {
 import { AnnotationReader } from '../injection/annotations.ts'
 import type { InjectionSettings } from '../injection/injection-settings.ts'
 import { type PodMeshOptions, resolvePodMeshOptions } from '../injection/pod-options.ts'
+import { JOINING_PROBLEM } from './endpoint-handover.ts'
 import { InstanceIdAllocator, SIDECAR_SUFFIX } from './instance-ids.ts'
 import type { NodeLocality } from './node-localities.ts'
 import {
@@ -309,6 +311,7 @@ function registration(
       Output:
         problem === undefined ? 'Kubernetes health checks passing' : `Pod "${namespace}/${metadata.name}" ${problem}`,
       ...(problem === TERMINATING_PROBLEM && { Notes: TERMINATING_CHECK_NOTES }),
+      ...(problem === JOINING_PROBLEM && { Notes: JOINING_CHECK_NOTES }),
       ServiceID: service.ID,
     },
   }

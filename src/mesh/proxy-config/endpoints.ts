@@ -8,7 +8,7 @@ import { ChunkedListMemo, canonicalHost } from '#base'
 import { type CheckServiceNode, DiscoveryTarget, type ServiceAddress } from '#codec'
 import { advertisedAddress, routeToTarget } from '../datacenter-route.ts'
 import { findPortNumberProblem } from '../entries/field-checks.ts'
-import { CLUSTER_IP_TAGS, STANDBY_CONFIG_KEY } from '../pod-registration.ts'
+import { CLUSTER_IP_TAGS, JOINING_CHECK_NOTES, STANDBY_CONFIG_KEY } from '../pod-registration.ts'
 import { TERMINATING_CHECK_NOTES } from '../pod-termination.ts'
 import { instanceLocality, localityPreferenceOf } from './locality.ts'
 import type { ResolvedEndpoint, ResolvedTarget } from './types.ts'
@@ -48,7 +48,11 @@ function endpointCache(side: AddressKind, onlyPassing: boolean): ChunkedListMemo
     instances.flatMap((instance) => {
       let endpoint = known.get(instance)
       if (endpoint === undefined) {
-        const address = addressOf(instance, side)
+        // Envoy uses a new endpoint at once, but delays a change of health by up to a second.
+        const isJoining = instance.Checks?.some(
+          ({ Status, Notes }) => Status === 'critical' && Notes === JOINING_CHECK_NOTES,
+        )
+        const address = isJoining ? undefined : addressOf(instance, side)
         const { Node, Service } = instance
         const place =
           side === 'placed' && Node && Service ? { Place: Object.freeze(instanceLocality(Node, Service)) } : {}

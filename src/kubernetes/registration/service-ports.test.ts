@@ -1,0 +1,48 @@
+/**
+ * Tests the protocols that port names give, and that a port's position decides nothing once a Service is published.
+ */
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import { resolvePortProtocol } from '#mesh'
+import { TestCluster, testPod, testService } from './testing/cluster-fixture.ts'
+
+const HTTP = { name: 'http', port: 80, targetPort: 8080 }
+const GRPC = { name: 'grpc-api', port: 90, targetPort: 9090 }
+
+function clusterWith(defaults: string): TestCluster {
+  const recordsOf = (key: string) => cluster.published.get(key) ?? []
+  const cluster: TestCluster = new TestCluster({ qualifiedNames: true, defaults }, { recordsOf })
+  return cluster
+}
+
+test('resolvePortProtocol() prefers any appProtocol to the name, and reads only whole prefixes', () => {
+  const of = (name: string, appProtocol = '') =>
+    resolvePortProtocol({ name, appProtocol }, { hasQualifiedNames: true, readsPortNames: true }).protocol
+  const names = ['http', 'http-admin', 'http2', 'grpc-api', 'grpc-web', 'https', 'httpd', 'my-http']
+  assert.deepEqual(
+    names.map((name) => of(name)),
+    ['http', 'http', 'http2', 'grpc', 'http', 'tcp', '', ''],
+  )
+  assert.deepEqual([of('http', 'https'), of('http', 'tcp'), of('tcp', 'grpc')], ['', 'tcp', 'grpc'])
+})
+
+test('raising the defaults changes no protocol until a pod is recreated', () => {
+  const cluster = clusterWith('0.3').put(testService('a/api', [HTTP, GRPC]), testPod('a/api-1'))
+  assert.deepEqual(cluster.records('a/api'), ['a_api 10.2.0.1 80>* 90>grpc-api'])
+  cluster.put(testPod('a/api-2', { annotations: { 'defaults-status': '0.3' } }))
+  assert.deepEqual(cluster.records('a/api'), ['a_api 10.2.0.1 80>*/http 90>grpc-api/grpc'])
+  assert.deepEqual(cluster.sidecarTexts('a/api-1'), ['a_api:8080 http*=8080 grpc-api=9090'])
+  assert.deepEqual(cluster.sidecarTexts('a/api-2'), ['a_api:8080 http*/http=8080 grpc-api/grpc=9090'])
+})
+
+for (const defaults of ['0.2', '0.3']) {
+  test(`with defaults ${defaults}, a new first port does not become the main port`, () => {
+    const cluster = clusterWith(defaults)
+    cluster.put(testService('a/api', [{ port: 80, targetPort: 8080 }]), testPod('a/api-1')).sync()
+    cluster.put(testService('a/api', [GRPC, HTTP]))
+    assert.deepEqual(cluster.records('a/api'), ['a_api 10.2.0.1 80>* 90>grpc-api'])
+    assert.deepEqual(cluster.sidecarTexts('a/api-1'), ['a_api:8080 http*=8080 grpc-api=9090'])
+    cluster.put(testService('a/api', [GRPC, HTTP], { selector: { app: 'other' } }))
+    assert.deepEqual(cluster.sidecarTexts('a/api-1'), ['a_api-1:0'])
+  })
+}
