@@ -4,12 +4,21 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { seededRandom, shuffled } from '#base'
-import { type ConfigEntry, KubernetesRoute, TrafficCoverage, TrafficEdge, TrafficStats } from '#codec'
+import {
+  type ConfigEntry,
+  KubernetesRoute,
+  NamespacePolicy,
+  OutsideCaller,
+  TrafficCoverage,
+  TrafficEdge,
+  TrafficStats,
+} from '#codec'
 import { decodeEntryValue } from '../entries/decode.ts'
 import { ConfigEntrySet } from '../entries/entry-source.ts'
 import { normalizeEntry } from '../entries/normalize.ts'
 import { validateEntry } from '../entries/validate.ts'
 import { type IntentionSuggestion, type IntentionSuggestionInputs, suggestIntentions } from './suggest.ts'
+import { suggestForNamespace } from './suggest-namespace.ts'
 import { checkIntention } from './view.ts'
 
 const entry = (Kind: string, Name: string, fields: object) =>
@@ -231,4 +240,61 @@ test('a caller gets the routes of a service that it may have dialed, but no acce
     '/',
   )
   assert.equal(ofAdmin([edge('web', 'assets'), edge('web@dc2', 'admin')])?.Sources?.[0]?.Action, 'allow')
+})
+
+test('a TCP call that was denied at first, and then worked, uses its intention', () => {
+  const found = suggest(
+    [edge('shop', 'stock', { Denied: 36, Connections: 10, BytesReceived: 4_000 })],
+    [intentions('stock', allow('shop'))],
+    'deny',
+  )
+  assert.deepEqual([found.denied, found.unused], [[], []])
+})
+
+function suggestForTeam(
+  edges: TrafficEdge[],
+  entries: ConfigEntry[],
+  policy: Partial<NamespacePolicy>,
+  callers: Partial<OutsideCaller>[] = [],
+) {
+  const datacenters = [TrafficCoverage.of({ Datacenter: 'dc1', IsLocal: true, DefaultIntentionPolicy: 'deny' })]
+  return suggestForNamespace(
+    { edges, entries, datacenters, routes: [], observedOnly: false },
+    NamespacePolicy.of({ Namespace: 'team', ...policy }),
+    callers.map((each) => OutsideCaller.of({ Service: 'team_api', Datacenter: 'dc1', ...each })),
+  )
+}
+
+test("a namespace's wildcard is replaced by the calls that used it", () => {
+  const found = suggestForTeam(
+    [edge('team_shop', 'team_stock'), edge('other', 'team_stock')],
+    [intentions('team_*', allow('team_*'))],
+    {},
+  )
+  assert.deepEqual(added(found), ['team_shop>team_stock'])
+  assert.equal(found.allowAll.length, 1)
+})
+
+test('audit mode yields intentions only for its own namespace, and exceptions only for lasting plaintext', () => {
+  const found = suggestForTeam(
+    [edge('web@dc2', 'team_api'), edge('bad', 'team_api'), edge('team_api', 'bank_db')],
+    [intentions('team_api', deny('bad'))],
+    { Audit: true, Exceptions: [{ Service: 'team_api', Port: 443 }] },
+    [
+      { Port: 80, Origin: 'joining', PortServices: ['team_api'] },
+      { Port: 81, Origin: 'joining', PortServices: ['team_admin'] },
+      { Port: 443, Origin: 'outside' },
+      { Port: 9100, Origin: 'mesh', Caller: 'prometheus' },
+    ],
+  )
+  assert.deepEqual(added(found), ['web>team_api'])
+  assert.deepEqual(
+    found.denied.map(({ destination }) => destination),
+    ['team_api', 'bank_db'],
+  )
+  assert.deepEqual(
+    [found.exceptions, found.unexplained].map((all) => all.map(({ Port }) => Port)),
+    [[9100], [81]],
+  )
+  assert.deepEqual(found.widened, [])
 })
