@@ -28,11 +28,24 @@ let client: Machine
 const put = (path: string, body: object) => pod.run(`curl -sS --fail ${API}${path} -X PUT -d '${JSON.stringify(body)}'`)
 const policy = (fields: object) => put('/v1/internal/namespace-policies', { Namespace: 'team', ...fields })
 const intentions = (Name: string, actions: Record<string, string>) =>
-  put('/v1/config', { Kind: 'service-intentions', Name, Sources: Object.entries(actions).map(([Name, Action]) => ({ Name, Action })) })
+  put('/v1/config', {
+    Kind: 'service-intentions',
+    Name,
+    Sources: Object.entries(actions).map(([Name, Action]) => ({ Name, Action })),
+  })
 const register = (name: string, Address: string, more: object = {}) =>
   put('/v1/agent/service/register', {
-    Kind: 'connect-proxy', Name: `${name}-proxy`, Address, Port: 20_000, Meta: { 'k8s-namespace': 'team' },
-    Proxy: { DestinationServiceName: name, Mode: 'transparent', Config: { [ADDITIONAL_PROXIES_CONFIG_KEY]: [] }, ...more },
+    Kind: 'connect-proxy',
+    Name: `${name}-proxy`,
+    Address,
+    Port: 20_000,
+    Meta: { 'k8s-namespace': 'team' },
+    Proxy: {
+      DestinationServiceName: name,
+      Mode: 'transparent',
+      Config: { [ADDITIONAL_PROXIES_CONFIG_KEY]: [] },
+      ...more,
+    },
   })
 
 /** Waits until exactly these ports greet a client that sends nothing. */
@@ -58,21 +71,35 @@ const mtls = (...callers: readonly string[]) => `${process.execPath} --input-typ
 before(async () => {
   removeLeftBehind()
   makeNetwork()
-  client = await Machine.start('client', [OUTSIDE, MESHED, JOINING].map((address) => `${address}/24`), programs)
+  client = await Machine.start(
+    'client',
+    [OUTSIDE, MESHED, JOINING].map((address) => `${address}/24`),
+    programs,
+  )
   pod = await Machine.start('pod', [`${POD}/24`], programs)
   await pod.start('hanse agent -dev')
   await pod.start(`${process.execPath} -e "${APPLICATION}"`)
-  await eventually('the CA is ready', async () => assert.match(await pod.run(`curl -sS ${API}/v1/agent/connect/ca/roots`), /BEGIN CERTIFICATE/))
+  await eventually('the CA is ready', async () =>
+    assert.match(await pod.run(`curl -sS ${API}/v1/agent/connect/ca/roots`), /BEGIN CERTIFICATE/),
+  )
   await intentions('*', { '*': 'deny' })
   await intentions('team_db', { team_denied: 'deny' })
   await register('team_web', MESHED)
   await register('team_db', POD, {
     LocalServicePort: 7001,
-    LocalServicePorts: [{ Name: 'second', Port: 7002 }, { Name: 'http', Port: 8080, Protocol: 'http' }, { Name: 'grpc', Port: 9000, Protocol: 'grpc' }],
+    LocalServicePorts: [
+      { Name: 'second', Port: 7002 },
+      { Name: 'http', Port: 8080, Protocol: 'http' },
+      { Name: 'grpc', Port: 9000, Protocol: 'grpc' },
+    ],
   })
   await pod.run('hanse connect redirect-traffic -proxy-id team_db-proxy -proxy-uid root')
-  await pod.start(`hanse connect envoy -proxy-id team_db-proxy -envoy-binary ${ENVOY} -- --concurrency 1 --drain-time-s 1`)
-  await eventually('Envoy listens', async () => assert.match(await pod.run('curl -sS 127.0.0.1:19000/listeners'), /public_listener/))
+  await pod.start(
+    `hanse connect envoy -proxy-id team_db-proxy -envoy-binary ${ENVOY} -- --concurrency 1 --drain-time-s 1`,
+  )
+  await eventually('Envoy listens', async () =>
+    assert.match(await pod.run('curl -sS 127.0.0.1:19000/listeners'), /public_listener/),
+  )
 })
 
 after(async () => {
@@ -83,7 +110,9 @@ after(async () => {
 test('audit mode admits plaintext and uncovered calls, but no denied caller and no port on loopback', async () => {
   await policy({ Audit: true, JoiningPods: [{ Name: 'old', Addresses: [JOINING] }] })
   await greet(7001, 7002, 7003, 7004)
-  await client.start(`${process.execPath} -e "for (const port of [7001, 7002, 7003]) net.connect(port, '${POD}').on('error', () => {}).resume().write('' + port)"`)
+  await client.start(
+    `${process.execPath} -e "for (const port of [7001, 7002, 7003]) net.connect(port, '${POD}').on('error', () => {}).resume().write('' + port)"`,
+  )
   await pod.start(mtls('team_job', 'other_job'))
   await areOpen('7001,7002,7003,other_job,team_job')
   assert.equal(await pod.run(mtls('team_denied')), '')
