@@ -23,6 +23,10 @@ const SERVER_EFFECTS: readonly (readonly [keyof Defaults, string])[] = [
     'with ACLs, a new virtual tagged address or Destination requires mesh:write (acl.restrict_address_claims)',
   ],
   ['untimedRequests', 'Envoy sidecars have no default request timeout, instead of 15 seconds'],
+  [
+    'meshAddresses',
+    'callers in the mesh need an intention for permissive services too, and internalTrafficPolicy is enforced',
+  ],
   ['proportionalImportShares', "a ServiceImport's clusters get calls in proportion to their ready pods, not equally"],
 ]
 
