@@ -441,12 +441,12 @@ export const ROUTE_SECTIONS: Readonly<Record<string, Readonly<Record<string, Rou
       'index',
     ],
     'PUT /v1/internal/local-intentions': [
-      'Writes a local `service-intentions` entry. Also needs `intention:write` on its destination.',
-      'mesh:write',
+      'Writes a local `service-intentions` entry.',
+      'mesh:write and intention:write',
     ],
     'DELETE /v1/internal/local-intentions': [
-      'Deletes the local entry for the destination `?name=`. Also needs `intention:write` on it.',
-      'mesh:write',
+      'Deletes the local entry for the destination `?name=`.',
+      'mesh:write and intention:write',
     ],
     'GET /v1/internal/namespace-policies': [
       'Lists the namespaces that are in audit mode or have port exceptions.',

@@ -42,7 +42,7 @@ export { validateConfigEntryDelete, validateConfigEntryWrite } from './entries/c
 export { selectClientAddressMeta, type TrustedProxies } from './entries/client-address.ts'
 export { decodeEntryJson, decodeEntryValue } from './entries/decode.ts'
 export { DRAINING_CHANGES, drainWarning, findDrainWarnings } from './entries/draining-changes.ts'
-export { ConfigEntrySet, type ConfigEntrySource } from './entries/entry-source.ts'
+export { ConfigEntrySet, type ConfigEntrySource, overlayConfigEntryChange } from './entries/entry-source.ts'
 export { findIntroducedEnvoyProblem, findIntroducedRegistrationProblem } from './entries/envoy/new-problems.ts'
 export { findIneffectiveSettings } from './entries/envoy/proxies.ts'
 export {

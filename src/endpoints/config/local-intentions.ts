@@ -11,7 +11,7 @@ import {
   LocalIntentionsRequest,
   ServiceIntentions,
 } from '#codec'
-import { validateConfigEntryWrite } from '#mesh'
+import { overlayConfigEntryChange, validateConfigEntryWrite } from '#mesh'
 import type { ReadTx } from '#state'
 import { endpointError } from '../errors.ts'
 import { defineReadOperation, defineWriteOperation } from '../operation.ts'
@@ -56,7 +56,14 @@ export const applyLocalIntentions = defineWriteOperation({
         metrics.count('hanse.catalog.limit_reached', 1, { limit: 'local_intentions' })
         throw invalid(problem)
       }
-      const stored = validateConfigEntryWrite(configEntrySourceForWrites(tx), Entry, datacenter)
+      // Validation tolerates problems that the previous version had, so that they cannot block a new deny.
+      const entry = tx.localIntentions.get(Entry.Name) ?? tx.configEntries.get(Entry.Kind, Entry.Name)
+      const before = overlayConfigEntryChange(configEntrySourceForWrites(tx), {
+        kind: Entry.Kind,
+        name: Entry.Name,
+        entry,
+      })
+      const stored = validateConfigEntryWrite(before, Entry, datacenter)
       return stored.Kind === 'service-intentions' && tx.putLocalIntentions(stored)
     })
     return true
