@@ -6,8 +6,7 @@
 import { type Clock, type Defaults, foldCase, type Metrics } from '#base'
 import { trustDomainForClusterId } from '#ca'
 import { type NodeService, TrafficSample } from '#codec'
-import { configEntrySourceForReads, DeniedDestinationResolver, listGatewayLinks, readSidecarPolicy } from '#endpoints'
-import { checkIntention } from '#mesh'
+import { checkEnforcedIntention, DeniedDestinationResolver, listGatewayLinks, readSidecarPolicy } from '#endpoints'
 import { authorizeAdditionalProxies, readIssuerPolicy, withAdditionalProxies } from '#proxy-watch'
 import type { ReadTx, State } from '#state'
 import type { OutsideCallers, TrafficSink } from '#traffic'
@@ -112,13 +111,20 @@ export class DenialCollector {
 
   #factsOf(tx: ReadTx, proxy: ReportingProxy): InboundDenialContext {
     const { state, defaultAllow } = this.#dependencies
+    const decided = new Map<string, boolean>()
     const services = new Map(servicesOf(tx, proxy).map((name) => [foldCase(name), name]))
     return {
       trustDomain: trustDomainForClusterId(tx.caRoots()?.ClusterID ?? ''),
       issuers: readIssuerPolicy(state, tx, state.datacenter),
       ownService: (name) => services.get(foldCase(name)),
-      allowsConnection: ({ service: destination, caller: source, callerDatacenter: datacenter }) =>
-        checkIntention(configEntrySourceForReads(tx), { source, datacenter, destination, defaultAllow }).allowed,
+      allowsConnection: ({ service: destination, caller: source, callerDatacenter: datacenter }) => {
+        const key = JSON.stringify([source, datacenter, destination])
+        const isAllowed =
+          decided.get(key) ??
+          checkEnforcedIntention(tx, { source, datacenter, destination, defaultAllow }, state.datacenter).allowed
+        decided.set(key, isAllowed)
+        return isAllowed
+      },
     }
   }
 
