@@ -99,7 +99,10 @@ export function buildTransparentProxyRules(
     MeshOnly: meshOnly,
     // A pod's sidecar routes by destination port from the start, because enabling that later would drain the pod's
     // connections.
-    RoutesPorts: isPod(context) || pairs.some(({ route, called }) => route.clusterSet || called.Kubernetes?.length),
+    RoutesPorts:
+      isPod(context) ||
+      Boolean(inputs.addresses?.denied.length || inputs.addresses?.pods.size) ||
+      pairs.some(({ route, called }) => route.clusterSet || called.Kubernetes?.length),
     ...meshRules(context, inputs, all.filter(isInMesh), Destinations, meshOnly),
     Destinations,
   }
