@@ -16,6 +16,7 @@ import { ControllerSettings } from '../controller/settings.ts'
 import { INJECTED_METADATA_KEYS } from '../injection/annotations.ts'
 import { INIT_CONTAINER_NAME } from '../injection/injected-pod.ts'
 import { InjectionSettings } from '../injection/injection-settings.ts'
+import { ACK_TIMEOUT_MS } from './endpoint-handover.ts'
 import { NodeLocalityCache } from './node-localities.ts'
 import { CATALOG_RESYNC_MS, PodRegistrationReconciler } from './pod-registrations.ts'
 import { recordText, testPod, testService } from './testing/cluster-fixture.ts'
@@ -332,6 +333,11 @@ test(
     await expect('shop-1-shop-preview a_shop-preview a')
     put('services', shop)
     const both = ['shop-1-shop-preview a_shop a', 'shop-1.a.shop-preview a_shop-preview a']
+    await expect(...both)
+    // No Envoy acknowledges the new Service.
+    const [waiting] = await client.get(serviceHealthResource('a_shop-sidecar-proxy'))
+    assert.match(waiting?.Checks?.[0]?.Output ?? '', /is waiting for its sidecar/)
+    clock.advance(ACK_TIMEOUT_MS)
     await expect(...both)
     const [sidecar] = await client.get(serviceHealthResource('a_shop-sidecar-proxy'))
     assert.deepEqual(sidecar?.Service?.Proxy.Config?.['additional_proxy_ids'], ['shop-1.a.shop-preview-sidecar-proxy'])
