@@ -1,11 +1,12 @@
 /**
  * Warns at admission if a Service is about to change the identity of running pods, as it can unless their identity is
- * fixed. It never rejects the Service.
+ * fixed. The review includes the warnings of exposure-warnings.ts, and never rejects the Service.
  */
 import { isDeepStrictEqual } from 'node:util'
 import { SECOND_MS } from '#base'
 import type { KubeApi, KubeObject } from '../api/kube-api.ts'
 import { PODS, SERVICE_ACCOUNTS, SERVICES } from '../api/resources.ts'
+import { exposureWarnings, isNewlyExposed } from '../audit/exposure-warnings.ts'
 import { INJECTED_PODS_SELECTOR } from '../injection/annotations.ts'
 import type { InjectionSettings } from '../injection/injection-settings.ts'
 import { recordedIdentityOf } from '../injection/pod-identity.ts'
@@ -71,26 +72,35 @@ const selectionOf = (service: TrimmedKubeService | undefined) =>
 
 /** Returns the function that gives the warnings for a write of a Service. It throws the API server's errors. */
 export function createServiceReviewer(settings: InjectionSettings, hasAcls: boolean, kube: KubeApi) {
+  const renamedPods = async (change: ServiceChange, namespace: string, api: KubeApi) => {
+    const filter = (pod: MeshPod) =>
+      shouldRegisterPod(pod) && !pod.metadata.deletionTimestamp && !recordedIdentityOf(pod)
+    const { items: pods } = await api.list(PODS, namespace, {
+      labelSelector: INJECTED_PODS_SELECTOR,
+      filter,
+      trim: trimPod,
+    })
+    if (pods.length === 0) return []
+    const [services, accounts] = await Promise.all([
+      api.list(SERVICES, namespace, { trim: trimService }),
+      hasAcls ? api.list(SERVICE_ACCOUNTS, namespace, { trim: trimServiceAccount }) : undefined,
+    ])
+    return identityWarnings(change, { pods, services: services.items, accounts: accounts?.items }, settings)
+  }
   let running = 0
   return async (change: ServiceChange, namespace: string): Promise<readonly string[]> => {
     const isSame = isDeepStrictEqual(selectionOf(change.before), selectionOf(change.after))
-    if (isSame || !namespace || running >= MAX_CONCURRENT_REVIEWS) return []
+    const { before, after } = change
+    const isExposed = after !== undefined && isNewlyExposed(before, after)
+    if ((isSame && !isExposed) || !namespace || running >= MAX_CONCURRENT_REVIEWS) return []
     running++
     try {
       const api = kube.until(AbortSignal.timeout(LOOKUP_TIMEOUT_MS))
-      const filter = (pod: MeshPod) =>
-        shouldRegisterPod(pod) && !pod.metadata.deletionTimestamp && !recordedIdentityOf(pod)
-      const { items: pods } = await api.list(PODS, namespace, {
-        labelSelector: INJECTED_PODS_SELECTOR,
-        filter,
-        trim: trimPod,
-      })
-      if (pods.length === 0) return []
-      const [services, accounts] = await Promise.all([
-        api.list(SERVICES, namespace, { trim: trimService }),
-        hasAcls ? api.list(SERVICE_ACCOUNTS, namespace, { trim: trimServiceAccount }) : undefined,
+      const found = await Promise.all([
+        isSame ? [] : renamedPods(change, namespace, api),
+        isExposed ? exposureWarnings(after, namespace, settings, api) : [],
       ])
-      return identityWarnings(change, { pods, services: services.items, accounts: accounts?.items }, settings)
+      return found.flat()
     } finally {
       running--
     }
