@@ -141,7 +141,7 @@ export const METRIC_SECTIONS: Readonly<Record<string, MetricTable>> = {
     'consul.state.config_entries': gauge('Config entries.', 'datacenter', 'kind'),
     'consul.state.kv_entries': gauge('Keys in the key/value store.', 'datacenter'),
     'hanse.catalog.limit_reached': counter(
-      'Times that the server rejected or omitted data because a limit was reached. The `limit` label is `kubernetes_services` (20,000 records, or 5,000 in a namespace), `gateway_api` (gateways or routes), `pod_virtual_ips` ([pods with a DNS name](../kubernetes/dns.md#namespaces-and-single-pods)), `service_exports` ([ServiceExports](../kubernetes/multi-cluster-services.md#limits)), `routable_instances` and `watched_targets` ([load balancing across datacenters](../operating/service-mesh.md#load-balancing-across-datacenters)), `federated_names`, `federated_kubernetes_services` or `federated_service_exports` (the size of the federation state).',
+      'Times that the server rejected or omitted data because a limit was reached. The `limit` label is `kubernetes_services` (20,000 records, or 5,000 in a namespace), `gateway_api` (gateways or routes), `namespace_policies` (namespaces in audit mode or with port exceptions), `pod_virtual_ips` ([pods with a DNS name](../kubernetes/dns.md#namespaces-and-single-pods)), `service_exports` ([ServiceExports](../kubernetes/multi-cluster-services.md#limits)), `routable_instances` and `watched_targets` ([load balancing across datacenters](../operating/service-mesh.md#load-balancing-across-datacenters)), `federated_names`, `federated_kubernetes_services` or `federated_service_exports` (the size of the federation state).',
       'limit',
     ),
   },

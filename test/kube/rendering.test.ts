@@ -416,3 +416,9 @@ test('a value that earlier charts ignored is rejected only if its loss widens ac
   )
   assert.match(String(await withoutEffect(values('ClusterIP', 'default'))), /limits.*serverCert.*snapshotAgent/)
 })
+
+test('audit mode reaches the controller only with defaults under which a denied caller sends no plaintext', async () => {
+  const connectInject = { enabled: true, allowAuditMode: true }
+  assert.match(JSON.stringify(await render({ global: { defaults: '0.3' }, connectInject })), /allowAuditMode\W+true/)
+  await assert.rejects(render({ global: { enableConsulNamespaces: true }, connectInject }), /require global\.defaults/)
+})

@@ -154,6 +154,7 @@ async function queryDatacenter(
     const part = await runWithTimeout(context.clock, DATACENTER_QUERY_TIMEOUT_MS, (signal) =>
       context.callRemote(queryDatacenterTraffic, args, { ...to, signal }),
     )
+    if ((part.Tallies?.length ?? 0) > args.MaxTallies) throw new Error('the response has more edges than requested')
     return validatedContribution(context, datacenter, args, part)
   } catch (error) {
     if (isUnknownRpcMethodError(error))
