@@ -244,8 +244,11 @@ class Leader {
         await this.#reconcileAclObjects()
       } catch (error) {
         // ACL setup can fail while a secondary switches from the federation secret to an invitation, e.g. if the
-        // invitation has expired. As long as login works, let pod registration continue.
-        if (joinsByInvitation(settings) && (await this.#tasks.canLogIn())) this.#tasks.localAclReady.resolve()
+        // invitation has expired. As long as login works, let pod registration and custom resources continue.
+        if (joinsByInvitation(settings) && (await this.#tasks.canLogIn())) {
+          this.#tasks.localAclReady.resolve()
+          this.#tasks.globalAclReady.resolve()
+        }
         throw error
       }
       this.#tasks.localAclReady.resolve()

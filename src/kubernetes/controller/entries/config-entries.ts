@@ -199,7 +199,7 @@ async function reconcileResource(
   abandoned: readonly ConfigEntry[],
   round: ReconcileContext,
 ): Promise<boolean> {
-  const { kind, dependencies, held } = round
+  const { kind, dependencies, held, claims } = round
   const { object, rejection } = claim
   try {
     if (isMarkedForDeletion(object)) {
@@ -211,7 +211,14 @@ async function reconcileResource(
     }
     // A rejected resource keeps the entries that it wrote earlier, because traffic may depend on them.
     if (rejection !== undefined) throw new NotSyncedError('InvalidSpecError', rejection)
-    if (held instanceof HanseError) throw held
+    if (held instanceof HanseError) {
+      const isLocal = claim.entries.some(
+        ({ name }) => claims.ownerOf(name) === claim && round.local.get(name) === 'stored',
+      )
+      throw isLocal
+        ? new Error(`${held.message}; this version already applies to the pods of "${round.place.datacenter}"`)
+        : held
+    }
     const notes = await writeEntries(claim, held, round)
     // Delete the old entries only after their replacements have been stored.
     const kept: string[] = []
@@ -362,10 +369,15 @@ async function removeReplacedEntry(
   }
 }
 
-function conflict(owner: string | undefined, { datacenter }: LocalAndPrimaryDatacenters): NotSyncedError {
+function conflict(
+  owner: string | undefined,
+  { datacenter, primaryDatacenter }: LocalAndPrimaryDatacenters,
+): NotSyncedError {
+  const override =
+    datacenter === primaryDatacenter ? `. To enforce this one, annotate it with ${MIGRATE_ANNOTATION}: "true"` : ''
   const message =
     owner !== undefined
-      ? `config entry managed in different datacenter: "${owner}". The resource in "${datacenter}" differs from the one in "${owner}": make them identical, or delete one`
+      ? `config entry managed in different datacenter: "${owner}". The resource in "${datacenter}" differs from the one in "${owner}": make them identical, or delete one${override}`
       : `config entry already exists in Consul and is not managed by Kubernetes; annotate with ${MIGRATE_ANNOTATION}: "true" to take it over`
   return new NotSyncedError('ExternallyManagedConfigError', message)
 }

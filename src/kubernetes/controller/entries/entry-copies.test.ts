@@ -56,7 +56,12 @@ test('the same resources in two clusters', { timeout: 120_000 }, async (context)
   const meta = { deletionTimestamp: '2026-01-01T00:00:00Z' }
   const remove = (cluster: Cluster) => apply(cluster, allowing('shop'), { meta })
   const stored = async (kind = 'service-intentions') =>
-    (await dc1.client.json('GET', `/v1/config/${kind}`)) as { CreateIndex: number; Meta: Record<string, string> }[]
+    (await dc1.client.json('GET', `/v1/config/${kind}`)) as {
+      CreateIndex: number
+      Meta: Record<string, string>
+      Sources: Record<'Name' | 'Action', string>[]
+    }[]
+  const storedSources = async () => (await stored())[0]?.Sources.map(({ Name, Action }) => `${Name} ${Action}`).sort()
   const expectAllowedIn = (source: string, expected: readonly Cluster[]) =>
     eventually(`${source} is allowed in [${expected}]`, async () => {
       for (const cluster of ['dc1', 'dc2'] as const) {
@@ -193,6 +198,31 @@ test('the same resources in two clusters', { timeout: 120_000 }, async (context)
       }
     },
   )
+
+  await context.test('a rejected edit gives no caller more than it had', async () => {
+    const only = (http: object) => [{ action: 'allow', http }]
+    await apply('dc2', undefined)
+    await dc1.client.expect('PUT', '/v1/config', {
+      body: { Kind: 'service-defaults', Name: 'team_stock', Protocol: 'http' },
+    })
+    await apply(
+      'dc1',
+      withSources({ name: '*', action: 'allow' }, { name: 'cart', permissions: only({ pathPrefix: '/public' }) }),
+    )
+    await assert.rejects(apply('dc1', withSources({ name: 'shop', permissions: only({ pathRegex: '(' }) })))
+    assert.deepEqual(await storedSources(), ['team_cart deny', 'team_shop allow'])
+  })
+
+  await context.test('revoking a grant lifts no deny of an inherited entry', async () => {
+    await grant('team_')
+    const spec = withSources({ name: 'shop', action: 'allow' }, { name: 'cart', action: 'deny' })
+    for (const cluster of ['dc1', 'dc2'] as const) await apply(cluster, spec)
+    await remove('dc1')
+    await grant()
+    await apply('dc1', undefined)
+    assert.deepEqual(await storedSources(), ['team_cart deny'])
+    assert.match(await apply('dc1', allowing('shop')), /"True"/)
+  })
 
   await context.test('a grant that is based on outdated prefixes is rejected', async () => {
     await grant('team_')

@@ -15,6 +15,7 @@ import {
 } from '../../definitions/custom-resources.ts'
 import { SOURCE_RESOURCE_META_KEY } from '../../definitions/desired-entries.ts'
 import type { FederationMembersReply } from '../federation/trust-api.ts'
+import { onlyRestrictionsOf } from './rejected-edits.ts'
 
 /** Meta key that lists the datacenters, other than the owner, whose clusters have a resource for the entry. */
 const COPIES_META_KEY = 'hanse/copies'
@@ -119,7 +120,11 @@ export function withoutOwnCopy(stored: ConfigEntry, view: FederationView): Confi
   const [heir, ...rest] = others
     .filter((each) => isKnown(each) && !isBarred(each, stored, view))
     .sort((a, b) => Number(b === primaryDatacenter) - Number(a === primaryDatacenter))
-  if (heir === undefined) return undefined
+  if (heir === undefined) {
+    // Nobody has deleted the resource of a forfeited entry, so revoking a grant must not lift its denies.
+    const isDeleted = owner === datacenter || copiesOf(stored).includes(datacenter)
+    return isDeleted ? undefined : onlyRestrictionsOf(withMeta(stored, { [INHERITED_META_KEY]: '' }))
+  }
   return withMeta(withCopies(stored, rest), { [SOURCE_DATACENTER_META_KEY]: heir, [INHERITED_META_KEY]: owner })
 }
 

@@ -2,7 +2,8 @@
  * Handles an edit that the servers reject. The stored entry keeps serving, but must not keep admitting a caller that the
  * edit was meant to shut out.
  */
-import { foldCase, HanseError, intentionPatternCovers } from '#base'
+import { errorMessageOf, foldCase, intentionPatternCovers } from '#base'
+import { clientError } from '#client'
 import type { ConfigEntry, ServiceIntentions, SourceIntention } from '#codec'
 import { normalizeEntry } from '#mesh'
 
@@ -17,21 +18,44 @@ const overlaps = (a: SourceIntention, b: SourceIntention): boolean =>
   (a.Datacenter === b.Datacenter || a.Datacenter === '' || b.Datacenter === '') &&
   (intentionPatternCovers(a.Name, b.Name) || intentionPatternCovers(b.Name, a.Name))
 
+/** Whether every caller that matches `b` also matches `a`. */
+const covers = (a: SourceIntention, b: SourceIntention): boolean =>
+  a.Peer === b.Peer && (a.Datacenter === '' || a.Datacenter === b.Datacenter) && intentionPatternCovers(a.Name, b.Name)
+
+const asDeny = (source: SourceIntention): SourceIntention => ({ ...source, Action: 'deny', Permissions: null })
+
+/** Withdraws a source's access. A restricted source becomes a deny, because a wildcard could otherwise admit it fully. */
+const withdrawn = (source: SourceIntention, { JWT }: ServiceIntentions): readonly SourceIntention[] =>
+  source.Action === 'allow' && JWT === null ? [] : [asDeny(source)]
+
+/** Returns intentions that keep an entry's restrictions and allow nothing; undefined if it has none. */
+export function onlyRestrictionsOf(entry: ConfigEntry): ConfigEntry | undefined {
+  if (entry.Kind !== 'service-intentions') return undefined
+  const Sources = sourcesOf(entry).flatMap((each) => withdrawn(each, entry))
+  return Sources.length > 0 ? { ...entry, Sources } : undefined
+}
+
 /** Returns the stored intentions with an edit's denies and without the allows that it drops; undefined if that is no change. */
 function narrowed(stored: ServiceIntentions, edited: ServiceIntentions): ConfigEntry | undefined {
   const before = sourcesOf(stored)
   const denied = new Set(before.filter(isDeny).map(keyOf))
   const denies = sourcesOf(edited).filter((each) => isDeny(each) && !denied.has(keyOf(each)))
   const allows = sourcesOf(edited).filter((each) => !isDeny(each))
-  const replaced = new Set(denies.map(keyOf))
-  const kept = before.filter(
-    (each) => isDeny(each) || (!replaced.has(keyOf(each)) && allows.some((other) => overlaps(each, other))),
-  )
-  if (denies.length === 0 && kept.length === before.length) return undefined
+  const dropped = new Set(before.filter((each) => !isDeny(each) && !allows.some((other) => covers(other, each))))
+  if (denies.length === 0 && dropped.size === 0) return undefined
+  // A caller that the edit names keeps what a dropped wildcard gave it, unless that could outrank a restriction.
+  const named = allows.flatMap((source) => {
+    const old = before.find((each) => covers(each, source))
+    if (old === undefined || !dropped.has(old)) return []
+    const isContested = before.some(
+      (each) => each.Action !== 'allow' && overlaps(each, source) && !covers(each, source),
+    )
+    return isContested ? [] : { ...old, Name: source.Name, Datacenter: source.Datacenter }
+  })
+  const all = [...before.flatMap((each) => (dropped.has(each) ? withdrawn(each, stored) : each)), ...named, ...denies]
   // An entry needs at least one source.
-  const rest =
-    kept.length + denies.length > 0 ? kept : before.map((each) => ({ ...each, Action: 'deny', Permissions: null }))
-  return normalizeEntry({ ...stored, Meta: edited.Meta, Sources: [...rest, ...denies] })
+  const Sources = all.length > 0 ? [...new Map(all.map((each) => [keyOf(each), each])).values()] : before.map(asDeny)
+  return normalizeEntry({ ...stored, Meta: edited.Meta, Sources })
 }
 
 /**
@@ -49,17 +73,19 @@ export async function writeOrKeepLastGood(
   try {
     await write(entry)
   } catch (error) {
-    const isRejected = error instanceof HanseError && error.code === 'API_STATUS' && error.facts['statusCode'] !== 403
+    const isRejected = clientError.is(error, 'API_STATUS') && error.facts['statusCode'] !== 403
     if (stored === undefined || !isRejected) throw error
-    const kept = `${error.message}; the last accepted version stays in effect`
+    const kept = `${errorMessageOf(error)}; the last accepted version stays in effect`
     if (!narrows || stored.Kind !== 'service-intentions' || entry.Kind !== stored.Kind) throw new Error(kept)
     const stricter = narrowed(stored, entry)
-    const isNarrowed =
-      stricter === undefined ||
-      (await write(stricter).then(
+    const succeeds = (version: ConfigEntry) =>
+      write(version).then(
         () => true,
         () => false,
-      ))
+      )
+    // A rejection has the same status code as a transient failure, so confirm it before shutting callers out.
+    if (stricter !== undefined && (await succeeds(entry))) return
+    const isNarrowed = stricter === undefined || (await succeeds(stricter))
     throw new Error(isNarrowed ? `${kept}, except for the sources that this version denies or omits` : kept)
   }
 }
