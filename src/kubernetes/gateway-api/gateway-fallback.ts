@@ -3,8 +3,16 @@
  *
  * A restored listener admits no route that either spec forbids, and no client that the edit meant to lock out.
  */
+
 import { isDeepStrictEqual } from 'node:util'
-import { findListenerConflict, isListenerServed, type ListenerPlan, listenerTlsVersions } from './listeners.ts'
+import { intersectHostnames } from '#mesh'
+import {
+  findListenerConflict,
+  isListenerServed,
+  type ListenerPlan,
+  listenerTlsVersions,
+  validateListenerHostname,
+} from './listeners.ts'
 import type { Gateway, GatewayListener } from './objects.ts'
 import { unsupportedGatewayFields, unsupportedListenerFields } from './supported-fields.ts'
 
@@ -34,8 +42,9 @@ export function restoreBrokenListeners(
 ): Gateway | undefined {
   const served = planned.filter(isListenerServed).map(({ listener }) => listener)
   const restored = working
-    .filter((listener) => !served.some(({ name }) => name === listener.name) && !findListenerConflict(listener, served))
+    .filter((listener) => !served.some(({ name }) => name === listener.name))
     .flatMap((listener) => restoreListener(listener, edit, good) ?? [])
+    .filter((listener) => !findListenerConflict(listener, served))
   if (restored.length === 0) return undefined
   const listeners = edit.spec.listeners.flatMap(
     (listener) =>
@@ -44,12 +53,14 @@ export function restoreBrokenListeners(
   return { ...edit, spec: { ...edit.spec, listeners } }
 }
 
-/** Returns undefined if the edit removes the listener or changes what the listener demands of clients. */
+/** Returns undefined if the edit removes the listener or its hostname, or changes what the listener demands of clients. */
 function restoreListener(old: GatewayListener, edit: Gateway, good: Gateway): GatewayListener | undefined {
   const now = edit.spec.listeners.find(({ name }) => name === old.name)
   if (now === undefined || unsupportedListenerFields(now).rejected.length > 0) return undefined
   if (old.tls && unsupportedGatewayFields(edit, true).rejected.some((field) => field.startsWith('spec.tls.')))
     return undefined
+  const hostname = intersectHostnames(old.hostname ?? '', validateListenerHostname(now) ? '' : (now.hostname ?? ''))
+  if (hostname === undefined || (now.tls && !old.tls)) return undefined
   const demands = [clientDemands(now, edit), clientDemands(old, edit)]
   if (!demands.every((each) => isDeepStrictEqual(each, clientDemands(old, good)))) return undefined
   const [before = {}, after = {}] = [old.allowedRoutes, now.allowedRoutes]
@@ -61,7 +72,7 @@ function restoreListener(old: GatewayListener, edit: Gateway, good: Gateway): Ga
       : [...oldKinds, ...newKinds]
   if (kinds.length === 0 && oldKinds.length > 0) return undefined
   const namespaces = commonNamespaces(before.namespaces ?? {}, after.namespaces ?? {}, edit)
-  return { ...old, allowedRoutes: { kinds, namespaces } }
+  return { ...old, ...(hostname !== '' && hostname !== '*' && { hostname }), allowedRoutes: { kinds, namespaces } }
 }
 
 function clientDemands(listener: GatewayListener, { spec }: Gateway) {

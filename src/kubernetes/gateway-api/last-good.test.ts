@@ -150,3 +150,15 @@ test('a fallback does not serve what the edit or a revoked grant withdraws', () 
   assert.deepEqual(after({}, { route: { rules: [protectedRule, to('v2')] } }).backends, [undefined, 'v2'])
   assert.equal(after({ route: { rules: [to('v1'), to('admin')] } }, { route: { rules } }).backends, undefined)
 })
+
+test('a narrower match or hostname, and a switch to TLS, apply even in an invalid edit', () => {
+  const narrower = { ...to('public'), matches: [{ path: { value: '/public' } }] }
+  assert.deepEqual(after({}, { route: { rules: [narrower, BAD_RULE] } }).backends, ['public'])
+  const at = (hostname: string, more = {}) => ({
+    gateway: { ...more, listeners: [{ ...HTTP, hostname }] },
+    route: { hostnames: ['admin.a.test'] },
+  })
+  const { ports, backends } = after(at('*.a.test'), at('public.a.test', UNSUPPORTED))
+  assert.deepEqual([ports, backends], [[80], undefined])
+  assert.deepEqual(after({}, { gateway: { listeners: [{ ...https('typo'), name: 'http' }] } }).ports, [])
+})

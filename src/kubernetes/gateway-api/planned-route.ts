@@ -21,6 +21,8 @@ export interface RoutePlan {
   readonly parents: readonly RouteParentPlan[]
   /** The condition that reports invalid rules or fields. */
   readonly fault?: Condition | undefined
+  /** The indexes of the invalid rules. */
+  readonly invalidRules?: readonly number[]
   /** The record to store on the servers; undefined if no parent serves the route. */
   readonly record?: KubernetesRoute | undefined
   readonly entry?: ConfigEntry | undefined

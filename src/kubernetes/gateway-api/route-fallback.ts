@@ -105,7 +105,12 @@ function hasUnsupportedRestriction({ kind, route }: RoutePlan): boolean {
 function restoreRoute(edit: RoutePlan, good: Route): Route | undefined {
   const { rules = [], parentRefs: newParents = [], hostnames: newHosts = [] } = edit.route.spec
   const { rules: oldRules = [], parentRefs: oldParents = [], hostnames: oldHosts = [] } = good.spec
-  if (rules.length < oldRules.length || hasUnsupportedRestriction(edit)) return undefined
+  const matches = rules.flatMap((rule) => rule.matches ?? [{}])
+  const isRetained = (match: object) => matches.some((each) => isDeepStrictEqual(each, match))
+  const losesMatch = oldRules.some(
+    (rule, at) => !edit.invalidRules?.includes(at) && !(rule.matches ?? [{}]).every(isRetained),
+  )
+  if (rules.length < oldRules.length || losesMatch || hasUnsupportedRestriction(edit)) return undefined
   const parentRefs = oldParents.filter((parent) => newParents.some((each) => isDeepStrictEqual(each, parent)))
   // An empty list matches every hostname.
   const hostnames =

@@ -163,6 +163,7 @@ function planRoute(kind: RouteKind, route: Route, context: Context): RoutePlan {
     kind,
     route,
     parents,
+    invalidRules: translated.invalidRules,
     fault: translated.rejection ?? translated.partial,
     isPending: references.pending.length > 0 || accepted.some((each) => each.isPending),
   }

@@ -16,6 +16,8 @@ export interface TranslatedRoute {
   readonly rejection: Condition | undefined
   /** The `PartiallyInvalid` condition if only some rules can be served. */
   readonly partial: Condition | undefined
+  /** The indexes of the invalid rules. */
+  readonly invalidRules: readonly number[]
   /** The fields that are set but have no effect. */
   readonly ignored: readonly string[]
 }
@@ -61,6 +63,7 @@ export function translateRoute(kind: RouteKind, route: Route, references: RuleBa
     rejection: fatal && createCondition('Accepted', false, fatal.reason, fatal.message),
     partial:
       faults[0] && createCondition('PartiallyInvalid', true, faults[0].problem.reason, `Dropped Rule ${dropped}`),
+    invalidRules: translated.flatMap(({ problem }, at) => (problem ? at : [])),
     ignored,
   }
 }
