@@ -34,6 +34,8 @@ export function resolveDefaults(generation = '') {
     proportionalImportShares: since('0.3'),
     /** Transparent proxies reach pod IPs and peers over mTLS, and close connections to denied Services. */
     meshAddresses: since('0.3'),
+    /** A route can reach addresses outside the cluster, through a Service without a selector. */
+    externalRouteBackends: since('0.3'),
     gossipEncryption: since('0.3'),
     /** Service names include their Kubernetes namespace. */
     qualifiedNames: since('0.3'),

@@ -18,7 +18,6 @@ export const plaintextCallPredicate =
       const { allowed, intention } = checkEnforcedIntention(tx, { source, destination, datacenter, defaultAllow })
       return allowed && !intention?.JWT
     }
-    if (parent === undefined) return isAllowed(backend)
     const isMeshOnly = tx.configEntries.get('mesh', 'mesh')?.TransparentProxy.MeshDestinationsOnly
-    return !isMeshOnly && isAllowed(parent) && isAllowed(backend)
+    return !isMeshOnly && (parent === undefined || isAllowed(parent)) && isAllowed(backend)
   }

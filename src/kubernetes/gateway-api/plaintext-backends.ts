@@ -48,14 +48,20 @@ const isCanonical = (address: string): boolean =>
   isIP(address) === 4 ||
   (isIP(address) === 6 && !/[.%]/.test(address) && new SocketAddress({ address, family: 'ipv6' }).address === address)
 
-function addressProblem(address: string, { metadata, spec }: BackendService, owners: readonly AddressOwner[]) {
+function addressProblem(
+  address: string,
+  { metadata, spec }: BackendService,
+  owners: readonly AddressOwner[],
+  allowsExternal: boolean,
+) {
   if (!isCanonical(address) || isReserved?.(address)) return 'is not a routable IP address'
   if (owners.some(({ kind }) => kind === 'meshed pod')) return 'has a sidecar, but is not registered for this Service'
   const isOwn = ({ kind, namespace }: AddressOwner) => kind === 'pod' && namespace === metadata.namespace
   // Pods on the host network share their node's address.
   if (owners.some(isOwn) && (owners.every(isOwn) || owners.some(({ kind }) => kind === 'node'))) return undefined
   if (owners.length > 0) return 'belongs to another namespace, a node or a Service'
-  return spec?.selector ? 'is not the address of a known pod' : undefined
+  if (spec?.selector) return 'is not the address of a known pod'
+  return allowsExternal ? undefined : 'is not a pod, which requires defaults 0.3'
 }
 
 /** Returns the ready endpoints of a Service port that a proxy may dial in plaintext. */
@@ -64,6 +70,7 @@ export function findPlaintextEndpoints(
   { name = '' }: BackendPort,
   slices: readonly EndpointSlice[],
   ownersOf: (address: string) => readonly AddressOwner[],
+  allowsExternal: boolean,
 ): PlaintextEndpoints {
   const ready = slices.flatMap(({ ports, endpoints }) => {
     const Port = ports?.find((each) => (each.name ?? '') === name)?.port ?? 0
@@ -75,7 +82,7 @@ export function findPlaintextEndpoints(
     .sort(([a], [b]) => (a < b ? -1 : 1))
     .map(([, endpoint]) => ({
       endpoint,
-      problem: addressProblem(endpoint.Address, service, ownersOf(endpoint.Address)),
+      problem: addressProblem(endpoint.Address, service, ownersOf(endpoint.Address), allowsExternal),
     }))
   const usable = sorted.flatMap(({ endpoint, problem }) => (problem ? [] : endpoint))
   // A dual-stack Service lists each pod twice.

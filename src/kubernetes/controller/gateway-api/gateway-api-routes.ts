@@ -2,7 +2,7 @@
  * Watches routes and the objects that they refer to, plans the routes, and updates the status of routes and policies.
  */
 
-import { resolveWorkloadOptions } from '#base'
+import { resolveDefaults, resolveWorkloadOptions } from '#base'
 import type { HttpClient } from '#client'
 import { resolvePortProtocol } from '#mesh'
 import type { Informer, InformerDependencies } from '../../api/informer.ts'
@@ -62,7 +62,7 @@ export class GatewayApiRouteReconciler {
     this.#settings = settings
     this.#dependencies = dependencies
     this.#onChange = onChange
-    this.#plaintext = new PlaintextBackendTracker(dependencies, onChange)
+    this.#plaintext = new PlaintextBackendTracker(resolveDefaults(settings.defaults), dependencies, onChange)
     const routes = (kind: RouteKind) =>
       informers.discover<Route>(routeResource(kind), { versions: ROUTE_API_VERSIONS[kind] })
     this.#routes = { HTTPRoute: routes('HTTPRoute'), GRPCRoute: routes('GRPCRoute'), TCPRoute: routes('TCPRoute') }

@@ -3,7 +3,7 @@
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { silentLogger, systemClock, systemRandom } from '#base'
+import { resolveDefaults, silentLogger, systemClock, systemRandom } from '#base'
 import { eventually } from '../../../../test/support/eventually.ts'
 import { KubeServer } from '../../../../test/support/kube-api.ts'
 import { KubeApi } from '../../api/kube-api.ts'
@@ -55,12 +55,19 @@ test('a backend without sidecars', async (context) => {
   putPod('foreign', 'bank', FOREIGN)
   const onChange = context.mock.fn()
   const dependencies = { api, clock: systemClock, random: systemRandom, log: silentLogger, signal: ending.signal }
-  const tracker = new PlaintextBackendTracker(dependencies, onChange)
+  let tracker = new PlaintextBackendTracker(resolveDefaults('0.3'), dependencies, onChange)
   const { parents } = planGateways({ ...shared, gateways: [gateway] })
+  const unready = new Set<string>()
   /** Returns the route's endpoints, or else its `ResolvedRefs` condition. */
   const plan = async (addresses: readonly string[], spec: object = {}, isOutside = true): Promise<string> => {
     const services = [{ metadata, spec: { clusterIP: CLUSTER_IP, ports: [{ port: 80 }], ...spec } }]
-    const slices = [{ metadata, ports: [{ port: 8080 }], endpoints: addresses.map((each) => ({ addresses: [each] })) }]
+    const slices = [
+      {
+        metadata,
+        ports: [{ port: 8080 }],
+        endpoints: addresses.map((each) => ({ addresses: [each], conditions: { ready: !unready.has(each) } })),
+      },
+    ]
     tracker.setEndpoints(() => ({ isOutside, slices }))
     const inputs = { ...shared, services, routes: { HTTPRoute: [route] }, plaintextOf: tracker.lookup(services) }
     const planned = planRoutes(parents, inputs).routes[0]!
@@ -88,6 +95,9 @@ test('a backend without sidecars', async (context) => {
   await context.test('retains its old pods while it joins the mesh', async () => {
     assert.equal(await plan([OWN], SELECTOR), `${OWN}:8080`)
     assert.equal(await plan([OWN, MESHED], SELECTOR, false), `${OWN}:8080`)
+    unready.add(OWN)
+    assert.equal(await plan([OWN, MESHED], SELECTOR, false), `${OWN}:8080`)
+    unready.clear()
     assert.equal(await plan([MESHED], SELECTOR, false), 'True ')
   })
 
@@ -97,5 +107,10 @@ test('a backend without sidecars', async (context) => {
     putPod('reuser', 'bank', OWN)
     await eventually('a new plan is requested', async () => assert.ok(onChange.mock.callCount() > 0))
     assert.match(await plan([OWN]), /^False .*another namespace/)
+  })
+
+  await context.test('must be a pod under defaults 0.2', async () => {
+    tracker = new PlaintextBackendTracker(resolveDefaults('0.2'), dependencies, onChange)
+    assert.match(await plan([MACHINE]), /^False .*requires defaults 0.3/)
   })
 })

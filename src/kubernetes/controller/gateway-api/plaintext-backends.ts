@@ -3,9 +3,11 @@
  *
  * Checking an address needs all pods of the cluster, so that informer starts only when a route has such a backend.
  */
+
 import { isDeepStrictEqual } from 'node:util'
+import { type Defaults, SECOND_MS, sleep } from '#base'
 import { Informer, type InformerDependencies } from '../../api/informer.ts'
-import { PODS, type Pod } from '../../api/resources.ts'
+import { type Pod as KubePod, PODS } from '../../api/resources.ts'
 import type { BackendPort, BackendService } from '../../gateway-api/backends.ts'
 import {
   type AddressOwner,
@@ -18,6 +20,8 @@ import { SetMap } from '../../registration/set-map.ts'
 import { type EndpointSlice, namespacedNameOf } from '../../registration/trimmed-objects.ts'
 
 const PODS_PER_PAGE = 200
+/** How long the changes to other routes wait for the list of pods. */
+const LIST_WAIT_MS = 5 * SECOND_MS
 const NODE: AddressOwner = { kind: 'node', namespace: '' }
 const SERVICE: AddressOwner = { kind: 'Service', namespace: '' }
 
@@ -26,6 +30,8 @@ export type ServiceEndpointsLookup = (key: string) => {
   readonly isOutside: boolean
   readonly slices: Iterable<EndpointSlice>
 }
+
+type Pod = KubePod & { readonly status?: { readonly hostIPs?: readonly { readonly ip: string }[] } }
 
 interface Backend {
   readonly service: BackendService
@@ -37,9 +43,9 @@ const isInjected = ({ metadata }: Pod): boolean => metadata.labels?.[INJECTED_ME
 
 function trim(pod: Pod): Pod {
   const { name, namespace = '' } = pod.metadata
-  const { podIPs = [], hostIP = '' } = pod.status ?? {}
+  const { podIPs = [], hostIP = '', hostIPs = [{ ip: hostIP }] } = pod.status ?? {}
   const labels = isInjected(pod) && { labels: { [INJECTED_METADATA_KEYS.status]: INJECTED_STATUS } }
-  return { metadata: { name, namespace, ...labels }, status: { podIPs, hostIP } }
+  return { metadata: { name, namespace, ...labels }, status: { podIPs, hostIPs } }
 }
 
 /** A pod that has ended still reports an address, which another pod may have by now. */
@@ -52,21 +58,25 @@ const addressesOf = ({ spec, status }: BackendService) => [
 
 export class PlaintextBackendTracker {
   readonly #dependencies: InformerDependencies
+  readonly #defaults: Defaults
   readonly #onChange: () => void
   readonly #podsByAddress = new SetMap<Pod>()
   readonly #podsByNodeAddress = new SetMap<Pod>()
   #serviceAddresses: ReadonlySet<string | undefined> = new Set()
   #pods: Informer<Pod> | undefined
   #arePodsListed = false
+  #hasWaited = false
+  #hasPlanned = false
   #endpointsOf: ServiceEndpointsLookup | undefined
   /** The backends of the last plan. */
   #backends = new Map<string, Backend>()
   /** The addresses whose owners the last plan depends on. */
   readonly #checked = new Set<string>()
 
-  constructor(dependencies: InformerDependencies, onChange: () => void) {
+  constructor(defaults: Defaults, dependencies: InformerDependencies, onChange: () => void) {
     this.#dependencies = dependencies
     this.#onChange = onChange
+    this.#defaults = defaults
   }
 
   /** Call this whenever the endpoints of Services may have changed. */
@@ -95,9 +105,14 @@ export class PlaintextBackendTracker {
 
   /** Waits for the pods, if the plan needed them before they were listed. @returns whether the plan is valid */
   async settle(): Promise<boolean> {
-    if (this.#pods === undefined || this.#arePodsListed) return true
-    await this.#pods.ready
-    this.#arePodsListed = true
+    if (this.#pods === undefined || this.#hasWaited) {
+      this.#hasPlanned = true
+      return true
+    }
+    const { clock, signal } = this.#dependencies
+    // The first plan waits without a limit, because it would remove endpoints that are in use.
+    await Promise.race([this.#pods.ready, ...(this.#hasPlanned ? [sleep(clock, LIST_WAIT_MS, signal)] : [])])
+    this.#hasWaited = true
     return false
   }
 
@@ -105,14 +120,29 @@ export class PlaintextBackendTracker {
     const { isOutside = false, slices = [] } = this.#endpointsOf?.(namespacedNameOf(service)) ?? {}
     // A Service that joins the mesh retains its old pods here. The servers switch over once a meshed pod is healthy.
     if (!isOutside && !before?.endpoints.length) return undefined
-    const found = findPlaintextEndpoints(service, port, [...slices], this.#ownersOf)
-    return isOutside || found.endpoints.length > 0 ? found : undefined
+    const find = (listed: readonly EndpointSlice[]) =>
+      findPlaintextEndpoints(service, port, listed, this.#ownersOf, this.#defaults.externalRouteBackends)
+    const found = find([...slices])
+    if (this.#pods && !this.#arePodsListed) return { endpoints: [], problem: "the cluster's pods are not listed yet" }
+    if (isOutside || found.endpoints.length > 0) return found
+    if (found.problem === undefined) return undefined
+    // Only meshed pods are ready. The old pods start to terminate before the servers know that.
+    const used = new Set(before?.endpoints.map(({ Address }) => Address))
+    const lingering = find(
+      Array.from(slices, (slice) => ({
+        ...slice,
+        endpoints: (slice.endpoints ?? []).flatMap(({ addresses }) =>
+          used.has(addresses[0] ?? '') ? { addresses } : [],
+        ),
+      })),
+    )
+    return lingering.endpoints.length > 0 ? lingering : undefined
   }
 
   readonly #ownersOf = (address: string): readonly AddressOwner[] => {
     this.#checked.add(address)
     this.#pods ??= new Informer<Pod>(
-      { resource: PODS, pageSize: PODS_PER_PAGE, filter, trim, onObject: this.#onPod, onChange: () => {} },
+      { resource: PODS, pageSize: PODS_PER_PAGE, filter, trim, onObject: this.#onPod, onChange: this.#onListed },
       this.#dependencies,
     )
     const pods = [...this.#podsByAddress.get(address)].map(
@@ -128,14 +158,20 @@ export class PlaintextBackendTracker {
     ]
   }
 
+  readonly #onListed = (): void => {
+    if (this.#arePodsListed) return
+    this.#arePodsListed = true
+    this.#onChange()
+  }
+
   readonly #onPod = (now: Pod | undefined, before: Pod | undefined): void => {
     if (before) this.#index(before, 'delete')
     if (now) this.#index(now, 'add')
   }
 
   #index(pod: Pod, verb: 'add' | 'delete'): void {
-    const { podIPs = [], hostIP = '' } = pod.status ?? {}
-    this.#podsByNodeAddress[verb](hostIP, pod)
+    const { podIPs = [], hostIPs = [] } = pod.status ?? {}
+    for (const { ip } of hostIPs) this.#podsByNodeAddress[verb](ip, pod)
     for (const { ip } of podIPs) this.#podsByAddress[verb](ip, pod)
     if (podIPs.some(({ ip }) => this.#checked.has(ip))) this.#onChange()
   }
