@@ -10,6 +10,7 @@ import {
   evaluateIntentions,
   isHeadlessServiceProxy,
   isL7Protocol,
+  namedPorts,
   POD_MANAGED_BY_META_VALUE,
   SHARED_INTENTIONS_CONFIG_KEY,
   serviceSpiffeId,
@@ -26,12 +27,13 @@ export function diagnoseIntention(
 ): HopDiagnosis {
   const { source, datacenter, request } = facts.question
   const name = target.Service
+  const protocol = protocolOf(facts, service)
   const pair = `${shellQuote(source)} ${shellQuote(name)}`
   if (!('value' in isAllowed)) return diagnoseFailedQuery('intention', `whether ${source} may call ${name}`, isAllowed)
   if (!('value' in intentions)) {
     const Hint = `to see which intention applies, use a token with intentions:read on "${name}"`
     if (isAllowed.value) return workingHop('intention', `${source} may call ${name}`, { Hint })
-    if (isL7Protocol(protocolOf(facts)))
+    if (isL7Protocol(protocol))
       return unknownHop(
         'intention',
         `${source} is not allowed to call ${name} at L4; L7 permissions may allow some requests`,
@@ -83,7 +85,7 @@ export function diagnoseIntention(
     Public: {
       Rules: buildIntentionRules(trustDomain, intentions.value),
       DefaultAllow: facts.allowsWithoutIntention,
-      Protocol: protocolOf(facts),
+      Protocol: protocol,
     },
   }
   const passes = authorizeRequest(rules, serviceSpiffeId(trustDomain, datacenter, source), request)
@@ -92,8 +94,8 @@ export function diagnoseIntention(
     if (passes) return workingHop('intention', `${which} allows it`)
     return brokenHop('intention', `${which} denies it`, remedyOf(intention, source, name))
   }
-  if (!isL7Protocol(protocolOf(facts))) {
-    const text = `${which} has L7 permissions, but ${name} uses protocol ${protocolOf(facts)}`
+  if (!isL7Protocol(protocol)) {
+    const text = `${which} has L7 permissions, but ${name} uses protocol ${protocol}`
     const Hint = `set Protocol = "http" in the config entry service-defaults/${name}, or use an L4 allow intention`
     return brokenHop('intention', text, { Hint, Command: readCommand(intention) })
   }
@@ -116,8 +118,13 @@ function needsIntentionToItself({ question, caller }: CallFacts, datacenter: str
   return sidecars.some((sidecar) => sidecar.Proxy.Mode === 'transparent' && !findUpstream(sidecar, question))
 }
 
-const protocolOf = ({ chain, routed }: CallFacts): string =>
-  routed ? 'http' : (fetchedValueOr(chain, undefined)?.Protocol ?? 'tcp')
+/** The protocol of the main port. The chain shows only what config entries set, not what the port declares. */
+function protocolOf({ chain, routed }: CallFacts, { meshEndpoints }: TargetFacts['service']): string {
+  const configured = routed ? 'http' : (fetchedValueOr(chain, undefined)?.Protocol ?? 'tcp')
+  if (isL7Protocol(configured)) return configured
+  const ports = fetchedValueOr(meshEndpoints, []).flatMap(({ Service }) => namedPorts(Service))
+  return ports.find(({ Default }) => Default)?.Protocol || configured
+}
 
 const decidesByRequest = ({ Permissions, JWT }: Intention): boolean => (Permissions ?? []).length > 0 || JWT !== null
 
