@@ -140,7 +140,7 @@ export function namespaceWarnings({ policy, suggestion }: NamespaceReport): stri
   return [...new Set(warnings)]
 }
 
-function namespaceSections({ policy, suggestion: { exceptions, allowAll } }: NamespaceReport): string[] {
+function namespaceSections({ policy, suggestion: { exceptions, allowAll, lasting } }: NamespaceReport): string[] {
   const steps = [
     ...allowAll.map(
       (each) =>
@@ -156,6 +156,15 @@ function namespaceSections({ policy, suggestion: { exceptions, allowAll } }: Nam
         displayServiceName(Service),
         String(Port),
         examples(Addresses),
+      ]),
+    ),
+    ...section(
+      'Pods with a sidecar that kept using plaintext. Restart them; if they bypass their sidecar, add a port exception:',
+      ['Source', 'Destination', 'Port'],
+      lasting.map(({ Caller, Service, Port }) => [
+        displayServiceName(Caller),
+        displayServiceName(Service),
+        String(Port),
       ]),
     ),
     steps.length > 0

@@ -60,7 +60,7 @@ const REQUEST_FIELDS: Readonly<Record<string, readonly string[]>> = {
   op: ['Op', 'Operation'],
   kind: ['Entry.Kind', 'Kind'],
   id: ['PolicyID', 'RoleID', 'BindingRuleID', 'IntentionID', 'Intention.ID', 'ClusterID'],
-  name: ['Entry.Name', 'Name', 'PolicyName', 'Policy.Name', 'RoleName', 'Role.Name'],
+  name: ['Entry.Name', 'Name', 'PolicyName', 'Policy.Name', 'RoleName', 'Role.Name', 'Policy.Namespace'],
   authMethod: ['AuthMethodName', 'AuthMethod.Name', 'Auth.AuthMethod', 'BindingRule.AuthMethod'],
   source: ['Intention.SourceName', 'Exact.SourceName'],
   destination: ['Intention.DestinationName', 'Exact.DestinationName'],

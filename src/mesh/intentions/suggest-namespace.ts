@@ -20,7 +20,12 @@ export interface NamespaceSuggestion extends IntentionSuggestion {
   readonly exceptions: readonly SuggestedException[]
   /** Plaintext calls from pods that were to get a sidecar, to ports that nobody has called through the mesh. */
   readonly unexplained: readonly OutsideCaller[]
+  /** Plaintext from pods with a sidecar that lasted longer than a rollout explains. An intention does not cover it. */
+  readonly lasting: readonly OutsideCaller[]
 }
+
+/** Shorter than the interval at which Envoy reports an open connection. */
+const LASTING_MS = 20_000
 
 /** Whether the caller has a sidecar that can reach the port with mTLS, so that its next connection needs an intention. */
 const needsIntention = ({ Origin, PortServices }: OutsideCaller) => Origin === 'mesh' && Boolean(PortServices?.length)
@@ -85,6 +90,9 @@ export function suggestForNamespace(
       Port: same[0]!.Port,
       Addresses: [...new Set(same.map(({ Address }) => Address))].filter(Boolean),
     })),
+    lasting: open.filter(
+      (each) => needsIntention(each) && !byPort.has(portOf(each)) && each.LastMs - each.FirstMs > LASTING_MS,
+    ),
     unexplained: open.filter((each) => !byPort.has(portOf(each)) && !edges.some((edge) => reachesPort(edge, each))),
   }
 }

@@ -284,6 +284,7 @@ test('audit mode yields intentions only for its own namespace, and exceptions on
       { Port: 80, Origin: 'joining', PortServices: ['team_api'] },
       { Port: 81, Origin: 'joining', PortServices: ['team_admin'] },
       { Port: 443, Origin: 'outside' },
+      { Port: 5432, Origin: 'mesh', Caller: 'web', PortServices: ['team_api'], LastMs: 30_000 },
       { Port: 9100, Origin: 'mesh', Caller: 'prometheus' },
     ],
   )
@@ -293,8 +294,8 @@ test('audit mode yields intentions only for its own namespace, and exceptions on
     ['team_api', 'bank_db'],
   )
   assert.deepEqual(
-    [found.exceptions, found.unexplained].map((all) => all.map(({ Port }) => Port)),
-    [[9100], [81]],
+    [found.exceptions, found.unexplained, found.lasting].map((all) => all.map(({ Port }) => Port)),
+    [[9100], [81], [5432]],
   )
   assert.deepEqual(found.widened, [])
 })
