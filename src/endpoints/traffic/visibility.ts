@@ -83,7 +83,10 @@ export class TrafficEdgeFilter {
   /** Returns the plaintext callers of the matching services, without the names and pods that the token may not read. */
   outsideCallers(records: readonly OutsideCaller[]): OutsideCaller[] {
     return records
-      .filter(({ Service, Datacenter }) => this.canRead(Service) && this.matches(Service, Datacenter))
+      .filter(
+        ({ Service, PortServices, Datacenter }) =>
+          this.canRead(Service) && [Service, ...(PortServices ?? [])].some((name) => this.matches(name, Datacenter)),
+      )
       .map((each) => ({
         ...each,
         PortServices: (each.PortServices ?? []).filter((name) => this.canRead(name)),
