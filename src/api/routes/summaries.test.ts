@@ -4,6 +4,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { ConnectProxyConfig, HealthCheck, Node, NodeService, Upstream } from '#codec'
+import { STANDBY_CHECK_NOTES } from '#mesh'
 import { httpRequest, serveApi, twoDatacenters } from '../testing/fixture.ts'
 
 test('services and nodes are summarized for the local and a remote datacenter', async (t) => {
@@ -94,7 +95,7 @@ test('services and nodes are summarized for the local and a remote datacenter', 
   assert.deepEqual(await get('/v1/internal/summary/failing'), [])
 })
 
-test('pods have their Kubernetes names, and an unready pod counts once although its sidecar fails too', async (t) => {
+test('pods have their Kubernetes names, and an unready pod counts once, but a standby pod not at all', async (t) => {
   const all = await twoDatacenters()
   t.after(() => all.close())
   const server = await serveApi(all.dc1.endpoints)
@@ -102,17 +103,18 @@ test('pods have their Kubernetes names, and an unready pod counts once although 
   const node = 'worker-virtual'
   await all.dc1.state.write((tx) => {
     tx.putNode(Node.of({ Node: node, Address: '10.0.0.1', Meta: { 'synthetic-node': 'true' } }))
-    const register = (pod: string, Service: string, statuses: readonly [string, string]) => {
+    const register = (pod: string, Service: string, statuses: readonly [string, string], Notes = '') => {
       const Meta = { 'pod-name': pod, 'k8s-namespace': 'prod' }
       for (const [index, Status] of statuses.entries()) {
         const [suffix, Kind] = index === 0 ? ['', ''] : ['-sidecar-proxy', 'connect-proxy']
         const ID = `${pod}-id${suffix}`
         tx.putService(node, NodeService.of({ ID, Service: Service + suffix, Kind, Meta }))
-        tx.putCheck(HealthCheck.of({ Node: node, CheckID: `prod/${ID}`, ServiceID: ID, Status }))
+        tx.putCheck(HealthCheck.of({ Node: node, CheckID: `prod/${ID}`, ServiceID: ID, Status, Notes }))
       }
     }
     register('orders-1', 'prod_orders', ['critical', 'critical'])
     register('orders-2', 'prod_orders', ['critical', 'critical'])
+    register('stock-0', 'stock', ['critical', 'critical'], STANDBY_CHECK_NOTES)
     register('stock-1', 'stock', ['passing', 'critical'])
   })
   const get = async (path: string) =>
@@ -125,5 +127,5 @@ test('pods have their Kubernetes names, and an unready pod counts once although 
   const [instance] = await get('instances/stock')
   assert.deepEqual([instance.Pod, instance.IsSyntheticNode], [{ Name: 'stock-1', Namespace: 'prod' }, true])
   const [{ ServiceCount, SidecarCount, IsSyntheticNode, ChecksCritical }] = await get('nodes')
-  assert.deepEqual([ServiceCount, SidecarCount, IsSyntheticNode, ChecksCritical], [6, 3, true, 3])
+  assert.deepEqual([ServiceCount, SidecarCount, IsSyntheticNode, ChecksCritical], [8, 4, true, 3])
 })

@@ -17,6 +17,7 @@ import {
   ServiceSpecificRequest,
 } from '#codec'
 import { health, internal } from '#endpoints'
+import { STANDBY_CHECK_NOTES } from '#mesh'
 import { lazyJsonContent, lazyJsonListContent } from '../http/read-plan.ts'
 import type { Route } from '../http/route.ts'
 import { createReadHandler, type RouteContext, requireNameInPath } from './read-route.ts'
@@ -79,7 +80,7 @@ export function catalogSummaryRoutes(context: RouteContext): Route[] {
     format: 'instance summaries',
     args: (request, target) =>
       ServiceSpecificRequest.of({ ...target, ServiceName: requireNameInPath(request, 'Missing service name') }),
-    present: (reply) => lazyJsonListContent(() => reply.Nodes, summarizeInstance),
+    present: (reply) => lazyJsonListContent(() => reply.Nodes && withoutStandby(reply.Nodes), summarizeInstance),
   })
   const failing = createReadHandler(context, {
     operation: health.checksInState,
@@ -95,6 +96,11 @@ export function catalogSummaryRoutes(context: RouteContext): Route[] {
   ]
 }
 
+/** A pod that stands by for a Service is not one of its instances yet, and its critical check is no failure. */
+const isStandby = ({ Notes, CheckID }: HealthCheck): boolean => Notes === STANDBY_CHECK_NOTES && CheckID.includes('/')
+const withoutStandby = (instances: readonly CheckServiceNode[]) =>
+  instances.filter(({ Checks }) => !Checks?.some(isStandby))
+
 function summarizeServices(instances: readonly CheckServiceNode[]): readonly ServiceSummary[] {
   const services = Map.groupBy(instances, ({ Service }) => Service?.Service ?? '')
   const proxies = instances
@@ -107,10 +113,10 @@ function summarizeServices(instances: readonly CheckServiceNode[]): readonly Ser
     Kind: of[0]?.Service?.Kind ?? '',
     Tags: distinct(of.flatMap(({ Service }) => Service?.Tags ?? [])),
     ExternalSources: distinct(of.map(({ Service }) => Service?.Meta?.['external-source'] ?? '')),
-    InstanceCount: of.length,
+    InstanceCount: withoutStandby(of).length,
     ConnectedWithProxy: sidecars.has(Name),
     Calls: callsOf(sidecars.get(Name) ?? []),
-    ...countChecks(of.map(({ Checks }) => Checks)),
+    ...countChecks(withoutStandby(of).map(({ Checks }) => Checks)),
   }))
 }
 
@@ -169,14 +175,15 @@ function syntheticMark(nodeMeta: NodeInfo['Meta'] | undefined): object {
 
 /**
  * Drops a sidecar's failing checks if its service instance fails in the same way. A sidecar's check mirrors the pod's
- * readiness or aliases the instance's checks, so keeping both checks would count one failure twice.
+ * readiness or aliases the instance's checks, so keeping both checks would count one failure twice. Drops standby
+ * checks too.
  */
 function withoutRepeatedFailures(checks: readonly HealthCheck[]): readonly HealthCheck[] {
   const keyOf = ({ Node, Status }: HealthCheck, id: string) => JSON.stringify([Node, id, Status])
   const failing = checks.filter(({ Status, ServiceID }) => Status !== 'passing' && ServiceID !== '')
   if (failing.length === 0) return checks
   const repeated = new Set(failing.map((check) => keyOf(check, check.ServiceID + SIDECAR_SUFFIX)))
-  return checks.filter((check) => !repeated.has(keyOf(check, check.ServiceID)))
+  return checks.filter((check) => !isStandby(check) && !repeated.has(keyOf(check, check.ServiceID)))
 }
 
 /** Lists the services with critical checks and the nodes with critical node checks, most failures first. */

@@ -20,6 +20,7 @@ import {
   POD_MANAGED_BY_META_VALUE,
   POD_UID_META_KEY,
   SHARED_INTENTIONS_CONFIG_KEY,
+  STANDBY_CHECK_NOTES,
   STANDBY_CONFIG_KEY,
   TERMINATING_CHECK_NOTES,
   TERMINATING_CONFIG_KEY,
@@ -272,7 +273,7 @@ function envoyConfigOf({ pod, options, index }: Instance): object {
 
 function registration(
   service: { readonly ID: string; readonly Service: string; readonly [field: string]: unknown },
-  { pod, options, shortName, service: found, problem, host, hasQualifiedNames }: Instance,
+  { pod, options, shortName, service: found, problem, standbyRoutes, host, hasQualifiedNames }: Instance,
 ): CatalogRegistration {
   const { metadata, status } = pod
   const namespace = metadata.namespace ?? ''
@@ -311,6 +312,7 @@ function registration(
       Output:
         problem === undefined ? 'Kubernetes health checks passing' : `Pod "${namespace}/${metadata.name}" ${problem}`,
       ...(problem === TERMINATING_PROBLEM && { Notes: TERMINATING_CHECK_NOTES }),
+      ...(standbyRoutes && { Notes: STANDBY_CHECK_NOTES }),
       ...(problem === JOINING_PROBLEM && { Notes: JOINING_CHECK_NOTES }),
       ServiceID: service.ID,
     },
