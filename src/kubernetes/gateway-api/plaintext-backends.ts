@@ -2,7 +2,7 @@
  * Finds the endpoints at which a route reaches a Service without sidecars. No I/O.
  *
  * Proxies dial these endpoints instead of the ClusterIP, because kube-proxy could pick a pod that has just joined the
- * mesh. Every address is checked against the cluster's pods, because whoever writes an EndpointSlice could otherwise
+ * mesh. Every address is checked against the cluster's pods, because the author of an EndpointSlice could otherwise
  * point a shared gateway at another namespace (CVE-2021-25740).
  */
 import { isIP, SocketAddress } from 'node:net'
