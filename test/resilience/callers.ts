@@ -48,7 +48,7 @@ export class Caller {
   readonly routes: readonly Route[]
   readonly #address: string
 
-  private constructor(address: string, routes: readonly Route[]) {
+  constructor(address: string, routes: readonly Route[]) {
     this.#address = address
     this.routes = routes
   }

@@ -6,6 +6,8 @@ import assert from 'node:assert/strict'
 import { after, before, test } from 'node:test'
 import { seededRandom, shuffled } from '#base'
 import { Clusters } from '../kube/clusters.ts'
+import { removeShop } from './adoption/shop.ts'
+import { ADOPTION_SETTINGS, adopt } from './adoption/story.ts'
 import { EVENTS, SECRET_EVENTS, SHORT_EVENTS } from './events.ts'
 import { Experiment } from './experiment.ts'
 import { Federation } from './federation.ts'
@@ -15,37 +17,54 @@ import { type Outcome, tableOf } from './outcome.ts'
 /** Longer than the waits of an event, so that two events never overlap. */
 const LIMIT = { timeout: 1_800_000 }
 
+/** This event has its own application. It runs first, because two cores have no room for both workloads. */
+const ADOPTION = 'adoption'
+
 const available = options.secret ? { ...EVENTS, ...SECRET_EVENTS } : EVENTS
-const all = Object.keys(available)
+const all = [...Object.keys(available), ADOPTION]
 const usual = options.secret
   ? Object.keys(SECRET_EVENTS)
   : shuffled(options.short ? SHORT_EVENTS : all, seededRandom(options.seed))
 const names = options.events.length > 0 ? options.events : usual
-const events = names.map((name) => ({
-  name,
-  event: available[name] ?? assert.fail(`unknown event "${name}": the events are ${all.join(', ')}`),
-}))
+const hasAdoption = names.includes(ADOPTION)
+const events = names
+  .filter((name) => name !== ADOPTION)
+  .map((name) => ({
+    name,
+    event: available[name] ?? assert.fail(`unknown event "${name}": the events are ${all.join(', ')}`),
+  }))
 
 const outcomes = new Map<string, Outcome>()
 let clusters: Clusters | undefined
-let experiment: Experiment
+let federation: Federation
+let started: Promise<Experiment> | undefined
+let experiment: Experiment | undefined
 
-before(async () => {
+before(() => {
   clusters = new Clusters({ isReused: options.reuse })
-  const federation = new Federation(clusters)
-  if (!options.reuse) federation.install()
-  await federation.deploy()
-  experiment = await Experiment.start(federation)
+  federation = new Federation(clusters)
+  if (!options.reuse) federation.install(hasAdoption ? ADOPTION_SETTINGS : [])
 }, LIMIT)
 
 after(async () => {
-  process.stdout.write(`\n${tableOf(all.flatMap((name) => outcomes.get(name) ?? []))}\n\n`)
+  if (outcomes.size > 0) process.stdout.write(`\n${tableOf(all.flatMap((name) => outcomes.get(name) ?? []))}\n\n`)
   clusters?.end()
   await experiment?.stop()
 })
 
+async function startExperiment(): Promise<Experiment> {
+  if (hasAdoption || options.reuse) removeShop(federation)
+  await federation.deploy()
+  return Experiment.start(federation)
+}
+
+if (hasAdoption)
+  test(`${ADOPTION}: A running application joins the mesh, and is released and moved`, LIMIT, () => adopt(federation))
+
 for (const { name, event } of events) {
   test(`${name}: ${event.title}`, LIMIT, async (t) => {
+    started ??= startExperiment()
+    experiment = await started
     // With its own generator, an event makes the same choices when it runs alone.
     const outcome = await experiment.run(event, seededRandom(options.seed + all.indexOf(name)))
     outcomes.set(name, outcome)

@@ -22,6 +22,7 @@ export interface Pod {
   /** The chart's component, or the workload's name. */
   readonly role: string | undefined
   readonly restarts: number
+  readonly hasSidecar: boolean
 }
 
 /** The fields of Pods, Deployments, StatefulSets and custom resources that the suite reads. */
@@ -32,7 +33,7 @@ interface Item {
     deletionTimestamp?: string
     labels?: Record<string, string>
   }
-  spec: { nodeName?: string; replicas?: number }
+  spec: { nodeName?: string; replicas?: number; initContainers?: { name: string }[] }
   status?: Partial<Record<'observedGeneration' | 'replicas' | 'updatedReplicas' | 'readyReplicas', number>> & {
     conditions?: { type: string; status: string; observedGeneration?: number }[]
     containerStatuses?: { restartCount: number }[]
@@ -44,7 +45,7 @@ function isSettled({ kind, metadata, spec, status = {} }: Item): boolean {
   if (metadata.deletionTimestamp) return false
   if (spec.replicas !== undefined) {
     const counts = [status.replicas, status.updatedReplicas, status.readyReplicas]
-    return status.observedGeneration === metadata.generation && counts.every((count) => count === spec.replicas)
+    return status.observedGeneration === metadata.generation && counts.every((count = 0) => count === spec.replicas)
   }
   const condition = status.conditions?.find(({ type }) => type === (kind === 'Pod' ? 'Ready' : 'Synced'))
   return condition?.status === 'True' && (condition.observedGeneration ?? metadata.generation) === metadata.generation
@@ -53,7 +54,17 @@ function isSettled({ kind, metadata, spec, status = {} }: Item): boolean {
 function podOf(context: Context, { metadata: { name, namespace, uid, labels }, spec, status }: Item): Pod {
   const containers = [...(status?.initContainerStatuses ?? []), ...(status?.containerStatuses ?? [])]
   const restarts = containers.reduce((sum, { restartCount }) => sum + restartCount, 0)
-  return { context, namespace, name, uid, node: spec.nodeName, role: labels?.component ?? labels?.app, restarts }
+  const hasSidecar = spec.initContainers?.some((each) => each.name === 'envoy-sidecar') ?? false
+  return {
+    context,
+    namespace,
+    name,
+    uid,
+    node: spec.nodeName,
+    role: labels?.component ?? labels?.app,
+    restarts,
+    hasSidecar,
+  }
 }
 
 /** Both clusters, with Hanse and the workload. */
@@ -68,14 +79,15 @@ export class Federation {
     this.primary = new Installation(clusters, 'dc1')
   }
 
-  /** Installs Hanse with the values that the production checklist recommends. */
-  install(): void {
+  /** Installs Hanse with the values that the production checklist recommends, and with further `name=value` settings. */
+  install(settings: readonly string[]): void {
     const checklist = readFileSync(new URL('../../docs/production.md', import.meta.url), 'utf8')
     const values = /## Recommended values.*?```yaml\n(.*?)```/s.exec(checklist)?.[1]
     assert.ok(values, 'docs/production.md has no recommended values')
     this.clusters.write('values.yaml', values)
-    const size = options.short ? '-set server.replicas=1 -set meshGateway.replicas=1' : ''
-    const flags = `-primary-values values.yaml -secondary-values values.yaml -invite=${!options.secret} ${size}`
+    const size = options.short ? ['server.replicas=1', 'meshGateway.replicas=1'] : []
+    const set = [...size, ...settings].map((setting) => `-set ${setting}`).join(' ')
+    const flags = `-primary-values values.yaml -secondary-values values.yaml -invite=${!options.secret} ${set}`
     this.clusters.sh(`hanse k8s federate -primary-context dc1 -secondary-context dc2 -defaults 0.3 ${flags}`)
   }
 
@@ -110,10 +122,10 @@ export class Federation {
   }
 
   /** Waits until all rollouts are complete, all pods are ready or gone, and all custom resources are synced. */
-  async settle(): Promise<void> {
+  async settle(timeoutMs = SETTLE_MS): Promise<void> {
     const pods: Pod[] = []
     for (const context of CONTEXTS) {
-      const kinds = `deployments,statefulsets,pods${context === 'dc1' ? `,${ENTRY_KINDS}` : ''}`
+      const kinds = `deployments,statefulsets,pods,${ENTRY_KINDS}`
       const attempt = () => {
         const { items }: { items: Item[] } = JSON.parse(this.kubectl(context, `get ${kinds} --all-namespaces -o json`))
         const waiting = items.filter((item) => !isSettled(item))
@@ -121,7 +133,7 @@ export class Federation {
         if (waiting.length > 0) throw new Error(names.join(', '))
         pods.push(...items.filter(({ kind }) => kind === 'Pod').map((item) => podOf(context, item)))
       }
-      await eventually(`${context} has settled`, attempt, { timeoutMs: SETTLE_MS, pollMs: 1_500 })
+      await eventually(`${context} has settled`, attempt, { timeoutMs, pollMs: 1_500 })
     }
     this.pods = pods
   }

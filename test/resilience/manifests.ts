@@ -21,7 +21,10 @@ export const UPSTREAM_PORTS = { dc1: 5001, dc2: 5002 } as const
 
 const HOSTNAME = 'kubernetes.io/hostname'
 const FOLDER = join(import.meta.dirname, 'pods')
-const FILES = Object.fromEntries(readdirSync(FOLDER).map((name) => [name, readFileSync(join(FOLDER, name), 'utf8')]))
+/** The pods' programs, by file name. */
+export const FILES = Object.fromEntries(
+  readdirSync(FOLDER).map((name) => [name, readFileSync(join(FOLDER, name), 'utf8')]),
+)
 /** The name changes with the programs, so that a reused installation restarts its pods after an edit. */
 const PROGRAMS = `programs-${createHash('sha256').update(JSON.stringify(FILES)).digest('hex').slice(0, 8)}`
 

@@ -10,7 +10,7 @@ import { HANG_MS, type Incident, type Report } from './pods/protocol.ts'
 export const timeOf = (ms: number): string => new Date(ms).toISOString().slice(11, 23)
 
 /** Describes incidents, with one line for those that differ only in time. */
-function describe(what: string, incidents: readonly Incident[]): string[] {
+export function describe(what: string, incidents: readonly Incident[]): string[] {
   const sorted = incidents.toSorted((one, other) => one.atMs - other.atMs)
   const groups = Map.groupBy(
     sorted,

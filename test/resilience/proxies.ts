@@ -10,6 +10,9 @@ import type { Federation } from './federation.ts'
  */
 const REMOVABLE = /guest|extra|dc3|lane:\d+:\*\//
 
+/** These filter chains close each connection at once, so they have none to drain. */
+const CLOSING = / (denied|refused)\b/
+
 /** Prints a line of JSON for each Envoy of a node. One `kubectl exec` per pod would cost more CPU than the load. */
 const READ_ENVOYS = `for pid in $(pgrep -x envoy); do
   admin() { nsenter --target $pid --net curl --silent --fail --max-time 20 --noproxy '*' "http://127.0.0.1:19000/$1" | tr -d ' \\n'; }
@@ -72,8 +75,8 @@ function stateOf([, { stats }, { configs = [] }]: Line): EnvoyState {
 /** Reads the admin interface of every Envoy, except the sidecar of `guest`, which loses its upstreams at each deny. */
 export function readProxies({ clusters, pods }: Federation): Proxies {
   clusters.write('envoys.sh', READ_ENVOYS)
-  const wanted = pods.filter(({ namespace, role }) =>
-    namespace === 'mesh' ? role !== 'guest' : role === 'mesh-gateway',
+  const wanted = pods.filter(({ namespace, role, hasSidecar }) =>
+    namespace === 'mesh' || hasSidecar ? role !== 'guest' : role === 'mesh-gateway',
   )
   const proxies = new Map<string, EnvoyState>()
   for (const [node = '', ofNode] of Map.groupBy(wanted, (pod) => pod.node)) {
@@ -87,14 +90,23 @@ export function readProxies({ clusters, pods }: Federation): Proxies {
   return proxies
 }
 
+/** Whether an event makes a filter chain of this pod unnecessary. */
+export type IsRemovable = (chain: { pod: string; key: string; config: string }) => boolean
+
 /** Describes the listeners and filter chains that started to drain, although their connections should stay open. */
-export function drainsBetween(before: Proxies, after: Proxies): string[] {
+export function drainsBetween(
+  before: Proxies,
+  after: Proxies,
+  isRemovable: IsRemovable = ({ config }) => REMOVABLE.test(config),
+): string[] {
   return [...after].flatMap(([pod, now]) => {
     const old = before.get(pod)
     if (!old) return []
     // The gauges also fall, when an earlier drain ends, so compare the configurations too.
     const replaced = [...old.chains].filter(([key, config]) => now.chains.get(key) !== config)
-    const needed = replaced.filter(([key, config]) => now.chains.has(key) || !REMOVABLE.test(config))
+    const needed = replaced
+      .filter(([key]) => !CLOSING.test(key))
+      .filter(([key, config]) => now.chains.has(key) || !isRemovable({ pod, key, config }))
     const drains = needed.map(([key]) => `${pod} drains the filter chain ${key}`)
     const unexplained = now.drainingChains - old.drainingChains - replaced.length
     if (unexplained > 0) drains.push(`${pod} drains ${unexplained} filter chains that existed or changed briefly`)

@@ -15,6 +15,7 @@ import {
   type Path,
   type Report,
 } from './protocol.ts'
+import { scrape } from './scrape.ts'
 
 /** Calls start at a fixed rate, so that a caller that hangs counts as many failures as one that fails fast. */
 const CALL_INTERVAL_MS = 1_000
@@ -87,7 +88,7 @@ async function holdOne(path: Path, kind: ConnectionKind): Promise<string> {
 /** Makes one call of each kind. The jitter lets calls hit gaps that are shorter than the interval. */
 async function callSoon(path: Path): Promise<void> {
   await delay(Math.random() * CALL_INTERVAL_MS)
-  for (const kind of path.calls) void record(path, kind, call(path, kind))
+  for (const kind of path.calls) void record(path, kind, path.isScrape ? scrape(path) : call(path, kind))
 }
 
 const commands = {
