@@ -17,7 +17,8 @@ import { Installation } from './installation.ts'
 const pathOf = (name: string): string => fileURLToPath(new URL(`../../${name}`, import.meta.url))
 
 const STATUS_INTERRUPTED = 130
-const CREATE_SHOP = 'for dc in dc1 dc2; do\n  kubectl create namespace shop'
+const IN_BOTH = 'for dc in dc1 dc2; do'
+const isFromApi = (text: string): boolean => /^hello from api-\S+\n$/.test(text)
 
 let clusters: Clusters
 let dc1: Installation
@@ -62,7 +63,7 @@ async function assertFrontendCallsApi(): Promise<void> {
   const read = dc1.consulAsManager('config read -kind service-intentions -name shop_api')
   assert.match(clusters.sh(read), /"Name": "shop_frontend"/)
   const call = command('kubectl exec deployment/frontend')
-  await clusters.until('frontend calls api', call, (text) => text === 'hello from dc2\n')
+  await clusters.until('frontend calls api', call, isFromApi)
 }
 
 async function timed(t: TestContext, what: string, run: () => unknown): Promise<void> {
@@ -95,28 +96,78 @@ test('two clusters are federated by one command, which resumes after an interrup
   }
 })
 
-test('a pod calls a service of the other cluster by its name, until an intention stops it', async (t) => {
-  clusters.sh(`set -e\n${command(CREATE_SHOP)}`)
-  write('api.yaml', /^kind: Deployment\nmetadata:\n {2}name: api$/m)
-  write('frontend.yaml', /^kind: Deployment\nmetadata:\n {2}name: frontend$/m)
-  write('intentions.yaml', /^kind: ServiceIntentions$/m)
-  clusters.sh(command('kubectl apply --context dc2 --filename api.yaml'))
-  clusters.sh(command('kubectl apply --context dc1 --filename frontend.yaml'))
-  const call = command('kubectl exec deployment/frontend')
-  await timed(t, 'from the first manifest to an answer', () =>
-    clusters.until('the call is answered', call, (text) => text === 'hello from dc2\n'),
-  )
-  clusters.sh(
-    'sed -i "s/action: allow/action: deny/" intentions.yaml; kubectl apply --context dc1 --filename intentions.yaml',
-  )
-  await clusters.until('the call is refused', `! ${call}`)
-  for (const [context, file] of [
-    ['dc1', 'frontend.yaml'],
-    ['dc1', 'intentions.yaml'],
-    ['dc2', 'api.yaml'],
-  ]) {
-    clusters.sh(`kubectl delete --context ${context} --filename ${file} --grace-period 1`)
+test('a running application joins the mesh, is released and moves to the other cluster, and no call fails', async () => {
+  const run = (...beginnings: string[]) =>
+    beginnings.map((each) => clusters.sh(`set -eo pipefail\n${command(each)}`)).join('')
+  const responds = (pod: string) => clusters.until(`${pod} responds`, `tail -n 3 responses | grep ${pod}`)
+  write('frontend.yaml', /^kind: Deployment\nmetadata: \{ name: frontend,/m)
+  write('api.yaml', /^kind: Deployment\nmetadata: \{ name: api-blue,/m)
+  write('canary.yaml', /^kind: ServiceSplitter$/m)
+  write('failover.yaml', /^ {2}failover:$/m)
+  run(`${IN_BOTH} kubectl create`, 'kubectl apply --context dc1 --filename frontend.yaml')
+  const loop = clusters.sh(`(${command('while sleep 1')}) > responses 2>&1 & echo $!`)
+  try {
+    await responds('api-blue')
+    assert.match(run('hanse k8s check -context dc1 -preview shop'), /^WARNING +Service shop\/frontend: /m)
+    run(
+      `${IN_BOTH} kubectl label`,
+      'kubectl rollout restart deployment --context',
+      'kubectl rollout status deployment --context',
+    )
+    await clusters.until('the calls are shown', command('hanse traffic -context dc1 -edges'), (text) =>
+      /shop\/frontend.*shop\/api/.test(text),
+    )
+    await clusters.until(
+      'the suggestion is complete',
+      command('hanse intention suggest -context dc1 -namespace shop > mesh.yaml'),
+    )
+    assert.deepEqual(
+      clusters
+        .sh('cat mesh.yaml')
+        .match(/(?<=^kind: ).*/gm)
+        ?.sort(),
+      ['PortException', 'ServiceIntentions'],
+    )
+    run(`${IN_BOTH}\n  kubectl apply --filename mesh.yaml`)
+    const uncovered =
+      'kubectl exec deployment/api-blue --context dc1 --namespace shop --container api -- wget -qO- http://frontend'
+    await clusters.until('a call without an intention is refused', `! ${uncovered} 2>&1`, (text) =>
+      text.includes('wget: '),
+    )
+
+    run(
+      "sed 's/blue",
+      'kubectl rollout status deployment/api-green --context dc1',
+      'kubectl apply --context dc1 --filename canary.yaml',
+    )
+    await responds('api-green')
+    run('kubectl set selector', 'kubectl delete --context dc1 --filename canary.yaml')
+
+    run(
+      `${IN_BOTH} kubectl apply --filename failover.yaml`,
+      'sed s/blue',
+      'kubectl rollout status deployment/api-green --context dc2',
+    )
+    const remote = await clusters.until('dc2 responds', command('kubectl exec deployment/frontend'), isFromApi)
+    run('kubectl delete deployment api-blue')
+    await responds(remote.replace('hello from', '').trim())
+  } finally {
+    clusters.sh(`kill ${loop}`)
   }
+  assert.match(clusters.sh("sed -n '/^hello/,$p' responses"), /^(hello from api-\S+\n)+$/)
+  for (const context of ['dc2', 'dc1']) {
+    clusters.sh(`kubectl delete --context ${context} --filename mesh.yaml --filename failover.yaml`)
+    clusters.sh(`kubectl delete --context ${context} --namespace shop deployments,services,pods --all --grace-period 1`)
+  }
+})
+
+test('a grant is added and removed, and the API server accepts the example of a port exception', () => {
+  for (const flag of ['-add', '-remove']) {
+    const grant = command(`hanse federation grant -dc dc2 ${flag}`).replace('hanse ', '')
+    assert.match(clusters.sh(dc1.consulAsManager(grant)), /shop_/)
+  }
+  write('exception.yaml', /^kind: PortException$/m)
+  clusters.sh('kubectl apply --context dc1 --dry-run=server --filename exception.yaml')
 })
 
 test('a release is uninstalled, with or without its data', async (t) => {
@@ -154,7 +205,8 @@ test('the primary is installed by hand, and reuses the data of an earlier instal
   // This data lists dc2 as invited, so dc2 could not join with the federation secret below.
   clusters.clean(['dc1'])
   // Cleaning also deleted the quick start's namespace, which later examples use.
-  clusters.sh(`set -e\n${command(CREATE_SHOP).replace('dc1 dc2', 'dc1')}`)
+  clusters.sh('kubectl create namespace shop --context dc1')
+  clusters.sh('kubectl label namespace shop consul.hashicorp.com/connect-inject=true --context dc1')
   await install()
   clusters.sh(dc1.consulAsManager('kv put kept before'))
 })
@@ -237,15 +289,16 @@ test('ingress and terminating gateways carry traffic into and out of the mesh', 
     clusters.sh(command('helm upgrade --reuse-values --values'))
     clusters.sh(command('kubectl apply --context dc1 --filename ingress.yaml'))
     clusters.sh(command('kubectl apply --context dc1 --filename legacy.yaml'))
-    await clusters.until(
-      'a call gets in',
-      command('curl http://$(kubectl get service'),
-      (text) => text === 'hello from dc2\n',
-    )
+    await clusters.until('a call gets in', command('curl http://$(kubectl get service'), isFromApi)
     const call = `kubectl exec deployment/frontend --context dc1 --namespace shop --container frontend -- timeout 5 wget -qO- http://${outside}`
     await clusters.until('a call gets out', call, (text) => text === 'outside in dc1')
   })
   await assertFrontendCallsApi()
+})
+
+test('with defaults 0.2, admission warns of a Service that would rename running pods', () => {
+  const expose = 'kubectl expose deployment api-blue --port 8080 --context dc2 --namespace shop --dry-run=server 2>&1'
+  assert.match(clusters.sh(expose), /^Warning: .*changes the identity/m)
 })
 
 test('a Gateway and an HTTPRoute expose a service', async (t) => {
@@ -254,8 +307,7 @@ test('a Gateway and an HTTPRoute expose a service', async (t) => {
   await timed(t, 'a Gateway answers', async () => {
     clusters.sh(command('helm upgrade --reuse-values --set'))
     clusters.sh(command('kubectl apply --context dc1 --filename edge.yaml'))
-    const answered = (text: string) => text === 'hello from dc2\n'
-    await clusters.until('a call gets in', command('curl http://$(kubectl get gateway'), answered)
+    await clusters.until('a call gets in', command('curl http://$(kubectl get gateway'), isFromApi)
   })
   write('api-shift.yaml', /^ {2}name: api-shift$/m)
   clusters.sh('kubectl apply --context dc1 --dry-run=server --filename api-shift.yaml')
