@@ -12,6 +12,7 @@ import {
   type checkIntention,
   evaluateIntentions,
   hasFixedIdentity,
+  IDENTITY_SCOPE_CONFIG_KEY,
   type IntentionDecision,
   intentionsForHeadlessService,
   intentionsForPodPort,
@@ -93,6 +94,7 @@ const decidingFieldsOf = (proxy: NodeService) => [
   sidecarPodNamespace(proxy),
   applicationPortsOf({ proxy }),
   hasFixedIdentity(proxy),
+  String(proxy.Proxy.Config?.[IDENTITY_SCOPE_CONFIG_KEY]),
   isHeadlessServiceProxy(proxy),
 ]
 

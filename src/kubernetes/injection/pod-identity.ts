@@ -40,6 +40,9 @@ export interface PodIdentity {
 const ownerOf = ({ metadata }: OwnedPod) => metadata.ownerReferences?.find(({ controller }) => controller)
 const withoutSuffix = (name: string, suffix: string) => (name.endsWith(suffix) ? name.slice(0, -suffix.length) : name)
 
+/** Whether a pod's kind of workload is rolled out as variants. */
+export const hasVariants = (pod: OwnedPod): boolean => KINDS_WITH_VARIANTS.includes(ownerOf(pod)?.kind ?? '')
+
 /** The name of a pod's ServiceAccount. */
 export const serviceAccountNameOf = ({ spec }: InjectablePod): string => spec.serviceAccountName || 'default'
 
@@ -74,7 +77,7 @@ export function derivePodIdentity(pod: OwnedPod, accountService = ''): PodIdenti
   const account = accountService || serviceAccountNameOf(pod)
   if (account !== 'default') return { name: sanitizeServiceName(account), source: 'ServiceAccount' }
   const workload = sanitizeServiceName(workloadNameOf(pod))
-  if (!KINDS_WITH_VARIANTS.includes(ownerOf(pod)?.kind ?? '')) return { name: workload, source: 'workload' }
+  if (!hasVariants(pod)) return { name: workload, source: 'workload' }
   const versions = VERSION_LABELS.map((key) => `-${sanitizeServiceName(pod.metadata.labels?.[key] ?? '')}`)
   const name = versions.reduce(withoutSuffix, workload.replace(VARIANT_SUFFIX, ''))
   return { name: sanitizeServiceName(name), source: 'workload' }

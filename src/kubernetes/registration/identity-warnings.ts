@@ -63,7 +63,7 @@ function identityWarnings(
   return Array.from(
     Map.groupBy(changes, (change) => change),
     ([change, { length }]) =>
-      `this changes the identity of ${length} running ${length === 1 ? 'pod' : 'pods'} ${change}: update their intentions, or set the pod annotation consul.hashicorp.com/connect-service`,
+      `this changes the identity of ${length} running ${length === 1 ? 'pod' : 'pods'} ${change}. Denies of the old name will apply to the new one, allows will not: update them, or set the pod annotation consul.hashicorp.com/connect-service`,
   ).slice(0, MAX_WARNINGS)
 }
 

@@ -56,17 +56,35 @@ test('no Service, label or annotation changes a recorded identity', () => {
   assert.deepEqual(cluster.sidecarTexts('a/shop-1'), ['a_shop:8080'])
 })
 
+test("a Service with the identity's name confines its allows to its own ports, unless those are for metrics", () => {
+  const cluster = newCluster().put(fixedPod('a/db-1', 'shop'), testService('a/db', [{ port: 5432 }]))
+  const shared = () => [
+    cluster.sidecars('a/db-1')[0]?.proxy.Config['identity_scope'],
+    cluster.published.get('a/db')?.[0]?.SharesIntentionsWith,
+  ]
+  assert.deepEqual(shared(), ['pod', ['a_shop']])
+  cluster.put(testService('a/shop', [{ name: 'http-metrics', port: 9100 }]))
+  assert.deepEqual(shared(), ['fallback', ['a_shop']])
+  cluster.put(testService('a/shop'))
+  assert.deepEqual(shared(), ['service', null])
+})
+
 test('a canary stands by for the other Services of its Argo or Flagger rollout', () => {
   const revision = (hash: string) => ({ app: 'shop', 'rollouts-pod-template-hash': hash })
   for (const [stable, labels] of [
     [revision('1'), revision('2')],
     [{ app: 'shop-primary' }, { app: 'shop' }],
   ] as const) {
-    const cluster = newCluster().put(fixedPod('a/new', 'next', { labels }), selecting('a/next', labels))
+    const cluster = newCluster().put(
+      fixedPod('a/new', 'next', { labels, owner: { kind: 'ReplicaSet', name: 'shop' } }),
+      selecting('a/next', labels),
+    )
     cluster.sync()
     cluster.put(selecting('a/live', stable), selecting('b/live', stable))
     assert.deepEqual(cluster.sidecarTexts('a/new'), ['a_next:8080', 'a_live:8080 critical'])
     assert.deepEqual(cluster.published.get('a/next')?.[0]?.SharesIntentionsWith, ['a_live'])
+    cluster.put(fixedPod('a/db-0', 'next', { labels, owner: { kind: 'StatefulSet', name: 'db' } }))
+    assert.deepEqual(cluster.sidecarTexts('a/db-0'), ['a_next:8080'])
     cluster.deleteService('a/live')
     assert.deepEqual(cluster.sidecarTexts('a/new'), ['a_next:8080'])
   }

@@ -11,6 +11,7 @@ import {
   EXCLUDED_PORTS_CONFIG_KEY,
   FIXED_IDENTITY_CONFIG_KEY,
   HEADLESS_SERVICE_CONFIG_KEY,
+  IDENTITY_SCOPE_CONFIG_KEY,
   JOINING_CHECK_NOTES,
   KEEP_HTTP_VERSION_CONFIG_KEY,
   keepsHttpVersion,
@@ -42,6 +43,7 @@ import {
 } from './pod-plan.ts'
 import { isHeadless, ServiceIndex } from './service-index.ts'
 import { declaredContainerPorts, namespaceScopedPortName } from './service-ports.ts'
+import { identityScopeOf } from './shared-intentions.ts'
 import type { MeshPod, TrimmedKubeService } from './trimmed-objects.ts'
 
 export type { TrimmedKubeService }
@@ -163,7 +165,9 @@ function proxyOf(instance: Instance, additional: readonly Instance[], context: R
     ...(keptVersions.length > 0 && { [KEEP_HTTP_VERSION_CONFIG_KEY]: keptVersions.map(({ target }) => target) }),
     ...(usesPodIP ? {} : { [LOCAL_FALLBACK_ADDRESS_CONFIG_KEY]: podIP }),
     ...(isFixed ? { [SHARED_INTENTIONS_CONFIG_KEY]: true } : {}),
-    ...(isFixed && !instance.isAdditional ? { [FIXED_IDENTITY_CONFIG_KEY]: true } : {}),
+    ...(isFixed && !instance.isAdditional
+      ? { [FIXED_IDENTITY_CONFIG_KEY]: true, [IDENTITY_SCOPE_CONFIG_KEY]: identityScopeOf(instance) }
+      : {}),
     ...(instance.standbyRoutes ? { [STANDBY_CONFIG_KEY]: true } : {}),
     ...(excluded === '' ? {} : { [EXCLUDED_PORTS_CONFIG_KEY]: excluded }),
     ...(isOfHeadless ? { [HEADLESS_SERVICE_CONFIG_KEY]: true } : {}),

@@ -12,6 +12,7 @@ import { isPodReady } from '../api/resources.ts'
 import { kubernetesError } from '../errors.ts'
 import { AnnotationReader, INJECTED_METADATA_KEYS, INJECTED_STATUS } from '../injection/annotations.ts'
 import type { InjectionSettings } from '../injection/injection-settings.ts'
+import { hasVariants } from '../injection/pod-identity.ts'
 import { type PodMeshOptions, resolvePodMeshOptions } from '../injection/pod-options.ts'
 import { createServiceNameAuthorizer, type ServiceNameAuthorizer } from './pod-authorization.ts'
 import { chooseClientOnlyServiceName, choosePrimaryService, defaultFlatServiceName } from './pod-names.ts'
@@ -307,7 +308,7 @@ const standsBy = (name: string): string =>
 
 /** The Services that select other revisions of the pod's workload. Their intentions apply to a canary too. */
 function otherServicesOfRollout({ pod, options, services, selecting, rules }: Planning, names: readonly string[]) {
-  if (options.identity === undefined) return []
+  if (options.identity === undefined || !hasVariants(pod)) return []
   const own = new Set(services.selecting(pod).map(({ service }) => service))
   const related = selecting.slice(0, MAX_SERVICES_PER_POD).flatMap(({ service }) => services.ofSameRollout(service))
   return [...new Set(related)]

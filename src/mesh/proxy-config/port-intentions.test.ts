@@ -7,7 +7,7 @@ import { isWildcardName, seededRandom } from '#base'
 import { ConnectProxyConfig, Intention, IntentionPermission, JwtRequirement, NodeService } from '#codec'
 import { intentionPrecedence } from '../entries/intentions.ts'
 import { evaluateIntentions } from '../intentions/view.ts'
-import { FIXED_IDENTITY_CONFIG_KEY } from '../pod-registration.ts'
+import { FIXED_IDENTITY_CONFIG_KEY, IDENTITY_SCOPE_CONFIG_KEY } from '../pod-registration.ts'
 import { buildIntentionRules, MIGRATION_ALIAS_DESCRIPTION } from './intention-rules.ts'
 import { intentionsForHeadlessService, intentionsForPodPort, type PodService } from './port-intentions.ts'
 
@@ -100,9 +100,12 @@ test('the enforced intentions decide as the rule does, for any intentions', () =
   }
 })
 
-const asIdentity = (own: PodService): PodService => ({
+const asIdentity = (own: PodService, scope = 'pod'): PodService => ({
   ...own,
-  proxy: { ...own.proxy, Proxy: { ...own.proxy.Proxy, Config: { [FIXED_IDENTITY_CONFIG_KEY]: true } } },
+  proxy: {
+    ...own.proxy,
+    Proxy: { ...own.proxy.Proxy, Config: { [FIXED_IDENTITY_CONFIG_KEY]: true, [IDENTITY_SCOPE_CONFIG_KEY]: scope } },
+  },
 })
 
 /** The effects for three callers on a pod with a fixed identity. */
@@ -138,10 +141,17 @@ test('only a Service without intentions takes the allows of the identity and of 
   assert.equal(effects(service('a_v2', [intention('a_job', 'a_v2', 'allow')]), identity, sibling), 'deny allow deny')
 })
 
-test("on another port, only a deny by name outranks a Service's own intentions", () => {
-  const identity = asIdentity(service('a_id', [intention('a_job', 'a_id', 'deny'), intention('*', 'a_id', 'deny')]))
-  const metrics = service('a_metrics', [intention('a_*', 'a_metrics', 'allow'), intention('*', '*', 'allow')], 9100)
-  assert.equal(effects(metrics, identity), 'allow deny deny')
+test("the identity's scope decides what applies on another port, but a deny by name always does", () => {
+  const rules = [
+    intention('a_job', 'a_id', 'deny'),
+    intention('b_web', 'a_id', 'allow'),
+    intention('*', 'a_id', 'deny'),
+  ]
+  const inScopes = (own: PodService) =>
+    ['pod', 'service', 'fallback'].map((scope) => effects(own, asIdentity(service('a_id', rules), scope)))
+  assert.deepEqual(inScopes(service('a_db', [], 5432)), ['deny deny allow', 'deny deny deny', 'deny deny allow'])
+  const open = service('a_db', [intention('a_*', 'a_db', 'allow')], 5432)
+  assert.deepEqual(inScopes(open), ['deny deny deny', 'allow deny deny', 'allow deny deny'])
 })
 
 test('an inherited allow stays a rule of its own under a wildcard, so that its caller has a lane', () => {

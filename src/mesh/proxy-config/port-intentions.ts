@@ -14,7 +14,12 @@ import { intentionPrecedence } from '../entries/intentions.ts'
 import { targetsOutboundListeners } from '../extensions/parse-extension.ts'
 import { compareIntentionPrecedence, pickHighestPrecedenceRule } from '../intentions/view.ts'
 import { namedPorts } from '../named-ports.ts'
-import { FIXED_IDENTITY_CONFIG_KEY, HEADLESS_SERVICE_CONFIG_KEY } from '../pod-registration.ts'
+import {
+  FIXED_IDENTITY_CONFIG_KEY,
+  HEADLESS_SERVICE_CONFIG_KEY,
+  IDENTITY_SCOPE_CONFIG_KEY,
+  type IdentityScope,
+} from '../pod-registration.ts'
 import { MIGRATION_ALIAS_DESCRIPTION } from './intention-rules.ts'
 import type { ProxyExtension } from './types.ts'
 
@@ -81,7 +86,7 @@ export function intentionsForPodPort(
 ): readonly Intention[] {
   const siblings = servicesDecidingPort(others, port).map((service) => ({
     service,
-    isOnPort: applicationPortsOf(service).includes(port),
+    isOnPort: hasScope(service, 'pod') || applicationPortsOf(service).includes(port),
     exact: new BySource(service.intentions.filter(hasExactDestination)),
   }))
   const isGuarded = siblings.some(({ service, isOnPort }) => isOnPort && hasOtherGuard(service, own))
@@ -95,10 +100,10 @@ export function intentionsForPodPort(
     const found = usual.winner(source, datacenter)
     const isOwn = found !== undefined && hasExactDestination(found)
     if (isGuarded && !isOwn) return DENY
-    const verdicts = siblings.flatMap(({ exact, isOnPort }) => {
+    const verdicts = siblings.flatMap(({ service, exact, isOnPort }) => {
       const verdict = exact.winner(source, datacenter)
-      // `*` and L7 permissions describe the identity's own ports. They must not void the intentions of a metrics Service.
-      return verdict && (isOnPort || !isOwn || deniesByName(verdict)) ? [verdict] : []
+      const applies = isOnPort || (!isOwn && hasScope(service, 'fallback'))
+      return verdict && (applies || deniesByName(verdict)) ? [verdict] : []
     })
     const base = (takesAllows ? verdicts[0] : undefined) ?? found ?? byDefault
     const all = [...verdicts, base]
@@ -159,6 +164,9 @@ export const applicationPortsOf = ({ proxy }: Pick<PodService, 'proxy'>): readon
 
 const hasOtherGuard = ({ extensions }: PodService, own: PodService): boolean =>
   extensions.some((each) => isGuard(each) && !own.extensions.some((same) => isDeepStrictEqual(same, each)))
+
+const hasScope = ({ proxy }: PodService, scope: IdentityScope): boolean =>
+  proxy.Proxy.Config?.[IDENTITY_SCOPE_CONFIG_KEY] === scope
 
 const deniesByName = ({ Action, SourceName }: Intention): boolean => Action === 'deny' && !isWildcardName(SourceName)
 
