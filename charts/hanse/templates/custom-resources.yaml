@@ -1849,6 +1849,8 @@ spec:
                         type: string
                       lastTransitionTime:
                         type: string
+                      observedGeneration:
+                        type: integer
                 lastSyncedTime:
                   type: string
                   format: date-time

@@ -8,6 +8,7 @@ import { NamespacePolicy } from '#codec'
 import { OptionalCrdInformer } from '../api/discovered-informer.ts'
 import { Informer, type InformerDependencies } from '../api/informer.ts'
 import type { KubeObject } from '../api/kube-api.ts'
+import { NamespaceQuota } from '../api/namespace-quota.ts'
 import { formatKubeTimestamp, NAMESPACES, PODS } from '../api/resources.ts'
 import { namespaceOf } from '../definitions/namespace-rules.ts'
 import { AUDIT_LABEL, PORT_EXCEPTIONS, type PortException } from '../definitions/port-exceptions.ts'
@@ -18,9 +19,14 @@ import { isAudited, planNamespacePolicies } from './policy-plan.ts'
 
 const POLICIES = { path: '/v1/internal/namespace-policies', kind: nonNullList(NamespacePolicy) }
 /** So that one namespace's resources cannot delay the policies of the others. */
-const MAX_STATUS_WRITES_PER_RUN = 32
+const MAX_STATUS_WRITES = { perNamespace: 8, perRun: 32 }
 
 const statusOf = (error: unknown) => (error instanceof HanseError ? error.facts['statusCode'] : undefined)
+
+function trimException(object: PortException): PortException {
+  const { name, creationTimestamp = '', generation = 0 } = object.metadata
+  return { ...object, metadata: { name, namespace: namespaceOf(object), creationTimestamp, generation } }
+}
 
 /** Runs on the leader. */
 export class NamespacePolicyController {
@@ -46,7 +52,10 @@ export class NamespacePolicyController {
         dependencies,
       )
     if (settings.customResources)
-      this.#exceptions = new OptionalCrdInformer({ resource: PORT_EXCEPTIONS, onChange }, dependencies)
+      this.#exceptions = new OptionalCrdInformer(
+        { resource: PORT_EXCEPTIONS, trim: trimException, onChange },
+        dependencies,
+      )
   }
 
   /** @throws the first failed write, after the other namespaces have been written */
@@ -118,12 +127,22 @@ export class NamespacePolicyController {
   /** Each write triggers another run, which continues with the remaining objects. */
   async #writeStatuses(objects: readonly PortException[], problemOf: (object: PortException) => string): Promise<void> {
     const { api, clock } = this.#dependencies
-    const outdated = objects.filter((each) => each.status?.conditions?.[0]?.message !== problemOf(each))
-    for (const object of outdated.slice(0, MAX_STATUS_WRITES_PER_RUN)) {
+    const outdated = objects.filter((each) => {
+      const [synced] = each.status?.conditions ?? []
+      return synced?.message !== problemOf(each) || synced.observedGeneration !== each.metadata.generation
+    })
+    const quota = new NamespaceQuota(MAX_STATUS_WRITES.perNamespace, MAX_STATUS_WRITES.perRun)
+    for (const object of outdated.filter((each) => quota.take(namespaceOf(each), 1))) {
       const message = problemOf(object)
       const outcome = message === '' ? { status: 'True', reason: '' } : { status: 'False', reason: 'NotApplied' }
       const conditions = [
-        { type: 'Synced', ...outcome, message, lastTransitionTime: formatKubeTimestamp(clock.wallMs()) },
+        {
+          type: 'Synced',
+          ...outcome,
+          message,
+          observedGeneration: object.metadata.generation,
+          lastTransitionTime: formatKubeTimestamp(clock.wallMs()),
+        },
       ]
       await api
         .merge(PORT_EXCEPTIONS, object.metadata, { status: { conditions } }, 'status')

@@ -105,7 +105,7 @@ function specSchema({ entryKind }: CustomResourceKind): Schema {
   return { ...rest, properties: { destination, ...(typeof properties === 'object' ? properties : {}) } }
 }
 
-const CONDITION: Schema = {
+const CONDITION = {
   type: 'object',
   required: ['status', 'type'],
   properties: Object.fromEntries(
@@ -140,6 +140,8 @@ export function crdManifest(kind: CustomResourceKind): object {
 export const portExceptionManifest = (): object =>
   manifestOf(PORT_EXCEPTIONS, {
     shortNames: ['port-exception'],
+    // With this field, `kubectl wait` ignores the condition from before an edit.
+    condition: { ...CONDITION, properties: { ...CONDITION.properties, observedGeneration: { type: 'integer' } } },
     root: { description: 'Opens ports of pods in this namespace to clients outside the mesh', required: ['spec'] },
     spec: {
       type: 'object',
@@ -170,10 +172,14 @@ interface ManifestParts {
   readonly shortNames: readonly string[]
   readonly root: Schema
   readonly spec: Schema
+  readonly condition?: Schema
   readonly columns: readonly object[]
 }
 
-function manifestOf(kind: KubeResourceType, { shortNames, root, spec, columns }: ManifestParts): object {
+function manifestOf(
+  kind: KubeResourceType,
+  { shortNames, root, spec, condition = CONDITION, columns }: ManifestParts,
+): object {
   const { plural, version } = kind
   return {
     apiVersion: 'apiextensions.k8s.io/v1',
@@ -217,7 +223,7 @@ function manifestOf(kind: KubeResourceType, { shortNames, root, spec, columns }:
                 status: {
                   type: 'object',
                   properties: {
-                    conditions: { type: 'array', items: CONDITION },
+                    conditions: { type: 'array', items: condition },
                     lastSyncedTime: { type: 'string', format: 'date-time' },
                   },
                 },
