@@ -5,7 +5,7 @@ import { isIP } from 'node:net'
 import { isDeepStrictEqual } from 'node:util'
 import { canonicalHost, foldCase, type Timer } from '#base'
 import type { NamespacePolicy, NodeService } from '#codec'
-import { readSidecarPolicy } from '#endpoints'
+import { currentPodSidecars, readSidecarPolicy } from '#endpoints'
 import { additionalProxyIds, type PlaintextAccess, sidecarPodNamespace } from '#mesh'
 import type { ReadTx } from '#state'
 import type { ProxyWatchDependencies } from './dependencies.ts'
@@ -21,9 +21,9 @@ const DEBOUNCE_MS = 200
 export const podAddressesOf = ({ Address, TaggedAddresses }: NodeService): string[] =>
   [Address, TaggedAddresses?.['dual_stack']?.Address ?? ''].filter(isIP).map(canonicalHost)
 
-/** Lists one registration for each pod with a shared sidecar: the one with the pod's identity. */
+/** Lists one registration for each pod with a shared sidecar: the one with its identity. Writing it needs `mesh:write`. */
 export const listPodSidecars = (tx: ReadTx): readonly NodeService[] =>
-  tx.services.ofMesh().filter((each) => sidecarPodNamespace(each) !== '' && additionalProxyIds(each) !== undefined)
+  currentPodSidecars(tx).flatMap(({ sidecar }) => (additionalProxyIds(sidecar) === undefined ? [] : sidecar))
 
 function readMeshAddresses(tx: ReadTx, namespace: string): readonly string[] {
   const all = listPodSidecars(tx).filter((each) => each.Proxy.Mode === 'transparent')

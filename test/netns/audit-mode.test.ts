@@ -4,7 +4,7 @@
  */
 import assert from 'node:assert/strict'
 import { after, before, test } from 'node:test'
-import { ADDITIONAL_PROXIES_CONFIG_KEY } from '#mesh'
+import { ADDITIONAL_PROXIES_CONFIG_KEY, POD_MANAGED_BY_META_VALUE } from '#mesh'
 import { ENVOY } from '../support/envoy.ts'
 import { eventually } from '../support/eventually.ts'
 import { Programs } from '../support/programs.ts'
@@ -39,7 +39,7 @@ const register = (name: string, Address: string, more: object = {}) =>
     Name: `${name}-proxy`,
     Address,
     Port: 20_000,
-    Meta: { 'k8s-namespace': 'team' },
+    Meta: { 'k8s-namespace': 'team', 'managed-by': POD_MANAGED_BY_META_VALUE, 'pod-uid': name },
     Proxy: {
       DestinationServiceName: name,
       Mode: 'transparent',
@@ -139,6 +139,7 @@ test('suggest gives outside callers exceptions, and a pod of the mesh an intenti
   const { output } = await pod.try('hanse intention suggest -namespace team 2>&1')
   assert.deepEqual(output.match(/db-port-\d+/g), ['db-port-7001', 'db-port-7002', 'db-port-7003', 'db-port-7004'])
   assert.match(output, /name: team_denied\n\s+action: deny\n\s+- name: team_web\n\s+action: allow/)
+  assert.doesNotMatch(output, /failed to read/)
   assert.match(output, /WARNING: .* no sidecar yet: restart old/)
 })
 
