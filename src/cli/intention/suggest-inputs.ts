@@ -1,7 +1,7 @@
 /**
  * Reads the traffic and the configuration from which `hanse intention suggest` computes its output.
  */
-import { errorMessageOf } from '#base'
+import { errorMessageOf, foldCase } from '#base'
 import { type ApiResource, nonNullList } from '#client'
 import {
   KubernetesRoute,
@@ -45,6 +45,7 @@ const GATEWAY_API = {
   kind: struct('GatewayApi', { Routes: nonNullList(KubernetesRoute) }),
 }
 const KUBERNETES_SERVICES = { path: '/v1/internal/kubernetes-services', kind: nonNullList(KubernetesService) }
+const LOCAL_INTENTIONS = { path: '/v1/internal/local-intentions', kind: nonNullList(ServiceIntentions) }
 const NAMESPACE_POLICIES = { path: '/v1/internal/namespace-policies', kind: nonNullList(NamespacePolicy) }
 
 /** Fetches traffic, config entries, Gateway API routes and Kubernetes Services. @throws REQUEST_FAILED */
@@ -78,7 +79,7 @@ export async function fetchIntentionSuggestInputs(
         .get(`failed to read the Gateway API routes of ${Datacenter}`, GATEWAY_API, { dc: Datacenter })
         .then(({ Routes }) => [{ Datacenter, Routes }], optional),
     )
-  const [Intentions, Routers, Splitters, Resolvers, Services, Routes] = await Promise.all([
+  const [replicated, Routers, Splitters, Resolvers, Services, Routes] = await Promise.all([
     entries('service-intentions', ServiceIntentions),
     entries('service-router', ServiceRouter),
     entries('service-splitter', ServiceSplitter),
@@ -86,6 +87,11 @@ export async function fetchIntentionSuggestInputs(
     agent.get('failed to read the Kubernetes Services', KUBERNETES_SERVICES).catch(optional),
     Promise.all(routes).then((each) => each.flat()),
   ])
+  // In an invited cluster without a grant, the namespace's resources may be stored only there.
+  const local =
+    namespace === '' ? [] : await agent.get('failed to read the local intentions', LOCAL_INTENTIONS).catch(optional)
+  const names = new Set(replicated.map(({ Name }) => foldCase(Name)))
+  const Intentions = [...replicated, ...local.filter(({ Name }) => !names.has(foldCase(Name)))]
   const policies =
     namespace === ''
       ? []

@@ -137,7 +137,11 @@ export function namespaceWarnings({ policy, suggestion }: NamespaceReport): stri
     ({ Service, Port }) =>
       `a pod called port ${Port} of ${displayServiceName(Service)} before it had a sidecar, and no such call has been reported since: wait for it, or shorten -window`,
   )
-  return [...new Set(warnings)]
+  const elsewhere = suggestion.elsewhere.map(
+    ({ Service, Port, Datacenter }) =>
+      `port ${Port} of ${displayServiceName(Service)} has outside callers only in ${Datacenter}: run this command for that cluster too`,
+  )
+  return [...new Set([...warnings, ...elsewhere])]
 }
 
 function namespaceSections({ policy, suggestion: { exceptions, allowAll, lasting } }: NamespaceReport): string[] {

@@ -165,12 +165,12 @@ observed. The command changes nothing.`,
         datacenters: inputs.Traffic.Datacenters ?? [],
         entries: [...inputs.Intentions, ...inputs.Routers, ...inputs.Splitters, ...inputs.Resolvers],
         routes: inputs.Routes.map(({ Datacenter, Routes }) => ({ datacenter: Datacenter, routes: Routes })),
+        services: inputs.Services,
         observedOnly: flags.bool('observed-only'),
       }
       const policy = inputs.Policies[0] ?? NamespacePolicy.of({ Namespace: namespace })
-      const callers = summaries
-        .flatMap(({ OutsideCallers }) => OutsideCallers ?? [])
-        .filter(({ Datacenter }) => Datacenter === localDatacenter(inputs))
+      const callers = summaries.flatMap(({ OutsideCallers }) => OutsideCallers ?? [])
+
       const scoped =
         namespace === '' ? undefined : { policy, suggestion: suggestForNamespace(observed, policy, callers) }
       const suggestion = scoped?.suggestion ?? suggestIntentions(observed)

@@ -22,6 +22,8 @@ export interface NamespaceSuggestion extends IntentionSuggestion {
   readonly unexplained: readonly OutsideCaller[]
   /** Plaintext from pods with a sidecar that lasted longer than a rollout explains. An intention does not cover it. */
   readonly lasting: readonly OutsideCaller[]
+  /** Outside callers of ports that only other datacenters need. What those report must not open a port here. */
+  readonly elsewhere: readonly OutsideCaller[]
 }
 
 /** Shorter than the interval at which Envoy reports an open connection. */
@@ -32,14 +34,20 @@ const needsIntention = ({ Origin, PortServices }: OutsideCaller) => Origin === '
 
 const reachesPort = (edge: TrafficEdge, { PortServices }: OutsideCaller) => PortServices?.includes(edge.Destination)
 
-/** @param records - the plaintext callers in the datacenter of `policy` */
+/** Compares the observed traffic and plaintext callers with a namespace's policy in the local datacenter. */
 export function suggestForNamespace(
   inputs: IntentionSuggestionInputs,
   { Namespace: namespace, Audit, Exceptions }: NamespacePolicy,
   records: readonly OutsideCaller[],
 ): NamespaceSuggestion {
   const isInside = (name: string) => name !== '*' && intentionNamespace(foldCase(name)) === namespace
-  const callers = records.filter(({ Service }) => isInside(Service))
+  const here = inputs.datacenters.find(({ IsLocal }) => IsLocal)?.Datacenter
+  const { callers = [], remote = [] } = Object.groupBy(
+    records.filter(({ Service }) => isInside(Service)),
+    ({ Datacenter }) => (Datacenter === here ? 'callers' : 'remote'),
+  )
+  // An intention for a pod's identity would open its other ports too.
+  const isService = (name: string) => inputs.services?.some(({ Service }) => Service === name)
   const plaintextEdges = callers
     .filter(
       (each) =>
@@ -49,7 +57,7 @@ export function suggestForNamespace(
       TrafficEdge.of({
         Source: Caller,
         SourceDatacenter: Datacenter,
-        Destination: PortServices?.[0] ?? Service,
+        Destination: PortServices?.find(isService) ?? PortServices?.[0] ?? Service,
         DestinationDatacenter: Datacenter,
         Figures: TrafficStats.of({ Connections: 1 }),
       }),
@@ -93,6 +101,7 @@ export function suggestForNamespace(
     lasting: open.filter(
       (each) => needsIntention(each) && !byPort.has(portOf(each)) && each.LastMs - each.FirstMs > LASTING_MS,
     ),
+    elsewhere: remote.filter((each) => each.Origin === 'outside' && !isExcepted(each) && !byPort.has(portOf(each))),
     unexplained: open.filter((each) => !byPort.has(portOf(each)) && !edges.some((edge) => reachesPort(edge, each))),
   }
 }

@@ -284,6 +284,7 @@ test('audit mode yields intentions only for its own namespace, and exceptions on
       { Port: 80, Origin: 'joining', PortServices: ['team_api'] },
       { Port: 81, Origin: 'joining', PortServices: ['team_admin'] },
       { Port: 443, Origin: 'outside' },
+      { Port: 22, Origin: 'outside', Datacenter: 'dc2' },
       { Port: 5432, Origin: 'mesh', Caller: 'web', PortServices: ['team_api'], LastMs: 30_000 },
       { Port: 9100, Origin: 'mesh', Caller: 'prometheus' },
     ],
@@ -294,8 +295,20 @@ test('audit mode yields intentions only for its own namespace, and exceptions on
     ['team_api', 'bank_db'],
   )
   assert.deepEqual(
-    [found.exceptions, found.unexplained, found.lasting].map((all) => all.map(({ Port }) => Port)),
-    [[9100], [81], [5432]],
+    [found.exceptions, found.unexplained, found.lasting, found.elsewhere].map((all) => all.map(({ Port }) => Port)),
+    [[9100], [81], [5432], [22]],
   )
   assert.deepEqual(found.widened, [])
+})
+
+test("a call uses the intention that its Service inherits, and the Service's first entry keeps the other callers", () => {
+  const services = [{ Service: 'api-v2', SharesIntentionsWith: ['api'] }]
+  const entries = [intentions('api', allow('web'))]
+  const covered = suggest([edge('web', 'api-v2')], entries, 'deny', { services })
+  assert.deepEqual([covered.entries, covered.denied, covered.unused], [[], [], []])
+  const [first] = suggest([edge('job', 'api-v2')], entries, 'allow', { services }).entries
+  assert.deepEqual(
+    first?.entry.Sources?.map((each) => each?.Name),
+    ['web', 'job'],
+  )
 })

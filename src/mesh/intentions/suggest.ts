@@ -14,6 +14,7 @@ import {
   HttpPermission,
   type Intention,
   IntentionPermission,
+  type KubernetesService,
   ServiceIntentions,
   SourceIntention,
   type TrafficCoverage,
@@ -43,6 +44,8 @@ export interface IntentionSuggestionInputs {
   readonly routes: readonly DatacenterRoutes[]
   /** Whether to suggest intentions only for observed calls, and not for calls inferred from routing rules. */
   readonly observedOnly: boolean
+  /** The Kubernetes Services, which inherit intentions while they have none of their own. */
+  readonly services?: readonly Pick<KubernetesService, 'Service' | 'SharesIntentionsWith'>[]
   /** A namespace whose intentions from a wildcard to all of its services are replaced too. */
   readonly namespace?: string
 }
@@ -139,11 +142,15 @@ class Policy {
   readonly entries: ReadonlyMap<string, ServiceIntentions>
   readonly #intentions: ReadonlyMap<string, readonly Intention[]>
   readonly #datacenters: readonly TrafficCoverage[]
+  readonly #shared: ReadonlyMap<string, readonly string[]>
 
   /** Whether an intention is a wildcard allow that the user means to delete. */
   readonly isReplaced: (intention: Intention) => boolean
 
-  constructor({ entries, datacenters, namespace = '' }: IntentionSuggestionInputs) {
+  constructor({ entries, datacenters, services = [], namespace = '' }: IntentionSuggestionInputs) {
+    this.#shared = new Map(
+      services.map((each) => [foldCase(each.Service), (each.SharesIntentionsWith ?? []).map(foldCase)]),
+    )
     this.isReplaced = ({ SourceName, SourcePeer, DestinationName, Action }) =>
       SourcePeer === '' &&
       Action === 'allow' &&
@@ -160,9 +167,28 @@ class Policy {
     return [...this.#intentions.values()].flat().sort(compareIntentionPrecedence)
   }
 
+  #inheritedNames(destination: string): readonly string[] {
+    return this.entries.has(foldCase(destination)) ? [] : (this.#shared.get(foldCase(destination)) ?? [])
+  }
+
+  /** Returns the sources that a Service inherits now. Its first entry must repeat them, or their callers lose access. */
+  inheritedSources(destination: string): SourceIntention[] {
+    const sources = this.#inheritedNames(destination).flatMap((name) => {
+      const entry = this.entries.get(name)
+      // A copy would lose the JWT requirement. Denies are copied, because they may narrow a wildcard.
+      return entry?.JWT
+        ? []
+        : (entry?.Sources ?? []).flatMap((each) => (each ? { ...each, Description: `Inherited from ${name}` } : []))
+    })
+    const alike = Map.groupBy(sources, ({ Name, Datacenter, Peer }) =>
+      foldCase(JSON.stringify([Name, Datacenter, Peer])),
+    )
+    return [...alike.values()].map((same) => same.find(({ Action }) => Action !== 'allow') ?? same[0]!)
+  }
+
   /** Returns the intentions that match the call's source and destination names, ignoring the source datacenter. */
   matching({ caller, destination }: ServiceCall): Intention[] {
-    return matchingIntentionPatterns(destination)
+    return [...this.#inheritedNames(destination), ...matchingIntentionPatterns(destination)]
       .flatMap((name) => this.#intentions.get(name) ?? [])
       .filter(({ SourceName }) => intentionPatternCovers(SourceName, caller.name))
   }
@@ -255,12 +281,13 @@ function createRoutesOnlyCheck(calls: readonly ServiceCall[], entries: readonly 
     policy.matching(call).every((each) => policy.isReplaced(each) || each.Action === 'deny')
 }
 
-function changedEntry(name: string, before: ServiceIntentions | undefined, all: readonly SuggestedIntentionSource[]) {
+function changedEntry(name: string, policy: Policy, all: readonly SuggestedIntentionSource[]) {
+  const before = policy.entries.get(foldCase(name))
   const replaces = ({ source }: SuggestedIntentionSource, other: SourceIntention) =>
     isSameIntentionSource(other, { name: source.Name, datacenter: source.Datacenter })
   const bySource = Map.groupBy(all, ({ source }) => foldCase(JSON.stringify([source.Name, source.Datacenter])))
   const changes = [...bySource.values()].flatMap((same) => same.slice(0, 1))
-  const existing = (before?.Sources ?? []).filter((source) => source !== null)
+  const existing = (before?.Sources ?? policy.inheritedSources(name)).filter((source) => source !== null)
   const Sources = [
     ...existing.map((source) => changes.find((change) => replaces(change, source))?.source ?? source),
     ...changes.filter((change) => !existing.some((source) => replaces(change, source))).map(({ source }) => source),
@@ -328,7 +355,7 @@ export function suggestIntentions(inputs: IntentionSuggestionInputs): IntentionS
   }
   const entries = [...Map.groupBy(suggested, ({ call }) => foldCase(call.destination))]
     .sort(([a], [b]) => (a < b ? -1 : 1))
-    .map(([key, changes]) => changedEntry(changes[0]?.call.destination ?? key, policy.entries.get(key), changes))
+    .map(([key, changes]) => changedEntry(changes[0]?.call.destination ?? key, policy, changes))
   const all = policy.all()
   const unused = all.filter(
     (each) =>
