@@ -167,6 +167,15 @@ test('subsets are published after a delay, and instance routing only while all s
     return Boolean(routes && !routes.Subsets?.length)
   })
   await published('the subset', ({ GatewayRoutes }) => GatewayRoutes?.Subsets?.join() === 'v1.web')
+  const proxy = ConnectProxyConfig.of({ DestinationServiceName: 'new', Config: { earlier_identities: ['old'] } })
+  await state.write((tx) => {
+    tx.putNode(Node.of({ Node: 'pods', Address: '10.0.0.9' }))
+    tx.putService(
+      'pods',
+      NodeService.of({ Kind: 'connect-proxy', ID: 'p', Service: 'p', Meta: { 'k8s-namespace': 'a' }, Proxy: proxy }),
+    )
+  })
+  await published('the rename', ({ RenamedCallers }) => RenamedCallers?.join() === 'new old')
   for (const isSupported of [true, false]) {
     const sinceMs = clock.nowMs()
     antiEntropy.setInstanceRouting(isSupported)

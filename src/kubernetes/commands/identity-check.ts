@@ -37,7 +37,9 @@ export async function identityChangeWarnings(
     const plan = model.planOf(uid)
     const names = plan?.hasQualifiedNames ? plan.instances.map(({ name }) => name) : []
     if (names.length === 0) continue
-    const account = new AnnotationReader(annotations.get(`${namespace}/${serviceAccountNameOf(pod)}`))
+    const account = new AnnotationReader(
+      annotations.get(namespacedNameOf({ metadata: { namespace, name: serviceAccountNameOf(pod) } })),
+    )
     const next = qualifiedName(namespace, derivePodIdentity(pod, account.text('service-name')).name)
     const workload = `${namespace}/${workloadNameOf(pod)}`
     if (next !== names[0]) renamed.add(`new pods of ${workload} will call as "${next}" instead of "${names[0]}"`)
