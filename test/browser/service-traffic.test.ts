@@ -187,6 +187,18 @@ test('a service lists its pods and its callers from outside the mesh, and explai
   await own.close()
 })
 
+test('the topology shows a call as allowed while audit mode admits it', async () => {
+  await put('/v1/internal/namespace-policies', { Namespace: 'shop', Audit: true })
+  await federation.client.expect('PUT', '/v1/connect/intentions/exact', {
+    query: { source: '*', destination: '*' },
+    body: { Action: 'deny' },
+  })
+  await follow(page, '/ui/dc1/services/shop_web/topology')
+  await page.getByRole('button', { name: /cart.*: allowed/ }).click()
+  await page.getByText('This call is allowed by audit mode').waitFor()
+  await page.keyboard.press('Escape')
+})
+
 test('pods and nodes have the names that kubectl knows, and sidecars are not counted', async () => {
   await follow(page, '/ui/dc1/services/orders')
   await reads(page.locator('.rows a'), [/blue\/orders-8654f-h4gxlon worker10/, /red\/orders-54955-phggqon worker10/])

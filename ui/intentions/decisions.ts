@@ -1,13 +1,17 @@
 /**
- * Evaluates intentions for many service pairs with a single match query.
+ * Evaluates intentions for many service pairs with a single match query. The server confirms each verdict, because
+ * only it knows of audit mode, and of the intentions that the services of one pod share.
  */
 
 import { isManagedByKubernetes } from '../parts/kubernetes.tsx'
-import { useLiveQuery } from '../server/live.ts'
+import { useLiveQueries, useLiveQuery } from '../server/live.ts'
 import { withQueryParams } from '../server/request.ts'
 import type { Intention } from '../server/responses.ts'
 import { appliesToDatacenter, isSameName } from './intention.ts'
 import { namespaceWildcardFor } from './namespaces.ts'
+
+/** Maximum number of calls whose verdict is polled. */
+const MAX_CHECKS = 40
 
 /** A call from a service in one datacenter to another service in any datacenter. */
 export interface ServicePair {
@@ -29,11 +33,19 @@ export type IntentionVerdict = 'allowed' | 'denied' | 'per request' | 'unknown' 
 export interface IntentionDecision {
   readonly verdict: IntentionVerdict
   readonly intention?: Intention
+  /** Whether sidecars decide differently from `intention`. */
+  readonly isOverruled?: boolean
   /**
    * One of the destination's intentions that is managed by a Kubernetes custom resource, if any. In that case the
    * custom resource manages all of the destination's intentions.
    */
   readonly managed?: Intention | undefined
+}
+
+/** Says what decides a call if its own intention does not. */
+export function otherCauseOf({ verdict, isOverruled }: IntentionDecision): string {
+  if (verdict === 'denied') return isOverruled ? 'by an inherited intention' : 'by the default policy'
+  return `by ${isOverruled ? '' : 'the default policy, '}audit mode or an inherited intention`
 }
 
 /** Watches the intention decisions for these pairs in a datacenter. */
@@ -47,25 +59,32 @@ export function useIntentionDecisions(
     names.length === 0 ? undefined : `/v1/connect/intentions/match?${query}`,
   )
   const find = (pair: ServicePair) => decidingIntention(value?.[pair.destination] ?? [], pair)
-  const undecided = value && pairs.find((pair) => find(pair) === undefined)
-  const { value: byDefault, error: defaultError } = useLiveQuery<{ readonly Allowed: boolean }>(
-    undecided &&
-      withQueryParams('/v1/connect/intentions/check', {
-        source: undecided.source,
-        'source-datacenter': undecided.sourceDatacenter,
-        destination: undecided.destination,
-        dc: datacenter,
-      }),
-  )
+  const checkPath = (pair: ServicePair) =>
+    withQueryParams('/v1/connect/intentions/check', {
+      source: pair.source,
+      'source-datacenter': pair.sourceDatacenter,
+      destination: pair.destination,
+      dc: datacenter,
+      // The server ignores this. It keeps an answer from before an edit from overruling the edited intention.
+      listed: find(pair)?.Action,
+    })
+  const undecided = pairs.filter((pair) => find(pair) === undefined)
+  const checked = value ? [...undecided, ...pairs.filter((pair) => find(pair)?.Action)] : []
+  const paths = [...new Set(checked.map(checkPath))].slice(0, MAX_CHECKS)
+  const checks = useLiveQueries<{ readonly Allowed: boolean }>(paths, { polls: true })
   return (pair) => {
     const intention = find(pair)
     const managed = value?.[pair.destination]?.find(
       ({ DestinationName, Meta }) => isSameName(DestinationName, pair.destination) && isManagedByKubernetes(Meta),
     )
-    if (intention !== undefined) return { verdict: verdictOf(intention), intention, managed }
-    if (value === undefined || byDefault === undefined)
-      return { verdict: (error ?? defaultError) === undefined ? 'asking' : 'unknown', managed }
-    return { verdict: byDefault.Allowed ? 'allowed' : 'denied', managed }
+    // Beyond the limit, the first call without an intention stands for the default policy.
+    const check = checks[paths.indexOf(checkPath(pair))] ?? (intention ? undefined : checks[0])
+    const enforced = check?.value && (check.value.Allowed ? 'allowed' : 'denied')
+    if (intention !== undefined) {
+      const verdict = enforced ?? verdictOf(intention)
+      return { verdict, intention, managed, isOverruled: verdict !== verdictOf(intention) }
+    }
+    return { verdict: enforced ?? ((error ?? check?.error) === undefined ? 'asking' : 'unknown'), managed }
   }
 }
 

@@ -5,7 +5,7 @@ import { useEffect, useState } from 'preact/hooks'
 import { useDatacenters } from '../federation/federation.ts'
 import { HealthIcon } from '../parts/health.tsx'
 import { currentRoute, setQueryParameter } from '../parts/router.ts'
-import { type IntentionDecision, type ServicePair, useIntentionDecisions } from './decisions.ts'
+import { type IntentionDecision, otherCauseOf, type ServicePair, useIntentionDecisions } from './decisions.ts'
 import { intentionPageUrl, intentionServiceLabel, intentionSourceLabel } from './intention.ts'
 import { ServiceNameDatalist } from './intention-fields.tsx'
 
@@ -78,8 +78,8 @@ function Verdict({ datacenter, decision }: { readonly datacenter: string; readon
   if (verdict === 'asking') return null
   if (verdict === 'unknown') return <HealthIcon health="unknown" words="Unknown: requires intentions:read" />
   const by =
-    intention === undefined ? (
-      'by the default policy'
+    intention === undefined || decision.isOverruled ? (
+      otherCauseOf(decision)
     ) : (
       <a href={intentionPageUrl(datacenter, intention)}>
         <bdi>{intentionSourceLabel(intention)}</bdi> → <bdi>{intentionServiceLabel(intention.DestinationName)}</bdi>

@@ -3,7 +3,7 @@
  */
 import type { ComponentChildren } from 'preact'
 import { useState } from 'preact/hooks'
-import type { IntentionDecision, ServicePair } from '../intentions/decisions.ts'
+import { type IntentionDecision, otherCauseOf, type ServicePair } from '../intentions/decisions.ts'
 import {
   createIntention,
   intentionApiPath,
@@ -163,10 +163,12 @@ function Fields({
   )
 }
 
-function reasonOf({ verdict, intention }: IntentionDecision): string {
+function reasonOf(decision: IntentionDecision): string {
+  const { verdict, intention, isOverruled } = decision
   if (verdict === 'unknown' || verdict === 'asking')
     return 'Cannot determine whether this call is allowed: your token needs intentions:read.'
-  if (intention === undefined) return `This call is ${verdict} by the default policy: no intention matches it.`
+  if (intention === undefined) return `This call is ${verdict} ${otherCauseOf(decision)}: no intention matches it.`
+  if (isOverruled) return `This call is ${verdict} ${otherCauseOf(decision)}.`
   if (verdict === 'per request') return 'Each request is evaluated against the L7 permissions of an intention.'
   const from = intention.SourceDatacenter ? '' : ', which applies to callers in all datacenters'
   return `This call is ${verdict} by the intention ${intentionSourceLabel(intention)} → ${intentionServiceLabel(intention.DestinationName)}${from}.`
