@@ -51,6 +51,9 @@ export class EndpointHandover {
   /** By pod UID and service name. */
   readonly #moves = new Map<string, Map<string, Move>>()
 
+  /** The Services that had joining pods at the last advance(). */
+  #joined: ReadonlySet<string> = new Set()
+
   get #all(): Move[] {
     return [...this.#moves.values()].flatMap((moves) => [...moves.values()])
   }
@@ -65,7 +68,7 @@ export class EndpointHandover {
 
   /** Whether the Service `namespace/name` has endpoints that are not published yet. */
   hasJoiningPods(key: string): boolean {
-    return this.#all.some((move) => isJoining(move) && serviceKeyOf(move.instance) === key)
+    return this.#joined.has(key)
   }
 
   /** Takes note of a pod's new plan, which is undefined if the pod was deleted. */
@@ -116,13 +119,13 @@ export class EndpointHandover {
       if (move.step === 'publishing' && (isDue || !pending.has(move.uid))) this.#end(move)
       else if (move.step === 'waiting' && isDue) take(move, 'publishing', nowMs + ACK_TIMEOUT_MS)
     }
-    const joined = new Set(this.#all.filter(isJoining).map(({ instance }) => instance.name))
+    this.#joined = new Set(this.#all.filter(isJoining).map(({ instance }) => serviceKeyOf(instance)))
     for (const move of this.#all.filter((each) => !isJoining(each))) {
       const isDue = nowMs >= move.untilMs
       if (!exists(serviceKeyOf(move.instance)) || (move.step === 'withdrawn' && isDue)) {
         this.#end(move)
         pending.add(move.uid)
-      } else if (move.step === 'held' && (isDue || !joined.has(move.instance.name))) {
+      } else if (move.step === 'held' && (isDue || !this.#joined.has(serviceKeyOf(move.instance)))) {
         take(move, 'withdrawn', nowMs + CALLER_CATCH_UP_MS)
       }
     }

@@ -171,9 +171,21 @@ export class PodRegistrationReconciler {
     if (this.#pendingPods.size === 0) return
     const isFirst = (key: string) =>
       this.#records.recordsOf(key).length === 0 && this.recordsOf(key).every((each) => each.AppliesToVirtualIPs)
-    // A new Service may have the ClusterIP of a deleted one.
-    const keys = [...this.#pendingServices].filter((key) => isFirst(key) || !this.#model.isPlanned(key))
-    await this.#records.write(client, new Set(keys), this.recordsOf)
+    await this.#records.write(
+      client,
+      new Set([...this.#pendingServices].filter(isFirst)),
+      this.#recordsWithoutAddresses,
+    )
+  }
+
+  readonly #recordsWithoutAddresses = (key: string) =>
+    this.recordsOf(key).map((record) => ({ ...record, ClusterIPs: null, ExternalIPs: null }))
+
+  /** Whether sidecars must leave a Service's addresses to kube-proxy a moment longer, because they have no endpoint. */
+  #awaitsFirstEndpoints(key: string): boolean {
+    return (
+      this.#handover.hasJoiningPods(key) && !this.#records.recordsOf(key).some(({ ClusterIPs }) => ClusterIPs?.length)
+    )
   }
 
   async #read(client: HttpClient): Promise<void> {
@@ -246,10 +258,13 @@ export class PodRegistrationReconciler {
     const model = this.#model
     const pending = this.#pendingServices
     const keys = [...pending]
+    const early = new Set(keys.filter((key) => this.#awaitsFirstEndpoints(key)))
     const report = (key: string, error?: Error) =>
       this.#serviceEvents.set(key, model.services.get(key)?.metadata, error ?? model.outcomeOf(key).problem)
     try {
-      const rejections = await this.#records.write(client, pending, (key) => model.outcomeOf(key).records)
+      const rejections = await this.#records.write(client, pending, (key) =>
+        early.has(key) ? this.#recordsWithoutAddresses(key) : this.recordsOf(key),
+      )
       for (const { item: key, error } of rejections) {
         const reason = extractRecordLimitMessage(error)
         if (reason !== undefined) report(key, kubernetesError('SERVICE_RECORD_LIMIT', { reason }))
@@ -257,6 +272,7 @@ export class PodRegistrationReconciler {
       if (rejections[0] !== undefined) throw rejections[0].error
     } finally {
       for (const key of keys) if (!pending.has(key)) report(key)
+      for (const key of early) pending.add(key)
     }
   }
 

@@ -337,6 +337,7 @@ test(
     // No Envoy acknowledges the new Service.
     const [waiting] = await client.get(serviceHealthResource('a_shop-sidecar-proxy'))
     assert.match(waiting?.Checks?.[0]?.Output ?? '', /is waiting for its sidecar/)
+    await expectRecords('a_shop - 80>*/http 90>rpc', 'a_shop-preview 10.2.0.1 80>*')
     clock.advance(ACK_TIMEOUT_MS)
     await expect(...both)
     const [sidecar] = await client.get(serviceHealthResource('a_shop-sidecar-proxy'))
