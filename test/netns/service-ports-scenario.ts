@@ -129,6 +129,14 @@ test('a port is found by name in a datacenter that has another main port, and an
     [`${virtual}:80`]: 'cart-far http.port.cart',
     [`${virtual}:81`]: 'closed',
   })
+  await publish('cart', {
+    ClusterIPs: ['10.96.9.1'],
+    Ports: [
+      { Port: 7000, PortName: 'db', Default: true },
+      { ...other, Name: 'admin' },
+    ],
+  })
+  await expectCalls({ '10.96.9.1:8000': 'closed', '10.96.9.1:7000': 'closed', '10.96.9.1:9000': 'cart-far cart' })
 })
 
 test('an explicit upstream uses appProtocol, and no route has a default timeout', async () => {

@@ -15,10 +15,11 @@ export function withMainPortFirst(
   stored: readonly KubernetesService[],
 ): TrimmedKubeService {
   const known = stored.find(({ AppliesToVirtualIPs }) => AppliesToVirtualIPs)?.Ports?.find(({ Default }) => Default)
-  if (known === undefined) return service
+  // Only a record with defaults 0.3 has port names. Before, users chose the main port by its position.
+  if (!known?.PortName) return service
   const ports = tcpPortsOf(service)
   const main =
-    ports.find(({ name, port }) => known.PortName !== '' && [name, String(port)].includes(known.PortName)) ??
+    ports.find(({ name, port }) => [name, String(port)].includes(known.PortName)) ??
     // The record of a headless Service lists target ports.
     ports.find(({ targetPort }) => isHeadless(service) && targetPort === known.Port) ??
     ports.find(({ port }) => port === known.Port)

@@ -35,14 +35,18 @@ test('raising the defaults changes no protocol until a pod is recreated', () => 
   assert.deepEqual(cluster.sidecarTexts('a/api-2'), ['a_api:8080 http*/http=8080 grpc-api/grpc=9090'])
 })
 
-for (const defaults of ['0.2', '0.3']) {
-  test(`with defaults ${defaults}, a new first port does not become the main port`, () => {
-    const cluster = clusterWith(defaults)
-    cluster.put(testService('a/api', [{ port: 80, targetPort: 8080 }]), testPod('a/api-1')).sync()
-    cluster.put(testService('a/api', [GRPC, HTTP]))
-    assert.deepEqual(cluster.records('a/api'), ['a_api 10.2.0.1 80>* 90>grpc-api'])
-    assert.deepEqual(cluster.sidecarTexts('a/api-1'), ['a_api:8080 http*=8080 grpc-api=9090'])
-    cluster.put(testService('a/api', [GRPC, HTTP], { selector: { app: 'other' } }))
-    assert.deepEqual(cluster.sidecarTexts('a/api-1'), ['a_api-1:0'])
-  })
-}
+test('with defaults 0.2, the first port is the main port', () => {
+  const cluster = clusterWith('0.2')
+  cluster.put(testService('a/api', [HTTP]), testPod('a/api-1')).sync()
+  assert.deepEqual(cluster.put(testService('a/api', [GRPC, HTTP])).records('a/api'), ['a_api 10.2.0.1 90>* 80>http'])
+})
+
+test('with defaults 0.3, a new first port does not become the main port', () => {
+  const cluster = clusterWith('0.3')
+  cluster.put(testService('a/api', [{ port: 80, targetPort: 8080 }]), testPod('a/api-1')).sync()
+  cluster.put(testService('a/api', [GRPC, HTTP]))
+  assert.deepEqual(cluster.records('a/api'), ['a_api 10.2.0.1 80>* 90>grpc-api'])
+  assert.deepEqual(cluster.sidecarTexts('a/api-1'), ['a_api:8080 http*=8080 grpc-api=9090'])
+  cluster.put(testService('a/api', [GRPC, HTTP], { selector: { app: 'other' } }))
+  assert.deepEqual(cluster.sidecarTexts('a/api-1'), ['a_api-1:0'])
+})

@@ -10,7 +10,8 @@ import type { UpstreamQuery } from './upstreams.ts'
 
 type Query = Pick<UpstreamQuery, 'chain' | 'port' | 'servicePort' | 'clusterSet'>
 
-const nameOf = ({ PortName, Name }: KubernetesServicePort): string => PortName || Name
+const counterpartOf = (own: KubernetesServicePort, ports: readonly KubernetesServicePort[]) =>
+  ports.find(({ PortName, Name }) => (PortName || Name) === own.PortName) ?? ports.find(({ Port }) => Port === own.Port)
 
 /** Returns the chain itself if every target already leads to the right port, or has no matching port. */
 export function withMatchedTargetPorts(
@@ -26,15 +27,15 @@ export function withMatchedTargetPorts(
       : [],
   )
   if (!servicePort || clusterSet || others.length === 0) return chain
-  const called = recordOf(service, datacenter)?.Ports?.find(({ Name }) => Name === query.port)
-  if (called === undefined) return chain
+  const own = recordOf(service, datacenter)?.Ports ?? []
+  const called = own.find(({ Name }) => Name === query.port)
+  // Only a record with defaults 0.3 has port names.
+  if (!called?.PortName) return chain
   const moved = others.flatMap((target): DiscoveryTarget[] => {
-    // Before defaults 0.3, a route to another service leads to that service's main port.
-    if (called.PortName === '' && target.Service !== service) return []
     const ports = recordOf(target.Service, target.Datacenter)?.Ports ?? []
-    const found =
-      ports.find((each) => nameOf(called) !== '' && nameOf(each) === nameOf(called)) ??
-      ports.find(({ Port }) => Port === called.Port)
+    // If the target's main port is another of this Service's ports, the call must fail instead of reaching that port.
+    const isMainTaken = target.Service === service && own.some((each) => counterpartOf(each, ports)?.Default)
+    const found = counterpartOf(called, ports) ?? (isMainTaken && { Name: called.PortName, Default: false })
     const assumed = portNameForTarget(query, target)
     if (!found || found.Name === assumed || (assumed === '' && found.Default)) return []
     const name = { service: target.Service, subset: target.ServiceSubset, datacenter: target.Datacenter }
