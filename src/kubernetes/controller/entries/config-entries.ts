@@ -43,7 +43,12 @@ import {
   withOwnCopy,
   withoutOwnCopy,
 } from './entry-copies.ts'
-import { deleteLocalIntentions, type LocalOutcomes, syncLocalIntentions } from './local-intentions.ts'
+import {
+  deleteLocalIntentions,
+  findOverriddenAllow,
+  type LocalOutcomes,
+  syncLocalIntentions,
+} from './local-intentions.ts'
 import { writeOrKeepLastGood } from './rejected-edits.ts'
 import { reasonToRetainUnqualifiedEntry } from './replaced-entries.ts'
 
@@ -261,7 +266,7 @@ async function writeEntries(
       const message = `the older ${kind.kind} "${resourceKey(owner)}" defines the same config entry`
       throw new NotSyncedError('DuplicateError', message)
     }
-    const note = await syncEntry(entry, held.get(foldCase(name)), object, round)
+    const note = await syncEntry(entry, held, object, round)
     if (note !== undefined) notes.add(note)
   }
   const failures: unknown[] = []
@@ -274,10 +279,11 @@ async function writeEntries(
 /** Syncs one entry to the primary, and combines the result with that of the local intentions. @returns a note for the status */
 async function syncEntry(
   entry: ConfigEntry,
-  there: ConfigEntry | undefined,
+  held: ReadonlyMap<string, ConfigEntry>,
   object: CustomResourceObject,
   round: ReconcileContext,
 ): Promise<string | undefined> {
+  const there = held.get(foldCase(nameOf(entry)))
   const local = round.local.get(nameOf(entry))
   try {
     const note = await syncToPrimary(entry, there, object, round)
@@ -289,8 +295,11 @@ async function syncEntry(
     if (local === undefined || !(error instanceof NotSyncedError)) throw error
     if (local !== 'stored') throw local.error
     const scope = `applies only to calls into the pods of "${round.place.datacenter}", and the primary's denies take precedence`
-    if (there === undefined) return `without \`hanse federation grant\`, this resource ${scope}`
-    throw new NotSyncedError(error.reason, `${error.message}; this version ${scope}`)
+    if (there !== undefined) throw new NotSyncedError(error.reason, `${error.message}; this version ${scope}`)
+    const note = `without \`hanse federation grant\`, this resource ${scope}`
+    const overridden = findOverriddenAllow(entry, held, round.place.datacenter)
+    if (overridden === undefined) return note
+    throw new NotSyncedError(error.reason, `${note}: ${overridden}. Apply the resource in the primary's cluster too`)
   }
 }
 

@@ -111,6 +111,7 @@ test('the same resources in two clusters', { timeout: 120_000 }, async (context)
     const body = { Kind: 'service-intentions', Name: '*', Sources: [{ Name: '*', Action: 'deny' }] }
     await dc1.client.expect('PUT', '/v1/config', { body })
     await expectAllowedIn('shop', [])
+    assert.match(await apply('dc2', allowing('shop')), /"False".*team_shop.* stays denied/)
     await dc1.client.expect('DELETE', '/v1/config/service-intentions/*')
     await expectAllowedIn('shop', ['dc2'])
   })

@@ -2,10 +2,10 @@
  * Stores an invited cluster's ServiceIntentions in its own servers, where they govern the calls into its own pods. All
  * of them are stored, with or without a grant, so that no call fails when a grant or the primary's copy comes or goes.
  */
-import { foldCase } from '#base'
+import { foldCase, matchingIntentionPatterns } from '#base'
 import { type HttpClient, nonNullList } from '#client'
 import { any, type ConfigEntry, configEntryName, configEntryToJson } from '#codec'
-import { decodeEntryValue, normalizeEntry } from '#mesh'
+import { ConfigEntrySet, checkIntention, decodeEntryValue, normalizeEntry } from '#mesh'
 import { type CustomResourceKind, configEntryNameForResource } from '../../definitions/custom-resources.ts'
 import { type ConfigEntryOwnership, isMarkedForDeletion } from './entry-claims.ts'
 import { isSameEntry } from './entry-copies.ts'
@@ -16,6 +16,32 @@ const LOCAL_INTENTIONS = { path: '/v1/internal/local-intentions', kind: nonNullL
 
 /** The outcome for each desired entry, by name. Empty if local intentions are off, or the servers are too old. */
 export type LocalOutcomes = ReadonlyMap<string, 'stored' | { readonly error: unknown }>
+
+/**
+ * Describes an allow of a local entry that one of the federation's denies overrides, if there is one.
+ * @param shared - the federation's intentions, by case-folded name
+ */
+export function findOverriddenAllow(
+  entry: ConfigEntry,
+  shared: ReadonlyMap<string, ConfigEntry>,
+  here: string,
+): string | undefined {
+  if (entry.Kind !== 'service-intentions') return undefined
+  const entries = new ConfigEntrySet(matchingIntentionPatterns(entry.Name).flatMap((name) => shared.get(name) ?? []))
+  for (const source of entry.Sources ?? []) {
+    if (source === null || source.Action === 'deny') continue
+    const query = {
+      source: source.Name,
+      datacenter: source.Datacenter || here,
+      destination: entry.Name,
+      defaultAllow: true,
+    }
+    const { intention } = checkIntention(entries, query)
+    if (intention?.Action === 'deny')
+      return `"${source.Name}" stays denied by the primary's intention from "${intention.SourceName}" to "${intention.DestinationName}"`
+  }
+  return undefined
+}
 
 /** Deletes the local intentions of one destination, if there are any. */
 export async function deleteLocalIntentions(name: string, client: HttpClient): Promise<void> {
