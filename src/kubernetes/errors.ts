@@ -213,6 +213,11 @@ export const kubernetesError = errorTable({
     hint: () =>
       'call the ClusterIP, or add the address to the Helm value connectInject.transparentProxy.externalIPRanges',
   },
+  SERVICE_POLICY_IGNORED: {
+    status: 422,
+    message: () => 'Callers in the mesh ignore internalTrafficPolicy, and reach pods on all nodes',
+    hint: () => 'set the Helm value global.defaults to "0.3"',
+  },
   SERVICE_LIMIT: {
     status: 422,
     message: ({ reason }: { reason: string }) => `The Service exceeds a limit of the mesh: ${reason}`,

@@ -33,10 +33,11 @@ test('a record has load balancer addresses that kube-proxy would bypass, and onl
   assert.equal(recordOf(cluster).ExternalIPs, null)
 })
 
-test('internalTrafficPolicy is only a preference with older defaults', () => {
+test('internalTrafficPolicy gives only an Event with older defaults', () => {
   const service = testService('a/db', PORTS, { internalTrafficPolicy: 'Local' })
-  const [now, earlier] = [RAISED, {}].map((settings) => recordOf(new TestCluster(settings).put(service)))
-  assert.deepEqual([now?.NodeLocal, earlier?.NodeLocal, earlier?.TrafficDistribution], [true, false, 'PreferSameNode'])
+  const [now, earlier] = [RAISED, {}].map((settings) => new TestCluster(settings).put(service, testPod('a/db-1')))
+  assert.deepEqual([recordOf(now!).NodeLocal, now!.problem('a/db'), recordOf(earlier!).NodeLocal], [true, '', false])
+  assert.match(earlier!.problem('a/db'), /ignore internalTrafficPolicy/)
 })
 
 test('a Service port needs no intention only if every pod excludes it', () => {

@@ -48,15 +48,16 @@ export function addressFields(
   settings: InjectionSettings,
 ): Partial<KubernetesService> {
   const NodeLocal = service.spec?.internalTrafficPolicy === 'Local'
-  // With older defaults, calls from nodes without a pod must keep working, and older servers reject the other fields.
-  if (!resolveWorkloadOptions(settings).publishesAllAddresses)
-    return NodeLocal ? { TrafficDistribution: 'PreferSameNode' } : {}
+  // With older defaults, calls from nodes without a pod must keep working, and older servers reject these fields.
+  if (!resolveWorkloadOptions(settings).publishesAllAddresses) return {}
   return { NodeLocal, ExternalIPs: externalIpsOf(service, settings), ExcludedPorts: excludedPortsOf(members, settings) }
 }
 
-/** Returns the error for a Service with an external IP that the operator has not allowed. */
-export function findExternalIpProblem({ spec }: TrimmedKubeService, settings: InjectionSettings): Error | undefined {
-  if (!spec?.externalIPs?.length || !resolveWorkloadOptions(settings).publishesAllAddresses) return undefined
+/** Returns the error for a Service with an external IP or a traffic policy that sidecars ignore. */
+export function findAddressProblem({ spec }: TrimmedKubeService, settings: InjectionSettings): Error | undefined {
+  if (!resolveWorkloadOptions(settings).publishesAllAddresses)
+    return spec?.internalTrafficPolicy === 'Local' ? kubernetesError('SERVICE_POLICY_IGNORED', {}) : undefined
+  if (!spec?.externalIPs?.length) return undefined
   const isAllowed = externalIpFilter(settings)
   const address = spec.externalIPs.find((each) => !isAllowed(each))
   return address === undefined ? undefined : kubernetesError('SERVICE_EXTERNAL_IP', { address })

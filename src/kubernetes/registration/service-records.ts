@@ -8,7 +8,7 @@ import { kubernetesError } from '../errors.ts'
 import type { InjectionSettings } from '../injection/injection-settings.ts'
 import { checkReservedServiceName } from './pod-authorization.ts'
 import type { PlannedServiceInstance, PodRegistrationPlan, ServiceMembership } from './pod-plan.ts'
-import { addressFields, findExternalIpProblem } from './service-addresses.ts'
+import { addressFields, findAddressProblem } from './service-addresses.ts'
 import { isHeadless, isServiceIgnored } from './service-index.ts'
 import {
   MAX_SERVICE_PORTS,
@@ -136,7 +136,7 @@ export function planServiceRecords(service: TrimmedKubeService, context: Service
         ? undefined
         : (limitProblem(service, qualified, invalid.find(Boolean)) ??
           clashes.find(Boolean) ??
-          findExternalIpProblem(service, context.settings)),
+          findAddressProblem(service, context.settings)),
   }
 }
 
