@@ -90,7 +90,7 @@ function makeLeafCache(
 
 function makeProxyConfigWatcher(
   { config }: ServerCoreOptions,
-  { clock, random, logSink }: ServerCoreDependencies,
+  { clock, random, logSink, metrics }: ServerCoreDependencies,
   core: ServerCore,
   local: RegisteredServices,
   leafs: LeafCache | undefined,
@@ -105,6 +105,7 @@ function makeProxyConfigWatcher(
       leafs: leafs ?? { get: () => Promise.reject(agentError('CONNECT_OFF', {})) },
       clock,
       random,
+      metrics,
       log: log.named('proxies'),
     },
   )

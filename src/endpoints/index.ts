@@ -44,7 +44,7 @@ export {
   remoteServiceNames,
 } from './catalog/kubernetes-virtual-ips.ts'
 export { listLocalMeshGateways } from './catalog/local-mesh-gateways.ts'
-export { currentPodSidecars, mayAcceptPlaintext } from './catalog/pod-addresses.ts'
+export { currentPodSidecars, plaintextAddressesOf } from './catalog/pod-addresses.ts'
 export * as proxies from './catalog/proxies.ts'
 export {
   type AliasCheckTarget,

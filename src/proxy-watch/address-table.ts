@@ -3,7 +3,8 @@
  * See docs/decisions/0027-mesh-addresses.md.
  */
 import { foldCase } from '#base'
-import { currentPodSidecars, mayAcceptPlaintext } from '#endpoints'
+import type { NodeService } from '#codec'
+import { currentPodSidecars, plaintextAddressesOf } from '#endpoints'
 import { type AddressPort, guardedAddressesOf, type ServiceAddresses, sidecarPodNamespace } from '#mesh'
 import type { ReadTx } from '#state'
 
@@ -44,15 +45,17 @@ function withinLimits<T>(
   })
 }
 
+function entriesOf<T>(sidecar: NodeService, values: readonly T[]): readonly Entry<T>[] {
+  const [namespace, service] = [sidecarPodNamespace(sidecar), foldCase(sidecar.Proxy.DestinationServiceName)]
+  return values.map((value) => ({ namespace, service, value }))
+}
+
 /** Reads the table. It visits every sidecar in the catalog, but no health check. */
 export function readAddressTable(tx: ReadTx): AddressTable {
-  const ports = currentPodSidecars(tx).flatMap(({ sidecar, ports }) => {
-    const [namespace, service] = [sidecarPodNamespace(sidecar), foldCase(sidecar.Proxy.DestinationServiceName)]
-    const isOpen = mayAcceptPlaintext(tx, sidecar)
-    return ports.map((value) => ({ namespace, service, value, isOpen }))
-  })
+  const sidecars = currentPodSidecars(tx)
+  const ports = sidecars.flatMap(({ sidecar, ports }) => entriesOf(sidecar, ports))
   // A strict pod rejects plaintext itself. Listing it would update every sidecar whenever any pod starts.
-  const openPorts = ports.filter(({ isOpen }) => isOpen)
+  const openPorts = sidecars.flatMap((each) => entriesOf(each.sidecar, plaintextAddressesOf(tx, each)))
   const openServices = new Set(openPorts.map(({ service }) => service))
   const ofServices = tx.kubernetesServices.all().flatMap((record) =>
     guardedAddressesOf(record).map((value) => ({
@@ -63,7 +66,7 @@ export function readAddressTable(tx: ReadTx): AddressTable {
   )
   const byUrgency: readonly Entry<AddressPort>[] = [
     ...ofServices.filter(({ service }) => openServices.has(service)),
-    ...openPorts.map((entry) => ({ ...entry, value: { Address: entry.value.address, Port: entry.value.port } })),
+    ...openPorts,
     ...ofServices.filter(({ service }) => !openServices.has(service)),
   ]
   const overLimit = new Set<string>()

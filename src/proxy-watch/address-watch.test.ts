@@ -9,6 +9,7 @@ import {
   KubernetesRoute,
   KubernetesService,
   KubernetesServicePort,
+  NamespacePolicy,
   Node,
   NodeService,
   ServiceParentRef,
@@ -27,6 +28,7 @@ const sidecar = (ID: string, Address: string, Meta = {}): Change => {
     DestinationServiceName: ID.split('-')[0]!,
     Mode: 'transparent',
     LocalServicePort: 80,
+    Config: { additional_proxy_ids: [] },
   })
   return (tx) =>
     tx.putService(
@@ -34,8 +36,8 @@ const sidecar = (ID: string, Address: string, Meta = {}): Change => {
       NodeService.of({ Kind: 'connect-proxy', ID, Service: 'proxy', Address, Port: 20_000, Meta, Proxy: proxy }),
     )
 }
-const pod = (id: string, address: string) =>
-  sidecar(id, address, { 'managed-by': POD_MANAGED_BY_META_VALUE, 'pod-uid': id })
+const pod = (id: string, address: string, uid = id) =>
+  sidecar(id, address, { 'managed-by': POD_MANAGED_BY_META_VALUE, 'pod-uid': uid, 'k8s-namespace': 'default' })
 const Ports = [KubernetesServicePort.of({ Port: 80, Default: true })]
 const service =
   (ID: string, address: string, more: Partial<KubernetesService> = {}): Change =>
@@ -95,6 +97,32 @@ test('a sidecar knows allowed pods, denied Services and denied permissive pods, 
   const [now, earlier] = [await rules(), await rules('0.2')]
   assert.deepEqual([now.pods, now.denied], [['api 10.1.0.2:80'], ['10.1.0.3:80', '10.96.0.4:0']])
   assert.deepEqual([earlier.pods, earlier.denied], [[], []])
+})
+
+test('a denied pod is closed on all ports in audit mode, and otherwise only on an excepted port', async (context) => {
+  const deny = entry('service-intentions', 'db', { Sources: [{ Name: 'web', Action: 'deny', Precedence: 9 }] })
+  const { state, rules } = await mesh(context, WEB, pod('db-1', '10.1.0.2'), deny)
+  for (const [Audit, Port, denied] of [
+    [true, 81, ['10.1.0.2:0']],
+    [false, 80, ['10.1.0.2:80']],
+    [false, 81, []],
+  ] as const) {
+    const policy = NamespacePolicy.of({ Namespace: 'default', Audit, Exceptions: [{ Service: 'db', Port }] })
+    await state.write((tx) => tx.putNamespacePolicy(policy))
+    assert.deepEqual((await rules()).denied, denied)
+  }
+})
+
+test('an older service that gains a running pod does not take over calls to its IP', async (context) => {
+  const { rules } = await mesh(
+    context,
+    WEB,
+    allow('*'),
+    allow('api'),
+    pod('preview-1', '10.1.0.2', 'uid'),
+    pod('api-1', '10.1.0.2', 'uid'),
+  )
+  assert.deepEqual((await rules()).pods, ['preview 10.1.0.2:80'])
 })
 
 test('a reused pod IP belongs to the newer pod', async (context) => {

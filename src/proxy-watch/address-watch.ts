@@ -3,7 +3,7 @@
  * table has changed.
  */
 import { isDeepStrictEqual } from 'node:util'
-import { foldCase, type Logger, type Timer } from '#base'
+import { foldCase, type Timer } from '#base'
 import type { IndexedImplicitUpstreams } from '#codec'
 import type { CallerAddresses, ServiceAddresses } from '#mesh'
 import { type AddressTable, readAddressTable } from './address-table.ts'
@@ -23,23 +23,25 @@ class AddressTableWatch implements WatchHandle {
   readonly #watch: StateWatch<AddressTable>
   #timer: Timer | undefined
 
-  constructor({ state, clock, log }: ProxyWatchDependencies, onChange: () => void) {
+  constructor(dependencies: ProxyWatchDependencies, onChange: () => void) {
+    const { state, clock } = dependencies
     this.#watch = new StateWatch(state, () => {
       this.#timer = clock.after(debounceMs(this.current), () => {
-        this.#read(log)
+        this.#read(dependencies)
         onChange()
       })
     })
-    this.#read(log)
+    this.#read(dependencies)
   }
 
-  #read(log: Logger): void {
+  #read({ log, metrics }: ProxyWatchDependencies): void {
     const table = this.#watch.get([], readAddressTable)
     const services = new Map<string, ServiceAddresses>()
     for (const [name, { pods, guarded }] of table.services) {
       const before = this.current.services.get(name)
       services.set(name, { pods: reused(before?.pods, pods), guarded: reused(before?.guarded, guarded) })
     }
+    if (table.overLimit.length > 0) metrics?.count('hanse.catalog.limit_reached', 1, { limit: 'mesh_addresses' })
     const namespaces = table.overLimit.filter((each) => !this.current.overLimit.includes(each)).join(', ')
     if (namespaces !== '') log.warn('too many pod and Service addresses, so sidecars do not know all', { namespaces })
     this.current = { ...table, services }

@@ -2,7 +2,7 @@
  * Dependencies of the proxy config watcher: this server's identity, its state, and the RPC operations that can be
  * forwarded to other datacenters.
  */
-import type { Clock, Defaults, Logger, Random } from '#base'
+import type { Clock, Defaults, Logger, Metrics, Random } from '#base'
 import type { IssuedCert } from '#codec'
 import type { RpcEndpoints } from '#endpoints'
 import type { State } from '#state'
@@ -53,4 +53,5 @@ export interface ProxyWatchDependencies {
   readonly clock: Clock
   readonly random: Random
   readonly log: Logger
+  readonly metrics?: Pick<Metrics, 'count'>
 }

@@ -2,7 +2,7 @@
  * Maps the destination address of a denied connection to the service that a transparent proxy tried to reach. The proxy
  * itself knows only the address, because it has no upstream for a service that intentions deny.
  */
-import { canonicalHost, type Defaults } from '#base'
+import { canonicalHost, type Defaults, foldCase } from '#base'
 import { CLUSTER_SET_DOMAIN, guardedAddressesOf, parseUpstreamId } from '#mesh'
 import type { ReadTx, State, StateReadResult } from '#state'
 import { callableDestinationPredicate } from '../config/callable-destinations.ts'
@@ -55,7 +55,7 @@ export class DeniedDestinationResolver {
   readonly #defaultAllow: boolean
   readonly #hasMeshAddresses: boolean
   #owners: StateReadResult<Owners> | undefined
-  #callable: (StateReadResult<(service: string) => boolean> & { readonly source: string }) | undefined
+  #callable: (StateReadResult<ReadonlySet<string>> & { readonly source: string }) | undefined
 
   constructor(state: State, defaultAllow: boolean, defaults?: Defaults) {
     this.#hasMeshAddresses = defaults?.meshAddresses ?? false
@@ -73,7 +73,7 @@ export class DeniedDestinationResolver {
     const [owner] = owners
     if (!owner) return undefined
     const { service, datacenter, isVirtual } = owner
-    if (owners.map((each) => each.service).some(this.#callableBy(source))) return undefined
+    if (owners.some((each) => this.#callableBy(source).has(foldCase(each.service)))) return undefined
     return this.#state.read((tx) => {
       // With older defaults, the proxy connects in plaintext, and a permissive service accepts the connection.
       if (!this.#hasMeshAddresses && !isVirtual && isPermissiveService(tx, service)) return undefined
@@ -82,7 +82,7 @@ export class DeniedDestinationResolver {
   }
 
   /** Keeps the last result, because it reads all intentions, and a log message has many entries of one source. */
-  #callableBy(source: string): (service: string) => boolean {
+  #callableBy(source: string): ReadonlySet<string> {
     if (this.#callable?.source !== source || this.#callable.watch.fired) {
       const question = {
         source,
@@ -90,7 +90,11 @@ export class DeniedDestinationResolver {
         defaultAllow: this.#defaultAllow,
         allowsRequests: true,
       }
-      this.#callable = { source, ...this.#state.read((tx) => callableDestinationPredicate(tx, question)) }
+      const result = this.#state.read((tx) => {
+        const services = new Set(tx.virtualAddresses.all().map(({ Service }) => parseUpstreamId(Service, '').service))
+        return new Set([...services].filter(callableDestinationPredicate(tx, question)).map(foldCase))
+      })
+      this.#callable = { source, ...result }
     }
     return this.#callable.value
   }

@@ -1,9 +1,17 @@
 /**
  * Finds the sidecars behind pod IPs.
  */
-import { ObjectIdentityMemo } from '#base'
+import { canonicalHost, ObjectIdentityMemo } from '#base'
 import type { NodeService } from '#codec'
-import { isPodRegistration, POD_UID_META_KEY, type PodPort, podPortsOf } from '#mesh'
+import {
+  type AddressPort,
+  additionalProxyIds,
+  EXCLUDED_PORTS_CONFIG_KEY,
+  isPodRegistration,
+  POD_UID_META_KEY,
+  type PodPort,
+  podPortsOf,
+} from '#mesh'
 import type { ReadTx } from '#state'
 import { readSidecarPolicy } from '../config/audit-mode.ts'
 
@@ -40,6 +48,18 @@ export const isPermissiveService = ({ configEntries }: ReadTx, service: string):
   (configEntries.get('service-defaults', service)?.MutualTLSMode ||
     configEntries.get('proxy-defaults', 'global')?.MutualTLSMode) === 'permissive'
 
-/** Whether a pod's sidecar is permissive, or its namespace has audit mode or a port exception. */
-export const mayAcceptPlaintext = (tx: ReadTx, sidecar: NodeService): boolean =>
-  readSidecarPolicy(tx, sidecar) !== undefined || isPermissiveService(tx, sidecar.Proxy.DestinationServiceName)
+/** Returns the destinations at which a sidecar registration may accept plaintext. Port 0 stands for any port. */
+export function plaintextAddressesOf(tx: ReadTx, { sidecar, ports }: PodSidecar): readonly AddressPort[] {
+  const { DestinationServiceName, Mode, Config } = sidecar.Proxy
+  const policy = readSidecarPolicy(tx, sidecar)
+  const redirectsAll = Mode === 'transparent' && !Config?.[EXCLUDED_PORTS_CONFIG_KEY]
+  // Audit mode opens undeclared ports too. They belong to the pod's identity, which is its primary registration.
+  if (policy?.Audit && redirectsAll && additionalProxyIds(sidecar) !== undefined) {
+    const addresses = new Set([canonicalHost(sidecar.Address), ...ports.map(({ address }) => address)])
+    return [...addresses].map((Address) => ({ Address, Port: 0 }))
+  }
+  const isOpen = policy?.Audit || isPermissiveService(tx, DestinationServiceName)
+  // Compare only the port, because an exception may name any of the pod's services.
+  const open = ports.filter(({ port }) => isOpen || policy?.Exceptions?.some(({ Port }) => Port === port))
+  return open.map(({ address, port }) => ({ Address: address, Port: port }))
+}

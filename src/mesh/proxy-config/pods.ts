@@ -34,6 +34,8 @@ export interface PodPort {
   /** The port's name in the sidecar's registration; empty for the default port. */
   readonly name: string
   readonly sidecarPort: number
+  /** The create index of the sidecar's registration. */
+  readonly createIndex: number
   /** Whether connections to the port bypass the pod's sidecar. */
   readonly isExcluded: boolean
 }
@@ -57,7 +59,14 @@ export const podPortsOf = (instances: readonly CheckServiceNode[]): readonly Pod
     return instanceIps(instance).flatMap((address) =>
       ports.flatMap(({ Name, Port }) =>
         isPort(Port)
-          ? { address, port: Port, name: Name, sidecarPort: Service.Port, isExcluded: isExcluded(Service, Port) }
+          ? {
+              address,
+              port: Port,
+              name: Name,
+              sidecarPort: Service.Port,
+              createIndex: Service.CreateIndex,
+              isExcluded: isExcluded(Service, Port),
+            }
           : [],
       ),
     )

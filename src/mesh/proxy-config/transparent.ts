@@ -302,14 +302,18 @@ function podRules(
   const claimed = new Set<string>()
   const isHeadless = ({ called }: Pair) => Number(!called.Kubernetes?.some(({ ClusterIPs }) => ClusterIPs?.length))
   const preferred = byAge.toSorted((a, b) => isHeadless(a) - isHeadless(b))
-  return preferred.flatMap((pair) => {
-    const { called } = pair
-    const selection = { service: called.Service, datacenter, subset: '', host: '' }
-    const free = dialablePodPorts(context, pair, addresses).filter(({ address, port, name }) => {
-      if (name !== '' && findSniProblem(sniForEndpointSelector(trustDomain, { ...selection, port: name }))) return false
-      const key = `${address} ${port}`
-      return !taken.has(address) && !claimed.has(key) && claimed.add(key)
-    })
+  const candidates = preferred.flatMap((pair) =>
+    dialablePodPorts(context, pair, addresses).map((each) => ({ ...each, pair })),
+  )
+  // A Service that gains a running pod must not take its ports over: the sidecar may not serve that Service yet.
+  if (addresses) candidates.sort((a, b) => isHeadless(a.pair) - isHeadless(b.pair) || a.createIndex - b.createIndex)
+  const chosen = candidates.filter(({ pair, address, port, name }) => {
+    const selection = { service: pair.called.Service, datacenter, subset: '', host: '' }
+    if (name !== '' && findSniProblem(sniForEndpointSelector(trustDomain, { ...selection, port: name }))) return false
+    const key = `${address} ${port}`
+    return !taken.has(address) && !claimed.has(key) && claimed.add(key)
+  })
+  return [...Map.groupBy(chosen, ({ pair }) => pair.called)].flatMap(([called, free]) => {
     return [...Map.groupBy(free, ({ name, sidecarPort }) => `${name} ${sidecarPort}`).values()].map((same) => ({
       Service: called.Service,
       PortName: same[0]!.name,
