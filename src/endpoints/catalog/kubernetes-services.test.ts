@@ -20,6 +20,7 @@ import {
 import { eventually } from '../../../test/support/eventually.ts'
 import { catalog, startVirtualIpReconciler } from '../index.ts'
 import { federation } from '../testing/fixture.ts'
+import { limitProblem } from './kubernetes-services.ts'
 import {
   MAX_POD_VIRTUAL_IPS_PER_NAMESPACE,
   selectPodsForVirtualIps,
@@ -217,4 +218,13 @@ test('pods beyond the limit of their namespace increment a metric', async (conte
       [{ limit: 'pod_virtual_ips' }],
     )
   })
+})
+
+test('a full datacenter still accepts records of a small namespace', () => {
+  const full = ['a', 'b', 'c', 'd', 'e'].flatMap((Namespace) =>
+    Array<KubernetesService>(4_000).fill(redis({ Namespace })),
+  )
+  const adding = (record: KubernetesService) => limitProblem(full, [...full, record], [record])
+  assert.equal(adding(redis({ Namespace: 'small' })), undefined)
+  assert.equal(adding(redis({ Namespace: 'a' })), 'the datacenter has reached the limit of 20000 records')
 })

@@ -61,7 +61,7 @@ type Records = readonly KubernetesService[]
  * Describes the limit that a write would exceed, if any. Concurrent writes through different servers can leave a count
  * slightly over its limit, so a write that does not increase the count is always allowed.
  */
-function limitProblem(before: Records, after: Records, puts: Records): string | undefined {
+export function limitProblem(before: Records, after: Records, puts: Records): string | undefined {
   const { records: limit, recordsPerNamespace, reserve } = KUBERNETES_SERVICE_LIMITS
   if (after.length <= recordsPerNamespace) return undefined
   const [had, has] = [before, after].map((records) => Map.groupBy(records, ({ Namespace }) => Namespace))

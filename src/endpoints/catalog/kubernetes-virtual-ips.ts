@@ -89,7 +89,7 @@ export function remoteKubernetesServices(state: FederationState): ReadonlyMap<st
   const known = remoteRecords.get(state)
   if (known !== undefined) return known
   const records = new Map<string, KubernetesService>()
-  for (const published of state.KubernetesServices ?? []) {
+  for (const { Audit: _, ...published } of state.KubernetesServices ?? []) {
     const { Service } = published
     const { namespace: Namespace, name: Name } = splitQualifiedName(Service)
     const record = KubernetesService.of({ ...published, ID: Service, Namespace, Name, AppliesToVirtualIPs: true })
