@@ -24,7 +24,8 @@ test('a LoadBalancer gets a warning only while sidecars would refuse its clients
   })
   const change = { before: testService('a/web'), after: testService('a/web', undefined, { type: 'LoadBalancer' }) }
   const review = async (labels: Record<string, string>) => {
-    kube.put('/api/v1/namespaces/a', { metadata: { name: 'a', labels } })
+    const metadata = { name: 'a', labels }
+    kube.put('/api/v1/namespaces/a', { metadata })
     return String(await createServiceReviewer(settings, false, api)(change, 'a'))
   }
   assert.equal(await review({}), '')
