@@ -79,3 +79,14 @@ for (const [path, claim] of Object.entries(CLAIMS)) {
     assert.match((await put(WORKLOAD, path, claim('192.0.2.2'))).text, /mesh:write/)
   })
 }
+
+test('registering an instance as a pod requires mesh:write, because sidecars route its IP', async () => {
+  const pod = {
+    ID: 'pod',
+    Name: 'web',
+    Address: '192.0.2.1',
+    Meta: { 'managed-by': 'consul-k8s-endpoints-controller' },
+  }
+  assert.match((await put(WORKLOAD, '/v1/agent/service/register', pod)).text, /mesh:write/)
+  assert.equal((await put(MANAGEMENT, '/v1/agent/service/register', pod)).status, 200)
+})
