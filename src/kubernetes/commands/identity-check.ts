@@ -30,7 +30,7 @@ export async function identityChangeWarnings(
     loadDesiredCatalogModel(pods, after, tools),
     after.acls.manage ? listObjectsIfAllowed<KubeObject>(tools, 'serviceaccounts', ...ALL_NAMESPACES_ARGS) : [],
   ])
-  const annotations = new Map(accounts.map((each) => [namespacedNameOf(each), each.metadata.annotations]))
+  const byAccount = new Map(accounts.map((each) => [namespacedNameOf(each), each.metadata.annotations]))
   const [renamed, sharing] = [new Set<string>(), new Set<string>()]
   for (const pod of pods) {
     const { namespace = '', uid = '' } = pod.metadata
@@ -38,7 +38,7 @@ export async function identityChangeWarnings(
     const names = plan?.hasQualifiedNames ? plan.instances.map(({ name }) => name) : []
     if (names.length === 0) continue
     const account = new AnnotationReader(
-      annotations.get(namespacedNameOf({ metadata: { namespace, name: serviceAccountNameOf(pod) } })),
+      byAccount.get(namespacedNameOf({ metadata: { namespace, name: serviceAccountNameOf(pod) } })),
     )
     const next = qualifiedName(namespace, derivePodIdentity(pod, account.text('service-name')).name)
     const workload = `${namespace}/${workloadNameOf(pod)}`
