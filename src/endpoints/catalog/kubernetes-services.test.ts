@@ -160,6 +160,14 @@ test('a service and a pod keep their virtual IPs across a restart, and the upstr
   await allocated(['web'])
 })
 
+test("the main port's name has a virtual IP without local pods, so that it can fail over", async (context) => {
+  const { apply, allocated, state } = await datacenter(context)
+  const Ports = [port({ Port: 9000, Default: true, PortName: 'grpc', Protocol: 'grpc' })]
+  await apply({ Put: [redis({ Ports, Hosts: null })] })
+  await state.write((tx) => tx.putConfigEntry(ServiceDefaults.of({ Name: 'prod_redis' })))
+  await allocated(['prod_redis', 'prod_redis?port=grpc'])
+})
+
 test('deleting a record releases the virtual IPs of its pods at once', async (context) => {
   const { apply, allocated, addPod } = await datacenter(context)
   await apply({ Put: [redis(), redis({ ID: 'flat', AppliesToVirtualIPs: false, Hosts: ['ignored'] })] })

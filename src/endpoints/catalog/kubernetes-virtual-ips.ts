@@ -45,9 +45,16 @@ export const kubernetesServicesByMeshName = (tx: ReadTx): ReadonlyMap<string, re
 export const isServiceImportVirtualIpName = (name: string): boolean =>
   parseUpstreamId(name, '').datacenter === CLUSTER_SET_DOMAIN
 
-/** Returns the upstream IDs of a record's named ports. */
-export const namedPortUpstreamIds = ({ Service, Ports }: KubernetesService): readonly string[] =>
-  (Ports ?? []).flatMap(({ Name }) => (Name === '' ? [] : [joinServiceAndPortName(Service, Name)]))
+/**
+ * Returns the upstream IDs of a record's named ports. They include the main port if its pods register it by name, so
+ * that this name outlives the last local pod and can fail over.
+ */
+export function namedPortUpstreamIds({ Service, Ports }: KubernetesService): readonly string[] {
+  return (Ports ?? []).flatMap(({ Name, PortName, Protocol }, _, all) => {
+    const name = Name || (all.length > 1 || Protocol !== '' ? PortName : '')
+    return name === '' ? [] : [joinServiceAndPortName(Service, name)]
+  })
+}
 
 /** The upstream IDs of the pods that get a virtual IP, and the namespaces whose pods exceed a limit. */
 export interface PodVirtualIpSelection {
