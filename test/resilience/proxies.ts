@@ -90,6 +90,8 @@ export function readProxies({ clusters, pods }: Federation): Proxies {
   return proxies
 }
 
+const listenersOf = ({ chains }: EnvoyState) => new Set(chains.keys().map((key) => key.split(' ')[0]))
+
 /** Whether an event makes a filter chain of this pod unnecessary. */
 export type IsRemovable = (chain: { pod: string; key: string; config: string }) => boolean
 
@@ -110,7 +112,9 @@ export function drainsBetween(
     const drains = needed.map(([key]) => `${pod} drains the filter chain ${key}`)
     const unexplained = now.drainingChains - old.drainingChains - replaced.length
     if (unexplained > 0) drains.push(`${pod} drains ${unexplained} filter chains that existed or changed briefly`)
-    if (now.drainingListeners > old.drainingListeners) drains.push(`${pod} drains a whole listener`)
+    // The chains of a removed listener have been judged above.
+    const removed = listenersOf(old).difference(listenersOf(now)).size
+    if (now.drainingListeners > old.drainingListeners + removed) drains.push(`${pod} drains a whole listener`)
     return drains
   })
 }

@@ -29,9 +29,10 @@ function inBoth({ federation }: Shop, action: 'apply' | 'delete', ...items: read
   for (const context of CONTEXTS) federation[action](context, ...items)
 }
 
-/** The filter chains that audit mode needed: plaintext without an exception, and upstreams without an intention. */
+/** The filter chains that audit mode needed: plaintext without an exception, and upstreams and lanes without an intention. */
 const isOnlyForAudit: IsRemovable = ({ pod, key }) => {
   if (key.includes('plaintext:')) return !(pod.includes('/web-') ? /plaintext:(8080|9100)/ : /plaintext:9100/).test(key)
+  if (key.includes(' lane:')) return !/\/shop_(web:shop_orders|orders:shop_stock):/.test(key)
   const upstream = pod.includes('/web-') ? 'orders' : pod.includes('/orders-') ? 'stock' : undefined
   return key.startsWith('outbound') && !(upstream && new RegExp(`shop_${upstream}(?!-)`).test(key))
 }
@@ -155,7 +156,8 @@ async function blueGreen(shop: Shop): Promise<void> {
     inBoth(shop, 'apply', versionService('v3', 'orders-preview'))
     shop.federation.apply('dc1', orders('v3'))
   }
-  await shop.step('Blue-green: start v3 behind a preview Service', start)
+  // A sidecar keeps the lanes of a removed Service for a few seconds.
+  await shop.step('Blue-green: start v3 behind a preview Service', start, chainsOf(/orders-v[12]/))
   const switchOver = async () => {
     for (const version of ['v3', 'v2', 'v3']) await select(version)
     shop.federation.delete('dc1', orders('v2'))
