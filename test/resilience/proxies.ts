@@ -90,7 +90,7 @@ export function readProxies({ clusters, pods }: Federation): Proxies {
   return proxies
 }
 
-const listenersOf = ({ chains }: EnvoyState) => new Set(chains.keys().map((key) => key.split(' ')[0]))
+const listenersOf = ({ chains }: EnvoyState) => [...new Set([...chains.keys()].map((key) => key.split(' ')[0]))]
 
 /** Whether an event makes a filter chain of this pod unnecessary. */
 export type IsRemovable = (chain: { pod: string; key: string; config: string }) => boolean
@@ -113,7 +113,7 @@ export function drainsBetween(
     const unexplained = now.drainingChains - old.drainingChains - replaced.length
     if (unexplained > 0) drains.push(`${pod} drains ${unexplained} filter chains that existed or changed briefly`)
     // The chains of a removed listener have been judged above.
-    const removed = listenersOf(old).difference(listenersOf(now)).size
+    const removed = listenersOf(old).filter((name) => !listenersOf(now).includes(name)).length
     if (now.drainingListeners > old.drainingListeners + removed) drains.push(`${pod} drains a whole listener`)
     return drains
   })
