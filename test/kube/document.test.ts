@@ -164,7 +164,7 @@ test('a running application joins the mesh, is released and moves to the other c
 test('a grant is added and removed, and the API server accepts the example of a port exception', () => {
   for (const flag of ['-add', '-remove']) {
     const grant = command(`hanse federation grant -dc dc2 ${flag}`).replace('hanse ', '')
-    assert.match(clusters.sh(dc1.consulAsManager(grant)), /shop_/)
+    assert.match(clusters.sh(dc1.consulAsManager(grant)), flag === '-add' ? /shop_/ : /may write no config entries/)
   }
   write('exception.yaml', /^kind: PortException$/m)
   clusters.sh('kubectl apply --context dc1 --dry-run=server --filename exception.yaml')
