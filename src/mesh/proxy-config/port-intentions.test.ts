@@ -162,3 +162,11 @@ test('an inherited allow stays a rule of its own under a wildcard, so that its c
     ['*', 'a_web'],
   )
 })
+
+test("a metrics Service with the identity's name does not lift the identity's external authorization", () => {
+  const extensions = [{ Name: 'builtin/ext-authz', Required: true, Arguments: {}, EnvoyVersion: '' }]
+  for (const scope of ['pod', 'fallback']) {
+    const identity = { ...asIdentity(service('a_id', [intention('*', 'a_id', 'allow')]), scope), extensions }
+    assert.equal(effects(service('a_db', [], 5432), identity), 'deny deny deny', scope)
+  }
+})

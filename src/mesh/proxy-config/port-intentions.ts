@@ -89,7 +89,9 @@ export function intentionsForPodPort(
     isOnPort: hasScope(service, 'pod') || applicationPortsOf(service).includes(port),
     exact: new BySource(service.intentions.filter(hasExactDestination)),
   }))
-  const isGuarded = siblings.some(({ service, isOnPort }) => isOnPort && hasOtherGuard(service, own))
+  const isGuarded = siblings.some(
+    ({ service, isOnPort }) => (isOnPort || hasScope(service, 'fallback')) && hasOtherGuard(service, own),
+  )
   const inherited = siblings.flatMap(({ exact }) => exact.all())
   const takesAllows = !own.intentions.some(hasExactDestination)
   if (!isGuarded && !inherited.some((each) => takesAllows || restricts(each))) return own.intentions
