@@ -66,3 +66,22 @@ test('a leaving pod is not kept once it is unready, or its Service is deleted', 
   cluster.deleteService('a/api')
   assert.equal(run(2), 'absent absent')
 })
+
+test('a new Service is usable with its first endpoint, while another sidecar is still slow', () => {
+  const cluster = new TestCluster({ qualifiedNames: true })
+  for (const pod of [testPod('a/fast'), testPod('a/slow')])
+    cluster.put({ ...pod, metadata: { ...pod.metadata, labels: { ...pod.metadata.labels, app: 'api' } } })
+  const handover = new EndpointHandover()
+  function run(): boolean[] {
+    cluster.sync()
+    for (const uid of ['uid-a-fast', 'uid-a-slow']) handover.observe(uid, cluster.model.planOf(uid), 0)
+    handover.advance(0, new Set(), () => true)
+    return [handover.hasJoiningPods('a/api'), handover.awaitsFirstEndpoint('a/api')]
+  }
+  run()
+  cluster.put(testService('a/api', undefined, { selector: { app: 'api' } }))
+  assert.deepEqual(run(), [true, true])
+  handover.acknowledge(handover.waiting[0]!)
+  assert.deepEqual(run(), [true, true])
+  assert.deepEqual(run(), [true, false])
+})

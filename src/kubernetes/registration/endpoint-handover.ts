@@ -53,6 +53,8 @@ export class EndpointHandover {
 
   /** The Services that had joining pods at the last advance(). */
   #joined: ReadonlySet<string> = new Set()
+  /** Those of them for which a joining pod has been published as healthy. */
+  readonly #served = new Set<string>()
 
   get #all(): Move[] {
     return [...this.#moves.values()].flatMap((moves) => [...moves.values()])
@@ -69,6 +71,11 @@ export class EndpointHandover {
   /** Whether the Service `namespace/name` has endpoints that are not published yet. */
   hasJoiningPods(key: string): boolean {
     return this.#joined.has(key)
+  }
+
+  /** Whether pods are joining the Service `namespace/name`, and none of them serves it yet. */
+  awaitsFirstEndpoint(key: string): boolean {
+    return this.#joined.has(key) && !this.#served.has(key)
   }
 
   /** Takes note of a pod's new plan, which is undefined if the pod was deleted. */
@@ -116,10 +123,13 @@ export class EndpointHandover {
     }
     for (const move of this.#all) {
       const isDue = nowMs >= move.untilMs
+      if (move.step === 'publishing' && !pending.has(move.uid) && move.instance.problem === undefined)
+        this.#served.add(serviceKeyOf(move.instance))
       if (move.step === 'publishing' && (isDue || !pending.has(move.uid))) this.#end(move)
       else if (move.step === 'waiting' && isDue) take(move, 'publishing', nowMs + ACK_TIMEOUT_MS)
     }
     this.#joined = new Set(this.#all.filter(isJoining).map(({ instance }) => serviceKeyOf(instance)))
+    for (const key of this.#served) if (!this.#joined.has(key)) this.#served.delete(key)
     for (const move of this.#all.filter((each) => !isJoining(each))) {
       const isDue = nowMs >= move.untilMs
       if (!exists(serviceKeyOf(move.instance)) || (move.step === 'withdrawn' && isDue)) {
