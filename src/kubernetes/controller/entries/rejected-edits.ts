@@ -41,7 +41,13 @@ function narrowed(stored: ServiceIntentions, edited: ServiceIntentions): ConfigE
   const denied = new Set(before.filter(isDeny).map(keyOf))
   const denies = sourcesOf(edited).filter((each) => isDeny(each) && !denied.has(keyOf(each)))
   const allows = sourcesOf(edited).filter((each) => !isDeny(each))
-  const dropped = new Set(before.filter((each) => !isDeny(each) && !allows.some((other) => covers(other, each))))
+  const restrictions = sourcesOf(edited).filter(isDeny)
+  // A deny outranks a wider allow.
+  const isKept = (source: SourceIntention) =>
+    allows.some(
+      (allow) => covers(allow, source) && !restrictions.some((deny) => covers(deny, source) && covers(allow, deny)),
+    )
+  const dropped = new Set(before.filter((each) => !isDeny(each) && !isKept(each)))
   if (denies.length === 0 && dropped.size === 0) return undefined
   // A caller that the edit names keeps what a dropped wildcard gave it, unless that could outrank a restriction.
   const named = allows.flatMap((source) => {
