@@ -346,7 +346,9 @@ async function syncToPrimary(
 /** Gives up this cluster's part in an entry, and deletes the entry if that was its last copy. */
 async function releaseEntry(entry: ConfigEntry, { place, dependencies: { client } }: ReconcileContext): Promise<void> {
   // A cluster that has lost its grant cannot take itself off the list, and does not inherit either.
-  if (!isManagedByThisCluster(entry, place) && isBarred(place.datacenter, entry, place)) return
+  // Nor can it delete the denies that remain of an entry that it had inherited.
+  const isRemnant = entry.Kind === 'service-intentions' && entry.Sources?.every((each) => each?.Action === 'deny')
+  if ((isRemnant || !isManagedByThisCluster(entry, place)) && isBarred(place.datacenter, entry, place)) return
   const rest = withoutOwnCopy(entry, place)
   await (rest === undefined ? deleteConfigEntry(entry, place, client) : writeConfigEntry(rest, entry, place, client))
 }

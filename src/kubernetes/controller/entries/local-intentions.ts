@@ -1,6 +1,6 @@
 /**
  * Stores an invited cluster's ServiceIntentions in its own servers, where they govern the calls into its own pods. All
- * of them are stored, with or without a grant, so that no call fails when a grant or the primary's copy comes or goes.
+ * of them are stored, with or without a grant, so that they still apply when a grant or the primary's copy comes or goes.
  */
 import { foldCase, matchingIntentionPatterns } from '#base'
 import { type HttpClient, nonNullList } from '#client'
