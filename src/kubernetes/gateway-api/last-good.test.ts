@@ -154,6 +154,7 @@ test('a fallback does not serve what the edit or a revoked grant withdraws', () 
 test('a narrower match or hostname, and a switch to TLS, apply even in an invalid edit', () => {
   const narrower = { ...to('public'), matches: [{ path: { value: '/public' } }] }
   assert.deepEqual(after({}, { route: { rules: [narrower, BAD_RULE] } }).backends, ['public'])
+  assert.deepEqual(after({}, { route: { rules: [BAD_RULE, narrower] } }).backends, ['public'])
   const at = (hostname: string, more = {}) => ({
     gateway: { ...more, listeners: [{ ...HTTP, hostname }] },
     route: { hostnames: ['admin.a.test'] },

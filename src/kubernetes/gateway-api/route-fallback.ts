@@ -107,8 +107,12 @@ function restoreRoute(edit: RoutePlan, good: Route): Route | undefined {
   const { rules: oldRules = [], parentRefs: oldParents = [], hostnames: oldHosts = [] } = good.spec
   const matches = rules.flatMap((rule) => rule.matches ?? [{}])
   const isRetained = (match: object) => matches.some((each) => isDeepStrictEqual(each, match))
+  // An invalid rule stands for the old rule at its position only if no rule was added or moved.
+  const isInPlace =
+    rules.length === oldRules.length &&
+    oldRules.every((rule, at) => edit.invalidRules?.includes(at) || isDeepStrictEqual(rule.matches, rules[at]?.matches))
   const losesMatch = oldRules.some(
-    (rule, at) => !edit.invalidRules?.includes(at) && !(rule.matches ?? [{}]).every(isRetained),
+    (rule, at) => !(isInPlace && edit.invalidRules?.includes(at)) && !(rule.matches ?? [{}]).every(isRetained),
   )
   if (rules.length < oldRules.length || losesMatch || hasUnsupportedRestriction(edit)) return undefined
   const parentRefs = oldParents.filter((parent) => newParents.some((each) => isDeepStrictEqual(each, parent)))
