@@ -15,6 +15,7 @@ import {
   struct,
   TrafficSummary,
 } from '#codec'
+import { mergeLocalIntentions } from '#mesh'
 import type { AgentApi } from '../agent-api.ts'
 import { readTextFile } from '../api-flags.ts'
 import { cliError } from '../errors.ts'
@@ -90,8 +91,12 @@ export async function fetchIntentionSuggestInputs(
   // In an invited cluster without a grant, the namespace's resources may be stored only there.
   const local =
     namespace === '' ? [] : await agent.get('failed to read the local intentions', LOCAL_INTENTIONS).catch(optional)
-  const names = new Set(replicated.map(({ Name }) => foldCase(Name)))
-  const Intentions = [...replicated, ...local.filter(({ Name }) => !names.has(foldCase(Name)))]
+  const byName = new Map(replicated.map((entry) => [foldCase(entry.Name), entry]))
+  for (const entry of local) {
+    const same = byName.get(foldCase(entry.Name))
+    byName.set(foldCase(entry.Name), same ? mergeLocalIntentions(entry, [same]) : entry)
+  }
+  const Intentions = [...byName.values()]
   const policies =
     namespace === ''
       ? []

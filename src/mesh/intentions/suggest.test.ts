@@ -312,3 +312,18 @@ test("a call uses the intention that its Service inherits, and the Service's fir
     ['web', 'job'],
   )
 })
+
+test('the callers of a metrics Service are not copied to a Service with further ports', () => {
+  const port = (Port: number) => ({ Port, Name: '', Protocol: '', Default: false })
+  const services = [
+    { Service: 'api', SharesIntentionsWith: ['metrics'], Ports: [8080, 9090].map(port) },
+    { Service: 'metrics', SharesIntentionsWith: ['api'], Ports: [port(9090)] },
+  ]
+  const [first] = suggest([edge('web', 'api')], [intentions('metrics', allow('prometheus'))], 'allow', {
+    services,
+  }).entries
+  assert.deepEqual(
+    first?.entry.Sources?.map((each) => each?.Name),
+    ['web'],
+  )
+})

@@ -45,7 +45,8 @@ export interface IntentionSuggestionInputs {
   /** Whether to suggest intentions only for observed calls, and not for calls inferred from routing rules. */
   readonly observedOnly: boolean
   /** The Kubernetes Services, which inherit intentions while they have none of their own. */
-  readonly services?: readonly Pick<KubernetesService, 'Service' | 'SharesIntentionsWith'>[]
+  readonly services?: readonly (Pick<KubernetesService, 'Service' | 'SharesIntentionsWith'> &
+    Partial<Pick<KubernetesService, 'Ports'>>)[]
   /** A namespace whose intentions from a wildcard to all of its services are replaced too. */
   readonly namespace?: string
 }
@@ -148,8 +149,15 @@ class Policy {
   readonly isReplaced: (intention: Intention) => boolean
 
   constructor({ entries, datacenters, services = [], namespace = '' }: IntentionSuggestionInputs) {
+    // Sidecars inherit for each port, so a Service with fewer ports cannot decide all calls to another.
+    const portCounts = new Map(services.map(({ Service, Ports }) => [foldCase(Service), Ports?.length ?? 0]))
     this.#shared = new Map(
-      services.map((each) => [foldCase(each.Service), (each.SharesIntentionsWith ?? []).map(foldCase)]),
+      services.map((each) => [
+        foldCase(each.Service),
+        (each.SharesIntentionsWith ?? [])
+          .map(foldCase)
+          .filter((name) => (portCounts.get(name) ?? Infinity) >= (each.Ports?.length ?? 0)),
+      ]),
     )
     this.isReplaced = ({ SourceName, SourcePeer, DestinationName, Action }) =>
       SourcePeer === '' &&
