@@ -21,20 +21,29 @@ class AddressTableWatch implements WatchHandle {
   /** Each list stays the same object until its content changes. */
   current: AddressTable = { services: new Map(), size: 0, overLimit: [] }
   readonly #watch: StateWatch<AddressTable>
+  readonly #dependencies: ProxyWatchDependencies
   #timer: Timer | undefined
+  #isStale = true
 
   constructor(dependencies: ProxyWatchDependencies, onChange: () => void) {
     const { state, clock } = dependencies
+    this.#dependencies = dependencies
     this.#watch = new StateWatch(state, () => {
-      this.#timer = clock.after(debounceMs(this.current), () => {
-        this.#read(dependencies)
+      this.#isStale = true
+      this.#timer ??= clock.after(debounceMs(this.current), () => {
+        this.#timer = undefined
+        this.refresh()
         onChange()
       })
     })
-    this.#read(dependencies)
+    this.refresh()
   }
 
-  #read({ log, metrics }: ProxyWatchDependencies): void {
+  /** Reads pending changes now. Other sidecars are still notified at the end of the batch. */
+  refresh(): void {
+    if (!this.#isStale) return
+    this.#isStale = false
+    const { log, metrics } = this.#dependencies
     const table = this.#watch.get([], readAddressTable)
     const services = new Map<string, ServiceAddresses>()
     for (const [name, { pods, guarded }] of table.services) {
@@ -78,6 +87,8 @@ export class CallerAddressesWatch implements WatchHandle {
    *   denied just because its upstream has not arrived yet.
    */
   get(services: IndexedImplicitUpstreams): CallerAddresses {
+    // The end of audit mode denies a service and narrows its closed ports. A stale table would close excepted ports too.
+    if (this.#last && !isDeepStrictEqual(this.#last.services.Denied, services.Denied)) this.#table.part.refresh()
     const addressesOf = (name: string) => this.#table.part.current.services.get(foldCase(name))
     const pods = (services.Upstreams ?? [])
       .filter(({ Datacenter, Port, Host }) => Datacenter === this.#datacenter && Port === '' && Host === '')
