@@ -1,10 +1,12 @@
 /**
  * Reads the custom resources and namespace labels that decide a port's protocol, and whether it accepts plaintext.
  */
+import { resolveNaming } from '#base'
 import type { KubeObject } from '../../api/kube-api.ts'
 import type { ControllerSettings } from '../../controller/settings.ts'
 import { CONSUL_API_GROUP, type Condition } from '../../definitions/custom-resources.ts'
 import { PORT_EXCEPTIONS, type PortException } from '../../definitions/port-exceptions.ts'
+import { ALL_NAMESPACES_ARGS } from '../mesh-pods.ts'
 import type { Member } from './members.ts'
 import type { ObjectReader } from './reader.ts'
 
@@ -36,10 +38,12 @@ const isSynced = ({ status }: Resource): boolean =>
 export async function readConfigured(reader: ObjectReader, settings: ControllerSettings): Promise<Configured> {
   const synced = async <T extends Resource>(plural: string, scope?: readonly string[]) =>
     (await reader.list<T>(`${plural}.${CONSUL_API_GROUP}`, scope)).filter(isSynced)
+  // With flat names, these resources apply from any namespace.
+  const anywhere = resolveNaming(settings.injection).hasQualifiedNames ? undefined : ALL_NAMESPACES_ARGS
   const [exceptions, ofServices, [ofProxies], namespaces] = await Promise.all([
     synced<PortException>(PORT_EXCEPTIONS.plural),
-    synced<Defaults>('servicedefaults'),
-    synced<Defaults>('proxydefaults', ['--namespace', settings.namespace]),
+    synced<Defaults>('servicedefaults', anywhere),
+    synced<Defaults>('proxydefaults', anywhere ?? ['--namespace', settings.namespace]),
     reader.list<KubeObject>('namespaces', []),
   ])
   const byName = new Map(namespaces.map(({ metadata }) => [metadata.name, metadata]))

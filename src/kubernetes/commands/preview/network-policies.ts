@@ -76,8 +76,15 @@ export function networkPolicyFindings(
 function* ingressFindings(member: Member, rules: readonly Rule[], outsidePorts: readonly number[]) {
   const workload = describeWorkload(member.pod)
   const isClosed = !rules.some((rule) => allowsPort(rule, MESH_PORT))
+  const { metrics } = member.options
+  if (metrics.enabled && rules[0] && !rules.some((rule) => allowsPort(rule, metrics.port))) {
+    const hint = `add TCP port ${metrics.port} to the ingress rule`
+    yield warning(rules[0].policy, `blocks scrapes of ${workload} on port ${metrics.port}`, hint)
+  }
   for (const rule of rules) {
-    const called = calledPorts(rule, member).filter((port) => isClosed || !outsidePorts.includes(port))
+    const called = calledPorts(rule, member).filter(
+      (port) => isClosed || !rule.peer.namespaceSelector || !outsidePorts.includes(port),
+    )
     if (called.length > 0 && !rule.peer.ipBlock && !allowsPeer(rules, rule.peer, MESH_PORT)) {
       const hint = `add TCP port ${MESH_PORT} to the ingress rule; it carries the calls to all ports, which intentions then restrict`
       yield warning(rule.policy, `blocks calls from the mesh to ${workload}, which arrive on port ${MESH_PORT}`, hint)
@@ -150,7 +157,9 @@ const rulesOf = (policies: readonly NetworkPolicy[], direction: 'ingress' | 'egr
 const calledPorts = (rule: Rule, callee: Member): readonly number[] =>
   callee.ports
     .map(({ target }) => target)
-    .filter((port) => isIntercepted(callee, port) && allowsPort(rule, port, callee))
+    .filter(
+      (port) => (!callee.options.transparentProxy || isIntercepted(callee, port)) && allowsPort(rule, port, callee),
+    )
 
 /** @param callee - resolves the names of ports */
 const allowsPort = ({ ports = [] }: Rule, wanted: number, callee?: Member): boolean =>

@@ -18,6 +18,7 @@ function shop({ annotations = {}, type = 'ClusterIP', defaults = '0.3' } = {}): 
     transparentProxy: true,
     allowAuditMode: true,
     allowPortExceptions: true,
+    metrics: { enabled: false, scrapePort: 20_200, scrapePath: '/metrics', merged: false },
   })
   Object.assign(cluster.settings, { defaults })
   cluster.pods = ['a', 'b'].map((suffix) => {
@@ -134,4 +135,15 @@ test('rejected pods, pods that stay outside and unreadable resources are reporte
     /stays outside/,
     /^not checked: could not list networkpolicies\S+ \(forbidden\) =>/,
   ])
+})
+
+test("a NetworkPolicy is also reported without transparent proxy, and for the sidecar's metrics", async () => {
+  for (const [name, value, port, hint] of [
+    ['transparent-proxy', 'false', 'http', /20000 to the ingress/],
+    ['enable-metrics', 'true', 20_000, /20200 to the ingress/],
+  ] as const) {
+    const cluster = shop({ annotations: { [`consul.hashicorp.com/${name}`]: value } })
+    cluster.objects[POLICIES] = [object('p', { spec: { policyTypes: ['Ingress'], ingress: [{ ports: [{ port }] }] } })]
+    await expect(cluster, 'warning', [hint])
+  }
 })
