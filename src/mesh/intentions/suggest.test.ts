@@ -7,6 +7,7 @@ import { seededRandom, shuffled } from '#base'
 import {
   type ConfigEntry,
   KubernetesRoute,
+  KubernetesServicePort,
   NamespacePolicy,
   OutsideCaller,
   TrafficCoverage,
@@ -314,7 +315,7 @@ test("a call uses the intention that its Service inherits, and the Service's fir
 })
 
 test('the callers of a metrics Service are not copied to a Service with further ports', () => {
-  const port = (Port: number) => ({ Port, Name: '', Protocol: '', Default: false })
+  const port = (Port: number) => KubernetesServicePort.of({ Port })
   const services = [
     { Service: 'api', SharesIntentionsWith: ['metrics'], Ports: [8080, 9090].map(port) },
     { Service: 'metrics', SharesIntentionsWith: ['api'], Ports: [port(9090)] },
