@@ -15,7 +15,6 @@ import {
   struct,
   TrafficSummary,
 } from '#codec'
-import { mergeLocalIntentions } from '#mesh'
 import type { AgentApi } from '../agent-api.ts'
 import { readTextFile } from '../api-flags.ts'
 import { cliError } from '../errors.ts'
@@ -91,6 +90,7 @@ export async function fetchIntentionSuggestInputs(
   // In an invited cluster without a grant, the namespace's resources may be stored only there.
   const local =
     namespace === '' ? [] : await agent.get('failed to read the local intentions', LOCAL_INTENTIONS).catch(optional)
+  const { mergeLocalIntentions } = await import('#mesh')
   const byName = new Map(replicated.map((entry) => [foldCase(entry.Name), entry]))
   for (const entry of local) {
     const same = byName.get(foldCase(entry.Name))
