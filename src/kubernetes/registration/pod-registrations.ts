@@ -2,7 +2,7 @@
  * Registers injected pods in the catalog and publishes the cluster's Services. Runs on the leader.
  */
 
-import { errorMessageOf, raceWithAbort, resolveNaming, resolveWorkloadOptions, sleep } from '#base'
+import { errorMessageOf, raceWithAbort, resolveWorkloadOptions, sleep } from '#base'
 import type { HttpClient } from '#client'
 import type { InformerDependencies } from '../api/informer.ts'
 import { PODS, SERVICES } from '../api/resources.ts'
@@ -122,10 +122,7 @@ export class PodRegistrationReconciler {
     await raceWithAbort(Promise.all([this.#informers.ready, this.#nodes?.ready]), this.#dependencies.signal)
     await this.#read(client)
     // The stored records say which port of each Service is its main port.
-    const needsRecords =
-      !this.#isPlanned &&
-      resolveNaming(this.#settings).hasQualifiedNames &&
-      resolveWorkloadOptions(this.#settings).readsPortNames
+    const needsRecords = !this.#isPlanned && resolveWorkloadOptions(this.#settings).readsPortNames
     if (needsRecords && this.#recordsError !== undefined) throw this.#recordsError
     this.#plan()
     try {
