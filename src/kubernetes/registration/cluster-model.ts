@@ -12,7 +12,6 @@ import { kubernetesError } from '../errors.ts'
 import { AnnotationReader } from '../injection/annotations.ts'
 import type { InjectionSettings } from '../injection/injection-settings.ts'
 import { isNamespaceAllowed } from '../injection/pod-options.ts'
-import { withMainPortFirst } from './main-port.ts'
 import {
   belongsToOtherRelease,
   createServiceNameAuthorizer,
@@ -24,6 +23,7 @@ import { type PodRegistrationPlan, planPodRegistration, shouldRegisterPod } from
 import { endpointAddressKeys, endpointSliceServiceKey, hasSelector, ServiceIndex } from './service-index.ts'
 import { EMPTY_SERVICE_RECORD_PLAN, planServiceRecords, type ServiceRecordPlan } from './service-records.ts'
 import { SetMap } from './set-map.ts'
+import { withStablePorts } from './stable-ports.ts'
 import {
   type EndpointSlice,
   type MeshPod,
@@ -106,7 +106,7 @@ export class DesiredCatalogModel {
   }
 
   readonly onService = (now: TrimmedKubeService | undefined, before: TrimmedKubeService | undefined): void => {
-    // The index may hold a copy with another order of ports.
+    // The index may hold a copy with the changes of withStablePorts().
     if (before !== undefined) this.services.delete(this.services.get(namespacedNameOf(before)) ?? before)
     if (now !== undefined) this.services.add(now)
     else this.#areNamespacesStale = true
@@ -228,7 +228,7 @@ export class DesiredCatalogModel {
   update(servers: ServerState): ChangedPodsAndServices {
     for (const key of this.#staleServices) {
       const service = this.services.get(key)
-      const ordered = service && withMainPortFirst(service, servers.recordsOf(key))
+      const ordered = service && withStablePorts(service, servers.recordsOf(key))
       if (ordered !== service) this.onService(ordered, service)
     }
     this.#findAffectedPods(servers.rights !== this.#rights)

@@ -50,3 +50,16 @@ test('with defaults 0.3, a new first port does not become the main port', () => 
   cluster.put(testService('a/api', [GRPC, HTTP], { selector: { app: 'other' } }))
   assert.deepEqual(cluster.sidecarTexts('a/api-1'), ['a_api-1:0'])
 })
+
+test('with defaults 0.3, sidecars keep their name for a renamed port until another port takes it', () => {
+  const cluster = clusterWith('0.3')
+  cluster.put(testService('a/api', [HTTP, GRPC]), testPod('a/api-1')).sync()
+  for (const name of ['rpc', 'calls']) {
+    cluster.put(testService('a/api', [HTTP, { ...GRPC, name }]))
+    assert.deepEqual(cluster.records('a/api'), ['a_api 10.2.0.1 80>* 90>grpc-api'])
+    assert.equal(cluster.published.get('a/api')?.[0]?.Ports?.[1]?.PortName, name)
+    assert.deepEqual(cluster.sidecarTexts('a/api-1'), ['a_api:8080 http*=8080 grpc-api=9090'])
+  }
+  cluster.put(testService('a/api', [HTTP, { ...GRPC, name: 'calls' }, { name: 'grpc-api', port: 91 }]))
+  assert.deepEqual(cluster.records('a/api'), ['a_api 10.2.0.1 80>* 90>calls 91>grpc-api'])
+})

@@ -16,6 +16,8 @@ export interface PortMapping {
   readonly port: number
   /** The sidecar's name for the port. */
   readonly name: string
+  /** The Service's name for the port, if it differs from `name`. */
+  readonly renamedTo?: string
   /** The pod's port; 0 if the pod has no container port with the `targetPort`'s name. */
   readonly target: number
   readonly protocol: string
@@ -25,6 +27,9 @@ export interface PortMapping {
 }
 
 const isTcp = ({ protocol = 'TCP' }: { readonly protocol?: string }): boolean => protocol === 'TCP'
+
+/** A port's name in its Service, or else its number. */
+export const portNameOf = ({ name, port }: ServicePortSpec): string => name || String(port)
 
 export const tcpPortsOf = ({ spec }: TrimmedKubeService): readonly ServicePortSpec[] =>
   (spec?.ports ?? []).filter(isTcp)
@@ -50,7 +55,7 @@ function targetOf(
   return (pod && declaredContainerPorts(pod).find((each) => each.name === targetPort)?.containerPort) ?? 0
 }
 
-/** A Service's TCP ports with their targets in a pod. The first is the main port; see main-port.ts. */
+/** A Service's TCP ports with their targets in a pod. The first is the main port; see stable-ports.ts. */
 export function mapServicePorts(
   selection: PodServiceMatch,
   pod?: MeshPod,
@@ -65,7 +70,8 @@ export function mapServicePorts(
         // Use the target port for a headless Service, because its clients dial the pod directly, without port
         // translation.
         port: isHeadless(selection.service) && target > 0 ? target : spec.port,
-        name: spec.name || String(spec.port),
+        name: spec.sidecarName ?? portNameOf(spec),
+        ...(spec.sidecarName !== undefined && { renamedTo: portNameOf(spec) }),
         target,
         protocol,
         protocolSource: source,

@@ -205,7 +205,10 @@ function qualifiedFields(
         member.routes.some((each) => each.isMain && each.name === name && each.target > 0),
     )
     // Earlier servers reject these fields.
-    const details = (options.readsPortNames || ProtocolSource === 'name') && { PortName: name, ProtocolSource }
+    const details = (options.readsPortNames || ProtocolSource === 'name') && {
+      PortName: route.renamedTo ?? name,
+      ProtocolSource,
+    }
     const Name = isMain && isDefaultOfAll ? '' : name
     return KubernetesServicePort.of({ Port: port, Name, Protocol: protocol, Default, ...details })
   })

@@ -37,6 +37,8 @@ export interface ServicePortSpec {
   readonly targetPort?: number | string
   readonly protocol?: string
   readonly appProtocol?: string
+  /** Not a field of Kubernetes: the name by which sidecars still know a renamed port; see stable-ports.ts. */
+  readonly sidecarName?: string
 }
 
 /** A Service, with the fields that determine its pods and ports. */

@@ -69,7 +69,8 @@ const DEFAULT_PORT = KubernetesServicePort.of({ Default: true })
 function portOf({ Ports, AnyPort, ClusterIPs }: KubernetesService, { Port, PortName }: GatewayTarget) {
   const main = Ports?.find(({ Default }) => Default)
   const listed =
-    Ports?.find(({ Name }) => Name !== '' && Name === PortName) ?? Ports?.find((each) => each.Port === Port)
+    Ports?.find((each) => each.Name !== '' && [each.Name, each.PortName || each.Name].includes(PortName)) ??
+    Ports?.find((each) => each.Port === Port)
   if (listed) return listed
   if (AnyPort || Port === 0) return main ?? DEFAULT_PORT
   return !ClusterIPs?.length && main?.Name === '' ? main : undefined

@@ -1,0 +1,47 @@
+/**
+ * Keeps a Service's main port, and the sidecars' names for its other ports, while ports are added, reordered or renamed.
+ * No I/O.
+ *
+ * Callers learn of a change at another time than the pods' sidecars. In between, they would ask for a name that no
+ * sidecar serves, or reach another port as the main port.
+ */
+import type { KubernetesService, KubernetesServicePort } from '#codec'
+import { isHeadless } from './service-index.ts'
+import { portNameOf, tcpPortsOf } from './service-ports.ts'
+import type { ServicePortSpec, TrimmedKubeService } from './trimmed-objects.ts'
+
+/** Finds a stored port in the Service, by name and then by number. */
+function currentPortOf(service: TrimmedKubeService, known: KubernetesServicePort): ServicePortSpec | undefined {
+  const ports = tcpPortsOf(service)
+  return (
+    ports.find(({ name, port }) => [name, String(port)].includes(known.PortName)) ??
+    // The record of a headless Service lists target ports.
+    ports.find(({ targetPort }) => isHeadless(service) && targetPort === known.Port) ??
+    ports.find(({ port }) => port === known.Port)
+  )
+}
+
+/**
+ * Moves the main port of the Service's stored record to the front, and gives renamed ports their `sidecarName`. Returns
+ * the same object if nothing changes.
+ */
+export function withStablePorts(service: TrimmedKubeService, stored: readonly KubernetesService[]): TrimmedKubeService {
+  // Only a record with defaults 0.3 has port names. Before, users chose the main port by its position.
+  const known = stored.find(({ AppliesToVirtualIPs }) => AppliesToVirtualIPs)?.Ports?.filter(({ PortName }) => PortName)
+  if (!known?.length) return service
+  const ports = service.spec?.ports ?? []
+  const knownMain = known.find(({ Default }) => Default)
+  const main = knownMain && currentPortOf(service, knownMain)
+  const ordered = !main || main === tcpPortsOf(service)[0] ? ports : [main, ...ports.filter((each) => each !== main)]
+  const stable = ordered.map((spec) => {
+    const before =
+      known.find(({ PortName }) => PortName === portNameOf(spec)) ??
+      known.find((each) => currentPortOf(service, each) === spec)
+    if (!before || before.Default || before.Name === '') return spec
+    const isInUse = ports.some((each) => [portNameOf(each), each.sidecarName].includes(before.Name))
+    return isInUse ? spec : { ...spec, sidecarName: before.Name }
+  })
+  return stable.every((spec, at) => spec === ports[at])
+    ? service
+    : { ...service, spec: { ...service.spec, ports: stable } }
+}
