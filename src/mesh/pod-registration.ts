@@ -44,10 +44,11 @@ export const IDENTITY_SCOPE_CONFIG_KEY = 'identity_scope'
 /**
  * Where the intentions for a pod's identity apply, apart from denies by name, which apply on every port.
  * - `pod`: on every port, because no Service has the name.
+ * - `account`: as `pod`, but other workloads may share the name, so its allows skip a port whose Service has its own.
  * - `service`: on the ports of the Service with that name. Its callers must not gain access to the pod's other Services.
  * - `fallback`: that Service only has metrics, so also for the callers that the other Services' intentions do not match.
  */
-export type IdentityScope = 'pod' | 'service' | 'fallback'
+export type IdentityScope = 'pod' | 'account' | 'service' | 'fallback'
 /** `Proxy.Config` key that is true if the pod is prepared for a Service that does not select it, and so is no endpoint. */
 export const STANDBY_CONFIG_KEY = 'standby'
 /** `Proxy.Config` key with the names under which a running pod has called before a Service changed its identity. */

@@ -76,11 +76,15 @@ export function derivePodIdentity(pod: OwnedPod, accountService = ''): PodIdenti
   if (annotated !== undefined) return { name: foldCase(annotated), source: 'annotation' }
   const account = accountService || serviceAccountNameOf(pod)
   if (account !== 'default') return { name: sanitizeServiceName(account), source: 'ServiceAccount' }
+  return { name: workloadIdentityOf(pod), source: 'workload' }
+}
+
+/** The name that all variants of a pod's workload have in common. */
+export function workloadIdentityOf(pod: OwnedPod): string {
   const workload = sanitizeServiceName(workloadNameOf(pod))
-  if (!hasVariants(pod)) return { name: workload, source: 'workload' }
+  if (!hasVariants(pod)) return workload
   const versions = VERSION_LABELS.map((key) => `-${sanitizeServiceName(pod.metadata.labels?.[key] ?? '')}`)
-  const name = versions.reduce(withoutSuffix, workload.replace(VARIANT_SUFFIX, ''))
-  return { name: sanitizeServiceName(name), source: 'workload' }
+  return sanitizeServiceName(versions.reduce(withoutSuffix, workload.replace(VARIANT_SUFFIX, '')))
 }
 
 /** Whether the injector records identities. During a name migration, a pod's two names must correspond instead. */

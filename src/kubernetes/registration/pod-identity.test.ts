@@ -62,6 +62,8 @@ test("a Service with the identity's name confines its allows to its own ports, u
     cluster.sidecars('a/db-1')[0]?.proxy.Config['identity_scope'],
     cluster.published.get('a/db')?.[0]?.SharesIntentionsWith,
   ]
+  assert.deepEqual(shared(), ['account', ['a_shop']])
+  cluster.put(fixedPod('a/db-1', 'shop', { owner: { kind: 'ReplicaSet', name: 'shop-v1' } }))
   assert.deepEqual(shared(), ['pod', ['a_shop']])
   cluster.put(testService('a/shop', [{ name: 'http-metrics', port: 9100 }]))
   assert.deepEqual(shared(), ['fallback', ['a_shop']])

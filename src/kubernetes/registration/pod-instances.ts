@@ -166,7 +166,7 @@ function proxyOf(instance: Instance, additional: readonly Instance[], context: R
     ...(usesPodIP ? {} : { [LOCAL_FALLBACK_ADDRESS_CONFIG_KEY]: podIP }),
     ...(isFixed ? { [SHARED_INTENTIONS_CONFIG_KEY]: true } : {}),
     ...(isFixed && !instance.isAdditional
-      ? { [FIXED_IDENTITY_CONFIG_KEY]: true, [IDENTITY_SCOPE_CONFIG_KEY]: identityScopeOf(instance) }
+      ? { [FIXED_IDENTITY_CONFIG_KEY]: true, [IDENTITY_SCOPE_CONFIG_KEY]: identityScopeOf(instance, pod) }
       : {}),
     ...(instance.standbyRoutes ? { [STANDBY_CONFIG_KEY]: true } : {}),
     ...(excluded === '' ? {} : { [EXCLUDED_PORTS_CONFIG_KEY]: excluded }),

@@ -3,15 +3,16 @@
  * so that their callers get the Service as an upstream in every datacenter. No I/O.
  */
 import { type IdentityScope, KUBERNETES_SERVICE_LIMITS } from '#mesh'
-import { recordedIdentityOf } from '../injection/pod-identity.ts'
+import { derivePodIdentity, type OwnedPod, recordedIdentityOf, workloadIdentityOf } from '../injection/pod-identity.ts'
 import type { PlannedServiceInstance, PodRegistrationPlan } from './pod-plan.ts'
 
 const targetsOf = ({ memberships, standbyRoutes = [] }: PlannedServiceInstance): readonly number[] =>
   [...standbyRoutes, ...memberships.flatMap(({ routes }) => routes)].map(({ target }) => target)
 
 /** Returns where the intentions for a pod's identity apply. Adding a Service for its metrics must not cut callers off. */
-export function identityScopeOf({ service }: PlannedServiceInstance): IdentityScope {
-  if (service === undefined) return 'pod'
+export function identityScopeOf({ service, shortName }: PlannedServiceInstance, pod: OwnedPod): IdentityScope {
+  if (service === undefined)
+    return shortName === workloadIdentityOf(pod) || derivePodIdentity(pod).source === 'annotation' ? 'pod' : 'account'
   const ports = service.spec?.ports ?? []
   return ports.length > 0 && ports.every(({ name = '' }) => name.includes('metrics')) ? 'fallback' : 'service'
 }
@@ -24,7 +25,7 @@ export function servicesSharingIntentions(service: string, plans: Iterable<PodRe
     if (instances.length < 2 || !own || recordedIdentityOf(pod) === undefined) continue
     const ports = targetsOf(own)
     for (const other of instances.filter((each) => each !== own)) {
-      if (!other.isAdditional && identityScopeOf(other) !== 'service') identities.add(other.name)
+      if (!other.isAdditional && identityScopeOf(other, pod) !== 'service') identities.add(other.name)
       else if (targetsOf(other).some((port) => port > 0 && ports.includes(port))) siblings.add(other.name)
     }
   }

@@ -170,3 +170,13 @@ test("a metrics Service with the identity's name does not lift the identity's ex
     assert.equal(effects(service('a_db', [], 5432), identity), 'deny deny deny', scope)
   }
 })
+
+test("a shared ServiceAccount's allows do not open a port whose Service has its own", () => {
+  const rules = [intention('a_web', 'a_shop', 'allow'), intention('b_web', 'a_shop', 'l7')]
+  const account = asIdentity(service('a_shop', rules), 'account')
+  const [db, headless] = [service('a_db', [intention('a_job', 'a_db', 'allow')]), service('a_db-headless')]
+  assert.equal(effects(headless, account), 'allow deny l7')
+  assert.equal(effects(account, db, headless), 'deny allow deny')
+  assert.equal(effects(headless, account, db), 'deny allow deny')
+  assert.equal(effects(account, service('a_db', [intention('*', 'a_db', 'allow')])), 'allow allow l7')
+})

@@ -84,9 +84,21 @@ export function intentionsForPodPort(
   port: number,
   defaultAllow: boolean,
 ): readonly Intention[] {
-  const siblings = servicesDecidingPort(others, port).map((service) => ({
+  const deciding = servicesDecidingPort(others, port)
+  // A frontend and its database may share a ServiceAccount. The frontend's callers must not reach the database, even in
+  // a cluster without the frontend's Service.
+  const hasServiceAllows = [own, ...deciding].some(
+    ({ proxy, intentions }) =>
+      !hasFixedIdentity(proxy) && intentions.some((each) => hasExactDestination(each) && each.Action !== 'deny'),
+  )
+  const onlyRestricts = (service: PodService) => hasServiceAllows && hasScope(service, 'account')
+  if (onlyRestricts(own) && own.intentions.some(hasExactDestination)) {
+    const intentions = own.intentions.filter((each) => !hasExactDestination(each))
+    return intentionsForPodPort({ ...own, intentions }, [own, ...others], port, defaultAllow)
+  }
+  const siblings = deciding.map((service) => ({
     service,
-    isOnPort: hasScope(service, 'pod') || applicationPortsOf(service).includes(port),
+    isOnPort: hasScope(service, 'pod') || hasScope(service, 'account') || applicationPortsOf(service).includes(port),
     exact: new BySource(service.intentions.filter(hasExactDestination)),
   }))
   const isGuarded = siblings.some(
@@ -105,10 +117,11 @@ export function intentionsForPodPort(
     const verdicts = siblings.flatMap(({ service, exact, isOnPort }) => {
       const verdict = exact.winner(source, datacenter)
       const applies = isOnPort || (!isOwn && hasScope(service, 'fallback'))
-      return verdict && (applies || deniesByName(verdict)) ? [verdict] : []
+      return verdict && (applies || deniesByName(verdict)) ? [{ service, verdict }] : []
     })
-    const base = (takesAllows ? verdicts[0] : undefined) ?? found ?? byDefault
-    const all = [...verdicts, base]
+    const granted = takesAllows ? verdicts.find(({ service }) => !onlyRestricts(service))?.verdict : undefined
+    const base = granted ?? found ?? byDefault
+    const all = [...verdicts.map(({ verdict }) => verdict), base]
     const denial = all.find(({ Action }) => Action === 'deny')
     if (denial) return denial
     const [first = base, ...further] = all.filter(restricts)
