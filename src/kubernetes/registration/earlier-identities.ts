@@ -14,7 +14,8 @@ export interface NamedInstance {
   readonly earlier?: readonly string[]
 }
 
-const isProxy = (value: unknown): value is { readonly Config?: Readonly<Record<string, unknown>> | null } =>
+/** Whether a registration's untyped field `Proxy` is set. */
+export const isProxy = (value: unknown): value is { readonly Config?: Readonly<Record<string, unknown>> | null } =>
   typeof value === 'object' && value !== null
 
 /** Returns the earlier identities in a registration's `Proxy`, as a field that is absent for most pods. */

@@ -28,7 +28,7 @@ export const JOINING_PROBLEM = 'is waiting for its sidecar to serve the Service'
 interface Move {
   readonly uid: string
   readonly instance: PlannedServiceInstance
-  step: 'waiting' | 'publishing' | 'held' | 'withdrawn'
+  step: 'waiting' | 'publishing' | 'resumed' | 'held' | 'withdrawn'
   untilMs: number
 }
 
@@ -45,7 +45,7 @@ const onlyIn = (plan: PodRegistrationPlan, other: PodRegistrationPlan) =>
       memberships.some(({ isFlat }) => !isFlat) && !other.instances.some((each) => each.name === name && each.isCalled),
   )
 
-/** Tracks the moves in progress. A controller that restarts completes them at once. */
+/** Tracks the moves in progress. */
 export class EndpointHandover {
   readonly #plans = new Map<string, PodRegistrationPlan>()
   /** By pod UID and service name. */
@@ -78,14 +78,24 @@ export class EndpointHandover {
     return this.#joined.has(key) && !this.#served.has(key)
   }
 
-  /** Takes note of a pod's new plan, which is undefined if the pod was deleted. */
-  observe(uid: string, plan: PodRegistrationPlan | undefined, nowMs: number): void {
-    const before = this.#plans.get(uid)
+  /**
+   * Takes note of a pod's new plan, which is undefined if the pod was deleted.
+   *
+   * @param published - returns what the catalog has of a pod that this controller sees for the first time
+   */
+  observe(
+    uid: string,
+    plan: PodRegistrationPlan | undefined,
+    nowMs: number,
+    published?: (plan: PodRegistrationPlan) => PodRegistrationPlan | undefined,
+  ): void {
     if (!plan?.hasQualifiedNames || plan.instances.length === 0) {
       this.#plans.delete(uid)
       this.#moves.delete(uid)
       return
     }
+    const isResumed = !this.#plans.has(uid)
+    const before = this.#plans.get(uid) ?? published?.(plan)
     this.#plans.set(uid, plan)
     if (before === undefined) return
     const moves = this.#moves.get(uid) ?? new Map<string, Move>()
@@ -93,7 +103,7 @@ export class EndpointHandover {
       const wasPublished = moves.get(instance.name)?.step !== 'waiting' && instance.problem === undefined
       moves.delete(instance.name)
       if (wasPublished && plan.instances.length + moves.size < MAX_INSTANCES)
-        moves.set(instance.name, { uid, instance, step: 'held', untilMs: nowMs + MAX_HOLD_MS })
+        moves.set(instance.name, { uid, instance, step: isResumed ? 'resumed' : 'held', untilMs: nowMs + MAX_HOLD_MS })
     }
     for (const instance of onlyIn(plan, before)) {
       const isServed = moves.has(instance.name) || !isPodReady(before.pod)
@@ -135,7 +145,11 @@ export class EndpointHandover {
       if (!exists(serviceKeyOf(move.instance)) || (move.step === 'withdrawn' && isDue)) {
         this.#end(move)
         pending.add(move.uid)
-      } else if (move.step === 'held' && (isDue || !this.#joined.has(serviceKeyOf(move.instance)))) {
+      } else if (move.step === 'resumed') {
+        // Held for one run, which publishes the pods that the earlier leader left waiting.
+        if (isDue || !pending.has(move.uid)) move.step = 'held'
+      }
+      if (move.step === 'held' && (isDue || !this.#joined.has(serviceKeyOf(move.instance)))) {
         take(move, 'withdrawn', nowMs + CALLER_CATCH_UP_MS)
       }
     }
@@ -161,7 +175,7 @@ export class EndpointHandover {
           problem: planned.problem ?? JOINING_PROBLEM,
         })
       } else if (!isJoining(move) && !planned?.isCalled) {
-        const isHealthy = move.step === 'held' && isPodReady(pod) && pod.metadata.deletionTimestamp === undefined
+        const isHealthy = move.step !== 'withdrawn' && isPodReady(pod) && pod.metadata.deletionTimestamp === undefined
         const problem = isHealthy ? undefined : 'is no longer selected by the Service'
         instances.set(name, { ...move.instance, isAdditional: planned?.isAdditional ?? true, problem })
       }

@@ -15,10 +15,11 @@ import {
   ADDITIONAL_PROXIES_CONFIG_KEY,
   POD_MANAGED_BY_META_VALUE,
   POD_UID_META_KEY,
+  STANDBY_CONFIG_KEY,
   VIRTUAL_NODE_NAME_SUFFIX,
 } from '#mesh'
 import { forEachConcurrently, type RejectedWrite } from './concurrent-writes.ts'
-import { earlierFieldOf, type NamedInstance, withEarlierIdentities } from './earlier-identities.ts'
+import { earlierFieldOf, isProxy, type NamedInstance, withEarlierIdentities } from './earlier-identities.ts'
 import { InstanceIdAllocator, SIDECAR_SUFFIX } from './instance-ids.ts'
 import { type CatalogRegistration, USES_QUALIFIED_NAMES_META_KEY } from './pod-instances.ts'
 
@@ -61,6 +62,8 @@ interface RegisteredInstance extends NamedInstance {
   readonly content: string
   /** True for an application instance (not a sidecar) of a pod that was injected without Consul namespaces. */
   readonly isFlat: boolean
+  /** True for a sidecar of a pod with Consul namespaces, unless it only stands by for its service. */
+  readonly isEndpoint: boolean
 }
 
 const isSameInstance = (a: RegisteredInstance) => (b: RegisteredInstance) => a.id === b.id && a.node === b.node
@@ -79,6 +82,8 @@ const instanceOf = (
 ): RegisteredInstance => ({
   ...{ node, id: String(ID), content: Meta?.[CONTENT_HASH_META] ?? '' },
   ...{ service: String(Service), isFlat: !Kind && !Meta?.[USES_QUALIFIED_NAMES_META_KEY] },
+  isEndpoint:
+    isProxy(proxy) && !!Kind && !!Meta?.[USES_QUALIFIED_NAMES_META_KEY] && !proxy.Config?.[STANDBY_CONFIG_KEY],
   ...earlierFieldOf(proxy),
 })
 
@@ -105,6 +110,13 @@ export class PodCatalogCache {
   /** Returns a pod's instance of a service. */
   readonly instanceOf = (uid: string, name: string) =>
     this.#registered.get(uid)?.find(({ service }) => service === name)
+
+  /** Returns the services of which a pod is an endpoint; undefined if the pod is not registered. */
+  publishedNamesOf(uid: string): readonly string[] | undefined {
+    return this.#registered
+      .get(uid)
+      ?.flatMap(({ isEndpoint, service }) => (isEndpoint ? service.slice(0, -SIDECAR_SUFFIX.length) : []))
+  }
 
   readonly flatNamesOf = (uid: string): readonly string[] =>
     (this.#registered.get(uid) ?? []).filter(({ isFlat }) => isFlat).map(({ service }) => service)

@@ -337,7 +337,11 @@ function standbyInstance(service: TrimmedKubeService, planning: Planning, mainTa
  *
  * @param mainTarget - if nonzero, overrides the main port's target port
  */
-function serviceInstance(selection: PodServiceMatch, planning: Planning, mainTarget: number): PlannedServiceInstance {
+export function serviceInstance(
+  selection: PodServiceMatch,
+  planning: Pick<Planning, 'pod' | 'options' | 'selecting'>,
+  mainTarget: number,
+): PlannedServiceInstance {
   const { pod, options, selecting } = planning
   const { service } = selection
   const { name, namespace = '' } = service.metadata

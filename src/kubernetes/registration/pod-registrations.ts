@@ -15,6 +15,7 @@ import type { NodeLocalityCache } from './node-localities.ts'
 import { DEFAULT_REGISTRATION_SETTINGS, type PodRegistrationSettings } from './pod-authorization.ts'
 import { PodCatalogCache } from './pod-catalog.ts'
 import { buildPodRegistrations } from './pod-instances.ts'
+import { publishedPlanOf } from './published-plan.ts'
 import { extractRecordLimitMessage, ServiceRecordSync } from './record-catalog.ts'
 import { RegistrationEventReporter } from './registration-events.ts'
 import { RegistrationInformers } from './registration-informers.ts'
@@ -238,7 +239,10 @@ export class PodRegistrationReconciler {
     const nowMs = this.#dependencies.clock.nowMs()
     for (const uid of pods) {
       this.#pendingPods.add(uid)
-      this.#handover.observe(uid, model.planOf(uid), nowMs)
+      this.#handover.observe(uid, model.planOf(uid), nowMs, (plan) => {
+        const names = this.#catalog.publishedNamesOf(uid)
+        return names && publishedPlanOf(plan, names, { settings: this.#settings, services: model.services })
+      })
     }
     this.#handover.advance(nowMs, this.#pendingPods, (key) => model.isPlanned(key))
     for (const { metadata, spec } of this.#relabeledNodes.size > 0 ? this.#informers.pods.all : []) {

@@ -16,7 +16,7 @@ import { ControllerSettings } from '../controller/settings.ts'
 import { INJECTED_METADATA_KEYS } from '../injection/annotations.ts'
 import { INIT_CONTAINER_NAME } from '../injection/injected-pod.ts'
 import { InjectionSettings } from '../injection/injection-settings.ts'
-import { ACK_TIMEOUT_MS } from './endpoint-handover.ts'
+import { ACK_TIMEOUT_MS, CALLER_CATCH_UP_MS } from './endpoint-handover.ts'
 import { NodeLocalityCache } from './node-localities.ts'
 import { CATALOG_RESYNC_MS, PodRegistrationReconciler } from './pod-registrations.ts'
 import { recordText, testPod, testService } from './testing/cluster-fixture.ts'
@@ -403,3 +403,28 @@ for (const zoneAwareRouting of [true, false]) {
     }
   })
 }
+
+test('a new leader makes before it breaks, however far a selector switch has come', limit, async (context) => {
+  const { put, restart, keep, client, clock } = await cluster(context, { qualifiedNames: true })
+  async function run(): Promise<string> {
+    await keep()
+    const found = await client.get(serviceHealthResource('a_api-sidecar-proxy'))
+    return found
+      .map(({ Service, Checks }) => `${Service?.Meta?.['pod-name']} ${Checks?.[0]?.Status}`)
+      .sort()
+      .join()
+  }
+  put('pods', testPod('a/blue'))
+  put('pods', testPod('a/green', { podIP: '10.1.0.2' }))
+  put('services', testService('a/api', undefined, { selector: { app: 'blue' } }))
+  restart()
+  assert.equal(await run(), 'blue passing')
+  put('services', testService('a/api', undefined, { selector: { app: 'green' } }))
+  restart()
+  assert.equal(await run(), 'blue passing,green critical')
+  restart()
+  assert.equal(await run(), 'blue passing,green passing')
+  assert.equal(await run(), 'blue critical,green passing')
+  clock.advance(CALLER_CATCH_UP_MS)
+  assert.equal(await run(), 'green passing')
+})
