@@ -58,6 +58,8 @@ async function datacenter(context: TestContext) {
       endpoints.call(catalog.applyKubernetesServices, KubernetesServicesRequest.of(request)),
     list: async () => (await endpoints.call(catalog.listKubernetesServices, DCSpecificRequest.of())).Services,
     upstreams: () => endpoints.call(catalog.listImplicitUpstreams, ServiceSpecificRequest.of({ ServiceName: 'web' })),
+    addressOf: (ServiceName: string) =>
+      endpoints.call(catalog.virtualIpForService, ServiceSpecificRequest.of({ ServiceName })),
     addPod: (ID: string, DestinationServiceName = 'prod_redis') => {
       const sidecar = {
         Kind: 'connect-proxy',
@@ -89,6 +91,16 @@ test('records are put and deleted atomically, and an unchanged record writes not
   assert.deepEqual(await list(), [redis()])
   await apply({ Delete: ['prod/redis'], Put: [redis({ ID: 'other' })] })
   assert.deepEqual(await list(), [redis({ ID: 'other' })])
+})
+
+test('both names of a renamed port resolve to its virtual IP', async (context) => {
+  const { apply, addPod, allocated, addressOf } = await datacenter(context)
+  await apply({ Put: [redis({ Ports: [PORTS[0]!, { ...PORTS[1]!, PortName: 'stats' }] })] })
+  await addPod('redis-0')
+  await allocated(REDIS_NAMES)
+  assert.match(await addressOf('prod_redis?port=stats'), /^240\./)
+  assert.equal(await addressOf('prod_redis?port=stats'), await addressOf('prod_redis?port=metrics'))
+  assert.equal(await addressOf('prod_redis?port=other'), '')
 })
 
 test('an invalid record is rejected with its ID and the field', async (context) => {

@@ -62,9 +62,23 @@ export const virtualIpForService = defineCallOperation({
   scope: 'datacenter',
   authorize: (args, permissions) =>
     requireServiceRead({ ...args, ServiceName: parseUpstreamId(args.ServiceName, '').service }, permissions),
-  run: async ({ state }, { ServiceName }) =>
-    state.read((tx) => tx.virtualAddresses.get(ServiceName)?.Address ?? '').value,
+  run: async ({ state, datacenter }, { ServiceName: id }) =>
+    state.read((tx) => (tx.virtualAddresses.get(id) ?? virtualIpOfRenamedPort(tx, id, datacenter))?.Address ?? '')
+      .value,
 })
+
+/** A renamed port of a Kubernetes Service keeps the virtual IP of its first name. */
+function virtualIpOfRenamedPort(tx: ReadTx, id: string, here: string): ServiceVirtualIp | undefined {
+  const { service, host, port, datacenter } = parseUpstreamId(id, here)
+  if (port === '' || host !== '') return undefined
+  const remote = tx.federationStates.get(datacenter)
+  const record =
+    datacenter === here
+      ? findKubernetesServiceForVirtualIps(tx.kubernetesServices.ofService(service))
+      : remote && remoteKubernetesServices(remote).get(foldCase(service))
+  const renamed = record?.Ports?.find(({ Name, PortName }) => Name !== '' && PortName === port)
+  return renamed && tx.virtualAddresses.get(upstreamId(joinServiceAndPortName(service, renamed.Name), datacenter, here))
+}
 
 interface PendingChanges {
   /** Service and port names that need a virtual IP. */
