@@ -231,7 +231,7 @@ test('the parts of .ci/long add up to the whole, and an unknown part runs nothin
   assert.deepEqual([status, calls], [2, ['']])
 })
 
-test('.ci/run gives a suite its time budget, capped by the remainder of a total below 70 minutes', () => {
+test('.ci/run gives a suite its time budget, capped by the remainder of a total below 90 minutes', () => {
   const text = readFileSync(join(root, '.ci/run'), 'utf8')
   const [total] = /^TOTAL_MINUTES=\d+$/m.exec(text) ?? []
   const [budgetOf] = /^budget_of\(\) \{$[\s\S]*?^\}$/m.exec(text) ?? []
@@ -240,7 +240,7 @@ test('.ci/run gives a suite its time budget, capped by the remainder of a total 
       const program = `HANSE_LONG=\n${total}\n${budgetOf}\nSECONDS=${after * 60}\nbudget_of 45`
       return Number.parseInt(spawnSync('bash', ['-c', program], { encoding: 'utf8' }).stdout, 10) / 60
     })
-  const [whole, rest, none] = budgets(20, 60, 80)
+  const [whole, rest, none] = budgets(20, 77, 90)
   assert.equal(whole, 45)
   assert.ok(rest !== undefined && rest > 5 && rest < 10)
   assert.ok(none !== undefined && none > 0 && none < 1)
