@@ -76,6 +76,10 @@ export const METRIC_SECTIONS: Readonly<Record<string, MetricTable>> = {
     'hanse.traffic.streams_refused': counter(
       'Traffic report streams from Envoy that the server closed because the token was invalid, a report was malformed, or a limit was reached.',
     ),
+    'hanse.xds.recomputations': counter(
+      'Steps that the server ran to bring proxies up to date after changes.',
+      'stage',
+    ),
     'hanse.xds.refused': counter('xDS updates that an Envoy rejected (NACK).'),
     'hanse.xds.streams': gauge('Open xDS streams.'),
   },

@@ -54,6 +54,7 @@ export { type CidrMatcher, createCidrMatcher, isCidr } from './networks.ts'
 export { InterruptibleSleep } from './pause.ts'
 export { type ChildProcessExit, killProcessGroupOnExit, runChildProcess, TruncatingOutputBuffer } from './program.ts'
 export { type Random, seededRandom, shuffled, systemRandom, uuid } from './random.ts'
+export { countRecomputation, type RecomputationStage } from './recomputations.ts'
 export {
   CPU_CORE_COUNT,
   createEventLoopUsageSampler,

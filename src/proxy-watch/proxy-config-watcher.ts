@@ -22,7 +22,7 @@ import type { ProxyWatchDependencies, ProxyWatchServer } from './dependencies.ts
 import { ProxyKeyAuditor } from './key-audit.ts'
 import { type ProxySubscriber, ProxySubscribers } from './subscribers.ts'
 import { ProxyTrustLedger, type TrustLedgerSession } from './trust-ledger.ts'
-import { createWatchPools } from './watch-factory.ts'
+import { createWatchPools, type WatchOwner } from './watch-factory.ts'
 
 /** Debounce interval: changes that arrive together cause one rebuild. */
 const DEBOUNCE_MS = 10
@@ -153,7 +153,7 @@ export class ProxyConfigWatcher {
       if (!rights) continue
       const proxy = authorizeAdditionalProxies(registered, rights)
       const callers = !hasLanes ? 'none' : rights.allows.serviceReadAll() ? 'names' : 'datacenters'
-      const entry = this.#acquire(name, token, rights.key, callers)
+      const entry = this.#acquire(name, token, rights, callers)
       const ends = [watch.onFire(onChange), entry.proxyConfig.onChange(onChange), () => this.#release(entry)]
       try {
         const snapshot = await entry.proxyConfig.get(proxy)
@@ -310,9 +310,18 @@ export class ProxyConfigWatcher {
     return isOurs ? this.#dependencies.presence.trackRequest(service.ID) : () => {}
   }
 
-  #acquire(name: ProxyRef, token: string, rightsKey: string, callers: CallerDetail): CacheEntry {
+  #acquire(
+    name: ProxyRef,
+    token: string,
+    { key: rightsKey, allows }: AclPermissions,
+    callers: CallerDetail,
+  ): CacheEntry {
     const key = `${JSON.stringify(name)} ${token} ${rightsKey} ${callers}`
-    const entry = this.#cache.get(key) ?? { key, proxyConfig: this.#create({ token, rightsKey }, callers), refCount: 0 }
+    const entry = this.#cache.get(key) ?? {
+      key,
+      proxyConfig: this.#create({ token, rightsKey, allows }, callers),
+      refCount: 0,
+    }
     this.#cache.set(key, entry)
     this.#idle.get(entry)?.cancel()
     this.#idle.delete(entry)
@@ -320,7 +329,7 @@ export class ProxyConfigWatcher {
     return entry
   }
 
-  #create(client: { readonly token: string; readonly rightsKey: string }, callers: CallerDetail): CachedProxyConfig {
+  #create(client: Omit<WatchOwner, 'onChange'>, callers: CallerDetail): CachedProxyConfig {
     return new CachedProxyConfig(this.#here, this.#dependencies, this.#pools, client, callers)
   }
 

@@ -38,7 +38,9 @@ export interface WatchOwner {
   readonly token: string
   /** Identifies the token's permissions. */
   readonly rightsKey: string
-  readonly onChange: () => void
+  readonly allows: AclPermissions['allows']
+  /** @param isUrgent - whether the change may deny a caller */
+  readonly onChange: (isUrgent?: boolean) => void
 }
 
 type Compile = (tx: ReadTx) => CompiledDiscoveryChain
@@ -195,8 +197,17 @@ export class WatchFactory {
 
   /** Returns a factory with the same token and a different change callback. */
   withOnChange(onChange: () => void): WatchFactory {
-    const { token, rightsKey } = this.#owner
-    return new WatchFactory(this.here, this.dependencies, this.#pools, { token, rightsKey, onChange })
+    return new WatchFactory(this.here, this.dependencies, this.#pools, { ...this.#owner, onChange })
+  }
+
+  /** Returns a factory for inputs whose changes may deny a caller. */
+  urgent(): WatchFactory {
+    return this.withOnChange(() => this.#owner.onChange(true))
+  }
+
+  /** What the proxy may read. */
+  get allows(): Pick<AclPermissions['allows'], 'serviceRead' | 'serviceReadAll' | 'nodeRead' | 'nodeReadAll'> {
+    return this.#owner.allows
   }
 
   /**

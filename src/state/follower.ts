@@ -7,6 +7,7 @@
 
 import { type Clock, type ErrorCode, errorCodeOf, errorMessageOf, type Logger, type Metrics, type Timer } from '#base'
 import { type ChangeBatch, type KeyChange, type Lease, type LoadResult, type StoreEngine, storeError } from '#store'
+import { ChangeFeed } from './change-feed.ts'
 import { stateError } from './errors.ts'
 import {
   decodeStateHeader,
@@ -73,6 +74,7 @@ interface Waiter {
 
 export class StoreSyncer {
   readonly watches = new WatchRegistry()
+  readonly feed = new ChangeFeed((error) => this.#options.log.error('Watcher failed', { error: errorMessageOf(error) }))
   readonly #options: StoreSyncerOptions
   #tables = new Tables(0)
   #header: StoredHeader = NO_HEADER
@@ -144,6 +146,7 @@ export class StoreSyncer {
     )
     this.#settleWaiters()
     this.#fire(this.watches.takeAll())
+    this.feed.publishReload()
     if (isReplaced) for (const callback of [...this.#onReplaced]) callback()
   }
 
@@ -259,6 +262,7 @@ export class StoreSyncer {
       index,
       revision: batch.revision,
       touched,
+      feed: this.feed,
       touchPrefixes: (table: string, key: string) => this.watches.touchPrefixes(table, key, touched),
     }
     // All changes are decoded before any is applied.
@@ -277,6 +281,7 @@ export class StoreSyncer {
     this.#index = Math.max(this.#index, index)
     this.#settleWaiters()
     this.#fire(this.watches.take(touched))
+    this.feed.publishBatch()
   }
 
   #applyHeader({ value, modRevision }: KeyChange): void {

@@ -5,6 +5,7 @@
 
 export type { ServiceInstance } from './catalog/catalog-accessors.ts'
 export { isNamedQueryOrTemplate } from './catalog/prepared-query-declarations.ts'
+export type { RecordChange } from './change-feed.ts'
 export { stateError } from './errors.ts'
 export { STATE_SCHEMA_VERSION } from './index-base.ts'
 export { DEFAULT_LOCK_DELAY_NS } from './kv/session-accessors.ts'

@@ -7,6 +7,7 @@
 
 import type { Clock, Logger, Metrics } from '#base'
 import { type CommitResult, type KeyValueRecord, type StoreEngine, storeError } from '#store'
+import type { ChangeListener, RecordOf, TableName } from './change-feed.ts'
 import { stateError } from './errors.ts'
 import { StoreSyncer } from './follower.ts'
 import { STATE_SCHEMA_VERSION } from './index-base.ts'
@@ -140,6 +141,11 @@ export class State {
    */
   onRestored(callback: () => void): () => void {
     return this.#follower.onReplaced(callback)
+  }
+
+  /** Calls `listener` after each batch that changes a table. Returns a function that unsubscribes. */
+  onChanges<K extends TableName>(table: K, listener: ChangeListener<RecordOf<K>>): () => void {
+    return this.#follower.feed.subscribe(this.#follower.tables[table].name, listener)
   }
 
   /** Streams all raw stored records as of one index. See StoreEngine.load(). */

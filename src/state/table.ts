@@ -123,6 +123,7 @@ export interface ChangeTracker {
   readonly touched?: Set<string>
   /** Finds the watched prefixes of `key` and marks them as changed. */
   touchPrefixes?(table: string, key: string): void
+  readonly feed?: { add(table: string, key: string, before: unknown, after: unknown): void }
 }
 
 export class Table<T extends object> {

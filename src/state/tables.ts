@@ -243,6 +243,7 @@ export class Tables {
         return () => {
           const old = table.set(key, next)
           touch.touchPrefixes?.(table.name, key)
+          touch.feed?.add(table.name, key, old?.value, next?.value)
           join?.changed?.(old, next)
           changed(old, next, touch)
         }

@@ -25,6 +25,7 @@ import {
   healthCheckRecordKey,
   nodeKey,
   serviceKey,
+  virtualIpGroup,
   virtualIpRecordKey,
 } from './catalog-declarations.ts'
 
@@ -93,6 +94,8 @@ export interface CoordinatesReader {
 /** Reads the virtual IPs of services. Service names are case-insensitive. */
 export interface VirtualIpsReader {
   get(service: string): ServiceVirtualIp | undefined
+  /** Returns the virtual IPs whose names equal `service` up to the first `?`, sorted by name. */
+  ofService(service: string): readonly ServiceVirtualIp[]
   /** Sorted by name. */
   all(): readonly ServiceVirtualIp[]
 }
@@ -294,6 +297,11 @@ function virtualIpReads(source: ReadSource): VirtualIpsReader {
       const { virtualAddresses } = source.tables()
       source.see(virtualAddresses.recordTopic(virtualIpRecordKey(service)))
       return virtualAddresses.get(virtualIpRecordKey(service))?.value
+    },
+    ofService(service) {
+      const { virtualAddresses } = source.tables()
+      source.see(virtualAddresses.bucketTopic('service', virtualIpGroup(service)))
+      return rowValues(virtualAddresses.bucket('service', virtualIpGroup(service)))
     },
     all() {
       const { virtualAddresses } = source.tables()

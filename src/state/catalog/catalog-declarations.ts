@@ -114,9 +114,12 @@ export const coordinatesTable: TableDeclaration<NodeCoordinate> = {
 
 export const virtualIpRecordKey = (service: string): string => joinKeyParts('virtual-addresses', foldCase(service))
 
+/** Returns the part of an upstream ID that a service's ports, pods and datacenters have in common. */
+export const virtualIpGroup = (id: string): string => foldCase(id.split('?', 1)[0] ?? '')
+
 export const virtualIpsTable: TableDeclaration<ServiceVirtualIp> = {
   name: 'virtual-addresses',
   schema: ServiceVirtualIp,
   matchesKey: ({ Service }, key) => foldCase(Service) === key,
-  indexes: {},
+  indexes: { service: { of: ({ Service }) => [virtualIpGroup(Service)], slot: () => 'virtual-addresses' } },
 }

@@ -1,0 +1,21 @@
+/**
+ * Counts the work that a change causes on its way to the proxies, so that tests and operators can see it grow.
+ */
+import type { Metrics } from './metrics.ts'
+
+/** A step between the state and a proxy's resources. */
+export type RecomputationStage =
+  /** Who may call one service. */
+  | 'callers'
+  /** One discovery chain. */
+  | 'chain'
+  /** The implicit upstreams of one service, with their endpoints. */
+  | 'upstream'
+  /** The routing rules of one upstream set. */
+  | 'upstream_set'
+  /** The proxy config of one sidecar. */
+  | 'sidecar'
+
+/** Counts one run of a stage. */
+export const countRecomputation = (metrics: Pick<Metrics, 'count'> | undefined, stage: RecomputationStage): void =>
+  metrics?.count('hanse.xds.recomputations', 1, { stage })
