@@ -5,6 +5,7 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { KubernetesService } from '#codec'
 import type { BackendPort, BackendService } from './backends.ts'
+import { MeshRouteSizeLimiter } from './mesh-route-budget.ts'
 import type { RoutePlan } from './planned-route.ts'
 import type { ParentReference, Route } from './route-objects.ts'
 import { planRoutes } from './route-plan.ts'
@@ -165,4 +166,14 @@ test('a namespace whose routes would overload sidecars loses its newest routes, 
     )
     assert.match(accepted(plans[fitting]!), message)
   }
+})
+
+test('many namespaces together cannot overload sidecars either', () => {
+  const backendRefs = Array.from({ length: 16 }, (_, at) => ({ name: `vm-${at}`, port: 80 }))
+  const plain = route([parent()])
+  const { record } = planOf({ ...plain, spec: { ...plain.spec, rules: [{ backendRefs }] } })
+  const limiter = new MeshRouteSizeLimiter()
+  const refusals = Array.from({ length: 2_001 }, (_, at) => limiter.take({ ...record!, Namespace: `n${at}` }, 1))
+  assert.equal(refusals.findIndex(Boolean), 2_000)
+  assert.match(refusals.at(-1)?.message ?? '', /the cluster's limit/)
 })
