@@ -35,6 +35,7 @@ export interface BackendService extends KubeObject {
     readonly clusterIP?: string
     readonly clusterIPs?: readonly string[]
     readonly selector?: object
+    readonly externalName?: string
     readonly ports?: readonly BackendPort[]
   }
   readonly status?: Service['status']
@@ -46,10 +47,17 @@ export interface BackendService extends KubeObject {
  */
 export function trimBackendService({ metadata, spec, status }: BackendService): BackendService {
   const { name, namespace = '', creationTimestamp = '' } = metadata
-  const { type = '', clusterIP = '', ports = [], clusterIPs, selector } = spec ?? {}
+  const { type = '', clusterIP = '', ports = [], clusterIPs, selector, externalName } = spec ?? {}
   return {
     metadata: { name, namespace, creationTimestamp },
-    spec: { type, clusterIP, ports, ...(clusterIPs && { clusterIPs }), ...(selector && { selector }) },
+    spec: {
+      type,
+      clusterIP,
+      ports,
+      ...(clusterIPs && { clusterIPs }),
+      ...(selector && { selector }),
+      ...(externalName && { externalName }),
+    },
     ...(type === 'LoadBalancer' && { status }),
   }
 }

@@ -16,6 +16,8 @@ import type { BackendPort, BackendService } from './backends.ts'
 export interface AddressOwner {
   readonly kind: 'pod' | 'meshed pod' | 'node' | 'Service'
   readonly namespace: string
+  /** The ports that a pod on the host network declares. */
+  readonly hostPorts?: readonly number[]
 }
 
 export interface PlaintextEndpoints {
@@ -49,7 +51,7 @@ const isCanonical = (address: string): boolean =>
   (isIP(address) === 6 && !/[.%]/.test(address) && new SocketAddress({ address, family: 'ipv6' }).address === address)
 
 function addressProblem(
-  address: string,
+  { Address: address, Port }: { Address: string; Port: number },
   { metadata, spec }: BackendService,
   owners: readonly AddressOwner[],
   allowsExternal: boolean,
@@ -57,10 +59,14 @@ function addressProblem(
   if (!isCanonical(address) || isReserved?.(address)) return 'is not a routable IP address'
   if (owners.some(({ kind }) => kind === 'meshed pod')) return 'has a sidecar, but is not registered for this Service'
   const isOwn = ({ kind, namespace }: AddressOwner) => kind === 'pod' && namespace === metadata.namespace
-  // Pods on the host network share their node's address.
-  if (owners.some(isOwn) && (owners.every(isOwn) || owners.some(({ kind }) => kind === 'node'))) return undefined
+  // A pod on the host network shares its address with the kubelet and with the pods of other namespaces.
+  if (owners.some(isOwn) && owners.some(({ kind }) => kind === 'node')) {
+    const isDeclared = owners.some((owner) => isOwn(owner) && owner.hostPorts?.includes(Port))
+    return isDeclared ? undefined : `is on the host network, and its pod does not declare the port ${Port}`
+  }
+  if (owners.length > 0 && owners.every(isOwn)) return undefined
   if (owners.length > 0) return 'belongs to another namespace, a node or a Service'
-  if (spec?.selector) return 'is not the address of a known pod'
+  if (spec?.selector && spec.type !== 'ExternalName') return 'is not the address of a known pod'
   return allowsExternal ? undefined : 'is not a pod, which requires defaults 0.3'
 }
 
@@ -82,7 +88,7 @@ export function findPlaintextEndpoints(
     .sort(([a], [b]) => (a < b ? -1 : 1))
     .map(([, endpoint]) => ({
       endpoint,
-      problem: addressProblem(endpoint.Address, service, ownersOf(endpoint.Address), allowsExternal),
+      problem: addressProblem(endpoint, service, ownersOf(endpoint.Address), allowsExternal),
     }))
   const usable = sorted.flatMap(({ endpoint, problem }) => (problem ? [] : endpoint))
   // A dual-stack Service lists each pod twice.

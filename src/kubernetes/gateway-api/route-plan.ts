@@ -97,12 +97,7 @@ interface Context {
 const MAX_LISTED_PROBLEMS = 8
 const PLAINTEXT_NOTE =
   'a backend has no sidecars: it gets plaintext, and only from callers that intentions allow without L7 permissions'
-/** A name can resolve to anything at any time, including Envoy's admin port. */
-const EXTERNAL_NAME = {
-  endpoints: [],
-  problem:
-    'the type ExternalName is not supported; list its addresses in an EndpointSlice, or use a terminating gateway',
-}
+const NO_PORT = { endpoints: [], problem: 'a Service of type ExternalName must list the port in spec.ports' }
 
 /** Plans all routes, and updates each listener's count of attached routes. */
 export function planRoutes(parents: readonly RouteParent[], objects: RoutePlanInputs): RoutePlanningResult {
@@ -219,11 +214,15 @@ function referencesOf(kind: RouteKind, route: Route, accepted: readonly Attachme
   const plaintext = new Map<string, PlaintextBackend>()
   const checkEndpoints = ({ target: { Service, Record, Port }, service, port }: ResolvedBackend) => {
     if (service === undefined || Record === '') return
-    const found = service.spec?.type === 'ExternalName' ? EXTERNAL_NAME : port && plaintextOf?.(service, port)
+    const isExternal = service.spec?.type === 'ExternalName'
+    // The name of a placeholder may resolve to the mesh service's own instances, which must not get plaintext.
+    if (isExternal && isMeshService(Service)) return
+    const found = port ? plaintextOf?.(service, port) : isExternal ? NO_PORT : undefined
     if (port && found?.endpoints.length) {
       const IsHttp2 = ['http2', 'grpc'].includes(protocolOf?.(port) ?? '')
       plaintext.set(`${Record}:${Port}`, { Record, Port, IsHttp2, Endpoints: found.endpoints })
     }
+    if (isExternal && isMeshService(Service) === undefined) pending.push(Service)
     if (found?.problem === undefined) return
     // The Service may be a placeholder for a mesh service on VMs or in another datacenter.
     const isKnown = isMeshService(Service)

@@ -2,6 +2,8 @@
  * Tests which endpoints a route gets for a backend without sidecars, and what its status says.
  */
 import assert from 'node:assert/strict'
+import { createSocket } from 'node:dgram'
+import { once } from 'node:events'
 import { test } from 'node:test'
 import { resolveDefaults, silentLogger, systemClock, systemRandom } from '#base'
 import { eventually } from '../../../../test/support/eventually.ts'
@@ -10,6 +12,7 @@ import { KubeApi } from '../../api/kube-api.ts'
 import { planGateways } from '../../gateway-api/plan.ts'
 import { planRoutes } from '../../gateway-api/route-plan.ts'
 import { INJECTED_METADATA_KEYS, INJECTED_STATUS } from '../../injection/annotations.ts'
+import { ExternalNameResolver } from './external-names.ts'
 import { PlaintextBackendTracker } from './plaintext-backends.ts'
 
 const metadata = { name: 'legacy', namespace: 'shop' }
@@ -28,6 +31,7 @@ const route = {
   metadata,
   spec: { parentRefs: [{ name: 'legacy' }], rules: [{ backendRefs: [{ name: 'legacy', port: 80 }] }] },
 }
+const EXTERNAL = { type: 'ExternalName', externalName: 'legacy.test' }
 const SELECTOR = { selector: { app: 'legacy' } }
 const [OWN, MESHED, FOREIGN, NODE, CLUSTER_IP, MACHINE] = [
   '10.1.0.1',
@@ -87,7 +91,6 @@ test('a backend without sidecars', async (context) => {
     for (const address of [FOREIGN, MESHED, NODE, CLUSTER_IP, ...reserved]) {
       assert.match(await plan([address]), /^False .*its endpoint/, address)
     }
-    assert.match(await plan([], { type: 'ExternalName' }), /^False .*ExternalName/)
     assert.equal(await plan([MACHINE, FOREIGN]), `${MACHINE}:8080`)
     assert.match(await plan([MACHINE], SELECTOR), /^False .*known pod/)
   })
@@ -109,8 +112,50 @@ test('a backend without sidecars', async (context) => {
     assert.match(await plan([OWN]), /^False .*another namespace/)
   })
 
+  await context.test('gets only the declared ports of a pod on the host network', async () => {
+    const declare = (containerPort: number) => {
+      const spec = { hostNetwork: true, containers: [{ ports: [{ containerPort }] }] }
+      const pod = { metadata: { ...metadata, name: 'host' }, spec, status: { podIPs: [{ ip: NODE }], hostIP: NODE } }
+      kube.put('/api/v1/pods/host', pod)
+    }
+    declare(8080)
+    await eventually('the port is admitted', async () => assert.equal(await plan([NODE]), `${NODE}:8080`))
+    declare(9090)
+    await eventually('the port is refused', async () => assert.match(await plan([NODE]), /not declare the port 8080/))
+  })
+
+  await context.test('can be an ExternalName, whose addresses are checked after each change', async (context) => {
+    const [SERVFAIL, NXDOMAIN] = [2, 3]
+    let answer: string | number = MACHINE
+    const dns = createSocket('udp4', (query, { port, address }) => {
+      const [code, count] = typeof answer === 'number' ? [answer, 0] : [0, 1]
+      const header = [...query.subarray(0, 2), 0x81, 0x80 | code, 0, 1, 0, count, 0, 0, 0, 0]
+      const record = count ? [0xc0, 12, 0, 1, 0, 1, 0, 0, 0, 0, 0, 4, ...`${answer}`.split('.').map(Number)] : []
+      dns.send(Buffer.from([...header, ...query.subarray(12, query.indexOf(0, 12) + 5), ...record]), port, address)
+    })
+    await once(dns.bind(0, '127.0.0.1'), 'listening')
+    const stopped = new AbortController()
+    context.after(() => {
+      stopped.abort()
+      dns.close()
+    })
+    const clock = { ...systemClock, every: (_: number, task: () => void) => systemClock.every(5, task) }
+    const servers = [`127.0.0.1:${dns.address().port}`]
+    const names = new ExternalNameResolver({ ...dependencies, clock, signal: stopped.signal }, onChange, servers)
+    tracker = new PlaintextBackendTracker(resolveDefaults('0.3'), dependencies, onChange, names)
+    assert.equal(await plan([], EXTERNAL), `${MACHINE}:80`)
+    answer = SERVFAIL
+    for (let queries = 0; queries < 5; queries++) await once(dns, 'message')
+    assert.equal(await plan([], EXTERNAL), `${MACHINE}:80`)
+    for (answer of ['127.0.0.1', '169.254.0.1', MESHED, FOREIGN, CLUSTER_IP, NXDOMAIN]) {
+      const refusal = answer === NXDOMAIN ? /ENOTFOUND/ : new RegExp(`^False .*its endpoint ${answer} `)
+      await eventually('the answer is refused', async () => assert.match(await plan([], EXTERNAL), refusal))
+    }
+  })
+
   await context.test('must be a pod under defaults 0.2', async () => {
     tracker = new PlaintextBackendTracker(resolveDefaults('0.2'), dependencies, onChange)
     assert.match(await plan([MACHINE]), /^False .*requires defaults 0.3/)
+    assert.match(await plan([], EXTERNAL), /^False .*requires defaults 0.3/)
   })
 })

@@ -18,10 +18,12 @@ import {
 import { INJECTED_METADATA_KEYS, INJECTED_STATUS } from '../../injection/annotations.ts'
 import { SetMap } from '../../registration/set-map.ts'
 import { type EndpointSlice, namespacedNameOf } from '../../registration/trimmed-objects.ts'
+import { ExternalNameResolver } from './external-names.ts'
 
 const PODS_PER_PAGE = 200
 /** How long the changes to other routes wait for the list of pods. */
 const LIST_WAIT_MS = 5 * SECOND_MS
+const PODS_NOT_LISTED = { endpoints: [], problem: "the cluster's pods are not listed yet" }
 const NODE: AddressOwner = { kind: 'node', namespace: '' }
 const SERVICE: AddressOwner = { kind: 'Service', namespace: '' }
 
@@ -31,7 +33,17 @@ export type ServiceEndpointsLookup = (key: string) => {
   readonly slices: Iterable<EndpointSlice>
 }
 
-type Pod = KubePod & { readonly status?: { readonly hostIPs?: readonly { readonly ip: string }[] } }
+type Pod = KubePod & {
+  /** Set by trim(). */
+  readonly hostPorts?: readonly number[]
+  readonly spec?: {
+    readonly hostNetwork?: boolean
+    readonly containers?: readonly {
+      readonly ports?: readonly { readonly containerPort: number; readonly protocol?: string }[]
+    }[]
+  }
+  readonly status?: { readonly hostIPs?: readonly { readonly ip: string }[] }
+}
 
 interface Backend {
   readonly service: BackendService
@@ -45,8 +57,16 @@ function trim(pod: Pod): Pod {
   const { name, namespace = '' } = pod.metadata
   const { podIPs = [], hostIP = '', hostIPs = [{ ip: hostIP }] } = pod.status ?? {}
   const labels = isInjected(pod) && { labels: { [INJECTED_METADATA_KEYS.status]: INJECTED_STATUS } }
-  return { metadata: { name, namespace, ...labels }, status: { podIPs, hostIPs } }
+  const onHost = pod.spec?.hostNetwork && { hostPorts: tcpPortsOf(pod) }
+  return { metadata: { name, namespace, ...labels }, status: { podIPs, hostIPs }, ...onHost }
 }
+
+const tcpPortsOf = ({ spec }: Pod) =>
+  (spec?.containers ?? [])
+    .flatMap(({ ports = [] }) => ports)
+    .flatMap(({ containerPort, protocol = 'TCP' }) => (protocol === 'TCP' ? containerPort : []))
+
+const isExternalName = ({ spec }: BackendService): boolean => spec?.type === 'ExternalName'
 
 /** A pod that has ended still reports an address, which another pod may have by now. */
 const filter = ({ status }: Pod): boolean => status?.phase !== 'Succeeded' && status?.phase !== 'Failed'
@@ -60,6 +80,7 @@ export class PlaintextBackendTracker {
   readonly #dependencies: InformerDependencies
   readonly #defaults: Defaults
   readonly #onChange: () => void
+  readonly #names: ExternalNameResolver
   readonly #podsByAddress = new SetMap<Pod>()
   readonly #podsByNodeAddress = new SetMap<Pod>()
   #serviceAddresses: ReadonlySet<string | undefined> = new Set()
@@ -73,7 +94,13 @@ export class PlaintextBackendTracker {
   /** The addresses whose owners the last plan depends on. */
   readonly #checked = new Set<string>()
 
-  constructor(defaults: Defaults, dependencies: InformerDependencies, onChange: () => void) {
+  constructor(
+    defaults: Defaults,
+    dependencies: InformerDependencies,
+    onChange: () => void,
+    names = new ExternalNameResolver(dependencies, onChange),
+  ) {
+    this.#names = names
     this.#dependencies = dependencies
     this.#onChange = onChange
     this.#defaults = defaults
@@ -82,7 +109,8 @@ export class PlaintextBackendTracker {
   /** Call this whenever the endpoints of Services may have changed. */
   setEndpoints(endpointsOf: ServiceEndpointsLookup): void {
     this.#endpointsOf = endpointsOf
-    if ([...this.#backends.values()].some((each) => !isDeepStrictEqual(this.#find(each), each.found))) this.#onChange()
+    const listed = [...this.#backends.values()].filter(({ service }) => !isExternalName(service))
+    if (listed.some((each) => !isDeepStrictEqual(this.#find(each), each.found))) this.#onChange()
   }
 
   /**
@@ -93,6 +121,7 @@ export class PlaintextBackendTracker {
     const before = this.#backends
     this.#backends = new Map()
     this.#checked.clear()
+    this.#names.startPlan()
     if (this.#pods) this.#serviceAddresses = new Set(services.flatMap(addressesOf))
     return (service, port) => {
       const key = `${namespacedNameOf(service)}:${port.port}`
@@ -103,8 +132,9 @@ export class PlaintextBackendTracker {
     }
   }
 
-  /** Waits for the pods, if the plan needed them before they were listed. @returns whether the plan is valid */
+  /** Waits for the pods and names that the plan needed before they were known. @returns whether the plan is valid */
   async settle(): Promise<boolean> {
+    if (!this.#hasPlanned && !(await this.#names.settle())) return false
     if (this.#pods === undefined || this.#hasWaited) {
       this.#hasPlanned = true
       return true
@@ -117,13 +147,14 @@ export class PlaintextBackendTracker {
   }
 
   #find({ service, port, found: before }: Backend): PlaintextEndpoints | undefined {
+    if (isExternalName(service)) return this.#findExternal(service, port)
     const { isOutside = false, slices = [] } = this.#endpointsOf?.(namespacedNameOf(service)) ?? {}
     // A Service that joins the mesh retains its old pods here. The servers switch over once a meshed pod is healthy.
     if (!isOutside && !before?.endpoints.length) return undefined
     const find = (listed: readonly EndpointSlice[]) =>
       findPlaintextEndpoints(service, port, listed, this.#ownersOf, this.#defaults.externalRouteBackends)
     const found = find([...slices])
-    if (this.#pods && !this.#arePodsListed) return { endpoints: [], problem: "the cluster's pods are not listed yet" }
+    if (this.#pods && !this.#arePodsListed) return PODS_NOT_LISTED
     if (isOutside || found.endpoints.length > 0) return found
     if (found.problem === undefined) return undefined
     // Only meshed pods are ready. The old pods start to terminate before the servers know that.
@@ -139,6 +170,18 @@ export class PlaintextBackendTracker {
     return lingering.endpoints.length > 0 ? lingering : undefined
   }
 
+  /** Checks the addresses of an ExternalName as if an EndpointSlice listed them. Kubernetes ignores its `targetPort`. */
+  #findExternal(service: BackendService, port: BackendPort): PlaintextEndpoints {
+    if (!this.#defaults.externalRouteBackends)
+      return { endpoints: [], problem: 'the type ExternalName requires defaults 0.3' }
+    const { metadata, spec } = service
+    const resolution = this.#names.use(metadata.namespace ?? '', spec?.externalName ?? '')
+    if (typeof resolution === 'string') return { endpoints: [], problem: resolution }
+    const slice = { metadata, ports: [port], endpoints: resolution.map((address) => ({ addresses: [address] })) }
+    const found = findPlaintextEndpoints(service, port, [slice], this.#ownersOf, true)
+    return this.#arePodsListed ? found : PODS_NOT_LISTED
+  }
+
   readonly #ownersOf = (address: string): readonly AddressOwner[] => {
     this.#checked.add(address)
     this.#pods ??= new Informer<Pod>(
@@ -149,6 +192,7 @@ export class PlaintextBackendTracker {
       (pod): AddressOwner => ({
         kind: isInjected(pod) ? 'meshed pod' : 'pod',
         namespace: pod.metadata.namespace ?? '',
+        hostPorts: pod.hostPorts ?? [],
       }),
     )
     return [
