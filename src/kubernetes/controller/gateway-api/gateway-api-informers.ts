@@ -10,10 +10,11 @@ export type { OptionalCrdInformer }
 export class GatewayApiInformers {
   readonly onChange: () => void
   readonly #dependencies: InformerDependencies
-  readonly #all: { readonly ready: Promise<void> }[] = []
-  /** Rejects the pending sync() call, if any. */
-  #failSync: ((error: unknown) => void) | undefined
-  readonly #callbacks = { onChange: () => this.onChange(), onForbidden: (error: unknown) => this.#failSync?.(error) }
+  readonly #all: { readonly kind: string; readonly informer: { readonly ready: Promise<void> } }[] = []
+  /** The kinds that the API server has refused to list or watch. */
+  readonly #forbidden = new Set<string>()
+  /** Notifies the pending sync() call, if any. */
+  #onForbidden: ((kind: string, error: unknown) => void) | undefined
 
   constructor(dependencies: InformerDependencies, onChange: () => void) {
     this.#dependencies = dependencies
@@ -22,8 +23,8 @@ export class GatewayApiInformers {
 
   /** Starts an informer for a built-in resource. */
   watch<T extends KubeObject>(options: Omit<InformerOptions<T>, 'onChange'>): Informer<T> {
-    const informer = new Informer<T>({ ...options, ...this.#callbacks }, this.#dependencies)
-    this.#all.push(informer)
+    const informer = new Informer<T>({ ...options, ...this.#callbacks(options.resource) }, this.#dependencies)
+    this.#all.push({ kind: options.resource.kind, informer })
     return informer
   }
 
@@ -32,8 +33,11 @@ export class GatewayApiInformers {
     resource: KubeResourceType,
     options: Omit<OptionalCrdInformerOptions<T>, 'resource' | 'onChange'> = {},
   ): OptionalCrdInformer<T> {
-    const informer = new OptionalCrdInformer<T>({ ...options, resource, ...this.#callbacks }, this.#dependencies)
-    this.#all.push(informer)
+    const informer = new OptionalCrdInformer<T>(
+      { ...options, resource, ...this.#callbacks(resource) },
+      this.#dependencies,
+    )
+    this.#all.push({ kind: resource.kind, informer })
     return informer
   }
 
@@ -41,12 +45,25 @@ export class GatewayApiInformers {
    * Resolves once every informer has its initial list. If RBAC forbids listing a kind, this fails instead of treating
    * the list as empty. An empty list would make the controller delete gateways and routes, or disable TLS to a backend.
    *
+   * @param dispensable - the kinds that do count as empty while they are forbidden
    * @throws KUBE_STATUS if the API server denies a request in the meantime
    */
-  sync(): Promise<void> {
+  sync(dispensable: readonly string[] = []): Promise<void> {
     return new Promise((resolve, reject) => {
-      this.#failSync = reject
-      Promise.all(this.#all.map(({ ready }) => ready)).then(() => resolve(), reject)
+      const wait = () => {
+        const needed = this.#all.filter(({ kind }) => !(this.#forbidden.has(kind) && dispensable.includes(kind)))
+        Promise.all(needed.map(({ informer }) => informer.ready)).then(() => resolve(), reject)
+      }
+      this.#onForbidden = (kind, error) => (dispensable.includes(kind) ? wait() : reject(error))
+      wait()
     })
+  }
+
+  #callbacks({ kind }: KubeResourceType) {
+    const onForbidden = (error: unknown) => {
+      this.#forbidden.add(kind)
+      this.#onForbidden?.(kind, error)
+    }
+    return { onChange: () => this.onChange(), onForbidden }
   }
 }

@@ -7,6 +7,8 @@ import { clientError, type HttpClient } from '#client'
 import { KubernetesGateway, KubernetesRoute, list, struct } from '#codec'
 import { GATEWAY_API_LIMITS } from '#mesh'
 import { sourceGeneration } from '../../gateway-api/last-good.ts'
+import { routeTargets } from '../../gateway-api/mesh-route-budget.ts'
+import { ROUTE_KINDS } from '../../gateway-api/route-objects.ts'
 
 const RECORDS = {
   path: '/v1/internal/gateway-api',
@@ -68,6 +70,18 @@ const putsOf = ({ gateways, routes }: DesiredGatewayApiRecords): readonly Change
   }),
 ]
 
+/** Returns the kinds that only add to the configuration, and of which the records contain nothing. */
+function findUnusedKinds({ gateways, routes }: DesiredGatewayApiRecords): readonly string[] {
+  const usesImport = (route: KubernetesRoute) =>
+    [...(route.Services ?? []), ...routeTargets(route)].some(({ ClusterSet }) => ClusterSet)
+  const hasListenerSet = ({ Listeners }: KubernetesGateway) => Listeners?.some(({ Name }) => Name.includes('/'))
+  return [
+    ...ROUTE_KINDS.filter((kind) => !routes.some(({ Kind }) => Kind === kind)),
+    ...(routes.some(usesImport) ? [] : ['ServiceImport']),
+    ...(gateways.some(hasListenerSet) ? [] : ['ListenerSet']),
+  ]
+}
+
 export class GatewayApiRecordSync {
   /**
    * The stored records, serialized. Undefined before the first read(), and if the servers are too old to support them.
@@ -83,6 +97,7 @@ export class GatewayApiRecordSync {
   /** The rejected edits of routes that have a last good spec, by ID. They are tried again after the next read(). */
   readonly #rejectedEdits = new Map<string, { readonly source: string; readonly reason: string }>()
   #revision = 0
+  #unusedKinds: readonly string[] = []
 
   readonly gatewaySourceOf = (service: string) => this.#sources.get(`Gateways/${foldCase(service)}`)
   readonly routeSourceOf = (id: string) => this.#sources.get(`Routes/${id}`)
@@ -91,6 +106,11 @@ export class GatewayApiRecordSync {
   editRejectionOf(id: string, source: string): string | undefined {
     const rejected = this.#rejectedEdits.get(id)
     return rejected?.source === source ? rejected.reason : undefined
+  }
+
+  /** The kinds without which a plan removes nothing that the last read() found. */
+  get unusedKinds(): readonly string[] {
+    return this.#unusedKinds
   }
 
   /** Changes whenever the servers have applied a write or rejected an edit. */
@@ -136,10 +156,9 @@ export class GatewayApiRecordSync {
     const stored = { Gateways: new Map<string, string>(), Routes: new Map<string, string>() }
     this.#sources.clear()
     this.#rejectedEdits.clear()
-    for (const { table, key, text, source } of putsOf({
-      gateways: found?.Gateways ?? [],
-      routes: found?.Routes ?? [],
-    })) {
+    const records = { gateways: found?.Gateways ?? [], routes: found?.Routes ?? [] }
+    if (found) this.#unusedKinds = findUnusedKinds(records)
+    for (const { table, key, text, source } of putsOf(records)) {
       stored[table].set(key, text)
       if (source) this.#sources.set(`${table}/${key}`, source)
     }
