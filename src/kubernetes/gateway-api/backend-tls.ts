@@ -3,11 +3,13 @@
  *
  * Source: the reference of the Gateway API, https://gateway-api.sigs.k8s.io/reference/spec/
  */
-import type { GatewayBackendTls } from '#codec'
+import { isDeepStrictEqual } from 'node:util'
+import type { GatewayBackendTls, KubernetesGateway } from '#codec'
 import type { KubeObject } from '../api/kube-api.ts'
 import type { ReferencedObjectLookup } from '../controller/gateway-api/referenced-objects.ts'
 import type { BackendPort, BackendService } from './backends.ts'
 import { extractCaBundle, isReferenceProblem } from './certificates.ts'
+import { decodeAttachedSource, fallbackCondition, type SourceLookup, withAttachedSources } from './last-good.ts'
 import {
   acceptedCondition,
   type Condition,
@@ -46,10 +48,13 @@ export interface BackendTlsPolicy extends KubeObject {
 export interface BackendTlsPolicyInputs {
   readonly policies?: readonly BackendTlsPolicy[]
   readonly configMapOf?: ReferencedObjectLookup
+  readonly gatewaySourceOf?: SourceLookup
 }
 
 export interface BackendTlsPolicyPlan {
   readonly policy: BackendTlsPolicy
+  /** The version of the policy that is in effect, and the mesh services of the gateways that use it. */
+  readonly inEffect?: { readonly version: BackendTlsPolicy; readonly gateways: readonly string[] } | undefined
   /** The Gateways that route to a Service covered by the policy. */
   readonly ancestors: readonly { readonly parentRef: ParentReference; readonly conditions: readonly Condition[] }[]
 }
@@ -67,6 +72,8 @@ const FIELDS: FieldAllowlist = {
 interface Validation {
   /** Undefined if the policy is invalid. */
   readonly tls: GatewayBackendTls | undefined
+  /** The version of the policy that `tls` comes from. */
+  readonly version?: BackendTlsPolicy | undefined
   readonly accepted: Condition
   readonly others: readonly Condition[]
 }
@@ -83,13 +90,18 @@ const refused = (reason: string, message: string) => createCondition('Accepted',
 
 export class BackendTlsPolicyResolver {
   readonly #configMapOf: ReferencedObjectLookup
+  readonly #sourceOf: SourceLookup | undefined
   readonly #states: readonly PolicyState[]
   /** The policies that target each Service, oldest first, keyed by the Service's `namespace/name`. */
   readonly #targets: ReadonlyMap<string, readonly { readonly state: PolicyState; readonly section: string }[]>
   /** The accepted Gateways by their mesh service. */
   readonly #gateways: ReadonlyMap<string, RouteParent>
 
-  constructor({ policies = [], configMapOf }: BackendTlsPolicyInputs, parents: readonly RouteParent[]) {
+  constructor(
+    { policies = [], configMapOf, gatewaySourceOf }: BackendTlsPolicyInputs,
+    parents: readonly RouteParent[],
+  ) {
+    this.#sourceOf = gatewaySourceOf
     this.#configMapOf = configMapOf ?? ((namespace, name) => `ConfigMap "${namespace}/${name}" does not exist`)
     this.#states = policies.toSorted(compareOldestFirst).map((policy) => ({ policy, gateways: new Map() }))
     const targets = this.#states.flatMap((state) =>
@@ -137,6 +149,10 @@ export class BackendTlsPolicyResolver {
   plans(): readonly BackendTlsPolicyPlan[] {
     return this.#states.map((state) => ({
       policy: state.policy,
+      inEffect: state.validation?.version && {
+        version: state.validation.version,
+        gateways: Array.from(state.gateways.keys(), ({ service }) => service),
+      },
       ancestors: [...state.gateways].map(([{ namespace, name }, refusal]) => {
         const { accepted, others } = this.#validationOf(state)
         const parentRef = { group: GATEWAY_API_GROUP, kind: 'Gateway', namespace, name }
@@ -146,12 +162,51 @@ export class BackendTlsPolicyResolver {
   }
 
   #validationOf(state: PolicyState): Validation {
-    state.validation ??= validate(state.policy, this.#configMapOf)
+    state.validation ??= this.#validateWithFallback(state.policy)
     return state.validation
+  }
+
+  #validateWithFallback(policy: BackendTlsPolicy): Validation {
+    const edit = validate(policy, this.#configMapOf)
+    if (edit.tls !== undefined) return edit
+    const [good] = [...this.#gateways.keys()].flatMap(
+      (each) => decodeAttachedSource(policy, this.#sourceOf?.(each)) ?? [],
+    )
+    if (good === undefined || mayNarrowTrust(policy, good)) return edit
+    const { tls, version } = validate(good, this.#configMapOf)
+    const fallback = fallbackCondition(`the last good configuration keeps serving: ${edit.accepted.message}`)
+    return tls === undefined ? edit : { ...edit, tls, version, others: [...edit.others, fallback] }
   }
 }
 
-function validate({ metadata, spec }: BackendTlsPolicy, configMapOf: ReferencedObjectLookup): Validation {
+/** Whether an edit does more than replace CAs: it changes the backend's names, drops a CA, or has an unknown field. */
+function mayNarrowTrust(edit: BackendTlsPolicy, good: BackendTlsPolicy): boolean {
+  const namesOf = ({ spec: { validation } }: BackendTlsPolicy) => [
+    validation.hostname,
+    validation.subjectAltNames ?? [],
+  ]
+  const [now = [], before = []] = [edit, good].map(({ spec }) => spec.validation.caCertificateRefs)
+  return (
+    !isDeepStrictEqual(namesOf(edit), namesOf(good)) ||
+    // Without references, the policy trusted all CAs of the system.
+    before.length === 0 ||
+    now.length < before.length ||
+    findUnsupportedFields(edit.spec, FIELDS, 'spec').rejected.length > 0
+  )
+}
+
+/** Stores the policies that a gateway uses in its record, as their last good specs. */
+export const withPolicySources = (
+  record: KubernetesGateway,
+  plans: readonly BackendTlsPolicyPlan[],
+): KubernetesGateway =>
+  withAttachedSources(
+    record,
+    plans.flatMap(({ inEffect }) => (inEffect?.gateways.includes(record.Service) ? inEffect.version : [])),
+  )
+
+function validate(version: BackendTlsPolicy, configMapOf: ReferencedObjectLookup): Validation {
+  const { metadata, spec } = version
   const { hostname, caCertificateRefs = [], wellKnownCACertificates = '', subjectAltNames = [] } = spec.validation
   const { rejected, ignored } = findUnsupportedFields(spec, FIELDS, 'spec')
   const found = caCertificateRefs.map((ref) => certificatesOf(metadata.namespace ?? '', ref, configMapOf))
@@ -170,7 +225,7 @@ function validate({ metadata, spec }: BackendTlsPolicy, configMapOf: ReferencedO
     return invalid('Invalid', 'each of subjectAltNames must be a Hostname or a URI')
   }
   const tls = { Hostname: hostname, CACertificates: bundles.join(''), DNSNames, URIs }
-  return { tls, accepted: acceptedCondition(), others }
+  return { tls, version, accepted: acceptedCondition(), others }
 }
 
 /** Returns the PEM certificates from a referenced ConfigMap or, on failure, the policy's `ResolvedRefs` condition. */

@@ -1,5 +1,5 @@
 /**
- * Derives the Gateway that serves after an invalid edit, from the edit and the last good spec. No I/O.
+ * Derives the Gateway or ListenerSet that serves after an invalid edit, from the edit and the last good spec. No I/O.
  *
  * A restored listener admits no route that either spec forbids, and no client that the edit meant to lock out.
  */
@@ -13,7 +13,7 @@ import {
   listenerTlsVersions,
   validateListenerHostname,
 } from './listeners.ts'
-import type { Gateway, GatewayListener } from './objects.ts'
+import type { Gateway, GatewayListener, ListenerSet } from './objects.ts'
 import { unsupportedGatewayFields, unsupportedListenerFields } from './supported-fields.ts'
 
 type Namespaces = NonNullable<NonNullable<GatewayListener['allowedRoutes']>['namespaces']>
@@ -51,6 +51,29 @@ export function restoreBrokenListeners(
       restored.find(({ name }) => name === listener.name) ?? (findListenerConflict(listener, restored) ? [] : listener),
   )
   return { ...edit, spec: { ...edit.spec, listeners } }
+}
+
+/**
+ * Returns a ListenerSet with the last good version of each listener that an edit broke; undefined if there is none.
+ *
+ * @param planned - the edit's listeners; undefined if the edit is rejected as a whole
+ * @param working - the listeners of the last good spec that can still be served
+ */
+export function restoreListenerSet(
+  gateway: Gateway,
+  edit: ListenerSet,
+  good: ListenerSet,
+  planned: readonly ListenerPlan[] | undefined,
+  working: readonly GatewayListener[],
+): ListenerSet | undefined {
+  const asGateway = (listeners: readonly GatewayListener[]): Gateway => ({
+    metadata: edit.metadata,
+    spec: { ...gateway.spec, listeners },
+  })
+  const [now, before] = [asGateway(edit.spec.listeners), asGateway(working)]
+  const restored = planned ? restoreBrokenListeners(now, before, planned, working) : restoreGateway(now, before)
+  const listeners = restored?.spec.listeners ?? []
+  return listeners.length === 0 ? undefined : { ...edit, spec: { ...good.spec, listeners } }
 }
 
 /** Returns undefined if the edit removes the listener or its hostname, or changes what the listener demands of clients. */

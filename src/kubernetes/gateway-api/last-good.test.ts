@@ -1,13 +1,15 @@
 /**
- * Tests what keeps serving after an invalid edit of a Gateway or route, and what does not.
+ * Tests what keeps serving after an invalid edit of a Gateway API object, and what does not.
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
+import { withPolicySources } from './backend-tls.ts'
 import type { Condition, Gateway, GatewayListener, ReferenceGrant } from './objects.ts'
 import { type GatewayApiPlanInputs, planGateways } from './plan.ts'
 import { planRoutesWithFallback } from './route-fallback.ts'
 import type { Route } from './route-objects.ts'
-import { buildGatewayStatus } from './statuses.ts'
+import type { RoutePlanInputs } from './route-plan.ts'
+import { buildGatewayStatus, buildListenerSetStatus } from './statuses.ts'
 import { TLS_DATA } from './testing/certificates.ts'
 
 const from = (value: string) => ({ allowedRoutes: { namespaces: { from: value } } })
@@ -30,7 +32,12 @@ const GRANT: ReferenceGrant = {
   },
 }
 
-type Edit = Partial<GatewayApiPlanInputs> & { gateway?: object; route?: object; uid?: string; rejection?: string }
+type Edit = Partial<GatewayApiPlanInputs & RoutePlanInputs> & {
+  gateway?: object
+  route?: object
+  uid?: string
+  rejection?: string
+}
 
 const summary = (conditions: readonly Condition[] = []) =>
   conditions.map(({ type, status, message }) => `${type}=${status} ${message}`).join('\n')
@@ -60,16 +67,20 @@ function after(...edits: Edit[]) {
     }
     const { gateways, parents } = planGateways(inputs)
     const stored = { routeSourceOf: () => sources[1], editRejectionOf: () => edit.rejection }
-    const { routes } = planRoutesWithFallback(parents, { ...inputs, routes: { HTTPRoute: [route] } }, stored)
+    const { routes, policies } = planRoutesWithFallback(parents, { ...inputs, routes: { HTTPRoute: [route] } }, stored)
     const [plan, { record, parents: attached }] = [gateways[0]!, routes[0]!]
-    sources = [plan.record?.Source, record?.Source]
-    const status = buildGatewayStatus(plan, { service: undefined, readyPods: [], isPublished: true }, '')
+    sources = [plan.record && withPolicySources(plan.record, policies).Source, record?.Source]
+    const state = { service: undefined, readyPods: [], isPublished: true }
+    const status = buildGatewayStatus(plan, state, '')
     return {
       sources,
       ports: plan.record?.Listeners?.map(({ Port }) => Port),
       backends: record?.Rules?.map(({ Backends }) => Backends?.[0]?.Target.Service),
       hostnames: record?.Hostnames,
       gatewayStatus: summary(status.conditions),
+      setStatus: summary(plan.listenerSets.flatMap((set) => buildListenerSetStatus(set, plan, state, '').conditions)),
+      policyStatus: summary(policies[0]?.ancestors[0]?.conditions),
+      target: record?.Rules?.[0]?.Backends?.[0]?.Target,
       routeStatus: summary(attached[0]?.conditions),
     }
   }
@@ -162,4 +173,57 @@ test('a narrower match or hostname, and a switch to TLS, apply even in an invali
   const { ports, backends } = after(at('*.a.test'), at('public.a.test', UNSUPPORTED))
   assert.deepEqual([ports, backends], [[80], undefined])
   assert.deepEqual(after({}, { gateway: { listeners: [{ ...https('typo'), name: 'http' }] } }).ports, [])
+})
+
+test('a ListenerSet keeps its last good listeners, as long as the Gateway allows it', () => {
+  const set = (listeners: GatewayListener[], more = {}, uid = 'set'): Edit => ({
+    gateway: { listeners: [HTTP], allowedListeners: { namespaces: { from: 'All' } } },
+    listenerSets: [
+      {
+        metadata: { name: 'team', namespace: 'consul', uid },
+        spec: { parentRef: { name: 'edge' }, listeners, ...more },
+      },
+    ],
+  })
+  const [good, typo] = [set([https('good')]), set([https('typo')])]
+  const conflict = set([{ ...https('good'), port: 80 }])
+  for (const edit of [typo, conflict, set([https('good'), { ...HTTP, port: 81 }], { unknown: true })]) {
+    assert.deepEqual(after(edit).ports, [80])
+    assert.deepEqual(after(good, edit).ports, [80, 443])
+    assert.match(after(good, edit).setStatus, /Accepted=False.*EditApplied=False/s)
+  }
+  assert.doesNotMatch(after(good, typo, good).setStatus, /EditApplied/)
+  assert.deepEqual(after(good, { ...typo, gateway: { listeners: [HTTP] } }).ports, [80])
+  assert.deepEqual(after(good, { ...typo, secretOf: () => 'deleted' }).ports, [80])
+  assert.deepEqual(after(good, set([https('typo')], {}, 'recreated')).ports, [80])
+})
+
+test('a BackendTLSPolicy keeps its last good CAs, unless the edit narrows what it trusts', () => {
+  const metadata = { name: 'v1', namespace: 'bank', uid: 'policy' }
+  const data = { 'ca.crt': Buffer.from(TLS_DATA['tls.crt'], 'base64').toString() }
+  const policy = (names: string[], more = {}): Edit => {
+    const validation = {
+      hostname: 'a.test',
+      caCertificateRefs: names.map((name) => ({ kind: 'ConfigMap', name })),
+      ...more,
+    }
+    return {
+      services: [{ metadata, spec: { ports: [{ port: 80 }] } }],
+      policies: [{ metadata, spec: { targetRefs: [{ kind: 'Service', name: 'v1' }], validation } }],
+      configMapOf: (_, name) => (name === 'typo' ? 'missing' : { metadata, data }),
+    }
+  }
+  const [good, typo] = [policy(['ca']), policy(['typo'])]
+  assert.equal(after(good, typo).target?.TLS?.Hostname, 'a.test')
+  assert.match(after(good, typo).policyStatus, /Accepted=False.*ResolvedRefs=False.*EditApplied=False/s)
+  for (const edits of [
+    [typo],
+    [good, policy(['typo'], { hostname: 'b.test' })],
+    [good, policy(['ca'], { unknown: true })],
+    [good, { ...typo, configMapOf: () => 'deleted' }],
+    [policy(['ca', 'old']), typo],
+    [policy([], { wellKnownCACertificates: 'System' }), typo],
+  ]) {
+    assert.equal(after(...edits).target?.InvalidTLS, true)
+  }
 })

@@ -1,9 +1,12 @@
 /**
- * The last good spec of a Gateway or route, which keeps serving after an invalid edit. No I/O.
+ * The last good spec of a Gateway API object, which keeps serving after an invalid edit. No I/O.
  *
  * The spec is stored in the object's record, so that it survives a restart of the controller. It is planned again like
- * any other spec, so it never outlives a ReferenceGrant, a Secret or a listener's `allowedRoutes`.
+ * any other spec, so it never outlives a ReferenceGrant, a Secret or a listener's `allowedRoutes`. ListenerSets and
+ * BackendTLSPolicies have no records, so their specs are attached to their Gateway's.
  */
+import { encode, KubernetesGateway } from '#codec'
+import { GATEWAY_API_LIMITS } from '#mesh'
 import type { KubeObject } from '../api/kube-api.ts'
 import { type Condition, createCondition } from './objects.ts'
 
@@ -39,6 +42,33 @@ export function decodeSource<T extends KubeObject>(object: T, source: string | u
     return spec && uid === object.metadata.uid
       ? { ...object, metadata: { ...object.metadata, generation }, spec }
       : undefined
+  } catch {
+    return undefined
+  }
+}
+
+/** Adds the specs of ListenerSets or policies to a gateway's `Source`. If not all fit, the largest are left out. */
+export function withAttachedSources(
+  record: KubernetesGateway,
+  objects: readonly (KubeObject & { readonly spec: object })[],
+): KubernetesGateway {
+  if (record.Source === '' || objects.length === 0) return record
+  const { attached = [], ...own } = JSON.parse(record.Source)
+  let freeBytes = GATEWAY_API_LIMITS.gatewayBytes - encode(KubernetesGateway, record).length - 2 * FIELD_BYTES
+  for (const source of objects.flatMap((each) => encodeSource(each) || []).sort((a, b) => a.length - b.length)) {
+    freeBytes -= Buffer.byteLength(source) + 1
+    if (freeBytes >= 0) attached.push(JSON.parse(source))
+  }
+  return attached.length === 0 ? record : { ...record, Source: JSON.stringify({ ...own, attached }) }
+}
+
+/** Like decodeSource(), for an object that withAttachedSources() has added to a gateway's `Source`. */
+export function decodeAttachedSource<T extends KubeObject>(object: T, source: string | undefined): T | undefined {
+  const { uid } = object.metadata
+  if (uid === undefined || !source?.includes(uid)) return undefined
+  try {
+    const attached: readonly { uid: string }[] = JSON.parse(source).attached ?? []
+    return decodeSource(object, JSON.stringify(attached.find((each) => each.uid === uid)))
   } catch {
     return undefined
   }

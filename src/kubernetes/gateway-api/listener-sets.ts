@@ -5,13 +5,16 @@
  */
 import { GATEWAY_API_LIMITS } from '#mesh'
 import type { CertificateResolverInputs } from './certificates.ts'
-import { findListenerConflict, type ListenerPlan, planListener } from './listeners.ts'
+import { restoreListenerSet } from './gateway-fallback.ts'
+import { decodeAttachedSource } from './last-good.ts'
+import { findListenerConflict, isListenerServed, type ListenerPlan, planListener } from './listeners.ts'
 import {
   type Condition,
   compareOldestFirst,
   createCondition,
   GATEWAY_API_GROUP,
   type Gateway,
+  type GatewayListener,
   type ListenerSet,
   matchesLabelSelector,
   type NamespaceLabelLookup,
@@ -32,6 +35,8 @@ export interface ListenerSetPlan {
   readonly listeners: readonly ListenerPlan[]
   /** The fields that are set but have no effect. */
   readonly ignored: readonly string[]
+  /** The plan of an invalid edit. If it is set, the other fields describe the last good configuration. */
+  readonly edit?: ListenerSetPlan
 }
 
 export interface ListenerSetPlanInputs extends CertificateResolverInputs {
@@ -63,7 +68,15 @@ function isAllowed({ metadata, spec }: Gateway, namespace: string, labelsOf: Nam
 class RecordBudget {
   #listeners = 0
   #bytes = 0
-  readonly #certificates = new Set<string>()
+  #certificates = new Set<string>()
+
+  clone(): RecordBudget {
+    const clone = new RecordBudget()
+    clone.#listeners = this.#listeners
+    clone.#bytes = this.#bytes
+    clone.#certificates = new Set(this.#certificates)
+    return clone
+  }
 
   /** Adds a listener's size to the total, unless that would exceed a limit. @returns whether it was added */
   add({ certificates, clientCAs }: ListenerPlan): boolean {
@@ -82,56 +95,88 @@ class RecordBudget {
   }
 }
 
+/** The share of a gateway that the listeners with higher precedence have taken. */
+interface Usage {
+  readonly budget: RecordBudget
+  /** A listener reserves its port and hostname even while its certificate is invalid. */
+  readonly claimed: GatewayListener[]
+}
+
 /**
  * Attaches ListenerSets to a Gateway, oldest first, and plans their listeners.
+ *
  * @param own - the Gateway's own listeners
+ * @param source - the `Source` of the Gateway's stored record
  */
 export function planListenerSets(
   gateway: Gateway,
   own: readonly ListenerPlan[],
   listenerSets: readonly ListenerSet[],
   objects: ListenerSetPlanInputs,
+  source: string | undefined,
 ): readonly ListenerSetPlan[] {
-  const budget = new RecordBudget()
-  for (const plan of own) budget.add(plan)
-  // A listener reserves its port and hostname even while its certificate is invalid, so that no newer listener can
-  // claim them.
-  const claimed = own.map(({ listener }) => listener)
+  let usage: Usage = { budget: new RecordBudget(), claimed: own.map(({ listener }) => listener) }
+  for (const plan of own) usage.budget.add(plan)
+  const attempt = (version: ListenerSet) => {
+    const after = { budget: usage.budget.clone(), claimed: [...usage.claimed] }
+    return { plan: planListenerSet(gateway, version, after, objects), after }
+  }
+  const attemptFallback = ({ listenerSet, refusal, listeners }: ListenerSetPlan) => {
+    if (refusal === undefined && listeners.every(isListenerServed)) return undefined
+    const good = decodeAttachedSource(listenerSet, source)
+    if (good === undefined) return undefined
+    const working = attempt(good).plan.listeners.flatMap((each) => (isListenerServed(each) ? each.listener : []))
+    const restored = restoreListenerSet(gateway, listenerSet, good, refusal ? undefined : listeners, working)
+    return restored && attempt(restored)
+  }
   return listenerSets.toSorted(compareOldestFirst).map((listenerSet) => {
-    const { name, namespace = '' } = listenerSet.metadata
-    if (!isAllowed(gateway, namespace, objects.labelsOf)) {
-      const message = `spec.allowedListeners of the Gateway does not allow namespace "${namespace}"`
-      return rejectedListenerSetPlan(listenerSet, 'NotAllowed', message)
-    }
-    const [field] = unsupportedListenerSetFields(listenerSet).rejected
-    if (field !== undefined) return rejectedListenerSetPlan(listenerSet, 'Invalid', `${field} is not supported`)
-    const from = { kind: 'ListenerSet', namespace, mountsSecrets: objects.allNamespaces !== true } as const
-    const listeners = listenerSet.spec.listeners.map((listener): ListenerPlan => {
-      const plan = {
-        ...planListener(listener, gateway, from, objects),
-        recordName: `${namespace}/${name}/${listener.name}`,
-      }
-      const rejected = (...problems: Condition[]) => ({ ...plan, problems: [...problems, ...plan.problems] })
-      const conflict = findListenerConflict(listener, claimed)
-      if (conflict !== undefined) {
-        // The other listener may belong to another tenant, so the message does not name it.
-        const message = `a listener with higher precedence has the same port ${conflict.what}`
-        const { reason } = conflict
-        return rejected(
-          createCondition('Accepted', false, reason, message),
-          createCondition('Conflicted', true, reason, message),
-        )
-      }
-      if (!budget.add(plan)) {
-        const message = `the Gateway has reached the limit of ${MAX_LISTENERS_PER_GATEWAY} listeners or ${LISTENER_BYTES} bytes of certificates`
-        return rejected(createCondition('Accepted', false, REASON_TOO_MANY_LISTENERS, message))
-      }
-      claimed.push(listener)
-      return plan
-    })
-    const ignored = listenerSet.spec.listeners.flatMap((listener) => unsupportedListenerFields(listener).ignored)
-    return { listenerSet, refusal: undefined, listeners, ignored }
+    const edit = attempt(listenerSet)
+    const fallback = attemptFallback(edit.plan)
+    usage = (fallback ?? edit).after
+    return fallback ? { ...fallback.plan, edit: edit.plan } : edit.plan
   })
+}
+
+/** Plans one version of a ListenerSet, and adds its listeners to the usage. */
+function planListenerSet(
+  gateway: Gateway,
+  listenerSet: ListenerSet,
+  { budget, claimed }: Usage,
+  objects: ListenerSetPlanInputs,
+): ListenerSetPlan {
+  const { name, namespace = '' } = listenerSet.metadata
+  if (!isAllowed(gateway, namespace, objects.labelsOf)) {
+    const message = `spec.allowedListeners of the Gateway does not allow namespace "${namespace}"`
+    return rejectedListenerSetPlan(listenerSet, 'NotAllowed', message)
+  }
+  const [field] = unsupportedListenerSetFields(listenerSet).rejected
+  if (field !== undefined) return rejectedListenerSetPlan(listenerSet, 'Invalid', `${field} is not supported`)
+  const from = { kind: 'ListenerSet', namespace, mountsSecrets: objects.allNamespaces !== true } as const
+  const listeners = listenerSet.spec.listeners.map((listener): ListenerPlan => {
+    const plan = {
+      ...planListener(listener, gateway, from, objects),
+      recordName: `${namespace}/${name}/${listener.name}`,
+    }
+    const rejected = (...problems: Condition[]) => ({ ...plan, problems: [...problems, ...plan.problems] })
+    const conflict = findListenerConflict(listener, claimed)
+    if (conflict !== undefined) {
+      // The other listener may belong to another tenant, so the message does not name it.
+      const message = `a listener with higher precedence has the same port ${conflict.what}`
+      const { reason } = conflict
+      return rejected(
+        createCondition('Accepted', false, reason, message),
+        createCondition('Conflicted', true, reason, message),
+      )
+    }
+    if (!budget.add(plan)) {
+      const message = `the Gateway has reached the limit of ${MAX_LISTENERS_PER_GATEWAY} listeners or ${LISTENER_BYTES} bytes of certificates`
+      return rejected(createCondition('Accepted', false, REASON_TOO_MANY_LISTENERS, message))
+    }
+    claimed.push(listener)
+    return plan
+  })
+  const ignored = listenerSet.spec.listeners.flatMap((listener) => unsupportedListenerFields(listener).ignored)
+  return { listenerSet, refusal: undefined, listeners, ignored }
 }
 
 export const REASON_TOO_MANY_LISTENERS = 'TooManyListeners'

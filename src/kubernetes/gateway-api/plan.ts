@@ -31,7 +31,7 @@ import {
 import { restoreBrokenListeners, restoreGateway } from './gateway-fallback.ts'
 import { deriveGatewayWorkloadNames, type GatewayWorkloadNames } from './gateway-names.ts'
 import { requestedTrafficPolicy } from './infrastructure.ts'
-import { decodeSource, encodeSource, type SourceLookup } from './last-good.ts'
+import { decodeSource, encodeSource, type SourceLookup, withAttachedSources } from './last-good.ts'
 import {
   type ListenerSetPlan,
   type ListenerSetPlanInputs,
@@ -157,7 +157,8 @@ function withSource(plan: GatewayPlan): GatewayPlan {
   const { record, gateway } = plan
   if (record === undefined) return plan
   const Source = encodeSource(gateway, GATEWAY_API_LIMITS.gatewayBytes - encode(KubernetesGateway, record).length)
-  return { ...plan, record: { ...record, Source } }
+  const sets = plan.listenerSets.flatMap((each) => (each.listeners.some(isListenerServed) ? each.listenerSet : []))
+  return { ...plan, record: withAttachedSources({ ...record, Source }, sets) }
 }
 
 const namespaceProblem = (namespace: string, { naming, allNamespaces }: GatewayApiPlanInputs): string | undefined =>
@@ -263,7 +264,7 @@ function gatewayPlan(
     ? listenerSets.map((each) =>
         rejectedListenerSetPlan(each, 'Invalid', `the Gateway ignores ListenerSets: ${REPLACED}`),
       )
-    : planListenerSets(gateway, own, listenerSets, objects)
+    : planListenerSets(gateway, own, listenerSets, objects, objects.gatewaySourceOf?.(name))
   const all = [...own, ...sets.flatMap(({ listeners }) => listeners)]
   const warned = (plans: readonly ListenerPlan[]) => plans.map((each) => withHostnameOverlapWarning(each, all))
   try {

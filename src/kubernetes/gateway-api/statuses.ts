@@ -85,7 +85,7 @@ export function buildGatewayStatus(plan: GatewayPlan, state: ObservedGatewayStat
         ]
       : []),
     ...ignoredFieldsConditions(plan.ignored),
-    ...(edit ? [fallbackCondition(`the last good configuration keeps serving: ${faultOf(edit)}`)] : []),
+    ...editConditions(edit),
   ]
   return {
     addresses:
@@ -95,19 +95,25 @@ export function buildGatewayStatus(plan: GatewayPlan, state: ObservedGatewayStat
   }
 }
 
+/** An invalid edit of a Gateway or ListenerSet. */
+type Edit = Pick<GatewayPlan, 'problem' | 'listeners'> & Partial<Pick<GatewayPlan, 'addresses'>>
+
+const editConditions = (edit: Edit | undefined) =>
+  edit ? [fallbackCondition(`the last good configuration keeps serving: ${faultOf(edit)}`)] : []
+
 /** Returns what to report for a listener of an invalid edit: its own fault, or the listener that serves instead. */
-function editedListener(own: ListenerPlan, edit: GatewayPlan, { listeners }: GatewayPlan): ListenerPlan {
+function editedListener(own: ListenerPlan, edit: Edit, { listeners }: GatewayPlan | ListenerSetPlan): ListenerPlan {
   const served = listeners.find(({ listener }) => listener.name === own.listener.name)
   if (edit.problem === undefined && !isListenerServed(own)) return { ...own, routes: served?.routes ?? 0 }
   return served ?? { ...own, problems: [...own.problems, notProgrammed('Invalid', faultOf(edit))] }
 }
 
-function faultOf({ problem, addresses, listeners }: GatewayPlan): string {
+function faultOf({ problem, addresses, listeners }: Edit): string {
   const broken = listeners.find((each) => !isListenerServed(each))
   return (
     problem ??
     (broken && `listener "${broken.listener.name}": ${broken.problems[0]?.message}`) ??
-    addresses.unusable ??
+    addresses?.unusable ??
     ''
   )
 }
@@ -118,14 +124,18 @@ export function buildListenerSetStatus(
   state: ObservedGatewayState,
   now: string,
 ) {
-  const accepted = set.refusal ?? listenersAccepted(set.listeners, set.listeners)
+  const { refusal, listeners: written } = set.edit ?? set
+  const edit = set.edit && { problem: refusal?.message, listeners: written }
+  const listeners = edit && !refusal ? written.map((each) => editedListener(each, edit, set)) : set.listeners
+  const accepted = refusal ?? listenersAccepted(written, written)
   const programmed = programmedOf(plan, state)
   const conditions = [
     accepted,
-    accepted.status === 'False' ? notProgrammed(accepted.reason, accepted.message) : asPending(programmed),
+    accepted.status === 'False' && !edit ? notProgrammed(accepted.reason, accepted.message) : asPending(programmed),
     ...ignoredFieldsConditions(set.ignored),
+    ...editConditions(edit),
   ]
-  return statusOf(set.listenerSet, conditions, set.listeners, plan, state, now)
+  return statusOf(set.listenerSet, conditions, listeners, plan, state, now)
 }
 
 /** The status of a ListenerSet whose Gateway does not exist. */

@@ -8,6 +8,7 @@
 import { isDeepStrictEqual } from 'node:util'
 import type { HttpClient } from '#client'
 import type { InformerDependencies } from '../../api/informer.ts'
+import { withPolicySources } from '../../gateway-api/backend-tls.ts'
 import type { GatewayApiPlan } from '../../gateway-api/plan.ts'
 import { type RoutePlan, routeIdOf } from '../../gateway-api/planned-route.ts'
 import type { RoutePlanningResult } from '../../gateway-api/route-plan.ts'
@@ -71,12 +72,17 @@ export class GatewayApiController {
    * @returns whether `wanted` has changed, and whether write() has new work
    */
   async read(podNamespaces: NamespacesByServiceName = new Map()): Promise<{ gateways: boolean; entries: boolean }> {
-    await this.#informers.sync()
+    await this.#informers.sync(this.#records.unusedKinds)
     const before = this.#plan && this.wanted
-    const shared = { ...this.#routes.shared(), foreignEntries: this.#entries.foreign }
-    const gateways = await this.#gateways.plan({ ...shared, gatewaySourceOf: this.#records.gatewaySourceOf })
+    const shared = {
+      ...this.#routes.shared(),
+      foreignEntries: this.#entries.foreign,
+      gatewaySourceOf: this.#records.gatewaySourceOf,
+    }
+    const gateways = await this.#gateways.plan(shared)
     const routes = await this.#routes.plan(gateways.parents, shared, podNamespaces, this.#records)
-    this.#plan = { ...routes, gateways: gateways.records, foreignEntries: shared.foreignEntries }
+    const records = gateways.records.map((record) => withPolicySources(record, routes.policies))
+    this.#plan = { ...routes, gateways: records, foreignEntries: shared.foreignEntries }
     const entries = [...gateways.entries, ...routes.routes.flatMap(({ entry }) => entry ?? [])]
     return {
       gateways: !isDeepStrictEqual(before, this.wanted),

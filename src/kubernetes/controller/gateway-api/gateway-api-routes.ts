@@ -37,7 +37,7 @@ const NO_LABELS = {}
 const OUTDATED: readonly unknown[] = [404, 409]
 
 /** The inputs that the plans of Gateways and routes have in common. */
-type SharedObjects = Pick<RoutePlanInputs, 'grants' | 'labelsOf' | 'foreignEntries'>
+type SharedObjects = Pick<RoutePlanInputs, 'grants' | 'labelsOf' | 'foreignEntries' | 'gatewaySourceOf'>
 
 export class GatewayApiRouteReconciler {
   readonly #settings: ControllerSettings
