@@ -12,9 +12,9 @@ const POLICIES = 'networkpolicies.networking.k8s.io'
 const object = (name: string, fields: object, namespace = 'shop') => ({ metadata: { name, namespace }, ...fields })
 
 /** Two replicas of the Deployment `web-v1`, behind the Service `web`. */
-function shop({ annotations = {}, type = 'ClusterIP', defaults = '0.3' } = {}): FakeCluster {
+function shop({ annotations = {}, type = 'ClusterIP', defaults = '0.3', qualifiedNames = true } = {}): FakeCluster {
   const cluster = new FakeCluster({
-    qualifiedNames: true,
+    qualifiedNames,
     transparentProxy: true,
     allowAuditMode: true,
     allowPortExceptions: true,
@@ -145,5 +145,35 @@ test("a NetworkPolicy is also reported without transparent proxy, and for the si
     const cluster = shop({ annotations: { [`consul.hashicorp.com/${name}`]: value } })
     cluster.objects[POLICIES] = [object('p', { spec: { policyTypes: ['Ingress'], ingress: [{ ports: [{ port }] }] } })]
     await expect(cluster, 'warning', [hint])
+  }
+})
+
+test("a rule that opens all ports to one peer does not hide that another peer's calls are blocked", async () => {
+  const cluster = shop()
+  const monitoring = { from: [{ namespaceSelector: { matchLabels: { name: 'monitoring' } } }] }
+  const frontend = { from: [{ podSelector: { matchLabels: { app: 'frontend' } } }], ports: [{ port: 8080 }] }
+  cluster.objects['servicemonitors.monitoring.coreos.com'] = [
+    object('web', { spec: { endpoints: [{ port: 'http' }] } }),
+  ]
+  cluster.objects[POLICIES] = [object('p', { spec: { policyTypes: ['Ingress'], ingress: [frontend, monitoring] } })]
+  await expect(cluster, 'warning', [/^ServiceMonitor shop\/web/, /20000 to the ingress/])
+})
+
+test('defaults in another namespace set the protocol only with flat names', async () => {
+  const status = { conditions: [{ type: 'Synced', status: 'True' }] }
+  for (const [plural, name, spec] of [
+    ['proxydefaults', 'global', { config: { protocol: 'grpc' } }],
+    ['servicedefaults', 'web', { protocol: 'grpc' }],
+  ] as const) {
+    for (const qualifiedNames of [false, true]) {
+      const cluster = shop({
+        defaults: '0.2',
+        qualifiedNames,
+        annotations: { 'consul.hashicorp.com/connect-inject': 'true' },
+      })
+      cluster.objects[`${plural}.consul.hashicorp.com`] = [object(name, { spec, status }, 'default')]
+      const port = (await previewNamespace('shop', undefined, cluster)).find(({ what }) => what.endsWith('port 80'))
+      assert.match(port?.text ?? '', qualifiedNames ? /^tcp/ : /^grpc/, plural)
+    }
   }
 })
