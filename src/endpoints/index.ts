@@ -54,6 +54,12 @@ export {
   readExistingNodeRecords,
   requireServiceWrite,
 } from './catalog/registration-acl.ts'
+export {
+  type RemoteService,
+  readRemoteService,
+  readRemoteServices,
+  readServiceEverywhere,
+} from './catalog/remote-services.ts'
 export { ROUTABLE_INSTANCE_LIMITS, watchRoutableInstances } from './catalog/routable-instances.ts'
 export {
   deleteFederationStateRetainingExports,

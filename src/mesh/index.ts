@@ -143,6 +143,18 @@ export {
   serviceExportId,
 } from './multi-cluster/exports.ts'
 export { type ExportWithDatacenter, mergeExportsIntoServiceImport } from './multi-cluster/merge.ts'
+export {
+  groupByService,
+  hashAsPublished,
+  joinEndpoints,
+  MAX_ENDPOINT_SHARDS,
+  NO_SERVICE_LISTS,
+  type ServiceLists,
+  shardEndpoints,
+  sumOfHashes,
+  withinInlineLimits,
+  withRecordHash,
+} from './multi-cluster/service-records.ts'
 export { isPortName, MAX_NAMED_PORTS_PER_SERVICE, namedPorts, sidecarServesNamedPort } from './named-ports.ts'
 export {
   datacenterSni,

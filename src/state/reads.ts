@@ -5,6 +5,7 @@
 import { createAclReaders } from './acl/acl-accessors.ts'
 import { createCatalogReaders } from './catalog/catalog-accessors.ts'
 import { createPreparedQueryReaders } from './catalog/prepared-query-accessors.ts'
+import { createFederatedServiceReaders } from './federation/federated-service-accessors.ts'
 import { createOperatorReaders } from './federation/operator-accessors.ts'
 import { createTrustReaders } from './federation/trust-accessors.ts'
 import { createGatewayApiReaders } from './kubernetes/gateway-api-accessors.ts'
@@ -23,6 +24,7 @@ export function createReadTx(source: ReadSource): ReadTx {
     ...createCatalogReaders(source),
     ...createKvReaders(source),
     ...createConfigEntryReaders(source),
+    ...createFederatedServiceReaders(source),
     ...createOperatorReaders(source),
     ...createTrustReaders(source),
     ...createAclReaders(source),

@@ -15,6 +15,8 @@ import type {
   CheckServiceNode,
   ConfigEntry,
   DirEntry,
+  FederatedService,
+  FederatedServiceKey,
   FederationState,
   FederationTrust,
   FollowedPrimary,
@@ -59,6 +61,8 @@ import {
 } from './catalog/catalog-declarations.ts'
 import { preparedQueriesTable } from './catalog/prepared-query-declarations.ts'
 import { SERVICE_NAMES_TOPIC, ServiceNameIndex } from './catalog/service-names.ts'
+import { ChangeLog } from './federation/change-log.ts'
+import { federatedServicesTable } from './federation/federated-service-declarations.ts'
 import {
   autopilotTable,
   federationStatesTable,
@@ -114,7 +118,7 @@ interface Applier {
 interface Join<T> {
   affected(row: Row<T>): readonly Row<NodeService>[]
   readonly lists: readonly string[]
-  changed?(old: Row<T> | undefined, next: Row<T> | undefined): void
+  changed?(old: Row<T> | undefined, next: Row<T> | undefined, index: number): void
   /** Returns the index of the last change to a row or its related records. See TableOptions. */
   lastChange?(row: Row<T>, list: string): number
 }
@@ -131,6 +135,8 @@ export class Tables {
   readonly kv: Table<DirEntry>
   readonly coordinates: Table<NodeCoordinate>
   readonly federationStates: Table<FederationState>
+  readonly federatedServices: Table<FederatedService>
+  readonly federatedServiceLog = new ChangeLog<FederatedServiceKey>()
   readonly aclTokens: Table<ACLToken>
   readonly aclPolicies: Table<ACLPolicy>
   readonly aclRoles: Table<ACLRole>
@@ -176,6 +182,16 @@ export class Tables {
     this.kv = this.#add(kvTable)
     this.coordinates = this.#add(coordinatesTable)
     this.federationStates = this.#add(federationStatesTable)
+    this.federatedServices = this.#add(federatedServicesTable, {
+      affected: () => [],
+      lists: [],
+      changed: (old, next, index) => {
+        const record = (next ?? old)?.value
+        if (record === undefined) return
+        const { Datacenter, Service, Shard } = record
+        this.federatedServiceLog.add(index, { Datacenter, Service, Shard })
+      },
+    })
     this.aclTokens = this.#add(aclTokensTable)
     this.aclPolicies = this.#add(aclPoliciesTable)
     this.aclRoles = this.#add(aclRolesTable)
@@ -244,7 +260,7 @@ export class Tables {
           const old = table.set(key, next)
           touch.touchPrefixes?.(table.name, key)
           touch.feed?.add(table.name, key, old?.value, next?.value)
-          join?.changed?.(old, next)
+          join?.changed?.(old, next, touch.index)
           changed(old, next, touch)
         }
       },
@@ -308,6 +324,7 @@ export class Tables {
 
   /** Computes the derived service data after the last record of a load. */
   settle(): void {
+    this.federatedServiceLog.startAt(this.federatedServices.allTopic().index())
     for (const { key, revision } of this.nodes.rows) {
       if (this.services.bucket('node', key)) this.services.touchAll({ index: revision + this.base, revision })
     }

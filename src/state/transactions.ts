@@ -8,6 +8,7 @@
 import type { AclReaders, AclWriters } from './acl/acl-accessors.ts'
 import type { CatalogReaders, CatalogWriters } from './catalog/catalog-accessors.ts'
 import type { PreparedQueryReaders, PreparedQueryWriters } from './catalog/prepared-query-accessors.ts'
+import type { FederatedServiceReaders, FederatedServiceWriters } from './federation/federated-service-accessors.ts'
 import type { OperatorReaders, OperatorWriters } from './federation/operator-accessors.ts'
 import type { TrustReaders, TrustWriters } from './federation/trust-accessors.ts'
 import type { GatewayApiReaders, GatewayApiWriters } from './kubernetes/gateway-api-accessors.ts'
@@ -34,6 +35,7 @@ export interface ReadTx
     KvReaders,
     ConfigEntryReaders,
     OperatorReaders,
+    FederatedServiceReaders,
     TrustReaders,
     AclReaders,
     CaReaders,
@@ -57,6 +59,7 @@ export interface WriteTx
     KvWriters,
     ConfigEntryWriters,
     OperatorWriters,
+    FederatedServiceWriters,
     TrustWriters,
     AclWriters,
     CaWriters,

@@ -4,6 +4,7 @@
 import { createAclWriters } from './acl/acl-accessors.ts'
 import { createCatalogWriters } from './catalog/catalog-accessors.ts'
 import { createPreparedQueryWriters } from './catalog/prepared-query-accessors.ts'
+import { createFederatedServiceWriters } from './federation/federated-service-accessors.ts'
 import { createOperatorWriters } from './federation/operator-accessors.ts'
 import { createTrustWriters } from './federation/trust-accessors.ts'
 import { createGatewayApiWriters } from './kubernetes/gateway-api-accessors.ts'
@@ -24,6 +25,7 @@ export function createWriteTx(plan: WritePlan): WriteTx {
     ...createCatalogWriters(plan),
     ...createKvWriters(plan),
     ...createConfigEntryWriters(plan),
+    ...createFederatedServiceWriters(plan),
     ...createOperatorWriters(plan),
     ...createTrustWriters(plan),
     ...createAclWriters(plan),

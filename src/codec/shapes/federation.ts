@@ -26,6 +26,11 @@ export const FederationState = struct('FederationState', {
    */
   Servers: wireOnly(wireOmitEmpty(list(FederationStateReporter))),
   /**
+   * Hanse extension: the datacenter publishes FederatedService records, and the next three lists are only for servers
+   * of earlier releases. Such a server drops this field when it writes the state, and the lists then count again.
+   */
+  HasServiceRecords: wireOnly(wireOmitEmpty(bool)),
+  /**
    * Hanse extension: the datacenter's mesh services, for which every other datacenter allocates its own virtual IPs.
    */
   Services: wireOnly(wireOmitEmpty(list(string))),

@@ -17,6 +17,10 @@ import { autopilotKey, followedPrimaryKey, replicationTermKey, storeIdKey } from
 export interface FederationStatesReader {
   get(datacenter: string): FederationState | undefined
   all(): readonly FederationState[]
+  /** The states without `HasServiceRecords`. */
+  withInlineServices(): readonly FederationState[]
+  /** The index at which a state was last written or deleted. */
+  index(): number
 }
 
 export interface OperatorReaders {
@@ -88,6 +92,16 @@ function federationStatesReader(source: ReadSource): FederationStatesReader {
       const { federationStates } = source.tables()
       source.see(federationStates.allTopic())
       return rowValues(federationStates.rows)
+    },
+    withInlineServices() {
+      const { federationStates } = source.tables()
+      source.see(federationStates.bucketTopic('inline', ''))
+      return rowValues(federationStates.bucket('inline', ''))
+    },
+    index() {
+      const topic = source.tables().federationStates.allTopic()
+      source.see(topic)
+      return topic.index()
     },
   }
 }

@@ -10,7 +10,7 @@ export const federationStatesTable: TableDeclaration<FederationState> = {
   name: 'federation-states',
   schema: FederationState,
   matchesKey: (state, key) => state.Datacenter === key,
-  indexes: {},
+  indexes: { inline: { of: ({ HasServiceRecords }) => (HasServiceRecords ? [] : ['']) } },
 }
 
 const SINGLETON_KEY = 'only'
