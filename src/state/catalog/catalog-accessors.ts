@@ -54,6 +54,8 @@ export interface ServicesReader {
   connectFor(name: string): readonly ServiceInstance[]
   /** The instances whose meta has this Kubernetes pod UID. Changes to their nodes do not fire watches. */
   ofPod(uid: string): readonly ServiceInstance[]
+  /** The sidecars that a controller has registered with this canonical IP. As with ofMesh(), the index can decrease. */
+  atPodAddress(address: string): readonly ServiceInstance[]
   all(): readonly ServiceInstance[]
   /**
    * All instances without their nodes. This is faster than all(), where looking up the nodes takes most of the time in
@@ -217,6 +219,7 @@ function servicesReads(source: ReadSource): ServicesReader {
     named: (name) => list('name', foldCase(name)),
     ofKind: (kind) => list('kind', kind),
     connectFor: (name) => list('connect', foldCase(name)),
+    atPodAddress: (address) => list('podAddress', address),
     ofPod: (uid) => list('pod', uid),
     all() {
       const tables = source.tables()

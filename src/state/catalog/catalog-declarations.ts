@@ -2,7 +2,7 @@
  * Declares the catalog tables: nodes, services, checks, coordinates and virtual IPs. Dependencies between records, such
  * as instances on their node, are handled in tables.ts.
  */
-import { foldCase } from '#base'
+import { canonicalHost, foldCase } from '#base'
 import {
   ConnectProxyConfig,
   HealthCheck,
@@ -49,6 +49,11 @@ function connectTarget(service: NodeService): readonly string[] {
   return service.Connect.Native ? [foldCase(service.Service)] : []
 }
 
+function podAddresses({ Kind, Meta, Address, TaggedAddresses }: NodeService): readonly string[] {
+  if (Kind !== 'connect-proxy' || !Meta?.['managed-by']) return []
+  return [Address, TaggedAddresses?.['dual_stack']?.Address].flatMap((each) => (each ? canonicalHost(each) : []))
+}
+
 export const servicesTable: TableDeclaration<NodeService> = {
   name: 'services',
   schema: NodeService,
@@ -64,6 +69,7 @@ export const servicesTable: TableDeclaration<NodeService> = {
     // This secondary index lists all mesh instances under a single value. The index shares the table's tombstone slot,
     // which every deletion writes anyway.
     mesh: { of: ({ Kind, Connect }) => (Kind !== '' || Connect.Native ? [''] : []), slot: () => 'services' },
+    podAddress: { of: podAddresses, slot: () => 'services' },
     renamed: { of: ({ Proxy: { Config } }) => (Config?.['earlier_identities'] ? [''] : []), slot: () => 'services' },
   },
   slots: (key) => [`services.node:${firstKeySegment(key)}`],
