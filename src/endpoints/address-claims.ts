@@ -4,16 +4,21 @@
  * rest of the record.
  */
 import type { ConfigEntry, NodeService } from '#codec'
-import { CLUSTER_IP_TAGS, isPodRegistration } from '#mesh'
+import { CLUSTER_IP_TAGS, HOST_PORT_TAG_PREFIX, isPodRegistration } from '#mesh'
 import type { AclSettingsAndTokens } from './acl-settings.ts'
 import type { AclPermissions, AuthorizationContext } from './permissions.ts'
 
 type Instance = Partial<Pick<NodeService, 'TaggedAddresses' | 'Address' | 'Meta'>>
 
+const hostPortsOf = ({ TaggedAddresses }: Instance): readonly string[] =>
+  Object.entries(TaggedAddresses ?? {}).flatMap(([tag, { Address, Port }]) =>
+    tag.startsWith(HOST_PORT_TAG_PREFIX) ? `host ${Address} ${Port}` : [],
+  )
+
 const virtualAddressesOf = (instance: Instance = {}): readonly string[] => [
   ...CLUSTER_IP_TAGS.flatMap((tag) => instance.TaggedAddresses?.[tag]?.Address || []),
   ...(isPodRegistration(instance)
-    ? [`pod ${instance.Address} ${instance.TaggedAddresses?.['dual_stack']?.Address}`]
+    ? [`pod ${instance.Address} ${instance.TaggedAddresses?.['dual_stack']?.Address}`, ...hostPortsOf(instance)]
     : []),
 ]
 
@@ -27,7 +32,7 @@ function authorizeClaims(permissions: AclPermissions, claims: readonly string[],
   if (claims.some((claim) => !held.has(claim))) permissions.need(permissions.allows.meshWrite(), 'mesh:write')
 }
 
-/** Authorizes an instance's `virtual` tagged addresses, and a pod's IPs. @throws HanseError PERMISSION_DENIED */
+/** Authorizes an instance's `virtual` tagged addresses, and a pod's IPs and host ports. @throws HanseError PERMISSION_DENIED */
 export function authorizeVirtualAddresses(
   permissions: AclPermissions,
   acl: AclSettingsAndTokens,

@@ -220,11 +220,11 @@ export { allInstancesTarget, type EndpointSources, instancesToEndpoints } from '
 export { destinationServiceId, exposedPathsAndChecks, exposesChecks } from './proxy-config/exposed.ts'
 export { FREEBIND_WAN_CONFIG_KEY, usesIpFreebind } from './proxy-config/gateway-binds.ts'
 export {
+  ANY_NODE,
   buildImplicitUpstreamRoutes,
   buildServiceImportRoutes,
   clusterIpsOf,
   explicitUpstreamPortSettings,
-  externalIpsOf,
   type ImplicitUpstreamRoute,
 } from './proxy-config/implicit-routes.ts'
 export * from './proxy-config/inbound-policies.ts'
@@ -245,7 +245,7 @@ export {
   withTrafficDistribution,
 } from './proxy-config/locality.ts'
 export * from './proxy-config/mesh-addresses.ts'
-export { isPodRegistration, type PodPort, podHostName, podPortsOf } from './proxy-config/pods.ts'
+export { HOST_PORT_TAG_PREFIX, isPodRegistration, type PodPort, podHostName, podPortsOf } from './proxy-config/pods.ts'
 export * from './proxy-config/port-intentions.ts'
 export { type ProxyConfig, proxyConfigToJson, toBuiltInSidecarConfig } from './proxy-config/proxy-config.ts'
 export { additionalProxyIds, MAX_ADDITIONAL_PROXIES } from './proxy-config/public-listener.ts'

@@ -59,6 +59,9 @@ export function findKubernetesServiceProblem(record: KubernetesService): string 
     listProblem('ClusterIPs', record.ClusterIPs ?? [], clusterIps, clusterIpProblem) ??
     listProblem('ExternalIPs', record.ExternalIPs ?? [], externalIps, clusterIpProblem) ??
     listProblem('ExcludedPorts', (record.ExcludedPorts ?? []).map(String), ports, () => undefined) ??
+    listProblem('NodePorts', record.NodePorts?.map(({ NodePort }) => String(NodePort)) ?? [], ports, (port) =>
+      Number(port) < 1 || Number(port) > 65_535 ? 'is not between 1 and 65535' : undefined,
+    ) ??
     portsProblem(record.Ports ?? []) ??
     listProblem(
       'SharesIntentionsWith',

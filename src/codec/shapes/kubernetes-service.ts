@@ -46,6 +46,8 @@ export const KubernetesService = struct('KubernetesService', {
   ClusterIPs: list(string),
   /** The load balancer and external IPs. Unlike a ClusterIP, each belongs to the Service only on its `Ports`. */
   ExternalIPs: jsonOmitEmpty(wireOmitEmpty(list(string))),
+  /** The ports at which every node's address leads to one of `Ports`. */
+  NodePorts: jsonOmitEmpty(wireOmitEmpty(list(struct('KubernetesNodePort', { Port: int, NodePort: int })))),
   /** The ports whose target no pod redirects to its sidecar, and which thus need no intention. */
   ExcludedPorts: jsonOmitEmpty(wireOmitEmpty(list(int))),
   /** Whether the ClusterIPs lead only to pods on the caller's node: `internalTrafficPolicy: Local`. */

@@ -4,13 +4,14 @@
  * Names, IDs and service meta match Consul's, so existing dashboards and scripts work.
  */
 import { isIPv6 } from 'node:net'
-import { formatHostPort, SIDECAR_PORTS, wildcardAddress } from '#base'
+import { formatHostPort, isUnspecifiedIp, SIDECAR_PORTS, wildcardAddress } from '#base'
 import {
   ADDITIONAL_PROXIES_CONFIG_KEY,
   BYPASS_OWN_SERVICE_CONFIG_KEY,
   EXCLUDED_PORTS_CONFIG_KEY,
   FIXED_IDENTITY_CONFIG_KEY,
   HEADLESS_SERVICE_CONFIG_KEY,
+  HOST_PORT_TAG_PREFIX,
   IDENTITY_SCOPE_CONFIG_KEY,
   JOINING_CHECK_NOTES,
   KEEP_HTTP_VERSION_CONFIG_KEY,
@@ -258,7 +259,19 @@ function taggedAddressesOf(instance: Instance, context: RegistrationContext): ob
     ...tagged('virtual', clusterIP, servicePort),
     ...tagged('dual_stack_virtual', clusterIPs?.[1], servicePort),
     ...(options.redirectsIPv6 ? tagged('dual_stack', pod.status?.podIPs?.[1]?.ip, port) : {}),
+    ...(options.publishesAllAddresses ? hostPortTagsOf(pod) : {}),
   }
+}
+
+/** Uses only the node's own address, because a tenant can write any address in a port's `hostIP`. */
+function hostPortTagsOf(pod: MeshPod): object {
+  const Address = pod.status?.hostIP
+  const ports = declaredContainerPorts(pod)
+    .filter(({ hostPort, hostIP }) => Address && hostPort && (!hostIP || hostIP === Address || isUnspecifiedIp(hostIP)))
+    .slice(0, MAX_NAMED_PORTS_PER_SERVICE)
+  return Object.fromEntries(
+    ports.map((each) => [HOST_PORT_TAG_PREFIX + each.containerPort, { Address, Port: each.hostPort }]),
+  )
 }
 
 function envoyConfigOf({ pod, options, index }: Instance): object {

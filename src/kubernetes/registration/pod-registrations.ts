@@ -180,7 +180,7 @@ export class PodRegistrationReconciler {
   }
 
   readonly #recordsWithoutAddresses = (key: string) =>
-    this.recordsOf(key).map((record) => ({ ...record, ClusterIPs: null, ExternalIPs: null }))
+    this.recordsOf(key).map((record) => ({ ...record, ClusterIPs: null, ExternalIPs: null, NodePorts: null }))
 
   /** Whether sidecars must leave a Service's addresses to kube-proxy a moment longer, because they have no endpoint. */
   #awaitsFirstEndpoints(key: string): boolean {

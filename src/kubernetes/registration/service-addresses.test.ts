@@ -4,6 +4,8 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { INJECTED_METADATA_KEYS } from '../injection/annotations.ts'
+import { InjectionSettings } from '../injection/injection-settings.ts'
+import { createPodRegistrationBuilder } from './pod-instances.ts'
 import { TestCluster, testPod, testService, testSlice } from './testing/cluster-fixture.ts'
 
 const RAISED = { qualifiedNames: true, defaults: '0.3' }
@@ -65,4 +67,23 @@ test('a pod that was injected with defaults 0.3 serves the container ports that 
   const raised = { ...pod.metadata.annotations, [INJECTED_METADATA_KEYS.defaultsStatus]: '0.3' }
   cluster.put({ ...pod, metadata: { ...pod.metadata, annotations: raised } })
   assert.deepEqual(cluster.sidecarTexts('a/db-1'), ['a_db:8080 pod-6060=6060'])
+})
+
+test("node ports and host ports are published, but no host port on another address than the node's", () => {
+  const pod = testPod('a/db-1')
+  const ports = [
+    { containerPort: 8080, hostPort: 81 },
+    { containerPort: 9090, hostPort: 91, hostIP: '192.0.2.1' },
+  ]
+  const raised = { ...pod.metadata.annotations, [INJECTED_METADATA_KEYS.defaultsStatus]: '0.3' }
+  const exposed = {
+    ...pod,
+    metadata: { ...pod.metadata, annotations: raised },
+    spec: { ...pod.spec, containers: [{ name: 'db', ports }] },
+  }
+  const service = testService('a/db', [{ ...PORTS[0]!, nodePort: 30_080 }], { type: 'NodePort' })
+  const cluster = new TestCluster(RAISED).put(service, exposed)
+  assert.deepEqual(recordOf(cluster).NodePorts, [{ Port: 80, NodePort: 30_080 }])
+  const [instance] = createPodRegistrationBuilder([service], InjectionSettings.of(RAISED))(exposed)
+  assert.deepEqual(instance?.Service['TaggedAddresses'], { host_port_8080: { Address: pod.status?.hostIP, Port: 81 } })
 })

@@ -8,7 +8,7 @@ import { KUBERNETES_SERVICE_LIMITS } from '#mesh'
 import { kubernetesError } from '../errors.ts'
 import type { InjectionSettings } from '../injection/injection-settings.ts'
 import { resolvePodMeshOptions } from '../injection/pod-options.ts'
-import type { PortMapping } from './service-ports.ts'
+import { type PortMapping, tcpPortsOf } from './service-ports.ts'
 import type { MeshPod, TrimmedKubeService } from './trimmed-objects.ts'
 
 interface Member {
@@ -50,7 +50,15 @@ export function addressFields(
   const NodeLocal = service.spec?.internalTrafficPolicy === 'Local'
   // With older defaults, calls from nodes without a pod must keep working, and older servers reject these fields.
   if (!resolveWorkloadOptions(settings).publishesAllAddresses) return {}
-  return { NodeLocal, ExternalIPs: externalIpsOf(service, settings), ExcludedPorts: excludedPortsOf(members, settings) }
+  const NodePorts = tcpPortsOf(service)
+    .flatMap(({ port, nodePort }) => (nodePort ? { Port: port, NodePort: nodePort } : []))
+    .slice(0, KUBERNETES_SERVICE_LIMITS.ports)
+  return {
+    NodeLocal,
+    NodePorts,
+    ExternalIPs: externalIpsOf(service, settings),
+    ExcludedPorts: excludedPortsOf(members, settings),
+  }
 }
 
 /** Returns the error for a Service with an external IP or a traffic policy that sidecars ignore. */

@@ -37,7 +37,12 @@ export const tcpPortsOf = ({ spec }: TrimmedKubeService): readonly ServicePortSp
 /** The TCP ports that the pod's own long-running containers declare. */
 export function declaredContainerPorts({
   spec,
-}: MeshPod): readonly { readonly name?: string; readonly containerPort: number }[] {
+}: MeshPod): readonly {
+  readonly name?: string
+  readonly containerPort: number
+  readonly hostPort?: number
+  readonly hostIP?: string
+}[] {
   return [...spec.containers, ...(spec.initContainers ?? []).filter(isNativeSidecar)]
     .filter(({ name }) => !name.startsWith('envoy-sidecar'))
     .flatMap(({ ports }): readonly { readonly containerPort: number; readonly protocol?: string }[] => ports ?? [])

@@ -34,6 +34,7 @@ export interface MeshPod extends InjectablePod {
 export interface ServicePortSpec {
   readonly name?: string
   readonly port: number
+  readonly nodePort?: number
   readonly targetPort?: number | string
   readonly protocol?: string
   readonly appProtocol?: string

@@ -28,7 +28,7 @@ export interface ImplicitUpstreamRoute extends PortSelection {
   readonly virtualPorts: readonly number[]
   /** The ClusterIPs and ports that route to the upstream. Port 0 matches any port without a route of its own. */
   readonly clusterIps: readonly { readonly address: string; readonly port: number }[]
-  /** The load balancer and external IPs that route to the upstream. */
+  /** The load balancer IPs, external IPs and node ports that route to the upstream. */
   readonly externalIps?: readonly AddressPort[]
 }
 
@@ -41,8 +41,17 @@ const canonicalIps = (addresses: readonly string[] | null): readonly string[] =>
 /** Returns the ClusterIPs of a Service in canonical form. */
 export const clusterIpsOf = ({ ClusterIPs }: KubernetesService): readonly string[] => canonicalIps(ClusterIPs)
 
-/** Returns the load balancer and external IPs of a Service in canonical form. */
-export const externalIpsOf = ({ ExternalIPs }: KubernetesService): readonly string[] => canonicalIps(ExternalIPs)
+/** Stands for the address of any Kubernetes node, so that node ports need no entry for each node. */
+export const ANY_NODE = 'node'
+
+/** Returns the load balancer IPs, external IPs and node ports that lead to one port of a Service. */
+export const externalDestinationsOf = (
+  { ExternalIPs, NodePorts }: KubernetesService,
+  Port: number,
+): readonly AddressPort[] => [
+  ...canonicalIps(ExternalIPs).map((Address) => ({ Address, Port })),
+  ...(NodePorts ?? []).flatMap((each) => (each.Port === Port ? { Address: ANY_NODE, Port: each.NodePort } : [])),
+]
 
 /**
  * Returns the settings of the Service port that an explicit upstream or a gateway calls. These callers get no session
@@ -120,8 +129,8 @@ export function buildImplicitUpstreamRoutes(
         if (route !== main) route.clusterIps.push({ address, port: port.Port })
       }
     }
-    for (const Address of externalIpsOf(record))
-      for (const port of record.Ports ?? []) routeOf(record, port).externalIps.push({ Address, Port: port.Port })
+    for (const port of record.Ports ?? [])
+      for (const each of externalDestinationsOf(record, port.Port)) routeOf(record, port).externalIps.push(each)
   }
   return [...routes.values()]
 }

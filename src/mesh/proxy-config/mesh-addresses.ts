@@ -3,7 +3,7 @@
  * upstreams. See docs/decisions/0027-mesh-addresses.md.
  */
 import type { KubernetesService } from '#codec'
-import { clusterIpsOf, externalIpsOf } from './implicit-routes.ts'
+import { clusterIpsOf, externalDestinationsOf } from './implicit-routes.ts'
 import type { PodPort } from './pods.ts'
 import type { AddressPort } from './types.ts'
 
@@ -21,6 +21,8 @@ export interface CallerAddresses {
   readonly pods: ReadonlyMap<string, readonly PodPort[]>
   /** The `guarded` destinations of all other services. */
   readonly denied: readonly AddressPort[]
+  /** The addresses of the nodes, if one of these services has a node port. */
+  readonly nodes?: readonly string[]
 }
 
 /** Returns the destinations at which kube-proxy would lead a connection to a Service's sidecars. */
@@ -31,6 +33,6 @@ export function guardedAddressesOf(record: KubernetesService): readonly AddressP
     ...clusterIpsOf(record).flatMap((Address) =>
       record.ExcludedPorts?.length ? atPorts(Address) : { Address, Port: 0 },
     ),
-    ...externalIpsOf(record).flatMap(atPorts),
+    ...ports.flatMap((port) => externalDestinationsOf(record, port)),
   ]
 }

@@ -2,11 +2,14 @@
  * Individual pods of a service, which callers select by host name or dial at their own IPs. Readiness is ignored,
  * because replicas must be able to reach each other before they are ready.
  */
+import { isIP } from 'node:net'
+import { canonicalHost } from '#base'
 import type { CheckServiceNode, NodeService } from '#codec'
 import { findPortNumberProblem } from '../entries/field-checks.ts'
 import { isPortName, namedPorts } from '../named-ports.ts'
 import { EXCLUDED_PORTS_CONFIG_KEY, POD_HOSTNAME_META_KEY, POD_MANAGED_BY_META_VALUE } from '../pod-registration.ts'
 import { instanceIps } from './endpoints.ts'
+import type { AddressPort } from './types.ts'
 
 /** Returns the host name of an instance's pod; empty if the host name is missing or is not a DNS label. */
 export function podHostName({ Service }: CheckServiceNode): string {
@@ -38,6 +41,17 @@ export interface PodPort {
   readonly createIndex: number
   /** Whether connections to the port bypass the pod's sidecar. */
   readonly isExcluded: boolean
+  /** The node's address and port that lead to this port, if it has a `hostPort`. */
+  readonly hostPort?: AddressPort
+}
+
+/** With a container port appended, the tagged address of that port's `hostPort`. */
+export const HOST_PORT_TAG_PREFIX = 'host_port_'
+
+function hostPortOf(sidecar: NodeService, address: string, port: number): Pick<PodPort, 'hostPort'> {
+  const host = sidecar.TaggedAddresses?.[HOST_PORT_TAG_PREFIX + port]
+  const isUsable = host && isPodRegistration(sidecar) && isPort(host.Port) && isIP(host.Address) === isIP(address)
+  return isUsable ? { hostPort: { Address: canonicalHost(host.Address), Port: host.Port } } : {}
 }
 
 /** Whether a registration claims to be a pod's. */
@@ -66,6 +80,7 @@ export const podPortsOf = (instances: readonly CheckServiceNode[]): readonly Pod
               sidecarPort: Service.Port,
               createIndex: Service.CreateIndex,
               isExcluded: isExcluded(Service, Port),
+              ...hostPortOf(Service, address, Port),
             }
           : [],
       ),

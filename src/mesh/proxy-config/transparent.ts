@@ -104,6 +104,7 @@ export function buildTransparentProxyRules(
       Boolean(inputs.addresses?.denied.length || inputs.addresses?.pods.size) ||
       pairs.some(({ route, called }) => route.clusterSet || called.Kubernetes?.length),
     ...meshRules(context, inputs, all.filter(isInMesh), Destinations, meshOnly),
+    ...(inputs.addresses?.nodes && { NodeAddresses: inputs.addresses.nodes }),
     Destinations,
   }
 }
@@ -319,8 +320,17 @@ function podRules(
       PortName: same[0]!.name,
       SidecarPort: same[0]!.sidecarPort,
       AddressPorts: same.map(({ address, port }) => ({ Address: address, Port: port })),
+      ...hostPortsOf(same),
     }))
   })
+}
+
+/** Each host port needs a filter chain in every caller. */
+const MAX_HOST_PORTS = 512
+
+function hostPortsOf(ports: readonly PodPort[]): Pick<DirectlyDialedPods, 'HostPorts'> {
+  const all = ports.flatMap(({ hostPort, address }) => (hostPort ? { ...hostPort, PodAddress: address } : []))
+  return all.length > 0 ? { HostPorts: all.slice(0, MAX_HOST_PORTS) } : {}
 }
 
 function destinationsOf(

@@ -305,6 +305,8 @@ export interface TransparentProxyRules {
   readonly Pods: readonly DirectlyDialedPods[]
   /** The addresses of denied services, which are closed instead of passed through. Port 0 matches any port. */
   readonly Denied?: readonly AddressPort[]
+  /** The addresses that ANY_NODE stands for. */
+  readonly NodeAddresses?: readonly string[]
   readonly Destinations: readonly TransparentProxyDestination[]
 }
 
@@ -334,6 +336,8 @@ export interface DirectlyDialedPods {
   readonly SidecarPort: number
   /** The pods' IPs, each with the port on which that pod's application listens. */
   readonly AddressPorts: readonly AddressPort[]
+  /** The nodes' addresses and ports that lead to single pods. */
+  readonly HostPorts?: readonly (AddressPort & { readonly PodAddress: string })[]
 }
 
 /** An external address that is reached through terminating gateways. */

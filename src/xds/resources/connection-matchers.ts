@@ -1,6 +1,7 @@
 /**
  * The conditions with which a listener selects a filter chain or disables a listener filter.
  */
+import { escapeRegex } from '#base'
 import { type Message, packAny, packString } from '../messages.ts'
 
 export type OnMatch = Message<'xds.type.matcher.v3.Matcher.OnMatch'>
@@ -23,6 +24,10 @@ export const inputOf = (input: Input, name: string = input) => ({
 export const matches = (input: Input, value_match: StringMatcher, name?: string): Predicate => ({
   single_predicate: { input: inputOf(input, name), value_match },
 })
+
+/** Matches if an input has one of the values. A regex is far smaller than a predicate for each value. */
+export const isAnyOf = (input: Input, values: readonly (string | number)[]): Predicate =>
+  matches(input, { safe_regex: { google_re2: {}, regex: values.map((each) => escapeRegex(String(each))).join('|') } })
 
 /** Matches a connection whose whole SNI matches a regex, ignoring case. */
 export const sniPredicate = (pattern: string): Predicate =>

@@ -6,10 +6,11 @@
  * addresses are outside the chains, so they can change without closing a connection.
  */
 import { isIP } from 'node:net'
-import type { AddressPort } from '#mesh'
+import { type AddressPort, ANY_NODE } from '#mesh'
 import {
   type Input,
   inputOf,
+  isAnyOf,
   matches,
   type OnMatch,
   type Predicate,
@@ -34,10 +35,12 @@ export type FilterChainsWithMatcher = Pick<Listener, 'filter_chains' | 'filter_c
  * address and port, the first chain wins.
  *
  * @param external - the chains of external destinations, whose `filter_chain_match` is moved into the matcher
+ * @param nodes - the addresses that ANY_NODE stands for
  */
 export function buildOriginalDstChainMatcher(
   inMesh: readonly FilterChainWithAddresses[],
   external: readonly FilterChain[],
+  nodes: readonly string[] = [],
 ): FilterChainsWithMatcher {
   const outside = external.map(({ filter_chain_match: match = {}, filters = [] }) => {
     const { destination_port: Port = 0, prefix_ranges: ranges = [], server_names: [serverName = ''] = [] } = match
@@ -49,7 +52,10 @@ export function buildOriginalDstChainMatcher(
   const byAddress = [...inMesh, ...outside].filter((each) => each.addresses.length + each.addressPorts.length > 0)
   const filter_chains = [...byAddress, ...byName].map(({ name, filters }) => ({ name, filters }))
   const otherwise = exactMatch('DestinationPort', actionsByName(byName), undefined)
-  const matcher = exactMatch('DestinationIP', actionsByAddress(byAddress), otherwise)?.matcher
+  const actions = actionsByAddress(byAddress)
+  const atNodes = nodePortMatch(nodes, actions.get(ANY_NODE), otherwise)
+  actions.delete(ANY_NODE)
+  const matcher = exactMatch('DestinationIP', actions, atNodes)?.matcher
   return matcher ? { filter_chains, filter_chain_matcher: matcher } : { filter_chains }
 }
 
@@ -59,7 +65,17 @@ export function isSelectedByName({ name = '' }: FilterChain): boolean {
   return host !== undefined && isIP(host) === 0
 }
 
-function actionsByAddress(chains: readonly FilterChainWithAddresses[]): ReadonlyMap<string, OnMatch> {
+function nodePortMatch(
+  nodes: readonly string[],
+  on_match: OnMatch | undefined,
+  otherwise: OnMatch | undefined,
+): OnMatch | undefined {
+  if (!on_match) return otherwise
+  const matchers = [{ predicate: isAnyOf('DestinationIP', nodes.length > 0 ? nodes : [ANY_NODE]), on_match }]
+  return { matcher: { matcher_list: { matchers }, ...(otherwise && { on_no_match: otherwise }) } }
+}
+
+function actionsByAddress(chains: readonly FilterChainWithAddresses[]): Map<string, OnMatch> {
   const anyPort = new Map<string, OnMatch>()
   const byPort = new Map<string, Map<string, OnMatch>>()
   for (const { name, addresses, addressPorts } of chains) {

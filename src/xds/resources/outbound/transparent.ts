@@ -2,6 +2,7 @@
  * xDS resources for transparent proxy mode. The application's outbound connections are redirected to one listener,
  * which routes them by original destination.
  */
+import { formatHostPort } from '#base'
 import {
   type DirectlyDialedPods,
   type SidecarConfig,
@@ -10,9 +11,10 @@ import {
   sniForEndpointSelector,
   type TransparentProxyUpstream,
 } from '#mesh'
+import { packAny } from '../../messages.ts'
 import { buildCluster } from '../cluster.ts'
 import { CLOSE_CONNECTION_FILTER, tcpProxyFilter } from '../http-manager.ts'
-import type { Cluster, FilterChain, Listener } from '../kinds.ts'
+import type { Cluster, Filter, FilterChain, Listener } from '../kinds.ts'
 import type { EnvoyBuild } from '../render-context.ts'
 import { upstreamMtlsSocket } from '../tls/tls.ts'
 import { buildEnvoyAddress, hostRange, ORIGINAL_DST_FILTER, PASSTHROUGH_CLUSTER } from '../values.ts'
@@ -72,12 +74,21 @@ function chainsByAddress(proxyConfig: SidecarConfig): FilterChain[] {
 
 /** Returns named filter chains, and the matcher that selects among them. */
 function routingByMatcher(proxyConfig: SidecarConfig): FilterChainsWithMatcher {
-  const { Upstreams, Pods, ClusterIPs, RefusedPorts, Denied = [] } = proxyConfig.Transparent
-  const pods = Pods.map((each): FilterChainWithAddresses => {
+  const { Upstreams, Pods, ClusterIPs, RefusedPorts, Denied = [], NodeAddresses } = proxyConfig.Transparent
+  const pods = Pods.flatMap((each): FilterChainWithAddresses[] => {
     const cluster = podsClusterName(proxyConfig, each)
     const statPrefix = `upstream.${each.Service}.default.default.${proxyConfig.Datacenter}`
     const filters = [tcpProxyFilter('dialedDirectly', statPrefix, { cluster })]
-    return { name: cluster, filters, addresses: [], addressPorts: each.AddressPorts }
+    const byPod = Map.groupBy(each.HostPorts ?? [], ({ PodAddress }) => PodAddress)
+    return [
+      { name: cluster, filters, addresses: [], addressPorts: each.AddressPorts },
+      ...Array.from(byPod, ([pod, addressPorts]) => ({
+        name: `host_${pod}_${cluster}`,
+        filters: [originalDstOverride(formatHostPort(pod, each.SidecarPort)), ...filters],
+        addresses: [],
+        addressPorts,
+      })),
+    ]
   })
   const refused = {
     name: 'refused',
@@ -93,8 +104,21 @@ function routingByMatcher(proxyConfig: SidecarConfig): FilterChainsWithMatcher {
     addressPorts: Denied.filter(({ Port }) => Port !== 0),
   }
   const inMesh = [...Upstreams.flatMap((each) => upstreamChains(proxyConfig, each)), ...pods, refused, denied]
-  return buildOriginalDstChainMatcher(inMesh, externalDestinationFilterChains(proxyConfig))
+  return buildOriginalDstChainMatcher(inMesh, externalDestinationFilterChains(proxyConfig), NodeAddresses)
 }
+
+/** Makes an ORIGINAL_DST cluster connect to another address than the application dialed. */
+const originalDstOverride = (inline_string: string): Filter => ({
+  name: 'envoy.filters.network.set_filter_state',
+  typed_config: packAny('envoy.extensions.filters.network.set_filter_state.v3.Config', {
+    on_new_connection: [
+      {
+        object_key: 'envoy.network.transport_socket.original_dst_address',
+        format_string: { text_format_source: { inline_string } },
+      },
+    ],
+  }),
+})
 
 /**
  * Copies the upstreams' filter chains for each port that an external destination uses. Envoy matches the destination
