@@ -69,6 +69,9 @@ export function findKubernetesServiceProblem(record: KubernetesService): string 
       KUBERNETES_SERVICE_LIMITS.sharedIntentions,
       (name) => nameProblem('name', name),
     ) ??
+    listProblem('SharesPartlyWith', record.SharesPartlyWith ?? [], KUBERNETES_SERVICE_LIMITS.sharedIntentions, (name) =>
+      nameProblem('name', name),
+    ) ??
     (/^.{0,253}$/.test(record.TrafficDistribution) ? undefined : 'TrafficDistribution is too long') ??
     listProblem('Hosts', record.Hosts ?? [], hosts, (host) =>
       isHostName(host) ? undefined : 'is not a lowercase DNS label',

@@ -68,6 +68,8 @@ export const KubernetesService = struct('KubernetesService', {
   SessionAffinity: bool,
   /** The identities of the Service's pods, and their other services on its ports, whose allows it can inherit. */
   SharesIntentionsWith: jsonOmitEmpty(wireOmitEmpty(list(string))),
+  /** Those of `SharesIntentionsWith` whose allows do not apply on every port of every pod. */
+  SharesPartlyWith: jsonOmitEmpty(wireOmitEmpty(list(string))),
   /** The Service's `trafficDistribution`; empty unless zone-aware routing is enabled. */
   TrafficDistribution: jsonOmitEmpty(wireOmitEmpty(string)),
 })

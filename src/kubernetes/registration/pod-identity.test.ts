@@ -126,3 +126,16 @@ test('admission records identities, and warns if a Service changes one that is n
   assert.match(String(await review({ before: metrics, after: undefined }, 'a')), /from "a_worker-metrics" to "a_jobs"/)
   assert.deepEqual(await review({ before: undefined, after: testService('a/other') }, 'a'), [])
 })
+
+test('a Service inherits only partly from one that lacks one of its target ports', () => {
+  const ports = (...numbers: number[]) => numbers.map((port) => ({ name: `p${port}`, port, targetPort: port }))
+  const cluster = newCluster().put(
+    fixedPod('a/shop-1', 'shop'),
+    testService('a/shop-api', ports(8080, 9090)),
+    testService('a/shop-admin', ports(9090, 9091)),
+    testService('a/shop-public', ports(8080)),
+  )
+  const partly = (id: string) =>
+    cluster.published.get(id)?.[0]?.SharesPartlyWith?.filter((name) => name !== 'a_shop') ?? []
+  assert.deepEqual([partly('a/shop-api'), partly('a/shop-public')], [['a_shop-admin', 'a_shop-public'], []])
+})

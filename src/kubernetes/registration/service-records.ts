@@ -105,7 +105,7 @@ export function planServiceRecords(service: TrimmedKubeService, context: Service
       ...{ ID: namespacedNameOf(service) + (isFlat ? '/flat' : ''), Namespace: namespace, Name: name, Service },
       ClusterIPs: isFlat === isFlatOwner ? addresses : [],
       DialedDirectly: own.some(({ isDialedDirectly }) => isDialedDirectly),
-      SharesIntentionsWith: isFlat ? null : servicesSharingIntentions(Service, context.plans),
+      ...(!isFlat && servicesSharingIntentions(Service, context.plans)),
       SessionAffinity: sessionAffinity === 'ClientIP',
       TrafficDistribution: context.settings.zoneAwareRouting ? trafficDistribution : '',
       ...(isFlat === isFlatOwner && addresses.length > 0 && addressFields(service, own, context.settings)),

@@ -7,7 +7,6 @@ import { seededRandom, shuffled } from '#base'
 import {
   type ConfigEntry,
   KubernetesRoute,
-  KubernetesServicePort,
   NamespacePolicy,
   OutsideCaller,
   TrafficCoverage,
@@ -315,10 +314,9 @@ test("a call uses the intention that its Service inherits, and the Service's fir
 })
 
 test('the callers of a metrics Service are not copied to a Service with further ports', () => {
-  const port = (Port: number) => KubernetesServicePort.of({ Port })
   const services = [
-    { Service: 'api', SharesIntentionsWith: ['metrics'], Ports: [8080, 9090].map(port) },
-    { Service: 'metrics', SharesIntentionsWith: ['api'], Ports: [port(9090)] },
+    { Service: 'api', SharesIntentionsWith: ['metrics'], SharesPartlyWith: ['metrics'] },
+    { Service: 'metrics', SharesIntentionsWith: ['api'] },
   ]
   const [first] = suggest([edge('web', 'api')], [intentions('metrics', allow('prometheus'))], 'allow', {
     services,

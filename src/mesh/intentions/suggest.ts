@@ -46,7 +46,7 @@ export interface IntentionSuggestionInputs {
   readonly observedOnly: boolean
   /** The Kubernetes Services, which inherit intentions while they have none of their own. */
   readonly services?: readonly (Pick<KubernetesService, 'Service' | 'SharesIntentionsWith'> &
-    Partial<Pick<KubernetesService, 'Ports'>>)[]
+    Partial<Pick<KubernetesService, 'SharesPartlyWith'>>)[]
   /** A namespace whose intentions from a wildcard to all of its services are replaced too. */
   readonly namespace?: string
 }
@@ -149,14 +149,11 @@ class Policy {
   readonly isReplaced: (intention: Intention) => boolean
 
   constructor({ entries, datacenters, services = [], namespace = '' }: IntentionSuggestionInputs) {
-    // Sidecars inherit for each port, so a Service with fewer ports cannot decide all calls to another.
-    const portCounts = new Map(services.map(({ Service, Ports }) => [foldCase(Service), Ports?.length ?? 0]))
+    // Sidecars inherit for each pod and port. Copying the callers of only some of them would widen their access.
     this.#shared = new Map(
-      services.map((each) => [
-        foldCase(each.Service),
-        (each.SharesIntentionsWith ?? [])
-          .map(foldCase)
-          .filter((name) => (portCounts.get(name) ?? Infinity) >= (each.Ports?.length ?? 0)),
+      services.map(({ Service, SharesIntentionsWith, SharesPartlyWith }) => [
+        foldCase(Service),
+        (SharesIntentionsWith ?? []).filter((name) => !SharesPartlyWith?.includes(name)).map(foldCase),
       ]),
     )
     this.isReplaced = ({ SourceName, SourcePeer, DestinationName, Action }) =>
