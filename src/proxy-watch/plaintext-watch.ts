@@ -25,16 +25,22 @@ export const podAddressesOf = ({ Address, TaggedAddresses }: NodeService): strin
 export const listPodSidecars = (tx: ReadTx): readonly NodeService[] =>
   currentPodSidecars(tx).flatMap(({ sidecar }) => (additionalProxyIds(sidecar) === undefined ? [] : sidecar))
 
-function readMeshAddresses(tx: ReadTx, namespace: string): readonly string[] {
+type MeshPods = Pick<PlaintextAccess, 'MeshAddresses' | 'Identities'>
+
+function readMeshAddresses(tx: ReadTx, namespace: string): MeshPods {
   const all = listPodSidecars(tx).filter((each) => each.Proxy.Mode === 'transparent')
-  const listed = all.length > MAX_MESH_ADDRESSES ? all.filter((each) => sidecarPodNamespace(each) === namespace) : all
-  return [...new Set(listed.slice(0, MAX_MESH_ADDRESSES).flatMap(podAddressesOf))].sort()
+  const own = all.filter((each) => sidecarPodNamespace(each) === namespace)
+  const listed = all.length > MAX_MESH_ADDRESSES ? own : all
+  return {
+    MeshAddresses: [...new Set(listed.slice(0, MAX_MESH_ADDRESSES).flatMap(podAddressesOf))].sort(),
+    Identities: [...new Set(own.map((each) => foldCase(each.Proxy.DestinationServiceName)))].sort(),
+  }
 }
 
 /** The addresses of the mesh's pods, shared by the sidecars of one namespace. */
 class MeshAddressesWatch implements WatchHandle {
-  current: readonly string[]
-  readonly #watch: StateWatch<readonly string[]>
+  current: MeshPods
+  readonly #watch: StateWatch<MeshPods>
   #timer: Timer | undefined
 
   constructor({ state, clock }: ProxyWatchDependencies, namespace: string, onChange: () => void) {
@@ -82,7 +88,7 @@ export class PlaintextWatch implements WatchHandle {
       Audit: policy.Audit,
       Ports: [...new Set(ports)],
       Addresses: podAddressesOf(proxy),
-      MeshAddresses: this.#mesh?.part.current ?? [],
+      ...(this.#mesh?.part.current ?? { MeshAddresses: [], Identities: [] }),
     }
     if (!isDeepStrictEqual(access, this.#access)) this.#access = access
     return policy.Audit || ports.length > 0 ? this.#access : undefined

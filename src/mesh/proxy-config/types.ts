@@ -178,6 +178,8 @@ export interface PlaintextAccess {
   readonly Addresses: readonly string[]
   /** In audit mode, the addresses of pods that have a sidecar. */
   readonly MeshAddresses: readonly string[]
+  /** In audit mode, the identities of the namespace's pods. */
+  readonly Identities: readonly string[]
 }
 
 /** A request rate limit for one path, or for all requests if no path is set. */

@@ -17,8 +17,11 @@ export const OTHERS = '*'
  */
 export type Clause = readonly [allows: boolean, path: string, methods: readonly string[], conditions: readonly string[]]
 
-/** The kinds of rule that admit a caller: an intention, a migration alias, the default policy, or audit mode. */
-export const GRANT_BASES = ['rule', 'alias', 'default', 'audit'] as const
+/**
+ * The kinds of rule that admit a caller: an intention, a migration alias, the default policy, or audit mode. `moved` is
+ * audit mode in a shared lane, for a caller that got its own lane when its first pod registered.
+ */
+export const GRANT_BASES = ['rule', 'alias', 'default', 'audit', 'moved'] as const
 
 /** A caller's access. The first matching clause decides, and a request that matches none is denied. */
 export type Grant = readonly [basis: (typeof GRANT_BASES)[number], clauses: readonly Clause[]]
@@ -31,8 +34,8 @@ export class Grants {
   readonly #table: IntentionDecisionTable
   readonly #defaultAllow: boolean
   readonly #isL7: boolean
-  readonly #isAudited: boolean
   readonly #byRule = new Map<IntentionRule | undefined, Grant | null>()
+  readonly isAudited: boolean
   /** The services and namespace wildcards that the intentions name. */
   readonly sources: readonly string[]
   /** The datacenters that the intentions name. */
@@ -42,7 +45,7 @@ export class Grants {
     this.#table = tables.get([policy], () => new IntentionDecisionTable(policy))
     this.#defaultAllow = policy.DefaultAllow
     this.#isL7 = isL7
-    this.#isAudited = policy.IsAudited === true
+    this.isAudited = policy.IsAudited === true
     this.sources = [...this.#table.services].filter(Boolean)
     this.datacenters = [...this.#table.datacenters].filter(Boolean)
   }
@@ -53,7 +56,7 @@ export class Grants {
     if (!this.#byRule.has(rule)) {
       const clauses = this.#clausesOf(rule)
       // The rule's precedence says nothing, because the services that share a port merge their rules.
-      const isByAudit = this.#isAudited && (!rule || (rule.Source === OTHERS && rule.Action === 'allow'))
+      const isByAudit = this.isAudited && (!rule || (rule.Source === OTHERS && rule.Action === 'allow'))
       this.#byRule.set(rule, clauses.some(([allows]) => allows) ? [isByAudit ? 'audit' : basisOf(rule), clauses] : null)
     }
     return this.#byRule.get(rule) ?? null

@@ -10,7 +10,7 @@ import { type Grants, OTHERS } from './grants.ts'
  * A lane of each kind is added only while the Envoy has fewer lanes than this, not counting two for each port. The
  * limits differ, so that lanes for possible callers leave room for the callers that intentions name.
  */
-export const LANE_LIMITS = { datacenter: 160, named: 128, namespace: 64, service: 24 }
+export const LANE_LIMITS = { datacenter: 160, named: 128, audited: 96, namespace: 64, service: 24 }
 
 /** A lane that a port should have. */
 export interface WantedLane {
@@ -19,8 +19,17 @@ export interface WantedLane {
   readonly limit: number
 }
 
-/** Returns the lanes that a port should have, those of the local datacenter first. */
-export function wantedLanes(grants: Grants, here: string, known: KnownCallers): readonly WantedLane[] {
+/**
+ * Returns the lanes that a port should have, those of the local datacenter first.
+ *
+ * @param audited - local callers that need their own lanes, so that the end of audit mode can close them singly
+ */
+export function wantedLanes(
+  grants: Grants,
+  here: string,
+  known: KnownCallers,
+  audited: readonly string[] = [],
+): readonly WantedLane[] {
   const lanesIn = (datacenter: string): readonly WantedLane[] => {
     const isAllowed = (source: string) => grants.of(datacenter, source) !== null
     const named = grants.sources.filter(isAllowed)
@@ -29,6 +38,9 @@ export function wantedLanes(grants: Grants, here: string, known: KnownCallers): 
     return [
       { datacenter, source: OTHERS, limit: datacenter === here ? Infinity : LANE_LIMITS.datacenter },
       ...named.map((source) => ({ datacenter, source, limit: LANE_LIMITS.named })),
+      ...(datacenter === here ? audited : [])
+        .filter(isAllowed)
+        .map((source) => ({ datacenter, source, limit: LANE_LIMITS.audited })),
       ...possible.filter(isAllowed).map((source) => ({
         ...{ datacenter, source },
         limit: isNamespaceWildcard(source) ? LANE_LIMITS.namespace : LANE_LIMITS.service,

@@ -5,7 +5,7 @@
 import { intentionPatternCovers } from '#base'
 import type { Cluster } from '../../resources/kinds.ts'
 import { buildCallerTable, type CallerTable, lookUpCaller, sourcesIn } from './caller-table.ts'
-import { coversGrant, type Grants, OTHERS } from './grants.ts'
+import { coversGrant, type Grant, type Grants, OTHERS } from './grants.ts'
 import { encodeLaneRecord, type LaneRecord } from './lane-record.ts'
 
 /** Envoy's default drain time, after which a removed filter chain has no connections. */
@@ -20,8 +20,14 @@ const REQUEST_GRACE_MS = 200
  */
 const ROUNDS_MS = [2_000, 1_500, 2_000]
 
-/** Why a lane's caller has lost access: by a real denial, a removed migration alias, a new default policy, or the end of audit mode. */
-export type Loss = 'denied' | 'alias' | 'default' | 'audit'
+/**
+ * Why a lane's caller has lost access: by a real denial, a removed migration alias, a new default policy, or the end of
+ * audit mode. `sharedAudit` is the latter in a lane that a covered caller may have used while its first pod started.
+ */
+export type Loss = 'denied' | 'alias' | 'default' | 'audit' | 'sharedAudit'
+
+/** Selects callers. */
+export type CallerPredicate = (datacenter: string, source: string) => boolean
 
 /** A lane of one Envoy. */
 export class Lane {
@@ -69,11 +75,13 @@ export class Lane {
    * Records the current grants of the callers that the lane admitted before or admits now.
    *
    * @param routes - the lane of each caller's new connections
+   * @param isNew - selects the callers whose first pod has just registered
    * @returns the reasons for which admitted callers have lost access
    */
-  review(grants: Grants, routes: CallerTable<string> = new Map()): ReadonlySet<Loss> {
+  review(grants: Grants, routes: CallerTable<string> = new Map(), isNew?: CallerPredicate): ReadonlySet<Loss> {
     const { admitted: before, datacenter: own, source: pattern } = this.record
     const losses = new Set<Loss>()
+    const covered = new Set<'here' | 'moved'>()
     const isInside = (source: string) => intentionPatternCovers(pattern, source)
     const admitted = buildCallerTable(
       own === OTHERS ? [OTHERS, ...grants.datacenters, ...before.keys(), ...routes.keys()] : [own],
@@ -83,20 +91,26 @@ export class Lane {
               isInside,
             )
           : [pattern],
-      (datacenter, source) => {
+      (datacenter, source): Grant | null => {
         const old = lookUpCaller(before, datacenter, source)
-        if (!old && lookUpCaller(routes, datacenter, source) !== this.name) return null
+        const isRouted = lookUpCaller(routes, datacenter, source) === this.name
+        if (!old && !isRouted) return null
         const now = grants.of(datacenter, source)
-        if (!old || (now && coversGrant(now, old))) return now
-        if ((old[0] === 'default' || old[0] === 'audit') && grants.isByDefault(datacenter, source)) losses.add(old[0])
+        if (!old) return now
+        if (now && coversGrant(now, old)) {
+          const hasMoved = !isRouted && (old[0] === 'moved' || (old[0] === 'audit' && isNew?.(datacenter, source)))
+          if (now[0] !== 'audit') covered.add(hasMoved ? 'moved' : 'here')
+          return hasMoved && grants.isAudited ? ['moved', now[1]] : now
+        }
+        const basis = old[0] === 'moved' ? 'audit' : old[0]
+        if ((basis === 'default' || basis === 'audit') && grants.isByDefault(datacenter, source)) losses.add(basis)
         else losses.add(old[0] === 'alias' && !grants.isByName(datacenter, source) ? 'alias' : 'denied')
         return old
       },
     )
     this.record = { ...this.record, admitted }
     // The end of audit mode must not close the connections that a caller opened here before it got its intention.
-    const grantsNow = () => [...admitted.values()].flatMap((row) => [...row.values()])
-    if (losses.has('audit') && grantsNow().some((grant) => grant && grant[0] !== 'audit')) losses.delete('audit')
+    if (covered.size > 0 && losses.delete('audit') && !covered.has('here')) losses.add('sharedAudit')
     return losses
   }
 

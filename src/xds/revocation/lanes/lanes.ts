@@ -80,7 +80,8 @@ export function withLanes(config: ProxyConfig, resources: ProxyResources, contex
   const ledger = context.lanes ?? new LaneLedger()
   if (!context.lanes || !context.isFallback) {
     const datacenter = config.Datacenter.toLowerCase()
-    ledger.update({ ports: [...ports.values()], policies, datacenter, known: config.KnownCallers ?? [] })
+    const audited = (config.Kind === 'connect-proxy' && config.Plaintext?.Identities) || []
+    ledger.update({ ports: [...ports.values()], policies, datacenter, known: config.KnownCallers ?? [], audited })
   }
   if (ledger.lanes.length === 0) return redirected
   const { clusters, listeners, routes } = laneResources(ledger, ports)

@@ -136,3 +136,22 @@ test('permissions count as narrowed unless they allow all that they allowed befo
     assert.deepEqual(results, [true, false], JSON.stringify(narrow))
   }
 })
+
+test("the end of audit mode closes a namespace's uncovered callers, and keeps the covered ones", () => {
+  const auditing = (rules: string, audited: readonly string[]): LaneInputs => {
+    const usual = inputs(rules)
+    const intentions = { ...usual.policies.get('db')!.intentions, IsAudited: true }
+    return { ...usual, audited, policies: new Map([['db', { intentions, isGraceful: false }]]) }
+  }
+  const ledger = new LaneLedger()
+  const all = ['shop_db', 'shop_web', 'shop_job']
+  ledger.update(auditing('+*', ['shop_db']))
+  ledger.update(auditing('+*', all))
+  const used = ['shop_web', 'shop_job', 'shop_unknown', 'ops_web'].map((caller) => laneOf(ledger, caller))
+  ledger.update(auditing('+shop_web +ops_web +*', all))
+  ledger.update(inputs('+shop_web +ops_web -*'))
+  const states = () => used.map((name) => ledger.lanes.find((lane) => lane.name === name)?.record.state)
+  assert.deepEqual(states(), ['open', 'revoked', 'draining', 'open'])
+  ledger.update(inputs('+ops_web -*'))
+  assert.deepEqual(states(), ['revoked', 'revoked', 'revoked', 'open'])
+})

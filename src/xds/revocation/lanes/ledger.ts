@@ -7,7 +7,7 @@ import type { InboundIntentionPolicy, KnownCallers } from '#mesh'
 import { REMOVED_CLUSTER_GRACE_MS } from '../retired-clusters.ts'
 import { buildCallerTable, type CallerTable } from './caller-table.ts'
 import { digest, Grants, OTHERS } from './grants.ts'
-import { DRAIN_MS, Lane } from './lane.ts'
+import { type CallerPredicate, DRAIN_MS, Lane } from './lane.ts'
 import { wantedLanes } from './lane-budget.ts'
 import type { LanePort } from './lane-port.ts'
 import { decodeLaneRecords } from './lane-record.ts'
@@ -30,6 +30,8 @@ export interface LaneInputs {
   readonly policies: ReadonlyMap<string, ServicePolicy>
   readonly datacenter: string
   readonly known: KnownCallers
+  /** In audit mode, the identities of the namespace's pods. */
+  readonly audited?: readonly string[]
 }
 
 /** A port, and the lanes of its callers. */
@@ -52,6 +54,8 @@ export class LaneLedger {
   #lanes: Lane[] = []
   readonly #ports = new Map<string, RoutedPort>()
   #serial = 0
+  /** The audited callers of the previous update. */
+  #audited: ReadonlySet<string> | undefined
   /** The reported lanes. They are decoded by the first update, which happens only for an authorized proxy. */
   #resumed: (readonly [name: string, version: string])[]
 
@@ -93,9 +97,12 @@ export class LaneLedger {
     for (const lane of unrouted.slice(0, -MAX_UNROUTED_LANES)) lane.retire('revoked')
     const before = this.#lanes.length
     this.#addLanes(inputs, routed)
+    const arrived = new Set(inputs.audited?.filter((source) => this.#audited?.has(source) === false))
+    this.#audited = inputs.audited?.length ? new Set(inputs.audited) : undefined
+    const isNew = (datacenter: string, source: string) => datacenter === inputs.datacenter && arrived.has(source)
     const byPort = Map.groupBy(routed.values(), ({ record }) => record.port)
     for (const [name, each] of this.#ports) {
-      route(each, byPort.get(name) ?? [], routed)
+      route(each, byPort.get(name) ?? [], routed, isNew)
       if (before === 0 || before === this.#lanes.length) each.ackedRouting ??= each.routing
     }
   }
@@ -144,9 +151,9 @@ export class LaneLedger {
     }
   }
 
-  #addLanes({ datacenter: here, known }: LaneInputs, routed: Map<string, Lane>): void {
+  #addLanes({ datacenter: here, known, audited }: LaneInputs, routed: Map<string, Lane>): void {
     const wanted = [...this.#ports.values()].flatMap(({ port, grants }) =>
-      wantedLanes(grants, here, known).map((lane) => ({ ...lane, port })),
+      wantedLanes(grants, here, known, audited).map((lane) => ({ ...lane, port })),
     )
     for (const { port, datacenter, source, limit } of wanted.sort((a, b) => b.limit - a.limit || 0)) {
       const key = keyOf(port.name, datacenter, source)
@@ -195,7 +202,12 @@ export class LaneLedger {
 }
 
 /** Sends each allowed caller of a port to its most specific lane, and records the caller there. */
-function route(routedPort: RoutedPort, lanes: readonly Lane[], byKey: ReadonlyMap<string, Lane>): void {
+function route(
+  routedPort: RoutedPort,
+  lanes: readonly Lane[],
+  byKey: ReadonlyMap<string, Lane>,
+  isNew: CallerPredicate,
+): void {
   const { port, grants } = routedPort
   const byDatacenter = Map.groupBy(lanes, ({ record }) => record.datacenter)
   routedPort.routes = buildCallerTable(
@@ -212,5 +224,5 @@ function route(routedPort: RoutedPort, lanes: readonly Lane[], byKey: ReadonlyMa
     },
   )
   routedPort.routing = digest(lanes.map(({ name }) => name))
-  for (const lane of lanes) lane.review(grants, routedPort.routes)
+  for (const lane of lanes) lane.review(grants, routedPort.routes, isNew)
 }
