@@ -18,9 +18,12 @@ const MAX_PORT_SERVICES = 8
 /** Further addresses share one record, so that the clients of a public port cannot hide another port. */
 const MAX_ADDRESSES_PER_PORT = 16
 const QUOTA = { perService: 500, total: 20_000 }
+/** A quota of their own, so that a port scan cannot displace the record from which exceptions are suggested. */
+const REFUSED_QUOTA = { perService: 100, total: 2_000 }
 const ORIGINS = ['outside', 'joining', 'mesh']
 
-const groupOf = ({ Service, Port, Origin, Caller }: OutsideCallerSample) => [Service, Port, Origin, Caller].join('\0')
+const groupOf = ({ Service, Port, Origin, Caller, IsRefused }: OutsideCallerSample) =>
+  [Service, Port, Origin, Caller, IsRefused].join('\0')
 const keyOf = (sample: OutsideCallerSample) => `${groupOf(sample)}\0${sample.Address}`
 
 const combined = (a: OutsideCaller, b: OutsideCaller): OutsideCaller => ({
@@ -43,11 +46,16 @@ export const isValidOutsideCaller = (record: OutsideCaller): boolean =>
   record.Port >= 1 &&
   record.Port <= 65_535
 
+const newBudget = (limits: typeof QUOTA) => ({
+  quota: new FairShareQuota(limits),
+  accounts: new Map<string, ServiceQuotaUsage>(),
+})
+
 /** One record for each service, port and address. */
 export class OutsideCallers {
   readonly #options: ReachedLimitsOptions
-  readonly #quota = new FairShareQuota(QUOTA)
-  readonly #accounts = new Map<string, ServiceQuotaUsage>()
+  readonly #admitted = newBudget(QUOTA)
+  readonly #refused = newBudget(REFUSED_QUOTA)
   readonly #groupSizes = new Map<string, number>()
   /** The most recently seen caller is last. */
   readonly #records = new Map<string, OutsideCaller>()
@@ -74,11 +82,11 @@ export class OutsideCallers {
     const key = keyOf(record)
     const known = this.#records.get(key)
     if (!isValidOutsideCaller(record)) this.#options.onDropped?.('invalid')
-    else if (!known && !this.#charge(record, 1)) this.reportDropped(record.Service)
-    else {
+    else if (known || this.#charge(record, 1)) {
       this.#records.delete(key)
       this.#records.set(key, known ? combined(known, record) : record)
-    }
+    } else if (record.IsRefused) this.#options.onDropped?.('limit')
+    else this.reportDropped(record.Service)
   }
 
   /** Marks a service's records as incomplete. */
@@ -104,11 +112,12 @@ export class OutsideCallers {
   }
 
   #charge(record: OutsideCaller, amount: 1 | -1): boolean {
-    const account = this.#accounts.get(record.Service) ?? FairShareQuota.account(record.Service)
-    if (amount > 0 && !this.#quota.allows(account, amount)) return false
-    this.#quota.charge(account, amount)
-    if (account.used > 0) this.#accounts.set(record.Service, account)
-    else this.#accounts.delete(record.Service)
+    const { quota, accounts } = record.IsRefused ? this.#refused : this.#admitted
+    const account = accounts.get(record.Service) ?? FairShareQuota.account(record.Service)
+    if (amount > 0 && !quota.allows(account, amount)) return false
+    quota.charge(account, amount)
+    if (account.used > 0) accounts.set(record.Service, account)
+    else accounts.delete(record.Service)
     const size = (this.#groupSizes.get(groupOf(record)) ?? 0) + amount
     if (size > 0) this.#groupSizes.set(groupOf(record), size)
     else this.#groupSizes.delete(groupOf(record))

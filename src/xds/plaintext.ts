@@ -1,12 +1,12 @@
 /**
- * The pipeline stage that admits and logs plaintext connections to a pod in audit mode or with port exceptions.
+ * The pipeline stage that logs plaintext connections to a pod, and admits them in audit mode or by a port exception.
  *
  * A filter chain depends on nothing but its port, so an excepted port keeps its connections when audit mode ends.
  * Reasons: docs/decisions/0028-audit-mode.md.
  */
 import { escapeRegex } from '#base'
-import { isL7Protocol, type ProxyConfig, primaryService } from '#mesh'
-import { serverAccessLog } from './denials/denial-logs.ts'
+import { FIXED_IDENTITY_CONFIG_KEY, isL7Protocol, type ProxyConfig, primaryService, type SidecarConfig } from '#mesh'
+import { REFUSED_PLAINTEXT_LOG, serverAccessLog } from './denials/denial-logs.ts'
 import { PLAINTEXT_NAME } from './denials/log-entries.ts'
 import { buildCluster } from './resources/cluster.ts'
 import { inputOf, matches, selectFilterChainAction } from './resources/connection-matchers.ts'
@@ -22,7 +22,7 @@ const STAT_PREFIX = 'plaintext_public_listener'
 const LOG_INTERVAL = '30s'
 const ONE_REQUEST = { common_http_protocol_options: { max_requests_per_connection: 1 } }
 
-const chainName = (port: number | 'other' | 'mesh') => `${PLAINTEXT_NAME}:${port}`
+const chainName = (port: number | 'other' | 'mesh' | 'refused') => `${PLAINTEXT_NAME}:${port}`
 
 /** Connects to the pod's IP, so a port on loopback stays as unreachable as it is without a sidecar. */
 const plaintextCluster = () =>
@@ -68,6 +68,29 @@ function reconnectingChain(isLogged: boolean): FilterChain {
   return { name: chainName('mesh'), filters: [manager] }
 }
 
+/** Closes and logs the redirected connections that nothing else matches, so that a cut-off caller shows in the traffic. */
+function withRefusals(listener: Listener, publicPort: number, isLogged: boolean): Listener {
+  const name = chainName('refused')
+  // No cluster has this name, so the TCP proxy closes the connection.
+  const proxy = tcpProxyFilter('application', 'plaintext_refused', { cluster: '(refused)' })
+  const typed_config = { ...proxy.typed_config!, ...(isLogged && { access_log: [REFUSED_PLAINTEXT_LOG] }) }
+  const { filter_chain_matcher: matcher, filter_chains = [], listener_filters = [] } = listener
+  const refusal = { predicate: { not_matcher: hasPort(publicPort) }, on_match: selectFilterChainAction(name) }
+  return {
+    ...listener,
+    listener_filters: [ORIGINAL_DST_FILTER, ...listener_filters],
+    filter_chains: [...filter_chains, { name, filters: [{ ...proxy, typed_config }] }],
+    filter_chain_matcher: {
+      ...matcher,
+      matcher_list: { matchers: [...(matcher?.matcher_list?.matchers ?? []), refusal] },
+    },
+  }
+}
+
+/** Whether all callers of the mesh dial the sidecar's own port. Otherwise a redirected connection may be mTLS. */
+const isDialedAtSidecar = ({ Config }: SidecarConfig, { defaults }: RenderContext): boolean =>
+  defaults?.meshAddresses === true && Config[FIXED_IDENTITY_CONFIG_KEY] === true
+
 const isAnyOf = (input: 'DestinationIP' | 'DestinationPort', values: readonly (string | number)[]) =>
   matches(input, { safe_regex: { google_re2: {}, regex: values.map((each) => escapeRegex(String(each))).join('|') } })
 
@@ -88,18 +111,22 @@ export function withPlaintextPorts(
   resources: ProxyResources,
   context: RenderContext,
 ): ProxyResources {
-  if (config.Kind !== 'connect-proxy' || !config.Plaintext || config.Transparent.Port === 0) return resources
-  const { Audit, Ports, Addresses, MeshAddresses } = config.Plaintext
+  if (config.Kind !== 'connect-proxy' || config.Transparent.Port === 0) return resources
+  if (!config.Plaintext && !isDialedAtSidecar(config, context)) return resources
   const { Public } = primaryService(config)
   const own = resources.listeners.find(({ name }) => name === Public.Name)
   const matcher = own?.filter_chain_matcher
   if (!own || !matcher || !context.envoy.stableListeners || hasCustomListener(config)) {
     const reason =
       'plaintext is refused: audit mode and port exceptions need a current bootstrap and the generated public listener'
-    context.onProblem({ kind: 'listeners', names: [], reason })
+    if (config.Plaintext) context.onProblem({ kind: 'listeners', names: [], reason })
     return resources
   }
   const isLogged = context.envoy.reports === true
+  const listenersWith = (listener: Listener) =>
+    resources.listeners.map((each) => (each === own ? withRefusals(listener, Public.Port, isLogged) : each))
+  if (!config.Plaintext) return { ...resources, listeners: listenersWith(own) }
+  const { Audit, Ports, Addresses, MeshAddresses } = config.Plaintext
   const served = servedInboundPorts(config)
   const listed = served.map(({ port }) => port)
   const opened = [...new Set([...Ports, ...(Audit ? listed : [])])].sort((a, b) => a - b)
@@ -134,7 +161,6 @@ export function withPlaintextPorts(
   ]
   const listener: Listener = {
     ...own,
-    listener_filters: [ORIGINAL_DST_FILTER, ...(own.listener_filters ?? [])],
     filter_chains: [
       ...(own.filter_chains ?? []),
       ...opened.map((port) => tcpChain(port, isLogged)),
@@ -146,6 +172,6 @@ export function withPlaintextPorts(
   return {
     ...resources,
     clusters: [...resources.clusters, plaintextCluster()],
-    listeners: resources.listeners.map((each) => (each === own ? listener : each)),
+    listeners: listenersWith(listener),
   }
 }

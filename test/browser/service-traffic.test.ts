@@ -178,7 +178,7 @@ test('a service lists its pods and its callers from outside the mesh, and explai
   await own.route(/\/port-protocols/, (route) => route.fulfill({ json }))
   await follow(own, '/ui/dc1/services/shop_web/traffic')
   await reads(own.getByRole('table', { name: 'Instances' }).locator('.wrong'), [/^5%$/, /^503$/])
-  await own.getByRole('row', { name: /^10\.1\.0\.7 shop\/ ?web dc1 9100 20 / }).waitFor()
+  await own.getByRole('row', { name: /^10\.1\.0\.7 shop\/ ?web dc1 9100 admitted 20 / }).waitFor()
   await shows(own, /^Port 9100 is treated as TCP.*set its appProtocol/)
   await own.setViewportSize({ width: 1280, height: 1160 })
   await picture(own, 'service-pods')

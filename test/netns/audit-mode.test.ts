@@ -153,6 +153,11 @@ test('the end of audit mode closes only what no intention or exception covers', 
   assert.equal(await pod.run(mtls('team_other')), '')
   await areOpen('7001,7003,team_job')
 
+  await eventually('the refused ports are recorded', async () => {
+    const rows = await pod.run('hanse traffic -outside')
+    assert.deepEqual(rows.match(/\d+(?= +10\.1\.0\.5 .* refused )/g), ['7002', '7004', '7005'])
+  })
+
   await intentions('team_db', { team_job: 'deny' })
   await policy({})
   await areOpen('')

@@ -64,6 +64,7 @@ export interface OutsideCaller {
   /** Empty for the sum of the addresses beyond the limit. */
   readonly Address: string
   readonly Origin: string
+  readonly IsRefused?: boolean
   readonly Caller: string
   readonly Connections: number
   readonly LastMs: number

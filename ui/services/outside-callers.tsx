@@ -1,5 +1,5 @@
 /**
- * The callers that connect without mTLS, through audit mode or a port exception.
+ * The callers that connect without mTLS.
  */
 import { useNamespaces } from '../intentions/namespaces.ts'
 import { pageUrl } from '../parts/router.ts'
@@ -15,8 +15,8 @@ export function OutsideCallers({ callers }: { readonly callers: readonly Outside
   const names = callers.flatMap(({ Service, Caller }) => [Service, Caller || Service])
   const namespaceOf = useNamespaces(names, { infersUnlisted: true })
   if (callers.length === 0) return null
-  const rows = callers.map(({ Service, Datacenter, Port, Address, Origin, Caller, Connections, LastMs }) => (
-    <tr key={[Datacenter, Service, Port, Address, Origin, Caller].join()}>
+  const rows = callers.map(({ Service, Datacenter, Port, Address, Origin, Caller, IsRefused, Connections, LastMs }) => (
+    <tr key={[Datacenter, Service, Port, Address, Origin, Caller, IsRefused].join()}>
       <th scope="row">
         {Address || 'other addresses'}{' '}
         {Caller ? (
@@ -32,6 +32,7 @@ export function OutsideCallers({ callers }: { readonly callers: readonly Outside
         <bdi class="badge">{Datacenter}</bdi>
       </td>
       <td>{Port}</td>
+      <td>{IsRefused ? <strong>refused</strong> : 'admitted'}</td>
       <td>{formatCompactNumber(Connections)}</td>
       <td>{new Date(LastMs).toLocaleTimeString()}</td>
     </tr>
@@ -39,11 +40,11 @@ export function OutsideCallers({ callers }: { readonly callers: readonly Outside
   return (
     <section aria-labelledby="outside-heading">
       <h2 id="outside-heading">Callers from outside the mesh</h2>
-      <p class="soft">Audit mode or a port exception admitted these connections without mTLS.</p>
+      <p class="soft">A sidecar refuses connections without mTLS, unless audit mode or a port exception admits them.</p>
       <ShortTable
         label="Plaintext callers"
         look="outside"
-        titles={['Caller', 'Callee', 'Port', 'Connections so far', 'Last seen']}
+        titles={['Caller', 'Callee', 'Port', 'Result', 'Connections so far', 'Last seen']}
         rows={rows}
       />
     </section>

@@ -116,7 +116,17 @@ const NAME_TITLES = {
   edges: ['Source', 'From', 'Destination', 'To'],
   pods: ['Service', 'Datacenter', 'Pod', 'Node'],
 }
-const OUTSIDE_TITLES = ['Service', 'Datacenter', 'Port', 'Address', 'Caller', 'Connections', 'First seen', 'Last seen']
+const OUTSIDE_TITLES = [
+  'Service',
+  'Datacenter',
+  'Port',
+  'Address',
+  'Caller',
+  'Connections',
+  'Result',
+  'First seen',
+  'Last seen',
+]
 const ORIGINS: Readonly<Record<string, string>> = { joining: '(no sidecar yet)', mesh: '(hidden)' }
 
 const serviceCells = (service: string, datacenter: string): string[] => [
@@ -158,13 +168,14 @@ function rowsOf(summary: TrafficSummary, { view, showsCodes }: TrafficTextOption
         row.Address || '(others)',
         displayServiceName(row.Caller) || (ORIGINS[row.Origin] ?? EMPTY_CELL),
         String(row.Connections),
+        row.IsRefused ? 'refused' : 'admitted',
         ...[row.FirstMs, row.LastMs].map(formatTimestamp),
       ])
   }
 }
 
 function emptyText({ Edges }: TrafficSummary, view: TrafficView, period: string): string {
-  if (view === 'outside') return `Neither audit mode nor a port exception admitted a caller from ${period}.`
+  if (view === 'outside') return `No sidecar reported a caller without mTLS from ${period}.`
   if (view === 'pods') return `No Envoy sidecar passed a call to its application from ${period}.`
   // An empty services table does not always mean that there is no traffic: the selected services may make calls but
   // receive none.
@@ -183,12 +194,13 @@ function namesText(all: readonly string[]): string {
 function omissions({ OutsideCallers, Datacenters }: TrafficSummary, tcpPorts: readonly TcpPort[]): string[] {
   const portsText = (rows: readonly Pick<TcpPort, 'Service' | 'Port'>[]) =>
     namesText(rows.map(({ Service, Port }) => `${displayServiceName(Service)}:${Port}`))
+  const byResult = Map.groupBy(OutsideCallers ?? [], ({ IsRefused }) =>
+    IsRefused ? 'refused connections without mTLS' : 'also called from outside the mesh',
+  )
   const byCause = Map.groupBy(tcpPorts, ({ Reason, Fix }) => `${Reason}; ${Fix}`)
   return [
     ...[...byCause].map(([cause, ports]) => `${portsText(ports)}: treated as TCP, because ${cause}`),
-    ...(OutsideCallers?.length
-      ? [`${portsText(OutsideCallers)}: also called from outside the mesh; use -outside to see the callers`]
-      : []),
+    ...[...byResult].map(([result, rows]) => `${portsText(rows)}: ${result}; use -outside to see the callers`),
     ...(Datacenters ?? [])
       .filter(({ LacksInstances }) => LacksInstances)
       .map(

@@ -127,7 +127,7 @@ are missing, and say why a port is treated as TCP. A token sees only the service
     ...TRAFFIC_SOURCE_FLAGS,
     edges: { kind: 'bool', help: 'Show one row for each pair of caller and callee' },
     pods: { kind: 'bool', help: 'Show one row for each pod or other instance, with the calls that it received' },
-    outside: { kind: 'bool', help: 'Show the callers without mTLS that audit mode or a port exception admitted' },
+    outside: { kind: 'bool', help: 'Show the callers without mTLS that sidecars admitted or refused' },
     codes: { kind: 'bool', help: 'Add a column with the number of responses for each HTTP status and gRPC failure' },
     service: {
       kind: 'string',

@@ -1,7 +1,7 @@
 /**
  * Schemas of audit mode and port exceptions, which the Kubernetes controller publishes to the servers of its datacenter.
  */
-import { bool, list, string, struct, uint } from '../schema/schema.ts'
+import { bool, jsonOmitEmpty, list, string, struct, uint, wireOmitEmpty } from '../schema/schema.ts'
 import { queryMeta, queryOptions } from './common.ts'
 
 /** A port on which the pods of a mesh service accept plaintext. */
@@ -38,7 +38,7 @@ export const IndexedNamespacePolicies = struct('IndexedNamespacePolicies', {
 })
 export type IndexedNamespacePolicies = ReturnType<typeof IndexedNamespacePolicies.of>
 
-/** The plaintext connections from one address that audit mode or a port exception has admitted to one port. */
+/** The plaintext connections from one address to one port. */
 export const OutsideCaller = struct('OutsideCaller', {
   /** The identity of the called pods. */
   Service: string,
@@ -52,6 +52,8 @@ export const OutsideCaller = struct('OutsideCaller', {
   Origin: string,
   /** The identity of a caller with a sidecar, if the token may read it. */
   Caller: string,
+  /** Whether the sidecar closed the connections. Otherwise audit mode or a port exception admitted them. */
+  IsRefused: jsonOmitEmpty(wireOmitEmpty(bool)),
   /** The connections since `FirstMs`, whatever the query's window. */
   Connections: uint,
   FirstMs: uint,

@@ -43,7 +43,7 @@ export function suggestForNamespace(
   const isInside = (name: string) => name !== '*' && intentionNamespace(foldCase(name)) === namespace
   const here = inputs.datacenters.find(({ IsLocal }) => IsLocal)?.Datacenter
   const { callers = [], remote = [] } = Object.groupBy(
-    records.filter(({ Service }) => isInside(Service)),
+    records.filter(({ Service, IsRefused }) => isInside(Service) && !IsRefused),
     ({ Datacenter }) => (Datacenter === here ? 'callers' : 'remote'),
   )
   // An intention for a pod's identity would open its other ports too.

@@ -19,6 +19,7 @@ import { isMeshTls } from '../resources/tls/issuer-secrets.ts'
 import { ORIGINAL_DST_FILTER, PASSTHROUGH_CLUSTER } from '../resources/values.ts'
 import { enforcesIntentions } from '../revocation/tcp-close.ts'
 import { CEL_FILTER, XDS_SERVER_CLUSTER } from '../traffic/protocol.ts'
+import { PLAINTEXT_NAME } from './log-entries.ts'
 
 type AccessLog = Message<'envoy.config.accesslog.v3.AccessLog'>
 type LogFilter = Message<'envoy.config.accesslog.v3.AccessLogFilter'>
@@ -47,6 +48,14 @@ export const serverAccessLog = (kind: 'Tcp' | 'Http', filter?: LogFilter): Acces
     { common_config },
   ),
 })
+
+/** Logs a refused plaintext connection. It has neither TLS nor a cluster, so only a tag can identify its entry. */
+export const REFUSED_PLAINTEXT_LOG: AccessLog = {
+  name: 'hanse_denials',
+  typed_config: packAny('envoy.extensions.access_loggers.grpc.v3.TcpGrpcAccessLogConfig', {
+    common_config: { ...common_config, custom_tags: [{ tag: PLAINTEXT_NAME, literal: { value: 'refused' } }] },
+  }),
+}
 
 const connectionLog = (filter?: LogFilter) => serverAccessLog('Tcp', filter)
 

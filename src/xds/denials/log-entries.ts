@@ -16,12 +16,13 @@ export const PLAINTEXT_NAME = 'plaintext'
 /** The values `TcpPeriodic` and `DownstreamPeriodic` of AccessLogType. */
 const PERIODIC_TYPES = [2, 5]
 
-/** A connection that audit mode or a port exception has admitted. */
+/** An inbound connection without mTLS. */
 export interface PlaintextConnection {
   readonly source: string
   readonly port: number
   /** False if the entry only says that the connection is still open. */
   readonly isNew: boolean
+  readonly isRefused: boolean
 }
 
 /** One request or connection that may have been denied. Missing fields are empty strings. */
@@ -85,6 +86,7 @@ function readEntry(bytes: Uint8Array, isHttp: boolean): AccessLogEntry {
     15: cluster,
     19: route,
     20: remoteAddress,
+    22: tag,
     25: termination,
     28: tlsFailure,
   } = fieldsOf(commonProperties)
@@ -92,10 +94,12 @@ function readEntry(bytes: Uint8Array, isHttp: boolean): AccessLogEntry {
   const { 1: peerSan, 3: peerIssuer } = fieldsOf(peerCertificate)
   const destination = text(fieldsOf(fieldsOf(localAddress)[1])[2])
   const port = numberOf(3, fieldsOf(localAddress)[1])
+  const isRefused = text(fieldsOf(tag)[1]) === PLAINTEXT_NAME
   const plaintext = !tls &&
-    text(isHttp ? route : cluster) === PLAINTEXT_NAME && {
+    (isRefused || text(isHttp ? route : cluster) === PLAINTEXT_NAME) && {
       source: text(fieldsOf(fieldsOf(remoteAddress)[1])[2]),
       port,
+      isRefused,
       isNew: !PERIODIC_TYPES.includes(numberOf(33, commonProperties)),
     }
   return {

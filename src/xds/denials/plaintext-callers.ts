@@ -46,7 +46,10 @@ export class PlaintextCallerResolver {
   }
 
   /** @param sidecars - the registrations of the called pod, starting with its identity */
-  sampleOf({ source, port: Port, isNew }: PlaintextConnection, sidecars: readonly NodeService[]): OutsideCallerSample {
+  sampleOf(
+    { source, port: Port, isNew, isRefused }: PlaintextConnection,
+    sidecars: readonly NodeService[],
+  ): OutsideCallerSample {
     const nameOf = (each: NodeService) => each.Proxy.DestinationServiceName
     const [Service = ''] = sidecars.map(nameOf)
     const servesPort = (each: NodeService) =>
@@ -56,7 +59,15 @@ export class PlaintextCallerResolver {
     // Another namespace restarts its pods on its own schedule.
     const isForeign = joinedNamespace !== undefined && joinedNamespace !== intentionNamespace(Service)
     const PortServices = sidecars.filter(servesPort).map(nameOf)
-    return { Service, Port, PortServices, Address, ...(isForeign ? OUTSIDE : origin), Connections: Number(isNew) }
+    return {
+      Service,
+      Port,
+      PortServices,
+      Address,
+      ...(isForeign ? OUTSIDE : origin),
+      Connections: Number(isNew),
+      IsRefused: isRefused,
+    }
   }
 
   #ownerOf(address: string): Owner {
