@@ -5,7 +5,6 @@ import { once } from 'node:events'
 import { createServer } from 'node:https'
 import type { AddressInfo } from 'node:net'
 import { text } from 'node:stream/consumers'
-import type { TestContext } from 'node:test'
 import { systemClock, systemRandom } from '#base'
 import { createCertificate, createCertificateAuthority } from '#codec'
 
@@ -14,6 +13,7 @@ export interface TestPod {
   readonly name: string
   readonly uid: string
   readonly account: string
+  readonly node?: string
   /** `review` (default): the TokenReview names the pod and its node. `claims`: only the token names the pod. */
   readonly namedIn?: 'review' | 'claims' | 'nothing'
 }
@@ -30,15 +30,15 @@ const part = (value: object) => Buffer.from(JSON.stringify(value)).toString('bas
 
 function reviewOf(pod: TestPod | undefined): object {
   if (pod === undefined) return { authenticated: false, error: 'the token has been invalidated' }
-  const { namespace, name, uid, account, namedIn = 'review' } = pod
-  const named = Object.entries({ 'pod-name': name, 'pod-uid': uid, 'node-name': 'n1' })
+  const { namespace, name, uid, account, node = 'n1', namedIn = 'review' } = pod
+  const named = Object.entries({ 'pod-name': name, 'pod-uid': uid, 'node-name': node })
   const extra = Object.fromEntries(named.map(([key, value]) => [`authentication.kubernetes.io/${key}`, [value]]))
   const user = { username: `system:serviceaccount:${namespace}:${account}`, uid: `${namespace}-${account}` }
   return { authenticated: true, user: namedIn === 'review' ? { ...user, extra } : user }
 }
 
 /** Starts the API server, which stops after the test. */
-export async function tokenReviewer(context: TestContext) {
+export async function tokenReviewer(context: { after(cleanup: () => void): void }) {
   const dependencies = { clock: systemClock, random: systemRandom }
   const ca = createCertificateAuthority({ days: 1, domain: 'test' }, dependencies)
   const names = { commonName: 'kube', dnsNames: [], ipAddresses: ['127.0.0.1'], uris: [], days: 1 }

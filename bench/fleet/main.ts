@@ -1,0 +1,94 @@
+/**
+ * Runs one fleet through the named steps, and prints a line of JSON for each. bench/README.md describes the arguments.
+ */
+import { mkdirSync } from 'node:fs'
+import { join } from 'node:path'
+import { parseArgs } from 'node:util'
+import { releasedProgram } from '../../test/releases/released.ts'
+import { Fleet, inParallel } from '../../test/support/fleet/fleet.ts'
+import { KINDS } from '../../test/support/fleet/resource-pool.ts'
+import { INSPECTED } from './inspector.ts'
+import { type Figures, Meter } from './meter.ts'
+import { type Scenario, STEPS } from './steps.ts'
+
+const RELEASE_0_2_0 = '298de0fd'
+
+const { values, positionals } = parseArgs({
+  allowPositionals: true,
+  options: {
+    services: { type: 'string', default: '20' },
+    pods: { type: 'string', default: '40' },
+    upstreams: { type: 'string', default: '10' },
+    rounds: { type: 'string', default: '5' },
+    rolling: { type: 'string', default: '10' },
+    reporting: { type: 'string' },
+    settings: { type: 'string', default: '{}' },
+    released: { type: 'boolean' },
+    list: { type: 'boolean' },
+    profile: { type: 'string' },
+    'heap-snapshot': { type: 'boolean' },
+  },
+})
+const steps = positionals.map((name) => {
+  const step = STEPS[name]
+  if (step === undefined) throw new Error(`unknown step "${name}"; available: ${Object.keys(STEPS).join(', ')}`)
+  return { name, step }
+})
+if (values.profile) mkdirSync(values.profile, { recursive: true })
+
+const fleet = new Fleet({
+  ...(values.released && { program: releasedProgram(RELEASE_0_2_0), defaults: '' }),
+  settings: JSON.parse(values.settings),
+  serverPrefix: values.profile ? INSPECTED : [],
+})
+const meter = new Meter(fleet, values.profile)
+const scenario: Scenario = {
+  fleet,
+  meter,
+  services: Number(values.services),
+  rounds: Number(values.rounds),
+  rollingPods: Number(values.rolling),
+  reportingPods: Number(values.reporting ?? values.pods),
+}
+
+async function report(step: string, work: () => Promise<Figures | undefined>): Promise<void> {
+  const figures = await meter.measure(step, work)
+  const rounded = Object.entries(figures).map(([name, value]) => [name, Number(value.toPrecision(4))])
+  process.stdout.write(`${JSON.stringify({ step, ...Object.fromEntries(rounded) })}\n`)
+  for (const [reason, count] of [...fleet.totals.closed].slice(0, 5))
+    process.stderr.write(`  ${count} streams closed: ${reason}\n`)
+  fleet.totals.closed.clear()
+}
+
+function listResources(): void {
+  for (const { name, bytes } of KINDS.flatMap((kind) => [...fleet.pods][0]?.envoy?.resources(kind) ?? []))
+    process.stderr.write(`${name.kind} ${name.text} ${bytes.length}\n`)
+}
+
+try {
+  await fleet.start()
+  await report('register', async () => {
+    const upstreams = values.upstreams === 'all' ? 'all' : Number(values.upstreams)
+    await fleet.populate(scenario.services, Number(values.pods), upstreams)
+    await inParallel(fleet.pods, (pod) => fleet.login(pod))
+    return undefined
+  })
+  await report('connect', async () => {
+    await fleet.connect()
+    await meter.settle()
+    return { clusters: [...fleet.pods][0]?.envoy?.resources('clusters').length ?? 0 }
+  })
+  if (values.list) listResources()
+  for (const { name, step } of steps) {
+    if (name === 'restart') {
+      await meter.server.stop('SIGKILL')
+      fleet.datacenter.startServer()
+    }
+    await report(name, () => step(scenario))
+  }
+  if (values['heap-snapshot'])
+    await (await meter.inspector())?.saveHeapSnapshot(join(values.profile ?? '', 'server.heapsnapshot'))
+} finally {
+  scenario.reports?.stop()
+  await fleet.stop()
+}

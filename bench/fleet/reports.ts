@@ -1,0 +1,58 @@
+/**
+ * The traffic reports of the simulated Envoys. Each has ten busy upstreams, and a second connection for its reports.
+ */
+import { TRAFFIC_REPORT_INTERVAL_MS } from '#traffic'
+import { STREAM_METRICS_METHOD_PATH } from '#xds'
+import { type Fleet, type FleetPod, numbers, serviceName } from '../../test/support/fleet/fleet.ts'
+import { GrpcStream } from '../../test/support/fleet/grpc-stream.ts'
+import { field } from '../../test/support/fleet/protobuf.ts'
+import { busyReport } from '../envoy-report.ts'
+
+const BUSY_UPSTREAMS = 10
+/** Reports are spread over the interval in this many groups. */
+const TICKS = 100
+
+export class Reports {
+  sent = 0
+  /** While this is set, the connections stay open but carry nothing, so that small costs can be measured. */
+  isPaused = false
+  readonly #streams = new Map<FleetPod, GrpcStream>()
+  readonly #byService: readonly Buffer[]
+  readonly #timer: NodeJS.Timeout
+
+  /** @param count - the number of pods that report */
+  constructor(fleet: Fleet, services: number, count: number) {
+    this.#byService = numbers(services).map((service) =>
+      busyReport(numbers(BUSY_UPSTREAMS).map((at) => serviceName((service + at + 1) % services))),
+    )
+    let tick = 0
+    this.#timer = setInterval(() => {
+      if (this.isPaused) return
+      tick = (tick + 1) % TICKS
+      for (const [pod, stream] of this.#streams) if (!fleet.pods.has(pod)) stream.close()
+      for (const pod of [...fleet.pods].filter((_, at) => at < count && at % TICKS === tick)) this.#report(pod)
+    }, TRAFFIC_REPORT_INTERVAL_MS / TICKS)
+  }
+
+  get streams(): number {
+    return this.#streams.size
+  }
+
+  #report(pod: FleetPod): void {
+    const [{ envoy }, report, open] = [pod, this.#byService[pod.service], this.#streams.get(pod)]
+    if (envoy === undefined || report === undefined || open?.isBacklogged) return
+    this.sent++
+    if (open) return void open.send([report])
+    const stream: GrpcStream = new GrpcStream(envoy.options.target, STREAM_METRICS_METHOD_PATH, {
+      onConnect: () => stream.send([field(1, envoy.encodeNode()), report]),
+      onMessage: () => undefined,
+      onClose: () => this.#streams.delete(pod),
+    })
+    this.#streams.set(pod, stream)
+  }
+
+  stop(): void {
+    clearInterval(this.#timer)
+    for (const stream of this.#streams.values()) stream.close()
+  }
+}

@@ -1,0 +1,134 @@
+/**
+ * The steps that a fleet can go through once its Envoys are connected.
+ */
+import { setTimeout } from 'node:timers/promises'
+import { TRAFFIC_REPORT_INTERVAL_MS } from '#traffic'
+import { eventually } from '../../test/support/eventually.ts'
+import { type Fleet, type FleetPod, inParallel, numbers, serviceName } from '../../test/support/fleet/fleet.ts'
+import { median } from '../child.ts'
+import type { Figures, Meter } from './meter.ts'
+import { Reports } from './reports.ts'
+
+/** A Deployment replaces a quarter of its pods at a time; here, a tenth of all rolling pods are in each wave. */
+const ROLL_WAVES = 10
+const CURRENT = { timeoutMs: 240_000, pollMs: 100 }
+
+export interface Scenario {
+  readonly fleet: Fleet
+  readonly meter: Meter
+  readonly services: number
+  /** How often each small change is measured. */
+  readonly rounds: number
+  readonly rollingPods: number
+  readonly reportingPods: number
+  reports?: Reports
+}
+
+const simulatedPods = ({ pods }: Fleet): FleetPod[] => [...pods].filter(({ envoy }) => envoy)
+
+/** Returns the median cost of a change, and the mean number of recomputations. */
+async function costOf(scenario: Scenario, change: (round: number) => unknown): Promise<Figures> {
+  const { fleet, meter, rounds, reports } = scenario
+  if (reports) reports.isPaused = true
+  const before = await fleet.recomputations()
+  await meter.settle()
+  const pods = simulatedPods(fleet)
+  const [costsMs, affected]: [number[], number[]] = [[], []]
+  for (const round of numbers(rounds)) {
+    const [cpuMs, responses] = [meter.cpuMs, pods.map(({ envoy }) => envoy?.responses)]
+    await change(round)
+    await fleet.write()
+    await meter.settle()
+    costsMs.push(meter.cpuMs - cpuMs)
+    affected.push(pods.filter(({ envoy }, at) => envoy?.responses !== responses[at]).length)
+  }
+  const counts = Object.entries(await fleet.recomputations())
+    .map(([stage, count]) => [`recomputed.${stage}`, (count - (before[stage] ?? 0)) / rounds] as const)
+    .filter(([, count]) => count > 0)
+  if (reports) reports.isPaused = false
+  return { changeMs: median(costsMs), affectedProxies: median(affected), ...Object.fromEntries(counts) }
+}
+
+function unready(scenario: Scenario): Promise<Figures> {
+  const pods = simulatedPods(scenario.fleet)
+  return costOf(scenario, (round) => {
+    const pod = pods[round % pods.length]
+    if (pod) scenario.fleet.workloads.putPod(pod, round >= pods.length)
+  })
+}
+
+/** Adds a Service with one pod. Without allow-all, nobody may call it. */
+const service = (scenario: Scenario) =>
+  costOf(scenario, (round) => {
+    scenario.fleet.putService(scenario.services + round)
+    scenario.fleet.addPod(scenario.services + round)
+  })
+
+/** Adds a pod to an existing Service. */
+const pod = (scenario: Scenario) => costOf(scenario, (round) => scenario.fleet.addPod(round % scenario.services))
+
+/** Adds a pod that no Service selects. */
+const client = (scenario: Scenario) => costOf(scenario, (round) => scenario.fleet.addPod(20_000 + round))
+
+/** Writes the intentions of a service that does not exist. */
+const intention = (scenario: Scenario) =>
+  costOf(scenario, (round) => scenario.fleet.setIntentions(serviceName(30_000 + round), [serviceName(40_000)]))
+
+const login = (scenario: Scenario) =>
+  costOf(scenario, () =>
+    inParallel(simulatedPods(scenario.fleet).slice(0, 1), (each) => scenario.fleet.login({ ...each })),
+  )
+
+/** Starts the traffic reports, which continue during the later steps. */
+async function reports(scenario: Scenario): Promise<Figures> {
+  const started = new Reports(scenario.fleet, scenario.services, scenario.reportingPods)
+  scenario.reports = started
+  const expected = Math.min(scenario.reportingPods, simulatedPods(scenario.fleet).length)
+  await eventually('every Envoy has reported twice', () => started.sent >= 2 * expected, CURRENT)
+  const [cpuMs, sent] = [scenario.meter.cpuMs, started.sent]
+  await setTimeout(TRAFFIC_REPORT_INTERVAL_MS)
+  return { streams: started.streams, reportMs: (scenario.meter.cpuMs - cpuMs) / (started.sent - sent) }
+}
+
+/** Replaces pods in waves, as fast as the new pods' Envoys become ready. */
+async function roll({ fleet, rollingPods }: Scenario): Promise<Figures> {
+  const old = simulatedPods(fleet).slice(-rollingPods)
+  while (old.length > 0) {
+    const wave = old.splice(0, Math.ceil(rollingPods / ROLL_WAVES))
+    const added = wave.map((each) => fleet.addPod(each.service, false))
+    await fleet.write()
+    await fleet.connect(added)
+    for (const each of added) fleet.workloads.putPod(each, true)
+    for (const each of wave) fleet.workloads.putPod(each, false)
+    await fleet.write()
+    await inParallel(wave, (each) => fleet.deletePod(each))
+    await fleet.write()
+  }
+  return { rollingPods }
+}
+
+/** Runs right after the server has been killed and started again. */
+async function restart({ fleet }: Scenario): Promise<Figures> {
+  const startMs = performance.now()
+  const pods = simulatedPods(fleet)
+  await eventually('the server is up', () => fleet.datacenter.ready(), CURRENT)
+  await eventually('all Envoys are current', () => pods.every(({ envoy }) => envoy?.closeReason === ''), CURRENT)
+  let lastResponseMs = performance.now()
+  for (let responses = 0; performance.now() - lastResponseMs < 2_000; await setTimeout(CURRENT.pollMs)) {
+    if (fleet.totals.responses !== responses) lastResponseMs = performance.now()
+    responses = fleet.totals.responses
+  }
+  return { currentS: (lastResponseMs - startMs) / 1_000 }
+}
+
+export const STEPS: Readonly<Record<string, (scenario: Scenario) => Promise<Figures>>> = {
+  unready,
+  service,
+  pod,
+  client,
+  intention,
+  login,
+  reports,
+  roll,
+  restart,
+}

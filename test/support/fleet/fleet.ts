@@ -1,0 +1,241 @@
+/**
+ * A fleet: a real server process in the recommended set-up (ACLs, namespaces, transparent proxy, TLS), and pods that
+ * are registered as the controller does. Each pod logs in, and runs a simulated Envoy.
+ */
+import { randomUUID } from 'node:crypto'
+import { join } from 'node:path'
+import { createSecureContext } from 'node:tls'
+import { DEFAULTS_GENERATIONS } from '#base'
+import { AccessLogsConfig } from '#codec'
+import { findFreePorts } from '#local'
+import { buildBootstrap, linuxVersion } from '#xds'
+import { type WorkloadPod, Workloads } from '../../../src/kubernetes/testing/workloads-fixture.ts'
+import type { Datacenter } from '../datacenter.ts'
+import { eventually } from '../eventually.ts'
+import { TestBed } from '../federation.ts'
+import { POD_METHOD, POD_RULE, tokenReviewer } from '../pod-logins.ts'
+import { ResourcePool } from './resource-pool.ts'
+import { SimulatedEnvoy, XdsTotals } from './simulated-envoy.ts'
+
+const NAMESPACES = 20
+const PODS_PER_NODE = 50
+const CONCURRENCY = 32
+const READY = { timeoutMs: 120_000, pollMs: 20 }
+const NEWEST_DEFAULTS = DEFAULTS_GENERATIONS.at(-1) ?? ''
+
+export interface FleetOptions {
+  /** The `hanse` command of the server. */
+  readonly program?: string
+  /** The generation of defaults; by default the newest. Empty for release 0.2.0, which has no such setting. */
+  readonly defaults?: string
+  readonly settings?: Readonly<Record<string, unknown>>
+  readonly serverPrefix?: readonly string[]
+}
+
+export interface FleetPod extends WorkloadPod {
+  /** The number of the pod's Service. */
+  readonly service: number
+  readonly localAddress: string
+  token?: string
+  envoy?: SimulatedEnvoy
+}
+
+const addressOf = (prefix: string, number: number) => `${prefix}.${Math.floor(number / 250)}.${(number % 250) + 2}`
+const namespaceOf = (service: number) => `team${service % NAMESPACES}`
+const keyOf = (service: number) => `${namespaceOf(service)}/app${service}`
+/** Returns the name that a numbered Service has in the mesh. */
+export const serviceName = (service: number): string => keyOf(service).replace('/', '_')
+export const clusterIpOf = (service: number): string => addressOf('10.96', service)
+export const numbers = (count: number): number[] => Array.from({ length: count }, (_, at) => at)
+
+/** Works on several items at a time. */
+export async function inParallel<T>(items: Iterable<T>, work: (item: T) => Promise<unknown>): Promise<void> {
+  const queue = [...items].values()
+  await Promise.all(
+    numbers(CONCURRENCY).map(async () => {
+      for (const item of queue) await work(item)
+    }),
+  )
+}
+
+/** The node metadata that all injected Envoys have in common. */
+const NODE_METADATA = buildBootstrap({
+  proxyId: 'proxy',
+  service: 'service',
+  datacenter: 'dc1',
+  server: { at: { host: '127.0.0.1', port: 1 }, token: '' },
+  admin: { host: '127.0.0.1', port: 1 },
+  prometheus: { path: '/metrics' },
+  omitDeprecatedTags: false,
+  config: {},
+  accessLogs: AccessLogsConfig.of(),
+  environment: {},
+  linux: linuxVersion(),
+}).node?.metadata
+
+export class Fleet {
+  readonly bed = new TestBed()
+  readonly pods = new Set<FleetPod>()
+  readonly pool = new ResourcePool()
+  readonly totals = new XdsTotals()
+  readonly workloads: Workloads
+  datacenter!: Datacenter
+  reviewer!: Awaited<ReturnType<typeof tokenReviewer>>
+  grpcPort = 0
+  readonly #options: FleetOptions
+  readonly #secureContext = createSecureContext({ ca: this.bed.ca.certPem })
+  readonly #cleanups: (() => void)[] = []
+  #createdPods = 0
+
+  constructor(options: FleetOptions = {}) {
+    this.#options = { defaults: NEWEST_DEFAULTS, ...options }
+    this.workloads = new Workloads(this.#options.defaults ?? '')
+  }
+
+  /** Starts the server, with an empty catalog. */
+  async start(): Promise<void> {
+    const { defaults, program, serverPrefix, settings } = this.#options
+    const [http = 0, server = 0, serf_lan = 0, serf_wan = 0, grpc_tls = 0] = await findFreePorts(5)
+    const ports = { http, dns: -1, server, serf_lan, serf_wan, grpc_tls }
+    const file = (name: string) => join(this.bed.root, 'dc1', `${name}.pem`)
+    const token = randomUUID()
+    this.grpcPort = grpc_tls
+    this.datacenter = await this.bed.make({
+      name: 'dc1',
+      ports,
+      token,
+      serverProgram: program,
+      serverPrefix,
+      settings: {
+        ...(defaults && { defaults }),
+        connect: { enabled: true },
+        acl: { enabled: true, default_policy: 'deny', tokens: { initial_management: token } },
+        tls: {
+          defaults: { ca_file: file('ca'), cert_file: file('cert'), key_file: file('key'), verify_outgoing: true },
+          internal_rpc: { verify_incoming: true, verify_server_hostname: true },
+        },
+        telemetry: { prometheus_retention_time: '1h' },
+        ...settings,
+      },
+    })
+    this.datacenter.startServer()
+    this.reviewer = await tokenReviewer({ after: (cleanup) => void this.#cleanups.push(cleanup) })
+    await eventually('the auth method exists', () => this.put('/v1/acl/auth-method', this.reviewer.method), READY)
+    await this.put('/v1/acl/binding-rule', POD_RULE)
+  }
+
+  put(path: string, body: object): Promise<unknown> {
+    return this.datacenter.client.json('PUT', path, { body })
+  }
+
+  /** Replaces a destination's intentions. */
+  async setIntentions(Name: string, allowed: readonly string[], denied: readonly string[] = []): Promise<void> {
+    const Sources = [
+      ...allowed.map((source) => ({ Name: source, Action: 'allow' })),
+      ...denied.map((source) => ({ Name: source, Action: 'deny' })),
+    ]
+    if (Sources.length > 0) await this.put('/v1/config', { Kind: 'service-intentions', Name, Sources })
+    else await this.datacenter.client.expect('DELETE', `/v1/config/service-intentions/${Name}`)
+  }
+
+  /** Like all changes of Services and pods, this reaches the server with write(). */
+  putService(service: number, protocol = 'http'): void {
+    this.workloads.putService(keyOf(service), clusterIpOf(service), protocol)
+  }
+
+  deleteService(service: number): void {
+    this.workloads.deleteService(keyOf(service))
+  }
+
+  addPod(service: number, isReady = true): FleetPod {
+    const number = this.#createdPods++
+    const node = Math.floor(number / PODS_PER_NODE)
+    const pod = {
+      service,
+      namespace: namespaceOf(service),
+      account: `app${service}`,
+      name: `app${service}-7497b49d5-${String(number).padStart(5, '0')}`,
+      uid: randomUUID(),
+      node: `node-${node}`,
+      hostIP: addressOf('10.7', node),
+      ip: addressOf('10.8', number),
+      localAddress: addressOf('127.8', number),
+    }
+    this.pods.add(pod)
+    this.workloads.putPod(pod, isReady)
+    return pod
+  }
+
+  /** Stops a pod's Envoy, deletes its token, and deletes the pod. */
+  async deletePod(pod: FleetPod): Promise<void> {
+    pod.envoy?.stop()
+    this.pods.delete(pod)
+    this.workloads.deletePod(pod)
+    if (pod.token === undefined) return
+    const client = this.datacenter.as(pod.token)
+    await client.expect('POST', '/v1/acl/logout').finally(() => client.close())
+  }
+
+  write(): Promise<void> {
+    return this.workloads.write(this.datacenter.client)
+  }
+
+  /**
+   * Registers Services with their pods and intentions.
+   *
+   * @param upstreams - how many Services each may call, namely those with the next numbers; `all` allows `*` to `*`
+   */
+  async populate(services: number, pods: number, upstreams: number | 'all'): Promise<void> {
+    for (const service of numbers(services)) this.putService(service)
+    for (const pod of numbers(pods)) this.addPod(pod % services)
+    await this.write()
+    if (upstreams === 'all') return this.setIntentions('*', ['*'])
+    await inParallel(numbers(services), (service) => {
+      const callers = numbers(upstreams).map((at) => serviceName((service + services - at - 1) % services))
+      return this.setIntentions(serviceName(service), callers)
+    })
+  }
+
+  async login(pod: FleetPod): Promise<string> {
+    const Meta = { pod: `${pod.namespace}/${pod.name}`, uid: pod.uid }
+    const body = { AuthMethod: POD_METHOD, BearerToken: this.reviewer.issue(pod), Meta }
+    const { SecretID } = (await this.datacenter.client.json('POST', '/v1/acl/login', { body })) as { SecretID: string }
+    pod.token = SecretID
+    return SecretID
+  }
+
+  /** Starts an Envoy for a registered pod. The caller must stop it. */
+  startEnvoy(pod: FleetPod, token: string): SimulatedEnvoy {
+    const { pool, totals, grpcPort: port } = this
+    const node = { id: this.workloads.proxyIdOf(pod), metadata: { ...NODE_METADATA, node_name: `${pod.node}-virtual` } }
+    const metadata = { 'x-consul-token': token }
+    const target = { port, secureContext: this.#secureContext, localAddress: pod.localAddress, metadata }
+    return new SimulatedEnvoy({ node, target, pool, totals })
+  }
+
+  /** Logs registered pods in, starts their Envoys, and waits until those are ready. */
+  connect(pods: Iterable<FleetPod> = this.pods): Promise<void> {
+    return inParallel(pods, async (pod) => {
+      const envoy = this.startEnvoy(pod, pod.token ?? (await this.login(pod)))
+      pod.envoy = envoy
+      await eventually(`the Envoy of ${pod.name} is ready`, () => envoy.isReady, READY).catch((cause: unknown) => {
+        throw new Error(`${envoy.closeReason}\n${this.datacenter.server?.output.slice(-2_000)}`, { cause })
+      })
+    })
+  }
+
+  /** Returns the server's count of recomputations for each stage. */
+  async recomputations(): Promise<Readonly<Record<string, number>>> {
+    const { body } = await this.datacenter.client.expect('GET', '/v1/agent/metrics', {
+      query: { format: 'prometheus' },
+    })
+    const series = String(body).matchAll(/^\w*xds_recomputations\w*\{.*?stage="(.*?)".*\} (\S+)$/gm)
+    return Object.fromEntries([...series].map(([, stage, count]) => [stage, Number(count)]))
+  }
+
+  async stop(): Promise<void> {
+    for (const { envoy } of this.pods) envoy?.stop()
+    for (const cleanup of this.#cleanups) cleanup()
+    await this.bed.stop()
+  }
+}
