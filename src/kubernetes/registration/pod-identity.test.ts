@@ -135,6 +135,7 @@ test('a Service inherits only partly from one that lacks one of its target ports
     testService('a/shop-admin', ports(9090, 9091)),
     testService('a/shop-public', ports(8080)),
   )
+  cluster.sync()
   const partly = (id: string) =>
     cluster.published.get(id)?.[0]?.SharesPartlyWith?.filter((name) => name !== 'a_shop') ?? []
   assert.deepEqual([partly('a/shop-api'), partly('a/shop-public')], [['a_shop-admin', 'a_shop-public'], []])
