@@ -1,14 +1,17 @@
 /**
  * Runs one fleet through the named steps, and prints a line of JSON for each. bench/README.md describes the arguments.
  */
+import { spawnSync } from 'node:child_process'
 import { mkdirSync } from 'node:fs'
 import { join } from 'node:path'
 import { parseArgs } from 'node:util'
 import { releasedProgram } from '../../test/releases/released.ts'
 import { Fleet, inParallel } from '../../test/support/fleet/fleet.ts'
 import { KINDS } from '../../test/support/fleet/resource-pool.ts'
+import { HANSE } from '../../test/support/programs.ts'
 import { INSPECTED } from './inspector.ts'
 import { type Figures, Meter } from './meter.ts'
+import { RealPods, setUpNetwork } from './real-pods.ts'
 import { type Scenario, STEPS } from './steps.ts'
 
 const RELEASE_0_2_0 = '298de0fd'
@@ -24,6 +27,8 @@ const { values, positionals } = parseArgs({
     reporting: { type: 'string' },
     settings: { type: 'string', default: '{}' },
     released: { type: 'boolean' },
+    real: { type: 'boolean' },
+    isolated: { type: 'boolean' },
     list: { type: 'boolean' },
     profile: { type: 'string' },
     'heap-snapshot': { type: 'boolean' },
@@ -34,11 +39,18 @@ const steps = positionals.map((name) => {
   if (step === undefined) throw new Error(`unknown step "${name}"; available: ${Object.keys(STEPS).join(', ')}`)
   return { name, step }
 })
+if (values.real && !values.isolated) {
+  const command = [process.execPath, ...process.execArgv, ...process.argv.slice(1), '--isolated']
+  process.exit(spawnSync('unshare', ['--net', ...command], { stdio: 'inherit' }).status ?? 1)
+}
+if (values.real) setUpNetwork()
 if (values.profile) mkdirSync(values.profile, { recursive: true })
 
+const program = values.released ? releasedProgram(RELEASE_0_2_0) : HANSE
 const fleet = new Fleet({
-  ...(values.released && { program: releasedProgram(RELEASE_0_2_0), defaults: '' }),
-  settings: JSON.parse(values.settings),
+  program,
+  ...(values.released && { defaults: '' }),
+  settings: { ...(values.real && { client_addr: '0.0.0.0' }), ...JSON.parse(values.settings) },
   serverPrefix: values.profile ? INSPECTED : [],
 })
 const meter = new Meter(fleet, values.profile)
@@ -78,13 +90,18 @@ try {
     await meter.settle()
     return { clusters: [...fleet.pods][0]?.envoy?.resources('clusters').length ?? 0 }
   })
+  if (values.real) scenario.real = await RealPods.start(fleet, program)
   if (values.list) listResources()
   for (const { name, step } of steps) {
+    const startMs = Date.now()
     if (name === 'restart') {
       await meter.server.stop('SIGKILL')
       fleet.datacenter.startServer()
     }
-    await report(name, () => step(scenario))
+    await report(name, async () => ({
+      ...(await step(scenario)),
+      ...(name !== 'deny' && scenario.real?.callsSince(startMs)),
+    }))
   }
   if (values['heap-snapshot'])
     await (await meter.inspector())?.saveHeapSnapshot(join(values.profile ?? '', 'server.heapsnapshot'))

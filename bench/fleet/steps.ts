@@ -7,10 +7,12 @@ import { eventually } from '../../test/support/eventually.ts'
 import { type Fleet, type FleetPod, inParallel, numbers, serviceName } from '../../test/support/fleet/fleet.ts'
 import { median } from '../child.ts'
 import type { Figures, Meter } from './meter.ts'
+import type { RealPods } from './real-pods.ts'
 import { Reports } from './reports.ts'
 
-/** A Deployment replaces a quarter of its pods at a time; here, a tenth of all rolling pods are in each wave. */
-const ROLL_WAVES = 10
+/** A Deployment replaces a quarter of its pods at a time. */
+const ROLL_WAVES = 4
+const DENY_PAUSE_MS = 500
 const CURRENT = { timeoutMs: 240_000, pollMs: 100 }
 
 export interface Scenario {
@@ -22,6 +24,7 @@ export interface Scenario {
   readonly rollingPods: number
   readonly reportingPods: number
   reports?: Reports
+  real?: RealPods
 }
 
 const simulatedPods = ({ pods }: Fleet): FleetPod[] => [...pods].filter(({ envoy }) => envoy)
@@ -107,11 +110,31 @@ async function roll({ fleet, rollingPods }: Scenario): Promise<Figures> {
   return { rollingPods }
 }
 
+/** Denies and allows the real pods' calls again and again while other pods roll, and returns the slowest deny. */
+async function deny(scenario: Scenario): Promise<Figures> {
+  const { real } = scenario
+  if (real === undefined) throw new Error('the step "deny" needs --real')
+  const figures = { denies: 0, refusedS: 0, closedS: 0 }
+  let isRolling = true
+  const denyRepeatedly = async () => {
+    for (await setTimeout(DENY_PAUSE_MS); isRolling; await setTimeout(DENY_PAUSE_MS)) {
+      const { refusedMs, closedMs } = await real.deny()
+      figures.denies++
+      figures.refusedS = Math.max(figures.refusedS, refusedMs / 1_000)
+      figures.closedS = Math.max(figures.closedS, closedMs / 1_000)
+      await real.allow()
+    }
+  }
+  await Promise.all([roll(scenario).finally(() => (isRolling = false)), denyRepeatedly()])
+  if (figures.denies === 0) throw new Error('the rollout ended before the first deny; increase --rolling')
+  return figures
+}
+
 /** Runs right after the server has been killed and started again. */
 async function restart({ fleet }: Scenario): Promise<Figures> {
   const startMs = performance.now()
   const pods = simulatedPods(fleet)
-  await eventually('the server is up', () => fleet.datacenter.ready(), CURRENT)
+  await fleet.datacenter.ready()
   await eventually('all Envoys are current', () => pods.every(({ envoy }) => envoy?.closeReason === ''), CURRENT)
   let lastResponseMs = performance.now()
   for (let responses = 0; performance.now() - lastResponseMs < 2_000; await setTimeout(CURRENT.pollMs)) {
@@ -130,5 +153,6 @@ export const STEPS: Readonly<Record<string, (scenario: Scenario) => Promise<Figu
   login,
   reports,
   roll,
+  deny,
   restart,
 }

@@ -1,0 +1,131 @@
+/**
+ * Two real pods in the fleet, one of which calls the other's ClusterIP all the time. Each has a network namespace, the
+ * real init container with its redirection rules, and a real Envoy. The fleet must have a network namespace of its own.
+ */
+import { execFileSync } from 'node:child_process'
+import { chmodSync, copyFileSync, mkdirSync, writeFileSync } from 'node:fs'
+import { join } from 'node:path'
+import { fileURLToPath } from 'node:url'
+import { APPLICATION_PORT } from '../../src/kubernetes/testing/workloads-fixture.ts'
+import { ENVOY } from '../../test/support/envoy.ts'
+import { eventually } from '../../test/support/eventually.ts'
+import { clusterIpOf, type Fleet, type FleetPod, serviceName } from '../../test/support/fleet/fleet.ts'
+import { POD_METHOD } from '../../test/support/pod-logins.ts'
+import type { Program } from '../../test/support/programs.ts'
+
+const [CALLER, CALLEE] = [50_000, 50_001]
+const CALLEE_URL = `http://${clusterIpOf(CALLEE)}`
+/** The address at which pods reach the server. */
+const HOST = '10.9.0.1'
+const PROXY_UID = 5_995
+const APPLICATION = fileURLToPath(new URL('application.ts', import.meta.url))
+const WAIT = { timeoutMs: 240_000, pollMs: 100 }
+
+const shell = (script: string) => execFileSync('sh', ['-ec', script])
+
+/** Prepares the fleet's new network namespace. */
+export function setUpNetwork(): void {
+  shell(`ip link set lo up; ip address add ${HOST}/32 dev lo; echo 1 > /proc/sys/net/ipv4/ip_forward`)
+}
+
+/** Starts a registered pod, and returns its application. */
+async function startPod(fleet: Fleet, pod: FleetPod, hanse: string): Promise<Program> {
+  const { programs, root, ca } = fleet.bed
+  const application = programs.start(pod.name, [
+    'unshare',
+    '--net',
+    process.execPath,
+    APPLICATION,
+    `${APPLICATION_PORT}`,
+  ])
+  await application.says('listening')
+  const inside = ['nsenter', `--net=/proc/${application.pid}/ns/net`]
+  const link = `pod${pod.service}`
+  shell(`ip link add ${link} type veth peer name eth0 netns ${application.pid}
+    ip link set ${link} up; ip route add ${pod.ip} dev ${link} src ${HOST}
+    ${inside.join(' ')} sh -ec 'ip link set lo up; ip link set eth0 up
+      ip address add ${pod.ip}/32 dev eth0; ip route add default via ${HOST} dev eth0 onlink'`)
+  const folder = join(root, pod.name)
+  mkdirSync(folder)
+  writeFileSync(join(folder, 'token'), fleet.reviewer.issue(pod))
+  const flags = Object.entries({
+    pod: `${pod.namespace}/${pod.name}`,
+    'pod-uid': pod.uid,
+    node: pod.node,
+    namespaced: true,
+    folder,
+    'http-addr': `http://${HOST}:${fleet.datacenter.ports.http}`,
+    'grpc-addr': `https://${HOST}:${fleet.grpcPort}`,
+    method: POD_METHOD,
+    'bearer-token-file': join(folder, 'token'),
+    'proxy-uid': PROXY_UID,
+  }).map(([name, value]) => `-${name}=${value}`)
+  const env = { HANSE_CA_PEM: ca.certPem }
+  const init = programs.start('init container', [...inside, hanse, 'k8s', 'pod-init', ...flags], { env })
+  if ((await init.ended).code !== 0) throw new Error(`the init container failed:\n${init.output}`)
+  // Envoy's user may not be able to read the checkout.
+  copyFileSync(ENVOY, join(folder, 'envoy'))
+  chmodSync(root, 0o711)
+  execFileSync('chown', ['-R', `${PROXY_UID}`, folder])
+  const asProxy = ['setpriv', `--reuid=${PROXY_UID}`, `--regid=${PROXY_UID}`, '--clear-groups', '--pdeathsig=KILL']
+  const options = ['--concurrency', '1', '--disable-hot-restart', '--log-level', 'warning']
+  const envoy = [join(folder, 'envoy'), '-c', join(folder, 'envoy-bootstrap.json'), ...options]
+  programs.start('Envoy', [...inside, ...asProxy, ...envoy])
+  return application
+}
+
+export class RealPods {
+  readonly #fleet: Fleet
+  readonly #caller: Program
+
+  private constructor(fleet: Fleet, caller: Program) {
+    this.#fleet = fleet
+    this.#caller = caller
+  }
+
+  /** Returns once a call has succeeded. @param hanse - the command that the init containers run */
+  static async start(fleet: Fleet, hanse: string): Promise<RealPods> {
+    for (const service of [CALLER, CALLEE]) fleet.putService(service)
+    const [from, to] = [fleet.addPod(CALLER), fleet.addPod(CALLEE)]
+    await fleet.write()
+    const [caller] = await Promise.all([startPod(fleet, from, hanse), startPod(fleet, to, hanse)])
+    caller.write(`call ${CALLEE_URL}\n`)
+    const pods = new RealPods(fleet, caller)
+    await pods.allow()
+    return pods
+  }
+
+  /** Counts the calls since a wall-clock time. A closed stream counts as a failed call. */
+  callsSince(sinceMs: number): { readonly calls: number; readonly failedCalls: number } {
+    const failedCalls = this.timesOf('failed', sinceMs).length + this.timesOf('closed', sinceMs).length
+    return { calls: this.timesOf('succeeded', sinceMs).length + failedCalls, failedCalls }
+  }
+
+  /** Returns the wall-clock times of one kind of the caller's events. */
+  timesOf(event: 'succeeded' | 'failed' | 'opened' | 'closed', sinceMs: number): number[] {
+    const lines = this.#caller.output.matchAll(new RegExp(`^${event} (\\d+)\n`, 'gm'))
+    return [...lines].map(([, ms]) => Number(ms)).filter((ms) => ms >= sinceMs)
+  }
+
+  async #next(...event: Parameters<RealPods['timesOf']>): Promise<number> {
+    await eventually(`a call has ${event[0]}`, () => this.timesOf(...event).length > 0, WAIT)
+    return this.timesOf(...event)[0] ?? Number.NaN
+  }
+
+  /** Allows the calls, waits until they succeed, and opens a stream. */
+  async allow(): Promise<void> {
+    await this.#fleet.setIntentions(serviceName(CALLEE), [serviceName(CALLER)])
+    const sinceMs = await this.#next('succeeded', Date.now())
+    this.#caller.write(`hold ${CALLEE_URL}\n`)
+    await this.#next('opened', sinceMs)
+  }
+
+  /** Denies the calls. Returns the time from the start of that write until calls fail, and until the stream closes. */
+  async deny(): Promise<{ readonly refusedMs: number; readonly closedMs: number }> {
+    const startMs = Date.now()
+    await this.#fleet.setIntentions(serviceName(CALLEE), [], [serviceName(CALLER)])
+    const closedMs = (await this.#next('closed', startMs)) - startMs
+    const lastSuccessMs = this.timesOf('succeeded', startMs).at(-1) ?? startMs
+    return { refusedMs: (await this.#next('failed', lastSuccessMs)) - startMs, closedMs }
+  }
+}
