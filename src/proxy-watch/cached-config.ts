@@ -60,7 +60,7 @@ export class CachedProxyConfig {
   #terminatingGateway: TerminatingGatewayWatch | undefined
   #proxy: AuthorizedProxy | undefined
   readonly #building = new AsyncMemo<ProxyConfigSnapshot>()
-  readonly #waiting = new Set<() => void>()
+  readonly #waiting = new Set<WatchOwner['onChange']>()
 
   /** @param owner - the token whose permissions determine which instances the proxy sees */
   constructor(
@@ -70,7 +70,10 @@ export class CachedProxyConfig {
     owner: Omit<WatchOwner, 'onChange'>,
     callers: CallerDetail,
   ) {
-    this.#factory = new WatchFactory(here, dependencies, shared, { ...owner, onChange: () => this.#invalidate() })
+    this.#factory = new WatchFactory(here, dependencies, shared, {
+      ...owner,
+      onChange: (isUrgent) => this.#invalidate(isUrgent),
+    })
     this.#issuers = this.#factory.stateWatch()
     this.#renamed = this.#factory.renamedCallers()
     if (callers !== 'none') this.#callers = this.#factory.knownCallers(callers === 'names')
@@ -92,10 +95,9 @@ export class CachedProxyConfig {
    *
    * @returns a function that unsubscribes
    */
-  onChange(callback: () => void): () => void {
-    const each = () => callback()
-    this.#waiting.add(each)
-    return () => this.#waiting.delete(each)
+  onChange(callback: WatchOwner['onChange']): () => void {
+    this.#waiting.add(callback)
+    return () => this.#waiting.delete(callback)
   }
 
   /** Stops all watches. */
@@ -106,9 +108,9 @@ export class CachedProxyConfig {
     this.#callers?.end()
   }
 
-  #invalidate(): void {
+  #invalidate(isUrgent: boolean | undefined): void {
     this.#building.invalidate()
-    for (const callback of this.#waiting) callback()
+    for (const callback of this.#waiting) callback(isUrgent)
   }
 
   async #build(proxy: AuthorizedProxy): Promise<ProxyConfigSnapshot> {

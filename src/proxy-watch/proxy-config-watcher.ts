@@ -2,30 +2,24 @@
  * Serves proxy configs: authorization, blocking queries and caching.
  *
  * A sidecar's config contains its service's private key. The token is checked against the same registration that the
- * config is built from, both before each build and before the config is returned. The token is checked in the same way
+ * config is built from, before the first build and each time a config is returned. The token is checked in the same way
  * for each registration in the sidecar's `additional_proxy_ids`. Configs stay cached for a while after a request,
  * because a proxy sends its next request as soon as it has a response.
  */
-import { sleep, type Timer, waitForAbort } from '#base'
+import { type Timer, waitForAbort } from '#base'
 import { Node, NodeService } from '#codec'
 import { type AclPermissions, requireServiceWrite } from '#endpoints'
 import { additionalProxyIds, meshError, type ProxyConfig } from '#mesh'
 import type { ServiceInstance, StateReadResult } from '#state'
-import {
-  authorizeAdditionalProxies,
-  isSameProxy,
-  type RegisteredProxy,
-  withAdditionalProxies,
-} from './additional-proxies.ts'
+import { authorizeAdditionalProxies, type RegisteredProxy, withAdditionalProxies } from './additional-proxies.ts'
 import { CachedProxyConfig, type CallerDetail, type ProxyConfigSnapshot } from './cached-config.ts'
 import type { ProxyWatchDependencies, ProxyWatchServer } from './dependencies.ts'
 import { ProxyKeyAuditor } from './key-audit.ts'
+import { PendingChanges, RebuildScheduler } from './rebuild-scheduler.ts'
 import { type ProxySubscriber, ProxySubscribers } from './subscribers.ts'
 import { ProxyTrustLedger, type TrustLedgerSession } from './trust-ledger.ts'
 import { createWatchPools, type WatchOwner } from './watch-factory.ts'
 
-/** Debounce interval: changes that arrive together cause one rebuild. */
-const DEBOUNCE_MS = 10
 /** How long a cached config is kept up to date after its last request has finished. */
 const IDLE_TTL_MS = 30_000
 /** How long a built-in proxy's first config request waits for endpoints that have not been fetched yet. */
@@ -51,6 +45,8 @@ export interface ProxyConfigClient {
   readonly isEnvoy?: boolean
   /** Whether the config must list its `KnownCallers`. */
   readonly hasLanes?: boolean
+  /** Called after each authorization, before the config is built. It may throw to refuse the proxy. */
+  readonly admit?: ((proxy: ServiceInstance) => void) | undefined
 }
 
 /** Options of a blocking query for a proxy config. */
@@ -86,12 +82,14 @@ export class ProxyConfigWatcher {
   readonly #idle = new Map<CacheEntry, Timer>()
   readonly #subscribers: ProxySubscribers
   readonly #pools = createWatchPools()
+  readonly #scheduler: RebuildScheduler
   readonly trust: ProxyTrustLedger
 
   constructor(here: ProxyWatchServer, dependencies: ProxyWatchDependencies) {
     this.#here = here
     this.#dependencies = dependencies
     this.#subscribers = new ProxySubscribers(dependencies.clock)
+    this.#scheduler = new RebuildScheduler(dependencies.clock)
     this.trust = new ProxyTrustLedger(dependencies.clock)
   }
 
@@ -135,48 +133,67 @@ export class ProxyConfigWatcher {
    * Yields a proxy's config immediately and again after each change or timeout, until the signal aborts. The token is
    * checked again each time, even if the config is unchanged.
    *
-   * @param waitMs - returns how long to wait for the next change
+   * @param waitMs - returns the time until the next timeout
    * @throws the same errors as get()
    */
   async *follow(
     name: ProxyRef,
-    { signal, token, remoteAddress, isEnvoy, hasLanes }: ProxyConfigClient,
+    { signal, token, remoteAddress, isEnvoy, hasLanes, admit }: ProxyConfigClient,
     waitMs: () => number,
   ): AsyncGenerator<ProxyConfigSnapshot, void> {
     const { clock, endpoints } = this.#dependencies
     const auditor = endpoints.audit && new ProxyKeyAuditor(endpoints, name, { token, remoteAddress, isEnvoy })
+    const changes = new PendingChanges(this.#scheduler)
+    // The watches below outlive a rebuild. They are set up again only if the registration or the token has changed.
+    let isCurrent: boolean
+    const restart = (isUrgent: boolean) => {
+      isCurrent = false
+      changes.add(isUrgent)
+    }
+    const restartUrgently = () => restart(true)
     for (;;) {
-      const changed = Promise.withResolvers<void>()
-      const onChange = () => changed.resolve()
+      isCurrent = true
       const { value: registered, watch } = this.#find(name)
       const rights = await this.#authorizeCurrent(name, registered, token, auditor)
       if (!rights) continue
+      admit?.(registered)
       const proxy = authorizeAdditionalProxies(registered, rights)
       const callers = !hasLanes ? 'none' : rights.allows.serviceReadAll() ? 'names' : 'datacenters'
       const entry = this.#acquire(name, token, rights, callers)
-      const ends = [watch.onFire(onChange), entry.proxyConfig.onChange(onChange), () => this.#release(entry)]
+      const ends = [
+        watch.onFire(restartUrgently),
+        endpoints.onPermissionsChange(token, restartUrgently),
+        entry.proxyConfig.onChange(changes.add),
+      ]
+      signal.addEventListener('abort', restartUrgently, { once: true })
+      let timer: Timer | undefined
+      let endPresence: (() => void) | undefined
+      let untrack: (() => void) | undefined
       try {
-        const snapshot = await entry.proxyConfig.get(proxy)
-        // Check the token again: its permissions may have changed while the build waited for the certificate and the
-        // upstreams.
-        const rightsNow = await this.#authorizeCurrent(name, registered, token, auditor)
-        if (!rightsNow || !isSameProxy(proxy, authorizeAdditionalProxies(registered, rightsNow))) continue
-        ends.push(endpoints.onPermissionsChange(token, onChange), this.#reportPresence(proxy))
-        auditor?.granted(rightsNow, snapshot.proxyConfig)
-        yield snapshot
-        if (signal.aborted) return
-        ends.push(this.#subscribers.track(proxy.service.ID, proxy.node.Node, snapshot.proxyConfig, isEnvoy))
-        const timer = clock.after(waitMs(), onChange)
-        signal.addEventListener('abort', onChange, { once: true })
-        ends.push(
-          () => timer.cancel(),
-          () => signal.removeEventListener('abort', onChange),
-        )
-        await changed.promise
+        while (isCurrent) {
+          const snapshot = await entry.proxyConfig.get(proxy)
+          // Check the token again: its permissions may have changed while the build waited for the certificate and the
+          // upstreams.
+          const rightsNow = await this.#authorizeCurrent(name, registered, token, auditor)
+          if (rightsNow?.key !== rights.key) break
+          endPresence ??= this.#reportPresence(proxy)
+          auditor?.granted(rightsNow, snapshot.proxyConfig)
+          yield snapshot
+          if (signal.aborted) return
+          const untrackPrevious = untrack
+          untrack = this.#subscribers.track(proxy.service.ID, proxy.node.Node, snapshot.proxyConfig, isEnvoy)
+          untrackPrevious?.()
+          timer ??= clock.after(waitMs(), () => restart(false))
+          await changes.next()
+          // An aborted blocking query still gets a response, but a closed stream does not.
+          if (isEnvoy && signal.aborted) return
+        }
       } finally {
-        for (const end of ends) end()
+        timer?.cancel()
+        signal.removeEventListener('abort', restartUrgently)
+        for (const end of [...ends, endPresence, untrack]) end?.()
+        this.#release(entry)
       }
-      await sleep(clock, DEBOUNCE_MS)
     }
   }
 
