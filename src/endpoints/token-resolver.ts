@@ -44,7 +44,9 @@ import { AclPermissions, ALL_PERMISSIONS } from './permissions.ts'
 import { isTokenNotFound, type PrimaryVerifier } from './primary-verifier.ts'
 
 /** Maximum cached tokens. The least recently used is evicted. */
-export const MAX_CACHED_TOKENS = 8192
+export const MAX_CACHED_TOKENS = 32_768
+/** The number of resolutions between two sweeps of the cache. */
+const SWEEP_INTERVAL = 1_024
 /** Limits on running and queued lookups of unknown tokens in the primary. Further lookups are rejected. */
 export const UNKNOWN_TOKEN_LOOKUP_LIMITS: SemaphoreLimits = { running: 256, waiting: 8192 }
 /**
@@ -106,6 +108,7 @@ export class TokenResolver {
   readonly #known = new FairSemaphore(KNOWN_TOKEN_LOOKUP_LIMITS, tooManyLookupsError)
   readonly #unknown = new FairSemaphore(UNKNOWN_TOKEN_LOOKUP_LIMITS, tooManyLookupsError)
   #lastKey = 0
+  #resolutions = 0
   #isDown = false
   #probe: Promise<boolean> | undefined
 
@@ -361,8 +364,18 @@ export class TokenResolver {
       token.ExpirationTime === null ? Number.POSITIVE_INFINITY : Date.parse(token.ExpirationTime),
       parseTokenAssertion(secret)?.expiresWallMs ?? Number.POSITIVE_INFINITY,
     )
+    if (++this.#resolutions % SWEEP_INTERVAL === 0) this.#sweep()
     this.#resolved.set(secret, { ...lifetime, permissions, expiresWallMs })
     return permissions
+  }
+
+  /** Drops the invalid entries of stored tokens. The tokens of deleted pods would otherwise fill the cache. */
+  #sweep(): void {
+    const wallMs = this.#options.clock.wallMs()
+    for (const [secret, { watch, refreshAtMs, expiresWallMs }] of this.#resolved) {
+      const isFromTables = refreshAtMs === Number.POSITIVE_INFINITY
+      if (isFromTables && (watch.fired || wallMs >= expiresWallMs)) this.#resolved.delete(secret)
+    }
   }
 
   #permissions(
