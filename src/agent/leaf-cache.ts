@@ -15,12 +15,14 @@ import {
   HanseError,
   type Logger,
   MINUTE_MS,
+  PerTickTaskLimiter,
   type Random,
   type Timer,
 } from '#base'
 import {
   applyLeafManagerInput,
   buildServiceSpiffeId,
+  type CADriver,
   caError,
   formatSpiffeId,
   type LeafManagerInput,
@@ -41,6 +43,8 @@ import type { State } from '#state'
 const EVICT_AFTER_MS = DAY_MS
 const MAX_TICK_MS = 60_000
 const MIN_TICK_MS = 100
+/** Each signature blocks the thread for a few milliseconds. */
+const SIGNATURES_PER_TICK = 2
 /**
  * How long a request for a new leaf waits while the CA is unavailable. This equals the time that RPCs wait for a
  * leader.
@@ -82,6 +86,7 @@ export interface LeafQueryOptions {
 
 export interface LeafCacheDependencies {
   readonly endpoints: RpcEndpoints
+  readonly ca?: Pick<CADriver, 'sign'> | undefined
   readonly state: State
   readonly clock: Clock
   readonly random: Random
@@ -119,6 +124,7 @@ export class LeafCache {
   #rootlessSinceMs: number | undefined
   /** Requests waiting for the CA roots. */
   readonly #rootless = new Set<() => void>()
+  readonly #signatures = new PerTickTaskLimiter(SIGNATURES_PER_TICK)
   #manager = newLeafManagerState()
   #timer: Timer | undefined
   #cancelWatch: () => void = () => {}
@@ -304,13 +310,18 @@ export class LeafCache {
   }
 
   async #issue(uri: string): Promise<void> {
-    const { endpoints, log } = this.#dependencies
+    const { endpoints, ca, log } = this.#dependencies
     const wanted = this.#wanted.get(uri)
     try {
       const key = await makeKey()
+      await this.#signatures.wait(wanted?.client ?? uri)
       const CSR = createCertificateRequest({ key, uris: [uri], ...wanted?.names })
       const request = CASignRequest.of({ CSR, Datacenter: this.#datacenter })
-      const certificate = await endpoints.call(connectCa.sign, request, { internal: true })
+      // After a restart, no proxy gets its intentions before it has a leaf. The cache's size bounds these signatures.
+      const isFirstOfProxy = wanted?.client === uri && wanted.index === 0
+      const certificate = await (ca && isFirstOfProxy
+        ? ca.sign(CSR, { isExempt: true })
+        : endpoints.call(connectCa.sign, request, { internal: true }))
       this.#step({ kind: 'issued', uri, certificate, keyPem: privateKeyToPem(key) })
     } catch (error) {
       if (wanted) wanted.error = error instanceof HanseError ? error : caError('CA_NOT_READY', {}, error)

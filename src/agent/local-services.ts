@@ -82,10 +82,10 @@ function makeRegisteredServices(
 function makeLeafCache(
   { config }: ServerCoreOptions,
   { clock, random, logSink }: ServerCoreDependencies,
-  { endpoints, state }: ServerCore,
+  { endpoints, state, ca }: ServerCore,
 ): LeafCache | undefined {
   if (!config.connect.enabled) return undefined
-  return new LeafCache(config.datacenter, { endpoints, state, clock, random, log: logSink.logger('agent.leaf') })
+  return new LeafCache(config.datacenter, { endpoints, ca, state, clock, random, log: logSink.logger('agent.leaf') })
 }
 
 function makeProxyConfigWatcher(

@@ -365,16 +365,17 @@ export function errorReplyEffect(requestId: number, error: unknown): CAEffect {
   throw error
 }
 
-/** Signs a leaf for this datacenter, or replies with an error. */
+/** Signs a leaf for this datacenter, or replies with an error. @param isExempt - whether to bypass the rate limit */
 export function signLeaf<S extends CommonCAState>(
   state: S,
   requestId: number,
   csr: string,
   nowMs: number,
+  isExempt = false,
 ): CAStepResult<S> {
   const { datacenter } = state
   const authority = leafAuthorityOf(state, nowMs)
-  const { limit, allowed } = takeRateLimitToken(state.limit, nowMs)
+  const { limit, allowed } = isExempt ? { limit: state.limit, allowed: true } : takeRateLimitToken(state.limit, nowMs)
   const limited = { ...state, limit }
   try {
     if (!authority || authority.signer.notAfterMs <= nowMs) throw caError('CA_NOT_READY', {})

@@ -87,7 +87,7 @@ export interface CADriverDependencies extends RetryDependencies {
 }
 
 type Request =
-  | { kind: 'sign-leaf'; csr: string }
+  | { kind: 'sign-leaf'; csr: string; isExempt: boolean }
   | { kind: 'sign-intermediate'; csr: string; caller: IntermediateCertRequester | undefined }
   | { kind: 'configure'; configuration: CAConfiguration }
 type Input = PrimaryCAInput | SecondaryCAInput
@@ -190,9 +190,12 @@ export class CADriver {
     return this.#ca
   }
 
-  /** Signs a leaf for this datacenter. The calling code must have authorized the client for the CSR's identity. */
-  async sign(csr: string): Promise<IssuedCert> {
-    const result = await this.#request({ kind: 'sign-leaf', csr })
+  /**
+   * Signs a leaf for this datacenter. The calling code must have authorized the client for the CSR's identity.
+   * @param options.isExempt - whether to bypass `CSRMaxPerSecond`
+   */
+  async sign(csr: string, { isExempt = false } = {}): Promise<IssuedCert> {
+    const result = await this.#request({ kind: 'sign-leaf', csr, isExempt })
     if (typeof result !== 'object') throw caError('CA_NOT_READY', {})
     return result
   }

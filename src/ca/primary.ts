@@ -104,7 +104,7 @@ export type PrimaryCAInput =
   | { readonly kind: 'key'; readonly key: KeyObject }
   | { readonly kind: 'key-failed'; readonly reason: string }
   | { readonly kind: 'configure'; readonly requestId: number; readonly configuration: CAConfiguration }
-  | { readonly kind: 'sign-leaf'; readonly requestId: number; readonly csr: string }
+  | { readonly kind: 'sign-leaf'; readonly requestId: number; readonly csr: string; readonly isExempt?: boolean }
   | {
       readonly kind: 'sign-intermediate'
       readonly requestId: number
@@ -176,7 +176,7 @@ const on: On = {
       return { state, effects: [errorReplyEffect(requestId, error)] }
     }
   },
-  'sign-leaf': (state, { requestId, csr }, { nowMs }) => signLeaf(state, requestId, csr, nowMs),
+  'sign-leaf': (state, { requestId, csr, isExempt }, { nowMs }) => signLeaf(state, requestId, csr, nowMs, isExempt),
   'sign-intermediate': (state, request, context) => {
     try {
       return signIntermediate(state, request, context)

@@ -117,7 +117,7 @@ export type SecondaryCAInput =
   /** The primary rejected the request or was unreachable. */
   | { readonly kind: 'intermediate-refused'; readonly reason: string }
   | { readonly kind: 'configure'; readonly requestId: number; readonly configuration: CAConfiguration }
-  | { readonly kind: 'sign-leaf'; readonly requestId: number; readonly csr: string }
+  | { readonly kind: 'sign-leaf'; readonly requestId: number; readonly csr: string; readonly isExempt?: boolean }
   | { readonly kind: 'sign-intermediate'; readonly requestId: number; readonly csr: string }
   /** Runs scheduled work. Sent at `nextSecondaryCATickMs()`, and harmless at any other time. */
   | { readonly kind: 'tick' }
@@ -174,7 +174,7 @@ const on: On = {
       return { state, effects: [errorReplyEffect(requestId, error)] }
     }
   },
-  'sign-leaf': (state, { requestId, csr }, { nowMs }) => signLeaf(state, requestId, csr, nowMs),
+  'sign-leaf': (state, { requestId, csr, isExempt }, { nowMs }) => signLeaf(state, requestId, csr, nowMs, isExempt),
   'sign-intermediate': (state, { requestId }) => ({
     state,
     effects: [errorReplyEffect(requestId, caError('CA_NOT_PRIMARY', {}))],

@@ -3,6 +3,7 @@
  * local services) on top of the core.
  */
 import { errorMessageOf, type Logger } from '#base'
+import type { CADriver } from '#ca'
 import { type RpcEndpoints, withPrimaryDatacenterGetter } from '#endpoints'
 import {
   Federation,
@@ -48,6 +49,8 @@ export interface ServerCore {
   readonly federation: Federation
   readonly primary: ServerCoreOptions['primary']
   readonly endpoints: RpcEndpoints
+  /** Undefined if the service mesh (`connect`) is disabled. */
+  readonly ca: CADriver | undefined
   readonly tokens: AgentTokens
   readonly leadership: Leadership
   readonly servers: DatacenterServers
