@@ -93,4 +93,20 @@ test('the suggested intentions allow the observed calls after the switch to defa
     assert.equal((await hanse(`intention check ${call}`)).stdout, 'Denied\n')
   const after = JSON.parse((await succeed('intention suggest -format=json')).stdout)
   assert.deepEqual([after.Entries, after.Warnings], [[], []])
+
+  await context.test("a namespace's suggestions keep the local denies beside the replicated allows", async () => {
+    const local = { Kind: 'service-intentions', Name: 'shop_api', Sources: [{ Name: 'spy', Action: 'deny' }] }
+    const { status } = await fetch(`http://${agent.ports.http[0]}/v1/internal/local-intentions`, {
+      method: 'PUT',
+      headers: { 'X-Consul-Token': ROOT },
+      body: JSON.stringify(local),
+    })
+    assert.equal(status, 200)
+    await succeed('intention create * *')
+    report('cart', { Peer: 'shop_api', Requests: 1 })
+    await eventually('the new edge is shown', async () => /^cart /m.test(await edges()))
+    const { stdout, both } = await hanse('intention suggest -namespace=shop -format=entries')
+    for (const source of [/"cart","Action":"allow"/, /"old","Action":"allow"/, /"spy","Action":"deny"/])
+      assert.match(stdout, source, both)
+  })
 })
