@@ -225,6 +225,21 @@ test('the same resources in two clusters', { timeout: 120_000 }, async (context)
     assert.match(await apply('dc1', allowing('shop')), /"True"/)
   })
 
+  await context.test('a revoked cluster can delete the resource whose denies remain in the primary', async () => {
+    await grant('team_')
+    const spec = withSources({ name: 'shop', action: 'allow' }, { name: 'cart', action: 'deny' })
+    for (const cluster of ['dc1', 'dc2'] as const) await apply(cluster, spec)
+    await remove('dc1')
+    await grant()
+    await apply('dc1', undefined)
+    const path = '/apis/consul.hashicorp.com/v1alpha1/namespaces/team/serviceintentions/stock-dc2'
+    kube.objects.delete(path)
+    await remove('dc2')
+    assert.match(JSON.stringify(kube.objects.get(path)), /"finalizers":\[\]/)
+    assert.deepEqual(await storedSources(), ['team_cart deny'])
+    assert.match(await apply('dc1', allowing('shop')), /"True"/)
+  })
+
   await context.test('a grant that is based on outdated prefixes is rejected', async () => {
     await grant('team_')
     const body = { Datacenter: 'dc2', ConfigWritePrefixes: ['other_'], PreviousPrefixes: [] }
