@@ -28,6 +28,7 @@ import {
   unframeGrpcMessage,
 } from './grpc-messages.ts'
 import { GRPC_STATUS, GrpcError, type GrpcStatus } from './grpc-status.ts'
+import { writeGrpcParts } from './grpc-writer.ts'
 import type { RpcRemoteAddress } from './rpc-server.ts'
 
 export { GRPC_STATUS, GrpcError, type GrpcStatus }
@@ -56,6 +57,12 @@ export interface GrpcCall {
    * lowered in proportion, so the total that the server may have to buffer stays about the same.
    */
   widenWindow?(): void
+  /**
+   * Sends one response to a streamed request, as an alternative to yielding it. The parts are not copied, and must not
+   * change. Wait for the result before sending another response.
+   * @returns false if the call has ended
+   */
+  sendParts?(parts: readonly Uint8Array[]): Promise<boolean>
   /** Returns a request metadata value, such as the token, or an empty string if absent. */
   metadata(name: string): string
   /** Aborted when the client cancels or disconnects. */
@@ -208,6 +215,7 @@ class GrpcConnection {
           : only(message),
         forEachMessage: (handle) =>
           forEachGrpcMessage(stream, received, this.#limits.streamedBytes, (bytes) => check?.(bytes), handle),
+        sendParts: (parts) => writeGrpcParts(stream, parts, this.#clock),
         onMessageLength: (given) => {
           check = given
         },
