@@ -7,6 +7,8 @@
  * cluster is warming, which can take minutes, so every wait has a timeout. The timeout is short for resources that
  * enforce intentions.
  *
+ * Each step costs in proportion to what has changed: it examines only a subscription's unsettled names.
+ *
  * Source: docs/protocol/xds.md §3, §8.
  */
 
@@ -17,8 +19,9 @@ import { CHILD_RESOURCE_KIND } from './encoder.ts'
 import { FAIL_CLOSED_POLICY } from './fallback-policy.ts'
 import { NackFallbacks } from './fallbacks.ts'
 import type { NackIsolationProbe, ResourceCodec } from './isolation.ts'
+import { childrenToResend } from './resent-children.ts'
 import { isListenerOrRouteKind, VALIDATION_PROBE_LISTENER_NAME } from './resource-parts.ts'
-import { Subscription, TRAFFIC_KINDS } from './subscription.ts'
+import { type InFlightResponse, Subscription, TRAFFIC_KINDS } from './subscription.ts'
 import type { DeltaRequest, DeltaResponse, EncodedResource, EncodedResources, Nack } from './types.ts'
 
 const SEND_ORDER: readonly ResourceKind[] = ['secrets', 'clusters', 'endpoints', ...TRAFFIC_KINDS]
@@ -41,6 +44,11 @@ const MAX_CDS_IN_FLIGHT = 128
  * updates.
  */
 const MAX_LDS_RDS_IN_FLIGHT = 4
+/**
+ * The size above which a CDS or LDS response can be deferred. Other types never are: Envoy requests them while it warms
+ * a resource, and would time out.
+ */
+export const LARGE_RESPONSE_BYTES = 64 * 1024
 
 /**
  * Picks the secrets for the next response: first all inline secrets, then one file-based secret per response. Envoy
@@ -49,6 +57,16 @@ const MAX_LDS_RDS_IN_FLIGHT = 4
 function nextSecrets(unsent: readonly EncodedResource[]): readonly EncodedResource[] {
   const inline = unsent.filter(({ readsFiles }) => !readsFiles)
   return inline.length > 0 ? inline : unsent.slice(0, 1)
+}
+
+/** Returns the clusters that are referenced by resources that enforce intentions, with the members of aggregates. */
+function clustersOfIntentions(all: EncodedResources): ReadonlySet<string> {
+  const enforcing = TRAFFIC_KINDS.flatMap((kind) => [...all[kind].values()].filter(({ enforces }) => enforces))
+  const configs = enforcing.flatMap(({ extensionConfigs = [] }) => extensionConfigs)
+  const users = [...enforcing, ...configs.flatMap((name) => all.extensionConfigs.get(name) ?? [])]
+  const names = new Set(users.flatMap(({ clusters }) => clusters))
+  for (const name of names) for (const member of all.clusters.get(name)?.clusters ?? []) names.add(member)
+  return names
 }
 
 /** The state of one stream. */
@@ -65,6 +83,10 @@ export class DeltaStream {
   /** Whether the last call of next() held back a response that could not be sent yet. */
   #isHolding = false
   #holdsIntentions = false
+  #mayBeLarge = true
+  #defersClusters = false
+  /** The size of the large responses that the last call of next() has deferred. */
+  deferredBytes = 0
   #intentionsHeldSinceMs: number | undefined
   /** When the wait for each pending EDS resource began, by resource name. */
   readonly #pendingSinceMs = new Map<string, number>()
@@ -81,22 +103,31 @@ export class DeltaStream {
     policy = FAIL_CLOSED_POLICY,
     codec?: ResourceCodec,
   ): void {
-    for (const kind of ['clusters', 'endpoints'] as const) this.#retainRemovedResources(kind, resources, policy.pending)
+    for (const [kind, subscription] of this.#subscriptions) {
+      const changed = subscription.rebase(resources[kind])
+      if (kind === 'clusters' || kind === 'endpoints') this.#retainRemoved(kind, changed, resources, policy.pending)
+    }
     for (const name of this.#pendingSinceMs.keys()) if (!policy.pending.has(name)) this.#pendingSinceMs.delete(name)
     this.#resources = resources
     this.#policy = policy
     this.#fallbacks.update({ resources, substitutes, policy, codec }, this.#subscriptions)
   }
 
-  #retainRemovedResources(kind: ResourceKind, resources: EncodedResources, pending: ReadonlySet<string>): void {
+  #retainRemoved(
+    kind: ResourceKind,
+    changed: readonly string[],
+    resources: EncodedResources,
+    pending: ReadonlySet<string>,
+  ): void {
     const subscription = this.#subscriptions.get(kind)
     const before = this.#resources?.[kind]
-    if (!subscription || !before || (before === resources[kind] && pending === this.#policy.pending)) return
+    if (!subscription || !before || (changed.length === 0 && pending === this.#policy.pending)) return
     const { leaving, known, names } = subscription
     const isThere = (name: string) => resources[kind].has(name) && !pending.has(name)
     for (const name of leaving.keys()) if (isThere(name)) leaving.delete(name)
-    for (const [name, resource] of before) {
-      if (isThere(name) || this.#policy.pending.has(name)) continue
+    for (const name of pending === this.#policy.pending ? changed : [...changed, ...pending]) {
+      const resource = before.get(name)
+      if (!resource || isThere(name) || this.#policy.pending.has(name)) continue
       if (known.has(name) || names.has(name)) leaving.set(name, resource)
     }
   }
@@ -119,7 +150,7 @@ export class DeltaStream {
 
   /** A snapshot of each listener's last accepted version with a chain history. */
   get listenerVersions(): ReadonlyMap<string, string> {
-    return new Map(this.#subscriptions.get('listeners')?.histories)
+    return this.#subscriptions.get('listeners')?.histories ?? new Map()
   }
 
   /** Memory used by the resource names and versions that the client sent. */
@@ -145,7 +176,8 @@ export class DeltaStream {
     const known = this.#subscriptions.get(kind)
     const subscription = known ?? new Subscription(request)
     this.#subscriptions.set(kind, subscription)
-    subscription.subscribe(request, !known)
+    if (known) subscription.subscribe(request)
+    else if (this.#resources) subscription.rebase(this.#resources[kind])
     const { response, trial } = subscription.settled(responseNonce) ?? {}
     if (!response) return undefined
     if (trial) {
@@ -169,8 +201,12 @@ export class DeltaStream {
     return this.#fallbacks.takeFaults()
   }
 
-  /** Returns the responses that may be sent now, and records them as sent. */
-  next(nowMs = 0): DeltaResponse[] {
+  /**
+   * Returns the responses that may be sent now, and records them as sent.
+   *
+   * @param mayBeLarge - if false, a large CDS or LDS response is reduced to the resources that intentions need
+   */
+  next(nowMs = 0, mayBeLarge = true): DeltaResponse[] {
     const resources = this.#resources
     if (!resources) return []
     this.#nowMs = nowMs
@@ -178,19 +214,36 @@ export class DeltaStream {
     this.#wakeMs = Infinity
     this.#isHolding = false
     this.#holdsIntentions = false
+    this.#mayBeLarge = mayBeLarge
+    this.#defersClusters = false
+    this.deferredBytes = 0
     const responses = SEND_ORDER.flatMap((kind) => this.#changes(kind, resources) ?? [])
     responses.push(...this.#probe(resources))
     if (!this.#holdsIntentions) this.#intentionsHeldSinceMs = undefined
     if (responses.length > 0 || this.#isHolding || !this.#mayRemove()) return responses
     for (const kind of REMOVAL_ORDER) {
       const subscription = this.#subscriptions.get(kind)
-      const removed = [...(subscription?.known.keys() ?? [])].filter((name) => !resources[kind].has(name))
+      if (!subscription) continue
+      const removed = this.#unsettledKnown(kind, subscription).filter((name) => !resources[kind].has(name))
       if (removed.length === 0) continue
       const inUse = this.#fallbacks.clustersInUse(this.#subscriptions)
       const unused = removed.filter((name) => !inUse.has(name))
-      if (subscription && unused.length > 0) return [this.#send(kind, subscription, [], unused)]
+      if (unused.length > 0) return [this.#send(kind, subscription, [], unused)]
     }
+    this.#forgetEarlierClusters(resources)
     return []
+  }
+
+  /**
+   * Forgets which clusters came from an earlier stream, once no resource of unknown content can reference them. That
+   * record would otherwise gain an exception with each changed resource.
+   */
+  #forgetEarlierClusters(all: EncodedResources): void {
+    const mayReference = (kind: ResourceKind) => this.#subscriptions.get(kind)?.hasUnseenResources ?? all[kind].size > 0
+    for (const kind of ['clusters', 'endpoints'] as const) {
+      const initial = this.#subscriptions.get(kind)?.initial
+      if (initial?.size && !TRAFFIC_KINDS.some(mayReference)) initial.deleteUsual()
+    }
   }
 
   /**
@@ -204,8 +257,7 @@ export class DeltaStream {
 
   /** Whether Envoy still uses any secret that it received on an earlier stream. */
   get hasEarlierSecrets(): boolean {
-    const [name] = this.#subscriptions.get('secrets')?.initialNames ?? []
-    return name !== undefined
+    return (this.#subscriptions.get('secrets')?.initial.size ?? 0) > 0
   }
 
   /**
@@ -256,19 +308,20 @@ export class DeltaStream {
     if (subscription.inFlight.length > 0 && kind !== 'clusters') {
       return TRAFFIC_KINDS.includes(kind) ? this.#intentionsAhead(kind, subscription, all) : undefined
     }
+    const isFirst = subscription.isWildcard && subscription.isStarting
+    if (!isFirst && subscription.isCurrent && !this.#fallbacks.isolates) return undefined
     const unsent = this.#unsent(kind, subscription, all)
     if (subscription.inFlight.length > 0 && (unsent.length === 0 || !this.#mayPipeline(subscription))) return undefined
     const { ready, removed } = isListenerOrRouteKind(kind)
       ? this.#listenersOrRoutes(kind, subscription, unsent, all)
       : kind === 'extensionConfigs'
         ? this.#extensionConfigs(subscription, unsent, all)
-        : { ready: unsent.filter((each) => kind !== 'clusters' || !this.#waitsForMembers(each, all)), removed: [] }
+        : { ready: kind === 'clusters' ? this.#clusters(subscription, unsent, all) : unsent, removed: [] }
     const resources = subscription.nextBatch(kind === 'secrets' ? nextSecrets(ready) : ready)
     // Subscribed resources that do not exist are reported as removed. Otherwise Envoy would wait for those resources
     // until its fetch timeout expires, and would withhold the CDS ACK in the meantime.
-    const awaited = subscription.inFlight.length === 0 ? [...subscription.awaited] : []
+    const awaited = subscription.inFlight.length === 0 ? subscription.awaited.keys() : []
     const missing = awaited.filter((name) => !all[kind].has(name) && !subscription.leaving.has(name))
-    const isFirst = subscription.isWildcard && !subscription.hasResponded && subscription.known.size === 0
     const isEmpty = resources.length + removed.length + missing.length === 0
     if (isEmpty && !(isFirst && unsent.length === 0)) return undefined
     return this.#send(kind, subscription, resources, [...removed, ...missing])
@@ -281,7 +334,7 @@ export class DeltaStream {
   #intentionsAhead(kind: ResourceKind, subscription: Subscription, all: EncodedResources): DeltaResponse | undefined {
     if (subscription.inFlight.length >= MAX_LDS_RDS_IN_FLIGHT || subscription.isBisecting) return undefined
     // A chain history builds on the ACKed version. Two versions in flight would each get a successor, without end.
-    const sent = subscription.inFlight.flatMap(({ response }) => response.resources)
+    const sent = kind === 'listeners' ? subscription.inFlight.flatMap(({ response }) => response.resources) : []
     const unsettled = new Set(sent.filter(({ version }) => versionSuffixOf(version)).map(({ name }) => name))
     // New listeners are not sent early: a new listener may take over the address of an old listener, and the old
     // listener must be removed in the same response.
@@ -297,27 +350,50 @@ export class DeltaStream {
     return inFlight.length < MAX_CDS_IN_FLIGHT && !this.#isBefore(sinceMs + CDS_ACK_WAIT_MS)
   }
 
+  #clusters(subscription: Subscription, unsent: readonly EncodedResource[], all: EncodedResources) {
+    const ready = unsent.filter((each) => !this.#waitsForMembers(each, all))
+    this.#defersClusters = this.#defers(subscription, ready)
+    if (!this.#defersClusters) return ready
+    if (subscription.isStarting) return []
+    const urgent = clustersOfIntentions(all)
+    return ready.filter(({ name }) => urgent.has(name))
+  }
+
+  /** Whether these resources are too large to be sent now. If so, records that. */
+  #defers({ isBisecting }: Subscription, resources: readonly EncodedResource[]): boolean {
+    if (this.#mayBeLarge || isBisecting) return false
+    const total = resources.reduce((sum, { bytes, enforces }) => sum + (enforces ? 0 : bytes.length), 0)
+    if (total <= LARGE_RESPONSE_BYTES) return false
+    this.deferredBytes += total
+    this.#isHolding = true
+    return true
+  }
+
   #listenersOrRoutes(
     kind: 'listeners' | 'routes',
     subscription: Subscription,
     unsent: readonly EncodedResource[],
     all: EncodedResources,
   ): { readonly ready: readonly EncodedResource[]; readonly removed: readonly string[] } {
-    const { known, accepted } = subscription
-    const ready = unsent.filter((each) => !this.#waitsForClusters(each, all))
-    const closed = [...known.keys()].filter((name) => this.#fallbacks.isClosed(kind, subscription, name))
+    const { known, isStarting } = subscription
+    const warm = unsent.filter((each) => !this.#waitsForClusters(each, all))
+    // A starting Envoy has already waited for its clusters.
+    const defers = kind === 'listeners' && !isStarting && this.#defers(subscription, warm)
+    const ready = defers ? warm.filter(({ enforces }) => enforces) : warm
+    const unsettled = this.#unsettledKnown(kind, subscription)
+    const closed = unsettled.filter((name) => this.#fallbacks.isClosed(kind, subscription, name))
     const isGone = (name: string) =>
       !all[kind].has(name) && !(name === VALIDATION_PROBE_LISTENER_NAME && this.#fallbacks.isSearching)
-    const gone = [...known.keys()].filter(isGone)
+    const gone = unsettled.filter(isGone)
     if (ready.length === unsent.length) return { ready, removed: [...closed, ...gone] }
     if (kind === 'routes') return { ready, removed: [] }
     // Do not send a partial first LDS response: a starting Envoy reports ready after that response, and the application
     // may then dial any listener.
-    if (!subscription.hasResponded && known.size === 0) return { ready: [], removed: [] }
+    if (isStarting) return { ready: [], removed: [] }
     // A new listener may take over the address of a removed listener, so both must be in the same response.
     return {
       ready: ready.filter(({ name, enforces }) => enforces || known.has(name)),
-      removed: [...closed, ...gone.filter((name) => accepted.get(name)?.enforces ?? true)],
+      removed: [...closed, ...gone.filter((name) => subscription.accepted(name)?.enforces ?? true)],
     }
   }
 
@@ -335,7 +411,7 @@ export class DeltaStream {
     return {
       // A listener has already waited for the clusters of its new resources, and is warming until they arrive.
       ready: unsent.filter((each) => !subscription.has(each.name) || !this.#waitsForClusters(each, all)),
-      removed: [...subscription.known.keys()].filter(isStale),
+      removed: this.#unsettledKnown('extensionConfigs', subscription).filter(isStale),
     }
   }
 
@@ -346,20 +422,22 @@ export class DeltaStream {
     removed: readonly string[],
     trial?: NackIsolationProbe,
   ): DeltaResponse {
-    if (!trial) this.#expectChildren(kind, resources)
+    if (!trial) this.#expectChildren(kind, subscription, resources)
     const response = { kind, nonce: (++this.#sent).toString(16).padStart(8, '0'), resources, removed }
     subscription.send(response, this.#nowMs, trial)
     return response
   }
 
-  /**
-   * Marks the EDS or RDS resources of these clusters or listeners to be sent again. After each cluster or listener
-   * update, Envoy waits for its EDS or RDS resources even if it already has them.
-   */
-  #expectChildren(kind: ResourceKind, resources: readonly EncodedResource[]): void {
+  /** Marks the EDS or RDS resources that Envoy needs to warm these clusters or listeners, so that they are sent again. */
+  #expectChildren(kind: ResourceKind, parents: Subscription, resources: readonly EncodedResource[]): void {
     const childKind = CHILD_RESOURCE_KIND[kind]
     const children = childKind && this.#subscriptions.get(childKind)
-    for (const resource of resources) for (const name of resource.children) children?.expect(name)
+    if (!children) return
+    for (const resource of resources) {
+      const accepted = parents.accepted(resource.name)
+      const replaced = accepted?.version === parents.known.get(resource.name) ? accepted : undefined
+      for (const name of childrenToResend(resource, replaced)) children.expect(name)
+    }
   }
 
   /** Sends the next probe in the search for the parts of a listener or route configuration that Envoy rejects. */
@@ -372,9 +450,19 @@ export class DeltaStream {
     return (['listeners', 'routes'] as const).flatMap((kind) => this.#changes(kind, all) ?? [])
   }
 
+  #unsettled(kind: ResourceKind, subscription: Subscription): readonly string[] {
+    return subscription.unsettledNames(this.#fallbacks.isolatedNames(kind))
+  }
+
+  /** The resources that Envoy has, and that may have to be removed. */
+  #unsettledKnown(kind: ResourceKind, subscription: Subscription): readonly string[] {
+    return this.#unsettled(kind, subscription).filter((name) => subscription.known.has(name))
+  }
+
   #unsent(kind: ResourceKind, subscription: Subscription, all: EncodedResources): EncodedResource[] {
     const unsent: EncodedResource[] = []
-    for (const name of subscription.isWildcard ? all[kind].keys() : subscription.names) {
+    for (const name of this.#unsettled(kind, subscription)) {
+      if (!(subscription.isWildcard ? all[kind] : subscription.names).has(name)) continue
       const resource = this.#offered(kind, subscription, name, all)
       if (!resource) continue
       if (subscription.known.get(name) !== resource.version) unsent.push(resource)
@@ -418,8 +506,9 @@ export class DeltaStream {
   }
 
   #waitsForClusters({ clusters, extensionConfigs = [], enforces }: EncodedResource, all: EncodedResources): boolean {
-    const indirect = extensionConfigs.flatMap((name) => all.extensionConfigs.get(name)?.clusters ?? [])
-    if (![...clusters, ...indirect].some((name) => this.#isWarming(name, all))) return false
+    const isWarming = (name: string) => this.#isWarming(name, all)
+    const hasWarming = (config: string) => all.extensionConfigs.get(config)?.clusters.some(isWarming)
+    if (!this.#mayBeWarming() || !(clusters.some(isWarming) || extensionConfigs.some(hasWarming))) return false
     if (enforces) {
       this.#intentionsHeldSinceMs ??= this.#nowMs
       if (!this.#isBefore(this.#intentionsHeldSinceMs + CDS_ACK_WAIT_MS)) return false
@@ -429,6 +518,12 @@ export class DeltaStream {
     return true
   }
 
+  /** Whether any cluster can be warming. If not, a listener's thousands of references need no check. */
+  #mayBeWarming(): boolean {
+    const clusters = this.#subscriptions.get('clusters')
+    return clusters !== undefined && (!clusters.isCurrent || this.#isInFlight(['clusters', 'endpoints']))
+  }
+
   /** Whether a cluster has not been sent yet, or was sent and is still within its warming timeout. */
   #isWarming(name: string, all: EncodedResources): boolean {
     const clusters = this.#subscriptions.get('clusters')
@@ -436,18 +531,12 @@ export class DeltaStream {
     const cluster = this.#offered('clusters', clusters, name, all)
     if (cluster && clusters.known.get(name) !== cluster.version) {
       const [oldest] = clusters.inFlight
-      if (!clusters.has(name) || (oldest && this.#isBefore(oldest.sentMs + CDS_ACK_WAIT_MS))) return true
+      if (!clusters.has(name) || this.#defersClusters) return true
+      if (oldest && this.#isBefore(oldest.sentMs + CDS_ACK_WAIT_MS)) return true
     }
-    const endpoints = this.#subscriptions.get('endpoints')?.inFlight ?? []
-    const isFresh = [...clusters.inFlight, ...endpoints].some(
-      ({ fresh, sentMs }) => fresh.has(name) && this.#isBefore(sentMs + CLUSTER_WARMING_TIMEOUT_MS),
-    )
-    if (isFresh) return true
-    return clusters.inFlight.some(
-      ({ response, sentMs }) =>
-        this.#nowMs < sentMs + CDS_ACK_WAIT_MS &&
-        response.resources.some((each) => each.name === name) &&
-        this.#isBefore(sentMs + CDS_ACK_WAIT_MS),
-    )
+    const isFresh = ({ fresh, sentMs }: InFlightResponse) =>
+      fresh.get(name) && this.#isBefore(sentMs + CLUSTER_WARMING_TIMEOUT_MS)
+    if (clusters.inFlight.some(isFresh) || this.#subscriptions.get('endpoints')?.inFlight.some(isFresh)) return true
+    return clusters.inFlight.some(({ fresh, sentMs }) => fresh.has(name) && this.#isBefore(sentMs + CDS_ACK_WAIT_MS))
   }
 }

@@ -86,6 +86,11 @@ export class NackFallbacks {
     return this.#isolated.size > 0
   }
 
+  /** The resources whose invalid parts are known or being searched for. */
+  isolatedNames(kind: ResourceKind): readonly string[] {
+    return this.isolates ? [...this.#isolated.values()].flatMap((each) => (each.kind === kind ? [each.name] : [])) : []
+  }
+
   get isSearching(): boolean {
     return this.isolates && [...this.#isolated.values()].some(({ isolation }) => isolation.isSearching)
   }
@@ -138,7 +143,7 @@ export class NackFallbacks {
 
   #isolatedOf(
     kind: ListenerOrRouteKind,
-    { accepted }: Subscription,
+    subscription: Subscription,
     wanted: EncodedResource,
     plain: EncodedResource | undefined,
   ): Isolated | undefined {
@@ -147,14 +152,16 @@ export class NackFallbacks {
     const { name } = wanted
     const failsClosed = policy.failsClosed(kind, wanted)
     const keepsLastGood = kind === 'listeners' && !failsClosed
-    const versions = { wanted, plain, accepted: accepted.get(name), keepsLastGood }
+    const versions = { wanted, plain, accepted: subscription.accepted(name), keepsLastGood }
     const known = this.#isolated.get(keyOf(kind, name))
     known?.isolation.update(versions)
     if (known) return known
     // The route configuration of a single upstream is not split into parts, unless Envoy has no earlier version to
     // keep.
     const isWhole =
-      kind === 'routes' ? !failsClosed && accepted.has(name) && !policy.isShared(name) : !isShared(wanted, codec)
+      kind === 'routes'
+        ? !failsClosed && subscription.hasAccepted(name) && !policy.isShared(name)
+        : !isShared(wanted, codec)
     if (isWhole) return undefined
     const isolation = new NackFaultIsolation(kind, codec, versions)
     const isolated = { kind, name, isolation, reported: new Set<string>(), hasNewFaults: false }
@@ -236,14 +243,17 @@ export class NackFallbacks {
     for (const kind of TRAFFIC_KINDS) {
       const subscription = subscriptions.get(kind)
       if (!subscription) continue
-      for (const [name, resource] of subscription.accepted) {
-        const isPending = this.#desired?.policy.pending.has(name)
-        if (!isPending && !subscription.rejections.has(name) && !this.#isolated.has(keyOf(kind, name))) continue
+      const pending = this.#desired?.policy.pending ?? []
+      for (const name of new Set([...pending, ...subscription.rejections.keys(), ...this.isolatedNames(kind)])) {
+        if (!subscription.hasAccepted(name)) continue
+        const resource = subscription.accepted(name)
         // If Envoy received its version of the resource on an earlier stream, the content of that version is unknown.
         // Assume that the version references every cluster from the earlier stream.
         for (const each of resource?.clusters ?? earlierClusters(subscriptions)) names.add(each)
         for (const config of resource?.extensionConfigs ?? []) {
-          const accepted = subscriptions.get('extensionConfigs')?.accepted.get(config)
+          const configs = subscriptions.get('extensionConfigs')
+          if (configs && !configs.hasAccepted(config)) continue
+          const accepted = configs?.accepted(config)
           for (const each of accepted?.clusters ?? earlierClusters(subscriptions)) names.add(each)
         }
       }
@@ -257,7 +267,7 @@ export class NackFallbacks {
 }
 
 const earlierClusters = (subscriptions: Subscriptions): readonly string[] =>
-  (['clusters', 'endpoints'] as const).flatMap((kind) => [...(subscriptions.get(kind)?.initialNames ?? [])])
+  (['clusters', 'endpoints'] as const).flatMap((kind) => subscriptions.get(kind)?.initial.keys() ?? [])
 
 function isShared(listener: EncodedResource, codec: ResourceCodec): boolean {
   let shared = sharedListeners.get(listener)

@@ -74,6 +74,7 @@ const differences = new WeakMap<ResourceOverrides, WeakMap<ResourceOverrides, re
 /** Returns the names of the resources that were added, removed or given another version. */
 export function changedNames(before: ResourceTable, after: ResourceTable): readonly string[] {
   if (before === after) return []
+  if (before.size === 0) return [...after.keys()]
   const suspects = [...new Set(changesInLayers(before, after))]
   return suspects.filter((name) => before.get(name)?.version !== after.get(name)?.version)
 }

@@ -1,18 +1,24 @@
 /**
  * The state of one resource type on one stream: what Envoy subscribes to, what it was sent, and what it has ACKed or
- * NACKed. Pure.
+ * NACKed. All of it is stored as exceptions to the desired table, so an Envoy that is current costs almost nothing. Pure.
  */
 
 import type { ResourceKind } from '../resources/kinds.ts'
 import { versionSuffixOf } from '../stability/chain-history.ts'
 import type { NackIsolationProbe } from './isolation.ts'
+import { changedNames, EMPTY_TABLE, type ResourceTable } from './resource-table.ts'
+import { TableRelativeMap } from './table-relative-map.ts'
 import type { DeltaRequest, DeltaResponse, EncodedResource } from './types.ts'
 
 const WILDCARD = '*'
 /** The placeholder version for a resource whose state is unknown: Envoy may have any version of it, or none. */
 const UNCERTAIN = ''
-/** Memory overhead of a set or map entry, excluding its strings. */
-const ENTRY_BYTES = 64
+/** Stands for an accepted resource from an earlier stream, of which only the version is known. */
+const UNSEEN = 'unseen'
+
+const always = () => true
+const versionOf = ({ version }: EncodedResource) => version
+const itself = (resource: EncodedResource) => resource
 
 /** The resource types that route to clusters and can enforce intentions. */
 export const TRAFFIC_KINDS: readonly ResourceKind[] = ['listeners', 'extensionConfigs', 'routes']
@@ -29,23 +35,22 @@ export interface NackedVersion {
 export interface InFlightResponse {
   readonly response: DeltaResponse
   readonly sentMs: number
-  /** The names of the resources in this response that Envoy cannot use, in any version, until it ACKs the response. */
-  readonly fresh: ReadonlySet<string>
+  /** For each cluster or EDS resource in this response, whether Envoy cannot use it, in any version, until its ACK. */
+  readonly fresh: TableRelativeMap<boolean>
   readonly trial?: NackIsolationProbe
 }
 
 export class Subscription {
+  readonly #kind: ResourceKind
+  #table = EMPTY_TABLE
   isWildcard = false
-  readonly names = new Set<string>()
+  readonly names = new TableRelativeMap(always)
   /** The version of each resource that was sent to Envoy, or that Envoy reported having from an earlier stream. */
-  readonly known = new Map<string, string>()
+  readonly known = new TableRelativeMap(versionOf)
   /** Subscribed names for which Envoy waits for a response. */
-  readonly awaited = new Set<string>()
-  /**
-   * The resources of TRAFFIC_KINDS that Envoy has ACKed. For a resource from an earlier stream, the value is
-   * undefined until recognize() supplies the content.
-   */
-  readonly accepted = new Map<string, EncodedResource | undefined>()
+  readonly awaited = new TableRelativeMap(always)
+  /** The resources of TRAFFIC_KINDS that Envoy has ACKed. */
+  readonly #accepted = new TableRelativeMap<EncodedResource | typeof UNSEEN>(itself)
   /**
    * The last sent version of each resource that Envoy may still be using, although the resource is now removed or its
    * endpoints are pending.
@@ -61,37 +66,70 @@ export class Subscription {
   readonly inFlight: InFlightResponse[] = []
   /** Whether Envoy has received a response, even an empty one. */
   hasResponded = false
-  #nameBytes = 0
-  /** The `initial_resource_versions` entries that are still in `known`, with their sizes in bytes. */
-  #initial: Map<string, number> | undefined
+  /** The `initial_resource_versions` entries that are still in `known`, and have not been recognized. */
+  readonly initial = new TableRelativeMap(versionOf)
   /**
-   * The last accepted version of each listener that has a chain history. A listener with closed parts has none, but its
-   * other filter chains must keep their names.
+   * The last accepted version of each listener that has a chain history, with its size if the client sent it. A
+   * listener with closed parts has no history, but its other filter chains must keep their names.
    */
-  readonly histories = new Map<string, string>()
-  /** The sizes of the entries of `histories` that the client sent. */
-  readonly #historyBytes = new Map<string, number>()
+  #histories: Map<string, { readonly version: string; readonly clientBytes: number }> | undefined
+  #historyBytes = 0
 
-  constructor({ kind, subscribe, initialVersions }: DeltaRequest) {
+  /** Starts with Envoy's first request of this type. */
+  constructor(request: DeltaRequest) {
+    const { kind, subscribe, initialVersions } = request
+    this.#kind = kind
     this.isWildcard = subscribe.length === 0
-    for (const [name, version] of Object.entries(initialVersions)) {
+    for (const name of Object.keys(initialVersions)) {
+      const version = initialVersions[name]!
       this.known.set(name, version)
-      if (TRAFFIC_KINDS.includes(kind)) this.accepted.set(name, undefined)
-      if (kind === 'listeners' && versionSuffixOf(version)) {
-        this.histories.set(name, version)
-        this.#historyBytes.set(name, name.length + version.length)
-        this.#nameBytes += name.length + version.length
-      }
-      const bytes = name.length + version.length + ENTRY_BYTES
-      this.#initial ??= new Map()
-      this.#initial.set(name, bytes)
-      this.#nameBytes += bytes
+      this.initial.set(name, version)
+      if (TRAFFIC_KINDS.includes(kind)) this.#accepted.set(name, UNSEEN)
+      this.#recordHistory(name, version, name.length + version.length)
     }
+    this.subscribe(request, true)
+  }
+
+  /** Sets the desired table. @returns the names of the resources that differ from the previous table */
+  rebase(table: ResourceTable): readonly string[] {
+    if (table === this.#table) return []
+    const changed = changedNames(this.#table, table)
+    this.#table = table
+    for (const map of [this.names, this.known, this.awaited, this.#accepted, this.initial]) map.rebase(table, changed)
+    return changed
+  }
+
+  /**
+   * Lists the names that may need a response. Envoy has been sent the desired version of all other resources.
+   *
+   * @param others - further names to include
+   */
+  unsettledNames(others: readonly string[]): readonly string[] {
+    const names = this.known.deviations()
+    const unrecognized = TRAFFIC_KINDS.includes(this.#kind) ? this.initial.keys() : []
+    if (unrecognized.length + this.leaving.size + this.rejections.size + others.length === 0) return names
+    return [...new Set([...names, ...unrecognized, ...this.leaving.keys(), ...this.rejections.keys(), ...others])]
+  }
+
+  /** True only if Envoy has been sent exactly the desired table, and nothing is left to examine. */
+  get isCurrent(): boolean {
+    const open = this.awaited.size + this.leaving.size + this.rejections.size + this.#suspects.length
+    return open === 0 && this.known.matchesTable && !(this.initial.size > 0 && TRAFFIC_KINDS.includes(this.#kind))
   }
 
   /** Memory used by the resource names and versions that the client sent. */
   get clientBytes(): number {
-    return this.#nameBytes
+    return this.names.storedBytes + this.initial.storedBytes + this.#historyBytes
+  }
+
+  /** A snapshot of each listener's last accepted version with a chain history. */
+  get histories(): ReadonlyMap<string, string> {
+    return new Map(Array.from(this.#histories ?? [], ([name, { version }]) => [name, version]))
+  }
+
+  /** Whether Envoy is starting: it has no resource of this type, and has received no response. */
+  get isStarting(): boolean {
+    return !this.hasResponded && this.known.size === 0
   }
 
   get isBisecting(): boolean {
@@ -103,9 +141,20 @@ export class Subscription {
     return (this.known.get(name) ?? UNCERTAIN) !== UNCERTAIN
   }
 
-  /** The names of the resources that Envoy received on an earlier stream and that have not been updated since. */
-  get initialNames(): Iterable<string> {
-    return this.#initial?.keys() ?? []
+  /** Whether Envoy has ACKed some version of a resource of TRAFFIC_KINDS, on any stream. */
+  hasAccepted(name: string): boolean {
+    return this.#accepted.has(name)
+  }
+
+  /** Returns the last ACKed version. For one from an earlier stream, that needs a call of recognize(). */
+  accepted(name: string): EncodedResource | undefined {
+    const resource = this.#accepted.get(name)
+    return resource === UNSEEN ? undefined : resource
+  }
+
+  /** Whether Envoy uses a resource of TRAFFIC_KINDS whose content, and so whose clusters, this stream does not know. */
+  get hasUnseenResources(): boolean {
+    return this.#accepted.deviations().some((name) => this.#accepted.get(name) === UNSEEN)
   }
 
   /**
@@ -113,7 +162,9 @@ export class Subscription {
    * version from an earlier stream, the content of Envoy's resource is now known too.
    */
   recognize(resource: EncodedResource): void {
-    if (this.#initial?.has(resource.name)) this.#accept(resource)
+    if (!this.initial.has(resource.name)) return
+    this.initial.delete(resource.name)
+    this.#accept(resource)
   }
 
   isRejected({ name, version }: EncodedResource): boolean {
@@ -124,21 +175,20 @@ export class Subscription {
    * Applies a request's subscription changes. `isFirst` is true for the first request, which also carries the initial
    * versions
    */
-  subscribe({ subscribe, unsubscribe }: DeltaRequest, isFirst: boolean): void {
+  subscribe({ subscribe, unsubscribe }: DeltaRequest, isFirst = false): void {
     for (const name of subscribe) {
       if (name === WILDCARD) {
         this.isWildcard = true
         continue
       }
-      if (!this.names.has(name)) this.#nameBytes += name.length + ENTRY_BYTES
-      this.names.add(name)
+      this.names.set(name, true)
       if (!isFirst || !this.known.has(name)) this.expect(name)
     }
     for (const name of unsubscribe) {
       if (name === WILDCARD) this.isWildcard = false
-      if (this.names.delete(name)) this.#nameBytes -= name.length + ENTRY_BYTES
+      this.names.delete(name)
       this.#drop(name)
-      this.accepted.delete(name)
+      this.#accepted.delete(name)
       this.rejections.delete(name)
     }
   }
@@ -147,7 +197,7 @@ export class Subscription {
   expect(name: string): void {
     if (!this.names.has(name)) return
     this.#forgetVersion(name)
-    this.awaited.add(name)
+    this.awaited.set(name, true)
   }
 
   send(response: DeltaResponse, sentMs: number, trial?: NackIsolationProbe): void {
@@ -155,15 +205,18 @@ export class Subscription {
     // Other resources wait for the ACK of an updated EDS cluster, because such a cluster warms within one round trip.
     // They do not wait for an updated DNS cluster: its new version may never finish warming, and its old version keeps
     // serving.
-    const fresh = resources.filter(({ name, children }) => !this.has(name) || children.length > 0)
-    for (const { name, version } of resources) {
-      this.#forgetVersion(name)
+    const warms = this.#kind === 'clusters' || this.#kind === 'endpoints'
+    // A small response that is never ACKed must not keep a whole table in memory.
+    const fresh = new TableRelativeMap(always, 2 * resources.length > this.#table.size ? this.#table : EMPTY_TABLE)
+    for (const { name, version, children } of resources) {
+      if (warms) fresh.set(name, children.length > 0 || !this.has(name))
+      this.initial.delete(name)
       this.known.set(name, version)
       this.awaited.delete(name)
     }
     for (const name of removed) this.#drop(name)
     this.hasResponded = true
-    this.inFlight.push({ response, sentMs, fresh: new Set(fresh.map(({ name }) => name)), ...(trial ? { trial } : {}) })
+    this.inFlight.push({ response, sentMs, fresh, ...(trial ? { trial } : {}) })
   }
 
   /** Removes a response from the in-flight list and returns it. */
@@ -176,9 +229,9 @@ export class Subscription {
     for (const resource of resources) {
       const { name, version } = resource
       if (TRAFFIC_KINDS.includes(kind) && this.known.has(name)) this.#accept(resource)
-      this.keepRejections(name, (each) => each !== version)
+      if (this.rejections.size > 0) this.keepRejections(name, (each) => each !== version)
     }
-    for (const name of removed) this.accepted.delete(name)
+    for (const name of removed) this.#accepted.delete(name)
   }
 
   /**
@@ -230,16 +283,22 @@ export class Subscription {
 
   #accept(resource: EncodedResource): void {
     const { name, version } = resource
-    this.accepted.set(name, resource)
-    if (!versionSuffixOf(version)) return
+    const desired = this.#table.get(name)
+    this.#accepted.set(name, desired?.version === version ? desired : resource)
+    this.#recordHistory(name, version, 0)
+  }
+
+  #recordHistory(name: string, version: string, clientBytes: number): void {
+    if (this.#kind !== 'listeners' || !versionSuffixOf(version)) return
     this.#forgetHistory(name)
-    this.histories.set(name, version)
+    this.#histories ??= new Map()
+    this.#histories.set(name, { version, clientBytes })
+    this.#historyBytes += clientBytes
   }
 
   #forgetHistory(name: string): void {
-    this.#nameBytes -= this.#historyBytes.get(name) ?? 0
-    this.#historyBytes.delete(name)
-    this.histories.delete(name)
+    this.#historyBytes -= this.#histories?.get(name)?.clientBytes ?? 0
+    this.#histories?.delete(name)
   }
 
   #drop(name: string): void {
@@ -251,7 +310,6 @@ export class Subscription {
 
   #forgetVersion(name: string): void {
     this.known.delete(name)
-    this.#nameBytes -= this.#initial?.get(name) ?? 0
-    this.#initial?.delete(name)
+    this.initial.delete(name)
   }
 }
