@@ -67,3 +67,7 @@ export function datacenterFromArgs(args: object): string {
 export function rpcServiceName(method: string): string {
   return method.slice(0, Math.max(0, method.lastIndexOf('.')))
 }
+
+/** Explains that another datacenter treats a local token as anonymous. */
+export const describeLocalToken = (here: string, datacenter: string): string =>
+  `this token is local to "${here}": "${datacenter}" does not know it and treats the request as anonymous`

@@ -18,6 +18,7 @@ import { withAclPreconditions } from './acl-preconditions.ts'
 import { ACLS_DISABLED_SETTINGS, type AclSettingsAndTokens, isDefaultIntentionAllow } from './acl-settings.ts'
 import {
   datacenterFromArgs,
+  describeLocalToken,
   isTokenLookupBySecret,
   rpcServiceName,
   tokenFromArgs,
@@ -531,7 +532,12 @@ export class RpcEndpoints {
    */
   localTokenNote(token: string, datacenter: string): string | undefined {
     if (datacenter === '' || datacenter === this.datacenter || !this.#tokens.isLocal(token)) return undefined
-    return `this token is local to "${this.datacenter}": "${datacenter}" does not know it and treats the request as anonymous`
+    return describeLocalToken(this.datacenter, datacenter)
+  }
+
+  /** Whether a token is known only to this datacenter. */
+  isLocalToken(token: string): boolean {
+    return this.#tokens.isLocal(token)
   }
 
   /**

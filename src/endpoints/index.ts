@@ -26,15 +26,17 @@ export {
   isDefaultIntentionAllow,
 } from './acl-settings.ts'
 export { authorizeVirtualAddresses } from './address-claims.ts'
+export { describeLocalToken } from './addressing.ts'
 export { AuditLog } from './audit/audit-log.ts'
 export { resolveAuditActor } from './audit/audited-calls.ts'
 export type { AuditTarget } from './audit/audited-operations.ts'
 export * as autoEncrypt from './ca/auto-encrypt.ts'
 export * as connectCa from './ca/connect-ca.ts'
 export * as catalog from './catalog/catalog.ts'
+export { isClientOnlyService } from './catalog/client-only.ts'
 export * as coordinate from './catalog/coordinate.ts'
 export { DeniedDestinationResolver } from './catalog/denied-addresses.ts'
-export { listGatewayLinks } from './catalog/gateway-links.ts'
+export { listGatewayLinks, listMeshCapableInstances } from './catalog/gateway-links.ts'
 export * as health from './catalog/health.ts'
 export {
   findKubernetesServiceForVirtualIps,
@@ -71,10 +73,14 @@ export { serveSubscription } from './catalog/subscribe.ts'
 export { countCatalogUsage } from './catalog/usage.ts'
 export { withoutVirtualIpTags } from './catalog/virtual-ip-tags.ts'
 export { listMeshServiceNames, startVirtualIpReconciler } from './catalog/virtual-ips.ts'
-export { IMPLICIT_UPSTREAM_GATEWAY_MODE } from './catalog/virtual-upstreams.ts'
+export {
+  IMPLICIT_UPSTREAM_GATEWAY_MODE,
+  readImplicitUpstreams,
+  readOwnServiceCalls,
+} from './catalog/virtual-upstreams.ts'
 export { checkCasIndex } from './check-and-set.ts'
 export { isAuditedService, readSidecarIntentions, readSidecarPolicy } from './config/audit-mode.ts'
-export { summarizeLocalAllows } from './config/callable-destinations.ts'
+export { readCallerRule, summarizeLocalAllows } from './config/callable-destinations.ts'
 export { withCentralConfig } from './config/central-config.ts'
 export * as configEntry from './config/config-entry.ts'
 export { seedConfigEntries } from './config/config-entry-seed.ts'

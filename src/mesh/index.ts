@@ -71,7 +71,7 @@ export {
 } from './gateway-api/envoy-problems.ts'
 export * from './gateway-api/final-targets.ts'
 export { isConfiguredByKubernetesGateway, planKubernetesGateway } from './gateway-api/gateway-plan.ts'
-export { withPlaintextEndpoints } from './gateway-api/plaintext-backends.ts'
+export { plaintextBackendServices, withPlaintextEndpoints } from './gateway-api/plaintext-backends.ts'
 export {
   findGatewayApiRecordKeyProblem,
   findKubernetesGatewayProblem,
@@ -101,6 +101,7 @@ export {
   parseInstanceSni,
   routesToInstances,
 } from './instance-routing.ts'
+export { type CallerRule, type CallerRuleQuery, intentionCallerRule } from './intentions/caller-rule.ts'
 export {
   createLegacyIntention,
   removeIntention,
@@ -199,6 +200,8 @@ export {
   buildSidecarConfig,
   distinctClusters,
   type InboundServiceInputs,
+  isPooledCluster,
+  mergeClusters,
   resolveEnvoyExtensions,
   type SidecarInputs,
   sidecarConfigWithoutClusters,
@@ -237,6 +240,7 @@ export {
   namespaceRegex,
 } from './proxy-config/intention-rules.ts'
 export { withIssuerPolicy } from './proxy-config/issuer-policy.ts'
+export { joinImplicitUpstreams } from './proxy-config/join-upstreams.ts'
 export {
   instanceLocality,
   localityPreferenceOf,
@@ -245,6 +249,12 @@ export {
   withTrafficDistribution,
 } from './proxy-config/locality.ts'
 export * from './proxy-config/mesh-addresses.ts'
+export {
+  type OutboundSettings,
+  outboundContext,
+  outboundSettingsOf,
+  splitOutboundSettings,
+} from './proxy-config/outbound-settings.ts'
 export { HOST_PORT_TAG_PREFIX, isPodRegistration, type PodPort, podHostName, podPortsOf } from './proxy-config/pods.ts'
 export * from './proxy-config/port-intentions.ts'
 export { type ProxyConfig, proxyConfigToJson, toBuiltInSidecarConfig } from './proxy-config/proxy-config.ts'
@@ -258,11 +268,15 @@ export {
 export * from './proxy-config/renamed-callers.ts'
 export { BuiltInSidecarConfig, MeshGatewayProxyConfig } from './proxy-config/schema.ts'
 export { filterToUniqueValidSnis } from './proxy-config/server-names.ts'
+export { withoutOwnAddresses } from './proxy-config/shared-rules.ts'
 export { withMatchedTargetPorts } from './proxy-config/target-ports.ts'
 export {
+  buildTransparentProxyRules,
   implicitUpstreamQuery,
   isTransparentProxy,
+  type TransparentCaller,
   type TransparentProxyInputs,
+  transparentCallerOf,
   transparentProxyRulesCacheKey,
 } from './proxy-config/transparent.ts'
 export type * from './proxy-config/types.ts'

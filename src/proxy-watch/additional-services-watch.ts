@@ -53,7 +53,7 @@ export class AdditionalServicesWatch implements WatchHandle {
     const leafs = await Promise.all(services.map((service) => this.#leafs.getWithTimeout(service, LEAF_WAIT_MS)))
     const entries = proxies.map((proxy) =>
       this.#entries
-        .of(proxy.Proxy.DestinationServiceName, () => this.#factory.stateWatch())
+        .of(proxy.Proxy.DestinationServiceName, () => this.#factory.urgent().stateWatch())
         .get([proxy], (tx) => entriesOf(tx, proxy)),
     )
     const inputs = entries.map((each, index) => ({ ...each, leaf: leafs[index] ?? NO_LEAF }))

@@ -4,7 +4,7 @@
  */
 import { isDeepStrictEqual } from 'node:util'
 import { foldCase, type Timer } from '#base'
-import type { IndexedImplicitUpstreams } from '#codec'
+import type { ImplicitUpstream } from '#codec'
 import type { CallerAddresses, ServiceAddresses } from '#mesh'
 import { type AddressTable, readAddressTable } from './address-table.ts'
 import type { ProxyWatchDependencies } from './dependencies.ts'
@@ -62,12 +62,17 @@ class AddressTableWatch implements WatchHandle {
   }
 }
 
+interface Callable {
+  readonly Upstreams: readonly ImplicitUpstream[]
+  isDenied(service: string): boolean
+}
+
 /** The addresses that concern one group of sidecars. */
 export class CallerAddressesWatch implements WatchHandle {
   readonly #table: Pick<WatchRef<AddressTableWatch>, 'part' | 'end'>
   readonly #datacenter: string
   readonly #selected = new Memo<CallerAddresses>()
-  #last: { readonly services: IndexedImplicitUpstreams; readonly addresses: CallerAddresses } | undefined
+  #last: { readonly services: Callable; readonly addresses: CallerAddresses } | undefined
 
   constructor(factory: WatchFactory) {
     this.#datacenter = factory.here.datacenter
@@ -86,15 +91,16 @@ export class CallerAddressesWatch implements WatchHandle {
    * @param services - read with the sidecar's token. Both lists come from one query, so that a service never counts as
    *   denied just because its upstream has not arrived yet.
    */
-  get(services: IndexedImplicitUpstreams): CallerAddresses {
+  get(services: Callable): CallerAddresses {
     // The end of audit mode denies a service and narrows its closed ports. A stale table would close excepted ports too.
-    if (this.#last && !isDeepStrictEqual(this.#last.services.Denied, services.Denied)) this.#table.part.refresh()
+    if (!this.#last) this.#table.part.refresh()
     const addressesOf = (name: string) => this.#table.part.current.services.get(foldCase(name))
     const pods = (services.Upstreams ?? [])
       .filter(({ Datacenter, Port, Host }) => Datacenter === this.#datacenter && Port === '' && Host === '')
       .map(({ Service }) => [Service, addressesOf(Service)?.pods ?? []] as const)
       .filter(([, ports]) => ports.length > 0)
-    const denied = (services.Denied ?? [])
+    const denied = [...this.#table.part.current.services.keys()]
+      .filter(services.isDenied)
       .map((name) => addressesOf(name)?.guarded ?? [])
       .filter(({ length }) => length > 0)
     const addresses = this.#selected.get([...pods.flat(), ...denied], () => ({

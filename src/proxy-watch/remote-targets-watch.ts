@@ -86,7 +86,6 @@ export class RemoteTargetsWatch implements WatchHandle {
   readonly #factory: WatchFactory
   readonly #paths = new WatchMap<Ref<GatewayPathWatch>>()
   readonly #instances = new WatchMap<Ref<TargetInstances>>()
-  #isEnded = false
 
   constructor(factory: WatchFactory) {
     this.#factory = factory
@@ -102,9 +101,6 @@ export class RemoteTargetsWatch implements WatchHandle {
     const needed = queries.flatMap((query, index) =>
       targetsNeedingRemoteState(chains[index]!, datacenter).map((target) => ({ query, target })),
     )
-    this.#isEnded = false
-    const permissions = needed.length > 0 ? await factory.permissions() : undefined
-    if (this.#isEnded) return new Map()
     const keys: string[] = []
     const use = <P extends WatchHandle>(map: WatchMap<Ref<P>>, id: unknown, make: (onChange: () => void) => P): P => {
       const key = JSON.stringify(id)
@@ -119,8 +115,7 @@ export class RemoteTargetsWatch implements WatchHandle {
         route,
         (notify) => new GatewayPathWatch(route, datacenter, factory.dependencies, notify),
       )
-      if (!path.routesToInstances || target.External || !permissions?.allows.serviceRead(Service))
-        return { target, path }
+      if (!path.routesToInstances || target.External || !factory.allows.serviceRead(Service)) return { target, path }
       const selector = { Service, Subset, Port: portNameForTarget(query, target) }
       const watch = use(this.#instances, [Datacenter, selector], (notify) =>
         subscribe(factory, Datacenter, selector, notify),
@@ -140,7 +135,6 @@ export class RemoteTargetsWatch implements WatchHandle {
   }
 
   end(): void {
-    this.#isEnded = true
     this.#paths.end()
     this.#instances.end()
   }
@@ -148,8 +142,8 @@ export class RemoteTargetsWatch implements WatchHandle {
 
 function subscribe(factory: WatchFactory, datacenter: string, selector: TargetSelector, onChange: () => void) {
   // The target outlives the proxy that needed it first, so it must not retain that proxy's callback.
-  const { part, end } = factory
+  const subscription = factory
     .withOnChange(onChange)
     .serverWatch(`instances in ${datacenter}`, () => new DatacenterSubscription(datacenter, factory.dependencies))
-  return part.add(selector, onChange, end)
+  return subscription.part.add(selector, onChange, subscription.end.bind(subscription))
 }

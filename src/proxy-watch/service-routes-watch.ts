@@ -32,7 +32,7 @@ import type { ReadTx } from '#state'
 import { plaintextCallPredicate } from './plaintext-calls.ts'
 import { UpstreamWatch } from './upstream-watch.ts'
 import type { WatchFactory } from './watch-factory.ts'
-import { Memo, type StateWatch, WatchMap } from './watches.ts'
+import { contentKey, Memo, type StateWatch, WatchMap } from './watches.ts'
 
 interface PortTable {
   readonly parent: ServiceParentRef
@@ -57,17 +57,25 @@ export class ServiceRoutesWatch {
    * upstream.
    */
   readonly #queries = new WatchMap<Memo<UpstreamQuery>>()
-  readonly #backends: UpstreamWatch
+  /** Created with the first route, because most services have none. */
+  #backends: UpstreamWatch | undefined
+  readonly #plaintextBackends: readonly string[] | undefined
 
-  constructor(factory: WatchFactory) {
+  /** @param plaintextBackends - the allowed backends without a sidecar; by default, the caller's intentions decide */
+  constructor(factory: WatchFactory, plaintextBackends?: readonly string[]) {
     this.#factory = factory
     this.#routed = factory.stateWatch()
-    this.#backends = new UpstreamWatch(factory)
+    this.#plaintextBackends = plaintextBackends
   }
 
   /** Warnings about the upstreams of backends. */
   get warnings(): readonly string[] {
-    return this.#backends.warnings
+    return this.#backends?.warnings ?? []
+  }
+
+  /** See UpstreamWatch. */
+  get needsToken(): boolean {
+    return this.#backends?.needsToken ?? false
   }
 
   /**
@@ -83,11 +91,13 @@ export class ServiceRoutesWatch {
       )
       return [...names].filter((name) => tx.kubernetesRoutes.ofService(name).length > 0)
     })
+    if (routed.length === 0 && !this.#backends) return undefined
+    this.#backends ??= new UpstreamWatch(this.#factory)
     this.#tables.keepOnly(routed)
     const tables = routed.map((name) =>
       this.#tables
         .of(name, () => this.#factory.stateWatch())
-        .get([trustDomain, defaults], (tx) => tablesOf(tx, context, name, this.#factory.here.defaultAllow)),
+        .get([trustDomain, defaults], (tx) => tablesOf(tx, context, name, this.#plaintextPredicate(tx, context, name))),
     )
     const queries = new Map(tables.flat().flatMap((each) => each.queries.map((query) => [query.id, query] as const)))
     this.#queries.keepOnly(queries.keys())
@@ -101,16 +111,26 @@ export class ServiceRoutesWatch {
 
   /** Stops all watches. */
   end(): void {
-    for (const part of [this.#routed, this.#tables, this.#queries, this.#backends]) part.end()
+    for (const part of [this.#routed, this.#tables, this.#queries, this.#backends]) part?.end()
+  }
+
+  #plaintextPredicate(tx: ReadTx, context: UpstreamContext, service: string): (backend: string) => boolean {
+    const allowed = this.#plaintextBackends
+    if (allowed) return (backend) => allowed.includes(backend)
+    return plaintextCallPredicate(tx, context, this.#factory.here.defaultAllow, service)
   }
 
   #stable(query: UpstreamQuery): UpstreamQuery {
-    const content = JSON.stringify(query, (_, value: unknown) => (typeof value === 'bigint' ? `${value}n` : value))
-    return this.#queries.of(query.id, () => new Memo()).get([content], () => query)
+    return this.#queries.of(query.id, () => new Memo()).get([contentKey(query)], () => query)
   }
 }
 
-function tablesOf(tx: ReadTx, context: UpstreamContext, service: string, defaultAllow: boolean): readonly PortTable[] {
+function tablesOf(
+  tx: ReadTx,
+  context: UpstreamContext,
+  service: string,
+  allowsPlaintext: (backend: string) => boolean,
+): readonly PortTable[] {
   const ports = findServicePortsWithRoutes(
     tx.kubernetesRoutes.ofService(service),
     service,
@@ -123,7 +143,7 @@ function tablesOf(tx: ReadTx, context: UpstreamContext, service: string, default
     tx,
     entries,
     (name) => findClusterSetService(tx, context.datacenter, name),
-    plaintextCallPredicate(tx, context, defaultAllow, service),
+    allowsPlaintext,
   )
   return ports.flatMap(({ parent, routes: records }) => {
     const record = tx.kubernetesServices.ofService(service).find(({ ID }) => ID === parent.Record)

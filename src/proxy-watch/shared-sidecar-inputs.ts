@@ -1,6 +1,7 @@
 /**
  * Watches the inputs that sidecars share if their registrations have the same service, upstreams and modes. All
- * sidecars of one service usually share these inputs.
+ * sidecars of one service usually share these inputs, whatever their tokens (shared-build.ts). The inputs include the
+ * service's private key, so each sidecar's token must have been checked for `service:write`.
  *
  * Each input and what it depends on:
  * - defaults: the registration, proxy-defaults, service-defaults
@@ -26,26 +27,28 @@ import {
 import { configEntrySourceForReads, readSidecarIntentions } from '#endpoints'
 import {
   applyRoutesToExplicitUpstream,
-  applyRoutesToImplicitUpstreams,
+  BYPASS_OWN_SERVICE_CONFIG_KEY,
   buildUpstreamQueries,
+  isTransparentProxy,
   POD_NAMESPACE_META_KEY,
+  POD_UID_META_KEY,
   type ProxyLeafCertificate,
+  type ResolvedCluster,
   resolveServiceConfig,
   sidecarPodNamespace,
-  type TransparentProxyInputs,
-  transparentProxyRulesCacheKey,
+  type TransparentProxyRules,
+  type UpstreamContext,
   type UpstreamQuery,
   type UpstreamWithClusters,
 } from '#mesh'
 import type { StoredRoots } from '#state'
-import { AsyncMemo } from './async-memo.ts'
 import { LeafCertWatch } from './leaf-watch.ts'
 import { ServiceRoutesWatch } from './service-routes-watch.ts'
-import type { WatchRef } from './shared-watches.ts'
+import { type Builder, type Shareable, SharedBuildRef } from './shared-build.ts'
 import { ImplicitUpstreamsWatch } from './transparent-watch.ts'
 import { UpstreamWatch } from './upstream-watch.ts'
 import type { WatchFactory } from './watch-factory.ts'
-import { Memo, type StateWatch, type WatchHandle } from './watches.ts'
+import { contentKey, Memo, type StateWatch } from './watches.ts'
 
 /** Returns the distinct names of the JWT providers that the intentions reference. */
 export function jwtProviderNames(intentions: readonly Intention[]): readonly string[] {
@@ -68,6 +71,7 @@ interface ServiceInputs {
   readonly jwtProviders: readonly JwtProvider[]
   readonly mesh: MeshConfigEntry | undefined
   readonly leaf: ProxyLeafCertificate
+  readonly transparent: TransparentProxyRules | undefined
   /**
    * Warnings about upstreams. An upstream gets a warning if its discovery chain is invalid, or if the upstream is in
    * another datacenter where the proxy's token cannot read the upstream's instances.
@@ -76,10 +80,11 @@ interface ServiceInputs {
 }
 
 /** The current shared inputs. The same object is reused until one of the inputs changes. */
-export interface SharedSidecarSnapshot {
+export interface SharedSidecarSnapshot extends Shareable {
   readonly serviceInputs: ServiceInputs
   readonly upstreams: readonly UpstreamWithClusters[]
-  readonly transparent: TransparentProxyInputs | undefined
+  /** The clusters of the upstream set. */
+  readonly implicitClusters: readonly ResolvedCluster[] | undefined
 }
 
 /**
@@ -89,29 +94,32 @@ export interface SharedSidecarSnapshot {
 export function acquireSharedSidecarInputs(
   factory: WatchFactory,
   proxy: NodeService,
-): Pick<WatchRef<SharedSidecarInputs>, 'part' | 'end'> {
-  // The registration fields that the shared inputs depend on.
-  const { DestinationServiceName, Mode, MeshGateway, Upstreams } = proxy.Proxy
-  const namespace = sidecarPodNamespace(proxy)
-  const serviceInputs = ConnectProxyConfig.of({ DestinationServiceName, Mode, MeshGateway, Upstreams })
-  const key = JSON.stringify(serviceInputs, (_, value: unknown) => (typeof value === 'bigint' ? `${value}n` : value))
-  const make = (onChange: () => void) =>
-    new SharedSidecarInputs(
-      factory,
-      NodeService.of({ Kind: 'connect-proxy', Proxy: serviceInputs, Meta: { [POD_NAMESPACE_META_KEY]: namespace } }),
-      onChange,
-    )
-  return factory.sharedWatch(`sidecars ${key} ${namespace}`, make)
+): SharedBuildRef<NodeService, SharedSidecarSnapshot> {
+  const { DestinationServiceName, Mode, MeshGateway, Upstreams, TransparentProxy, Config } = proxy.Proxy
+  const isPod = proxy.Meta?.[POD_UID_META_KEY] !== undefined
+  const args = NodeService.of({
+    Kind: 'connect-proxy',
+    Meta: { [POD_NAMESPACE_META_KEY]: sidecarPodNamespace(proxy), ...(isPod && { [POD_UID_META_KEY]: '' }) },
+    Proxy: ConnectProxyConfig.of({
+      DestinationServiceName,
+      Mode,
+      MeshGateway,
+      Upstreams,
+      TransparentProxy,
+      Config: { [BYPASS_OWN_SERVICE_CONFIG_KEY]: Config?.[BYPASS_OWN_SERVICE_CONFIG_KEY] === true },
+    }),
+  })
+  return new SharedBuildRef(factory, { builder: SharedSidecarInputs, key: `sidecars ${contentKey(args)}`, args })
 }
 
 /**
  * Watches and memoizes the inputs for a group of sidecars whose registrations have the same service, upstreams and
  * modes.
  */
-export class SharedSidecarInputs implements WatchHandle {
-  readonly #datacenter: string
+class SharedSidecarInputs implements Builder<SharedSidecarSnapshot> {
+  readonly #factory: WatchFactory
   readonly #proxy: NodeService
-  readonly #building = new AsyncMemo<SharedSidecarSnapshot>()
+  readonly #context = new Memo<UpstreamContext>()
   readonly #caRoots: StateWatch<StoredRoots | undefined>
   readonly #defaults: StateWatch<ServiceConfigResponse>
   readonly #intentions: StateWatch<readonly Intention[]>
@@ -119,78 +127,97 @@ export class SharedSidecarInputs implements WatchHandle {
   readonly #mesh: StateWatch<MeshConfigEntry | undefined>
   readonly #queries = new Memo<readonly UpstreamQuery[]>()
   readonly #serviceInputs = new Memo<ServiceInputs>()
-  readonly #upstreams: UpstreamWatch
-  readonly #transparent: ImplicitUpstreamsWatch
-  readonly #routes: ServiceRoutesWatch
+  /** These two watches exist only for explicit upstreams. */
+  readonly #upstreams: UpstreamWatch | undefined
+  readonly #routes: ServiceRoutesWatch | undefined
+  #transparent: ImplicitUpstreamsWatch | undefined
   readonly #leafs: LeafCertWatch
 
   /** @param proxy - the registration fields that the group shares: its service and upstreams */
-  constructor(client: WatchFactory, proxy: NodeService, onChange: () => void) {
-    this.#datacenter = client.here.datacenter
+  constructor(factory: WatchFactory, proxy: NodeService) {
+    this.#factory = factory
     this.#proxy = proxy
-    const factory = client.withOnChange(() => {
-      this.#building.invalidate()
-      onChange()
-    })
-    this.#caRoots = factory.stateWatch()
+    this.#caRoots = factory.urgent().stateWatch()
     this.#defaults = factory.stateWatch()
-    this.#intentions = factory.stateWatch()
-    this.#jwtProviders = factory.stateWatch()
+    this.#intentions = factory.urgent().stateWatch()
+    this.#jwtProviders = factory.urgent().stateWatch()
     this.#mesh = factory.stateWatch()
-    this.#upstreams = new UpstreamWatch(factory)
-    this.#transparent = new ImplicitUpstreamsWatch(factory)
-    this.#routes = new ServiceRoutesWatch(factory)
+    if (proxy.Proxy.Upstreams?.length) {
+      this.#upstreams = new UpstreamWatch(factory)
+      this.#routes = new ServiceRoutesWatch(factory)
+    }
     this.#leafs = new LeafCertWatch(factory)
   }
 
   /** Returns the current inputs. Throws CA_NOT_READY until the CA is initialized. */
-  get(): Promise<SharedSidecarSnapshot> {
-    return this.#building.get(() => this.#build())
-  }
-
-  async #build(): Promise<SharedSidecarSnapshot> {
+  async build(): Promise<SharedSidecarSnapshot> {
     const service = this.#proxy.Proxy.DestinationServiceName
     const caRoots = this.#caRoots.get([], (tx) => tx.caRoots())
     const trustDomain = trustDomainForClusterId(caRoots?.ClusterID ?? '')
     const defaults = this.#defaults.get([], (tx) =>
       resolveServiceConfig(configEntrySourceForReads(tx), this.#defaultsQuery()),
     )
-    const context = { datacenter: this.#datacenter, trustDomain, proxy: this.#proxy, defaults }
-    const questions = this.#queries.get([trustDomain, defaults], () => buildUpstreamQueries(context))
+    const { datacenter } = this.#factory.here
+    const context = this.#context.get([trustDomain, defaults], () => ({
+      datacenter,
+      trustDomain,
+      proxy: this.#proxy,
+      defaults,
+    }))
+    const questions = this.#queries.get([context], () => buildUpstreamQueries(context))
     const intentions = this.#intentions.get([], (tx) => readSidecarIntentions(tx, this.#proxy))
     const jwtProviders = this.#jwtProviders.get([intentions], (tx) =>
       jwtProviderNames(intentions).flatMap((name) => tx.configEntries.get('jwt-provider', name) ?? []),
     )
     const mesh = this.#mesh.get([], (tx) => tx.configEntries.get('mesh', 'mesh'))
-    const unnamed = await this.#transparent.get(context)
-    const called = [...questions, ...(unnamed?.queries ?? [])]
-    const [leaf, built, routingOf] = await Promise.all([
+    const set = await this.#transparentWatch(context)?.get(context)
+    const [leaf, built = [], routingOf] = await Promise.all([
       this.#leafs.get(service),
-      this.#upstreams.build(called),
-      this.#routes.get(context, called),
+      this.#upstreams?.build(questions),
+      this.#routes?.get(context, questions),
     ])
-    const here = this.#datacenter
     const upstreams = questions.map((query, index) =>
-      routingOf ? applyRoutesToExplicitUpstream(query, built[index]!, routingOf, here) : built[index]!,
+      routingOf ? applyRoutesToExplicitUpstream(query, built[index]!, routingOf, datacenter) : built[index]!,
     )
-    const implicit = unnamed && { routes: unnamed.routes, upstreams: built.slice(questions.length) }
-    const routed = implicit && routingOf ? applyRoutesToImplicitUpstreams(implicit, routingOf, here) : implicit
-    const transparent = routed && { ...routed, addresses: unnamed?.addresses }
-    const warnings = [...new Set([...this.#upstreams.warnings, ...this.#routes.warnings])]
+    const transparent = set?.rules
+    const parts = [this.#upstreams, set, this.#routes]
+    const warnings = [...new Set(parts.flatMap((part) => part?.warnings ?? []))]
     const serviceInputs = this.#serviceInputs.get(
       [
-        ...[caRoots, defaults, intentions, jwtProviders, mesh, leaf, ...upstreams.map(({ upstream }) => upstream)],
-        ...[...(transparent ? transparentProxyRulesCacheKey(transparent) : []), transparent?.addresses, ...warnings],
+        caRoots,
+        defaults,
+        intentions,
+        jwtProviders,
+        mesh,
+        leaf,
+        transparent,
+        ...upstreams.map(({ upstream }) => upstream),
+        ...warnings,
       ],
-      () => ({ caRoots, trustDomain, defaults, intentions, jwtProviders, mesh, leaf, warnings }),
+      () => ({ caRoots, trustDomain, defaults, intentions, jwtProviders, mesh, leaf, transparent, warnings }),
     )
-    return { serviceInputs, upstreams, transparent }
+    return {
+      serviceInputs,
+      upstreams,
+      implicitClusters: set?.clusters,
+      needsToken: parts.some((part) => part?.needsToken),
+    }
   }
 
   /** Stops all watches. */
   end(): void {
     const tables = [this.#caRoots, this.#defaults, this.#intentions, this.#jwtProviders, this.#mesh]
-    for (const part of [...tables, this.#upstreams, this.#transparent, this.#routes, this.#leafs]) part.end()
+    for (const part of [...tables, this.#upstreams, this.#transparent, this.#routes, this.#leafs]) part?.end()
+  }
+
+  #transparentWatch(context: UpstreamContext): ImplicitUpstreamsWatch | undefined {
+    if (isTransparentProxy(context)) {
+      this.#transparent ??= new ImplicitUpstreamsWatch(this.#factory, this.#proxy.Proxy.DestinationServiceName)
+    } else {
+      this.#transparent?.end()
+      this.#transparent = undefined
+    }
+    return this.#transparent
   }
 
   #defaultsQuery() {

@@ -4,16 +4,19 @@
  */
 import type { WatchHandle } from './watches.ts'
 
+/** Reports a change. It is urgent if it may deny a caller. */
+export type OnChange = (isUrgent?: boolean) => void
+
 /**
  * One reference to a shared watch. To save memory, a reference does not retain the watch's inputs: there are many
  * references.
  */
 export class WatchRef<P extends WatchHandle> implements WatchHandle {
   readonly part: P
-  readonly onChange: () => void
+  readonly onChange: OnChange
   readonly #leave: (use: WatchRef<P>) => void
 
-  constructor(part: P, onChange: () => void, leave: (use: WatchRef<P>) => void) {
+  constructor(part: P, onChange: OnChange, leave: (use: WatchRef<P>) => void) {
     this.part = part
     this.onChange = onChange
     this.#leave = leave
@@ -40,17 +43,17 @@ export class SharedWatches<P extends WatchHandle> {
    * @param onChange - called when the watched value changes
    * @param make - creates the watch if this is the first reference
    */
-  use(key: string, onChange: () => void, make: (onChange: () => void) => P): WatchRef<P> {
+  use(key: string, onChange: OnChange, make: (onChange: OnChange) => P): WatchRef<P> {
     const { part, uses, leave } = this.#all.get(key) ?? this.#make(key, make)
     const use = new WatchRef(part, onChange, leave)
     uses.add(use)
     return use
   }
 
-  #make(key: string, make: (onChange: () => void) => P): Common<P> {
+  #make(key: string, make: (onChange: OnChange) => P): Common<P> {
     const uses = new Set<WatchRef<P>>()
-    const part = make(() => {
-      for (const { onChange } of uses) onChange()
+    const part = make((isUrgent) => {
+      for (const { onChange } of uses) onChange(isUrgent)
     })
     const leave = (use: WatchRef<P>) => {
       if (!uses.delete(use) || uses.size > 0) return

@@ -9,41 +9,56 @@
  * - additional registrations: see additional-services-watch.ts
  * - the config without clusters: all of the above except endpoints
  */
-import { ObjectIdentityMemo } from '#base'
+import { countRecomputation, ObjectIdentityMemo } from '#base'
 import type { HealthCheck, NodeService } from '#codec'
 import {
   destinationServiceId,
-  distinctClusters,
   exposesChecks,
   instanceLocality,
   localityWarnings,
+  mergeClusters,
   type ResolvedCluster,
   rankEndpointsByLocality,
   type SidecarConfig,
   sidecarConfigWithoutClusters,
+  type TransparentProxyRules,
   telemetryCollectorQuery,
   type UpstreamContext,
   type UpstreamQuery,
   type UpstreamWithClusters,
+  withoutOwnAddresses,
 } from '#mesh'
 import type { AuthorizedProxy } from './additional-proxies.ts'
 import { AdditionalServicesWatch, readServiceDefaultsProtocol } from './additional-services-watch.ts'
 import { PlaintextWatch } from './plaintext-watch.ts'
 import { PreparedQueryWatch } from './prepared-query-watch.ts'
-import { acquireSharedSidecarInputs, type SharedSidecarInputs } from './shared-sidecar-inputs.ts'
+import { acquireSharedSidecarInputs, type SharedSidecarSnapshot } from './shared-sidecar-inputs.ts'
 import { UpstreamWatch } from './upstream-watch.ts'
 import type { WatchFactory } from './watch-factory.ts'
 import { Memo, type StateWatch } from './watches.ts'
 
+type SharedInputsRef = ReturnType<typeof acquireSharedSidecarInputs>
+
 const NO_CHECKS: readonly HealthCheck[] = []
-/** A sidecar's clusters, memoized by its complete set of upstreams. Many sidecars have the same set. */
-const clusters = new ObjectIdentityMemo<readonly ResolvedCluster[]>()
+type Clusters = readonly ResolvedCluster[]
+
+const merged = new ObjectIdentityMemo<Clusters>()
+
+/** Returns a sidecar's clusters: those of its upstream set, as the same object, unless it has other upstreams too. */
+function clustersOf(shared: SharedSidecarSnapshot, own: readonly UpstreamWithClusters[]): Clusters {
+  const { implicitClusters, upstreams } = shared
+  if (implicitClusters && upstreams.length + own.length === 0) return implicitClusters
+  return merged.get([shared, ...own], () =>
+    mergeClusters([...(implicitClusters ?? []), ...[...upstreams, ...own].flatMap(({ clusters }) => clusters)]),
+  )
+}
 
 /** The watches for one sidecar. */
 export class SidecarWatch {
   readonly #factory: WatchFactory
-  #shared: { readonly proxy: NodeService; readonly use: ReturnType<typeof acquireSharedSidecarInputs> } | undefined
+  #shared: { readonly proxy: NodeService; readonly use: SharedInputsRef } | undefined
   readonly #rules = new Memo<Omit<SidecarConfig, 'Clusters'>>()
+  readonly #transparent = new Memo<TransparentProxyRules | undefined>()
   readonly #queries: PreparedQueryWatch
   readonly #plaintext: PlaintextWatch
   readonly #collectorQuery = new Memo<UpstreamQuery | undefined>()
@@ -75,10 +90,11 @@ export class SidecarWatch {
     warnings: ofProxy,
   }: AuthorizedProxy): Promise<SidecarConfig> {
     const { datacenter, defaultAllow } = this.#factory.here
+    countRecomputation(this.#factory.dependencies.metrics, 'sidecar')
     if (listed.length > 0) this.#additional ??= new AdditionalServicesWatch(this.#factory)
-    const [shared, additional] = await Promise.all([this.#sharedInputs(proxy).get(), this.#additional?.get(listed)])
+    const [shared, additional] = await Promise.all([this.#sharedInputs(proxy), this.#additional?.get(listed)])
     const serviceProtocol = this.#protocolOf(proxy)
-    const { serviceInputs, transparent } = shared
+    const { serviceInputs } = shared
     const context = { datacenter, trustDomain: serviceInputs.trustDomain, proxy, defaults: serviceInputs.defaults }
     const checks = this.#checksOf(context, node.Node)
     const [collector, queries] = await Promise.all([
@@ -86,9 +102,7 @@ export class SidecarWatch {
       this.#queries.build(context, node.Node),
     ])
     const upstreams = [...shared.upstreams, ...queries]
-    const unranked = clusters.get([shared, ...queries, ...(collector ? [collector] : [])], () =>
-      distinctClusters({ transparent, upstreams, collector }),
-    )
+    const unranked = clustersOf(shared, collector ? [...queries, collector] : queries)
     const place = instanceLocality(node, proxy)
     const warnings = [...ofProxy, ...localityWarnings(unranked, place)]
     const Plaintext = this.#plaintext.get(proxy, listed)
@@ -99,6 +113,11 @@ export class SidecarWatch {
       ],
       () => {
         const roots = (serviceInputs.caRoots?.Roots ?? []).map(({ RootCert }) => RootCert)
+        const ofSet = serviceInputs.transparent
+        const transparent = this.#transparent.get(
+          [ofSet, proxy, node],
+          () => ofSet && withoutOwnAddresses(ofSet, node, proxy),
+        )
         const made = sidecarConfigWithoutClusters({
           ...{ ...serviceInputs, ...context, node, upstreams, collector, transparent, checks, defaultAllow, roots },
           ...{ serviceProtocol, additional: additional?.inputs ?? [] },
@@ -132,13 +151,13 @@ export class SidecarWatch {
       part?.end()
   }
 
-  #sharedInputs(proxy: NodeService): SharedSidecarInputs {
+  #sharedInputs(proxy: NodeService): Promise<SharedSidecarSnapshot> {
     const before = this.#shared
-    if (before?.proxy === proxy) return before.use.part
+    if (before?.proxy === proxy) return before.use.get()
     const use = acquireSharedSidecarInputs(this.#factory, proxy)
     this.#shared = { proxy, use }
-    before?.use.end()
-    return use.part
+    // Released last, so that the watches that both use keep their state.
+    return use.get().finally(() => before?.use.end())
   }
 
   /**

@@ -1,85 +1,108 @@
 /**
- * Watches the implicit upstreams of a sidecar in transparent proxy mode.
+ * Selects the upstream set (upstream-set.ts) for the sidecars of one service in transparent proxy mode.
  *
- * Each input and what it depends on:
- * - reachable services: virtual IPs, intentions, service settings; one query that all sidecars of the service share
- * - pod IPs and denied addresses: the reachable services; see address-watch.ts
- * - each upstream query: the settings of that service and of the sidecar
+ * The choice depends on the services that they may call (call-index.ts) and on their outbound settings. Their name and
+ * namespace count only where these change the result, so that sidecars of different services can share a set.
  */
-import { type IndexedImplicitUpstreams, ServiceSpecificRequest } from '#codec'
-import { catalog } from '#endpoints'
-import {
-  buildImplicitUpstreamRoutes,
-  buildServiceImportRoutes,
-  type CallerAddresses,
-  type ImplicitUpstreamRoute,
-  implicitUpstreamQuery,
-  isTransparentProxy,
-  type UpstreamContext,
-  type UpstreamQuery,
-} from '#mesh'
-import { CallerAddressesWatch } from './address-watch.ts'
+import { foldCase } from '#base'
+import { readOwnServiceCalls } from '#endpoints'
+import { outboundSettingsOf, sidecarPodNamespace, transparentCallerOf, type UpstreamContext } from '#mesh'
+import type { ReadTx } from '#state'
+import { type CallableServices, type CallIndex, useCallIndex } from './call-index.ts'
+import { plaintextCallPredicate } from './plaintext-calls.ts'
+import { type BuildSpec, SharedBuildRef } from './shared-build.ts'
+import type { WatchRef } from './shared-watches.ts'
+import { type UpstreamSet, type UpstreamSetArgs, UpstreamSetWatch } from './upstream-set.ts'
 import type { WatchFactory } from './watch-factory.ts'
-import { Memo, type QueryWatch, WatchMap } from './watches.ts'
+import { contentKey, type StateWatch, type WatchHandle } from './watches.ts'
 
-/** A sidecar's implicit upstreams and their queries, in the same order. */
-export interface ImplicitUpstreams {
-  readonly routes: readonly ImplicitUpstreamRoute[]
-  readonly queries: readonly UpstreamQuery[]
-  readonly addresses: CallerAddresses | undefined
+type SetSpec = BuildSpec<UpstreamSetArgs, UpstreamSet>
+
+/** How often one build follows changes that arrive while it runs. */
+const MAX_ATTEMPTS = 3
+
+/** The watches for the implicit upstreams of one service's sidecars. */
+export class ImplicitUpstreamsWatch implements WatchHandle {
+  readonly #factory: WatchFactory
+  readonly #service: string
+  readonly #index: WatchRef<CallIndex>
+  readonly #subscription: WatchHandle
+  readonly #spec: StateWatch<SetSpec>
+  #callable: WatchRef<CallableServices> | undefined
+  #isCallableOutdated = false
+  #set: SharedBuildRef<UpstreamSetArgs, UpstreamSet> | undefined
+
+  constructor(factory: WatchFactory, service: string) {
+    this.#factory = factory
+    this.#service = service
+    this.#spec = factory.stateWatch()
+    this.#index = useCallIndex(factory)
+    this.#subscription = this.#index.part.subscribe(service, () => {
+      this.#isCallableOutdated = true
+      factory.notify()
+    })
+  }
+
+  /** @param context - the same object while it is unchanged */
+  async get(context: UpstreamContext): Promise<UpstreamSet> {
+    for (let attempt = 1; ; attempt++) {
+      const spec = this.#select(context)
+      const before = this.#set
+      const ref = before?.key === spec.key ? before : new SharedBuildRef(this.#factory, spec)
+      this.#set = ref
+      try {
+        const set = ref.current ?? (await ref.get())
+        // An outdated set would treat a new service, or a new route's backend, as denied.
+        if (attempt === MAX_ATTEMPTS || this.#select(context).key === spec.key) return set
+      } finally {
+        // Only now, so that the watches that both sets use keep their state.
+        if (before !== ref) before?.end()
+      }
+    }
+  }
+
+  end(): void {
+    for (const part of [this.#set, this.#spec, this.#callable, this.#subscription, this.#index]) part?.end()
+  }
+
+  #select(context: UpstreamContext): SetSpec {
+    if (!this.#callable || this.#isCallableOutdated) {
+      const before = this.#callable
+      this.#callable = this.#index.part.callableBy(this.#service)
+      this.#isCallableOutdated = false
+      before?.end()
+    }
+    const callable = this.#callable.part
+    return this.#spec.get([context, callable], (tx) =>
+      readSetSpec(tx, context, callable, this.#factory.here.defaultAllow),
+    )
+  }
 }
 
-/** The watches for one sidecar's implicit upstreams. */
-export class ImplicitUpstreamsWatch {
-  readonly #factory: WatchFactory
-  /**
-   * The watch on the services that the sidecar can reach, keyed by the sidecar's own service. The map has one entry, or
-   * no entry if the sidecar is not in transparent proxy mode.
-   */
-  readonly #called = new WatchMap<QueryWatch<IndexedImplicitUpstreams>>()
-  readonly #routes = new Memo<readonly ImplicitUpstreamRoute[]>()
-  /** The memoized query of each implicit upstream. */
-  readonly #queries = new WatchMap<Memo<UpstreamQuery>>()
-  #addresses: CallerAddressesWatch | undefined
-
-  constructor(factory: WatchFactory) {
-    this.#factory = factory
-  }
-
-  /** Returns the implicit upstreams, or undefined if the sidecar is not in transparent proxy mode */
-  async get(context: UpstreamContext): Promise<ImplicitUpstreams | undefined> {
-    if (!isTransparentProxy(context)) {
-      this.end()
-      return undefined
+function readSetSpec(tx: ReadTx, context: UpstreamContext, callable: CallableServices, defaultAllow: boolean): SetSpec {
+  const { proxy, datacenter } = context
+  const meshOnly = tx.configEntries.get('mesh', 'mesh')?.TransparentProxy.MeshDestinationsOnly ?? false
+  const caller = transparentCallerOf(context, meshOnly)
+  const own = readOwnServiceCalls(tx, { source: caller.service, datacenter, defaultAllow })
+  const folded = foldCase(caller.service)
+  const isNamed =
+    (own.isExcluded || own.isDialedDirectly || caller.bypassesOwnService) &&
+    callable.services.some(({ name }) => name === folded)
+  const namespace = sidecarPodNamespace(proxy)
+  const consumers = callable.callerSpecific.map(({ name, routes }) => {
+    const consumer = {
+      namespace: routes?.consumerNamespaces.includes(namespace) ? namespace : '',
+      plaintextBackends:
+        routes?.plaintextBackends.filter(plaintextCallPredicate(tx, context, defaultAllow, name)) ?? [],
     }
-    const { proxy, defaults, trustDomain, datacenter } = context
-    const ServiceName = proxy.Proxy.DestinationServiceName
-    this.#called.keepOnly([ServiceName])
-    const follow = () => this.#factory.read(catalog.listImplicitUpstreams, ServiceSpecificRequest.of({ ServiceName }))
-    // Before the await, so that an end() in the meantime releases this watch too.
-    if (this.#factory.here.defaults?.meshAddresses) this.#addresses ??= new CallerAddressesWatch(this.#factory)
-    const services = await this.#called.of(ServiceName, follow).get()
-    const { Upstreams, ClusterSets } = services
-    const routes = this.#routes.get([Upstreams, ClusterSets], () => [
-      ...(Upstreams ?? []).flatMap((called) =>
-        buildImplicitUpstreamRoutes(called, datacenter, this.#factory.here.defaults),
-      ),
-      ...(ClusterSets ?? []).flatMap(buildServiceImportRoutes),
-    ])
-    this.#queries.keepOnly(routes.map(({ id }) => id))
-    const queries = routes.map((route) =>
-      this.#queries
-        .of(route.id, () => new Memo())
-        .get([trustDomain, proxy, defaults, route.called.MeshGateway, JSON.stringify(route.clusterSet)], () =>
-          implicitUpstreamQuery(context, route),
-        ),
-    )
-    return { routes, queries, addresses: this.#addresses?.get(services) }
+    return [name, consumer] as const
+  })
+  const options = {
+    settings: outboundSettingsOf(context),
+    caller: isNamed ? caller : { ...caller, service: '', bypassesOwnService: false },
+    excludesItself: isNamed && own.isExcluded,
+    consumers,
   }
-
-  /** Stops all watches. */
-  end(): void {
-    for (const part of [this.#called, this.#routes, this.#queries, this.#addresses]) part?.end()
-    this.#addresses = undefined
-  }
+  const key = `upstream set ${contentKey([callable.id, options])}`
+  return { builder: UpstreamSetWatch, key, args: { ...options, services: callable.services } }
 }

@@ -9,7 +9,7 @@
  * - a chain's clusters: the chain, its instances and gateways; shared by all proxies
  * - an upstream: its query and its chain
  */
-import { foldCase, ObjectIdentityMemo } from '#base'
+import { ObjectIdentityMemo } from '#base'
 import {
   type CheckServiceNode,
   CompiledDiscoveryChain,
@@ -22,7 +22,7 @@ import {
   findKubernetesServiceForVirtualIps,
   health,
   kubernetesPortsIn,
-  remoteKubernetesServices,
+  readRemoteService,
 } from '#endpoints'
 import {
   allInstancesTarget,
@@ -45,6 +45,7 @@ import {
 } from '#mesh'
 import type { ReadTx } from '#state'
 import { DatacenterGatewaysWatch } from './datacenter-gateways.ts'
+import { LocalInstancesWatch } from './local-instances.ts'
 import { RemoteTargetsWatch } from './remote-targets-watch.ts'
 import type { WatchRef } from './shared-watches.ts'
 import type { DiscoveryChainRef, WatchFactory } from './watch-factory.ts'
@@ -56,7 +57,8 @@ const NONE: readonly CheckServiceNode[] = []
 const PENDING: readonly CheckServiceNode[] = []
 
 /** Returns the key under which a target's instances are watched. Targets with the same key have the same instances. */
-const nameOf = (target: DiscoveryTarget): string => `${target.Datacenter}/${target.Service}/${target.Subset.Filter}`
+const nameOf = (target: DiscoveryTarget): string =>
+  JSON.stringify([target.Datacenter, target.Service, target.Subset.Filter])
 
 /** Caches the results of chainKey(). A key identifies all inputs of a discovery chain except the config entries. */
 const chainKeys = new ObjectIdentityMemo<string>()
@@ -88,15 +90,18 @@ const watchedTargets = (
       : []),
   ])
 
-/** The watches for all upstreams of one proxy. */
+/** The watches for a list of upstreams. */
 export class UpstreamWatch {
+  /** Whether the last build left out instances in another datacenter, because the factory has no token. */
+  needsToken = false
   readonly #factory: WatchFactory
   /** The references to the upstreams' discovery chains, keyed by chainKey(). */
   readonly #chains = new WatchMap<DiscoveryChainRef>()
   /** The memoized upstreams, keyed by listener name. */
   readonly #upstreams = new WatchMap<Memo<ResolvedUpstream>>()
   /** The watches on each target's instances, keyed by `nameOf(target)`. */
-  readonly #instances = new WatchMap<QueryWatch<IndexedCheckServiceNodes>>()
+  readonly #localInstances = new WatchMap<WatchRef<LocalInstancesWatch>>()
+  readonly #remoteInstances = new WatchMap<QueryWatch<IndexedCheckServiceNodes>>()
   /** The mesh gateway watches, keyed by datacenter. */
   readonly #gateways = new WatchMap<Pick<WatchRef<DatacenterGatewaysWatch>, 'part' | 'end'>>()
   readonly #remote: RemoteTargetsWatch
@@ -163,7 +168,15 @@ export class UpstreamWatch {
 
   /** Stops all watches. */
   end(): void {
-    for (const parts of [this.#chains, this.#upstreams, this.#instances, this.#gateways, this.#remote]) parts.end()
+    for (const parts of [
+      this.#chains,
+      this.#upstreams,
+      this.#localInstances,
+      this.#remoteInstances,
+      this.#gateways,
+      this.#remote,
+    ])
+      parts.end()
   }
 
   /**
@@ -178,23 +191,35 @@ export class UpstreamWatch {
         routeToTarget(target, datacenter).mode === 'none' ? [[nameOf(target), target]] : [],
       ),
     )
-    this.#instances.keepOnly(direct.keys())
+    this.#localInstances.keepOnly(direct.keys())
+    this.#remoteInstances.keepOnly(direct.keys())
+    this.needsToken =
+      !this.#factory.canQueryRemotely && [...direct.values()].some((each) => each.Datacenter !== datacenter)
     this.#tokenWarnings = [...direct.values()].flatMap(({ Service, Datacenter }) => {
       const note = this.#factory.localTokenNote(Datacenter)
       return note === undefined ? [] : [`upstream "${Service}" in "${Datacenter}" without a mesh gateway: ${note}`]
     })
     const asked = [...direct].map(async ([name, target]) => {
-      const part = this.#instances.of(name, () => {
-        const { Datacenter, Service: ServiceName, Subset } = target
-        const args = ServiceSpecificRequest.of({ Datacenter, ServiceName, Connect: true, Filter: Subset.Filter })
-        return this.#factory.read(health.serviceNodes, args)
-      })
-      const found = await part.getWithTimeout(
-        target.Datacenter === datacenter ? undefined : REMOTE_INITIAL_FETCH_TIMEOUT_MS,
-      )
-      return [name, found ? (found.Nodes ?? NONE) : PENDING] as const
+      const found = target.Datacenter === datacenter ? this.#localOf(name, target) : await this.#remoteOf(name, target)
+      return [name, found ?? PENDING] as const
     })
     return new Map(await Promise.all(asked))
+  }
+
+  #localOf(name: string, target: DiscoveryTarget): readonly CheckServiceNode[] | undefined {
+    const make = (shared: WatchFactory) => new LocalInstancesWatch(shared, target)
+    return this.#localInstances.of(name, () => this.#factory.viewWatch(`instances ${name}`, make)).part.get()
+  }
+
+  async #remoteOf(name: string, target: DiscoveryTarget): Promise<readonly CheckServiceNode[] | undefined> {
+    if (!this.#factory.canQueryRemotely) return undefined
+    const part = this.#remoteInstances.of(name, () => {
+      const { Datacenter, Service: ServiceName, Subset } = target
+      const args = ServiceSpecificRequest.of({ Datacenter, ServiceName, Connect: true, Filter: Subset.Filter })
+      return this.#factory.read(health.serviceNodes, args)
+    })
+    const found = await part.getWithTimeout(REMOTE_INITIAL_FETCH_TIMEOUT_MS)
+    return found && (found.Nodes ?? NONE)
   }
 
   #watchGateways(chains: readonly CompiledDiscoveryChain[]): ReadonlyMap<string, DatacenterGatewaysWatch> {
@@ -214,8 +239,7 @@ export class UpstreamWatch {
 
 function recordOf(tx: ReadTx, service: string, datacenter: string, here: string) {
   if (datacenter === here) return findKubernetesServiceForVirtualIps(tx.kubernetesServices.ofService(service))
-  const remote = tx.federationStates.get(datacenter)
-  return remote && remoteKubernetesServices(remote).get(foldCase(service))
+  return readRemoteService(tx, datacenter, service)?.kubernetes
 }
 
 /**

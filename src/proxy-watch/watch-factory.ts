@@ -1,17 +1,34 @@
 /**
- * Creates the watches for one proxy's config. RPC operations are called with the proxy's ACL token, so that the config
- * never contains an instance that the proxy could not read itself.
+ * Creates the watches for one proxy's config, or for a value that proxies share. A config must never contain an
+ * instance that the proxy could not read itself, so a watch is shared in one of three scopes:
+ * - the server, if its value needs no authorization, or if each user checks its own permissions
+ * - a view: all tokens that may read the same services and nodes. Such a watch has no token
+ * - one token, for RPC operations
  */
-import { type Clock, errorMessageOf, type Logger, NS_PER_MS } from '#base'
+import { type Clock, countRecomputation, errorMessageOf, type Logger, NS_PER_MS } from '#base'
 import type { CompiledDiscoveryChain, QueryMeta } from '#codec'
-import type { AclPermissions, CallOperation, ReadOperation, ReadOperationArgs } from '#endpoints'
+import {
+  type AclPermissions,
+  type CallOperation,
+  describeLocalToken,
+  type ReadOperation,
+  type ReadOperationArgs,
+} from '#endpoints'
 import type { ReadTx } from '#state'
 import type { ProxyWatchDependencies, ProxyWatchServer } from './dependencies.ts'
 import { KnownCallersWatch } from './known-callers.ts'
 import { newSubsetWaitMs } from './new-subsets.ts'
 import { RenamedCallersWatch } from './renamed-callers.ts'
-import { SharedWatches, type WatchRef } from './shared-watches.ts'
-import { Alarm, type BlockingQueryFn, BlockingWatch, type QueryWatch, StateWatch, type WatchHandle } from './watches.ts'
+import { type OnChange, SharedWatches, type WatchRef } from './shared-watches.ts'
+import {
+  Alarm,
+  type BlockingQueryFn,
+  BlockingWatch,
+  type QueryWatch,
+  reuseIfEqual,
+  StateWatch,
+  type WatchHandle,
+} from './watches.ts'
 
 /** Wait time of each blocking query. */
 const WAIT_MS = 300_000
@@ -39,8 +56,22 @@ export interface WatchOwner {
   /** Identifies the token's permissions. */
   readonly rightsKey: string
   readonly allows: AclPermissions['allows']
-  /** @param isUrgent - whether the change may deny a caller */
-  readonly onChange: (isUrgent?: boolean) => void
+  readonly onChange: OnChange
+}
+
+/** What the tokens that share watches have in common. */
+interface View {
+  readonly key: string
+  readonly readsEverything: boolean
+  /** Other datacenters treat a local token as anonymous. What they grant to a global token is not known here. */
+  readonly tokens: 'anonymous' | 'local' | 'global'
+}
+
+function viewOf({ token, rightsKey, allows }: WatchOwner, { endpoints }: ProxyWatchDependencies): View {
+  const readsEverything = allows.serviceReadAll() && allows.nodeReadAll()
+  const scope = endpoints.isLocalToken(token) ? 'local' : 'global'
+  const tokens = token === '' ? 'anonymous' : scope
+  return { key: JSON.stringify([tokens, readsEverything || rightsKey]), readsEverything, tokens }
 }
 
 type Compile = (tx: ReadTx) => CompiledDiscoveryChain
@@ -55,11 +86,12 @@ class SharedChain implements WatchHandle {
   readonly #datacenter: string
   readonly #clock: Clock
   readonly #log: Logger
+  readonly #metrics: ProxyWatchDependencies['metrics']
   #lastValid: CompiledDiscoveryChain | undefined
   /** When the chain began to wait for another datacenter's gateways; undefined if it is not waiting. */
   #waitingSinceMs: number | undefined
 
-  constructor(datacenter: string, { state, clock, log }: ProxyWatchDependencies, onChange: () => void) {
+  constructor(datacenter: string, { state, clock, log, metrics }: ProxyWatchDependencies, onChange: () => void) {
     this.#part = new StateWatch(state, onChange)
     this.#alarm = new Alarm(clock, () => {
       this.#part.end()
@@ -68,6 +100,7 @@ class SharedChain implements WatchHandle {
     this.#datacenter = datacenter
     this.#clock = clock
     this.#log = log
+    this.#metrics = metrics
   }
 
   /**
@@ -78,8 +111,9 @@ class SharedChain implements WatchHandle {
    */
   get(compile: Compile, placeholder: Compile): CompiledDiscoveryChain {
     return this.#part.get([], (tx) => {
+      countRecomputation(this.#metrics, 'chain')
       try {
-        this.#lastValid = this.#onceRoutable(tx, compile(tx))
+        this.#lastValid = reuseIfEqual(this.#lastValid, this.#onceRoutable(tx, compile(tx)))
         return this.#lastValid
       } catch (error) {
         const chain = this.#lastValid ?? placeholder(tx)
@@ -143,22 +177,25 @@ export class WatchFactory {
   readonly dependencies: ProxyWatchDependencies
   readonly #pools: SharedWatchPools
   readonly #owner: WatchOwner
+  readonly #view: View
 
   constructor(
     here: ProxyWatchServer,
     dependencies: ProxyWatchDependencies,
     pools: SharedWatchPools,
     owner: WatchOwner,
+    view = viewOf(owner, dependencies),
   ) {
     this.here = here
     this.dependencies = dependencies
     this.#pools = pools
     this.#owner = owner
+    this.#view = view
   }
 
   /** Rebuilds the proxy config. */
-  notify(): void {
-    this.#owner.onChange()
+  notify(isUrgent = false): void {
+    this.#owner.onChange(isUrgent)
   }
 
   /** Creates an alarm that rebuilds the proxy config. */
@@ -196,8 +233,8 @@ export class WatchFactory {
   }
 
   /** Returns a factory with the same token and a different change callback. */
-  withOnChange(onChange: () => void): WatchFactory {
-    return new WatchFactory(this.here, this.dependencies, this.#pools, { ...this.#owner, onChange })
+  withOnChange(onChange: OnChange): WatchFactory {
+    return new WatchFactory(this.here, this.dependencies, this.#pools, { ...this.#owner, onChange }, this.#view)
   }
 
   /** Returns a factory for inputs whose changes may deny a caller. */
@@ -210,27 +247,41 @@ export class WatchFactory {
     return this.#owner.allows
   }
 
+  /** Whether the proxy may read all services and nodes. */
+  get readsEverything(): boolean {
+    return this.#view.readsEverything
+  }
+
+  /** Whether another datacenter responds to `read()` as it would to the proxy's own token. */
+  get canQueryRemotely(): boolean {
+    return this.#owner.token !== '' || this.#view.tokens !== 'global'
+  }
+
   /**
-   * Returns a watch that is shared between proxies with the same token and permissions.
+   * Returns a watch that is shared between all proxies. The caller must check the proxy's permissions.
    *
    * @param key - must identify the kind of watch and all of its inputs
    */
-  sharedWatch<P extends WatchHandle>(
-    key: string,
-    make: (onChange: () => void) => P,
-  ): Pick<WatchRef<P>, 'part' | 'end'> {
-    const { token, rightsKey } = this.#owner
-    return this.serverWatch(JSON.stringify([token, rightsKey, key]), make)
+  serverWatch<P extends WatchHandle>(key: string, make: (onChange: OnChange) => P): WatchRef<P> {
+    // The cast is safe: each key is only used with one `make` function.
+    return this.#pools.parts.use(key, this.#owner.onChange, make) as WatchHandle as WatchRef<P>
   }
 
-  /** Like sharedWatch(), but shared between all proxies. The caller must check the proxy's permissions. */
-  serverWatch<P extends WatchHandle>(
-    key: string,
-    make: (onChange: () => void) => P,
-  ): Pick<WatchRef<P>, 'part' | 'end'> {
-    const use = this.#pools.parts.use(key, this.#owner.onChange, make)
-    // The cast is safe: each key is only used with one `make` function.
-    return { part: use.part as P, end: () => use.end() }
+  /** Like serverWatch(), but shared within the proxy's view. `make` gets a factory without a token. */
+  viewWatch<P extends WatchHandle>(key: string, make: (factory: WatchFactory) => P): WatchRef<P> {
+    const view = this.#view
+    return this.serverWatch(`view ${view.key} ${key}`, (onChange) => {
+      const owner = { token: '', rightsKey: view.key, allows: this.#owner.allows, onChange }
+      return make(new WatchFactory(this.here, this.dependencies, this.#pools, owner, view))
+    })
+  }
+
+  /** Like serverWatch(), but shared only between proxies with the same token and permissions. */
+  tokenWatch<P extends WatchHandle>(key: string, make: (factory: WatchFactory) => P): WatchRef<P> {
+    const { token, rightsKey } = this.#owner
+    return this.serverWatch(JSON.stringify(['token', token, rightsKey, key]), (onChange) =>
+      make(this.withOnChange(onChange)),
+    )
   }
 
   /** Returns a shared blocking query on a read operation, in the datacenter that `args` specifies. */
@@ -259,7 +310,8 @@ export class WatchFactory {
    * undefined.
    */
   localTokenNote(datacenter: string): string | undefined {
-    return this.dependencies.endpoints.localTokenNote(this.#owner.token, datacenter)
+    const here = this.here.datacenter
+    return this.#view.tokens === 'local' && datacenter !== here ? describeLocalToken(here, datacenter) : undefined
   }
 
   /** Calls an operation that does not support blocking queries. */

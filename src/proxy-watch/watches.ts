@@ -5,6 +5,8 @@
  * Inputs are compared by identity: records from the state and memoized values keep their object identity while they are
  * unchanged.
  */
+import { hash } from 'node:crypto'
+import { isDeepStrictEqual } from 'node:util'
 import { type BackoffLimits, type Clock, type Random, sleep, type Timer } from '#base'
 import { watchWithRetry } from '#client'
 import type { ReadTx, State } from '#state'
@@ -25,6 +27,19 @@ type Inputs = readonly unknown[]
 
 const areSame = (before: Inputs, now: Inputs) =>
   before.length === now.length && before.every((input, index) => Object.is(input, now[index]))
+
+/** Returns `before` if `now` has the same content, so that whatever is memoized by it stays valid. */
+export const reuseIfEqual = <T>(before: T | undefined, now: T): T =>
+  before !== undefined && isDeepStrictEqual(before, now) ? before : now
+
+/** Returns a short key that is equal for values with equal content. */
+export const contentKey = (value: unknown): string => hash('sha256', JSON.stringify(value, taggedScalar), 'base64')
+
+/** JSON has no bigint. Strings are marked too, so that none can pass for one. */
+function taggedScalar(_: string, value: unknown): unknown {
+  if (typeof value === 'bigint') return `n${value}`
+  return typeof value === 'string' ? `s${value}` : value
+}
 
 /** A watch or memo that can be stopped. */
 export interface WatchHandle {
@@ -99,6 +114,35 @@ export class StateWatch<T> implements WatchHandle {
   end(): void {
     this.#cached?.unwatch()
     this.#cached = undefined
+  }
+}
+
+/** Repeats a query as soon as the state changes, and reports only results with other content. */
+export class DistinctStateWatch<T> implements WatchHandle {
+  readonly #watch: StateWatch<T>
+  readonly #query: (tx: ReadTx) => T
+  #last: T | undefined
+
+  constructor(state: State, query: (tx: ReadTx) => T, onChange: () => void) {
+    this.#query = (tx) => reuseIfEqual(this.#last, query(tx))
+    this.#watch = new StateWatch(state, () => {
+      const before = this.#last
+      let isSame = false
+      try {
+        isSame = this.get() === before
+      } finally {
+        if (!isSame) onChange()
+      }
+    })
+  }
+
+  get(): T {
+    this.#last = this.#watch.get([], this.#query)
+    return this.#last
+  }
+
+  end(): void {
+    this.#watch.end()
   }
 }
 

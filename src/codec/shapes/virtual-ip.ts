@@ -73,8 +73,6 @@ export const IndexedImplicitUpstreams = struct('IndexedVirtualUpstreams', {
   Upstreams: list(ImplicitUpstream),
   /** The ServiceImports that have a virtual IP. */
   ClusterSets: wireOmitEmpty(list(ClusterSetService)),
-  /** The services of this datacenter that the proxy must not call. */
-  Denied: wireOmitEmpty(list(string)),
   ...queryMeta,
 })
 export type IndexedImplicitUpstreams = ReturnType<typeof IndexedImplicitUpstreams.of>

@@ -3,22 +3,25 @@
  * proxy may call according to intentions or the default policy. That can include the proxy's own service. ServiceImports
  * are listed separately, under the same intentions.
  */
-import { foldCase } from '#base'
-import { ImplicitUpstream, IndexedImplicitUpstreams, type KubernetesService, ServiceSpecificRequest } from '#codec'
-import { allowedDestinationPredicate, CLUSTER_SET_DOMAIN, parseUpstreamId } from '#mesh'
+import { foldCase, matchingIntentionPatterns } from '#base'
+import {
+  type ClusterSetService,
+  ImplicitUpstream,
+  IndexedImplicitUpstreams,
+  type KubernetesService,
+  ServiceSpecificRequest,
+  type ServiceVirtualIp,
+} from '#codec'
+import { type CallerRuleQuery, CLUSTER_SET_DOMAIN, intentionCallerRule, parseUpstreamId } from '#mesh'
 import type { ReadTx } from '#state'
 import { requireServiceRead } from '../acl-filters.ts'
 import { callableDestinationPredicate } from '../config/callable-destinations.ts'
 import { configEntrySourceForReads } from '../config/entry-source.ts'
 import { defineReadOperation } from '../operation.ts'
 import { filterVisibleItems } from '../permissions.ts'
-import {
-  findKubernetesServiceForVirtualIps,
-  kubernetesServicesByMeshName,
-  remoteKubernetesServices,
-  remoteServiceNames,
-} from './kubernetes-virtual-ips.ts'
-import { listClusterSetServices } from './service-imports.ts'
+import { findKubernetesServiceForVirtualIps, isServiceImportVirtualIpName } from './kubernetes-virtual-ips.ts'
+import { readRemoteService } from './remote-services.ts'
+import { findClusterSetService, listClusterSetServices } from './service-imports.ts'
 
 /**
  * Default mesh gateway mode for implicit upstreams in other datacenters. Traffic between the servers of different
@@ -28,7 +31,7 @@ export const IMPLICIT_UPSTREAM_GATEWAY_MODE = 'local'
 
 /**
  * Lists the implicit upstreams of a downstream service. The query reads no instances, so the result changes only when
- * services are added, removed or reconfigured.
+ * services are added, removed or reconfigured. It visits every service, so proxies use proxy-watch/call-index.ts.
  */
 export const listImplicitUpstreams = defineReadOperation({
   name: 'Hanse.VirtualUpstreams',
@@ -39,46 +42,15 @@ export const listImplicitUpstreams = defineReadOperation({
   query(tx, { ServiceName: source }, { datacenter, allowsWithoutIntention: defaultAllow }) {
     const question = { source, datacenter, defaultAllow, allowsRequests: true }
     const isCallable = callableDestinationPredicate(tx, question)
-    // As in Consul, a non-Kubernetes service is its own upstream only if an intention explicitly allows it to call
-    // itself. A default policy of `allow` is not enough.
-    const callsItself =
-      !defaultAllow ||
-      tx.kubernetesServices.ofService(source).length > 0 ||
-      allowedDestinationPredicate(configEntrySourceForReads(tx), { ...question, defaultAllow: false })(source)
-    const settings = upstreamSettingsLookup(tx)
-    const recordsOf = kubernetesLookup(tx, datacenter)
-    const isAnnounced = announcementLookup(tx)
-    const denied: string[] = []
-    const Upstreams = tx.virtualAddresses.all().flatMap(({ Service: id, Address, Manual, CreateIndex }) => {
-      const target = parseUpstreamId(id, datacenter)
-      const { service: Service, host: Host, port: Port, datacenter: Datacenter } = target
-      if (Datacenter === CLUSTER_SET_DOMAIN) return []
-      if (!isCallable(Service)) {
-        if (id === Service) denied.push(Service)
-        return []
-      }
-      // Skip a remote service that its datacenter no longer advertises, even though its virtual IP still exists for a
-      // short time. Without the service's KubernetesService record, traffic for all of its ports would be routed to a
-      // single port.
-      if (Port === '' && Datacenter !== datacenter && !isAnnounced(Service, Datacenter)) return []
-      const config = settings(Service)
-      // External destinations have no named ports and no pods.
-      if ((Port !== '' || Host !== '') && config.Destination !== null) return []
-      const isItself = Datacenter === datacenter && foldCase(Service) === foldCase(source)
-      // An external destination is never its own upstream: its instances dial the destination's addresses directly, not
-      // through a terminating gateway.
-      if (isItself && (!callsItself || config.Destination !== null)) return []
-      const Kubernetes = recordsOf(target)
-      return [
-        ImplicitUpstream.of({ Service, Port, Host, Kubernetes, Datacenter, Address, Manual, CreateIndex, ...config }),
-      ]
-    })
+    const { isExcluded } = readOwnServiceCalls(tx, question)
+    const isItself = ({ Service, Datacenter }: ImplicitUpstream) =>
+      Datacenter === datacenter && foldCase(Service) === foldCase(source)
+    const Upstreams = tx.virtualAddresses
+      .all()
+      .flatMap((address) => toImplicitUpstream(tx, datacenter, address) ?? [])
+      .filter((each) => isCallable(each.Service) && !(isExcluded && isItself(each)))
     const imports = listClusterSetServices(tx, datacenter, isCallable).filter(({ Address }) => Address !== '')
-    return IndexedImplicitUpstreams.of({
-      Upstreams,
-      ClusterSets: imports.length > 0 ? imports : null,
-      Denied: denied.length > 0 ? denied : null,
-    })
+    return IndexedImplicitUpstreams.of({ Upstreams, ClusterSets: imports.length > 0 ? imports : null })
   },
   filter(reply, { allows }) {
     const isVisible = ({ Service }: { readonly Service: string }) => allows.serviceRead(Service)
@@ -86,22 +58,70 @@ export const listImplicitUpstreams = defineReadOperation({
       filterVisibleItems(reply.Upstreams, isVisible),
       filterVisibleItems(reply.ClusterSets, isVisible),
     ]
-    const Denied = reply.Denied?.filter((name) => allows.serviceRead(name)) ?? null
-    const visible = { Upstreams: upstreams.items, ClusterSets: imports.items, Denied }
+    const visible = { Upstreams: upstreams.items, ClusterSets: imports.items }
     return { reply: { ...reply, ...visible }, filtered: upstreams.filtered || imports.filtered }
   },
 })
 
-/** Returns a function that tells whether another datacenter's federation state offers a service. */
-function announcementLookup(tx: ReadTx): (service: string, datacenter: string) => boolean {
-  const offered = new Map<string, ReadonlyMap<string, string> | undefined>()
-  return (service, datacenter) => {
-    if (!offered.has(datacenter)) {
-      const state = tx.federationStates.get(datacenter)
-      offered.set(datacenter, state && remoteServiceNames(state))
-    }
-    return offered.get(datacenter)?.has(foldCase(service)) ?? false
+/** Returns the implicit upstreams of one service in all datacenters, regardless of intentions and ACLs. */
+export function readImplicitUpstreams(
+  tx: ReadTx,
+  here: string,
+  service: string,
+): { readonly upstreams: readonly ImplicitUpstream[]; readonly imports: readonly ClusterSetService[] } {
+  const addresses = tx.virtualAddresses
+    .ofService(service)
+    .filter(({ Service }) => foldCase(parseUpstreamId(Service, here).service) === foldCase(service))
+  const isImported = addresses.some(({ Service }) => isServiceImportVirtualIpName(Service))
+  const imported = isImported ? findClusterSetService(tx, here, service) : undefined
+  return {
+    upstreams: addresses.flatMap((address) => toImplicitUpstream(tx, here, address) ?? []),
+    imports: imported?.Address ? [imported] : [],
   }
+}
+
+/** Returns how a service's own sidecars treat it differently from its other callers. */
+export function readOwnServiceCalls(
+  tx: ReadTx,
+  { source, datacenter, defaultAllow }: CallerRuleQuery & { readonly source: string },
+): { readonly isExcluded: boolean; readonly isDialedDirectly: boolean } {
+  const { Destination, DialedDirectly } = readUpstreamSettings(tx, source)
+  const explicit = { datacenter, defaultAllow: false, allowsRequests: true }
+  // As in Consul, a non-Kubernetes service is its own upstream only if an intention explicitly allows it to call
+  // itself. A default policy of `allow` is not enough.
+  const callsItself =
+    !defaultAllow ||
+    tx.kubernetesServices.ofService(source).length > 0 ||
+    intentionCallerRule(configEntrySourceForReads(tx), source, explicit).admits(matchingIntentionPatterns(source))
+  // The instances of an external destination dial its addresses directly, not through a terminating gateway.
+  return { isExcluded: !callsItself || Destination !== null, isDialedDirectly: DialedDirectly }
+}
+
+function toImplicitUpstream(
+  tx: ReadTx,
+  here: string,
+  { Service: id, Address, Manual, CreateIndex }: ServiceVirtualIp,
+): ImplicitUpstream | undefined {
+  const { service: Service, host: Host, port: Port, datacenter: Datacenter } = parseUpstreamId(id, here)
+  if (Datacenter === CLUSTER_SET_DOMAIN) return undefined
+  const isWhole = Port === '' && Host === ''
+  const settings = readUpstreamSettings(tx, Service)
+  // External destinations have no named ports and no pods.
+  if (!isWhole && settings.Destination !== null) return undefined
+  const withRecords = (Kubernetes: readonly KubernetesService[] | null) =>
+    ImplicitUpstream.of({ Service, Port, Host, Kubernetes, Datacenter, Address, Manual, CreateIndex, ...settings })
+  if (Datacenter === here) {
+    const records = tx.kubernetesServices.ofService(Service)
+    return withRecords(
+      isWhole && records.length > 0 ? records : withoutAddresses(findKubernetesServiceForVirtualIps(records)),
+    )
+  }
+  const remote = readRemoteService(tx, Datacenter, Service)
+  // Skip a remote service that its datacenter no longer advertises, even though its virtual IP still exists for a
+  // short time. Without the service's KubernetesService record, traffic for all of its ports would be routed to a
+  // single port.
+  if (Port === '' && !remote?.names.has(foldCase(Service))) return undefined
+  return withRecords(withoutAddresses(remote?.kubernetes))
 }
 
 const shortLists = new WeakMap<KubernetesService, readonly KubernetesService[]>()
@@ -117,46 +137,17 @@ function withoutAddresses(record: KubernetesService | undefined): readonly Kuber
   return short
 }
 
-/** Returns a function that looks up an upstream's KubernetesService records, for `ImplicitUpstream.Kubernetes`. */
-function kubernetesLookup(
+/** Returns how downstream services must dial a service, according to service-defaults and proxy-defaults. */
+function readUpstreamSettings(
   tx: ReadTx,
-  here: string,
-): (target: ReturnType<typeof parseUpstreamId>) => readonly KubernetesService[] | null {
-  const local = kubernetesServicesByMeshName(tx)
-  const remote = new Map<string, ReadonlyMap<string, KubernetesService> | undefined>()
-  return ({ service, host, port, datacenter }) => {
-    if (datacenter === here) {
-      const records = local.get(foldCase(service))
-      return host === '' && port === ''
-        ? (records ?? null)
-        : withoutAddresses(findKubernetesServiceForVirtualIps(records))
-    }
-    if (!remote.has(datacenter)) {
-      const state = tx.federationStates.get(datacenter)
-      remote.set(datacenter, state && remoteKubernetesServices(state))
-    }
-    return withoutAddresses(remote.get(datacenter)?.get(foldCase(service)))
-  }
-}
-
-/**
- * Returns a function that looks up how downstream services must dial a service, according to service-defaults and
- * proxy-defaults.
- */
-function upstreamSettingsLookup(
-  tx: ReadTx,
-): (
   service: string,
-) => Pick<ImplicitUpstream, 'DialedDirectly' | 'Destination' | 'MeshGateway'> & { CreateIndex?: number } {
+): Pick<ImplicitUpstream, 'DialedDirectly' | 'Destination' | 'MeshGateway'> & { CreateIndex?: number } {
   const everyone = tx.configEntries.get('proxy-defaults', 'global')
-  const own = new Map(tx.configEntries.ofKind('service-defaults').map((entry) => [foldCase(entry.Name), entry]))
-  return (service) => {
-    const defaults = own.get(foldCase(service))
-    return {
-      DialedDirectly: defaults?.TransparentProxy.DialedDirectly || everyone?.TransparentProxy.DialedDirectly || false,
-      Destination: defaults?.Destination ?? null,
-      ...(defaults?.Destination ? { CreateIndex: defaults.CreateIndex } : {}),
-      MeshGateway: defaults?.MeshGateway.Mode || everyone?.MeshGateway.Mode || IMPLICIT_UPSTREAM_GATEWAY_MODE,
-    }
+  const defaults = tx.configEntries.get('service-defaults', service)
+  return {
+    DialedDirectly: defaults?.TransparentProxy.DialedDirectly || everyone?.TransparentProxy.DialedDirectly || false,
+    Destination: defaults?.Destination ?? null,
+    ...(defaults?.Destination ? { CreateIndex: defaults.CreateIndex } : {}),
+    MeshGateway: defaults?.MeshGateway.Mode || everyone?.MeshGateway.Mode || IMPLICIT_UPSTREAM_GATEWAY_MODE,
   }
 }

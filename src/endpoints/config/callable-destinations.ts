@@ -5,12 +5,12 @@
  * A datacenter publishes a summary of its local intentions in its federation state, as "<destination> <source>".
  */
 import { foldCase, intentionNamespace, matchingIntentionPatterns, namespaceWildcard, ObjectIdentityMemo } from '#base'
-import { allowedDestinationPredicate, withAuditMode } from '#mesh'
+import { type CallerRule, type CallerRuleQuery, intentionCallerRule, withAuditMode } from '#mesh'
 import type { ReadTx } from '#state'
-import { remoteServiceNames } from '../catalog/kubernetes-virtual-ips.ts'
+import { readServiceEverywhere } from '../catalog/remote-services.ts'
 import { auditedAnywherePredicate } from './audit-mode.ts'
 import { configEntrySourceForReads, replicatedConfigEntrySource } from './entry-source.ts'
-import { withInheritedAllows } from './inherited-allows.ts'
+import { readInheritedServices } from './inherited-allows.ts'
 
 const MAX_SUMMARY_BYTES = 16 * 1024
 const sizeOf = (pairs: readonly string[]): number => pairs.reduce((sum, each) => sum + Buffer.byteLength(each) + 3, 0)
@@ -41,33 +41,59 @@ export function summarizeLocalAllows(tx: ReadTx): readonly string[] {
   return total > MAX_SUMMARY_BYTES ? ['* *'] : [...new Set(all)].sort()
 }
 
-const summaries = new ObjectIdentityMemo<ReadonlySet<string>>()
+const summaries = new ObjectIdentityMemo<ReadonlyMap<string, ReadonlySet<string>>>()
+
+/** Parses a summary into the sources of each destination. */
+function parseSummary(pairs: readonly string[]): ReadonlyMap<string, ReadonlySet<string>> {
+  const groups = Map.groupBy(pairs, (pair) => pair.split(' ', 1)[0] ?? '')
+  return new Map([...groups].map(([to, own]) => [to, new Set(own.map((pair) => pair.slice(to.length + 1)))]))
+}
+
+/** Returns the rule that the local intentions of other datacenters make for a service that they offer. */
+function readRemoteRule(tx: ReadTx, destination: string, query: CallerRuleQuery): CallerRule | undefined {
+  const listed = readServiceEverywhere(tx, destination).flatMap(({ datacenter, names }) => {
+    if (datacenter === query.datacenter || !names.has(foldCase(destination))) return []
+    const pairs = tx.federationStates.get(datacenter)?.LocalAllows
+    const summary = pairs && summaries.get([pairs], () => parseSummary(pairs))
+    return matchingIntentionPatterns(destination).flatMap((to) => summary?.get(to) ?? [])
+  })
+  if (listed.length === 0) return undefined
+  const notDenied = intentionCallerRule(replicatedConfigEntrySource(tx), destination, { ...query, defaultAllow: true })
+  return {
+    sources: () => [...listed.flatMap((sources) => [...sources]), ...notDenied.sources()],
+    admits: (patterns) =>
+      listed.some((sources) => patterns.some((each) => sources.has(each))) && notDenied.admits(patterns),
+  }
+}
+
+/** An external destination captures addresses in the caller's sidecar, which no other datacenter or label may cause. */
+const isExternal = (tx: ReadTx, name: string) => Boolean(tx.configEntries.get('service-defaults', name)?.Destination)
+
+function readOwnRules(tx: ReadTx, destination: string, query: CallerRuleQuery): readonly CallerRule[] {
+  const enforced = configEntrySourceForReads(tx)
+  const rules = [replicatedConfigEntrySource(tx), enforced].map((each) => intentionCallerRule(each, destination, query))
+  if (isExternal(tx, destination)) return rules
+  if (auditedAnywherePredicate(tx, query.datacenter)?.(destination))
+    rules.push(intentionCallerRule(withAuditMode(enforced), destination, query))
+  const remote = query.defaultAllow ? undefined : readRemoteRule(tx, destination, query)
+  return remote ? [...rules, remote] : rules
+}
+
+/** Returns whom some datacenter's instances of a destination may admit. It reads only what concerns the destination. */
+export function readCallerRule(tx: ReadTx, destination: string, query: CallerRuleQuery): CallerRule {
+  const inherited = isExternal(tx, destination) ? [] : readInheritedServices(tx, destination)
+  const rules = [destination, ...inherited].flatMap((name) => readOwnRules(tx, name, query))
+  return {
+    sources: () => rules.flatMap((rule) => rule.sources()),
+    admits: (patterns) => rules.some((rule) => rule.admits(patterns)),
+  }
+}
 
 /** Returns a predicate for whether some datacenter's instances of a destination may admit the source. */
 export function callableDestinationPredicate(
   tx: ReadTx,
-  query: Parameters<typeof allowedDestinationPredicate>[1],
+  query: CallerRuleQuery & { readonly source: string },
 ): (destination: string) => boolean {
-  const replicated = replicatedConfigEntrySource(tx)
-  const tests = [allowedDestinationPredicate(replicated, query)]
-  if (tx.localIntentions.all().length > 0) tests.push(allowedDestinationPredicate(configEntrySourceForReads(tx), query))
-  // An external destination captures addresses in the caller's sidecar, which no other datacenter or label may cause.
-  const isExternal = (name: string) => Boolean(replicated.get('service-defaults', name)?.Destination)
-  const isAudited = auditedAnywherePredicate(tx, query.datacenter)
-  if (isAudited) {
-    const isAdmitted = allowedDestinationPredicate(withAuditMode(configEntrySourceForReads(tx)), query)
-    tests.push((name) => isAudited(name) && isAdmitted(name) && !isExternal(name))
-  }
-  const others = tx.federationStates.all().filter((each) => each.LocalAllows && each.Datacenter !== query.datacenter)
-  if (others.length > 0 && !query.defaultAllow) {
-    const isNotDenied = allowedDestinationPredicate(replicated, { ...query, defaultAllow: true })
-    const sources = matchingIntentionPatterns(query.source)
-    for (const state of others) {
-      const [offered, pairs] = [remoteServiceNames(state), summaries.get([state], () => new Set(state.LocalAllows))]
-      const isListed = (name: string) =>
-        matchingIntentionPatterns(name).some((to) => sources.some((from) => pairs.has(`${to} ${from}`)))
-      tests.push((name) => offered.has(foldCase(name)) && isListed(name) && isNotDenied(name) && !isExternal(name))
-    }
-  }
-  return withInheritedAllows(tx, (destination) => tests.some((test) => test(destination)))
+  const patterns = matchingIntentionPatterns(query.source)
+  return (destination) => readCallerRule(tx, destination, query).admits(patterns)
 }

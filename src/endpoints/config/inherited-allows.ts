@@ -4,22 +4,12 @@
  */
 import { foldCase } from '#base'
 import type { ReadTx } from '#state'
-import { remoteKubernetesServices } from '../catalog/kubernetes-virtual-ips.ts'
+import { readServiceEverywhere } from '../catalog/remote-services.ts'
 
-type Predicate = (destination: string) => boolean
-
-/** Extends a predicate for callable services. The records of all datacenters count, because a call may fail over. */
-export function withInheritedAllows(tx: ReadTx, isCallable: Predicate): Predicate {
-  const remote = tx.federationStates.all().flatMap((state) => [...remoteKubernetesServices(state).values()])
-  const sharing = [...tx.kubernetesServices.all(), ...remote].filter(({ SharesIntentionsWith }) => SharesIntentionsWith)
-  if (sharing.length === 0) return isCallable
-  const byName = Map.groupBy(sharing, ({ Service }) => foldCase(Service))
-  const inherits = (name: string) =>
-    byName
-      .get(foldCase(name))
-      ?.some(({ SharesIntentionsWith }) => SharesIntentionsWith?.some((each) => isCallable(each))) === true &&
-    !tx.configEntries.get('service-intentions', name)?.Sources?.length &&
-    // An external destination captures addresses in the caller's sidecar, which another datacenter must not cause.
-    !tx.configEntries.get('service-defaults', name)?.Destination
-  return (destination) => isCallable(destination) || inherits(destination)
+/** Returns the services whose allows a service may inherit. All datacenters count, because a call may fail over. */
+export function readInheritedServices(tx: ReadTx, service: string): readonly string[] {
+  if (tx.configEntries.get('service-intentions', service)?.Sources?.length) return []
+  const remote = readServiceEverywhere(tx, service).flatMap(({ kubernetes }) => kubernetes ?? [])
+  const records = [...tx.kubernetesServices.ofService(service), ...remote]
+  return [...new Set(records.flatMap(({ SharesIntentionsWith }) => SharesIntentionsWith ?? []).map(foldCase))]
 }

@@ -5,7 +5,7 @@
  */
 import { hash } from 'node:crypto'
 import { ObjectIdentityMemo } from '#base'
-import type { PlaintextBackend } from '#codec'
+import type { KubernetesRoute, PlaintextBackend } from '#codec'
 import { deepFreeze } from '../entries/deep-freeze.ts'
 import type { UpstreamWithClusters } from '../proxy-config/build-upstream.ts'
 import type { ResolvedCluster, ResolvedUpstream } from '../proxy-config/types.ts'
@@ -18,6 +18,15 @@ export function withPlaintextQuery(query: UpstreamQuery, backend: PlaintextBacke
   const id = `?${isAllowed ? 'plaintext' : 'denied'}=${digest(`${backend.Record}:${backend.Port}`)}${query.id}`
   return { ...query, id, listener: { ...query.listener, Name: id }, plaintext: isAllowed ? backend : 'denied' }
 }
+
+/** Returns the services among a route's backends and mirrors that have no sidecars. */
+export const plaintextBackendServices = ({ Rules, Plaintext }: KubernetesRoute): readonly string[] =>
+  (Rules ?? [])
+    .flatMap(({ Filters, Backends }) => [
+      ...(Filters.Mirrors ?? []),
+      ...(Backends ?? []).flatMap((backend) => [backend, ...(backend.Filters.Mirrors ?? [])]),
+    ])
+    .flatMap(({ Target }) => (Plaintext?.some(({ Record }) => Record === Target.Record) ? Target.Service : []))
 
 const replacements = new ObjectIdentityMemo<Pick<UpstreamWithClusters, 'upstream' | 'clusters'>>()
 

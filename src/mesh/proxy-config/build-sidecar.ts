@@ -35,7 +35,14 @@ import {
   mergeOpaqueProxyConfig,
   type PublicListenerInputs,
 } from './public-listener.ts'
-import { buildTransparentProxyRules, implicitMeshUpstreams, type TransparentProxyInputs } from './transparent.ts'
+import { withoutOwnAddresses } from './shared-rules.ts'
+import {
+  buildTransparentProxyRules,
+  implicitMeshUpstreams,
+  NO_TRANSPARENT_PROXY,
+  type TransparentProxyInputs,
+  transparentCallerOf,
+} from './transparent.ts'
 import type {
   InboundService,
   MeshTlsParams,
@@ -43,6 +50,7 @@ import type {
   ProxyLeafCertificate,
   ResolvedCluster,
   SidecarConfig,
+  TransparentProxyRules,
 } from './types.ts'
 
 /** Inputs to a sidecar's proxy config. */
@@ -61,6 +69,9 @@ export interface SidecarInputs extends PublicListenerInputs {
   readonly transparent?: TransparentProxyInputs | undefined
 }
 
+/** The inputs, with transparent proxy rules that are already built, because sidecars share them. */
+type SidecarParts = Omit<SidecarInputs, 'transparent'> & { readonly transparent: TransparentProxyRules | undefined }
+
 /** Inputs to the inbound config of one of a sidecar's services. */
 export type InboundServiceInputs = Pick<
   SidecarInputs,
@@ -72,8 +83,12 @@ export type InboundServiceInputs = Pick<
  *
  * @throws HanseError RULESET_INCOMPLETE if the registration is not a sidecar
  */
-export const buildSidecarConfig = (inputs: SidecarInputs): SidecarConfig =>
-  deepFreeze({ ...sidecarConfigWithoutClusters(inputs), Clusters: distinctClusters(inputs) })
+export function buildSidecarConfig(inputs: SidecarInputs): SidecarConfig {
+  const caller = transparentCallerOf(inputs, inputs.mesh?.TransparentProxy.MeshDestinationsOnly ?? false)
+  const shared = inputs.transparent && buildTransparentProxyRules(caller, inputs.transparent)
+  const transparent = shared && withoutOwnAddresses(shared, inputs.node, inputs.proxy)
+  return deepFreeze({ ...sidecarConfigWithoutClusters({ ...inputs, transparent }), Clusters: distinctClusters(inputs) })
+}
 
 /** Returns the deduplicated clusters of a proxy's upstreams. */
 export function distinctClusters({
@@ -82,9 +97,16 @@ export function distinctClusters({
   collector,
 }: Pick<SidecarInputs, 'transparent' | 'upstreams' | 'collector'>): readonly ResolvedCluster[] {
   const built = [...implicitMeshUpstreams(transparent), ...upstreams, ...(collector ? [collector] : [])]
-  const all = built.flatMap((each) => each.clusters)
+  return mergeClusters(built.flatMap((each) => each.clusters))
+}
+
+/** Whether requests to a cluster share connections through mesh gateways. */
+export const isPooledCluster = ({ Targets }: ResolvedCluster): boolean => Targets.some(({ Remote }) => Remote?.IsPooled)
+
+/** Sorts clusters by name. Of several with one name, the last wins. */
+export function mergeClusters(all: readonly ResolvedCluster[]): readonly ResolvedCluster[] {
   // A TCP upstream and an HTTP route can share a cluster. The version for pooled connections works for both.
-  const pooled = all.filter(({ Targets }) => Targets.some(({ Remote }) => Remote?.IsPooled))
+  const pooled = all.filter(isPooledCluster)
   const clusters = new Map([...all, ...pooled].map((cluster) => [cluster.Name, cluster]))
   return deepFreeze([...clusters.values()].sort((a, b) => (a.Name < b.Name ? -1 : 1)))
 }
@@ -95,7 +117,7 @@ export function distinctClusters({
  *
  * @throws HanseError RULESET_INCOMPLETE if the registration is not a sidecar
  */
-export function sidecarConfigWithoutClusters(inputs: SidecarInputs): Omit<SidecarConfig, 'Clusters'> {
+export function sidecarConfigWithoutClusters(inputs: SidecarParts): Omit<SidecarConfig, 'Clusters'> {
   const { proxy, node, datacenter, trustDomain } = inputs
   if (proxy.Kind !== 'connect-proxy') incomplete(proxy, `kind ${JSON.stringify(proxy.Kind)} is not connect-proxy`)
   const service = proxy.Proxy.DestinationServiceName
@@ -106,7 +128,6 @@ export function sidecarConfigWithoutClusters(inputs: SidecarInputs): Omit<Sideca
     .map((own) => inboundService(own, inputs))
     .map((each) => ({ ...each, Public: { ...each.Public, Name, Address, Port, Shared: true } }))
     .sort((a, b) => (a.Service < b.Service ? -1 : 1))
-  const meshOnly = inputs.mesh?.TransparentProxy.MeshDestinationsOnly ?? false
   return deepFreeze({
     Kind: 'connect-proxy',
     ProxyID: proxy.ID,
@@ -120,7 +141,7 @@ export function sidecarConfigWithoutClusters(inputs: SidecarInputs): Omit<Sideca
     ExposedPaths: exposedPaths(inputs),
     ExposedChecks: exposedChecks(inputs),
     Config: primary.Config,
-    Transparent: buildTransparentProxyRules(inputs, inputs.transparent, meshOnly),
+    Transparent: inputs.transparent ?? NO_TRANSPARENT_PROXY,
     Collector: inputs.collector ? telemetryCollectorUpstream(inputs.collector) : null,
     Unsupported: unsupported(inputs),
     Upstreams: inputs.upstreams.map(({ upstream }) => upstream),
@@ -181,21 +202,21 @@ export function resolveEnvoyExtensions(
  * Returns the intentions to enforce for one of a sidecar's services. For a headless Service, the result also depends on
  * the sidecar's other services (see port-intentions.ts).
  */
-function intentionsOf(own: InboundServiceInputs, inputs: SidecarInputs): InboundServiceInputs['intentions'] {
+function intentionsOf(own: InboundServiceInputs, inputs: SidecarParts): InboundServiceInputs['intentions'] {
   if (!isHeadlessServiceProxy(own.proxy)) return own.intentions
   return intentionsForHeadlessService(podService(own), otherServices(own, inputs), inputs.defaultAllow)
 }
 
 const podService = (inputs: InboundServiceInputs) => ({ ...inputs, extensions: resolveEnvoyExtensions(inputs) })
 
-const otherServices = (own: InboundServiceInputs, sidecar: SidecarInputs) =>
+const otherServices = (own: InboundServiceInputs, sidecar: SidecarParts) =>
   [sidecar, ...(sidecar.additional ?? [])].filter((each) => each !== own).map(podService)
 
 /** Gives each port of a service the rules that it shares with the pod's identity and the other services on the port. */
 function withPortPolicies(
   service: InboundService,
   inputs: InboundServiceInputs,
-  sidecar: SidecarInputs,
+  sidecar: SidecarParts,
 ): InboundService {
   const [own, others] = [podService(inputs), otherServices(inputs, sidecar)]
   const PortPolicies = applicationPortsOf(own).map((Port) => {
@@ -211,7 +232,7 @@ function withPortPolicies(
 }
 
 /** Builds the inbound config of one service. The proxy mode is the same for all services of a sidecar. */
-function inboundService(own: InboundServiceInputs, sidecar: SidecarInputs): InboundService {
+function inboundService(own: InboundServiceInputs, sidecar: SidecarParts): InboundService {
   const { datacenter, trustDomain, node, mesh, defaultAllow } = sidecar
   const all = { datacenter, trustDomain, node, mesh, defaultAllow, ...own, intentions: intentionsOf(own, sidecar) }
   const service = {
@@ -229,7 +250,7 @@ function inboundService(own: InboundServiceInputs, sidecar: SidecarInputs): Inbo
 }
 
 /** Lists the configured settings that a proxy config cannot express. */
-function unsupported(inputs: SidecarInputs): string[] {
+function unsupported(inputs: SidecarParts): string[] {
   const { Proxy: proxy } = inputs.proxy
   const settings: Readonly<Record<string, boolean>> = {
     'MutualTLSMode permissive without Mode transparent': inputs.transparent === undefined && isPermissiveMtls(inputs),

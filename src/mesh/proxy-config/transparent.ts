@@ -8,15 +8,16 @@
  * older service keeps it. Load balancer and external IPs have the lowest precedence.
  */
 import { canonicalHost, foldCase, NS_PER_MS, ObjectIdentityMemo } from '#base'
-import type { ImplicitUpstream, Node } from '#codec'
+import type { ImplicitUpstream } from '#codec'
 import { findSniProblem } from '../entries/envoy/values.ts'
 import { externalDestinationSni, sniForEndpointSelector } from '../names.ts'
 import { BYPASS_OWN_SERVICE_CONFIG_KEY, POD_UID_META_KEY } from '../pod-registration.ts'
 import type { UpstreamWithClusters } from './build-upstream.ts'
-import { instanceIps, isAddressAcceptedByEnvoy } from './endpoints.ts'
+import { isAddressAcceptedByEnvoy } from './endpoints.ts'
 import { clusterIpsOf, type ImplicitUpstreamRoute } from './implicit-routes.ts'
 import type { CallerAddresses } from './mesh-addresses.ts'
 import type { PodPort } from './pods.ts'
+import { internUpstreamRule } from './shared-rules.ts'
 import type {
   AddressPort,
   DirectlyDialedPods,
@@ -70,9 +71,35 @@ export function implicitUpstreamQuery(context: UpstreamContext, route: ImplicitU
   }
 }
 
-type SidecarContext = UpstreamContext & { readonly node: Node }
+/** Everything that the rules know of a sidecar. Its own addresses are removed later (shared-rules.ts). */
+export interface TransparentCaller extends Pick<UpstreamContext, 'datacenter' | 'trustDomain'> {
+  /** May be empty if the service is neither bypassed nor dialed directly. */
+  readonly service: string
+  readonly bypassesOwnService: boolean
+  readonly isPod: boolean
+  readonly port: number
+  readonly meshOnly: boolean
+}
 
-const NONE: TransparentProxyRules = {
+/** Describes a sidecar for buildTransparentProxyRules(). */
+export function transparentCallerOf(
+  { datacenter, trustDomain, proxy, defaults }: UpstreamContext,
+  meshOnly: boolean,
+): TransparentCaller {
+  const { DestinationServiceName: service, Config, TransparentProxy: own } = proxy.Proxy
+  return {
+    datacenter,
+    trustDomain,
+    service,
+    bypassesOwnService: Config?.[BYPASS_OWN_SERVICE_CONFIG_KEY] === true,
+    isPod: proxy.Meta?.[POD_UID_META_KEY] !== undefined,
+    port: own.OutboundListenerPort || defaults.TransparentProxy.OutboundListenerPort || OUTBOUND_PORT_DEFAULT,
+    meshOnly,
+  }
+}
+
+/** The rules of a sidecar that is not in transparent proxy mode. */
+export const NO_TRANSPARENT_PROXY: TransparentProxyRules = {
   Port: 0,
   MeshOnly: false,
   RoutesPorts: false,
@@ -85,25 +112,23 @@ const NONE: TransparentProxyRules = {
 
 /** Builds the routing rules for connections that use no explicit upstream. */
 export function buildTransparentProxyRules(
-  context: SidecarContext,
-  inputs: TransparentProxyInputs | undefined,
-  meshOnly: boolean,
+  caller: TransparentCaller,
+  inputs: TransparentProxyInputs,
 ): TransparentProxyRules {
-  if (!inputs) return NONE
-  const { TransparentProxy: own } = context.proxy.Proxy
   const all = pairsOf(inputs)
-  const pairs = all.filter(({ called }) => !isBypassed(context, called))
-  const Destinations = destinationsOf(context, pairs)
+  const pairs = all.filter(({ called }) => !isBypassed(caller, called))
+  const Destinations = destinationsOf(caller, pairs)
   return {
-    Port: own.OutboundListenerPort || context.defaults.TransparentProxy.OutboundListenerPort || OUTBOUND_PORT_DEFAULT,
-    MeshOnly: meshOnly,
+    Port: caller.port,
+    MeshOnly: caller.meshOnly,
+    ...(caller.isPod && inputs.addresses && !caller.meshOnly && { PassesOwnIP: true }),
     // A pod's sidecar routes by destination port from the start, because enabling that later would drain the pod's
     // connections.
     RoutesPorts:
-      isPod(context) ||
+      caller.isPod ||
       Boolean(inputs.addresses?.denied.length || inputs.addresses?.pods.size) ||
       pairs.some(({ route, called }) => route.clusterSet || called.Kubernetes?.length),
-    ...meshRules(context, inputs, all.filter(isInMesh), Destinations, meshOnly),
+    ...meshRules(caller, inputs, all.filter(isInMesh), Destinations),
     ...(inputs.addresses?.nodes && { NodeAddresses: inputs.addresses.nodes }),
     Destinations,
   }
@@ -153,13 +178,11 @@ const pairsOf = ({ routes, upstreams }: TransparentProxyInputs): Pair[] =>
 
 const isInMesh = ({ called }: Pair): boolean => called.Destination === null
 
-const isPod = ({ proxy }: UpstreamContext): boolean => proxy.Meta?.[POD_UID_META_KEY] !== undefined
+const isItself = ({ service, datacenter }: TransparentCaller, { Service, Datacenter }: ImplicitUpstream): boolean =>
+  Datacenter === datacenter && foldCase(Service) === foldCase(service)
 
-const isItself = ({ proxy, datacenter }: UpstreamContext, { Service, Datacenter }: ImplicitUpstream): boolean =>
-  Datacenter === datacenter && foldCase(Service) === foldCase(proxy.Proxy.DestinationServiceName)
-
-const isBypassed = (context: UpstreamContext, called: ImplicitUpstream): boolean =>
-  context.proxy.Proxy.Config?.[BYPASS_OWN_SERVICE_CONFIG_KEY] === true && isItself(context, called)
+const isBypassed = (caller: TransparentCaller, called: ImplicitUpstream): boolean =>
+  caller.bypassesOwnService && isItself(caller, called)
 
 const oldestFirst = (pairs: readonly Pair[]): readonly Pair[] =>
   pairs.toSorted((a, b) => a.called.CreateIndex - b.called.CreateIndex)
@@ -186,18 +209,17 @@ const hasDialablePods = ({ Kubernetes }: ImplicitUpstream, byDefaults: boolean):
  * Whether config entries enable `DialedDirectly` for another service. The proxy's own peers count only with the option
  * `meshAddresses`, because they may call each other on ports that bypass the sidecar, where nothing terminates mTLS.
  */
-const isDialedByDefaults = (context: UpstreamContext, called: ImplicitUpstream): boolean =>
-  called.DialedDirectly && !isItself(context, called)
+const isDialedByDefaults = (caller: TransparentCaller, called: ImplicitUpstream): boolean =>
+  called.DialedDirectly && !isItself(caller, called)
 
 function meshRules(
-  context: SidecarContext,
+  caller: TransparentCaller,
   { routes, addresses }: TransparentProxyInputs,
   all: readonly Pair[],
   destinations: readonly AddressPort[],
-  meshOnly: boolean,
 ): Pick<TransparentProxyRules, 'Upstreams' | 'ClusterIPs' | 'RefusedPorts' | 'Pods' | 'Denied'> {
   const services = oldestFirst(all.filter(({ route }) => route.isFallback))
-  const isRouted = ({ called }: Pair) => !isBypassed(context, called)
+  const isRouted = ({ called }: Pair) => !isBypassed(caller, called)
   const [pairs, byAge] = [all.filter(isRouted), services.filter(isRouted)]
   const imported = new Set(routes.flatMap(({ clusterSet, called }) => (clusterSet ? called.Address : [])))
   const taken = new Set([...byAge.map(({ called }) => called.Address), ...imported])
@@ -206,21 +228,16 @@ function meshRules(
   const manual = claim(assignedTo)
   const clusterIps = claim(clusterIpsOfService)
   const shared = claim(({ built }) => claimable(built.addresses().shared))
-  // A connection to the pod's own IP never leaves the pod, so it uses passthrough. MeshDestinationsOnly disables
-  // passthrough, so in that mode the connection must go through the pod's own inbound listener.
-  const ownIps = instanceIps({ Node: context.node, Service: context.proxy, Checks: null })
-  const local = isPod(context) ? instanceIps({ Node: null, Service: context.proxy, Checks: null }) : []
-  const Pods = podRules(context, services, addresses, meshOnly ? taken : new Set([...taken, ...local]))
-  for (const address of local) taken.add(address)
+  const Pods = podRules(caller, services, addresses, taken)
   const external = new Set(destinations.map(keyOf))
   const isFree = (each: AddressPort) => !taken.has(each.Address) && !external.has(keyOf(each))
   const Denied = addresses?.denied.filter(isFree)
   // A pod's other ports may accept plaintext, so nothing there would terminate mTLS.
   for (const ports of addresses?.pods.values() ?? []) for (const { address } of ports) taken.add(address)
   const own = claim(({ called, built }) => {
-    if (isDialedByDefaults(context, called)) return built.addresses().own
-    const dialsPeers = addresses !== undefined && called.DialedDirectly && !isPod(context)
-    return dialsPeers ? built.addresses().own.filter((each) => !ownIps.includes(each)) : []
+    if (isDialedByDefaults(caller, called)) return built.addresses().own
+    const dialsPeers = addresses !== undefined && called.DialedDirectly && !caller.isPod
+    return dialsPeers ? built.addresses().own : []
   })
   for (const { Address, Port } of Denied ?? []) if (Port === 0) taken.add(Address)
   const claimExternal = (each: AddressPort) =>
@@ -260,7 +277,7 @@ function meshRules(
     InstanceAddresses: same.flatMap(({ InstanceAddresses }) => InstanceAddresses),
   }))
   return {
-    Upstreams,
+    Upstreams: Upstreams.map(internUpstreamRule),
     ClusterIPs: [
       ...clusterIps.values(),
       ...imported,
@@ -276,15 +293,15 @@ const keyOf = ({ Address, Port }: AddressPort): string => `${Address} ${Port}`
 
 /** Returns the ports at which the application may dial a service's pods. */
 function dialablePodPorts(
-  context: UpstreamContext,
+  caller: TransparentCaller,
   { called, built }: Pair,
   addresses: CallerAddresses | undefined,
 ): readonly PodPort[] {
-  const byDefaults = isDialedByDefaults(context, called)
+  const byDefaults = isDialedByDefaults(caller, called)
   // Peers dial each other as soon as DNS has their IPs, so they do not wait for the address table.
   if (hasDialablePods(called, byDefaults))
     return built.podPorts().filter(({ isExcluded }) => !isExcluded || (byDefaults && !addresses))
-  const isWhole = called.Datacenter === context.datacenter && called.Port === '' && called.Host === ''
+  const isWhole = called.Datacenter === caller.datacenter && called.Port === '' && called.Host === ''
   return (isWhole && addresses?.pods.get(called.Service)) || []
 }
 
@@ -294,17 +311,17 @@ function dialablePodPorts(
  * (see port-intentions.ts).
  */
 function podRules(
-  context: UpstreamContext,
+  caller: TransparentCaller,
   byAge: readonly Pair[],
   addresses: CallerAddresses | undefined,
   taken: ReadonlySet<string>,
 ): DirectlyDialedPods[] {
-  const { trustDomain, datacenter } = context
+  const { trustDomain, datacenter } = caller
   const claimed = new Set<string>()
   const isHeadless = ({ called }: Pair) => Number(!called.Kubernetes?.some(({ ClusterIPs }) => ClusterIPs?.length))
   const preferred = byAge.toSorted((a, b) => isHeadless(a) - isHeadless(b))
   const candidates = preferred.flatMap((pair) =>
-    dialablePodPorts(context, pair, addresses).map((each) => ({ ...each, pair })),
+    dialablePodPorts(caller, pair, addresses).map((each) => ({ ...each, pair })),
   )
   // A Service that gains a running pod must not take its ports over: the sidecar may not serve that Service yet.
   if (addresses) candidates.sort((a, b) => isHeadless(a.pair) - isHeadless(b.pair) || a.createIndex - b.createIndex)
@@ -334,7 +351,7 @@ function hostPortsOf(ports: readonly PodPort[]): Pick<DirectlyDialedPods, 'HostP
 }
 
 function destinationsOf(
-  { datacenter, trustDomain }: UpstreamContext,
+  { datacenter, trustDomain }: TransparentCaller,
   pairs: readonly Pair[],
 ): TransparentProxyDestination[] {
   const found = new Map<string, TransparentProxyDestination>()

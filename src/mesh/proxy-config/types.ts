@@ -291,6 +291,8 @@ export interface TransparentProxyRules {
    * destination.
    */
   readonly MeshOnly: boolean
+  /** Set if the rules may list the pod's own IP. Connections to that IP pass through nevertheless. */
+  readonly PassesOwnIP?: true
   /**
    * Whether connections are routed by address and port. True for a Kubernetes pod, and for any sidecar that may call a
    * Kubernetes Service. Otherwise `AddressPorts`, `ClusterIPs`, `RefusedPorts` and `Pods` are empty.

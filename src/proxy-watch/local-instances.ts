@@ -1,0 +1,51 @@
+/**
+ * Watches the instances of one target in this datacenter, for all proxies that may read the same services and nodes.
+ */
+import { errorMessageOf } from '#base'
+import type { CheckServiceNode, DiscoveryTarget } from '#codec'
+import { applyFilterExpression, checkServiceNodeFilterFields, listMeshCapableInstances } from '#endpoints'
+import type { ReadTx } from '#state'
+import type { WatchFactory } from './watch-factory.ts'
+import type { StateWatch, WatchHandle } from './watches.ts'
+
+type Instances = readonly CheckServiceNode[]
+
+/** Gives the result of `Health.ServiceNodes` with `Connect`, without a token or a blocking query. */
+export class LocalInstancesWatch implements WatchHandle {
+  readonly #factory: WatchFactory
+  readonly #target: DiscoveryTarget
+  readonly #watch: StateWatch<Instances | undefined>
+  #last: Instances | undefined
+
+  constructor(factory: WatchFactory, target: DiscoveryTarget) {
+    this.#factory = factory
+    this.#target = target
+    this.#watch = factory.stateWatch()
+  }
+
+  /** Returns undefined if the subset's filter has never worked. */
+  get(): Instances | undefined {
+    this.#last = this.#watch.get([], (tx) => this.#read(tx))
+    return this.#last
+  }
+
+  end(): void {
+    this.#watch.end()
+  }
+
+  #read(tx: ReadTx): Instances | undefined {
+    const { Service: service, Subset } = this.#target
+    const { allows, dependencies, readsEverything } = this.#factory
+    if (!allows.serviceRead(service)) return []
+    const all = listMeshCapableInstances(tx, service)
+    const isVisible = ({ Node, Service }: CheckServiceNode) =>
+      allows.nodeRead(Node?.Node ?? '') && allows.serviceRead(Service?.Service ?? '')
+    const visible = readsEverything ? all : all.filter(isVisible)
+    try {
+      return applyFilterExpression(visible, Subset.Filter, checkServiceNodeFilterFields)
+    } catch (error) {
+      dependencies.log.debug('failed to filter the instances of a subset', { service, error: errorMessageOf(error) })
+      return this.#last
+    }
+  }
+}

@@ -1,0 +1,114 @@
+/**
+ * Builds the implicit upstreams of one service: its ports and pods, in every datacenter, and its ServiceImport. All
+ * callers with the same outbound settings share the result, whichever other services they may call.
+ */
+import { countRecomputation } from '#base'
+import { readImplicitUpstreams } from '#endpoints'
+import {
+  applyRoutesToImplicitUpstreams,
+  buildImplicitUpstreamRoutes,
+  buildServiceImportRoutes,
+  type ImplicitUpstreamRoute,
+  implicitUpstreamQuery,
+  type OutboundSettings,
+  outboundContext,
+  type TransparentProxyInputs,
+  transparentProxyRulesCacheKey,
+  type UpstreamContext,
+  type UpstreamQuery,
+} from '#mesh'
+import { ServiceRoutesWatch } from './service-routes-watch.ts'
+import type { Builder, Shareable } from './shared-build.ts'
+import { UpstreamWatch } from './upstream-watch.ts'
+import type { WatchFactory } from './watch-factory.ts'
+import { DistinctStateWatch, Memo, reuseIfEqual } from './watches.ts'
+
+/** What a service's Gateway API routes know of a caller. */
+export interface RouteConsumer {
+  /** Empty unless the caller's namespace has routes of its own for the service. */
+  readonly namespace: string
+  /** The backends without a sidecar that the caller may call. */
+  readonly plaintextBackends: readonly string[]
+}
+
+/** The inputs of a service's upstreams, other than the state. */
+export interface ServiceUpstreamsArgs {
+  readonly service: string
+  readonly settings: OutboundSettings
+  readonly consumer: RouteConsumer | undefined
+}
+
+/** The implicit upstreams of one service. */
+export interface ServiceUpstreams extends Pick<TransparentProxyInputs, 'routes' | 'upstreams'>, Shareable {
+  /** Stays the same object while only endpoints change. */
+  readonly structure: object
+  readonly warnings: readonly string[]
+}
+
+/** The watches for one service. */
+export class ServiceUpstreamsWatch implements Builder<ServiceUpstreams> {
+  readonly #factory: WatchFactory
+  readonly #context: UpstreamContext
+  readonly #routes: DistinctStateWatch<readonly ImplicitUpstreamRoute[]>
+  readonly #queries = new Memo<readonly UpstreamQuery[]>()
+  readonly #structure = new Memo<object>()
+  readonly #upstreams: UpstreamWatch
+  readonly #gatewayRoutes: ServiceRoutesWatch
+  #queriesById: ReadonlyMap<string, UpstreamQuery> = new Map()
+
+  constructor(factory: WatchFactory, { service, settings, consumer }: ServiceUpstreamsArgs) {
+    const { datacenter, defaults } = factory.here
+    const isVisible = ({ Service }: { readonly Service: string }) => factory.allows.serviceRead(Service)
+    this.#factory = factory
+    this.#context = outboundContext(settings, consumer?.namespace ?? '')
+    this.#upstreams = new UpstreamWatch(factory)
+    this.#gatewayRoutes = new ServiceRoutesWatch(factory, consumer?.plaintextBackends ?? [])
+    this.#routes = new DistinctStateWatch(
+      factory.dependencies.state,
+      (tx) => {
+        const { upstreams, imports } = readImplicitUpstreams(tx, datacenter, service)
+        return [
+          ...upstreams.filter(isVisible).flatMap((each) => buildImplicitUpstreamRoutes(each, datacenter, defaults)),
+          ...imports.filter(isVisible).flatMap(buildServiceImportRoutes),
+        ]
+      },
+      () => factory.notify(),
+    )
+  }
+
+  async build(): Promise<ServiceUpstreams> {
+    countRecomputation(this.#factory.dependencies.metrics, 'upstream')
+    const routes = this.#routes.get()
+    const queries = this.#queries.get([routes], () => this.#queriesOf(routes))
+    const [upstreams, routingOf] = await Promise.all([
+      this.#upstreams.build(queries),
+      this.#gatewayRoutes.get(this.#context, queries),
+    ])
+    const plain = { routes, upstreams }
+    const routed = routingOf ? applyRoutesToImplicitUpstreams(plain, routingOf, this.#context.datacenter) : plain
+    const warnings = [...this.#upstreams.warnings, ...this.#gatewayRoutes.warnings]
+    const needsToken = this.#upstreams.needsToken || this.#gatewayRoutes.needsToken
+    const structure = this.#structure.get(
+      [...transparentProxyRulesCacheKey(routed), ...warnings, needsToken],
+      () => ({}),
+    )
+    return { ...routed, structure, warnings, needsToken }
+  }
+
+  end(): void {
+    for (const part of [this.#routes, this.#upstreams, this.#gatewayRoutes]) part.end()
+  }
+
+  /** An unchanged query stays the same object, and so does its upstream. */
+  #queriesOf(routes: readonly ImplicitUpstreamRoute[]): readonly UpstreamQuery[] {
+    const byId = new Map<string, UpstreamQuery>()
+    const queries = routes.map((route) => {
+      const query =
+        byId.get(route.id) ?? reuseIfEqual(this.#queriesById.get(route.id), implicitUpstreamQuery(this.#context, route))
+      byId.set(route.id, query)
+      return query
+    })
+    this.#queriesById = byId
+    return queries
+  }
+}

@@ -1,0 +1,169 @@
+/**
+ * Builds an upstream set: the transparent proxy rules and clusters of all sidecars that may call the same services with
+ * the same settings. The services of a set never change; a sidecar moves to another set (transparent-watch.ts).
+ *
+ * A change of endpoints replaces the affected clusters, and leaves the rules as they are.
+ */
+import { countRecomputation, foldCase, lazy } from '#base'
+import type { ImplicitUpstream } from '#codec'
+import {
+  buildTransparentProxyRules,
+  type CallerAddresses,
+  distinctClusters,
+  isPooledCluster,
+  joinImplicitUpstreams,
+  type OutboundSettings,
+  type ResolvedCluster,
+  splitOutboundSettings,
+  type TransparentCaller,
+  type TransparentProxyInputs,
+  type TransparentProxyRules,
+} from '#mesh'
+import { CallerAddressesWatch } from './address-watch.ts'
+import { type CallableService, type CallIndex, useCallIndex } from './call-index.ts'
+import {
+  type RouteConsumer,
+  type ServiceUpstreams,
+  type ServiceUpstreamsArgs,
+  ServiceUpstreamsWatch,
+} from './service-upstreams.ts'
+import { type Builder, type Shareable, SharedBuildRef } from './shared-build.ts'
+import type { WatchRef } from './shared-watches.ts'
+import type { WatchFactory } from './watch-factory.ts'
+import { contentKey, Memo } from './watches.ts'
+
+/** Everything in which the sets of two sidecars can differ, except for their tokens. */
+export interface UpstreamSetArgs {
+  readonly services: readonly CallableService[]
+  readonly settings: OutboundSettings
+  readonly caller: TransparentCaller
+  /** Whether the local upstreams of `caller.service` are left out. */
+  readonly excludesItself: boolean
+  /** By service, where the routes differ between callers. */
+  readonly consumers: readonly (readonly [string, RouteConsumer])[]
+}
+
+/** The outbound part of the proxy configs of a set's sidecars. */
+export interface UpstreamSet extends Shareable {
+  readonly rules: TransparentProxyRules
+  /** Distinct, and sorted by name. */
+  readonly clusters: readonly ResolvedCluster[]
+  readonly warnings: readonly string[]
+}
+
+interface Summary extends Shareable {
+  readonly called: readonly ImplicitUpstream[]
+  readonly warnings: readonly string[]
+}
+
+/** The watches for one set. */
+export class UpstreamSetWatch implements Builder<UpstreamSet> {
+  readonly #factory: WatchFactory
+  readonly #args: UpstreamSetArgs
+  readonly #members: readonly SharedBuildRef<ServiceUpstreamsArgs, ServiceUpstreams>[]
+  /** The value of each member from which `#clusters` and `#summary` were built. */
+  readonly #values: ServiceUpstreams[] = []
+  readonly #addresses: CallerAddressesWatch | undefined
+  readonly #lastAddresses = new Memo<CallerAddresses | undefined>()
+  readonly #index: WatchRef<CallIndex>
+  readonly #rules = new Memo<TransparentProxyRules>()
+  #clusters: readonly ResolvedCluster[] | undefined
+  #summary: Summary | undefined
+
+  constructor(factory: WatchFactory, args: UpstreamSetArgs) {
+    this.#factory = factory
+    this.#args = args
+    const consumers = new Map(args.consumers)
+    const { general, named } = splitOutboundSettings(args.settings)
+    const [generalKey, completeKey] = [contentKey(general), contentKey(args.settings)]
+    this.#members = args.services.map(({ name: service, routes }) => {
+      // Routes can lead to any service for which the caller has settings.
+      const isGeneral = !routes && !named.has(service)
+      const consumer = consumers.get(service)
+      return new SharedBuildRef(factory, {
+        builder: ServiceUpstreamsWatch,
+        key: JSON.stringify(['service', service, isGeneral ? generalKey : completeKey, consumer]),
+        args: { service, settings: isGeneral ? general : args.settings, consumer },
+      })
+    })
+    this.#index = useCallIndex(factory)
+    const onAddresses = (isUrgent?: boolean) => {
+      this.#lastAddresses.end()
+      factory.notify(isUrgent)
+    }
+    if (factory.here.defaults?.meshAddresses)
+      this.#addresses = new CallerAddressesWatch(factory.withOnChange(onAddresses))
+  }
+
+  async build(): Promise<UpstreamSet> {
+    await this.#updateMembers()
+    const inputs = lazy(() => this.#inputs())
+    this.#clusters ??= distinctClusters({ transparent: inputs(), upstreams: [] })
+    this.#summary ??= {
+      called: [...new Set(inputs().routes.flatMap(({ called, clusterSet }) => (clusterSet ? [] : called)))],
+      warnings: [...new Set(this.#values.flatMap(({ warnings }) => warnings))],
+      needsToken: this.#values.some(({ needsToken }) => needsToken),
+    }
+    const { called, warnings, needsToken } = this.#summary
+    const addresses = this.#lastAddresses.get([called], () => this.#addressesOf(called))
+    const rules = this.#rules.get([this.#summary, addresses], () => {
+      countRecomputation(this.#factory.dependencies.metrics, 'upstream_set')
+      return buildTransparentProxyRules(this.#args.caller, { ...inputs(), addresses })
+    })
+    return { rules, clusters: this.#clusters, warnings, needsToken }
+  }
+
+  end(): void {
+    for (const member of this.#members) member.end()
+    this.#addresses?.end()
+    this.#index.end()
+  }
+
+  #addressesOf(Upstreams: readonly ImplicitUpstream[]): CallerAddresses | undefined {
+    const callable = new Set(this.#args.services.map(({ name }) => name))
+    const isDenied = (service: string) =>
+      !callable.has(foldCase(service)) && this.#factory.allows.serviceRead(service) && this.#index.part.offers(service)
+    return this.#addresses?.get({ Upstreams, isDenied })
+  }
+
+  async #updateMembers(): Promise<void> {
+    const builds: Promise<readonly [number, ServiceUpstreams]>[] = []
+    this.#members.forEach((member, at) => {
+      const { current } = member
+      if (!current || current !== this.#values[at]) builds.push(member.get().then((value) => [at, value]))
+    })
+    const replaced = new Map<ResolvedCluster, ResolvedCluster>()
+    for (const [at, after] of await Promise.all(builds)) {
+      const before = this.#values[at]
+      this.#values[at] = after
+      if (before?.structure !== after.structure) this.#summary = undefined
+      if (!before || !this.#summary || !collectReplacements(before, after, replaced)) this.#clusters = undefined
+    }
+    if (this.#clusters && replaced.size > 0)
+      this.#clusters = Object.freeze(this.#clusters.map((cluster) => replaced.get(cluster) ?? cluster))
+  }
+
+  #inputs(): TransparentProxyInputs {
+    const { caller, excludesItself } = this.#args
+    const isItself = ({ Service, Datacenter }: ImplicitUpstream) =>
+      Datacenter === caller.datacenter && foldCase(Service) === foldCase(caller.service)
+    return joinImplicitUpstreams(this.#values, caller.datacenter, (called) => !excludesItself || !isItself(called))
+  }
+}
+
+/** Maps each changed cluster to its successor. Returns false if the list of clusters must be assembled again. */
+function collectReplacements(
+  before: ServiceUpstreams,
+  after: ServiceUpstreams,
+  replaced: Map<ResolvedCluster, ResolvedCluster>,
+): boolean {
+  const clustersOf = ({ upstreams }: ServiceUpstreams) => upstreams.flatMap(({ clusters }) => clusters)
+  const [old, next] = [clustersOf(before), clustersOf(after)]
+  if (old.length !== next.length) return false
+  for (const [at, cluster] of old.entries()) {
+    const successor = next[at]!
+    if (successor.Name !== cluster.Name || isPooledCluster(successor) !== isPooledCluster(cluster)) return false
+    if (successor !== cluster) replaced.set(cluster, successor)
+  }
+  return true
+}
