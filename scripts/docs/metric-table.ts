@@ -82,6 +82,15 @@ export const METRIC_SECTIONS: Readonly<Record<string, MetricTable>> = {
     ),
     'hanse.xds.refused': counter('xDS updates that an Envoy rejected (NACK).'),
     'hanse.xds.streams': gauge('Open xDS streams.'),
+    'hanse.xds.capacity': gauge('The number of xDS streams that this server admits.'),
+    'hanse.xds.streams_refused': counter(
+      'xDS streams that this server refused. `reason` is `capacity`, `starting` (too many at once) or `duplicate` (too many of one proxy).',
+      'reason',
+    ),
+    'hanse.xds.streams_shed': counter(
+      'Streams that this server ended to move them to other servers. `kind` is `xds` or `traffic`.',
+      'kind',
+    ),
   },
   Certificates: {
     'hanse.certificate.expiry': gauge(

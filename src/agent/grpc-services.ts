@@ -1,13 +1,17 @@
 /**
  * Wires up the gRPC services that proxies use: xDS, traffic reports and the dataplane services.
  */
+import { hash } from 'node:crypto'
+import { HANSE_VERSION } from '#base'
 import { isDefaultIntentionAllow } from '#endpoints'
 import { GRPC_STATUS, type GrpcCall, GrpcError, type GrpcHandler } from '#net'
 import {
   DELTA_ADS_METHOD_PATH,
   loadXdsHandlers,
+  ProxyLoadMonitor,
   STREAM_ACCESS_LOGS_METHOD_PATH,
   STREAM_METRICS_METHOD_PATH,
+  StreamAdmission,
 } from '#xds'
 import type { ComponentStack } from './component-stack.ts'
 import type { ServerCoreDependencies, ServerCoreOptions } from './core/options.ts'
@@ -30,11 +34,13 @@ const REPORT_PATHS: ReadonlySet<string> = new Set([STREAM_METRICS_METHOD_PATH, S
 export function startGrpcServices(
   options: ServerCoreOptions,
   { clock, random, logSink, metrics }: ServerCoreDependencies,
-  { grpc, endpoints, state, traffic, federation }: ServerCore,
+  { grpc, endpoints, state, traffic, federation, servers, proxies: inventory }: ServerCore,
   { proxies: proxyConfigs, envoys: proxies, leafs }: LocalServiceComponents,
   { dns }: Pick<HttpAndDnsServers, 'dns'>,
   started: ComponentStack,
 ): () => void {
+  const log = logSink.logger('agent.envoy')
+  const admission = new StreamAdmission(options.config.nodeName, grpc.limits, { clock, metrics, log })
   const load = async (): Promise<ReadonlyMap<string, Method>> => {
     const handlers = await loadXdsHandlers()
     const { createDataplaneHandlers, LoginTokenRenewer, ResourceEncoder, serveDeltaXds } = handlers
@@ -48,7 +54,8 @@ export function startGrpcServices(
       encoder,
       clock,
       metrics,
-      log: logSink.logger('agent.envoy'),
+      admission,
+      log,
     }
     const renewal = new LoginTokenRenewer({ endpoints, clock, log: delta.log })
     const methods = new Map<string, Method>([
@@ -105,7 +112,18 @@ export function startGrpcServices(
   started.add(certificate, (running) => running.stop())
   if (grpc.addresses.grpcTls.length > 0) certificate.start()
   const streamed = new Set([DELTA_ADS_METHOD_PATH, ...REPORT_PATHS])
-  return () => grpc.ports.open({ serve, streamed, background: REPORT_PATHS, tls: () => certificate.currentTls() })
+  const reportCalls = () => grpc.ports.backgroundCalls(STREAM_METRICS_METHOD_PATH)
+  const monitor = new ProxyLoadMonitor(loadMonitorOptions(options), { admission, reportCalls, servers, clock, metrics })
+  started.add(monitor, (running) => running.stop())
+  return () => {
+    grpc.ports.open({ serve, streamed, background: REPORT_PATHS, tls: () => certificate.currentTls() })
+    inventory.monitor = monitor
+  }
+}
+
+function loadMonitorOptions({ config: { nodeName, defaults, proxyTelemetry, performance } }: ServerCoreOptions) {
+  const build = hash('sha256', JSON.stringify([HANSE_VERSION, defaults, proxyTelemetry]))
+  return { nodeName, build, rebalances: performance.rebalancesProxies }
 }
 
 /**

@@ -93,6 +93,7 @@ export { listLocalRenames, readRenamedCallers } from './config/renamed-callers.t
 export { RpcEndpoints } from './endpoints.ts'
 export type { CallOptions } from './endpoints-options.ts'
 export { endpointError } from './errors.ts'
+export { FairSemaphore, type SemaphoreLimits } from './fair-semaphore.ts'
 export { checkServiceNodeFilterFields, healthCheckFilterFields } from './filter-fields.ts'
 export { type LeaderContact, UP_TO_DATE_LEADER_CONTACT } from './freshness.ts'
 export * as internal from './internal.ts'

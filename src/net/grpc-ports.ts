@@ -30,10 +30,6 @@ import { listenOnUnixSocket, type SocketFile } from './unix-socket.ts'
 
 /** Timeout for a connection's first call. */
 const FIRST_CALL_TIMEOUT_MS = 15_000
-/** Maximum concurrent calls across all clients. */
-const MAX_CALLS = 5_000
-/** Maximum concurrent background calls. For each xDS stream, an Envoy may also stream metrics and access logs. */
-const MAX_BACKGROUND_CALLS = 2 * MAX_CALLS
 /** Maximum concurrent calls per connection. */
 const MAX_CALLS_PER_CONNECTION = 100
 /** Maximum bytes of partly received requests per connection. These requests are not yet authenticated. */
@@ -70,6 +66,8 @@ export interface GrpcTls {
 export interface GrpcListenersOptions {
   /** 0 means no limit. */
   readonly connectionsPerClient: number
+  /** Maximum concurrent calls across all clients. */
+  readonly limits: { readonly calls: number; readonly backgroundCalls: number }
   readonly handshakeTimeoutMs: number
   readonly clock: Clock
   readonly log: Logger
@@ -88,6 +86,7 @@ export interface GrpcAddress {
 
 interface RunningCall {
   readonly client: string
+  readonly call: GrpcCall
   readonly end: (reason: GrpcError) => void
 }
 
@@ -102,14 +101,16 @@ export class GrpcListeners {
   readonly #pending: PendingConnections
   /** The number of connections per client. A connection is counted from its first call. */
   readonly #connections = new Map<string, number>()
-  readonly #calls = new FairEvictionSet<RunningCall>(MAX_CALLS)
-  readonly #backgroundCalls = new FairEvictionSet<RunningCall>(MAX_BACKGROUND_CALLS)
+  readonly #calls: FairEvictionSet<RunningCall>
+  readonly #backgroundCalls: FairEvictionSet<RunningCall>
   #services: GrpcServices | undefined
   #secure: (GrpcTls & { readonly server: TlsServer }) | undefined
   #isDraining = false
 
   constructor(options: GrpcListenersOptions) {
     this.#options = options
+    this.#calls = new FairEvictionSet(options.limits.calls)
+    this.#backgroundCalls = new FairEvictionSet(options.limits.backgroundCalls)
     this.#log = new RateLimitedLog(options.log, options.clock)
     this.#pending = new PendingConnections({
       timeoutMs: FIRST_CALL_TIMEOUT_MS,
@@ -135,6 +136,14 @@ export class GrpcListeners {
   /** Starts serving calls. Before this method is called, incoming connections are closed and clients retry. */
   open(services: GrpcServices): void {
     this.#services = services
+  }
+
+  /** Lists the running calls of a background method. */
+  backgroundCalls(path: string): readonly GrpcCall[] {
+    return this.#backgroundCalls
+      .items()
+      .map(({ call }) => call)
+      .filter((call) => call.path === path)
   }
 
   /** Drains the listeners: stops accepting connections, ends streaming calls, and lets other calls finish. */
@@ -205,6 +214,7 @@ export class GrpcListeners {
     socket.once('close', () => this.#served.delete(connection))
     const client = clientNetworkKey(socket.remoteAddress ?? '')
     const { clock, log, metrics } = this.#options
+    const drainConnection = (reason: GrpcError) => connection.abort(reason)
     const serve: GrpcHandler = (call) => {
       // Count background connections separately, because every Envoy worker thread keeps one open.
       const counted = services.background?.has(call.path) ? `${client} background` : client
@@ -213,7 +223,7 @@ export class GrpcListeners {
         setImmediate(() => connection.abort(reason))
         throw reason
       }
-      return this.#runCall(services, call, client)
+      return this.#runCall(services, { ...call, drainConnection }, client)
     }
     serveGrpc(socket, serve, {
       remote: { address: socket.remoteAddress ?? 'unix', port: socket.remotePort ?? 0 },
@@ -250,7 +260,7 @@ export class GrpcListeners {
    */
   async *#runCall({ serve, background }: GrpcServices, call: GrpcCall, client: string): AsyncGenerator<Buffer> {
     const ended = new AbortController()
-    const running: RunningCall = { client, end: (reason) => ended.abort(reason) }
+    const running: RunningCall = { client, call, end: (reason) => ended.abort(reason) }
     const calls = background?.has(call.path) ? this.#backgroundCalls : this.#calls
     const { next } = calls
     if (calls.taken >= calls.limit && next) {

@@ -63,6 +63,8 @@ export interface GrpcCall {
    * @returns false if the call has ended
    */
   sendParts?(parts: readonly Uint8Array[]): Promise<boolean>
+  /** Sends GOAWAY, and aborts the connection's calls with `reason`, so that the client opens a new connection. */
+  drainConnection?(reason: GrpcError): void
   /** Returns a request metadata value, such as the token, or an empty string if absent. */
   metadata(name: string): string
   /** Aborted when the client cancels or disconnects. */

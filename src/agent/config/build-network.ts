@@ -226,6 +226,7 @@ export function buildDnsConfig(reader: ConfigTreeReader): DnsConfig {
 
 export function buildLimitsConfig(reader: ConfigTreeReader): LimitsConfig {
   return {
+    xdsMaxStreams: reader.number('limits.xds_max_streams'),
     httpMaxConnsPerClient: reader.number('limits.http_max_conns_per_client'),
     httpsHandshakeTimeoutMs: reader.timeoutMs('limits.https_handshake_timeout'),
     rpcHandshakeTimeoutMs: reader.timeoutMs('limits.rpc_handshake_timeout'),

@@ -133,6 +133,7 @@ export function buildConfig(input: BuildConfigInput): RuntimeConfig {
     leaveOnTerminate: reader.bool('leave_on_terminate'),
     performance: {
       leaveDrainTimeMs: reader.durationMs('performance.leave_drain_time'),
+      rebalancesProxies: reader.bool('performance.rebalance_proxies'),
       httpFastPath: reader.bool('performance.http_fast_path'),
       readerThreads: reader.has('performance.reader_threads') ? reader.number('performance.reader_threads') : undefined,
     },

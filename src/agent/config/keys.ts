@@ -253,6 +253,11 @@ const LIMIT_KEYS: ConfigKeyTable = {
         default: DEFAULT_MAX_CONNECTIONS_PER_CLIENT,
       },
     ),
+    xds_max_streams: supportedKey(
+      'int',
+      'Maximum number of xDS streams on this server; gateways may exceed it. 0 derives it from the memory limit: about 10,000 for 1 GiB',
+      { default: 0 },
+    ),
     https_handshake_timeout: supportedKey('duration', 'TLS handshake timeout for HTTPS', { default: 5000 }),
     rpc_handshake_timeout: supportedKey('duration', 'TLS handshake timeout on the server RPC port', {
       default: SERVER_PORT_LIMITS.handshakeTimeoutMs,
@@ -280,6 +285,11 @@ const LIMIT_KEYS: ConfigKeyTable = {
     leave_drain_time: supportedKey('duration', 'How long in-flight requests may take to finish during a leave', {
       default: 5000,
     }),
+    rebalance_proxies: supportedKey(
+      'bool',
+      'Whether a server with more than its share of proxies makes some of them reconnect',
+      { default: true },
+    ),
     reader_threads: supportedKey(
       'int',
       'Maximum number of worker threads that serve cached HTTP and DNS reads; 0 disables worker threads. If this key is set, the workers start with the server, stop when idle, and start again under any sustained read load. Fewer workers start if memory is low',

@@ -106,6 +106,8 @@ export interface DnsConfig {
 
 export interface LimitsConfig {
   readonly httpMaxConnsPerClient: number
+  /** 0 if it is derived from the memory limit. */
+  readonly xdsMaxStreams: number
   readonly httpsHandshakeTimeoutMs: number
   readonly rpcHandshakeTimeoutMs: number
   readonly rpcClientTimeoutMs: number
@@ -297,6 +299,7 @@ export interface RuntimeConfig {
     /** Number of worker threads. If undefined, the number is scaled automatically with the load. */
     readonly readerThreads: number | undefined
     readonly httpFastPath: boolean
+    readonly rebalancesProxies: boolean
   }
 
   readonly tls: TlsConfig

@@ -341,6 +341,7 @@ const ALLOWED_VALUES: Readonly<Record<string, readonly string[]>> = {
 
 const MINIMUMS: Readonly<Record<string, number>> = {
   'limits.http_max_conns_per_client': 0,
+  'limits.xds_max_streams': 0,
   'limits.rpc_max_conns_per_client': 0,
   'limits.kv_max_value_size': 1,
   'limits.txn_max_req_len': 1,

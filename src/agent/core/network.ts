@@ -3,7 +3,8 @@
  *
  * The RPC and gRPC ports are bound before gossip starts, because gossip advertises the port numbers.
  */
-import { formatHostPort } from '#base'
+import { totalmem } from 'node:os'
+import { cgroupLimits, formatHostPort } from '#base'
 import { type RpcEndpoints, withPrimaryDatacenterGetter } from '#endpoints'
 import {
   createWanLink,
@@ -15,6 +16,7 @@ import {
 import type { Gossip } from '#gossip'
 import { GrpcListeners, type ServerPort } from '#net'
 import type { State } from '#state'
+import { deriveStreamLimits, type StreamLimits } from '#xds'
 import type { ComponentStack } from '../component-stack.ts'
 import { InFlightRpcTracker } from '../drain.ts'
 import { parseMeshGatewayAddress } from '../gateway-addresses.ts'
@@ -29,7 +31,7 @@ export interface ServerNetwork {
   /** The advertised RPC address, as "ip:port". */
   readonly rpcAddress: string
   /** The gRPC ports, which are bound but not serving yet. */
-  readonly grpc: { readonly ports: GrpcListeners; readonly addresses: GrpcAddresses }
+  readonly grpc: { readonly ports: GrpcListeners; readonly addresses: GrpcAddresses; readonly limits: StreamLimits }
   readonly gossip: Gossip
   /** The transport to other datacenters. */
   readonly link: WanLink
@@ -78,8 +80,10 @@ export async function startServerNetwork(
   const { port } = serverPort.address
 
   const grpcLog = logSink.logger('agent.grpc')
+  const limits = deriveStreamLimits(config.limits.xdsMaxStreams, Math.min(totalmem(), cgroupLimits().memoryBytes))
   const grpcPorts = started.add(
     new GrpcListeners({
+      limits,
       connectionsPerClient: config.limits.httpMaxConnsPerClient,
       handshakeTimeoutMs: config.limits.httpsHandshakeTimeoutMs,
       clock,
@@ -88,7 +92,7 @@ export async function startServerNetwork(
     }),
     (ports) => ports.close(),
   )
-  const grpc = { ports: grpcPorts, addresses: await openGrpcPorts(config, grpcPorts, grpcLog) }
+  const grpc = { ports: grpcPorts, limits, addresses: await openGrpcPorts(config, grpcPorts, grpcLog) }
 
   const carrier = config.connect.enableMeshGatewayWanFederation ? link : undefined
   const gossip = started.add(

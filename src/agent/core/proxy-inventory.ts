@@ -6,7 +6,7 @@ import type { ProxyUpstream } from '#codec'
 import type { ConnectedProxy } from '#endpoints'
 import { inboundPorts, type ProxyConfig, primaryService, type ResolvedCluster, type ResolvedUpstream } from '#mesh'
 import type { ProxyConfigWatcher, ProxySubscriber } from '#proxy-watch'
-import type { ConnectedProxies } from '#xds'
+import type { ConnectedProxies, ProxyLoadMonitor } from '#xds'
 
 /** The components that track connected proxies. */
 export interface ProxyInventorySources {
@@ -21,6 +21,8 @@ export interface ProxyInventorySources {
  * until `connect()` is called.
  */
 export class ProxyInventory {
+  /** Set once the gRPC ports serve proxies. */
+  monitor: ProxyLoadMonitor | undefined
   #sources: ProxyInventorySources | undefined
 
   connect(sources: ProxyInventorySources): void {

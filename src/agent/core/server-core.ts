@@ -114,6 +114,7 @@ export async function startServerCore(
       serverProblems: (): readonly FederationProblem[] => [
         ...(backups?.problems() ?? []),
         ...meshCaProblems(ca),
+        ...(proxies.monitor?.problems() ?? []),
         ...findTokenProblems(federation.trust),
         ...invitations.problems(),
       ],
@@ -135,6 +136,7 @@ export async function startServerCore(
     calls,
     state,
     freshness,
+    proxyLoad: () => proxies.monitor?.load() ?? null,
     clock,
     log,
   })

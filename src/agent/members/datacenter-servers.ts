@@ -4,7 +4,7 @@
  */
 
 import { type Clock, errorMessageOf, formatDuration, formatHostPort, type Logger, NS_PER_MS, sleep } from '#base'
-import { AutopilotConfig, decode, EmptyReadRequest, encode, RaftStats } from '#codec'
+import { AutopilotConfig, decode, EmptyReadRequest, encode, type ProxyLoad, RaftStats } from '#codec'
 import { type DatacenterServer, endpointError, type ServerCluster, type StalenessReporter, status } from '#endpoints'
 import { isServerMemberEvent, type LocalServerRpcClient, parseServerMember } from '#federation'
 import type { GossipPool, Member } from '#gossip'
@@ -32,6 +32,8 @@ export interface DatacenterServersDependencies {
   readonly calls: LocalServerRpcClient
   readonly state: State
   readonly freshness: StalenessReporter
+  /** Returns null while this server serves no proxies. */
+  readonly proxyLoad: () => ProxyLoad | null
   readonly clock: Clock
   readonly log: Logger
 }
@@ -155,9 +157,9 @@ export class DatacenterServers implements ServerCluster {
   }
 
   ownStats(): RaftStats {
-    const { freshness, state } = this.#dependencies
+    const { freshness, state, proxyLoad } = this.#dependencies
     const LastContact = formatDuration(Math.round(freshness.lastContactMs()) * NS_PER_MS)
-    return RaftStats.of({ LastContact, LastTerm: 1, LastIndex: state.index })
+    return RaftStats.of({ LastContact, LastTerm: 1, LastIndex: state.index, ProxyLoad: proxyLoad() })
   }
 
   async stats(server: DatacenterServer): Promise<RaftStats | undefined> {

@@ -80,11 +80,28 @@ export type StoreIdentity = ReturnType<typeof StoreIdentity.of>
 /** The `Origin` value for data written by an earlier Hanse version that did not record where data was first created. */
 export const UNKNOWN_DATA_ORIGIN = 'unknown'
 
+/** The streams that proxies have open to one server. Only Hanse's servers report this. */
+export const ProxyLoad = struct('ProxyLoad', {
+  Streams: int,
+  Reports: int,
+  /** The number of xDS streams that the server admits. */
+  Capacity: int,
+  IsRefusing: bool,
+  /** Identifies the server's release and defaults. */
+  Build: string,
+})
+export type ProxyLoad = ReturnType<typeof ProxyLoad.of>
+
 /**
  * The Raft-style statistics that a server reports about itself. `LastContact` is the maximum staleness of the server's
  * data, as a duration string.
  */
-export const RaftStats = struct('RaftStats', { LastContact: string, LastTerm: uint, LastIndex: uint })
+export const RaftStats = struct('RaftStats', {
+  LastContact: string,
+  LastTerm: uint,
+  LastIndex: uint,
+  ProxyLoad: wireOmitEmpty(pointer(ProxyLoad)),
+})
 export type RaftStats = ReturnType<typeof RaftStats.of>
 
 /** A server as `operator raft list-peers` shows it. */

@@ -23,6 +23,8 @@ import {
 import { meshError, type ProxyConfig } from '#mesh'
 import { GRPC_STATUS, type GrpcCall, GrpcError, RateLimitedLog } from '#net'
 import type { ProxyConfigSnapshot, ProxyConfigWatcher, RegisteredProxyRef, TrustLedgerSession } from '#proxy-watch'
+import type { ServiceInstance } from '#state'
+import type { StreamAdmission } from '../capacity/admission.ts'
 import type { ConnectedProxies, StreamRegistration } from '../connected-proxies.ts'
 import { type RenderedEndpoints, tryEndpointsOnlyUpdate } from '../endpoints-fast-path.ts'
 import { TOKEN_METADATA_KEY } from '../login-metadata.ts'
@@ -56,13 +58,13 @@ const RETRY: RetryPolicy = { name: 'xds_config', minMs: 500, maxMs: 1_000 }
 const RESEND_MS = { first: 1_000, longest: 30_000 }
 /** The abort reason of a stream that closes normally. */
 const CLOSED_NORMALLY = 'over'
-/** Maximum number of streams. Further streams are rejected with an error that advises trying another server. */
-const MAX_XDS_STREAMS = 5_000
 
 /** The dependencies of the stream handler. */
 export interface DeltaXdsDependencies {
   readonly proxyConfigs: ProxyConfigWatcher
   readonly proxies: ConnectedProxies
+  /** Without it, every stream is admitted at once. */
+  readonly admission?: StreamAdmission
   /** Loads the encoder lazily, on the first stream. */
   readonly encoder: () => Promise<ResourceEncoder>
   readonly defaults?: Defaults
@@ -77,28 +79,23 @@ const shared = new ObjectIdentityMemo<{ readonly budgets: XdsMemoryBudgets; read
 const sharedOf = ({ proxies, log, clock }: DeltaXdsDependencies) =>
   shared.get([proxies], () => ({ budgets: new XdsMemoryBudgets(), warnings: new RateLimitedLog(log, clock) }))
 
-/** Starts memory accounting for a stream, before any of its requests is read. @throws GrpcError */
+/** Waits for a stream's start slot and starts its memory accounting, before any request is read. @throws GrpcError */
 async function memoryOf(
   dependencies: DeltaXdsDependencies,
   call: GrpcCall,
   evict: (error: GrpcError) => void,
 ): Promise<StreamMemoryTracker> {
   const writer = await dependencies.proxyConfigs.writerOf(call.metadata(TOKEN_METADATA_KEY))
-  const memory = new StreamMemoryTracker(
-    sharedOf(dependencies).budgets,
-    writer || clientNetworkKey(call.remote.address),
-    writer === undefined,
-    evict,
-  )
+  const client = writer || clientNetworkKey(call.remote.address)
+  // Other clients have a small memory budget of their own, and must not be able to occupy the slots.
+  if (writer !== undefined) await dependencies.admission?.start(call, client)
+  const memory = new StreamMemoryTracker(sharedOf(dependencies).budgets, client, writer === undefined, evict)
   call.onMessageLength?.((bytes) => memory.onIncoming(bytes))
   return memory
 }
 
 /** Serves one delta xDS stream. @throws GrpcError */
 export async function* serveDeltaXds(dependencies: DeltaXdsDependencies, call: GrpcCall): AsyncGenerator<Buffer> {
-  if (dependencies.proxies.count >= MAX_XDS_STREAMS) {
-    throw new GrpcError(GRPC_STATUS.resourceExhausted, 'this server has too many xDS streams open, please try another')
-  }
   const ended = new AbortController()
   const end = (reason: unknown) => ended.abort(reason ?? CLOSED_NORMALLY)
   const onGone = () => end(call.signal.reason instanceof GrpcError ? call.signal.reason : CLOSED_NORMALLY)
@@ -113,7 +110,7 @@ export async function* serveDeltaXds(dependencies: DeltaXdsDependencies, call: G
     memory = await memoryOf(dependencies, call, end)
     session = await openSession(dependencies, requests, memory, signal)
     if (session) {
-      void session.watchConfig(call.metadata(TOKEN_METADATA_KEY), call.remote.address, signal).catch(end)
+      void session.watchConfig(call, signal).catch(end)
       void session.listen(requests).then(() => end(undefined), end)
       signal.addEventListener('abort', () => session?.wake(), { once: true })
       // Avoid `yield*` on another generator: the inner generator would keep each response in memory until the next
@@ -128,6 +125,7 @@ export async function* serveDeltaXds(dependencies: DeltaXdsDependencies, call: G
     call.signal.removeEventListener('abort', onGone)
     session?.end()
     memory?.close()
+    dependencies.admission?.end(call)
   }
 }
 
@@ -423,16 +421,20 @@ class DeltaSession {
     return request !== undefined
   }
 
-  /** Watches the proxy config until the stream closes. @throws if the token is denied access to the proxy */
-  async watchConfig(token: string, remoteAddress: string, signal: AbortSignal): Promise<void> {
-    const { proxyConfigs } = this.#dependencies
+  /** Watches the proxy config until the stream closes. @throws if the token is denied, or the server is full */
+  async watchConfig(call: GrpcCall, signal: AbortSignal): Promise<void> {
+    const { proxyConfigs, admission } = this.#dependencies
+    const [token, remoteAddress] = [call.metadata(TOKEN_METADATA_KEY), call.remote.address]
+    const admit = (proxy: ServiceInstance) => {
+      if (!signal.aborted) admission?.admit(call, proxy)
+    }
     const encoder = await this.#dependencies.encoder()
     let known: ProxyConfigSnapshot | undefined
     const attempt = async () => {
       try {
         for await (const snapshot of proxyConfigs.follow(
           this.#name,
-          { signal, token, remoteAddress, isEnvoy: true, hasLanes: supportsLanes(this.#envoy) },
+          { signal, token, remoteAddress, admit, isEnvoy: true, hasLanes: supportsLanes(this.#envoy) },
           () => CONFIG_WAIT_MS,
         )) {
           if (signal.aborted) return 'done'
@@ -440,9 +442,11 @@ class DeltaSession {
           this.#update(snapshot.proxyConfig, encoder)
           this.#rerender = () => this.#update(snapshot.proxyConfig, encoder)
           known = snapshot
+          admission?.started(call)
           this.#changed.resolve()
         }
       } catch (error) {
+        admission?.started(call)
         if (!meshError.is(error, 'UNKNOWN_PROXY')) throw error
         await proxyConfigs.waitUntilRegistered(this.#name, signal)
       }
@@ -451,7 +455,7 @@ class DeltaSession {
     const { warnings } = sharedOf(this.#dependencies)
     const loop = new RetryLoop(RETRY, { ...this.#dependencies, random: systemRandom })
     await loop.run(signal, attempt, ({ error, reason }) => {
-      if (error instanceof HanseError && error.status === 403) throw error
+      if (error instanceof GrpcError || (error instanceof HanseError && error.status === 403)) throw error
       const facts = { proxy: this.#name.id, error: reason }
       warnings.warn(facts.proxy, 'failed to build the xDS configuration for Envoy', facts)
     })

@@ -1,0 +1,81 @@
+/**
+ * Tests which xDS streams a server admits, and how many it starts at once.
+ */
+import assert from 'node:assert/strict'
+import { Readable } from 'node:stream'
+import { test } from 'node:test'
+import { setImmediate } from 'node:timers/promises'
+import { ManualClock, Metrics, MINUTE_MS, SECOND_MS, silentLogger } from '#base'
+import { Node, NodeService } from '#codec'
+import { GRPC_STATUS, type GrpcCall } from '#net'
+import { START_LIMITS, StreamAdmission } from './admission.ts'
+import { deriveStreamLimits } from './limits.ts'
+
+const EXHAUSTED = { status: GRPC_STATUS.resourceExhausted }
+const CALL: GrpcCall = {
+  path: '',
+  message: Buffer.alloc(0),
+  messages: Readable.from([]),
+  metadata: () => '',
+  signal: new AbortController().signal,
+  remote: { address: '127.0.0.1', port: 1 },
+}
+
+function server(capacity: number) {
+  const clock = new ManualClock()
+  const admission = new StreamAdmission('s1', deriveStreamLimits(capacity, 0), {
+    clock,
+    metrics: new Metrics(),
+    log: silentLogger,
+  })
+  const admit = (ID: string, Kind = 'connect-proxy', node = 'worker') => {
+    const call = { ...CALL }
+    admission.admit(call, { node: Node.of({ Node: node }), service: NodeService.of({ ID, Kind }) })
+    return call
+  }
+  return { clock, admission, admit }
+}
+
+test('1 GiB admits 10,000 pods with their metrics and two access log streams each', () => {
+  const { streams, calls, backgroundCalls } = deriveStreamLimits(0, 1024 ** 3)
+  assert.ok(streams >= 10_000 && calls > streams && backgroundCalls >= 30_000)
+})
+
+test('a full server still admits a gateway, and never moves one or a proxy of its own agent', () => {
+  const { clock, admission, admit } = server(2)
+  const web = admit('web')
+  admit('local', 'connect-proxy', 's1')
+  assert.throws(() => admit('api'), EXHAUSTED)
+  admit('edge', 'api-gateway')
+  assert.deepEqual(
+    admission.movable().map(({ call }) => call === web),
+    [true],
+  )
+  assert.equal(admission.isRefusing, true)
+  clock.advance(MINUTE_MS)
+  assert.equal(admission.isRefusing, false)
+})
+
+test('one proxy cannot fill a server', () => {
+  const { admission, admit } = server(20)
+  const calls = Array.from({ length: 10 }, () => admit('greedy'))
+  assert.throws(() => admit('greedy'), EXHAUSTED)
+  admit('web')
+  for (const call of calls) admission.end(call)
+  assert.equal(admission.count, 1)
+})
+
+test('streams start a few at a time, and silent streams of one client do not block another', async () => {
+  const { clock, admission } = server(1)
+  const started: string[] = []
+  const start = (client: string, call = { ...CALL }) => admission.start(call, client).then(() => started.push(client))
+  await start('first', CALL)
+  for (let count = 0; count < 500; count++) void start('silent')
+  void start('web')
+  admission.started(CALL)
+  await setImmediate()
+  assert.equal(started.length, START_LIMITS.running + 1)
+  clock.advance(SECOND_MS)
+  await setImmediate()
+  assert.equal(started[START_LIMITS.running + 1], 'web')
+})

@@ -1,0 +1,138 @@
+/**
+ * Admission control for xDS streams: a server starts only a few at a time, and refuses those beyond its capacity.
+ *
+ * A stream counts only once its token is authorized for a registered proxy, so that an unauthenticated client cannot
+ * fill the server. An admitted stream is never closed to make room for another.
+ */
+import { type Clock, foldCase, type Logger, type Metrics, MINUTE_MS, SECOND_MS } from '#base'
+import { FairSemaphore, type SemaphoreLimits } from '#endpoints'
+import { GRPC_STATUS, type GrpcCall, GrpcError, RateLimitedLog } from '#net'
+import type { ServiceInstance } from '#state'
+import type { MovableStream } from './balancer.ts'
+import type { StreamLimits } from './limits.ts'
+
+/** A starting stream holds the versions of all of Envoy's resources, and a waiting one holds up to 64 KiB. */
+export const START_LIMITS: SemaphoreLimits = { running: 32, waiting: 1_024 }
+/** How long a stream that sends nothing, or whose config is not ready, delays the others. */
+const START_TIMEOUT_MS = SECOND_MS
+/** Once the server is half full, one proxy gets no more streams, so that one pod's token cannot lock the others out. */
+const MAX_STREAMS_PER_PROXY = 4
+/** How long a refusal stays in the server's status. */
+const REFUSAL_SHOWN_MS = MINUTE_MS
+
+interface Dependencies {
+  readonly clock: Clock
+  readonly metrics: Metrics
+  readonly log: Logger
+}
+
+/** An admitted stream. */
+interface Admitted extends MovableStream {
+  readonly isMovable: boolean
+}
+
+/** Counts the xDS streams of one server. */
+export class StreamAdmission {
+  readonly limits: StreamLimits
+  readonly #nodeName: string
+  readonly #dependencies: Dependencies
+  readonly #log: RateLimitedLog
+  readonly #admitted = new Map<GrpcCall, Admitted>()
+  readonly #streamsOfProxy = new Map<string, number>()
+  /** The functions that release the start slots. */
+  readonly #starting = new Map<GrpcCall, () => void>()
+  readonly #starts = new FairSemaphore(START_LIMITS, () =>
+    this.#refusal('starting', `already has ${START_LIMITS.waiting} xDS streams waiting to start`),
+  )
+  #fullAtMs = Number.NEGATIVE_INFINITY
+
+  constructor(nodeName: string, limits: StreamLimits, dependencies: Dependencies) {
+    this.limits = limits
+    this.#nodeName = nodeName
+    this.#dependencies = dependencies
+    this.#log = new RateLimitedLog(dependencies.log, dependencies.clock)
+    dependencies.metrics.gauge('hanse.xds.capacity', limits.streams)
+  }
+
+  get count(): number {
+    return this.#admitted.size
+  }
+
+  /** Whether the server has recently refused a stream for lack of capacity. */
+  get isRefusing(): boolean {
+    return this.#dependencies.clock.nowMs() - this.#fullAtMs < REFUSAL_SHOWN_MS
+  }
+
+  /** Lists the streams that another server could take over. */
+  movable(): readonly MovableStream[] {
+    return [...this.#admitted.values()].filter(({ isMovable }) => isMovable)
+  }
+
+  /**
+   * Waits for a start slot, which the stream holds until started(). Until the stream is read, HTTP/2 flow control leaves
+   * most of its first requests in Envoy.
+   *
+   * @param client - the key for fairness
+   * @throws GrpcError if too many streams are waiting
+   */
+  start(call: GrpcCall, client: string): Promise<void> {
+    return new Promise((resolve, reject) => {
+      const hold = async () => {
+        const released = Promise.withResolvers<void>()
+        const timer = this.#dependencies.clock.after(START_TIMEOUT_MS, released.resolve)
+        this.#starting.set(call, released.resolve)
+        resolve()
+        await released.promise
+        timer.cancel()
+        this.#starting.delete(call)
+      }
+      this.#starts.run(client, hold).catch(reject)
+    })
+  }
+
+  /** Releases a stream's start slot, if it has one. */
+  started(call: GrpcCall): void {
+    this.#starting.get(call)?.()
+  }
+
+  /** Counts an authorized stream, unless it is counted already. @throws GrpcError if the server has no room for it */
+  admit(call: GrpcCall, { node, service }: ServiceInstance): void {
+    if (this.#admitted.has(call)) return
+    const { streams, streamsWithGateways } = this.limits
+    const isGateway = service.Kind.endsWith('-gateway')
+    const client = JSON.stringify([node.Node, service.ID])
+    const own = this.#streamsOfProxy.get(client) ?? 0
+    if (own >= MAX_STREAMS_PER_PROXY && this.count >= streams / 2) {
+      throw this.#refusal('duplicate', `already has ${own} xDS streams of this proxy`)
+    }
+    if (this.count >= (isGateway ? streamsWithGateways : streams)) {
+      this.#fullAtMs = this.#dependencies.clock.nowMs()
+      const refusal = this.#refusal('capacity', `is at its capacity of ${streams} xDS streams (limits.xds_max_streams)`)
+      // Behind a load balancer, only a new connection can reach another server.
+      call.drainConnection?.(refusal)
+      throw refusal
+    }
+    // No other server knows a proxy of this server's agent by its ID alone.
+    const isMovable = !isGateway && foldCase(node.Node) !== foldCase(this.#nodeName)
+    this.#admitted.set(call, { call, client, isMovable })
+    this.#streamsOfProxy.set(client, own + 1)
+  }
+
+  /** Releases everything that a closed stream holds. */
+  end(call: GrpcCall): void {
+    this.started(call)
+    const client = this.#admitted.get(call)?.client
+    if (client === undefined) return
+    this.#admitted.delete(call)
+    const left = (this.#streamsOfProxy.get(client) ?? 1) - 1
+    if (left === 0) this.#streamsOfProxy.delete(client)
+    else this.#streamsOfProxy.set(client, left)
+  }
+
+  #refusal(reason: 'capacity' | 'duplicate' | 'starting', problem: string): GrpcError {
+    const error = `server "${this.#nodeName}" ${problem}, try another server`
+    this.#dependencies.metrics.count('hanse.xds.streams_refused', 1, { reason })
+    this.#log.warn(reason, 'refused an xDS stream', { error })
+    return new GrpcError(GRPC_STATUS.resourceExhausted, error)
+  }
+}

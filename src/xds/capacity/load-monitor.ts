@@ -1,0 +1,123 @@
+/**
+ * Compares this server's load with the other servers' loads, sheds the streams above its share, and reports full servers.
+ */
+import { type Clock, credentialHash, type Metrics, SECOND_MS, type Timer } from '#base'
+import type { ProxyLoad } from '#codec'
+import type { ServerCluster } from '#endpoints'
+import type { FederationProblem } from '#federation'
+import { GRPC_STATUS, type GrpcCall, GrpcError } from '#net'
+import { TOKEN_METADATA_KEY } from '../login-metadata.ts'
+import type { StreamAdmission } from './admission.ts'
+import { type MovableStream, StreamBalancer } from './balancer.ts'
+
+/** The interval at which a server with streams polls the other servers. */
+export const ROUND_MS = 5 * SECOND_MS
+/** The rounds for which all servers must have been up. Moving proxies during a rolling restart would be wasted work. */
+const STABLE_ROUNDS = 6
+
+interface Options {
+  readonly nodeName: string
+  /** Equal for servers that give a proxy the same resources. Moving between others could close its connections. */
+  readonly build: string
+  readonly rebalances: boolean
+}
+
+interface Dependencies {
+  readonly admission: Pick<StreamAdmission, 'count' | 'limits' | 'isRefusing' | 'movable'>
+  /** Lists the calls in which proxies report their traffic. */
+  readonly reportCalls: () => readonly GrpcCall[]
+  readonly servers: Pick<ServerCluster, 'now' | 'isOwn' | 'stats'>
+  readonly clock: Clock
+  readonly metrics: Metrics
+}
+
+const reportStreamOf = (call: GrpcCall): MovableStream => ({
+  call,
+  client: `${call.remote.address} ${credentialHash(call.metadata(TOKEN_METADATA_KEY))}`,
+})
+
+/** Runs from its construction until stop(). */
+export class ProxyLoadMonitor {
+  readonly #options: Options
+  readonly #dependencies: Dependencies
+  readonly #balancers = { Streams: new StreamBalancer(), Reports: new StreamBalancer() }
+  readonly #timer: Timer
+  /** The loads of the other live servers, by name; null for a server that has not reported one. */
+  #peers: ReadonlyMap<string, ProxyLoad | null> = new Map()
+  #stableRounds = 0
+
+  constructor(options: Options, dependencies: Dependencies) {
+    this.#options = options
+    this.#dependencies = dependencies
+    this.#timer = dependencies.clock.every(ROUND_MS, () => this.#runRound())
+  }
+
+  stop(): void {
+    this.#timer.cancel()
+  }
+
+  /** Returns this server's load. */
+  load(): ProxyLoad {
+    const { admission, reportCalls } = this.#dependencies
+    return {
+      Streams: admission.count,
+      Reports: reportCalls().length,
+      Capacity: admission.limits.streams,
+      IsRefusing: admission.isRefusing,
+      Build: this.#options.build,
+    }
+  }
+
+  /** Returns a problem for each server that refuses proxies. */
+  problems(): readonly FederationProblem[] {
+    return [[this.#options.nodeName, this.load()] as const, ...this.#peers]
+      .filter(([, load]) => load?.IsRefusing)
+      .map(([name, load]) => ({
+        Code: 'SERVER_AT_CAPACITY',
+        Message: `Server "${name}" refuses new proxies: it has reached its capacity of ${load?.Capacity} xDS streams`,
+        Hint: 'add servers, raise their memory limit, or set "limits.xds_max_streams"',
+      }))
+  }
+
+  async #runRound(): Promise<void> {
+    const { admission, reportCalls } = this.#dependencies
+    const before = this.#peers
+    this.#peers = await this.#fetchPeers()
+    const peers = [...this.#peers.values()].flatMap((load) => (load?.Build === this.#options.build ? load : []))
+    // A server that restarts between two rounds shows only in its number of streams.
+    const hasNewPeer = [...this.#peers].some(([name, load]) => {
+      const earlier = before.get(name)
+      return load && (!earlier || load.Streams < earlier.Streams / 2)
+    })
+    if (hasNewPeer) for (const balancer of Object.values(this.#balancers)) balancer.reset()
+    this.#stableRounds = hasNewPeer || peers.length < this.#peers.size ? 0 : this.#stableRounds + 1
+    if (!this.#options.rebalances || peers.length === 0 || this.#stableRounds < STABLE_ROUNDS) return
+    this.#shed('Streams', peers, () => admission.movable())
+    this.#shed('Reports', peers, () => reportCalls().map(reportStreamOf))
+  }
+
+  async #fetchPeers(): Promise<ReadonlyMap<string, ProxyLoad | null>> {
+    const { servers } = this.#dependencies
+    const { Streams, Reports } = this.load()
+    if (Streams + Reports === 0) return new Map()
+    const others = servers.now().filter((server) => server.status === 'alive' && !servers.isOwn(server))
+    const loads = others.map(async (server) => [server.name, (await servers.stats(server))?.ProxyLoad ?? null] as const)
+    return new Map(await Promise.all(loads))
+  }
+
+  #shed(kind: 'Streams' | 'Reports', peers: readonly ProxyLoad[], movable: () => readonly MovableStream[]): void {
+    const { clock, metrics } = this.#dependencies
+    const loadOf = (load: ProxyLoad) => ({ streams: load[kind], capacity: load.Capacity })
+    const selected = this.#balancers[kind].select(loadOf(this.load()), peers.map(loadOf), movable)
+    if (selected.length === 0) return
+    metrics.count('hanse.xds.streams_shed', selected.length, { kind: kind === 'Streams' ? 'xds' : 'traffic' })
+    const reason = new GrpcError(
+      GRPC_STATUS.resourceExhausted,
+      'this server has more than its share of streams, try another server',
+    )
+    // Use half of the round, so that the next round sees where the proxies went.
+    for (const [at, { call }] of selected.entries()) {
+      clock.after((at * ROUND_MS) / 2 / selected.length, () => call.drainConnection?.(reason))
+    }
+  }
+}

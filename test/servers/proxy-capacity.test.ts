@@ -1,0 +1,33 @@
+/**
+ * Tests a real server at its capacity. Its proxies need more leaves than `CSRMaxPerSecond` allows.
+ */
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import { eventually } from '../support/eventually.ts'
+import { Fleet } from '../support/fleet/fleet.ts'
+
+test('a full server refuses a new sidecar, keeps serving the others, and admits it once there is room', async (context) => {
+  const connect = { enabled: true, ca_config: { csr_max_per_second: 0.001 } }
+  const fleet = new Fleet({ settings: { limits: { xds_max_streams: 2 }, connect } })
+  context.after(() => fleet.stop())
+  await fleet.start()
+  await fleet.populate(3, 3, 1)
+  const [first, second, late] = fleet.pods
+  assert.ok(first && second && late)
+  await fleet.connect([first, second])
+  const refused = fleet.startEnvoy(late, await fleet.login(late))
+  late.envoy = refused
+  await eventually('the stream is refused', () => refused.closeReason !== '')
+  assert.match(refused.closeReason, /at its capacity of 2 xDS streams/)
+  assert.equal(refused.responses, 0)
+  const status = await fleet.datacenter.problems()
+  assert.match(JSON.stringify(status), /SERVER_AT_CAPACITY/)
+
+  const responses = first.envoy?.responses ?? 0
+  fleet.addPod(second.service)
+  await fleet.write()
+  await eventually('an admitted proxy gets the new endpoint', () => (first.envoy?.responses ?? 0) > responses)
+  assert.equal(fleet.totals.closed.size, 1)
+  first.envoy?.stop()
+  await eventually('the refused proxy is admitted', () => refused.isReady)
+})
