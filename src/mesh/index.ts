@@ -110,6 +110,7 @@ export {
   updateLegacyIntention,
   upsertIntention,
 } from './intentions/edit.ts'
+export { FORFEITED_DENY_DESCRIPTION, withoutForfeitedDenies } from './intentions/forfeited.ts'
 export { mergeLocalIntentions } from './intentions/local.ts'
 export {
   type IntentionSuggestion,

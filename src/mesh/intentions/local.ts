@@ -8,6 +8,7 @@ import { isDeepStrictEqual } from 'node:util'
 import { foldCase, intentionWildcardRank, matchingIntentionPatterns } from '#base'
 import { type ServiceIntentions, SourceIntention } from '#codec'
 import { intentionPrecedence } from '../entries/intentions.ts'
+import { bindingIntentions } from './forfeited.ts'
 
 const keyOf = (name: string, datacenter: string): string => `${datacenter} ${foldCase(name)}`
 const sourcesOf = (entry: ServiceIntentions | undefined) => (entry?.Sources ?? []).filter((each) => each !== null)
@@ -32,12 +33,13 @@ function winner(sources: ReadonlyMap<string, SourceIntention>, name: string, dat
 
 /**
  * Returns the entry that a datacenter enforces for the destination of a local entry.
- * @param shared - the federation's entries for `matchingIntentionPatterns(local.Name)`, in that order
+ * @param federated - the federation's entries for `matchingIntentionPatterns(local.Name)`, in that order
  */
 export function mergeLocalIntentions(
   local: ServiceIntentions,
-  shared: readonly (ServiceIntentions | undefined)[],
+  federated: readonly (ServiceIntentions | undefined)[],
 ): ServiceIntentions {
+  const shared = federated.map((entry) => entry && bindingIntentions(entry))
   const [same] = shared
   if (same && isDeepStrictEqual([same.Sources, same.JWT], [local.Sources, local.JWT])) return same
   const JWT = same?.JWT ?? local.JWT

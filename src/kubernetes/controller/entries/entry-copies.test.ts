@@ -240,6 +240,25 @@ test('the same resources in two clusters', { timeout: 120_000 }, async (context)
     assert.match(await apply('dc1', allowing('shop')), /"True"/)
   })
 
+  await context.test("the denies left by a revoked grant yield to the cluster's allows, unlike new ones", async () => {
+    await grant('team_')
+    const spec = withSources({ name: 'shop', action: 'allow' }, { name: '*', action: 'deny' })
+    for (const cluster of ['dc1', 'dc2'] as const) await apply(cluster, spec)
+    await remove('dc1')
+    await grant()
+    await apply('dc1', undefined)
+    await eventually('the denies are replicated', async () => {
+      const { body } = await dc2.client.request('GET', '/v1/config/service-intentions/team_stock')
+      assert.match(String(body), /lost its grant/)
+    })
+    await expectAllowedIn('shop', ['dc2'])
+    await expectAllowedIn('cart', [])
+    const query = { source: 'team_shop', destination: 'team_stock' }
+    await dc1.client.expect('PUT', '/v1/connect/intentions/exact', { query, body: { Action: 'deny' } })
+    await expectAllowedIn('shop', [])
+    assert.match(await apply('dc1', allowing('shop')), /"True"/)
+  })
+
   await context.test('a grant that is based on outdated prefixes is rejected', async () => {
     await grant('team_')
     const body = { Datacenter: 'dc2', ConfigWritePrefixes: ['other_'], PreviousPrefixes: [] }

@@ -5,7 +5,7 @@
 import { foldCase, matchingIntentionPatterns } from '#base'
 import { type HttpClient, nonNullList } from '#client'
 import { any, type ConfigEntry, configEntryName, configEntryToJson } from '#codec'
-import { ConfigEntrySet, checkIntention, decodeEntryValue, normalizeEntry } from '#mesh'
+import { ConfigEntrySet, checkIntention, decodeEntryValue, normalizeEntry, withoutForfeitedDenies } from '#mesh'
 import { type CustomResourceKind, configEntryNameForResource } from '../../definitions/custom-resources.ts'
 import { type ConfigEntryOwnership, isMarkedForDeletion } from './entry-claims.ts'
 import { isSameEntry } from './entry-copies.ts'
@@ -36,7 +36,7 @@ export function findOverriddenAllow(
       destination: entry.Name,
       defaultAllow: true,
     }
-    const { intention } = checkIntention(entries, query)
+    const { intention } = checkIntention(withoutForfeitedDenies(entries), query)
     if (intention?.Action === 'deny')
       return `"${source.Name}" stays denied by the primary's intention from "${intention.SourceName}" to "${intention.DestinationName}"`
   }

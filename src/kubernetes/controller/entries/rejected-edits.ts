@@ -5,7 +5,7 @@
 import { errorMessageOf, foldCase, intentionPatternCovers } from '#base'
 import { clientError } from '#client'
 import type { ConfigEntry, ServiceIntentions, SourceIntention } from '#codec'
-import { normalizeEntry } from '#mesh'
+import { FORFEITED_DENY_DESCRIPTION, normalizeEntry } from '#mesh'
 
 const sourcesOf = ({ Sources }: ServiceIntentions) => (Sources ?? []).filter((each) => each !== null)
 const isDeny = ({ Action }: SourceIntention): boolean => Action === 'deny'
@@ -28,10 +28,12 @@ const asDeny = (source: SourceIntention): SourceIntention => ({ ...source, Actio
 const withdrawn = (source: SourceIntention, { JWT }: ServiceIntentions): readonly SourceIntention[] =>
   source.Action === 'allow' && JWT === null ? [] : [asDeny(source)]
 
-/** Returns intentions that keep an entry's restrictions and allow nothing; undefined if it has none. */
+/** Returns intentions that keep a forfeited entry's restrictions and allow nothing; undefined if it has none. */
 export function onlyRestrictionsOf(entry: ConfigEntry): ConfigEntry | undefined {
   if (entry.Kind !== 'service-intentions') return undefined
-  const Sources = sourcesOf(entry).flatMap((each) => withdrawn(each, entry))
+  const Sources = sourcesOf(entry)
+    .flatMap((each) => withdrawn(each, entry))
+    .map((each) => ({ ...each, Description: FORFEITED_DENY_DESCRIPTION }))
   return Sources.length > 0 ? { ...entry, Sources } : undefined
 }
 
