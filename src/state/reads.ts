@@ -19,8 +19,9 @@ import { createConfigEntryReaders } from './mesh/config-entry-accessors.ts'
 import type { ReadSource } from './tables.ts'
 import type { ReadTx } from './transactions.ts'
 
-export function createReadTx(source: ReadSource): ReadTx {
+export function createReadTx(datacenter: string, source: ReadSource): ReadTx {
   return {
+    datacenter,
     ...createCatalogReaders(source),
     ...createKvReaders(source),
     ...createConfigEntryReaders(source),

@@ -117,8 +117,8 @@ export class State {
       this.#restores++
     })
     this.#plan = new WritePlan(this.#follower.tables)
-    this.#writing = createWriteTx(this.#plan)
-    this.#reads = createReadTx({
+    this.#writing = createWriteTx(datacenter, this.#plan)
+    this.#reads = createReadTx(datacenter, {
       trying: false,
       tables: () => {
         if (this.#seen === undefined) throw stateError('STATE_TRANSACTION_OVER', {})

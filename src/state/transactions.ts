@@ -44,7 +44,10 @@ export interface ReadTx
     KubernetesServiceReaders,
     GatewayApiReaders,
     MultiClusterReaders,
-    PreparedQueryReaders {}
+    PreparedQueryReaders {
+  /** The datacenter whose state this is. */
+  readonly datacenter: string
+}
 
 /**
  * A write transaction. Reads see its own earlier writes. The CreateIndex and ModifyIndex of a put record are ignored,

@@ -19,9 +19,9 @@ import type { WritePlan } from './plan.ts'
 import { createReadTx } from './reads.ts'
 import type { WriteTx } from './transactions.ts'
 
-export function createWriteTx(plan: WritePlan): WriteTx {
+export function createWriteTx(datacenter: string, plan: WritePlan): WriteTx {
   return {
-    ...createReadTx(plan),
+    ...createReadTx(datacenter, plan),
     ...createCatalogWriters(plan),
     ...createKvWriters(plan),
     ...createConfigEntryWriters(plan),

@@ -3,7 +3,14 @@
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { ConnectProxyConfig, FederatedKubernetesService, FederationState, NamespacePolicy, NodeService } from '#codec'
+import {
+  ConnectProxyConfig,
+  FederatedKubernetesService,
+  FederationMember,
+  FederationState,
+  NamespacePolicy,
+  NodeService,
+} from '#codec'
 import { decodeEntryValue, normalizeEntry } from '#mesh'
 import { withState } from '../../state/testing/test-state.ts'
 import { readSidecarIntentions } from './audit-mode.ts'
@@ -44,4 +51,25 @@ test('audited services of all datacenters are upstreams, unless an explicit inte
       'shop_api',
       'far_api',
     ])
+  }))
+
+test("an invited datacenter's audit mode lifts the primary's mesh-wide deny only with a grant", () =>
+  withState(async (state) => {
+    const proxy = NodeService.of({
+      Meta: { 'k8s-namespace': 'shop' },
+      Proxy: ConnectProxyConfig.of({ DestinationServiceName: 'shop_api' }),
+    })
+    const actionWith = async (Primary: string, ...ConfigWritePrefixes: string[]) => {
+      const member = { Datacenter: state.datacenter, Status: 'active', JoinedBy: 'invitation', ConfigWritePrefixes }
+      const Members = [FederationMember.of(member)]
+      await state.write((tx) => tx.updateFederationTrust((trust) => ({ ...trust, Primary, Members })))
+      return state.read((tx) => readSidecarIntentions(tx, proxy)).value[0]?.Action
+    }
+    await state.write((tx) => tx.putNamespacePolicy(NamespacePolicy.of({ Namespace: 'shop', Audit: true })))
+    assert.equal(await actionWith('hub'), 'allow')
+    const deny = { Kind: 'service-intentions', Name: '*', Sources: [{ Name: '*', Action: 'deny' }] }
+    await state.write((tx) => tx.putConfigEntry(normalizeEntry(decodeEntryValue(deny))))
+    assert.equal(await actionWith('hub', 'bank_'), 'deny')
+    assert.equal(await actionWith('hub', 'shop_'), 'allow')
+    assert.equal(await actionWith(state.datacenter), 'allow')
   }))

@@ -1,10 +1,12 @@
 /**
  * Finds the sidecars and services to which a namespace's audit mode and port exceptions apply.
  */
-import { foldCase, intentionNamespace } from '#base'
+import { intentionNamespace } from '#base'
+import { findActiveFederationMember } from '#ca'
 import type { Intention, KubernetesService, NamespacePolicy, NodeService } from '#codec'
-import { type ConfigEntrySource, matchIntentions, sidecarPodNamespace, withAuditMode } from '#mesh'
+import { type ConfigEntrySource, isNameGranted, matchIntentions, sidecarPodNamespace, withAuditMode } from '#mesh'
 import type { ReadTx } from '#state'
+import { readServiceEverywhere } from '../catalog/remote-services.ts'
 import { configEntrySourceForReads } from './entry-source.ts'
 
 /**
@@ -18,10 +20,25 @@ const policyOf = (tx: ReadTx, namespace: string, service: string) =>
 export const readSidecarPolicy = (tx: ReadTx, proxy: NodeService): NamespacePolicy | undefined =>
   policyOf(tx, sidecarPodNamespace(proxy), proxy.Proxy.DestinationServiceName)
 
+/**
+ * Whether a namespace's label may admit mTLS calls that no intention covers. An invited datacenter cannot lift the
+ * primary's mesh-wide deny, except for a granted service, for which it could write any allow.
+ */
+function mayAdmitUncovered(tx: ReadTx, service: string): boolean {
+  const sources = tx.configEntries.get('service-intentions', '*')?.Sources
+  if (!sources?.some((each) => each?.Name === '*' && !each.Datacenter && !each.Peer && each.Action === 'deny'))
+    return true
+  const trust = tx.federationTrust()
+  const member = findActiveFederationMember(trust, tx.datacenter)
+  const isInvited = member?.JoinedBy === 'invitation' && trust?.Primary !== tx.datacenter
+  return !isInvited || isNameGranted(member.ConfigWritePrefixes ?? [], service)
+}
+
 /** Returns the config entries as they apply to calls to a sidecar. */
 export function entrySourceForSidecar(tx: ReadTx, proxy: NodeService): ConfigEntrySource {
   const entries = configEntrySourceForReads(tx)
-  return readSidecarPolicy(tx, proxy)?.Audit ? withAuditMode(entries) : entries
+  const isOpen = readSidecarPolicy(tx, proxy)?.Audit && mayAdmitUncovered(tx, proxy.Proxy.DestinationServiceName)
+  return isOpen ? withAuditMode(entries) : entries
 }
 
 /** Returns the intentions of a sidecar's service, including the one that audit mode adds. */
@@ -30,20 +47,14 @@ export const readSidecarIntentions = (tx: ReadTx, proxy: NodeService): Intention
 
 /** Whether a Kubernetes Service of this datacenter is in audit mode. */
 export const isAuditedService = (tx: ReadTx, { Namespace, Service }: KubernetesService): boolean =>
-  policyOf(tx, Namespace, Service)?.Audit === true
+  policyOf(tx, Namespace, Service)?.Audit === true && mayAdmitUncovered(tx, Service)
 
 /**
  * Returns a predicate for whether a service is in audit mode in any datacenter. It only selects upstreams, so a false
- * claim by another datacenter allows no call. Returns undefined if nothing is in audit mode.
+ * claim by another datacenter allows no call.
  */
-export function auditedAnywherePredicate(tx: ReadTx, here: string): ((service: string) => boolean) | undefined {
-  const local = new Set(tx.namespacePolicies.all().flatMap(({ Namespace, Audit }) => (Audit ? Namespace : [])))
-  const remote = new Set(
-    tx.federationStates
-      .all()
-      .flatMap(({ Datacenter, KubernetesServices }) => (Datacenter === here ? [] : (KubernetesServices ?? [])))
-      .flatMap(({ Service, Audit }) => (Audit ? foldCase(Service) : [])),
-  )
-  if (local.size + remote.size === 0) return undefined
-  return (service) => local.has(intentionNamespace(service)) || remote.has(foldCase(service))
+export function auditedAnywherePredicate(tx: ReadTx, here: string): (service: string) => boolean {
+  return (service) =>
+    tx.namespacePolicies.get(intentionNamespace(service))?.Audit === true ||
+    readServiceEverywhere(tx, service).some(({ datacenter, isAudited }) => isAudited && datacenter !== here)
 }
