@@ -65,17 +65,27 @@ test("internalTrafficPolicy confines the ClusterIP to the caller's node, but not
   await expectCalls({ '10.96.0.2': 'no healthy upstream', '10.77.0.2': 'far agent' })
 })
 
-test('session affinity holds on an HTTP port in another datacenter', async () => {
+test('session affinity holds on HTTP and TCP ports in another datacenter', async () => {
   const { dc1, dc2: datacenter } = world
   // This gateway's registration does not declare instance routing.
   await put('/v1/agent/service/deregister/envoy-gateway', {}, datacenter)
   for (const at of [1, 2])
-    await startPod({ name: `cart-${at}`, address: `10.2.0.${at}`, services: { cart: { '': 8080 } }, datacenter })
-  await publish('cart', { Ports: [MAIN], SessionAffinity: true }, datacenter)
+    await startPod({
+      name: `cart-${at}`,
+      address: `10.2.0.${at}`,
+      services: { cart: { '': 8080, raw: 8081 } },
+      datacenter,
+    })
+  await publish(
+    'cart',
+    { Ports: [MAIN, { Port: 81, Name: 'raw', Protocol: 'tcp' }], SessionAffinity: true },
+    datacenter,
+  )
   const resolver = new Resolver()
   resolver.setServers([`127.0.0.1:${dc1.ports.dns}`])
   await eventually('each caller keeps to one pod', async () => {
     const [address = ''] = await resolver.resolve4('cart.virtual.dc2.consul')
-    for (const from of [1, 2, 3]) assert.match((await answersOf(address, from)).join(), /^cart-\d$/)
+    for (const port of [80, 81])
+      for (const from of [1, 2, 3]) assert.match((await answersOf(`${address}:${port}`, from)).join(), /^cart-\d$/)
   })
 })

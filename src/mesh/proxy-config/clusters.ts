@@ -97,7 +97,7 @@ function clusterOf(
 function resolveTarget(
   Name: string,
   target: DiscoveryTarget,
-  { Protocol }: CompiledDiscoveryChain,
+  chain: CompiledDiscoveryChain,
   trustDomain: string,
   sources: TargetEndpointSources,
 ): Omit<ResolvedTarget, 'ConnectTimeoutMs'> {
@@ -116,7 +116,7 @@ function resolveTarget(
     Endpoints,
     Pending: sources.isPending?.(target) ?? false,
     ...(Prefers && { Prefers }),
-    ...(remote && { Remote: resolveRemoteTarget(target, Protocol, Endpoints, remote) }),
+    ...(remote && { Remote: resolveRemoteTarget(target, chain, sources.datacenter, Endpoints, remote) }),
   }
 }
 

@@ -6,7 +6,7 @@
 import { isIP } from 'node:net'
 import { canonicalHost, type Defaults } from '#base'
 import { type ClusterSetService, ImplicitUpstream, type KubernetesService, type KubernetesServicePort } from '#codec'
-import { isL7Protocol, joinServiceAndPodHostName, joinServiceAndPortName, upstreamId } from '../names.ts'
+import { joinServiceAndPodHostName, joinServiceAndPortName, upstreamId } from '../names.ts'
 import { resolveServiceImportPort, serviceImportUpstreamIdSuffix } from './cluster-set.ts'
 import { isAddressAcceptedByEnvoy } from './endpoints.ts'
 import type { AddressPort } from './types.ts'
@@ -157,10 +157,9 @@ function selectionOf(
   called: KubernetesServicePort,
   { here, defaults, isNodeLocal }: { here: string; defaults: Defaults | undefined; isNodeLocal: boolean },
 ): PortSelection {
-  const { Name: port, Protocol: protocol } = called
+  const { Name: port } = called
   if (Host !== '') return { port }
-  // For a TCP port in another datacenter, the mesh gateway picks the pod, and it cannot see the client's address.
-  const picksPod = Datacenter === here || (defaults?.meshAddresses === true && isL7Protocol(protocol))
+  const picksPod = Datacenter === here || defaults?.meshAddresses === true
   const hasAffinity = SessionAffinity && picksPod
   return { port, servicePort: { ...servicePortSettings(called, hasAffinity), ...(isNodeLocal && { isNodeLocal }) } }
 }

@@ -8,6 +8,7 @@ import { ANY_INSTANCE, instanceSniWildcard } from '../instance-routing.ts'
 import { isL7Protocol } from '../names.ts'
 import { instancesToEndpoints, isServing, isVacant, MAX_WEIGHT } from './endpoints.ts'
 import type { RemoteInstance, RemoteTarget, ResolvedTarget } from './types.ts'
+import { hasSessionAffinity } from './upstream-chain.ts'
 
 /** A server's knowledge of a target behind mesh gateways. */
 export interface RemoteTargetState {
@@ -19,16 +20,17 @@ export interface RemoteTargetState {
   readonly instances: readonly Omit<RemoteInstance, 'SNI'>[] | undefined
 }
 
+/** Whether a chain calls a Service of another datacenter with session affinity. A mesh gateway cannot see the client. */
+const hasRemoteAffinity = (chain: CompiledDiscoveryChain, here: string): boolean =>
+  chain.Datacenter !== here && hasSessionAffinity(chain)
+
 /**
- * Returns the targets whose remote state matters. A TCP upstream needs it only to choose between targets, because the
- * mesh gateway picks a healthy instance for each connection.
+ * Returns the targets whose remote state matters. A TCP upstream without affinity needs it only to choose between
+ * targets, because the mesh gateway picks a healthy instance for each connection.
  */
-export function targetsNeedingRemoteState(
-  { Targets, Protocol }: CompiledDiscoveryChain,
-  here: string,
-): DiscoveryTarget[] {
-  const targets = Object.values(Targets ?? {}).filter((target) => target !== null)
-  if (targets.length < 2 && !isL7Protocol(Protocol)) return []
+export function targetsNeedingRemoteState(chain: CompiledDiscoveryChain, here: string): DiscoveryTarget[] {
+  const targets = Object.values(chain.Targets ?? {}).filter((target) => target !== null)
+  if (targets.length < 2 && !isL7Protocol(chain.Protocol) && !hasRemoteAffinity(chain, here)) return []
   return targets.filter((target) => routeToTarget(target, here).mode !== 'none')
 }
 
@@ -46,14 +48,16 @@ export const isValidRoutableInstance = ({ Key, Weight }: RoutableInstance): bool
 /** Converts the state of a target to its form in a proxy config. */
 export function resolveRemoteTarget(
   target: DiscoveryTarget,
-  protocol: string,
+  chain: CompiledDiscoveryChain,
+  here: string,
   Gateways: RemoteTarget['Gateways'],
   { pathId, isRoutable, instances }: RemoteTargetState,
 ): RemoteTarget {
   const wildcard = isRoutable ? instanceSniWildcard(target) : undefined
   const Instances = wildcard && instances?.map((each) => ({ ...each, SNI: wildcard.replace(ANY_INSTANCE, each.Key) }))
   const IsRoutable = wildcard !== undefined
-  return { PathID: pathId, IsPooled: isL7Protocol(protocol), IsRoutable, Gateways, ...(Instances && { Instances }) }
+  const IsPooled = isL7Protocol(chain.Protocol) || (IsRoutable && hasRemoteAffinity(chain, here))
+  return { PathID: pathId, IsPooled, IsRoutable, Gateways, ...(Instances && { Instances }) }
 }
 
 /**

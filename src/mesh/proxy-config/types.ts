@@ -432,7 +432,7 @@ export interface ResolvedTarget {
 export interface RemoteTarget {
   /** Changes when a gateway joins or leaves the route to the target. */
   readonly PathID: string
-  /** Whether requests share pooled connections, which a gateway cannot balance. */
+  /** Whether a gateway cannot choose the instance: requests share pooled connections, or need session affinity. */
   readonly IsPooled: boolean
   /** Whether the gateways accept instance SNIs for the target. It stays true while the instances are unknown. */
   readonly IsRoutable: boolean
