@@ -150,6 +150,7 @@ export class RpcEndpoints {
         return options.primaryDatacenter
       },
       isFederated: options.isFederated ?? true,
+      knowsOtherDatacenters: () => router.datacenters().some((name) => name !== datacenter),
       bootstrapDefaults: options.bootstrapDefaults,
       allowsWithoutIntention: isDefaultIntentionAllow(this.acl),
       wallMs: () => clock.wallMs(),

@@ -94,6 +94,8 @@ export interface ReadContext {
   readonly primaryDatacenter: string
   /** Whether WAN federation is enabled. Without it, the datacenter publishes no federation state. */
   readonly isFederated: boolean
+  /** Whether the WAN pool has servers of another datacenter. A change wakes no blocking query. */
+  knowsOtherDatacenters(): boolean
   /**
    * Default `Proxy.Config` values for Envoy bootstrap configs, which apply unless a registration or a config entry sets
    * them.
@@ -133,6 +135,8 @@ export interface ReadOperation<A extends ReadOperationArgs, R extends QueryMeta>
    * later.
    */
   query(tx: ReadTx, args: QueryArgsWithoutFilters<A>, context: ReadContext): R
+  /** Whether the reply also depends on something that no watch covers, and so must not be cached. */
+  isVolatile?(context: ReadContext): boolean
   /** Removes the records that the token may not see. It must be pure. */
   filter?(reply: R, permissions: TokenAgnosticPermissions, args: QueryArgsWithoutFilters<A>): AclFilteredReply<R>
   /**

@@ -47,7 +47,7 @@ export class CacheableQueryBuilder {
     return {
       key: queryCacheKey(operation, args) + keyOf(permissions),
       operation: operation.name,
-      volatile: sourceNodeForDistanceSort(args) !== '',
+      volatile: sourceNodeForDistanceSort(args) !== '' || operation.isVolatile?.(context) === true,
       args,
       run: () => {
         // The ACL-filtered data are read once, however many different filters clients apply.
@@ -72,7 +72,7 @@ export class CacheableQueryBuilder {
       // result.
       key: unfilteredQueryCacheKey(operation, args) + (filter === undefined ? '' : keyOf(permissions)),
       operation: operation.name,
-      volatile: false,
+      volatile: operation.isVolatile?.(this.#options.context) === true,
       args,
       run: () => {
         const named = omitRequestOptionsAndFilters(args)

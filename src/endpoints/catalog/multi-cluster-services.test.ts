@@ -240,3 +240,16 @@ test("a secondary's imports are incomplete until it has replicated the federatio
   await all.of('dc2').state.write((tx) => tx.putFederationState(FederationState.of({ Datacenter: 'dc1' })))
   assert.equal(await awaits('dc2'), false)
 })
+
+test('without mesh gateways, the exports of a primary count as shared only while it is alone', async (t) => {
+  const names = ['dc1']
+  const all = await federation(names, { isFederated: false })
+  t.after(() => all.close())
+  const { endpoints } = all.of('dc1')
+  const request = ServiceExportsRequest.of({ Settings: { Enabled: true }, Put: [exported('shop/api')] })
+  await endpoints.call(catalog.applyServiceExports, request)
+  const shared = async () => (await endpoints.call(catalog.listMultiClusterServices, DCSpecificRequest.of())).Shared
+  assert.deepEqual(await shared(), ['shop/api'])
+  names.push('dc2')
+  assert.deepEqual(await shared(), [])
+})

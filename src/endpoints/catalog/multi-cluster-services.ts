@@ -47,14 +47,16 @@ export const listMultiClusterServices = defineReadOperation({
     // listed.
     permissions.need(permissions.allows.serviceReadAll(), 'service:read', '*')
   },
-  query(tx, _, { datacenter, primaryDatacenter, isFederated }) {
+  isVolatile: ({ isFederated }) => !isFederated,
+  query(tx, _, { datacenter, primaryDatacenter, isFederated, knowsOtherDatacenters }) {
     const trust = tx.federationTrust()
     const isAccepted = createExportPermissionCheck(trust, datacenter)
     const stored = indexValidServiceExports(tx.federationStates.get(datacenter)?.ServiceExports ?? null)
     const Exports = tx.serviceExports.all()
     const isSecondary = datacenter !== primaryDatacenter
-    // Without federation, a primary is the whole cluster set. A secondary without mesh gateways shares nothing.
-    const shared = isFederated || isSecondary ? [...stored.values()].filter(isAccepted) : Exports
+    // A lone primary is the whole cluster set. Datacenters that are joined without mesh gateways share nothing.
+    const shared =
+      isFederated || isSecondary || knowsOtherDatacenters() ? [...stored.values()].filter(isAccepted) : Exports
     return IndexedMultiClusterServices.of({
       Enabled: tx.isMultiClusterEnabled(),
       Exports,

@@ -73,6 +73,7 @@ export interface FederationOptions {
   readonly log?: Logger
   readonly limits?: RpcEndpointsOptions['limits']
   readonly operations?: RpcEndpointsOptions['operations']
+  readonly isFederated?: boolean
   readonly minSessionTtlMs?: number
   /** Returns further ports of a datacenter. */
   readonly ports?: (datacenter: string) => Partial<OperationDependencies>
@@ -176,6 +177,7 @@ export async function federation(names: readonly string[], options: FederationOp
       log,
       metrics,
       acl: { ...ACLS_DISABLED_SETTINGS, ...options.acl },
+      isFederated: options.isFederated ?? true,
       ...(options.limits && { limits: options.limits }),
       ...(options.operations && { operations: options.operations }),
       ...(options.minSessionTtlMs && { minSessionTtlMs: options.minSessionTtlMs }),
