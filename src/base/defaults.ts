@@ -38,6 +38,10 @@ export function resolveDefaults(generation = '') {
     skipsClientOnlyPods: since('0.3'),
     /** A route can reach addresses outside the cluster, through a Service without a selector. */
     externalRouteBackends: since('0.3'),
+    /** Envoys keep a short list of statistics. */
+    shortEnvoyStats: since('0.3'),
+    /** Envoys cache enough TLS sessions to resume a burst of connections. */
+    tlsSessionCache: since('0.3'),
     gossipEncryption: since('0.3'),
     /** Service names include their Kubernetes namespace. */
     qualifiedNames: since('0.3'),

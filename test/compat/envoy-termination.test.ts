@@ -15,9 +15,9 @@ import { promisify } from 'node:util'
 import { AccessLogsConfig } from '#codec'
 import { findFreePorts } from '#local'
 import {
-  FAST_STATS_TAGS_CONFIG_KEY,
   POD_HOOK_KEY,
   REFUSED_HEADER,
+  SHORT_STATS_CONFIG_KEY,
   TERMINATING_CHECK_NOTES,
   TERMINATING_CONFIG_KEY,
 } from '#mesh'
@@ -96,7 +96,7 @@ async function startProxy(datacenter: Datacenter, ID: string, fields: object, bi
     ...{ admin: at(admin), ready: at(ready), servesLifecycle: true, prometheus: { path: '/metrics' } },
     ...{
       omitDeprecatedTags: true,
-      config: { [FAST_STATS_TAGS_CONFIG_KEY]: true },
+      config: { [SHORT_STATS_CONFIG_KEY]: true },
       accessLogs: AccessLogsConfig.of(),
       linux: linuxVersion(),
       environment: {},

@@ -6,7 +6,7 @@ import type { CADriver } from '#ca'
 import { kvs, RpcEndpoints, type StalenessReporter, TrafficQueryState } from '#endpoints'
 import { datacentersWithoutServers, type Federation, serversWithoutScopedIntentions } from '#federation'
 import type { Gossip } from '#gossip'
-import { TRAFFIC_REPORTS_CONFIG_KEY } from '#mesh'
+import { SHORT_STATS_CONFIG_KEY, TRAFFIC_REPORTS_CONFIG_KEY } from '#mesh'
 import type { State } from '#state'
 import type { TrafficStore } from '#traffic'
 import type { AgentTokens } from '../agent-tokens.ts'
@@ -49,7 +49,10 @@ export function createServerRpcEndpoints(
       return config.primaryDatacenter
     },
     isFederated: config.connect.enableMeshGatewayWanFederation,
-    ...(config.collectsTraffic ? {} : { bootstrapDefaults: { [TRAFFIC_REPORTS_CONFIG_KEY]: false } }),
+    bootstrapDefaults: {
+      ...(!config.collectsTraffic && { [TRAFFIC_REPORTS_CONFIG_KEY]: false }),
+      ...(config.defaults.shortEnvoyStats && { [SHORT_STATS_CONFIG_KEY]: true }),
+    },
     state,
     router: federation.router,
     ports: {

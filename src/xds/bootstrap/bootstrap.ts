@@ -5,7 +5,7 @@
  */
 import type { HostPort } from '#base'
 import type { AccessLogsConfig } from '#codec'
-import { FAST_STATS_TAGS_CONFIG_KEY, TRAFFIC_REPORTS_CONFIG_KEY } from '#mesh'
+import { FAST_STATS_TAGS_CONFIG_KEY, SHORT_STATS_CONFIG_KEY, TRAFFIC_REPORTS_CONFIG_KEY } from '#mesh'
 import { TOKEN_METADATA_KEY } from '../login-metadata.ts'
 import { type Message, packAny } from '../messages.ts'
 import { networkFilterAccessLogs } from '../resources/access-logs.ts'
@@ -24,6 +24,7 @@ import {
 } from './login.ts'
 import { type AppMetricsEndpoint, ENVOY_METRICS_PATH, mergedMetricsFilter } from './merged-metrics.ts'
 import { BootstrapSettings, type Environment, invalidSettingError } from './settings.ts'
+import { shortStatsMatcher } from './short-stats.ts'
 import { buildAdminPathListener, singleEndpointCluster, toEnvoyAddress } from './static-resources.ts'
 import { buildStatsSinks } from './stats-sinks.ts'
 import { fastStatsTagExtractors, fixedStatsTags, statsTagExtractors } from './stats-tags.ts'
@@ -176,7 +177,7 @@ export function buildBootstrap(options: BootstrapOptions): Bootstrap {
     stats_config: settings.message('envoy_stats_config_json') ?? statsConfig(options, settings),
     ...(flush === undefined ? {} : { stats_flush_interval: flush }),
     ...(tracing === undefined ? {} : { tracing }),
-    ...deferredClusterCreationOptions(config),
+    ...deferredClusterCreationOptions(config, hasShortStats(settings)),
     dynamic_resources: dynamicResources(options),
   }
 }
@@ -339,6 +340,8 @@ function serverTls({ roots, names }: NonNullable<XdsServer['tls']>): Cluster['tr
   return upstreamTlsSocket({ common_tls_context: { validation_context } })
 }
 
+const hasShortStats = (settings: BootstrapSettings): boolean => settings.flag(SHORT_STATS_CONFIG_KEY) ?? false
+
 function statsConfig(
   { service, datacenter, config, omitDeprecatedTags }: BootstrapOptions,
   settings: BootstrapSettings,
@@ -346,7 +349,7 @@ function statsConfig(
   return {
     stats_tags: [
       ...fixedStatsTags(settings.tags('envoy_stats_tags')),
-      ...(hasSharedListener(config) || config[FAST_STATS_TAGS_CONFIG_KEY] === true
+      ...(hasShortStats(settings) || hasSharedListener(config) || config[FAST_STATS_TAGS_CONFIG_KEY] === true
         ? fastStatsTagExtractors()
         : statsTagExtractors({ omitDeprecated: omitDeprecatedTags })),
       ...fixedStatsTags({
@@ -358,5 +361,6 @@ function statsConfig(
       }),
     ],
     use_all_default_tags: true,
+    ...(hasShortStats(settings) && { stats_matcher: shortStatsMatcher(settings.texts('envoy_extra_stats')) }),
   }
 }

@@ -7,12 +7,14 @@ import type { Message } from '../messages.ts'
 
 type Fields = Pick<Message<'envoy.config.bootstrap.v3.Bootstrap'>, 'deferred_stat_options' | 'cluster_manager'>
 
+const DEFERRED_STATS: Fields = { deferred_stat_options: { enable_deferred_creation_stats: true } }
+
 /**
  * Makes Envoy create a cluster's traffic statistics, and each worker's load balancer, on first use. Envoy already has
  * the cluster's configuration by then, so the first call does not wait for the xDS server.
  */
 export const DEFERRED_CLUSTER_CREATION: Fields = {
-  deferred_stat_options: { enable_deferred_creation_stats: true },
+  ...DEFERRED_STATS,
   cluster_manager: { enable_deferred_cluster_creation: true },
 }
 
@@ -21,8 +23,13 @@ export const hasSharedListener = (config: Readonly<Record<string, unknown>>): bo
   Array.isArray(config[ADDITIONAL_PROXIES_CONFIG_KEY])
 
 /**
- * Enables deferred creation of clusters and stats, but only for the sidecars of pods with a shared listener. It
- * stays off for other proxies, because existing alerts may rely on the stats of unused clusters.
+ * Enables deferred creation of clusters and stats for the sidecars of pods with a shared listener, and of stats for
+ * proxies with the short list. It stays off for others, because existing alerts may rely on the stats of unused clusters.
  */
-export const deferredClusterCreationOptions = (config: Readonly<Record<string, unknown>>): Fields =>
-  hasSharedListener(config) ? DEFERRED_CLUSTER_CREATION : {}
+export function deferredClusterCreationOptions(
+  config: Readonly<Record<string, unknown>>,
+  hasShortStats: boolean,
+): Fields {
+  if (hasSharedListener(config)) return DEFERRED_CLUSTER_CREATION
+  return hasShortStats ? DEFERRED_STATS : {}
+}

@@ -56,6 +56,13 @@ export class BootstrapSettings {
     return new URL(url)
   }
 
+  /** Reads a list of nonempty strings. */
+  texts(key: string): readonly string[] {
+    const value = this.#config[key] ?? []
+    if (Array.isArray(value) && value.every((each) => typeof each === 'string' && each !== '')) return value
+    throw invalidSettingError(key, 'expected a list of nonempty strings')
+  }
+
   /** Reads a list of "name=value" tags. */
   tags(key: string): Readonly<Record<string, string>> {
     const value = this.#config[key] ?? []

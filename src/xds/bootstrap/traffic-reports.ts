@@ -1,10 +1,9 @@
 /**
  * Makes Envoy report its traffic to the Hanse servers, with a metrics service sink.
  *
- * The sink sends every used statistic at each flush, and the server skips most of them. Envoy does not filter the
- * reports, because a `stats_matcher` would also remove the statistics from the user's own sinks and from Prometheus. An
- * upstream Lua filter could shrink the reports, but Envoy crashes at exit if a gRPC stream with such a filter is still
- * open.
+ * The sink has no filter, and sends every used statistic at each flush. Only the short list (short-stats.ts) makes the
+ * reports small. An upstream Lua filter could shrink them too, but Envoy crashes at exit if a gRPC stream with such a
+ * filter is still open.
  */
 import { type Message, packAny } from '../messages.ts'
 import type { HttpFilter } from '../resources/kinds.ts'
