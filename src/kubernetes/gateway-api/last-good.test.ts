@@ -200,7 +200,7 @@ test('a ListenerSet keeps its last good listeners, as long as the Gateway allows
 
 test('a BackendTLSPolicy keeps its last good CAs, unless the edit narrows what it trusts', () => {
   const metadata = { name: 'v1', namespace: 'bank', uid: 'policy' }
-  const data = { 'ca.crt': Buffer.from(TLS_DATA['tls.crt'], 'base64').toString() }
+  const data = { 'ca.crt': Buffer.from(TLS_DATA['tls.crt']!, 'base64').toString() }
   const policy = (names: string[], more = {}): Edit => {
     const validation = {
       hostname: 'a.test',
