@@ -135,7 +135,7 @@ async function restart({ fleet }: Scenario): Promise<Figures> {
   const startMs = performance.now()
   const pods = simulatedPods(fleet)
   await fleet.datacenter.ready()
-  await eventually('all Envoys are current', () => pods.every(({ envoy }) => envoy?.closeReason === ''), CURRENT)
+  await eventually('all Envoys are current', () => pods.every(({ envoy }) => envoy?.isReady), CURRENT)
   let lastResponseMs = performance.now()
   for (let responses = 0; performance.now() - lastResponseMs < 2_000; await setTimeout(CURRENT.pollMs)) {
     if (fleet.totals.responses !== responses) lastResponseMs = performance.now()

@@ -30,6 +30,7 @@ export interface FleetOptions {
   readonly defaults?: string
   readonly settings?: Readonly<Record<string, unknown>>
   readonly serverPrefix?: readonly string[]
+  readonly podsPerNode?: number
 }
 
 export interface FleetPod extends WorkloadPod {
@@ -149,7 +150,7 @@ export class Fleet {
 
   addPod(service: number, isReady = true): FleetPod {
     const number = this.#createdPods++
-    const node = Math.floor(number / PODS_PER_NODE)
+    const node = Math.floor(number / (this.#options.podsPerNode ?? PODS_PER_NODE))
     const pod = {
       service,
       namespace: namespaceOf(service),
@@ -219,7 +220,7 @@ export class Fleet {
       const envoy = this.startEnvoy(pod, pod.token ?? (await this.login(pod)))
       pod.envoy = envoy
       await eventually(`the Envoy of ${pod.name} is ready`, () => envoy.isReady, READY).catch((cause: unknown) => {
-        throw new Error(`${envoy.closeReason}\n${this.datacenter.server?.output.slice(-2_000)}`, { cause })
+        throw new Error(`${envoy.problem}\n${this.datacenter.server?.output.slice(-2_000)}`, { cause })
       })
     })
   }

@@ -49,6 +49,7 @@ class Subscription {
   readonly added = new Set<ResourceName>()
   readonly removed = new Set<ResourceName>()
   isRequested = false
+  isAnswered = false
 
   get isWarm(): boolean {
     return this.resources.size >= this.watchers.size
@@ -66,14 +67,33 @@ export class SimulatedEnvoy {
   #backoffMs = BACKOFF_MS.base
   #wantsListeners = false
 
-  constructor(options: SimulatedEnvoyOptions) {
+  /** @param held - resources that Envoy has from an earlier stream */
+  constructor(options: SimulatedEnvoyOptions, held: readonly Resource[] = []) {
     this.options = options
+    for (const resource of held) {
+      resource.holders++
+      this.#put(resource)
+    }
+    this.#wantsListeners = held.length > 0
     this.#connect()
   }
 
-  /** Whether Envoy has its listeners, and everything that they and its clusters reference. */
+  /** Whether the open stream has had a response, and Envoy has clusters, listeners and all that they reference. */
   get isReady(): boolean {
-    return this.#of.listeners.resources.size > 0 && KINDS.every((kind) => this.#of[kind].isWarm)
+    return (
+      this.closeReason === '' &&
+      KINDS.every((kind) => (isWildcard(kind) ? this.#of[kind].isAnswered : this.#of[kind].isWarm))
+    )
+  }
+
+  /** Says why Envoy is not ready. */
+  get problem(): string {
+    const awaited = KINDS.flatMap((kind) => {
+      const { watchers, resources, isAnswered } = this.#of[kind]
+      if (isWildcard(kind)) return isAnswered ? [] : kind
+      return [...watchers.keys()].filter((name) => !resources.has(name)).map(({ text }) => `${kind} "${text}"`)
+    })
+    return this.closeReason || `Envoy waits for ${awaited.slice(0, 5).join(', ')}`
   }
 
   resources(kind: Kind): readonly Resource[] {
@@ -90,8 +110,12 @@ export class SimulatedEnvoy {
     return field(1, field(1, id), field(3, ...structOf(metadata)), BUILD)
   }
 
-  /** Closes the connection, as a network failure would. Envoy reconnects after its backoff. */
+  /**
+   * Closes the connection, as a network failure would. Envoy reconnects after its backoff. It forgets its secrets, because
+   * the server would not respond at all to an Envoy that is up to date.
+   */
   interrupt(): void {
+    for (const { name } of this.resources('secrets')) this.#delete(name)
     this.#stream?.close()
   }
 
@@ -134,6 +158,7 @@ export class SimulatedEnvoy {
       // Envoy keeps endpoints, routes and secrets for as long as something references them.
       else if (fields.number === 6 && isWildcard(kind)) this.#delete(pool.nameOf(kind, fields.text()))
     }
+    this.#of[kind].isAnswered = true
     this.responses++
     totals.responses++
     totals.bytes += response.length

@@ -1,0 +1,49 @@
+/**
+ * Proxies share values that the server updates incrementally. After random changes, each proxy must still have what a
+ * computation from scratch gives it. HANSE_SEED replays one run.
+ */
+import assert from 'node:assert/strict'
+import { env } from 'node:process'
+import { test } from 'node:test'
+import { errorMessageOf, seededRandom, shuffled } from '#base'
+import { Fleet, numbers } from '../support/fleet/fleet.ts'
+import { assertSameAsFromScratch } from '../support/fleet/from-scratch.ts'
+import { RandomChanges } from '../support/fleet/random-changes.ts'
+import { rounds } from '../support/long.ts'
+
+const SEEDS = env['HANSE_SEED'] ? [Number(env['HANSE_SEED'])] : numbers(rounds(1, 10))
+/** A later change can repair a missed update, so the long form compares more often. */
+const CHANGES_PER_COMPARISON = rounds(5, 2)
+const COMPARISONS = rounds(3, 21)
+
+/** The comparison would miss a leak that every server has. */
+function assertNoHiddenEndpoints({ pods }: Fleet, { restricted }: RandomChanges): void {
+  for (const [{ name, envoy }, { hidden }] of restricted) {
+    const sent = envoy?.resources('endpoints').flatMap(({ bytes }) => String(bytes).match(/10\.8\.\d+\.\d+/g) ?? [])
+    const leaked = [...pods].filter(({ service, ip }) => hidden.includes(service) && sent?.includes(ip))
+    assert.equal(leaked.map((pod) => pod.name).join(), '', `${name} has endpoints that its token cannot read`)
+  }
+}
+
+for (const seed of SEEDS) {
+  test(`after random changes, each proxy has what a new server gives it (seed ${seed})`, async (t) => {
+    const fleet = new Fleet({ podsPerNode: 4 })
+    t.after(() => fleet.stop())
+    await fleet.start()
+    const random = seededRandom(seed)
+    const changes = new RandomChanges(fleet, random)
+    const envoys = () => [...fleet.pods].flatMap(({ envoy }) => envoy ?? [])
+    await changes.start()
+    try {
+      for (const comparison of numbers(COMPARISONS)) {
+        for (const _ of numbers(CHANGES_PER_COMPARISON)) await changes.next()
+        // At the end, each proxy gets a server of its own, which can share nothing with another proxy.
+        const groups = comparison < COMPARISONS - 1 ? [shuffled(envoys(), random)] : envoys().map((envoy) => [envoy])
+        for (const group of groups) await assertSameAsFromScratch(fleet, group)
+        assertNoHiddenEndpoints(fleet, changes)
+      }
+    } catch (error) {
+      assert.fail(`${errorMessageOf(error)}\nafter these changes:\n${changes.log.join('\n')}`)
+    }
+  })
+}
