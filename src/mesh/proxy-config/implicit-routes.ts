@@ -106,7 +106,10 @@ export function buildImplicitUpstreamRoutes(
   const records = called.Destination === null ? (called.Kubernetes ?? []) : []
   const virtual = records.find(({ AppliesToVirtualIPs }) => AppliesToVirtualIPs)
   if (called.Port !== '') {
-    const named = virtual?.Ports?.find(({ Name }) => Name === called.Port)
+    // The main port's name needs no upstream of its own, which would add a cluster for nearly every Service.
+    const named =
+      virtual?.Ports?.find(({ Name }) => Name === called.Port) ??
+      virtual?.Ports?.find(({ Name, PortName }) => Name === '' && PortName === called.Port)
     return [routeOf(virtual, named)]
   }
   const fallback = routeOf(virtual, virtual && mainPortOf(virtual))
