@@ -7,6 +7,7 @@ import { GRPC_STATUS, GrpcError } from './grpc-status.ts'
 
 /** Each message's prefix holds a compression flag and the length. */
 export const GRPC_PREFIX_BYTES = 5
+const READ_EVENTS = ['readable', 'end', 'close']
 
 /**
  * Yields the messages of a streamed request. The generator keeps no reference to a message while it waits for the next
@@ -21,13 +22,18 @@ export async function* readGrpcMessages(
   maxBytes: number,
   onLength: (bytes: number) => void,
 ): AsyncGenerator<Buffer> {
-  const chunks = stream.iterator({ destroyOnReturn: false })
+  // The stream's own iterator would retain its last chunk.
+  let wake: (() => void) | undefined
+  const onEvent = () => wake?.()
+  for (const event of READ_EVENTS) stream.on(event, onEvent)
   try {
-    while (await receive(chunks, received)) {
+    while (!stream.readableEnded) {
+      if (stream.destroyed) throw stream.errored ?? new GrpcError(GRPC_STATUS.unavailable, 'The call was cancelled')
+      if (!receive(stream, received)) await new Promise<void>((resolve) => (wake = resolve))
       while (hasMessage(received, maxBytes, onLength)) yield takeMessage(received)
     }
   } finally {
-    await chunks.return?.()
+    for (const event of READ_EVENTS) stream.off(event, onEvent)
   }
   if (received.length > 0) throw truncated()
 }
@@ -39,9 +45,8 @@ export async function* readGrpcMessages(
 export type GrpcMessageHandler = (message: Buffer) => boolean | Promise<boolean>
 
 /**
- * Calls `handle` for each message of a streamed request. This uses less memory than `readGrpcMessages()`, whose stream
- * iterator retains each chunk until the next one arrives. If thousands of streams each send every few seconds, all of
- * those chunks would live long enough to be promoted to V8's old generation.
+ * Calls `handle` for each message of a streamed request. Unlike `readGrpcMessages()`, this frees each message at once,
+ * which matters if thousands of streams each send every few seconds.
  *
  * @returns a promise that resolves when the request ends or the handler returns false
  */
@@ -102,10 +107,11 @@ export function forEachGrpcMessage(
 
 const truncated = () => new GrpcError(GRPC_STATUS.invalidArgument, 'The last message was truncated')
 
-async function receive(chunks: AsyncIterator<Buffer>, received: ByteAccumulator): Promise<boolean> {
-  const { value, done } = await chunks.next()
-  if (!done) received.add(value)
-  return !done
+/** Buffers the data that has arrived. @returns false if there is none */
+function receive(stream: ServerHttp2Stream, received: ByteAccumulator): boolean {
+  const chunk: Buffer | null = stream.read()
+  if (chunk) received.add(chunk, received.length >= GRPC_PREFIX_BYTES ? GRPC_PREFIX_BYTES + lengthOf(received) : 0)
+  return chunk !== null
 }
 
 const lengthOf = (received: ByteAccumulator): number => received.bytes().readUInt32BE(1)

@@ -171,14 +171,35 @@ export class GrpcListeners {
     socket.once('close', () => this.#sockets.delete(socket))
     // Limit pending connections only for TCP. Access to a Unix socket is already restricted by its file mode.
     if (socket.remoteAddress !== undefined) this.#pending.add(socket)
+    const tlsServer = secure ? this.#tlsServer(services) : undefined
     if (!secure) this.#serve(socket, services)
-    else if (this.#tlsServer(services)?.emit('connection', socket) !== true) {
+    else if (tlsServer) this.#startTls(socket, tlsServer)
+    else {
       this.#log.warn(
         'no certificate',
         'gRPC TLS connection refused: this agent has no certificate yet, or has no CA to verify clients with',
       )
       socket.once('data', () => socket.end(NO_CERTIFICATE_ALERT))
     }
+  }
+
+  /**
+   * Starts TLS once the ClientHello has arrived. Node then sizes the connection's receive buffers from those bytes, and
+   * they stay at 17 KiB instead of 64 KiB or more.
+   */
+  #startTls(socket: Socket, server: TlsServer): void {
+    const fail = (detail: string) => {
+      this.#refused(socket, 'TLS handshake failed', detail)
+      socket.destroy()
+    }
+    const timer = this.#options.clock.after(this.#options.handshakeTimeoutMs, () => fail('TLS handshake timeout'))
+    const stopTimer = () => timer.cancel()
+    socket.once('close', stopTimer).once('readable', () => {
+      stopTimer()
+      socket.off('close', stopTimer)
+      if (socket.readableLength === 0 || socket.destroyed) fail('socket hang up')
+      else server.emit('connection', socket)
+    })
   }
 
   /** Returns the TLS server for new connections, recreating it when the certificate changes. */
