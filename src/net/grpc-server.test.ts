@@ -15,6 +15,7 @@ import {
   type GrpcServerOptions,
   serveGrpc,
 } from './grpc-server.ts'
+import { GRPC_WRITE_TIMEOUT_MS } from './grpc-writer.ts'
 import { framed, GrpcTestCall, grpcSession } from './testing/grpc-fixture.ts'
 
 const toClose: (() => void)[] = []
@@ -244,4 +245,25 @@ test('the window stays narrow if another call began while the first one was bein
   await Promise.all([call(body, '/a.B/Wide').next(), call(body).next()])
   await call(body).next()
   assert.equal(session.remoteSettings.initialWindowSize, 65_535)
+})
+
+test('sendParts() writes one message, and resets a call whose client stops reading', async () => {
+  const parts = [0, 15_995, 1, 600_000, 7].map((length, at) => Buffer.alloc(length, at))
+  const clock = new ManualClock()
+  const results: unknown[] = []
+  async function* handler({ sendParts, metadata, signal }: GrpcCall) {
+    results.push(await sendParts?.(parts, { signal, isUrgent: () => metadata('urgent') === 'true' }))
+    yield Buffer.from('last')
+  }
+  const { call } = await serving(handler, { clock, streamed: new Set(['/a.B/C']), limits: { pingMs: 1e9 } })
+  for (const urgent of ['false', 'true']) {
+    const reading = call(Buffer.alloc(0), '/a.B/C', { urgent })
+    assert.ok((await reading.next()).equals(Buffer.concat(parts)))
+    assert.equal(String(await reading.next()), 'last')
+  }
+  await once(call(Buffer.alloc(0)).stream.pause(), 'response')
+  await eventually('the stalled call is reset', () => {
+    clock.advance(GRPC_WRITE_TIMEOUT_MS)
+    assert.deepEqual(results, [true, true, false])
+  })
 })

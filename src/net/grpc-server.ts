@@ -28,7 +28,7 @@ import {
   unframeGrpcMessage,
 } from './grpc-messages.ts'
 import { GRPC_STATUS, GrpcError, type GrpcStatus } from './grpc-status.ts'
-import { writeGrpcParts } from './grpc-writer.ts'
+import { type GrpcWriteOptions, writeGrpcParts } from './grpc-writer.ts'
 import type { RpcRemoteAddress } from './rpc-server.ts'
 
 export { GRPC_STATUS, GrpcError, type GrpcStatus }
@@ -58,11 +58,11 @@ export interface GrpcCall {
    */
   widenWindow?(): void
   /**
-   * Sends one response to a streamed request, as an alternative to yielding it. The parts are not copied, and must not
+   * Sends one response to a streamed request, as an alternative to yielding it. The parts are not joined, and must not
    * change. Wait for the result before sending another response.
    * @returns false if the call has ended
    */
-  sendParts?(parts: readonly Uint8Array[]): Promise<boolean>
+  sendParts?(parts: readonly Uint8Array[], options: GrpcWriteOptions): Promise<boolean>
   /** Sends GOAWAY, and aborts the connection's calls with `reason`, so that the client opens a new connection. */
   drainConnection?(reason: GrpcError): void
   /** Returns a request metadata value, such as the token, or an empty string if absent. */
@@ -217,7 +217,7 @@ class GrpcConnection {
           : only(message),
         forEachMessage: (handle) =>
           forEachGrpcMessage(stream, received, this.#limits.streamedBytes, (bytes) => check?.(bytes), handle),
-        sendParts: (parts) => writeGrpcParts(stream, parts, this.#clock),
+        sendParts: (parts, options) => writeGrpcParts(stream, parts, this.#clock, options),
         onMessageLength: (given) => {
           check = given
         },

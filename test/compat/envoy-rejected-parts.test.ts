@@ -139,6 +139,22 @@ for (const [name, binary] of [
     assert.match(fed.stream.nacks[0]?.reason ?? '', /the route table/)
     enforcing({})
     await eventually('the table is fixed', async () => assert.equal(await status('/shop'), 200))
+
+    // The server does not send so many route configurations again, so each new listener must warm with Envoy's own.
+    const names = Array.from({ length: 24 }, (_, at) => `127.0.1.${at + 1}`)
+    const virtual_hosts = [{ name: 'all', domains: ['*'], routes: [route('/', 204)] }]
+    for (const count of [20, 21, 22]) {
+      const filter_chains = names.slice(0, count).map((routes) => ({
+        filter_chain_match: { prefix_ranges: [{ address_prefix: routes, prefix_len: 32 }] },
+        filters: [httpConnectionManager('upstream', { statPrefix: `v${count >> 1}`, protocol: 'http', routes })],
+      }))
+      fed.feed(
+        [{ name: 'shared', address: buildEnvoyAddress({ Address: '0.0.0.0', Port: port }), filter_chains }],
+        names.map((each) => ({ name: each, virtual_hosts })),
+      )
+      await eventually('the listener is warm', async () => assert.equal(await status('/', {}, names[count - 1]), 204))
+      assert.equal(await status('/', {}, names[0]), 204)
+    }
     await envoy.program.stop()
   })
 }

@@ -4,11 +4,19 @@
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { seededRandom } from '#base'
+import { ManualClock, seededRandom } from '#base'
 import type { ResourceKind } from '../resources/kinds.ts'
-import { CDS_ACK_WAIT_MS, CLUSTER_WARMING_TIMEOUT_MS, DeltaStream, PENDING_ENDPOINTS_WAIT_MS } from './delta-stream.ts'
+import {
+  CDS_ACK_WAIT_MS,
+  CLUSTER_WARMING_TIMEOUT_MS,
+  DeltaStream,
+  LARGE_RESPONSE_BYTES,
+  PENDING_ENDPOINTS_WAIT_MS,
+} from './delta-stream.ts'
 import { CHILD_RESOURCE_KIND } from './encoder.ts'
 import { FAIL_CLOSED_POLICY } from './fallback-policy.ts'
+import { ResponsePacer } from './response-pacer.ts'
+import { SEND_BUDGET_BYTES, SEND_PERMIT_MS, SendBudget } from './send-budget.ts'
 import type { DeltaRequest, DeltaResponse, EncodedResource, EncodedResources, ResourceFallbackPolicy } from './types.ts'
 
 const KINDS: readonly ResourceKind[] = ['secrets', 'clusters', 'endpoints', 'listeners', 'routes']
@@ -27,7 +35,14 @@ function resources(told: Readonly<Partial<Record<ResourceKind, readonly string[]
         const below = kind === 'clusters' && clusters.length === 0 && !name.startsWith('dns') ? [name] : children
         return [
           name,
-          { name, version, bytes: new Uint8Array(), children: below, clusters, enforces: text.startsWith('!') },
+          {
+            name,
+            version,
+            bytes: new Uint8Array(name.endsWith('large') ? LARGE_RESPONSE_BYTES + 1 : 0),
+            children: below,
+            clusters,
+            enforces: text.startsWith('!'),
+          },
         ] as const
       }),
     )
@@ -528,4 +543,65 @@ test('intentions and trust do not count as ACKed while listeners are withheld', 
     taking(stream)
     assert.deepEqual([stream.isAcked('routes', 'checks'), stream.hasAckedTrust], [!holds, !holds])
   }
+})
+
+test('a reconnecting Envoy keeps a removed cluster until it has reported the routes that may use it', () => {
+  const stream = new DeltaStream()
+  stream.update(resources({ clusters: ['dns'], routes: ['api:2@dns'] }))
+  stream.request(asks('clusters', { initialVersions: { dns: '1', old: '1' } }))
+  assert.deepEqual(taking(stream), [])
+  stream.request(asks('routes', { subscribe: ['api'], initialVersions: { api: '1' } }))
+  assert.deepEqual(taking(stream), ['routes +api:2', 'clusters -old'])
+})
+
+test('denies and endpoints overtake large responses, which wait for the budget and skip outdated versions', () => {
+  const version = (at: number): Told => ({
+    clusters: ['api', `dns-large:${at}`, `dns-lane-${at}`],
+    endpoints: [`api:${at}`],
+    listeners: [`large:${at}`, `!in:${at}@dns-lane-${at}`],
+    routes: [`api:${at}@dns-large`],
+  })
+  const [stream, clock] = [started(version(1)), new ManualClock()]
+  const budget = new SendBudget(clock)
+  const pacer = new ResponsePacer(stream, (bytes) => budget.request('pod', bytes, () => {}))
+  const drain = (): string[] => {
+    const responses = pacer.next(clock.nowMs())
+    pacer.written()
+    for (const { kind, nonce } of responses) stream.request(asks(kind, { responseNonce: nonce }))
+    return responses.length === 0 ? [] : [...said(responses), ...drain()]
+  }
+  budget.request('stalled', SEND_BUDGET_BYTES, () => {})
+  for (const at of [2, 3]) {
+    stream.update(resources(version(at)))
+    assert.equal(stream.hasStaleIntentions, true)
+    assert.deepEqual(drain(), [`clusters +dns-lane-${at}:1`, `endpoints +api:${at}`, `listeners +in:${at}`])
+    assert.deepEqual([stream.isAcked('listeners', 'in'), stream.hasStaleIntentions], [true, false])
+  }
+  clock.advance(SEND_PERMIT_MS)
+  assert.deepEqual(drain(), [
+    'clusters +dns-large:3',
+    'listeners +large:3',
+    'routes +api:3',
+    'clusters -dns-lane-1 -dns-lane-2',
+  ])
+})
+
+test('the send budget serves clients round-robin, and skips a stream that has closed', () => {
+  const clock = new ManualClock()
+  const budget = new SendBudget(clock)
+  const granted: string[] = []
+  const permits = ['a1', 'a2', 'a3', 'b1', 'c1'].map((name) =>
+    budget.request(name.slice(0, 1), SEND_BUDGET_BYTES, () => granted.push(name)),
+  )
+  for (const at of [3, 0, 0]) permits[at]?.release()
+  assert.deepEqual(granted, ['a1', 'a2'])
+  clock.advance(2 * SEND_PERMIT_MS)
+  assert.deepEqual(granted, ['a1', 'a2', 'c1', 'a3'])
+})
+
+test('a listener with many route configurations is updated without them', () => {
+  const routes = Array.from({ length: 40 }, (_, at) => `r${at}`)
+  const stream = started({ listeners: [`out>${routes.slice(1).join('>')}`], routes })
+  stream.update(resources({ listeners: [`out:2>${routes.join('>')}`], routes }))
+  assert.deepEqual(taking(stream), ['listeners +out:2', 'routes +r0:1'])
 })

@@ -83,6 +83,7 @@ export class DeltaStream {
   /** Whether the last call of next() held back a response that could not be sent yet. */
   #isHolding = false
   #holdsIntentions = false
+  #resumingSinceMs: number | undefined
   #mayBeLarge = true
   #defersClusters = false
   /** The size of the large responses that the last call of next() has deferred. */
@@ -142,6 +143,15 @@ export class DeltaStream {
   /** The desired resources that Envoy currently rejects. */
   get nacks(): readonly Nack[] {
     return this.#fallbacks.nacks(this.#subscriptions)
+  }
+
+  /** The resources of the last update. */
+  get desired(): EncodedResources | undefined {
+    return this.#resources
+  }
+
+  hasSubscription(kind: ResourceKind): boolean {
+    return this.#subscriptions.has(kind)
   }
 
   get hasNacks(): boolean {
@@ -226,6 +236,7 @@ export class DeltaStream {
       if (!subscription) continue
       const removed = this.#unsettledKnown(kind, subscription).filter((name) => !resources[kind].has(name))
       if (removed.length === 0) continue
+      if (this.#isResuming(resources)) return []
       const inUse = this.#fallbacks.clustersInUse(this.#subscriptions)
       const unused = removed.filter((name) => !inUse.has(name))
       if (unused.length > 0) return [this.#send(kind, subscription, [], unused)]
@@ -253,6 +264,25 @@ export class DeltaStream {
   isAcked(kind: ResourceKind, name: string): boolean {
     const isBusy = this.holdsListeners || this.#holdsIntentions || this.#isInFlight(TRAFFIC_KINDS)
     return !isBusy && this.#subscriptions.get(kind)?.has(name) === true
+  }
+
+  /** Whether a resource that enforces intentions has changed since it was sent. */
+  get hasStaleIntentions(): boolean {
+    return TRAFFIC_KINDS.some((kind) => {
+      const subscription = this.#subscriptions.get(kind)
+      if (!subscription?.known.size) return false
+      return this.#unsettledKnown(kind, subscription).some((name) => {
+        const desired = this.#resources?.[kind].get(name)
+        return desired?.enforces && subscription.has(name) && subscription.known.get(name) !== desired.version
+      })
+    })
+  }
+
+  /** Whether intentions were sent a moment ago, and are not ACKed yet. Call this method after next(). */
+  awaitsIntentionAck(): boolean {
+    const isRecent = ({ response, sentMs }: InFlightResponse) =>
+      response.resources.some(({ enforces }) => enforces) && this.#isBefore(sentMs + CDS_ACK_WAIT_MS)
+    return TRAFFIC_KINDS.some((kind) => this.#subscriptions.get(kind)?.inFlight.some(isRecent))
   }
 
   /** Whether Envoy still uses any secret that it received on an earlier stream. */
@@ -289,6 +319,17 @@ export class DeltaStream {
       inFlight.length < MAX_CDS_IN_FLIGHT &&
       !inFlight.some(({ sentMs }) => this.#isBefore(sentMs + CLUSTER_WARMING_TIMEOUT_MS))
     )
+  }
+
+  /**
+   * Whether a reconnecting Envoy has yet to report its listeners and routes, which may still use a removed cluster.
+   * Those requests follow the large ones for CDS and EDS.
+   */
+  #isResuming(all: EncodedResources): boolean {
+    if (!this.#subscriptions.get('clusters')?.initial.size) return false
+    if (TRAFFIC_KINDS.every((kind) => all[kind].size === 0 || this.#subscriptions.has(kind))) return false
+    this.#resumingSinceMs ??= this.#nowMs
+    return this.#isBefore(this.#resumingSinceMs + CLUSTER_WARMING_TIMEOUT_MS)
   }
 
   #isInFlight(kinds: readonly ResourceKind[]): boolean {

@@ -134,7 +134,8 @@ const ORDINARY_REQUEST_BYTES = 128 * 1024
 /** Memory accounting for one stream. */
 export class StreamMemoryTracker {
   readonly #budgets: XdsMemoryBudgets
-  readonly #client: string
+  /** The key under which the client's streams share a budget. */
+  readonly client: string
   readonly #evict: (error: GrpcError) => void
   #account: MemoryBudgetAccount
   #isAnonymous: boolean
@@ -146,7 +147,7 @@ export class StreamMemoryTracker {
   /** Starts tracking a stream. Throws GrpcError if the memory budget has no room for the stream. */
   constructor(budgets: XdsMemoryBudgets, client: string, isAnonymous: boolean, evict: (error: GrpcError) => void) {
     this.#budgets = budgets
-    this.#client = client
+    this.client = client
     this.#evict = evict
     this.#isAnonymous = isAnonymous
     this.#account = (isAnonymous ? budgets.anonymous : budgets.authenticated).open(client, evict)
@@ -183,7 +184,7 @@ export class StreamMemoryTracker {
     if (this.#isAnonymous) {
       this.#isAnonymous = false
       this.#account.close()
-      this.#account = this.#budgets.authenticated.open(this.#client, this.#evict)
+      this.#account = this.#budgets.authenticated.open(this.client, this.#evict)
     }
     try {
       this.#hold()

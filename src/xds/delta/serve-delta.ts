@@ -41,11 +41,15 @@ import type { ResourceEncoder } from './encoder.ts'
 import { buildResourceFallbackPolicy } from './fallback-policy.ts'
 import { withLaneVersions } from './lane-versions.ts'
 import { StreamMemoryTracker, XdsMemoryBudgets } from './memory-budget.ts'
+import { ReferenceTables } from './reference-tables.ts'
+import { ResponsePacer } from './response-pacer.ts'
+import { SendBudget } from './send-budget.ts'
 import type { DeltaResponse, EncodedResources, Nack, ResourceFallbackPolicy } from './types.ts'
 import {
   type DecodedDeltaRequest,
   decodeDeltaRequest,
   decodeEnvoyNode,
+  deltaResponseParts,
   type EnvoyNode,
   encodeDeltaResponse,
 } from './wire.ts'
@@ -75,9 +79,21 @@ export interface DeltaXdsDependencies {
 }
 
 /** State shared by all streams of a server, created with the first stream. */
-const shared = new ObjectIdentityMemo<{ readonly budgets: XdsMemoryBudgets; readonly warnings: RateLimitedLog }>()
+interface SharedState {
+  readonly budgets: XdsMemoryBudgets
+  readonly sends: SendBudget
+  readonly references: ReferenceTables
+  readonly warnings: RateLimitedLog
+}
+
+const shared = new ObjectIdentityMemo<SharedState>()
 const sharedOf = ({ proxies, log, clock }: DeltaXdsDependencies) =>
-  shared.get([proxies], () => ({ budgets: new XdsMemoryBudgets(), warnings: new RateLimitedLog(log, clock) }))
+  shared.get([proxies], () => ({
+    budgets: new XdsMemoryBudgets(),
+    sends: new SendBudget(clock),
+    references: new ReferenceTables(),
+    warnings: new RateLimitedLog(log, clock),
+  }))
 
 /** Waits for a stream's start slot and starts its memory accounting, before any request is read. @throws GrpcError */
 async function memoryOf(
@@ -113,9 +129,10 @@ export async function* serveDeltaXds(dependencies: DeltaXdsDependencies, call: G
       void session.watchConfig(call, signal).catch(end)
       void session.listen(requests).then(() => end(undefined), end)
       signal.addEventListener('abort', () => session?.wake(), { once: true })
-      // Avoid `yield*` on another generator: the inner generator would keep each response in memory until the next
-      // response is sent.
-      while (!signal.aborted) for (const response of await session.next(signal)) yield encodeDeltaResponse(response)
+      while (!signal.aborted) {
+        if (!call.sendParts) yield* (await session.next(signal)).map(encodeDeltaResponse)
+        else if (!(await session.sendNext(call.sendParts, signal))) end(undefined)
+      }
     }
     if (ended.signal.reason instanceof Error) throw ended.signal.reason
   } catch (error) {
@@ -139,7 +156,7 @@ async function openSession(
   memory: StreamMemoryTracker,
   signal: AbortSignal,
 ): Promise<DeltaSession | undefined> {
-  const first = await firstRequest(requests, signal)
+  const first = await unlessAborted(nextRequest(requests, sharedOf(dependencies).references), signal)
   if (!first) return undefined
   const node = decodeOrReject(() => decodeEnvoyNode(first.node ?? new Uint8Array()))
   if (node.id === '') throw new GrpcError(GRPC_STATUS.invalidArgument, 'the first xDS request has no node ID')
@@ -153,15 +170,13 @@ async function openSession(
   return session
 }
 
-/**
- * Reads and decodes a stream's first request. Returns undefined if the stream closes before that request is complete.
- */
-function firstRequest(requests: AsyncIterator<Buffer>, signal: AbortSignal): Promise<DecodedDeltaRequest | undefined> {
-  const { promise, resolve, reject } = Promise.withResolvers<DecodedDeltaRequest | undefined>()
+/** Returns undefined if the stream closes before the request is complete. */
+function unlessAborted<T>(request: Promise<T>, signal: AbortSignal): Promise<T | undefined> {
+  const { promise, resolve, reject } = Promise.withResolvers<T | undefined>()
   const onEnd = () => resolve(undefined)
   if (signal.aborted) onEnd()
   signal.addEventListener('abort', onEnd, { once: true })
-  nextRequest(requests).then(resolve, reject)
+  request.then(resolve, reject)
   return promise.finally(() => signal.removeEventListener('abort', onEnd))
 }
 
@@ -171,9 +186,13 @@ function firstRequest(requests: AsyncIterator<Buffer>, signal: AbortSignal): Pro
  */
 const nameOf = ({ id, nodeName: node }: EnvoyNode): RegisteredProxyRef => (node === '' ? { id } : { id, node })
 
-async function nextRequest(requests: AsyncIterator<Buffer>): Promise<DecodedDeltaRequest | undefined> {
+async function nextRequest(
+  requests: AsyncIterator<Buffer>,
+  references: ReferenceTables,
+  stream?: DeltaStream,
+): Promise<DecodedDeltaRequest | undefined> {
   const { value, done } = await requests.next()
-  return done ? undefined : decodeOrReject(() => decodeDeltaRequest(value))
+  return done ? undefined : decodeOrReject(() => decodeDeltaRequest(value, (kind) => references.tableFor(kind, stream)))
 }
 
 function decodeOrReject<T>(read: () => T): T {
@@ -224,6 +243,9 @@ class DeltaSession {
   #changed = Promise.withResolvers<void>()
   /** Whether next() must wait for a change before it can send anything. */
   #waits = false
+  readonly #pacer = new ResponsePacer(this.#stream, (bytes) =>
+    sharedOf(this.#dependencies).sends.request(this.#memory.client, bytes, () => this.wake()),
+  )
 
   constructor(dependencies: DeltaXdsDependencies, node: EnvoyNode, memory: StreamMemoryTracker) {
     this.#dependencies = dependencies
@@ -241,6 +263,7 @@ class DeltaSession {
   }
 
   end(): void {
+    this.#pacer.close()
     this.#presence.end()
     this.#trust?.end()
     for (const timer of [this.#revocationTimer, this.#warmingTimer, this.#resend]) timer?.cancel()
@@ -416,7 +439,7 @@ class DeltaSession {
   }
 
   async #readNext(requests: AsyncIterator<Buffer>): Promise<boolean> {
-    const request = await nextRequest(requests)
+    const request = await nextRequest(requests, sharedOf(this.#dependencies).references, this.#stream)
     if (request) this.handleRequest(request)
     return request !== undefined
   }
@@ -461,8 +484,24 @@ class DeltaSession {
     })
   }
 
+  /**
+   * Waits for the next responses, and writes them. A loop in the caller would retain them during the following wait.
+   *
+   * @returns false if the call has ended
+   */
+  async sendNext(send: NonNullable<GrpcCall['sendParts']>, signal: AbortSignal): Promise<boolean> {
+    const responses = await this.next(signal)
+    const { desired } = this.#stream
+    for (const response of responses) {
+      const isUrgent = () => this.#stream.desired !== desired && this.#stream.hasStaleIntentions
+      if (!(await send(deltaResponseParts(response), { signal, isUrgent }))) return false
+    }
+    return true
+  }
+
   /** Returns the next responses to send. The list may be empty if a change needs no response. */
   async next(signal: AbortSignal): Promise<readonly DeltaResponse[]> {
+    this.#pacer.written()
     if (this.#waits) {
       await this.#changed.promise
       this.#changed = Promise.withResolvers()
@@ -470,7 +509,8 @@ class DeltaSession {
     }
     const { clock } = this.#dependencies
     const nowMs = clock.nowMs()
-    const responses = this.#stream.next(nowMs)
+    sharedOf(this.#dependencies).references.remember(this.#stream)
+    const responses = this.#pacer.next(nowMs)
     const { wakeMs } = this.#stream
     this.#warmingTimer?.cancel()
     this.#warmingTimer = wakeMs === undefined ? undefined : clock.after(wakeMs - nowMs, () => this.wake())

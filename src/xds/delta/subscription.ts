@@ -77,17 +77,33 @@ export class Subscription {
 
   /** Starts with Envoy's first request of this type. */
   constructor(request: DeltaRequest) {
-    const { kind, subscribe, initialVersions } = request
+    const { kind, subscribe, initialVersions, implied } = request
     this.#kind = kind
-    this.isWildcard = subscribe.length === 0
+    this.isWildcard = subscribe.length === 0 && !implied?.subscribesExcept
+    if (implied) this.#startWith(implied)
     for (const name of Object.keys(initialVersions)) {
       const version = initialVersions[name]!
       this.known.set(name, version)
+      this.awaited.delete(name)
       this.initial.set(name, version)
       if (TRAFFIC_KINDS.includes(kind)) this.#accepted.set(name, UNSEEN)
       this.#recordHistory(name, version, name.length + version.length)
     }
     this.subscribe(request, true)
+  }
+
+  #startWith({ table, subscribesExcept, hasExcept }: ImpliedEntries): void {
+    this.rebase(table)
+    if (hasExcept) {
+      this.known.fill(hasExcept)
+      // The table supplies the content, so these resources need no call of recognize().
+      if (TRAFFIC_KINDS.includes(this.#kind)) this.#accepted.fill(hasExcept)
+      else this.initial.fill(hasExcept)
+    }
+    if (!subscribesExcept) return
+    this.names.fill(subscribesExcept)
+    if (hasExcept) for (const name of hasExcept) this.expect(name)
+    else this.awaited.fill(subscribesExcept)
   }
 
   /** Sets the desired table. @returns the names of the resources that differ from the previous table */
@@ -208,7 +224,15 @@ export class Subscription {
     const warms = this.#kind === 'clusters' || this.#kind === 'endpoints'
     // A small response that is never ACKed must not keep a whole table in memory.
     const fresh = new TableRelativeMap(always, 2 * resources.length > this.#table.size ? this.#table : EMPTY_TABLE)
-    for (const { name, version, children } of resources) {
+    const isWholeTable = this.known.size === 0 && this.#isWholeTable(resources)
+    if (isWholeTable) {
+      const others = this.awaited.keys().filter((name) => !this.#table.has(name))
+      this.awaited.clear()
+      for (const name of others) this.awaited.set(name, true)
+      this.known.fill()
+      fresh.fill()
+    }
+    for (const { name, version, children } of isWholeTable ? [] : resources) {
       if (warms) fresh.set(name, children.length > 0 || !this.has(name))
       this.initial.delete(name)
       this.known.set(name, version)
@@ -217,6 +241,11 @@ export class Subscription {
     for (const name of removed) this.#drop(name)
     this.hasResponded = true
     this.inFlight.push({ response, sentMs, fresh, ...(trial ? { trial } : {}) })
+  }
+
+  /** Recognizes the response to a starting Envoy, which is recorded at once instead of name by name. */
+  #isWholeTable(resources: readonly EncodedResource[]): boolean {
+    return resources.length === this.#table.size && resources.every((each) => this.#table.get(each.name) === each)
   }
 
   /** Removes a response from the in-flight list and returns it. */

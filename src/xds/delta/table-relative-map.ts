@@ -74,6 +74,18 @@ export class TableRelativeMap<V extends NonNullable<unknown>> {
     return names
   }
 
+  /** Replaces the content with the table's resources, except for some. */
+  fill(except: readonly string[] = []): void {
+    this.#reset(true)
+    this.#size = this.#table.size
+    for (const name of except) this.delete(name)
+  }
+
+  clear(): void {
+    this.#reset(false)
+    this.#size = 0
+  }
+
   /** Deletes all entries that have their usual value. */
   deleteUsual(): void {
     const exceptions = this.#exceptions ?? []

@@ -45,6 +45,15 @@ export interface ResourceFallbackPolicy {
 /** All resources of one proxy, by type and name. */
 export type EncodedResources = { readonly [K in ResourceKind]: ReadonlyMap<string, EncodedResource> }
 
+/** The entries of a request that repeat most of a shared table. */
+export interface ImpliedEntries {
+  readonly table: ReadonlyMap<string, EncodedResource>
+  /** If set, Envoy subscribes to all other resources of the table. */
+  readonly subscribesExcept: readonly string[] | undefined
+  /** If set, Envoy has the table's version of all its other resources. */
+  readonly hasExcept: readonly string[] | undefined
+}
+
 /** A request from Envoy: subscription changes, and the ACK or NACK of a response. */
 export interface DeltaRequest {
   readonly kind: ResourceKind
@@ -52,6 +61,8 @@ export interface DeltaRequest {
   readonly unsubscribe: readonly string[]
   /** The resource versions that Envoy has from an earlier stream. */
   readonly initialVersions: Readonly<Record<string, string>>
+  /** Further entries of `subscribe` and `initialVersions`. Only in the first request of a type. */
+  readonly implied?: ImpliedEntries
   readonly responseNonce: string
   /** The error detail of a NACK; undefined for an ACK. */
   readonly errorDetail: string | undefined

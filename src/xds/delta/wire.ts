@@ -10,6 +10,8 @@ import { typeUrlOf } from '../messages.ts'
 import { RESOURCE_KINDS, type ResourceKind } from '../resources/kinds.ts'
 import { LINUX_METADATA_KEY, STABLE_LISTENERS_METADATA_KEY } from '../resources/render-context.ts'
 import { DENIAL_LOG_EXTENSIONS, TRAFFIC_REPORTS_METADATA_KEY } from '../traffic/protocol.ts'
+import { ResourceListDecoder } from './resource-lists.ts'
+import type { ResourceTable } from './resource-table.ts'
 import type { DeltaRequest, DeltaResponse } from './types.ts'
 
 /** The identity that a proxy reports. */
@@ -83,16 +85,25 @@ function readFields(bytes: Uint8Array, fields: Fields): void {
 /**
  * Decodes a DeltaDiscoveryRequest.
  *
+ * @param tableFor - returns the table that a first request's lists probably repeat
  * @throws Error if the bytes are malformed
  */
-export function decodeDeltaRequest(bytes: Uint8Array): DecodedDeltaRequest {
+export function decodeDeltaRequest(
+  bytes: Uint8Array,
+  tableFor?: (kind: ResourceKind) => ResourceTable | undefined,
+): DecodedDeltaRequest {
   let node: Uint8Array | undefined
   let typeUrl = ''
   let responseNonce = ''
   let errorDetail: string | undefined
-  const subscribe: string[] = []
   const unsubscribe: string[] = []
-  const initialVersions: Record<string, string> = {}
+  let decoder: ResourceListDecoder | undefined
+  const lists = () => {
+    if (decoder) return decoder
+    const kind = KIND_OF_URL.get(typeUrl)
+    decoder = new ResourceListDecoder(bytes, kind && tableFor?.(kind))
+    return decoder
+  }
   let names = 0
   const counted = (reader: BinaryReader) => {
     if (++names > MAX_RESOURCE_NAMES_PER_REQUEST)
@@ -101,17 +112,14 @@ export function decodeDeltaRequest(bytes: Uint8Array): DecodedDeltaRequest {
   }
   readFields(bytes, {
     1: (reader) => (node = reader.bytes()),
-    2: (reader) => (typeUrl = truncated(reader.bytes(), MAX_TYPE_URL_BYTES)),
-    3: (reader) => subscribe.push(counted(reader).string()),
-    4: (reader) => unsubscribe.push(counted(reader).string()),
-    5: (reader) => {
-      let [name, version] = ['', '']
-      readFields(counted(reader).bytes(), {
-        1: (each) => (name = each.string()),
-        2: (each) => (version = each.string()),
-      })
-      Object.defineProperty(initialVersions, name, { value: version, enumerable: true, configurable: true })
+    // The first type counts, because it has chosen the table.
+    2: (reader) => {
+      const url = truncated(reader.bytes(), MAX_TYPE_URL_BYTES)
+      typeUrl ||= url
     },
+    3: (reader) => lists().readName(counted(reader)),
+    4: (reader) => unsubscribe.push(counted(reader).string()),
+    5: (reader) => lists().readVersion(counted(reader)),
     6: (reader) => (responseNonce = reader.string()),
     7: (reader) => {
       errorDetail = ''
@@ -122,11 +130,10 @@ export function decodeDeltaRequest(bytes: Uint8Array): DecodedDeltaRequest {
     kind: KIND_OF_URL.get(typeUrl),
     typeUrl,
     node,
-    subscribe,
     unsubscribe,
-    initialVersions,
     responseNonce,
     errorDetail,
+    ...lists().finish(),
   }
 }
 
@@ -264,10 +271,13 @@ export function encodeDeltaResource(
   return joined([head, resourceHead, anyHead, ...message])
 }
 
-/** Encodes a response around resources that are already encoded. */
-export function encodeDeltaResponse({ kind, nonce, resources, removed }: DeltaResponse): Buffer {
+/** Encodes a response around resources that are already encoded, without copying them. */
+export function deltaResponseParts({ kind, nonce, resources, removed }: DeltaResponse): readonly Uint8Array[] {
   writer.tag(4, WireType.LengthDelimited).string(typeUrlOf(RESOURCE_KINDS[kind].message))
   writer.tag(5, WireType.LengthDelimited).string(nonce)
   for (const name of removed) writer.tag(6, WireType.LengthDelimited).string(name)
-  return Buffer.concat([...resources.map(({ bytes }) => bytes), writer.finish()])
+  return [...resources.map(({ bytes }) => bytes), writer.finish()]
 }
+
+/** Encodes a response in one buffer. */
+export const encodeDeltaResponse = (response: DeltaResponse): Buffer => Buffer.concat(deltaResponseParts(response))
