@@ -4,6 +4,7 @@
  */
 import { readFileSync } from 'node:fs'
 import { crc32 } from 'node:zlib'
+import { shortStatsMatcher } from '../src/xds/bootstrap/short-stats.ts'
 import { clusterOf, statistic, type Value } from '../src/xds/traffic/testing/report-fixture.ts'
 
 /** The response times of one interval. */
@@ -22,15 +23,17 @@ const STATISTICS = readFileSync(new URL('envoy-statistics.txt', import.meta.url)
     return { name, value, isPerUpstream: /CLUSTER|UPSTREAM/.test(name) }
   })
 
+const SHORT_LIST = new RegExp(`^${shortStatsMatcher([]).inclusion_list?.patterns?.[0]?.safe_regex?.regex}$`)
+
 /** The encoded statistics of each upstream, and under '' those of none. */
-const encoded = new Map<string, { bytes: Uint8Array; order: number }[]>()
+const encoded = new Map<string, { bytes: Uint8Array; order: number; isListed: boolean }[]>()
 
 function statisticsOf(upstream: string) {
   const statistics =
     encoded.get(upstream) ??
     STATISTICS.filter(({ isPerUpstream }) => isPerUpstream === (upstream !== '')).map((each) => {
       const name = each.name.replace('CLUSTER', clusterOf(upstream)).replaceAll('UPSTREAM', upstream)
-      return { bytes: statistic(name, each.value), order: crc32(name) }
+      return { bytes: statistic(name, each.value), order: crc32(name), isListed: SHORT_LIST.test(name) }
     })
   // Neighbouring proxies share most of their upstreams.
   if (encoded.size > 100) encoded.clear()
@@ -39,7 +42,10 @@ function statisticsOf(upstream: string) {
 }
 
 /** Returns a StreamMetricsMessage. Like Envoy's, it has the statistics in the order of a hash table. */
-export function busyReport(upstreams: readonly string[]): Buffer {
-  const statistics = ['', ...upstreams].flatMap(statisticsOf).sort((left, right) => left.order - right.order)
+export function busyReport(upstreams: readonly string[], isShort = true): Buffer {
+  const statistics = ['', ...upstreams]
+    .flatMap(statisticsOf)
+    .filter(({ isListed }) => isListed || !isShort)
+    .sort((left, right) => left.order - right.order)
   return Buffer.concat(statistics.map(({ bytes }) => bytes))
 }

@@ -40,6 +40,8 @@ export function resolveDefaults(generation = '') {
     externalRouteBackends: since('0.3'),
     /** Envoys keep a short list of statistics. */
     shortEnvoyStats: since('0.3'),
+    /** An Envoy's streams to one server share a connection, which the first release's servers cannot cope with. */
+    sharedServerConnection: since('0.3'),
     /** Envoys cache enough TLS sessions to resume a burst of connections. */
     tlsSessionCache: since('0.3'),
     gossipEncryption: since('0.3'),

@@ -119,7 +119,7 @@ async function startCaller(
     server: { at: { host: LOOPBACK, port: grpcPorts[0] ?? 0 }, token },
     admin: { host: LOOPBACK, port: adminPort },
     prometheus: { path: '/metrics' },
-    config: { envoy_stats_flush_interval: '0.5s', envoy_short_stats: true },
+    config: { envoy_stats_flush_interval: '0.5s', envoy_short_stats: true, envoy_shared_server_connection: true },
     accessLogs: ProxyDefaults.zero().AccessLogs,
   })
   // Envoy takes the servers in turn, as it does those of the chart's headless Service.

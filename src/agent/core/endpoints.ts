@@ -6,7 +6,7 @@ import type { CADriver } from '#ca'
 import { kvs, RpcEndpoints, type StalenessReporter, TrafficQueryState } from '#endpoints'
 import { datacentersWithoutServers, type Federation, serversWithoutScopedIntentions } from '#federation'
 import type { Gossip } from '#gossip'
-import { SHORT_STATS_CONFIG_KEY, TRAFFIC_REPORTS_CONFIG_KEY } from '#mesh'
+import { SHARED_CONNECTION_CONFIG_KEY, SHORT_STATS_CONFIG_KEY, TRAFFIC_REPORTS_CONFIG_KEY } from '#mesh'
 import type { State } from '#state'
 import type { TrafficStore } from '#traffic'
 import type { AgentTokens } from '../agent-tokens.ts'
@@ -51,6 +51,7 @@ export function createServerRpcEndpoints(
     isFederated: config.connect.enableMeshGatewayWanFederation,
     bootstrapDefaults: {
       ...(!config.collectsTraffic && { [TRAFFIC_REPORTS_CONFIG_KEY]: false }),
+      ...(config.defaults.sharedServerConnection && { [SHARED_CONNECTION_CONFIG_KEY]: true }),
       ...(config.defaults.shortEnvoyStats && { [SHORT_STATS_CONFIG_KEY]: true }),
     },
     state,

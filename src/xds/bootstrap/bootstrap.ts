@@ -5,7 +5,12 @@
  */
 import type { HostPort } from '#base'
 import type { AccessLogsConfig } from '#codec'
-import { FAST_STATS_TAGS_CONFIG_KEY, SHORT_STATS_CONFIG_KEY, TRAFFIC_REPORTS_CONFIG_KEY } from '#mesh'
+import {
+  FAST_STATS_TAGS_CONFIG_KEY,
+  SHARED_CONNECTION_CONFIG_KEY,
+  SHORT_STATS_CONFIG_KEY,
+  TRAFFIC_REPORTS_CONFIG_KEY,
+} from '#mesh'
 import { TOKEN_METADATA_KEY } from '../login-metadata.ts'
 import { type Message, packAny } from '../messages.ts'
 import { networkFilterAccessLogs } from '../resources/access-logs.ts'
@@ -166,7 +171,7 @@ export function buildBootstrap(options: BootstrapOptions): Bootstrap {
       clusters: [
         // Envoy requires an SDS cluster to precede the clusters that use it.
         ...bearerTokenClusters(options),
-        serverCluster(options, reports),
+        serverCluster(options, reports, settings.flag(SHARED_CONNECTION_CONFIG_KEY) ?? false),
         ...localClusters(options, new Set(shown.map(({ cluster }) => cluster))),
         ...sinkClusters,
         ...settings.messages('envoy_extra_static_clusters_json'),
@@ -313,7 +318,7 @@ function bearerTokenClusters({ login, admin }: BootstrapOptions): Cluster[] {
   return [singleEndpointCluster('admin', endpointAt(admin), { name: BEARER_TOKEN_CLUSTER, protocol: 'http', http })]
 }
 
-function serverCluster(options: BootstrapOptions, reports: boolean): Cluster {
+function serverCluster(options: BootstrapOptions, reports: boolean, sharesConnection: boolean): Cluster {
   const {
     server: { at, tls },
     login,
@@ -327,7 +332,7 @@ function serverCluster(options: BootstrapOptions, reports: boolean): Cluster {
     discovery: DISCOVERY,
     protocol: 'grpc',
     http: {
-      ...(reports && CONNECTION_PER_STREAM),
+      ...(reports && !sharesConnection && CONNECTION_PER_STREAM),
       ...(filters.length > 0 && { http_filters: [...filters, UPSTREAM_CODEC] }),
     },
     transport_socket: tls && serverTls(tls),
