@@ -15,6 +15,16 @@ export type RecomputationStage =
   | 'upstream_set'
   /** The proxy config of one sidecar. */
   | 'sidecar'
+  /** The xDS resources of one upstream cluster, with its endpoints. */
+  | 'cluster'
+  /** The table of all clusters of one upstream set. */
+  | 'cluster_table'
+  /** The outbound listeners of one upstream set. */
+  | 'listeners'
+  /** Those listeners with one history of retained filter chains. */
+  | 'listener_table'
+  /** The xDS resources that one proxy shares with no other. */
+  | 'proxy_resources'
 
 /** Counts one run of a stage. */
 export const countRecomputation = (metrics: Pick<Metrics, 'count'> | undefined, stage: RecomputationStage): void =>

@@ -22,7 +22,6 @@ import { StoredRoots } from '#state'
 import { eventually } from '../../test/support/eventually.ts'
 import { assignVirtualIps, federation } from '../endpoints/testing/datacenters-fixture.ts'
 import { NODE, proxyWatcherFor, watchOptions } from '../proxy-watch/testing/watcher-fixture.ts'
-import { tryEndpointsOnlyUpdate } from './endpoints-fast-path.ts'
 import { EnvoyMessageCodec } from './messages.ts'
 import { renderResources } from './pipeline.ts'
 import { orderAggregateClusterMembers } from './resources/outbound/cluster-set.ts'
@@ -174,10 +173,6 @@ test('the shares follow the numbers of instances only with defaults 0.3, also in
     assert.deepEqual(shares(before), [50, 50, 50])
     assert.deepEqual(shares(after), [near, far, far])
     assert.equal(after.at(-1)?.endpoints?.[0]?.lb_endpoints?.length, 3)
-    assert.deepEqual(
-      tryEndpointsOnlyUpdate(known, { proxyConfig: unknown, endpoints: before }, options.defaults),
-      after,
-    )
   }
 })
 
@@ -191,7 +186,7 @@ test('a call has enough attempts to get past the gateways of exporters that are 
 test('with session affinity, callers prefer the local datacenter and spread over the others', async (context) => {
   const { cluster } = await importing(context, EVERYWHERE, { properties: { SessionAffinitySeconds: 10 } })
   const orders = Array.from({ length: 20 }, (_, index) =>
-    orderAggregateClusterMembers({ Node: NODE, ProxyID: `web-${index}` }, cluster!)
+    orderAggregateClusterMembers({ Node: NODE, ProxyID: `web-${index}` }, cluster!.Targets)
       .map(({ Datacenter }) => Datacenter)
       .join(),
   )

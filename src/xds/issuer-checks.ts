@@ -15,7 +15,9 @@ import { chainPolicyName } from './resources/inbound/chain-policies.ts'
 import type { FilterChain, ProxyResources } from './resources/kinds.ts'
 import { isHttpChain, leadingHttpFilters, mapFilterChains, mapTerminalFilters } from './resources/listener-settings.ts'
 import { isVersionAtLeast, type RenderContext } from './resources/render-context.ts'
+import type { OutboundSettings } from './resources/sidecar-parts.ts'
 import {
+  closedDatacenterSecrets,
   isMeshTls,
   trustAllIssuers,
   trustAllowedCallerIssuers,
@@ -23,8 +25,9 @@ import {
   trustUpstreamIssuers,
 } from './resources/tls/issuer-secrets.ts'
 
+/** The pipeline stage. A sidecar's outbound parts have no intentions, and rely on the secrets of its own part. */
 export function withIssuerChecks(
-  config: ProxyConfig,
+  config: ProxyConfig | OutboundSettings,
   resources: ProxyResources,
   { envoy }: RenderContext,
 ): ProxyResources {
@@ -44,18 +47,23 @@ export function withIssuerChecks(
         ? mapTerminalFilters(chain, (manager) => ({ ...manager, ...leadingHttpFilters(manager, l7) }))
         : { ...chain, filters: [...l4, ...filters] }),
       ...(policy.Enforced && {
-        transport_socket: isL7
-          ? trustAllIssuers(socket)
-          : trustAllowedCallerIssuers(config, socket, (service) => chainPolicyName(config, service, chain)),
+        transport_socket:
+          isL7 || !('ProxyID' in config)
+            ? trustAllIssuers(socket)
+            : trustAllowedCallerIssuers(config, socket, (service) => chainPolicyName(config, service, chain)),
       }),
     }
   }
   const listeners = resources.listeners.map((listener) => mapFilterChains(listener, checked))
   if (!policy.Enforced) return { ...resources, listeners }
+  const secrets =
+    'ProxyID' in config
+      ? trustedIssuerSdsSecrets(config, policy, resources.clusters)
+      : closedDatacenterSecrets(config, policy, resources.clusters)
   return {
     ...resources,
     listeners,
-    secrets: [...resources.secrets, ...trustedIssuerSdsSecrets(config, policy, resources.clusters)],
+    secrets: [...resources.secrets, ...secrets],
     clusters: resources.clusters.map((cluster) => trustUpstreamIssuers(config, cluster)),
   }
 }

@@ -1,22 +1,29 @@
 /**
- * The stages that turn a proxy config into the xDS resources of one Envoy, in order.
+ * The stages that turn a proxy config into the xDS resources of one Envoy, in order. A sidecar's outbound resources
+ * pass through the same stages in outbound-pipeline.ts, because sidecars share them.
  *
  * An invalid setting disables only the resources that it affects, and is reported as a problem.
  */
-import type { InboundService, ProxyConfig } from '#mesh'
+import type { InboundService, ProxyConfig, SidecarConfig } from '#mesh'
 import { withDenialLogs } from './denials/denial-logs.ts'
 import { withExtensions } from './extensions/apply.ts'
 import { withIssuerChecks } from './issuer-checks.ts'
+import { completeHandover, type Handover, type ListenerContext, renderOutboundParts } from './outbound-pipeline.ts'
 import { withPlaintextPorts } from './plaintext.ts'
 import { withEscapeHatches } from './resources/escape-hatches.ts'
 import { withHopSettings, withListenerSockets } from './resources/hop-settings.ts'
 import { joinPortGroups } from './resources/inbound/join-groups.ts'
 import { withTermination } from './resources/inbound/termination.ts'
-import { NO_RESOURCES, type ProxyResources } from './resources/kinds.ts'
+import { distinctByName, joinResources, NO_RESOURCES, type ProxyResources } from './resources/kinds.ts'
 import { type ProxyTelemetry, withListenerSettings } from './resources/listener-settings.ts'
-import { withMeshGatewayListener } from './resources/outbound/remote-instances.ts'
+import {
+  meshGatewayClusters,
+  withGatewayMetadata,
+  withMeshGatewayListener,
+} from './resources/outbound/remote-instances.ts'
 import { renderBaseResources } from './resources/render.ts'
 import type { RenderContext } from './resources/render-context.ts'
+import { inboundConfigOf } from './resources/sidecar-parts.ts'
 import { resolveTelemetry, type TelemetryDefaults } from './resources/telemetry.ts'
 import { withHybridKeyExchange } from './resources/tls/key-exchange.ts'
 import { usesLanes, withLanes } from './revocation/lanes/lanes.ts'
@@ -27,11 +34,10 @@ import { withTcpConnectionRevocation } from './revocation/tcp-close.ts'
 import { withUpstreamDrain } from './revocation/upstream-drain.ts'
 import { withConstantListenerFields } from './stability/listener-fields.ts'
 import { type ListenerVersions, withRetainedChains } from './stability/retained-chains.ts'
+import { run, type Stage, when } from './stages.ts'
 
-export interface PipelineOptions extends Omit<RenderContext, 'group'> {
+export interface PipelineOptions extends Omit<RenderContext, 'group' | 'memo' | 'usedExtensions'> {
   readonly telemetryDefaults?: TelemetryDefaults | undefined
-  /** Skips the stages that act on open connections. Never set for the resources of a proxy's current config. */
-  readonly omitsRevocation?: boolean
   readonly listenerVersions?: ListenerVersions
   /** The lanes that the Envoy has. Rendering updates them. */
   readonly lanes?: LaneLedger | undefined
@@ -39,10 +45,11 @@ export interface PipelineOptions extends Omit<RenderContext, 'group'> {
   readonly stream?: { readonly revoker: ConnectionRevoker; readonly previous: ProxyConfig | undefined }
 }
 
-type StageContext = PipelineOptions & RenderContext & { readonly telemetry: ProxyTelemetry }
-type Stage = (config: ProxyConfig, resources: ProxyResources, context: StageContext) => ProxyResources
+type StageContext = PipelineOptions &
+  RenderContext & { readonly telemetry: ProxyTelemetry; readonly handovers: readonly Handover[] }
+type ProxyStage = Stage<ProxyConfig, StageContext>
 
-const STAGES: readonly Stage[] = [
+const STAGES: readonly ProxyStage[] = [
   // These stages see one service at a time, so that its extensions cannot change another service's filter chains.
   forEachPortGroup([
     (config, _, context) => renderBaseResources(config, context),
@@ -65,11 +72,12 @@ const STAGES: readonly Stage[] = [
   withIssuerChecks,
   when(({ isFallback }) => !isFallback, [withHybridKeyExchange, withTraceCollector]),
   // After the stages that change TLS settings, because it wraps transport sockets.
-  withMeshGatewayListener,
+  withRemoteInstances,
   when(
     ({ omitsRevocation }) => !omitsRevocation,
     [
-      withUpstreamDrain,
+      (config, resources, context) =>
+        'Clusters' in config ? withUpstreamDrain(config, resources, context) : resources,
       // After all HTTP filters are final, because open connections obey the copies of the policies that this stage makes.
       withRouteRbac,
       // After the inbound routes have moved to RDS.
@@ -88,28 +96,67 @@ const STAGES: readonly Stage[] = [
   when(({ envoy }) => envoy.stableListeners, [withConstantListenerFields]),
   // Again, for the clusters and listeners that later stages have added.
   withHopSettings,
+  // These resources have passed all other stages in outbound-pipeline.ts.
+  withHandovers,
   // Last, because a retained filter chain must stay exactly as Envoy has it.
   when(({ envoy }) => envoy.stableListeners, [withRetainedChains]),
 ]
 
-/** Returns all resources of an Envoy. */
-export function renderResources(config: ProxyConfig, options: PipelineOptions): ProxyResources {
+/** Returns all resources of an Envoy, from scratch. A stream gets the same from sharing/proxy-renderer.ts. */
+export function renderResources(complete: ProxyConfig, options: PipelineOptions): ProxyResources {
+  const config = options.isFallback ? withoutOptionalExtensions(complete) : complete
+  if (config.Kind !== 'connect-proxy') return renderOwnResources(config, [], options)
+  const parts = renderOutboundParts(config, listenerContextOf(config, options), options.listenerVersions)
+  const own = renderOwnResources(
+    config,
+    parts.map(({ handover }) => handover),
+    options,
+  )
+  return joinResources([own, ...parts.map(({ resources }) => resources)])
+}
+
+/** Returns the resources that an Envoy shares with no other: a sidecar's inbound ones, or all of a gateway. */
+export function renderOwnResources(
+  config: ProxyConfig,
+  handovers: readonly Handover[],
+  options: PipelineOptions,
+): ProxyResources {
   for (const what of 'Unsupported' in config ? config.Unsupported : []) {
     options.onProblem({ kind: 'listeners', names: [], reason: `not supported: ${what}` })
   }
-  const context = { ...options, telemetry: resolveTelemetry(config, options.telemetryDefaults, options) }
-  return run(STAGES, options.isFallback ? withoutOptionalExtensions(config) : config, NO_RESOURCES, context)
+  const telemetry = resolveTelemetry(config, options.telemetryDefaults, options)
+  const usedExtensions = new Set(handovers.flatMap((each) => each.usedExtensions))
+  const own = config.Kind === 'connect-proxy' ? inboundConfigOf(config) : config
+  return run(STAGES, own, NO_RESOURCES, { ...options, telemetry, handovers, usedExtensions })
 }
 
-const run = (stages: readonly Stage[], ...[config, resources, context]: Parameters<Stage>): ProxyResources =>
-  stages.reduce((current, stage) => stage(config, current, context), resources)
+/** Returns the context of a sidecar's outbound parts. renderOwnResources() reports its invalid settings. */
+export function listenerContextOf(config: SidecarConfig, options: Omit<PipelineOptions, 'onProblem'>): ListenerContext {
+  const { envoy, defaults, messages, isFallback = false, omitsRevocation = false } = options
+  const context = { envoy, defaults, messages, isFallback, omitsRevocation }
+  return {
+    ...context,
+    telemetry: resolveTelemetry(config, options.telemetryDefaults, { ...context, onProblem: () => undefined }),
+  }
+}
 
-function when(applies: (context: StageContext) => boolean | undefined, stages: readonly Stage[]): Stage {
-  return (config, resources, context) => (applies(context) ? run(stages, config, resources, context) : resources)
+function withHandovers(config: ProxyConfig, resources: ProxyResources, context: StageContext): ProxyResources {
+  if (config.Kind !== 'connect-proxy') return resources
+  for (const { problems } of context.handovers) for (const problem of problems) context.onProblem(problem)
+  const joined = joinResources([resources, ...context.handovers.map((each) => completeHandover(config, each))])
+  // An outbound extension must not replace the cluster that an inbound one has added under the same name.
+  return { ...joined, clusters: distinctByName([...joined.clusters, ...resources.clusters]) }
+}
+
+/** Connects the clusters of an ingress or API gateway to the mesh gateways. */
+function withRemoteInstances(config: ProxyConfig, resources: ProxyResources, context: StageContext): ProxyResources {
+  if (config.Kind === 'connect-proxy' || !('Clusters' in config)) return resources
+  const clusters = [...meshGatewayClusters(config.Clusters, context.envoy), ...resources.clusters]
+  return withMeshGatewayListener(config, withGatewayMetadata(config, { ...resources, clusters }), context)
 }
 
 /** Runs the stages for each port group of a sidecar and joins the results. For a gateway, they run once. */
-function forEachPortGroup(stages: readonly Stage[]): Stage {
+function forEachPortGroup(stages: readonly ProxyStage[]): ProxyStage {
   return (config, resources, context) =>
     config.Kind === 'connect-proxy'
       ? joinPortGroups(config, context, (scope) => run(stages, config, resources, { ...context, ...scope }))
@@ -130,11 +177,15 @@ function withRetainedClusters(config: ProxyConfig, resources: ProxyResources, co
     messages: context.messages,
     onProblem: () => undefined,
   }
-  if (previous) revoker.configChanged(previous, config, (more) => renderResources(previous, { ...quiet, ...more }))
+  if (previous)
+    revoker.configChanged(previous, config, (more) =>
+      renderOwnResources(previous, context.handovers, { ...quiet, ...more }),
+    )
   return revoker.apply(config, resources)
 }
 
-function withoutOptionalExtensions(config: ProxyConfig): ProxyConfig {
+/** Returns the config of the fallback after a NACK. */
+export function withoutOptionalExtensions(config: ProxyConfig): ProxyConfig {
   const requiredOnly = <T extends Pick<InboundService, 'Extensions'>>(owner: T): T => ({
     ...owner,
     Extensions: owner.Extensions.filter(({ Required }) => Required),

@@ -3,12 +3,18 @@
  * resent, even after Envoy reconnects to another server.
  *
  * Many proxies get identical resources, and a config change leaves most resources as they were, so encoded resources
- * are memoized and kept in an LRU cache.
+ * are interned by their version for as long as a stream uses them.
  */
 import { createHash, hash } from 'node:crypto'
-import { BoundedMap, errorMessageOf } from '#base'
+import { errorMessageOf, WeakValueMap } from '#base'
 import { EnvoyMessageCodec } from '../messages.ts'
-import { type ProxyResources, RESOURCE_KINDS, type ResourceKind } from '../resources/kinds.ts'
+import {
+  type FilterChain,
+  type Listener,
+  type ProxyResources,
+  RESOURCE_KINDS,
+  type ResourceKind,
+} from '../resources/kinds.ts'
 import { versionSuffixes } from '../stability/chain-history.ts'
 import { FAIL_CLOSED_POLICY } from './fallback-policy.ts'
 import { LoadAssignmentEncoder } from './load-assignment.ts'
@@ -19,6 +25,7 @@ import {
   replaceUnencodableParts,
   splitResource,
 } from './resource-parts.ts'
+import { EMPTY_TABLE } from './resource-table.ts'
 import type { EncodedResource, EncodedResources, ListenerOrRouteKind, Nack, ResourceFallbackPolicy } from './types.ts'
 import { encodeDeltaResource, extractMessageBytes } from './wire.ts'
 
@@ -28,28 +35,15 @@ export const CHILD_RESOURCE_KIND: Readonly<Partial<Record<ResourceKind, Resource
   listeners: 'routes',
 }
 
-/** Maximum number of encoded resources in the LRU cache, which outlives the streams that used them. */
-const MAX_CACHED_RESOURCES = 10_000
-/**
- * Maximum size of the cache in bytes. Limiting the entry count is not enough, because the endpoints of one large
- * service can take hundreds of kilobytes per change.
- */
-const MAX_CACHED_BYTES = 32 * 1024 * 1024
-
 /** Encodes the resources of all proxies of a server. */
 export class ResourceEncoder {
   /** The protobuf message encoder, which is also used to parse user-supplied messages. */
   readonly messages: EnvoyMessageCodec
   /** The encoded form of each resource, memoized by the resource's object identity. */
   readonly #known = new WeakMap<object, EncodedResource>()
-  /** LRU cache by version, most recently used last. */
-  readonly #cache = new BoundedMap<string, EncodedResource>({
-    maxEntries: MAX_CACHED_RESOURCES,
-    maxWeight: MAX_CACHED_BYTES,
-    weigh: ({ bytes }) => bytes.length,
-  })
-  /** The most recently encoded set of resources, keyed by its first resource. */
-  readonly #last = new WeakMap<EncodedResource, ReadonlyMap<string, EncodedResource>>()
+  readonly #byVersion = new WeakValueMap<EncodedResource>()
+  /** The bytes of each filter chain, as a field of a listener. */
+  readonly #chains = new WeakMap<FilterChain, Uint8Array>()
   readonly #assignments: LoadAssignmentEncoder
 
   private constructor(messages: EnvoyMessageCodec) {
@@ -94,7 +88,7 @@ export class ResourceEncoder {
   ): ReadonlyMap<string, EncodedResource> {
     const all = new Map<string, EncodedResource>()
     for (const resource of resources ?? []) {
-      const name = String((resource as Readonly<Record<string, unknown>>)[RESOURCE_KINDS[kind].key] ?? '')
+      const name = nameOf(kind, resource)
       try {
         all.set(name, this.#encoded(kind, name, resource))
       } catch (error) {
@@ -107,16 +101,16 @@ export class ResourceEncoder {
         if (instead) all.set(name, instead)
       }
     }
-    return this.#shared(all)
+    return all.size === 0 ? EMPTY_TABLE : all
   }
 
   /**
-   * Encodes one listener or route configuration.
+   * Encodes one resource.
    *
    * @throws XDS_MESSAGE_INVALID
    */
-  encodeOne(kind: ListenerOrRouteKind, resource: ListenerOrRouteConfig): EncodedResource {
-    return this.#encoded(kind, resource.name ?? '', resource)
+  encodeOne(kind: ResourceKind, resource: object): EncodedResource {
+    return this.#encoded(kind, nameOf(kind, resource), resource)
   }
 
   /**
@@ -140,16 +134,6 @@ export class ResourceEncoder {
     return rest ? this.encodeOne(kind, rest) : lastGood
   }
 
-  /** Deduplicates the map, so that proxies with identical resources share one object. */
-  #shared(all: ReadonlyMap<string, EncodedResource>): ReadonlyMap<string, EncodedResource> {
-    const [first] = all.values()
-    if (!first) return all
-    const last = this.#last.get(first)
-    if (last?.size === all.size && [...all].every(([name, resource]) => last.get(name) === resource)) return last
-    this.#last.set(first, all)
-    return all
-  }
-
   #encoded(kind: ResourceKind, name: string, resource: object): EncodedResource {
     const known = this.#known.get(resource)
     if (known) return known
@@ -158,7 +142,7 @@ export class ResourceEncoder {
     const version = message
       ? hashOf(message)
       : hash('sha256', `${kind} ${JSON.stringify(resource)}`) + (versionSuffixes.get(resource) ?? '')
-    const encoded = this.#cache.touchOrCreate(version, () => this.#encodeNew(kind, name, version, resource, message))
+    const encoded = this.#byVersion.get(version, () => this.#encodeNew(kind, name, version, resource, message))
     this.#known.set(resource, encoded)
     return encoded
   }
@@ -169,7 +153,9 @@ export class ResourceEncoder {
     name: string,
     version: string,
     resource: object,
-    message: readonly Uint8Array[] = [this.messages.bytes(RESOURCE_KINDS[kind].message, resource)],
+    message: readonly Uint8Array[] = kind === 'listeners'
+      ? this.#listenerParts(resource)
+      : [this.messages.bytes(RESOURCE_KINDS[kind].message, resource)],
   ): EncodedResource {
     return {
       name,
@@ -178,7 +164,24 @@ export class ResourceEncoder {
       bytes: encodeDeltaResource(kind, name, version, message),
     }
   }
+
+  /** Encodes only the filter chains that no earlier listener had. Protobuf merges concatenated messages. */
+  #listenerParts(listener: Listener): readonly Uint8Array[] {
+    const write = (fields: Listener) => this.messages.bytes(RESOURCE_KINDS.listeners.message, fields)
+    const writeChain = (chain: FilterChain) => {
+      const bytes = this.#chains.get(chain) ?? write({ filter_chains: [chain] })
+      this.#chains.set(chain, bytes)
+      return bytes
+    }
+    if (listener.traffic_direction !== 'OUTBOUND') return [write(listener)]
+    return Object.entries(listener).flatMap(([field, value]) =>
+      field === 'filter_chains' ? (listener.filter_chains ?? []).map(writeChain) : write({ [field]: value }),
+    )
+  }
 }
+
+const nameOf = (kind: ResourceKind, resource: object): string =>
+  String((resource as Readonly<Record<string, unknown>>)[RESOURCE_KINDS[kind].key] ?? '')
 
 function hashOf(parts: readonly Uint8Array[]): string {
   const all = createHash('sha256')

@@ -26,25 +26,24 @@ import type { ProxyConfigSnapshot, ProxyConfigWatcher, RegisteredProxyRef, Trust
 import type { ServiceInstance } from '#state'
 import type { StreamAdmission } from '../capacity/admission.ts'
 import type { ConnectedProxies, StreamRegistration } from '../connected-proxies.ts'
-import { type RenderedEndpoints, tryEndpointsOnlyUpdate } from '../endpoints-fast-path.ts'
 import { TOKEN_METADATA_KEY } from '../login-metadata.ts'
-import { renderResources } from '../pipeline.ts'
 import type { EnvoyBuild } from '../resources/render-context.ts'
 import type { TelemetryDefaults } from '../resources/telemetry.ts'
-import { supportsLanes, usesLanes } from '../revocation/lanes/lanes.ts'
+import { supportsLanes } from '../revocation/lanes/lanes.ts'
 import { LaneLedger } from '../revocation/lanes/ledger.ts'
 import { ConnectionRevoker } from '../revocation/revocation.ts'
 import { CONNECTION_REVOCATION_LISTENER } from '../revocation/tcp-close.ts'
+import { ProxyRenderer } from '../sharing/proxy-renderer.ts'
 import { isSwitching, versionSuffixOf } from '../stability/chain-history.ts'
 import { DeltaStream } from './delta-stream.ts'
 import type { ResourceEncoder } from './encoder.ts'
 import { buildResourceFallbackPolicy } from './fallback-policy.ts'
-import { withLaneVersions } from './lane-versions.ts'
 import { StreamMemoryTracker, XdsMemoryBudgets } from './memory-budget.ts'
 import { ReferenceTables } from './reference-tables.ts'
+import { LayeredTable } from './resource-table.ts'
 import { ResponsePacer } from './response-pacer.ts'
 import { SendBudget } from './send-budget.ts'
-import type { DeltaResponse, EncodedResources, Nack, ResourceFallbackPolicy } from './types.ts'
+import type { DeltaResponse, EncodedResources, Nack } from './types.ts'
 import {
   type DecodedDeltaRequest,
   decodeDeltaRequest,
@@ -212,12 +211,6 @@ function statusOf(error: unknown) {
   return error instanceof HanseError && error.status === 403 ? GRPC_STATUS.permissionDenied : GRPC_STATUS.internal
 }
 
-/** The encoded resources for one Envoy, and the resources that failed to render. */
-interface RenderedConfig {
-  readonly desired: EncodedResources
-  readonly problems: readonly Nack[]
-}
-
 /** One open stream. Requests and config updates arrive concurrently; next() returns the responses in order. */
 class DeltaSession {
   readonly #dependencies: DeltaXdsDependencies
@@ -228,7 +221,11 @@ class DeltaSession {
   readonly #stream = new DeltaStream()
   /** Resources that failed to render or encode. */
   #problems: readonly Nack[] = []
-  #endpoints: RenderedEndpoints | undefined
+  #renderer: ProxyRenderer | undefined
+  /** Renders the substitutes, while Envoy rejects a resource. */
+  #fallbackRenderer: ProxyRenderer | undefined
+  /** The config that was rendered last. */
+  #config: ProxyConfig | undefined
   #desired: EncodedResources | undefined
   readonly #revocation = new ConnectionRevoker()
   #trust: TrustLedgerSession | undefined
@@ -239,7 +236,6 @@ class DeltaSession {
   #resendMs = RESEND_MS.first
   /** Renders the current proxy config again, for example with fallbacks for NACKed resources. */
   #rerender: (() => void) | undefined
-  #hasSubstitutes = false
   #changed = Promise.withResolvers<void>()
   /** Whether next() must wait for a change before it can send anything. */
   #waits = false
@@ -251,7 +247,9 @@ class DeltaSession {
     this.#dependencies = dependencies
     this.#memory = memory
     this.#name = nameOf(node)
-    this.#envoy = node
+    // Proxies share resources only if their builds are equal, so the build must not identify the proxy.
+    const { id: _, nodeName: __, ...build } = node
+    this.#envoy = build
     this.#stream.holdsListeners = supportsLanes(node)
     const proxy = { id: node.id, node: this.#name.node ?? '', version: node.version }
     this.#presence = dependencies.proxies.add(proxy, () => [...this.#problems, ...this.#stream.nacks])
@@ -289,12 +287,11 @@ class DeltaSession {
         this.#resendMs = RESEND_MS.first
       }
     }
-    if (versions && this.#hasNewChainHistory(versions)) {
-      // Disables the endpoints-only fast path.
-      this.#endpoints = undefined
-      this.#rerender?.()
-    }
-    if (!this.#hasSubstitutes && this.#stream.hasNacks) this.#rerender?.()
+    const revealed = versions ? this.#withNewChainHistory(versions) : []
+    for (const name of revealed)
+      for (const each of [this.#renderer, this.#fallbackRenderer]) each?.invalidateHistory(name)
+    if (revealed.length > 0) this.#rerender?.()
+    if (!this.#fallbackRenderer && this.#stream.hasNacks) this.#rerender?.()
     if (kind === 'clusters' && this.#stream.holdsListeners) this.#resumeLanes(request.initialVersions)
     if (kind === 'routes') {
       this.#revocation.resumeFrom(request.initialVersions[CONNECTION_REVOCATION_LISTENER])
@@ -304,15 +301,15 @@ class DeltaSession {
   }
 
   /**
-   * Whether the last request has revealed filter chains that the desired resources do not account for: those of an
-   * earlier stream or an overtaken update, or retained ones whose HTTP clients can now reconnect.
+   * Returns the listeners in which the last request has revealed filter chains that the desired resources do not account
+   * for: those of an earlier stream or an overtaken update, or retained ones whose HTTP clients can now reconnect.
    */
-  #hasNewChainHistory(before: ReadonlyMap<string, string>): boolean {
-    return [...this.#stream.listenerVersions].some(([name, version]) => {
+  #withNewChainHistory(before: ReadonlyMap<string, string>): readonly string[] {
+    return [...this.#stream.listenerVersions].flatMap(([name, version]) => {
       const [now, earlier, desired] = [version, before.get(name), this.#desired?.listeners.get(name)?.version].map(
         versionSuffixOf,
       )
-      return now !== '' && now !== earlier && (now !== desired || isSwitching(version))
+      return now !== '' && now !== earlier && (now !== desired || isSwitching(version)) ? name : []
     })
   }
 
@@ -320,7 +317,7 @@ class DeltaSession {
   #resumeLanes(versions: DecodedDeltaRequest['initialVersions']): void {
     this.#stream.holdsListeners = false
     this.#revocation.lanes = new LaneLedger(versions)
-    this.#endpoints = undefined
+    this.#renderer?.invalidateOwn()
     this.#rerender?.()
   }
 
@@ -332,21 +329,16 @@ class DeltaSession {
   }
 
   #update(proxyConfig: ProxyConfig, encoder: ResourceEncoder): void {
-    const context = { envoy: this.#envoy, defaults: this.#dependencies.defaults, messages: encoder.messages }
     const fallbackPolicy = buildResourceFallbackPolicy(proxyConfig)
-    const { desired, problems } =
-      this.#withNewEndpoints(proxyConfig, encoder) ?? this.#renderAll(proxyConfig, encoder, fallbackPolicy)
-    const onProblem = () => undefined
-    const plain = () =>
-      renderResources(proxyConfig, {
-        ...context,
-        onProblem,
-        listenerVersions: this.#stream.listenerVersions,
-        lanes: this.#revocation.lanes,
-        isFallback: true,
-      })
-    const substitutes = this.#stream.hasNacks ? encoder.encode(plain(), undefined, onProblem) : undefined
-    this.#hasSubstitutes = substitutes !== undefined
+    this.#renderer ??= this.#newRenderer(encoder, false)
+    const { resources: desired, problems } = this.#renderer.render(proxyConfig, fallbackPolicy)
+    this.#fallbackRenderer = this.#stream.hasNacks
+      ? (this.#fallbackRenderer ?? this.#newRenderer(encoder, true))
+      : undefined
+    // The substitutes contain the lanes, which the render above may have changed.
+    this.#fallbackRenderer?.invalidateOwn()
+    const substitutes = this.#fallbackRenderer?.render(proxyConfig, fallbackPolicy).resources
+    this.#config = proxyConfig
     this.#memory.onGranted(Object.values(desired).reduce((sum, { size }) => sum + size, 0))
     this.#desired = desired
     this.#catchUp()
@@ -356,44 +348,12 @@ class DeltaSession {
     for (const problem of problems) if (!known.has(JSON.stringify(problem))) this.#warn(problem)
   }
 
-  #renderAll(
-    proxyConfig: ProxyConfig,
-    encoder: ResourceEncoder,
-    fallbackPolicy: ResourceFallbackPolicy,
-  ): RenderedConfig {
-    const problems: Nack[] = []
-    const onProblem = (problem: Nack) => void problems.push(problem)
-    const lanes = usesLanes(proxyConfig, this.#envoy) ? (this.#revocation.lanes ?? new LaneLedger()) : undefined
-    this.#revocation.lanes = lanes
-    const resources = renderResources(proxyConfig, {
-      lanes,
-      envoy: this.#envoy,
-      defaults: this.#dependencies.defaults,
-      messages: encoder.messages,
-      onProblem,
-      listenerVersions: this.#stream.listenerVersions,
-      telemetryDefaults: this.#dependencies.telemetry,
-      stream: { revoker: this.#revocation, previous: this.#endpoints?.proxyConfig },
-    })
-    this.#endpoints = { proxyConfig, endpoints: resources.endpoints }
-    return {
-      desired: withLaneVersions(encoder.encode(resources, this.#desired, onProblem, fallbackPolicy), lanes),
-      problems,
-    }
-  }
-
-  /** Fast path for an update that changes only endpoints. @returns undefined if anything else has changed */
-  #withNewEndpoints(proxyConfig: ProxyConfig, encoder: ResourceEncoder): RenderedConfig | undefined {
-    const endpoints =
-      this.#endpoints && tryEndpointsOnlyUpdate(proxyConfig, this.#endpoints, this.#dependencies.defaults)
-    if (!endpoints || !this.#desired) return undefined
-    let isEncoded = true
-    const encoded = encoder.encodeKind('endpoints', endpoints, undefined, () => {
-      isEncoded = false
-    })
-    if (!isEncoded) return undefined
-    this.#endpoints = { proxyConfig, endpoints }
-    return { desired: { ...this.#desired, endpoints: encoded }, problems: this.#problems }
+  #newRenderer(encoder: ResourceEncoder, isFallback: boolean): ProxyRenderer {
+    const { defaults, telemetry: telemetryDefaults, metrics } = this.#dependencies
+    return new ProxyRenderer(
+      { envoy: this.#envoy, defaults, telemetryDefaults, isFallback },
+      { encoder, metrics, revoker: this.#revocation, stream: this.#stream },
+    )
   }
 
   /**
@@ -402,7 +362,7 @@ class DeltaSession {
    */
   #catchUp(): boolean {
     const version = this.#desired?.routes.get(CONNECTION_REVOCATION_LISTENER)?.version
-    return this.#endpoints !== undefined && this.#revocation.catchUp(this.#endpoints.proxyConfig, version)
+    return this.#config !== undefined && this.#revocation.catchUp(this.#config, version)
   }
 
   #withRevocationRoutes(
@@ -413,7 +373,7 @@ class DeltaSession {
     const table = desired.routes.has(CONNECTION_REVOCATION_LISTENER) && this.#revocation.activeRoutes(proxyConfig)
     if (!table) return desired
     const encoded = encoder.encodeKind('routes', [table], undefined, () => undefined)
-    return { ...desired, routes: new Map([...desired.routes, ...encoded]) }
+    return { ...desired, routes: new LayeredTable(desired.routes, encoded) }
   }
 
   /** Advances the schedule that closes newly denied connections. Returns whether the desired resources have changed. */
@@ -427,8 +387,7 @@ class DeltaSession {
     this.#revocationTimer?.cancel()
     this.#revocationTimer = nextMs === undefined ? undefined : clock.after(nextMs - nowMs, () => this.wake())
     if (changed === 'nothing') return false
-    // Disables the endpoints-only fast path for the next update.
-    if (changed === 'all') this.#endpoints = undefined
+    if (changed === 'all') this.#renderer?.invalidateOwn()
     this.#rerender?.()
     return true
   }
@@ -517,13 +476,13 @@ class DeltaSession {
     for (const fault of this.#stream.takeFaults()) this.#warn(fault)
     this.#scheduleResend()
     this.#recordTrust()
-    if (this.#endpoints && this.#stream.isSettled) this.#presence.acknowledge(this.#endpoints.proxyConfig)
+    if (this.#config && this.#stream.isSettled) this.#presence.acknowledge(this.#config)
     this.#waits = responses.length > 0 || !this.#stepRevocation()
     return responses
   }
 
   #recordTrust(): void {
-    const config = this.#endpoints?.proxyConfig
+    const config = this.#config
     if (!config || config.Kind === 'mesh-gateway') return
     this.#trust ??= this.#dependencies.proxyConfigs.trust.open(config.ProxyID, config.Node)
     if (this.#stream.hasAckedTrust) this.#trust.applied(config, true)

@@ -133,5 +133,5 @@ function withLogs(listener: Listener): Listener {
   }
 }
 
-export const withDenialLogs = (config: ProxyConfig, resources: ProxyResources): ProxyResources =>
+export const withDenialLogs = (config: Pick<ProxyConfig, 'Kind'>, resources: ProxyResources): ProxyResources =>
   enforcesIntentions(config) ? { ...resources, listeners: resources.listeners.map(withLogs) } : resources

@@ -38,7 +38,7 @@ import { createPropertyOverrideExtension } from './property-override.ts'
 import { createLocalRateLimitExtension } from './rate-limit.ts'
 import { createWasmExtension, supportsWasm } from './wasm.ts'
 
-/** Applies the extensions of a gateway, or of the service whose port group is being rendered. */
+/** Applies the extensions of a gateway, or the inbound ones of the service whose port group is being rendered. */
 export function withExtensions(
   config: ProxyConfig,
   { publicListener, ...resources }: OverriddenResources,
@@ -47,9 +47,28 @@ export function withExtensions(
   if ('Extensions' in config) return applyExtensions(gatewayExtensionContext(config), resources, context)
   const { group } = context
   if (config.Kind !== 'connect-proxy' || !group) return resources
-  if (!group.isPrimary && (group.ports.length === 0 || group.service.Extensions.length === 0)) return resources
-  return applyExtensions(sidecarExtensionContext(config, group, publicListener), resources, context)
+  if (group.service.Extensions.length === 0 || (!group.isPrimary && group.ports.length === 0)) return resources
+  // The outbound resources belong to the primary group.
+  const usedExtensions = new Set(group.isPrimary ? context.usedExtensions : [])
+  return applyExtensions(sidecarExtensionContext(config, group, publicListener), resources, {
+    ...context,
+    usedExtensions,
+  })
 }
+
+const NO_NAMES: ReadonlySet<string> = new Set()
+
+/** Applies a sidecar's outbound extensions, and those of its upstreams, to one of its outbound parts. */
+export const withOutboundExtensions = (
+  proxy: Omit<ExtensionContext, 'listeners' | 'inbound' | 'lambda'>,
+  resources: ProxyResources,
+  context: RenderContext,
+): ProxyResources =>
+  applyExtensions(
+    { part: 'none', ...proxy, listeners: NO_NAMES, inbound: NO_NAMES, lambda: 'apply' },
+    resources,
+    context,
+  )
 
 function sidecarExtensionContext(
   proxyConfig: SidecarConfig,
@@ -64,8 +83,9 @@ function sidecarExtensionContext(
     extensions: service.Extensions.filter((each) =>
       isPrimary ? hasInbound || affects(each, 'outbound') : affects(each, 'inbound'),
     ),
+    part: 'inbound',
     upstreams: allUpstreams(proxyConfig),
-    clusters: proxyConfig.Clusters,
+    clusters: [],
     listeners: new Set([publicListener]),
     inbound: new Set([
       ...extendedClusters(group),
@@ -73,7 +93,7 @@ function sidecarExtensionContext(
       ...configuredPodListeners(proxyConfig).map(podListenerClusterName),
     ]),
     protocol: group.protocol,
-    lambda: isPrimary ? 'apply' : 'skip',
+    lambda: 'skip',
     clusterSuffix: service.Public.Shared ? `_${service.Service}` : '',
     filtersL7Connections: service.Public.Shared || !isPrimary,
   }
@@ -103,7 +123,6 @@ const gatewayExtensionContext = ({ Extensions, Upstreams, Clusters, Listeners }:
 })
 
 function applyExtensions(proxy: ExtensionContext, resources: ProxyResources, context: RenderContext): ProxyResources {
-  const classifier = new ResourceClassifier(proxy)
   // The Lambda extension is configured on the upstream service but applied by the downstream proxy. The extension is
   // applied once per service, even if several upstreams point to that service.
   const called = new Map(proxy.upstreams.map((upstream) => [upstream.Name, upstream]))
@@ -126,6 +145,8 @@ function applyExtensions(proxy: ExtensionContext, resources: ProxyResources, con
     ...own.map((configured) => ({ configured, upstream: '' })),
     ...(proxy.lambda === 'apply' ? ofUpstreams : []),
   ]
+  if (all.length === 0) return resources
+  const classifier = new ResourceClassifier(proxy)
   return all.reduce(
     (current, { configured, upstream }) =>
       applyExtension(configured, current, { proxy, classifier, context, upstream }),
@@ -143,12 +164,13 @@ interface Scope {
 }
 
 function applyExtension(configured: ProxyExtension, resources: ProxyResources, scope: Scope): ProxyResources {
-  const { classifier, context, upstream } = scope
+  const { proxy, classifier, context, upstream } = scope
+  const direction = extensionListenerDirection(configured, upstream)
   const fail = (kind: BaseResourceKind, names: readonly string[], reason: string) =>
     context.onProblem({ kind, names, reason: `extension "${configured.Name}": ${reason}` })
-  const isTargeted = (listener: Listener) =>
-    classifier.of('listeners', listener)?.direction === extensionListenerDirection(configured, upstream)
+  const isTargeted = (listener: Listener) => classifier.of('listeners', listener)?.direction === direction
   const withoutEffect = (reason: string): ProxyResources => {
+    if (proxy.part && proxy.part !== direction) return resources
     const closed = configured.Required ? resources.listeners.filter(isTargeted) : []
     fail('listeners', closed.map(nameOf), reason)
     return { ...resources, listeners: resources.listeners.filter((each) => !closed.includes(each)) }
@@ -192,7 +214,12 @@ function applyExtension(configured: ProxyExtension, resources: ProxyResources, s
     listeners: changed('listeners'),
     routes: changed('routes'),
   }
-  if (!isUsed) return configured.Required ? withoutEffect('it matches no resource of this proxy') : resources
+  const key = JSON.stringify([configured, upstream])
+  if (!isUsed) {
+    const isMissed = configured.Required && !context.usedExtensions?.has(key)
+    return isMissed ? withoutEffect('it matches no resource of this proxy') : resources
+  }
+  if (configured.Required) context.usedExtensions?.add(key)
   const known = new Set(next.clusters.map(({ name }) => name))
   const added = (extension.clusters ?? []).filter(({ name }) => !known.has(name))
   return { ...next, clusters: [...next.clusters, ...added] }

@@ -26,6 +26,11 @@ export interface ExtensionContext {
   readonly listeners: ReadonlySet<string>
   /** The names of the proxy's inbound resources other than listeners. */
   readonly inbound: ReadonlySet<string>
+  /**
+   * The listeners of a sidecar that are among the resources; unset for a gateway, which has all. Only the part with an
+   * extension's target listeners fails closed for it and reports its failure.
+   */
+  readonly part?: ListenerDirection | 'none'
   /** The inbound protocol. */
   readonly protocol: string
   /** How to treat an upstream's AWS Lambda extension. Gateways report it as unsupported. */

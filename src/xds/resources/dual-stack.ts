@@ -14,7 +14,7 @@ import { buildEnvoyAddress } from './values.ts'
  * Also binds the listener in the other IP family: to the loopback address for a loopback listener, otherwise to the
  * wildcard address.
  */
-export function withDualStack({ Config }: SidecarConfig, listener: Listener): Listener {
+export function withDualStack({ Config }: Pick<SidecarConfig, 'Config'>, listener: Listener): Listener {
   const { address = '', port_value: Port = 0 } = listener.address?.socket_address ?? {}
   if (String(Config['dual_stack']) !== 'true' || address === '') return listener
   const [loopback, all] = isIPv6(address) ? ['127.0.0.1', '0.0.0.0'] : ['::1', '::']

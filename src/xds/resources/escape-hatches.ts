@@ -14,16 +14,25 @@ import {
   type ProxyConfig,
   type PublicListener,
   primaryService,
+  type ResolvedCluster,
+  type ResolvedUpstream,
   type SidecarConfig,
 } from '#mesh'
-import { type EnvoyMessageName, packAny } from '../messages.ts'
+import { packAny } from '../messages.ts'
 import { anyServiceSanMatchers, callerSanMatchers } from './authorization/caller-sans.ts'
 import { networkRbacFilter } from './authorization/intentions.ts'
 import { filterChainsDenyingNamedPorts } from './inbound/inbound.ts'
 import { RESERVED_FILTER_NAMES, withIntentionsAndHttpSettings } from './inbound/inbound-http.ts'
 import { selectsInboundPortBySni } from './inbound/inbound-selection.ts'
 import { LOCAL_APP_CLUSTER } from './inbound/local-cluster.ts'
-import type { Cluster, Filter, Listener, LoadAssignment, ProxyResources } from './kinds.ts'
+import {
+  type Cluster,
+  type Filter,
+  type Listener,
+  type LoadAssignment,
+  type ProxyResources,
+  RESOURCE_KINDS,
+} from './kinds.ts'
 import {
   type HttpConnectionManagerConfig,
   isHttpChain,
@@ -34,62 +43,100 @@ import type { RenderContext } from './render-context.ts'
 import { alpnProtocols, downstreamMtlsSocket } from './tls/tls.ts'
 import { TLS_INSPECTOR } from './values.ts'
 
-const LISTENER = 'envoy.config.listener.v3.Listener'
-const CLUSTER = 'envoy.config.cluster.v3.Cluster'
-
 /** A proxy's resources, and the name of the public listener if an override has replaced it. */
 export type OverriddenResources = ProxyResources & { readonly publicListener?: string | undefined }
 
-/** Replaces generated resources with the overrides in a sidecar's configuration. */
+/** The listeners or clusters of a proxy, in which overrides replace single resources. */
+class Overridable<T extends Listener | Cluster> {
+  readonly #kind: 'listeners' | 'clusters'
+  readonly #all: Map<string, T>
+  readonly #context: RenderContext
+
+  constructor(kind: 'listeners' | 'clusters', generated: readonly T[], context: RenderContext) {
+    this.#kind = kind
+    this.#all = new Map(generated.map((each) => [each.name ?? '', each]))
+    this.#context = context
+  }
+
+  get all(): readonly T[] {
+    return [...this.#all.values()]
+  }
+
+  /** Replaces the named resource with its override, after passing the override through `change`. */
+  replace(name: string, text: unknown, change = (own: T, _replaced: T | undefined) => own): T | undefined {
+    if (!isOverride(text)) return undefined
+    const replaced = this.#all.get(name)
+    this.#all.delete(name)
+    try {
+      const own = change(this.#context.messages.read(RESOURCE_KINDS[this.#kind].message, text) as T, replaced)
+      this.#all.set(own.name ?? name, own)
+      return own
+    } catch (error) {
+      this.#context.onProblem({ kind: this.#kind, names: [name], reason: errorMessageOf(error) })
+      return undefined
+    }
+  }
+}
+
+const isOverride = (text: unknown): text is string => typeof text === 'string' && text !== ''
+
+/** Replaces a sidecar's public listener and its application's cluster with their overrides. */
 export function withEscapeHatches(
   proxyConfig: ProxyConfig,
   resources: ProxyResources,
   context: RenderContext,
 ): OverriddenResources {
   if (proxyConfig.Kind !== 'connect-proxy' || !context.group?.isPrimary) return resources
-  const listeners = new Map(resources.listeners.map((each) => [each.name ?? '', each]))
-  const clusters = new Map(resources.clusters.map((each) => [each.name ?? '', each]))
-  const endpoints = new Map(resources.endpoints.map((each) => [each.cluster_name ?? '', each]))
-
-  /** Replaces the named resource with its override, after passing the override through `change`. */
-  const replace = <N extends EnvoyMessageName, T extends object>(
-    [kind, type, all]: readonly ['listeners' | 'clusters', N, Map<string, T>],
-    name: string,
-    text: unknown,
-    change: (own: T, replaced: T | undefined) => T,
-  ): T | undefined => {
-    if (typeof text !== 'string' || text === '') return undefined
-    const replaced = all.get(name)
-    all.delete(name)
-    try {
-      const own = change(context.messages.read(type, text) as T, replaced)
-      all.set('name' in own ? String(own.name) : name, own)
-      return own
-    } catch (error) {
-      context.onProblem({ kind, names: [name], reason: errorMessageOf(error) })
-      return undefined
-    }
-  }
-
-  const { Config, Upstreams, Clusters } = proxyConfig
-  const { Public } = primaryService(proxyConfig)
-  const ofListeners = ['listeners', LISTENER, listeners] as const
-  const ofClusters = ['clusters', CLUSTER, clusters] as const
-  const ownPublic = replace(ofListeners, Public.Name, Config['envoy_public_listener_json'], (own) =>
-    withIntentions(own, proxyConfig),
+  const listeners = new Overridable('listeners', resources.listeners, context)
+  const clusters = new Overridable('clusters', resources.clusters, context)
+  const { Config } = proxyConfig
+  const ownPublic = listeners.replace(
+    primaryService(proxyConfig).Public.Name,
+    Config['envoy_public_listener_json'],
+    (own) => withIntentions(own, proxyConfig),
   )
-  replace(ofClusters, LOCAL_APP_CLUSTER, Config['envoy_local_cluster_json'], (own) => own)
-  for (const { Listener: place, ClusterOfNode, Config: upstreamConfig, ID } of Upstreams) {
-    replace(ofListeners, place.Name, upstreamConfig['envoy_listener_json'], (own) => own)
-    const text = upstreamConfig['envoy_cluster_json']
-    if (typeof text !== 'string' || text === '') continue
-    const [name = '', ...others] = new Set(Object.values(ClusterOfNode))
-    if (others.length > 0 || Clusters.some(({ Name, Targets }) => Name === name && Targets.length > 1)) {
+  clusters.replace(LOCAL_APP_CLUSTER, Config['envoy_local_cluster_json'])
+  return { ...resources, publicListener: ownPublic?.name, listeners: listeners.all, clusters: clusters.all }
+}
+
+/** Replaces the listeners of explicit upstreams with their overrides. */
+export function withCustomUpstreamListeners(
+  { Upstreams }: Pick<SidecarConfig, 'Upstreams'>,
+  resources: ProxyResources,
+  context: RenderContext,
+): ProxyResources {
+  const listeners = new Overridable('listeners', resources.listeners, context)
+  for (const { Listener, Config } of Upstreams) listeners.replace(Listener.Name, Config['envoy_listener_json'])
+  return { ...resources, listeners: listeners.all }
+}
+
+/** Returns the explicit upstreams with an override for a cluster. An empty name stands for an upstream without clusters. */
+export const upstreamsOverriding = (
+  explicit: readonly ResolvedUpstream[],
+  cluster: string,
+): readonly ResolvedUpstream[] =>
+  explicit.filter(
+    ({ Config, ClusterOfNode }) =>
+      isOverride(Config['envoy_cluster_json']) && (Object.values(ClusterOfNode)[0] ?? '') === cluster,
+  )
+
+/** Replaces one cluster with its overrides. Without a cluster, it adds the overrides of upstreams that have none. */
+export function withCustomUpstreamClusters(
+  explicit: readonly ResolvedUpstream[],
+  cluster: ResolvedCluster | undefined,
+  resources: ProxyResources,
+  context: RenderContext,
+): ProxyResources {
+  const { Name: name = '', Targets = [] } = cluster ?? {}
+  const clusters = new Overridable('clusters', resources.clusters, context)
+  const endpoints = new Map(resources.endpoints.map((each) => [each.cluster_name ?? '', each]))
+  for (const { ClusterOfNode, Config, ID } of upstreamsOverriding(explicit, name)) {
+    if (new Set(Object.values(ClusterOfNode)).size > 1 || Targets.length > 1) {
       const reason = `envoy_cluster_json has no effect: upstream "${ID}" routes to several clusters`
       context.onProblem({ kind: 'clusters', names: [name], reason })
       continue
     }
-    const own = replace(ofClusters, name, text, withMeshTls)
+    const own = clusters.replace(name, Config['envoy_cluster_json'], withMeshTls)
     const known = endpoints.get(name)
     endpoints.delete(name)
     if (own?.type === 'EDS' && known) {
@@ -97,13 +144,7 @@ export function withEscapeHatches(
       endpoints.set(cluster_name, { ...known, cluster_name } satisfies LoadAssignment)
     }
   }
-  return {
-    ...resources,
-    publicListener: ownPublic?.name,
-    listeners: [...listeners.values()],
-    clusters: [...clusters.values()],
-    endpoints: [...endpoints.values()],
-  }
+  return { ...resources, clusters: clusters.all, endpoints: [...endpoints.values()] }
 }
 
 /** Adds the mesh's mTLS to a custom upstream cluster, unless that cluster sets its own transport socket. */

@@ -9,43 +9,51 @@ import type { AnyMessage } from '../messages.ts'
 import { withServerSettings } from './hop-clusters.ts'
 import { type ClientSettings, HOP_TAG, HOPS, type Hop, type Tagged, TLS_HANDSHAKE_TIMEOUT_MS } from './hops.ts'
 import { isExposedPathListener } from './inbound/pod-listeners.ts'
-import type { Filter, FilterChain, Listener, ProxyResources } from './kinds.ts'
+import type { Filter, FilterChain, Listener, ProxyResources, RouteConfiguration } from './kinds.ts'
 import { connectionManagerOf, type HttpConnectionManagerConfig, mapFilterChains } from './listener-settings.ts'
 import type { RenderContext } from './render-context.ts'
 import { withRefusalRetries, withRouteSettings } from './routes/hop-routes.ts'
 import { listenerSocketOptions } from './socket-options.ts'
+import { memoized } from './stage-memo.ts'
 import { msToProtoDuration } from './values.ts'
 
-const hopOf = (filter?: { readonly typed_config?: Tagged<AnyMessage> }) => filter?.typed_config?.[HOP_TAG]?.hop
+/** Returns the hop with which a terminal filter is tagged. */
+export const hopOf = (filter?: { readonly typed_config?: Tagged<AnyMessage> }) => filter?.typed_config?.[HOP_TAG]?.hop
 
 /** Applies the settings of every tagged resource and removes its tag, so that a second run affects only new resources. */
 export function withHopSettings(
-  config: ProxyConfig,
+  config: Pick<ProxyConfig, 'Config'>,
   resources: ProxyResources,
   context: RenderContext,
 ): ProxyResources {
   const { envoy, defaults } = context
   const hopOfRoutes = new Map<string | undefined, Hop>()
-  const change = (chain: FilterChain): FilterChain => {
+  const withSettings = memoized(context, 'hop', (chain: FilterChain): FilterChain => {
     const { filters = [], transport_socket } = chain
-    const terminal = filters.at(-1)
-    const hop = hopOf(terminal)
-    if (!terminal || !hop) return chain
-    const rds = connectionManagerOf(terminal)?.rds
-    if (rds) hopOfRoutes.set(rds.route_config_name, hop)
+    const terminal = filters.at(-1)!
     if (!envoy.stableListeners) return { ...chain, filters: filters.with(-1, untagged(terminal)) }
     return {
       ...(transport_socket && { transport_socket_connect_timeout: msToProtoDuration(TLS_HANDSHAKE_TIMEOUT_MS) }),
       ...chain,
       filters: filters.with(-1, withClientSettings(terminal, defaults)),
     }
+  })
+  const change = (chain: FilterChain): FilterChain => {
+    const terminal = chain.filters?.at(-1)
+    const hop = hopOf(terminal)
+    if (!terminal || !hop) return chain
+    const rds = connectionManagerOf(terminal)?.rds
+    if (rds) hopOfRoutes.set(rds.route_config_name, hop)
+    return withSettings(chain)
   }
   const listeners = resources.listeners.map((listener) => mapFilterChains(listener, change))
   const routes = resources.routes.map((table) => {
     const hop = hopOfRoutes.get(table.name)
     if (!hop) return table
-    const own = envoy.stableListeners ? withRouteSettings(table, HOPS[hop], defaults) : table
-    return HOPS[hop].retriesRefusals ? withRefusalRetries(own) : own
+    return memoized(context, `routes of ${hop}`, (each: RouteConfiguration) => {
+      const own = envoy.stableListeners ? withRouteSettings(each, HOPS[hop], defaults) : each
+      return HOPS[hop].retriesRefusals ? withRefusalRetries(own) : own
+    })(table)
   })
   const clusters = resources.clusters.map((cluster) => withServerSettings(cluster, envoy, config.Config))
   return { ...resources, clusters, listeners, routes }
@@ -94,7 +102,7 @@ const managerFields = (client: ClientSettings, own: HttpConnectionManagerConfig)
 
 /** Adds dead peer detection to the listeners that accept connections from the network. */
 export function withListenerSockets(
-  config: ProxyConfig,
+  config: Pick<ProxyConfig, 'Kind'>,
   resources: ProxyResources,
   { envoy }: RenderContext,
 ): ProxyResources {
@@ -107,7 +115,7 @@ export function withListenerSockets(
 }
 
 /** Ignores the filter chains, which come and go: a change of socket options would drain the whole listener. */
-function hopOfSocket({ Kind }: ProxyConfig, listener: Listener): Hop {
+function hopOfSocket({ Kind }: Pick<ProxyConfig, 'Kind'>, listener: Listener): Hop {
   if (!listener.address?.socket_address) return 'internal'
   if (Kind === 'mesh-gateway') return 'gatewayToLocal'
   if (Kind === 'terminating-gateway') return 'externalService'

@@ -31,6 +31,16 @@ export const distinctByName = <T extends { readonly name?: string }>(resources: 
   ...new Map(resources.map((each) => [each.name, each])).values(),
 ]
 
+/** Concatenates resources. If a name repeats, the last resource wins. */
+export const joinResources = (parts: readonly ProxyResources[]): ProxyResources => ({
+  secrets: distinctByName(parts.flatMap(({ secrets }) => secrets)),
+  clusters: distinctByName(parts.flatMap(({ clusters }) => clusters)),
+  endpoints: parts.flatMap(({ endpoints }) => endpoints),
+  listeners: distinctByName(parts.flatMap(({ listeners }) => listeners)),
+  extensionConfigs: parts.flatMap(({ extensionConfigs = [] }) => extensionConfigs),
+  routes: distinctByName(parts.flatMap(({ routes }) => routes)),
+})
+
 export type Secret = ProxyResources['secrets'][number]
 export type Cluster = ProxyResources['clusters'][number]
 export type LoadAssignment = ProxyResources['endpoints'][number]

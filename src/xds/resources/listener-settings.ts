@@ -7,6 +7,7 @@ import { type AnyMessage, type Message, typeUrlOf } from '../messages.ts'
 import { listenerAccessLogs, networkFilterAccessLogs } from './access-logs.ts'
 import { isExposedPathListener } from './inbound/pod-listeners.ts'
 import type { Cluster, Filter, FilterChain, HttpFilter, Listener, ProxyResources } from './kinds.ts'
+import { memoized, type StageMemo } from './stage-memo.ts'
 
 /** Envoy's HTTP connection manager. */
 export type HttpConnectionManagerConfig =
@@ -75,16 +76,19 @@ export const withAccessLog = <T extends object>(config: T, log: Message<'envoy.c
   access_log: [...('access_log' in config && Array.isArray(config.access_log) ? config.access_log : []), log],
 })
 
+type SettingsContext = { readonly telemetry: ProxyTelemetry; readonly memo?: StageMemo }
+
 export function withListenerSettings(
-  { Config }: ProxyConfig,
+  { Config }: Pick<ProxyConfig, 'Config'>,
   resources: ProxyResources,
-  { telemetry }: { readonly telemetry: ProxyTelemetry },
+  context: SettingsContext,
 ): ProxyResources {
   const maxHeadersKb = Math.min(Math.trunc(Number(Config['max_request_headers_kb'])) || 0, MAX_HEADERS_KB)
-  return { ...resources, listeners: resources.listeners.map((each) => withSettings(each, telemetry, maxHeadersKb)) }
+  return { ...resources, listeners: resources.listeners.map((each) => withSettings(each, context, maxHeadersKb)) }
 }
 
-function withSettings(listener: Listener, settings: ProxyTelemetry, maxHeadersKb: number): Listener {
+function withSettings(listener: Listener, context: SettingsContext, maxHeadersKb: number): Listener {
+  const settings = context.telemetry
   const logs = networkFilterAccessLogs(settings.accessLogs)
   const logged = logs.length === 0 ? {} : { access_log: logs }
   const tracing = settings.tracing ?? (isExposedPathListener(listener) ? undefined : settings.meshTracing)
@@ -93,7 +97,9 @@ function withSettings(listener: Listener, settings: ProxyTelemetry, maxHeadersKb
     ...(tracing ? { tracing } : {}),
     ...(maxHeadersKb > 0 ? { max_request_headers_kb: maxHeadersKb } : {}),
   }
+  if (Object.keys(manager).length === 0) return listener
   const adding = (fields: object) => (config: AnyMessage) => ({ ...config, ...fields })
-  const changed = mapFilterChains(listener, (chain) => mapTerminalFilters(chain, adding(manager), adding(logged)))
+  const change = (chain: FilterChain) => mapTerminalFilters(chain, adding(manager), adding(logged))
+  const changed = mapFilterChains(listener, memoized(context, tracing ? 'traced settings' : 'settings', change))
   return { ...changed, ...listenerAccessLogs(settings.accessLogs) }
 }

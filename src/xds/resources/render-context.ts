@@ -6,6 +6,7 @@ import type { Defaults } from '#base'
 import type { Nack } from '../delta/types.ts'
 import type { EnvoyMessageCodec } from '../messages.ts'
 import type { InboundPortGroup } from './inbound/inbound-groups.ts'
+import type { StageMemo } from './stage-memo.ts'
 
 /** The node metadata key with which a bootstrap sets {@link EnvoyBuild.stableListeners}. */
 export const STABLE_LISTENERS_METADATA_KEY = 'hanse_stable_listeners'
@@ -42,6 +43,12 @@ export interface RenderContext {
    * because one of them may have caused the NACK, and none of them decides who may call.
    */
   readonly isFallback?: boolean
+  /** Skips the stages that act on open connections. Never set for the resources of a proxy's current config. */
+  readonly omitsRevocation?: boolean
+  /** Set while outbound listeners are rendered for many proxies. */
+  readonly memo?: StageMemo
+  /** The required extensions that have changed a resource in this or an earlier part of the sidecar. */
+  readonly usedExtensions?: Set<string>
   /** The ports of a sidecar that are being rendered. Unset for a gateway, and after the groups are joined. */
   readonly group?: InboundPortGroup
   /** Called for each user-supplied setting that cannot be applied, with the affected resources. */

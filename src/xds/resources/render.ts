@@ -2,38 +2,37 @@
  * Renders a proxy config as xDS resources. Pure: equal configs produce equal resources.
  */
 
-import type { ProxyConfig, SidecarConfig } from '#mesh'
+import type { ProxyConfig, ResolvedUpstream, SidecarConfig } from '#mesh'
 import { jwksClusters } from './authorization/json-web-tokens.ts'
 import { withDualStack } from './dual-stack.ts'
 import { ingressResources } from './gateways/ingress.ts'
 import { meshGatewayResources } from './gateways/mesh-gateway.ts'
 import { terminatingGatewayResources } from './gateways/terminating-gateway.ts'
+import { hopOf } from './hop-settings.ts'
 import { exposedPathClusters, exposedPathListeners } from './inbound/exposed-paths.ts'
 import { inboundPortClusters, publicListener } from './inbound/inbound.ts'
 import type { InboundPortGroup } from './inbound/inbound-groups.ts'
-import { distinctByName, NO_RESOURCES, type ProxyResources } from './kinds.ts'
-import { upstreamClusters, upstreamEndpoints } from './outbound/clusters.ts'
-import { externalDestinationEndpoints, externalDestinationRoutes } from './outbound/destinations.ts'
-import { allUpstreams, upstreamListener, upstreamRoutes } from './outbound/outbound.ts'
-import { transparentProxyClusters, transparentProxyListeners } from './outbound/transparent.ts'
+import { distinctByName, type FilterChain, NO_RESOURCES, type ProxyResources } from './kinds.ts'
+import { mapFilterChains } from './listener-settings.ts'
+import { externalDestinationRoutes } from './outbound/destinations.ts'
+import { allUpstreams, routeConfigName, upstreamListener, upstreamRoutes } from './outbound/outbound.ts'
+import { transparentProxyListeners } from './outbound/transparent.ts'
 import type { RenderContext } from './render-context.ts'
+import { type OutboundConfig, outboundIdentityOf } from './sidecar-parts.ts'
+import { memoized } from './stage-memo.ts'
 import { meshTlsSecrets } from './tls/tls.ts'
 
-/** Returns the resources of a gateway, or of one port group of a sidecar. */
+/** Returns the resources of a gateway, or the inbound resources of one port group of a sidecar. */
 export function renderBaseResources(proxyConfig: ProxyConfig, context: RenderContext): ProxyResources {
-  if (proxyConfig.Kind === 'connect-proxy') return sidecarResources(proxyConfig, context.group!, context)
+  if (proxyConfig.Kind === 'connect-proxy') return sidecarResources(proxyConfig, context.group!)
   if (proxyConfig.Kind === 'mesh-gateway') return meshGatewayResources(proxyConfig, context.envoy)
   return proxyConfig.Kind === 'terminating-gateway'
     ? terminatingGatewayResources(proxyConfig, context)
     : ingressResources(proxyConfig, context)
 }
 
-function sidecarResources(
-  proxyConfig: SidecarConfig,
-  { ports, isPrimary }: InboundPortGroup,
-  context: RenderContext,
-): ProxyResources {
-  const shared = isPrimary ? sidecarWideResources(proxyConfig, context) : NO_RESOURCES
+function sidecarResources(proxyConfig: SidecarConfig, { ports, isPrimary }: InboundPortGroup): ProxyResources {
+  const shared = isPrimary ? sidecarWideResources(proxyConfig) : NO_RESOURCES
   return {
     ...shared,
     clusters: [...inboundPortClusters(ports), ...shared.clusters],
@@ -41,33 +40,38 @@ function sidecarResources(
   }
 }
 
-function sidecarWideResources(proxyConfig: SidecarConfig, context: RenderContext): ProxyResources {
-  const providers = proxyConfig.Services.flatMap(({ Public }) => Public.JwtProviders)
-  // Explicit upstreams come first, because they carry the user's upstream settings.
-  const Upstreams = allUpstreams(proxyConfig)
-  const called = { ...proxyConfig, Upstreams }
+function sidecarWideResources(proxyConfig: SidecarConfig): ProxyResources {
+  const { Services, Roots } = proxyConfig
+  const providers = Services.flatMap(({ Public }) => Public.JwtProviders)
+  const leafs = Object.fromEntries(Services.map(({ Service, Leaf }) => [Service, Leaf]))
   return {
-    secrets: meshTlsSecrets(
-      Object.fromEntries(proxyConfig.Services.map(({ Service, Leaf }) => [Service, Leaf])),
-      proxyConfig.Roots,
-    ),
+    ...NO_RESOURCES,
+    secrets: meshTlsSecrets({ ...leafs, [outboundIdentityOf(proxyConfig)]: Services[0].Leaf }, Roots),
     clusters: [
       ...exposedPathClusters(proxyConfig),
       ...jwksClusters({ JwtProviders: [...new Map(providers.map((each) => [each.Name, each])).values()] }),
-      ...upstreamClusters(called, context),
-      ...transparentProxyClusters(proxyConfig),
     ],
-    endpoints: [...upstreamEndpoints(proxyConfig, context), ...externalDestinationEndpoints(proxyConfig)],
-    listeners: [
-      ...exposedPathListeners(proxyConfig),
-      ...proxyConfig.Upstreams.map((upstream) => upstreamListener(proxyConfig, upstream)),
-      ...(proxyConfig.Collector ? [upstreamListener(proxyConfig, proxyConfig.Collector)] : []),
-      ...transparentProxyListeners(proxyConfig, context.envoy).map((listener) => withDualStack(proxyConfig, listener)),
-    ],
+    listeners: exposedPathListeners(proxyConfig),
+  }
+}
+
+/** Returns a sidecar's outbound listeners and their routes. */
+export function outboundListenerResources(config: OutboundConfig, context: RenderContext): ProxyResources {
+  const { Upstreams, Collector } = config
+  const listeners = [
+    ...[...Upstreams, ...(Collector ? [Collector] : [])].map((upstream) => upstreamListener(config, upstream)),
+    ...transparentProxyListeners(config, context.envoy).map((listener) => withDualStack(config, listener)),
+  ]
+  const intern = (chain: FilterChain) => context.memo?.intern(chain, [chain, hopOf(chain.filters?.at(-1))]) ?? chain
+  const routesById = memoized(context, 'routes', (upstream: ResolvedUpstream) => upstreamRoutes(upstream.ID, upstream))
+  const routes = allUpstreams(config).flatMap((upstream) => {
+    const name = routeConfigName(config, upstream)
+    return name === upstream.ID ? routesById(upstream) : upstreamRoutes(name, upstream)
+  })
+  return {
+    ...NO_RESOURCES,
+    listeners: listeners.map((listener) => mapFilterChains(listener, intern)),
     // An upstream with both a listener and a virtual IP occurs twice.
-    routes: distinctByName([
-      ...Upstreams.flatMap((upstream) => upstreamRoutes(proxyConfig, upstream)),
-      ...externalDestinationRoutes(proxyConfig),
-    ]),
+    routes: distinctByName([...routes, ...externalDestinationRoutes(config)]),
   }
 }

@@ -16,6 +16,7 @@ import {
   mapFilterChains,
   mapTerminalFilters,
 } from '../resources/listener-settings.ts'
+import type { OutboundSettings } from '../resources/sidecar-parts.ts'
 import { ADS_CONFIG_SOURCE } from '../resources/values.ts'
 import { enforcesIntentions } from './tcp-close.ts'
 
@@ -28,7 +29,7 @@ type Rbac = Message<'envoy.extensions.filters.http.rbac.v3.RBAC'>
  * Moves the inline routes of listeners with RBAC filters to RDS, and adds the RBAC policy to those route tables.
  * Only the route tables deny the callers with a rejected issuer, so that a change of issuers changes no listener.
  */
-export function withRouteRbac(config: ProxyConfig, resources: ProxyResources): ProxyResources {
+export function withRouteRbac(config: ProxyConfig | OutboundSettings, resources: ProxyResources): ProxyResources {
   const policy = enforcesIntentions(config) ? config.IssuerPolicy : null
   const denied = policy && requiresIssuerCheck(policy) ? rejectedIssuerPrincipal(config.TrustDomain, policy) : undefined
   const routes: RouteConfiguration[] = []

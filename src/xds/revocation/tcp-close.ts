@@ -80,7 +80,9 @@ function l4Services(proxyConfig: EnforcingConfig): readonly L4Service[] {
 }
 
 /** Whether the proxy enforces intentions on inbound traffic: a sidecar or a terminating gateway. */
-export const enforcesIntentions = (proxyConfig: ProxyConfig): proxyConfig is EnforcingConfig =>
+export const enforcesIntentions = <C extends Pick<ProxyConfig, 'Kind'>>(
+  proxyConfig: C,
+): proxyConfig is Extract<C, Pick<EnforcingConfig, 'Kind'>> =>
   proxyConfig.Kind === 'connect-proxy' || proxyConfig.Kind === 'terminating-gateway'
 
 /** Returns the L4 services that deny any caller. The others have no connection to close, whatever they allowed before. */

@@ -6,19 +6,36 @@
  * filter chains' metadata, so that Envoy drains and then closes those connections. A built-in mesh gateway on the path
  * closes them immediately.
  */
-import type { ProxyConfig } from '#mesh'
+import type { ProxyIssuerPolicy } from '#mesh'
 import { findResourceReferences } from '../delta/references.ts'
 import type { FilterChain, ProxyResources } from '../resources/kinds.ts'
 import { mapFilterChains } from '../resources/listener-settings.ts'
 import type { RenderContext } from '../resources/render-context.ts'
+import type { ClusterDestinations } from '../resources/sidecar-parts.ts'
 import { supportsLanes } from './lanes/lanes.ts'
 
+/** Returns what withUpstreamDrain() needs of a proxy's clusters: nothing, unless one routes to a revoked datacenter. */
+export function destinationsToDrain(
+  policy: ProxyIssuerPolicy | null,
+  clusters: readonly ClusterDestinations[],
+): readonly ClusterDestinations[] {
+  const revoked = policy?.RevokedDatacenters ?? []
+  const isAffected = ({ Targets }: ClusterDestinations) =>
+    Targets.some(({ Datacenter }) => revoked.includes(Datacenter.toLowerCase()))
+  if (revoked.length === 0 || !clusters.some(isAffected)) return []
+  return clusters.map(({ Name, Targets }) => ({
+    Name,
+    Targets: Targets.map(({ Datacenter, Gateway }) => ({ Datacenter, Gateway })),
+  }))
+}
+
+/** The pipeline stage. */
 export function withUpstreamDrain(
-  config: ProxyConfig,
+  config: { readonly IssuerPolicy: ProxyIssuerPolicy | null; readonly Clusters: readonly ClusterDestinations[] },
   resources: ProxyResources,
   { envoy }: RenderContext,
 ): ProxyResources {
-  if (!('Clusters' in config) || !config.IssuerPolicy?.RevokedDatacenters.length) return resources
+  if (!config.IssuerPolicy?.RevokedDatacenters.length) return resources
   const { RevokedDatacenters } = config.IssuerPolicy
   /** The revoked datacenters that each cluster routes to. */
   const byCluster = new Map(

@@ -11,6 +11,7 @@ import { hasCustomListener, servedInboundPorts } from '../resources/inbound/inbo
 import { hasPort, inboundFilterChainName, permissiveFilterChainName } from '../resources/inbound/inbound-selection.ts'
 import type { Listener, ProxyResources } from '../resources/kinds.ts'
 import { outboundListenerName } from '../resources/outbound/transparent.ts'
+import type { OutboundConfig } from '../resources/sidecar-parts.ts'
 import { ORIGINAL_DST_FILTER, TLS_INSPECTOR } from '../resources/values.ts'
 import { supportsMatcher, withCatchAllChain, withNamedChains } from './chain-selection.ts'
 import { configTypeOf, discoveredFilter } from './filter-discovery.ts'
@@ -19,7 +20,10 @@ import { splitOffNamedDestinations } from './named-destinations.ts'
 type Parts = Pick<ProxyResources, 'listeners'> & Partial<ProxyResources>
 
 /** The pipeline stage. It also names all filter chains. */
-export function withConstantListenerFields(config: ProxyConfig, resources: ProxyResources): ProxyResources {
+export function withConstantListenerFields(
+  config: ProxyConfig | OutboundConfig,
+  resources: ProxyResources,
+): ProxyResources {
   const parts = resources.listeners.map((listener) => withConstantFilters(config, listener))
   return {
     ...resources,
@@ -31,10 +35,11 @@ export function withConstantListenerFields(config: ProxyConfig, resources: Proxy
   }
 }
 
-function withConstantFilters(config: ProxyConfig, listener: Listener): Parts {
+function withConstantFilters(config: ProxyConfig | OutboundConfig, listener: Listener): Parts {
   const { name, listener_filters: filters = [], filter_chains: chains = [] } = listener
   if (config.Kind === 'connect-proxy') {
-    if (name === outboundListenerName(config)) return splitOffNamedDestinations(config, listener)
+    if (!('Services' in config))
+      return name === outboundListenerName(config) ? splitOffNamedDestinations(listener) : { listeners: [listener] }
     const isPublic = name === primaryService(config).Public.Name && listener.address?.socket_address
     return isPublic && !hasCustomListener(config) ? publicListener(config, listener) : { listeners: [listener] }
   }

@@ -7,10 +7,10 @@
 import { hash } from 'node:crypto'
 import type { SidecarConfig } from '#mesh'
 import { packAny } from '../messages.ts'
-import { buildCluster } from '../resources/cluster.ts'
+import { buildCluster, inlineEndpoints } from '../resources/cluster.ts'
 import { selectFilterChainAction } from '../resources/connection-matchers.ts'
 import { tcpProxyFilter } from '../resources/http-manager.ts'
-import type { Cluster, FilterChain, Listener } from '../resources/kinds.ts'
+import type { Cluster, FilterChain, Listener, ProxyResources } from '../resources/kinds.ts'
 import { isHttpChain } from '../resources/listener-settings.ts'
 import { isSelectedByName } from '../resources/outbound/destination-matcher.ts'
 import { HTTP_INSPECTOR } from '../resources/outbound/destinations.ts'
@@ -46,14 +46,30 @@ function socketOf({ Datacenter, Node, ProxyID }: SidecarConfig, listener: string
   return buildEnvoyAddress({ Address: '', Port: 0, SocketPath: `@hanse-destinations-${id}` })
 }
 
+/** Stands for a socket until withOwnSockets(). Proxies on one host share the namespace of abstract sockets. */
+const UNASSIGNED = buildEnvoyAddress({ Address: '', Port: 0, SocketPath: '@hanse-destinations' })
+
+/** Whether a listener was split off the outbound listener, and still needs withOwnSockets(). */
+export const isInspectingListener = ({ address }: Listener): boolean => address === UNASSIGNED
+
+/** Gives the inspecting listeners and their clusters the sockets of one proxy. */
+export const withOwnSockets = (config: SidecarConfig, resources: ProxyResources): ProxyResources => ({
+  ...resources,
+  listeners: resources.listeners.map((each) =>
+    isInspectingListener(each) ? { ...each, address: socketOf(config, each.name ?? '') } : each,
+  ),
+  clusters: resources.clusters.map((each) =>
+    each.name === TLS_AND_HTTP || each.name === TLS_ONLY
+      ? { ...each, load_assignment: inlineEndpoints(each.name, [{ address: socketOf(config, each.name) }]) }
+      : each,
+  ),
+})
+
 /**
  * Splits the inspecting listeners off the outbound listener. They exist even without destinations, because passthrough
  * connections on the port of a removed destination may still use them.
  */
-export function splitOffNamedDestinations(
-  config: SidecarConfig,
-  outbound: Listener,
-): { listeners: Listener[]; clusters: Cluster[] } {
+export function splitOffNamedDestinations(outbound: Listener): { listeners: Listener[]; clusters: Cluster[] } {
   const { filter_chains: chains = [], filter_chain_matcher: matcher = {}, default_filter_chain, access_log } = outbound
   const named = chains.filter(isSelectedByName)
   // The matcher by port follows the matcher by address, if there is one (destination-matcher.ts).
@@ -79,7 +95,7 @@ export function splitOffNamedDestinations(
   const clusters: Cluster[] = []
   for (const { name, inspectors, own } of inspecting) {
     if (own.length === 0 && !default_filter_chain) continue
-    const address = socketOf(config, name)
+    const address = UNASSIGNED
     listeners.push({
       name,
       address,

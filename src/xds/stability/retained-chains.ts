@@ -9,6 +9,8 @@ import type { ProxyConfig, ProxyIssuerPolicy } from '#mesh'
 import { findResourceReferences } from '../delta/references.ts'
 import type { FilterChain, Listener, ProxyResources } from '../resources/kinds.ts'
 import { isVersionAtLeast, type RenderContext } from '../resources/render-context.ts'
+import type { OutboundSettings } from '../resources/sidecar-parts.ts'
+import { memoized } from '../resources/stage-memo.ts'
 import {
   baseChainName,
   type ChainHistory,
@@ -41,16 +43,17 @@ interface Result {
 
 /** The pipeline stage. Every filter chain must have a name. */
 export function withRetainedChains(
-  config: ProxyConfig,
+  config: ProxyConfig | OutboundSettings,
   resources: ProxyResources,
-  { envoy, listenerVersions }: RenderContext & { readonly listenerVersions?: ListenerVersions },
+  context: Pick<RenderContext, 'envoy' | 'memo'> & { readonly listenerVersions?: ListenerVersions },
 ): ProxyResources {
+  const { envoy, listenerVersions } = context
   const policy = config.Kind === 'mesh-gateway' ? null : config.IssuerPolicy
   const reconnects = isVersionAtLeast(envoy.version, MIN_ENVOY_FOR_RECONNECT)
   const listeners = resources.listeners.map((listener) => {
     if (!supportsMatcher(listener)) return { listener, json: '' }
     const { filter_chains: chains = [] } = listener
-    const filter_chains = reconnects ? chains.map(withReconnectFilter) : chains
+    const filter_chains = reconnects ? chains.map(memoized(context, 'reconnect', withReconnectFilter)) : chains
     return { listener: { ...listener, filter_chains }, json: JSON.stringify(filter_chains) }
   })
   const codec = new HistoryCodec(maxHistoryBytes(listeners.reduce((sum, { json }) => sum + json.length, 0)))

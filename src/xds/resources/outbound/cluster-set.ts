@@ -17,10 +17,14 @@ import {
   SERVICE_IMPORT_CONNECT_ATTEMPTS,
   type SidecarConfig,
 } from '#mesh'
+import { packAny } from '../../messages.ts'
 import type { TcpDestination } from '../http-manager.ts'
 import type { Cluster, LoadAssignment } from '../kinds.ts'
 
-const isLocal = ({ Gateway }: ResolvedTarget): boolean => Gateway === 'none'
+type Caller = Pick<SidecarConfig, 'Node' | 'ProxyID'>
+type Member = Pick<ResolvedTarget, 'Name' | 'Datacenter' | 'Gateway'>
+
+const isLocal = ({ Gateway }: Member): boolean => Gateway === 'none'
 
 /**
  * Returns the overprovisioning factor that gives an exporting datacenter its share of the calls. Returns undefined if
@@ -43,20 +47,36 @@ export function exportOverprovisioningFactor(
 
 const instanceCount = ({ Remote, Endpoints }: ResolvedTarget): number => (Remote?.Instances ?? Endpoints).length
 
+/** Returns the type of an aggregate cluster that tries its members in order. */
+export const aggregateOf = (members: readonly Member[]) => ({
+  name: 'envoy.clusters.aggregate',
+  typed_config: packAny('envoy.extensions.clusters.aggregate.v3.ClusterConfig', {
+    clusters: members.map(({ Name }) => Name),
+  }),
+})
+
+/** The aggregate cluster of a ServiceImport with session affinity. */
+export interface StickyCluster {
+  readonly aggregate: Cluster
+  readonly members: readonly Member[]
+}
+
 /**
- * Returns the members of an aggregate cluster in order. An aggregate cluster ignores hash policies, so for session
+ * Orders the members of a sticky cluster for one proxy. An aggregate cluster ignores hash policies, so for session
  * affinity each proxy gets its own order, by rendezvous hashing. The local datacenter stays first, because affinity to
  * a single pod works only locally.
  */
-export function orderAggregateClusterMembers(
-  { Node, ProxyID }: Pick<SidecarConfig, 'Node' | 'ProxyID'>,
-  { ClusterSet: policy, Targets }: ResolvedCluster,
-): readonly ResolvedTarget[] {
-  if (policy !== 'sticky') return Targets
-  const rank = (target: ResolvedTarget) =>
-    isLocal(target) ? '' : hash('sha256', JSON.stringify([Node, ProxyID, target.Datacenter]))
-  return Targets.toSorted((a, b) => (rank(a) < rank(b) ? -1 : 1))
+export function orderAggregateClusterMembers({ Node, ProxyID }: Caller, members: readonly Member[]): readonly Member[] {
+  const rank = (member: Member) =>
+    isLocal(member) ? '' : hash('sha256', JSON.stringify([Node, ProxyID, member.Datacenter]))
+  return members.toSorted((a, b) => (rank(a) < rank(b) ? -1 : 1))
 }
+
+/** Completes a sticky cluster for one proxy, unless an extension has replaced the aggregate. */
+export const withOwnMemberOrder = (proxy: Caller, { aggregate, members }: StickyCluster): Cluster =>
+  aggregate.cluster_type
+    ? { ...aggregate, cluster_type: aggregateOf(orderAggregateClusterMembers(proxy, members)) }
+    : aggregate
 
 /**
  * Returns the retry settings of a TCP proxy if one of its upstreams is a ServiceImport. The backoff gives Envoy's main

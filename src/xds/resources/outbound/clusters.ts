@@ -4,6 +4,7 @@
 import { type Defaults, ObjectIdentityMemo } from '#base'
 import type { LoadBalancer } from '#codec'
 import {
+  type IngressConfig,
   type ProxyConfig,
   type ResolvedCluster,
   type ResolvedTarget,
@@ -11,15 +12,15 @@ import {
   type SidecarConfig,
   usesClientHttpVersion,
 } from '#mesh'
-import { packAny } from '../../messages.ts'
 import { buildCluster, withClientHttpVersion } from '../cluster.ts'
 import type { Cluster, LoadAssignment } from '../kinds.ts'
 import type { RenderContext } from '../render-context.ts'
+import type { ClusterUse } from '../sidecar-parts.ts'
 import { upstreamMtlsSocket } from '../tls/tls.ts'
 import { PANIC_MODE_DISABLED } from '../values.ts'
-import { exportOverprovisioningFactor, orderAggregateClusterMembers, PANIC_IF_ALL_EJECTED } from './cluster-set.ts'
+import { aggregateOf, exportOverprovisioningFactor, PANIC_IF_ALL_EJECTED, withOwnMemberOrder } from './cluster-set.ts'
 import { clusterDiscoverySettings, edsResourcesOf, withLocalityPriorities } from './discovery.ts'
-import { lastResortTargets, renderedTargets } from './last-resort.ts'
+import { renderedTargets } from './last-resort.ts'
 import { isInRemoteDatacenter, targetOutlierDetection } from './outlier-detection.ts'
 import {
   choosingInstances,
@@ -30,8 +31,7 @@ import {
 import { circuitBreakerThresholds, RETRY_BUDGET } from './upstream-limits.ts'
 
 /** The proxy config fields of any proxy that has upstreams. */
-type Caller = Pick<SidecarConfig, 'Node' | 'ProxyID' | 'Service' | 'Datacenter' | 'TLS' | 'Upstreams' | 'Clusters'> &
-  Pick<ProxyConfig, 'Kind'>
+type Caller = Pick<SidecarConfig, 'Service' | 'Datacenter' | 'TLS'> & Pick<ProxyConfig, 'Kind'>
 
 /**
  * Returns the upstreams, followed by the backends of their Gateway API routes. The backends come last, so that an
@@ -43,36 +43,60 @@ const withRouteBackends = (upstreams: readonly ResolvedUpstream[]): readonly Res
 ]
 
 /**
- * Returns the deduplicated clusters of all upstreams.
+ * Returns how the upstreams use each of their clusters, by the cluster's name.
  *
  * @param routes - the Gateway API routes that refer to the upstreams
  */
-export function upstreamClusters(
-  proxyConfig: Caller,
-  context: RenderContext,
-  routes = proxyConfig.Upstreams.flatMap(({ Routing }) => Routing?.Table.Routes ?? []),
-): Cluster[] {
-  const clusters = chainClusters(proxyConfig, context)
+export function clusterUses(
+  upstreams: readonly ResolvedUpstream[],
+  routes = upstreams.flatMap(({ Routing }) => Routing?.Table.Routes ?? []),
+): ReadonlyMap<string, ClusterUse> {
   const retried = new Set(routes.flatMap(({ Retry, Backends }) => (Retry ? Backends.map((each) => each.Upstream) : [])))
-  if (retried.size === 0) return clusters
-  const upstreams = withRouteBackends(proxyConfig.Upstreams).filter(({ ID }) => retried.has(ID))
-  const names = new Set(upstreams.flatMap(({ ClusterOfNode }) => Object.values(ClusterOfNode)))
-  return clusters.map((cluster) => {
-    const thresholds = [{ ...cluster.circuit_breakers?.thresholds?.[0], ...RETRY_BUDGET }]
-    return names.has(cluster.name ?? '') ? { ...cluster, circuit_breakers: { thresholds } } : cluster
+  const uses = new Map<string, ClusterUse>()
+  for (const [index, upstream] of withRouteBackends(upstreams).entries()) {
+    for (const name of Object.values(upstream.ClusterOfNode)) {
+      const known = uses.get(name)
+      uses.set(name, {
+        owner: known?.owner ?? upstream,
+        isRetried: known?.isRetried || retried.has(upstream.ID),
+        upstreams: [...(known?.upstreams ?? []), ...(index < upstreams.length ? [upstream] : [])],
+      })
+    }
+  }
+  return uses
+}
+
+/** Returns the deduplicated clusters of all upstreams of a gateway. */
+export function upstreamClusters(
+  gateway: IngressConfig,
+  context: RenderContext,
+  routes: Parameters<typeof clusterUses>[1],
+): Cluster[] {
+  const byName = new Map(gateway.Clusters.map((cluster) => [cluster.Name, cluster]))
+  return [...clusterUses(gateway.Upstreams, routes)].flatMap(([name, use]) => {
+    const cluster = byName.get(name)
+    if (!cluster) return []
+    return renderUpstreamCluster(gateway, cluster, use, context).map((each) =>
+      cluster.ClusterSet === 'sticky' && each.name === name
+        ? withOwnMemberOrder(gateway, { aggregate: each, members: cluster.Targets })
+        : each,
+    )
   })
 }
 
-function chainClusters(proxyConfig: Caller, context: RenderContext): Cluster[] {
-  const byName = new Map(proxyConfig.Clusters.map((cluster) => [cluster.Name, cluster]))
-  return withRouteBackends(proxyConfig.Upstreams).flatMap((upstream) =>
-    Object.entries(upstream.ClusterOfNode).flatMap(([node, name]) => {
-      const cluster = byName.get(name)
-      byName.delete(name)
-      const balancer = upstream.Chain.Nodes?.[node]?.LoadBalancer ?? null
-      return cluster ? clustersOf(proxyConfig, cluster, upstream, balancer, context) : []
-    }),
-  )
+/** Returns the Envoy clusters of one upstream cluster. A sticky one still needs withOwnMemberOrder(). */
+export function renderUpstreamCluster(
+  caller: Caller,
+  cluster: ResolvedCluster,
+  { owner, isRetried }: ClusterUse,
+  context: RenderContext,
+): Cluster[] {
+  const [node = ''] = Object.entries(owner.ClusterOfNode).find(([, name]) => name === cluster.Name) ?? []
+  return clustersOf(caller, cluster, owner, owner.Chain.Nodes?.[node]?.LoadBalancer ?? null, context).map((each) => {
+    if (!isRetried || each.name !== cluster.Name) return each
+    const thresholds = [{ ...each.circuit_breakers?.thresholds?.[0], ...RETRY_BUDGET }]
+    return { ...each, circuit_breakers: { thresholds } }
+  })
 }
 
 /** Returns one cluster per target, plus an aggregate cluster for failover or for the exporters of a ServiceImport. */
@@ -124,14 +148,7 @@ function clustersOf(
     alt_stat_name: cluster.Name,
     ...(cluster.ClusterSet && PANIC_IF_ALL_EJECTED),
     circuit_breakers: {},
-    cluster_type: {
-      name: 'envoy.clusters.aggregate',
-      typed_config: packAny('envoy.extensions.clusters.aggregate.v3.ClusterConfig', {
-        clusters: [...orderAggregateClusterMembers(proxyConfig, cluster), ...lastResortTargets(cluster)].map(
-          ({ Name }) => Name,
-        ),
-      }),
-    },
+    cluster_type: aggregateOf(all),
   })
   const members = targets.map(({ load_assignment: inline, ...member }, index) =>
     inline ? { ...member, load_assignment: asMember(inline, cluster, all[index]!, defaults) } : member,
@@ -156,12 +173,8 @@ const asMember = (
   ...(exportOverprovisioningFactor(cluster, target, defaults) ?? NO_SPILLOVER),
 })
 
-/** Returns the upstream whose settings apply to a cluster: the first upstream that routes to the cluster. */
-export const upstreamOfCluster = (upstreams: readonly ResolvedUpstream[], name: string): ResolvedUpstream | undefined =>
-  withRouteBackends(upstreams).find(({ ClusterOfNode }) => Object.values(ClusterOfNode).includes(name))
-
 /** Returns the endpoints of all EDS clusters. */
-export const upstreamEndpoints = ({ Clusters }: Caller, { defaults }: RenderContext): LoadAssignment[] =>
+export const upstreamEndpoints = ({ Clusters }: IngressConfig, { defaults }: RenderContext): LoadAssignment[] =>
   Clusters.flatMap((cluster) => clusterEndpoints(cluster, defaults))
 
 /**

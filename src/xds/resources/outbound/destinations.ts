@@ -3,20 +3,14 @@
  * IP destination by address, and a host name by SNI or Host header.
  */
 import { isIP } from 'node:net'
-import {
-  DEFAULT_RETRY,
-  datacenterSni,
-  isL7Protocol,
-  resolveTimeout,
-  type SidecarConfig,
-  type TransparentProxyDestination,
-} from '#mesh'
+import { DEFAULT_RETRY, datacenterSni, isL7Protocol, resolveTimeout, type TransparentProxyDestination } from '#mesh'
 import { type Message, packAny } from '../../messages.ts'
 import { buildCluster } from '../cluster.ts'
 import { anyPortOf } from '../connection-matchers.ts'
 import { httpConnectionManager, tcpProxyFilter } from '../http-manager.ts'
 import type { Cluster, FilterChain, LoadAssignment, RouteConfiguration } from '../kinds.ts'
 import { renderForwarding } from '../routes/routes.ts'
+import type { ClusterSettings, OutboundConfig, UpstreamSet } from '../sidecar-parts.ts'
 import { upstreamMtlsSocket } from '../tls/tls.ts'
 import { hostRange, NO_TIMEOUTS, PANIC_MODE_DISABLED, PASSTHROUGH_CLUSTER, TLS_INSPECTOR } from '../values.ts'
 import { clusterDiscoverySettings, edsResourcesOf } from './discovery.ts'
@@ -38,7 +32,7 @@ const portsOf = (destinations: readonly TransparentProxyDestination[]) => [
  * Returns one filter chain per L4 destination, and one per port for all HTTP destinations, which are distinguished by
  * Host header.
  */
-export function externalDestinationFilterChains(proxyConfig: SidecarConfig): FilterChain[] {
+export function externalDestinationFilterChains(proxyConfig: OutboundConfig): FilterChain[] {
   const { Destinations } = proxyConfig.Transparent
   const byConnection = Destinations.filter((each) => !isHttp(each)).map((each): FilterChain => {
     const { Address, Port, Target } = each
@@ -60,14 +54,14 @@ export function externalDestinationFilterChains(proxyConfig: SidecarConfig): Fil
   return [...byConnection, ...byRequest]
 }
 
-const routesName = ({ TrustDomain, Datacenter }: SidecarConfig, port: number) =>
+const routesName = ({ TrustDomain, Datacenter }: OutboundConfig, port: number) =>
   `destination.${port}.~http.default.${datacenterSni(TrustDomain, Datacenter)}`
 
 /**
  * Returns each port's routes by host. Requests for other hosts pass through to their original destination, unless only
  * mesh destinations are allowed.
  */
-export function externalDestinationRoutes(proxyConfig: SidecarConfig): RouteConfiguration[] {
+export function externalDestinationRoutes(proxyConfig: OutboundConfig): RouteConfiguration[] {
   const { Destinations, MeshOnly } = proxyConfig.Transparent
   const requests = Destinations.filter(isHttp)
   return portsOf(requests).map((port) => {
@@ -116,7 +110,7 @@ export function inspectorListenerFilters(destinations: readonly TransparentProxy
  * Returns one cluster per destination address. The terminating gateway determines the destination from the cluster's
  * SNI.
  */
-export const externalDestinationClusters = ({ Service, Transparent, TLS }: SidecarConfig): Cluster[] =>
+export const externalDestinationClusters = ({ Service, Transparent, TLS }: ClusterSettings & UpstreamSet): Cluster[] =>
   Transparent.Destinations.map(({ Protocol, Target: { Name, SNI, SpiffeIDs, ConnectTimeoutMs, Endpoints } }) =>
     buildCluster('externalDestination', {
       name: Name,
@@ -132,5 +126,5 @@ export const externalDestinationClusters = ({ Service, Transparent, TLS }: Sidec
   )
 
 /** Returns the terminating gateway endpoints of each destination. */
-export const externalDestinationEndpoints = ({ Transparent }: SidecarConfig): LoadAssignment[] =>
+export const externalDestinationEndpoints = ({ Transparent }: OutboundConfig): LoadAssignment[] =>
   Transparent.Destinations.flatMap(({ Target: { Name, Endpoints } }) => edsResourcesOf(Name, Endpoints))

@@ -14,11 +14,14 @@ import { httpConnectionManager, type TcpDestination, tcpProxyFilter, weightedTcp
 import type { Filter, Listener, RouteConfiguration } from '../kinds.ts'
 import { CORS_FILTER } from '../routes/route-filters.ts'
 import { renderRoute } from '../routes/routes.ts'
+import type { UpstreamSet } from '../sidecar-parts.ts'
 import { buildEnvoyAddress, connectionBalanceConfig } from '../values.ts'
 import { serviceImportTcpRetries } from './cluster-set.ts'
 
-/** Returns all upstreams: explicit ones with their own listeners, and implicit ones that are reached by virtual IP. */
-export const allUpstreams = ({ Upstreams, Collector, Transparent }: SidecarConfig): readonly ResolvedUpstream[] => [
+type RouteNaming = Pick<SidecarConfig, 'Upstreams' | 'Datacenter'>
+
+/** Returns all upstreams: first the explicit ones, which carry the user's settings, then the implicit ones. */
+export const allUpstreams = ({ Upstreams, Collector, Transparent }: UpstreamSet): readonly ResolvedUpstream[] => [
   ...Upstreams,
   ...(Collector ? [Collector] : []),
   ...Transparent.Upstreams.map(({ Upstream }) => Upstream),
@@ -38,7 +41,7 @@ const hasCors = ({ Routing }: ResolvedUpstream): boolean =>
   Routing?.Table.Routes.some((route) => [route, ...route.Backends].some(({ Filters }) => Filters.CORS)) ?? false
 
 /** The listener of an upstream. */
-export const upstreamListener = (proxyConfig: SidecarConfig, upstream: ResolvedUpstream): Listener => ({
+export const upstreamListener = (proxyConfig: RouteNaming, upstream: ResolvedUpstream): Listener => ({
   name: upstream.Listener.Name,
   address: buildEnvoyAddress(upstream.Listener),
   filter_chains: [{ filters: [upstreamNetworkFilter('upstream', upstream, routeConfigName(proxyConfig, upstream))] }],
@@ -51,12 +54,12 @@ export const upstreamListener = (proxyConfig: SidecarConfig, upstream: ResolvedU
  * depend on config entries. With inline routes, a change to the discovery chain would replace the listener, and
  * connections that are open on the old listener would keep routing to removed clusters.
  */
-export function upstreamRoutes(proxyConfig: SidecarConfig, upstream: ResolvedUpstream): RouteConfiguration[] {
+export function upstreamRoutes(name: string, upstream: ResolvedUpstream): RouteConfiguration[] {
   if (!isHttp(upstream)) return []
   const host = upstream.Chain.Default ? hostOf(upstream) : upstream.Name
   const virtual_hosts = [{ name: host, domains: ['*'], routes: resolveUpstreamRoutes(upstream).flatMap(renderRoute) }]
   // `validate_clusters` makes Envoy keep its current routes rather than accept a route to an unknown cluster.
-  return [{ name: routeConfigName(proxyConfig, upstream), virtual_hosts, validate_clusters: true }]
+  return [{ name, virtual_hosts, validate_clusters: true }]
 }
 
 /**
@@ -75,7 +78,7 @@ export const candidateRouteConfigNames = ({
  * Returns the name of an upstream's route configuration. Upstreams with the same ID may need separate route
  * configurations: they may differ in connect timeout or mesh gateway mode, and therefore in their clusters.
  */
-export function routeConfigName({ Upstreams, Datacenter }: SidecarConfig, upstream: ResolvedUpstream): string {
+export function routeConfigName({ Upstreams, Datacenter }: RouteNaming, upstream: ResolvedUpstream): string {
   const [shared, own] = candidateRouteConfigNames(upstream)
   const first = Upstreams.find(({ ID }) => ID === upstream.ID)
   if (!first || first.Listener.Name === upstream.Listener.Name) return shared

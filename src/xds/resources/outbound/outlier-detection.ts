@@ -136,13 +136,6 @@ export function targetOutlierDetection(
 }
 
 /**
- * The inputs of outlier detection. Two versions of a cluster with equal inputs get the same outlier detection, whatever
- * the upstream's configuration.
- */
-export const outlierDetectionInputs = ({ Targets }: ResolvedCluster): readonly (readonly number[])[] =>
-  Targets.map(({ Endpoints, Tiers }) => [Math.min(healthyCount(Endpoints), 2), safePercent(Endpoints), Tiers ? 1 : 0])
-
-/**
  * Lets Envoy eject at least one endpoint. With the default limit of 10%, Envoy ejects nothing from a cluster of fewer
  * than ten endpoints.
  */

@@ -7,12 +7,12 @@
  * See docs/decisions/0023-remote-instances.md.
  */
 import { isIP } from 'node:net'
-import type { ProxyConfig, RemoteInstance, ResolvedTarget, ResolvedUpstream } from '#mesh'
+import type { RemoteInstance, ResolvedCluster, ResolvedTarget, ResolvedUpstream } from '#mesh'
 import { packAny } from '../../messages.ts'
 import { buildCluster, type ClusterOptions } from '../cluster.ts'
 import { tcpProxyFilter } from '../http-manager.ts'
 import type { Cluster, Listener, LoadAssignment, ProxyResources } from '../kinds.ts'
-import type { RenderContext } from '../render-context.ts'
+import type { EnvoyBuild, RenderContext } from '../render-context.ts'
 import { ADS_CONFIG_SOURCE, speaksHttp2 } from '../values.ts'
 import { PANIC_IF_ALL_EJECTED } from './cluster-set.ts'
 import { dnsClusterSettings, loadAssignment } from './discovery.ts'
@@ -119,18 +119,27 @@ function connectionAge(
  * Envoy gets endpoints before listeners, and because removing a listener closes its connections.
  */
 export function withMeshGatewayListener(
-  config: ProxyConfig,
+  _: unknown,
   resources: ProxyResources,
   { envoy }: RenderContext,
 ): ProxyResources {
-  if (!envoy.stableListeners || !('Clusters' in config)) return resources
-  const targets = config.Clusters.flatMap(({ Targets }) => Targets.filter(({ Remote }) => Remote?.IsPooled))
-  const gateways = [...Map.groupBy(targets, gatewayClusterName)].map(([name, users]) => gatewayCluster(name, users))
-  return {
-    ...resources,
-    clusters: [...gateways, ...resources.clusters.map(passingMetadata)],
-    listeners: [...resources.listeners, gatewayListener()],
-  }
+  return envoy.stableListeners ? { ...resources, listeners: [...resources.listeners, gatewayListener()] } : resources
+}
+
+/** Makes each cluster of remote instances pass the name of its mesh gateways to that listener. */
+export const withGatewayMetadata = (_: unknown, resources: ProxyResources): ProxyResources => ({
+  ...resources,
+  clusters: resources.clusters.map(passingMetadata),
+})
+
+/** Returns the clusters of mesh gateways to which that listener connects. */
+export function meshGatewayClusters(clusters: readonly ResolvedCluster[], envoy: EnvoyBuild): Cluster[] {
+  if (!envoy.stableListeners) return []
+  const isPooled = ({ Remote }: ResolvedTarget) => Remote?.IsPooled
+  const targets = clusters
+    .filter(({ Targets }) => Targets.some(isPooled))
+    .flatMap(({ Targets }) => Targets.filter(isPooled))
+  return [...Map.groupBy(targets, gatewayClusterName)].map(([name, users]) => gatewayCluster(name, users))
 }
 
 /** The endpoints are inline, so that the cluster is ready before the EDS clusters that depend on it. */

@@ -5,7 +5,6 @@
 import { formatHostPort } from '#base'
 import {
   type DirectlyDialedPods,
-  type SidecarConfig,
   serviceSni,
   serviceSpiffeId,
   sniForEndpointSelector,
@@ -16,6 +15,7 @@ import { buildCluster } from '../cluster.ts'
 import { CLOSE_CONNECTION_FILTER, tcpProxyFilter } from '../http-manager.ts'
 import type { Cluster, Filter, FilterChain, Listener } from '../kinds.ts'
 import type { EnvoyBuild } from '../render-context.ts'
+import type { ClusterSettings, OutboundConfig, UpstreamSet } from '../sidecar-parts.ts'
 import { upstreamMtlsSocket } from '../tls/tls.ts'
 import { buildEnvoyAddress, hostRange, ORIGINAL_DST_FILTER, PASSTHROUGH_CLUSTER } from '../values.ts'
 import {
@@ -37,14 +37,14 @@ const ADDRESS = '127.0.0.1'
 export const DENIED_CHAIN = 'denied'
 
 /** The name of the listener for redirected connections. */
-export const outboundListenerName = ({ Transparent }: SidecarConfig): string =>
+export const outboundListenerName = ({ Transparent }: UpstreamSet): string =>
   `outbound_listener:${ADDRESS}:${Transparent.Port}`
 
 /**
  * Returns the listener for redirected connections. Envoy rejects a listener without filter chains, so no listener is
  * returned if there are no filter chains. Redirected connections are then refused.
  */
-export function transparentProxyListeners(proxyConfig: SidecarConfig, { stableListeners }: EnvoyBuild): Listener[] {
+export function transparentProxyListeners(proxyConfig: OutboundConfig, { stableListeners }: EnvoyBuild): Listener[] {
   const { Port, MeshOnly, RoutesPorts, Destinations } = proxyConfig.Transparent
   if (Port === 0) return []
   const routing =
@@ -64,7 +64,7 @@ export function transparentProxyListeners(proxyConfig: SidecarConfig, { stableLi
 }
 
 /** Returns filter chains that each have their own `filter_chain_match`, as in Consul. */
-function chainsByAddress(proxyConfig: SidecarConfig): FilterChain[] {
+function chainsByAddress(proxyConfig: OutboundConfig): FilterChain[] {
   const inMesh = proxyConfig.Transparent.Upstreams.flatMap((each) => upstreamChains(proxyConfig, each)).map(
     ({ addresses, filters }) => ({ filter_chain_match: { prefix_ranges: addresses.map(hostRange) }, filters }),
   )
@@ -73,7 +73,7 @@ function chainsByAddress(proxyConfig: SidecarConfig): FilterChain[] {
 }
 
 /** Returns named filter chains, and the matcher that selects among them. */
-function routingByMatcher(proxyConfig: SidecarConfig): FilterChainsWithMatcher {
+function routingByMatcher(proxyConfig: OutboundConfig): FilterChainsWithMatcher {
   const { Upstreams, Pods, ClusterIPs, RefusedPorts, Denied = [], NodeAddresses } = proxyConfig.Transparent
   const pods = Pods.flatMap((each): FilterChainWithAddresses[] => {
     const cluster = podsClusterName(proxyConfig, each)
@@ -139,7 +139,7 @@ function repeatedAtPorts(upstreams: readonly FilterChain[], destinations: readon
 const rangesOf = ({ filter_chain_match: match }: FilterChain) => match?.prefix_ranges ?? []
 
 function upstreamChains(
-  proxyConfig: SidecarConfig,
+  proxyConfig: OutboundConfig,
   { Upstream, Addresses, AddressPorts, InstanceAddresses }: TransparentProxyUpstream,
 ): FilterChainWithAddresses[] {
   const { TrustDomain, Datacenter } = proxyConfig
@@ -152,7 +152,7 @@ function upstreamChains(
 }
 
 /** Returns the clusters that only redirected connections use. */
-export function transparentProxyClusters(proxyConfig: SidecarConfig): Cluster[] {
+export function transparentProxyClusters(proxyConfig: ClusterSettings & UpstreamSet): Cluster[] {
   const { Port, MeshOnly, Upstreams, Pods } = proxyConfig.Transparent
   if (Port === 0) return []
   const direct = Upstreams.filter(({ InstanceAddresses }) => InstanceAddresses.length > 0)
@@ -169,7 +169,10 @@ const ORIGINAL_DST = { discovery: { type: 'ORIGINAL_DST' }, lb_policy: 'CLUSTER_
 
 const instancesName = (sni: string) => `passthrough~${sni}`
 
-function instancesCluster({ Service, TrustDomain, Datacenter, TLS }: SidecarConfig, service: string): Cluster {
+function instancesCluster(
+  { Service, TrustDomain, Datacenter, TLS }: ClusterSettings & UpstreamSet,
+  service: string,
+): Cluster {
   const sni = serviceSni(TrustDomain, { service, subset: '', datacenter: Datacenter })
   const identity = serviceSpiffeId(TrustDomain, Datacenter, service)
   return buildCluster('dialedDirectly', {
@@ -184,7 +187,7 @@ function instancesCluster({ Service, TrustDomain, Datacenter, TLS }: SidecarConf
  * so the cluster and its filter chain stay unchanged while pods come and go.
  */
 function podsClusterName(
-  { TrustDomain, Datacenter }: SidecarConfig,
+  { TrustDomain, Datacenter }: OutboundConfig,
   { Service, PortName, SidecarPort }: DirectlyDialedPods,
 ): string {
   const sni = serviceSni(TrustDomain, { service: Service, subset: '', datacenter: Datacenter })
@@ -192,7 +195,7 @@ function podsClusterName(
 }
 
 /** Connects to the sidecar of the pod that the application dialed. The SNI selects the application's port. */
-function podsCluster(proxyConfig: SidecarConfig, pods: DirectlyDialedPods): Cluster {
+function podsCluster(proxyConfig: ClusterSettings & UpstreamSet, pods: DirectlyDialedPods): Cluster {
   const { TrustDomain, Datacenter: datacenter, TLS } = proxyConfig
   const { Service: service, PortName: port, SidecarPort } = pods
   const sni = sniForEndpointSelector(TrustDomain, { service, datacenter, subset: '', host: '', port })

@@ -21,6 +21,8 @@ import { commonTlsContextOf, leafSecretName, ROOTS_SECRET_NAME, withCommonTlsFie
 /** The config of a proxy that terminates or originates mesh TLS. */
 export type MeshTlsProxyConfig = Exclude<ProxyConfig, { readonly Kind: 'mesh-gateway' }>
 
+type Caller = Pick<MeshTlsProxyConfig, 'Datacenter' | 'Roots'>
+
 /** The name of the SDS secret that contains the issuing CAs of all datacenters. */
 const ALL_ISSUERS = 'issuers'
 const datacenterSecretName = (datacenter: string) => `issuers:${datacenter}`
@@ -53,14 +55,14 @@ function trusting(socket: TransportSocket, name: string): TransportSocket {
  * Returns the datacenter in the SPIFFE ID that a cluster expects. Falls back to the local datacenter if there is no
  * such ID, as for a prepared query without a result.
  */
-function datacenterOf({ Datacenter }: MeshTlsProxyConfig, socket: TransportSocket): string {
+function datacenterOf({ Datacenter }: Caller, socket: TransportSocket): string {
   const validation = commonTlsContextOf(socket)?.combined_validation_context?.default_validation_context
   const uri = validation?.match_typed_subject_alt_names?.[0]?.matcher?.exact
   return (parseServiceSpiffeId(uri ?? '')?.datacenter ?? Datacenter).toLowerCase()
 }
 
 /** Makes a cluster trust only the issuers of the datacenter in its upstream's SPIFFE ID. */
-export function trustUpstreamIssuers(config: MeshTlsProxyConfig, cluster: Cluster): Cluster {
+export function trustUpstreamIssuers(config: Caller, cluster: Cluster): Cluster {
   const socket = cluster.transport_socket
   if (!isMeshTls(socket)) return cluster
   return { ...cluster, transport_socket: trusting(socket, datacenterSecretName(datacenterOf(config, socket))) }
@@ -116,14 +118,12 @@ export function trustedIssuerSdsSecrets(
       own.length === 0 ? [] : [secretOf(datacenter ? datacenterSecretName(datacenter) : ALL_ISSUERS, own)],
     ),
   )
-  const called = clusters.flatMap(({ transport_socket: tls }) => (isMeshTls(tls) ? [datacenterOf(config, tls)] : []))
-  const closed = [...new Set([...called, ...RevokedDatacenters])].filter((name) => !byDatacenter.has(name))
   const orClosed = (name: string, issuers: readonly DatacenterIssuerCa[]) =>
     issuers.length > 0 ? secretOf(name, issuers) : rejectAllSecret(name, config)
   return [
     ...shared,
     ...(Issuers.length === 0 ? [rejectAllSecret(ALL_ISSUERS, config)] : []),
-    ...closed.map((datacenter) => rejectAllSecret(datacenterSecretName(datacenter), config)),
+    ...closedDatacenterSecrets(config, policy, clusters, RevokedDatacenters),
     ...callerPolicies(config).map(([service, intentions]) => {
       const callers = new IntentionDecisionTable(intentions)
       const isAdmitted = (datacenter: string) => [...callers.services].some((name) => callers.allows(name, datacenter))
@@ -131,6 +131,23 @@ export function trustedIssuerSdsSecrets(
       return orClosed(callersSecretName(service), admitted)
     }),
   ]
+}
+
+/**
+ * Returns the secrets of the datacenters without an issuer, among `others` and those that the clusters call.
+ *
+ * @param clusters - the clusters before trustUpstreamIssuers()
+ */
+export function closedDatacenterSecrets(
+  config: Caller,
+  { Issuers }: ProxyIssuerPolicy,
+  clusters: readonly Cluster[],
+  others: readonly string[] = [],
+): Secret[] {
+  const called = clusters.flatMap(({ transport_socket: tls }) => (isMeshTls(tls) ? [datacenterOf(config, tls)] : []))
+  return [...new Set([...called, ...others])]
+    .filter((name) => !Issuers.some(({ Datacenter }) => Datacenter === name))
+    .map((name) => rejectAllSecret(datacenterSecretName(name), config))
 }
 
 const secretOf = (name: string, issuers: readonly DatacenterIssuerCa[]): Secret => ({
@@ -147,7 +164,7 @@ const secretOf = (name: string, issuers: readonly DatacenterIssuerCa[]): Secret 
  * A secret that fails every handshake. Omitting the secret would make Envoy wait for it, and an empty CA list would
  * disable verification.
  */
-const rejectAllSecret = (name: string, { Roots }: MeshTlsProxyConfig): Secret => ({
+const rejectAllSecret = (name: string, { Roots }: Caller): Secret => ({
   name,
   validation_context: { trusted_ca: { inline_string: Roots.join('') }, verify_certificate_hash: [NO_CERTIFICATE] },
 })

@@ -1,8 +1,3 @@
-/**
- * Post-quantum hybrid key exchange (X25519MLKEM768), which protects recorded traffic against future quantum computers.
- * Envoy offers the hybrid group first, and uses it if the peer supports it too.
- */
-import type { ProxyConfig } from '#mesh'
 import type { Cluster, FilterChain, ProxyResources } from '../kinds.ts'
 import { mapFilterChains } from '../listener-settings.ts'
 import { isVersionAtLeast, type RenderContext } from '../render-context.ts'
@@ -23,11 +18,7 @@ const SUPPORTED_TLS_LIBRARY = 'BoringSSL'
  * Adds the key exchange groups to every TLS context that does not configure its own groups, if this Envoy supports the
  * hybrid groups.
  */
-export function withHybridKeyExchange(
-  _: ProxyConfig,
-  resources: ProxyResources,
-  { envoy }: RenderContext,
-): ProxyResources {
+export function withHybridKeyExchange(_: unknown, resources: ProxyResources, { envoy }: RenderContext): ProxyResources {
   if (envoy.tls !== SUPPORTED_TLS_LIBRARY || !isVersionAtLeast(envoy.version, MIN_ENVOY_VERSION)) return resources
   return {
     ...resources,

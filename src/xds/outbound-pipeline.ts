@@ -1,0 +1,231 @@
+/**
+ * The stages that render a sidecar's outbound resources, in parts: each upstream cluster, the other
+ * clusters, and the listeners with their routes. pipeline.ts explains the order of the stages.
+ *
+ * Each part is a pure function of its arguments, so sharing/ can give its result to many proxies.
+ */
+import type { ResolvedCluster, ResolvedUpstream, SidecarConfig } from '#mesh'
+import { findResourceReferences } from './delta/references.ts'
+import type { Nack } from './delta/types.ts'
+import { withDenialLogs } from './denials/denial-logs.ts'
+import { withOutboundExtensions } from './extensions/apply.ts'
+import { withIssuerChecks } from './issuer-checks.ts'
+import { withCustomUpstreamClusters, withCustomUpstreamListeners } from './resources/escape-hatches.ts'
+import { withHopSettings, withListenerSockets } from './resources/hop-settings.ts'
+import { NO_RESOURCES, type ProxyResources } from './resources/kinds.ts'
+import { type ProxyTelemetry, withListenerSettings } from './resources/listener-settings.ts'
+import { type StickyCluster, withOwnMemberOrder } from './resources/outbound/cluster-set.ts'
+import { clusterEndpoints, clusterUses, renderUpstreamCluster } from './resources/outbound/clusters.ts'
+import { externalDestinationEndpoints } from './resources/outbound/destinations.ts'
+import { allUpstreams } from './resources/outbound/outbound.ts'
+import {
+  meshGatewayClusters,
+  withGatewayMetadata,
+  withMeshGatewayListener,
+} from './resources/outbound/remote-instances.ts'
+import { transparentProxyClusters } from './resources/outbound/transparent.ts'
+import { outboundListenerResources } from './resources/render.ts'
+import type { RenderContext } from './resources/render-context.ts'
+import {
+  type ClusterDestinations,
+  type ClusterSettings,
+  type ClusterUse,
+  type OutboundConfig,
+  type OutboundSettings,
+  outboundIdentityOf,
+  outboundSettingsOf,
+  type UpstreamSet,
+  upstreamSetOf,
+} from './resources/sidecar-parts.ts'
+import { withHybridKeyExchange } from './resources/tls/key-exchange.ts'
+import { withRouteRbac } from './revocation/route-rbac.ts'
+import { withUpstreamDrain } from './revocation/upstream-drain.ts'
+import { withConstantListenerFields } from './stability/listener-fields.ts'
+import { isInspectingListener, withOwnSockets } from './stability/named-destinations.ts'
+import { type ListenerVersions, withRetainedChains } from './stability/retained-chains.ts'
+import { run, type Stage, when } from './stages.ts'
+
+/** The inputs of an outbound part, other than its config. */
+export type OutboundContext = Omit<RenderContext, 'group' | 'onProblem' | 'usedExtensions'>
+
+/** The results of an outbound part that each proxy completes for itself. It is small, and often empty. */
+export interface Handover {
+  /** The resources whose final form depends on the proxy. */
+  readonly resources: ProxyResources
+  readonly sticky: readonly StickyCluster[]
+  /** See {@link RenderContext.usedExtensions}. */
+  readonly usedExtensions: readonly string[]
+  readonly problems: readonly Nack[]
+}
+
+/** A rendered outbound part. */
+export interface OutboundPart {
+  readonly resources: ProxyResources
+  readonly handover: Handover
+}
+
+/** The handover of a part that is complete. */
+export const NO_HANDOVER: Handover = { resources: NO_RESOURCES, sticky: [], usedExtensions: [], problems: [] }
+
+/** Completes the resources of a handover for one sidecar. */
+export function completeHandover(config: SidecarConfig, { resources, sticky }: Handover): ProxyResources {
+  const own = withOwnSockets(config, resources)
+  return { ...own, clusters: [...own.clusters, ...sticky.map((each) => withOwnMemberOrder(config, each))] }
+}
+
+function renderPart<Config, Context extends OutboundContext>(
+  stages: readonly Stage<Config, Context & RenderContext>[],
+  config: Config,
+  context: Context,
+  usedBefore: readonly string[] = [],
+): OutboundPart {
+  const problems: Nack[] = []
+  const usedExtensions = new Set(usedBefore)
+  const onProblem = (problem: Nack) => void problems.push(problem)
+  const resources = run(stages, config, NO_RESOURCES, { ...context, onProblem, usedExtensions })
+  if (problems.length + usedExtensions.size === 0) return { resources, handover: NO_HANDOVER }
+  return { resources, handover: { ...NO_HANDOVER, usedExtensions: [...usedExtensions], problems } }
+}
+
+/** The stages that follow everything that users configure. */
+const FINAL_CLUSTER_STAGES: readonly Stage<ClusterSettings, RenderContext>[] = [
+  withIssuerChecks,
+  when(({ isFallback }) => !isFallback, [withHybridKeyExchange]),
+  withGatewayMetadata,
+  withHopSettings,
+]
+
+/** The inputs of one upstream cluster. */
+export interface UpstreamClusterConfig extends ClusterSettings {
+  readonly cluster: ResolvedCluster
+  readonly use: ClusterUse
+  /** The explicit upstreams that have an escape hatch for the cluster. */
+  readonly overriding: readonly ResolvedUpstream[]
+}
+
+const UPSTREAM_CLUSTER_STAGES: readonly Stage<UpstreamClusterConfig, RenderContext>[] = [
+  (config, none, context) => ({
+    ...none,
+    clusters: renderUpstreamCluster(config, config.cluster, config.use, context),
+    endpoints: clusterEndpoints(config.cluster, context.defaults),
+  }),
+  withHopSettings,
+  ({ overriding, cluster }, ...rest) => withCustomUpstreamClusters(overriding, cluster, ...rest),
+  ({ extended, use, cluster }, ...rest) =>
+    withOutboundExtensions({ ...extended, upstreams: use.upstreams, clusters: [cluster] }, ...rest),
+  ...FINAL_CLUSTER_STAGES,
+]
+
+/** Renders the Envoy clusters and endpoints of one upstream cluster. */
+export function renderClusterPart(config: UpstreamClusterConfig, context: OutboundContext): OutboundPart {
+  const part = renderPart(UPSTREAM_CLUSTER_STAGES, config, context)
+  const { Name, Targets, ClusterSet } = config.cluster
+  const aggregate = ClusterSet === 'sticky' && part.resources.clusters.find(({ name }) => name === Name)
+  if (!aggregate) return part
+  const members = Targets.map(({ Name, Datacenter, Gateway }) => ({ Name, Datacenter, Gateway }))
+  return {
+    resources: { ...part.resources, clusters: part.resources.clusters.filter((each) => each !== aggregate) },
+    handover: { ...part.handover, sticky: [{ aggregate, members }] },
+  }
+}
+
+const TRANSPARENT_CLUSTER_STAGES: readonly Stage<ClusterSettings & UpstreamSet, RenderContext>[] = [
+  (config, none) => ({
+    ...none,
+    clusters: transparentProxyClusters(config),
+    endpoints: externalDestinationEndpoints(config),
+  }),
+  withHopSettings,
+  ({ Upstreams }, ...rest) => withCustomUpstreamClusters(Upstreams, undefined, ...rest),
+  ...FINAL_CLUSTER_STAGES,
+]
+
+/** Renders the clusters that no discovery chain has: those for passthrough, pod IPs and external destinations. */
+export const renderTransparentPart = (config: ClusterSettings & UpstreamSet, context: OutboundContext): OutboundPart =>
+  renderPart(TRANSPARENT_CLUSTER_STAGES, config, context)
+
+type GatewayConfig = ClusterSettings & Pick<SidecarConfig, 'Clusters'>
+
+const GATEWAY_CLUSTER_STAGES: readonly Stage<GatewayConfig, RenderContext>[] = [
+  ({ Clusters }, none, { envoy }) => ({ ...none, clusters: meshGatewayClusters(Clusters, envoy) }),
+  withHopSettings,
+]
+
+/** Renders the clusters of the mesh gateways through which the upstream clusters reach remote instances. */
+export const renderGatewayPart = (config: GatewayConfig, context: OutboundContext): OutboundPart =>
+  renderPart(GATEWAY_CLUSTER_STAGES, config, context)
+
+/** The inputs of the outbound listeners. `Clusters` may be empty if none routes to a revoked datacenter. */
+export type ListenerConfig = OutboundConfig & { readonly Clusters: readonly ClusterDestinations[] }
+/** The context of the outbound listeners. */
+export type ListenerContext = OutboundContext & { readonly telemetry: ProxyTelemetry }
+
+const LISTENER_STAGES: readonly Stage<ListenerConfig, ListenerContext & RenderContext>[] = [
+  (config, _, context) => outboundListenerResources(config, context),
+  withHopSettings,
+  withListenerSockets,
+  withListenerSettings,
+  withCustomUpstreamListeners,
+  (config, ...rest) =>
+    withOutboundExtensions(
+      { ...config.extended, upstreams: allUpstreams(config), clusters: [], part: 'outbound' },
+      ...rest,
+    ),
+  when(({ envoy }) => envoy.reports, [withDenialLogs]),
+  withIssuerChecks,
+  when(({ isFallback }) => !isFallback, [withHybridKeyExchange]),
+  withMeshGatewayListener,
+  when(({ omitsRevocation }) => !omitsRevocation, [withUpstreamDrain, withRouteRbac]),
+  when(({ envoy }) => envoy.stableListeners, [withConstantListenerFields]),
+  withHopSettings,
+]
+
+/**
+ * Renders the outbound listeners and their routes, without retained filter chains.
+ *
+ * @param usedExtensions - from the handovers of the clusters
+ */
+export function renderListenerPart(
+  config: ListenerConfig,
+  context: ListenerContext,
+  usedExtensions: readonly string[],
+): OutboundPart {
+  const { resources, handover } = renderPart(LISTENER_STAGES, config, context, usedExtensions)
+  const inspecting = resources.listeners.filter(isInspectingListener)
+  // A listener's retained chains change its route tables, so both must stay together.
+  const tables = new Set(findResourceReferences('listeners', '', inspecting).children)
+  const { own = [], shared = [] } = Object.groupBy(resources.routes, ({ name = '' }) =>
+    tables.has(name) ? 'own' : 'shared',
+  )
+  const listeners = resources.listeners.filter((each) => !inspecting.includes(each))
+  return {
+    resources: { ...NO_RESOURCES, listeners, routes: shared },
+    handover: { ...handover, resources: { ...resources, listeners: inspecting, routes: own } },
+  }
+}
+
+/** Renders all outbound parts of one sidecar, without sharing. */
+export function renderOutboundParts(
+  config: SidecarConfig,
+  context: ListenerContext,
+  listenerVersions: ListenerVersions = new Map(),
+): readonly OutboundPart[] {
+  const { Clusters, Upstreams: overriding } = config
+  const all = { ...outboundSettingsOf(config), ...upstreamSetOf(config), Clusters, Service: outboundIdentityOf(config) }
+  const uses = clusterUses(allUpstreams(config))
+  const clusters = Clusters.flatMap((cluster) => {
+    const use = uses.get(cluster.Name)
+    return use ? renderClusterPart({ ...all, cluster, use, overriding }, context) : []
+  })
+  const used = clusters.flatMap(({ handover }) => handover.usedExtensions)
+  const listeners = withChainHistory(all, renderListenerPart(all, context, used), { ...context, listenerVersions })
+  return [renderGatewayPart(all, context), ...clusters, renderTransparentPart(all, context), listeners]
+}
+
+/** Adds the filter chains that the outbound listeners must retain for an Envoy. */
+export const withChainHistory = (
+  settings: OutboundSettings,
+  part: OutboundPart,
+  context: OutboundContext & { readonly listenerVersions: ListenerVersions },
+): OutboundPart =>
+  context.envoy.stableListeners ? { ...part, resources: withRetainedChains(settings, part.resources, context) } : part

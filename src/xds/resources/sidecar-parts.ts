@@ -1,0 +1,106 @@
+/**
+ * Splits a sidecar's config into the inputs of the parts that are rendered separately. The outbound parts are shared
+ * between proxies (sharing/), so their types omit everything that identifies a proxy. Pure.
+ */
+import type { ProxyExtension, ResolvedCluster, ResolvedTarget, ResolvedUpstream, SidecarConfig } from '#mesh'
+import { extensionAffectedDirections } from '../extensions/direction.ts'
+
+/** The keys of a proxy's opaque `Config` that outbound resources depend on. Other keys differ between pods. */
+const OUTBOUND_CONFIG_KEY =
+  /^(?:dual_stack|max_request_headers_kb|envoy_tcp_user_timeout_ms|envoy_gateway_remote_tcp_\w+)$/
+
+/** The settings of all outbound resources. Compared by value. */
+export interface OutboundSettings
+  extends Pick<SidecarConfig, 'Kind' | 'Datacenter' | 'TrustDomain' | 'TLS' | 'Roots' | 'IssuerPolicy' | 'Config'> {
+  readonly extended: {
+    readonly extensions: readonly ProxyExtension[]
+    readonly protocol: string
+    readonly clusterSuffix: string
+  }
+}
+
+/** The settings of clusters. `Service` names the secret with the caller's certificate, and may be OWN_IDENTITY. */
+export type ClusterSettings = OutboundSettings & Pick<SidecarConfig, 'Service'>
+
+/** All upstreams of a sidecar, without their endpoints. Compared by identity. */
+export type UpstreamSet = Pick<SidecarConfig, 'Upstreams' | 'Collector' | 'Transparent'>
+
+/** The inputs of the outbound listeners and their routes. */
+export type OutboundConfig = OutboundSettings & UpstreamSet
+
+/** The datacenters that a cluster routes to. */
+export interface ClusterDestinations extends Pick<ResolvedCluster, 'Name'> {
+  readonly Targets: readonly Pick<ResolvedTarget, 'Datacenter' | 'Gateway'>[]
+}
+
+/** How a proxy's upstreams use one cluster. */
+export interface ClusterUse {
+  /** The upstream whose settings apply: the first that routes to the cluster. It may be a route's backend. */
+  readonly owner: ResolvedUpstream
+  /** Whether a Gateway API route retries the cluster's requests. */
+  readonly isRetried: boolean
+  /** The upstreams that route to the cluster, without the backends of routes. */
+  readonly upstreams: readonly ResolvedUpstream[]
+}
+
+/** Stands for the caller's service in a secret's name, so that the callers of all services can share a cluster. */
+export const OWN_IDENTITY = '(self)'
+
+/**
+ * Returns the name under which clusters refer to a sidecar's certificate. An identity that can change must be named,
+ * because Envoy renews its pooled connections only if the cluster changes.
+ */
+export const outboundIdentityOf = ({ Service, Services }: SidecarConfig): string =>
+  Services[0].PortPolicies ? OWN_IDENTITY : Service
+
+/** The extensions that add no cluster, and that do not depend on the service's protocol. */
+const SELF_CONTAINED_EXTENSIONS = ['builtin/lua', 'builtin/property-override']
+
+/** Returns the settings of a sidecar's outbound resources. */
+export function outboundSettingsOf(config: SidecarConfig): OutboundSettings {
+  const { Kind, Datacenter, TrustDomain, TLS, Roots, IssuerPolicy } = config
+  const [{ Extensions, Public, Service }] = config.Services
+  const extensions = Extensions.filter((each) => extensionAffectedDirections(each).includes('outbound'))
+  const readsService = extensions.some(({ Name }) => !SELF_CONTAINED_EXTENSIONS.includes(Name))
+  const extended = {
+    extensions,
+    protocol: readsService ? Public.Protocol : '',
+    clusterSuffix: readsService && Public.Shared ? `_${Service}` : '',
+  }
+  const Config = Object.fromEntries(Object.entries(config.Config).filter(([key]) => OUTBOUND_CONFIG_KEY.test(key)))
+  return { Kind, Datacenter, TrustDomain, TLS, Roots, IssuerPolicy, Config, extended }
+}
+
+/** Returns a sidecar's upstreams. */
+export const upstreamSetOf = ({ Upstreams, Collector, Transparent }: UpstreamSet): UpstreamSet => ({
+  Upstreams,
+  Collector,
+  Transparent,
+})
+
+const NONE: readonly never[] = []
+const NO_RULES = {
+  MeshOnly: false,
+  RoutesPorts: false,
+  ClusterIPs: NONE,
+  RefusedPorts: NONE,
+  Pods: NONE,
+  Destinations: NONE,
+}
+
+/**
+ * Removes everything that only the outbound parts read, so that their changes leave the result equal. The upstreams
+ * stay if an extension might call one of them.
+ */
+export function inboundConfigOf(config: SidecarConfig): SidecarConfig {
+  const mayCall = config.Services.some(({ Extensions }) =>
+    Extensions.some(({ Name }) => !SELF_CONTAINED_EXTENSIONS.includes(Name)),
+  )
+  const { Port, Upstreams } = config.Transparent
+  return {
+    ...config,
+    Clusters: NONE,
+    Transparent: { ...NO_RULES, Port, Upstreams: mayCall ? Upstreams : NONE },
+    ...(!mayCall && { Upstreams: NONE, Collector: null }),
+  }
+}

@@ -1,0 +1,71 @@
+/**
+ * Encodes the outbound parts that proxies share.
+ */
+
+import { hash } from 'node:crypto'
+import type { Metrics } from '#base'
+import type { ResourceEncoder } from '../delta/encoder.ts'
+import { EMPTY_TABLE, type ResourceTable } from '../delta/resource-table.ts'
+import type { EncodedResource } from '../delta/types.ts'
+import { type Handover, NO_HANDOVER, type OutboundPart } from '../outbound-pipeline.ts'
+import { type BaseResourceKind, NO_RESOURCES, type ProxyResources } from '../resources/kinds.ts'
+
+/** The server's objects that shared renderers need. */
+export interface SharingDependencies {
+  readonly encoder: ResourceEncoder
+  readonly metrics: Metrics | undefined
+}
+
+/** A handover, and the resources that failed to encode. Their fallback depends on what each Envoy already has. */
+export interface SharedHandover extends Handover {
+  readonly unencodable?: ProxyResources
+}
+
+/** An outbound part as bytes. */
+export type EncodedPart = Readonly<Record<BaseResourceKind, readonly EncodedResource[]>> & {
+  /** Empty if the part is complete. */
+  readonly handovers: readonly SharedHandover[]
+}
+
+const NONE: readonly never[] = []
+
+/** Encodes a part. The result retains no rendered resource, apart from those that it hands over. */
+export function encodePart({ resources, handover }: OutboundPart, encoder: ResourceEncoder): EncodedPart {
+  const handovers: SharedHandover[] = handover === NO_HANDOVER ? [] : [handover]
+  const encode = (kind: BaseResourceKind): readonly EncodedResource[] => {
+    if (resources[kind].length === 0) return NONE
+    return resources[kind].flatMap((resource) => {
+      try {
+        return encoder.encodeOne(kind, resource)
+      } catch {
+        handovers.push({ ...NO_HANDOVER, unencodable: { ...NO_RESOURCES, [kind]: [resource] } })
+        return []
+      }
+    })
+  }
+  return {
+    secrets: encode('secrets'),
+    clusters: encode('clusters'),
+    endpoints: encode('endpoints'),
+    listeners: encode('listeners'),
+    routes: encode('routes'),
+    handovers,
+  }
+}
+
+/** Collects the parts' resources of one type. */
+export function tableOf(parts: readonly EncodedPart[], kind: BaseResourceKind): ResourceTable {
+  const table = new Map<string, EncodedResource>()
+  for (const part of parts) for (const resource of part[kind]) table.set(resource.name, resource)
+  return table.size === 0 ? EMPTY_TABLE : table
+}
+
+/** Collects the parts' handovers. Equal ones count once, because an extension leaves one in every cluster. */
+export function joinedHandovers(parts: readonly EncodedPart[]): readonly SharedHandover[] {
+  const distinct = new Map<string, SharedHandover>()
+  for (const part of parts) for (const each of part.handovers) distinct.set(JSON.stringify(each), each)
+  return [...distinct.values()]
+}
+
+/** Returns a short key for a JSON value. */
+export const keyOf = (value: unknown): string => hash('sha256', JSON.stringify(value), 'base64')

@@ -1,0 +1,148 @@
+/**
+ * Turns the successive configs of one proxy into tables of encoded resources. A sidecar's outbound resources come from
+ * outbound-view.ts. The proxy's own resources are rendered here, and only if their inputs have changed.
+ */
+import { isDeepStrictEqual } from 'node:util'
+import { countRecomputation } from '#base'
+import type { ProxyConfig, SidecarConfig } from '#mesh'
+import { withLaneVersions } from '../delta/lane-versions.ts'
+import { EMPTY_TABLE, LayeredTable, type ResourceTable } from '../delta/resource-table.ts'
+import type { EncodedResources, Nack, ResourceFallbackPolicy } from '../delta/types.ts'
+import { listenerContextOf, type PipelineOptions, renderOwnResources, withoutOptionalExtensions } from '../pipeline.ts'
+import { joinResources, type ResourceKind } from '../resources/kinds.ts'
+import { inboundConfigOf } from '../resources/sidecar-parts.ts'
+import { usesLanes } from '../revocation/lanes/lanes.ts'
+import { LaneLedger } from '../revocation/lanes/ledger.ts'
+import type { ConnectionRevoker } from '../revocation/revocation.ts'
+import type { ListenerVersions } from '../stability/retained-chains.ts'
+import type { SharedHandover, SharingDependencies } from './encoded-part.ts'
+import { handoversOf, type OutboundTables, OutboundView } from './outbound-view.ts'
+
+/** The inputs that stay the same for the life of a stream. */
+export type RendererOptions = Pick<PipelineOptions, 'envoy' | 'defaults' | 'telemetryDefaults' | 'isFallback'>
+
+/** The server's encoder, and the state of the Envoy. */
+export interface RendererDependencies extends SharingDependencies {
+  readonly revoker: ConnectionRevoker
+  readonly stream: { readonly listenerVersions: ListenerVersions }
+}
+
+/** The encoded resources for one Envoy, and the resources that failed to render. */
+export interface RenderedConfig {
+  readonly resources: EncodedResources
+  readonly problems: readonly Nack[]
+}
+
+/** Renders for one stream. It retains bytes and the last config, but no rendered resource. */
+export class ProxyRenderer {
+  readonly #options: RendererOptions
+  readonly #dependencies: RendererDependencies
+  #config: ProxyConfig | undefined
+  #view: OutboundView | undefined
+  #outbound: OutboundTables | undefined
+  #own: RenderedConfig | undefined
+  #resources: EncodedResources | undefined
+  #isOwnValid = false
+  #isHistoryValid = false
+
+  constructor(options: RendererOptions, dependencies: RendererDependencies) {
+    this.#options = options
+    this.#dependencies = dependencies
+  }
+
+  /** Makes the next render repeat the proxy's own resources, whose lanes or retained clusters have changed. */
+  invalidateOwn(): void {
+    this.#isOwnValid = false
+  }
+
+  /** Makes the next render read a listener's filter chains from the version that Envoy has. */
+  invalidateHistory(listener: string): void {
+    if (this.#own?.resources.listeners.has(listener)) this.#isOwnValid = false
+    else this.#isHistoryValid = false
+  }
+
+  /** Returns the resources of a config. A table stays the same object if none of its inputs has changed. */
+  render(complete: ProxyConfig, policy: ResourceFallbackPolicy): RenderedConfig {
+    const config = this.#options.isFallback ? withoutOptionalExtensions(complete) : complete
+    const change = changeBetween(this.#config, config)
+    const view = config.Kind === 'connect-proxy' ? this.#viewOf(config, change) : undefined
+    const listeners = this.#isHistoryValid ? this.#outbound?.listeners : undefined
+    const outbound = 'Clusters' in config ? view?.tablesOf(config, listeners, this.#dependencies.stream) : undefined
+    const handovers = outbound ? handoversOf(outbound) : []
+    const isOwnValid =
+      this.#isOwnValid &&
+      change !== 'all' &&
+      (!this.#outbound || isDeepStrictEqual(handoversOf(this.#outbound), handovers))
+    const own = (isOwnValid && this.#own) || this.#renderOwn(config, handovers, policy)
+    this.#resources = outbound ? this.#layered(outbound, own.resources) : own.resources
+    this.#config = config
+    this.#view = view
+    this.#outbound = outbound
+    this.#own = own
+    this.#isOwnValid = true
+    this.#isHistoryValid = true
+    return { resources: this.#resources, problems: own.problems }
+  }
+
+  #viewOf(config: SidecarConfig, change: Change): OutboundView {
+    if (change === 'clusters' && this.#view) return this.#view
+    const { encoder, metrics } = this.#dependencies
+    const context = listenerContextOf(config, { ...this.#options, messages: encoder.messages })
+    // Shared renderers outlive this stream, so they must not refer to it.
+    return new OutboundView(config, context, { encoder, metrics })
+  }
+
+  #renderOwn(
+    config: ProxyConfig,
+    handovers: readonly SharedHandover[],
+    policy: ResourceFallbackPolicy,
+  ): RenderedConfig {
+    const { encoder, metrics, revoker, stream } = this.#dependencies
+    const { envoy, isFallback } = this.#options
+    countRecomputation(metrics, 'proxy_resources')
+    const problems: Nack[] = []
+    const onProblem = (problem: Nack) => void problems.push(problem)
+    if (!isFallback) revoker.lanes = usesLanes(config, envoy) ? (revoker.lanes ?? new LaneLedger()) : undefined
+    const rendered = renderOwnResources(config, handovers, {
+      ...this.#options,
+      messages: encoder.messages,
+      onProblem,
+      lanes: revoker.lanes,
+      listenerVersions: stream.listenerVersions,
+      ...(!isFallback && { stream: { revoker, previous: this.#config } }),
+    })
+    const all = joinResources([rendered, ...handovers.flatMap(({ unencodable }) => unencodable ?? [])])
+    if (isFallback) return { resources: encoder.encode(all, undefined, onProblem), problems }
+    const encoded = encoder.encode(all, this.#resources, onProblem, policy)
+    return { resources: withLaneVersions(encoded, revoker.lanes), problems }
+  }
+
+  #layered({ clusters, listeners }: OutboundTables, own: EncodedResources): EncodedResources {
+    const layer = (kind: ResourceKind, shared: ResourceTable): ResourceTable => {
+      if (own[kind].size === 0) return shared
+      if (shared === EMPTY_TABLE) return own[kind]
+      const before = this.#resources?.[kind]
+      const isSame = before instanceof LayeredTable && before.base === shared && before.overrides === own[kind]
+      return isSame ? before : new LayeredTable(shared, own[kind])
+    }
+    return {
+      secrets: layer('secrets', clusters.secrets),
+      clusters: layer('clusters', clusters.clusters),
+      endpoints: layer('endpoints', clusters.endpoints),
+      listeners: layer('listeners', listeners.listeners),
+      extensionConfigs: own.extensionConfigs,
+      routes: layer('routes', listeners.routes),
+    }
+  }
+}
+
+/** The most that can have changed: a sidecar's clusters, all of its outbound resources, or all resources. */
+type Change = 'clusters' | 'outbound' | 'all'
+
+function changeBetween(before: ProxyConfig | undefined, now: ProxyConfig): Change {
+  if (before === now) return 'clusters'
+  if (before?.Kind !== 'connect-proxy' || now.Kind !== 'connect-proxy') return 'all'
+  const keys = [...Object.keys(before), ...Object.keys(now)] as (keyof SidecarConfig)[]
+  if (keys.every((key) => key === 'Clusters' || before[key] === now[key])) return 'clusters'
+  return isDeepStrictEqual(inboundConfigOf(before), inboundConfigOf(now)) ? 'outbound' : 'all'
+}

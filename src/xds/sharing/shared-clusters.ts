@@ -1,0 +1,124 @@
+/**
+ * The outbound clusters and endpoints of all sidecars that have the same settings. Each upstream cluster is rendered
+ * once, and each list of clusters is assembled once. An endpoint change repeats only these two steps.
+ */
+import { countRecomputation, ObjectIdentityMemo } from '#base'
+import type { ResolvedCluster } from '#mesh'
+import type { ResourceTable } from '../delta/resource-table.ts'
+import {
+  type OutboundContext,
+  renderClusterPart,
+  renderGatewayPart,
+  renderTransparentPart,
+} from '../outbound-pipeline.ts'
+import { upstreamsOverriding } from '../resources/escape-hatches.ts'
+import { clusterUses } from '../resources/outbound/clusters.ts'
+import { allUpstreams } from '../resources/outbound/outbound.ts'
+import type { ClusterDestinations, ClusterSettings, ClusterUse, UpstreamSet } from '../resources/sidecar-parts.ts'
+import { destinationsToDrain } from '../revocation/upstream-drain.ts'
+import {
+  type EncodedPart,
+  encodePart,
+  joinedHandovers,
+  keyOf,
+  type SharedHandover,
+  type SharingDependencies,
+  tableOf,
+} from './encoded-part.ts'
+
+/** The resources of one list of clusters. */
+export interface ClusterTables extends Readonly<Record<'secrets' | 'clusters' | 'endpoints', ResourceTable>> {
+  readonly handovers: readonly SharedHandover[]
+  readonly forListeners: ClusterFacts
+}
+
+/** The facts about clusters that the outbound listeners depend on. */
+export interface ClusterFacts {
+  readonly destinations: readonly ClusterDestinations[]
+  readonly usedExtensions: readonly string[]
+  /** Equal if the other fields are. */
+  readonly key: string
+}
+
+/** Returns the resources of one version of a cluster. */
+type ClusterRenderer = (cluster: ResolvedCluster) => EncodedPart
+
+interface SetClusters {
+  readonly renderers: ReadonlyMap<string, ClusterRenderer>
+  readonly transparent: EncodedPart
+  readonly tables: ObjectIdentityMemo<ClusterTables>
+}
+
+/** These objects separate the lists in a memo key. */
+const [RETRIED, NOT_RETRIED] = [{}, {}]
+
+/** Renders and memoizes clusters. Results live as long as their inputs. */
+export class SharedClusters {
+  readonly #settings: ClusterSettings
+  readonly #context: OutboundContext
+  readonly #dependencies: SharingDependencies
+  readonly #sets = new ObjectIdentityMemo<SetClusters>()
+  readonly #renderers = new ObjectIdentityMemo<ClusterRenderer>()
+
+  constructor(settings: ClusterSettings, context: OutboundContext, dependencies: SharingDependencies) {
+    this.#settings = settings
+    this.#context = context
+    this.#dependencies = dependencies
+  }
+
+  /** @param set - an interned set */
+  tablesOf(set: UpstreamSet, clusters: readonly ResolvedCluster[]): ClusterTables {
+    const known = this.#sets.get([set], () => this.#prepare(set))
+    return known.tables.get([clusters], () => this.#assemble(known, clusters))
+  }
+
+  #prepare(set: UpstreamSet): SetClusters {
+    const renderers = new Map<string, ClusterRenderer>()
+    for (const [name, use] of clusterUses(allUpstreams(set))) {
+      const overriding = upstreamsOverriding(set.Upstreams, name)
+      const key = [...overriding, use.isRetried ? RETRIED : NOT_RETRIED, use.owner, ...use.upstreams]
+      renderers.set(
+        name,
+        this.#renderers.get(key, () => this.#newRenderer(use, overriding)),
+      )
+    }
+    const transparent = renderTransparentPart({ ...this.#settings, ...set }, this.#context)
+    return {
+      renderers,
+      transparent: encodePart(transparent, this.#dependencies.encoder),
+      tables: new ObjectIdentityMemo(),
+    }
+  }
+
+  #newRenderer(use: ClusterUse, overriding: UpstreamSet['Upstreams']): ClusterRenderer {
+    const parts = new ObjectIdentityMemo<EncodedPart>()
+    return (cluster) =>
+      parts.get([cluster], () => {
+        const { encoder, metrics } = this.#dependencies
+        countRecomputation(metrics, 'cluster')
+        return encodePart(renderClusterPart({ ...this.#settings, cluster, use, overriding }, this.#context), encoder)
+      })
+  }
+
+  #assemble({ renderers, transparent }: SetClusters, Clusters: readonly ResolvedCluster[]): ClusterTables {
+    const { encoder, metrics } = this.#dependencies
+    countRecomputation(metrics, 'cluster_table')
+    const parts = [
+      encodePart(renderGatewayPart({ ...this.#settings, Clusters }, this.#context), encoder),
+      ...Clusters.map((cluster) => renderers.get(cluster.Name)?.(cluster)).filter((part) => part !== undefined),
+      transparent,
+    ]
+    const handovers = joinedHandovers(parts)
+    const facts = {
+      destinations: destinationsToDrain(this.#settings.IssuerPolicy, Clusters),
+      usedExtensions: handovers.flatMap(({ usedExtensions }) => usedExtensions),
+    }
+    return {
+      secrets: tableOf(parts, 'secrets'),
+      clusters: tableOf(parts, 'clusters'),
+      endpoints: tableOf(parts, 'endpoints'),
+      handovers,
+      forListeners: { ...facts, key: keyOf(facts) },
+    }
+  }
+}
