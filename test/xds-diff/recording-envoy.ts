@@ -12,6 +12,7 @@ const TYPE_URLS = [
   'config.cluster.v3.Cluster',
   'config.endpoint.v3.ClusterLoadAssignment',
   'config.listener.v3.Listener',
+  'config.core.v3.TypedExtensionConfig',
   'config.route.v3.RouteConfiguration',
 ].map((name) => `type.googleapis.com/envoy.${name}`)
 const ACCESS_LOGGERS = ['extension_filters.cel', 'http_grpc', 'tcp_grpc'].map((name) => `envoy.access_loggers.${name}`)
@@ -43,11 +44,12 @@ function read(message: Uint8Array | undefined, number: number): Buffer[] {
 const text = (message: Uint8Array, number: number): string => read(message, number).join('')
 const struct = (key: string, value: string): Buffer => encode([1, encode([1, key], [2, encode([3, value])])])
 
-function encodeNode({ id, version, tls, reports }: EnvoySettings): Buffer {
+function encodeNode({ id, version, tls, reports, stableListeners }: EnvoySettings): Buffer {
   const numbers = encode(...version.split('.').map((each, at): Field => [at + 1, Number(each)]))
   const build = version === '' ? encode() : encode([1, numbers], [2, struct('ssl.version', tls)])
   const extensions = ACCESS_LOGGERS.map((name): Field => [9, encode([1, name])])
-  return encode([1, id], [3, struct('hanse_reports', String(reports))], [8, build], ...extensions)
+  const metadata = [struct('hanse_reports', String(reports)), struct('hanse_stable_listeners', String(stableListeners))]
+  return encode([1, id], [3, Buffer.concat(metadata)], [8, build], ...extensions)
 }
 
 export class RecordingEnvoy {
@@ -102,7 +104,7 @@ export class RecordingEnvoy {
   /** Records a response, and returns its ACK or NACK. */
   #handle(response: Buffer): Buffer {
     const typeUrl = text(response, 4)
-    const removed = read(response, 6).map(String)
+    const removed = read(response, 6).map(String).sort()
     const resources = read(response, 2).map((each) => ({
       name: text(each, 3),
       version: text(each, 1),
@@ -118,7 +120,8 @@ export class RecordingEnvoy {
       versions?.set(name, version)
       this.#received.set(this.#nextLabel(`${shortType(typeUrl)} ${name}`), { typeUrl, version, bytes })
     }
-    const sent = resources.map(({ name }) => name)
+    // The order within a response depends on which resources the server shares between proxies.
+    const sent = resources.map(({ name }) => name).sort()
     this.#received.set(this.#nextLabel(`response ${shortType(typeUrl)}`), JSON.stringify({ sent, removed }))
     return encode([2, typeUrl], [6, text(response, 5)])
   }

@@ -29,6 +29,8 @@ export interface EnvoySettings {
   readonly tls: string
   /** Whether Envoy can send denial logs. */
   readonly reports: boolean
+  /** Whether Envoy's bootstrap asks for lanes and retained filter chains. */
+  readonly stableListeners?: boolean
   /** Whether Envoy is disconnected during each step's writes, and then resumes with the versions that it has. */
   readonly reconnects?: boolean
   /** Resource types, such as `Listener`. After the last step, a second Envoy NACKs all resources of these types. */

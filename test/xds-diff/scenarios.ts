@@ -208,6 +208,7 @@ const envoy = (c: Choices, id: string): EnvoySettings => ({
   version: c.pick(...ENVOY_VERSIONS, ...ENVOY_VERSIONS.slice(0, 2), '1.35.0', ''),
   tls: c.oneIn(4) ? 'OpenSSL' : 'BoringSSL',
   reports: c.oneIn(2),
+  stableListeners: c.oneIn(2),
   reconnects: c.oneIn(6),
   rejects: c.maybe(['Listener', ...c.subset(['Cluster', 'RouteConfiguration', 'Secret'], 3)], 4),
 })
