@@ -73,7 +73,15 @@ async function play(scenario: Scenario, engines: Readonly<Record<string, StoreEn
     for (const envoy of envoys) {
       const { id } = envoy.settings
       for (const [label, output] of envoy.take()) recording.set(`${stage}, ${id}: ${label}`, output)
-      await record(`${stage}, ${id}: problems`, () => proxies.list().find((each) => each.id === id)?.refusals ?? null)
+      await record(
+        `${stage}, ${id}: problems`,
+        () =>
+          proxies
+            .list()
+            .find((each) => each.id === id)
+            ?.refusals.map((each) => JSON.stringify(each))
+            .sort() ?? null,
+      )
       await record(`${stage}, ${id}: proxy-config`, async () => (await proxyConfigs.get({ id }, watchOptions())).json)
     }
   }

@@ -103,7 +103,7 @@ function redirect(config: EnforcingConfig, resources: ProxyResources, services: 
   const secrets: Secret[] = []
   const extensionConfigs: ExtensionConfig[] = []
   const portOf = (service: string, name: string | undefined, route?: Route) => {
-    const cluster = clusters.get(name)
+    const cluster = name === undefined ? undefined : clusters.get(name)
     // The Lambda filter needs its own cluster, and has no streams to close.
     if (!cluster || cluster.metadata?.filter_metadata?.['com.amazonaws.lambda']) return undefined
     const port = lanePort(config, service, cluster, route)
