@@ -3,6 +3,7 @@
  * `internalTrafficPolicy`. mesh-addresses.test.ts runs this file.
  */
 import assert from 'node:assert/strict'
+import { execFileSync } from 'node:child_process'
 import { Resolver } from 'node:dns/promises'
 import { after, before, test } from 'node:test'
 import { TrafficSummary } from '#codec'
@@ -88,4 +89,35 @@ test('session affinity holds on HTTP and TCP ports in another datacenter', async
     for (const port of [80, 81])
       for (const from of [1, 2, 3]) assert.match((await answersOf(`${address}:${port}`, from)).join(), /^cart-\d$/)
   })
+})
+
+test('a pod reaches its own IP without the mesh, and the same IP over mTLS from any other', async () => {
+  for (const [index, client] of CLIENTS.entries()) {
+    const { id, network, port } = client
+    const Address = `${network}.77`
+    const proxy = {
+      DestinationServiceName: 'redis',
+      LocalServicePort: 1,
+      Mode: 'transparent',
+      TransparentProxy: { OutboundListenerPort: port },
+    }
+    const Service = {
+      Kind: 'connect-proxy',
+      ID: id,
+      Service: 'client-proxy',
+      Port: 21_000 + index,
+      Meta: { 'pod-uid': id },
+      Proxy: proxy,
+    }
+    await put('/v1/catalog/register', { Node: 'clients', Address: '127.0.0.1', Service })
+    await startPod({ name: `peer-${id}`, address: Address, services: { peer: { '': 8080 } } })
+    await publish('peer', { ClusterIPs: ['10.96.0.77'], Ports: [MAIN] })
+    await startPlainServer(Address, 8080)
+    // Envoy's own connections to this address need a source that is not redirected again.
+    execFileSync('ip', ['route', 'add', 'local', Address, 'dev', 'lo', 'src', '127.0.0.1'])
+    await eventually('the pod IP is routed', async () => {
+      const answers = [1, 77].map((from) => call(client, `${Address}:8080`, { from }))
+      assert.deepEqual(await Promise.all(answers), [`peer-${id} peer`, 'plain'])
+    })
+  }
 })

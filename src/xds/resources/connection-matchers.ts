@@ -10,11 +10,15 @@ export type Input =
   | 'DestinationIP'
   | 'DestinationPort'
   | 'SourceIP'
+  | 'SourceType'
   | 'ServerName'
   | 'TransportProtocol'
   | 'ApplicationProtocol'
 type StringMatcher = Message<'xds.type.matcher.v3.StringMatcher'>
 type PortPredicate = Message<'envoy.config.listener.v3.ListenerFilterChainMatchPredicate'>
+
+/** The name under which a matcher selects the default filter chain. Envoy also uses that chain for an unknown name. */
+export const DEFAULT_CHAIN = '(default)'
 
 export const inputOf = (input: Input, name: string = input) => ({
   name,

@@ -2,13 +2,17 @@
  * Names a listener's filter chains and edits its `filter_chain_matcher`, which is the only field that Envoy can replace
  * without draining connections.
  */
-import { inputOf, matches, type OnMatch, selectFilterChainAction } from '../resources/connection-matchers.ts'
+import {
+  DEFAULT_CHAIN,
+  inputOf,
+  matches,
+  type OnMatch,
+  selectFilterChainAction,
+} from '../resources/connection-matchers.ts'
 import { OTHER_CLIENTS } from '../resources/gateways/ingress-tls.ts'
 import type { FilterChain, Listener } from '../resources/kinds.ts'
 
 export type ChainMatcher = NonNullable<Listener['filter_chain_matcher']>
-
-const DEFAULT_CHAIN = '(default)'
 
 /** Whether matcherOf() can express a listener's selection. Only an escape-hatch listener has other conditions. */
 export const supportsMatcher = ({ filter_chain_matcher, filter_chains = [] }: Listener): boolean =>

@@ -72,8 +72,8 @@ export const withOwnSockets = (config: SidecarConfig, resources: ProxyResources)
 export function splitOffNamedDestinations(outbound: Listener): { listeners: Listener[]; clusters: Cluster[] } {
   const { filter_chains: chains = [], filter_chain_matcher: matcher = {}, default_filter_chain, access_log } = outbound
   const named = chains.filter(isSelectedByName)
-  // The matcher by port follows the matcher by address, if there is one (destination-matcher.ts).
-  const byPort = named.length === 0 ? undefined : (matcher.on_no_match?.matcher ?? matcher)
+  // The matcher by port follows all matchers by address (destination-matcher.ts).
+  const byPort = named.length === 0 ? undefined : lastOf(matcher)
   // Both have the TLS chains, so that nothing drains when their port gains or loses an HTTP destination.
   const inspecting = [
     { name: TLS_AND_HTTP, inspectors: [TLS_INSPECTOR, HTTP_INSPECTOR], own: named },
@@ -83,13 +83,12 @@ export function splitOffNamedDestinations(outbound: Listener): { listeners: List
     name,
     filters: [tcpProxyFilter('passthrough', name, { cluster: name })],
   }))
-  const inner = byPort ? forwarded(byPort, named) : matcher
   const listeners: Listener[] = [
     {
       ...outbound,
       listener_filters: [ORIGINAL_DST_FILTER],
       filter_chains: [...chains.filter((chain) => !isSelectedByName(chain)), ...forwarding],
-      filter_chain_matcher: byPort && byPort !== matcher ? { ...matcher, on_no_match: { matcher: inner } } : inner,
+      filter_chain_matcher: byPort ? withLast(matcher, forwarded(byPort, named)) : matcher,
     },
   ]
   const clusters: Cluster[] = []
@@ -113,6 +112,14 @@ export function splitOffNamedDestinations(outbound: Listener): { listeners: List
   }
   return { listeners, clusters }
 }
+
+const lastOf = (matcher: ChainMatcher): ChainMatcher =>
+  matcher.on_no_match?.matcher ? lastOf(matcher.on_no_match.matcher) : matcher
+
+const withLast = (matcher: ChainMatcher, last: ChainMatcher): ChainMatcher =>
+  matcher.on_no_match?.matcher
+    ? { ...matcher, on_no_match: { matcher: withLast(matcher.on_no_match.matcher, last) } }
+    : last
 
 function forwarded({ matcher_tree: tree }: ChainMatcher, named: readonly FilterChain[]): ChainMatcher {
   const httpPorts = new Set(named.filter(isHttpChain).map(({ name = '' }) => name.split(':').at(-1)))

@@ -8,6 +8,7 @@
 import { isIP } from 'node:net'
 import { type AddressPort, ANY_NODE } from '#mesh'
 import {
+  DEFAULT_CHAIN,
   type Input,
   inputOf,
   isAnyOf,
@@ -57,6 +58,25 @@ export function buildOriginalDstChainMatcher(
   actions.delete(ANY_NODE)
   const matcher = exactMatch('DestinationIP', actions, atNodes)?.matcher
   return matcher ? { filter_chains, filter_chain_matcher: matcher } : { filter_chains }
+}
+
+/** Envoy calls a connection local if its source is its original destination, or a loopback address. */
+const TO_OWN_IP: Predicate = {
+  and_matcher: {
+    predicate: [
+      matches('SourceType', { exact: 'local' }),
+      { not_matcher: matches('SourceIP', { prefix: '127.' }) },
+      { not_matcher: matches('SourceIP', { exact: '::1' }) },
+    ],
+  },
+}
+
+/** Passes a pod's connections to its own IP through. The matcher does not name that IP, so all pods can share it. */
+export function passingOwnIp(routing: FilterChainsWithMatcher): FilterChainsWithMatcher {
+  const { filter_chain_matcher: matcher } = routing
+  if (!matcher) return routing
+  const matchers = [{ predicate: TO_OWN_IP, on_match: select(DEFAULT_CHAIN) }]
+  return { ...routing, filter_chain_matcher: { matcher_list: { matchers }, on_no_match: { matcher } } }
 }
 
 /** Whether a chain belongs to an external destination that is selected by SNI or protocol, not by address. */

@@ -22,6 +22,7 @@ import {
   buildOriginalDstChainMatcher,
   type FilterChainsWithMatcher,
   type FilterChainWithAddresses,
+  passingOwnIp,
 } from './destination-matcher.ts'
 import {
   externalDestinationClusters,
@@ -104,7 +105,8 @@ function routingByMatcher(proxyConfig: OutboundConfig): FilterChainsWithMatcher 
     addressPorts: Denied.filter(({ Port }) => Port !== 0),
   }
   const inMesh = [...Upstreams.flatMap((each) => upstreamChains(proxyConfig, each)), ...pods, refused, denied]
-  return buildOriginalDstChainMatcher(inMesh, externalDestinationFilterChains(proxyConfig), NodeAddresses)
+  const routing = buildOriginalDstChainMatcher(inMesh, externalDestinationFilterChains(proxyConfig), NodeAddresses)
+  return proxyConfig.Transparent.PassesOwnIP ? passingOwnIp(routing) : routing
 }
 
 /** Makes an ORIGINAL_DST cluster connect to another address than the application dialed. */
