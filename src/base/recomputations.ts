@@ -7,6 +7,8 @@ import type { Metrics } from './metrics.ts'
 export type RecomputationStage =
   /** Who may call one service. */
   | 'callers'
+  /** The pod and Service addresses of one service. */
+  | 'addresses'
   /** One discovery chain. */
   | 'chain'
   /** The implicit upstreams of one service, with their endpoints. */

@@ -46,7 +46,13 @@ export {
   remoteServiceNames,
 } from './catalog/kubernetes-virtual-ips.ts'
 export { listLocalMeshGateways } from './catalog/local-mesh-gateways.ts'
-export { currentPodSidecars, plaintextAddressesOf } from './catalog/pod-addresses.ts'
+export {
+  isCallingIdentity,
+  podAddressesOf,
+  podSidecarsAt,
+  readServiceAddresses,
+  type ServiceAddresses,
+} from './catalog/pod-addresses.ts'
 export * as proxies from './catalog/proxies.ts'
 export {
   type AliasCheckTarget,

@@ -1,85 +1,157 @@
 /**
- * Reads the addresses of a datacenter's Kubernetes Services and pods, by mesh service.
+ * The addresses of a datacenter's Kubernetes Services and pods, by mesh service. Each server has one table. A change
+ * reads only the services that it concerns again, and notifies only their subscribers.
  * See docs/decisions/0027-mesh-addresses.md.
  */
-import { foldCase } from '#base'
+import { isDeepStrictEqual } from 'node:util'
+import { countRecomputation, foldCase, type Timer } from '#base'
 import type { NodeService } from '#codec'
-import { currentPodSidecars, plaintextAddressesOf } from '#endpoints'
-import { type AddressPort, guardedAddressesOf, type ServiceAddresses, sidecarPodNamespace } from '#mesh'
-import type { ReadTx } from '#state'
+import { readServiceAddresses, type ServiceAddresses } from '#endpoints'
+import { isPodRegistration } from '#mesh'
+import { type GuardedAddress, selectGuardedAddresses, sizeClassOf } from './address-limits.ts'
+import type { ProxyWatchDependencies } from './dependencies.ts'
+import { StateWatch, type WatchHandle } from './watches.ts'
 
-/** Maximum entries in the table. The `guarded` ones are in nearly every sidecar's listener. */
-export const ADDRESS_TABLE_LIMITS = {
-  pods: { perNamespace: 4_096, total: 16_384 },
-  guarded: { perNamespace: 1_024, total: 4_096 },
-} as const
+/** Batches registrations. A pod is registered before its Envoy starts, so callers know it before it is ready. */
+export const ADDRESS_BATCH_MS = 100
 
-/** The addresses of a datacenter. */
-export interface AddressTable {
-  /** By case-folded service name. */
-  readonly services: ReadonlyMap<string, ServiceAddresses>
-  readonly size: number
-  /** The namespaces that have more addresses than the table holds for them. */
-  readonly overLimit: readonly string[]
-}
+/** A case-folded service name, or one of the names below, which no service can have. */
+type Topic = string
+export const ADDRESS_TOPICS = { guarded: '*guarded', nodes: '*nodes', anyService: '*' } as const
 
-interface Entry<T> {
-  readonly namespace: string
-  readonly service: string
-  readonly value: T
-}
+type Dependencies = Pick<ProxyWatchDependencies, 'state' | 'clock' | 'log' | 'metrics'>
 
-/** Keeps each namespace's first entries. A full table is taken from the largest namespaces. */
-function withinLimits<T>(
-  entries: readonly Entry<T>[],
-  { perNamespace, total }: { readonly perNamespace: number; readonly total: number },
-  overLimit: Set<string>,
-): readonly Entry<T>[] {
-  const namespaces = [...Map.groupBy(entries, ({ namespace }) => namespace)].sort(([, a], [, b]) => a.length - b.length)
-  let free = total
-  return namespaces.flatMap(([namespace, own], at) => {
-    const kept = own.slice(0, Math.min(perNamespace, Math.floor(free / (namespaces.length - at))))
-    if (kept.length < own.length) overLimit.add(namespace)
-    free -= kept.length
-    return kept
-  })
-}
+/** Returns the earlier value if its content is the same. */
+export const reused = <T>(before: T | undefined, now: T): T => (before && isDeepStrictEqual(before, now) ? before : now)
 
-function entriesOf<T>(sidecar: NodeService, values: readonly T[]): readonly Entry<T>[] {
-  const [namespace, service] = [sidecarPodNamespace(sidecar), foldCase(sidecar.Proxy.DestinationServiceName)]
-  return values.map((value) => ({ namespace, service, value }))
-}
+/** Each list in the table stays the same object until its content changes. */
+export class AddressTable implements WatchHandle {
+  /** The destinations that the sidecars of denied callers close. */
+  guarded: readonly GuardedAddress[] = []
+  /** The number of pods. One that several Services select counts once for each. */
+  podCount = 0
+  readonly #dependencies: Dependencies
+  readonly #services = new Map<string, ServiceAddresses>()
+  /** The services that accept plaintext. */
+  readonly #open = new Set<ServiceAddresses>()
+  readonly #watches = new Map<string, StateWatch<ServiceAddresses | undefined>>()
+  readonly #nodes = new Map<string, { readonly name: string; readonly pods: number }>()
+  readonly #subscribers = new Map<Topic, Set<() => void>>()
+  readonly #stale = new Set<string>()
+  readonly #warned = new Set<string>()
+  readonly #unsubscribe: () => void
+  #timer: Timer | undefined
 
-/** Reads the table. It visits every sidecar in the catalog, but no health check. */
-export function readAddressTable(tx: ReadTx): AddressTable {
-  const sidecars = currentPodSidecars(tx)
-  const ports = sidecars.flatMap(({ sidecar, ports }) => entriesOf(sidecar, ports))
-  // A strict pod rejects plaintext itself. Listing it would update every sidecar whenever any pod starts.
-  const openPorts = sidecars.flatMap((each) => entriesOf(each.sidecar, plaintextAddressesOf(tx, each)))
-  const openServices = new Set(openPorts.map(({ service }) => service))
-  const ofServices = tx.kubernetesServices.all().flatMap((record) =>
-    guardedAddressesOf(record).map((value) => ({
-      namespace: record.Namespace,
-      service: foldCase(record.Service),
-      value,
-    })),
-  )
-  const byUrgency: readonly Entry<AddressPort>[] = [
-    ...ofServices.filter(({ service }) => openServices.has(service)),
-    ...openPorts,
-    ...ofServices.filter(({ service }) => !openServices.has(service)),
-  ]
-  const overLimit = new Set<string>()
-  const pods = withinLimits(ports, ADDRESS_TABLE_LIMITS.pods, overLimit)
-  const guarded = withinLimits(byUrgency, ADDRESS_TABLE_LIMITS.guarded, overLimit)
-  const [podsOf, guardedOf] = [valuesByService(pods), valuesByService(guarded)]
-  const services = new Map<string, ServiceAddresses>()
-  for (const name of [...podsOf.keys(), ...guardedOf.keys()])
-    services.set(name, { pods: podsOf.get(name) ?? [], guarded: guardedOf.get(name) ?? [] })
-  return { services, size: pods.length + guarded.length, overLimit: [...overLimit].sort() }
-}
+  constructor(dependencies: Dependencies) {
+    this.#dependencies = dependencies
+    const { state } = dependencies
+    const all = () => state.read((tx) => tx.services.ofMesh()).value
+    this.#unsubscribe = state.onChanges('services', (changes) =>
+      this.#discover(changes?.flatMap(({ after }) => after ?? []) ?? all()),
+    )
+    this.#discover(all())
+    this.#update()
+  }
 
-function valuesByService<T>(entries: readonly Entry<T>[]): ReadonlyMap<string, readonly T[]> {
-  const groups = [...Map.groupBy(entries, ({ service }) => service)]
-  return new Map(groups.map(([service, own]) => [service, own.map(({ value }) => value)]))
+  /** The services that have pods, by case-folded name. */
+  get services(): ReadonlyMap<string, ServiceAddresses> {
+    return this.#services
+  }
+
+  /** The nodes that run these pods, by address. */
+  get nodes(): ReadonlyMap<string, { readonly name: string }> {
+    return this.#nodes
+  }
+
+  /** Calls `listener` once for each batch that changes any of the topics. Returns a function that unsubscribes. */
+  subscribe(topics: readonly Topic[], listener: () => void): () => void {
+    for (const topic of topics) this.#subscribers.set(topic, (this.#subscribers.get(topic) ?? new Set()).add(listener))
+    return () => {
+      for (const topic of topics) {
+        const listeners = this.#subscribers.get(topic)
+        if (listeners?.delete(listener) && listeners.size === 0) this.#subscribers.delete(topic)
+      }
+    }
+  }
+
+  /** Reports that sidecars do not get all addresses of a namespace. */
+  readonly onLimit = (namespace: string): void => {
+    const { log, metrics } = this.#dependencies
+    metrics?.count('hanse.catalog.limit_reached', 1, { limit: 'mesh_addresses' })
+    if (this.#warned.has(namespace)) return
+    if (this.#warned.size > this.#services.size) this.#warned.clear()
+    this.#warned.add(namespace)
+    log.warn('too many pod and Service addresses, so sidecars do not know all', { namespace })
+  }
+
+  end(): void {
+    this.#unsubscribe()
+    this.#timer?.cancel()
+    for (const watch of this.#watches.values()) watch.end()
+  }
+
+  #discover(instances: readonly NodeService[]): void {
+    for (const each of instances)
+      if (each.Kind === 'connect-proxy' && isPodRegistration(each))
+        this.#touch(foldCase(each.Proxy.DestinationServiceName))
+  }
+
+  #touch(name: string): void {
+    this.#stale.add(name)
+    this.#timer ??= this.#dependencies.clock.after(ADDRESS_BATCH_MS, () => this.#update())
+  }
+
+  #update(): void {
+    this.#timer?.cancel()
+    this.#timer = undefined
+    const topics = new Set<Topic>()
+    const sizeBefore = sizeClassOf(this.#services.size, this.podCount)
+    for (const name of this.#stale) this.#replace(name, this.#read(name), topics)
+    this.#stale.clear()
+    const size = sizeClassOf(this.#services.size, this.podCount)
+    if (topics.delete(ADDRESS_TOPICS.guarded) || size.listsStrictServices || !isDeepStrictEqual(size, sizeBefore)) {
+      const candidates = size.listsStrictServices ? this.#services.values() : this.#open
+      const guarded = reused(this.guarded, selectGuardedAddresses([...candidates], size, this.onLimit))
+      if (guarded !== this.guarded) topics.add(ADDRESS_TOPICS.guarded)
+      this.guarded = guarded
+    }
+    for (const listener of new Set([...topics].flatMap((topic) => [...(this.#subscribers.get(topic) ?? [])])))
+      listener()
+  }
+
+  #read(name: string): ServiceAddresses | undefined {
+    const { state, metrics } = this.#dependencies
+    countRecomputation(metrics, 'addresses')
+    const watch = this.#watches.get(name) ?? new StateWatch(state, () => this.#touch(name))
+    this.#watches.set(name, watch)
+    const found = watch.get([], (tx) => readServiceAddresses(tx, name))
+    if (found) return { ...found, ports: reused(this.#services.get(name)?.ports, found.ports) }
+    watch.end()
+    this.#watches.delete(name)
+    return undefined
+  }
+
+  #replace(name: string, now: ServiceAddresses | undefined, topics: Set<Topic>): void {
+    const before = this.#services.get(name)
+    if (isDeepStrictEqual(before, now)) return
+    topics.add(name).add(ADDRESS_TOPICS.anyService)
+    if (now) this.#services.set(name, now)
+    else this.#services.delete(name)
+    if (before) this.#open.delete(before)
+    if (now?.open.length) this.#open.add(now)
+    if (before?.open.length || now?.open.length) topics.add(ADDRESS_TOPICS.guarded)
+    // In this order, a node that keeps its pod never drops to zero.
+    this.#countPods(now, 1, topics)
+    this.#countPods(before, -1, topics)
+  }
+
+  #countPods(service: ServiceAddresses | undefined, by: number, topics: Set<Topic>): void {
+    for (const { node, nodeAddress } of service?.pods ?? []) {
+      this.podCount += by
+      const before = this.#nodes.get(nodeAddress)?.pods ?? 0
+      if (before + by === 0) this.#nodes.delete(nodeAddress)
+      else this.#nodes.set(nodeAddress, { name: node, pods: before + by })
+      if (before === 0 || before + by === 0) topics.add(ADDRESS_TOPICS.nodes)
+    }
+  }
 }

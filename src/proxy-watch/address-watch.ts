@@ -1,117 +1,143 @@
 /**
- * Watches the address table (address-table.ts) once for each server, and rebuilds only the sidecars whose part of the
- * table has changed.
+ * Selects the part of the address table (address-table.ts) that concerns one upstream set.
  */
-import { isDeepStrictEqual } from 'node:util'
-import { foldCase, type Timer } from '#base'
+import { foldCase, SECOND_MS, type Timer } from '#base'
 import type { ImplicitUpstream } from '#codec'
-import type { CallerAddresses, ServiceAddresses } from '#mesh'
-import { type AddressTable, readAddressTable } from './address-table.ts'
-import type { ProxyWatchDependencies } from './dependencies.ts'
-import type { WatchRef } from './shared-watches.ts'
+import type { ServiceAddresses } from '#endpoints'
+import { ANY_NODE, type CallerAddresses } from '#mesh'
+import { ADDRESS_LIMITS, withinLimits } from './address-limits.ts'
+import { ADDRESS_TOPICS, AddressTable, reused } from './address-table.ts'
 import type { WatchFactory } from './watch-factory.ts'
-import { Memo, StateWatch, type WatchHandle } from './watches.ts'
+import type { WatchHandle } from './watches.ts'
 
-/** Batches registrations. A pod is registered before its Envoy starts, so callers know it before it is ready. */
-const debounceMs = ({ size }: AddressTable): number => 100 + size / 10
+const MAX_PAUSE_MS = 15 * SECOND_MS
 
-const reused = <T>(before: T | undefined, now: T): T => (before && isDeepStrictEqual(before, now) ? before : now)
+/**
+ * The pause after an update of a listener with this many addresses. Envoy takes a listener only as a whole, and both its
+ * size and the number of sidecars that have it tend to grow with the addresses.
+ */
+export const addressPauseMs = (addresses: number): number => Math.min(addresses ** 2 / 200, MAX_PAUSE_MS)
 
-class AddressTableWatch implements WatchHandle {
-  /** Each list stays the same object until its content changes. */
-  current: AddressTable = { services: new Map(), size: 0, overLimit: [] }
-  readonly #watch: StateWatch<AddressTable>
-  readonly #dependencies: ProxyWatchDependencies
-  #timer: Timer | undefined
-  #isStale = true
+/** A subscription to the server's address table. The first change is passed on at once, and further ones in batches. */
+export class AddressSubscription implements WatchHandle {
+  readonly table: AddressTable
+  readonly #reference: WatchHandle
+  readonly #factory: WatchFactory
+  readonly #update: () => number
+  #unsubscribe = () => {}
+  #pause: Timer | undefined
+  #isDue = false
 
-  constructor(dependencies: ProxyWatchDependencies, onChange: () => void) {
-    const { state, clock } = dependencies
-    this.#dependencies = dependencies
-    this.#watch = new StateWatch(state, () => {
-      this.#isStale = true
-      this.#timer ??= clock.after(debounceMs(this.current), () => {
-        this.#timer = undefined
-        this.refresh()
-        onChange()
-      })
-    })
-    this.refresh()
+  /** @param update - takes in the table's changes, and returns the number of addresses that sidecars get again */
+  constructor(factory: WatchFactory, update: () => number) {
+    const reference = factory.serverWatch('address table', () => new AddressTable(factory.dependencies))
+    this.table = reference.part
+    this.#reference = reference
+    this.#factory = factory
+    this.#update = update
   }
 
-  /** Reads pending changes now. Other sidecars are still notified at the end of the batch. */
-  refresh(): void {
-    if (!this.#isStale) return
-    this.#isStale = false
-    const { log, metrics } = this.#dependencies
-    const table = this.#watch.get([], readAddressTable)
-    const services = new Map<string, ServiceAddresses>()
-    for (const [name, { pods, guarded }] of table.services) {
-      const before = this.current.services.get(name)
-      services.set(name, { pods: reused(before?.pods, pods), guarded: reused(before?.guarded, guarded) })
-    }
-    if (table.overLimit.length > 0) metrics?.count('hanse.catalog.limit_reached', 1, { limit: 'mesh_addresses' })
-    const namespaces = table.overLimit.filter((each) => !this.current.overLimit.includes(each)).join(', ')
-    if (namespaces !== '') log.warn('too many pod and Service addresses, so sidecars do not know all', { namespaces })
-    this.current = { ...table, services }
+  /** Replaces the topics. */
+  watch(topics: readonly string[]): void {
+    this.#unsubscribe()
+    this.#unsubscribe = this.table.subscribe(topics, () => this.#onChange())
   }
 
   end(): void {
-    this.#timer?.cancel()
-    this.#watch.end()
+    this.#unsubscribe()
+    this.#pause?.cancel()
+    this.#reference.end()
+  }
+
+  #onChange(): void {
+    this.#isDue = this.#pause !== undefined
+    if (this.#isDue) return
+    this.#pause = this.#factory.dependencies.clock.after(addressPauseMs(this.#update()), () => {
+      this.#pause = undefined
+      if (this.#isDue) this.#onChange()
+    })
   }
 }
 
-interface Callable {
-  readonly Upstreams: readonly ImplicitUpstream[]
+/** What the sidecars of an upstream set may call. */
+export interface CallableServices {
+  readonly Upstreams: readonly ImplicitUpstream[] | null
+  /** Must read the current intentions, so that a service never counts as denied because its upstream is late. */
   isDenied(service: string): boolean
 }
 
-/** The addresses that concern one group of sidecars. */
+/** The addresses that concern the sidecars of one upstream set. */
 export class CallerAddressesWatch implements WatchHandle {
-  readonly #table: Pick<WatchRef<AddressTableWatch>, 'part' | 'end'>
-  readonly #datacenter: string
-  readonly #selected = new Memo<CallerAddresses>()
-  #last: { readonly services: Callable; readonly addresses: CallerAddresses } | undefined
+  readonly #factory: WatchFactory
+  readonly #subscription: AddressSubscription
+  #last: { readonly services: CallableServices; readonly addresses: CallerAddresses } | undefined
+  #hasEnded = false
 
   constructor(factory: WatchFactory) {
-    this.#datacenter = factory.here.datacenter
-    const onTableChange = () => {
-      const last = this.#last
-      if (last && this.get(last.services) !== last.addresses) factory.notify()
-    }
-    this.#table = factory
-      .withOnChange(onTableChange)
-      .serverWatch('address table', (notify) => new AddressTableWatch(factory.dependencies, notify))
+    this.#factory = factory
+    this.#subscription = new AddressSubscription(factory, () => this.#update())
   }
 
-  /**
-   * Returns the same object until its content changes.
-   *
-   * @param services - read with the sidecar's token. Both lists come from one query, so that a service never counts as
-   *   denied just because its upstream has not arrived yet.
-   */
-  get(services: Callable): CallerAddresses {
-    // The end of audit mode denies a service and narrows its closed ports. A stale table would close excepted ports too.
-    if (!this.#last) this.#table.part.refresh()
-    const addressesOf = (name: string) => this.#table.part.current.services.get(foldCase(name))
-    const pods = (services.Upstreams ?? [])
-      .filter(({ Datacenter, Port, Host }) => Datacenter === this.#datacenter && Port === '' && Host === '')
-      .map(({ Service }) => [Service, addressesOf(Service)?.pods ?? []] as const)
-      .filter(([, ports]) => ports.length > 0)
-    const denied = [...this.#table.part.current.services.keys()]
-      .filter(services.isDenied)
-      .map((name) => addressesOf(name)?.guarded ?? [])
-      .filter(({ length }) => length > 0)
-    const addresses = this.#selected.get([...pods.flat(), ...denied], () => ({
-      pods: new Map(pods),
-      denied: denied.flat(),
-    }))
-    this.#last = { services, addresses }
-    return addresses
+  /** Returns the same object until its content changes. */
+  get(services: CallableServices): CallerAddresses {
+    const { table } = this.#subscription
+    const { allows, here } = this.#factory
+    const called = (services.Upstreams ?? []).filter(
+      ({ Datacenter, Port, Host }) => Datacenter === here.datacenter && Port === '' && Host === '',
+    )
+    const denied = [...Map.groupBy(table.guarded, ({ service }) => service)]
+      .flatMap(([service, own]) => (allows.serviceRead(service) && services.isDenied(service) ? own : []))
+      .flatMap(({ node, value }) => (node === undefined || allows.nodeRead(node) ? value : []))
+    const hasNodePorts =
+      denied.some(({ Address }) => Address === ANY_NODE) ||
+      called.some(({ Kubernetes }) => Kubernetes?.some(({ NodePorts }) => NodePorts?.length))
+    const names = called.map(({ Service }) => Service)
+    if (!this.#hasEnded)
+      this.#subscription.watch([
+        ...names.map(foldCase),
+        ADDRESS_TOPICS.guarded,
+        ...(hasNodePorts ? [ADDRESS_TOPICS.nodes] : []),
+      ])
+    const found = { pods: this.#podsOf(names), denied, ...(hasNodePorts && { nodes: this.#nodes() }) }
+    this.#last = { services, addresses: reused(this.#last?.addresses, found) }
+    return this.#last.addresses
   }
 
   end(): void {
-    this.#table.end()
+    this.#hasEnded = true
+    this.#subscription.end()
+  }
+
+  #update(): number {
+    const before = this.#last
+    const now = before && this.get(before.services)
+    if (!now || now === before.addresses) return 0
+    this.#factory.notify()
+    return [...now.pods.values()].reduce((sum, { length }) => sum + length, now.denied.length)
+  }
+
+  #podsOf(names: readonly string[]): CallerAddresses['pods'] {
+    const { services, onLimit } = this.#subscription.table
+    const { allows } = this.#factory
+    const entries = names.flatMap((service) => {
+      const { namespace = '', ports = [] } = services.get(foldCase(service)) ?? {}
+      return ports.flatMap((value) => (allows.nodeRead(value.node) ? { namespace, service, value } : []))
+    })
+    const pods = new Map<string, ServiceAddresses['ports']>()
+    for (const [name, own] of Map.groupBy(
+      withinLimits(entries, ADDRESS_LIMITS.pods, onLimit),
+      ({ service }) => service,
+    )) {
+      const shared = services.get(foldCase(name))?.ports
+      pods.set(name, shared?.length === own.length ? shared : own.map(({ value }) => value))
+    }
+    return pods
+  }
+
+  #nodes(): readonly string[] {
+    return [...this.#subscription.table.nodes]
+      .flatMap(([address, { name }]) => (this.#factory.allows.nodeRead(name) ? address : []))
+      .sort()
+      .slice(0, ADDRESS_LIMITS.nodes)
   }
 }

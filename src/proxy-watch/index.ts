@@ -5,7 +5,6 @@
 export { authorizeAdditionalProxies, withAdditionalProxies } from './additional-proxies.ts'
 export type { ProxyConfigSnapshot } from './cached-config.ts'
 export { readIssuerPolicy } from './issuer-policy.ts'
-export { listPodSidecars, podAddressesOf } from './plaintext-watch.ts'
 export {
   type ProxyConfigOptions,
   ProxyConfigWatcher,

@@ -2,11 +2,11 @@
  * Maps the destination address of a denied connection to the service that a transparent proxy tried to reach. The proxy
  * itself knows only the address, because it has no upstream for a service that intentions deny.
  */
-import { canonicalHost, type Defaults, foldCase } from '#base'
-import { CLUSTER_SET_DOMAIN, guardedAddressesOf, parseUpstreamId } from '#mesh'
+import { canonicalHost, type Defaults } from '#base'
+import { ANY_NODE, CLUSTER_SET_DOMAIN, guardedAddressesOf, parseUpstreamId } from '#mesh'
 import type { ReadTx, State, StateReadResult } from '#state'
 import { callableDestinationPredicate } from '../config/callable-destinations.ts'
-import { currentPodSidecars, isPermissiveService } from './pod-addresses.ts'
+import { isPermissiveService, podSidecarsAt, redirectedPortsOf } from './pod-addresses.ts'
 import { findClusterSetService } from './service-imports.ts'
 
 /** A service in one datacenter. */
@@ -16,10 +16,10 @@ export interface ServiceInDatacenter {
 }
 
 type Owner = ServiceInDatacenter & { readonly isVirtual: boolean }
-/** By `<address> <port>`, where port 0 stands for any port. Several services can share a pod's port. */
+/** By `<address> <port>`, where port 0 stands for any port. */
 type Owners = ReadonlyMap<string, readonly Owner[]>
 
-function ownersOf(tx: ReadTx, here: string, withPods: boolean): Owners {
+function ownersOf(tx: ReadTx, here: string): Owners {
   const owners = new Map<string, Owner[]>()
   const add = (key: string, service: string) =>
     (owners.get(key) ?? owners.set(key, []).get(key))?.push({ service, datacenter: here, isVirtual: false })
@@ -28,14 +28,25 @@ function ownersOf(tx: ReadTx, here: string, withPods: boolean): Owners {
     if (tx.virtualAddresses.get(record.Service) === undefined) continue
     for (const { Address, Port } of guardedAddressesOf(record)) add(`${Address} ${Port}`, record.Service)
   }
-  for (const { sidecar, ports } of withPods ? currentPodSidecars(tx) : [])
-    for (const { address, port } of ports) add(`${address} ${port}`, sidecar.Proxy.DestinationServiceName)
   for (const { Service, Address, Manual } of tx.virtualAddresses.all()) {
     const { service, datacenter } = parseUpstreamId(Service, here)
     const owner = { service, datacenter, isVirtual: true }
     for (const address of [Address, ...(Manual ?? [])]) owners.set(`${canonicalHost(address)} 0`, [owner])
   }
   return owners
+}
+
+/** Returns the services behind a pod IP, a host port or a node port. Several services can share a pod's port. */
+function ownersOnNodes(tx: ReadTx, here: string, ip: string, port: number, known: Owners): readonly Owner[] {
+  const ofPod = podSidecarsAt(tx, ip)
+  const nodes = ofPod.length > 0 ? [] : tx.nodes.all().filter(({ Address }) => Address === ip)
+  const ofNodePort = nodes.length > 0 && known.get(`${ANY_NODE} ${port}`)
+  if (ofNodePort) return ofNodePort
+  return [...ofPod, ...nodes.flatMap(({ Node }) => tx.services.ofNode(Node))]
+    .filter((sidecar) =>
+      redirectedPortsOf(sidecar).some((each) => (ofPod.length > 0 ? each.port : each.hostPort?.Port) === port),
+    )
+    .map((sidecar) => ({ service: sidecar.Proxy.DestinationServiceName, datacenter: here, isVirtual: false }))
 }
 
 /**
@@ -55,7 +66,6 @@ export class DeniedDestinationResolver {
   readonly #defaultAllow: boolean
   readonly #hasMeshAddresses: boolean
   #owners: StateReadResult<Owners> | undefined
-  #callable: (StateReadResult<ReadonlySet<string>> & { readonly source: string }) | undefined
 
   constructor(state: State, defaultAllow: boolean, defaults?: Defaults) {
     this.#hasMeshAddresses = defaults?.meshAddresses ?? false
@@ -66,36 +76,23 @@ export class DeniedDestinationResolver {
   /** Returns the service at an address, if intentions deny all calls from `source` to that service. */
   deniedOwner(source: string, address: string, port: number): ServiceInDatacenter | undefined {
     const here = this.#state.datacenter
-    if (!this.#owners || this.#owners.watch.fired)
-      this.#owners = this.#state.read((tx) => ownersOf(tx, here, this.#hasMeshAddresses))
+    if (!this.#owners || this.#owners.watch.fired) this.#owners = this.#state.read((tx) => ownersOf(tx, here))
     const ip = canonicalHost(address)
-    const owners = this.#owners.value.get(`${ip} 0`) ?? this.#owners.value.get(`${ip} ${port}`) ?? []
-    const [owner] = owners
-    if (!owner) return undefined
-    const { service, datacenter, isVirtual } = owner
-    if (owners.some((each) => this.#callableBy(source).has(foldCase(each.service)))) return undefined
+    const known = this.#owners.value
     return this.#state.read((tx) => {
+      const owners =
+        known.get(`${ip} 0`) ??
+        known.get(`${ip} ${port}`) ??
+        (this.#hasMeshAddresses ? ownersOnNodes(tx, here, ip, port, known) : [])
+      const [owner] = owners
+      if (!owner) return undefined
+      const { service, datacenter, isVirtual } = owner
+      const query = { source, datacenter: here, defaultAllow: this.#defaultAllow, allowsRequests: true }
+      const isCallable = callableDestinationPredicate(tx, query)
+      if (owners.some((each) => isCallable(each.service))) return undefined
       // With older defaults, the proxy connects in plaintext, and a permissive service accepts the connection.
       if (!this.#hasMeshAddresses && !isVirtual && isPermissiveService(tx, service)) return undefined
       return { service, datacenter: datacenter === CLUSTER_SET_DOMAIN ? exporterOf(tx, here, service) : datacenter }
     }).value
-  }
-
-  /** Keeps the last result, because it reads all intentions, and a log message has many entries of one source. */
-  #callableBy(source: string): ReadonlySet<string> {
-    if (this.#callable?.source !== source || this.#callable.watch.fired) {
-      const question = {
-        source,
-        datacenter: this.#state.datacenter,
-        defaultAllow: this.#defaultAllow,
-        allowsRequests: true,
-      }
-      const result = this.#state.read((tx) => {
-        const services = new Set(tx.virtualAddresses.all().map(({ Service }) => parseUpstreamId(Service, '').service))
-        return new Set([...services].filter(callableDestinationPredicate(tx, question)).map(foldCase))
-      })
-      this.#callable = { source, ...result }
-    }
-    return this.#callable.value
   }
 }

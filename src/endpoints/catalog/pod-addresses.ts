@@ -1,65 +1,92 @@
 /**
- * Finds the sidecars behind pod IPs.
+ * Finds the sidecars behind a pod IP, and the addresses of one service's pods and Kubernetes Services.
  */
-import { canonicalHost, ObjectIdentityMemo } from '#base'
+import { isIP } from 'node:net'
+import { canonicalHost } from '#base'
 import type { NodeService } from '#codec'
 import {
   type AddressPort,
   additionalProxyIds,
-  EXCLUDED_PORTS_CONFIG_KEY,
+  guardedAddressesOf,
   isPodRegistration,
   POD_UID_META_KEY,
   type PodPort,
   podPortsOf,
+  sidecarPodNamespace,
 } from '#mesh'
 import type { ReadTx } from '#state'
 import { readSidecarPolicy } from '../config/audit-mode.ts'
 
-/** One sidecar registration of a pod, with the ports that the pod redirects to it. */
-export interface PodSidecar {
-  readonly sidecar: NodeService
-  readonly ports: readonly PodPort[]
+/** The addresses of one mesh service. Pods are listed oldest first. */
+export interface ServiceAddresses {
+  readonly service: string
+  readonly namespace: string
+  readonly pods: readonly { readonly node: string; readonly nodeAddress: string }[]
+  /** The pod ports that an allowed caller reaches over mTLS. */
+  readonly ports: readonly (PodPort & { readonly node: string })[]
+  /** The pod ports that also accept plaintext. */
+  readonly open: ServiceAddresses['ports']
+  /** The destinations of its Kubernetes Services. Port 0 matches any port. */
+  readonly guarded: readonly AddressPort[]
+  /** The IPs of the pods whose calls have this identity. */
+  readonly sources: readonly string[]
 }
 
-const known = new ObjectIdentityMemo<PodSidecar>()
-const withPorts = (sidecar: NodeService): PodSidecar =>
-  known.get([sidecar], () => {
-    const ports = podPortsOf([{ Node: null, Service: sidecar, Checks: null }]).filter(({ isExcluded }) => !isExcluded)
-    // The default port can be a named port too.
-    const distinct = Map.groupBy(ports, ({ address, port }) => `${address} ${port}`)
-    return { sidecar, ports: Array.from(distinct.values(), ([first]) => first!) }
-  })
+/** Returns the IP addresses of a sidecar's pod. */
+export const podAddressesOf = ({ Address, TaggedAddresses }: NodeService): string[] =>
+  [Address, TaggedAddresses?.['dual_stack']?.Address ?? ''].filter(isIP).map(canonicalHost)
 
-const uidOf = ({ Meta }: NodeService) => Meta?.[POD_UID_META_KEY]
+/** Returns the ports that a pod redirects to one of its sidecar registrations. */
+export function redirectedPortsOf(sidecar: NodeService): readonly PodPort[] {
+  const ports = podPortsOf([{ Node: null, Service: sidecar, Checks: null }]).filter(({ isExcluded }) => !isExcluded)
+  // The default port can be a named port too.
+  return Array.from(Map.groupBy(ports, ({ address, port }) => `${address} ${port}`).values(), ([first]) => first!)
+}
 
-/** Returns the sidecars of all pods, oldest first. Omits a stopped pod whose IP a newer pod already has. */
-export function currentPodSidecars(tx: ReadTx): readonly PodSidecar[] {
+/** Returns the sidecar registrations of the pod that has an IP. A stopped pod may still be registered, so the newest wins. */
+export function podSidecarsAt(tx: ReadTx, address: string): readonly NodeService[] {
   const sidecars = tx.services
-    .ofMesh()
-    .filter((service) => service.Kind === 'connect-proxy' && isPodRegistration(service))
+    .atPodAddress(canonicalHost(address))
+    .map(({ service }) => service)
+    .filter(isPodRegistration)
     .sort((a, b) => a.CreateIndex - b.CreateIndex)
-  const pods = Array.from(Map.groupBy(sidecars, uidOf).values(), ([first]) => first!)
-  const holders = new Map(pods.map((first) => [first.Address, uidOf(first)]))
-  return sidecars.filter((sidecar) => holders.get(sidecar.Address) === uidOf(sidecar)).map(withPorts)
+  return [...Map.groupBy(sidecars, ({ Meta }) => Meta?.[POD_UID_META_KEY]).values()].at(-1) ?? []
 }
+
+/**
+ * Whether a registration has the identity of a pod whose calls go through its sidecar. Without transparent proxy, a pod's
+ * direct calls stay plaintext whatever the intentions say.
+ */
+export const isCallingIdentity = (sidecar: NodeService): boolean =>
+  sidecar.Proxy.Mode === 'transparent' && additionalProxyIds(sidecar) !== undefined
 
 /** Whether config entries put a service in permissive mTLS mode. */
 export const isPermissiveService = ({ configEntries }: ReadTx, service: string): boolean =>
   (configEntries.get('service-defaults', service)?.MutualTLSMode ||
     configEntries.get('proxy-defaults', 'global')?.MutualTLSMode) === 'permissive'
 
-/** Returns the destinations at which a sidecar registration may accept plaintext. Port 0 stands for any port. */
-export function plaintextAddressesOf(tx: ReadTx, { sidecar, ports }: PodSidecar): readonly AddressPort[] {
-  const { DestinationServiceName, Mode, Config } = sidecar.Proxy
-  const policy = readSidecarPolicy(tx, sidecar)
-  const redirectsAll = Mode === 'transparent' && !Config?.[EXCLUDED_PORTS_CONFIG_KEY]
-  // Audit mode opens undeclared ports too. They belong to the pod's identity, which is its primary registration.
-  if (policy?.Audit && redirectsAll && additionalProxyIds(sidecar) !== undefined) {
-    const addresses = new Set([canonicalHost(sidecar.Address), ...ports.map(({ address }) => address)])
-    return [...addresses].map((Address) => ({ Address, Port: 0 }))
+/** Reads no health check. Returns undefined if the service has no pod with a sidecar. */
+export function readServiceAddresses(tx: ReadTx, name: string): ServiceAddresses | undefined {
+  const registered = tx.services
+    .connectFor(name)
+    .filter(({ service }) => service.Kind === 'connect-proxy' && isPodRegistration(service))
+    .sort((a, b) => a.service.CreateIndex - b.service.CreateIndex)
+  const first = registered[0]?.service
+  if (!first) return undefined
+  const pods = registered.filter(({ service }) => podSidecarsAt(tx, service.Address).includes(service))
+  const ports = pods.flatMap(({ node, service }) =>
+    redirectedPortsOf(service).map((port) => ({ node: node.Node, ...port })),
+  )
+  const policy = pods.map(({ service }) => readSidecarPolicy(tx, service)).find(Boolean)
+  const isOpen = policy?.Audit || isPermissiveService(tx, name)
+  return {
+    service: first.Proxy.DestinationServiceName,
+    namespace: sidecarPodNamespace(first),
+    pods: pods.map(({ node }) => ({ node: node.Node, nodeAddress: canonicalHost(node.Address) })),
+    ports,
+    // Compare only the port, because an exception may name any of the pod's services.
+    open: ports.filter(({ port }) => isOpen || policy?.Exceptions?.some(({ Port }) => Port === port)),
+    guarded: tx.kubernetesServices.ofService(name).flatMap(guardedAddressesOf),
+    sources: pods.flatMap(({ service }) => (isCallingIdentity(service) ? podAddressesOf(service) : [])),
   }
-  const isOpen = policy?.Audit || isPermissiveService(tx, DestinationServiceName)
-  // Compare only the port, because an exception may name any of the pod's services.
-  const open = ports.filter(({ port }) => isOpen || policy?.Exceptions?.some(({ Port }) => Port === port))
-  return open.map(({ address, port }) => ({ Address: address, Port: port }))
 }

@@ -7,19 +7,11 @@ import { clusterIpsOf, externalDestinationsOf } from './implicit-routes.ts'
 import type { PodPort } from './pods.ts'
 import type { AddressPort } from './types.ts'
 
-/** The addresses of one mesh service. */
-export interface ServiceAddresses {
-  /** The pod ports that an allowed caller reaches over mTLS. */
-  readonly pods: readonly PodPort[]
-  /** The destinations that a denied caller's sidecar closes. Port 0 matches any port. */
-  readonly guarded: readonly AddressPort[]
-}
-
 /** The part of the datacenter's addresses that concerns one caller. */
 export interface CallerAddresses {
   /** The pods of the services that the caller may call, by service name. */
   readonly pods: ReadonlyMap<string, readonly PodPort[]>
-  /** The `guarded` destinations of all other services. */
+  /** The destinations of other services that the caller's sidecar closes. Port 0 matches any port. */
   readonly denied: readonly AddressPort[]
   /** The addresses of the nodes, if one of these services has a node port. */
   readonly nodes?: readonly string[]

@@ -4,8 +4,8 @@
  */
 import { BoundedMap, type Clock, canonicalHost, intentionNamespace } from '#base'
 import type { NodeService, OutsideCaller } from '#codec'
+import { isCallingIdentity, podSidecarsAt } from '#endpoints'
 import { namedPorts } from '#mesh'
-import { listPodSidecars, podAddressesOf } from '#proxy-watch'
 import type { ReadTx, State, StateReadResult } from '#state'
 import type { OutsideCallerSample } from '#traffic'
 import type { PlaintextConnection } from './log-entries.ts'
@@ -18,17 +18,12 @@ type Origin = Pick<OutsideCaller, 'Origin' | 'Caller'>
 type Owner = Origin & { readonly joinedNamespace?: string }
 const OUTSIDE: Origin = { Origin: 'outside', Caller: '' }
 
-function readOwners(tx: ReadTx): ReadonlyMap<string, Owner> {
+function readJoiningPods(tx: ReadTx): ReadonlyMap<string, Owner> {
   const owners = new Map<string, Owner>()
   for (const { Namespace, JoiningPods } of tx.namespacePolicies.all()) {
     const owner = { Origin: 'joining', Caller: '', joinedNamespace: Namespace }
     for (const address of (JoiningPods ?? []).flatMap(({ Addresses }) => Addresses ?? []))
       owners.set(canonicalHost(address), owner)
-  }
-  // Without transparent proxy, a pod's direct calls stay plaintext whatever the intentions say.
-  for (const sidecar of listPodSidecars(tx).filter((each) => each.Proxy.Mode === 'transparent')) {
-    const owner = { Origin: 'mesh', Caller: sidecar.Proxy.DestinationServiceName }
-    for (const address of podAddressesOf(sidecar)) owners.set(address, owner)
   }
   return owners
 }
@@ -71,8 +66,12 @@ export class PlaintextCallerResolver {
   }
 
   #ownerOf(address: string): Owner {
-    if (!this.#owners || this.#owners.watch.fired) this.#owners = this.#state.read(readOwners)
-    const [owner, nowMs] = [this.#owners.value.get(address), this.#clock.nowMs()]
+    if (!this.#owners || this.#owners.watch.fired) this.#owners = this.#state.read(readJoiningPods)
+    const sidecar = this.#state.read((tx) => podSidecarsAt(tx, address)).value.find(isCallingIdentity)
+    const owner = sidecar
+      ? { Origin: 'mesh', Caller: sidecar.Proxy.DestinationServiceName }
+      : this.#owners.value.get(address)
+    const nowMs = this.#clock.nowMs()
     if (owner) this.#recent.set(address, { owner, seenMs: nowMs })
     const recent = this.#recent.get(address)
     return recent && nowMs - recent.seenMs < LATE_ENTRY_MS ? recent.owner : OUTSIDE
