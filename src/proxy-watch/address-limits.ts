@@ -14,6 +14,8 @@ export const ADDRESS_LIMITS = {
   /** The size up to which a mesh also guards addresses at which a strict pod would refuse the connection itself. */
   smallMesh: { services: 128, pods: 128 },
   nodes: 5_000,
+  /** The calling pods that a port which accepts plaintext recognizes. */
+  sourcePods: 1_000,
 } as const
 
 /** A value that belongs to one service. */
@@ -33,6 +35,7 @@ export interface GuardedAddress extends Entry<AddressPort> {
 export const sizeClassOf = (services: number, pods: number) => ({
   listsStrictServices: services <= ADDRESS_LIMITS.smallMesh.services,
   listsStrictPods: pods <= ADDRESS_LIMITS.smallMesh.pods,
+  listsAllSources: pods <= ADDRESS_LIMITS.sourcePods,
   total: Math.min(
     ADDRESS_LIMITS.guarded.total,
     ADDRESS_LIMITS.guardedInAllListeners >> Math.ceil(Math.log2(services || 1)),

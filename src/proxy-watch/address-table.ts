@@ -4,34 +4,39 @@
  * See docs/decisions/0027-mesh-addresses.md.
  */
 import { isDeepStrictEqual } from 'node:util'
-import { countRecomputation, foldCase, type Timer } from '#base'
+import { countRecomputation, foldCase, intentionNamespace, type Timer } from '#base'
 import type { NodeService } from '#codec'
 import { readServiceAddresses, type ServiceAddresses } from '#endpoints'
 import { isPodRegistration } from '#mesh'
 import { type GuardedAddress, selectGuardedAddresses, sizeClassOf } from './address-limits.ts'
 import type { ProxyWatchDependencies } from './dependencies.ts'
-import { StateWatch, type WatchHandle } from './watches.ts'
+import { reuseIfEqual, StateWatch, type WatchHandle } from './watches.ts'
 
 /** Batches registrations. A pod is registered before its Envoy starts, so callers know it before it is ready. */
 export const ADDRESS_BATCH_MS = 100
 
 /** A case-folded service name, or one of the names below, which no service can have. */
 type Topic = string
-export const ADDRESS_TOPICS = { guarded: '*guarded', nodes: '*nodes', anyService: '*' } as const
+export const ADDRESS_TOPICS = {
+  guarded: '*guarded',
+  nodes: '*nodes',
+  size: '*size',
+  anyService: '*',
+  namespace: (name: string) => `*/${name}`,
+} as const
 
 type Dependencies = Pick<ProxyWatchDependencies, 'state' | 'clock' | 'log' | 'metrics'>
-
-/** Returns the earlier value if its content is the same. */
-export const reused = <T>(before: T | undefined, now: T): T => (before && isDeepStrictEqual(before, now) ? before : now)
 
 /** Each list in the table stays the same object until its content changes. */
 export class AddressTable implements WatchHandle {
   /** The destinations that the sidecars of denied callers close. */
   guarded: readonly GuardedAddress[] = []
+  size = sizeClassOf(0, 0)
   /** The number of pods. One that several Services select counts once for each. */
-  podCount = 0
+  #podCount = 0
   readonly #dependencies: Dependencies
   readonly #services = new Map<string, ServiceAddresses>()
+  readonly #namespaces = new Map<string, Set<ServiceAddresses>>()
   /** The services that accept plaintext. */
   readonly #open = new Set<ServiceAddresses>()
   readonly #watches = new Map<string, StateWatch<ServiceAddresses | undefined>>()
@@ -56,6 +61,10 @@ export class AddressTable implements WatchHandle {
   /** The services that have pods, by case-folded name. */
   get services(): ReadonlyMap<string, ServiceAddresses> {
     return this.#services
+  }
+
+  ofNamespace(namespace: string): readonly ServiceAddresses[] {
+    return [...(this.#namespaces.get(namespace) ?? [])]
   }
 
   /** The nodes that run these pods, by address. */
@@ -105,13 +114,14 @@ export class AddressTable implements WatchHandle {
     this.#timer?.cancel()
     this.#timer = undefined
     const topics = new Set<Topic>()
-    const sizeBefore = sizeClassOf(this.#services.size, this.podCount)
     for (const name of this.#stale) this.#replace(name, this.#read(name), topics)
     this.#stale.clear()
-    const size = sizeClassOf(this.#services.size, this.podCount)
-    if (topics.delete(ADDRESS_TOPICS.guarded) || size.listsStrictServices || !isDeepStrictEqual(size, sizeBefore)) {
+    const size = reuseIfEqual(this.size, sizeClassOf(this.#services.size, this.#podCount))
+    if (size !== this.size) topics.add(ADDRESS_TOPICS.size)
+    this.size = size
+    if (topics.delete(ADDRESS_TOPICS.guarded) || size.listsStrictServices || topics.has(ADDRESS_TOPICS.size)) {
       const candidates = size.listsStrictServices ? this.#services.values() : this.#open
-      const guarded = reused(this.guarded, selectGuardedAddresses([...candidates], size, this.onLimit))
+      const guarded = reuseIfEqual(this.guarded, selectGuardedAddresses([...candidates], size, this.onLimit))
       if (guarded !== this.guarded) topics.add(ADDRESS_TOPICS.guarded)
       this.guarded = guarded
     }
@@ -125,7 +135,7 @@ export class AddressTable implements WatchHandle {
     const watch = this.#watches.get(name) ?? new StateWatch(state, () => this.#touch(name))
     this.#watches.set(name, watch)
     const found = watch.get([], (tx) => readServiceAddresses(tx, name))
-    if (found) return { ...found, ports: reused(this.#services.get(name)?.ports, found.ports) }
+    if (found) return { ...found, ports: reuseIfEqual(this.#services.get(name)?.ports, found.ports) }
     watch.end()
     this.#watches.delete(name)
     return undefined
@@ -134,7 +144,12 @@ export class AddressTable implements WatchHandle {
   #replace(name: string, now: ServiceAddresses | undefined, topics: Set<Topic>): void {
     const before = this.#services.get(name)
     if (isDeepStrictEqual(before, now)) return
-    topics.add(name).add(ADDRESS_TOPICS.anyService)
+    const namespace = intentionNamespace(name)
+    topics.add(name).add(ADDRESS_TOPICS.anyService).add(ADDRESS_TOPICS.namespace(namespace))
+    const neighbours = this.#namespaces.get(namespace) ?? new Set()
+    if (before) neighbours.delete(before)
+    if (now) this.#namespaces.set(namespace, neighbours.add(now))
+    else if (neighbours.size === 0) this.#namespaces.delete(namespace)
     if (now) this.#services.set(name, now)
     else this.#services.delete(name)
     if (before) this.#open.delete(before)
@@ -147,7 +162,7 @@ export class AddressTable implements WatchHandle {
 
   #countPods(service: ServiceAddresses | undefined, by: number, topics: Set<Topic>): void {
     for (const { node, nodeAddress } of service?.pods ?? []) {
-      this.podCount += by
+      this.#podCount += by
       const before = this.#nodes.get(nodeAddress)?.pods ?? 0
       if (before + by === 0) this.#nodes.delete(nodeAddress)
       else this.#nodes.set(nodeAddress, { name: node, pods: before + by })

@@ -3,7 +3,7 @@
  */
 import assert from 'node:assert/strict'
 import { type TestContext, test } from 'node:test'
-import { resolveDefaults } from '#base'
+import { ManualClock, resolveDefaults, silentLogger } from '#base'
 import {
   ConnectProxyConfig,
   KubernetesRoute,
@@ -15,9 +15,10 @@ import {
   ServiceParentRef,
 } from '#codec'
 import { type AddressPort, decodeEntryValue, POD_MANAGED_BY_META_VALUE } from '#mesh'
-import { StoredRoots, type WriteTx } from '#state'
+import { type State, StoredRoots, type WriteTx } from '#state'
 import { assignVirtualIps, federation } from '../endpoints/testing/datacenters-fixture.ts'
-import { ADDRESS_TABLE_LIMITS, readAddressTable } from './address-table.ts'
+import { ADDRESS_LIMITS } from './address-limits.ts'
+import { ADDRESS_BATCH_MS, ADDRESS_TOPICS, AddressTable } from './address-table.ts'
 import { NODE, proxyWatcherFor, watchOptions } from './testing/watcher-fixture.ts'
 
 type Change = (tx: WriteTx) => unknown
@@ -36,8 +37,8 @@ const sidecar = (ID: string, Address: string, Meta = {}): Change => {
       NodeService.of({ Kind: 'connect-proxy', ID, Service: 'proxy', Address, Port: 20_000, Meta, Proxy: proxy }),
     )
 }
-const pod = (id: string, address: string, uid = id) =>
-  sidecar(id, address, { 'managed-by': POD_MANAGED_BY_META_VALUE, 'pod-uid': uid, 'k8s-namespace': 'default' })
+const pod = (id: string, address: string, uid = id, namespace = 'default') =>
+  sidecar(id, address, { 'managed-by': POD_MANAGED_BY_META_VALUE, 'pod-uid': uid, 'k8s-namespace': namespace })
 const Ports = [KubernetesServicePort.of({ Port: 80, Default: true })]
 const service =
   (ID: string, address: string, more: Partial<KubernetesService> = {}): Change =>
@@ -70,19 +71,20 @@ async function mesh(context: TestContext, ...changes: readonly Change[]) {
     const { proxies } = proxyWatcherFor(dc1, undefined, false, resolveDefaults(generation))
     const { proxyConfig } = await proxies.get({ id: 'web-1' }, watchOptions()).finally(() => proxies.close())
     assert.ok(proxyConfig.Kind === 'connect-proxy')
-    const { Pods, Denied, Upstreams } = proxyConfig.Transparent
+    const { Pods, Denied, Upstreams, PassesOwnIP } = proxyConfig.Transparent
+    const isOther = (text: string) => !(PassesOwnIP && text.includes('10.1.0.1:'))
     return {
-      pods: Pods.map(({ Service, AddressPorts }) => `${Service} ${texts(AddressPorts)}`),
-      denied: texts(Denied),
+      pods: Pods.map(({ Service, AddressPorts }) => `${Service} ${texts(AddressPorts)}`).filter(isOther),
+      denied: texts(Denied).filter(isOther),
       routed: Object.fromEntries(Upstreams.map(({ Upstream, AddressPorts }) => [Upstream.ID, texts(AddressPorts)])),
       instances: Upstreams.flatMap(({ InstanceAddresses }) => InstanceAddresses),
     }
   }
-  return { state: dc1.state, rules }
+  return { state: dc1.state, dc1, rules }
 }
 const WEB = pod('web-1', '10.1.0.1')
 
-test('a sidecar knows allowed pods, denied Services and denied permissive pods, but never closes its own IP', async (context) => {
+test('a sidecar knows allowed pods, denied Services and denied pods, but never closes its own IP', async (context) => {
   const { rules } = await mesh(
     context,
     WEB,
@@ -95,22 +97,66 @@ test('a sidecar knows allowed pods, denied Services and denied permissive pods, 
     service('strict', '10.96.0.4'),
   )
   const [now, earlier] = [await rules(), await rules('0.2')]
-  assert.deepEqual([now.pods, now.denied], [['api 10.1.0.2:80'], ['10.1.0.3:80', '10.96.0.4:0']])
+  assert.deepEqual([now.pods, now.denied], [['api 10.1.0.2:80'], ['10.1.0.3:80', '10.1.0.4:80', '10.96.0.4:0']])
   assert.deepEqual([earlier.pods, earlier.denied], [[], []])
 })
 
-test('a denied pod is closed on all ports in audit mode, and otherwise only on an excepted port', async (context) => {
-  const deny = entry('service-intentions', 'db', { Sources: [{ Name: 'web', Action: 'deny', Precedence: 9 }] })
-  const { state, rules } = await mesh(context, WEB, pod('db-1', '10.1.0.2'), deny)
-  for (const [Audit, Port, denied] of [
-    [true, 81, ['10.1.0.2:0']],
-    [false, 80, ['10.1.0.2:80']],
-    [false, 81, []],
-  ] as const) {
-    const policy = NamespacePolicy.of({ Namespace: 'default', Audit, Exceptions: [{ Service: 'db', Port }] })
-    await state.write((tx) => tx.putNamespacePolicy(policy))
-    assert.deepEqual((await rules()).denied, denied)
+test('when audit mode ends, no version of a config closes an excepted port that the pod does not declare', async (context) => {
+  const policy =
+    (Audit: boolean): Change =>
+    (tx) =>
+      tx.putNamespacePolicy(
+        NamespacePolicy.of({ Namespace: 'default', Audit, Exceptions: [{ Service: 'db', Port: 81 }] }),
+      )
+  const { state, dc1 } = await mesh(
+    context,
+    pod('web-1', '10.1.0.1', 'web', 'other'),
+    allow('web'),
+    pod('db-1', '10.1.0.2'),
+    policy(true),
+  )
+  const { proxies } = proxyWatcherFor(dc1, undefined, false, resolveDefaults('0.3'))
+  context.after(() => proxies.close())
+  let hash = ''
+  async function nextDenied() {
+    const next = await proxies.get({ id: 'web-1' }, watchOptions('', hash))
+    hash = next.hash
+    assert.ok(next.proxyConfig.Kind === 'connect-proxy')
+    return texts(next.proxyConfig.Transparent.Denied)
   }
+  assert.deepEqual(await nextDenied(), [])
+  await state.write((tx) => void policy(false)(tx))
+  assert.deepEqual(await nextDenied(), ['10.1.0.2:80'])
+})
+
+/** Opens a table. `change` returns the notified topics, and how many services were read. */
+function tableOf(context: TestContext, state: State, topics: readonly string[] = []) {
+  const clock = new ManualClock()
+  let [notified, reads] = [[] as string[], 0]
+  const table = new AddressTable({ state, clock, log: silentLogger, metrics: { count: () => void reads++ } })
+  context.after(() => table.end())
+  for (const topic of topics) table.subscribe([topic], () => notified.push(topic))
+  async function change(write: Change) {
+    ;[notified, reads] = [[], 0]
+    await state.write((tx) => void write(tx))
+    await clock.advance(ADDRESS_BATCH_MS)
+    return [notified, reads]
+  }
+  return { table, change }
+}
+
+test('in a large mesh, a change reads one service, and reaches denied callers only if it accepts plaintext', async (context) => {
+  const pods = Array.from({ length: ADDRESS_LIMITS.smallMesh.services + 1 }, (_, at) => pod(`s${at}-1`, `10.2.0.${at}`))
+  const { state } = await mesh(context, ...pods)
+  const { table, change } = tableOf(context, state, ['s1', ADDRESS_TOPICS.guarded, ADDRESS_TOPICS.nodes])
+  assert.deepEqual(await change(service('new', '10.96.0.1')), [[], 0])
+  assert.deepEqual(await change(pod('new-1', '10.1.0.1')), [[], 1])
+  assert.deepEqual(await change(pod('s1-2', '10.1.0.2')), [['s1'], 1])
+  assert.deepEqual(await change(permissive('new')), [[ADDRESS_TOPICS.guarded], 1])
+  assert.deepEqual(texts(table.guarded.map(({ value }) => value)), ['10.1.0.1:80', '10.96.0.1:0'])
+  assert.deepEqual(await change(pod('s2-2', '10.1.0.2')), [['s1'], 2], 'a reused IP leaves its earlier service')
+  assert.deepEqual(await change((tx) => tx.deleteService(NODE, 'new-1')), [[ADDRESS_TOPICS.guarded], 1])
+  assert.deepEqual([table.guarded, table.services], [[], tableOf(context, state).table.services])
 })
 
 test('an older service that gains a running pod does not take over calls to its IP', async (context) => {
@@ -176,10 +222,9 @@ test('namespaces that fill the address table take nothing from a small one', asy
     context,
     ...greedy.map((Namespace) => service(Namespace, '10.96.0.1', { ...large, Namespace })),
     service('small', '10.96.0.2'),
+    ...[...greedy, 'small'].map((name, at) => pod(`${name}-1`, `10.1.0.${at}`, name, name)),
   )
-  const { services, size, overLimit } = state.read(readAddressTable).value
-  assert.deepEqual(
-    [texts(services.get('small')?.guarded), size, overLimit],
-    [['10.96.0.2:0'], ADDRESS_TABLE_LIMITS.guarded.total, greedy],
-  )
+  const { guarded } = tableOf(context, state).table
+  const small = guarded.flatMap(({ service, value }) => (service === 'small' ? value : []))
+  assert.deepEqual([texts(small), guarded.length], [['10.1.0.5:80', '10.96.0.2:0'], ADDRESS_LIMITS.guarded.total])
 })

@@ -6,9 +6,9 @@ import type { ImplicitUpstream } from '#codec'
 import type { ServiceAddresses } from '#endpoints'
 import { ANY_NODE, type CallerAddresses } from '#mesh'
 import { ADDRESS_LIMITS, withinLimits } from './address-limits.ts'
-import { ADDRESS_TOPICS, AddressTable, reused } from './address-table.ts'
+import { ADDRESS_TOPICS, AddressTable } from './address-table.ts'
 import type { WatchFactory } from './watch-factory.ts'
-import type { WatchHandle } from './watches.ts'
+import { reuseIfEqual, type WatchHandle } from './watches.ts'
 
 const MAX_PAUSE_MS = 15 * SECOND_MS
 
@@ -62,7 +62,6 @@ export class AddressSubscription implements WatchHandle {
 /** What the sidecars of an upstream set may call. */
 export interface CallableServices {
   readonly Upstreams: readonly ImplicitUpstream[] | null
-  /** Must read the current intentions, so that a service never counts as denied because its upstream is late. */
   isDenied(service: string): boolean
 }
 
@@ -99,7 +98,7 @@ export class CallerAddressesWatch implements WatchHandle {
         ...(hasNodePorts ? [ADDRESS_TOPICS.nodes] : []),
       ])
     const found = { pods: this.#podsOf(names), denied, ...(hasNodePorts && { nodes: this.#nodes() }) }
-    this.#last = { services, addresses: reused(this.#last?.addresses, found) }
+    this.#last = { services, addresses: reuseIfEqual(this.#last?.addresses, found) }
     return this.#last.addresses
   }
 

@@ -4,12 +4,11 @@
  * A filter chain depends on nothing but its port, so an excepted port keeps its connections when audit mode ends.
  * Reasons: docs/decisions/0028-audit-mode.md.
  */
-import { escapeRegex } from '#base'
 import { FIXED_IDENTITY_CONFIG_KEY, isL7Protocol, type ProxyConfig, primaryService, type SidecarConfig } from '#mesh'
 import { REFUSED_PLAINTEXT_LOG, serverAccessLog } from './denials/denial-logs.ts'
 import { PLAINTEXT_NAME } from './denials/log-entries.ts'
 import { buildCluster } from './resources/cluster.ts'
-import { inputOf, matches, selectFilterChainAction } from './resources/connection-matchers.ts'
+import { inputOf, isAnyOf, selectFilterChainAction } from './resources/connection-matchers.ts'
 import { httpConnectionManager, tcpProxyFilter } from './resources/http-manager.ts'
 import { hasCustomListener, servedInboundPorts } from './resources/inbound/inbound-groups.ts'
 import { hasPort } from './resources/inbound/inbound-selection.ts'
@@ -91,9 +90,6 @@ function withRefusals(listener: Listener, publicPort: number, isLogged: boolean)
 const isDialedAtSidecar = ({ Config }: SidecarConfig, { defaults }: RenderContext): boolean =>
   defaults?.meshAddresses === true && Config[FIXED_IDENTITY_CONFIG_KEY] === true
 
-const isAnyOf = (input: 'DestinationIP' | 'DestinationPort', values: readonly (string | number)[]) =>
-  matches(input, { safe_regex: { google_re2: {}, regex: values.map((each) => escapeRegex(String(each))).join('|') } })
-
 const tree = (
   input: 'SourceIP' | 'DestinationPort',
   chains: readonly (readonly [key: string | number, chain: string])[],
@@ -126,7 +122,7 @@ export function withPlaintextPorts(
   const listenersWith = (listener: Listener) =>
     resources.listeners.map((each) => (each === own ? withRefusals(listener, Public.Port, isLogged) : each))
   if (!config.Plaintext) return { ...resources, listeners: listenersWith(own) }
-  const { Audit, Ports, Addresses, MeshAddresses } = config.Plaintext
+  const { Audit, Ports, Addresses, MeshAddresses, Denied } = config.Plaintext
   const served = servedInboundPorts(config)
   const listed = served.map(({ port }) => port)
   const opened = [...new Set([...Ports, ...(Audit ? listed : [])])].sort((a, b) => a - b)
@@ -154,7 +150,14 @@ export function withPlaintextPorts(
     ),
     on_no_match: { matcher: byPort },
   }
+  const isOnPort = (port: number) =>
+    port === 0 ? { not_matcher: isAnyOf('DestinationPort', [0, ...listed]) } : hasPort(port)
+  const denials = Denied.map(({ Port, Addresses: sources }) => ({
+    predicate: { and_matcher: { predicate: [...isForApplication, isOnPort(Port), isAnyOf('SourceIP', sources)] } },
+    on_match: selectFilterChainAction(chainName('refused')),
+  }))
   const matchers = [
+    ...denials,
     ...(reconnected.length > 0 ? [{ predicate: toPorts(reconnected), on_match: { matcher: bySource } }] : []),
     { predicate: toPorts(Audit ? undefined : opened), on_match: { matcher: byPort } },
     ...(matcher.matcher_list?.matchers ?? []),

@@ -12,6 +12,7 @@ import { Machine, makeNetwork } from './machine.ts'
 import { removeLeftBehind, removeNamespaces } from './namespaces.ts'
 
 const [OUTSIDE, POD, MESHED, JOINING] = ['10.1.0.5', '10.1.0.6', '10.1.0.7', '10.1.0.8']
+const DENIED = '10.1.0.9'
 const API = 'http://127.0.0.1:8500'
 /** The service lists only the first two of these. The last listens on loopback. */
 const PORTS = [7001, 7002, 7003, 7004, 7005]
@@ -73,7 +74,7 @@ before(async () => {
   makeNetwork()
   client = await Machine.start(
     'client',
-    [OUTSIDE, MESHED, JOINING].map((address) => `${address}/24`),
+    [OUTSIDE, MESHED, JOINING, DENIED].map((address) => `${address}/24`),
     programs,
   )
   pod = await Machine.start('pod', [`${POD}/24`], programs)
@@ -161,4 +162,23 @@ test('the end of audit mode closes only what no intention or exception covers', 
   await intentions('team_db', { team_job: 'deny' })
   await policy({})
   await areOpen('')
+})
+
+test('an audited or excepted port refuses plaintext from a pod that an intention denies', async () => {
+  const greetings = async (source: string) => {
+    const script = `for (const port of [7001, 7003]) { const s = net.connect({ port, host: '${POD}', localAddress: '${source}' })
+      s.setTimeout(1000, () => s.destroy()).on('error', () => {}).on('data', () => { process.stdout.write('+'); s.destroy() }) }`
+    return (await client.run(`${process.execPath} -e "${script}"`)).length
+  }
+  const expect = (...expected: readonly number[]) =>
+    eventually('the ports greet only admitted pods', async () =>
+      assert.deepEqual([await greetings(MESHED), await greetings(DENIED)], expected),
+    )
+  await policy({ Audit: true })
+  await register('team_job', DENIED)
+  await expect(2, 0)
+  await policy({ Exceptions: [{ Service: 'team_db', Port: 7003 }] })
+  await expect(1, 0)
+  await intentions('team_db', { '*': 'deny', team_job: 'allow' })
+  await expect(0, 1)
 })

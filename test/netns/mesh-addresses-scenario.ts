@@ -36,11 +36,14 @@ test('every address of a permissive Service uses mTLS, and is closed once the ca
   await put('/v1/config', { Kind: 'mesh', AllowEnablingPermissiveMutualTLS: true })
   await write('service-defaults', 'web', { MutualTLSMode: 'permissive' })
   const services = { web: { '': 8080, metrics: 9090 } }
-  await startPod({ name: 'web-a', address: '10.1.0.1', services, excludedPorts: [9090] })
+  const nodeAddress = '10.5.0.1'
+  const taggedAddresses = { host_port_8080: { Address: nodeAddress, Port: 81 } }
+  await startPod({ name: 'web-a', nodeAddress, taggedAddresses, address: '10.1.0.1', services, excludedPorts: [9090] })
   const Ports = [MAIN, { Port: 90, Name: 'metrics' }]
-  await publish('web', { ClusterIPs: ['10.96.0.1'], ExternalIPs: ['10.77.0.1'], Ports, ExcludedPorts: [90] })
-  const inMesh = ['10.96.0.1:80', '10.77.0.1:80', '10.1.0.1:8080']
-  const outside = ['10.77.0.1:22', '10.1.0.1:9090']
+  const NodePorts = [{ Port: 80, NodePort: 30_080 }]
+  await publish('web', { ClusterIPs: ['10.96.0.1'], ExternalIPs: ['10.77.0.1'], Ports, NodePorts, ExcludedPorts: [90] })
+  const inMesh = ['10.96.0.1:80', '10.77.0.1:80', '10.1.0.1:8080', '10.5.0.1:30080', '10.5.0.1:81']
+  const outside = ['10.77.0.1:22', '10.1.0.1:9090', '10.5.0.1:22', '10.5.0.11:30080']
   for (const [address = '', port] of [...inMesh, ...outside, '10.96.0.1:90'].map((each) => each.split(':')))
     await startPlainServer(address, Number(port))
   const all = (destinations: readonly string[], answer: string) =>

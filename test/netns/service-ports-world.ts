@@ -111,6 +111,8 @@ export interface Pod {
   readonly isReady?: boolean
   readonly sidecarPort?: number
   readonly node?: string
+  readonly nodeAddress?: string
+  readonly taggedAddresses?: object
   readonly excludedPorts?: readonly number[]
 }
 
@@ -154,13 +156,20 @@ export async function registerPod(pod: Pod): Promise<void> {
     const ID = `${name}-${service}`
     const Service = {
       ...{ Kind: 'connect-proxy', ID, Service: `${service}-proxy`, Address: address, Port: sidecarPort },
+      TaggedAddresses: pod.taggedAddresses,
       Meta: { 'k8s-hostname': name, 'pod-uid': name, 'managed-by': POD_MANAGED_BY_META_VALUE },
       Proxy: { DestinationServiceName: service, LocalServicePort, LocalServicePorts, Mode: 'transparent', Config },
     }
     const Check = { CheckID: ID, Name: ID, ServiceID: ID, Status: isReady ? 'passing' : 'critical' }
     await put(
       '/v1/catalog/register',
-      { Node: pod.node ?? name, Address: address, SkipNodeUpdate: pod.node !== undefined, Service, Check },
+      {
+        Node: pod.node ?? name,
+        Address: pod.nodeAddress ?? address,
+        SkipNodeUpdate: pod.node !== undefined,
+        Service,
+        Check,
+      },
       datacenter,
     )
   }

@@ -178,6 +178,8 @@ export interface PlaintextAccess {
   readonly Addresses: readonly string[]
   /** In audit mode, the addresses of pods that have a sidecar. */
   readonly MeshAddresses: readonly string[]
+  /** The addresses of the pods that an intention denies. Port 0 stands for the ports that the pod does not declare. */
+  readonly Denied: readonly { readonly Port: number; readonly Addresses: readonly string[] }[]
   /** In audit mode, the identities of the namespace's pods. */
   readonly Identities: readonly string[]
 }
