@@ -24,7 +24,7 @@ const { values, positionals } = parseArgs({
     upstreams: { type: 'string', default: '10' },
     rounds: { type: 'string', default: '5' },
     rolling: { type: 'string', default: '10' },
-    reporting: { type: 'string' },
+    connected: { type: 'string' },
     settings: { type: 'string', default: '{}' },
     released: { type: 'boolean' },
     real: { type: 'boolean' },
@@ -60,7 +60,6 @@ const scenario: Scenario = {
   services: Number(values.services),
   rounds: Number(values.rounds),
   rollingPods: Number(values.rolling),
-  reportingPods: Number(values.reporting ?? values.pods),
 }
 
 async function report(step: string, work: () => Promise<Figures | undefined>): Promise<void> {
@@ -86,7 +85,7 @@ try {
     return undefined
   })
   await report('connect', async () => {
-    await fleet.connect()
+    await fleet.connect([...fleet.pods].slice(0, Number(values.connected ?? values.pods)))
     await meter.settle()
     return { clusters: [...fleet.pods][0]?.envoy?.resources('clusters').length ?? 0 }
   })

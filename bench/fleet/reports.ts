@@ -1,5 +1,5 @@
 /**
- * The traffic reports of the simulated Envoys. Each has ten busy upstreams, and a second connection for its reports.
+ * The traffic reports of the simulated Envoys. Each has ten busy upstreams.
  */
 import { TRAFFIC_REPORT_INTERVAL_MS } from '#traffic'
 import { STREAM_METRICS_METHOD_PATH } from '#xds'
@@ -23,14 +23,17 @@ export class Reports {
   /** @param count - the number of pods that report */
   constructor(fleet: Fleet, services: number, count: number) {
     this.#byService = numbers(services).map((service) =>
-      busyReport(numbers(BUSY_UPSTREAMS).map((at) => serviceName((service + at + 1) % services))),
+      busyReport(
+        numbers(BUSY_UPSTREAMS).map((at) => serviceName((service + at + 1) % services)),
+        !fleet.hasOldBootstrap,
+      ),
     )
     let tick = 0
     this.#timer = setInterval(() => {
       if (this.isPaused) return
       tick = (tick + 1) % TICKS
       for (const [pod, stream] of this.#streams) if (!fleet.pods.has(pod)) stream.close()
-      for (const pod of [...fleet.pods].filter((_, at) => at < count && at % TICKS === tick)) this.#report(pod)
+      for (const pod of [...fleet.pods].filter((_, at) => at < count && at % TICKS === tick)) this.#report(pod, fleet)
     }, TRAFFIC_REPORT_INTERVAL_MS / TICKS)
   }
 
@@ -38,16 +41,21 @@ export class Reports {
     return this.#streams.size
   }
 
-  #report(pod: FleetPod): void {
+  #report(pod: FleetPod, { hasOldBootstrap }: Fleet): void {
     const [{ envoy }, report, open] = [pod, this.#byService[pod.service], this.#streams.get(pod)]
-    if (envoy === undefined || report === undefined || open?.isBacklogged) return
+    if (!envoy?.stream?.isOpen || report === undefined || open?.isBacklogged) return
     this.sent++
     if (open) return void open.send([report])
-    const stream: GrpcStream = new GrpcStream(envoy.options.target, STREAM_METRICS_METHOD_PATH, {
-      onConnect: () => stream.send([field(1, envoy.encodeNode()), report]),
-      onMessage: () => undefined,
-      onClose: () => this.#streams.delete(pod),
-    })
+    const stream: GrpcStream = new GrpcStream(
+      envoy.options.target,
+      STREAM_METRICS_METHOD_PATH,
+      {
+        onConnect: () => stream.send([field(1, envoy.encodeNode()), report]),
+        onMessage: () => undefined,
+        onClose: () => this.#streams.delete(pod),
+      },
+      hasOldBootstrap ? undefined : envoy.stream,
+    )
     this.#streams.set(pod, stream)
   }
 

@@ -22,7 +22,6 @@ export interface Scenario {
   /** How often each small change is measured. */
   readonly rounds: number
   readonly rollingPods: number
-  readonly reportingPods: number
   reports?: Reports
   real?: RealPods
 }
@@ -84,13 +83,19 @@ const login = (scenario: Scenario) =>
 
 /** Starts the traffic reports, which continue during the later steps. */
 async function reports(scenario: Scenario): Promise<Figures> {
-  const started = new Reports(scenario.fleet, scenario.services, scenario.reportingPods)
+  const started = scenario.reports ?? new Reports(scenario.fleet, scenario.services, Infinity)
   scenario.reports = started
-  const expected = Math.min(scenario.reportingPods, simulatedPods(scenario.fleet).length)
-  await eventually('every Envoy has reported twice', () => started.sent >= 2 * expected, CURRENT)
+  const expected = started.sent + 2 * simulatedPods(scenario.fleet).length
+  await eventually('every Envoy has reported twice', () => started.sent >= expected, CURRENT)
   const [cpuMs, sent] = [scenario.meter.cpuMs, started.sent]
   await setTimeout(TRAFFIC_REPORT_INTERVAL_MS)
   return { streams: started.streams, reportMs: (scenario.meter.cpuMs - cpuMs) / (started.sent - sent) }
+}
+
+/** Connects the pods that `--connected` has left out. */
+async function rest({ fleet }: Scenario): Promise<Figures> {
+  await fleet.connect([...fleet.pods].filter(({ token, envoy }) => token && !envoy))
+  return { proxies: simulatedPods(fleet).length }
 }
 
 /** Replaces pods in waves, as fast as the new pods' Envoys become ready. */
@@ -152,6 +157,7 @@ export const STEPS: Readonly<Record<string, (scenario: Scenario) => Promise<Figu
   intention,
   login,
   reports,
+  rest,
   roll,
   deny,
   restart,

@@ -93,6 +93,11 @@ export class Fleet {
     this.workloads = new Workloads(this.#options.defaults ?? '')
   }
 
+  /** Whether the pods have the bootstrap of release 0.2.0. */
+  get hasOldBootstrap(): boolean {
+    return this.#options.defaults === ''
+  }
+
   /** Starts the server, with an empty catalog. */
   async start(): Promise<void> {
     const { defaults, program, serverPrefix, settings } = this.#options

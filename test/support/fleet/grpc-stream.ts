@@ -1,5 +1,5 @@
 /**
- * A gRPC stream on a TLS connection of its own, as Envoy opens them to the servers.
+ * A gRPC stream over TLS, as Envoy opens them to the servers.
  */
 import { type ClientHttp2Session, type ClientHttp2Stream, connect, type IncomingHttpHeaders } from 'node:http2'
 import { connect as connectTls, type SecureContext } from 'node:tls'
@@ -24,7 +24,19 @@ export interface GrpcListener {
   onClose(reason: string): void
 }
 
+function openSession(target: Omit<GrpcTarget, 'metadata'>): ClientHttp2Session {
+  const session = connect('https://localhost', {
+    createConnection: () => connectTls({ ...target, host: '127.0.0.1', ALPNProtocols: ['h2'] }),
+    settings: { initialWindowSize: STREAM_WINDOW_BYTES },
+  })
+  // The streams report the connection's errors.
+  return session
+    .on('error', () => undefined)
+    .on('connect', () => session.destroyed || session.setLocalWindowSize(CONNECTION_WINDOW_BYTES))
+}
+
 export class GrpcStream {
+  readonly #ownsSession: boolean
   readonly #session: ClientHttp2Session
   readonly #stream: ClientHttp2Stream
   readonly #listener: GrpcListener
@@ -32,32 +44,33 @@ export class GrpcStream {
   #bufferedBytes = 0
   #neededBytes = HEADER_BYTES
 
-  constructor({ metadata, ...target }: GrpcTarget, path: string, listener: GrpcListener) {
+  /** @param carrier - an open stream whose connection this one shares; by default it opens its own */
+  constructor({ metadata, ...target }: GrpcTarget, path: string, listener: GrpcListener, carrier?: GrpcStream) {
     this.#listener = listener
+    this.#ownsSession = carrier === undefined
+    this.#session = carrier ? carrier.#session : openSession(target)
     let reason = ''
-    const onError = (error: Error) => (reason ||= error.message)
     const onHeaders = (headers: IncomingHttpHeaders) =>
       (reason ||= decodeURIComponent(String(headers['grpc-message'] ?? '')))
-    const session = connect('https://localhost', {
-      createConnection: () => connectTls({ ...target, host: '127.0.0.1', ALPNProtocols: ['h2'] }),
-      settings: { initialWindowSize: STREAM_WINDOW_BYTES },
-    })
-    this.#session = session.on('error', onError).on('connect', () => {
-      if (session.destroyed) return
-      session.setLocalWindowSize(CONNECTION_WINDOW_BYTES)
-      listener.onConnect()
-    })
-    this.#stream = session
+    this.#stream = this.#session
       .request({ ':method': 'POST', ':path': path, 'content-type': 'application/grpc', te: 'trailers', ...metadata })
       .on('response', onHeaders)
       .on('trailers', onHeaders)
-      .on('error', onError)
+      .on('error', ({ message }) => (reason ||= message))
       .on('data', (chunk: Buffer) => this.#read(chunk))
       .on('end', () => this.close())
       .on('close', () => {
         this.close()
         listener.onClose(reason || 'the connection closed')
       })
+    if (carrier) queueMicrotask(listener.onConnect)
+    else this.#session.once('connect', listener.onConnect)
+  }
+
+  /** Whether the connection can carry another stream. */
+  get isOpen(): boolean {
+    const { connecting, closed, destroyed } = this.#session
+    return !(connecting || closed || destroyed)
   }
 
   /** Whether the connection is not open yet, or earlier messages are still waiting to be sent. */
@@ -73,7 +86,8 @@ export class GrpcStream {
   }
 
   close(): void {
-    this.#session.destroy()
+    if (this.#ownsSession) this.#session.destroy()
+    else this.#stream.destroy()
   }
 
   #read(chunk: Buffer): void {

@@ -96,6 +96,10 @@ export class SimulatedEnvoy {
     return this.closeReason || `Envoy waits for ${awaited.slice(0, 5).join(', ')}`
   }
 
+  get stream(): GrpcStream | undefined {
+    return this.#stream
+  }
+
   resources(kind: Kind): readonly Resource[] {
     return [...this.#of[kind].resources.values()]
   }
