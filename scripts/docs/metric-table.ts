@@ -80,6 +80,7 @@ export const METRIC_SECTIONS: Readonly<Record<string, MetricTable>> = {
       'Steps that the server ran to bring proxies up to date after changes.',
       'stage',
     ),
+    'hanse.xds.responses_deferred': counter("Large xDS responses that had to wait for the server's send budget."),
     'hanse.xds.refused': counter('xDS updates that an Envoy rejected (NACK).'),
     'hanse.xds.streams': gauge('Open xDS streams.'),
     'hanse.xds.capacity': gauge('The number of xDS streams that this server admits.'),

@@ -5,7 +5,7 @@
  * together, each would take as long as all of them. Instead a few are written quickly, and the other streams stay free
  * for denies and endpoints. Waiting clients are served round-robin.
  */
-import type { Clock, Timer } from '#base'
+import type { Clock, Metrics, Timer } from '#base'
 
 /** A further response may begin while fewer bytes than this are being written. */
 export const SEND_BUDGET_BYTES = 16 * 1024 * 1024
@@ -22,11 +22,13 @@ export interface SendPermit {
 /** One server's budget. */
 export class SendBudget {
   readonly #clock: Clock
+  readonly #metrics: Metrics | undefined
   /** The functions that grant the waiting permits, by client. The first client is next. */
   readonly #waiting = new Map<string, Set<() => void>>()
   #bytes = 0
 
-  constructor(clock: Clock) {
+  constructor(clock: Clock, metrics?: Metrics) {
+    this.#metrics = metrics
     this.#clock = clock
   }
 
@@ -51,6 +53,7 @@ export class SendBudget {
     const queue = this.#waiting.get(client) ?? new Set()
     this.#waiting.set(client, queue.add(grant))
     this.#grant()
+    if (!permit.isGranted) this.#metrics?.count('hanse.xds.responses_deferred')
     return permit
   }
 

@@ -86,10 +86,10 @@ interface SharedState {
 }
 
 const shared = new ObjectIdentityMemo<SharedState>()
-const sharedOf = ({ proxies, log, clock }: DeltaXdsDependencies) =>
+const sharedOf = ({ proxies, log, clock, metrics }: DeltaXdsDependencies) =>
   shared.get([proxies], () => ({
     budgets: new XdsMemoryBudgets(),
-    sends: new SendBudget(clock),
+    sends: new SendBudget(clock, metrics),
     references: new ReferenceTables(),
     warnings: new RateLimitedLog(log, clock),
   }))
