@@ -9,6 +9,10 @@ export type RecomputationStage =
   | 'callers'
   /** The pod and Service addresses of one service. */
   | 'addresses'
+  /** The virtual IPs of all services. */
+  | 'virtual_ips'
+  /** The SNIs and endpoints of one service in the mesh gateways. */
+  | 'gateway_service'
   /** One discovery chain. */
   | 'chain'
   /** The implicit upstreams of one service, with their endpoints. */

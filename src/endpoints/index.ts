@@ -69,6 +69,7 @@ export {
   readServiceEverywhere,
 } from './catalog/remote-services.ts'
 export { ROUTABLE_INSTANCE_LIMITS, watchRoutableInstances } from './catalog/routable-instances.ts'
+export { MeshInstanceNames, onServiceChanges } from './catalog/service-changes.ts'
 export {
   deleteFederationStateRetainingExports,
   findClusterSetService,
@@ -78,7 +79,7 @@ export { logicalServiceName } from './catalog/service-topology.ts'
 export { serveSubscription } from './catalog/subscribe.ts'
 export { countCatalogUsage } from './catalog/usage.ts'
 export { withoutVirtualIpTags } from './catalog/virtual-ip-tags.ts'
-export { listMeshServiceNames, startVirtualIpReconciler } from './catalog/virtual-ips.ts'
+export { listMeshServiceNames, meshNamesOfService, startVirtualIpReconciler } from './catalog/virtual-ips.ts'
 export {
   IMPLICIT_UPSTREAM_GATEWAY_MODE,
   readImplicitUpstreams,

@@ -3,24 +3,16 @@
  * Rebuilds the config when an input changes.
  */
 import { createHash } from 'node:crypto'
-import {
-  meshError,
-  type ProxyConfig,
-  type ProxyIssuerPolicy,
-  proxyConfigToJson,
-  withIssuerPolicy,
-  withRenamedCallers,
-} from '#mesh'
+import { meshError, type ProxyConfig, proxyConfigToJson, withIssuerPolicy, withRenamedCallers } from '#mesh'
 import { type AuthorizedProxy, isSameProxy } from './additional-proxies.ts'
 import { AsyncMemo } from './async-memo.ts'
+import { useCallerRestrictions } from './caller-restrictions.ts'
 import type { ProxyWatchDependencies, ProxyWatchServer } from './dependencies.ts'
 import { IngressWatch } from './ingress-watch.ts'
-import { readIssuerPolicy } from './issuer-policy.ts'
 import { MeshGatewayWatch } from './mesh-gateway-watch.ts'
 import { SidecarWatch } from './sidecar-watch.ts'
 import { TerminatingGatewayWatch } from './terminating-gateway-watch.ts'
 import { type SharedWatchPools, WatchFactory, type WatchOwner } from './watch-factory.ts'
-import type { StateWatch } from './watches.ts'
 
 /** A proxy config and its content hash. The same object is returned until an input of the config changes. */
 export class ProxyConfigSnapshot {
@@ -51,9 +43,8 @@ export type CallerDetail = 'none' | 'datacenters' | 'names'
 /** Builds one proxy's config for one token, and rebuilds it after each change. */
 export class CachedProxyConfig {
   readonly #factory: WatchFactory
-  readonly #issuers: StateWatch<ProxyIssuerPolicy | null>
+  readonly #restrictions: ReturnType<typeof useCallerRestrictions>
   readonly #callers: ReturnType<WatchFactory['knownCallers']> | undefined
-  readonly #renamed: ReturnType<WatchFactory['renamedCallers']>
   #sidecar: SidecarWatch | undefined
   #meshGateway: MeshGatewayWatch | undefined
   #ingress: IngressWatch | undefined
@@ -74,8 +65,7 @@ export class CachedProxyConfig {
       ...owner,
       onChange: (isUrgent) => this.#invalidate(isUrgent),
     })
-    this.#issuers = this.#factory.stateWatch()
-    this.#renamed = this.#factory.renamedCallers()
+    this.#restrictions = useCallerRestrictions(this.#factory)
     if (callers !== 'none') this.#callers = this.#factory.knownCallers(callers === 'names')
   }
 
@@ -103,8 +93,7 @@ export class CachedProxyConfig {
   /** Stops all watches. */
   end(): void {
     for (const parts of [this.#sidecar, this.#meshGateway, this.#ingress, this.#terminatingGateway]) parts?.end()
-    this.#issuers.end()
-    this.#renamed.end()
+    this.#restrictions.end()
     this.#callers?.end()
   }
 
@@ -117,9 +106,8 @@ export class CachedProxyConfig {
     const built = await this.#buildConfig(proxy)
     const KnownCallers = this.#callers?.part.current
     const config = KnownCallers && built.Kind !== 'mesh-gateway' ? { ...built, KnownCallers } : built
-    const { dependencies, here } = this.#factory
-    const policy = this.#issuers.get([], (tx) => readIssuerPolicy(dependencies.state, tx, here.datacenter))
-    return new ProxyConfigSnapshot(withIssuerPolicy(withRenamedCallers(config, this.#renamed.part.current), policy))
+    const { policy, renamed } = this.#restrictions.part.get()
+    return new ProxyConfigSnapshot(withIssuerPolicy(withRenamedCallers(config, renamed), policy))
   }
 
   #buildConfig(proxy: AuthorizedProxy): Promise<ProxyConfig> {

@@ -16,6 +16,7 @@ import { configEntrySourceForReads, findClusterSetService, listGatewayLinks } fr
 import {
   buildIngressConfig,
   createRouteTargetResolver,
+  distinctClusters,
   type IngressConfig,
   type IngressPlan,
   instanceLocality,
@@ -38,7 +39,7 @@ import { LeafCertWatch } from './leaf-watch.ts'
 import { plaintextCallPredicate } from './plaintext-calls.ts'
 import { UpstreamWatch } from './upstream-watch.ts'
 import type { WatchFactory } from './watch-factory.ts'
-import type { StateWatch } from './watches.ts'
+import { Memo, reuseIfEqual, type StateWatch } from './watches.ts'
 
 /** The watches for one ingress or API gateway. */
 export class IngressWatch {
@@ -49,6 +50,9 @@ export class IngressWatch {
   readonly #plan: StateWatch<IngressPlan>
   readonly #upstreams: UpstreamWatch
   readonly #leafs: LeafCertWatch
+  /** Everything but the clusters, so that a change of endpoints builds no listener or route. */
+  readonly #rules = new Memo<IngressConfig>()
+  #warnings: readonly string[] = []
 
   constructor(factory: WatchFactory) {
     this.#factory = factory
@@ -89,14 +93,17 @@ export class IngressWatch {
       .filter((each) => !isMissingBackend(each))
     const roots = (caRoots?.Roots ?? []).map(({ RootCert }) => RootCert)
     const mesh = this.#mesh.get([], (tx) => tx.configEntries.get('mesh', 'mesh'))
-    const proxyConfig = buildIngressConfig({ ...context, kind, plan, upstreams, leaf, roots, mesh })
-    const { Clusters, Unsupported } = proxyConfig
+    const rules = this.#rules.get([plan, caRoots, leaf, mesh, ...upstreams.map(({ upstream }) => upstream)], () =>
+      buildIngressConfig({ ...context, kind, plan, upstreams, leaf, roots, mesh }),
+    )
+    const clusters = distinctClusters({ upstreams })
     const place = instanceLocality(node, proxy)
-    return {
-      ...proxyConfig,
-      Clusters: rankEndpointsByLocality(Clusters, place),
-      Unsupported: [...Unsupported, ...this.#upstreams.warnings, ...localityWarnings(Clusters, place)],
-    }
+    this.#warnings = reuseIfEqual(this.#warnings, [
+      ...rules.Unsupported,
+      ...this.#upstreams.warnings,
+      ...localityWarnings(clusters, place),
+    ])
+    return { ...rules, Clusters: rankEndpointsByLocality(clusters, place), Unsupported: this.#warnings }
   }
 
   /** Stops all watches. */

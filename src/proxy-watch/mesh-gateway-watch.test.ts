@@ -101,3 +101,30 @@ test('a mesh gateway config has servers, services, their subsets, and the gatewa
   const Binds = [{ Name: 'default', Address: '0.0.0.0', Port: 443 }]
   assert.deepEqual(registered.told, { ...seventh.told, ProxyID: 'gw-1', Port: 443, Binds })
 })
+
+test('a change of one service keeps the targets of the others', async (context) => {
+  const datacenters = await federation(['dc1'])
+  const dc1 = datacenters.of('dc1')
+  const { proxies } = proxyWatcherFor(dc1)
+  context.after(() => {
+    proxies.close()
+    return datacenters.close()
+  })
+  let hash = ''
+  async function next() {
+    const result = await proxies.get({ meshGateway: 'mesh-gateway' }, watchOptions('', hash))
+    assert.ok(result.proxyConfig.Kind === 'mesh-gateway')
+    hash = result.hash
+    return result.proxyConfig.Services
+  }
+  await dc1.state.write((tx) => tx.putCaRoots(StoredRoots.of({ ClusterID: 'one' })))
+  await registerSidecar(dc1, 'web')
+  const [web] = await next()
+  await registerSidecar(dc1, 'api')
+  assert.equal((await next())[1], web)
+  await check(dc1, 'api', 'critical')
+  const [api, same] = await next()
+  assert.deepEqual([api?.Endpoints[0]?.Healthy, same === web], [false, true])
+  await dc1.state.write((tx) => tx.deleteService(NODE, 'api-sidecar-proxy'))
+  assert.deepEqual(await next(), [web])
+})

@@ -45,6 +45,7 @@ export class ProxyTrustLedger {
   readonly #entries = new Set<Entry>()
   /** The entries of disconnected proxies, keyed by node and proxy ID. A proxy that reconnects reuses its entry. */
   readonly #disconnected = new Map<string, Entry>()
+  readonly #changed = new Set<Entry>()
   #onChange = () => {}
   #isClosed = false
 
@@ -57,8 +58,12 @@ export class ProxyTrustLedger {
     this.#onChange = listener
   }
 
-  *proxies(): Iterable<{ readonly id: string; readonly trust: AppliedTrustConfig }> {
-    for (const { id, trust } of this.#entries) if (trust) yield { id, trust }
+  /** @param onlyChanged - lists only one proxy, and those that have changed since the last call */
+  proxies(onlyChanged: boolean): readonly { readonly id: string; readonly trust: AppliedTrustConfig }[] {
+    const first = this.#entries.values().find(({ trust }) => trust)
+    const entries = onlyChanged && first ? [first, ...this.#changed] : [...this.#entries]
+    this.#changed.clear()
+    return entries.flatMap(({ id, trust }) => (trust ? { id, trust } : []))
   }
 
   /**
@@ -76,6 +81,7 @@ export class ProxyTrustLedger {
   record(entry: Entry, trust: AppliedTrustConfig): void {
     if (entry.trust && isSame(entry.trust, trust)) return
     entry.trust = trust
+    this.#changed.add(entry)
     this.#onChange()
   }
 
@@ -96,6 +102,7 @@ export class ProxyTrustLedger {
     entry.expiry?.cancel()
     this.#disconnected.delete(entry.key)
     this.#entries.delete(entry)
+    this.#changed.delete(entry)
     this.#onChange()
   }
 }

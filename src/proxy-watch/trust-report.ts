@@ -8,7 +8,7 @@ import { type Clock, ObjectIdentityMemo, type Timer } from '#base'
 import { authorityKeyIdOf, readCARootsForClients } from '#ca'
 import { ProxyTrustReport } from '#codec'
 import type { ProxyIssuerPolicy, ProxyLeafCertificate } from '#mesh'
-import type { State } from '#state'
+import type { State, Watch } from '#state'
 import { readIssuerPolicy } from './issuer-policy.ts'
 import type { AppliedTrustConfig, ProxyTrustLedger } from './trust-ledger.ts'
 
@@ -49,6 +49,8 @@ export class ProxyTrustReporter {
   #debounce: Timer | undefined
   #unwatch = () => {}
   #last: ProxyTrustReport | undefined
+  /** Set if all proxies were current at the last report. Fires when that may no longer hold for the unchanged ones. */
+  #allCurrent: Watch | undefined
   #isStopped = false
 
   constructor(sources: TrustReportSources) {
@@ -60,13 +62,14 @@ export class ProxyTrustReporter {
     sources.ledger.onChange(() => this.changed())
   }
 
-  /** Returns the current report. It takes one pass over the proxies, and parses only new certificates. */
+  /** Returns the current report. It visits all proxies only while some lag, and parses only new certificates. */
   report(): ProxyTrustReport {
     const { datacenter, state, ledger, cachedLeafKeyIds } = this.#sources
     const { value, watch } = state.read((tx) => ({
       roots: readCARootsForClients(tx),
       policy: readIssuerPolicy(state, tx, datacenter),
     }))
+    const proxies = ledger.proxies(this.#allCurrent?.fired === false)
     this.#unwatch()
     this.#unwatch = this.#isStopped ? () => {} : watch.onFire(() => this.changed())
     const { policy } = value
@@ -74,9 +77,7 @@ export class ProxyTrustReporter {
     const [roots, issuers] = [new Set(value.roots), new Set(subjectsOf(policy))]
     const keyIds = new Set(cachedLeafKeyIds())
     const [lagging, unenforcing] = [new Set<string>(), new Set<string>()]
-    let connected = 0
-    for (const { id, trust } of ledger.proxies()) {
-      connected++
+    for (const { id, trust } of proxies) {
       const missingRoots = value.roots.filter(({ RootCert }) => !trust.roots.includes(RootCert))
       const missingIssuers = issuersMissing(trust, policy)
       const own = trust.leafs.map(keyIdOf)
@@ -91,13 +92,14 @@ export class ProxyTrustReporter {
     }
     keyIds.delete('')
     this.#last = ProxyTrustReport.of({
-      Complete: this.#isComplete(connected),
+      Complete: this.#isComplete(proxies.length),
       TrustedRoots: [...roots].map(({ ID }) => ID),
       TrustedIssuers: [...issuers],
       LeafAuthorityKeyIDs: [...keyIds].sort(),
       Lagging: [...lagging],
       Unenforcing: [...unenforcing],
     })
+    this.#allCurrent = this.#last.Complete && lagging.size + unenforcing.size === 0 ? watch : undefined
     return this.#last
   }
 

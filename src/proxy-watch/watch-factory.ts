@@ -18,7 +18,6 @@ import type { ReadTx } from '#state'
 import type { ProxyWatchDependencies, ProxyWatchServer } from './dependencies.ts'
 import { KnownCallersWatch } from './known-callers.ts'
 import { newSubsetWaitMs } from './new-subsets.ts'
-import { RenamedCallersWatch } from './renamed-callers.ts'
 import { type OnChange, SharedWatches, type WatchRef } from './shared-watches.ts'
 import {
   Alarm,
@@ -38,7 +37,6 @@ export interface SharedWatchPools {
   readonly queries: SharedWatches<QueryWatch<unknown>>
   readonly chains: SharedWatches<SharedChain>
   readonly parts: SharedWatches<WatchHandle>
-  readonly renamed: SharedWatches<RenamedCallersWatch>
   readonly callers: SharedWatches<KnownCallersWatch>
 }
 
@@ -46,7 +44,6 @@ export const createWatchPools = (): SharedWatchPools => ({
   queries: new SharedWatches(),
   chains: new SharedWatches(),
   parts: new SharedWatches(),
-  renamed: new SharedWatches(),
   callers: new SharedWatches(),
 })
 
@@ -223,13 +220,6 @@ export class WatchFactory {
     const { dependencies, here } = this
     const make = (onChange: () => void) => new KnownCallersWatch(dependencies, here.datacenter, listsNames, onChange)
     return this.#pools.callers.use(String(listsNames), this.#owner.onChange, make)
-  }
-
-  /** Returns the shared watch on the callers whose identity has changed. */
-  renamedCallers(): WatchRef<RenamedCallersWatch> {
-    const make = (onChange: () => void) =>
-      new RenamedCallersWatch(this.dependencies.state, this.here.datacenter, onChange)
-    return this.#pools.renamed.use('', this.#owner.onChange, make)
   }
 
   /** Returns a factory with the same token and a different change callback. */

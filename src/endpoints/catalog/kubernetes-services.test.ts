@@ -234,7 +234,9 @@ test('pods beyond the limit of their namespace increment a metric', async (conte
   await eventually('the limit is counted', () => {
     clock.advance(1_000)
     assert.deepEqual(
-      [...metrics.counters.values()].map(({ labels }) => labels),
+      [...metrics.counters.values()]
+        .filter(({ name }) => name === 'hanse.catalog.limit_reached')
+        .map(({ labels }) => labels),
       [{ limit: 'pod_virtual_ips' }],
     )
   })

@@ -170,6 +170,11 @@ export class VirtualIpRetention {
     return new Set(retained.map(([name]) => name))
   }
 
+  /** Whether the last update() found a case-folded name without instances. */
+  tracks(name: string): boolean {
+    return this.#unusedSince.has(name) || this.#withoutInstances.has(name)
+  }
+
   /** The time at which the next retained virtual IP is due for release, if there is one. */
   get nextReleaseMs(): number | undefined {
     const [oldest] = this.#unusedSince.values()

@@ -3,7 +3,8 @@
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { Metrics, silentLogger, systemClock } from '#base'
+import { setImmediate } from 'node:timers/promises'
+import { ManualClock, Metrics, silentLogger, systemClock } from '#base'
 import {
   AssignServiceManualVIPsRequest,
   ConnectProxyConfig,
@@ -178,4 +179,40 @@ test('a member without a federation state keeps its virtual IPs until its member
   await state.write((tx) => tx.deleteFederationState('dc2'))
   assert.equal(await countWith('active'), 1)
   assert.equal(await countWith('left'), 0)
+})
+
+test('the leader reads the whole catalog only if a virtual IP is missing or unused', async (context) => {
+  const all = await federation(['dc1'])
+  const { state, endpoints } = all.of('dc1')
+  const [clock, metrics] = [new ManualClock(), new Metrics()]
+  const counted = context.mock.method(metrics, 'count')
+  const stop = startVirtualIpReconciler(state, { clock, log: silentLogger, metrics })
+  context.after(() => {
+    stop()
+    return all.close()
+  })
+  async function causesPass(change: () => Promise<unknown>) {
+    await setImmediate()
+    counted.mock.resetCalls()
+    await change()
+    clock.advance(1_000)
+    await setImmediate()
+    return counted.mock.callCount() > 0
+  }
+  const register = (ID: string) => () => {
+    const Service = NodeService.of({
+      Kind: 'connect-proxy',
+      ID,
+      Service: 'proxy',
+      Port: 1,
+      Proxy: ConnectProxyConfig.of({ DestinationServiceName: 'web' }),
+    })
+    return endpoints.call(catalog.register, RegisterRequest.of({ Node: 'n1', Address: '10.0.0.1', Service }))
+  }
+  const deregister = (id: string) => () => state.write((tx) => tx.deleteService('n1', id))
+  for (const change of [register('a'), register('b'), deregister('a')]) assert.equal(await causesPass(change), false)
+  assert.equal(await causesPass(deregister('b')), true)
+  await eventually('the virtual IP is released', () =>
+    assert.deepEqual(state.read((tx) => tx.virtualAddresses.all()).value, []),
+  )
 })

@@ -7,7 +7,17 @@
  * longer registered or configured. Each datacenter allocates independently, so the same address means different
  * services in different datacenters.
  */
-import { type Clock, errorMessageOf, foldCase, isWildcardName, type Logger, type Metrics, type Timer } from '#base'
+import { isDeepStrictEqual } from 'node:util'
+import {
+  type Clock,
+  countRecomputation,
+  errorMessageOf,
+  foldCase,
+  isWildcardName,
+  type Logger,
+  type Metrics,
+  type Timer,
+} from '#base'
 import { activeFederationMembers } from '#ca'
 import { type FederationState, type NodeService, ServiceSpecificRequest, ServiceVirtualIp, string } from '#codec'
 import {
@@ -18,7 +28,7 @@ import {
   parseUpstreamId,
   upstreamId,
 } from '#mesh'
-import type { ReadTx, ServiceInstance, State, Watch, WriteTx } from '#state'
+import type { ReadTx, ServiceInstance, State, StateReadResult, WriteTx } from '#state'
 import { requireServiceRead } from '../acl-filters.ts'
 import { defineCallOperation } from '../operation.ts'
 import { listGatewayLinks } from './gateway-links.ts'
@@ -29,11 +39,11 @@ import {
   MAX_POD_VIRTUAL_IPS,
   MAX_POD_VIRTUAL_IPS_PER_NAMESPACE,
   namedPortUpstreamIds,
-  remoteKubernetesServices,
-  remoteServiceNames,
   selectPodsForVirtualIps,
   VirtualIpRetention,
 } from './kubernetes-virtual-ips.ts'
+import { readRemoteService, readRemoteServices } from './remote-services.ts'
+import { onServiceChanges } from './service-changes.ts'
 import { areRetainedExportsObsolete, serviceImportVirtualIpNames } from './service-imports.ts'
 import { logicalServiceName } from './service-topology.ts'
 import { acceptsMeshTraffic, withVirtualIpTags } from './virtual-ip-tags.ts'
@@ -71,11 +81,10 @@ export const virtualIpForService = defineCallOperation({
 function virtualIpOfRenamedPort(tx: ReadTx, id: string, here: string): ServiceVirtualIp | undefined {
   const { service, host, port, datacenter } = parseUpstreamId(id, here)
   if (port === '' || host !== '') return undefined
-  const remote = tx.federationStates.get(datacenter)
   const record =
     datacenter === here
       ? findKubernetesServiceForVirtualIps(tx.kubernetesServices.ofService(service))
-      : remote && remoteKubernetesServices(remote).get(foldCase(service))
+      : readRemoteService(tx, datacenter, service)?.kubernetes
   const renamed = record?.Ports?.find(({ Name, PortName }) => Name !== '' && PortName === port)
   return renamed && tx.virtualAddresses.get(upstreamId(joinServiceAndPortName(service, renamed.Name), datacenter, here))
 }
@@ -134,16 +143,14 @@ function namesWithAddresses(
   }
   want(listMeshServiceNames(tx))
   const records = kubernetesServicesByMeshName(tx)
-  const parents = tx.kubernetesRoutes.all().flatMap(({ Services }) => Services ?? [])
   const configured = [
     ...PER_SERVICE_KINDS.flatMap((kind) => tx.configEntries.ofKind(kind).map(({ Name }) => Name)),
-    ...parents.flatMap(({ Service, ClusterSet }) => (!ClusterSet && records.has(foldCase(Service)) ? Service : [])),
+    ...routeParentNames(tx),
   ].filter((name) => name !== '' && !isWildcardName(name))
   const withoutInstances = new Set(configured.map(foldCase).filter((key) => !wanted.has(key)))
   want(configured)
-  for (const state of tx.federationStates.all()) if (state.Datacenter !== here) want(remoteNames(state, here))
+  want(namesOfOtherDatacenters(tx, here))
   want(namesOfAbsentMembers(tx, held))
-  want(serviceImportVirtualIpNames(tx, here))
   want([...held].flatMap(([key, name]) => (!wanted.has(key) && tx.services.named(name).length > 0 ? [name] : [])))
 
   const listed = new Set(
@@ -168,6 +175,51 @@ function namesWithAddresses(
   return { wanted, overLimit: hosts.overLimit }
 }
 
+const routeParentNames = (tx: ReadTx): readonly string[] =>
+  tx.kubernetesRoutes
+    .all()
+    .flatMap(({ Services }) => Services ?? [])
+    .flatMap(({ Service, ClusterSet }) =>
+      !ClusterSet && tx.kubernetesServices.ofService(Service).length > 0 ? Service : [],
+    )
+
+const namesOfOtherDatacenters = (tx: ReadTx, here: string): readonly string[] => [
+  ...tx.federationStates.all().flatMap((state) => (state.Datacenter === here ? [] : remoteNames(tx, state, here))),
+  ...serviceImportVirtualIpNames(tx, here),
+]
+
+/** Reads the inputs of pendingChanges() that do not belong to one local service. */
+const readSharedInputs = (tx: ReadTx, here: string): unknown => [
+  namesOfOtherDatacenters(tx, here),
+  routeParentNames(tx),
+  linkedNames(tx),
+  tx.configEntries.ofKind('terminating-gateway'),
+  tx.federationStates.all().map(({ Datacenter }) => Datacenter),
+  activeFederationMembers(tx.federationTrust()).map(({ Datacenter }) => Datacenter),
+  tx.absentExports().map((each) => areRetainedExportsObsolete(tx, each)),
+]
+
+/**
+ * Whether a local service is sure to leave pendingChanges() nothing to do or to remember. That holds after most changes,
+ * because a registration allocates its own virtual IPs.
+ */
+function isSettled(tx: ReadTx, service: string, retained: VirtualIpRetention): boolean {
+  const held = tx.virtualAddresses
+    .ofService(service)
+    .flatMap(({ Service }) => (parseUpstreamId(Service, '').datacenter === '' ? foldCase(Service) : []))
+  const instances = [...tx.services.connectFor(service), ...tx.services.named(service)]
+  if (instances.some((each) => withVirtualIpTags(tx, each.service) !== each.service)) return false
+  const registered = meshNamesOfService(tx, service)
+  if (registered.length === 0)
+    return held.length === 0 && !PER_SERVICE_KINDS.some((kind) => tx.configEntries.get(kind, service))
+  const records = tx.kubernetesServices.ofService(service)
+  const hosts = (findKubernetesServiceForVirtualIps(records)?.Hosts ?? []).map((host) =>
+    joinServiceAndPodHostName(service, host),
+  )
+  const wanted = new Set([...registered, ...records.flatMap(namedPortUpstreamIds), ...hosts].map(foldCase))
+  return wanted.size === held.length && held.every((name) => wanted.has(name) && !retained.tracks(name))
+}
+
 /**
  * Returns the allocated names that belong to member datacenters with no current federation state. Such a datacenter may
  * just be restarting, so its virtual IPs are kept. Reassigning one would send clients that have cached the address to a
@@ -181,12 +233,13 @@ function namesOfAbsentMembers(tx: ReadTx, held: ReadonlyMap<string, string>): re
 }
 
 /** Returns the upstream IDs of another datacenter's services, named ports and pods. */
-function remoteNames(state: FederationState, here: string): readonly string[] {
+function remoteNames(tx: ReadTx, state: FederationState, here: string): readonly string[] {
   const idOf = (name: string) => upstreamId(name, state.Datacenter, here)
-  const hosts = [...remoteKubernetesServices(state).values()].flatMap(({ Service, Hosts }) =>
+  const { kubernetes, names } = readRemoteServices(tx, state)
+  const hosts = [...kubernetes.values()].flatMap(({ Service, Hosts }) =>
     (Hosts ?? []).map((host) => joinServiceAndPodHostName(Service, host)),
   )
-  return [...remoteServiceNames(state).values(), ...hosts.slice(0, MAX_POD_VIRTUAL_IPS)].map(idOf)
+  return [...names.values(), ...hosts.slice(0, MAX_POD_VIRTUAL_IPS)].map(idOf)
 }
 
 /**
@@ -204,19 +257,28 @@ function namesOf(service: NodeService): readonly string[] {
  */
 export function listMeshServiceNames(tx: ReadTx): readonly string[] {
   const called = tx.services.ofMesh().filter(acceptsMeshTraffic).flatMap(namesOf)
-  const linked = tx.configEntries.ofKind('terminating-gateway').flatMap(({ Name }) => listGatewayLinks(tx, Name))
-  return [...called, ...linked.map(({ Service }) => Service.Name)].filter((name) => name !== '')
+  return [...called, ...linkedNames(tx)]
 }
+
+const linkedNames = (tx: ReadTx): readonly string[] =>
+  tx.configEntries
+    .ofKind('terminating-gateway')
+    .flatMap(({ Name }) => listGatewayLinks(tx, Name))
+    .flatMap(({ Service }) => Service.Name || [])
+
+/** Returns the names that one service's sidecars and Connect-native instances add to listMeshServiceNames(). */
+export const meshNamesOfService = (tx: ReadTx, name: string): readonly string[] =>
+  tx.services.connectFor(name).flatMap(({ service }) => namesOf(service))
 
 /** Allocates and releases one batch of virtual IPs. @returns whether there was anything to do */
 export async function assignVirtualIps(state: State): Promise<boolean> {
   return (await applyPendingChanges(state, { retained: new VirtualIpRetention(), nowMs: 0 })) === undefined
 }
 
-type Settled = Pick<PendingChanges, 'overLimit'> & { readonly watch: Watch }
+type Settled = Pick<PendingChanges, 'overLimit'> & { readonly inputs: StateReadResult<unknown> }
 
 /**
- * Applies one batch of pending virtual IP changes. @returns the state that was read, with its watch, if nothing was
+ * Applies one batch of pending virtual IP changes. @returns the shared inputs that were read, if nothing was
  * pending; otherwise undefined
  */
 async function applyPendingChanges(state: State, retention: Retention): Promise<Settled | undefined> {
@@ -226,8 +288,9 @@ async function applyPendingChanges(state: State, retention: Retention): Promise<
   // new registration needs it. The commit would not detect that registration, because a commit does not validate the
   // lists that were read.
   if (seen.value.unused.length > 0) await state.consistent()
-  const { value: due, watch } = seen.watch.fired ? look() : seen
-  if (!hasChanges(due)) return { watch, overLimit: due.overLimit }
+  const { value: due } = seen.watch.fired ? look() : seen
+  if (!hasChanges(due))
+    return { inputs: state.read((tx) => readSharedInputs(tx, state.datacenter)), overLimit: due.overLimit }
   await state.write((tx) => {
     for (const name of due.unused.slice(0, BATCH_SIZE)) tx.deleteVirtualAddress(name)
     for (const each of due.obsoleteExports.length === 0 ? [] : tx.absentExports())
@@ -252,68 +315,98 @@ export function withAllocatedVirtualIps(tx: WriteTx, service: NodeService): Node
 }
 
 function allocate(tx: WriteTx, names: readonly string[]): void {
-  const free = freeAddresses(new Set(tx.virtualAddresses.all().map(({ Address }) => Address)))
+  const free = freeAddresses(tx)
   for (const Service of names) {
     const { value: Address } = free.next()
     if (Address !== undefined) tx.putVirtualAddress(ServiceVirtualIp.of({ Service, Address }))
   }
 }
 
-function* freeAddresses(used: ReadonlySet<string>): Generator<string, undefined> {
-  for (let number = FIRST_VIRTUAL_IP; number <= LAST_VIRTUAL_IP; number++) {
-    const address = [24, 16, 8, 0].map((shift) => (number >>> shift) & 255).join('.')
-    if (!used.has(address)) yield address
+/** Yields the unused addresses, lowest first. */
+function* freeAddresses(tx: ReadTx): Generator<string, undefined> {
+  for (let start = FIRST_VIRTUAL_IP - 1; start < LAST_VIRTUAL_IP; start += 256) {
+    const block = [24, 16, 8].map((shift) => (start >>> shift) & 255).join('.')
+    const [first, last] = [Math.max(start, FIRST_VIRTUAL_IP) - start, Math.min(255, LAST_VIRTUAL_IP - start)]
+    const held = tx.virtualAddresses.inBlock(block)
+    if (held.length > last - first) continue
+    const used = new Set(held.map(({ Address }) => Address))
+    for (let host = first; host <= last; host++) if (!used.has(`${block}.${host}`)) yield `${block}.${host}`
   }
   return undefined
 }
 
 /**
- * Leader task that reconciles virtual IPs with the catalog and the config entries. @returns a function that stops the
- * task
+ * Leader task that reconciles virtual IPs with the catalog and the config entries. It checks the services that have
+ * changed, and reads the whole catalog only if one of them needs it. @returns a function that stops the task
  */
 export function startVirtualIpReconciler(
   state: State,
   { clock, log, metrics }: { readonly clock: Clock; readonly log: Logger; readonly metrics: Metrics },
 ): () => void {
   let timer: Timer | undefined
-  let cancel = () => {}
+  let release: Timer | undefined
+  let unwatch = () => {}
   let isStopped = false
   let reported = ''
+  /** Undefined while a complete pass is due. */
+  let inputs: Settled['inputs'] | undefined
+  const changed = new Set<string>()
   const retained = new VirtualIpRetention()
-  const later = (ms: number) => {
-    timer?.cancel()
-    if (!isStopped) timer = clock.after(ms, () => void look())
+  const schedule = (ms = DEBOUNCE_MS) => {
+    if (!isStopped) timer ??= clock.after(ms, start)
   }
-  const look = async () => {
-    try {
-      cancel()
-      let settled: Settled | undefined
-      while (!isStopped && settled === undefined)
-        settled = await applyPendingChanges(state, { retained, nowMs: clock.nowMs() })
-      if (settled === undefined || isStopped) return
-      const namespaces = settled.overLimit.join(', ')
-      if (namespaces !== '') metrics.count('hanse.catalog.limit_reached', 1, { limit: 'pod_virtual_ips' })
-      if (namespaces !== '' && namespaces !== reported) {
-        const limits = { perNamespace: MAX_POD_VIRTUAL_IPS_PER_NAMESPACE, perDatacenter: MAX_POD_VIRTUAL_IPS }
-        log.warn('too many pods with host names, so some pods are not allocated a virtual IP', {
-          namespaces,
-          ...limits,
-        })
-      }
-      reported = namespaces
-      const { nextReleaseMs } = retained
-      if (nextReleaseMs !== undefined) later(Math.max(DEBOUNCE_MS, nextReleaseMs - clock.nowMs()))
-      if (settled.watch.fired) later(DEBOUNCE_MS)
-      else cancel = settled.watch.onFire(() => later(DEBOUNCE_MS))
-    } catch (error) {
-      log.warn('failed to allocate virtual IPs, retrying', { error: errorMessageOf(error) })
-      later(RETRY_MS)
+  const needsPass = () => {
+    const before = inputs
+    if (inputs?.watch.fired) inputs = state.read((tx) => readSharedInputs(tx, state.datacenter))
+    if (!before || !isDeepStrictEqual(before.value, inputs?.value)) return true
+    if ((retained.nextReleaseMs ?? Infinity) <= clock.nowMs()) return true
+    return state.read((tx) => [...changed].some((name) => !isSettled(tx, name, retained))).value
+  }
+  const report = (namespaces: string) => {
+    if (namespaces !== '') metrics.count('hanse.catalog.limit_reached', 1, { limit: 'pod_virtual_ips' })
+    if (namespaces !== '' && namespaces !== reported) {
+      const limits = { perNamespace: MAX_POD_VIRTUAL_IPS_PER_NAMESPACE, perDatacenter: MAX_POD_VIRTUAL_IPS }
+      log.warn('too many pods with host names, so some pods are not allocated a virtual IP', { namespaces, ...limits })
     }
+    reported = namespaces
   }
-  void look()
+  const reconcile = async () => {
+    if (needsPass()) inputs = undefined
+    changed.clear()
+    while (!isStopped && !inputs) {
+      changed.clear()
+      countRecomputation(metrics, 'virtual_ips')
+      const settled = await applyPendingChanges(state, { retained, nowMs: clock.nowMs() })
+      inputs = settled?.inputs
+      if (settled) report(settled.overLimit.join(', '))
+    }
+    unwatch()
+    release?.cancel()
+    if (isStopped || !inputs) return
+    unwatch = inputs.watch.onFire(() => schedule())
+    const { nextReleaseMs } = retained
+    if (nextReleaseMs !== undefined) release = clock.after(Math.max(DEBOUNCE_MS, nextReleaseMs - clock.nowMs()), start)
+  }
+  let running = Promise.resolve()
+  function start() {
+    timer?.cancel()
+    timer = undefined
+    running = running.then(reconcile).catch((error: unknown) => {
+      log.warn('failed to allocate virtual IPs, retrying', { error: errorMessageOf(error) })
+      inputs = undefined
+      schedule(RETRY_MS)
+    })
+  }
+  const unsubscribe = onServiceChanges(state, (names) => {
+    if (!names) inputs = undefined
+    for (const name of names ?? []) changed.add(name)
+    schedule()
+  })
+  start()
   return () => {
     isStopped = true
-    timer?.cancel()
-    cancel()
+    for (const each of [timer, release]) each?.cancel()
+    unwatch()
+    unsubscribe()
   }
 }

@@ -98,6 +98,8 @@ export interface VirtualIpsReader {
   get(service: string): ServiceVirtualIp | undefined
   /** Returns the virtual IPs whose names equal `service` up to the first `?`, sorted by name. */
   ofService(service: string): readonly ServiceVirtualIp[]
+  /** Returns the virtual IPs of a /24, given as `240.0.1`. */
+  inBlock(block: string): readonly ServiceVirtualIp[]
   /** Sorted by name. */
   all(): readonly ServiceVirtualIp[]
 }
@@ -305,6 +307,11 @@ function virtualIpReads(source: ReadSource): VirtualIpsReader {
       const { virtualAddresses } = source.tables()
       source.see(virtualAddresses.bucketTopic('service', virtualIpGroup(service)))
       return rowValues(virtualAddresses.bucket('service', virtualIpGroup(service)))
+    },
+    inBlock(block) {
+      const { virtualAddresses } = source.tables()
+      source.see(virtualAddresses.bucketTopic('block', block))
+      return rowValues(virtualAddresses.bucket('block', block))
     },
     all() {
       const { virtualAddresses } = source.tables()

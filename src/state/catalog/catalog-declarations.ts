@@ -127,5 +127,8 @@ export const virtualIpsTable: TableDeclaration<ServiceVirtualIp> = {
   name: 'virtual-addresses',
   schema: ServiceVirtualIp,
   matchesKey: ({ Service }, key) => foldCase(Service) === key,
-  indexes: { service: { of: ({ Service }) => [virtualIpGroup(Service)], slot: () => 'virtual-addresses' } },
+  indexes: {
+    service: { of: ({ Service }) => [virtualIpGroup(Service)], slot: () => 'virtual-addresses' },
+    block: { of: ({ Address }) => [Address.slice(0, Address.lastIndexOf('.'))], slot: () => 'virtual-addresses' },
+  },
 }

@@ -1,0 +1,26 @@
+/**
+ * Watches the issuer policy and the callers whose identity has changed, once for all proxies of a server. Most changes of
+ * the trust record and of the federation states affect neither, and must not rebuild every proxy config.
+ */
+import { readRenamedCallers } from '#endpoints'
+import type { ProxyIssuerPolicy, RenamedCaller } from '#mesh'
+import type { ReadTx } from '#state'
+import { readIssuerPolicy } from './issuer-policy.ts'
+import type { WatchRef } from './shared-watches.ts'
+import type { WatchFactory } from './watch-factory.ts'
+import { DistinctStateWatch } from './watches.ts'
+
+interface CallerRestrictions {
+  readonly policy: ProxyIssuerPolicy | null
+  readonly renamed: readonly RenamedCaller[]
+}
+
+/** Changes are urgent: a restriction must reach the destination no later than a new certificate reaches the caller. */
+export function useCallerRestrictions(factory: WatchFactory): WatchRef<DistinctStateWatch<CallerRestrictions>> {
+  const [{ state }, { datacenter }] = [factory.dependencies, factory.here]
+  const read = (tx: ReadTx) => ({
+    policy: readIssuerPolicy(state, tx, datacenter),
+    renamed: readRenamedCallers(tx, datacenter),
+  })
+  return factory.serverWatch('caller restrictions', (notify) => new DistinctStateWatch(state, read, () => notify(true)))
+}
