@@ -5,7 +5,7 @@
  * given CA or the system trust store. Redirects are not followed, because they would forward bearer tokens.
  */
 import { request as httpRequest } from 'node:http'
-import { request as httpsRequest } from 'node:https'
+import { Agent, request as httpsRequest } from 'node:https'
 import { errorCodeOf } from '#base'
 
 export interface IdentityProviderRequest {
@@ -56,15 +56,36 @@ function explainUnknownCa(error: Error, caPem: string | undefined): Error {
   return new Error(`the endpoint's TLS certificate is not signed by ${trusted}`, { cause: error })
 }
 
+/** Long enough for the logins of a rollout, and too short for a firewall to forget the connection. */
+const IDLE_CONNECTION_MS = 2_000
+const MAX_IDLE_CONNECTIONS = 64
+/** A TLS handshake costs more than the rest of a login. The agent keeps the connections of different CAs apart. */
+const connections = new Agent({
+  keepAlive: true,
+  timeout: IDLE_CONNECTION_MS,
+  maxFreeSockets: MAX_IDLE_CONNECTIONS,
+  maxCachedSessions: 0,
+})
+
 /** The real network transport. Tests use other transports. */
-export const httpsTransport: HttpTransport = (providerRequest) => {
-  const limit = AbortSignal.timeout(IDENTITY_PROVIDER_TIMEOUT_MS)
+export const httpsTransport: HttpTransport = (providerRequest) =>
+  exchange(
+    providerRequest,
+    AbortSignal.timeout(IDENTITY_PROVIDER_TIMEOUT_MS),
+    providerRequest.url.startsWith('https:') && connections,
+  )
+
+function exchange(
+  providerRequest: IdentityProviderRequest,
+  limit: AbortSignal,
+  agent: Agent | false,
+): Promise<IdentityProviderResponse> {
   const signal = providerRequest.signal === undefined ? limit : AbortSignal.any([limit, providerRequest.signal])
   return new Promise((resolve, reject) => {
     const { method, url, headers, caPem } = providerRequest
     const ca = caPem === undefined ? {} : { ca: caPem }
     const send = url.startsWith('http:') ? httpRequest : httpsRequest
-    const request = send(url, { method, headers, signal, agent: false, ...ca }, (response) => {
+    const request = send(url, { method, headers, signal, agent, ...ca }, (response) => {
       const chunks: Buffer[] = []
       let size = 0
       response.on('data', (chunk: Buffer) => {
@@ -79,6 +100,9 @@ export const httpsTransport: HttpTransport = (providerRequest) => {
       response.on('error', reject)
     })
     request.on('error', (error) => {
+      // The provider may have closed the idle connection just now. No request changes anything, so it can be repeated.
+      if (request.reusedSocket && ['ECONNRESET', 'EPIPE'].includes(errorCodeOf(error) ?? ''))
+        return resolve(exchange(providerRequest, limit, false))
       reject(
         limit.aborted
           ? new Error(`no response within ${IDENTITY_PROVIDER_TIMEOUT_MS} ms`)
