@@ -9,6 +9,8 @@ import { fileURLToPath } from 'node:url'
 import { type BenchResult, benchResult } from './result.ts'
 
 const MAIN = fileURLToPath(new URL('fleet/main.ts', import.meta.url))
+/** The leader reconciles virtual IPs a second after a change, which is part of that change's cost. */
+const WINDOW = '--window=1400'
 /** The chart's memory limit for a server. */
 const LIMIT_MIB = 1_024
 
@@ -27,7 +29,9 @@ interface Run {
 async function runFleet(size: Size, words: string): Promise<Run> {
   const args = [...Object.entries(size).map(([name, value]) => `--${name}=${value}`), ...words.split(' ')]
   process.stdout.write(`  ${args.join(' ')}\n`)
-  const child = spawn(process.execPath, [...process.execArgv, MAIN, ...args], { stdio: ['ignore', 'pipe', 'inherit'] })
+  const child = spawn(process.execPath, [...process.execArgv, MAIN, WINDOW, ...args], {
+    stdio: ['ignore', 'pipe', 'inherit'],
+  })
   const exited = once(child, 'exit')
   const steps: Readonly<Record<string, unknown>>[] = []
   for await (const line of createInterface(child.stdout)) {
@@ -98,14 +102,14 @@ export async function runSmall(): Promise<readonly BenchResult[]> {
 export async function runAllowAll(): Promise<readonly BenchResult[]> {
   const run = await runFleet(
     { pods: 2_000, services: 1_000, upstreams: 'all' },
-    '--real --rounds=9 reports unready restart',
+    '--real --warm-up=5 reports unready restart',
   )
   return [...steadyState(run, 600), ...restart(run)]
 }
 
 export async function runEvents(): Promise<readonly BenchResult[]> {
   const size = { pods: 2_000, services: 1_000, upstreams: 10 }
-  const run = await runFleet(size, '--real --rounds=15 --rolling=500 reports unready deny restart')
+  const run = await runFleet(size, '--real --warm-up=40 --rolling=500 reports unready deny restart')
   const result = resultsOf(run)
   return [
     ...steadyState(run),
@@ -116,7 +120,7 @@ export async function runEvents(): Promise<readonly BenchResult[]> {
 }
 
 export async function runLarge(): Promise<readonly BenchResult[]> {
-  const steps = '--rounds=15 reports unready service'
+  const steps = '--warm-up=40 --rounds=7 reports unready service'
   const small = await runFleet({ pods: 1_000, services: 200, upstreams: 10 }, steps)
   const large = await runFleet(
     { pods: 10_000, services: 2_000, upstreams: 10 },

@@ -23,6 +23,8 @@ const { values, positionals } = parseArgs({
     pods: { type: 'string', default: '40' },
     upstreams: { type: 'string', default: '10' },
     rounds: { type: 'string', default: '5' },
+    'warm-up': { type: 'string', default: '0' },
+    window: { type: 'string', default: '300' },
     rolling: { type: 'string', default: '10' },
     connected: { type: 'string' },
     settings: { type: 'string', default: '{}' },
@@ -59,6 +61,8 @@ const scenario: Scenario = {
   meter,
   services: Number(values.services),
   rounds: Number(values.rounds),
+  warmUpRounds: Number(values['warm-up']),
+  windowMs: Number(values.window),
   rollingPods: Number(values.rolling),
 }
 

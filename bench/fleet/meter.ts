@@ -12,6 +12,7 @@ export const MIB = 2 ** 20
 const MEMORY_POLL_MS = 100
 /** A server that runs for less than this share of the time is idle. */
 const IDLE_SHARE = 0.1
+const QUIET_MS = 300
 const MAX_SETTLE_MS = 120_000
 
 /** The named results of a step. */
@@ -69,9 +70,11 @@ export class Meter {
     }
   }
 
-  /** Waits until the server's main thread has been idle, and has sent nothing, for `quietMs`. */
-  async settle(quietMs = 300): Promise<void> {
+  /** Waits for `minMs`, and further until the server's main thread is idle and sends nothing. */
+  async settle(minMs = QUIET_MS): Promise<void> {
     const { totals } = this.#fleet
+    const quietMs = Math.min(minMs, QUIET_MS)
+    await setTimeout(minMs - quietMs)
     const busyMs = () => this.#cpuMsOf(String(this.server.pid))
     for (let waitedMs = 0; waitedMs < MAX_SETTLE_MS; waitedMs += quietMs) {
       const [beforeMs, responses] = [busyMs(), totals.responses]

@@ -12,6 +12,8 @@ import { Reports } from './reports.ts'
 
 /** A Deployment replaces a quarter of its pods at a time. */
 const ROLL_WAVES = 4
+const WARM_UP_WINDOW_MS = 30
+const IDLE_WINDOWS = 2
 const DENY_PAUSE_MS = 500
 const CURRENT = { timeoutMs: 240_000, pollMs: 100 }
 
@@ -21,6 +23,9 @@ export interface Scenario {
   readonly services: number
   /** How often each small change is measured. */
   readonly rounds: number
+  readonly warmUpRounds: number
+  /** A change is measured for at least this long, to include the work that the server defers. */
+  readonly windowMs: number
   readonly rollingPods: number
   reports?: Reports
   real?: RealPods
@@ -28,27 +33,37 @@ export interface Scenario {
 
 const simulatedPods = ({ pods }: Fleet): FleetPod[] => [...pods].filter(({ envoy }) => envoy)
 
-/** Returns the median cost of a change, and the mean number of recomputations. */
+/** Returns the median CPU time of a change, less that of an idle server, and the mean number of recomputations. */
 async function costOf(scenario: Scenario, change: (round: number) => unknown): Promise<Figures> {
-  const { fleet, meter, rounds, reports } = scenario
+  const { fleet, meter, rounds, warmUpRounds, windowMs, reports } = scenario
   if (reports) reports.isPaused = true
-  const before = await fleet.recomputations()
-  await meter.settle()
   const pods = simulatedPods(fleet)
-  const [costsMs, affected]: [number[], number[]] = [[], []]
-  for (const round of numbers(rounds)) {
-    const [cpuMs, responses] = [meter.cpuMs, pods.map(({ envoy }) => envoy?.responses)]
-    await change(round)
+  const measure = async (work: () => unknown, quietMs: number) => {
+    const [startMs, cpuMs, responses] = [performance.now(), meter.cpuMs, pods.map(({ envoy }) => envoy?.responses)]
+    await work()
     await fleet.write()
-    await meter.settle()
-    costsMs.push(meter.cpuMs - cpuMs)
-    affected.push(pods.filter(({ envoy }, at) => envoy?.responses !== responses[at]).length)
+    await meter.settle(quietMs)
+    const affected = pods.filter(({ envoy }, at) => envoy?.responses !== responses[at]).length
+    return { cpuMs: meter.cpuMs - cpuMs, wallMs: performance.now() - startMs, affected }
   }
+  for (const round of numbers(warmUpRounds)) await measure(() => change(round), WARM_UP_WINDOW_MS)
+  await meter.settle(windowMs)
+  const before = await fleet.recomputations()
+  const idle = []
+  const changes = []
+  for (const _ of numbers(IDLE_WINDOWS)) idle.push(await measure(() => undefined, windowMs))
+  for (const round of numbers(rounds)) changes.push(await measure(() => change(warmUpRounds + round), windowMs))
+  const idleShare = Math.min(...idle.map(({ cpuMs, wallMs }) => cpuMs / wallMs))
   const counts = Object.entries(await fleet.recomputations())
     .map(([stage, count]) => [`recomputed.${stage}`, (count - (before[stage] ?? 0)) / rounds] as const)
     .filter(([, count]) => count > 0)
   if (reports) reports.isPaused = false
-  return { changeMs: median(costsMs), affectedProxies: median(affected), ...Object.fromEntries(counts) }
+  return {
+    changeMs: median(changes.map(({ cpuMs, wallMs }) => cpuMs - idleShare * wallMs)),
+    affectedProxies: median(changes.map(({ affected }) => affected)),
+    idlePercent: 100 * idleShare,
+    ...Object.fromEntries(counts),
+  }
 }
 
 function unready(scenario: Scenario): Promise<Figures> {
