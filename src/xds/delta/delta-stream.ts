@@ -227,13 +227,13 @@ export class DeltaStream {
     this.#mayBeLarge = mayBeLarge
     this.#defersClusters = false
     this.deferredBytes = 0
-    const responses = SEND_ORDER.flatMap((kind) => this.#changes(kind, resources) ?? [])
+    const responses = SEND_ORDER.map((kind) => this.#changes(kind, resources)).filter((each) => each !== undefined)
     responses.push(...this.#probe(resources))
     if (!this.#holdsIntentions) this.#intentionsHeldSinceMs = undefined
     if (responses.length > 0 || this.#isHolding || !this.#mayRemove()) return responses
     for (const kind of REMOVAL_ORDER) {
       const subscription = this.#subscriptions.get(kind)
-      if (!subscription) continue
+      if (!subscription || subscription.isCurrent) continue
       const removed = this.#unsettledKnown(kind, subscription).filter((name) => !resources[kind].has(name))
       if (removed.length === 0) continue
       if (this.#isResuming(resources)) return []

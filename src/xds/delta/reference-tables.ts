@@ -13,11 +13,9 @@ const MATCHED_KINDS: readonly ResourceKind[] = ['clusters', 'endpoints', 'extens
 /** A smaller table is not worth an index. */
 const MIN_MATCHED_SIZE = 128
 
-/** Returns the bottom layer, which never has the resources whose reported versions revocation reads. */
 function sharedLayerOf(table: ResourceTable | undefined): ResourceTable | undefined {
-  if (!(table instanceof LayeredTable)) return undefined
-  if (table.base instanceof LayeredTable) return sharedLayerOf(table.base)
-  return table.base.size >= MIN_MATCHED_SIZE ? table.base : undefined
+  if (table instanceof LayeredTable) return sharedLayerOf(table.base)
+  return table && table.size >= MIN_MATCHED_SIZE ? table : undefined
 }
 
 /** The large shared tables that a server's streams used last. */

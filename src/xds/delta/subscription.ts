@@ -8,7 +8,7 @@ import { versionSuffixOf } from '../stability/chain-history.ts'
 import type { NackIsolationProbe } from './isolation.ts'
 import { changedNames, EMPTY_TABLE, type ResourceTable } from './resource-table.ts'
 import { TableRelativeMap } from './table-relative-map.ts'
-import type { DeltaRequest, DeltaResponse, EncodedResource } from './types.ts'
+import type { DeltaRequest, DeltaResponse, EncodedResource, ImpliedEntries } from './types.ts'
 
 const WILDCARD = '*'
 /** The placeholder version for a resource whose state is unknown: Envoy may have any version of it, or none. */

@@ -4,6 +4,8 @@
  * A reconnecting Envoy lists thousands of resources in any order, and nearly all of them are current. Comparing their
  * bytes is several times as fast as creating strings and looking those up, and leaves nothing to store.
  */
+import { LANE_NAME } from '../revocation/lanes/ledger.ts'
+import { CONNECTION_REVOCATION_LISTENER } from '../revocation/tcp-close.ts'
 import type { ResourceTable } from './resource-table.ts'
 import type { EncodedResource } from './types.ts'
 
@@ -34,7 +36,12 @@ function buildIndex(table: ResourceTable): TableIndex {
   const offsets = new Uint32Array(strings.length + 1)
   for (const [at, text] of strings.entries()) offsets[at + 1] = offsets[at]! + Buffer.byteLength(text)
   const texts = viewOf(Buffer.from(strings.join('')))
-  const positions = new Map(resources.map((_, at) => [hashOf(texts, offsets[2 * at]!, offsets[2 * at + 1]!), at]))
+  const positions = new Map<number, number>()
+  for (const [at, { name }] of resources.entries()) {
+    // Revocation reads the reported versions of these resources, so they must be decoded.
+    if (name === CONNECTION_REVOCATION_LISTENER || LANE_NAME.test(name)) continue
+    positions.set(hashOf(texts, offsets[2 * at]!, offsets[2 * at + 1]!), at)
+  }
   return { resources, texts, offsets, positions }
 }
 

@@ -6,6 +6,7 @@ import { test } from 'node:test'
 import { seededRandom } from '#base'
 import { typeUrlOf } from '../messages.ts'
 import { RESOURCE_KINDS } from '../resources/kinds.ts'
+import { CONNECTION_REVOCATION_LISTENER } from '../revocation/tcp-close.ts'
 import { DENIAL_LOG_EXTENSIONS, TRAFFIC_REPORTS_METADATA_KEY } from '../traffic/protocol.ts'
 import { field } from '../traffic/testing/report-fixture.ts'
 import { Subscription } from './subscription.ts'
@@ -25,7 +26,8 @@ test('a Node is searched for its extensions once, however often it repeats its m
 
 test('a request means the same, whichever table it is decoded against', () => {
   const random = seededRandom(1)
-  const names = ['__proto__', ...Array.from({ length: 30 }, (_, at) => `é${'-'.repeat(at % 5)}${at}`)]
+  const revoking = ['lane:1:web', CONNECTION_REVOCATION_LISTENER]
+  const names = ['__proto__', ...revoking, ...Array.from({ length: 30 }, (_, at) => `é${'-'.repeat(at % 5)}${at}`)]
   const some = () => {
     const tenths = [0, 3, 9, 10][random.int(4)]!
     return names.filter(() => random.int(10) < tenths).sort(() => random.int(3) - 1)
@@ -47,7 +49,11 @@ test('a request means the same, whichever table it is decoded against', () => {
       const state = new Subscription({ ...request, kind })
       state.rebase(desired)
       const maps = [state.names, state.known, state.awaited]
-      return [state.isWildcard, names.map((name) => [state.hasAccepted(name), maps.map((map) => map.get(name))])]
+      return [
+        revoking.map((name) => request.initialVersions[name]),
+        state.isWildcard,
+        names.map((name) => [state.hasAccepted(name), maps.map((map) => map.get(name))]),
+      ]
     })
     assert.deepEqual(matched, plain)
     assert.throws(() => decodeDeltaRequest(bytes.subarray(0, -1), () => reference))

@@ -16,7 +16,8 @@ import { decodeLaneRecords } from './lane-record.ts'
 export const MAX_UNROUTED_LANES = 256
 /** The most lanes that are taken over from a reconnecting Envoy. */
 const MAX_RESUMED_LANES = 8_192
-const LANE_NAME = /^lane:(\d{1,12}):/
+/** Matches the name of a lane's cluster, and captures its serial number. */
+export const LANE_NAME = /^lane:(\d{1,12}):/
 
 /** A service's intentions, and whether it has `graceful_default_deny`. */
 export interface ServicePolicy {
