@@ -88,12 +88,12 @@ try {
     await inParallel(fleet.pods, (pod) => fleet.login(pod))
     return undefined
   })
+  if (values.real) scenario.real = await RealPods.start(fleet, program)
   await report('connect', async () => {
     await fleet.connect([...fleet.pods].slice(0, Number(values.connected ?? values.pods)))
     await meter.settle()
     return { clusters: [...fleet.pods][0]?.envoy?.resources('clusters').length ?? 0 }
   })
-  if (values.real) scenario.real = await RealPods.start(fleet, program)
   if (values.list) listResources()
   for (const { name, step } of steps) {
     const startMs = Date.now()
