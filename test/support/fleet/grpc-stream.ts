@@ -5,6 +5,8 @@ import { type ClientHttp2Session, type ClientHttp2Stream, connect, type Incoming
 import { connect as connectTls, type SecureContext } from 'node:tls'
 
 const HEADER_BYTES = 5
+/** The bootstrap's timeout, which includes the TLS handshake. */
+const CONNECT_TIMEOUT_MS = 1_000
 /** Envoy's default flow control windows. */
 const STREAM_WINDOW_BYTES = 16 * 2 ** 20
 const CONNECTION_WINDOW_BYTES = 24 * 2 ** 20
@@ -25,10 +27,13 @@ export interface GrpcListener {
 }
 
 function openSession(target: Omit<GrpcTarget, 'metadata'>): ClientHttp2Session {
+  const socket = connectTls({ ...target, host: '127.0.0.1', ALPNProtocols: ['h2'] })
   const session = connect('https://localhost', {
-    createConnection: () => connectTls({ ...target, host: '127.0.0.1', ALPNProtocols: ['h2'] }),
+    createConnection: () => socket,
     settings: { initialWindowSize: STREAM_WINDOW_BYTES },
   })
+  const timer = setTimeout(() => session.connecting && socket.destroy(new Error('connect timeout')), CONNECT_TIMEOUT_MS)
+  timer.unref()
   // The streams report the connection's errors.
   return session
     .on('error', () => undefined)
