@@ -35,6 +35,7 @@ const BENCHMARKS: Readonly<Record<string, () => Promise<{ run(): Promise<readonl
   traffic: () => import('./traffic.ts'),
   gateway: () => import('./gateway.ts'),
   'gateway-connections': () => import('./gateway-connections.ts'),
+  federation: () => import('./federation.ts'),
   pods: () => import('./pods.ts'),
   'kube-1': async () => ({ run: (await import('./kube.ts')).runWithOneServer }),
   'kube-3': async () => ({ run: (await import('./kube.ts')).runWithThreeServers }),

@@ -28,6 +28,6 @@ export const LONG_TESTS = [
     two-secondaries upgrade values variations`,
   ),
   ...inFolder('netns', 'cluster-set dead-peers etcd-partition federation full-disk ipv6 proxy-balance systemd'),
-  ...inFolder('releases', 'caller-datacenters mesh-identity new-tokens secondary traffic way-back'),
+  ...inFolder('releases', 'caller-datacenters mesh-identity new-tokens secondary service-records traffic way-back'),
   ...inFolder('simulation', 'gossip'),
 ]

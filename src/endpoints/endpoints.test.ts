@@ -144,6 +144,7 @@ function stateOf(given: object) {
     UpdatedAt: '',
     PrimaryModifyIndex: 0,
     Servers: null,
+    HasServiceRecords: false,
     Services: null,
     KubernetesServices: null,
     ServiceExports: null,

@@ -42,8 +42,6 @@ export {
   findKubernetesServiceForVirtualIps,
   kubernetesServicesByMeshName,
   namedPortUpstreamIds,
-  remoteKubernetesServices,
-  remoteServiceNames,
 } from './catalog/kubernetes-virtual-ips.ts'
 export { listLocalMeshGateways } from './catalog/local-mesh-gateways.ts'
 export {
@@ -54,6 +52,7 @@ export {
   type ServiceAddresses,
 } from './catalog/pod-addresses.ts'
 export * as proxies from './catalog/proxies.ts'
+export { readPublishedExports } from './catalog/published-exports.ts'
 export {
   type AliasCheckTarget,
   authorizeRegistration,
@@ -137,6 +136,7 @@ export type {
   StalenessReporter,
 } from './operation-dependencies.ts'
 export { allRpcOperations } from './operations.ts'
+export { readServiceDigests, withStoredServiceLists } from './operator/federated-services.ts'
 export * as federationState from './operator/federation-state.ts'
 export { followPrimary } from './operator/followed-primary.ts'
 export {

@@ -2,7 +2,7 @@
  * Wires up WAN federation: the RPC router, WAN gossip joins, gateway exchange and replication with the primary, and
  * diagnostics.
  */
-import { type Clock, formatHostPort, type Logger, type Metrics, type Random } from '#base'
+import { type Clock, type Defaults, formatHostPort, type Logger, type Metrics, type Random } from '#base'
 import type { CertificateExpiry, PrimaryCAClient } from '#ca'
 import {
   ACLReplicationStatus,
@@ -29,6 +29,7 @@ import { createPrimaryCaClient } from './primary-ca.ts'
 import { PrimaryIdentityGuard } from './replication/primary-identity.ts'
 import { createReplicateNowOperation, waitUntilWriteReplicated } from './replication/read-your-writes.ts'
 import { ReplicationManager } from './replication/replicators.ts'
+import { maintainInlineLists, reapServiceRecords } from './services/upkeep.ts'
 import { ConsulReplicationMonitor } from './status/consul-replication.ts'
 import { FederationDiagnostics } from './status/diagnostics.ts'
 import { FederationHistory } from './status/history.ts'
@@ -46,7 +47,12 @@ import { TrustRuntime } from './trust/trust-runtime.ts'
 import { ConsulMembers } from './wan/consul-members.ts'
 import type { LocalServerRpcClient } from './wan/local-servers.ts'
 import { WanRouter } from './wan/router.ts'
-import { allServersRouteInstances, parseServerMember } from './wan/servers.ts'
+import {
+  allServersRouteInstances,
+  isServerMemberEvent,
+  parseServerMember,
+  serviceRecordSupport,
+} from './wan/servers.ts'
 import { WanFloodJoiner } from './wan/wan-flood.ts'
 import { WanJoiner } from './wan/wan-join.ts'
 import type { WanLink } from './wan/wan-link.ts'
@@ -64,6 +70,7 @@ export interface FederationOptions {
   readonly acls: boolean
   /** Whether federation through mesh gateways is enabled. If it is disabled, this server knows no other datacenters. */
   readonly enabled: boolean
+  readonly defaults?: Defaults
 }
 
 export interface FederationDependencies {
@@ -334,7 +341,8 @@ export class Federation {
   }
 
   #startAntiEntropy(endpoints: RpcEndpoints): () => void {
-    const { state, clock, random, log, metrics, lan } = this.#dependencies
+    const { state, clock, random, log, metrics, lan, wan } = this.#dependencies
+    let support = this.#recordSupport()
     const antiEntropy = new FederationStateAntiEntropy(this.#options.datacenter, {
       state,
       clock,
@@ -342,23 +350,46 @@ export class Federation {
       metrics,
       log: log.named('federation-state'),
       servers: () => this.#ownServers(),
+      defaults: this.#options.defaults,
+      storesRecords: () => support.storesRecords,
       apply: async (request) => {
         const Token = endpoints.acl.replicationToken()
         const args = FederationStateRequest.of({ ...request, Token })
-        await endpoints.call(federationState.apply, args, { internal: true })
+        return await endpoints.call(federationState.apply, args, { internal: true })
       },
     })
     this.#antiEntropy = antiEntropy
-    const checkServers = () => antiEntropy.setInstanceRouting(allServersRouteInstances(lan.members()))
+    const upkeep = new AbortController()
+    const checkLists = maintainInlineLists(() => support.needsLists, upkeep.signal, this.#dependencies)
+    if (this.#primary) reapServiceRecords(upkeep.signal, this.#dependencies)
+    const checkServers = () => {
+      antiEntropy.setInstanceRouting(allServersRouteInstances(lan.members()))
+      const before = support
+      support = this.#recordSupport()
+      if (support.storesRecords !== before.storesRecords) antiEntropy.recheck()
+      if (support.needsLists !== before.needsLists) checkLists()
+    }
     checkServers()
-    const stopChecking = lan.on((event) => {
-      if ('members' in event && event.members.some((member) => parseServerMember(member))) checkServers()
-    })
+    const stops = [lan, wan].map((pool) => pool?.on((event) => void (isServerMemberEvent(event) && checkServers())))
     antiEntropy.start()
     return () => {
-      stopChecking()
+      for (const stop of stops) stop?.()
+      upkeep.abort()
       antiEntropy.stop()
       if (this.#antiEntropy === antiEntropy) this.#antiEntropy = undefined
+    }
+  }
+
+  /** Whether the primary stores service records, and whether an earlier Hanse release reads this datacenter's store. */
+  #recordSupport(): { readonly storesRecords: boolean | undefined; readonly needsLists: boolean } {
+    const { lan, wan } = this.#dependencies
+    const { datacenter, primaryDatacenter } = this.#options
+    const servers = serviceRecordSupport([...lan.members(), ...(wan?.members() ?? [])])
+    const primary = servers.filter((server) => server.datacenter === primaryDatacenter)
+    const readers = servers.filter((server) => this.#primary || server.datacenter === datacenter)
+    return {
+      storesRecords: primary.length === 0 ? undefined : primary.every(({ isSupported }) => isSupported),
+      needsLists: readers.some(({ isHanse, isSupported }) => isHanse && !isSupported),
     }
   }
 

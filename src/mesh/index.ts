@@ -146,10 +146,16 @@ export {
 } from './multi-cluster/exports.ts'
 export { type ExportWithDatacenter, mergeExportsIntoServiceImport } from './multi-cluster/merge.ts'
 export {
+  costOfRecords,
+  firstRecordBatch,
+  isStorableRecord,
+  isValidRecordKey,
+  RecordQuota,
+  SERVICE_RECORD_LIMITS,
+} from './multi-cluster/record-quota.ts'
+export {
   groupByService,
-  hashAsPublished,
   joinEndpoints,
-  MAX_ENDPOINT_SHARDS,
   NO_SERVICE_LISTS,
   type ServiceLists,
   shardEndpoints,

@@ -5,8 +5,8 @@
 import { foldCase, intentionNamespace, namespaceWildcard, ObjectIdentityMemo, type Timer } from '#base'
 import { activeFederationMembers } from '#ca'
 import type { NodeService } from '#codec'
-import { MeshInstanceNames, readRemoteServices } from '#endpoints'
-import { type KnownCallers, parseUpstreamId } from '#mesh'
+import { MeshInstanceNames, type RemoteService, readRemoteServices } from '#endpoints'
+import type { KnownCallers } from '#mesh'
 import type { ReadTx } from '#state'
 import type { ProxyWatchDependencies } from './dependencies.ts'
 import { reuseIfEqual, StateWatch, type WatchHandle } from './watches.ts'
@@ -29,10 +29,11 @@ const sourcesOf = (
 ]
 
 const remoteSources = new ObjectIdentityMemo<readonly string[]>()
-const sourcesOfRemote = (names: ReadonlyMap<string, string>) =>
-  remoteSources.get([names], () => {
-    const services = [...names.keys()]
-      .map((id) => parseUpstreamId(id, '').service)
+const sourcesOfRemote = (byName: ReadonlyMap<string, RemoteService>) =>
+  remoteSources.get([byName], () => {
+    // An export without names has no pods in the mesh.
+    const services = [...byName]
+      .flatMap(([name, { names, exported }]) => (exported && names.size === 0 ? [] : name))
       .filter((name) => PLAIN_NAME.test(name))
     return sourcesOf(new Set(services.map(intentionNamespace)), new Set(services))
   })
@@ -53,7 +54,7 @@ function readRemoteCallers(tx: ReadTx, here: string, listsNames: boolean): Known
   const others = [...states.keys(), ...members].filter((name) => name !== here && PLAIN_NAME.test(name)).sort()
   return [...new Set(others)].slice(0, MAX_DATACENTERS - 1).map((Datacenter) => {
     const state = states.get(Datacenter)
-    return { Datacenter, Sources: listsNames && state ? sourcesOfRemote(readRemoteServices(tx, state).names) : [] }
+    return { Datacenter, Sources: listsNames && state ? sourcesOfRemote(readRemoteServices(tx, state).byName) : [] }
   })
 }
 

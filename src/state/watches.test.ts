@@ -136,6 +136,7 @@ test('a write fires only the affected watches', () =>
             UpdatedAt: '2026-01-01T00:00:00Z',
             PrimaryModifyIndex: 0,
             Servers: null,
+            HasServiceRecords: false,
             Services: null,
             KubernetesServices: null,
             ServiceExports: null,

@@ -103,7 +103,14 @@ export async function startServerCore(
   // Construct and wire all components before starting any of them.
   const certificates = new CertificateMonitor(datacenter, { ...options, state, clock, log, metrics })
   const federation = new Federation(
-    withPrimaryDatacenterGetter(config, { datacenter, domain, nodeName, acls: acl.enabled, enabled: isFederated }),
+    withPrimaryDatacenterGetter(config, {
+      datacenter,
+      domain,
+      nodeName,
+      acls: acl.enabled,
+      enabled: isFederated,
+      defaults: config.defaults,
+    }),
     {
       ...dependencies,
       ...network,

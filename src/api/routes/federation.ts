@@ -135,7 +135,7 @@ function statesHandler(context: RouteContext): RouteHandler {
     metaOnError: true,
     operation: federationState.list,
     format: 'federation-states',
-    args: (_, target) => DCSpecificRequest.of(target),
+    args: (_, target) => federationState.list.args.of(target),
     present: (reply) => lazyJsonListContent(() => reply.States, FederationState.toJson),
   })
 }

@@ -19,7 +19,10 @@ const keyFields = {
 export const FederatedServiceKey = struct('FederatedServiceKey', keyFields)
 export type FederatedServiceKey = ReturnType<typeof FederatedServiceKey.of>
 
-/** One service of one datacenter. An export and the ports that it needs share a record, so neither arrives alone. */
+/**
+ * One service of one datacenter. An export and the ports that it needs share a record, so neither arrives alone. The
+ * record of a service that only makes calls is empty.
+ */
 export const FederatedService = struct('FederatedService', {
   ...keyFields,
   /** The names that get a virtual IP in other datacenters. `Kubernetes` implies the service's own name. */
@@ -28,7 +31,7 @@ export const FederatedService = struct('FederatedService', {
   /** The export without its endpoints. */
   Export: wireOmitEmpty(pointer(ServiceExport)),
   Slices: wireOmitEmpty(list(ExportedEndpointSlice)),
-  /** A 48-bit hash of the other fields. The primary sets it, so that replicas agree even if they drop unknown fields. */
+  /** A 48-bit hash of the other fields. The publisher sets it, so that servers agree even if they drop unknown fields. */
   Hash: wireOmitEmpty(uint),
 })
 export type FederatedService = ReturnType<typeof FederatedService.of>

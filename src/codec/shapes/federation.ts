@@ -5,7 +5,8 @@
  */
 import { bool, list, map, pointer, string, struct, time, uint, wireOmitEmpty, wireOnly } from '../schema/schema.ts'
 import { CheckServiceNode } from './catalog.ts'
-import { queryMeta, queryOptions, raftIndex } from './common.ts'
+import { QuerySource, queryMeta, queryOptions, raftIndex } from './common.ts'
+import { FederatedServiceChanges, FederationChanges, FederationCursor } from './federated-services.ts'
 import { FederatedKubernetesService } from './kubernetes-service.ts'
 import { ServiceExport } from './multi-cluster.ts'
 import { LimitSample } from './traffic.ts'
@@ -143,11 +144,15 @@ export const GatewayTrafficRequest = struct('GatewayTrafficRequest', {
 })
 export type GatewayTrafficRequest = ReturnType<typeof GatewayTrafficRequest.of>
 
-/** Writes or deletes a federation state; `Op` is "upsert" or "delete". */
+/** Writes or deletes a federation state; `Op` is "upsert" or "delete", or Hanse's "services". */
 export const FederationStateRequest = struct('FederationStateRequest', {
   Datacenter: string,
   Op: string,
   State: pointer(FederationState),
+  /** Hanse extension, for "services": changes to the service records of the state's datacenter. */
+  Services: wireOnly(wireOmitEmpty(pointer(FederatedServiceChanges))),
+  /** Hanse extension, for a state with `HasServiceRecords`: the sum of those records' hashes. */
+  ServicesDigest: wireOnly(wireOmitEmpty(uint)),
   Token: string,
 })
 export type FederationStateRequest = ReturnType<typeof FederationStateRequest.of>
@@ -166,9 +171,22 @@ export const FederationStateResponse = struct('FederationStateResponse', {
   ...queryMeta,
 })
 export type FederationStateResponse = ReturnType<typeof FederationStateResponse.of>
+
+/** A DCSpecificRequest. With Hanse's `Cursor`, the response has only the states that changed, and `Changes`. */
+export const FederationStateListRequest = struct('FederationStateListRequest', {
+  Datacenter: string,
+  NodeMetaFilters: map(string),
+  PeerName: string,
+  Source: QuerySource,
+  Cursor: wireOnly(wireOmitEmpty(pointer(FederationCursor))),
+  ...queryOptions,
+})
+export type FederationStateListRequest = ReturnType<typeof FederationStateListRequest.of>
+
 /** Response with the federation states of all datacenters. */
 export const IndexedFederationStates = struct('IndexedFederationStates', {
   States: list(FederationState),
+  Changes: wireOnly(wireOmitEmpty(pointer(FederationChanges))),
   ...queryMeta,
 })
 export type IndexedFederationStates = ReturnType<typeof IndexedFederationStates.of>

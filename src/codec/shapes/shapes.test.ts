@@ -82,7 +82,7 @@ const SHAPES: Record<string, readonly [Kind<unknown>, Kind<unknown>]> = {
   'Coordinate.Update': [codec.CoordinateUpdateRequest, codec.Empty],
   'FederationState.Apply': [codec.FederationStateRequest, codec.bool],
   'FederationState.Get': [codec.FederationStateQuery, codec.FederationStateResponse],
-  'FederationState.List': [codec.DCSpecificRequest, codec.IndexedFederationStates],
+  'FederationState.List': [codec.FederationStateListRequest, codec.IndexedFederationStates],
   'FederationState.ListMeshGateways': [codec.DCSpecificRequest, codec.DatacenterIndexedCheckServiceNodes],
   'Internal.ServiceDump': [codec.ServiceDumpRequest, codec.IndexedNodesWithGateways],
   'Internal.NodeDump': [codec.DCSpecificRequest, codec.IndexedNodeDump],

@@ -1,17 +1,10 @@
 /**
- * Determines from KubernetesService records which named ports and individual pods need a virtual IP, both in this
- * datacenter and in remote ones. Also delays the release of unused virtual IPs.
+ * Determines from KubernetesService records which named ports and individual pods need a virtual IP.
+ * Also delays the release of unused virtual IPs.
  */
 import { foldCase } from '#base'
-import { type FederationState, KubernetesService } from '#codec'
-import {
-  CLUSTER_SET_DOMAIN,
-  findKubernetesServiceProblem,
-  joinServiceAndPodHostName,
-  joinServiceAndPortName,
-  parseUpstreamId,
-  splitQualifiedName,
-} from '#mesh'
+import type { KubernetesService } from '#codec'
+import { CLUSTER_SET_DOMAIN, joinServiceAndPodHostName, joinServiceAndPortName, parseUpstreamId } from '#mesh'
 import type { ReadTx } from '#state'
 
 /**
@@ -84,48 +77,6 @@ export function selectPodsForVirtualIps(
     else names.push(name)
   }
   return { names, overLimit: [...overLimit] }
-}
-
-const remoteRecords = new WeakMap<FederationState, ReadonlyMap<string, KubernetesService>>()
-
-/**
- * Returns the KubernetesService records that another datacenter has published, by case-folded service name. That
- * datacenter may run any release, so an invalid record is skipped.
- */
-export function remoteKubernetesServices(state: FederationState): ReadonlyMap<string, KubernetesService> {
-  const known = remoteRecords.get(state)
-  if (known !== undefined) return known
-  const records = new Map<string, KubernetesService>()
-  for (const { Audit: _, ...published } of state.KubernetesServices ?? []) {
-    const { Service } = published
-    const { namespace: Namespace, name: Name } = splitQualifiedName(Service)
-    const record = KubernetesService.of({ ...published, ID: Service, Namespace, Name, AppliesToVirtualIPs: true })
-    // Validate with a stand-in for Name, because validation requires a DNS label and a mesh service name may not be
-    // one.
-    const isValid = findKubernetesServiceProblem({ ...record, Name: Namespace }) === undefined
-    if (isValid) records.set(foldCase(Service), record)
-  }
-  remoteRecords.set(state, records)
-  return records
-}
-
-const remoteServices = new WeakMap<FederationState, ReadonlyMap<string, string>>()
-
-/**
- * Returns the services and named ports that another datacenter offers, by case-folded name. A Kubernetes Service with
- * named ports is advertised only through its KubernetesService record, not in `state.Services`. Such a service
- * therefore never appears here before its ports are known.
- */
-export function remoteServiceNames(state: FederationState): ReadonlyMap<string, string> {
-  const known = remoteServices.get(state)
-  if (known !== undefined) return known
-  const names = [
-    ...(state.Services ?? []),
-    ...Array.from(remoteKubernetesServices(state).values(), ({ Service }) => Service),
-  ]
-  const services = new Map(names.map((name) => [foldCase(name), name]))
-  remoteServices.set(state, services)
-  return services
 }
 
 /**

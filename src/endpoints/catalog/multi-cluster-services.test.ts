@@ -20,12 +20,8 @@ import { eventually } from '../../../test/support/eventually.ts'
 import { catalog, federationState, startVirtualIpReconciler } from '../index.ts'
 import { federation } from '../testing/fixture.ts'
 import { VIRTUAL_IP_RETENTION_MS } from './kubernetes-virtual-ips.ts'
-import {
-  deleteFederationStateRetainingExports,
-  findClusterSetService,
-  findServiceImport,
-  indexValidServiceExports,
-} from './service-imports.ts'
+import { indexValidServiceExports } from './published-exports.ts'
+import { deleteFederationStateRetainingExports, findClusterSetService, findServiceImport } from './service-imports.ts'
 
 const port = (Name: string, Port: number) => ExportedPort.of({ Name, Port, Protocol: 'TCP' })
 function exported(id: string, fields: Partial<ServiceExport> = {}) {

@@ -25,12 +25,8 @@ import {
 } from '#mesh'
 import { endpointError } from '../errors.ts'
 import { defineReadOperation, defineWriteOperation } from '../operation.ts'
-import {
-  createExportPermissionCheck,
-  findServiceImport,
-  indexValidServiceExports,
-  listServiceImports,
-} from './service-imports.ts'
+import { readPublishedExports } from './published-exports.ts'
+import { createExportPermissionCheck, findServiceImport, listServiceImports } from './service-imports.ts'
 
 /**
  * Lists a datacenter's ServiceExports and ServiceImports. Requires `service:read` on all services, because
@@ -51,12 +47,12 @@ export const listMultiClusterServices = defineReadOperation({
   query(tx, _, { datacenter, primaryDatacenter, isFederated, knowsOtherDatacenters }) {
     const trust = tx.federationTrust()
     const isAccepted = createExportPermissionCheck(trust, datacenter)
-    const stored = indexValidServiceExports(tx.federationStates.get(datacenter)?.ServiceExports ?? null)
+    const state = tx.federationStates.get(datacenter)
+    const stored = state ? [...readPublishedExports(tx, state, 'endpoints').values()] : []
     const Exports = tx.serviceExports.all()
     const isSecondary = datacenter !== primaryDatacenter
     // A lone primary is the whole cluster set. Datacenters that are joined without mesh gateways share nothing.
-    const shared =
-      isFederated || isSecondary || knowsOtherDatacenters() ? [...stored.values()].filter(isAccepted) : Exports
+    const shared = isFederated || isSecondary || knowsOtherDatacenters() ? stored.filter(isAccepted) : Exports
     return IndexedMultiClusterServices.of({
       Enabled: tx.isMultiClusterEnabled(),
       Exports,

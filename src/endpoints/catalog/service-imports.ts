@@ -1,16 +1,15 @@
 /**
  * Computes this datacenter's ServiceImports by merging the local ServiceExports with the exports that other datacenters
- * publish in their federation states. Imports are derived on each read and never stored. There are no imports if
+ * publish (published-exports.ts). Imports are derived on each read and never stored. There are no imports if
  * Multi-Cluster Services is disabled in this datacenter.
  */
-import { foldCase } from '#base'
+import { foldCase, ObjectIdentityMemo } from '#base'
 import { findActiveFederationMember, isFormerFederationMember } from '#ca'
 import {
   AbsentDatacenterExports,
   type ClusterSetExporter,
   ClusterSetService,
   type ExportedPort,
-  type FederationState,
   type FederationTrust,
   type ServiceExport,
   type ServiceImport,
@@ -19,43 +18,26 @@ import {
   clusterSetVirtualIpKey,
   confirmedCreationTime,
   type ExportWithDatacenter,
-  encodeExportAsPublished,
-  findServiceExportProblem,
   isServiceExportId,
   mergeExportsIntoServiceImport,
   qualifiedName,
-  SERVICE_EXPORT_LIMITS,
   serviceExportId,
   splitQualifiedName,
+  withinInlineLimits,
 } from '#mesh'
 import type { ReadTx, WriteTx } from '#state'
-import { findKubernetesServiceForVirtualIps, remoteKubernetesServices } from './kubernetes-virtual-ips.ts'
-
-type ExportsById = ReadonlyMap<string, ServiceExport>
+import { findKubernetesServiceForVirtualIps } from './kubernetes-virtual-ips.ts'
+import {
+  type ExportDetail,
+  type ExportsById,
+  indexValidServiceExports,
+  readPublishedExports,
+  withPublishedEndpoints,
+} from './published-exports.ts'
+import { readRemoteService, readServiceEverywhere } from './remote-services.ts'
 
 const serviceOf = ({ Namespace, Name }: Pick<ServiceExport, 'Namespace' | 'Name'>): string =>
   qualifiedName(Namespace, Name)
-
-const NONE: ExportsById = new Map()
-const validated = new WeakMap<readonly ServiceExport[], ExportsById>()
-
-/**
- * Indexes another datacenter's ServiceExports by ID. That datacenter is not trusted, so records that are invalid or
- * exceed the limits are skipped.
- */
-export function indexValidServiceExports(published: readonly ServiceExport[] | null): ExportsById {
-  if (published === null) return NONE
-  const known = validated.get(published)
-  if (known !== undefined) return known
-  let bytes = 0
-  const valid = published.slice(0, SERVICE_EXPORT_LIMITS.exports).filter((each) => {
-    bytes += encodeExportAsPublished(each).length
-    return bytes <= SERVICE_EXPORT_LIMITS.sharedBytes && !findServiceExportProblem(each)
-  })
-  const byId = new Map(valid.map((record) => [serviceExportId(record), record]))
-  validated.set(published, byId)
-  return byId
-}
 
 /**
  * Returns a predicate for whether `datacenter` may export a service to the other datacenters. Like a config entry, an
@@ -95,10 +77,8 @@ export function deleteFederationStateRetainingExports(tx: WriteTx, datacenter: s
   const state = tx.federationStates.get(datacenter)
   if (state === undefined) return false
   const member = findActiveFederationMember(tx.federationTrust(), datacenter)
-  const Exports = Array.from(indexValidServiceExports(state.ServiceExports).values(), (each) => ({
-    ...each,
-    Slices: null,
-  }))
+  const published = readPublishedExports(tx, state, 'ports').values()
+  const Exports = withinInlineLimits(Array.from(published, (each) => ({ ...each, Slices: null })))
   if (member === undefined || Exports.length === 0) tx.deleteAbsentExports(datacenter)
   else tx.putAbsentExports(AbsentDatacenterExports.of({ Datacenter: datacenter, MemberID: member.ID, Exports }))
   return tx.deleteFederationState(datacenter)
@@ -110,7 +90,7 @@ const PUBLICATION_SECONDS = 60
 /** Returns a datacenter's exports as the primary has stored them. */
 function storedExports(tx: ReadTx, datacenter: string): ExportsById {
   const state = tx.federationStates.get(datacenter)
-  if (state !== undefined) return indexValidServiceExports(state.ServiceExports)
+  if (state !== undefined) return readPublishedExports(tx, state, 'ports')
   const retained = tx
     .absentExports()
     .find((each) => each.Datacenter === datacenter && !areRetainedExportsObsolete(tx, each))
@@ -118,97 +98,92 @@ function storedExports(tx: ReadTx, datacenter: string): ExportsById {
 }
 
 /**
- * Returns the exports to store in the primary. The oldest export wins a conflict, so a datacenter that joined by
- * invitation may neither date an export to before its arrival nor make it older afterwards.
+ * Returns a function that gives an export the age to store in the primary. The oldest export wins a conflict, so a
+ * datacenter that joined by invitation may neither date an export to before its arrival nor make it older afterwards.
  */
-export function confirmExportAges(
+export function exportAgeConfirmation(
   tx: ReadTx,
-  { Datacenter, ServiceExports }: FederationState,
+  datacenter: string,
   wallMs: number,
-): FederationState['ServiceExports'] {
-  const trust = tx.federationTrust()
-  const isInvited = findActiveFederationMember(trust, Datacenter)?.JoinedBy === 'invitation'
-  if (ServiceExports === null || !isInvited) return ServiceExports
-  const known = storedExports(tx, Datacenter)
-  return ServiceExports.map((record) => {
+): (record: ServiceExport) => ServiceExport {
+  const isInvited = findActiveFederationMember(tx.federationTrust(), datacenter)?.JoinedBy === 'invitation'
+  if (!isInvited) return (record) => ({ ...record, NotBefore: 0 })
+  const known = storedExports(tx, datacenter)
+  return (record) => {
     const before = known.get(serviceExportId(record))
     const earliest = before ? confirmedCreationTime(before) : Math.floor(wallMs / 1000) - PUBLICATION_SECONDS
     return { ...record, NotBefore: record.CreatedAt < earliest ? earliest : 0 }
-  })
+  }
 }
 
-/** Gives a local export the age that the other datacenters see, so that all of them resolve a conflict alike. */
-function withConfirmedAge(record: ServiceExport, stored: ExportsById): ServiceExport {
-  const NotBefore = stored.get(serviceExportId(record))?.NotBefore
-  return NotBefore ? { ...record, NotBefore } : record
-}
-
-function remoteExports(tx: ReadTx, here: string): readonly (readonly [string, ExportsById])[] {
-  // If this datacenter has left the federation, ignore the replicated federation states, because they are no longer
-  // updated.
-  if (isFormerFederationMember(tx.federationTrust(), here)) return []
-  const present = tx.federationStates.all().map((state) => [state.Datacenter, state.ServiceExports] as const)
-  const absent = tx
+const retainedExports = (tx: ReadTx): readonly (readonly [string, ExportsById])[] =>
+  tx
     .absentExports()
-    .flatMap((each) => (areRetainedExportsObsolete(tx, each) ? [] : [[each.Datacenter, each.Exports] as const]))
-  return [...present, ...absent].flatMap(([name, exports]) =>
-    name === here ? [] : [[name, indexValidServiceExports(exports)]],
+    .filter((each) => !areRetainedExportsObsolete(tx, each))
+    .map(({ Datacenter, Exports }) => [Datacenter, indexValidServiceExports(Exports)])
+
+/** Returns the exports of one Service that count here, given the local export and those that were published. */
+function acceptedExports(
+  trust: FederationTrust | undefined,
+  here: string,
+  own: ServiceExport | undefined,
+  published: readonly ExportWithDatacenter[],
+): readonly ExportWithDatacenter[] {
+  // After this datacenter has left the federation, its replicas are no longer updated.
+  const remote = (isFormerFederationMember(trust, here) ? [] : published).filter(
+    ({ datacenter, record }) => datacenter !== here && createExportPermissionCheck(trust, datacenter)(record),
   )
+  if (own === undefined) return remote
+  // Use the age that the other datacenters see, so that all of them resolve a conflict alike.
+  const NotBefore = published.find(({ datacenter }) => datacenter === here)?.record.NotBefore
+  return [{ datacenter: here, record: NotBefore ? { ...own, NotBefore } : own }, ...remote]
 }
-
-type ExportGroups = readonly (readonly ExportWithDatacenter[])[]
-
-/**
- * Memoizes allExports(), because after each change it is called once for every service that has a transparent proxy.
- */
-const grouped = new WeakMap<object, { readonly inputs: readonly unknown[]; readonly groups: ExportGroups }>()
 
 /** Returns the exports of all datacenters, grouped by Service and sorted by ID. */
-function allExports(tx: ReadTx, here: string): ExportGroups {
+function allExports(tx: ReadTx, here: string, detail: ExportDetail): readonly (readonly ExportWithDatacenter[])[] {
   if (!tx.isMultiClusterEnabled()) return []
-  const [trust, own] = [tx.federationTrust(), tx.serviceExports.all()]
-  const remote = remoteExports(tx, here).filter(([, byId]) => byId.size > 0)
-  const key = own[0] ?? remote[0]?.[1]
-  if (key === undefined) return []
-  const stored = storedExports(tx, here)
-  const inputs = [here, trust, stored, ...own, ...remote.flat()]
-  const last = grouped.get(key)
-  if (last?.inputs.length === inputs.length && last.inputs.every((each, at) => each === inputs[at])) return last.groups
-  const all = [
-    ...own.map((record) => ({ datacenter: here, record: withConfirmedAge(record, stored) })),
-    ...remote.flatMap(([datacenter, byId]) =>
-      [...byId.values()]
-        .filter(createExportPermissionCheck(trust, datacenter))
-        .map((record) => ({ datacenter, record })),
-    ),
-  ]
-  const byId = [...Map.groupBy(all, ({ record }) => serviceExportId(record))]
-  const groups = byId.sort(([a], [b]) => (a < b ? -1 : 1)).map(([, group]) => group)
-  grouped.set(key, { inputs, groups })
-  return groups
+  const own = new Map(tx.serviceExports.all().map((record) => [serviceExportId(record), record]))
+  const published = new Map<string, ExportWithDatacenter[]>([...own.keys()].map((id) => [id, []]))
+  const present = tx.federationStates
+    .all()
+    .map((state) => [state.Datacenter, readPublishedExports(tx, state, detail)] as const)
+  for (const [datacenter, byId] of [...present, ...retainedExports(tx)]) {
+    for (const [id, record] of byId) {
+      if (!published.has(id)) published.set(id, [])
+      published.get(id)?.push({ datacenter, record })
+    }
+  }
+  const trust = tx.federationTrust()
+  return [...published]
+    .sort(([a], [b]) => (a < b ? -1 : 1))
+    .map(([id, exports]) => acceptedExports(trust, here, own.get(id), exports))
 }
 
-const merges = new WeakMap<readonly ExportWithDatacenter[], ServiceImport | undefined>()
-
-function mergedOnce(exports: readonly ExportWithDatacenter[]): ServiceImport | undefined {
-  if (!merges.has(exports)) merges.set(exports, mergeExportsIntoServiceImport(exports))
-  return merges.get(exports)
-}
-
-function exportsOf(tx: ReadTx, here: string, service: string): readonly ExportWithDatacenter[] {
+/** Returns the exports of one Service, and watches no other. */
+function exportsOf(tx: ReadTx, here: string, service: string, detail: ExportDetail): readonly ExportWithDatacenter[] {
   const { namespace, name } = splitQualifiedName(foldCase(service))
   const id = serviceExportId({ Namespace: namespace, Name: name })
   if (!tx.isMultiClusterEnabled() || !isServiceExportId(id)) return []
-  const found = remoteExports(tx, here).map(([datacenter, byId]) => {
-    const record = byId.get(id)
-    const isAccepted = record !== undefined && createExportPermissionCheck(tx.federationTrust(), datacenter)(record)
-    return [datacenter, isAccepted ? record : undefined] as const
-  })
-  const own = tx.serviceExports.get(id)
-  return [[here, own && withConfirmedAge(own, storedExports(tx, here))] as const, ...found].flatMap(
-    ([datacenter, record]) => (record === undefined ? [] : [{ datacenter, record }]),
+  const present = readServiceEverywhere(tx, qualifiedName(namespace, name)).map(
+    ({ datacenter, exported }) =>
+      [
+        datacenter,
+        exported && detail === 'endpoints' ? withPublishedEndpoints(tx, datacenter, exported) : exported,
+      ] as const,
   )
+  const absent = retainedExports(tx).map(([datacenter, byId]) => [datacenter, byId.get(id)] as const)
+  const published = [...present, ...absent].flatMap(([datacenter, record]) => (record ? { datacenter, record } : []))
+  return acceptedExports(tx.federationTrust(), here, tx.serviceExports.get(id), published)
 }
+
+/** A stored export belongs to one datacenter, so the records identify the result. */
+const merges = new ObjectIdentityMemo<ServiceImport | undefined>()
+
+const mergedOnce = (exports: readonly ExportWithDatacenter[]): ServiceImport | undefined =>
+  merges.get(
+    exports.map(({ record }) => record),
+    () => mergeExportsIntoServiceImport(exports),
+  )
 
 function importOf(tx: ReadTx, exports: readonly ExportWithDatacenter[]): ServiceImport | undefined {
   const merged = mergedOnce(exports)
@@ -218,15 +193,15 @@ function importOf(tx: ReadTx, exports: readonly ExportWithDatacenter[]): Service
 
 /** Returns all imports of the datacenter `here`, sorted by namespace and name. */
 export const listServiceImports = (tx: ReadTx, here: string): readonly ServiceImport[] =>
-  allExports(tx, here).flatMap((exports) => importOf(tx, exports) ?? [])
+  allExports(tx, here, 'endpoints').flatMap((exports) => importOf(tx, exports) ?? [])
 
 /** Returns the import of a mesh service, such as `shop_api`. */
 export const findServiceImport = (tx: ReadTx, here: string, service: string): ServiceImport | undefined =>
-  importOf(tx, exportsOf(tx, here, service))
+  importOf(tx, exportsOf(tx, here, service, 'endpoints'))
 
 /** Returns the names under which virtual IPs must be allocated, one for each ServiceImport that is not headless. */
 export const serviceImportVirtualIpNames = (tx: ReadTx, here: string): readonly string[] =>
-  allExports(tx, here).flatMap((exports) => {
+  allExports(tx, here, 'ports').flatMap((exports) => {
     const merged = mergedOnce(exports)
     return merged === undefined || merged.Headless ? [] : [clusterSetVirtualIpKey(serviceOf(merged))]
   })
@@ -246,11 +221,10 @@ function exporterOf(
 ): ClusterSetExporter {
   const { datacenter, record } = source
   const service = qualifiedName(record.Namespace, record.Name)
-  const state = datacenter === here ? undefined : tx.federationStates.get(datacenter)
   const known =
     datacenter === here
       ? findKubernetesServiceForVirtualIps(tx.kubernetesServices.ofService(service))
-      : state && remoteKubernetesServices(state).get(service)
+      : readRemoteService(tx, datacenter, service)?.kubernetes
   const Ports = tcpPortsOf(record.Ports).flatMap(({ Name, Port }) => {
     // The record of a headless Service lists the pods' ports instead of the Service's.
     const targets = record.Headless ? (record.Slices ?? []).flatMap((slice) => tcpPortsOf(slice.Ports)) : []
@@ -291,7 +265,7 @@ export const listClusterSetServices = (
   here: string,
   isWanted: (service: string) => boolean = () => true,
 ): readonly ClusterSetService[] =>
-  allExports(tx, here)
+  allExports(tx, here, 'ports')
     .filter(([first]) => first !== undefined && isWanted(serviceOf(first.record)))
     .flatMap((exports) => clusterSetServiceOf(tx, here, exports) ?? [])
 
@@ -300,4 +274,4 @@ export const listClusterSetServices = (
  * service.
  */
 export const findClusterSetService = (tx: ReadTx, here: string, service: string): ClusterSetService | undefined =>
-  clusterSetServiceOf(tx, here, exportsOf(tx, here, service))
+  clusterSetServiceOf(tx, here, exportsOf(tx, here, service, 'ports'))

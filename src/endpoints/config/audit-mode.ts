@@ -50,11 +50,12 @@ export const isAuditedService = (tx: ReadTx, { Namespace, Service }: KubernetesS
   policyOf(tx, Namespace, Service)?.Audit === true && mayAdmitUncovered(tx, Service)
 
 /**
- * Returns a predicate for whether a service is in audit mode in any datacenter. It only selects upstreams, so a false
+ * Whether a service is in audit mode in any datacenter. It only selects upstreams, so a false
  * claim by another datacenter allows no call.
  */
-export function auditedAnywherePredicate(tx: ReadTx, here: string): (service: string) => boolean {
-  return (service) =>
+export function isAuditedAnywhere(tx: ReadTx, here: string, service: string): boolean {
+  return (
     tx.namespacePolicies.get(intentionNamespace(service))?.Audit === true ||
     readServiceEverywhere(tx, service).some(({ datacenter, isAudited }) => isAudited && datacenter !== here)
+  )
 }

@@ -5,10 +5,16 @@
  * A datacenter publishes a summary of its local intentions in its federation state, as "<destination> <source>".
  */
 import { foldCase, intentionNamespace, matchingIntentionPatterns, namespaceWildcard, ObjectIdentityMemo } from '#base'
-import { type CallerRule, type CallerRuleQuery, intentionCallerRule, withAuditMode } from '#mesh'
+import {
+  type CallerRule,
+  type CallerRuleQuery,
+  intentionCallerRule,
+  withAuditMode,
+  withoutForfeitedDenies,
+} from '#mesh'
 import type { ReadTx } from '#state'
 import { readServiceEverywhere } from '../catalog/remote-services.ts'
-import { auditedAnywherePredicate } from './audit-mode.ts'
+import { isAuditedAnywhere } from './audit-mode.ts'
 import { configEntrySourceForReads, replicatedConfigEntrySource } from './entry-source.ts'
 import { readInheritedServices } from './inherited-allows.ts'
 
@@ -58,7 +64,8 @@ function readRemoteRule(tx: ReadTx, destination: string, query: CallerRuleQuery)
     return matchingIntentionPatterns(destination).flatMap((to) => summary?.get(to) ?? [])
   })
   if (listed.length === 0) return undefined
-  const notDenied = intentionCallerRule(replicatedConfigEntrySource(tx), destination, { ...query, defaultAllow: true })
+  const binding = withoutForfeitedDenies(replicatedConfigEntrySource(tx))
+  const notDenied = intentionCallerRule(binding, destination, { ...query, defaultAllow: true })
   return {
     sources: () => [...listed.flatMap((sources) => [...sources]), ...notDenied.sources()],
     admits: (patterns) =>
@@ -73,7 +80,7 @@ function readOwnRules(tx: ReadTx, destination: string, query: CallerRuleQuery): 
   const enforced = configEntrySourceForReads(tx)
   const rules = [replicatedConfigEntrySource(tx), enforced].map((each) => intentionCallerRule(each, destination, query))
   if (isExternal(tx, destination)) return rules
-  if (auditedAnywherePredicate(tx, query.datacenter)?.(destination))
+  if (isAuditedAnywhere(tx, query.datacenter, destination))
     rules.push(intentionCallerRule(withAuditMode(enforced), destination, query))
   const remote = query.defaultAllow ? undefined : readRemoteRule(tx, destination, query)
   return remote ? [...rules, remote] : rules

@@ -20,7 +20,9 @@ export function kubernetesPortsIn(tx: ReadTx): NonNullable<ConfigEntrySource['ku
     readsPortNames() {
       readsPortNames ??=
         tx.kubernetesServices.all().some(hasPortNames) ||
-        tx.federationStates.all().some((state) => readRemoteServices(tx, state).kubernetes.values().some(hasPortNames))
+        tx.federationStates
+          .all()
+          .some((state) => [...readRemoteServices(tx, state).kubernetes.values()].some(hasPortNames))
       return readsPortNames
     },
   }

@@ -10,6 +10,7 @@ import {
   DatacenterIndexedCheckServiceNodes,
   DCSpecificRequest,
   type FederationState,
+  FederationStateListRequest,
   FederationStateQuery,
   type FederationStateReporter,
   FederationStateRequest,
@@ -18,13 +19,19 @@ import {
   IndexedFederationStates,
   ZERO_TIME,
 } from '#codec'
+import { sumOfHashes } from '#mesh'
+import type { WriteTx } from '#state'
 import { canReadCheckServiceNode } from '../acl-filters.ts'
-import { confirmExportAges, deleteFederationStateRetainingExports } from '../catalog/service-imports.ts'
+import { deleteFederationStateRetainingExports, exportAgeConfirmation } from '../catalog/service-imports.ts'
 import { endpointError } from '../errors.ts'
 import { ANY_DATACENTER, defineReadOperation, defineWriteOperation, type ReadContext } from '../operation.ts'
 import { type AclPermissions, filterVisibleItems } from '../permissions.ts'
+import { readFederationChanges, withStoredServiceLists, writeServiceRecords } from './federated-services.ts'
 
-/** Writes or deletes one datacenter's federation state in the primary. */
+/**
+ * Writes or deletes one datacenter's federation state in the primary, or changes its service records.
+ * @returns false if the state refers to service records that the primary does not have
+ */
 export const apply = defineWriteOperation({
   name: 'FederationState.Apply',
   args: FederationStateRequest,
@@ -33,27 +40,39 @@ export const apply = defineWriteOperation({
   // A datacenter may write only its own state.
   callers: ({ State }) => State?.Datacenter || ANY_DATACENTER,
   authorize: (_, permissions) => permissions.need(permissions.allows.operatorWrite(), 'operator:write'),
-  async run(context, { Op, State }) {
+  async run(context, { Op, State, Services, ServicesDigest }) {
     if (State === null || State.Datacenter === '') throw invalid('Must provide a federation state with a datacenter')
     if (Op === 'delete') {
       await context.state.write((tx) => deleteFederationStateRetainingExports(tx, State.Datacenter))
       return true
     }
-    if (Op !== 'upsert') throw invalid(`Invalid federation state operation "${Op}"`)
+    if (Op !== 'upsert' && Op !== 'services') throw invalid(`Invalid federation state operation "${Op}"`)
     // Require a plain lower-case name. The caller check also accepts "*" and upper-case spellings, but a state stored
     // under such a name would not be removed when the datacenter is evicted.
     if (!/^[a-z0-9_-]+$/.test(State.Datacenter)) throw invalid('The federation state has an invalid datacenter name')
     const alive = context.router.aliveServers(State.Datacenter)
     const UpdatedAt = State.UpdatedAt === ZERO_TIME ? new Date(context.clock.wallMs()).toISOString() : State.UpdatedAt
-    await context.state.write((tx) => {
+    const { value: isStored } = await context.state.write((tx) => {
       rejectDepartedDatacenter(tx.federationTrust(), State.Datacenter, alive)
       rejectDuplicateDatacenter(tx.federationStates.get(State.Datacenter)?.Servers ?? [], State, alive)
-      const ServiceExports = confirmExportAges(tx, State, context.clock.wallMs())
-      tx.putFederationState({ ...State, ServiceExports, UpdatedAt, PrimaryModifyIndex: 0 })
+      if (Op === 'upsert') return putState(tx, { ...State, UpdatedAt }, ServicesDigest, context.clock.wallMs())
+      if (Services) writeServiceRecords(tx, State.Datacenter, Services, context)
+      return true
     })
-    return true
+    return isStored
   },
 })
+
+function putState(tx: WriteTx, state: FederationState, digest: number, wallMs: number): boolean {
+  const { Datacenter, HasServiceRecords } = state
+  // Readers switch to the records with this write, and would take a missing one for a deleted service.
+  const isSwitch = HasServiceRecords && !tx.federationStates.get(Datacenter)?.HasServiceRecords
+  if (isSwitch && sumOfHashes(tx.federatedServices.publishedBy(Datacenter).map(({ Hash }) => Hash)) !== digest)
+    return false
+  const ServiceExports = state.ServiceExports?.map(exportAgeConfirmation(tx, Datacenter, wallMs)) ?? null
+  tx.putFederationState(withStoredServiceLists(tx, { ...state, ServiceExports, PrimaryModifyIndex: 0 }))
+  return true
+}
 
 /**
  * Rejects the federation state of a datacenter that has left. Its servers keep running for a few seconds while they
@@ -114,16 +133,18 @@ export const get = defineReadOperation({
   },
 })
 
-/** Lists all states. Secondaries watch this query for replication. */
+/** Lists all states, or the changes since a cursor. Secondaries watch this query for replication. */
 export const list = defineReadOperation({
   name: 'FederationState.List',
-  args: DCSpecificRequest,
+  args: FederationStateListRequest,
   reply: IndexedFederationStates,
   scope: 'datacenter',
   authorize: (_, permissions) => requireOperatorRead(permissions),
-  query(tx, _args, context) {
-    const States = tx.federationStates.all().map((state) => withPrimaryIndex(state, context))
-    return IndexedFederationStates.of({ States })
+  query(tx, { Cursor }, context) {
+    const { States, Changes } = Cursor
+      ? readFederationChanges(tx, Cursor)
+      : { States: tx.federationStates.all().map((state) => ({ ...state, HasServiceRecords: false })), Changes: null }
+    return IndexedFederationStates.of({ States: States.map((state) => withPrimaryIndex(state, context)), Changes })
   },
 })
 

@@ -1,41 +1,43 @@
 /**
- * Federation states: each datacenter publishes its mesh gateways and mesh services to the primary, and replicates the
- * states of all the others.
+ * Publishes a datacenter's federation state, with its mesh gateways, and its services to the primary.
  *
- * Publishing is anti-entropy: whenever the local catalog differs from the stored state, the state is written to the
- * primary. Secondaries replicate the states like any other replicated type.
+ * Publishing is anti-entropy: whatever differs between the local catalog and the replica of the primary's data is
+ * written to the primary. Services go into service records, or into the state's own lists if the primary stores none.
  *
  * Source: docs/protocol/federation.md §5, docs/protocol/rpc.md §11.
  */
+import { isDeepStrictEqual } from 'node:util'
 import {
   type Clock,
-  foldCase,
+  type Defaults,
   type Logger,
   type Metrics,
+  ObjectIdentityMemo,
   type Random,
   RetryLoop,
   type RetryPolicy,
   raceWithAbort,
 } from '#base'
-import { CheckServiceNode, FederationState, type FederationStateReporter, type FederationStateRequest } from '#codec'
 import {
-  deleteFederationStateRetainingExports,
-  listLocalMeshGateways,
-  listLocalRenames,
-  listMeshServiceNames,
-  summarizeLocalAllows,
-} from '#endpoints'
-import { confirmInstanceRouting, parseUpstreamId, routesToInstances } from '#mesh'
-import type { ReadTx, State, StateReadResult, Watch, WriteTx } from '#state'
-import { applyReplicaChanges, toReplicaChanges } from '../replication/replicated-writes.ts'
-import { type ReplicationDiff, type ReplicationSpec, readStringField } from '../replication/replication.ts'
+  CheckServiceNode,
+  FederatedKubernetesService,
+  FederationState,
+  type FederationStateReporter,
+  type FederationStateRequest,
+} from '#codec'
+import { listLocalMeshGateways, listLocalRenames, summarizeLocalAllows } from '#endpoints'
 import {
-  kubernetesServicesToPublish,
-  MAX_PUBLISHED_SERVICES_BYTES,
-  type PublishedKubernetesServices,
-  serializeServicesForComparison,
-} from './published-kubernetes-services.ts'
-import { PublishedServiceExportsCache, serializeExportsForComparison } from './published-service-exports.ts'
+  confirmInstanceRouting,
+  encodeExportAsPublished,
+  NO_SERVICE_LISTS,
+  routesToInstances,
+  type ServiceLists,
+} from '#mesh'
+import type { State, StateReadResult, Watch } from '#state'
+import type { ReplicationDiff } from '../replication/replication.ts'
+import { fitInlineLists, type InlineLists, reportOmitted, spaceForLists } from '../services/inline-lists.ts'
+import { cachedRead, localServicesReader } from '../services/local-services.ts'
+import { ServiceRecordPublisher } from '../services/record-publisher.ts'
 import { PublishedSubsets } from './published-subsets.ts'
 
 /**
@@ -56,40 +58,32 @@ const DEBOUNCE_MS = 25
  * have lost the write, for example in a snapshot restore.
  */
 export const FEDERATION_STATE_REPUBLISH_MS = 60_000
-/** Federation states written per transaction. */
-const STATES_PER_COMMIT = 64
+/** A round takes longer with more services, so the debounce grows with them, up to this. */
+const MAX_DEBOUNCE_MS = 250
+const SERVICES_PER_DEBOUNCE_MS = 10
 
-/** Maximum number of services published per datacenter. */
-const MAX_SERVICES = 10_000
-/**
- * Size limit for all published service and port names, so that the federation state fits in one transaction. Named
- * ports beyond the limit are omitted.
- */
-const MAX_NAME_BYTES = 480 * 1024
+/** Matches no records, so the primary accepts it only if it already uses this datacenter's records. */
+const UNKNOWN_DIGEST = Number.MAX_SAFE_INTEGER
 
-/**
- * Returns the sorted names of the services and named ports to publish to other datacenters, and how many were omitted
- * because of size limits. Excludes services that are callable only through a published Kubernetes Service record.
- */
-export function serviceNamesToPublish(
-  tx: ReadTx,
-  { names, needRecord }: PublishedKubernetesServices,
-): { readonly services: readonly string[]; readonly omitted: number } {
-  const all = [...new Set([...listMeshServiceNames(tx), ...names])]
-    .filter((name) => !needRecord.has(foldCase(name)))
-    .sort()
-  const { services = [], ports = [] } = Object.groupBy(all, (name) =>
-    parseUpstreamId(name, '').port === '' ? 'services' : 'ports',
-  )
-  // Services come first, so that the many ports of one service cannot displace another service.
-  let bytes = services.reduce((sum, name) => sum + name.length, 0)
-  const fitting = ports.filter((name) => {
-    bytes += name.length
-    return bytes <= MAX_NAME_BYTES
-  })
-  const published = [...services, ...fitting].slice(0, MAX_SERVICES).sort()
-  return { services: published, omitted: all.length - published.length }
+const texts = new ObjectIdentityMemo<string>()
+const textOf = <T>(list: readonly T[] | null, serialize: (item: T) => string = String) =>
+  list ? texts.get([list], () => list.map(serialize).join()) : undefined
+
+/** Serializes the fields that Consul or an earlier Hanse release may drop. A missing field is undefined. */
+function extensionsOf(state: FederationState): Extensions {
+  const { Services, KubernetesServices, ServiceExports } = state.HasServiceRecords ? NO_SERVICE_LISTS : state
+  return {
+    services: textOf(Services),
+    records: textOf(KubernetesServices, (each) => JSON.stringify(FederatedKubernetesService.toJson(each))),
+    exports: textOf(ServiceExports, (each) => encodeExportAsPublished(each).toString('latin1')),
+    subsets: textOf(state.GatewayRoutes && (state.GatewayRoutes.Subsets ?? [])),
+    allows: textOf(state.LocalAllows),
+    renames: textOf(state.RenamedCallers),
+  }
 }
+
+const EXTENSIONS = ['services', 'records', 'exports', 'subsets', 'allows', 'renames'] as const
+type Extensions = Readonly<Record<(typeof EXTENSIONS)[number], string | undefined>>
 
 /**
  * Serializes a federation state's mesh gateways for comparison: nodes, services and checks, without `CreateIndex` and
@@ -105,8 +99,13 @@ export interface AntiEntropyDependencies {
   readonly state: State
   /** The live servers of this datacenter. */
   readonly servers: () => readonly FederationStateReporter[]
-  /** Writes the state to the primary. */
-  readonly apply: (request: Pick<FederationStateRequest, 'Op' | 'State'>) => Promise<void>
+  /** Calls the primary's FederationState.Apply, and returns its result. */
+  readonly apply: (
+    request: Pick<FederationStateRequest, 'Op' | 'State'> & Partial<FederationStateRequest>,
+  ) => Promise<unknown>
+  /** Whether all servers of the primary store service records; undefined while none of them is known. */
+  readonly storesRecords?: () => boolean | undefined
+  readonly defaults?: Defaults | undefined
   readonly clock: Clock
   readonly random: Random
   readonly log: Logger
@@ -124,28 +123,44 @@ export class FederationStateAntiEntropy {
    * that write. The lists are remembered here because a Consul primary does not store them.
    */
   #published:
-    | (Readonly<Record<'services' | 'records' | 'exports' | 'subsets' | 'allows' | 'renames', string>> & {
+    | {
+        readonly extensions: Extensions
         readonly before: number | undefined
         readonly atMs: number
         /** The `UpdatedAt` of the first write with these lists. */
         readonly sinceWallMs: number
-      })
+      }
     | undefined
-  readonly #exports: PublishedServiceExportsCache
+  readonly #records: ServiceRecordPublisher
+  readonly #readServices: ReturnType<typeof localServicesReader>
+  readonly #readAllows: () => StateReadResult<readonly string[]>
+  readonly #readRenames: () => StateReadResult<readonly string[]>
   readonly #subsets = new PublishedSubsets()
-  #hasOmittedNames = false
+  #inline: (InlineLists & { readonly all: ServiceLists; readonly spaceBytes: number }) | undefined
   /** When to start confirming the gateways' support for instance routing; Infinity while a server lacks it. */
   #confirmAtMs = Infinity
   /** Resolves when an input other than the state has changed since the current round began. */
   #changed = Promise.withResolvers<void>()
-  #allows: StateReadResult<readonly string[]> | undefined
-  #kubernetes: StateReadResult<PublishedKubernetesServices> | undefined
 
   constructor(datacenter: string, dependencies: AntiEntropyDependencies) {
     this.#datacenter = datacenter
     this.#dependencies = dependencies
     this.#loop = new RetryLoop(RETRY, dependencies)
-    this.#exports = new PublishedServiceExportsCache(dependencies)
+    const { state, apply, servers } = dependencies
+    this.#readServices = localServicesReader(state, dependencies.defaults)
+    this.#readAllows = cachedRead(state, summarizeLocalAllows)
+    this.#readRenames = cachedRead(state, listLocalRenames)
+    this.#records = new ServiceRecordPublisher(datacenter, {
+      ...dependencies,
+      write: (Services) => {
+        this.#stop.signal.throwIfAborted()
+        return apply({
+          Op: 'services',
+          State: FederationState.of({ Datacenter: datacenter, Servers: servers() }),
+          Services,
+        })
+      },
+    })
   }
 
   start(): void {
@@ -166,6 +181,11 @@ export class FederationStateAntiEntropy {
     this.#loop.wake()
   }
 
+  /** Compares the state again, because the primary's servers have changed. */
+  recheck(): void {
+    this.#changed.resolve()
+  }
+
   /** Sets whether all servers of this datacenter support instance routing. */
   setInstanceRouting(isSupported: boolean): void {
     if (isSupported === Number.isFinite(this.#confirmAtMs)) return
@@ -176,148 +196,109 @@ export class FederationStateAntiEntropy {
     this.#changed.resolve()
   }
 
-  /** Publishes the federation state if it is out of date, and waits for the next change. */
+  /** Publishes what is out of date, and waits for the next change. */
   async #publish(): Promise<number> {
-    const { state, clock, log, apply, servers } = this.#dependencies
-    const { signal } = this.#stop
+    const { state, storesRecords } = this.#dependencies
     this.#changed = Promise.withResolvers()
-    const confirms = clock.nowMs() >= this.#confirmAtMs
-    const { value: kubernetes, watch: kubernetesWatch } = this.#readKubernetes()
-    const { value, watch } = state.read((tx) => ({
-      ours: listLocalMeshGateways(tx).map((each) => (confirms ? confirmInstanceRouting(each) : each)),
-      ...serviceNamesToPublish(tx, kubernetes),
-      subsets: this.#subsets.read(tx, this.#datacenter, clock.nowMs()),
-      renames: listLocalRenames(tx),
-      stored: tx.federationStates.get(this.#datacenter),
+    const [own, services] = [this.#readOwnState(), this.#readServices()]
+    const { value: replica, watch } = state.read((tx) => ({
+      state: tx.federationStates.get(this.#datacenter),
+      records: tx.federatedServices.publishedBy(this.#datacenter),
     }))
-    const nextMs = Math.min(value.subsets.nextMs, confirms ? Infinity : this.#confirmAtMs)
-    this.#reportOmittedNames(value.omitted)
-    const services = value.services.join()
-    const subsets = value.subsets.routes?.Subsets?.join() ?? ''
-    const records = serializeServicesForComparison(kubernetes.records)
-    const gateways = comparableForm(value.ours)
-    if (this.#allows === undefined || this.#allows.watch.fired) this.#allows = state.read(summarizeLocalAllows)
-    const { value: localAllows, watch: allowsWatch } = this.#allows
-    const renames = value.renames.join()
-    const allows = localAllows.join()
-    // Estimate an upper bound for the encoded size of everything but the exports. JSON is longer than msgpack, and
-    // each name needs a msgpack header of up to three bytes (counted as its comma plus two).
-    const otherBytes =
-      gateways.length +
-      services.length +
-      2 * subsets.length +
-      2 * allows.length +
-      2 * renames.length +
-      2 * value.services.length +
-      Math.min(records.length, MAX_PUBLISHED_SERVICES_BYTES)
-    const { value: exported, watch: exportWatch } = this.#exports.read(otherBytes)
-    const exports = serializeExportsForComparison(exported.records)
-    const watches = [watch, kubernetesWatch, exportWatch, allowsWatch]
-    const copied = value.stored?.ModifyIndex
-    const last = this.#published
+    const withRecords = { ...own.state, HasServiceRecords: true }
+    const writeState = async (usesRecords: boolean, digest = UNKNOWN_DIGEST) =>
+      (usesRecords ? await this.#write(withRecords, replica.state, digest) : undefined) ??
+      (await this.#write(this.#withLists(own.state, services.lists, replica.state), replica.state, 0))
+    const hasRecords = replica.state?.HasServiceRecords === true
+    const usesRecords = storesRecords?.() ?? hasRecords
+    let digest: number | undefined
+    try {
+      if (usesRecords) digest = await this.#records.publish(services.lists, replica.records)
+    } catch (error) {
+      // Other datacenters need the gateways even if the primary refuses the services.
+      await writeState(hasRecords)
+      throw error
+    }
+    const republishMs = (await writeState(usesRecords, digest)) ?? Infinity
+    const dueMs = Math.min(own.nextMs, republishMs, usesRecords ? this.#records.dueMs : Infinity)
+    await this.#untilFired([watch, ...own.watches, ...services.watches], this.#stop.signal, dueMs)
+    return Math.min(
+      MAX_DEBOUNCE_MS,
+      DEBOUNCE_MS + Math.floor((services.lists.Services?.length ?? 0) / SERVICES_PER_DEBOUNCE_MS),
+    )
+  }
+
+  /** Returns the state without services, and when it changes by itself. */
+  #readOwnState() {
+    const { state, clock, servers } = this.#dependencies
+    const confirms = clock.nowMs() >= this.#confirmAtMs
+    const [allows, renames] = [this.#readAllows(), this.#readRenames()]
+    const { value, watch } = state.read((tx) => ({
+      gateways: listLocalMeshGateways(tx).map((each) => (confirms ? confirmInstanceRouting(each) : each)),
+      subsets: this.#subsets.read(tx, this.#datacenter, clock.nowMs()),
+    }))
+    return {
+      state: FederationState.of({
+        Datacenter: this.#datacenter,
+        MeshGateways: value.gateways.length === 0 ? null : value.gateways,
+        Servers: servers(),
+        GatewayRoutes: value.subsets.routes,
+        LocalAllows: allows.value.length === 0 ? null : allows.value,
+        RenamedCallers: renames.value.length === 0 ? null : renames.value,
+      }),
+      watches: [watch, allows.watch, renames.watch],
+      nextMs: Math.min(value.subsets.nextMs, confirms ? Infinity : this.#confirmAtMs),
+    }
+  }
+
+  #withLists(own: FederationState, all: ServiceLists, stored: FederationState | undefined): FederationState {
+    const [last, spaceBytes] = [this.#inline, spaceForLists(own)]
+    if (last?.all === all && last.spaceBytes === spaceBytes) return { ...own, ...last.lists }
+    this.#inline = { ...fitInlineLists(all, stored ?? NO_SERVICE_LISTS, spaceBytes), all, spaceBytes }
+    reportOmitted(this.#datacenter, this.#inline, last, this.#dependencies)
+    return { ...own, ...this.#inline.lists }
+  }
+
+  /**
+   * Writes the state, unless the primary has it.
+   * @returns when to check again; undefined if the primary's service records do not match `ServicesDigest`
+   */
+  async #write(
+    wanted: FederationState,
+    stored: FederationState | undefined,
+    ServicesDigest: number,
+  ): Promise<number | undefined> {
+    const { clock, log, apply } = this.#dependencies
+    const dueMs = stored === undefined ? -Infinity : this.#nextWriteMs(wanted, stored)
+    if (clock.nowMs() < dueMs) return dueMs
+    this.#stop.signal.throwIfAborted()
+    const wallMs = clock.wallMs()
+    const State = { ...wanted, UpdatedAt: new Date(wallMs).toISOString() }
+    if ((await apply({ Op: 'upsert', State, ServicesDigest })) === false && wanted.HasServiceRecords) return undefined
+    const [last, extensions] = [this.#published, extensionsOf(wanted)]
+    const sinceWallMs =
+      last && isDeepStrictEqual(last.extensions, extensions) ? Math.min(last.sinceWallMs, wallMs) : wallMs
+    this.#published = { extensions, before: stored?.ModifyIndex, atMs: clock.nowMs(), sinceWallMs }
+    log.debug('published the mesh gateways to the primary', { gateways: wanted.MeshGateways?.length ?? 0 })
+    return clock.nowMs() + FEDERATION_STATE_REPUBLISH_MS
+  }
+
+  /** Returns when the stored state must be overwritten: -Infinity for at once, and Infinity for never. */
+  #nextWriteMs(wanted: FederationState, stored: FederationState): number {
+    const [last, ours, theirs] = [this.#published, extensionsOf(wanted), extensionsOf(stored)]
     // A stored state that predates this server's write means that the primary was restored or replaced. In that case
     // a missing list must be published again: it is no sign that the primary cannot store the list.
-    const isOlder = Date.parse(value.stored?.UpdatedAt ?? '') < (last?.sinceWallMs ?? 0)
-    const arrived = last?.before === copied || isOlder ? undefined : last
-    const knownServices = value.stored?.Services?.join() ?? arrived?.services ?? ''
-    const storedRecords = value.stored?.KubernetesServices
-    const knownRecords = storedRecords ? serializeServicesForComparison(storedRecords) : (arrived?.records ?? '')
-    const storedExports = value.stored?.ServiceExports
-    const knownExports = storedExports ? serializeExportsForComparison(storedExports) : (arrived?.exports ?? '')
-    const storedRoutes = value.stored?.GatewayRoutes
-    const knownSubsets = storedRoutes ? (storedRoutes.Subsets ?? []).join() : (arrived?.subsets ?? '')
-    const storedAllows = value.stored?.LocalAllows
-    const same =
-      value.stored !== undefined &&
-      comparableForm(value.stored.MeshGateways) === gateways &&
-      knownServices === services &&
-      knownSubsets === subsets &&
-      (storedAllows?.join() ?? arrived?.allows ?? '') === allows &&
-      (value.stored.RenamedCallers?.join() ?? arrived?.renames ?? '') === renames &&
-      knownRecords === records &&
-      knownExports === exports
-    if (same) {
-      // A primary on an older Hanse release drops the Kubernetes Services and exports. Republish them periodically,
-      // so that they are stored once the primary is upgraded.
-      const isDropped =
-        (records !== '' && !storedRecords && Boolean(value.stored?.Services)) ||
-        (exports !== '' && !storedExports) ||
-        (allows !== '' && !storedAllows)
-      // Measure the interval from the last write, so that frequent catalog changes cannot postpone republishing
-      // forever.
-      const dueMs = (this.#published?.atMs ?? 0) + FEDERATION_STATE_REPUBLISH_MS
-      await this.#untilFired(watches, signal, Math.min(nextMs, isDropped ? dueMs : Number.POSITIVE_INFINITY))
-      if (!watches.some(({ fired }) => fired)) this.#published = undefined
-      return DEBOUNCE_MS
-    }
-    const wallMs = clock.wallMs()
-    await apply({
-      Op: 'upsert',
-      State: FederationState.of({
-        Datacenter: this.#datacenter,
-        MeshGateways: value.ours.length === 0 ? null : value.ours,
-        Servers: servers(),
-        Services: value.services.length === 0 ? null : value.services,
-        KubernetesServices: kubernetes.records.length === 0 ? null : kubernetes.records,
-        ServiceExports: exported.records.length === 0 ? null : exported.records,
-        GatewayRoutes: value.subsets.routes,
-        LocalAllows: localAllows.length === 0 ? null : localAllows,
-        RenamedCallers: value.renames.length === 0 ? null : value.renames,
-        UpdatedAt: new Date(wallMs).toISOString(),
-      }),
-    })
-    const isRepeated =
-      last?.services === services &&
-      last.records === records &&
-      last.exports === exports &&
-      last.subsets === subsets &&
-      last.allows === allows &&
-      last.renames === renames
-    const sinceWallMs = isRepeated ? Math.min(last.sinceWallMs, wallMs) : wallMs
-    this.#published = {
-      services,
-      records,
-      exports,
-      subsets,
-      allows,
-      renames,
-      before: copied,
-      atMs: clock.nowMs(),
-      sinceWallMs,
-    }
-    log.debug('published the mesh gateways to the primary', { gateways: value.ours.length })
-    // Nothing to publish until the write is replicated back or the catalog changes again.
-    await this.#untilFired(watches, signal, Math.min(nextMs, clock.nowMs() + FEDERATION_STATE_REPUBLISH_MS))
-    return DEBOUNCE_MS
-  }
-
-  #reportOmittedNames(omitted: number): void {
-    const { log, metrics } = this.#dependencies
-    if (omitted > 0) metrics.count('hanse.catalog.limit_reached', 1, { limit: 'federated_names' })
-    if (omitted > 0 && !this.#hasOmittedNames) {
-      log.warn(
-        'too many services and named ports to publish in the federation state, so some of them get no virtual IP in other datacenters',
-        { omitted, limit: MAX_SERVICES, limitBytes: MAX_NAME_BYTES },
-      )
-    }
-    this.#hasOmittedNames = omitted > 0
-  }
-
-  /** Returns the Kubernetes Services to publish. They are read again only after a change, which is rare. */
-  #readKubernetes(): StateReadResult<PublishedKubernetesServices> {
-    const last = this.#kubernetes
-    if (last !== undefined && !last.watch.fired) return last
-    const { state, log, metrics } = this.#dependencies
-    this.#kubernetes = state.read(kubernetesServicesToPublish)
-    const { omitted } = this.#kubernetes.value
-    if (omitted.length > 0) metrics.count('hanse.catalog.limit_reached', 1, { limit: 'federated_kubernetes_services' })
-    if (omitted.length > (last?.value.omitted.length ?? 0)) {
-      log.warn(
-        'too many Kubernetes Services to publish in the federation state, so other datacenters cannot call some services or pods by virtual IP',
-        { omitted: omitted.length, example: omitted.at(-1), limitBytes: MAX_PUBLISHED_SERVICES_BYTES },
-      )
-    }
-    return this.#kubernetes
+    const isOlder = Date.parse(stored.UpdatedAt) < (last?.sinceWallMs ?? 0)
+    const arrived = last?.before === stored.ModifyIndex || isOlder ? undefined : last?.extensions
+    const isSame =
+      stored.HasServiceRecords === wanted.HasServiceRecords &&
+      comparableForm(stored.MeshGateways) === comparableForm(wanted.MeshGateways) &&
+      EXTENSIONS.every((name) => (theirs[name] ?? arrived?.[name] ?? '') === (ours[name] ?? ''))
+    if (!isSame) return -Infinity
+    // A primary on an older Hanse release drops some lists. Republish them, so that it stores them once it is upgraded.
+    const isDropped = (name: keyof Extensions) => Boolean(ours[name]) && theirs[name] === undefined
+    const awaitsUpgrade = (isDropped('records') && theirs.services) || isDropped('exports') || isDropped('allows')
+    return awaitsUpgrade ? (last?.atMs ?? 0) + FEDERATION_STATE_REPUBLISH_MS : Infinity
   }
 
   /** Waits until an input changes or the deadline passes, which may be infinite. @throws the signal's reason */
@@ -348,7 +329,7 @@ export function diffFederationStates(
     const copy = copied.get(state.Datacenter)
     // Compare `UpdatedAt` as well as the index. After a promotion, the replica's index comes from the previous primary,
     // and may match the new primary's index by coincidence.
-    if (copy?.UpdatedAt !== state.UpdatedAt) return false
+    if (copy?.UpdatedAt !== state.UpdatedAt || copy.HasServiceRecords !== state.HasServiceRecords) return false
     // A replica written by an older release lacks the Kubernetes Services, the routes, the exports or their confirmed ages.
     const isPartial =
       (state.KubernetesServices && !copy.KubernetesServices) ||
@@ -362,27 +343,5 @@ export function diffFederationStates(
   return {
     deletions: local.filter((state) => !theirs.has(state.Datacenter)),
     upserts: remote.filter((state) => !isCurrent(state)),
-  }
-}
-
-/** The ReplicationSpec for federation states. `list` calls the primary's FederationState.List. */
-export function federationStateReplicationSpec(
-  state: State,
-  list: ReplicationSpec<FederationState>['list'],
-): ReplicationSpec<FederationState> {
-  return {
-    name: 'federation-state',
-    list,
-    local: () => state.read((tx) => tx.federationStates.all()).value,
-    keyOf: (record) => readStringField(record, 'Datacenter'),
-    compare: diffFederationStates,
-    apply: async ({ deletions, upserts }, round) => {
-      const remove = (tx: WriteTx, { Datacenter }: FederationState) =>
-        deleteFederationStateRetainingExports(tx, Datacenter)
-      const put = (tx: WriteTx, entry: FederationState) =>
-        tx.putFederationState({ ...entry, PrimaryModifyIndex: entry.ModifyIndex, CreateIndex: 0, ModifyIndex: 0 })
-      await applyReplicaChanges(state, toReplicaChanges(deletions, remove), STATES_PER_COMMIT, round)
-      await applyReplicaChanges(state, toReplicaChanges(upserts, put), STATES_PER_COMMIT, round)
-    },
   }
 }

@@ -56,6 +56,8 @@ export interface RecordsFromPrimary<T> {
   readonly items: readonly T[]
   /** Whether the primary server that responded is connected to its store, so that the list is up to date. */
   readonly isCurrent: boolean
+  /** Whether the response itself proves that it comes from the known primary. */
+  readonly isVerified?: boolean
 }
 
 /** A primary server that has not heard from its store for longer than this may serve stale data. */
@@ -285,7 +287,7 @@ export class Replicator<T extends ReplicatedRecord> {
     // before the check.
     if (!this.#isConfirmed) await round.confirmPrimary()
     this.#isConfirmed = true
-    const { index, items, isCurrent } = await this.#list(lastIndex, {
+    const { index, items, isCurrent, isVerified } = await this.#list(lastIndex, {
       ...round,
       onUnreadable: (record, error) => unreadable.set(type.keyOf(record), errorMessageOf(error)),
     })
@@ -303,7 +305,7 @@ export class Replicator<T extends ReplicatedRecord> {
     const kept = unreadable.has('') ? [] : deletions.filter((record) => !unreadable.has(type.keyOf(record)))
     const changed = kept.length + upserts.length
     if (changed > 0) {
-      await round.confirmPrimary()
+      if (!isVerified) await round.confirmPrimary()
       for (const record of upserts) this.#rejected.delete(type.keyOf(record))
       const onUnreadable = (record: unknown, error: unknown) => {
         this.#rejected.set(type.keyOf(record), errorMessageOf(error))

@@ -3,12 +3,11 @@
  * policies, roles and tokens. All use the replication token.
  */
 import { type Clock, errorMessageOf, type Logger, type Metrics, NS_PER_MS, type Random } from '#base'
-import { isFormerFederationMember } from '#ca'
 import {
   type ACLReplicationStatus,
   CONFIG_ENTRY_KINDS,
   ConfigEntryListAllRequest,
-  DCSpecificRequest,
+  FederationStateListRequest,
   ReplicationStatusReply,
   ReplicationStatusRequest,
 } from '#codec'
@@ -23,7 +22,6 @@ import {
 import { netError } from '#net'
 import type { State } from '#state'
 import { federationError } from '../errors.ts'
-import { federationStateReplicationSpec } from '../gateways/federation-states.ts'
 import type { GatewayLocator } from '../gateways/gateway-locator.ts'
 import { watchState } from '../trust/reconcile.ts'
 import { AclReplicaWriter } from './acl-replica-writer.ts'
@@ -35,6 +33,7 @@ import {
   tokenReplicationSpec,
 } from './acl-replication.ts'
 import { configEntryReplicationSpec } from './config-entries.ts'
+import { FederationStateReplication } from './federation-states.ts'
 import { globalTokenSource } from './primary-acl.ts'
 import type { PrimaryIdentityGuard } from './primary-identity.ts'
 import {
@@ -123,16 +122,10 @@ export class ReplicationManager {
     const replicate = <T extends ReplicatedRecord>(type: ReplicationSpec<T>, audit?: ReplicatedTokenVerifier) =>
       this.#replicate(type, term, endpoints, audit)
     replicate(
-      federationStateReplicationSpec(state, async (minIndex, round) => {
+      new FederationStateReplication(state, (minIndex, Cursor, round) => {
         requireFederationStates()
-        const reply = await endpoints.call(federationState.list, DCSpecificRequest.of(queryOptions(minIndex)), round)
-        // Skip datacenters that the local trust record lists as former members. A primary that was restored from an
-        // older snapshot may no longer know that they were evicted (trust/replica.ts).
-        const trust = state.read((tx) => tx.federationTrust()).value
-        return toRecordsFromPrimary(
-          reply,
-          reply.States?.filter(({ Datacenter }) => !isFormerFederationMember(trust, Datacenter)) ?? null,
-        )
+        const args = FederationStateListRequest.of({ ...queryOptions(minIndex), Cursor })
+        return endpoints.call(federationState.list, args, round)
       }),
     )
     replicate(

@@ -28,6 +28,8 @@ const NAMESPACE_WILDCARDS_TAG = 'ft_nw'
 const TRUST_TAG = 'ft_tr'
 /** Advertises that the server configures mesh gateways for instance routing. */
 const INSTANCE_ROUTING_TAG = 'ft_ir'
+/** Advertises that the server stores and reads service records. */
+const SERVICE_RECORDS_TAG = 'ft_sr'
 
 /**
  * Inputs for a server's gossip tags. Other servers enable features based on the tags `acls`, `ft_fs` (federation
@@ -75,6 +77,7 @@ export function buildServerGossipTags(options: ServerTagOptions, wanJoinPort?: n
     [NAMESPACE_WILDCARDS_TAG]: '1',
     [TRUST_TAG]: '1',
     [INSTANCE_ROUTING_TAG]: '1',
+    [SERVICE_RECORDS_TAG]: '1',
   }
   if (options.bootstrap) tags.bootstrap = '1'
   if (options.expect !== undefined) tags.expect = String(options.expect)
@@ -97,6 +100,15 @@ export const allServersRouteInstances = (members: readonly Member[]): boolean =>
       !parseServerMember(member) ||
       member.tags[INSTANCE_ROUTING_TAG] === '1',
   )
+
+/** Returns the servers among the members, including failed ones, with whether each supports service records. */
+export const serviceRecordSupport = (
+  members: readonly Member[],
+): readonly (ServerMember & { readonly isSupported: boolean })[] =>
+  members.flatMap((member) => {
+    const server = member.status === 'left' || member.status === 'none' ? undefined : parseServerMember(member)
+    return server ? { ...server, isSupported: member.tags[SERVICE_RECORDS_TAG] === '1' } : []
+  })
 
 /** Length of the truncated hash of a CA's public key. */
 const CA_FINGERPRINT_BYTES = 8

@@ -14,7 +14,10 @@ const ENDPOINTS_PER_SHARD = 8
 export const MAX_ENDPOINT_SHARDS = 64
 
 /** A datacenter's services as three lists, which release 0.2 keeps inline in the federation state. */
-export type ServiceLists = Pick<FederationState, 'Services' | 'KubernetesServices' | 'ServiceExports'>
+export type ServiceLists = Pick<FederationState, 'Services' | 'KubernetesServices' | 'ServiceExports'> & {
+  /** The `Services` that only make calls, case-folded. Only service records tell them apart. */
+  readonly clientOnly?: ReadonlySet<string>
+}
 
 /** The lists of a federation state that has none. */
 export const NO_SERVICE_LISTS: ServiceLists = { Services: null, KubernetesServices: null, ServiceExports: null }
@@ -37,7 +40,7 @@ export function groupByService(Datacenter: string, lists: ServiceLists): readonl
     FederatedService.of({
       Datacenter,
       Service,
-      Names: names.get(Service) ?? null,
+      Names: lists.clientOnly?.has(Service) ? null : (names.get(Service) ?? null),
       Kubernetes: kubernetes.get(Service) ?? null,
       Export: exports.get(Service) ?? null,
     }),
@@ -51,10 +54,6 @@ export const withRecordHash = (record: FederatedService): FederatedService => ({
   ...record,
   Hash: hashOf(encode(FederatedService, { ...record, Hash: 0 })),
 })
-
-/** Returns a record's hash before the primary confirmed its export's age. */
-export const hashAsPublished = (record: FederatedService): number =>
-  (record.Export?.NotBefore ? withRecordHash({ ...record, Export: { ...record.Export, NotBefore: 0 } }) : record).Hash
 
 /** Combines hashes into a digest that does not depend on their order. */
 export const sumOfHashes = (hashes: readonly number[]): number => hashes.reduce((a, b) => (a + b) % 2 ** 48, 0)

@@ -3,6 +3,7 @@
  * endpoints/catalog/remote-services.ts, which validates them.
  */
 import type { FederatedService, FederatedServiceKey } from '#codec'
+import { toUtf8SortKey } from '../keys.ts'
 import type { WritePlan } from '../plan.ts'
 import { rowValues } from '../table.ts'
 import type { ReadSource } from '../tables.ts'
@@ -16,6 +17,8 @@ export interface FederatedServiceReaders {
     publishers(): readonly string[]
     /** All records of a datacenter, including the shards of endpoints. */
     publishedBy(datacenter: string): readonly FederatedService[]
+    /** The records of a key's datacenter that follow the key. */
+    after(key: FederatedServiceKey): readonly FederatedService[]
     /** The services of a datacenter, without the shards of endpoints. */
     inDatacenter(datacenter: string): readonly FederatedService[]
     /** One service in all datacenters, without the shards of endpoints. */
@@ -61,6 +64,11 @@ export function createFederatedServiceReaders(source: ReadSource): FederatedServ
       },
       publishers: () => watchingAll().federatedServices.valuesOf('publisher'),
       publishedBy: (datacenter) => list('publisher', datacenter),
+      after(key) {
+        const orderOf = (each: FederatedServiceKey) => toUtf8SortKey(federatedServiceKey(each))
+        const last = orderOf(key)
+        return list('publisher', key.Datacenter).filter((record) => orderOf(record) > last)
+      },
       inDatacenter: (datacenter) => list('datacenter', datacenter),
       named: (service) => list('service', service),
       endpointsOf: (service) => list('endpoints', service),
@@ -71,7 +79,12 @@ export function createFederatedServiceReaders(source: ReadSource): FederatedServ
 
 export function createFederatedServiceWriters(plan: WritePlan): FederatedServiceWriters {
   return {
-    putFederatedService: (record) => plan.put(plan.tables().federatedServices, federatedServiceKey(record), record),
+    putFederatedService(record) {
+      const isChanged = plan.put(plan.tables().federatedServices, federatedServiceKey(record), record)
+      // Concurrent writes could each fit into the datacenter's quota, and exceed it together.
+      if (isChanged) plan.takeGuard(`federated-services:${record.Datacenter}`)
+      return isChanged
+    },
     deleteFederatedService: (key) => plan.delete(plan.tables().federatedServices, federatedServiceKey(key)),
   }
 }

@@ -1,6 +1,6 @@
 /**
- * Reads and writes the exports of Multi-Cluster Services. The exports of other datacenters are in their federation
- * states.
+ * Reads and writes the exports of Multi-Cluster Services. The exports of other datacenters are in their service
+ * records.
  */
 import type { AbsentDatacenterExports, MultiClusterSettings, ServiceExport } from '#codec'
 import type { WritePlan } from '../plan.ts'

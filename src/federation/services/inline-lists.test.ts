@@ -8,16 +8,22 @@ import {
   ExportedEndpoint,
   ExportedEndpointSlice,
   encode,
+  FederatedKubernetesService,
   FederationState,
   Node,
   NodeService,
   ServiceExport,
 } from '#codec'
-import { serviceExportId } from '#mesh'
+import { NO_SERVICE_LISTS, serviceExportId } from '#mesh'
 import { State } from '#state'
 import { openMemoryStore } from '#store'
-import { diffFederationStates, FEDERATION_STATE_REPUBLISH_MS, FederationStateAntiEntropy } from './federation-states.ts'
-import { serviceExportsToPublish } from './published-service-exports.ts'
+import {
+  diffFederationStates,
+  FEDERATION_STATE_REPUBLISH_MS,
+  FederationStateAntiEntropy,
+} from '../gateways/federation-states.ts'
+import { fitInlineLists } from './inline-lists.ts'
+import { localServicesReader } from './local-services.ts'
 
 function exported(Namespace: string, Name: string, pods: number, fields: Partial<ServiceExport> = {}) {
   const Endpoints = Array.from({ length: pods }, (_, at) => ExportedEndpoint.of({ Address: `10.0.0.${at}` }))
@@ -55,7 +61,10 @@ async function datacenter(t: TestContext, records: readonly ServiceExport[]) {
   let Port = 0
   return {
     ...{ state, primary, publisher },
-    within: (limitBytes: number) => state.read((tx) => serviceExportsToPublish(tx, limitBytes)).value,
+    within: (limitBytes: number) => {
+      const { lists, omitted } = fitInlineLists(localServicesReader(state)().lists, NO_SERVICE_LISTS, limitBytes)
+      return { records: lists.ServiceExports ?? [], omitted: omitted.get('federated_service_exports') }
+    },
     stored: () => state.read((tx) => tx.federationStates.get('dc2')?.ServiceExports?.length).value,
     /** Advances the clock in ten steps, and changes a sidecar in each step to wake the publisher. */
     pass: async (ms: number) => {
@@ -76,7 +85,7 @@ test('the endpoints of a ClusterIP Service displace no export and no headless en
   const needed = [...'abcdefghij'].map((name) => exported('large', name, 2, { Headless: true }))
   const { within } = await datacenter(t, [...needed, exported('small', 'api', 20)])
   const { records, omitted } = within(sizeOf(needed) + 200)
-  assert.deepEqual([records.length, omitted], [11, ['small/api']])
+  assert.deepEqual([records.length, omitted], [11, ['small_api']])
   assert.deepEqual([records.at(-1)?.Slices, records.at(-1)?.EndpointsOmitted], [null, true])
 })
 
@@ -87,7 +96,7 @@ test('the namespace that uses the most space loses its newest exports', async (t
   const { records, omitted } = (await datacenter(t, [...greedy, shop])).within(limitBytes)
   assert.deepEqual(
     [records.map(serviceExportId), omitted],
-    [['greedy/b', 'greedy/c', 'greedy/d', 'shop/db'], ['greedy/a']],
+    [['greedy/b', 'greedy/c', 'greedy/d', 'shop/db'], ['greedy_a']],
   )
   assert.equal(sizeOf(records), limitBytes)
 })
@@ -123,4 +132,23 @@ test('an upgraded secondary replaces a copy that lacks the exports', () => {
   const copy = FederationState.of({ Datacenter: 'dc1', PrimaryModifyIndex: 7 })
   assert.deepEqual(diffFederationStates([copy], remote).upserts, remote)
   assert.deepEqual(diffFederationStates([{ ...copy, ServiceExports }], remote).upserts, [])
+})
+
+test('new services displace nothing that is published, and an export is never listed without its ports', () => {
+  const listsOf = (names: readonly string[], exports: readonly string[]) => ({
+    Services: names.map((name) => `shop_${name}`),
+    KubernetesServices: names.map((name) => FederatedKubernetesService.of({ Service: `shop_${name}` })),
+    ServiceExports: exports.map((name) => exported('shop', name, 0)),
+  })
+  const names = ['checkout', ...Array.from({ length: 6_000 }, (_, at) => `${at}`.padEnd(60, 'x'))]
+  for (const spaceBytes of [1_000, 900_000]) {
+    const full = fitInlineLists(listsOf(names, ['checkout']), listsOf(['checkout'], ['checkout']), spaceBytes).lists
+    const late = 'z'.repeat(63)
+    const { lists } = fitInlineLists(listsOf([...names, late], ['checkout', late]), full, spaceBytes)
+    assert.deepEqual(lists.KubernetesServices, full.KubernetesServices)
+    assert.deepEqual(
+      [lists.Services?.[0], lists.ServiceExports?.map(serviceExportId)],
+      ['shop_checkout', ['shop/checkout']],
+    )
+  }
 })

@@ -3,7 +3,7 @@
  */
 import assert from 'node:assert/strict'
 import { type TestContext, test } from 'node:test'
-import { ManualClock, Metrics, silentLogger, systemRandom } from '#base'
+import { ManualClock, Metrics, resolveDefaults, silentLogger, systemRandom } from '#base'
 import {
   ConnectProxyConfig,
   encode,
@@ -15,15 +15,16 @@ import {
   NodeService,
   ServiceVirtualIp,
 } from '#codec'
+import { groupByService, NO_SERVICE_LISTS, POD_MANAGED_BY_META_VALUE } from '#mesh'
 import { State } from '#state'
 import { MAX_TRANSACTION_BYTES, openMemoryStore } from '#store'
 import {
   diffFederationStates,
   FEDERATION_STATE_REPUBLISH_MS,
   FederationStateAntiEntropy,
-  serviceNamesToPublish,
-} from './federation-states.ts'
-import { kubernetesServicesToPublish } from './published-kubernetes-services.ts'
+} from '../gateways/federation-states.ts'
+import { fitInlineLists, spaceForLists } from './inline-lists.ts'
+import { localServicesReader } from './local-services.ts'
 
 const Ports = [
   KubernetesServicePort.of({ Port: 80, Protocol: 'http', Default: true }),
@@ -45,7 +46,16 @@ async function datacenter(t: TestContext) {
       for (const each of records) tx.putKubernetesService(each)
       for (const Service of withAddress) tx.putVirtualAddress(ServiceVirtualIp.of({ Service, Address: '240.0.0.1' }))
     })
-  return { dependencies, state, put, published: () => state.read(kubernetesServicesToPublish).value }
+  const published = () => {
+    const all = localServicesReader(state)().lists
+    const { lists, omitted } = fitInlineLists(all, NO_SERVICE_LISTS, spaceForLists(FederationState.of()))
+    return {
+      names: lists.Services,
+      records: lists.KubernetesServices ?? [],
+      omitted: omitted.get('federated_kubernetes_services') ?? [],
+    }
+  }
+  return { dependencies, state, put, published }
 }
 
 test('only the ports and pods of services with a virtual IP are published', async (t) => {
@@ -53,15 +63,14 @@ test('only the ports and pods of services with a virtual IP are published', asyn
   const records = [record('api'), record('flat', { AppliesToVirtualIPs: false, Ports: null }), record('outside')]
   await put(records, ['api', 'api?host=api-0', 'api?host=api-1?dc=dc1', 'flat', 'outside?dc=dc1'])
   assert.deepEqual(published(), {
-    names: ['api', 'api?port=metrics', 'flat'],
+    names: ['api?port=metrics', 'flat'],
     records: [FederatedKubernetesService.of({ Service: 'api', Ports, Hosts: ['api-0'] })],
-    needRecord: new Set(['api']),
     omitted: [],
   })
 })
 
 test('2,000 Services fit into a federation state, and huge ones are omitted first', async (t) => {
-  const { state, put, published } = await datacenter(t)
+  const { put, published } = await datacenter(t)
   for (let batch = 0; batch < 10; batch++) {
     const names = Array.from({ length: 200 }, (_, index) => `namespace-${batch}_service-${index}`)
     await put(
@@ -79,7 +88,7 @@ test('2,000 Services fit into a federation state, and huge ones are omitted firs
   )
   const { records, omitted } = published()
   assert.ok(omitted.length > 0 && omitted.every((name) => huge.includes(name)))
-  const Services = state.read((tx) => serviceNamesToPublish(tx, published())).value.services
+  const Services = published().names
   assert.ok(records.some(({ Service }) => Service === 'namespace-9_service-99'))
   const sent = FederationState.of({ Services, KubernetesServices: records })
   assert.ok(encode(FederationState, sent).length < MAX_TRANSACTION_BYTES * 0.9)
@@ -93,11 +102,7 @@ test('a service with named ports is announced only together with them', async (t
     tx.putNode(Node.of({ Node: 'n1', Address: '10.0.0.1' }))
     tx.putService('n1', NodeService.of({ Kind: 'connect-proxy', ID: 'p', Service: 'p', Proxy: sidecar }))
   })
-  const kubernetes = published()
-  assert.deepEqual(state.read((tx) => serviceNamesToPublish(tx, kubernetes)).value.services, [
-    'api?port=metrics',
-    'single',
-  ])
+  assert.deepEqual(published().names, ['api?port=metrics', 'single'])
 })
 
 test('a namespace with too many records loses its pods, then its ports, and displaces no other', async (t) => {
@@ -188,4 +193,19 @@ test('an upgraded secondary replaces a copy that lacks the records', () => {
   const copy = FederationState.of({ Datacenter: 'dc1', PrimaryModifyIndex: 7 })
   assert.deepEqual(diffFederationStates([copy], remote).upserts, remote)
   assert.deepEqual(diffFederationStates([{ ...copy, KubernetesServices }], remote).upserts, [])
+})
+
+test('from defaults 0.3, a pod without ports is published as a caller, with no name to call', async (t) => {
+  const { state } = await datacenter(t)
+  await state.write((tx) => {
+    const [sidecar, Meta] = [
+      ConnectProxyConfig.of({ DestinationServiceName: 'job' }),
+      { 'managed-by': POD_MANAGED_BY_META_VALUE },
+    ]
+    tx.putNode(Node.of({ Node: 'n1', Address: '10.0.0.1' }))
+    tx.putService('n1', NodeService.of({ Kind: 'connect-proxy', ID: 'p', Service: 'p', Meta, Proxy: sidecar }))
+  })
+  const namesWith = (generation: '0.2' | '0.3') =>
+    groupByService('dc2', localServicesReader(state, resolveDefaults(generation))().lists).map(({ Names }) => Names)
+  assert.deepEqual([namesWith('0.2'), namesWith('0.3')], [[['job']], [null]])
 })
