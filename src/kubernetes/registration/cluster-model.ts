@@ -4,9 +4,10 @@
  * The informers report changed objects, and update() replans only the pods and Services that depend on them. The cost
  * of a pod's change therefore grows with the size of its Services, and not with the size of the cluster.
  */
+import { isDeepStrictEqual } from 'node:util'
 import { foldCase, resolveNaming } from '#base'
 import type { KubernetesService } from '#codec'
-import { splitQualifiedName } from '#mesh'
+import { qualifiedName, splitQualifiedName } from '#mesh'
 import type { KubeObject } from '../api/kube-api.ts'
 import { kubernetesError } from '../errors.ts'
 import { AnnotationReader } from '../injection/annotations.ts'
@@ -63,6 +64,7 @@ export class DesiredCatalogModel {
   readonly #podsByAddress = new SetMap<string>()
   /** Plans by pod UID. A rejected pod has a plan with no instances, and the reason in `warning`. */
   readonly #plans = new Map<string, PodRegistrationPlan>()
+  readonly #plansByNamespace = new SetMap<PodRegistrationPlan>()
   readonly #members = new SetMap<PodRegistrationPlan>()
   /** For each case-folded service name, the plans of the pods that use the name, grouped by namespace. */
   readonly #holders = new Map<string, SetMap<PodRegistrationPlan>>()
@@ -79,7 +81,8 @@ export class DesiredCatalogModel {
   readonly #deletedAccounts = new Set<KubeObject>()
   #rights: ServerState['rights']
   #namespaces: NamespacesByServiceName = new Map()
-  #areNamespacesStale = false
+  /** The service names whose entries in `#namespaces` may be outdated. */
+  readonly #staleNames = new Set<string>()
 
   #stalePods = new Set<string>()
   #staleServices = new Set<string>()
@@ -109,7 +112,10 @@ export class DesiredCatalogModel {
     // The index may hold a copy with the changes of withStablePorts().
     if (before !== undefined) this.services.delete(this.services.get(namespacedNameOf(before)) ?? before)
     if (now !== undefined) this.services.add(now)
-    else this.#areNamespacesStale = true
+    else if (before !== undefined) {
+      const { namespace = '', name } = before.metadata
+      this.#staleNames.add(name).add(qualifiedName(namespace, name))
+    }
     for (const service of [before, now]) {
       if (service === undefined) continue
       this.#changedServices.push(service)
@@ -206,23 +212,28 @@ export class DesiredCatalogModel {
     }
   }
 
-  /** The namespaces of each service's pods. The same Map instance is returned until its contents may have changed. */
+  /** The namespaces of each service's pods. The same Map instance is returned until its contents change. */
   get namespaces(): NamespacesByServiceName {
     return this.#namespaces
   }
 
   #updateNamespaces(): void {
-    const namespaces = new Map([...this.#holders].map(([name, plans]) => [name, new Set(plans.keys())]))
-    // A service that temporarily has no pods retains its namespaces, because its routes may fail over to another
-    // datacenter.
-    for (const [name, before] of this.#namespaces) {
-      if (namespaces.has(name)) continue
+    let updated: Map<string, ReadonlySet<string>> | undefined
+    for (const name of this.#staleNames) {
+      const before = this.#namespaces.get(name) ?? new Set<string>()
       const shortName = resolveNaming(this.#settings).hasQualifiedNames ? splitQualifiedName(name).name : name
-      const left = [...before].filter((namespace) => this.services.has(namespace, shortName))
-      if (left.length > 0) namespaces.set(name, new Set(left))
+      // A service that temporarily has no pods retains its namespaces, because its routes may fail over to another
+      // datacenter.
+      const now = new Set(
+        this.#holders.get(name)?.keys() ?? [...before].filter((each) => this.services.has(each, shortName)),
+      )
+      if (isDeepStrictEqual(before, now)) continue
+      updated ??= new Map(this.#namespaces)
+      if (now.size > 0) updated.set(name, now)
+      else updated.delete(name)
     }
-    this.#areNamespacesStale = false
-    this.#namespaces = namespaces
+    this.#staleNames.clear()
+    this.#namespaces = updated ?? this.#namespaces
   }
 
   update(servers: ServerState): ChangedPodsAndServices {
@@ -250,22 +261,23 @@ export class DesiredCatalogModel {
     }
     for (const [name, before] of namespacesBefore) if (before !== this.#summaryOf(name)) this.#onNamespacesChanged(name)
     for (const key of services) this.#rebuild(key, servers)
-    if (this.#areNamespacesStale) this.#updateNamespaces()
+    this.#updateNamespaces()
     this.#stalePods = new Set()
     this.#staleServices = new Set()
     return { pods, services }
   }
 
-  /**
-   * Marks the pods that need replanning after Services or ServiceAccounts change. Those objects change rarely, so one
-   * pass over the pods for each batch of changes is cheap enough.
-   */
+  /** Marks the pods that need replanning after Services or ServiceAccounts change. */
   #findAffectedPods(isEveryPod: boolean): void {
     if (!isEveryPod && this.#changedServices.length === 0 && this.#changedAccounts.size === 0) return
     const changed = new ServiceIndex(this.#changedServices)
     const namespaces = new Set(this.#changedServices.map(({ metadata }) => metadata.namespace))
     const accountNamespaces = new Set([...this.#changedAccounts].map((key) => key.split('/')[0]))
-    for (const [uid, { pod, instances }] of this.#plans) {
+    const candidates = new Set([
+      ...[...namespaces, ...accountNamespaces].flatMap((each) => [...this.#plansByNamespace.get(each ?? '')]),
+      ...this.#changedServices.flatMap(({ metadata }) => [...this.#holdersOf(metadata.name)]),
+    ])
+    for (const { pod, instances } of isEveryPod ? this.#plans.values() : candidates) {
       const { namespace, annotations } = pod.metadata
       // A pod that is rejected or belongs to no Service can be affected by any Service in its namespace, because the
       // pod's name and health depend on which Service names exist. A pod also stands by for the Services of its rollout.
@@ -278,7 +290,7 @@ export class DesiredCatalogModel {
         instances.some(({ name }) => changed.hasAnywhere(name)) ||
         this.#changedAccounts.has(`${namespace}/${serviceAccountNameOf(pod)}`) ||
         (accountNamespaces.has(namespace) && new AnnotationReader(annotations).words('connect-service').length > 1)
-      if (isAffected) this.#stalePods.add(uid)
+      if (isAffected) this.#stalePods.add(uidOf(pod))
     }
     this.#changedServices = []
     this.#changedAccounts.clear()
@@ -307,6 +319,7 @@ export class DesiredCatalogModel {
   }
 
   #index(plan: PodRegistrationPlan, verb: 'add' | 'delete'): void {
+    this.#plansByNamespace[verb](plan.pod.metadata.namespace ?? '', plan)
     for (const { name, memberships } of plan.instances) {
       const holders = this.#holders.get(foldCase(name)) ?? new SetMap<PodRegistrationPlan>()
       holders[verb](plan.pod.metadata.namespace ?? '', plan)
@@ -342,7 +355,7 @@ export class DesiredCatalogModel {
   }
 
   #onNamespacesChanged(name: string): void {
-    this.#areNamespacesStale = true
+    this.#staleNames.add(name)
     this.touchServices(this.#servicesByName.get(name))
     if (this.#calledNamespacesOf(name).length < 2) {
       if (this.#shared.has(name)) this.#noLongerShared.add(name)

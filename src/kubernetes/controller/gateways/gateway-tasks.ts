@@ -2,7 +2,6 @@
  * The controller's reconcile tasks for gateways: Gateway API workloads, ACL objects, catalog registration and cleanup.
  */
 
-import { isDeepStrictEqual } from 'node:util'
 import { HOUR_MS, MINUTE_MS, resolveWorkloadOptions, SECOND_MS } from '#base'
 import { fetchActiveGossipKey } from '#federation'
 import { Informer } from '../../api/informer.ts'
@@ -87,7 +86,7 @@ export class GatewayReconcileTasks {
    */
   setPodNamespaces(namespaces: NamespacesByServiceName): void {
     this.#podNamespacesKnown.resolve()
-    if (isDeepStrictEqual(namespaces, this.#podNamespaces)) return
+    if (namespaces === this.#podNamespaces) return
     this.#podNamespaces = namespaces
     this.#planning?.trigger()
   }
