@@ -1,61 +1,41 @@
 /**
  * Selects the part of the address table (address-table.ts) that concerns one upstream set.
  */
-import { foldCase, SECOND_MS, type Timer } from '#base'
+import { foldCase } from '#base'
 import type { ImplicitUpstream } from '#codec'
 import type { ServiceAddresses } from '#endpoints'
 import { ANY_NODE, type CallerAddresses } from '#mesh'
 import { ADDRESS_LIMITS, withinLimits } from './address-limits.ts'
 import { ADDRESS_TOPICS, AddressTable } from './address-table.ts'
+import { listenerBudgetOf, PacedUpdate } from './listener-budget.ts'
 import type { WatchFactory } from './watch-factory.ts'
 import { reuseIfEqual, type WatchHandle } from './watches.ts'
-
-const MAX_PAUSE_MS = 15 * SECOND_MS
-
-/**
- * The pause after an update of a listener with this many addresses. Envoy takes a listener only as a whole, and both its
- * size and the number of sidecars that have it tend to grow with the addresses.
- */
-export const addressPauseMs = (addresses: number): number => Math.min(addresses ** 2 / 200, MAX_PAUSE_MS)
 
 /** A subscription to the server's address table. The first change is passed on at once, and further ones in batches. */
 export class AddressSubscription implements WatchHandle {
   readonly table: AddressTable
   readonly #reference: WatchHandle
-  readonly #factory: WatchFactory
-  readonly #update: () => number
+  readonly #update: PacedUpdate
   #unsubscribe = () => {}
-  #pause: Timer | undefined
-  #isDue = false
 
   /** @param update - takes in the table's changes, and returns the number of addresses that sidecars get again */
   constructor(factory: WatchFactory, update: () => number) {
     const reference = factory.serverWatch('address table', () => new AddressTable(factory.dependencies))
     this.table = reference.part
     this.#reference = reference
-    this.#factory = factory
-    this.#update = update
+    this.#update = new PacedUpdate(factory.dependencies.clock, listenerBudgetOf(factory.dependencies), update)
   }
 
   /** Replaces the topics. */
   watch(topics: readonly string[]): void {
     this.#unsubscribe()
-    this.#unsubscribe = this.table.subscribe(topics, () => this.#onChange())
+    this.#unsubscribe = this.table.subscribe(topics, () => this.#update.request())
   }
 
   end(): void {
     this.#unsubscribe()
-    this.#pause?.cancel()
+    this.#update.end()
     this.#reference.end()
-  }
-
-  #onChange(): void {
-    this.#isDue = this.#pause !== undefined
-    if (this.#isDue) return
-    this.#pause = this.#factory.dependencies.clock.after(addressPauseMs(this.#update()), () => {
-      this.#pause = undefined
-      if (this.#isDue) this.#onChange()
-    })
   }
 }
 

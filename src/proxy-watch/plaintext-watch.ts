@@ -15,6 +15,7 @@ export class PlaintextWatch implements WatchHandle {
   readonly #policy: StateWatch<NamespacePolicy | undefined>
   #sources: ReturnType<typeof acquirePlaintextSources> | undefined
   #access: PlaintextAccess | undefined
+  #hasEnded = false
 
   constructor(factory: WatchFactory) {
     this.#factory = factory
@@ -23,6 +24,8 @@ export class PlaintextWatch implements WatchHandle {
 
   /** Returns the same object until its content changes; undefined if the sidecar accepts no plaintext. */
   get(proxy: NodeService, additional: readonly NodeService[]): PlaintextAccess | undefined {
+    // A build can outlast its proxy, and must not start watches that nothing ends.
+    if (this.#hasEnded) return this.#access
     const policy = this.#policy.get([proxy], (tx) => readSidecarPolicy(tx, proxy))
     const isOwn = (service: string) =>
       [proxy, ...additional].some((each) => foldCase(each.Proxy.DestinationServiceName) === foldCase(service))
@@ -38,6 +41,7 @@ export class PlaintextWatch implements WatchHandle {
   }
 
   end(): void {
+    this.#hasEnded = true
     this.#policy.end()
     this.#sources?.end()
   }

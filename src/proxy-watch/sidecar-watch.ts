@@ -30,6 +30,7 @@ import {
 } from '#mesh'
 import type { AuthorizedProxy } from './additional-proxies.ts'
 import { AdditionalServicesWatch, readServiceDefaultsProtocol } from './additional-services-watch.ts'
+import { listenerBudgetOf } from './listener-budget.ts'
 import { PlaintextWatch } from './plaintext-watch.ts'
 import { PreparedQueryWatch } from './prepared-query-watch.ts'
 import { acquireSharedSidecarInputs, type SharedSidecarSnapshot } from './shared-sidecar-inputs.ts'
@@ -71,6 +72,7 @@ export class SidecarWatch {
   /** These watches are created only if the sidecar has additional registrations, or a port that declares a protocol. */
   #additional: AdditionalServicesWatch | undefined
   #protocol: StateWatch<string> | undefined
+  #listenerRules: TransparentProxyRules | undefined
 
   constructor(factory: WatchFactory) {
     this.#factory = factory
@@ -95,6 +97,7 @@ export class SidecarWatch {
     const [shared, additional] = await Promise.all([this.#sharedInputs(proxy), this.#additional?.get(listed)])
     const serviceProtocol = this.#protocolOf(proxy)
     const { serviceInputs } = shared
+    this.#chargeForListener(serviceInputs.transparent)
     const context = { datacenter, trustDomain: serviceInputs.trustDomain, proxy, defaults: serviceInputs.defaults }
     const checks = this.#checksOf(context, node.Node)
     const [collector, queries] = await Promise.all([
@@ -149,6 +152,12 @@ export class SidecarWatch {
       this.#protocol,
     ])
       part?.end()
+  }
+
+  #chargeForListener(rules: TransparentProxyRules | undefined): void {
+    if (rules && this.#listenerRules && rules !== this.#listenerRules)
+      listenerBudgetOf(this.#factory.dependencies).charge(rules.Upstreams.length + rules.Pods.length)
+    this.#listenerRules = rules
   }
 
   #sharedInputs(proxy: NodeService): Promise<SharedSidecarSnapshot> {

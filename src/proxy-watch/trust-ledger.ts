@@ -60,8 +60,7 @@ export class ProxyTrustLedger {
 
   /** @param onlyChanged - lists only one proxy, and those that have changed since the last call */
   proxies(onlyChanged: boolean): readonly { readonly id: string; readonly trust: AppliedTrustConfig }[] {
-    const first = this.#entries.values().find(({ trust }) => trust)
-    const entries = onlyChanged && first ? [first, ...this.#changed] : [...this.#entries]
+    const entries = onlyChanged ? [...this.#first(), ...this.#changed] : [...this.#entries]
     this.#changed.clear()
     return entries.flatMap(({ id, trust }) => (trust ? { id, trust } : []))
   }
@@ -96,6 +95,11 @@ export class ProxyTrustLedger {
   close(): void {
     this.#isClosed = true
     for (const { expiry } of this.#disconnected.values()) expiry?.cancel()
+  }
+
+  #first(): readonly Entry[] {
+    for (const entry of this.#entries) if (entry.trust) return [entry]
+    return []
   }
 
   #remove(entry: Entry): void {
