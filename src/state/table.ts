@@ -21,7 +21,7 @@ import {
 } from './records.ts'
 import type { RevisionSlots } from './slots.ts'
 import { SortedRows } from './sorted-rows.ts'
-import type { WatchTopic } from './watches.ts'
+import type { RecordVersion, WatchTopic } from './watches.ts'
 
 /** An in-memory record, with its key and the store revisions from which its CreateIndex and ModifyIndex are derived. */
 export interface Row<T> {
@@ -376,15 +376,13 @@ export class Table<T extends object> {
 
   /** Returns the watch topic of one record, whether or not the record exists. */
   recordTopic(key: string): WatchTopic {
-    const revision = this.#rows.get(key)?.revision ?? 0
-    return {
-      id: recordTopicId(this.name, key),
-      index: () => {
-        const row = this.#rows.get(key)
-        return row ? row.revision + this.#base : this.#departedIndex(key)
-      },
-      record: { key: this.storedKey(key), revision },
-    }
+    return new RecordTopic(this, key, this.#rows.get(key)?.revision ?? 0)
+  }
+
+  /** Returns the index of a record's last change, including its deletion. */
+  recordIndex(key: string): number {
+    const row = this.#rows.get(key)
+    return row ? row.revision + this.#base : this.#departedIndex(key)
   }
 
   bucketTopic(name: string, value: string): WatchTopic {
@@ -405,6 +403,30 @@ export class Table<T extends object> {
 
   allTopic(): WatchTopic {
     return { id: this.name, index: () => Math.max(this.#index, this.slotIndex(this.name)) }
+  }
+}
+
+/** A class, because the watches of proxies hold dozens of these for each service, and closures take more memory. */
+class RecordTopic implements WatchTopic {
+  readonly id: string
+  readonly #table: Pick<Table<object>, 'name' | 'recordIndex'>
+  readonly #key: string
+  readonly #revision: number
+
+  constructor(table: Pick<Table<object>, 'name' | 'recordIndex'>, key: string, revision: number) {
+    this.id = recordTopicId(table.name, key)
+    this.#table = table
+    this.#key = key
+    this.#revision = revision
+  }
+
+  /** The topic's ID is also the record's key in the store. */
+  get record(): RecordVersion {
+    return { key: this.id, revision: this.#revision }
+  }
+
+  index(): number {
+    return this.#table.recordIndex(this.#key)
   }
 }
 
