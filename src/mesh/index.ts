@@ -204,14 +204,15 @@ export {
 } from './proxy-config/build-mesh-gateway.ts'
 export { buildPreparedQueryUpstream, preparedQueryUpstreams } from './proxy-config/build-query-upstream.ts'
 export {
+  buildOwnSidecarConfig,
   buildSidecarConfig,
   distinctClusters,
   type InboundServiceInputs,
   isPooledCluster,
   mergeClusters,
+  type OwnSidecarConfig,
   resolveEnvoyExtensions,
   type SidecarInputs,
-  sidecarConfigWithoutClusters,
 } from './proxy-config/build-sidecar.ts'
 export { buildLinkedService, buildTerminatingGatewayConfig } from './proxy-config/build-terminating-gateway.ts'
 export {
@@ -281,6 +282,7 @@ export {
   buildTransparentProxyRules,
   implicitUpstreamQuery,
   isTransparentProxy,
+  NO_TRANSPARENT_PROXY,
   type TransparentCaller,
   type TransparentProxyInputs,
   transparentCallerOf,

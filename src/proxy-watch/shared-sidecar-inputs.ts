@@ -33,10 +33,8 @@ import {
   POD_NAMESPACE_META_KEY,
   POD_UID_META_KEY,
   type ProxyLeafCertificate,
-  type ResolvedCluster,
   resolveServiceConfig,
   sidecarPodNamespace,
-  type TransparentProxyRules,
   type UpstreamContext,
   type UpstreamQuery,
   type UpstreamWithClusters,
@@ -46,6 +44,7 @@ import { LeafCertWatch } from './leaf-watch.ts'
 import { ServiceRoutesWatch } from './service-routes-watch.ts'
 import { type Builder, type Shareable, SharedBuildRef } from './shared-build.ts'
 import { ImplicitUpstreamsWatch } from './transparent-watch.ts'
+import type { UpstreamSet } from './upstream-set.ts'
 import { UpstreamWatch } from './upstream-watch.ts'
 import type { WatchFactory } from './watch-factory.ts'
 import { contentKey, Memo, type StateWatch } from './watches.ts'
@@ -60,8 +59,8 @@ export function jwtProviderNames(intentions: readonly Intention[]): readonly str
 }
 
 /**
- * The inputs that apply to the service as a whole. The same object is reused when nothing but upstream endpoints has
- * changed.
+ * The inputs that apply to the service as a whole. The same object is reused when only endpoints or implicit
+ * upstreams have changed.
  */
 interface ServiceInputs {
   readonly caRoots: StoredRoots | undefined
@@ -71,7 +70,6 @@ interface ServiceInputs {
   readonly jwtProviders: readonly JwtProvider[]
   readonly mesh: MeshConfigEntry | undefined
   readonly leaf: ProxyLeafCertificate
-  readonly transparent: TransparentProxyRules | undefined
   /**
    * Warnings about upstreams. An upstream gets a warning if its discovery chain is invalid, or if the upstream is in
    * another datacenter where the proxy's token cannot read the upstream's instances.
@@ -83,8 +81,8 @@ interface ServiceInputs {
 export interface SharedSidecarSnapshot extends Shareable {
   readonly serviceInputs: ServiceInputs
   readonly upstreams: readonly UpstreamWithClusters[]
-  /** The clusters of the upstream set. */
-  readonly implicitClusters: readonly ResolvedCluster[] | undefined
+  /** Set in transparent proxy mode. */
+  readonly set: UpstreamSet | undefined
 }
 
 /**
@@ -179,7 +177,6 @@ class SharedSidecarInputs implements Builder<SharedSidecarSnapshot> {
     const upstreams = questions.map((query, index) =>
       routingOf ? applyRoutesToExplicitUpstream(query, built[index]!, routingOf, datacenter) : built[index]!,
     )
-    const transparent = set?.rules
     const parts = [this.#upstreams, set, this.#routes]
     const warnings = [...new Set(parts.flatMap((part) => part?.warnings ?? []))]
     const serviceInputs = this.#serviceInputs.get(
@@ -190,16 +187,15 @@ class SharedSidecarInputs implements Builder<SharedSidecarSnapshot> {
         jwtProviders,
         mesh,
         leaf,
-        transparent,
         ...upstreams.map(({ upstream }) => upstream),
         ...warnings,
       ],
-      () => ({ caRoots, trustDomain, defaults, intentions, jwtProviders, mesh, leaf, transparent, warnings }),
+      () => ({ caRoots, trustDomain, defaults, intentions, jwtProviders, mesh, leaf, warnings }),
     )
     return {
       serviceInputs,
       upstreams,
-      implicitClusters: set?.clusters,
+      set,
       needsToken: parts.some((part) => part?.needsToken),
     }
   }

@@ -7,20 +7,22 @@
  * - prepared query upstreams: their results; see prepared-query-watch.ts
  * - the application's health checks: the catalog, if the sidecar exposes them
  * - additional registrations: see additional-services-watch.ts
- * - the config without clusters: all of the above except endpoints
+ * - the sidecar's own config: all of the above except endpoints and implicit upstreams
  */
 import { countRecomputation, ObjectIdentityMemo } from '#base'
 import type { HealthCheck, NodeService } from '#codec'
 import {
+  buildOwnSidecarConfig,
   destinationServiceId,
   exposesChecks,
   instanceLocality,
   localityWarnings,
   mergeClusters,
+  NO_TRANSPARENT_PROXY,
+  type OwnSidecarConfig,
   type ResolvedCluster,
   rankEndpointsByLocality,
   type SidecarConfig,
-  sidecarConfigWithoutClusters,
   type TransparentProxyRules,
   telemetryCollectorQuery,
   type UpstreamContext,
@@ -47,10 +49,10 @@ const merged = new ObjectIdentityMemo<Clusters>()
 
 /** Returns a sidecar's clusters: those of its upstream set, as the same object, unless it has other upstreams too. */
 function clustersOf(shared: SharedSidecarSnapshot, own: readonly UpstreamWithClusters[]): Clusters {
-  const { implicitClusters, upstreams } = shared
-  if (implicitClusters && upstreams.length + own.length === 0) return implicitClusters
+  const { set, upstreams } = shared
+  if (set && upstreams.length + own.length === 0) return set.clusters
   return merged.get([shared, ...own], () =>
-    mergeClusters([...(implicitClusters ?? []), ...[...upstreams, ...own].flatMap(({ clusters }) => clusters)]),
+    mergeClusters([...(set?.clusters ?? []), ...[...upstreams, ...own].flatMap(({ clusters }) => clusters)]),
   )
 }
 
@@ -58,8 +60,8 @@ function clustersOf(shared: SharedSidecarSnapshot, own: readonly UpstreamWithClu
 export class SidecarWatch {
   readonly #factory: WatchFactory
   #shared: { readonly proxy: NodeService; readonly use: SharedInputsRef } | undefined
-  readonly #rules = new Memo<Omit<SidecarConfig, 'Clusters'>>()
-  readonly #transparent = new Memo<TransparentProxyRules | undefined>()
+  readonly #rules = new Memo<OwnSidecarConfig>()
+  readonly #transparent = new Memo<TransparentProxyRules>()
   readonly #queries: PreparedQueryWatch
   readonly #plaintext: PlaintextWatch
   readonly #collectorQuery = new Memo<UpstreamQuery | undefined>()
@@ -96,8 +98,8 @@ export class SidecarWatch {
     if (listed.length > 0) this.#additional ??= new AdditionalServicesWatch(this.#factory)
     const [shared, additional] = await Promise.all([this.#sharedInputs(proxy), this.#additional?.get(listed)])
     const serviceProtocol = this.#protocolOf(proxy)
-    const { serviceInputs } = shared
-    this.#chargeForListener(serviceInputs.transparent)
+    const { serviceInputs, set } = shared
+    this.#chargeForListener(set?.rules)
     const context = { datacenter, trustDomain: serviceInputs.trustDomain, proxy, defaults: serviceInputs.defaults }
     const checks = this.#checksOf(context, node.Node)
     const [collector, queries] = await Promise.all([
@@ -116,14 +118,9 @@ export class SidecarWatch {
       ],
       () => {
         const roots = (serviceInputs.caRoots?.Roots ?? []).map(({ RootCert }) => RootCert)
-        const ofSet = serviceInputs.transparent
-        const transparent = this.#transparent.get(
-          [ofSet, proxy, node],
-          () => ofSet && withoutOwnAddresses(ofSet, node, proxy),
-        )
-        const made = sidecarConfigWithoutClusters({
-          ...{ ...serviceInputs, ...context, node, upstreams, collector, transparent, checks, defaultAllow, roots },
-          ...{ serviceProtocol, additional: additional?.inputs ?? [] },
+        const made = buildOwnSidecarConfig({
+          ...{ ...serviceInputs, ...context, node, upstreams, collector, checks, defaultAllow, roots },
+          ...{ isTransparent: set !== undefined, serviceProtocol, additional: additional?.inputs ?? [] },
         })
         return {
           ...made,
@@ -137,7 +134,10 @@ export class SidecarWatch {
         }
       },
     )
-    return { ...rules, Clusters: rankEndpointsByLocality(unranked, place) }
+    const Transparent = this.#transparent.get([set?.rules, proxy, node], () =>
+      set ? withoutOwnAddresses(set.rules, node, proxy) : NO_TRANSPARENT_PROXY,
+    )
+    return { ...rules, Transparent, Clusters: rankEndpointsByLocality(unranked, place) }
   }
 
   /** Stops all watches. */

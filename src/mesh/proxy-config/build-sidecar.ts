@@ -50,7 +50,6 @@ import type {
   ProxyLeafCertificate,
   ResolvedCluster,
   SidecarConfig,
-  TransparentProxyRules,
 } from './types.ts'
 
 /** Inputs to a sidecar's proxy config. */
@@ -69,8 +68,10 @@ export interface SidecarInputs extends PublicListenerInputs {
   readonly transparent?: TransparentProxyInputs | undefined
 }
 
-/** The inputs, with transparent proxy rules that are already built, because sidecars share them. */
-type SidecarParts = Omit<SidecarInputs, 'transparent'> & { readonly transparent: TransparentProxyRules | undefined }
+type SidecarParts = Omit<SidecarInputs, 'transparent'> & { readonly isTransparent: boolean }
+
+/** A sidecar's proxy config without the fields that it shares with its upstream set. */
+export type OwnSidecarConfig = Omit<SidecarConfig, 'Clusters' | 'Transparent'>
 
 /** Inputs to the inbound config of one of a sidecar's services. */
 export type InboundServiceInputs = Pick<
@@ -86,8 +87,12 @@ export type InboundServiceInputs = Pick<
 export function buildSidecarConfig(inputs: SidecarInputs): SidecarConfig {
   const caller = transparentCallerOf(inputs, inputs.mesh?.TransparentProxy.MeshDestinationsOnly ?? false)
   const shared = inputs.transparent && buildTransparentProxyRules(caller, inputs.transparent)
-  const transparent = shared && withoutOwnAddresses(shared, inputs.node, inputs.proxy)
-  return deepFreeze({ ...sidecarConfigWithoutClusters({ ...inputs, transparent }), Clusters: distinctClusters(inputs) })
+  const Transparent = shared ? withoutOwnAddresses(shared, inputs.node, inputs.proxy) : NO_TRANSPARENT_PROXY
+  return deepFreeze({
+    ...buildOwnSidecarConfig({ ...inputs, isTransparent: shared !== undefined }),
+    Transparent,
+    Clusters: distinctClusters(inputs),
+  })
 }
 
 /** Returns the deduplicated clusters of a proxy's upstreams. */
@@ -112,12 +117,11 @@ export function mergeClusters(all: readonly ResolvedCluster[]): readonly Resolve
 }
 
 /**
- * Builds the frozen proxy config except for its clusters. The clusters are built separately, because they change
- * whenever an instance is added or removed.
+ * Builds the frozen proxy config except for its clusters and transparent proxy rules, which change with other services.
  *
  * @throws HanseError RULESET_INCOMPLETE if the registration is not a sidecar
  */
-export function sidecarConfigWithoutClusters(inputs: SidecarParts): Omit<SidecarConfig, 'Clusters'> {
+export function buildOwnSidecarConfig(inputs: SidecarParts): OwnSidecarConfig {
   const { proxy, node, datacenter, trustDomain } = inputs
   if (proxy.Kind !== 'connect-proxy') incomplete(proxy, `kind ${JSON.stringify(proxy.Kind)} is not connect-proxy`)
   const service = proxy.Proxy.DestinationServiceName
@@ -141,7 +145,6 @@ export function sidecarConfigWithoutClusters(inputs: SidecarParts): Omit<Sidecar
     ExposedPaths: exposedPaths(inputs),
     ExposedChecks: exposedChecks(inputs),
     Config: primary.Config,
-    Transparent: inputs.transparent ?? NO_TRANSPARENT_PROXY,
     Collector: inputs.collector ? telemetryCollectorUpstream(inputs.collector) : null,
     Unsupported: unsupported(inputs),
     Upstreams: inputs.upstreams.map(({ upstream }) => upstream),
@@ -241,7 +244,7 @@ function inboundService(own: InboundServiceInputs, sidecar: SidecarParts): Inbou
     Leaf: own.leaf,
     Extensions: resolveEnvoyExtensions(own),
     Public: {
-      ...buildPublicListener(all, sidecar.transparent !== undefined),
+      ...buildPublicListener(all, sidecar.isTransparent),
       ...(own.intentions.some(isAuditIntention) && { IsAudited: true }),
     },
     Config: msgpackToJsonObject(mergeOpaqueProxyConfig(all)),
@@ -253,7 +256,7 @@ function inboundService(own: InboundServiceInputs, sidecar: SidecarParts): Inbou
 function unsupported(inputs: SidecarParts): string[] {
   const { Proxy: proxy } = inputs.proxy
   const settings: Readonly<Record<string, boolean>> = {
-    'MutualTLSMode permissive without Mode transparent': inputs.transparent === undefined && isPermissiveMtls(inputs),
+    'MutualTLSMode permissive without Mode transparent': !inputs.isTransparent && isPermissiveMtls(inputs),
   }
   const upstreams = (proxy.Upstreams ?? []).filter(({ DestinationPeer }) => DestinationPeer !== '')
   return [

@@ -1,7 +1,7 @@
 /**
  * Converts intentions to the rules that a sidecar applies to downstream services, in precedence order.
  */
-import { DEFAULT_NAMESPACE, escapeRegex, parseNamespaceWildcard } from '#base'
+import { DEFAULT_NAMESPACE, escapeRegex, ObjectIdentityMemo, parseNamespaceWildcard } from '#base'
 import type { Intention, IntentionPermission } from '#codec'
 import { compareIntentionPrecedence } from '../intentions/view.ts'
 import type { IntentionRule } from './types.ts'
@@ -12,11 +12,21 @@ import type { IntentionRule } from './types.ts'
  */
 export const MIGRATION_ALIAS_DESCRIPTION = 'Alias during the migration to qualified names'
 
+/** The sidecars of a service share its list of intentions. */
+const built = new ObjectIdentityMemo<Map<string, readonly IntentionRule[]>>()
+
 /**
  * Builds the rules. Intentions whose source is in a peered cluster are omitted, because traffic from cluster peers is
  * not supported.
  */
 export function buildIntentionRules(trustDomain: string, intentions: readonly Intention[]): readonly IntentionRule[] {
+  const byDomain = built.get([intentions], () => new Map())
+  const rules = byDomain.get(trustDomain) ?? rulesOf(trustDomain, intentions)
+  byDomain.set(trustDomain, rules)
+  return rules
+}
+
+function rulesOf(trustDomain: string, intentions: readonly Intention[]): readonly IntentionRule[] {
   return [...intentions].sort(compareIntentionPrecedence).flatMap((intention) => {
     const { SourceName: Source, SourceDatacenter, SourcePeer, Precedence } = intention
     if (SourcePeer !== '') return []

@@ -9,6 +9,7 @@
  */
 import { canonicalHost, foldCase, NS_PER_MS, ObjectIdentityMemo } from '#base'
 import type { ImplicitUpstream } from '#codec'
+import { deepFreeze } from '../entries/deep-freeze.ts'
 import { findSniProblem } from '../entries/envoy/values.ts'
 import { externalDestinationSni, sniForEndpointSelector } from '../names.ts'
 import { BYPASS_OWN_SERVICE_CONFIG_KEY, POD_UID_META_KEY } from '../pod-registration.ts'
@@ -118,7 +119,7 @@ export function buildTransparentProxyRules(
   const all = pairsOf(inputs)
   const pairs = all.filter(({ called }) => !isBypassed(caller, called))
   const Destinations = destinationsOf(caller, pairs)
-  return {
+  return deepFreeze({
     Port: caller.port,
     MeshOnly: caller.meshOnly,
     ...(caller.isPod && inputs.addresses && !caller.meshOnly && { PassesOwnIP: true }),
@@ -131,7 +132,7 @@ export function buildTransparentProxyRules(
     ...meshRules(caller, inputs, all.filter(isInMesh), Destinations),
     ...(inputs.addresses?.nodes && { NodeAddresses: inputs.addresses.nodes }),
     Destinations,
-  }
+  })
 }
 
 /** Returns the implicit upstreams that are inside the mesh. The transparent proxy rules route to their clusters. */
