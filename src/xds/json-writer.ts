@@ -3,8 +3,10 @@
  *
  * The protobuf library first converts each message to an intermediate object, which is several times slower and
  * dominated the cost of an update. The library remains the slow path: it encodes types with a special JSON form, such
- * as durations, and reports unknown fields and invalid values.
+ * as durations, and reports unknown fields and invalid values. Its results are cached, because few of them differ.
  */
+
+import { hash } from 'node:crypto'
 import {
   type DescField,
   type DescMessage,
@@ -15,6 +17,7 @@ import {
   toBinary,
 } from '@bufbuild/protobuf'
 import { BinaryWriter, WireType } from '@bufbuild/protobuf/wire'
+import { BoundedMap } from '#base'
 
 /**
  * Writes a field's tag and value. Returns false without writing anything if only the protobuf library can encode the
@@ -44,11 +47,18 @@ const ANY = 'google.protobuf.Any'
 /** Whether a message is one of protobuf's well-known types, which have special JSON forms. */
 const isSpecial = ({ typeName }: DescMessage) => typeName.startsWith('google.protobuf.')
 
+/** Longer cache keys are hashed. */
+const MAX_PLAIN_KEY = 128
+/** Limits the cached results of the library. The largest users are the matchers of outbound listeners. */
+const LIBRARY_CACHE = { maxEntries: 32_768, maxWeight: 16 * 1024 * 1024 }
+
 /** Encodes messages whose types are in a registry. */
 export class JsonToProtobufEncoder {
   readonly #registry: Registry
   /** The function that encodes each field, by message type and then by JSON field name. */
   readonly #writes = new Map<DescMessage, ReadonlyMap<string, (writer: BinaryWriter, value: unknown) => boolean>>()
+  /** The library's bytes as Latin-1 text, which needs far less memory than an array, by their input. */
+  readonly #cached = new BoundedMap<string, string>({ ...LIBRARY_CACHE, weigh: ({ length }) => length })
 
   constructor(registry: Registry) {
     this.#registry = registry
@@ -68,8 +78,17 @@ export class JsonToProtobufEncoder {
     }
   }
 
-  #byLibrary = (type: DescMessage, message: object): Uint8Array =>
-    toBinary(type, fromJson(type, message as JsonValue, { registry: this.#registry }))
+  #byLibrary(type: DescMessage, message: object): Uint8Array {
+    const input = type.typeName + JSON.stringify(message)
+    const text = this.#cached.touchOrCreate(
+      input.length > MAX_PLAIN_KEY ? hash('sha256', input, 'base64') : input,
+      () => {
+        const bytes = toBinary(type, fromJson(type, message as JsonValue, { registry: this.#registry }))
+        return Buffer.from(bytes).toString('latin1')
+      },
+    )
+    return Buffer.from(text, 'latin1')
+  }
 
   #writesOf(type: DescMessage) {
     const known = this.#writes.get(type)
@@ -86,6 +105,14 @@ export class JsonToProtobufEncoder {
 
   /** Returns the function that encodes a field, or undefined if the protobuf library must encode the field. */
   #field(type: DescMessage, field: DescField): ((writer: BinaryWriter, value: unknown) => boolean) | undefined {
+    if (field.fieldKind === 'map') {
+      return (writer, value) => {
+        if (!isObject(value)) return false
+        for (const [key, each] of Object.entries(value))
+          writer.raw(this.#byLibrary(type, { [field.name]: { [key]: each } }))
+        return true
+      }
+    }
     const [wireType, write] = this.#value(field) ?? []
     if (wireType === undefined || !write) return undefined
     const tag = ((field.number << 3) | wireType) >>> 0
@@ -100,7 +127,6 @@ export class JsonToProtobufEncoder {
   }
 
   #value(field: DescField): readonly [type: WireType, write: Write] | undefined {
-    if (field.fieldKind === 'map') return undefined
     if (field.message) return [WireType.LengthDelimited, this.#message(field.message)]
     if (field.enum) {
       const numbers = new Map<unknown, number>(field.enum.values.map(({ name, number }) => [name, number]))

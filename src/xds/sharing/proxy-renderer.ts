@@ -74,7 +74,7 @@ export class ProxyRenderer {
       change !== 'all' &&
       (!this.#outbound || isDeepStrictEqual(handoversOf(this.#outbound), handovers))
     const own = (isOwnValid && this.#own) || this.#renderOwn(config, handovers, policy)
-    this.#resources = outbound ? this.#layered(outbound, own.resources) : own.resources
+    this.#resources = this.#layered(outbound, own.resources)
     this.#config = config
     this.#view = view
     this.#outbound = outbound
@@ -117,21 +117,21 @@ export class ProxyRenderer {
     return { resources: withLaneVersions(encoded, revoker.lanes), problems }
   }
 
-  #layered({ clusters, listeners }: OutboundTables, own: EncodedResources): EncodedResources {
-    const layer = (kind: ResourceKind, shared: ResourceTable): ResourceTable => {
-      if (own[kind].size === 0) return shared
-      if (shared === EMPTY_TABLE) return own[kind]
+  /** The bottom layer has only shared resources, even if there are none (delta/reference-tables.ts). */
+  #layered(outbound: OutboundTables | undefined, own: EncodedResources): EncodedResources {
+    const { clusters, listeners } = outbound ?? {}
+    const layer = (kind: ResourceKind, shared = EMPTY_TABLE): ResourceTable => {
       const before = this.#resources?.[kind]
       const isSame = before instanceof LayeredTable && before.base === shared && before.overrides === own[kind]
       return isSame ? before : new LayeredTable(shared, own[kind])
     }
     return {
-      secrets: layer('secrets', clusters.secrets),
-      clusters: layer('clusters', clusters.clusters),
-      endpoints: layer('endpoints', clusters.endpoints),
-      listeners: layer('listeners', listeners.listeners),
+      secrets: layer('secrets', clusters?.secrets),
+      clusters: layer('clusters', clusters?.clusters),
+      endpoints: layer('endpoints', clusters?.endpoints),
+      listeners: layer('listeners', listeners?.listeners),
       extensionConfigs: own.extensionConfigs,
-      routes: layer('routes', listeners.routes),
+      routes: layer('routes', listeners?.routes),
     }
   }
 }
