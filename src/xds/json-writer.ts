@@ -47,6 +47,8 @@ const ANY = 'google.protobuf.Any'
 /** Whether a message is one of protobuf's well-known types, which have special JSON forms. */
 const isSpecial = ({ typeName }: DescMessage) => typeName.startsWith('google.protobuf.')
 
+const PRIMITIVE_TYPE = /^google\.protobuf\.(?:Duration|BoolValue|UInt32Value)$/
+const MAX_VALUES_PER_FIELD = 64
 /** Longer cache keys are hashed. */
 const MAX_PLAIN_KEY = 128
 /** Limits the cached results of the library. The largest users are the matchers of outbound listeners. */
@@ -59,6 +61,8 @@ export class JsonToProtobufEncoder {
   readonly #writes = new Map<DescMessage, ReadonlyMap<string, (writer: BinaryWriter, value: unknown) => boolean>>()
   /** The library's bytes as Latin-1 text, which needs far less memory than an array, by their input. */
   readonly #cached = new BoundedMap<string, string>({ ...LIBRARY_CACHE, weigh: ({ length }) => length })
+  /** Reused, because growing a buffer is slow. A failed write discards it. */
+  #idle: BinaryWriter | undefined
 
   constructor(registry: Registry) {
     this.#registry = registry
@@ -66,28 +70,30 @@ export class JsonToProtobufEncoder {
 
   /** Encodes a message as protobuf. Throws for an unknown field or invalid value */
   bytes(type: DescMessage, message: object): Uint8Array {
-    const writer = new BinaryWriter()
+    const writer = this.#idle ?? new BinaryWriter()
+    this.#idle = undefined
     this.#members(writer, type, message)
+    this.#idle = writer
     return writer.finish()
   }
 
-  #members(writer: BinaryWriter, type: DescMessage, message: object): void {
+  #members(writer: BinaryWriter, type: DescMessage, message: object, skipped?: string): void {
     const writes = this.#writesOf(type)
-    for (const [name, value] of Object.entries(message)) {
+    for (const name in message) {
+      if (name === skipped) continue
+      const value = message[name as keyof typeof message]
       if (!writes.get(name)?.(writer, value)) writer.raw(this.#byLibrary(type, { [name]: value }))
     }
   }
 
   #byLibrary(type: DescMessage, message: object): Uint8Array {
     const input = type.typeName + JSON.stringify(message)
-    const text = this.#cached.touchOrCreate(
-      input.length > MAX_PLAIN_KEY ? hash('sha256', input, 'base64') : input,
-      () => {
-        const bytes = toBinary(type, fromJson(type, message as JsonValue, { registry: this.#registry }))
-        return Buffer.from(bytes).toString('latin1')
-      },
-    )
-    return Buffer.from(text, 'latin1')
+    const key = input.length > MAX_PLAIN_KEY ? hash('sha256', input, 'base64') : input
+    const known = this.#cached.get(key)
+    if (known !== undefined) return Buffer.from(known, 'latin1')
+    const bytes = toBinary(type, fromJson(type, message as JsonValue, { registry: this.#registry }))
+    this.#cached.set(key, Buffer.from(bytes).toString('latin1'))
+    return bytes
   }
 
   #writesOf(type: DescMessage) {
@@ -113,6 +119,8 @@ export class JsonToProtobufEncoder {
         return true
       }
     }
+    if (field.fieldKind === 'message' && PRIMITIVE_TYPE.test(field.message.typeName))
+      return this.#primitive(type, field)
     const [wireType, write] = this.#value(field) ?? []
     if (wireType === undefined || !write) return undefined
     const tag = ((field.number << 3) | wireType) >>> 0
@@ -122,6 +130,16 @@ export class JsonToProtobufEncoder {
       for (const item of value) {
         if (!write(writer, tag, item)) writer.raw(this.#byLibrary(type, { [field.name]: [item] }))
       }
+      return true
+    }
+  }
+
+  /** Durations and wrappers are the most frequent fields, so they have a cache that needs no key to be built. */
+  #primitive(type: DescMessage, { name }: DescField): (writer: BinaryWriter, value: unknown) => boolean {
+    const known = new BoundedMap<unknown, Uint8Array>({ maxEntries: MAX_VALUES_PER_FIELD })
+    return (writer, value) => {
+      if (!known.has(value)) known.set(value, Uint8Array.from(this.#byLibrary(type, { [name]: value })))
+      writer.raw(known.get(value)!)
       return true
     }
   }
@@ -153,12 +171,12 @@ export class JsonToProtobufEncoder {
 
   #any(writer: BinaryWriter, tag: number, value: unknown): boolean {
     if (!isObject(value)) return false
-    const { '@type': url, ...message } = value
+    const url = value['@type']
     const type = typeof url === 'string' ? this.#registry.getMessage(url.slice(url.lastIndexOf('/') + 1)) : undefined
     if (!type || isSpecial(type)) return false
     writer.uint32(tag).fork().tag(1, WireType.LengthDelimited).string(String(url))
     writer.tag(2, WireType.LengthDelimited).fork()
-    this.#members(writer, type, message)
+    this.#members(writer, type, value, '@type')
     writer.join().join()
     return true
   }

@@ -30,8 +30,15 @@ export type AnyMessage = { readonly '@type': string; readonly [field: string]: u
 
 const TYPE_URL = 'type.googleapis.com/'
 
+const STRING_TYPE_URL = `${TYPE_URL}google.protobuf.StringValue`
+/** Each URL is built once, because comparing or serializing a concatenated string first copies it. */
+const typeUrls: Partial<Record<EnvoyMessageName, string>> = {}
+
 /** Returns the type URL of a message type. */
-export const typeUrlOf = (name: EnvoyMessageName): string => `${TYPE_URL}${name}`
+export function typeUrlOf(name: EnvoyMessageName): string {
+  typeUrls[name] ??= `${TYPE_URL}${name}`
+  return typeUrls[name]
+}
 
 /** Wraps a message as an Any. */
 export const packAny = <N extends EnvoyMessageName>(name: N, message: Message<N>): AnyMessage => ({
@@ -40,7 +47,7 @@ export const packAny = <N extends EnvoyMessageName>(name: N, message: Message<N>
 })
 
 /** Wraps a string as an Any. */
-export const packString = (value: string): AnyMessage => ({ '@type': `${TYPE_URL}google.protobuf.StringValue`, value })
+export const packString = (value: string): AnyMessage => ({ '@type': STRING_TYPE_URL, value })
 
 /** Encodes Envoy messages as protobuf, and parses user-supplied JSON messages. */
 export class EnvoyMessageCodec {

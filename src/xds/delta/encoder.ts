@@ -8,15 +8,10 @@
 import { createHash, hash } from 'node:crypto'
 import { errorMessageOf, WeakValueMap } from '#base'
 import { EnvoyMessageCodec } from '../messages.ts'
-import {
-  type FilterChain,
-  type Listener,
-  type ProxyResources,
-  RESOURCE_KINDS,
-  type ResourceKind,
-} from '../resources/kinds.ts'
+import { type ProxyResources, RESOURCE_KINDS, type ResourceKind } from '../resources/kinds.ts'
 import { versionSuffixes } from '../stability/chain-history.ts'
 import { FAIL_CLOSED_POLICY } from './fallback-policy.ts'
+import { ListenerEncoder } from './listener-encoder.ts'
 import { LoadAssignmentEncoder } from './load-assignment.ts'
 import { findResourceReferences } from './references.ts'
 import {
@@ -42,12 +37,12 @@ export class ResourceEncoder {
   /** The encoded form of each resource, memoized by the resource's object identity. */
   readonly #known = new WeakMap<object, EncodedResource>()
   readonly #byVersion = new WeakValueMap<EncodedResource>()
-  /** The bytes of each filter chain, as a field of a listener. */
-  readonly #chains = new WeakMap<FilterChain, Uint8Array>()
+  readonly #listeners: ListenerEncoder
   readonly #assignments: LoadAssignmentEncoder
 
   private constructor(messages: EnvoyMessageCodec) {
     this.messages = messages
+    this.#listeners = new ListenerEncoder(messages)
     this.#assignments = new LoadAssignmentEncoder(messages)
   }
 
@@ -142,7 +137,11 @@ export class ResourceEncoder {
     const version = message
       ? hashOf(message)
       : hash('sha256', `${kind} ${JSON.stringify(resource)}`) + (versionSuffixes.get(resource) ?? '')
-    const encoded = this.#byVersion.get(version, () => this.#encodeNew(kind, name, version, resource, message))
+    const encoded = this.#byVersion.get(version, () =>
+      kind === 'listeners'
+        ? this.#listeners.encode(name, version, resource)
+        : this.#encodeNew(kind, name, version, resource, message),
+    )
     this.#known.set(resource, encoded)
     return encoded
   }
@@ -153,9 +152,7 @@ export class ResourceEncoder {
     name: string,
     version: string,
     resource: object,
-    message: readonly Uint8Array[] = kind === 'listeners'
-      ? this.#listenerParts(resource)
-      : [this.messages.bytes(RESOURCE_KINDS[kind].message, resource)],
+    message: readonly Uint8Array[] = [this.messages.bytes(RESOURCE_KINDS[kind].message, resource)],
   ): EncodedResource {
     return {
       name,
@@ -163,20 +160,6 @@ export class ResourceEncoder {
       ...findResourceReferences(kind, name, resource),
       bytes: encodeDeltaResource(kind, name, version, message),
     }
-  }
-
-  /** Encodes only the filter chains that no earlier listener had. Protobuf merges concatenated messages. */
-  #listenerParts(listener: Listener): readonly Uint8Array[] {
-    const write = (fields: Listener) => this.messages.bytes(RESOURCE_KINDS.listeners.message, fields)
-    const writeChain = (chain: FilterChain) => {
-      const bytes = this.#chains.get(chain) ?? write({ filter_chains: [chain] })
-      this.#chains.set(chain, bytes)
-      return bytes
-    }
-    if (listener.traffic_direction !== 'OUTBOUND') return [write(listener)]
-    return Object.entries(listener).flatMap(([field, value]) =>
-      field === 'filter_chains' ? (listener.filter_chains ?? []).map(writeChain) : write({ [field]: value }),
-    )
   }
 }
 

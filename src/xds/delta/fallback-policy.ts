@@ -2,7 +2,7 @@
  * Derives the fallback policy from a proxy config: which rejected resources fail closed, which are shared by several
  * services, and which are placeholders.
  */
-import { ObjectIdentityMemo } from '#base'
+import { ObjectIdentityMemo, WeakValueMap } from '#base'
 import { isPlaceholderChain, type ProxyConfig, primaryService, type ResolvedCluster } from '#mesh'
 import { extensionListenerDirection } from '../extensions/direction.ts'
 import { renderedTargets } from '../resources/outbound/last-resort.ts'
@@ -45,14 +45,18 @@ const invalidOf = (proxyConfig: ProxyConfig): readonly string[] =>
       )
     : []
 
+const nameSets = new WeakValueMap<ReadonlySet<string>>()
 const pendingNames = new ObjectIdentityMemo<ReadonlySet<string>>()
 
 /**
- * Returns the names of the targets with pending endpoints. If no target is pending, always returns the same empty set.
+ * Returns the names of the targets with pending endpoints. The same names give the same set.
  * The stream can then skip a pass over all clusters on every endpoint change.
  */
 const pendingOf = (clusters: readonly ResolvedCluster[]): ReadonlySet<string> =>
   pendingNames.get([clusters], () => {
-    const names = clusters.flatMap(renderedTargets).flatMap(({ Name, Pending }) => (Pending ? [Name] : []))
-    return names.length === 0 ? NO_NAMES : new Set(names)
+    const names = clusters
+      .filter(({ Targets }) => Targets.some(({ Pending }) => Pending))
+      .flatMap(renderedTargets)
+      .flatMap(({ Name, Pending }) => (Pending ? [Name] : []))
+    return names.length === 0 ? NO_NAMES : nameSets.get(JSON.stringify(names), () => new Set(names))
   })

@@ -11,7 +11,7 @@ import { BinaryWriter, WireType } from '@bufbuild/protobuf/wire'
 import { ChunkedListMemo } from '#base'
 import type { EnvoyMessageCodec, Message } from '../messages.ts'
 import type { LoadAssignment } from '../resources/kinds.ts'
-import { totalByteLength } from './wire.ts'
+import { joined, totalByteLength } from './wire.ts'
 
 type LbEndpoint = Message<'envoy.config.endpoint.v3.LbEndpoint'>
 
@@ -28,7 +28,7 @@ export class LoadAssignmentEncoder {
   /** Memoized bytes of each endpoint, including its tag and length. */
   readonly #endpoints = new WeakMap<object, Uint8Array>()
   readonly #chunks = new ChunkedListMemo((endpoints: readonly LbEndpoint[]) => [
-    Buffer.concat(endpoints.map((each) => this.#endpoint(each))),
+    joined(endpoints.map((each) => this.#endpoint(each))),
   ])
 
   constructor(messages: EnvoyMessageCodec) {
@@ -55,7 +55,7 @@ export class LoadAssignmentEncoder {
     const known = this.#endpoints.get(endpoint)
     if (known) return known
     const message = this.#messages.bytes('envoy.config.endpoint.v3.LbEndpoint', endpoint)
-    const bytes = Buffer.concat([head(message.length), message])
+    const bytes = joined([head(message.length), message])
     this.#endpoints.set(endpoint, bytes)
     return bytes
   }

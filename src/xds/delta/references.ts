@@ -10,16 +10,21 @@ import { isLaneListener } from '../revocation/lanes/lane-port.ts'
 import { CONNECTION_REVOCATION_LISTENER } from '../revocation/tcp-close.ts'
 import type { EncodedResource } from './types.ts'
 
-type References = Pick<EncodedResource, 'children' | 'extensionConfigs' | 'clusters' | 'enforces' | 'readsFiles'>
+/** The resources that one resource needs. */
+export type References = Pick<EncodedResource, 'children' | 'extensionConfigs' | 'clusters' | 'enforces' | 'readsFiles'>
 
-const NONE: References = { children: [], clusters: [], enforces: false }
+/** The references of a resource that needs no other. */
+export const NO_REFERENCES: References = { children: [], clusters: [], enforces: false }
 
 export function findResourceReferences(kind: ResourceKind, name: string, resource: object): References {
-  if (kind === 'endpoints') return NONE
-  if (kind === 'secrets') return isFileBackedSecret(resource) ? { ...NONE, readsFiles: true } : NONE
+  if (kind === 'endpoints') return NO_REFERENCES
+  if (kind === 'secrets') return isFileBackedSecret(resource) ? { ...NO_REFERENCES, readsFiles: true } : NO_REFERENCES
   if (kind === 'clusters') {
     const { type, eds_cluster_config: eds, cluster_type: custom }: Cluster = resource
-    return { ...findReferences(custom), children: type === 'EDS' ? [eds?.service_name || name] : NONE.children }
+    return {
+      ...findReferences(custom),
+      children: type === 'EDS' ? [eds?.service_name || name] : NO_REFERENCES.children,
+    }
   }
   const { traffic_direction: direction }: Listener = resource
   const references = findReferences(resource)
@@ -47,13 +52,31 @@ function findReferences(root: unknown): References {
     } else if (Array.isArray(value)) for (const each of value) visit(each, key, outerKey)
     else if (typeof value === 'object' && value !== null) {
       if ('config_discovery' in value && 'name' in value) configs.add(String(value.name))
-      for (const [inner, each] of Object.entries(value)) visit(each, inner, key)
+      // A matcher has an entry for each address, and refers only to filter chains.
+      for (const inner in value)
+        if (inner !== 'filter_chain_matcher') visit(value[inner as keyof typeof value], inner, key)
     }
   }
   visit(root, '', '')
+  return listed(children, clusters, configs, enforces)
+}
+
+/** Combines the references of a resource's parts. */
+export function joinReferences(parts: readonly References[]): References {
+  const all = (field: 'children' | 'clusters' | 'extensionConfigs') =>
+    new Set(parts.flatMap((each) => each[field] ?? []))
+  return listed(
+    all('children'),
+    all('clusters'),
+    all('extensionConfigs'),
+    parts.some(({ enforces }) => enforces),
+  )
+}
+
+function listed(children: Set<string>, clusters: Set<string>, configs: Set<string>, enforces: boolean): References {
   return {
-    children: [...children],
-    clusters: [...clusters],
+    children: children.size > 0 ? [...children] : NO_REFERENCES.children,
+    clusters: clusters.size > 0 ? [...clusters] : NO_REFERENCES.clusters,
     enforces,
     ...(configs.size > 0 && { extensionConfigs: [...configs] }),
   }

@@ -335,8 +335,8 @@ class DeltaSession {
     this.#fallbackRenderer = this.#stream.hasNacks
       ? (this.#fallbackRenderer ?? this.#newRenderer(encoder, true))
       : undefined
-    // The substitutes contain the lanes, which the render above may have changed.
-    this.#fallbackRenderer?.invalidateOwn()
+    // The substitutes contain the lanes, which each render of the proxy's own resources may change.
+    if (problems !== this.#problems) this.#fallbackRenderer?.invalidateOwn()
     const substitutes = this.#fallbackRenderer?.render(proxyConfig, fallbackPolicy).resources
     this.#config = proxyConfig
     this.#memory.onGranted(Object.values(desired).reduce((sum, { size }) => sum + size, 0))

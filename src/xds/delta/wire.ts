@@ -237,7 +237,7 @@ export const totalByteLength = (parts: readonly Uint8Array[]): number =>
  * Concatenates chunks into an unpooled buffer. A long-lived slice of Node's buffer pool would keep the whole pool slab
  * in memory.
  */
-function joined(parts: readonly Uint8Array[]): Uint8Array {
+export function joined(parts: readonly Uint8Array[]): Uint8Array {
   const all = Buffer.allocUnsafeSlow(totalByteLength(parts))
   let at = 0
   for (const part of parts) {
@@ -276,7 +276,9 @@ export function deltaResponseParts({ kind, nonce, resources, removed }: DeltaRes
   writer.tag(4, WireType.LengthDelimited).string(typeUrlOf(RESOURCE_KINDS[kind].message))
   writer.tag(5, WireType.LengthDelimited).string(nonce)
   for (const name of removed) writer.tag(6, WireType.LengthDelimited).string(name)
-  return [...resources.map(({ bytes }) => bytes), writer.finish()]
+  // Finish first, because a compact resource uses the same writer.
+  const trailer = writer.finish()
+  return [...resources.map(({ bytes }) => bytes), trailer]
 }
 
 /** Encodes a response in one buffer. */

@@ -24,8 +24,9 @@ export function withServerSettings(
   envoy: Pick<EnvoyBuild, 'stableListeners' | 'linux'> = {},
   config: Config = {},
 ): Cluster {
-  const { [HOP_TAG]: tag, ...cluster } = tagged
+  const tag = tagged[HOP_TAG]
   if (!tag) return tagged
+  const { [HOP_TAG]: _, ...cluster } = tagged
   const { hop, protocol } = tag
   const { server: defaults, isRevocable, hasKeepaliveKeys } = HOPS[hop]
   // A server upgrade must not replace this cluster: a later deny could not close the connections that are open now.

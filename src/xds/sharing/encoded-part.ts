@@ -53,11 +53,12 @@ export function encodePart({ resources, handover }: OutboundPart, encoder: Resou
   }
 }
 
-/** Collects the parts' resources of one type. */
-export function tableOf(parts: readonly EncodedPart[], kind: BaseResourceKind): ResourceTable {
+/** Collects the parts' resources of one type. Returns `before` if that has the same resources. */
+export function tableOf(parts: readonly EncodedPart[], kind: BaseResourceKind, before = EMPTY_TABLE): ResourceTable {
   const table = new Map<string, EncodedResource>()
   for (const part of parts) for (const resource of part[kind]) table.set(resource.name, resource)
-  return table.size === 0 ? EMPTY_TABLE : table
+  const isKnown = (resource: EncodedResource) => before.get(resource.name) === resource
+  return table.size === before.size && parts.every((part) => part[kind].every(isKnown)) ? before : table
 }
 
 /** Collects the parts' handovers. Equal ones count once, because an extension leaves one in every cluster. */

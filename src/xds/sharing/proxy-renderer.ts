@@ -5,7 +5,7 @@
 import { isDeepStrictEqual } from 'node:util'
 import { countRecomputation } from '#base'
 import type { ProxyConfig, SidecarConfig } from '#mesh'
-import { withLaneVersions } from '../delta/lane-versions.ts'
+import { encodeLanes } from '../delta/lane-versions.ts'
 import { EMPTY_TABLE, LayeredTable, type ResourceTable } from '../delta/resource-table.ts'
 import type { EncodedResources, Nack, ResourceFallbackPolicy } from '../delta/types.ts'
 import { listenerContextOf, type PipelineOptions, renderOwnResources, withoutOptionalExtensions } from '../pipeline.ts'
@@ -30,6 +30,7 @@ export interface RendererDependencies extends SharingDependencies {
 /** The encoded resources for one Envoy, and the resources that failed to render. */
 export interface RenderedConfig {
   readonly resources: EncodedResources
+  /** The same object until the proxy's own resources are rendered again. */
   readonly problems: readonly Nack[]
 }
 
@@ -113,8 +114,10 @@ export class ProxyRenderer {
     })
     const all = joinResources([rendered, ...handovers.flatMap(({ unencodable }) => unencodable ?? [])])
     if (isFallback) return { resources: encoder.encode(all, undefined, onProblem), problems }
-    const encoded = encoder.encode(all, this.#resources, onProblem, policy)
-    return { resources: withLaneVersions(encoded, revoker.lanes), problems }
+    const lanes = encodeLanes(revoker.lanes?.lanes ?? [], encoder.messages)
+    const clusters = all.clusters.filter(({ name = '' }) => !lanes.has(name))
+    const encoded = encoder.encode({ ...all, clusters }, this.#resources, onProblem, policy)
+    return { resources: { ...encoded, clusters: new Map([...encoded.clusters, ...lanes]) }, problems }
   }
 
   /** The bottom layer has only shared resources, even if there are none (delta/reference-tables.ts). */

@@ -47,6 +47,7 @@ interface SetClusters {
   readonly renderers: ReadonlyMap<string, ClusterRenderer>
   readonly transparent: EncodedPart
   readonly tables: ObjectIdentityMemo<ClusterTables>
+  last?: ClusterTables
 }
 
 /** These objects separate the lists in a memo key. */
@@ -69,7 +70,10 @@ export class SharedClusters {
   /** @param set - an interned set */
   tablesOf(set: UpstreamSet, clusters: readonly ResolvedCluster[]): ClusterTables {
     const known = this.#sets.get([set], () => this.#prepare(set))
-    return known.tables.get([clusters], () => this.#assemble(known, clusters))
+    return known.tables.get([clusters], () => {
+      known.last = this.#assemble(known, clusters)
+      return known.last
+    })
   }
 
   #prepare(set: UpstreamSet): SetClusters {
@@ -100,7 +104,7 @@ export class SharedClusters {
       })
   }
 
-  #assemble({ renderers, transparent }: SetClusters, Clusters: readonly ResolvedCluster[]): ClusterTables {
+  #assemble({ renderers, transparent, last }: SetClusters, Clusters: readonly ResolvedCluster[]): ClusterTables {
     const { encoder, metrics } = this.#dependencies
     countRecomputation(metrics, 'cluster_table')
     const parts = [
@@ -114,9 +118,9 @@ export class SharedClusters {
       usedExtensions: handovers.flatMap(({ usedExtensions }) => usedExtensions),
     }
     return {
-      secrets: tableOf(parts, 'secrets'),
-      clusters: tableOf(parts, 'clusters'),
-      endpoints: tableOf(parts, 'endpoints'),
+      secrets: tableOf(parts, 'secrets', last?.secrets),
+      clusters: tableOf(parts, 'clusters', last?.clusters),
+      endpoints: tableOf(parts, 'endpoints', last?.endpoints),
       handovers,
       forListeners: { ...facts, key: keyOf(facts) },
     }

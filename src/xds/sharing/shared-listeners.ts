@@ -11,6 +11,9 @@ import type { ListenerVersions } from '../stability/retained-chains.ts'
 import { encodePart, keyOf, type SharedHandover, type SharingDependencies, tableOf } from './encoded-part.ts'
 import type { ClusterFacts } from './shared-clusters.ts'
 
+/** Limits the histories that are remembered for one set, since a client can report any number. */
+const MAX_HISTORIES = 256
+
 /** The listeners of one upstream set, without retained filter chains. */
 export interface SetListeners {
   readonly part: OutboundPart
@@ -18,6 +21,8 @@ export interface SetListeners {
   readonly byHistory: WeakValueMap<ListenerTables>
   /** By the resulting versions, because most histories lead to the same resources. */
   readonly byResult: WeakValueMap<ListenerTables>
+  /** The tables without a history. Every stream starts with them, but may use them only for a moment. */
+  initial?: ListenerTables
 }
 
 /** The listeners and routes that follow one history. */
@@ -46,7 +51,7 @@ export class SharedListeners {
       countRecomputation(this.#dependencies.metrics, 'listeners')
       const config = { ...this.#settings, ...set, Clusters: destinations }
       const part = renderListenerPart(config, this.#context, usedExtensions)
-      return { part, byHistory: new WeakValueMap(), byResult: new WeakValueMap() }
+      return { part, byHistory: new WeakValueMap(MAX_HISTORIES), byResult: new WeakValueMap() }
     })
   }
 
@@ -55,7 +60,7 @@ export class SharedListeners {
     const { resources } = source.part
     const { encoder, metrics } = this.#dependencies
     const history = resources.listeners.map(({ name = '' }) => [name, accepted.get(name) ?? ''] as const)
-    return source.byHistory.get(keyOf(history), () => {
+    const tables = source.byHistory.get(keyOf(history), () => {
       countRecomputation(metrics, 'listener_table')
       const context = { ...this.#context, listenerVersions: new Map(history) }
       const part = encodePart(withChainHistory(this.#settings, source.part, context), encoder)
@@ -68,5 +73,7 @@ export class SharedListeners {
         routes: tableOf([part], 'routes'),
       }))
     })
+    if (history.every(([, version]) => version === '')) source.initial = tables
+    return tables
   }
 }

@@ -9,12 +9,14 @@ import {
   datacenterSni,
   type GatewayBindAddress,
   type MeshGatewayProxyConfig,
+  type MeshGatewayServiceTarget,
   type ResolvedEndpoint,
   serverSni,
   usesIpFreebind,
 } from '#mesh'
 import { packAny } from '../../messages.ts'
 import { buildCluster } from '../cluster.ts'
+import { withServerSettings } from '../hop-clusters.ts'
 import type { Hop } from '../hops.ts'
 import { tcpProxyFilter } from '../http-manager.ts'
 import type { Cluster, Filter, FilterChain, Listener, ProxyResources } from '../kinds.ts'
@@ -46,10 +48,15 @@ export const REMOTE_GATEWAY_OUTLIER_DETECTION: Cluster['outlier_detection'] = {
 export function meshGatewayResources(proxyConfig: MeshGatewayProxyConfig, envoy: EnvoyBuild): ProxyResources {
   const remote = [...remoteServices(proxyConfig), ...remoteServers(proxyConfig)]
   const servers = localServers(proxyConfig)
-  const services = proxyConfig.Services.map(({ SNI, Endpoints }) => ({ name: SNI.toLowerCase(), endpoints: Endpoints }))
   const routesInstances =
     (envoy.stableListeners || proxyConfig.RoutesInstances) && isVersionAtLeast(envoy.version, [1, 36])
-  const instances = routesInstances ? instanceClusters(proxyConfig, envoy) : []
+  const { Config, ConnectTimeoutMs, Services } = proxyConfig
+  const services = serviceResources(Services, {
+    Config,
+    ConnectTimeoutMs,
+    envoy,
+    routesInstances: routesInstances === true,
+  })
   const chains = [
     ...sniChains('gatewayToRemote', remote),
     ...(envoy.stableListeners ? anyServerChain(proxyConfig) : sniChains('gatewayToLocal', servers)),
@@ -57,17 +64,17 @@ export function meshGatewayResources(proxyConfig: MeshGatewayProxyConfig, envoy:
       filters: routesInstances ? instanceSelectionFilters(LOCAL_STAT_PREFIX, envoy.version) : bySni(LOCAL_STAT_PREFIX),
     },
   ]
-  const clusters = [...services, ...remote, ...servers]
+  const clusters = [...remote, ...servers]
   return {
     secrets: [],
     clusters: [
       ...remote.map((each) => remoteCluster(proxyConfig, each)),
-      ...[...services, ...servers].map((each) => localCluster(proxyConfig, each)),
-      ...instances.map(({ cluster }) => cluster),
+      ...servers.map((each) => localCluster(proxyConfig, each)),
+      ...services.flatMap((each) => each.clusters),
     ],
     endpoints: [
       ...clusters.flatMap(({ name, endpoints }) => edsResourcesOf(name, endpoints)),
-      ...instances.flatMap(({ endpoints }) => endpoints),
+      ...services.flatMap(({ endpoints }) => endpoints),
     ],
     listeners: proxyConfig.Binds.map((bind) => ({
       ...sniListener(bind, chains),
@@ -75,6 +82,34 @@ export function meshGatewayResources(proxyConfig: MeshGatewayProxyConfig, envoy:
     })),
     routes: [],
   }
+}
+
+type ClusterSettings = Pick<MeshGatewayProxyConfig, 'Config' | 'ConnectTimeoutMs'>
+type ServiceSettings = ClusterSettings & { readonly envoy: EnvoyBuild; readonly routesInstances: boolean }
+type ServiceResources = Pick<ProxyResources, 'clusters' | 'endpoints'> & { readonly settings: string }
+
+/** The gateways of a datacenter differ only during a rollout. */
+const MAX_VARIANTS = 4
+const renderedServices = new WeakMap<MeshGatewayServiceTarget, readonly ServiceResources[]>()
+
+/** Renders only the changed services. The clusters are final, so later stages and the encoder skip the others too. */
+function serviceResources(targets: readonly MeshGatewayServiceTarget[], settings: ServiceSettings): ServiceResources[] {
+  const key = JSON.stringify(settings)
+  return targets.map((target) => {
+    const variants = renderedServices.get(target) ?? []
+    const known = variants.find((each) => each.settings === key)
+    if (known) return known
+    const [name, endpoints] = [target.SNI.toLowerCase(), target.Endpoints]
+    const instances = settings.routesInstances ? instanceCluster(target, settings) : undefined
+    const clusters = [localCluster(settings, { name, endpoints }), ...(instances ? [instances.cluster] : [])]
+    const rendered = {
+      settings: key,
+      clusters: clusters.map((each) => withServerSettings(each, settings.envoy, settings.Config)),
+      endpoints: [...edsResourcesOf(name, endpoints), ...(instances?.endpoints ?? [])],
+    }
+    renderedServices.set(target, [rendered, ...variants].slice(0, MAX_VARIANTS))
+    return rendered
+  })
 }
 
 /** A cluster and its endpoints. */
@@ -145,7 +180,7 @@ const sniChains = (hop: Hop, destinations: readonly NamedDestination[]): FilterC
     return sniPattern === undefined ? [] : [{ filter_chain_match: { server_names: [sniPattern] }, filters }]
   })
 
-const localCluster = ({ Config, ConnectTimeoutMs }: MeshGatewayProxyConfig, { name, endpoints }: Destination) =>
+const localCluster = ({ Config, ConnectTimeoutMs }: ClusterSettings, { name, endpoints }: Destination) =>
   buildCluster('gatewayToLocal', {
     name,
     discovery: clusterDiscoverySettings(name, endpoints, dnsDiscoveryType(Config, 'STRICT_DNS')),
@@ -155,27 +190,27 @@ const localCluster = ({ Config, ConnectTimeoutMs }: MeshGatewayProxyConfig, { na
   })
 
 /**
- * Returns each target's cluster for instance SNIs, whose traffic counts in the statistics of the target's main cluster.
+ * Returns a target's cluster for instance SNIs, whose traffic counts in the statistics of the target's main cluster.
  * It has no outlier detection: the caller ejects a failing instance, and must not reach another one in its place.
  */
-const instanceClusters = ({ Services, ConnectTimeoutMs }: MeshGatewayProxyConfig, { version }: EnvoyBuild) =>
-  Services.flatMap(({ SNI, InstanceSNI, Endpoints }) => {
-    if (!InstanceSNI) return []
-    const name = InstanceSNI.toLowerCase()
-    const assignment = keyedLoadAssignment(name, Endpoints)
-    const cluster = buildCluster('gatewayToLocal', {
-      name,
-      alt_stat_name: SNI.toLowerCase(),
-      discovery: clusterDiscoverySettings(name, Endpoints, 'STRICT_DNS', (type) =>
-        dnsClusterSettings(type, assignment),
-      ),
-      connectTimeoutMs: ConnectTimeoutMs,
-      ...instanceClusterFields(Endpoints.length, version),
-      // By default Envoy may hold a health change back for a second, while callers already select the instance.
-      common_lb_config: { ...PANIC_MODE_DISABLED.common_lb_config, update_merge_window: '0s' },
-    })
-    return [{ cluster, endpoints: cluster.type === 'EDS' ? [assignment] : [] }]
+function instanceCluster(
+  { SNI, InstanceSNI, Endpoints }: MeshGatewayServiceTarget,
+  { ConnectTimeoutMs, envoy: { version } }: ServiceSettings,
+) {
+  if (!InstanceSNI) return undefined
+  const name = InstanceSNI.toLowerCase()
+  const assignment = keyedLoadAssignment(name, Endpoints)
+  const cluster = buildCluster('gatewayToLocal', {
+    name,
+    alt_stat_name: SNI.toLowerCase(),
+    discovery: clusterDiscoverySettings(name, Endpoints, 'STRICT_DNS', (type) => dnsClusterSettings(type, assignment)),
+    connectTimeoutMs: ConnectTimeoutMs,
+    ...instanceClusterFields(Endpoints.length, version),
+    // By default Envoy may hold a health change back for a second, while callers already select the instance.
+    common_lb_config: { ...PANIC_MODE_DISABLED.common_lb_config, update_merge_window: '0s' },
   })
+  return { cluster, endpoints: cluster.type === 'EDS' ? [assignment] : [] }
+}
 
 function remoteCluster({ Config, ConnectTimeoutMs }: MeshGatewayProxyConfig, { name, endpoints }: Destination) {
   const dnsType = dnsDiscoveryType(Config, 'STRICT_DNS')

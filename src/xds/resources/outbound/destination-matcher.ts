@@ -6,6 +6,7 @@
  * addresses are outside the chains, so they can change without closing a connection.
  */
 import { isIP } from 'node:net'
+import { isDeepStrictEqual } from 'node:util'
 import { type AddressPort, ANY_NODE } from '#mesh'
 import {
   DEFAULT_CHAIN,
@@ -107,9 +108,15 @@ function actionsByAddress(chains: readonly FilterChainWithAddresses[]): Map<stri
     }
   }
   const actions = new Map(anyPort)
+  let last: { ports: ReadonlyMap<string, OnMatch>; otherwise: OnMatch | undefined; action: OnMatch } | undefined
   // If an address has no action for a port, Envoy continues with the outer matcher's `on_no_match`.
-  for (const [address, ports] of byPort)
-    actions.set(address, exactMatch('DestinationPort', ports, anyPort.get(address))!)
+  for (const [address, ports] of byPort) {
+    const otherwise = anyPort.get(address)
+    // The pods of a service follow each other, and can share one matcher.
+    const isLikeLast = last && last.otherwise === otherwise && isDeepStrictEqual(last.ports, ports)
+    if (!last || !isLikeLast) last = { ports, otherwise, action: exactMatch('DestinationPort', ports, otherwise)! }
+    actions.set(address, last.action)
+  }
   return actions
 }
 

@@ -1,7 +1,7 @@
 /**
  * A table with a value for every possible caller, by datacenter and source. The most specific entry applies.
  */
-import { intentionWildcardRank, matchingIntentionPatterns } from '#base'
+import { intentionWildcardRank, matchingIntentionPatterns, WeakValueMap } from '#base'
 import { OTHERS } from './grants.ts'
 
 /** Null stands for no value. A source is a case-folded service name, a namespace wildcard, or OTHERS. */
@@ -19,6 +19,9 @@ export const lookUpCaller = <T>(table: CallerTable<T>, datacenter: string, sourc
 export const sourcesIn = (table: CallerTable<unknown>, datacenter: string): Iterable<string> =>
   (table.get(datacenter) ?? table.get(OTHERS))?.keys() ?? []
 
+/** All live tables by their content. The pods of a service have equal ones, and so do all lanes of one caller. */
+const tables = new WeakValueMap<CallerTable<unknown>>()
+
 /** Builds a table in a fixed order, least specific source first, without entries that repeat a wildcard's value. */
 export function buildCallerTable<T>(
   datacenters: Iterable<string>,
@@ -30,9 +33,12 @@ export function buildCallerTable<T>(
     const sources = [...new Set(sourcesOf(datacenter))].sort()
     for (const source of sources.sort((a, b) => intentionWildcardRank(b) - intentionWildcardRank(a))) {
       const value = valueFor(datacenter, source)
-      if (JSON.stringify(value) !== JSON.stringify(lookUpSource(row, source))) row.set(source, value)
+      const inherited = lookUpSource(row, source)
+      if (value !== inherited && JSON.stringify(value) !== JSON.stringify(inherited)) row.set(source, value)
     }
     return row
   }
-  return new Map([...new Set(datacenters)].sort().map((datacenter) => [datacenter, rowOf(datacenter)]))
+  const rows = [...new Set(datacenters)].sort().map((datacenter) => [datacenter, rowOf(datacenter)] as const)
+  const content = JSON.stringify(rows.map(([datacenter, row]) => [datacenter, ...row]))
+  return tables.get(content, () => new Map(rows)) as CallerTable<T>
 }

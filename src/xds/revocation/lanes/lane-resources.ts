@@ -36,10 +36,10 @@ export function laneResources(
 ): Pick<ProxyResources, 'clusters' | 'listeners' | 'routes'> {
   const routed = [...ledger.ports].map(([name, each]) => ({ ...each, port: ports.get(name) ?? each.port }))
   const byPort = Map.groupBy(ledger.lanes, ({ record }) => record.port)
-  const clusterOf = ({ name, serial, template, record: { port, backend, source } }: Lane): Cluster => {
+  const clusterOf = (lane: Lane): Cluster => {
+    const { port, backend } = lane.record
     const current = ledger.ports.get(port)?.port.backend === backend ? ports.get(port)?.template : undefined
-    const check = { ...revocationHealthCheck(String(serial)), ...(isNamespaceWildcard(source) && NAMESPACE_CHECK) }
-    return { ...(current ?? template), name, health_checks: [check] }
+    return laneCluster(lane, current)
   }
   return {
     clusters: [...routed.map(entryOf), ...ledger.lanes.map(clusterOf)],
@@ -49,6 +49,12 @@ export function laneResources(
     ]),
     routes: routed.flatMap(({ port }) => port.exit?.routes ?? []),
   }
+}
+
+/** Returns the cluster of one lane. */
+export function laneCluster({ name, serial, record, template }: Lane, settings = template): Cluster {
+  const check = { ...revocationHealthCheck(String(serial)), ...(isNamespaceWildcard(record.source) && NAMESPACE_CHECK) }
+  return { ...settings, name, health_checks: [check] }
 }
 
 /**
