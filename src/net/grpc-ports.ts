@@ -213,7 +213,8 @@ export class GrpcListeners {
       ...(verifyIncoming ? toClientAuthContextOptions(identity) : toSecureContextOptions(identity)),
       requestCert: verifyIncoming,
       rejectUnauthorized: verifyIncoming,
-      ALPNProtocols: ['h2'],
+      // With ALPNProtocols, each socket would keep a copy of the list, and so a whole slab of Node's buffer pool.
+      ALPNCallback: ({ protocols }) => protocols.find((each) => each === 'h2'),
       handshakeTimeout: this.#options.handshakeTimeoutMs,
     })
     server.on('secureConnection', (socket) => {
