@@ -8,6 +8,7 @@ import { setImmediate } from 'node:timers/promises'
 import { ManualClock, Metrics, MINUTE_MS, SECOND_MS, silentLogger } from '#base'
 import { Node, NodeService } from '#codec'
 import { GRPC_STATUS, type GrpcCall } from '#net'
+import { XdsMemoryBudgets } from '../delta/memory-budget.ts'
 import { START_LIMITS, StreamAdmission } from './admission.ts'
 import { deriveStreamLimits } from './limits.ts'
 
@@ -78,4 +79,23 @@ test('streams start a few at a time, and silent streams of one client do not blo
   clock.advance(SECOND_MS)
   await setImmediate()
   assert.equal(started[START_LIMITS.running + 1], 'web')
+})
+
+test('reconnecting Envoys whose configs are slow wait for a slot instead of exhausting the memory budget', async () => {
+  const { clock, admission } = server(1)
+  const budget = new XdsMemoryBudgets().authenticated
+  let started = 0
+  for (let pod = 0; pod < 1_000; pod++) {
+    void admission
+      .start({ ...CALL }, String(pod), () => budget.isCrowded)
+      .then(() => {
+        budget.open(String(pod), assert.fail).hold(1_200_000)
+        started++
+      })
+  }
+  for (let second = 0; second < 25; second++) {
+    await setImmediate()
+    clock.advance(SECOND_MS)
+  }
+  assert.equal(started, 3 * START_LIMITS.running)
 })

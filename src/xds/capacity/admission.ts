@@ -15,6 +15,8 @@ import type { StreamLimits } from './limits.ts'
 export const START_LIMITS: SemaphoreLimits = { running: 32, waiting: 1_024 }
 /** How long a stream that sends nothing, or whose config is not ready, delays the others. */
 const START_TIMEOUT_MS = SECOND_MS
+/** The same while memory is short, when further starts would only get streams evicted. */
+const CROWDED_START_TIMEOUT_MS = 10 * SECOND_MS
 /** Once the server is half full, one proxy gets no more streams, so that one pod's token cannot lock the others out. */
 const MAX_STREAMS_PER_PROXY = 4
 /** How long a refusal stays in the server's status. */
@@ -73,13 +75,18 @@ export class StreamAdmission {
    * most of its first requests in Envoy.
    *
    * @param client - the key for fairness
+   * @param isCrowded - whether the requests of starting streams already take much memory
    * @throws GrpcError if too many streams are waiting
    */
-  start(call: GrpcCall, client: string): Promise<void> {
+  start(call: GrpcCall, client: string, isCrowded = () => false): Promise<void> {
     return new Promise((resolve, reject) => {
       const hold = async () => {
         const released = Promise.withResolvers<void>()
-        const timer = this.#dependencies.clock.after(START_TIMEOUT_MS, released.resolve)
+        let heldMs = 0
+        const timer = this.#dependencies.clock.every(START_TIMEOUT_MS, () => {
+          heldMs += START_TIMEOUT_MS
+          if (heldMs >= CROWDED_START_TIMEOUT_MS || !isCrowded()) released.resolve()
+        })
         this.#starting.set(call, released.resolve)
         resolve()
         await released.promise

@@ -35,6 +35,8 @@ export const AUTHENTICATED_MEMORY_LIMITS: MemoryBudgetLimits = {
   floorBytes: 0,
 }
 
+const CROWD = { clients: 16, share: 1 / 4 }
+
 interface Client {
   bytes: number
   readonly accounts: Set<MemoryBudgetAccount>
@@ -64,6 +66,11 @@ export class MemoryBudget {
 
   constructor(limits: MemoryBudgetLimits) {
     this.#limits = limits
+  }
+
+  /** Whether many clients together use much of the budget, as after a restart. A few clients cannot cause this. */
+  get isCrowded(): boolean {
+    return this.#clients.size >= CROWD.clients && this.#bytes > CROWD.share * this.#limits.totalBytes
   }
 
   /** Opens an account for a stream. `evict` must close the stream when its memory is needed for another stream. */

@@ -102,9 +102,10 @@ async function memoryOf(
 ): Promise<StreamMemoryTracker> {
   const writer = await dependencies.proxyConfigs.writerOf(call.metadata(TOKEN_METADATA_KEY))
   const client = writer || clientNetworkKey(call.remote.address)
+  const { budgets } = sharedOf(dependencies)
   // Other clients have a small memory budget of their own, and must not be able to occupy the slots.
-  if (writer !== undefined) await dependencies.admission?.start(call, client)
-  const memory = new StreamMemoryTracker(sharedOf(dependencies).budgets, client, writer === undefined, evict)
+  if (writer !== undefined) await dependencies.admission?.start(call, client, () => budgets.authenticated.isCrowded)
+  const memory = new StreamMemoryTracker(budgets, client, writer === undefined, evict)
   call.onMessageLength?.((bytes) => memory.onIncoming(bytes))
   return memory
 }
