@@ -40,7 +40,6 @@ export { listGatewayLinks, listMeshCapableInstances } from './catalog/gateway-li
 export * as health from './catalog/health.ts'
 export {
   findKubernetesServiceForVirtualIps,
-  kubernetesServicesByMeshName,
   namedPortUpstreamIds,
 } from './catalog/kubernetes-virtual-ips.ts'
 export { listLocalMeshGateways } from './catalog/local-mesh-gateways.ts'
@@ -78,7 +77,12 @@ export { logicalServiceName } from './catalog/service-topology.ts'
 export { serveSubscription } from './catalog/subscribe.ts'
 export { countCatalogUsage } from './catalog/usage.ts'
 export { withoutVirtualIpTags } from './catalog/virtual-ip-tags.ts'
-export { listMeshServiceNames, meshNamesOfService, startVirtualIpReconciler } from './catalog/virtual-ips.ts'
+export {
+  listLinkedServiceNames,
+  listMeshServiceNames,
+  meshNamesOfService,
+  startVirtualIpReconciler,
+} from './catalog/virtual-ips.ts'
 export {
   IMPLICIT_UPSTREAM_GATEWAY_MODE,
   readImplicitUpstreams,

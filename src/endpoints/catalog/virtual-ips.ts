@@ -192,7 +192,7 @@ const namesOfOtherDatacenters = (tx: ReadTx, here: string): readonly string[] =>
 const readSharedInputs = (tx: ReadTx, here: string): unknown => [
   namesOfOtherDatacenters(tx, here),
   routeParentNames(tx),
-  linkedNames(tx),
+  listLinkedServiceNames(tx),
   tx.configEntries.ofKind('terminating-gateway'),
   tx.federationStates.all().map(({ Datacenter }) => Datacenter),
   activeFederationMembers(tx.federationTrust()).map(({ Datacenter }) => Datacenter),
@@ -257,10 +257,11 @@ function namesOf(service: NodeService): readonly string[] {
  */
 export function listMeshServiceNames(tx: ReadTx): readonly string[] {
   const called = tx.services.ofMesh().filter(acceptsMeshTraffic).flatMap(namesOf)
-  return [...called, ...linkedNames(tx)]
+  return [...called, ...listLinkedServiceNames(tx)]
 }
 
-const linkedNames = (tx: ReadTx): readonly string[] =>
+/** Returns the services behind terminating gateways. */
+export const listLinkedServiceNames = (tx: ReadTx): readonly string[] =>
   tx.configEntries
     .ofKind('terminating-gateway')
     .flatMap(({ Name }) => listGatewayLinks(tx, Name))

@@ -36,7 +36,7 @@ import {
 import type { State, StateReadResult, Watch } from '#state'
 import type { ReplicationDiff } from '../replication/replication.ts'
 import { fitInlineLists, type InlineLists, reportOmitted, spaceForLists } from '../services/inline-lists.ts'
-import { cachedRead, localServicesReader } from '../services/local-services.ts'
+import { cachedRead, LocalServices } from '../services/local-services.ts'
 import { ServiceRecordPublisher } from '../services/record-publisher.ts'
 import { PublishedSubsets } from './published-subsets.ts'
 
@@ -132,7 +132,7 @@ export class FederationStateAntiEntropy {
       }
     | undefined
   readonly #records: ServiceRecordPublisher
-  readonly #readServices: ReturnType<typeof localServicesReader>
+  readonly #services: LocalServices
   readonly #readAllows: () => StateReadResult<readonly string[]>
   readonly #readRenames: () => StateReadResult<readonly string[]>
   readonly #subsets = new PublishedSubsets()
@@ -147,7 +147,7 @@ export class FederationStateAntiEntropy {
     this.#dependencies = dependencies
     this.#loop = new RetryLoop(RETRY, dependencies)
     const { state, apply, servers } = dependencies
-    this.#readServices = localServicesReader(state, dependencies.defaults)
+    this.#services = new LocalServices(state, dependencies.defaults, () => this.recheck())
     this.#readAllows = cachedRead(state, summarizeLocalAllows)
     this.#readRenames = cachedRead(state, listLocalRenames)
     this.#records = new ServiceRecordPublisher(datacenter, {
@@ -174,6 +174,7 @@ export class FederationStateAntiEntropy {
 
   stop(): void {
     this.#stop.abort(new Error('anti-entropy was stopped'))
+    this.#services.end()
   }
 
   /** Cuts the retry backoff short, because the primary has just become reachable. */
@@ -181,7 +182,7 @@ export class FederationStateAntiEntropy {
     this.#loop.wake()
   }
 
-  /** Compares the state again, because the primary's servers have changed. */
+  /** Compares the state again, because the local services or the primary's servers have changed. */
   recheck(): void {
     this.#changed.resolve()
   }
@@ -200,7 +201,7 @@ export class FederationStateAntiEntropy {
   async #publish(): Promise<number> {
     const { state, storesRecords } = this.#dependencies
     this.#changed = Promise.withResolvers()
-    const [own, services] = [this.#readOwnState(), this.#readServices()]
+    const [own, services] = [this.#readOwnState(), this.#services.read()]
     const { value: replica, watch } = state.read((tx) => ({
       state: tx.federationStates.get(this.#datacenter),
       records: tx.federatedServices.publishedBy(this.#datacenter),

@@ -23,7 +23,7 @@ import {
   FederationStateAntiEntropy,
 } from '../gateways/federation-states.ts'
 import { fitInlineLists } from './inline-lists.ts'
-import { localServicesReader } from './local-services.ts'
+import { LocalServices } from './local-services.ts'
 
 function exported(Namespace: string, Name: string, pods: number, fields: Partial<ServiceExport> = {}) {
   const Endpoints = Array.from({ length: pods }, (_, at) => ExportedEndpoint.of({ Address: `10.0.0.${at}` }))
@@ -62,7 +62,7 @@ async function datacenter(t: TestContext, records: readonly ServiceExport[]) {
   return {
     ...{ state, primary, publisher },
     within: (limitBytes: number) => {
-      const { lists, omitted } = fitInlineLists(localServicesReader(state)().lists, NO_SERVICE_LISTS, limitBytes)
+      const { lists, omitted } = fitInlineLists(new LocalServices(state).read().lists, NO_SERVICE_LISTS, limitBytes)
       return { records: lists.ServiceExports ?? [], omitted: omitted.get('federated_service_exports') }
     },
     stored: () => state.read((tx) => tx.federationStates.get('dc2')?.ServiceExports?.length).value,

@@ -24,7 +24,7 @@ import {
   FederationStateAntiEntropy,
 } from '../gateways/federation-states.ts'
 import { fitInlineLists, spaceForLists } from './inline-lists.ts'
-import { localServicesReader } from './local-services.ts'
+import { LocalServices } from './local-services.ts'
 
 const Ports = [
   KubernetesServicePort.of({ Port: 80, Protocol: 'http', Default: true }),
@@ -47,7 +47,7 @@ async function datacenter(t: TestContext) {
       for (const Service of withAddress) tx.putVirtualAddress(ServiceVirtualIp.of({ Service, Address: '240.0.0.1' }))
     })
   const published = () => {
-    const all = localServicesReader(state)().lists
+    const all = new LocalServices(state).read().lists
     const { lists, omitted } = fitInlineLists(all, NO_SERVICE_LISTS, spaceForLists(FederationState.of()))
     return {
       names: lists.Services,
@@ -206,6 +206,6 @@ test('from defaults 0.3, a pod without ports is published as a caller, with no n
     tx.putService('n1', NodeService.of({ Kind: 'connect-proxy', ID: 'p', Service: 'p', Meta, Proxy: sidecar }))
   })
   const namesWith = (generation: '0.2' | '0.3') =>
-    groupByService('dc2', localServicesReader(state, resolveDefaults(generation))().lists).map(({ Names }) => Names)
+    groupByService('dc2', new LocalServices(state, resolveDefaults(generation)).read().lists).map(({ Names }) => Names)
   assert.deepEqual([namesWith('0.2'), namesWith('0.3')], [[['job']], [null]])
 })

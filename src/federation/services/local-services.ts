@@ -1,80 +1,66 @@
 /**
  * Selects what a datacenter publishes about its services: their names, the ports and pods behind their virtual IPs, and
- * their exports.
+ * their exports. Each service has its own watch, so a registration reads only that service again.
  *
  * Source: docs/protocol/federation.md §5.
  */
 import { isDeepStrictEqual } from 'node:util'
 import { type Defaults, foldCase } from '#base'
-import { FederatedKubernetesService, type KubernetesService } from '#codec'
+import { FederatedKubernetesService, type ServiceExport } from '#codec'
 import {
   findKubernetesServiceForVirtualIps,
   isAuditedService,
   isClientOnlyService,
-  kubernetesServicesByMeshName,
+  listLinkedServiceNames,
   listMeshServiceNames,
+  meshNamesOfService,
   namedPortUpstreamIds,
+  onServiceChanges,
 } from '#endpoints'
-import {
-  KUBERNETES_SERVICE_LIMITS,
-  NO_SERVICE_LISTS,
-  parseUpstreamId,
-  SERVICE_EXPORT_LIMITS,
-  type ServiceLists,
-} from '#mesh'
+import { KUBERNETES_SERVICE_LIMITS, parseUpstreamId, SERVICE_EXPORT_LIMITS, type ServiceLists } from '#mesh'
 import type { ReadTx, State, StateReadResult, Watch } from '#state'
 
-interface PublishedKubernetesServices {
-  /** The service names and named ports of all Kubernetes Services that have a virtual IP, even those without pods. */
-  readonly names: readonly string[]
-  readonly records: readonly FederatedKubernetesService[]
-  /**
-   * The case-folded names of the services with named ports, which must be published only through `records`. A
-   * datacenter that had just the service's name would route traffic for every port to the default port.
-   */
-  readonly needRecord: ReadonlySet<string>
+interface LocalService {
+  readonly names: ReadonlySet<string>
+  readonly kubernetes: FederatedKubernetesService | undefined
+  readonly isClientOnly: boolean
 }
 
-/**
- * Returns the Kubernetes Services to publish, in a stable order. Reads no service instances, so
- * instance changes do not fire the caller's watch.
- */
-function kubernetesServicesToPublish(tx: ReadTx): PublishedKubernetesServices {
-  const byService = kubernetesServicesByMeshName(tx)
-  if (byService.size === 0) return { names: [], records: [], needRecord: new Set() }
-  // Take the pod names from the virtual IP table, which includes restarting pods and already enforces the pod limits.
-  const held = Map.groupBy(
-    tx.virtualAddresses.all().map(({ Service }) => parseUpstreamId(Service, '')),
-    ({ service, datacenter }) => (datacenter === '' ? foldCase(service) : ''),
+function readLocalService(tx: ReadTx, service: string, defaults: Defaults | undefined): LocalService | undefined {
+  const addresses = tx.virtualAddresses
+    .ofService(service)
+    .map(({ Service }) => parseUpstreamId(Service, ''))
+    .filter(({ datacenter }) => datacenter === '')
+  // A Kubernetes Service counts while it has a virtual IP, even without pods.
+  const records = addresses.length === 0 ? [] : tx.kubernetesServices.ofService(service)
+  const names = new Set([
+    ...meshNamesOfService(tx, service),
+    ...records.flatMap((each) => [each.Service, ...namedPortUpstreamIds(each)]),
+  ])
+  if (names.size === 0) return undefined
+  const record = findKubernetesServiceForVirtualIps(records)
+  // The virtual IP table includes restarting pods, and already enforces the limits on pods.
+  const hosts = addresses.flatMap(({ host }) => host || []).slice(0, KUBERNETES_SERVICE_LIMITS.hosts)
+  const kubernetes =
+    record &&
+    FederatedKubernetesService.of({
+      Service: record.Service,
+      Ports: record.Ports?.length ? record.Ports : null,
+      Hosts: hosts.length === 0 ? null : hosts,
+      SessionAffinity: record.SessionAffinity,
+      SharesIntentionsWith: record.SharesIntentionsWith,
+      Audit: isAuditedService(tx, record),
+    })
+  return { names, kubernetes, isClientOnly: Boolean(defaults?.skipsClientOnlyPods && isClientOnlyService(tx, service)) }
+}
+
+const listAllServices = (tx: ReadTx): readonly string[] =>
+  [...listMeshServiceNames(tx), ...tx.kubernetesServices.all().map(({ Service }) => Service)].map((name) =>
+    foldCase(parseUpstreamId(name, '').service),
   )
-  const names: string[] = []
-  const records: FederatedKubernetesService[] = []
-  for (const [service, own] of byService) {
-    const addresses = held.get(service)
-    if (addresses === undefined) continue
-    names.push(...own.flatMap((each) => [each.Service, ...namedPortUpstreamIds(each)]))
-    const record = findKubernetesServiceForVirtualIps(own)
-    if (record === undefined) continue
-    const hosts = addresses.flatMap(({ host }) => (host === '' ? [] : [host]))
-    records.push({ ...federated(record, hosts), Audit: isAuditedService(tx, record) })
-  }
-  const needRecord = new Set(records.filter(hasNamedPorts).map(({ Service }) => foldCase(Service)))
-  return { names, needRecord, records }
-}
 
-const hasNamedPorts = ({ Ports }: FederatedKubernetesService): boolean => (Ports ?? []).some(({ Name }) => Name !== '')
-
-const federated = (
-  { Service, Ports, SharesIntentionsWith, SessionAffinity }: KubernetesService,
-  hosts: readonly string[],
-) =>
-  FederatedKubernetesService.of({
-    Service,
-    Ports: Ports?.length ? Ports : null,
-    Hosts: hosts.length === 0 ? null : hosts.slice(0, KUBERNETES_SERVICE_LIMITS.hosts),
-    SessionAffinity,
-    SharesIntentionsWith,
-  })
+const listExports = (tx: ReadTx): readonly ServiceExport[] =>
+  tx.isMultiClusterEnabled() ? tx.serviceExports.all().slice(0, SERVICE_EXPORT_LIMITS.exports) : []
 
 /** Returns a function that runs a query again only after a change. An equal result keeps its identity. */
 export function cachedRead<T>(state: State, query: (tx: ReadTx) => T): () => StateReadResult<T> {
@@ -87,33 +73,70 @@ export function cachedRead<T>(state: State, query: (tx: ReadTx) => T): () => Sta
   }
 }
 
-/** Returns a function that reads the local services. The lists stay the same object until they change. */
-export function localServicesReader(
-  state: State,
-  defaults?: Defaults,
-): () => { readonly lists: ServiceLists; readonly watches: readonly Watch[] } {
-  const readNames = cachedRead(state, (tx) => {
-    const names = new Set(listMeshServiceNames(tx))
-    const isClientOnly = (name: string) => parseUpstreamId(name, '').port === '' && isClientOnlyService(tx, name)
+/** Follows the services of this datacenter. */
+export class LocalServices {
+  readonly #state: State
+  readonly #defaults: Defaults | undefined
+  readonly #onChange: () => void
+  readonly #unsubscribe: () => void
+  readonly #readLinked: () => StateReadResult<readonly string[]>
+  readonly #readExports: () => StateReadResult<readonly ServiceExport[]>
+  readonly #services = new Map<string, { readonly value: LocalService; readonly unwatch: () => void }>()
+  /** The services to read again; undefined for all. */
+  #outdated: Set<string> | undefined
+  #last: { readonly lists: ServiceLists; readonly linked: readonly string[] } | undefined
+
+  constructor(state: State, defaults?: Defaults, onChange = () => {}) {
+    this.#state = state
+    this.#defaults = defaults
+    this.#onChange = onChange
+    this.#readLinked = cachedRead(state, listLinkedServiceNames)
+    this.#readExports = cachedRead(state, listExports)
+    this.#unsubscribe = onServiceChanges(state, (names) => this.#invalidate(names))
+  }
+
+  /** Returns the lists, which stay the same object until they change. A change calls `onChange` or fires a watch. */
+  read(): { readonly lists: ServiceLists; readonly watches: readonly Watch[] } {
+    const outdated = this.#outdated ?? new Set([...this.#services.keys(), ...this.#state.read(listAllServices).value])
+    this.#outdated = new Set()
+    for (const name of outdated) this.#refresh(name)
+    const [linked, exports] = [this.#readLinked(), this.#readExports()]
+    if (this.#last?.linked !== linked.value || this.#last.lists.ServiceExports !== exports.value)
+      this.#last = { lists: this.#assemble(linked.value, exports.value), linked: linked.value }
+    return { lists: this.#last.lists, watches: [linked.watch, exports.watch] }
+  }
+
+  end(): void {
+    this.#unsubscribe()
+    for (const { unwatch } of this.#services.values()) unwatch()
+  }
+
+  #invalidate(names: Iterable<string> | undefined): void {
+    if (names === undefined) this.#outdated = undefined
+    else for (const name of names) this.#outdated?.add(name)
+    this.#onChange()
+  }
+
+  #refresh(name: string): void {
+    const before = this.#services.get(name)
+    before?.unwatch()
+    const { value, watch } = this.#state.read((tx) => readLocalService(tx, name, this.#defaults))
+    if (value === undefined) this.#services.delete(name)
+    else this.#services.set(name, { value, unwatch: watch.onFire(() => this.#invalidate([name])) })
+    if (!isDeepStrictEqual(before?.value, value)) this.#last = undefined
+  }
+
+  #assemble(linked: readonly string[], ServiceExports: readonly ServiceExport[]): ServiceLists {
+    const services = [...this.#services].sort(([a], [b]) => (a < b ? -1 : 1))
+    const names = new Set([...services.flatMap(([, { value }]) => [...value.names]), ...linked])
+    // A datacenter that had only the name of such a service would route all its ports to the default port.
+    const hasNamedPorts = (name: string) =>
+      this.#services.get(foldCase(name))?.value.kubernetes?.Ports?.some(({ Name }) => Name !== '')
     return {
-      names,
-      clientOnly: new Set(defaults?.skipsClientOnlyPods ? [...names].filter(isClientOnly).map(foldCase) : []),
+      Services: [...names].filter((name) => !hasNamedPorts(name)).sort(),
+      KubernetesServices: services.flatMap(([, { value }]) => value.kubernetes ?? []),
+      ServiceExports,
+      clientOnly: new Set(services.flatMap(([name, { value }]) => (value.isClientOnly ? name : []))),
     }
-  })
-  const readKubernetes = cachedRead(state, kubernetesServicesToPublish)
-  const readExports = cachedRead(state, (tx) =>
-    tx.isMultiClusterEnabled() ? tx.serviceExports.all().slice(0, SERVICE_EXPORT_LIMITS.exports) : [],
-  )
-  let [inputs, lists]: [readonly unknown[], ServiceLists] = [[], NO_SERVICE_LISTS]
-  return () => {
-    const reads = [readNames(), readKubernetes(), readExports()] as const
-    if (reads.some(({ value }, at) => value !== inputs[at])) {
-      const [{ value: registered }, { value: kubernetes }, { value: ServiceExports }] = reads
-      const names = [...new Set([...registered.names, ...kubernetes.names])]
-      const Services = names.filter((name) => !kubernetes.needRecord.has(foldCase(name))).sort()
-      lists = { Services, KubernetesServices: kubernetes.records, ServiceExports, clientOnly: registered.clientOnly }
-      inputs = reads.map(({ value }) => value)
-    }
-    return { lists, watches: reads.map(({ watch }) => watch) }
   }
 }
