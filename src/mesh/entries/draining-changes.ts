@@ -58,6 +58,9 @@ const leaves =
 const DEFAULTS = ['service-defaults', 'proxy-defaults']
 const upstreams = (field: string) => [`UpstreamConfig.Defaults.${field}`, `UpstreamConfig.Overrides.${field}`]
 const configKeys = (...keys: string[]) => keys.map((key) => `Config.${key}`)
+/** Unlike in other fields, false differs from unset. */
+const xfccOf = (entry: Entry) =>
+  String(entry?.Kind === 'proxy-defaults' ? entry.Config?.['xfcc_certificates'] : undefined)
 const TLS_FIELDS = ['Enabled', 'TLSMinVersion', 'TLSMaxVersion', 'MinVersion', 'MaxVersion', 'CipherSuites'].map(
   (each) => `TLS.${each}`,
 )
@@ -95,6 +98,7 @@ export const DRAINING_CHANGES: readonly (readonly [change: string, kinds: readon
     (...all) => loses('Destination.Addresses')(...all) || loses('Destination.Port')(...all),
   ],
   ['Changing inbound TLS settings', ['mesh'], changes('TLS.Incoming')],
+  ['Changing the certificate header', ['proxy-defaults'], (before, after) => xfccOf(before) !== xfccOf(after)],
   ['Changing HTTP settings', ['mesh'], changes('HTTP')],
   [
     'Allowing only mesh destinations',

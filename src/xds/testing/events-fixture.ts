@@ -200,6 +200,7 @@ export const DRAINING_EVENTS: Readonly<Record<string, MeshEvent>> = {
   'Ending permissive mTLS': { ...on(TCP, defaults('front')), setup: [TRANSPARENT, MAY_PERMIT, PERMISSIVE] },
   'Removing a destination': on('tproxy-destination', defaults('ext-tls', OUTSIDE)),
   'Changing inbound TLS settings': on(TCP, mesh({ TLS: { Incoming: { TLSMinVersion: 'TLSv1_3' } } })),
+  'Changing the certificate header': on(HTTP, global({ Config: { xfcc_certificates: false } })),
   'Changing HTTP settings': on(HTTP, mesh({ HTTP: { SanitizeXForwardedClientCert: true } })),
   'Allowing only mesh destinations': calling(mesh({ TransparentProxy: { MeshDestinationsOnly: true } })),
   'Changing the required JWT providers': on(HTTP, PROVIDER, {

@@ -29,14 +29,17 @@ export interface InboundConnectionManagerOptions extends Omit<HttpConnectionMana
    * sanitizes the header, Envoy removes the header.
    */
   readonly forwardsCaller: boolean
+  /** Whether that header has only the caller's names, and not its certificates, which add 2.5 kB to each request. */
+  readonly omitsCertificates?: boolean
 }
 
 export function inboundConnectionManager(hop: Hop, options: InboundConnectionManagerOptions): Filter {
-  const { mesh, access, forwardsCaller, filters = [], ...handling } = options
+  const { mesh, access, forwardsCaller, omitsCertificates, filters = [], ...handling } = options
+  const caller = omitsCertificates ? APPEND_CALLER_NAMES : APPEND_CALLER
   return httpConnectionManager(hop, {
     ...handling,
     filters: [...(access ? accessFilters({ ...access, ...mesh }) : []), ...filters],
-    more: { ...normalization(mesh.Normalization), ...(forwardsCaller && !mesh.HidesCaller ? APPEND_CALLER : {}) },
+    more: { ...normalization(mesh.Normalization), ...(forwardsCaller && !mesh.HidesCaller ? caller : {}) },
   })
 }
 
@@ -84,6 +87,10 @@ function accessFilters(access: RbacInputs, rbacName?: string): HttpFilter[] {
 const APPEND_CALLER: HttpConnectionManagerConfig = {
   forward_client_cert_details: 'APPEND_FORWARD',
   set_current_client_cert_details: { subject: true, cert: true, chain: true, dns: true, uri: true },
+}
+const APPEND_CALLER_NAMES: HttpConnectionManagerConfig = {
+  ...APPEND_CALLER,
+  set_current_client_cert_details: { subject: true, dns: true, uri: true },
 }
 
 const SLASHES = ['KEEP_UNCHANGED', 'REJECT_REQUEST', 'UNESCAPE_AND_REDIRECT', 'UNESCAPE_AND_FORWARD'] as const

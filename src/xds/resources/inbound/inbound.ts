@@ -9,7 +9,9 @@ import {
   KEEP_HTTP_VERSION_CONFIG_KEY,
   type PublicListener,
   primaryService,
+  SHARED_INTENTIONS_CONFIG_KEY,
   type SidecarConfig,
+  XFCC_CERTIFICATES_CONFIG_KEY,
 } from '#mesh'
 import { packAny } from '../../messages.ts'
 import { anyServiceSanMatchers, callerSanMatchers } from '../authorization/caller-sans.ts'
@@ -125,6 +127,10 @@ export function filterChainsDenyingNamedPorts(proxyConfig: SidecarConfig): Filte
   ]
 }
 
+/** By default, this applies to the services of pods with a fixed identity, which came with defaults 0.3. */
+const omitsCertificates = (config: SidecarConfig['Config']): boolean =>
+  String(config[XFCC_CERTIFICATES_CONFIG_KEY] ?? !config[SHARED_INTENTIONS_CONFIG_KEY]) === 'false'
+
 function publicFilters(
   listener: PublicListener,
   config: SidecarConfig['Config'],
@@ -163,6 +169,7 @@ function publicFilters(
     mesh: listener,
     access: listener,
     forwardsCaller,
+    omitsCertificates: omitsCertificates(config),
     filters: [
       ...rateLimitFilter(RateLimits),
       ...(forwardsCaller && !listener.HidesCaller && namesCaller ? [callerToMetadata()] : []),
