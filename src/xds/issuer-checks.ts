@@ -4,8 +4,9 @@
  *
  * A revoked datacenter needs nothing here, because the proxy config has a deny rule for it.
  */
-import type { ProxyConfig } from '#mesh'
+import { FIXED_IDENTITY_CONFIG_KEY, type ProxyConfig } from '#mesh'
 import {
+  connectionIssuerFilter,
   httpIssuerFilter,
   MIN_ENVOY_FOR_L4_ISSUER_CHECK,
   networkIssuerFilters,
@@ -34,18 +35,19 @@ export function withIssuerChecks(
   if (config.Kind === 'mesh-gateway' || !config.IssuerPolicy || !requiresIssuerCheck(config.IssuerPolicy))
     return resources
   const policy = config.IssuerPolicy
-  const l4 = isVersionAtLeast(envoy.version, MIN_ENVOY_FOR_L4_ISSUER_CHECK)
-    ? networkIssuerFilters(config.TrustDomain, policy)
-    : []
+  const seesHandshake = isVersionAtLeast(envoy.version, MIN_ENVOY_FOR_L4_ISSUER_CHECK)
+  const l4 = seesHandshake ? networkIssuerFilters(config.TrustDomain, policy) : []
+  // Other proxies may predate this, and a changed filter chain would close their connections.
+  const isPerConnection = seesHandshake && 'ProxyID' in config && config.Config[FIXED_IDENTITY_CONFIG_KEY] === true
   const l7 = [httpIssuerFilter(policy)]
   const checked = (chain: FilterChain): FilterChain => {
     const { transport_socket: socket, filters = [] } = chain
     if (!isMeshTls(socket)) return chain
     const isL7 = isHttpChain(chain)
     return {
-      ...(isL7
+      ...(isL7 && !isPerConnection
         ? mapTerminalFilters(chain, (manager) => ({ ...manager, ...leadingHttpFilters(manager, l7) }))
-        : { ...chain, filters: [...l4, ...filters] }),
+        : { ...chain, filters: [...(isL7 ? [connectionIssuerFilter(policy)] : l4), ...filters] }),
       ...(policy.Enforced && {
         transport_socket:
           isL7 || !('ProxyID' in config)

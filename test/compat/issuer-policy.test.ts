@@ -170,9 +170,11 @@ async function startMesh(t: TestContext) {
   const [pod = 0, OutboundListenerPort = 0, ingress = 0, front = 0, ...ready] = free
   const shared = { jobs: 'tcp', api: 'http', vault: 'tcp' } as const
   for (const [service, protocol] of Object.entries(shared)) {
-    const Config = { additional_proxy_ids: ['pod-api', 'pod-vault'] }
+    const Config = { additional_proxy_ids: ['pod-api', 'pod-vault'], fixed_identity: true }
     const own = service === 'jobs' && { Config, Mode: 'transparent', TransparentProxy: { OutboundListenerPort } }
-    const proxy = { DestinationServiceName: service, LocalServicePort: applications[protocol], ...own }
+    // The services of one port would share their intentions.
+    const LocalServicePort = service === 'vault' ? await listening(t, echoApplication()) : applications[protocol]
+    const proxy = { DestinationServiceName: service, LocalServicePort, ...own }
     await register({ Kind: 'connect-proxy', Name: `pod-${service}`, Port: pod, Proxy: proxy })
     const servername = `${service}.default.dc1.internal.${TRUST_DOMAIN}`
     const listeners = service === 'vault' ? vaults : inbound

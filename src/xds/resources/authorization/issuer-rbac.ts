@@ -112,10 +112,18 @@ export const MIN_ENVOY_FOR_L4_ISSUER_CHECK = [1, 37, 0]
  * Wraps a message in a TypedStruct, so that it can have fields that the generated definitions lack. Envoy converts the
  * message from JSON.
  */
-const typedStruct = (name: EnvoyMessageName, value: object): AnyMessage => ({
+export const typedStruct = (name: EnvoyMessageName, value: object): AnyMessage => ({
   '@type': 'type.googleapis.com/xds.type.v3.TypedStruct',
   type_url: typeUrlOf(name),
   value,
+})
+
+/** Builds the network filter that stores the issuer once, for the connection and all of its requests. */
+export const connectionIssuerFilter = (policy: ProxyIssuerPolicy): Filter => ({
+  name: ISSUER_FILTER_NAME,
+  typed_config: typedStruct('envoy.extensions.filters.network.set_filter_state.v3.Config', {
+    on_downstream_tls_handshake: filterState(policy),
+  }),
 })
 
 /** Builds the network filters that check the issuer of an L4 connection. */
@@ -124,12 +132,7 @@ export function networkIssuerFilters(trustDomain: string, policy: ProxyIssuerPol
     ? { policies: l4Policies(trustDomain, policy) }
     : { action: 'DENY', policies: { revoked: { permissions: ANY, principals: revokedIssuers(policy) } } }
   return [
-    {
-      name: ISSUER_FILTER_NAME,
-      typed_config: typedStruct('envoy.extensions.filters.network.set_filter_state.v3.Config', {
-        on_downstream_tls_handshake: filterState(policy),
-      }),
-    },
+    connectionIssuerFilter(policy),
     {
       name: 'envoy.filters.network.rbac',
       typed_config: typedStruct('envoy.extensions.filters.network.rbac.v3.RBAC', { stat_prefix: 'issuer', rules }),
