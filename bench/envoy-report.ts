@@ -4,7 +4,7 @@
  */
 import { readFileSync } from 'node:fs'
 import { crc32 } from 'node:zlib'
-import { shortStatsMatcher } from '../src/xds/bootstrap/short-stats.ts'
+import { shortStatsMatcher } from '#xds'
 import { clusterOf, statistic, type Value } from '../src/xds/traffic/testing/report-fixture.ts'
 
 /** The response times of one interval. */

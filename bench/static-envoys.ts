@@ -39,6 +39,11 @@ const requests = (action: object) => ({
   }),
 })
 
+const forwarding = (protocol: string, cluster: string) =>
+  protocol === 'http'
+    ? requests({ route: { cluster } })
+    : { name: 'tcp', typed_config: typed('filters.network.tcp_proxy.v3.TcpProxy', { stat_prefix: 'in', cluster }) }
+
 const tls = ({ chain, key, roots }: Identity) => ({
   tls_certificates: [{ certificate_chain: { inline_string: chain }, private_key: { inline_string: key } }],
   validation_context: { trusted_ca: { inline_string: roots } },
@@ -54,14 +59,21 @@ export const application = (port: number) =>
     listener(port, { filters: [requests({ direct_response: { status: 200, body: { inline_string: 'hello' } } })] }),
   ])
 
-export const callingSidecar = (port: number, gatewayPort: number, identity: Identity) => {
+export const callingSidecar = (
+  port: number,
+  gatewayPort: number,
+  identity: Identity,
+  protocol = 'http',
+  more: object = {},
+) => {
   const context = typed('transport_sockets.tls.v3.UpstreamTlsContext', {
     // Envoy's upstream TLS defaults to a maximum of version 1.2.
     common_tls_context: { ...tls(identity), tls_params: { tls_maximum_protocol_version: 'TLSv1_3' } },
     sni: SERVER_NAME,
+    ...more,
   })
   return configured(
-    [listener(port, { filters: [requests({ route: { cluster: 'api' } })] })],
+    [listener(port, { filters: [forwarding(protocol, 'api')] })],
     [cluster('api', gatewayPort, { transport_socket: { name: 'tls', typed_config: context } })],
   )
 }
@@ -77,13 +89,13 @@ export function gateway(port: number, nextPort: number): object {
   return configured([listener(port, chain, { listener_filters: [inspector] })], [cluster('next', nextPort)])
 }
 
-export const calledSidecar = (port: number, applicationPort: number, identity: Identity) => {
+export const calledSidecar = (port: number, applicationPort: number, identity: Identity, protocol = 'http') => {
   const context = typed('transport_sockets.tls.v3.DownstreamTlsContext', {
     common_tls_context: tls(identity),
     require_client_certificate: true,
   })
   const chain = {
-    filters: [requests({ route: { cluster: 'application' } })],
+    filters: [forwarding(protocol, 'application')],
     transport_socket: { name: 'tls', typed_config: context },
   }
   return configured([listener(port, chain)], [cluster('application', applicationPort)])

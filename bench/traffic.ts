@@ -1,5 +1,5 @@
 /**
- * Traffic collection: its cost for requests and for the server, how soon another datacenter sees a change, and how
+ * Traffic collection: its cost for requests, how soon another datacenter sees a change, and how
  * exact its figures are. Requires HANSE_ENVOY, the path of an Envoy binary.
  */
 import { once } from 'node:events'
@@ -20,7 +20,6 @@ import { median } from './child.ts'
 import { load, open } from './http-load.ts'
 import { type BenchResult, benchResult } from './result.ts'
 import { application } from './static-envoys.ts'
-import { hourOfHistory, serverCost } from './traffic-scale.ts'
 
 const LOOPBACK = '127.0.0.1'
 const CONNECTIONS = 16
@@ -191,8 +190,7 @@ async function knownLoad(mesh: Mesh, changes: number): Promise<BenchResult[]> {
   }
 }
 
-/** The benchmarks that need Envoy. */
-export async function withEnvoys(rounds = ROUNDS, changes = CHANGES): Promise<BenchResult[]> {
+export async function run(rounds = ROUNDS, changes = CHANGES): Promise<BenchResult[]> {
   const mesh = new Mesh()
   try {
     await mesh.start()
@@ -200,27 +198,4 @@ export async function withEnvoys(rounds = ROUNDS, changes = CHANGES): Promise<Be
   } finally {
     await mesh.bed.stop()
   }
-}
-
-export async function run(): Promise<readonly BenchResult[]> {
-  const results = await withEnvoys()
-  const [small, large] = [await serverCost(1_000), await serverCost(10_000)]
-  const question = (proxies: string, what: string) => `${proxies} proxies with 10 upstreams each: ${what} of the server`
-  return [
-    ...results,
-    benchResult(question('1,000', 'CPU'), '% of a core', small.percent, undefined, { valueAtMost: 5 }),
-    benchResult(question('1,000', 'memory'), 'MB', small.mb, undefined, { valueAtMost: 50 }),
-    benchResult(`${question('10,000', 'CPU')}, against 1,000`, '% of a core', large.percent, small.percent, {
-      ratioAtMost: 11,
-    }),
-    benchResult(`${question('10,000', 'memory')}, against 1,000`, 'MB', large.mb, small.mb, { ratioAtMost: 11 }),
-    benchResult('1,000 proxies: size of a full hour of history', 'MB', (hourOfHistory() * 1_000) / 1e6, undefined),
-    benchResult(
-      'Reports that the server drops, with 1,000 or 10,000 proxies',
-      '%',
-      Math.max(small.lostPercent, large.lostPercent),
-      undefined,
-      { valueAtMost: 1 },
-    ),
-  ]
 }

@@ -6,6 +6,7 @@ export { type Bootstrap, type BootstrapOptions, buildBootstrap, type XdsServer }
 export { DEFERRED_CLUSTER_CREATION } from './bootstrap/deferred-cluster-creation.ts'
 export { ANY_LINUX, linuxVersion } from './bootstrap/linux-version.ts'
 export type { ProxyLoginSettings } from './bootstrap/login.ts'
+export { shortStatsMatcher } from './bootstrap/short-stats.ts'
 export { StreamAdmission } from './capacity/admission.ts'
 export { deriveStreamLimits, type StreamLimits } from './capacity/limits.ts'
 export { ProxyLoadMonitor } from './capacity/load-monitor.ts'

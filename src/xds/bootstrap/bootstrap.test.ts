@@ -263,3 +263,27 @@ test('a namespaced sidecar and a gateway that asks for them get the fast statist
     )
   assert.deepEqual([{ additional_proxy_ids: [] }, { envoy_fast_stats_tags: true }, {}].map(isFast), [true, true, false])
 })
+
+test('the short list has what Hanse reads and the user adds, and nothing that an idle upstream sets', () => {
+  const config = { envoy_short_stats: true, envoy_extra_stats: ['wasm.*.created'] }
+  const patterns = buildBootstrap({ ...FRONT, config }).stats_config?.stats_matcher?.inclusion_list?.patterns ?? []
+  const isKept = (name: string) => patterns.some(({ safe_regex }) => new RegExp(`^${safe_regex?.regex}$`).test(name))
+  const ofUpstream = (name: string) => `cluster.db.default.dc1.internal.1234.consul.${name}`
+  const kept = [
+    ...['upstream_rq_active', 'upstream_rq_404', 'upstream_cx_overflow', 'grpc.a.B.Get.14', 'update_rejected'].map(
+      ofUpstream,
+    ),
+    'cluster.server.dc2.example.upstream_cx_tx_bytes_total',
+    'connect_authz.rbac.denied',
+    'http.public_listener.rbac.denied',
+    'tcp.mesh_gateway_local.default.downstream_cx_no_route',
+    'listener_manager.total_filter_chains_draining',
+    'wasm.v8.created',
+  ]
+  const dropped = ['membership_healthy', 'update_success', 'external.upstream_rq_200'].map(ofUpstream)
+  assert.deepEqual([...kept, ...dropped].filter(isKept), kept)
+  assert.equal(
+    buildBootstrap({ ...FRONT, config: { ...config, envoy_short_stats: 'false' } }).stats_config?.stats_matcher,
+    undefined,
+  )
+})

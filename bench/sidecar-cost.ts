@@ -1,0 +1,153 @@
+/**
+ * What a real Envoy costs in the recommended set-up: its start with 300 upstreams, and the CPU time of two sidecars for
+ * a request and for a new connection. Requires HANSE_ENVOY, the path of an Envoy binary.
+ *
+ * The baseline of the calls is a minimal static configuration with TLS 1.3 (static-envoys.ts). The pairs are loaded
+ * alternately in short rounds, because machine speed drifts.
+ */
+import { readdirSync, readFileSync } from 'node:fs'
+import { IssuedCert } from '#codec'
+import { findFreePorts } from '#local'
+import { eventually } from '../test/support/eventually.ts'
+import { Fleet, type FleetOptions, numbers, serviceName } from '../test/support/fleet/fleet.ts'
+import { invite } from '../test/support/invited.ts'
+import type { Program } from '../test/support/programs.ts'
+import { median } from './child.ts'
+import { runEnvoy, startSidecar } from './fleet/loopback-sidecar.ts'
+import { open } from './http-load.ts'
+import { memoryOf } from './process-use.ts'
+import { type BenchResult, benchResult } from './result.ts'
+import { application, calledSidecar, callingSidecar } from './static-envoys.ts'
+
+const UPSTREAMS = 300
+const CONCURRENCY = 16
+const CALLERS = 5
+const ROUNDS = 15
+/** The work of each concurrent client in one round. */
+const LOADS = { http: { connections: 1, requests: 200 }, tcp: { connections: 20, requests: 1 } }
+type Protocol = keyof typeof LOADS
+
+/** Two sidecars, and the port that leads through both. */
+interface Pair {
+  readonly port: number
+  readonly envoys: readonly Program[]
+}
+
+/** Reads the scheduler's figures, because clock ticks are too coarse for one round. */
+const cpuUsOf = (programs: readonly Program[]): number =>
+  programs
+    .flatMap(({ pid }) => readdirSync(`/proc/${pid}/task`).map((task) => `/proc/${pid}/task/${task}/schedstat`))
+    .reduce((sum, file) => sum + Number.parseInt(readFileSync(file, 'latin1'), 10) / 1_000, 0)
+
+async function withFleet<T>(options: FleetOptions, work: (fleet: Fleet) => Promise<T>): Promise<T> {
+  const fleet = new Fleet(options)
+  try {
+    await fleet.start()
+    return await work(fleet)
+  } finally {
+    await fleet.stop()
+  }
+}
+
+/** Measures the start of a sidecar that may call every Service. */
+export const startCost = (): Promise<BenchResult[]> =>
+  withFleet({}, async (fleet) => {
+    await fleet.populate(UPSTREAMS, UPSTREAMS, 'all')
+    const measure = async (config: Record<string, unknown>) => {
+      const { program } = await startSidecar(fleet, [...fleet.pods][0]!, { config })
+      const cost = { cpuS: cpuUsOf([program]) / 1e6, mib: memoryOf(program.pid) / 2 ** 20 }
+      await program.stop()
+      return cost
+    }
+    const [short, all] = [await measure({}), await measure({ envoy_short_stats: false })]
+    const question = (what: string) => `An Envoy with ${UPSTREAMS} upstreams: ${what}, against one with all statistics`
+    return [
+      benchResult(question('CPU time until it is ready'), 's', short.cpuS, all.cpuS, { ratioAtMost: 0.25 }),
+      benchResult(question('anonymous memory'), 'MiB', short.mib, all.mib, { valueAtMost: 45 }),
+    ]
+  })
+
+async function meshPair(fleet: Fleet, protocol: Protocol, applicationPort: number): Promise<Pair> {
+  const [port = 0] = await findFreePorts(1)
+  const [callee, caller] = [fleet.addPod(fleet.pods.size), fleet.addPod(fleet.pods.size)]
+  for (const { service } of [callee, caller]) fleet.putService(service, protocol)
+  await fleet.write()
+  const DestinationName = serviceName(callee.service)
+  await fleet.put('/v1/config', { Kind: 'service-defaults', Name: DestinationName, Protocol: protocol })
+  await fleet.setIntentions(
+    DestinationName,
+    numbers(CALLERS).map((at) => serviceName(caller.service + 100 * at)),
+  )
+  const called = await startSidecar(fleet, callee, { applicationPort })
+  const calling = await startSidecar(fleet, caller, { Upstreams: [{ DestinationName, LocalBindPort: port }] })
+  await eventually('the sidecar checks issuers', async () =>
+    String((await called.admin.expect('GET', '/config_dump')).body).includes('mesh_caller'),
+  )
+  return { port, envoys: [calling.program, called.program] }
+}
+
+async function staticPair(fleet: Fleet, protocol: Protocol, applicationPort: number, tls: object = {}): Promise<Pair> {
+  const [port = 0, inbound = 0] = await findFreePorts(2)
+  const { client } = fleet.datacenter
+  const leaf = await client.get({ path: '/v1/agent/connect/ca/leaf/static', kind: IssuedCert })
+  const { body } = await client.expect('GET', '/v1/connect/ca/roots', { query: { pem: 'true' } })
+  const identity = { chain: leaf.CertPEM, key: leaf.PrivateKeyPEM, roots: String(body) }
+  const configs = [
+    callingSidecar(port, inbound, identity, protocol, tls),
+    calledSidecar(inbound, applicationPort, identity, protocol),
+  ]
+  return { port, envoys: configs.map((config, at) => runEnvoy(fleet, `static-${port}-${at}`, config)) }
+}
+
+/** Returns the CPU time of both sidecars for one call, in microseconds. */
+async function round({ port, envoys }: Pair, protocol: Protocol): Promise<number> {
+  const { connections, requests } = LOADS[protocol]
+  const beforeUs = cpuUsOf(envoys)
+  const client = async () => {
+    for (let opened = 0; opened < connections; opened++) {
+      const [connection] = await open(port, '/', 1)
+      for (let sent = 0; sent < requests; sent++) await connection?.ask()
+      connection?.close()
+    }
+  }
+  await Promise.all(numbers(CONCURRENCY).map(client))
+  return (cpuUsOf(envoys) - beforeUs) / (CONCURRENCY * connections * requests)
+}
+
+async function compare(pairs: readonly Pair[], protocol: Protocol, rounds: number): Promise<number[]> {
+  for (const pair of pairs) {
+    await eventually(
+      'a call succeeds',
+      async () => (await (await fetch(`http://127.0.0.1:${pair.port}`)).text()) === 'hello',
+    )
+    await round(pair, protocol)
+  }
+  const costs = pairs.map((): number[] => [])
+  for (const _ of numbers(rounds))
+    for (const [at, pair] of pairs.entries()) costs[at]?.push(await round(pair, protocol))
+  return costs.map(median)
+}
+
+/** Measures calls in a federation with issuer binding, to a Service with one pod. */
+export const callCost = (rounds = ROUNDS): Promise<BenchResult[]> =>
+  withFleet({ settings: { connect: { enabled: true, enable_mesh_gateway_wan_federation: true } } }, async (fleet) => {
+    fleet.datacenter.startGateway(await fleet.bed.address())
+    await invite(fleet.datacenter, 'dc2')
+    const [app = 0] = await findFreePorts(1)
+    runEnvoy(fleet, 'application', application(app))
+    const pairsFor = async (protocol: Protocol) => [
+      await meshPair(fleet, protocol, app),
+      await staticPair(fleet, protocol, app),
+    ]
+    const [request = 0, staticRequest] = await compare(await pairsFor('http'), 'http', rounds)
+    const tcp = [...(await pairsFor('tcp')), await staticPair(fleet, 'tcp', app, { max_session_keys: 32 })]
+    const [connection = 0, staticConnection, resumed] = await compare(tcp, 'tcp', rounds)
+    const question = (what: string) => `CPU time of two sidecars for ${what}, against static mTLS`
+    return [
+      benchResult(question('an HTTP request'), 'µs', request, staticRequest, { ratioAtMost: 1.15 }),
+      benchResult(question('a new connection'), 'µs', connection, staticConnection, { ratioAtMost: 1.25 }),
+      benchResult(`${question('a new connection')} with as large a session cache`, 'µs', connection, resumed),
+    ]
+  })
+
+export const run = async (): Promise<readonly BenchResult[]> => [...(await startCost()), ...(await callCost())]
