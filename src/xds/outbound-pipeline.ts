@@ -38,6 +38,7 @@ import {
   upstreamSetOf,
 } from './resources/sidecar-parts.ts'
 import { withHybridKeyExchange } from './resources/tls/key-exchange.ts'
+import { withSessionCaches } from './resources/tls/resumption.ts'
 import { withRouteRbac } from './revocation/route-rbac.ts'
 import { withUpstreamDrain } from './revocation/upstream-drain.ts'
 import { withConstantListenerFields } from './stability/listener-fields.ts'
@@ -89,6 +90,7 @@ function renderPart<Config, Context extends OutboundContext>(
 
 /** The stages that follow everything that users configure. */
 const FINAL_CLUSTER_STAGES: readonly Stage<ClusterSettings, RenderContext>[] = [
+  withSessionCaches,
   withIssuerChecks,
   when(({ isFallback }) => !isFallback, [withHybridKeyExchange]),
   withGatewayMetadata,

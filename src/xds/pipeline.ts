@@ -26,6 +26,7 @@ import type { RenderContext } from './resources/render-context.ts'
 import { inboundConfigOf } from './resources/sidecar-parts.ts'
 import { resolveTelemetry, type TelemetryDefaults } from './resources/telemetry.ts'
 import { withHybridKeyExchange } from './resources/tls/key-exchange.ts'
+import { withExpiryChecks, withSessionCaches } from './resources/tls/resumption.ts'
 import { usesLanes, withLanes } from './revocation/lanes/lanes.ts'
 import type { LaneLedger } from './revocation/lanes/ledger.ts'
 import type { ConnectionRevoker } from './revocation/revocation.ts'
@@ -68,6 +69,9 @@ const STAGES: readonly ProxyStage[] = [
   // Before issuer checks, which replace the roots by which this stage recognizes mesh TLS. The fallback keeps these
   // logs, because removing a listener's access log would drain all of its filter chains.
   when(({ envoy }) => envoy.reports, [withDenialLogs]),
+  // These two recognize mesh TLS in the same way.
+  withSessionCaches,
+  withExpiryChecks,
   // The last stage that adds filters to mesh listeners, so that no HTTP filter runs for a caller with a forged identity.
   withIssuerChecks,
   when(({ isFallback }) => !isFallback, [withHybridKeyExchange, withTraceCollector]),

@@ -40,10 +40,15 @@ export function intermediateOf(
   return { signer: createSigner(pem, privateKey, commonName), chain: pem + parent.chain }
 }
 
-export function leafOf({ signer, chain }: TestIssuer, uris: readonly string[], dnsNames: string[] = []): PemCertAndKey {
+export function leafOf(
+  { signer, chain }: TestIssuer,
+  uris: readonly string[],
+  dnsNames: string[] = [],
+  validity: { readonly notAfterMs?: number } = {},
+): PemCertAndKey {
   const { privateKey, fields } = template()
   const pem = issueMeshCertificate(
-    { ...fields, subject: EMPTY_DISTINGUISHED_NAME, use: { authority: false }, uris, dnsNames },
+    { ...fields, ...validity, subject: EMPTY_DISTINGUISHED_NAME, use: { authority: false }, uris, dnsNames },
     signer,
   )
   return { certPem: pem + chain, keyPem: privateKeyToPem(privateKey) }

@@ -4,6 +4,7 @@
  */
 import { foldCase } from '#base'
 import { type ProxyIssuerPolicy, parseServiceSpiffeId } from '#mesh'
+import { EXPIRED_POLICY } from '../resources/tls/resumption.ts'
 import { CLIENT_CERT_FAILURE_TEXT, RBAC_DENIAL_PREFIX } from './denial-logs.ts'
 import type { AccessLogEntry } from './log-entries.ts'
 
@@ -46,7 +47,7 @@ export function deniedCallFromLogEntry(entry: AccessLogEntry, facts: InboundDeni
   if (!callee || !caller || foldCase(caller.trustDomain) !== foldCase(trustDomain)) return undefined
   const service = facts.ownService(callee.service)
   const callerDatacenter = caller.datacenter.toLowerCase()
-  if (service === undefined) return undefined
+  if (service === undefined || entry.details.includes(`[${EXPIRED_POLICY}]`)) return undefined
   if (issuers && hasRejectedIssuer(issuers, entry.peerIssuer, callerDatacenter)) return undefined
   const call = { service, caller: caller.service, callerDatacenter }
   if (entry.details.startsWith(RBAC_DENIAL_PREFIX)) return call

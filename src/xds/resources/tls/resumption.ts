@@ -1,0 +1,101 @@
+/**
+ * TLS session resumption between proxies.
+ *
+ * A resumed handshake verifies no client certificate. That is safe because each Envoy encrypts tickets with a key that
+ * lives in its TLS context, and builds a new context whenever its CAs or allowed SANs change. A key that all instances
+ * of a service shared would resume more sessions, but outlive those changes. Only a certificate's expiry changes no
+ * context, and so needs a check of its own.
+ */
+import { FIXED_IDENTITY_CONFIG_KEY, type ProxyConfig } from '#mesh'
+import { MIN_ENVOY_FOR_L4_ISSUER_CHECK, typedStruct } from '../authorization/issuer-rbac.ts'
+import type { Cluster, Filter, FilterChain, ProxyResources } from '../kinds.ts'
+import { mapFilterChains } from '../listener-settings.ts'
+import { isVersionAtLeast, type RenderContext } from '../render-context.ts'
+import { isMeshTls } from './issuer-secrets.ts'
+
+/** Envoy uses a TLS 1.3 ticket once, so with its default of one ticket, only the first connection of a burst resumes. */
+const MAX_SESSION_KEYS = 32
+
+function caching(cluster: Cluster): Cluster {
+  const socket = cluster.transport_socket
+  if (!isMeshTls(socket)) return cluster
+  const typed_config = {
+    ...socket.typed_config!,
+    max_session_keys: socket.typed_config?.['max_session_keys'] ?? MAX_SESSION_KEYS,
+  }
+  return { ...cluster, transport_socket: { ...socket, typed_config } }
+}
+
+/** The pipeline stage that enlarges the session caches. It must precede the issuer checks, which rename the roots. */
+export const withSessionCaches = (
+  _: unknown,
+  resources: ProxyResources,
+  { defaults }: RenderContext,
+): ProxyResources =>
+  defaults?.tlsSessionCache ? { ...resources, clusters: resources.clusters.map(caching) } : resources
+
+/** The name of the RBAC policy that closes a connection whose session has outlived its certificate. */
+export const EXPIRED_POLICY = 'expired_certificate'
+
+/** Filter state with two times, in a format that sorts as text. */
+const TIMES = { 'hanse.expires': 'DOWNSTREAM_PEER_CERT_V_END', 'hanse.connected': 'START_TIME' }
+
+const filterStateExpression = (string_value: string, id: number) => ({
+  id,
+  call_expr: {
+    function: '_[_]',
+    args: [
+      { id: id + 1, ident_expr: { name: 'filter_state' } },
+      { id: id + 2, const_expr: { string_value } },
+    ],
+  },
+})
+
+const HAS_EXPIRED = {
+  id: 1,
+  call_expr: {
+    function: '_<=_',
+    args: [filterStateExpression('hanse.expires', 10), filterStateExpression('hanse.connected', 20)],
+  },
+}
+
+const EXPIRY_FILTERS: readonly Filter[] = [
+  {
+    name: 'hanse_certificate_expiry',
+    typed_config: typedStruct('envoy.extensions.filters.network.set_filter_state.v3.Config', {
+      on_downstream_tls_handshake: Object.entries(TIMES).map(([object_key, command]) => ({
+        object_key,
+        factory_key: 'envoy.string',
+        format_string: { text_format_source: { inline_string: `%${command}%` } },
+      })),
+    }),
+  },
+  {
+    name: 'envoy.filters.network.rbac',
+    typed_config: typedStruct('envoy.extensions.filters.network.rbac.v3.RBAC', {
+      stat_prefix: EXPIRED_POLICY,
+      rules: {
+        action: 'DENY',
+        policies: {
+          [EXPIRED_POLICY]: { permissions: [{ any: true }], principals: [{ any: true }], condition: HAS_EXPIRED },
+        },
+      },
+    }),
+  },
+]
+
+/**
+ * The pipeline stage that refuses expired certificates also in resumed sessions. It applies only to pods with a fixed
+ * identity: other proxies may predate it, and a changed filter chain would close their connections.
+ */
+export function withExpiryChecks(
+  config: ProxyConfig,
+  resources: ProxyResources,
+  { envoy }: RenderContext,
+): ProxyResources {
+  const isFixed = config.Kind === 'connect-proxy' && config.Config[FIXED_IDENTITY_CONFIG_KEY] === true
+  if (!isFixed || !isVersionAtLeast(envoy.version, MIN_ENVOY_FOR_L4_ISSUER_CHECK)) return resources
+  const checked = (chain: FilterChain): FilterChain =>
+    isMeshTls(chain.transport_socket) ? { ...chain, filters: [...EXPIRY_FILTERS, ...(chain.filters ?? [])] } : chain
+  return { ...resources, listeners: resources.listeners.map((each) => mapFilterChains(each, checked)) }
+}
