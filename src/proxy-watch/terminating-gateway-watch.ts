@@ -68,7 +68,7 @@ export class TerminatingGatewayWatch {
 
   constructor(factory: WatchFactory) {
     this.#factory = factory
-    this.#caRoots = factory.stateWatch()
+    this.#caRoots = factory.urgent().stateWatch()
     this.#defaults = factory.stateWatch()
     this.#links = factory.stateWatch()
     this.#mesh = factory.stateWatch()
@@ -117,7 +117,7 @@ export class TerminatingGatewayWatch {
     const { datacenter, defaultAllow } = this.#factory.here
     const { Name } = link.Service
     const settings = this.#settings
-      .of(Name, () => this.#factory.stateWatch())
+      .of(Name, () => this.#factory.urgent().stateWatch())
       .get([Name], (tx) => readSettings(tx, Name))
     const subsets = this.#subsets
       .of(Name, () => new RetainedSubsets(this.#factory))
