@@ -30,6 +30,11 @@ import { listenOnUnixSocket, type SocketFile } from './unix-socket.ts'
 
 /** Timeout for a connection's first call. */
 const FIRST_CALL_TIMEOUT_MS = 15_000
+/**
+ * Envoy allows one second for connecting and the TLS handshake. With a long accept queue, a restarted server would
+ * spend all its time on handshakes that Envoy has already abandoned. A dropped SYN costs the server nothing.
+ */
+const ACCEPT_BACKLOG = 64
 /** Maximum concurrent calls per connection. */
 const MAX_CALLS_PER_CONNECTION = 100
 /** Maximum bytes of partly received requests per connection. These requests are not yet authenticated. */
@@ -127,7 +132,9 @@ export class GrpcListeners {
    */
   async listen(address: GrpcAddress): Promise<{ readonly port: number }> {
     const server = createServer({ noDelay: true, keepAlive: true }, (socket) => this.#accept(socket, address.secure))
-    await (address.socket ? listenOnUnixSocket(server, address.socket) : listenOn(server, address))
+    await (address.socket
+      ? listenOnUnixSocket(server, address.socket)
+      : listenOn(server, { ...address, backlog: ACCEPT_BACKLOG }))
     server.on('error', (error) => this.#log.error('server', 'gRPC server failed', { error: errorMessageOf(error) }))
     this.#servers.add(server)
     return listeningAddress(server) ?? address
@@ -138,12 +145,14 @@ export class GrpcListeners {
     this.#services = services
   }
 
-  /** Lists the running calls of a background method. */
+  /** Lists the running calls of a background method whose connections carry only background calls. */
   backgroundCalls(path: string): readonly GrpcCall[] {
+    // The calls of one connection have the same `remote` object.
+    const shared = new Set(this.#calls.items().map(({ call }) => call.remote))
     return this.#backgroundCalls
       .items()
       .map(({ call }) => call)
-      .filter((call) => call.path === path)
+      .filter((call) => call.path === path && !shared.has(call.remote))
   }
 
   /** Drains the listeners: stops accepting connections, ends streaming calls, and lets other calls finish. */

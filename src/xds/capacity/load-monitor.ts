@@ -24,7 +24,7 @@ interface Options {
 
 interface Dependencies {
   readonly admission: Pick<StreamAdmission, 'count' | 'limits' | 'isRefusing' | 'movable'>
-  /** Lists the calls in which proxies report their traffic. */
+  /** Lists the calls in which proxies report their traffic, except those that move with an xDS stream. */
   readonly reportCalls: () => readonly GrpcCall[]
   readonly servers: Pick<ServerCluster, 'now' | 'isOwn' | 'stats'>
   readonly clock: Clock
@@ -97,9 +97,8 @@ export class ProxyLoadMonitor {
   }
 
   async #fetchPeers(): Promise<ReadonlyMap<string, ProxyLoad | null>> {
-    const { servers } = this.#dependencies
-    const { Streams, Reports } = this.load()
-    if (Streams + Reports === 0) return new Map()
+    const { servers, admission, reportCalls } = this.#dependencies
+    if (admission.count === 0 && reportCalls().length === 0) return new Map()
     const others = servers.now().filter((server) => server.status === 'alive' && !servers.isOwn(server))
     const loads = others.map(async (server) => [server.name, (await servers.stats(server))?.ProxyLoad ?? null] as const)
     return new Map(await Promise.all(loads))
