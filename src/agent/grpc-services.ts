@@ -98,6 +98,7 @@ export function startGrpcServices(
     const methods = await loaded()
     const method = methods.get(call.path)
     if (!method) throw new GrpcError(GRPC_STATUS.unimplemented, unknownMethodMessage(call.path, methods))
+    if (call.path === STREAM_METRICS_METHOD_PATH) admission.admitReports(call)
     return method(call)
   }
   // Close the gRPC ports first at shutdown, so that proxies move to other servers while all components still work.

@@ -38,6 +38,8 @@ export function resolveDefaults(generation = '') {
     skipsClientOnlyPods: since('0.3'),
     /** A route can reach addresses outside the cluster, through a Service without a selector. */
     externalRouteBackends: since('0.3'),
+    /** A server with little memory admits fewer than 5,000 xDS streams. */
+    memoryBoundStreams: since('0.3'),
     /** Envoys keep a short list of statistics. */
     shortEnvoyStats: since('0.3'),
     /** An Envoy's streams to one server share a connection, which the first release's servers cannot cope with. */

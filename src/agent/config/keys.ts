@@ -255,7 +255,7 @@ const LIMIT_KEYS: ConfigKeyTable = {
     ),
     xds_max_streams: supportedKey(
       'int',
-      'Maximum number of xDS streams on this server; gateways may exceed it. 0 derives it from the memory limit: about 10,000 for 1 GiB',
+      'Maximum number of xDS streams on this server; gateways may exceed it. 0 derives it from the memory limit',
       { default: 0 },
     ),
     https_handshake_timeout: supportedKey('duration', 'TLS handshake timeout for HTTPS', { default: 5000 }),

@@ -80,7 +80,8 @@ export async function startServerNetwork(
   const { port } = serverPort.address
 
   const grpcLog = logSink.logger('agent.grpc')
-  const limits = deriveStreamLimits(config.limits.xdsMaxStreams, Math.min(totalmem(), cgroupLimits().memoryBytes))
+  const memoryBytes = Math.min(totalmem(), cgroupLimits().memoryBytes)
+  const limits = deriveStreamLimits(config.limits.xdsMaxStreams, memoryBytes, config.defaults.memoryBoundStreams)
   const grpcPorts = started.add(
     new GrpcListeners({
       limits,

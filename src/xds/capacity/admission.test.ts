@@ -37,9 +37,11 @@ function server(capacity: number) {
   return { clock, admission, admit }
 }
 
-test('1 GiB admits 10,000 pods with their metrics and two access log streams each', () => {
-  const { streams, calls, backgroundCalls } = deriveStreamLimits(0, 1024 ** 3)
-  assert.ok(streams >= 10_000 && calls > streams && backgroundCalls >= 30_000)
+test('the capacity follows the memory, but falls below the earlier limit only with new defaults', () => {
+  const { streams, calls, backgroundCalls } = deriveStreamLimits(0, 4 * 1024 ** 3, true)
+  assert.ok(streams >= 10_000 && calls > streams && backgroundCalls >= 3 * streams)
+  assert.ok(deriveStreamLimits(0, 1024 ** 3, true).streams < 5_000)
+  assert.equal(deriveStreamLimits(0, 1024 ** 3).streams, 5_000)
 })
 
 test('a full server still admits a gateway, and never moves one or a proxy of its own agent', () => {
@@ -55,6 +57,14 @@ test('a full server still admits a gateway, and never moves one or a proxy of it
   assert.equal(admission.isRefusing, true)
   clock.advance(MINUTE_MS)
   assert.equal(admission.isRefusing, false)
+})
+
+test('a full server accepts traffic reports only from its own proxies', () => {
+  const { admission, admit } = server(1)
+  const other = { ...CALL, remote: { address: '127.0.0.2', port: 1 } }
+  admission.admitReports(other)
+  admission.admitReports(admit('web'))
+  assert.throws(() => admission.admitReports(other), EXHAUSTED)
 })
 
 test('one proxy cannot fill a server', () => {
@@ -74,7 +84,7 @@ test('streams start a few at a time, and silent streams of one client do not blo
   for (let count = 0; count < 500; count++) void start('silent')
   void start('web')
   admission.started(CALL)
-  await setImmediate()
+  for (let tick = 0; tick < START_LIMITS.running; tick++) await setImmediate()
   assert.equal(started.length, START_LIMITS.running + 1)
   clock.advance(SECOND_MS)
   await setImmediate()

@@ -4,7 +4,7 @@
  * A stream counts only once its token is authorized for a registered proxy, so that an unauthenticated client cannot
  * fill the server. An admitted stream is never closed to make room for another.
  */
-import { type Clock, foldCase, type Logger, type Metrics, MINUTE_MS, SECOND_MS } from '#base'
+import { type Clock, foldCase, type Logger, type Metrics, MINUTE_MS, PerTickTaskLimiter, SECOND_MS } from '#base'
 import { FairSemaphore, type SemaphoreLimits } from '#endpoints'
 import { GRPC_STATUS, type GrpcCall, GrpcError, RateLimitedLog } from '#net'
 import type { ServiceInstance } from '#state'
@@ -13,6 +13,8 @@ import type { StreamLimits } from './limits.ts'
 
 /** A starting stream holds the versions of all of Envoy's resources, and a waiting one holds up to 64 KiB. */
 export const START_LIMITS: SemaphoreLimits = { running: 32, waiting: 1_024 }
+/** A first render takes milliseconds, and denies and handshakes wait for it. */
+const STARTS_PER_TICK = 2
 /** How long a stream that sends nothing, or whose config is not ready, delays the others. */
 const START_TIMEOUT_MS = SECOND_MS
 /** The same while memory is short, when further starts would only get streams evicted. */
@@ -33,6 +35,12 @@ interface Admitted extends MovableStream {
   readonly isMovable: boolean
 }
 
+function addTo(counts: Map<string, number>, key: string, amount: number): void {
+  const count = (counts.get(key) ?? 0) + amount
+  if (count === 0) counts.delete(key)
+  else counts.set(key, count)
+}
+
 /** Counts the xDS streams of one server. */
 export class StreamAdmission {
   readonly limits: StreamLimits
@@ -41,11 +49,13 @@ export class StreamAdmission {
   readonly #log: RateLimitedLog
   readonly #admitted = new Map<GrpcCall, Admitted>()
   readonly #streamsOfProxy = new Map<string, number>()
+  readonly #streamsOfAddress = new Map<string, number>()
   /** The functions that release the start slots. */
   readonly #starting = new Map<GrpcCall, () => void>()
   readonly #starts = new FairSemaphore(START_LIMITS, () =>
     this.#refusal('starting', `already has ${START_LIMITS.waiting} xDS streams waiting to start`),
   )
+  readonly #ticks = new PerTickTaskLimiter(STARTS_PER_TICK)
   #fullAtMs = Number.NEGATIVE_INFINITY
 
   constructor(nodeName: string, limits: StreamLimits, dependencies: Dependencies) {
@@ -81,6 +91,7 @@ export class StreamAdmission {
   start(call: GrpcCall, client: string, isCrowded = () => false): Promise<void> {
     return new Promise((resolve, reject) => {
       const hold = async () => {
+        await this.#ticks.wait(client)
         const released = Promise.withResolvers<void>()
         let heldMs = 0
         const timer = this.#dependencies.clock.every(START_TIMEOUT_MS, () => {
@@ -122,7 +133,22 @@ export class StreamAdmission {
     // No other server knows a proxy of this server's agent by its ID alone.
     const isMovable = !isGateway && foldCase(node.Node) !== foldCase(this.#nodeName)
     this.#admitted.set(call, { call, client, isMovable })
-    this.#streamsOfProxy.set(client, own + 1)
+    addTo(this.#streamsOfProxy, client, 1)
+    addTo(this.#streamsOfAddress, call.remote.address, 1)
+  }
+
+  /**
+   * Checks a new stream of traffic reports. A connection is most of a proxy's cost, so a full server must not keep one
+   * open for each proxy that it has refused.
+   *
+   * @throws GrpcError if the server is full, and has no xDS stream from that address
+   */
+  admitReports(call: GrpcCall): void {
+    if (this.count < this.limits.streams || this.#streamsOfAddress.has(call.remote.address)) return
+    this.#dependencies.metrics.count('hanse.traffic.streams_refused')
+    const refusal = new GrpcError(GRPC_STATUS.resourceExhausted, 'this server is at its capacity, try another server')
+    call.drainConnection?.(refusal)
+    throw refusal
   }
 
   /** Releases everything that a closed stream holds. */
@@ -131,9 +157,8 @@ export class StreamAdmission {
     const client = this.#admitted.get(call)?.client
     if (client === undefined) return
     this.#admitted.delete(call)
-    const left = (this.#streamsOfProxy.get(client) ?? 1) - 1
-    if (left === 0) this.#streamsOfProxy.delete(client)
-    else this.#streamsOfProxy.set(client, left)
+    addTo(this.#streamsOfProxy, client, -1)
+    addTo(this.#streamsOfAddress, call.remote.address, -1)
   }
 
   #refusal(reason: 'capacity' | 'duplicate' | 'starting', problem: string): GrpcError {

@@ -5,8 +5,10 @@
 /** The memory of a server without proxies, with room for bursts. */
 const BASE_BYTES = 128 * 1024 * 1024
 /** The memory for one pod: its registrations, token, connections, config and traffic figures. */
-const STREAM_BYTES = 88 * 1024
+const STREAM_BYTES = 352 * 1024
 const MIN_STREAMS = 500
+/** Release 0.2.0 admits this many streams with any amount of memory, and proxies without TLS and ACLs cost less. */
+const EARLIER_MIN_STREAMS = 5_000
 /** Beyond this number, the server's main thread is the limit, not its memory. */
 const MAX_STREAMS = 30_000
 /** The calls that do not belong to an admitted proxy. */
@@ -22,10 +24,16 @@ export interface StreamLimits {
   readonly backgroundCalls: number
 }
 
-/** Returns a server's limits. @param configured - `limits.xds_max_streams`; 0 to derive it from the memory */
-export function deriveStreamLimits(configured: number, memoryBytes: number): StreamLimits {
+/**
+ * Returns a server's limits.
+ *
+ * @param configured - `limits.xds_max_streams`; 0 to derive it from the memory
+ * @param isMemoryBound - the default `memoryBoundStreams`
+ */
+export function deriveStreamLimits(configured: number, memoryBytes: number, isMemoryBound = false): StreamLimits {
+  const least = isMemoryBound ? MIN_STREAMS : EARLIER_MIN_STREAMS
   const fitting = Math.floor((memoryBytes - BASE_BYTES) / STREAM_BYTES)
-  const streams = configured || Math.min(MAX_STREAMS, Math.max(MIN_STREAMS, fitting))
+  const streams = configured || Math.min(MAX_STREAMS, Math.max(least, fitting))
   return {
     streams,
     streamsWithGateways: streams + Math.max(100, Math.ceil(streams / 20)),
