@@ -36,6 +36,9 @@ interface PortIntentions {
   readonly services: readonly (readonly Intention[])[]
 }
 
+/** A late list admits a new pod, or refuses the next pod with an IP, so it is paced as if it were at most this long. */
+const MAX_PACED_DENIALS = 200
+
 const isDeny = ({ Action }: Intention) => Action === 'deny'
 
 /** Returns the open ports that deny some caller. As in audit mode, a default policy is no deny. */
@@ -72,7 +75,7 @@ class PlaintextSourcesWatch implements WatchHandle {
   constructor(factory: WatchFactory, pod: OpenPod) {
     this.#pod = pod
     this.#factory = factory
-    this.#ports = factory.stateWatch()
+    this.#ports = factory.urgent().stateWatch()
     this.#subscription = new AddressSubscription(factory, () => this.#update())
   }
 
@@ -86,12 +89,17 @@ class PlaintextSourcesWatch implements WatchHandle {
     this.#subscription.end()
   }
 
+  get #namespace(): string {
+    return intentionNamespace(this.#pod.identity.Proxy.DestinationServiceName)
+  }
+
   #update(): number {
     const before = this.#last
     const now = before && this.#select(before.ports)
     if (!now || now === before.sources) return 0
     this.#factory.notify()
-    return Math.max(now.MeshAddresses.length, ...now.Denied.map(({ Addresses }) => Addresses.length))
+    const size = Math.max(now.MeshAddresses.length, ...now.Denied.map(({ Addresses }) => Addresses.length))
+    return before.ports.length > 0 ? Math.min(size, MAX_PACED_DENIALS) : size
   }
 
   #select(ports: readonly PortIntentions[]): Sources {
@@ -102,11 +110,15 @@ class PlaintextSourcesWatch implements WatchHandle {
       const isDenied = ({ service: source }: ServiceAddresses) =>
         services.every((each) => !evaluateIntentions(each, { ...query, source }).allowed)
       const Addresses = addressesOf(callers.filter(isDenied))
+      if (Addresses.length === MAX_ADDRESSES) this.#subscription.table.onLimit(this.#namespace)
       return Addresses.length > 0 ? { Port, Addresses } : []
     })
-    const audited = this.#pod.Audit ? callers.filter(({ sources }) => sources.length > 0) : []
-    const namespace = intentionNamespace(this.#pod.identity.Proxy.DestinationServiceName)
-    const Identities = audited.flatMap((each) => (each.namespace === namespace ? foldCase(each.service) : [])).sort()
+    const audited = this.#pod.Audit
+      ? callers.filter(({ service, sources }) => sources.length > 0 && this.#factory.allows.serviceRead(service))
+      : []
+    const Identities = audited
+      .flatMap((each) => (each.namespace === this.#namespace ? foldCase(each.service) : []))
+      .sort()
     const sources = reuseIfEqual(this.#last?.sources, { MeshAddresses: addressesOf(audited), Identities, Denied })
     this.#last = { ports, sources }
     return sources
@@ -115,6 +127,7 @@ class PlaintextSourcesWatch implements WatchHandle {
   /** Returns the services whose pods matter. In a large mesh, "everyone" means only the pod's own namespace. */
   #watchCallers(denied: Set<string>): readonly ServiceAddresses[] {
     const { table } = this.#subscription
+    if (denied.has('*') && !table.size.listsAllSources) table.onLimit(this.#namespace)
     const concernsAll = denied.delete('*') || this.#pod.Audit
     const isWholeMesh = concernsAll && table.size.listsAllSources
     const own = concernsAll ? [this.#pod.identity.Proxy.DestinationServiceName] : []
@@ -130,8 +143,10 @@ class PlaintextSourcesWatch implements WatchHandle {
 }
 
 /** A pod can have an address of each IP family. */
+const MAX_ADDRESSES = 2 * ADDRESS_LIMITS.sourcePods
+
 const addressesOf = (services: readonly ServiceAddresses[]): readonly string[] =>
-  [...new Set(services.flatMap(({ sources }) => sources))].slice(0, 2 * ADDRESS_LIMITS.sourcePods).sort()
+  [...new Set(services.flatMap(({ sources }) => sources))].slice(0, MAX_ADDRESSES).sort()
 
 /** Returns the watch that all pods with the same services and ports share. */
 export function acquirePlaintextSources(
@@ -145,5 +160,5 @@ export function acquirePlaintextSources(
     String(proxy.Proxy.Config?.[IDENTITY_SCOPE_CONFIG_KEY]),
   ])
   const key = `plaintext sources ${JSON.stringify([services, pod.Audit, pod.Ports])}`
-  return factory.serverWatch(key, (onChange) => new PlaintextSourcesWatch(factory.withOnChange(onChange), pod))
+  return factory.viewWatch(key, (shared) => new PlaintextSourcesWatch(shared, pod))
 }

@@ -19,7 +19,7 @@ export class PlaintextWatch implements WatchHandle {
 
   constructor(factory: WatchFactory) {
     this.#factory = factory
-    this.#policy = factory.stateWatch()
+    this.#policy = factory.urgent().stateWatch()
   }
 
   /** Returns the same object until its content changes; undefined if the sidecar accepts no plaintext. */
@@ -27,6 +27,7 @@ export class PlaintextWatch implements WatchHandle {
     // A build can outlast its proxy, and must not start watches that nothing ends.
     if (this.#hasEnded) return this.#access
     const policy = this.#policy.get([proxy], (tx) => readSidecarPolicy(tx, proxy))
+    if (!policy && !this.#sources) return undefined
     const isOwn = (service: string) =>
       [proxy, ...additional].some((each) => foldCase(each.Proxy.DestinationServiceName) === foldCase(service))
     const Ports = [...new Set(policy?.Exceptions?.flatMap(({ Service, Port }) => (isOwn(Service) ? Port : [])))]

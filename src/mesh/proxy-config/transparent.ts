@@ -7,7 +7,7 @@
  * hijack the traffic of another service by claiming that service's address. If two services claim the same address, the
  * older service keeps it. Load balancer and external IPs have the lowest precedence.
  */
-import { canonicalHost, foldCase, NS_PER_MS, ObjectIdentityMemo } from '#base'
+import { canonicalHost, foldCase, intentionNamespace, NS_PER_MS, ObjectIdentityMemo } from '#base'
 import type { ImplicitUpstream } from '#codec'
 import { deepFreeze } from '../entries/deep-freeze.ts'
 import { findSniProblem } from '../entries/envoy/values.ts'
@@ -332,23 +332,33 @@ function podRules(
     const key = `${address} ${port}`
     return !taken.has(address) && !claimed.has(key) && claimed.add(key)
   })
+  const hostPortsOf = hostPortLimiter()
   return [...Map.groupBy(chosen, ({ pair }) => pair.called)].flatMap(([called, free]) => {
     return [...Map.groupBy(free, ({ name, sidecarPort }) => `${name} ${sidecarPort}`).values()].map((same) => ({
       Service: called.Service,
       PortName: same[0]!.name,
       SidecarPort: same[0]!.sidecarPort,
       AddressPorts: same.map(({ address, port }) => ({ Address: address, Port: port })),
-      ...hostPortsOf(same),
+      ...hostPortsOf(called.Service, same),
     }))
   })
 }
 
 /** Each host port needs a filter chain in every caller. */
-const MAX_HOST_PORTS = 512
+const MAX_HOST_PORTS_PER_NAMESPACE = 512
 
-function hostPortsOf(ports: readonly PodPort[]): Pick<DirectlyDialedPods, 'HostPorts'> {
-  const all = ports.flatMap(({ hostPort, address }) => (hostPort ? { ...hostPort, PodAddress: address } : []))
-  return all.length > 0 ? { HostPorts: all.slice(0, MAX_HOST_PORTS) } : {}
+/** Returns a function that lists a service's host ports, until its namespace reaches the limit. */
+function hostPortLimiter(): (service: string, ports: readonly PodPort[]) => Pick<DirectlyDialedPods, 'HostPorts'> {
+  const counts = new Map<string, number>()
+  return (service, ports) => {
+    const namespace = intentionNamespace(service)
+    const count = counts.get(namespace) ?? 0
+    const HostPorts = ports
+      .flatMap(({ hostPort, address }) => (hostPort ? { ...hostPort, PodAddress: address } : []))
+      .slice(0, MAX_HOST_PORTS_PER_NAMESPACE - count)
+    counts.set(namespace, count + HostPorts.length)
+    return HostPorts.length > 0 ? { HostPorts } : {}
+  }
 }
 
 function destinationsOf(
