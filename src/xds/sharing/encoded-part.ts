@@ -13,7 +13,7 @@ import { type BaseResourceKind, NO_RESOURCES, type ProxyResources } from '../res
 /** The server's objects that shared renderers need. */
 export interface SharingDependencies {
   readonly encoder: ResourceEncoder
-  readonly metrics: Metrics | undefined
+  readonly metrics: Pick<Metrics, 'count'> | undefined
 }
 
 /** A handover, and the resources that failed to encode. Their fallback depends on what each Envoy already has. */
