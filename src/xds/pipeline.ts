@@ -23,7 +23,7 @@ import {
 } from './resources/outbound/remote-instances.ts'
 import { renderBaseResources } from './resources/render.ts'
 import type { RenderContext } from './resources/render-context.ts'
-import { inboundConfigOf } from './resources/sidecar-parts.ts'
+import { inboundConfigOf, outboundIdentityOf } from './resources/sidecar-parts.ts'
 import { resolveTelemetry, type TelemetryDefaults } from './resources/telemetry.ts'
 import { withHybridKeyExchange } from './resources/tls/key-exchange.ts'
 import { withExpiryChecks, withSessionCaches } from './resources/tls/resumption.ts'
@@ -137,10 +137,11 @@ export function renderOwnResources(
 /** Returns the context of a sidecar's outbound parts. renderOwnResources() reports its invalid settings. */
 export function listenerContextOf(config: SidecarConfig, options: Omit<PipelineOptions, 'onProblem'>): ListenerContext {
   const { envoy, defaults, messages, isFallback = false, omitsRevocation = false } = options
+  const caller = { ...config, Service: outboundIdentityOf(config) }
   const context = { envoy, defaults, messages, isFallback, omitsRevocation }
   return {
     ...context,
-    telemetry: resolveTelemetry(config, options.telemetryDefaults, { ...context, onProblem: () => undefined }),
+    telemetry: resolveTelemetry(caller, options.telemetryDefaults, { ...context, onProblem: () => undefined }),
   }
 }
 

@@ -63,14 +63,16 @@ before(async () => {
   const Upstreams = [{ DestinationName: 'api', LocalBindPort: upstream }]
   for (const [Name, SidecarService] of [
     ['api', { Port: apiPort, Proxy: { Expose } }],
-    ['web', { Port: webPort, Proxy: { Upstreams } }],
+    ['web', { Port: webPort, Proxy: { Upstreams, Config: { fixed_identity: true } } }],
   ] as const) {
     const body = { Name, Address: LOOPBACK, Port: app, Connect: { SidecarService } }
     await datacenter.client.expect('PUT', '/v1/agent/service/register', { body })
   }
   const common = { folder: bed.root, datacenter, flags: ['--file-flush-interval-msec', '50'] }
   api = await startEnvoy(bed.programs, { ...common, id: 'api-sidecar-proxy', binary: OLD_ENVOY })
-  web = await startEnvoy(bed.programs, { ...common, id: 'web-sidecar-proxy' })
+  // A pod with a fixed identity shares its outbound listeners with other services.
+  const env = { OTEL_RESOURCE_ATTRIBUTES: 'service.name=web' }
+  web = await startEnvoy(bed.programs, { ...common, env, id: 'web-sidecar-proxy' })
   await eventually('web starts a sampled trace', async () => assert.match(await get(upstream), /^00-\w{32}-\w{16}-01$/))
 })
 

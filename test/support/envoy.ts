@@ -120,12 +120,14 @@ export async function startEnvoy(
     datacenter,
     binary = ENVOY,
     flags = [],
+    env = {},
     ...proxy
   }: Registered & {
     readonly folder: string
     readonly datacenter: { readonly name: string; readonly ports: Pick<Datacenter['ports'], 'grpc'> }
     readonly binary?: string
     readonly flags?: readonly string[]
+    readonly env?: Readonly<Record<string, string>>
   },
 ): Promise<Envoy> {
   const { id } = proxy
@@ -138,7 +140,7 @@ export async function startEnvoy(
   writeFileSync(config, JSON.stringify(content), { mode: 0o600 })
   const args = ['-c', config, '--concurrency', '1', '--use-dynamic-base-id', '--log-level', 'warning']
   const program = programs.start(`Envoy of ${id} in ${datacenter.name}`, [binary, ...args, ...flags], {
-    env: CREDENTIALS,
+    env: { ...CREDENTIALS, ...env },
   })
   const admin = new HttpClient({ address: `127.0.0.1:${port}` })
   await eventually(`Envoy of ${id} in ${datacenter.name} is ready`, async () => {

@@ -10,7 +10,7 @@ import { AnnotationReader, INJECTED_METADATA_KEYS, INJECTED_STATUS, MANAGED_BY_L
 import { buildEnvoyArguments } from './envoy-arguments.ts'
 import type { InjectionSettings } from './injection-settings.ts'
 import { withRewrittenProbesAndHooks } from './kubelet-handlers.ts'
-import { identityVariables } from './pod-identity.ts'
+import { identityVariables, tracingVariables } from './pod-identity.ts'
 import { type ExposedPath, type PodMeshOptions, type PodService, servicesWithDedicatedSidecar } from './pod-options.ts'
 import { type Container, INIT_CONTAINER_NAME, type InjectablePod, isNativeSidecar } from './pods.ts'
 import { DEFAULT_SIDECAR_UIDS, type SidecarUids } from './proxy-user.ts'
@@ -299,13 +299,17 @@ function sidecar(
   // Envoy sends the ServiceAccount token to the servers, which log the pod in again if its ACL token is lost.
   const mountsLogin =
     authMethod !== '' && userMounts.every(({ mountPath }) => mountPath !== LOGIN_VOLUME_MOUNT.mountPath)
+  const env = [
+    ...(options.hookKey ? [{ name: POD_HOOK_KEY.variable, value: options.hookKey }] : []),
+    ...tracingVariables(pod, options.identity),
+  ]
   return {
     name: named('envoy-sidecar', service, options),
     image: envoyImage,
     imagePullPolicy,
     restartPolicy: 'Always',
     command: ['envoy', ...buildEnvoyArguments(flags, annotations)],
-    ...(options.hookKey && { env: [{ name: POD_HOOK_KEY.variable, value: options.hookKey }] }),
+    ...(env.length > 0 && { env }),
     resources: resourcesOf(annotations, sidecarResources),
     lifecycle: { preStop: buildSidecarPreStopHook(pod, index, settings, options.hookKey) },
     // Application containers start only once Envoy has its configuration.

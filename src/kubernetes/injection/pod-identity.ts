@@ -4,7 +4,7 @@
  *
  * Reasons: docs/decisions/0025-fixed-pod-identity.md.
  */
-import { foldCase, resolveNaming, resolveWorkloadOptions } from '#base'
+import { foldCase, qualifiedName, resolveNaming, resolveWorkloadOptions } from '#base'
 import { AnnotationReader } from './annotations.ts'
 import type { InjectionSettings } from './injection-settings.ts'
 import { INIT_CONTAINER_NAME, type InjectablePod } from './pods.ts'
@@ -94,6 +94,12 @@ export const recordsIdentity = (settings: InjectionSettings): boolean =>
 /** The init container's environment variables that record an identity. */
 export const identityVariables = (value: string | undefined): readonly object[] =>
   value ? [{ name: IDENTITY_VARIABLE, value }] : []
+
+/** The environment variables from which Envoy takes the service name for the spans of outbound calls. */
+export const tracingVariables = ({ metadata }: InjectablePod, identity: string | undefined): readonly object[] =>
+  identity
+    ? [{ name: 'OTEL_RESOURCE_ATTRIBUTES', value: `service.name=${qualifiedName(metadata.namespace ?? '', identity)}` }]
+    : []
 
 /** Whether an environment variable records the identity. */
 export const isIdentityVariable = (variable: object): variable is { readonly value?: string } =>

@@ -109,7 +109,9 @@ test('admission records identities, and warns if a Service changes one that is n
       { api, clock: systemClock, random: systemRandom, log: silentLogger, signal: ending.signal },
     )
     const { patch = '' } = await admit({ metadata: { name: '' }, spec: { ...spec, containers: [] } }, 'a')
-    return /"HANSE_IDENTITY","value":"(\w+)"/.exec(atob(patch))?.[1]
+    const identity = /"HANSE_IDENTITY","value":"(\w+)"/.exec(atob(patch))?.[1]
+    assert.equal(/"service\.name=a_(\w+)"/.exec(atob(patch))?.[1], identity, 'the name for tracing')
+    return identity
   }
   assert.equal(await recorded({}), 'jobs')
   for (const changes of [{ defaults: '0.2' }, { qualifiedNames: false }, { nameMigration: 'switch' }])

@@ -43,7 +43,7 @@ export interface ClusterUse {
   readonly upstreams: readonly ResolvedUpstream[]
 }
 
-/** Stands for the caller's service in a secret's name, so that the callers of all services can share a cluster. */
+/** Stands for the caller's service in outbound resources, so that the callers of all services can share them. */
 export const OWN_IDENTITY = '(self)'
 
 /**

@@ -14,6 +14,7 @@ import type { Cluster } from './kinds.ts'
 import type { ProxyTelemetry } from './listener-settings.ts'
 import { dnsClusterSettings } from './outbound/discovery.ts'
 import type { RenderContext } from './render-context.ts'
+import { OWN_IDENTITY } from './sidecar-parts.ts'
 import { buildEnvoyAddress } from './values.ts'
 
 /** The server settings `traffic.access_logs` and `traffic.tracing`. */
@@ -27,6 +28,15 @@ const COLLECTOR_CLUSTER = 'hanse_otlp_collector'
 /** The keys of a proxy's `Config` with which users set up their own tracer. */
 const OWN_TRACING_KEYS = ['envoy_listener_tracing_json', 'envoy_tracing_json']
 const TRACING = 'envoy.extensions.filters.network.http_connection_manager.v3.HttpConnectionManager.Tracing'
+
+/** Reads `service.name` from the variable that the injector sets, so that all services can share a listener. */
+const FROM_ENVIRONMENT = {
+  name: 'envoy.tracers.opentelemetry.resource_detectors.environment',
+  typed_config: packAny(
+    'envoy.extensions.tracers.opentelemetry.resource_detectors.v3.EnvironmentResourceDetectorConfig',
+    {},
+  ),
+}
 
 /** Combines a proxy's own settings with the server's defaults, and reports the settings that are invalid. */
 export function resolveTelemetry(
@@ -63,7 +73,7 @@ function buildDefaultTracing(
   const { collector, samplingPercent } = defaults.tracing
   const authority = formatHostPort(collector.host, collector.port)
   const typed_config = packAny('envoy.config.trace.v3.OpenTelemetryConfig', {
-    service_name: Service,
+    ...(Service === OWN_IDENTITY ? { resource_detectors: [FROM_ENVIRONMENT] } : { service_name: Service }),
     grpc_service: { envoy_grpc: { cluster_name: COLLECTOR_CLUSTER, authority }, timeout: '5s' },
   })
   const provider = { name: 'envoy.tracers.opentelemetry', typed_config }
