@@ -78,7 +78,7 @@ function indexed(records: readonly FederatedService[]): RemoteServices {
   const byName = new Map(records.map((record) => [record.Service, toRemoteService(record)]))
   return {
     byName,
-    names: new Map([...byName.values()].flatMap(({ names }) => names)),
+    names: new Map([...byName.values()].flatMap(({ names }) => [...names])),
     kubernetes: new Map(
       [...byName.entries()].flatMap(([name, { kubernetes }]) => (kubernetes ? [[name, kubernetes]] : [])),
     ),
