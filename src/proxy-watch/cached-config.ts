@@ -50,6 +50,7 @@ export class CachedProxyConfig {
   #ingress: IngressWatch | undefined
   #terminatingGateway: TerminatingGatewayWatch | undefined
   #proxy: AuthorizedProxy | undefined
+  #isEnded = false
   readonly #building = new AsyncMemo<ProxyConfigSnapshot>()
   readonly #waiting = new Set<WatchOwner['onChange']>()
 
@@ -77,7 +78,14 @@ export class CachedProxyConfig {
   get(proxy: AuthorizedProxy): Promise<ProxyConfigSnapshot> {
     if (!this.#proxy || !isSameProxy(proxy, this.#proxy)) this.#building.invalidate()
     this.#proxy = proxy
-    return this.#building.get(() => this.#build(proxy))
+    return this.#building.get(async () => {
+      try {
+        return await this.#build(proxy)
+      } finally {
+        // The build may have started watches after end().
+        if (this.#isEnded) this.end()
+      }
+    })
   }
 
   /**
@@ -92,6 +100,7 @@ export class CachedProxyConfig {
 
   /** Stops all watches. */
   end(): void {
+    this.#isEnded = true
     for (const parts of [this.#sidecar, this.#meshGateway, this.#ingress, this.#terminatingGateway]) parts?.end()
     this.#restrictions.end()
     this.#callers?.end()
