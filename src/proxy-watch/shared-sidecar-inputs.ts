@@ -163,10 +163,6 @@ class SharedSidecarInputs implements Builder<SharedSidecarSnapshot> {
       defaults,
     }))
     const questions = this.#queries.get([context], () => buildUpstreamQueries(context))
-    const intentions = this.#intentions.get([], (tx) => readSidecarIntentions(tx, this.#proxy))
-    const jwtProviders = this.#jwtProviders.get([intentions], (tx) =>
-      jwtProviderNames(intentions).flatMap((name) => tx.configEntries.get('jwt-provider', name) ?? []),
-    )
     const mesh = this.#mesh.get([], (tx) => tx.configEntries.get('mesh', 'mesh'))
     const set = await this.#transparentWatch(context)?.get(context)
     const [leaf, built = [], routingOf] = await Promise.all([
@@ -176,6 +172,11 @@ class SharedSidecarInputs implements Builder<SharedSidecarSnapshot> {
     ])
     const upstreams = questions.map((query, index) =>
       routingOf ? applyRoutesToExplicitUpstream(query, built[index]!, routingOf, datacenter) : built[index]!,
+    )
+    // Read last, so that a deny that arrived during the waits needs no further build.
+    const intentions = this.#intentions.get([], (tx) => readSidecarIntentions(tx, this.#proxy))
+    const jwtProviders = this.#jwtProviders.get([intentions], (tx) =>
+      jwtProviderNames(intentions).flatMap((name) => tx.configEntries.get('jwt-provider', name) ?? []),
     )
     const parts = [this.#upstreams, set, this.#routes]
     const warnings = [...new Set(parts.flatMap((part) => part?.warnings ?? []))]
