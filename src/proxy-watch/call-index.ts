@@ -188,7 +188,7 @@ export class CallIndex implements WatchHandle {
       }
       return { service, decisions }
     } catch (error) {
-      // Another datacenter can announce a name that is no valid key. That must not affect the other services.
+      // The records of other datacenters are not trusted, and one service's must not affect the others.
       log.warn('failed to read who may call a service', { service: name, error: errorMessageOf(error) })
       return destination.access ?? { service: { name }, decisions: new Map() }
     }

@@ -4,6 +4,7 @@
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
+import { resolveDefaults } from '#base'
 import {
   ConnectProxyConfig,
   FederationState,
@@ -349,5 +350,22 @@ test('a change to one of 500 services rebuilds only its cluster', async () => {
       made.map(({ Name }) => Name.split('.')[0]),
       ['s7'],
     )
+  })
+})
+
+test('with defaults 0.3 and default allow, pods without a Service reach each other through the mesh', async () => {
+  await world({}, async ({ dc1, write }) => {
+    await write((tx) =>
+      tx.putService(NODE, sidecar('web', { Mode: 'transparent' }, { Meta: { [POD_UID_META_KEY]: 'uid' } })),
+    )
+    for (const [generation, expected] of [
+      ['0.2', []],
+      ['0.3', ['web']],
+    ] as const) {
+      const { proxies } = proxyWatcherFor(dc1, undefined, true, resolveDefaults(generation))
+      const { proxyConfig } = await proxies.get({ id: 'web-proxy' }, watchOptions()).finally(() => proxies.close())
+      assert.ok(proxyConfig.Kind === 'connect-proxy')
+      assert.deepEqual(Object.keys(called(proxyConfig)), expected)
+    }
   })
 })

@@ -9,6 +9,7 @@ import { readOwnServiceCalls } from '#endpoints'
 import { outboundSettingsOf, sidecarPodNamespace, transparentCallerOf, type UpstreamContext } from '#mesh'
 import type { ReadTx } from '#state'
 import { type CallableServices, type CallIndex, useCallIndex } from './call-index.ts'
+import type { ProxyWatchServer } from './dependencies.ts'
 import { plaintextCallPredicate } from './plaintext-calls.ts'
 import { type BuildSpec, SharedBuildRef } from './shared-build.ts'
 import type { WatchRef } from './shared-watches.ts'
@@ -73,17 +74,21 @@ export class ImplicitUpstreamsWatch implements WatchHandle {
       before?.end()
     }
     const callable = this.#callable.part
-    return this.#spec.get([context, callable], (tx) =>
-      readSetSpec(tx, context, callable, this.#factory.here.defaultAllow),
-    )
+    return this.#spec.get([context, callable], (tx) => readSetSpec(tx, context, callable, this.#factory.here))
   }
 }
 
-function readSetSpec(tx: ReadTx, context: UpstreamContext, callable: CallableServices, defaultAllow: boolean): SetSpec {
+function readSetSpec(
+  tx: ReadTx,
+  context: UpstreamContext,
+  callable: CallableServices,
+  { defaultAllow, defaults }: ProxyWatchServer,
+): SetSpec {
   const { proxy, datacenter } = context
   const meshOnly = tx.configEntries.get('mesh', 'mesh')?.TransparentProxy.MeshDestinationsOnly ?? false
   const caller = transparentCallerOf(context, meshOnly)
-  const own = readOwnServiceCalls(tx, { source: caller.service, datacenter, defaultAllow })
+  const dialsPeers = caller.isPod && defaults?.meshAddresses === true
+  const own = readOwnServiceCalls(tx, { source: caller.service, datacenter, defaultAllow }, dialsPeers)
   const folded = foldCase(caller.service)
   const isNamed =
     (own.isExcluded || own.isDialedDirectly || caller.bypassesOwnService) &&

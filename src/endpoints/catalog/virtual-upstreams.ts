@@ -80,10 +80,15 @@ export function readImplicitUpstreams(
   }
 }
 
-/** Returns how a service's own sidecars treat it differently from its other callers. */
+/**
+ * Returns how a service's own sidecars treat it differently from its other callers.
+ *
+ * @param dialsPeers - whether the sidecars reach each other's pod IPs through the mesh, even without a Service
+ */
 export function readOwnServiceCalls(
   tx: ReadTx,
   { source, datacenter, defaultAllow }: CallerRuleQuery & { readonly source: string },
+  dialsPeers = false,
 ): { readonly isExcluded: boolean; readonly isDialedDirectly: boolean } {
   const { Destination, DialedDirectly } = readUpstreamSettings(tx, source)
   const explicit = { datacenter, defaultAllow: false, allowsRequests: true }
@@ -91,6 +96,7 @@ export function readOwnServiceCalls(
   // itself. A default policy of `allow` is not enough.
   const callsItself =
     !defaultAllow ||
+    dialsPeers ||
     tx.kubernetesServices.ofService(source).length > 0 ||
     intentionCallerRule(configEntrySourceForReads(tx), source, explicit).admits(matchingIntentionPatterns(source))
   // The instances of an external destination dial its addresses directly, not through a terminating gateway.
