@@ -73,9 +73,14 @@ const TO_OWN_IP: Predicate = {
 }
 
 /** Passes a pod's connections to its own IP through. The matcher does not name that IP, so all pods can share it. */
-export function passingOwnIp(routing: FilterChainsWithMatcher): FilterChainsWithMatcher {
+export function passingOwnIp(routing: FilterChainsWithMatcher, namesDefaultChain: boolean): FilterChainsWithMatcher {
   const { filter_chain_matcher: matcher } = routing
   if (!matcher) return routing
+  if (!namesDefaultChain) {
+    // Envoy uses `default_filter_chain` only if nothing matches. An unknown name closes the connection.
+    const others = { predicate: { not_matcher: TO_OWN_IP }, on_match: { matcher } }
+    return { ...routing, filter_chain_matcher: { matcher_list: { matchers: [others] } } }
+  }
   const matchers = [{ predicate: TO_OWN_IP, on_match: select(DEFAULT_CHAIN) }]
   return { ...routing, filter_chain_matcher: { matcher_list: { matchers }, on_no_match: { matcher } } }
 }

@@ -49,7 +49,9 @@ export function transparentProxyListeners(proxyConfig: OutboundConfig, { stableL
   const { Port, MeshOnly, RoutesPorts, Destinations } = proxyConfig.Transparent
   if (Port === 0) return []
   const routing =
-    RoutesPorts || stableListeners ? routingByMatcher(proxyConfig) : { filter_chains: chainsByAddress(proxyConfig) }
+    RoutesPorts || stableListeners
+      ? routingByMatcher(proxyConfig, Boolean(stableListeners))
+      : { filter_chains: chainsByAddress(proxyConfig) }
   if (MeshOnly && routing.filter_chains?.length === 0) return []
   const passing = tcpProxyFilter('passthrough', `upstream.${PASSTHROUGH_CLUSTER}`, { cluster: PASSTHROUGH_CLUSTER })
   return [
@@ -74,7 +76,7 @@ function chainsByAddress(proxyConfig: OutboundConfig): FilterChain[] {
 }
 
 /** Returns named filter chains, and the matcher that selects among them. */
-function routingByMatcher(proxyConfig: OutboundConfig): FilterChainsWithMatcher {
+function routingByMatcher(proxyConfig: OutboundConfig, stableListeners: boolean): FilterChainsWithMatcher {
   const { Upstreams, Pods, ClusterIPs, RefusedPorts, Denied = [], NodeAddresses } = proxyConfig.Transparent
   const pods = Pods.flatMap((each): FilterChainWithAddresses[] => {
     const cluster = podsClusterName(proxyConfig, each)
@@ -106,7 +108,7 @@ function routingByMatcher(proxyConfig: OutboundConfig): FilterChainsWithMatcher 
   }
   const inMesh = [...Upstreams.flatMap((each) => upstreamChains(proxyConfig, each)), ...pods, refused, denied]
   const routing = buildOriginalDstChainMatcher(inMesh, externalDestinationFilterChains(proxyConfig), NodeAddresses)
-  return proxyConfig.Transparent.PassesOwnIP ? passingOwnIp(routing) : routing
+  return proxyConfig.Transparent.PassesOwnIP ? passingOwnIp(routing, stableListeners) : routing
 }
 
 /** Makes an ORIGINAL_DST cluster connect to another address than the application dialed. */
