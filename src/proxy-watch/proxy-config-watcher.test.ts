@@ -98,6 +98,18 @@ test('a blocking query is denied once its token is deleted', async (context) => 
   await Promise.all([assert.rejects(waiting, { code: 'ACL_NOT_FOUND' }), deleted])
 })
 
+test('logins and logouts neither wake nor resolve another token', async (context) => {
+  const { endpoints, state } = await guarded(context)
+  const permissions = await endpoints.permissionsOf(OWNER)
+  const onChange = context.mock.fn()
+  context.after(endpoints.onPermissionsChange(OWNER, onChange))
+  const ID = 'dddddddd-0000-4000-8000-00000000000d'
+  await state.write((tx) => tx.putAclToken(ACLToken.of({ AccessorID: ID, SecretID: ID })))
+  await state.write((tx) => tx.deleteAclToken(EVIL))
+  assert.equal(await endpoints.permissionsOf(OWNER), permissions)
+  assert.equal(onChange.mock.callCount(), 0)
+})
+
 test('a mesh gateway needs no write permission, and sees only the services that its token can read', async (context) => {
   const datacenter = await guarded(context)
   await datacenter.state.write((tx) => tx.putCaRoots(StoredRoots.of({ ClusterID: 'one' })))

@@ -33,7 +33,7 @@ test('Envoys that all use one server move to the others, and keep their connecti
   timeout: 240_000,
 }, async (context) => {
   const datacenter = await EtcdDatacenter.make(context, ['a', 'b', 'c'], { connect: { enabled: true } })
-  const ports = await findFreePorts(3 + 2 * PROXIES)
+  const ports = [...(await findFreePorts(3 + 2 * PROXIES))]
   const [grpc, sidecars, upstreams] = [ports.splice(0, 3), ports.splice(0, PROXIES), ports]
   for (const [at, server] of datacenter.servers.entries()) {
     server.settings = { ...server.settings, ports: { ...(server.settings['ports'] as object), grpc: grpc[at] } }

@@ -104,7 +104,7 @@ test('reconnecting Envoys whose configs are slow wait for a slot instead of exha
       })
   }
   for (let second = 0; second < 25; second++) {
-    await setImmediate()
+    for (let tick = 0; tick < START_LIMITS.running; tick++) await setImmediate()
     clock.advance(SECOND_MS)
   }
   assert.equal(started, 3 * START_LIMITS.running)
