@@ -15,7 +15,7 @@ import {
 } from './delta-stream.ts'
 import { CHILD_RESOURCE_KIND } from './encoder.ts'
 import { FAIL_CLOSED_POLICY } from './fallback-policy.ts'
-import { ResponsePacer } from './response-pacer.ts'
+import { DENY_PRIORITY_MS, ResponsePacer } from './response-pacer.ts'
 import { SEND_BUDGET_BYTES, SEND_PERMIT_MS, SendBudget } from './send-budget.ts'
 import type { DeltaRequest, DeltaResponse, EncodedResource, EncodedResources, ResourceFallbackPolicy } from './types.ts'
 
@@ -575,9 +575,13 @@ test('denies and endpoints overtake large responses, which wait for the budget a
     stream.update(resources(version(at)))
     assert.equal(stream.hasStaleIntentions, true)
     assert.deepEqual(drain(), [`clusters +dns-lane-${at}:1`, `endpoints +api:${at}`, `listeners +in:${at}`])
-    assert.deepEqual([stream.isAcked('listeners', 'in'), stream.hasStaleIntentions], [true, false])
+    assert.deepEqual(
+      [stream.isAcked('listeners', 'in'), stream.hasStaleIntentions, stream.hasAckedTrust],
+      [true, false, false],
+    )
   }
   clock.advance(SEND_PERMIT_MS)
+  assert.deepEqual([pacer.next(clock.nowMs(), () => true), stream.wakeMs], [[], clock.nowMs() + DENY_PRIORITY_MS])
   assert.deepEqual(drain(), [
     'clusters +dns-large:3',
     'listeners +large:3',

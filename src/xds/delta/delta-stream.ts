@@ -150,6 +150,11 @@ export class DeltaStream {
     return this.#resources
   }
 
+  /** Whether Envoy waits for its first clusters, without which it can use nothing else. */
+  get isStarting(): boolean {
+    return this.#subscriptions.get('clusters')?.isStarting === true
+  }
+
   hasSubscription(kind: ResourceKind): boolean {
     return this.#subscriptions.has(kind)
   }
@@ -281,7 +286,7 @@ export class DeltaStream {
   /** Whether intentions were sent a moment ago, and are not ACKed yet. Call this method after next(). */
   awaitsIntentionAck(): boolean {
     const isRecent = ({ response, sentMs }: InFlightResponse) =>
-      response.resources.some(({ enforces }) => enforces) && this.#isBefore(sentMs + CDS_ACK_WAIT_MS)
+      response.resources.some(({ enforces }) => enforces) && this.isBefore(sentMs + CDS_ACK_WAIT_MS)
     return TRAFFIC_KINDS.some((kind) => this.#subscriptions.get(kind)?.inFlight.some(isRecent))
   }
 
@@ -299,7 +304,8 @@ export class DeltaStream {
     // Consider only NACKs of mesh secrets, so that a gateway's missing certificate file does not delay a mesh CA
     // rotation.
     const rejected = [...(this.#subscriptions.get('secrets')?.rejections.keys() ?? [])]
-    return !isBusy && this.#subscriptions.has('listeners') && !rejected.some(isMeshSecret)
+    // Deferred clusters and listeners may change which upstreams are trusted.
+    return !isBusy && this.deferredBytes === 0 && this.#subscriptions.has('listeners') && !rejected.some(isMeshSecret)
   }
 
   /** Whether Envoy has ACKed all desired listeners, and nothing is on its way. Call this method after next(). */
@@ -317,7 +323,7 @@ export class DeltaStream {
     const inFlight = this.#subscriptions.get('clusters')?.inFlight ?? []
     return (
       inFlight.length < MAX_CDS_IN_FLIGHT &&
-      !inFlight.some(({ sentMs }) => this.#isBefore(sentMs + CLUSTER_WARMING_TIMEOUT_MS))
+      !inFlight.some(({ sentMs }) => this.isBefore(sentMs + CLUSTER_WARMING_TIMEOUT_MS))
     )
   }
 
@@ -329,7 +335,7 @@ export class DeltaStream {
     if (!this.#subscriptions.get('clusters')?.initial.size) return false
     if (TRAFFIC_KINDS.every((kind) => all[kind].size === 0 || this.#subscriptions.has(kind))) return false
     this.#resumingSinceMs ??= this.#nowMs
-    return this.#isBefore(this.#resumingSinceMs + CLUSTER_WARMING_TIMEOUT_MS)
+    return this.isBefore(this.#resumingSinceMs + CLUSTER_WARMING_TIMEOUT_MS)
   }
 
   #isInFlight(kinds: readonly ResourceKind[]): boolean {
@@ -337,7 +343,7 @@ export class DeltaStream {
   }
 
   /** Whether a deadline is still in the future. If so, schedules a wake-up for it. */
-  #isBefore(untilMs: number): boolean {
+  isBefore(untilMs: number): boolean {
     if (this.#nowMs >= untilMs) return false
     this.#wakeMs = Math.min(this.#wakeMs, untilMs)
     return true
@@ -388,7 +394,7 @@ export class DeltaStream {
 
   #mayPipeline({ inFlight }: Subscription): boolean {
     const sinceMs = Math.min(inFlight[0]?.sentMs ?? 0, this.#intentionsHeldSinceMs ?? Infinity)
-    return inFlight.length < MAX_CDS_IN_FLIGHT && !this.#isBefore(sinceMs + CDS_ACK_WAIT_MS)
+    return inFlight.length < MAX_CDS_IN_FLIGHT && !this.isBefore(sinceMs + CDS_ACK_WAIT_MS)
   }
 
   #clusters(subscription: Subscription, unsent: readonly EncodedResource[], all: EncodedResources) {
@@ -403,7 +409,7 @@ export class DeltaStream {
   /** Whether these resources are too large to be sent now. If so, records that. */
   #defers({ isBisecting }: Subscription, resources: readonly EncodedResource[]): boolean {
     if (this.#mayBeLarge || isBisecting) return false
-    const total = resources.reduce((sum, { bytes, enforces }) => sum + (enforces ? 0 : bytes.length), 0)
+    const total = resources.reduce((sum, each) => sum + (each.enforces ? 0 : each.bytes.length), 0)
     if (total <= LARGE_RESPONSE_BYTES) return false
     this.deferredBytes += total
     this.#isHolding = true
@@ -530,7 +536,7 @@ export class DeltaStream {
     if (isPending && kind === 'endpoints') {
       const sinceMs = this.#pendingSinceMs.get(name) ?? this.#nowMs
       this.#pendingSinceMs.set(name, sinceMs)
-      if (this.#isBefore(sinceMs + PENDING_ENDPOINTS_WAIT_MS)) return undefined
+      if (this.isBefore(sinceMs + PENDING_ENDPOINTS_WAIT_MS)) return undefined
     }
     return this.#fallbacks.offered(kind, subscription, name)
   }
@@ -552,7 +558,7 @@ export class DeltaStream {
     if (!this.#mayBeWarming() || !(clusters.some(isWarming) || extensionConfigs.some(hasWarming))) return false
     if (enforces) {
       this.#intentionsHeldSinceMs ??= this.#nowMs
-      if (!this.#isBefore(this.#intentionsHeldSinceMs + CDS_ACK_WAIT_MS)) return false
+      if (!this.isBefore(this.#intentionsHeldSinceMs + CDS_ACK_WAIT_MS)) return false
       this.#holdsIntentions = true
     }
     this.#isHolding = true
@@ -573,11 +579,11 @@ export class DeltaStream {
     if (cluster && clusters.known.get(name) !== cluster.version) {
       const [oldest] = clusters.inFlight
       if (!clusters.has(name) || this.#defersClusters) return true
-      if (oldest && this.#isBefore(oldest.sentMs + CDS_ACK_WAIT_MS)) return true
+      if (oldest && this.isBefore(oldest.sentMs + CDS_ACK_WAIT_MS)) return true
     }
     const isFresh = ({ fresh, sentMs }: InFlightResponse) =>
-      fresh.get(name) && this.#isBefore(sentMs + CLUSTER_WARMING_TIMEOUT_MS)
+      fresh.get(name) && this.isBefore(sentMs + CLUSTER_WARMING_TIMEOUT_MS)
     if (clusters.inFlight.some(isFresh) || this.#subscriptions.get('endpoints')?.inFlight.some(isFresh)) return true
-    return clusters.inFlight.some(({ fresh, sentMs }) => fresh.has(name) && this.#isBefore(sentMs + CDS_ACK_WAIT_MS))
+    return clusters.inFlight.some(({ fresh, sentMs }) => fresh.has(name) && this.isBefore(sentMs + CDS_ACK_WAIT_MS))
   }
 }

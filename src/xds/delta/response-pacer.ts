@@ -6,11 +6,15 @@ import type { DeltaStream } from './delta-stream.ts'
 import type { SendPermit } from './send-budget.ts'
 import type { DeltaResponse } from './types.ts'
 
+/** How long a deny may postpone a large response that has its permit. A lane's check starts to fail within a second. */
+export const DENY_PRIORITY_MS = 1_500
+
 /** Paces one stream. */
 export class ResponsePacer {
   readonly #stream: DeltaStream
   readonly #request: (bytes: number) => SendPermit
   #permit: SendPermit | undefined
+  #grantedMs: number | undefined
   #hasUsedPermit = false
 
   /** @param request - requests a permit, and arranges a call of next() for when it is granted */
@@ -19,15 +23,23 @@ export class ResponsePacer {
     this.#request = request
   }
 
-  /** Returns the responses to write now. Call written() afterwards. */
-  next(nowMs: number): readonly DeltaResponse[] {
+  /**
+   * Returns the responses to write now. Call written() afterwards.
+   *
+   * @param isRevoking - whether a response that closes a denied caller's connections is due soon
+   */
+  next(nowMs: number, isRevoking = () => false): readonly DeltaResponse[] {
+    const isWaiting = this.#permit?.isGranted === false && this.#stream.wakeMs === undefined
+    if (isWaiting && this.#stream.isStarting) return []
     const small = this.#stream.next(nowMs, false)
     const { deferredBytes } = this.#stream
     if (deferredBytes > 0) this.#permit ??= this.#request(deferredBytes)
     // While an ACK is due, the stream may only have postponed its large response. It keeps its position in the queue.
     if (!this.#permit?.isGranted) return small
+    this.#grantedMs ??= nowMs
     // A deny can take several steps, each after the ACK of the one before, and those would queue behind the response.
-    if (this.#stream.awaitsIntentionAck()) return small
+    const isDenying = this.#stream.awaitsIntentionAck() || isRevoking()
+    if (isDenying && this.#stream.isBefore(this.#grantedMs + DENY_PRIORITY_MS)) return small
     this.#hasUsedPermit = true
     return [...small, ...this.#stream.next(nowMs)]
   }
@@ -40,6 +52,7 @@ export class ResponsePacer {
   close(): void {
     this.#permit?.release()
     this.#permit = undefined
+    this.#grantedMs = undefined
     this.#hasUsedPermit = false
   }
 }

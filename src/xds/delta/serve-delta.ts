@@ -470,7 +470,9 @@ class DeltaSession {
     const { clock } = this.#dependencies
     const nowMs = clock.nowMs()
     sharedOf(this.#dependencies).references.remember(this.#stream)
-    const responses = this.#pacer.next(nowMs)
+    const isRevoking = () =>
+      this.#revocation.lanes?.lanes.some((lane) => lane.record.state === 'revoked' && !lane.isFailing) === true
+    const responses = this.#pacer.next(nowMs, isRevoking)
     const { wakeMs } = this.#stream
     this.#warmingTimer?.cancel()
     this.#warmingTimer = wakeMs === undefined ? undefined : clock.after(wakeMs - nowMs, () => this.wake())
