@@ -319,6 +319,14 @@ export class FederationStateAntiEntropy {
   }
 }
 
+const asPublished = (state: FederationState): FederationState => ({
+  ...state,
+  ...NO_SERVICE_LISTS,
+  PrimaryModifyIndex: 0,
+  CreateIndex: 0,
+  ModifyIndex: 0,
+})
+
 /** Diffs states by datacenter: changed states are upserted, and states that the primary lacks are deleted. */
 export function diffFederationStates(
   local: readonly FederationState[],
@@ -331,6 +339,8 @@ export function diffFederationStates(
     // Compare `UpdatedAt` as well as the index. After a promotion, the replica's index comes from the previous primary,
     // and may match the new primary's index by coincidence.
     if (copy?.UpdatedAt !== state.UpdatedAt || copy.HasServiceRecords !== state.HasServiceRecords) return false
+    // The primary also writes a state to derive its lists, which is no reason to wake this datacenter's proxies.
+    if (state.HasServiceRecords) return isDeepStrictEqual(asPublished(copy), asPublished(state))
     // A replica written by an older release lacks the Kubernetes Services, the routes, the exports or their confirmed ages.
     const isPartial =
       (state.KubernetesServices && !copy.KubernetesServices) ||

@@ -67,6 +67,8 @@ export class FederationStateReplication implements ReplicationSpec<Item> {
   #isComplete = false
   /** The digest that the last round's changes should have produced. */
   #expectedDigest: number | undefined
+  /** Whether the last round applied only states, and left the resync of the records to this one. */
+  #isResyncDue = false
 
   constructor(state: State, call: ListCall) {
     this.#state = state
@@ -76,24 +78,27 @@ export class FederationStateReplication implements ReplicationSpec<Item> {
   async list(lastIndex: number, given: ReplicationRound): Promise<RecordsFromPrimary<Item>> {
     const round = this.#notingGaps(given)
     const digest = sumOfHashes([...this.#state.read(readServiceDigests).value.values()])
-    const minIndex = (this.#expectedDigest ?? digest) === digest ? lastIndex : 0
+    const minIndex = (this.#expectedDigest ?? digest) === digest && !this.#isResyncDue ? lastIndex : 0
     const cursor = FederationCursor.of({ Since: this.#isComplete ? minIndex : 0 })
     this.#isComplete = true
     const reply = await this.#call(minIndex, cursor, round)
     const { Changes } = reply
     const { Services, Digest, Digests, DataSet } = Changes ?? {}
     this.#expectedDigest = Services ? Digest : undefined
-    const services = Services
-      ? changesOf(Services.Put, Services.Delete)
-      : Changes && (await this.#resync(Digests, round))
     const all = [...(reply.States ?? []), ...this.#unchangedStates(Changes)]
     // A primary that was restored from an older snapshot may no longer know of an eviction (trust/replica.ts).
     const [trust, followed] = this.#state.read((tx) => [tx.federationTrust(), tx.followedPrimary()] as const).value
     const states = all.filter(({ Datacenter }) => !isFormerFederationMember(trust, Datacenter))
     if (Changes === null || states.length < all.length) this.#isComplete = false
+    const needsResync = Changes !== null && !Services
+    this.#isResyncDue = needsResync && !this.#isResyncDue && this.#hasUrgentStates(states)
+    const services =
+      needsResync && !this.#isResyncDue
+        ? await this.#resync(Digests, round)
+        : changesOf(Services?.Put ?? null, Services?.Delete ?? null)
     // A restore ends the primary's change log, so changes from the known store continue data that was verified.
     const isVerified = Changes?.SameStates === true && DataSet !== '' && DataSet === followed?.DataSet
-    return { ...toRecordsFromPrimary<Item>(reply, [...states, ...(services ?? [])]), isVerified }
+    return { ...toRecordsFromPrimary<Item>(reply, [...states, ...services]), isVerified }
   }
 
   local(): readonly FederationState[] {
@@ -132,6 +137,14 @@ export class FederationStateReplication implements ReplicationSpec<Item> {
       tx.putFederationState(withStoredServiceLists(tx, replica))
     })
     await writeServices(deletions)
+  }
+
+  /** Whether changed gateways can go ahead of a resync, which may be long. A state must not precede its first records. */
+  #hasUrgentStates(states: readonly FederationState[]): boolean {
+    const local = this.local()
+    const known = new Set(local.flatMap(({ Datacenter, HasServiceRecords }) => (HasServiceRecords ? Datacenter : [])))
+    const { upserts } = diffFederationStates(local, states)
+    return upserts.length > 0 && upserts.every((each) => !each.HasServiceRecords || known.has(each.Datacenter))
   }
 
   #notingGaps(round: ReplicationRound): ReplicationRound {

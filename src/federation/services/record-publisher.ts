@@ -144,5 +144,15 @@ function admit(service: string, wanted: Records, held: Records, quota: RecordQuo
   if (!next?.Export) return [withRecordHash({ ...before, Export: null })]
   // The flag reaches the export's status.
   const flagged = withRecordHash({ ...before, Export: { ...before.Export, EndpointsOmitted: true, NotBefore: 0 } })
-  return held.map((record) => (record === before ? flagged : record))
+  const endpoints = wanted.flatMap(({ Slices }) => Slices ?? []).flatMap(({ Endpoints }) => Endpoints ?? [])
+  const live = new Set(endpoints.map(({ Address }) => Address))
+  return held.map((record) => (record === before ? flagged : withOnlyEndpoints(record, live)))
+}
+
+function withOnlyEndpoints(shard: FederatedService, addresses: ReadonlySet<string>): FederatedService {
+  const Slices = (shard.Slices ?? []).map((slice) => ({
+    ...slice,
+    Endpoints: (slice.Endpoints ?? []).filter(({ Address }) => addresses.has(Address)),
+  }))
+  return withRecordHash({ ...shard, Slices })
 }

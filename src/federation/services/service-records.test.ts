@@ -4,8 +4,8 @@
 import assert from 'node:assert/strict'
 import { type TestContext, test } from 'node:test'
 import { ManualClock } from '#base'
-import { FederatedService, FederationMember, FederationState, FederationStateRequest } from '#codec'
-import { federationState, findClusterSetService } from '#endpoints'
+import { FederatedService, FederationMember, FederationState, FederationStateRequest, Node, NodeService } from '#codec'
+import { federationState, findClusterSetService, readRemoteServices } from '#endpoints'
 import { NO_SERVICE_LISTS, type ServiceLists, serviceExportId } from '#mesh'
 import { federatedServiceKey } from '#state'
 import { eventually } from '../../../test/support/eventually.ts'
@@ -51,6 +51,8 @@ test('an endpoint change costs a datacenter less than 2 KiB, and wakes no proxy'
   await expectImports('shop/api 199')
   const { value, watch } = dc3.state.read((tx) => findClusterSetService(tx, 'dc3', 'shop_api'))
   assert.equal(value?.Exporters?.[0]?.Datacenter, 'dc2')
+  const { names } = dc3.state.read((tx) => readRemoteServices(tx, tx.federationStates.get('dc2')!)).value
+  assert.deepEqual([...names.keys()].sort(), ['shop_api', 'shop_api?port=metrics'])
   traffic.clear()
   await put('shop/api', 200)
   await expectImports('shop/api 200')
@@ -80,7 +82,16 @@ test('replicas resync in pages, and records that a replica or the primary has lo
     for (const at of range(80, 10)) putExported(tx, { ...exportOf(`bank/s${at}`, [1]), Annotations })
   })
   await until('the primary has the exports', async () => (await dc1.list()).Imports?.length === 80)
+  await dc2.state.write((tx) => {
+    tx.putNode(Node.of({ Node: 'n1', Address: '10.0.0.1' }))
+    tx.putService('n1', NodeService.of({ Kind: 'mesh-gateway', ID: 'gw', Service: 'gw', Port: 8443 }))
+  })
+  const hasGateway = ({ state }: typeof dc1) =>
+    state.read((tx) => tx.federationStates.get('dc2')?.MeshGateways?.length === 1).value
+  await until('the primary has the gateway', () => hasGateway(dc1))
   dc3.replicators.start(dc3.endpoints)
+  await until('the gateway is replicated', () => hasGateway(dc3), 0)
+  assert.equal((await dc3.list()).Imports?.length, 1, 'gateways go ahead of the resync')
   await expectImports(...range(80, 10).map((at) => `bank/s${at} 1`))
 })
 
@@ -112,6 +123,7 @@ test('no import is ever missing while a datacenter moves between lists and recor
 
 test('only earlier releases are sent lists, and other datacenters derive them slowly for a rollback', async (t) => {
   const { dc3, clock, serveEarlierRelease, put, until, expectImports } = await threeDatacenters(t)
+  const { watch } = dc3.state.read((tx) => tx.federationStates.all())
   const list = serveEarlierRelease()
   await put('shop/api', 2)
   await until('the lists are current', async () =>
@@ -119,7 +131,7 @@ test('only earlier releases are sent lists, and other datacenters derive them sl
   )
   await expectImports('shop/api 2')
   const stored = () => dc3.state.read((tx) => tx.federationStates.get('dc2')?.ServiceExports?.length).value
-  assert.equal(stored(), undefined)
+  assert.deepEqual([stored(), watch.fired], [undefined, false])
   maintainInlineLists(() => false, t.signal, { ...dependencies, clock, state: dc3.state })
   await until('the lists are derived', () => stored() === 1, ROLLBACK_LISTS_MS)
 })
@@ -182,6 +194,7 @@ test('the quota refuses new services before new exports, per namespace, and evic
     ['shop_s99', 'shop_y', 'shop_z', 'shop_late', 'bank_db'].filter((name) => !full.has(name)),
     ['shop_s99'],
   )
-  const grown = await publish({ Services, ServiceExports: [exportOf('shop/z', range(400))] })
+  const grown = await publish({ Services, ServiceExports: [exportOf('shop/z', range(400, 2))] })
   assert.equal(grown.get('shop_z')?.Export?.EndpointsOmitted, true)
+  assert.doesNotMatch(JSON.stringify([...stored.values()]), /10\.8\.0\.1"/)
 })

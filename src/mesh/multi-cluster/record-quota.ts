@@ -21,7 +21,7 @@ export const SERVICE_RECORD_LIMITS = {
 } as const
 
 /** Each record and each name costs a row in every datacenter, however short it is. */
-const ROW_BYTES = 128
+const ROW_BYTES = { record: 384, name: 128 }
 /** The part of the quota that a change may fill. The rest is left for more important changes. */
 const SHARE = { newService: 0.5, newExport: 0.8, update: 0.95 } as const
 const NAMESPACE_SHARE = 0.5
@@ -33,7 +33,8 @@ const costs = new WeakMap<FederatedService, number>()
 
 function recordCost(record: FederatedService): number {
   const cost =
-    costs.get(record) ?? encode(FederatedService, record).length + ROW_BYTES * (1 + (record.Names?.length ?? 0))
+    costs.get(record) ??
+    encode(FederatedService, record).length + ROW_BYTES.record + ROW_BYTES.name * (record.Names?.length ?? 0)
   costs.set(record, cost)
   return cost
 }
