@@ -35,9 +35,7 @@ export const tcpPortsOf = ({ spec }: TrimmedKubeService): readonly ServicePortSp
   (spec?.ports ?? []).filter(isTcp)
 
 /** The TCP ports that the pod's own long-running containers declare. */
-export function declaredContainerPorts({
-  spec,
-}: MeshPod): readonly {
+export function declaredContainerPorts({ spec }: MeshPod): readonly {
   readonly name?: string
   readonly containerPort: number
   readonly hostPort?: number
