@@ -32,9 +32,13 @@ function newRoot() {
 const leaf = (issuer: TestIssuer, service: string, datacenter = 'dc1', validity = {}) =>
   leafOf(issuer, [serviceSpiffeId(TRUST_DOMAIN, datacenter, service)], [], validity)
 
-async function call(port: number, protocol: string, { certPem: cert, keyPem: key }: PemCertAndKey, session?: Buffer) {
+function dial(port: number, protocol: string, { certPem: cert, keyPem: key }: PemCertAndKey, session?: Buffer) {
   const servername = `${protocol}.default.dc1.internal.${TRUST_DOMAIN}`
-  const socket = connect({ host: LOOPBACK, port, servername, cert, key, session, rejectUnauthorized: false })
+  return connect({ host: LOOPBACK, port, servername, cert, key, session, rejectUnauthorized: false })
+}
+
+async function call(port: number, protocol: string, caller: PemCertAndKey, session?: Buffer) {
+  const socket = dial(port, protocol, caller, session)
   const seen: { ticket?: Buffer; isResumed?: boolean } = {}
   socket.on('session', (ticket) => (seen.ticket = ticket))
   socket.on('secureConnect', () => (seen.isResumed = socket.isSessionReused()))
@@ -133,8 +137,11 @@ test('a resumed session has no more access than a new one', async (t) => {
         tx.updateFederationTrust((trust) => ({ ...trust, IssuerBinding: 'enforced', Members })),
       )
     }
-    await assertEnds(Port, leaf(issuers.dc2, 'web', 'dc1'), () => setTrust(''))
     const forged = leaf(issuers.dc2, 'web', 'dc1')
+    const unchecked = new HeldConnection(dial(Port, 'http', forged), 'http')
+    assert.ok(await unchecked.works())
+    await assertEnds(Port, forged, () => setTrust(''))
+    await eventually('the connection from before the issuer checks ends', async () => !(await unchecked.works()))
     const resumed = await call(Port, 'http', forged, (await call(Port, 'http', forged)).ticket)
     assert.deepEqual([resumed.isResumed, resumed.works], [true, false], 'a resumed session keeps its issuer')
     await assertEnds(Port, leaf(issuers.dc2, 'web', 'dc2'), () => setTrust('dc2'))

@@ -6,6 +6,7 @@
  */
 import { hash } from 'node:crypto'
 import { packAny } from '../messages.ts'
+import { ISSUER_FILTER_NAME } from '../resources/authorization/issuer-rbac.ts'
 import type { FilterChain, RouteConfiguration } from '../resources/kinds.ts'
 import { connectionManagerOf, isHttpChain, mapTerminalFilters } from '../resources/listener-settings.ts'
 
@@ -24,9 +25,12 @@ const RECONNECT = packAny('envoy.extensions.filters.http.lua.v3.LuaPerRoute', {
 /** Adds the disabled filter to a chain that gets its routes by RDS. */
 export function withReconnectFilter(chain: FilterChain): FilterChain {
   if (!isHttpChain(chain)) return chain
+  // Connections without the issuer's filter state must reconnect too, although their connection manager is current.
+  const issuer = chain.filters?.find(({ name }) => name === ISSUER_FILTER_NAME)
   return mapTerminalFilters(chain, (manager) => {
     if (!manager.rds) return manager
-    const name = RECONNECT_FILTER_PREFIX + hash('sha256', JSON.stringify(manager)).slice(0, 12)
+    const name =
+      RECONNECT_FILTER_PREFIX + hash('sha256', JSON.stringify(issuer ? [issuer, manager] : manager)).slice(0, 12)
     return {
       ...manager,
       http_filters: [{ name, typed_config: NO_SCRIPT, disabled: true }, ...(manager.http_filters ?? [])],
