@@ -182,9 +182,10 @@ class Cursor {
       const { bytes, nameBytes } = ending
       const from = stop - bytes.length
       if (from < start) continue
-      let at = 0
-      while (at < bytes.length && name[from + at] === bytes[at]) at++
-      if (at < bytes.length) continue
+      // The suffixes begin alike, so a mismatch shows sooner from the end.
+      let at = bytes.length - 1
+      while (at >= 0 && name[from + at] === bytes[at]) at--
+      if (at >= 0) continue
       if ('limit' in ending && ending.isWholeName)
         return from === start ? { limit: ending.limit, cluster: '' } : undefined
       const { cluster, hasMethod } = this.#scope(start, stop - nameBytes - 1 - start)
