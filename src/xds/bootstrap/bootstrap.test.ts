@@ -11,6 +11,7 @@ import { ProxyDefaults } from '#codec'
 import { DESCRIPTORS } from '../definitions/descriptors.ts'
 import { withoutServerSettings } from '../testing/hop-fixture.ts'
 import { type Bootstrap, type BootstrapOptions, buildBootstrap } from './bootstrap.ts'
+import { withLessBacktracking } from './stats-tags.ts'
 
 type Json = Readonly<Record<string, unknown>>
 
@@ -94,6 +95,8 @@ function recorded(bootstrap: unknown): Json {
   const today = (value: unknown): unknown => {
     if (Array.isArray(value)) return value.map(today)
     if (typeof value !== 'object' || value === null) return value
+    if ('stats_tags' in value && Array.isArray(value.stats_tags))
+      return { ...value, stats_tags: withLessBacktracking(value.stats_tags) }
     const said = Object.fromEntries(Object.entries(value).map(([key, each]) => [key, today(each)]))
     const { access_log_path: path, http2_protocol_options: http2, http_protocol_options: http, ...rest } = said
     if (path !== undefined) {

@@ -32,7 +32,7 @@ import { BootstrapSettings, type Environment, invalidSettingError } from './sett
 import { shortStatsMatcher } from './short-stats.ts'
 import { buildAdminPathListener, singleEndpointCluster, toEnvoyAddress } from './static-resources.ts'
 import { buildStatsSinks } from './stats-sinks.ts'
-import { fastStatsTagExtractors, fixedStatsTags, statsTagExtractors } from './stats-tags.ts'
+import { fastStatsTagExtractors, fixedStatsTags, statsTagExtractors, withLessBacktracking } from './stats-tags.ts'
 import { READY_CLUSTER, terminationHookFilters, terminationHookRoutes } from './termination-hooks.ts'
 import { addCredentialsFilter, type GrpcAuthMetadata, trafficStatsSink } from './traffic-reports.ts'
 
@@ -356,7 +356,7 @@ function statsConfig(
       ...fixedStatsTags(settings.tags('envoy_stats_tags')),
       ...(hasShortStats(settings) || hasSharedListener(config) || config[FAST_STATS_TAGS_CONFIG_KEY] === true
         ? fastStatsTagExtractors()
-        : statsTagExtractors({ omitDeprecated: omitDeprecatedTags })),
+        : withLessBacktracking(statsTagExtractors({ omitDeprecated: omitDeprecatedTags }))),
       ...fixedStatsTags({
         local_cluster: service,
         'consul.source.service': service,

@@ -3,7 +3,7 @@
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { fastStatsTagExtractors, statsTagExtractors } from './stats-tags.ts'
+import { fastStatsTagExtractors, statsTagExtractors, withLessBacktracking } from './stats-tags.ts'
 
 /** Extracts tags like Envoy: the second group is the value, and the first group is removed from the name. */
 function extract(specifiers: ReturnType<typeof fastStatsTagExtractors>, stat: string) {
@@ -54,4 +54,16 @@ test('the fast regexes give the same metric names and tags, except for the parti
 
 test('each fast regex starts with a literal label, so that Envoy skips it for other statistics', () => {
   for (const { regex = '' } of fastStatsTagExtractors()) assert.match(regex, /^\^[a-z]+\\\./)
+})
+
+test("the regexes with less backtracking give exactly the names and tags of Consul's", () => {
+  const usual = statsTagExtractors({ omitDeprecated: false })
+  const faster = withLessBacktracking(usual)
+  const others = [
+    's1.example.com.server.dc1.consul',
+    'web.default.dc1.internal.x.consul',
+    `web.default.p.external.${DOMAIN}`,
+  ]
+  for (const stat of [...STATS, ...others.map((name) => `cluster.${name}.upstream_cx_total`)])
+    assert.deepEqual({ stat, ...extract(faster, stat) }, { stat, ...extract(usual, stat) })
 })

@@ -40,7 +40,7 @@ const UPSTREAM: Readonly<Record<string, string>> = {
   partition: String.raw`^(?:tcp|http)\.upstream\.([^.]+(?:\.[^.]+)?(?:\.([^.]+))?\.[^.]+\.)`,
 }
 
-/** Tags that are extracted from metric names. */
+/** Tags that are extracted from metric names, with Consul's regexes. */
 export function statsTagExtractors({ omitDeprecated }: { readonly omitDeprecated: boolean }): TagSpecifier[] {
   const parts = Object.entries(TARGET)
   const destination = parts.map(([part, expression]) => ({
@@ -52,6 +52,30 @@ export function statsTagExtractors({ omitDeprecated }: { readonly omitDeprecated
     .filter(([part]) => !ONLY_AS_DESTINATION.has(part))
     .map(([part, expression]) => ({ regex: `${CLUSTER}${expression}`, tag_name: `consul.${part}` }))
   return [...destination, ...upstream, ...(omitDeprecated ? [] : deprecated)]
+}
+
+/** Spelled out, because `std::regex` copies its whole state for each repetition of a quantifier. */
+const UUID = [8, 4, 4, 4, 12].map((length) => '[^.]'.repeat(length)).join('-')
+const OPTIONAL_LABEL = /\(\?:\(?\[\^\.\]\+\)?\\\.(?=\)\?)/g
+
+/**
+ * Rewrites the regexes of statsTagExtractors() so that they give the same tags with less backtracking. The optional
+ * subset and partition give up as soon as too few labels remain, and not only at the end of the name.
+ */
+export function withLessBacktracking(extractors: readonly TagSpecifier[]): TagSpecifier[] {
+  const end = String.raw`internal\.${UUID}\.consul\.`
+  return extractors.flatMap(({ regex, ...rest }) => {
+    if (regex === undefined) return rest
+    // Envoy tries a regex on every statistic, unless it starts with a literal label.
+    if (!regex.startsWith(CLUSTER))
+      return ['tcp', 'http'].map((root) => ({ ...rest, regex: regex.replace('(?:tcp|http)', root) }))
+    if (regex.includes('external')) return { ...rest, regex }
+    const tooFew = [String.raw`default\.[^.]+\.${end}`, end]
+    const faster = regex
+      .replace(/\[\^\.\]\+(?=\)?\\\.consul)/, (label) => `(?:${UUID}|${label})`)
+      .replace(OPTIONAL_LABEL, (label) => `${label}(?!${tooFew.shift()})`)
+    return { ...rest, regex: faster }
+  })
 }
 
 const LABEL = '[^.]+'
