@@ -169,9 +169,8 @@ test('the shares follow the numbers of instances only with defaults 0.3, also in
     const options = { envoy, messages, defaults: resolveDefaults(generation), onProblem() {} }
     const [before, after] = [renderResources(unknown, options).endpoints, renderResources(known, options).endpoints]
     const shares = (all: typeof before) => all.map(({ policy }) => policy?.overprovisioning_factor)
-    // The remote target has one EDS resource with its gateways, and one with its instances.
-    assert.deepEqual(shares(before), [50, 50, 50])
-    assert.deepEqual(shares(after), [near, far, far])
+    assert.deepEqual(shares(before), [50, 50])
+    assert.deepEqual(shares(after), [near, far])
     assert.equal(after.at(-1)?.endpoints?.[0]?.lb_endpoints?.length, 3)
   }
 })

@@ -19,6 +19,7 @@ import { clusterEndpoints, clusterUses, renderUpstreamCluster } from './resource
 import { externalDestinationEndpoints } from './resources/outbound/destinations.ts'
 import { allUpstreams } from './resources/outbound/outbound.ts'
 import {
+  hasInstanceEndpoints,
   meshGatewayClusters,
   withGatewayMetadata,
   withMeshGatewayListener,
@@ -116,7 +117,18 @@ const UPSTREAM_CLUSTER_STAGES: readonly Stage<UpstreamClusterConfig, RenderConte
   ({ extended, use, cluster }, ...rest) =>
     withOutboundExtensions({ ...extended, upstreams: use.upstreams, clusters: [cluster] }, ...rest),
   ...FINAL_CLUSTER_STAGES,
+  withoutUnusedEndpoints,
 ]
+
+/**
+ * A remote target has two forms of endpoints, and every stream would store an exception for the one that Envoy does not
+ * subscribe to. While a target is pending, Envoy may still have the other form of its cluster.
+ */
+function withoutUnusedEndpoints({ cluster }: UpstreamClusterConfig, resources: ProxyResources): ProxyResources {
+  if (!cluster.Targets.some(hasInstanceEndpoints) || cluster.Targets.some(({ Pending }) => Pending)) return resources
+  const used = new Set(resources.clusters.map(({ name, eds_cluster_config: eds }) => eds?.service_name || name))
+  return { ...resources, endpoints: resources.endpoints.filter(({ cluster_name }) => used.has(cluster_name)) }
+}
 
 /** Renders the Envoy clusters and endpoints of one upstream cluster. */
 export function renderClusterPart(config: UpstreamClusterConfig, context: OutboundContext): OutboundPart {
