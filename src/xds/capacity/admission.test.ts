@@ -29,8 +29,8 @@ function server(capacity: number) {
     metrics: new Metrics(),
     log: silentLogger,
   })
-  const admit = (ID: string, Kind = 'connect-proxy', node = 'worker') => {
-    const call = { ...CALL }
+  const admit = (ID: string, Kind = 'connect-proxy', node = 'worker', token = '') => {
+    const call = { ...CALL, metadata: () => token }
     admission.admit(call, { node: Node.of({ Node: node }), service: NodeService.of({ ID, Kind }) })
     return call
   }
@@ -74,6 +74,14 @@ test('one proxy cannot fill a server', () => {
   admit('web')
   for (const call of calls) admission.end(call)
   assert.equal(admission.count, 1)
+})
+
+test("another token's streams under a mesh gateway's ID do not lock the gateway out", () => {
+  const { admit } = server(2)
+  const asGateway = (token: string) => admit('mesh', 'mesh-gateway', 'worker', token)
+  for (let count = 0; count < 4; count++) asGateway('pod')
+  assert.throws(() => asGateway('pod'), EXHAUSTED)
+  asGateway('gateway')
 })
 
 test('streams start a few at a time, and silent streams of one client do not block another', async () => {

@@ -4,10 +4,20 @@
  * A stream counts only once its token is authorized for a registered proxy, so that an unauthenticated client cannot
  * fill the server. An admitted stream is never closed to make room for another.
  */
-import { type Clock, foldCase, type Logger, type Metrics, MINUTE_MS, PerTickTaskLimiter, SECOND_MS } from '#base'
+import {
+  type Clock,
+  credentialHash,
+  foldCase,
+  type Logger,
+  type Metrics,
+  MINUTE_MS,
+  PerTickTaskLimiter,
+  SECOND_MS,
+} from '#base'
 import { FairSemaphore, type SemaphoreLimits } from '#endpoints'
 import { GRPC_STATUS, type GrpcCall, GrpcError, RateLimitedLog } from '#net'
 import type { ServiceInstance } from '#state'
+import { TOKEN_METADATA_KEY } from '../login-metadata.ts'
 import type { MovableStream } from './balancer.ts'
 import type { StreamLimits } from './limits.ts'
 
@@ -118,7 +128,8 @@ export class StreamAdmission {
     if (this.#admitted.has(call)) return
     const { streams, streamsWithGateways } = this.limits
     const isGateway = service.Kind.endsWith('-gateway')
-    const client = JSON.stringify([node.Node, service.ID])
+    // Any token that may read a mesh gateway can open streams under its ID, and must not use up the gateway's own.
+    const client = JSON.stringify([node.Node, service.ID, credentialHash(call.metadata(TOKEN_METADATA_KEY))])
     const own = this.#streamsOfProxy.get(client) ?? 0
     if (own >= MAX_STREAMS_PER_PROXY && this.count >= streams / 2) {
       throw this.#refusal('duplicate', `already has ${own} xDS streams of this proxy`)
