@@ -50,14 +50,17 @@ export class ExternalNameResolver {
     this.#quota = new NamespaceQuota(MAX_BACKENDS_PER_NAMESPACE, MAX_BACKENDS)
   }
 
-  /** Returns the cached resolution of a name. Call it once for each backend of a plan, for the oldest route first. */
-  use(namespace: string, name: string): Resolution {
+  /**
+   * Returns the cached resolution of a name; undefined until its first query has ended. Call it once for each backend
+   * of a plan, for the oldest route first.
+   */
+  use(namespace: string, name: string): Resolution | undefined {
     if (!this.#quota.take(namespace, 1)) {
       return `the limit is ${MAX_BACKENDS_PER_NAMESPACE} ExternalName backends in a namespace and ${MAX_BACKENDS} in the cluster`
     }
     this.#used.add(name)
     if (!this.#resolutions.has(name)) this.#missing.push(this.#query(name))
-    return this.#resolutions.get(name) ?? `"${name}" is not resolved yet`
+    return this.#resolutions.get(name)
   }
 
   /** Waits until each name of the plan has a resolution. @returns whether each had one already */

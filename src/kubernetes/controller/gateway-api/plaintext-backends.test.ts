@@ -147,6 +147,7 @@ test('a backend without sidecars', async (context) => {
     answer = SERVFAIL
     for (let queries = 0; queries < 5; queries++) await once(dns, 'message')
     assert.equal(await plan([], EXTERNAL), `${MACHINE}:80`)
+    assert.equal(await plan([], { ...EXTERNAL, externalName: 'renamed.test' }), `${MACHINE}:80`)
     for (answer of ['127.0.0.1', '169.254.0.1', MESHED, FOREIGN, CLUSTER_IP, NXDOMAIN]) {
       const refusal = answer === NXDOMAIN ? /ENOTFOUND/ : new RegExp(`^False .*its endpoint ${answer} `)
       await eventually('the answer is refused', async () => assert.match(await plan([], EXTERNAL), refusal))

@@ -147,7 +147,7 @@ export class PlaintextBackendTracker {
   }
 
   #find({ service, port, found: before }: Backend): PlaintextEndpoints | undefined {
-    if (isExternalName(service)) return this.#findExternal(service, port)
+    if (isExternalName(service)) return this.#findExternal({ service, port, found: before })
     const { isOutside = false, slices = [] } = this.#endpointsOf?.(namespacedNameOf(service)) ?? {}
     // A Service that joins the mesh retains its old pods here. The servers switch over once a meshed pod is healthy.
     if (!isOutside && !before?.endpoints.length) return undefined
@@ -171,11 +171,15 @@ export class PlaintextBackendTracker {
   }
 
   /** Checks the addresses of an ExternalName as if an EndpointSlice listed them. Kubernetes ignores its `targetPort`. */
-  #findExternal(service: BackendService, port: BackendPort): PlaintextEndpoints {
+  #findExternal({ service, port, found: before }: Backend): PlaintextEndpoints {
     if (!this.#defaults.externalRouteBackends)
       return { endpoints: [], problem: 'the type ExternalName requires defaults 0.3' }
     const { metadata, spec } = service
-    const resolution = this.#names.use(metadata.namespace ?? '', spec?.externalName ?? '')
+    // After an edit of the name, the earlier addresses serve until the new name has resolved.
+    const earlier = before?.endpoints.length
+      ? before.endpoints.map(({ Address }) => Address)
+      : 'its name is not resolved yet'
+    const resolution = this.#names.use(metadata.namespace ?? '', spec?.externalName ?? '') ?? earlier
     if (typeof resolution === 'string') return { endpoints: [], problem: resolution }
     const slice = { metadata, ports: [port], endpoints: resolution.map((address) => ({ addresses: [address] })) }
     const found = findPlaintextEndpoints(service, port, [slice], this.#ownersOf, true)
