@@ -146,11 +146,11 @@ export class ProxyConfigWatcher {
     const changes = new PendingChanges(this.#scheduler)
     // The watches below outlive a rebuild. They are set up again only if the registration or the token has changed.
     let isCurrent: boolean
-    const restart = (isUrgent: boolean) => {
+    // Not urgent, or rolling pods would delay denies. No config is returned without a new check of the token.
+    const restart = () => {
       isCurrent = false
-      changes.add(isUrgent)
+      changes.add()
     }
-    const restartUrgently = () => restart(true)
     for (;;) {
       isCurrent = true
       const { value: registered, watch } = this.#find(name)
@@ -161,11 +161,11 @@ export class ProxyConfigWatcher {
       const callers = !hasLanes ? 'none' : rights.allows.serviceReadAll() ? 'names' : 'datacenters'
       const entry = this.#acquire(name, token, rights, callers)
       const ends = [
-        watch.onFire(restartUrgently),
-        endpoints.onPermissionsChange(token, restartUrgently),
+        watch.onFire(restart),
+        endpoints.onPermissionsChange(token, restart),
         entry.proxyConfig.onChange(changes.add),
       ]
-      signal.addEventListener('abort', restartUrgently, { once: true })
+      signal.addEventListener('abort', restart, { once: true })
       let timer: Timer | undefined
       let endPresence: (() => void) | undefined
       let untrack: (() => void) | undefined
@@ -183,14 +183,14 @@ export class ProxyConfigWatcher {
           const untrackPrevious = untrack
           untrack = this.#subscribers.track(proxy.service.ID, proxy.node.Node, snapshot.proxyConfig, isEnvoy)
           untrackPrevious?.()
-          timer ??= clock.after(waitMs(), () => restart(false))
+          timer ??= clock.after(waitMs(), restart)
           await changes.next()
           // An aborted blocking query still gets a response, but a closed stream does not.
           if (isEnvoy && signal.aborted) return
         }
       } finally {
         timer?.cancel()
-        signal.removeEventListener('abort', restartUrgently)
+        signal.removeEventListener('abort', restart)
         for (const end of [...ends, endPresence, untrack]) end?.()
         this.#release(entry)
       }
