@@ -114,7 +114,12 @@ for (const [Name, binary] of Object.entries({ old: OLD_ENVOY, new: ENVOY })) {
         ...[null, 'text', { kind: 'request', port: 70_000, listenerPort: -1, target: '/' }],
       ]
       ports.set('/edited', (edited[0] as { listenerPort: number }).listenerPort)
-      const Config = { pod_listeners: [...sidecar.listeners, ...edited], local_fallback_address: POD_IP }
+      const Config = {
+        pod_listeners: [...sidecar.listeners, ...edited],
+        local_fallback_address: POD_IP,
+        envoy_short_stats: true,
+        envoy_extra_stats: ['*lua.errors'],
+      }
       const proxy = { ...sidecar.proxy, Config, Upstreams: [{ DestinationName: Name, LocalBindPort: upstream }] }
       const body = { Name, Address: LOOPBACK, Port: app, Connect: { SidecarService: { Port: inbound, Proxy: proxy } } }
       await datacenter.client.expect('PUT', '/v1/agent/service/register', { body })

@@ -23,8 +23,11 @@ const SHORT_LIST = anyOf(
       ...Object.keys({ ...CLUSTER_STAT_FIELDS, ...CLUSTER_LIMIT_STATS }),
       String.raw`upstream_rq_(?:\d..|active|retry)`,
       String.raw`grpc\..+\.\d+`,
+      String.raw`ssl\.fail_verify_(?:san|error)`,
       String.raw`outlier_detection\.ejections_enforced_total`,
     ),
+  // The health check filter that answers a `tcpSocket` probe reads these gauges (pod-listeners.ts).
+  String.raw`cluster\.exposed_cluster_\d+_tcp\.membership_.+`,
   `${FILTER}downstream_${anyOf('cx_(?:total|active|no_route)', 'rq_(?:total|active|time|.xx)')}`,
   String.raw`.*(?:rbac|jwt_authn|ext_authz)\.(?:.+\.)?(?:denied|error)`,
   String.raw`listener\..+\.ssl\.(?:handshake|session_reused|connection_error|fail_verify_.+|certificate\..+)`,
