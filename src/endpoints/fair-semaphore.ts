@@ -3,6 +3,7 @@
  * the others. When the queue is full, the newest task of the client with the most queued tasks is rejected.
  */
 
+/** The limits of a `FairSemaphore`. */
 export interface SemaphoreLimits {
   /** Maximum concurrent tasks. */
   readonly running: number
@@ -15,6 +16,7 @@ interface WaitingTask {
   refuse(): void
 }
 
+/** Runs a limited number of tasks at once, and queues the others by client. */
 export class FairSemaphore {
   readonly #limits: SemaphoreLimits
   readonly #rejection: () => Error
