@@ -1,5 +1,5 @@
 /**
- * The stages that render a sidecar's outbound resources, in parts: each upstream cluster, the other
+ * The stages that render a proxy's outbound resources, in parts: each upstream cluster, the other
  * clusters, and the listeners with their routes. pipeline.ts explains the order of the stages.
  *
  * Each part is a pure function of its arguments, so sharing/ can give its result to many proxies.
@@ -11,6 +11,7 @@ import { withDenialLogs } from './denials/denial-logs.ts'
 import { withOutboundExtensions } from './extensions/apply.ts'
 import { withIssuerChecks } from './issuer-checks.ts'
 import { withCustomUpstreamClusters, withCustomUpstreamListeners } from './resources/escape-hatches.ts'
+import { gatewayRoutesOf } from './resources/gateways/ingress.ts'
 import { withHopSettings, withListenerSockets } from './resources/hop-settings.ts'
 import { NO_RESOURCES, type ProxyResources } from './resources/kinds.ts'
 import { type ProxyTelemetry, withListenerSettings } from './resources/listener-settings.ts'
@@ -28,6 +29,7 @@ import { transparentProxyClusters } from './resources/outbound/transparent.ts'
 import { outboundListenerResources } from './resources/render.ts'
 import type { RenderContext } from './resources/render-context.ts'
 import {
+  type CallerConfig,
   type ClusterDestinations,
   type ClusterSettings,
   type ClusterUse,
@@ -69,8 +71,8 @@ export interface OutboundPart {
 /** The handover of a part that is complete. */
 export const NO_HANDOVER: Handover = { resources: NO_RESOURCES, sticky: [], usedExtensions: [], problems: [] }
 
-/** Completes the resources of a handover for one sidecar. */
-export function completeHandover(config: SidecarConfig, { resources, sticky }: Handover): ProxyResources {
+/** Completes the resources of a handover for one proxy. */
+export function completeHandover(config: CallerConfig, { resources, sticky }: Handover): ProxyResources {
   const own = withOwnSockets(config, resources)
   return { ...own, clusters: [...own.clusters, ...sticky.map((each) => withOwnMemberOrder(config, each))] }
 }
@@ -94,9 +96,16 @@ const FINAL_CLUSTER_STAGES: readonly Stage<ClusterSettings, RenderContext>[] = [
   withSessionCaches,
   withIssuerChecks,
   when(({ isFallback }) => !isFallback, [withHybridKeyExchange]),
+  // After the stages that change TLS settings, because it wraps transport sockets.
   withGatewayMetadata,
   withHopSettings,
 ]
+
+/** Returns how a set's upstreams use each of their clusters. */
+export const clusterUsesOf = (set: UpstreamSet): ReadonlyMap<string, ClusterUse> =>
+  set.gateway
+    ? clusterUses(set.gateway.Upstreams, gatewayRoutesOf(set.gateway.Listeners))
+    : clusterUses(allUpstreams(set))
 
 /** The inputs of one upstream cluster. */
 export interface UpstreamClusterConfig extends ClusterSettings {
@@ -114,8 +123,16 @@ const UPSTREAM_CLUSTER_STAGES: readonly Stage<UpstreamClusterConfig, RenderConte
   }),
   withHopSettings,
   ({ overriding, cluster }, ...rest) => withCustomUpstreamClusters(overriding, cluster, ...rest),
-  ({ extended, use, cluster }, ...rest) =>
-    withOutboundExtensions({ ...extended, upstreams: use.upstreams, clusters: [cluster] }, ...rest),
+  ({ Kind, extended, use, cluster }, ...rest) =>
+    withOutboundExtensions(
+      {
+        ...extended,
+        upstreams: use.upstreams,
+        clusters: [cluster],
+        lambda: Kind === 'connect-proxy' ? 'apply' : 'skip',
+      },
+      ...rest,
+    ),
   ...FINAL_CLUSTER_STAGES,
   withoutUnusedEndpoints,
 ]
@@ -182,7 +199,13 @@ const LISTENER_STAGES: readonly Stage<ListenerConfig, ListenerContext & RenderCo
   withCustomUpstreamListeners,
   (config, ...rest) =>
     withOutboundExtensions(
-      { ...config.extended, upstreams: allUpstreams(config), clusters: [], part: 'outbound' },
+      {
+        ...config.extended,
+        upstreams: allUpstreams(config),
+        clusters: [],
+        part: config.gateway ? 'none' : 'outbound',
+        lambda: 'apply',
+      },
       ...rest,
     ),
   when(({ envoy }) => envoy.reports, [withDenialLogs]),
@@ -218,18 +241,18 @@ export function renderListenerPart(
   }
 }
 
-/** Renders all outbound parts of one sidecar, without sharing. */
+/** Renders all outbound parts of one proxy, without sharing. */
 export function renderOutboundParts(
-  config: SidecarConfig,
+  config: CallerConfig,
   context: ListenerContext,
   listenerVersions: ListenerVersions = new Map(),
 ): readonly OutboundPart[] {
-  const { Clusters, Upstreams: overriding } = config
+  const { Clusters } = config
   const all = { ...outboundSettingsOf(config), ...upstreamSetOf(config), Clusters, Service: outboundIdentityOf(config) }
-  const uses = clusterUses(allUpstreams(config))
+  const uses = clusterUsesOf(all)
   const clusters = Clusters.flatMap((cluster) => {
     const use = uses.get(cluster.Name)
-    return use ? renderClusterPart({ ...all, cluster, use, overriding }, context) : []
+    return use ? renderClusterPart({ ...all, cluster, use, overriding: all.Upstreams }, context) : []
   })
   const used = clusters.flatMap(({ handover }) => handover.usedExtensions)
   const listeners = withChainHistory(all, renderListenerPart(all, context, used), { ...context, listenerVersions })

@@ -1,10 +1,10 @@
 /**
- * The stages that turn a proxy config into the xDS resources of one Envoy, in order. A sidecar's outbound resources
- * pass through the same stages in outbound-pipeline.ts, because sidecars share them.
+ * The stages that turn a proxy config into the xDS resources of one Envoy, in order. Outbound resources
+ * pass through the same stages in outbound-pipeline.ts, because proxies share them.
  *
  * An invalid setting disables only the resources that it affects, and is reported as a problem.
  */
-import type { InboundService, ProxyConfig, SidecarConfig } from '#mesh'
+import type { InboundService, ProxyConfig } from '#mesh'
 import { withDenialLogs } from './denials/denial-logs.ts'
 import { withExtensions } from './extensions/apply.ts'
 import { withIssuerChecks } from './issuer-checks.ts'
@@ -16,14 +16,9 @@ import { joinPortGroups } from './resources/inbound/join-groups.ts'
 import { withTermination } from './resources/inbound/termination.ts'
 import { distinctByName, joinResources, NO_RESOURCES, type ProxyResources } from './resources/kinds.ts'
 import { type ProxyTelemetry, withListenerSettings } from './resources/listener-settings.ts'
-import {
-  meshGatewayClusters,
-  withGatewayMetadata,
-  withMeshGatewayListener,
-} from './resources/outbound/remote-instances.ts'
 import { renderBaseResources } from './resources/render.ts'
 import type { RenderContext } from './resources/render-context.ts'
-import { inboundConfigOf, outboundIdentityOf } from './resources/sidecar-parts.ts'
+import { type CallerConfig, inboundConfigOf, outboundIdentityOf } from './resources/sidecar-parts.ts'
 import { resolveTelemetry, type TelemetryDefaults } from './resources/telemetry.ts'
 import { withHybridKeyExchange } from './resources/tls/key-exchange.ts'
 import { withExpiryChecks, withSessionCaches } from './resources/tls/resumption.ts'
@@ -75,8 +70,6 @@ const STAGES: readonly ProxyStage[] = [
   // The last stage that adds filters to mesh listeners, so that no HTTP filter runs for a caller with a forged identity.
   withIssuerChecks,
   when(({ isFallback }) => !isFallback, [withHybridKeyExchange, withTraceCollector]),
-  // After the stages that change TLS settings, because it wraps transport sockets.
-  withRemoteInstances,
   when(
     ({ omitsRevocation }) => !omitsRevocation,
     [
@@ -109,7 +102,7 @@ const STAGES: readonly ProxyStage[] = [
 /** Returns all resources of an Envoy, from scratch. A stream gets the same from sharing/proxy-renderer.ts. */
 export function renderResources(complete: ProxyConfig, options: PipelineOptions): ProxyResources {
   const config = options.isFallback ? withoutOptionalExtensions(complete) : complete
-  if (config.Kind !== 'connect-proxy') return renderOwnResources(config, [], options)
+  if (!('Clusters' in config)) return renderOwnResources(config, [], options)
   const parts = renderOutboundParts(config, listenerContextOf(config, options), options.listenerVersions)
   const own = renderOwnResources(
     config,
@@ -119,7 +112,7 @@ export function renderResources(complete: ProxyConfig, options: PipelineOptions)
   return joinResources([own, ...parts.map(({ resources }) => resources)])
 }
 
-/** Returns the resources that an Envoy shares with no other: a sidecar's inbound ones, or all of a gateway. */
+/** Returns the resources that an Envoy shares with no other: all but its outbound parts. */
 export function renderOwnResources(
   config: ProxyConfig,
   handovers: readonly Handover[],
@@ -134,8 +127,8 @@ export function renderOwnResources(
   return run(STAGES, own, NO_RESOURCES, { ...options, telemetry, handovers, usedExtensions })
 }
 
-/** Returns the context of a sidecar's outbound parts. renderOwnResources() reports its invalid settings. */
-export function listenerContextOf(config: SidecarConfig, options: Omit<PipelineOptions, 'onProblem'>): ListenerContext {
+/** Returns the context of a proxy's outbound parts. renderOwnResources() reports its invalid settings. */
+export function listenerContextOf(config: CallerConfig, options: Omit<PipelineOptions, 'onProblem'>): ListenerContext {
   const { envoy, defaults, messages, isFallback = false, omitsRevocation = false } = options
   const caller = { ...config, Service: outboundIdentityOf(config) }
   const context = { envoy, defaults, messages, isFallback, omitsRevocation }
@@ -146,18 +139,11 @@ export function listenerContextOf(config: SidecarConfig, options: Omit<PipelineO
 }
 
 function withHandovers(config: ProxyConfig, resources: ProxyResources, context: StageContext): ProxyResources {
-  if (config.Kind !== 'connect-proxy') return resources
+  if (!('Clusters' in config)) return resources
   for (const { problems } of context.handovers) for (const problem of problems) context.onProblem(problem)
   const joined = joinResources([resources, ...context.handovers.map((each) => completeHandover(config, each))])
   // An outbound extension must not replace the cluster that an inbound one has added under the same name.
   return { ...joined, clusters: distinctByName([...joined.clusters, ...resources.clusters]) }
-}
-
-/** Connects the clusters of an ingress or API gateway to the mesh gateways. */
-function withRemoteInstances(config: ProxyConfig, resources: ProxyResources, context: StageContext): ProxyResources {
-  if (config.Kind === 'connect-proxy' || !('Clusters' in config)) return resources
-  const clusters = [...meshGatewayClusters(config.Clusters, context.envoy), ...resources.clusters]
-  return withMeshGatewayListener(config, withGatewayMetadata(config, { ...resources, clusters }), context)
 }
 
 /** Runs the stages for each port group of a sidecar and joins the results. For a gateway, they run once. */

@@ -58,17 +58,13 @@ export function withExtensions(
 
 const NO_NAMES: ReadonlySet<string> = new Set()
 
-/** Applies a sidecar's outbound extensions, and those of its upstreams, to one of its outbound parts. */
+/** Applies a proxy's outbound extensions, and those of its upstreams, to one of its outbound parts. */
 export const withOutboundExtensions = (
-  proxy: Omit<ExtensionContext, 'listeners' | 'inbound' | 'lambda'>,
+  proxy: Omit<ExtensionContext, 'listeners' | 'inbound'>,
   resources: ProxyResources,
   context: RenderContext,
 ): ProxyResources =>
-  applyExtensions(
-    { part: 'none', ...proxy, listeners: NO_NAMES, inbound: NO_NAMES, lambda: 'apply' },
-    resources,
-    context,
-  )
+  applyExtensions({ part: 'none', ...proxy, listeners: NO_NAMES, inbound: NO_NAMES }, resources, context)
 
 function sidecarExtensionContext(
   proxyConfig: SidecarConfig,
@@ -112,10 +108,10 @@ const extendedClusters = ({ service, ports }: InboundPortGroup): readonly string
  * Builds the context for applying a gateway's Envoy extensions. The listeners and routes for traffic from outside the
  * mesh are treated as inbound.
  */
-const gatewayExtensionContext = ({ Extensions, Upstreams, Clusters, Listeners }: IngressConfig): ExtensionContext => ({
+const gatewayExtensionContext = ({ Extensions, Upstreams, Listeners }: IngressConfig): ExtensionContext => ({
   extensions: Extensions,
   upstreams: Upstreams,
-  clusters: Clusters,
+  clusters: [],
   listeners: new Set(Listeners.map(({ Name }) => Name)),
   inbound: new Set(Listeners.flatMap(ingressRouteConfigNames)),
   protocol: Listeners.find(({ Protocol }) => isL7Protocol(Protocol))?.Protocol ?? 'tcp',

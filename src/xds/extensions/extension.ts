@@ -27,7 +27,7 @@ export interface ExtensionContext {
   /** The names of the proxy's inbound resources other than listeners. */
   readonly inbound: ReadonlySet<string>
   /**
-   * The listeners of a sidecar that are among the resources; unset for a gateway, which has all. Only the part with an
+   * The proxy's listeners that are among the resources; unset for all, as in a gateway's own part. Only the part with an
    * extension's target listeners fails closed for it and reports its failure.
    */
   readonly part?: ListenerDirection | 'none'

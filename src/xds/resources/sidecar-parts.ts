@@ -1,17 +1,30 @@
 /**
  * Splits a sidecar's config into the inputs of the parts that are rendered separately. The outbound parts are shared
- * between proxies (sharing/), so their types omit everything that identifies a proxy. Pure.
+ * between proxies (sharing/), so their types omit everything that identifies a proxy. An ingress or API gateway shares
+ * its upstream clusters in the same way. Pure.
  */
-import type { ProxyExtension, ResolvedCluster, ResolvedTarget, ResolvedUpstream, SidecarConfig } from '#mesh'
+
+import { ObjectIdentityMemo } from '#base'
+import type {
+  IngressConfig,
+  ProxyExtension,
+  ResolvedCluster,
+  ResolvedTarget,
+  ResolvedUpstream,
+  SidecarConfig,
+} from '#mesh'
 import { extensionAffectedDirections } from '../extensions/direction.ts'
 
 /** The keys of a proxy's opaque `Config` that outbound resources depend on. Other keys differ between pods. */
 const OUTBOUND_CONFIG_KEY =
   /^(?:dual_stack|max_request_headers_kb|envoy_tcp_user_timeout_ms|envoy_gateway_remote_tcp_\w+)$/
 
+/** The config of a proxy that has upstreams. */
+export type CallerConfig = SidecarConfig | IngressConfig
+
 /** The settings of all outbound resources. Compared by value. */
 export interface OutboundSettings
-  extends Pick<SidecarConfig, 'Kind' | 'Datacenter' | 'TrustDomain' | 'TLS' | 'Roots' | 'IssuerPolicy' | 'Config'> {
+  extends Pick<CallerConfig, 'Kind' | 'Datacenter' | 'TrustDomain' | 'TLS' | 'Roots' | 'IssuerPolicy' | 'Config'> {
   readonly extended: {
     readonly extensions: readonly ProxyExtension[]
     readonly protocol: string
@@ -22,8 +35,11 @@ export interface OutboundSettings
 /** The settings of clusters. `Service` names the secret with the caller's certificate, and may be OWN_IDENTITY. */
 export type ClusterSettings = OutboundSettings & Pick<SidecarConfig, 'Service'>
 
-/** All upstreams of a sidecar, without their endpoints. Compared by identity. */
-export type UpstreamSet = Pick<SidecarConfig, 'Upstreams' | 'Collector' | 'Transparent'>
+/** All upstreams of a proxy, without their endpoints. Compared by identity. */
+export type UpstreamSet = Pick<SidecarConfig, 'Upstreams' | 'Collector' | 'Transparent'> & {
+  /** Set for a gateway, whose other fields are empty. */
+  readonly gateway?: Pick<IngressConfig, 'Upstreams' | 'Listeners'>
+}
 
 /** The inputs of the outbound listeners and their routes. */
 export type OutboundConfig = OutboundSettings & UpstreamSet
@@ -50,33 +66,27 @@ export const OWN_IDENTITY = '(self)'
  * Returns the name under which clusters refer to a sidecar's certificate. An identity that can change must be named,
  * because Envoy renews its pooled connections only if the cluster changes.
  */
-export const outboundIdentityOf = ({ Service, Services }: SidecarConfig): string =>
-  Services[0].PortPolicies ? OWN_IDENTITY : Service
+export const outboundIdentityOf = (config: CallerConfig): string =>
+  config.Kind === 'connect-proxy' && config.Services[0].PortPolicies ? OWN_IDENTITY : config.Service
 
 /** The extensions that add no cluster, and that do not depend on the service's protocol. */
 const SELF_CONTAINED_EXTENSIONS = ['builtin/lua', 'builtin/property-override']
 
-/** Returns the settings of a sidecar's outbound resources. */
-export function outboundSettingsOf(config: SidecarConfig): OutboundSettings {
+/** Returns the settings of a proxy's outbound resources. */
+export function outboundSettingsOf(config: CallerConfig): OutboundSettings {
   const { Kind, Datacenter, TrustDomain, TLS, Roots, IssuerPolicy } = config
-  const [{ Extensions, Public, Service }] = config.Services
+  const { Extensions } = config.Kind === 'connect-proxy' ? config.Services[0] : config
   const extensions = Extensions.filter((each) => extensionAffectedDirections(each).includes('outbound'))
   const readsService = extensions.some(({ Name }) => !SELF_CONTAINED_EXTENSIONS.includes(Name))
+  const listener = readsService && config.Kind === 'connect-proxy' ? config.Services[0].Public : undefined
   const extended = {
     extensions,
-    protocol: readsService ? Public.Protocol : '',
-    clusterSuffix: readsService && Public.Shared ? `_${Service}` : '',
+    protocol: listener?.Protocol ?? '',
+    clusterSuffix: listener?.Shared ? `_${config.Service}` : '',
   }
   const Config = Object.fromEntries(Object.entries(config.Config).filter(([key]) => OUTBOUND_CONFIG_KEY.test(key)))
   return { Kind, Datacenter, TrustDomain, TLS, Roots, IssuerPolicy, Config, extended }
 }
-
-/** Returns a sidecar's upstreams. */
-export const upstreamSetOf = ({ Upstreams, Collector, Transparent }: UpstreamSet): UpstreamSet => ({
-  Upstreams,
-  Collector,
-  Transparent,
-})
 
 const NONE: readonly never[] = []
 const NO_RULES = {
@@ -86,6 +96,28 @@ const NO_RULES = {
   RefusedPorts: NONE,
   Pods: NONE,
   Destinations: NONE,
+}
+
+const sets = new ObjectIdentityMemo<UpstreamSet>()
+
+/** Returns a proxy's upstreams: the same object for all configs that have the same ones. */
+export function upstreamSetOf(config: CallerConfig): UpstreamSet {
+  if (config.Kind === 'connect-proxy') {
+    const { Upstreams, Collector, Transparent } = config
+    return sets.get([...Upstreams, Transparent, ...(Collector ? [Collector] : [])], () => ({
+      Upstreams,
+      Collector,
+      Transparent,
+    }))
+  }
+  const { Upstreams, Listeners } = config
+  const Transparent = { ...NO_RULES, Port: 0, Upstreams: NONE }
+  return sets.get([Upstreams, Listeners], () => ({
+    Upstreams: NONE,
+    Collector: null,
+    Transparent,
+    gateway: { Upstreams, Listeners },
+  }))
 }
 
 /**

@@ -1,13 +1,18 @@
 /**
- * One sidecar's view of the outbound resources that sidecars share.
+ * One proxy's view of the outbound resources that proxies share.
  *
  * Sharing cannot leak between tokens: a view finds resources only through the objects of its own proxy config, which
  * was authorized for its token, and those resources depend on nothing else. Decision 0030 has the design.
  */
 import { ObjectIdentityMemo, WeakValueMap } from '#base'
-import type { SidecarConfig } from '#mesh'
 import type { ListenerContext } from '../outbound-pipeline.ts'
-import { outboundIdentityOf, outboundSettingsOf, type UpstreamSet, upstreamSetOf } from '../resources/sidecar-parts.ts'
+import {
+  type CallerConfig,
+  outboundIdentityOf,
+  outboundSettingsOf,
+  type UpstreamSet,
+  upstreamSetOf,
+} from '../resources/sidecar-parts.ts'
 import type { ListenerVersions } from '../stability/retained-chains.ts'
 import { keyOf, type SharedHandover, type SharingDependencies } from './encoded-part.ts'
 import { type ClusterTables, SharedClusters } from './shared-clusters.ts'
@@ -20,7 +25,6 @@ interface Renderers {
 }
 
 const servers = new ObjectIdentityMemo<Renderers>()
-const sets = new ObjectIdentityMemo<UpstreamSet>()
 
 /** The shared resources of one proxy config. */
 export interface OutboundTables {
@@ -34,15 +38,14 @@ export const handoversOf = ({ clusters, listeners }: OutboundTables): readonly S
   ...listeners.handovers,
 ]
 
-/** Finds the shared resources for a sidecar's settings and upstreams. It stays valid while only clusters change. */
+/** Finds the shared resources for a proxy's settings and upstreams. It stays valid while only clusters change. */
 export class OutboundView {
   readonly #set: UpstreamSet
   readonly #clusters: SharedClusters
   readonly #listeners: SharedListeners
 
-  constructor(config: SidecarConfig, { telemetry, ...context }: ListenerContext, dependencies: SharingDependencies) {
-    const { Transparent, Upstreams, Collector } = config
-    this.#set = sets.get([...Upstreams, Transparent, ...(Collector ? [Collector] : [])], () => upstreamSetOf(config))
+  constructor(config: CallerConfig, { telemetry, ...context }: ListenerContext, dependencies: SharingDependencies) {
+    this.#set = upstreamSetOf(config)
     const { clusters, listeners } = servers.get([dependencies.encoder], () => ({
       clusters: new WeakValueMap(),
       listeners: new WeakValueMap(),
@@ -61,7 +64,7 @@ export class OutboundView {
 
   /** @param before - the proxy's last listeners, unless Envoy has since revealed other filter chains */
   tablesOf(
-    { Clusters }: Pick<SidecarConfig, 'Clusters'>,
+    { Clusters }: Pick<CallerConfig, 'Clusters'>,
     before: ListenerTables | undefined,
     envoy: { readonly listenerVersions: ListenerVersions },
   ): OutboundTables {

@@ -4,7 +4,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { type Metrics, seededRandom } from '#base'
-import type { ProxyExtension, SidecarConfig } from '#mesh'
+import type { ProxyConfig, ProxyExtension, SidecarConfig } from '#mesh'
 import { federation } from '../../endpoints/testing/datacenters-fixture.ts'
 import { proxyWatcherFor, registerSidecar, watchOptions } from '../../proxy-watch/testing/watcher-fixture.ts'
 import { ResourceEncoder } from '../delta/encoder.ts'
@@ -13,6 +13,7 @@ import { LayeredTable } from '../delta/resource-table.ts'
 import type { EncodedResources } from '../delta/types.ts'
 import { renderResources } from '../pipeline.ts'
 import { ConnectionRevoker } from '../revocation/revocation.ts'
+import { proxyConfigOf, readScenario } from '../testing/scenario-fixture.ts'
 import { ProxyRenderer } from './proxy-renderer.ts'
 
 const OUTBOUND = 'outbound_listener:127.0.0.1:15001'
@@ -71,7 +72,7 @@ async function server() {
   const connect = () => {
     const stream = { listenerVersions: new Map<string, string>() }
     const renderer = new ProxyRenderer(OPTIONS, { encoder, metrics, stream, revoker: new ConnectionRevoker() })
-    return (config: SidecarConfig, acks = true) => {
+    return (config: ProxyConfig, acks = true) => {
       const rendered = renderer.render(config, buildResourceFallbackPolicy(config))
       for (const [name, { version }] of acks ? rendered.resources.listeners : [])
         stream.listenerVersions.set(name, version)
@@ -153,4 +154,14 @@ test('after random changes of settings and endpoints, each sidecar has what a re
     const { resources } = pod.render(pod.config, false)
     assert.deepEqual(contentOf(resources), contentOf(scratch.encode(expected, undefined, onProblem)), `step ${step}`)
   }
+})
+
+test("a change of one cluster does not render a gateway's listeners and routes again", async () => {
+  const { connect, takeStages } = await server()
+  const [render, config] = [connect(), await proxyConfigOf(readScenario('ingress-http'))]
+  assert.ok(config.Kind === 'ingress-gateway')
+  render(config)
+  takeStages()
+  render({ ...config, Clusters: config.Clusters.with(0, { ...config.Clusters[0]! }) })
+  assert.deepEqual(takeStages(), ['cluster_table', 'cluster'])
 })

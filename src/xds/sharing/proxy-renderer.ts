@@ -1,16 +1,16 @@
 /**
- * Turns the successive configs of one proxy into tables of encoded resources. A sidecar's outbound resources come from
+ * Turns the successive configs of one proxy into tables of encoded resources. Its outbound resources come from
  * outbound-view.ts. The proxy's own resources are rendered here, and only if their inputs have changed.
  */
 import { isDeepStrictEqual } from 'node:util'
 import { countRecomputation } from '#base'
-import type { ProxyConfig, SidecarConfig } from '#mesh'
+import type { ProxyConfig } from '#mesh'
 import { encodeLanes } from '../delta/lane-versions.ts'
 import { EMPTY_TABLE, LayeredTable, type ResourceTable } from '../delta/resource-table.ts'
 import type { EncodedResources, Nack, ResourceFallbackPolicy } from '../delta/types.ts'
 import { listenerContextOf, type PipelineOptions, renderOwnResources, withoutOptionalExtensions } from '../pipeline.ts'
 import { joinResources, type ResourceKind } from '../resources/kinds.ts'
-import { inboundConfigOf } from '../resources/sidecar-parts.ts'
+import { type CallerConfig, inboundConfigOf } from '../resources/sidecar-parts.ts'
 import { usesLanes } from '../revocation/lanes/lanes.ts'
 import { LaneLedger } from '../revocation/lanes/ledger.ts'
 import type { ConnectionRevoker } from '../revocation/revocation.ts'
@@ -66,13 +66,16 @@ export class ProxyRenderer {
   render(complete: ProxyConfig, policy: ResourceFallbackPolicy): RenderedConfig {
     const config = this.#options.isFallback ? withoutOptionalExtensions(complete) : complete
     const change = changeBetween(this.#config, config)
-    const view = config.Kind === 'connect-proxy' ? this.#viewOf(config, change) : undefined
+    const view = 'Clusters' in config ? this.#viewOf(config, change) : undefined
     const listeners = this.#isHistoryValid ? this.#outbound?.listeners : undefined
     const outbound = 'Clusters' in config ? view?.tablesOf(config, listeners, this.#dependencies.stream) : undefined
     const handovers = outbound ? handoversOf(outbound) : []
     const isOwnValid =
       this.#isOwnValid &&
       change !== 'all' &&
+      // A gateway's own listeners drain the connections to revoked datacenters.
+      (config.Kind === 'connect-proxy' ||
+        this.#outbound?.clusters.forListeners.key === outbound?.clusters.forListeners.key) &&
       (!this.#outbound || isDeepStrictEqual(handoversOf(this.#outbound), handovers))
     const own = (isOwnValid && this.#own) || this.#renderOwn(config, handovers, policy)
     this.#resources = this.#layered(outbound, own.resources)
@@ -85,7 +88,7 @@ export class ProxyRenderer {
     return { resources: this.#resources, problems: own.problems }
   }
 
-  #viewOf(config: SidecarConfig, change: Change): OutboundView {
+  #viewOf(config: CallerConfig, change: Change): OutboundView {
     if (change === 'clusters' && this.#view) return this.#view
     const { encoder, metrics } = this.#dependencies
     const context = listenerContextOf(config, { ...this.#options, messages: encoder.messages })
@@ -139,13 +142,14 @@ export class ProxyRenderer {
   }
 }
 
-/** The most that can have changed: a sidecar's clusters, all of its outbound resources, or all resources. */
+/** The most that can have changed: a proxy's clusters, all of its outbound resources, or all resources. */
 type Change = 'clusters' | 'outbound' | 'all'
 
 function changeBetween(before: ProxyConfig | undefined, now: ProxyConfig): Change {
   if (before === now) return 'clusters'
-  if (before?.Kind !== 'connect-proxy' || now.Kind !== 'connect-proxy') return 'all'
-  const keys = [...Object.keys(before), ...Object.keys(now)] as (keyof SidecarConfig)[]
+  if (!before || !('Clusters' in before && 'Clusters' in now)) return 'all'
+  const keys = [...Object.keys(before), ...Object.keys(now)] as (keyof CallerConfig)[]
   if (keys.every((key) => key === 'Clusters' || before[key] === now[key])) return 'clusters'
+  if (before.Kind !== 'connect-proxy' || now.Kind !== 'connect-proxy') return 'all'
   return isDeepStrictEqual(inboundConfigOf(before), inboundConfigOf(now)) ? 'outbound' : 'all'
 }

@@ -1,19 +1,18 @@
 /**
- * The outbound clusters and endpoints of all sidecars that have the same settings. Each upstream cluster is rendered
+ * The outbound clusters and endpoints of all proxies that have the same settings. Each upstream cluster is rendered
  * once, and each list of clusters is assembled once. An endpoint change repeats only these two steps.
  */
 import { countRecomputation, ObjectIdentityMemo } from '#base'
 import type { ResolvedCluster } from '#mesh'
 import type { ResourceTable } from '../delta/resource-table.ts'
 import {
+  clusterUsesOf,
   type OutboundContext,
   renderClusterPart,
   renderGatewayPart,
   renderTransparentPart,
 } from '../outbound-pipeline.ts'
 import { upstreamsOverriding } from '../resources/escape-hatches.ts'
-import { clusterUses } from '../resources/outbound/clusters.ts'
-import { allUpstreams } from '../resources/outbound/outbound.ts'
 import type { ClusterDestinations, ClusterSettings, ClusterUse, UpstreamSet } from '../resources/sidecar-parts.ts'
 import { destinationsToDrain } from '../revocation/upstream-drain.ts'
 import {
@@ -78,7 +77,7 @@ export class SharedClusters {
 
   #prepare(set: UpstreamSet): SetClusters {
     const renderers = new Map<string, ClusterRenderer>()
-    for (const [name, use] of clusterUses(allUpstreams(set))) {
+    for (const [name, use] of clusterUsesOf(set)) {
       const overriding = upstreamsOverriding(set.Upstreams, name)
       const key = [...overriding, use.isRetried ? RETRIED : NOT_RETRIED, use.owner, ...use.upstreams]
       renderers.set(

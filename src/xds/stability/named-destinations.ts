@@ -5,7 +5,6 @@
  * those ports in the outbound listener would drain all of its connections whenever the list changes.
  */
 import { hash } from 'node:crypto'
-import type { SidecarConfig } from '#mesh'
 import { packAny } from '../messages.ts'
 import { buildCluster, inlineEndpoints } from '../resources/cluster.ts'
 import { selectFilterChainAction } from '../resources/connection-matchers.ts'
@@ -14,6 +13,7 @@ import type { Cluster, FilterChain, Listener, ProxyResources } from '../resource
 import { isHttpChain } from '../resources/listener-settings.ts'
 import { isSelectedByName } from '../resources/outbound/destination-matcher.ts'
 import { HTTP_INSPECTOR } from '../resources/outbound/destinations.ts'
+import type { CallerConfig } from '../resources/sidecar-parts.ts'
 import { buildEnvoyAddress, ORIGINAL_DST_FILTER, TLS_INSPECTOR } from '../resources/values.ts'
 import type { ChainMatcher } from './chain-selection.ts'
 
@@ -41,7 +41,7 @@ const WRITE_ADDRESSES = {
  * Returns a listener's abstract Unix socket. An internal listener would lose responses: Envoy 1.40 turns the
  * close after `Connection: close` into a reset.
  */
-function socketOf({ Datacenter, Node, ProxyID }: SidecarConfig, listener: string) {
+function socketOf({ Datacenter, Node, ProxyID }: CallerConfig, listener: string) {
   const id = hash('sha256', JSON.stringify([Datacenter, Node, ProxyID, listener])).slice(0, 16)
   return buildEnvoyAddress({ Address: '', Port: 0, SocketPath: `@hanse-destinations-${id}` })
 }
@@ -53,7 +53,7 @@ const UNASSIGNED = buildEnvoyAddress({ Address: '', Port: 0, SocketPath: '@hanse
 export const isInspectingListener = ({ address }: Listener): boolean => address === UNASSIGNED
 
 /** Gives the inspecting listeners and their clusters the sockets of one proxy. */
-export const withOwnSockets = (config: SidecarConfig, resources: ProxyResources): ProxyResources => ({
+export const withOwnSockets = (config: CallerConfig, resources: ProxyResources): ProxyResources => ({
   ...resources,
   listeners: resources.listeners.map((each) =>
     isInspectingListener(each) ? { ...each, address: socketOf(config, each.name ?? '') } : each,

@@ -20,7 +20,6 @@ import { CLOSE_CONNECTION_FILTER, tcpProxyFilter, weightedTcpDestination } from 
 import { inboundConnectionManager } from '../inbound/inbound-http.ts'
 import type { Filter, FilterChain, Listener, ProxyResources } from '../kinds.ts'
 import { serviceImportTcpRetries } from '../outbound/cluster-set.ts'
-import { upstreamClusters, upstreamEndpoints } from '../outbound/clusters.ts'
 import { upstreamNetworkFilter, upstreamStatPrefix } from '../outbound/outbound.ts'
 import type { RenderContext } from '../render-context.ts'
 import { CORS_FILTER } from '../routes/route-filters.ts'
@@ -33,13 +32,17 @@ import { ingressSecrets, ingressTlsSocket, sniFilterChainMatching } from './ingr
 
 type Upstreams = ReadonlyMap<string, ResolvedUpstream>
 
-/** Returns all resources of an ingress or API gateway. */
+/** Returns the Gateway API routes of a gateway's listeners. */
+export function gatewayRoutesOf(Listeners: IngressConfig['Listeners']) {
+  const hosts = Listeners.flatMap((listener) => [listener, ...(listener.Servers ?? [])]).flatMap(({ Hosts }) => Hosts)
+  return [...new Set(hosts.flatMap(tableRoutesOf))]
+}
+
+/** Returns the resources of an ingress or API gateway, except for its upstream clusters. */
 export function ingressResources(proxyConfig: IngressConfig, context: RenderContext): ProxyResources {
   const { Listeners, Upstreams } = proxyConfig
   const upstreams = new Map(Upstreams.map((upstream) => [upstream.ID, upstream]))
-  const hosts = Listeners.flatMap((listener) => [listener, ...(listener.Servers ?? [])]).flatMap(({ Hosts }) => Hosts)
-  const routes = [...new Set(hosts.flatMap(tableRoutesOf))]
-  const targets = routes.flatMap((route) =>
+  const targets = gatewayRoutesOf(Listeners).flatMap((route) =>
     listBackendsAndMirrors(route).map((target) => ({ ...target, IsGrpc: route.IsGrpc })),
   )
   const backendTls = backendTlsResources(proxyConfig, targets, upstreams)
@@ -50,8 +53,8 @@ export function ingressResources(proxyConfig: IngressConfig, context: RenderCont
       ...meshTlsSecrets({ [proxyConfig.Service]: proxyConfig.Leaf }, proxyConfig.Roots),
       ...ingressSecrets(proxyConfig, context),
     ],
-    clusters: [...upstreamClusters(proxyConfig, context, routes), ...backendTls.clusters, ...noBackend],
-    endpoints: upstreamEndpoints(proxyConfig, context),
+    clusters: [...backendTls.clusters, ...noBackend],
+    endpoints: [],
     listeners: [
       ...Listeners.flatMap((listener) => ingressListener(proxyConfig, listener, upstreams) ?? []).map((listener) =>
         withClientAddressDetection(proxyConfig, listener, context),

@@ -4,7 +4,6 @@
 import { type Defaults, ObjectIdentityMemo } from '#base'
 import type { LoadBalancer } from '#codec'
 import {
-  type IngressConfig,
   type ProxyConfig,
   type ResolvedCluster,
   type ResolvedTarget,
@@ -18,7 +17,7 @@ import type { RenderContext } from '../render-context.ts'
 import type { ClusterUse } from '../sidecar-parts.ts'
 import { upstreamMtlsSocket } from '../tls/tls.ts'
 import { PANIC_MODE_DISABLED } from '../values.ts'
-import { aggregateOf, exportOverprovisioningFactor, PANIC_IF_ALL_EJECTED, withOwnMemberOrder } from './cluster-set.ts'
+import { aggregateOf, exportOverprovisioningFactor, PANIC_IF_ALL_EJECTED } from './cluster-set.ts'
 import { clusterDiscoverySettings, edsResourcesOf, withLocalityPriorities } from './discovery.ts'
 import { renderedTargets } from './last-resort.ts'
 import { isInRemoteDatacenter, targetOutlierDetection } from './outlier-detection.ts'
@@ -64,24 +63,6 @@ export function clusterUses(
     }
   }
   return uses
-}
-
-/** Returns the deduplicated clusters of all upstreams of a gateway. */
-export function upstreamClusters(
-  gateway: IngressConfig,
-  context: RenderContext,
-  routes: Parameters<typeof clusterUses>[1],
-): Cluster[] {
-  const byName = new Map(gateway.Clusters.map((cluster) => [cluster.Name, cluster]))
-  return [...clusterUses(gateway.Upstreams, routes)].flatMap(([name, use]) => {
-    const cluster = byName.get(name)
-    if (!cluster) return []
-    return renderUpstreamCluster(gateway, cluster, use, context).map((each) =>
-      cluster.ClusterSet === 'sticky' && each.name === name
-        ? withOwnMemberOrder(gateway, { aggregate: each, members: cluster.Targets })
-        : each,
-    )
-  })
 }
 
 /** Returns the Envoy clusters of one upstream cluster. A sticky one still needs withOwnMemberOrder(). */
@@ -172,10 +153,6 @@ const asMember = (
   ...assignment,
   ...(exportOverprovisioningFactor(cluster, target, defaults) ?? NO_SPILLOVER),
 })
-
-/** Returns the endpoints of all EDS clusters. */
-export const upstreamEndpoints = ({ Clusters }: IngressConfig, { defaults }: RenderContext): LoadAssignment[] =>
-  Clusters.flatMap((cluster) => clusterEndpoints(cluster, defaults))
 
 /**
  * Keeps all requests on a target as long as the target has a healthy endpoint. By default, Envoy starts to fail over a
