@@ -38,7 +38,7 @@ export const withSessionCaches = (
 export const EXPIRED_POLICY = 'expired_certificate'
 
 /** Filter state with two times, in a format that sorts as text. */
-const TIMES = { 'hanse.expires': 'DOWNSTREAM_PEER_CERT_V_END', 'hanse.connected': 'START_TIME' }
+const TIMES = { caller_expires: 'DOWNSTREAM_PEER_CERT_V_END', caller_connected: 'START_TIME' }
 
 const filterStateExpression = (string_value: string, id: number) => ({
   id,
@@ -55,7 +55,7 @@ const HAS_EXPIRED = {
   id: 1,
   call_expr: {
     function: '_<=_',
-    args: [filterStateExpression('hanse.expires', 10), filterStateExpression('hanse.connected', 20)],
+    args: [filterStateExpression('caller_expires', 10), filterStateExpression('caller_connected', 20)],
   },
 }
 
