@@ -154,7 +154,7 @@ test('exporters share the calls evenly, unless trafficDistribution prefers the l
     assert.deepEqual(await shares(each), [100, 50, 50])
 })
 
-test('the shares follow the numbers of instances only with defaults 0.3, also in an EDS-only update', async (context) => {
+test('the shares follow the numbers of instances only with defaults 0.3', async (context) => {
   const { config, cluster } = await importing(context, { dc1: 'http', dc2: 'http' })
   const [local, remote] = cluster!.Targets
   const Endpoints = [{ Address: '10.0.0.2', Port: 8443, Healthy: true, Weight: 1 }]

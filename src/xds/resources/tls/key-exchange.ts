@@ -1,3 +1,7 @@
+/**
+ * Post-quantum hybrid key exchange (X25519MLKEM768), which protects recorded traffic against future quantum computers.
+ * Envoy offers the hybrid group first, and uses it if the peer supports it too.
+ */
 import type { Cluster, FilterChain, ProxyResources } from '../kinds.ts'
 import { mapFilterChains } from '../listener-settings.ts'
 import { isVersionAtLeast, type RenderContext } from '../render-context.ts'
