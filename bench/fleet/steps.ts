@@ -108,8 +108,10 @@ async function reports(scenario: Scenario): Promise<Figures> {
 }
 
 /** Connects the pods that `--connected` has left out. */
-async function rest({ fleet }: Scenario): Promise<Figures> {
+async function rest({ fleet, reports }: Scenario): Promise<Figures> {
+  if (reports) reports.isPaused = true
   await fleet.connect([...fleet.pods].filter(({ token, envoy }) => token && !envoy))
+  if (reports) reports.isPaused = false
   return { proxies: simulatedPods(fleet).length }
 }
 

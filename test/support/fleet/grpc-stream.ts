@@ -1,9 +1,15 @@
 /**
  * A gRPC stream over TLS, as Envoy opens them to the servers.
  */
-import { type ClientHttp2Session, type ClientHttp2Stream, connect, type IncomingHttpHeaders } from 'node:http2'
-import { connect as connectTls, type SecureContext } from 'node:tls'
 
+import { once } from 'node:events'
+import { type ClientHttp2Session, type ClientHttp2Stream, connect, type IncomingHttpHeaders } from 'node:http2'
+import { connect as connectTcp, type Socket } from 'node:net'
+import { connect as connectTls, type SecureContext } from 'node:tls'
+import { errorMessageOf } from '#base'
+
+const LOOPBACK = '127.0.0.1'
+const ignore = () => undefined
 const HEADER_BYTES = 5
 /** The bootstrap's timeout, which includes the TLS handshake. */
 const CONNECT_TIMEOUT_MS = 1_000
@@ -26,34 +32,49 @@ export interface GrpcListener {
   onClose(reason: string): void
 }
 
-function openSession(target: Omit<GrpcTarget, 'metadata'>): ClientHttp2Session {
-  const socket = connectTls({ ...target, host: '127.0.0.1', ALPNProtocols: ['h2'] })
-  const session = connect('https://localhost', {
-    createConnection: () => socket,
-    settings: { initialWindowSize: STREAM_WINDOW_BYTES },
-  })
-  const timer = setTimeout(() => session.connecting && socket.destroy(new Error('connect timeout')), CONNECT_TIMEOUT_MS)
-  timer.unref()
-  // The streams report the connection's errors.
-  return session
-    .on('error', () => undefined)
-    .on('connect', () => session.destroyed || session.setLocalWindowSize(CONNECTION_WINDOW_BYTES))
+/** TLS and HTTP/2 are set up only when needed, so that the attempts of thousands of waiting Envoys cost little. */
+async function openSession(tcp: Socket, { secureContext }: GrpcTarget): Promise<ClientHttp2Session> {
+  const failed = once(tcp, 'close').then(() => Promise.reject(new Error('the connection closed')))
+  const timer = setTimeout(() => tcp.destroy(new Error('connect timeout')), CONNECT_TIMEOUT_MS)
+  try {
+    await Promise.race([once(tcp, 'connect'), failed])
+    // The streams report later errors.
+    const tls = connectTls({ socket: tcp, host: LOOPBACK, secureContext, ALPNProtocols: ['h2'] }).on('error', ignore)
+    await Promise.race([once(tls, 'secureConnect'), failed])
+    const settings = { initialWindowSize: STREAM_WINDOW_BYTES }
+    const session = connect('https://localhost', { createConnection: () => tls, settings }).on('error', ignore)
+    session.setLocalWindowSize(CONNECTION_WINDOW_BYTES)
+    return session
+  } finally {
+    clearTimeout(timer)
+  }
 }
 
 export class GrpcStream {
-  readonly #ownsSession: boolean
-  readonly #session: ClientHttp2Session
-  readonly #stream: ClientHttp2Stream
   readonly #listener: GrpcListener
+  /** Undefined if the connection is another stream's. */
+  #socket: Socket | undefined
+  #stream: ClientHttp2Stream | undefined
+  #session: ClientHttp2Session | undefined
   #chunks: Buffer[] = []
   #bufferedBytes = 0
   #neededBytes = HEADER_BYTES
 
   /** @param carrier - an open stream whose connection this one shares; by default it opens its own */
-  constructor({ metadata, ...target }: GrpcTarget, path: string, listener: GrpcListener, carrier?: GrpcStream) {
+  constructor(target: GrpcTarget, path: string, listener: GrpcListener, carrier?: GrpcStream) {
     this.#listener = listener
-    this.#ownsSession = carrier === undefined
-    this.#session = carrier ? carrier.#session : openSession(target)
+    void this.#run(target, path, carrier ? carrier.#session : undefined)
+      .catch(errorMessageOf)
+      .then((reason) => {
+        this.close()
+        listener.onClose(reason || 'the connection closed')
+      })
+  }
+
+  /** Returns the server's message once the stream has closed. */
+  async #run(target: GrpcTarget, path: string, shared: ClientHttp2Session | undefined): Promise<string> {
+    const { metadata } = target
+    this.#session = await (shared ?? this.#dial(target))
     let reason = ''
     const onHeaders = (headers: IncomingHttpHeaders) =>
       (reason ||= decodeURIComponent(String(headers['grpc-message'] ?? '')))
@@ -61,38 +82,38 @@ export class GrpcStream {
       .request({ ':method': 'POST', ':path': path, 'content-type': 'application/grpc', te: 'trailers', ...metadata })
       .on('response', onHeaders)
       .on('trailers', onHeaders)
-      .on('error', ({ message }) => (reason ||= message))
       .on('data', (chunk: Buffer) => this.#read(chunk))
       .on('end', () => this.close())
-      .on('close', () => {
-        this.close()
-        listener.onClose(reason || 'the connection closed')
-      })
-    if (carrier) queueMicrotask(listener.onConnect)
-    else this.#session.once('connect', listener.onConnect)
+    this.#listener.onConnect()
+    await once(this.#stream, 'close').catch((error) => (reason ||= errorMessageOf(error)))
+    return reason
+  }
+
+  #dial(target: GrpcTarget): Promise<ClientHttp2Session> {
+    this.#socket = connectTcp({ host: LOOPBACK, port: target.port, localAddress: target.localAddress, noDelay: true })
+    return openSession(this.#socket, target)
   }
 
   /** Whether the connection can carry another stream. */
   get isOpen(): boolean {
-    const { connecting, closed, destroyed } = this.#session
-    return !(connecting || closed || destroyed)
+    return this.#session !== undefined && !this.#session.closed && !this.#session.destroyed
   }
 
-  /** Whether the connection is not open yet, or earlier messages are still waiting to be sent. */
+  /** Whether the stream is not open yet, or earlier messages are still waiting to be sent. */
   get isBacklogged(): boolean {
-    return this.#session.connecting || this.#stream.writableLength > 0
+    return this.#stream?.writableLength !== 0
   }
 
   /** Sends one message that consists of these parts. */
   send(parts: readonly Uint8Array[]): void {
     const frame = Buffer.concat([Buffer.alloc(HEADER_BYTES), ...parts])
     frame.writeUInt32BE(frame.length - HEADER_BYTES, 1)
-    this.#stream.write(frame)
+    this.#stream?.write(frame)
   }
 
   close(): void {
-    if (this.#ownsSession) this.#session.destroy()
-    else this.#stream.destroy()
+    const owned = this.#socket ? (this.#session ?? this.#socket) : this.#stream
+    owned?.destroy()
   }
 
   #read(chunk: Buffer): void {
