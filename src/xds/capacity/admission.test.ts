@@ -9,7 +9,7 @@ import { ManualClock, Metrics, MINUTE_MS, SECOND_MS, silentLogger } from '#base'
 import { Node, NodeService } from '#codec'
 import { GRPC_STATUS, type GrpcCall } from '#net'
 import { XdsMemoryBudgets } from '../delta/memory-budget.ts'
-import { START_LIMITS, StreamAdmission } from './admission.ts'
+import { START_LIMITS, StreamAdmission, TICKS_PER_START } from './admission.ts'
 import { deriveStreamLimits } from './limits.ts'
 
 const EXHAUSTED = { status: GRPC_STATUS.resourceExhausted }
@@ -20,6 +20,10 @@ const CALL: GrpcCall = {
   metadata: () => '',
   signal: new AbortController().signal,
   remote: { address: '127.0.0.1', port: 1 },
+}
+
+async function passStarts(count: number): Promise<void> {
+  for (let tick = 0; tick < count * TICKS_PER_START; tick++) await setImmediate()
 }
 
 function server(capacity: number) {
@@ -92,11 +96,21 @@ test('streams start a few at a time, and silent streams of one client do not blo
   for (let count = 0; count < 500; count++) void start('silent')
   void start('web')
   admission.started(CALL)
-  for (let tick = 0; tick < START_LIMITS.running; tick++) await setImmediate()
+  await passStarts(START_LIMITS.running + 1)
   assert.equal(started.length, START_LIMITS.running + 1)
   clock.advance(SECOND_MS)
-  await setImmediate()
+  await passStarts(2)
   assert.equal(started[START_LIMITS.running + 1], 'web')
+})
+
+test('starts leave event-loop ticks between them, in which the server can accept connections', async () => {
+  const { admission } = server(1)
+  let started = 0
+  for (let pod = 0; pod < 10; pod++) void admission.start({ ...CALL }, String(pod)).then(() => started++)
+  for (let tick = 0; tick < 4; tick++) await setImmediate()
+  assert.equal(started, 1)
+  await passStarts(10)
+  assert.equal(started, 10)
 })
 
 test('reconnecting Envoys whose configs are slow wait for a slot instead of exhausting the memory budget', async () => {
@@ -112,7 +126,7 @@ test('reconnecting Envoys whose configs are slow wait for a slot instead of exha
       })
   }
   for (let second = 0; second < 25; second++) {
-    for (let tick = 0; tick < START_LIMITS.running; tick++) await setImmediate()
+    await passStarts(START_LIMITS.running)
     clock.advance(SECOND_MS)
   }
   assert.equal(started, 3 * START_LIMITS.running)

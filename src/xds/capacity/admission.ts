@@ -23,8 +23,11 @@ import type { StreamLimits } from './limits.ts'
 
 /** A starting stream holds the versions of all of Envoy's resources, and a waiting one holds up to 64 KiB. */
 export const START_LIMITS: SemaphoreLimits = { running: 32, waiting: 1_024 }
-/** A first render takes milliseconds, and denies and handshakes wait for it. */
-const STARTS_PER_TICK = 2
+/**
+ * Node accepts one connection per event-loop tick, and a first render can take 20 ms. With a start in every tick,
+ * connections would stay in the accept queue for longer than Envoy waits, and their handshakes would be wasted.
+ */
+export const TICKS_PER_START = 6
 /** How long a stream that sends nothing, or whose config is not ready, delays the others. */
 const START_TIMEOUT_MS = SECOND_MS
 /** The same while memory is short, when further starts would only get streams evicted. */
@@ -65,7 +68,7 @@ export class StreamAdmission {
   readonly #starts = new FairSemaphore(START_LIMITS, () =>
     this.#refusal('starting', `already has ${START_LIMITS.waiting} xDS streams waiting to start`),
   )
-  readonly #ticks = new PerTickTaskLimiter(STARTS_PER_TICK)
+  readonly #ticks = new PerTickTaskLimiter(1)
   #fullAtMs = Number.NEGATIVE_INFINITY
 
   constructor(nodeName: string, limits: StreamLimits, dependencies: Dependencies) {
@@ -101,7 +104,7 @@ export class StreamAdmission {
   start(call: GrpcCall, client: string, isCrowded = () => false): Promise<void> {
     return new Promise((resolve, reject) => {
       const hold = async () => {
-        await this.#ticks.wait(client)
+        await this.#reserveTicks()
         const released = Promise.withResolvers<void>()
         let heldMs = 0
         const timer = this.#dependencies.clock.every(START_TIMEOUT_MS, () => {
@@ -116,6 +119,12 @@ export class StreamAdmission {
       }
       this.#starts.run(client, hold).catch(reject)
     })
+  }
+
+  /** Reserves consecutive ticks for one start, and waits for the first. The start slots already ensure fairness. */
+  #reserveTicks(): Promise<void> | undefined {
+    const [first] = Array.from({ length: TICKS_PER_START }, () => this.#ticks.wait(''))
+    return first
   }
 
   /** Releases a stream's start slot, if it has one. */
