@@ -9,8 +9,8 @@ import { fileURLToPath } from 'node:url'
 import { type BenchResult, benchResult } from './result.ts'
 
 const MAIN = fileURLToPath(new URL('fleet/main.ts', import.meta.url))
-/** The leader reconciles virtual IPs a second after a change, which is part of that change's cost. */
-const WINDOW = '--window=1400'
+/** In a longer window, the server's periodic work and garbage collection would drown the cost of one change. */
+const WINDOW = '--window=100'
 /** The chart's memory limit for a server. */
 const LIMIT_MIB = 1_024
 
@@ -102,14 +102,14 @@ export async function runSmall(): Promise<readonly BenchResult[]> {
 export async function runAllowAll(): Promise<readonly BenchResult[]> {
   const run = await runFleet(
     { pods: 2_000, services: 1_000, upstreams: 'all' },
-    '--real --warm-up=5 reports unready restart',
+    '--real --warm-up=5 --rounds=9 reports unready restart',
   )
   return [...steadyState(run, 600), ...restart(run)]
 }
 
 export async function runEvents(): Promise<readonly BenchResult[]> {
   const size = { pods: 2_000, services: 1_000, upstreams: 10 }
-  const run = await runFleet(size, '--real --warm-up=40 --rolling=500 reports unready deny restart')
+  const run = await runFleet(size, '--real --warm-up=40 --rounds=31 --rolling=500 reports unready deny restart')
   const result = resultsOf(run)
   return [
     ...steadyState(run),
@@ -120,7 +120,7 @@ export async function runEvents(): Promise<readonly BenchResult[]> {
 }
 
 export async function runLarge(): Promise<readonly BenchResult[]> {
-  const steps = '--warm-up=40 --rounds=7 reports unready service'
+  const steps = '--warm-up=40 --rounds=31 reports unready service'
   const small = await runFleet({ pods: 1_000, services: 200, upstreams: 10 }, steps)
   const large = await runFleet(
     { pods: 10_000, services: 2_000, upstreams: 10 },

@@ -13,7 +13,6 @@ import { Reports } from './reports.ts'
 /** A Deployment replaces a quarter of its pods at a time. */
 const ROLL_WAVES = 4
 const WARM_UP_WINDOW_MS = 30
-const IDLE_WINDOWS = 2
 const DENY_PAUSE_MS = 500
 const CURRENT = { timeoutMs: 240_000, pollMs: 100 }
 
@@ -24,7 +23,7 @@ export interface Scenario {
   /** How often each small change is measured. */
   readonly rounds: number
   readonly warmUpRounds: number
-  /** A change is measured for at least this long, to include the work that the server defers. */
+  /** A change is measured for at least this long. */
   readonly windowMs: number
   readonly rollingPods: number
   reports?: Reports
@@ -51,9 +50,11 @@ async function costOf(scenario: Scenario, change: (round: number) => unknown): P
   const before = await fleet.recomputations()
   const idle = []
   const changes = []
-  for (const _ of numbers(IDLE_WINDOWS)) idle.push(await measure(() => undefined, windowMs))
-  for (const round of numbers(rounds)) changes.push(await measure(() => change(warmUpRounds + round), windowMs))
-  const idleShare = Math.min(...idle.map(({ cpuMs, wallMs }) => cpuMs / wallMs))
+  for (const round of numbers(rounds)) {
+    idle.push(await measure(() => undefined, windowMs))
+    changes.push(await measure(() => change(warmUpRounds + round), windowMs))
+  }
+  const idleShare = median(idle.map(({ cpuMs, wallMs }) => cpuMs / wallMs))
   const counts = Object.entries(await fleet.recomputations())
     .map(([stage, count]) => [`recomputed.${stage}`, (count - (before[stage] ?? 0)) / rounds] as const)
     .filter(([, count]) => count > 0)
