@@ -56,9 +56,10 @@ test('every server reports an Envoy NACK, and an unresponsive server is named', 
   envoy.send(message({ 1: message({ 1: 'web-sidecar-proxy', 3: nodeName }), 2: LISTENERS }))
   const reason = 'Error adding/updating listener(s) api:127.0.0.1:9191: cannot bind: Address already in use'
   // The server sends all three listeners at once, then the first, then the other two, then each of those alone.
-  for (const problem of [reason, undefined, reason, reason, undefined]) {
-    const answer = { 2: LISTENERS, 6: nonceOf(await envoy.next()) }
-    envoy.send(message(problem === undefined ? answer : { ...answer, 7: message({ 2: problem }) }))
+  for (let count = 0; count < 5; count++) {
+    const response = Buffer.from(await envoy.next())
+    const answer = { 2: LISTENERS, 6: nonceOf(response) }
+    envoy.send(message(response.includes('api:127.0.0.1:9191') ? { ...answer, 7: message({ 2: reason }) } : answer))
   }
 
   await eventually('the NACK is reported', async () => {
