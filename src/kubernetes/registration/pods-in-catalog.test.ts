@@ -428,6 +428,12 @@ test('a new leader makes before it breaks, however far a selector switch has com
   assert.equal(await run(), 'blue critical,green passing')
   clock.advance(CALLER_CATCH_UP_MS)
   assert.equal(await run(), 'green passing')
+
+  put('pods', testPod('a/job', { podIP: '10.1.0.3', spec: { serviceAccountName: 'api' } }))
+  for (const leader of ['first', 'second']) {
+    restart()
+    assert.equal(await run(), 'green passing,job critical', leader)
+  }
 })
 
 for (const [defaults, registered] of Object.entries({ '0.2': 1, '0.3': 0 })) {

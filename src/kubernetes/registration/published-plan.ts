@@ -15,7 +15,8 @@ export function publishedPlanOf(
   const { pod } = plan
   const kept = plan.instances.filter(({ name, isCalled }) => isCalled && published.includes(name))
   const left = published
-    .filter((name) => !kept.some((each) => each.name === name))
+    // A pod that only shares a Service's name, such as a Job's pod, is registered under it without being an endpoint.
+    .filter((name) => !plan.instances.some((each) => each.name === name && !each.standbyRoutes))
     .map((name) => splitQualifiedName(name))
     .flatMap(
       ({ namespace, name }) => (namespace === pod.metadata.namespace && services.get(`${namespace}/${name}`)) || [],
