@@ -326,3 +326,8 @@ test('the callers of a metrics Service are not copied to a Service with further 
     ['web'],
   )
 })
+
+test('an allow that only some ports of a called Service inherit is not unused', () => {
+  const services = [{ Service: 'db', SharesIntentionsWith: ['shop'], SharesPartlyWith: ['shop'] }]
+  assert.deepEqual(suggest([edge('web', 'db')], [intentions('shop', allow('web'))], 'deny', { services }).unused, [])
+})

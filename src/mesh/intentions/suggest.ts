@@ -340,6 +340,11 @@ export function suggestIntentions(inputs: IntentionSuggestionInputs): IntentionS
   // A caller that only sends cannot be told from a denied one, so its intention is never reported as unused.
   const sending = edges.filter(({ Figures }) => Figures.Requests === 0 && Figures.BytesSent > 0)
   const used = new Set(sending.map((edge) => policy.now(observedCall(edge)).intention))
+  // A call may also have passed on an allow that only some pods or ports of its Service inherit.
+  const partly = new Map(inputs.services?.map((each) => [foldCase(each.Service), each.SharesPartlyWith]))
+  for (const call of passed.filter(({ destination }) => !policy.entries.has(foldCase(destination))))
+    for (const destination of partly.get(foldCase(call.destination)) ?? [])
+      used.add(policy.now({ ...call, destination }).intention)
   const jwtChanges: ServiceCall[] = []
   const widened: ServiceCall[] = []
   const suggested: SuggestedIntentionSource[] = []
