@@ -152,15 +152,14 @@ class SharedSidecarInputs implements Builder<SharedSidecarSnapshot> {
     const service = this.#proxy.Proxy.DestinationServiceName
     const caRoots = this.#caRoots.get([], (tx) => tx.caRoots())
     const trustDomain = trustDomainForClusterId(caRoots?.ClusterID ?? '')
-    const defaults = this.#defaults.get([], (tx) =>
-      resolveServiceConfig(configEntrySourceForReads(tx), this.#defaultsQuery()),
-    )
+    const readDefaults = () =>
+      this.#defaults.get([], (tx) => resolveServiceConfig(configEntrySourceForReads(tx), this.#defaultsQuery()))
     const { datacenter } = this.#factory.here
-    const context = this.#context.get([trustDomain, defaults], () => ({
+    const context = this.#context.get([trustDomain, readDefaults()], () => ({
       datacenter,
       trustDomain,
       proxy: this.#proxy,
-      defaults,
+      defaults: readDefaults(),
     }))
     const questions = this.#queries.get([context], () => buildUpstreamQueries(context))
     const mesh = this.#mesh.get([], (tx) => tx.configEntries.get('mesh', 'mesh'))
@@ -173,7 +172,9 @@ class SharedSidecarInputs implements Builder<SharedSidecarSnapshot> {
     const upstreams = questions.map((query, index) =>
       routingOf ? applyRoutesToExplicitUpstream(query, built[index]!, routingOf, datacenter) : built[index]!,
     )
-    // Read last, so that a deny that arrived during the waits needs no further build.
+    // Read last, so that a deny that arrived during the waits needs no further build. L7 permissions need the protocol
+    // of the same moment.
+    const defaults = readDefaults()
     const intentions = this.#intentions.get([], (tx) => readSidecarIntentions(tx, this.#proxy))
     const jwtProviders = this.#jwtProviders.get([intentions], (tx) =>
       jwtProviderNames(intentions).flatMap((name) => tx.configEntries.get('jwt-provider', name) ?? []),

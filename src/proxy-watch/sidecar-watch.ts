@@ -96,7 +96,9 @@ export class SidecarWatch {
     const { datacenter, defaultAllow } = this.#factory.here
     countRecomputation(this.#factory.dependencies.metrics, 'sidecar')
     if (listed.length > 0) this.#additional ??= new AdditionalServicesWatch(this.#factory)
-    const [shared, additional] = await Promise.all([this.#sharedInputs(proxy), this.#additional?.get(listed)])
+    const [shared] = await Promise.all([this.#sharedInputs(proxy), this.#additional?.get(listed)])
+    // Again after the waits. Otherwise, a deny that has moved from the identity to a Service would be missing from both.
+    const additional = await this.#additional?.get(listed)
     const serviceProtocol = this.#protocolOf(proxy)
     const { serviceInputs, set } = shared
     this.#chargeForListener(set?.rules)
