@@ -138,7 +138,8 @@ export class StreamAdmission {
     const { streams, streamsWithGateways } = this.limits
     const isGateway = service.Kind.endsWith('-gateway')
     // Any token that may read a mesh gateway can open streams under its ID, and must not use up the gateway's own.
-    const client = JSON.stringify([node.Node, service.ID, credentialHash(call.metadata(TOKEN_METADATA_KEY))])
+    const token = service.Kind === 'mesh-gateway' ? credentialHash(call.metadata(TOKEN_METADATA_KEY)) : ''
+    const client = JSON.stringify([node.Node, service.ID, token])
     const own = this.#streamsOfProxy.get(client) ?? 0
     if (own >= MAX_STREAMS_PER_PROXY && this.count >= streams / 2) {
       throw this.#refusal('duplicate', `already has ${own} xDS streams of this proxy`)
