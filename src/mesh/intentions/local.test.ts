@@ -7,6 +7,7 @@ import { matchingIntentionPatterns } from '#base'
 import { HttpPermission, IntentionPermission, JwtRequirement, ServiceIntentions, SourceIntention } from '#codec'
 import { ConfigEntrySet } from '../entries/entry-source.ts'
 import { intentionPrecedence } from '../entries/intentions.ts'
+import { FORFEITED_DENY_DESCRIPTION } from './forfeited.ts'
 import { mergeLocalIntentions } from './local.ts'
 import { checkIntention, compareIntentionPrecedence } from './view.ts'
 
@@ -65,4 +66,19 @@ test("local intentions never lift the primary's JWT requirement", () => {
   for (const [primary, , merged] of decisions(true)) {
     if (primary?.JWT) assert.ok(merged?.Action === 'deny' || merged?.JWT)
   }
+})
+
+test('a forfeited deny yields only for the callers that local intentions allow', () => {
+  const entry = (names: readonly string[], Action: string, Description = '') =>
+    ServiceIntentions.of({
+      Name: 'db',
+      Sources: names.map((Name) => SourceIntention.of({ Name, Action, Description })),
+    })
+  const { Sources } = mergeLocalIntentions(entry(['web'], 'allow'), [
+    entry(['batch', 'web'], 'deny', FORFEITED_DENY_DESCRIPTION),
+  ])
+  assert.deepEqual(
+    Sources?.map((each) => `${each?.Name} ${each?.Action}`),
+    ['batch deny', 'web allow'],
+  )
 })

@@ -41,9 +41,12 @@ export function mergeLocalIntentions(
 ): ServiceIntentions {
   const shared = federated.map((entry) => entry && bindingIntentions(entry))
   const [same] = shared
-  if (same && isDeepStrictEqual([same.Sources, same.JWT], [local.Sources, local.JWT])) return same
+  if (same && same === federated[0] && isDeepStrictEqual([same.Sources, same.JWT], [local.Sources, local.JWT]))
+    return same
   const JWT = same?.JWT ?? local.JWT
   const [ours, theirs] = [indexOf(sourcesOf(local)), shared.map((entry) => indexOf(sourcesOf(entry)))]
+  // A forfeited deny yields only for the callers that the local entry decides.
+  const stored = indexOf(sourcesOf(federated[0]))
   const result = new Map<string, SourceIntention>()
 
   const decide = (name: string, datacenter: string): SourceIntention | undefined => {
@@ -51,7 +54,7 @@ export function mergeLocalIntentions(
     const winners = theirs.map((each) => winner(each, name, datacenter))
     const level = winners.findIndex((each) => each !== undefined)
     const other = winners[level]
-    if (own === undefined) return winners[0]
+    if (own === undefined) return winner(stored, name, datacenter)
     if (other === undefined) return own
     if (level === 0 && breadth(other) < breadth(own)) return other
     if (own.Action === 'deny') return own
@@ -63,7 +66,7 @@ export function mergeLocalIntentions(
     return isDeepStrictEqual(jwt, JWT) ? other : DENY
   }
 
-  const all = [...theirs, ours].flatMap((each) => [...each.values()])
+  const all = [stored, ...theirs, ours].flatMap((each) => [...each.values()])
   const names = [...new Map(all.map(({ Name }) => [foldCase(Name), Name])).values()]
   const datacenters = new Set(['', ...all.map(({ Datacenter }) => Datacenter)])
   for (const Name of names.sort((a, b) => intentionWildcardRank(b) - intentionWildcardRank(a))) {
