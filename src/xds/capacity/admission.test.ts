@@ -131,3 +131,10 @@ test('reconnecting Envoys whose configs are slow wait for a slot instead of exha
   }
   assert.equal(started, 3 * START_LIMITS.running)
 })
+
+test('a sidecar gets no further streams by logging in again', () => {
+  const { admit } = server(6)
+  const withToken = (token: string) => admit('web', 'connect-proxy', 'worker', token)
+  for (const token of 'abcd') withToken(token)
+  assert.throws(() => withToken('e'), EXHAUSTED)
+})
