@@ -44,6 +44,11 @@ export class ResponsePacer {
     return [...small, ...this.#stream.next(nowMs)]
   }
 
+  /** Whether a large response still waits for its turn. */
+  get isDeferring(): boolean {
+    return this.#permit !== undefined && !this.#hasUsedPermit
+  }
+
   /** Records that the responses of the last next() have been written. */
   written(): void {
     if (this.#hasUsedPermit) this.close()
