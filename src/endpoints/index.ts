@@ -41,6 +41,7 @@ export * as health from './catalog/health.ts'
 export {
   findKubernetesServiceForVirtualIps,
   namedPortUpstreamIds,
+  readKubernetesService,
 } from './catalog/kubernetes-virtual-ips.ts'
 export { listLocalMeshGateways } from './catalog/local-mesh-gateways.ts'
 export {

@@ -17,13 +17,7 @@ import {
   type IndexedCheckServiceNodes,
   ServiceSpecificRequest,
 } from '#codec'
-import {
-  configEntrySourceForReads,
-  findKubernetesServiceForVirtualIps,
-  health,
-  kubernetesPortsIn,
-  readRemoteService,
-} from '#endpoints'
+import { configEntrySourceForReads, health, kubernetesPortsIn, readKubernetesService } from '#endpoints'
 import {
   allInstancesTarget,
   buildChainClusters,
@@ -237,18 +231,13 @@ export class UpstreamWatch {
   }
 }
 
-function recordOf(tx: ReadTx, service: string, datacenter: string, here: string) {
-  if (datacenter === here) return findKubernetesServiceForVirtualIps(tx.kubernetesServices.ofService(service))
-  return readRemoteService(tx, datacenter, service)?.kubernetes
-}
-
 /**
  * Adds the Kubernetes Service port's settings to a query. Not needed for implicit upstreams or route backends, whose
  * queries already have them.
  */
 function withServicePort(tx: ReadTx, query: UpstreamQuery, here: string): UpstreamQuery {
   const { name, datacenter, port } = query
-  const record = recordOf(tx, name, datacenter, here)
+  const record = readKubernetesService(tx, name, datacenter, here)
   return { ...query, servicePort: record && explicitUpstreamPortSettings(record, port) }
 }
 
@@ -263,7 +252,7 @@ function chainOf(tx: ReadTx, query: UpstreamQuery, here: string): CompiledDiscov
     const compiled = withMatchedTargetPorts(
       compileUpstreamChain({ ...configEntrySourceForReads(tx), kubernetes: kubernetesPortsIn(tx) }, complete),
       complete,
-      (service, datacenter) => recordOf(tx, service, datacenter, here),
+      (service, datacenter) => readKubernetesService(tx, service, datacenter, here),
     )
     return withTrafficDistribution(compiled, here, (service) => tx.kubernetesServices.ofService(service))
   } catch (error) {

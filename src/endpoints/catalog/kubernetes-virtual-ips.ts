@@ -6,6 +6,7 @@ import { foldCase } from '#base'
 import type { KubernetesService } from '#codec'
 import { CLUSTER_SET_DOMAIN, joinServiceAndPodHostName, joinServiceAndPortName, parseUpstreamId } from '#mesh'
 import type { ReadTx } from '#state'
+import { readRemoteService } from './remote-services.ts'
 
 /**
  * Maximum pods with a virtual IP in one datacenter. Each such pod adds an Envoy cluster to every sidecar that may call
@@ -131,4 +132,15 @@ export class VirtualIpRetention {
     const [oldest] = this.#unusedSince.values()
     return oldest === undefined ? undefined : oldest + VIRTUAL_IP_RETENTION_MS
   }
+}
+
+/** Returns the record that describes a service's ports in a datacenter, which may be this one. */
+export function readKubernetesService(
+  tx: ReadTx,
+  service: string,
+  datacenter: string,
+  here: string,
+): KubernetesService | undefined {
+  if (datacenter === here) return findKubernetesServiceForVirtualIps(tx.kubernetesServices.ofService(service))
+  return readRemoteService(tx, datacenter, service)?.kubernetes
 }

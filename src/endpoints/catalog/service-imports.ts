@@ -26,7 +26,7 @@ import {
   withinInlineLimits,
 } from '#mesh'
 import type { ReadTx, WriteTx } from '#state'
-import { findKubernetesServiceForVirtualIps } from './kubernetes-virtual-ips.ts'
+import { readKubernetesService } from './kubernetes-virtual-ips.ts'
 import {
   type ExportDetail,
   type ExportsById,
@@ -34,7 +34,7 @@ import {
   readPublishedExports,
   withPublishedEndpoints,
 } from './published-exports.ts'
-import { readRemoteService, readServiceEverywhere } from './remote-services.ts'
+import { readServiceEverywhere } from './remote-services.ts'
 
 const serviceOf = ({ Namespace, Name }: Pick<ServiceExport, 'Namespace' | 'Name'>): string =>
   qualifiedName(Namespace, Name)
@@ -221,10 +221,7 @@ function exporterOf(
 ): ClusterSetExporter {
   const { datacenter, record } = source
   const service = qualifiedName(record.Namespace, record.Name)
-  const known =
-    datacenter === here
-      ? findKubernetesServiceForVirtualIps(tx.kubernetesServices.ofService(service))
-      : readRemoteService(tx, datacenter, service)?.kubernetes
+  const known = readKubernetesService(tx, service, datacenter, here)
   const Ports = tcpPortsOf(record.Ports).flatMap(({ Name, Port }) => {
     // The record of a headless Service lists the pods' ports instead of the Service's.
     const targets = record.Headless ? (record.Slices ?? []).flatMap((slice) => tcpPortsOf(slice.Ports)) : []

@@ -39,10 +39,11 @@ import {
   MAX_POD_VIRTUAL_IPS,
   MAX_POD_VIRTUAL_IPS_PER_NAMESPACE,
   namedPortUpstreamIds,
+  readKubernetesService,
   selectPodsForVirtualIps,
   VirtualIpRetention,
 } from './kubernetes-virtual-ips.ts'
-import { readRemoteService, readRemoteServices } from './remote-services.ts'
+import { readRemoteServices } from './remote-services.ts'
 import { onServiceChanges } from './service-changes.ts'
 import { areRetainedExportsObsolete, serviceImportVirtualIpNames } from './service-imports.ts'
 import { logicalServiceName } from './service-topology.ts'
@@ -81,10 +82,7 @@ export const virtualIpForService = defineCallOperation({
 function virtualIpOfRenamedPort(tx: ReadTx, id: string, here: string): ServiceVirtualIp | undefined {
   const { service, host, port, datacenter } = parseUpstreamId(id, here)
   if (port === '' || host !== '') return undefined
-  const record =
-    datacenter === here
-      ? findKubernetesServiceForVirtualIps(tx.kubernetesServices.ofService(service))
-      : readRemoteService(tx, datacenter, service)?.kubernetes
+  const record = readKubernetesService(tx, service, datacenter, here)
   const renamed = record?.Ports?.find(({ Name, PortName }) => Name !== '' && PortName === port)
   return renamed && tx.virtualAddresses.get(upstreamId(joinServiceAndPortName(service, renamed.Name), datacenter, here))
 }
