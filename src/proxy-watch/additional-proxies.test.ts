@@ -3,10 +3,13 @@
  */
 import assert from 'node:assert/strict'
 import { type TestContext, test } from 'node:test'
+import { setImmediate } from 'node:timers/promises'
 import { ACLToken, ConnectProxyConfig, Node, NodeService, ProxyDefaults, ServiceDefaults, ServicePort } from '#codec'
 import {
   ADDITIONAL_PROXIES_CONFIG_KEY,
+  decodeEntryValue,
   MAX_ADDITIONAL_PROXIES,
+  normalizeAndHashEntry,
   POD_MANAGED_BY_META_VALUE,
   type ProxyConfig,
 } from '#mesh'
@@ -40,7 +43,7 @@ async function pod(context: TestContext) {
     tx.putNode(Node.of({ Node: NODE, Address: '10.0.0.1' }))
     tx.putAclToken(ACLToken.of({ AccessorID: TOKEN, SecretID: TOKEN, Local: true, KubernetesPod }))
   })
-  const { proxies } = proxyWatcherFor(datacenter)
+  const { proxies, beforeLeaf } = proxyWatcherFor(datacenter)
   context.after(() => {
     proxies.close()
     return datacenters.close()
@@ -50,7 +53,15 @@ async function pod(context: TestContext) {
       for (const each of all) tx.putService(NODE, each)
     })
   const current = async () => sidecarConfig((await proxies.get(PRIMARY, watchOptions(TOKEN))).proxyConfig)
-  return { state, endpoints, proxies, register, current }
+  /** Writes config entries in one transaction. */
+  const configure = (...entries: readonly Parameters<typeof decodeEntryValue>[0][]) =>
+    state.write((tx) => {
+      for (const entry of entries) tx.putConfigEntry(normalizeAndHashEntry(decodeEntryValue(entry)))
+    })
+  /** Runs `write` when the first build has nothing left to wait for but the service's certificate. */
+  const duringBuild = (service: string, write: () => Promise<unknown>) =>
+    beforeLeaf.set(service, () => setImmediate().then(write))
+  return { state, endpoints, proxies, register, current, configure, duringBuild }
 }
 
 test('a missing, denied, misplaced or repeated registration is reported, and the others are served', async (context) => {
@@ -141,4 +152,35 @@ test('a main port takes its protocol from service-defaults, else its own, else p
     }
   })
   assert.deepEqual(await protocols(), ['http2,http2,tcp', 'http2,http2,tcp', 'http,http,tcp'])
+})
+
+test('L7 intentions that are written during a build come with their protocol', async (context) => {
+  const { register, current, configure, duringBuild } = await pod(context)
+  await register(sidecar('primary', 'api'))
+  const Permissions = [{ Action: 'allow', HTTP: { PathPrefix: '/public' } }]
+  duringBuild('api', () =>
+    configure(
+      { Kind: 'service-defaults', Name: 'api', Protocol: 'http' },
+      { Kind: 'service-intentions', Name: 'api', Sources: [{ Name: 'web', Permissions }] },
+    ),
+  )
+  const [api] = (await current()).Services
+  assert.deepEqual([api?.Public.Protocol, JSON.stringify(api).includes('/public')], ['http', true])
+})
+
+test('a deny that moves to an additional service during a build is not lost', async (context) => {
+  const { register, current, configure, duringBuild } = await pod(context)
+  const denying = (Name: string, caller: string) => ({
+    Kind: 'service-intentions',
+    Name,
+    Sources: [{ Name: caller, Action: 'deny' }],
+  })
+  await register(sidecar('primary', 'api', listing('other')), sidecar('other', 'shop'))
+  await configure(denying('api', 'guest'))
+  duringBuild('api', () => configure(denying('api', 'crawler'), denying('shop', 'guest')))
+  const { Services } = await current()
+  assert.deepEqual(
+    Services.map((service) => JSON.stringify(service).includes('guest')),
+    [false, true],
+  )
 })

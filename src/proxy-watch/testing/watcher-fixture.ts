@@ -29,9 +29,12 @@ export function proxyWatcherFor(
   readonly presence: readonly string[]
   /** The services whose leaf certificates are being watched. */
   readonly followed: ReadonlySet<string>
+  /** Functions that run before a service's leaf certificate is issued, and delay it. */
+  readonly beforeLeaf: Map<string, () => Promise<unknown>>
 } {
   const presence: string[] = []
   const followed = new Set<string>()
+  const beforeLeaf = new Map<string, () => Promise<unknown>>()
   const proxies = new ProxyConfigWatcher(
     { datacenter: name, domain: 'consul', nodeName: NODE, defaultAllow, defaults },
     {
@@ -41,6 +44,7 @@ export function proxyWatcherFor(
         async get(service, { minIndex, signal }) {
           // The certificate never changes.
           followed.add(service)
+          if (minIndex === 0 && beforeLeaf.has(service)) await beforeLeaf.get(service)?.()
           if (minIndex > 0) await new Promise((resolve) => signal.addEventListener('abort', resolve))
           if (minIndex > 0) followed.delete(service)
           return { certificate: IssuedCert.of({ CertPEM: `of ${service}`, PrivateKeyPEM: KEY }), index: 1 }
@@ -58,7 +62,7 @@ export function proxyWatcherFor(
       log: silentLogger,
     },
   )
-  return { proxies, presence, followed }
+  return { proxies, presence, followed, beforeLeaf }
 }
 
 /** Registers a sidecar for `service`. */
