@@ -590,6 +590,23 @@ test('denies and endpoints overtake large responses, which wait for the budget a
   ])
 })
 
+test('trust is not applied while a large CDS response waits, even behind the ACK of a small one', () => {
+  const version = (at: number): Told => ({
+    clusters: [`dns-large:${at}`, `dns-lane:${at}`],
+    listeners: ['!in@dns-lane'],
+  })
+  const [stream, clock] = [started(version(1)), new ManualClock()]
+  const budget = new SendBudget(clock)
+  const pacer = new ResponsePacer(stream, (bytes) => budget.request('pod', bytes, () => {}))
+  const next = () => [said(pacer.next(clock.nowMs())), pacer.hasAckedTrust]
+  budget.request('stalled', SEND_BUDGET_BYTES, () => {})
+  stream.update(resources(version(2)))
+  assert.deepEqual(next(), [['clusters +dns-lane:2'], false])
+  assert.deepEqual(next(), [[], false])
+  clock.advance(SEND_PERMIT_MS)
+  assert.deepEqual(next(), [['clusters +dns-large:2'], true])
+})
+
 test('the send budget serves clients round-robin, and skips a stream that has closed', () => {
   const clock = new ManualClock()
   const budget = new SendBudget(clock)

@@ -44,9 +44,10 @@ export class ResponsePacer {
     return [...small, ...this.#stream.next(nowMs)]
   }
 
-  /** Whether a large response still waits for its turn. */
-  get isDeferring(): boolean {
-    return this.#permit !== undefined && !this.#hasUsedPermit
+  /** Whether Envoy has ACKed its trust configuration, and no large response that may change it is still waiting. */
+  get hasAckedTrust(): boolean {
+    const isDeferring = this.#permit !== undefined && !this.#hasUsedPermit
+    return this.#stream.hasAckedTrust && !isDeferring
   }
 
   /** Records that the responses of the last next() have been written. */

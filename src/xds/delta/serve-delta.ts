@@ -488,7 +488,7 @@ class DeltaSession {
     const config = this.#config
     if (!config || config.Kind === 'mesh-gateway') return
     this.#trust ??= this.#dependencies.proxyConfigs.trust.open(config.ProxyID, config.Node)
-    if (this.#stream.hasAckedTrust && !this.#pacer.isDeferring) this.#trust.applied(config, true)
+    if (this.#pacer.hasAckedTrust) this.#trust.applied(config, true)
     else if (this.#stream.hasEarlierSecrets) this.#trust.resumed()
   }
 
