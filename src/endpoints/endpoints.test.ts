@@ -145,6 +145,7 @@ function stateOf(given: object) {
     PrimaryModifyIndex: 0,
     Servers: null,
     HasServiceRecords: false,
+    ReplicatedIndex: 0,
     Services: null,
     KubernetesServices: null,
     ServiceExports: null,

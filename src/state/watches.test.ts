@@ -137,6 +137,7 @@ test('a write fires only the affected watches', () =>
             PrimaryModifyIndex: 0,
             Servers: null,
             HasServiceRecords: false,
+            ReplicatedIndex: 0,
             Services: null,
             KubernetesServices: null,
             ServiceExports: null,

@@ -43,6 +43,9 @@ test('exports pass between 0.2.0 and this release, whichever is the primary', as
   await changeEndpoints()
   for (const [datacenter, program] of [[dc1], [dc2], [dc1, released], [dc1], [dc2, released], [dc2]] as const) {
     await restart(datacenter, program)
+    await eventually(`${datacenter.name} has step ${step} without a further change`, () =>
+      expectBothSources(datacenter),
+    )
     await changeEndpoints()
   }
   await dc1.server?.stop()

@@ -32,6 +32,11 @@ export const FederationState = struct('FederationState', {
    */
   HasServiceRecords: wireOnly(wireOmitEmpty(bool)),
   /**
+   * Stored only: the `PrimaryModifyIndex` of a replica with service records. Its lists are not the primary's, so after
+   * a rollback the earlier release must find no index, which makes it replace the replica.
+   */
+  ReplicatedIndex: wireOnly(wireOmitEmpty(uint)),
+  /**
    * Hanse extension: the datacenter's mesh services, for which every other datacenter allocates its own virtual IPs.
    */
   Services: wireOnly(wireOmitEmpty(list(string))),

@@ -70,7 +70,9 @@ function putState(tx: WriteTx, state: FederationState, digest: number, wallMs: n
   if (isSwitch && sumOfHashes(tx.federatedServices.publishedBy(Datacenter).map(({ Hash }) => Hash)) !== digest)
     return false
   const ServiceExports = state.ServiceExports?.map(exportAgeConfirmation(tx, Datacenter, wallMs)) ?? null
-  tx.putFederationState(withStoredServiceLists(tx, { ...state, ServiceExports, PrimaryModifyIndex: 0 }))
+  tx.putFederationState(
+    withStoredServiceLists(tx, { ...state, ServiceExports, PrimaryModifyIndex: 0, ReplicatedIndex: 0 }),
+  )
   return true
 }
 
@@ -173,9 +175,11 @@ export const listMeshGateways = defineReadOperation({
 })
 
 /**
- * Fills in `PrimaryModifyIndex` when a state is read in the primary. The field equals the state's `ModifyIndex`, which
+ * Fills in `PrimaryModifyIndex` when a state is read. In the primary, the field equals the state's `ModifyIndex`, which
  * is unknown until the commit and so cannot be stored with the write.
  */
 function withPrimaryIndex(state: FederationState, { datacenter, primaryDatacenter }: ReadContext): FederationState {
-  return datacenter === primaryDatacenter ? { ...state, PrimaryModifyIndex: state.ModifyIndex } : state
+  const replicated = state.ReplicatedIndex || state.PrimaryModifyIndex
+  const PrimaryModifyIndex = datacenter === primaryDatacenter ? state.ModifyIndex : replicated
+  return { ...state, PrimaryModifyIndex, ReplicatedIndex: 0 }
 }

@@ -323,6 +323,7 @@ const asPublished = (state: FederationState): FederationState => ({
   ...state,
   ...NO_SERVICE_LISTS,
   PrimaryModifyIndex: 0,
+  ReplicatedIndex: 0,
   CreateIndex: 0,
   ModifyIndex: 0,
 })

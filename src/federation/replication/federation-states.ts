@@ -51,6 +51,14 @@ const changesOf = (puts: readonly FederatedService[] | null, deletes: readonly F
   ...(deletes ?? []).map((key) => changeOf(key)),
 ]
 
+const replicaOf = (state: FederationState): FederationState => ({
+  ...state,
+  PrimaryModifyIndex: state.HasServiceRecords ? 0 : state.ModifyIndex,
+  ReplicatedIndex: state.HasServiceRecords ? state.ModifyIndex : 0,
+  CreateIndex: 0,
+  ModifyIndex: 0,
+})
+
 /** Calls the primary's FederationState.List, with a consistent read if `minIndex` is 0. */
 type ListCall = (
   minIndex: number,
@@ -132,10 +140,9 @@ export class FederationStateReplication implements ReplicationSpec<Item> {
     await write(deletions.filter(isState), STATES_PER_COMMIT, (tx, { Datacenter }) =>
       deleteFederationStateRetainingExports(tx, Datacenter),
     )
-    await write(upserts.filter(isState), STATES_PER_COMMIT, (tx, entry) => {
-      const replica = { ...entry, PrimaryModifyIndex: entry.ModifyIndex, CreateIndex: 0, ModifyIndex: 0 }
-      tx.putFederationState(withStoredServiceLists(tx, replica))
-    })
+    await write(upserts.filter(isState), STATES_PER_COMMIT, (tx, entry) =>
+      tx.putFederationState(withStoredServiceLists(tx, replicaOf(entry))),
+    )
     await writeServices(deletions)
   }
 
@@ -160,7 +167,7 @@ export class FederationStateReplication implements ReplicationSpec<Item> {
     const names = new Set(changes?.Unchanged)
     const states = this.local().filter(({ Datacenter }) => changes?.SameStates || names.has(Datacenter))
     if (states.length < names.size) this.#isComplete = false
-    return states.map((state) => ({ ...state, ModifyIndex: state.PrimaryModifyIndex }))
+    return states.map((state) => ({ ...state, ModifyIndex: state.ReplicatedIndex || state.PrimaryModifyIndex }))
   }
 
   /** The pages may be newer than the round's index. The next round then repeats some changes, which does no harm. */

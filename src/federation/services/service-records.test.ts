@@ -133,7 +133,21 @@ test('only earlier releases are sent lists, and other datacenters derive them sl
   const stored = () => dc3.state.read((tx) => tx.federationStates.get('dc2')?.ServiceExports?.length).value
   assert.deepEqual([stored(), watch.fired], [undefined, false])
   maintainInlineLists(() => false, t.signal, { ...dependencies, clock, state: dc3.state })
-  await until('the lists are derived', () => stored() === 1, ROLLBACK_LISTS_MS)
+  await until('the first lists are derived at once', () => stored() === 1, 0)
+  await put('shop/db', 1)
+  await expectImports('shop/api 2', 'shop/db 1')
+  assert.equal(stored(), 1)
+  await until('the lists are updated', () => stored() === 2, ROLLBACK_LISTS_MS)
+})
+
+test("a replica reports the primary's index, but stores none that 0.2.0 would take for current lists", async (t) => {
+  const { dc1, dc3, until } = await threeDatacenters(t)
+  const reported = async ({ endpoints }: typeof dc1) => {
+    const { State } = await endpoints.call(federationState.get, federationState.get.args.of({ Datacenter: 'dc2' }))
+    return [State?.PrimaryModifyIndex, State?.ReplicatedIndex]
+  }
+  await until('the indexes match', async () => assert.deepEqual(await reported(dc3), await reported(dc1)))
+  assert.equal(dc3.state.read((tx) => tx.federationStates.get('dc2')?.PrimaryModifyIndex).value, 0)
 })
 
 test('a member writes only its own records, cannot backdate them, and loses them on eviction', async (t) => {

@@ -75,9 +75,12 @@ export function maintainInlineLists(
   let lastMs = clock.nowMs()
   const work = async () => {
     const isFull = isNeeded()
-    if (!isFull && clock.nowMs() < lastMs + ROLLBACK_LISTS_MS) return
-    for (const { Datacenter } of state.read((tx) => tx.federationStates.all()).value) await update(Datacenter, isFull)
-    lastMs = clock.nowMs()
+    const isDue = isFull || clock.nowMs() >= lastMs + ROLLBACK_LISTS_MS
+    for (const each of state.read((tx) => tx.federationStates.all()).value) {
+      const hasLists = each.Services ?? each.KubernetesServices ?? each.ServiceExports
+      if (isDue || !hasLists) await update(each.Datacenter, isFull)
+    }
+    if (isDue) lastMs = clock.nowMs()
   }
   const trigger = startReconcileLoop('derive the service lists for earlier releases', signal, work, dependencies)
   const stop = watchState(state, (tx) => [tx.federationStates.index(), tx.federatedServices.publishers()], trigger)
