@@ -2,12 +2,13 @@
  * Wires up the gRPC services that proxies use: xDS, traffic reports and the dataplane services.
  */
 import { hash } from 'node:crypto'
-import { HANSE_VERSION } from '#base'
+import { type Clock, createCgroupMemoryReader, HANSE_VERSION } from '#base'
 import { isDefaultIntentionAllow } from '#endpoints'
 import { GRPC_STATUS, type GrpcCall, GrpcError, type GrpcHandler } from '#net'
 import {
   DELTA_ADS_METHOD_PATH,
   loadXdsHandlers,
+  MemoryGuard,
   ProxyLoadMonitor,
   STREAM_ACCESS_LOGS_METHOD_PATH,
   STREAM_METRICS_METHOD_PATH,
@@ -40,7 +41,8 @@ export function startGrpcServices(
   started: ComponentStack,
 ): () => void {
   const log = logSink.logger('agent.envoy')
-  const admission = new StreamAdmission(options.config.nodeName, grpc.limits, { clock, metrics, log })
+  const memory = memoryGuardOf(options, clock)
+  const admission = new StreamAdmission(options.config.nodeName, grpc.limits, { clock, metrics, log, memory })
   const load = async (): Promise<ReadonlyMap<string, Method>> => {
     const handlers = await loadXdsHandlers()
     const { createDataplaneHandlers, LoginTokenRenewer, ResourceEncoder, serveDeltaXds } = handlers
@@ -120,6 +122,12 @@ export function startGrpcServices(
     grpc.ports.open({ serve, streamed, background: REPORT_PATHS, tls: () => certificate.currentTls() })
     inventory.monitor = monitor
   }
+}
+
+/** Returns undefined if the operator has set the capacity. */
+function memoryGuardOf({ config: { limits, defaults } }: ServerCoreOptions, clock: Clock): MemoryGuard | undefined {
+  if (limits.xdsMaxStreams > 0) return undefined
+  return new MemoryGuard(defaults.memoryBoundStreams, { clock, usage: createCgroupMemoryReader() })
 }
 
 function loadMonitorOptions({ config: { nodeName, defaults, proxyTelemetry, performance } }: ServerCoreOptions) {

@@ -3,7 +3,7 @@
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { cgroupLimits } from './cgroup.ts'
+import { cgroupLimits, createCgroupMemoryReader } from './cgroup.ts'
 
 const limitsOf = (files: Readonly<Record<string, string>>) => cgroupLimits((path) => files[path] ?? '')
 const V1_UNLIMITED = '9223372036854771712\n'
@@ -55,4 +55,24 @@ test('cgroup v2', () => {
 
 test('without cgroups there is no limit', () => {
   assert.deepEqual(limitsOf({}), { cores: Number.POSITIVE_INFINITY, memoryBytes: Number.POSITIVE_INFINITY })
+})
+
+test('memory usage covers the groups that have a hard limit, without reclaimable caches', () => {
+  const usageOf = (files: Readonly<Record<string, string>>) => createCgroupMemoryReader((path) => files[path] ?? '')()
+  const v1 = usageOf({
+    '/proc/self/cgroup': '4:memory:/unit\n',
+    '/proc/self/mountinfo': v1Mounts('/'),
+    '/sys/fs/cgroup/memory/memory.stat': `hierarchical_memory_limit ${V1_UNLIMITED}total_rss 9000\n`,
+    '/sys/fs/cgroup/memory/unit/memory.stat':
+      'hierarchical_memory_limit 1000\ntotal_cache 400\ntotal_rss 590\ntotal_rss_huge 50\ntotal_shmem 10\n',
+  })
+  const v2 = usageOf({
+    '/proc/self/cgroup': '0::/unit\n',
+    '/proc/self/mountinfo': '30 24 0:26 / /sys/fs/cgroup rw shared:4 - cgroup2 cgroup2 rw\n',
+    '/sys/fs/cgroup/unit/memory.max': 'max\n',
+    '/sys/fs/cgroup/memory.max': '1000\n',
+    '/sys/fs/cgroup/memory.current': '990\n',
+    '/sys/fs/cgroup/memory.stat': 'anon 500\ninactive_file 200\nactive_file 100\nslab_reclaimable 90\n',
+  })
+  for (const usage of [v1, v2]) assert.deepEqual(usage, [{ limitBytes: 1_000, usedBytes: 600 }])
 })

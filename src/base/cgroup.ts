@@ -35,6 +35,32 @@ export function cgroupLimits(read: ReadFile = readOrEmpty): CgroupLimits {
   return { cores: lowest(cores), memoryBytes: lowest(memory) }
 }
 
+/** A memory limit, and how much of it is in use. */
+export interface MemoryUsage {
+  readonly limitBytes: number
+  readonly usedBytes: number
+}
+
+/**
+ * Returns a function that reads the usage of each cgroup of this process that has a hard memory limit. The usage
+ * includes the group's other processes, but not the caches that the kernel would reclaim before it kills one.
+ */
+export function createCgroupMemoryReader(read: ReadFile = readOrEmpty): () => MemoryUsage[] {
+  const groups = groupsOf('memory', read)
+  return () =>
+    groups.flatMap((group) => {
+      const file = (name: string) => Number(read(`${group}/memory.${name}`))
+      const stats = read(`${group}/memory.stat`)
+      const sum = (...names: string[]) =>
+        names.reduce((total, name) => total + Number(new RegExp(`^${name} (\\d+)$`, 'm').exec(stats)?.[1] ?? 0), 0)
+      const limitBytes = lowest([file('max'), sum('hierarchical_memory_limit')])
+      if (!Number.isFinite(limitBytes)) return []
+      // cgroup v1 does not report how much of its kernel memory is reclaimable, so none of it counts.
+      const v1 = sum('total_rss', 'total_shmem')
+      return { limitBytes, usedBytes: v1 || file('current') - sum('active_file', 'inactive_file', 'slab_reclaimable') }
+    })
+}
+
 const lowest = (limits: readonly number[]): number =>
   Math.min(...limits.filter((limit) => limit > 0 && limit < UNLIMITED_THRESHOLD))
 

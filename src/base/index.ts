@@ -5,7 +5,7 @@
 export * from './addresses.ts'
 export { Backoff, type BackoffLimits, backoffMs } from './backoff.ts'
 export { BoundedMap } from './bounded-map.ts'
-export { cgroupLimits } from './cgroup.ts'
+export { cgroupLimits, createCgroupMemoryReader, type MemoryUsage } from './cgroup.ts'
 export { ChunkedListMemo } from './chunked-memo.ts'
 export {
   type Clock,

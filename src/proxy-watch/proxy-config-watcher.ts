@@ -46,7 +46,7 @@ export interface ProxyConfigClient {
   /** Whether the config must list its `KnownCallers`. */
   readonly hasLanes?: boolean
   /** Called after each authorization, before the config is built. It may throw to refuse the proxy. */
-  readonly admit?: ((proxy: ServiceInstance) => void) | undefined
+  readonly admit?: ((proxy: ServiceInstance, isReadOnly: boolean) => void) | undefined
 }
 
 /** Options of a blocking query for a proxy config. */
@@ -156,7 +156,8 @@ export class ProxyConfigWatcher {
       const { value: registered, watch } = this.#find(name)
       const rights = await this.#authorizeCurrent(name, registered, token, auditor)
       if (!rights) continue
-      admit?.(registered)
+      const { Kind, Service } = registered.service
+      admit?.(registered, Kind === 'mesh-gateway' && !rights.allows.serviceWrite(Service))
       const proxy = authorizeAdditionalProxies(registered, rights)
       const callers = !hasLanes ? 'none' : rights.allows.serviceReadAll() ? 'names' : 'datacenters'
       const entry = this.#acquire(name, token, rights, callers)

@@ -9,8 +9,9 @@ import { ManualClock, Metrics, MINUTE_MS, SECOND_MS, silentLogger } from '#base'
 import { Node, NodeService } from '#codec'
 import { GRPC_STATUS, type GrpcCall } from '#net'
 import { XdsMemoryBudgets } from '../delta/memory-budget.ts'
-import { START_LIMITS, StreamAdmission, TICKS_PER_START } from './admission.ts'
+import { LOW_MEMORY_WAITING, START_LIMITS, StreamAdmission, TICKS_PER_START } from './admission.ts'
 import { deriveStreamLimits } from './limits.ts'
+import { MemoryGuard } from './memory-guard.ts'
 
 const EXHAUSTED = { status: GRPC_STATUS.resourceExhausted }
 const CALL: GrpcCall = {
@@ -28,17 +29,27 @@ async function passStarts(count: number): Promise<void> {
 
 function server(capacity: number) {
   const clock = new ManualClock()
+  const usage = { limitBytes: 100_000_000, usedBytes: 0 }
+  const useMemory = (share: number) => {
+    usage.usedBytes = share * usage.limitBytes
+    clock.advance(SECOND_MS)
+  }
   const admission = new StreamAdmission('s1', deriveStreamLimits(capacity, 0), {
     clock,
     metrics: new Metrics(),
     log: silentLogger,
+    memory: new MemoryGuard(true, { clock, usage: () => [{ ...usage }] }),
   })
   const admit = (ID: string, Kind = 'connect-proxy', node = 'worker', token = '') => {
     const call = { ...CALL, metadata: () => token }
-    admission.admit(call, { node: Node.of({ Node: node }), service: NodeService.of({ ID, Kind }) })
+    admission.admit(
+      call,
+      { node: Node.of({ Node: node }), service: NodeService.of({ ID, Kind }) },
+      token.startsWith('reader'),
+    )
     return call
   }
-  return { clock, admission, admit }
+  return { clock, admission, admit, useMemory }
 }
 
 test('the capacity follows the memory, but falls below the earlier limit only with new defaults', () => {
@@ -80,11 +91,11 @@ test('one proxy cannot fill a server', () => {
   assert.equal(admission.count, 1)
 })
 
-test("another token's streams under a mesh gateway's ID do not lock the gateway out", () => {
+test("read-only tokens under a mesh gateway's ID neither fill the server nor lock the gateway out", () => {
   const { admit } = server(2)
   const asGateway = (token: string) => admit('mesh', 'mesh-gateway', 'worker', token)
-  for (let count = 0; count < 4; count++) asGateway('pod')
-  assert.throws(() => asGateway('pod'), EXHAUSTED)
+  for (let count = 0; count < 4; count++) asGateway(`reader-${count}`)
+  assert.throws(() => asGateway('reader-4'), EXHAUSTED)
   asGateway('gateway')
 })
 
@@ -137,4 +148,29 @@ test('a sidecar gets no further streams by logging in again', () => {
   const withToken = (token: string) => admit('web', 'connect-proxy', 'worker', token)
   for (const token of 'abcd') withToken(token)
   assert.throws(() => withToken('e'), EXHAUSTED)
+})
+
+test('near its memory limit, a server admits only gateways and replacements', () => {
+  const { admission, admit, useMemory } = server(5_000)
+  const first = admit('web')
+  for (let pod = 1; pod < 50; pod++) admit('web')
+  useMemory(0.85)
+  assert.throws(() => admit('late'), { ...EXHAUSTED, message: /near its memory limit, which allows 50 xDS streams/ })
+  assert.deepEqual([admission.isRefusing, admission.capacity], [true, 50])
+  assert.throws(() => admission.admitReports({ ...CALL, remote: { address: '127.0.0.2', port: 1 } }), EXHAUSTED)
+  admission.end(first)
+  assert.throws(() => admit('web'), /streams of this proxy/)
+  admit('late')
+  admit('edge', 'api-gateway')
+})
+
+test('with little free memory, few streams wait to start', async () => {
+  const { admission, useMemory } = server(5_000)
+  useMemory(0.7)
+  await admission.start(CALL, 'first')
+  for (let pod = 1; pod < START_LIMITS.running + LOW_MEMORY_WAITING; pod++) void admission.start({ ...CALL }, 'pod')
+  await assert.rejects(admission.start({ ...CALL }, 'late'), EXHAUSTED)
+  admission.started(CALL)
+  await passStarts(1)
+  await assert.doesNotReject(Promise.race([admission.start({ ...CALL }, 'late'), setImmediate()]))
 })

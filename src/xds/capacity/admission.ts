@@ -4,25 +4,18 @@
  * A stream counts only once its token is authorized for a registered proxy, so that an unauthenticated client cannot
  * fill the server. An admitted stream is never closed to make room for another.
  */
-import {
-  type Clock,
-  credentialHash,
-  foldCase,
-  type Logger,
-  type Metrics,
-  MINUTE_MS,
-  PerTickTaskLimiter,
-  SECOND_MS,
-} from '#base'
+import { type Clock, foldCase, type Logger, type Metrics, MINUTE_MS, PerTickTaskLimiter, SECOND_MS } from '#base'
 import { FairSemaphore, type SemaphoreLimits } from '#endpoints'
 import { GRPC_STATUS, type GrpcCall, GrpcError, RateLimitedLog } from '#net'
 import type { ServiceInstance } from '#state'
-import { TOKEN_METADATA_KEY } from '../login-metadata.ts'
 import type { MovableStream } from './balancer.ts'
 import type { StreamLimits } from './limits.ts'
+import type { MemoryGuard } from './memory-guard.ts'
 
 /** A starting stream holds the versions of all of Envoy's resources, and a waiting one holds up to 64 KiB. */
 export const START_LIMITS: SemaphoreLimits = { running: 32, waiting: 1_024 }
+/** Each waiting stream has a connection, which costs half as much as an admitted proxy. */
+export const LOW_MEMORY_WAITING = 32
 /**
  * Node accepts one connection per event-loop tick, and a first render can take 20 ms. With a start in every tick,
  * connections would stay in the accept queue for longer than Envoy waits, and their handshakes would be wasted.
@@ -41,6 +34,8 @@ interface Dependencies {
   readonly clock: Clock
   readonly metrics: Metrics
   readonly log: Logger
+  /** Without it, the capacity is fixed. */
+  readonly memory?: MemoryGuard | undefined
 }
 
 /** An admitted stream. */
@@ -69,6 +64,8 @@ export class StreamAdmission {
     this.#refusal('starting', `already has ${START_LIMITS.waiting} xDS streams waiting to start`),
   )
   readonly #ticks = new PerTickTaskLimiter(1)
+  /** The streams that have a start slot or wait for one. */
+  #pendingStarts = 0
   #fullAtMs = Number.NEGATIVE_INFINITY
 
   constructor(nodeName: string, limits: StreamLimits, dependencies: Dependencies) {
@@ -81,6 +78,15 @@ export class StreamAdmission {
 
   get count(): number {
     return this.#admitted.size
+  }
+
+  /** The number of streams that the server admits now. */
+  get capacity(): number {
+    return Math.min(this.limits.streams, this.#dependencies.memory?.check(this.count).streams ?? Infinity)
+  }
+
+  get #isMemoryLow(): boolean {
+    return this.#dependencies.memory?.check(this.count).isLow ?? false
   }
 
   /** Whether the server has recently refused a stream for lack of capacity. */
@@ -103,6 +109,11 @@ export class StreamAdmission {
    */
   start(call: GrpcCall, client: string, isCrowded = () => false): Promise<void> {
     return new Promise((resolve, reject) => {
+      if (this.#pendingStarts >= START_LIMITS.running + LOW_MEMORY_WAITING && this.#isMemoryLow) {
+        const refusal = this.#refusal('starting', 'has too little memory for more xDS streams waiting to start')
+        call.drainConnection?.(refusal)
+        throw refusal
+      }
       const hold = async () => {
         await this.#reserveTicks()
         const released = Promise.withResolvers<void>()
@@ -117,7 +128,11 @@ export class StreamAdmission {
         timer.cancel()
         this.#starting.delete(call)
       }
-      this.#starts.run(client, hold).catch(reject)
+      this.#pendingStarts++
+      this.#starts
+        .run(client, hold)
+        .finally(() => this.#pendingStarts--)
+        .catch(reject)
     })
   }
 
@@ -132,21 +147,30 @@ export class StreamAdmission {
     this.#starting.get(call)?.()
   }
 
-  /** Counts an authorized stream, unless it is counted already. @throws GrpcError if the server has no room for it */
-  admit(call: GrpcCall, { node, service }: ServiceInstance): void {
+  /**
+   * Counts an authorized stream, unless it is counted already.
+   *
+   * @param isReadOnly - whether the token lacks `service:write`, which only a mesh gateway's stream may
+   * @throws GrpcError if the server has no room for it
+   */
+  admit(call: GrpcCall, { node, service }: ServiceInstance, isReadOnly = false): void {
     if (this.#admitted.has(call)) return
     const { streams, streamsWithGateways } = this.limits
     const isGateway = service.Kind.endsWith('-gateway')
     // Any token that may read a mesh gateway can open streams under its ID, and must not use up the gateway's own.
-    const token = service.Kind === 'mesh-gateway' ? credentialHash(call.metadata(TOKEN_METADATA_KEY)) : ''
-    const client = JSON.stringify([node.Node, service.ID, token])
+    // All such tokens count together, because a pod gets a new one with each login.
+    const client = JSON.stringify([node.Node, service.ID, isReadOnly])
     const own = this.#streamsOfProxy.get(client) ?? 0
-    if (own >= MAX_STREAMS_PER_PROXY && this.count >= streams / 2) {
+    if (own >= MAX_STREAMS_PER_PROXY && (this.count >= streams / 2 || this.#isMemoryLow)) {
       throw this.#refusal('duplicate', `already has ${own} xDS streams of this proxy`)
     }
-    if (this.count >= (isGateway ? streamsWithGateways : streams)) {
+    const { capacity } = this
+    if (this.count >= capacity + (isGateway ? streamsWithGateways - streams : 0)) {
       this.#fullAtMs = this.#dependencies.clock.nowMs()
-      const refusal = this.#refusal('capacity', `is at its capacity of ${streams} xDS streams (limits.xds_max_streams)`)
+      const refusal =
+        capacity < streams
+          ? this.#refusal('memory', `is near its memory limit, which allows ${capacity} xDS streams`)
+          : this.#refusal('capacity', `is at its capacity of ${streams} xDS streams (limits.xds_max_streams)`)
       // Behind a load balancer, only a new connection can reach another server.
       call.drainConnection?.(refusal)
       throw refusal
@@ -165,7 +189,7 @@ export class StreamAdmission {
    * @throws GrpcError if the server is full, and has no xDS stream from that address
    */
   admitReports(call: GrpcCall): void {
-    if (this.count < this.limits.streams || this.#streamsOfAddress.has(call.remote.address)) return
+    if (this.count < this.capacity || this.#streamsOfAddress.has(call.remote.address)) return
     this.#dependencies.metrics.count('hanse.traffic.streams_refused')
     const refusal = new GrpcError(GRPC_STATUS.resourceExhausted, 'this server is at its capacity, try another server')
     call.drainConnection?.(refusal)
@@ -182,7 +206,7 @@ export class StreamAdmission {
     addTo(this.#streamsOfAddress, call.remote.address, -1)
   }
 
-  #refusal(reason: 'capacity' | 'duplicate' | 'starting', problem: string): GrpcError {
+  #refusal(reason: 'capacity' | 'duplicate' | 'memory' | 'starting', problem: string): GrpcError {
     const error = `server "${this.#nodeName}" ${problem}, try another server`
     this.#dependencies.metrics.count('hanse.xds.streams_refused', 1, { reason })
     this.#log.warn(reason, 'refused an xDS stream', { error })

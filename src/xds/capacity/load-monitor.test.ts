@@ -7,7 +7,6 @@ import { setImmediate } from 'node:timers/promises'
 import { ManualClock, Metrics, MINUTE_MS, seededRandom } from '#base'
 import { RaftStats } from '#codec'
 import type { DatacenterServer } from '#endpoints'
-import { deriveStreamLimits } from './limits.ts'
 import { ProxyLoadMonitor, ROUND_MS } from './load-monitor.ts'
 
 const PROXIES = 900
@@ -28,7 +27,7 @@ function datacenter(reachable: number, builds = ['a', 'a', 'a']) {
   const monitors = builds.map((build, at): ProxyLoadMonitor => {
     const movable = () => proxies.filter(({ server }) => server === at)
     const admission = {
-      limits: deriveStreamLimits(PROXIES, 0),
+      capacity: PROXIES,
       movable,
       get count() {
         return movable().length

@@ -23,7 +23,7 @@ interface Options {
 }
 
 interface Dependencies {
-  readonly admission: Pick<StreamAdmission, 'count' | 'limits' | 'isRefusing' | 'movable'>
+  readonly admission: Pick<StreamAdmission, 'count' | 'capacity' | 'isRefusing' | 'movable'>
   /** Lists the calls in which proxies report their traffic, except those that move with an xDS stream. */
   readonly reportCalls: () => readonly GrpcCall[]
   readonly servers: Pick<ServerCluster, 'now' | 'isOwn' | 'stats'>
@@ -62,7 +62,7 @@ export class ProxyLoadMonitor {
     return {
       Streams: admission.count,
       Reports: reportCalls().length,
-      Capacity: admission.limits.streams,
+      Capacity: admission.capacity,
       IsRefusing: admission.isRefusing,
       Build: this.#options.build,
     }

@@ -408,8 +408,8 @@ class DeltaSession {
   async watchConfig(call: GrpcCall, signal: AbortSignal): Promise<void> {
     const { proxyConfigs, admission } = this.#dependencies
     const [token, remoteAddress] = [call.metadata(TOKEN_METADATA_KEY), call.remote.address]
-    const admit = (proxy: ServiceInstance) => {
-      if (!signal.aborted) admission?.admit(call, proxy)
+    const admit = (proxy: ServiceInstance, isReadOnly: boolean) => {
+      if (!signal.aborted) admission?.admit(call, proxy, isReadOnly)
     }
     const encoder = await this.#dependencies.encoder()
     let known: ProxyConfigSnapshot | undefined

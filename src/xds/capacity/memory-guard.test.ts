@@ -1,0 +1,42 @@
+/**
+ * Tests how many streams a server admits as its memory fills.
+ */
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import { ManualClock, SECOND_MS } from '#base'
+import { MemoryGuard } from './memory-guard.ts'
+
+const MIB = 1024 * 1024
+
+/** Returns a function from the usage and the streams of a server with 1,000 MiB to its capacity. */
+function server(isMemoryBound = true) {
+  const clock = new ManualClock()
+  let usedBytes = 0
+  const guard = new MemoryGuard(isMemoryBound, { clock, usage: () => [{ limitBytes: 1_000 * MIB, usedBytes }] })
+  return (usedMib: number, admitted: number) => {
+    usedBytes = usedMib * MIB
+    clock.advance(SECOND_MS)
+    return guard.check(admitted).streams
+  }
+}
+
+test('a server that is short of memory replaces streams, and adds more only once memory is free', () => {
+  const capacityAt = server()
+  assert.equal(capacityAt(790, 1_800), Infinity)
+  assert.equal(capacityAt(810, 1_850), 1_850)
+  assert.equal(capacityAt(810, 100), 1_850)
+  assert.equal(capacityAt(910, 1_850), 1_665)
+  assert.equal(capacityAt(700, 1_700), Infinity)
+})
+
+test('the reserve is smaller with earlier defaults, and with few proxies', () => {
+  assert.equal(server(false)(870, 4_000), Infinity)
+  assert.equal(server(false)(890, 4_000), 4_000)
+  assert.equal(server()(950, 100), Infinity)
+  assert.equal(server()(999, 0), 32)
+})
+
+test('without a memory limit, nothing is refused', () => {
+  const guard = new MemoryGuard(true, { clock: new ManualClock(), usage: () => [] })
+  assert.deepEqual(guard.check(10_000), { isLow: false, streams: Infinity })
+})

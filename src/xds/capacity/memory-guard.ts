@@ -1,0 +1,75 @@
+/**
+ * Lowers a server's capacity while its memory is nearly used up.
+ *
+ * The capacity in limits.ts is an estimate. What really fits depends on the catalog, on the proxies' upstreams, and on a
+ * managed etcd in the same cgroup.
+ */
+import { type Clock, type MemoryUsage, SECOND_MS } from '#base'
+
+const MIB = 1024 * 1024
+/** The reserve for the streams that are starting, and for the program's own code, which is page cache. */
+const BASE_RESERVE_BYTES = 24 * MIB
+/** What an admitted proxy needs later: its traffic reports, and the garbage of a rollout. */
+const STREAM_RESERVE_BYTES = 128 * 1024
+/** The largest reserve, as a share of the limit. Release 0.2.0 has none, so earlier defaults keep it small. */
+const MAX_RESERVE_SHARE = { memoryBound: 0.2, earlier: 0.12 }
+/** Refusing so few streams would take down a small mesh and save almost nothing. */
+const MIN_STREAMS = 32
+/** The share of its streams to which a server shrinks, as they end, once most of the reserve is used. */
+const EXHAUSTED_SHARE = 0.9
+const SAMPLE_MS = SECOND_MS / 10
+
+interface Dependencies {
+  readonly clock: Clock
+  /** Reads each limit at which the process would be killed. */
+  readonly usage: () => readonly MemoryUsage[]
+}
+
+/** What the memory allows now. */
+export interface MemoryVerdict {
+  /** Whether less than twice the reserve is free. */
+  readonly isLow: boolean
+  /** The number of streams that fit; infinite while the reserve is free. */
+  readonly streams: number
+}
+
+/** Compares the free memory with a reserve. It reads the memory only on demand, so it costs an idle server nothing. */
+export class MemoryGuard {
+  readonly #maxShare: number
+  readonly #dependencies: Dependencies
+  #sample: { readonly atMs: number; readonly usage: readonly MemoryUsage[] } | undefined
+  /** The number of streams at which the current shortage began. */
+  #ceiling: number | undefined
+
+  /** @param isMemoryBound - the default `memoryBoundStreams` */
+  constructor(isMemoryBound: boolean, dependencies: Dependencies) {
+    this.#maxShare = isMemoryBound ? MAX_RESERVE_SHARE.memoryBound : MAX_RESERVE_SHARE.earlier
+    this.#dependencies = dependencies
+  }
+
+  /** @param admitted - the server's current number of streams */
+  check(admitted: number): MemoryVerdict {
+    const reserves = this.#freeReserves(admitted)
+    if (reserves >= 1) {
+      this.#ceiling = undefined
+      return { isLow: reserves < 2, streams: Number.POSITIVE_INFINITY }
+    }
+    // The allocators keep the memory of a closed stream, so a new stream can replace it although usage has not fallen.
+    this.#ceiling ??= admitted
+    const streams = reserves < 0.5 ? Math.floor(this.#ceiling * EXHAUSTED_SHARE) : this.#ceiling
+    return { isLow: true, streams: Math.max(MIN_STREAMS, streams) }
+  }
+
+  /** Returns the free memory under the tightest limit, as a multiple of the reserve. */
+  #freeReserves(admitted: number): number {
+    const { clock, usage } = this.#dependencies
+    const atMs = clock.nowMs()
+    if (!this.#sample || atMs - this.#sample.atMs >= SAMPLE_MS) this.#sample = { atMs, usage: usage() }
+    const wantedBytes = BASE_RESERVE_BYTES + Math.max(admitted, this.#ceiling ?? 0) * STREAM_RESERVE_BYTES
+    return Math.min(
+      ...this.#sample.usage.map(
+        ({ limitBytes, usedBytes }) => (limitBytes - usedBytes) / Math.min(wantedBytes, limitBytes * this.#maxShare),
+      ),
+    )
+  }
+}
