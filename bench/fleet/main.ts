@@ -10,6 +10,7 @@ import { Fleet, inParallel } from '../../test/support/fleet/fleet.ts'
 import { KINDS } from '../../test/support/fleet/resource-pool.ts'
 import { HANSE } from '../../test/support/programs.ts'
 import { INSPECTED } from './inspector.ts'
+import { MemoryLimit } from './memory-limit.ts'
 import { type Figures, Meter } from './meter.ts'
 import { RealPods, setUpNetwork } from './real-pods.ts'
 import { type Scenario, STEPS } from './steps.ts'
@@ -28,6 +29,9 @@ const { values, positionals } = parseArgs({
     rolling: { type: 'string', default: '10' },
     connected: { type: 'string' },
     settings: { type: 'string', default: '{}' },
+    defaults: { type: 'string' },
+    memory: { type: 'string' },
+    neighbor: { type: 'string', default: '0' },
     released: { type: 'boolean' },
     real: { type: 'boolean' },
     isolated: { type: 'boolean' },
@@ -49,11 +53,13 @@ if (values.real) setUpNetwork()
 if (values.profile) mkdirSync(values.profile, { recursive: true })
 
 const program = values.released ? releasedProgram(RELEASE_0_2_0) : HANSE
+const limit = values.memory ? new MemoryLimit(Number(values.memory), Number(values.neighbor)) : undefined
 const fleet = new Fleet({
   program,
+  ...(values.defaults && { defaults: values.defaults }),
   ...(values.released && { defaults: '' }),
   settings: { ...(values.real && { client_addr: '0.0.0.0' }), ...JSON.parse(values.settings) },
-  serverPrefix: values.profile ? INSPECTED : [],
+  serverPrefix: [...(limit?.prefix ?? []), ...(values.profile ? INSPECTED : [])],
 })
 const meter = new Meter(fleet, values.profile)
 const scenario: Scenario = {
@@ -111,4 +117,5 @@ try {
 } finally {
   scenario.reports?.stop()
   await fleet.stop()
+  await limit?.remove()
 }

@@ -91,7 +91,9 @@ export class Meter {
     await inspector?.startProfile()
     const [cpuMs, bytes, startMs] = [this.cpuMs, totals.bytes, performance.now()]
     let peakMib = this.memoryMib
-    const poll = setInterval(() => (peakMib = Math.max(peakMib, this.memoryMib)), MEMORY_POLL_MS)
+    const poll = setInterval(() => {
+      if (this.#fleet.datacenter.server?.running) peakMib = Math.max(peakMib, this.memoryMib)
+    }, MEMORY_POLL_MS)
     const own = await step().finally(() => clearInterval(poll))
     const figures = {
       ...own,

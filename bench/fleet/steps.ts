@@ -14,6 +14,7 @@ import { Reports } from './reports.ts'
 const ROLL_WAVES = 4
 const WARM_UP_WINDOW_MS = 30
 const DENY_PAUSE_MS = 500
+const OVERLOAD_QUIET_MS = 10_000
 const CURRENT = { timeoutMs: 240_000, pollMs: 100 }
 
 export interface Scenario {
@@ -116,6 +117,29 @@ async function rest({ fleet, reports }: Scenario): Promise<Figures> {
   return { proxies: simulatedPods(fleet).length }
 }
 
+/** Starts all remaining Envoys at once, and waits until the server admits no more. Refused Envoys keep retrying. */
+async function overload({ fleet, meter }: Scenario): Promise<Figures> {
+  for (const each of fleet.pods) each.envoy ??= fleet.startEnvoy(each, each.token ?? (await fleet.login(each)))
+  const ready = () => simulatedPods(fleet).filter(({ envoy }) => envoy?.isReady).length
+  for (let before = -1; ready() > before; await setTimeout(OVERLOAD_QUIET_MS)) {
+    before = ready()
+    process.stderr.write(`  ${before} proxies, ${Math.round(meter.memoryMib)} MiB\n`)
+  }
+  return { proxies: ready(), refused: fleet.pods.size - ready() }
+}
+
+/** Replaces admitted pods at once, on a server that may refuse the new ones. */
+async function replace(scenario: Scenario): Promise<Figures> {
+  const { fleet, rollingPods } = scenario
+  const admitted = simulatedPods(fleet).filter(({ envoy }) => envoy?.isReady)
+  await inParallel(admitted.slice(-rollingPods), (each) => {
+    fleet.addPod(each.service)
+    return fleet.deletePod(each)
+  })
+  await fleet.write()
+  return overload(scenario)
+}
+
 /** Replaces pods in waves, as fast as the new pods' Envoys become ready. */
 async function roll({ fleet, rollingPods }: Scenario): Promise<Figures> {
   const old = simulatedPods(fleet).slice(-rollingPods)
@@ -176,6 +200,8 @@ export const STEPS: Readonly<Record<string, (scenario: Scenario) => Promise<Figu
   login,
   reports,
   rest,
+  overload,
+  replace,
   roll,
   deny,
   restart,
