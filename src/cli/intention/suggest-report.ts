@@ -44,7 +44,7 @@ export function observedTrafficTimeRanges(summaries: readonly TrafficSummary[]):
  */
 export function intentionSuggestionWarnings(
   summaries: readonly [TrafficSummary, ...TrafficSummary[]],
-  { jwtChanges, widened }: IntentionSuggestion,
+  { jwtChanges, widened, disinherited }: IntentionSuggestion,
 ): string[] {
   const edges = summaries.flatMap(({ Edges }) => Edges ?? [])
   const hidden = new Set(
@@ -67,6 +67,10 @@ export function intentionSuggestionWarnings(
     ...widened.map(
       ({ caller, destination, datacenter }) =>
         `only the default intention policy of ${datacenter} allows ${callerText(caller.name, caller.datacenter)} to call ${displayServiceName(destination)}. The suggested intention would also allow this call in datacenters that deny by default`,
+    ),
+    ...disinherited.map(
+      ({ caller, destination }) =>
+        `${callerText(caller.name, caller.datacenter)} calls ${displayServiceName(destination)} through an inherited intention, which ends when the Service gets its own. Add the caller to the output if it may use all of the Service's ports`,
     ),
     ...jwtChanges.map(
       ({ caller, destination }) =>

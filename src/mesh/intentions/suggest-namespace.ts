@@ -91,6 +91,7 @@ export function suggestForNamespace(
     denied: [...all.denied.filter(isInbound), ...outbound],
     jwtChanges: all.jwtChanges.filter(isInbound),
     widened: all.widened.filter(isInbound),
+    disinherited: all.disinherited.filter(isInbound),
     unused: all.unused.filter(({ DestinationName }) => isInside(DestinationName)),
     allowAll: all.allowAll.filter(({ DestinationName }) => isInside(DestinationName)),
     exceptions: [...byPort.values()].map((same) => ({

@@ -331,3 +331,19 @@ test('an allow that only some ports of a called Service inherit is not unused', 
   const services = [{ Service: 'db', SharesIntentionsWith: ['shop'], SharesPartlyWith: ['shop'] }]
   assert.deepEqual(suggest([edge('web', 'db')], [intentions('shop', allow('web'))], 'deny', { services }).unused, [])
 })
+
+test('a call that passed on a partly inherited allow is not denied, and is reported if a suggestion ends that allow', () => {
+  const services = [{ Service: 'db', SharesIntentionsWith: ['shop', 'pod'], SharesPartlyWith: ['shop'] }]
+  const entries = [
+    intentions('shop', allow('web'), allow('bad'), allow('blocked')),
+    intentions('pod', deny('bad')),
+    intentions('*', deny('web')),
+  ]
+  const edges = [edge('web', 'db'), edge('bad', 'db'), edge('job', 'db'), edge('blocked', 'db', { Denied: 1 })]
+  const outcome = (policy: string) => {
+    const found = suggest(edges, entries, policy, { services })
+    return [added(found), ...[found.denied, found.disinherited].map((calls) => calls.map(({ caller }) => caller.name))]
+  }
+  assert.deepEqual(outcome('deny'), [[], ['bad', 'blocked', 'job'], []])
+  assert.deepEqual(outcome('allow'), [['job>db'], ['bad', 'blocked'], ['web']])
+})

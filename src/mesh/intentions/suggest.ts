@@ -91,6 +91,11 @@ export interface IntentionSuggestion {
    * datacenters whose default is deny.
    */
   readonly widened: readonly ServiceCall[]
+  /**
+   * Calls that rely on an allow which only some ports or pods of a Service inherit, and which the Service's first entry
+   * would end. They get no suggestion, because it would open the other ports.
+   */
+  readonly disinherited: readonly ServiceCall[]
   /** Allow-only intentions that no observed or inferred call uses. */
   readonly unused: readonly Intention[]
   /** The wildcard intentions that the suggestions replace. */
@@ -144,6 +149,7 @@ class Policy {
   readonly #intentions: ReadonlyMap<string, readonly Intention[]>
   readonly #datacenters: readonly TrafficCoverage[]
   readonly #shared: ReadonlyMap<string, readonly string[]>
+  readonly #partlyShared: ReadonlyMap<string, readonly string[]>
 
   /** Whether an intention is a wildcard allow that the user means to delete. */
   readonly isReplaced: (intention: Intention) => boolean
@@ -156,6 +162,7 @@ class Policy {
         (SharesIntentionsWith ?? []).filter((name) => !SharesPartlyWith?.includes(name)).map(foldCase),
       ]),
     )
+    this.#partlyShared = new Map(services.map((each) => [foldCase(each.Service), each.SharesPartlyWith ?? []]))
     this.isReplaced = ({ SourceName, SourcePeer, DestinationName, Action }) =>
       SourcePeer === '' &&
       Action === 'allow' &&
@@ -189,6 +196,20 @@ class Policy {
       foldCase(JSON.stringify([Name, Datacenter, Peer])),
     )
     return [...alike.values()].map((same) => same.find(({ Action }) => Action !== 'allow') ?? same[0]!)
+  }
+
+  /** Returns the intentions that allow a call on only some pods or ports of its Service. */
+  partlyInheritedAllows(call: ServiceCall): Intention[] {
+    const destination = foldCase(call.destination)
+    const names = this.#partlyShared.get(destination)
+    if (!names?.length || this.entries.has(destination)) return []
+    const usual = this.now(call).intention
+    // An inherited allow outranks wildcard destinations, but not a deny that all ports inherit.
+    if (usual?.Action === 'deny' && !isWildcardName(usual.DestinationName)) return []
+    return names.flatMap((name) => {
+      const { allowed, intention } = this.now({ ...call, destination: name })
+      return allowed && intention && foldCase(intention.DestinationName) === foldCase(name) ? intention : []
+    })
   }
 
   /** Returns the intentions that match the call's source and destination names, ignoring the source datacenter. */
@@ -320,13 +341,14 @@ export function suggestIntentions(inputs: IntentionSuggestionInputs): IntentionS
   )
   const passed = distinct(edges.filter(({ Figures }) => !isOnlyDenied(Figures)).map(observedCall))
   const working = passed.filter((call) => policy.now(call).allowed)
-  const workingKeys = new Set(working.map(keyOf))
+  const partial = passed.filter((call) => policy.partlyInheritedAllows(call).length > 0 && !policy.now(call).allowed)
+  const workingKeys = new Set([...working, ...partial].map(keyOf))
   const denied = distinct(edges.map(observedCall)).filter((call) => !workingKeys.has(keyOf(call)))
 
   const relatedTo = createRelatedServicesLookup(inputs.entries, inputs.routes)
   const pairOf = (call: ServiceCall) => keyOf({ ...call, datacenter: '' })
-  const seen = new Set([...working, ...denied].map(pairOf))
-  const implied = working.flatMap((call) =>
+  const seen = new Set([...working, ...partial, ...denied].map(pairOf))
+  const implied = [...working, ...partial].flatMap((call) =>
     relatedTo(call.caller, call.destination).map(({ name, reason }) => {
       const datacenter = reason === 'dialed' ? call.caller.datacenter : call.datacenter
       return { ...call, destination: name, reason, datacenter }
@@ -340,11 +362,7 @@ export function suggestIntentions(inputs: IntentionSuggestionInputs): IntentionS
   // A caller that only sends cannot be told from a denied one, so its intention is never reported as unused.
   const sending = edges.filter(({ Figures }) => Figures.Requests === 0 && Figures.BytesSent > 0)
   const used = new Set(sending.map((edge) => policy.now(observedCall(edge)).intention))
-  // A call may also have passed on an allow that only some pods or ports of its Service inherit.
-  const partly = new Map(inputs.services?.map((each) => [foldCase(each.Service), each.SharesPartlyWith]))
-  for (const call of passed.filter(({ destination }) => !policy.entries.has(foldCase(destination))))
-    for (const destination of partly.get(foldCase(call.destination)) ?? [])
-      used.add(policy.now({ ...call, destination }).intention)
+  for (const intention of passed.flatMap((call) => policy.partlyInheritedAllows(call))) used.add(intention)
   const jwtChanges: ServiceCall[] = []
   const widened: ServiceCall[] = []
   const suggested: SuggestedIntentionSource[] = []
@@ -374,5 +392,7 @@ export function suggestIntentions(inputs: IntentionSuggestionInputs): IntentionS
       onlyGrants(each) &&
       each.Description !== MIGRATION_ALIAS_DESCRIPTION,
   )
-  return { entries, denied, jwtChanges, widened, unused, allowAll: all.filter(policy.isReplaced) }
+  const changed = new Set(entries.map(({ entry }) => foldCase(entry.Name)))
+  const disinherited = partial.filter(({ destination }) => changed.has(foldCase(destination)))
+  return { entries, denied, jwtChanges, widened, disinherited, unused, allowAll: all.filter(policy.isReplaced) }
 }
