@@ -22,6 +22,10 @@ const MAX_CONCURRENT_REVIEWS = 8
 const MAX_WARNINGS = 10
 /** A Service that is being created is the newest. */
 const NEWEST = '9999'
+const RENAMING = "Denies of the old name's calls will apply to the new one, other intentions will not: update them"
+/** With ACLs, a flat name needs `service:write`, which a ServiceAccount has for its own name. */
+const DEREGISTRATION =
+  'A pod is deregistered unless its ServiceAccount may write the new name: name a Service after the account'
 
 /** A write of a Service. `before` is undefined for a creation, and `after` for a deletion. */
 export interface ServiceChange {
@@ -51,10 +55,10 @@ function identityWarnings(
   const changes = objects.pods.flatMap((pod) => {
     const rules = createServiceNameAuthorizer(pod, { settings, logins: accounts && { rights: ANY_LOGIN, accounts } })
     try {
-      const [old, next] = indexes.map(
-        (services) => planPodRegistration(pod, { settings, services, rules }).instances[0]?.name,
-      )
-      return old === next ? [] : `from "${old}" to "${next}"`
+      const plans = indexes.map((services) => planPodRegistration(pod, { settings, services, rules }))
+      const [old, next] = plans.map(({ instances }) => instances[0]?.name)
+      const lacksPermission = accounts && !plans[1]?.hasQualifiedNames && next !== rules.accountService
+      return old === next ? [] : `from "${old}" to "${next}". ${lacksPermission ? DEREGISTRATION : RENAMING}`
     } catch {
       // The controller reports a pod that it cannot register in an Event.
       return []
@@ -63,7 +67,7 @@ function identityWarnings(
   return Array.from(
     Map.groupBy(changes, (change) => change),
     ([change, { length }]) =>
-      `this changes the identity of ${length} running ${length === 1 ? 'pod' : 'pods'} ${change}. Denies of the old name will apply to the new one, allows will not: update them, or set the pod annotation consul.hashicorp.com/connect-service`,
+      `this changes the identity of ${length} running ${length === 1 ? 'pod' : 'pods'} ${change}, or set the pod annotation consul.hashicorp.com/connect-service`,
   ).slice(0, MAX_WARNINGS)
 }
 

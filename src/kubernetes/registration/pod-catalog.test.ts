@@ -50,38 +50,47 @@ test('pods in the catalog of a real server', { timeout: 120_000 }, async (contex
     assert.equal(await count('a_pay'), 1)
   })
 
-  await context.test("a deny of a pod's earlier name applies, also after the controller has restarted", async () => {
-    const body = { Kind: 'service-intentions', Name: 'vault', Sources: [{ Name: 'c_worker', Action: 'deny' }] }
-    await client.expect('PUT', '/v1/config', { body })
-    const isAllowed = async (source: string) =>
-      /true/.test(
-        String(
-          (await client.request('GET', '/v1/connect/intentions/check', { query: { source, destination: 'vault' } }))
-            .body,
-        ),
-      )
-    const settings = InjectionSettings.of({ qualifiedNames: true })
-    const pod = testPod('c/worker')
-    for (const name of ['worker', 'worker-metrics', 'worker-v1', 'worker-v1']) {
-      const restarted = new PodCatalogCache('consul')
-      await restarted.read(client)
-      const plan = planPodRegistration(pod, { settings, services: new ServiceIndex([testService(`c/${name}`)]) })
-      const registrations = buildPodRegistrations(plan, {
-        settings,
-        idOf: restarted.ids.idOf,
-        isShared: () => false,
-        isServedOutside: () => false,
-      })
-      await restarted.write(
-        client,
-        new Set(['uid-c-worker']),
-        () => false,
-        () => registrations,
-      )
-      assert.equal(await isAllowed(`c_${name}`), false, name)
-    }
-    assert.equal(await isAllowed('c_worker-metrics'), true)
-  })
+  for (const [worker, prefix, defaults] of [
+    ['qualified', 'c_', '0.2'],
+    ['flat', '', '0.2'],
+    ['raised', '', '0.3'],
+  ] as const) {
+    await context.test(
+      `a deny of a pod's earlier name applies, also after the controller has restarted (${worker})`,
+      async () => {
+        const body = { Kind: 'service-intentions', Name: 'vault', Sources: [{ Name: prefix + worker, Action: 'deny' }] }
+        await client.expect('PUT', '/v1/config', { body })
+        const isAllowed = async (source: string) =>
+          /true/.test(
+            String(
+              (await client.request('GET', '/v1/connect/intentions/check', { query: { source, destination: 'vault' } }))
+                .body,
+            ),
+          )
+        const settings = InjectionSettings.of({ qualifiedNames: prefix !== '', defaults })
+        const pod = testPod(`c/${worker}`)
+        for (const name of ['', '-metrics', '-v1', '-v1'].map((suffix) => worker + suffix)) {
+          const restarted = new PodCatalogCache('consul')
+          await restarted.read(client)
+          const plan = planPodRegistration(pod, { settings, services: new ServiceIndex([testService(`c/${name}`)]) })
+          const registrations = buildPodRegistrations(plan, {
+            settings,
+            idOf: restarted.ids.idOf,
+            isShared: () => false,
+            isServedOutside: () => false,
+          })
+          await restarted.write(
+            client,
+            new Set([`uid-c-${worker}`]),
+            () => false,
+            () => registrations,
+          )
+          assert.equal(await isAllowed(prefix + name), false, name)
+        }
+        assert.equal(await isAllowed(`${prefix}${worker}-metrics`), true)
+      },
+    )
+  }
 
   await context.test('registrations beyond the size limit are rejected without a request', async (inner) => {
     const request = inner.mock.method(client, 'request')

@@ -127,6 +127,14 @@ test('admission records identities, and warns if a Service changes one that is n
   )
   assert.match(String(await review({ before: metrics, after: undefined }, 'a')), /from "a_worker-metrics" to "a_jobs"/)
   assert.deepEqual(await review({ before: undefined, after: testService('a/other') }, 'a'), [])
+
+  for (const defaults of ['0.2', '0.3']) {
+    const flat = { ...SETTINGS, defaults, qualifiedNames: false }
+    const warning = async (hasAcls: boolean) =>
+      String(await createServiceReviewer(flat, hasAcls, api)({ before: undefined, after: metrics }, 'a'))
+    assert.match(await warning(false), /to "worker-metrics". Denies of the old name's calls will apply/)
+    assert.match(await warning(true), /to "worker-metrics". A pod is deregistered/)
+  }
 })
 
 test('a Service inherits only partly from one that lacks one of its target ports', () => {
