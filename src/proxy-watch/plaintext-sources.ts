@@ -116,9 +116,7 @@ class PlaintextSourcesWatch implements WatchHandle {
     const audited = this.#pod.Audit
       ? callers.filter(({ service, sources }) => sources.length > 0 && this.#factory.allows.serviceRead(service))
       : []
-    const Identities = audited
-      .flatMap((each) => (each.namespace === this.#namespace ? foldCase(each.service) : []))
-      .sort()
+    const Identities = audited.map(({ service }) => foldCase(service)).sort()
     const sources = reuseIfEqual(this.#last?.sources, { MeshAddresses: addressesOf(audited), Identities, Denied })
     this.#last = { ports, sources }
     return sources

@@ -40,7 +40,7 @@ const register = (name: string, Address: string, more: object = {}) =>
     Name: `${name}-proxy`,
     Address,
     Port: 20_000,
-    Meta: { 'k8s-namespace': 'team', 'managed-by': POD_MANAGED_BY_META_VALUE, 'pod-uid': name },
+    Meta: { 'k8s-namespace': name.split('_')[0], 'managed-by': POD_MANAGED_BY_META_VALUE, 'pod-uid': name },
     Proxy: {
       DestinationServiceName: name,
       Mode: 'transparent',
@@ -86,6 +86,9 @@ before(async () => {
   await intentions('*', { '*': 'deny' })
   await intentions('team_db', { team_denied: 'deny' })
   await register('team_web', MESHED)
+  // Outside audit mode, so many services share the lane of their namespace.
+  for (const [index, name] of ['job', 'web', ...'abcdefghijklmno'].entries())
+    await register(`other_${name}`, `10.1.1.${index + 1}`)
   await register('team_db', POD, {
     LocalServicePort: 7001,
     LocalServicePorts: [
@@ -114,8 +117,8 @@ test('audit mode admits plaintext and uncovered calls, but no denied caller and 
   await client.start(
     `${process.execPath} -e "for (const port of [7001, 7002, 7003]) net.connect(port, '${POD}').on('error', () => {}).resume().write('' + port)"`,
   )
-  await pod.start(mtls('team_job', 'other_job'))
-  await areOpen('7001,7002,7003,other_job,team_job')
+  await pod.start(mtls('team_job', 'other_job', 'other_web'))
+  await areOpen('7001,7002,7003,other_job,other_web,team_job')
   assert.equal(await pod.run(mtls('team_denied')), '')
 })
 
@@ -146,13 +149,13 @@ test('suggest gives outside callers exceptions, and a pod of the mesh an intenti
 
 test('the end of audit mode closes only what no intention or exception covers', async () => {
   const Exceptions = [7001, 7003].map((Port) => ({ Service: 'team_db', Port }))
-  await intentions('team_db', { team_job: 'allow' })
+  await intentions('team_db', { team_job: 'allow', other_web: 'allow' })
   await policy({ Audit: true, Exceptions })
   await policy({ Exceptions })
   await greet(7001, 7003)
-  await areOpen('7001,7003,team_job')
+  await areOpen('7001,7003,other_web,team_job')
   assert.equal(await pod.run(mtls('team_other')), '')
-  await areOpen('7001,7003,team_job')
+  await areOpen('7001,7003,other_web,team_job')
 
   await eventually('the refused ports are recorded', async () => {
     const rows = await pod.run('hanse traffic -outside')

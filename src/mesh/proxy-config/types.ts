@@ -180,7 +180,7 @@ export interface PlaintextAccess {
   readonly MeshAddresses: readonly string[]
   /** The addresses of the pods that an intention denies. Port 0 stands for the ports that the pod does not declare. */
   readonly Denied: readonly { readonly Port: number; readonly Addresses: readonly string[] }[]
-  /** In audit mode, the identities of the namespace's pods. */
+  /** In audit mode, the identities of the datacenter's pods, or in a large mesh of the namespace's. */
   readonly Identities: readonly string[]
 }
 

@@ -2,15 +2,46 @@
  * Decides which callers get a lane of their own. Each lane costs Envoy memory and a health check, so their number is
  * limited. A caller without its own lane shares the lane of its namespace, or else of its datacenter.
  */
-import { isNamespaceWildcard } from '#base'
+import { intentionNamespace, isNamespaceWildcard, isWildcardName } from '#base'
 import type { KnownCallers } from '#mesh'
 import { type Grants, OTHERS } from './grants.ts'
+import type { LanePort } from './lane-port.ts'
 
 /**
  * A lane of each kind is added only while the Envoy has fewer lanes than this, not counting two for each port. The
  * limits differ, so that lanes for possible callers leave room for the callers that intentions name.
  */
 export const LANE_LIMITS = { datacenter: 160, named: 128, audited: 96, namespace: 64, service: 24 }
+
+/**
+ * The most lanes for foreign callers in audit mode. They do not count towards LANE_LIMITS, because they exist before the
+ * namespace's own pods have restarted, and would take their lanes.
+ */
+export const MAX_FOREIGN_LANES = 64
+
+interface GrantedPort {
+  readonly port: LanePort
+  readonly grants: Grants
+}
+
+/**
+ * Whether only audit mode admits a service of another namespace or datacenter to a TCP port. An HTTP port checks each
+ * request, so it is spared the health checks of such lanes.
+ */
+export const isForeignAuditedCaller = (
+  { port, grants }: GrantedPort,
+  { datacenter, source }: Pick<WantedLane, 'datacenter' | 'source'>,
+  here: string,
+): boolean =>
+  grants.isAudited &&
+  !port.isL7 &&
+  !isWildcardName(source) &&
+  (datacenter !== here || !isInNamespaceOf(port, source)) &&
+  grants.of(datacenter, source)?.[0] === 'audit'
+
+/** Whether a caller is in the namespace of a port's service. */
+export const isInNamespaceOf = ({ service }: LanePort, source: string): boolean =>
+  intentionNamespace(source) === intentionNamespace(service)
 
 /** A lane that a port should have. */
 export interface WantedLane {
@@ -49,4 +80,19 @@ export function wantedLanes(
   }
   const datacenters = new Set([here, ...grants.datacenters, ...known.map(({ Datacenter }) => Datacenter)])
   return [...[...datacenters].flatMap(lanesIn), { datacenter: OTHERS, source: OTHERS, limit: Infinity }]
+}
+
+/** Returns the lanes with which the end of audit mode can close a port's foreign callers singly, the local ones first. */
+export function wantedForeignLanes(
+  port: GrantedPort,
+  here: string,
+  known: KnownCallers,
+  audited: readonly string[],
+): readonly WantedLane[] {
+  if (!port.grants.isAudited) return []
+  return [{ Datacenter: here, Sources: audited }, ...known]
+    .flatMap(({ Datacenter, Sources }) =>
+      Sources.map((source) => ({ datacenter: Datacenter, source, limit: LANE_LIMITS.named })),
+    )
+    .filter((lane) => isForeignAuditedCaller(port, lane, here))
 }

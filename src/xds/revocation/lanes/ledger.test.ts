@@ -8,7 +8,7 @@ import { buildIntentionRules, intentionPrecedence, MIGRATION_ALIAS_DESCRIPTION }
 import { lookUpCaller } from './caller-table.ts'
 import { type Clause, coversGrant } from './grants.ts'
 import { DRAIN_MS } from './lane.ts'
-import { LANE_LIMITS } from './lane-budget.ts'
+import { LANE_LIMITS, MAX_FOREIGN_LANES } from './lane-budget.ts'
 import { type LaneInputs, LaneLedger, MAX_UNROUTED_LANES } from './ledger.ts'
 
 /** @param rules - `+source` allows, `~source` allows as an alias, `-source` denies; `@dc` outranks other rules */
@@ -23,8 +23,8 @@ function inputs(rules: string, { backend = 'a', isGraceful = false, datacenters 
   })
   const Rules = buildIntentionRules('mesh', intentions)
   return {
-    ports: [{ name: 'port', service: 'db', isL7: false, cluster: 'db', entry: {}, template: {}, backend }],
-    policies: new Map([['db', { intentions: { Rules, DefaultAllow: false }, isGraceful }]]),
+    ports: [{ name: 'port', service: 'shop_db', isL7: false, cluster: 'db', entry: {}, template: {}, backend }],
+    policies: new Map([['shop_db', { intentions: { Rules, DefaultAllow: false }, isGraceful }]]),
     datacenter: 'dc1',
     known: datacenters.map((Datacenter) => ({ Datacenter, Sources: ['shop_*', 'ops_*', 'ops_cron'] })),
   }
@@ -137,12 +137,13 @@ test('permissions count as narrowed unless they allow all that they allowed befo
   }
 })
 
+const auditing = (rules: string, audited: readonly string[]): LaneInputs => {
+  const usual = inputs(rules)
+  const intentions = { ...usual.policies.get('shop_db')!.intentions, IsAudited: true }
+  return { ...usual, audited, policies: new Map([['shop_db', { intentions, isGraceful: false }]]) }
+}
+
 test("the end of audit mode closes a namespace's uncovered callers, and keeps the covered ones", () => {
-  const auditing = (rules: string, audited: readonly string[]): LaneInputs => {
-    const usual = inputs(rules)
-    const intentions = { ...usual.policies.get('db')!.intentions, IsAudited: true }
-    return { ...usual, audited, policies: new Map([['db', { intentions, isGraceful: false }]]) }
-  }
   const ledger = new LaneLedger()
   const all = ['shop_db', 'shop_web', 'shop_job']
   ledger.update(auditing('+*', ['shop_db']))
@@ -154,4 +155,21 @@ test("the end of audit mode closes a namespace's uncovered callers, and keeps th
   assert.deepEqual(states(), ['open', 'revoked', 'draining', 'open'])
   ledger.update(inputs('+ops_web -*'))
   assert.deepEqual(states(), ['revoked', 'revoked', 'revoked', 'open'])
+})
+
+test("the end of audit mode closes foreign callers singly, and their lanes leave room for the namespace's own", () => {
+  const named = (prefix: string, length: number) => Array.from({ length }, (_, index) => `${prefix}${index}`)
+  const [foreign, own] = [named('ops_s', 200), named('shop_s', 80)]
+  const ledger = new LaneLedger()
+  ledger.update(auditing('+*', foreign.slice(0, 30)))
+  ledger.update(auditing('+*', foreign))
+  ledger.update(auditing('+*', [...foreign, ...own]))
+  assert.equal(ledger.lanes.filter(({ record }) => /^ops_\w/.test(record.source)).length, MAX_FOREIGN_LANES)
+  assert.equal(new Set(own.map((caller) => laneOf(ledger, caller))).size, own.length)
+  const used = ['ops_s0', 'ops_s199', 'ops_s1', 'ops_cron@dc2'].map((caller) => laneOf(ledger, caller))
+  ledger.update(inputs('+ops_s0 +ops_s199 -*'))
+  assert.deepEqual(
+    used.map((name) => ledger.lanes.find((lane) => lane.name === name)?.record.state),
+    ['open', 'open', 'revoked', 'revoked'],
+  )
 })

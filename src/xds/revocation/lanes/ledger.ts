@@ -8,7 +8,14 @@ import { REMOVED_CLUSTER_GRACE_MS } from '../retired-clusters.ts'
 import { buildCallerTable, type CallerTable } from './caller-table.ts'
 import { digest, Grants, OTHERS } from './grants.ts'
 import { type CallerPredicate, DRAIN_MS, Lane } from './lane.ts'
-import { wantedLanes } from './lane-budget.ts'
+import {
+  isForeignAuditedCaller,
+  isInNamespaceOf,
+  MAX_FOREIGN_LANES,
+  type WantedLane,
+  wantedForeignLanes,
+  wantedLanes,
+} from './lane-budget.ts'
 import type { LanePort } from './lane-port.ts'
 import { decodeLaneRecords } from './lane-record.ts'
 
@@ -31,7 +38,7 @@ export interface LaneInputs {
   readonly policies: ReadonlyMap<string, ServicePolicy>
   readonly datacenter: string
   readonly known: KnownCallers
-  /** In audit mode, the identities of the namespace's pods. */
+  /** In audit mode, the identities of the datacenter's pods. */
   readonly audited?: readonly string[]
 }
 
@@ -152,23 +159,34 @@ export class LaneLedger {
     }
   }
 
-  #addLanes({ datacenter: here, known, audited }: LaneInputs, routed: Map<string, Lane>): void {
-    const wanted = [...this.#ports.values()].flatMap(({ port, grants }) =>
-      wantedLanes(grants, here, known, audited).map((lane) => ({ ...lane, port })),
-    )
-    for (const { port, datacenter, source, limit } of wanted.sort((a, b) => b.limit - a.limit || 0)) {
-      const key = keyOf(port.name, datacenter, source)
-      if (routed.has(key) || routed.size - 2 * this.#ports.size >= limit) continue
-      const { service, isL7, backend } = port
+  #addLanes({ datacenter: here, known, audited = [] }: LaneInputs, routed: Map<string, Lane>): void {
+    const ports = [...this.#ports.values()]
+    let foreign = [...routed.values()].filter(({ record }) =>
+      isForeignAuditedCaller(this.#ports.get(record.port)!, record, here),
+    ).length
+    const add = (each: RoutedPort, { datacenter, source, limit }: WantedLane) => {
+      const { name, service, isL7, backend, template } = each.port
+      const key = keyOf(name, datacenter, source)
+      if (routed.has(key) || routed.size - foreign - 2 * ports.length >= limit) return
+      if (isForeignAuditedCaller(each, { datacenter, source }, here)) {
+        if (foreign >= MAX_FOREIGN_LANES) return
+        foreign++
+      }
       const serial = ++this.#serial
       const lane = new Lane(`lane:${serial}:${datacenter}/${source}:${service}`, serial, {
-        ...{ port: port.name, service, isL7, backend, datacenter, source },
+        ...{ port: name, service, isL7, backend, datacenter, source },
         ...{ state: 'open', admitted: new Map() },
       })
-      lane.template = port.template
+      lane.template = template
       this.#lanes.push(lane)
       routed.set(key, lane)
     }
+    const wanted = ports.flatMap((each) => {
+      const own = audited.filter((source) => isInNamespaceOf(each.port, source))
+      const lanes = [...wantedLanes(each.grants, here, known, own), ...wantedForeignLanes(each, here, known, audited)]
+      return lanes.map((lane) => ({ each, lane }))
+    })
+    for (const { each, lane } of wanted.sort((a, b) => b.lane.limit - a.lane.limit || 0)) add(each, lane)
   }
 
   /**
