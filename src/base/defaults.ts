@@ -34,6 +34,8 @@ export function resolveDefaults(generation = '') {
     proportionalImportShares: since('0.3'),
     /** Transparent proxies reach pod IPs and peers over mTLS, and close connections to denied Services. */
     meshAddresses: since('0.3'),
+    /** A server that advertises an IPv6 address answers AAAA queries for virtual IPs with their IPv6 form. */
+    ipv6VirtualIps: since('0.3'),
     /** Pods without ports or Services are no upstreams. Before, an escape hatch could make them callable. */
     skipsClientOnlyPods: since('0.3'),
     /** A route can reach addresses outside the cluster, through a Service without a selector. */

@@ -58,7 +58,7 @@ before(async () => {
   removeLeftBehind()
   makeNetwork()
   node = await machineAt('node', [NODE.ipv4, NODE.ipv6])
-  await node.start(`hanse agent -dev -client ${NODE.ipv6}`)
+  await node.start(`hanse agent -dev -client ${NODE.ipv6} -hcl 'dns_config { ipv6_virtual_ips = true }'`)
   await until(node, get(`${API}/v1/agent/connect/ca/roots`), /BEGIN CERTIFICATE/)
 })
 after(async () => {
@@ -78,6 +78,7 @@ for (const { kind, suffix, ips } of [
     const [webName, apiName] = [`web${suffix}`, `api${suffix}`]
     const apiPod = `[fd00::2${suffix}]`
     const callApi = get(`http://[fd09::2${suffix}]/`)
+    const callVirtualIp = `curl -sS --fail --max-time 5 "http://[$(dig +short @${NODE.ipv6} -p 8600 ${apiName}.virtual.consul AAAA)]/"`
     let web: Awaited<ReturnType<typeof startPod>>
 
     before(async () => {
@@ -87,6 +88,10 @@ for (const { kind, suffix, ips } of [
 
     test('a pod calls another through the mesh at its IPv6 ClusterIP', async () => {
       await until(web.machine, callApi, /this is api/)
+    })
+
+    test('a pod calls another at the address in the AAAA record of its virtual IP', async () => {
+      await until(web.machine, callVirtualIp, /this is api/)
     })
 
     test('the init container recognizes its rules when it runs again', () =>
@@ -135,6 +140,7 @@ for (const { kind, suffix, ips } of [
         Sources: [{ Name: webName, Action: 'deny' }],
       })
       await fails(web.machine, callApi)
+      await fails(web.machine, callVirtualIp)
     })
   })
 }

@@ -87,7 +87,7 @@ export function buildConfig(input: BuildConfigInput): RuntimeConfig {
     domain: withoutDot(reader.text('domain')),
     altDomain: withoutDot(reader.text('alt_domain')),
     recursors: [...new Set(reader.strings('recursors'))],
-    dnsConfig: buildDnsConfig(reader),
+    dnsConfig: buildDnsConfig(reader, defaults, addresses.advertiseAddress),
     httpConfig: {
       blockEndpoints: reader.strings('http_config.block_endpoints'),
       responseHeaders: reader.stringMap('http_config.response_headers'),

@@ -119,6 +119,10 @@ const DNS: ConfigKeyTable = {
     default: DNS_DEFAULTS.enableTruncate,
     reload: true,
   }),
+  ipv6_virtual_ips: supportedKey('bool', 'Answer AAAA queries for virtual IPs with their IPv6 form', {
+    unset: 'true with defaults = "0.3" and an IPv6 advertise address, otherwise false',
+    reload: true,
+  }),
   disable_compression: supportedKey('bool', 'Disable DNS name compression', {
     default: DNS_DEFAULTS.disableCompression,
     reload: true,

@@ -728,3 +728,12 @@ test('one error lists the certificates and keys that the generation lacks, and h
   assert.match(warnings.join(), /gossip is not encrypted/)
   assert.equal(loadConfig({ args: ['-dev', '-defaults=0.3'], machine }).config.acl.enabled, true)
 })
+
+test('virtual IPs have AAAA records with defaults 0.3 on an IPv6 server, or if configured', () => {
+  const plain = 'encrypt = ""\ntls { internal_rpc { verify_incoming = false verify_outgoing = false } }\n'
+  const ipv6 = 'advertise_addr = "fd00::1"\n'
+  const set = (value: boolean) => `dns_config { ipv6_virtual_ips = ${value} }`
+  const isOn = (text: string) => load(plain + text).config.dnsConfig.ipv6VirtualIps
+  assert.deepEqual([RAISED + ipv6, set(true)].map(isOn), [true, true])
+  assert.deepEqual([RAISED, ipv6, RAISED + ipv6 + set(false)].map(isOn), [false, false, false])
+})

@@ -92,6 +92,7 @@ export interface DnsConfig {
   readonly udpAnswerLimit: number
   readonly aRecordLimit: number
   readonly enableTruncate: boolean
+  readonly ipv6VirtualIps: boolean
   readonly disableCompression: boolean
   readonly recursorTimeoutMs: number
   readonly recursorStrategy: 'sequential' | 'random'

@@ -78,6 +78,15 @@ test('clusterset.local', async (context) => {
     ]),
   )
 
+  await context.test('has the IPv6 form of the virtual IP if that is enabled', async () => {
+    responder.configure({ ...DEFAULT_DNS_SETTINGS, ipv6VirtualIps: true })
+    await check([
+      ['A', 'cart.shop.svc', 'NOERROR 240.0.0.7'],
+      ['AAAA', 'cart.shop.svc', 'NOERROR fd68:616e:7365::f000:7'],
+      ['SRV', 'cart.shop.svc', 'NOERROR cart:53 cart:80'],
+    ])
+  })
+
   await context.test('has the endpoints of a headless import, but no records for one cluster', () =>
     check([
       ['A', 'db.shop.svc', 'NOERROR 10.0.0.1 10.0.0.2'],

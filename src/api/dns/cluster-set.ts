@@ -4,7 +4,7 @@
  * Source: KEP-1645, "Kubernetes DNS-Based Multicluster Service Discovery" (specification.md).
  */
 import type { ExportedPort, ServiceImport } from '#codec'
-import { CLUSTER_SET_DOMAIN, isServiceExportId, qualifiedName } from '#mesh'
+import { CLUSTER_SET_DOMAIN, isServiceExportId, qualifiedName, withVirtualIpv6 } from '#mesh'
 import { type DnsRecord, MAX_DNS_NAME_BYTES, RCODE, RECORD_TYPE, toDnsWireName } from './message.ts'
 import { encodeTxtData } from './message-writer.ts'
 import {
@@ -59,8 +59,11 @@ interface Target {
   readonly ports: readonly ExportedPort[]
 }
 
-function targetsOf({ Headless, Address, Ports, Sources }: ServiceImport): readonly Target[] {
-  if (!Headless) return Address === '' ? [] : [{ address: Address, prefix: [], ports: Ports ?? [] }]
+function targetsOf({ Headless, Address, Ports, Sources }: ServiceImport, ipv6VirtualIps: boolean): readonly Target[] {
+  if (!Headless) {
+    const virtual = ipv6VirtualIps ? withVirtualIpv6(Address) : [Address]
+    return Address === '' ? [] : virtual.map((address) => ({ address, prefix: [], ports: Ports ?? [] }))
+  }
   return (Sources ?? []).flatMap(({ Cluster, Slices }) =>
     (Slices ?? []).flatMap((slice) =>
       (slice.Endpoints ?? []).map(({ Address: address, Hostname }) => ({
@@ -110,8 +113,9 @@ function serviceRecords(
   type: number,
   prefix: readonly string[],
   found: ServiceImport,
+  ipv6VirtualIps: boolean,
 ): readonly DnsAnswerGroup[] | undefined {
-  const all = targetsOf(found)
+  const all = targetsOf(found, ipv6VirtualIps)
   const [last = '', first] = prefix.toReversed()
   if (prefix.length > 2) return undefined
   if (last.startsWith('_')) {
@@ -148,9 +152,14 @@ export function answerClusterSetQuery(
   { service, prefix }: ClusterSetLookup,
   found: ServiceImport | null,
   soa: DnsRecord,
+  ipv6VirtualIps = false,
 ): DnsLookupResult {
   const units =
-    service === '' ? zoneRecords(type, prefix, soa) : found ? serviceRecords(type, prefix, found) : undefined
+    service === ''
+      ? zoneRecords(type, prefix, soa)
+      : found
+        ? serviceRecords(type, prefix, found, ipv6VirtualIps)
+        : undefined
   if (units === undefined) return createDnsLookupResult({ rcode: RCODE.NXDOMAIN, authority: [soa] })
   return createDnsLookupResult({ units, authority: units.length === 0 ? [soa] : [], choice: 'any', needsAll: true })
 }

@@ -39,6 +39,7 @@ import {
   type ReadOperation,
   type RpcEndpoints,
 } from '#endpoints'
+import { virtualIpv6Of } from '#mesh'
 import type { netError } from '#net'
 import { instanceWithWanAddress, nodeWithWanAddress, shouldTranslateWanAddresses } from '../wan-addresses.ts'
 import { answerClusterSetQuery, CLUSTER_SET_TTL_SECONDS, type ClusterSetLookup } from './cluster-set.ts'
@@ -332,8 +333,8 @@ export class DnsResolver {
   }
 
   /**
-   * Returns a service's virtual IP for both A and AAAA queries. As in Consul, a name without a virtual IP is not an
-   * error.
+   * Returns a service's virtual IP for both A and AAAA queries, for the latter in its IPv6 form if that is enabled. As in
+   * Consul, a name without a virtual IP is not an error.
    */
   async #virtual(
     type: number,
@@ -345,7 +346,8 @@ export class DnsResolver {
     const address = await this.#withTimeout(ended, (signal) =>
       resolveVirtualIp(this.#options.endpoints, lookup, { token, signal }),
     )
-    const units = address === '' ? [] : [toAnswerGroup(createAddressRecord(undefined, address, 0))]
+    const ipv6 = type === RECORD_TYPE.AAAA && this.settings.ipv6VirtualIps ? virtualIpv6Of(address) : undefined
+    const units = address === '' ? [] : [toAnswerGroup(createAddressRecord(undefined, ipv6 ?? address, 0))]
     return createDnsLookupResult({ units, sources: undefined })
   }
 
@@ -371,7 +373,8 @@ export class DnsResolver {
       this.#servesClusterSet = reply.Enabled
       if (!reply.Enabled) return createDnsLookupResult({ rcode: RCODE.REFUSED, sources: undefined })
       const soa = this.#soa(lookup.domain, CLUSTER_SET_TTL_SECONDS)
-      return { ...answerClusterSetQuery(type, lookup, reply.Import, soa), sources: source && [source] }
+      const result = answerClusterSetQuery(type, lookup, reply.Import, soa, this.settings.ipv6VirtualIps)
+      return { ...result, sources: source && [source] }
     })
   }
 

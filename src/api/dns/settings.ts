@@ -19,6 +19,8 @@ export interface DnsSettings {
   readonly aRecordLimit: number
   /** Whether to set the TC flag on truncated responses. */
   readonly enableTruncate: boolean
+  /** Whether virtual IPs have AAAA records. A client whose IPv6 traffic bypasses its sidecar cannot use them. */
+  readonly ipv6VirtualIps: boolean
   readonly enableAdditionalNodeMetaTxt: boolean
   readonly disableCompression: boolean
   readonly soa: {
@@ -43,6 +45,7 @@ export const DEFAULT_DNS_SETTINGS: DnsSettings = {
   udpAnswerLimit: 3,
   aRecordLimit: 0,
   enableTruncate: false,
+  ipv6VirtualIps: false,
   enableAdditionalNodeMetaTxt: true,
   disableCompression: false,
   soa: { refreshSeconds: 3600, retrySeconds: 600, expireSeconds: 86_400, minTtlSeconds: 0 },

@@ -3,7 +3,7 @@
  * itself knows only the address, because it has no upstream for a service that intentions deny.
  */
 import { canonicalHost, type Defaults } from '#base'
-import { ANY_NODE, CLUSTER_SET_DOMAIN, guardedAddressesOf, parseUpstreamId } from '#mesh'
+import { ANY_NODE, CLUSTER_SET_DOMAIN, guardedAddressesOf, parseUpstreamId, withVirtualIpv6 } from '#mesh'
 import type { ReadTx, State, StateReadResult } from '#state'
 import { callableDestinationPredicate } from '../config/callable-destinations.ts'
 import { isPermissiveService, podSidecarsAt, redirectedPortsOf } from './pod-addresses.ts'
@@ -31,7 +31,8 @@ function ownersOf(tx: ReadTx, here: string): Owners {
   for (const { Service, Address, Manual } of tx.virtualAddresses.all()) {
     const { service, datacenter } = parseUpstreamId(Service, here)
     const owner = { service, datacenter, isVirtual: true }
-    for (const address of [Address, ...(Manual ?? [])]) owners.set(`${canonicalHost(address)} 0`, [owner])
+    for (const address of [...withVirtualIpv6(Address), ...(Manual ?? [])])
+      owners.set(`${canonicalHost(address)} 0`, [owner])
   }
   return owners
 }

@@ -13,6 +13,7 @@ import { deepFreeze } from '../entries/deep-freeze.ts'
 import { findSniProblem } from '../entries/envoy/values.ts'
 import { externalDestinationSni, sniForEndpointSelector } from '../names.ts'
 import { BYPASS_OWN_SERVICE_CONFIG_KEY, POD_UID_META_KEY } from '../pod-registration.ts'
+import { isReservedForVirtualIps } from '../virtual-ipv6.ts'
 import type { UpstreamWithClusters } from './build-upstream.ts'
 import { isAddressAcceptedByEnvoy } from './endpoints.ts'
 import { clusterIpsOf, type ImplicitUpstreamRoute } from './implicit-routes.ts'
@@ -192,12 +193,6 @@ const oldestFirst = (pairs: readonly Pair[]): readonly Pair[] =>
 const assignedTo = ({ called }: Pair): readonly string[] =>
   [called.Address, ...(called.Manual ?? [])].filter(isAddressAcceptedByEnvoy).map(canonicalHost)
 
-/**
- * Whether a canonical address is in 240.0.0.0/12, the first million virtual IPs. Such an address may belong to a service
- * that this proxy must not call, or to a future service. The rest of 240.0.0.0/4 stays usable, because some clusters
- * take their own addresses from it.
- */
-const isReservedForVirtualIps = (address: string): boolean => /^240\.(?:\d|1[0-5])\.\d+\.\d+$/.test(address)
 const claimable = (addresses: readonly string[]) => addresses.filter((each) => !isReservedForVirtualIps(each))
 
 const clusterIpsOfService = ({ called }: Pair): readonly string[] => (called.Kubernetes ?? []).flatMap(clusterIpsOf)

@@ -9,9 +9,11 @@ import {
   serviceSpiffeId,
   sniForEndpointSelector,
   type TransparentProxyUpstream,
+  withVirtualIpv6,
 } from '#mesh'
 import { packAny } from '../../messages.ts'
 import { buildCluster } from '../cluster.ts'
+import { isDualStack } from '../dual-stack.ts'
 import { CLOSE_CONNECTION_FILTER, tcpProxyFilter } from '../http-manager.ts'
 import type { Cluster, Filter, FilterChain, Listener } from '../kinds.ts'
 import type { EnvoyBuild } from '../render-context.ts'
@@ -107,9 +109,18 @@ function routingByMatcher(proxyConfig: OutboundConfig, stableListeners: boolean)
     addressPorts: Denied.filter(({ Port }) => Port !== 0),
   }
   const inMesh = [...Upstreams.flatMap((each) => upstreamChains(proxyConfig, each)), ...pods, refused, denied]
-  const routing = buildOriginalDstChainMatcher(inMesh, externalDestinationFilterChains(proxyConfig), NodeAddresses)
+  const chains = isDualStack(proxyConfig) ? inMesh.map(withIpv6VirtualIps) : inMesh
+  const routing = buildOriginalDstChainMatcher(chains, externalDestinationFilterChains(proxyConfig), NodeAddresses)
   return proxyConfig.Transparent.PassesOwnIP ? passingOwnIp(routing, stableListeners) : routing
 }
+
+const withIpv6VirtualIps = (chain: FilterChainWithAddresses): FilterChainWithAddresses => ({
+  ...chain,
+  addresses: chain.addresses.flatMap(withVirtualIpv6),
+  addressPorts: chain.addressPorts.flatMap((each) =>
+    withVirtualIpv6(each.Address).map((Address) => ({ ...each, Address })),
+  ),
+})
 
 /** Makes an ORIGINAL_DST cluster connect to another address than the application dialed. */
 const originalDstOverride = (inline_string: string): Filter => ({
