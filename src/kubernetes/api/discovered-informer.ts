@@ -42,6 +42,11 @@ export class OptionalCrdInformer<T extends KubeObject> {
     return awaitWithWatchdogPaused(this.#ready)
   }
 
+  /** Whether `ready` has resolved. */
+  get hasSynced(): boolean {
+    return this.#served !== undefined || this.#isMissing
+  }
+
   /** The resource in the version that the API server serves; undefined while the CRD is missing. */
   get resource(): KubeResourceType | undefined {
     return this.#served?.resource

@@ -9,6 +9,7 @@ import { KubeServer } from '../../../test/support/kube-api.ts'
 import { testServers } from '../../../test/support/servers.ts'
 import { KubeApi } from '../api/kube-api.ts'
 import { CUSTOM_RESOURCE_KINDS } from '../definitions/custom-resources.ts'
+import { kubernetesError } from '../errors.ts'
 import { reconcileConfigEntries } from './entries/config-entries.ts'
 import { FINALIZER } from './entries/entry-claims.ts'
 import { GatewayApiController } from './gateway-api/api-gateways.ts'
@@ -130,6 +131,51 @@ test('objects that the controller owns', { timeout: 60_000 }, async (context) =>
     const status = JSON.stringify(kube.objects.get(`${GROUP}/namespaces/team/gateways/shop/status`))
     assert.match(status, /InvalidParameters.*LastGoodConfiguration/)
   })
+
+  await context.test(
+    'a controller that may not list routes keeps them, and still applies other edits',
+    async (test) => {
+      const putRoute = (hostnames: readonly string[], ...moreRules: object[]) => {
+        const rules = [{ backendRefs: [{ name: 'web' }] }, ...moreRules]
+        const spec = { parentRefs: [{ name: 'shop' }], hostnames, rules }
+        const route = { metadata: { name: 'shop', namespace: 'team' }, spec }
+        kube.put(`${GROUP}/httproutes/team.shop`, route)
+      }
+      const stored = async () => String((await client.expect('GET', '/v1/internal/gateway-api')).body)
+      const untilStored = (wanted: RegExp) =>
+        eventually(`the servers have ${wanted}`, async () => {
+          await reconcile()
+          assert.match(await stored(), wanted)
+        })
+      const list = api.list.bind(api)
+      const restartWithoutPermission = async () => {
+        const facts = { method: 'GET', path: GROUP, statusCode: 403, reason: 'httproutes is forbidden' }
+        const denial = test.mock.method(api, 'list', (...args: Parameters<typeof list>) =>
+          args[0].kind === 'HTTPRoute' ? Promise.reject(kubernetesError('KUBE_STATUS', facts)) : list(...args),
+        )
+        gateways = new GatewayApiController(settings, dependencies, () => {})
+        await gateways.loadLastGood(client)
+        return () => denial.mock.restore()
+      }
+      putGateway()
+      putRoute(['old.example'])
+      await untilStored(/old\.example/)
+      const before = JSON.parse(await stored()).Routes
+
+      const allow = await restartWithoutPermission()
+      // A new route with an invalid rule has no last good spec.
+      putRoute(['new.example'], { matches: [{ path: { type: 'RegularExpression', value: '(' } }] })
+      putGateway({ listeners: [{ name: 'http', port: 8123, protocol: 'HTTP' }] })
+      await untilStored(/8123/)
+      assert.deepEqual([JSON.parse(await stored()).Routes, await entries('http-route')], [before, ['team.shop']])
+      allow()
+      await untilStored(/new\.example/)
+
+      await restartWithoutPermission()
+      await assert.rejects(gateways.read(), /httproutes is forbidden/)
+      putRoute([])
+    },
+  )
 
   await context.test('a Gateway that is replaced by an invalid one keeps its Service until it is deleted', async () => {
     for (const change of [{ tls: { crl: {} } }, { listeners: [{ name: 'dns', port: 53, protocol: 'UDP' }] }]) {

@@ -62,7 +62,9 @@ export class GatewayApiController {
 
   /** Reads the last good specs from the servers, once. Without them, read() would tear down an invalid Gateway. */
   async loadLastGood(client: HttpClient): Promise<void> {
-    if (this.#plan === undefined) await this.#records.read(client)
+    if (this.#plan !== undefined) return
+    const stored = await this.#records.read(client)
+    if (stored) this.#routes.recover(stored.routes)
   }
 
   /**
@@ -72,7 +74,7 @@ export class GatewayApiController {
    * @returns whether `wanted` has changed, and whether write() has new work
    */
   async read(podNamespaces: NamespacesByServiceName = new Map()): Promise<{ gateways: boolean; entries: boolean }> {
-    await this.#informers.sync(this.#records.unusedKinds)
+    await this.#informers.sync([...this.#records.unusedKinds, ...this.#routes.recoveredKinds])
     const before = this.#plan && this.wanted
     const shared = {
       ...this.#routes.shared(),

@@ -45,7 +45,7 @@ export class GatewayApiInformers {
    * Resolves once every informer has its initial list. If RBAC forbids listing a kind, this fails instead of treating
    * the list as empty. An empty list would make the controller delete gateways and routes, or disable TLS to a backend.
    *
-   * @param dispensable - the kinds that do count as empty while they are forbidden
+   * @param dispensable - the kinds that are unused, or that the caller can recover, while they are forbidden
    * @throws KUBE_STATUS if the API server denies a request in the meantime
    */
   sync(dispensable: readonly string[] = []): Promise<void> {

@@ -8,7 +8,6 @@ import { KubernetesGateway, KubernetesRoute, list, struct } from '#codec'
 import { GATEWAY_API_LIMITS } from '#mesh'
 import { sourceGeneration } from '../../gateway-api/last-good.ts'
 import { routeTargets } from '../../gateway-api/mesh-route-budget.ts'
-import { ROUTE_KINDS } from '../../gateway-api/route-objects.ts'
 
 const RECORDS = {
   path: '/v1/internal/gateway-api',
@@ -76,7 +75,6 @@ function findUnusedKinds({ gateways, routes }: DesiredGatewayApiRecords): readon
     [...(route.Services ?? []), ...routeTargets(route)].some(({ ClusterSet }) => ClusterSet)
   const hasListenerSet = ({ Listeners }: KubernetesGateway) => Listeners?.some(({ Name }) => Name.includes('/'))
   return [
-    ...ROUTE_KINDS.filter((kind) => !routes.some(({ Kind }) => Kind === kind)),
     ...(routes.some(usesImport) ? [] : ['ServiceImport']),
     ...(gateways.some(hasListenerSet) ? [] : ['ListenerSet']),
   ]
@@ -149,8 +147,13 @@ export class GatewayApiRecordSync {
     return rejected && rejected.text === textOf(KubernetesRoute.toJson(route)) ? rejected.error.message : undefined
   }
 
-  /** Refreshes the cache from the servers. @throws the servers' errors */
-  async read(client: HttpClient): Promise<void> {
+  /**
+   * Refreshes the cache from the servers.
+   *
+   * @returns the stored records; undefined if the servers are too old to support them
+   * @throws the servers' errors
+   */
+  async read(client: HttpClient): Promise<DesiredGatewayApiRecords | undefined> {
     const response = await client.getAllowingNotFound(RECORDS.path)
     const found = response.status === 404 ? undefined : client.decode(RECORDS, response)
     const stored = { Gateways: new Map<string, string>(), Routes: new Map<string, string>() }
@@ -165,6 +168,7 @@ export class GatewayApiRecordSync {
     this.#stored = found && stored
     this.#isStale = found === undefined
     this.#mayRetry = true
+    return found && records
   }
 
   /**

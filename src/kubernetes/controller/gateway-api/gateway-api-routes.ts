@@ -4,6 +4,7 @@
 
 import { resolveDefaults, resolveWorkloadOptions } from '#base'
 import type { HttpClient } from '#client'
+import type { KubernetesRoute } from '#codec'
 import { resolvePortProtocol } from '#mesh'
 import type { Informer, InformerDependencies } from '../../api/informer.ts'
 import type { KubeObject } from '../../api/kube-api.ts'
@@ -15,10 +16,11 @@ import { BACKEND_SERVICE_IMPORTS, type BackendService, trimBackendService } from
 import { CA_BUNDLE_DATA_KEY, CONFIG_MAPS } from '../../gateway-api/certificates.ts'
 import { REFERENCE_GRANTS, type ReferenceGrant, type RouteKind } from '../../gateway-api/objects.ts'
 import { planRoutesWithFallback, type StoredRoutes } from '../../gateway-api/route-fallback.ts'
-import { ROUTE_API_VERSIONS, type Route, routeResource } from '../../gateway-api/route-objects.ts'
+import { ROUTE_API_VERSIONS, ROUTE_KINDS, type Route, routeResource } from '../../gateway-api/route-objects.ts'
 import type { RouteParent } from '../../gateway-api/route-parents.ts'
 import type { RoutePlanInputs, RoutePlanningResult } from '../../gateway-api/route-plan.ts'
 import { computePolicyStatusUpdate, computeRouteStatusUpdate } from '../../gateway-api/route-status.ts'
+import { type RecoveredRoutes, recoverRoutes } from '../../gateway-api/stored-routes.ts'
 import { isNamespaceAllowed } from '../../injection/pod-options.ts'
 import { forEachConcurrently } from '../../registration/concurrent-writes.ts'
 import type { NamespacesByServiceName } from '../../registration/pod-registrations.ts'
@@ -56,6 +58,7 @@ export class GatewayApiRouteReconciler {
   readonly #serviceParents = new ServiceParentRefTracker()
   /** The mesh services of the backends that have no Kubernetes Service. */
   #unlisted: readonly string[] = []
+  #recovered: RecoveredRoutes = {}
 
   constructor(settings: ControllerSettings, dependencies: InformerDependencies, informers: GatewayApiInformers) {
     const { onChange } = informers
@@ -80,6 +83,21 @@ export class GatewayApiRouteReconciler {
     )
   }
 
+  /** Uses the stored specs for each kind of route until its informer has synced. */
+  recover(records: readonly KubernetesRoute[]): void {
+    this.#recovered = recoverRoutes(records)
+  }
+
+  /** The kinds of route that plan() does not need to list. */
+  get recoveredKinds(): readonly string[] {
+    return Object.keys(this.#recovered)
+  }
+
+  #routesOf(kind: RouteKind): readonly Route[] {
+    const informer = this.#routes[kind]
+    return informer.hasSynced ? informer.all : (this.#recovered[kind] ?? [])
+  }
+
   shared(): SharedObjects {
     return {
       grants: this.#grants.all,
@@ -87,7 +105,7 @@ export class GatewayApiRouteReconciler {
     }
   }
 
-  /** Computes the plan for all routes and policies. All informers must have synced. */
+  /** Computes the plan for all routes and policies. All informers but those of `recoveredKinds` must have synced. */
   async plan(
     parents: readonly RouteParent[],
     shared: SharedObjects,
@@ -115,11 +133,10 @@ export class GatewayApiRouteReconciler {
   #objects() {
     const { datacenter, injection } = this.#settings
     const isAllowed = ({ metadata }: KubeObject) => isNamespaceAllowed(metadata.namespace ?? '', injection)
-    const { HTTPRoute, GRPCRoute, TCPRoute } = this.#routes
     return {
       datacenter,
       naming: serviceNamingFromSettings(this.#settings),
-      routes: { HTTPRoute: HTTPRoute.all, GRPCRoute: GRPCRoute.all, TCPRoute: TCPRoute.all },
+      routes: Object.fromEntries(ROUTE_KINDS.map((kind) => [kind, this.#routesOf(kind)])),
       services: this.#services.all.filter(isAllowed),
       imports: this.#imports?.all.filter(isAllowed),
       plaintextOf: this.#plaintext.lookup(this.#services.all),
@@ -157,7 +174,8 @@ export class GatewayApiRouteReconciler {
     const now = formatKubeTimestamp(clock.wallMs())
     const updates = [
       ...routes
-        .filter(({ isPending }) => !isPending)
+        // A recovered route has no resourceVersion, so a write could drop the status entries of other controllers.
+        .filter(({ isPending, route }) => !isPending && route.metadata.resourceVersion !== undefined)
         .map((plan) => ({
           informer: this.#routes[plan.kind],
           object: plan.route,
