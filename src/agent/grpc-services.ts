@@ -5,6 +5,7 @@ import { hash } from 'node:crypto'
 import { type Clock, createCgroupMemoryReader, HANSE_VERSION } from '#base'
 import { isDefaultIntentionAllow } from '#endpoints'
 import { GRPC_STATUS, type GrpcCall, GrpcError, type GrpcHandler } from '#net'
+import { podDialersOf } from '#proxy-watch'
 import {
   DELTA_ADS_METHOD_PATH,
   loadXdsHandlers,
@@ -41,8 +42,13 @@ export function startGrpcServices(
   started: ComponentStack,
 ): () => void {
   const log = logSink.logger('agent.envoy')
+<<<<<<< Updated upstream
   const memory = memoryGuardOf(options, clock)
   const admission = new StreamAdmission(options.config.nodeName, grpc.limits, { clock, metrics, log, memory })
+=======
+  const admission = new StreamAdmission(options.config.nodeName, grpc.limits, { clock, metrics, log })
+  const podDialers = options.config.defaults.meshAddresses ? podDialersOf({ state, clock, log, metrics }) : undefined
+>>>>>>> Stashed changes
   const load = async (): Promise<ReadonlyMap<string, Method>> => {
     const handlers = await loadXdsHandlers()
     const { createDataplaneHandlers, LoginTokenRenewer, ResourceEncoder, serveDeltaXds } = handlers
@@ -81,9 +87,10 @@ export function startGrpcServices(
         clock,
         domain,
         onGateway,
+        podDialers,
       })
       const defaultAllow = isDefaultIntentionAllow(acl)
-      const denials = new DenialCollector({ sink: traffic, state, clock, metrics, defaultAllow, defaults })
+      const denials = new DenialCollector({ sink: traffic, state, clock, metrics, defaultAllow, defaults, podDialers })
       methods.set(STREAM_ACCESS_LOGS_METHOD_PATH, (call) =>
         reports.serve(call, (message, proxy) => denials.collect(message, proxy)),
       )
@@ -116,7 +123,14 @@ export function startGrpcServices(
   if (grpc.addresses.grpcTls.length > 0) certificate.start()
   const streamed = new Set([DELTA_ADS_METHOD_PATH, ...REPORT_PATHS])
   const reportCalls = () => grpc.ports.backgroundCalls(STREAM_METRICS_METHOD_PATH)
-  const monitor = new ProxyLoadMonitor(loadMonitorOptions(options), { admission, reportCalls, servers, clock, metrics })
+  const monitor = new ProxyLoadMonitor(loadMonitorOptions(options), {
+    admission,
+    reportCalls,
+    servers,
+    podDialers,
+    clock,
+    metrics,
+  })
   started.add(monitor, (running) => running.stop())
   return () => {
     grpc.ports.open({ serve, streamed, background: REPORT_PATHS, tls: () => certificate.currentTls() })

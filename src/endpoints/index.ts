@@ -49,6 +49,7 @@ export {
   podAddressesOf,
   podSidecarsAt,
   readServiceAddresses,
+  redirectedPortsOf,
   type ServiceAddresses,
 } from './catalog/pod-addresses.ts'
 export * as proxies from './catalog/proxies.ts'

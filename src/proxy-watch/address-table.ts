@@ -93,6 +93,11 @@ export class AddressTable implements WatchHandle {
     log.warn('too many pod and Service addresses, so sidecars do not know all', { namespace })
   }
 
+  /** Applies the current batch now. */
+  flush(): void {
+    if (this.#stale.size > 0) this.#update()
+  }
+
   end(): void {
     this.#unsubscribe()
     this.#timer?.cancel()

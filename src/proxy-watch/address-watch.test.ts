@@ -3,6 +3,7 @@
  */
 import assert from 'node:assert/strict'
 import { type TestContext, test } from 'node:test'
+import { setImmediate } from 'node:timers/promises'
 import { ManualClock, resolveDefaults, silentLogger } from '#base'
 import {
   ConnectProxyConfig,
@@ -19,6 +20,8 @@ import { type State, StoredRoots, type WriteTx } from '#state'
 import { assignVirtualIps, federation } from '../endpoints/testing/datacenters-fixture.ts'
 import { ADDRESS_LIMITS } from './address-limits.ts'
 import { ADDRESS_BATCH_MS, ADDRESS_TOPICS, AddressTable } from './address-table.ts'
+import { listenerBudgetOf } from './listener-budget.ts'
+import { POD_DIALER_LIMITS, PodDialers, podDialersOf } from './pod-dialers.ts'
 import { NODE, proxyWatcherFor, watchOptions } from './testing/watcher-fixture.ts'
 
 type Change = (tx: WriteTx) => unknown
@@ -227,4 +230,77 @@ test('namespaces that fill the address table take nothing from a small one', asy
   const { guarded } = tableOf(context, state).table
   const small = guarded.flatMap(({ service, value }) => (service === 'small' ? value : []))
   assert.deepEqual([texts(small), guarded.length], [['10.1.0.5:80', '10.96.0.2:0'], ADDRESS_LIMITS.guarded.total])
+})
+
+/** Starts an allow-all mesh on a server that has spent its listener budget, so that sidecars wait 16 s for pod IPs. */
+async function busyMesh(context: TestContext, ...changes: readonly Change[]) {
+  const many: Change = (tx) => {
+    for (let at = 0; at < 400; at++) pod(`api-${at}`, `10.2.${at >> 8}.${at & 255}`)(tx)
+  }
+  const allowAll = entry('service-intentions', '*', { Sources: [{ Name: '*', Action: 'allow', Precedence: 5 }] })
+  const { state, dc1 } = await mesh(
+    context,
+    WEB,
+    pod('job-1', '10.1.0.2'),
+    allowAll,
+    many,
+    service('api', '10.96.0.1'),
+    ...changes,
+  )
+  const dependencies = { state, clock: new ManualClock(), log: silentLogger }
+  const { proxies } = proxyWatcherFor(dc1, dependencies.clock, false, resolveDefaults('0.3'))
+  context.after(() => proxies.close())
+  const ownersOf = (address: string) =>
+    Promise.all(
+      ['web-1', 'job-1'].map(async (id) => {
+        const { proxyConfig } = await proxies.get({ id }, watchOptions())
+        assert.ok(proxyConfig.Kind === 'connect-proxy')
+        return proxyConfig.Transparent.Pods.find(({ AddressPorts }) => texts(AddressPorts).includes(`${address}:80`))
+          ?.Service
+      }),
+    )
+  /** Registers a pod. Returns the service to which `web` and `job` each route its IP a second later. */
+  async function start(id: string, address: string) {
+    await state.write((tx) => void pod(id, address)(tx))
+    for (let ms = 0; ms < 1_000; ms += 10) {
+      dependencies.clock.advance(10)
+      await setImmediate()
+    }
+    return ownersOf(address)
+  }
+  await ownersOf('')
+  listenerBudgetOf(dependencies).charge(Number.POSITIVE_INFINITY)
+  assert.deepEqual(await start('api-a', '10.3.0.1'), ['api', 'api'])
+  assert.deepEqual(await start('api-b', '10.3.0.2'), [undefined, undefined])
+  return { dependencies, start }
+}
+
+test('once any server has seen a service dial a pod IP, only its sidecars stop waiting for new ones', async (context) => {
+  const { dependencies, start } = await busyMesh(context)
+  const otherServer = new PodDialers(dependencies)
+  otherServer.reportMiss('web', '10.3.0.2', 80)
+  otherServer.reportMiss('job', '10.3.0.2', 22)
+  otherServer.reportMiss('job', '192.0.2.1', 80)
+  podDialersOf(dependencies).merge(otherServer.keys())
+  for (const at of [1, 2, 3]) assert.deepEqual(await start(`api-c${at}`, `10.4.0.${at}`), ['api', undefined])
+})
+
+test("no caller waits for a headless Service's pod, even if its IP was another pod's", async (context) => {
+  const headless = service('db', '', { ClusterIPs: null, DialedDirectly: true })
+  const { dependencies, start } = await busyMesh(context, pod('db-0', '10.4.0.1'), headless)
+  assert.deepEqual(await start('db-1', '10.4.0.2'), ['db', 'db'])
+  assert.deepEqual(await start('db-2', '10.3.0.1'), ['db', 'db'])
+  podDialersOf(dependencies).reportCall('web', 'db')
+  assert.deepEqual(podDialersOf(dependencies).keys(), [])
+})
+
+test('the services that dial pod IPs are limited for each namespace, and expire', async (context) => {
+  const clock = new ManualClock()
+  const dialers = new PodDialers({ state: (await mesh(context)).state, clock, log: silentLogger })
+  const other = dialers.watch('other_web', () => {})
+  for (let at = 0; at < POD_DIALER_LIMITS.total; at++) dialers.reportCall(`greedy_s${at}`, 'api')
+  dialers.reportCall('other_web', 'api')
+  assert.deepEqual([dialers.keys().length, other.get()], [POD_DIALER_LIMITS.perNamespace + 1, true])
+  clock.advance(POD_DIALER_LIMITS.ttlMs)
+  assert.deepEqual([dialers.keys(), other.get()], [[], false])
 })

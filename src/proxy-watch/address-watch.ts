@@ -7,7 +7,7 @@ import type { ServiceAddresses } from '#endpoints'
 import { ANY_NODE, type CallerAddresses } from '#mesh'
 import { ADDRESS_LIMITS, withinLimits } from './address-limits.ts'
 import { ADDRESS_TOPICS, AddressTable } from './address-table.ts'
-import { listenerBudgetOf, PacedUpdate } from './listener-budget.ts'
+import { listenerBudgetOf, type Pace, PacedUpdate } from './listener-budget.ts'
 import type { WatchFactory } from './watch-factory.ts'
 import { reuseIfEqual, type WatchHandle } from './watches.ts'
 
@@ -19,11 +19,11 @@ export class AddressSubscription implements WatchHandle {
   #unsubscribe = () => {}
 
   /** @param update - takes in the table's changes, and returns the number of addresses that sidecars get again */
-  constructor(factory: WatchFactory, update: () => number) {
+  constructor(factory: WatchFactory, pace: Pace, update: () => number) {
     const reference = factory.serverWatch('address table', () => new AddressTable(factory.dependencies))
     this.table = reference.part
     this.#reference = reference
-    this.#update = new PacedUpdate(factory.dependencies.clock, listenerBudgetOf(factory.dependencies), update)
+    this.#update = new PacedUpdate(factory.dependencies.clock, pace, update)
   }
 
   /** Replaces the topics. */
@@ -52,13 +52,26 @@ export class CallerAddressesWatch implements WatchHandle {
   #last: { readonly services: CallableServices; readonly addresses: CallerAddresses } | undefined
   #hasEnded = false
 
-  constructor(factory: WatchFactory) {
+  constructor(factory: WatchFactory, dialsPods: boolean) {
     this.#factory = factory
-    this.#subscription = new AddressSubscription(factory, () => this.#update())
+    const budget = listenerBudgetOf(factory.dependencies, dialsPods)
+    this.#subscription = new AddressSubscription(factory, budget, () => this.#update())
   }
 
   /** Returns the same object until its content changes. */
   get(services: CallableServices): CallerAddresses {
+    // Changed upstreams send the listener again anyway. If the change is a headless Service's new pod, an outdated table
+    // could assign the pod's IP to its previous owner for a whole pause.
+    if (this.#last && this.#last.services.Upstreams !== services.Upstreams) this.#subscription.table.flush()
+    return this.#select(services)
+  }
+
+  end(): void {
+    this.#hasEnded = true
+    this.#subscription.end()
+  }
+
+  #select(services: CallableServices): CallerAddresses {
     const { table } = this.#subscription
     const { allows, here } = this.#factory
     const called = (services.Upstreams ?? []).filter(
@@ -82,14 +95,9 @@ export class CallerAddressesWatch implements WatchHandle {
     return this.#last.addresses
   }
 
-  end(): void {
-    this.#hasEnded = true
-    this.#subscription.end()
-  }
-
   #update(): number {
     const before = this.#last
-    const now = before && this.get(before.services)
+    const now = before && this.#select(before.services)
     if (!now || now === before.addresses) return 0
     this.#factory.notify()
     return [...now.pods.values()].reduce((sum, { length }) => sum + length, now.denied.length)

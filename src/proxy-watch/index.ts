@@ -5,6 +5,7 @@
 export { authorizeAdditionalProxies, withAdditionalProxies } from './additional-proxies.ts'
 export type { ProxyConfigSnapshot } from './cached-config.ts'
 export { readIssuerPolicy } from './issuer-policy.ts'
+export { type PodDialers, podDialersOf } from './pod-dialers.ts'
 export {
   type ProxyConfigOptions,
   ProxyConfigWatcher,

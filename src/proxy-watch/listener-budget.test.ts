@@ -7,10 +7,13 @@ import { ManualClock } from '#base'
 import { ListenerBudget, PacedUpdate } from './listener-budget.ts'
 
 /** Starts a pod each second for a minute, and returns the seconds at which each upstream set is updated. */
-function updatesOf(...sets: readonly { readonly services: number; readonly sidecars: number }[]) {
+function updatesOf(
+  ...sets: readonly { readonly services: number; readonly sidecars: number; readonly dialsPods?: true }[]
+) {
   const clock = new ManualClock()
-  const budget = new ListenerBudget(clock)
-  const all = sets.map(({ services, sidecars }) => {
+  const [ofDialers, ofOthers] = [new ListenerBudget(clock, true), new ListenerBudget(clock)]
+  const all = sets.map(({ services, sidecars, dialsPods }) => {
+    const budget = dialsPods ? ofDialers : ofOthers
     const seconds: number[] = []
     const paced = new PacedUpdate(clock, budget, () => {
       seconds.push(clock.nowMs() / 1_000)
@@ -33,4 +36,11 @@ test('a large listener waits for minutes only if many sidecars have it, and gets
 
 test('a small listener does not wait for the large ones', () => {
   assert.equal(updatesOf({ services: 1_000, sidecars: 2_000 }, { services: 10, sidecars: 5 })[1]?.length, 60)
+})
+
+test('a few sidecars that dial pod IPs wait two seconds, and thousands cost no more than other sidecars', () => {
+  const all = { services: 1_000, sidecars: 2_000 }
+  const everyOther = Array.from({ length: 31 }, (_, at) => 2 * at)
+  assert.deepEqual(updatesOf(all, { ...all, sidecars: 10, dialsPods: true }), [[0, 300], everyOther])
+  assert.deepEqual(updatesOf({ ...all, dialsPods: true }), [[0, 300]])
 })

@@ -1,6 +1,6 @@
 /**
  * Paces the updates that only bring pod IPs. Envoy takes a listener as a whole, so under allow-all one new pod costs a
- * server its sidecars times its services.
+ * server its sidecars times its services. The sidecars that dial pod IPs (pod-dialers.ts) have a budget of their own.
  */
 import { type Clock, MINUTE_MS, ObjectIdentityMemo, SECOND_MS, type Timer } from '#base'
 import type { ProxyWatchDependencies } from './dependencies.ts'
@@ -9,16 +9,20 @@ import type { WatchHandle } from './watches.ts'
 /** About 10 MB a second. */
 const FILTER_CHAINS_PER_MS = 10
 const MAX_PAUSE_MS = 15 * SECOND_MS
+const MAX_DIALER_PAUSE_MS = 2 * SECOND_MS
 /** How many pauses an update waits at most, so that small listeners do not wait for large ones. */
 const MAX_PAUSES = 20
 const MAX_DEBT_MS = 5 * MINUTE_MS
 
 /** The outbound listeners that one server has sent again recently. */
 export class ListenerBudget {
+  /** The longest pause between two updates while the budget is not spent. */
+  readonly maxPauseMs: number
   readonly #clock: Clock
   #spentUntilMs = Number.NEGATIVE_INFINITY
 
-  constructor(clock: Clock) {
+  constructor(clock: Clock, dialsPods = false) {
+    this.maxPauseMs = dialsPods ? MAX_DIALER_PAUSE_MS : MAX_PAUSE_MS
     this.#clock = clock
   }
 
@@ -34,22 +38,28 @@ export class ListenerBudget {
   }
 }
 
-const budgets = new ObjectIdentityMemo<ListenerBudget>()
+/** What an update needs to know of a budget. */
+export type Pace = Pick<ListenerBudget, 'isSpent' | 'maxPauseMs'>
 
-/** Returns the server's budget. */
-export const listenerBudgetOf = ({ state, clock }: ProxyWatchDependencies): ListenerBudget =>
-  budgets.get([state, clock], () => new ListenerBudget(clock))
+const budgets = new ObjectIdentityMemo<readonly [ListenerBudget, ListenerBudget]>()
+
+/** Returns the server's budget for the sidecars that dial pod IPs, or for the others. */
+export const listenerBudgetOf = (
+  { state, clock }: Pick<ProxyWatchDependencies, 'state' | 'clock'>,
+  dialsPods = false,
+): ListenerBudget =>
+  budgets.get([state, clock], () => [new ListenerBudget(clock), new ListenerBudget(clock, true)])[dialsPods ? 1 : 0]
 
 /** Runs an update at once, and further ones after a pause that grows with the listener and with the server's load. */
 export class PacedUpdate implements WatchHandle {
   readonly #clock: Clock
-  readonly #budget: ListenerBudget
+  readonly #budget: Pace
   readonly #update: () => number
   #pause: Timer | undefined
   #isDue = false
 
   /** @param update - returns the number of addresses that each sidecar gets again */
-  constructor(clock: Clock, budget: ListenerBudget, update: () => number) {
+  constructor(clock: Clock, budget: Pace, update: () => number) {
     this.#clock = clock
     this.#budget = budget
     this.#update = update
@@ -59,7 +69,11 @@ export class PacedUpdate implements WatchHandle {
     this.#isDue = this.#pause !== undefined
     if (this.#isDue) return
     const addresses = this.#update()
-    if (addresses > 0) this.#wait(Math.min(addresses ** 2 / 200, MAX_PAUSE_MS), MAX_PAUSES)
+    if (addresses === 0) return
+    const fullPauseMs = Math.min(addresses ** 2 / 200, MAX_PAUSE_MS)
+    const pauseMs = Math.min(fullPauseMs, this.#budget.maxPauseMs)
+    // The longest wait is the same for both budgets, so the cost stays bounded even if every sidecar dials pod IPs.
+    this.#wait(pauseMs, MAX_PAUSES * (fullPauseMs / pauseMs))
   }
 
   end(): void {

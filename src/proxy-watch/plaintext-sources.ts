@@ -19,6 +19,7 @@ import type { ReadTx } from '#state'
 import { ADDRESS_LIMITS } from './address-limits.ts'
 import { ADDRESS_TOPICS } from './address-table.ts'
 import { AddressSubscription } from './address-watch.ts'
+import { listenerBudgetOf } from './listener-budget.ts'
 import type { WatchFactory } from './watch-factory.ts'
 import { reuseIfEqual, type StateWatch, type WatchHandle } from './watches.ts'
 
@@ -76,7 +77,16 @@ class PlaintextSourcesWatch implements WatchHandle {
     this.#pod = pod
     this.#factory = factory
     this.#ports = factory.urgent().stateWatch()
-    this.#subscription = new AddressSubscription(factory, () => this.#update())
+    const budget = listenerBudgetOf(factory.dependencies)
+    const hasDenies = () => Boolean(this.#last?.ports.length)
+    const pace = {
+      maxPauseMs: budget.maxPauseMs,
+      // A deny does not wait for other sidecars' listeners.
+      get isSpent() {
+        return budget.isSpent && !hasDenies()
+      },
+    }
+    this.#subscription = new AddressSubscription(factory, pace, () => this.#update())
   }
 
   get(): Sources {

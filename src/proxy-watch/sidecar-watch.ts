@@ -101,7 +101,7 @@ export class SidecarWatch {
     const additional = await this.#additional?.get(listed)
     const serviceProtocol = this.#protocolOf(proxy)
     const { serviceInputs, set } = shared
-    this.#chargeForListener(set?.rules)
+    this.#chargeForListener(set?.rules, set?.dialsPods)
     const context = { datacenter, trustDomain: serviceInputs.trustDomain, proxy, defaults: serviceInputs.defaults }
     const checks = this.#checksOf(context, node.Node)
     const [collector, queries] = await Promise.all([
@@ -156,9 +156,9 @@ export class SidecarWatch {
       part?.end()
   }
 
-  #chargeForListener(rules: TransparentProxyRules | undefined): void {
+  #chargeForListener(rules: TransparentProxyRules | undefined, dialsPods = false): void {
     if (rules && this.#listenerRules && rules !== this.#listenerRules)
-      listenerBudgetOf(this.#factory.dependencies).charge(rules.Upstreams.length + rules.Pods.length)
+      listenerBudgetOf(this.#factory.dependencies, dialsPods).charge(rules.Upstreams.length + rules.Pods.length)
     this.#listenerRules = rules
   }
 

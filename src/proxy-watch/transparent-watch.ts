@@ -11,6 +11,7 @@ import type { ReadTx } from '#state'
 import { type CallableServices, type CallIndex, useCallIndex } from './call-index.ts'
 import type { ProxyWatchServer } from './dependencies.ts'
 import { plaintextCallPredicate } from './plaintext-calls.ts'
+import { type PodDialers, podDialersOf } from './pod-dialers.ts'
 import { type BuildSpec, SharedBuildRef } from './shared-build.ts'
 import type { WatchRef } from './shared-watches.ts'
 import { type UpstreamSet, type UpstreamSetArgs, UpstreamSetWatch } from './upstream-set.ts'
@@ -28,6 +29,7 @@ export class ImplicitUpstreamsWatch implements WatchHandle {
   readonly #service: string
   readonly #index: WatchRef<CallIndex>
   readonly #subscription: WatchHandle
+  readonly #dialsPods: ReturnType<PodDialers['watch']> | undefined
   readonly #spec: StateWatch<SetSpec>
   #callable: WatchRef<CallableServices> | undefined
   #isCallableOutdated = false
@@ -37,6 +39,8 @@ export class ImplicitUpstreamsWatch implements WatchHandle {
     this.#factory = factory
     this.#service = service
     this.#spec = factory.stateWatch()
+    if (factory.here.defaults?.meshAddresses)
+      this.#dialsPods = podDialersOf(factory.dependencies).watch(service, () => factory.notify())
     this.#index = useCallIndex(factory)
     this.#subscription = this.#index.part.subscribe(service, () => {
       this.#isCallableOutdated = true
@@ -63,7 +67,8 @@ export class ImplicitUpstreamsWatch implements WatchHandle {
   }
 
   end(): void {
-    for (const part of [this.#set, this.#spec, this.#callable, this.#subscription, this.#index]) part?.end()
+    for (const part of [this.#set, this.#spec, this.#callable, this.#subscription, this.#index, this.#dialsPods])
+      part?.end()
   }
 
   #select(context: UpstreamContext): SetSpec {
@@ -74,7 +79,10 @@ export class ImplicitUpstreamsWatch implements WatchHandle {
       before?.end()
     }
     const callable = this.#callable.part
-    return this.#spec.get([context, callable], (tx) => readSetSpec(tx, context, callable, this.#factory.here))
+    const dialsPods = this.#dialsPods?.get() ?? false
+    return this.#spec.get([context, callable, dialsPods], (tx) =>
+      readSetSpec(tx, context, callable, dialsPods, this.#factory.here),
+    )
   }
 }
 
@@ -82,6 +90,7 @@ function readSetSpec(
   tx: ReadTx,
   context: UpstreamContext,
   callable: CallableServices,
+  dialsPods: boolean,
   { defaultAllow, defaults }: ProxyWatchServer,
 ): SetSpec {
   const { proxy, datacenter } = context
@@ -106,6 +115,7 @@ function readSetSpec(
     settings: outboundSettingsOf(context),
     caller: isNamed ? caller : { ...caller, service: '', bypassesOwnService: false },
     excludesItself: isNamed && own.isExcluded,
+    dialsPods,
     consumers,
   }
   const key = `upstream set ${contentKey([callable.id, options])}`

@@ -39,6 +39,8 @@ export interface UpstreamSetArgs {
   readonly caller: TransparentCaller
   /** Whether the local upstreams of `caller.service` are left out. */
   readonly excludesItself: boolean
+  /** Whether the sidecars were seen to dial pod IPs (pod-dialers.ts). */
+  readonly dialsPods: boolean
   /** By service, where the routes differ between callers. */
   readonly consumers: readonly (readonly [string, RouteConsumer])[]
 }
@@ -46,6 +48,7 @@ export interface UpstreamSetArgs {
 /** The outbound part of the proxy configs of a set's sidecars. */
 export interface UpstreamSet extends Shareable {
   readonly rules: TransparentProxyRules
+  readonly dialsPods: boolean
   /** Distinct, and sorted by name. */
   readonly clusters: readonly ResolvedCluster[]
   readonly warnings: readonly string[]
@@ -92,7 +95,7 @@ export class UpstreamSetWatch implements Builder<UpstreamSet> {
       factory.notify(isUrgent)
     }
     if (factory.here.defaults?.meshAddresses)
-      this.#addresses = new CallerAddressesWatch(factory.withOnChange(onAddresses))
+      this.#addresses = new CallerAddressesWatch(factory.withOnChange(onAddresses), args.dialsPods)
   }
 
   async build(): Promise<UpstreamSet> {
@@ -110,7 +113,7 @@ export class UpstreamSetWatch implements Builder<UpstreamSet> {
       countRecomputation(this.#factory.dependencies.metrics, 'upstream_set')
       return buildTransparentProxyRules(this.#args.caller, { ...inputs(), addresses })
     })
-    return { rules, clusters: this.#clusters, warnings, needsToken }
+    return { rules, dialsPods: this.#args.dialsPods, clusters: this.#clusters, warnings, needsToken }
   }
 
   end(): void {

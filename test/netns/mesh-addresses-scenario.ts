@@ -124,3 +124,7 @@ test('a pod reaches its own IP without the mesh, and the same IP over mTLS from 
     })
   }
 })
+
+test("the server learns from Envoy's reports that a service dials pod IPs", async () => {
+  await eventually('the server logs it', () => assert.match(world.dc1.server?.output ?? '', /dials pod IPs.*redis/))
+})

@@ -89,6 +89,8 @@ export const ProxyLoad = struct('ProxyLoad', {
   IsRefusing: bool,
   /** Identifies the server's release and defaults. */
   Build: string,
+  /** Hashes of the services whose sidecars have reported calls to pod IPs to this server. */
+  PodDialers: list(string),
 })
 export type ProxyLoad = ReturnType<typeof ProxyLoad.of>
 

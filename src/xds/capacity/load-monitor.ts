@@ -6,6 +6,7 @@ import type { ProxyLoad } from '#codec'
 import type { ServerCluster } from '#endpoints'
 import type { FederationProblem } from '#federation'
 import { GRPC_STATUS, type GrpcCall, GrpcError } from '#net'
+import type { PodDialers } from '#proxy-watch'
 import { TOKEN_METADATA_KEY } from '../login-metadata.ts'
 import type { StreamAdmission } from './admission.ts'
 import { type MovableStream, StreamBalancer } from './balancer.ts'
@@ -27,6 +28,8 @@ interface Dependencies {
   /** Lists the calls in which proxies report their traffic, except those that move with an xDS stream. */
   readonly reportCalls: () => readonly GrpcCall[]
   readonly servers: Pick<ServerCluster, 'now' | 'isOwn' | 'stats'>
+  /** Exchanged with the loads. */
+  readonly podDialers?: Pick<PodDialers, 'keys' | 'merge'> | undefined
   readonly clock: Clock
   readonly metrics: Metrics
 }
@@ -65,6 +68,7 @@ export class ProxyLoadMonitor {
       Capacity: admission.capacity,
       IsRefusing: admission.isRefusing,
       Build: this.#options.build,
+      PodDialers: this.#dependencies.podDialers?.keys() ?? null,
     }
   }
 
@@ -83,6 +87,7 @@ export class ProxyLoadMonitor {
     const { admission, reportCalls } = this.#dependencies
     const before = this.#peers
     this.#peers = await this.#fetchPeers()
+    for (const load of this.#peers.values()) this.#dependencies.podDialers?.merge(load?.PodDialers ?? [])
     const peers = [...this.#peers.values()].flatMap((load) => (load?.Build === this.#options.build ? load : []))
     // A server that restarts between two rounds shows only in its number of streams.
     const hasNewPeer = [...this.#peers].some(([name, load]) => {

@@ -7,7 +7,7 @@ import { type Clock, type Defaults, foldCase, type Metrics } from '#base'
 import { trustDomainForClusterId } from '#ca'
 import { type NodeService, TrafficSample } from '#codec'
 import { checkEnforcedIntention, DeniedDestinationResolver, listGatewayLinks, readSidecarPolicy } from '#endpoints'
-import { authorizeAdditionalProxies, readIssuerPolicy, withAdditionalProxies } from '#proxy-watch'
+import { authorizeAdditionalProxies, type PodDialers, readIssuerPolicy, withAdditionalProxies } from '#proxy-watch'
 import type { ReadTx, State } from '#state'
 import type { OutsideCallers, TrafficSink } from '#traffic'
 import { type ReportingProxy, serviceOfProxy } from '../traffic/report-streams.ts'
@@ -29,6 +29,7 @@ export interface DenialCollectorDependencies {
   /** Whether a call that no intention covers is allowed. */
   readonly defaultAllow: boolean
   readonly defaults?: Defaults
+  readonly podDialers?: Pick<PodDialers, 'reportMiss'> | undefined
   readonly clock: Clock
   readonly metrics: Pick<Metrics, 'count'>
 }
@@ -140,6 +141,7 @@ export class DenialCollector {
     if (!isOutbound || proxy.Kind !== 'connect-proxy') return undefined
     const service = proxy.Proxy.DestinationServiceName
     const owner = this.#addresses.deniedOwner(service, entry.destination, entry.destinationPort)
+    if (!owner) this.#dependencies.podDialers?.reportMiss(service, entry.destination, entry.destinationPort)
     const sample = owner && TrafficSample.of({ Peer: owner.service, PeerDatacenter: owner.datacenter, Denied })
     return sample && { service, sample }
   }

@@ -5,8 +5,10 @@ import { type Clock, HanseError, lazy, type Timer } from '#base'
 import type { NodeService } from '#codec'
 import { configEntrySourceForReads, resolvePreparedQuery } from '#endpoints'
 import { additionalProxyIds, MAX_ADDITIONAL_PROXIES } from '#mesh'
+import type { PodDialers } from '#proxy-watch'
 import type { ReadTx, State } from '#state'
 import { type InstanceTrafficStore, proxyInstanceKey, type ReachedLimits, type TrafficSink } from '#traffic'
+import { PODS_CLUSTER_PREFIX } from '../resources/outbound/transparent.ts'
 import { type CalledService, findServiceForCluster } from './callees.ts'
 import { overflowToSample, servicesWithLimit } from './limit-samples.ts'
 import {
@@ -37,6 +39,7 @@ export interface TrafficCollectorDependencies {
   readonly sink: TrafficSink
   readonly limits: Pick<ReachedLimits, 'report'>
   readonly instances?: Pick<InstanceTrafficStore, 'report'>
+  readonly podDialers?: Pick<PodDialers, 'reportCall'> | undefined
   readonly state: State
   readonly clock: Clock
   /** The configured domain, which is the name suffix of a mesh gateway's server clusters. */
@@ -82,7 +85,17 @@ export class EnvoyTrafficCollector {
     // All outbound calls are attributed to the primary service, so the other services would appear not to be reporting.
     for (const other of others)
       sink.report({ service: serviceOfProxy(other), proxy: proxyInstanceKey(node, other.ID) }, [])
-    if (service.Kind === 'connect-proxy') this.#reportReceived(node, [service, ...others], clusters)
+    if (service.Kind !== 'connect-proxy') return
+    this.#reportReceived(node, [service, ...others], clusters)
+    this.#reportPodCalls(serviceOfProxy(service), clusters)
+  }
+
+  #reportPodCalls(caller: string, clusters: ReadonlyMap<string, ClusterStats>): void {
+    for (const [name, { connections, openConnections }] of clusters) {
+      const isToPods = name.startsWith(PODS_CLUSTER_PREFIX) && name.includes('~')
+      const callee = isToPods && connections + openConnections > 0 && this.#calleeOf(name)
+      if (callee) this.#dependencies.podDialers?.reportCall(caller, callee.service)
+    }
   }
 
   #reportReceived(Node: string, proxies: readonly NodeService[], clusters: ReadonlyMap<string, ClusterStats>): void {

@@ -39,6 +39,9 @@ const ADDRESS = '127.0.0.1'
 /** The filter chain that closes connections to services that intentions deny. */
 export const DENIED_CHAIN = 'denied'
 
+/** Starts the name of each cluster for pod IPs. */
+export const PODS_CLUSTER_PREFIX = 'pods_'
+
 /** The name of the listener for redirected connections. */
 export const outboundListenerName = ({ Transparent }: UpstreamSet): string =>
   `outbound_listener:${ADDRESS}:${Transparent.Port}`
@@ -206,7 +209,7 @@ function podsClusterName(
   { Service, PortName, SidecarPort }: DirectlyDialedPods,
 ): string {
   const sni = serviceSni(TrustDomain, { service: Service, subset: '', datacenter: Datacenter })
-  return `pods_${SidecarPort}${PortName && `_port_${PortName}`}~${sni}`
+  return `${PODS_CLUSTER_PREFIX}${SidecarPort}${PortName && `_port_${PortName}`}~${sni}`
 }
 
 /** Connects to the sidecar of the pod that the application dialed. The SNI selects the application's port. */
