@@ -1,13 +1,22 @@
 /**
- * Watches where a pod's sidecar accepts plaintext because of audit mode or a port exception.
+ * Watches where a pod's sidecar accepts plaintext because of audit mode or a port exception, and which pods it refuses
+ * there and on permissive ports.
  */
 import { foldCase } from '#base'
 import type { NamespacePolicy, NodeService } from '#codec'
 import { podAddressesOf, readSidecarPolicy } from '#endpoints'
-import type { PlaintextAccess } from '#mesh'
+import {
+  applicationPortsOf,
+  hasFixedIdentity,
+  isPermissiveMtls,
+  type PlaintextAccess,
+  type UpstreamContext,
+} from '#mesh'
 import { acquirePlaintextSources } from './plaintext-sources.ts'
 import type { WatchFactory } from './watch-factory.ts'
 import { reuseIfEqual, type StateWatch, type WatchHandle } from './watches.ts'
+
+type Registration = Pick<UpstreamContext, 'proxy' | 'defaults'>
 
 /** The watches for one sidecar. */
 export class PlaintextWatch implements WatchHandle {
@@ -22,22 +31,36 @@ export class PlaintextWatch implements WatchHandle {
     this.#policy = factory.urgent().stateWatch()
   }
 
-  /** Returns the same object until its content changes; undefined if the sidecar accepts no plaintext. */
-  get(proxy: NodeService, additional: readonly NodeService[]): PlaintextAccess | undefined {
+  /**
+   * Returns the same object until its content changes; undefined if there is nothing to admit or refuse.
+   *
+   * @param served - the inputs of the public listener, so that a permissive port never opens before its refusals
+   */
+  get(
+    proxy: NodeService,
+    additional: readonly NodeService[],
+    served: readonly Registration[],
+  ): PlaintextAccess | undefined {
     // A build can outlast its proxy, and must not start watches that nothing ends.
     if (this.#hasEnded) return this.#access
     const policy = this.#policy.get([proxy], (tx) => readSidecarPolicy(tx, proxy))
-    if (!policy && !this.#sources) return undefined
+    // With older defaults, permissive ports admit denied pods too, and users may rely on that.
+    const guardsPermissive = this.#factory.here.defaults?.meshAddresses && hasFixedIdentity(proxy)
+    const permissive = guardsPermissive ? served.filter(isPermissiveMtls).flatMap(applicationPortsOf) : []
+    if (!policy && permissive.length === 0 && !this.#sources) return undefined
     const isOwn = (service: string) =>
       [proxy, ...additional].some((each) => foldCase(each.Proxy.DestinationServiceName) === foldCase(service))
     const Ports = [...new Set(policy?.Exceptions?.flatMap(({ Service, Port }) => (isOwn(Service) ? Port : [])))]
     const Audit = policy?.Audit ?? false
     const before = this.#sources
-    const pod = { identity: proxy, additional, Audit, Ports }
-    this.#sources = Audit || Ports.length > 0 ? acquirePlaintextSources(this.#factory, pod) : undefined
+    const pod = { identity: proxy, additional, Audit, Ports: [...Ports, ...permissive] }
+    this.#sources = Audit || pod.Ports.length > 0 ? acquirePlaintextSources(this.#factory, pod) : undefined
     before?.end()
     const sources = this.#sources?.part.get()
-    this.#access = sources && reuseIfEqual(this.#access, { Audit, Ports, Addresses: podAddressesOf(proxy), ...sources })
+    const isNeeded = sources && (Audit || Ports.length > 0 || sources.Denied.length > 0)
+    this.#access = isNeeded
+      ? reuseIfEqual(this.#access, { Audit, Ports, Addresses: podAddressesOf(proxy), ...sources })
+      : undefined
     return this.#access
   }
 

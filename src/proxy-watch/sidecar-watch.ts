@@ -112,7 +112,7 @@ export class SidecarWatch {
     const unranked = clustersOf(shared, collector ? [...queries, collector] : queries)
     const place = instanceLocality(node, proxy)
     const warnings = [...ofProxy, ...localityWarnings(unranked, place)]
-    const Plaintext = this.#plaintext.get(proxy, listed)
+    const Plaintext = this.#plaintext.get(proxy, listed, [context, ...(additional?.inputs ?? [])])
     const rules = this.#rules.get(
       [
         ...[serviceInputs, proxy, node, checks, collector?.upstream, ...queries.map(({ upstream }) => upstream)],

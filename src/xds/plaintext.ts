@@ -112,10 +112,12 @@ export function withPlaintextPorts(
   const { Public } = primaryService(config)
   const own = resources.listeners.find(({ name }) => name === Public.Name)
   const matcher = own?.filter_chain_matcher
+  // A permissive pod has only refusals here.
+  const opensPorts = Boolean(config.Plaintext?.Audit || config.Plaintext?.Ports.length)
   if (!own || !matcher || !context.envoy.stableListeners || hasCustomListener(config)) {
     const reason =
       'plaintext is refused: audit mode and port exceptions need a current bootstrap and the generated public listener'
-    if (config.Plaintext) context.onProblem({ kind: 'listeners', names: [], reason })
+    if (opensPorts) context.onProblem({ kind: 'listeners', names: [], reason })
     return resources
   }
   const isLogged = context.envoy.reports === true
@@ -159,7 +161,7 @@ export function withPlaintextPorts(
   const matchers = [
     ...denials,
     ...(reconnected.length > 0 ? [{ predicate: toPorts(reconnected), on_match: { matcher: bySource } }] : []),
-    { predicate: toPorts(Audit ? undefined : opened), on_match: { matcher: byPort } },
+    ...(opensPorts ? [{ predicate: toPorts(Audit ? undefined : opened), on_match: { matcher: byPort } }] : []),
     ...(matcher.matcher_list?.matchers ?? []),
   ]
   const listener: Listener = {
@@ -174,7 +176,7 @@ export function withPlaintextPorts(
   }
   return {
     ...resources,
-    clusters: [...resources.clusters, plaintextCluster()],
+    clusters: opensPorts ? [...resources.clusters, plaintextCluster()] : resources.clusters,
     listeners: listenersWith(listener),
   }
 }

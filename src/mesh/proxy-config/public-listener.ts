@@ -54,7 +54,7 @@ export function additionalProxyIds({ Kind, ID, Proxy: { Config } }: NodeService)
 export const mergeOpaqueProxyConfig = ({ defaults, proxy }: UpstreamContext): Config =>
   mergeOpaqueConfigs(defaults.ProxyConfig, proxy.Proxy.Config)
 
-export const isPermissiveMtls = ({ proxy, defaults }: UpstreamContext): boolean =>
+export const isPermissiveMtls = ({ proxy, defaults }: Pick<UpstreamContext, 'proxy' | 'defaults'>): boolean =>
   (proxy.Proxy.MutualTLSMode || defaults.MutualTLSMode) === 'permissive'
 
 /**
