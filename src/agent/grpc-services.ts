@@ -42,13 +42,9 @@ export function startGrpcServices(
   started: ComponentStack,
 ): () => void {
   const log = logSink.logger('agent.envoy')
-<<<<<<< Updated upstream
   const memory = memoryGuardOf(options, clock)
   const admission = new StreamAdmission(options.config.nodeName, grpc.limits, { clock, metrics, log, memory })
-=======
-  const admission = new StreamAdmission(options.config.nodeName, grpc.limits, { clock, metrics, log })
   const podDialers = options.config.defaults.meshAddresses ? podDialersOf({ state, clock, log, metrics }) : undefined
->>>>>>> Stashed changes
   const load = async (): Promise<ReadonlyMap<string, Method>> => {
     const handlers = await loadXdsHandlers()
     const { createDataplaneHandlers, LoginTokenRenewer, ResourceEncoder, serveDeltaXds } = handlers
