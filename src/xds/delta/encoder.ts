@@ -136,7 +136,7 @@ export class ResourceEncoder {
     const message = kind === 'endpoints' ? this.#assignments.parts(resource) : undefined
     const version = message
       ? hashOf(message)
-      : hash('sha256', `${kind} ${JSON.stringify(resource)}`) + (versionSuffixes.get(resource) ?? '')
+      : contentVersionOf(kind, JSON.stringify(resource)) + (versionSuffixes.get(resource) ?? '')
     const encoded = this.#byVersion.get(version, () =>
       kind === 'listeners'
         ? this.#listeners.encode(name, version, resource)
@@ -162,6 +162,9 @@ export class ResourceEncoder {
     }
   }
 }
+
+/** Returns the version of a resource, given as JSON. */
+export const contentVersionOf = (kind: ResourceKind, json: string): string => hash('sha256', `${kind} ${json}`)
 
 const nameOf = (kind: ResourceKind, resource: object): string =>
   String((resource as Readonly<Record<string, unknown>>)[RESOURCE_KINDS[kind].key] ?? '')

@@ -9,6 +9,7 @@ import { EMPTY_TABLE, type ResourceTable } from '../delta/resource-table.ts'
 import type { EncodedResource } from '../delta/types.ts'
 import { type Handover, NO_HANDOVER, type OutboundPart } from '../outbound-pipeline.ts'
 import { type BaseResourceKind, NO_RESOURCES, type ProxyResources } from '../resources/kinds.ts'
+import { registerTemplate } from './named-clusters.ts'
 
 /** The server's objects that shared renderers need. */
 export interface SharingDependencies {
@@ -36,7 +37,9 @@ export function encodePart({ resources, handover }: OutboundPart, encoder: Resou
     if (resources[kind].length === 0) return NONE
     return resources[kind].flatMap((resource) => {
       try {
-        return encoder.encodeOne(kind, resource)
+        const encoded = encoder.encodeOne(kind, resource)
+        if (kind === 'clusters') registerTemplate(encoded, resource)
+        return encoded
       } catch {
         handovers.push({ ...NO_HANDOVER, unencodable: { ...NO_RESOURCES, [kind]: [resource] } })
         return []

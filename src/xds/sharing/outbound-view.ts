@@ -8,6 +8,7 @@ import { ObjectIdentityMemo, WeakValueMap } from '#base'
 import type { ListenerContext } from '../outbound-pipeline.ts'
 import {
   type CallerConfig,
+  OWN_IDENTITY,
   outboundIdentityOf,
   outboundSettingsOf,
   type UpstreamSet,
@@ -15,12 +16,14 @@ import {
 } from '../resources/sidecar-parts.ts'
 import type { ListenerVersions } from '../stability/retained-chains.ts'
 import { keyOf, type SharedHandover, type SharingDependencies } from './encoded-part.ts'
+import { NamedClusters, PLACEHOLDER_IDENTITY } from './named-clusters.ts'
 import { type ClusterTables, SharedClusters } from './shared-clusters.ts'
 import { type ListenerTables, SharedListeners } from './shared-listeners.ts'
 
 /** The renderers of one server, by their settings. */
 interface Renderers {
   readonly clusters: WeakValueMap<SharedClusters>
+  readonly named: WeakValueMap<NamedClusters>
   readonly listeners: WeakValueMap<SharedListeners>
 }
 
@@ -42,15 +45,20 @@ export const handoversOf = ({ clusters, listeners }: OutboundTables): readonly S
 export class OutboundView {
   readonly #set: UpstreamSet
   readonly #clusters: SharedClusters
+  readonly #named: NamedClusters | undefined
   readonly #listeners: SharedListeners
 
   constructor(config: CallerConfig, { telemetry, ...context }: ListenerContext, dependencies: SharingDependencies) {
     this.#set = upstreamSetOf(config)
-    const { clusters, listeners } = servers.get([dependencies.encoder], () => ({
+    const { clusters, named, listeners } = servers.get([dependencies.encoder], () => ({
       clusters: new WeakValueMap(),
+      named: new WeakValueMap(),
       listeners: new WeakValueMap(),
     }))
-    const [settings, Service] = [outboundSettingsOf(config), outboundIdentityOf(config)]
+    const [settings, identity] = [outboundSettingsOf(config), outboundIdentityOf(config)]
+    const isNamed = identity !== OWN_IDENTITY
+    const Service = isNamed ? PLACEHOLDER_IDENTITY : OWN_IDENTITY
+    this.#named = isNamed ? named.get(identity, () => new NamedClusters(identity, context.messages)) : undefined
     const common = keyOf([settings, context])
     this.#clusters = clusters.get(
       common + Service,
@@ -68,7 +76,9 @@ export class OutboundView {
     before: ListenerTables | undefined,
     envoy: { readonly listenerVersions: ListenerVersions },
   ): OutboundTables {
-    const clusters = this.#clusters.tablesOf(this.#set, Clusters)
+    const shared = this.#clusters.tablesOf(this.#set, Clusters)
+    // Handovers need no name: an aggregate cluster has no TLS, and a cluster that failed to encode is never sent.
+    const clusters = this.#named ? { ...shared, clusters: this.#named.tableOf(shared.clusters) } : shared
     const source = this.#listeners.of(this.#set, clusters.forListeners)
     const listeners = before?.source === source ? before : this.#listeners.tablesOf(source, envoy.listenerVersions)
     return { clusters, listeners }

@@ -102,6 +102,22 @@ test('pods of different services share their outbound tables, and each change re
   assert.deepEqual(stagesAfter({ Config: { local_request_timeout_ms: 1 } }), own)
 })
 
+test('pods that name their service share the rendering of clusters, and get their own certificate', async () => {
+  const { connect, encoder, takeStages } = await server()
+  const pods = ['a', '$&"ü', 'long'.repeat(40)].map((name) => ({ config: podOf(name, false), render: connect() }))
+  for (const { config, render } of pods) {
+    const { clusters } = render(config).resources
+    const scratch = renderResources(config, { ...OPTIONS, messages: encoder.messages, onProblem: () => undefined })
+    for (const { name, version, bytes } of scratch.clusters.map((each) => encoder.encodeOne('clusters', each)))
+      assert.deepEqual([clusters.get(name)?.version, clusters.get(name)?.bytes], [version, bytes], name)
+    assert.ok(Buffer.from(clusters.get(BASE.Clusters[0]!.Name)!.bytes).includes(`leaf:${config.Service}`))
+  }
+  assert.equal(takeStages().filter((stage) => stage === 'cluster').length, BASE.Clusters.length)
+  const Clusters = clustersWith('10.0.0.9')
+  for (const { config, render } of pods) render({ ...config, Clusters })
+  assert.deepEqual(takeStages(), ['cluster_table', 'cluster'])
+})
+
 test('only an Envoy that has an earlier filter chain retains it', async () => {
   const { connect, encoder } = await server()
   const [running, starting] = [connect(), connect()]
