@@ -39,7 +39,7 @@ if [ -z "$node" ]; then
     # Drop these flags on other major versions: they only save memory, and Node does not start with an unknown flag.
     while [ "${version%%.*}" != "$MIN_MAJOR" ]; do
       case ${1:-} in
-        --no-node-snapshot | --no-maglev | --flush-baseline-code | --heap-growing-percent=*) shift ;;
+        --no-node-snapshot | --no-maglev | --flush-baseline-code | --heap-growing-percent=* | --scavenger-*) shift ;;
         *) break ;;
       esac
     done
