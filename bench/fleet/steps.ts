@@ -121,7 +121,13 @@ async function rest({ fleet, reports }: Scenario): Promise<Figures> {
 async function overload({ fleet, meter }: Scenario): Promise<Figures> {
   for (const each of fleet.pods) each.envoy ??= fleet.startEnvoy(each, each.token ?? (await fleet.login(each)))
   const ready = () => simulatedPods(fleet).filter(({ envoy }) => envoy?.isReady).length
-  for (let before = -1; ready() > before; await setTimeout(OVERLOAD_QUIET_MS)) {
+  // On a busy machine, handshakes can time out for a while although the server has room.
+  const isFull = () => [...fleet.totals.closed.keys()].some((reason) => /memory limit|its capacity/.test(reason))
+  for (
+    let before = -1;
+    ready() < fleet.pods.size && (ready() > before || !isFull());
+    await setTimeout(OVERLOAD_QUIET_MS)
+  ) {
     before = ready()
     process.stderr.write(`  ${before} proxies, ${Math.round(meter.memoryMib)} MiB\n`)
   }
