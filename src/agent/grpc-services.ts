@@ -2,7 +2,7 @@
  * Wires up the gRPC services that proxies use: xDS, traffic reports and the dataplane services.
  */
 import { hash } from 'node:crypto'
-import { type Clock, createCgroupMemoryReader, HANSE_VERSION } from '#base'
+import { type Clock, collectSmallHeap, createCgroupMemoryReader, HANSE_VERSION } from '#base'
 import { isDefaultIntentionAllow } from '#endpoints'
 import { GRPC_STATUS, type GrpcCall, GrpcError, type GrpcHandler } from '#net'
 import { podDialersOf } from '#proxy-watch'
@@ -137,7 +137,11 @@ export function startGrpcServices(
 /** Returns undefined if the operator has set the capacity. */
 function memoryGuardOf({ config: { limits, defaults } }: ServerCoreOptions, clock: Clock): MemoryGuard | undefined {
   if (limits.xdsMaxStreams > 0) return undefined
-  return new MemoryGuard(defaults.memoryBoundStreams, { clock, usage: createCgroupMemoryReader() })
+  return new MemoryGuard(defaults.memoryBoundStreams, {
+    clock,
+    usage: createCgroupMemoryReader(),
+    collect: collectSmallHeap,
+  })
 }
 
 function loadMonitorOptions({ config: { nodeName, defaults, proxyTelemetry, performance } }: ServerCoreOptions) {

@@ -41,6 +41,14 @@ export function currentThreadHeap(): HeapController | undefined {
   return { usedBytes: () => process.memoryUsage().heapUsed, busyShare: createEventLoopUsageSampler(), collect }
 }
 
+/** A forced collection of a larger heap would block the thread for a second or more. */
+const FORCED_GC_MAX_HEAP_BYTES = 268_435_456
+
+/** Collects garbage now, unless the heap is large. Unlike an idle collection, it keeps compiled code. */
+export function collectSmallHeap(): void {
+  if (process.memoryUsage().heapUsed <= FORCED_GC_MAX_HEAP_BYTES) globalThis.gc?.({ type: 'major', execution: 'sync' })
+}
+
 /**
  * Returns a byte counter for short-lived buffers. The counter triggers a minor garbage collection after every
  * `limitBytes`; otherwise V8 lets tens of megabytes of such buffers pile up in each thread. Does nothing without

@@ -35,7 +35,7 @@ export { surviveUncaughtErrors } from './failures.ts'
 export { FairEvictionSet } from './fair-slots.ts'
 export { foldCase } from './fold-case.ts'
 export { ObjectIdentityMemo } from './identity-memo.ts'
-export { collectGarbageWhenIdle, createMinorGcTrigger, currentThreadHeap } from './idle-gc.ts'
+export { collectGarbageWhenIdle, collectSmallHeap, createMinorGcTrigger, currentThreadHeap } from './idle-gc.ts'
 export * from './intention-names.ts'
 export { lazy } from './lazy.ts'
 export {

@@ -38,7 +38,7 @@ function server(capacity: number) {
     clock,
     metrics: new Metrics(),
     log: silentLogger,
-    memory: new MemoryGuard(true, { clock, usage: () => [{ ...usage }] }),
+    memory: new MemoryGuard(true, { clock, collect: assert.fail, usage: () => [{ ...usage }] }),
   })
   const admit = (ID: string, Kind = 'connect-proxy', node = 'worker', token = '') => {
     const call = { ...CALL, metadata: () => token }

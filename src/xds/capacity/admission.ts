@@ -190,6 +190,7 @@ export class StreamAdmission {
    */
   admitReports(call: GrpcCall): void {
     if (this.count < this.capacity || this.#streamsOfAddress.has(call.remote.address)) return
+    this.#dependencies.memory?.onStreamEnd(this.count)
     this.#dependencies.metrics.count('hanse.traffic.streams_refused')
     const refusal = new GrpcError(GRPC_STATUS.resourceExhausted, 'this server is at its capacity, try another server')
     call.drainConnection?.(refusal)
@@ -199,6 +200,7 @@ export class StreamAdmission {
   /** Releases everything that a closed stream holds. */
   end(call: GrpcCall): void {
     this.started(call)
+    this.#dependencies.memory?.onStreamEnd(this.count)
     const client = this.#admitted.get(call)?.client
     if (client === undefined) return
     this.#admitted.delete(call)

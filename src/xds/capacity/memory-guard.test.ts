@@ -4,7 +4,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { ManualClock, SECOND_MS } from '#base'
-import { MemoryGuard } from './memory-guard.ts'
+import { MemoryGuard, STREAMS_PER_COLLECTION } from './memory-guard.ts'
 
 const MIB = 1024 * 1024
 
@@ -12,7 +12,11 @@ const MIB = 1024 * 1024
 function server(isMemoryBound = true) {
   const clock = new ManualClock()
   let usedBytes = 0
-  const guard = new MemoryGuard(isMemoryBound, { clock, usage: () => [{ limitBytes: 1_000 * MIB, usedBytes }] })
+  const guard = new MemoryGuard(isMemoryBound, {
+    clock,
+    collect: assert.fail,
+    usage: () => [{ limitBytes: 1_000 * MIB, usedBytes }],
+  })
   return (usedMib: number, admitted: number) => {
     usedBytes = usedMib * MIB
     clock.advance(SECOND_MS)
@@ -36,7 +40,25 @@ test('the reserve is smaller with earlier defaults, and with few proxies', () =>
   assert.equal(server()(999, 0), 32)
 })
 
+test("refused streams' garbage is collected only while memory is short, and for a part of the time", () => {
+  const clock = new ManualClock()
+  let [usedBytes, collections] = [0, 0]
+  const collect = () => {
+    collections++
+    clock.advance(SECOND_MS)
+  }
+  const guard = new MemoryGuard(true, { clock, collect, usage: () => [{ limitBytes: 300 * MIB, usedBytes }] })
+  const refuseAfter = (seconds: number) => {
+    clock.advance(seconds * SECOND_MS)
+    for (let count = 0; count < STREAMS_PER_COLLECTION; count++) guard.onStreamEnd(200)
+    return collections
+  }
+  assert.equal(refuseAfter(1), 0)
+  usedBytes = 280 * MIB
+  assert.deepEqual([1, 3, 1].map(refuseAfter), [1, 1, 2])
+})
+
 test('without a memory limit, nothing is refused', () => {
-  const guard = new MemoryGuard(true, { clock: new ManualClock(), usage: () => [] })
+  const guard = new MemoryGuard(true, { clock: new ManualClock(), collect: assert.fail, usage: () => [] })
   assert.deepEqual(guard.check(10_000), { isLow: false, streams: Infinity })
 })

@@ -17,12 +17,17 @@ const MAX_RESERVE_SHARE = { memoryBound: 0.2, earlier: 0.12 }
 const MIN_STREAMS = 32
 /** The share of its streams to which a server shrinks, as they end, once most of the reserve is used. */
 const EXHAUSTED_SHARE = 0.9
+/** The ended streams between two forced collections. Each leaves about 150 KiB of buffers. */
+export const STREAMS_PER_COLLECTION = 32
+/** The largest share of the time that forced collections take. */
+const MAX_COLLECTION_SHARE = 0.2
 const SAMPLE_MS = SECOND_MS / 10
 
 interface Dependencies {
   readonly clock: Clock
   /** Reads each limit at which the process would be killed. */
   readonly usage: () => readonly MemoryUsage[]
+  readonly collect: () => void
 }
 
 /** What the memory allows now. */
@@ -40,6 +45,8 @@ export class MemoryGuard {
   #sample: { readonly atMs: number; readonly usage: readonly MemoryUsage[] } | undefined
   /** The number of streams at which the current shortage began. */
   #ceiling: number | undefined
+  #endedStreams = 0
+  #nextCollectionMs = Number.NEGATIVE_INFINITY
 
   /** @param isMemoryBound - the default `memoryBoundStreams` */
   constructor(isMemoryBound: boolean, dependencies: Dependencies) {
@@ -58,6 +65,20 @@ export class MemoryGuard {
     this.#ceiling ??= admitted
     const streams = reserves < 0.5 ? Math.floor(this.#ceiling * EXHAUSTED_SHARE) : this.#ceiling
     return { isLow: true, streams: Math.max(MIN_STREAMS, streams) }
+  }
+
+  /**
+   * Counts a stream that has ended or was refused, and collects garbage if memory is short. Refused proxies keep
+   * retrying, and V8 would let their buffers pile up beyond the reserve of a small server.
+   */
+  onStreamEnd(admitted: number): void {
+    const { clock, collect } = this.#dependencies
+    const startMs = clock.nowMs()
+    if (++this.#endedStreams < STREAMS_PER_COLLECTION || startMs < this.#nextCollectionMs) return
+    if (this.#freeReserves(admitted) >= 1) return
+    collect()
+    this.#endedStreams = 0
+    this.#nextCollectionMs = startMs + (clock.nowMs() - startMs) / MAX_COLLECTION_SHARE
   }
 
   /** Returns the free memory under the tightest limit, as a multiple of the reserve. */
