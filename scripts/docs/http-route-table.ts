@@ -266,7 +266,11 @@ export const ROUTE_SECTIONS: Readonly<Record<string, Readonly<Record<string, Rou
     'GET /v1/status/leader': ["Returns the leader's address.", 'none'],
     'GET /v1/status/peers': ["Lists the servers' addresses.", 'none'],
     'GET /v1/snapshot': ['Downloads a [snapshot](../operating/backup.md).', 'acl:write'],
-    'PUT /v1/snapshot': ['Restores a snapshot.', 'acl:write'],
+    'PUT /v1/snapshot': ['Restores a snapshot, and keeps newer trust.', 'acl:write'],
+    'PUT /v1/snapshot/restore': [
+      'Restores a snapshot, and returns what it kept. `?dry-run` changes nothing, and `?rollback-trust` keeps nothing.',
+      'acl:write',
+    ],
     'GET /v1/operator/keyring': ['Lists the gossip encryption keys.', 'keyring:read'],
     'POST /v1/operator/keyring': ['Installs a gossip encryption key.', 'keyring:write'],
     'PUT /v1/operator/keyring': ['Makes an installed gossip key the one that encrypts messages.', 'keyring:write'],

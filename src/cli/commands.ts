@@ -366,7 +366,7 @@ export const COMMANDS: Readonly<Record<string, CommandEntry>> = {
     load: () => import('./snapshot/keygen.ts'),
   },
   'snapshot restore': {
-    summary: 'Restores a snapshot, replacing all state of the datacenter',
+    summary: "Rolls the datacenter's data back to a snapshot",
     load: () => import('./snapshot/restore.ts'),
   },
   'snapshot save': {

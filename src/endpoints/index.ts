@@ -18,6 +18,7 @@ export {
   tokenPredatesCompromiseCutoff,
 } from './acl/compromise-cutoff.ts'
 export { denylistConfiguredToken } from './acl/configured-tokens.ts'
+export { aclObjectsOfDatacenter } from './acl/datacenter-objects.ts'
 export { startExpiredTokenReaper } from './acl/reaper.ts'
 export {
   ACLS_DISABLED_SETTINGS,

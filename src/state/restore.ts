@@ -84,11 +84,13 @@ const CATCH_ALL_TOMBSTONE_KEY = new RevisionSlots('left').catchAllKey
  *
  * @param header - the target store's schema version and index base
  * @param dataSet - the target store's identity record; if undefined, the store adopts the identity in the dump
+ * @param nextSerial - the target store's next serial number, which an earlier restore may have advanced
  */
 export async function* prepareRestoredRecords(
   records: AsyncIterable<readonly KeyValueRecord[]>,
   header: StateHeader,
   dataSet: StoreIdentity | undefined,
+  nextSerial = 0,
 ): AsyncGenerator<readonly KeyValueRecord[]> {
   const own: KeyValueRecord[] = [
     ...(dataSet ? [dataSetRecord(dataSet, UNKNOWN_DATA_ORIGIN)] : []),
@@ -113,7 +115,7 @@ export async function* prepareRestoredRecords(
       }
       while (own[0] && Buffer.compare(Buffer.from(own[0].key), Buffer.from(record.key)) <= 0)
         next.push(...own.splice(0, 1))
-      if (!replaced.has(record.key)) next.push(adapted(record))
+      if (!replaced.has(record.key)) next.push(adapted(record, nextSerial))
     }
     yield next
   }
@@ -157,9 +159,9 @@ export function hasActiveRootPrivateKey({ Roots }: StoredRoots, authority: Store
   }
 }
 
-function adapted(record: KeyValueRecord): KeyValueRecord {
+function adapted(record: KeyValueRecord, nextSerial: number): KeyValueRecord {
   if (record.key !== SIGNING_CA_KEY) return record
   const authority = decodeSigningCa(record)
-  const NextSerial = authority.NextSerial + SKIPPED_SERIALS
+  const NextSerial = Math.max(authority.NextSerial, nextSerial) + SKIPPED_SERIALS
   return { key: record.key, value: encodeRecord(StoredSigningCa, { ...authority, NextSerial }, authority.CreateIndex) }
 }

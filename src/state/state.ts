@@ -6,7 +6,7 @@
  */
 
 import type { Clock, Logger, Metrics } from '#base'
-import { type CommitResult, type KeyValueRecord, type StoreEngine, storeError } from '#store'
+import { type CommitResult, type KeyValueRecord, type ReplacementGuard, type StoreEngine, storeError } from '#store'
 import type { ChangeListener, RecordOf, TableName } from './change-feed.ts'
 import { stateError } from './errors.ts'
 import { StoreSyncer } from './follower.ts'
@@ -14,6 +14,7 @@ import { STATE_SCHEMA_VERSION } from './index-base.ts'
 import { type PlannedTransaction, WritePlan } from './plan.ts'
 import { createReadTx } from './reads.ts'
 import { dumpStore, prepareRestoredRecords, type StoreDumpInfo } from './restore.ts'
+import { loadDump, type RecordBatches, RestoreDraft, type TableChanges } from './restore-draft.ts'
 import type { ReadTx, StateReadResult, WriteTx } from './transactions.ts'
 import { highestTopicIndex, StateWatch, type Watch, type WatchTopic } from './watches.ts'
 import { KeyWriteLocks } from './write-gate.ts'
@@ -27,6 +28,8 @@ import { createWriteTx } from './write-tx.ts'
 export const MAX_PENDING_WRITES = 4096
 /** Maximum attempts of a write that conflicts with other servers. */
 export const MAX_WRITE_ATTEMPTS = 32
+/** Maximum attempts of a restore during which the records that it keeps change. */
+const MAX_RESTORE_ATTEMPTS = 8
 
 export interface StateOptions {
   readonly engine: StoreEngine
@@ -93,6 +96,7 @@ export class State {
   /** The watch topics that the current read depends on, or undefined between reads. */
   #seen: Map<string, WatchTopic> | undefined
   #restores = 0
+  #lastMerge: Promise<unknown> = Promise.resolve()
   #writes = 0
   /** True while a write callback is running and the tables hold its tentative changes. */
   #inWrite = false
@@ -160,14 +164,64 @@ export class State {
    *
    * @throws STATE_RECORD_CORRUPT, STATE_SCHEMA_NEWER, and errors from `records` or StoreEngine.replaceAll()
    */
-  async restore(records: AsyncIterable<readonly KeyValueRecord[]>, index: number): Promise<void> {
+  async restore(records: RecordBatches, index: number, guard?: () => ReplacementGuard | undefined): Promise<void> {
     if (this.#closing) throw stateError('STATE_CLOSED', {})
     const indexBase = Math.max(this.#follower.tables.base, index - this.#follower.revision, 0)
     const header = { schema: this.#follower.schema, indexBase }
-    const { revision } = await this.#engine.replaceAll(
-      prepareRestoredRecords(records, header, this.read((tx) => tx.dataSet()).value),
-    )
+    const [dataSet, nextSerial] = this.read((tx) => [tx.dataSet(), tx.caAuthority()?.NextSerial] as const).value
+    const prepared = prepareRestoredRecords(records, header, dataSet, nextSerial)
+    const { revision } = await this.#engine.replaceAll(prepared, guard)
     await this.#follower.applied(revision)
+  }
+
+  /**
+   * Like restore(), but `merge` first puts live records into the dump. It may run several times.
+   *
+   * @param dump - reads the dump from its start
+   * @throws as restore(); STORE_CHANGED
+   */
+  restoreMerged<T>(dump: () => RecordBatches, index: number, merge: (draft: RestoreDraft) => T): Promise<T> {
+    // One at a time, because the tables lag behind the store while they load the previous restore.
+    const done = this.#lastMerge.then(() => this.#restoreMerged(dump, index, merge))
+    this.#lastMerge = done.catch(() => {})
+    return done
+  }
+
+  async #restoreMerged<T>(dump: () => RecordBatches, index: number, merge: (draft: RestoreDraft) => T): Promise<T> {
+    const newDraft = await this.#loadDraft(dump)
+    for (let attempt = 1; ; attempt++) {
+      const merged = Promise.withResolvers<T>()
+      let guard: ReplacementGuard | undefined
+      // Merge only when the engine reads the first record. SQLite has blocked all writes by then.
+      const records = async function* () {
+        const draft = newDraft()
+        merged.resolve(merge(draft))
+        guard = draft.guard
+        yield* draft.apply(dump())
+      }
+      try {
+        await this.restore(records(), index, () => guard)
+        return await merged.promise
+      } catch (error) {
+        if (!storeError.is(error, 'STORE_CHANGED') || attempt === MAX_RESTORE_ATTEMPTS) throw error
+        await this.consistent()
+      }
+    }
+  }
+
+  /** Returns what restoreMerged() would return and change. */
+  async previewRestore<T>(
+    dump: () => RecordBatches,
+    merge: (draft: RestoreDraft) => T,
+  ): Promise<{ readonly value: T; readonly changes: readonly TableChanges[] }> {
+    const draft = (await this.#loadDraft(dump))()
+    return { value: merge(draft), changes: await draft.compare(dump()) }
+  }
+
+  async #loadDraft(dump: () => RecordBatches): Promise<() => RestoreDraft> {
+    const saved = await loadDump(dump())
+    await this.consistent()
+    return () => new RestoreDraft(this.datacenter, saved, this.#follower.tables, this.#follower.revision)
   }
 
   /** Whether the store still has an earlier schema version, so that the previous Hanse version can still read it. */

@@ -96,6 +96,12 @@ export interface ChangeBatch {
   readonly changes: readonly KeyChange[]
 }
 
+/** Keys that must not have been written after a revision. A key that ends in a slash is a prefix. */
+export interface ReplacementGuard {
+  readonly revision: number
+  readonly keys: readonly string[]
+}
+
 /** The holder name and TTL of a lease. */
 export interface LeaseOptions {
   /**
@@ -169,11 +175,17 @@ export interface StoreEngine {
    * subscription ends with STORE_REPLACED (on this engine, before the call resolves), and none can start at an earlier
    * revision. Leases are preserved. Writes may be blocked meanwhile, so the records should be readily available.
    *
+   * `records` may depend on the current data. An engine either blocks writes, and has delivered all earlier ones, before
+   * it reads the first record, or calls `guard` after the last record and fails with STORE_CHANGED if it does not hold.
+   *
    * @throws any error from `records`; STORE_TRANSACTION_INVALID, STORE_TRANSACTION_TOO_LARGE, STORE_FULL, STORE_FAILED,
    *   STORE_CLOSED. The store is unchanged, except after STORE_FAILED, where it may hold either the old or the new
    *   data.
    */
-  replaceAll(records: AsyncIterable<readonly KeyValueRecord[]>): Promise<{ readonly revision: number }>
+  replaceAll(
+    records: AsyncIterable<readonly KeyValueRecord[]>,
+    guard?: () => ReplacementGuard | undefined,
+  ): Promise<{ readonly revision: number }>
 
   /**
    * Marks the store with this Hanse version's storage format (version.ts), after which earlier Hanse versions cannot

@@ -46,6 +46,11 @@ export const storeError = errorTable({
       `Store operation failed: all data was replaced at revision ${facts.revision}, for example by a snapshot restore`,
     hint: () => 'Try again: nothing was written',
   },
+  STORE_CHANGED: {
+    status: 503,
+    message: (_: Record<never, never>) => 'Cannot replace the data: records that must be kept have changed meanwhile',
+    hint: () => 'Nothing was written: try again when no rotation is running',
+  },
   STORE_CLOSED: {
     status: 500,
     message: (facts: { path: string }) => `Cannot use store "${facts.path}": it is closed`,

@@ -9,6 +9,7 @@ export {
   type KeyWrite,
   type Lease,
   type LoadResult,
+  type ReplacementGuard,
   STORE_META_PREFIX,
   type StoredRecord,
   type StoreEngine,

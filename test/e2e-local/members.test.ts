@@ -206,9 +206,15 @@ test('an eviction cuts the datacenter off, deletes its ACL objects, and reaches 
   assert.equal((await list(dc1)).Rotation?.ID, Rotation?.ID)
 })
 
+test('a restore of the primary keeps an eviction', async () => {
+  assert.match(await succeeds(dc1, `hanse snapshot restore ${snapshot}`), /members: dc3 \(evicted\)/)
+  await assertCutOff(dc1, dc3)
+  await readEachOther([dc1, dc2], SOON)
+})
+
 test('a secondary keeps and reports an eviction that a restore of the primary has undone', async () => {
   const codes = async (at: Datacenter) => (await at.problems()).map(({ Code }) => Code)
-  await succeeds(dc1, `hanse snapshot restore ${snapshot}`)
+  await succeeds(dc1, `hanse snapshot restore -rollback-trust ${snapshot}`)
   for (const each of [dc1, dc2]) {
     await eventually(
       `${each.name} reports it`,

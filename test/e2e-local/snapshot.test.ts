@@ -76,7 +76,9 @@ test('snapshot restore rolls a datacenter back, wakes blocking queries, and does
     dc1.client.request('GET', `/v1/kv/${key}`, { query: { index: gone.index + 1, wait: '60s' } }),
   )
   await delay(100)
-  assert.equal(await hanse(dc1, 'snapshot', 'restore', file('s.snap')), 'Restored snapshot\n')
+  assert.match(await hanse(dc1, 'snapshot', 'restore', '-dry-run', file('s.snap')), /^kv +0 +1 +1$/m)
+  assert.equal(await dc1.get('k'), 'after')
+  assert.match(await hanse(dc1, 'snapshot', 'restore', file('s.snap')), /^Restored snapshot$/m)
   const [k, missing, never] = await Promise.all(waiting)
   assert.deepEqual([k?.status, missing?.status, never?.status], [200, 404, 404])
   for (const answer of [k, missing, never]) assert.ok((answer?.index ?? 0) > Math.max(asked.index, gone.index))
@@ -101,9 +103,12 @@ test('a secondary is saved and restored through the gateways, and catches up wit
   await dc1.client.json('PUT', '/v1/config', { body: entry })
   const replicated = () => dc2.client.expect('GET', '/v1/config/service-defaults/web')
   await eventually('the entry is replicated', replicated)
-  assert.equal(await hanse(dc1, 'snapshot', 'restore', '-datacenter', 'dc2', file('dc2.snap')), 'Restored snapshot\n')
+  assert.match(
+    await hanse(dc1, 'snapshot', 'restore', '-datacenter', 'dc2', file('dc2.snap')),
+    /replicas of the primary's config entries/,
+  )
   assert.equal(await dc2.get('k'), 'before')
-  await eventually('the entry is replicated again', replicated)
+  await replicated()
   await readEachOther([dc1, dc2])
   await leafOf(dc2, 'three')
 })

@@ -451,6 +451,7 @@ const ROWS: Readonly<Record<string, Row | Open>> = {
   'GET /v1/operator/autopilot/state': { needs: [operator('read')], shows: /Healthy/ },
   'GET /v1/operator/usage': { needs: [operator('read')], shows: /ConnectServiceInstances/ },
   'GET /v1/snapshot': { needs: [acl('write')], shows: /./ },
+  'PUT /v1/snapshot/restore': { needs: [acl('write')], body: 'not a snapshot', shows: /./, status: 500 },
   'PUT /v1/snapshot': { needs: [acl('write')], body: 'not a snapshot', shows: /./, status: 500 },
 }
 

@@ -26,7 +26,7 @@ export function sharedStore(engine: StoreEngine): StoreEngine {
       return end
     },
     commit: (transaction) => engine.commit(transaction),
-    replaceAll: (records) => engine.replaceAll(records),
+    replaceAll: (records, guard) => engine.replaceAll(records, guard),
     staleMs: () => engine.staleMs(),
     raiseVersion: () => engine.raiseVersion(),
     barrier: () => engine.barrier(),

@@ -2,9 +2,16 @@
  * /v1/snapshot: saves and restores a datacenter's snapshot. Both directions stream, with no size limit on the request.
  */
 import { pipeline } from 'node:stream'
-import { bodylessResponse, DEFAULT_ACL_POLICY_HEADER } from '../http/response.ts'
+import { RESTORE_REPORT_HEADER, RestoreReport } from '#codec'
+import { bodylessResponse, DEFAULT_ACL_POLICY_HEADER, jsonResponse } from '../http/response.ts'
 import { type Route, type StreamHandler, uncachedHandler } from '../http/route.ts'
 import type { RouteContext } from './read-route.ts'
+
+/** A mistyped value selects the harmless variant. */
+const modeOf = (query: URLSearchParams) => ({
+  dryRun: query.has('dry-run') && query.get('dry-run') !== 'false',
+  rollbackTrust: ['', 'true', '1'].includes(query.get('rollback-trust') ?? 'false'),
+})
 
 export function snapshotRoutes({ endpoints: { snapshots, acl } }: RouteContext): Route[] {
   const save: StreamHandler = {
@@ -33,8 +40,17 @@ export function snapshotRoutes({ endpoints: { snapshots, acl } }: RouteContext):
     },
   }
   const restore = uncachedHandler(async (request) => {
-    await snapshots.restore(request, request.stream())
-    return bodylessResponse(200)
+    const report = await snapshots.restore(request, request.stream(), modeOf(request.query))
+    if (report === null || !(report.Kept?.length || report.Trust === 'newer')) return bodylessResponse(200)
+    const json = Buffer.from(JSON.stringify(RestoreReport.toJson(report)))
+    return bodylessResponse(200, [RESTORE_REPORT_HEADER, json.toString('base64')])
   })
-  return [{ pattern: '/v1/snapshot', methods: { GET: save, PUT: restore } }]
+  const restoreWithReport = uncachedHandler(async (request) => {
+    const report = await snapshots.restore(request, request.stream(), modeOf(request.query))
+    return jsonResponse(RestoreReport.toJson(report ?? RestoreReport.of()), request.pretty)
+  })
+  return [
+    { pattern: '/v1/snapshot', methods: { GET: save, PUT: restore } },
+    { pattern: '/v1/snapshot/restore', methods: { PUT: restoreWithReport } },
+  ]
 }

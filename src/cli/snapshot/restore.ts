@@ -1,36 +1,89 @@
 /**
- * `hanse snapshot restore`: replaces all state of a datacenter with a snapshot file.
+ * `hanse snapshot restore`: rolls a datacenter's data back to a snapshot file.
  *
  * The file is verified locally first, so that an invalid file is never uploaded. The server then verifies the file
  * again.
  */
 import { createReadStream } from 'node:fs'
-import { HOUR_MS } from '#base'
+import { escapeControlCharacters, HOUR_MS } from '#base'
+import { RESTORE_REPORT_HEADER, RestoreReport } from '#codec'
 import { withAgentApi } from '../agent-api.ts'
 import { API_FLAGS } from '../api-flags.ts'
+import { formatColumns } from '../columns.ts'
 import type { Command } from '../command.ts'
 import { verifyHanseOrConsulSnapshotFile } from './file.ts'
 
 /** Time for the server to verify, store and load the snapshot. The largest snapshots take minutes. */
 const TIMEOUT_MS = HOUR_MS
+const ERROR_PREFIX = 'Error restoring snapshot'
+
+const TRUST_TEXTS: Readonly<Record<string, string>> = {
+  live: 'The live membership, CAs and credentials stay in effect.',
+  unrelated: "This datacenter's store is new or unrelated to the snapshot, so the snapshot replaces everything.",
+  newer: "The snapshot's membership, CAs and credentials are newer than the live ones, and replace them.",
+  rollback:
+    "The snapshot's membership, CAs and credentials replace the live ones. Afterwards, run: hanse federation status",
+}
 
 export const command: Command = {
   name: 'snapshot restore',
   usage: 'FILE',
   help: [
-    'Replaces all state of a datacenter with a snapshot file. The restore is atomic: if the file is invalid, nothing',
-    'changes. The snapshot must come from a datacenter with the same name.',
+    "Rolls a datacenter's data back to a snapshot file. Membership, evictions, promotions, CAs and the credentials between",
+    'datacenters keep their newer live values, which the command lists. A new, empty datacenter gets everything from the',
+    'snapshot. The restore is atomic: if the file is invalid, nothing changes. The snapshot must come from a datacenter',
+    'with the same name.',
   ].join('\n'),
   args: [1, 1],
-  flags: API_FLAGS,
+  flags: {
+    ...API_FLAGS,
+    'dry-run': { kind: 'bool', help: 'Show what the restore would change and keep, and change nothing' },
+    'rollback-trust': {
+      kind: 'bool',
+      help: 'Roll back membership, CAs and credentials too. This can stop all calls between datacenters',
+    },
+  },
   run(context) {
     return withAgentApi(context, async (agent) => {
       const [path = ''] = context.args
       await verifyHanseOrConsulSnapshotFile(path)
-      const body = createReadStream(path)
-      await agent.send('Error restoring snapshot', 'PUT', '/v1/snapshot', { body, timeoutMs: TIMEOUT_MS })
+      const chosen = ['dry-run', 'rollback-trust'].filter((flag) => context.flags.bool(flag))
+      const query = Object.fromEntries(chosen.map((flag) => [flag, true]))
+      const upload = { query, body: createReadStream(path), timeoutMs: TIMEOUT_MS }
+      // Consul and earlier releases would ignore the parameters on their route, and carry out a dry run for real.
+      const response = await (chosen.length === 0
+        ? agent.send(ERROR_PREFIX, 'PUT', '/v1/snapshot', upload)
+        : agent.send(`${ERROR_PREFIX} with -${chosen[0]} (Hanse 0.3 or later)`, 'PUT', '/v1/snapshot/restore', upload))
+      const header = String(response.headers[RESTORE_REPORT_HEADER.toLowerCase()] ?? '')
+      const json = String(chosen.length === 0 ? Buffer.from(header, 'base64') : response.body)
+      const report = RestoreReport.of(JSON.parse(json || '{}'))
+      if (context.flags.bool('dry-run')) {
+        const lines = [...trustLines(report, 'Would keep', 'Would discard'), '', changeTable(report), '']
+        context.print([...lines, 'Dry run: nothing has changed'].join('\n'))
+        return 0
+      }
       context.print('Restored snapshot')
+      // Scripts compare the standard output.
+      for (const line of trustLines(report, 'Kept', 'Discarded')) context.warn(line)
       return 0
     })
   },
+}
+
+function trustLines({ Trust, Kept, Discarded }: RestoreReport, kept: string, discarded: string): readonly string[] {
+  const list = (verb: string, items: readonly string[] | null) =>
+    items?.length
+      ? [`${verb} these changes since the snapshot:`, ...items.map((item) => `  - ${escapeControlCharacters(item)}`)]
+      : []
+  const summary = TRUST_TEXTS[Trust]
+  return summary === undefined ? [] : [summary, ...list(kept, Kept), ...list(discarded, Discarded)]
+}
+
+function changeTable({ Changes }: RestoreReport): string {
+  if (!Changes?.length) return 'No record would change.'
+  const rows = Changes.map(({ Table, Added, Changed, Removed }) => [
+    escapeControlCharacters(Table),
+    ...[Added, Changed, Removed].map(String),
+  ])
+  return formatColumns([['Records', 'Added', 'Changed', 'Removed'], ...rows])
 }

@@ -1,7 +1,19 @@
 /**
  * RPC schemas for keyring operations, user events and snapshots.
  */
-import { bool, bytes, int, jsonOmitEmpty, list, map, string, struct, uint } from '../schema/schema.ts'
+import {
+  bool,
+  bytes,
+  int,
+  jsonOmitEmpty,
+  list,
+  map,
+  pointer,
+  string,
+  struct,
+  uint,
+  wireOmitEmpty,
+} from '../schema/schema.ts'
 import { queryMeta, queryOptions } from './common.ts'
 
 /**
@@ -54,8 +66,28 @@ export const SnapshotRequest = struct('SnapshotRequest', {
 })
 export type SnapshotRequest = ReturnType<typeof SnapshotRequest.of>
 
-export const SNAPSHOT_OP = { save: 0, restore: 1 } as const
+/** Hanse's variants of a restore are operations rather than fields, which other servers would ignore. */
+export const SNAPSHOT_OP = { save: 0, restore: 1, rollback: 100, previewRestore: 101, previewRollback: 102 } as const
+
+/** Hanse extension: the outcome of a restore, or of its dry run. */
+export const RestoreReport = struct('RestoreReport', {
+  /** "live" if the live trust is kept. Otherwise why the snapshot's replaces it: "unrelated", "newer" or "rollback". */
+  Trust: string,
+  /** The changes since the snapshot that stay in effect, and the changes of trust that a rollback undoes. */
+  Kept: list(string),
+  Discarded: list(string),
+  /** Only after a dry run. */
+  Changes: list(struct('RestoreChanges', { Table: string, Added: uint, Changed: uint, Removed: uint })),
+})
+export type RestoreReport = ReturnType<typeof RestoreReport.of>
+
+/** Holds a RestoreReport as JSON in base64, because the response to PUT /v1/snapshot has no body. */
+export const RESTORE_REPORT_HEADER = 'X-Hanse-Restore'
 
 /** Header of a saved snapshot, or the response to a restore. `Error` is empty on success. */
-export const SnapshotResponse = struct('SnapshotResponse', { Error: string, ...queryMeta })
+export const SnapshotResponse = struct('SnapshotResponse', {
+  Error: string,
+  Report: wireOmitEmpty(pointer(RestoreReport)),
+  ...queryMeta,
+})
 export type SnapshotResponse = ReturnType<typeof SnapshotResponse.of>

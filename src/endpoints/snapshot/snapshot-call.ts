@@ -5,7 +5,7 @@
  */
 import { Readable } from 'node:stream'
 import { errorMessageOf } from '#base'
-import { decode, encode, SNAPSHOT_OP, SnapshotRequest, SnapshotResponse } from '#codec'
+import { decode, encode, type RestoreReport, SNAPSHOT_OP, SnapshotRequest, SnapshotResponse } from '#codec'
 import { readStreamHeader, writeHeaderAndBody, writeStreamHeader } from '#net'
 import { endpointError } from '../errors.ts'
 import type { RpcRouter } from '../operation-dependencies.ts'
@@ -15,6 +15,25 @@ export interface SavedSnapshot {
   readonly index: number
   /** The archive stream. The caller must read it to the end or destroy it. */
   readonly archive: Readable
+}
+
+/** The variant of a restore. */
+export interface RestoreMode {
+  readonly dryRun?: boolean
+  /** Takes membership, CAs and credentials from the snapshot, even if the live ones are newer. */
+  readonly rollbackTrust?: boolean
+}
+
+/** Returns the wire operation for a variant of a restore. */
+export function restoreOp({ dryRun, rollbackTrust }: RestoreMode): number {
+  if (dryRun) return rollbackTrust ? SNAPSHOT_OP.previewRollback : SNAPSHOT_OP.previewRestore
+  return rollbackTrust ? SNAPSHOT_OP.rollback : SNAPSHOT_OP.restore
+}
+
+/** The inverse of restoreOp(). */
+export function restoreModeOf(op: number): RestoreMode | undefined {
+  const modes = [false, true].flatMap((dryRun) => [false, true].map((rollbackTrust) => ({ dryRun, rollbackTrust })))
+  return modes.find((mode) => restoreOp(mode) === op)
 }
 
 /** Matches ACL errors from other datacenters. */
@@ -31,7 +50,7 @@ export async function requestRemoteSnapshot(
   request: SnapshotRequest,
   signal: AbortSignal | undefined,
   archive?: AsyncIterable<Uint8Array>,
-): Promise<SavedSnapshot> {
+): Promise<SavedSnapshot & { readonly report: RestoreReport | null }> {
   const stream = await router.open({ datacenter: request.Datacenter, protocol: 'consul/rpc-snapshot', signal })
   const abort = () => stream.destroy()
   stream.on('error', () => {})
@@ -46,7 +65,7 @@ export async function requestRemoteSnapshot(
   const writing = written.catch((error: unknown) => error)
   try {
     const { header, rest } = await readStreamHeader(stream)
-    const { Error: error, Index } = decode(SnapshotResponse, header)
+    const { Error: error, Index, Report } = decode(SnapshotResponse, header)
     if (error !== '')
       throw endpointError(ACL_ERROR_PATTERN.test(error) ? 'REMOTE_REFUSED' : 'REMOTE_ERROR', { text: error })
     const saved = Readable.from(rest, { objectMode: false })
@@ -54,8 +73,8 @@ export async function requestRemoteSnapshot(
       signal?.removeEventListener('abort', abort)
       stream.destroy()
     })
-    if (request.Op === SNAPSHOT_OP.restore) saved.destroy()
-    return { index: Index, archive: saved }
+    if (request.Op !== SNAPSHOT_OP.save) saved.destroy()
+    return { index: Index, archive: saved, report: Report }
   } catch (error) {
     stream.destroy()
     signal?.removeEventListener('abort', abort)

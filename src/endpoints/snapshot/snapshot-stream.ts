@@ -5,10 +5,10 @@
  */
 import type { Duplex } from 'node:stream'
 import { errorMessageOf, type Logger } from '#base'
-import { decode, encode, SNAPSHOT_OP, SnapshotRequest, SnapshotResponse } from '#codec'
+import { decode, encode, type RestoreReport, SNAPSHOT_OP, SnapshotRequest, SnapshotResponse } from '#codec'
 import { discardRemainingInput, readStreamHeader, writeHeaderAndBody } from '#net'
 import { endpointError } from '../errors.ts'
-import type { SavedSnapshot } from './snapshot-call.ts'
+import { restoreModeOf, type SavedSnapshot } from './snapshot-call.ts'
 import type { SnapshotManager, SnapshotOptions } from './snapshots.ts'
 
 type SnapshotClient = Omit<SnapshotOptions, 'datacenter' | 'token'>
@@ -40,16 +40,18 @@ async function respond(
   client: SnapshotClient,
 ): Promise<void> {
   const options = { datacenter: Datacenter, token: Token, ...client }
+  const mode = restoreModeOf(Op)
+  let Report: RestoreReport | null = null
   let saved: SavedSnapshot | undefined
   let error = ''
   try {
     if (Op === SNAPSHOT_OP.save) saved = await snapshots.save(options)
-    else if (Op === SNAPSHOT_OP.restore) await snapshots.restore(options, rest)
+    else if (mode) Report = await snapshots.restore(options, rest, mode)
     else throw endpointError('INVALID_REQUEST', { text: `unrecognized snapshot op "${Op}"` })
   } catch (thrown) {
     error = errorMessageOf(thrown)
   }
-  const reply = SnapshotResponse.of({ Error: error, Index: saved?.index ?? 0, KnownLeader: true })
+  const reply = SnapshotResponse.of({ Error: error, Report, Index: saved?.index ?? 0, KnownLeader: true })
   discardRemainingInput(stream)
   await writeHeaderAndBody(stream, encode(SnapshotResponse, reply), saved?.archive)
 }

@@ -8,7 +8,7 @@
 import { createHash } from 'node:crypto'
 import { tmpdir } from 'node:os'
 import { type Clock, errorMessageOf, type Logger, type Metrics } from '#base'
-import { SNAPSHOT_OP, SnapshotRequest } from '#codec'
+import { type RestoreReport, SNAPSHOT_OP, SnapshotRequest } from '#codec'
 import {
   buildSnapshotMeta,
   createArchiveStream,
@@ -21,12 +21,14 @@ import {
   SpoolFile,
   snapshotError,
 } from '#snapshot'
-import { RestoredRecordValidator, STATE_SCHEMA_VERSION, type State } from '#state'
+import { type RestoreDraft, RestoredRecordValidator, STATE_SCHEMA_VERSION, type State } from '#state'
 import type { AuditLog } from '../audit/audit-log.ts'
 import { resolveAuditActor } from '../audit/audited-calls.ts'
+import type { AuditTarget } from '../audit/audited-operations.ts'
 import type { RpcRouter } from '../operation-dependencies.ts'
 import type { AclPermissions } from '../permissions.ts'
-import { requestRemoteSnapshot, type SavedSnapshot } from './snapshot-call.ts'
+import { mergeRestore } from './restore-merge.ts'
+import { type RestoreMode, requestRemoteSnapshot, restoreOp, type SavedSnapshot } from './snapshot-call.ts'
 import { SnapshotJob, withIdleTimeout } from './snapshot-run.ts'
 
 /** Maximum concurrent saves and restores. */
@@ -124,16 +126,28 @@ export class SnapshotManager {
   }
 
   /**
-   * Replaces a datacenter's entire state with a snapshot. Resolves once the in-memory tables reflect it.
+   * Rolls a datacenter's data back to a snapshot (see restore-merge.ts). Resolves once the in-memory tables reflect it.
    *
+   * @returns null if the datacenter runs Consul or an earlier release, which replaces everything
    * @throws HanseError PERMISSION_DENIED, SNAPSHOT_…, STORE_…; the state is then unchanged, except after STORE_FAILED,
    *   where the outcome is unknown
    */
-  restore(options: SnapshotOptions, archive: AsyncIterable<Uint8Array>): Promise<void> {
-    return this.#audited('Snapshot.Restore', options, () => this.#restore(options, archive))
+  restore(
+    options: SnapshotOptions,
+    archive: AsyncIterable<Uint8Array>,
+    mode: RestoreMode = {},
+  ): Promise<RestoreReport | null> {
+    const operation = mode.dryRun ? 'Snapshot.Preview' : 'Snapshot.Restore'
+    const targetOf = (report?: RestoreReport | null) => (report ? { Trust: report.Trust } : {})
+    return this.#audited(operation, options, () => this.#restore(options, archive, mode), targetOf)
   }
 
-  async #audited<R>(operation: string, options: SnapshotOptions, run: () => Promise<R>): Promise<R> {
+  async #audited<R>(
+    operation: string,
+    options: SnapshotOptions,
+    run: () => Promise<R>,
+    targetOf?: (reply?: R) => AuditTarget,
+  ): Promise<R> {
     const { audit, datacenter, permissionsOf } = this.#dependencies
     if (audit === undefined) return run()
     const request = {
@@ -144,15 +158,18 @@ export class SnapshotManager {
       forwardedTo: ['', datacenter].includes(options.datacenter) ? undefined : options.datacenter,
       actor: () => resolveAuditActor(permissionsOf(options.token)),
     }
-    return audit.record(request, run)
+    return audit.record(request, run, targetOf)
   }
 
-  async #restore(options: SnapshotOptions, archive: AsyncIterable<Uint8Array>): Promise<void> {
+  async #restore(
+    options: SnapshotOptions,
+    archive: AsyncIterable<Uint8Array>,
+    mode: RestoreMode,
+  ): Promise<RestoreReport | null> {
     this.#dependencies.admit(options.callerDatacenter)
-    const remote = this.#remoteRequest(options, SNAPSHOT_OP.restore)
+    const remote = this.#remoteRequest(options, restoreOp(mode))
     if (remote !== undefined) {
-      await requestRemoteSnapshot(this.#dependencies.router, remote, options.signal, archive)
-      return
+      return (await requestRemoteSnapshot(this.#dependencies.router, remote, options.signal, archive)).report
     }
     await this.#authorize(options)
     const run = await this.#begin()
@@ -161,9 +178,17 @@ export class SnapshotManager {
       const meta = await this.#spoolAndVerify(run, archive)
       // The token may have lost its permission during the upload.
       await this.#authorize(options)
-      await state.restore(recordsOf(run.spool), meta.Index)
+      const dump = () => recordsOf(run.spool)
+      const merge = (draft: RestoreDraft) => mergeRestore(draft, mode.rollbackTrust === true)
+      if (mode.dryRun) {
+        const { value, changes } = await state.previewRestore(dump, merge)
+        return { ...value, Changes: changes }
+      }
+      const report = await state.restoreMerged(dump, meta.Index, merge)
       metrics.count('hanse.snapshot.restored')
-      log.warn('snapshot restored', { id: meta.ID, index: state.index, records: meta.Records })
+      log.warn('snapshot restored', { id: meta.ID, index: state.index, records: meta.Records, trust: report.Trust })
+      for (const change of report.Kept ?? []) log.info('the restore kept a newer value', { change })
+      return report
     } finally {
       run.end()
     }

@@ -26,6 +26,7 @@ import type {
   Lease,
   LeaseOptions,
   LoadResult,
+  ReplacementGuard,
   StoredRecord,
   StoreEngine,
   Transaction,
@@ -202,11 +203,14 @@ class OpenEtcd implements EtcdEngine {
     return { client: this.#client, keyspace: this.#keyspace, clock: this.#options.clock }
   }
 
-  async replaceAll(records: AsyncIterable<readonly KeyValueRecord[]>): Promise<{ revision: number }> {
+  async replaceAll(
+    records: AsyncIterable<readonly KeyValueRecord[]>,
+    guard?: () => ReplacementGuard | undefined,
+  ): Promise<{ revision: number }> {
     this.#assertOpen()
     const draft = await writeDraftGeneration(this.#replacement, records)
     try {
-      const revision = await this.#commits.withWriteLock(() => this.#tracker.publish(draft))
+      const revision = await this.#commits.withWriteLock(() => this.#tracker.publish({ ...draft, guard: guard?.() }))
       this.#options.metrics?.count('hanse.store.replaced')
       return { revision }
     } finally {

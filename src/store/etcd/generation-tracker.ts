@@ -221,6 +221,7 @@ export class GenerationTracker {
       this.#options.commits().rejectQueued(storeError('STORE_REPLACED', { revision: floor }))
       return floor
     } catch (error) {
+      if (storeError.is(error, 'STORE_CHANGED') && this.#watcher !== undefined) throw error
       // The draft may have been published despite the error, so look up the current generation.
       this.#watcher?.end(error)
       this.#restartWatch(error)

@@ -32,11 +32,11 @@ export const expectRevision = (key: string, modRevision: number): EtcdCompare =>
   value: null,
   rangeEnd: '',
 })
-/** Requires that no key under a prefix was written after a revision. The prefix must end in a slash. */
+/** Requires that a key, or every key under a prefix that ends in a slash, was not written after a revision. */
 export const expectNoWritesAfter = (prefix: string, revision: number): EtcdCompare => ({
   ...expectRevision(prefix, revision + 1),
   result: ETCD_COMPARE_LESS,
-  rangeEnd: prefixRangeEnd(prefix),
+  rangeEnd: prefix.endsWith('/') ? prefixRangeEnd(prefix) : '',
 })
 /** Compares the value of a key. */
 export const expectValue = (key: string, value: Buffer): EtcdCompare => ({

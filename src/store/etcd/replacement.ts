@@ -9,7 +9,7 @@
  */
 import { type Clock, sleep } from '#base'
 import type { EtcdOperation } from '#codec'
-import type { KeyValueRecord } from '../engine.ts'
+import type { KeyValueRecord, ReplacementGuard } from '../engine.ts'
 import { storeError } from '../errors.ts'
 import { MAX_TRANSACTION_BYTES, newKeyOrderCursor, validateReplacementRecords } from '../transaction.ts'
 import type { EtcdClient } from './client.ts'
@@ -20,6 +20,7 @@ import {
   etcdDeleteOp,
   etcdPutOp,
   etcdReadOp,
+  expectNoWritesAfter,
   expectRevision,
   expectValue,
   keyValueFromTxnReply,
@@ -49,6 +50,7 @@ export interface DraftGeneration {
   /** The mod revision of the draft's marker key. */
   readonly markerRevision: number
   readonly lease: bigint
+  readonly guard?: ReplacementGuard | undefined
 }
 
 /**
@@ -170,6 +172,8 @@ export async function publishDraftGeneration(
     const current = await readCurrentGeneration(client, keyspace)
     if (current.number === draft.number) return current.floor
     const old = keyspace.of(current)
+    const { keys = [], revision = 0 } = draft.guard ?? {}
+    if (keys.length > 0 && current.floor > revision) throw storeError('STORE_CHANGED', {})
     const next = keyspace.of({ number: draft.number, floor: 0 })
     const reply = await client.call(
       txnRpc,
@@ -177,6 +181,7 @@ export async function publishDraftGeneration(
         compare: [
           expectValue(keyspace.generation, Buffer.from(String(current.number))),
           expectRevision(keyspace.draft(draft.number), draft.markerRevision),
+          ...keys.map((key) => expectNoWritesAfter(old.record(key), revision)),
         ],
         success: [
           etcdPutOp(keyspace.generation, number),
@@ -192,6 +197,7 @@ export async function publishDraftGeneration(
     const [now, markerRevision] = [keyValueFromTxnReply(reply, 0), keyValueFromTxnReply(reply, 1)]
     if (now?.value?.equals(number)) return now.modRevision
     if (markerRevision?.modRevision !== draft.markerRevision) throw draftExpiredError(client)
+    if (keys.length > 0) throw storeError('STORE_CHANGED', {})
   }
   throw storeError('STORE_FAILED', {
     path: client.endpointList,

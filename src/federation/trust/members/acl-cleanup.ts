@@ -5,12 +5,10 @@
  */
 import { ANONYMOUS_ACCESSOR } from '#acl'
 import { activeFederationMembers } from '#ca'
-import type { ACLRole, FederationMember } from '#codec'
-import type { CallContext } from '#endpoints'
+import type { FederationMember } from '#codec'
+import { aclObjectsOfDatacenter, type CallContext } from '#endpoints'
 import type { ReadTx, WriteTx } from '#state'
 
-/** The controller of a secondary creates this auth method in the primary (kubernetes/controller/acl/acl-objects.ts). */
-const AUTH_METHOD_PREFIX = 'consul-k8s-component-auth-method-'
 const DELETIONS_PER_COMMIT = 32
 const MAX_NAMES_SHOWN = 5
 
@@ -69,22 +67,6 @@ function listOf(names: readonly string[]): string {
   return `${names.slice(0, MAX_NAMES_SHOWN).join(', ')}${more > 0 ? ` and ${more} more` : ''}`
 }
 
-type Links = Pick<ACLRole, 'Policies' | 'ServiceIdentities' | 'NodeIdentities' | 'TemplatedPolicies'>
-
-/**
- * Returns the datacenters in which each linked policy or identity applies; an empty list means all. Deleted policies
- * are left out.
- */
-function scopesOf(tx: ReadTx, links: Links): readonly (readonly string[])[] {
-  const policies = (links.Policies ?? []).flatMap(({ ID }) => tx.aclPolicies.get(ID) ?? [])
-  return [
-    ...[...policies, ...(links.ServiceIdentities ?? []), ...(links.TemplatedPolicies ?? [])].map(
-      ({ Datacenters }) => Datacenters ?? [],
-    ),
-    ...(links.NodeIdentities ?? []).map(({ Datacenter }) => [Datacenter]),
-  ]
-}
-
 /** A pending deletion of an ACL object. `name` is shown to the operator. */
 interface Deletion {
   readonly name: string
@@ -114,30 +96,28 @@ export async function deleteDatacenterAclObjects(
   { state, permissions }: CallContext,
   datacenter: string,
 ): Promise<readonly string[]> {
-  const isOnlyThere = (scopes: readonly (readonly string[])[]) =>
-    scopes.length > 0 && scopes.every((scope) => scope.length > 0 && scope.every((name) => name === datacenter))
-  const method = `${AUTH_METHOD_PREFIX}${datacenter}`
+  const owned = (tx: ReadTx) => aclObjectsOfDatacenter(tx, datacenter)
+  const method = state.read(owned).value.authMethod
   // Delete the auth method first, so that no login can add a token afterwards.
   const { value: hadMethod } = await state.write((tx) => tx.deleteAclAuthMethod(method))
   const tokens = await deleteAll(state, (tx) =>
-    tx.aclTokens.all().flatMap((token) => {
-      const { AccessorID: name, AuthMethod, Roles } = token
-      const roles = (Roles ?? []).flatMap(({ ID }) => tx.aclRoles.get(ID) ?? [])
-      const isScoped = isOnlyThere([token, ...roles].flatMap((links) => scopesOf(tx, links)))
-      const isKept = name === ANONYMOUS_ACCESSOR || name === permissions.accessor
-      return !isKept && (isScoped || AuthMethod === method) ? [{ name, run: (tx) => tx.deleteAclToken(name) }] : []
-    }),
+    tx.aclTokens
+      .all()
+      .filter(owned(tx).hasToken)
+      .flatMap(({ AccessorID: name }) =>
+        name === permissions.accessor ? [] : [{ name, run: (tx) => tx.deleteAclToken(name) }],
+      ),
   )
   const roles = await deleteAll(state, (tx) =>
     tx.aclRoles
       .all()
-      .filter((role) => isOnlyThere(scopesOf(tx, role)))
+      .filter(owned(tx).hasRole)
       .map(({ ID, Name }) => ({ name: Name, run: (tx) => tx.deleteAclRole(ID) })),
   )
   const policies = await deleteAll(state, (tx) =>
     tx.aclPolicies
       .all()
-      .filter(({ Datacenters }) => isOnlyThere([Datacenters ?? []]))
+      .filter(owned(tx).hasPolicy)
       .map(({ ID, Name }) => ({ name: Name, run: (tx) => tx.deleteAclPolicy(ID) })),
   )
   const described = (one: string, many: string, names: readonly string[]) =>

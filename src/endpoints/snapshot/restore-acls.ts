@@ -1,0 +1,240 @@
+/**
+ * The ACL objects that a restore does not roll back: those that the federation needs, and those that it has revoked.
+ */
+import { isDeepStrictEqual } from 'node:util'
+import { ANONYMOUS_ACCESSOR, parsePolicyRules, policyHash, roleHash } from '#acl'
+import { foldCase, tokenLookupHash } from '#base'
+import { activeFederationMembers } from '#ca'
+import type { ACLPolicy, ACLRole, ACLToken } from '#codec'
+import type { ReadTx, RestoreDraft } from '#state'
+import { createPrivilegedTokenChecker, readCompromiseCutoff } from '../acl/compromise-cutoff.ts'
+import { LOCAL_MANAGEMENT_TOKEN_DESCRIPTION } from '../acl/configured-tokens.ts'
+import { aclObjectsOfDatacenter } from '../acl/datacenter-objects.ts'
+import { changedMembers, holdsReplicas, isSameData, reportLine } from './restore-trust.ts'
+
+const ACL_TABLES = ['aclTokens', 'aclPolicies', 'aclRoles', 'aclAuthMethods', 'aclBindingRules'] as const
+const UUID = /[0-9a-f]{8}(?:-[0-9a-f]{4}){3}-[0-9a-f]{12}/g
+/** Leaves room for a suffix within the 128 characters of a policy name. */
+const MAX_RENAMED_LENGTH = 100
+
+/** Merges the ACL tables. @returns lines for the report */
+export function mergeAcls(draft: RestoreDraft): readonly string[] {
+  const { live, saved } = draft
+  const rotation = live.federationTrust()?.Rotation
+  // A step of a rotation revokes tokens first, and records that in a later transaction.
+  if (rotation && rotation.Done < (rotation.Steps?.length ?? 0)) draft.relyOn('aclTokens')
+  // A bootstrap that has happened must not become possible again.
+  draft.keep('aclMeta', (_, found) => found !== 'saved')
+  if (hasJoinedSince(draft)) {
+    const kept = ACL_TABLES.filter((name) => draft.keep(name).length > 0)
+    return kept.length === 0 ? [] : ['all ACL objects, because the snapshot predates the move to this federation']
+  }
+  const replicas = holdsReplicas(live) ? keepReplicas(draft) : []
+  const tokens = [
+    ...keepRevocationsAfterCompromise(draft),
+    ...keepTokensOfTrust(draft),
+    ...keepObjectsOfMembers(draft),
+    ...keepTokensOfServersAndGateways(draft),
+  ]
+  tokens.push(...keepPrivilegedTokens(draft, tokens))
+  const { kept = [], revoked = [] } = Object.groupBy(tokens, ({ AccessorID }) =>
+    live.aclTokens.get(AccessorID) ? 'kept' : 'revoked',
+  )
+  keepLinks(draft, kept, 'missing')
+  dropDuplicateSecrets(draft)
+  const added = holdsReplicas(live)
+    ? []
+    : [
+        ...[...draft.records('aclPolicies').values()].filter(({ ID }) => !saved.aclPolicies.get(ID)),
+        ...[...draft.records('aclRoles').values()].filter(({ ID }) => !saved.aclRoles.get(ID)),
+      ]
+  const accessorOf = ({ AccessorID }: ACLToken) => AccessorID
+  return [
+    ...replicas,
+    ...reportLine('tokens', kept.map(accessorOf)),
+    ...reportLine('the revocation of tokens', revoked.map(accessorOf)),
+    ...reportLine(
+      'policies and roles',
+      added.map(({ Name }) => Name),
+    ),
+    ...reportLine("the names of policies and roles, so the snapshot's are now called", renameDuplicates(draft)),
+  ]
+}
+
+/** A join gives policies other IDs. The snapshot's tokens would lose their deny rules, or become valid everywhere. */
+function hasJoinedSince(draft: RestoreDraft): boolean {
+  const [now, then] = [draft.live.caRoots()?.ClusterID, draft.saved.caRoots()?.ClusterID]
+  if (holdsReplicas(draft.live) && now !== then && draft.saved.followedPrimary()?.Offered) return true
+  const joined = holdsReplicas(draft.live) ? draft.live.followedPrimary()?.ClusterID : isSameData(draft) && now
+  return Boolean(joined && then && joined !== then)
+}
+
+function keepReplicas(draft: RestoreDraft): readonly string[] {
+  draft.relyOn('aclPolicies', 'aclRoles')
+  const kept = [draft.keep('aclPolicies'), draft.keep('aclRoles'), draft.keep('aclTokens', ({ Local }) => !Local)]
+  return kept.flat().length === 0 ? [] : ["the replicas of the primary's policies, roles and tokens"]
+}
+
+/** Until the operator has finished the review after `rotate -compromised`, any credential may be the attacker's. */
+function keepRevocationsAfterCompromise(draft: RestoreDraft): readonly ACLToken[] {
+  const exposure = draft.live.federationTrust()?.TokenExposure
+  if (!exposure) return []
+  const wasKnown = trustSecretsOf(draft.saved, 'token-exposure/').includes(exposure.ID)
+  if (wasKnown && readCompromiseCutoff(draft.saved) === undefined) return []
+  draft.keep('aclAuthMethods')
+  draft.keep('aclBindingRules')
+  return draft.keep(
+    'aclTokens',
+    ({ CreateTime }, found) => !wasKnown || found !== 'saved' || Date.parse(CreateTime) < Date.parse(exposure.At),
+  )
+}
+
+const trustSecretsOf = (tx: ReadTx, prefix = '') =>
+  tx.trustSecrets.withPrefix(prefix).map(({ SecretValue }) => SecretValue)
+
+/** Searches the text of the trust tables for tokens, so that a new kind of reference cannot be forgotten here. */
+function keepTokensOfTrust(draft: RestoreDraft): readonly ACLToken[] {
+  const text = JSON.stringify([draft.live, draft.saved].map((tx) => [tx.federationTrust(), trustSecretsOf(tx)]))
+  const ids = new Set(text.toLowerCase().match(UUID))
+  ids.delete(ANONYMOUS_ACCESSOR)
+  const isNamed = ({ AccessorID, SecretID }: ACLToken) => ids.has(foldCase(AccessorID)) || ids.has(foldCase(SecretID))
+  keepLinks(draft, draft.live.aclTokens.all().filter(isNamed), 'all')
+  return draft.keep('aclTokens', isNamed)
+}
+
+/** A member's local tokens link to policies and roles in the primary. Those of a removed member stay deleted. */
+function keepObjectsOfMembers(draft: RestoreDraft): readonly ACLToken[] {
+  const { live, saved } = draft
+  const removed = changedMembers(draft).filter(({ Status }) => Status !== 'active')
+  return [...removed, ...activeFederationMembers(live.federationTrust())].flatMap(({ Datacenter, Status }) => {
+    if (Datacenter === live.datacenter) return []
+    const [now, then] = [aclObjectsOfDatacenter(live, Datacenter), aclObjectsOfDatacenter(saved, Datacenter)]
+    const selector =
+      <T>(isOwn: (owned: typeof now, record: T) => boolean) =>
+      (record: T, found: string) =>
+        (Status !== 'active' || found === 'live') && isOwn(found === 'saved' ? then : now, record)
+    draft.keep(
+      'aclPolicies',
+      selector<ACLPolicy>((owned, policy) => owned.hasPolicy(policy)),
+    )
+    keepPolicies(
+      draft,
+      draft.keep(
+        'aclRoles',
+        selector<ACLRole>((owned, role) => owned.hasRole(role)),
+      ),
+      'missing',
+    )
+    if (Status !== 'active' || live.aclAuthMethods.get(now.authMethod)) {
+      draft.keep('aclAuthMethods', ({ Name }) => Name === now.authMethod)
+      draft.keep('aclBindingRules', ({ AuthMethod }) => AuthMethod === now.authMethod)
+    }
+    return draft.keep(
+      'aclTokens',
+      selector<ACLToken>((owned, token) => owned.hasToken(token)),
+    )
+  })
+}
+
+/** Without its token, a mesh gateway gets no more routes, and its datacenter is cut off. */
+function keepTokensOfServersAndGateways(draft: RestoreDraft): readonly ACLToken[] {
+  const { live } = draft
+  const published = live.federationStates.all().flatMap(({ MeshGateways }) => MeshGateways ?? [])
+  const gateways = [...published.flatMap(({ Service }) => Service ?? []), ...live.services.ofMesh()]
+  const names = new Set(gateways.flatMap(({ Kind, Service }) => (Kind === 'mesh-gateway' ? Service : [])))
+  const policies = new Set(live.aclPolicies.all().flatMap((policy) => (namesGateway(policy, names) ? policy.ID : [])))
+  const isGateway = ({ Policies, ServiceIdentities, TemplatedPolicies }: ACLToken | ACLRole) =>
+    Policies?.some(({ ID }) => policies.has(ID)) ||
+    ServiceIdentities?.some(({ ServiceName }) => names.has(ServiceName)) ||
+    TemplatedPolicies?.some(({ TemplateVariables }) => names.has(TemplateVariables?.Name ?? ''))
+  const isNeeded = (token: ACLToken) =>
+    (token.Local && token.Description === LOCAL_MANAGEMENT_TOKEN_DESCRIPTION) ||
+    [token, ...rolesOf(live, [token])].some(isGateway)
+  return draft.keep('aclTokens', (token, found) => found === 'live' && isNeeded(token))
+}
+
+/** A rule for all services does not count, or no token of an administrator could be rolled back. */
+function namesGateway({ Rules }: ACLPolicy, gateways: ReadonlySet<string>): boolean {
+  try {
+    return parsePolicyRules(Rules).named.some(
+      ({ resource, name, prefix, policy }) =>
+        resource === 'service' &&
+        policy === 'write' &&
+        (prefix && name !== '' ? [...gateways].some((each) => each.startsWith(name)) : gateways.has(name)),
+    )
+  } catch {
+    return false
+  }
+}
+
+/**
+ * A privileged token can fetch the current keys, so reviving one would undo a rotation or an eviction. The operator may
+ * then hold only tokens that are newer than the snapshot, so those stay valid.
+ */
+function keepPrivilegedTokens(draft: RestoreDraft, decided: readonly ACLToken[]): readonly ACLToken[] {
+  const { live, saved } = draft
+  const [isPrivileged, wasPrivileged] = [createPrivilegedTokenChecker(live), createPrivilegedTokenChecker(saved)]
+  const eventsOf = (tx: ReadTx) => {
+    const { Epoch = 0, Rotation, Members } = tx.federationTrust() ?? {}
+    return [Epoch, Rotation?.ID, Rotation?.Done, Members?.filter(({ Status }) => Status !== 'active').length ?? 0]
+  }
+  const hasRevoked = decided.some((token) => !live.aclTokens.get(token.AccessorID) && wasPrivileged(token))
+  if (!hasRevoked && isDeepStrictEqual(eventsOf(live), eventsOf(saved))) return []
+  // A member that joined again with an empty store has not deleted its local tokens, but lost them.
+  const isRevoked = (token: ACLToken) => wasPrivileged(token) && (!token.Local || isSameData(draft))
+  return draft.keep('aclTokens', (token, found) => (found === 'saved' ? isRevoked(token) : isPrivileged(token)))
+}
+
+const rolesOf = (tx: ReadTx, tokens: readonly ACLToken[]): readonly ACLRole[] =>
+  tokens.flatMap(({ Roles }) => Roles ?? []).flatMap(({ ID }) => tx.aclRoles.get(ID) ?? [])
+
+/** Which linked objects keep their live state: all, or those that the snapshot lacks. */
+type Extent = 'all' | 'missing'
+
+function selectLinked(links: readonly { readonly ID: string }[], extent: Extent) {
+  const ids = new Set(links.map(({ ID }) => foldCase(ID)))
+  return ({ ID }: ACLPolicy | ACLRole, found: string) =>
+    ids.has(foldCase(ID)) && (found === 'live' || (found === 'both' && extent === 'all'))
+}
+
+function keepPolicies(draft: RestoreDraft, holders: readonly (ACLToken | ACLRole)[], extent: Extent): void {
+  draft.keep(
+    'aclPolicies',
+    selectLinked(
+      holders.flatMap(({ Policies }) => Policies ?? []),
+      extent,
+    ),
+  )
+}
+
+function keepLinks(draft: RestoreDraft, tokens: readonly ACLToken[], extent: Extent): void {
+  const roles = rolesOf(draft.live, tokens)
+  draft.keep('aclRoles', selectLinked(roles, extent))
+  keepPolicies(draft, [...tokens, ...roles], extent)
+}
+
+/** A token that was created again, for example from the configuration, has another accessor ID. */
+function dropDuplicateSecrets(draft: RestoreDraft): void {
+  const tokens = draft.records('aclTokens')
+  for (const [key, { SecretID, Verifier }] of tokens) {
+    const owner = draft.live.aclTokens.byLookupHash(Verifier?.LookupHash ?? tokenLookupHash(SecretID))?.AccessorID
+    if (owner && foldCase(owner) !== key && tokens.has(foldCase(owner))) draft.set('aclTokens', key)
+  }
+}
+
+/** Renames rather than drops a restored object whose name is taken, because its tokens must keep its deny rules. */
+function renameDuplicates(draft: RestoreDraft): readonly string[] {
+  if (holdsReplicas(draft.live)) return []
+  const renamed = <T extends ACLPolicy | ACLRole>(
+    all: ReadonlyMap<string, T>,
+    now: { byName(name: string): T | undefined },
+  ) =>
+    [...Map.groupBy(all.values(), ({ Name }) => foldCase(Name)).values()]
+      .flatMap((alike) => (alike.length > 1 ? alike.filter(({ ID, Name }) => now.byName(Name)?.ID !== ID) : []))
+      .map((each) => ({ ...each, Name: `${each.Name.slice(0, MAX_RENAMED_LENGTH)}-restored-${each.ID.slice(0, 8)}` }))
+  const policies = renamed(draft.records('aclPolicies'), draft.live.aclPolicies)
+  const roles = renamed(draft.records('aclRoles'), draft.live.aclRoles)
+  for (const policy of policies) draft.set('aclPolicies', foldCase(policy.ID), { ...policy, Hash: policyHash(policy) })
+  for (const role of roles) draft.set('aclRoles', foldCase(role.ID), { ...role, Hash: roleHash(role) })
+  return [...policies, ...roles].map(({ Name }) => Name)
+}

@@ -1,0 +1,235 @@
+/**
+ * Tests which records a restore keeps, and whose trust wins.
+ */
+import assert from 'node:assert/strict'
+import { randomUUID } from 'node:crypto'
+import { Readable } from 'node:stream'
+import { buffer } from 'node:stream/consumers'
+import { type TestContext, test } from 'node:test'
+import { GLOBAL_MANAGEMENT_ID } from '#acl'
+import {
+  ACLAuthMethod,
+  ACLPolicy,
+  ACLToken,
+  DirEntry,
+  FederationMember,
+  type FederationTrust,
+  FollowedPrimary,
+  HealthCheck,
+  Node,
+  NodeService,
+  ServiceIntentions,
+  ServiceVirtualIp,
+  StoreIdentity,
+  TrustRotation,
+} from '#codec'
+import { type ReadTx, StoredRoots, StoredSigningCa, type WriteTx } from '#state'
+import { federation } from '../testing/fixture.ts'
+import type { RestoreMode } from './snapshot-call.ts'
+
+const day = (number: number) => `2026-01-0${number}T00:00:00Z`
+const link = (ID: string) => ({ Policies: [{ ID, Name: '' }] })
+const MANAGES = link(GLOBAL_MANAGEMENT_ID)
+const member = (Datacenter: string, fields: Partial<FederationMember> = {}) =>
+  FederationMember.of({ Datacenter, ID: randomUUID(), Status: 'active', JoinedAt: day(1), ...fields })
+const token = (Description: string, fields: Partial<ACLToken> = {}) =>
+  ACLToken.of({ AccessorID: randomUUID(), SecretID: randomUUID(), Description, CreateTime: day(1), ...fields })
+const policy = (Name: string, fields: Partial<ACLPolicy> = {}) => ACLPolicy.of({ ID: randomUUID(), Name, ...fields })
+const setTrust = (tx: WriteTx, fields: Partial<FederationTrust>) =>
+  tx.updateFederationTrust((trust) => ({ ...trust, ...fields }))
+const rotate = (tx: WriteTx, number: number) => {
+  setTrust(tx, { Rotation: TrustRotation.of({ ID: `${number}`, StartedAt: day(number) }) })
+  tx.putCaAuthority(StoredSigningCa.of({ KeyPEM: `key ${number}`, CertPEM: `${number}` }))
+}
+
+/** Returns a new store of dc1, which is saved and restored through dc2. */
+async function datacenter(t: TestContext, Members = [member('dc1'), member('dc2')]) {
+  const world = await federation(['dc1', 'dc2'])
+  t.after(() => world.close())
+  const [{ state }, { snapshots }] = [world.of('dc1'), world.of('dc2').endpoints]
+  const options = { datacenter: 'dc1', token: '' }
+  const read = <T>(query: (tx: ReadTx) => T) => state.read(query).value
+  await state.write((tx) => {
+    tx.putDataSet(StoreIdentity.of({ ID: randomUUID() }))
+    tx.putCaRoots(StoredRoots.of({ ClusterID: 'configured' }))
+    setTrust(tx, { Primary: 'dc1', Members })
+    rotate(tx, 1)
+  })
+  return {
+    state,
+    read,
+    key: () => read((tx) => tx.caAuthority()?.KeyPEM),
+    tokens: () => read((tx) => tx.aclTokens.all().map(({ Description }) => Description)).sort(),
+    policies: () => read((tx) => tx.aclPolicies.all().map(({ Name }) => Name)).sort(),
+    setTokens: (...tokens: readonly ACLToken[]) =>
+      state.write((tx) => {
+        for (const { AccessorID } of tx.aclTokens.all()) tx.deleteAclToken(AccessorID)
+        for (const each of tokens) tx.putAclToken(each)
+      }),
+    save: async () => buffer((await snapshots.save(options)).archive),
+    restore: async (bytes: Buffer, mode?: RestoreMode) =>
+      (await snapshots.restore(options, Readable.from([bytes]), mode))!,
+  }
+}
+
+test('a restore keeps trust unless told otherwise, and a dry run only reports', async (t) => {
+  const { state, read, key, save, restore } = await datacenter(t)
+  await state.write((tx) => tx.putTrustSecret('invitation', 'unused'))
+  const snapshot = await save()
+  const { index } = await state.write((tx) => {
+    rotate(tx, 2)
+    tx.deleteTrustSecret('invitation')
+    tx.putKv(DirEntry.of({ Key: 'new' }))
+  })
+  const preview = await restore(snapshot, { dryRun: true })
+  assert.deepEqual(preview.Changes, [{ Table: 'kv', Added: 0, Changed: 0, Removed: 1 }])
+  assert.match(String(preview.Kept), /mesh CA.*rotation.*invitations/)
+  assert.deepEqual((await restore(snapshot, { dryRun: true, rollbackTrust: true })).Discarded, preview.Kept)
+  assert.equal(state.index, index)
+
+  assert.deepEqual((await restore(snapshot)).Kept, preview.Kept)
+  assert.deepEqual([key(), read((tx) => tx.kv.get('new') ?? tx.trustSecrets.get('invitation'))], ['key 2', undefined])
+  const serial = read((tx) => tx.caAuthority()!.NextSerial)
+  await restore(snapshot, { rollbackTrust: true })
+  assert.equal(key(), 'key 1')
+  assert.ok(read((tx) => tx.caAuthority()!.NextSerial) > serial)
+})
+
+test('an empty primary with the same cluster ID takes everything, and a newer snapshot beats a raised version', async (t) => {
+  const [lost, rebuilt] = [await datacenter(t), await datacenter(t)]
+  const older = await lost.save()
+  await lost.state.write((tx) => rotate(tx, 2))
+  await rebuilt.state.write((tx) => rotate(tx, 3))
+  assert.deepEqual([(await rebuilt.restore(older)).Trust, rebuilt.key()], ['unrelated', 'key 1'])
+  await rebuilt.state.write((tx) => tx.putFederationTrust({ ...tx.federationTrust()!, Version: 99 }))
+  assert.deepEqual([(await rebuilt.restore(await lost.save())).Trust, rebuilt.key()], ['newer', 'key 2'])
+  assert.deepEqual([(await rebuilt.restore(older)).Trust, rebuilt.key()], ['live', 'key 2'])
+})
+
+test('a datacenter that was invited again on an empty store keeps its new credential', async (t) => {
+  const [lost, invited] = [await datacenter(t), await datacenter(t)]
+  await lost.state.write((tx) => [rotate(tx, 2), tx.putTrustSecret('member-credential', 'old')])
+  await invited.state.write((tx) => tx.putTrustSecret('member-credential', 'new'))
+  await invited.restore(await lost.save())
+  assert.equal(
+    invited.read((tx) => tx.trustSecrets.get('member-credential')),
+    'new',
+  )
+})
+
+test('rotated tokens stay revoked, and their successors keep their policies', async (t) => {
+  const { state, setTokens, tokens, policies, save, restore } = await datacenter(t)
+  const [before, after] = [policy('copy', { Rules: 'acl = "write"' }), policy('copy', { Rules: 'keyring = "write"' })]
+  await state.write((tx) => tx.putAclPolicy(before))
+  await setTokens(token('deleted app'), token('old replication', link(before.ID)), token('old admin', MANAGES))
+  const snapshot = await save()
+  const successor = token('new replication', link(after.ID))
+  await setTokens(token('new app'), successor, token('new admin', MANAGES))
+  await state.write((tx) => {
+    tx.deleteAclPolicy(before.ID)
+    tx.putAclPolicy(after)
+    tx.putTrustSecret('replication-token', successor.SecretID)
+    rotate(tx, 2)
+  })
+  const report = JSON.stringify(await restore(snapshot))
+  assert.deepEqual(tokens(), ['deleted app', 'new admin', 'new replication'])
+  assert.deepEqual(policies(), ['copy', `copy-restored-${before.ID.slice(0, 8)}`])
+  assert.deepEqual([report.includes(successor.AccessorID), report.includes(successor.SecretID)], [true, false])
+})
+
+test('without a change of trust, management tokens are rolled back like other data', async (t) => {
+  const { setTokens, tokens, save, restore } = await datacenter(t)
+  await setTokens(token('deleted', MANAGES))
+  const snapshot = await save()
+  await setTokens(token('new', MANAGES))
+  await restore(snapshot)
+  assert.deepEqual(tokens(), ['deleted'])
+})
+
+test('no token or auth method from before a compromise comes back', async (t) => {
+  const { state, read, setTokens, tokens, save, restore } = await datacenter(t)
+  await setTokens(token('stolen'), token('postdated', { CreateTime: day(9) }))
+  await state.write((tx) => tx.putAclAuthMethod(ACLAuthMethod.of({ Name: 'planted' })))
+  const snapshot = await save()
+  await setTokens(token('replacement'))
+  await state.write((tx) => [
+    tx.deleteAclAuthMethod('planted'),
+    setTrust(tx, { TokenExposure: { ID: 'x', At: day(2) } }),
+  ])
+  await restore(snapshot)
+  assert.deepEqual([tokens(), read((tx) => tx.aclAuthMethods.all())], [['replacement'], []])
+})
+
+test("an evicted member's ACL objects stay deleted, and a new member's stay", async (t) => {
+  const [dc1, dc2, dc3] = [member('dc1'), member('dc2'), member('dc3')]
+  const { state, setTokens, tokens, policies, save, restore } = await datacenter(t, [dc1, dc2, dc3])
+  const evicted = policy('web-dc3', { Datacenters: ['dc3'] })
+  await state.write((tx) => tx.putAclPolicy(evicted))
+  await setTokens(token('of dc3', link(evicted.ID)))
+  const snapshot = await save()
+  await setTokens()
+  await state.write((tx) => {
+    tx.deleteAclPolicy(evicted.ID)
+    tx.putAclPolicy(policy('web-dc4', { Datacenters: ['dc4'] }))
+    setTrust(tx, { Members: [dc1, dc2, { ...dc3, Status: 'evicted' }, member('dc4')] })
+  })
+  assert.equal((await restore(snapshot)).Kept?.[0], 'members: dc3 (evicted), dc4 (active)')
+  assert.deepEqual([tokens(), policies()], [[], ['web-dc4']])
+})
+
+test('a demoted primary keeps its replicas, and rolls back only its local tokens', async (t) => {
+  const { state, read, setTokens, tokens, save, restore } = await datacenter(t)
+  const configured = token('Local Management Token', { Local: true })
+  await setTokens(token('old global'), token('old local', { Local: true }), configured)
+  const snapshot = await save()
+  await setTokens(token('new global'), token('new local', { Local: true }), { ...configured, AccessorID: randomUUID() })
+  await state.write((tx) => {
+    setTrust(tx, { Primary: 'dc2', Epoch: 1 })
+    tx.putFollowedPrimary(FollowedPrimary.of({ Datacenter: 'dc2', ClusterID: 'configured' }))
+    tx.putConfigEntry({ ...ServiceIntentions.of({ Name: 'db' }), Kind: 'service-intentions' })
+  })
+  assert.equal((await restore(snapshot)).Kept?.[0], 'the primary: dc2 (epoch 1)')
+  assert.deepEqual(tokens(), ['Local Management Token', 'new global', 'old local'])
+  assert.ok(read((tx) => tx.configEntries.get('service-intentions', 'db')))
+})
+
+test('running mesh gateways keep their registration and token, and no virtual IP changes its service', async (t) => {
+  const { state, read, setTokens, tokens, save, restore } = await datacenter(t)
+  const deploy = (tx: WriteTx, name: string) => {
+    tx.putNode(Node.of({ Node: name, Address: '10.0.0.1' }))
+    tx.putService(name, NodeService.of({ Kind: 'mesh-gateway', ID: name, Service: 'gateway' }))
+    tx.putCheck(HealthCheck.of({ Node: name, CheckID: name, ServiceID: name, Status: 'passing' }))
+    tx.putVirtualAddress(ServiceVirtualIp.of({ Service: name, Address: '240.0.0.1' }))
+  }
+  await state.write((tx) => deploy(tx, 'old'))
+  const snapshot = await save()
+  const rules = policy('gateway', { Rules: 'service "gateway" { policy = "write" }' })
+  await state.write((tx) => [tx.deleteNode('old'), tx.deleteVirtualAddress('old')])
+  await state.write((tx) => [deploy(tx, 'new'), tx.putAclPolicy(rules)])
+  await setTokens(token('gateway', link(rules.ID)), token('app'))
+  await restore(snapshot)
+  assert.deepEqual(tokens(), ['gateway'])
+  assert.deepEqual(
+    read((tx) => tx.services.all().map(({ node }) => node.Node)),
+    ['new'],
+  )
+  assert.deepEqual(
+    read((tx) => tx.virtualAddresses.all().map(({ Service }) => Service)),
+    ['new'],
+  )
+})
+
+test('no write of trust is lost during concurrent restores', async (t) => {
+  const { state, read, save, restore } = await datacenter(t)
+  const snapshot = await save()
+  let [written, isDone] = [0, false]
+  const restores = Promise.all([restore(snapshot), restore(snapshot)]).finally(() => {
+    isDone = true
+  })
+  for (; !isDone; written++) await state.write((tx) => tx.putTrustSecret(`secret/${written}`, 'x'))
+  await restores
+  assert.equal(
+    read((tx) => tx.trustSecrets.withPrefix('secret/').length),
+    written,
+  )
+})

@@ -1,0 +1,77 @@
+/**
+ * A restore rolls back data, not trust. This file says for every table which of the two it holds. See
+ * docs/decisions/0032-recovery.md.
+ */
+import { RestoreReport } from '#codec'
+import type { DraftTableName, RestoreDraft } from '#state'
+import { mergeAcls } from './restore-acls.ts'
+import { mergeAddresses } from './restore-addresses.ts'
+import { chooseTrust, describeLiveTrust, holdsReplicas } from './restore-trust.ts'
+
+/**
+ * - `data`: rolled back, as KV data is.
+ * - `trust`: kept, including writes during the restore.
+ * - `observed`: kept. A write during the restore may be lost, and its writer repeats it.
+ * - A function merges the table, and returns lines for the report.
+ */
+type Rule = 'data' | 'trust' | 'observed' | ((draft: RestoreDraft) => readonly string[])
+
+/** A new table does not compile until it has a rule. */
+const RULES: Readonly<Record<DraftTableName, Rule>> = {
+  federationTrust: 'trust',
+  trustSecrets: 'trust',
+  caRoots: 'trust',
+  caAuthority: 'trust',
+  followedPrimary: 'trust',
+  dataSet: 'trust',
+  memberReports: 'observed',
+  replicationTerm: 'observed',
+  federationStates: 'observed',
+  federatedServices: 'observed',
+  absentExports: 'observed',
+  aclTokens: mergeAcls,
+  aclPolicies: mergeAcls,
+  aclRoles: mergeAcls,
+  aclAuthMethods: mergeAcls,
+  aclBindingRules: mergeAcls,
+  aclMeta: mergeAcls,
+  configEntries: mergeConfigEntries,
+  nodes: mergeAddresses,
+  services: mergeAddresses,
+  checks: mergeAddresses,
+  virtualAddresses: mergeAddresses,
+  coordinates: 'data',
+  localIntentions: 'data',
+  autopilot: 'data',
+  sessions: 'data',
+  sessionRenewals: 'data',
+  lockDelays: 'data',
+  preparedQueries: 'data',
+  kubernetesServices: 'data',
+  namespacePolicies: 'data',
+  kubernetesGateways: 'data',
+  kubernetesRoutes: 'data',
+  multiClusterSettings: 'data',
+  serviceExports: 'data',
+}
+
+/** In a secondary, a newer deny of the primary would otherwise lapse until replication has caught up. */
+function mergeConfigEntries(draft: RestoreDraft): readonly string[] {
+  if (!holdsReplicas(draft.live)) return []
+  draft.relyOn('configEntries')
+  return draft.keep('configEntries').length === 0 ? [] : ["the replicas of the primary's config entries"]
+}
+
+// The cast is safe, because RULES has no other keys.
+const tablesWith = (rule: Rule) => (Object.keys(RULES) as DraftTableName[]).filter((name) => RULES[name] === rule)
+
+/** Puts the live trust into a draft, unless the snapshot's is to replace it. */
+export function mergeRestore(draft: RestoreDraft, rollbackTrust: boolean): RestoreReport {
+  const Trust = rollbackTrust ? 'rollback' : chooseTrust(draft)
+  if (Trust === 'rollback') return RestoreReport.of({ Trust, Discarded: describeLiveTrust(draft) })
+  draft.relyOn(...tablesWith('trust'))
+  if (Trust !== 'live') return RestoreReport.of({ Trust })
+  for (const name of [...tablesWith('trust'), ...tablesWith('observed')]) draft.keep(name)
+  const merged = [...new Set(Object.values(RULES))].flatMap((rule) => (typeof rule === 'function' ? rule(draft) : []))
+  return RestoreReport.of({ Trust, Kept: [...describeLiveTrust(draft), ...merged] })
+}
