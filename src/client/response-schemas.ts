@@ -36,7 +36,13 @@ export type AgentSelf = ReturnType<typeof AgentSelf.of>
 export const Member = struct('Member', { Name: string, Addr: string, Port: int, Tags: nonNullMap(string), Status: int })
 export type Member = ReturnType<typeof Member.of>
 
-const Problem = struct('Problem', { Code: string, Message: string, Hint: string })
+const RemedyStep = struct('RemedyStep', {
+  Datacenter: string,
+  Args: nonNullList(string),
+  Token: string,
+  Stdout: string,
+})
+const Problem = struct('Problem', { Code: string, Message: string, Hint: string, Remedy: nonNullList(RemedyStep) })
 const ReachedLimit = struct('ReachedLimit', {
   Service: string,
   Limit: string,

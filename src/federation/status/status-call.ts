@@ -7,7 +7,7 @@ import { DCSpecificRequest } from '#codec'
 import { type CallOperation, traffic } from '#endpoints'
 import { federationError } from '../errors.ts'
 import { describeReachedLimits } from './reached-limits.ts'
-import type { FederationStatus } from './status.ts'
+import type { FederationProblem, FederationStatus } from './status.ts'
 
 /** The status operation, called by other datacenters and the HTTP API. */
 export type FederationStatusOperation = CallOperation<DCSpecificRequest, StatusReply>
@@ -29,10 +29,20 @@ export function createFederationStatusOperation(
     authorize: (_, rights) => rights.need(rights.allows.agentRead(node), 'agent:read', node),
     run: async (context, { Token }) => {
       const [view, reached] = await Promise.all([status(), traffic.collectReachedLimits(context, Token)])
-      return { ...view, ReachedLimits: describeReachedLimits(reached) }
+      return {
+        ...withRemedies(view),
+        Datacenters: view.Datacenters.map(withRemedies),
+        ReachedLimits: describeReachedLimits(reached),
+      }
     },
   }
 }
+
+/** Fills in the optional fields of problems, which the wire form requires. */
+const withRemedies = <T extends { readonly Problems: readonly FederationProblem[] }>({ Problems, ...rest }: T) => ({
+  ...rest,
+  Problems: Problems.map((each) => ({ ...each, Remedy: (each.Remedy ?? []).map((step) => ({ Stdout: '', ...step })) })),
+})
 
 /**
  * Rejects a datacenter that has only Consul servers: they do not support the operation, and would log every request as

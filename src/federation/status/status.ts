@@ -4,6 +4,7 @@
  */
 import type { CertificateKind } from '#ca'
 import type { SecurityFeatureStatus } from '#codec'
+import type { RemedyStep } from './remedy.ts'
 
 /** Whether a datacenter is reachable, and whether it needs attention. */
 export type DatacenterHealthState = 'ok' | 'degraded' | 'unreachable'
@@ -15,6 +16,8 @@ export interface FederationProblem {
   readonly Message: string
   /** Suggested fix. */
   readonly Hint: string
+  /** The commands of the hint, in order, if commands can fix the problem. */
+  readonly Remedy?: readonly RemedyStep[]
 }
 
 /** A datacenter's mesh gateway, and the result of the last connection to it. */
@@ -128,7 +131,7 @@ export interface FederationView {
 }
 
 /** A limit that a service's proxies have recently reached. */
-export interface ReachedLimitStatus extends Omit<FederationProblem, 'Code'> {
+export interface ReachedLimitStatus extends Omit<FederationProblem, 'Code' | 'Remedy'> {
   readonly Service: string
   readonly Limit: string
   /** The called service, for the limit of an upstream; otherwise empty. */

@@ -4,6 +4,7 @@
  */
 import { isFormerFederationMember } from '#ca'
 import type { SecurityFeatureStatus } from '#codec'
+import { remedy } from '../../status/remedy.ts'
 import type { FederationProblem } from '../../status/status.ts'
 import { trustUnsupportedReason } from '../blocking-datacenters.ts'
 import { readEvictionsMissingInPrimary } from '../replica.ts'
@@ -36,6 +37,10 @@ export function findMissingEvictionProblems(core: TrustCore): readonly Federatio
   return lost.map(({ name, witness }) => ({
     Code: 'EVICTION_LOST',
     Message: `Datacenter "${witness}" has recorded that "${name}" was evicted, but primary "${core.primary}" has no record of the eviction. The primary may have been restored from an older snapshot`,
-    Hint: `if the eviction was intended, repeat it: hanse federation evict ${name}`,
+    ...remedy('if the eviction was intended', {
+      Datacenter: core.primary,
+      Args: ['federation', 'evict', name],
+      Token: 'global',
+    }),
   }))
 }
