@@ -78,6 +78,7 @@ export {
 } from './catalog/service-imports.ts'
 export { logicalServiceName } from './catalog/service-topology.ts'
 export { serveSubscription } from './catalog/subscribe.ts'
+export { isUnusedVirtualIp } from './catalog/unused-virtual-ips.ts'
 export { countCatalogUsage } from './catalog/usage.ts'
 export { withoutVirtualIpTags } from './catalog/virtual-ip-tags.ts'
 export {

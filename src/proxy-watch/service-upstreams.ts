@@ -3,7 +3,7 @@
  * callers with the same outbound settings share the result, whichever other services they may call.
  */
 import { countRecomputation } from '#base'
-import { readImplicitUpstreams } from '#endpoints'
+import { isUnusedVirtualIp, readImplicitUpstreams } from '#endpoints'
 import {
   applyRoutesToImplicitUpstreams,
   buildImplicitUpstreamRoutes,
@@ -67,10 +67,13 @@ export class ServiceUpstreamsWatch implements Builder<ServiceUpstreams> {
       factory.dependencies.state,
       (tx) => {
         const { upstreams, imports } = readImplicitUpstreams(tx, datacenter, service)
-        return [
-          ...upstreams.filter(isVisible).flatMap((each) => buildImplicitUpstreamRoutes(each, datacenter, defaults)),
-          ...imports.filter(isVisible).flatMap(buildServiceImportRoutes),
-        ]
+        const routes = upstreams
+          .filter(isVisible)
+          .flatMap((each) => buildImplicitUpstreamRoutes(each, datacenter, defaults))
+          // A deleted Service or port must not turn into a TCP upstream for the moment until its virtual IP is released.
+          // An existing upstream stays, so that an instance that registers again closes no connection.
+          .filter(({ id, called }) => this.#queriesById.has(id) || !isUnusedVirtualIp(tx, datacenter, called))
+        return [...routes, ...imports.filter(isVisible).flatMap(buildServiceImportRoutes)]
       },
       () => factory.notify(),
     )

@@ -212,6 +212,25 @@ test("the virtual IP of the main port's name leads to the main port's upstream",
   assert.deepEqual(config.Transparent.Upstreams[0]?.Addresses, [value?.Address])
 })
 
+test('a deleted Service or port gets no other upstream while its virtual IP awaits release', async (t) => {
+  const { state, write, configOf } = await mesh(t, '0.3')
+  const main = KubernetesServicePort.of({ Port: 80, PortName: 'http', Protocol: 'http', Default: true })
+  const admin = KubernetesServicePort.of({ Port: 81, Name: 'admin', PortName: 'admin', Protocol: 'http' })
+  const putRecord = (tx: WriteTx, Ports: readonly KubernetesServicePort[]) =>
+    tx.putKubernetesService(KubernetesService.of({ ID: 'v2', Service: 'c_v2', Ports, AppliesToVirtualIPs: true }))
+  const upstreamsAfter = async (change: (tx: WriteTx) => unknown) => {
+    await state.write((tx) => void change(tx))
+    const { Upstreams } = (await configOf('a_web')).Transparent
+    return Upstreams.flatMap(({ Upstream }) => (Upstream.Name === 'c_v2' ? Upstream.ID : []))
+  }
+  await write((tx) => [putRecord(tx, [main, admin]), putSidecar(tx, 'c_v2')])
+  assert.equal((await upstreamsAfter((tx) => tx.deleteService(NODE, 'c_v2'))).length, 2)
+  assert.deepEqual(await upstreamsAfter((tx) => putRecord(tx, [main])), ['c_v2?protocol=http'])
+  assert.deepEqual(await upstreamsAfter((tx) => tx.deleteKubernetesService('v2')), [])
+  assert.deepEqual(await upstreamsAfter((tx) => putSidecar(tx, 'c_v2')), ['c_v2'])
+  assert.deepEqual(await upstreamsAfter((tx) => tx.deleteService(NODE, 'c_v2')), ['c_v2'])
+})
+
 test('after random changes of intentions, each caller has the upstreams that a full scan finds', async (t) => {
   const { state, write, configOf } = await mesh(t)
   const random = seededRandom(51)

@@ -57,7 +57,7 @@ const BATCH_SIZE = 64
 const DEBOUNCE_MS = 1_000
 const RETRY_MS = 5_000
 /** Config entry kinds that are named after a single service. */
-const PER_SERVICE_KINDS = [
+export const PER_SERVICE_KINDS = [
   'service-defaults',
   'service-intentions',
   'service-resolver',
