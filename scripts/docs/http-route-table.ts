@@ -327,6 +327,14 @@ export const ROUTE_SECTIONS: Readonly<Record<string, Readonly<Record<string, Rou
       'Makes a datacenter leave the federation (`hanse federation leave`). `Datacenter` in the body defaults to the local datacenter.',
       'acl:write and operator:write',
     ],
+    'PUT /v1/federation/promotion-key': [
+      'Stores the public part of a new promotion key in the primary (`hanse federation prepare-promotion`).',
+      'acl:write and operator:write, on a global token',
+    ],
+    'PUT /v1/federation/promote/signed': [
+      'Drafts the promotion of this datacenter, or carries out the signed draft (`hanse federation promote -key-file`).',
+      'a signature by the promotion key or a global token',
+    ],
     'PUT /v1/federation/promote': [
       'Promotes a secondary datacenter to primary (`hanse federation promote`). In the body, `Candidate` is the datacenter, and `PrimaryLost` and `Force` correspond to `-primary-lost` and `-force`.',
       'acl:write and operator:write, on a global token',

@@ -54,6 +54,7 @@ export {
   TOKEN_TTL_BOUNDS,
 } from './prepare-token.ts'
 export { policyRemovalGrantsAccess } from './privilege-escalation.ts'
+export { promotionMessage, promotionOptionsMessage } from './promotion-messages.ts'
 export { addPodToRenewalMeta, chooseRenewalToken, TOKEN_RENEWAL_META_KEY } from './renewed-token.ts'
 export {
   expandToken,
@@ -77,5 +78,7 @@ export {
   replaceSecretWithVerifier,
   signWithToken,
   tokenPublicKey,
+  type VerifiableToken,
+  verifierOfSecret,
   verifyTokenSignature,
 } from './token-keys.ts'

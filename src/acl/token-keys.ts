@@ -8,7 +8,7 @@
  */
 import { createHmac, createPrivateKey, createPublicKey, type KeyObject, sign, verify } from 'node:crypto'
 import { tokenLookupHash } from '#base'
-import type { ACLToken } from '#codec'
+import type { ACLToken, ACLTokenVerifier } from '#codec'
 import { ANONYMOUS_SECRET } from './builtin-ids.ts'
 
 /** The domain separation label of a signature. A signature that was made for one purpose is invalid for every other. */
@@ -66,12 +66,14 @@ export function verifyTokenSignature(
 export function replaceSecretWithVerifier(token: ACLToken): ACLToken {
   const { SecretID } = token
   if (SecretID === '' || SecretID === ANONYMOUS_SECRET) return token
-  return {
-    ...token,
-    SecretID: '',
-    Verifier: { LookupHash: tokenLookupHash(SecretID), PublicKey: tokenPublicKey(token) },
-  }
+  return { ...token, SecretID: '', Verifier: verifierOfSecret(SecretID) }
 }
+
+/** Returns the hash and the public key of a secret. */
+export const verifierOfSecret = (SecretID: string): ACLTokenVerifier => ({
+  LookupHash: tokenLookupHash(SecretID),
+  PublicKey: tokenPublicKey({ SecretID, Verifier: null }),
+})
 
 /**
  * Whether a secret is too short to withstand offline guessing. Only a token set in the configuration can have such a

@@ -221,6 +221,10 @@ export const COMMANDS: Readonly<Record<string, CommandEntry>> = {
     summary: 'Lists the datacenters in the federation, how they joined, and their certificates',
     load: () => import('./federation/members.ts'),
   },
+  'federation prepare-promotion': {
+    summary: 'Creates the key with which a secondary can replace a lost primary',
+    load: () => import('./federation/prepare-promotion.ts'),
+  },
   'federation promote': {
     summary: 'Makes a secondary datacenter the primary',
     load: () => import('./federation/promote.ts'),

@@ -4,7 +4,20 @@
  * The response may come from another Hanse version or from a Consul agent, so unknown fields are skipped, and missing
  * or null fields are read as empty.
  */
-import { bool, float, int, type Kind, list, map, pointer, SecurityFeatureStatus, string, struct, uint } from '#codec'
+import {
+  bool,
+  float,
+  int,
+  type Kind,
+  list,
+  map,
+  PromotionReadiness,
+  pointer,
+  SecurityFeatureStatus,
+  string,
+  struct,
+  uint,
+} from '#codec'
 
 /** Wraps a schema so that null, which Go writes for an empty collection, is read as `empty()`. */
 function emptyForNull<T>(kind: Kind<T | null>, empty: () => T): Kind<T> {
@@ -114,6 +127,7 @@ export const FederationStatus = struct('FederationStatus', {
   Certificates: nonNullList(CertificateStatus),
   Problems: nonNullList(Problem),
   ReachedLimits: nonNullList(ReachedLimit),
+  Promotion: pointer(PromotionReadiness),
   Protections: nonNullList(SecurityFeatureStatus),
   ...history,
 })

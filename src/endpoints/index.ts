@@ -152,8 +152,10 @@ export {
   EMPTY_PRIMARY_FINGERPRINT,
   hasOriginalAndMigratedAclObjects,
   hasReplicatedFromPrimary,
+  isPrimaryOutdated,
   isSamePrimaryAsBefore,
   matchesPrimaryFingerprint,
+  OUTDATED_PRIMARY_KEY,
   type PrimaryFingerprint,
   primaryFingerprintFromRoots,
   readFollowedPrimary,
@@ -173,4 +175,4 @@ export { DEFAULT_QUERY_TIMEOUTS, type QueryTimeouts } from './timeouts.ts'
 export { expandTokenLinks } from './token-resolver.ts'
 export { TrafficQueryState } from './traffic/query-state.ts'
 export * as traffic from './traffic/traffic.ts'
-export { WRITE_FENCE_KEY } from './write-fence.ts'
+export { requireNoWriteFence, WRITE_FENCE_KEY } from './write-fence.ts'

@@ -2,6 +2,7 @@
  * Wires up WAN federation: the RPC router, WAN gossip joins, gateway exchange and replication with the primary, and
  * diagnostics.
  */
+
 import { type Clock, type Defaults, formatHostPort, type Logger, type Metrics, type Random } from '#base'
 import type { CertificateExpiry, PrimaryCAClient } from '#ca'
 import {
@@ -42,7 +43,11 @@ import {
 import { setUpStaleSecretsCheck } from './trust/kubernetes/secrets-check.ts'
 import { setUpMemberManagement } from './trust/members/membership.ts'
 import { findMissingEvictionProblems, readSecurityFeatureStatus } from './trust/members/status.ts'
+import { readPromotionReadiness } from './trust/promotion/prepared.ts'
 import { setUpPromotion } from './trust/promotion/promotions.ts'
+import { requireCurrentPrimary } from './trust/recovery/outdated-primary.ts'
+import { withDivergences } from './trust/recovery/problems.ts'
+import { TrustSummaries } from './trust/recovery/summary.ts'
 import { TrustRuntime } from './trust/trust-runtime.ts'
 import { ConsulMembers } from './wan/consul-members.ts'
 import type { LocalServerRpcClient } from './wan/local-servers.ts'
@@ -143,7 +148,8 @@ export class Federation {
       random,
       retryFailed,
     })
-    this.identity = new PrimaryIdentityGuard(options, dependencies)
+    const requireCurrent = () => requireCurrentPrimary(this.trust, summaries)
+    this.identity = new PrimaryIdentityGuard(options, { ...dependencies, requireCurrent })
     this.trust = new TrustRuntime(
       { ...options, primary: () => this.#options.primaryDatacenter },
       {
@@ -154,6 +160,7 @@ export class Federation {
         log: dependencies.log.named('trust'),
       },
     )
+    const summaries = new TrustSummaries(this.trust, link)
     setUpMemberManagement(this.trust, { gate: link.gate, restrictWan: dependencies.restrictWan })
     setUpStaleSecretsCheck(this.trust)
     this.#replicators = new ReplicationManager(options, {
@@ -162,7 +169,7 @@ export class Federation {
       ...link,
       requireFederationStates: () => this.#requireFederationStates(),
     })
-    setUpPromotion(this.trust, { replicators: this.#replicators, reachability: link.reachability })
+    setUpPromotion(this.trust, { replicators: this.#replicators, reachability: link.reachability, summaries })
     this.statusOperation = createFederationStatusOperation(options.nodeName, () => this.#status())
     const others = () => this.router.datacenters().filter((name) => name !== options.datacenter)
     this.#history = new FederationHistory({ ...dependencies, datacenters: others })
@@ -223,9 +230,15 @@ export class Federation {
     const endpoints = this.#endpoints
     if (!this.#primary && this.#options.enabled && endpoints) await this.#replicators.fetchLeaderStatus(endpoints)
     const history = endpoints ? await this.#history.fetchFromLeader(endpoints) : this.#history.own
-    const view = this.#diagnostics.status(await this.#consulReplication.problems())
+    const view = withDivergences(this.#diagnostics.status(await this.#consulReplication.problems()), this.trust)
     const Problems = [...view.Problems, ...findMissingEvictionProblems(this.trust)]
-    return { ...view, ...history, Problems, Protections: readSecurityFeatureStatus(this.trust) }
+    return {
+      ...view,
+      ...history,
+      Problems,
+      Promotion: readPromotionReadiness(this.trust),
+      Protections: readSecurityFeatureStatus(this.trust),
+    }
   }
 
   /**

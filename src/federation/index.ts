@@ -32,6 +32,7 @@ export { reportStaleSecretsOperation, secretsStatusOperation } from './trust/kub
 export { authorizeMember, defineMemberOperation } from './trust/member-authorization.ts'
 export { listMembers } from './trust/members/list.ts'
 export { createMemberTrustView, setUpMeshCaTrust } from './trust/mesh-ca/mesh-identity.ts'
+export { TRUST_SUMMARY_RPC_METHOD } from './trust/recovery/summary.ts'
 export type { RotationStep, RotationStepContext, StagedRotation } from './trust/staged-rotation.ts'
 export {
   getReplicationTokenOperation,

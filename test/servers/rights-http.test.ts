@@ -384,6 +384,13 @@ const ROWS: Readonly<Record<string, Row | Open>> = {
     shows: /not federated/,
     status: 400,
   },
+  'PUT /v1/federation/promotion-key': {
+    needs: [acl('write'), operator('write')],
+    body: {},
+    shows: /not federated/,
+    status: 400,
+  },
+  'PUT /v1/federation/promote/signed': { open: 'the promotion key or a global token signs the request' },
   'PUT /v1/federation/promote': {
     needs: [acl('write'), operator('write')],
     body: { Candidate: 'dc2' },

@@ -17,6 +17,7 @@ import {
   isServerCertificate,
   MAX_REDEEM_REQUEST_BYTES,
   REDEEM_INVITATION_RPC_METHOD,
+  TRUST_SUMMARY_RPC_METHOD,
   type WanLink,
   type WanTlsIdentityProvider,
 } from '#federation'
@@ -41,18 +42,18 @@ import type { ServerCoreDependencies, ServerCoreOptions } from './options.ts'
 /** Maximum RPCs started per event-loop tick, across all clients. */
 const MAX_CALLS_PER_TICK = 16
 
-/** Restricts a connection to one RPC method and a maximum body size. */
+/** Restricts a connection to some RPC methods and a maximum body size. */
 interface CallLimits {
-  readonly method: string
+  readonly methods: readonly string[]
   readonly maxBodyBytes: number
   readonly maxCalls?: number
 }
 
 /** The only RPC that a client agent may call before it has a certificate. */
-const UNCERTIFIED_AGENT_CALL_LIMITS: CallLimits = { method: autoEncrypt.sign.name, maxBodyBytes: 64 * 1024 }
-/** The only RPC that a joining datacenter may call before it has a certificate. */
+const UNCERTIFIED_AGENT_CALL_LIMITS: CallLimits = { methods: [autoEncrypt.sign.name], maxBodyBytes: 64 * 1024 }
+/** The only RPCs that a datacenter may call without a valid certificate. */
 const JOINING_CALL_LIMITS: CallLimits = {
-  method: REDEEM_INVITATION_RPC_METHOD,
+  methods: [REDEEM_INVITATION_RPC_METHOD, TRUST_SUMMARY_RPC_METHOD],
   maxBodyBytes: MAX_REDEEM_REQUEST_BYTES,
   maxCalls: 1,
 }
@@ -118,7 +119,8 @@ export async function listenOnServerPort(
     serveRpcStream(
       stream,
       async ({ method, body, signal, remote: { address: remote } }) => {
-        if (only && (method !== only.method || ++calls > maxCalls)) throw new UnknownMethodError(method, 'service')
+        if (only && (!only.methods.includes(method) || ++calls > maxCalls))
+          throw new UnknownMethodError(method, 'service')
         const answer = async () => {
           await turns.wait(info.client)
           return endpoints.handle(method, body, { signal, remote, client: info.client, isServerOf, callerDatacenter })

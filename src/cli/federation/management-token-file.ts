@@ -1,5 +1,5 @@
 /**
- * The file that receives the new management token of `hanse federation rotate -compromised`.
+ * The file that receives the new management token of `hanse federation rotate -compromised` or `promote`.
  *
  * The new token is written to disk before the primary revokes the old token. A marker file, `<path>.pending`, records
  * whether the primary has accepted the new token. The marker is deleted once the command has reported that the rotation

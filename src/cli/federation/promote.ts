@@ -4,12 +4,11 @@
  */
 import { PromoteDatacenterReply } from '#codec'
 import { withAgentApi } from '../agent-api.ts'
-import { HTTP_CLIENT_FLAGS } from '../api-flags.ts'
 import type { Command } from '../command.ts'
 import { confirm } from '../confirm.ts'
-
-/** Timeout of the promote request. It is long because the server waits for other datacenters at several steps. */
-const PROMOTE_TIMEOUT_MS = 60_000
+import { cliError } from '../errors.ts'
+import { TRAFFIC_SOURCE_FLAGS } from '../traffic/source.ts'
+import { PROMOTE_FAILED, PROMOTE_TIMEOUT_MS, promoteWithKeyFile, sendSignedRequest } from './signed-promotion.ts'
 
 function outcomeText({ Primary, Epoch, From, Following, Pending }: PromoteDatacenterReply, isLost: boolean): string {
   const lines = [
@@ -39,14 +38,30 @@ With -primary-lost, the promotion proceeds without the old primary, which is fen
 command fails if the old primary still responds, or if DATACENTER lags behind another secondary. Changes that the lost primary
 had not replicated are dropped.
 
-The command works in any datacenter. With ACLs enabled, it needs a global token with acl:write and operator:write.`,
+The command works in any datacenter. With ACLs enabled, it needs a global token with acl:write and operator:write. With
+-key-file, it needs no token, and must be sent to DATACENTER. Use that form for a datacenter that joined by invitation.`,
   args: [1, 1],
   flagsAnywhere: true,
   flags: {
-    ...HTTP_CLIENT_FLAGS,
+    ...TRAFFIC_SOURCE_FLAGS,
+    'key-file': {
+      kind: 'string',
+      value: 'file',
+      help: 'With -primary-lost, sign with the promotion key or global token in this file, which is not sent',
+    },
+    'new-token-file': {
+      kind: 'string',
+      value: 'file',
+      help: 'With -key-file, create a global management token in the new primary, and write it to this file',
+    },
+    'signed-request': {
+      kind: 'string',
+      value: 'json',
+      help: 'Pass a request to the server and print its response; -context runs this in a server pod',
+    },
     'primary-lost': {
       kind: 'bool',
-      help: 'Fail over without the current primary; allowed only if that primary is unreachable',
+      help: 'Fail over without the current primary; allowed only if that primary is unreachable or outdated',
     },
     force: {
       kind: 'bool',
@@ -57,10 +72,25 @@ The command works in any datacenter. With ACLs enabled, it needs a global token 
   async run(context) {
     const [Candidate = ''] = context.args
     const body = { Candidate, PrimaryLost: context.flags.bool('primary-lost'), Force: context.flags.bool('force') }
+    const { flags } = context
+    if (flags.has('signed-request')) {
+      context.print(await sendSignedRequest(context, flags.string('signed-request') ?? ''))
+      return 0
+    }
+    const hasKey = flags.has('key-file')
+    if (hasKey && !body.PrimaryLost) throw cliError('ARGUMENTS', { message: '-key-file needs -primary-lost' })
+    const needsKey = ['new-token-file', 'context'].find((name) => flags.has(name))
+    if (needsKey && !hasKey) throw cliError('ARGUMENTS', { message: `-${needsKey} needs -key-file` })
     if (!(await confirm(context, `Make "${Candidate}" the primary datacenter?`))) return 1
+    if (hasKey) {
+      context.print(outcomeText(await promoteWithKeyFile(context, Candidate), true))
+      const path = flags.string('new-token-file')
+      if (path) context.print(`A new global management token is in ${path}.`)
+      return 0
+    }
     return withAgentApi(context, async (agent) => {
       const options = { body, timeoutMs: PROMOTE_TIMEOUT_MS }
-      const response = await agent.send('Error promoting the datacenter', 'PUT', '/v1/federation/promote', options)
+      const response = await agent.send(PROMOTE_FAILED, 'PUT', '/v1/federation/promote', options)
       const reply = PromoteDatacenterReply.fromJson(JSON.parse(response.body.toString()), '', { unknownKeys: 'skip' })
       context.print(outcomeText(reply, body.PrimaryLost))
       return 0

@@ -2,7 +2,7 @@
  * Shows which of the federation's security features ("protections") are in effect, and which datacenters prevent the
  * remaining features from taking effect. Used by `hanse federation status` and `hanse federation members`.
  */
-import type { SecurityFeatureStatus } from '#codec'
+import type { PromotionReadiness, SecurityFeatureStatus } from '#codec'
 
 /** Maximum number of blocking datacenters listed for each protection. A large federation may have hundreds. */
 const MAX_DATACENTERS_SHOWN = 5
@@ -22,4 +22,13 @@ export function formatSecurityFeatures(protections: readonly SecurityFeatureStat
     ]
   })
   return ['Protections:', ...lines].join('\n')
+}
+
+/** Says whether a secondary could replace a lost primary; empty without a secondary. */
+export function formatPromotionReadiness(readiness: PromotionReadiness | null): string {
+  if (!readiness) return ''
+  const candidates = `Could take over: ${readiness.Candidates?.join(', ') || 'none'}`
+  return readiness.Prepared
+    ? `Promotion is prepared. ${candidates}`
+    : `Promotion is not prepared (run in the primary: hanse federation prepare-promotion). ${candidates}`
 }

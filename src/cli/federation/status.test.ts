@@ -72,6 +72,7 @@ const status = (Datacenters: readonly DatacenterStatus[], more: Partial<Federati
     GossipEncrypted: true,
     Datacenters,
     Certificates: [],
+    Promotion: null,
     Protections: [],
     Problems: [],
     ...more,

@@ -15,7 +15,7 @@ import { formatColumns } from '../columns.ts'
 import type { Command } from '../command.ts'
 import { formatSeconds, humanDuration } from '../human-duration.ts'
 import { formatGatewayTrafficTable, formatStatusChangesTable } from './history.ts'
-import { formatSecurityFeatures } from './protections.ts'
+import { formatPromotionReadiness, formatSecurityFeatures } from './protections.ts'
 
 const ERROR_PREFIX = 'Error querying federation status'
 const JSON_INDENT = '    '
@@ -163,6 +163,7 @@ As seen by ${status.Node} in ${status.Datacenter}`
     certificates(status),
     formatStatusChangesTable(status),
     formatSecurityFeatures(status.Protections),
+    formatPromotionReadiness(status.Promotion),
     rpcErrors(status),
     reachedLimits(status),
     problems(problemsOf(status)),

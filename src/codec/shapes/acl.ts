@@ -102,7 +102,8 @@ export type ACLKubernetesPod = ReturnType<typeof ACLKubernetesPod.of>
 /**
  * A hash and a public key that let a datacenter verify a token without knowing the token's secret (acl/token-keys.ts).
  */
-const ACLTokenVerifier = struct('ACLTokenVerifier', { LookupHash: string, PublicKey: string })
+export const ACLTokenVerifier = struct('ACLTokenVerifier', { LookupHash: string, PublicKey: string })
+export type ACLTokenVerifier = ReturnType<typeof ACLTokenVerifier.of>
 
 const tokenFields = {
   AccessorID: string,

@@ -5,7 +5,9 @@
  * The primary writes the FederationTrust record, which is the desired state. Every secondary replicates the record,
  * and every datacenter sends the primary a MemberTrustReport, which is the observed state.
  */
-import { bool, list, pointer, string, struct, time, uint } from '../schema/schema.ts'
+
+import { bool, list, pointer, string, struct, time, uint, wireOmitEmpty } from '../schema/schema.ts'
+import { ACLTokenVerifier } from './acl.ts'
 import { raftIndex } from './common.ts'
 
 /** An intermediate of the mesh CA that the primary has issued to one datacenter. */
@@ -175,6 +177,19 @@ export type PromotionProof = ReturnType<typeof PromotionProof.of>
 export const TokenCompromiseEvent = struct('TokenExposure', { ID: string, At: time })
 export type TokenCompromiseEvent = ReturnType<typeof TokenCompromiseEvent.of>
 
+/** The changes of trust that a primary must not forget (state/federation/trust-history.ts). */
+export const TrustHistory = struct('TrustHistory', {
+  /** The primary that made the last change, and its epoch. */
+  Primary: string,
+  Epoch: uint,
+  /** A hash of the record's lasting parts. */
+  Content: string,
+  Count: uint,
+  /** The chained hashes of the latest changes, oldest first. */
+  Changes: list(string),
+})
+export type TrustHistory = ReturnType<typeof TrustHistory.of>
+
 /** The federation's members and trust anchors. The record contains no secrets. */
 export const FederationTrust = struct('FederationTrust', {
   Primary: string,
@@ -195,6 +210,11 @@ export const FederationTrust = struct('FederationTrust', {
   DroppedRoots: list(string),
   Rotation: pointer(TrustRotation),
   TokenExposure: pointer(TokenCompromiseEvent),
+  /** A random ID that the record keeps for its life. Only current and former members know it. */
+  Lineage: wireOmitEmpty(string),
+  History: wireOmitEmpty(pointer(TrustHistory)),
+  /** The public part of the key from `hanse federation prepare-promotion`. */
+  PromotionKey: wireOmitEmpty(pointer(ACLTokenVerifier)),
   ...raftIndex,
 })
 export type FederationTrust = ReturnType<typeof FederationTrust.of>
@@ -236,6 +256,8 @@ export const ServerTrustReport = struct('ServerTrustReport', {
   SigningKeyID: string,
   SigningRootID: string,
   Proxies: ProxyTrustReport,
+  /** Whether this secondary does not replicate global tokens, so that it cannot be promoted. */
+  LacksTokens: wireOmitEmpty(bool),
 })
 export type ServerTrustReport = ReturnType<typeof ServerTrustReport.of>
 

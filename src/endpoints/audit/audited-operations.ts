@@ -36,7 +36,9 @@ export const FEDERATION_AUDIT_CATEGORIES: Readonly<Record<string, 'write' | 'rea
   'Federation.Join': 'write',
   'Federation.Leave': 'write',
   'Federation.Members': 'routine',
+  'Federation.PreparePromotion': 'write',
   'Federation.Promote': 'write',
+  'Federation.PromoteSigned': 'write',
   'Federation.Redeem': 'write',
   'Federation.RenewCertificate': 'write',
   'Federation.ReplicaState': 'routine',
@@ -50,6 +52,7 @@ export const FEDERATION_AUDIT_CATEGORIES: Readonly<Record<string, 'write' | 'rea
   'Federation.ServerReport': 'routine',
   'Federation.SetReplicationToken': 'write',
   'Federation.TrustRecord': 'routine',
+  'Federation.TrustSummary': 'routine',
 }
 
 /**
@@ -89,8 +92,8 @@ const FEDERATION_FIELDS: Readonly<Record<string, readonly string[]>> = {
  */
 const FEDERATION_REPLY_FIELDS: Readonly<Record<string, readonly string[]>> = {
   member: ['Datacenter'],
-  primary: ['Primary'],
-  formerPrimary: ['From'],
+  primary: ['Primary', 'Result.Primary'],
+  formerPrimary: ['From', 'Result.From'],
   id: ['Rotation.ID'],
 }
 

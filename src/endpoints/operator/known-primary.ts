@@ -13,7 +13,7 @@
  */
 import { isRootCertificate } from '#ca'
 import { type AclIdMapping, type FollowedPrimary, type PrimaryCARoots, UNKNOWN_DATA_ORIGIN } from '#codec'
-import type { ReadTx } from '#state'
+import { lastTrustChange, type ReadTx } from '#state'
 import { readLocallyCreatedData, summarizeLocallyCreatedData } from './local-data.ts'
 
 /** Extracts the cluster ID from the trust domain "<cluster ID>.consul". It is empty while the primary has no CA. */
@@ -116,6 +116,7 @@ export function readFollowedPrimary(tx: ReadTx, datacenter: string): FollowedPri
  * before, or no data would be lost.
  */
 export function isTrustedPrimary(tx: ReadTx, datacenter: string, roots: PrimaryCARoots): boolean {
+  if (isPrimaryOutdated(tx)) return false
   const known = readFollowedPrimary(tx, datacenter)
   if (known !== undefined && hasReplicatedFromPrimary(known)) return isSamePrimaryAsBefore(tx, known, roots)
   return describeLocalDataToBeReplaced(tx, datacenter, clusterIdOf(roots)) === ''
@@ -155,4 +156,13 @@ function followedPrimaryRecord(tx: ReadTx): FollowedPrimary | undefined {
 function signsWithRoot(tx: ReadTx): boolean {
   const authority = tx.caAuthority()
   return authority !== undefined && isRootCertificate(authority.CertPEM, authority.RootID, tx.caRoots()?.Roots ?? [])
+}
+
+/** The trust secret with the change of trust that the primary was found to lack. */
+export const OUTDATED_PRIMARY_KEY = 'outdated-primary'
+
+/** Whether the primary has forgotten a change of trust (federation/trust/recovery/outdated-primary.ts). */
+export function isPrimaryOutdated(tx: ReadTx): boolean {
+  const lacked = tx.trustSecrets.get(OUTDATED_PRIMARY_KEY)
+  return lacked !== undefined && lacked === lastTrustChange(tx.federationTrust()?.History)
 }

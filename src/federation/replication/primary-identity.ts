@@ -46,6 +46,8 @@ export interface PrimaryIdentityGuardDependencies {
   readonly state: State
   readonly clock: Clock
   readonly log: Logger
+  /** Rejects if the primary has forgotten a change of trust. */
+  readonly requireCurrent?: () => Promise<void>
 }
 
 type Change = PrimaryFingerprint & Pick<FollowedPrimary, 'Offered' | 'OfferedDataOrigin' | 'OfferedAt'>
@@ -81,7 +83,11 @@ export class PrimaryIdentityGuard {
    */
   async confirm(endpoints: RpcEndpoints, signal: AbortSignal): Promise<void> {
     const args = DCSpecificRequest.of({ Datacenter: this.#datacenter })
-    await this.check(await endpoints.call(connectCa.roots, args, { signal, internal: true }), args.Datacenter)
+    const [roots] = await Promise.all([
+      endpoints.call(connectCa.roots, args, { signal, internal: true }),
+      this.#dependencies.requireCurrent?.(),
+    ])
+    await this.#check(roots, args.Datacenter)
   }
 
   /**
@@ -91,6 +97,11 @@ export class PrimaryIdentityGuard {
    * @throws PRIMARY_REPLACED, OWN_DATA
    */
   async check(roots: PrimaryCARoots, source = this.#datacenter): Promise<void> {
+    if (this.#dependencies.requireCurrent) await this.#dependencies.requireCurrent()
+    await this.#check(roots, source)
+  }
+
+  async #check(roots: PrimaryCARoots, source: string): Promise<void> {
     // Discard a response from the previous primary. If its identity were stored under the new primary's name, the new
     // primary would then be rejected with PRIMARY_REPLACED.
     if (source !== this.#datacenter) throw new Error(`datacenter "${source}" is no longer the primary`)
@@ -100,7 +111,7 @@ export class PrimaryIdentityGuard {
     if (known === undefined || !hasReplicatedFromPrimary(known)) {
       // Retry on conflict: another server may have seen a different cluster, or an operator may have decided
       // concurrently.
-      return (await this.#checkFirstPrimary(found, known)) ? undefined : this.check(roots, source)
+      return (await this.#checkFirstPrimary(found, known)) ? undefined : this.#check(roots, source)
     }
     const isCopied = state.read((tx) => isSamePrimaryAsBefore(tx, known, roots)).value
     // `known.Copies` records the policies and roles that `follow-primary -keep` copied to a primary. Check whether the
@@ -117,7 +128,7 @@ export class PrimaryIdentityGuard {
       state.read((tx) => hasOriginalAndMigratedAclObjects(tx, known)).value
     ) {
       await this.#write({ ...EMPTY_PRIMARY_FINGERPRINT, ...this.#offerOf(found) }, known)
-      return this.check(roots, source)
+      return this.#check(roots, source)
     }
     if (!isCopied) {
       await this.#offer(found, known)
@@ -127,7 +138,7 @@ export class PrimaryIdentityGuard {
     const hasSaid = found.DataSet !== '' || known.DataOrigin !== ''
     const now = { ...found, DataOrigin: found.DataOrigin || (hasSaid ? UNKNOWN_DATA_ORIGIN : '') }
     if (known.Offered === '' && isSame(now, known)) return
-    if (!(await this.#write({ ...now, ...NOT_OFFERED }, known))) return this.check(roots, source)
+    if (!(await this.#write({ ...now, ...NOT_OFFERED }, known))) return this.#check(roots, source)
     if (known.Offered === '') return
     log.info('the original primary is back; replication resumes', { cluster: found.ClusterID })
   }

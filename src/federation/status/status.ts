@@ -3,7 +3,7 @@
  * expiry, and problems with the setting to change.
  */
 import type { CertificateKind } from '#ca'
-import type { SecurityFeatureStatus } from '#codec'
+import type { PromotionReadiness, SecurityFeatureStatus } from '#codec'
 import type { RemedyStep } from './remedy.ts'
 
 /** Whether a datacenter is reachable, and whether it needs attention. */
@@ -111,6 +111,8 @@ export interface FederationStatus extends FederationView, FederationChangeHistor
    * The state of each security protection of the federation. Empty unless federation through mesh gateways is enabled.
    */
   readonly Protections: readonly SecurityFeatureStatus[]
+  /** Null without a secondary. */
+  readonly Promotion: PromotionReadiness | null
 }
 
 /** One server's view of the federation at one point in time. */

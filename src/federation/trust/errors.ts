@@ -51,6 +51,12 @@ export const membershipError = errorTable({
       `Cannot store the trust report of datacenter "${datacenter}": ${reason}`,
     hint: () => 'run the same release of Hanse in that datacenter and in the primary',
   },
+  PRIMARY_OUTDATED: {
+    status: 503,
+    message: ({ primary, datacenter }: { primary: string; datacenter: string }) =>
+      `Cannot replicate from primary "${primary}": it lacks changes of trust that "${datacenter}" has, so it may come from an older backup`,
+    hint: () => 'to see which member to promote, run: hanse federation status',
+  },
   TRUST_RECORD_REFUSED: {
     status: 500,
     message: ({ datacenter, reason }: { datacenter: string; reason: string }) =>

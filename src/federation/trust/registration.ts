@@ -54,6 +54,7 @@ export function withPrimaryDatacenter(
   // The primary that `hanse federation promote` has chosen takes precedence over the configuration.
   if (trust.Primary !== datacenter && trust.Promotion !== null) return trust
   let own = trust.Primary === '' ? { ...trust, Primary: datacenter } : trust
+  if (own.Lineage === '') own = { ...own, Lineage: uuid(sources.random), History: null }
   if (own.Primary !== datacenter) {
     // The CA driver and ServerCaReconciler replace the CAs, because a rotation would wait for members that run Consul.
     const targets = unfinishedRotationTargets(runningRotation(trust))

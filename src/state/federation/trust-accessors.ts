@@ -2,12 +2,14 @@
  * Read and write accessors for federation trust: the trust record (which lists the member datacenters), their status
  * reports, and this datacenter's own secrets.
  */
+
 import { FederationTrust, type MemberTrustReport, TrustSecret } from '#codec'
 import type { WritePlan } from '../plan.ts'
 import { isSameRecord } from '../records.ts'
 import { rowValues } from '../table.ts'
 import type { ReadSource } from '../tables.ts'
 import { federationTrustRecordKey } from './trust-declarations.ts'
+import { withTrustChangeRecorded } from './trust-history.ts'
 
 export interface TrustReaders {
   /**
@@ -81,7 +83,7 @@ export function createTrustWriters(plan: WritePlan): TrustWriters {
       const before = plan.tables().federationTrust.get(federationTrustRecordKey)?.value ?? FederationTrust.of()
       const after = { ...change(before), Version: before.Version }
       if (isSameRecord(before, after)) return false
-      return putFederationTrust({ ...after, Version: before.Version + 1 })
+      return putFederationTrust(withTrustChangeRecorded({ ...after, Version: before.Version + 1 }))
     },
     putMemberReport: (report) => plan.put(plan.tables().memberReports, report.Datacenter, report),
     deleteMemberReport: (datacenter) => plan.delete(plan.tables().memberReports, datacenter),

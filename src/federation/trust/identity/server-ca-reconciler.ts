@@ -5,7 +5,8 @@
  * A new CA is staged when the `federation.server_ca` files change, when a promoted primary lacks the current CA's key,
  * or when a generated CA nears expiry. As in a rotation, the new CA is then activated and the old CAs are removed.
  */
-import { DAY_MS } from '#base'
+
+import { DAY_MS, HOUR_MS } from '#base'
 import { activeFederationMembers } from '#ca'
 import type { BlockingDatacenter, FederationTrust, ServerCA } from '#codec'
 import type { WriteTx } from '#state'
@@ -18,6 +19,7 @@ import {
   recordLeaderTaskProblem,
 } from '../join/context.ts'
 import { joinError } from '../join/errors.ts'
+import { readDivergences } from '../recovery/monitor.ts'
 import { runningRotation, unfinishedRotationTargets } from '../rotation/rotation-record.ts'
 import {
   activateServerCa,
@@ -102,6 +104,22 @@ export class ServerCaReconciler {
     const run = this.#last.then(() => this.#reconcile())
     this.#last = run.catch(() => undefined)
     return run
+  }
+
+  /**
+   * Lets a promoted primary sign an invitation: activates its staged CA if that waits only for the invitee, for lost
+   * primaries and for outdated members. Those need an invitation themselves.
+   */
+  async activateForInvitation(invitee: string): Promise<void> {
+    const context = this.#context
+    const staged = findStagedServerCa(context.core.record())
+    if (!staged || readState(context, readActiveServerCaWithKey)) return
+    const excused = [invitee, ...readState(context, readDivergences).map(({ datacenter }) => datacenter)]
+    if (membersNotTrustingCa(context, staged.ID, false).some(({ Datacenter }) => !excused.includes(Datacenter))) return
+    await this.#write((tx) => {
+      if (tx.trustSecrets.get(SERVER_CA_KEY_SECRET_PREFIX + staged.ID) !== undefined)
+        activateServerCa(tx, staged.ID, false)
+    })
   }
 
   /** Clears any reported problem with the `federation.server_ca` files, which a former primary no longer reads. */
@@ -240,11 +258,11 @@ export class ServerCaReconciler {
           .map(({ CertificateNotAfter }) => Date.parse(CertificateNotAfter))
     const marginMs = signer ? DAY_MS : FORCED_ACTIVATION_MARGIN_MS
     const nowMs = core.dependencies.clock.wallMs()
-    // If the expiry times come from members' reports, also require a minimum age of the staged CA. Otherwise one false
-    // report could force the activation and lock out the unreachable members.
-    const isOverdue =
-      signer || nowMs - parseFirstCertificate(staged.CertPEM).validFromDate.getTime() > FORCED_ACTIVATION_MARGIN_MS
-    return Boolean(isOverdue) && expiries.some((notAfterMs) => notAfterMs - nowMs < marginMs)
+    const leftMs = Math.min(...expiries) - nowMs
+    // If the expiry times come from members' reports, unreachable members first get half of the remaining time.
+    // Otherwise one false report could lock them out at once.
+    const ageMs = nowMs - parseFirstCertificate(staged.CertPEM).validFromDate.getTime()
+    return leftMs < marginMs && (signer !== undefined || ageMs > Math.max(leftMs, HOUR_MS))
   }
 
   async #withdraw(): Promise<void> {

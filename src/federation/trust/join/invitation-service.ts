@@ -1,6 +1,7 @@
 /**
  * Wires up invitations and server certificates: their RPC operations, their tasks, and the rotation of their CA.
  */
+import { ObjectIdentityMemo } from '#base'
 import type { TlsIdentity } from '#net'
 import type { FederationProblem } from '../../status/status.ts'
 import { createRenewCertificateOperation, serverCertificateRenewalTask } from '../identity/renewal.ts'
@@ -34,7 +35,7 @@ export interface InvitationServiceOptions extends Pick<FederationJoinContext, 'd
 
 /** Registers the operations and tasks with the trust core, which starts and stops the tasks. */
 export class InvitationService {
-  /** Returns the TLS identity to present to a joining datacenter; undefined if this server cannot accept joins. */
+  /** Returns the TLS identity for clients that redeem an invitation or request a trust summary. */
   readonly joinIdentity: () => TlsIdentity | undefined
   readonly #context: FederationJoinContext
 
@@ -55,7 +56,13 @@ export class InvitationService {
     const joiner = new FederationJoiner(context, retryPrimary)
     const renew = createRenewCertificateOperation(context)
     core.rotations.register('server-ca', createServerCaRotation(context))
-    this.joinIdentity = createJoinTlsIdentityGetter(context)
+    const asPrimary = createJoinTlsIdentityGetter(context)
+    // The port caches one TLS configuration for each identity object, so the WAN identity itself cannot serve both.
+    const copies = new ObjectIdentityMemo<TlsIdentity>()
+    this.joinIdentity = () => {
+      const own = wanIdentity.current()
+      return asPrimary() ?? (own && copies.get([own], () => ({ ...own, caPem: '' })))
+    }
     core.addOperations(
       createInviteOperation(context, keeper),
       createGrantConfigWriteOperation(context),

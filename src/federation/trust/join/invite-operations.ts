@@ -100,6 +100,7 @@ export function createInviteOperation(context: FederationJoinContext, keeper: Se
   const signerRefusal = async (datacenter: string): Promise<string | undefined> => {
     await caFiles?.read()
     if (caFiles) await keeper.reconcile()
+    await keeper.activateForInvitation(datacenter)
     const signer = readState(context, readActiveServerCaWithKey)
     const [unsupported] = core.unsupportedMembers()
     if (

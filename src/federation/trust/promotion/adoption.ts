@@ -13,7 +13,7 @@ import {
   type PromotionNotice,
 } from '#codec'
 import { MEMBER_CREDENTIAL_SECRET_NAME, WRITE_FENCE_KEY } from '#endpoints'
-import type { WriteTx } from '#state'
+import { type WriteTx, withTrustChangeRecorded } from '#state'
 import { type RotationTarget, runningRotation, unfinishedRotationTargets } from '../rotation/rotation-record.ts'
 import { sharedClusterId } from './notice.ts'
 import { withPrimaryRoleTakenOver } from './takeover.ts'
@@ -81,6 +81,7 @@ function becomePrimary(tx: WriteTx, trust: FederationTrust, context: PromotionCo
     (each) => !skipsServerCa || each !== 'server-ca',
   )
   const next = { ...trust, Members, Version: trust.Version + 1 }
-  tx.putFederationTrust(withPrimaryRoleTakenOver(next, { from: trust.Promotion?.From ?? '', targets, random, wallMs }))
+  const taken = withPrimaryRoleTakenOver(next, { from: trust.Promotion?.From ?? '', targets, random, wallMs })
+  tx.putFederationTrust(withTrustChangeRecorded(taken))
   tx.deleteTrustSecret(WRITE_FENCE_KEY)
 }

@@ -21,6 +21,18 @@ export const promotionError = errorTable({
     message: refused,
     hint: () => 'use a global token that has acl:write and operator:write and is replicated to every datacenter',
   },
+  PROMOTION_KEY_UNKNOWN: {
+    status: 403,
+    message: ({ candidate }: { candidate: string }) =>
+      refused({ candidate, reason: 'the key file holds neither its promotion key nor one of its tokens' }),
+    hint: () =>
+      'use the latest key from "hanse federation prepare-promotion", or a file with a global management token',
+  },
+  PROMOTION_NOT_PREPARED: {
+    status: 400,
+    message: ({ reason }: { reason: string }) => `Cannot store the promotion key: ${reason}`,
+    hint: () => 'run the command in the primary, with a global token that has acl:write and operator:write',
+  },
   PROMOTION_UNSUPPORTED: {
     status: 409,
     message: refused,

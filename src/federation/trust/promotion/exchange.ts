@@ -54,7 +54,7 @@ export class PromotionPropagator {
     callers: () => ANY_DATACENTER,
     publicReason: "a promotion notice is signed with the operator's token, and contains no secret",
     run: async ({ callerDatacenter = '' }, { Notice }) => {
-      const Refusal = (Notice && (await this.#consider(Notice, callerDatacenter, false))) ?? ''
+      const Refusal = (Notice && (await this.consider(Notice, callerDatacenter, false))) ?? ''
       if (Refusal !== '') this.#askPrimary()
       return PromotionNoticeReply.of({ Notice: latestPromotionNotice(this.#core.record()), Refusal })
     },
@@ -63,7 +63,7 @@ export class PromotionPropagator {
   /** Exchanges promotions with one datacenter. @param Notice - by default, the latest one known here */
   async with(datacenter: string, Notice = latestPromotionNotice(this.#core.record())): Promise<PromotionNoticeReply> {
     const reply = await callDatacenter(this.#core, datacenter, this.operation, { Notice })
-    if (reply.Notice) await this.#consider(reply.Notice, datacenter, true)
+    if (reply.Notice) await this.consider(reply.Notice, datacenter, true)
     return reply
   }
 
@@ -75,7 +75,7 @@ export class PromotionPropagator {
    *   promotion even if it has no replica of the signing token.
    * @returns why a newer promotion was refused
    */
-  async #consider(notice: PromotionNotice, sender: string, isReply: boolean): Promise<string | undefined> {
+  async consider(notice: PromotionNotice, sender: string, isReply: boolean): Promise<string | undefined> {
     const core = this.#core
     const { state, log, clock } = core.dependencies
     const judge = (tx: ReadTx) => {

@@ -6,7 +6,17 @@
  * replica of that token. The signature covers the cluster ID, the candidate's member ID and the epoch, so it is valid
  * in one federation, for one membership, and only until the next promotion.
  */
-import { AuthorizerCache, isTokenExpired, policiesForDatacenter, signWithToken, verifyTokenSignature } from '#acl'
+
+import {
+  AuthorizerCache,
+  isTokenExpired,
+  policiesForDatacenter,
+  promotionMessage,
+  signWithToken,
+  type VerifiableToken,
+  verifyTokenSignature,
+} from '#acl'
+import { MINUTE_MS } from '#base'
 import { findActiveFederationMember, isFormerFederationMember } from '#ca'
 import type { FederationTrust, PromotionNotice } from '#codec'
 import { type AclSettingsAndTokens, expandTokenLinks } from '#endpoints'
@@ -16,6 +26,9 @@ import { isDatacenterName } from '../registration.ts'
 /** Limits how far one promotion raises the epoch, so that nobody can exhaust the number range. */
 const MAX_EPOCH_STEP = 1_000
 const MAX_FIELD_LENGTH = 128
+const MAX_CLOCK_SKEW_MS = 10 * MINUTE_MS
+/** The `AccessorID` of a promotion that the promotion key has signed (prepared.ts). */
+export const PROMOTION_KEY_ACCESSOR = 'promotion-key'
 
 /** What a datacenter needs, besides its store, to verify a promotion. */
 export interface PromotionVerificationContext {
@@ -45,12 +58,13 @@ export function isNewerPromotion(
 /** The cluster ID as secondaries know it, from the trust domain. Only the first primary keeps a `cluster_id`'s capitals. */
 export const sharedClusterId = (tx: ReadTx): string => tx.caRoots()?.ClusterID.toLowerCase() ?? ''
 
-function signedPart(tx: ReadTx, { Primary, Epoch, Promotion }: PromotionNotice): Buffer {
-  const { From, At, AccessorID, MemberID, PrimaryLost } = Promotion
-  const clusterId = sharedClusterId(tx)
-  return Buffer.from(
-    JSON.stringify([clusterId, Primary, MemberID, Epoch, From, Date.parse(At), PrimaryLost, AccessorID]),
-  )
+const signedPart = (tx: ReadTx, notice: PromotionNotice): Buffer => promotionMessage(sharedClusterId(tx), notice)
+
+/** Returns the token or promotion key that a promotion names, if this datacenter has it. */
+export function promotionSigner(tx: ReadTx, { Promotion }: PromotionNotice): VerifiableToken | undefined {
+  if (Promotion.AccessorID !== PROMOTION_KEY_ACCESSOR) return tx.aclTokens.get(Promotion.AccessorID)
+  const Verifier = tx.federationTrust()?.PromotionKey
+  return Verifier ? { SecretID: '', Verifier } : undefined
 }
 
 /** Signs a promotion with an ACL token. @param secret - the SecretID of the token in `notice.Promotion.AccessorID` */
@@ -88,16 +102,23 @@ export function unauthorizedPromotionReason(
     return isMember ? undefined : `"${notice.Primary}" is not a member of the federation`
   }
   const token = tx.aclTokens.get(notice.Promotion.AccessorID)
-  if (token === undefined)
+  const signer = promotionSigner(tx, notice)
+  if (signer === undefined)
     return 'the token that signed the promotion is not replicated to the datacenter that must verify the signature'
-  if (token.Local || isTokenExpired(token, wallMs)) return 'the token that signed the promotion is local or has expired'
-  if (!verifyTokenSignature(token, 'promotion', signedPart(tx, notice), notice.Promotion.Signature)) {
+  if (token && (token.Local || isTokenExpired(token, wallMs)))
+    return 'the token that signed the promotion is local or has expired'
+  if (!verifyTokenSignature(signer, 'promotion', signedPart(tx, notice), notice.Promotion.Signature)) {
     return 'the signature of the promotion is invalid'
   }
   // Also check by datacenter name: an evicted datacenter may still have a token, and could pass
   // invalidPromotionReason() with an invented member ID.
   if (isFormerFederationMember(trust, notice.Primary))
     return `"${notice.Primary}" is no longer a member of the federation`
+  // The candidate drafts the epoch that the CLI signs, and must not get a signature for use after a later promotion.
+  const previousMs = Math.min(Date.parse(trust?.Promotion?.At ?? '') || 0, wallMs)
+  if (notice.Promotion.PrimaryLost && Date.parse(notice.Promotion.At) < previousMs - MAX_CLOCK_SKEW_MS)
+    return 'it was signed before the previous promotion'
+  if (!token) return notice.Promotion.PrimaryLost ? undefined : 'the promotion key can only replace a lost primary'
   // Evaluate the token's permissions as they apply in the primary, because a secondary may write policies that apply to
   // itself.
   const policies = policiesForDatacenter(expandTokenLinks(tx, token).policies, trust?.Primary ?? '')

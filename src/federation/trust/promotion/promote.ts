@@ -5,6 +5,7 @@
  * (the future primary) receives the signed promotion only after all checks have passed, so it cannot replay a rejected
  * promotion.
  */
+
 import { errorMessageOf } from '#base'
 import { activeFederationMembers, findActiveFederationMember } from '#ca'
 import {
@@ -19,6 +20,7 @@ import {
   type ReplicaStateRequest,
 } from '#codec'
 import type { CallContext, CallOperation } from '#endpoints'
+import type { ReadTx } from '#state'
 import type { TrustCore } from '../trust-core.ts'
 import { callDatacenter, sanitizeForDisplay } from './calls.ts'
 import { promotionError } from './errors.ts'
@@ -64,15 +66,29 @@ async function promote(
   const trust = core.requireRecord()
   const candidate = sanitizeForDisplay(args.Candidate || core.datacenter)
   const invalid = (reason: string) => promotionError('PROMOTION_INVALID', { candidate, reason })
-  const member = findActiveFederationMember(trust, candidate)
-  if (member === undefined) throw invalid('it is not a member of the federation')
+  const member = requireCandidate(core, trust, candidate)
   if (args.Force && !args.PrimaryLost) throw invalid('-force applies only with -primary-lost')
-  if (trust.Primary !== core.primary) throw invalid(`"${core.datacenter}" has not replicated from its primary yet`)
   if (member.Datacenter === trust.Primary) return announce(parts, latestPromotionNotice(trust), '')
   const notice = signedNotice(context, trust, member, args)
   if (args.PrimaryLost) await requireReplaceable(parts, trust, member.Datacenter, args.Force)
   else await handOver(parts, notice)
   return announce(parts, notice, trust.Primary)
+}
+
+/** Returns the member to promote. @throws PROMOTION_INVALID */
+export function requireCandidate(core: TrustCore, trust: FederationTrust, candidate: string): FederationMember {
+  const invalid = (reason: string) => promotionError('PROMOTION_INVALID', { candidate, reason })
+  const member = findActiveFederationMember(trust, candidate)
+  if (member === undefined) throw invalid('it is not a member of the federation')
+  if (trust.Primary !== core.primary) throw invalid(`"${core.datacenter}" has not replicated from its primary yet`)
+  return member
+}
+
+/** Rejects a token that expires: the lost primary must be able to verify the signature whenever it comes back. */
+export function requireLastingToken(tx: ReadTx, { Primary: candidate, Promotion }: PromotionNotice): void {
+  if (!tx.aclTokens.get(Promotion.AccessorID)?.ExpirationTime) return
+  const reason = `the token has an expiration time. If "${Promotion.From}" came back after the token expired, it would reject the promotion and remain a primary. Use a token that does not expire, or add -force`
+  throw promotionError('PROMOTION_UNAUTHORIZED', { candidate, reason })
 }
 
 /** Builds the promotion and signs it with the operator's token. @throws PROMOTION_UNAUTHORIZED */
@@ -93,11 +109,7 @@ function signedNotice(
     const token = tx.aclTokens.get(AccessorID)
     const reason = token && unauthorizedPromotionReason(tx, notice, { acl, wallMs })
     if (reason !== undefined) throw promotionError('PROMOTION_UNAUTHORIZED', { candidate, reason })
-    // Reject a token that expires: the lost primary must be able to verify the signature whenever it comes back.
-    if (PrimaryLost && !Force && token?.ExpirationTime) {
-      const reason = `the token has an expiration time. If "${From}" came back after the token expired, it would reject the promotion and remain a primary. Use a token that does not expire, or add -force`
-      throw promotionError('PROMOTION_UNAUTHORIZED', { candidate, reason })
-    }
+    if (PrimaryLost && !Force) requireLastingToken(tx, notice)
     return notice
   }).value
 }
@@ -117,7 +129,7 @@ async function handOver({ core, handover }: PromoteDependencies, Notice: Promoti
 }
 
 /** Checks that the primary is lost, and that the candidate has everything that any reachable secondary has. */
-async function requireReplaceable(
+export async function requireReplaceable(
   parts: PromoteDependencies,
   trust: FederationTrust,
   candidate: string,
@@ -167,7 +179,7 @@ async function requireReplaceable(
  * Sends the promotion to the new primary, then to all other members. Unreachable members receive it later through the
  * periodic exchange (exchange.ts).
  */
-async function announce(
+export async function announce(
   parts: PromoteDependencies,
   notice: PromotionNotice | null,
   From: string,

@@ -2,6 +2,7 @@
  * Registers the operations and leader tasks of `hanse federation promote`, including the task that prepares a primary's
  * credential for a later demotion.
  */
+
 import { credentialHash } from '#base'
 import { activeFederationMembers, findActiveFederationMember, withUpdatedFederationMember } from '#ca'
 import type { FederationTrust } from '#codec'
@@ -9,10 +10,12 @@ import { MEMBER_CREDENTIAL_SECRET_NAME } from '#endpoints'
 import type { ReadTx } from '#state'
 import type { ReachabilityTracker } from '../../gateways/reachability.ts'
 import { readStoredPrimaryLocation } from '../effective-primary.ts'
+import { DivergenceMonitor } from '../recovery/monitor.ts'
 import type { TrustCore } from '../trust-core.ts'
 import { STANDBY_CREDENTIAL_KEY } from './adoption.ts'
 import { PromotionPropagator } from './exchange.ts'
 import { PrimaryHandover } from './handover.ts'
+import { preparePromotionOperation, signedPromotionOperation } from './prepared.ts'
 import { persistReplicationProgress } from './progress.ts'
 import { promoteOperation } from './promote.ts'
 import { type ReplicaStateDependencies, replicaStateOperation } from './replica-state.ts'
@@ -28,8 +31,14 @@ export function setUpPromotion(
   const replicaState = replicaStateOperation(core, sources)
   const exchange = new PromotionPropagator(core, sources.reachability)
   const handover = new PrimaryHandover(core, replicaState)
-  const promote = promoteOperation({ core, exchange, handover, replicaState })
-  core.addOperations(promote, handover.operation, exchange.operation, replicaState)
+  const parts = { core, exchange, handover, replicaState }
+  core.addOperations(promoteOperation(parts), signedPromotionOperation(parts), preparePromotionOperation(core))
+  core.addOperations(handover.operation, exchange.operation, replicaState, sources.summaries.operation)
+  core.contribute(() => {
+    const { enabled, replicatesTokens } = core.endpoints.acl
+    return { LacksTokens: enabled && !replicatesTokens && !core.isPrimary }
+  })
+  core.addTask('leader', (signal) => new DivergenceMonitor(core, { ...sources, exchange }).lead(signal))
   core.addTask('leader', (signal) => exchange.lead(signal))
   core.addTask('secondary', (signal) => persistReplicationProgress(core, () => sources.replicators.status, signal))
   core.addReconciler('primary', 'take ownership of the list of member datacenters', () => overrulePromotion(core))

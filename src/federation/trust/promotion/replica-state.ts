@@ -6,8 +6,9 @@ import { ReplicaState, ReplicaStateRequest } from '#codec'
 import { ANY_DATACENTER, type CallOperation, hasReplicatedFromPrimary } from '#endpoints'
 import type { ReachabilityTracker } from '../../gateways/reachability.ts'
 import type { ReplicationManager } from '../../replication/replicators.ts'
+import { isPrimaryUsable } from '../recovery/outdated-primary.ts'
+import type { TrustSummaries } from '../recovery/summary.ts'
 import type { TrustCore } from '../trust-core.ts'
-import { pingDatacenter } from './calls.ts'
 import { sharedClusterId } from './notice.ts'
 import { readReplicationProgress } from './progress.ts'
 
@@ -20,6 +21,7 @@ const SAME_OUTAGE_MS = 3_000
 export interface ReplicaStateDependencies {
   readonly replicators: Pick<ReplicationManager, 'status' | 'replicateNow' | 'wake'>
   readonly reachability: Pick<ReachabilityTracker, 'path'>
+  readonly summaries: TrustSummaries
 }
 
 /** Returns why this secondary's replica is known to be incomplete, or '' if there is no known problem. */
@@ -70,7 +72,7 @@ export function replicaStateOperation(
     publicReason: 'reveals only replication progress, and must work while the primary is unavailable to resolve tokens',
     async run({ state, acl }, { CatchUp }) {
       const failure = CatchUp ? await catchUp(sources) : ''
-      const PrimaryResponds = CatchUp || core.isPrimary || (await pingDatacenter(core, core.primary))
+      const PrimaryResponds = CatchUp || core.isPrimary || (await isPrimaryUsable(core, sources.summaries))
       const { Epoch, Version } = core.requireRecord()
       return ReplicaState.of({
         ...{ Primary: core.primary, PrimaryResponds, Epoch, Version },

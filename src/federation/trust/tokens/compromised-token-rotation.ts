@@ -46,6 +46,7 @@ export function compromisedTokenRotation(core: TrustCore, distribution: Replicat
           `every token with acl:write, operator:write or keyring access, in every datacenter (${tokens.length} in "${core.datacenter}")`,
           ...named,
           'every token from a Kubernetes login (pods log in again automatically)',
+          ...(core.record()?.PromotionKey ? ['the promotion key; run `hanse federation prepare-promotion` again'] : []),
         ],
         remaining: REMAINING,
       }
@@ -64,7 +65,7 @@ export function compromisedTokenRotation(core: TrustCore, distribution: Replicat
         buildManagementToken({ accessor: uuid(random), secret, description: DESCRIPTION, createTime: exposure.At }),
       )
       recordCompromiseCutoff(tx, exposure, { inPrimary: true })
-      tx.updateFederationTrust((trust) => ({ ...trust, TokenExposure: exposure }))
+      tx.updateFederationTrust((trust) => ({ ...trust, TokenExposure: exposure, PromotionKey: null }))
     },
     // Deliver the new replication tokens now: members that joined with the federation secret cannot replicate without
     // them.

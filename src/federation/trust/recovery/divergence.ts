@@ -1,0 +1,72 @@
+/**
+ * Compares the trust summaries of several datacenters, and finds those that need the operator. Pure.
+ */
+import type { TrustSummary } from '#codec'
+import { hasForgottenTrust, lastTrustChange } from '#state'
+
+/** A datacenter whose trust differs from the federation's. */
+export interface Divergence {
+  /**
+   * - `primary`: the primary lacks changes that `datacenter` has, which is the best member to promote.
+   * - `member`: `datacenter` lacks changes or the gossip key, or has changes that no promotion can save.
+   * - `rival`: `datacenter` acts as a primary, although it was replaced.
+   * - `removed`: `datacenter`, which is the local one, has left or was evicted.
+   */
+  readonly kind: 'primary' | 'member' | 'rival' | 'removed'
+  readonly datacenter: string
+  readonly primary: string
+  /** The datacenter's last change of trust. While it advances, the datacenter is catching up. */
+  readonly change: string
+  readonly hasPromotionKey: boolean
+}
+
+const promotedAtMs = ({ Notice }: TrustSummary) => Date.parse(Notice?.Promotion.At ?? '') || 0
+
+const newestFirst = (a: TrustSummary, b: TrustSummary): number =>
+  b.Epoch - a.Epoch ||
+  promotedAtMs(b) - promotedAtMs(a) ||
+  (b.History?.Epoch ?? 0) - (a.History?.Epoch ?? 0) ||
+  (b.History?.Count ?? 0) - (a.History?.Count ?? 0) ||
+  (a.Datacenter < b.Datacenter ? -1 : 1)
+
+const isRemovedBy = ({ Removed }: TrustSummary, { Datacenter }: TrustSummary) => Removed?.includes(Datacenter) === true
+
+const lacksGossipKey = ({ GossipKeys: own }: TrustSummary, { GossipKeys: wanted }: TrustSummary): boolean =>
+  Boolean(own?.length && wanted?.length && !own.some((key) => wanted.includes(key)))
+
+/** Returns what the local datacenter should report. @param others - the summaries of the members that responded */
+export function findDivergences(own: TrustSummary, others: readonly TrustSummary[]): readonly Divergence[] {
+  const sorted = [own, ...others.filter((each) => !isRemovedBy(each, each))].sort(newestFirst)
+  const [newest = own] = sorted
+  const primary = newest.Primary
+  const found = (kind: Divergence['kind'], { Datacenter, History, HasPromotionKey }: TrustSummary): Divergence => ({
+    kind,
+    datacenter: Datacenter,
+    primary,
+    change: lastTrustChange(History),
+    hasPromotionKey: HasPromotionKey,
+  })
+  if (isRemovedBy(newest, own) || isRemovedBy(own, own)) return [found('removed', own)]
+
+  const head = sorted.find(({ Datacenter }) => Datacenter === primary)
+  const members = sorted.filter((each) => each !== head && !isRemovedBy(newest, each))
+  const kindOf = ({ Datacenter, Primary }: TrustSummary) => (Datacenter === Primary ? 'rival' : 'member')
+  if (!head) {
+    // While the primary is down, it is normal that one member has more changes than another.
+    const hasMissedPromotion = own.Primary !== primary || (own.History?.Epoch ?? 0) < (newest.History?.Epoch ?? 0)
+    return hasMissedPromotion ? [found(kindOf(own), own)] : []
+  }
+  const candidate = members.find(
+    ({ Primary, Epoch, History, LacksTokens }) =>
+      Primary === primary && !LacksTokens && (head.Epoch < Epoch || hasForgottenTrust(primary, head.History, History)),
+  )
+  if (candidate) return [found('primary', candidate)]
+  return members
+    .filter(
+      (each) =>
+        each.Primary !== primary ||
+        lastTrustChange(each.History) !== lastTrustChange(head.History) ||
+        lacksGossipKey(each, head),
+    )
+    .map((each) => found(kindOf(each), each))
+}

@@ -1,0 +1,66 @@
+/**
+ * The status problems of a datacenter whose trust differs from the federation's, each with its remedy.
+ */
+import { invitationSteps, type RemedyStep, remedy } from '../../status/remedy.ts'
+import type { FederationProblem, FederationView } from '../../status/status.ts'
+import type { TrustCore } from '../trust-core.ts'
+import type { Divergence } from './divergence.ts'
+import { readDivergences } from './monitor.ts'
+
+/**
+ * Adds the problems that the leader's last comparison has found. Their remedy replaces those of the symptoms, unless
+ * only other members are affected: an invitation from an outdated primary would roll back the invitee's trust.
+ */
+export function withDivergences(view: FederationView, core: TrustCore): FederationView {
+  const found = core.dependencies.state.read(readDivergences).value
+  const problemOf = (each: Divergence) => describe(each, core.endpoints.acl.enabled)
+  const cause = found.find(({ kind, datacenter }) => kind === 'primary' || datacenter === core.datacenter)
+  const deferred = (problems: readonly FederationProblem[]) =>
+    problems.map((each) =>
+      cause && each.Remedy?.length ? { ...each, Hint: `see ${problemOf(cause).Code}`, Remedy: [] } : each,
+    )
+  return {
+    ...view,
+    Datacenters: view.Datacenters.map((each) => ({ ...each, Problems: deferred(each.Problems) })),
+    Problems: [...found.map(problemOf), ...deferred(view.Problems)],
+  }
+}
+
+function promotionStep({ datacenter, hasPromotionKey }: Divergence, acls: boolean): RemedyStep {
+  const keyFile = hasPromotionKey ? 'PROMOTION_KEY_FILE' : 'GLOBAL_TOKEN_FILE'
+  const signing = acls ? ['-key-file', keyFile, '-new-token-file', 'NEW_TOKEN_FILE'] : []
+  const Args = ['federation', 'promote', '-primary-lost', '-force', ...signing, datacenter]
+  return { Datacenter: datacenter, Args, Token: 'none' }
+}
+
+function describe(divergence: Divergence, acls: boolean): FederationProblem {
+  const { kind, datacenter, primary } = divergence
+  const invitation = invitationSteps(primary, datacenter)
+  switch (kind) {
+    case 'primary':
+      return {
+        Code: 'PRIMARY_OUTDATED',
+        Message: `Datacenter "${datacenter}" reports changes of trust that primary "${primary}" lacks, and replicates nothing from it. This happens if the primary was rebuilt or rolled back from an older backup; otherwise, do not trust "${datacenter}"`,
+        ...remedy('to continue from the newer trust', promotionStep(divergence, acls)),
+      }
+    case 'rival':
+      return {
+        Code: 'TWO_PRIMARIES',
+        Message: `There are two primaries: "${primary}" has replaced "${datacenter}", which cannot verify that promotion. Global writes in "${datacenter}" will be lost`,
+        ...remedy(`to make "${datacenter}" a secondary`, ...invitation),
+      }
+    case 'member':
+      return {
+        Code: 'MEMBER_OUTDATED',
+        Message: `Datacenter "${datacenter}" is running, but does not catch up with primary "${primary}". It may have missed a rotation, promotion or invitation, or come from an older backup`,
+        ...remedy('to give it the current trust', ...invitation),
+      }
+    case 'removed':
+      return {
+        Code: 'MEMBER_REMOVED',
+        Message: `Datacenter "${datacenter}" has left the federation of primary "${primary}", or was evicted`,
+        // Readmission is a decision, not a repair.
+        Hint: remedy('only if it should be a member again', ...invitation).Hint,
+      }
+  }
+}
