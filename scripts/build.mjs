@@ -26,12 +26,13 @@ import { bundledPackages, cycloneDx, licenseTexts } from './bundled-packages.mjs
 import { ensurePackages } from './packages.mjs'
 import { capture, root } from './processes.mjs'
 
-/** Entry points: the CLI, its worker threads, the demo service of `hanse up`, and the regex engine. */
+/** Entry points: the CLI, its worker threads, the S3 client, the demo service of `hanse up`, and the regex engine. */
 const ENTRIES = [
   'src/cli/main.ts',
   'src/gossip/thread.ts',
   'src/store/sqlite-thread.ts',
   'src/api/workers/worker-thread.ts',
+  'src/backup/s3/s3-client.ts',
   'src/local/demo-service.ts',
   'src/codec/regex/re2-engine.ts',
 ]

@@ -56,12 +56,15 @@ function component(type, { name, version, license }) {
 }
 
 /** Uses the package's license files or, if it has none, the copyright headers of its bundled source files. */
-function licenseText({ name, directory, files }) {
+function licenseText({ name, license, directory, files }) {
   const licenseFiles = readdirSync(join(root, directory)).filter((file) => LICENSE_FILE.test(file))
   const texts =
     licenseFiles.length > 0
       ? licenseFiles.map((file) => read(directory, file))
       : files.flatMap((file) => COPYRIGHT_HEADER.exec(read(file))?.[0].replace(/^\/\/ ?/gm, '') ?? [])
+  // Some packages of the AWS SDK name this license only in package.json.
+  if (texts.length === 0 && license === 'Apache-2.0')
+    return 'The text of the Apache License 2.0 is in the file LICENSE.'
   if (texts.length === 0) throw new Error(`cannot bundle "${name}": it has no license file and no copyright header`)
   return [...new Set(texts.map((text) => text.trim()))].join('\n\n')
 }

@@ -215,8 +215,13 @@ server:
       region: us-east-1
       # Prefix of the object keys.
       prefix: ""
-      # Secret whose key "credentials" holds an AWS shared credentials file.
+      # Secret whose key "credentials" holds an AWS shared credentials file. Without it, the servers use AWS's default credential chain.
       credentialsSecret: ""
+      # Profile in that file. By default, "default".
+      profile: ""
+  serviceAccount:
+    # ServiceAccount annotations, as a YAML string, such as eks.amazonaws.com/role-arn for backups to S3. (type: string)
+    annotations: null
   auditLog:
     # Write the audit log to the servers' standard output, as JSON lines; see docs/trust/audit-log.md.
     enabled: false

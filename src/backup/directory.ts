@@ -2,19 +2,42 @@
  * Stores backups in a directory, which several servers may share.
  */
 import { createReadStream } from 'node:fs'
-import { mkdir, open, readdir, rename, rm, writeFile } from 'node:fs/promises'
+import { mkdir, open, readdir, rename, rm, stat, statfs, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import type { BackupDestination } from './destination.ts'
 
 const OWNER_ONLY_FILE = 0o600
 const OWNER_ONLY_DIRECTORY = 0o700
+/** Backups leave the smaller of these free on the store's disk. */
+const STORE_RESERVE = { bytes: 512 << 20, share: 0.2 }
+const SPACE_CHECK_BYTES = 1 << 20
+
+/** Passes a backup on until the store, if it is on the same file system, would run short of space. */
+async function* sparingStore(content: AsyncIterable<Uint8Array>, directory: string, dataDir: string) {
+  if (dataDir === '' || (await stat(directory)).dev !== (await stat(dataDir)).dev) return yield* content
+  let unchecked = SPACE_CHECK_BYTES
+  for await (const chunk of content) {
+    unchecked += chunk.length
+    if (unchecked >= SPACE_CHECK_BYTES) {
+      unchecked = 0
+      const { bavail, blocks, bsize } = await statfs(directory)
+      const reserve = Math.min(STORE_RESERVE.bytes, blocks * bsize * STORE_RESERVE.share)
+      if (blocks > 0 && bavail * bsize - chunk.length < reserve)
+        throw new Error(
+          `the disk is nearly full, and its last ${reserve >> 20} MiB are reserved for the server's store`,
+        )
+    }
+    yield chunk
+  }
+}
 
 /**
  * Creates a backup destination that writes to a directory.
  * @param writer - this server's node ID, used in the temporary file's name. The server reuses that name, so crashes
  *   leave at most one temporary file per server.
+ * @param dataDir - the server's data directory; empty if it has none
  */
-export function directoryBackupDestination(directory: string, writer: string): BackupDestination {
+export function directoryBackupDestination(directory: string, writer: string, dataDir = ''): BackupDestination {
   return {
     kind: 'directory',
     location: directory,
@@ -26,7 +49,12 @@ export function directoryBackupDestination(directory: string, writer: string): B
       const partial = join(directory, `.partial-${writer}`)
       try {
         await rm(partial, { force: true })
-        await writeFile(partial, content, { flag: 'wx', mode: OWNER_ONLY_FILE, flush: true, signal })
+        await writeFile(partial, sparingStore(content, directory, dataDir), {
+          flag: 'wx',
+          mode: OWNER_ONLY_FILE,
+          flush: true,
+          signal,
+        })
         await rename(partial, join(directory, name))
       } catch (error) {
         await rm(partial, { force: true }).catch(() => {})

@@ -75,6 +75,7 @@ export async function* decryptBackup(
   try {
     yield* await decrypter.decrypt(ReadableStream.from(encrypted))
   } catch (error) {
+    if (backupError.is(error, 'BACKUP_UNREADABLE')) throw error
     // Replace the library's "invalid version" message, which quotes the input's first line. That line could be a secret
     // if the user passed a key file instead of a backup.
     const reason = /invalid version/.test(errorMessageOf(error)) ? 'it is not in the age format' : errorMessageOf(error)

@@ -13,6 +13,10 @@ export const backupError = errorTable({
     status: 500,
     message: ({ name, reason }: { name: string; reason: string }) => `backup "${name}" failed verification: ${reason}`,
   },
+  BACKUP_UNREADABLE: {
+    status: 500,
+    message: ({ name, reason }: { name: string; reason: string }) => `cannot read backup "${name}": ${reason}`,
+  },
   BACKUP_UNDECRYPTABLE: {
     status: 400,
     message: ({ reason }: { reason: string }) => `Cannot decrypt backup: ${reason}`,

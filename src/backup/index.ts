@@ -5,4 +5,5 @@
  */
 export { decryptBackup, generateBackupKey, isValidAgePublicKey } from './encryption.ts'
 export { backupError } from './errors.ts'
+export { isBucketUrl, openS3Backup } from './s3/newest-backup.ts'
 export { BackupSchedule, type BackupSettings } from './schedule.ts'

@@ -141,17 +141,45 @@ test('a backup that does not read back is deleted and replaces no good one, and 
   assert.deepEqual(schedule.problems(), [])
 })
 
-test('a backup that can be neither read back nor deleted does not count as a backup', async (t) => {
+test('a backup that cannot be read back is kept, and counts only once it has been verified', async (t) => {
   const directory = folder(t)
-  const denied = () => assert.fail('access denied')
-  const writeOnly = { ...directoryBackupDestination(directory, 'n'), read: denied, delete: async () => denied() }
-  const { idle, wake, schedule } = server(t, writeOnly)
-  await idle()
+  const real = directoryBackupDestination(directory, 'n')
+  const destination: BackupDestination = { ...real, read: () => assert.fail('busy') }
+  const { wake, schedule } = server(t, destination)
+  await wake()
+  assert.match(schedule.problems()[0]?.Message ?? '', /no backup is known to exist.*cannot read backup.*busy/)
+  destination.read = real.read
+  await wake()
+  assert.deepEqual([readdirSync(directory), schedule.problems()], [['dc1-aaaaaaaa-20260131T080000Z.snap.age'], []])
+})
+
+test('a damaged backup that cannot be deleted neither counts nor piles up', async (t) => {
+  const directory = folder(t)
+  const endless = async function* () {
+    for (;;) yield Buffer.alloc(100)
+  }
+  const faulty = {
+    ...directoryBackupDestination(directory, 'n'),
+    read: endless,
+    delete: async () => assert.fail('denied'),
+  }
+  const { wake, schedule } = server(t, faulty)
   assert.equal(await wake(), HOUR_MS - 60_000)
   await wake()
   await wake()
   assert.equal(readdirSync(directory).length, 2)
   assert.match(schedule.problems()[0]?.Message ?? '', /no backup is known to exist.*failed verification/)
+})
+
+test('a denied deletion is a problem until a deletion succeeds', async (t) => {
+  const real = directoryBackupDestination(folder(t), 'n')
+  const destination: BackupDestination = { ...real, delete: async () => assert.fail('denied') }
+  const { wake, schedule } = server(t, destination)
+  for (let round = 0; round < 3; round++) await wake()
+  assert.match(schedule.problems()[0]?.Message ?? '', /failed to delete old backups.*denied/)
+  destination.delete = real.delete
+  await wake()
+  assert.deepEqual(schedule.problems(), [])
 })
 
 test('a destination that has never worked is a problem at once', async (t) => {

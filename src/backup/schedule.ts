@@ -6,16 +6,20 @@
  * of one backup per interval. Servers with separate disks each write a complete series. A restart does not reset the
  * schedule.
  */
+import { once } from 'node:events'
 import type { Readable } from 'node:stream'
 import { type Clock, errorMessageOf, HOUR_MS, type Logger, type Metrics, type Random, sleep } from '#base'
 import type { BackupDestination } from './destination.ts'
 import { directoryBackupDestination } from './directory.ts'
 import { backupError } from './errors.ts'
-import { type S3Settings, s3BackupDestination } from './s3.ts'
+import { type S3Settings, s3BackupDestination } from './s3/destination.ts'
 import { BackupSeries } from './series.ts'
+import { verifyBackup, type WrittenBackup } from './verification.ts'
 
 /** Maximum time for one attempt: listing, writing, verifying and pruning. */
 const ATTEMPT_TIMEOUT_MS = HOUR_MS
+/** How long a stopping server waits for a destination, such as a network file system that hangs. */
+const STOP_TIMEOUT_MS = 3_000
 const MAX_RETRY_MS = 60_000
 /**
  * When a backup is due, a follower waits so that the leader can write it first. The base delay is
@@ -45,6 +49,8 @@ export interface BackupSettings {
 export interface BackupDependencies {
   readonly datacenter: string
   readonly nodeId: string
+  /** Backups leave space for the store on this directory's disk. */
+  readonly dataDir?: string
   /**
    * Returns the ID that identifies the datacenter's stored state, or undefined until the store has been initialized.
    */
@@ -60,7 +66,7 @@ export interface BackupDependencies {
 
 /** A problem that `hanse federation status` shows when backups to a destination are overdue or failing. */
 export interface BackupProblem {
-  readonly Code: 'BACKUP_LATE'
+  readonly Code: 'BACKUP_LATE' | 'BACKUP_NOT_PRUNED'
   readonly Message: string
   readonly Hint: string
 }
@@ -75,6 +81,10 @@ interface DestinationStatus {
    * Names of the backups that failed verification. Such a backup is deleted, but can remain if the deletion also fails.
    */
   unverified: readonly string[]
+  /** The backup that the destination has not returned for verification yet. */
+  unread?: WrittenBackup | undefined
+  /** Why old backups could not be deleted. */
+  pruneFailure?: string | undefined
 }
 
 /** Periodically writes a backup to each configured destination. */
@@ -90,7 +100,9 @@ export class BackupSchedule {
   constructor(settings: BackupSettings, dependencies: BackupDependencies, destinations?: readonly BackupDestination[]) {
     const { directory, s3 } = settings
     const configured = [
-      ...(directory === undefined ? [] : [directoryBackupDestination(directory, dependencies.nodeId)]),
+      ...(directory === undefined
+        ? []
+        : [directoryBackupDestination(directory, dependencies.nodeId, dependencies.dataDir)]),
       ...(s3 === undefined ? [] : [s3BackupDestination(s3)]),
     ]
     this.#settings = settings
@@ -112,11 +124,15 @@ export class BackupSchedule {
 
   async stop(): Promise<void> {
     this.#stopped.abort()
-    await this.#running
+    await Promise.race([this.#running, once(AbortSignal.timeout(STOP_TIMEOUT_MS), 'abort')])
+  }
+
+  problems(): readonly BackupProblem[] {
+    return [...this.#lateProblems(), ...this.#progress.flatMap(pruneProblems)]
   }
 
   /** Returns one problem for each destination whose backups are late. */
-  problems(): readonly BackupProblem[] {
+  #lateProblems(): readonly BackupProblem[] {
     return this.#progress
       .filter((progress) => this.#isLate(progress))
       .map(({ destination, newestWallMs, failure }) => {
@@ -169,9 +185,7 @@ export class BackupSchedule {
         if (!next.yields && progress.unverified.length === 0) progress.failure = ''
       } catch (error) {
         if (signal.aborted) return
-        progress.failure = describeFailure(error)
-        if (backupError.is(error, 'BACKUP_NOT_VERIFIED'))
-          progress.unverified = [...progress.unverified, String(error.facts.name)]
+        progress.failure = errorMessageOf(error)
         metrics.count('hanse.backup.failed', 1, { destination })
         log.error('backup failed', { destination: location, error: progress.failure })
       }
@@ -182,7 +196,7 @@ export class BackupSchedule {
 
   /** Writes a backup if one is due. Returns `yields: true` if this server is waiting for the leader to write it. */
   async #attempt(progress: DestinationStatus, hasYielded: boolean): Promise<{ waitMs: number; yields: boolean }> {
-    const { datacenter, dataId, snapshot, isLeader, clock, random, log } = this.#dependencies
+    const { datacenter, dataId, snapshot, isLeader, clock, random } = this.#dependencies
     const { intervalMs, recipients, retain } = this.#settings
     const id = dataId()
     if (id === undefined) return { waitMs: 1000, yields: false }
@@ -197,29 +211,59 @@ export class BackupSchedule {
     // destination where deletions fail.
     const [newest] = past
     const dueInMs = newest === undefined ? 0 : newest.wallMs + intervalMs - clock.wallMs()
+    if (backups.length <= retain) progress.pruneFailure = undefined
+    if (dueInMs > 0 && progress.unread && progress.unread.name === newest?.name)
+      await this.#verifyAndPrune(progress, series, progress.unread, signal)
     if (dueInMs > 0) return { waitMs: dueInMs, yields: false }
     if (!isLeader() && !hasYielded) {
       const delayMs = Math.min(MAX_FOLLOWER_DELAY_MS, intervalMs * FOLLOWER_DELAY_SHARE)
       return { waitMs: delayMs * (1 + random.float()), yields: true }
     }
     const archive = await snapshot()
+    // The archive can fail before the destination starts to read it, which then gets the error.
+    archive.on('error', () => {})
     try {
       // If a restore changed the data ID while the snapshot was being taken, start over: backup names include that ID.
       if (dataId() !== id) return { waitMs: 0, yields: false }
       const backup = await series.add(archive, recipients, clock.wallMs(), signal)
-      progress.newestWallMs = backup.wallMs
-      progress.unverified = []
-      log.info('backup written and verified', { destination: progress.destination.location, name: backup.name })
-      await series.prune(backup, retain, signal)
+      progress.unverified = [...progress.unverified, backup.name]
+      await this.#verifyAndPrune(progress, series, backup, signal)
       return { waitMs: backup.wallMs + intervalMs - clock.wallMs(), yields: false }
     } finally {
       archive.destroy()
     }
   }
+
+  async #verifyAndPrune(
+    progress: DestinationStatus,
+    series: BackupSeries,
+    backup: WrittenBackup,
+    signal: AbortSignal,
+  ): Promise<void> {
+    const { destination } = progress
+    progress.unread = undefined
+    await verifyBackup(destination, backup, signal).catch((error: unknown) => {
+      if (backupError.is(error, 'BACKUP_UNREADABLE')) progress.unread = backup
+      throw error
+    })
+    progress.newestWallMs = backup.wallMs
+    progress.unverified = []
+    this.#dependencies.log.info('backup written and verified', { destination: destination.location, name: backup.name })
+    await series.prune(backup, this.#settings.retain, signal).catch((error: unknown) => {
+      progress.pruneFailure = errorMessageOf(error)
+      throw error
+    })
+    progress.pruneFailure = undefined
+  }
 }
 
-/** Formats an error together with its `cause`, because `fetch` reports every network error as "fetch failed". */
-function describeFailure(error: unknown): string {
-  const cause = error instanceof TypeError && error.cause !== undefined ? `: ${errorMessageOf(error.cause)}` : ''
-  return `${errorMessageOf(error)}${cause}`
+function pruneProblems({ destination, pruneFailure }: DestinationStatus): readonly BackupProblem[] {
+  if (pruneFailure === undefined) return []
+  return [
+    {
+      Code: 'BACKUP_NOT_PRUNED',
+      Message: `failed to delete old backups in ${destination.location} (${pruneFailure})`,
+      Hint: 'allow the server to delete them, or raise "backup.retain" if a lifecycle rule deletes them',
+    },
+  ]
 }

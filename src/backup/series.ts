@@ -6,16 +6,13 @@
  * applies per series, which prevents such a server from deleting the older backups that are needed for recovery.
  */
 import type { Readable } from 'node:stream'
-import { errorMessageOf } from '#base'
-import { readArchive } from '#snapshot'
 import type { BackupDestination } from './destination.ts'
-import { decryptBackup, encryptBackup, generateBackupKey } from './encryption.ts'
-import { backupError } from './errors.ts'
+import { encryptBackup, generateBackupKey } from './encryption.ts'
+import type { WrittenBackup } from './verification.ts'
 
 const DATA_ID_CHARACTERS = 8
 const SUFFIX = '.snap.age'
 const STAMP = /^(\d{4})(\d\d)(\d\d)T(\d\d)(\d\d)(\d\d)Z\.snap\.age$/
-const CLEANUP_TIMEOUT_MS = 5000
 
 /** A backup's file name, and the timestamp parsed from that name. */
 export interface BackupFile {
@@ -46,28 +43,26 @@ export class BackupSeries {
   }
 
   /**
-   * Encrypts and stores a snapshot, then reads it back, decrypts it and checks the archive. The server does not have
-   * the operator's private keys. To be able to decrypt the backup, the server also encrypts it with a temporary key
-   * pair, which is discarded after this call.
-   *
-   * @throws BACKUP_NOT_VERIFIED after deleting the backup, and the destination's errors
+   * Encrypts and stores a snapshot. The server does not have the operator's private keys, so it also encrypts the backup
+   * for a temporary key, with which it can verify the backup (verification.ts).
    */
   async add(
     archive: Readable,
     recipients: readonly string[],
     wallMs: number,
     signal: AbortSignal,
-  ): Promise<BackupFile> {
+  ): Promise<WrittenBackup> {
     const name = `${this.#prefix}${new Date(wallMs).toISOString().replaceAll(/[-:]|\.\d+/g, '')}${SUFFIX}`
     const verifier = await generateBackupKey()
-    await this.#destination.write(name, encryptBackup(archive, [...recipients, verifier.recipient]), signal)
-    try {
-      await readArchive(decryptBackup(this.#destination.read(name, signal), verifier.identity), { onState: () => {} })
-    } catch (error) {
-      await this.#destination.delete(name, AbortSignal.timeout(CLEANUP_TIMEOUT_MS)).catch(() => {})
-      throw backupError('BACKUP_NOT_VERIFIED', { name, reason: errorMessageOf(error) }, error)
+    let bytes = 0
+    async function* encrypted() {
+      for await (const chunk of encryptBackup(archive, [...recipients, verifier.recipient])) {
+        bytes += chunk.length
+        yield chunk
+      }
     }
-    return { name, wallMs }
+    await this.#destination.write(name, encrypted(), signal)
+    return { name, wallMs, bytes, identity: verifier.identity }
   }
 
   /** Keeps the newest `retain` backups and deletes the older ones. Backups dated after `latest` are left alone. */

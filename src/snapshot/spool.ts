@@ -4,13 +4,15 @@
  * Its data then disappears when the file is closed or the process dies.
  */
 import { randomUUID } from 'node:crypto'
-import { writeSync } from 'node:fs'
+import { statfsSync, writeSync } from 'node:fs'
 import { type FileHandle, open, unlink } from 'node:fs/promises'
 import { join } from 'node:path'
 import { errorMessageOf, HanseError } from '#base'
 import { snapshotError } from './errors.ts'
 
 const CHUNK_BYTES = 262_144
+/** Saving a snapshot leaves as much free for the store as the snapshot takes, up to this. */
+const STORE_RESERVE_BYTES = 64 << 20
 
 /** An unlinked temporary file: append records, read them from the start, then `close()` to free the space. */
 export class SpoolFile {
@@ -42,6 +44,12 @@ export class SpoolFile {
   /** Appends synchronously, for a record source that does not support backpressure. @throws SNAPSHOT_NO_SPACE */
   appendSync(bytes: Uint8Array): void {
     try {
+      const { bavail, blocks, bsize } = statfsSync(this.#directory)
+      if (
+        blocks > 0 &&
+        bavail * bsize - bytes.byteLength < Math.min(STORE_RESERVE_BYTES, this.#bytes + bytes.byteLength)
+      )
+        throw new Error("the disk is nearly full, and the rest is reserved for the server's store")
       for (let at = 0; at < bytes.byteLength; ) at += writeSync(this.#file.fd, bytes, at, bytes.byteLength - at)
     } catch (error) {
       throw noSpace(this.#directory, error)

@@ -1,14 +1,14 @@
 /**
  * Follows docs/trust/backups.md with a real server and a real S3 server (SeaweedFS): backups to a directory and a
- * bucket, retention, a bucket that rejects the credentials, and a restore after the loss of the data directory.
+ * bucket with Object Lock, retention, a bucket that rejects the credentials, and a restore after data loss.
  */
 import assert from 'node:assert/strict'
 import { spawnSync } from 'node:child_process'
 import { randomBytes, randomUUID } from 'node:crypto'
-import { mkdirSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
+import { copyFileSync, mkdirSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { after, before, test } from 'node:test'
-import { S3mini } from 's3mini'
+import { S3 } from '@aws-sdk/client-s3'
 import { findFreePorts } from '#local'
 import type { Datacenter } from '../support/datacenter.ts'
 import { eventually } from '../support/eventually.ts'
@@ -20,10 +20,12 @@ const TOKEN = randomUUID()
 const S3_KEY = { accessKeyId: 'hanse', secretAccessKey: randomBytes(16).toString('hex') }
 /** Enough incompressible data for a multipart upload. */
 const LARGE_VALUES = 20
+const Bucket = 'backups'
+process.env.AWS_EC2_METADATA_DISABLED = 'true'
 const bed = new TestBed()
 const at = (...names: string[]) => join(bed.root, ...names)
 let dc1: Datacenter
-let bucket: S3mini
+let bucket: S3
 
 function hanse(...args: string[]) {
   const env = { ...process.env, CONSUL_HTTP_ADDR: `127.0.0.1:${dc1?.ports.http}`, CONSUL_HTTP_TOKEN: TOKEN }
@@ -36,7 +38,7 @@ function writeCredentials(secret: string): void {
 }
 
 const inDirectory = () => readdirSync(at('backups')).filter((name) => name.endsWith('.age'))
-const inBucket = async () => (await bucket.listObjects('/', 'hanse/')) ?? []
+const inBucket = async () => (await bucket.listObjectsV2({ Bucket, Prefix: 'hanse/' })).Contents ?? []
 
 async function startSeaweedFs(): Promise<string> {
   const ports = await findFreePorts(8)
@@ -56,20 +58,36 @@ async function startSeaweedFs(): Promise<string> {
       `-${part}.port.grpc=${ports[2 * n + 1]}`,
     ]),
   ])
-  return `http://127.0.0.1:${ports[0]}/backups`
+  return `http://127.0.0.1:${ports[0]}`
 }
 
 before(async () => {
   const endpoint = await startSeaweedFs()
+  Object.assign(process.env, {
+    AWS_ENDPOINT_URL: endpoint,
+    AWS_SHARED_CREDENTIALS_FILE: at('credentials'),
+    AWS_PROFILE: 'default',
+  })
   const recipient = hanse('snapshot', 'keygen', 'backup.key').output
   writeCredentials('wrong')
-  const s3 = { bucket_url: endpoint, prefix: 'hanse/', credentials_file: at('credentials') }
+  const s3 = { bucket_url: `${endpoint}/${Bucket}`, prefix: 'hanse/', credentials_file: at('credentials') }
   const backup = { recipients: [recipient], interval: '2s', retain: 2, directory: at('backups'), s3 }
   const acl = { enabled: true, default_policy: 'deny', tokens: { initial_management: TOKEN } }
   dc1 = await bed.make({ name: 'dc1', token: TOKEN, settings: { backup, acl } })
-  bucket = new S3mini({ ...S3_KEY, endpoint, region: 'us-east-1' })
+  bucket = new S3({ credentials: S3_KEY, endpoint, forcePathStyle: true, region: 'us-east-1' })
   dc1.startServer()
-  await eventually('the bucket is created', async () => assert.ok(await bucket.createBucket()), SLOW)
+  await eventually(
+    'the bucket is created',
+    () => bucket.createBucket({ Bucket, ObjectLockEnabledForBucket: true }),
+    SLOW,
+  )
+  await bucket.putObjectLockConfiguration({
+    Bucket,
+    ObjectLockConfiguration: {
+      ObjectLockEnabled: 'Enabled',
+      Rule: { DefaultRetention: { Mode: 'COMPLIANCE', Days: 1 } },
+    },
+  })
   await dc1.ready()
 })
 after(async () => {
@@ -80,7 +98,7 @@ after(async () => {
 test('a bucket that rejects the credentials is a status problem and a metric, and the directory still gets backups', async () => {
   await eventually('the status names the cause', async () => {
     const late = (await dc1.problems()).filter(({ Code }) => Code === 'BACKUP_LATE')
-    assert.match(late.map(({ Message }) => Message).join('\n'), /^backups to http.*SignatureDoesNotMatch\)$/)
+    assert.match(late.map(({ Message }) => Message).join('\n'), /^backups to http.*SignatureDoesNotMatch: .+\)$/)
     assert.equal(inDirectory().length, 2)
   })
   const metrics = JSON.stringify(await dc1.client.json('GET', '/v1/agent/metrics'))
@@ -97,7 +115,7 @@ test('corrected credentials take effect without a restart, and old backups are d
     'three backups were written, and two remain',
     async () => {
       const objects = await inBucket()
-      for (const { Key } of objects) seen.add(Key)
+      for (const { Key = '' } of objects) seen.add(Key)
       assert.deepEqual([seen.size >= 3, objects.length], [true, 2])
     },
     SLOW,
@@ -108,6 +126,7 @@ test('corrected credentials take effect without a restart, and old backups are d
 test('a server that lost its data leaves the old backups alone, and is restored from the bucket', async () => {
   await dc1.server?.stop('SIGTERM')
   const before = inDirectory()
+  copyFileSync(at('backups', before[0] ?? ''), at('backup.snap.age'))
   const newest = (await inBucket()).at(-1)?.Key ?? ''
   rmSync(at('dc1', 'data'), { recursive: true })
   dc1.startServer()
@@ -116,8 +135,8 @@ test('a server that lost its data leaves the old backups alone, and is restored 
   )
   assert.ok(before.every((name) => inDirectory().includes(name)))
 
-  writeFileSync(at('backup.snap.age'), Buffer.from((await bucket.getObjectArrayBuffer(newest)) ?? new ArrayBuffer()))
-  assert.equal(hanse('snapshot', 'decrypt', 'backup.key', 'backup.snap.age', 'dc1.snap').status, 0)
+  const series = `s3://${Bucket}/${newest.slice(0, newest.search(/\d{8}T/))}`
+  assert.equal(hanse('snapshot', 'decrypt', 'backup.key', series, 'dc1.snap').status, 0)
   assert.equal(hanse('snapshot', 'restore', 'dc1.snap').output, 'Restored snapshot')
   assert.equal(await dc1.get('precious'), 'plain text value')
 })

@@ -287,6 +287,12 @@ test('one value turns on backups, and the servers accept the settings for a volu
     ['/consul/backups', s3.bucketURL, '-'],
   )
   await assert.rejects(render({ server: { backup: { s3 } } }), /backups need server\.backup\.recipients/)
+  const withRole = {
+    backup: { recipients, s3: { bucketURL: s3.bucketURL } },
+    serviceAccount: { annotations: 'eks.amazonaws.com/role-arn: backups' },
+  }
+  assert.equal((await settingsOf(withRole)).backup?.s3?.credentialsFile, '')
+  assert.match(JSON.stringify(await render({ server: withRole })), /"eks.amazonaws.com\/role-arn":"backups"/)
   // The servers would not start with these.
   for (const [key, value] of [
     ['bucketURL', 's3://backups'],

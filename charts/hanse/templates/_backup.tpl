@@ -22,8 +22,9 @@
 {{- if or (not (regexMatch "^[\\w./-]{0,256}$" $prefix)) (regexMatch "(^|/)\\.*/" $prefix) -}}
 {{- fail "server.backup.s3.prefix must be a relative path of letters, digits, \".\", \"_\" and \"-\"" -}}
 {{- end -}}
-{{- if not $values.s3.credentialsSecret -}}{{- fail "server.backup.s3.bucketURL needs server.backup.s3.credentialsSecret" -}}{{- end -}}
-{{- $_ := set $backup "s3" (dict "bucket_url" $values.s3.bucketURL "region" $values.s3.region "prefix" $values.s3.prefix "credentials_file" "/consul/secrets/backup/credentials") -}}
+{{- $_ := set $backup "s3" (dict "bucket_url" $values.s3.bucketURL "region" $values.s3.region "prefix" $values.s3.prefix) -}}
+{{- if $values.s3.credentialsSecret -}}{{- $_ := set $backup.s3 "credentials_file" "/consul/secrets/backup/credentials" -}}{{- end -}}
+{{- with $values.s3.profile -}}{{- $_ := set $backup.s3 "profile" . -}}{{- end -}}
 {{- end -}}
 {{- $_ := set $config "backup" $backup -}}
 {{- else if or $values.persistentVolumeClaim $values.s3.bucketURL -}}

@@ -150,10 +150,10 @@ defaults from the previously installed chart.
     "traffic": {"enabled": true, "accessLogs": false, "tracing": {"otlpEndpoint": "", "samplingPercent": "10"}},
     "meshCA": {"secretName": null}, "federation": {"invitation": {"secretName": null}, "serverCA": {"secretName": null}}},
   "server": {
-    "exposeService": {"nodePort": {}}, "auditLog": {"enabled": false},
+    "exposeService": {"nodePort": {}}, "auditLog": {"enabled": false}, "serviceAccount": {"annotations": null},
     "backup": {
       "recipients": [], "interval": "1h", "retain": 48, "persistentVolumeClaim": "",
-      "s3": {"bucketURL": "", "region": "us-east-1", "prefix": "", "credentialsSecret": ""}
+      "s3": {"bucketURL": "", "region": "us-east-1", "prefix": "", "credentialsSecret": "", "profile": ""}
     }
   },
   "ui": {"service": {"enabled": true, "nodePort": {}}},

@@ -19,6 +19,10 @@ metadata:
   labels:
     {{- include "hanse.labels" . | nindent 4 }}
     component: server
+  {{- with (.Values.server.serviceAccount).annotations }}
+  annotations:
+    {{- include "hanse.asYaml" (list . $) | nindent 4 }}
+  {{- end }}
 automountServiceAccountToken: false
 ---
 # Headless Service that gives each server a stable DNS name, even before it is ready.

@@ -9,7 +9,7 @@ import type { AuditLogConfig } from './runtime.ts'
 const MIN_INTERVAL_MS = 1000
 const MAX_RETAINED = 10_000
 const MAX_RECIPIENTS = 16
-const S3_KEYS = ['region', 'prefix', 'credentials_file'].map((key) => `backup.s3.${key}`)
+const S3_KEYS = ['region', 'prefix', 'credentials_file', 'profile'].map((key) => `backup.s3.${key}`)
 
 /** Builds the settings for scheduled backups. Returns undefined if backups are disabled. */
 export function buildBackupSettings(reader: ConfigTreeReader): BackupSettings | undefined {
@@ -21,6 +21,7 @@ export function buildBackupSettings(reader: ConfigTreeReader): BackupSettings | 
     region: reader.text('backup.s3.region'),
     prefix: reader.text('backup.s3.prefix'),
     credentialsFile: reader.text('backup.s3.credentials_file'),
+    profile: reader.text('backup.s3.profile'),
   }
   const defaultDirectory = bucketUrl === '' ? join(reader.text('data_dir'), 'backups') : undefined
   return {
@@ -81,7 +82,6 @@ export function validateBackupSettings(reader: ConfigTreeReader, problem: (key: 
     problem('backup.s3.bucket_url', 'it must be an http or https URL without credentials or a query')
   if (!/^([\w.-][\w./-]{0,255})?$/.test(s3.prefix) || /(^|\/)\.*\//.test(s3.prefix))
     problem('backup.s3.prefix', 'it must be a relative path of letters, digits, ".", "_" and "-"')
-  if (s3.credentialsFile === '') problem('backup.s3.bucket_url', 'it needs backup.s3.credentials_file')
 }
 
 function isBucketUrl(text: string): boolean {

@@ -19,10 +19,10 @@ export const BACKUP_CONFIG_KEYS: ConfigKeyTable = {
       bucket_url: supportedKey('string', 'URL of the bucket, such as `https://BUCKET.s3.eu-west-1.amazonaws.com`'),
       region: supportedKey('string', 'Region of the bucket', { default: 'us-east-1' }),
       prefix: supportedKey('string', 'Prefix of the object keys, such as `hanse/`'),
-      credentials_file: supportedKey(
-        'string',
-        'AWS shared credentials file with `aws_access_key_id` and `aws_secret_access_key`. The file is read again for each backup',
-      ),
+      credentials_file: supportedKey('string', 'AWS shared credentials file. You can replace it without a restart', {
+        unset: "AWS's default credential chain",
+      }),
+      profile: supportedKey('string', 'AWS profile', { unset: '`AWS_PROFILE`, or `default`' }),
     }),
   }),
   audit_log: supportedSection(

@@ -19,6 +19,7 @@ export function createBackupSchedule(
     ...shared,
     datacenter: config.datacenter,
     nodeId,
+    dataDir: config.dataDir,
     log: logSink.logger('agent.backup'),
     isLeader: () => leadership.leading,
     dataId() {
