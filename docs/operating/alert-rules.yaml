@@ -77,6 +77,12 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: "hanse federation status reports a problem"
+      - alert: HanseServiceCertificateExpires
+        expr: hanse_mesh_runway_seconds < 6 * 3600
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: "A service certificate was not renewed (with the default LeafCertTTL)"
       - alert: HanseEnvoyRejectedConfig
         expr: hanse_proxies_refusals > 0
         for: 5m

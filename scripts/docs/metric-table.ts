@@ -19,6 +19,9 @@ export const METRIC_SECTIONS: Readonly<Record<string, MetricTable>> = {
       "1 if this server can reach the remote datacenter's servers, otherwise 0.",
       'datacenter',
     ),
+    'hanse.mesh.runway_seconds': gauge(
+      'How long calls would continue without servers: the time until the first service certificate of any live server in this datacenter expires.',
+    ),
     'hanse.federation.degraded': gauge(
       '1 if this secondary has [lost contact with the primary](../operating/federate.md#when-the-primary-is-unreachable), otherwise 0.',
     ),

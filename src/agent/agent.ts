@@ -155,6 +155,7 @@ async function startComponents(
 
   // Some components depend on components that were created after them. Inject those dependencies now.
   core.certificates.connect(() => own.leafs?.certificates() ?? [])
+  core.runway.leafs = own.leafs
   core.proxies.connect({ nodeName: config.nodeName, proxyConfigs: own.proxies, envoys: own.envoys })
   agent.connect({ reload, leave: async () => void clock.after(LEAVE_DELAY_MS, () => void shutdown.leave()) })
 

@@ -208,6 +208,14 @@ export class LeafCache {
     return [...this.#manager.leafs.values()].flatMap(({ certificate }) => (certificate ? [certificate.CertPEM] : []))
   }
 
+  /** Returns when the first cached certificate of a service expires; 0 if there is none. */
+  firstServiceExpiryMs(): number {
+    const ends = [...this.#manager.leafs.values()].flatMap(({ certificate }) =>
+      certificate?.Service ? Date.parse(certificate.ValidBefore) : [],
+    )
+    return ends.length === 0 ? 0 : Math.min(...ends)
+  }
+
   /** Returns the key IDs of the CAs that signed the cached leaf certificates. */
   authorityKeyIds(): readonly string[] {
     return [...this.#manager.leafs.values()].map(({ authorityKeyId }) => authorityKeyId)

@@ -129,6 +129,7 @@ export const FederationStatus = struct('FederationStatus', {
   ReachedLimits: nonNullList(ReachedLimit),
   Promotion: pointer(PromotionReadiness),
   Protections: nonNullList(SecurityFeatureStatus),
+  Runway: pointer(struct('Runway', { Seconds: int, IsComplete: bool })),
   ...history,
 })
 export type FederationStatus = ReturnType<typeof FederationStatus.of>

@@ -34,7 +34,7 @@ import { maintainInlineLists, reapServiceRecords } from './services/upkeep.ts'
 import { ConsulReplicationMonitor } from './status/consul-replication.ts'
 import { FederationDiagnostics } from './status/diagnostics.ts'
 import { FederationHistory } from './status/history.ts'
-import type { FederationProblem, FederationStatus } from './status/status.ts'
+import type { FederationProblem, FederationStatus, TrafficRunway } from './status/status.ts'
 import {
   createFederationStatusOperation,
   type FederationStatusOperation,
@@ -89,6 +89,7 @@ export interface FederationDependencies {
   readonly certificates: () => readonly CertificateExpiry[]
   /** Returns the problems of the server's other components, for the federation status. */
   readonly serverProblems?: () => readonly FederationProblem[]
+  readonly runway: () => Promise<TrafficRunway | null>
   readonly clock: Clock
   readonly random: Random
   readonly log: Logger
@@ -235,6 +236,7 @@ export class Federation {
     return {
       ...view,
       ...history,
+      Runway: await this.#dependencies.runway(),
       Problems,
       Promotion: readPromotionReadiness(this.trust),
       Protections: readSecurityFeatureStatus(this.trust),

@@ -14,7 +14,14 @@ export { exportFederationSecret, fetchActiveGossipKey } from './secret/export-se
 export { type FederationSecret, parseFederationSecret, renderFederationSecret } from './secret/secret.ts'
 export { findFederationSecretProblems } from './secret/secret-check.ts'
 export { buildFederationConfig } from './secret/server-settings.ts'
-export type { CertificateStatus, DatacenterStatus, FederationProblem, FederationStatus } from './status/status.ts'
+export type {
+  CertificateStatus,
+  DatacenterStatus,
+  FederationProblem,
+  FederationStatus,
+  TrafficRunway,
+} from './status/status.ts'
+export { toStatusReply } from './status/status-call.ts'
 export { type PrimaryLocation, readStoredPrimaryLocation, storePrimaryLocation } from './trust/effective-primary.ts'
 export { membershipError } from './trust/errors.ts'
 export { readWanCertAndServerCa } from './trust/identity/stored-identity.ts'

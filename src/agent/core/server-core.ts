@@ -21,6 +21,7 @@ import { AgentTokens } from '../agent-tokens.ts'
 import { CertificateMonitor } from '../certificates.ts'
 import type { ComponentStack } from '../component-stack.ts'
 import { parseMeshGatewayAddress } from '../gateway-addresses.ts'
+import { LeafRunway } from '../leaf-runway.ts'
 import { DatacenterServers } from '../members/datacenter-servers.ts'
 import { makeRecoveryToken } from '../recovery-token.ts'
 import type { StoreHandle } from '../store/options.ts'
@@ -58,6 +59,7 @@ export interface ServerCore {
   /** Undefined if traffic collection is disabled. */
   readonly traffic: TrafficStore | undefined
   readonly certificates: CertificateMonitor
+  readonly runway: LeafRunway
   /** The advertised RPC address, as "ip:port". */
   readonly rpcAddress: string
   /**
@@ -118,6 +120,7 @@ export async function startServerCore(
       wan: gossip.wan,
       state,
       certificates: () => certificates.list(),
+      runway: () => runway.measure(),
       serverProblems: (): readonly FederationProblem[] => [
         ...(backups?.problems() ?? []),
         ...meshCaProblems(ca),
@@ -143,10 +146,13 @@ export async function startServerCore(
     calls,
     state,
     freshness,
+    leafExpiry: () => runway.own(),
     proxyLoad: () => proxies.monitor?.load() ?? null,
     clock,
     log,
   })
+  const runway: LeafRunway = new LeafRunway({ servers, clock, metrics })
+  started.add(runway.start(), (timer) => timer.cancel())
   started.add(servers, (watch) => watch.stop())
   const ca = config.connect.enabled ? createMeshCa(options, dependencies, { state, tokens, federation }) : undefined
   const proxies = new ProxyInventory()
@@ -186,6 +192,7 @@ export async function startServerCore(
     traffic,
     primary,
     certificates,
+    runway,
     engine,
     store,
     mustStop,

@@ -4,7 +4,7 @@
  */
 
 import { type Clock, errorMessageOf, formatDuration, formatHostPort, type Logger, NS_PER_MS, sleep } from '#base'
-import { AutopilotConfig, decode, EmptyReadRequest, encode, type ProxyLoad, RaftStats } from '#codec'
+import { AutopilotConfig, decode, EmptyReadRequest, encode, type LeafExpiry, type ProxyLoad, RaftStats } from '#codec'
 import { type DatacenterServer, endpointError, type ServerCluster, type StalenessReporter, status } from '#endpoints'
 import { isServerMemberEvent, type LocalServerRpcClient, parseServerMember } from '#federation'
 import type { GossipPool, Member } from '#gossip'
@@ -34,6 +34,7 @@ export interface DatacenterServersDependencies {
   readonly freshness: StalenessReporter
   /** Returns null while this server serves no proxies. */
   readonly proxyLoad: () => ProxyLoad | null
+  readonly leafExpiry: () => LeafExpiry
   readonly clock: Clock
   readonly log: Logger
 }
@@ -157,9 +158,15 @@ export class DatacenterServers implements ServerCluster {
   }
 
   ownStats(): RaftStats {
-    const { freshness, state, proxyLoad } = this.#dependencies
+    const { freshness, state, proxyLoad, leafExpiry } = this.#dependencies
     const LastContact = formatDuration(Math.round(freshness.lastContactMs()) * NS_PER_MS)
-    return RaftStats.of({ LastContact, LastTerm: 1, LastIndex: state.index, ProxyLoad: proxyLoad() })
+    return RaftStats.of({
+      LastContact,
+      LastTerm: 1,
+      LastIndex: state.index,
+      ProxyLoad: proxyLoad(),
+      LeafExpiry: leafExpiry(),
+    })
   }
 
   async stats(server: DatacenterServer): Promise<RaftStats | undefined> {

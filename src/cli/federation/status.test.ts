@@ -3,12 +3,8 @@
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import type { FederationStatus as StatusAnswer } from '#client'
-import type { CertificateStatus, DatacenterStatus, FederationStatus } from '#federation'
+import { type CertificateStatus, type DatacenterStatus, type FederationStatus, toStatusReply } from '#federation'
 import { runCommand } from '../test-run.ts'
-
-/** Fails to compile if the server's status type diverges from the type that the CLI reads. */
-const asRead = (status: FederationStatus): StatusAnswer => ({ ...status, ReachedLimits: [] })
 
 const SINCE = '2026-11-23T08:37:43.000Z'
 const DC1: DatacenterStatus = {
@@ -61,7 +57,8 @@ const SERVER: CertificateStatus = {
   Active: true,
 }
 const status = (Datacenters: readonly DatacenterStatus[], more: Partial<FederationStatus> = {}) =>
-  asRead({
+  toStatusReply({
+    Runway: null,
     Traffic: {},
     Changes: [],
     ChangesSince: SINCE,
@@ -209,4 +206,9 @@ test('reached limits are listed without failing the command', async () => {
   const ran = await ask({ ...status([DC1]), ReachedLimits: [limit] })
   assert.match(ran.stdout, /\nLimits reached:\n {2}M\n {4}hint: H\n/)
   assert.equal(ran.status, 0)
+})
+
+test('shows how long calls would continue without servers, and whether that is certain', async () => {
+  const ran = await ask(status([DC1], { Runway: { Seconds: 30 * 3_600, IsComplete: false } }))
+  assert.match(ran.stdout, /would continue for 30 hours.*It may be less/)
 })

@@ -111,6 +111,12 @@ function certificates({ Certificates }: FederationStatus): string {
   return hidden === 0 ? table : `${table}\nLeaf certificates that expire later: ${hidden}`
 }
 
+function runway({ Runway }: FederationStatus): string {
+  if (Runway === null) return ''
+  const doubt = Runway.IsComplete ? '' : ' It may be less: a server is down or has just started.'
+  return `Without servers, calls would continue for ${humanDuration(Runway.Seconds)}, until a service certificate expires.${doubt}`
+}
+
 interface NamedProblem {
   readonly where: string
   readonly code: string
@@ -161,6 +167,7 @@ As seen by ${status.Node} in ${status.Datacenter}`
     replications(status),
     formatGatewayTrafficTable(status),
     certificates(status),
+    runway(status),
     formatStatusChangesTable(status),
     formatSecurityFeatures(status.Protections),
     formatPromotionReadiness(status.Promotion),

@@ -94,6 +94,10 @@ export const ProxyLoad = struct('ProxyLoad', {
 })
 export type ProxyLoad = ReturnType<typeof ProxyLoad.of>
 
+/** Hanse extension: when the first of a server's service certificates expires; 0 if it has none. */
+export const LeafExpiry = struct('LeafExpiry', { NotAfterMs: uint, IsComplete: bool })
+export type LeafExpiry = ReturnType<typeof LeafExpiry.of>
+
 /**
  * The Raft-style statistics that a server reports about itself. `LastContact` is the maximum staleness of the server's
  * data, as a duration string.
@@ -103,6 +107,7 @@ export const RaftStats = struct('RaftStats', {
   LastTerm: uint,
   LastIndex: uint,
   ProxyLoad: wireOmitEmpty(pointer(ProxyLoad)),
+  LeafExpiry: wireOmitEmpty(pointer(LeafExpiry)),
 })
 export type RaftStats = ReturnType<typeof RaftStats.of>
 

@@ -3,8 +3,14 @@
  */
 import type { Clock } from '#base'
 import type { FollowedPrimary } from '#codec'
-import { hasReplicatedFromPrimary, readLocallyCreatedData, summarizeLocallyCreatedData } from '#endpoints'
+import {
+  hasReplicatedFromPrimary,
+  MEMBER_CREDENTIAL_SECRET_NAME,
+  readLocallyCreatedData,
+  summarizeLocallyCreatedData,
+} from '#endpoints'
 import type { State } from '#state'
+import { isInvitedMember } from '../status/member-hints.ts'
 import {
   type DiagnosisContext,
   diagnoseLocalDataConflict,
@@ -85,19 +91,30 @@ export class ReplicationDiagnostics {
     )
     return [
       ...(unacceptedPrimary ? [this.#notFollowed(unacceptedPrimary)] : []),
-      ...(Object.keys(failing).length > 0 ? [diagnoseReplicationFailure(failing, this.#options)] : []),
+      ...(Object.keys(failing).length > 0 ? [diagnoseReplicationFailure(failing, this.#options, this.#isInvited)] : []),
       ...(unreadable.length > 0 ? [diagnoseUnreadableRecords(unreadable, this.#options)] : []),
     ]
   }
 
   /** Explains that replication is paused until an operator accepts the primary. */
   #notFollowed(unacceptedPrimary: FollowedPrimary): FederationProblem {
-    if (hasReplicatedFromPrimary(unacceptedPrimary)) return diagnoseReplacedPrimary(unacceptedPrimary, this.#options)
+    if (hasReplicatedFromPrimary(unacceptedPrimary))
+      return diagnoseReplacedPrimary(unacceptedPrimary, this.#options, this.#isInvited)
     return diagnoseLocalDataConflict(
       unacceptedPrimary,
       summarizeLocallyCreatedData(this.#dependencies.state.read(readLocallyCreatedData).value),
       this.#options,
+      this.#isInvited,
     )
+  }
+
+  /** The credential arrives before the trust record, which waits for `follow-primary`. */
+  get #isInvited(): boolean {
+    return this.#dependencies.state.read(
+      (tx) =>
+        isInvitedMember(tx.federationTrust(), this.#options.datacenter) ||
+        tx.trustSecrets.get(MEMBER_CREDENTIAL_SECRET_NAME) !== undefined,
+    ).value
   }
 
   /** Maps each failing type to its last error. */

@@ -14,8 +14,11 @@ import type { WanRouter } from '../wan/router.ts'
 import { parseServerMember, serversWithoutScopedIntentions } from '../wan/servers.ts'
 import { findDatacenterIntentionProblems, findNamespaceWildcardProblems, findOlderConsulProblems } from './callers.ts'
 import { findCertificateExpiryProblems, toCertificateStatus } from './certificates.ts'
+import { readExpectedDatacenters } from './expected-datacenters.ts'
+import { withMemberHint } from './member-hints.ts'
 import {
   type DiagnosisContext,
+  datacenterOfMember,
   diagnoseAclEnabledMismatch,
   diagnoseConfigMismatch,
   diagnoseDialFailure,
@@ -48,7 +51,13 @@ const JOIN_GRACE_MS = 60_000
  * Problem codes that are expected while a datacenter joins, until its mesh gateways are known here and have discovered
  * that datacenter's servers.
  */
-const JOINING_PROBLEMS = new Set(['GATEWAY_MISSING', 'GATEWAY_UNREACHABLE', 'GATEWAY_WRONG', 'DATACENTER_SILENT'])
+const JOINING_PROBLEMS = new Set([
+  'GATEWAY_MISSING',
+  'GATEWAY_UNREACHABLE',
+  'GATEWAY_WRONG',
+  'DATACENTER_SILENT',
+  'DATACENTER_UNKNOWN',
+])
 /**
  * Grace period before a duplicate datacenter name is reported. The symptom is a WAN member that claims to be in this
  * datacenter but is missing from the LAN pool.
@@ -59,6 +68,8 @@ export interface FederationDiagnosticsOptions extends DiagnosisContext {
   readonly nodeName: string
   /** Whether ACLs are enabled in this datacenter. */
   readonly acls: boolean
+  /** Whether federation is enabled. If not, the store may still have the members of an earlier one. */
+  readonly enabled: boolean
 }
 
 export interface FederationDiagnosticsDependencies extends ReplicationDiagnosticsDependencies {
@@ -126,7 +137,8 @@ export class FederationDiagnostics {
   status(stopped?: ReadonlyMap<string, readonly FederationProblem[]>): FederationView {
     const { router, wan } = this.#dependencies
     const { datacenter, primaryDatacenter, domain, nodeName } = this.#options
-    const names = new Set([datacenter, primaryDatacenter, ...router.datacenters()])
+    const expected = this.#options.enabled ? this.#dependencies.state.read(readExpectedDatacenters).value : []
+    const names = new Set([datacenter, primaryDatacenter, ...expected, ...router.datacenters()])
     // Hide the placeholder that stands for the primary until an invitation is redeemed. Join failures are reported
     // separately.
     names.delete(PLACEHOLDER_PRIMARY_NAME)
@@ -204,7 +216,7 @@ export class FederationDiagnostics {
     for (const [key, { event, seenMs }] of this.#mismatches) {
       if (now - seenMs > CONFIG_MISMATCH_TTL_MS) this.#mismatches.delete(key)
       else {
-        const problem = diagnoseConfigMismatch(event, this.#options)
+        const problem = this.#fitted(diagnoseConfigMismatch(event, this.#options), datacenterOfMember(event.node))
         problems.set(problem.Code, problem)
       }
     }
@@ -245,7 +257,7 @@ export class FederationDiagnostics {
     const gateways = (local ? locator.local() : locator.of(name)).map((gateway) => this.#gateway(name, gateway))
     const rpcOk = local || (path?.reachable ?? false)
     const silentMs = reachability.silentMs(name)
-    const failure = path && !path.reachable ? this.#failure(name, path) : undefined
+    const failure = path && !path.reachable ? this.#fitted(this.#failure(name, path), name) : undefined
     const copies = !local && name === primaryDatacenter ? this.#replication.status(rpcOk) : null
     const known = local || router.servers(name).length > 0
     const copying = copies === null ? stopped : this.#replication.list(rpcOk)
@@ -277,6 +289,11 @@ export class FederationDiagnostics {
         ...copying,
       ],
     }
+  }
+
+  #fitted(problem: FederationProblem, peer: string | undefined): FederationProblem {
+    const trust = this.#dependencies.state.read((tx) => tx.federationTrust()).value
+    return withMemberHint(problem, peer, trust, this.#options)
   }
 
   #failure(name: string, { lastErrorCode, lastError, lastGateway }: DatacenterReachability): FederationProblem {
@@ -312,14 +329,17 @@ export class FederationDiagnostics {
     return differs ? [diagnoseAclEnabledMismatch(name, acls, this.#options)] : []
   }
 
-  /** Reports a primary that is not in the WAN pool and has never been dialed. No other check covers this case. */
+  /** Reports a datacenter that is not in the WAN pool and has never been dialed. */
   #unknownDatacenterProblems(name: string, known: boolean, dialled: boolean): readonly FederationProblem[] {
     if (known || dialled) return []
     return [
       {
         Code: 'DATACENTER_UNKNOWN',
         Message: `Datacenter "${name}": none of its servers is in the WAN pool`,
-        Hint: `check that "primary_gateways" lists the mesh gateways of "${this.#options.primaryDatacenter}"`,
+        Hint:
+          name === this.#options.primaryDatacenter
+            ? `check that "primary_gateways" lists the mesh gateways of "${name}"`
+            : `start its servers and mesh gateways, and check its own status. If it is gone for good, run in the primary: hanse federation evict ${name}`,
       },
     ]
   }

@@ -7,6 +7,7 @@ import type { FollowedPrimary } from '#codec'
 import type { ConfigMismatchEvent } from '#gossip'
 import { netError } from '#net'
 import { FOLLOW_PRIMARY_TOKEN_HINT, LOCAL_TOKEN_DELETION_WARNING } from '../errors.ts'
+import { invitationSteps, remedy } from './remedy.ts'
 import type { FederationProblem } from './status.ts'
 
 /** The local settings that the messages refer to. */
@@ -17,14 +18,14 @@ export interface DiagnosisContext {
 }
 
 /** Extracts the datacenter from a WAN member name, `<node>.<dc>`. */
-function datacenterOf(node: string | undefined): string | undefined {
+export function datacenterOfMember(node: string | undefined): string | undefined {
   const dot = node?.indexOf('.') ?? -1
   return node === undefined || dot < 0 ? undefined : node.slice(dot + 1)
 }
 
 function describePeer(event: ConfigMismatchEvent, context: DiagnosisContext): string {
   const other =
-    datacenterOf(event.node) ??
+    datacenterOfMember(event.node) ??
     (context.datacenter === context.primaryDatacenter ? undefined : context.primaryDatacenter)
   const at = event.address ? ` (${event.address})` : ''
   return other === undefined || other === context.datacenter ? `another datacenter${at}` : `datacenter "${other}"${at}`
@@ -56,7 +57,7 @@ export function diagnoseConfigMismatch(event: ConfigMismatchEvent, context: Diag
     case 'datacenter-name':
       return {
         Code: 'DATACENTER_NAME_TAKEN',
-        Message: `Datacenter name (setting "datacenter"): two datacenters are named "${datacenterOf(event.node) ?? context.datacenter}": ${event.detail}`,
+        Message: `Datacenter name (setting "datacenter"): two datacenters are named "${datacenterOfMember(event.node) ?? context.datacenter}": ${event.detail}`,
         Hint: 'give each datacenter in the federation a unique name',
       }
     case 'wrong-datacenter':
@@ -122,10 +123,22 @@ export function wasPrimaryReinitialized({
   return ClusterID === '' || ClusterID === Offered
 }
 
+function followRemedy(purpose: string, Datacenter: string, cluster: string, isInvited: boolean) {
+  const flags = ['-keep', ...(isInvited ? ['-invited'] : []), '-primary-token-file', 'GLOBAL_TOKEN_FILE']
+  const { Hint, Remedy } = remedy(purpose, {
+    Datacenter,
+    Args: ['federation', 'follow-primary', ...flags, cluster],
+    Token: 'local',
+  })
+  const discarding = `Without the flags, the primary's data replaces the local data, and ${LOCAL_TOKEN_DELETION_WARNING}`
+  return { Hint: `${Hint} ${FOLLOW_PRIMARY_TOKEN_HINT}. ${discarding}`, Remedy }
+}
+
 /** Explains that the current primary is not the cluster that this datacenter has been replicating from. */
 export function diagnoseReplacedPrimary(
   unacceptedPrimary: FollowedPrimary,
   { datacenter, primaryDatacenter }: DiagnosisContext,
+  isInvited = false,
 ): FederationProblem {
   const { ClusterID, Offered, OfferedAt } = unacceptedPrimary
   const [now, before] = wasPrimaryReinitialized(unacceptedPrimary)
@@ -134,7 +147,12 @@ export function diagnoseReplacedPrimary(
   return {
     Code: 'PRIMARY_REPLACED',
     Message: `Primary datacenter "${primaryDatacenter}" was replaced by cluster "${Offered}"${now} (first seen at ${OfferedAt}). Datacenter "${datacenter}" used to replicate from ${before}, so it retains its data and has stopped replicating`,
-    Hint: `restore the primary from its snapshot, or accept the new primary. If you accept it, the primary's data replaces the local data, and ${LOCAL_TOKEN_DELETION_WARNING}. To accept it, run: hanse federation follow-primary ${Offered} ${FOLLOW_PRIMARY_TOKEN_HINT}`,
+    ...followRemedy(
+      'restore the primary from its backup. Or, to accept the new primary and keep the data that was created here',
+      datacenter,
+      Offered,
+      isInvited,
+    ),
   }
 }
 
@@ -146,11 +164,12 @@ export function diagnoseLocalDataConflict(
   { Offered }: FollowedPrimary,
   amount: string,
   { datacenter, primaryDatacenter }: DiagnosisContext,
+  isInvited = false,
 ): FederationProblem {
   return {
     Code: 'OWN_DATA',
     Message: `Replication from primary datacenter "${primaryDatacenter}" has not started, because it would delete data created in datacenter "${datacenter}": ${amount}`,
-    Hint: `to keep the data, run in this datacenter: hanse federation follow-primary -keep ${Offered}; to discard it, run: hanse federation follow-primary ${Offered} ${FOLLOW_PRIMARY_TOKEN_HINT}. If you discard the data, ${LOCAL_TOKEN_DELETION_WARNING}`,
+    ...followRemedy('to keep the data', datacenter, Offered, isInvited),
   }
 }
 
@@ -161,6 +180,7 @@ export function diagnoseLocalDataConflict(
 export function diagnoseReplicationFailure(
   reasons: Readonly<Record<string, string>>,
   { datacenter, primaryDatacenter }: DiagnosisContext,
+  isInvited = false,
 ): FederationProblem {
   const types = new Map<string, string[]>()
   for (const [type, reason] of Object.entries(reasons)) types.set(reason, [...(types.get(reason) ?? []), type])
@@ -171,13 +191,17 @@ export function diagnoseReplicationFailure(
       ? ['ACLs (except global tokens, which are still checked against the primary)']
       : []),
   ]
+  const isDenied = /ACL not found|Permission denied|replication token/.test(each.join())
   const revocations = affected.length === 0 ? '' : `revocations of ${affected.join(' and ')} are not applied, and `
   return {
     Code: 'NOT_COPIED',
     Message: `Replication from primary datacenter "${primaryDatacenter}" is failing, so ${revocations}changes do not reach "${datacenter}". Errors by data type: ${each.join('; ')}`,
-    Hint: /ACL not found|Permission denied|replication token/.test(each.join())
+    Hint: isDenied
       ? `give "${datacenter}" a replication token that is valid in "${primaryDatacenter}" and can read everything. To set the token, run: hanse acl set-agent-token replication TOKEN`
       : `check the health and the logs of the servers in "${primaryDatacenter}"`,
+    ...(isDenied &&
+      isInvited &&
+      remedy(`to give "${datacenter}" a new credential`, ...invitationSteps(primaryDatacenter, datacenter))),
   }
 }
 

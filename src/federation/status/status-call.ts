@@ -30,13 +30,19 @@ export function createFederationStatusOperation(
     run: async (context, { Token }) => {
       const [view, reached] = await Promise.all([status(), traffic.collectReachedLimits(context, Token)])
       return {
-        ...withRemedies(view),
-        Datacenters: view.Datacenters.map(withRemedies),
+        ...toStatusReply(view),
         ReachedLimits: describeReachedLimits(reached),
       }
     },
   }
 }
+
+/** Converts a status to its wire form. */
+export const toStatusReply = (view: FederationStatus): StatusReply => ({
+  ...withRemedies(view),
+  Datacenters: view.Datacenters.map(withRemedies),
+  ReachedLimits: [],
+})
 
 /** Fills in the optional fields of problems, which the wire form requires. */
 const withRemedies = <T extends { readonly Problems: readonly FederationProblem[] }>({ Problems, ...rest }: T) => ({

@@ -105,6 +105,14 @@ export interface FederationChangeHistory {
   readonly ChangesSince: string
 }
 
+/** How long a datacenter's calls would continue without its servers. */
+export interface TrafficRunway {
+  /** The time until the first service certificate expires. */
+  readonly Seconds: number
+  /** False if a server is down or has just started, so that proxies may have older certificates. */
+  readonly IsComplete: boolean
+}
+
 /** The queried server's view of the federation, plus its leader's history. */
 export interface FederationStatus extends FederationView, FederationChangeHistory {
   /**
@@ -113,6 +121,8 @@ export interface FederationStatus extends FederationView, FederationChangeHistor
   readonly Protections: readonly SecurityFeatureStatus[]
   /** Null without a secondary. */
   readonly Promotion: PromotionReadiness | null
+  /** Null if the servers know no service certificate. */
+  readonly Runway: TrafficRunway | null
 }
 
 /** One server's view of the federation at one point in time. */

@@ -2,7 +2,7 @@
  * Implements `hanse k8s status`: pod health, controller leadership and reconcile errors, config entries not synced to
  * the primary, and federation problems reported by the servers. Each problem comes with its start time and a hint.
  */
-import { errorMessageOf } from '#base'
+import { errorMessageOf, HOUR_MS, SECOND_MS } from '#base'
 import { FederationStatus } from '#client'
 import { isPodReady, type Lease, type Pod } from '../api/resources.ts'
 import { parseEventMessage } from '../controller/events.ts'
@@ -14,6 +14,7 @@ import { checkApiGatewayStatus } from './api-gateway-status.ts'
 import { checkAuditMode } from './audit-status.ts'
 import { additionalDnsDomains, diagnoseDnsForwarding, readDnsForwardingTarget } from './cluster-dns.ts'
 import type { ClusterTools } from './cluster-tools.ts'
+import { kubernetesHintOf } from './federation-hints.ts'
 import type { Finding } from './finding.ts'
 import { checkGatewayServices } from './gateway-status.ts'
 import { checkQualifiedNameMigration } from './migration-checks.ts'
@@ -170,7 +171,7 @@ async function federationFindings(
   }
   const answer = await execInServerPod('hanse federation status -format json', { settings, server }, tools)
   if (typeof answer !== 'string') return [answer]
-  const { Problems, Datacenters, ReachedLimits } = FederationStatus.fromJson(JSON.parse(answer), '', {
+  const { Problems, Datacenters, ReachedLimits, Runway } = FederationStatus.fromJson(JSON.parse(answer), '', {
     unknownKeys: 'skip',
   })
   const found = (what: string, { Message, Hint }: { readonly Message: string; readonly Hint: string }): Finding => ({
@@ -180,15 +181,25 @@ async function federationFindings(
     ...(Hint === '' ? {} : { hint: Hint }),
   })
   return [
-    ...Problems.map((each) => found('federation', each)),
+    ...Problems.map((each) => found('federation', { ...each, Hint: kubernetesHintOf(each) })),
+    ...(Runway ? [runwayFinding(Runway)] : []),
     ...ReachedLimits.map((each): Finding => ({ ...found('limits', each), level: 'warning' })),
     ...Datacenters.flatMap(({ Name, State, Since, Problems: own }): readonly Finding[] => {
       const what = `datacenter ${Name}`
       if (State === 'ok' && own.length === 0) return [{ level: 'ok', what, text: State }]
-      const wrong = own.length > 0 ? own.map((each) => found(what, each)) : [found(what, { Message: State, Hint: '' })]
+      const wrong =
+        own.length > 0
+          ? own.map((each) => found(what, { ...each, Hint: kubernetesHintOf(each) }))
+          : [found(what, { Message: State, Hint: '' })]
       // Use the time at which the datacenter became unhealthy, because the servers do not record when each problem
       // began.
       return State === 'ok' ? wrong : wrong.map((each) => ({ ...each, since: Since }))
     }),
   ]
+}
+
+function runwayFinding({ Seconds, IsComplete }: NonNullable<FederationStatus['Runway']>): Finding {
+  const hours = ((Seconds * SECOND_MS) / HOUR_MS).toFixed(1)
+  const text = `without servers, calls would continue for ${IsComplete ? '' : 'at most '}${hours} hours`
+  return { level: 'ok', what: 'certificates', text }
 }

@@ -7,6 +7,7 @@ import { errorMessageOf } from '#base'
 import { activeFederationMembers, findActiveFederationMember } from '#ca'
 import { REPLICATION_TOKEN_SECRET_NAME } from '#endpoints'
 import type { ReadTx } from '#state'
+import { remedy } from '../../status/remedy.ts'
 import type { FederationProblem } from '../../status/status.ts'
 import { runningRotation } from '../rotation/rotation-record.ts'
 import type { TrustCore } from '../trust-core.ts'
@@ -97,6 +98,7 @@ async function deliverToReturned(core: TrustCore, signal: AbortSignal): Promise<
 export function findTokenProblems({
   datacenter,
   isPrimary,
+  primary,
   dependencies: { state },
 }: TrustCore): readonly FederationProblem[] {
   return state.read((tx) => {
@@ -104,7 +106,11 @@ export function findTokenProblems({
     const exposed = {
       Code: 'TOKENS_EXPOSED',
       Message: `"${datacenter}" still has ${tokens.length} token(s) and ${methods.length} auth method(s) from before the compromise. The attacker may have read or created them`,
-      Hint: 'replace or delete these tokens and auth methods; to list them, run: hanse federation exposed',
+      ...remedy('list them with "hanse federation exposed", and replace or delete them. To accept the rest', {
+        Datacenter: primary,
+        Args: ['federation', 'exposed', '-datacenter', datacenter, '-keep'],
+        Token: 'global',
+      }),
     }
     const hasInvited = activeFederationMembers(tx.federationTrust()).some(({ JoinedBy }) => JoinedBy === 'invitation')
     const isWeak =

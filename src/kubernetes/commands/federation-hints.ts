@@ -1,0 +1,18 @@
+/**
+ * Replaces the servers' hints that refer to files and processes with what to do in a cluster. Pure.
+ */
+import type { FederationStatus } from '#client'
+
+const HINTS: Readonly<Record<string, string>> = {
+  GATEWAY_MISSING: 'set meshGateway.enabled, and check that a mesh gateway pod is ready in both clusters',
+  SERVER_FAILED: 'check why these server pods are not running',
+}
+
+/** Returns the hint for a problem of `hanse federation status`. */
+export function kubernetesHintOf({ Code, Message, Hint, Remedy }: FederationStatus['Problems'][number]): string {
+  if (Remedy.some(({ Args }) => Args.includes('-invitation-file')))
+    return `${Hint}. Instead of the last command, a cluster can get the invitation in its Secret: see docs/trust/kubernetes.md`
+  if (Code === 'CERTIFICATE_ENDS' && Message.includes('cert_file"'))
+    return 'the controller renews this certificate unless you supply it, so check its log. If the CA expires too, run: hanse federation rotate local-ca'
+  return HINTS[Code] ?? Hint.replaceAll('"primary_gateways"', 'global.federation.primaryGateways')
+}
