@@ -79,7 +79,9 @@ function keepReplicas(draft: RestoreDraft): readonly string[] {
 function keepRevocationsAfterCompromise(draft: RestoreDraft): readonly ACLToken[] {
   const exposure = draft.live.federationTrust()?.TokenExposure
   if (!exposure) return []
-  const wasKnown = trustSecretsOf(draft.saved, 'token-exposure/').includes(exposure.ID)
+  const wasKnown = draft.saved.trustSecrets
+    .withPrefix('token-exposure/')
+    .some(({ SecretValue }) => SecretValue === exposure.ID)
   if (wasKnown && readCompromiseCutoff(draft.saved) === undefined) return []
   draft.keep('aclAuthMethods')
   draft.keep('aclBindingRules')
@@ -89,12 +91,14 @@ function keepRevocationsAfterCompromise(draft: RestoreDraft): readonly ACLToken[
   )
 }
 
-const trustSecretsOf = (tx: ReadTx, prefix = '') =>
-  tx.trustSecrets.withPrefix(prefix).map(({ SecretValue }) => SecretValue)
-
 /** Searches the text of the trust tables for tokens, so that a new kind of reference cannot be forgotten here. */
 function keepTokensOfTrust(draft: RestoreDraft): readonly ACLToken[] {
-  const text = JSON.stringify([draft.live, draft.saved].map((tx) => [tx.federationTrust(), trustSecretsOf(tx)]))
+  // Members choose their renewal IDs, and words in the progress of a rotation. They must not be able to name a token.
+  const sourcesOf = (tx: ReadTx) => [
+    { ...tx.federationTrust(), Rotation: null },
+    tx.trustSecrets.withPrefix('').filter(({ Name }) => !Name.startsWith('renewal/')),
+  ]
+  const text = JSON.stringify([draft.live, draft.saved].map(sourcesOf))
   const ids = new Set(text.toLowerCase().match(UUID))
   ids.delete(ANONYMOUS_ACCESSOR)
   const isNamed = ({ AccessorID, SecretID }: ACLToken) => ids.has(foldCase(AccessorID)) || ids.has(foldCase(SecretID))

@@ -106,6 +106,17 @@ test('an empty primary with the same cluster ID takes everything, and a newer sn
   assert.deepEqual([(await rebuilt.restore(older)).Trust, rebuilt.key()], ['live', 'key 2'])
 })
 
+test('the history of the trust record outranks the clock', async (t) => {
+  const { state, key, save, restore } = await datacenter(t)
+  await state.write((tx) => [setTrust(tx, { Lineage: 'one' }), rotate(tx, 9)])
+  const earlier = await save()
+  await state.write((tx) => rotate(tx, 2))
+  const later = await save()
+  assert.deepEqual([(await restore(earlier)).Trust, key()], ['live', 'key 2'])
+  await restore(earlier, { rollbackTrust: true })
+  assert.deepEqual([(await restore(later)).Trust, key()], ['newer', 'key 2'])
+})
+
 test('a datacenter that was invited again on an empty store keeps its new credential', async (t) => {
   const [lost, invited] = [await datacenter(t), await datacenter(t)]
   await lost.state.write((tx) => [rotate(tx, 2), tx.putTrustSecret('member-credential', 'old')])

@@ -4,7 +4,7 @@
 import { isDeepStrictEqual } from 'node:util'
 import { activeFederationMembers } from '#ca'
 import { type FederationMember, UNKNOWN_DATA_ORIGIN } from '#codec'
-import type { ReadTx } from '#state'
+import { lastTrustChange, type ReadTx } from '#state'
 import { MEMBER_CREDENTIAL_SECRET_NAME } from '../members/member-secrets.ts'
 import { hasReplicatedFromPrimary } from '../operator/known-primary.ts'
 
@@ -83,8 +83,8 @@ function lastEventMs(tx: ReadTx): number {
 }
 
 /**
- * A snapshot can be newer if the store was rebuilt from an older one. Events decide before versions, because a primary
- * with outdated trust raises its version above its members' versions.
+ * A snapshot can be newer if the store was rebuilt from an older one. The history and the time of events decide before
+ * versions, because a primary with outdated trust raises its version above its members' versions.
  */
 function isSnapshotNewer(sides: RestoreSides): boolean {
   const { live, saved } = sides
@@ -97,6 +97,9 @@ function isSnapshotNewer(sides: RestoreSides): boolean {
   }
   const active = new Set(activeFederationMembers(then).map(({ ID }) => ID))
   if (then.Epoch < now.Epoch || changedMembers(sides).some(({ ID }) => active.has(ID))) return false
+  const isAhead = then.History?.Changes?.includes(lastTrustChange(now.History)) === true
+  const isBehind = now.History?.Changes?.includes(lastTrustChange(then.History)) === true
+  if (isAhead !== isBehind) return isAhead
   return (aheadMs || then.Epoch - now.Epoch || then.Version - now.Version) > 0
 }
 
@@ -127,6 +130,7 @@ export function describeLiveTrust(sides: RestoreSides): readonly string[] {
       tx.caAuthority()?.CertPEM,
       tx.caRoots()?.Configuration.Config,
     ]),
+    ...ifChanged('the promotion key', (tx) => tx.federationTrust()?.PromotionKey?.PublicKey),
     ...ifChanged('the server CAs', (tx) => tx.federationTrust()?.ServerCAs ?? []),
     ...ifChanged('the progress of the last rotation', (tx) => tx.federationTrust()?.Rotation ?? null),
     ...ifChanged("this datacenter's keys, credentials and invitations", (tx) =>
