@@ -10,7 +10,7 @@ import type { ReadTx, RestoreDraft } from '#state'
 import { createPrivilegedTokenChecker, readCompromiseCutoff } from '../acl/compromise-cutoff.ts'
 import { LOCAL_MANAGEMENT_TOKEN_DESCRIPTION } from '../acl/configured-tokens.ts'
 import { aclObjectsOfDatacenter } from '../acl/datacenter-objects.ts'
-import { changedMembers, holdsReplicas, isSameData, reportLine } from './restore-trust.ts'
+import { changedMembers, credentialsOf, holdsReplicas, isSameData, reportLine } from './restore-trust.ts'
 
 const ACL_TABLES = ['aclTokens', 'aclPolicies', 'aclRoles', 'aclAuthMethods', 'aclBindingRules'] as const
 const UUID = /[0-9a-f]{8}(?:-[0-9a-f]{4}){3}-[0-9a-f]{12}/g
@@ -95,8 +95,9 @@ function keepRevocationsAfterCompromise(draft: RestoreDraft): readonly ACLToken[
 function keepTokensOfTrust(draft: RestoreDraft): readonly ACLToken[] {
   // Members choose their renewal IDs, and words in the progress of a rotation. They must not be able to name a token.
   const sourcesOf = (tx: ReadTx) => [
-    { ...tx.federationTrust(), Rotation: null },
-    tx.trustSecrets.withPrefix('').filter(({ Name }) => !Name.startsWith('renewal/')),
+    { ...tx.federationTrust(), Rotation: null, Members: null },
+    tx.federationTrust()?.Members?.map((member) => ({ ...member, Renewed: '', Unsupported: '' })),
+    credentialsOf(tx),
   ]
   const text = JSON.stringify([draft.live, draft.saved].map(sourcesOf))
   const ids = new Set(text.toLowerCase().match(UUID))
@@ -186,7 +187,14 @@ function keepPrivilegedTokens(draft: RestoreDraft, decided: readonly ACLToken[])
   if (!hasRevoked && isDeepStrictEqual(eventsOf(live), eventsOf(saved))) return []
   // A member that joined again with an empty store has not deleted its local tokens, but lost them.
   const isRevoked = (token: ACLToken) => wasPrivileged(token) && (!token.Local || isSameData(draft))
-  return draft.keep('aclTokens', (token, found) => (found === 'saved' ? isRevoked(token) : isPrivileged(token)))
+  const hasLostPrivileges = (token: ACLToken) => {
+    const before = saved.aclTokens.get(token.AccessorID)
+    return before !== undefined && wasPrivileged(before) && !isPrivileged(token)
+  }
+  keepLinks(draft, live.aclTokens.all().filter(hasLostPrivileges), 'all')
+  return draft.keep('aclTokens', (token, found) =>
+    found === 'saved' ? isRevoked(token) : isPrivileged(token) || hasLostPrivileges(token),
+  )
 }
 
 const rolesOf = (tx: ReadTx, tokens: readonly ACLToken[]): readonly ACLRole[] =>
@@ -197,8 +205,7 @@ type Extent = 'all' | 'missing'
 
 function selectLinked(links: readonly { readonly ID: string }[], extent: Extent) {
   const ids = new Set(links.map(({ ID }) => foldCase(ID)))
-  return ({ ID }: ACLPolicy | ACLRole, found: string) =>
-    ids.has(foldCase(ID)) && (found === 'live' || (found === 'both' && extent === 'all'))
+  return ({ ID }: ACLPolicy | ACLRole, found: string) => ids.has(foldCase(ID)) && (found === 'live' || extent === 'all')
 }
 
 function keepPolicies(draft: RestoreDraft, holders: readonly (ACLToken | ACLRole)[], extent: Extent): void {
@@ -213,7 +220,13 @@ function keepPolicies(draft: RestoreDraft, holders: readonly (ACLToken | ACLRole
 
 function keepLinks(draft: RestoreDraft, tokens: readonly ACLToken[], extent: Extent): void {
   const roles = rolesOf(draft.live, tokens)
-  draft.keep('aclRoles', selectLinked(roles, extent))
+  draft.keep(
+    'aclRoles',
+    selectLinked(
+      tokens.flatMap(({ Roles }) => Roles ?? []),
+      extent,
+    ),
+  )
   keepPolicies(draft, [...tokens, ...roles], extent)
 }
 

@@ -115,6 +115,12 @@ test('the history of the trust record outranks the clock', async (t) => {
   assert.deepEqual([(await restore(earlier)).Trust, key()], ['live', 'key 2'])
   await restore(earlier, { rollbackTrust: true })
   assert.deepEqual([(await restore(later)).Trust, key()], ['newer', 'key 2'])
+
+  await restore(earlier, { rollbackTrust: true })
+  await state.write((tx) => rotate(tx, 3))
+  assert.equal((await restore(later)).Trust, 'live')
+  await state.write((tx) => tx.putTrustSecret('divergences', JSON.stringify({ divergences: [{ kind: 'primary' }] })))
+  assert.equal((await restore(later)).Trust, 'newer')
 })
 
 test('a datacenter that was invited again on an empty store keeps its new credential', async (t) => {
@@ -146,6 +152,25 @@ test('rotated tokens stay revoked, and their successors keep their policies', as
   assert.deepEqual(tokens(), ['deleted app', 'new admin', 'new replication'])
   assert.deepEqual(policies(), ['copy', `copy-restored-${before.ID.slice(0, 8)}`])
   assert.deepEqual([report.includes(successor.AccessorID), report.includes(successor.SecretID)], [true, false])
+})
+
+test('a token that lost its privileges before a rotation does not regain them', async (t) => {
+  const { state, read, setTokens, save, restore } = await datacenter(t)
+  const wide = policy('ops', { Rules: 'acl = "write"' })
+  const [edited, narrowed] = [token('edited', MANAGES), token('narrowed', link(wide.ID))]
+  await state.write((tx) => tx.putAclPolicy(wide))
+  await setTokens(edited, narrowed)
+  const snapshot = await save()
+  await state.write((tx) => [
+    tx.putAclToken({ ...edited, Policies: null }),
+    tx.putAclPolicy({ ...wide, Rules: '' }),
+    rotate(tx, 2),
+  ])
+  await restore(snapshot)
+  assert.deepEqual(
+    read((tx) => [tx.aclTokens.get(edited.AccessorID)?.Policies, tx.aclPolicies.get(wide.ID)?.Rules]),
+    [null, ''],
+  )
 })
 
 test('without a change of trust, management tokens are rolled back like other data', async (t) => {

@@ -138,7 +138,7 @@ export class SnapshotManager {
     mode: RestoreMode = {},
   ): Promise<RestoreReport | null> {
     const operation = mode.dryRun ? 'Snapshot.Preview' : 'Snapshot.Restore'
-    const targetOf = (report?: RestoreReport | null) => (report ? { Trust: report.Trust } : {})
+    const targetOf = (report?: RestoreReport | null): AuditTarget => (report ? { Trust: report.Trust } : {})
     return this.#audited(operation, options, () => this.#restore(options, archive, mode), targetOf)
   }
 
