@@ -27,6 +27,7 @@ export const LONG_TESTS = [
     `changes document gateways growth mesh migration mistakes neighbours protocols security traffic trust trust-guide
     two-secondaries upgrade values variations`,
   ),
+  ...inFolder('compat', 'join-in-use'),
   ...inFolder('netns', 'cluster-set dead-peers etcd-partition federation full-disk ipv6 proxy-balance systemd'),
   ...inFolder('releases', 'caller-datacenters mesh-identity new-tokens secondary service-records traffic way-back'),
   ...inFolder('simulation', 'gossip'),

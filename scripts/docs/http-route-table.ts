@@ -363,6 +363,10 @@ export const ROUTE_SECTIONS: Readonly<Record<string, Readonly<Record<string, Rou
   'Internal: federation and proxies': {
     'GET /v1/internal/ready': ['Readiness probe. Succeeds if this server has a known leader.', 'none'],
     'GET /v1/internal/federation-status': ['Returns the report of `hanse federation status`.', 'agent:read'],
+    'GET /v1/internal/federation-primary': [
+      'Returns what `hanse federation follow-primary -keep` would merge.',
+      'operator:write',
+    ],
     'PUT /v1/internal/federation-primary': [
       'Selects the primary to replicate from (`hanse federation follow-primary`).',
       'operator:write',

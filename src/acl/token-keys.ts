@@ -12,7 +12,7 @@ import type { ACLToken, ACLTokenVerifier } from '#codec'
 import { ANONYMOUS_SECRET } from './builtin-ids.ts'
 
 /** The domain separation label of a signature. A signature that was made for one purpose is invalid for every other. */
-export type SignaturePurpose = 'assertion' | 'promotion'
+export type SignaturePurpose = 'assertion' | 'merge' | 'promotion'
 
 /** A stored token, with either a secret or a verifier. */
 export type VerifiableToken = Pick<ACLToken, 'SecretID' | 'Verifier'>

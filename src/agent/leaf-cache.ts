@@ -74,6 +74,8 @@ interface LeafRequest {
   readonly waiting: Set<() => void>
   /** The reason why no certificate has been issued yet. */
   error: HanseError | undefined
+  /** Whether the trust domain has changed, so that the waiting requests need a leaf with another SPIFFE ID. */
+  isObsolete?: boolean
 }
 
 /** Blocking query options for a leaf. */
@@ -180,6 +182,10 @@ export class LeafCache {
     const uri = formatSpiffeId(idOf(trustDomainForClusterId(clusterId)))
     const wanted = this.#want(uri, options.client ?? uri, names)
     for (;;) {
+      if (wanted.isObsolete) {
+        const waitMs = Math.max(CA_WAIT_MS, deadline - this.#dependencies.clock.nowMs())
+        return this.#get(idOf, names, { ...options, minIndex: 0, waitMs })
+      }
       const certificate = this.#manager.leafs.get(uri)?.certificate
       const over = this.#dependencies.clock.nowMs() >= deadline || options.signal.aborted || this.#stopped
       if (certificate && (wanted.index > options.minIndex || over)) return { certificate, index: wanted.index }
@@ -343,6 +349,7 @@ export class LeafCache {
       (tx) =>
         tx.caRoots() && { roots: readCARootsForClients(tx), isPrompt: Boolean(tx.federationTrust()?.IssuerBinding) },
     )
+    this.#forgetOtherTrustDomains()
     if (value) this.#step({ kind: 'roots', ...value })
     this.#rootlessSinceMs =
       value === undefined ? (this.#rootlessSinceMs ?? this.#dependencies.clock.nowMs()) : undefined
@@ -350,6 +357,18 @@ export class LeafCache {
     this.#cancelWatch = watch.onFire(() => {
       if (!this.#stopped) this.#watchRoots()
     })
+  }
+
+  #forgetOtherTrustDomains(): void {
+    const clusterId = this.#dependencies.state.read((tx) => tx.caRoots()).value?.ClusterID
+    if (!clusterId) return
+    const prefix = `spiffe://${trustDomainForClusterId(clusterId)}/`.toLowerCase()
+    for (const [uri, wanted] of this.#wanted) {
+      if (uri.toLowerCase().startsWith(prefix)) continue
+      wanted.isObsolete = true
+      this.#forget(uri, wanted)
+      wakeAll(wanted.waiting)
+    }
   }
 
   #schedule(): void {

@@ -9,6 +9,7 @@
  *
  * Source: docs/protocol/federation.md §9; the errors of ConnectCA.Sign in test/vectors/identities.json.
  */
+
 import { HanseError, type Random } from '#base'
 import {
   type CAConfiguration,
@@ -25,6 +26,7 @@ import {
 import { issueLeafCertificate, privateKeyToPem, unexpiredCrossSignedCerts } from './certificates.ts'
 import type { CASettings, PrivateKeySpec, ValidatedCAConfiguration } from './configuration.ts'
 import { caError } from './errors.ts'
+import type { CAHandover } from './handover.ts'
 import { parseSpiffeId, type SpiffeId, serverCertificateSans, trustDomainForClusterId } from './names.ts'
 import { newTokenBucket, type TokenBucketState, takeRateLimitToken } from './rate-limit.ts'
 import { parseStagedCAState, type StagedCAState, type StagedSigner, serializeStagedCAState } from './staging.ts'
@@ -64,6 +66,7 @@ export interface CAStepContext {
   readonly random: Random
   /** This datacenter's copy of the trust record. */
   readonly trust?: FederationTrust | undefined
+  readonly handover?: CAHandover | undefined
   readonly members?: DatacenterTrustStatus | undefined
   /** Set if the operator supplies the root in files. `signer` is undefined while the files are unusable. */
   readonly files?: { readonly signer?: CertificateSigner | undefined } | undefined

@@ -23,6 +23,7 @@ import {
 } from './authority.ts'
 import { readStoredCA, SERIALIZED_EMPTY_CA, serializeStoredCA, writeStoredCA } from './ca-store.ts'
 import { caError } from './errors.ts'
+import { readCAHandover } from './handover.ts'
 import { generatePrivateKey } from './keys.ts'
 import {
   applyPrimaryCAInput,
@@ -359,7 +360,8 @@ export class CADriver {
   #context(): CAStepContext {
     const { clock, random, state, members } = this.#dependencies
     const trust = state.read((tx) => tx.federationTrust()).value
-    return { nowMs: clock.wallMs(), random, trust, members, files: this.#files?.content }
+    const handover = state.read(readCAHandover).value
+    return { nowMs: clock.wallMs(), random, trust, handover, members, files: this.#files?.content }
   }
 
   #advance(input: Input, context = this.#context()): readonly CAEffect[] {

@@ -8,7 +8,8 @@ export { DEFAULT_CA_CONFIGURATION, validateCAConfiguration } from './configurati
 export { CADriver } from './driver.ts'
 export { caError } from './errors.ts'
 export { type CertificateExpiry, CertificateExpiryTracker, type CertificateKind } from './expiry.ts'
-export { certificateSubject, issuerKeyId, withIssuerBindingEnabled } from './issuers.ts'
+export * from './handover.ts'
+export { certificateSubject, findIssuerInTrustRecord, issuerKeyId, withIssuerBindingEnabled } from './issuers.ts'
 export {
   applyLeafManagerInput,
   type LeafManagerInput,
@@ -26,5 +27,5 @@ export {
 } from './names.ts'
 export type { PrimaryCAClient } from './primary-client.ts'
 export { isRootCertificate } from './primary-roots.ts'
-export { readCARootsForClients, readSigningCertificate } from './staging.ts'
+export { readCARootsForClients, readSigningCertificate, signerKeyId } from './staging.ts'
 export * from './trust-record.ts'

@@ -66,7 +66,7 @@ export function findActiveRoot(rows: readonly CARoot[]): CARoot | undefined {
 /** Updates the published roots: the primary's, with the local intermediate added to the root that issued it. */
 export function withPublishedRoots<S extends CommonCAState & { readonly primaryRoots: readonly CARoot[] }>(
   state: S,
-  { nowMs, trust }: CAStepContext,
+  { nowMs, trust, handover }: CAStepContext,
 ): S {
   const { authority, primaryRoots, roots } = state
   const at = formatCertificateTime(nowMs)
@@ -80,7 +80,8 @@ export function withPublishedRoots<S extends CommonCAState & { readonly primaryR
     }
     return markRootRotatedOut(own ?? CARoot.of({ ...row, Active: false }), at)
   })
-  const isStillNeeded = (id: string) => (state.pruneAtMs[id] ?? 0) > nowMs && !trust?.DroppedRoots?.includes(id)
+  const isStillNeeded = (id: string) =>
+    handover?.rootIds.includes(id) || ((state.pruneAtMs[id] ?? 0) > nowMs && !trust?.DroppedRoots?.includes(id))
   const keep = roots
     .filter(({ ID }) => !primaryRoots.some((row) => row.ID === ID))
     .filter(({ ID }) => ID === authority?.rootId || ID === state.staging.issuer?.rootId || isStillNeeded(ID))

@@ -8,7 +8,7 @@
 import type { CARoot } from '#codec'
 import { type CAStepContext, type CommonCAState, currentLeafSigner } from './authority.ts'
 import { certificateSubject, findIssuerInTrustRecord } from './issuers.ts'
-import { type StagedSigner, signerReplacementDeadlineMs } from './staging.ts'
+import { type StagedSigner, signerKeyId, signerReplacementDeadlineMs } from './staging.ts'
 
 /** How long a secondary waits for a newly issued intermediate to appear in its replica of the trust record. */
 export const ISSUER_REPLICATION_GRACE_MS = 10_000
@@ -44,16 +44,19 @@ export function evaluateStagedIssuer(
   state: Secondary,
   next: StagedSigner,
   facts: { readonly activeRootId: string; readonly isDue: boolean },
-  { trust, nowMs }: CAStepContext,
+  { trust, nowMs, handover }: CAStepContext,
 ): 'wait' | 'activate' | 'outdated' | 'unlisted' {
   if (next.rootId !== facts.activeRootId || next.signer.notAfterMs <= nowMs) return 'outdated'
   const current = currentLeafSigner(state)
   const entry = findIssuerInTrustRecord(trust, state.datacenter, next.signer.certPem)
-  if (!current || !trust?.IssuerBinding || entry?.Released) return 'activate'
+  if (!current) return 'activate'
+  const isExpiring = nowMs >= signerReplacementDeadlineMs(current, state.configuration.settings.leafTtlMs)
+  if (handover && handover.releasedKeyId !== signerKeyId(next) && !isExpiring)
+    return entry || !trust?.IssuerBinding || isAwaitingIssuerReplication(state, nowMs) ? 'wait' : 'unlisted'
+  if (!trust?.IssuerBinding || entry?.Released) return 'activate'
   const isEnforced = trust.IssuerBinding === 'enforced'
   const isRejected = isEnforced && !findIssuerInTrustRecord(trust, state.datacenter, current.signer.certPem)
   const hasLostRoot = !state.primaryRoots.some(({ ID }) => ID === current.rootId)
-  const isExpiring = nowMs >= signerReplacementDeadlineMs(current, state.configuration.settings.leafTtlMs)
   if ((isRejected && entry) || hasLostRoot || isExpiring) return 'activate'
   if (entry || isAwaitingIssuerReplication(state, nowMs)) return 'wait'
   // If renewal is due and binding is not enforced, activate even an unlisted intermediate. A primary that was

@@ -83,6 +83,8 @@ export interface SecondaryCA extends CommonCAState {
   readonly kind: 'secondary'
   /** The primary's root records; empty until they first arrive after startup. */
   readonly primaryRoots: readonly CARoot[]
+  /** Arrives with `primaryRoots`. During a handover, `clusterId` follows only when the new intermediate signs. */
+  readonly primaryClusterId: string
   readonly wanted: PendingIntermediate | undefined
   /** Whether the intermediate must be renewed immediately because a different key type has been configured. */
   readonly renewNow: boolean
@@ -136,6 +138,7 @@ export function newSecondaryCA(
     ...newCommonCAState(place, validateCAConfiguration(configuration), nowMs),
     kind: 'secondary',
     primaryRoots: [],
+    primaryClusterId: '',
     wanted: undefined,
     renewNow: false,
     lateArrival: undefined,
@@ -229,12 +232,18 @@ function onRoots(state: SecondaryCA, roots: RootsResponse, context: CAStepContex
   }
   const clusterId = roots.TrustDomain.slice(0, -'.consul'.length)
   const effects: CAEffect[] = []
-  if (state.clusterId !== '' && state.clusterId !== clusterId) {
+  if (state.clusterId !== '' && state.clusterId !== clusterId && state.primaryClusterId !== clusterId) {
     const text = `the primary's trust domain is now "${roots.TrustDomain}", but was previously "${trustDomainForClusterId(state.clusterId)}"`
     effects.push({ kind: 'log', level: 'warn', text })
   }
   const activeChanged = findActiveRoot(state.primaryRoots)?.ID !== roots.ActiveRootID
-  const updated = { ...state, clusterId, primaryRoots: rows, ...(activeChanged ? { failures: 0, retryAtMs: 0 } : {}) }
+  const updated = {
+    ...state,
+    clusterId: context.handover && state.authority ? state.clusterId : clusterId,
+    primaryClusterId: clusterId,
+    primaryRoots: rows,
+    ...(activeChanged ? { failures: 0, retryAtMs: 0 } : {}),
+  }
   const next = withPublishedRoots(updated, context)
   if (changed(state, next)) effects.push(persistCAStateEffect(next))
   return prependEffects(effects, reconcileIntermediate(next, context))
@@ -276,7 +285,7 @@ function hasIntermediateUnder(state: SecondaryCA, rootId: string, nowMs: number)
   const { fromMs, renewAtMs } = lifetimeOf(state)
   // Check the start time too: after the clock is set back, the intermediate may not be valid yet.
   const valid = fromMs <= nowMs && (nowMs < renewAtMs || isInLateGrace(state, nowMs))
-  return state.authority?.rootId === rootId && !state.renewNow && valid
+  return state.authority?.rootId === rootId && state.clusterId === state.primaryClusterId && !state.renewNow && valid
 }
 
 /** Requests a new intermediate if one is needed and no request is in progress. */
@@ -316,7 +325,7 @@ function onKey(state: SecondaryCA, key: KeyObject, { nowMs }: CAStepContext): CA
   const { wanted } = state
   // Ignore a key that was requested before a restart, or for a root that is no longer active.
   if (!wanted || wanted.key) return { state, effects: [] }
-  const uris = [`spiffe://${trustDomainForClusterId(state.clusterId)}`]
+  const uris = [`spiffe://${trustDomainForClusterId(state.primaryClusterId)}`]
   const csr = createCertificateRequest({ key, uris, authority: true })
   return {
     state: { ...state, wanted: { ...wanted, key, sinceMs: nowMs } },
@@ -341,7 +350,7 @@ function onIntermediate(state: SecondaryCA, pem: string, context: CAStepContext)
     intermediate = new X509Certificate(pem)
     const signer = createSigner(intermediate.toString(), wanted.key, 'intermediate')
     const row = findIssuingRoot(intermediate, state.primaryRoots)
-    const trustDomain = trustDomainForClusterId(state.clusterId)
+    const trustDomain = trustDomainForClusterId(state.primaryClusterId)
     const facts = summarizeCertificate(intermediate)
     if (!row) return failed(state, 'the intermediate certificate was signed by an unknown root', context)
     if (!facts.uris.includes(`spiffe://${trustDomain}`) || facts.notAfterMs <= context.nowMs) {
@@ -354,7 +363,8 @@ function onIntermediate(state: SecondaryCA, pem: string, context: CAStepContext)
     const next = { signer, rootId: row.ID }
     const isListable = facts.subject !== '' || context.trust?.IssuerBinding
     const arrived = { ...state, listingGraceUntilMs: isListable ? context.nowMs + ISSUER_REPLICATION_GRACE_MS : 0 }
-    if (!context.trust?.IssuerBinding || !state.authority) return activate(arrived, next, row, context)
+    if (!(context.trust?.IssuerBinding || context.handover) || !state.authority)
+      return activate(arrived, next, row, context)
     // The primary may have just activated this root, and the update has not reached this datacenter yet. Retry later.
     if (!row.Active) return failed(state, INACTIVE_ROOT_ERROR, context)
     const staged = { ...arrived, wanted: undefined, lastError: '', staging: { ...state.staging, nextIssuer: next } }
@@ -388,13 +398,15 @@ function activate(
   const oldRootId = currentLeafSigner(before)?.rootId
   const chain = [...unexpiredCrossSignedCerts(row, nowMs), signer.certPem]
   // If this datacenter used to be the primary, activation discards the root's private key and all staged certificates.
-  const authority = { signer, chain, rootId, trustDomain: trustDomainForClusterId(before.clusterId) }
-  const state = { ...before, authority, staging: {} }
+  const authority = { signer, chain, rootId, trustDomain: trustDomainForClusterId(before.primaryClusterId) }
+  const state = { ...before, clusterId: before.primaryClusterId, authority, staging: {} }
   const rotated = oldRootId !== undefined && oldRootId !== rootId
   const oldRoot = state.roots.find(({ ID }) => ID === oldRootId)
   const expiresMs = oldRoot ? certificateNotAfterMs(oldRoot.RootCert) : Number.POSITIVE_INFINITY
   const until = Math.min(nowMs + 2 * state.configuration.settings.leafTtlMs, expiresMs)
-  const pruneAtMs = rotated ? { ...state.pruneAtMs, [oldRootId]: until } : state.pruneAtMs
+  const retained = rotated ? { ...state.pruneAtMs, [oldRootId]: until } : state.pruneAtMs
+  // The roots of another trust domain are trusted only until the handover ends.
+  const pruneAtMs = state.clusterId === before.clusterId ? retained : {}
   // If the primary's clock is ahead, the intermediate is not valid here yet. Do not request another intermediate
   // immediately.
   const { fromMs, renewAtMs, untilMs } = lifetimeOf(state)

@@ -147,6 +147,7 @@ export { allRpcOperations } from './operations.ts'
 export { readServiceDigests, withStoredServiceLists } from './operator/federated-services.ts'
 export * as federationState from './operator/federation-state.ts'
 export { followPrimary } from './operator/followed-primary.ts'
+export { MERGE_WRITE, mergePlan } from './operator/invited-merge.ts'
 export {
   describeLocalDataToBeReplaced,
   EMPTY_PRIMARY_FINGERPRINT,
@@ -161,6 +162,7 @@ export {
   readFollowedPrimary,
 } from './operator/known-primary.ts'
 export { readLocallyCreatedData, summarizeLocallyCreatedData } from './operator/local-data.ts'
+export { applyMergeWrite } from './operator/merge-writes.ts'
 export * as operator from './operator/operator.ts'
 export * as status from './operator/status.ts'
 export { GRPC_TRUST_BUNDLES_PATH, TrustBundleHandler } from './operator/trust-bundles.ts'

@@ -1,6 +1,7 @@
 /**
  * The registry of all RPC operations.
  */
+
 import * as acl from './acl/acl.ts'
 import * as autoEncrypt from './ca/auto-encrypt.ts'
 import * as connectCa from './ca/connect-ca.ts'
@@ -19,6 +20,7 @@ import * as txn from './kv/txn.ts'
 import type { AnyOperation } from './operation.ts'
 import * as federationState from './operator/federation-state.ts'
 import * as followedPrimary from './operator/followed-primary.ts'
+import { mergePlan } from './operator/invited-merge.ts'
 import * as operator from './operator/operator.ts'
 import * as status from './operator/status.ts'
 import * as preparedQuery from './queries/prepared-query.ts'
@@ -104,6 +106,7 @@ export const allRpcOperations: readonly AnyOperation[] = [
   federationState.list,
   federationState.listMeshGateways,
   followedPrimary.followPrimary,
+  mergePlan,
   health.serviceNodes,
   health.serviceChecks,
   health.nodeChecks,

@@ -166,6 +166,7 @@ export {
 export { isPortName, MAX_NAMED_PORTS_PER_SERVICE, namedPorts, sidecarServesNamedPort } from './named-ports.ts'
 export {
   datacenterSni,
+  inCurrentTrustDomain,
   isL7Protocol,
   joinServiceAndPodHostName,
   joinServiceAndPortName,

@@ -93,6 +93,20 @@ export function serviceSpiffeId(trustDomain: string, datacenter: string, service
   return `spiffe://${trustDomain}/ns/default/dc/${datacenter}/svc/${encodeURIComponent(service)}`
 }
 
+/** Rewrites a SPIFFE ID or SNI from another trust domain of the datacenter to its current one. */
+export function inCurrentTrustDomain(
+  config: {
+    readonly TrustDomain: string
+    readonly IssuerPolicy?: { readonly TrustDomains?: readonly string[] } | null
+  },
+  name: string,
+): string {
+  const isIn = (domain: string) =>
+    name.includes('/') ? name.startsWith(`spiffe://${domain}/`) : name.endsWith(`.${domain}`)
+  const domain = config.IssuerPolicy?.TrustDomains?.find(isIn)
+  return domain === undefined ? name : name.replace(domain, config.TrustDomain)
+}
+
 /** A destination service and its datacenter. */
 export interface DestinationService {
   readonly service: string

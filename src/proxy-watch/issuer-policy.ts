@@ -3,31 +3,46 @@
  */
 import { isDeepStrictEqual } from 'node:util'
 import { ObjectIdentityMemo } from '#base'
-import { isFormerFederationMember, issuerPolicyFromTrustRecord } from '#ca'
-import type { FederationTrust } from '#codec'
+import { isFormerFederationMember, localIssuerPolicy, readCAHandover, readTrustDomains } from '#ca'
+import type { FederationTrust, IssuerPolicy } from '#codec'
 import type { ProxyIssuerPolicy } from '#mesh'
 import type { ReadTx, State } from '#state'
 
-const latest = new ObjectIdentityMemo<{ trust: FederationTrust | undefined; policy: ProxyIssuerPolicy | null }>()
+const ANY_ISSUER: ProxyIssuerPolicy = { Enforced: false, Issuers: [], RevokedSubjects: [], RevokedDatacenters: [] }
+const latest = new ObjectIdentityMemo<{
+  trust: FederationTrust | undefined
+  local: string
+  policy: ProxyIssuerPolicy | null
+}>()
 
 /**
  * Reads the issuer policy, and returns the same object until the policy changes. Most changes of the trust record do
  * not concern proxies, and must not cause the resources of every proxy to be rendered again.
  */
 export function readIssuerPolicy(state: State, tx: ReadTx, datacenter: string): ProxyIssuerPolicy | null {
-  const known = latest.get([state], () => ({ trust: undefined, policy: null }))
+  const known = latest.get([state], () => ({ trust: undefined, local: '', policy: null }))
   const trust = tx.federationTrust()
-  if (trust === known.trust) return known.policy
+  const [handover, TrustDomains] = [readCAHandover(tx), readTrustDomains(tx)]
+  const local = JSON.stringify([handover, TrustDomains])
+  if (trust === known.trust && local === known.local) return known.policy
   // Apply no policy if this datacenter is no longer in the federation. In that case the trust record revokes this
   // datacenter's own issuers, but local services must still be able to call each other.
-  const policy = isFormerFederationMember(trust, datacenter) ? null : proxyPolicyOf(trust)
+  const issuers = isFormerFederationMember(trust, datacenter)
+    ? null
+    : proxyPolicyOf(localIssuerPolicy(trust, handover), ownSubjects(trust, datacenter))
+  const policy = TrustDomains.length > 0 ? { ...(issuers ?? ANY_ISSUER), TrustDomains } : issuers
+  known.local = local
   known.trust = trust
   if (!isDeepStrictEqual(policy, known.policy)) known.policy = policy
   return known.policy
 }
 
-function proxyPolicyOf(trust: FederationTrust | undefined): ProxyIssuerPolicy | null {
-  const policy = issuerPolicyFromTrustRecord(trust)
+const ownSubjects = (trust: FederationTrust | undefined, datacenter: string): readonly string[] =>
+  (trust?.Members ?? [])
+    .flatMap((each) => (each.Datacenter === datacenter && each.Issuers) || [])
+    .map(({ Subject }) => Subject)
+
+function proxyPolicyOf(policy: IssuerPolicy | null, own: readonly string[]): ProxyIssuerPolicy | null {
   return (
     policy && {
       Enforced: policy.Enforced,
@@ -36,7 +51,8 @@ function proxyPolicyOf(trust: FederationTrust | undefined): ProxyIssuerPolicy | 
         Subject,
         CertPEM,
       })),
-      RevokedSubjects: policy.RevokedSubjects ?? [],
+      // A readmitted datacenter keeps its internal connections. An enforced policy rejects new ones from unlisted issuers.
+      RevokedSubjects: (policy.RevokedSubjects ?? []).filter((each) => !policy.Enforced || !own.includes(each)),
       RevokedDatacenters: (policy.RevokedDatacenters ?? []).map((name) => name.toLowerCase()),
     }
   )

@@ -4,6 +4,7 @@
  *
  * Each part is a pure function of its arguments, so sharing/ can give its result to many proxies.
  */
+
 import type { ResolvedCluster, ResolvedUpstream, SidecarConfig } from '#mesh'
 import { findResourceReferences } from './delta/references.ts'
 import type { Nack } from './delta/types.ts'
@@ -48,6 +49,7 @@ import { withConstantListenerFields } from './stability/listener-fields.ts'
 import { isInspectingListener, withOwnSockets } from './stability/named-destinations.ts'
 import { type ListenerVersions, withRetainedChains } from './stability/retained-chains.ts'
 import { run, type Stage, when } from './stages.ts'
+import { withAllTrustDomains } from './trust-domains.ts'
 
 /** The inputs of an outbound part, other than its config. */
 export type OutboundContext = Omit<RenderContext, 'group' | 'onProblem' | 'usedExtensions'>
@@ -95,6 +97,7 @@ function renderPart<Config, Context extends OutboundContext>(
 const FINAL_CLUSTER_STAGES: readonly Stage<ClusterSettings, RenderContext>[] = [
   withSessionCaches,
   withIssuerChecks,
+  withAllTrustDomains,
   when(({ isFallback }) => !isFallback, [withHybridKeyExchange]),
   // After the stages that change TLS settings, because it wraps transport sockets.
   withGatewayMetadata,

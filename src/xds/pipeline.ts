@@ -4,6 +4,7 @@
  *
  * An invalid setting disables only the resources that it affects, and is reported as a problem.
  */
+
 import type { InboundService, ProxyConfig } from '#mesh'
 import { withDenialLogs } from './denials/denial-logs.ts'
 import { withExtensions } from './extensions/apply.ts'
@@ -31,6 +32,7 @@ import { withUpstreamDrain } from './revocation/upstream-drain.ts'
 import { withConstantListenerFields } from './stability/listener-fields.ts'
 import { type ListenerVersions, withRetainedChains } from './stability/retained-chains.ts'
 import { run, type Stage, when } from './stages.ts'
+import { withAllTrustDomains } from './trust-domains.ts'
 
 export interface PipelineOptions extends Omit<RenderContext, 'group' | 'memo' | 'usedExtensions'> {
   readonly telemetryDefaults?: TelemetryDefaults | undefined
@@ -88,6 +90,8 @@ const STAGES: readonly ProxyStage[] = [
       withRetainedClusters,
     ],
   ),
+  // After the last stage that matches SPIFFE IDs, and before server names become a matcher.
+  withAllTrustDomains,
   // After the stages that enforce intentions, none of which applies to a caller without a certificate.
   withPlaintextPorts,
   when(({ envoy }) => envoy.stableListeners, [withConstantListenerFields]),

@@ -410,6 +410,7 @@ const ROWS: Readonly<Record<string, Row | Open>> = {
   'GET /v1/internal/federation-states': { needs: [operator('read')] },
   'GET /v1/internal/federation-states/mesh-gateways': { needs: [node('read'), on('service', 'mesh-gateway')('read')] },
   'GET /v1/internal/federation-state/': { needs: [operator('read')], path: 'dc9' },
+  'GET /v1/internal/federation-primary': { needs: [operator('write')], shows: /Invited/ },
   'PUT /v1/internal/federation-primary': {
     needs: [operator('write')],
     path: '?cluster=none',

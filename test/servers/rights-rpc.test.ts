@@ -215,6 +215,7 @@ const ROWS: Readonly<Record<string, Row | Open>> = {
   'Federation.Invite': { needs: [acl('write'), operator('write')], args: { Member: 'dc9' }, shows: FAILED },
   'Federation.Join': { needs: [acl('write'), operator('write')], shows: FAILED },
   'Federation.Redeem': { open: "the invitation's secret authorizes it" },
+  'Federation.MergeWrite': { open: 'a member authenticates with its certificate and credential' },
   'Federation.RenewCertificate': { open: 'a member authenticates with its certificate and credential' },
   'Federation.Leave': { needs: [acl('write'), operator('write')], args: { Member: 'dc9' }, shows: FAILED },
   'Federation.Members': { needs: [operator('read')], shows: DONE },
@@ -315,6 +316,7 @@ const ROWS: Readonly<Record<string, Row | Open>> = {
   'Hanse.ACLPreview': { needs: [acl('read')], args: { Rules: 'operator = "read"' }, shows: DONE },
   'Hanse.VirtualUpstreams': { needs: [service('read')], args: OF_PAYROLL, shows: DONE },
   'Hanse.DataSet': { open: 'a random ID, with which servers detect that they do not share a store' },
+  'Hanse.MergePlan': { needs: [operator('write')], shows: DONE },
   'Hanse.FollowPrimary': { needs: [operator('write')], args: { ClusterID: 'none' }, shows: FAILED },
   'Hanse.History': {
     open: 'it returns changes and traffic to other servers, which authorize their own clients',

@@ -11,10 +11,11 @@ import {
   FollowPrimaryRequest,
   GatewayTrafficRequest,
   list,
+  MergePlan,
   map,
   pointer,
 } from '#codec'
-import { federationState, followPrimary, status } from '#endpoints'
+import { federationState, followPrimary, mergePlan, status } from '#endpoints'
 import type { AgentBackend } from '../agent-backend.ts'
 import { apiError } from '../errors.ts'
 import { lazyJsonContent, lazyJsonListContent, type ReadResponseContent } from '../http/read-plan.ts'
@@ -31,8 +32,8 @@ const UNKNOWN_DATACENTER: ReadResponseContent = { kind: 'bare', status: 404, met
  * federation.
  */
 const MAX_TRAFFIC_BYTES = 64 * 1024
-/** Maximum size of a follow-primary request body, which contains only one token. */
-const MAX_FOLLOW_BYTES = 4 * 1024
+/** Maximum size of a follow-primary request body, which has about 140 bytes per config entry. */
+const MAX_FOLLOW_BYTES = 2 * 1024 * 1024
 const gateways = map(list(CheckServiceNode))
 const state = pointer(FederationState)
 
@@ -51,7 +52,7 @@ export function federationRoutes(context: RouteContext, agent: AgentBackend): Ro
     { pattern: '/v1/internal/federation-state/', methods, rejectsParams: 'nothing' },
     {
       pattern: '/v1/internal/federation-primary',
-      methods: { PUT: followHandler(context) },
+      methods: { GET: mergePlanHandler(context), PUT: followHandler(context) },
       rejectsParams: 'nothing',
     },
     {
@@ -91,17 +92,29 @@ function followHandler(context: RouteContext): RouteHandler {
     const ClusterID = request.query.get('cluster') ?? ''
     const Keep = request.query.has('keep')
     const body = await request.body(MAX_FOLLOW_BYTES)
-    const { PrimaryToken } =
+    const { PrimaryToken, Approval } =
       body.length === 0
         ? FollowPrimaryBody.of()
         : decodeJsonBody(FollowPrimaryBody, body, { type: 'structs.FollowPrimaryBody', path: '' })
-    const args = FollowPrimaryRequest.of({ Datacenter: request.datacenter, ClusterID, Keep, PrimaryToken })
+    const args = FollowPrimaryRequest.of({ Datacenter: request.datacenter, ClusterID, Keep, PrimaryToken, Approval })
     const followed = await context.endpoints.call(
       followPrimary,
       args,
       recoveryTokenAwareCallOptions(context, request, 'ofFiles'),
     )
     return jsonResponse(FollowedPrimary.toJson(followed), request.pretty)
+  })
+}
+
+function mergePlanHandler(context: RouteContext): RouteHandler {
+  return uncachedHandler(async (request) => {
+    const args = DCSpecificRequest.of({ Datacenter: request.datacenter })
+    const plan = await context.endpoints.call(
+      mergePlan,
+      args,
+      recoveryTokenAwareCallOptions(context, request, 'ofFiles'),
+    )
+    return jsonResponse(MergePlan.toJson(plan), request.pretty)
   })
 }
 

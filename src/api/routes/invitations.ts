@@ -18,6 +18,7 @@ import {
 import { type ApiRequest, decodeJsonBody } from '../http/request.ts'
 import { EMPTY_RESPONSE, jsonResponse } from '../http/response.ts'
 import { type Route, uncachedHandler } from '../http/route.ts'
+import { recoveryTokenAwareCallOptions } from './agent-acl.ts'
 import type { RouteContext } from './read-route.ts'
 
 /**
@@ -30,12 +31,15 @@ async function bodyOf<T>(kind: Kind<T>, name: string, request: ApiRequest): Prom
   return decodeJsonBody(kind, await request.body(MAX_BODY_BYTES), { type: `structs.${name}`, path: '' })
 }
 
-export function federationInvitationRoutes({ endpoints }: RouteContext): Route[] {
+export function federationInvitationRoutes(context: RouteContext): Route[] {
+  const { endpoints } = context
   /** Calls an operation by name. These operations are defined in federation/, which registers them at runtime. */
   const run = (name: string, args: object, request: ApiRequest) => {
     const operation = [...endpoints.operations].find((each) => each.name === name)
     if (operation === undefined || operation.access === 'read') throw new TypeError(`${name} is not registered`)
-    return endpoints.call(operation, args, request)
+    // An outdated datacenter may know none of the operator's current tokens.
+    const options = name === 'Federation.Join' ? recoveryTokenAwareCallOptions(context, request, 'ofFiles') : request
+    return endpoints.call(operation, args, options)
   }
   const respond = async <R>(reply: Kind<R>, name: string, args: object, request: ApiRequest) =>
     jsonResponse(reply.toJson((await run(name, args, request)) as R), request.pretty)

@@ -2,16 +2,23 @@
  * `hanse federation follow-primary`: confirms that a secondary should start replicating from its primary. Confirmation
  * is needed if the primary was rebuilt, or if the secondary already had data when it joined the federation.
  */
-import { HOUR_MS } from '#base'
-import { withAgentApi } from '../agent-api.ts'
+
+import { HanseError, HOUR_MS, systemClock } from '#base'
+import { MergeApproval, MergePlan } from '#codec'
+import { type AgentApi, withAgentApi } from '../agent-api.ts'
 import { HTTP_CLIENT_FLAGS, readTextFile } from '../api-flags.ts'
-import type { Command } from '../command.ts'
+import type { Command, CommandContext } from '../command.ts'
+import { confirm } from '../confirm.ts'
+import { cliError } from '../errors.ts'
+import { readArgumentText } from '../input.ts'
 
 /**
  * The timeout is long because -keep copies each of the secondary's objects to the primary in a separate write, possibly
  * over a slow WAN link.
  */
 const TIMEOUT_MS = HOUR_MS
+const PLAN = { path: '/v1/internal/federation-primary', kind: MergePlan } as const
+const DOING = 'Error following primary'
 
 export const command: Command = {
   name: 'federation follow-primary',
@@ -36,8 +43,11 @@ not accepted until this command has run. Alternatively, use the recovery token o
 token in its data directory, in the file recovery.token.
 
 With -keep, you also need a token with write access in the primary. Pass it with -primary-token-file. The same applies if an
-earlier run with -keep already wrote objects to the primary.`,
-  args: [1, 1],
+earlier run with -keep already wrote objects to the primary.
+
+In a datacenter that joined by invitation, add -invited, and run the command on a machine that you trust. It prints the config
+entries and signs them with the primary's token, which it does not send. The datacenter's global tokens become local tokens.`,
+  args: [0, 1],
   flags: {
     ...HTTP_CLIENT_FLAGS,
     keep: {
@@ -49,20 +59,59 @@ earlier run with -keep already wrote objects to the primary.`,
       value: 'file',
       help: 'File containing a management token of the primary (default: the token used for this datacenter)',
     },
+    invited: {
+      kind: 'bool',
+      help: 'Only sign with the primary’s token, even if the server claims that it was not invited',
+    },
+    'dry-run': { kind: 'bool', help: 'Print the config entries that -keep would merge, and change nothing' },
+    format: { kind: 'string', value: 'pretty or json', help: 'Output format of -dry-run (default: pretty)' },
+    'auto-approve': { kind: 'bool', help: 'Do not ask for confirmation at a terminal' },
+    'approval-file': {
+      kind: 'string',
+      value: 'file',
+      help: 'Signatures from `hanse k8s federate`, in place of -primary-token-file; - reads standard input',
+    },
   },
   run(context) {
-    const [cluster = ''] = context.args
-    const query = { cluster, ...(context.flags.bool('keep') ? { keep: true } : {}) }
-    const file = context.flags.string('primary-token-file')
-    const body = file === undefined ? {} : { body: { PrimaryToken: readTextFile(file).trim() } }
+    const { flags, print } = context
+    const [cluster] = context.args
+    if (flags.bool('dry-run')) return withAgentApi(context, (agent) => printPlan(context, agent))
+    if (cluster === undefined) throw cliError('ARGUMENTS', { message: 'CLUSTER-ID is required' })
+    const query = { cluster, ...(flags.bool('keep') ? { keep: true } : {}) }
     return withAgentApi(context, async (agent) => {
-      await agent.send('Error following primary', 'PUT', '/v1/internal/federation-primary', {
-        query,
-        ...body,
-        timeoutMs: TIMEOUT_MS,
-      })
-      context.print(`Now replicating from the primary with cluster ID "${cluster}".`)
+      const body = await authorization(context, agent, cluster)
+      if (body === undefined) return 1
+      await agent.send(DOING, 'PUT', PLAN.path, { query, body, timeoutMs: TIMEOUT_MS })
+      print(`Now replicating from the primary with cluster ID "${cluster}".`)
       return 0
     })
   },
+}
+
+async function printPlan({ flags, print }: CommandContext, agent: AgentApi): Promise<number> {
+  const isJson = flags.choice('format', ['pretty', 'json']) === 'json'
+  const plan = await agent.get(DOING, PLAN)
+  const { describeMergePlan } = await import('#acl')
+  print(isJson ? JSON.stringify(MergePlan.toJson(plan)) : describeMergePlan(plan))
+  return 0
+}
+
+/** Returns the request body with which the datacenter can write to the primary; undefined if the operator declines. */
+async function authorization(context: CommandContext, agent: AgentApi, ClusterID: string): Promise<object | undefined> {
+  const { flags, print } = context
+  const [tokenFile, signed] = [flags.string('primary-token-file'), flags.string('approval-file')]
+  if (signed) return { Approval: JSON.parse(await readArgumentText(signed === '-' ? signed : `@${signed}`, context)) }
+  if (tokenFile === undefined) return {}
+  const token = readTextFile(tokenFile).trim()
+  const plan = await agent.get(DOING, PLAN).catch((error: Error) => {
+    const isEarlierRelease = error.cause instanceof HanseError && error.cause.facts['statusCode'] === 405
+    if (!isEarlierRelease || flags.bool('invited')) throw error
+    return MergePlan.of()
+  })
+  if (!plan.Invited && !flags.bool('invited')) return { PrimaryToken: token }
+  if (!flags.bool('keep') || plan.ClusterID !== ClusterID) return {}
+  const { approveMerge, describeMergePlan } = await import('#acl')
+  print(describeMergePlan(plan))
+  if (!(await confirm(context, 'Merge this data into the primary?'))) return undefined
+  return { Approval: MergeApproval.toJson(approveMerge(token, plan, systemClock.wallMs())) }
 }

@@ -32,8 +32,8 @@ If the datacenter has several servers, pass their addresses with -additional-ipa
 Run the command again with -force to renew the certificate; the CA, gossip key and token stay the same.
 
 Without -config-dir, the running datacenter at -http-addr redeems the invitation. Use this to switch a secondary from the
-federation secret to its own credentials without downtime, or to readmit a datacenter whose certificate has expired. With ACLs,
-this form of the command needs a token with acl:write and operator:write.`,
+federation secret to its own credentials without downtime, to readmit a former member or former primary, or to add a standalone
+datacenter. With ACLs, use a token of that datacenter with acl:write and operator:write, or the recovery token of its leader.`,
   flags: {
     'invitation-file': {
       kind: 'string',

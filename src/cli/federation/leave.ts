@@ -11,7 +11,9 @@ export const command: Command = {
   usage: '[DATACENTER]',
   help: `Permanently removes a secondary DATACENTER (default: the agent's datacenter) from the federation. The other datacenters
 revoke its access, as with \`hanse federation evict\`, but no shared key is rotated. The datacenter's own services keep
-working until their certificates expire. Needs a global token with acl:write and operator:write.`,
+working until their certificates expire. Needs a global token with acl:write and operator:write.
+
+Run it against the primary, so that an invited datacenter does not see the token.`,
   args: [0, 1],
   flags: DATACENTER_REMOVAL_FLAGS,
   run: (context) =>

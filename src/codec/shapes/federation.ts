@@ -3,6 +3,7 @@
  *
  * Source: docs/protocol/federation.md §5.
  */
+
 import { bool, list, map, pointer, string, struct, time, uint, wireOmitEmpty, wireOnly } from '../schema/schema.ts'
 import { CheckServiceNode } from './catalog.ts'
 import { QuerySource, queryMeta, queryOptions, raftIndex } from './common.ts'
@@ -10,6 +11,7 @@ import { FederatedServiceChanges, FederationChanges, FederationCursor } from './
 import { FederatedKubernetesService } from './kubernetes-service.ts'
 import { ServiceExport } from './multi-cluster.ts'
 import { LimitSample } from './traffic.ts'
+import { MergeApproval } from './trust-merge.ts'
 
 /** A server that reports its datacenter's federation state. `ID` is its node ID. */
 export const FederationStateReporter = struct('SpeakingServer', { ID: string, Name: string, Address: string })
@@ -122,6 +124,8 @@ export const FollowPrimaryRequest = struct('FollowPrimaryRequest', {
   Token: string,
   /** The ACL token for requests to the primary datacenter. Needed only if `Token` is not valid in the primary. */
   PrimaryToken: wireOmitEmpty(string),
+  /** Replaces `PrimaryToken` in a datacenter that joined by invitation. */
+  Approval: wireOmitEmpty(pointer(MergeApproval)),
 })
 export type FollowPrimaryRequest = ReturnType<typeof FollowPrimaryRequest.of>
 
@@ -129,7 +133,7 @@ export type FollowPrimaryRequest = ReturnType<typeof FollowPrimaryRequest.of>
  * The HTTP body of FollowPrimaryRequest. The cluster ID is a query parameter, but the token goes in the body because
  * secrets must not appear in URLs.
  */
-export const FollowPrimaryBody = struct('FollowPrimaryBody', { PrimaryToken: string })
+export const FollowPrimaryBody = struct('FollowPrimaryBody', { PrimaryToken: string, Approval: pointer(MergeApproval) })
 
 /** Traffic that a mesh gateway has forwarded to one datacenter since the gateway started. */
 const Passed = struct('Passed', { Connections: uint, BytesSent: uint, BytesReceived: uint })

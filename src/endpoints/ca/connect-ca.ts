@@ -10,8 +10,9 @@ import { credentialHash } from '#base'
 import {
   caError,
   findActiveFederationMember,
-  issuerPolicyFromTrustRecord,
+  localIssuerPolicy,
   parseCsrIdentity,
+  readCAHandover,
   readCARootsForClients,
   trustDomainForClusterId,
 } from '#ca'
@@ -62,7 +63,7 @@ export function readCARoots(tx: ReadTx): IndexedCARoots {
     TrustDomain: stored.ClusterID === '' ? '' : trustDomainForClusterId(stored.ClusterID),
     Roots,
     ...data,
-    IssuerPolicy: issuerPolicyFromTrustRecord(tx.federationTrust()),
+    IssuerPolicy: localIssuerPolicy(tx.federationTrust(), readCAHandover(tx)),
     Index: ModifyIndex,
   })
 }

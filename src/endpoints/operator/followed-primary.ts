@@ -11,13 +11,16 @@
  * exist and before any token links to a copy. Tokens that would lose a deny rule are deleted, so that no token gains
  * permissions.
  */
+
 import { builtinPolicyById } from '#acl'
 import { errorMessageOf } from '#base'
+import { prepareTrustDomainChange } from '#ca'
 import { AclIdMapping, DCSpecificRequest, FollowedPrimary, FollowPrimaryRequest, ZERO_TIME } from '#codec'
 import type { ReadTx } from '#state'
 import { roots } from '../ca/connect-ca.ts'
 import { endpointError } from '../errors.ts'
 import { defineWriteOperation } from '../operation.ts'
+import { localizeOwnTokens, mergeWithApproval } from './invited-merge.ts'
 import {
   EMPTY_PRIMARY_FINGERPRINT,
   hasMigratedAclObjects,
@@ -46,9 +49,9 @@ export const followPrimary = defineWriteOperation({
   reply: FollowedPrimary,
   scope: 'datacenter',
   authorize: (_, permissions) => permissions.need(permissions.allows.operatorWrite(), 'operator:write'),
-  async run(context, { ClusterID, Keep, Token, PrimaryToken }) {
+  async run(context, { ClusterID, Keep, Token, PrimaryToken, Approval }) {
     const { state, log, primaryDatacenter: primary } = context
-    const primaryToken = PrimaryToken || Token
+    const primaryToken = Approval ? context.acl.replicationToken() : PrimaryToken || Token
     const refused = (error: unknown): never => {
       if (!endpointError.is(error, 'REMOTE_REFUSED')) throw error
       throw endpointError('PRIMARY_REFUSES', { primary, reason: errorMessageOf(error) }, error)
@@ -93,11 +96,14 @@ export const followPrimary = defineWriteOperation({
     if (needsPrimary) await requireOffered()
     if (Keep) {
       await note(null)
-      const kept = await migrateLocalDataToPrimary(
-        context,
-        state.read(readLocallyCreatedData).value,
-        primaryToken,
-      ).catch(refused)
+      const merging = Approval
+        ? mergeWithApproval(context, Approval, state.read(offered).value)
+        : migrateLocalDataToPrimary(
+            context,
+            state.read(readLocallyCreatedData).value,
+            createPrimaryRpcClient(context, primaryToken),
+          )
+      const kept = await merging.catch(refused)
       copies = kept.copies
       await note(copies)
       // Report conflicts only after everything else has been copied to the primary. The error advises repeating the
@@ -111,6 +117,7 @@ export const followPrimary = defineWriteOperation({
       throw endpointError('KEEP_UNFINISHED', { primary })
     }
     copies ??= AclIdMapping.of()
+    await localizeOwnTokens(context, offered)
     const there = await fetchMigratedAclObjects(context, copies, primaryToken).catch(refused)
     if (needsPrimary) await requireOffered()
     const renew = state.read((tx) => prepareMigratedAclRefresh(tx, copies, there)).value
@@ -126,6 +133,7 @@ export const followPrimary = defineWriteOperation({
       decide(tx) {
         const before = offered(tx)
         renew(tx)
+        prepareTrustDomainChange(tx, context.datacenter, ClusterID)
         const nothing = { Offered: '', OfferedDataOrigin: '', OfferedAt: ZERO_TIME }
         const followed = { ...before, ClusterID, DataSet: '', DataOrigin: before.OfferedDataOrigin, ...nothing }
         // Record the IDs of the copied policies and roles, so that tokens written before the first replication round

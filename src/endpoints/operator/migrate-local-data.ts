@@ -51,7 +51,7 @@ const MIN_REMAINING_TTL_MS = 120_000
 const MAX_ATTEMPTS = 8
 
 /** Makes an RPC call to the primary. */
-type CallPrimary = <A extends object, R>(wire: RpcMethodSchema<A, R>, args: A) => Promise<R>
+export type CallPrimary = <A extends object, R>(wire: RpcMethodSchema<A, R>, args: A) => Promise<R>
 
 /** Maps local policy or role IDs to their IDs in the primary. */
 type Ids = ReadonlyMap<string, string>
@@ -75,10 +75,9 @@ export interface LocalDataMigrationResult {
 export async function migrateLocalDataToPrimary(
   context: CallContext,
   own: LocallyCreatedData,
-  Token: string,
+  callPrimary: CallPrimary,
 ): Promise<LocalDataMigrationResult> {
   const { datacenter } = context
-  const callPrimary = createPrimaryRpcClient(context, Token)
   const conflicts = await migrateEntries(callPrimary, own.entries)
   const links = { policies: new Map<string, string>(), roles: new Map<string, string>() }
   const rules = context.state.read((tx) => tx.aclBindingRules.all()).value
@@ -240,7 +239,7 @@ async function rejectionReason(callPrimary: CallPrimary, writing: Promise<unknow
 }
 
 /** Merges another token's links into a token, without duplicates. */
-function withMergedLinks(token: ACLToken, other: ACLToken): ACLToken {
+export function withMergedLinks(token: ACLToken, other: ACLToken): ACLToken {
   const both = <L>(links: readonly L[] | null, more: readonly L[] | null, keyOf: (link: L) => string) => [
     ...new Map([...(links ?? []), ...(more ?? [])].map((link) => [keyOf(link), link])).values(),
   ]
@@ -310,6 +309,11 @@ async function migrateEntries(callPrimary: CallPrimary, entries: readonly Config
   return [...conflicts, ...left]
 }
 
+/** Returns the request that writes an entry unless it exists. */
+export function creationRequestOf(entry: ConfigEntry): ConfigEntryRequest {
+  return { ...ConfigEntryRequest.zero(), Kind: entry.Kind, Op: 'upsert-cas', Entry: { ...entry, ModifyIndex: 0 } }
+}
+
 /** Returns whether an entry consists only of deny intentions. */
 function isDenial(entry: ConfigEntry): boolean {
   return entry.Kind === 'service-intentions' && (entry.Sources ?? []).every((source) => source?.Action === 'deny')
@@ -327,11 +331,10 @@ async function migrateInAnyOrder(callPrimary: CallPrimary, entries: readonly Con
     const reasons: string[] = []
     for (const Entry of left) {
       const [{ Kind }, Name] = [Entry, configEntryName(Entry)]
-      const given = { ...ConfigEntryRequest.zero(), Kind, Op: 'upsert-cas', Entry: { ...Entry, ModifyIndex: 0 } }
       let isWritten = false
       const reason = await rejectionReason(
         callPrimary,
-        callPrimary(apply, given).then((written) => {
+        callPrimary(apply, creationRequestOf(Entry)).then((written) => {
           isWritten = written
         }),
       )

@@ -17,7 +17,9 @@
  * that time, the datacenter is treated as never having replicated. Its tokens may link to either version, and only an
  * operator's decision ensures that the tokens retain their deny rules.
  */
+
 import { type Clock, errorMessageOf, type Logger } from '#base'
+import { prepareTrustDomainChange } from '#ca'
 import {
   AclIdMapping,
   DCSpecificRequest,
@@ -216,6 +218,7 @@ export class PrimaryIdentityGuard {
     const { value } = await this.#dependencies.state.write((tx) => {
       if (readFollowedPrimary(tx, this.#datacenter)?.ModifyIndex !== known?.ModifyIndex) return false
       tx.putFollowedPrimary(record)
+      if (record.Offered === '') prepareTrustDomainChange(tx, this.#dependencies.state.datacenter, record.ClusterID)
       return true
     })
     return value

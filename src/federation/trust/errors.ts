@@ -43,7 +43,7 @@ export const membershipError = errorTable({
     status: 400,
     message: ({ datacenter }: { datacenter: string }) =>
       `Cannot evict datacenter "${datacenter}" through one of its own servers`,
-    hint: () => 'point -http-addr at another datacenter, or run: hanse federation leave',
+    hint: () => 'point -http-addr at the primary',
   },
   MEMBER_REPORT_INVALID: {
     status: 400,

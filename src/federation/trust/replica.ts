@@ -11,6 +11,8 @@ import { hasForgottenTrust, type ReadTx, type WriteTx } from '#state'
 
 /** The trust secret in which a secondary lists the evictions that the primary has forgotten. */
 const LOST_EVICTIONS = 'lost-evictions'
+/** Set while the record came with an invitation, from a primary that this datacenter has not replicated from yet. */
+export const UNCONFIRMED_RECORD = 'unconfirmed-record'
 
 export interface TrustRecordReplica {
   readonly trust: FederationTrust
@@ -66,6 +68,7 @@ export function mergeLocalEvictions(
 
 export function putTrustRecordReplica(tx: WriteTx, { trust, lostEvictions }: TrustRecordReplica): void {
   tx.putFederationTrust(trust)
+  tx.deleteTrustSecret(UNCONFIRMED_RECORD)
   if (lostEvictions.length === 0) tx.deleteTrustSecret(LOST_EVICTIONS)
   else tx.putTrustSecret(LOST_EVICTIONS, lostEvictions.join())
 }

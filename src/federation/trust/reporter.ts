@@ -114,6 +114,12 @@ export class TrustReporter {
     signal.addEventListener('abort', stop, { once: true })
   }
 
+  /** Collects the reports of this datacenter's running servers. */
+  local(): Promise<readonly (ServerTrustReport | undefined)[]> {
+    const running = this.#servers().filter(({ status }) => status === 'alive')
+    return Promise.all(running.map((server) => this.#fetch(server)))
+  }
+
   #servers(): readonly ServerMember[] {
     const members = this.#core.dependencies.lan.members()
     const servers = members.flatMap((each) => (each.status === 'left' ? [] : (parseServerMember(each) ?? [])))

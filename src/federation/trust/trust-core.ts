@@ -89,6 +89,8 @@ export interface TrustCore {
   contributeStaleSecrets(source: () => readonly string[]): void
   /** Returns this server's current report. */
   ownReport(): ServerTrustReport
+  /** Collects the reports of this datacenter's running servers. A server that does not respond gives undefined. */
+  localReports(): Promise<readonly (ServerTrustReport | undefined)[]>
   reportChanged(): void
   /** Returns the member credential or replication token for calls to the primary; empty if there is neither. */
   credential(): string

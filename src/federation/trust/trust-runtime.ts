@@ -6,6 +6,7 @@
  * multi-step change, each step waits until the reports confirm that the previous step is applied
  * (blocking-datacenters.ts).
  */
+
 import { compareTrustVersions } from '#ca'
 import {
   type BlockingDatacenter,
@@ -26,6 +27,7 @@ import {
   type ServerReportCheck,
   trustUnsupportedReason,
 } from './blocking-datacenters.ts'
+import { readStoredPrimaryLocation } from './effective-primary.ts'
 import { membershipError } from './errors.ts'
 import type { MemberAuthArgs } from './member-authorization.ts'
 import { startReconcileLoop, watchState } from './reconcile.ts'
@@ -164,6 +166,10 @@ export class TrustRuntime implements TrustCore {
     return this.#reporter.own()
   }
 
+  localReports(): Promise<readonly (ServerTrustReport | undefined)[]> {
+    return this.#reporter.local()
+  }
+
   reportChanged(): void {
     this.#reporter.changed()
   }
@@ -280,6 +286,10 @@ export class TrustRuntime implements TrustCore {
       return trust !== undefined && registered(trust, tx.federationStates.all()) === trust
     }).value
     if (isCurrent) return
-    await state.write((tx) => tx.updateFederationTrust((trust) => registered(trust, tx.federationStates.all())))
+    await state.write((tx) => {
+      // A primary that has just redeemed an invitation must not take over the record that came with it.
+      if ((readStoredPrimaryLocation(tx)?.Datacenter ?? this.datacenter) !== this.datacenter) return
+      tx.updateFederationTrust((trust) => registered(trust, tx.federationStates.all()))
+    })
   }
 }

@@ -4,6 +4,7 @@
  * Every step is idempotent, so an interrupted run can be repeated. The invitation or the federation secret is copied
  * between the clusters in memory only.
  */
+
 import { type Clock, errorMessageOf, type Random, RetryLoop, type RetryPolicy, sleep } from '#base'
 import { parseFederationSecret, renderFederationSecret } from '#federation'
 import { secretNames } from '../api/object-names.ts'
@@ -18,6 +19,7 @@ import {
   setConfigWritePrefixes,
   storeInvitation,
 } from './federate-invitation.ts'
+import { mergeOwnData, readPendingMerge } from './federate-merge.ts'
 import {
   buildInvitationJoinOptions,
   type ClusterToFederate,
@@ -184,6 +186,19 @@ async function joinByInvitation(
     if (!(await hasJoined())) throw new Error('the datacenter has not redeemed the invitation yet')
   }
   await waitFor(`"${datacenter}" to join`, assertJoined, dependencies)
+  if (present === undefined) return installed
+  const inSecondary = { settings: installed, tools: secondary.tools }
+  // The secondary notices its own data only once it has reached the primary.
+  const findOwnData = async () => {
+    const found = await readPendingMerge(inSecondary)
+    if (found) return found
+    await assertListsServices(primary.tools, settings, datacenter)
+    return readPendingMerge(inSecondary)
+  }
+  const ownData = await waitFor(`"${datacenter}" to reach the primary`, findOwnData, dependencies)
+  const { keepData = false } = options
+  const wallMs = dependencies.clock.wallMs()
+  if (ownData) await mergeOwnData(ownData, { primary: inPrimary, secondary: inSecondary, keepData, wallMs, print })
   return installed
 }
 

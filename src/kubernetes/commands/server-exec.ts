@@ -14,7 +14,7 @@ import type { Finding } from './finding.ts'
 
 const EXEC_TIMEOUT_MS = 30_000
 /** Path of the server's recovery token, which works when all other tokens fail. */
-const RECOVERY_TOKEN = '/consul/data/recovery.token'
+export const RECOVERY_TOKEN = '/consul/data/recovery.token'
 
 /** A Helm release and one of its ready server pods. */
 export interface ServerExecTarget {

@@ -11,7 +11,7 @@
 import { intentionPatternCovers } from '#base'
 import type { HttpPermission, IntentionPermission } from '#codec'
 import { pickHighestPrecedenceRule } from '../intentions/view.ts'
-import { isL7Protocol, parseServiceSpiffeId } from '../names.ts'
+import { inCurrentTrustDomain, isL7Protocol, parseServiceSpiffeId } from '../names.ts'
 import type { IntentionRule, PublicListener, SidecarConfig } from '../proxy-config/types.ts'
 import { headerValues, type MatchableRequest, matchesAllHeaderForms, matchesAnyHeaderForm } from './request-headers.ts'
 import { buildPathMatchers, computePathInterpretations, type PathInterpretations } from './request-path.ts'
@@ -29,7 +29,9 @@ export interface ConnectionDecision {
 }
 
 /** The part of a sidecar's proxy config that is needed to evaluate intentions. */
-export interface AuthorizationConfig extends Pick<SidecarConfig, 'TrustDomain'> {
+export interface AuthorizationConfig
+  extends Pick<SidecarConfig, 'TrustDomain'>,
+    Partial<Pick<SidecarConfig, 'IssuerPolicy'>> {
   readonly Public: Pick<PublicListener, 'Rules' | 'DefaultAllow' | 'Protocol'> &
     Partial<Pick<PublicListener, 'Normalization'>>
 }
@@ -41,7 +43,10 @@ export interface AuthorizationConfig extends Pick<SidecarConfig, 'TrustDomain'> 
  */
 export function authorizeConnection(proxyConfig: AuthorizationConfig, spiffeId: string): ConnectionDecision {
   const caller = parseServiceSpiffeId(spiffeId)
-  if (caller === undefined || !spiffeId.startsWith(`spiffe://${proxyConfig.TrustDomain}/ns/default/`)) {
+  if (
+    caller === undefined ||
+    !inCurrentTrustDomain(proxyConfig, spiffeId).startsWith(`spiffe://${proxyConfig.TrustDomain}/ns/default/`)
+  ) {
     return { allowed: false, byRequest: false, rule: undefined }
   }
   const { Rules, DefaultAllow, Protocol } = proxyConfig.Public

@@ -274,6 +274,9 @@ const Leaf: Struct<ruleset.ProxyLeafCertificate> = struct('RulesetLeaf', {
 const IssuerPolicy: Struct<ruleset.ProxyIssuerPolicy> = struct('ProxyIssuerPolicy', {
   Enforced: bool,
   Issuers: items(struct('ProxyIssuer', { Datacenter: string, Subject: string, CertPEM: string })),
+  TrustDomains: jsonOmitEmpty(
+    wireOmitEmpty<readonly string[]>({ ...items(string), isEmpty: (value) => !value?.length }),
+  ),
   RevokedSubjects: items(string),
   RevokedDatacenters: items(string),
 })

@@ -106,6 +106,8 @@ export interface ProxyIssuerPolicy {
    */
   readonly Enforced: boolean
   readonly Issuers: readonly DatacenterIssuerCa[]
+  /** Set once the datacenter has changed its trust domain: all that count as its own, oldest first. */
+  readonly TrustDomains?: readonly string[]
   readonly RevokedSubjects: readonly string[]
   readonly RevokedDatacenters: readonly string[]
 }

@@ -2,7 +2,7 @@
  * Selects a port of the application by the SNI of the inbound connection.
  */
 import { ObjectIdentityMemo } from '#base'
-import { type BuiltInSidecarConfig, buildInboundSniRules, inboundPorts } from '#mesh'
+import { type BuiltInSidecarConfig, buildInboundSniRules, inboundPorts, inCurrentTrustDomain } from '#mesh'
 
 const selections = new ObjectIdentityMemo<
   readonly { readonly sni: RegExp; readonly config: BuiltInSidecarConfig | undefined }[]
@@ -30,5 +30,6 @@ export function configForServerName(
       },
     ),
   )
-  return rules.find(({ sni }) => sni.test(serverName))?.config
+  const name = inCurrentTrustDomain(proxyConfig, serverName)
+  return rules.find(({ sni }) => sni.test(name))?.config
 }

@@ -12,6 +12,7 @@ import { errorMessageOf, formatHostPort } from '#base'
 import {
   type BuiltInSidecarConfig,
   type DialAttempt,
+  inCurrentTrustDomain,
   isL7Protocol,
   parseServiceSpiffeId,
   pickWeighted,
@@ -321,7 +322,9 @@ export class OutboundListeners {
     })
     const peer = readPeerIdentity(socket)
     const identity = peer.spiffeId
-    const isExpected = target.SpiffeIDs.includes(identity)
+    const { proxyConfig } = this.#current
+    const presented = inCurrentTrustDomain(proxyConfig, identity)
+    const isExpected = target.SpiffeIDs.some((each) => inCurrentTrustDomain(proxyConfig, each) === presented)
     const reason = isExpected ? this.#peers.admit(socket, peer) : undefined
     if (isExpected && reason === undefined) return socket
     socket.destroy()

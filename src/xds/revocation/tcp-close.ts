@@ -180,8 +180,10 @@ const socketOf = (proxyConfig: EnforcingConfig) =>
  * A loopback address that no other Envoy on the host is likely to use. A Unix socket would be simpler, but Envoy
  * crashes in `/config_dump?include_eds` if a health check address is a Unix socket.
  */
-function loopbackOf({ TrustDomain, Datacenter, Node, ProxyID }: EnforcingConfig): string {
-  const [a = 0, b = 0, c = 0] = hash('sha256', JSON.stringify([TrustDomain, Datacenter, Node, ProxyID]), 'buffer')
+function loopbackOf({ TrustDomain, IssuerPolicy, Datacenter, Node, ProxyID }: EnforcingConfig): string {
+  // The clusters of open connections keep checking the first address.
+  const domain = IssuerPolicy?.TrustDomains?.[0] ?? TrustDomain
+  const [a = 0, b = 0, c = 0] = hash('sha256', JSON.stringify([domain, Datacenter, Node, ProxyID]), 'buffer')
   // The last byte avoids the network address, the broadcast address and 127.0.0.1.
   return `127.${a}.${b}.${2 + (c % 253)}`
 }

@@ -52,7 +52,28 @@ export function isHarmlessChange(earlier: FilterChain, current: FilterChain, sco
       .filter((each) => matters(each) && !(ignoresIssuer && settingsOf(each)['stat_prefix'] === 'issuer'))
       .map((each) => (isRouted && onlyRoutes(each) ? 'routed' : filterEssence(each, matters))),
   })
-  return isDeepStrictEqual(essenceOf(earlier), essenceOf(current))
+  return isDeepStrictEqual(essenceOf(earlier), essenceOf(withEarlierTrustDomains(current, earlier)))
+}
+
+const validationOf = (chain: FilterChain) => commonTlsContextOf(chain.transport_socket)?.combined_validation_context
+const sansOf = (chain: FilterChain) =>
+  validationOf(chain)?.default_validation_context?.match_typed_subject_alt_names ?? []
+
+/** Undoes the addition of a trust domain to a chain that admits all of its services, since that restricts nobody. */
+function withEarlierTrustDomains(current: FilterChain, earlier: FilterChain): FilterChain {
+  const [before, now, validation] = [sansOf(earlier), sansOf(current), validationOf(current)]
+  const isAddition =
+    before.length > 0 && before.length < now.length && isDeepStrictEqual(before, now.slice(0, before.length))
+  if (!current.transport_socket || !isAddition || !now.every(({ matcher }) => matcher?.prefix)) return current
+  const default_validation_context = {
+    ...validation?.default_validation_context,
+    match_typed_subject_alt_names: before,
+  }
+  const combined_validation_context = { ...validation, default_validation_context }
+  return {
+    ...current,
+    transport_socket: withCommonTlsFields(current.transport_socket, { combined_validation_context }),
+  }
 }
 
 /** Returns a filter's settings, also from within a TypedStruct. */

@@ -2,6 +2,7 @@
  * Wires up invitations and server certificates: their RPC operations, their tasks, and the rotation of their CA.
  */
 import { ObjectIdentityMemo } from '#base'
+import { applyMergeWrite, MERGE_WRITE } from '#endpoints'
 import type { TlsIdentity } from '#net'
 import type { FederationProblem } from '../../status/status.ts'
 import { createRenewCertificateOperation, serverCertificateRenewalTask } from '../identity/renewal.ts'
@@ -11,6 +12,7 @@ import { findCaActivationProblems, ServerCaReconciler } from '../identity/server
 import { createServerCaRotation } from '../identity/server-ca-rotation.ts'
 import { WAN_IDENTITY_SECRET_NAME } from '../identity/stored-identity.ts'
 import type { WanTlsIdentityProvider } from '../identity/wan-identity.ts'
+import { defineMemberOperation } from '../member-authorization.ts'
 import { watchState } from '../reconcile.ts'
 import type { TrustCore, TrustTaskRole } from '../trust-core.ts'
 import { type FederationJoinContext, readLeaderTaskProblems, readState } from './context.ts'
@@ -67,6 +69,11 @@ export class InvitationService {
       createInviteOperation(context, keeper),
       createGrantConfigWriteOperation(context),
       createExportServerCaOperation(context),
+      defineMemberOperation({
+        ...MERGE_WRITE,
+        access: 'write',
+        run: async (call, args) => (await applyMergeWrite(call, core.endpoints, args)).toString('base64'),
+      }),
     )
     core.addOperations(joiner.operation, createRedeemInvitationOperation(context), renew)
 

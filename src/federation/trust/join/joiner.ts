@@ -4,8 +4,10 @@
  * The leader stores a new key and credential before it redeems the invitation, because the primary accepts a retry only
  * with the same key and credential. Neither is used until the response has been stored.
  */
+
 import { createPublicKey } from 'node:crypto'
 import { credentialHash, errorCodeOf, errorMessageOf } from '#base'
+import { findActiveFederationMember } from '#ca'
 import { FederationJoinReply, FederationJoinRequest, RedeemInvitationRequest } from '#codec'
 import { defineWriteOperation, MEMBER_CREDENTIAL_SECRET_NAME } from '#endpoints'
 import { parseGossipKey } from '#gossip'
@@ -21,6 +23,7 @@ import {
   WAN_IDENTITY_SECRET_NAME,
 } from '../identity/stored-identity.ts'
 import { type FederationJoinContext, readState, recordLeaderTaskProblem } from './context.ts'
+import { enroll } from './enrollment.ts'
 import { joinError } from './errors.ts'
 import { type Invitation, MAX_INVITATION_CHARACTERS, parseInvitation } from './invitation.ts'
 import { authorizeTrustChange } from './invite-operations.ts'
@@ -96,7 +99,18 @@ export class FederationJoiner {
     })
     if (this.#refused?.text === text) throw this.#refused.error
     try {
-      await this.#join(parseInvitation(text, path), signal)
+      const invitation = parseInvitation(text, path)
+      const { core } = this.#context
+      // A file demotes a primary only in favor of one of its own members, which was promoted in its absence.
+      if (
+        core.isPrimary &&
+        !this.#hasRedeemed(invitation) &&
+        !findActiveFederationMember(core.record(), invitation.primary)
+      ) {
+        const reason = 'is a primary; to make it a secondary, run: hanse federation join'
+        throw joinError('JOIN_NOT_POSSIBLE', { datacenter: core.datacenter, reason })
+      }
+      await this.#join(invitation, signal)
     } catch (error) {
       if (joinError.is(error, 'INVITATION_REFUSED')) this.#refused = { text, error }
       throw error
@@ -138,7 +152,7 @@ export class FederationJoiner {
     }
     const keys = (SecretGossipKeys ?? []).map((key) => parseGossipKey(key).base64)
     await state.write((tx) => {
-      tx.putFederationTrust({ ...Trust, CreateIndex: 0, ModifyIndex: 0 })
+      enroll(tx, Trust, datacenter)
       storePrimaryLocation(tx, { Datacenter: primary, Gateways: gateways })
       putJsonSecret<IssuedWanCertificate>(tx, WAN_IDENTITY_SECRET_NAME, {
         certPem: CertPEM,
@@ -169,10 +183,6 @@ export class FederationJoiner {
     const impossible = (reason: string) => joinError('JOIN_NOT_POSSIBLE', { datacenter, reason })
     const onOff = (isOn: boolean) => (isOn ? 'enabled' : 'disabled')
     if (!this.#context.enabled || !wan) throw impossible('has not set connect.enable_mesh_gateway_wan_federation')
-    if (core.isPrimary)
-      throw impossible(
-        'is a primary; replace primary_datacenter with federation.invitation_file, and restart its servers',
-      )
     if (invitation.domain !== domain) {
       throw impossible(`has the domain "${domain}", but the federation has "${invitation.domain}"`)
     }

@@ -3,12 +3,14 @@
  * signing certificate, and the primary's leader updates the trust record to let new issuers (intermediate CAs) sign and
  * to prune unused ones.
  */
+
 import { type CADriver, certificateSubject, type DatacenterTrustStatus, readSigningCertificate } from '#ca'
 import type { FederationTrust, ServerTrustReport } from '#codec'
 import type { ReadTx } from '#state'
 import { watchState } from '../reconcile.ts'
 import { withRegisteredMember } from '../registration.ts'
 import type { TrustCore } from '../trust-core.ts'
+import { setUpCAHandover } from './handover.ts'
 import { withIssuersReconciled } from './issuer-binding.ts'
 import { meshRootRotation } from './root-rotation.ts'
 import {
@@ -77,5 +79,6 @@ export function setUpMeshCaTrust(core: TrustCore, ca: CADriver): void {
   })
   core.addReconciler('leader', 'reconcile the mesh CA', async () => ca.reconcile())
   core.addReconciler('primary', 'update the list of intermediate CAs', () => advanceIssuers(core, ca))
+  setUpCAHandover(core, ca)
   core.rotations.register('mesh-root', meshRootRotation(core, ca))
 }

@@ -117,7 +117,8 @@ async function recordReturns(core: TrustCore): Promise<void> {
 async function dropPrimaryRecords({ datacenter, dependencies: { state } }: TrustCore): Promise<void> {
   const isDemoted = (tx: ReadTx) => {
     const trust = tx.federationTrust()
-    return trust !== undefined && trust.Promotion !== null && trust.Primary !== datacenter
+    const wasInvited = findActiveFederationMember(trust, datacenter)?.JoinedBy === 'invitation'
+    return trust !== undefined && (trust.Promotion !== null || wasInvited) && trust.Primary !== datacenter
   }
   if (!state.read(isDemoted).value) return
   for (const { Name } of state.read((tx) => PRIMARY_SECRETS.flatMap((name) => tx.trustSecrets.withPrefix(name)))

@@ -1,0 +1,52 @@
+/**
+ * Stores the trust record that comes with a redeemed invitation, whatever the datacenter was before: empty, standalone,
+ * a member or a primary.
+ */
+import { beginCAHandover, findActiveFederationMember, findIssuerInTrustRecord, readSigningCertificate } from '#ca'
+import { AclIdMapping, type FederationTrust, FollowedPrimary, ZERO_TIME } from '#codec'
+import { WRITE_FENCE_KEY } from '#endpoints'
+import type { ReadTx, WriteTx } from '#state'
+import { STANDBY_CREDENTIAL_KEY } from '../promotion/adoption.ts'
+import { sharedClusterId } from '../promotion/notice.ts'
+import { mergeLocalEvictions, putTrustRecordReplica, UNCONFIRMED_RECORD } from '../replica.ts'
+
+/**
+ * Whether the local config entries and ACLs are an earlier state of the inviting federation's. The cluster ID does not
+ * show that, because an empty primary can be configured with it.
+ */
+function isReturning(tx: ReadTx, received: FederationTrust, datacenter: string): boolean {
+  const stored = tx.federationTrust()
+  if (!stored || tx.trustSecrets.get(UNCONFIRMED_RECORD) !== undefined) return false
+  // A member that was reconfigured to run alone has data of its own.
+  const isFounder = stored.Epoch === 0 && findActiveFederationMember(stored, datacenter)?.JoinedBy === 'founder'
+  if (stored.Primary === datacenter && !stored.Promotion && !isFounder) return false
+  return (stored.Members ?? []).some(
+    ({ Datacenter, JoinedAt, Status }) =>
+      Status === 'active' &&
+      JoinedAt !== ZERO_TIME &&
+      received.Members?.some(
+        (each) => each.Datacenter === Datacenter && Date.parse(each.JoinedAt) === Date.parse(JoinedAt),
+      ),
+  )
+}
+
+/** Replaces the trust record, without making the proxies reject the certificates that they use. */
+export function enroll(tx: WriteTx, received: FederationTrust, datacenter: string): void {
+  const stored = tx.federationTrust()
+  const returns = isReturning(tx, received, datacenter)
+  const signing = readSigningCertificate(tx)
+  if (signing && !findIssuerInTrustRecord(received, datacenter, signing.certPem)) beginCAHandover(tx, datacenter)
+  if (stored?.Primary === datacenter) {
+    tx.putTrustSecret(WRITE_FENCE_KEY, 'demoted')
+    tx.deleteTrustSecret(STANDBY_CREDENTIAL_KEY)
+  }
+  const followed = tx.followedPrimary()
+  if (returns) {
+    // The invitation proves that this is the primary. Its store is recorded on first contact.
+    const Copies = (followed?.Offered === '' && followed.Copies) || AclIdMapping.of()
+    const ClusterID = followed?.ClusterID || sharedClusterId(tx)
+    tx.putFollowedPrimary(FollowedPrimary.of({ Datacenter: received.Primary, ClusterID, EndIsNoted: true, Copies }))
+  }
+  putTrustRecordReplica(tx, mergeLocalEvictions(stored, { ...received, CreateIndex: 0, ModifyIndex: 0 }, datacenter))
+  if (!returns) tx.putTrustSecret(UNCONFIRMED_RECORD, received.Primary)
+}
