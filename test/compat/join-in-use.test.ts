@@ -32,11 +32,20 @@ const intend = (where: Datacenter, Name: string, Action: string) =>
   put(where, 'config', { Kind: 'service-intentions', Name, Sources: [{ Name: '*', Action }] })
 const protocolOf = (service: string) => (service === 'api' ? 'http' : 'tcp')
 
-async function startAlone(bed: TestBed, name: keyof typeof TOKENS): Promise<Datacenter> {
+async function startAlone(bed: TestBed, name: keyof typeof TOKENS, label: string = name): Promise<Datacenter> {
   const [http = 0, dns = 0, server = 0, serf_lan = 0, serf_wan = 0, grpc = 0] = await findFreePorts(6)
   const [ports, token] = [{ http, dns, server, serf_lan, serf_wan, grpc }, TOKENS[name]]
   const settings = { acl: { enabled: true, default_policy: 'deny', tokens: { initial_management: token } } }
-  const made = await bed.make({ name, primary: name, ca: newCa(), gossipKey: newGossipKey(), token, ports, settings })
+  const made = await bed.make({
+    name,
+    label,
+    primary: name,
+    ca: newCa(),
+    gossipKey: newGossipKey(),
+    token,
+    ports,
+    settings,
+  })
   made.startServer()
   await made.ready()
   made.startGateway(await bed.address())
@@ -96,13 +105,15 @@ test('a datacenter in use joins by invitation, and no call fails', async (t) => 
     await work().finally(async () => assert.deepEqual(await stop(), []))
     assert.ok(await held.works())
   }
-  const untilSameTrust = () =>
+  const untilSameTrust = (primary = dc1) =>
     eventually(
       'dc2 trusts what dc1 trusts',
       async () => {
-        const [theirs, ours] = [await rootsOf(dc1), await rootsOf(dc2)].map(({ TrustDomain, Roots, IssuerPolicy }) => {
-          return [TrustDomain, Roots?.map(({ ID }) => ID), IssuerPolicy]
-        })
+        const [theirs, ours] = [await rootsOf(primary), await rootsOf(dc2)].map(
+          ({ TrustDomain, Roots, IssuerPolicy }) => {
+            return [TrustDomain, Roots?.map(({ ID }) => ID), IssuerPolicy]
+          },
+        )
         assert.deepEqual(ours, theirs)
       },
       SLOW,
@@ -175,8 +186,21 @@ test('a datacenter in use joins by invitation, and no call fails', async (t) => 
     }),
   )
 
+  await dc1.server?.stop()
+  const emptied = await startAlone(bed, 'dc1', 'emptied')
+  await t.test('while it moves to a primary that has lost its data', () =>
+    withoutFailures(async () => {
+      await put(dc2, 'federation/join', { Invitation: await invite(emptied, 'dc2') })
+      await eventually('dc2 waits for a decision', async () => assert.notEqual((await readPlan()).ClusterID, ''), SLOW)
+      const plan = await readPlan()
+      const body = { Approval: MergeApproval.toJson(approveMerge(TOKENS.dc1, plan, Date.now())) }
+      await dc2.client.expect('PUT', FOLLOW, { query: { cluster: plan.ClusterID, keep: true }, body })
+      await untilSameTrust(emptied)
+    }),
+  )
+
   await t.test('a deny closes a connection from before the join', async () => {
-    await intend(dc1, 'queue', 'deny')
+    await intend(emptied, 'queue', 'deny')
     await eventually('it is closed', async () => assert.ok(held.isClosed))
   })
 })

@@ -56,6 +56,9 @@ class Cluster extends ClusterTools {
   /** The members that this cluster's servers list, and the PersistentVolumeClaims that it has. */
   members: readonly object[] = []
   claims = ''
+  /** The output of `follow-primary -dry-run`, and the arguments and input of the merges. */
+  ownData = ''
+  readonly merges: string[] = []
   /** The arguments of the `hanse federation` commands that ran in a server, and the manifests that were applied. */
   readonly commands: string[] = []
   readonly applied: string[] = []
@@ -81,6 +84,8 @@ class Cluster extends ClusterTools {
     const [verb, what, name] = args
     const [, command] = /hanse federation (.*) 2>&1/.exec(args.at(-1) ?? '') ?? []
     if (command !== undefined) return this.#federation(command)
+    if (args.includes('-dry-run')) return this.ownData
+    if (args.includes('-keep')) this.merges.push(`${args.join(' ')} ${input}`)
     if (verb === 'apply') this.applied.push(input)
     if (name === 'consul-bootstrap-acl-token') return JSON.stringify({ data: { token: btoa('token') } })
     const standard = { name: 'disk', annotations: { 'storageclass.kubernetes.io/is-default-class': 'true' } }
@@ -299,6 +304,16 @@ test('a secondary that has joined by invitation is not invited again, and never 
   assert.match(await federated(primary, secondary, false, { configWrite: ['shop_'] }), /has already joined/)
   assert.deepEqual([primary.commands, secondary.applied], [["'grant' '-dc=dc2' '-config-write=shop_'"], []])
   assert.equal(secondary.given('--install').global.federation.invitation.secretName, 'own')
+})
+
+test('an invited secondary’s own data is merged only with -keep-data, and with signatures', async () => {
+  const [primary, secondary] = [new Cluster(), having({})]
+  secondary.next = { ...PROTECTED, datacenter: 'dc2' }
+  secondary.ownData = JSON.stringify({ Datacenter: 'dc2', Invited: true, ClusterID: 'c1' })
+  await assert.rejects(federated(primary, secondary, false, { invite: true }), /-keep-data/)
+  assert.equal(secondary.merges.length, 0)
+  await federated(primary, secondary, false, { invite: true, keepData: true })
+  assert.match(secondary.merges.join(), /recovery\.token -keep -approval-file=- c1 \{"Signer":"[\w-]{43}",.*"acl":/)
 })
 
 const RAISED = { ...NAMESPACED, defaults: '0.3' }
