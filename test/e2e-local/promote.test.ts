@@ -2,9 +2,13 @@
  * `hanse federation promote` in three datacenters with ACLs, while their services call each other. dc2 has joined with
  * the federation secret, and dc3 by invitation. The commands are those of docs/trust/promote.md.
  */
+
 import assert from 'node:assert/strict'
+import { readFileSync, writeFileSync } from 'node:fs'
+import { join } from 'node:path'
 import { after, before, test } from 'node:test'
 import { setTimeout as delay } from 'node:timers/promises'
+import { tokenLookupHash } from '#base'
 import { ZERO_TIME } from '#codec'
 import { type Datacenter, readEachOther } from '../support/datacenter.ts'
 import { eventually } from '../support/eventually.ts'
@@ -31,9 +35,12 @@ const REPLICATION_RULES = `
 
 const page = new Page('docs/trust/promote.md')
 const [PLANNED = ''] = page.commands('hanse federation promote dc2')
-const [AFTER_LOSS = ''] = page.commands('hanse federation promote -primary-lost dc3')
+const [AFTER_LOSS = ''] = page.commands('hanse federation promote -primary-lost')
+const [PREPARE = ''] = page.commands('hanse federation prepare-promotion')
 
 const bed = new TestBed()
+const [keyFile, tokenFile] = [join(bed.root, 'promotion.key'), join(bed.root, 'promoted.token')]
+const WITH_KEY = AFTER_LOSS.replace('promotion.key', keyFile).replace('management.token', tokenFile)
 const services = new CallingServices()
 let dc1: Datacenter
 let dc2: Datacenter
@@ -174,6 +181,26 @@ test('the new primary cannot be bootstrapped again, and its tokens are valid eve
   assert.match(await promotes(dc1, PLANNED), /"dc2" is already the primary \(epoch 1\)/)
 })
 
+test('the promotion key is no token, cannot replace a running primary, and is revoked by the next one', async () => {
+  const [line = ''] = PREPARE.split(' > ')
+  const status = async () => (await hanseAt(bed, dc2, 'hanse federation status', MANAGEMENT)).output
+  assert.match(await status(), /Promotion is not prepared/)
+  await refuses(dc1, line, /"dc1" is not the primary/)
+  const [revoked, key] = [await promotes(dc2, line), await promotes(dc2, line)]
+  assert.match(await status(), /Promotion is prepared. Could take over: dc1, dc3/)
+  writeFileSync(keyFile, key)
+  await eventually('dc3 has the key', () => refuses(dc3, WITH_KEY, /"dc2" is not lost/, ''))
+  await refuses(dc2, line, /ACL not found/, key.trim())
+  writeFileSync(keyFile, revoked)
+  await refuses(dc3, WITH_KEY, /neither its promotion key/, '')
+  writeFileSync(keyFile, key)
+
+  // A compromised member has the public part.
+  const body = { Candidate: 'dc3', SignerHash: tokenLookupHash(key.trim()), Signature: 'x', OptionsSignature: 'x' }
+  const forged = await dc3.client.request('PUT', '/v1/federation/promote/signed', { body })
+  assert.match(`${forged.status} ${forged.body}`, /^403 .*signature of the request is invalid/)
+})
+
 test('after the loss of the primary, a secondary that lags is refused', async () => {
   await dc1.server?.stop()
   await writeEntry(dc3, 'missed-by-dc1')
@@ -191,9 +218,12 @@ test('an invited member replaces the lost primary, which is fenced when it retur
   services.whileCalling([dc1, dc3], async () => {
     const root = await activeRoot(dc3)
     const [serverCa] = (await membersAt(dc3)).ServerCAs
-    assert.match(await promotes(dc1, AFTER_LOSS), /Following it: dc1\nNot following yet: dc2: it is lost/)
+    assert.match((await hanseAt(bed, dc3, WITH_KEY)).output, /Following it: dc1\nNot following yet: dc2: it is lost/)
     await untilFollowing('dc3', [dc1, dc3])
     await replicatesEverywhere('lost', [dc1, dc3])
+    const token = readFileSync(tokenFile, 'utf8').trim()
+    assert.equal((await hanseAt(bed, dc1, 'hanse acl policy create -name after-the-loss', token)).code, 0)
+    await refuses(dc3, WITH_KEY.replace(tokenFile, `${tokenFile}.2`), /created another management token/, '')
     await untilRotated(dc3)
     assert.notEqual(await activeRoot(dc1), root)
 

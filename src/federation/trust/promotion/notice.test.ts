@@ -3,7 +3,7 @@
  */
 import assert from 'node:assert/strict'
 import { after, before, test } from 'node:test'
-import { GLOBAL_MANAGEMENT_ID, replaceSecretWithVerifier } from '#acl'
+import { GLOBAL_MANAGEMENT_ID, replaceSecretWithVerifier, verifierOfSecret } from '#acl'
 import { seededRandom, shuffled, uuid } from '#base'
 import {
   ACLPolicy,
@@ -16,7 +16,13 @@ import {
 } from '#codec'
 import { type State, StoredRoots } from '#state'
 import { type Federation, federation } from '../../../endpoints/testing/datacenters-fixture.ts'
-import { invalidPromotionReason, isNewerPromotion, signPromotionNotice, unauthorizedPromotionReason } from './notice.ts'
+import {
+  invalidPromotionReason,
+  isNewerPromotion,
+  PROMOTION_KEY_ACCESSOR,
+  signPromotionNotice,
+  unauthorizedPromotionReason,
+} from './notice.ts'
 import { describeReplicaLag } from './replica-state.ts'
 
 const random = seededRandom(37)
@@ -140,4 +146,17 @@ test('a primary whose cluster_id has capitals accepts the signature of a seconda
   const signed = await signedBy()
   await useCluster('ONE')
   assert.equal(refusalOf(signed), undefined)
+})
+
+test('the promotion key only replaces a lost primary, and a signature cannot be kept for later', async () => {
+  const { Promotion } = notice('dc1', 1)
+  await state.write((tx) => tx.putFederationTrust({ ...trust, Promotion, PromotionKey: verifierOfSecret('key') }))
+  const refusal = (secret: string, fields: Partial<PromotionProof> = {}) => {
+    const unsigned = notice('dc2', 2, { AccessorID: PROMOTION_KEY_ACCESSOR, PrimaryLost: true, ...fields })
+    return refusalOf(state.read((tx) => signPromotionNotice(tx, unsigned, secret)).value) ?? ''
+  }
+  assert.equal(refusal('key'), '')
+  assert.match(refusal('other'), /invalid/)
+  assert.match(refusal('key', { PrimaryLost: false }), /only replace a lost primary/)
+  assert.match(refusal('key', { At: '2025-12-31T00:00:00.000Z' }), /before the previous promotion/)
 })

@@ -41,7 +41,7 @@ function describe(divergence: Divergence, acls: boolean): FederationProblem {
       return {
         Code: 'PRIMARY_OUTDATED',
         Message: `Datacenter "${datacenter}" reports changes of trust that primary "${primary}" lacks, and replicates nothing from it. This happens if the primary was rebuilt or rolled back from an older backup; otherwise, do not trust "${datacenter}"`,
-        ...remedy('to continue from the newer trust', promotionStep(divergence, acls)),
+        ...remedy('unless you can restore a newer backup in the primary', promotionStep(divergence, acls)),
       }
     case 'rival':
       return {
