@@ -48,6 +48,8 @@ export function resolveDefaults(generation = '') {
     sharedServerConnection: since('0.3'),
     /** Envoys cache enough TLS sessions to resume a burst of connections. */
     tlsSessionCache: since('0.3'),
+    /** A secondary refuses a primary that has forgotten any change of trust, and not only a change of CAs. */
+    refusesOutdatedPrimary: since('0.3'),
     gossipEncryption: since('0.3'),
     /** Service names include their Kubernetes namespace. */
     qualifiedNames: since('0.3'),

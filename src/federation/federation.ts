@@ -149,7 +149,7 @@ export class Federation {
       random,
       retryFailed,
     })
-    const requireCurrent = () => requireCurrentPrimary(this.trust, summaries)
+    const requireCurrent = () => requireCurrentPrimary(this.trust, summaries, options.defaults)
     this.identity = new PrimaryIdentityGuard(options, { ...dependencies, requireCurrent })
     this.trust = new TrustRuntime(
       { ...options, primary: () => this.#options.primaryDatacenter },

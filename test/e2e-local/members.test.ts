@@ -4,7 +4,7 @@
 import assert from 'node:assert/strict'
 import { join } from 'node:path'
 import { after, before, test } from 'node:test'
-import { FederationMembers, ZERO_TIME } from '#codec'
+import { FederationMembers } from '#codec'
 import { type Datacenter, readEachOther } from '../support/datacenter.ts'
 import { eventually } from '../support/eventually.ts'
 import { TestBed } from '../support/federation.ts'
@@ -214,16 +214,17 @@ test('a restore of the primary keeps an eviction', async () => {
 
 test('a secondary keeps and reports an eviction that a restore of the primary has undone', async () => {
   const codes = async (at: Datacenter) => (await at.problems()).map(({ Code }) => Code)
-  await eventually('the gossip key is replaced', async () => (await list(dc1)).Rotation?.FinishedAt !== ZERO_TIME)
-  await succeeds(dc1, `hanse snapshot save ${snapshot}.newer`)
   await succeeds(dc1, `hanse snapshot restore -rollback-trust ${snapshot}`)
   for (const each of [dc1, dc2]) {
-    await eventually(`${each.name} reports it`, async () => assert.ok((await codes(each)).includes('PRIMARY_OUTDATED')))
+    await eventually(
+      `${each.name} reports it`,
+      async () => assert.ok((await codes(each)).includes('EVICTION_LOST')),
+      SOON,
+    )
   }
   await assertCutOff(dc2, dc3)
-  await succeeds(dc1, `hanse snapshot restore ${snapshot}.newer`)
-  for (const each of [dc1, dc2])
-    await eventually(`${each.name} has recovered`, async () => !(await codes(each)).includes('PRIMARY_OUTDATED'))
+  assert.match(await succeeds(dc1, EVICT), /is evicted.*All members have applied the change/s)
+  for (const each of [dc1, dc2]) assert.ok(!(await codes(each)).includes('EVICTION_LOST'))
   await assertCutOff(dc1, dc3)
 })
 

@@ -34,9 +34,9 @@ const REPLICATION_RULES = `
   service_prefix "" { policy = "read" intentions = "read" }`
 
 const page = new Page('docs/trust/promote.md')
+const [PREPARE = ''] = page.commands('hanse federation prepare-promotion')
 const [PLANNED = ''] = page.commands('hanse federation promote dc2')
 const [AFTER_LOSS = ''] = page.commands('hanse federation promote -primary-lost')
-const [PREPARE = ''] = page.commands('hanse federation prepare-promotion')
 
 const bed = new TestBed()
 const [keyFile, tokenFile] = [join(bed.root, 'promotion.key'), join(bed.root, 'promoted.token')]

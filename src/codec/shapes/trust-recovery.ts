@@ -18,7 +18,9 @@ export const TrustSummary = struct('TrustSummary', {
   /** Hashes of the WAN gossip keys. */
   GossipKeys: list(string),
   HasPromotionKey: bool,
-  LacksTokens: bool,
+  /** A hash of the epoch, the CAs and the last compromise. */
+  Authorities: string,
+  CannotTakeOver: bool,
 })
 export type TrustSummary = ReturnType<typeof TrustSummary.of>
 

@@ -1,13 +1,13 @@
 /**
  * Decides what a secondary stores when the primary sends its trust record. Pure.
  *
- * A primary that was replaced, or promoted while it lagged, may have no record of an eviction. The secondary then
+ * A primary that was restored from a snapshot, or replaced, may have no record of an eviction. The secondary then
  * retains the eviction in its replica, and reports it to the primary. The primary does not apply reported evictions,
  * because that would let a hostile secondary evict any datacenter.
  */
 import { findActiveFederationMember, isFormerFederationMember } from '#ca'
 import type { FederationMember, FederationTrust } from '#codec'
-import { hasForgottenTrust, type ReadTx, type WriteTx } from '#state'
+import type { ReadTx, WriteTx } from '#state'
 
 /** The trust secret in which a secondary lists the evictions that the primary has forgotten. */
 const LOST_EVICTIONS = 'lost-evictions'
@@ -32,8 +32,6 @@ export function trustRecordRejectionReason(
     return `the received list predates the promotion of "${stored.Primary}"`
   }
   if (stored.Primary !== primary) return undefined
-  if (received.Lineage === stored.Lineage && hasForgottenTrust(primary, received.History, stored.History))
-    return 'the received list lacks changes that this datacenter has already replicated'
   // Reject an older version. A primary that was restored from a snapshot recovers by raising its version above the one
   // in this secondary's request (record-operations.ts).
   const isOlder = received.Epoch === stored.Epoch && received.Version < stored.Version

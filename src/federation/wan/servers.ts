@@ -244,3 +244,9 @@ export function datacentersWithoutServers(
 export function isServerMemberEvent(event: GossipEvent): event is MemberEvent {
   return 'members' in event && event.members.some((member) => parseServerMember(member) !== undefined)
 }
+
+/** Returns the datacenters with a server that predates Hanse 0.3.0, which introduced service records. */
+export const datacentersOfEarlierReleases = (
+  members: Parameters<typeof serviceRecordSupport>[0],
+): ReadonlySet<string> =>
+  new Set(serviceRecordSupport(members).flatMap(({ datacenter, isSupported }) => (isSupported ? [] : datacenter)))

@@ -4,8 +4,9 @@
  * The trust record has only the public key. The CLI requests a draft from the candidate, signs it, and sends it back with
  * the verifier of a new management token. No secret reaches the candidate, which may be compromised.
  */
+
 import { buildManagementToken, formatGoTimestamp, promotionOptionsMessage, verifyTokenSignature } from '#acl'
-import { uuid } from '#base'
+import { HOUR_MS, uuid } from '#base'
 import { activeFederationMembers } from '#ca'
 import {
   type ACLTokenVerifier,
@@ -19,6 +20,7 @@ import {
 } from '#codec'
 import { type CallContext, defineWriteOperation, requireNoWriteFence } from '#endpoints'
 import type { ReadTx } from '#state'
+import { datacentersOfEarlierReleases } from '../../wan/servers.ts'
 import type { TrustCore } from '../trust-core.ts'
 import { promotionError } from './errors.ts'
 import {
@@ -36,8 +38,8 @@ import {
   requireReplaceable,
 } from './promote.ts'
 
-/** The trust secret with the epoch whose promotion has created its management token. */
-const TOKEN_EPOCH = 'promotion-token-epoch'
+/** The trust secret with the signature of the last promotion that has created its management token. */
+const WITH_TOKEN = 'promotion-with-token'
 const TOKEN_DESCRIPTION = 'Management token from hanse federation promote'
 
 const isVerifier = ({ LookupHash, PublicKey }: ACLTokenVerifier) =>
@@ -60,6 +62,8 @@ export const preparePromotionOperation = (core: TrustCore) =>
       const refused = (reason: string) => promotionError('PROMOTION_NOT_PREPARED', { reason })
       core.requireRecord()
       if (!acl.enabled) throw refused('ACLs are disabled, so a promotion needs no key')
+      const [earlier] = datacentersOfEarlierReleases(core.dependencies.wan?.members() ?? [])
+      if (earlier) throw refused(`a server of "${earlier}" runs Consul or an earlier release, and would ignore the key`)
       if (!isVerifier(Key)) throw refused('the request has no valid public key')
       await state.write((tx) => {
         if (tx.federationTrust()?.Primary !== datacenter) throw refused(`"${datacenter}" is not the primary`)
@@ -103,6 +107,8 @@ async function promoteSigned(parts: PromoteDependencies, context: CallContext, a
     ? latestPromotionNotice(trust)
     : { Primary: candidate, Epoch: trust.Epoch + 1, Promotion: proof }
   if (notice?.Promotion.AccessorID !== AccessorID) throw invalid('it is already the primary')
+  if (isDone && context.clock.wallMs() - Date.parse(notice.Promotion.At) > HOUR_MS)
+    throw invalid('it has been the primary for more than an hour')
   if (Signature === '') return SignedPromotionReply.of({ Draft: notice, ClusterID: state.read(sharedClusterId).value })
 
   state.read((tx) => requireSigned(tx, context, notice, args))
@@ -138,7 +144,7 @@ async function createManagementToken(context: CallContext, notice: PromotionNoti
     const trust = tx.federationTrust()
     if (trust?.Primary !== candidate || trust.Epoch !== notice.Epoch) throw conflict('the primary has changed again')
     requireSigned(tx, context, notice, args)
-    const isFirst = tx.trustSecrets.get(TOKEN_EPOCH) !== String(notice.Epoch)
+    const isFirst = tx.trustSecrets.get(WITH_TOKEN) !== notice.Promotion.Signature
     if (!Verifier || tx.aclTokens.byLookupHash(Verifier.LookupHash)) return
     if (!isFirst) throw conflict('it is already the primary, and its promotion has created another management token')
     const createTime = formatGoTimestamp(clock.wallMs())
@@ -149,7 +155,7 @@ async function createManagementToken(context: CallContext, notice: PromotionNoti
       createTime,
     })
     tx.putAclToken({ ...token, Verifier })
-    tx.putTrustSecret(TOKEN_EPOCH, String(notice.Epoch))
+    tx.putTrustSecret(WITH_TOKEN, notice.Promotion.Signature)
   })
 }
 

@@ -4,8 +4,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { FederationMember, FederationTrust, TrustRotation, TrustSummary } from '#codec'
-import { withTrustChangeRecorded } from '#state'
-import { trustRecordRejectionReason } from '../replica.ts'
+import { hasForgottenTrust, withTrustChangeRecorded } from '#state'
 import { findDivergences } from './divergence.ts'
 
 const changed = (trust: FederationTrust, fields: Partial<FederationTrust>) =>
@@ -23,9 +22,9 @@ const seenBy = (own: TrustSummary, ...others: TrustSummary[]) =>
     .map(({ kind, datacenter }) => `${kind} ${datacenter}`)
     .join()
 
-test('a member refuses a record that lacks its last change, however high the version', () => {
+test('a member refuses a record that lacks its last change, however many others it has', () => {
   const refuses = (stored: FederationTrust, received: FederationTrust) =>
-    trustRecordRejectionReason(stored, { ...received, Version: 1_000 }, received.Primary) !== undefined
+    hasForgottenTrust(received.Primary, received.History, stored.History)
   const forked = rotated(rotated(backup, 'other'), 'another')
   const distant = Array.from({ length: 200 }, (_, index) => String(index)).reduce(rotated, live)
   assert.deepEqual(
@@ -46,7 +45,7 @@ test('neither an evicted member nor one without tokens is named as the successor
   const Removed = ['dc3']
   assert.equal(seenBy(at('dc1', backup), at('dc3', live, { Removed })), '')
   assert.equal(
-    seenBy(at('dc1', backup), at('dc3', live), at('dc2', later, { Removed, LacksTokens: true })),
+    seenBy(at('dc1', backup), at('dc3', live), at('dc2', later, { Removed, CannotTakeOver: true })),
     'member dc2',
   )
   assert.equal(seenBy(at('dc3', live), at('dc1', later, { Removed })), 'removed dc3')

@@ -57,8 +57,10 @@ export function findDivergences(own: TrustSummary, others: readonly TrustSummary
     return hasMissedPromotion ? [found(kindOf(own), own)] : []
   }
   const candidate = members.find(
-    ({ Primary, Epoch, History, LacksTokens }) =>
-      Primary === primary && !LacksTokens && (head.Epoch < Epoch || hasForgottenTrust(primary, head.History, History)),
+    ({ Primary, Epoch, History, CannotTakeOver }) =>
+      Primary === primary &&
+      !CannotTakeOver &&
+      (head.Epoch < Epoch || hasForgottenTrust(primary, head.History, History)),
   )
   if (candidate) return [found('primary', candidate)]
   return members

@@ -5,12 +5,13 @@
  * for the federation status (problems.ts). A replaced primary that can verify the promotion in a summary steps down.
  */
 
-import { errorMessageOf, MINUTE_MS, SECOND_MS } from '#base'
+import { errorMessageOf, MINUTE_MS, SECOND_MS, shuffled } from '#base'
 import { activeFederationMembers } from '#ca'
 import type { FederationTrust, TrustSummary } from '#codec'
 import { isPrimaryOutdated } from '#endpoints'
 import { lastTrustChange, type ReadTx } from '#state'
 import type { ReachabilityTracker } from '../../gateways/reachability.ts'
+import { datacentersOfEarlierReleases } from '../../wan/servers.ts'
 import { putJsonSecret, readJsonSecret } from '../identity/stored-identity.ts'
 import type { PromotionPropagator } from '../promotion/exchange.ts'
 import type { TrustCore } from '../trust-core.ts'
@@ -24,7 +25,7 @@ const ALERT_INTERVAL_MS = 5 * SECOND_MS
 const QUIET_INTERVAL_MS = MINUTE_MS
 /** How long a divergence must last. Summaries are not simultaneous, and a member needs time to reconnect. */
 const GRACE_MS: Readonly<Record<Divergence['kind'], number>> = {
-  primary: 4 * SECOND_MS,
+  primary: 14 * SECOND_MS,
   removed: 4 * SECOND_MS,
   rival: 9 * SECOND_MS,
   member: 19 * SECOND_MS,
@@ -67,7 +68,8 @@ export class DivergenceMonitor {
 
   /** Runs until the signal aborts. */
   lead(signal: AbortSignal): void {
-    const { clock, log } = this.#core.dependencies
+    const { clock, log, state } = this.#core.dependencies
+    for (const each of state.read(readDivergences).value) this.#sinceMs.set(JSON.stringify(each), -Infinity)
     const round = async () => {
       await this.#compare(signal).catch((error: unknown) =>
         log.debug('failed to compare trust with other datacenters', { error: errorMessageOf(error) }),
@@ -81,8 +83,12 @@ export class DivergenceMonitor {
   /** Returns the members to probe now, the most telling first. */
   #partners(trust: FederationTrust): readonly string[] {
     const core = this.#core
-    const { router, state, clock } = core.dependencies
-    const members = activeFederationMembers(trust).filter(({ Unsupported }) => Unsupported === '')
+    const { router, state, clock, random, wan } = core.dependencies
+    // Those would log each probe as a failed handshake.
+    const earlier = datacentersOfEarlierReleases(wan?.members() ?? [])
+    const members = activeFederationMembers(trust).filter(
+      ({ Datacenter, Unsupported }) => Unsupported === '' && !earlier.has(Datacenter),
+    )
     const names = members.map(({ Datacenter }) => Datacenter).filter((name) => name !== core.datacenter)
     const watched = core.isPrimary ? names : [core.primary]
     const lagging = new Set(core.isPrimary ? core.waitingForVersion(trust).map(({ Datacenter }) => Datacenter) : [])
@@ -94,7 +100,7 @@ export class DivergenceMonitor {
     )
     const hasFindings = state.read((tx) => isPrimaryOutdated(tx) || readDivergences(tx).length > 0).value
     if (suspects.length > 0 || hasFindings || this.#sinceMs.size > 0)
-      return [...new Set([...suspects, ...watched, ...names])]
+      return [...new Set([...shuffled(suspects, random), ...watched, ...names])]
     return trust.ServerCAs?.length && clock.nowMs() - this.#comparedMs >= QUIET_INTERVAL_MS ? watched : []
   }
 
@@ -103,7 +109,7 @@ export class DivergenceMonitor {
     const { summaries, exchange } = this.#parts
     const trust = core.record()
     const partners = trust?.Lineage && core.primarySupportsTrust ? this.#partners(trust).slice(0, MAX_PROBES) : []
-    if (partners.length === 0) return
+    if (partners.length === 0 && this.#sinceMs.size === 0) return
     const others = (await Promise.all(partners.map((name) => summaries.probe(name, signal)))).flatMap(
       (each) => each ?? [],
     )

@@ -41,13 +41,16 @@ function describe(divergence: Divergence, acls: boolean): FederationProblem {
       return {
         Code: 'PRIMARY_OUTDATED',
         Message: `Datacenter "${datacenter}" reports changes of trust that primary "${primary}" lacks, and replicates nothing from it. This happens if the primary was rebuilt or rolled back from an older backup; otherwise, do not trust "${datacenter}"`,
-        ...remedy('unless you can restore a newer backup in the primary', promotionStep(divergence, acls)),
+        ...remedy(
+          `restore a newer backup in "${primary}". If there is none, and only if you did restore "${primary}" and have not evicted "${datacenter}"`,
+          promotionStep(divergence, acls),
+        ),
       }
     case 'rival':
       return {
         Code: 'TWO_PRIMARIES',
         Message: `There are two primaries: "${primary}" has replaced "${datacenter}", which cannot verify that promotion. Global writes in "${datacenter}" will be lost`,
-        ...remedy(`to make "${datacenter}" a secondary`, ...invitation),
+        ...remedy(`only if you did promote "${primary}"`, ...invitation),
       }
     case 'member':
       return {

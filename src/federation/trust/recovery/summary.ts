@@ -5,6 +5,7 @@
  * client certificate. Both sides prove that they know the trust record's `Lineage`. Former members know it too: a
  * datacenter therefore only requests summaries, at its members' addresses, and takes no trust from them.
  */
+
 import { createHmac } from 'node:crypto'
 import { credentialHash, SECOND_MS } from '#base'
 import { isFormerFederationMember } from '#ca'
@@ -14,6 +15,7 @@ import { dialPinnedTls, FEDERATION_JOIN_ALPN, RpcStreamClient } from '#net'
 import { lastTrustChange } from '#state'
 import { MAX_GATEWAYS_PER_DIAL } from '../../gateways/dialer.ts'
 import type { WanLink } from '../../wan/wan-link.ts'
+import { membersToWaitFor } from '../blocking-datacenters.ts'
 import { callDatacenter } from '../promotion/calls.ts'
 import { latestPromotionNotice } from '../promotion/notice.ts'
 import { isDatacenterName } from '../registration.ts'
@@ -66,6 +68,13 @@ export class TrustSummaries {
     const trust = core.requireRecord()
     const isRemoved = state.read((tx) => tx.trustSecrets.get(REMOVED_AFTER)).value === lastTrustChange(trust.History)
     const names = new Set(trust.Members?.map(({ Datacenter }) => Datacenter))
+    const root = state.read((tx) => tx.caRoots()?.Roots?.find(({ Active }) => Active)).value
+    const authorities = [
+      trust.Epoch,
+      trust.ServerCAs?.find(({ Active }) => Active)?.ID,
+      root?.ID,
+      trust.TokenExposure?.ID,
+    ]
     const { acl } = core.endpoints
     return {
       Datacenter: core.datacenter,
@@ -79,7 +88,9 @@ export class TrustSummaries {
       // Without invitations, the gossip key is a matter of configuration.
       GossipKeys: trust.ServerCAs?.length ? keys.map((key) => macOf(trust, 'gossip key', key)) : [],
       HasPromotionKey: trust.PromotionKey !== null,
-      LacksTokens: acl.enabled && !acl.replicatesTokens,
+      Authorities: macOf(trust, 'authorities', JSON.stringify(authorities)),
+      CannotTakeOver:
+        (acl.enabled && !acl.replicatesTokens) || membersToWaitFor(trust).some(({ Unsupported }) => Unsupported !== ''),
     }
   }
 
