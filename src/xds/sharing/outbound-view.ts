@@ -58,7 +58,9 @@ export class OutboundView {
     const [settings, identity] = [outboundSettingsOf(config), outboundIdentityOf(config)]
     const isNamed = identity !== OWN_IDENTITY
     const Service = isNamed ? PLACEHOLDER_IDENTITY : OWN_IDENTITY
-    this.#named = isNamed ? named.get(identity, () => new NamedClusters(identity, context.messages)) : undefined
+    this.#named = isNamed
+      ? named.get(identity, () => new NamedClusters(identity, dependencies.encoder.messages))
+      : undefined
     const common = keyOf([settings, context])
     this.#clusters = clusters.get(
       common + Service,
