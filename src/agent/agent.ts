@@ -14,6 +14,7 @@ import type { ServerCoreDependencies, ServerCoreOptions } from './core/options.t
 import { type ServerCore, startServerCore } from './core/server-core.ts'
 import { startGrpcServices } from './grpc-services.ts'
 import type { BoundAddresses } from './listeners.ts'
+import { LocalCaReconciler } from './local-ca/reconciler.ts'
 import { startLocalServices } from './local-services.ts'
 import { startCatalogReconcilers } from './members/catalog-reconcilers.ts'
 import { loadOrCreateNodeId } from './node-id.ts'
@@ -140,7 +141,7 @@ async function startComponents(
   const watches = started.add(new ConfiguredWatchRunner({ access, clock, random, log: log.named('watch') }), (all) =>
     all.stop(),
   )
-  const reload = createConfigReloader({
+  const reloader = createConfigReloader({
     read: reloadConfig,
     settings,
     core,
@@ -152,6 +153,10 @@ async function startComponents(
     clock,
     log,
   })
+  const localCa = started.add(new LocalCaReconciler({ ...reloader, core, settings, clock }), (running) =>
+    running.stop(),
+  )
+  const reload = () => reloader.reload().finally(localCa.trigger)
 
   // Some components depend on components that were created after them. Inject those dependencies now.
   core.certificates.connect(() => own.leafs?.certificates() ?? [])

@@ -8,6 +8,8 @@ import { inspectEtcdBinary } from '#store'
 import type { RuntimeConfig } from './config/runtime.ts'
 import { readExternalEtcdIdentity, validatedEtcdTlsFiles } from './etcd/certificates.ts'
 import { assertUnixSocketOwnerExists } from './listeners.ts'
+import { deriveIdentity } from './local-ca/certificates.ts'
+import { readLocalCaState } from './local-ca/files.ts'
 import { loadTlsIdentity } from './tls-files.ts'
 
 /** The TLS identities that a configuration refers to. */
@@ -37,11 +39,14 @@ export function readConfiguredFiles(config: RuntimeConfig, clock: Clock): Config
   const { connect, datacenter, domain, nodeName, ports, store, tls } = config
   const suffix = `server.${datacenter}.${domain}`
   const names = connect.enableMeshGatewayWanFederation ? [suffix, `${nodeName}.${suffix}`] : []
-  const server = loadTlsIdentity(tls.internalRpc, names, clock)
-  const https = loadTlsIdentity(tls.https, [], clock)
+  const localCa = readLocalCaState(config.dataDir)
+  const load = (port: keyof typeof tls, required: readonly string[] = []) =>
+    loadTlsIdentity(tls[port], required, clock, (configured) => deriveIdentity(configured, port, tls, localCa, clock))
+  const server = load('internalRpc', names)
+  const https = load('https')
   if (store.kind === 'named-etcd') readExternalEtcdIdentity(store)
   if (store.kind === 'own-etcd') validatedEtcdTlsFiles(config, store.advertiseHost || config.advertiseAddress, server)
   assertUnixSocketOwnerExists(config)
-  const grpc = ports.grpcTls < 0 ? undefined : loadTlsIdentity(tls.grpc, [], clock)
+  const grpc = ports.grpcTls < 0 ? undefined : load('grpc')
   return { server, https: ports.https < 0 ? undefined : https, grpc }
 }

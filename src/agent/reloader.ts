@@ -34,8 +34,8 @@ export interface ReloadDependencies {
   readonly log: Logger
 }
 
-/** Returns the reload function. If the new configuration is invalid, that function throws and changes nothing. */
-export function createConfigReloader(parts: ReloadDependencies): () => Promise<void> {
+/** Returns the functions that reload the configuration, or only its certificates. If one throws, nothing has changed. */
+export function createConfigReloader(parts: ReloadDependencies): Record<'reload' | 'reloadTls', () => Promise<void>> {
   const started = parts.settings.config
   const reload = async () => {
     const { config, warnings } = parts.read()
@@ -54,13 +54,21 @@ export function createConfigReloader(parts: ReloadDependencies): () => Promise<v
     const applied = new Set([...apply, ...(hasNewTlsFiles(before, parts.settings) ? ['tls'] : [])])
     parts.log.info('configuration reloaded', { applied: [...applied].join(',') || 'nothing' })
   }
+  const reloadTls = () => useIdentities(loadConfigTlsIdentities(parts.settings.config, parts.clock), parts)
   let last: Promise<void> = Promise.resolve()
-  return () => {
+  const queued = (work: () => Promise<void>) => () => {
     // Run reloads one at a time. Otherwise a reload that is waiting for the catalog could overwrite the settings of a
     // later reload.
-    last = last.catch(() => undefined).then(reload)
+    last = last.catch(() => undefined).then(work)
     return last
   }
+  return { reload: queued(reload), reloadTls: queued(reloadTls) }
+}
+
+async function useIdentities(next: ConfigWithTlsIdentities, { settings, http }: ReloadDependencies): Promise<void> {
+  // An open HTTPS port keeps its current certificate if the new configuration has none. Only a restart closes the port.
+  Object.assign(settings, next, { https: next.https ?? settings.https })
+  if (next.https) await http.renewTls(httpsTlsOptions(next.config, next.https))
 }
 
 /**
@@ -80,21 +88,17 @@ function hasNewTlsFiles(before: ConfigWithTlsIdentities, after: ConfigWithTlsIde
  * @throws the validation error
  */
 function prepare(config: RuntimeConfig, parts: ReloadDependencies): () => Promise<void> {
-  const { settings, core, local, http, dns, watches, logSink, clock, log } = parts
+  const { core, local, dns, watches, logSink, clock, log } = parts
   const next = loadConfigTlsIdentities(config, clock)
   for (const identity of [next.server, next.https, next.grpc]) if (identity) cachedSecureContext(identity)
   const useDefinitions = local.prepareDefinitions(config)
   const useStoreIdentity = core.store.renew()
   const dnsOptions = dnsSettings(config)
-  const tls = next.https && httpsTlsOptions(config, next.https)
   return async () => {
     // Apply the service and check definitions first. This step updates files, so it can still fail on a full or faulty
     // disk.
     await useDefinitions()
-    // An open HTTPS port keeps its current certificate if the new configuration has no certificate. Only a restart
-    // closes the port.
-    Object.assign(settings, next, { https: next.https ?? settings.https })
-    if (tls) await http.renewTls(tls)
+    await useIdentities(next, parts)
     useStoreIdentity()
     core.tokens.configure(config.acl.tokens)
     core.federation.usePrimaryGateways(core.primary.gateways.map(parseMeshGatewayAddress))

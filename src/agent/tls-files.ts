@@ -62,6 +62,7 @@ function readDirectory(path: string): string {
  * Loads the TLS identity of one interface.
  *
  * @param names - DNS SANs that the certificate must have; empty for no requirement
+ * @param derive - may replace the identity before it is validated
  * @returns undefined if no certificate is configured
  * @throws TLS_FILE_UNREADABLE; X509_ codes of #codec, which name the invalid file
  */
@@ -69,16 +70,17 @@ export function loadTlsIdentity(
   config: TlsInterfaceConfig,
   names: readonly string[],
   clock: Clock,
+  derive = (configured: TlsIdentity) => configured,
 ): TlsIdentity | undefined {
   const { caFile, caPath, certFile, keyFile } = config
   if (certFile === '' || keyFile === '') return undefined
-  const identity = {
+  const identity = derive({
     caPem: readCaCertificates(config),
     certPem: readTlsFile('cert_file', certFile),
     keyPem: readTlsFile('key_file', keyFile),
     minVersion: config.minVersion,
     cipherSuites: config.cipherSuites,
-  }
+  })
   const sources = { ca: caFile || caPath, cert: certFile, key: keyFile }
   checkTlsIdentity(identity, { nowMs: clock.wallMs(), names, sources })
   return identity

@@ -18,6 +18,17 @@ export {
   nextLeafManagerTickMs,
 } from './leaf-manager.ts'
 export {
+  advanceLocalCa,
+  hasReachedLocalCaStep,
+  isCaOfRotation,
+  isInLineage,
+  isRotatableCa,
+  isSignedBy,
+  type LocalCaState,
+  type LocalCaStep,
+  trustedLocalCas,
+} from './local-ca.ts'
+export {
   buildServiceSpiffeId,
   formatSpiffeId,
   parseSpiffeId,

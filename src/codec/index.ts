@@ -119,6 +119,7 @@ export {
   DEFAULT_CA_VALIDITY_DAYS,
   DEFAULT_CERT_VALIDITY_DAYS,
   type PemCertAndKey,
+  reissueCertificate,
 } from './x509/x509.ts'
 export { asTrustAnchor } from './x509/x509-anchor.ts'
 export { EMPTY_DISTINGUISHED_NAME, encodeDistinguishedName } from './x509/x509-build.ts'

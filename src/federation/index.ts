@@ -35,11 +35,17 @@ export {
 } from './trust/join/invitation.ts'
 export { InvitationService } from './trust/join/invitation-service.ts'
 export { MAX_REDEEM_REQUEST_BYTES, REDEEM_INVITATION_RPC_METHOD } from './trust/join/redeem-operation.ts'
-export { reportStaleSecretsOperation, secretsStatusOperation } from './trust/kubernetes/secrets-check.ts'
+export {
+  controllerRotatesLocalCa,
+  reportStaleSecretsOperation,
+  secretsStatusOperation,
+} from './trust/kubernetes/secrets-check.ts'
 export { authorizeMember, defineMemberOperation } from './trust/member-authorization.ts'
 export { listMembers } from './trust/members/list.ts'
 export { createMemberTrustView, setUpMeshCaTrust } from './trust/mesh-ca/mesh-identity.ts'
+export { startReconcileLoop } from './trust/reconcile.ts'
 export { TRUST_SUMMARY_RPC_METHOD } from './trust/recovery/summary.ts'
+export { type LocalCaAbility, localCaStepName, localCaStepOf } from './trust/rotation/local-ca-rotation.ts'
 export type { RotationStep, RotationStepContext, StagedRotation } from './trust/staged-rotation.ts'
 export {
   getReplicationTokenOperation,
@@ -50,6 +56,7 @@ export { findTokenProblems, overrideStoredReplicationToken, setUpTokenRotation }
 export type { TrustCore } from './trust/trust-core.ts'
 export { LocalServerRpcClient } from './wan/local-servers.ts'
 export {
+  advertiseTrustedCas,
   buildServerGossipTags,
   datacenterOfCertificate,
   datacentersWithoutServers,

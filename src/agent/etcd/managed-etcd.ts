@@ -17,9 +17,11 @@ import {
   type EtcdTlsCredentials,
   type EtcdTlsFiles,
   inspectEtcdBinary,
+  type StoreEngine,
 } from '#store'
 import { agentError } from '../agent-errors.ts'
 import type { RuntimeConfig, StoreConfig } from '../config/runtime.ts'
+import { writeLocalCaFile } from '../local-ca/files.ts'
 import type { EtcdBootstrapDecision, InitialEtcdMember } from './bootstrap.ts'
 import { createEtcdIdentityGetter, datacenterServerDnsName, validatedEtcdTlsFiles } from './certificates.ts'
 import { assertEtcdMemberNotCloned, becomeEtcdVoter, joinEtcdCluster } from './joining.ts'
@@ -53,6 +55,8 @@ export interface ManagedEtcdDependencies {
 }
 
 const TOKEN_BYTES = 8
+/** Outlasts a member's restart. */
+const RESTART_LEASE_MS = 30_000
 
 /** Launch settings of a member, other than its identity. */
 interface LaunchSettings {
@@ -77,6 +81,8 @@ export class ManagedEtcd {
   readonly #peers: EtcdPeerDiscovery
   readonly #membership: EtcdMembership
   readonly #upkeep: EtcdMaintenance
+  /** The CAs that the member has loaded; undefined without TLS. */
+  #loadedCaPem: string | undefined
   #process: EtcdMemberProcess | undefined
   #state: 'starting' | 'running' | 'leaving' | 'removed' = 'starting'
 
@@ -128,13 +134,50 @@ export class ManagedEtcd {
     const { config, store, identity } = this.#options
     const { signal } = this.#dependencies
     const earlier = this.#directory.read(this.#owner)
-    const tls = validatedEtcdTlsFiles(config, this.#host, identity())
+    const own = identity()
+    const configured = validatedEtcdTlsFiles(config, this.#host, own)
     const binary = await inspectEtcdBinary(store.binary, { signal })
+    const tls = configured && own && { ...configured, ...this.#writeTlsFiles(own) }
+    this.#loadedCaPem = tls && own?.caPem
     const run = { tls, binary }
     if (earlier !== undefined && (await this.#tryResume(earlier, run))) return
     const record = await this.#bootstrapOrJoin(run)
     if (!(await this.#ready())) throw agentError('ETCD_REMOVED', { name: config.nodeName })
     await this.#finishStart(record)
+  }
+
+  /** The server's identity can differ from its configured files. One file makes certificate and key change together. */
+  #writeTlsFiles({ caPem, certPem, keyPem }: TlsIdentity): Pick<EtcdTlsFiles, 'ca' | 'cert' | 'key'> {
+    const { dataDir } = this.#options
+    const pair = writeLocalCaFile(dataDir, 'etcd-member.pem', `${certPem}\n${keyPem}`)
+    return { ca: writeLocalCaFile(dataDir, 'etcd-ca.pem', caPem), cert: pair, key: pair }
+  }
+
+  /**
+   * Gives the member the server's current identity. etcd reads its certificate for each connection, but its CAs only at
+   * startup. So new CAs restart the members, one at a time, and only while all of them run.
+   */
+  async applyTls(engine: StoreEngine, signal: AbortSignal): Promise<void> {
+    const identity = this.#options.identity()
+    if (!identity || this.#loadedCaPem === undefined || this.#state !== 'running') return
+    this.#writeTlsFiles(identity)
+    if (identity.caPem === this.#loadedCaPem) return
+    const lease = engine.lease('etcd-restart', { ttlMs: RESTART_LEASE_MS, holder: this.#self.name })
+    const held = await lease.acquire(signal)
+    try {
+      for (const member of await this.#membership.list({ signal })) {
+        if (!(await this.#membership.isRunning(member, { signal })))
+          throw new Error(`cannot restart etcd with the new CAs while its member "${member.name}" is down`)
+      }
+      held.throwIfAborted()
+      this.#dependencies.log.info('restarting the managed etcd, to load the new CAs')
+      await this.#process?.restart()
+      this.#loadedCaPem = identity.caPem
+      await this.#ready(signal)
+      this.#membership.useEndpoints(this.members.endpoints)
+    } finally {
+      await lease.release()
+    }
   }
 
   get #owner() {
@@ -243,12 +286,12 @@ export class ManagedEtcd {
   }
 
   /** Resolves with true once the member is a responsive voter, or with false if it was removed. @throws ETCD_ENDS */
-  async #ready(): Promise<boolean> {
+  async #ready(signal = this.#dependencies.signal): Promise<boolean> {
     const process = this.#process
     if (process === undefined) return false
     const clientUrl = this.#clientUrl
     const isOver = () => this.#state === 'removed'
-    return becomeEtcdVoter({ ...this.#self, clientUrl, process, isRemoved: isOver }, this.#joining)
+    return becomeEtcdVoter({ ...this.#self, clientUrl, process, isRemoved: isOver }, { ...this.#joining, signal })
   }
 
   /**

@@ -21,6 +21,9 @@ const STEP_DESCRIPTIONS: Readonly<Record<string, string>> = {
   'gossip:distribute': 'install the new gossip keys',
   'gossip:activate': 'encrypt with the new gossip keys',
   'gossip:retire': 'remove the old gossip keys',
+  'local-ca:distribute': 'create a new local CA in each datacenter',
+  'local-ca:activate': 'issue new local server certificates',
+  'local-ca:retire': 'stop trusting the old local CAs',
 }
 
 const ACTIONS: Readonly<Record<string, string>> = {

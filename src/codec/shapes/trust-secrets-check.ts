@@ -2,7 +2,7 @@
  * Schemas of the reports that the Kubernetes controller sends to the servers during a credential rotation. A report
  * lists the Kubernetes Secrets that are not yet up to date.
  */
-import { bool, list, pointer, string, struct } from '../schema/schema.ts'
+import { bool, jsonOmitEmpty, list, pointer, string, struct } from '../schema/schema.ts'
 import { TrustRotation } from './trust.ts'
 
 const check = {
@@ -12,6 +12,8 @@ const check = {
   Step: string,
   /** The outdated Secrets that the rotation should wait for, each with the reason. */
   StaleSecrets: list(string),
+  /** Whether the release's CA is in a Secret that the controller may not change, so that `rotate local-ca` skips it. */
+  KeepsLocalCA: jsonOmitEmpty(bool),
 }
 
 /** The Kubernetes controller's report of which Secrets are outdated at one step of a rotation. */

@@ -138,7 +138,7 @@ export type BlockingDatacenter = ReturnType<typeof BlockingDatacenter.of>
 /** The state of the current or most recent rotation of the federation's keys, CAs and credentials. */
 export const TrustRotation = struct('Rotation', {
   ID: string,
-  /** Any of "replication", "server-ca", "mesh-root" and "gossip". */
+  /** Any of "replication", "server-ca", "mesh-root", "gossip" and "local-ca". */
   Targets: list(string),
   Compromised: bool,
   StartedAt: time,
@@ -256,6 +256,10 @@ export const ServerTrustReport = struct('ServerTrustReport', {
   SigningKeyID: string,
   SigningRootID: string,
   Proxies: ProxyTrustReport,
+  /** Whether the server can rotate its local CA: "able", "no-key" or "clients". Empty for earlier releases. */
+  LocalCA: wireOmitEmpty(string),
+  /** The step of that rotation that the server has applied. */
+  LocalCAStep: wireOmitEmpty(string),
   /** Whether this secondary does not replicate global tokens, so that it cannot be promoted. */
   LacksTokens: wireOmitEmpty(bool),
 })

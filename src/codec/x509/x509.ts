@@ -7,9 +7,9 @@
  *
  * Source: RFC 5280 §4; docs/protocol/rpc.md §2 (names that servers need).
  */
-import { createPublicKey, generateKeyPairSync, type KeyObject } from 'node:crypto'
+import { createPublicKey, generateKeyPairSync, type KeyObject, X509Certificate } from 'node:crypto'
 import { type Clock, DAY_MS, type Random, systemClock, systemRandom } from '#base'
-import { derBitString, derBoolean, derOid, derSequence, derValue } from './der.ts'
+import { DER_TAG, derBitString, derBoolean, derOid, derSequence, derValue } from './der.ts'
 import {
   authorityKeyIdExtension,
   computeKeyIdentifier,
@@ -22,7 +22,12 @@ import {
   subjectKeyIdExtension,
 } from './x509-build.ts'
 import { x509Error } from './x509-errors.ts'
-import { certificatesFromPem, parseRawSubjectAndKeyIds, privateKeyFromPem } from './x509-read.ts'
+import {
+  certificatesFromPem,
+  parseCertificateExtensions,
+  parseRawSubjectAndKeyIds,
+  privateKeyFromPem,
+} from './x509-read.ts'
 
 /** Default validity of a CA, in days. */
 export const DEFAULT_CA_VALIDITY_DAYS = 1825
@@ -182,4 +187,56 @@ export function createCertificate(
     extensions,
   }
   return { certPem: signCertificate(body, issuer.key), keyPem: key.keyPem }
+}
+
+/** The changes of reissueCertificate(). */
+export interface ReissueOptions {
+  /** Without a CA, the certificate is self-signed. */
+  readonly ca?: PemCertAndKey
+  /** Without a key, the certificate gets a new one of the same family, because cipher suites may depend on it. */
+  readonly keyPem?: string
+  readonly commonName?: string
+  /** The certificate ends earlier if its CA does. */
+  readonly lifetimeMs: number
+}
+
+/** Issues a certificate with another's subject, names, usages and constraints. @throws as createCertificate() */
+export function reissueCertificate(
+  templatePem: string,
+  { ca, keyPem: given, commonName, lifetimeMs }: ReissueOptions,
+  { clock = systemClock, random = systemRandom }: ClockAndRandomSource = {},
+): PemCertAndKey {
+  const template = new X509Certificate(templatePem)
+  const keyPem = given ?? newKeyLike(template.publicKey)
+  const key = privateKeyFromPem(keyPem, 'key_file')
+  const publicKey = createPublicKey(key)
+  const subject = commonName ? encodeDistinguishedName(commonName) : parseRawSubjectAndKeyIds(template.raw).subject
+  const keyId = computeKeyIdentifier(publicKey)
+  const issuer = ca ? issuerFrom(ca) : { subject, keyId, key }
+  const copied = parseCertificateExtensions(template.raw)
+    .filter(({ oid }) => ![OID.subjectKeyId, OID.authorityKeyId].some((each) => derOid(each).equals(oid)))
+    .map(({ oid, critical, value }) =>
+      derSequence(oid, ...(critical ? [derBoolean(true)] : []), derValue(DER_TAG.octetString, value)),
+    )
+  const notBeforeMs = clock.wallMs() - BACKDATE_MS
+  const body = {
+    serial: newSerial(random),
+    issuer: issuer.subject,
+    subject,
+    notBeforeMs,
+    notAfterMs: Math.min(
+      notBeforeMs + lifetimeMs,
+      ca ? new X509Certificate(ca.certPem).validToDate.getTime() : Infinity,
+    ),
+    publicKey,
+    extensions: [...copied, subjectKeyIdExtension(keyId), authorityKeyIdExtension(issuer.keyId)],
+  }
+  return { certPem: signCertificate(body, issuer.key), keyPem }
+}
+
+function newKeyLike({ asymmetricKeyDetails }: KeyObject): string {
+  const { modulusLength, namedCurve = 'P-256' } = asymmetricKeyDetails ?? {}
+  if (modulusLength === undefined)
+    return generateKeyPairSync('ec', { namedCurve }).privateKey.export({ type: 'sec1', format: 'pem' }).toString()
+  return generateKeyPairSync('rsa', { modulusLength }).privateKey.export({ type: 'pkcs8', format: 'pem' }).toString()
 }

@@ -54,7 +54,7 @@ const ADVICE: Readonly<Partial<Record<CertificateKind, Advice>>> = {
   server: {
     title: 'Server certificate (setting "cert_file")',
     hint: ({ datacenter }) =>
-      `create a new certificate with "hanse tls cert create -server -dc ${datacenter} -node '*'", replace the files, then run "hanse reload"`,
+      `create a new certificate with "hanse tls cert create -server -dc ${datacenter} -node '*'", replace the files, then run "hanse reload". With the CA's key beside "ca_file", the server renews it until the CA expires`,
   },
   wan: {
     title: 'Cross-datacenter server certificate',

@@ -9,7 +9,7 @@
 import { createHash } from 'node:crypto'
 import { CONSUL_VERSION, PROTOCOL_VERSION } from '#base'
 import { certificatesFromPem } from '#codec'
-import { type GossipEvent, type Member, type MemberEvent, TRUSTED_CAS_TAG } from '#gossip'
+import { type GossipEvent, type GossipPool, type Member, type MemberEvent, TRUSTED_CAS_TAG } from '#gossip'
 
 /** Suffix of the `build` tag, where Consul puts its commit hash. */
 const HANSE_BUILD_SUFFIX = ':hanse'
@@ -109,6 +109,13 @@ export const serviceRecordSupport = (
     const server = member.status === 'left' || member.status === 'none' ? undefined : parseServerMember(member)
     return server ? { ...server, isSupported: member.tags[SERVICE_RECORDS_TAG] === '1' } : []
   })
+
+/** Updates this server's tag after its CAs have changed, so that servers with only the new CA can join. */
+export async function advertiseTrustedCas(lan: GossipPool, caPem: string): Promise<void> {
+  const { [TRUSTED_CAS_TAG]: before, ...tags } = lan.member(lan.localName)?.tags ?? {}
+  const now = caFingerprintsOf(caPem)
+  if (before !== undefined && now !== before) await lan.setTags({ ...tags, ...(now && { [TRUSTED_CAS_TAG]: now }) })
+}
 
 /** Length of the truncated hash of a CA's public key. */
 const CA_FINGERPRINT_BYTES = 8

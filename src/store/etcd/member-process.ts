@@ -59,6 +59,7 @@ export class EtcdMemberProcess {
   #restart: Timer | undefined
   #lastLines: readonly string[] = []
   #stopping = false
+  #isRestarting = false
   #removed = false
   #launched = false
   #exited = Promise.resolve()
@@ -171,6 +172,11 @@ export class EtcdMemberProcess {
       onRemoved()
       return
     }
+    if (this.#isRestarting) {
+      this.#isRestarting = false
+      this.#relaunch()
+      return
+    }
     if (clock.nowMs() - this.#startedMs > STABLE_UPTIME_MS) this.#restarts.reset()
     log.error('the managed etcd exited, restarting it', {
       how,
@@ -180,6 +186,21 @@ export class EtcdMemberProcess {
     this.#restart = clock.after(this.#restarts.nextMs(), () => this.#relaunch())
   }
 
+  /** Stops the member gracefully, so that it hands over its leadership, and starts it again. */
+  async restart(): Promise<void> {
+    this.#isRestarting = this.#child !== undefined
+    await this.#terminate()
+  }
+
+  async #terminate(): Promise<void> {
+    const child = this.#child
+    if (child === undefined) return
+    child.kill('SIGTERM')
+    const timer = this.#dependencies.clock.after(STOP_TIMEOUT_MS, () => child.kill('SIGKILL'))
+    await this.#exited
+    timer.cancel()
+  }
+
   /**
    * Stops the member. With `destroy`, also deletes the member's data. The other members still hold replicas of that
    * data.
@@ -187,13 +208,7 @@ export class EtcdMemberProcess {
   async stop({ destroy = false } = {}): Promise<void> {
     this.#stopping = true
     this.#restart?.cancel()
-    const child = this.#child
-    if (child !== undefined) {
-      child.kill('SIGTERM')
-      const timer = this.#dependencies.clock.after(STOP_TIMEOUT_MS, () => child.kill('SIGKILL'))
-      await this.#exited
-      timer.cancel()
-    }
+    await this.#terminate()
     if (this.#launched) removeMemberPidFile(this.#pidFile)
     if (destroy) rmSync(this.#options.dataDir, { recursive: true, force: true })
   }

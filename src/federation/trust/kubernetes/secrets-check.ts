@@ -47,6 +47,9 @@ function staleSecrets({ Step, Check }: SecretsStatus): readonly string[] {
   return Check.Step === Step ? (Check.StaleSecrets ?? []) : [UNCHECKED]
 }
 
+/** Whether this datacenter has a controller that has not declined to rotate the local CA. */
+export const controllerRotatesLocalCa = (tx: ReadTx): boolean => statusOf(tx).Check?.KeepsLocalCA === false
+
 export const secretsStatusOperation: CallOperation<SecretsStatusRequest, SecretsStatus> = {
   name: 'Federation.SecretsStatus',
   access: 'call',
@@ -64,12 +67,12 @@ export const reportStaleSecretsOperation: CallOperation<StaleSecretsReportReques
   reply: Empty,
   scope: 'here',
   authorize: (_, permissions) => permissions.need(permissions.allows.operatorWrite(), 'operator:write'),
-  async run({ state }, { Step, StaleSecrets, Forget }) {
+  async run({ state }, { Step, StaleSecrets, KeepsLocalCA, Forget }) {
     const stale = StaleSecrets ?? []
     const isInvalid = (text: string) => text.length > MAX_TEXT_LENGTH || /\p{Cc}/u.test(text)
     if (stale.length > MAX_STALE_SECRETS || [Step, ...stale].some(isInvalid))
       throw secretsCheckError('SECRETS_CHECK_INVALID', { secrets: MAX_STALE_SECRETS, length: MAX_TEXT_LENGTH })
-    const text = JSON.stringify(StaleSecretsReport.toJson({ Step, StaleSecrets: stale }))
+    const text = JSON.stringify(StaleSecretsReport.toJson({ Step, StaleSecrets: stale, KeepsLocalCA }))
     await state.write((tx) => (Forget ? tx.deleteTrustSecret(CHECK) : tx.putTrustSecret(CHECK, text)))
     return Empty.of()
   },

@@ -7,7 +7,7 @@ export const rotationError = errorTable({
   ROTATION_TARGET_UNKNOWN: {
     status: 400,
     message: ({ target }: { target: string }) =>
-      `Cannot rotate ${JSON.stringify(target)}: the target must be gossip, server-ca, mesh-root, replication or all`,
+      `Cannot rotate ${JSON.stringify(target)}: the target must be gossip, server-ca, mesh-root, local-ca, replication or all`,
   },
   ROTATION_PREVENTED: {
     status: 409,

@@ -45,7 +45,10 @@ export function expandRotationTargets(
   { Target, Compromised }: RotationOptions,
   acls: boolean,
 ): readonly RotationTarget[] {
-  const all = ROTATION_TARGETS.filter((target) => target !== 'tokens' || (Compromised && acls))
+  // The local CA is rotated only on request, because the files for new servers then have to change.
+  const all = ROTATION_TARGETS.filter(
+    (target) => target !== 'local-ca' && (target !== 'tokens' || (Compromised && acls)),
+  )
   if (Target === 'all') return all
   const named = ROTATION_TARGETS.find((target) => target === Target && target !== 'tokens')
   if (named === undefined) throw rotationError('ROTATION_TARGET_UNKNOWN', { target: Target.slice(0, 64) })
@@ -66,7 +69,11 @@ export function rotationToSchedule(
   { trust, acls }: Pick<RotationPlanInputs, 'trust' | 'acls'>,
 ): Pick<RotationRequest, 'targets' | 'compromised'> | undefined {
   const { Compromised: compromised } = choice
-  const targets = expandRotationTargets(choice, acls)
+  // Until the server CA is first rotated, the local CA also secures the connections between datacenters.
+  const isShared = !trust.ServerCAs?.length || trust.ServerCAs.some(({ Source }) => Source === 'tls')
+  const first =
+    choice.Target === 'local-ca' && isShared ? expandRotationTargets({ ...choice, Target: 'server-ca' }, acls) : []
+  const targets = [...first, ...expandRotationTargets(choice, acls)]
   const running = runningRotation(trust)
   const unfinished = unfinishedRotationTargets(running)
   const isCovered =
@@ -126,9 +133,9 @@ export function manualStepsAfterRotation(
   const members = activeFederationMembers(trust)
   const remaining = targets.flatMap((target) => outlookOf(target, rotation.Compromised).remaining ?? [])
   const sharing = members.filter(({ HeldSecret, JoinedBy }) => HeldSecret || JoinedBy === 'founder')
-  if (targets.includes('server-ca') && sharing.length > 0) {
+  if (targets.includes('server-ca') && !targets.includes('local-ca') && sharing.length > 0) {
     remaining.push(
-      `The CA in the tls settings of ${namesOf(sharing)} was not replaced. That CA is no longer trusted for cross-datacenter connections, but it still protects HTTPS, gRPC and RPC inside each listed datacenter. If its key was in a federation secret${rotation.Compromised ? ', the attacker has the key, so' : ' that you want to retire,'} replace that CA as described in docs/operating/keys-and-certificates.md.`,
+      `The CA in the tls settings of ${namesOf(sharing)} was not replaced. That CA is no longer trusted for cross-datacenter connections, but it still protects HTTPS, gRPC and RPC inside each listed datacenter. If its key was in a federation secret${rotation.Compromised ? ', the attacker has the key, so' : ' that you want to retire,'} replace that CA with \`hanse federation rotate local-ca\`.`,
     )
   }
   const absent = members.filter(({ Absent }) => Absent)

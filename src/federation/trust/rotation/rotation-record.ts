@@ -11,7 +11,7 @@ import { type FederationTrust, TrustRotation, ZERO_TIME } from '#codec'
  * can fetch a snapshot with the keys of both CAs, and a forged server certificate can join the WAN pool and receive its
  * key. "tokens" are the ACL tokens that a stolen replication token could read.
  */
-export const ROTATION_TARGETS = ['tokens', 'replication', 'server-ca', 'mesh-root', 'gossip'] as const
+export const ROTATION_TARGETS = ['tokens', 'replication', 'server-ca', 'mesh-root', 'gossip', 'local-ca'] as const
 export type RotationTarget = (typeof ROTATION_TARGETS)[number]
 
 const STAGES = ['distribute', 'activate', 'retire'] as const

@@ -5,12 +5,14 @@
 import type { TrustCore } from '../trust-core.ts'
 import { gossipKeyRotation } from './gossip-rotation.ts'
 import { membersWithStaleSecrets } from './lagging-members.ts'
+import { localCaRotation } from './local-ca-rotation.ts'
 import { RotationDriver } from './rotation-driver.ts'
 import { rotationOperations } from './rotation-operations.ts'
 
 export function setUpRotations(core: TrustCore): RotationDriver {
   const driver = new RotationDriver({ ...core.dependencies, unsettled: () => membersWithStaleSecrets(core) })
   driver.register('gossip', gossipKeyRotation(core))
+  driver.register('local-ca', localCaRotation(core))
   core.addTask('primary', (signal) => void driver.run(signal))
   core.addOperations(...Object.values(rotationOperations(core, driver)))
   return driver

@@ -3,10 +3,12 @@
  */
 import assert from 'node:assert/strict'
 import { randomUUID } from 'node:crypto'
+import { writeFileSync } from 'node:fs'
+import { join } from 'node:path'
 import { type TestContext, test } from 'node:test'
 import { errorCodeOf, errorMessageOf, silentLogger, systemClock, systemRandom } from '#base'
 import { type HttpClient, ROTATION_STATUS_RESOURCE } from '#client'
-import { certificatesFromPem, ZERO_TIME } from '#codec'
+import { certificatesFromPem, checkTlsIdentity, ZERO_TIME } from '#codec'
 import { fetchActiveGossipKey } from '#federation'
 import { newCa } from '../../../../test/support/datacenter.ts'
 import { eventually } from '../../../../test/support/eventually.ts'
@@ -17,6 +19,7 @@ import { allSecretNames, secretNames } from '../../api/object-names.ts'
 import { encodeSecretData } from '../../api/resources.ts'
 import { aclTokenExists } from '../acl/acl-setup.ts'
 import { reconcileReplicationToken } from '../acl/replication-token.ts'
+import { reconcileServerCertificates } from '../secrets/certificates.ts'
 import { KubeSecretStore, MANAGED_BY_LABELS } from '../secrets/secrets.ts'
 import { ControllerSettings, type SecretKeyRef } from '../settings.ts'
 import { caForSecondaries } from './federation-secret.ts'
@@ -25,7 +28,8 @@ import { SECRETS_STATUS_ENDPOINT } from './trust-api.ts'
 
 const SETTINGS = ControllerSettings.fromJson(
   {
-    ...{ name: 'consul', release: 'consul', namespace: 'consul', datacenter: 'dc1' },
+    ...{ name: 'consul', release: 'consul', namespace: 'consul', datacenter: 'dc1', domain: 'consul' },
+    servers: { certificates: true },
     gossip: { key: { secretName: 'keys', secretKey: 'gossip' } },
     acls: { manage: true, createReplicationToken: true },
   },
@@ -130,6 +134,38 @@ test('a rotation and the Secrets of a release', { timeout: 120_000 }, async (con
       await put(NAMES.gossipKey, 'of the controller')
     },
   )
+
+  await context.test("the local CA is skipped in a user's Secret, and otherwise replaced step by step", async () => {
+    const { ca, root } = world.bed
+    await put(NAMES.caCert, ca.certPem)
+    await put(NAMES.caKey, ca.keyPem, {})
+    await rotate({ Target: 'local-ca' })
+    await finish()
+    assert.equal(secrets.value(NAMES.caKey), ca.keyPem)
+
+    await put(NAMES.caKey, `${ca.keyPem}\n`)
+    await secrets.write(NAMES.caKey.secretName, { 'tls.key': ca.keyPem, 'tls.crt': ca.certPem })
+    await world.rotated.reconcile()
+    await eventually('the rotation starts', () => rotate({ Target: 'local-ca' }))
+    const mounted = () => ({
+      caPem: secrets.required(NAMES.caCert),
+      certPem: secrets.required({ secretName: NAMES.serverCert, secretKey: 'tls.crt' }),
+      keyPem: secrets.required({ secretName: NAMES.serverCert, secretKey: 'tls.key' }),
+    })
+    await eventually('the rotation finishes', async () => {
+      await world.rotated.reconcile()
+      await reconcileServerCertificates(SETTINGS, NAMES, { secrets, clock: systemClock })
+      // Stands in for the kubelet.
+      for (const [name, text] of Object.entries(mounted()))
+        writeFileSync(join(root, 'dc1', name.replace('Pem', '.pem')), text)
+      await login.client.expect('PUT', '/v1/agent/reload')
+      assert.notEqual((await world.rotation())?.FinishedAt, ZERO_TIME)
+    })
+    const [now, nowMs] = [mounted(), Date.now()]
+    checkTlsIdentity({ ...now, caPem: ca.certPem }, { nowMs })
+    checkTlsIdentity({ ...now, certPem: now.caPem, keyPem: secrets.required(NAMES.caKey) }, { nowMs })
+    assert.throws(() => checkTlsIdentity({ ...now, ...ca }, { nowMs }), { code: 'X509_UNKNOWN_CA' })
+  })
 
   await context.test('revoked tokens are replaced, and never created again', async () => {
     const ManagementSecretID = randomUUID()

@@ -9,10 +9,12 @@ import { isDeepStrictEqual } from 'node:util'
 import { type Clock, type Logger, type Random, uuid } from '#base'
 import type { HttpClient } from '#client'
 import type { StaleSecretsReport, TrustRotation } from '#codec'
+import { localCaStepOf } from '#federation'
 import { managementTokenSecretRef, secretNames } from '../../api/object-names.ts'
 import { kubernetesError } from '../../errors.ts'
 import { aclTokenExists } from '../acl/acl-setup.ts'
 import { readGossipKeyForNewServers } from '../secrets/gossip-key.ts'
+import { canRotateLocalCa, localCaValues } from '../secrets/local-ca.ts'
 import { generatedSecretNames } from '../secrets/secret-ownership.ts'
 import type { KubeSecretStore } from '../secrets/secrets.ts'
 import { type ControllerSettings, isInstalledAsSecondary, joinsByInvitation, type SecretKeyRef } from '../settings.ts'
@@ -77,16 +79,22 @@ export class SecretRotationReconciler {
     const status = await readSecretRotationStatus(component())
     if (status === undefined) return false
     const { Step, Rotation, Check } = status
-    const report = (body: StaleSecretsReport) => component().expect('PUT', SECRETS_STATUS_ENDPOINT.path, { body })
+    // Servers of earlier releases know neither this target nor the field.
+    const KeepsLocalCA = Rotation?.Targets?.includes('local-ca') === true && !canRotateLocalCa(this.#settings, secrets)
+    const isReported = Check?.KeepsLocalCA === KeepsLocalCA
+    const report = (check: Omit<StaleSecretsReport, 'KeepsLocalCA'>) =>
+      component().expect('PUT', SECRETS_STATUS_ENDPOINT.path, {
+        body: { ...check, ...(KeepsLocalCA && { KeepsLocalCA }) },
+      })
     if (Step === '' || Rotation === null) {
       // Send an initial report even without a rotation. Once the servers have a report, future rotations wait for this
       // controller.
-      if (Check === null) await report({ Step, StaleSecrets: [] })
+      if (!isReported) await report({ Step, StaleSecrets: [] })
       return false
     }
     const stale = await this.#update(Rotation)
     const StaleSecrets = [...new Set(stale.flatMap((each) => this.#reasonToWait(each, Rotation)))]
-    if (Check?.Step !== Step || !isDeepStrictEqual(Check.StaleSecrets ?? [], StaleSecrets)) {
+    if (!isReported || Check?.Step !== Step || !isDeepStrictEqual(Check.StaleSecrets ?? [], StaleSecrets)) {
       await report({ Step, StaleSecrets })
     }
     const names = [...new Set(stale.flatMap(({ name, needsUser }) => (needsUser ? [name] : [])))]
@@ -119,7 +127,7 @@ export class SecretRotationReconciler {
     const isRevoked =
       acls.manage && !(await aclTokenExists(management(), secrets.required(managementTokenSecretRef(settings))))
     const client = isRevoked ? recovery() : management()
-    const stale: StaleSecret[] = []
+    const stale: StaleSecret[] = [...(await this.#rotateLocalCa(rotation))]
     const replicates = isInstalledAsSecondary(settings) && !joinsByInvitation(settings)
     if (isRevoked && rotation.Compromised && !replicates) stale.push(...(await this.#replaceManagementToken(client)))
     if (acls.manage && (replicates || (!isInstalledAsSecondary(settings) && acls.createReplicationToken))) {
@@ -131,6 +139,18 @@ export class SecretRotationReconciler {
     // Postpone the federation secret: building it requires the other Secrets' new values and a valid management token.
     if (isRevoked || stale.some(({ needsUser }) => !needsUser)) return stale
     return [...stale, ...(await this.#writeFederationSecret(names.federation))]
+  }
+
+  /** Writes at most one value, because the next one depends on the result. */
+  async #rotateLocalCa(rotation: TrustRotation): Promise<readonly StaleSecret[]> {
+    const { secrets, clock } = this.#dependencies
+    const step = localCaStepOf(rotation)
+    if (!step || !canRotateLocalCa(this.#settings, secrets)) return []
+    for (const [key, value] of localCaValues(this.#settings, secrets, step, clock)) {
+      const stale = await this.#set(key, value)
+      if (stale.length > 0) return stale
+    }
+    return []
   }
 
   /**

@@ -11,6 +11,7 @@ import { createCertificate, createCertificateAuthority, type PemCertAndKey } fro
 import type { SecretNames } from '../../api/object-names.ts'
 import { kubernetesError } from '../../errors.ts'
 import type { ControllerSettings } from '../settings.ts'
+import { readRotatedCa } from './local-ca.ts'
 import type { KubeSecretStore } from './secrets.ts'
 
 /**
@@ -49,7 +50,8 @@ export async function reconcileServerCertificates(
   { secrets, clock }: CertificatesDependencies,
 ): Promise<void> {
   if (!settings.servers.certificates) return
-  const ca = await ensureCa(settings, names, { secrets, clock })
+  const configured = await ensureCa(settings, names, { secrets, clock })
+  const ca = readRotatedCa(names, secrets)?.signer ?? { ...configured, chain: [] }
   const wanted = {
     caPem: ca.certPem,
     commonName: `server.${settings.datacenter}.${settings.domain}`,
@@ -59,7 +61,7 @@ export async function reconcileServerCertificates(
   const held = secrets.value({ secretName: serverCert, secretKey: 'tls.crt' })
   if (held !== undefined && isUpToDate(held, wanted, clock.wallMs())) return
   const { certPem, keyPem } = createCertificate({ ca, ...wanted, days: SERVER_DAYS }, { clock })
-  await secrets.write(serverCert, { 'tls.crt': certPem, 'tls.key': keyPem }, 'kubernetes.io/tls')
+  await secrets.write(serverCert, { 'tls.crt': certPem + ca.chain.join(''), 'tls.key': keyPem }, 'kubernetes.io/tls')
 }
 
 async function ensureCa(

@@ -1,0 +1,44 @@
+/**
+ * The directory `local-ca` in the data directory. A server needs its rotated CA before it can open the store, and etcd
+ * reads certificates only from files.
+ */
+import { existsSync, mkdirSync, readFileSync, renameSync, writeFileSync } from 'node:fs'
+import { join } from 'node:path'
+import { errorMessageOf } from '#base'
+import type { LocalCaState } from '#ca'
+import { agentError } from '../agent-errors.ts'
+
+const DIRECTORY = 'local-ca'
+const STATE_FILE = 'state.json'
+
+/** Replaces a file atomically, unless it has this text. @returns its path */
+export function writeLocalCaFile(dataDir: string, name: string, text: string): string {
+  const path = join(dataDir, DIRECTORY, name)
+  if (existsSync(path) && readFileSync(path, 'utf8') === text) return path
+  mkdirSync(join(dataDir, DIRECTORY), { recursive: true, mode: 0o700 })
+  writeFileSync(`${path}.new`, text, { mode: 0o600, flush: true })
+  renameSync(`${path}.new`, path)
+  return path
+}
+
+/** Returns undefined if the CA was never rotated. @throws TLS_FILE_UNREADABLE */
+export function readLocalCaState(dataDir: string): LocalCaState | undefined {
+  const path = join(dataDir, DIRECTORY, STATE_FILE)
+  if (dataDir === '' || !existsSync(path)) return undefined
+  try {
+    return JSON.parse(readFileSync(path, 'utf8'))
+  } catch (error) {
+    // The message of a syntax error quotes the text, which contains keys.
+    const reason = error instanceof SyntaxError ? 'it is not JSON; copy it from another server' : errorMessageOf(error)
+    throw agentError('TLS_FILE_UNREADABLE', { setting: 'data_dir', path, reason })
+  }
+}
+
+/** Stores the state, and the CA in the form that `hanse tls cert create` reads. */
+export function writeLocalCaState(dataDir: string, state: LocalCaState): void {
+  if (state.signer) {
+    writeLocalCaFile(dataDir, 'ca.pem', state.signer.certPem)
+    writeLocalCaFile(dataDir, 'ca-key.pem', state.signer.keyPem)
+  }
+  writeLocalCaFile(dataDir, STATE_FILE, JSON.stringify(state))
+}
