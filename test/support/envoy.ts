@@ -37,6 +37,8 @@ interface Registered {
   /** The node that the proxy is registered on. Defaults to the server's node. */
   readonly node?: string
   readonly token?: string
+  /** The CA of the xDS port, if that port uses TLS. Requires `reports`. */
+  readonly xdsCaPem?: string
   /** Loopback port of a DNS server to use instead of the system resolvers. */
   readonly dnsPort?: number
   /** Whether Envoy gets the product's bootstrap, which reports traffic; `on-request` only when `/stats` is read. */
@@ -82,11 +84,15 @@ function bootstrap({ id, node, token = '', dnsPort }: Registered, xdsPort: numbe
 
 /** The bootstrap of `hanse connect envoy`, with faster reports and a runtime that the admin API can change. */
 function reportingBootstrap(proxy: Registered, datacenter: string, xds: number, admin: number) {
-  const { id, node, token = '', reports } = proxy
+  const { id, node, token = '', reports, xdsCaPem } = proxy
   const built = buildBootstrap({
     linux: linuxVersion(),
     ...{ proxyId: id, service: id, datacenter, ...(node === undefined ? {} : { node }) },
-    server: { at: { host: '127.0.0.1', port: xds }, token },
+    server: {
+      at: { host: '127.0.0.1', port: xds },
+      token,
+      ...(xdsCaPem && { tls: { roots: xdsCaPem, names: ['localhost'] } }),
+    },
     admin: { host: '127.0.0.1', port: admin },
     config: { envoy_stats_flush_interval: '0.5s' },
     ...{

@@ -6,16 +6,18 @@
 import assert from 'node:assert/strict'
 import { randomUUID } from 'node:crypto'
 import { once } from 'node:events'
+import { writeFileSync } from 'node:fs'
 import { createServer, type Server } from 'node:http'
 import { get, type RequestOptions } from 'node:https'
 import type { AddressInfo } from 'node:net'
+import { join } from 'node:path'
 import { text } from 'node:stream/consumers'
 import { setTimeout as delay } from 'node:timers/promises'
 import { errorMessageOf } from '#base'
 import { type ApiResource, KEYRING_RESOURCE, ROTATION_STATUS_RESOURCE } from '#client'
 import { ACLToken, type TrustRotation } from '#codec'
 import { findFreePorts } from '#local'
-import { type Datacenter, type DatacenterOptions, type Ports, readEachOther } from './datacenter.ts'
+import { type Datacenter, type DatacenterOptions, newCa, type Ports, readEachOther } from './datacenter.ts'
 import { startEnvoy } from './envoy.ts'
 import { eventually } from './eventually.ts'
 import { TestBed } from './federation.ts'
@@ -50,6 +52,18 @@ export class RotationWorld {
   readonly #applications: Server[] = []
   readonly #sidecarPorts = new Map<string, number>()
   readonly #routes: { readonly from: string; readonly to: string; readonly port: number }[] = []
+  readonly #invitedCa = newCa()
+  readonly #usesLocalCa: boolean
+
+  /** With `usesLocalCa`, the servers have the key of their CA, and serve xDS over TLS. */
+  constructor({ usesLocalCa = false } = {}) {
+    this.#usesLocalCa = usesLocalCa
+  }
+
+  /** Returns the CA in a datacenter's configuration. */
+  caOf(name: string) {
+    return name === 'dc3' ? this.#invitedCa : this.bed.ca
+  }
 
   datacenter(name: string): Datacenter {
     return this.datacenters.find((each) => each.name === name) ?? assert.fail(`there is no ${name}`)
@@ -78,10 +92,35 @@ export class RotationWorld {
 
   async #startServer(name: string, settings: Record<string, unknown>, options: Partial<DatacenterOptions> = {}) {
     const ports = await somePorts()
-    return await this.#run(await this.bed.make({ name, ports, token: this.management, settings, ...options }))
+    return await this.#run(
+      await this.bed.make({
+        name,
+        ports,
+        token: this.management,
+        settings: { ...settings, ...this.#tlsSettings(name, ports) },
+        ...options,
+      }),
+    )
+  }
+
+  #tlsSettings(name: string, ports: Ports): object {
+    if (!this.#usesLocalCa) return {}
+    const at = (file: string) => join(this.bed.root, name, file)
+    const defaults = { ca_file: at('ca.pem'), cert_file: at('cert.pem'), key_file: at('key.pem') }
+    const internal_rpc = { verify_incoming: true, verify_outgoing: true, verify_server_hostname: true }
+    return { ports: { ...ports, grpc: -1, grpc_tls: ports.grpc }, tls: { defaults, internal_rpc } }
+  }
+
+  async #startEnvoy(datacenter: Datacenter, id: string, token: string): Promise<void> {
+    const tls = this.#usesLocalCa && ({ reports: 'on-request', xdsCaPem: this.caOf(datacenter.name).certPem } as const)
+    await startEnvoy(this.bed.programs, { folder: this.bed.root, datacenter, id, token, ...tls })
   }
 
   async #run(datacenter: Datacenter): Promise<Datacenter> {
+    if (this.#usesLocalCa)
+      writeFileSync(join(this.bed.root, datacenter.name, 'ca-key.pem'), this.caOf(datacenter.name).keyPem, {
+        mode: 0o600,
+      })
     this.datacenters.push(datacenter)
     datacenter.startServer()
     await datacenter.ready()
@@ -96,11 +135,14 @@ export class RotationWorld {
 
   async #joinByInvitation(name: string): Promise<void> {
     const invitation = await invite(this.datacenter('dc1'), name)
-    const options = { name, ports: await somePorts() }
+    const options = { name, ca: this.caOf(name), ports: await somePorts() }
     const { datacenter } = await makeInvited(this.bed, invitation, {
       ...options,
       token: this.management,
-      settings: { acl: { ...ACL, tokens: { local_management: randomUUID() } } },
+      settings: {
+        acl: { ...ACL, tokens: { local_management: randomUUID() } },
+        ...this.#tlsSettings(name, options.ports),
+      },
     })
     await this.#run(datacenter)
     await this.#startGateway(datacenter)
@@ -125,7 +167,7 @@ export class RotationWorld {
       TaggedAddresses: { lan: address, wan: address },
     }
     await datacenter.client.expect('PUT', '/v1/agent/service/register', { body })
-    await startEnvoy(this.bed.programs, { folder: this.bed.root, datacenter, id: 'gateway', token })
+    await this.#startEnvoy(datacenter, 'gateway', token)
   }
 
   async #startService(datacenter: Datacenter): Promise<void> {
@@ -144,7 +186,7 @@ export class RotationWorld {
     const body = { Name: 'app', Address: LOOPBACK, Port: (application.address() as AddressInfo).port, Connect }
     await client.expect('PUT', '/v1/agent/service/register', { body })
     const token = await this.#localToken(datacenter, { ServiceIdentities: [{ ServiceName: 'app' }] })
-    await startEnvoy(this.bed.programs, { folder: this.bed.root, datacenter, id: 'app-sidecar-proxy', token })
+    await this.#startEnvoy(datacenter, 'app-sidecar-proxy', token)
   }
 
   /** Starts a `hanse` command line as the manual prints it, against one datacenter. */
