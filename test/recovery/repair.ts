@@ -1,0 +1,122 @@
+/**
+ * The operator, who waits for the federation to heal, and otherwise runs only the commands that `status` prints.
+ */
+import assert from 'node:assert/strict'
+import { writeFileSync } from 'node:fs'
+import { errorMessageOf, MINUTE_MS } from '#base'
+import { within } from './fast-time.ts'
+import {
+  assertConnected,
+  assertHealthyStatus,
+  assertNewDenyApplies,
+  assertRemovedStayOut,
+  problemsOf,
+} from './invariants.ts'
+import type { World } from './world.ts'
+
+/** How long the operator waits before each look at the status. */
+const PATIENCE_MS = 12_000
+const MAX_REMEDIES = 8
+/** The waits in a row after which the operator gives up, or repeats a remedy. */
+const WAITS = { most: 12, beforeRepeat: 4 }
+const MAX_REPEATS = 2
+/** The problems with which a planned step asks for the operator's decision. */
+const DECISIONS = ['OWN_DATA', 'TOKENS_EXPOSED']
+
+type Problem = ReturnType<typeof problemsOf>[number]
+
+const commandsOf = ({ Remedy }: Problem) =>
+  Remedy.map(({ Datacenter, Args }) => `${Datacenter}$ ${Args.join(' ')}`).join('; ')
+
+/** Returns the members' problems that have a remedy, general ones first. The operator readmits no removed datacenter. */
+async function remediableProblems(world: World): Promise<readonly Problem[]> {
+  const statuses = await Promise.all(world.runningMembers.map((machine) => world.status(machine)))
+  return [...statuses.flatMap(({ Problems }) => Problems), ...statuses.flatMap(problemsOf)].filter(
+    ({ Remedy }) => Remedy.length > 0 && Remedy.every(({ Datacenter }) => world.members.has(Datacenter)),
+  )
+}
+
+async function applyRemedy(world: World, problem: Problem): Promise<void> {
+  world.note(`  remedy for ${problem.Code}: ${commandsOf(problem)}`)
+  const files = new Map([
+    ['GLOBAL_TOKEN_FILE', world.newFile('global.token', await world.globalToken(world.machine(world.primary)))],
+    ['NEW_TOKEN_FILE', world.newFile('new.token')],
+    ['PROMOTION_KEY_FILE', world.path('promotion.key')],
+  ])
+  for (const { Datacenter, Args, Token, Stdout } of problem.Remedy) {
+    assert.ok(problem.Hint.includes(`hanse ${Args.join(' ')}`), `the hint of ${problem.Code} omits a command`)
+    const machine = world.machine(Datacenter)
+    const token =
+      Token === 'none' ? '' : await (Token === 'global' ? world.globalToken(machine) : world.ownToken(machine))
+    const { status, stdout, stderr } = await machine.attempt(
+      token,
+      Args.map((word) => files.get(word) ?? word),
+    )
+    world.keepToken(files.get('NEW_TOKEN_FILE') ?? '')
+    if (status !== 0) return world.note(`    failed: ${(stderr || stdout).trim()}`)
+    if (!Stdout) continue
+    const file = files.get(Stdout) ?? world.newFile('output')
+    files.set(Stdout, file)
+    writeFileSync(file, stdout)
+  }
+}
+
+/** Repeats each removal that no member's disk has a record of any more, so that no status could name it. */
+async function repeatForgottenRemovals(world: World): Promise<void> {
+  for (const [name, { verb, witnesses }] of world.removals) {
+    if (!witnesses.isDisjointFrom(world.members)) continue
+    for (const machine of world.runningMembers) {
+      if ((await world.status(machine)).PrimaryDatacenter !== machine.name) continue
+      const { status } = await machine.attempt(await world.globalToken(machine), [
+        'federation',
+        verb,
+        '-auto-approve',
+        name,
+      ])
+      world.note(`  every record of "${verb} ${name}" is lost; repeated in ${machine.name} (exit ${status})`)
+      if (status === 0) witnesses.add(machine.name)
+    }
+  }
+}
+
+/** Returns the first invariant that is still broken after the operator's wait, or ''. */
+function brokenInvariant(world: World): Promise<string> {
+  return within(PATIENCE_MS, async () => {
+    await assertConnected(world)
+    await assertRemovedStayOut(world)
+    await assertHealthyStatus(world)
+    return ''
+  }).catch(errorMessageOf)
+}
+
+/** Follows remedies until all invariants hold. @throws if `status` offers none that leads there */
+export async function repair(world: World): Promise<void> {
+  const applied: string[] = []
+  const repeatsOf = (problem: Problem) => applied.filter((commands) => commands === commandsOf(problem)).length
+  for (let waits = 0; ; ) {
+    await repeatForgottenRemovals(world)
+    const broken = await brokenInvariant(world)
+    if (broken === '') break
+    const [problem] = (await remediableProblems(world)).toSorted((one, other) => repeatsOf(one) - repeatsOf(other))
+    if (!problem || (repeatsOf(problem) > 0 && waits < WAITS.beforeRepeat)) {
+      assert.ok(++waits < WAITS.most, `${broken}, and status names no remedy`)
+      continue
+    }
+    assert.ok(world.isDisturbed || DECISIONS.includes(problem.Code), `${broken}, although every step was planned`)
+    assert.ok(applied.length < MAX_REMEDIES && repeatsOf(problem) < MAX_REPEATS, `${broken}, despite the remedies`)
+    waits = 0
+    applied.push(commandsOf(problem))
+    await applyRemedy(world, problem)
+  }
+  await assertNewDenyApplies(world)
+  world.isDisturbed = false
+}
+
+/** Finishes the join of a datacenter in use, whose status asks what should happen to its data. */
+export async function decideAboutOwnData(world: World, name: string): Promise<void> {
+  const problem = await within(MINUTE_MS, async () => {
+    const problems = problemsOf(await world.status(world.machine(name)))
+    return problems.find(({ Code }) => Code === 'OWN_DATA') ?? assert.fail(`${name} does not report its own data`)
+  })
+  await applyRemedy(world, problem)
+}
