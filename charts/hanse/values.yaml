@@ -199,7 +199,7 @@ server:
   # `path`). Set `load: true` to load its files as server configuration.
   extraVolumes: []
   backup:
-    # Public keys from `hanse snapshot keygen`. Setting one turns on encrypted, scheduled backups; see docs/trust/backups.md.
+    # Public keys from `hanse snapshot keygen`. Setting one turns on encrypted, scheduled backups; see docs/operations/disaster-recovery.md.
     recipients: []
     # Time between backups.
     interval: 1h

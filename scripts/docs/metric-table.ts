@@ -86,9 +86,9 @@ export const METRIC_SECTIONS: Readonly<Record<string, MetricTable>> = {
     'hanse.xds.responses_deferred': counter("Large xDS responses that had to wait for the server's send budget."),
     'hanse.xds.refused': counter('xDS updates that an Envoy rejected (NACK).'),
     'hanse.xds.streams': gauge('Open xDS streams.'),
-    'hanse.xds.capacity': gauge('The number of xDS streams that this server admits.'),
+    'hanse.xds.capacity': gauge('The number of xDS streams that this server admits while it has free memory.'),
     'hanse.xds.streams_refused': counter(
-      'xDS streams that this server refused. `reason` is `capacity`, `starting` (too many at once) or `duplicate` (too many of one proxy).',
+      'xDS streams that this server refused. `reason` is `capacity`, `memory` (near the memory limit), `starting` (too many at once) or `duplicate` (too many of one proxy).',
       'reason',
     ),
     'hanse.xds.streams_shed': counter(

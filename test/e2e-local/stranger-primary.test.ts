@@ -174,8 +174,8 @@ test("an operator confirms the new primary with a token of the secondary, or wit
   const kept = await hanse(copying, ...byOperator, '-primary-token-file', fileWith('old.token', OLD), cluster)
   assert.deepEqual(kept, { code: 0, output: `Now replicating from the primary with cluster ID "${cluster}".\n` })
 
-  const page = new Page('docs/operating/backup.md')
-  while (!page.rest[0]?.text.startsWith('hanse federation')) page.next('sh', '')
+  const page = new Page('docs/operations/disaster-recovery.md')
+  page.skipTo('hanse federation status -token-file')
   const [look = '', follow = ''] = page.commands('hanse federation status')
   await offered(asking)
   const status = await asPrinted(asking, look)

@@ -281,14 +281,17 @@ test('the gossip key is rotated in all datacenters', async () => {
 })
 
 test('a snapshot is saved, and restored on a machine that has lost its data', async () => {
-  open('backup.md')
+  page = new Page('docs/operations/disaster-recovery.md')
+  page.skipTo('hanse snapshot save')
   const printed = await follow(dc1, 'hanse snapshot save')
   assert.match(printed, /"Key":"web\/config"/)
+  page.skipTo('hanse snapshot restore')
   await follow(dc1, 'hanse snapshot restore')
   await servers[0].stop()
   await dc1.run('rm -r /var/lib/hanse')
   servers = [await dc1.start(AGENT), servers[1]]
   await until(dc1, 'curl -sS http://127.0.0.1:8500/v1/status/leader', /:8300/)
+  page.skipTo('umask 077\ncat /proc')
   await follow(dc1, 'umask 077')
   assert.equal(await dc1.run('hanse kv get web/config'), '1\n')
   await seeEachOther(VERIFIED)

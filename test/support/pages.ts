@@ -46,6 +46,13 @@ export class Page {
     return block.text
   }
 
+  /** Skips the blocks that other tests run. */
+  skipTo(beginning: string): void {
+    const at = this.#blocks.findIndex(({ text }) => text.startsWith(beginning))
+    assert.ok(at >= 0, `${this.#path} has no further block "${beginning}…"`)
+    this.#blocks.splice(0, at)
+  }
+
   /** Returns the commands of the next block, each with its continuation lines. */
   commands(beginning: string): readonly string[] {
     const lines = this.next('sh', beginning)
