@@ -24,6 +24,7 @@ import {
 import { FederationJoiner } from './joiner.ts'
 import { JOIN_FILE_POLL_MS } from './polled-file.ts'
 import { createJoinTlsIdentityGetter, createRedeemInvitationOperation } from './redeem-operation.ts'
+import { syncRotatedKeyring } from './rotated-keyring.ts'
 import { syncWanKeyring } from './wan-keyring.ts'
 
 export interface InvitationServiceOptions extends Pick<FederationJoinContext, 'domain' | 'enabled' | 'acls' | 'local'> {
@@ -93,6 +94,7 @@ export class InvitationService {
       ]
       signal.addEventListener('abort', () => stops.map((stop) => stop()), { once: true })
     })
+    syncRotatedKeyring(context, retryPrimary)
     syncWanKeyring(context, () => {
       wanIdentity.gossipKeysAdopted()
       retryPrimary()
