@@ -108,6 +108,7 @@ async function startComponents(
   const options: ServerCoreOptions = {
     config,
     primary,
+    loadedConfig: () => settings.config,
     moveFrom: location.moveFrom,
     nodeId: loadOrCreateNodeId(directory.path, config.nodeId, random),
     dataDir: directory.path,

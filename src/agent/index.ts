@@ -13,3 +13,6 @@ export { checkRequiredBinaries, readConfiguredFiles } from './configured-files.t
 export { startAgent } from './start-agent.ts'
 export { openDataDirectory } from './store/data-directory.ts'
 export { hasServerData, rejectConsulDataDirectory } from './store/location.ts'
+
+/** Loads the code that rebuilds a server from a backup, which includes the state tables. */
+export const loadRebuild = () => import('./rebuild/rebuild.ts')

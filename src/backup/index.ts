@@ -5,5 +5,6 @@
  */
 export { decryptBackup, generateBackupKey, isValidAgePublicKey } from './encryption.ts'
 export { backupError } from './errors.ts'
+export { newestBackupAt } from './newest-file.ts'
 export { isBucketUrl, openS3Backup } from './s3/newest-backup.ts'
 export { BackupSchedule, type BackupSettings } from './schedule.ts'

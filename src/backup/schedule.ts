@@ -1,5 +1,5 @@
 /**
- * Takes backups on a schedule, and reports when they are late.
+ * Takes backups on a schedule and after each change of trust, and reports when they are late.
  *
  * Servers keep no record of past backups: each server lists the destination, and writes a backup if it finds no recent
  * one. Followers wait briefly, so that the leader goes first. Servers that share a destination therefore write a total
@@ -9,11 +9,13 @@
 import { once } from 'node:events'
 import type { Readable } from 'node:stream'
 import { type Clock, errorMessageOf, HOUR_MS, type Logger, type Metrics, type Random, sleep } from '#base'
+import { type Attachments, attachFiles } from '#snapshot'
 import type { BackupDestination } from './destination.ts'
 import { directoryBackupDestination } from './directory.ts'
 import { backupError } from './errors.ts'
 import { type S3Settings, s3BackupDestination } from './s3/destination.ts'
-import { BackupSeries } from './series.ts'
+import { type BackupFile, BackupSeries, expiredBackups, isScheduled } from './series.ts'
+import { TrustChanges, type TrustSource } from './trust-changes.ts'
 import { verifyBackup, type WrittenBackup } from './verification.ts'
 
 /** Maximum time for one attempt: listing, writing, verifying and pruning. */
@@ -34,7 +36,13 @@ const LATE_AFTER_INTERVALS = 2
  * and would otherwise postpone the next backup.
  */
 const MAX_CLOCK_SKEW_MS = 60_000
+const DESTINATION_HINT = 'check the "backup" settings, and the permissions and free space of the destination'
 const MEASURE_INTERVAL_MS = 10_000
+export const TRUST_POLL_MS = 5_000
+/** A change of trust is backed up once a poll has found no further change, or after the longest delay. */
+const TRUST_DELAY_MS = { quiet: TRUST_POLL_MS + 1_000, longest: 30_000, follower: 20_000 }
+/** BACKUP_OUTDATED is reported when a change of trust has had no backup for this long, or its backup has failed. */
+const OUTDATED_AFTER_MS = 300_000
 
 /** The `backup` section of the configuration. */
 export interface BackupSettings {
@@ -42,6 +50,7 @@ export interface BackupSettings {
   readonly recipients: readonly string[]
   readonly intervalMs: number
   readonly retain: number
+  readonly includeFiles?: readonly string[]
   readonly directory: string | undefined
   readonly s3: S3Settings | undefined
 }
@@ -57,6 +66,9 @@ export interface BackupDependencies {
   readonly dataId: () => string | undefined
   /** Returns a snapshot archive that includes every acknowledged write. */
   readonly snapshot: () => Promise<Readable>
+  /** Returns the files that a backup carries beside the snapshot. */
+  readonly files?: () => Promise<Attachments>
+  readonly trust?: TrustSource
   readonly isLeader: () => boolean
   readonly clock: Clock
   readonly random: Random
@@ -66,7 +78,7 @@ export interface BackupDependencies {
 
 /** A problem that `hanse federation status` shows when backups to a destination are overdue or failing. */
 export interface BackupProblem {
-  readonly Code: 'BACKUP_LATE' | 'BACKUP_NOT_PRUNED'
+  readonly Code: 'BACKUP_LATE' | 'BACKUP_OUTDATED' | 'BACKUP_NOT_PRUNED'
   readonly Message: string
   readonly Hint: string
 }
@@ -83,6 +95,10 @@ interface DestinationStatus {
   unverified: readonly string[]
   /** The backup that the destination has not returned for verification yet. */
   unread?: WrittenBackup | undefined
+  /** The time of the first change of trust that no backup contains. */
+  pendingWallMs?: number | undefined
+  /** Ends the wait for the next backup. */
+  wake?: AbortController
   /** Why old backups could not be deleted. */
   pruneFailure?: string | undefined
 }
@@ -94,6 +110,7 @@ export class BackupSchedule {
   readonly #progress: readonly DestinationStatus[]
   readonly #stopped = new AbortController()
   readonly #startedWallMs: number
+  readonly #trust: TrustChanges | undefined
   #running: Promise<unknown> = Promise.resolve()
 
   /** Creates the schedule. If `destinations` is given, it overrides the destinations in `settings`. */
@@ -113,13 +130,25 @@ export class BackupSchedule {
       failure: '',
       unverified: [],
     }))
+    this.#trust = dependencies.trust && new TrustChanges(dependencies.trust, dependencies.clock)
     this.#startedWallMs = dependencies.clock.wallMs()
   }
 
   start(): void {
     const timer = this.#dependencies.clock.every(MEASURE_INTERVAL_MS, () => this.#measure())
     this.#stopped.signal.addEventListener('abort', () => timer.cancel())
+    const poll = this.#dependencies.clock.every(TRUST_POLL_MS, () => this.#pollTrust())
+    this.#stopped.signal.addEventListener('abort', () => poll.cancel())
     this.#running = Promise.all(this.#progress.map((progress) => this.#run(progress)))
+  }
+
+  async #pollTrust(): Promise<void> {
+    try {
+      if (await this.#trust?.poll()) for (const { wake } of this.#progress) wake?.abort()
+    } catch (error) {
+      if (this.#stopped.signal.aborted) return
+      this.#dependencies.log.warn('failed to check for changes that need a backup', { error: errorMessageOf(error) })
+    }
   }
 
   async stop(): Promise<void> {
@@ -128,7 +157,27 @@ export class BackupSchedule {
   }
 
   problems(): readonly BackupProblem[] {
-    return [...this.#lateProblems(), ...this.#progress.flatMap(pruneProblems)]
+    return [
+      ...this.#lateProblems(),
+      ...this.#progress.flatMap((each) => this.#outdatedProblems(each)),
+      ...this.#progress.flatMap(pruneProblems),
+    ]
+  }
+
+  #outdatedProblems(progress: DestinationStatus): readonly BackupProblem[] {
+    const { destination, newestWallMs, failure, pruneFailure } = progress
+    const changedWallMs = this.#trust?.changedWallMs ?? 0
+    if (newestWallMs === undefined || newestWallMs >= changedWallMs || this.#isLate(progress)) return []
+    const hasFailed = failure !== '' && failure !== pruneFailure
+    if (!hasFailed && this.#dependencies.clock.wallMs() - changedWallMs < OUTDATED_AFTER_MS) return []
+    const change = `the change of trust, keys or settings at ${new Date(changedWallMs).toISOString()}`
+    return [
+      {
+        Code: 'BACKUP_OUTDATED',
+        Message: `the newest backup in ${destination.location} predates ${change}${hasFailed ? ` (${failure})` : ''}`,
+        Hint: DESTINATION_HINT,
+      },
+    ]
   }
 
   /** Returns one problem for each destination whose backups are late. */
@@ -143,7 +192,7 @@ export class BackupSchedule {
         return {
           Code: 'BACKUP_LATE',
           Message: `backups to ${destination.location} are late: ${newest}${failure === '' ? '' : ` (${failure})`}`,
-          Hint: 'check the "backup" settings, and the permissions and free space of the destination',
+          Hint: DESTINATION_HINT,
         }
       })
   }
@@ -178,6 +227,7 @@ export class BackupSchedule {
     let hasYielded = false
     while (!signal.aborted) {
       let waitMs = retryMs
+      progress.wake = new AbortController()
       try {
         const next = await this.#attempt(progress, hasYielded)
         hasYielded = next.yields
@@ -190,8 +240,18 @@ export class BackupSchedule {
         log.error('backup failed', { destination: location, error: progress.failure })
       }
       this.#measure()
-      await sleep(clock, waitMs, signal).catch(() => {})
+      await sleep(clock, waitMs, hasYielded ? signal : AbortSignal.any([signal, progress.wake.signal])).catch(() => {})
     }
+  }
+
+  /** Returns the time until a change of trust needs a backup; infinite if the newest backup contains all changes. */
+  #triggeredInMs(progress: DestinationStatus, newest: BackupFile | undefined): number {
+    const changedWallMs = this.#trust?.changedWallMs ?? 0
+    const newestWallMs = newest?.wallMs ?? 0
+    if (newestWallMs >= changedWallMs) return Number.POSITIVE_INFINITY
+    if (!progress.pendingWallMs || progress.pendingWallMs <= newestWallMs) progress.pendingWallMs = changedWallMs
+    const dueWallMs = Math.min(changedWallMs + TRUST_DELAY_MS.quiet, progress.pendingWallMs + TRUST_DELAY_MS.longest)
+    return dueWallMs - this.#dependencies.clock.wallMs()
   }
 
   /** Writes a backup if one is due. Returns `yields: true` if this server is waiting for the leader to write it. */
@@ -210,25 +270,39 @@ export class BackupSchedule {
     // Schedule from the newest backup even if it failed verification. Otherwise, frequent retries would fill up a
     // destination where deletions fail.
     const [newest] = past
-    const dueInMs = newest === undefined ? 0 : newest.wallMs + intervalMs - clock.wallMs()
-    if (backups.length <= retain) progress.pruneFailure = undefined
+    const scheduledWallMs = (past.find(isScheduled)?.wallMs ?? Number.NEGATIVE_INFINITY) + intervalMs
+    const isTriggered = scheduledWallMs > clock.wallMs()
+    const dueInMs = Math.min(scheduledWallMs - clock.wallMs(), this.#triggeredInMs(progress, newest))
+    if (expiredBackups(backups, retain).length === 0) progress.pruneFailure = undefined
     if (dueInMs > 0 && progress.unread && progress.unread.name === newest?.name)
       await this.#verifyAndPrune(progress, series, progress.unread, signal)
     if (dueInMs > 0) return { waitMs: dueInMs, yields: false }
     if (!isLeader() && !hasYielded) {
-      const delayMs = Math.min(MAX_FOLLOWER_DELAY_MS, intervalMs * FOLLOWER_DELAY_SHARE)
+      const delayMs = Math.min(
+        isTriggered ? TRUST_DELAY_MS.follower : MAX_FOLLOWER_DELAY_MS,
+        intervalMs * FOLLOWER_DELAY_SHARE,
+      )
       return { waitMs: delayMs * (1 + random.float()), yields: true }
     }
+    // Dated from its start, because it may lack any later change.
+    const wallMs = clock.wallMs()
+    const files = await this.#dependencies.files?.()
     const archive = await snapshot()
     // The archive can fail before the destination starts to read it, which then gets the error.
     archive.on('error', () => {})
     try {
       // If a restore changed the data ID while the snapshot was being taken, start over: backup names include that ID.
       if (dataId() !== id) return { waitMs: 0, yields: false }
-      const backup = await series.add(archive, recipients, clock.wallMs(), signal)
+      const backup = await series.add(
+        files ? attachFiles(archive, files) : archive,
+        recipients,
+        wallMs,
+        signal,
+        isTriggered,
+      )
       progress.unverified = [...progress.unverified, backup.name]
       await this.#verifyAndPrune(progress, series, backup, signal)
-      return { waitMs: backup.wallMs + intervalMs - clock.wallMs(), yields: false }
+      return { waitMs: (isTriggered ? scheduledWallMs : wallMs + intervalMs) - clock.wallMs(), yields: false }
     } finally {
       archive.destroy()
     }

@@ -2,7 +2,7 @@
  * Reads a backup back, and distinguishes a damaged backup from a destination that fails to return it.
  */
 import { errorMessageOf, SECOND_MS } from '#base'
-import { readArchive } from '#snapshot'
+import { readBackup } from '#snapshot'
 import type { BackupDestination } from './destination.ts'
 import { decryptBackup } from './encryption.ts'
 import { backupError } from './errors.ts'
@@ -35,7 +35,7 @@ export async function verifyBackup(
     }
   }
   try {
-    await readArchive(decryptBackup(limitBytes(read(), bytes), identity), { onState: () => {} })
+    await readBackup(decryptBackup(limitBytes(read(), bytes), identity), { onState: () => {} })
   } catch (error) {
     if (readFailure !== undefined) throw backupError('BACKUP_UNREADABLE', { name, reason: readFailure }, error)
     await destination.delete(name, AbortSignal.timeout(CLEANUP_TIMEOUT_MS)).catch(() => {})

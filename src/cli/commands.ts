@@ -369,6 +369,10 @@ export const COMMANDS: Readonly<Record<string, CommandEntry>> = {
     summary: 'Creates the key pair for scheduled backups',
     load: () => import('./snapshot/keygen.ts'),
   },
+  'snapshot rebuild': {
+    summary: 'Rebuilds a server on an empty machine from a backup',
+    load: () => import('./snapshot/rebuild.ts'),
+  },
   'snapshot restore': {
     summary: "Rolls the datacenter's data back to a snapshot",
     load: () => import('./snapshot/restore.ts'),

@@ -4,6 +4,7 @@
  */
 export { checkArchive, readArchive } from './archive-reader.ts'
 export { createArchiveStream } from './archive-writer.ts'
+export { type Attachments, attachFiles, MAX_ATTACHMENT_BYTES, readBackup } from './attachments.ts'
 export { snapshotError } from './errors.ts'
 export { MAX_STATE_FILE_BYTES } from './limits.ts'
 export { type ArchiveMeta, buildSnapshotMeta, isHanseSnapshot, type SnapshotMeta } from './meta.ts'

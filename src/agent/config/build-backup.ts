@@ -1,7 +1,7 @@
 /**
  * Builds and validates the settings of scheduled backups and the audit log.
  */
-import { join } from 'node:path'
+import { join, resolve } from 'node:path'
 import { type BackupSettings, isValidAgePublicKey } from '#backup'
 import type { ConfigTreeReader } from './read.ts'
 import type { AuditLogConfig } from './runtime.ts'
@@ -26,6 +26,7 @@ export function buildBackupSettings(reader: ConfigTreeReader): BackupSettings | 
   const defaultDirectory = bucketUrl === '' ? join(reader.text('data_dir'), 'backups') : undefined
   return {
     recipients,
+    includeFiles: reader.strings('backup.include_files').map((path) => resolve(path)),
     intervalMs: reader.durationMs('backup.interval'),
     retain: reader.number('backup.retain'),
     directory: reader.text('backup.directory') || defaultDirectory,

@@ -15,6 +15,10 @@ export const BACKUP_CONFIG_KEYS: ConfigKeyTable = {
     directory: supportedKey('string', 'Directory for the backups', {
       unset: '`backups` in the data directory, unless `backup.s3.bucket_url` is set',
     }),
+    include_files: supportedKey(
+      'strings',
+      'Further files that each backup carries, of up to 1 MiB each. A change of one triggers a backup',
+    ),
     s3: supportedSection('Upload backups to an S3 or S3-compatible bucket', {
       bucket_url: supportedKey('string', 'URL of the bucket, such as `https://BUCKET.s3.eu-west-1.amazonaws.com`'),
       region: supportedKey('string', 'Region of the bucket', { default: 'us-east-1' }),

@@ -63,12 +63,22 @@ const DEV_DEFAULTS: ParsedConfigObject = {
   gossip_wan: { gossip_interval: '100ms', probe_interval: '100ms', probe_timeout: '100ms', suspicion_mult: 3 },
 }
 
-/**
- * Loads, merges, validates and freezes the configuration.
- *
- * @throws HanseError CONFIG_* (CONFIG_SEVERAL for multiple problems), HCL_SYNTAX, JSON_SYNTAX, TEXT_TOO_LARGE
- */
-export function loadConfig(input: LoadConfigInput): LoadedConfig {
+/** What a configuration was built from. */
+interface ConfigOrigin {
+  /** The merged settings of all files and flags, secrets included. */
+  readonly settings: ConfigTree
+  /** The configuration files and directories. */
+  readonly paths: readonly string[]
+}
+
+/** Kept outside RuntimeConfig, which the HTTP API shows. */
+const origins = new WeakMap<RuntimeConfig, ConfigOrigin>()
+
+/** Returns what a result of loadConfig() was built from, for backups. */
+export const configOriginOf = (config: RuntimeConfig): ConfigOrigin =>
+  origins.get(config) ?? { settings: {}, paths: [] }
+
+function mergeSources(input: LoadConfigInput) {
   const warnings: string[] = []
   const problems = new ConfigProblems()
   const flags = parseAgentFlags(input.args ?? [])
@@ -93,7 +103,23 @@ export function loadConfig(input: LoadConfigInput): LoadedConfig {
     mergeConfigTreeInto(tree, decodeConfigTree(value, CONFIG_KEYS, { file: `flag -${flag}`, problems, warnings }))
   }
   removeConflictingDevDefaults(tree, flags.dev)
+  return { tree, flags, before, fromFiles, problems, warnings }
+}
 
+/** Loads settings that need not form a complete configuration. @throws as loadConfig() */
+export function loadConfigTree(input: LoadConfigInput): ConfigTree {
+  const { tree, problems } = mergeSources(input)
+  problems.throwIfAny()
+  return tree
+}
+
+/**
+ * Loads, merges, validates and freezes the configuration.
+ *
+ * @throws HanseError CONFIG_* (CONFIG_SEVERAL for multiple problems), HCL_SYNTAX, JSON_SYNTAX, TEXT_TOO_LARGE
+ */
+export function loadConfig(input: LoadConfigInput): LoadedConfig {
+  const { tree, flags, before, fromFiles, problems, warnings } = mergeSources(input)
   const reader = new ConfigTreeReader(tree, CONFIG_KEYS)
   const machine = input.machine ?? realHostEnvironment
   const defaults = buildDefaults(reader, flags.dev, problems)
@@ -109,6 +135,7 @@ export function loadConfig(input: LoadConfigInput): LoadedConfig {
     ...tlsFilePaths(config),
   ])
   files.delete('')
+  origins.set(config, { settings: tree, paths: read })
   return { config: deepFreeze(config), warnings, files: [...files] }
 }
 

@@ -13,6 +13,7 @@ import { agentError } from '../agent-errors.ts'
 import type { ComponentStack } from '../component-stack.ts'
 import { readEtcdMemberState } from '../etcd/record.ts'
 import { dataDirCreatedMs } from '../node-id.ts'
+import { loadPendingSnapshot } from '../rebuild/pending-snapshot.ts'
 import { StoreMismatchGuard } from '../store/data-set-guard.ts'
 import { findAbandonedDataPath, rejectUnmigratedConsulData } from '../store/location.ts'
 import { openManagedStore, openStore, usesManagedEtcd } from '../store/open-store.ts'
@@ -84,6 +85,7 @@ export async function openDatacenterState(
   const opening = State.open({ engine: store.engine, clock, log: log.named('state'), metrics, datacenter })
   const state = started.add(await opening, (tables) => tables.close())
   const own = await getOrCreateDataSet(state, storeIdGuard, options, dependencies)
+  await loadPendingSnapshot({ datacenter, dataDir: options.dataDir, engine: store.engine, state, log })
   started.add(storeIdGuard, (watch) => watch.stop()).monitor(own)
   return { store, state, mustStop: storeIdGuard.signal }
 }

@@ -14,6 +14,8 @@ export interface ServerCoreOptions {
    * can change at run time.
    */
   readonly config: RuntimeConfig
+  /** Returns the configuration as it was last loaded. */
+  readonly loadedConfig: () => RuntimeConfig
   readonly primary: EffectivePrimaryDatacenter
   readonly nodeId: string
   readonly dataDir: string

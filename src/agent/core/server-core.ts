@@ -160,7 +160,7 @@ export async function startServerCore(
   const parts = { tokens, recoveryToken, gossip, state, federation, leadership, servers, freshness, proxies, ca }
   const endpoints = createServerRpcEndpoints(options, dependencies, { ...parts, traffic })
   federation.connect(endpoints)
-  const backups = createBackupSchedule(options, dependencies, { state, endpoints, leadership })
+  const backups = createBackupSchedule(options, dependencies, { state, endpoints, leadership, gossip })
 
   // Start the components. Shutdown runs in reverse order, so register the RPC drain last. At shutdown, clients then
   // move to other servers while all components still work.

@@ -54,7 +54,8 @@ export async function openS3Backup(
   return { name: `${bucketUrl}/${key}`, content: content(key.slice(path.length)) }
 }
 
-function newestOfEachSeries(keys: readonly string[]): readonly string[] {
+/** Returns the newest backup of each series among file names or object keys. */
+export function newestOfEachSeries(keys: readonly string[]): readonly string[] {
   const backups = keys.filter((key) => BACKUP_KEY.test(key)).sort()
   return [...new Map(backups.map((key) => [BACKUP_KEY.exec(key)?.[1], key])).values()]
 }

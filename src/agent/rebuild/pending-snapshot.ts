@@ -1,0 +1,63 @@
+/**
+ * Loads the snapshot that `hanse snapshot rebuild` has left in the data directory, before the server serves anything.
+ */
+import { createReadStream, existsSync, rmSync } from 'node:fs'
+import { join } from 'node:path'
+import type { Logger } from '#base'
+import { RecordReader, readArchive, recordTypeOfKey, SpoolFile, snapshotError } from '#snapshot'
+import type { State } from '#state'
+import { STORE_META_PREFIX, type StoreEngine, storeError } from '#store'
+
+/** Returns the path of the snapshot that a rebuilt server loads at its first start. */
+export const pendingSnapshotPath = (dataDir: string): string => join(dataDir, 'rebuild.snap')
+
+interface Target {
+  readonly datacenter: string
+  readonly dataDir: string
+  readonly engine: StoreEngine
+  readonly state: State
+  readonly log: Logger
+}
+
+/**
+ * Loads the pending snapshot, if there is one and the store is empty. Of several servers that share a store, exactly
+ * one loads its snapshot.
+ *
+ * @throws SNAPSHOT_ and STORE_ codes; the next start then tries again
+ */
+export async function loadPendingSnapshot(target: Target): Promise<void> {
+  const { dataDir, engine, state, log } = target
+  const path = pendingSnapshotPath(dataDir)
+  if (!existsSync(path)) return
+  let hasData = false
+  const { revision } = await engine.load((records) => {
+    hasData ||= records.some(
+      ({ key }) => !key.startsWith(STORE_META_PREFIX) && recordTypeOfKey(key) !== 'SystemMetadata',
+    )
+  })
+  if (!hasData && (await restore(target, revision))) log.info('rebuilt the datacenter from its backup')
+  else log.warn("did not load the backup's snapshot, because another server has already filled the store")
+  await state.consistent()
+  rmSync(path)
+}
+
+/** @returns false if another server has restored or registered itself since `revision` */
+async function restore({ datacenter, dataDir, state }: Target, revision: number): Promise<boolean> {
+  const spool = await SpoolFile.open(dataDir)
+  async function* records() {
+    const reader = new RecordReader()
+    for await (const chunk of spool.read()) yield reader.push(chunk)
+  }
+  try {
+    const archive = createReadStream(pendingSnapshotPath(dataDir))
+    const { Datacenter: found, Index } = await readArchive(archive, { onState: (bytes) => spool.write(bytes) })
+    if (found !== datacenter) throw snapshotError('SNAPSHOT_OF_ANOTHER_DATACENTER', { found, datacenter })
+    await state.restore(records(), Index, () => ({ revision, keys: ['nodes/'] }))
+    return true
+  } catch (error) {
+    if (storeError.is(error, 'STORE_CHANGED')) return false
+    throw error
+  } finally {
+    await spool.close()
+  }
+}

@@ -1,0 +1,105 @@
+/**
+ * Prepares an empty machine to start as a server of a backup's datacenter, without contacting anything.
+ *
+ * server-files.ts collects what the backup carries, config-directory.ts writes the configuration, and the server loads
+ * the data at its first start (pending-snapshot.ts).
+ */
+import { existsSync, readdirSync } from 'node:fs'
+import { join } from 'node:path'
+import { type Clock, errorMessageOf } from '#base'
+import { keyringFilePath } from '#gossip'
+import { type Attachments, readBackup, type SnapshotMeta, snapshotError } from '#snapshot'
+import { RestoredRecordValidator } from '#state'
+import { readConfiguredFiles } from '../configured-files.ts'
+import { openDataDirectory } from '../store/data-directory.ts'
+import { hasServerData, rejectConsulDataDirectory } from '../store/location.ts'
+import { writeConfigDirectory } from './config-directory.ts'
+import { rebuildError } from './errors.ts'
+import { pendingSnapshotPath } from './pending-snapshot.ts'
+import { AGENT_TOKENS_FILE, ATTACHED, REGISTRATION_FOLDERS } from './server-files.ts'
+import { WrittenFiles } from './written-files.ts'
+
+const REGISTRATION = new RegExp(`^(${REGISTRATION_FOLDERS.join('|')})/\\w[\\w.-]*$`)
+const KEY_FILES = [keyringFilePath('', 'lan'), keyringFilePath('', 'wan'), AGENT_TOKENS_FILE]
+/** What an otherwise empty data directory may contain, also after an interrupted rebuild. */
+const HARMLESS_ENTRY = /^(lost\+found|backups|serf|services|checks|acl-tokens\.json.*|rebuild\.snap.*)$/
+
+/** A backup, and where to put it. */
+export interface RebuildOptions {
+  /** The decrypted backup. */
+  readonly archive: AsyncIterable<Uint8Array>
+  /** Writes the decrypted backup to a file, atomically. */
+  readonly saveArchive: (path: string) => Promise<void>
+  /** A configuration directory with flags of `hanse agent` that override the backup's settings, or a data directory. */
+  readonly target: { readonly directory: string; readonly args: readonly string[] } | { readonly dataDir: string }
+  readonly clock: Clock
+}
+
+/** What a rebuild has prepared. */
+export interface RebuiltServer {
+  readonly meta: SnapshotMeta
+  readonly dataDir: string
+  /** Undefined if only a data directory was written. */
+  readonly server?: { readonly nodeName: string; readonly address: string; readonly sharesStore: boolean }
+}
+
+function readVerified(archive: AsyncIterable<Uint8Array>) {
+  const validator = new RestoredRecordValidator()
+  return readBackup(archive, {
+    onState(_, records) {
+      try {
+        for (const record of records) validator.check(record)
+      } catch (error) {
+        throw snapshotError('SNAPSHOT_UNREADABLE', { reason: errorMessageOf(error) }, error)
+      }
+    },
+  })
+}
+
+/** @param isChosen - whether the operator has named the directory. A backup could name any directory */
+function requireEmpty(path: string, isChosen: boolean): void {
+  // A server that failed to start has created a store, but has not used it.
+  if (!existsSync(path) || existsSync(pendingSnapshotPath(path))) return
+  if (hasServerData(path) || !(isChosen || readdirSync(path).every((name) => HARMLESS_ENTRY.test(name))))
+    throw rebuildError('REBUILD_NOT_EMPTY', { path })
+}
+
+function writeDataFiles({ dataDir, server }: RebuiltServer, files: Attachments, written: WrittenFiles): void {
+  const isSameNode = server?.nodeName === String(files.get(ATTACHED.nodeName))
+  openDataDirectory(dataDir)
+  for (const [name, content] of files) {
+    const path = name.startsWith(ATTACHED.data) ? name.slice(ATTACHED.data.length) : ''
+    if (KEY_FILES.includes(path) || (isSameNode && REGISTRATION.test(path))) written.put(join(dataDir, path), content)
+  }
+}
+
+/** @throws REBUILD_, SNAPSHOT_ and CONFIG_ codes and the errors of certificates, after removing what it has written */
+export async function rebuildServer({ archive, saveArchive, target, clock }: RebuildOptions): Promise<RebuiltServer> {
+  const { meta, files } = await readVerified(archive)
+  const written = new WrittenFiles()
+  const configure = (): RebuiltServer => {
+    if ('dataDir' in target) {
+      requireEmpty(target.dataDir, true)
+      return { meta, dataDir: target.dataDir }
+    }
+    const { config, chosen } = writeConfigDirectory({ ...target, files, written, clock })
+    const { datacenter, dataDir, nodeName, advertiseAddress: address, store } = config
+    if (datacenter !== meta.Datacenter) {
+      const reason = `the backup is from datacenter "${meta.Datacenter}", but the configuration is for "${datacenter}"`
+      throw rebuildError('REBUILD_REFUSED', { reason })
+    }
+    requireEmpty(dataDir, 'data_dir' in chosen)
+    rejectConsulDataDirectory(config)
+    readConfiguredFiles(config, clock)
+    return { meta, dataDir, server: { nodeName, address, sharesStore: store.kind !== 'sqlite' } }
+  }
+  try {
+    const rebuilt = configure()
+    writeDataFiles(rebuilt, files, written)
+    await saveArchive(pendingSnapshotPath(rebuilt.dataDir))
+    return rebuilt
+  } catch (error) {
+    written.undo()
+    throw error
+  }
+}
