@@ -28,7 +28,7 @@ import {
 } from './audited-operations.ts'
 
 test('FEDERATION_AUDIT_CATEGORIES lists exactly the operations of federation trust', () => {
-  const files = globSync(join(import.meta.dirname, '../../federation/**/*.ts')).filter(
+  const files = globSync(join(import.meta.dirname, '../../{federation,endpoints/operator}/**/*.ts')).filter(
     (name) => !/\.test\.ts$/.test(name),
   )
   const declared = files.flatMap((name) => readFileSync(name, 'utf8').match(/(?<=')Federation\.\w+(?=')/g) ?? [])

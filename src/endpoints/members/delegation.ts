@@ -8,12 +8,23 @@
  */
 import { decode, encode, type IntentionRequest, type QueryMeta } from '#codec'
 import { intentionById } from '#mesh'
+import type { ReadTx } from '#state'
 import { configEntrySourceForReads } from '../config/entry-source.ts'
 import type { ReadOperation, ReadOperationArgs } from '../operation.ts'
+import { readLocallyCreatedData } from '../operator/local-data.ts'
 import type { AclPermissions, AuthorizationContext } from '../permissions.ts'
 import { omitRequestOptionsAndFilters } from '../query-key.ts'
 import { isForwardedWithMemberCredential } from './member-allowlist.ts'
 import { MEMBER_CREDENTIAL_SECRET_NAME } from './member-secrets.ts'
+
+/**
+ * Whether replication waits, or is about to wait, for `follow-primary`. Nothing written to the primary would come back,
+ * so a Kubernetes controller would bind its logins to roles that this datacenter lacks.
+ */
+function awaitsDecision(tx: ReadTx): boolean {
+  const followed = tx.followedPrimary()
+  return followed?.Datacenter ? followed.Offered !== '' : readLocallyCreatedData(tx).roles.length > 0
+}
 
 /**
  * Returns the member credential to send in place of a local token when a request is forwarded to the primary. Returns
@@ -26,6 +37,7 @@ export function memberCredentialForForwarding(
 ): string | undefined {
   if (!isForwardedWithMemberCredential(operation)) return undefined
   return readState((tx) => {
+    if (awaitsDecision(tx)) return undefined
     // Do not delegate a write by ID if that intention has not been replicated to this datacenter yet. The ACL check
     // needs the intention's destination, which is still unknown here.
     const id = operation === 'Intention.Apply' ? (args as IntentionRequest).Intention?.ID : undefined

@@ -1,0 +1,73 @@
+/**
+ * The ACL objects that the Kubernetes controller creates in a standalone cluster merge into a primary that has the same.
+ */
+import assert from 'node:assert/strict'
+import { randomUUID } from 'node:crypto'
+import { test } from 'node:test'
+import { approveMerge, GLOBAL_MANAGEMENT_ID } from '#acl'
+import type { HttpClient } from '#client'
+import { ACLToken, MergeApproval, MergePlan } from '#codec'
+import { buildDesiredAclObjects } from '../../src/kubernetes/controller/acl/acl-objects.ts'
+import {
+  reconcileAnonymousPolicy,
+  reconcileAuthMethods,
+  reconcileRoles,
+} from '../../src/kubernetes/controller/acl/acl-setup.ts'
+import { ControllerSettings } from '../../src/kubernetes/controller/settings.ts'
+import { newCa } from '../support/datacenter.ts'
+import { eventually } from '../support/eventually.ts'
+import { TestBed } from '../support/federation.ts'
+import { invite } from '../support/invited.ts'
+
+const PLAN = { path: '/v1/internal/federation-primary', kind: MergePlan }
+const JWT = [{ alg: 'RS256' }, { sub: 'reviewer' }, {}].map((each) =>
+  Buffer.from(JSON.stringify(each)).toString('base64url'),
+)
+
+async function reconcileAcls(client: HttpClient, datacenter: string, secretName = ''): Promise<void> {
+  const values = {
+    name: 'consul',
+    namespace: 'consul',
+    datacenter,
+    acls: { manage: true, anonymousReads: true },
+    injection: { qualifiedNames: true },
+    invitation: { secretName },
+  }
+  const { here, anonymous, ...objects } = buildDesiredAclObjects(
+    ControllerSettings.fromJson(values, '', { unknownKeys: 'refuse' }),
+  )
+  await reconcileRoles(client, objects)
+  await reconcileAuthMethods(client, here, { caPem: newCa().certPem, jwt: JWT.join('.') })
+  if (anonymous) await reconcileAnonymousPolicy(client, anonymous)
+}
+
+test('an invited cluster’s controller keeps its roles until they are merged', async (t) => {
+  const bed = new TestBed()
+  t.after(() => bed.stop())
+  const start = async (name: string) => {
+    const token = randomUUID()
+    const acl = { enabled: true, default_policy: 'deny', tokens: { initial_management: token } }
+    const made = await bed.make({ name, primary: name, token, settings: { acl } })
+    made.startServer()
+    await made.ready()
+    made.startGateway(await bed.address())
+    await eventually('the ACLs are set up', () => reconcileAcls(made.client, name))
+    const entry = { Kind: 'service-defaults', Name: 'web', Protocol: 'http', Meta: { cluster: name } }
+    await made.client.expect('PUT', '/v1/config', { body: entry })
+    return [made, token] as const
+  }
+  const [[dc1, globalToken], [dc2]] = await Promise.all([start('dc1'), start('dc2')])
+  const local = { Local: true, Policies: [{ ID: GLOBAL_MANAGEMENT_ID }] }
+  const client = dc2.as(
+    (await dc2.client.send('PUT', { path: '/v1/acl/token', kind: ACLToken }, { body: local })).SecretID,
+  )
+  t.after(() => client.close())
+  await client.expect('PUT', '/v1/federation/join', { body: { Invitation: await invite(dc1, 'dc2') } })
+  await eventually('dc2 waits', async () => assert.notEqual((await client.get(PLAN)).ClusterID, ''))
+  await assert.rejects(reconcileAcls(client, 'dc2', 'invitation'), /403/)
+
+  const plan = await client.get(PLAN)
+  const body = { Approval: MergeApproval.toJson(approveMerge(globalToken, plan, Date.now())) }
+  await client.expect('PUT', PLAN.path, { query: { cluster: plan.ClusterID, keep: true }, body })
+  await eventually('the controller has its new roles', () => reconcileAcls(client, 'dc2', 'invitation'))
+})
