@@ -30,6 +30,7 @@ test('completion bash offers commands, their subcommands and their flags', () =>
     'join',
     'leave',
     'members',
+    'prepare-promotion',
     'promote',
     'rotate',
     'secret',

@@ -240,4 +240,10 @@ test('an invited member replaces the lost primary, which is fenced when it retur
     await readEachOther(all)
   }))
 
+test('the page on disaster recovery has the same commands', () => {
+  const recovery = new Page('docs/operations/disaster-recovery.md')
+  recovery.skipTo('hanse federation prepare-promotion')
+  assert.deepEqual(recovery.commands(PREPARE), [PREPARE, AFTER_LOSS])
+})
+
 test('the test has run every command of the page', () => assert.deepEqual(page.rest, []))

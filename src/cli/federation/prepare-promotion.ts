@@ -2,7 +2,6 @@
  * `hanse federation prepare-promotion`: creates the key with which a secondary can replace a lost primary.
  */
 import { randomBytes } from 'node:crypto'
-import { verifierOfSecret } from '#acl'
 import { withAgentApi } from '../agent-api.ts'
 import { HTTP_CLIENT_FLAGS } from '../api-flags.ts'
 import type { Command } from '../command.ts'
@@ -16,6 +15,7 @@ Run the command in the primary, with a global token that has acl:write and opera
   flags: HTTP_CLIENT_FLAGS,
   run: (context) =>
     withAgentApi(context, async (agent) => {
+      const { verifierOfSecret } = await import('#acl')
       const key = `hanse-promotion-key-${randomBytes(32).toString('base64url')}`
       const body = { Key: verifierOfSecret(key) }
       await agent.send('Error preparing the promotion', 'PUT', '/v1/federation/promotion-key', { body })

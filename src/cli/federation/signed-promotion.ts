@@ -1,7 +1,6 @@
 /**
  * `hanse federation promote -key-file`: signs a promotion on the operator's machine, so that the candidate gets no secret.
  */
-import { promotionMessage, promotionOptionsMessage, signWithToken, verifierOfSecret } from '#acl'
 import { systemClock } from '#base'
 import { HttpClient } from '#client'
 import { PromoteDatacenterReply, PromotionNotice, SignedPromotionReply, SignedPromotionRequest } from '#codec'
@@ -40,6 +39,7 @@ async function send(context: CommandContext, request: SignedPromotionRequest): P
 
 /** Promotes a datacenter in place of a lost primary. @throws REQUEST_FAILED, FILE_UNREADABLE, FILE_EXISTS */
 export async function promoteWithKeyFile(context: CommandContext, Candidate: string): Promise<PromoteDatacenterReply> {
+  const { promotionMessage, promotionOptionsMessage, signWithToken, verifierOfSecret } = await import('#acl')
   const { flags } = context
   const key = readTextFile(flags.string('key-file') ?? '').trim()
   const path = flags.string('new-token-file')
