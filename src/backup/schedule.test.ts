@@ -171,6 +171,17 @@ test('a damaged backup that cannot be deleted neither counts nor piles up', asyn
   assert.match(schedule.problems()[0]?.Message ?? '', /no backup is known to exist.*failed verification/)
 })
 
+test('a full directory gets backups again once fewer are retained', async (t) => {
+  const directory = folder(t)
+  for (const day of [1, 2, 3]) writeFileSync(join(directory, `dc1-aaaaaaaa-2026010${day}T000000Z.snap.age`), '')
+  const real = directoryBackupDestination(directory, 'n')
+  const write: BackupDestination['write'] = (...args) =>
+    readdirSync(directory).length < 3 ? real.write(...args) : assert.fail('full')
+  const { wake, schedule } = server(t, { ...real, write })
+  await wake()
+  assert.deepEqual(schedule.problems(), [])
+})
+
 test('a denied deletion is a problem until a deletion succeeds', async (t) => {
   const real = directoryBackupDestination(folder(t), 'n')
   const destination: BackupDestination = { ...real, delete: async () => assert.fail('denied') }

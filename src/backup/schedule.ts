@@ -284,6 +284,9 @@ export class BackupSchedule {
       )
       return { waitMs: delayMs * (1 + random.float()), yields: true }
     }
+    // On a full disk, a lowered `retain` must take effect before a write can succeed.
+    if (progress.failure !== '' && verified && progress.destination.kind === 'directory')
+      await series.prune(verified, retain, signal).catch(() => {})
     // Dated from its start, because it may lack any later change.
     const wallMs = clock.wallMs()
     const files = await this.#dependencies.files?.()

@@ -8,8 +8,8 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { Readable } from 'node:stream'
 import { after, before, test } from 'node:test'
+import { directoryBackupDestination } from '#backup'
 import { SpoolFile } from '#snapshot'
-import { directoryBackupDestination } from '../../src/backup/directory.ts'
 
 const disk = mkdtempSync(join(tmpdir(), 'hanse-disk-'))
 const NEARLY_ALL = Array<Buffer>(9).fill(Buffer.alloc(1 << 20))

@@ -25,7 +25,8 @@ const dependencies = join(folder, 'lib/hanse')
 const texts = readdirSync(dependencies).map((file) => readFileSync(join(dependencies, file), 'utf8'))
 
 test('the release needs no other package, and contains every file that it starts or loads', () => {
-  const loaded = texts.flatMap((text) => [...text.matchAll(/\brequire\("([^"]+)"\)/g)])
+  // An error message of the AWS SDK quotes a call in brackets.
+  const loaded = texts.flatMap((text) => [...text.matchAll(/\brequire\("([^"]+)"\)(?!;\])/g)])
   const started = texts.flatMap((text) => [...text.matchAll(/new URL\("([^"]+)", require\("url"\)/g)])
   assert.ok(loaded.length > 100 && started.length >= 3, `${loaded.length} loaded, ${started.length} started`)
   for (const [, name = ''] of [...loaded, ...started]) {

@@ -166,7 +166,9 @@ test('testFiles() finds test files, recursively only on request, and none in a m
 
 test('the lock file pins one Node version for all platforms and has no registry URLs', () => {
   const locked = JSON.parse(readFileSync(join(root, 'package-lock.json'), 'utf8'))
-  const nodes = Object.entries<LockedPackage>(locked.packages).filter(([path]) => /\/node-[a-z]+-[a-z0-9]+$/.test(path))
+  const nodes = Object.entries<LockedPackage>(locked.packages).filter(([path]) =>
+    /^node_modules\/node-[a-z]+-[a-z0-9]+$/.test(path),
+  )
   assert.ok(nodes.length >= 2)
   assert.equal(new Set(nodes.map(([, { version }]) => version)).size, 1)
   assert.ok(!JSON.stringify(locked).includes('"resolved"'))

@@ -1,15 +1,17 @@
 /**
  * Runs the AWS SDK in a child process (s3-client.ts) that exists only while there are requests. An idle server then holds
- * none of the SDK's memory, and no exception, hang or allocation in the SDK can affect the server.
+ * none of the SDK's memory, and no exception or hang in the SDK can affect the server.
  */
 import { type ChildProcess, fork } from 'node:child_process'
 import { fileURLToPath } from 'node:url'
-import { environment, MINUTE_MS, SECOND_MS } from '#base'
+import { createCgroupMemoryReader, environment, MINUTE_MS, SECOND_MS } from '#base'
 import type { BucketAccess, BucketRequests, ClientRequest, ClientResponse } from './protocol.ts'
 
 /** Includes the retries. It ends a response that trickles in, and a `credential_process` that hangs. */
 const REQUEST_TIMEOUT_MINUTES = 10
 const IDLE_MS = 5 * SECOND_MS
+/** The process's private memory during a large upload. */
+const CLIENT_MIB = 64
 const NODE_FLAGS = ['--max-old-space-size=96', '--max-semi-space-size=1']
 
 type Result<M extends keyof BucketRequests> = Awaited<ReturnType<BucketRequests[M]>>
@@ -55,6 +57,9 @@ export class S3ClientProcess {
   }
 
   #start(): ChildProcess {
+    // Kubernetes kills all processes of a container that runs out of memory.
+    if (createCgroupMemoryReader()().some(({ limitBytes, usedBytes }) => limitBytes - usedBytes < CLIENT_MIB << 20))
+      throw new Error(`the S3 client needs ${CLIENT_MIB} MiB, which the memory limit does not leave`)
     const child = fork(fileURLToPath(new URL('./s3-client.ts', import.meta.url)), {
       env: this.#env,
       execArgv: NODE_FLAGS,
@@ -64,6 +69,8 @@ export class S3ClientProcess {
     })
     // An error between two requests concerns neither.
     child.on('error', () => {})
+    // The group includes any `credential_process`.
+    child.once('exit', () => killGroup(child))
     // Only a request's timer keeps this process alive.
     child.unref()
     child.channel?.unref()
@@ -71,9 +78,12 @@ export class S3ClientProcess {
   }
 }
 
-/** Kills the process's group, which includes any `credential_process`. */
 function stop(child: ChildProcess | undefined): void {
-  if (child?.pid === undefined || child.exitCode !== null || child.signalCode !== null) return
+  if (child?.pid !== undefined) child.kill('SIGKILL')
+}
+
+function killGroup(child: ChildProcess): void {
+  if (child.pid === undefined) return
   try {
     process.kill(-child.pid, 'SIGKILL')
   } catch {

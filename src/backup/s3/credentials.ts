@@ -1,5 +1,5 @@
 /**
- * Selects the S3 credentials. A configured file or profile never falls back to another identity, such as the node's role.
+ * Selects the S3 credentials. A configured file or profile never falls back to another source, such as the node's role.
  */
 import { readFile } from 'node:fs/promises'
 import type { S3ClientConfig } from '@aws-sdk/client-s3'

@@ -30,6 +30,7 @@ async function respond({ access, method, args }: ClientRequest): Promise<ClientR
 }
 
 process.on('message', async (request: ClientRequest) => process.send?.(await respond(request)))
-process.on('disconnect', () => process.exit())
+// This process leads its own group, which includes any `credential_process`.
+process.on('disconnect', () => process.kill(-process.pid, 'SIGKILL'))
 // If memory runs out, Linux should kill this process instead of the server. Other systems lack the file.
 writeFile('/proc/self/oom_score_adj', '1000').catch(() => {})

@@ -54,6 +54,7 @@ export function additionalProxyIds({ Kind, ID, Proxy: { Config } }: NodeService)
 export const mergeOpaqueProxyConfig = ({ defaults, proxy }: UpstreamContext): Config =>
   mergeOpaqueConfigs(defaults.ProxyConfig, proxy.Proxy.Config)
 
+/** Whether a registration or its defaults set permissive mTLS. */
 export const isPermissiveMtls = ({ proxy, defaults }: Pick<UpstreamContext, 'proxy' | 'defaults'>): boolean =>
   (proxy.Proxy.MutualTLSMode || defaults.MutualTLSMode) === 'permissive'
 
