@@ -25,6 +25,7 @@ export const OF_THE_HARNESS = kubeTests(
   'coredns',
   'unchanged',
   'migration',
+  'recovery',
   'trust',
   'trust-guide',
 )
@@ -74,6 +75,7 @@ export async function installHarness() {
 export async function prepareClusters(contexts, created = ['dc1', 'dc2'], { workers = {}, hasImage = false } = {}) {
   const names = contexts?.split(',') ?? created
   process.env.KUBE_HARNESS = HARNESS
+  process.env.HANSE_ENVOY_IMAGE = ENVOY
   process.env.HANSE_KUBE_CONTEXTS = names.join()
   const clusters = {
     names,

@@ -217,6 +217,10 @@ export const ANNOTATIONS_SET_BY_HANSE: PlacedAnnotations = {
     'A checksum of the configuration, so that a change restarts the pods.',
   ],
   'hanse/defaulted-values': ['Controller ConfigMap', 'The Helm values that follow `global.defaults`, if that is set.'],
+  'hanse/restored-from': [
+    'Server PersistentVolumeClaims',
+    'Identifies the backup that `hanse k8s restore` wrote to the volume.',
+  ],
   'hanse/servers': ['Server pods', 'The number of servers that the pod was configured for.'],
   'hanse/bootstrapped': [
     'MutatingWebhookConfiguration',

@@ -4,7 +4,7 @@
  * The libraries for encryption and S3 are loaded on first use, so a server without backups never loads them.
  */
 export { directoryBackupDestination } from './directory.ts'
-export { decryptBackup, generateBackupKey, isValidAgePublicKey } from './encryption.ts'
+export { decryptBackup, encryptBackup, generateBackupKey, isValidAgePublicKey } from './encryption.ts'
 export { backupError } from './errors.ts'
 export { newestBackupAt } from './newest-file.ts'
 export { isBucketUrl, openS3Backup } from './s3/newest-backup.ts'

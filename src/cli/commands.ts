@@ -267,6 +267,7 @@ export const COMMANDS: Readonly<Record<string, CommandEntry>> = {
   keyring: { summary: 'Manages the gossip encryption keys of all datacenters', load: () => import('./keyring.ts') },
   'kv delete': { summary: 'Deletes entries from the key/value store', load: () => import('./kv/delete.ts') },
   'kv export': { summary: 'Exports key/value entries as JSON', load: () => import('./kv/export.ts') },
+  'k8s backup': { summary: 'Downloads the newest backup from a cluster', load: () => import('./k8s/backup.ts') },
   'k8s check': {
     summary: 'Checks that a datacenter on Kubernetes works, from the servers down to each pod',
     load: () => import('./k8s/check.ts'),
@@ -292,6 +293,10 @@ export const COMMANDS: Readonly<Record<string, CommandEntry>> = {
   'k8s redirector': {
     summary: 'Redirects pod traffic to sidecars; the Helm chart runs this command on every node',
     load: () => import('./k8s/redirector.ts'),
+  },
+  'k8s restore': {
+    summary: 'Rebuilds a datacenter in an empty cluster from a backup',
+    load: () => import('./k8s/restore.ts'),
   },
   'k8s status': {
     summary: 'Shows the status and problems of a datacenter on Kubernetes',

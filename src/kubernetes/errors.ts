@@ -100,6 +100,24 @@ export const kubernetesError = errorTable({
     status: 400,
     message: ({ problems }: { problems: readonly string[] }) => `Nothing was installed:\n${problems.join('\n')}`,
   },
+  RESTORE_BLOCKED: {
+    status: 409,
+    message: ({ problems }: { problems: readonly string[] }) => `Nothing was restored:\n${problems.join('\n')}`,
+    hint: () =>
+      'use an empty cluster. "hanse k8s uninstall -delete-data" permanently deletes an installation, and "hanse snapshot restore" rolls back its data',
+  },
+  NO_BACKUP: {
+    status: 404,
+    message: () => "Found no backup on the servers' volumes",
+    hint: () =>
+      'set server.backup.recipients. Backups in a bucket need no download: pass s3://BUCKET/PREFIX to "hanse k8s restore"',
+  },
+  BACKUP_WITHOUT_RELEASE: {
+    status: 400,
+    message: () => 'Cannot restore the backup into a cluster: it does not contain the Secrets of a Helm release',
+    hint: () =>
+      'use a newer backup of a release with server.backup.recipients, or install the chart and run "hanse snapshot restore"',
+  },
   SERVERS_NOT_READY: {
     status: 500,
     message: ({ reason }: { reason: string }) => `The servers are not ready: ${reason}`,

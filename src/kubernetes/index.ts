@@ -30,3 +30,6 @@ export {
 export { deleteUnqualifiedNameTokens } from './injection/pod-tokens.ts'
 export { openPodNetworkNamespace } from './node/pod-network.ts'
 export { runRedirector } from './node/redirector.ts'
+export { fetchNewestBackup } from './recovery/fetch-backup.ts'
+export { readReleaseBackup } from './recovery/release-backup.ts'
+export { restoreCluster } from './recovery/restore.ts'

@@ -46,12 +46,14 @@ export class Clusters {
   readonly folder: string = mkdtempSync(join(tmpdir(), 'hanse-kube-'))
   /** `dc1`, `dc2`, … */
   readonly names: readonly string[]
+  readonly #contexts: readonly string[]
   readonly #env: Readonly<Record<string, string | undefined>>
 
   /** Cleans the clusters, unless the test reuses what is installed in them. */
   constructor({ isReused = false } = {}) {
     const contexts = process.env.HANSE_KUBE_CONTEXTS?.split(',')
     if (contexts === undefined) throw new Error('HANSE_KUBE_CONTEXTS is not set: run "npm run test:kube"')
+    this.#contexts = contexts
     this.names = contexts.map((_, at) => `dc${at + 1}`)
     const path = `${join(CHECKOUT, 'dist', 'bin')}:${process.env.PATH}`
     this.#env = { ...process.env, PATH: path, HELM_CACHE_HOME: this.folder, KUBECONFIG: this.#kubeconfig(contexts) }
@@ -88,6 +90,15 @@ export class Clusters {
   clean(names: readonly string[]): void {
     const begun = names.map((name) => `(${cleaning(name)}) & begun="$begun $!"`)
     this.sh(`${begun.join('\n')}\nfor one in $begun; do wait $one || exit 1; done`)
+  }
+
+  /** Deletes a harness cluster with all its data, and creates an empty one that has the images. */
+  recreate(name: string): void {
+    const context = this.#contexts[this.names.indexOf(name)]
+    const script = `set -e; cd "$KUBE_HARNESS"; ./down ${context}; ./up ${context}
+      ./image load ${context} -- "\${HANSE_IMAGE_FILE:-${IMAGE}}" "$HANSE_ENVOY_IMAGE"`
+    this.#run(script, process.env)
+    this.#kubeconfig(this.#contexts)
   }
 
   /** The number from which the harness derives a cluster's addresses. Other clusters have none. */

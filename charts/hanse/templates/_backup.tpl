@@ -12,7 +12,7 @@
 {{- if gt (len $values.recipients) 16 -}}{{- fail "server.backup.recipients must not list more than 16 keys" -}}{{- end -}}
 {{- if not (regexMatch "^([0-9]+[hms])*[1-9][0-9]*[hms]([0-9]+[hms])*$" (toString $values.interval)) -}}{{- fail "server.backup.interval must be a duration such as \"1h\"" -}}{{- end -}}
 {{- if or (lt (int $values.retain) 1) (gt (int $values.retain) 10000) -}}{{- fail "server.backup.retain must be between 1 and 10000" -}}{{- end -}}
-{{- $backup := dict "recipients" $values.recipients "interval" $values.interval "retain" (int $values.retain) -}}
+{{- $backup := dict "recipients" $values.recipients "interval" $values.interval "retain" (int $values.retain) "include_files" (list "/consul/secrets/release/release") -}}
 {{- if $values.persistentVolumeClaim -}}{{- $_ := set $backup "directory" "/consul/backups" -}}{{- end -}}
 {{- if $values.s3.bucketURL -}}
 {{- if not (regexMatch "^https?://[^/@?#\\s]+(/[^?#\\s]*)?$" (toString $values.s3.bucketURL)) -}}
@@ -31,4 +31,21 @@
 {{- fail "backups need server.backup.recipients: create a key with \"hanse snapshot keygen\"" -}}
 {{- end -}}
 {{- toPrettyJson $config -}}
+{{- end -}}
+
+{{/* The controller's settings for backups, as JSON. They list the objects that pods need, and that its other settings do not name. */}}
+{{- define "hanse.backupSettings" -}}
+{{- $global := .Values.global -}}{{- $backup := .Values.server.backup -}}
+{{- $secrets := list $global.federation.serverCA.secretName $global.meshCA.secretName $backup.s3.credentialsSecret -}}
+{{- range $global.imagePullSecrets -}}{{- $secrets = append $secrets .name -}}{{- end -}}
+{{- $volumes := .Values.server.extraVolumes | default list -}}
+{{- range $section, $_ := include "hanse.listedGateways" . | fromJson -}}
+{{- $listed := get $.Values $section -}}
+{{- if $listed.enabled -}}{{- range $listed.gateways -}}{{- $volumes = concat $volumes (.extraVolumes | default list) -}}{{- end -}}{{- end -}}
+{{- end -}}
+{{- $configMaps := list -}}
+{{- range $volumes -}}
+{{- if eq .type "secret" -}}{{- $secrets = append $secrets .name -}}{{- else -}}{{- $configMaps = append $configMaps .name -}}{{- end -}}
+{{- end -}}
+{{- dict "recipients" $backup.recipients "secrets" (compact $secrets | uniq) "configMaps" (uniq $configMaps) | toJson -}}
 {{- end -}}

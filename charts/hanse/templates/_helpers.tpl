@@ -222,6 +222,7 @@ still be running during an upgrade. Settings added since then therefore go in a 
       "initResources" $inject.initContainer.resources
       "metrics" (dict "enabled" $showsMetrics "scrapePort" (int $inject.metrics.defaultPrometheusScrapePort)
         "scrapePath" $inject.metrics.defaultPrometheusScrapePath "merged" $inject.metrics.defaultEnableMerging)) -}}
+{{- if .Values.server.backup.recipients -}}{{- $_ := set $settings "backup" (include "hanse.backupSettings" . | fromJson) -}}{{- end -}}
 {{- if .Values.global.disruptionBudgets -}}{{- $_ := set $settings "disruptionBudgets" true -}}{{- end -}}
 {{- with $inject.transparentProxy.externalIPRanges -}}{{- $_ := set $settings.injection "externalIPRanges" . -}}{{- end -}}
 {{- range list "allowAuditMode" "allowPortExceptions" -}}{{- if get $inject . -}}{{- $_ := set $settings.injection . true -}}{{- end -}}{{- end -}}

@@ -184,6 +184,15 @@ spec:
             defaultMode: 0440
         {{- end }}
         {{- end }}
+        {{- if .Values.server.backup.recipients }}
+        # The release's values and Secrets, which the controller encrypts for the backups.
+        - name: release-backup
+          secret:
+            secretName: {{ $name }}-release-backup
+            optional: true
+            items:
+              - { key: release, path: release }
+        {{- end }}
         {{- with .Values.server.backup.persistentVolumeClaim }}
         - name: backups
           persistentVolumeClaim:
@@ -277,6 +286,9 @@ spec:
             {{- if $secret }}
             - { name: {{ $ca }}, mountPath: /consul/tls/{{ $ca }}, readOnly: true }
             {{- end }}
+            {{- end }}
+            {{- if .Values.server.backup.recipients }}
+            - { name: release-backup, mountPath: /consul/secrets/release, readOnly: true }
             {{- end }}
             {{- if .Values.server.backup.persistentVolumeClaim }}
             - { name: backups, mountPath: /consul/backups }

@@ -1,14 +1,12 @@
 /**
  * `hanse snapshot rebuild`: turns a backup into the configuration and data directories of a server on an empty machine.
  */
-import { createReadStream } from 'node:fs'
-import { access } from 'node:fs/promises'
 import { resolve } from 'node:path'
-import { errorMessageOf, escapeControlCharacters, systemClock } from '#base'
-import { readTextFile } from '../api-flags.ts'
-import type { Command, CommandContext, FlagSpecs, Flags } from '../command.ts'
+import { escapeControlCharacters, systemClock } from '#base'
+import type { Command, FlagSpecs, Flags } from '../command.ts'
 import { cliError } from '../errors.ts'
 import { writeVerifiedSnapshot } from './file.ts'
+import { findBackup } from './find-backup.ts'
 
 /** The flags of `hanse agent` that override the backup's settings. */
 const SETTING_FLAGS = {
@@ -33,27 +31,6 @@ function targetOf(flags: Flags) {
   throw cliError('ARGUMENTS', {
     message: 'Specify either -config-dir, or -data-only with no other flag than -data-dir',
   })
-}
-
-/** Finds the backup. Returns a function that reads it decrypted, so that no temporary file holds its keys. */
-async function findBackup({ args, print, signal }: CommandContext): Promise<() => AsyncIterable<Uint8Array>> {
-  const { decryptBackup, isBucketUrl, newestBackupAt, openS3Backup } = await import('#backup')
-  const path = args.at(-1) ?? ''
-  const keys = args.length === 2 ? readTextFile(args[0] ?? '') : undefined
-  const isRemote = isBucketUrl(path)
-  if (!isRemote) {
-    await access(path).catch((error: unknown) => {
-      throw cliError('FILE_UNREADABLE', { path, reason: errorMessageOf(error) }, error)
-    })
-  }
-  const name = isRemote ? (await openS3Backup(path, { signal })).name : await newestBackupAt(path)
-  if (keys === undefined && name.endsWith('.age'))
-    throw cliError('ARGUMENTS', { message: 'The backup is encrypted: name the key file before it' })
-  print(`Reading ${name}`)
-  return async function* () {
-    const content = isRemote ? (await openS3Backup(name, { signal })).content : createReadStream(name, { signal })
-    yield* keys === undefined ? content : decryptBackup(content, keys)
-  }
 }
 
 export const command: Command = {

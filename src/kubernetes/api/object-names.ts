@@ -32,6 +32,10 @@ export interface SecretNames {
   readonly webhookCert: string
   /** Name of the Secret with the ServiceAccount token that Hanse servers use for TokenReview requests during login. */
   readonly authMethod: string
+  /** The release's values and Secrets, encrypted for backups. */
+  readonly sealedRelease: string
+  /** Exists from `hanse k8s restore` until the operator has applied the custom resources again. */
+  readonly restoreMarker: string
 }
 
 /** Returns the names of a Helm release's Secrets. A Secret that the Helm values do not name gets its default name. */
@@ -48,6 +52,8 @@ export function secretNames({ name, tls, gossip, acls, invitation }: ControllerS
     federation: `${name}-federation`,
     webhookCert: `${name}-controller-webhook-cert`,
     authMethod: `${name}-auth-method`,
+    sealedRelease: `${name}-release-backup`,
+    restoreMarker: `${name}-restored`,
   }
 }
 
@@ -59,5 +65,6 @@ export function managementTokenSecretRef(settings: ControllerSettings): SecretKe
 }
 
 export function allSecretNames(settings: ControllerSettings): readonly string[] {
-  return Object.values(secretNames(settings)).map((each) => (typeof each === 'string' ? each : each.secretName))
+  const own = Object.values(secretNames(settings)).map((each) => (typeof each === 'string' ? each : each.secretName))
+  return [...own, ...settings.backup.secrets]
 }

@@ -10,6 +10,7 @@ import { LEASE_DURATION_SECONDS } from '../controller/leader.ts'
 import { MESSAGE_DEDUP_WINDOW_MS } from '../controller/repeat-filter.ts'
 import type { ControllerSettings } from '../controller/settings.ts'
 import { CONSUL_API_GROUP, CUSTOM_RESOURCE_KINDS, type CustomResourceObject } from '../definitions/custom-resources.ts'
+import { checkRestore } from '../recovery/restore-objects.ts'
 import { checkApiGatewayStatus } from './api-gateway-status.ts'
 import { checkAuditMode } from './audit-status.ts'
 import { additionalDnsDomains, diagnoseDnsForwarding, readDnsForwardingTarget } from './cluster-dns.ts'
@@ -71,7 +72,7 @@ export async function checkClusterStatus(
   ])
   const server = pods.find((pod) => pod.metadata.labels?.component === 'server' && isPodReady(pod))
   const parts = [federationFindings(settings, server, tools), controllerFindings(settings, events, tools, nowMs)]
-  if (settings.customResources) parts.push(configEntryFindings(tools))
+  if (settings.customResources) parts.push(configEntryFindings(tools), checkRestore(settings, tools))
   if (settings.injection.enabled) parts.push(dnsFindings(settings, tools), checkAuditMode(settings, tools))
   if (settings.apiGateways.enabled) parts.push(checkApiGatewayStatus(settings, tools))
   if (server) {

@@ -23,7 +23,9 @@ export interface ClusterOptions {
 }
 
 export interface ToolRunOptions {
-  readonly input?: string
+  readonly input?: string | Uint8Array
+  /** Receives stdout, which is then neither limited nor returned. */
+  readonly onOutput?: (chunk: Buffer) => void
   readonly timeoutMs?: number
 }
 
@@ -79,7 +81,7 @@ export class ClusterTools {
   #run(
     program: string,
     args: readonly string[],
-    { input = '', timeoutMs = TIMEOUT_MS }: ToolRunOptions = {},
+    { input = '', onOutput, timeoutMs = TIMEOUT_MS }: ToolRunOptions = {},
   ): Promise<string> {
     const { promise, resolve, reject } = Promise.withResolvers<string>()
     const timeout = AbortSignal.timeout(timeoutMs)
@@ -92,7 +94,7 @@ export class ClusterTools {
       bytes[stream] += chunk.length
       if (bytes[stream] <= MAX_OUTPUT_BYTES) into.push(chunk)
     }
-    child.stdout.on('data', collect('stdout', output))
+    child.stdout.on('data', onOutput ?? collect('stdout', output))
     child.stderr.on('data', collect('stderr', errors))
     child.stdin.on('error', () => {
       // The process exited without reading stdin; its exit status reports the cause.

@@ -71,7 +71,7 @@ class Cluster extends ClusterTools {
   }
 
   override async helm(args: readonly string[], { input = '' }: ToolRunOptions = {}): Promise<string> {
-    this.calls.push({ args, input })
+    this.calls.push({ args, input: String(input) })
     if (args[0] === 'template') return manifests(this.next, this)
     if (args[0] === 'list') return this.#values instanceof Error ? '' : 'consul'
     if (args[0] === 'upgrade') return this.notes
@@ -86,7 +86,7 @@ class Cluster extends ClusterTools {
     if (command !== undefined) return this.#federation(command)
     if (args.includes('-dry-run')) return this.ownData
     if (args.includes('-keep')) this.merges.push(`${args.join(' ')} ${input}`)
-    if (verb === 'apply') this.applied.push(input)
+    if (verb === 'apply') this.applied.push(String(input))
     if (name === 'consul-bootstrap-acl-token') return JSON.stringify({ data: { token: btoa('token') } })
     const standard = { name: 'disk', annotations: { 'storageclass.kubernetes.io/is-default-class': 'true' } }
     const answers: Readonly<Record<string, string>> = {

@@ -4,8 +4,7 @@
  * Every step is idempotent, so an interrupted run can be repeated. The invitation or the federation secret is copied
  * between the clusters in memory only.
  */
-
-import { type Clock, errorMessageOf, type Random, RetryLoop, type RetryPolicy, sleep } from '#base'
+import { errorMessageOf } from '#base'
 import { parseFederationSecret, renderFederationSecret } from '#federation'
 import { secretNames } from '../api/object-names.ts'
 import type { ControllerSettings } from '../controller/settings.ts'
@@ -31,10 +30,9 @@ import {
 import { planFederation } from './federate-plan.ts'
 import { preflightBothClusters } from './federate-preflight.ts'
 import { hasOwnCaOrGossipKey, invitedSecondaryHelmValues, secondaryHelmValues } from './federation-values.ts'
-import { toHelmArgsAndStdin } from './preflight.ts'
-import { type HelmValues, listReleaseSettings, readHelmValues } from './releases.ts'
+import { type InstallDependencies, install, makeNamespace, waitFor } from './install.ts'
+import { readHelmValues } from './releases.ts'
 
-const STEP_TIMEOUT_SECONDS = 300
 /**
  * How long to retry creating an invitation. The primary needs its mesh gateway addresses first, but publishes them
  * within seconds, so an error that lasts longer is treated as permanent.
@@ -42,23 +40,13 @@ const STEP_TIMEOUT_SECONDS = 300
 const INVITE_TIMEOUT_SECONDS = 30
 const NEEDS_INVITE =
   '-config-write requires -invite, because a secondary that joins with the federation secret can already write every config entry'
-const POLL_BACKOFF: RetryPolicy = { name: 'federate', minMs: 250, maxMs: 2_000 }
-
-export interface FederateDependencies {
-  readonly clock: Clock
-  readonly random: Random
-  readonly signal: AbortSignal
-  /** Prints each step and its purpose. */
-  readonly print: (line: string) => void
-}
-
 /**
  * Installs the primary and the secondary datacenter, and copies an invitation or the federation secret from the
  * primary's cluster to the secondary's. An existing Helm release is upgraded, and retains its values.
  *
  * @throws CLUSTERS_UNFIT, DEFAULTS_UNKNOWN, TOOL_FAILED, TOOL_MISSING, CHART_UNKNOWN, STEP_TIMEOUT; SECRET_*
  */
-export async function federateClusters(options: FederateOptions, dependencies: FederateDependencies): Promise<void> {
+export async function federateClusters(options: FederateOptions, dependencies: InstallDependencies): Promise<void> {
   const { primary, secondary } = options
   const { print } = dependencies
   const until = (what: string, check: () => Promise<void>) => waitFor(what, check, dependencies)
@@ -92,7 +80,7 @@ export async function federateClusters(options: FederateOptions, dependencies: F
   print(`Federated: ${primary.datacenter} and ${secondary.datacenter}`)
 }
 
-async function routeThroughGateways({ tools }: ClusterToFederate, dependencies: FederateDependencies): Promise<void> {
+async function routeThroughGateways({ tools }: ClusterToFederate, dependencies: InstallDependencies): Promise<void> {
   dependencies.print('3. Routing cross-datacenter traffic through the mesh gateways: ProxyDefaults "global"')
   await waitFor('ProxyDefaults to be accepted', () => applyProxyDefaults(tools), dependencies)
 }
@@ -102,7 +90,7 @@ async function joinWithSecret(
   options: FederatePlan,
   primarySettings: ControllerSettings,
   apiUrl: string,
-  dependencies: FederateDependencies,
+  dependencies: InstallDependencies,
 ): Promise<ControllerSettings> {
   const { primary, secondary } = options
   const { print } = dependencies
@@ -151,7 +139,7 @@ async function joinWithSecret(
 async function joinByInvitation(
   options: FederatePlan,
   settings: ControllerSettings,
-  dependencies: FederateDependencies,
+  dependencies: InstallDependencies,
 ): Promise<ControllerSettings> {
   const { primary, secondary, release, configWrite = [] } = options
   const { print } = dependencies
@@ -202,59 +190,6 @@ async function joinByInvitation(
   return installed
 }
 
-/**
- * Matches Helm's errors for a release that another Helm process has locked. That process may be left over from an
- * earlier `hanse k8s federate` that was killed.
- */
-const HELM_BUSY_PATTERN = /another operation .* is in progress|release: already exists/
-/**
- * How long to wait for the other Helm process. Helm does not wait for pods here, so it normally finishes in seconds.
- */
-const HELM_BUSY_TIMEOUT_SECONDS = 30
-
-/**
- * Installs or upgrades a release.
- * @returns the installed release's settings, since the user's additional values may have overridden `global.name`
- */
-async function install(
-  { tools, valuesFiles, set }: ClusterToFederate,
-  { release, chart }: FederateOptions,
-  values: HelmValues,
-  { clock, signal, print }: FederateDependencies,
-): Promise<ControllerSettings> {
-  const given = toHelmArgsAndStdin({ valuesFiles, values, set })
-  const args = ['upgrade', '--install', release, chart, '--create-namespace', ...given.args]
-  const run = () => tools.helm(args, { input: given.input })
-  try {
-    await run()
-  } catch (error) {
-    if (signal.aborted || !HELM_BUSY_PATTERN.test(errorMessageOf(error))) throw error
-    print(
-      `   Release "${release}" is locked by a running or killed helm process; waiting up to ${HELM_BUSY_TIMEOUT_SECONDS} s`,
-    )
-    // Selects the Secret in which Helm records a pending operation. A killed Helm process leaves that Secret behind,
-    // and the Secret then blocks all later Helm operations on the release.
-    const record = ['secret', '--selector', `owner=helm,name=${release},status in (${PENDING})`]
-    const deadlineMs = clock.nowMs() + HELM_BUSY_TIMEOUT_SECONDS * 1_000
-    while (clock.nowMs() < deadlineMs && (await tools.kubectl(['get', ...record, '--output', 'name'])) !== '') {
-      await sleep(clock, POLL_BACKOFF.maxMs, signal)
-    }
-    await tools.kubectl(['delete', ...record])
-    await run()
-  }
-  const settings = (await listReleaseSettings(tools, 'here')).find((each) => each.release === release)
-  if (settings === undefined) throw kubernetesError('CHART_UNKNOWN', { release, chart })
-  return settings
-}
-
-const PENDING = 'pending-install,pending-upgrade,pending-rollback'
-
-async function makeNamespace(tools: ClusterTools): Promise<void> {
-  const manifest = { apiVersion: 'v1', kind: 'Namespace', metadata: { name: tools.namespace } }
-  if ((await tools.get(['namespace', tools.namespace])) !== undefined) return
-  await tools.kubectl(['create', '--filename', '-'], { input: JSON.stringify(manifest) })
-}
-
 async function applyProxyDefaults(tools: ClusterTools): Promise<void> {
   const there = await tools.get(['proxydefaults', 'global'])
   if (there !== undefined) return
@@ -276,17 +211,4 @@ async function assertListsServices(
   const exec = ['exec', `statefulset/${name}-server`, '--', 'consul', 'catalog', 'services', '-datacenter', datacenter]
   const services = await tools.kubectl(exec, { timeoutMs: 20_000 })
   if (!services.split('\n').includes(service)) throw new Error(`the service "${service}" is not listed yet`)
-}
-
-async function waitFor<T>(
-  what: string,
-  check: () => Promise<T>,
-  dependencies: FederateDependencies,
-  seconds = STEP_TIMEOUT_SECONDS,
-): Promise<T> {
-  const { clock, signal } = dependencies
-  const deadlineMs = clock.nowMs() + seconds * 1_000
-  return new RetryLoop(POLL_BACKOFF, dependencies).untilSuccess(signal, check, ({ error, reason }) => {
-    if (clock.nowMs() > deadlineMs) throw kubernetesError('STEP_TIMEOUT', { what, seconds, reason }, error)
-  })
 }

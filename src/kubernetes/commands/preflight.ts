@@ -140,13 +140,19 @@ const failed =
 const CHART_ERROR_PATTERN = /execution error at .*\n\n([\s\S]*?)(?:\n\n|$)/
 
 /** Renders the chart with `helm template`, without contacting a cluster. */
-export async function renderChart(options: PreflightOptions, tools: ClusterTools): Promise<Finding | RenderedChart> {
+export async function renderChart(
+  options: PreflightOptions,
+  tools: ClusterTools,
+  apiVersions: readonly string[] = [],
+): Promise<Finding | RenderedChart> {
   const { release, chart } = options
   const { args, input } = toHelmArgsAndStdin(options)
+  const capabilities = [
+    `--kube-version=1.${MIN_KUBERNETES_MINOR}`,
+    ...apiVersions.map((each) => `--api-versions=${each}`),
+  ]
   try {
-    const text = await tools.helm(['template', release, chart, `--kube-version=1.${MIN_KUBERNETES_MINOR}`, ...args], {
-      input,
-    })
+    const text = await tools.helm(['template', release, chart, ...capabilities, ...args], { input })
     return (
       renderedIn(text) ??
       problem('values', `chart "${chart}" is not a Hanse chart`, 'specify the Hanse chart with -chart')

@@ -17,6 +17,7 @@ import { NamespacePolicyController } from '../audit/policy-controller.ts'
 import { CUSTOM_RESOURCE_KINDS } from '../definitions/custom-resources.ts'
 import { serviceNamingFromSettings } from '../definitions/naming.ts'
 import { kubernetesError } from '../errors.ts'
+import { ReleaseSealer } from '../recovery/release-sealer.ts'
 import { CATALOG_RESYNC_MS, PodRegistrationReconciler } from '../registration/pod-registrations.ts'
 import { RegistrationInformers } from '../registration/registration-informers.ts'
 import { APPLICATION_AUTH_METHOD, buildDesiredAclObjects } from './acl/acl-objects.ts'
@@ -170,6 +171,7 @@ class Leader {
     if (informers) this.#startNamespacePolicyTask()
     startMultiClusterTasks(this.#tasks)
     if (settings.customResources) this.#startCustomResourceTasks()
+    if (settings.backup.recipients.length > 0) this.#startBackupTask()
     await this.#tasks.stopped()
   }
 
@@ -338,6 +340,12 @@ class Leader {
         await api.remove(PODS, metadata.name, namespace)
       }
     })
+  }
+
+  #startBackupTask(): void {
+    const { settings, secrets, dependencies } = this.#tasks
+    const sealer = new ReleaseSealer(settings, secrets, dependencies, () => task.trigger())
+    const task = this.#tasks.start('the values and Secrets for backups', MINUTE_MS, () => sealer.reconcile())
   }
 
   #startNamespacePolicyTask(): void {

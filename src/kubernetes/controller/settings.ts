@@ -108,6 +108,13 @@ export const ControllerSettings = struct('ControllerSettings', {
     /** Whether routes whose parent is a Service or ServiceImport are served. */
     meshRoutes: bool,
   }),
+  backup: struct('Backup', {
+    /** The public keys; empty if backups are off. */
+    recipients: nonNullList(string),
+    /** The further objects that the release's pods need. */
+    secrets: nonNullList(string),
+    configMaps: nonNullList(string),
+  }),
   /** The Multi-Cluster Services API: ServiceExport and ServiceImport. */
   multiClusterServices: struct('MultiClusterServices', { enabled: bool }),
 })

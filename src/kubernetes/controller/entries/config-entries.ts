@@ -76,6 +76,8 @@ export type { LocalAndPrimaryDatacenters }
 export interface ConfigEntriesOptions extends Pick<FederationView, 'needsGrants'> {
   readonly defaults: Defaults
   readonly isInvited: boolean
+  /** Whether entries without a resource stay, because a restored cluster may not have its resources yet. */
+  readonly keepsOrphans?: boolean
 }
 
 /** Reasons for `Synced=False`. All but the last are named as in Consul's controller. */
@@ -110,7 +112,7 @@ export async function reconcileConfigEntries(
   naming: ServiceNaming = FLAT_SERVICE_NAMING,
   options: ConfigEntriesOptions = { defaults: resolveDefaults(), isInvited: false, needsGrants: true },
 ): Promise<boolean> {
-  const claims = new ConfigEntryOwnership(kind, objects, place.datacenter, naming)
+  const claims = new ConfigEntryOwnership(kind, objects, place.datacenter, naming, options.keepsOrphans)
   const round = await beginRound({ kind, dependencies, claims, options }, place)
   const stored = round.held instanceof HanseError ? [] : [...round.held.values()]
   const isListed = (entry: ConfigEntry) => copiesOf(entry).includes(place.datacenter)

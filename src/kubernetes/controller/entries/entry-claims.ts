@@ -43,13 +43,16 @@ export class ConfigEntryOwnership {
   readonly #owners = new Map<string, ConfigEntryClaim>()
   readonly #byKey = new Map<string, ConfigEntryClaim>()
   readonly #byFlatName = new Map<string, ConfigEntryClaim>()
+  readonly #keepsOrphans: boolean
 
   constructor(
     kind: CustomResourceKind,
     objects: readonly CustomResourceObject[],
     datacenter: string,
     naming: ServiceNaming,
+    keepsOrphans = false,
   ) {
+    this.#keepsOrphans = keepsOrphans
     this.all = objects
       .toSorted(byAge)
       .map((object) => ({ object, ...buildDesiredConfigEntries({ kind, object }, datacenter, naming) }))
@@ -78,11 +81,11 @@ export class ConfigEntryOwnership {
 
   /**
    * Finds the stored entries that no resource owns any longer, and groups them by the resource that wrote them. The key
-   * is undefined if that resource no longer exists.
+   * is undefined if that resource no longer exists; with `keepsOrphans`, such entries are left out.
    */
   abandoned(stored: readonly ConfigEntry[]): ReadonlyMap<ConfigEntryClaim | undefined, readonly ConfigEntry[]> {
     const unowned = stored.filter((entry) => this.ownerOf(configEntryName(entry)) === undefined)
-    return Map.groupBy(unowned, (entry) => {
+    const byWriter = Map.groupBy(unowned, (entry) => {
       const key = entry.Meta?.[SOURCE_RESOURCE_META_KEY]
       const name = foldCase(configEntryName(entry))
       if (key === undefined) return this.#byFlatName.get(name)
@@ -91,5 +94,7 @@ export class ConfigEntryOwnership {
       const isSuccessor = ({ entries }: ConfigEntryClaim) => entries.some((desired) => foldCase(desired.name) === name)
       return this.#byKey.get(key) ?? this.all.find((claim) => isMarkedForDeletion(claim.object) && isSuccessor(claim))
     })
+    if (this.#keepsOrphans) byWriter.delete(undefined)
+    return byWriter
   }
 }

@@ -41,14 +41,19 @@ test('the same resources in two clusters', { timeout: 120_000 }, async (context)
   async function apply(
     datacenter: Cluster,
     spec: Spec | undefined,
-    { kindName = 'ServiceIntentions', generation = '0.3', meta = {} } = {},
+    { kindName = 'ServiceIntentions', generation = '0.3', meta = {}, keepsOrphans = false } = {},
   ) {
     const kind = CUSTOM_RESOURCE_KINDS.find((each) => each.kind === kindName) ?? assert.fail()
     const name = kind.onlyName ?? `stock-${datacenter}`
     const objects = spec ? [{ metadata: { name, namespace: 'team', finalizers: [FINALIZER], ...meta }, spec }] : []
     const repeatFilter = new MessageDeduplicator(systemClock)
     const dependencies = { api, client: clients[datacenter], clock: systemClock, log: silentLogger, repeatFilter }
-    const options = { defaults: resolveDefaults(generation), isInvited: datacenter === 'dc2', needsGrants: true }
+    const options = {
+      defaults: resolveDefaults(generation),
+      isInvited: datacenter === 'dc2',
+      needsGrants: true,
+      keepsOrphans,
+    }
     await reconcileConfigEntries(kind, objects, { datacenter, primaryDatacenter: 'dc1' }, dependencies, naming, options)
     const path = `/apis/consul.hashicorp.com/v1alpha1/namespaces/team/${kind.plural}/${name}/status`
     return JSON.stringify(kube.objects.get(path))
@@ -83,6 +88,14 @@ test('the same resources in two clusters', { timeout: 120_000 }, async (context)
     await expectAllowedIn('shop', [])
     assert.match(await apply('dc2', allowing('shop')), /"True".*only to calls into the pods of/)
     await expectAllowedIn('shop', ['dc2'])
+  })
+
+  await context.test('a restored cluster keeps its intentions until their resources return', async () => {
+    await apply('dc2', undefined, { keepsOrphans: true })
+    await expectAllowedIn('shop', ['dc2'])
+    await apply('dc2', allowing('shop'), { meta, keepsOrphans: true })
+    await expectAllowedIn('shop', [])
+    await apply('dc2', allowing('shop'))
   })
 
   await context.test('a caller in the primary gets the upstream that only the member allows', async () => {

@@ -39,11 +39,9 @@ test('a conflict ends as soon as the other cluster has the same content', { time
     meshGateway: { enabled: true },
   }
   const dependencies = { api, clock: systemClock, random: systemRandom, log: silentLogger, signal: ending.signal }
-  const tasks = new LeaderTasks(
-    ControllerSettings.fromJson(values, '', { unknownKeys: 'refuse' }),
-    dependencies,
-    {} as KubeSecretStore,
-  )
+  const tasks = new LeaderTasks(ControllerSettings.fromJson(values, '', { unknownKeys: 'refuse' }), dependencies, {
+    has: (_: string) => false,
+  } as KubeSecretStore)
   // The servers' Service has no DNS name outside a cluster.
   context.mock.method(tasks.servers, 'as', () => client)
   tasks.globalAclReady.resolve()

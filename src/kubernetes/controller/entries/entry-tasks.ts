@@ -31,15 +31,12 @@ export function startConfigEntryTask(tasks: LeaderTasks, kind: CustomResourceKin
   const objects = new Informer<CustomResourceObject>({ resource: kind, onChange }, dependencies)
   const reconcile = async () => {
     const { client, place } = await tasks.entryWriter()
+    await tasks.secrets.ready
     if (objects.all.length > 0) firstResource.resolve()
-    return await reconcileConfigEntries(
-      kind,
-      objects.all,
-      place,
-      { ...dependencies, repeatFilter, client },
-      naming,
-      options,
-    )
+    return await reconcileConfigEntries(kind, objects.all, place, { ...dependencies, repeatFilter, client }, naming, {
+      ...options,
+      keepsOrphans: tasks.secrets.has(tasks.names.restoreMarker),
+    })
   }
   const logFailure = (error: unknown) =>
     log.debug('failed to check for changed config entries', { kind: kind.entryKind, reason: errorMessageOf(error) })

@@ -57,6 +57,8 @@ export function generatedSecretNames(settings: ControllerSettings): readonly str
     [joinsByInvitation(settings), names.localManagementToken.secretName],
     [federation.createSecret, names.federation],
     [true, names.webhookCert],
+    [true, names.sealedRelease],
+    [true, names.restoreMarker],
   ]
   return made.flatMap(([isMade, name]) => (isMade ? [name] : []))
 }

@@ -1,0 +1,31 @@
+/**
+ * `hanse k8s backup`: downloads the newest scheduled backup.
+ */
+import { rename, writeFile } from 'node:fs/promises'
+import { errorMessageOf } from '#base'
+import type { Command } from '../command.ts'
+import { cliError } from '../errors.ts'
+import { createKubectlAndHelm, KUBERNETES_CLUSTER_FLAGS } from '../k8s-flags.ts'
+
+export const command: Command = {
+  name: 'k8s backup',
+  usage: 'FILE',
+  help: `Copies the newest scheduled backup from the servers' volumes to FILE. The backup stays encrypted.`,
+  args: [1, 1],
+  flags: KUBERNETES_CLUSTER_FLAGS,
+  async run(context) {
+    const [path = ''] = context.args
+    const { fetchNewestBackup } = await import('#kubernetes')
+    const tools = await createKubectlAndHelm(context)
+    const { name, content } = await fetchNewestBackup(context.flags.string('release'), tools)
+    try {
+      // A failure must not damage an earlier backup at this path.
+      await writeFile(`${path}.partial`, content, { mode: 0o600, flush: true })
+      await rename(`${path}.partial`, path)
+    } catch (error) {
+      throw cliError('FILE_UNWRITABLE', { path, reason: errorMessageOf(error) }, error)
+    }
+    context.print(`Saved ${name} to ${path}`)
+    return 0
+  },
+}

@@ -1,0 +1,44 @@
+/**
+ * Implements `hanse k8s backup`: reads the newest scheduled backup from the servers' volumes. It stays encrypted.
+ */
+import { hash } from 'node:crypto'
+import { posix } from 'node:path'
+import { MINUTE_MS } from '#base'
+import type { Pod } from '../api/resources.ts'
+import type { ClusterTools } from '../commands/cluster-tools.ts'
+import { listObjects } from '../commands/mesh-pods.ts'
+import { readReleaseSettings } from '../commands/releases.ts'
+import { kubernetesError } from '../errors.ts'
+
+const LIST_SCRIPT = 'ls -d /consul/backups/*.age /consul/data/backups/*.age 2>/dev/null || true'
+const NAME = /^(?<datacenter>.+)-\w{8}-(?<stamp>\d{8}T\d{6}Z)[\w.-]*$/
+
+/** Returns the backup's file name and content. @throws NO_BACKUP, RELEASE_UNKNOWN, TOOL_FAILED, TOOL_MISSING */
+export async function fetchNewestBackup(
+  release: string | undefined,
+  tools: ClusterTools,
+): Promise<{ readonly name: string; readonly content: Buffer }> {
+  const settings = await readReleaseSettings(release, tools)
+  const selector = `app=consul,component=server,release=${settings.release}`
+  const exec = (pod: string, ...command: string[]) => ['exec', pod, '--container', 'consul', '--', ...command]
+  const listIn = async ({ metadata: { name: pod } }: Pod) =>
+    (await tools.kubectl(exec(pod, 'sh', '-c', LIST_SCRIPT))).split('\n').flatMap((path) => {
+      const { datacenter, stamp = '' } = NAME.exec(posix.basename(path))?.groups ?? {}
+      return datacenter === settings.datacenter ? { pod, path, stamp } : []
+    })
+  // A backup is needed most when some servers are down.
+  const lists = await Promise.allSettled((await listObjects<Pod>(tools, 'pods', '--selector', selector)).map(listIn))
+  const [newest] = lists
+    .flatMap((each) => (each.status === 'fulfilled' ? each.value : []))
+    .sort((a, b) => b.stamp.localeCompare(a.stamp))
+  if (newest === undefined)
+    throw lists.find((each) => each.status === 'rejected')?.reason ?? kubernetesError('NO_BACKUP', {})
+  const { pod, path } = newest
+  const chunks: Buffer[] = []
+  await tools.kubectl(exec(pod, 'cat', path), { onOutput: (chunk) => chunks.push(chunk), timeoutMs: 10 * MINUTE_MS })
+  const content = Buffer.concat(chunks)
+  // `kubectl exec` can truncate its output without failing.
+  if (!(await tools.kubectl(exec(pod, 'sha256sum', path))).startsWith(hash('sha256', content)))
+    throw kubernetesError('TOOL_FAILED', { program: 'kubectl', command: 'exec', reason: 'the download is incomplete' })
+  return { name: posix.basename(path), content }
+}
