@@ -4,8 +4,8 @@
 import { isDeepStrictEqual } from 'node:util'
 import { ANONYMOUS_ACCESSOR, parsePolicyRules, policyHash, roleHash } from '#acl'
 import { foldCase, tokenLookupHash } from '#base'
-import { activeFederationMembers } from '#ca'
-import type { ACLPolicy, ACLRole, ACLToken } from '#codec'
+import { activeFederationMembers, findActiveFederationMember } from '#ca'
+import type { ACLBindingRule, ACLPolicy, ACLRole, ACLToken } from '#codec'
 import type { ReadTx, RestoreDraft } from '#state'
 import { createPrivilegedTokenChecker, readCompromiseCutoff } from '../acl/compromise-cutoff.ts'
 import { LOCAL_MANAGEMENT_TOKEN_DESCRIPTION } from '../acl/configured-tokens.ts'
@@ -41,6 +41,8 @@ export function mergeAcls(draft: RestoreDraft): readonly string[] {
     live.aclTokens.get(AccessorID) ? 'kept' : 'revoked',
   )
   keepLinks(draft, kept, 'missing')
+  // A kept token must not gain privileges from an earlier version of its policies.
+  keepLinks(draft, kept.filter(createPrivilegedTokenChecker(saved)), 'all')
   dropDuplicateSecrets(draft)
   const added = holdsReplicas(live)
     ? []
@@ -83,6 +85,8 @@ function keepRevocationsAfterCompromise(draft: RestoreDraft): readonly ACLToken[
     .withPrefix('token-exposure/')
     .some(({ SecretValue }) => SecretValue === exposure.ID)
   if (wasKnown && readCompromiseCutoff(draft.saved) === undefined) return []
+  // The operator may be deleting exposed tokens right now.
+  if (readCompromiseCutoff(draft.live)) draft.relyOn('aclTokens')
   draft.keep('aclAuthMethods')
   draft.keep('aclBindingRules')
   return draft.keep(
@@ -144,7 +148,12 @@ function keepObjectsOfMembers(draft: RestoreDraft): readonly ACLToken[] {
 /** Without its token, a mesh gateway gets no more routes, and its datacenter is cut off. */
 function keepTokensOfServersAndGateways(draft: RestoreDraft): readonly ACLToken[] {
   const { live } = draft
-  const published = live.federationStates.all().flatMap(({ MeshGateways }) => MeshGateways ?? [])
+  // An invited member could publish any name, and its gateways use local tokens.
+  const isInvited = (name: string) =>
+    findActiveFederationMember(live.federationTrust(), name)?.JoinedBy === 'invitation'
+  const published = live.federationStates
+    .all()
+    .flatMap(({ Datacenter, MeshGateways }) => (isInvited(Datacenter) ? [] : (MeshGateways ?? [])))
   const gateways = [...published.flatMap(({ Service }) => Service ?? []), ...live.services.ofMesh()]
   const names = new Set(gateways.flatMap(({ Kind, Service }) => (Kind === 'mesh-gateway' ? Service : [])))
   const policies = new Set(live.aclPolicies.all().flatMap((policy) => (namesGateway(policy, names) ? policy.ID : [])))
@@ -187,6 +196,15 @@ function keepPrivilegedTokens(draft: RestoreDraft, decided: readonly ACLToken[])
   if (!hasRevoked && isDeepStrictEqual(eventsOf(live), eventsOf(saved))) return []
   // A member that joined again with an empty store has not deleted its local tokens, but lost them.
   const isRevoked = (token: ACLToken) => wasPrivileged(token) && (!token.Local || isSameData(draft))
+  const grantsPrivileges = ({ BindType, BindName }: ACLBindingRule) => {
+    const policy = BindType === 'policy' && saved.aclPolicies.byName(BindName)
+    const role = BindType === 'role' && saved.aclRoles.byName(BindName)
+    return wasPrivileged({ Policies: policy ? [policy] : [], Roles: role ? [role] : [], TemplatedPolicies: null })
+  }
+  if (isSameData(draft)) {
+    const methods = draft.records('aclAuthMethods')
+    draft.keep('aclBindingRules', (rule) => methods.has(rule.AuthMethod) && grantsPrivileges(rule))
+  }
   const hasLostPrivileges = (token: ACLToken) => {
     const before = saved.aclTokens.get(token.AccessorID)
     return before !== undefined && wasPrivileged(before) && !isPrivileged(token)

@@ -39,6 +39,11 @@ function keepVirtualIps(draft: RestoreDraft): void {
   const taken = new Set(live.virtualAddresses.all().map(({ Address }) => Address))
   if (draft.keep('virtualAddresses', ({ Address }) => taken.has(Address)).length === 0) return
   const addresses = draft.records('virtualAddresses')
+  // Manual virtual IPs are the operator's data.
+  for (const [key, record] of addresses) {
+    const Manual = saved.virtualAddresses.get(record.Service)?.Manual ?? null
+    if (Manual !== record.Manual) draft.set('virtualAddresses', key, { ...record, Manual })
+  }
   const get = (name: string) => addresses.get(foldCase(name))
   const merged = { ...saved, virtualAddresses: { ...saved.virtualAddresses, get } }
   for (const [key, service] of draft.records('services')) {

@@ -9,6 +9,7 @@ import { type TestContext, test } from 'node:test'
 import { GLOBAL_MANAGEMENT_ID } from '#acl'
 import {
   ACLAuthMethod,
+  ACLBindingRule,
   ACLPolicy,
   ACLToken,
   DirEntry,
@@ -160,9 +161,12 @@ test('a token that lost its privileges before a rotation does not regain them', 
   const [edited, narrowed] = [token('edited', MANAGES), token('narrowed', link(wide.ID))]
   await state.write((tx) => tx.putAclPolicy(wide))
   await setTokens(edited, narrowed)
+  const rule = ACLBindingRule.of({ ID: randomUUID(), AuthMethod: 'ci', BindType: 'policy', BindName: 'ops' })
+  await state.write((tx) => [tx.putAclAuthMethod(ACLAuthMethod.of({ Name: 'ci' })), tx.putAclBindingRule(rule)])
   const snapshot = await save()
   await state.write((tx) => [
     tx.putAclToken({ ...edited, Policies: null }),
+    tx.deleteAclBindingRule(rule.ID),
     tx.putAclPolicy({ ...wide, Rules: '' }),
     rotate(tx, 2),
   ])
@@ -170,6 +174,10 @@ test('a token that lost its privileges before a rotation does not regain them', 
   assert.deepEqual(
     read((tx) => [tx.aclTokens.get(edited.AccessorID)?.Policies, tx.aclPolicies.get(wide.ID)?.Rules]),
     [null, ''],
+  )
+  assert.deepEqual(
+    read((tx) => tx.aclBindingRules.all()),
+    [],
   )
 })
 
