@@ -41,7 +41,9 @@ export function readConfiguredFiles(config: RuntimeConfig, clock: Clock): Config
   const names = connect.enableMeshGatewayWanFederation ? [suffix, `${nodeName}.${suffix}`] : []
   const localCa = readLocalCaState(config.dataDir)
   const load = (port: keyof typeof tls, required: readonly string[] = []) =>
-    loadTlsIdentity(tls[port], required, clock, (configured) => deriveIdentity(configured, port, tls, localCa, clock))
+    loadTlsIdentity(tls[port], required, clock, (configured) =>
+      deriveIdentity(configured, port, config, localCa, clock),
+    )
   const server = load('internalRpc', names)
   const https = load('https')
   if (store.kind === 'named-etcd') readExternalEtcdIdentity(store)

@@ -6,6 +6,8 @@ import { type Clock, type Metrics, MINUTE_MS, SECOND_MS } from '#base'
 import type { LeafExpiry } from '#codec'
 import type { ServerCluster } from '#endpoints'
 import type { TrafficRunway } from '#federation'
+import type { GossipPool } from '#gossip'
+import { hasClientAgents } from './members/client-members.ts'
 
 const MEASURE_INTERVAL_MS = 30 * SECOND_MS
 /** After a restart, proxies still have certificates that the server has forgotten. Envoy retries within 30 seconds. */
@@ -13,6 +15,7 @@ const RECONNECT_MS = MINUTE_MS
 
 interface Dependencies {
   readonly servers: Pick<ServerCluster, 'now' | 'stats'>
+  readonly lan: GossipPool
   readonly clock: Clock
   readonly metrics: Metrics
 }
@@ -44,7 +47,7 @@ export class LeafRunway {
 
   /** Returns null if no server knows a service certificate. */
   async measure(): Promise<TrafficRunway | null> {
-    const { servers, clock, metrics } = this.#dependencies
+    const { servers, lan, clock, metrics } = this.#dependencies
     const expected = servers.now().filter(({ status }) => status !== 'left')
     const reports = await Promise.all(
       expected.map(async (each) => (each.status === 'alive' ? (await servers.stats(each))?.LeafExpiry : undefined)),
@@ -56,6 +59,6 @@ export class LeafRunway {
     }
     const Seconds = Math.max(0, Math.floor((firstMs - clock.wallMs()) / SECOND_MS))
     metrics.gauge('hanse.mesh.runway_seconds', Seconds)
-    return { Seconds, IsComplete: reports.every((each) => each?.IsComplete) }
+    return { Seconds, IsComplete: reports.every((each) => each?.IsComplete) && !hasClientAgents(lan) }
   }
 }

@@ -2,7 +2,7 @@
  * Rotates the local CA of three servers with managed etcd, while a client that knows only the old CA keeps calling.
  */
 import assert from 'node:assert/strict'
-import { readFileSync, writeFileSync } from 'node:fs'
+import { cpSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { test } from 'node:test'
 import { setTimeout as delay } from 'node:timers/promises'
@@ -55,8 +55,11 @@ test('rotating the local CA fails no request, and etcd then rejects the old cert
   await assert.rejects(datacenter.members(['a', 'b', 'c']))
   assert.equal(readFileSync(tls.cert, 'utf8'), pair.certPem)
 
-  await datacenter.kill('a')
+  // A server that has lost its disk needs only the state from another one.
+  await first.program.stop('SIGTERM')
+  rmSync(first.dataDir, { recursive: true })
+  cpSync(join(datacenter.server('b').dataDir, 'local-ca/state.json'), join(first.dataDir, 'local-ca/state.json'))
   await datacenter.start(['a'])
-  for (const caPem of [ca.certPem, readFileSync(join(first.dataDir, 'local-ca/ca.pem'), 'utf8')])
+  for (const caPem of [ca.certPem, readFileSync(join(datacenter.server('b').dataDir, 'local-ca/ca.pem'), 'utf8')])
     await eventually('all servers accept writes', () => writeToAll(caPem))
 })

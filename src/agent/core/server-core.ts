@@ -151,7 +151,7 @@ export async function startServerCore(
     clock,
     log,
   })
-  const runway: LeafRunway = new LeafRunway({ servers, clock, metrics })
+  const runway: LeafRunway = new LeafRunway({ servers, lan: gossip.lan, clock, metrics })
   started.add(runway.start(), (timer) => timer.cancel())
   started.add(servers, (watch) => watch.stop())
   const ca = config.connect.enabled ? createMeshCa(options, dependencies, { state, tokens, federation }) : undefined

@@ -153,14 +153,16 @@ export class ManagedEtcd {
     return { ca: writeLocalCaFile(dataDir, 'etcd-ca.pem', caPem), cert: pair, key: pair }
   }
 
-  /**
-   * Gives the member the server's current identity. etcd reads its certificate for each connection, but its CAs only at
-   * startup. So new CAs restart the members, one at a time, and only while all of them run.
-   */
-  async applyTls(engine: StoreEngine, signal: AbortSignal): Promise<void> {
+  /** Gives the member the server's current identity. etcd reads its certificate for each connection. */
+  updateTlsFiles(): void {
+    const identity = this.#options.identity()
+    if (identity && this.#loadedCaPem !== undefined) this.#writeTlsFiles(identity)
+  }
+
+  /** etcd reads its CAs only at startup. So new CAs restart the members, one at a time, and only while all of them run. */
+  async loadCas(engine: StoreEngine, signal: AbortSignal): Promise<void> {
     const identity = this.#options.identity()
     if (!identity || this.#loadedCaPem === undefined || this.#state !== 'running') return
-    this.#writeTlsFiles(identity)
     if (identity.caPem === this.#loadedCaPem) return
     const lease = engine.lease('etcd-restart', { ttlMs: RESTART_LEASE_MS, holder: this.#self.name })
     const held = await lease.acquire(signal)

@@ -9,7 +9,7 @@ import { after, test } from 'node:test'
 import { DAY_MS, ManualClock } from '#base'
 import { advanceLocalCa, hasReachedLocalCaStep, type LocalCaState } from '#ca'
 import { checkTlsIdentity, createCertificate, createCertificateAuthority } from '#codec'
-import type { TlsConfig, TlsInterfaceConfig } from '../config/runtime.ts'
+import type { StoreConfig, TlsConfig, TlsInterfaceConfig } from '../config/runtime.ts'
 import { deriveIdentity, needsRenewal } from './certificates.ts'
 
 const folder = mkdtempSync(join(tmpdir(), 'hanse-local-ca-'))
@@ -23,7 +23,13 @@ writeFileSync(join(folder, 'ca-key.pem'), ca.keyPem)
 const onDay = (day: number) => new ManualClock(0, Date.now() + day * DAY_MS)
 function derive(day: number, file: string, state?: LocalCaState, port: keyof TlsConfig = 'internalRpc') {
   const own = { caFile: join(folder, file), certFile: 'cert.pem' } as TlsInterfaceConfig
-  return deriveIdentity(configured, port, { internalRpc: own, https: own, grpc: own }, state, onDay(day))
+  return deriveIdentity(
+    configured,
+    port,
+    { tls: { internalRpc: own, https: own, grpc: own }, store: { kind: 'sqlite' } as StoreConfig },
+    state,
+    onDay(day),
+  )
 }
 const check = (identity: typeof configured, day = 0) =>
   checkTlsIdentity(identity, { names, nowMs: onDay(day).wallMs() })

@@ -8,13 +8,22 @@ import { type Clock, DAY_MS } from '#base'
 import { isInLineage, isSignedBy, type LocalCaState, trustedLocalCas } from '#ca'
 import { certificatesFromPem, type PemCertAndKey, reissueCertificate } from '#codec'
 import type { TlsIdentity } from '#net'
-import type { TlsConfig } from '../config/runtime.ts'
+import type { RuntimeConfig, TlsConfig } from '../config/runtime.ts'
 
 /** A certificate is renewed when this fraction of its lifetime remains. */
 const RENEW_FRACTION = 1 / 3
 
+type Settings = Pick<RuntimeConfig, 'tls' | 'store'>
+
 /** Returns the CA that signed a certificate, if its key is beside a `ca_file`, as `hanse tls ca create` names it. */
-export function findConfiguredCa(tls: TlsConfig, certPem: string): PemCertAndKey | undefined {
+export function findConfiguredCa({ tls, store }: Settings, certPem: string): PemCertAndKey | undefined {
+  // The client of an external etcd reads the file itself, so the status must keep warning of that file's expiry.
+  if (
+    store.kind === 'named-etcd' &&
+    store.certFile !== '' &&
+    Object.values(tls).some(({ certFile }) => certFile === store.certFile)
+  )
+    return undefined
   for (const file of new Set([tls.internalRpc.caFile, tls.https.caFile, tls.grpc.caFile])) {
     if (!file.endsWith('.pem')) continue
     try {
@@ -48,13 +57,13 @@ export function needsRenewal(certPem: string, findCa: () => PemCertAndKey | unde
 export function deriveIdentity(
   configured: TlsIdentity,
   port: keyof TlsConfig,
-  tls: TlsConfig,
+  settings: Settings,
   stored: LocalCaState | undefined,
   clock: Clock,
 ): TlsIdentity {
-  const [leaf = '', ...intermediates] = certificatesFromPem(configured.certPem, tls[port].certFile).map(String)
+  const [leaf = '', ...intermediates] = certificatesFromPem(configured.certPem, settings.tls[port].certFile).map(String)
   const state = stored && isInLineage(stored, leaf) ? stored : undefined
-  const ca = state?.signer ?? findConfiguredCa(tls, leaf)
+  const ca = state?.signer ?? findConfiguredCa(settings, leaf)
   let identity = configured
   if (ca && (state?.signer || needsRenewal(leaf, () => ca, clock))) {
     const lifetimeMs = Math.max(validityOf(leaf).lifetimeMs, DAY_MS)

@@ -23,6 +23,7 @@ import {
   startReconcileLoop,
 } from '#federation'
 import type { ServerCore } from '../core/server-core.ts'
+import { hasClientAgents } from '../members/client-members.ts'
 import type { ConfigWithTlsIdentities } from '../settings.ts'
 import { findConfiguredCa, needsRenewal } from './certificates.ts'
 import { readLocalCaState, writeLocalCaState } from './files.ts'
@@ -65,21 +66,26 @@ export class LocalCaReconciler {
 
   async #run(): Promise<void> {
     const { core, settings, reloadTls } = this.#dependencies
-    // Renewal comes first, because the store may be unavailable for lack of it.
-    if (this.#isRenewalDue()) await reloadTls()
-    if (!settings.server) return
     const { trust } = core.federation
+    // Renewal comes first, because the store may be unavailable for lack of it.
+    if (this.#isRenewalDue()) {
+      await reloadTls()
+      trust.dependencies.log.warn('renewed a certificate in memory; replace its file too if other programs read it')
+    }
+    if (!settings.server) return
     // The report must describe the step that this run has applied.
     const step = localCaStepOf(trust.record()?.Rotation)
     const state = await this.#advance(settings.server.certPem, step)
+    if (state) writeLocalCaState(this.#dataDir, state)
     if (state && JSON.stringify(state) !== JSON.stringify(this.#state)) {
-      writeLocalCaState(this.#dataDir, state)
       await reloadTls()
       this.#state = state
     }
     const identity = settings.server
     await advertiseTrustedCas(core.gossip.lan, identity.caPem)
-    await core.store.etcd?.applyTls(core.engine, this.#stop.signal)
+    core.store.etcd?.updateTlsFiles()
+    // An operator who replaces the CA by hand also restarts the servers, and does not take the lease for that.
+    if (step || state) await core.store.etcd?.loadCas(core.engine, this.#stop.signal)
     const LocalCAStep = step && hasReachedLocalCaStep(identity, step) ? localCaStepName(step) : ''
     const LocalCA = this.#ability(identity.certPem)
     if (LocalCA === this.#report.LocalCA && LocalCAStep === this.#report.LocalCAStep) return
@@ -89,7 +95,7 @@ export class LocalCaReconciler {
 
   #signerOf(certPem: string) {
     const rotated = this.#state && isInLineage(this.#state, certPem) ? this.#state.signer : undefined
-    return rotated ?? findConfiguredCa(this.#dependencies.settings.config.tls, certPem)
+    return rotated ?? findConfiguredCa(this.#dependencies.settings.config, certPem)
   }
 
   #rotatableCaOf(certPem: string) {
@@ -106,8 +112,9 @@ export class LocalCaReconciler {
 
   #ability(certPem: string): LocalCaAbility {
     const { gossip, state } = this.#dependencies.core
-    if (state.read(controllerRotatesLocalCa).value) return 'able'
-    if (gossip.lan.members().some(({ tags, status }) => tags.role === 'node' && status !== 'left')) return 'clients'
+    const hasClients = hasClientAgents(gossip.lan)
+    if (state.read(controllerRotatesLocalCa).value) return hasClients ? 'unsafe' : 'able'
+    if (hasClients) return 'clients'
     return this.#rotatableCaOf(certPem) ? 'able' : 'no-key'
   }
 

@@ -42,7 +42,9 @@ export interface StoreHandle {
     /** Renames the etcd member's data directory, so that the next start joins as a new member. */
     putAside(): void
     /** Gives the member the server's current certificate and CAs. */
-    applyTls(engine: StoreEngine, signal: AbortSignal): Promise<void>
+    updateTlsFiles(): void
+    /** Restarts the member if its CAs have changed. */
+    loadCas(engine: StoreEngine, signal: AbortSignal): Promise<void>
   }
   /** The etcd cluster's membership. Set only for the managed etcd, where each server runs one member. */
   readonly members?: StoreMembership

@@ -113,7 +113,9 @@ function certificates({ Certificates }: FederationStatus): string {
 
 function runway({ Runway }: FederationStatus): string {
   if (Runway === null) return ''
-  const doubt = Runway.IsComplete ? '' : ' It may be less: a server is down or has just started.'
+  const doubt = Runway.IsComplete
+    ? ''
+    : ' It may be less: a server is down or has just started, or client agents have their own.'
   return `Without servers, calls would continue for ${humanDuration(Runway.Seconds)}, until a service certificate expires.${doubt}`
 }
 

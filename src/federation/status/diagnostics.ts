@@ -339,7 +339,7 @@ export class FederationDiagnostics {
         Hint:
           name === this.#options.primaryDatacenter
             ? `check that "primary_gateways" lists the mesh gateways of "${name}"`
-            : `start its servers and mesh gateways, and check its own status. If it is gone for good, run in the primary: hanse federation evict ${name}`,
+            : `start its servers and mesh gateways, and check its own status. If it is gone for good, run in a Hanse primary: hanse federation evict ${name}`,
       },
     ]
   }

@@ -70,7 +70,7 @@ export function diagnoseConfigMismatch(event: ConfigMismatchEvent, context: Diag
       return {
         Code: 'LAN_ANOTHER_CA',
         Message: `LAN pool: ${event.detail}`,
-        Hint: 'issue the certificates of all servers in a datacenter from the same CA (tls.internal_rpc.ca_file)',
+        Hint: 'issue the certificates of all servers in a datacenter from the same CA (tls.internal_rpc.ca_file). After "rotate local-ca", copy local-ca/state.json from the data directory of another server',
       }
     case 'not-a-server':
       return {

@@ -109,7 +109,7 @@ export interface FederationChangeHistory {
 export interface TrafficRunway {
   /** The time until the first service certificate expires. */
   readonly Seconds: number
-  /** False if a server is down or has just started, so that proxies may have older certificates. */
+  /** False if proxies may have older certificates: from a client agent, or a server that is down or has restarted. */
   readonly IsComplete: boolean
 }
 

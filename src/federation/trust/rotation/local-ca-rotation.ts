@@ -9,8 +9,11 @@ import type { RotationStep, StagedRotation } from '../staged-rotation.ts'
 import type { TrustCore } from '../trust-core.ts'
 import { nextRotationStep } from './rotation-record.ts'
 
-/** Whether a server can start its datacenter's rotation. `clients`: Consul client agents depend on the CA. */
-export type LocalCaAbility = 'able' | 'no-key' | 'clients'
+/**
+ * Whether a server can start its datacenter's rotation. `clients`: Consul client agents depend on the CA. `unsafe`: they
+ * do, and a Kubernetes controller would replace it anyway.
+ */
+export type LocalCaAbility = 'able' | 'no-key' | 'clients' | 'unsafe'
 
 /** Returns a rotation's current step, if it belongs to this target. */
 export function localCaStepOf(rotation: TrustRotation | null | undefined): LocalCaStep | undefined {
@@ -31,13 +34,15 @@ export function localCaRotation(core: TrustCore): StagedRotation {
     async ({ id }) =>
       core.waitingFor(({ LocalCA, LocalCAStep }, { Datacenter }) => {
         const isSkipped = LocalCA !== '' && !has(Datacenter, 'able')
-        return isSkipped || LocalCAStep === localCaStepName({ id, stage }) ? undefined : 'has not applied this step yet'
+        return isSkipped || LocalCAStep === localCaStepName({ id, stage })
+          ? undefined
+          : 'has not applied this step yet (on Kubernetes, the controller first updates the Secrets)'
       })
   const outlook: StagedRotation['outlook'] = ({ compromised }) => {
     const members = membersToWaitFor(core.record()).map(({ Datacenter }) => Datacenter)
     const { able = [], skipped = [] } = Object.groupBy(members, (name) => (has(name, 'able') ? 'able' : 'skipped'))
     const whyNot = (name: string) =>
-      has(name, 'clients')
+      has(name, 'clients') || has(name, 'unsafe')
         ? 'it has Consul client agents'
         : 'it lacks the key of its CA, or the CA belongs to your own PKI'
     return {
@@ -46,7 +51,9 @@ export function localCaRotation(core: TrustCore): StagedRotation {
         ...members
           .filter((name) => has(name, ''))
           .map((Datacenter) => ({ Datacenter, Reason: 'a server runs an earlier release, or is starting' })),
-        ...(able.length > 0 ? [] : skipped.map((Datacenter) => ({ Datacenter, Reason: whyNot(Datacenter) }))),
+        ...skipped
+          .filter((name) => able.length === 0 || has(name, 'unsafe'))
+          .map((Datacenter) => ({ Datacenter, Reason: whyNot(Datacenter) })),
       ],
       revokes: able.map(
         (name) => `the CA in the tls settings of ${name}${compromised ? ', and the client certificates from it' : ''}`,

@@ -138,6 +138,12 @@ export function manualStepsAfterRotation(
       `The CA in the tls settings of ${namesOf(sharing)} was not replaced. That CA is no longer trusted for cross-datacenter connections, but it still protects HTTPS, gRPC and RPC inside each listed datacenter. If its key was in a federation secret${rotation.Compromised ? ', the attacker has the key, so' : ' that you want to retire,'} replace that CA with \`hanse federation rotate local-ca\`.`,
     )
   }
+  // This is not automatic, because it revokes client certificates that only the operator can replace.
+  if (rotation.Compromised && targets.includes('replication') && !targets.includes('local-ca')) {
+    remaining.push(
+      'If you have ever rotated local-ca on machines, its key is in the snapshots that the attacker could save. In that case, run: hanse federation rotate local-ca -compromised',
+    )
+  }
   const absent = members.filter(({ Absent }) => Absent)
   if (absent.length > 0) {
     remaining.push(

@@ -106,11 +106,15 @@ export function findTokenProblems({
     const exposed = {
       Code: 'TOKENS_EXPOSED',
       Message: `"${datacenter}" still has ${tokens.length} token(s) and ${methods.length} auth method(s) from before the compromise. The attacker may have read or created them`,
-      ...remedy('list them with "hanse federation exposed", and replace or delete them. To accept the rest', {
-        Datacenter: primary,
-        Args: ['federation', 'exposed', '-datacenter', datacenter, '-keep'],
-        Token: 'global',
-      }),
+      ...remedy(
+        'replace or delete them. To list them, and then to accept those that you have reviewed',
+        { Datacenter: primary, Args: ['federation', 'exposed', '-datacenter', datacenter], Token: 'global' },
+        {
+          Datacenter: primary,
+          Args: ['federation', 'exposed', '-datacenter', datacenter, '-keep'],
+          Token: 'global',
+        },
+      ),
     }
     const hasInvited = activeFederationMembers(tx.federationTrust()).some(({ JoinedBy }) => JoinedBy === 'invitation')
     const isWeak =
