@@ -35,7 +35,7 @@ export { httpsTransport } from './http-transport.ts'
 export { renderSyntheticPolicy } from './identities.ts'
 export { KUBERNETES_IDENTITY_SCHEMA, serviceAccountIdentity } from './kubernetes-login.ts'
 export { buildLoginToken } from './login-token.ts'
-export { approveMerge, describeMergePlan, isMergeSignedBy, mergeSubjectOf } from './merge-approval.ts'
+export { approveMerge, describeMergePlan, isMergeSignedBy, mergePlanDigest, mergeSubjectOf } from './merge-approval.ts'
 export { gatewayKeysAclResource } from './names.ts'
 export {
   isPodBindingRule,

@@ -57,6 +57,7 @@ test('an invited cluster’s controller keeps its roles until they are merged', 
     return [made, token] as const
   }
   const [[dc1, globalToken], [dc2]] = await Promise.all([start('dc1'), start('dc2')])
+  await dc2.client.expect('PUT', '/v1/acl/role', { body: { Name: 'own' } })
   const local = { Local: true, Policies: [{ ID: GLOBAL_MANAGEMENT_ID }] }
   const client = dc2.as(
     (await dc2.client.send('PUT', { path: '/v1/acl/token', kind: ACLToken }, { body: local })).SecretID,
@@ -67,7 +68,11 @@ test('an invited cluster’s controller keeps its roles until they are merged', 
   await assert.rejects(reconcileAcls(client, 'dc2', 'invitation'), /403/)
 
   const plan = await client.get(PLAN)
-  const body = { Approval: MergeApproval.toJson(approveMerge(globalToken, plan, Date.now())) }
-  await client.expect('PUT', PLAN.path, { query: { cluster: plan.ClusterID, keep: true }, body })
+  const merge = (signed: MergePlan) => {
+    const body = { Approval: MergeApproval.toJson(approveMerge(globalToken, signed, Date.now())) }
+    return client.expect('PUT', PLAN.path, { query: { cluster: plan.ClusterID, keep: true }, body })
+  }
+  await assert.rejects(merge({ ...plan, Names: [] }), /does not cover/)
+  await merge(plan)
   await eventually('the controller has its new roles', () => reconcileAcls(client, 'dc2', 'invitation'))
 })

@@ -65,6 +65,11 @@ entries and signs them with the primary's token, which it does not send. The dat
     },
     'dry-run': { kind: 'bool', help: 'Print the config entries that -keep would merge, and change nothing' },
     format: { kind: 'string', value: 'pretty or json', help: 'Output format of -dry-run (default: pretty)' },
+    plan: {
+      kind: 'string',
+      value: 'digest',
+      help: 'With -invited: sign only the plan with this digest, which -dry-run prints',
+    },
     'auto-approve': { kind: 'bool', help: 'Do not ask for confirmation at a terminal' },
     'approval-file': {
       kind: 'string',
@@ -110,8 +115,10 @@ async function authorization(context: CommandContext, agent: AgentApi, ClusterID
   })
   if (!plan.Invited && !flags.bool('invited')) return { PrimaryToken: token }
   if (!flags.bool('keep') || plan.ClusterID !== ClusterID) return {}
-  const { approveMerge, describeMergePlan } = await import('#acl')
+  const { approveMerge, describeMergePlan, mergePlanDigest } = await import('#acl')
   print(describeMergePlan(plan))
+  if (flags.has('plan') && flags.string('plan') !== mergePlanDigest(plan))
+    throw cliError('ARGUMENTS', { message: 'The data differs from the plan that -plan names. Review it again' })
   if (!(await confirm(context, 'Merge this data into the primary?'))) return undefined
   return { Approval: MergeApproval.toJson(approveMerge(token, plan, systemClock.wallMs())) }
 }

@@ -11,6 +11,8 @@ export const MergePlan = struct('MergePlan', {
   ClusterID: string,
   /** Each config entry as a ConfigEntryRequest in base64, so that the operator reviews the bytes that are signed. */
   Entries: list(string),
+  /** The names of the policies and roles. Binding rules and controllers find those by name. */
+  Names: list(string),
 })
 export type MergePlan = ReturnType<typeof MergePlan.of>
 
@@ -19,7 +21,7 @@ export const MergeApproval = struct('MergeApproval', {
   /** The lookup hash of the token whose key has signed. */
   Signer: string,
   ExpiresAtMs: uint,
-  /** By the hash of an entry. One more signature covers the ACL objects that apply only in the member. */
+  /** By the hash of an entry or name. One more signature covers the anonymous token, and names with the member's suffix. */
   Signatures: map(string),
 })
 export type MergeApproval = ReturnType<typeof MergeApproval.of>

@@ -51,10 +51,11 @@ export const mergePlan = defineCallOperation({
     await state.consistent()
     return state.read((tx) => {
       const ClusterID = tx.followedPrimary()?.Offered ?? ''
-      const entries = ClusterID === '' ? [] : readLocallyCreatedData(tx).entries
+      const { entries = [], policies = [], roles = [] } = ClusterID === '' ? {} : readLocallyCreatedData(tx)
+      const Names = [...new Set([...policies, ...roles].map(({ Name }) => Name))].sort()
       const Entries = entries.map((each) => encode(ConfigEntryRequest, creationRequestOf(each)).toString('base64'))
       const Invited = tx.trustSecrets.get(MEMBER_CREDENTIAL_SECRET_NAME) !== undefined
-      return MergePlan.of({ Datacenter: datacenter, Invited, ClusterID, Entries })
+      return MergePlan.of({ Datacenter: datacenter, Invited, ClusterID, Entries, Names })
     }).value
   },
 })
@@ -66,7 +67,7 @@ export async function mergeWithApproval(context: CallContext, approval: MergeApp
   const callPrimary: CallPrimary = async (wire, args) => {
     if (!WRITES.includes(wire.name)) return asMember(wire, args)
     const Body = encode(wire.args, args).toString('base64')
-    const subject = mergeSubjectOf(wire.name, Body)
+    const subject = mergeSubjectOf(datacenter, wire.name, Body)
     const Approval = { ...approval, Signatures: { [subject]: approval.Signatures?.[subject] ?? '' } }
     const request = MergeWriteRequest.of({ Member: datacenter, Approval, Method: wire.name, Body })
     return decode(wire.reply, Buffer.from(await asMember(MERGE_WRITE, request), 'base64'))

@@ -51,7 +51,7 @@ function requireApproval(
   if (!token || token.Local || isTokenExpired(token, wallMs) || isRevokedAfterCompromise(tx, token))
     throw refusal('the merge was not approved with a global token of the primary')
   const scope = { Datacenter: Member, ClusterID: tx.caRoots()?.ClusterID ?? '' }
-  if (wallMs >= Approval.ExpiresAtMs || !isMergeSignedBy(token, Approval, scope, mergeSubjectOf(Method, Body)))
+  if (wallMs >= Approval.ExpiresAtMs || !isMergeSignedBy(token, Approval, scope, mergeSubjectOf(Member, Method, Body)))
     throw refusal('the approval of the merge has expired, or does not cover this write')
   const policies = policiesForDatacenter(expandTokenLinks(tx, token).policies, context.datacenter)
   const allows = new AuthorizerCache(context.acl).of(policies)

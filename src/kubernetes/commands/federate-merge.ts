@@ -2,7 +2,7 @@
  * The step of `hanse k8s federate` for an invited secondary that has data of its own. This process signs the approval,
  * so the primary's token never reaches the secondary's cluster.
  */
-import { approveMerge, describeMergePlan } from '#acl'
+import { approveMerge, describeMergePlan, mergePlanDigest } from '#acl'
 import { MergeApproval, MergePlan } from '#codec'
 import { managementTokenSecretRef } from '../api/object-names.ts'
 import { decodeSecretValue, type Secret } from '../api/resources.ts'
@@ -27,11 +27,11 @@ export async function readPendingMerge(secondary: InstalledRelease): Promise<Mer
   }
 }
 
-/** The two releases, and whether `-keep-data` was given. */
+/** The two releases, and the digest that `-keep-data` names. */
 export interface MergeOptions {
   readonly primary: InstalledRelease
   readonly secondary: InstalledRelease
-  readonly keepData: boolean
+  readonly keepData: string
   readonly wallMs: number
   readonly print: (line: string) => void
 }
@@ -43,8 +43,9 @@ export async function mergeOwnData(plan: MergePlan, options: MergeOptions): Prom
   print(describeMergePlan(plan))
   const discard = ['kubectl', ...tools.flags, ...followPrimary(secondary, plan.ClusterID)].join(' ')
   print(`To continue without the data that has not been merged, run: ${discard}`)
-  if (!options.keepData) {
-    const hint = 'review the entries above, and repeat the command with -keep-data'
+  const digest = mergePlanDigest(plan)
+  if (options.keepData !== digest) {
+    const hint = `review the entries above, and repeat the command with -keep-data ${digest}`
     throw kubernetesError('CLUSTERS_UNFIT', { problems: [`${tools.name}: it has data of its own\n  hint: ${hint}`] })
   }
   const { secretName, secretKey } = managementTokenSecretRef(primary.settings)

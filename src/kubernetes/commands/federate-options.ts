@@ -45,8 +45,8 @@ export interface FederateOptions {
   readonly invite?: boolean | undefined
   /** Service name prefixes. An invited secondary may write config entries for the services that match. */
   readonly configWrite?: readonly string[]
-  /** Whether to merge the config entries and ACLs of an invited secondary that has run on its own. */
-  readonly keepData?: boolean
+  /** The digest of the reviewed plan for merging the config entries and ACLs of an invited secondary that has run on its own. */
+  readonly keepData?: string | undefined
 }
 
 /** The options, after the installed releases and the values files have been taken into account. */

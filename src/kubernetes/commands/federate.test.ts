@@ -310,9 +310,10 @@ test('an invited secondary’s own data is merged only with -keep-data, and with
   const [primary, secondary] = [new Cluster(), having({})]
   secondary.next = { ...PROTECTED, datacenter: 'dc2' }
   secondary.ownData = JSON.stringify({ Datacenter: 'dc2', Invited: true, ClusterID: 'c1' })
-  await assert.rejects(federated(primary, secondary, false, { invite: true }), /-keep-data/)
+  const refusal = await federated(primary, secondary, false, { invite: true, keepData: 'other' }).catch(errorMessageOf)
+  const [, keepData] = /-keep-data (\w{64})/.exec(refusal) ?? assert.fail(refusal)
   assert.equal(secondary.merges.length, 0)
-  await federated(primary, secondary, false, { invite: true, keepData: true })
+  await federated(primary, secondary, false, { invite: true, keepData })
   assert.match(secondary.merges.join(), /recovery\.token -keep -approval-file=- c1 \{"Signer":"[\w-]{43}",.*"acl":/)
 })
 

@@ -184,7 +184,7 @@ async function joinByInvitation(
     return readPendingMerge(inSecondary)
   }
   const ownData = await waitFor(`"${datacenter}" to reach the primary`, findOwnData, dependencies)
-  const { keepData = false } = options
+  const { keepData = '' } = options
   const wallMs = dependencies.clock.wallMs()
   if (ownData) await mergeOwnData(ownData, { primary: inPrimary, secondary: inSecondary, keepData, wallMs, print })
   return installed

@@ -17,6 +17,7 @@ import { mergeLocalEvictions, putTrustRecordReplica, UNCONFIRMED_RECORD } from '
 function isReturning(tx: ReadTx, received: FederationTrust, datacenter: string): boolean {
   const stored = tx.federationTrust()
   if (!stored || tx.trustSecrets.get(UNCONFIRMED_RECORD) !== undefined) return false
+  if (stored.Lineage !== '' && received.Lineage !== '' && stored.Lineage !== received.Lineage) return false
   // A member that was reconfigured to run alone has data of its own.
   const isFounder = stored.Epoch === 0 && findActiveFederationMember(stored, datacenter)?.JoinedBy === 'founder'
   if (stored.Primary === datacenter && !stored.Promotion && !isFounder) return false
