@@ -123,15 +123,15 @@ export function wasPrimaryReinitialized({
   return ClusterID === '' || ClusterID === Offered
 }
 
-function followRemedy(purpose: string, Datacenter: string, cluster: string, isInvited: boolean) {
+/** @param choices - comes first, because scripts read the cluster ID from it */
+function followRemedy(choices: string, Datacenter: string, cluster: string, isInvited: boolean) {
   const flags = ['-keep', ...(isInvited ? ['-invited'] : []), '-primary-token-file', 'GLOBAL_TOKEN_FILE']
-  const { Hint, Remedy } = remedy(purpose, {
+  const { Hint, Remedy } = remedy('To keep the data with ACLs', {
     Datacenter,
     Args: ['federation', 'follow-primary', ...flags, cluster],
     Token: 'local',
   })
-  const discarding = `Without the flags, the primary's data replaces the local data, and ${LOCAL_TOKEN_DELETION_WARNING}`
-  return { Hint: `${Hint} ${FOLLOW_PRIMARY_TOKEN_HINT}. ${discarding}`, Remedy }
+  return { Hint: `${choices}. ${Hint}`, Remedy }
 }
 
 /** Explains that the current primary is not the cluster that this datacenter has been replicating from. */
@@ -148,7 +148,7 @@ export function diagnoseReplacedPrimary(
     Code: 'PRIMARY_REPLACED',
     Message: `Primary datacenter "${primaryDatacenter}" was replaced by cluster "${Offered}"${now} (first seen at ${OfferedAt}). Datacenter "${datacenter}" used to replicate from ${before}, so it retains its data and has stopped replicating`,
     ...followRemedy(
-      'restore the primary from its backup. Or, to accept the new primary and keep the data that was created here',
+      `restore the primary from its snapshot, or accept the new primary. If you accept it, the primary's data replaces the local data, and ${LOCAL_TOKEN_DELETION_WARNING}. To accept it, run: hanse federation follow-primary ${Offered} ${FOLLOW_PRIMARY_TOKEN_HINT}`,
       datacenter,
       Offered,
       isInvited,
@@ -169,7 +169,12 @@ export function diagnoseLocalDataConflict(
   return {
     Code: 'OWN_DATA',
     Message: `Replication from primary datacenter "${primaryDatacenter}" has not started, because it would delete data created in datacenter "${datacenter}": ${amount}`,
-    ...followRemedy('to keep the data', datacenter, Offered, isInvited),
+    ...followRemedy(
+      `to keep the data, run in this datacenter: hanse federation follow-primary -keep ${Offered}; to discard it, run: hanse federation follow-primary ${Offered} ${FOLLOW_PRIMARY_TOKEN_HINT}. If you discard the data, ${LOCAL_TOKEN_DELETION_WARNING}`,
+      datacenter,
+      Offered,
+      isInvited,
+    ),
   }
 }
 
