@@ -13,7 +13,7 @@ import { buildSnapshotMeta, createArchiveStream, encodeRecords, readArchive } fr
 import type { BackupDestination } from './destination.ts'
 import { directoryBackupDestination } from './directory.ts'
 import { decryptBackup, generateBackupKey, isValidAgePublicKey } from './encryption.ts'
-import { BackupSchedule } from './schedule.ts'
+import { BackupSchedule, TRUST_POLL_MS } from './schedule.ts'
 
 const START_MS = Date.parse('2026-01-31T08:00:00Z')
 const key = await generateBackupKey()
@@ -42,14 +42,19 @@ function folder(t: TestContext): string {
 function server(
   t: TestContext,
   destination: BackupDestination,
-  { leader = true, data = 'aaaaaaaa-1', wallMs = START_MS } = {},
+  { leader = true, data = 'aaaaaaaa-1', wallMs = START_MS, trustFile = '' } = {},
 ) {
   let asleep = Promise.withResolvers<{ delayMs: number; task: () => void }>()
+  let digest = 'first'
+  let poll = () => {}
   const never: Timer = { cancel() {} }
   const clock = {
     wallMs: () => wallMs,
     nowMs: () => wallMs,
-    every: () => never,
+    every(intervalMs: number, task: () => void) {
+      if (intervalMs === TRUST_POLL_MS) poll = task
+      return never
+    },
     after(delayMs: number, task: () => void) {
       asleep.resolve({ delayMs, task })
       return never
@@ -62,6 +67,7 @@ function server(
       nodeId: 'n',
       dataId: () => data,
       snapshot: async () => archive(),
+      trust: { path: trustFile, digest: async () => digest },
       isLeader: () => leader,
       clock,
       random: systemRandom,
@@ -80,7 +86,15 @@ function server(
     task()
     return idle()
   }
-  return { schedule, idle, wake }
+  const pollTrust = async (next: string) => {
+    await idle()
+    asleep = Promise.withResolvers()
+    digest = next
+    wallMs += TRUST_POLL_MS
+    poll()
+    return idle()
+  }
+  return { schedule, idle, wake, pollTrust }
 }
 
 test('writes one private, encrypted backup per interval, and deletes only its own oldest ones', async (t) => {
@@ -217,4 +231,35 @@ test('errors about a key file quote no key', async () => {
   assert.match(await failure('x', key.identity.slice(0, -1)), /private key in the key file is damaged$/)
   assert.match(await failure(`${key.identity}\n`, key.identity), /not in the age format$/)
   assert.match(await failure('x', key.recipient), /has no private key$/)
+})
+
+test('changes of trust are backed up together, and displace or postpone no scheduled backup', async (t) => {
+  const directory = folder(t)
+  const { wake, pollTrust } = server(t, directoryBackupDestination(directory, 'n'))
+  const times = () =>
+    readdirSync(directory)
+      .map((name) => /T(.*)\.snap/.exec(name)?.[1])
+      .sort()
+  for (const digest of 'abcde') assert.equal(await pollTrust(digest), 6_000)
+  assert.equal(await pollTrust('f'), 5_000)
+  assert.equal(await wake(), HOUR_MS - 35_000)
+  for (const digest of 'gh') await pollTrust(digest).then(wake)
+  assert.deepEqual(times(), ['080000Z', '080046Z.trust', '080057Z.trust'])
+  await wake().then(wake)
+  assert.deepEqual(times(), ['090000Z', '100000Z'])
+})
+
+test('a change of trust without a backup is a problem, and a restart neither forgets nor repeats it', async (t) => {
+  const destination = directoryBackupDestination(folder(t), 'n')
+  const trustFile = join(folder(t), 'trigger')
+  await server(t, destination).idle()
+  const failing = server(t, { ...destination, write: () => Promise.reject(new Error('disk full')) }, { trustFile })
+  await failing.pollTrust('rotated')
+  assert.deepEqual(failing.schedule.problems(), [])
+  await failing.wake()
+  assert.match(JSON.stringify(failing.schedule.problems()), /BACKUP_OUTDATED.*disk full/)
+  for (const wallMs of [START_MS + 60_000, START_MS + 120_000]) {
+    assert.ok((await server(t, destination, { trustFile, wallMs }).pollTrust('rotated')) > HOUR_MS / 2)
+    assert.equal((await destination.list('', t.signal)).length, 2)
+  }
 })

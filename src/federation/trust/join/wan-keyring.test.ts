@@ -8,6 +8,7 @@ import { State } from '#state'
 import { openMemoryStore } from '#store'
 import { readJsonSecret, WAN_GOSSIP_KEYS_SECRET_NAME } from '../identity/stored-identity.ts'
 import type { FederationJoinContext } from './context.ts'
+import { syncRotatedKeyring } from './rotated-keyring.ts'
 import { storeWanKeys, syncWanKeyring } from './wan-keyring.ts'
 
 test('a server takes the keys of a join or of a missed rotation, but not those of a restored snapshot', async (t) => {
@@ -40,4 +41,32 @@ test('a server takes the keys of a join or of a missed rotation, but not those o
   assert.deepEqual(await keysAfter('first', 'joined', 0), ['rotated', 'rotated'])
   assert.deepEqual(await keysAfter('second', 'again', 0), ['again', 'again'])
   assert.deepEqual(await keysAfter('second', 'later', 1), ['later', 'later'])
+})
+
+test('without an invitation, a new server replaces a retired key, but not one that an operator chose', async (t) => {
+  const engine = await openMemoryStore()
+  const dependencies = { clock: systemClock, log: silentLogger, metrics: new Metrics() }
+  const state = await State.open({ engine, ...dependencies, datacenter: 'dc1' })
+  t.after(() => state.close().then(() => engine.close()))
+  /** Runs a new leader whose keyring goes through these keys, and returns its keyring at the end. */
+  const leaderWith = async (...keys: string[]) => {
+    let keyring: readonly string[] = []
+    const localKeys = async (replacement = keyring) => (keyring = replacement)
+    const reconcilers: (() => Promise<void>)[] = []
+    const addReconciler = (_place: string, _action: string, work: () => Promise<void>) => {
+      reconcilers.push(work)
+      return () => {}
+    }
+    const core = { dependencies: { state, wan: { localKeys } }, addReconciler, addTask() {} }
+    syncRotatedKeyring({ core } as unknown as FederationJoinContext, () => {})
+    for (const key of keys) {
+      keyring = [key]
+      for (const work of reconcilers) await work()
+    }
+    return keyring
+  }
+  await leaderWith('configured', 'rotated', 'current')
+  assert.deepEqual(await leaderWith('configured'), ['current'])
+  assert.deepEqual(await leaderWith('chosen'), ['chosen'])
+  assert.deepEqual(await leaderWith('current'), ['current'])
 })
