@@ -1,9 +1,10 @@
 /**
- * Rebuilds three servers with managed etcd from one backup.
+ * Rebuilds three servers with managed etcd from one backup, which was taken after a rotation of the local CA.
  */
 import assert from 'node:assert/strict'
 import { rmSync } from 'node:fs'
 import { test } from 'node:test'
+import { ZERO_TIME } from '#codec'
 import { findFreePorts } from '#local'
 import { eventually } from '../support/eventually.ts'
 import { RebuildBed, SLOW } from '../support/rebuild.ts'
@@ -16,6 +17,10 @@ test('exactly one of three new servers loads the backup, and none serves before 
   await bed.configure(await bed.hanse(['snapshot', 'keygen', bed.at('key')]), '1s')
   const old = bed.startServer('old')
   await eventually('the server accepts a write', () => bed.api('127.0.0.1', 'PUT', 'kv/precious', 'kept'), SLOW)
+  const rotation = (method: string, body?: string) => bed.api('127.0.0.1', method, 'federation/rotation', body)
+  await eventually('the rotation starts', () => rotation('PUT', '{"Target":"local-ca"}'))
+  await eventually('it ends', async () => JSON.parse(await rotation('GET')).Rotation.FinishedAt !== ZERO_TIME, SLOW)
+  rmSync(bed.at('old', 'ca-key.pem'))
   const seen = old.output.length
   await eventually('two backups follow', () => old.output.slice(seen).split('backup written').length > 2, SLOW)
   await old.stop('SIGKILL')

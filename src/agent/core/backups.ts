@@ -5,7 +5,7 @@ import { createHash } from 'node:crypto'
 import { join } from 'node:path'
 import { BackupSchedule } from '#backup'
 import { UNKNOWN_DATA_ORIGIN } from '#codec'
-import type { RpcEndpoints } from '#endpoints'
+import { credentialsOf, type RpcEndpoints } from '#endpoints'
 import type { Gossip } from '#gossip'
 import type { ReadTx, State } from '#state'
 import { collectServerFiles } from '../rebuild/server-files.ts'
@@ -18,10 +18,7 @@ function lastingTrust(tx: ReadTx): unknown {
   return [
     [Primary, Epoch, History?.Content, ServerCAs, PromotionKey, Rotation?.FinishedAt],
     Members?.map(({ ID, Status, CredentialHashes, Issuers }) => [ID, Status, CredentialHashes, Issuers]),
-    tx.trustSecrets
-      .withPrefix('')
-      .map(({ Name, SecretValue }) => `${Name} ${SecretValue}`)
-      .sort(),
+    credentialsOf(tx).toSorted(),
     tx.caRoots()?.Roots?.map(({ ID, Active }) => [ID, Active]),
     tx.caAuthority()?.CertPEM,
   ]

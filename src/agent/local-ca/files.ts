@@ -10,6 +10,8 @@ import { agentError } from '../agent-errors.ts'
 
 const DIRECTORY = 'local-ca'
 const STATE_FILE = 'state.json'
+/** The rotated CA's file, relative to the data directory. */
+export const LOCAL_CA_STATE_PATH = join(DIRECTORY, STATE_FILE)
 
 /** Replaces a file atomically, unless it has this text. @returns its path */
 export function writeLocalCaFile(dataDir: string, name: string, text: string): string {

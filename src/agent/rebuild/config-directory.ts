@@ -152,7 +152,7 @@ export function writeConfigDirectory(rebuild: ConfigRebuild): { config: RuntimeC
   }
   const { certFile, keyFile } = config.tls.internalRpc
   const isOurs = FILE_SETTINGS.some((key) => textAt(settings, key) === certFile)
-  const pair = isOurs && reissuedCertificate(config, savedAddress, clock.wallMs())
+  const pair = isOurs && reissuedCertificate(config, files, clock.wallMs())
   if (pair) {
     const [cert, key] = [join(directory, 'rebuilt-server.pem'), join(directory, 'rebuilt-server-key.pem')]
     written.put(cert, pair.certPem)

@@ -39,12 +39,15 @@ test("flags and present files replace the backup's settings, and a second run co
   const { directory, rebuild } = machine(t)
   const saved = { client_addr: '127.0.0.1', recursors: ['127.0.0.8'] }
   writeFileSync(join(directory, 'own.hcl'), 'recursors = ["127.0.0.9"]')
-  await rebuild(saved, ['-bind=127.0.0.2', '-node=s2'])
+  const { server } = await rebuild({ ...saved, enable_local_script_checks: true }, ['-bind=127.0.0.2', '-node=s2'])
+  assert.deepEqual(server?.programs, ['enable_local_script_checks'])
   await rebuild(saved, ['-bind=127.0.0.3'])
   await assert.rejects(rebuild(saved, ['-hcl=recursors = []']), /both a flag and a file/)
   await assert.rejects(rebuild(saved, ['-bind=127.0.0.4', '-datacenter=dc2']), /from datacenter "dc1"/)
   const { client_addr, node_name, recursors } = configOriginOf(loadConfig({ paths: [directory] }).config).settings
   assert.deepEqual([client_addr, node_name, recursors], ['127.0.0.3', 's2', ['127.0.0.9']])
+  writeFileSync(join(directory, 'rebuilt-from'), 'another ID')
+  await assert.rejects(rebuild(saved), /prepared from another backup/)
 })
 
 test('names in a backup reach nothing outside the two directories, and add no configuration file', async (t) => {
@@ -58,7 +61,14 @@ test('names in a backup reach nothing outside the two directories, and add no co
     [],
     Object.fromEntries(names.map((name) => [name, 'x'])),
   )
-  assert.deepEqual(list(), ['data', 'data/rebuild.snap', 'etc', 'etc/00-rebuilt.json', 'etc/x.json.txt'])
+  assert.deepEqual(list(), [
+    'data',
+    'data/rebuild.snap',
+    'etc',
+    'etc/00-rebuilt.json',
+    'etc/rebuilt-from',
+    'etc/x.json.txt',
+  ])
 })
 
 test('attached files are read across any chunks, and damage to them is noticed', async () => {

@@ -4,25 +4,27 @@
  * server-files.ts collects what the backup carries, config-directory.ts writes the configuration, and the server loads
  * the data at its first start (pending-snapshot.ts).
  */
-import { existsSync, readdirSync } from 'node:fs'
+import { existsSync, readdirSync, readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { type Clock, errorMessageOf } from '#base'
 import { keyringFilePath } from '#gossip'
 import { type Attachments, readBackup, type SnapshotMeta, snapshotError } from '#snapshot'
 import { RestoredRecordValidator } from '#state'
+import { configOriginOf } from '../config/load.ts'
 import { readConfiguredFiles } from '../configured-files.ts'
 import { openDataDirectory } from '../store/data-directory.ts'
 import { hasServerData, rejectConsulDataDirectory } from '../store/location.ts'
 import { writeConfigDirectory } from './config-directory.ts'
 import { rebuildError } from './errors.ts'
 import { pendingSnapshotPath } from './pending-snapshot.ts'
-import { AGENT_TOKENS_FILE, ATTACHED, REGISTRATION_FOLDERS } from './server-files.ts'
+import { ATTACHED, DATA_FILES, REGISTRATION_FOLDERS } from './server-files.ts'
+import { programSettings, withoutKeysOf } from './settings.ts'
 import { WrittenFiles } from './written-files.ts'
 
 const REGISTRATION = new RegExp(`^(${REGISTRATION_FOLDERS.join('|')})/\\w[\\w.-]*$`)
-const KEY_FILES = [keyringFilePath('', 'lan'), keyringFilePath('', 'wan'), AGENT_TOKENS_FILE]
+const KEY_FILES = [keyringFilePath('', 'lan'), keyringFilePath('', 'wan'), ...DATA_FILES]
 /** What an otherwise empty data directory may contain, also after an interrupted rebuild. */
-const HARMLESS_ENTRY = /^(lost\+found|backups|serf|services|checks|acl-tokens\.json.*|rebuild\.snap.*)$/
+const HARMLESS_ENTRY = /^(lost\+found|backups|serf|local-ca|services|checks|acl-tokens\.json.*|rebuild\.snap.*)$/
 
 /** A backup, and where to put it. */
 export interface RebuildOptions {
@@ -40,7 +42,12 @@ export interface RebuiltServer {
   readonly meta: SnapshotMeta
   readonly dataDir: string
   /** Undefined if only a data directory was written. */
-  readonly server?: { readonly nodeName: string; readonly address: string; readonly sharesStore: boolean }
+  readonly server?: {
+    readonly nodeName: string
+    readonly address: string
+    readonly sharesStore: boolean
+    readonly programs: readonly string[]
+  }
 }
 
 function readVerified(archive: AsyncIterable<Uint8Array>) {
@@ -64,8 +71,22 @@ function requireEmpty(path: string, isChosen: boolean): void {
     throw rebuildError('REBUILD_NOT_EMPTY', { path })
 }
 
-function writeDataFiles({ dataDir, server }: RebuiltServer, files: Attachments, written: WrittenFiles): void {
-  const isSameNode = server?.nodeName === String(files.get(ATTACHED.nodeName))
+/** A repeated rebuild keeps the first one's settings and keys, which may not fit the data of another backup. */
+function requireSameBackup(directory: string, dataDir: string, { ID }: SnapshotMeta, written: WrittenFiles): void {
+  const marker = join(directory, 'rebuilt-from')
+  if (existsSync(pendingSnapshotPath(dataDir)) && existsSync(marker) && readFileSync(marker, 'utf8') !== ID) {
+    const reason = `it was prepared from another backup, so first empty "${directory}" and "${dataDir}"`
+    throw rebuildError('REBUILD_REFUSED', { reason })
+  }
+  written.put(marker, ID)
+}
+
+function writeDataFiles(
+  { dataDir, nodeName }: { readonly dataDir: string; readonly nodeName?: string },
+  files: Attachments,
+  written: WrittenFiles,
+): void {
+  const isSameNode = nodeName === String(files.get(ATTACHED.nodeName))
   openDataDirectory(dataDir)
   for (const [name, content] of files) {
     const path = name.startsWith(ATTACHED.data) ? name.slice(ATTACHED.data.length) : ''
@@ -80,6 +101,7 @@ export async function rebuildServer({ archive, saveArchive, target, clock }: Reb
   const configure = (): RebuiltServer => {
     if ('dataDir' in target) {
       requireEmpty(target.dataDir, true)
+      writeDataFiles(target, files, written)
       return { meta, dataDir: target.dataDir }
     }
     const { config, chosen } = writeConfigDirectory({ ...target, files, written, clock })
@@ -90,12 +112,14 @@ export async function rebuildServer({ archive, saveArchive, target, clock }: Reb
     }
     requireEmpty(dataDir, 'data_dir' in chosen)
     rejectConsulDataDirectory(config)
+    requireSameBackup(target.directory, dataDir, meta, written)
+    writeDataFiles(config, files, written)
     readConfiguredFiles(config, clock)
-    return { meta, dataDir, server: { nodeName, address, sharesStore: store.kind !== 'sqlite' } }
+    const programs = programSettings(withoutKeysOf(configOriginOf(config).settings, chosen))
+    return { meta, dataDir, server: { nodeName, address, sharesStore: store.kind !== 'sqlite', programs } }
   }
   try {
     const rebuilt = configure()
-    writeDataFiles(rebuilt, files, written)
     await saveArchive(pendingSnapshotPath(rebuilt.dataDir))
     return rebuilt
   } catch (error) {

@@ -10,6 +10,7 @@ import { type Gossip, keyringFilePath } from '#gossip'
 import { type Attachments, MAX_ATTACHMENT_BYTES } from '#snapshot'
 import { configOriginOf } from '../config/load.ts'
 import type { RuntimeConfig } from '../config/runtime.ts'
+import { LOCAL_CA_STATE_PATH } from '../local-ca/files.ts'
 import { caKeyPathOf, FILE_SETTINGS, mapTexts, S3_CREDENTIALS_SETTING, textAt } from './settings.ts'
 
 /** The names of the attachments. Those that end in a slash are prefixes. */
@@ -24,7 +25,8 @@ export const ATTACHED = {
   data: 'data/',
 } as const
 export const CREDENTIAL_FILE = /^\w[\w.-]*\.(pem|token|env)$/
-export const AGENT_TOKENS_FILE = 'acl-tokens.json'
+/** The data directory's files with credentials, apart from the keyrings. */
+export const DATA_FILES = ['acl-tokens.json', LOCAL_CA_STATE_PATH]
 /** The data directory's folders for what is registered with the agent. */
 export const REGISTRATION_FOLDERS = ['services', 'checks']
 const MAX_FILE_BYTES = 1 << 20
@@ -43,15 +45,14 @@ const byPath = (path: string): NamedPath => [join(ATTACHED.files, resolve(path))
 
 async function lastingPaths({ config, dataDir }: ServerFileSource): Promise<NamedPath[]> {
   const { settings, paths } = configOriginOf(config)
-  const found: NamedPath[] = [[ATTACHED.data + AGENT_TOKENS_FILE, join(dataDir, AGENT_TOKENS_FILE)]]
+  const found = DATA_FILES.map((name): NamedPath => [ATTACHED.data + name, join(dataDir, name)])
   for (const key of FILE_SETTINGS) {
     const path = textAt(settings, key)
     if (path === '' || key === S3_CREDENTIALS_SETTING) continue
     if (key.endsWith('ca_path')) found.push(...(await namesIn(path)).map((name) => byPath(join(path, name))))
     else found.push(byPath(path))
   }
-  const { caFile } = config.tls.internalRpc
-  if (caFile !== '') found.push(byPath(caKeyPathOf(caFile)))
+  for (const { caFile } of Object.values(config.tls)) if (caFile !== '') found.push(byPath(caKeyPathOf(caFile)))
   found.push(...(config.backup?.includeFiles ?? []).map(byPath))
   for (const path of paths)
     for (const name of await namesIn(path))

@@ -65,3 +65,11 @@ export function withoutKeysOf(tree: ConfigTree, other: ConfigTree): ConfigTree {
 export function withAddress(tree: ConfigTree, earlier: string, address: string): ConfigTree {
   return mapTexts(tree, ADDRESS_SETTINGS, (text) => text.replace(/\S+/g, (word) => (word === earlier ? address : word)))
 }
+
+/** Lists the settings through which the server can run other programs. */
+export function programSettings(tree: ConfigTree): readonly string[] {
+  return [
+    ...['watches', 'enable_script_checks', 'enable_local_script_checks'].filter((key) => tree[key]),
+    ...['store.etcd.binary', S3_CREDENTIALS_SETTING].filter((key) => textAt(tree, key) !== ''),
+  ]
+}

@@ -58,6 +58,8 @@ export const command: Command = {
     print(`Wrote the data of datacenter "${meta.Datacenter}" to ${dataDir}`)
     if (server === undefined) return 0
     print(`Wrote the configuration of server "${server.nodeName}" at ${server.address} to ${target.directory}`)
+    if (server.programs.length > 0)
+      context.warn(`==> WARNING: These settings from the backup can run programs: ${server.programs.join(', ')}`)
     if (server.sharesStore) print('Run this command on every server of the datacenter before you start any of them.')
     print(`Check the configuration, start the server and the mesh gateways, and then run: hanse federation status`)
     return 0

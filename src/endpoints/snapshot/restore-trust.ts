@@ -76,7 +76,7 @@ const overlaps = (one: TrustHistory | null, other: TrustHistory | null) =>
 const isReportedOutdated = (tx: ReadTx) => tx.trustSecrets.get('divergences')?.includes('"kind":"primary"') === true
 
 /** The trust secrets that hold observations, partly in the words of other members. */
-const OBSERVATION = /^(?:renewal\/|problem\/|replication-progress$|divergences$)/
+const OBSERVATION = /^(?:renewal\/|problem\/|replication-progress$|divergences$|kubernetes-secrets-check$)/
 
 /** Returns the names and values of the trust secrets that hold keys, credentials and invitations. */
 export const credentialsOf = (tx: ReadTx): readonly (readonly string[])[] =>

@@ -39,7 +39,7 @@ export function syncRotatedKeyring(context: FederationJoinContext, onAdopted: ()
     const stored = storedKeys()
     if (isInvited() || JSON.stringify(stored) === compared) return
     const own = await ownKeys()
-    if (stored && own.length > 0 && own.every((key) => stored.retired.includes(hashOf(key)))) {
+    if (stored && own.some((key) => stored.retired.includes(hashOf(key)))) {
       await wan.localKeys(stored.keys)
       onAdopted()
     }

@@ -60,13 +60,14 @@ test('without an invitation, a new server replaces a retired key, but not one th
     const core = { dependencies: { state, wan: { localKeys } }, addReconciler, addTask() {} }
     syncRotatedKeyring({ core } as unknown as FederationJoinContext, () => {})
     for (const key of keys) {
-      keyring = [key]
+      keyring = key.split(' ')
       for (const work of reconcilers) await work()
     }
     return keyring
   }
   await leaderWith('configured', 'rotated', 'current')
   assert.deepEqual(await leaderWith('configured'), ['current'])
+  assert.deepEqual(await leaderWith('current rotated'), ['current'])
   assert.deepEqual(await leaderWith('chosen'), ['chosen'])
   assert.deepEqual(await leaderWith('current'), ['current'])
 })
