@@ -13,6 +13,8 @@ export const TrustSummary = struct('TrustSummary', {
   Epoch: uint,
   Notice: pointer(PromotionNotice),
   History: pointer(TrustHistory),
+  /** All current and former members. */
+  Known: list(string),
   /** The datacenters that have left or were evicted. */
   Removed: list(string),
   /** Hashes of the WAN gossip keys. */

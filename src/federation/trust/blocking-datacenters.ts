@@ -57,9 +57,11 @@ export function membersToWaitFor(
 
 /** Returns the members that run Consul or an earlier release, or whose version is still unknown. */
 export function membersWithoutTrustSupport(view: FederationMembersView): readonly BlockingDatacenter[] {
-  return membersToWaitFor(view.trust).flatMap(({ Datacenter, JoinedBy }) => {
+  return membersToWaitFor(view.trust).flatMap(({ Datacenter, JoinedBy, Unsupported }) => {
     const servers = view.serversOf(Datacenter)
-    const isUnknown = servers.length === 0 && JoinedBy !== 'invitation' && view.reportOf(Datacenter) === undefined
+    // A promoted primary has no reports, and never sees a member that is locked out. It relies on its predecessor.
+    const wasSupported = JoinedBy === 'invitation' || (Boolean(view.trust?.Promotion) && Unsupported === '')
+    const isUnknown = servers.length === 0 && !wasSupported && view.reportOf(Datacenter) === undefined
     const Reason = isUnknown ? 'none of its servers has been seen yet' : trustUnsupportedReason(servers)
     return Reason === undefined ? [] : [{ Datacenter, Reason }]
   })

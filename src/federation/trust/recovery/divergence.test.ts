@@ -60,5 +60,6 @@ test('a forgotten promotion shows as two primaries, or as a primary to replace',
 test('a member is outdated if it lacks a change or the gossip key, but not because the primary is down', () => {
   assert.equal(seenBy(at('dc2', backup), at('dc1', live), at('dc3', live)), 'member dc2')
   assert.equal(seenBy(at('dc2', live, { GossipKeys: ['a'] }), at('dc1', live, { GossipKeys: ['b'] })), 'member dc2')
+  assert.equal(seenBy(at('dc2', live), at('dc1', live, { Known: ['dc1'] })), 'member dc2')
   assert.equal(seenBy(at('dc2', backup), at('dc3', live)), '')
 })

@@ -8,7 +8,7 @@ import { hasForgottenTrust, lastTrustChange } from '#state'
 export interface Divergence {
   /**
    * - `primary`: the primary lacks changes that `datacenter` has, which is the best member to promote.
-   * - `member`: `datacenter` lacks changes or the gossip key, or has changes that no promotion can save.
+   * - `member`: `datacenter` lacks changes or the gossip key, is unknown to the primary, or cannot replace it.
    * - `rival`: `datacenter` acts as a primary, although it was replaced.
    * - `removed`: `datacenter`, which is the local one, has left or was evicted.
    */
@@ -68,6 +68,7 @@ export function findDivergences(own: TrustSummary, others: readonly TrustSummary
       (each) =>
         each.Primary !== primary ||
         lastTrustChange(each.History) !== lastTrustChange(head.History) ||
+        head.Known?.includes(each.Datacenter) === false ||
         lacksGossipKey(each, head),
     )
     .map((each) => found(kindOf(each), each))

@@ -11,6 +11,7 @@ import type { FederationTrust, TrustSummary } from '#codec'
 import { isPrimaryOutdated } from '#endpoints'
 import { lastTrustChange, type ReadTx } from '#state'
 import type { ReachabilityTracker } from '../../gateways/reachability.ts'
+import type { ReplicationManager } from '../../replication/replicators.ts'
 import { datacentersOfEarlierReleases } from '../../wan/servers.ts'
 import { putJsonSecret, readJsonSecret } from '../identity/stored-identity.ts'
 import type { PromotionPropagator } from '../promotion/exchange.ts'
@@ -49,6 +50,7 @@ export function readDivergences(tx: ReadTx): readonly Divergence[] {
 
 interface MonitorParts {
   readonly summaries: TrustSummaries
+  readonly replicators: Pick<ReplicationManager, 'status'>
   readonly reachability: Pick<ReachabilityTracker, 'path'>
   readonly exchange: Pick<PromotionPropagator, 'consider'>
 }
@@ -92,9 +94,11 @@ export class DivergenceMonitor {
     const names = members.map(({ Datacenter }) => Datacenter).filter((name) => name !== core.datacenter)
     const watched = core.isPrimary ? names : [core.primary]
     const lagging = new Set(core.isPrimary ? core.waitingForVersion(trust).map(({ Datacenter }) => Datacenter) : [])
+    const replications = core.isPrimary ? [] : Object.values(this.#parts.replicators.status)
     const suspects = watched.filter(
       (name) =>
         lagging.has(name) ||
+        replications.some(({ failingSinceWallMs }) => failingSinceWallMs !== undefined) ||
         !this.#parts.reachability.path(name)?.reachable ||
         !router.servers(name).some(({ status }) => status === 'alive'),
     )

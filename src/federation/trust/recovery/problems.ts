@@ -55,7 +55,7 @@ function describe(divergence: Divergence, acls: boolean): FederationProblem {
     case 'member':
       return {
         Code: 'MEMBER_OUTDATED',
-        Message: `Datacenter "${datacenter}" is running, but does not catch up with primary "${primary}". It may have missed a rotation, promotion or invitation, or come from an older backup`,
+        Message: `Datacenter "${datacenter}" is running, but does not catch up with primary "${primary}". It may have missed a rotation, promotion or invitation, or one of the two may come from an older backup`,
         ...remedy('to give it the current trust', ...invitation),
       }
     case 'removed':

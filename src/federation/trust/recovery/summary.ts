@@ -82,6 +82,7 @@ export class TrustSummaries {
       Epoch: trust.Epoch,
       Notice: latestPromotionNotice(trust),
       History: trust.History,
+      Known: [...names],
       Removed: [...names].filter(
         (name) => isFormerFederationMember(trust, name) || (isRemoved && name === core.datacenter),
       ),
