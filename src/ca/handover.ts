@@ -35,17 +35,21 @@ export function putCAHandover(tx: WriteTx, handover: CAHandover | undefined): vo
   else tx.deleteTrustSecret(HANDOVER)
 }
 
-/** Begins a handover, unless one is in progress. Call it before the trust record is replaced. */
+/** Begins a handover, or extends the one in progress. Call it before the trust record is replaced. */
 export function beginCAHandover(tx: WriteTx, datacenter: string): void {
-  if (readCAHandover(tx)) return
+  const running = readCAHandover(tx)
+  // Until an intermediate is released, no further CA has signed.
+  if (running && !running.releasedKeyId) return
   const trust = tx.federationTrust()
   const own = datacenterIssuers(trust, datacenter)
   // A datacenter that knows of its own removal enforces nothing, but must not start to reject its revoked issuers.
   const listed = trust?.Members?.findLast(({ Datacenter }) => Datacenter === datacenter)?.Issuers ?? []
   putCAHandover(tx, {
     rootIds: (tx.caRoots()?.Roots ?? []).map(({ ID }) => ID),
-    issuers: listed.map(({ Datacenter, Subject, CertPEM }) => ({ Datacenter, Subject, CertPEM })),
-    wasEnforced: trust?.IssuerBinding === 'enforced' && own.length > 0,
+    issuers: [...new Map([...(running?.issuers ?? []), ...listed].map((each) => [each.CertPEM, each])).values()].map(
+      ({ Datacenter, Subject, CertPEM }) => ({ Datacenter, Subject, CertPEM }),
+    ),
+    wasEnforced: running?.wasEnforced !== false && trust?.IssuerBinding === 'enforced' && own.length > 0,
   })
 }
 

@@ -33,7 +33,8 @@ Run the command again with -force to renew the certificate; the CA, gossip key a
 
 Without -config-dir, the running datacenter at -http-addr redeems the invitation. Use this to switch a secondary from the
 federation secret to its own credentials without downtime, to readmit a former member or former primary, or to add a standalone
-datacenter. With ACLs, use a token of that datacenter with acl:write and operator:write, or the recovery token of its leader.`,
+datacenter. A readmitted datacenter's config entries and global ACL objects are replaced with the primary's.
+With ACLs, use a token of that datacenter with acl:write and operator:write, or the recovery token of its leader.`,
   flags: {
     'invitation-file': {
       kind: 'string',

@@ -186,7 +186,11 @@ async function joinByInvitation(
   const ownData = await waitFor(`"${datacenter}" to reach the primary`, findOwnData, dependencies)
   const { keepData = '' } = options
   const wallMs = dependencies.clock.wallMs()
-  if (ownData) await mergeOwnData(ownData, { primary: inPrimary, secondary: inSecondary, keepData, wallMs, print })
+  if (ownData)
+    await mergeOwnData(
+      { ...ownData, Datacenter: datacenter },
+      { primary: inPrimary, secondary: inSecondary, keepData, wallMs, print },
+    )
   return installed
 }
 

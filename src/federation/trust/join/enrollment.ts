@@ -48,6 +48,10 @@ export function enroll(tx: WriteTx, received: FederationTrust, datacenter: strin
     const ClusterID = followed?.ClusterID || sharedClusterId(tx)
     tx.putFollowedPrimary(FollowedPrimary.of({ Datacenter: received.Primary, ClusterID, EndIsNoted: true, Copies }))
   }
-  putTrustRecordReplica(tx, mergeLocalEvictions(stored, { ...received, CreateIndex: 0, ModifyIndex: 0 }, datacenter))
+  // An emptied primary has forgotten its evictions, but those of an unrelated federation concern other datacenters.
+  const isRelated =
+    returns || stored?.Primary === received.Primary || (received.Lineage !== '' && stored?.Lineage === received.Lineage)
+  const earlier = isRelated ? stored : undefined
+  putTrustRecordReplica(tx, mergeLocalEvictions(earlier, { ...received, CreateIndex: 0, ModifyIndex: 0 }, datacenter))
   if (!returns) tx.putTrustSecret(UNCONFIRMED_RECORD, received.Primary)
 }
