@@ -87,7 +87,8 @@ export class LocalCaReconciler {
     // An operator who replaces the CA by hand also restarts the servers, and does not take the lease for that.
     if (step || state) await core.store.etcd?.loadCas(core.engine, this.#stop.signal)
     const LocalCAStep = step && hasReachedLocalCaStep(identity, step) ? localCaStepName(step) : ''
-    const LocalCA = this.#ability(identity.certPem)
+    // A datacenter that has begun follows all steps, so the primary must keep waiting for it.
+    const LocalCA = step && isCaOfRotation(state?.lineage.at(-1), step.id) ? 'able' : this.#ability(identity.certPem)
     if (LocalCA === this.#report.LocalCA && LocalCAStep === this.#report.LocalCAStep) return
     this.#report = { LocalCA, LocalCAStep }
     trust.reportChanged()
