@@ -16,7 +16,7 @@ export const LONG_TESTS = [
   ...inFolder('e2e-agent', 'bad-start'),
   ...inFolder(
     'e2e-local',
-    'certificates mesh-identity mismatch promote-without-acls resume return snapshot stranger-primary up',
+    'certificates disaster-recovery mesh-identity mismatch promote-without-acls resume return snapshot stranger-primary up',
   ),
   ...inFolder(
     'etcd',
