@@ -112,6 +112,11 @@ export const kubernetesError = errorTable({
     hint: () =>
       'set server.backup.recipients. Backups in a bucket need no download: pass s3://BUCKET/PREFIX to "hanse k8s restore"',
   },
+  SEVERAL_BACKUP_SERIES: {
+    status: 400,
+    message: ({ names }: { names: readonly string[] }) => `Found backups of several data stores: ${names.join(', ')}`,
+    hint: () => 'choose one with -prefix',
+  },
   BACKUP_WITHOUT_RELEASE: {
     status: 400,
     message: () => 'Cannot restore the backup into a cluster: it does not contain the Secrets of a Helm release',

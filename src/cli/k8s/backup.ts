@@ -12,12 +12,16 @@ export const command: Command = {
   usage: 'FILE',
   help: `Copies the newest scheduled backup from the servers' volumes to FILE. The backup stays encrypted.`,
   args: [1, 1],
-  flags: KUBERNETES_CLUSTER_FLAGS,
+  flags: {
+    ...KUBERNETES_CLUSTER_FLAGS,
+    prefix: { kind: 'string', value: 'text', help: 'Consider only the backups whose file names start with this text' },
+  },
   async run(context) {
     const [path = ''] = context.args
     const { fetchNewestBackup } = await import('#kubernetes')
     const tools = await createKubectlAndHelm(context)
-    const { name, content } = await fetchNewestBackup(context.flags.string('release'), tools)
+    const wanted = { release: context.flags.string('release'), prefix: context.flags.string('prefix') }
+    const { name, content } = await fetchNewestBackup(wanted, tools)
     try {
       // A failure must not damage an earlier backup at this path.
       await writeFile(`${path}.partial`, content, { mode: 0o600, flush: true })

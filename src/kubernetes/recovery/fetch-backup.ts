@@ -11,11 +11,11 @@ import { readReleaseSettings } from '../commands/releases.ts'
 import { kubernetesError } from '../errors.ts'
 
 const LIST_SCRIPT = 'ls -d /consul/backups/*.age /consul/data/backups/*.age 2>/dev/null || true'
-const NAME = /^(?<datacenter>.+)-\w{8}-(?<stamp>\d{8}T\d{6}Z)[\w.-]*$/
+const NAME = /^(?<series>(?<datacenter>.+)-\w{8})-(?<stamp>\d{8}T\d{6}Z)[\w.-]*$/
 
-/** Returns the backup's file name and content. @throws NO_BACKUP, RELEASE_UNKNOWN, TOOL_FAILED, TOOL_MISSING */
+/** Returns the backup's file name and content. @throws NO_BACKUP, SEVERAL_BACKUP_SERIES, RELEASE_UNKNOWN, TOOL_* */
 export async function fetchNewestBackup(
-  release: string | undefined,
+  { release, prefix = '' }: { readonly release: string | undefined; readonly prefix: string | undefined },
   tools: ClusterTools,
 ): Promise<{ readonly name: string; readonly content: Buffer }> {
   const settings = await readReleaseSettings(release, tools)
@@ -23,22 +23,28 @@ export async function fetchNewestBackup(
   const exec = (pod: string, ...command: string[]) => ['exec', pod, '--container', 'consul', '--', ...command]
   const listIn = async ({ metadata: { name: pod } }: Pod) =>
     (await tools.kubectl(exec(pod, 'sh', '-c', LIST_SCRIPT))).split('\n').flatMap((path) => {
-      const { datacenter, stamp = '' } = NAME.exec(posix.basename(path))?.groups ?? {}
-      return datacenter === settings.datacenter ? { pod, path, stamp } : []
+      const name = posix.basename(path)
+      const { datacenter, series, stamp = '' } = NAME.exec(name)?.groups ?? {}
+      return datacenter === settings.datacenter && name.startsWith(prefix) ? { pod, path, name, series, stamp } : []
     })
   // A backup is needed most when some servers are down.
   const lists = await Promise.allSettled((await listObjects<Pod>(tools, 'pods', '--selector', selector)).map(listIn))
-  const [newest] = lists
+  const all = lists
     .flatMap((each) => (each.status === 'fulfilled' ? each.value : []))
     .sort((a, b) => b.stamp.localeCompare(a.stamp))
+  const ofEachSeries = [...Map.groupBy(all, ({ series }) => series).values()].flatMap((each) => each[0] ?? [])
+  // The newer series may be from servers that have lost their data.
+  if (ofEachSeries.length > 1)
+    throw kubernetesError('SEVERAL_BACKUP_SERIES', { names: ofEachSeries.map(({ name }) => name) })
+  const [newest] = ofEachSeries
   if (newest === undefined)
     throw lists.find((each) => each.status === 'rejected')?.reason ?? kubernetesError('NO_BACKUP', {})
-  const { pod, path } = newest
+  const { pod, path, name } = newest
   const chunks: Buffer[] = []
   await tools.kubectl(exec(pod, 'cat', path), { onOutput: (chunk) => chunks.push(chunk), timeoutMs: 10 * MINUTE_MS })
   const content = Buffer.concat(chunks)
   // `kubectl exec` can truncate its output without failing.
   if (!(await tools.kubectl(exec(pod, 'sha256sum', path))).startsWith(hash('sha256', content)))
     throw kubernetesError('TOOL_FAILED', { program: 'kubectl', command: 'exec', reason: 'the download is incomplete' })
-  return { name: posix.basename(path), content }
+  return { name, content }
 }

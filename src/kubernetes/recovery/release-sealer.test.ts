@@ -26,13 +26,13 @@ test("the release's values and Secrets are encrypted again only when they change
     const metadata = { name, namespace: 'mesh', labels }
     kube.put(`/api/v1/namespaces/mesh/secrets/${name}`, { metadata, data: encodeSecretData(values) })
   }
-  for (const name of ['c-ca-key', 'c-auth-method', 'c-restored', 'invited', 's3', 'unrelated'])
-    put(name, { key: 'old' })
+  for (const name of ['gossip', 'c-auth-method', 'c-restored', 'invited', 's3', 'unrelated']) put(name, { key: 'old' })
   for (const version of ['9', '10']) put(`helm.v${version}`, helmRecord('hanse', { version }), { version })
   const { identity, recipient } = await generateBackupKey()
   const settings = ControllerSettings.of({
     name: 'c',
     namespace: 'mesh',
+    gossip: { autoGenerate: false, key: { secretName: 'gossip', secretKey: 'key' } },
     invitation: { secretName: 'invited', secretKey: '' },
     backup: { recipients: [recipient], secrets: ['s3', 'missing'], configMaps: [] },
   })
@@ -52,11 +52,17 @@ test("the release's values and Secrets are encrypted again only when they change
       assert.deepEqual(saved, expected)
     })
 
-  await untilSealed(['c-ca-key old', 's3 old'])
+  await untilSealed(['gossip old', 's3 old'])
   assert.deepEqual((await sealed()).values, { version: '10' })
   assert.ok(!kube.requests.some((each) => each.startsWith('PUT')))
-  put('c-ca-key', { key: 'new' })
-  await untilSealed(['c-ca-key new', 's3 old'])
+  put('gossip', { key: 'new' })
+  await untilSealed(['gossip new', 's3 old'])
+
+  kube.delete('/api/v1/namespaces/mesh/secrets/gossip')
+  await eventually('the deletion is known', () => !secrets.has('gossip'))
+  const requests = kube.requests.length
+  await sealer.reconcile()
+  assert.equal(kube.requests.length, requests)
 })
 
 test("a parent chart's values, and a record in an unknown format, count as unknown", () => {

@@ -4,7 +4,7 @@
  */
 import { hash } from 'node:crypto'
 import { Informer, type InformerDependencies } from '../api/informer.ts'
-import { allSecretNames, secretNames } from '../api/object-names.ts'
+import { allSecretNames, managementTokenSecretRef, secretNames } from '../api/object-names.ts'
 import { SECRETS, type Secret } from '../api/resources.ts'
 import type { HelmValues } from '../commands/releases.ts'
 import type { KubeSecretStore } from '../controller/secrets/secrets.ts'
@@ -26,6 +26,15 @@ function savedSecretNames(settings: ControllerSettings): readonly string[] {
   const { authMethod, webhookCert, sealedRelease, restoreMarker } = secretNames(settings)
   const names = allSecretNames({ ...settings, invitation: { secretName: '', secretKey: '' } })
   return [...new Set(names)].filter((name) => ![authMethod, webhookCert, sealedRelease, restoreMarker].includes(name))
+}
+
+/** The Secrets without which a restored datacenter would not work. */
+function essentialSecretNames(settings: ControllerSettings): readonly string[] {
+  const { caCert, caKey, gossipKey } = secretNames(settings)
+  const keys = [gossipKey]
+  if (settings.servers.certificates) keys.push(caCert, caKey)
+  if (settings.acls.manage) keys.push(managementTokenSecretRef(settings))
+  return keys.flatMap(({ secretName }) => secretName || [])
 }
 
 /** Reconciles the Secret with the encrypted release. */
@@ -57,6 +66,8 @@ export class ReleaseSealer {
   /** @throws KUBE_STATUS, also if the result is too large for a Secret */
   async reconcile(): Promise<void> {
     await Promise.all([this.#secrets.ready, this.#revisions.ready])
+    // The newest backup must stay usable while the namespace is being deleted. Other tasks report a missing Secret.
+    if (!essentialSecretNames(this.#settings).every((name) => this.#secrets.has(name))) return
     const { recipients } = this.#settings.backup
     const secretName = secretNames(this.#settings).sealedRelease
     const release = await this.#read()

@@ -90,7 +90,8 @@ async function prepare(
   const volumes = await planVolumes(servers, checksum, tools)
   if (await tools.get(['statefulset', servers.metadata.name])) {
     if (volumes.unwritten.length === 0) return print('   An earlier run has restored the Secrets and the volumes')
-    throw kubernetesError('RESTORE_BLOCKED', { problems: [`release "${saved.release}" is already installed`] })
+    const problem = `release "${saved.release}" is already installed. To resume a restore, name the backup that it printed`
+    throw kubernetesError('RESTORE_BLOCKED', { problems: [problem] })
   }
   const objects = await planObjects(saved, settings, tools)
   const problems = [...volumes.problems, ...objects.problems]
