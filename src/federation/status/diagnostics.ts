@@ -4,7 +4,7 @@
  */
 import { BoundedMap, type Clock, formatHostPort, type Logger, type Metrics } from '#base'
 import type { CertificateExpiry } from '#ca'
-import { type ConfigMismatchEvent, type GossipPool, MISMATCH_REPORT_INTERVAL_MS } from '#gossip'
+import { type ConfigMismatchEvent, type GossipPool, type Member, MISMATCH_REPORT_INTERVAL_MS } from '#gossip'
 import type { GatewayLocator, MeshGatewayAddress } from '../gateways/gateway-locator.ts'
 import type { DatacenterReachability, ReachabilityTracker } from '../gateways/reachability.ts'
 import { ReplicationDiagnostics, type ReplicationDiagnosticsDependencies } from '../replication/replication-problems.ts'
@@ -90,12 +90,18 @@ export interface FederationDiagnosticsDependencies extends ReplicationDiagnostic
   readonly metrics: Metrics
 }
 
+interface SeenMismatch {
+  readonly event: ConfigMismatchEvent
+  readonly pool: GossipPool
+  readonly seenMs: number
+}
+
 const stamp = (wallMs: number | undefined): string => (wallMs === undefined ? '' : new Date(wallMs).toISOString())
 
 export class FederationDiagnostics {
   readonly #options: FederationDiagnosticsOptions
   readonly #dependencies: FederationDiagnosticsDependencies
-  readonly #mismatches = new BoundedMap<string, { readonly event: ConfigMismatchEvent; readonly seenMs: number }>({
+  readonly #mismatches = new BoundedMap<string, SeenMismatch>({
     maxEntries: MAX_MISMATCHES,
   })
   readonly #logged = new BoundedMap<string, number>({ maxEntries: MAX_MISMATCHES })
@@ -118,7 +124,8 @@ export class FederationDiagnostics {
       if (!pool) continue
       this.#cancel.push(
         pool.on((event) => {
-          if (event.type === 'mismatch') this.#recordMismatch(event)
+          if (event.type === 'mismatch') this.#recordMismatch(event, pool)
+          if (event.type === 'member-join') this.#forgetWanKeyMismatches(event.members)
         }),
       )
     }
@@ -204,9 +211,19 @@ export class FederationDiagnostics {
     }
   }
 
-  #recordMismatch(event: ConfigMismatchEvent): void {
+  /**
+   * Drops the WAN pool's key mismatches when another datacenter joins, as after a new invitation. An undecryptable
+   * message names no sender, so this may drop the mismatch of a third datacenter, until gossip reports it again.
+   */
+  #forgetWanKeyMismatches(joined: readonly Member[]): void {
+    if (joined.every(({ tags }) => tags.dc === this.#options.datacenter)) return
+    for (const [key, { event, pool }] of this.#mismatches)
+      if (event.kind === 'encryption-key' && pool === this.#dependencies.wan) this.#mismatches.delete(key)
+  }
+
+  #recordMismatch(event: ConfigMismatchEvent, pool: GossipPool): void {
     const key = `${event.kind} ${event.node ?? ''} ${event.address ?? ''}`
-    this.#mismatches.set(key, { event, seenMs: this.#dependencies.clock.nowMs() })
+    this.#mismatches.set(key, { event, pool, seenMs: this.#dependencies.clock.nowMs() })
     this.#check()
   }
 
