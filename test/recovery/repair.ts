@@ -17,8 +17,8 @@ import type { World } from './world.ts'
 /** How long the operator waits before each look at the status. */
 const PATIENCE_MS = 12_000
 const MAX_REMEDIES = 8
-/** The waits in a row after which the operator gives up, or repeats a remedy. */
-const WAITS = { most: 12, beforeRepeat: 4 }
+/** The waits in a row after which the operator gives up, or turns to a last resort. */
+const WAITS = { most: 15, beforeLastResort: 3 }
 const MAX_REPEATS = 2
 /** The problems with which a planned step asks for the operator's decision. */
 const DECISIONS = ['OWN_DATA', 'TOKENS_EXPOSED']
@@ -93,12 +93,14 @@ function brokenInvariant(world: World): Promise<string> {
 export async function repair(world: World): Promise<void> {
   const applied: string[] = []
   const repeatsOf = (problem: Problem) => applied.filter((commands) => commands === commandsOf(problem)).length
+  // A remedy is a last resort if it has not helped before, or if its hint makes it conditional.
+  const doubtOf = (problem: Problem) => 2 * repeatsOf(problem) + Number(problem.Hint.includes('Only if'))
   for (let waits = 0; ; ) {
     await repeatForgottenRemovals(world)
     const broken = await brokenInvariant(world)
     if (broken === '') break
-    const [problem] = (await remediableProblems(world)).toSorted((one, other) => repeatsOf(one) - repeatsOf(other))
-    if (!problem || (repeatsOf(problem) > 0 && waits < WAITS.beforeRepeat)) {
+    const [problem] = (await remediableProblems(world)).toSorted((one, other) => doubtOf(one) - doubtOf(other))
+    if (!problem || (doubtOf(problem) > 0 && waits < WAITS.beforeLastResort)) {
       assert.ok(++waits < WAITS.most, `${broken}, and status names no remedy`)
       continue
     }

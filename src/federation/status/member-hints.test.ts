@@ -31,3 +31,12 @@ test('a name from another datacenter cannot add a shell command to a hint', () =
   const { Hint } = diagnoseLocalDataConflict(FollowedPrimary.of({ Offered: 'a;b' }), '', at('dc2'), true)
   assert.match(Hint, /-keep -invited -primary-token-file GLOBAL_TOKEN_FILE 'a;b'/)
 })
+
+test('a secondary names the invitation that leads to a primary at a new address', () => {
+  const stepsFor = (peer: string, Lineage: string) => {
+    const silent = diagnoseDialFailure('DIAL_REFUSED', '', peer, at('dc2'))
+    return withMemberHint(silent, peer, { ...TRUST, Lineage }, at('dc2')).Remedy?.map(({ Args }) => Args[1])
+  }
+  assert.deepEqual(stepsFor('dc1', 'one'), ['invite', 'join'])
+  assert.deepEqual([stepsFor('dc3', 'one'), stepsFor('dc1', '')], [undefined, undefined])
+})

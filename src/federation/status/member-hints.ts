@@ -8,6 +8,7 @@ import type { DiagnosisContext } from './problem-texts.ts'
 import { invitationSteps, remedy } from './remedy.ts'
 import type { FederationProblem } from './status.ts'
 
+const SILENCE_CODES = ['DATACENTER_SILENT', 'GATEWAY_UNREACHABLE']
 const CERTIFICATE_CODES = ['CA_DIFFERS', 'CERTIFICATE_EXPIRED', 'CERTIFICATE_NAME']
 
 /** Whether a datacenter is a member that joined by invitation. */
@@ -25,6 +26,11 @@ export function withMemberHint(
   trust: FederationTrust | undefined,
   { datacenter, primaryDatacenter: primary }: DiagnosisContext,
 ): FederationProblem {
+  if (SILENCE_CODES.includes(problem.Code) && peer === primary && trust?.Lineage) {
+    // Only an invitation carries the new address if the primary cannot reach this datacenter either.
+    const purpose = `${problem.Hint}. Only if "${primary}" is running at a new address, and has not removed "${datacenter}"`
+    return { ...problem, ...remedy(purpose, ...invitationSteps(primary, datacenter)) }
+  }
   const isCertificate = CERTIFICATE_CODES.includes(problem.Code)
   if (!isCertificate && problem.Code !== 'GOSSIP_KEY_DIFFERS') return problem
   const sides = peer === undefined ? (trust?.Members ?? []).map(({ Datacenter }) => Datacenter) : [peer]
