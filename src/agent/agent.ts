@@ -110,7 +110,7 @@ async function startComponents(
     primary,
     loadedConfig: () => settings.config,
     moveFrom: location.moveFrom,
-    nodeId: loadOrCreateNodeId(directory.path, config.nodeId, random),
+    nodeId: loadOrCreateNodeId(directory.path, config.nodeId, random, config.nodeName),
     dataDir: directory.path,
     identity: () => settings.server,
     https: () => settings.https,

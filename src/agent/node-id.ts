@@ -1,12 +1,17 @@
 /**
  * The node ID, which is generated once and persisted in the data directory across restarts.
  */
-import { readFileSync, renameSync, statSync, writeFileSync } from 'node:fs'
+import { existsSync, readFileSync, renameSync, rmSync, statSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { errorCodeOf, errorMessageOf, type Random, uuid } from '#base'
 import { agentError } from './agent-errors.ts'
 
 const UUID = /^[0-9a-f]{8}-[0-9a-f]{4}-[0-9a-f]{4}-[0-9a-f]{4}-[0-9a-f]{12}$/
+/**
+ * The file in which a rebuild leaves the IDs of the lost servers, one `ID NAME` per line. A server takes over the ID of
+ * its name, because gossip accepts a new address for a live name only from the same ID.
+ */
+export const SERVER_IDS_FILE = 'server-ids'
 
 /**
  * Returns the node ID stored in a data directory. Generates an ID if none is stored.
@@ -14,19 +19,32 @@ const UUID = /^[0-9a-f]{8}-[0-9a-f]{4}-[0-9a-f]{4}-[0-9a-f]{4}-[0-9a-f]{12}$/
  * @param configured - the `node_id` setting, which takes precedence over the stored ID and is persisted
  * @throws DATA_DIR_UNWRITABLE, NODE_ID_CORRUPT
  */
-export function loadOrCreateNodeId(dataDir: string, configured: string | undefined, random: Random): string {
+export function loadOrCreateNodeId(
+  dataDir: string,
+  configured: string | undefined,
+  random: Random,
+  nodeName = '',
+): string {
   const path = join(dataDir, 'node-id')
   const stored = readStored(path, configured !== undefined)
-  const id = configured?.toLowerCase() ?? stored ?? uuid(random)
+  const id = configured?.toLowerCase() ?? stored ?? rebuiltId(dataDir, nodeName) ?? uuid(random)
   if (id !== stored) {
     try {
       writeFileSync(`${path}.new`, `${id}\n`, { mode: 0o600, flush: true })
       renameSync(`${path}.new`, path)
+      // Deleting the node ID must give a new one.
+      rmSync(join(dataDir, SERVER_IDS_FILE), { force: true })
     } catch (error) {
       throw agentError('DATA_DIR_UNWRITABLE', { path, reason: errorMessageOf(error) }, error)
     }
   }
   return id
+}
+
+function rebuiltId(dataDir: string, nodeName: string): string | undefined {
+  const path = join(dataDir, SERVER_IDS_FILE)
+  const lines = existsSync(path) ? readFileSync(path, 'utf8').split('\n') : []
+  return lines.map((line) => line.split(/ (.*)/)).find(([id = '', name]) => name === nodeName && UUID.test(id))?.[0]
 }
 
 /**

@@ -46,11 +46,13 @@ test('the backup alone rebuilds the server at another address, but never over it
   const [rebuild = [], agent = []] = commands('hanse snapshot rebuild')
   assert.match((await bed.programs.hanse(rebuild)).output, /already contains data/)
   assert.ok(!existsSync(bed.at('new')))
+  const nodeId = readFileSync(bed.at('data', 'node-id'), 'utf8')
   for (const lost of ['old', 'data']) rmSync(bed.at(lost), { recursive: true })
   await bed.hanse(rebuild)
   await bed.programs.start('new', [HANSE, ...agent]).says('serving', SLOW)
   assert.equal(await bed.api(NEW, 'GET', 'kv/precious?raw'), 'kept')
   assert.match(await bed.api(NEW, 'GET', 'agent/services'), /"web"/)
+  assert.equal(readFileSync(bed.at('data', 'node-id'), 'utf8'), nodeId)
   const pools: { Keys: object }[] = JSON.parse(await bed.api(NEW, 'GET', 'operator/keyring'))
   assert.deepEqual(
     pools.flatMap(({ Keys }) => Object.keys(Keys)),

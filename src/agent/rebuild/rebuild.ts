@@ -12,6 +12,7 @@ import { type Attachments, readBackup, type SnapshotMeta, snapshotError } from '
 import { RestoredRecordValidator } from '#state'
 import { configOriginOf } from '../config/load.ts'
 import { readConfiguredFiles } from '../configured-files.ts'
+import { SERVER_IDS_FILE } from '../node-id.ts'
 import { openDataDirectory } from '../store/data-directory.ts'
 import { hasServerData, rejectConsulDataDirectory } from '../store/location.ts'
 import { writeConfigDirectory } from './config-directory.ts'
@@ -22,9 +23,10 @@ import { programSettings, withoutKeysOf } from './settings.ts'
 import { WrittenFiles } from './written-files.ts'
 
 const REGISTRATION = new RegExp(`^(${REGISTRATION_FOLDERS.join('|')})/\\w[\\w.-]*$`)
-const KEY_FILES = [keyringFilePath('', 'lan'), keyringFilePath('', 'wan'), ...DATA_FILES]
+const RESTORED_FILES = [keyringFilePath('', 'lan'), keyringFilePath('', 'wan'), SERVER_IDS_FILE, ...DATA_FILES]
 /** What an otherwise empty data directory may contain, also after an interrupted rebuild. */
-const HARMLESS_ENTRY = /^(lost\+found|backups|serf|local-ca|services|checks|acl-tokens\.json.*|rebuild\.snap.*)$/
+const HARMLESS_ENTRY =
+  /^(lost\+found|backups|serf|server-ids|local-ca|services|checks|acl-tokens\.json.*|rebuild\.snap.*)$/
 
 /** A backup, and where to put it. */
 export interface RebuildOptions {
@@ -90,7 +92,8 @@ function writeDataFiles(
   openDataDirectory(dataDir)
   for (const [name, content] of files) {
     const path = name.startsWith(ATTACHED.data) ? name.slice(ATTACHED.data.length) : ''
-    if (KEY_FILES.includes(path) || (isSameNode && REGISTRATION.test(path))) written.put(join(dataDir, path), content)
+    if (RESTORED_FILES.includes(path) || (isSameNode && REGISTRATION.test(path)))
+      written.put(join(dataDir, path), content)
   }
 }
 

@@ -6,11 +6,13 @@
 import { readdir, readFile, stat } from 'node:fs/promises'
 import { join, resolve } from 'node:path'
 import { errorCodeOf, errorMessageOf } from '#base'
+import { parseServerMember } from '#federation'
 import { type Gossip, keyringFilePath } from '#gossip'
 import { type Attachments, MAX_ATTACHMENT_BYTES } from '#snapshot'
 import { configOriginOf } from '../config/load.ts'
 import type { RuntimeConfig } from '../config/runtime.ts'
 import { LOCAL_CA_STATE_PATH } from '../local-ca/files.ts'
+import { SERVER_IDS_FILE } from '../node-id.ts'
 import { caKeyPathOf, FILE_SETTINGS, mapTexts, S3_CREDENTIALS_SETTING, textAt } from './settings.ts'
 
 /** The names of the attachments. Those that end in a slash are prefixes. */
@@ -93,6 +95,10 @@ export async function collectServerFiles(
   for (const pool of ['lan', 'wan'] as const) {
     const keys = await gossip[pool]?.localKeys()
     if (keys?.length) add(keyringFilePath(ATTACHED.data, pool), Buffer.from(JSON.stringify(keys)))
+  }
+  if (scope === 'all') {
+    const servers = gossip.lan.members().flatMap((member) => parseServerMember(member) ?? [])
+    add(ATTACHED.data + SERVER_IDS_FILE, Buffer.from(servers.map(({ nodeId, node }) => `${nodeId} ${node}\n`).join('')))
   }
   const skipped: string[] = []
   const paths = new Map([...(await lastingPaths(source)), ...(scope === 'all' ? await changingPaths(source) : [])])
