@@ -144,6 +144,7 @@ export type {
   StalenessReporter,
 } from './operation-dependencies.ts'
 export { allRpcOperations } from './operations.ts'
+export { findOrCreateInPrimary, indexAclObjects } from './operator/copy-to-primary.ts'
 export { readServiceDigests, withStoredServiceLists } from './operator/federated-services.ts'
 export * as federationState from './operator/federation-state.ts'
 export { followPrimary } from './operator/followed-primary.ts'
@@ -163,6 +164,7 @@ export {
 } from './operator/known-primary.ts'
 export { readLocallyCreatedData, summarizeLocallyCreatedData } from './operator/local-data.ts'
 export { applyMergeWrite } from './operator/merge-writes.ts'
+export { relinkToMigratedAclObjects } from './operator/migrated-acl-objects.ts'
 export * as operator from './operator/operator.ts'
 export * as status from './operator/status.ts'
 export { GRPC_TRUST_BUNDLES_PATH, TrustBundleHandler } from './operator/trust-bundles.ts'

@@ -20,6 +20,7 @@ export interface AclObjectIndex<S> {
   readonly byName: Map<string, S>
 }
 
+/** Indexes the primary's policies or roles by ID and name. */
 export function indexAclObjects<S extends NamedAclObject>(objects: readonly S[] | null): AclObjectIndex<S> {
   return {
     byId: new Map(objects?.map((object) => [object.ID, object])),

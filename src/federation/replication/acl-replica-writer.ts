@@ -23,6 +23,7 @@ import {
   type TokenListItem,
   type TokenReplicationSource,
 } from './primary-acl.ts'
+import { uploadReadmittedAcls } from './readmitted-acls.ts'
 import { applyReplicaChanges, toReplicaChanges } from './replicated-writes.ts'
 import { type ReplicationDiff, type ReplicationRound, readStringField } from './replication.ts'
 
@@ -259,6 +260,7 @@ export class AclReplicaWriter {
 
   async #replicateAll(round: ReplicationRound): Promise<void> {
     const { state } = this.#dependencies
+    await uploadReadmittedAcls(this.#dependencies, round)
     const { policies, roles, tokens, rules, secrets } = await this.#readSnapshot(round)
     const rulesById = indexed(rules, 'ID')
     const secretsById = indexed(secrets, 'AccessorID')

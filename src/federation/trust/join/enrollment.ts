@@ -4,8 +4,9 @@
  */
 import { beginCAHandover, findActiveFederationMember, findIssuerInTrustRecord, readSigningCertificate } from '#ca'
 import { AclIdMapping, type FederationTrust, FollowedPrimary, ZERO_TIME } from '#codec'
-import { WRITE_FENCE_KEY } from '#endpoints'
+import { aclObjectsOfDatacenter, WRITE_FENCE_KEY } from '#endpoints'
 import type { ReadTx, WriteTx } from '#state'
+import { READMITTED } from '../../replication/readmitted-acls.ts'
 import { STANDBY_CREDENTIAL_KEY } from '../promotion/adoption.ts'
 import { sharedClusterId } from '../promotion/notice.ts'
 import { mergeLocalEvictions, putTrustRecordReplica, UNCONFIRMED_RECORD } from '../replica.ts'
@@ -31,6 +32,15 @@ function isReturning(tx: ReadTx, received: FederationTrust, datacenter: string):
   )
 }
 
+/** Whether the datacenter has policies or roles of its own from a membership that has ended, or that the primary lost. */
+function hasLostOwnAcls(tx: ReadTx, received: FederationTrust, datacenter: string): boolean {
+  const joinedMs = (trust: FederationTrust | undefined) =>
+    Date.parse(findActiveFederationMember(trust, datacenter)?.JoinedAt ?? '')
+  if (joinedMs(tx.federationTrust()) === joinedMs(received)) return false
+  const { hasPolicy, hasRole } = aclObjectsOfDatacenter(tx, datacenter)
+  return tx.aclPolicies.all().some(hasPolicy) || tx.aclRoles.all().some(hasRole)
+}
+
 /** Replaces the trust record, without making the proxies reject the certificates that they use. */
 export function enroll(tx: WriteTx, received: FederationTrust, datacenter: string): void {
   const stored = tx.federationTrust()
@@ -48,6 +58,7 @@ export function enroll(tx: WriteTx, received: FederationTrust, datacenter: strin
     const ClusterID = followed?.ClusterID || sharedClusterId(tx)
     tx.putFollowedPrimary(FollowedPrimary.of({ Datacenter: received.Primary, ClusterID, EndIsNoted: true, Copies }))
   }
+  if (returns && hasLostOwnAcls(tx, received, datacenter)) tx.putTrustSecret(READMITTED, received.Primary)
   // An emptied primary has forgotten its evictions, but those of an unrelated federation concern other datacenters.
   const isRelated =
     returns || stored?.Primary === received.Primary || (received.Lineage !== '' && stored?.Lineage === received.Lineage)

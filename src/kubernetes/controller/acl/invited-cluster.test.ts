@@ -7,17 +7,13 @@ import { test } from 'node:test'
 import { approveMerge, GLOBAL_MANAGEMENT_ID } from '#acl'
 import type { HttpClient } from '#client'
 import { ACLToken, MergeApproval, MergePlan } from '#codec'
-import { buildDesiredAclObjects } from '../../src/kubernetes/controller/acl/acl-objects.ts'
-import {
-  reconcileAnonymousPolicy,
-  reconcileAuthMethods,
-  reconcileRoles,
-} from '../../src/kubernetes/controller/acl/acl-setup.ts'
-import { ControllerSettings } from '../../src/kubernetes/controller/settings.ts'
-import { newCa } from '../support/datacenter.ts'
-import { eventually } from '../support/eventually.ts'
-import { TestBed } from '../support/federation.ts'
-import { invite } from '../support/invited.ts'
+import { newCa } from '../../../../test/support/datacenter.ts'
+import { eventually } from '../../../../test/support/eventually.ts'
+import { TestBed } from '../../../../test/support/federation.ts'
+import { invite } from '../../../../test/support/invited.ts'
+import { ControllerSettings } from '../settings.ts'
+import { buildDesiredAclObjects } from './acl-objects.ts'
+import { reconcileAnonymousPolicy, reconcileAuthMethods, reconcileRoles } from './acl-setup.ts'
 
 const PLAN = { path: '/v1/internal/federation-primary', kind: MergePlan }
 const JWT = [{ alg: 'RS256' }, { sub: 'reviewer' }, {}].map((each) =>
@@ -41,7 +37,7 @@ async function reconcileAcls(client: HttpClient, datacenter: string, secretName 
   if (anonymous) await reconcileAnonymousPolicy(client, anonymous)
 }
 
-test('an invited cluster’s controller keeps its roles until they are merged', async (t) => {
+test('an invited cluster’s roles survive its merge and its readmission', async (t) => {
   const bed = new TestBed()
   t.after(() => bed.stop())
   const start = async (name: string) => {
@@ -57,7 +53,13 @@ test('an invited cluster’s controller keeps its roles until they are merged', 
     return [made, token] as const
   }
   const [[dc1, globalToken], [dc2]] = await Promise.all([start('dc1'), start('dc2')])
-  await dc2.client.expect('PUT', '/v1/acl/role', { body: { Name: 'own' } })
+  await dc2.client.expect('PUT', '/v1/acl/policy', { body: { Name: 'keys', Rules: 'key "a" { policy = "write" }' } })
+  await dc2.client.expect('PUT', '/v1/acl/role', { body: { Name: 'own', Policies: [{ Name: 'keys' }] } })
+  const writer = await dc2.client.send(
+    'PUT',
+    { path: '/v1/acl/token', kind: ACLToken },
+    { body: { Roles: [{ Name: 'own' }] } },
+  )
   const local = { Local: true, Policies: [{ ID: GLOBAL_MANAGEMENT_ID }] }
   const client = dc2.as(
     (await dc2.client.send('PUT', { path: '/v1/acl/token', kind: ACLToken }, { body: local })).SecretID,
@@ -75,4 +77,19 @@ test('an invited cluster’s controller keeps its roles until they are merged', 
   await assert.rejects(merge({ ...plan, Names: [] }), /does not cover/)
   await merge(plan)
   await eventually('the controller has its new roles', () => reconcileAcls(client, 'dc2', 'invitation'))
+  const untilSameRoles = () =>
+    eventually('dc2 has replicated the roles', async () => {
+      const names = async (where: HttpClient) =>
+        String((await where.expect('GET', '/v1/acl/roles')).body)
+          .match(/"ID":"[^"]+"/g)
+          ?.sort()
+      assert.deepEqual(await names(client), await names(dc1.client))
+    })
+  await untilSameRoles()
+
+  await dc1.client.expect('PUT', '/v1/federation/leave', { body: { Datacenter: 'dc2' } })
+  await client.expect('PUT', '/v1/federation/join', { body: { Invitation: await invite(dc1, 'dc2') } })
+  await untilSameRoles()
+  await client.expect('PUT', '/v1/kv/a', { token: writer.SecretID })
+  await reconcileAcls(client, 'dc2', 'invitation')
 })
