@@ -9,6 +9,13 @@ export type { RecordChange } from './change-feed.ts'
 export { stateError } from './errors.ts'
 export { federatedServiceKey } from './federation/federated-service-declarations.ts'
 export { hasForgottenTrust, lastTrustChange, withTrustChangeRecorded } from './federation/trust-history.ts'
+export {
+  type Divergence,
+  putDivergences,
+  readDivergences,
+  readLastingTrustSecrets,
+  TRUST_OBSERVATIONS,
+} from './federation/trust-observations.ts'
 export { STATE_SCHEMA_VERSION } from './index-base.ts'
 export { DEFAULT_LOCK_DELAY_NS } from './kv/session-accessors.ts'
 export { sessionCheckIds } from './kv/session-declarations.ts'

@@ -5,9 +5,9 @@ import { createHash } from 'node:crypto'
 import { join } from 'node:path'
 import { BackupSchedule } from '#backup'
 import { UNKNOWN_DATA_ORIGIN } from '#codec'
-import { credentialsOf, type RpcEndpoints } from '#endpoints'
+import type { RpcEndpoints } from '#endpoints'
 import type { Gossip } from '#gossip'
-import type { ReadTx, State } from '#state'
+import { type ReadTx, readLastingTrustSecrets, type State } from '#state'
 import { collectServerFiles } from '../rebuild/server-files.ts'
 import type { Leadership } from './leadership.ts'
 import type { ServerCoreDependencies, ServerCoreOptions } from './options.ts'
@@ -18,7 +18,7 @@ function lastingTrust(tx: ReadTx): unknown {
   return [
     [Primary, Epoch, History?.Content, ServerCAs, PromotionKey, Rotation?.FinishedAt],
     Members?.map(({ ID, Status, CredentialHashes, Issuers }) => [ID, Status, CredentialHashes, Issuers]),
-    credentialsOf(tx).toSorted(),
+    readLastingTrustSecrets(tx).toSorted(),
     tx.caRoots()?.Roots?.map(({ ID, Active }) => [ID, Active]),
     tx.caAuthority()?.CertPEM,
   ]

@@ -6,11 +6,11 @@ import { ANONYMOUS_ACCESSOR, parsePolicyRules, policyHash, roleHash } from '#acl
 import { foldCase, tokenLookupHash } from '#base'
 import { activeFederationMembers, findActiveFederationMember } from '#ca'
 import type { ACLBindingRule, ACLPolicy, ACLRole, ACLToken } from '#codec'
-import type { ReadTx, RestoreDraft } from '#state'
+import { type ReadTx, type RestoreDraft, readLastingTrustSecrets } from '#state'
 import { createPrivilegedTokenChecker, readCompromiseCutoff } from '../acl/compromise-cutoff.ts'
 import { LOCAL_MANAGEMENT_TOKEN_DESCRIPTION } from '../acl/configured-tokens.ts'
 import { aclObjectsOfDatacenter } from '../acl/datacenter-objects.ts'
-import { changedMembers, credentialsOf, holdsReplicas, isSameData, reportLine } from './restore-trust.ts'
+import { changedMembers, holdsReplicas, isSameData, reportLine } from './restore-trust.ts'
 
 const ACL_TABLES = ['aclTokens', 'aclPolicies', 'aclRoles', 'aclAuthMethods', 'aclBindingRules'] as const
 const UUID = /[0-9a-f]{8}(?:-[0-9a-f]{4}){3}-[0-9a-f]{12}/g
@@ -101,7 +101,7 @@ function keepTokensOfTrust(draft: RestoreDraft): readonly ACLToken[] {
   const sourcesOf = (tx: ReadTx) => [
     { ...tx.federationTrust(), Rotation: null, Members: null },
     tx.federationTrust()?.Members?.map((member) => ({ ...member, Renewed: '', Unsupported: '' })),
-    credentialsOf(tx),
+    readLastingTrustSecrets(tx),
   ]
   const text = JSON.stringify([draft.live, draft.saved].map(sourcesOf))
   const ids = new Set(text.toLowerCase().match(UUID))

@@ -24,7 +24,7 @@ import {
   StoreIdentity,
   TrustRotation,
 } from '#codec'
-import { type ReadTx, StoredRoots, StoredSigningCa, type WriteTx } from '#state'
+import { putDivergences, type ReadTx, StoredRoots, StoredSigningCa, type WriteTx } from '#state'
 import { federation } from '../testing/fixture.ts'
 import type { RestoreMode } from './snapshot-call.ts'
 
@@ -120,7 +120,8 @@ test('the history of the trust record outranks the clock', async (t) => {
   await restore(earlier, { rollbackTrust: true })
   await state.write((tx) => rotate(tx, 3))
   assert.equal((await restore(later)).Trust, 'live')
-  await state.write((tx) => tx.putTrustSecret('divergences', JSON.stringify({ divergences: [{ kind: 'primary' }] })))
+  const outdated = { kind: 'primary', datacenter: 'dc2', primary: 'dc1', change: '', hasPromotionKey: false } as const
+  await state.write((tx) => putDivergences(tx, tx.federationTrust(), [outdated]))
   assert.equal((await restore(later)).Trust, 'newer')
 })
 

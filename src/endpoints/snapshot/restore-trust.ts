@@ -4,7 +4,7 @@
 import { isDeepStrictEqual } from 'node:util'
 import { activeFederationMembers } from '#ca'
 import { type FederationMember, type TrustHistory, UNKNOWN_DATA_ORIGIN } from '#codec'
-import { lastTrustChange, type ReadTx } from '#state'
+import { lastTrustChange, type ReadTx, readDivergences, readLastingTrustSecrets } from '#state'
 import { MEMBER_CREDENTIAL_SECRET_NAME } from '../members/member-secrets.ts'
 import { hasReplicatedFromPrimary } from '../operator/known-primary.ts'
 
@@ -72,18 +72,6 @@ function isEstablished(sides: RestoreSides): boolean {
 const overlaps = (one: TrustHistory | null, other: TrustHistory | null) =>
   one?.Changes?.some((change) => other?.Changes?.includes(change)) === true
 
-/** Reads the findings of federation/trust/recovery/monitor.ts. */
-const isReportedOutdated = (tx: ReadTx) => tx.trustSecrets.get('divergences')?.includes('"kind":"primary"') === true
-
-/** The trust secrets that hold observations, partly in the words of other members. */
-const OBSERVATION = /^(?:renewal\/|problem\/|replication-progress$|divergences$|kubernetes-secrets-check$)/
-
-/** Returns the names and values of the trust secrets that hold keys, credentials and invitations. */
-export const credentialsOf = (tx: ReadTx): readonly (readonly string[])[] =>
-  tx.trustSecrets
-    .withPrefix('')
-    .flatMap(({ Name, SecretValue }) => (OBSERVATION.test(Name) ? [] : [[Name, SecretValue]]))
-
 /** Returns the time of the latest join, removal, promotion, rotation or new root. */
 function lastEventMs(tx: ReadTx): number {
   const { Promotion, Rotation } = tx.federationTrust() ?? {}
@@ -118,7 +106,8 @@ function isSnapshotNewer(sides: RestoreSides): boolean {
   if (isAhead !== isBehind) return isAhead
   // An outdated primary may have made changes of its own since its rebuild, which its members reject.
   const isFork = !isAhead && then.Lineage === now.Lineage && overlaps(now.History, then.History)
-  if (isFork && now.Primary === live.datacenter && isReportedOutdated(live)) return true
+  if (isFork && now.Primary === live.datacenter && readDivergences(live).some(({ kind }) => kind === 'primary'))
+    return true
   return (aheadMs || then.Version - now.Version) > 0
 }
 
@@ -152,6 +141,6 @@ export function describeLiveTrust(sides: RestoreSides): readonly string[] {
     ...ifChanged('the promotion key', (tx) => tx.federationTrust()?.PromotionKey?.PublicKey),
     ...ifChanged('the server CAs', (tx) => tx.federationTrust()?.ServerCAs ?? []),
     ...ifChanged('the progress of the last rotation', (tx) => tx.federationTrust()?.Rotation ?? null),
-    ...ifChanged("this datacenter's keys, credentials and invitations", credentialsOf),
+    ...ifChanged("this datacenter's keys, credentials and invitations", readLastingTrustSecrets),
   ]
 }

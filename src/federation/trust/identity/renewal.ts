@@ -12,7 +12,7 @@ import { credentialHash, DAY_MS, HOUR_MS } from '#base'
 import { findActiveFederationMember, withUpdatedFederationMember } from '#ca'
 import { type FederationMember, type FederationTrust, RenewServerCertReply, RenewServerCertRequest } from '#codec'
 import { MEMBER_CREDENTIAL_SECRET_NAME } from '#endpoints'
-import type { WriteTx } from '#state'
+import { TRUST_OBSERVATIONS, type WriteTx } from '#state'
 import { type FederationJoinContext, readState, recordLeaderTaskProblem } from '../join/context.ts'
 import { joinError } from '../join/errors.ts'
 import { defineMemberOperation } from '../member-authorization.ts'
@@ -38,7 +38,7 @@ import {
 
 export const PENDING_RENEWAL_SECRET_NAME = 'pending-renewal'
 /** Key prefix in the primary's `trustSecrets` table: `renewal/<datacenter>` stores the member's latest `RenewalID`. */
-export const RENEWAL_ID_SECRET_PREFIX = 'renewal/'
+export const RENEWAL_ID_SECRET_PREFIX = TRUST_OBSERVATIONS.renewals
 /**
  * Minimum time between renewals. It prevents a tight loop when certificate lifetimes shrink as the issuing CA nears
  * expiry.

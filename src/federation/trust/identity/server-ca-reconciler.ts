@@ -9,7 +9,7 @@
 import { DAY_MS, HOUR_MS } from '#base'
 import { activeFederationMembers } from '#ca'
 import type { BlockingDatacenter, FederationTrust, ServerCA } from '#codec'
-import type { WriteTx } from '#state'
+import { readDivergences, type WriteTx } from '#state'
 import type { FederationProblem } from '../../status/status.ts'
 import type { MemberWaitOptions } from '../blocking-datacenters.ts'
 import {
@@ -19,7 +19,6 @@ import {
   recordLeaderTaskProblem,
 } from '../join/context.ts'
 import { joinError } from '../join/errors.ts'
-import { readDivergences } from '../recovery/monitor.ts'
 import { runningRotation, unfinishedRotationTargets } from '../rotation/rotation-record.ts'
 import {
   activateServerCa,

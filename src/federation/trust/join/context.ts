@@ -3,12 +3,12 @@
  */
 import { errorMessageOf, HanseError } from '#base'
 import type { TlsIdentity } from '#net'
-import type { ReadTx } from '#state'
+import { type ReadTx, TRUST_OBSERVATIONS } from '#state'
 import type { FederationProblem } from '../../status/status.ts'
 import type { ServerCaFileLoader } from '../identity/server-ca-files.ts'
 import type { TrustCore } from '../trust-core.ts'
 
-const PROBLEM_PREFIX = 'problem/'
+const PROBLEM_PREFIX = TRUST_OBSERVATIONS.problems
 const MAX_MESSAGE_CHARACTERS = 1_000
 
 export interface FederationJoinContext {

@@ -15,13 +15,13 @@ import {
   StaleSecretsReportRequest,
 } from '#codec'
 import type { CallOperation } from '#endpoints'
-import type { ReadTx } from '#state'
+import { type ReadTx, TRUST_OBSERVATIONS } from '#state'
 import { runningRotation } from '../rotation/rotation-record.ts'
 import type { TrustCore } from '../trust-core.ts'
 import { secretsCheckError } from './errors.ts'
 
 /** The key of the controller's last check in the `trustSecrets` table, which is not replicated. */
-const CHECK = 'kubernetes-secrets-check'
+const CHECK = TRUST_OBSERVATIONS.kubernetesSecrets
 const MAX_STALE_SECRETS = 16
 /** Maximum length of a Secret's name or a step. The primary rejects trust reports with longer names. */
 const MAX_TEXT_LENGTH = 256

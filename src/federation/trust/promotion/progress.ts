@@ -7,11 +7,11 @@
 import { createHash } from 'node:crypto'
 import { errorMessageOf, type Timer } from '#base'
 import { configEntryName, type ReplicaProgress } from '#codec'
-import type { ReadTx } from '#state'
+import { type ReadTx, TRUST_OBSERVATIONS } from '#state'
 import type { ReplicationStatus } from '../../replication/replication.ts'
 import type { TrustCore } from '../trust-core.ts'
 
-const STORED_PROGRESS = 'replication-progress'
+const STORED_PROGRESS = TRUST_OBSERVATIONS.replicationProgress
 /**
  * Delay between a change to the replica and storing the replication progress. By then, the round that made the change
  * has reported its index.

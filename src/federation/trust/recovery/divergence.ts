@@ -2,23 +2,7 @@
  * Compares the trust summaries of several datacenters, and finds those that need the operator. Pure.
  */
 import type { TrustSummary } from '#codec'
-import { hasForgottenTrust, lastTrustChange } from '#state'
-
-/** A datacenter whose trust differs from the federation's. */
-export interface Divergence {
-  /**
-   * - `primary`: the primary lacks changes that `datacenter` has, which is the best member to promote.
-   * - `member`: `datacenter` lacks changes or the gossip key, is unknown to the primary, or cannot replace it.
-   * - `rival`: `datacenter` acts as a primary, although it was replaced.
-   * - `removed`: `datacenter`, which is the local one, has left or was evicted.
-   */
-  readonly kind: 'primary' | 'member' | 'rival' | 'removed'
-  readonly datacenter: string
-  readonly primary: string
-  /** The datacenter's last change of trust. While it advances, the datacenter is catching up. */
-  readonly change: string
-  readonly hasPromotionKey: boolean
-}
+import { type Divergence, hasForgottenTrust, lastTrustChange } from '#state'
 
 const promotedAtMs = ({ Notice }: TrustSummary) => Date.parse(Notice?.Promotion.At ?? '') || 0
 

@@ -9,17 +9,15 @@ import { errorMessageOf, MINUTE_MS, SECOND_MS, shuffled } from '#base'
 import { activeFederationMembers } from '#ca'
 import type { FederationTrust, TrustSummary } from '#codec'
 import { isPrimaryOutdated } from '#endpoints'
-import { lastTrustChange, type ReadTx } from '#state'
+import { type Divergence, lastTrustChange, putDivergences, readDivergences } from '#state'
 import type { ReachabilityTracker } from '../../gateways/reachability.ts'
 import type { ReplicationManager } from '../../replication/replicators.ts'
 import { datacentersOfEarlierReleases } from '../../wan/servers.ts'
-import { putJsonSecret, readJsonSecret } from '../identity/stored-identity.ts'
 import type { PromotionPropagator } from '../promotion/exchange.ts'
 import type { TrustCore } from '../trust-core.ts'
-import { type Divergence, findDivergences } from './divergence.ts'
+import { findDivergences } from './divergence.ts'
 import { REMOVED_AFTER, type TrustSummaries } from './summary.ts'
 
-const DIVERGENCES = 'divergences'
 /** The time between comparisons while something is wrong. */
 const ALERT_INTERVAL_MS = 5 * SECOND_MS
 /** A datacenter with an outdated credential still looks reachable, so summaries are also compared without a cause. */
@@ -32,21 +30,6 @@ const GRACE_MS: Readonly<Record<Divergence['kind'], number>> = {
   member: 19 * SECOND_MS,
 }
 const MAX_PROBES = 16
-
-interface Stored {
-  /** The local trust that was compared. A promotion or an invitation voids the result at once. */
-  readonly basis: string
-  readonly divergences: readonly Divergence[]
-}
-
-const basisOf = (trust: Pick<FederationTrust, 'Epoch' | 'History'> | undefined) =>
-  `${trust?.Epoch} ${lastTrustChange(trust?.History)}`
-
-/** Returns the divergences that the leader has found. */
-export function readDivergences(tx: ReadTx): readonly Divergence[] {
-  const stored = readJsonSecret<Stored>(tx, DIVERGENCES)
-  return stored?.basis === basisOf(tx.federationTrust()) ? stored.divergences : []
-}
 
 interface MonitorParts {
   readonly summaries: TrustSummaries
@@ -144,8 +127,7 @@ export class DivergenceMonitor {
       divergences[0]?.kind === 'removed' &&
       others.some(({ Datacenter, Removed }) => Datacenter === own.Primary && Removed?.includes(own.Datacenter))
     await state.write((tx) => {
-      if (divergences.length === 0) tx.deleteTrustSecret(DIVERGENCES)
-      else putJsonSecret<Stored>(tx, DIVERGENCES, { basis: basisOf(own), divergences })
+      putDivergences(tx, own, divergences)
       // If the primary later forgets the removal, this datacenter must not be proposed as its successor.
       if (isRemoved) tx.putTrustSecret(REMOVED_AFTER, lastTrustChange(own.History))
     })

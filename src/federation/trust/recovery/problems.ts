@@ -1,11 +1,11 @@
 /**
  * The status problems of a datacenter whose trust differs from the federation's, each with its remedy.
  */
+
+import { type Divergence, readDivergences } from '#state'
 import { invitationSteps, type RemedyStep, remedy } from '../../status/remedy.ts'
 import type { FederationProblem, FederationView } from '../../status/status.ts'
 import type { TrustCore } from '../trust-core.ts'
-import type { Divergence } from './divergence.ts'
-import { readDivergences } from './monitor.ts'
 
 /**
  * Adds the problems that the leader's last comparison has found. Their remedy replaces those of the symptoms, unless
