@@ -21,7 +21,8 @@ import {
 } from '#store'
 import { agentError } from '../agent-errors.ts'
 import type { RuntimeConfig, StoreConfig } from '../config/runtime.ts'
-import { writeLocalCaFile } from '../local-ca/files.ts'
+import { isDerivedIdentity } from '../local-ca/certificates.ts'
+import { linkLocalCaFile, writeLocalCaFile } from '../local-ca/files.ts'
 import type { EtcdBootstrapDecision, InitialEtcdMember } from './bootstrap.ts'
 import { createEtcdIdentityGetter, datacenterServerDnsName, validatedEtcdTlsFiles } from './certificates.ts'
 import { assertEtcdMemberNotCloned, becomeEtcdVoter, joinEtcdCluster } from './joining.ts'
@@ -146,11 +147,19 @@ export class ManagedEtcd {
     await this.#finishStart(record)
   }
 
-  /** The server's identity can differ from its configured files. One file makes certificate and key change together. */
-  #writeTlsFiles({ caPem, certPem, keyPem }: TlsIdentity): Pick<EtcdTlsFiles, 'ca' | 'cert' | 'key'> {
-    const { dataDir } = this.#options
-    const pair = writeLocalCaFile(dataDir, 'etcd-member.pem', `${certPem}\n${keyPem}`)
-    return { ca: writeLocalCaFile(dataDir, 'etcd-ca.pem', caPem), cert: pair, key: pair }
+  /** etcd's paths are links: to the configured files, or to an identity that the server has derived from them. */
+  #writeTlsFiles(identity: TlsIdentity): Pick<EtcdTlsFiles, 'ca' | 'cert' | 'key'> {
+    const { dataDir, config } = this.#options
+    const { caFile, certFile, keyFile } = config.tls.internalRpc
+    const own = (name: string, text: string) =>
+      isDerivedIdentity(identity) ? writeLocalCaFile(dataDir, name, text) : undefined
+    // One file makes certificate and key change together.
+    const pair = own('server.pem', `${identity.certPem}\n${identity.keyPem}`)
+    return {
+      ca: linkLocalCaFile(dataDir, 'etcd-ca.pem', own('trusted.pem', identity.caPem) ?? caFile),
+      cert: linkLocalCaFile(dataDir, 'etcd-cert.pem', pair ?? certFile),
+      key: linkLocalCaFile(dataDir, 'etcd-key.pem', pair ?? keyFile),
+    }
   }
 
   /** Gives the member the server's current identity. etcd reads its certificate for each connection. */

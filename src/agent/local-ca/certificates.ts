@@ -13,6 +13,11 @@ import type { RuntimeConfig, TlsConfig } from '../config/runtime.ts'
 /** A certificate is renewed when this fraction of its lifetime remains. */
 const RENEW_FRACTION = 1 / 3
 
+const derived = new WeakSet<TlsIdentity>()
+
+/** Whether an identity differs from the files that it was loaded from. */
+export const isDerivedIdentity = (identity: TlsIdentity): boolean => derived.has(identity)
+
 type Settings = Pick<RuntimeConfig, 'tls' | 'store'>
 
 /** Returns the CA that signed a certificate, if its key is beside a `ca_file`, as `hanse tls ca create` names it. */
@@ -80,5 +85,6 @@ export function deriveIdentity(
     const withdrawn = port === 'internalRpc' ? state.retired : state.stolen
     identity = { ...identity, caPem: trustedLocalCas(state, configured.caPem, withdrawn) }
   }
+  if (identity !== configured) derived.add(identity)
   return identity
 }

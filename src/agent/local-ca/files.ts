@@ -2,8 +2,18 @@
  * The directory `local-ca` in the data directory. A server needs its rotated CA before it can open the store, and etcd
  * reads certificates only from files.
  */
-import { existsSync, mkdirSync, readFileSync, renameSync, writeFileSync } from 'node:fs'
-import { join } from 'node:path'
+import {
+  existsSync,
+  lstatSync,
+  mkdirSync,
+  readFileSync,
+  readlinkSync,
+  renameSync,
+  rmSync,
+  symlinkSync,
+  writeFileSync,
+} from 'node:fs'
+import { join, resolve } from 'node:path'
 import { errorMessageOf } from '#base'
 import type { LocalCaState } from '#ca'
 import { agentError } from '../agent-errors.ts'
@@ -19,6 +29,18 @@ export function writeLocalCaFile(dataDir: string, name: string, text: string): s
   if (existsSync(path) && readFileSync(path, 'utf8') === text) return path
   mkdirSync(join(dataDir, DIRECTORY), { recursive: true, mode: 0o700 })
   writeFileSync(`${path}.new`, text, { mode: 0o600, flush: true })
+  renameSync(`${path}.new`, path)
+  return path
+}
+
+/** Points a symbolic link at a file, atomically. @returns the link's path */
+export function linkLocalCaFile(dataDir: string, name: string, target: string): string {
+  const path = join(dataDir, DIRECTORY, name)
+  if (lstatSync(path, { throwIfNoEntry: false })?.isSymbolicLink() && readlinkSync(path) === resolve(target))
+    return path
+  mkdirSync(join(dataDir, DIRECTORY), { recursive: true, mode: 0o700 })
+  rmSync(`${path}.new`, { force: true })
+  symlinkSync(resolve(target), `${path}.new`)
   renameSync(`${path}.new`, path)
   return path
 }
