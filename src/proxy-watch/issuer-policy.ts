@@ -25,11 +25,12 @@ export function readIssuerPolicy(state: State, tx: ReadTx, datacenter: string): 
   const [handover, TrustDomains] = [readCAHandover(tx), readTrustDomains(tx)]
   const local = JSON.stringify([handover, TrustDomains])
   if (trust === known.trust && local === known.local) return known.policy
+  const listed = localIssuerPolicy(trust, handover)
   // Apply no policy if this datacenter is no longer in the federation. In that case the trust record revokes this
   // datacenter's own issuers, but local services must still be able to call each other.
   const issuers = isFormerFederationMember(trust, datacenter)
     ? null
-    : proxyPolicyOf(localIssuerPolicy(trust, handover), ownSubjects(trust, datacenter))
+    : proxyPolicyOf(listed, ownSubjects(trust, datacenter, listed?.Enforced === true))
   const policy = TrustDomains.length > 0 ? { ...(issuers ?? ANY_ISSUER), TrustDomains } : issuers
   known.local = local
   known.trust = trust
@@ -37,10 +38,14 @@ export function readIssuerPolicy(state: State, tx: ReadTx, datacenter: string): 
   return known.policy
 }
 
-const ownSubjects = (trust: FederationTrust | undefined, datacenter: string): readonly string[] =>
+/**
+ * Returns the issuers whose open connections a readmitted datacenter keeps. Those of an eviction may be stolen, so they
+ * count only under an enforced policy, which rejects new connections from every unlisted issuer.
+ */
+const ownSubjects = (trust: FederationTrust | undefined, datacenter: string, isEnforced: boolean): readonly string[] =>
   (trust?.Members ?? [])
-    .flatMap((each) => (each.Datacenter === datacenter && each.Issuers) || [])
-    .map(({ Subject }) => Subject)
+    .filter(({ Datacenter, Status }) => Datacenter === datacenter && (isEnforced || Status === 'left'))
+    .flatMap(({ Issuers }) => (Issuers ?? []).map(({ Subject }) => Subject))
 
 function proxyPolicyOf(policy: IssuerPolicy | null, own: readonly string[]): ProxyIssuerPolicy | null {
   return (
@@ -51,8 +56,7 @@ function proxyPolicyOf(policy: IssuerPolicy | null, own: readonly string[]): Pro
         Subject,
         CertPEM,
       })),
-      // A readmitted datacenter keeps its internal connections. An enforced policy rejects new ones from unlisted issuers.
-      RevokedSubjects: (policy.RevokedSubjects ?? []).filter((each) => !policy.Enforced || !own.includes(each)),
+      RevokedSubjects: (policy.RevokedSubjects ?? []).filter((each) => !own.includes(each)),
       RevokedDatacenters: (policy.RevokedDatacenters ?? []).map((name) => name.toLowerCase()),
     }
   )

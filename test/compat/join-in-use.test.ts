@@ -22,7 +22,7 @@ import { callContinuously, invite } from '../support/invited.ts'
 const LOOPBACK = '127.0.0.1'
 const TOKENS = { dc1: randomUUID(), dc2: randomUUID() }
 const FOLLOW = '/v1/internal/federation-primary'
-const SLOW = { timeoutMs: 60_000 }
+const SLOW = { timeoutMs: 120_000 }
 
 const put = ({ client }: Datacenter, path: string, body: object) => client.expect('PUT', `/v1/${path}`, { body })
 const rootsOf = ({ client }: Datacenter) => client.get({ path: '/v1/connect/ca/roots', kind: IndexedCARoots })

@@ -38,7 +38,7 @@ export function errorToFederationProblem(error: unknown): FederationProblem {
  * that every server shows it in the federation status. It is logged when it changes.
  */
 export async function recordLeaderTaskProblem(
-  context: FederationJoinContext,
+  context: Pick<FederationJoinContext, 'core'>,
   task: string,
   error: unknown,
 ): Promise<void> {

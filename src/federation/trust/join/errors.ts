@@ -45,6 +45,13 @@ export const joinError = errorTable({
       `Cannot join the federation: no mesh gateway of primary "${primary}" responds: ${reason}`,
     hint: () => "check that this datacenter's servers can connect to the WAN address of the primary's mesh gateways",
   },
+  JOIN_CA_STALLED: {
+    status: 503,
+    message: ({ datacenter, reason }: { datacenter: string; reason: string }) =>
+      `Cannot move datacenter "${datacenter}" to the CA of the federation: ${reason}`,
+    hint: () =>
+      'calls inside the datacenter continue under its earlier CA; see `hanse federation status` in the primary',
+  },
   JOIN_NOT_POSSIBLE: {
     status: 400,
     message: ({ datacenter, reason }: { datacenter: string; reason: string }) =>

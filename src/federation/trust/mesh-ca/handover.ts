@@ -16,6 +16,8 @@ import {
   signerKeyId,
 } from '#ca'
 import type { ServerTrustReport } from '#codec'
+import { recordLeaderTaskProblem } from '../join/context.ts'
+import { joinError } from '../join/errors.ts'
 import type { TrustCore } from '../trust-core.ts'
 
 const POLL_MS = SECOND_MS
@@ -23,6 +25,8 @@ const POLL_MS = SECOND_MS
 const SETTLE_MS = 2 * SECOND_MS
 /** Issuers may not be enforced during a handover, so a stuck proxy or a failed server must not prolong it. */
 const MAX_STEP_MS = 5 * MINUTE_MS
+const STALLED_MS = 2 * MINUTE_MS
+const TASK = 'moving to the CA of the federation'
 
 interface Step {
   readonly name: string
@@ -40,8 +44,12 @@ function nextStep(core: TrustCore, { ca }: CADriver, handover: CAHandover): Step
   if (!ca.primaryRoots.some(({ ID }) => ID === signing.rootId)) return undefined
   if (trust?.IssuerBinding && !findIssuerInTrustRecord(trust, core.datacenter, certPem)) return undefined
   if (!nextIssuer) {
+    // Only an enforced policy can reject an evicted issuer's new connections and keep its open ones.
+    const awaitsEnforcement =
+      trust?.IssuerBinding === 'preparing' &&
+      trust.Members?.some(({ Datacenter, Status }) => Datacenter === core.datacenter && Status === 'evicted')
     const isReady = ({ SigningKeyID, Proxies }: ServerTrustReport) =>
-      [SigningKeyID, ...(Proxies.LeafAuthorityKeyIDs ?? [])].every((each) => each === keyId)
+      !awaitsEnforcement && [SigningKeyID, ...(Proxies.LeafAuthorityKeyIDs ?? [])].every((each) => each === keyId)
     return ca.clusterId === ca.primaryClusterId ? { name: `renew ${keyId}`, isReady, result: undefined } : undefined
   }
   if (handover.releasedKeyId === keyId) return undefined
@@ -75,9 +83,21 @@ export function setUpCAHandover(core: TrustCore, ca: CADriver): void {
     })
     if (!step.result) log.info('this datacenter now uses only the CA of the federation')
   }
+  let stalledSinceMs: number | undefined
+  const reportStall = (handover: CAHandover | undefined) => {
+    // While a primary awaits the operator's decision, the status already says so.
+    const isDecided = !state.read((tx) => tx.followedPrimary()).value?.Offered
+    const isStalled = handover && isDecided && !nextStep(core, ca, handover)
+    stalledSinceMs = isStalled ? (stalledSinceMs ?? clock.nowMs()) : undefined
+    const isLate = clock.nowMs() - (stalledSinceMs ?? Infinity) >= STALLED_MS
+    const reason = (ca.ca.kind === 'secondary' && ca.ca.lastError) || 'the primary has not provided an intermediate CA'
+    const error = isLate ? joinError('JOIN_CA_STALLED', { datacenter: core.datacenter, reason }) : undefined
+    return recordLeaderTaskProblem({ core }, TASK, error)
+  }
   let isPolling = false
   const poll = core.addReconciler('secondary', 'move to the CA of the federation', async (signal) => {
     const handover = state.read(readCAHandover).value
+    await reportStall(handover)
     if (!handover) return
     await advance(handover)
     if (isPolling || signal.aborted) return
@@ -91,6 +111,7 @@ export function setUpCAHandover(core: TrustCore, ca: CADriver): void {
       })
   })
   core.addReconciler('primary', 'end the move to the CA of another primary', async () => {
+    await reportStall(undefined)
     if (!state.read(readCAHandover).value) return
     await state.write((tx) => {
       if (tx.federationTrust()?.Primary === core.datacenter) putCAHandover(tx, undefined)
