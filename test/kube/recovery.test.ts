@@ -19,6 +19,8 @@ import { allowWeb, changedKeys, untilHealthy, untilSynced } from './trust.ts'
 
 const guide = readGuide(fileURLToPath(new URL('../../docs/operations/disaster-recovery.md', import.meta.url)))
 const APPLICATIONS = { dc1: 'web', dc2: 'api' }
+/** Creating a cluster takes minutes on a busy machine. */
+const SLOW = { timeout: 900_000 }
 const GOSSIP_SECRET = 'consul-gossip-encryption-key'
 
 let clusters: Clusters
@@ -80,7 +82,7 @@ before(async () => {
   clusters.sh(dc1.consulAsManager('federation rotate all'))
   await untilHealthy(clusters, dc1, dc2)
   await download(dc1)
-})
+}, SLOW)
 after(() => clusters?.end())
 
 test('a restore refuses a cluster that has the release', () => {
@@ -93,7 +95,7 @@ test('a promotion key reaches the secondary, which refuses while the primary run
   await clusters.until('dc2 knows the key', `! ${promote} 2>&1`, (text) => text.includes('is not lost'))
 })
 
-test("the primary's cluster is deleted, and rebuilt at another address from its backup alone", async () => {
+test("the primary's cluster is deleted, and rebuilt at another address from its backup alone", SLOW, async () => {
   const [secrets, address] = [dc1.secrets(), gatewayAddress()]
   await download(dc1)
   clusters.recreate('dc1')
@@ -123,7 +125,7 @@ test('a returning resource adopts its intentions, and a new deny applies', async
   await untilCall('dc2')
 })
 
-test('an invited secondary is prepared for another tool to install, with three servers', async () => {
+test('an invited secondary is prepared for another tool to install, with three servers', SLOW, async () => {
   await download(dc2)
   const values = JSON.parse(clusters.sh('helm get values consul --kube-context dc2 --namespace consul --output json'))
   values.server.replicas = 3
