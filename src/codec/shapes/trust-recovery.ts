@@ -20,7 +20,7 @@ export const TrustSummary = struct('TrustSummary', {
   /** Hashes of the WAN gossip keys. */
   GossipKeys: list(string),
   HasPromotionKey: bool,
-  /** A hash of the epoch, the CAs and the last compromise. */
+  /** A hash of the epoch, the CAs, the promotion key and the last compromise. */
   Authorities: string,
   CannotTakeOver: bool,
 })

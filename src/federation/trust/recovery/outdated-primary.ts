@@ -21,7 +21,10 @@ export async function requireCurrentPrimary(
   // Read first, so that a current primary has at least this history.
   const history = core.record()?.History
   // The first entry is the creation of the record, which no backup of this lineage lacks.
-  if (history?.Primary !== primary || history.Count < 2 || !core.primarySupportsTrust) return
+  if (history?.Primary !== primary || history.Count < 2 || !core.primarySupportsTrust) {
+    if (state.read(isPrimaryOutdated).value) await state.write((tx) => tx.deleteTrustSecret(OUTDATED_PRIMARY_KEY))
+    return
+  }
   const summary = await summaries.request(primary).catch((error: unknown) => {
     // A server of Hanse 0.2.0 keeps no history.
     if (/can't find (?:method|service)/.test(errorMessageOf(error))) return undefined

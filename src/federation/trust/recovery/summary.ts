@@ -54,7 +54,7 @@ export class TrustSummaries {
       const trust = this.#core.record()
       if (!trust?.Lineage || !isSameMac(Proof, macOf(trust, 'request', Nonce))) return TrustSummaryReply.of()
       // A read barrier: a server that merely lags behind its store must not look restored.
-      await this.#core.dependencies.state.write((tx) => void tx.federationTrust())
+      await this.#core.dependencies.state.consistent()
       const Summary = encode(TrustSummary, await this.own())
       return { Summary, Proof: macOf(trust, `reply ${Nonce}`, Summary) }
     },
@@ -74,6 +74,7 @@ export class TrustSummaries {
       trust.ServerCAs?.find(({ Active }) => Active)?.ID,
       root?.ID,
       trust.TokenExposure?.ID,
+      trust.PromotionKey?.PublicKey,
     ]
     const { acl } = core.endpoints
     return {
