@@ -29,7 +29,12 @@ export async function watchPrimaryRoots(
 ): Promise<void> {
   const { state, log } = dependencies
   let index = 0
+  const loop = new RetryLoop(ROOTS_RETRY, dependencies)
+  let stopWaking = () => {}
   const attempt = async () => {
+    // A new trust record shows that the primary is back. With outdated roots, the CA would use up its intermediates.
+    stopWaking()
+    stopWaking = state.read((tx) => tx.federationTrust()).watch.onFire(() => loop.wake())
     // After a restore, the primary's roots are fetched again and compared with the local roots immediately.
     const refetch = new AbortController()
     const cancel = state.onRestored(() => refetch.abort(new Error('the local roots were restored from a snapshot')))
@@ -46,8 +51,9 @@ export async function watchPrimaryRoots(
     }
     return 0
   }
-  await new RetryLoop(ROOTS_RETRY, dependencies).run(signal, attempt, ({ error, reason, count }) => {
+  await loop.run(signal, attempt, ({ error, reason, count }) => {
     if (count > 1 || netError.is(error, 'REMOTE_DC_UNREACHABLE')) return
     log.warn('failed to read the roots of the primary datacenter, retrying', { error: reason })
   })
+  stopWaking()
 }
