@@ -39,4 +39,14 @@ export {
 export type { PrimaryCAClient } from './primary-client.ts'
 export { isRootCertificate } from './primary-roots.ts'
 export { readCARootsForClients, readSigningCertificate, signerKeyId } from './staging.ts'
+export {
+  RESTORED_TRUST,
+  type RestoredTrust,
+  readRestoredTrust,
+  readSuspensions,
+  restoredTrustMarker,
+  type Suspension,
+  suspendedDatacenters,
+  withSuspended,
+} from './suspensions.ts'
 export * from './trust-record.ts'

@@ -3,7 +3,14 @@
  */
 import { isDeepStrictEqual } from 'node:util'
 import { ObjectIdentityMemo } from '#base'
-import { isFormerFederationMember, localIssuerPolicy, readCAHandover, readTrustDomains } from '#ca'
+import {
+  isFormerFederationMember,
+  localIssuerPolicy,
+  readCAHandover,
+  readTrustDomains,
+  suspendedDatacenters,
+  withSuspended,
+} from '#ca'
 import type { FederationTrust, IssuerPolicy } from '#codec'
 import type { ProxyIssuerPolicy } from '#mesh'
 import type { ReadTx, State } from '#state'
@@ -23,9 +30,10 @@ export function readIssuerPolicy(state: State, tx: ReadTx, datacenter: string): 
   const known = latest.get([state], () => ({ trust: undefined, local: '', policy: null }))
   const trust = tx.federationTrust()
   const [handover, TrustDomains] = [readCAHandover(tx), readTrustDomains(tx)]
-  const local = JSON.stringify([handover, TrustDomains])
+  const suspended = suspendedDatacenters(tx)
+  const local = JSON.stringify([suspended, handover, TrustDomains])
   if (trust === known.trust && local === known.local) return known.policy
-  const listed = localIssuerPolicy(trust, handover)
+  const listed = withSuspended(localIssuerPolicy(trust, handover), suspended)
   // Apply no policy if this datacenter is no longer in the federation. In that case the trust record revokes this
   // datacenter's own issuers, but local services must still be able to call each other.
   const issuers = isFormerFederationMember(trust, datacenter)

@@ -11,6 +11,7 @@ export { federatedServiceKey } from './federation/federated-service-declarations
 export { hasForgottenTrust, lastTrustChange, withTrustChangeRecorded } from './federation/trust-history.ts'
 export {
   type Divergence,
+  isPrimaryInDoubt,
   putDivergences,
   readDivergences,
   readLastingTrustSecrets,

@@ -222,6 +222,8 @@ test('a secondary keeps and reports an eviction that a restore of the primary ha
       SOON,
     )
   }
+  await eventually('dc1 suspends dc3', async () => (await codes(dc1)).includes('MEMBER_SUSPENDED'))
+  await assertCutOff(dc1, dc3)
   await assertCutOff(dc2, dc3)
   assert.match(await succeeds(dc1, EVICT), /is evicted.*All members have applied the change/s)
   for (const each of [dc1, dc2]) assert.ok(!(await codes(each)).includes('EVICTION_LOST'))

@@ -1,9 +1,11 @@
 /**
  * Loads the snapshot that `hanse snapshot rebuild` has left in the data directory, before the server serves anything.
  */
+
 import { createReadStream, existsSync, rmSync } from 'node:fs'
 import { join } from 'node:path'
 import type { Logger } from '#base'
+import { RESTORED_TRUST, restoredTrustMarker } from '#ca'
 import { RecordReader, readArchive, recordTypeOfKey, SpoolFile, snapshotError } from '#snapshot'
 import type { State } from '#state'
 import { STORE_META_PREFIX, type StoreEngine, storeError } from '#store'
@@ -38,6 +40,11 @@ export async function loadPendingSnapshot(target: Target): Promise<void> {
   if (!hasData && (await restore(target, revision))) log.info('rebuilt the datacenter from its backup')
   else log.warn("did not load the backup's snapshot, because another server has already filled the store")
   await state.consistent()
+  // Also if the store was filled: this server may have crashed right after its restore.
+  await state.write((tx) => {
+    const marker = restoredTrustMarker(tx)
+    if (marker) tx.putTrustSecret(RESTORED_TRUST, marker)
+  })
   rmSync(path)
 }
 

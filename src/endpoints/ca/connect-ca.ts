@@ -14,7 +14,9 @@ import {
   parseCsrIdentity,
   readCAHandover,
   readCARootsForClients,
+  suspendedDatacenters,
   trustDomainForClusterId,
+  withSuspended,
 } from '#ca'
 import {
   any,
@@ -63,7 +65,7 @@ export function readCARoots(tx: ReadTx): IndexedCARoots {
     TrustDomain: stored.ClusterID === '' ? '' : trustDomainForClusterId(stored.ClusterID),
     Roots,
     ...data,
-    IssuerPolicy: localIssuerPolicy(tx.federationTrust(), readCAHandover(tx)),
+    IssuerPolicy: withSuspended(localIssuerPolicy(tx.federationTrust(), readCAHandover(tx)), suspendedDatacenters(tx)),
     Index: ModifyIndex,
   })
 }

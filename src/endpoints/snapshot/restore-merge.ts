@@ -2,7 +2,8 @@
  * A restore rolls back data, not trust. This file says for every table which of the two it holds. See
  * docs/decisions/0032-recovery.md.
  */
-import { RestoreReport } from '#codec'
+import { RESTORED_TRUST, restoredTrustMarker } from '#ca'
+import { RestoreReport, TrustSecret } from '#codec'
 import type { DraftTableName, RestoreDraft } from '#state'
 import { mergeAcls } from './restore-acls.ts'
 import { mergeAddresses } from './restore-addresses.ts'
@@ -68,6 +69,8 @@ const tablesWith = (rule: Rule) => (Object.keys(RULES) as DraftTableName[]).filt
 /** Puts the live trust into a draft, unless the snapshot's is to replace it. */
 export function mergeRestore(draft: RestoreDraft, rollbackTrust: boolean): RestoreReport {
   const Trust = rollbackTrust ? 'rollback' : chooseTrust(draft)
+  const SecretValue = Trust !== 'live' && restoredTrustMarker(draft.saved)
+  if (SecretValue) draft.set('trustSecrets', RESTORED_TRUST, TrustSecret.of({ Name: RESTORED_TRUST, SecretValue }))
   if (Trust === 'rollback') return RestoreReport.of({ Trust, Discarded: describeLiveTrust(draft) })
   draft.relyOn(...tablesWith('trust'))
   if (Trust !== 'live') return RestoreReport.of({ Trust })

@@ -13,6 +13,7 @@ export const TRUST_OBSERVATIONS = {
   problems: 'problem/',
   renewals: 'renewal/',
   replicationProgress: 'replication-progress',
+  restoredTrust: 'restored-trust',
 } as const
 
 const isObservation = (name: string) =>
@@ -42,21 +43,32 @@ interface Stored {
   /** The local trust that was compared. A promotion or an invitation voids the result at once. */
   readonly basis: string
   readonly divergences: readonly Divergence[]
+  readonly isInDoubt: boolean
 }
 
 type Basis = Pick<FederationTrust, 'Epoch' | 'History'> | undefined
 
 const basisOf = (trust: Basis) => `${trust?.Epoch} ${lastTrustChange(trust?.History)}`
 
-/** Returns the divergences that the leader has found. */
-export function readDivergences(tx: ReadTx): readonly Divergence[] {
+function readStored(tx: ReadTx): Stored | undefined {
   const stored: Stored | null = JSON.parse(tx.trustSecrets.get(TRUST_OBSERVATIONS.divergences) ?? 'null')
-  return stored?.basis === basisOf(tx.federationTrust()) ? stored.divergences : []
+  return stored?.basis === basisOf(tx.federationTrust()) ? stored : undefined
 }
 
+/** Returns the divergences that the leader has found. */
+export const readDivergences = (tx: ReadTx): readonly Divergence[] => readStored(tx)?.divergences ?? []
+
+/** Whether the primary looks outdated or replaced, even if that has not lasted long enough to be reported. */
+export const isPrimaryInDoubt = (tx: ReadTx): boolean => readStored(tx)?.isInDoubt === true
+
 /** Stores the result of comparing the other members' trust with `compared`. */
-export function putDivergences(tx: WriteTx, compared: Basis, divergences: readonly Divergence[]): void {
-  const stored: Stored = { basis: basisOf(compared), divergences }
-  if (divergences.length === 0) tx.deleteTrustSecret(TRUST_OBSERVATIONS.divergences)
+export function putDivergences(
+  tx: WriteTx,
+  compared: Basis,
+  divergences: readonly Divergence[],
+  isInDoubt = false,
+): void {
+  const stored: Stored = { basis: basisOf(compared), divergences, isInDoubt }
+  if (divergences.length === 0 && !isInDoubt) tx.deleteTrustSecret(TRUST_OBSERVATIONS.divergences)
   else tx.putTrustSecret(TRUST_OBSERVATIONS.divergences, JSON.stringify(stored))
 }

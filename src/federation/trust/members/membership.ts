@@ -2,9 +2,10 @@
  * Adds the management of members to federation trust: the operator's RPCs, the enforcement of evictions on every
  * server, and the primary's tracking of which members are present.
  */
-import { activeFederationMembers, isFormerFederationMember } from '#ca'
-import type { FederationTrust } from '#codec'
+
+import { activeFederationMembers, isFormerFederationMember, suspendedDatacenters } from '#ca'
 import type { Gossip } from '#gossip'
+import type { ReadTx } from '#state'
 import type { RemovedDatacenterBlocker } from '../../wan/datacenter-gate.ts'
 import { watchState } from '../reconcile.ts'
 import type { TrustCore } from '../trust-core.ts'
@@ -22,15 +23,14 @@ export function setUpMemberManagement(core: TrustCore, dependencies: MembershipD
   trackMemberPresence(core)
   core.addTask('server', (signal) => {
     let applied = ''
-    const apply = (trust: FederationTrust | undefined) => {
-      const { evicted, left, limited } = restrictionsOf(trust, core.datacenter)
+    const apply = ({ evicted, left, limited }: ReturnType<typeof restrictionsOf>) => {
       const text = JSON.stringify([evicted, left, limited])
       if (text === applied) return
       applied = text
       dependencies.restrictWan({ excluded: [...evicted, ...left], limited })
       dependencies.gate.set({ evicted, left })
     }
-    const stop = watchState(core.dependencies.state, (tx) => tx.federationTrust(), apply)
+    const stop = watchState(core.dependencies.state, (tx) => restrictionsOf(tx, core.datacenter), apply)
     signal.addEventListener('abort', stop, { once: true })
   })
 }
@@ -40,13 +40,14 @@ export function setUpMemberManagement(core: TrustCore, dependencies: MembershipD
  * datacenters that joined by invitation are restricted. The others have the server CA's key from the federation secret,
  * so they could bypass the restriction with another datacenter's certificate.
  */
-function restrictionsOf(trust: FederationTrust | undefined, own: string) {
+function restrictionsOf(tx: ReadTx, own: string) {
+  const trust = tx.federationTrust()
   const isOther = (name: string) => name !== own && name !== trust?.Primary
   // A datacenter that was invited again has several entries, and the last entry has its current status.
   const statuses = new Map(trust?.Members?.map(({ Datacenter, Status }) => [Datacenter, Status]))
   const former = [...statuses.keys()].filter((name) => isOther(name) && isFormerFederationMember(trust, name))
   return {
-    evicted: former.filter((name) => statuses.get(name) !== 'left'),
+    evicted: [...former.filter((name) => statuses.get(name) !== 'left'), ...suspendedDatacenters(tx)],
     left: former.filter((name) => statuses.get(name) === 'left'),
     limited: activeFederationMembers(trust).flatMap(({ Datacenter, JoinedBy }) =>
       JoinedBy === 'invitation' && isOther(Datacenter) ? [Datacenter] : [],

@@ -38,7 +38,7 @@ export function setUpPromotion(
     const { enabled, replicatesTokens } = core.endpoints.acl
     return { LacksTokens: enabled && !replicatesTokens && !core.isPrimary }
   })
-  core.addTask('leader', (signal) => new DivergenceMonitor(core, { ...sources, exchange }).lead(signal))
+  core.addTask('leader', (signal) => void new DivergenceMonitor(core, { ...sources, exchange }).lead(signal))
   core.addTask('leader', (signal) => exchange.lead(signal))
   core.addTask('secondary', (signal) => persistReplicationProgress(core, () => sources.replicators.status, signal))
   core.addReconciler('primary', 'take ownership of the list of member datacenters', () => overrulePromotion(core))

@@ -55,6 +55,7 @@ test('a forgotten promotion shows as two primaries, or as a primary to replace',
   assert.equal(seenBy(at('dc1', backup), at('dc3', promoted)), 'rival dc1')
   assert.equal(seenBy(at('dc2', promoted), at('dc1', later)), 'rival dc1')
   assert.equal(seenBy(at('dc2', live), at('dc1', promoted)), 'primary dc1')
+  assert.equal(seenBy(at('dc2', live), at('dc1', promoted, { Removed: ['dc1'] })), 'primary dc2')
 })
 
 test('a member is outdated if it lacks a change or the gossip key, but not because the primary is down', () => {

@@ -36,6 +36,11 @@ export function findDivergences(own: TrustSummary, others: readonly TrustSummary
   const members = sorted.filter((each) => each !== head && !isRemovedBy(newest, each))
   const kindOf = ({ Datacenter, Primary }: TrustSummary) => (Datacenter === Primary ? 'rival' : 'member')
   if (!head) {
+    // The members have forgotten a promotion, and the removal of the primary that they follow.
+    const successor = others.find(({ Datacenter }) => Datacenter === primary)?.Primary
+    const heir = members.find(({ CannotTakeOver }) => !CannotTakeOver)
+    if (heir && members.some(({ Datacenter }) => Datacenter === successor)) return [found('primary', heir)]
+    if (successor && successor !== primary) return [{ ...found('member', own), primary: successor }]
     // While the primary is down, it is normal that one member has more changes than another.
     const hasMissedPromotion = own.Primary !== primary || (own.History?.Epoch ?? 0) < (newest.History?.Epoch ?? 0)
     return hasMissedPromotion ? [found(kindOf(own), own)] : []

@@ -5,18 +5,20 @@
  * for the federation status (problems.ts). A replaced primary that can verify the promotion in a summary steps down.
  */
 
-import { errorMessageOf, MINUTE_MS, SECOND_MS, shuffled } from '#base'
-import { activeFederationMembers } from '#ca'
+import { errorMessageOf, InterruptibleSleep, MINUTE_MS, SECOND_MS, shuffled } from '#base'
+import { activeFederationMembers, RESTORED_TRUST, readRestoredTrust } from '#ca'
 import type { FederationTrust, TrustSummary } from '#codec'
 import { isPrimaryOutdated } from '#endpoints'
-import { type Divergence, lastTrustChange, putDivergences, readDivergences } from '#state'
+import { type Divergence, isPrimaryInDoubt, lastTrustChange, putDivergences, readDivergences } from '#state'
 import type { ReachabilityTracker } from '../../gateways/reachability.ts'
 import type { ReplicationManager } from '../../replication/replicators.ts'
 import { datacentersOfEarlierReleases } from '../../wan/servers.ts'
+import { putJsonSecret } from '../identity/stored-identity.ts'
 import type { PromotionPropagator } from '../promotion/exchange.ts'
 import type { TrustCore } from '../trust-core.ts'
 import { findDivergences } from './divergence.ts'
 import { REMOVED_AFTER, type TrustSummaries } from './summary.ts'
+import { nextRestoredTrust } from './suspension.ts'
 
 /** The time between comparisons while something is wrong. */
 const ALERT_INTERVAL_MS = 5 * SECOND_MS
@@ -52,17 +54,19 @@ export class DivergenceMonitor {
   }
 
   /** Runs until the signal aborts. */
-  lead(signal: AbortSignal): void {
+  async lead(signal: AbortSignal): Promise<void> {
     const { clock, log, state } = this.#core.dependencies
     for (const each of state.read(readDivergences).value) this.#sinceMs.set(JSON.stringify(each), -Infinity)
-    const round = async () => {
+    const pause = new InterruptibleSleep(clock)
+    const stop = state.onRestored(() => pause.end())
+    if (!state.read(readRestoredTrust).value) await pause.wait(ALERT_INTERVAL_MS, signal)
+    while (!signal.aborted) {
       await this.#compare(signal).catch((error: unknown) =>
         log.debug('failed to compare trust with other datacenters', { error: errorMessageOf(error) }),
       )
-      if (!signal.aborted) timer = clock.after(ALERT_INTERVAL_MS, round)
+      await pause.wait(ALERT_INTERVAL_MS, signal)
     }
-    let timer = clock.after(ALERT_INTERVAL_MS, round)
-    signal.addEventListener('abort', () => timer.cancel(), { once: true })
+    stop()
   }
 
   /** Returns the members to probe now, the most telling first. */
@@ -85,7 +89,9 @@ export class DivergenceMonitor {
         !this.#parts.reachability.path(name)?.reachable ||
         !router.servers(name).some(({ status }) => status === 'alive'),
     )
-    const hasFindings = state.read((tx) => isPrimaryOutdated(tx) || readDivergences(tx).length > 0).value
+    const hasFindings = state.read(
+      (tx) => isPrimaryOutdated(tx) || readRestoredTrust(tx) || isPrimaryInDoubt(tx) || readDivergences(tx).length > 0,
+    ).value
     if (suspects.length > 0 || hasFindings || this.#sinceMs.size > 0)
       return [...new Set([...shuffled(suspects, random), ...watched, ...names])]
     return trust.ServerCAs?.length && clock.nowMs() - this.#comparedMs >= QUIET_INTERVAL_MS ? watched : []
@@ -107,7 +113,16 @@ export class DivergenceMonitor {
     }
     const own = await summaries.own()
     signal.throwIfAborted()
-    await this.#store(own, this.#lasting(findDivergences(own, others)), others)
+    const { state } = core.dependencies
+    if (state.read(readRestoredTrust).value) {
+      await state.write((tx) => {
+        if (lastTrustChange(tx.federationTrust()?.History) !== lastTrustChange(trust?.History)) return
+        const next = nextRestoredTrust(tx, own, others, others.length === partners.length)
+        if (next) putJsonSecret(tx, RESTORED_TRUST, next)
+        else tx.deleteTrustSecret(RESTORED_TRUST)
+      })
+    }
+    await this.#store(own, findDivergences(own, others), others)
   }
 
   #lasting(found: readonly Divergence[]): readonly Divergence[] {
@@ -118,16 +133,21 @@ export class DivergenceMonitor {
     return found.filter((each) => nowMs - sinceMs(each) >= GRACE_MS[each.kind])
   }
 
-  async #store(own: TrustSummary, divergences: readonly Divergence[], others: readonly TrustSummary[]): Promise<void> {
+  async #store(own: TrustSummary, found: readonly Divergence[], others: readonly TrustSummary[]): Promise<void> {
     const { state, log } = this.#core.dependencies
-    if (JSON.stringify(divergences) === JSON.stringify(state.read(readDivergences).value)) return
+    const divergences = this.#lasting(found)
+    const isInDoubt = found.some(
+      ({ kind, datacenter }) => kind === 'primary' || (kind === 'rival' && datacenter === own.Datacenter),
+    )
+    const before = state.read((tx) => [readDivergences(tx), isPrimaryInDoubt(tx)]).value
+    if (JSON.stringify([divergences, isInDoubt]) === JSON.stringify(before)) return
     for (const { kind, datacenter, primary } of divergences)
       log.warn('trust differs between datacenters; see hanse federation status', { kind, datacenter, primary })
     const isRemoved =
       divergences[0]?.kind === 'removed' &&
       others.some(({ Datacenter, Removed }) => Datacenter === own.Primary && Removed?.includes(own.Datacenter))
     await state.write((tx) => {
-      putDivergences(tx, own, divergences)
+      putDivergences(tx, own, divergences, isInDoubt)
       // If the primary later forgets the removal, this datacenter must not be proposed as its successor.
       if (isRemoved) tx.putTrustSecret(REMOVED_AFTER, lastTrustChange(own.History))
     })

@@ -2,7 +2,8 @@
  * The status problems of a datacenter whose trust differs from the federation's, each with its remedy.
  */
 
-import { type Divergence, readDivergences } from '#state'
+import { readSuspensions, type Suspension } from '#ca'
+import { type Divergence, isPrimaryInDoubt, readDivergences } from '#state'
 import { invitationSteps, type RemedyStep, remedy } from '../../status/remedy.ts'
 import type { FederationProblem, FederationView } from '../../status/status.ts'
 import type { TrustCore } from '../trust-core.ts'
@@ -12,17 +13,34 @@ import type { TrustCore } from '../trust-core.ts'
  * only other members are affected: an invitation from an outdated primary would roll back the invitee's trust.
  */
 export function withDivergences(view: FederationView, core: TrustCore): FederationView {
-  const found = core.dependencies.state.read(readDivergences).value
+  const { state } = core.dependencies
+  const found = state.read(readDivergences).value
   const problemOf = (each: Divergence) => describe(each, core.endpoints.acl.enabled)
   const cause = found.find(({ kind, datacenter }) => kind === 'primary' || datacenter === core.datacenter)
+  const isDeferred = cause !== undefined || state.read(isPrimaryInDoubt).value
+  const Hint = cause
+    ? `see ${problemOf(cause).Code}`
+    : 'the primary may be outdated: check the status again in 20 seconds'
+  const suspensions = state
+    .read((tx) => readSuspensions(tx))
+    .value.map((each) => describeSuspension(each, core.primary))
   const deferred = (problems: readonly FederationProblem[]) =>
-    problems.map((each) =>
-      cause && each.Remedy?.length ? { ...each, Hint: `see ${problemOf(cause).Code}`, Remedy: [] } : each,
-    )
+    problems.map((each) => (isDeferred && each.Remedy?.length ? { ...each, Hint, Remedy: [] } : each))
   return {
     ...view,
     Datacenters: view.Datacenters.map((each) => ({ ...each, Problems: deferred(each.Problems) })),
-    Problems: [...found.map(problemOf), ...deferred(view.Problems)],
+    Problems: [...found.map(problemOf), ...deferred([...suspensions, ...view.Problems])],
+  }
+}
+
+function describeSuspension({ datacenter, witness }: Suspension, primary: string): FederationProblem {
+  const eviction: RemedyStep = { Datacenter: primary, Args: ['federation', 'evict', datacenter], Token: 'global' }
+  return {
+    Code: 'MEMBER_SUSPENDED',
+    Message: `Datacenter "${datacenter}" is refused here, because the local trust came from a backup, and "${witness}" reports that "${datacenter}" has been removed`,
+    ...([datacenter, witness].includes(primary)
+      ? { Hint: 'this ends once this datacenter replicates from the current primary: see the other problems' }
+      : remedy(`if that is false, evict "${witness}" or invite "${datacenter}" again. Otherwise`, eviction)),
   }
 }
 
@@ -40,9 +58,9 @@ function describe(divergence: Divergence, acls: boolean): FederationProblem {
     case 'primary':
       return {
         Code: 'PRIMARY_OUTDATED',
-        Message: `Datacenter "${datacenter}" reports changes of trust that primary "${primary}" lacks, and replicates nothing from it. This happens if the primary was rebuilt or rolled back from an older backup; otherwise, do not trust "${datacenter}"`,
+        Message: `Datacenter "${datacenter}" reports that primary "${primary}" lacks changes of trust, or no longer acts as the primary. This happens if a primary was rebuilt or rolled back from an older backup; otherwise, do not trust "${datacenter}"`,
         ...remedy(
-          `restore a newer backup in "${primary}". If there is none, and only if you did restore "${primary}" and have not evicted "${datacenter}"`,
+          `restore a newer backup in "${primary}". If there is none, and only if you did restore a primary and have not evicted "${datacenter}"`,
           promotionStep(divergence, acls),
         ),
       }
