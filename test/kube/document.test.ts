@@ -225,9 +225,12 @@ test('a snapshot is saved and restored', () => {
   const exec = 'kubectl exec --stdin consul-server-0 --context dc1 --namespace consul -- sh -c'
   const withToken = `${exec} 'CONSUL_HTTP_TOKEN=$(cat) consul snapshot`
   clusters.sh(`umask 077; ${command('kubectl get secret consul-bootstrap-acl-token')} > management.token`)
-  for (const step of [`${withToken} save`, '(umask 077', 'hanse snapshot inspect']) clusters.sh(command(step))
+  const recovery = readGuide(pathOf('docs/operations/disaster-recovery.md'))
+  const run = (step: string) => clusters.sh(commandOf(recovery, step).command)
+  for (const step of [`${withToken} save`, '(umask 077 && kubectl']) run(step)
+  clusters.sh('hanse snapshot inspect dc1.snap')
   clusters.sh(dc1.consulAsManager('kv put kept after'))
-  for (const step of [`${exec} 'cat >`, `${withToken} restore`]) clusters.sh(command(step))
+  for (const step of [`${exec} 'cat >`, `${withToken} restore`]) run(step)
   assert.equal(clusters.sh(dc1.consulAsManager('kv get kept')), 'before\n')
 })
 
