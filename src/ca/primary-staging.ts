@@ -86,7 +86,10 @@ function rootsToDrop(state: CommonCAState, { members }: CAStepContext): readonly
   if (excess <= 0) return []
   const isSpare = ({ ID }: CARoot) => isCompromised(state) || members?.useOf(ID) === 'no'
   const spare = retiredRoots(state).filter((row) => row.ID !== state.staging.issuer?.rootId && isSpare(row))
-  return spare.length >= excess ? spare.slice(0, excess) : undefined
+  if (spare.length >= excess) return spare.slice(0, excess)
+  // A promoted primary signs no intermediate until it has a root, so no member could move off an old root to make room.
+  // Secondaries accept twice the limit.
+  return !hasActiveRootKey(state) && excess - spare.length <= MAX_TRUSTED_ROOTS ? spare : undefined
 }
 
 /** Whether the list of roots has room for another one, if necessary after dropping roots that nobody uses. */
