@@ -130,8 +130,12 @@ test('bad requests are refused with their cause, and change nothing', async () =
   assert.match(await put(MANAGEMENT, { Candidate: 'dc9' }), /^400 .*"dc9": it is not a member/)
   assert.match(await put(MANAGEMENT, { Candidate: 'dc2', Force: true }), /^400 .*only with -primary-lost/)
   const expiring = await makeToken(dc1, { ExpirationTTL: '1h', Policies: [{ Name: 'global-management' }] })
-  await refuses(dc1, AFTER_LOSS, /the token has an expiration time/, expiring)
-  await refuses(dc2, `${AFTER_LOSS} -force`, /primary "dc1" is not lost, because it still responds to "dc3"/)
+  await refuses(dc1, 'hanse federation promote -primary-lost dc3', /the token has an expiration time/, expiring)
+  await refuses(
+    dc2,
+    `hanse federation promote -primary-lost dc3 -force`,
+    /primary "dc1" is not lost, because it still responds to "dc3"/,
+  )
   await untilFollowing('dc1', all)
 })
 
