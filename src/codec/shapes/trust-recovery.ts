@@ -1,7 +1,7 @@
 /**
  * Schemas for recovering a federation: trust summaries, and promotions that the CLI signs.
  */
-import { bool, bytes, list, pointer, string, struct, time, uint } from '../schema/schema.ts'
+import { bool, bytes, list, map, pointer, string, struct, time, uint } from '../schema/schema.ts'
 import { ACLTokenVerifier } from './acl.ts'
 import { TrustHistory } from './trust.ts'
 import { PromoteDatacenterReply, PromotionNotice } from './trust-promotion.ts'
@@ -17,6 +17,8 @@ export const TrustSummary = struct('TrustSummary', {
   Known: list(string),
   /** The datacenters that have left or were evicted. */
   Removed: list(string),
+  /** When each datacenter was removed or, if it is a member, has joined. */
+  Since: map(time),
   /** Hashes of the WAN gossip keys. */
   GossipKeys: list(string),
   HasPromotionKey: bool,

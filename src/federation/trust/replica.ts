@@ -47,9 +47,11 @@ export function mergeLocalEvictions(
   own: string,
 ): TrustRecordReplica {
   const isEnded = (id: string) => received.Members?.some(({ ID, Status }) => ID === id && Status !== 'active')
+  // A datacenter that has left may join the federation of a replaced primary.
+  const lasting = stored?.Lineage && stored.Lineage === received.Lineage ? ['evicted', 'left'] : ['evicted']
   const forgotten = (stored?.Members ?? []).filter(
     ({ ID, Status, Datacenter }) =>
-      Status === 'evicted' && !isEnded(ID) && Datacenter !== own && Datacenter !== received.Primary,
+      lasting.includes(Status) && !isEnded(ID) && Datacenter !== own && Datacenter !== received.Primary,
   )
   if (forgotten.length === 0) return { trust: received, lostEvictions: [] }
   const isInvitedAgain = ({ Datacenter, ID, EndedAt }: FederationMember) => {

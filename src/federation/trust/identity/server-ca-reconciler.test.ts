@@ -47,9 +47,9 @@ test('the CA becomes active before certificates expire that were already old at 
   assert.deepEqual([await signsAfter(2), await signsAfter(1)], [false, true])
 })
 
-test('an invitation waits for an unreachable member, but not for the lost primary or the invitee', async (context) => {
+test("a newcomer's invitation waits for an unreachable member, but not for the lost primary or the invitee", async (context) => {
   const { reconciler, signsAfter } = await promoted(context, ['dc3'])
-  await reconciler.activateForInvitation('lost')
+  await reconciler.activateForInvitation('newcomer')
   assert.equal(await signsAfter(0), false)
   await reconciler.activateForInvitation('dc3')
   assert.equal(await signsAfter(0), true)

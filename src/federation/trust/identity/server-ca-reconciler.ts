@@ -7,7 +7,7 @@
  */
 
 import { DAY_MS, HOUR_MS } from '#base'
-import { activeFederationMembers } from '#ca'
+import { activeFederationMembers, findActiveFederationMember } from '#ca'
 import type { BlockingDatacenter, FederationTrust, ServerCA } from '#codec'
 import { readDivergences, type WriteTx } from '#state'
 import type { FederationProblem } from '../../status/status.ts'
@@ -114,7 +114,12 @@ export class ServerCaReconciler {
     const staged = findStagedServerCa(context.core.record())
     if (!staged || readState(context, readActiveServerCaWithKey)) return
     const excused = [invitee, ...readState(context, readDivergences).map(({ datacenter }) => datacenter)]
-    if (membersNotTrustingCa(context, staged.ID, false).some(({ Datacenter }) => !excused.includes(Datacenter))) return
+    // Two members that are locked out at unknown addresses must not block each other's invitation.
+    const isRepair = findActiveFederationMember(context.core.record(), invitee) !== undefined
+    const isAway = (name: string) => !context.core.view.serversOf(name).some(({ status }) => status === 'alive')
+    const blocks = ({ Datacenter }: BlockingDatacenter) =>
+      !excused.includes(Datacenter) && !(isRepair && isAway(Datacenter))
+    if (membersNotTrustingCa(context, staged.ID, false).some(blocks)) return
     await this.#write((tx) => {
       if (tx.trustSecrets.get(SERVER_CA_KEY_SECRET_PREFIX + staged.ID) !== undefined)
         activateServerCa(tx, staged.ID, false)

@@ -64,3 +64,9 @@ test('a member is outdated if it lacks a change or the gossip key, but not becau
   assert.equal(seenBy(at('dc2', live), at('dc1', live, { Known: ['dc1'] })), 'member dc2')
   assert.equal(seenBy(at('dc2', backup), at('dc3', live)), '')
 })
+
+test('a member that the outdated primary has removed is its successor only if it has joined again since', () => {
+  const head = at('dc1', backup, { Removed: ['dc2'], Since: { dc2: '2026-02-01' } })
+  const successor = (dc2: string) => seenBy(at('dc3', live), head, at('dc2', later, { Since: { dc2 } }))
+  assert.deepEqual(['2026-01-01', '2026-03-01'].map(successor), ['primary dc3', 'primary dc2'])
+})

@@ -15,6 +15,12 @@ const newestFirst = (a: TrustSummary, b: TrustSummary): number =>
 
 const isRemovedBy = ({ Removed }: TrustSummary, { Datacenter }: TrustSummary) => Removed?.includes(Datacenter) === true
 
+/** An outdated primary can list a member as removed that has joined again since. */
+function isRemovedSinceJoining(head: TrustSummary | undefined, member: TrustSummary): boolean {
+  const timeIn = ({ Since }: TrustSummary) => Date.parse(Since?.[member.Datacenter] ?? '')
+  return head !== undefined && isRemovedBy(head, member) && timeIn(head) > timeIn(member)
+}
+
 const lacksGossipKey = ({ GossipKeys: own }: TrustSummary, { GossipKeys: wanted }: TrustSummary): boolean =>
   Boolean(own?.length && wanted?.length && !own.some((key) => wanted.includes(key)))
 
@@ -33,7 +39,10 @@ export function findDivergences(own: TrustSummary, others: readonly TrustSummary
   if (isRemovedBy(newest, own) || isRemovedBy(own, own)) return [found('removed', own)]
 
   const head = sorted.find(({ Datacenter }) => Datacenter === primary)
-  const members = sorted.filter((each) => each !== head && !isRemovedBy(newest, each))
+  if (isRemovedSinceJoining(head, own)) return [found('removed', own)]
+  const members = sorted.filter(
+    (each) => each !== head && !isRemovedSinceJoining(head, each) && !isRemovedBy(newest, each),
+  )
   const kindOf = ({ Datacenter, Primary }: TrustSummary) => (Datacenter === Primary ? 'rival' : 'member')
   if (!head) {
     // The members have forgotten a promotion, and the removal of the primary that they follow.

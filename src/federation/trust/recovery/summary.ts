@@ -8,7 +8,7 @@
 
 import { createHmac } from 'node:crypto'
 import { credentialHash, SECOND_MS } from '#base'
-import { isFormerFederationMember } from '#ca'
+import { activeFederationMembers, isFormerFederationMember } from '#ca'
 import { decode, encode, type FederationTrust, TrustSummary, TrustSummaryReply, TrustSummaryRequest } from '#codec'
 import type { CallOperation } from '#endpoints'
 import { dialPinnedTls, FEDERATION_JOIN_ALPN, RpcStreamClient } from '#net'
@@ -76,6 +76,10 @@ export class TrustSummaries {
       trust.TokenExposure?.ID,
       trust.PromotionKey?.PublicKey,
     ]
+    const since = [
+      ...(trust.Members ?? []).map(({ Datacenter, EndedAt }) => [Datacenter, EndedAt] as const),
+      ...activeFederationMembers(trust).map(({ Datacenter, JoinedAt }) => [Datacenter, JoinedAt] as const),
+    ]
     const { acl } = core.endpoints
     return {
       Datacenter: core.datacenter,
@@ -83,6 +87,7 @@ export class TrustSummaries {
       Epoch: trust.Epoch,
       Notice: latestPromotionNotice(trust),
       History: trust.History,
+      Since: Object.fromEntries(since),
       Known: [...names],
       Removed: [...names].filter(
         (name) => isFormerFederationMember(trust, name) || (isRemoved && name === core.datacenter),
