@@ -259,6 +259,16 @@ test("a node can join although unauthenticated clients hold more streams than th
   await Promise.all([stop(a), stop(b)])
 })
 
+test('a keyring change in a pool of one does not reach a pool that the node joins later', limit, async () => {
+  const keyrings = { lan: [KEY] }
+  const [a, b] = await Promise.all([start('a', { keyrings }), start('b', { keyrings })])
+  await a.lan.keys.install(OTHER_KEY)
+  await a.lan.join([addressOf(b.lan)])
+  // A queued installation would travel in the same packet as this query.
+  await a.lan.keys.list()
+  assert.deepEqual(await b.lan.localKeys(), [KEY])
+})
+
 test('different keys, or a key on one side only, are reported on both sides', limit, async () => {
   const [a, b, plain] = await Promise.all([
     start('a', { keyrings: { lan: [KEY] } }),

@@ -121,6 +121,8 @@ export class SerfQueryManager {
     const finish = () => {
       if (!this.#pending.delete(key)) return
       expiry.cancel()
+      // Without peers the query is never sent. A pool that this node joins later would run it, and change its keys.
+      if (swim.context.nodes.liveCount() <= 1) queries.cancel(key)
       const responses = [...pending.responses].map(([from, answer]) => ({ from, payload: answer }))
       done({ acks: [...pending.acks], responses })
     }
@@ -133,7 +135,7 @@ export class SerfQueryManager {
     const pending: PendingQuery = { id: message.ID, acks: new Set(), responses: new Map(), finish, enough, asked }
     this.#pending.set(key, pending)
     this.receive(message)
-    queries.add({ message: encoded })
+    queries.add({ message: encoded, name: key })
     if (restrictions.needsDirectDelivery) swim.sender.sendToAll(frameUserMessage(encoded))
   }
 

@@ -45,10 +45,7 @@ export class BroadcastQueue {
   }
 
   add(broadcast: Broadcast): void {
-    if (broadcast.name !== undefined) {
-      const older = this.#named.get(broadcast.name)
-      if (older) this.#drop(older)
-    }
+    if (broadcast.name !== undefined) this.cancel(broadcast.name)
     this.#insert({ ...broadcast, id: this.#nextId++, transmits: 0 })
     this.prune(MAX_QUEUED_BROADCASTS)
     this.#onAdded()
@@ -83,6 +80,12 @@ export class BroadcastQueue {
       else this.#insert({ ...item, transmits: item.transmits + 1 })
     }
     return picked.map((item) => item.message)
+  }
+
+  /** Drops the broadcast with this name, if it is still queued. */
+  cancel(name: string): void {
+    const queued = this.#named.get(name)
+    if (queued) this.#drop(queued)
   }
 
   /** Shrinks the queue to `keep` items, dropping the most transmitted first. */
