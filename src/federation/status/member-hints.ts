@@ -15,6 +15,9 @@ const CERTIFICATE_CODES = ['CA_DIFFERS', 'CERTIFICATE_EXPIRED', 'CERTIFICATE_NAM
 export const isInvitedMember = (trust: FederationTrust | undefined, datacenter: string): boolean =>
   findActiveFederationMember(trust, datacenter)?.JoinedBy === 'invitation'
 
+const canBeInvited = (trust: FederationTrust | undefined, datacenter: string): boolean =>
+  findActiveFederationMember(trust, datacenter)?.Unsupported === ''
+
 /**
  * Returns the problem with a hint that fits the secondary which it concerns.
  *
@@ -30,6 +33,10 @@ export function withMemberHint(
     // Only an invitation carries the new address if the primary cannot reach this datacenter either.
     const purpose = `${problem.Hint}. Only if "${primary}" is running at a new address, and has not removed "${datacenter}"`
     return { ...problem, ...remedy(purpose, ...invitationSteps(primary, datacenter)) }
+  }
+  if (SILENCE_CODES.includes(problem.Code) && datacenter === primary && peer && canBeInvited(trust, peer)) {
+    const purpose = `${problem.Hint}. Only if "${peer}" is running at a new address`
+    return { ...problem, ...remedy(purpose, ...invitationSteps(primary, peer)) }
   }
   const isCertificate = CERTIFICATE_CODES.includes(problem.Code)
   if (!isCertificate && problem.Code !== 'GOSSIP_KEY_DIFFERS') return problem
