@@ -2,7 +2,6 @@
  * The operator, who waits for the federation to heal, and otherwise runs only the commands that `status` prints.
  */
 import assert from 'node:assert/strict'
-import { writeFileSync } from 'node:fs'
 import { errorMessageOf, MINUTE_MS } from '#base'
 import { within } from './fast-time.ts'
 import {
@@ -41,24 +40,22 @@ async function applyRemedy(world: World, problem: Problem): Promise<void> {
   const files = new Map([
     ['GLOBAL_TOKEN_FILE', world.newFile('global.token', await world.globalToken(world.machine(world.primary)))],
     ['NEW_TOKEN_FILE', world.newFile('new.token')],
-    ['PROMOTION_KEY_FILE', world.path('promotion.key')],
   ])
   for (const { Datacenter, Args, Token, Stdout } of problem.Remedy) {
     assert.ok(problem.Hint.includes(`hanse ${Args.join(' ')}`), `the hint of ${problem.Code} omits a command`)
     const machine = world.machine(Datacenter)
     const token =
       Token === 'none' ? '' : await (Token === 'global' ? world.globalToken(machine) : world.ownToken(machine))
-    const { status, stdout, stderr } = await machine.attempt(
-      token,
-      Args.map((word) => files.get(word) ?? word),
-    )
-    world.keepToken(files.get('NEW_TOKEN_FILE') ?? '')
-    if (status !== 0) return world.note(`    failed: ${(stderr || stdout).trim()}`)
-    if (!Stdout) continue
-    const file = files.get(Stdout) ?? world.newFile('output')
-    files.set(Stdout, file)
-    writeFileSync(file, stdout)
+    const words = Args.map((word) => files.get(word) ?? word)
+    try {
+      const output = await world.run(machine, token, words)
+      if (Stdout) files.set(Stdout, world.newFile('output', output))
+    } catch (error) {
+      world.note(`    ${errorMessageOf(error)}`)
+      break
+    }
   }
+  world.keepToken(files.get('NEW_TOKEN_FILE') ?? '')
 }
 
 /** Repeats each removal that no member's disk has a record of any more, so that no status could name it. */

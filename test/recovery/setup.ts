@@ -85,7 +85,7 @@ export async function startPrimary(world: World): Promise<void> {
 export async function preparePromotion(world: World): Promise<void> {
   const primary = world.machine(world.primary)
   const key = await primary.hanse(await world.globalToken(primary), 'federation', 'prepare-promotion')
-  writeFileSync(world.path('promotion.key'), key, { mode: 0o600 })
+  world.promotionKeys.unshift(world.newFile('promotion.key', key))
 }
 
 /** Exports the federation secret, with a new replication token. @returns the file */

@@ -23,7 +23,7 @@ class Rejected extends Error {}
 
 /** Runs a command that a fault may excuse from working. */
 async function request(world: World, machine: Machine, token: string, ...words: readonly string[]): Promise<string> {
-  const run = () => machine.hanse(token, ...words)
+  const run = () => world.run(machine, token, words)
   if (!world.isDisturbed) return within(MINUTE_MS, run)
   return run().catch((error) => Promise.reject(new Rejected(errorMessageOf(error))))
 }
@@ -91,7 +91,7 @@ async function promote(world: World, name: string): Promise<void> {
   if (primary.isRunning && !isIsolated(primary.host)) await inPrimary(world, 'promote', '-auto-approve', name)
   else {
     const file = world.newFile('management.token')
-    const flags = ['-auto-approve', '-primary-lost', '-key-file', world.path('promotion.key'), '-new-token-file', file]
+    const flags = ['-auto-approve', '-primary-lost', '-key-file', 'PROMOTION_KEY_FILE', '-new-token-file', file]
     await request(world, candidate, '', 'federation', 'promote', ...flags, name)
     world.keepToken(file)
   }

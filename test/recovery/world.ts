@@ -55,6 +55,8 @@ export class World {
   readonly workloadTokens = new Map<string, string>()
   /** The global management tokens, newest first. A datacenter from an old backup knows only an old one. */
   readonly managementTokens = [uuid()]
+  /** The files of the promotion keys, newest first, for the same reason. */
+  readonly promotionKeys: string[] = []
   /** The datacenter that the operator has last made the primary. */
   primary = 'dc1'
   backupRecipient = ''
@@ -142,6 +144,17 @@ export class World {
   /** Keeps the global management token that a command may have written to a file. */
   keepToken(file: string): void {
     if (existsSync(file)) this.managementTokens.unshift(readFileSync(file, 'utf8').trim())
+  }
+
+  /** Runs a command, with each promotion key in turn while the datacenter does not know the key. */
+  async run(machine: Machine, token: string, words: readonly string[], keys = this.promotionKeys): Promise<string> {
+    const [key = '', ...earlier] = keys
+    try {
+      return await machine.hanse(token, ...words.map((word) => (word === 'PROMOTION_KEY_FILE' ? key : word)))
+    } catch (error) {
+      if (earlier.length === 0 || !String(error).includes('the key file holds neither')) throw error
+      return this.run(machine, token, words, earlier)
+    }
   }
 
   /** Runs `hanse federation status`. */
