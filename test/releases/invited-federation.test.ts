@@ -4,6 +4,8 @@
  */
 import assert from 'node:assert/strict'
 import { randomUUID } from 'node:crypto'
+import { writeFileSync } from 'node:fs'
+import { join } from 'node:path'
 import { after, before, test } from 'node:test'
 import { MultiClusterServices } from '#codec'
 import type { Datacenter } from '../support/datacenter.ts'
@@ -130,10 +132,30 @@ before(async () => {
 })
 after(() => bed.stop())
 
+/** Checks that dc2, which runs 0.2.0, refuses a dry run instead of restoring, also if dc1 forwards it. */
+async function assertRefusesDryRun(): Promise<void> {
+  const path = join(bed.root, 'dc2.snap')
+  writeFileSync(path, stored.get(dc2)!.snapshot)
+  await dc2.put('after-snapshot', 'kept')
+  for (const [{ host, ports }, reason] of [
+    [dc1, /unrecognized snapshot op/],
+    [dc2, /404/],
+  ] as const) {
+    const environment = { CONSUL_HTTP_ADDR: `${host}:${ports.http}`, CONSUL_HTTP_TOKEN: TOKEN }
+    const { code, output } = await bed.programs.hanse(
+      ['snapshot', 'restore', '-dry-run', '-datacenter=dc2', path],
+      environment,
+    )
+    assert.match(output, reason)
+    assert.deepEqual([code, await dc2.get('after-snapshot')], [1, 'kept'])
+  }
+}
+
 test('the data is whole and the member replicates after each step of the upgrade', async () => {
   for (const at of [dc1, dc2]) {
     await restart(at, HANSE)
     await assertReplicates()
+    if (at === dc1) await assertRefusesDryRun()
     await assertWhole()
   }
 })
