@@ -59,7 +59,7 @@ export function withPrimaryDatacenter(
     // The CA driver and ServerCaReconciler replace the CAs, because a rotation would wait for members that run Consul.
     const targets = unfinishedRotationTargets(runningRotation(trust))
     const takeover = { from: trust.Primary, targets, random: sources.random, wallMs: sources.wallMs() }
-    own = withPrimaryRoleTakenOver({ ...trust, Primary: datacenter, Epoch: trust.Epoch + 1 }, takeover)
+    own = withPrimaryRoleTakenOver({ ...own, Primary: datacenter, Epoch: trust.Epoch + 1 }, takeover)
   }
   return findActiveFederationMember(own, datacenter) ? own : withNewMember(own, datacenter, 'founder', sources)
 }
