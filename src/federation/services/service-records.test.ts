@@ -39,9 +39,13 @@ async function threeDatacenters(t: TestContext) {
   }
   await put('shop/api', 200)
   await expectImports('shop/api 200')
-  await until('all states are replicated', () =>
-    all.members.every(({ state }) => state.read((tx) => tx.federationStates.all()).value.length === 3),
-  )
+  // A publisher repeats its first write until that has come back, so compare the versions too.
+  const versionsIn = ({ state }: typeof dc1) =>
+    state.read((tx) => tx.federationStates.all().map(({ UpdatedAt }) => UpdatedAt)).value
+  await until('all states are replicated', () => {
+    assert.equal(versionsIn(dc1).length, 3)
+    for (const each of [dc2, dc3]) assert.deepEqual(versionsIn(each), versionsIn(dc1))
+  })
   return { ...all, clock, dc1, dc2, dc3, until, expectImports, put, send }
 }
 
