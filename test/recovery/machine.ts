@@ -9,7 +9,7 @@ import { join } from 'node:path'
 import { Readable, Writable } from 'node:stream'
 import { MINUTE_MS, systemClock } from '#base'
 import { HttpClient, type RequestOptions } from '#client'
-import { runCommandLine } from '../../src/cli/program.ts'
+import { runCommandLine } from '../../src/cli/testing/program-fixture.ts'
 import { currentGuest, within } from './fast-time.ts'
 import { DATACENTERS } from './sequence.ts'
 

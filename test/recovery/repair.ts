@@ -61,7 +61,7 @@ async function applyRemedy(world: World, problem: Problem): Promise<void> {
 /** Repeats each removal that no member's disk has a record of any more, so that no status could name it. */
 async function repeatForgottenRemovals(world: World): Promise<void> {
   for (const [name, { verb, witnesses }] of world.removals) {
-    if (!witnesses.isDisjointFrom(world.members)) continue
+    if ([...witnesses].some((witness) => world.members.has(witness))) continue
     for (const machine of world.runningMembers) {
       if ((await world.status(machine)).PrimaryDatacenter !== machine.name) continue
       const { status } = await machine.attempt(await world.globalToken(machine), [

@@ -1,6 +1,6 @@
 /**
  * Draws the history of a federation from a seed. A history is a list of words, such as `restore:dc1:0`, so that it can
- * be shortened by hand and replayed. README.md lists the words.
+ * be shortened and replayed. README.md lists the words.
  */
 import { type Random, seededRandom } from '#base'
 
