@@ -38,6 +38,8 @@ export class ReplicationDiagnostics {
   readonly #options: DiagnosisContext
   readonly #dependencies: ReplicationDiagnosticsDependencies
   readonly #startedWallMs: number
+  /** When this server noticed the operator's decision for a primary; infinite while it waits for one. */
+  #decidedWallMs = 0
 
   constructor(options: DiagnosisContext, dependencies: ReplicationDiagnosticsDependencies) {
     this.#options = options
@@ -67,7 +69,7 @@ export class ReplicationDiagnostics {
   /** Briefly explains why replication from a reachable primary is stalled; undefined while replication works. */
   summary(): string | undefined {
     const { primaryDatacenter } = this.#options
-    const { unacceptedPrimary } = this.#dependencies.identity
+    const unacceptedPrimary = this.#unacceptedPrimary()
     if (unacceptedPrimary && !hasReplicatedFromPrimary(unacceptedPrimary))
       return `replication from primary "${primaryDatacenter}" has not started, because it would delete local data`
     if (unacceptedPrimary) {
@@ -84,7 +86,7 @@ export class ReplicationDiagnostics {
    * @param isReachable - whether the primary is reachable; if not, failures are expected and not listed
    */
   list(isReachable: boolean): readonly FederationProblem[] {
-    const { unacceptedPrimary } = this.#dependencies.identity
+    const unacceptedPrimary = this.#unacceptedPrimary()
     const failing = unacceptedPrimary || !isReachable ? {} : this.#failing()
     const unreadable = Object.entries(this.#dependencies.replication()).flatMap(([type, status]) =>
       status.unreadable.map((record) => `${type} ${record}`),
@@ -117,11 +119,19 @@ export class ReplicationDiagnostics {
     ).value
   }
 
+  /** Also notes the decision, because the rounds that failed while waiting for it are no fault. */
+  #unacceptedPrimary(): FollowedPrimary | undefined {
+    const { identity, clock } = this.#dependencies
+    const { unacceptedPrimary } = identity
+    this.#decidedWallMs = unacceptedPrimary ? Infinity : Math.min(this.#decidedWallMs, clock.wallMs())
+    return unacceptedPrimary
+  }
+
   /** Maps each failing type to its last error. */
   #failing(): Readonly<Record<string, string>> {
     const now = this.#dependencies.clock.wallMs()
     const failing = Object.entries(this.#dependencies.replication()).filter(
-      ([, { failingSinceWallMs = now }]) => now - failingSinceWallMs >= FAILING_AFTER_MS,
+      ([, { failingSinceWallMs = now }]) => now - Math.max(failingSinceWallMs, this.#decidedWallMs) >= FAILING_AFTER_MS,
     )
     return Object.fromEntries(failing.map(([type, { lastError }]) => [type, lastError]))
   }

@@ -166,11 +166,14 @@ export function diagnoseLocalDataConflict(
   { datacenter, primaryDatacenter }: DiagnosisContext,
   isInvited = false,
 ): FederationProblem {
+  const keeping = isInvited
+    ? 'to review the data, run in this datacenter: hanse federation follow-primary -dry-run (without ACLs, -keep then merges it)'
+    : `to keep the data, run in this datacenter: hanse federation follow-primary -keep ${Offered}`
   return {
     Code: 'OWN_DATA',
     Message: `Replication from primary datacenter "${primaryDatacenter}" has not started, because it would delete data created in datacenter "${datacenter}": ${amount}`,
     ...followRemedy(
-      `to keep the data, run in this datacenter: hanse federation follow-primary -keep ${Offered}; to discard it, run: hanse federation follow-primary ${Offered} ${FOLLOW_PRIMARY_TOKEN_HINT}. If you discard the data, ${LOCAL_TOKEN_DELETION_WARNING}`,
+      `${keeping}; to discard it, run: hanse federation follow-primary ${Offered} ${FOLLOW_PRIMARY_TOKEN_HINT}. If you discard the data, ${LOCAL_TOKEN_DELETION_WARNING}`,
       datacenter,
       Offered,
       isInvited,

@@ -12,6 +12,8 @@ const HINTS: Readonly<Record<string, string>> = {
 export function kubernetesHintOf({ Code, Message, Hint, Remedy }: FederationStatus['Problems'][number]): string {
   if (Remedy.some(({ Args }) => Args.includes('-invitation-file')))
     return `${Hint}. Instead of the last command, a cluster can get the invitation in its Secret: see docs/trust/kubernetes.md`
+  if (Code === 'OWN_DATA' && Remedy.some(({ Args }) => Args.includes('-invited')))
+    return 'run "hanse k8s federate" again: it prints the data, the value of -keep-data that merges it, and the command that discards it'
   if (Code === 'CERTIFICATE_ENDS' && Message.includes('cert_file"'))
     return 'the controller renews this certificate unless you supply it, so check its log. If the CA expires too, run: hanse federation rotate local-ca'
   return HINTS[Code] ?? Hint.replaceAll('"primary_gateways"', 'global.federation.primaryGateways')
