@@ -107,13 +107,14 @@ async function authorization(context: CommandContext, agent: AgentApi, ClusterID
   const [tokenFile, signed] = [flags.string('primary-token-file'), flags.string('approval-file')]
   if (signed) return { Approval: JSON.parse(await readArgumentText(signed === '-' ? signed : `@${signed}`, context)) }
   if (tokenFile === undefined) return {}
+  const signsOnly = flags.bool('invited') || flags.has('plan')
   const token = readTextFile(tokenFile).trim()
   const plan = await agent.get(DOING, PLAN).catch((error: Error) => {
     const isEarlierRelease = error.cause instanceof HanseError && error.cause.facts['statusCode'] === 405
-    if (!isEarlierRelease || flags.bool('invited')) throw error
+    if (!isEarlierRelease || signsOnly) throw error
     return MergePlan.of()
   })
-  if (!plan.Invited && !flags.bool('invited')) return { PrimaryToken: token }
+  if (!plan.Invited && !signsOnly) return { PrimaryToken: token }
   if (!flags.bool('keep') || plan.ClusterID !== ClusterID) return {}
   const { approveMerge, describeMergePlan, mergePlanDigest } = await import('#acl')
   print(describeMergePlan(plan))
