@@ -35,7 +35,7 @@ export function withMemberHint(
     return { ...problem, ...remedy(purpose, ...invitationSteps(primary, datacenter)) }
   }
   if (SILENCE_CODES.includes(problem.Code) && datacenter === primary && peer && canBeInvited(trust, peer)) {
-    const purpose = `${problem.Hint}. Only if "${peer}" is running at a new address`
+    const purpose = `${problem.Hint}. Only if "${peer}" is running at a new address, and you have not evicted it`
     return { ...problem, ...remedy(purpose, ...invitationSteps(primary, peer)) }
   }
   const isCertificate = CERTIFICATE_CODES.includes(problem.Code)
