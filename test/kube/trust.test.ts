@@ -79,7 +79,11 @@ test('rotate all waits for a controller, survives SIGKILL without a failed call,
     const resumed = `${dc1.consulAsManager('federation rotate all')} | { read -r line; echo "$line"; ${scaleUp}; cat; }`
     assert.match(clusters.sh(resumed), /^This rotation is already in progress[\s\S]*The rotation is complete/)
   })
-  assert.deepEqual(changedKeys(before[0], dc1.secrets()), ['consul-gossip-encryption-key/key'])
+  assert.deepEqual(changedKeys(before[0], dc1.secrets()), [
+    'consul-gossip-encryption-key/key',
+    'consul-release-backup/checksum',
+    'consul-release-backup/release',
+  ])
   assert.deepEqual(changedKeys(before[1], dc2.secrets()), ['consul-gossip-encryption-key/key'])
 })
 
