@@ -6,6 +6,7 @@
  * datacenter's suffix. An interrupted run finds its copies again.
  */
 import { policyHash, roleHash } from '#acl'
+import { errorMessageOf } from '#base'
 import { ACLPolicySetRequest, type ACLRole, ACLRoleSetRequest } from '#codec'
 import {
   acl,
@@ -29,9 +30,10 @@ import type { ReplicationRound } from './replication.ts'
 export const READMITTED = 'readmitted'
 const LOCAL_INDEXES = { CreateIndex: 0, ModifyIndex: 0 }
 
-/** An object beyond the member's limits must not block replication. */
+/** An object beyond the member's limits must not block replication. Any other refusal may pass, so it is retried. */
 function skipIfRefused(error: unknown): undefined {
-  if (!endpointError.is(error, 'REMOTE_REFUSED')) throw error
+  const isBeyondLimits = /may have at most|may not change the/.test(errorMessageOf(error))
+  if (!isBeyondLimits || !endpointError.is(error, 'REMOTE_REFUSED')) throw error
 }
 
 function renameInBindingRules(tx: WriteTx, type: string, from: string, BindName: string): void {
@@ -100,10 +102,21 @@ export async function uploadReadmittedAcls(
       renameInBindingRules(tx, 'role', role.Name, copy.Name)
     })
   }
+  // A token that loses a deny rule would gain access, so it is deleted.
+  const denying = state.read((tx) => tx.aclPolicies.all().filter(({ Rules }) => /deny/i.test(Rules))).value
+  const lostDenies = new Set(
+    denying.flatMap(({ ID }) => (own.policies.some((each) => each.ID === ID) && !copies.Policies[ID] ? ID : [])),
+  )
+  for (const { ID, Policies } of own.roles) {
+    const isLost = (policy: string) =>
+      copies.Roles[ID] ? lostDenies.has(policy) : denying.some((each) => each.ID === policy)
+    if (Policies?.some((link) => isLost(link.ID))) lostDenies.add(ID)
+  }
   await relinkToMigratedAclObjects(state, {
     datacenter,
     copies,
-    losesDenial: () => false,
+    losesDenial: (_, { Local, Policies, Roles }) =>
+      Local && [...(Policies ?? []), ...(Roles ?? [])].some(({ ID }) => lostDenies.has(ID)),
     check: () => round.signal.throwIfAborted(),
     decide: (tx) => ({ isDeleted: tx.deleteTrustSecret(READMITTED) }),
   })
