@@ -137,6 +137,8 @@ test('a server that lost its data leaves the old backups alone, and is restored 
 
   const series = `s3://${Bucket}/${newest.slice(0, newest.search(/\d{8}T/))}`
   assert.equal(hanse('snapshot', 'decrypt', 'backup.key', series, 'dc1.snap').status, 0)
+  const rebuilt = hanse('snapshot', 'rebuild', '-config-dir=new-config', '-data-dir=new-data', 'backup.key', series)
+  assert.match(rebuilt.output, /Wrote the configuration of server/)
   assert.equal(hanse('snapshot', 'restore', 'dc1.snap').output, 'Restored snapshot')
   assert.equal(await dc1.get('precious'), 'plain text value')
 })

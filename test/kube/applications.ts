@@ -97,8 +97,9 @@ export async function endsOfCallsDuring(
   from: string,
   url: string,
   work: () => unknown,
+  context = 'dc1',
 ): Promise<Readonly<Record<string, number>>> {
-  const exec = `kubectl --context dc1 exec --stdin deployment/${from} --container main --`
+  const exec = `kubectl --context ${context} exec --stdin deployment/${from} --container main --`
   clusters.write('load.ts', LOAD)
   const load = `node --input-type=module-typescript - '${url}' 1200 /tmp/stop < /tmp/load.ts > /tmp/ends`
   clusters.sh(`${exec} sh -c "rm -f /tmp/stop /tmp/ends; cat > /tmp/load.ts; (${load}) > /dev/null 2>&1 &" < load.ts`)
