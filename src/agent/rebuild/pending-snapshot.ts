@@ -2,7 +2,7 @@
  * Loads the snapshot that `hanse snapshot rebuild` has left in the data directory, before the server serves anything.
  */
 
-import { createReadStream, existsSync, rmSync } from 'node:fs'
+import { createReadStream, existsSync, rmSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import type { Logger } from '#base'
 import { RESTORED_TRUST, restoredTrustMarker } from '#ca'
@@ -37,14 +37,19 @@ export async function loadPendingSnapshot(target: Target): Promise<void> {
       ({ key }) => !key.startsWith(STORE_META_PREFIX) && recordTypeOfKey(key) !== 'SystemMetadata',
     )
   })
+  // Distinguishes a crash right after the restore from a server that joins a running datacenter, whose trust is current.
+  const begun = `${path}.begun`
+  if (!hasData) writeFileSync(begun, '', { flush: true })
   if (!hasData && (await restore(target, revision))) log.info('rebuilt the datacenter from its backup')
   else log.warn("did not load the backup's snapshot, because another server has already filled the store")
   await state.consistent()
-  // Also if the store was filled: this server may have crashed right after its restore.
-  await state.write((tx) => {
-    const marker = restoredTrustMarker(tx)
-    if (marker) tx.putTrustSecret(RESTORED_TRUST, marker)
-  })
+  if (existsSync(begun)) {
+    await state.write((tx) => {
+      const marker = restoredTrustMarker(tx)
+      if (marker) tx.putTrustSecret(RESTORED_TRUST, marker)
+    })
+  }
+  rmSync(begun, { force: true })
   rmSync(path)
 }
 
