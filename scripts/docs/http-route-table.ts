@@ -333,7 +333,7 @@ export const ROUTE_SECTIONS: Readonly<Record<string, Readonly<Record<string, Rou
     ],
     'PUT /v1/federation/promote/signed': [
       'Drafts the promotion of this datacenter, or carries out the signed draft (`hanse federation promote -key-file`).',
-      'a signature by the promotion key or a global token',
+      'none; the promotion key or a global token signs the request',
     ],
     'PUT /v1/federation/promote': [
       'Promotes a secondary datacenter to primary (`hanse federation promote`). In the body, `Candidate` is the datacenter, and `PrimaryLost` and `Force` correspond to `-primary-lost` and `-force`.',
