@@ -165,7 +165,7 @@ function readme(values: readonly Value[]): string {
   return `# Hanse Helm chart
 
 This chart installs one Hanse datacenter in a Kubernetes cluster: the servers, the controller and the gateways. It accepts the values of
-Consul's Helm chart. Start with the [quick start](../../docs/kubernetes.md), or [federate clusters with Helm](../../docs/kubernetes/federation.md).
+Consul's Helm chart. Start with the [quick start](../../docs/get-started/quick-start.md), or [federate clusters with Helm](../../docs/guides/federate.md).
 
 \`\`\`sh
 helm install consul ./charts/hanse --create-namespace --namespace consul --values values.yaml
@@ -174,7 +174,7 @@ helm install consul ./charts/hanse --create-namespace --namespace consul --value
 ## Values
 
 \`npm run chart\` generates this table from the comments in \`values.yaml\`. See also
-[how the chart validates values](../../docs/kubernetes/helm-values.md).
+[how the chart validates values](../../docs/reference/helm-values.md).
 
 | Value | Default | Description |
 |---|---|---|

@@ -11,7 +11,7 @@ valuesGeneration: "0.3"
 
 global:
   # Generation of defaults. Use "0.3" for new installations: it enables TLS, ACLs, gossip encryption, namespaces and sidecar injection.
-  # Unset means "0.2", which enables none of them. Explicit values win. Read docs/defaults.md before you change it. (type: string)
+  # Unset means "0.2", which enables none of them. Explicit values win. Read docs/reference/defaults.md before you change it. (type: string)
   defaults: null
   # Prefix for all object names. Cannot be changed after installation. Defaults to "<release>-consul". (type: string)
   name: null
@@ -20,7 +20,7 @@ global:
   # DNS domain for service discovery.
   domain: consul
   # Make the Kubernetes namespace part of each service's name. If injected pods are already running, follow the migration in
-  # docs/kubernetes/namespaces.md. If unset, follows global.defaults. (type: boolean)
+  # docs/guides/identities.md. If unset, follows global.defaults. (type: boolean)
   enableConsulNamespaces: null
   openshift:
     # Let OpenShift assign the UIDs of the chart's pods, and choose the UIDs of injected containers from each namespace's UID range.
@@ -191,7 +191,7 @@ server:
     enabled: true
     # Maximum number of unavailable servers. Defaults to the largest number that preserves the quorum. (type: integer)
     maxUnavailable: null
-  # Additional server configuration as JSON; see docs/configuration.md. The chart's own settings take precedence, and Helm's notes list any
+  # Additional server configuration as JSON; see docs/reference/configuration.md. The chart's own settings take precedence, and Helm's notes list any
   # of your settings that were overridden.
   extraConfig: |
     {}
@@ -223,7 +223,7 @@ server:
     # ServiceAccount annotations, as a YAML string, such as eks.amazonaws.com/role-arn for backups to S3. (type: string)
     annotations: null
   auditLog:
-    # Write the audit log to the servers' standard output, as JSON lines; see docs/trust/audit-log.md.
+    # Write the audit log to the servers' standard output, as JSON lines; see docs/operations/audit-log.md.
     enabled: false
   # For compatibility with Consul's chart, `enabled: true` here sets server.auditLog.enabled. Sinks are ignored.
   auditLogs: {}
@@ -383,7 +383,7 @@ connectInject:
     mirroringK8SPrefix: ""
     # The namespace of all services if mirroringK8S is false. Must then be "default".
     consulDestinationNamespace: default
-    # The current step of a migration from flat names: "prepare", then "switch", then "". See docs/kubernetes/namespaces.md.
+    # The current step of a migration from flat names: "prepare", then "switch", then "". See docs/guides/identities.md.
     migration: ""
   transparentProxy:
     # Redirect the TCP traffic of injected pods to their sidecars.

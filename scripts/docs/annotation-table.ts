@@ -18,7 +18,7 @@ export const POD_SECTIONS: Readonly<Record<string, PodAnnotations>> = {
     ],
     'connect-service': [
       'name, or list of names',
-      '[derived](../kubernetes/sidecar-injection.md#service-names)',
+      '[derived](../guides/sidecar-injection.md#service-names)',
       'The service name. If `global.enableConsulNamespaces` is on, the name must not contain `_`. If that value is off, a multi-port pod lists several names, and must turn `transparent-proxy` off.',
     ],
     'connect-service-port': [
@@ -165,7 +165,7 @@ export const NON_POD_ANNOTATIONS: PlacedAnnotations = {
   ],
   'hanse/audit': [
     'Namespace (label)',
-    'With `"true"`, the namespace is in [audit mode](../kubernetes/audit-mode.md). Requires `connectInject.allowAuditMode`.',
+    'With `"true"`, the namespace is in [audit mode](../guides/adopt.md#audit-mode-and-port-exceptions). Requires `connectInject.allowAuditMode`.',
   ],
   'service-name': [
     'ServiceAccount (annotation)',
@@ -177,11 +177,11 @@ export const NON_POD_ANNOTATIONS: PlacedAnnotations = {
   ],
   'hanse/trusted-proxies': [
     'Gateway, IngressGateway (annotation)',
-    'The [proxies that may set `X-Forwarded-*`](../operating/client-addresses.md#trusted-proxies): `none`, `all`, a number, or a list of CIDRs.',
+    'The [proxies that may set `X-Forwarded-*`](../guides/gateway-api.md#trusted-proxies): `none`, `all`, a number, or a list of CIDRs.',
   ],
   'hanse/proxy-protocol': [
     'Gateway, IngressGateway (annotation)',
-    'Whether listeners expect the [PROXY protocol](../operating/client-addresses.md#proxy-protocol): `none`, `optional` or `required`.',
+    'Whether listeners expect the [PROXY protocol](../guides/gateway-api.md#proxy-protocol): `none`, `optional` or `required`.',
   ],
   'hanse/external-traffic-policy': [
     'Gateway (annotation)',

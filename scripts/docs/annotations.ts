@@ -83,7 +83,7 @@ export function annotationReference(): ReferencePage {
 [Consul's annotations](https://developer.hashicorp.com/consul/docs/reference/k8s/annotation-label). Set them on the pod template unless noted
 otherwise. The webhook rejects a pod with an invalid value, and warns about an unknown name.`,
     `Kubernetes requires string values, so quote booleans and numbers: \`"true"\`, \`"8080"\`. Lists are comma-separated. A default that starts with
-\`connectInject\` is a [Helm value](../../charts/hanse/README.md). For a guide, see [Sidecar injection](../kubernetes/sidecar-injection.md).`,
+\`connectInject\` is a [Helm value](../../charts/hanse/README.md). For a guide, see [Sidecar injection](../guides/sidecar-injection.md).`,
     ...Object.entries(POD_SECTIONS).flatMap(([title, annotations]) => [
       `## ${title}`,
       table(['Annotation', 'Value', 'Default', 'Effect'], rows(annotations)),

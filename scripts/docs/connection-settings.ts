@@ -1,5 +1,5 @@
 /**
- * Generates docs/operating/connection-settings.md from the table of hops and the comments of its rows.
+ * Generates docs/reference/connection-settings.md from the table of hops and the comments of its rows.
  */
 import { readFileSync } from 'node:fs'
 import {
@@ -135,7 +135,7 @@ export function connectionSettingsReference(): ReferencePage {
     EVERY_HOP,
     '## Towards clients (listeners)',
     clientTable(),
-    'The [request timeout](service-mesh.md#timeouts-and-load-balancing) depends on the [generation of defaults](../defaults.md). Probes, terminating gateways and ports with an L7 `appProtocol` have none.',
+    'The [request timeout](../guides/mesh-on-machines.md#timeouts-and-load-balancing) depends on the [generation of defaults](defaults.md). Probes, terminating gateways and ports with an L7 `appProtocol` have none.',
     '## Towards servers (clusters)',
     serverTable(),
     'Envoy opens another HTTP/2 connection when all streams of a connection are in use. For a remote exporter of a ServiceImport, the PING follows 1 s of silence and times out after 5 s.',

@@ -27,7 +27,7 @@ const under = (prefix: string, fields: FieldDescriptions): FieldDescriptions =>
 /** Fields that mean the same wherever they appear, by name. */
 export const COMMON_FIELDS: FieldDescriptions = {
   namespace:
-    "The service's [namespace](../kubernetes/namespaces.md#custom-resources). Without `global.enableConsulNamespaces`, the only valid value is `default`.",
+    "The service's [namespace](../guides/identities.md#custom-resources). Without `global.enableConsulNamespaces`, the only valid value is `default`.",
   partition: 'Only `default` is supported.',
   requestHeaders: ['HeaderModifiers', 'Changes to request headers.'],
   responseHeaders: ['HeaderModifiers', 'Changes to response headers.'],
@@ -108,7 +108,7 @@ export const RESOURCES: Readonly<Record<string, ResourceDescription>> = {
   },
   ServiceIntentions: {
     purpose:
-      'Defines which services may call a service (L4), and with which requests (L7). One resource lists all sources of a destination. See [Intentions](../operating/service-mesh.md#intentions).',
+      'Defines which services may call a service (L4), and with which requests (L7). One resource lists all sources of a destination. See [Intentions](../guides/mesh-on-machines.md#intentions).',
     named: 'any name',
     name: 'api',
     spec: { destination: { name: 'api' }, sources: [{ name: 'web', action: 'allow' }] },
@@ -246,7 +246,7 @@ export const RESOURCES: Readonly<Record<string, ResourceDescription>> = {
     spec: { config: { protocol: 'http' }, meshGateway: { mode: 'local' } },
     fields: {
       config:
-        'Proxy settings by name, such as the default `protocol` and the [`envoy_*` settings](../operating/envoy.md#metrics-and-traces).',
+        'Proxy settings by name, such as the default `protocol` and the [`envoy_*` settings](../guides/mesh-on-machines.md#metrics-and-traces).',
       protocol: 'The default protocol of all services. `config.protocol` takes precedence.',
       ...PROXY_SETTINGS,
       ...under('accessLogs', {
@@ -275,7 +275,7 @@ export const RESOURCES: Readonly<Record<string, ResourceDescription>> = {
       'tls.outgoing': 'TLS settings for connections that proxies open.',
       'http.sanitizeXForwardedClientCert': 'Removes the `x-forwarded-client-cert` header from requests.',
       'http.incoming.requestNormalization':
-        'How sidecars [normalize requests](../operating/http-requests.md#normalization) before they evaluate intentions.',
+        'How sidecars [normalize requests](../guides/intentions.md#normalization) before they evaluate intentions.',
       ...under('http.incoming.requestNormalization', {
         insecureDisablePathNormalization: 'Stops Envoy from resolving `.` and `..` in paths.',
         mergeSlashes: 'Rewrites `/a//b` to `/a/b`.',
@@ -289,8 +289,7 @@ export const RESOURCES: Readonly<Record<string, ResourceDescription>> = {
     },
   },
   IngressGateway: {
-    purpose:
-      'Exposes mesh services to outside clients through an [ingress gateway](../kubernetes/ingress-and-egress.md).',
+    purpose: 'Exposes mesh services to outside clients through an [ingress gateway](../guides/ingress-and-egress.md).',
     named: 'the gateway',
     name: 'ingress-gateway',
     spec: { listeners: [{ port: 8080, protocol: 'http', services: [{ name: 'web', hosts: ['shop.example.com'] }] }] },
@@ -312,7 +311,7 @@ export const RESOURCES: Readonly<Record<string, ResourceDescription>> = {
   },
   TerminatingGateway: {
     purpose:
-      'Lets mesh services call external services through a [terminating gateway](../kubernetes/ingress-and-egress.md#call-an-external-service).',
+      'Lets mesh services call external services through a [terminating gateway](../guides/ingress-and-egress.md#call-an-external-service).',
     named: 'the gateway',
     name: 'terminating-gateway',
     spec: { services: [{ name: 'billing', caFile: '/etc/ssl/certs/ca-certificates.crt', sni: 'billing.example.com' }] },
@@ -355,7 +354,7 @@ export const SHARED_TYPES: Readonly<Record<string, FieldDescriptions>> = {
   },
   PassiveHealthCheck: {
     interval:
-      'The time between ejection sweeps. For the defaults of all five fields, see [Outlier detection](../operating/service-mesh.md#outlier-detection-and-failover).',
+      'The time between ejection sweeps. For the defaults of all five fields, see [Outlier detection](../guides/mesh-on-machines.md#outlier-detection-and-failover).',
     baseEjectionTime:
       'The base ejection time. An instance is ejected for this time multiplied by the number of times that it has been ejected.',
     maxFailures: 'The number of consecutive failures that ejects an instance.',
@@ -376,7 +375,7 @@ export const SHARED_TYPES: Readonly<Record<string, FieldDescriptions>> = {
     'paths[].parsedFromCheck': NO_EFFECT,
   },
   EnvoyExtension: {
-    name: 'A [built-in extension](../operating/envoy.md#access-logs-rate-limits-and-extensions), such as `builtin/lua`.',
+    name: 'A [built-in extension](../guides/mesh-on-machines.md#access-logs-rate-limits-and-extensions), such as `builtin/lua`.',
     required:
       'Closes the affected listener if the extension cannot be applied, so that traffic does not bypass the extension.',
     arguments: "The extension's settings.",
@@ -385,7 +384,7 @@ export const SHARED_TYPES: Readonly<Record<string, FieldDescriptions>> = {
   },
   JWTRequirement: {
     'providers[].name':
-      'A [`jwt-provider` config entry](../operating/service-mesh.md#jwt-authorization). It has no CRD: write it with `hanse config write`.',
+      'A [`jwt-provider` config entry](../guides/mesh-on-machines.md#jwt-authorization). It has no CRD: write it with `hanse config write`.',
     'providers[].verifyClaims[].path': 'The path to a claim in the token.',
     'providers[].verifyClaims[].value': 'The value that the claim must have.',
   },

@@ -1,11 +1,11 @@
 /**
- * Updates docs/errors.md from the error tables of src/. The code, status and message columns are generated; the other
+ * Updates docs/reference/errors.md from the error tables of src/. The code, status and message columns are generated; the other
  * columns and the prose are edited in the page itself.
  */
 import { readFileSync } from 'node:fs'
 import { findDocMismatches, type ReferencePage, ROOT, readSourceFiles } from './reference.ts'
 
-export const ERRORS_PAGE = 'docs/errors.md'
+export const ERRORS_PAGE = 'docs/reference/errors.md'
 
 /** An error as a client sees it: its status, and its message with `…` in place of the variable parts. */
 export interface RenderedError {

@@ -69,7 +69,7 @@ export function metricReference(): ReferencePage {
   const cells = ([type, labels, meaning]: Metric) => [type, labels.map(code).join(', '), meaning]
   const text = page('Metrics', 'metric-table.ts', [
     `Each server serves its metrics at \`/v1/agent/metrics\`, as JSON or in the Prometheus format. To set up scraping, statsd or the Grafana dashboard, see
-[Metrics](../operating/troubleshooting.md#metrics). The servers also export the [traffic between services](#traffic-between-services); [Envoy](../operating/envoy.md#metrics-and-traces) has more detail for each proxy.`,
+[Metrics](../operations/troubleshooting.md#metrics). The servers also export the [traffic between services](#traffic-between-services); [Envoy](../guides/mesh-on-machines.md#metrics-and-traces) has more detail for each proxy.`,
     `- Names that start with \`consul.\` are the same as in Consul. Names that start with \`hanse.\` exist only in Hanse.
 - A series appears when it is first recorded, so a counter is absent, not 0, until its first event.
 - Counters accumulate from the server's start. Their Prometheus names have no \`_total\` suffix.
@@ -83,7 +83,7 @@ export function metricReference(): ReferencePage {
       ),
     ]),
     '## Traffic between services',
-    'These metrics exist only in the Prometheus format. [Traffic in Prometheus](../traffic/prometheus.md) describes their labels and limits.',
+    'These metrics exist only in the Prometheus format. [Traffic in Prometheus](../guides/observe-traffic.md#traffic-in-prometheus) describes their labels and limits.',
     table(
       ['Prometheus name', 'Type', 'Meaning'],
       TRAFFIC_METRICS.map(({ name, type, help }) => [code(name), type, help]),

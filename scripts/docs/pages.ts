@@ -11,7 +11,7 @@ import type { ReferencePage } from './reference.ts'
 
 export const REFERENCES: Readonly<Record<string, () => ReferencePage | Promise<ReferencePage>>> = {
   [ERRORS_PAGE]: errorReference,
-  'docs/operating/connection-settings.md': connectionSettingsReference,
+  'docs/reference/connection-settings.md': connectionSettingsReference,
   'docs/reference/annotations.md': annotationReference,
   'docs/reference/custom-resources.md': customResourceReference,
   'docs/reference/http-routes.md': routeReference,

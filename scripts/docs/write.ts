@@ -12,8 +12,8 @@ function write(path: string, text: string): void {
   process.stdout.write(`${path}\n`)
 }
 
-write('docs/cli.md', await renderCliReference())
-write('docs/configuration.md', renderConfigurationReference())
+write('docs/reference/cli.md', await renderCliReference())
+write('docs/reference/configuration.md', renderConfigurationReference())
 for (const [path, generate] of Object.entries(REFERENCES)) {
   const { text, problems } = await generate()
   if (problems.length === 0) write(path, text)

@@ -61,9 +61,9 @@ export const agentError = errorTable({
   DATA_OF_CONSUL: {
     status: 500,
     message: ({ path }: { path: string }) =>
-      `Cannot use data directory "${path}": it contains the Raft data of a Consul server, which Hanse cannot read (see docs/moving-from-consul.md)`,
+      `Cannot use data directory "${path}": it contains the Raft data of a Consul server, which Hanse cannot read (see docs/guides/migrate-from-consul.md)`,
     hint: () =>
-      'follow docs/moving-from-consul.md and give Hanse a separate data_dir. If this server has run Hanse before and the Consul data is no longer needed, move "raft" out of the data directory',
+      'follow docs/guides/migrate-from-consul.md and give Hanse a separate data_dir. If this server has run Hanse before and the Consul data is no longer needed, move "raft" out of the data directory',
   },
   OTHER_DATA: {
     status: 500,

@@ -10,12 +10,12 @@ import { MAX_CONCURRENT_PROBES } from './services/check-runner.ts'
 import { MAX_RESTORED_CHECK_STATE_AGE_MS } from './services/registry.ts'
 
 test('the docs state the actual timeouts and limits of servers and health checks', () => {
-  assertSays('docs/operating/high-availability.md', [
+  assertSays('docs/operations/high-availability.md', [
     ['The leader holds a lease', `${LEADER_LEASE_TTL_MS / 1000} seconds`],
     ['An etcd member whose server', `${MISSING_SERVER_TIMEOUT_MS / MINUTE_MS} minute`],
   ])
-  assertSays('docs/operating/health-checks.md', [
+  assertSays('docs/guides/service-discovery.md#health-checks', [
     ['If the agent was down', `${MAX_RESTORED_CHECK_STATE_AGE_MS / MINUTE_MS} minutes`],
   ])
-  assertSays('docs/operating/limits.md', [['| Concurrent health checks', String(MAX_CONCURRENT_PROBES)]])
+  assertSays('docs/reference/limits.md', [['| Concurrent health checks', String(MAX_CONCURRENT_PROBES)]])
 })

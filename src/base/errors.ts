@@ -1,7 +1,7 @@
 /**
  * Structured errors with a code, an HTTP status, a message and a hint.
  *
- * Each module declares its errors in one table. docs/errors.md lists every code with its message; `npm run check` keeps
+ * Each module declares its errors in one table. docs/reference/errors.md lists every code with its message; `npm run check` keeps
  * the two in sync and rejects a code that two tables declare. A message has the form
  * `<failed action> "<value>": <reason>`, with no final period. The hint tells the user what to do next. It is never
  * part of the text that clients match on.

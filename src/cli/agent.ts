@@ -109,8 +109,8 @@ async function serve(
 export const command: Command = {
   name: 'agent',
   usage: '[configuration flags]',
-  help: `Runs a server. Settings come from -config-file and -config-dir (JSON or HCL) and from flags; see docs/configuration.md.
--defaults 0.3 selects the recommended secure defaults; see docs/defaults.md.
+  help: `Runs a server. Settings come from -config-file and -config-dir (JSON or HCL) and from flags; see docs/reference/configuration.md.
+-defaults 0.3 selects the recommended secure defaults; see docs/reference/defaults.md.
 SIGTERM and SIGINT stop the server, SIGHUP reloads the reloadable settings, and SIGUSR1 dumps all metrics to standard error.`,
   flags: {},
   rawArgs: true,

@@ -1,7 +1,7 @@
 /**
- * Generates docs/cli.md from the command definitions. A test fails if the file is out of date.
+ * Generates docs/reference/cli.md from the command definitions. A test fails if the file is out of date.
  *
- * To regenerate it, run `node src/cli/cli-reference.ts > docs/cli.md` with the pinned Node version.
+ * To regenerate it, run `node src/cli/cli-reference.ts > docs/reference/cli.md` with the pinned Node version.
  */
 import { API_FLAGS, DATACENTER_AND_STALE_FLAGS, HTTP_CLIENT_FLAGS } from './api-flags.ts'
 import type { Command, FlagSpecs } from './command.ts'

@@ -7,7 +7,7 @@ import type { Command } from './command.ts'
 
 export const command: Command = {
   name: 'reload',
-  help: 'Makes the agent re-read its configuration and apply the reloadable settings (see docs/configuration.md).',
+  help: 'Makes the agent re-read its configuration and apply the reloadable settings (see docs/reference/configuration.md).',
   flags: HTTP_CLIENT_FLAGS,
   run(context) {
     return withAgentApi(context, async (agent) => {

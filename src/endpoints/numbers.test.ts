@@ -14,7 +14,7 @@ import { MAX_CONCURRENT_SNAPSHOTS } from './snapshot/snapshots.ts'
 const count = (value: number) => value.toLocaleString('en')
 
 test('the limits page lists the limits of operations', () => {
-  assertSays('docs/operating/limits.md', [
+  assertSays('docs/reference/limits.md', [
     ['| KV value |', `${DEFAULT_MAX_KV_VALUE_BYTES / 1024} KiB`, `${MAX_CONFIGURABLE_KV_VALUE_BYTES / 1024} KiB`],
     ['| Pending blocking queries |', count(QUERY_CACHE_LIMITS.parkedWaiters)],
     ['| Pending blocking queries per remote', count(MAX_REMOTE_BLOCKING_QUERIES)],

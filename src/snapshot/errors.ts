@@ -19,7 +19,7 @@ export const snapshotError = errorTable({
   SNAPSHOT_FOREIGN: {
     status: 400,
     message: ({ reason }: { reason: string }) => `Cannot read snapshot: it was not created by Hanse (${reason})`,
-    hint: () => 'To migrate a Consul datacenter, see docs/moving-from-consul.md',
+    hint: () => 'To migrate a Consul datacenter, see docs/guides/migrate-from-consul.md',
   },
   SNAPSHOT_NEWER: {
     status: 400,

@@ -14,7 +14,7 @@ import type { TrafficSample } from '#codec'
 import { EVERYTHING, StoreFixture, sample } from '../../src/traffic/testing/store-fixture.ts'
 
 const doc = (path: string) => fileURLToPath(new URL(`../../docs/${path}`, import.meta.url))
-const RULES = doc('operating/alert-rules.yaml')
+const RULES = doc('operations/alert-rules.yaml')
 const MINUTES = 20
 
 function promtool(words: readonly string[], input = ''): void {
@@ -43,11 +43,11 @@ test('the rules are valid, and the manual lists each of them', () => {
   const rows = (path: string, pattern: RegExp) =>
     [...readFileSync(doc(path), 'utf8').matchAll(pattern)].map(([, first, duration]) => [first, duration])
   assert.deepEqual(
-    rows('traffic/prometheus.md', /^\| `(Hanse\w+)` \|.*\| (\w+) \|$/gm),
+    rows('guides/observe-traffic.md', /^\| `(Hanse\w+)` \|.*\| (\w+) \|$/gm),
     traffic.map((rule) => [rule.alert, rule.for]),
   )
   assert.deepEqual(
-    rows('production.md', /^\|[^|]+\| `(.*(?:hanse|consul)_.*)` \| (?:(\d+m) )?\|$/gm),
+    rows('operations/production.md', /^\|[^|]+\| `(.*(?:hanse|consul)_.*)` \| (?:(\d+m) )?\|$/gm),
     servers.map((rule) => [rule.expr, rule.for]),
   )
 })

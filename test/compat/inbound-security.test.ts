@@ -1,5 +1,5 @@
 /**
- * The guarantees of docs/security.md for sidecars, and the HTTP settings of `mesh`, at every inbound listener: real
+ * The guarantees of docs/reference/security.md for sidecars, and the HTTP settings of `mesh`, at every inbound listener: real
  * Envoys as sidecars and as terminating, ingress and API gateways, and the built-in sidecar. The default policy is
  * allow, where a gap does the most harm.
  */

@@ -1,5 +1,5 @@
 /**
- * `hanse federation rotate` in three datacenters with real Envoys, with the commands of docs/trust/rotate.md. Services
+ * `hanse federation rotate` in three datacenters with real Envoys, with the commands of docs/operations/rotate.md. Services
  * keep calling each other while the command and the primary are killed, and while a datacenter is away.
  */
 import assert from 'node:assert/strict'
@@ -22,7 +22,7 @@ const STEPS = ['replication', 'server-ca', 'mesh-root', 'gossip'].flatMap((targe
 /** Each restart takes several seconds, so the short form has one for each target. */
 const KILL_AT = STEPS.filter((step) => LONG || step.endsWith(':activate'))
 
-const page = new Page('docs/trust/rotate.md')
+const page = new Page('docs/operations/rotate.md#rotate-keys-cas-and-credentials')
 const [DRY_RUN = '', ROTATE = '', COMPROMISED = ''] = [1, 2, 3].flatMap(() => page.commands('hanse federation rotate'))
 const world = new RotationWorld()
 

@@ -1,6 +1,6 @@
 /**
  * The same calls give the same requests, errors and denials with the newest Envoy, the oldest Envoy and the built-in
- * sidecar. The cases are those of "Requests and errors" in docs/traffic/collection.md.
+ * sidecar. The cases are those of "Requests and errors" in docs/internals/traffic-collection.md.
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'

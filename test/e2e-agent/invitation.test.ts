@@ -1,5 +1,5 @@
 /**
- * Runs the commands of docs/trust/join.md with three real datacenters and ACLs: dc3 joins by invitation, dc2 is
+ * Runs the commands of docs/guides/federate.md with three real datacenters and ACLs: dc3 joins by invitation, dc2 is
  * converted, and the server CA is rotated while calls go on.
  */
 import assert from 'node:assert/strict'
@@ -26,7 +26,7 @@ service_prefix "" { policy = "read", intentions = "read" }`
 test('datacenters join by invitation', async (t) => {
   const bed = new TestBed()
   t.after(() => bed.stop())
-  const page = new Page('docs/trust/join.md')
+  const page = new Page('docs/guides/federate.md#join-by-invitation')
   const configDir = join(bed.root, 'etc')
   const start = (command: string, httpPort: number, token = MANAGEMENT) => {
     const line = `cd ${bed.root} && ${command.replaceAll('/etc/hanse', configDir).replace(/^hanse /, 'exec hanse ')}`

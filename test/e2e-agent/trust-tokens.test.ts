@@ -1,5 +1,5 @@
 /**
- * docs/trust/tokens.md, with a primary, a member that joined with the federation secret (dc2) and an invited one (dc3).
+ * docs/guides/access-control.md, with a primary, a member that joined with the federation secret (dc2) and an invited one (dc3).
  */
 import assert from 'node:assert/strict'
 import { randomUUID } from 'node:crypto'
@@ -25,7 +25,7 @@ const READS = 'service_prefix "" { policy = "read" intentions = "read" } node_pr
 const GATEWAY = `${READS} mesh = "write" agent_prefix "" { policy = "read" } service "mesh-gateway" { policy = "write" }`
 const ACL = { enabled: true, default_policy: 'deny' }
 const bed = new TestBed()
-const page = new Page('docs/trust/tokens.md')
+const page = new Page('docs/guides/access-control.md#tokens-and-invited-members')
 let dc1: Datacenter
 let dc2: Datacenter
 let dc3: Datacenter

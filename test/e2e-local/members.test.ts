@@ -1,5 +1,5 @@
 /**
- * Runs the commands of docs/trust/members.md in three datacenters that have joined with the federation secret.
+ * Runs the commands of docs/operations/members.md in three datacenters that have joined with the federation secret.
  */
 import assert from 'node:assert/strict'
 import { join } from 'node:path'
@@ -18,7 +18,7 @@ const REPLICATION = { dc2: 'bbbbbbbb-2222-4000-8000-000000000002', dc3: 'bbbbbbb
 const REPLICATION_RULES = `acl = "write"\noperator = "write"\nservice_prefix "" { policy = "read" intentions = "read" }`
 const METHOD = 'consul-k8s-component-auth-method-dc3'
 
-const page = new Page('docs/trust/members.md')
+const page = new Page('docs/operations/members.md')
 const [MEMBERS = '', STATUS = '', EVICT = '', RETIRE = '', SHUT_DOWN = ''] = [
   'hanse federation members',
   'hanse federation status',

@@ -1,6 +1,6 @@
 /**
  * Mesh identity in two datacenters: issuers become bound, and roots and intermediates are replaced in every way that
- * there is, while services call each other. Runs the commands of docs/trust/identity.md.
+ * there is, while services call each other. Runs the commands of docs/internals/mesh-identity.md.
  */
 import assert from 'node:assert/strict'
 import { X509Certificate } from 'node:crypto'
@@ -18,7 +18,7 @@ import { HANSE } from '../support/programs.ts'
 
 const bed = new TestBed()
 const traffic = new MeshTraffic()
-const page = new Page('docs/trust/identity.md')
+const page = new Page('docs/internals/mesh-identity.md')
 const company = new CompanyPki()
 const secret = join(bed.root, 'mesh-ca')
 let primaryGateway = ''
@@ -140,7 +140,8 @@ test("a CA from the company's PKI becomes the root, and its renewal is picked up
   const first = company.meshCa()
   mount(first)
   for (const name of ['tls.crt', 'tls.key']) symlinkSync(join('..data', name), join(secret, name))
-  const documented = new Page('docs/trust/own-pki.md').rest.find(({ text }) => text.startsWith('connect {'))?.text ?? ''
+  const documented =
+    new Page('docs/operations/own-pki.md').rest.find(({ text }) => text.startsWith('connect {'))?.text ?? ''
   const settings = [...documented.matchAll(/(\w+) += "\/etc\/hanse\/(.+)"/g)]
   const files = Object.fromEntries(settings.map(([, name = '', path = '']) => [name, join(bed.root, path)]))
   const connect = { enabled: true, enable_mesh_gateway_wan_federation: true, ...files }
@@ -180,7 +181,7 @@ test("a CA from the company's PKI becomes the root, and its renewal is picked up
   assert.deepEqual(await problems(), [])
 
   // An ordinary rotation must not wait for new files.
-  const [rotate = ''] = new Page('docs/trust/identity.md').commands('hanse federation rotate mesh-root')
+  const [rotate = ''] = new Page('docs/internals/mesh-identity.md').commands('hanse federation rotate mesh-root')
   await reissued([dc1, dc2], async () =>
     assert.match(await hanse(dc1, rotate), /only the intermediate CAs are rotated/),
   )

@@ -1,6 +1,6 @@
 /**
  * `hanse federation promote` in three datacenters with ACLs, while their services call each other. dc2 has joined with
- * the federation secret, and dc3 by invitation. The commands are those of docs/trust/promote.md.
+ * the federation secret, and dc3 by invitation. The commands are those of docs/operations/promote.md.
  */
 
 import assert from 'node:assert/strict'
@@ -33,7 +33,7 @@ const REPLICATION_RULES = `
   node_prefix "" { policy = "write" }
   service_prefix "" { policy = "read" intentions = "read" }`
 
-const page = new Page('docs/trust/promote.md')
+const page = new Page('docs/operations/promote.md')
 const [PREPARE = ''] = page.commands('hanse federation prepare-promotion')
 const [PLANNED = ''] = page.commands('hanse federation promote dc2')
 const [AFTER_LOSS = ''] = page.commands('hanse federation promote -primary-lost')

@@ -1,11 +1,9 @@
 /**
- * Runs every command and file of docs/kubernetes.md and docs/kubernetes/ on two real clusters. The last test fails if
+ * Runs every command and file of the manual's pages for Kubernetes on two real clusters. The last test fails if
  * a page has a command or file that no test used. migration.test.ts runs the commands of namespaces.md.
  */
 import assert from 'node:assert/strict'
-import { readdirSync } from 'node:fs'
 import { after, before, type TestContext, test } from 'node:test'
-import { fileURLToPath } from 'node:url'
 import { seconds } from '../support/eventually.ts'
 import { LONG } from '../support/long.ts'
 import { deploy } from './applications.ts'
@@ -14,9 +12,37 @@ import { installGatewayApi, removeGatewayApi } from './gateway-api.ts'
 import { commandOf, type Guide, readGuide } from './guide.ts'
 import { Installation } from './installation.ts'
 
-const pathOf = (name: string): string => fileURLToPath(new URL(`../../${name}`, import.meta.url))
-
 const STATUS_INTERRUPTED = 130
+const PAGES = [
+  'docs/get-started/quick-start.md',
+  'docs/get-started/requirements.md#managed-clusters',
+  'docs/guides/federation-secret.md#federate-clusters-with-helm',
+  'docs/guides/mesh-gateways.md',
+  'docs/guides/gitops.md',
+  'docs/guides/adopt.md#adopt-a-running-application',
+  'docs/guides/adopt.md#preview-a-namespace',
+  'docs/guides/adopt.md#audit-mode-and-port-exceptions',
+  'docs/guides/sidecar-injection.md',
+  'docs/guides/identities.md#pod-identities',
+  'docs/guides/services.md',
+  'docs/guides/transparent-proxy.md',
+  'docs/guides/dns.md',
+  'docs/guides/gateway-api.md#kubernetes-gateway-api',
+  'docs/guides/gateway-api.md#gateways-listeners-and-certificates',
+  'docs/guides/gateway-api.md#how-a-gateway-handles-traffic',
+  'docs/guides/mesh-routes.md',
+  'docs/guides/multi-cluster-services.md',
+  'docs/guides/ingress-and-egress.md',
+  'docs/guides/web-ui.md#web-ui-and-bootstrap-token',
+  'docs/operations/troubleshooting.md#troubleshooting-in-kubernetes',
+  'docs/operations/uninstall.md',
+  'docs/upgrading.md#upgrade-a-release',
+  'docs/reference/helm-values.md',
+  'docs/reference/permissions.md',
+  'docs/internals/controller.md',
+]
+/** migration.test.ts runs the commands of this section. */
+const MIGRATION = 'docs/guides/identities.md#namespaces'
 const IN_BOTH = 'for dc in dc1 dc2; do'
 const isFromApi = (text: string): boolean => /^hello from api-\S+\n$/.test(text)
 
@@ -27,10 +53,7 @@ let document: Guide
 let unused: Set<string>
 
 before(() => {
-  const pages = readdirSync(pathOf('docs/kubernetes')).map((name) => `docs/kubernetes/${name}`)
-  const paths = ['docs/kubernetes.md', ...pages].map(pathOf)
-  const { commands } = readGuide(...paths.filter((path) => !path.endsWith('/namespaces.md')))
-  document = { commands, files: readGuide(...paths).files }
+  document = { commands: readGuide(...PAGES).commands, files: readGuide(...PAGES, MIGRATION).files }
   unused = new Set([...document.commands.map(({ command }) => command), ...document.files])
   clusters = new Clusters()
   dc1 = new Installation(clusters, 'dc1')
@@ -225,7 +248,7 @@ test('a snapshot is saved and restored', () => {
   const exec = 'kubectl exec --stdin consul-server-0 --context dc1 --namespace consul -- sh -c'
   const withToken = `${exec} 'CONSUL_HTTP_TOKEN=$(cat) consul snapshot`
   clusters.sh(`umask 077; ${command('kubectl get secret consul-bootstrap-acl-token')} > management.token`)
-  const recovery = readGuide(pathOf('docs/operations/disaster-recovery.md'))
+  const recovery = readGuide('docs/operations/disaster-recovery.md')
   const run = (step: string) => clusters.sh(commandOf(recovery, step).command)
   for (const step of [`${withToken} save`, '(umask 077 && kubectl']) run(step)
   clusters.sh('hanse snapshot inspect dc1.snap')

@@ -4,7 +4,6 @@
  */
 import assert from 'node:assert/strict'
 import { after, before, test } from 'node:test'
-import { fileURLToPath } from 'node:url'
 import { Clusters } from './clusters.ts'
 import { commandOf, type Guide, readGuide } from './guide.ts'
 
@@ -13,7 +12,7 @@ let guide: Guide
 
 before(() => {
   clusters = new Clusters()
-  guide = readGuide(fileURLToPath(new URL('consul-guide.md', import.meta.url)))
+  guide = readGuide('test/kube/consul-guide.md')
 })
 after(() => clusters?.end())
 

@@ -1,7 +1,7 @@
 /**
  * Extracts the YAML files and shell commands from Markdown pages, so that tests can run them.
  */
-import { readFileSync } from 'node:fs'
+import { readPage } from '../support/pages.ts'
 
 export interface GuideCommand {
   readonly command: string
@@ -15,8 +15,9 @@ export interface Guide {
   readonly commands: readonly GuideCommand[]
 }
 
-export function readGuide(...paths: readonly string[]): Guide {
-  const text = paths.map((path) => readFileSync(path, 'utf8')).join('\n')
+/** @param pages - paths in the repository, each with an optional anchor that selects a section */
+export function readGuide(...pages: readonly string[]): Guide {
+  const text = pages.map(readPage).join('\n')
   const blocks = [...text.matchAll(/^ *```(\w[\w-]*)\n([\s\S]*?)^ *```$/gm)]
   const files = blocks.flatMap(([, language, body = '']) => (language === 'yaml' ? [body] : []))
   const commands = blocks.flatMap(([, language, body = '']) => {

@@ -239,7 +239,7 @@ export class KnownTraffic {
   }
 
   /**
-   * Follows docs/traffic/default-deny.md.
+   * Follows docs/guides/intentions.md.
    *
    * @param lastLine - what the report must say about the switch
    * @param switchToDeny - a script that does that

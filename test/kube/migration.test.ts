@@ -1,18 +1,17 @@
 /**
  * Upgrades a federation with injected pods from the release 1fa59881, and then migrates it to qualified names with the
- * commands of docs/kubernetes/namespaces.md. No call may fail.
+ * commands of docs/guides/identities.md. No call may fail.
  */
 import assert from 'node:assert/strict'
 import { dirname } from 'node:path'
 import { after, before, test } from 'node:test'
-import { fileURLToPath } from 'node:url'
 import { unpackRelease } from '../releases/released.ts'
 import { Clusters } from './clusters.ts'
 import { readGuide } from './guide.ts'
 import { Installation } from './installation.ts'
 import { Namespace, resultsDuring } from './unchanged-applications.ts'
 
-const GUIDE = readGuide(fileURLToPath(new URL('../../docs/kubernetes/namespaces.md', import.meta.url)))
+const GUIDE = readGuide('docs/guides/identities.md#namespaces')
 const CLIENT = 'deployment/client'
 const VALUES = '-primary-values small.json -secondary-values small.json'
 /**

@@ -1,5 +1,5 @@
 /**
- * Lists the RBAC permissions of a namespace's ServiceAccounts in the format of docs/kubernetes/permissions.md.
+ * Lists the RBAC permissions of a namespace's ServiceAccounts in the format of docs/reference/permissions.md.
  */
 import { readFileSync } from 'node:fs'
 
@@ -66,7 +66,7 @@ function inWords({ apiGroups = [''], resources, resourceNames = [], nonResourceU
   return `${(things ?? nonResourceURLs).join(', ')}${names}: ${verbs.join(', ')}`
 }
 
-const PAGE = 'docs/kubernetes/permissions.md'
+const PAGE = 'docs/reference/permissions.md'
 
 /** The page's permission tables, starting with the base permissions. @throws if a row has no reason */
 export function documentedPermissions(): readonly (readonly Permission[])[] {

@@ -7,7 +7,6 @@ import { createReadStream, readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { buffer } from 'node:stream/consumers'
 import { after, before, test } from 'node:test'
-import { fileURLToPath } from 'node:url'
 import { decryptBackup } from '#backup'
 import { readReleaseBackup } from '#kubernetes'
 import { eventually } from '../support/eventually.ts'
@@ -17,7 +16,7 @@ import { commandOf, readGuide } from './guide.ts'
 import { Installation } from './installation.ts'
 import { allowWeb, changedKeys, untilHealthy, untilSynced } from './trust.ts'
 
-const guide = readGuide(fileURLToPath(new URL('../../docs/operations/disaster-recovery.md', import.meta.url)))
+const guide = readGuide('docs/operations/disaster-recovery.md')
 const APPLICATIONS = { dc1: 'web', dc2: 'api' }
 /** Creating a cluster takes minutes on a busy machine. */
 const SLOW = { timeout: 900_000 }

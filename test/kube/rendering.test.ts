@@ -4,7 +4,6 @@
 import assert from 'node:assert/strict'
 import { readFileSync } from 'node:fs'
 import { test } from 'node:test'
-import { fileURLToPath } from 'node:url'
 import { parse } from 'yaml'
 import { loadConfig } from '#agent'
 import { generateBackupKey } from '#backup'
@@ -237,7 +236,7 @@ test('with all features enabled, the chart grants exactly the documented permiss
 })
 
 test("the production checklist's values all take effect, and add disruption budgets", async () => {
-  const [recommended = ''] = readGuide(fileURLToPath(new URL('../../docs/production.md', import.meta.url))).files
+  const [recommended = ''] = readGuide('docs/operations/production.md').files
   const values = merged(primaryValues({ connectInject: { enabled: true } }), parse(recommended))
   assert.deepEqual(await withoutEffect(values), [])
   const budgets = (await render(values)).filter(({ kind }) => kind === 'PodDisruptionBudget')

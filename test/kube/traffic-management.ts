@@ -1,16 +1,15 @@
 /**
- * Applies every example of docs/traffic-management.md in order, and checks its effect on real requests. Needs two federated clusters.
+ * Applies every example of docs/guides/traffic-management.md in order, and checks its effect on real requests. Needs two federated clusters.
  */
 import assert from 'node:assert/strict'
 import type { TestContext } from 'node:test'
-import { fileURLToPath } from 'node:url'
 import { parse } from 'yaml'
 import { eventually } from '../support/eventually.ts'
 import { deploy } from './applications.ts'
 import { APPLICATION, type Clusters } from './clusters.ts'
 import { readGuide } from './guide.ts'
 
-const PAGE = fileURLToPath(new URL('../../docs/traffic-management.md', import.meta.url))
+const PAGE = 'docs/guides/traffic-management.md'
 const WAIT = { timeoutMs: 120_000, pollMs: 200 }
 const [V1, V2, REMOTE] = ['200 v1 in dc1', '200 v2 in dc1', '200 v1 in dc2']
 

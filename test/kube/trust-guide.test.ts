@@ -1,11 +1,10 @@
 /**
- * Runs every command and file of docs/trust/kubernetes.md on two real clusters: conversion, a leak, cert-manager,
+ * Runs every command and file of docs/guides/federate.md on two real clusters: conversion, a leak, cert-manager,
  * joining with Helm, and promotion.
  */
 import assert from 'node:assert/strict'
 import { X509Certificate } from 'node:crypto'
 import { after, before, test } from 'node:test'
-import { fileURLToPath } from 'node:url'
 import { startCertManager } from './cert-manager.ts'
 import { Clusters } from './clusters.ts'
 import { readGuide } from './guide.ts'
@@ -21,7 +20,7 @@ import {
   withoutFailedCalls,
 } from './trust.ts'
 
-const guide = readGuide(fileURLToPath(new URL('../../docs/trust/kubernetes.md', import.meta.url)))
+const guide = readGuide('docs/guides/federate.md#federation-trust-on-kubernetes')
 const unused = new Set([...guide.commands.map(({ command }) => command), ...guide.files])
 const SMALL = { server: { replicas: 1 }, meshGateway: { replicas: 1 } }
 

@@ -4,7 +4,6 @@
  */
 import assert from 'node:assert/strict'
 import { after, before, test } from 'node:test'
-import { fileURLToPath } from 'node:url'
 import { LONG } from '../support/long.ts'
 import { Clusters } from './clusters.ts'
 import { commandOf, readGuide } from './guide.ts'
@@ -13,7 +12,7 @@ import { KnownTraffic } from './known-traffic.ts'
 import { checkTrafficPages } from './known-traffic-pages.ts'
 import { apply, loadDatabaseImage, Namespace, resultsDuring } from './unchanged-applications.ts'
 
-const QUICK_START = readGuide(fileURLToPath(new URL('../../docs/kubernetes.md', import.meta.url)))
+const QUICK_START = readGuide('docs/get-started/quick-start.md')
 const FAILED = /^failed/
 const TEAM = ['deployment/api', 'statefulset/redis']
 const DATABASES = ['statefulset/postgres', 'statefulset/etcd']

@@ -1,5 +1,5 @@
 /**
- * Runs `docs/moving-from-consul.md` verbatim, on two machines with the addresses from the page.
+ * Runs `docs/guides/migrate-from-consul.md` verbatim, on two machines with the addresses from the page.
  *
  * Consul is not installed: the datacenters to migrate run Hanse, which has the same commands and API, with `consul` as
  * an alias. The recordings in `test/vectors/` cover the responses in which Consul servers differ.
@@ -20,7 +20,7 @@ const REPLICATION =
   'acl = "write" operator = "write" agent_prefix "" { policy = "read" } node_prefix "" { policy = "write" }'
 const READS = 'node_prefix "" { policy = "read" } service_prefix "" { policy = "read" }'
 
-const page = new Page('docs/moving-from-consul.md')
+const page = new Page('docs/guides/migrate-from-consul.md#migrate-from-consul-one-datacenter-at-a-time')
 const programs = new Programs()
 let dc1: Machine
 let dc2: Machine

@@ -1,10 +1,9 @@
 /**
- * Runs the pages of `docs/operating/` verbatim: every command and file, in order, on two machines with the addresses
+ * Runs the manual's instructions for machines verbatim: every command and file, in order, on two machines with the addresses
  * from the pages. The exception is login from Kubernetes, which needs a cluster; `test/kube/login.test.ts` creates the
  * same auth method, rules and logins there.
  */
 import assert from 'node:assert/strict'
-import { readdirSync } from 'node:fs'
 import { after, before, test } from 'node:test'
 import { etcdBinary } from '../support/etcd.ts'
 import { eventually } from '../support/eventually.ts'
@@ -16,10 +15,8 @@ import { removeLeftBehind, removeNamespaces } from './namespaces.ts'
 const SECRET = 'consul-federation-secret.yaml'
 const AGENT = 'hanse agent -config-dir /etc/hanse'
 
-const FOLDER = 'docs/operating'
-const pages = new Map(
-  readdirSync(new URL(`../../${FOLDER}`, import.meta.url)).map((file) => [file, new Page(`${FOLDER}/${file}`)]),
-)
+/** The pages and sections that the tests have opened. */
+const pages = new Map<string, Page>()
 /** The current page. */
 let page: Page
 const programs = new Programs()
@@ -41,7 +38,8 @@ after(async () => {
 
 /** Switches to a page, and resumes at its next unused block. */
 function open(file: string): void {
-  page = pages.get(file) ?? assert.fail(`there is no ${FOLDER}/${file}`)
+  page = pages.get(file) ?? new Page(`docs/${file}`)
+  pages.set(file, page)
 }
 
 /**
@@ -89,7 +87,7 @@ const VERIFIED = [
 ]
 
 test('a primary and a secondary are set up and see each other', async () => {
-  open('install.md')
+  open('get-started/machines.md')
   await follow(dc1, 'hanse tls ca create')
   await save(dc1, '/etc/hanse/server.json', 'json', '{\n  "datacenter": "dc1"')
   const server1 = await begin(dc1, 'hanse validate')
@@ -98,7 +96,7 @@ test('a primary and a secondary are set up and see each other', async () => {
   page.next('sh', 'cp /usr/local/lib')
   page.next('sh', 'useradd')
 
-  open('federate.md')
+  open('guides/federation-secret.md#federate-datacenters')
   const [secret = ''] = page.commands('hanse federation secret')
   await until(dc1, secret)
   await bring(SECRET)
@@ -112,7 +110,7 @@ test('a primary and a secondary are set up and see each other', async () => {
 })
 
 test('DNS and HTTP discover services in both datacenters, as documented', async () => {
-  open('finding-services.md')
+  open('guides/service-discovery.md#service-discovery')
   /** Sort the lines, because DNS records are in random order. */
   const see = async (beginning: string) => {
     for (const { command, output } of page.examples(beginning)) {
@@ -134,7 +132,7 @@ test('DNS and HTTP discover services in both datacenters, as documented', async 
 })
 
 test('a service has health checks, including a script check', async () => {
-  open('health-checks.md')
+  open('guides/service-discovery.md#health-checks')
   await save(dc1, '/etc/hanse/billing.hcl', 'hcl', 'enable_local_script_checks')
   servers = [await restart(dc1, servers[0]), servers[1]]
   const [checks = ''] = page.commands('curl')
@@ -142,7 +140,7 @@ test('a service has health checks, including a script check', async () => {
 })
 
 test('a service calls a service in the other datacenter until an intention denies it', async () => {
-  open('service-mesh.md')
+  open('guides/mesh-on-machines.md#service-mesh')
   const answer = `require('http').createServer((_, response) => response.end('this is api')).listen(9090)`
   const api = await dc2.start(`${process.execPath} -e "${answer}"`)
   await follow(dc1, `echo '{"Kind": "proxy-defaults"`)
@@ -162,7 +160,7 @@ test('a service calls a service in the other datacenter until an intention denie
   await until(dc1, call, /this is api/)
   await dc1.run(deny)
   await eventually('the call is denied', async () => assert.notEqual((await dc1.try(call)).status, 0))
-  open('troubleshooting.md')
+  open('operations/troubleshooting.md#troubleshooting-and-monitoring')
   const [why] = page.examples('hanse troubleshoot call web api')
   const { status, output } = await dc1.try(why?.command ?? '')
   assert.equal(status, 1)
@@ -173,7 +171,7 @@ test('a service calls a service in the other datacenter until an intention denie
   await until(dc1, call, /this is api/)
   await dc1.run('hanse intention delete -source-datacenter dc1 web api')
 
-  open('envoy.md')
+  open('guides/mesh-on-machines.md#run-sidecars-and-gateways-on-envoy')
   await dc1.run('hanse intention delete web api')
   await save(dc1, '/etc/hanse/envoy.hcl', 'hcl', 'ports { grpc')
   servers = [await restart(dc1, servers[0]), servers[1]]
@@ -193,7 +191,7 @@ test('a service calls a service in the other datacenter until an intention denie
   await save(dc1, 'web-defaults.json', 'json', '{\n  "Kind": "service-defaults"')
   await follow(dc1, 'hanse config write web-defaults.json')
   await until(dc1, 'curl -sS http://127.0.0.1:19000/config_dump', /x-served-by/)
-  open('http-requests.md')
+  open('guides/intentions.md#http-request-matching-and-normalization')
   await save(dc1, 'mesh.json', 'json', '{\n  "Kind": "mesh"')
   await dc1.run('hanse config write mesh.json')
   await until(dc1, 'hanse config read -kind mesh -name mesh', /"MergeSlashes": true/)
@@ -208,7 +206,7 @@ test('a service calls a service in the other datacenter until an intention denie
 })
 
 test('ACLs are enabled in a running federation', async () => {
-  open('access-control.md')
+  open('guides/access-control.md#access-control-acls')
   await save(dc1, '/etc/hanse/acl.hcl', 'hcl', 'acl {')
   const server1 = await restart(dc1, servers[0])
   await follow(dc1, 'umask 077')
@@ -233,13 +231,13 @@ test('ACLs are enabled in a running federation', async () => {
 })
 
 test('only two blocks need a Kubernetes cluster', () => {
-  open('access-control.md')
+  open('guides/access-control.md#access-control-acls')
   page.next('sh', 'kubectl create serviceaccount')
   page.next('sh', 'hanse login')
 })
 
 test('the high availability examples are valid configuration', async () => {
-  open('high-availability.md')
+  open('operations/high-availability.md')
   const validated = async (language: string, beginning: string) => {
     const file = `/etc/hanse/several.${language}`
     await save(dc1, file, language, beginning)
@@ -254,14 +252,14 @@ test('the high availability examples are valid configuration', async () => {
   await dc1.run('cp dc1-client-consul-0.pem /etc/hanse/etcd-client.pem')
   await dc1.run('cp dc1-client-consul-0-key.pem /etc/hanse/etcd-client-key.pem')
   await validated('hcl', 'store {')
-  open('consul-agents.md')
+  open('guides/migrate-from-consul.md#consul-client-agents')
   await validated('hcl', 'auto_encrypt { allow_tls')
   // This block is for a Consul agent, which is not installed.
   page.next('hcl', 'auto_encrypt { tls')
 })
 
 test('a watch runs its handler when a key changes', async () => {
-  open('locks-and-watches.md')
+  open('guides/locks-and-watches.md')
   await dc1.write('/usr/local/bin/reload-web', '#!/bin/sh\ncat >> /var/work/reloaded\n')
   await dc1.run('chmod 755 /usr/local/bin/reload-web')
   const token = (await dc1.run('cat management.token')).trim()
@@ -273,7 +271,7 @@ test('a watch runs its handler when a key changes', async () => {
 })
 
 test('the gossip key is rotated in all datacenters', async () => {
-  open('keys-and-certificates.md')
+  open('operations/rotate.md#rotate-gossip-keys-and-certificates-by-hand')
   await follow(dc1, 'OLD=')
   await until(dc1, 'hanse keyring -list | grep -c "$NEW"', /3/)
   await follow(dc1, 'hanse keyring -list')
@@ -301,7 +299,7 @@ test('a snapshot is saved, and restored on a machine that has lost its data', as
 })
 
 test('a healthy federation reports no problems', async () => {
-  open('troubleshooting.md')
+  open('operations/troubleshooting.md#troubleshooting-and-monitoring')
   const [status = ''] = page.commands('hanse federation status')
   for (const machine of [dc1, dc2]) await until(machine, status)
   // test/compat/dashboard.test.ts scrapes with a real Prometheus. This request has no token, and only checks that the
@@ -312,7 +310,7 @@ test('a healthy federation reports no problems', async () => {
 })
 
 test('gossip is restricted to the networks of the servers', async () => {
-  open('keys-and-certificates.md')
+  open('operations/rotate.md#rotate-gossip-keys-and-certificates-by-hand')
   const members = page.next('hcl', 'serf_lan_allowed_cidrs')
   await dc1.write('/etc/hanse/members.hcl', members)
   await dc2.write('/etc/hanse/members.hcl', members.replace('10.1.0.0', '10.2.0.0'))
@@ -351,7 +349,7 @@ test('the mesh root is replaced by a change of its key size', async () => {
 })
 
 test('recovery from a stolen federation secret, a leaked token and a stolen service key', async () => {
-  open('emergencies.md')
+  open('operations/rotate.md#leaked-or-lost-credentials')
   await dc1.run("hanse acl token create -service-identity web | sed -n 's/^SecretID: *//p' > leaked.token")
   await bring('leaked.token')
   const printed = await follow(dc1, 'hanse federation rotate all -compromised')

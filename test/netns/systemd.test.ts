@@ -1,5 +1,5 @@
 /**
- * The systemd units, installed as described in `docs/operating/install.md` and run by a real systemd.
+ * The systemd units, installed as described in `docs/get-started/machines.md` and run by a real systemd.
  */
 import assert from 'node:assert/strict'
 import { randomUUID } from 'node:crypto'
@@ -13,7 +13,7 @@ const GATEWAY = 'hanse-mesh-gateway'
 /** A capability set with only CAP_NET_BIND_SERVICE, as the kernel prints it. */
 const ONLY_LOW_PORTS = '0000000000000400'
 
-const page = new Page('docs/operating/install.md')
+const page = new Page('docs/get-started/machines.md')
 const programs = new Programs()
 let machine: SystemdMachine
 

@@ -31,7 +31,7 @@ test('citationViolations() accepts sections, their headings, and areas of test v
   assert.deepEqual(violations(' * Source: docs/protocol/rpc.md §1 (bytes), §10 "ACL" and §11; RFC 5280 §4.'), [])
   assert.deepEqual(violations(' * Source: test/vectors/http.json "acl role".'), [])
   assert.deepEqual(violations('See rpc.md §10, and ../kubernetes.md. [All](rpc.md)', 'docs/protocol/gossip.md'), [])
-  assert.deepEqual(violations('[The protocols](docs/protocol/rpc.md)', 'docs/kubernetes.md'), [])
+  assert.deepEqual(violations('[The protocols](docs/protocol/rpc.md)', 'docs/get-started/quick-start.md'), [])
 })
 
 test('citationViolations() reports missing documents, sections, headings, test vectors and areas', () => {

@@ -1,5 +1,5 @@
 /**
- * Checks that docs/errors.md matches the error tables of src/, and that each rule can fail.
+ * Checks that docs/reference/errors.md matches the error tables of src/, and that each rule can fail.
  */
 import assert from 'node:assert/strict'
 import { readFileSync } from 'node:fs'
@@ -19,7 +19,7 @@ import { errorDocViolations, repeatedCodes, strayTables, textComparisons } from 
 
 const sources = readTree('src', ['.ts'])
 
-test('docs/errors.md has every error, with the status and the message that clients see', async () => {
+test('docs/reference/errors.md has every error, with the status and the message that clients see', async () => {
   const shown = new Map<string, RenderedError>()
   const codes = new Map<string, string[]>()
   for (const path of sources.keys()) {
@@ -38,7 +38,7 @@ test('every problem that `hanse federation status` can report is documented', ()
   const named = federation.flatMap(([, source]) =>
     [...source.matchAll(/\bCode: [^\n]*/g)].flatMap(([line]) => line.match(/(?<=')[A-Z][A-Z_]+(?=')/g) ?? []),
   )
-  const page = readFileSync(posix.join(root, 'docs/operating/troubleshooting.md'), 'utf8')
+  const page = readFileSync(posix.join(root, 'docs/operations/troubleshooting.md'), 'utf8')
   assert.ok(named.length > 20)
   assert.deepEqual(
     named.filter((code) => !page.includes(`\`${code}\``)),

@@ -1,5 +1,5 @@
 /**
- * Rules for the error tables: docs/errors.md documents exactly the codes in src/, and each code is declared once.
+ * Rules for the error tables: docs/reference/errors.md documents exactly the codes in src/, and each code is declared once.
  */
 import { ERRORS_PAGE, errorTableFolder, generatedCells, type RenderedError } from '../../scripts/docs/error-page.ts'
 import type { Tree } from './checkout.ts'

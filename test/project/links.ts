@@ -38,12 +38,12 @@ function foldersOf(path: string): string[] {
   return folder === '.' ? [] : [folder, ...foldersOf(folder)]
 }
 
-/** Blanks code blocks, which may contain anything. Line breaks stay, so that line numbers are correct. */
-const withoutBlocks = (text: string): string =>
-  text.replaceAll(/^```[\s\S]*?^```$/gm, (block) => block.replaceAll(/[^\n]/g, ''))
+/** Blanks code blocks, which may contain anything. Offsets and line numbers stay the same. */
+export const withoutBlocks = (text: string): string =>
+  text.replaceAll(/^```[\s\S]*?^```$/gm, (block) => block.replaceAll(/[^\n]/g, ' '))
 
 /** Returns the anchor that GitHub generates for a heading. */
-const anchorOf = (heading: string): string =>
+export const anchorOf = (heading: string): string =>
   heading
     .toLowerCase()
     .replaceAll(/[^\p{L}\p{N}\s_-]/gu, '')

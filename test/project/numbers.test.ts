@@ -15,7 +15,7 @@ const MINUTE_MS = 60_000
 const count = (value: number) => value.toLocaleString('en')
 
 test('the limits page has the current limits for connections, blocking queries, transactions and certificates', () => {
-  assertSays('docs/operating/limits.md', [
+  assertSays('docs/reference/limits.md', [
     ['| HTTP connections per client', count(DEFAULT_MAX_CONNECTIONS_PER_CLIENT)],
     ['| Connections that have not sent a request', count(MAX_PENDING_CONNECTIONS)],
     ['| Wait time of a blocking query', `${DEFAULT_QUERY_TIMEOUTS.maxMs / MINUTE_MS} minutes`],
@@ -25,7 +25,7 @@ test('the limits page has the current limits for connections, blocking queries, 
 })
 
 test('the service mesh page states how long a sidecar keeps running without a new proxy config', () => {
-  assertSays('docs/operating/service-mesh.md', [
+  assertSays('docs/guides/mesh-on-machines.md#service-mesh', [
     ['| The agent denies', `${CONFIG_GRACE_PERIODS_MS.refused / MINUTE_MS} minute`],
     ['| The agent is unreachable', `${CONFIG_GRACE_PERIODS_MS.unreachable / MINUTE_MS / 60} hours`],
   ])

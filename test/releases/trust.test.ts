@@ -1,5 +1,5 @@
 /**
- * A federation made by 1fa59881 is upgraded, and gains all protections by the commands of docs/trust/upgrade.md while
+ * A federation made by 1fa59881 is upgraded, and gains all protections by the commands of docs/guides/federation-secret.md while
  * a service calls across datacenters.
  */
 import assert from 'node:assert/strict'
@@ -17,10 +17,11 @@ import { findFreePorts } from '#local'
 import { type Datacenter, type DatacenterOptions, readEachOther } from '../support/datacenter.ts'
 import { eventually } from '../support/eventually.ts'
 import { TestBed } from '../support/federation.ts'
+import { readPage } from '../support/pages.ts'
 import { HANSE, type Program } from '../support/programs.ts'
 import { releasedProgram } from './released.ts'
 
-const PAGE = readFileSync(new URL('../../docs/trust/upgrade.md', import.meta.url), 'utf8')
+const PAGE = readPage('docs/guides/federation-secret.md#secure-an-existing-federation')
 const SLOW = { timeoutMs: 120_000 }
 const CALL_PAUSE_MS = 100
 const READ_ALL = 'node_prefix "" { policy = "read" } service_prefix "" { policy = "read" }'

@@ -81,9 +81,9 @@ export class Federation {
 
   /** Installs Hanse with the values that the production checklist recommends, and with further `name=value` settings. */
   install(settings: readonly string[]): void {
-    const checklist = readFileSync(new URL('../../docs/production.md', import.meta.url), 'utf8')
+    const checklist = readFileSync(new URL('../../docs/operations/production.md', import.meta.url), 'utf8')
     const values = /## Recommended values.*?```yaml\n(.*?)```/s.exec(checklist)?.[1]
-    assert.ok(values, 'docs/production.md has no recommended values')
+    assert.ok(values, 'docs/operations/production.md has no recommended values')
     this.clusters.write('values.yaml', values)
     const size = options.short ? ['server.replicas=1', 'meshGateway.replicas=1'] : []
     const set = [...size, ...settings].map((setting) => `-set ${setting}`).join(' ')

@@ -42,5 +42,5 @@ export interface Dashboard {
 
 /** Reads the dashboard from the documentation. */
 export function readDashboard(): Dashboard {
-  return JSON.parse(readFileSync(new URL('../../docs/operating/grafana-dashboard.json', import.meta.url), 'utf8'))
+  return JSON.parse(readFileSync(new URL('../../docs/operations/grafana-dashboard.json', import.meta.url), 'utf8'))
 }

@@ -5,6 +5,7 @@
  */
 import assert from 'node:assert/strict'
 import { readFileSync } from 'node:fs'
+import { anchorOf, withoutBlocks } from '../project/links.ts'
 
 export interface Block {
   readonly line: number
@@ -21,13 +22,34 @@ export interface Example {
 
 const escaped = (text: string) => text.replace(/[.*+?^${}()|[\]\\]/g, '\\$&')
 
+/**
+ * Reads a page, given by its path in the repository. With an anchor, as in `docs/a.md#install`, it returns that section,
+ * preceded by empty lines so that line numbers are those of the file.
+ */
+export function readPage(reference: string): string {
+  const [path, anchor] = reference.split('#')
+  const text = readFileSync(new URL(`../../${path}`, import.meta.url), 'utf8')
+  if (anchor === undefined) return text
+  const headings = [...withoutBlocks(text).matchAll(/^(#+) (.+)$/gm)].map(
+    ({ index, 1: marks = '', 2: title = '' }) => ({
+      index,
+      level: marks.length,
+      anchor: anchorOf(title),
+    }),
+  )
+  const start = headings.find((heading) => heading.anchor === anchor)
+  assert.ok(start, `${path} has no section #${anchor}`)
+  const end = headings.find(({ index, level }) => index > start.index && level <= start.level)
+  return text.slice(0, start.index).replaceAll(/[^\n]/g, '') + text.slice(start.index, end?.index)
+}
+
 export class Page {
   readonly #path: string
   readonly #blocks: Block[]
 
   constructor(path: string) {
     this.#path = path
-    const text = readFileSync(new URL(`../../${path}`, import.meta.url), 'utf8')
+    const text = readPage(path)
     this.#blocks = [...text.matchAll(/^```(\w*)\n([\s\S]*?)^```$/gm)].map(
       ({ index, 1: language = '', 2: body = '' }) => ({
         line: text.slice(0, index).split('\n').length,
@@ -83,7 +105,7 @@ export class Page {
  */
 export function assertSays(page: string, lines: readonly (readonly [string, ...string[]])[]): void {
   // Join wrapped lines, so that each paragraph is one line.
-  const text = readFileSync(new URL(`../../${page}`, import.meta.url), 'utf8').replaceAll(/(?<!\n)\n(?![\n|])/g, ' ')
+  const text = readPage(page).replaceAll(/(?<!\n)\n(?![\n|])/g, ' ')
   for (const [beginning, ...numbers] of lines) {
     assert.ok(text.includes(beginning), `${page} does not contain "${beginning}"`)
     const [rest = ''] = text.slice(text.indexOf(beginning)).split('\n')

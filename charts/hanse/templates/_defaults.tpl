@@ -86,9 +86,9 @@ This runs before the values are validated, so it must expect any type.
 {{- if ne (dig $before $path "" $table.values | toString) (dig $generation $path "" $table.values | toString) -}}{{- $changed = append $changed $path -}}{{- end -}}
 {{- end -}}
 {{- if not $global.defaults -}}
-{{- $errors = append $errors (printf "cannot unset global.defaults: the release has %q, and would lose those defaults. Pass the value again, or see docs/defaults.md to lower it" $before) -}}
+{{- $errors = append $errors (printf "cannot unset global.defaults: the release has %q, and would lose those defaults. Pass the value again, or see docs/reference/defaults.md to lower it" $before) -}}
 {{- else if $changed -}}
-{{- $errors = append $errors (printf "cannot lower global.defaults from %q to %q while these values follow it: %s. Set them explicitly; see docs/defaults.md" $before $generation (join ", " $changed)) -}}
+{{- $errors = append $errors (printf "cannot lower global.defaults from %q to %q while these values follow it: %s. Set them explicitly; see docs/reference/defaults.md" $before $generation (join ", " $changed)) -}}
 {{- end -}}
 {{- end -}}
 {{- toJson $errors -}}

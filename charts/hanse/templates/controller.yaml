@@ -12,7 +12,7 @@ metadata:
     {{- $labels | nindent 4 }}
     component: controller
 ---
-# The controller's permissions in the release namespace. docs/kubernetes/permissions.md explains each rule.
+# The controller's permissions in the release namespace. docs/reference/permissions.md explains each rule.
 apiVersion: rbac.authorization.k8s.io/v1
 kind: Role
 metadata:

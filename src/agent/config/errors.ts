@@ -18,7 +18,7 @@ export const configError = errorTable({
     status: 400,
     message: (facts: { key: string; place: string; nearest?: string }) =>
       `Unknown key "${facts.key}" at ${facts.place}${facts.nearest === undefined ? '' : `: did you mean "${facts.nearest}"?`}`,
-    hint: () => 'docs/configuration.md lists every key',
+    hint: () => 'docs/reference/configuration.md lists every key',
   },
   CONFIG_WRONG_TYPE: {
     status: 400,

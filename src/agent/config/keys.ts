@@ -353,7 +353,7 @@ const CHECK_SETTINGS: ConfigKeyTable = {
   discard_check_output: supportedKey('bool', 'Do not store check output', { default: false, reload: true }),
 }
 
-/** All keys grouped by topic, in the order of docs/configuration.md. */
+/** All keys grouped by topic, in the order of docs/reference/configuration.md. */
 export const CONFIG_KEYS_BY_TOPIC: Readonly<Record<string, ConfigKeyTable>> = {
   'Datacenter and node': IDENTITY_KEYS,
   'Joining and federation': JOIN_KEYS,

@@ -632,13 +632,13 @@ test('readServiceFiles() reads only the services from HCL and JSON files', () =>
   assert.equal(fault(() => readServiceFiles([join(folder, 'nope.hcl')])).code, 'CONFIG_FILE_UNREADABLE')
 })
 
-test('docs/configuration.md matches the key table', async () => {
+test('docs/reference/configuration.md matches the key table', async () => {
   const { renderConfigurationReference } = await import('./reference.ts')
-  const written = readFileSync(new URL('../../../docs/configuration.md', import.meta.url), 'utf8')
+  const written = readFileSync(new URL('../../../docs/reference/configuration.md', import.meta.url), 'utf8')
   assert.equal(written, renderConfigurationReference())
 })
 
-test('the examples of docs/configuration.md load without a problem', async () => {
+test('the examples of docs/reference/configuration.md load without a problem', async () => {
   const { renderConfigurationReference } = await import('./reference.ts')
   const blocks = [...renderConfigurationReference().matchAll(/```hcl\n(.*?)```/gs)].map((match) => match[1] ?? '')
   assert.equal(blocks.length, 2)

@@ -1,7 +1,7 @@
 /**
- * Generates docs/configuration.md from the key table. A test fails if the file is out of date.
+ * Generates docs/reference/configuration.md from the key table. A test fails if the file is out of date.
  *
- * To regenerate it, run `node src/agent/config/reference.ts > docs/configuration.md` with the pinned Node version.
+ * To regenerate it, run `node src/agent/config/reference.ts > docs/reference/configuration.md` with the pinned Node version.
  */
 import { HOUR_MS } from '#base'
 import { CONFIG_KEYS, CONFIG_KEYS_BY_TOPIC } from './keys.ts'
@@ -42,7 +42,7 @@ names as in Consul. \`hanse validate FILE\` checks a file without starting anyth
 const EXAMPLES = `## Example: primary and secondary
 
 Both datacenters need certificates from the same CA (\`hanse tls ca create\`, \`hanse tls cert create -server -dc dc1\`) and the same
-gossip key (\`hanse keygen\`). [Set up a datacenter](operating/install.md) has step-by-step instructions.
+gossip key (\`hanse keygen\`). [Set up a datacenter](../get-started/machines.md) has step-by-step instructions.
 
 \`\`\`hcl
 # primary.hcl: hanse agent -config-file primary.hcl
@@ -101,7 +101,7 @@ tls {
 
 const DEFINITIONS = new Set(['service', 'services', 'check', 'checks'])
 
-/** Renders docs/configuration.md. */
+/** Renders docs/reference/configuration.md. */
 export function renderConfigurationReference(): string {
   const parts = [
     INTRODUCTION,

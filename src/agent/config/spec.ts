@@ -2,7 +2,7 @@
  * The schema of the configuration key table. Each row has a key's type, default and description, and whether Hanse uses
  * the key.
  *
- * The table is the single source for decoding, warnings, key suggestions, reload and docs/configuration.md.
+ * The table is the single source for decoding, warnings, key suggestions, reload and docs/reference/configuration.md.
  */
 
 export type ConfigValueType =

@@ -45,7 +45,7 @@ export function rejectConsulDataDirectory({
 }: Pick<RuntimeConfig, 'dataDir' | 'store'>): string | undefined {
   if (!hasOnlyConsulData(dataDir)) return undefined
   if (store.kind !== 'named-etcd') throw agentError('DATA_OF_CONSUL', { path: dataDir })
-  return `data_dir "${dataDir}" contains the Raft data of a Consul server: the server will start only if etcd already contains Hanse data (see docs/moving-from-consul.md)`
+  return `data_dir "${dataDir}" contains the Raft data of a Consul server: the server will start only if etcd already contains Hanse data (see docs/guides/migrate-from-consul.md)`
 }
 
 /**

@@ -84,7 +84,7 @@ function forwardingHeaderWarnings(before: ControllerSettings, after: ControllerS
   const text =
     "ingress and API gateways stop trusting X-Forwarded-* headers by default. Behind a load balancer that terminates TLS, applications would see the load balancer's address and the scheme http"
   const hint =
-    'set the annotation hanse/trusted-proxies on such Gateways and IngressGateways first; see docs/operating/client-addresses.md'
+    'set the annotation hanse/trusted-proxies on such Gateways and IngressGateways first; see docs/guides/gateway-api.md'
   return [{ level: 'warning', what: DEFAULTS_CHECK, text, hint }]
 }
 
@@ -111,6 +111,8 @@ function describeGenerationChange(before: ControllerSettings, after: ControllerS
     )
   const hasFlatPods = after.injection.enabled && resolveNaming(after.injection).hasFlatNames
   if (hasFlatPods && !isDeepStrictEqual(optionsOf(before), optionsOf(after)))
-    lines.push('changes how pods with flat names are injected and reached; see docs/defaults.md#with-flat-names')
+    lines.push(
+      'changes how pods with flat names are injected and reached; see docs/reference/defaults.md#with-flat-names',
+    )
   return lines
 }

@@ -1,5 +1,5 @@
 /**
- * Implements `hanse k8s federate`, which automates the manual federation steps in docs/kubernetes/federation.md.
+ * Implements `hanse k8s federate`, which automates the manual federation steps in docs/guides/federation-secret.md.
  *
  * Every step is idempotent, so an interrupted run can be repeated. The invitation or the federation secret is copied
  * between the clusters in memory only.

@@ -11,7 +11,7 @@ const HINTS: Readonly<Record<string, string>> = {
 /** Returns the hint for a problem of `hanse federation status`. */
 export function kubernetesHintOf({ Code, Message, Hint, Remedy }: FederationStatus['Problems'][number]): string {
   if (Remedy.some(({ Args }) => Args.includes('-invitation-file')))
-    return `${Hint}. Instead of the last command, a cluster can get the invitation in its Secret: see docs/trust/kubernetes.md`
+    return `${Hint}. Instead of the last command, a cluster can get the invitation in its Secret: see docs/guides/federate.md`
   if (Code === 'OWN_DATA' && Remedy.some(({ Args }) => Args.includes('-invited')))
     return 'run "hanse k8s federate" again: it prints the data, the value of -keep-data that merges it, and the command that discards it'
   if (Code === 'CERTIFICATE_ENDS' && Message.includes('cert_file"'))

@@ -53,6 +53,6 @@ export async function identityChangeWarnings(
       renamed,
       'add the new name to every allow and deny of the old name first, or keep the old name with the pod annotation consul.hashicorp.com/connect-service',
     ),
-    ...warnings(sharing, 'see docs/kubernetes/identities.md#several-services-on-one-pod'),
+    ...warnings(sharing, 'see docs/guides/identities.md#several-services-on-one-pod'),
   ]
 }

@@ -3,7 +3,7 @@
  * http-manager.ts tag each resource with its hop, and hop-settings.ts applies the hop's `client` and `server`.
  *
  * Changing `client`, `tcpProxy` or `manager` changes listeners, which makes Envoy drain their connections.
- * docs/operating/connection-settings.md is generated from this table.
+ * docs/reference/connection-settings.md is generated from this table.
  */
 import { HOUR_MS } from '#base'
 import type { Message } from '../messages.ts'

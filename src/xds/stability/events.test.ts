@@ -1,5 +1,5 @@
 /**
- * Renders each event of docs/operating/connections.md. An event may change an existing filter chain or a listener-wide
+ * Renders each event of docs/reference/connections.md. An event may change an existing filter chain or a listener-wide
  * field if and only if the CLI and the admission webhook warn of it.
  */
 import assert from 'node:assert/strict'
@@ -118,7 +118,7 @@ for (const [change] of DRAINING_CHANGES) {
         [change],
       )
     }
-    assert.ok(readFileSync('docs/operating/connections.md', 'utf8').includes(`| ${change} |`))
+    assert.ok(readFileSync('docs/reference/connections.md', 'utf8').includes(`| ${change} |`))
   })
 }
 

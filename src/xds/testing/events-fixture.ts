@@ -1,5 +1,5 @@
 /**
- * Test fixture: the events of docs/operating/connections.md, as writes that follow a recorded scenario.
+ * Test fixture: the events of docs/reference/connections.md, as writes that follow a recorded scenario.
  */
 import { ADDITIONAL_PROXIES_CONFIG_KEY } from '#mesh'
 import { readScenario } from './scenario-fixture.ts'

@@ -1,6 +1,6 @@
 /**
  * The event `adoption`: a running application joins the mesh, gets two releases, and moves a backend to the other
- * cluster. It uses the commands of docs/kubernetes/adoption.md. No call may fail, and no manifest is edited.
+ * cluster. It uses the commands of docs/guides/adopt.md. No call may fail, and no manifest is edited.
  */
 import assert from 'node:assert/strict'
 import { installGatewayApi } from '../../kube/gateway-api.ts'

@@ -120,7 +120,7 @@ function* egressFindings(
   const toServers = towards(settings.namespace, { app: 'consul', component: 'server', release: settings.release })
   const ports = [settings.servers.port, GRPC_PORT]
   if (!ports.every((port) => toServers.some((rule) => allowsPort(rule, port)))) {
-    const hint = `allow egress to TCP ports ${ports.join(' and ')} in namespace ${settings.namespace}; docs/requirements.md lists the ports of gateways`
+    const hint = `allow egress to TCP ports ${ports.join(' and ')} in namespace ${settings.namespace}; docs/get-started/requirements.md lists the ports of gateways`
     yield warning(
       policies[0],
       `has no rule that lets ${workload} reach the Hanse servers, without which its pods cannot start`,

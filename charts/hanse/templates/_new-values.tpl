@@ -1,0 +1,59 @@
+{{/*
+Defaults of the values that were added since the first release. They are repeated here because "helm upgrade --reuse-values" takes all
+defaults from the previously installed chart.
+*/}}
+{{- define "hanse.newValues" -}}
+{
+  "global": {"openshift": {"enabled": false}, "metrics": {"enabled": false, "enableAgentMetrics": false, "agentMetricsRetentionTime": "1m"},
+    "traffic": {"enabled": true, "accessLogs": false, "tracing": {"otlpEndpoint": "", "samplingPercent": "10"}},
+    "meshCA": {"secretName": null}, "federation": {"invitation": {"secretName": null}, "serverCA": {"secretName": null}}},
+  "server": {
+    "exposeService": {"nodePort": {}}, "auditLog": {"enabled": false}, "serviceAccount": {"annotations": null},
+    "backup": {
+      "recipients": [], "interval": "1h", "retain": 48, "persistentVolumeClaim": "",
+      "s3": {"bucketURL": "", "region": "us-east-1", "prefix": "", "credentialsSecret": "", "profile": ""}
+    }
+  },
+  "ui": {"service": {"enabled": true, "nodePort": {}}},
+  "meshGateway": {"proxy": "Envoy"}, "controller": {"webhookPort": 9443},
+  "ingressGateways": {
+    "defaults": {
+      "replicas": 2, "service": {"type": "ClusterIP", "ports": [{"port": 8080}, {"port": 8443}]}, "serviceAccount": {},
+      "resources": {"requests": {"memory": "60Mi", "cpu": "50m"}, "limits": {"memory": "500Mi"}}, "terminationGracePeriodSeconds": 30
+    },
+    "gateways": [{"name": "ingress-gateway"}]
+  },
+  "terminatingGateways": {
+    "defaults": {
+      "replicas": 2, "extraVolumes": [], "serviceAccount": {},
+      "resources": {"requests": {"memory": "60Mi", "cpu": "50m"}, "limits": {"memory": "500Mi"}}
+    },
+    "gateways": [{"name": "terminating-gateway"}]
+  },
+  "connectInject": {
+    "drainSeconds": 2,
+    "consulNamespaces": {"mirroringK8S": true, "mirroringK8SPrefix": "", "consulDestinationNamespace": "default", "migration": ""},
+    "cni": {"enabled": false, "namespace": "", "port": 20700, "resources": {"requests": {"memory": "50Mi", "cpu": "10m"}, "limits": {"memory": "200Mi"}}},
+    "sidecarProxy": {"concurrency": 2, "resources": {"requests": {"memory": "32Mi"}, "limits": {}}},
+    "initContainer": {"resources": {"requests": {"memory": "25Mi", "cpu": "50m"}, "limits": {"memory": "200Mi"}}},
+    "metrics": {"defaultEnabled": "-", "defaultPrometheusScrapePort": 20200, "defaultPrometheusScrapePath": "/metrics",
+      "defaultEnableMerging": false},
+    "multiClusterServices": {"enabled": false}, "zoneAwareRouting": {"enabled": false}, "allowAuditMode": false, "allowPortExceptions": false,
+    "apiGateway": {
+      "enabled": false, "allNamespaces": false, "meshRoutes": false,
+      "managedGatewayClass": {
+        "serviceType": "LoadBalancer", "deployment": {"defaultInstances": 1},
+        "resources": {"requests": {"memory": "60Mi", "cpu": "50m"}, "limits": {"memory": "500Mi"}}
+      }
+    }
+  }
+}
+{{- end -}}
+{{- define "hanse.addNewValues" -}}
+{{- $values := .values -}}
+{{- range $key, $value := .new -}}
+{{- if and (kindIs "map" $value) $value (hasKey $values $key) -}}
+{{- with get $values $key -}}{{- if kindIs "map" . -}}{{- include "hanse.addNewValues" (dict "values" . "new" $value) -}}{{- end -}}{{- end -}}
+{{- else if not (hasKey $values $key) -}}{{- $_ := set $values $key $value -}}{{- end -}}
+{{- end -}}
+{{- end -}}
