@@ -13,7 +13,7 @@ import { after, before, test } from 'node:test'
 import { SignJWT } from 'jose'
 import { chromium, type Page } from 'playwright-core'
 import { eventually } from '../support/eventually.ts'
-import { assertUsable, button, CHROMIUM, picture, shows } from './browser.ts'
+import { assertUsable, button, CHROMIUM, shows } from './browser.ts'
 import { LocalFederation } from './local-federation.ts'
 
 const READS = { Name: 'builtin/global-read-only' }
@@ -57,7 +57,6 @@ test('the policy editor previews effective permissions and reports the line of a
   await assertUsable(page, 'the policy editor')
   await button(page, 'Create').click()
   await page.getByRole('heading', { name: 'readers' }).waitFor()
-  await picture(page, 'policy')
   const policy = await federation.client.json('GET', '/v1/acl/policy/name/readers')
   assert.partialDeepStrictEqual(policy, { Description: 'For who watches the services', Datacenters: ['dc2'] })
 
@@ -164,7 +163,6 @@ test('a token is created with policies, identities, an expiry and a locality, th
   await button(page, 'Delete').click()
   await confirm(page)
   await shows(page, 'hello-dc1 and its sidecar')
-  await picture(page, 'tokens')
   await page.getByRole('link', { name: /Bootstrap Token.*Yours/ }).waitFor()
   assert.equal(await page.getByText('for the screen').count(), 0)
 
@@ -229,7 +227,6 @@ test('an auth method is created with binding rules, duplicated and deleted', asy
   await rule.getByLabel('Selector').fill('value.team == web')
   await rule.getByRole('button', { name: 'Add' }).click()
   await shows(page, /gets the service identity \$\{value\.team\}/)
-  await picture(page, 'auth-method')
   await assertUsable(page, 'an auth method')
 
   const BearerToken = await new SignJWT({ team: 'web' })

@@ -3,7 +3,7 @@
  */
 import assert from 'node:assert/strict'
 import { after, before, test } from 'node:test'
-import { assertUsable, button, follow, picture, shows } from './browser.ts'
+import { assertUsable, button, follow, shows } from './browser.ts'
 import { LocalFederation } from './local-federation.ts'
 
 let federation: LocalFederation
@@ -97,7 +97,6 @@ test('L7 permissions are saved in the order set with the keyboard', async () => 
   await button(page, 'Add a permission').press('Enter')
   await button(page, 'Remove permission 3').press('Enter')
   await assertUsable(page, 'an intention with permissions')
-  await picture(page, 'permissions')
   await button(page, 'Create').click()
   await page.getByRole('link', { name: /web.*books/ }).waitFor()
   const query = { source: 'web', destination: 'books' }
@@ -222,6 +221,5 @@ test('every config entry kind has an example that the server accepts', async () 
   await button(page, 'Create').click()
   await shows(page, /^Line 6: .*Action/)
   assert.match((await page.locator('.wrong-line').textContent()) ?? '', /sing/)
-  await picture(page, 'config')
   await assertUsable(page, 'a rejected config entry')
 })

@@ -68,8 +68,7 @@ test("a secondary shows the failure of the primary's mesh gateway, a suggested f
   const showAll = page.getByRole('button', { name: /^Show all/ })
   if (await showAll.isVisible()) await showAll.click()
   await changes.getByText('The primary "dc1" is no longer reachable').first().waitFor()
-  await page.getByRole('region', { name: 'Certificates' }).scrollIntoViewIfNeeded()
-  await picture(page, 'changes')
+  await page.getByRole('region', { name: 'Certificates' }).waitFor()
   assert.deepEqual(browser.errors, [])
 })
 
@@ -88,10 +87,6 @@ test('the members are listed, and a rotation names the datacenter that it waits 
       await rotation.getByRole('progressbar', { name: 'Step 1 of 3: gossip:distribute' }).waitFor()
       await rotation.getByText('Waiting for dc2').waitFor()
       await assertUsable(page, 'a rotation in progress')
-      await rotation.scrollIntoViewIfNeeded()
-      await picture(page, isDark ? 'rotation-dark' : 'rotation')
-      await members.scrollIntoViewIfNeeded()
-      await picture(page, isDark ? 'members-dark' : 'members')
       if (!isDark) continue
       dc1.startGateway(gateway1)
       await rotation.waitFor({ state: 'detached', timeout: 60_000 })

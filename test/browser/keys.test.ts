@@ -3,7 +3,7 @@
  */
 import assert from 'node:assert/strict'
 import { after, before, test } from 'node:test'
-import { assertUsable, button, picture, shows } from './browser.ts'
+import { assertUsable, button, shows } from './browser.ts'
 import { LocalFederation } from './local-federation.ts'
 
 let federation: LocalFederation
@@ -33,7 +33,6 @@ test('saving uses check-and-set against the value that was shown', async () => {
   await value.fill('mine')
   await federation.client.expect('PUT', '/v1/kv/app/colour', { body: 'theirs' })
   await shows(page, 'Someone else changed this while you were editing')
-  await picture(page, 'conflict')
   await assertUsable(page, 'a conflict')
   assert.equal(await button(page, 'Save').isDisabled(), true)
   await button(page, 'Keep mine and overwrite theirs').click()
@@ -131,7 +130,6 @@ test('values get syntax highlighting, and the line with an error is marked', asy
   })
   const page = await federation.open('/ui/dc1/kv/app/settings.json/edit')
   await page.locator('.code .name', { hasText: '"port"' }).waitFor()
-  await picture(page, 'value')
   const value = page.getByLabel('Value')
   await value.fill('{\n  "port": 8080,\n}')
   await shows(page, /^Line 3: /)

@@ -6,7 +6,7 @@ import { after, before, test } from 'node:test'
 import type { Page } from 'playwright-core'
 import type { FederationStatus } from '#client'
 import { TestBed } from '../support/federation.ts'
-import { assertUsable, picture, shows, TestBrowser } from './browser.ts'
+import { assertUsable, shows, TestBrowser } from './browser.ts'
 
 /** In the order in which the page lists them. */
 const NAMES = [
@@ -89,7 +89,6 @@ test('twelve datacenters with 500 leaf certificates each render as a map, a list
       .getByText('connection refused')
       .waitFor()
     if (how === 'light') {
-      await picture(page, 'twelve')
       const place = page.locator('svg.map .place').nth(2)
       await place.click()
       assert.equal(await page.getByLabel('Links of').inputValue(), NAMES[2])

@@ -76,7 +76,6 @@ test('an anonymous user sees the missing permission, logs in with a valid token,
   await assertUsable(page, 'a page that shows a permission error')
   await page.goto('/ui/dc1/services')
   await shows(page, 'service:read and node:read')
-  await picture(page, 'denied')
 
   await button(page, 'Log in').first().click()
   await assertUsable(page, 'the login')
@@ -297,7 +296,7 @@ test('every page is accessible: on a phone, in dark mode, and with a screen read
       await follow(page, `/ui/dc1/${name}`)
       await page.locator('main .rows, main table, main .cards, main .notice, main form').first().waitFor()
       await assertUsable(page, `${name}, ${how}`)
-      if (name === 'federation') await picture(page, `federation-${how}`)
+      if (name === 'federation' && how === 'light') await picture(page, 'federation-light')
     }
   }
   assert.deepEqual(federation.browser.errors, [])

@@ -7,7 +7,7 @@ import type { Locator, Page } from 'playwright-core'
 import type { TrafficSummary } from '#codec'
 import { explainPortProtocol } from '#mesh'
 import { eventually } from '../support/eventually.ts'
-import { assertUsable, follow, picture, shows } from './browser.ts'
+import { assertUsable, follow, shows } from './browser.ts'
 import { LocalFederation } from './local-federation.ts'
 
 const SIDECAR = '-sidecar-proxy'
@@ -129,7 +129,6 @@ test('the topology of a pod without upstreams shows its observed calls in all da
   ])
   await showsRate(side('Called by').locator('.figures'), 600)
   await showsRate(side('Calls').filter({ hasText: 'payments' }).locator('.figures'), 6_000)
-  await picture(page, 'service-calls')
   await assertUsable(page, 'the topology with observed calls')
 })
 
@@ -180,8 +179,6 @@ test('a service lists its pods and its callers from outside the mesh, and explai
   await reads(own.getByRole('table', { name: 'Instances' }).locator('.wrong'), [/^5%$/, /^503$/])
   await own.getByRole('row', { name: /^10\.1\.0\.7 shop\/ ?web dc1 9100 admitted 20 / }).waitFor()
   await shows(own, /^Port 9100 is treated as TCP.*set its appProtocol/)
-  await own.setViewportSize({ width: 1280, height: 1160 })
-  await picture(own, 'service-pods')
   await assertUsable(own, 'pods and outside callers')
   await own.unrouteAll({ behavior: 'ignoreErrors' })
   await own.close()

@@ -227,7 +227,6 @@ test('200 services with cycles are grouped by namespace, and a quiet failure amo
   await counts(rows(), 50)
   await boxes()
   await edge(/^ads in dc1 to billing in dc1: [\d.]+ req\/s ads$/).waitFor()
-  await picture(page, 'traffic-namespaces')
   await assertUsable(page, 'the graph of namespaces')
 
   await node(/^data in dc1, 25 services1 with problems$/).click()
