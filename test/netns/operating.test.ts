@@ -13,6 +13,7 @@ import { Machine, makeNetwork, type Service } from './machine.ts'
 import { removeLeftBehind, removeNamespaces } from './namespaces.ts'
 
 const SECRET = 'consul-federation-secret.yaml'
+const MESH = 'guides/mesh-on-machines.md'
 const AGENT = 'hanse agent -config-dir /etc/hanse'
 
 /** The pages and sections that the tests have opened. */
@@ -110,7 +111,7 @@ test('a primary and a secondary are set up and see each other', async () => {
 })
 
 test('DNS and HTTP discover services in both datacenters, as documented', async () => {
-  open('guides/service-discovery.md#service-discovery')
+  open('guides/service-discovery.md#find-services')
   /** Sort the lines, because DNS records are in random order. */
   const see = async (beginning: string) => {
     for (const { command, output } of page.examples(beginning)) {
@@ -140,7 +141,7 @@ test('a service has health checks, including a script check', async () => {
 })
 
 test('a service calls a service in the other datacenter until an intention denies it', async () => {
-  open('guides/mesh-on-machines.md#service-mesh')
+  open(MESH)
   const answer = `require('http').createServer((_, response) => response.end('this is api')).listen(9090)`
   const api = await dc2.start(`${process.execPath} -e "${answer}"`)
   await follow(dc1, `echo '{"Kind": "proxy-defaults"`)
@@ -150,8 +151,7 @@ test('a service calls a service in the other datacenter until an intention denie
   sidecars.push(await begin(dc1, 'hanse services register web.json'))
 
   const [call = '', deny = ''] = page.commands('curl http://127.0.0.1:9191')
-  await save(dc1, 'ports.hcl', 'hcl', 'service {')
-  await dc1.run('hanse validate /etc/hanse ports.hcl')
+  open('guides/intentions.md#intentions-on-machines')
   for (const command of page.commands("hanse intention create 'prod/*'")) await dc1.run(command)
   assert.equal((await dc1.try('hanse intention check prod/web prod/db')).status, 0)
   assert.notEqual((await dc1.try('hanse intention check prod/job prod/db')).status, 0)
@@ -171,7 +171,7 @@ test('a service calls a service in the other datacenter until an intention denie
   await until(dc1, call, /this is api/)
   await dc1.run('hanse intention delete -source-datacenter dc1 web api')
 
-  open('guides/mesh-on-machines.md#run-sidecars-and-gateways-on-envoy')
+  open(MESH)
   await dc1.run('hanse intention delete web api')
   await save(dc1, '/etc/hanse/envoy.hcl', 'hcl', 'ports { grpc')
   servers = [await restart(dc1, servers[0]), servers[1]]
@@ -184,14 +184,18 @@ test('a service calls a service in the other datacenter until an intention denie
   const gateway = await begin(dc1, 'hanse connect envoy -gateway=mesh')
   await until(dc1, call, /this is api/)
   await seeEachOther(VERIFIED)
+  await save(dc1, 'ports.hcl', 'hcl', 'service {')
+  await dc1.run('hanse validate /etc/hanse ports.hcl')
+  open('guides/observe-traffic.md#envoys-own-metrics')
   await follow(dc1, `echo '{"Kind": "proxy-defaults"`)
   await sidecars.pop()?.stop()
   sidecars.push(await dc1.start('hanse connect envoy -sidecar-for web'))
   await until(dc1, 'curl -sS http://127.0.0.1:9102/metrics', /envoy_/)
+  open('guides/traffic-management.md#rate-limits-and-extensions')
   await save(dc1, 'web-defaults.json', 'json', '{\n  "Kind": "service-defaults"')
   await follow(dc1, 'hanse config write web-defaults.json')
   await until(dc1, 'curl -sS http://127.0.0.1:19000/config_dump', /x-served-by/)
-  open('guides/intentions.md#http-request-matching-and-normalization')
+  open('guides/intentions.md#normalization')
   await save(dc1, 'mesh.json', 'json', '{\n  "Kind": "mesh"')
   await dc1.run('hanse config write mesh.json')
   await until(dc1, 'hanse config read -kind mesh -name mesh', /"MergeSlashes": true/)
