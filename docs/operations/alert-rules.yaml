@@ -1,4 +1,4 @@
-# Prometheus alert rules for Hanse. They need only the servers' metrics: see ../traffic/prometheus.md.
+# Prometheus alert rules for Hanse. They need only the servers' metrics: see monitoring.md.
 groups:
   - name: hanse-traffic
     rules:
@@ -94,6 +94,12 @@ groups:
         labels: { severity: critical }
         annotations:
           summary: "Store operations are failing"
+      - alert: HanseBackupLate
+        expr: hanse_backup_late == 1
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: "A scheduled backup is overdue"
       - alert: HanseRootCAExpiring
         expr: consul_mesh_active_root_ca_expiry < 90 * 86400
         labels: { severity: warning }
