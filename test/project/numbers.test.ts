@@ -25,7 +25,7 @@ test('the limits page has the current limits for connections, blocking queries, 
 })
 
 test('the service mesh page states how long a sidecar keeps running without a new proxy config', () => {
-  assertSays('docs/guides/mesh-on-machines.md#service-mesh', [
+  assertSays('docs/reference/data-planes.md#when-a-sidecar-loses-the-control-plane', [
     ['| The agent denies', `${CONFIG_GRACE_PERIODS_MS.refused / MINUTE_MS} minute`],
     ['| The agent is unreachable', `${CONFIG_GRACE_PERIODS_MS.unreachable / MINUTE_MS / 60} hours`],
   ])
