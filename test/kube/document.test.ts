@@ -1,6 +1,6 @@
 /**
  * Runs every command and file of the manual's pages for Kubernetes on two real clusters. The last test fails if
- * a page has a command or file that no test used. migration.test.ts runs the commands of namespaces.md.
+ * a page has a command or file that no test used. migration.test.ts runs the migration from flat names.
  */
 import assert from 'node:assert/strict'
 import { after, before, type TestContext, test } from 'node:test'
@@ -19,21 +19,17 @@ const PAGES = [
   'docs/guides/federation-secret.md#federate-clusters-with-helm',
   'docs/guides/mesh-gateways.md',
   'docs/guides/gitops.md',
-  'docs/guides/adopt.md#adopt-a-running-application',
-  'docs/guides/adopt.md#preview-a-namespace',
-  'docs/guides/adopt.md#audit-mode-and-port-exceptions',
+  'docs/guides/adopt.md',
   'docs/guides/sidecar-injection.md',
-  'docs/guides/identities.md#pod-identities',
+  'docs/guides/identities.md',
   'docs/guides/services.md',
   'docs/guides/transparent-proxy.md',
   'docs/guides/dns.md',
-  'docs/guides/gateway-api.md#kubernetes-gateway-api',
-  'docs/guides/gateway-api.md#gateways-listeners-and-certificates',
-  'docs/guides/gateway-api.md#how-a-gateway-handles-traffic',
+  'docs/guides/gateway-api.md',
   'docs/guides/mesh-routes.md',
   'docs/guides/multi-cluster-services.md',
   'docs/guides/ingress-and-egress.md',
-  'docs/guides/web-ui.md#web-ui-and-bootstrap-token',
+  'docs/guides/web-ui.md#open-the-ui',
   'docs/operations/troubleshooting.md#troubleshooting-in-kubernetes',
   'docs/operations/uninstall.md',
   'docs/upgrading.md#upgrade-a-release',
@@ -41,8 +37,6 @@ const PAGES = [
   'docs/reference/permissions.md',
   'docs/internals/controller.md',
 ]
-/** migration.test.ts runs the commands of this section. */
-const MIGRATION = 'docs/guides/identities.md#namespaces'
 const IN_BOTH = 'for dc in dc1 dc2; do'
 const isFromApi = (text: string): boolean => /^hello from api-\S+\n$/.test(text)
 
@@ -53,7 +47,7 @@ let document: Guide
 let unused: Set<string>
 
 before(() => {
-  document = { commands: readGuide(...PAGES).commands, files: readGuide(...PAGES, MIGRATION).files }
+  document = readGuide(...PAGES)
   unused = new Set([...document.commands.map(({ command }) => command), ...document.files])
   clusters = new Clusters()
   dc1 = new Installation(clusters, 'dc1')
@@ -73,10 +67,11 @@ function command(beginning: string): string {
   return found
 }
 
-/** Writes the first YAML block that matches `line`, and marks it as used. */
+/** Writes the only YAML block that matches `line`, and marks it as used. */
 function write(name: string, line: RegExp, change: (text: string) => string = (text) => text): void {
-  const text = document.files.find((file) => line.test(file))
-  assert.ok(text, `the document has no file with ${line}`)
+  const found = document.files.filter((file) => line.test(file))
+  const [text] = found
+  assert.ok(text !== undefined && found.length === 1, `the pages have ${found.length} files with ${line}`)
   unused.delete(text)
   clusters.write(name, change(text))
 }
@@ -328,7 +323,7 @@ test('with defaults 0.2, admission warns of a Service that would rename running 
 })
 
 test('a Gateway and an HTTPRoute expose a service', async (t) => {
-  write('edge.yaml', /^kind: HTTPRoute$/m)
+  write('edge.yaml', /^kind: Gateway$/m)
   installGatewayApi(clusters, 'dc1')
   await timed(t, 'a Gateway answers', async () => {
     clusters.sh(command('helm upgrade --reuse-values --set'))

@@ -1,6 +1,6 @@
 /**
  * Upgrades a federation with injected pods from the release 1fa59881, and then migrates it to qualified names with the
- * commands of docs/guides/identities.md. No call may fail.
+ * commands of docs/reference/compatibility.md. No call may fail.
  */
 import assert from 'node:assert/strict'
 import { dirname } from 'node:path'
@@ -11,7 +11,7 @@ import { readGuide } from './guide.ts'
 import { Installation } from './installation.ts'
 import { Namespace, resultsDuring } from './unchanged-applications.ts'
 
-const GUIDE = readGuide('docs/guides/identities.md#namespaces')
+const GUIDE = readGuide('docs/reference/compatibility.md#migrate-from-flat-names')
 const CLIENT = 'deployment/client'
 const VALUES = '-primary-values small.json -secondary-values small.json'
 /**
