@@ -59,6 +59,11 @@ This runs before the values are validated, so it must expect any type.
 {{- end -}}
 {{- end -}}
 
+{{/* The values that make no difference, because namespaces imply their features, as a JSON list. */}}
+{{- define "hanse.impliedValues" -}}
+{{- ternary (list "connectInject.namespaceLabel" "connectInject.sidecarProxy.beforeInitContainers") list (eq (include "hanse.qualifiedNames" .) "true") | toJson -}}
+{{- end -}}
+
 {{/* Errors in the use of global.defaults, as a JSON list. */}}
 {{- define "hanse.defaultsErrors" -}}
 {{- $errors := list -}}{{- $global := .Values.global -}}{{- $generation := .Defaults.generation -}}
@@ -67,29 +72,13 @@ This runs before the values are validated, so it must expect any type.
 {{- if and (or .Values.connectInject.allowAuditMode .Values.connectInject.allowPortExceptions) (or (eq $generation (first $table.generations)) (ne (include "hanse.qualifiedNames" .) "true") .Values.connectInject.consulNamespaces.migration) -}}
 {{- $errors = append $errors "connectInject.allowAuditMode and allowPortExceptions require global.defaults 0.3 or later, global.enableConsulNamespaces, and no running migration of names" -}}
 {{- end -}}
-{{- /* Namespaces imply these features, so their values then make no difference. */ -}}
-{{- $implied := ternary (list "connectInject.namespaceLabel" "connectInject.sidecarProxy.beforeInitContainers") list (eq (include "hanse.qualifiedNames" .) "true") -}}
-{{- $overridden := .Defaults.overridden -}}{{- $followed := .Defaults.followed -}}
-{{- range $implied -}}{{- $overridden = without $overridden . -}}{{- $followed = without $followed . -}}{{- end -}}
+{{- $overridden := .Defaults.overridden -}}
+{{- range include "hanse.impliedValues" . | fromJsonArray -}}{{- $overridden = without $overridden . -}}{{- end -}}
 {{- if and $overridden (semverCompare (print "<" $generation) (.Values.valuesGeneration | default (first $table.generations))) -}}
 {{- $errors = append $errors (printf "global.defaults %q cannot change %s: --reuse-values carries over the defaults of an earlier chart, as if you had set them. Use --reset-then-reuse-values, or pass your values files" $generation (join ", " $overridden)) -}}
 {{- end -}}
 {{- if and (include "hanse.secondary" .) (not $global.federation.invitation.secretName) $global.gossipEncryption.autoGenerate (has "global.gossipEncryption.autoGenerate" .Defaults.followed) -}}
 {{- $errors = append $errors "global.defaults encrypts gossip, so a secondary without an invitation requires the primary's key: point global.gossipEncryption.secretName and secretKey to it in the federation secret. If the primary has no key, set global.gossipEncryption.autoGenerate to false" -}}
-{{- end -}}
-{{- $installed := lookup "v1" "ConfigMap" .Release.Namespace (printf "%s-controller-config" (include "hanse.name" .)) -}}
-{{- $before := (dig "data" "further.json" "{}" $installed | fromJson).defaults | default $generation -}}
-{{- if semverCompare (print "<" $before) $generation -}}
-{{- $changed := list -}}
-{{- /* Losing the budgets interrupts nothing. */ -}}
-{{- range $path := without $followed "global.disruptionBudgets" -}}
-{{- if ne (dig $before $path "" $table.values | toString) (dig $generation $path "" $table.values | toString) -}}{{- $changed = append $changed $path -}}{{- end -}}
-{{- end -}}
-{{- if not $global.defaults -}}
-{{- $errors = append $errors (printf "cannot unset global.defaults: the release has %q, and would lose those defaults. Pass the value again, or see docs/reference/defaults.md to lower it" $before) -}}
-{{- else if $changed -}}
-{{- $errors = append $errors (printf "cannot lower global.defaults from %q to %q while these values follow it: %s. Set them explicitly; see docs/reference/defaults.md" $before $generation (join ", " $changed)) -}}
-{{- end -}}
 {{- end -}}
 {{- toJson $errors -}}
 {{- end -}}

@@ -136,8 +136,8 @@ only where true would widen access.
 
 {{/* Whether a value enables anything. False, null, empty values and sections that contain only those do not. */}}
 {{- define "hanse.enablesAnything" -}}
-{{- if kindIs "map" .value -}}{{- if hasKey .value "enabled" -}}{{- if .value.enabled -}}yes{{- end -}}{{- else -}}{{- range .value -}}{{- include "hanse.enablesAnything" (dict "value" .) -}}{{- end -}}{{- end -}}
-{{- else if .value -}}yes{{- end -}}
+{{- if kindIs "map" .value -}}{{- if hasKey .value "enabled" -}}{{- include "hanse.enablesAnything" (dict "value" .value.enabled) -}}{{- else -}}{{- range .value -}}{{- include "hanse.enablesAnything" (dict "value" .) -}}{{- end -}}{{- end -}}
+{{- else if and .value (ne (toString .value | lower) "false") -}}yes{{- end -}}
 {{- end -}}
 
 {{/* Runs "hanse.checkKeys" on all values, and returns the result as JSON. consul-values.json lists the keys that only Consul's chart has. */}}
@@ -242,34 +242,6 @@ the primary datacenter from server.extraConfig if it is set only there. Every te
 {{- with .Values.connectInject.apiGateway.className -}}
 {{- if not (regexMatch "^[a-z0-9]([-.a-z0-9]{0,251}[a-z0-9])?$" .) -}}{{- $errors = append $errors (printf "connectInject.apiGateway.className is %q: it must be a lowercase DNS name" .) -}}{{- end -}}
 {{- end -}}
-{{- $errors = concat $errors (include "hanse.defaultsErrors" . | fromJsonArray) (include "hanse.upgradeErrors" . | fromJsonArray) -}}
+{{- $errors = concat $errors (include "hanse.missingFeatureErrors" . | fromJsonArray) (include "hanse.defaultsErrors" . | fromJsonArray) (include "hanse.upgradeErrors" . | fromJsonArray) -}}
 {{- with $errors -}}{{- fail (printf "\n\n%s\n" (join "\n" .)) -}}{{- end -}}
-{{- end -}}
-
-{{/* Errors for changes that an upgrade cannot make, as a JSON list. Empty if Helm has no cluster access, as with "helm template". */}}
-{{- define "hanse.upgradeErrors" -}}
-{{- $errors := list -}}
-{{- $name := include "hanse.name" . -}}
-{{- $servers := lookup "apps/v1" "StatefulSet" .Release.Namespace (printf "%s-server" $name) -}}
-{{- /* If the name prefix changed, only the labels identify this release's servers. */ -}}
-{{- if and .Release.IsUpgrade (not $servers) -}}
-{{- range (lookup "apps/v1" "StatefulSet" .Release.Namespace "").items -}}
-{{- $labels := default dict .metadata.labels -}}
-{{- if and (eq (get $labels "app") "consul") (eq (get $labels "release") $.Release.Name) (eq (get $labels "component") "server") -}}
-{{- $before := trimSuffix "-server" .metadata.name -}}
-{{- $errors = append $errors (printf "cannot change global.name (or fullnameOverride) from %q to %q: the servers would be recreated without their data. Set global.name to %q" $before $name $before) -}}
-{{- end -}}
-{{- end -}}
-{{- end -}}
-{{- with lookup "v1" "ConfigMap" .Release.Namespace (printf "%s-controller-config" $name) -}}
-{{- $datacenter := (index .data "controller.json" | fromJson).datacenter -}}
-{{- if ne $datacenter $.Values.global.datacenter -}}{{- $errors = append $errors (printf "cannot change global.datacenter from %q to %q: stored data, certificates and other datacenters refer to the current name. Install a new release instead" $datacenter $.Values.global.datacenter) -}}{{- end -}}
-{{- end -}}
-{{- with $servers -}}
-{{- $before := int .spec.replicas -}}{{- $after := int $.Values.server.replicas -}}
-{{- if lt (mul 2 $after) $before -}}{{- $errors = append $errors (printf "cannot reduce server.replicas from %d to %d in one step: the remaining servers would lose quorum. Scale from 7 to 5, then to 3. To get to one server, take a snapshot (consul snapshot save), reinstall, and restore it" $before $after) -}}{{- end -}}
-{{- $storage := (index .spec.volumeClaimTemplates 0).spec.resources.requests.storage -}}
-{{- if and (ne $storage $.Values.server.storage) (eq (regexReplaceAll "[0-9]" $storage "") (regexReplaceAll "[0-9]" $.Values.server.storage "")) -}}{{- $errors = append $errors (printf "cannot change server.storage from %s to %s: a StatefulSet's volume claim templates are immutable. Keep the value, and resize the PersistentVolumeClaims directly" $storage $.Values.server.storage) -}}{{- end -}}
-{{- end -}}
-{{- toJson $errors -}}
 {{- end -}}

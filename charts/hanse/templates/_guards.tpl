@@ -1,0 +1,136 @@
+{{/*
+The rules against destructive changes (docs/decisions/0033). A rule derives from the installed facts, and rejects another value of one fact:
+- "fact" and "installed": the name of the fact, and its installed value
+- "rejects": a regular expression that matches the rejected values
+- "message": the error, in which {value} stands for the new value
+- "allowsRollback": whether "helm rollback" may make the change
+Helm evaluates the rules in "hanse.upgradeErrors". For manifests that Helm does not apply, the installed objects record their rules, every
+object carries its facts as labels, and the controller's webhook evaluates them (src/kubernetes/controller/admission/release-review.ts).
+*/}}
+
+{{/* Turns text into a valid label value. */}}
+{{- define "hanse.asFact" -}}
+{{- regexReplaceAll "[^A-Za-z0-9._-]" (toString .) "" | trunc 63 | trimAll "._-" -}}
+{{- end -}}
+
+{{/* The values that would lose a protection if global.defaults were lowered from the first generation to the second, as a JSON list. */}}
+{{- define "hanse.loweredValues" -}}
+{{- $values := ((index . 2).Files.Get "defaults.json" | fromJson).values -}}{{- $changed := list -}}
+{{- range $path, $value := get $values (index . 1) -}}
+{{- /* Losing the budgets interrupts nothing. */ -}}
+{{- if and (ne $path "global.disruptionBudgets") (ne (dig (index $ 0) $path "" $values | toString) (toString $value)) -}}{{- $changed = append $changed $path -}}{{- end -}}
+{{- end -}}
+{{- toJson $changed -}}
+{{- end -}}
+
+{{/* The facts of these values, as JSON. "defaults" ends in "-explicit" if no value follows a generation that is not the newest. */}}
+{{- define "hanse.facts" -}}
+{{- if not .Facts -}}
+{{- include "hanse.normalizeValues" . -}}
+{{- $defaults := "unset" -}}
+{{- if .Values.global.defaults -}}
+{{- $defaults = .Defaults.generation -}}
+{{- $newest := last (.Files.Get "defaults.json" | fromJson).generations -}}{{- $isExplicit := ne $defaults $newest -}}
+{{- $implied := include "hanse.impliedValues" . | fromJsonArray -}}
+{{- range include "hanse.loweredValues" (list $newest $defaults .) | fromJsonArray -}}
+{{- if and (has . $.Defaults.followed) (not (has . $implied)) -}}{{- $isExplicit = false -}}{{- end -}}
+{{- end -}}
+{{- if $isExplicit -}}{{- $defaults = print $defaults "-explicit" -}}{{- end -}}
+{{- end -}}
+{{- $facts := dict -}}
+{{- range $fact, $value := dict "name" (include "hanse.name" .) "namespace" .Release.Namespace "release" .Release.Name "defaults" $defaults
+      "datacenter" .Values.global.datacenter "replicas" (int .Values.server.replicas) "storage" .Values.server.storage -}}
+{{- $_ := set $facts $fact (include "hanse.asFact" $value) -}}
+{{- end -}}
+{{- $_ := set $facts "checksum" (toJson $facts | sha256sum | trunc 16) -}}
+{{- $_ := set . "Facts" $facts -}}
+{{- end -}}
+{{- toJson .Facts -}}
+{{- end -}}
+
+{{/* Whether the release has the guard's webhook. Without these features, it has no webhook server and needs no cluster-wide permission. */}}
+{{- define "hanse.hasGuard" -}}
+{{- if or .Values.controller.enabled .Values.connectInject.enabled -}}true{{- end -}}
+{{- end -}}
+
+{{/* The facts as labels, each after a line break. They must stay out of pod templates, where a change would restart the pods. */}}
+{{- define "hanse.factLabels" -}}
+{{- range $fact, $value := include "hanse.facts" . | fromJson }}
+guard.hanse/{{ $fact }}: {{ quote $value }}
+{{- end -}}
+{{- end -}}
+
+{{/* Removes the facts from rendered YAML that goes into a checksum, or into the controller's settings. */}}
+{{- define "hanse.withoutFactLabels" -}}
+{{- regexReplaceAll "\n *guard\\.hanse/[a-z]+: .*" . "" -}}
+{{- end -}}
+
+{{/* The rules for an installed .datacenter and generation of .defaults, as a JSON list. They hold even while the servers are deleted. */}}
+{{- define "hanse.datacenterRules" -}}
+{{- $rules := list (dict "fact" "datacenter" "installed" (include "hanse.asFact" .datacenter) "rejects" ""
+      "message" (printf "cannot change global.datacenter from %q to \"{value}\": stored data, certificates and other datacenters refer to the current name. Install a new release instead" .datacenter)) -}}
+{{- $before := toString (.defaults | default "") -}}
+{{- $generations := (.root.Files.Get "defaults.json" | fromJson).generations -}}
+{{- range $lower := $generations -}}
+{{- if and $before (semverCompare (print "<" $before) $lower) -}}
+{{- $rule := dict "fact" "defaults" "installed" $before "allowsRollback" true -}}
+{{- if eq $lower (first $generations) -}}
+{{- $rules = append $rules (merge (dict "rejects" "^unset$"
+      "message" (printf "cannot unset global.defaults: the release has %q, and would lose those defaults. Pass the value again, or see docs/reference/defaults.md to lower it" $before)) $rule) -}}
+{{- end -}}
+{{- $rules = append $rules (merge (dict "rejects" (printf "^%s$" (regexQuoteMeta $lower))
+      "message" (printf "cannot lower global.defaults from %q to %q while any of these values follows it: %s. Set them explicitly; see docs/reference/defaults.md" $before $lower (include "hanse.loweredValues" (list $before $lower $.root) | fromJsonArray | join ", "))) $rule) -}}
+{{- end -}}
+{{- end -}}
+{{- toJson $rules -}}
+{{- end -}}
+
+{{/* The rules for installed servers with a .name prefix, a .release, .replicas and .storage, as a JSON list. */}}
+{{- define "hanse.serverRules" -}}
+{{- $tooFew := until (div (add1 .replicas) 2 | int) | join "|" -}}
+{{- $storage := include "hanse.asFact" .storage -}}
+{{- list
+      (dict "fact" "name" "installed" (include "hanse.asFact" .name) "rejects" ""
+        "message" (printf "cannot change global.name (or fullnameOverride) from %q to \"{value}\": the servers would be recreated without their data. Set global.name to %q" .name .name))
+      (dict "fact" "release" "installed" (include "hanse.asFact" .release) "rejects" ""
+        "message" (printf "cannot change the release name from %q to \"{value}\": the Services would select no pods. Keep the release name %q, or give a second release its own global.name" .release .release))
+      (dict "fact" "replicas" "installed" (toString (int .replicas)) "rejects" (printf "^(%s)$" $tooFew)
+        "message" (printf "cannot reduce server.replicas from %d to {value} in one step: the remaining servers would lose quorum. Scale from 7 to 5, then to 3. To get to one server, take a snapshot (consul snapshot save), reinstall, and restore it" (int .replicas)))
+      (dict "fact" "storage" "installed" $storage "rejects" (printf "^%s$" (regexReplaceAll "[0-9]+" (regexQuoteMeta $storage) "[0-9]+"))
+        "message" (printf "cannot change server.storage from %s to {value}: a StatefulSet's volume claim templates are immutable. Keep the value, and resize the PersistentVolumeClaims directly" $storage))
+    | toJson -}}
+{{- end -}}
+
+{{/* The annotation in which the servers' StatefulSet records its rules. */}}
+{{- define "hanse.serverRulesAnnotation" -}}
+{{- $facts := include "hanse.facts" . | fromJson -}}
+guard.hanse/rules: {{ include "hanse.serverRules" (set $facts "replicas" (int $facts.replicas)) | quote }}
+{{- end -}}
+
+{{/* Errors for changes that an upgrade cannot make, as a JSON list. Empty if Helm has no cluster access, as with "helm template". */}}
+{{- define "hanse.upgradeErrors" -}}
+{{- $name := include "hanse.name" . -}}{{- $rules := list -}}{{- $errors := list -}}
+{{- with (lookup "v1" "ConfigMap" .Release.Namespace (printf "%s-controller-config" $name)).data -}}
+{{- $installed := dict "root" $ "datacenter" (get . "controller.json" | fromJson).datacenter "defaults" (get . "further.json" | default "{}" | fromJson).defaults -}}
+{{- $rules = include "hanse.datacenterRules" $installed | fromJsonArray -}}
+{{- end -}}
+{{- $servers := lookup "apps/v1" "StatefulSet" .Release.Namespace (printf "%s-server" $name) -}}
+{{- /* If the name prefix changed, only the labels identify this release's servers. */ -}}
+{{- if and .Release.IsUpgrade (not $servers) -}}
+{{- range (lookup "apps/v1" "StatefulSet" .Release.Namespace "").items -}}
+{{- $labels := default dict .metadata.labels -}}
+{{- if and (eq (get $labels "app") "consul") (eq (get $labels "release") $.Release.Name) (eq (get $labels "component") "server") -}}{{- $servers = . -}}{{- end -}}
+{{- end -}}
+{{- end -}}
+{{- with $servers -}}
+{{- $installed := dict "name" (trimSuffix "-server" .metadata.name) "release" (dig "metadata" "labels" "release" $.Release.Name .)
+      "replicas" (int .spec.replicas) "storage" (index .spec.volumeClaimTemplates 0).spec.resources.requests.storage -}}
+{{- $rules = concat $rules (include "hanse.serverRules" $installed | fromJsonArray) -}}
+{{- end -}}
+{{- $facts := include "hanse.facts" . | fromJson -}}
+{{- range $rules -}}
+{{- $value := get $facts .fact -}}
+{{- if and (ne $value .installed) (regexMatch .rejects $value) -}}{{- $errors = append $errors (replace "{value}" $value .message) -}}{{- end -}}
+{{- end -}}
+{{- toJson $errors -}}
+{{- end -}}
