@@ -22,8 +22,9 @@ const STEPS = ['replication', 'server-ca', 'mesh-root', 'gossip'].flatMap((targe
 /** Each restart takes several seconds, so the short form has one for each target. */
 const KILL_AT = STEPS.filter((step) => LONG || step.endsWith(':activate'))
 
-const page = new Page('docs/operations/rotate.md#rotate-keys-cas-and-credentials')
-const [DRY_RUN = '', ROTATE = '', COMPROMISED = ''] = [1, 2, 3].flatMap(() => page.commands('hanse federation rotate'))
+const page = new Page('docs/operations/rotate.md#run-a-rotation')
+const [DRY_RUN = '', ROTATE = ''] = [1, 2].flatMap(() => page.commands('hanse federation rotate'))
+const [COMPROMISED = ''] = new Page('docs/operations/rotate.md#after-a-compromise').commands('hanse federation rotate')
 const world = new RotationWorld()
 
 before(() => world.start())

@@ -26,7 +26,7 @@ service_prefix "" { policy = "read", intentions = "read" }`
 test('datacenters join by invitation', async (t) => {
   const bed = new TestBed()
   t.after(() => bed.stop())
-  const page = new Page('docs/guides/federate.md#join-by-invitation')
+  const page = new Page('docs/guides/federate.md#federate-machines')
   const configDir = join(bed.root, 'etc')
   const start = (command: string, httpPort: number, token = MANAGEMENT) => {
     const line = `cd ${bed.root} && ${command.replaceAll('/etc/hanse', configDir).replace(/^hanse /, 'exec hanse ')}`
@@ -183,7 +183,9 @@ test('datacenters join by invitation', async (t) => {
     assert.equal((await asReplicator.request('GET', '/v1/federation/server-ca')).status, 403)
 
     writeFileSync(join(bed.root, 'dc2.invitation'), await invite(dc1, 'dc2'))
-    await run(page.next('sh', 'hanse federation join'), dc2.ports.http)
+    const conversion = new Page('docs/guides/federation-secret.md#convert-machines')
+    conversion.skipTo('hanse federation join')
+    await run(conversion.next('sh', 'hanse federation join'), dc2.ports.http)
     assert.deepEqual(page.rest, [])
     await eventually('the replication token is revoked', async () => {
       assert.equal((await asReplicator.request('GET', '/v1/acl/token/self')).status, 403)

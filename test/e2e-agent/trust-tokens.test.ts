@@ -1,5 +1,6 @@
 /**
- * docs/guides/access-control.md, with a primary, a member that joined with the federation secret (dc2) and an invited one (dc3).
+ * The token commands of docs/guides/access-control.md and docs/operations/rotate.md, with a primary, a member that
+ * joined with the federation secret (dc2) and an invited one (dc3).
  */
 import assert from 'node:assert/strict'
 import { randomUUID } from 'node:crypto'
@@ -25,7 +26,8 @@ const READS = 'service_prefix "" { policy = "read" intentions = "read" } node_pr
 const GATEWAY = `${READS} mesh = "write" agent_prefix "" { policy = "read" } service "mesh-gateway" { policy = "write" }`
 const ACL = { enabled: true, default_policy: 'deny' }
 const bed = new TestBed()
-const page = new Page('docs/guides/access-control.md#tokens-and-invited-members')
+const tokensPage = new Page('docs/guides/access-control.md#tokens-and-invited-members')
+const rotationPage = new Page('docs/operations/rotate.md#rotate-replication-tokens-and-member-credentials')
 let dc1: Datacenter
 let dc2: Datacenter
 let dc3: Datacenter
@@ -60,6 +62,7 @@ const problemsOf = async (at: Datacenter) => {
 
 /** Runs the commands of the page's next block at a datacenter. @returns their outputs */
 async function run(beginning: string, at: Datacenter, token: string): Promise<string[]> {
+  const page = beginning.startsWith('hanse acl') ? tokensPage : rotationPage
   const outputs: string[] = []
   for (const command of page.commands(beginning)) {
     const words = [...command.matchAll(/'([^']*)'|\S+/g)].map(([word, quoted]) => quoted ?? word).slice(1)
@@ -178,7 +181,7 @@ test('rotate -compromised revokes privileged tokens everywhere, and lists the re
   assert.equal((await json<{ Tokens: Token[] }>(dc1, management, 'GET', inDc3)).Tokens.length, 2)
   assert.deepEqual((await json<{ Tokens: Token[] }>(dc1, management, 'PUT', inDc3, { DeleteTokens: true })).Tokens, [])
   assert.ok(await isValid(dc3, later.SecretID))
-  assert.deepEqual(page.rest, [])
+  assert.deepEqual([...tokensPage.rest, ...rotationPage.rest], [])
 })
 
 test('a converted datacenter replaces the secrets that it has stored with hashes', async () => {

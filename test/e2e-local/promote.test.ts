@@ -250,4 +250,8 @@ test('the page on disaster recovery has the same commands', () => {
   assert.deepEqual(recovery.commands(PREPARE), [PREPARE, AFTER_LOSS])
 })
 
-test('the test has run every command of the page', () => assert.deepEqual(page.rest, []))
+test('the test has run every command of the page', () => {
+  // test/kube/trust-guide.test.ts runs this one.
+  page.next('sh', 'primary federation promote')
+  assert.deepEqual(page.rest, [])
+})

@@ -211,7 +211,7 @@ test('a datacenter with its own ACLs joins once its operator confirms with a tok
     assert.notEqual(cluster, '')
   })
   assert.equal(await statusOf(joined, OLD, '/v1/operator/raft/configuration'), 403)
-  const page = new Page('docs/guides/federation-secret.md#federate-datacenters')
+  const page = new Page('docs/guides/federation-secret.md#federate-machines')
   while (!page.rest[0]?.text.startsWith('hanse federation follow-primary')) page.next(page.rest[0]?.language ?? '', '')
   const [follow = ''] = page.commands('hanse federation follow-primary')
   const kept = await asPrinted(joined, follow.replace('management.token', fileWith('old.token', OLD)), cluster)

@@ -1,6 +1,6 @@
 /**
- * Runs every command and file of docs/guides/federate.md on two real clusters: conversion, a leak, cert-manager,
- * joining with Helm, and promotion.
+ * Runs the manual's Kubernetes sections on federation trust with two real clusters: rotation, conversion, a leak,
+ * cert-manager, joining with Helm, and promotion.
  */
 import assert from 'node:assert/strict'
 import { X509Certificate } from 'node:crypto'
@@ -20,9 +20,19 @@ import {
   withoutFailedCalls,
 } from './trust.ts'
 
-const guide = readGuide('docs/guides/federate.md#federation-trust-on-kubernetes')
+const guide = readGuide(
+  'docs/guides/federate.md#federate-with-helm',
+  'docs/guides/federation-secret.md#convert-a-cluster',
+  'docs/operations/rotate.md#rotate-on-kubernetes',
+  'docs/operations/promote.md#promote-on-kubernetes',
+  'docs/operations/own-pki.md#use-cert-manager',
+)
 const unused = new Set([...guide.commands.map(({ command }) => command), ...guide.files])
 const SMALL = { server: { replicas: 1 }, meshGateway: { replicas: 1 } }
+/** The values that the primary of this test has in place of `global.defaults`. */
+const LIKE_PRIMARY = `  enableConsulNamespaces: true
+  acls: { manageSystemACLs: true }
+  gossipEncryption: { autoGenerate: true }`
 
 let clusters: Clusters
 let dc1: Installation
@@ -68,6 +78,17 @@ before(async () => {
   await untilAnswered(clusters)
 })
 after(() => clusters?.end())
+
+test("the page's values render, and its ProxyDefaults is accepted", () => {
+  clusters.write('primary.yaml', use(/^ {2}datacenter: dc1$/m))
+  clusters.write('invited.yaml', use(/^ {2}datacenter: dc2$/m))
+  for (const install of [use(/^helm install .*primary\.yaml/), use(/^helm install .*invited\.yaml/)]) {
+    const rendered = clusters.sh(`${install.replace('helm install', 'helm template')} | grep '^  name: '`)
+    assert.match(rendered, /consul-mesh-gateway$/m)
+  }
+  clusters.write('proxydefaults.yaml', use(/^kind: ProxyDefaults$/m))
+  run(/proxydefaults\.yaml$/)
+})
 
 test('a rotation updates the federation secret and its copy, and every pod can restart', async (t) => {
   const before = [dc1.secrets(), dc2.secrets()] as const
@@ -193,12 +214,13 @@ test('an evicted cluster is installed again with Helm, and joins with an invitat
   clusters.sh(withPrimary('primary federation evict -auto-approve dc2'))
   clusters.clean(['dc2'])
   run(/^kubectl create namespace/)
-  clusters.write('invited.yaml', use(/^ {2}datacenter: dc2$/m))
+  const values = use(/^ {2}datacenter: dc2$/m).replace('  defaults: "0.3"', LIKE_PRIMARY)
+  clusters.write('invited.yaml', `${values}connectInject: { enabled: true }\n`)
   assert.throws(() => run(/^hanse k8s preflight/), /PROBLEM +invitation: .*not found/)
   run(/^primary federation invite/)
   assert.match(run(/^hanse k8s preflight/), /^ok +invitation: from primary "dc1"/m)
   // The chart's default of three servers shows that all of them get the identity and the gossip keys.
-  run(/^helm install/, '--set meshGateway.replicas=1')
+  run(/^helm install .*invited\.yaml/, '--set meshGateway.replicas=1')
   await untilHealthy(clusters, dc2, dc1)
   deployApplications(clusters)
   await untilAnswered(clusters)
@@ -219,6 +241,6 @@ test('the controllers follow a promotion', async (t) => {
   assert.match(stored, /ledger\norders\n/)
 })
 
-test('every command and file of the page was used', () => {
+test('every command and file of these sections was used', () => {
   assert.deepEqual([...unused], [])
 })

@@ -20,7 +20,7 @@ const REPLICATION =
   'acl = "write" operator = "write" agent_prefix "" { policy = "read" } node_prefix "" { policy = "write" }'
 const READS = 'node_prefix "" { policy = "read" } service_prefix "" { policy = "read" }'
 
-const page = new Page('docs/guides/migrate-from-consul.md#migrate-from-consul-one-datacenter-at-a-time')
+const page = new Page('docs/guides/migrate-from-consul.md')
 const programs = new Programs()
 let dc1: Machine
 let dc2: Machine
@@ -184,5 +184,8 @@ test('the old primary rejoins as a secondary', async () => {
 })
 
 test('every code block of the page was run', () => {
+  // operating.test.ts covers the settings for client agents.
+  page.next('hcl', 'auto_encrypt { allow_tls')
+  page.next('hcl', 'auto_encrypt { tls')
   assert.deepEqual(page.rest, [])
 })

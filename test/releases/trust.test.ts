@@ -21,7 +21,7 @@ import { readPage } from '../support/pages.ts'
 import { HANSE, type Program } from '../support/programs.ts'
 import { releasedProgram } from './released.ts'
 
-const PAGE = readPage('docs/guides/federation-secret.md#secure-an-existing-federation')
+const PAGE = readPage('docs/guides/federation-secret.md#convert-machines')
 const SLOW = { timeoutMs: 120_000 }
 const CALL_PAUSE_MS = 100
 const READ_ALL = 'node_prefix "" { policy = "read" } service_prefix "" { policy = "read" }'
