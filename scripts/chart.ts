@@ -46,15 +46,33 @@ export function chartFiles(): ReadonlyMap<string, string> {
 /** A JSON replacer that omits `x-takes` (a value's type or allowed values), which only `known-values.json` uses. */
 const withoutTypes = (key: string, value: unknown): unknown => (key === 'x-takes' ? undefined : value)
 
+/** Further values that follow the generation. Preflight does not judge them, because changing them breaks nothing. */
+const METRICS_VALUES = ['enabled', 'enableAgentMetrics', 'enableGatewayMetrics'].map(
+  (key) => ({ path: `global.metrics.${key}`, option: 'metrics' }) as const,
+)
+
+/** A generation's defaults for `templates/_workloads.tpl`. `replicas` is for the controller and API gateways. */
+function workloadDefaults(generation: string): object {
+  const { highAvailability, fixedGatewayConcurrency } = resolveDefaults(generation)
+  return {
+    replicas: highAvailability ? 2 : 1,
+    spreadsOverZones: highAvailability,
+    gatewayConcurrency: fixedGatewayConcurrency ? 2 : 0,
+  }
+}
+
 /** The Helm values of each generation of defaults, for `templates/_defaults.tpl`. */
 function defaultsTable(): string {
   const valuesOf = (generation: string) =>
-    Object.fromEntries(DEFAULTED_VALUES.map(({ path, option }) => [path, resolveDefaults(generation)[option]]))
+    Object.fromEntries(
+      [...DEFAULTED_VALUES, ...METRICS_VALUES].map(({ path, option }) => [path, resolveDefaults(generation)[option]]),
+    )
   const values = Object.fromEntries(DEFAULTS_GENERATIONS.map((generation) => [generation, valuesOf(generation)]))
   const sidecarCpuRequests = Object.fromEntries(
     DEFAULTS_GENERATIONS.map((each) => [each, resolveDefaults(each).largerSidecarCpuRequest ? '100m' : '20m']),
   )
-  return `${JSON.stringify({ generations: DEFAULTS_GENERATIONS, values, sidecarCpuRequests }, undefined, 2)}\n`
+  const workloads = Object.fromEntries(DEFAULTS_GENERATIONS.map((each) => [each, workloadDefaults(each)]))
+  return `${JSON.stringify({ generations: DEFAULTS_GENERATIONS, values, sidecarCpuRequests, workloads }, undefined, 2)}\n`
 }
 
 function customResources(): string {
@@ -146,7 +164,7 @@ const ITEMS: Readonly<Record<string, Schema>> = {
 
 /** Values that may be given either as a YAML string or as structured YAML. */
 const TEXT_OR_YAML =
-  /(?:resources|affinity|tolerations|nodeSelector|namespaceSelector|annotations|additionalSpec|extraConfig)$/
+  /(?:resources|affinity|tolerations|nodeSelector|namespaceSelector|topologySpreadConstraints|extraLabels|annotations|additionalSpec|extraConfig)$/
 
 function typeOf(path: string, value: unknown, named: string | undefined): string {
   if (TEXT_OR_YAML.test(path)) return 'text'

@@ -10,8 +10,9 @@ fullnameOverride: null
 valuesGeneration: "0.3"
 
 global:
-  # Generation of defaults. Use "0.3" for new installations: it enables TLS, ACLs, gossip encryption, namespaces and sidecar injection.
-  # Unset means "0.2", which enables none of them. Explicit values win. Read docs/reference/defaults.md before you change it. (type: string)
+  # Generation of defaults. Use "0.3" for new installations: it enables TLS, ACLs, gossip encryption, namespaces, sidecar injection,
+  # metrics and high availability. Unset means "0.2", which enables none of them. Explicit values win.
+  # Read docs/reference/defaults.md before you change it. (type: string)
   defaults: null
   # Prefix for all object names. Cannot be changed after installation. Defaults to "<release>-consul". (type: string)
   name: null
@@ -25,8 +26,9 @@ global:
   openshift:
     # Let OpenShift assign the UIDs of the chart's pods, and choose the UIDs of injected containers from each namespace's UID range.
     enabled: false
-  # Hanse image, used by servers, the controller, init containers and built-in gateways. Defaults to "hanse:<appVersion>". The exact value
-  # "hanse:0.1.0" also selects the default, because "helm upgrade --reuse-values" carries it over from earlier charts.
+  # Hanse image, used by servers, the controller, init containers and built-in gateways. Defaults to the image that was pushed with this
+  # chart, or else "hanse:<appVersion>". The exact value "hanse:0.1.0" also selects the default, because "helm upgrade --reuse-values"
+  # carries it over from earlier charts.
   image: ""
   # Envoy image, used by sidecars and gateways.
   imageEnvoy: envoyproxy/envoy:v1.40.2
@@ -35,8 +37,13 @@ global:
   disruptionBudgets: null
   # Image pull policy: Always, IfNotPresent or Never.
   imagePullPolicy: IfNotPresent
-  # Image pull secrets for the chart's pods, as a list of `- name: …`. Not added to injected pods.
+  # Image pull secrets for the chart's pods, as a list of `- name: …`. For injected pods, see connectInject.imagePullSecrets.
   imagePullSecrets: []
+  # Labels for all of the chart's pods and workloads, as a map. They cannot replace the labels that selectors use. (type: string)
+  extraLabels: null
+  networkPolicy:
+    # Create NetworkPolicies that admit only the connections that the pods in the release namespace need. Egress is not restricted.
+    enabled: false
   # Security context of the server, controller and gateway pods. Only seLinuxOptions, seccompProfile, appArmorProfile and
   # supplementalGroupsPolicy apply, and profiles cannot be Unconfined.
   podSecurityContext: {}
@@ -54,11 +61,23 @@ global:
   consulAPITimeout: 5s
 
   metrics:
-    # Expose sidecar metrics to Prometheus. connectInject.metrics.defaultEnabled overrides this value.
-    enabled: false
+    # Expose metrics to Prometheus. For sidecars, connectInject.metrics.defaultEnabled overrides this value. If unset, follows
+    # global.defaults. (type: boolean)
+    enabled: null
     # Also expose server metrics and service-to-service traffic metrics. With ACLs, Prometheus needs a token with
-    # agent:read and service:read.
-    enableAgentMetrics: false
+    # agent:read and service:read. If unset, follows global.defaults. (type: boolean)
+    enableAgentMetrics: null
+    # Also expose the metrics of Envoy gateways, on port 20200. If unset, follows global.defaults, but stays off for mesh gateways in the
+    # host network. (type: boolean)
+    enableGatewayMetrics: null
+    serviceMonitor:
+      # Create the Prometheus Operator's monitors for servers, gateways and injected pods, and a read-only ACL token for them. Turns on the
+      # metrics values above that are unset. Install the operator's CRDs first.
+      enabled: false
+      # Labels by which your Prometheus selects monitors, such as `release: kube-prometheus-stack`.
+      labels: {}
+      # Time between scrapes. Defaults to the interval of your Prometheus.
+      interval: ""
     # Sets telemetry.prometheus_retention_time on the servers. Any positive duration enables the Prometheus format.
     agentMetricsRetentionTime: 1m
 
@@ -265,6 +284,12 @@ server:
   priorityClassName: ""
   # Pod annotations, as a YAML string. (type: string)
   annotations: null
+  # Topology spread constraints, as a YAML string. With defaults 0.3, pods prefer different zones and nodes; `[]` turns that off. (type: string)
+  topologySpreadConstraints: null
+  # Pod labels, as a map. They cannot replace the labels that selectors use. (type: string)
+  extraLabels: null
+  # Fields that replace those of the readiness probe, such as timeoutSeconds. (type: object)
+  readinessProbe: null
   service:
     # Service annotations, as a YAML string. (type: string)
     annotations: null
@@ -272,8 +297,8 @@ server:
 controller:
   # Install the CRDs (ProxyDefaults, ServiceIntentions, …) and sync them to config entries. The controller runs even if this is false.
   enabled: true
-  # Number of controller pods. One is the leader, and all serve the webhooks. Use 2 in production.
-  replicas: 1
+  # Number of controller pods. One is the leader, and all serve the webhooks. Defaults to 2 with defaults 0.3, and otherwise to 1. (type: integer)
+  replicas: null
   # Port of the admission webhooks on the controller's pods. In a private GKE cluster, use 10250, which the firewall already allows.
   webhookPort: 9443
   # Log level of the controller. Defaults to global.logLevel.
@@ -293,6 +318,28 @@ controller:
   affinity: null
   # Pod priority class.
   priorityClassName: ""
+  # Pod annotations, as a YAML string. (type: string)
+  annotations: null
+  # Topology spread constraints, as a YAML string. With defaults 0.3, pods prefer different zones and nodes; `[]` turns that off. (type: string)
+  topologySpreadConstraints: null
+  # Pod labels, as a map. They cannot replace the labels that selectors use. (type: string)
+  extraLabels: null
+  serviceAccount:
+    # ServiceAccount annotations, as a YAML string. (type: string)
+    annotations: null
+  # Like global.podSecurityContext, for these pods only. (type: text)
+  securityContext: null
+  # Fields that replace those of the readiness probe, such as timeoutSeconds. (type: object)
+  readinessProbe: null
+  # Fields that replace those of the liveness probe. `enabled: false` removes the probe. (type: object)
+  livenessProbe: null
+  disruptionBudget:
+    # Create a PodDisruptionBudget. If unset, follows global.disruptionBudgets. (type: switch)
+    enabled: null
+    # Number or percentage of pods that may be unavailable. Defaults to 1. (type: string)
+    maxUnavailable: null
+    # Number or percentage of pods that must stay available. Takes precedence over maxUnavailable. (type: string)
+    minAvailable: null
 
 meshGateway:
   # Run mesh gateways, which carry traffic between datacenters. Required for federation.
@@ -349,6 +396,41 @@ meshGateway:
   priorityClassName: ""
   # Pod annotations, as a YAML string. (type: string)
   annotations: null
+  serviceAccount:
+    # ServiceAccount annotations, as a YAML string. (type: string)
+    annotations: null
+  # Topology spread constraints, as a YAML string. With defaults 0.3, pods prefer different zones and nodes; `[]` turns that off. (type: string)
+  topologySpreadConstraints: null
+  # Pod labels, as a map. They cannot replace the labels that selectors use. (type: string)
+  extraLabels: null
+  # Like global.podSecurityContext, for these pods only. (type: text)
+  securityContext: null
+  # Fields that replace those of the readiness probe, such as timeoutSeconds. (type: object)
+  readinessProbe: null
+  # Fields that replace those of the liveness probe. `enabled: false` removes the probe. (type: object)
+  livenessProbe: null
+  disruptionBudget:
+    # Create a PodDisruptionBudget. If unset, follows global.disruptionBudgets. (type: switch)
+    enabled: null
+    # Number or percentage of pods that may be unavailable. Defaults to 1. (type: string)
+    maxUnavailable: null
+    # Number or percentage of pods that must stay available. Takes precedence over maxUnavailable. (type: string)
+    minAvailable: null
+  # Number of Envoy worker threads; 0 means one for each CPU of the node. Defaults to 2 with defaults 0.3, and otherwise to 0. (type: integer)
+  concurrency: null
+  autoscaling:
+    # Let a HorizontalPodAutoscaler set the number of pods. Requires the Kubernetes metrics API. (type: boolean)
+    enabled: null
+    # Minimum number of pods. Defaults to the number without autoscaling. (type: integer)
+    minReplicas: null
+    # Maximum number of pods. Defaults to 10, or to the minimum if that is higher. (type: integer)
+    maxReplicas: null
+    # Target CPU use, as a percentage of the CPU request. Defaults to 80. (type: integer)
+    targetCPUUtilizationPercentage: null
+    # The autoscaler's `metrics`, which replace the CPU target. (type: list)
+    metrics: null
+    # The autoscaler's `behavior`. (type: object)
+    behavior: null
 
 connectInject:
   # Inject an Envoy sidecar into pods that opt in with the annotation "consul.hashicorp.com/connect-inject: true", or through
@@ -359,8 +441,35 @@ connectInject:
   # Inject the pods of namespaces that have the label "consul.hashicorp.com/connect-inject: true". Always on with
   # global.enableConsulNamespaces. If unset, follows global.defaults. (type: boolean)
   namespaceLabel: null
-  # Ignored, and accepted for compatibility with Consul's chart. Use controller.replicas.
-  replicas: 1
+  # Image pull secrets to add to injected pods, as a list of `- name: …`. The Secrets must exist in each pod's namespace.
+  imagePullSecrets: []
+  # Number of controller pods, because the controller is the injector. If controller.replicas is set too, the larger number applies. (type: integer)
+  replicas: null
+  # Default for controller.nodeSelector. (type: string)
+  nodeSelector: null
+  # Default for controller.tolerations. (type: string)
+  tolerations: null
+  # Default for controller.affinity. (type: string)
+  affinity: null
+  # Default for controller.topologySpreadConstraints. (type: string)
+  topologySpreadConstraints: null
+  # Default for controller.priorityClassName. (type: string)
+  priorityClassName: null
+  # Merged with controller.annotations. (type: string)
+  annotations: null
+  # Merged with controller.extraLabels. (type: string)
+  extraLabels: null
+  serviceAccount:
+    # Merged with controller.serviceAccount.annotations. (type: string)
+    annotations: null
+  disruptionBudget:
+    # Default for controller.disruptionBudget.enabled. In a new installation, true also gives the mesh gateways a budget, unless
+    # global.disruptionBudgets or their own value is set. (type: switch)
+    enabled: null
+    # Default for controller.disruptionBudget.maxUnavailable. (type: string)
+    maxUnavailable: null
+    # Default for controller.disruptionBudget.minAvailable. (type: string)
+    minAvailable: null
   # Namespaces in which pods may be injected. "*" allows all.
   k8sAllowNamespaces: ["*"]
   # Namespaces in which pods are never injected. Takes precedence over k8sAllowNamespaces.
@@ -408,6 +517,23 @@ connectInject:
         cpu: 10m
       limits:
         memory: 200Mi
+    # Pod node selector, as a YAML string. (type: string)
+    nodeSelector: null
+    # Pod tolerations, as a YAML string. By default, the redirector tolerates all taints. (type: string)
+    tolerations: null
+    # Pod affinity, as a YAML string. Injected pods cannot start on a node without a redirector. (type: string)
+    affinity: null
+    # Pod priority class. (type: string)
+    priorityClassName: null
+    # Pod annotations, as a YAML string. (type: string)
+    annotations: null
+    # Pod labels, as a map. They cannot replace the labels that selectors use. (type: string)
+    extraLabels: null
+    serviceAccount:
+      # ServiceAccount annotations, as a YAML string. (type: string)
+      annotations: null
+    # Fields that replace those of the readiness probe, such as timeoutSeconds. (type: object)
+    readinessProbe: null
   # Seconds that application containers keep running after pod termination starts, so that callers can stop sending requests. Requires
   # Kubernetes 1.30. If callers are late, the sidecar waits up to 6 seconds longer. The injector adds both to the pod's grace period.
   drainSeconds: 2
@@ -457,7 +583,7 @@ connectInject:
       # Under `service.annotations`, a list of the annotations to copy from a Gateway's metadata to its Service.
       copyAnnotations: {}
       deployment:
-        # Number of pods per gateway. The default is 1. (type: integer)
+        # Number of pods per gateway. Defaults to 2 with defaults 0.3, and otherwise to 1. (type: integer)
         defaultInstances: null
       # Resource requests and limits of each pod.
       resources:
@@ -470,6 +596,47 @@ connectInject:
       nodeSelector: null
       # Pod tolerations, as a YAML string. (type: string)
       tolerations: null
+      # Pod affinity, as a YAML string. By default, pods prefer different nodes. (type: string)
+      affinity: null
+      # Pod priority class. (type: string)
+      priorityClassName: null
+      # Pod annotations, as a YAML string. (type: string)
+      annotations: null
+      serviceAccount:
+        # ServiceAccount annotations, as a YAML string. (type: string)
+        annotations: null
+      # Topology spread constraints, as a YAML string. With defaults 0.3, pods prefer different zones and nodes; `[]` turns that off. (type: string)
+      topologySpreadConstraints: null
+      # Pod labels, as a map. They cannot replace the labels that selectors use. (type: string)
+      extraLabels: null
+      # Like global.podSecurityContext, for these pods only. (type: text)
+      securityContext: null
+      # Fields that replace those of the readiness probe, such as timeoutSeconds. (type: object)
+      readinessProbe: null
+      # Fields that replace those of the liveness probe. `enabled: false` removes the probe. (type: object)
+      livenessProbe: null
+      disruptionBudget:
+        # Create a PodDisruptionBudget. If unset, follows global.disruptionBudgets. (type: switch)
+        enabled: null
+        # Number or percentage of pods that may be unavailable. Defaults to 1. (type: string)
+        maxUnavailable: null
+        # Number or percentage of pods that must stay available. Takes precedence over maxUnavailable. (type: string)
+        minAvailable: null
+      # Number of Envoy worker threads; 0 means one for each CPU of the node. Defaults to 2 with defaults 0.3, and otherwise to 0. (type: integer)
+      concurrency: null
+      autoscaling:
+        # Let a HorizontalPodAutoscaler set the number of pods. Requires the Kubernetes metrics API. (type: boolean)
+        enabled: null
+        # Minimum number of pods. Defaults to the number without autoscaling. (type: integer)
+        minReplicas: null
+        # Maximum number of pods. Defaults to 10, or to the minimum if that is higher. (type: integer)
+        maxReplicas: null
+        # Target CPU use, as a percentage of the CPU request. Defaults to 80. (type: integer)
+        targetCPUUtilizationPercentage: null
+        # The autoscaler's `metrics`, which replace the CPU target. (type: list)
+        metrics: null
+        # The autoscaler's `behavior`. (type: object)
+        behavior: null
   # Let a namespace with the label hanse/audit=true accept and record plaintext, and calls that no intention covers. Requires
   # global.defaults "0.3".
   allowAuditMode: false
@@ -502,6 +669,19 @@ ui:
     annotations: null
     # Additional fields for the Service spec, such as loadBalancerSourceRanges, as a YAML string. (type: string)
     additionalSpec: null
+  ingress:
+    # Create an Ingress for the UI Service. It exposes the HTTP API too. With TLS, the ingress controller must use HTTPS to the servers.
+    enabled: false
+    # Name of the IngressClass. Defaults to the cluster's default class.
+    ingressClassName: ""
+    # Type of the paths: Prefix, Exact or ImplementationSpecific.
+    pathType: Prefix
+    # The host names. Each has a `host` and optional `paths`, by default "/".
+    hosts: []
+    # The Ingress's `tls` entries, each with `hosts` and `secretName`.
+    tls: []
+    # Ingress annotations, as a YAML string. (type: string)
+    annotations: null
 
 dns:
   # Create a Service for DNS. "-" inherits global.enabled.
@@ -567,6 +747,38 @@ ingressGateways:
     priorityClassName: ""
     # Pod annotations, as a YAML string. Merged with each gateway's own annotations. (type: string)
     annotations: null
+    # Topology spread constraints, as a YAML string. With defaults 0.3, pods prefer different zones and nodes; `[]` turns that off. (type: string)
+    topologySpreadConstraints: null
+    # Pod labels, as a map. They cannot replace the labels that selectors use. (type: string)
+    extraLabels: null
+    # Like global.podSecurityContext, for these pods only. (type: text)
+    securityContext: null
+    # Fields that replace those of the readiness probe, such as timeoutSeconds. (type: object)
+    readinessProbe: null
+    # Fields that replace those of the liveness probe. `enabled: false` removes the probe. (type: object)
+    livenessProbe: null
+    disruptionBudget:
+      # Create a PodDisruptionBudget. If unset, follows global.disruptionBudgets. (type: switch)
+      enabled: null
+      # Number or percentage of pods that may be unavailable. Defaults to 1. (type: string)
+      maxUnavailable: null
+      # Number or percentage of pods that must stay available. Takes precedence over maxUnavailable. (type: string)
+      minAvailable: null
+    # Number of Envoy worker threads; 0 means one for each CPU of the node. Defaults to 2 with defaults 0.3, and otherwise to 0. (type: integer)
+    concurrency: null
+    autoscaling:
+      # Let a HorizontalPodAutoscaler set the number of pods. Requires the Kubernetes metrics API. (type: boolean)
+      enabled: null
+      # Minimum number of pods. Defaults to the number without autoscaling. (type: integer)
+      minReplicas: null
+      # Maximum number of pods. Defaults to 10, or to the minimum if that is higher. (type: integer)
+      maxReplicas: null
+      # Target CPU use, as a percentage of the CPU request. Defaults to 80. (type: integer)
+      targetCPUUtilizationPercentage: null
+      # The autoscaler's `metrics`, which replace the CPU target. (type: list)
+      metrics: null
+      # The autoscaler's `behavior`. (type: object)
+      behavior: null
   # The gateways to run. Each has a `name`, which must match its IngressGateway resource, and can override any value under `defaults`.
   gateways:
     - name: ingress-gateway
@@ -601,6 +813,38 @@ terminatingGateways:
     priorityClassName: ""
     # Pod annotations, as a YAML string. Merged with each gateway's own annotations. (type: string)
     annotations: null
+    # Topology spread constraints, as a YAML string. With defaults 0.3, pods prefer different zones and nodes; `[]` turns that off. (type: string)
+    topologySpreadConstraints: null
+    # Pod labels, as a map. They cannot replace the labels that selectors use. (type: string)
+    extraLabels: null
+    # Like global.podSecurityContext, for these pods only. (type: text)
+    securityContext: null
+    # Fields that replace those of the readiness probe, such as timeoutSeconds. (type: object)
+    readinessProbe: null
+    # Fields that replace those of the liveness probe. `enabled: false` removes the probe. (type: object)
+    livenessProbe: null
+    disruptionBudget:
+      # Create a PodDisruptionBudget. If unset, follows global.disruptionBudgets. (type: switch)
+      enabled: null
+      # Number or percentage of pods that may be unavailable. Defaults to 1. (type: string)
+      maxUnavailable: null
+      # Number or percentage of pods that must stay available. Takes precedence over maxUnavailable. (type: string)
+      minAvailable: null
+    # Number of Envoy worker threads; 0 means one for each CPU of the node. Defaults to 2 with defaults 0.3, and otherwise to 0. (type: integer)
+    concurrency: null
+    autoscaling:
+      # Let a HorizontalPodAutoscaler set the number of pods. Requires the Kubernetes metrics API. (type: boolean)
+      enabled: null
+      # Minimum number of pods. Defaults to the number without autoscaling. (type: integer)
+      minReplicas: null
+      # Maximum number of pods. Defaults to 10, or to the minimum if that is higher. (type: integer)
+      maxReplicas: null
+      # Target CPU use, as a percentage of the CPU request. Defaults to 80. (type: integer)
+      targetCPUUtilizationPercentage: null
+      # The autoscaler's `metrics`, which replace the CPU target. (type: list)
+      metrics: null
+      # The autoscaler's `behavior`. (type: object)
+      behavior: null
   # The gateways to run. Each has a `name`, which must match its TerminatingGateway resource, and can override any value under `defaults`.
   gateways:
     - name: terminating-gateway

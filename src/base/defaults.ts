@@ -61,6 +61,12 @@ export function resolveDefaults(generation = '') {
     sidecarFirst: since('0.3'),
     /** The chart creates PodDisruptionBudgets for gateways, which would conflict with a user's own. */
     disruptionBudgets: since('0.3'),
+    /** The chart runs two controllers and two pods per API gateway, and spreads all pods over zones. */
+    highAvailability: since('0.3'),
+    /** Gateways run two Envoy worker threads, instead of one for each CPU of the node. */
+    fixedGatewayConcurrency: since('0.3'),
+    /** The chart's servers, gateways and sidecars serve Prometheus metrics. */
+    metrics: since('0.3'),
     /** Sidecars request 100m of CPU instead of 20m, which can make pods unschedulable on full nodes. */
     largerSidecarCpuRequest: since('0.3'),
     /** `hanse k8s federate` joins secondaries by invitation instead of sharing the federation secret. */

@@ -66,7 +66,7 @@ test("explicit values and the user's own gossip key win", async () => {
   assert.deepEqual(fileOf(objects, 'defaults.json'), { defaults: '0.3', ...optOuts })
   const { namespaceLabel, sidecarFirst } = fileOf(objects, 'further.json').injection
   assert.deepEqual([namespaceLabel, sidecarFirst], [true, true])
-  assert.doesNotMatch(JSON.stringify(objects), /"hanse\/defaulted-values":"[^"]*global\.(?!disruptionBudgets)/)
+  assert.doesNotMatch(JSON.stringify(objects), /"hanse\/defaulted-values":"[^"]*global\.(?!disruptionBudgets|metrics)/)
   assert.match(enabledIn(await render(raised({ gossipEncryption: { secretName: 'own', secretKey: 'k' } }))), / own$/)
   assert.match(enabledIn(await render({ ...RAISED, server: { extraConfig: { encrypt: 'key' } } })), /injection$/)
 })
@@ -89,10 +89,11 @@ test('defaults that --reuse-values carries over from an earlier chart do not sil
 test('an upgrade cannot drop the generation, and lowers it only with explicit values', async () => {
   const maps = (await render(RAISED)).filter(({ kind }) => kind === 'ConfigMap')
   const lowered = raised({ defaults: '0.2' })
+  const metrics = { enabled: true, enableAgentMetrics: true, enableGatewayMetrics: true }
   await renderUpgrade(RAISED, [], maps)
   await assert.rejects(renderUpgrade({}, [], maps), /cannot unset global\.defaults: the release has "0\.3"/)
   await assert.rejects(renderUpgrade(lowered, [], maps), /cannot lower .*global\.acls\.manageSystemACLs/)
-  await renderUpgrade(merged(lowered, features(true)), [], maps)
+  await renderUpgrade(merged(merged(lowered, features(true)), { global: { metrics } }), [], maps)
   await assert.rejects(renderUpgrade(raised({ datacenter: 'dc9' }), [], maps), /cannot change global\.datacenter/)
 })
 

@@ -7,7 +7,6 @@ import { test } from 'node:test'
 import { parse } from 'yaml'
 import { loadConfig } from '#agent'
 import { generateBackupKey } from '#backup'
-import { readGuide } from './guide.ts'
 import { merged, primaryValues, secondaryValues } from './installation.ts'
 import { asRows, documentedPermissions, permissionsOf } from './permissions.ts'
 import { CHART, type Rendered, render, renderUpgrade, withoutEffect } from './rendering.ts'
@@ -233,18 +232,6 @@ test('with all features enabled, the chart grants exactly the documented permiss
     primaryValues({ global, connectInject, ingressGateways: enabled, terminatingGateways: enabled }),
   )
   assert.deepEqual(asRows(permissionsOf('mesh', objects)), asRows(documentedPermissions().flat()))
-})
-
-test("the production checklist's values all take effect, and add disruption budgets", async () => {
-  const [recommended = ''] = readGuide('docs/operations/production.md').files
-  const values = merged(primaryValues({ connectInject: { enabled: true } }), parse(recommended))
-  assert.deepEqual(await withoutEffect(values), [])
-  const budgets = (await render(values)).filter(({ kind }) => kind === 'PodDisruptionBudget')
-  assert.deepEqual(budgets.map(({ metadata }) => metadata.name).sort(), [
-    'consul-controller',
-    'consul-mesh-gateway',
-    'consul-server',
-  ])
 })
 
 test('each gateway gets a budget that lets a single replica go, and an image without bash only sleeps', async () => {

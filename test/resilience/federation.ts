@@ -1,8 +1,6 @@
 /**
  * Installs the recommended federation with the workload, and reads and changes its Kubernetes objects.
  */
-import assert from 'node:assert/strict'
-import { readFileSync } from 'node:fs'
 import type { Clusters } from '../kube/clusters.ts'
 import { Installation } from '../kube/installation.ts'
 import { eventually } from '../support/eventually.ts'
@@ -79,15 +77,11 @@ export class Federation {
     this.primary = new Installation(clusters, 'dc1')
   }
 
-  /** Installs Hanse with the values that the production checklist recommends, and with further `name=value` settings. */
+  /** Installs Hanse with defaults 0.3, and with further `name=value` settings. */
   install(settings: readonly string[]): void {
-    const checklist = readFileSync(new URL('../../docs/operations/production.md', import.meta.url), 'utf8')
-    const values = /## Recommended values.*?```yaml\n(.*?)```/s.exec(checklist)?.[1]
-    assert.ok(values, 'docs/operations/production.md has no recommended values')
-    this.clusters.write('values.yaml', values)
     const size = options.short ? ['server.replicas=1', 'meshGateway.replicas=1'] : []
     const set = [...size, ...settings].map((setting) => `-set ${setting}`).join(' ')
-    const flags = `-primary-values values.yaml -secondary-values values.yaml -invite=${!options.secret} ${set}`
+    const flags = `-invite=${!options.secret} ${set}`
     this.clusters.sh(`hanse k8s federate -primary-context dc1 -secondary-context dc2 -defaults 0.3 ${flags}`)
   }
 

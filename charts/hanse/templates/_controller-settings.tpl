@@ -5,7 +5,7 @@ still be running during an upgrade. Settings added since then therefore go in a 
 {{- define "hanse.furtherSettings" -}}
 {{- $inject := .Values.connectInject -}}
 {{- $showsMetrics := $inject.metrics.defaultEnabled -}}
-{{- if eq (toString $showsMetrics) "-" -}}{{- $showsMetrics = .Values.global.metrics.enabled -}}{{- end -}}
+{{- if eq (toString $showsMetrics) "-" -}}{{- $showsMetrics = eq (include "hanse.hasMetrics" (list "enabled" .)) "true" -}}{{- end -}}
 {{- $invitation := .Values.global.federation.invitation -}}
 {{- $settings := dict "invitation" (dict "secretName" ($invitation.secretName | default "") "secretKey" ($invitation.secretKey | default ""))
     "multiClusterServices" (dict "enabled" $inject.multiClusterServices.enabled)
@@ -28,6 +28,13 @@ still be running during an upgrade. Settings added since then therefore go in a 
         "scrapePath" $inject.metrics.defaultPrometheusScrapePath "merged" $inject.metrics.defaultEnableMerging)) -}}
 {{- if .Values.server.backup.recipients -}}{{- $_ := set $settings "backup" (include "hanse.backupSettings" . | fromJson) -}}{{- end -}}
 {{- if .Values.global.disruptionBudgets -}}{{- $_ := set $settings "disruptionBudgets" true -}}{{- end -}}
+{{- if and .Values.global.acls.manageSystemACLs (include "hanse.monitorsServers" .) -}}{{- $_ := set $settings "metricsToken" true -}}{{- end -}}
+{{- $pullSecrets := list -}}
+{{- range $inject.imagePullSecrets -}}
+{{- $secret := . -}}{{- if kindIs "map" . -}}{{- $secret = .name -}}{{- end -}}
+{{- $pullSecrets = append $pullSecrets (required "each entry of connectInject.imagePullSecrets must have a name" $secret | toString) -}}
+{{- end -}}
+{{- with $pullSecrets -}}{{- $_ := set $settings.injection "imagePullSecrets" . -}}{{- end -}}
 {{- with $inject.transparentProxy.externalIPRanges -}}{{- $_ := set $settings.injection "externalIPRanges" . -}}{{- end -}}
 {{- range list "allowAuditMode" "allowPortExceptions" -}}{{- if get $inject . -}}{{- $_ := set $settings.injection . true -}}{{- end -}}{{- end -}}
 {{- with .Values.global.defaults -}}{{- $_ := set $settings "defaults" . -}}{{- end -}}

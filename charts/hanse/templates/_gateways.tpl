@@ -29,7 +29,7 @@ all gateways share, including mesh gateways.
 {{- end -}}
 {{- end -}}
 
-{{/* Fills in the defaults that a gateway does not override. Annotations are merged later, by "hanse.gatewayAnnotations". */}}
+{{/* Fills in the defaults that a gateway does not override. Annotations are merged later, by "hanse.edgeGateway". */}}
 {{- define "hanse.completeGateway" -}}
 {{- $values := .values -}}{{- $known := .known -}}
 {{- range $key, $value := .defaults -}}
@@ -41,13 +41,6 @@ all gateways share, including mesh gateways.
 {{- include "hanse.completeGateway" (dict "values" (get $values $key) "known" (get $known $key) "defaults" $value) -}}
 {{- end -}}
 {{- end -}}
-{{- end -}}
-
-{{/* Merges a gateway's annotations with the default annotations. The gateway's own take precedence. Renders nothing if there are none. */}}
-{{- define "hanse.gatewayAnnotations" -}}
-{{- $all := dict -}}{{- $root := last . -}}
-{{- range initial . -}}{{- with . -}}{{- $all = merge $all (include "hanse.asYaml" (list . $root) | fromYaml) -}}{{- end -}}{{- end -}}
-{{- with $all -}}{{- dict "annotations" . | toYaml -}}{{- end -}}
 {{- end -}}
 
 {{/* Names that a gateway cannot use, as a JSON map from the name to the component that uses it. */}}
@@ -114,8 +107,10 @@ all gateways share, including mesh gateways.
 {{- if .Values.connectInject.apiGateway.enabled -}}
 {{- range include "hanse.gatewaySettings" . | fromJsonArray -}}{{- $taken = append $taken .name -}}{{- end -}}
 {{- $service := dict "type" (default "LoadBalancer" $class.serviceType) "ports" list -}}
-{{- $replicas := ternary 1 $class.deployment.defaultInstances (kindIs "invalid" $class.deployment.defaultInstances) -}}
-{{- $gateway := dict "name" "GATEWAY-NAME" "replicas" (int $replicas) "service" $service "serviceAccount" dict "resources" $class.resources "nodeSelector" $class.nodeSelector "tolerations" $class.tolerations -}}
+{{- $replicas := ternary (include "hanse.workloadDefaults" . | fromJson).replicas $class.deployment.defaultInstances (kindIs "invalid" $class.deployment.defaultInstances) -}}
+{{- $gateway := deepCopy $class -}}
+{{- range $key, $value := dict "name" "GATEWAY-NAME" "replicas" (int $replicas) "service" $service -}}{{- $_ := set $gateway $key $value -}}{{- end -}}
+{{- $gateway = omit $gateway "extraVolumes" "terminationGracePeriodSeconds" -}}
 {{- range regexSplit "(?m)^---$" (include "hanse.edgeGateway" (list "api-gateway" $gateway (dict "service" dict "serviceAccount" dict) .)) -1 -}}
 {{- with fromYaml . -}}{{- $manifests = append $manifests . -}}{{- end -}}
 {{- end -}}
@@ -143,9 +138,9 @@ all gateways share, including mesh gateways.
       - serviceAccountToken: { path: token, expirationSeconds: 3600 }
 {{- end -}}
 
-{{/* A gateway's init container. @param list: component, root context */}}
+{{/* A gateway's init container. @param workload */}}
 {{- define "hanse.gatewayInitContainer" -}}
-{{- $component := index . 0 -}}{{- $root := index . 1 -}}
+{{- $component := .component -}}{{- $root := .root -}}
 {{- $global := $root.Values.global -}}
 {{- $servers := printf "%s-server.%s.svc" (include "hanse.name" $root) $root.Release.Namespace -}}
 # Waits until the controller has registered the gateway, then writes Envoy's bootstrap config.
@@ -177,6 +172,9 @@ all gateways share, including mesh gateways.
     # Envoy's admin interface has no authentication, and with hostNetwork 127.0.0.1 is shared with the node.
     - -admin-socket=/tmp/envoy-admin.sock
     {{- end }}
+    {{- with include "hanse.gatewayMetricsPort" . }}
+    - -prometheus-port={{ . }}
+    {{- end }}
     - -http-addr={{ include "hanse.apiScheme" $root }}://{{ $servers }}:{{ include "hanse.apiPort" $root }}
     - -grpc-addr={{ ternary "https" "http" $global.tls.enabled }}://{{ $servers }}:8502
     {{- if $global.acls.manageSystemACLs }}
@@ -194,16 +192,18 @@ all gateways share, including mesh gateways.
     limits: { memory: 200Mi }
 {{- end -}}
 
-{{/* The first part of the Envoy container spec, up to its volume mounts. @param list: component, root context */}}
+{{/* The first part of the Envoy container spec, up to its volume mounts. @param workload */}}
 {{- define "hanse.gatewayEnvoy" -}}
-{{- $component := index . 0 -}}{{- $root := index . 1 -}}
+{{- $component := .component -}}{{- $root := .root -}}
+{{- $threads := ternary (include "hanse.workloadDefaults" $root | fromJson).gatewayConcurrency .of.concurrency (kindIs "invalid" .of.concurrency) | int -}}
 - name: {{ $component }}
   image: {{ include "hanse.envoyImage" $root | quote }}
   imagePullPolicy: {{ $root.Values.global.imagePullPolicy | default "IfNotPresent" }}
   securityContext:
     {{- include "hanse.containerSecurity" $root | nindent 4 }}
   # Hot restart binds a socket that would conflict with other Envoys in the host network.
-  command: [envoy, --config-path, /consul/{{ $component }}/envoy-bootstrap.json, --log-level, warning, --disable-hot-restart, --drain-strategy, immediate]
+  command: [envoy, --config-path, /consul/{{ $component }}/envoy-bootstrap.json, --log-level, warning, --disable-hot-restart, --drain-strategy, immediate
+    {{- with $threads }}, --concurrency, "{{ . }}"{{ end }}]
   volumeMounts:
     - { name: tmp, mountPath: /tmp }
     - { name: bootstrap, mountPath: /consul/{{ $component }}, readOnly: true }
@@ -214,7 +214,19 @@ all gateways share, including mesh gateways.
 {{- end -}}
 
 {{/*
-The ServiceAccount, Service and Deployment of an ingress, terminating or API gateway. For API gateways, the controller replaces the
+A gateway's probes: often during startup, and less often afterwards. The liveness probe restarts only a gateway that has been stuck for a
+minute. @param list: workload, the readiness handler, the liveness handler
+*/}}
+{{- define "hanse.gatewayProbes" -}}
+{{- $ready := index . 1 -}}
+{{- include "hanse.probes" (list (first .) (dict
+      "startupProbe" (merge (dict "periodSeconds" 1 "failureThreshold" 86400) $ready)
+      "readinessProbe" (merge (dict "periodSeconds" 5 "failureThreshold" 2) $ready)
+      "livenessProbe" (merge (dict "periodSeconds" 10 "timeoutSeconds" 10 "failureThreshold" 6) (last .)))) -}}
+{{- end -}}
+
+{{/*
+The objects of an ingress, terminating or API gateway. For API gateways, the controller replaces the
 placeholder "GATEWAY-NAME" and adds the ports. @param list: kind, the gateway's values, the defaults of its kind, root context
 */}}
 {{- define "hanse.edgeGateway" -}}
@@ -224,19 +236,14 @@ placeholder "GATEWAY-NAME" and adds the ports. @param list: kind, the gateway's 
 {{- $isTerminating := eq $kind "terminating-gateway" -}}
 {{- $ports := ternary (list (dict "port" 8443)) ($gateway.service | default dict).ports $isTerminating -}}
 {{- $seconds := $gateway.terminationGracePeriodSeconds | default 30 | int -}}
+{{- $values := deepCopy $gateway -}}
+{{- $_ := set $values "annotations" (include "hanse.mergedStrings" (list $gateway.annotations $defaults.annotations $root) | fromJson) -}}
+{{- $_ := set $values.serviceAccount "annotations" (include "hanse.mergedStrings" (list $gateway.serviceAccount.annotations $defaults.serviceAccount.annotations $root) | fromJson) -}}
+{{- $numbers := list -}}{{- range $ports -}}{{- $numbers = append $numbers .port -}}{{- end -}}
+{{- $workload := dict "root" $root "of" (omit $values "hostNetwork" "proxy") "component" $kind "gateway" $gateway.name "name" $object "ports" $numbers
+      "hasBudget" $root.Values.global.disruptionBudgets -}}
 ---
-apiVersion: v1
-kind: ServiceAccount
-metadata:
-  name: {{ $object }}
-  namespace: {{ $root.Release.Namespace }}
-  labels:
-    {{- $labels | nindent 4 }}
-    component: {{ $kind }}
-  {{- with include "hanse.gatewayAnnotations" (list $gateway.serviceAccount.annotations $defaults.serviceAccount.annotations $root) }}
-  {{- . | nindent 2 }}
-  {{- end }}
-automountServiceAccountToken: false
+{{ include "hanse.serviceAccount" $workload }}
 {{- if not $isTerminating }}
 {{- $service := $gateway.service }}
 ---
@@ -248,7 +255,7 @@ metadata:
   labels:
     {{- $labels | nindent 4 }}
     component: {{ $kind }}
-  {{- with include "hanse.gatewayAnnotations" (list $service.annotations $defaults.service.annotations $root) }}
+  {{- with include "hanse.annotations" (list $service.annotations $defaults.service.annotations $root) }}
   {{- . | nindent 2 }}
   {{- end }}
 spec:
@@ -272,45 +279,25 @@ spec:
   {{- end }}
 {{- end }}
 ---
-apiVersion: apps/v1
-kind: Deployment
-metadata:
-  name: {{ $object }}
-  namespace: {{ $root.Release.Namespace }}
-  labels:
-    {{- $labels | nindent 4 }}
-    component: {{ $kind }}
-spec:
-  replicas: {{ $gateway.replicas }}
+{{ include "hanse.scalableDeployment" $workload }}
   strategy:
     # Start a new pod before stopping an old one.
     rollingUpdate: { maxSurge: 1, maxUnavailable: 0 }
   selector:
     matchLabels:
-      app: consul
-      release: {{ $root.Release.Name }}
-      component: {{ $kind }}
-      gateway: {{ $gateway.name }}
+      {{- include "hanse.selector" $workload | nindent 6 }}
   template:
     metadata:
-      labels:
-        app: consul
-        chart: consul-helm
-        release: {{ $root.Release.Name }}
-        component: {{ $kind }}
-        gateway: {{ $gateway.name }}
       {{- /* Restart terminating gateways when a secondary switches to an invitation: their old tokens would not cover newly linked services. */}}
       {{- $joinedBy := ternary (dict "hanse/joined-by" "invitation") dict (and $isTerminating (not (empty $root.Values.global.federation.invitation.secretName))) }}
-      {{- with include "hanse.gatewayAnnotations" (list $gateway.annotations $defaults.annotations $joinedBy $root) }}
-      {{- . | nindent 6 }}
-      {{- end }}
+      {{- include "hanse.podMetadata" (list $workload (dict "annotations" $joinedBy "scraped" (include "hanse.gatewayScraping" $workload | fromJson))) | nindent 6 }}
     spec:
       serviceAccountName: {{ $object }}
       automountServiceAccountToken: false
       enableServiceLinks: false
       terminationGracePeriodSeconds: {{ $seconds }}
       securityContext:
-        {{- include "hanse.podSecurity" $root | nindent 8 }}
+        {{- include "hanse.workloadSecurity" $workload | nindent 8 }}
         {{- $isLow := eq $kind "api-gateway" }}
         {{- range $ports }}{{- if lt (int .port) 1024 }}{{- $isLow = true }}{{- end }}{{- end }}
         {{- if $isLow }}
@@ -318,7 +305,7 @@ spec:
         sysctls:
           - { name: net.ipv4.ip_unprivileged_port_start, value: "0" }
         {{- end }}
-      {{- include "hanse.placement" (dict "root" $root "of" $gateway "component" $kind) | trim | nindent 6 }}
+      {{- include "hanse.placement" $workload | trim | nindent 6 }}
       volumes:
         {{- include "hanse.gatewayVolumes" $root | nindent 8 }}
         {{- range $gateway.extraVolumes }}
@@ -326,9 +313,9 @@ spec:
           {{- include "hanse.extraVolume" . | nindent 10 }}
         {{- end }}
       initContainers:
-        {{- include "hanse.gatewayInitContainer" (list $kind $root) | nindent 8 }}
+        {{- include "hanse.gatewayInitContainer" $workload | nindent 8 }}
       containers:
-        {{- include "hanse.gatewayEnvoy" (list $kind $root) | nindent 8 }}
+        {{- include "hanse.gatewayEnvoy" $workload | nindent 8 }}
             {{- range $gateway.extraVolumes }}
             - { name: userconfig-{{ .name }}, mountPath: /consul/userconfig/{{ .name }}, readOnly: true }
             {{- end }}
@@ -337,22 +324,18 @@ spec:
             - { name: gateway-{{ .port }}, containerPort: {{ .port }} }
             {{- end }}
             - { name: ready, containerPort: {{ include "hanse.readyPort" $root }} }
+            {{- with include "hanse.gatewayMetricsPort" $workload }}
+            - { name: metrics, containerPort: {{ . }} }
+            {{- end }}
           # Keep accepting connections until clients have seen the endpoint removal.
           lifecycle:
             {{- $sleep := max (sub $seconds 10) 1 }}
             {{- include "hanse.gatewayPreStop" (dict "root" $root "accepts" $sleep "ends" (sub $seconds 2) "sleeps" $sleep) | nindent 12 }}
-          # Envoy is ready once all its listeners are up. Probe often during startup, and less often afterwards.
-          startupProbe:
-            httpGet: { path: /ready, port: ready }
-            periodSeconds: 1
-            failureThreshold: 86400
-          readinessProbe:
-            httpGet: { path: /ready, port: ready }
-            periodSeconds: 5
-            failureThreshold: 2
+          {{- /* Envoy is ready once all its listeners are up. */}}
+          {{- $ready := dict "httpGet" (dict "path" "/ready" "port" "ready") }}
+          {{- include "hanse.gatewayProbes" (list $workload $ready $ready) | nindent 10 }}
           resources:
             {{- include "hanse.asYaml" (list $gateway.resources $root) | nindent 12 }}
-{{- if $root.Values.global.disruptionBudgets }}
-{{ include "hanse.disruptionBudget" (list $object (dict "component" $kind "gateway" $gateway.name) $root) }}
-{{- end }}
+{{- include "hanse.disruptionBudget" $workload }}
+{{- include "hanse.autoscaler" $workload }}
 {{- end -}}

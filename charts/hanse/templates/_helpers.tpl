@@ -25,7 +25,7 @@ The Hanse image. Two kinds of global.image are replaced with the current default
 and the default image of earlier charts, which "helm upgrade --reuse-values" carries over.
 */}}
 {{- define "hanse.image" -}}
-{{- if or (not .Values.global.image) (eq (toString .Values.global.image) "hanse:0.1.0") (include "hanse.isConsulImage" .) -}}hanse:{{ .Chart.AppVersion }}{{- else -}}{{- .Values.global.image -}}{{- end -}}
+{{- if or (not .Values.global.image) (eq (toString .Values.global.image) "hanse:0.1.0") (include "hanse.isConsulImage" .) -}}{{ index .Chart.Annotations "hanse/image" | default (printf "hanse:%s" .Chart.AppVersion) }}{{- else -}}{{- .Values.global.image -}}{{- end -}}
 {{- end -}}
 {{/* The Envoy image. If values written for Consul's chart name an unsupported version, the default version is used instead. */}}
 {{- define "hanse.envoyImage" -}}
@@ -147,49 +147,26 @@ capabilities:
   {{- end }}
 {{- end -}}
 
-{{/* Default anti-affinity: prefers different nodes for a component's pods, but also works on a single node. */}}
-{{- define "hanse.spread" -}}
-podAntiAffinity:
-  preferredDuringSchedulingIgnoredDuringExecution:
-    - weight: 100
-      podAffinityTerm:
-        topologyKey: kubernetes.io/hostname
-        labelSelector:
-          matchLabels:
-            app: consul
-            release: {{ .release }}
-            component: {{ .component }}
-            {{- with .gateway }}
-            gateway: {{ . }}
-            {{- end }}
-{{- end -}}
-
 {{/* Renders a value as YAML. A string is evaluated as a template. */}}
 {{- define "hanse.asYaml" -}}
 {{- $value := index . 0 -}}{{- $root := index . 1 -}}
 {{- if kindIs "string" $value -}}{{- tpl $value $root -}}{{- else -}}{{- toYaml $value -}}{{- end -}}
 {{- end -}}
-{{- define "hanse.placement" -}}
-{{- $root := .root -}}{{- $of := .of -}}
-{{- with $of.nodeSelector }}
-nodeSelector:
-  {{- include "hanse.asYaml" (list . $root) | nindent 2 }}
-{{- end }}
-{{- with $of.tolerations }}
-tolerations:
-  {{- include "hanse.asYaml" (list . $root) | nindent 2 }}
-{{- end }}
-{{- with $of.priorityClassName }}
-priorityClassName: {{ . | quote }}
-{{- end }}
-affinity:
-{{- if $of.affinity }}
-  {{- include "hanse.asYaml" (list $of.affinity $root) | nindent 2 }}
-{{- else }}
-  {{- include "hanse.spread" (dict "release" $root.Release.Name "component" .component "gateway" (ternary $of.name "" (hasSuffix "-gateway" .component))) | nindent 2 }}
-{{- end }}
-{{- with $root.Values.global.imagePullSecrets }}
-imagePullSecrets:
-  {{- toYaml . | nindent 2 }}
-{{- end }}
+
+{{/* Merges maps, each of which may be null or a YAML string, into JSON with string values. Earlier maps win. @param list: maps…, root context */}}
+{{- define "hanse.mergedStrings" -}}
+{{- $all := dict -}}{{- $root := last . -}}
+{{- range initial . | compact | reverse -}}
+{{- $map := include "hanse.asYaml" (list . $root) | fromYaml -}}
+{{- if hasPrefix "error " (toString $map.Error) -}}{{- fail (printf "\n\nlabels and annotations must be YAML maps, not %s\n" (toJson .)) -}}{{- end -}}
+{{- range $key, $value := $map -}}
+{{- if not (kindIs "invalid" $value) -}}{{- $_ := set $all $key (ternary $value (toJson $value) (kindIs "string" $value)) -}}{{- end -}}
+{{- end -}}
+{{- end -}}
+{{- toJson $all -}}
+{{- end -}}
+
+{{/* The field "annotations" with the result of "hanse.mergedStrings", or nothing if that is empty. */}}
+{{- define "hanse.annotations" -}}
+{{- with include "hanse.mergedStrings" . | fromJson -}}{{- dict "annotations" . | toYaml -}}{{- end -}}
 {{- end -}}

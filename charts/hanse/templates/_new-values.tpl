@@ -4,7 +4,8 @@ defaults from the previously installed chart.
 */}}
 {{- define "hanse.newValues" -}}
 {
-  "global": {"openshift": {"enabled": false}, "metrics": {"enabled": false, "enableAgentMetrics": false, "agentMetricsRetentionTime": "1m"},
+  "global": {"openshift": {"enabled": false}, "networkPolicy": {"enabled": false},
+    "metrics": {"agentMetricsRetentionTime": "1m", "serviceMonitor": {"enabled": false}},
     "traffic": {"enabled": true, "accessLogs": false, "tracing": {"otlpEndpoint": "", "samplingPercent": "10"}},
     "meshCA": {"secretName": null}, "federation": {"invitation": {"secretName": null}, "serverCA": {"secretName": null}}},
   "server": {
@@ -14,26 +15,29 @@ defaults from the previously installed chart.
       "s3": {"bucketURL": "", "region": "us-east-1", "prefix": "", "credentialsSecret": "", "profile": ""}
     }
   },
-  "ui": {"service": {"enabled": true, "nodePort": {}}},
-  "meshGateway": {"proxy": "Envoy"}, "controller": {"webhookPort": 9443},
+  "ui": {"service": {"enabled": true, "nodePort": {}}, "ingress": {"enabled": false, "pathType": "Prefix"}},
+  "meshGateway": {"proxy": "Envoy", "serviceAccount": {}, "disruptionBudget": {}, "autoscaling": {}},
+  "controller": {"webhookPort": 9443, "serviceAccount": {}, "disruptionBudget": {}},
   "ingressGateways": {
     "defaults": {
       "replicas": 2, "service": {"type": "ClusterIP", "ports": [{"port": 8080}, {"port": 8443}]}, "serviceAccount": {},
+      "disruptionBudget": {}, "autoscaling": {},
       "resources": {"requests": {"memory": "60Mi", "cpu": "50m"}, "limits": {"memory": "500Mi"}}, "terminationGracePeriodSeconds": 30
     },
     "gateways": [{"name": "ingress-gateway"}]
   },
   "terminatingGateways": {
     "defaults": {
-      "replicas": 2, "extraVolumes": [], "serviceAccount": {},
+      "replicas": 2, "extraVolumes": [], "serviceAccount": {}, "disruptionBudget": {}, "autoscaling": {},
       "resources": {"requests": {"memory": "60Mi", "cpu": "50m"}, "limits": {"memory": "500Mi"}}
     },
     "gateways": [{"name": "terminating-gateway"}]
   },
   "connectInject": {
-    "drainSeconds": 2,
+    "drainSeconds": 2, "serviceAccount": {}, "disruptionBudget": {},
     "consulNamespaces": {"mirroringK8S": true, "mirroringK8SPrefix": "", "consulDestinationNamespace": "default", "migration": ""},
-    "cni": {"enabled": false, "namespace": "", "port": 20700, "resources": {"requests": {"memory": "50Mi", "cpu": "10m"}, "limits": {"memory": "200Mi"}}},
+    "cni": {"enabled": false, "namespace": "", "port": 20700, "serviceAccount": {},
+      "resources": {"requests": {"memory": "50Mi", "cpu": "10m"}, "limits": {"memory": "200Mi"}}},
     "sidecarProxy": {"concurrency": 2, "resources": {"requests": {"memory": "32Mi"}, "limits": {}}},
     "initContainer": {"resources": {"requests": {"memory": "25Mi", "cpu": "50m"}, "limits": {"memory": "200Mi"}}},
     "metrics": {"defaultEnabled": "-", "defaultPrometheusScrapePort": 20200, "defaultPrometheusScrapePath": "/metrics",
@@ -42,7 +46,7 @@ defaults from the previously installed chart.
     "apiGateway": {
       "enabled": false, "allNamespaces": false, "meshRoutes": false,
       "managedGatewayClass": {
-        "serviceType": "LoadBalancer", "deployment": {"defaultInstances": 1},
+        "serviceType": "LoadBalancer", "deployment": {}, "serviceAccount": {}, "disruptionBudget": {}, "autoscaling": {},
         "resources": {"requests": {"memory": "60Mi", "cpu": "50m"}, "limits": {"memory": "500Mi"}}
       }
     }

@@ -1,38 +1,15 @@
 {{/*
-How the chart's pods leave a node: disruption budgets, and the preStop hook of Envoy gateways.
+How Envoy gateways leave a node.
 */}}
-
-{{/* A budget that allows one eviction at a time, also for a single replica. @param list: name, pod labels, root context */}}
-{{- define "hanse.disruptionBudget" -}}
-{{- $selector := index . 1 -}}{{- $root := index . 2 -}}
----
-apiVersion: policy/v1
-kind: PodDisruptionBudget
-metadata:
-  name: {{ first . }}
-  namespace: {{ $root.Release.Namespace }}
-  labels:
-    {{- include "hanse.labels" $root | nindent 4 }}
-    component: {{ $selector.component }}
-spec:
-  maxUnavailable: 1
-  {{- if semverCompare ">=1.27-0" $root.Capabilities.KubeVersion.Version }}
-  unhealthyPodEvictionPolicy: AlwaysAllow
-  {{- end }}
-  selector:
-    matchLabels:
-      app: consul
-      release: {{ $root.Release.Name }}
-      {{- toYaml $selector | nindent 6 }}
-{{- end -}}
 
 {{/*
 The preStop hook of an Envoy gateway. Envoy closes all connections when it exits, so the hook asks HTTP clients to reconnect, accepts
 connections for .accepts seconds, and then waits for running calls until .ends seconds have passed. With .stopsListening, the gateway
-refuses new connections while it waits. An image that may lack bash only sleeps.
+refuses new connections while it waits. The hook only sleeps if the image may lack bash, or if the admin interface has no port
+(.hasAdminSocket).
 */}}
 {{- define "hanse.gatewayPreStop" -}}
-{{- if regexMatch "(^|/)envoyproxy/envoy(-contrib)?:(contrib-)?v" (include "hanse.envoyImage" .root) -}}
+{{- if and (not .hasAdminSocket) (regexMatch "(^|/)envoyproxy/envoy(-contrib)?:(contrib-)?v" (include "hanse.envoyImage" .root)) -}}
 preStop:
   exec:
     command:

@@ -2,15 +2,10 @@
 {{- $name := include "hanse.name" . }}
 {{- $global := .Values.global }}
 {{- $labels := include "hanse.labels" . }}
-{{- $of := dict "root" $ "of" .Values.controller "component" "controller" }}
-apiVersion: v1
-kind: ServiceAccount
-metadata:
-  name: {{ $name }}-controller
-  namespace: {{ .Release.Namespace }}
-  labels:
-    {{- $labels | nindent 4 }}
-    component: controller
+{{- $replicas := include "hanse.controllerReplicas" . | int }}
+{{- $workload := dict "root" . "of" (include "hanse.controllerValues" . | fromJson) "component" "controller" "name" (print $name "-controller")
+      "usesKubernetesApi" true "hasBudget" (and (or .Values.connectInject.enabled $global.disruptionBudgets) (gt $replicas 1)) }}
+{{ include "hanse.serviceAccount" $workload }}
 ---
 # The controller's permissions in the release namespace. docs/reference/permissions.md explains each rule.
 apiVersion: rbac.authorization.k8s.io/v1
@@ -109,36 +104,25 @@ data:
 apiVersion: apps/v1
 kind: Deployment
 metadata:
-  name: {{ $name }}-controller
-  namespace: {{ .Release.Namespace }}
-  labels:
-    {{- $labels | nindent 4 }}
-    component: controller
+  {{- include "hanse.workloadMetadata" $workload | nindent 2 }}
 spec:
-  replicas: {{ .Values.controller.replicas }}
+  replicas: {{ $replicas }}
   selector:
     matchLabels:
-      app: consul
-      release: {{ .Release.Name }}
-      component: controller
+      {{- include "hanse.selector" $workload | nindent 6 }}
   template:
     metadata:
-      labels:
-        app: consul
-        chart: consul-helm
-        release: {{ .Release.Name }}
-        component: controller
-      annotations:
-        # Restarts the controller when its settings change, because it reads them only at startup.
-        hanse/config-checksum: {{ print (include "hanse.controllerSettings" .) (include "hanse.furtherSettings" .) | sha256sum }}
+      {{- /* Restarts the controller when its settings change, because it reads them only at startup. */}}
+      {{- $checksum := print (include "hanse.controllerSettings" .) (include "hanse.furtherSettings" .) | sha256sum }}
+      {{- include "hanse.podMetadata" (list $workload (dict "annotations" (dict "hanse/config-checksum" $checksum))) | nindent 6 }}
     spec:
       serviceAccountName: {{ $name }}-controller
       enableServiceLinks: false
       # After SIGTERM, the controller works for up to 30 seconds, until another replica is ready.
       terminationGracePeriodSeconds: 45
       securityContext:
-        {{- include "hanse.podSecurity" . | nindent 8 }}
-      {{- include "hanse.placement" $of | nindent 6 }}
+        {{- include "hanse.workloadSecurity" $workload | nindent 8 }}
+      {{- include "hanse.placement" $workload | nindent 6 }}
       volumes:
         - name: config
           configMap:
@@ -166,30 +150,21 @@ spec:
             - { name: tmp, mountPath: /tmp }
           ports:
             - { name: webhook, containerPort: {{ int .Values.controller.webhookPort }} }
-          # The controller listens only after it has loaded its certificate from the Kubernetes API.
-          startupProbe:
-            httpGet: { path: /livez, port: webhook, scheme: HTTPS }
-            periodSeconds: 1
-            timeoutSeconds: 5
-            failureThreshold: 86400
-          # The controller reports ready early while a server pod is unschedulable. Once that pod is scheduled, this probe must fail quickly,
-          # so that "helm install --wait" resumes waiting for the ACL bootstrap.
-          readinessProbe:
-            httpGet: { path: /healthz, port: webhook, scheme: HTTPS }
-            periodSeconds: 2
-            timeoutSeconds: 10
-            failureThreshold: 1
-          # Fails if a reconciler is stuck, but not if the servers or the Kubernetes API are down.
-          livenessProbe:
-            httpGet: { path: /livez, port: webhook, scheme: HTTPS }
-            periodSeconds: 10
-            timeoutSeconds: 10
-            failureThreshold: 6
+          {{- /*
+          The controller listens only after it has loaded its certificate from the Kubernetes API.
+          It reports ready early while a server pod is unschedulable. Once that pod is scheduled, the readiness probe must fail quickly, so
+          that "helm install --wait" resumes waiting for the ACL bootstrap.
+          The liveness probe fails if a reconciler is stuck, but not if the servers or the Kubernetes API are down.
+          */}}
+          {{- $live := dict "path" "/livez" "port" "webhook" "scheme" "HTTPS" }}
+          {{- $ready := dict "path" "/healthz" "port" "webhook" "scheme" "HTTPS" }}
+          {{- include "hanse.probes" (list $workload (dict
+                "startupProbe" (dict "httpGet" $live "periodSeconds" 1 "timeoutSeconds" 5 "failureThreshold" 86400)
+                "readinessProbe" (dict "httpGet" $ready "periodSeconds" 2 "timeoutSeconds" 10 "failureThreshold" 1)
+                "livenessProbe" (dict "httpGet" $live "periodSeconds" 10 "timeoutSeconds" 10 "failureThreshold" 6))) | nindent 10 }}
           resources:
             {{- include "hanse.asYaml" (list .Values.controller.resources $) | nindent 12 }}
-{{- if and (or .Values.connectInject.enabled $global.disruptionBudgets) (gt (int .Values.controller.replicas) 1) }}
-{{ include "hanse.disruptionBudget" (list (print $name "-controller") (dict "component" "controller") .) }}
-{{- end }}
+{{- include "hanse.disruptionBudget" $workload }}
 {{- if or .Values.controller.enabled .Values.connectInject.enabled }}
 ---
 apiVersion: v1

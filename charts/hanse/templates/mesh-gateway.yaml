@@ -4,15 +4,11 @@
 {{- $global := .Values.global }}
 {{- $gateway := .Values.meshGateway }}
 {{- $labels := include "hanse.labels" . }}
-apiVersion: v1
-kind: ServiceAccount
-metadata:
-  name: {{ $name }}-mesh-gateway
-  namespace: {{ .Release.Namespace }}
-  labels:
-    {{- $labels | nindent 4 }}
-    component: mesh-gateway
-automountServiceAccountToken: false
+{{- $workload := dict "root" . "of" $gateway "component" "mesh-gateway" "name" (print $name "-mesh-gateway") "ports" (list $gateway.containerPort) }}
+{{- $bindsHostPort := or $gateway.hostNetwork $gateway.hostPort }}
+{{- /* The replacement of a single pod cannot start until that pod releases the host port, so draining would prolong the outage. */}}
+{{- $drains := or (not $bindsHostPort) (gt (int (and $gateway.autoscaling.enabled $gateway.autoscaling.minReplicas | default $gateway.replicas)) 1) }}
+{{ include "hanse.serviceAccount" $workload }}
 {{- if $gateway.service.enabled }}
 ---
 apiVersion: v1
@@ -45,42 +41,26 @@ spec:
   {{- end }}
 {{- end }}
 ---
-apiVersion: apps/v1
-kind: Deployment
-metadata:
-  name: {{ $name }}-mesh-gateway
-  namespace: {{ .Release.Namespace }}
-  labels:
-    {{- $labels | nindent 4 }}
-    component: mesh-gateway
-spec:
-  replicas: {{ $gateway.replicas }}
+{{ include "hanse.scalableDeployment" $workload }}
   strategy:
-    # Start a new pod before stopping an old one, except with a host port, which only one pod per node can bind.
-    type: {{ ternary "Recreate" "RollingUpdate" (or $gateway.hostNetwork (not (empty $gateway.hostPort))) }}
-    {{- if not (or $gateway.hostNetwork $gateway.hostPort) }}
+    # The type is explicit, so that it replaces the "Recreate" of earlier charts.
+    type: RollingUpdate
+    {{- if $bindsHostPort }}
+    # Only one pod per node can bind the port, so stop one pod before starting its replacement.
+    rollingUpdate: { maxSurge: 0, maxUnavailable: 1 }
+    {{- else }}
+    # Start a new pod before stopping an old one.
     rollingUpdate: { maxSurge: 1, maxUnavailable: 0 }
     {{- end }}
   selector:
     matchLabels:
-      app: consul
-      release: {{ .Release.Name }}
-      component: mesh-gateway
+      {{- include "hanse.selector" $workload | nindent 6 }}
   template:
     metadata:
-      labels:
-        app: consul
-        chart: consul-helm
-        release: {{ .Release.Name }}
-        component: mesh-gateway
-        {{- if not (and (eq $gateway.proxy "Envoy") (regexMatch ":[a-z-]*v1\\.3[67]\\b" (include "hanse.envoyImage" .))) }}
-        # Callers in other datacenters may select single instances through this pod. Envoy needs version 1.38 for that.
-        hanse-instance-routing: "true"
-        {{- end }}
-      {{- with $gateway.annotations }}
-      annotations:
-        {{- include "hanse.asYaml" (list . $) | nindent 8 }}
-      {{- end }}
+      {{- /* With this label, callers in other datacenters may select single instances through the pod. Envoy needs version 1.38 for that. */}}
+      {{- $isOld := and (eq $gateway.proxy "Envoy") (regexMatch ":[a-z-]*v1\\.3[67]\\b" (include "hanse.envoyImage" .)) }}
+      {{- $routing := ternary dict (dict "hanse-instance-routing" "true") $isOld }}
+      {{- include "hanse.podMetadata" (list $workload (dict "labels" $routing "scraped" (include "hanse.gatewayScraping" $workload | fromJson))) | nindent 6 }}
     spec:
       serviceAccountName: {{ $name }}-mesh-gateway
       automountServiceAccountToken: false
@@ -93,8 +73,8 @@ spec:
       dnsPolicy: {{ . }}
       {{- end }}
       securityContext:
-        {{- include "hanse.podSecurity" . | nindent 8 }}
-      {{- include "hanse.placement" (dict "root" $ "of" $gateway "component" "mesh-gateway") | nindent 6 }}
+        {{- include "hanse.workloadSecurity" $workload | nindent 8 }}
+      {{- include "hanse.placement" $workload | nindent 6 }}
       volumes:
         {{- if eq $gateway.proxy "Envoy" }}
         {{- include "hanse.gatewayVolumes" . | nindent 8 }}
@@ -114,9 +94,9 @@ spec:
         {{- end }}
       {{- if eq $gateway.proxy "Envoy" }}
       initContainers:
-        {{- include "hanse.gatewayInitContainer" (list "mesh-gateway" .) | nindent 8 }}
+        {{- include "hanse.gatewayInitContainer" $workload | nindent 8 }}
       containers:
-        {{- include "hanse.gatewayEnvoy" (list "mesh-gateway" .) | nindent 8 }}
+        {{- include "hanse.gatewayEnvoy" $workload | nindent 8 }}
       {{- else }}
       containers:
         - name: mesh-gateway
@@ -149,12 +129,7 @@ spec:
             - -address=[$(POD_IP)]:{{ $gateway.containerPort }}
             - -bind-address=[::]:{{ $gateway.containerPort }}
             - -log-level={{ $global.logLevel }}
-            {{- if or $gateway.hostNetwork $gateway.hostPort }}
-            # Drain briefly, because the replacement pod cannot start until this one releases the port.
-            - -drain-timeout=2s
-            {{- else }}
-            - -drain-timeout=35s
-            {{- end }}
+            - -drain-timeout={{ ternary "35s" "2s" $drains }}
           volumeMounts:
             - { name: tmp, mountPath: /tmp }
             {{- if $global.tls.enabled }}
@@ -170,28 +145,37 @@ spec:
               {{- with $gateway.hostPort }}
               hostPort: {{ . }}
               {{- end }}
-          {{- if not (or $gateway.hostNetwork $gateway.hostPort) }}
+            {{- with include "hanse.gatewayMetricsPort" $workload }}
+            - { name: metrics, containerPort: {{ . }} }
+            {{- end }}
+          {{- if $drains }}
           # Keep accepting connections for a while: Kubernetes routes to a terminating pod as long as no other pod is ready.
           lifecycle:
             {{- if eq $gateway.proxy "Envoy" }}
             # A mesh gateway cannot ask callers to reconnect, so it waits until their pooled connections expire, after 30 seconds.
-            {{- include "hanse.gatewayPreStop" (dict "root" . "accepts" 20 "stopsListening" true "ends" 55 "sleeps" 40) | nindent 12 }}
+            {{- include "hanse.gatewayPreStop" (dict "root" . "accepts" 20 "stopsListening" true "ends" 55 "sleeps" 40 "hasAdminSocket" $gateway.hostNetwork) | nindent 12 }}
             {{- else }}
             preStop: { exec: { command: [sleep, "5"] } }
             {{- end }}
           {{- end }}
-          # The gateway listens only once it has routes. Probe often during startup, and less often afterwards.
-          startupProbe:
-            tcpSocket: { port: gateway }
-            periodSeconds: 1
-            failureThreshold: 86400
-          readinessProbe:
-            tcpSocket: { port: gateway }
-            periodSeconds: 5
-            failureThreshold: 2
+          {{- /* The gateway listens only once it has routes. */}}
+          {{- $listens := dict "tcpSocket" (dict "port" "gateway") }}
+          {{- $responds := ternary (dict "httpGet" (dict "path" "/ready" "port" (include "hanse.readyPort" . | int))) $listens (eq $gateway.proxy "Envoy") }}
+          {{- include "hanse.gatewayProbes" (list $workload $listens $responds) | nindent 10 }}
           resources:
             {{- include "hanse.asYaml" (list $gateway.resources $) | nindent 12 }}
-{{- if $global.disruptionBudgets }}
-{{ include "hanse.disruptionBudget" (list (print $name "-mesh-gateway") (dict "component" "mesh-gateway") .) }}
+{{- /*
+Consul's chart has no value for the gateways' budget, so the injector's value stands for it. An installed release does not gain the budget
+that way, because the user may have created one, and a pod with two cannot be evicted.
+*/}}
+{{- $hasBudget := $global.disruptionBudgets }}
+{{- if and (not $hasBudget) (has "global.disruptionBudgets" .Defaults.followed) (eq (toString .Values.connectInject.disruptionBudget.enabled) "true") }}
+{{- $hasBudget = true }}
+{{- if .Release.IsUpgrade }}
+{{- $installed := lookup "policy/v1" "PodDisruptionBudget" .Release.Namespace $workload.name }}
+{{- $hasBudget = eq (dig "metadata" "annotations" "meta.helm.sh/release-name" "" $installed) .Release.Name }}
 {{- end }}
+{{- end }}
+{{- include "hanse.disruptionBudget" (set $workload "hasBudget" $hasBudget) }}
+{{- include "hanse.autoscaler" $workload }}
 {{- end }}

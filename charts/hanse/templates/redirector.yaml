@@ -4,14 +4,11 @@
 {{- if and .Values.connectInject.enabled $cni.enabled }}
 {{- $labels := include "hanse.labels" . }}
 {{- $namespace := $cni.namespace | default .Release.Namespace }}
-apiVersion: v1
-kind: ServiceAccount
-metadata:
-  name: {{ $name }}-redirector
-  namespace: {{ $namespace }}
-  labels:
-    {{- $labels | nindent 4 }}
-    component: redirector
+{{- /* Injected pods can run on any node, so the redirector tolerates all taints by default. */}}
+{{- $values := set (deepCopy $cni) "tolerations" ($cni.tolerations | default (list (dict "operator" "Exists"))) }}
+{{- $workload := dict "root" . "of" $values "component" "redirector" "name" (print $name "-redirector") "namespace" $namespace
+      "usesKubernetesApi" true "isDaemonSet" true }}
+{{ include "hanse.serviceAccount" $workload }}
 ---
 # The redirector reads a requesting pod to verify that it runs on this node, and to get its redirection exclusions.
 apiVersion: rbac.authorization.k8s.io/v1
@@ -46,38 +43,23 @@ subjects:
 apiVersion: apps/v1
 kind: DaemonSet
 metadata:
-  name: {{ $name }}-redirector
-  namespace: {{ $namespace }}
-  labels:
-    {{- $labels | nindent 4 }}
-    component: redirector
+  {{- include "hanse.workloadMetadata" $workload | nindent 2 }}
 spec:
   selector:
     matchLabels:
-      app: consul
-      release: {{ .Release.Name }}
-      component: redirector
+      {{- include "hanse.selector" $workload | nindent 6 }}
   template:
     metadata:
-      labels:
-        app: consul
-        chart: consul-helm
-        release: {{ .Release.Name }}
-        component: redirector
+      {{- include "hanse.podMetadata" (list $workload dict) | nindent 6 }}
     spec:
       serviceAccountName: {{ $name }}-redirector
       enableServiceLinks: false
       terminationGracePeriodSeconds: 5
-      # The redirector finds a pod's network namespace through its processes. Injected pods can run on any node, so it tolerates all taints.
+      # The redirector finds a pod's network namespace through its processes.
       hostNetwork: true
       hostPID: true
       dnsPolicy: ClusterFirstWithHostNet
-      tolerations:
-        - { operator: Exists }
-      {{- with .Values.global.imagePullSecrets }}
-      imagePullSecrets:
-        {{- toYaml . | nindent 8 }}
-      {{- end }}
+      {{- include "hanse.placement" $workload | nindent 6 }}
       containers:
         - name: redirector
           image: {{ include "hanse.image" . | quote }}
@@ -98,9 +80,8 @@ spec:
             - -address=$(HOST_IP)
             - -port={{ $cni.port }}
             - -log-level={{ .Values.global.logLevel }}
-          readinessProbe:
-            httpGet: { path: /healthz, port: {{ $cni.port }} }
-            periodSeconds: 5
+          {{- $ready := dict "httpGet" (dict "path" "/healthz" "port" $cni.port) "periodSeconds" 5 }}
+          {{- include "hanse.probes" (list $workload (dict "readinessProbe" $ready)) | nindent 10 }}
           resources:
             {{- include "hanse.asYaml" (list $cni.resources $) | nindent 12 }}
 {{- end }}

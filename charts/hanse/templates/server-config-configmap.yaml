@@ -37,7 +37,9 @@ data:
     {{- $_ := set $config "connect" (dict "enabled" true "ca_cert_file" "/consul/tls/mesh-ca/tls.crt" "ca_key_file" "/consul/tls/mesh-ca/tls.key") }}
     {{- end }}
     {{- if gt $replicas 1 }}{{- $_ := set $config "retry_join" $join }}{{- end }}
-    {{- if and $global.metrics.enabled $global.metrics.enableAgentMetrics }}
+    {{- /* A default must not override server.extraConfig. */}}
+    {{- $hasOwnRetention := and (has "global.metrics.enableAgentMetrics" .Defaults.followed) (contains "prometheus_retention_time" (include "hanse.extraConfig" .)) }}
+    {{- if and (include "hanse.hasMetrics" (list "enableAgentMetrics" .)) (not $hasOwnRetention) }}
     {{- $_ := set $config "telemetry" (dict "prometheus_retention_time" $global.metrics.agentMetricsRetentionTime) }}
     {{- end }}
     {{- with include "hanse.trafficConfig" . | fromJson }}{{- $_ := set $config "traffic" . }}{{- end }}

@@ -11,19 +11,8 @@
 {{- $replicatesAcls := and $global.acls.manageSystemACLs $secondary $global.acls.replicationToken.secretName }}
 {{- $localManagement := and $global.acls.manageSystemACLs $invitation.secretName }}
 {{- $ownCAs := dict "server-ca" $global.federation.serverCA.secretName "mesh-ca" $global.meshCA.secretName }}
-apiVersion: v1
-kind: ServiceAccount
-metadata:
-  name: {{ $name }}-server
-  namespace: {{ .Release.Namespace }}
-  labels:
-    {{- include "hanse.labels" . | nindent 4 }}
-    component: server
-  {{- with (.Values.server.serviceAccount).annotations }}
-  annotations:
-    {{- include "hanse.asYaml" (list . $) | nindent 4 }}
-  {{- end }}
-automountServiceAccountToken: false
+{{- $workload := dict "root" . "of" .Values.server "component" "server" "name" (print $name "-server") }}
+{{ include "hanse.serviceAccount" $workload }}
 ---
 # Headless Service that gives each server a stable DNS name, even before it is ready.
 apiVersion: v1
@@ -64,11 +53,7 @@ spec:
 apiVersion: apps/v1
 kind: StatefulSet
 metadata:
-  name: {{ $name }}-server
-  namespace: {{ .Release.Namespace }}
-  labels:
-    {{- include "hanse.labels" . | nindent 4 }}
-    component: server
+  {{- include "hanse.workloadMetadata" $workload | nindent 2 }}
 spec:
   serviceName: {{ $name }}-server
   podManagementPolicy: Parallel
@@ -99,25 +84,16 @@ spec:
         {{- end }}
   template:
     metadata:
-      labels:
-        app: consul
-        chart: consul-helm
-        release: {{ .Release.Name }}
-        component: server
-        hasDNS: "true"
-      annotations:
-        # Restarts the servers when their configuration changes. Certificates and keys are reloaded without a restart.
-        hanse/config-checksum: {{ include (print $.Template.BasePath "/server-config-configmap.yaml") . | sha256sum }}
-        # Lets the controller detect a scale-up from a single server.
-        hanse/servers: {{ $replicas | quote }}
-        {{- $own := dict }}
-        {{- if and .Values.global.metrics.enabled .Values.global.metrics.enableAgentMetrics }}
-        {{- $own = dict "prometheus.io/scrape" "true" "prometheus.io/path" "/v1/agent/metrics" "prometheus.io/port" (include "hanse.apiPort" .) "prometheus.io/scheme" (include "hanse.apiScheme" .) }}
-        {{- end }}
-        {{- with .Values.server.annotations }}{{- $own = merge (include "hanse.asYaml" (list . $) | fromYaml) $own }}{{- end }}
-        {{- with $own }}
-        {{- toYaml . | nindent 8 }}
-        {{- end }}
+      {{- /*
+      The checksum restarts the servers when their configuration changes. Certificates and keys are reloaded without a restart.
+      "hanse/servers" lets the controller detect a scale-up from a single server.
+      */}}
+      {{- $annotations := dict "hanse/config-checksum" (include (print $.Template.BasePath "/server-config-configmap.yaml") . | sha256sum) "hanse/servers" $replicas }}
+      {{- $scraped := dict }}
+      {{- if include "hanse.hasMetrics" (list "enableAgentMetrics" .) }}
+      {{- $scraped = dict "prometheus.io/scrape" "true" "prometheus.io/path" "/v1/agent/metrics" "prometheus.io/port" (include "hanse.apiPort" .) "prometheus.io/scheme" (include "hanse.apiScheme" .) }}
+      {{- end }}
+      {{- include "hanse.podMetadata" (list $workload (dict "labels" (dict "hasDNS" "true") "annotations" $annotations "scraped" $scraped)) | nindent 6 }}
     spec:
       serviceAccountName: {{ $name }}-server
       automountServiceAccountToken: false
@@ -126,7 +102,7 @@ spec:
       terminationGracePeriodSeconds: 30
       securityContext:
         {{- include "hanse.serverPodSecurity" . | nindent 8 }}
-      {{- include "hanse.placement" (dict "root" $ "of" .Values.server "component" "server") | nindent 6 }}
+      {{- include "hanse.placement" $workload | nindent 6 }}
       volumes:
         - name: config
           configMap:
@@ -321,34 +297,11 @@ spec:
           {{- end }}
           # A server is ready once it knows the leader. Probe often during startup, and less often afterwards.
           {{- $ready := dict "path" "/v1/internal/ready" "port" (include "hanse.apiPort" . | int) "scheme" (include "hanse.apiScheme" . | upper) }}
-          startupProbe:
-            httpGet: {{ toJson $ready }}
-            periodSeconds: 1
-            timeoutSeconds: 5
-            failureThreshold: 86400
-          readinessProbe:
-            httpGet: {{ toJson $ready }}
-            periodSeconds: 5
-            timeoutSeconds: 5
-            failureThreshold: 2
+          {{- include "hanse.probes" (list $workload (dict
+                "startupProbe" (dict "httpGet" $ready "periodSeconds" 1 "timeoutSeconds" 5 "failureThreshold" 86400)
+                "readinessProbe" (dict "httpGet" $ready "periodSeconds" 5 "timeoutSeconds" 5 "failureThreshold" 2))) | nindent 10 }}
           resources:
             {{- include "hanse.asYaml" (list .Values.server.resources $) | nindent 12 }}
-{{- if and .Values.server.disruptionBudget.enabled (gt $replicas 1) }}
----
-apiVersion: policy/v1
-kind: PodDisruptionBudget
-metadata:
-  name: {{ $name }}-server
-  namespace: {{ .Release.Namespace }}
-  labels:
-    {{- include "hanse.labels" . | nindent 4 }}
-    component: server
-spec:
-  {{- $most := .Values.server.disruptionBudget.maxUnavailable }}
-  maxUnavailable: {{ ternary (div (sub $replicas 1) 2) $most (kindIs "invalid" $most) }}
-  selector:
-    matchLabels:
-      app: consul
-      release: {{ .Release.Name }}
-      component: server
-{{- end }}
+{{- $most := .Values.server.disruptionBudget.maxUnavailable }}
+{{- $budget := dict "enabled" (and .Values.server.disruptionBudget.enabled (gt $replicas 1)) "maxUnavailable" (ternary (div (sub $replicas 1) 2) $most (kindIs "invalid" $most) | toString) }}
+{{- include "hanse.disruptionBudget" (set (set (omit $workload "of") "of" (dict "disruptionBudget" $budget)) "needsQuorum" true) }}

@@ -33,6 +33,41 @@ spec:
   {{- with $ui.additionalSpec }}
   {{- include "hanse.asYaml" (list . $) | nindent 2 }}
   {{- end }}
+{{- $ingress := .Values.ui.ingress }}
+{{- if $ingress.enabled }}
+{{- if not $ingress.hosts }}{{- fail "\n\nui.ingress.enabled requires ui.ingress.hosts, for example \"- host: consul.example.com\"\n" }}{{- end }}
+---
+apiVersion: networking.k8s.io/v1
+kind: Ingress
+metadata:
+  name: {{ $name }}-ingress
+  namespace: {{ .Release.Namespace }}
+  labels:
+    {{- include "hanse.labels" . | nindent 4 }}
+    component: ui
+  {{- $backend := ternary (dict "nginx.ingress.kubernetes.io/backend-protocol" "HTTPS") dict $global.tls.enabled }}
+  {{- include "hanse.annotations" (list $ingress.annotations $backend .) | nindent 2 }}
+spec:
+  {{- with $ingress.ingressClassName }}
+  ingressClassName: {{ quote . }}
+  {{- end }}
+  {{- with $ingress.tls }}
+  tls: {{ toJson . }}
+  {{- end }}
+  rules:
+    {{- range $ingress.hosts }}
+    {{- if not (kindIs "map" .) }}{{- fail (printf "\n\nui.ingress.hosts contains %s: each entry must have the form \"- host: consul.example.com\"\n" (toJson .)) }}{{- end }}
+    - host: {{ .host | default "" | quote }}
+      http:
+        paths:
+          {{- range .paths | default (list "/") }}
+          - path: {{ quote . }}
+            pathType: {{ $ingress.pathType | default "Prefix" }}
+            backend:
+              service: { name: {{ $name }}-ui, port: { name: {{ include "hanse.apiScheme" $ }} } }
+          {{- end }}
+    {{- end }}
+{{- end }}
 {{- end }}
 {{- if include "hanse.isOn" (list .Values.dns.enabled .) }}
 ---

@@ -26,7 +26,7 @@ import type { ProxyLoginSettings } from '#xds'
 import { AgentApi } from '../agent-api.ts'
 import type { Command, CommandContext } from '../command.ts'
 import { redirectToProxy } from '../connect/redirect-traffic.ts'
-import { findProxy } from '../connect/registered-proxy.ts'
+import { findProxy, type ProxyService } from '../connect/registered-proxy.ts'
 import { cliError } from '../errors.ts'
 import { writeFileSet } from '../file-set.ts'
 import { PodAclTokenCache } from './pod-logins.ts'
@@ -92,6 +92,11 @@ Envoy, and redirects the pod's traffic to Envoy. The admission webhook adds this
     'answer-lifecycle': {
       kind: 'bool',
       help: 'Serve /graceful_startup and /graceful_shutdown; see `hanse connect envoy`',
+    },
+    'prometheus-port': {
+      kind: 'number',
+      value: 'port',
+      help: 'Port on which a gateway’s Envoy serves metrics, instead of envoy_prometheus_bind_addr',
     },
     'prometheus-scrape-path': {
       kind: 'string',
@@ -223,7 +228,8 @@ async function fetchBootstrap(
   const client = new HttpClient(http)
   try {
     const agent = new AgentApi(client, signal)
-    return await generateEnvoyBootstrapJson(context, agent, http, await findProxy(agent, { id: proxy.ID }, node), {
+    const found = withMetricsPort(await findProxy(agent, { id: proxy.ID }, node), flags.number('prometheus-port'))
+    return await generateEnvoyBootstrapJson(context, agent, http, found, {
       node,
       admin: socket ?? { host: '127.0.0.1', port: SIDECAR_PORTS.admin + index },
       // Bind the readiness listener to the same IP family as the proxy's registered address. That address is the pod's
@@ -237,6 +243,13 @@ async function fetchBootstrap(
   } finally {
     client.close()
   }
+}
+
+/** Makes a proxy serve metrics on a port, in the IP family of its address. */
+function withMetricsPort(proxy: ProxyService, port: number | undefined): ProxyService {
+  if (port === undefined) return proxy
+  const address = formatHostPort(wildcardAddress(proxy.Address), port)
+  return { ...proxy, Proxy: { ...proxy.Proxy, Config: { ...proxy.Proxy.Config, envoy_prometheus_bind_addr: address } } }
 }
 
 /**

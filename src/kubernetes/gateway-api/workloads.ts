@@ -18,6 +18,8 @@ export const CONTENT_HASH_ANNOTATION = 'hanse/content'
 export const GATEWAY_UID_ANNOTATION = 'hanse/gateway-uid'
 const GATEWAY_NAME_LABEL = 'gateway.networking.k8s.io/gateway-name'
 const CLASS_NAME_LABEL = 'gateway.networking.k8s.io/gateway-class-name'
+/** No selector uses these labels, so a Gateway may replace the chart's. */
+const RECOMMENDED_LABEL_PREFIX = 'app.kubernetes.io/'
 const MAX_LABEL_LENGTH = 63
 
 interface Manifest extends KubeObject {
@@ -35,7 +37,10 @@ interface PodTemplate {
   readonly spec: {
     readonly volumes: readonly object[]
     readonly initContainers?: readonly InitContainer[]
-    readonly containers: readonly { readonly volumeMounts: readonly object[] }[]
+    readonly containers: readonly {
+      readonly volumeMounts: readonly object[]
+      readonly ports?: readonly { readonly name?: string }[]
+    }[]
   }
 }
 
@@ -111,9 +116,10 @@ function withInfrastructure<T extends Partial<ObjectMeta>>(
     [GATEWAY_NAME_LABEL]: asLabel(gateway.metadata.name),
     [CLASS_NAME_LABEL]: asLabel(gateway.spec.gatewayClassName),
   }
+  const recommended = Object.entries(requested.labels ?? {}).filter(([key]) => key.startsWith(RECOMMENDED_LABEL_PREFIX))
   return {
     ...metadata,
-    labels: { ...requested.labels, ...metadata.labels, ...names },
+    labels: { ...requested.labels, ...metadata.labels, ...Object.fromEntries(recommended), ...names },
     ...(Object.keys(annotations).length > 0 && { annotations }),
   }
 }
@@ -139,12 +145,34 @@ function specOf({ kind, spec }: Manifest, plan: GatewayPlan, credentials: Gatewa
     }
   }
   if (kind !== 'Deployment') return {}
-  const template = spec?.['template'] as PodTemplate
+  const template = withFreeListenerPorts(spec?.['template'] as PodTemplate, plan)
   const { isNamespaced } = plan.placement
   return {
     spec: {
       ...spec,
       template: isNamespaced ? namespacedPod(template, plan, credentials) : withCertificates(template, plan),
+    },
+  }
+}
+
+/** Turns a gateway's metrics off if one of its listeners needs their port. */
+function withFreeListenerPorts(template: PodTemplate, plan: GatewayPlan): PodTemplate {
+  const { metadata = {}, spec } = template
+  const { initContainers = [], containers } = spec
+  const clashing = gatewayListenerPorts(plan).map((port) => `-prometheus-port=${port}`)
+  if (!initContainers.some(({ args }) => args.some((arg) => clashing.includes(arg)))) return template
+  return {
+    metadata: { ...metadata, annotations: { ...metadata.annotations, 'prometheus.io/scrape': 'false' } },
+    spec: {
+      ...spec,
+      initContainers: initContainers.map((each) => ({
+        ...each,
+        args: each.args.filter((arg) => !clashing.includes(arg)),
+      })),
+      containers: containers.map((each) => ({
+        ...each,
+        ports: (each.ports ?? []).filter(({ name }) => name !== 'metrics'),
+      })),
     },
   }
 }

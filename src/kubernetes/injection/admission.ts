@@ -181,6 +181,7 @@ function changes(before: InjectablePod, after: InjectablePod): readonly object[]
       before.spec.terminationGracePeriodSeconds,
       after.spec.terminationGracePeriodSeconds,
     ],
+    ['/spec/imagePullSecrets', before.spec.imagePullSecrets, after.spec.imagePullSecrets],
     ['/spec/volumes', before.spec.volumes, after.spec.volumes],
   ] as const
   return parts.flatMap(([path, old, value]) =>

@@ -78,6 +78,7 @@ export function injectSidecar(
     spec: {
       ...spec,
       ...extendedGracePeriod(pod, shutdown),
+      ...addedPullSecrets(pod, settings),
       containers: [
         ...applications(spec.containers).map((container) => withShutdownDelay(container, shutdown)),
         // Without native sidecar support, run Envoy as a regular container. As an init container it would never exit,
@@ -90,6 +91,13 @@ export function injectSidecar(
       volumes: [...(spec.volumes ?? []), ...volumesFor(pod, options, servers)] as typeof spec.volumes,
     },
   }
+}
+
+/** The pod's pull secrets, followed by those for the injected images; nothing if the pod has them all. */
+function addedPullSecrets({ spec }: InjectablePod, { imagePullSecrets }: InjectionSettings) {
+  const own = spec.imagePullSecrets ?? []
+  const missing = [...new Set(imagePullSecrets)].filter((name) => !own.some((each) => each.name === name))
+  return missing.length > 0 && { imagePullSecrets: [...own, ...missing.map((name) => ({ name }))] }
 }
 
 /** Whether Envoy starts before the pod's own init containers, so that they can call the mesh. */

@@ -53,6 +53,8 @@ export const InjectionSettings = struct('InjectionSettings', {
   image: string,
   envoyImage: string,
   imagePullPolicy: string,
+  /** Names of the pull secrets that are added to injected pods. */
+  imagePullSecrets: list(string),
   /** Default number of Envoy worker threads. */
   concurrency: int,
   /** The Kubernetes `resources` of the init container and of the sidecar. */

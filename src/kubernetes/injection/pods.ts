@@ -47,6 +47,7 @@ export interface InjectablePod extends Pod {
     readonly ephemeralContainers?: readonly Container[]
     readonly serviceAccountName?: string
     readonly securityContext?: { readonly runAsUser?: number }
+    readonly imagePullSecrets?: readonly { readonly name?: string }[]
     readonly hostNetwork?: boolean
     readonly terminationGracePeriodSeconds?: number
   }

@@ -38,6 +38,28 @@ const BUDGETS: KubeResourceType = {
   kind: 'PodDisruptionBudget',
   namespaced: true,
 }
+const AUTOSCALERS: KubeResourceType = {
+  group: 'autoscaling',
+  version: 'v2',
+  plural: 'horizontalpodautoscalers',
+  kind: 'HorizontalPodAutoscaler',
+  namespaced: true,
+}
+/** The kinds that Helm values turn on and off. A user's own object takes the place of the generated one. */
+const OPTIONAL_KINDS = [BUDGETS, AUTOSCALERS]
+
+interface Scalable extends KubeObject {
+  readonly spec?: { readonly replicas?: number }
+}
+
+/**
+ * Gives an autoscaled Deployment its current number of replicas. If the controller stopped applying a field that it
+ * owns, Kubernetes would scale the gateway to one pod.
+ */
+function withCurrentReplicas(wanted: Scalable, current: Scalable | undefined): Scalable {
+  const replicas = wanted.spec?.replicas ?? current?.spec?.replicas
+  return replicas === undefined ? wanted : { ...wanted, spec: { ...wanted.spec, replicas } }
+}
 
 export class GatewayWorkloadClient {
   readonly #settings: ControllerSettings
@@ -72,7 +94,7 @@ export class GatewayWorkloadClient {
       { resource: SERVICE_ACCOUNTS, cache: watch(SERVICE_ACCOUNTS) },
       { resource: SERVICES, cache: this.#services },
       { resource: DEPLOYMENTS, cache: this.#deployments },
-      ...(settings.disruptionBudgets ? [{ resource: BUDGETS, cache: watch(BUDGETS) }] : []),
+      ...OPTIONAL_KINDS.map((resource) => ({ resource, cache: watch(resource) })),
     ]
     this.#pods = informers.watch({ resource: PODS, ...scope, labelSelector: `component=${KIND},release=${release}` })
     const fieldSelector = `metadata.name=${secretNames(settings).caCert.secretName}`
@@ -104,7 +126,8 @@ export class GatewayWorkloadClient {
         annotations: content,
         ...(deletionTimestamp && { deletionTimestamp }),
       }
-      return resource === SERVICES ? { ...object, metadata } : { metadata }
+      if (resource === SERVICES) return { ...object, metadata }
+      return withCurrentReplicas({ metadata }, object as Scalable) as Service
     }
   }
 
@@ -138,8 +161,7 @@ export class GatewayWorkloadClient {
    */
   clashOf({ objectName, namespace }: GatewayWorkloadNames): string | undefined {
     const clash = this.#kinds.find(({ resource, cache }) => {
-      // A user's own budget takes the place of the generated one.
-      if (resource === BUDGETS) return false
+      if (OPTIONAL_KINDS.includes(resource)) return false
       const there = cache.get(objectName, namespace)
       return there !== undefined && !isGatewayWorkloadOfRelease(this.#settings.release, there)
     })
@@ -169,20 +191,23 @@ export class GatewayWorkloadClient {
       if (this.clashOf(placement) !== undefined) return
       const there = cache.get(placement.objectName, placement.namespace)
       if (there && !this.#own(cache, placement)) continue
-      if (contentOf(there) !== contentOf(object)) await this.#dependencies.api.apply(resource, object)
+      if (contentOf(there) === contentOf(object)) continue
+      await this.#dependencies.api.apply(resource, withCurrentReplicas(object, there))
     }
   }
 
   /**
-   * Deletes the objects of all gateways that are not in `running`.
+   * Deletes the objects of all gateways that are not in `running`, and those of kinds that the chart no longer has.
    *
    * @param known - the gateways whose Service is retained, because a deleted Service loses its external address
    * @returns the failures
    */
   async prune(running: readonly GatewayPlan[], known: readonly GatewayPlan[]): Promise<readonly unknown[]> {
     const failures: unknown[] = []
+    const wantedKinds = this.#settings.apiGateways.manifests.map((each) => (each as { kind?: string }).kind)
     for (const { resource, cache } of this.#kinds.toReversed()) {
-      const plans = resource === SERVICES ? known : running
+      const isDropped = OPTIONAL_KINDS.includes(resource) && !wantedKinds.includes(resource.kind)
+      const plans = isDropped ? [] : resource === SERVICES ? known : running
       const kept = new Set(plans.map(({ placement }) => `${placement.namespace}/${placement.objectName}`))
       for (const object of cache.all) {
         const { name, namespace, deletionTimestamp } = object.metadata

@@ -1,0 +1,241 @@
+{{/*
+The standard settings of every workload. Unless noted, each template takes a workload, which is a dict of:
+- "root": the root context
+- "of": the workload's section of the values
+- "component", and "gateway" for an ingress, terminating or API gateway: the labels that select its pods
+- "name": the name of its objects
+*/}}
+
+{{/* The generation's defaults for workloads, as JSON. @param root context */}}
+{{- define "hanse.workloadDefaults" -}}
+{{- get (.Files.Get "defaults.json" | fromJson).workloads .Defaults.generation | toJson -}}
+{{- end -}}
+
+{{/* The labels that select a workload's pods. They cannot change, because selectors are immutable. */}}
+{{- define "hanse.selector" -}}
+app: consul
+release: {{ .root.Release.Name | quote }}
+component: {{ .component }}
+{{- with .gateway }}
+gateway: {{ quote . }}
+{{- end }}
+{{- end -}}
+
+{{/* The user's labels without those that the chart or the controller interprets, as JSON. @param list: maps…, root context */}}
+{{- define "hanse.extraLabels" -}}
+{{- omit (include "hanse.mergedStrings" . | fromJson) "app" "chart" "heritage" "release" "component" "gateway" "hasDNS" "hanse-instance-routing" | toJson -}}
+{{- end -}}
+
+{{/* The metadata of a workload's objects. With .namespace, they are outside the release namespace. */}}
+{{- define "hanse.workloadMetadata" -}}
+name: {{ .name }}
+namespace: {{ .namespace | default .root.Release.Namespace }}
+labels:
+  {{- include "hanse.labels" .root | nindent 2 }}
+  component: {{ .component }}
+  {{- with include "hanse.extraLabels" (list .root.Values.global.extraLabels .root) | fromJson }}
+  {{- toYaml . | nindent 2 }}
+  {{- end }}
+{{- end -}}
+
+{{/* A workload's ServiceAccount. Only one with .usesKubernetesApi mounts its token. */}}
+{{- define "hanse.serviceAccount" -}}
+apiVersion: v1
+kind: ServiceAccount
+metadata:
+  {{- include "hanse.workloadMetadata" . | nindent 2 }}
+  {{- include "hanse.annotations" (list .of.serviceAccount.annotations .root) | nindent 2 }}
+{{- if not .usesKubernetesApi }}
+automountServiceAccountToken: false
+{{- end }}
+{{- end -}}
+
+{{/*
+The metadata of a pod template. The user's values cannot replace .labels and .annotations, but can replace the annotations for
+Prometheus in .scraped. @param list: workload, dict
+*/}}
+{{- define "hanse.podMetadata" -}}
+{{- $workload := first . -}}{{- $own := last . -}}{{- $root := $workload.root -}}
+{{- $extra := include "hanse.extraLabels" (list $workload.of.extraLabels $root.Values.global.extraLabels $root) | fromJson -}}
+{{- $recommended := dict "app.kubernetes.io/name" "hanse" "app.kubernetes.io/instance" $root.Release.Name "app.kubernetes.io/component" $workload.component -}}
+labels:
+  {{- include "hanse.mergedStrings" (list (include "hanse.selector" $workload | fromYaml) (dict "chart" "consul-helm") $own.labels $extra $recommended $root) | fromJson | toYaml | nindent 2 }}
+{{ include "hanse.annotations" (list $own.annotations $workload.of.annotations $own.scraped $root) }}
+{{- end -}}
+
+{{/* The pod security context, confined further by the workload's securityContext. */}}
+{{- define "hanse.workloadSecurity" -}}
+{{- $own := include "hanse.asYaml" (list (default dict .of.securityContext) .root) | fromYaml -}}
+{{- include "hanse.confined" (list (include "hanse.podSecurity" .root) $own) -}}
+{{- end -}}
+
+{{/*
+The scheduling fields and pull secrets of a pod. The default spread is only a preference, so that a single node can run all pods.
+A workload with .isDaemonSet has no spread.
+*/}}
+{{- define "hanse.placement" -}}
+{{- $root := .root -}}{{- $of := .of -}}
+{{- $pods := dict "matchLabels" (include "hanse.selector" . | fromYaml) -}}
+{{- range $field := list "nodeSelector" "tolerations" "affinity" }}
+{{- with get $of $field }}
+{{ $field }}:
+  {{- include "hanse.asYaml" (list . $root) | nindent 2 }}
+{{- end }}
+{{- end }}
+{{- if not (or $of.affinity .isDaemonSet) }}
+affinity:
+  podAntiAffinity:
+    preferredDuringSchedulingIgnoredDuringExecution:
+      - weight: 100
+        podAffinityTerm:
+          topologyKey: kubernetes.io/hostname
+          labelSelector: {{ toJson $pods }}
+{{- end }}
+{{- $constraints := list }}
+{{- if or $of.topologySpreadConstraints (kindIs "slice" $of.topologySpreadConstraints) }}
+{{- $constraints = include "hanse.asYaml" (list $of.topologySpreadConstraints $root) | fromYamlArray }}
+{{- else if and (include "hanse.workloadDefaults" $root | fromJson).spreadsOverZones (not .isDaemonSet) }}
+{{- range list "topology.kubernetes.io/zone" "kubernetes.io/hostname" }}
+{{- $constraint := dict "maxSkew" 1 "topologyKey" . "whenUnsatisfiable" "ScheduleAnyway" }}
+{{- /* Otherwise a rollout counts the pods that it is about to delete, and can leave all new pods in one zone. */}}
+{{- if and (ne $.component "server") (semverCompare ">=1.27-0" $root.Capabilities.KubeVersion.Version) }}
+{{- $_ := set $constraint "matchLabelKeys" (list "pod-template-hash") }}
+{{- end }}
+{{- $constraints = append $constraints $constraint }}
+{{- end }}
+{{- end }}
+{{- with $constraints }}
+topologySpreadConstraints:
+  {{- range . }}
+  {{- if not (kindIs "map" .) }}{{- fail (printf "\n\ntopologySpreadConstraints of the %s must be a YAML list of constraints\n" $.component) }}{{- end }}
+  {{- /* A constraint without a selector would count no pods. */}}
+  - {{ set (deepCopy .) "labelSelector" (default $pods .labelSelector) | toJson }}
+  {{- end }}
+{{- end }}
+{{- with $of.priorityClassName }}
+priorityClassName: {{ . | quote }}
+{{- end }}
+{{- with $root.Values.global.imagePullSecrets }}
+imagePullSecrets:
+  {{- toYaml . | nindent 2 }}
+{{- end }}
+{{- end -}}
+
+{{/* A container's probes, with the fields that the user replaces. @param list: workload, dict of the chart's probes by field name */}}
+{{- define "hanse.probes" -}}
+{{- $of := (first .).of -}}
+{{- range $field, $probe := last . }}
+{{- $own := default dict (get $of $field) }}
+{{- if pick $own "httpGet" "tcpSocket" "exec" "grpc" }}{{- $probe = omit $probe "httpGet" "tcpSocket" }}{{- end }}
+{{- if ne (toString $own.enabled) "false" }}
+{{ $field }}: {{ mergeOverwrite (deepCopy $probe) (omit $own "enabled") | toJson }}
+{{- end }}
+{{- end }}
+{{- end -}}
+
+{{/*
+A workload's PodDisruptionBudget, if disruptionBudget.enabled is true, or is unset and .hasBudget is true. By default it allows one eviction
+at a time, also for a single replica. With .needsQuorum, unready pods are protected too, because they may be about to rejoin.
+*/}}
+{{- define "hanse.disruptionBudget" -}}
+{{- $budget := .of.disruptionBudget -}}
+{{- if ternary $budget.enabled .hasBudget (kindIs "bool" $budget.enabled) }}
+---
+apiVersion: policy/v1
+kind: PodDisruptionBudget
+metadata:
+  {{- include "hanse.workloadMetadata" . | nindent 2 }}
+spec:
+  {{- if $budget.minAvailable }}
+  minAvailable: {{ $budget.minAvailable }}
+  {{- else }}
+  maxUnavailable: {{ $budget.maxUnavailable | default 1 }}
+  {{- end }}
+  {{- if and (not .needsQuorum) (semverCompare ">=1.27-0" .root.Capabilities.KubeVersion.Version) }}
+  unhealthyPodEvictionPolicy: AlwaysAllow
+  {{- end }}
+  selector:
+    matchLabels:
+      {{- include "hanse.selector" . | nindent 6 }}
+{{- end }}
+{{- end -}}
+
+{{/*
+The start of a gateway's Deployment, up to its number of replicas. An autoscaled Deployment has no such field. But Kubernetes scales to
+one pod when an upgrade removes the field, so a Deployment that has had it gets its current number instead. The controller does the same
+for API gateways.
+*/}}
+{{- define "hanse.scalableDeployment" -}}
+{{- $replicas := .of.replicas -}}{{- $marker := "hanse/replicas-omitted" -}}
+{{- if .of.autoscaling.enabled -}}
+{{- $installed := dict -}}
+{{- if ne .component "api-gateway" -}}{{- $installed = lookup "apps/v1" "Deployment" .root.Release.Namespace .name -}}{{- end -}}
+{{- $replicas = ternary "" (dig "spec" "replicas" "" $installed) (hasKey (dig "metadata" "annotations" dict $installed) $marker) -}}
+{{- end -}}
+{{- $isOmitted := eq (toString $replicas) "" -}}
+apiVersion: apps/v1
+kind: Deployment
+metadata:
+  {{- include "hanse.workloadMetadata" . | nindent 2 }}
+  {{- if $isOmitted }}
+  annotations:
+    {{ $marker }}: "true"
+  {{- end }}
+spec:
+  {{- if not $isOmitted }}
+  replicas: {{ $replicas }}
+  {{- end }}
+{{- end -}}
+
+{{/* A gateway's HorizontalPodAutoscaler, if it has one. */}}
+{{- define "hanse.autoscaler" -}}
+{{- $scaling := .of.autoscaling -}}
+{{- if $scaling.enabled }}
+{{- $least := $scaling.minReplicas | default .of.replicas | default 1 | int }}
+{{- $most := $scaling.maxReplicas | default (max 10 $least) | int }}
+{{- if lt $most $least }}{{- fail (printf "\n\nautoscaling.maxReplicas of the %s is %d: it must be at least the minimum, %d\n" .component $most $least) }}{{- end }}
+{{- $target := dict "type" "Utilization" "averageUtilization" ($scaling.targetCPUUtilizationPercentage | default 80) }}
+---
+apiVersion: autoscaling/v2
+kind: HorizontalPodAutoscaler
+metadata:
+  {{- include "hanse.workloadMetadata" . | nindent 2 }}
+spec:
+  scaleTargetRef: { apiVersion: apps/v1, kind: Deployment, name: {{ .name }} }
+  minReplicas: {{ $least }}
+  maxReplicas: {{ $most }}
+  metrics: {{ $scaling.metrics | default (list (dict "type" "Resource" "resource" (dict "name" "cpu" "target" $target))) | toJson }}
+  {{- with $scaling.behavior }}
+  behavior: {{ toJson . }}
+  {{- end }}
+{{- end }}
+{{- end -}}
+
+{{/*
+The number of controller pods. Earlier charts had the default 1 in both values, and "helm upgrade --reuse-values" carries it over, so the
+larger number applies, unless the controller is scaled to zero. @param root context
+*/}}
+{{- define "hanse.controllerReplicas" -}}
+{{- $own := .Values.controller.replicas -}}{{- $injector := .Values.connectInject.replicas -}}
+{{- if kindIs "invalid" $own -}}{{- $injector | default (include "hanse.workloadDefaults" . | fromJson).replicas | int -}}
+{{- else if $own -}}{{- max $own (default 0 $injector) -}}
+{{- else -}}0{{- end -}}
+{{- end -}}
+
+{{/* The controller's values, completed with those that Consul's chart has for its injector, as JSON. @param root context */}}
+{{- define "hanse.controllerValues" -}}
+{{- $own := deepCopy .Values.controller -}}{{- $injector := .Values.connectInject -}}
+{{- range list "nodeSelector" "tolerations" "affinity" "topologySpreadConstraints" "priorityClassName" -}}
+{{- if not (or (get $own .) (kindIs "slice" (get $own .))) -}}{{- $_ := set $own . (get $injector .) -}}{{- end -}}
+{{- end -}}
+{{- range list "annotations" "extraLabels" -}}
+{{- $_ := set $own . (include "hanse.mergedStrings" (list (get $own .) (get $injector .) $) | fromJson) -}}
+{{- end -}}
+{{- $_ := set $own.serviceAccount "annotations" (include "hanse.mergedStrings" (list $own.serviceAccount.annotations $injector.serviceAccount.annotations .) | fromJson) -}}
+{{- $budget := $own.disruptionBudget -}}
+{{- if not (kindIs "bool" $budget.enabled) -}}{{- $_ := set $budget "enabled" $injector.disruptionBudget.enabled -}}{{- end -}}
+{{- if not (or $budget.minAvailable $budget.maxUnavailable) -}}
+{{- range list "minAvailable" "maxUnavailable" -}}{{- $_ := set $budget . (get $injector.disruptionBudget .) -}}{{- end -}}
+{{- end -}}
+{{- toJson $own -}}
+{{- end -}}
