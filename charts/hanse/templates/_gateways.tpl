@@ -111,7 +111,7 @@ all gateways share, including mesh gateways.
 {{- $gateway := deepCopy $class -}}
 {{- range $key, $value := dict "name" "GATEWAY-NAME" "replicas" (int $replicas) "service" $service -}}{{- $_ := set $gateway $key $value -}}{{- end -}}
 {{- $gateway = omit $gateway "extraVolumes" "terminationGracePeriodSeconds" -}}
-{{- range regexSplit "(?m)^---$" (include "hanse.edgeGateway" (list "api-gateway" $gateway (dict "service" dict "serviceAccount" dict) .)) -1 -}}
+{{- range regexSplit "(?m)^---$" (include "hanse.edgeGateway" (list "api-gateway" $gateway (dict "service" dict "serviceAccount" dict) .) | include "hanse.withoutFactLabels") -1 -}}
 {{- with fromYaml . -}}{{- $manifests = append $manifests . -}}{{- end -}}
 {{- end -}}
 {{- end -}}

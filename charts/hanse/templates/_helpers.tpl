@@ -13,6 +13,7 @@ app: consul
 chart: consul-helm
 heritage: {{ .Release.Service }}
 release: {{ .Release.Name }}
+{{- include "hanse.factLabels" . }}
 {{- end -}}
 
 {{/* Named templates from Consul's chart, which templated strings in values may include. */}}

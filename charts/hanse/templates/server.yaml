@@ -54,6 +54,8 @@ apiVersion: apps/v1
 kind: StatefulSet
 metadata:
   {{- include "hanse.workloadMetadata" $workload | nindent 2 }}
+  annotations:
+    {{- include "hanse.serverRulesAnnotation" . | nindent 4 }}
 spec:
   serviceName: {{ $name }}-server
   podManagementPolicy: Parallel
@@ -88,7 +90,7 @@ spec:
       The checksum restarts the servers when their configuration changes. Certificates and keys are reloaded without a restart.
       "hanse/servers" lets the controller detect a scale-up from a single server.
       */}}
-      {{- $annotations := dict "hanse/config-checksum" (include (print $.Template.BasePath "/server-config-configmap.yaml") . | sha256sum) "hanse/servers" $replicas }}
+      {{- $annotations := dict "hanse/config-checksum" (include "hanse.withoutFactLabels" (include (print $.Template.BasePath "/server-config-configmap.yaml") .) | sha256sum) "hanse/servers" $replicas }}
       {{- $scraped := dict }}
       {{- if include "hanse.hasMetrics" (list "enableAgentMetrics" .) }}
       {{- $scraped = dict "prometheus.io/scrape" "true" "prometheus.io/path" "/v1/agent/metrics" "prometheus.io/port" (include "hanse.apiPort" .) "prometheus.io/scheme" (include "hanse.apiScheme" .) }}
