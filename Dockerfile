@@ -1,35 +1,66 @@
 # One image for servers, the controller and gateways. It provides the `hanse` command and its alias `consul`.
 #
 #   docker build -t "hanse:$(node -p 'require("./package.json").version')" .
+#
+# Every RUN step executes on the builder's platform, so `--platform linux/arm64` and `linux/amd64` need no emulation.
 
-FROM node:24-bookworm-slim AS build
-WORKDIR /build
-COPY package.json package-lock.json .npmrc ./
-RUN npm ci --ignore-scripts
-COPY . .
-RUN node scripts/build.mjs --out /release && mkdir /node && cp node_modules/node-linux-*/bin/node node_modules/node-linux-*/LICENSE /node
+FROM debian:bookworm-slim AS base
 
 # In a highly available datacenter, each server runs a managed etcd member.
 FROM quay.io/coreos/etcd:v3.5.21 AS etcd
 
-FROM debian:bookworm-slim
-# nftables redirects the traffic of injected pods to their sidecars.
-RUN apt-get update && apt-get install --yes --no-install-recommends nftables && rm -rf /var/lib/apt/lists/*
-RUN useradd --uid 1000 --user-group --create-home node
+# The files that nftables and the runtime user add to the base image. nftables redirects the traffic of injected pods to their sidecars.
+# dpkg cannot run another architecture's install scripts, so this unpacks the packages, and records them for vulnerability scanners.
+FROM --platform=$BUILDPLATFORM node:24-bookworm-slim AS system
+ARG TARGETARCH
+COPY --from=base /var/lib/dpkg/status /added/var/lib/dpkg/status
+COPY --from=base /etc/passwd /etc/group /etc/shadow /etc/gshadow /added/etc/
+RUN set -e; \
+  apt="apt-get -o APT::Architecture=$TARGETARCH -o APT::Architectures=$TARGETARCH -o Dir::State::status=/added/var/lib/dpkg/status"; \
+  mkdir -p /debs/partial /unpacked /added/usr/local/bin /added/consul/data; \
+  $apt update; \
+  $apt -o Dir::Cache::archives=/debs install --yes --no-install-recommends --download-only nftables; \
+  for deb in /debs/*.deb; do \
+    dpkg-deb --extract "$deb" /unpacked; \
+    { dpkg-deb --field "$deb" | sed '1a Status: install ok installed'; echo; } >> /added/var/lib/dpkg/status; \
+  done; \
+  cp -a /unpacked/usr /added; \
+  if [ -d /unpacked/lib ]; then cp -a /unpacked/lib /added/usr; fi; \
+  useradd --prefix /added --uid 1000 --user-group --no-create-home --no-log-init node; \
+  ln -s /opt/hanse/bin/hanse /added/usr/local/bin/hanse; \
+  ln -s /opt/hanse/bin/hanse /added/usr/local/bin/consul; \
+  mkdir -p /added/home/node; \
+  chown -R 1000:1000 /added/consul /added/home/node
+
+FROM --platform=$BUILDPLATFORM node:24-bookworm-slim AS bundle
+WORKDIR /build
+COPY package.json package-lock.json .npmrc ./
+RUN npm ci --ignore-scripts
+COPY . .
+RUN node scripts/build.mjs --out /opt/hanse && mkdir /opt/hanse/compiled
+
+FROM bundle AS build
+ARG BUILDARCH
+ARG TARGETARCH
+RUN if [ "$TARGETARCH" != "$BUILDARCH" ]; then npm ci --ignore-scripts --omit dev --cpu "$(echo "$TARGETARCH" | sed s/amd64/x64/)"; fi \
+  && mkdir /node && cp node_modules/node-linux-*/bin/node node_modules/node-linux-*/LICENSE /node
+# Warm the compile cache by running a server and a gateway briefly. Node keeps the cache per user, so they run as the runtime user.
+# The cache is then made read-only for that user, because it contains executable code. It is specific to an architecture, so
+# an image for another one has an empty cache.
+RUN [ "$TARGETARCH" != "$BUILDARCH" ] || { \
+  export PATH="/node:/opt/hanse/bin:$PATH" NODE_COMPILE_CACHE=/opt/hanse/compiled && cd / && chown 1000:1000 /opt/hanse/compiled \
+  && setpriv --reuid 1000 --regid 1000 --clear-groups sh -c \
+    '(timeout --signal=TERM 6 hanse agent -dev & timeout --signal=TERM 6 hanse connect proxy -gateway=mesh; wait) > /dev/null; \
+    hanse members > /dev/null 2>&1; hanse version' \
+  && chown -R 0:0 /opt/hanse/compiled && chmod -R u=rwX,go=rX /opt/hanse/compiled; }
+
+FROM base
+COPY --from=system /added /
 # Use the Node version pinned in package.json. On any other version, the HTTP fast path is disabled and worker threads serve only DNS.
 COPY --from=build /node/node /usr/local/bin/node
 COPY --from=build /node/LICENSE /usr/local/share/doc/node/LICENSE
 COPY --from=etcd /usr/local/bin/etcd /usr/local/bin/etcd
-COPY --from=build /release /opt/hanse
+COPY --from=build /opt/hanse /opt/hanse
 ENV NODE_COMPILE_CACHE=/opt/hanse/compiled
-RUN ln -s /opt/hanse/bin/hanse /usr/local/bin/hanse && ln -s /opt/hanse/bin/hanse /usr/local/bin/consul \
-  && mkdir -p /consul/data /opt/hanse/compiled && chown -R 1000:1000 /consul /opt/hanse/compiled
-# Warm the compile cache by running a server and a gateway briefly. Node keeps the cache per user, so this runs as the runtime user.
-# The cache is then made read-only for that user, because it contains executable code.
-USER 1000:1000
-RUN (timeout --signal=TERM 6 hanse agent -dev & timeout --signal=TERM 6 hanse connect proxy -gateway=mesh; wait) > /dev/null; \
-  hanse members > /dev/null 2>&1; hanse version
-USER 0:0
-RUN chown -R 0:0 /opt/hanse/compiled && chmod -R u=rwX,go=rX /opt/hanse/compiled
 USER 1000:1000
 ENTRYPOINT ["hanse"]
