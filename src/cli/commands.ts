@@ -11,6 +11,8 @@ export interface CommandEntry {
    * terminate the daemon.
    */
   readonly isService?: true
+  /** The command works only with the Linux kernel's packet filter or network namespaces. */
+  readonly needsLinux?: true
   load(): Promise<{ readonly command: Command }>
 }
 
@@ -173,6 +175,7 @@ export const COMMANDS: Readonly<Record<string, CommandEntry>> = {
     load: () => import('./connect/proxy.ts'),
   },
   'connect redirect-traffic': {
+    needsLinux: true,
     summary: 'Redirects the host’s TCP traffic to its sidecar (nftables or iptables)',
     load: () => import('./connect/redirect-traffic.ts'),
   },
@@ -185,6 +188,7 @@ export const COMMANDS: Readonly<Record<string, CommandEntry>> = {
     load: () => import('./debug.ts'),
   },
   event: { summary: 'Sends a user event to the agents of a datacenter', load: () => import('./event.ts') },
+  example: { summary: 'Prints an example manifest for Kubernetes', load: () => import('./example.ts') },
   'federation evict': {
     summary: 'Revokes a compromised or lost datacenter’s access to the federation',
     load: () => import('./federation/evict.ts'),
@@ -283,6 +287,7 @@ export const COMMANDS: Readonly<Record<string, CommandEntry>> = {
   },
   'k8s federate': { summary: 'Federates two Kubernetes clusters', load: () => import('./k8s/federate.ts') },
   'k8s pod-init': {
+    needsLinux: true,
     summary: 'Prepares an injected pod for its sidecars',
     load: () => import('./k8s/pod-init.ts'),
   },
@@ -291,6 +296,7 @@ export const COMMANDS: Readonly<Record<string, CommandEntry>> = {
     load: () => import('./k8s/preflight.ts'),
   },
   'k8s redirector': {
+    needsLinux: true,
     summary: 'Redirects pod traffic to sidecars; the Helm chart runs this command on every node',
     load: () => import('./k8s/redirector.ts'),
   },

@@ -113,6 +113,12 @@ export const cliError = errorTable({
     hint: () =>
       'set `Mode` to "transparent" in proxy-defaults or in the registration, so that the proxy accepts redirected connections',
   },
+  LINUX_REQUIRED: {
+    status: 400,
+    message: ({ name, platform }: { name: string; platform: string }) =>
+      `Cannot run "${name}" on ${platform}: the command needs Linux`,
+    hint: () => 'run it on the Linux machine or in the pod whose traffic it redirects',
+  },
   REDIRECT_FAILED: {
     status: 500,
     message: ({ reason }: { reason: string }) => `Failed to redirect traffic: ${reason}`,

@@ -51,6 +51,9 @@ async function dispatch(words: readonly string[], io: CommandIo): Promise<number
     print(commandHelp(command))
     return 0
   }
+  if (COMMANDS[found.name]?.needsLinux && process.platform !== 'linux') {
+    throw cliError('LINUX_REQUIRED', { name: found.name, platform: process.platform })
+  }
   const { flags, args } = command.rawArgs
     ? { ...parseFlags([], {}), args: found.rest }
     : parseFlags(found.rest, command.flags, command)
