@@ -8,23 +8,14 @@
  *   npm run build [-- --out DIRECTORY]
  *   npm run build -- --tarball     hanse-VERSION-linux-ARCH.tar.gz, which includes Node
  */
-import {
-  copyFileSync,
-  cpSync,
-  existsSync,
-  mkdirSync,
-  mkdtempSync,
-  readdirSync,
-  readFileSync,
-  rmSync,
-  writeFileSync,
-} from 'node:fs'
-import { tmpdir } from 'node:os'
+import { copyFileSync, cpSync, mkdirSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { basename, dirname, join, relative, resolve } from 'node:path'
 import { buildUi, UI_FOLDER } from './build-ui.mjs'
 import { bundledPackages, cycloneDx, licenseTexts } from './bundled-packages.mjs'
 import { ensurePackages } from './packages.mjs'
-import { capture, root } from './processes.mjs'
+import { root } from './processes.mjs'
+import { writeArchive } from './release/archive.mjs'
+import { inTemporaryFolder } from './release/steps.mjs'
 
 /** Entry points: the CLI, its worker threads, the S3 client, the demo service of `hanse up`, and the regex engine. */
 const ENTRIES = [
@@ -43,7 +34,7 @@ const ENTRIES = [
 const UNUSED_PACKAGE = /\/node_modules\/@grpc\/proto-loader\//
 /** Files that are copied into the release unchanged. `docs/` and the tests are not shipped. */
 const COPIED = ['bin/hanse', 'scripts/node.sh', 'LICENSE', 'README.md']
-const COPIED_FOLDERS = ['charts', 'systemd']
+const COPIED_FOLDERS = ['charts', 'examples', 'systemd']
 /** Output directory of the bundle. It must be as deep as `src/cli/`, because modules refer to `../../bin/hanse`. */
 const PROGRAM_FOLDER = 'lib/hanse'
 /** Matches a reference to the entry point of a worker thread or child process. The build rewrites `.ts` to `.js`. */
@@ -110,29 +101,15 @@ export async function buildRelease(out = join(root, 'dist')) {
 }
 
 /**
- * Builds a tarball of the release and the pinned Node.
+ * Builds the archive for this machine's architecture.
  *
  * @returns {Promise<string>} the path of the archive, in the working directory
  */
-export async function buildTarball() {
-  const node = join('node_modules', `node-linux-${process.arch}`, 'bin', 'node')
-  if (!existsSync(join(root, node)))
-    throw new Error(
-      `cannot build the tarball: "${node}" is missing; the pinned Node is not available for this platform`,
-    )
-  const staging = mkdtempSync(join(tmpdir(), 'hanse-tarball-'))
-  try {
-    const { name, version } = releasePackage()
-    const folder = `${name}-${version}`
-    await buildRelease(join(staging, folder))
-    cpSync(join(root, node), join(staging, folder, node))
-    const archive = resolve(`${folder}-linux-${process.arch}.tar.gz`)
-    const { code, output } = await capture('tar', ['--owner=0', '--group=0', '-czf', archive, '-C', staging, folder])
-    if (code !== 0) throw new Error(`tar exited with code ${code}: ${output}`)
-    return archive
-  } finally {
-    rmSync(staging, { recursive: true, force: true })
-  }
+async function buildTarball() {
+  return await inTemporaryFolder(async (release) => {
+    await buildRelease(release)
+    return await writeArchive(release, process.arch, process.cwd())
+  })
 }
 
 function escapeCharacters(file) {

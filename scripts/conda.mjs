@@ -7,6 +7,9 @@ import { capture, isInPath, root } from './processes.mjs'
 
 /** The S3 server for the backup tests. Debian does not ship one. */
 export const SEAWEEDFS = { from: 'seaweedfs', program: 'weed', variable: 'HANSE_WEED' }
+export const HELM = { from: 'kubernetes-helm', program: 'helm', variable: 'HANSE_HELM' }
+/** The linter of GitHub Actions workflows. */
+export const ACTIONLINT = { from: 'actionlint', program: 'actionlint', variable: 'HANSE_ACTIONLINT' }
 
 /**
  * Uses the program in PATH if there is one.

@@ -24,7 +24,7 @@ if (isTemporary) {
 const code = await run(process.execPath, [join(root, 'scripts', 'build.mjs')])
 if (isTemporary && code === 0) {
   const packages = join(root, 'node_modules')
-  for (const name of readdirSync(packages).filter((each) => /^node-[a-z]+-[a-z0-9]+$/.test(each))) {
+  for (const name of readdirSync(packages).filter((each) => /^node-(bin-)?[a-z]+-[a-z0-9]+$/.test(each))) {
     cpSync(join(packages, name, 'bin'), join(root, 'dist', 'runtime', name, 'bin'), { recursive: true })
   }
 }

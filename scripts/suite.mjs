@@ -1,6 +1,7 @@
 /**
  * Runs the test suites that need external programs (`npm run test:compat`, `test:etcd`, `test:netns`, `test:browser`,
- * `test:kube`, `test:releases`), the slow `test:e2e`, and `test:hostile`, which needs an otherwise idle machine.
+ * `test:kube`, `test:releases`, `test:artifacts`, `test:registry`), the slow `test:e2e`, and `test:hostile`, which needs
+ * an otherwise idle machine.
  *
  * The script lists a suite's requirements and installs missing ones. System packages need root and apt-get; without
  * them, it fails and prints the command to run. A suite is never skipped. `--prepare` only installs the requirements,
@@ -9,7 +10,7 @@
 import { existsSync } from 'node:fs'
 import { delimiter, isAbsolute } from 'node:path'
 import { parseArgs } from 'node:util'
-import { installConda, SEAWEEDFS } from './conda.mjs'
+import { ACTIONLINT, HELM, installConda, SEAWEEDFS } from './conda.mjs'
 import { installEtcd } from './etcd.mjs'
 import { installBuild, NEWEST_ETCD, PORCUPINE } from './go-builds.mjs'
 import { installHarness, OF_ONE_CLUSTER, OF_THE_HARNESS, OF_THREE_CLUSTERS, prepareClusters } from './kube-clusters.mjs'
@@ -94,6 +95,17 @@ const SUITES = {
     programs: { chromium: 'chromium' },
     clusters: true,
     root: false,
+  },
+  artifacts: {
+    about: 'the files of a release except its image, and the workflow that builds them',
+    programs: { tar: 'tar' },
+    conda: [HELM, ACTIONLINT],
+    root: false,
+  },
+  registry: {
+    about: 'a whole release: pushed to a registry, installed from there in two clusters, and run on arm64 under QEMU',
+    programs: { 'docker-registry': 'docker-registry', skopeo: 'skopeo', 'qemu-aarch64': 'qemu-user' },
+    root: true,
   },
 }
 /** System directories that a regular user's PATH may lack. */

@@ -164,13 +164,14 @@ test('testFiles() finds test files, recursively only on request, and none in a m
   assert.deepEqual(testFiles('test/nowhere'), [])
 })
 
-test('the lock file pins one Node version for all platforms and has no registry URLs', () => {
+test('the lock file pins one Node version for Linux, the same major version for macOS, and has no registry URLs', () => {
   const locked = JSON.parse(readFileSync(join(root, 'package-lock.json'), 'utf8'))
   const nodes = Object.entries<LockedPackage>(locked.packages).filter(([path]) =>
-    /^node_modules\/node-[a-z]+-[a-z0-9]+$/.test(path),
+    /^node_modules\/node-(bin-)?[a-z]+-[a-z0-9]+$/.test(path),
   )
-  assert.ok(nodes.length >= 2)
-  assert.equal(new Set(nodes.map(([, { version }]) => version)).size, 1)
+  assert.equal(nodes.length, 4)
+  assert.equal(new Set(nodes.filter(([path]) => path.includes('linux')).map(([, { version }]) => version)).size, 1)
+  assert.equal(new Set(nodes.map(([, { version }]) => version?.split('.')[0])).size, 1)
   assert.ok(!JSON.stringify(locked).includes('"resolved"'))
 })
 
@@ -191,7 +192,7 @@ function runCi(t: TestContext, failing = 'none', script = '.ci/run', ...parts: r
 
 test('.ci/run runs npm test and then every other suite, and also counts suites that run in parallel', (t) => {
   const { scripts } = JSON.parse(readFileSync(join(root, 'package.json'), 'utf8'))
-  const suites = Object.keys(scripts).filter((name) => name.startsWith('test:') && name !== 'test:harness')
+  const suites = Object.keys(scripts).filter((name) => /^test:(?!harness|registry)/.test(name))
   const others = [...suites, 'build', 'check']
     .map((name) => (/conformance|resilience/.test(name) ? `run ${name} -- --short` : `run ${name}`))
     .concat('start -- --check', 'start -- --check --envoy')
@@ -212,7 +213,7 @@ test('.ci/long runs the same suites in their long form, and the files that only 
     calls.sort(),
     runCi(t)
       .calls.map((call) => `${call.replace(' -- --short', '')} (long)`)
-      .concat('run test:harness (long)', 'run test:resilience -- --secret (long)')
+      .concat('run test:harness (long)', 'run test:registry (long)', 'run test:resilience -- --secret (long)')
       .sort(),
   )
   assert.equal(runCi(t, 'test:kube', '.ci/long').status, 1)
@@ -349,14 +350,14 @@ test('bin/hanse reports the Node version that it found, with a hint, when none i
 test('on a platform without a pinned Node, bin/hanse reports that the system Node must be new enough', (t) => {
   const { folder, hanse } = madeUpCheckout(t, { systemNode: fakeNode('22.0.0') })
   rmSync(join(folder, 'path/uname'))
-  writeFileSync(join(folder, 'path/uname'), '#!/bin/sh\nif [ "$1" = -s ]; then echo Darwin; else echo arm64; fi\n', {
+  writeFileSync(join(folder, 'path/uname'), '#!/bin/sh\nif [ "$1" = -s ]; then echo FreeBSD; else echo arm64; fi\n', {
     mode: 0o755,
   })
   const { status, stderr } = hanse(join(folder, 'bin/hanse'))
   assert.equal(status, 1)
   assert.match(
     stderr,
-    /the pinned Node is not available for Darwin arm64, so the system's Node must be 24 or newer; Node found: 22\.0\.0/,
+    /the pinned Node is not available for FreeBSD arm64, so the system's Node must be 24 or newer; Node found: 22\.0\.0/,
   )
 })
 

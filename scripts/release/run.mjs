@@ -1,0 +1,73 @@
+/**
+ * `npm run release`: builds all artifacts of a release and, given a registry, pushes the image and the chart.
+ *
+ * Buildah and Helm read the registry's credentials from their own files, so this script never handles any.
+ */
+import { mkdirSync, readFileSync, rmSync } from 'node:fs'
+import { join, relative, resolve } from 'node:path'
+import { parseArgs } from 'node:util'
+import { ensurePackages } from '../packages.mjs'
+import { capture, root } from '../processes.mjs'
+import { writeChecksums, writeFiles } from './files.mjs'
+import { releaseImage } from './image.mjs'
+import { succeed } from './steps.mjs'
+
+const USAGE = `usage: npm run release -- [--out DIRECTORY] [--registry HOST[:PORT][/PATH] [--plain-http]] [--buildah PROGRAM]
+
+  --out         where to write the files (default: release/)
+  --registry    pushes REGISTRY/hanse:VERSION and oci://REGISTRY/charts/hanse, and makes that image the chart's default
+  --plain-http  the registry has no TLS
+  --buildah     the Buildah to use (default: the one in PATH)`
+const OPTIONS = {
+  out: { type: 'string', default: join(root, 'release') },
+  registry: { type: 'string' },
+  'plain-http': { type: 'boolean', default: false },
+  buildah: { type: 'string', default: 'buildah' },
+  help: { type: 'boolean', default: false },
+}
+/** A host without a dot or a port would be read as a user of Docker Hub. */
+const REGISTRY = /^(localhost|[a-z0-9-]+(\.[a-z0-9-]+)+|[a-z0-9-]+(?=:))(:\d{1,5})?(\/[a-z0-9][a-z0-9._-]*)*$/
+
+const say = (line) => process.stdout.write(`${line}\n`)
+
+async function release({ out, registry, 'plain-http': isPlainHttp, buildah }) {
+  // The message does not repeat the value, which may contain a password.
+  if (registry !== undefined && !REGISTRY.test(registry)) {
+    throw new Error(
+      '--registry must be HOST[:PORT][/PATH] in lower case, without a scheme or credentials\n' +
+        'hint: log in with "buildah login" and "helm registry login"',
+    )
+  }
+  for (const program of [buildah, 'helm']) {
+    const { code } = await capture(program, ['version'])
+    if (code !== 0) throw new Error(`"${program} version" exited with code ${code}\nhint: install Buildah and Helm`)
+  }
+  await ensurePackages()
+  const { name, version } = JSON.parse(readFileSync(join(root, 'package.json'), 'utf8'))
+  const image = registry && `${registry}/${name}:${version}`
+  const imageFile = join(out, `${name}-${version}-image.tar`)
+  mkdirSync(out, { recursive: true })
+  // A run that fails must not leave files that look complete.
+  for (const file of [join(out, 'SHA256SUMS'), imageFile]) rmSync(file, { force: true })
+
+  say('Building the npm package, the archives and the chart')
+  const { chart, files } = await writeFiles({ out, helm: 'helm', image })
+  await releaseImage({ buildah, version, file: imageFile, image, isPlainHttp }, say)
+  // The chart comes last, so that no published chart refers to a missing image.
+  if (registry !== undefined) {
+    say(`Pushing oci://${registry}/charts/${name}:${version}`)
+    await succeed('helm', ['push', chart, `oci://${registry}/charts`, ...(isPlainHttp ? ['--plain-http'] : [])])
+  }
+  const written = [...files, imageFile]
+  for (const file of [...written, await writeChecksums(out, written)]) say(relative(process.cwd(), file))
+}
+
+try {
+  const { values } = parseArgs({ options: OPTIONS })
+  if (values.help) say(USAGE)
+  else await release({ ...values, out: resolve(values.out) })
+} catch (error) {
+  const usage = error.code?.startsWith('ERR_PARSE_ARGS') ? `\n${USAGE}` : ''
+  process.stderr.write(`cannot release: ${error.message}${usage}\n`)
+  process.exitCode = 1
+}
