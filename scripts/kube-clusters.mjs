@@ -45,6 +45,9 @@ export const OF_ONE_CLUSTER = kubeTests(
   'defaults-values',
   'namespace-values',
   'traffic-values',
+  'workload-values',
+  'network-policy-values',
+  'monitor-values',
 )
 
 /** Tests that need a third cluster. It runs only while they do, because even an idle cluster slows the others. */

@@ -34,6 +34,7 @@ before(() => {
   clusters.write('small.json', {
     server: { replicas: 1 },
     meshGateway: { replicas: 1 },
+    controller: { replicas: 1 },
   })
   const values = '-primary-values small.json -secondary-values small.json'
   // In the long run, document.test.ts covers invitations, so this file covers the federation secret.
