@@ -97,7 +97,7 @@ test('a primary and a secondary are set up and see each other', async () => {
   page.next('sh', 'cp /usr/local/lib')
   page.next('sh', 'useradd')
 
-  open('guides/federation-secret.md#federate-datacenters')
+  open('guides/federation-secret.md#federate-machines')
   const [secret = ''] = page.commands('hanse federation secret')
   await until(dc1, secret)
   await bring(SECRET)
@@ -160,7 +160,7 @@ test('a service calls a service in the other datacenter until an intention denie
   await until(dc1, call, /this is api/)
   await dc1.run(deny)
   await eventually('the call is denied', async () => assert.notEqual((await dc1.try(call)).status, 0))
-  open('operations/troubleshooting.md#troubleshooting-and-monitoring')
+  open('operations/troubleshooting.md#diagnose-a-failing-call')
   const [why] = page.examples('hanse troubleshoot call web api')
   const { status, output } = await dc1.try(why?.command ?? '')
   assert.equal(status, 1)
@@ -210,7 +210,7 @@ test('a service calls a service in the other datacenter until an intention denie
 })
 
 test('ACLs are enabled in a running federation', async () => {
-  open('guides/access-control.md#access-control-acls')
+  open('guides/access-control.md#enable-acls-on-machines')
   await save(dc1, '/etc/hanse/acl.hcl', 'hcl', 'acl {')
   const server1 = await restart(dc1, servers[0])
   await follow(dc1, 'umask 077')
@@ -235,7 +235,7 @@ test('ACLs are enabled in a running federation', async () => {
 })
 
 test('only two blocks need a Kubernetes cluster', () => {
-  open('guides/access-control.md#access-control-acls')
+  open('guides/access-control.md#log-in-with-an-auth-method')
   page.next('sh', 'kubectl create serviceaccount')
   page.next('sh', 'hanse login')
 })
@@ -275,7 +275,7 @@ test('a watch runs its handler when a key changes', async () => {
 })
 
 test('the gossip key is rotated in all datacenters', async () => {
-  open('operations/rotate.md#rotate-gossip-keys-and-certificates-by-hand')
+  open('operations/rotate.md#rotate-by-hand')
   await follow(dc1, 'OLD=')
   await until(dc1, 'hanse keyring -list | grep -c "$NEW"', /3/)
   await follow(dc1, 'hanse keyring -list')
@@ -303,9 +303,10 @@ test('a snapshot is saved, and restored on a machine that has lost its data', as
 })
 
 test('a healthy federation reports no problems', async () => {
-  open('operations/troubleshooting.md#troubleshooting-and-monitoring')
+  open('operations/troubleshooting.md#check-the-federation')
   const [status = ''] = page.commands('hanse federation status')
   for (const machine of [dc1, dc2]) await until(machine, status)
+  open('operations/monitoring.md#on-machines')
   // test/compat/dashboard.test.ts scrapes with a real Prometheus. This request has no token, and only checks that the
   // path exists.
   const [, path = ''] = /metrics_path: (\S+)/.exec(page.next('yaml', 'scrape_configs:')) ?? []
@@ -314,7 +315,7 @@ test('a healthy federation reports no problems', async () => {
 })
 
 test('gossip is restricted to the networks of the servers', async () => {
-  open('operations/rotate.md#rotate-gossip-keys-and-certificates-by-hand')
+  open('operations/rotate.md#rotate-by-hand')
   const members = page.next('hcl', 'serf_lan_allowed_cidrs')
   await dc1.write('/etc/hanse/members.hcl', members)
   await dc2.write('/etc/hanse/members.hcl', members.replace('10.1.0.0', '10.2.0.0'))
