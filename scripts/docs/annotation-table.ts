@@ -18,7 +18,7 @@ export const POD_SECTIONS: Readonly<Record<string, PodAnnotations>> = {
     ],
     'connect-service': [
       'name, or list of names',
-      '[derived](../guides/sidecar-injection.md#service-names)',
+      '[derived](../guides/identities.md#pod-identities)',
       'The service name. If `global.enableConsulNamespaces` is on, the name must not contain `_`. If that value is off, a multi-port pod lists several names, and must turn `transparent-proxy` off.',
     ],
     'connect-service-port': [

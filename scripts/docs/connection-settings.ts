@@ -135,7 +135,7 @@ export function connectionSettingsReference(): ReferencePage {
     EVERY_HOP,
     '## Towards clients (listeners)',
     clientTable(),
-    'The [request timeout](../guides/mesh-on-machines.md#timeouts-and-load-balancing) depends on the [generation of defaults](defaults.md). Probes, terminating gateways and ports with an L7 `appProtocol` have none.',
+    'The [request timeout](../guides/traffic-management.md#timeouts) depends on the [generation of defaults](compatibility.md#generations-of-defaults). Probes, terminating gateways and ports with an L7 `appProtocol` have none.',
     '## Towards servers (clusters)',
     serverTable(),
     'Envoy opens another HTTP/2 connection when all streams of a connection are in use. For a remote exporter of a ServiceImport, the PING follows 1 s of silence and times out after 5 s.',

@@ -108,7 +108,7 @@ export const RESOURCES: Readonly<Record<string, ResourceDescription>> = {
   },
   ServiceIntentions: {
     purpose:
-      'Defines which services may call a service (L4), and with which requests (L7). One resource lists all sources of a destination. See [Intentions](../guides/mesh-on-machines.md#intentions).',
+      'Defines which services may call a service (L4), and with which requests (L7). One resource lists all sources of a destination. See [Intentions](../guides/intentions.md).',
     named: 'any name',
     name: 'api',
     spec: { destination: { name: 'api' }, sources: [{ name: 'web', action: 'allow' }] },
@@ -246,7 +246,7 @@ export const RESOURCES: Readonly<Record<string, ResourceDescription>> = {
     spec: { config: { protocol: 'http' }, meshGateway: { mode: 'local' } },
     fields: {
       config:
-        'Proxy settings by name, such as the default `protocol` and the [`envoy_*` settings](../guides/mesh-on-machines.md#metrics-and-traces).',
+        'Proxy settings by name, such as the default `protocol` and the [`envoy_*` settings](../guides/observe-traffic.md#envoys-own-metrics).',
       protocol: 'The default protocol of all services. `config.protocol` takes precedence.',
       ...PROXY_SETTINGS,
       ...under('accessLogs', {
@@ -354,7 +354,7 @@ export const SHARED_TYPES: Readonly<Record<string, FieldDescriptions>> = {
   },
   PassiveHealthCheck: {
     interval:
-      'The time between ejection sweeps. For the defaults of all five fields, see [Outlier detection](../guides/mesh-on-machines.md#outlier-detection-and-failover).',
+      'The time between ejection sweeps. For the defaults of all five fields, see [Outlier detection](../guides/traffic-management.md#outlier-detection).',
     baseEjectionTime:
       'The base ejection time. An instance is ejected for this time multiplied by the number of times that it has been ejected.',
     maxFailures: 'The number of consecutive failures that ejects an instance.',
@@ -375,7 +375,7 @@ export const SHARED_TYPES: Readonly<Record<string, FieldDescriptions>> = {
     'paths[].parsedFromCheck': NO_EFFECT,
   },
   EnvoyExtension: {
-    name: 'A [built-in extension](../guides/mesh-on-machines.md#access-logs-rate-limits-and-extensions), such as `builtin/lua`.',
+    name: 'A [built-in extension](../guides/traffic-management.md#rate-limits-and-extensions), such as `builtin/lua`.',
     required:
       'Closes the affected listener if the extension cannot be applied, so that traffic does not bypass the extension.',
     arguments: "The extension's settings.",
@@ -384,7 +384,7 @@ export const SHARED_TYPES: Readonly<Record<string, FieldDescriptions>> = {
   },
   JWTRequirement: {
     'providers[].name':
-      'A [`jwt-provider` config entry](../guides/mesh-on-machines.md#jwt-authorization). It has no CRD: write it with `hanse config write`.',
+      'A [`jwt-provider` config entry](../guides/intentions.md#require-a-jwt). It has no CRD: write it with `hanse config write`.',
     'providers[].verifyClaims[].path': 'The path to a claim in the token.',
     'providers[].verifyClaims[].value': 'The value that the claim must have.',
   },

@@ -118,14 +118,14 @@ export function customResourceReference(resources = RESOURCES): ReferencePage {
   const text = page('Custom resources (CRDs)', 'custom-resource-table.ts', [
     `The controller writes each custom resource to the primary datacenter as a
 [config entry](https://developer.hashicorp.com/consul/docs/fundamentals/config-entry), which then applies in every cluster. For worked examples, see
-[Traffic management](../guides/traffic-management.md). Gateway and route resources are described in [Kubernetes Gateway API](../guides/gateway-api.md#kubernetes-gateway-api).`,
+[Traffic management](../guides/traffic-management.md). Gateway and route resources are described in [Kubernetes Gateway API](../guides/gateway-api.md).`,
     table(
       ['Kind', 'Config entry', '`metadata.name`', 'ACL to read the entry', 'ACL to write it'],
       kinds.map(({ kind, resource }) => overviewRow(kind, resource)),
     ),
     `- [Identical resources in several clusters](../guides/gitops.md) share one entry. The controller does not overwrite a different entry that another cluster or tool created, unless the resource
   has the annotation [\`migrate-entry\`](annotations.md#on-other-objects).
-- The webhook [validates](../guides/mesh-on-machines.md#validation-on-write) a resource when you apply it. The \`Synced\` condition in its status
+- The webhook [validates](data-planes.md#validation-on-write) a resource when you apply it. The \`Synced\` condition in its status
   shows whether the entry was written, and \`status.lastSyncedTime\` shows when.
 - The tables list the fields of \`spec\`. In a path, \`[]\` is a list item and \`*\` is a map key. A duration is a string such as \`30s\` or \`1m30s\`.
   Regular expressions use RE2 syntax.`,

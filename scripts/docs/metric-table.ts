@@ -23,7 +23,7 @@ export const METRIC_SECTIONS: Readonly<Record<string, MetricTable>> = {
       'How long calls would continue without servers: the time until the first service certificate of any live server in this datacenter expires.',
     ),
     'hanse.federation.degraded': gauge(
-      '1 if this secondary has [lost contact with the primary](../guides/federation-secret.md#when-the-primary-is-unreachable), otherwise 0.',
+      '1 if this secondary has [lost contact with the primary](../operations/disaster-recovery.md#when-the-primary-is-unreachable), otherwise 0.',
     ),
     'hanse.federation.primary_replaced': gauge(
       '1 if the primary has been reinstalled or has lost its data since this secondary replicated from it, otherwise 0.',
@@ -158,7 +158,7 @@ export const METRIC_SECTIONS: Readonly<Record<string, MetricTable>> = {
     'consul.state.config_entries': gauge('Config entries.', 'datacenter', 'kind'),
     'consul.state.kv_entries': gauge('Keys in the key/value store.', 'datacenter'),
     'hanse.catalog.limit_reached': counter(
-      'Times that the server rejected or omitted data because a limit was reached. The `limit` label is `kubernetes_services` (20,000 records, or 5,000 in a namespace), `gateway_api` (gateways or routes), `namespace_policies` (namespaces in audit mode or with port exceptions), `mesh_addresses` ([addresses in sidecars](../guides/transparent-proxy.md#addresses)), `pod_virtual_ips` ([pods with a DNS name](../guides/dns.md#namespaces-and-single-pods)), `service_exports` ([ServiceExports](../guides/multi-cluster-services.md#limits)), `routable_instances` and `watched_targets` ([load balancing across datacenters](../guides/mesh-on-machines.md#load-balancing-across-datacenters)), `federated_services` (the quota of published services), `federated_names`, `federated_kubernetes_services` or `federated_service_exports` (the size of the federation state).',
+      'Times that the server rejected or omitted data because a limit was reached. The `limit` label is `kubernetes_services` (20,000 records, or 5,000 in a namespace), `gateway_api` (gateways or routes), `namespace_policies` (namespaces in audit mode or with port exceptions), `mesh_addresses` ([addresses in sidecars](../guides/transparent-proxy.md#addresses)), `pod_virtual_ips` ([pods with a DNS name](../guides/dns.md#names)), `service_exports` ([ServiceExports](limits.md#exports)), `routable_instances` and `watched_targets` ([load balancing across datacenters](../guides/traffic-management.md#load-balancing-across-datacenters)), `federated_services` (the quota of published services), `federated_names`, `federated_kubernetes_services` or `federated_service_exports` (the size of the federation state).',
       'limit',
     ),
   },

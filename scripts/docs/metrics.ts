@@ -69,7 +69,7 @@ export function metricReference(): ReferencePage {
   const cells = ([type, labels, meaning]: Metric) => [type, labels.map(code).join(', '), meaning]
   const text = page('Metrics', 'metric-table.ts', [
     `Each server serves its metrics at \`/v1/agent/metrics\`, as JSON or in the Prometheus format. To set up scraping, statsd or the Grafana dashboard, see
-[Metrics](../operations/troubleshooting.md#metrics). The servers also export the [traffic between services](#traffic-between-services); [Envoy](../guides/mesh-on-machines.md#metrics-and-traces) has more detail for each proxy.`,
+[Metrics](../operations/monitoring.md#scrape-the-metrics). The servers also export the [traffic between services](#traffic-between-services); [Envoy](../guides/observe-traffic.md#envoys-own-metrics) has more detail for each proxy.`,
     `- Names that start with \`consul.\` are the same as in Consul. Names that start with \`hanse.\` exist only in Hanse.
 - A series appears when it is first recorded, so a counter is absent, not 0, until its first event.
 - Counters accumulate from the server's start. Their Prometheus names have no \`_total\` suffix.

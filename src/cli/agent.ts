@@ -110,7 +110,7 @@ export const command: Command = {
   name: 'agent',
   usage: '[configuration flags]',
   help: `Runs a server. Settings come from -config-file and -config-dir (JSON or HCL) and from flags; see docs/reference/configuration.md.
--defaults 0.3 selects the recommended secure defaults; see docs/reference/defaults.md.
+-defaults 0.3 selects the recommended secure defaults; see docs/reference/compatibility.md#generations-of-defaults.
 SIGTERM and SIGINT stop the server, SIGHUP reloads the reloadable settings, and SIGUSR1 dumps all metrics to standard error.`,
   flags: {},
   rawArgs: true,

@@ -274,7 +274,7 @@ export const kubernetesError = errorTable({
     message: ({ names }: { names: readonly string[] }) =>
       `A rotation has replaced a key or token in Secret "${names.join('", "')}", which the controller does not manage`,
     hint: () =>
-      'update the Secret in the tool that manages it (see docs/guides/federate.md), or let the controller adopt it by adding the label managed-by=consul-k8s',
+      'update the Secret in the tool that manages it (see docs/operations/rotate.md), or let the controller adopt it by adding the label managed-by=consul-k8s',
   },
   REPLICATION_TOKEN_REVOKED: {
     status: 409,

@@ -67,7 +67,7 @@ const CONFIGURATIONS: readonly ConfigCase[] = [
     what: 'an unknown key',
     name: 'key.hcl',
     text: 'server = true\ndatacentre = "dc1"\ndata_dir = "data"\n',
-    says: [/"datacentre" at .*key\.hcl:2/, /did you mean "datacenter"/, /^hint: docs\/configuration\.md/m],
+    says: [/"datacentre" at .*key\.hcl:2/, /did you mean "datacenter"/, /^hint: docs\/reference\/configuration\.md/m],
   },
   {
     what: 'a value of the wrong type',
@@ -142,7 +142,8 @@ test('agent and validate reject the data directory of a Consul server, and write
     const started = await startFails({ data_dir: path })
     const validated = await runProgram(['validate', join(directory, 'server.json')])
     assert.equal(validated.code, 1)
-    for (const { stderr } of [started, validated]) assert.match(stderr, /Consul server.*docs\/moving-from-consul\.md/)
+    for (const { stderr } of [started, validated])
+      assert.match(stderr, /Consul server.*docs\/guides\/migrate-from-consul\.md/)
     assert.deepEqual(readdirSync(path), ['raft'])
   }
 })

@@ -6,16 +6,37 @@ import { readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { test } from 'node:test'
 import { projectFiles, root } from './checkout.ts'
-import { linkViolations } from './links.ts'
+import { linkViolations, mentionViolations } from './links.ts'
+
+const files = projectFiles()
+const read = (paths: readonly string[]) => new Map(paths.map((path) => [path, readFileSync(join(root, path), 'utf8')]))
+const pages = read(files.filter((path) => path.endsWith('.md')))
 
 test('every link in the documentation points to an existing file and heading', () => {
-  const files = projectFiles()
-  const pages = files.filter((path) => path.endsWith('.md'))
-  assert.notEqual(pages.length, 0)
+  assert.notEqual(pages.size, 0)
+  assert.deepEqual(linkViolations(pages, files), [])
+})
+
+test('every page that a message, a comment or a test names exists', () => {
+  const sources = files.filter((path) => /\.(tsx?|mjs|yaml|tpl|txt)$/.test(path) && !path.startsWith('test/project/'))
+  assert.deepEqual(mentionViolations(read(sources), pages), [])
+  assert.deepEqual(mentionViolations(new Map([['a.ts', 'see docs/README.md#guides or docs/README.md#gone']]), pages), [
+    'a.ts:1: there is no docs/README.md#gone',
+  ])
+})
+
+test('the index lists every page of the manual', () => {
+  const index = pages.get('docs/README.md') ?? ''
+  const manual = [...pages.keys()].filter((path) => /^docs\/(?!README|decisions\/|protocol\/)/.test(path))
   assert.deepEqual(
-    linkViolations(new Map(pages.map((path) => [path, readFileSync(join(root, path), 'utf8')])), files),
+    manual.filter((path) => !index.includes(`](${path.slice('docs/'.length)})`)),
     [],
   )
+})
+
+test('the README shows the first commands of the quick start', () => {
+  const [block] = /^```sh\n[^`]+^```$/m.exec(pages.get('docs/get-started/quick-start.md') ?? '') ?? []
+  assert.ok(block !== undefined && pages.get('README.md')?.includes(block))
 })
 
 test('linkViolations() accepts files, folders, headings and external sites, and reports broken links', () => {

@@ -6,6 +6,7 @@ import type { Tree } from './checkout.ts'
 import { lineAt } from './source-text.ts'
 
 const LINK = /\]\(([^\s)]+)(?: "[^"]*")?\)/g
+const MENTION = /(?<![\w/.-])docs\/[\w/-]+\.md(?:#[\w-]+)?/g
 const HEADING = /^#+ (.+)$/gm
 
 /**
@@ -22,6 +23,16 @@ export function linkViolations(pages: Tree, files: readonly string[]): string[] 
       .filter(([, link = '']) => !/^[a-z]+:/.test(link) && !targetExists(page, link, pages, there))
       .map(({ index, 1: link }) => `${page}:${lineAt(text, index)}: broken link "${link}"`)
   })
+}
+
+/** Lists the pages and headings that messages, comments and tests name, but that do not exist. */
+export function mentionViolations(sources: Tree, pages: Tree): string[] {
+  const there = new Set(pages.keys())
+  return [...sources].flatMap(([path, text]) =>
+    [...text.matchAll(MENTION)]
+      .filter(([mention]) => !targetExists('README.md', mention, pages, there))
+      .map(({ index, 0: mention }) => `${path}:${lineAt(text, index)}: there is no ${mention}`),
+  )
 }
 
 function targetExists(page: string, link: string, pages: Tree, there: ReadonlySet<string>): boolean {

@@ -23,7 +23,7 @@ export interface Example {
 const escaped = (text: string) => text.replace(/[.*+?^${}()|[\]\\]/g, '\\$&')
 
 /**
- * Reads a page, given by its path in the repository. With an anchor, as in `docs/a.md#install`, it returns that section,
+ * Reads a page, given by its path in the repository. With an anchor, as in `README.md#limits`, it returns that section,
  * preceded by empty lines so that line numbers are those of the file.
  */
 export function readPage(reference: string): string {

@@ -22,7 +22,7 @@ interface DefaultedValue {
   readonly migration?: { readonly guide: string; readonly breaks: Readonly<Partial<Record<Dependent, string>>> }
 }
 
-const SECURITY_GUIDE = 'docs/reference/defaults.md#enable-tls-acls-or-gossip-encryption'
+const SECURITY_GUIDE = 'docs/reference/compatibility.md#enable-tls-acls-or-gossip-encryption'
 const MUST_MATCH = 'the setting must be the same in all datacenters'
 
 export const DEFAULTED_VALUES: readonly DefaultedValue[] = [
@@ -72,7 +72,7 @@ export const DEFAULTED_VALUES: readonly DefaultedValue[] = [
     isOn: ({ injection }) => !resolveNaming(injection).callsUseFlatNames,
     effect: 'service names include their Kubernetes namespace',
     migration: {
-      guide: 'docs/guides/identities.md#migrate-from-flat-names',
+      guide: 'docs/reference/compatibility.md#migrate-from-flat-names',
       breaks: {
         pods: 'services are renamed, so calls can fail until the pods are recreated',
         federation: MUST_MATCH,

@@ -112,7 +112,7 @@ function describeGenerationChange(before: ControllerSettings, after: ControllerS
   const hasFlatPods = after.injection.enabled && resolveNaming(after.injection).hasFlatNames
   if (hasFlatPods && !isDeepStrictEqual(optionsOf(before), optionsOf(after)))
     lines.push(
-      'changes how pods with flat names are injected and reached; see docs/reference/defaults.md#with-flat-names',
+      'changes how pods with flat names are injected and reached; see docs/reference/compatibility.md#flat-names-with-defaults-03',
     )
   return lines
 }

@@ -70,7 +70,7 @@ export async function preflightBothClusters(plan: FederatePlan, print: (line: st
     const pods = skipsMigration ? await injectedPodCount(side.tools) : 0
     if (pods > 0) {
       const text = `${side.tools.name}: namespaces: ${pods} injected pods have service names without a namespace. Once namespaces are enabled, calls to and from these pods can fail until the pods are restarted`
-      const hint = 'follow the migration in docs/guides/identities.md'
+      const hint = 'follow the migration in docs/reference/compatibility.md#migrate-from-flat-names'
       // Fail if the `-enable-namespaces` flag would cause this outage. Only warn if the user set the Helm value
       // explicitly, because that is how a user accepts the outage.
       if (enableNamespaces) problems.push(`${text}\n  hint: omit -enable-namespaces, and ${hint}`)
