@@ -93,7 +93,8 @@ async function timed(t: TestContext, what: string, run: () => unknown): Promise<
 test('the image has the tag that the chart installs', () => {
   // The suite has already built the image with this tag.
   assert.ok(clusters.sh('helm template consul ./charts/hanse').includes(`image: "${IMAGE}"`))
-  assert.equal(command('docker build'), `docker build -t ${IMAGE} .`)
+  // test/registry installs the package.
+  assert.equal(command('npm install --global'), `npm install --global ./${IMAGE.replace(':', '-')}.tgz`)
 })
 
 test('two clusters are federated by one command, which resumes after an interruption', async (t) => {
@@ -114,14 +115,17 @@ test('two clusters are federated by one command, which resumes after an interrup
   }
 })
 
+test('the example client calls the example server in the other cluster', () => {
+  for (const name of ['hello-server', 'hello-client']) clusters.sh(command(`hanse example ${name}`))
+  assert.match(clusters.sh(command('until kubectl exec deployment/client')), /^hello from server-\S+\n$/)
+  clusters.sh(command(`${IN_BOTH} kubectl delete namespace hello`))
+})
+
 test('a running application joins the mesh, is released and moves to the other cluster, and no call fails', async () => {
   const run = (...beginnings: string[]) =>
     beginnings.map((each) => clusters.sh(`set -eo pipefail\n${command(each)}`)).join('')
   const responds = (pod: string) => clusters.until(`${pod} responds`, `tail -n 3 responses | grep ${pod}`)
-  write('frontend.yaml', /^kind: Deployment\nmetadata: \{ name: frontend,/m)
-  write('api.yaml', /^kind: Deployment\nmetadata: \{ name: api-blue,/m)
-  write('canary.yaml', /^kind: ServiceSplitter$/m)
-  write('failover.yaml', /^ {2}failover:$/m)
+  run('for name in frontend')
   run(`${IN_BOTH} kubectl create`, 'kubectl apply --context dc1 --filename frontend.yaml')
   const loop = clusters.sh(`(${command('while sleep 1')}) > responses 2>&1 & echo $!`)
   try {
