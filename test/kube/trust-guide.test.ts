@@ -28,7 +28,7 @@ const guide = readGuide(
   'docs/operations/own-pki.md#use-cert-manager',
 )
 const unused = new Set([...guide.commands.map(({ command }) => command), ...guide.files])
-const SMALL = { server: { replicas: 1 }, meshGateway: { replicas: 1 } }
+const SMALL = { server: { replicas: 1 }, meshGateway: { replicas: 1 }, controller: { replicas: 1 } }
 /** The values that the primary of this test has in place of `global.defaults`. */
 const LIKE_PRIMARY = `  enableConsulNamespaces: true
   acls: { manageSystemACLs: true }
@@ -220,7 +220,7 @@ test('an evicted cluster is installed again with Helm, and joins with an invitat
   run(/^primary federation invite/)
   assert.match(run(/^hanse k8s preflight/), /^ok +invitation: from primary "dc1"/m)
   // The chart's default of three servers shows that all of them get the identity and the gossip keys.
-  run(/^helm install .*invited\.yaml/, '--set meshGateway.replicas=1')
+  run(/^helm install .*invited\.yaml/, '--set meshGateway.replicas=1,controller.replicas=1')
   await untilHealthy(clusters, dc2, dc1)
   deployApplications(clusters)
   await untilAnswered(clusters)
