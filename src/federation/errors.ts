@@ -48,7 +48,7 @@ export const federationError = errorTable({
         ? `Cannot replicate from primary "${datacenter}": it ${found === '' ? 'has' : `is cluster "${found}" with`} a reinitialized data store, and the local data was replicated before the reinitialization`
         : `Cannot replicate from primary "${datacenter}": ${found === '' ? 'it reports no cluster ID' : `it is cluster "${found}"`}, but the local data was replicated from cluster "${known}"`,
     hint: ({ found }: { found: string }) =>
-      `restore the primary from its snapshot, or accept the new primary. If you accept it, the primary's data replaces the local data, and ${LOCAL_TOKEN_DELETION_WARNING}. To accept it, ${found === '' ? 'first set connect.enabled in the primary, which gives it a cluster ID' : `run: hanse federation follow-primary ${found} ${FOLLOW_PRIMARY_TOKEN_HINT}`}`,
+      `restore the primary from its snapshot, or stop it and promote a secondary; both keep your intentions and ACLs. You can also accept the new primary. If you accept it, the primary's data replaces the local data, and ${LOCAL_TOKEN_DELETION_WARNING}. To accept it, ${found === '' ? 'first set connect.enabled in the primary, which gives it a cluster ID' : `run: hanse federation follow-primary ${found} ${FOLLOW_PRIMARY_TOKEN_HINT}`}`,
   },
   REPLICATED_ELSEWHERE: {
     status: 500,

@@ -148,7 +148,7 @@ export function diagnoseReplacedPrimary(
     Code: 'PRIMARY_REPLACED',
     Message: `Primary datacenter "${primaryDatacenter}" was replaced by cluster "${Offered}"${now} (first seen at ${OfferedAt}). Datacenter "${datacenter}" used to replicate from ${before}, so it retains its data and has stopped replicating`,
     ...followRemedy(
-      `restore the primary from its snapshot, or accept the new primary. If you accept it, the primary's data replaces the local data, and ${LOCAL_TOKEN_DELETION_WARNING}. To accept it, run: hanse federation follow-primary ${Offered} ${FOLLOW_PRIMARY_TOKEN_HINT}`,
+      `restore the primary from its snapshot, or stop it and promote a secondary; both keep your intentions and ACLs. You can also accept the new primary. If you accept it, the primary's data replaces the local data, and ${LOCAL_TOKEN_DELETION_WARNING}. To accept it, run: hanse federation follow-primary ${Offered} ${FOLLOW_PRIMARY_TOKEN_HINT}`,
       datacenter,
       Offered,
       isInvited,
