@@ -17,7 +17,7 @@ const ACCESSOR = /(?:\bannotations|new AnnotationReader\([^)]*\))\s*\.\w+\(\s*('
 /** Matches a string literal that is a complete annotation or label key, including its prefix. */
 const KEY =
   /['`](?:(?:\$\{(?:ANNOTATION_)?PREFIX\}|\$\{CONSUL_API_GROUP\}\/|consul\.hashicorp\.com\/)([\w-]+)|(hanse\/[\w-]+))['`]/g
-const KEY_IN_CHART = /^ +(hanse\/[\w-]+):/gm
+const KEY_IN_CHART = /(?:^ +|dict ")(hanse\/[\w-]+)[:"]/gm
 /** These look like keys, but are an API version, a controller name, a condition type and config entry metadata. */
 const NOT_ANNOTATIONS = new Set([
   ...['v1alpha1', 'gateway-controller', 'FieldsSupported', 'EditApplied'],

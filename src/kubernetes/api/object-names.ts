@@ -27,6 +27,8 @@ export interface SecretNames {
   readonly replicationToken: SecretKeyRef
   /** The management token of a datacenter that joined the federation with an invitation. */
   readonly localManagementToken: SecretKeyRef
+  /** The token with which Prometheus scrapes the servers. */
+  readonly metricsToken: SecretKeyRef
   readonly invitation: SecretKeyRef
   readonly federation: string
   readonly webhookCert: string
@@ -48,6 +50,7 @@ export function secretNames({ name, tls, gossip, acls, invitation }: ControllerS
     bootstrapToken: orGenerated(acls.bootstrapToken, key(`${name}-bootstrap-acl-token`, 'token')),
     replicationToken: orGenerated(acls.replicationToken, key(`${name}-acl-replication-acl-token`, 'token')),
     localManagementToken: key(`${name}-local-management-acl-token`, 'token'),
+    metricsToken: key(`${name}-metrics-acl-token`, 'token'),
     invitation: key(invitation.secretName, invitation.secretKey || 'invitation'),
     federation: `${name}-federation`,
     webhookCert: `${name}-controller-webhook-cert`,

@@ -16,7 +16,7 @@ import { identityChangeWarnings } from './identity-check.ts'
 const DEFAULTED_VALUES_ANNOTATION = 'hanse/defaulted-values'
 export const DEFAULTS_CHECK = 'defaults'
 
-/** The effects of the options that the servers apply themselves, without a Helm value. */
+/** The effects of the options that are not in DEFAULTED_VALUES. */
 const SERVER_EFFECTS: readonly (readonly [keyof Defaults, string])[] = [
   [
     'restrictedAddressClaims',
@@ -27,6 +27,9 @@ const SERVER_EFFECTS: readonly (readonly [keyof Defaults, string])[] = [
     'meshAddresses',
     'callers in the mesh need an intention for permissive services too, and internalTrafficPolicy is enforced',
   ],
+  ['highAvailability', 'by default, the controller and each API gateway run two pods, and pods spread over zones'],
+  ['fixedGatewayConcurrency', 'by default, gateways run two Envoy worker threads instead of one for each CPU'],
+  ['metrics', 'by default, servers, gateways and new sidecars serve Prometheus metrics'],
   ['proportionalImportShares', "a ServiceImport's clusters get calls in proportion to their ready pods, not equally"],
 ]
 

@@ -31,6 +31,7 @@ import {
   withActualRoleNames,
 } from './acl/acl-setup.ts'
 import { deleteObsoleteAuthMethods, probeAllSecondaryLogins, probeSecondaryLogin } from './acl/login-probe.ts'
+import { reconcileMetricsToken } from './acl/metrics-token.ts'
 import { reconcileReplicationToken } from './acl/replication-token.ts'
 import { AdmissionServer } from './admission/admission-server.ts'
 import { startConfigEntryTask } from './entries/entry-tasks.ts'
@@ -258,6 +259,11 @@ class Leader {
     })
     this.#tasks.secrets.onChange(() => here.trigger())
     this.#tasks.onAccessLost(() => here.trigger())
+    this.#tasks.start('the ACL token for metrics', MINUTE_MS, async () => {
+      const { localAclReady, dependencies, secrets } = this.#tasks
+      await localAclReady.promise
+      await reconcileMetricsToken(settings, this.#tasks.management(), { ...dependencies, secrets })
+    })
     if (settings.gateways.some(({ kind }) => kind === 'terminating-gateway')) {
       this.#tasks.start('ACL policies of terminating gateways', 5 * SECOND_MS, async () => {
         await this.#tasks.localAclReady.promise

@@ -41,6 +41,8 @@ export const ControllerSettings = struct('ControllerSettings', {
   defaults: string,
   /** `global.disruptionBudgets`: whether gateways have PodDisruptionBudgets. */
   disruptionBudgets: bool,
+  /** Whether the controller maintains the ACL token with which the chart's ServiceMonitor scrapes the servers. */
+  metricsToken: bool,
   logJson: bool,
   namespace: string,
   datacenter: string,

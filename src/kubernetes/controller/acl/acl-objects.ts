@@ -216,6 +216,14 @@ export function buildGatewayAclObjects(
   return { ...acl, policy: marked(policy), role: marked(acl.role) }
 }
 
+/** A scrape needs `agent:read`, and contains the traffic of the services that its token can read. */
+const METRICS_RULES = `agent_prefix "" { policy = "read" }
+service_prefix "" { policy = "read" }`
+
+/** The policy of the token for Prometheus. No gateway's policy has its name, because their names lack underscores. */
+export const metricsPolicy = (settings: ControllerSettings): DesiredAclPolicy =>
+  componentAcl(settings, 'prometheus_metrics', METRICS_RULES).policy
+
 /** The name of the gateway for which the controller wrote a binding rule; undefined for any other rule. */
 export function gatewayNameOfBindingRule(
   settings: ControllerSettings,

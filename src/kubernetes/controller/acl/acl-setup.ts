@@ -296,6 +296,12 @@ export async function createToken(client: HttpClient, secretId: string, policy: 
   await client.expect('PUT', '/v1/acl/token', { body })
 }
 
+/** Deletes a token, if it exists. */
+export async function deleteToken(client: HttpClient, accessorId: string): Promise<void> {
+  const path = `/v1/acl/token/${accessorId}`
+  if (await find(client, { path, kind: ACLToken })) await client.expect('DELETE', path)
+}
+
 /**
  * Reads an ACL object; undefined if it does not exist. Handles the different responses with which servers report a
  * missing object.

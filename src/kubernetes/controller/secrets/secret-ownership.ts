@@ -55,6 +55,7 @@ export function generatedSecretNames(settings: ControllerSettings): readonly str
     [acls.bootstrapToken.secretName === '', names.bootstrapToken.secretName],
     [acls.replicationToken.secretName === '', names.replicationToken.secretName],
     [joinsByInvitation(settings), names.localManagementToken.secretName],
+    [true, names.metricsToken.secretName],
     [federation.createSecret, names.federation],
     [true, names.webhookCert],
     [true, names.sealedRelease],
