@@ -15,11 +15,17 @@ const SMALL = { resources: { requests: { cpu: '10m' } } }
 const VALUES = {
   server: { replicas: 1 },
   meshGateway: { replicas: 1 },
+  controller: { replicas: 1 },
   connectInject: {
     default: true,
     initContainer: SMALL,
     sidecarProxy: SMALL,
-    apiGateway: { enabled: true, allNamespaces: true, meshRoutes: true, managedGatewayClass: SMALL },
+    apiGateway: {
+      enabled: true,
+      allNamespaces: true,
+      meshRoutes: true,
+      managedGatewayClass: { ...SMALL, deployment: { defaultInstances: 1 } },
+    },
     multiClusterServices: { enabled: true },
     zoneAwareRouting: { enabled: true },
   },

@@ -58,19 +58,25 @@ export async function withoutEffect(values: object): Promise<readonly string[]> 
   return [...text.matchAll(/^ {2}- (.*)$/gm)].map(([, line = '']) => line)
 }
 
-/** Renders an upgrade against a mock Kubernetes API server that has these StatefulSets and ConfigMaps. */
+/** Renders an upgrade against a mock Kubernetes API server that has these workloads and ConfigMaps. */
 export async function renderUpgrade(
   values: object,
   sets: readonly Rendered[],
   maps: readonly Rendered[] = [],
 ): Promise<readonly Rendered[]> {
-  const resource = (name: string, kind: string) => ({ resources: [{ name, kind, namespaced: true }] })
-  const path = '/apis/apps/v1/namespaces/mesh/statefulsets'
+  const resource = (...kinds: readonly string[]) => ({
+    resources: kinds.map((kind) => ({ name: `${kind.toLowerCase()}s`, kind, namespaced: true })),
+  })
+  const pathOf = (kind: string) => `/apis/apps/v1/namespaces/mesh/${kind.toLowerCase()}s`
   const answers: Readonly<Record<string, object>> = {
-    '/api/v1': resource('configmaps', 'ConfigMap'),
-    '/apis/apps/v1': resource('statefulsets', 'StatefulSet'),
-    [path]: { apiVersion: 'apps/v1', kind: 'StatefulSetList', items: sets },
-    ...Object.fromEntries(sets.map((set) => [`${path}/${set.metadata.name}`, set])),
+    '/api/v1': resource('ConfigMap'),
+    '/apis/apps/v1': resource('StatefulSet', 'Deployment'),
+    [pathOf('StatefulSet')]: {
+      apiVersion: 'apps/v1',
+      kind: 'StatefulSetList',
+      items: sets.filter(({ kind }) => kind === 'StatefulSet'),
+    },
+    ...Object.fromEntries(sets.map((set) => [`${pathOf(set.kind)}/${set.metadata.name}`, set])),
     ...Object.fromEntries(maps.map((map) => [`/api/v1/namespaces/mesh/configmaps/${map.metadata.name}`, map])),
   }
   const server = createServer((request, response) => {

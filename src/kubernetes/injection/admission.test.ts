@@ -161,3 +161,11 @@ test('a container that a later webhook adds gets a working probe and a shutdown 
   const isPatched = (each: InjectablePod) => 'patch' in admitPod(each, 'default', { ...CONTEXT, settings })
   assert.deepEqual([first, extended, pod].map(isPatched), [false, true, false])
 })
+
+test("the patch adds the pull secrets for the injected images to the pod's own", () => {
+  const context = { ...CONTEXT, settings: { ...CONTEXT.settings, imagePullSecrets: ['mesh', 'shared'] } }
+  const { patch = '' } = admitPod(podWith({ imagePullSecrets: [{ name: 'shared' }] }), 'default', context)
+  assert.partialDeepStrictEqual(JSON.parse(Buffer.from(patch, 'base64').toString()), [
+    { path: '/spec/imagePullSecrets', value: [{ name: 'shared' }, { name: 'mesh' }] },
+  ])
+})

@@ -12,7 +12,10 @@ import { aclTokenExists, deleteToken, reconcilePolicy } from './acl-setup.ts'
 
 /** A fixed AccessorID, so that a release has at most one token, whatever happens to its Secret. */
 const accessorOf = ({ datacenter, namespace, name }: ControllerSettings): string =>
-  hash('sha256', `metrics/${datacenter}/${namespace}/${name}`).replace(/^(.{8})(.{4})(.{4})(.{4})(.{12}).*/, '$1-$2-$3-$4-$5')
+  hash('sha256', `metrics/${datacenter}/${namespace}/${name}`).replace(
+    /^(.{8})(.{4})(.{4})(.{4})(.{12}).*/,
+    '$1-$2-$3-$4-$5',
+  )
 
 /**
  * Keeps a valid local token in the Secret while the release has the ServiceMonitor, and revokes it afterwards. A

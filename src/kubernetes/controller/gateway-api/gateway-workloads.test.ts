@@ -45,9 +45,13 @@ async function cluster(context: TestContext) {
       const metadata = { name, ...namespace, creationTimestamp: `2026-01-0${day}T00:00:00Z` }
       kube.put(`${path}/${name}`, { metadata, ...more })
     },
-    async start() {
+    async start(manifests: readonly object[] = []) {
       const informers = new GatewayApiInformers(dependencies, () => {})
-      const workloads = new GatewayReconciler(settings, dependencies, informers)
+      const workloads = new GatewayReconciler(
+        { ...settings, apiGateways: { ...settings.apiGateways, manifests: JSON.parse(JSON.stringify(manifests)) } },
+        dependencies,
+        informers,
+      )
       await informers.sync()
       return { workloads, plan: () => workloads.plan({ grants: [], labelsOf: () => ({}) }) }
     },
@@ -168,4 +172,39 @@ test('a kind that the controller may not list fails the plan with the reason, un
   denial.mock.restore()
   await all.sync()
   assert.equal(sets.all.length, 1)
+})
+
+test('a gateway keeps its pods when autoscaling starts, and loses its autoscaler when it ends', async (context) => {
+  const { kube, api, put, start } = await cluster(context)
+  put(`${GROUP}/gatewayclasses`, 'consul', 1, { spec: { controllerName: GATEWAY_CONTROLLER_NAME } })
+  put(`${GROUP}/gateways`, 'edge', 1, { spec: { gatewayClassName: 'consul', listeners: [{ ...HTTP, port: 20_200 }] } })
+  const metadata = { name: 'consul-edge', labels: { component: 'api-gateway', release: 'consul' } }
+  const pod = { initContainers: [{ args: ['-prometheus-port=20200'], env: [] }], containers: [] }
+  const deployment = (more: object) => ({ kind: 'Deployment', metadata, spec: { ...more, template: { spec: pod } } })
+  const apply = context.mock.method(api, 'apply', async () => ({}))
+  const remove = context.mock.method(api, 'remove', async () => {})
+  const run = async (manifests: readonly object[]) => {
+    const { workloads, plan } = await start(manifests)
+    const { gateways } = await plan()
+    await workloads.run(new Set(), new Set(gateways.map(({ name }) => name)))
+    return gateways[0]?.placement.objectName
+  }
+  const name = await run([])
+  const installed = { ...metadata, name: String(name), namespace: 'shop', annotations: { 'hanse/content': 'earlier' } }
+  const object = { metadata: installed, spec: { replicas: 5 } }
+  for (const kind of ['apps/v1/deployments', 'autoscaling/v2/horizontalpodautoscalers'])
+    kube.put(`/apis/${kind}/${name}`, object)
+
+  await run([deployment({}), { kind: 'HorizontalPodAutoscaler', metadata }])
+  const applied = () => apply.mock.calls.map(({ arguments: [, object] }) => object)
+  assert.partialDeepStrictEqual(applied(), [{ spec: { replicas: 5 } }, { kind: 'HorizontalPodAutoscaler' }])
+  assert.doesNotMatch(JSON.stringify(applied()), /-prometheus-port/, 'the listener needs the port')
+  assert.equal(remove.mock.callCount(), 0)
+
+  await run([deployment({ replicas: 2 })])
+  assert.partialDeepStrictEqual(applied().at(-1), { spec: { replicas: 2 } })
+  assert.deepEqual(
+    remove.mock.calls.map(({ arguments: [resource] }) => resource?.kind),
+    ['HorizontalPodAutoscaler'],
+  )
 })
