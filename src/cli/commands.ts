@@ -276,6 +276,10 @@ export const COMMANDS: Readonly<Record<string, CommandEntry>> = {
     summary: 'Checks that a datacenter on Kubernetes works, from the servers down to each pod',
     load: () => import('./k8s/check.ts'),
   },
+  'k8s cleanup': {
+    summary: 'Removes the finalizers of an uninstalled Helm release',
+    load: () => import('./k8s/cleanup.ts'),
+  },
   'k8s controller': {
     isService: true,
     summary: 'Runs the Kubernetes controller of a datacenter',

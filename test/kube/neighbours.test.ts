@@ -66,8 +66,8 @@ test("uninstalling one release with its data keeps the other's controller, Secre
   assert.doesNotMatch(clusters.sh('hanse k8s status -context dc1'), /PROBLEM/)
 })
 
-test('hanse k8s uninstall unblocks the deletion of a namespace after a plain helm uninstall', () => {
-  clusters.sh(`helm uninstall consul --kube-context dc1 --namespace ${first.namespace}`)
+test('hanse k8s uninstall unblocks the deletion of a namespace after helm uninstall --no-hooks', () => {
+  clusters.sh(`helm uninstall consul --no-hooks --kube-context dc1 --namespace ${first.namespace}`)
   clusters.sh(`kubectl --context dc1 delete namespace ${first.namespace} --wait=false`)
   clusters.sh('hanse k8s uninstall -context dc1')
   clusters.sh(`kubectl --context dc1 wait --for=delete namespace ${first.namespace} --timeout=100s`)

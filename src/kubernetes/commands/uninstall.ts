@@ -6,7 +6,6 @@ import { errorMessageOf } from '#base'
 import type { KubeObject } from '../api/kube-api.ts'
 import { allSecretNames } from '../api/object-names.ts'
 import { NON_HELM_SECRETS_SELECTOR } from '../api/resources.ts'
-import { FINALIZER } from '../controller/entries/entry-claims.ts'
 import {
   isLegacyGeneratedSecret,
   isManagedByRelease,
@@ -19,6 +18,7 @@ import { PORT_EXCEPTIONS } from '../definitions/port-exceptions.ts'
 import { readDnsForwardingTarget, removeDomainForwarding } from './cluster-dns.ts'
 import type { ClusterTools } from './cluster-tools.ts'
 import { uninstallWarnings } from './dependents.ts'
+import { removeFinalizersWithKubectl } from './finalizers.ts'
 import {
   type HelmReleaseRef,
   isReleaseInstalled,
@@ -71,10 +71,11 @@ async function remove({ release, deleteData, print }: UninstallOptions, tools: C
   const secrets = await secretsOf(release, settings, others, tools)
   const definitions = await definitionsOf(own, !byHelm && settings?.customResources === true, others, tools)
   await stopController(release, tools)
-  if (definitions.length > 0) await removeFinalizers(tools)
+  if (definitions.length > 0) await removeFinalizersWithKubectl(tools)
   if (!byHelm) print(`No release "${release}" is installed in namespace "${tools.namespace}"`)
   else {
     const args = ['uninstall', release, '--wait', '--timeout', `${TERMINATION_TIMEOUT_SECONDS}s`]
+    if (await hasOnlyOwnHooks(release, tools)) args.push('--no-hooks')
     // Drop the list of retained resources from Helm's output, because this command prints a complete list below.
     const [summary = ''] = (await tools.helm(args)).split('\n').filter((line) => line.includes('uninstalled'))
     // Wait for the pods to terminate, because Helm returns while gateway pods are still draining connections.
@@ -196,21 +197,12 @@ async function waitForPodsDeleted(selector: string, tools: ClusterTools): Promis
 }
 
 /**
- * Removes the controller's finalizer from all custom resources. Otherwise, with the controller stopped, deleting a
- * custom resource would hang forever.
+ * Whether all hooks of a release are this chart's. This command does their work without starting a pod, but must not
+ * skip the hooks of a parent chart.
  */
-async function removeFinalizers(tools: ClusterTools): Promise<void> {
-  for (const { plural } of CUSTOM_RESOURCE_KINDS) {
-    const resource = `${plural}.${CONSUL_API_GROUP}`
-    const objects = (await tools.get<List>([resource, '--all-namespaces']).catch(() => undefined))?.items ?? []
-    for (const { metadata } of objects) {
-      const { name, namespace = 'default', finalizers = [] } = metadata
-      if (!finalizers.includes(FINALIZER)) continue
-      const others = finalizers.filter((finalizer) => finalizer !== FINALIZER)
-      const patch = JSON.stringify({ metadata: { finalizers: others } })
-      await tools.kubectl(['patch', resource, name, '--namespace', namespace, '--type', 'merge', '--patch', patch])
-    }
-  }
+async function hasOnlyOwnHooks(release: string, tools: ClusterTools): Promise<boolean> {
+  const sources = (await tools.helm(['get', 'hooks', release])).match(/^# Source: .*$/gm) ?? []
+  return sources.every((source) => /(?: |\/)hanse\/templates\/[^/]+$/.test(source))
 }
 
 async function namesOf(args: readonly string[], tools: ClusterTools): Promise<readonly string[]> {

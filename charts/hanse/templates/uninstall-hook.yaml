@@ -1,0 +1,76 @@
+{{- include "hanse.normalizeValues" . }}
+{{- if .Values.controller.enabled }}
+{{- $name := printf "%s-cleanup" (include "hanse.name" .) }}
+{{- $namespace := .Release.Namespace }}
+{{- $metadata := dict "labels" (set (include "hanse.labels" . | fromYaml) "component" "cleanup")
+      "annotations" (dict "helm.sh/hook" "post-delete" "helm.sh/hook-delete-policy" "before-hook-creation,hook-succeeded,hook-failed") }}
+# After an uninstall, a Job removes the controller's finalizers, which would block the deletion of namespaces. The controller is gone by
+# then, so no config entry is deleted. If kubectl applies these hooks as ordinary objects, the Job finds the release and does nothing.
+apiVersion: v1
+kind: ServiceAccount
+metadata:
+  name: {{ $name }}
+  namespace: {{ $namespace }}
+  {{- toYaml $metadata | nindent 2 }}
+---
+apiVersion: rbac.authorization.k8s.io/v1
+kind: ClusterRole
+metadata:
+  name: {{ $name }}
+  {{- toYaml $metadata | nindent 2 }}
+rules:
+  - apiGroups: [consul.hashicorp.com]
+    resources: ["*"]
+    verbs: [list, patch]
+  - apiGroups: [admissionregistration.k8s.io]
+    resources: [validatingwebhookconfigurations]
+    verbs: [list]
+---
+apiVersion: rbac.authorization.k8s.io/v1
+kind: ClusterRoleBinding
+metadata:
+  name: {{ $name }}
+  {{- toYaml $metadata | nindent 2 }}
+roleRef: { apiGroup: rbac.authorization.k8s.io, kind: ClusterRole, name: {{ $name }} }
+subjects:
+  - { kind: ServiceAccount, name: {{ $name }}, namespace: {{ $namespace }} }
+---
+{{- $template := include "hanse.cleanupPod" (dict "root" . "account" $name) }}
+{{- $_ := set $metadata.annotations "helm.sh/hook-weight" "1" }}
+apiVersion: batch/v1
+kind: Job
+metadata:
+  # A Job's pod template is immutable, so another template needs another name.
+  name: {{ $name | trunc 54 | trimSuffix "-" }}-{{ sha256sum $template | trunc 8 }}
+  namespace: {{ $namespace }}
+  {{- toYaml $metadata | nindent 2 }}
+spec:
+  # Ends the uninstall even if the pod cannot start.
+  activeDeadlineSeconds: 90
+  backoffLimit: 2
+  ttlSecondsAfterFinished: 60
+  template:
+    {{- $template | nindent 4 }}
+{{- end }}
+
+{{- define "hanse.cleanupPod" -}}
+{{- $controller := include (print .root.Template.BasePath "/controller.yaml") .root -}}
+{{- $pod := dict -}}
+{{- range splitList "\n---\n" $controller -}}{{- $object := fromYaml . -}}
+{{- if eq (toString $object.kind) "Deployment" -}}{{- $pod = $object.spec.template -}}{{- end -}}
+{{- end -}}
+metadata:
+  # Without the label "release", so that no Service, budget or status check counts this pod.
+  labels:
+    {{- toYaml (set (omit $pod.metadata.labels "release") "component" "cleanup") | nindent 4 }}
+spec:
+  serviceAccountName: {{ .account }}
+  restartPolicy: Never
+  terminationGracePeriodSeconds: 1
+  # The pod may run wherever the controller may.
+  {{- toYaml (pick $pod.spec "enableServiceLinks" "securityContext" "nodeSelector" "tolerations" "priorityClassName" "imagePullSecrets") | nindent 2 }}
+  containers:
+    - name: cleanup
+      args: [k8s, cleanup]
+      {{- toYaml (pick (first $pod.spec.containers) "image" "imagePullPolicy" "securityContext" "resources") | nindent 6 }}
+{{- end -}}
