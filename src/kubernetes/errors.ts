@@ -53,6 +53,11 @@ export const kubernetesError = errorTable({
       `Failed to load the in-cluster Kubernetes API configuration: ${reason}`,
     hint: () => 'this command is meant to be run by the Helm chart, in a pod with a ServiceAccount',
   },
+  VALUES_IGNORED: {
+    status: 400,
+    message: ({ lines }: { lines: readonly string[] }) => `these values have no effect: ${lines.join('; ')}`,
+    hint: () => 'correct or remove the values; "hanse k8s status" lists all of them',
+  },
   SECRET_MISSING: {
     status: 500,
     message: ({ secret, key }: { secret: string; key: string }) =>

@@ -54,15 +54,20 @@ export function permissionsOf(namespace: string, objects: readonly AccessObject[
           : `namespace ${metadata.namespace}`
     return subjects
       .filter((subject) => subject.name === everybody || subject.namespace === namespace)
-      .flatMap(({ name }) => (role?.rules ?? []).map((rule) => ({ account: name, permission: inWords(rule), where })))
+      .flatMap(({ name }) =>
+        (role?.rules ?? []).map((rule) => ({ account: name, permission: inWords(rule, namespace), where })),
+      )
   })
 }
 
-function inWords({ apiGroups = [''], resources, resourceNames = [], nonResourceURLs = [], verbs }: Rule): string {
+function inWords(
+  { apiGroups = [''], resources, resourceNames = [], nonResourceURLs = [], verbs }: Rule,
+  namespace: string,
+): string {
   const things = resources?.flatMap((resource) =>
     apiGroups.map((group) => (group === '' ? resource : `${resource}.${group}`)),
   )
-  const names = resourceNames.map((name) => ` "${name}"`).join()
+  const names = resourceNames.map((name) => ` "${name.replace(`-guard-${namespace}`, '-guard-NAMESPACE')}"`).join()
   return `${(things ?? nonResourceURLs).join(', ')}${names}: ${verbs.join(', ')}`
 }
 

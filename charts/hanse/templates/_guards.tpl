@@ -17,8 +17,8 @@ object carries its facts as labels, and the controller's webhook evaluates them 
 {{- define "hanse.loweredValues" -}}
 {{- $values := ((index . 2).Files.Get "defaults.json" | fromJson).values -}}{{- $changed := list -}}
 {{- range $path, $value := get $values (index . 1) -}}
-{{- /* Losing the budgets interrupts nothing. */ -}}
-{{- if and (ne $path "global.disruptionBudgets") (ne (dig (index $ 0) $path "" $values | toString) (toString $value)) -}}{{- $changed = append $changed $path -}}{{- end -}}
+{{- /* Losing the budgets or the metrics interrupts nothing. */ -}}
+{{- if and (ne $path "global.disruptionBudgets") (not (hasPrefix "global.metrics." $path)) (ne (dig (index $ 0) $path "" $values | toString) (toString $value)) -}}{{- $changed = append $changed $path -}}{{- end -}}
 {{- end -}}
 {{- toJson $changed -}}
 {{- end -}}

@@ -19,6 +19,12 @@ A line has a value's name and the reason, but never the value, which may be a se
 {{- if and .Values.terminatingGateways.enabled (not .Values.terminatingGateways.gateways) }}{{- $harmless = append $harmless "terminatingGateways.enabled: terminatingGateways.gateways is empty" }}{{- end }}
 {{- if and .Values.apiGateway.enabled (not .Values.connectInject.apiGateway.enabled) }}{{- $harmless = append $harmless "apiGateway.enabled: connectInject.apiGateway.enabled is false" }}{{- end }}
 {{- if and .Values.connectInject.zoneAwareRouting.enabled (not .Values.connectInject.enabled) }}{{- $harmless = append $harmless "connectInject.zoneAwareRouting.enabled: requires connectInject.enabled" }}{{- end }}
+{{- with .Values.connectInject }}
+{{- range $key, $isSet := dict "default" .default "cni.enabled" .cni.enabled "imagePullSecrets" .imagePullSecrets }}
+{{- if and $isSet (not $.Values.connectInject.enabled) }}{{- $harmless = append $harmless (printf "connectInject.%s: requires connectInject.enabled" $key) }}{{- end }}
+{{- end }}
+{{- end }}
+{{- if and .Values.ui.ingress.enabled (not (and (include "hanse.isOn" (list .Values.ui.enabled .)) .Values.ui.service.enabled)) }}{{- $harmless = append $harmless "ui.ingress.enabled: requires ui.enabled and ui.service.enabled" }}{{- end }}
 {{- if .Values.telemetryCollector.enabled }}{{- $missing = append $missing "telemetryCollector.enabled: the chart has no telemetry collector" }}{{- end }}
 {{- if .Values.prometheus.enabled }}{{- $missing = append $missing "prometheus.enabled: the chart has no Prometheus server" }}{{- end }}
 {{- if include "hanse.isConsulImage" . }}{{- $harmless = append $harmless "global.image: looks like a Consul image, so the default image is used instead; to use your own image, include \"hanse\" in its name" }}{{- end }}

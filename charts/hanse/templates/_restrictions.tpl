@@ -42,6 +42,19 @@ strictest, and a different UID could not read the servers' existing data.
 {{- if ne (toJson $value) (get $rendered $key | toJson) -}}{{- $lines = append $lines (printf "%s.%s: overridden by the chart" $path $key) -}}{{- end -}}
 {{- end -}}
 {{- end -}}
+{{- $workloads := dict "controller" .Values.controller "meshGateway" .Values.meshGateway "connectInject.apiGateway.managedGatewayClass" .Values.connectInject.apiGateway.managedGatewayClass -}}
+{{- range $section := list "ingressGateways" "terminatingGateways" -}}
+{{- $_ := set $workloads (print $section ".defaults") (get $.Values $section).defaults -}}
+{{- range $at, $gateway := (get $.Values $section).gateways -}}{{- $_ := set $workloads (printf "%s.gateways[%d]" $section $at) $gateway -}}{{- end -}}
+{{- end -}}
+{{- range $path, $of := $workloads -}}
+{{- with $of.securityContext -}}
+{{- $rendered := include "hanse.workloadSecurity" (dict "root" $ "of" $of) | fromYaml -}}
+{{- range $key, $value := include "hanse.asYaml" (list . $) | fromYaml -}}
+{{- if ne (toJson $value) (get $rendered $key | toJson) -}}{{- $lines = append $lines (printf "%s.securityContext.%s: overridden by the chart" $path $key) -}}{{- end -}}
+{{- end -}}
+{{- end -}}
+{{- end -}}
 {{- toJson $lines -}}
 {{- end -}}
 

@@ -8,15 +8,20 @@ import { createKubectlAndHelm, KUBERNETES_CLUSTER_FLAGS, printFindings } from '.
 export const command: Command = {
   name: 'k8s status',
   help: `Shows the pods of a datacenter and any problems: resources that the controller failed to reconcile, config entries that are not
-synced to the primary, and federation problems reported by the servers, each with a suggested fix. Exits with status 1 if there is a problem.`,
+synced to the primary, and federation problems reported by the servers, each with a suggested fix. Warns about Helm values that have no
+effect. Exits with status 1 if there is a problem.`,
   flags: {
     ...KUBERNETES_CLUSTER_FLAGS,
     release: { kind: 'string', value: 'name', help: 'Name of the Helm release, if the namespace has several' },
+    format: { kind: 'string', value: 'pretty or json', help: 'Output format (default: pretty)' },
   },
   async run(context) {
+    const format = context.flags.choice('format', ['pretty', 'json'])
     const { checkClusterStatus } = await import('#kubernetes')
     const tools = await createKubectlAndHelm(context)
     const findings = await checkClusterStatus(tools, context.flags.string('release'), systemClock.wallMs())
-    return printFindings(findings, context.print)
+    if (format !== 'json') return printFindings(findings, context.print)
+    context.print(JSON.stringify({ findings }, undefined, 2))
+    return findings.some(({ level }) => level === 'problem') ? 1 : 0
   },
 }

@@ -7,8 +7,9 @@ import { FederationStatus } from '#client'
 import { isPodReady, type Lease, type Pod } from '../api/resources.ts'
 import { parseEventMessage } from '../controller/events.ts'
 import { LEASE_DURATION_SECONDS } from '../controller/leader.ts'
+import { ignoredValuesIn, releaseRecordName } from '../controller/release-record.ts'
 import { MESSAGE_DEDUP_WINDOW_MS } from '../controller/repeat-filter.ts'
-import type { ControllerSettings } from '../controller/settings.ts'
+import type { ConfigMap, ControllerSettings } from '../controller/settings.ts'
 import { CONSUL_API_GROUP, CUSTOM_RESOURCE_KINDS, type CustomResourceObject } from '../definitions/custom-resources.ts'
 import { checkRestore } from '../recovery/restore-objects.ts'
 import { checkApiGatewayStatus } from './api-gateway-status.ts'
@@ -16,7 +17,7 @@ import { checkAuditMode } from './audit-status.ts'
 import { additionalDnsDomains, diagnoseDnsForwarding, readDnsForwardingTarget } from './cluster-dns.ts'
 import type { ClusterTools } from './cluster-tools.ts'
 import { kubernetesHintOf } from './federation-hints.ts'
-import type { Finding } from './finding.ts'
+import { type Finding, ignoredValueFinding } from './finding.ts'
 import { checkGatewayServices } from './gateway-status.ts'
 import { checkQualifiedNameMigration } from './migration-checks.ts'
 import { checkMeshPods } from './pod-checks.ts'
@@ -72,6 +73,7 @@ export async function checkClusterStatus(
   ])
   const server = pods.find((pod) => pod.metadata.labels?.component === 'server' && isPodReady(pod))
   const parts = [federationFindings(settings, server, tools), controllerFindings(settings, events, tools, nowMs)]
+  parts.push(ignoredValueFindings(settings, tools))
   if (settings.customResources) parts.push(configEntryFindings(tools), checkRestore(settings, tools))
   if (settings.injection.enabled) parts.push(dnsFindings(settings, tools), checkAuditMode(settings, tools))
   if (settings.apiGateways.enabled) parts.push(checkApiGatewayStatus(settings, tools))
@@ -85,6 +87,13 @@ export async function checkClusterStatus(
   ]
   const found = await Promise.all(parts.map((part) => part.catch(failed)))
   return merged([...checkPodsAndWorkloads(workloads, pods, events), ...found.flat()])
+}
+
+/** Lists the Helm values that have no effect, as the chart recorded them. */
+async function ignoredValueFindings(settings: ControllerSettings, tools: ClusterTools): Promise<readonly Finding[]> {
+  return ignoredValuesIn(await tools.get<ConfigMap>(['configmap', releaseRecordName(settings)])).map(
+    ignoredValueFinding,
+  )
 }
 
 /** Checks that pods can resolve mesh DNS names. Skipped if the user cannot read the cluster DNS configuration. */

@@ -15,3 +15,11 @@ export interface Finding {
   /** When the problem began, as an RFC 3339 timestamp; empty if unknown. */
   readonly since?: string
 }
+
+/** The warning for one line of the chart's list of values without effect. */
+export const ignoredValueFinding = (text: string): Finding => ({
+  level: 'warning',
+  what: 'ignored value',
+  text,
+  hint: 'correct or remove the value',
+})

@@ -28,7 +28,7 @@ import type { ClusterTools } from './cluster-tools.ts'
 import { checkDefaults } from './defaults-check.ts'
 import { injectedPodsSummary, RECREATE_PODS_HINT } from './dependents.ts'
 import { listFederationMembers } from './federate-invitation.ts'
-import type { Finding } from './finding.ts'
+import { type Finding, ignoredValueFinding } from './finding.ts'
 import { checkGatewayApi } from './gateway-api-check.ts'
 import { checkInvitation } from './invitation-check.ts'
 import {
@@ -332,9 +332,7 @@ async function checkUpgrade(
  */
 function ignoredValues(notes: string): readonly Finding[] {
   const [, list = ''] = /^These values have no effect:\n((?: {2}- .*\n?)*)/m.exec(notes) ?? []
-  return [...list.matchAll(/^ {2}- (.*)$/gm)].map(([, text = '']) =>
-    warning('ignored value', text, 'correct or remove the value'),
-  )
+  return [...list.matchAll(/^ {2}- (.*)$/gm)].map(([, text = '']) => ignoredValueFinding(text))
 }
 
 async function checkSecondary(

@@ -46,6 +46,7 @@ import { LeaderTasks } from './leader-tasks.ts'
 import { startMultiClusterTasks } from './multi-cluster-tasks.ts'
 import { buildPodRegistrationSettings } from './pod-release.ts'
 import type { Reconciler } from './reconciler.ts'
+import { reportIgnoredValues } from './release-record.ts'
 import { reconcileServerCertificates } from './secrets/certificates.ts'
 import { reconcileGossipKey } from './secrets/gossip-key.ts'
 import { KubeSecretStore } from './secrets/secrets.ts'
@@ -173,6 +174,9 @@ class Leader {
     startMultiClusterTasks(this.#tasks)
     if (settings.customResources) this.#startCustomResourceTasks()
     if (settings.backup.recipients.length > 0) this.#startBackupTask()
+    this.#tasks.start('the report of ignored values', MINUTE_MS, () =>
+      reportIgnoredValues(settings, this.#tasks.dependencies),
+    )
     await this.#tasks.stopped()
   }
 

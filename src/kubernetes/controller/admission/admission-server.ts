@@ -12,10 +12,12 @@ import { PodAdmissionController } from '../../injection/pod-admissions.ts'
 import { createServiceReviewer } from '../../registration/identity-warnings.ts'
 import { ACLS_BOOTSTRAPPED_ANNOTATION, isControllerReady } from '../readiness.ts'
 import { Reconciler } from '../reconciler.ts'
+import { readGuardRules } from '../release-record.ts'
 import { reconcileWebhookCertificate } from '../secrets/certificates.ts'
 import type { KubeSecretStore } from '../secrets/secrets.ts'
 import { buildPodServerConnection } from '../servers.ts'
 import { type ControllerSettings, isInstalledAsSecondary } from '../settings.ts'
+import { createReleaseReviewer, GUARDED_REQUESTS } from './release-review.ts'
 import { AdmissionWebhook } from './webhook.ts'
 import { reconcileWebhookConfiguration } from './webhook-configuration.ts'
 
@@ -26,6 +28,8 @@ export interface AdmissionServerOptions {
   /** The leader's reconcilers; empty while this replica is not the leader. */
   readonly leaderReconcilers: () => readonly Reconciler[]
 }
+
+const guardName = ({ name, namespace }: ControllerSettings): string => `${name}-guard-${namespace}`
 
 export class AdmissionServer {
   readonly #options: AdmissionServerOptions
@@ -61,6 +65,7 @@ export class AdmissionServer {
       log: dependencies.log,
       ...admissions,
       serviceWarnings: pods && createServiceReviewer(injection, settings.acls.manage, dependencies.api),
+      reviewRelease: createReleaseReviewer(guardName(settings), () => readGuardRules(settings, dependencies.api)),
       probes,
     })
     const run = async () => {
@@ -112,6 +117,12 @@ export class AdmissionServer {
         if (present[ACLS_BOOTSTRAPPED_ANNOTATION] === 'true') this.#isBootstrapped = true
       }
       const options = { ...each, caPem: () => this.#caPem, onReconciled }
+      this.#configurations.push(reconcileWebhookConfiguration(options, dependencies))
+    }
+    if (customResources || injection.enabled) {
+      // Readiness does not wait for the guard, which an operator may delete to override it.
+      const guard = { resource: VALIDATING_WEBHOOKS, name: guardName(this.#options.settings), rules: GUARDED_REQUESTS }
+      const options = { ...guard, caPem: () => this.#caPem, onReconciled: () => {} }
       this.#configurations.push(reconcileWebhookConfiguration(options, dependencies))
     }
     if (!injection.enabled) return

@@ -5,6 +5,7 @@
  * clears the field.
  */
 
+import { isDeepStrictEqual } from 'node:util'
 import { Informer, type InformerDependencies } from '../../api/informer.ts'
 import type { KubeObject, KubeResourceType } from '../../api/kube-api.ts'
 import { Reconciler } from '../reconciler.ts'
@@ -13,7 +14,11 @@ import { Reconciler } from '../reconciler.ts'
 const RESYNC_MS = 10_000
 
 interface Configuration extends KubeObject {
-  readonly webhooks?: readonly { readonly name: string; readonly clientConfig: { readonly caBundle?: string } }[]
+  readonly webhooks?: readonly {
+    readonly name: string
+    readonly clientConfig: { readonly caBundle?: string }
+    readonly rules?: readonly object[]
+  }[]
 }
 
 export interface WebhookConfigurationOptions {
@@ -21,6 +26,8 @@ export interface WebhookConfigurationOptions {
   readonly name: string
   /** The CA of this replica's serving certificate; undefined until the webhook is serving. */
   readonly caPem: () => string | undefined
+  /** The requests that each webhook reviews, if the chart leaves them out so that the webhook waits for a controller. */
+  readonly rules?: readonly object[]
   /** Returns the annotations to set on the webhook configuration. */
   readonly annotations?: () => Readonly<Record<string, string>>
   /** Called after each successful run, with the webhook configuration's annotations. */
@@ -32,7 +39,7 @@ export function reconcileWebhookConfiguration(
   options: WebhookConfigurationOptions,
   dependencies: InformerDependencies,
 ): Reconciler {
-  const { resource, name } = options
+  const { resource, name, rules } = options
   const { api } = dependencies
   const run = async () => {
     if (options.caPem() === undefined) return
@@ -41,10 +48,15 @@ export function reconcileWebhookConfiguration(
     const annotations = options.annotations?.() ?? {}
     const present = found?.metadata.annotations ?? {}
     const isCurrent =
-      found?.webhooks?.every(({ clientConfig }) => clientConfig.caBundle === caBundle) &&
-      Object.entries(annotations).every(([key, value]) => present[key] === value)
+      found?.webhooks?.every(
+        (each) => each.clientConfig.caBundle === caBundle && (!rules || isDeepStrictEqual(each.rules, rules)),
+      ) && Object.entries(annotations).every(([key, value]) => present[key] === value)
     if (found?.webhooks !== undefined && !isCurrent) {
-      const webhooks = found.webhooks.map((each) => ({ ...each, clientConfig: { ...each.clientConfig, caBundle } }))
+      const webhooks = found.webhooks.map((each) => ({
+        ...each,
+        ...(rules && { rules }),
+        clientConfig: { ...each.clientConfig, caBundle },
+      }))
       // A merge patch replaces the whole `webhooks` list. Without `resourceVersion`, the patch could undo a Helm
       // upgrade that happened after the configuration was read.
       const metadata = { name, resourceVersion: found.metadata.resourceVersion, annotations }

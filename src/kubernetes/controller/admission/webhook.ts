@@ -1,6 +1,7 @@
 /**
  * The admission webhook server. It validates custom resources (reporting the invalid field), injects the sidecar into
- * new pods, and warns about the pod templates of workloads and about changes that drain connections.
+ * new pods, rejects destructive changes of the release, and warns about the pod templates of workloads and about changes
+ * that drain connections.
  *
  * The same server responds to the kubelet's probes: `/healthz` for readiness, `/livez` for liveness.
  *
@@ -20,6 +21,7 @@ import type { createServiceReviewer } from '../../registration/identity-warnings
 import type { TrimmedKubeService } from '../../registration/trimmed-objects.ts'
 import { gatewayDrainWarnings } from './gateway-review.ts'
 import { AdmissionReviewLimiter } from './in-flight-reviews.ts'
+import type { ReleaseChange, ReleaseReviewer } from './release-review.ts'
 import { admitCustomResource, deletionWarnings } from './resource-review.ts'
 
 /** Large enough for an AdmissionReview with both the old and the new object, each of which can be 1.5 MiB. */
@@ -71,6 +73,7 @@ interface WebhookOptions {
   readonly admitPod?: PodAdmissionHandler | undefined
   readonly admitWorkload?: WorkloadAdmissionHandler | undefined
   readonly serviceWarnings?: ReturnType<typeof createServiceReviewer> | undefined
+  readonly reviewRelease?: ReleaseReviewer
   readonly probes: {
     readonly isReady: () => boolean
     /** The names of the reconcilers that are stuck. */
@@ -140,9 +143,10 @@ export class AdmissionWebhook {
   }
 
   #reviewerAt(path: string | undefined): ((text: string) => object | Promise<object>) | undefined {
-    const { admitPod, admitWorkload, serviceWarnings, gatewayClass = '' } = this.#options
+    const { admitPod, admitWorkload, serviceWarnings, reviewRelease, gatewayClass = '' } = this.#options
     if (path === '/validate') return (text) => this.#review(text)
     if (path === '/validate-gateway') return (text) => gatewayReview(text, gatewayClass)
+    if (path === '/validate-release' && reviewRelease) return (text) => releaseReview(text, reviewRelease)
     if (path === '/mutate' && admitPod) return (text) => podReview(text, admitPod)
     if (path === '/validate-service' && serviceWarnings) return (text) => serviceReview(text, serviceWarnings)
     if (path === '/validate-workload' && admitWorkload) return (text) => workloadReview(text, admitWorkload)
@@ -187,6 +191,17 @@ async function podReview(text: string, admitPod: PodAdmissionHandler): Promise<o
       ? admitEphemeralContainers(object, oldObject)
       : await admitPod(object, namespace)
   return { apiVersion, kind: 'AdmissionReview', response: { uid, ...result } }
+}
+
+async function releaseReview(text: string, review: ReleaseReviewer): Promise<object> {
+  const {
+    apiVersion = 'admission.k8s.io/v1',
+    request,
+  }: { readonly apiVersion?: string; readonly request?: ReleaseChange & { readonly uid: string } } = JSON.parse(text)
+  if (!request?.object) throw new Error('the admission review has no object')
+  const message = await review(request)
+  const result = message === undefined ? { allowed: true } : { allowed: false, status: { code: 403, message } }
+  return { apiVersion, kind: 'AdmissionReview', response: { uid: request.uid, ...result } }
 }
 
 function gatewayReview(text: string, className: string): object {

@@ -1,0 +1,124 @@
+{{- include "hanse.normalizeValues" . }}
+{{- $name := include "hanse.name" . }}
+{{- $namespace := .Release.Namespace }}
+{{- $labels := include "hanse.labels" . }}
+{{- $facts := include "hanse.facts" . | fromJson }}
+# What the chart knows about this revision. No pod mounts this ConfigMap, so a change restarts nothing.
+apiVersion: v1
+kind: ConfigMap
+metadata:
+  name: {{ $name }}-release
+  namespace: {{ $namespace }}
+  labels:
+    {{- $labels | nindent 4 }}
+    component: guard
+  annotations:
+    guard.hanse/rules: {{ include "hanse.datacenterRules" (dict "root" . "datacenter" .Values.global.datacenter "defaults" .Values.global.defaults) | quote }}
+data:
+  ignored-values: {{ include "hanse.ignoredValueLines" . | fromJsonArray | join "\n" | quote }}
+---
+apiVersion: rbac.authorization.k8s.io/v1
+kind: Role
+metadata:
+  name: {{ $name }}-guard
+  namespace: {{ $namespace }}
+  labels:
+    {{- $labels | nindent 4 }}
+    component: guard
+rules:
+  - apiGroups: [""]
+    resources: [configmaps]
+    resourceNames: [{{ $name }}-release]
+    verbs: [get]
+  - apiGroups: [apps]
+    resources: [statefulsets]
+    resourceNames: [{{ $name }}-server]
+    verbs: [get]
+---
+apiVersion: rbac.authorization.k8s.io/v1
+kind: RoleBinding
+metadata:
+  name: {{ $name }}-guard
+  namespace: {{ $namespace }}
+  labels:
+    {{- $labels | nindent 4 }}
+    component: guard
+roleRef: { apiGroup: rbac.authorization.k8s.io, kind: Role, name: {{ $name }}-guard }
+subjects:
+  - { kind: ServiceAccount, name: {{ $name }}-controller, namespace: {{ $namespace }} }
+{{- if include "hanse.hasGuard" . }}
+{{- $guard := printf "%s-guard-%s" $name $namespace }}
+---
+apiVersion: rbac.authorization.k8s.io/v1
+kind: ClusterRole
+metadata:
+  name: {{ $guard }}
+  labels:
+    {{- $labels | nindent 4 }}
+    component: guard
+rules:
+  - apiGroups: [admissionregistration.k8s.io]
+    resources: [validatingwebhookconfigurations]
+    resourceNames: [{{ $guard }}]
+    verbs: [get, list, watch, patch]
+---
+apiVersion: rbac.authorization.k8s.io/v1
+kind: ClusterRoleBinding
+metadata:
+  name: {{ $guard }}
+  labels:
+    {{- $labels | nindent 4 }}
+    component: guard
+roleRef: { apiGroup: rbac.authorization.k8s.io, kind: ClusterRole, name: {{ $guard }} }
+subjects:
+  - { kind: ServiceAccount, name: {{ $name }}-controller, namespace: {{ $namespace }} }
+---
+# Argo CD creates this hook before each sync. If the webhook rejects it, Argo CD neither applies nor prunes anything.
+apiVersion: v1
+kind: ConfigMap
+metadata:
+  name: {{ $name }}-guard-check
+  namespace: {{ $namespace }}
+  labels:
+    {{- $labels | nindent 4 }}
+    component: guard
+  annotations:
+    helm.sh/hook: pre-install
+    helm.sh/hook-weight: "-100"
+    helm.sh/hook-delete-policy: before-hook-creation,hook-succeeded
+---
+# Rejects the objects of a destructive change. The controller writes caBundle and rules, so the webhooks are idle until it has run once.
+# An object is sent only if its old or new facts differ from these, so other changes do not depend on the controller.
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingWebhookConfiguration
+metadata:
+  name: {{ $guard }}
+  labels:
+    {{- $labels | nindent 4 }}
+    component: guard
+webhooks:
+  {{- range $for := list "manifests" "renamed" "helm" }}
+  - name: {{ $for }}.guard.consul.hashicorp.com
+    admissionReviewVersions: [v1]
+    sideEffects: None
+    {{- /* Helm has checked an upgrade already, and a rollback must work while the controller is down. */}}
+    failurePolicy: {{ ternary "Ignore" "Fail" (eq $for "helm") }}
+    timeoutSeconds: {{ ternary 3 10 (eq $for "helm") }}
+    clientConfig:
+      service:
+        name: {{ $name }}-controller-webhook
+        namespace: {{ $namespace }}
+        path: /validate-release
+    namespaceSelector:
+      matchLabels: { kubernetes.io/metadata.name: {{ quote $namespace }} }
+    objectSelector:
+      matchExpressions:
+        - { key: guard.hanse/namespace, operator: In, values: [{{ quote $facts.namespace }}] }
+        - { key: guard.hanse/checksum, operator: NotIn, values: [{{ quote $facts.checksum }}] }
+        - { key: guard.hanse/name, operator: {{ ternary "NotIn" "In" (eq $for "renamed") }}, values: [{{ quote $facts.name }}] }
+        - { key: app.kubernetes.io/managed-by, operator: {{ ternary "In" "NotIn" (eq $for "helm") }}, values: [Helm] }
+        {{- if eq $for "renamed" }}
+        - { key: guard.hanse/release, operator: In, values: [{{ quote $facts.release }}] }
+        {{- end }}
+  {{- end }}
+{{- end }}

@@ -1,0 +1,64 @@
+/**
+ * The webhook's decision on one of the chart's own objects: rejects the objects of a destructive change, which
+ * `helm template` cannot detect (docs/decisions/0033).
+ */
+import type { KubeObject } from '../../api/kube-api.ts'
+import { GUARD_PREFIX, type GuardRule } from '../release-record.ts'
+
+/** The requests that the guard reviews. The controller writes them into the guard's webhook configuration. */
+export const GUARDED_REQUESTS: readonly object[] = Object.entries({
+  '': ['configmaps', 'secrets', 'serviceaccounts', 'services'],
+  apps: ['daemonsets', 'deployments', 'statefulsets'],
+  autoscaling: ['horizontalpodautoscalers'],
+  batch: ['jobs'],
+  'monitoring.coreos.com': ['podmonitors', 'servicemonitors'],
+  'networking.k8s.io': ['ingresses', 'networkpolicies'],
+  policy: ['poddisruptionbudgets'],
+  'rbac.authorization.k8s.io': ['clusterrolebindings', 'clusterroles', 'rolebindings', 'roles'],
+}).map(([group, resources]) => ({
+  apiGroups: [group],
+  apiVersions: ['*'],
+  operations: ['CREATE', 'UPDATE'],
+  resources,
+  scope: '*',
+}))
+
+/** The fields of an admission request that the guard reads. */
+export interface ReleaseChange {
+  readonly object: KubeObject | null
+  readonly oldObject?: KubeObject | null
+  readonly options?: { readonly fieldManager?: string } | null
+}
+
+/** Returns the reason to reject a change; undefined if it is allowed. */
+export type ReleaseReviewer = (change: ReleaseChange) => Promise<string | undefined>
+
+/** Creates the reviewer. @param configuration - the name of the guard's ValidatingWebhookConfiguration */
+export function createReleaseReviewer(
+  configuration: string,
+  readRules: () => Promise<readonly GuardRule[]>,
+): ReleaseReviewer {
+  return async ({ object, oldObject, options }) => {
+    // Helm checks an upgrade before it sends anything, so a change from Helm that breaks a rule is a rollback.
+    const isRollback = options?.fieldManager?.startsWith('helm') === true
+    const broken = (await readRules()).flatMap(({ fact, installed, rejects, message, allowsRollback }) => {
+      const value = factOf(object, fact)
+      // An earlier chart's objects have no facts, and a leftover object may keep outdated ones.
+      if (value === undefined || value === installed || value === factOf(oldObject, fact)) return []
+      if ((isRollback && allowsRollback) || !new RegExp(rejects).test(value)) return []
+      return [{ fact, message: message.replaceAll('{value}', () => value) }]
+    })
+    if (broken.length === 0) return undefined
+    const advice = broken.some(({ fact }) => fact === 'name')
+      ? `If kubectl applied these manifests, also run: kubectl delete mutatingwebhookconfigurations,validatingwebhookconfigurations --selector ${selectorOf(object)}`
+      : `To make the change anyway, first run: kubectl delete validatingwebhookconfiguration ${configuration}`
+    return [...broken.map(({ message }) => message), advice].join('. ')
+  }
+}
+
+const factOf = (object: KubeObject | null | undefined, fact: string): string | undefined =>
+  object?.metadata.labels?.[GUARD_PREFIX + fact]
+
+/** Selects the objects of a renamed release. Kubernetes sends no webhook configuration to a webhook, so those exist. */
+const selectorOf = (object: KubeObject | null): string =>
+  ['name', 'namespace'].map((fact) => `${GUARD_PREFIX}${fact}=${factOf(object, fact)}`).join()

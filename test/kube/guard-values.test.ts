@@ -1,0 +1,89 @@
+/**
+ * Tests what the chart records for the cluster: values without effect, and the facts and rules of its guards. Needs
+ * Helm, but no cluster.
+ */
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import { createReleaseReviewer, GUARDED_REQUESTS } from '../../src/kubernetes/controller/admission/release-review.ts'
+import { merged } from './installation.ts'
+import { type Rendered, render, renderUpgrade } from './rendering.ts'
+
+interface Manifest extends Rendered {
+  readonly metadata: {
+    readonly name: string
+    readonly labels?: Readonly<Record<string, string>>
+    readonly annotations?: Readonly<Record<string, string>>
+  }
+  readonly spec?: { readonly template?: object }
+}
+
+const VALUES = {
+  global: { name: 'consul', defaults: '0.3' },
+  server: { replicas: 5 },
+  meshGateway: { enabled: true },
+  connectInject: { apiGateway: { enabled: true } },
+}
+const rendered = (change: object = {}): Promise<readonly Manifest[]> => render(merged(VALUES, { ...change }))
+const ofKind = (objects: readonly Manifest[], wanted: string) => objects.filter(({ kind }) => kind === wanted)
+const pods = (objects: readonly Manifest[]) => objects.flatMap(({ spec }) => spec?.template ?? [])
+const installed = await rendered()
+
+test('with defaults 0.3, a missing feature is an error; with older defaults, it is recorded', async () => {
+  const wanted = { syncCatalog: { enabled: true }, server: { snapshotAgent: { enabled: true } } }
+  await assert.rejects(rendered(wanted), /syncCatalog\.enabled: .* not supported.*\nserver\.snapshotAgent: /)
+  const record = (await render(wanted)).find(({ data }) => data?.['ignored-values'])
+  assert.match(record?.data?.['ignored-values'] ?? '', /^syncCatalog\.enabled: .*\nserver\.snapshotAgent: /)
+})
+
+test('harmless values are recorded by name, and change no pod', async () => {
+  const objects = await rendered({
+    global: { imageK8S: 'hunter2', tls: { enabled: true }, peering: { enabled: false } },
+    server: { snapshotAgent: { enabled: 'false' } },
+    'two\nlines': 'hunter2',
+  })
+  assert.equal(
+    objects.find(({ metadata }) => metadata.name === 'consul-release')?.data?.['ignored-values'],
+    "two lines: unknown value\nglobal.imageK8S: only Consul's chart supports it",
+  )
+  assert.deepEqual(pods(objects), pods(installed))
+})
+
+test('every object has the facts and is guarded, and the facts restart no pod', async () => {
+  const guarded = JSON.stringify(GUARDED_REQUESTS)
+  for (const { kind, metadata } of installed) {
+    if (/^(Notes|CustomResourceDefinition|.*WebhookConfiguration)$/.test(kind)) continue
+    assert.equal(metadata.labels?.['guard.hanse/datacenter'], 'dc1', `${kind} ${metadata.name}`)
+    assert.ok(guarded.includes(`"${kind.toLowerCase().replace(/y$/, 'ie')}s"`), kind)
+  }
+  assert.deepEqual(pods(await rendered({ server: { storage: '20Gi' } })), pods(installed))
+})
+
+test('Helm and the webhook reject the same changes with the same message', async () => {
+  const rules = installed.flatMap(({ metadata }) => JSON.parse(metadata.annotations?.['guard.hanse/rules'] ?? '[]'))
+  const review = createReleaseReviewer('guard', async () => rules)
+  const verdict = async (change: object) => review({ object: ofKind(await rendered(change), 'Service')[0] ?? null })
+  const upgrade = (change: object) =>
+    renderUpgrade(merged(VALUES, { ...change }), ofKind(installed, 'StatefulSet'), ofKind(installed, 'ConfigMap'))
+  for (const change of [
+    { global: { datacenter: 'dc9' } },
+    { global: { name: 'shore' } },
+    { global: { defaults: '0.2' } },
+    { server: { replicas: 1 } },
+    { server: { storage: '20Gi' } },
+  ]) {
+    const [message = ''] = (await verdict(change))?.split(/\. (?:To make the change|If kubectl)/) ?? []
+    assert.match(message, /^cannot /)
+    await assert.rejects(upgrade(change), (error: Error) => error.message.includes(message))
+  }
+  const allowed = { server: { replicas: 3, storage: '10240Mi' } }
+  assert.equal(await verdict(allowed), undefined)
+  await upgrade(allowed)
+})
+
+test('a release without custom resources and injection has no hook and no cluster-wide object', async () => {
+  const objects: readonly Manifest[] = await render({ controller: { enabled: false } })
+  const found = objects.filter(
+    ({ kind, metadata }) => /Cluster|Webhook/.test(kind) || metadata.annotations?.['helm.sh/hook'],
+  )
+  assert.deepEqual(found, [])
+})
