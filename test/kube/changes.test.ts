@@ -32,12 +32,12 @@ after(() => clusters?.end())
 
 test('one upgrade turns a datacenter without TLS, ACLs or federation into a primary, and keeps its data', async () => {
   const said = dc1.apply({
-    global: { name: 'consul', metrics: { enableGatewayMetrics: true } },
+    global: { name: 'consul', metrics: { enableHostMetrics: true } },
     server: { replicas: 1 },
   })
   assert.match(
     said,
-    /^These values have no effect:\n( {2}- .*\n)* {2}- global\.metrics\.enableGatewayMetrics: only Consul's chart supports it/m,
+    /^These values have no effect:\n( {2}- .*\n)* {2}- global\.metrics\.enableHostMetrics: only Consul's chart supports it/m,
   )
   await clusters.until('the server answers', dc1.consul('kv put kept before'))
   clusters.write('dc1.json', primary())
