@@ -59,12 +59,17 @@ export type IdentityScope = 'pod' | 'account' | 'service' | 'fallback'
 export const STANDBY_CONFIG_KEY = 'standby'
 /** `Proxy.Config` key with the names under which a running pod has called before a Service changed its identity. */
 export const EARLIER_IDENTITIES_CONFIG_KEY = 'earlier_identities'
+/** `Proxy.Config` key with the earlier identities whose restrictions still apply to the calls to the pod. */
+export const EARLIER_DESTINATIONS_CONFIG_KEY = 'earlier_destinations'
 /** The most earlier identities that are kept for one pod, oldest first. */
 export const MAX_EARLIER_IDENTITIES = 16
 
-/** Returns the earlier identities in a sidecar's `Proxy.Config`. */
-export function earlierIdentitiesOf(config: Readonly<Record<string, unknown>> | null | undefined): readonly string[] {
-  const names = config?.[EARLIER_IDENTITIES_CONFIG_KEY]
+/** Returns the earlier identities in a sidecar's `Proxy.Config`, or those that another key lists. */
+export function earlierIdentitiesOf(
+  config: Readonly<Record<string, unknown>> | null | undefined,
+  key = EARLIER_IDENTITIES_CONFIG_KEY,
+): readonly string[] {
+  const names = config?.[key]
   return Array.isArray(names) ? names.slice(0, MAX_EARLIER_IDENTITIES).filter((name) => typeof name === 'string') : []
 }
 

@@ -8,11 +8,13 @@ import { ACLToken, ConnectProxyConfig, Node, NodeService, ProxyDefaults, Service
 import {
   ADDITIONAL_PROXIES_CONFIG_KEY,
   decodeEntryValue,
+  EARLIER_DESTINATIONS_CONFIG_KEY,
   MAX_ADDITIONAL_PROXIES,
   normalizeAndHashEntry,
   POD_MANAGED_BY_META_VALUE,
   type ProxyConfig,
 } from '#mesh'
+import { eventually } from '../../test/support/eventually.ts'
 import { federation } from '../endpoints/testing/datacenters-fixture.ts'
 import { proxyWatcherFor, watchOptions } from './testing/watcher-fixture.ts'
 
@@ -183,4 +185,25 @@ test('a deny that moves to an additional service during a build is not lost', as
     Services.map((service) => JSON.stringify(service).includes('guest')),
     [false, true],
   )
+})
+
+test("a renamed pod enforces its earlier name's restrictions, and none of its allows", async (context) => {
+  const { register, current, configure } = await pod(context)
+  const Permissions = [{ Action: 'allow', HTTP: { PathPrefix: '/public' } }]
+  const Sources = [
+    { Name: 'job', Action: 'deny' },
+    { Name: 'web', Permissions },
+    { Name: 'cron', Action: 'allow' },
+  ]
+  await configure(
+    { Kind: 'service-defaults', Name: 'api', Protocol: 'http' },
+    { Kind: 'service-intentions', Name: 'old', Sources },
+    { Kind: 'service-intentions', Name: 'api', Sources: [{ Name: '*', Action: 'allow' }] },
+  )
+  await register(sidecar('primary', 'api', { Config: { [EARLIER_DESTINATIONS_CONFIG_KEY]: ['old'] } }))
+  const rules = async () =>
+    (await current()).Services[0].Public.Rules.map(({ Source, Action }) => `${Source} ${Action || 'L7'}`).sort()
+  assert.deepEqual(await rules(), ['* allow', 'job deny', 'web L7'])
+  await configure({ Kind: 'service-intentions', Name: 'api', Sources: [{ Name: '*', Action: 'deny' }] })
+  await eventually('the new name denies all callers', async () => assert.deepEqual(await rules(), ['* deny']))
 })

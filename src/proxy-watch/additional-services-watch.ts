@@ -54,7 +54,7 @@ export class AdditionalServicesWatch implements WatchHandle {
     const entries = proxies.map((proxy) =>
       this.#entries
         .of(proxy.Proxy.DestinationServiceName, () => this.#factory.urgent().stateWatch())
-        .get([proxy], (tx) => entriesOf(tx, proxy)),
+        .get([proxy], (tx) => entriesOf(tx, proxy, this.#factory.here.defaultAllow)),
     )
     const inputs = entries.map((each, index) => ({ ...each, leaf: leafs[index] ?? NO_LEAF }))
     return { inputs, key: [...entries, ...leafs] }
@@ -66,9 +66,9 @@ export class AdditionalServicesWatch implements WatchHandle {
   }
 }
 
-function entriesOf(tx: ReadTx, proxy: NodeService): Entries {
+function entriesOf(tx: ReadTx, proxy: NodeService, defaultAllow: boolean): Entries {
   const service = proxy.Proxy.DestinationServiceName
-  const intentions = readSidecarIntentions(tx, proxy)
+  const intentions = readSidecarIntentions(tx, proxy, defaultAllow)
   return {
     proxy,
     defaults: resolveServiceConfig(configEntrySourceForReads(tx), {

@@ -29,6 +29,8 @@ import {
   applyRoutesToExplicitUpstream,
   BYPASS_OWN_SERVICE_CONFIG_KEY,
   buildUpstreamQueries,
+  EARLIER_DESTINATIONS_CONFIG_KEY,
+  earlierIdentitiesOf,
   isTransparentProxy,
   POD_NAMESPACE_META_KEY,
   POD_UID_META_KEY,
@@ -87,7 +89,7 @@ export interface SharedSidecarSnapshot extends Shareable {
 
 /**
  * Returns a reference to a sidecar's shared inputs. Sidecars share them if their registrations have the same service,
- * namespace, upstreams, proxy mode and mesh gateway mode.
+ * earlier names, namespace, upstreams, proxy mode and mesh gateway mode.
  */
 export function acquireSharedSidecarInputs(
   factory: WatchFactory,
@@ -104,7 +106,10 @@ export function acquireSharedSidecarInputs(
       MeshGateway,
       Upstreams,
       TransparentProxy,
-      Config: { [BYPASS_OWN_SERVICE_CONFIG_KEY]: Config?.[BYPASS_OWN_SERVICE_CONFIG_KEY] === true },
+      Config: {
+        [BYPASS_OWN_SERVICE_CONFIG_KEY]: Config?.[BYPASS_OWN_SERVICE_CONFIG_KEY] === true,
+        [EARLIER_DESTINATIONS_CONFIG_KEY]: earlierIdentitiesOf(Config, EARLIER_DESTINATIONS_CONFIG_KEY),
+      },
     }),
   })
   return new SharedBuildRef(factory, { builder: SharedSidecarInputs, key: `sidecars ${contentKey(args)}`, args })
@@ -154,7 +159,7 @@ class SharedSidecarInputs implements Builder<SharedSidecarSnapshot> {
     const trustDomain = trustDomainForClusterId(caRoots?.ClusterID ?? '')
     const readDefaults = () =>
       this.#defaults.get([], (tx) => resolveServiceConfig(configEntrySourceForReads(tx), this.#defaultsQuery()))
-    const { datacenter } = this.#factory.here
+    const { datacenter, defaultAllow } = this.#factory.here
     const context = this.#context.get([trustDomain, readDefaults()], () => ({
       datacenter,
       trustDomain,
@@ -175,7 +180,7 @@ class SharedSidecarInputs implements Builder<SharedSidecarSnapshot> {
     // Read last, so that a deny that arrived during the waits needs no further build. L7 permissions need the protocol
     // of the same moment.
     const defaults = readDefaults()
-    const intentions = this.#intentions.get([], (tx) => readSidecarIntentions(tx, this.#proxy))
+    const intentions = this.#intentions.get([], (tx) => readSidecarIntentions(tx, this.#proxy, defaultAllow))
     const jwtProviders = this.#jwtProviders.get([intentions], (tx) =>
       jwtProviderNames(intentions).flatMap((name) => tx.configEntries.get('jwt-provider', name) ?? []),
     )

@@ -24,7 +24,7 @@ test('audit mode applies only to pods whose namespace and name agree', () =>
         Meta: { 'k8s-namespace': namespace },
         Proxy: ConnectProxyConfig.of({ DestinationServiceName }),
       })
-      return state.read((tx) => readSidecarIntentions(tx, proxy)).value.length > 0
+      return state.read((tx) => readSidecarIntentions(tx, proxy, false)).value.length > 0
     }
     assert.deepEqual(
       [isOpen('web', 'default'), isOpen('machine', ''), isOpen('bank_db', 'default')],
@@ -63,7 +63,7 @@ test("an invited datacenter's audit mode lifts the primary's mesh-wide deny only
       const member = { Datacenter: state.datacenter, Status: 'active', JoinedBy: 'invitation', ConfigWritePrefixes }
       const Members = [FederationMember.of(member)]
       await state.write((tx) => tx.updateFederationTrust((trust) => ({ ...trust, Primary, Members })))
-      return state.read((tx) => readSidecarIntentions(tx, proxy)).value[0]?.Action
+      return state.read((tx) => readSidecarIntentions(tx, proxy, false)).value[0]?.Action
     }
     await state.write((tx) => tx.putNamespacePolicy(NamespacePolicy.of({ Namespace: 'shop', Audit: true })))
     assert.equal(await actionWith('hub'), 'allow')

@@ -4,7 +4,17 @@
 import { intentionNamespace } from '#base'
 import { findActiveFederationMember } from '#ca'
 import type { Intention, KubernetesService, NamespacePolicy, NodeService } from '#codec'
-import { type ConfigEntrySource, isNameGranted, matchIntentions, sidecarPodNamespace, withAuditMode } from '#mesh'
+import {
+  type ConfigEntrySource,
+  EARLIER_DESTINATIONS_CONFIG_KEY,
+  earlierIdentitiesOf,
+  intentionsForRenamedPod,
+  isNameGranted,
+  matchIntentions,
+  POD_UID_META_KEY,
+  sidecarPodNamespace,
+  withAuditMode,
+} from '#mesh'
 import type { ReadTx } from '#state'
 import { readServiceEverywhere } from '../catalog/remote-services.ts'
 import { configEntrySourceForReads } from './entry-source.ts'
@@ -41,9 +51,16 @@ export function entrySourceForSidecar(tx: ReadTx, proxy: NodeService): ConfigEnt
   return isOpen ? withAuditMode(entries) : entries
 }
 
-/** Returns the intentions of a sidecar's service, including the one that audit mode adds. */
-export const readSidecarIntentions = (tx: ReadTx, proxy: NodeService): Intention[] =>
-  matchIntentions(entrySourceForSidecar(tx, proxy), { by: 'destination', name: proxy.Proxy.DestinationServiceName })
+/** Returns the intentions of a sidecar's service, including those that audit mode and the pod's earlier names add. */
+export function readSidecarIntentions(tx: ReadTx, proxy: NodeService, defaultAllow: boolean): readonly Intention[] {
+  const entries = entrySourceForSidecar(tx, proxy)
+  const intentionsOf = (name: string) => matchIntentions(entries, { by: 'destination', name })
+  const { DestinationServiceName, Config } = proxy.Proxy
+  // Registering a pod needs mesh:write. A service's own token must not learn the intentions of other services this way.
+  const isPod = proxy.Meta?.[POD_UID_META_KEY] !== undefined
+  const earlier = isPod ? earlierIdentitiesOf(Config, EARLIER_DESTINATIONS_CONFIG_KEY).map(intentionsOf) : []
+  return intentionsForRenamedPod({ proxy, intentions: intentionsOf(DestinationServiceName) }, earlier, defaultAllow)
+}
 
 /** Whether a Kubernetes Service of this datacenter is in audit mode. */
 export const isAuditedService = (tx: ReadTx, { Namespace, Service }: KubernetesService): boolean =>

@@ -10,6 +10,8 @@ import {
   applicationPortsOf,
   buildIntentionRules,
   type checkIntention,
+  EARLIER_DESTINATIONS_CONFIG_KEY,
+  earlierIdentitiesOf,
   evaluateIntentions,
   hasFixedIdentity,
   IDENTITY_SCOPE_CONFIG_KEY,
@@ -54,7 +56,7 @@ export function checkEnforcedIntention(
     const defaults = resolveServiceConfig(entries, { service, mode: '', meshGatewayMode: '', upstreams: [] })
     return {
       proxy,
-      intentions: readSidecarIntentions(tx, proxy),
+      intentions: readSidecarIntentions(tx, proxy, defaultAllow),
       extensions: resolveEnvoyExtensions({ proxy, defaults }),
     }
   }
@@ -96,6 +98,7 @@ const decidingFieldsOf = (proxy: NodeService) => [
   hasFixedIdentity(proxy),
   String(proxy.Proxy.Config?.[IDENTITY_SCOPE_CONFIG_KEY]),
   isHeadlessServiceProxy(proxy),
+  earlierIdentitiesOf(proxy.Proxy.Config, EARLIER_DESTINATIONS_CONFIG_KEY),
 ]
 
 /** Returns the other registrations that the same Envoy serves. */

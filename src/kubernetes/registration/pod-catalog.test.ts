@@ -8,6 +8,7 @@ import { ADDITIONAL_PROXIES_CONFIG_KEY, POD_MANAGED_BY_META_VALUE } from '#mesh'
 import { eventually } from '../../../test/support/eventually.ts'
 import { testServers } from '../../../test/support/servers.ts'
 import { InjectionSettings } from '../injection/injection-settings.ts'
+import { keepsRestrictions } from './earlier-identities.ts'
 import { PodCatalogCache } from './pod-catalog.ts'
 import { buildPodRegistrations, type CatalogRegistration } from './pod-instances.ts'
 import { planPodRegistration } from './pod-plan.ts'
@@ -91,6 +92,51 @@ test('pods in the catalog of a real server', { timeout: 120_000 }, async (contex
       },
     )
   }
+
+  await context.test('a deny of calls to a flat name follows its pod, except in a blue-green switch', async () => {
+    const intend = (Name: string, sources: Readonly<Record<string, string>>) => {
+      const Sources = Object.entries(sources).map(([Name, Action]) => ({ Name, Action }))
+      return client.expect('PUT', '/v1/config', { body: { Kind: 'service-intentions', Name, Sources } })
+    }
+    const createdIn = <T extends { readonly metadata: object }>(year: number, object: T): T => ({
+      ...object,
+      metadata: { ...object.metadata, creationTimestamp: `${year}-01-01T00:00:00Z` },
+    })
+    const settings = InjectionSettings.of({})
+    const pod = createdIn(2021, testPod('d/shop', { isFlat: true }))
+    /** Lets one Service select the pod, under a new controller. Returns the callers that the pod then admits. */
+    const callersAs = async (destination: string, year: number) => {
+      const restarted = new PodCatalogCache('consul')
+      await restarted.read(client)
+      const services = new ServiceIndex([createdIn(year, testService(`d/${destination}`))])
+      const plan = planPodRegistration(pod, { settings, services })
+      const context = { settings, idOf: restarted.ids.idOf, isShared: () => false, isServedOutside: () => false }
+      const registrations = buildPodRegistrations(plan, context)
+      await restarted.write(
+        client,
+        new Set(['uid-d-shop']),
+        () => false,
+        () => registrations,
+        () => keepsRestrictions(plan),
+      )
+      const allowed: string[] = []
+      for (const source of ['web', 'job', 'other']) {
+        const { body } = await client.expect('GET', '/v1/connect/intentions/check', { query: { source, destination } })
+        if (JSON.parse(String(body)).Allowed) allowed.push(source)
+      }
+      return allowed.join()
+    }
+    await intend('shop', { web: 'allow', job: 'deny', '*': 'deny' })
+    assert.equal(await callersAs('shop', 2020), 'web')
+    assert.equal(await callersAs('shop-v1', 2022), 'web')
+    assert.equal(await callersAs('shop-v1', 2022), 'web')
+    await intend('shop-v1', { '*': 'allow' })
+    assert.equal(await callersAs('shop-v1', 2022), 'web,other')
+    await intend('shop-preview', { web: 'deny', job: 'allow' })
+    assert.equal(await callersAs('shop-preview', 2023), 'job')
+    assert.equal(await callersAs('shop-v1', 2022), 'web,other')
+    assert.equal(await callersAs('shop-active', 2020), 'web,job,other')
+  })
 
   await context.test('registrations beyond the size limit are rejected without a request', async (inner) => {
     const request = inner.mock.method(client, 'request')

@@ -1,7 +1,7 @@
 /**
  * Decides the calls to a pod port that several Services share, so that a caller cannot bypass a restriction through
  * another Service, and a canary's Service needs no intentions. For a pod without a fixed identity, only a headless
- * Service inherits, and only restrictions.
+ * Service inherits, and only restrictions. A pod that a Service has renamed keeps the restrictions of its earlier names.
  *
  * The result is an ordinary list of intentions, so RBAC filters, SAN matchers and revocation need no special case.
  *
@@ -64,6 +64,34 @@ export function intentionsForHeadlessService(
     return isRestricted ? DENY : (found ?? byDefault)
   }
   return tabulate(own, exact.flat(), decide, { byDefault, keepsOrigins: false })
+}
+
+/**
+ * Returns the intentions of a pod whose flat name has changed. The Service of an earlier name may still lead to the pod,
+ * so that name's restrictions apply, unless the new name has an intention with at least their precedence.
+ *
+ * @param earlier - the intentions of each earlier name
+ */
+export function intentionsForRenamedPod(
+  own: Pick<PodService, 'proxy' | 'intentions'>,
+  earlier: readonly (readonly Intention[])[],
+  defaultAllow: boolean,
+): readonly Intention[] {
+  const exact = earlier.map((intentions) => intentions.filter(hasExactDestination))
+  if (!exact.flat().some(restricts)) return own.intentions
+
+  const [usual, ofEarlier] = [new BySource(own.intentions), exact.map((each) => new BySource(each))]
+  const byDefault = defaultAllow ? ALLOW : DENY
+  const decide = (source: string, datacenter: string): Intention => {
+    const current = usual.winner(source, datacenter) ?? byDefault
+    const [first, ...further] = ofEarlier
+      .flatMap((each) => each.winner(source, datacenter) ?? [])
+      .filter((each) => restricts(each) && each.Precedence > current.Precedence)
+    if (first === undefined || current.Action === 'deny') return current
+    // One intention cannot express that a request must pass two lists of permissions.
+    return further.length === 0 && !restricts(current) ? first : DENY
+  }
+  return tabulate(own, exact.flat(), decide, { byDefault, keepsOrigins: true })
 }
 
 /** Whether a sidecar's primary registration is the fixed identity of a pod. */
@@ -139,7 +167,7 @@ export function intentionsForPodPort(
  *   that is allowed by name from the callers that lose access when a wildcard goes.
  */
 function tabulate(
-  own: PodService,
+  own: Pick<PodService, 'proxy' | 'intentions'>,
   inherited: readonly Intention[],
   decide: (source: string, datacenter: string) => Intention,
   { byDefault, keepsOrigins }: { readonly byDefault: Intention; readonly keepsOrigins: boolean },

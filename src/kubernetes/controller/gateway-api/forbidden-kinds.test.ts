@@ -91,7 +91,11 @@ test('a controller that starts without the permission to list a kind', { timeout
   const ports = [{ port: 80 }]
   putGateway('plain', {})
   putGateway('sets', {}, { allowedListeners: { namespaces: { from: 'Same' } } })
-  putGateway('secure', { port: 443, protocol: 'HTTPS', tls: { certificateRefs: [{ name: 'tls', namespace: 'consul' }] } })
+  putGateway('secure', {
+    port: 443,
+    protocol: 'HTTPS',
+    tls: { certificateRefs: [{ name: 'tls', namespace: 'consul' }] },
+  })
   kube.put('/api/v1/namespaces/consul/secrets/tls', {
     metadata: { name: 'tls', namespace: 'consul' },
     ...{ type: 'kubernetes.io/tls', data: TLS_DATA },
