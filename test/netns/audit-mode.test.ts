@@ -16,12 +16,12 @@ const DENIED = '10.1.0.9'
 const API = 'http://127.0.0.1:8500'
 /** The service lists only the first two of these. The last listens on loopback. */
 const PORTS = [7001, 7002, 7003, 7004, 7005]
-/** Greets first on the TCP ports. Port 8080 lists the names that the open connections have sent. */
+/** Greets first on the TCP ports. Port 8080 lists the names that the open connections and streams have sent. */
 const APPLICATION = `const open = new Map()
   const greet = (s) => s.on('error', () => {}).on('data', (name) => open.set(s, name)).on('close', () => open.delete(s)).write(s.localPort + '\\n')
   for (const port of [${PORTS}]) net.createServer(greet).listen(port, port === 7005 ? '127.0.0.1' : '0.0.0.0')
   http.createServer((_, response) => response.end([...open.values()].sort().join())).listen(8080)
-  http2.createServer((_, response) => response.end('h2')).listen(9000)`
+  http2.createServer(({ url, stream }, response) => url === '/' ? response.end('h2') : open.set(stream.on('close', () => open.delete(stream)), url)).listen(9000)`
 const programs = new Programs()
 let pod: Machine
 let client: Machine
@@ -59,15 +59,31 @@ const greet = (...expected: readonly number[]) =>
 const areOpen = (names: string) =>
   eventually(`${names} are open`, async () => assert.equal(await pod.run('curl -sS 127.0.0.1:8080'), names))
 
-/** A command that connects to port 7001 over mTLS as each caller, and exits when all connections are closed. */
-const mtls = (...callers: readonly string[]) => `${process.execPath} --input-type=module -e "
+/** A command that runs `use` with an mTLS `socket` for each caller, and exits when all connections are closed. */
+const withSockets = (
+  callers: readonly string[],
+  sni: string,
+  use: string,
+) => `${process.execPath} --input-type=module -e "
   const get = async (path) => (await fetch('${API}/v1/agent/connect/ca/' + path)).json()
   for (const name of '${callers}'.split(',')) {
     const [{ CertPEM: cert, PrivateKeyPEM: key }, { TrustDomain, Roots }] = [await get('leaf/' + name), await get('roots')]
     const identity = { cert, key, ca: Roots[0].RootCert, checkServerIdentity() {} }
-    tls.connect({ host: '${POD}', port: 20000, servername: 'team_db.default.dc1.internal.' + TrustDomain, ...identity })
-      .on('error', () => {}).on('data', () => console.log('greeted')).write(name)
+    const socket = tls.connect({ host: '${POD}', port: 20000, servername: '${sni}' + TrustDomain, ...identity }).on('error', () => {})
+    ${use}
   }"`
+/** Connects to port 7001. */
+const mtls = (...callers: readonly string[]) =>
+  withSockets(callers, 'team_db.default.dc1.internal.', "socket.on('data', () => console.log('greeted')).write(name)")
+/** Opens a stream to the gRPC port. */
+const streams = (...callers: readonly string[]) =>
+  withSockets(
+    callers,
+    'grpc.port.team_db.default.dc1.internal.',
+    `await events.once(socket, 'secureConnect')
+    http2.connect('http://db', { createConnection: () => socket }).on('error', () => {})
+      .request({ ':method': 'POST', ':path': '/' + name }).on('error', () => {}).resume()`,
+  )
 
 before(async () => {
   removeLeftBehind()
@@ -118,7 +134,8 @@ test('audit mode admits plaintext and uncovered calls, but no denied caller and 
     `${process.execPath} -e "for (const port of [7001, 7002, 7003]) net.connect(port, '${POD}').on('error', () => {}).resume().write('' + port)"`,
   )
   await pod.start(mtls('team_job', 'other_job', 'other_web'))
-  await areOpen('7001,7002,7003,other_job,other_web,team_job')
+  await pod.start(streams('other_job', 'other_web'))
+  await areOpen('/other_job,/other_web,7001,7002,7003,other_job,other_web,team_job')
   assert.equal(await pod.run(mtls('team_denied')), '')
 })
 
@@ -153,9 +170,9 @@ test('the end of audit mode closes only what no intention or exception covers', 
   await policy({ Audit: true, Exceptions })
   await policy({ Exceptions })
   await greet(7001, 7003)
-  await areOpen('7001,7003,other_web,team_job')
+  await areOpen('/other_web,7001,7003,other_web,team_job')
   assert.equal(await pod.run(mtls('team_other')), '')
-  await areOpen('7001,7003,other_web,team_job')
+  await areOpen('/other_web,7001,7003,other_web,team_job')
 
   await eventually('the refused ports are recorded', async () => {
     const rows = await pod.run('hanse traffic -outside')

@@ -15,26 +15,23 @@ export const LANE_LIMITS = { datacenter: 160, named: 128, audited: 96, namespace
 
 /**
  * The most lanes for foreign callers in audit mode. They do not count towards LANE_LIMITS, because they exist before the
- * namespace's own pods have restarted, and would take their lanes.
+ * namespace's own pods have restarted, and would take their lanes. HTTP ports have a smaller limit of their
+ * own: they check each request, so only a stream depends on its lane.
  */
-export const MAX_FOREIGN_LANES = 64
+export const MAX_FOREIGN_LANES = { tcp: 64, http: 32 }
 
 interface GrantedPort {
   readonly port: LanePort
   readonly grants: Grants
 }
 
-/**
- * Whether only audit mode admits a service of another namespace or datacenter to a TCP port. An HTTP port checks each
- * request, so it is spared the health checks of such lanes.
- */
+/** Whether only audit mode admits a service of another namespace or datacenter to a port. */
 export const isForeignAuditedCaller = (
   { port, grants }: GrantedPort,
   { datacenter, source }: Pick<WantedLane, 'datacenter' | 'source'>,
   here: string,
 ): boolean =>
   grants.isAudited &&
-  !port.isL7 &&
   !isWildcardName(source) &&
   (datacenter !== here || !isInNamespaceOf(port, source)) &&
   grants.of(datacenter, source)?.[0] === 'audit'

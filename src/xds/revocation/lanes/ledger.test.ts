@@ -164,12 +164,36 @@ test("the end of audit mode closes foreign callers singly, and their lanes leave
   ledger.update(auditing('+*', foreign.slice(0, 30)))
   ledger.update(auditing('+*', foreign))
   ledger.update(auditing('+*', [...foreign, ...own]))
-  assert.equal(ledger.lanes.filter(({ record }) => /^ops_\w/.test(record.source)).length, MAX_FOREIGN_LANES)
+  assert.equal(ledger.lanes.filter(({ record }) => /^ops_\w/.test(record.source)).length, MAX_FOREIGN_LANES.tcp)
   assert.equal(new Set(own.map((caller) => laneOf(ledger, caller))).size, own.length)
   const used = ['ops_s0', 'ops_s199', 'ops_s1', 'ops_cron@dc2'].map((caller) => laneOf(ledger, caller))
   ledger.update(inputs('+ops_s0 +ops_s199 -*'))
   assert.deepEqual(
     used.map((name) => ledger.lanes.find((lane) => lane.name === name)?.record.state),
     ['open', 'open', 'revoked', 'revoked'],
+  )
+})
+
+test('the end of audit mode closes the streams of a foreign caller singly, and HTTP ports take no TCP lanes', () => {
+  const withHttp = ({ ports: [port], ...rest }: LaneInputs): LaneInputs => ({
+    ...rest,
+    ports: [
+      { ...port!, isL7: true },
+      { ...port!, name: 'tcp' },
+    ],
+  })
+  const ledger = new LaneLedger()
+  const foreign = Array.from({ length: 100 }, (_, index) => `ops_s${index}`)
+  ledger.update(withHttp(auditing('+*', foreign)))
+  const counts = ['tcp', 'port'].map(
+    (name) => ledger.lanes.filter(({ record }) => record.port === name && /^ops_\w/.test(record.source)).length,
+  )
+  assert.deepEqual(counts, [MAX_FOREIGN_LANES.tcp, MAX_FOREIGN_LANES.http])
+  const used = ['ops_s0', 'ops_s1'].map((caller) => laneOf(ledger, caller))
+  ledger.update(withHttp(auditing('+ops_s0 +*', foreign)))
+  ledger.update(withHttp(inputs('+ops_s0 -*')))
+  assert.deepEqual(
+    used.map((name) => ledger.lanes.find((lane) => lane.name === name)?.record.state),
+    ['open', 'revoked'],
   )
 })

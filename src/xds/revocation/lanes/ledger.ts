@@ -161,16 +161,18 @@ export class LaneLedger {
 
   #addLanes({ datacenter: here, known, audited = [] }: LaneInputs, routed: Map<string, Lane>): void {
     const ports = [...this.#ports.values()]
-    let foreign = [...routed.values()].filter(({ record }) =>
-      isForeignAuditedCaller(this.#ports.get(record.port)!, record, here),
-    ).length
+    const kindOf = ({ isL7 }: { readonly isL7: boolean }) => (isL7 ? 'http' : 'tcp')
+    const foreign = { tcp: 0, http: 0 }
+    for (const { record } of routed.values())
+      if (isForeignAuditedCaller(this.#ports.get(record.port)!, record, here)) foreign[kindOf(record)]++
     const add = (each: RoutedPort, { datacenter, source, limit }: WantedLane) => {
       const { name, service, isL7, backend, template } = each.port
       const key = keyOf(name, datacenter, source)
-      if (routed.has(key) || routed.size - foreign - 2 * ports.length >= limit) return
+      if (routed.has(key) || routed.size - foreign.tcp - foreign.http - 2 * ports.length >= limit) return
       if (isForeignAuditedCaller(each, { datacenter, source }, here)) {
-        if (foreign >= MAX_FOREIGN_LANES) return
-        foreign++
+        const kind = kindOf(each.port)
+        if (foreign[kind] >= MAX_FOREIGN_LANES[kind]) return
+        foreign[kind]++
       }
       const serial = ++this.#serial
       const lane = new Lane(`lane:${serial}:${datacenter}/${source}:${service}`, serial, {
