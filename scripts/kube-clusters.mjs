@@ -33,6 +33,7 @@ export const OF_THE_HARNESS = kubeTests(
 /** Tests that use a single cluster and can run in parallel. The slowest come first, to shorten the total time. */
 export const OF_ONE_CLUSTER = kubeTests(
   'growth',
+  'guards',
   'values',
   'gateway-api',
   'security',
@@ -48,6 +49,7 @@ export const OF_ONE_CLUSTER = kubeTests(
   'workload-values',
   'network-policy-values',
   'monitor-values',
+  'guard-values',
 )
 
 /** Tests that need a third cluster. It runs only while they do, because even an idle cluster slows the others. */
