@@ -24,7 +24,7 @@ export const LONG_TESTS = [
   ),
   ...inFolder(
     'kube',
-    `changes document gateways growth mesh migration mistakes neighbours protocols recovery security traffic trust
+    `changes document gateways growth guards mesh migration mistakes neighbours protocols recovery security traffic trust
     join-in-use trust-guide two-secondaries upgrade values variations`,
   ),
   ...inFolder('compat', 'join-in-use'),

@@ -4,7 +4,7 @@
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { createReleaseReviewer, GUARDED_REQUESTS } from '../../src/kubernetes/controller/admission/release-review.ts'
+import { createReleaseReviewer, GUARDED_REQUESTS } from '#kubernetes'
 import { merged } from './installation.ts'
 import { type Rendered, render, renderUpgrade } from './rendering.ts'
 
@@ -31,6 +31,7 @@ const installed = await rendered()
 test('with defaults 0.3, a missing feature is an error; with older defaults, it is recorded', async () => {
   const wanted = { syncCatalog: { enabled: true }, server: { snapshotAgent: { enabled: true } } }
   await assert.rejects(rendered(wanted), /syncCatalog\.enabled: .* not supported.*\nserver\.snapshotAgent: /)
+  await assert.rejects(rendered({ server: { limits: { requestLimits: { mode: 'enforcing' } } } }), /server\.limits: /)
   const record = (await render(wanted)).find(({ data }) => data?.['ignored-values'])
   assert.match(record?.data?.['ignored-values'] ?? '', /^syncCatalog\.enabled: .*\nserver\.snapshotAgent: /)
 })
@@ -69,12 +70,14 @@ test('Helm and the webhook reject the same changes with the same message', async
     { global: { name: 'shore' } },
     { global: { defaults: '0.2' } },
     { server: { replicas: 1 } },
-    { server: { storage: '20Gi' } },
+    { server: { storage: '1Ti' } },
   ]) {
-    const [message = ''] = (await verdict(change))?.split(/\. (?:To make the change|If kubectl)/) ?? []
+    const [message = ''] = (await verdict(change))?.split(/\. To make the change/) ?? []
     assert.match(message, /^cannot /)
     await assert.rejects(upgrade(change), (error: Error) => error.message.includes(message))
   }
+  const moved = ofKind(await render(VALUES, ['--namespace=other']), 'ClusterRole')[0] ?? null
+  assert.match((await review({ object: moved })) ?? '', /^cannot move the release from namespace "mesh" to "other"/)
   const allowed = { server: { replicas: 3, storage: '10240Mi' } }
   assert.equal(await verdict(allowed), undefined)
   await upgrade(allowed)
@@ -86,4 +89,14 @@ test('a release without custom resources and injection has no hook and no cluste
     ({ kind, metadata }) => /Cluster|Webhook/.test(kind) || metadata.annotations?.['helm.sh/hook'],
   )
   assert.deepEqual(found, [])
+})
+
+test('Helm gets the uninstall hook if any revision synced custom resources; plain manifests need defaults 0.3', async () => {
+  const jobs = (objects: readonly Manifest[]) => ofKind(objects, 'Job').length
+  const plain = await render({})
+  assert.deepEqual([jobs(plain), jobs(installed)], [0, 1])
+  const off = { controller: { enabled: false } }
+  const disabled = await renderUpgrade(off, [], ofKind(plain, 'ConfigMap'))
+  assert.equal(jobs(disabled), 1)
+  assert.equal(jobs(await renderUpgrade(off, [], ofKind(disabled, 'ConfigMap'))), 1)
 })

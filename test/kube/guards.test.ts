@@ -85,6 +85,13 @@ test('the uninstall hook does nothing if kubectl applies it', async () => {
 test('no object of a destructive change is applied, and the hook for Argo CD is rejected', async () => {
   await guardIsActive()
   const earlier = installed()
+  const injector = () => kubectl('get mutatingwebhookconfigurations --output yaml')
+  const webhooks = injector()
+  const dryRun = `${manifests({ global: { defaults: '' } })} | ${dc1.kubectl('apply --dry-run=server --filename -')}`
+  assert.throws(() => clusters.sh(dryRun), /cannot unset global\.defaults/)
+  assert.equal(injector(), webhooks)
+  const moved = `${manifests()} --namespace default | kubectl --context dc1 apply --dry-run=server --filename -`
+  assert.throws(() => clusters.sh(moved), /cannot move the release from namespace "consul" to "default"/)
   const changes: readonly (readonly [object, RegExp, string?])[] = [
     [{ global: { datacenter: 'dc9' } }, /cannot change global\.datacenter from "dc1" to "dc9"/],
     [{ global: { defaults: '' } }, /cannot unset global\.defaults/],
@@ -100,7 +107,7 @@ test('no object of a destructive change is applied, and the hook for Argo CD is 
     if (cleanup) kubectl(cleanup)
     assert.doesNotMatch(apply(), /^Error/im)
   }
-  kubectl('delete configmap consul-guard-check')
+  kubectl('delete clusterrole consul-guard-consul-check')
   assert.match(apply({ global: { datacenter: 'dc9' } }), /creating "STDIN": admission .* global\.datacenter/)
   assert.doesNotMatch(apply(), /^Error/im)
 })

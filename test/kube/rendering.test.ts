@@ -227,7 +227,7 @@ test('with all features enabled, the chart grants exactly the documented permiss
     multiClusterServices: enabled,
     zoneAwareRouting: enabled,
   }
-  const global = { enableConsulNamespaces: true }
+  const global = { defaults: '0.3' }
   const objects = await render(
     primaryValues({ global, connectInject, ingressGateways: enabled, terminatingGateways: enabled }),
   )

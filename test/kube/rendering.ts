@@ -69,6 +69,11 @@ export async function renderUpgrade(
   })
   const pathOf = (kind: string) => `/apis/apps/v1/namespaces/mesh/${kind.toLowerCase()}s`
   const answers: Readonly<Record<string, object>> = {
+    '/apis/rbac.authorization.k8s.io/v1': { resources: [{ name: 'clusterroles', kind: 'ClusterRole' }] },
+    '/apis/rbac.authorization.k8s.io/v1/clusterroles/cluster-admin': {
+      apiVersion: 'rbac.authorization.k8s.io/v1',
+      kind: 'ClusterRole',
+    },
     '/api/v1': resource('ConfigMap'),
     '/apis/apps/v1': resource('StatefulSet', 'Deployment'),
     [pathOf('StatefulSet')]: {

@@ -13,6 +13,21 @@ object carries its facts as labels, and the controller's webhook evaluates them 
 {{- regexReplaceAll "[^A-Za-z0-9._-]" (toString .) "" | trunc 63 | trimAll "._-" -}}
 {{- end -}}
 
+{{/* Writes a quantity in its largest exact unit, so that equal sizes have equal text. */}}
+{{- define "hanse.asSize" -}}
+{{- $units := list (list "Ki" 1024) (list "k" 1000) (list "Mi" 1048576) (list "M" 1000000) (list "Gi" 1073741824) (list "G" 1000000000)
+      (list "Ti" 1099511627776) (list "T" 1000000000000) -}}
+{{- $text := toString . -}}{{- $bytes := float64 $text | int64 -}}
+{{- range $units -}}{{- if hasSuffix (first .) $text -}}{{- $bytes = mulf (trimSuffix (first .) $text | float64) (last .) | ceil | int64 -}}{{- end -}}{{- end -}}
+{{- if $bytes -}}
+{{- $text = toString $bytes -}}{{- $best := 1 -}}
+{{- range $units -}}
+{{- if and (eq (mod $bytes (last .)) 0) (gt (last .) $best) -}}{{- $best = last . -}}{{- $text = print (div $bytes $best) (first .) -}}{{- end -}}
+{{- end -}}
+{{- end -}}
+{{- include "hanse.asFact" $text -}}
+{{- end -}}
+
 {{/* The values that would lose a protection if global.defaults were lowered from the first generation to the second, as a JSON list. */}}
 {{- define "hanse.loweredValues" -}}
 {{- $values := ((index . 2).Files.Get "defaults.json" | fromJson).values -}}{{- $changed := list -}}
@@ -39,7 +54,7 @@ object carries its facts as labels, and the controller's webhook evaluates them 
 {{- end -}}
 {{- $facts := dict -}}
 {{- range $fact, $value := dict "name" (include "hanse.name" .) "namespace" .Release.Namespace "release" .Release.Name "defaults" $defaults
-      "datacenter" .Values.global.datacenter "replicas" (int .Values.server.replicas) "storage" .Values.server.storage -}}
+      "datacenter" .Values.global.datacenter "replicas" (int .Values.server.replicas) "storage" (include "hanse.asSize" .Values.server.storage) -}}
 {{- $_ := set $facts $fact (include "hanse.asFact" $value) -}}
 {{- end -}}
 {{- $_ := set $facts "checksum" (toJson $facts | sha256sum | trunc 16) -}}
@@ -51,6 +66,17 @@ object carries its facts as labels, and the controller's webhook evaluates them 
 {{/* Whether the release has the guard's webhook. Without these features, it has no webhook server and needs no cluster-wide permission. */}}
 {{- define "hanse.hasGuard" -}}
 {{- if or .Values.controller.enabled .Values.connectInject.enabled -}}true{{- end -}}
+{{- end -}}
+
+{{/*
+Whether custom resources may have this release's finalizer: it syncs them, or an earlier revision did. Only namespaced objects are looked
+up, because the user may have no cluster-wide permission.
+*/}}
+{{- define "hanse.mayHaveFinalizers" -}}
+{{- $name := include "hanse.name" . -}}
+{{- $settings := dig "data" "controller.json" "{}" (lookup "v1" "ConfigMap" .Release.Namespace (print $name "-controller-config")) | fromJson -}}
+{{- $recorded := dig "data" "finalizers" "" (lookup "v1" "ConfigMap" .Release.Namespace (print $name "-release")) -}}
+{{- if or .Values.controller.enabled $settings.customResources $recorded -}}true{{- end -}}
 {{- end -}}
 
 {{/* The facts as labels, each after a line break. They must stay out of pod templates, where a change would restart the pods. */}}
@@ -76,27 +102,29 @@ guard.hanse/{{ $fact }}: {{ quote $value }}
 {{- $rule := dict "fact" "defaults" "installed" $before "allowsRollback" true -}}
 {{- if eq $lower (first $generations) -}}
 {{- $rules = append $rules (merge (dict "rejects" "^unset$"
-      "message" (printf "cannot unset global.defaults: the release has %q, and would lose those defaults. Pass the value again, or see docs/reference/defaults.md to lower it" $before)) $rule) -}}
+      "message" (printf "cannot unset global.defaults: the release has %q, and would lose those defaults. Pass the value again, or see docs/reference/compatibility.md#lower-the-generation to lower it" $before)) $rule) -}}
 {{- end -}}
 {{- $rules = append $rules (merge (dict "rejects" (printf "^%s$" (regexQuoteMeta $lower))
-      "message" (printf "cannot lower global.defaults from %q to %q while any of these values follows it: %s. Set them explicitly; see docs/reference/defaults.md" $before $lower (include "hanse.loweredValues" (list $before $lower $.root) | fromJsonArray | join ", "))) $rule) -}}
+      "message" (printf "cannot lower global.defaults from %q to %q while any of these values follows it: %s. Set them explicitly; see docs/reference/compatibility.md#lower-the-generation" $before $lower (include "hanse.loweredValues" (list $before $lower $.root) | fromJsonArray | join ", "))) $rule) -}}
 {{- end -}}
 {{- end -}}
 {{- toJson $rules -}}
 {{- end -}}
 
-{{/* The rules for installed servers with a .name prefix, a .release, .replicas and .storage, as a JSON list. */}}
+{{/* The rules for installed servers with a .name prefix, a .namespace, a .release, .replicas and .storage, as a JSON list. */}}
 {{- define "hanse.serverRules" -}}
 {{- $tooFew := until (div (add1 .replicas) 2 | int) | join "|" -}}
-{{- $storage := include "hanse.asFact" .storage -}}
+{{- $storage := include "hanse.asSize" .storage -}}
 {{- list
       (dict "fact" "name" "installed" (include "hanse.asFact" .name) "rejects" ""
         "message" (printf "cannot change global.name (or fullnameOverride) from %q to \"{value}\": the servers would be recreated without their data. Set global.name to %q" .name .name))
       (dict "fact" "release" "installed" (include "hanse.asFact" .release) "rejects" ""
         "message" (printf "cannot change the release name from %q to \"{value}\": the Services would select no pods. Keep the release name %q, or give a second release its own global.name" .release .release))
+      (dict "fact" "namespace" "installed" .namespace "rejects" ""
+        "message" (printf "cannot move the release from namespace %q to \"{value}\": the servers would be recreated without their data. Keep the namespace, or give a second release its own global.name" .namespace))
       (dict "fact" "replicas" "installed" (toString (int .replicas)) "rejects" (printf "^(%s)$" $tooFew)
         "message" (printf "cannot reduce server.replicas from %d to {value} in one step: the remaining servers would lose quorum. Scale from 7 to 5, then to 3. To get to one server, take a snapshot (consul snapshot save), reinstall, and restore it" (int .replicas)))
-      (dict "fact" "storage" "installed" $storage "rejects" (printf "^%s$" (regexReplaceAll "[0-9]+" (regexQuoteMeta $storage) "[0-9]+"))
+      (dict "fact" "storage" "installed" $storage "rejects" ""
         "message" (printf "cannot change server.storage from %s to {value}: a StatefulSet's volume claim templates are immutable. Keep the value, and resize the PersistentVolumeClaims directly" $storage))
     | toJson -}}
 {{- end -}}
@@ -124,7 +152,7 @@ guard.hanse/rules: {{ include "hanse.serverRules" (set $facts "replicas" (int $f
 {{- end -}}
 {{- with $servers -}}
 {{- $installed := dict "name" (trimSuffix "-server" .metadata.name) "release" (dig "metadata" "labels" "release" $.Release.Name .)
-      "replicas" (int .spec.replicas) "storage" (index .spec.volumeClaimTemplates 0).spec.resources.requests.storage -}}
+      "namespace" $.Release.Namespace "replicas" (int .spec.replicas) "storage" (index .spec.volumeClaimTemplates 0).spec.resources.requests.storage -}}
 {{- $rules = concat $rules (include "hanse.serverRules" $installed | fromJsonArray) -}}
 {{- end -}}
 {{- $facts := include "hanse.facts" . | fromJson -}}

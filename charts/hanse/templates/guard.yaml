@@ -16,6 +16,7 @@ metadata:
     guard.hanse/rules: {{ include "hanse.datacenterRules" (dict "root" . "datacenter" .Values.global.datacenter "defaults" .Values.global.defaults) | quote }}
 data:
   ignored-values: {{ include "hanse.ignoredValueLines" . | fromJsonArray | join "\n" | quote }}
+  finalizers: {{ include "hanse.mayHaveFinalizers" . | quote }}
 ---
 apiVersion: rbac.authorization.k8s.io/v1
 kind: Role
@@ -74,11 +75,11 @@ subjects:
   - { kind: ServiceAccount, name: {{ $name }}-controller, namespace: {{ $namespace }} }
 ---
 # Argo CD creates this hook before each sync. If the webhook rejects it, Argo CD neither applies nor prunes anything.
-apiVersion: v1
-kind: ConfigMap
+# It is cluster-scoped, so that the webhook also sees it after a change of the namespace.
+apiVersion: rbac.authorization.k8s.io/v1
+kind: ClusterRole
 metadata:
-  name: {{ $name }}-guard-check
-  namespace: {{ $namespace }}
+  name: {{ $guard }}-check
   labels:
     {{- $labels | nindent 4 }}
     component: guard
@@ -97,7 +98,7 @@ metadata:
     {{- $labels | nindent 4 }}
     component: guard
 webhooks:
-  {{- range $for := list "manifests" "renamed" "helm" }}
+  {{- range $for := list "manifests" "renamed" "moved" "helm" }}
   - name: {{ $for }}.guard.consul.hashicorp.com
     admissionReviewVersions: [v1]
     sideEffects: None
@@ -109,15 +110,16 @@ webhooks:
         name: {{ $name }}-controller-webhook
         namespace: {{ $namespace }}
         path: /validate-release
+    {{- /* Cluster-scoped objects always match this selector. */}}
     namespaceSelector:
       matchLabels: { kubernetes.io/metadata.name: {{ quote $namespace }} }
     objectSelector:
       matchExpressions:
-        - { key: guard.hanse/namespace, operator: In, values: [{{ quote $facts.namespace }}] }
+        - { key: guard.hanse/namespace, operator: {{ ternary "NotIn" "In" (eq $for "moved") }}, values: [{{ quote $facts.namespace }}] }
         - { key: guard.hanse/checksum, operator: NotIn, values: [{{ quote $facts.checksum }}] }
         - { key: guard.hanse/name, operator: {{ ternary "NotIn" "In" (eq $for "renamed") }}, values: [{{ quote $facts.name }}] }
         - { key: app.kubernetes.io/managed-by, operator: {{ ternary "In" "NotIn" (eq $for "helm") }}, values: [Helm] }
-        {{- if eq $for "renamed" }}
+        {{- if has $for (list "renamed" "moved") }}
         - { key: guard.hanse/release, operator: In, values: [{{ quote $facts.release }}] }
         {{- end }}
   {{- end }}

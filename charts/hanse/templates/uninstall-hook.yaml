@@ -1,5 +1,7 @@
 {{- include "hanse.normalizeValues" . }}
-{{- if .Values.controller.enabled }}
+{{- /* With the oldest defaults, "helm template" omits the hook: scripts that wait for all pods of the manifests would also wait for its pod. */}}
+{{- if and (include "hanse.mayHaveFinalizers" .)
+      (or (semverCompare ">=0.3" .Defaults.generation) (lookup "rbac.authorization.k8s.io/v1" "ClusterRole" "" "cluster-admin")) }}
 {{- $name := printf "%s-cleanup" (include "hanse.name" .) }}
 {{- $namespace := .Release.Namespace }}
 {{- $metadata := dict "labels" (set (include "hanse.labels" . | fromYaml) "component" "cleanup")
@@ -48,7 +50,6 @@ spec:
   # Ends the uninstall even if the pod cannot start.
   activeDeadlineSeconds: 90
   backoffLimit: 2
-  ttlSecondsAfterFinished: 60
   template:
     {{- $template | nindent 4 }}
 {{- end }}
@@ -60,9 +61,15 @@ spec:
 {{- if eq (toString $object.kind) "Deployment" -}}{{- $pod = $object.spec.template -}}{{- end -}}
 {{- end -}}
 metadata:
-  # Without the label "release", so that no Service, budget or status check counts this pod.
+  {{- $labels := dict "component" "cleanup" }}
+  {{- range $key, $value := omit $pod.metadata.labels "app" "chart" "release" "component" }}
+  {{- if not (hasPrefix "app.kubernetes.io/" $key) }}{{- $_ := set $labels $key $value }}{{- end }}
+  {{- end }}
+  # Only the user's labels, so that no selector for the release's pods matches this one.
   labels:
-    {{- toYaml (set (omit $pod.metadata.labels "release") "component" "cleanup") | nindent 4 }}
+    {{- toYaml $labels | nindent 4 }}
+  annotations:
+    consul.hashicorp.com/connect-inject: "false"
 spec:
   serviceAccountName: {{ .account }}
   restartPolicy: Never

@@ -5,13 +5,17 @@
  */
 import { nonNullList } from '#client'
 import { bool, type Infer, string, struct } from '#codec'
-import type { KubeApi, KubeResourceType } from '../api/kube-api.ts'
+import type { KubeApi, KubeObject, KubeResourceType } from '../api/kube-api.ts'
 import { kubernetesError } from '../errors.ts'
 import { CONFIG_MAPS } from '../gateway-api/certificates.ts'
 import { type EventsDependencies, reportTaskEvent } from './events.ts'
 import type { ConfigMap, ControllerSettings } from './settings.ts'
 
 type Release = Pick<ControllerSettings, 'name' | 'namespace'>
+
+interface StatefulSet extends KubeObject {
+  readonly spec?: { readonly replicas?: number }
+}
 
 /** The prefix of the labels that hold an object's facts, and of the annotation that holds its rules. */
 export const GUARD_PREFIX = 'guard.hanse/'
@@ -58,12 +62,15 @@ export async function reportIgnoredValues(release: Release, dependencies: Events
  * @throws KUBE_STATUS, KUBE_UNREACHABLE, JSON_TYPE
  */
 export async function readGuardRules(release: Release, api: KubeApi): Promise<readonly GuardRule[]> {
-  const objects = await Promise.all([
+  const [record, servers] = await Promise.all([
     api.get(CONFIG_MAPS, releaseRecordName(release), release.namespace),
-    api.get(STATEFUL_SETS, `${release.name}-server`, release.namespace),
+    api.get<StatefulSet>(STATEFUL_SETS, `${release.name}-server`, release.namespace),
   ])
-  return objects.flatMap((object) => {
-    const rules: unknown = JSON.parse(object?.metadata.annotations?.[`${GUARD_PREFIX}rules`] ?? '[]')
-    return nonNullList(GuardRule).fromJson(rules, '', { unknownKeys: 'skip' })
+  const rules = [record, servers].flatMap((object) => {
+    const json: unknown = JSON.parse(object?.metadata.annotations?.[`${GUARD_PREFIX}rules`] ?? '[]')
+    return nonNullList(GuardRule).fromJson(json, '', { unknownKeys: 'skip' })
   })
+  // After `kubectl scale`, the recorded number of servers is outdated, and Helm has checked against the real one.
+  const running = servers?.spec?.replicas ?? 0
+  return rules.filter(({ fact, installed }) => fact !== 'replicas' || running >= Number(installed))
 }

@@ -34,3 +34,9 @@ test('helm rollback may break only the rules that allow it', async () => {
   assert.match((await by('argocd-controller', 'defaults', 'unset')) ?? '', /^not to unset/)
   assert.match((await by('helm', 'replicas', '1')) ?? '', /^not from 5 to 1/)
 })
+
+test('kubectl is told to restore the webhook configurations, except in a dry run', async () => {
+  const change = { object: having('replicas', '1'), options: { fieldManager: 'kubectl-client-side-apply' } }
+  assert.match((await review(change)) ?? '', /apply the earlier manifests again now/)
+  assert.doesNotMatch((await review({ ...change, dryRun: true })) ?? '', /earlier manifests/)
+})

@@ -27,6 +27,7 @@ export const GUARDED_REQUESTS: readonly object[] = Object.entries({
 export interface ReleaseChange {
   readonly object: KubeObject | null
   readonly oldObject?: KubeObject | null
+  readonly dryRun?: boolean
   readonly options?: { readonly fieldManager?: string } | null
 }
 
@@ -38,7 +39,7 @@ export function createReleaseReviewer(
   configuration: string,
   readRules: () => Promise<readonly GuardRule[]>,
 ): ReleaseReviewer {
-  return async ({ object, oldObject, options }) => {
+  return async ({ object, oldObject, options, dryRun }) => {
     // Helm checks an upgrade before it sends anything, so a change from Helm that breaks a rule is a rollback.
     const isRollback = options?.fieldManager?.startsWith('helm') === true
     const broken = (await readRules()).flatMap(({ fact, installed, rejects, message, allowsRollback }) => {
@@ -49,9 +50,14 @@ export function createReleaseReviewer(
       return [{ fact, message: message.replaceAll('{value}', () => value) }]
     })
     if (broken.length === 0) return undefined
-    const advice = broken.some(({ fact }) => fact === 'name')
-      ? `If kubectl applied these manifests, also run: kubectl delete mutatingwebhookconfigurations,validatingwebhookconfigurations --selector ${selectorOf(object)}`
-      : `To make the change anyway, first run: kubectl delete validatingwebhookconfiguration ${configuration}`
+    const override = `To make the change anyway, first run: kubectl delete validatingwebhookconfiguration ${configuration}`
+    let advice = override
+    // Kubernetes sends no webhook configuration to a webhook, and kubectl continues after an error.
+    if (options?.fieldManager?.startsWith('kubectl') && !dryRun) {
+      advice = broken.some(({ fact }) => fact === 'name')
+        ? `kubectl still creates the renamed webhooks, which block new mesh pods, so also run: kubectl delete mutatingwebhookconfigurations,validatingwebhookconfigurations --selector ${selectorOf(object)}`
+        : `kubectl still changes the webhook configurations, so apply the earlier manifests again now. ${override}`
+    }
     return [...broken.map(({ message }) => message), advice].join('. ')
   }
 }
@@ -59,6 +65,6 @@ export function createReleaseReviewer(
 const factOf = (object: KubeObject | null | undefined, fact: string): string | undefined =>
   object?.metadata.labels?.[GUARD_PREFIX + fact]
 
-/** Selects the objects of a renamed release. Kubernetes sends no webhook configuration to a webhook, so those exist. */
+/** Selects the objects of a renamed release. */
 const selectorOf = (object: KubeObject | null): string =>
   ['name', 'namespace'].map((fact) => `${GUARD_PREFIX}${fact}=${factOf(object, fact)}`).join()
