@@ -115,7 +115,9 @@ test('the arm64 image and archive run under QEMU', async (t) => {
   const qemu = `qemu-aarch64 -L ${folder}/image`
 
   await t.test('the programs of the image start', async () => {
-    assert.match(await sh(`${qemu} image/usr/sbin/nft --version`), /^nftables v1\./)
+    // nft opens a netfilter socket first, which QEMU may not emulate. By then it has loaded all its libraries.
+    const nft = await sh(`${qemu} image/usr/sbin/nft --version 2>&1 || :`)
+    assert.match(nft, /^nftables v1\.|Unable to initialize Netlink socket/)
     assert.match(await sh(`${qemu} image/usr/local/bin/etcd --version`), /^Go OS\/Arch: linux\/arm64$/m)
     const version = await sh(`${qemu} image/usr/local/bin/node image/opt/hanse/lib/hanse/main.js version`)
     assert.ok(version.includes(`Hanse v${HANSE_VERSION}\n`))
