@@ -57,6 +57,8 @@ function workloadDefaults(generation: string): object {
   return {
     replicas: highAvailability ? 2 : 1,
     spreadsOverZones: highAvailability,
+    hasPriorityClass: highAvailability,
+    hostPortStrategy: highAvailability ? 'RollingUpdate' : 'Recreate',
     gatewayConcurrency: fixedGatewayConcurrency ? 2 : 0,
   }
 }
@@ -91,6 +93,9 @@ function keysOf({ properties, additionalProperties, 'x-takes': takes }: Schema):
   )
 }
 
+/** Earlier charts ignored these sections, whatever their type. */
+const ONCE_IGNORED_SECTION = /(?<!^server)\.(?:disruptionBudget|autoscaling|ingress|networkPolicy|serviceMonitor)$/
+
 /** Builds the JSON schema of a map, and appends its documented values to `values`. */
 function schemaOf(map: YAMLMap, prefix: string, values: Value[]): Schema {
   const acceptsUnknownKeys = map.items.some((pair) => commentOf(pair, map).endsWith(UNSUPPORTED_SECTION_MARKER))
@@ -118,7 +123,8 @@ function schemaOf(map: YAMLMap, prefix: string, values: Value[]): Schema {
   )
   // The schema does not check value types or unknown keys. templates/validate.yaml checks them, because it coerces "3"
   // to 3, and reports all errors at once.
-  return { type: 'object', properties, ...(acceptsUnknownKeys ? { additionalProperties: true } : {}) }
+  const type = ONCE_IGNORED_SECTION.test(prefix) ? {} : { type: 'object' }
+  return { ...type, properties, ...(acceptsUnknownKeys ? { additionalProperties: true } : {}) }
 }
 
 /** Returns the comment above a key. The YAML parser attaches the comment of a map's first key to the map itself. */

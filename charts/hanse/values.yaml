@@ -12,7 +12,7 @@ valuesGeneration: "0.3"
 global:
   # Generation of defaults. Use "0.3" for new installations: it enables TLS, ACLs, gossip encryption, namespaces, sidecar injection,
   # metrics and high availability. Unset means "0.2", which enables none of them. Explicit values win.
-  # Read docs/reference/defaults.md before you change it. (type: string)
+  # Read docs/reference/compatibility.md before you change it. (type: string)
   defaults: null
   # Prefix for all object names. Cannot be changed after installation. Defaults to "<release>-consul". (type: string)
   name: null
@@ -41,6 +41,9 @@ global:
   imagePullSecrets: []
   # Labels for all of the chart's pods and workloads, as a map. They cannot replace the labels that selectors use. (type: string)
   extraLabels: null
+  # Create a PriorityClass for the servers, the controller, the redirector and the gateways in these values, so that applications cannot
+  # preempt them. A workload's own priorityClassName wins. If unset, follows global.defaults. (type: switch)
+  createPriorityClass: null
   networkPolicy:
     # Create NetworkPolicies that admit only the connections that the pods in the release namespace need. Egress is not restricted.
     enabled: false
@@ -67,8 +70,7 @@ global:
     # Also expose server metrics and service-to-service traffic metrics. With ACLs, Prometheus needs a token with
     # agent:read and service:read. If unset, follows global.defaults. (type: boolean)
     enableAgentMetrics: null
-    # Also expose the metrics of Envoy gateways, on port 20200. If unset, follows global.defaults, but stays off for mesh gateways in the
-    # host network. (type: boolean)
+    # Also expose the metrics of Envoy gateways, on port 20200. If unset, follows global.defaults. (type: boolean)
     enableGatewayMetrics: null
     serviceMonitor:
       # Create the Prometheus Operator's monitors for servers, gateways and injected pods, and a read-only ACL token for them. Turns on the
@@ -356,6 +358,11 @@ meshGateway:
   hostPort: null
   # Run the gateways in the host network.
   hostNetwork: false
+  # Serve gateway metrics also with hostNetwork. Anyone who can reach the node's port 20200 can then read them.
+  hostNetworkMetrics: false
+  # How pods with hostNetwork or hostPort are replaced. Defaults to RollingUpdate with defaults 0.3, which needs a node for each replica,
+  # and otherwise to Recreate, which is an outage. Allowed values: RollingUpdate or Recreate.
+  hostPortStrategy: null
   # Pod DNS policy. Defaults to ClusterFirstWithHostNet with hostNetwork, so that the gateways can resolve the servers. (type: string)
   dnsPolicy: null
   # The address that other datacenters use to reach the gateways.
@@ -443,7 +450,8 @@ connectInject:
   namespaceLabel: null
   # Image pull secrets to add to injected pods, as a list of `- name: …`. The Secrets must exist in each pod's namespace.
   imagePullSecrets: []
-  # Number of controller pods, because the controller is the injector. If controller.replicas is set too, the larger number applies. (type: integer)
+  # Number of controller pods, because the controller is the injector. Like the following values, it requires connectInject.enabled, and
+  # the controller's own value wins. (type: integer)
   replicas: null
   # Default for controller.nodeSelector. (type: string)
   nodeSelector: null
@@ -672,6 +680,8 @@ ui:
   ingress:
     # Create an Ingress for the UI Service. It exposes the HTTP API too. With TLS, the ingress controller must use HTTPS to the servers.
     enabled: false
+    # Let an upgrade add the Ingress although ACLs are off, so that anyone who reaches it can change everything.
+    withoutACLs: false
     # Name of the IngressClass. Defaults to the cluster's default class.
     ingressClassName: ""
     # Type of the paths: Prefix, Exact or ImplementationSpecific.

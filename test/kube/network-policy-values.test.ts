@@ -68,7 +68,7 @@ test('each container port admits its clients and no others', async () => {
     'mesh-gateway': { gateway: 'outside', metrics: 'application' },
     'ingress-gateway': { 'gateway-8080': 'outside', 'gateway-8443': 'outside', ...observed },
     'terminating-gateway': { 'gateway-8443': 'application', ...observed },
-    'api-gateway': observed,
+    'api-gateway': { ready: 'outside', metrics: 'outside' },
   })
   for (const etcd of [2379, 2380]) assert.equal(widestSource(objects, 'server', etcd), 'server')
   for (const listener of [80, 443, 65_535]) assert.equal(widestSource(objects, 'api-gateway', listener), 'outside')

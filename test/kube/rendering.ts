@@ -74,6 +74,7 @@ export async function renderUpgrade(
       apiVersion: 'rbac.authorization.k8s.io/v1',
       kind: 'ClusterRole',
     },
+    '/apis/networking.k8s.io/v1': { resources: [{ name: 'ingresses', kind: 'Ingress', namespaced: true }] },
     '/api/v1': resource('ConfigMap'),
     '/apis/apps/v1': resource('StatefulSet', 'Deployment'),
     [pathOf('StatefulSet')]: {

@@ -49,7 +49,7 @@ test('every workload takes the standard settings, and no label changes a selecto
 
 test("the injector's values apply to the controller, unless the controller has its own", async () => {
   const connectInject = { ...SETTINGS, replicas: 3, disruptionBudget: { minAvailable: '50%' } }
-  const objects = await renderAll({ connectInject, controller: { replicas: 1, priorityClassName: 'own' } })
+  const objects = await renderAll({ connectInject, controller: { priorityClassName: 'own' } })
   assert.partialDeepStrictEqual(findOf(objects, 'controller')?.spec, {
     replicas: 3,
     template: {
@@ -59,8 +59,13 @@ test("the injector's values apply to the controller, unless the controller has i
   })
   assert.equal(findOf(objects, 'controller', BUDGET)?.spec['minAvailable'], '50%')
   assert.deepEqual(await withoutEffect({ connectInject: { ...connectInject, enabled: true } }), [])
-  const stopped = await renderAll({ connectInject: { replicas: 1 }, controller: { replicas: 0 } })
-  assert.equal(findOf(stopped, 'controller')?.spec.replicas, 0)
+  const single = await renderAll({
+    connectInject: { replicas: 3, disruptionBudget: { enabled: true, minAvailable: 1 } },
+    controller: { replicas: 1 },
+  })
+  assert.deepEqual([findOf(single, 'controller')?.spec.replicas, findOf(single, 'controller', BUDGET)], [1, undefined])
+  const off = await renderAll({ connectInject: { ...connectInject, enabled: false } })
+  assert.doesNotMatch(JSON.stringify(findOf(off, 'controller')), /"replicas":3|nodeSelector|priorityClassName/)
 })
 
 test('injection by default without the injector is an error, but does not block an upgrade', async () => {
@@ -82,10 +87,14 @@ test('defaults 0.3 are highly available on any number of nodes, and defaults 0.2
     assert.equal(findOf(raised, component, BUDGET)?.spec['maxUnavailable'], 1)
     assert.equal(
       podOf(raised, component).metadata.annotations?.['prometheus.io/scrape'],
-      component === 'controller' ? undefined : 'true',
+      GATEWAYS.includes(component) ? 'true' : undefined,
     )
   }
-  assert.doesNotMatch(JSON.stringify(old), /topologySpreadConstraints|--concurrency|prometheus\.io/)
+  assert.equal(
+    podOf(raised, 'controller').spec['priorityClassName'],
+    raised.find(({ kind }) => kind === 'PriorityClass')?.metadata.name ?? '',
+  )
+  assert.doesNotMatch(JSON.stringify(old), /[pP]riorityClass|topologySpreadConstraints|--concurrency|prometheus\.io/)
   for (const gateway of GATEWAYS)
     assert.deepEqual(podOf(raised, gateway).spec.containers[0].command?.slice(-2), ['--concurrency', '2'])
 })
@@ -127,8 +136,11 @@ test('an autoscaled gateway has no number of replicas, unless its installed Depl
   await assert.rejects(renderAll({ meshGateway: { replicas: 8, autoscaling } }), /maxReplicas of the mesh-gateway is 7/)
 })
 
-test('mesh gateways with a host port roll one pod at a time, and drain unless they are alone', async () => {
-  const gatewayWith = async (meshGateway: object) => findOf(await renderAll({ meshGateway }), 'mesh-gateway')?.spec
+test('with defaults 0.3, mesh gateways with a host port roll one pod at a time, and drain unless they are alone', async () => {
+  const gatewayWith = async (meshGateway: object) =>
+    findOf(await renderAll(RAISED, { meshGateway }), 'mesh-gateway')?.spec
+  const earlier = await renderAll({ meshGateway: { hostPort: 8443 } })
+  assert.deepEqual(findOf(earlier, 'mesh-gateway')?.spec['strategy'], { type: 'Recreate' })
   const all = await Promise.all(
     [{ hostPort: 8443 }, { hostNetwork: true }, { hostPort: 8443, replicas: 1 }].map(gatewayWith),
   )
@@ -138,11 +150,23 @@ test('mesh gateways with a host port roll one pod at a time, and drain unless th
   assert.deepEqual(hooks, ['drain_listeners', '"sleep":', undefined])
 })
 
-test('the Ingress routes to the UI Service with its scheme, and needs a host', async () => {
+test('the Ingress routes to the UI Service with its scheme, and an upgrade adds none without ACLs unasked', async () => {
   const ingress = { enabled: true, hosts: [{ host: 'ui.example.com' }] }
   const backend = { service: { name: 'consul-ui', port: { name: 'https' } } }
   assert.partialDeepStrictEqual(findOf(await renderAll(RAISED, { ui: { ingress } }), 'ui', /^Ingress$/)?.spec, {
     rules: [{ host: 'ui.example.com', http: { paths: [{ path: '/', pathType: 'Prefix', backend }] } }],
   })
-  await assert.rejects(render({ ui: { ingress: { enabled: true } } }), /requires ui\.ingress\.hosts/)
+  const hasIngress = async (more: object) =>
+    (await renderUpgrade({ ui: { ingress: { ...ingress, ...more } } }, [])).some(({ kind }) => kind === 'Ingress')
+  assert.deepEqual([await hasIngress({}), await hasIngress({ withoutACLs: true })], [false, true])
+})
+
+test('invalid values that earlier charts ignored are accepted with defaults 0.2, and rejected with 0.3', async () => {
+  const values = {
+    ui: { ingress: { enabled: true, host: 'ui.example.com' } },
+    meshGateway: { enabled: true, disruptionBudget: true },
+    ingressGateways: { enabled: true, gateways: [{ name: 'edge', autoscaling: null, concurrency: 'many' }] },
+  }
+  assert.ok((await render(values)).every(({ kind }) => kind !== 'Ingress'))
+  await assert.rejects(render({ ...values, ...RAISED }), /did you mean "ui\.ingress\.hosts"/)
 })

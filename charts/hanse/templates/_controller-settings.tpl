@@ -29,6 +29,9 @@ still be running during an upgrade. Settings added since then therefore go in a 
 {{- if .Values.server.backup.recipients -}}{{- $_ := set $settings "backup" (include "hanse.backupSettings" . | fromJson) -}}{{- end -}}
 {{- if .Values.global.disruptionBudgets -}}{{- $_ := set $settings "disruptionBudgets" true -}}{{- end -}}
 {{- if and .Values.global.acls.manageSystemACLs (include "hanse.monitorsServers" .) -}}{{- $_ := set $settings "metricsToken" true -}}{{- end -}}
+{{- if and $showsMetrics (eq (toString $inject.metrics.defaultEnabled) "-") (has "global.metrics.enabled" .Defaults.followed) -}}
+{{- $_ := set $settings.injection.metrics "isImplied" true -}}
+{{- end -}}
 {{- $pullSecrets := list -}}
 {{- range $inject.imagePullSecrets -}}
 {{- $secret := . -}}{{- if kindIs "map" . -}}{{- $secret = .name -}}{{- end -}}

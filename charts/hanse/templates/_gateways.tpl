@@ -19,6 +19,7 @@ all gateways share, including mesh gateways.
 {{- range $at, $gateway := $listed.gateways -}}
 {{- $path := printf "%s.gateways[%d]" $section $at -}}
 {{- if kindIs "map" $gateway -}}
+{{- range list "autoscaling" "disruptionBudget" -}}{{- if kindIs "invalid" (get $gateway .) -}}{{- $_ := unset $gateway . -}}{{- end -}}{{- end -}}
 {{- include "hanse.checkKeys" (dict "values" $gateway "known" $known "consul" $consul "path" (printf "%s." $path) "found" $all.found "isPart" true) -}}
 {{- include "hanse.completeGateway" (dict "values" $gateway "known" $known "defaults" $listed.defaults) -}}
 {{- else -}}
@@ -27,6 +28,7 @@ all gateways share, including mesh gateways.
 {{- end -}}
 {{- end -}}{{- end -}}
 {{- end -}}
+{{- include "hanse.forgiveNewValues" (dict "root" .found.root "found" .found) -}}
 {{- end -}}
 
 {{/* Fills in the defaults that a gateway does not override. Annotations are merged later, by "hanse.edgeGateway". */}}

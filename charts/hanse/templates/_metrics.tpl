@@ -16,7 +16,7 @@ Which components serve Prometheus metrics, and where.
 {{- define "hanse.gatewayMetricsPort" -}}
 {{- $port := include "hanse.metricsPort" . -}}
 {{- /* In the host network, the port could be reachable from outside the cluster. */ -}}
-{{- $isUnasked := and .of.hostNetwork (has "global.metrics.enableGatewayMetrics" .root.Defaults.followed) -}}
+{{- $isUnasked := and .of.hostNetwork (not .of.hostNetworkMetrics) -}}
 {{- if and (include "hanse.hasMetrics" (list "enableGatewayMetrics" .root)) (ne (toString .of.proxy) "BuiltIn") (not $isUnasked) (not (has $port (toStrings .ports))) -}}
 {{- $port -}}
 {{- end -}}

@@ -61,3 +61,26 @@ defaults from the previously installed chart.
 {{- else if not (hasKey $values $key) -}}{{- $_ := set $values $key $value -}}{{- end -}}
 {{- end -}}
 {{- end -}}
+
+{{/*
+With the oldest defaults, an invalid value that earlier charts ignored stays ignored. Moves its error out of .found.refused, removes the
+value, and records its path in .Forgiven of the root context.
+*/}}
+{{- define "hanse.forgiveNewValues" -}}
+{{- $root := .root -}}{{- $refused := list -}}
+{{- $keys := "disruptionBudget|autoscaling|ingress|networkPolicy|serviceMonitor|concurrency|readinessProbe|livenessProbe|extraLabels|topologySpreadConstraints|enableGatewayMetrics" -}}
+{{- $isNew := printf "\\.(%s)(\\.|$)|^connectInject\\.(imagePullSecrets|affinity|tolerations|nodeSelector|annotations)$" $keys -}}
+{{- range $error := .found.refused -}}
+{{- $path := trimPrefix "Value \"" $error | regexFind "^[][\\w.]+" -}}
+{{- if and (eq (toString ($root.Defaults).generation) "0.2") (regexMatch $isNew $path) (not (hasPrefix "server.disruptionBudget" $path)) -}}
+{{- $section := $root.Values.AsMap -}}{{- $steps := regexFindAll "\\w+" $path -1 -}}{{- $key := last $steps -}}
+{{- range initial $steps -}}
+{{- if kindIs "slice" $section -}}{{- $section = index $section (atoi .) -}}{{- else -}}{{- $section = get $section . -}}{{- end -}}
+{{- end -}}
+{{- $_ := unset $section $key -}}
+{{- if contains "\" is empty" $error -}}{{- $_ := set $section $key dict -}}{{- end -}}
+{{- $_ := set $root "Forgiven" (append (default list $root.Forgiven) $path | uniq) -}}
+{{- else -}}{{- $refused = append $refused $error -}}{{- end -}}
+{{- end -}}
+{{- $_ := set .found "refused" $refused -}}
+{{- end -}}

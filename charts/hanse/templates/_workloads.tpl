@@ -112,7 +112,8 @@ topologySpreadConstraints:
   - {{ set (deepCopy .) "labelSelector" (default $pods .labelSelector) | toJson }}
   {{- end }}
 {{- end }}
-{{- with $of.priorityClassName }}
+{{- /* Anyone who can create a Gateway gets API gateway pods, so those must not preempt others by default. */}}
+{{- with $of.priorityClassName | default (ternary "" (include "hanse.priorityClass" $root) (eq .component "api-gateway")) }}
 priorityClassName: {{ . | quote }}
 {{- end }}
 {{- with $root.Values.global.imagePullSecrets }}
@@ -121,11 +122,19 @@ imagePullSecrets:
 {{- end }}
 {{- end -}}
 
+{{/* The name of the chart's PriorityClass; empty if it has none. @param root context */}}
+{{- define "hanse.priorityClass" -}}
+{{- $given := .Values.global.createPriorityClass -}}
+{{- if ternary $given (include "hanse.workloadDefaults" . | fromJson).hasPriorityClass (kindIs "bool" $given) -}}
+{{- include "hanse.name" . }}-{{ .Release.Namespace -}}
+{{- end -}}
+{{- end -}}
+
 {{/* A container's probes, with the fields that the user replaces. @param list: workload, dict of the chart's probes by field name */}}
 {{- define "hanse.probes" -}}
 {{- $of := (first .).of -}}
 {{- range $field, $probe := last . }}
-{{- $own := default dict (get $of $field) }}
+{{- $own := default dict (get (pick $of "readinessProbe" "livenessProbe") $field) }}
 {{- if pick $own "httpGet" "tcpSocket" "exec" "grpc" }}{{- $probe = omit $probe "httpGet" "tcpSocket" }}{{- end }}
 {{- if ne (toString $own.enabled) "false" }}
 {{ $field }}: {{ mergeOverwrite (deepCopy $probe) (omit $own "enabled") | toJson }}
@@ -212,19 +221,21 @@ spec:
 {{- end -}}
 
 {{/*
-The number of controller pods. Earlier charts had the default 1 in both values, and "helm upgrade --reuse-values" carries it over, so the
-larger number applies, unless the controller is scaled to zero. @param root context
+The number of controller pods. "helm upgrade --reuse-values" carries over the 1 that earlier charts had in controller.replicas, so that
+value counts as unset. @param root context
 */}}
 {{- define "hanse.controllerReplicas" -}}
-{{- $own := .Values.controller.replicas -}}{{- $injector := .Values.connectInject.replicas -}}
+{{- $own := .Values.controller.replicas -}}
+{{- $injector := and .Values.connectInject.enabled .Values.connectInject.replicas -}}
 {{- if kindIs "invalid" $own -}}{{- $injector | default (include "hanse.workloadDefaults" . | fromJson).replicas | int -}}
-{{- else if $own -}}{{- max $own (default 0 $injector) -}}
-{{- else -}}0{{- end -}}
+{{- else if and (eq (int $own) 1) (not .Values.valuesGeneration) -}}{{- $injector | default 1 | int -}}
+{{- else -}}{{- int $own -}}{{- end -}}
 {{- end -}}
 
 {{/* The controller's values, completed with those that Consul's chart has for its injector, as JSON. @param root context */}}
 {{- define "hanse.controllerValues" -}}
-{{- $own := deepCopy .Values.controller -}}{{- $injector := .Values.connectInject -}}
+{{- $own := deepCopy .Values.controller -}}
+{{- $injector := ternary .Values.connectInject (dict "serviceAccount" dict "disruptionBudget" dict) .Values.connectInject.enabled -}}
 {{- range list "nodeSelector" "tolerations" "affinity" "topologySpreadConstraints" "priorityClassName" -}}
 {{- if not (or (get $own .) (kindIs "slice" (get $own .))) -}}{{- $_ := set $own . (get $injector .) -}}{{- end -}}
 {{- end -}}
@@ -233,9 +244,56 @@ larger number applies, unless the controller is scaled to zero. @param root cont
 {{- end -}}
 {{- $_ := set $own.serviceAccount "annotations" (include "hanse.mergedStrings" (list $own.serviceAccount.annotations $injector.serviceAccount.annotations .) | fromJson) -}}
 {{- $budget := $own.disruptionBudget -}}
-{{- if not (kindIs "bool" $budget.enabled) -}}{{- $_ := set $budget "enabled" $injector.disruptionBudget.enabled -}}{{- end -}}
+{{- /* The injector's budget was written for other pods, so it must not keep a drain from evicting any controller. */ -}}
+{{- $inherited := $injector.disruptionBudget -}}{{- $replicas := include "hanse.controllerReplicas" . | int -}}
+{{- if and (not (kindIs "bool" $budget.enabled)) (eq (toString $inherited.enabled) "false") -}}{{- $_ := set $budget "enabled" false -}}{{- end -}}
 {{- if not (or $budget.minAvailable $budget.maxUnavailable) -}}
-{{- range list "minAvailable" "maxUnavailable" -}}{{- $_ := set $budget . (get $injector.disruptionBudget .) -}}{{- end -}}
+{{- $least := toString (default "0" $inherited.minAvailable) -}}
+{{- $pods := ternary (div (add (mul (trimSuffix "%" $least | int) $replicas) 99) 100) (int $least) (hasSuffix "%" $least) -}}
+{{- if lt (int $pods) $replicas -}}{{- $_ := set $budget "minAvailable" $inherited.minAvailable -}}{{- end -}}
+{{- if not (has (toString $inherited.maxUnavailable) (list "0" "0%")) -}}{{- $_ := set $budget "maxUnavailable" $inherited.maxUnavailable -}}{{- end -}}
 {{- end -}}
 {{- toJson $own -}}
+{{- end -}}
+
+{{/*
+Why the UI has no Ingress although ui.ingress.enabled is true; empty if it has one. Earlier charts ignored the value, so an upgrade must
+not publish an API without ACLs by surprise. @param root context
+*/}}
+{{- define "hanse.uiIngressObstacle" -}}
+{{- $ingress := .Values.ui.ingress -}}{{- $hasHosts := $ingress.hosts -}}
+{{- range $ingress.hosts -}}{{- if not (kindIs "map" .) -}}{{- $hasHosts = false -}}{{- end -}}{{- end -}}
+{{- if not $hasHosts -}}requires ui.ingress.hosts, with entries of the form "- host: consul.example.com"
+{{- else if and .Release.IsUpgrade (not .Values.global.acls.manageSystemACLs) (not $ingress.withoutACLs) -}}
+{{- $installed := lookup "networking.k8s.io/v1" "Ingress" .Release.Namespace (printf "%s-ingress" (include "hanse.name" .)) -}}
+{{- if ne (dig "metadata" "annotations" "meta.helm.sh/release-name" "" $installed) .Release.Name -}}
+would publish the HTTP API without ACLs; set ui.ingress.withoutACLs to accept that
+{{- end -}}
+{{- end -}}
+{{- end -}}
+
+{{/* Lines for "hanse.ignoredValues" about workloads, metrics and the Ingress, as a JSON list. @param root context */}}
+{{- define "hanse.ignoredWorkloadValues" -}}
+{{- $lines := list -}}{{- $inject := .Values.connectInject -}}{{- $mesh := .Values.meshGateway -}}
+{{- range .Forgiven -}}{{- $lines = append $lines (printf "%s: unknown or invalid value" .) -}}{{- end -}}
+{{- if .Values.ui.ingress.enabled -}}
+{{- with include "hanse.uiIngressObstacle" . -}}{{- $lines = append $lines (print "ui.ingress.enabled: " .) -}}{{- end -}}
+{{- end -}}
+{{- if not $inject.enabled -}}
+{{- $given := pick $inject "nodeSelector" "tolerations" "affinity" "topologySpreadConstraints" "priorityClassName" "annotations" "extraLabels" "serviceAccount" "disruptionBudget" -}}
+{{- range $key, $value := set $given "replicas" (gt (int $inject.replicas) 1) -}}
+{{- if include "hanse.enablesAnything" (dict "value" $value) -}}{{- $lines = append $lines (printf "connectInject.%s: requires connectInject.enabled" $key) -}}{{- end -}}
+{{- end -}}
+{{- end -}}
+{{- if .Values.global.metrics.serviceMonitor.enabled -}}
+{{- range $key, $what := dict "enabled" "sidecars" "enableAgentMetrics" "servers" "enableGatewayMetrics" "gateways" -}}
+{{- if not (include "hanse.hasMetrics" (list $key $)) -}}
+{{- $lines = append $lines (printf "global.metrics.serviceMonitor.enabled: the %s serve no metrics; that requires global.metrics.%s" $what (list "enabled" $key | uniq | join " and ")) -}}
+{{- end -}}
+{{- end -}}
+{{- end -}}
+{{- if and $mesh.enabled $mesh.hostNetwork (not $mesh.hostNetworkMetrics) .Values.global.metrics.enableGatewayMetrics (not (has "global.metrics.enableGatewayMetrics" .Defaults.followed)) -}}
+{{- $lines = append $lines "global.metrics.enableGatewayMetrics: mesh gateways in the host network also require meshGateway.hostNetworkMetrics" -}}
+{{- end -}}
+{{- toJson $lines -}}
 {{- end -}}

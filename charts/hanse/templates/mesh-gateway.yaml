@@ -6,8 +6,10 @@
 {{- $labels := include "hanse.labels" . }}
 {{- $workload := dict "root" . "of" $gateway "component" "mesh-gateway" "name" (print $name "-mesh-gateway") "ports" (list $gateway.containerPort) }}
 {{- $bindsHostPort := or $gateway.hostNetwork $gateway.hostPort }}
-{{- /* The replacement of a single pod cannot start until that pod releases the host port, so draining would prolong the outage. */}}
-{{- $drains := or (not $bindsHostPort) (gt (int (and $gateway.autoscaling.enabled $gateway.autoscaling.minReplicas | default $gateway.replicas)) 1) }}
+{{- $recreates := and $bindsHostPort (eq ($gateway.hostPortStrategy | default (include "hanse.workloadDefaults" . | fromJson).hostPortStrategy) "Recreate") }}
+{{- /* A replacement cannot start until the old pod releases the host port, so draining prolongs the outage unless another pod serves. */}}
+{{- $hasPeers := gt (int (and $gateway.autoscaling.enabled $gateway.autoscaling.minReplicas | default $gateway.replicas)) 1 }}
+{{- $drains := or (not $bindsHostPort) (and $hasPeers (not $recreates)) }}
 {{ include "hanse.serviceAccount" $workload }}
 {{- if $gateway.service.enabled }}
 ---
@@ -43,9 +45,10 @@ spec:
 ---
 {{ include "hanse.scalableDeployment" $workload }}
   strategy:
-    # The type is explicit, so that it replaces the "Recreate" of earlier charts.
-    type: RollingUpdate
-    {{- if $bindsHostPort }}
+    # The type is always explicit, so that an upgrade can change it together with rollingUpdate.
+    type: {{ if $recreates }}Recreate{{ else }}RollingUpdate{{ end }}
+    {{- if $recreates }}
+    {{- else if $bindsHostPort }}
     # Only one pod per node can bind the port, so stop one pod before starting its replacement.
     rollingUpdate: { maxSurge: 0, maxUnavailable: 1 }
     {{- else }}
@@ -169,7 +172,7 @@ Consul's chart has no value for the gateways' budget, so the injector's value st
 that way, because the user may have created one, and a pod with two cannot be evicted.
 */}}
 {{- $hasBudget := $global.disruptionBudgets }}
-{{- if and (not $hasBudget) (has "global.disruptionBudgets" .Defaults.followed) (eq (toString .Values.connectInject.disruptionBudget.enabled) "true") }}
+{{- if and (not $hasBudget) .Values.connectInject.enabled (has "global.disruptionBudgets" .Defaults.followed) (eq (toString .Values.connectInject.disruptionBudget.enabled) "true") }}
 {{- $hasBudget = true }}
 {{- if .Release.IsUpgrade }}
 {{- $installed := lookup "policy/v1" "PodDisruptionBudget" .Release.Namespace $workload.name }}

@@ -66,8 +66,8 @@ spec:
 {{- if and $monitor.enabled .Values.connectInject.enabled }}
 {{- $annotation := "__meta_kubernetes_pod_annotation_prometheus_io" }}
 ---
-# The injector points a pod's prometheus.io annotations at the sidecar, which serves the application's metrics with its own. The
-# application's port therefore stays behind mTLS.
+# The injector points a pod's prometheus.io annotations at the sidecar. If that merges the application's metrics with its own, the
+# application's port can stay behind mTLS.
 apiVersion: monitoring.coreos.com/v1
 kind: PodMonitor
 metadata:

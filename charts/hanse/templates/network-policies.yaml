@@ -87,12 +87,7 @@ spec:
 {{- /* The dot keeps the name apart from those of listed gateways. */}}
 {{- $workload := dict "root" . "of" dict "component" "api-gateway" "name" (print $name ".api-gateways") }}
 {{- include "hanse.networkPolicy" $workload }}
-    # A Gateway can have a listener on any port.
-    {{- with include "hanse.gatewayMetricsPort" $workload }}
-    - ports: [{ port: 1, endPort: {{ sub . 1 }} }, { port: {{ add1 . }}, endPort: 65535 }]
-    {{- else }}
+    # A Gateway can have a listener on any port, including the one for metrics.
     - ports: [{ protocol: TCP }]
-    {{- end }}
-    {{- include "hanse.gatewayProbeRules" $workload }}
 {{- end }}
 {{- end }}

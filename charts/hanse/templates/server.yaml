@@ -92,7 +92,9 @@ spec:
       */}}
       {{- $annotations := dict "hanse/config-checksum" (include "hanse.withoutFactLabels" (include (print $.Template.BasePath "/server-config-configmap.yaml") .) | sha256sum) "hanse/servers" $replicas }}
       {{- $scraped := dict }}
-      {{- if include "hanse.hasMetrics" (list "enableAgentMetrics" .) }}
+      {{- /* Annotations cannot name a token, so with ACLs they are only for users who asked for these metrics. */}}
+      {{- $needsToken := and $global.acls.manageSystemACLs (has "global.metrics.enableAgentMetrics" .Defaults.followed) }}
+      {{- if and (include "hanse.hasMetrics" (list "enableAgentMetrics" .)) (not $needsToken) }}
       {{- $scraped = dict "prometheus.io/scrape" "true" "prometheus.io/path" "/v1/agent/metrics" "prometheus.io/port" (include "hanse.apiPort" .) "prometheus.io/scheme" (include "hanse.apiScheme" .) }}
       {{- end }}
       {{- include "hanse.podMetadata" (list $workload (dict "labels" (dict "hasDNS" "true") "annotations" $annotations "scraped" $scraped)) | nindent 6 }}

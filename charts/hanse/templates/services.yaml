@@ -34,8 +34,7 @@ spec:
   {{- include "hanse.asYaml" (list . $) | nindent 2 }}
   {{- end }}
 {{- $ingress := .Values.ui.ingress }}
-{{- if $ingress.enabled }}
-{{- if not $ingress.hosts }}{{- fail "\n\nui.ingress.enabled requires ui.ingress.hosts, for example \"- host: consul.example.com\"\n" }}{{- end }}
+{{- if and $ingress.enabled (not (include "hanse.uiIngressObstacle" .)) }}
 ---
 apiVersion: networking.k8s.io/v1
 kind: Ingress
@@ -56,7 +55,6 @@ spec:
   {{- end }}
   rules:
     {{- range $ingress.hosts }}
-    {{- if not (kindIs "map" .) }}{{- fail (printf "\n\nui.ingress.hosts contains %s: each entry must have the form \"- host: consul.example.com\"\n" (toJson .)) }}{{- end }}
     - host: {{ .host | default "" | quote }}
       http:
         paths:

@@ -26,7 +26,7 @@ import type { ProxyLoginSettings } from '#xds'
 import { AgentApi } from '../agent-api.ts'
 import type { Command, CommandContext } from '../command.ts'
 import { redirectToProxy } from '../connect/redirect-traffic.ts'
-import { findProxy, type ProxyService } from '../connect/registered-proxy.ts'
+import { findProxy } from '../connect/registered-proxy.ts'
 import { cliError } from '../errors.ts'
 import { writeFileSet } from '../file-set.ts'
 import { PodAclTokenCache } from './pod-logins.ts'
@@ -96,7 +96,7 @@ Envoy, and redirects the pod's traffic to Envoy. The admission webhook adds this
     'prometheus-port': {
       kind: 'number',
       value: 'port',
-      help: 'Port on which a gateway’s Envoy serves metrics, instead of envoy_prometheus_bind_addr',
+      help: 'Port on which a gateway’s Envoy serves metrics, in addition to envoy_prometheus_bind_addr',
     },
     'prometheus-scrape-path': {
       kind: 'string',
@@ -225,31 +225,29 @@ async function fetchBootstrap(
   // Use the pod IP as a fallback for scraping the application's metrics, in case the application does not listen on
   // loopback.
   const hasFallback = service?.at.host === '127.0.0.1' && isIP(proxy.Address) !== 0
+  const port = flags.number('prometheus-port')
+  const alsoAt = port === undefined ? undefined : { host: wildcardAddress(proxy.Address), port }
   const client = new HttpClient(http)
   try {
     const agent = new AgentApi(client, signal)
-    const found = withMetricsPort(await findProxy(agent, { id: proxy.ID }, node), flags.number('prometheus-port'))
-    return await generateEnvoyBootstrapJson(context, agent, http, found, {
+    return await generateEnvoyBootstrapJson(context, agent, http, await findProxy(agent, { id: proxy.ID }, node), {
       node,
       admin: socket ?? { host: '127.0.0.1', port: SIDECAR_PORTS.admin + index },
       // Bind the readiness listener to the same IP family as the proxy's registered address. That address is the pod's
       // primary IP, which the kubelet probes.
       ready: { host: wildcardAddress(proxy.Address), port: SIDECAR_PORTS.ready + index },
       servesLifecycle: flags.bool('answer-lifecycle'),
-      prometheus: { ...prometheus, service: hasFallback ? { ...service, fallbackHost: proxy.Address } : service },
+      prometheus: {
+        ...prometheus,
+        alsoAt,
+        service: hasFallback ? { ...service, fallbackHost: proxy.Address } : service,
+      },
       omitDeprecatedTags: false,
       login,
     })
   } finally {
     client.close()
   }
-}
-
-/** Makes a proxy serve metrics on a port, in the IP family of its address. */
-function withMetricsPort(proxy: ProxyService, port: number | undefined): ProxyService {
-  if (port === undefined) return proxy
-  const address = formatHostPort(wildcardAddress(proxy.Address), port)
-  return { ...proxy, Proxy: { ...proxy.Proxy, Config: { ...proxy.Proxy.Config, envoy_prometheus_bind_addr: address } } }
 }
 
 /**

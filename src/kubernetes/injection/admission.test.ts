@@ -169,3 +169,18 @@ test("the patch adds the pull secrets for the injected images to the pod's own",
     { path: '/spec/imagePullSecrets', value: [{ name: 'shared' }, { name: 'mesh' }] },
   ])
 })
+
+test("metrics that nobody asked for replace a pod's Prometheus annotations only if its endpoint is merged", () => {
+  const metrics = { enabled: true, isImplied: true, merged: false, scrapePort: 20_200, scrapePath: '/metrics' }
+  const portAfter = (own: object, defaults: string) => {
+    const settings = { ...CONTEXT.settings, metrics, defaults }
+    const pod = podWith({}, own)
+    const after = injectSidecar(pod, resolvePodMeshOptions(pod, {}, settings), settings, CONTEXT.servers())
+    return after.metadata.annotations?.['prometheus.io/port']
+  }
+  const scraped = { 'prometheus.io/scrape': 'true', 'prometheus.io/port': '9100' }
+  assert.deepEqual([portAfter({}, ''), portAfter(scraped, '0.3')], ['20200', '20200'])
+  assert.equal(portAfter(scraped, ''), '9100')
+  assert.equal(portAfter({ ...scraped, 'prometheus.io/scheme': 'https' }, '0.3'), '9100')
+  assert.equal(portAfter({ 'prometheus.io/scrape': 'false' }, '0.3'), undefined)
+})

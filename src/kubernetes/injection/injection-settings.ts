@@ -64,6 +64,8 @@ export const InjectionSettings = struct('InjectionSettings', {
     ...{ enabled: bool, scrapePort: int, scrapePath: string },
     /** Whether application metrics are merged into the sidecar's metrics. */
     merged: bool,
+    /** Whether `enabled` comes from a default or from the chart's monitors, and not from the user. */
+    isImplied: bool,
   }),
 })
 export type InjectionSettings = Infer<typeof InjectionSettings>

@@ -48,7 +48,7 @@ const SETTINGS = InjectionSettings.of({
   ...{ enabled: true, allowNamespaces: ['*'], transparentProxy: true, overwriteProbes: true, concurrency: 2 },
   ...{ image: 'hanse:1', envoyImage: 'envoy:1', initResources: {}, sidecarResources: {} },
   nativeSidecars: true,
-  metrics: { enabled: false, scrapePort: 20_200, scrapePath: '/metrics', merged: false },
+  metrics: { enabled: false, scrapePort: 20_200, scrapePath: '/metrics', merged: false, isImplied: false },
 })
 
 function context(flags = ''): InjectionContext {

@@ -39,6 +39,23 @@ export const exposesMetricsWithoutMtls = ({ metadata }: InjectablePod, settings:
   )
 
 /**
+ * Whether the sidecar serves metrics unless an annotation decides. That replaces the pod's `prometheus.io` annotations,
+ * so metrics that the user did not ask for yield to a pod that opts out, or whose endpoint would not be merged.
+ *
+ * @param port - the sidecar's metrics port, which the annotations of an injected pod name
+ * @throws ANNOTATION_INVALID
+ */
+export function servesMetricsByDefault(pod: InjectablePod, settings: InjectionSettings, port: number): boolean {
+  const { enabled, isImplied } = settings.metrics
+  if (!enabled || !isImplied) return enabled
+  const own = parsePrometheusAnnotations(pod)
+  if (own === undefined) return pod.metadata.annotations?.['prometheus.io/scrape']?.trim() !== 'false'
+  if (own.port === port) return true
+  const annotations = new AnnotationReader(pod.metadata.annotations)
+  return !own.isTls && exposesMetricsWithoutMtls(pod, settings) && annotations.bool('enable-metrics-merging', true)
+}
+
+/**
  * Returns the application's endpoint if its metrics are merged with the sidecar's. The injector overwrites the pod's
  * `prometheus.io` annotations, so the originally annotated endpoint is merged by default, provided that
  * exposesMetricsWithoutMtls() is true.
@@ -56,7 +73,7 @@ export function appMetricsEndpointToMerge(
   const found = exposesMetricsWithoutMtls(pod, settings) ? parsePrometheusAnnotations(pod) : undefined
   // Never merge from the sidecar's metrics port, because Envoy would scrape itself in an infinite loop.
   const own = found?.isTls === false && found.port !== sidecar.metricsPort ? found : undefined
-  const isShown = annotations.bool('enable-metrics', metrics.enabled)
+  const isShown = annotations.bool('enable-metrics', servesMetricsByDefault(pod, settings, sidecar.metricsPort))
   const isMerged = annotations.bool('enable-metrics-merging', metrics.merged || own !== undefined)
   const annotated = annotations.text('service-metrics-port')
   const port =

@@ -14,6 +14,7 @@ import {
   buildPrometheusListeners,
   exposesMetricsWithoutMtls,
   type MetricsEndpoint,
+  servesMetricsByDefault,
 } from './pod-metrics.ts'
 import { type InjectablePod, resolveContainerPort } from './pods.ts'
 import { appShutdownDelaySeconds } from './termination.ts'
@@ -152,9 +153,10 @@ export function resolvePodMeshOptions(
       'a single service, unless transparent-proxy is "false"',
     )
   }
+  const metricsPort = annotations.int('prometheus-scrape-port', settings.metrics.scrapePort, { min: 1 })
   const metrics = {
-    enabled: annotations.bool('enable-metrics', settings.metrics.enabled),
-    port: annotations.int('prometheus-scrape-port', settings.metrics.scrapePort, { min: 1 }),
+    enabled: annotations.bool('enable-metrics', servesMetricsByDefault(pod, settings, metricsPort)),
+    port: metricsPort,
     path: (annotations.text('prometheus-scrape-path') || settings.metrics.scrapePath).replace(/^(?!\/)/, '/'),
   }
   const excluded = exclusionsOf(annotations, !isStored && transparentProxy)

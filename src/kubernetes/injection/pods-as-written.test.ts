@@ -15,7 +15,7 @@ import type { Container, InjectablePod } from './pods.ts'
 const SETTINGS = InjectionSettings.of({
   ...{ enabled: true, allowNamespaces: ['*'], transparentProxy: true, overwriteProbes: true, nativeSidecars: true },
   ...{ drainSeconds: 2, concurrency: 2 },
-  metrics: { enabled: false, scrapePort: 20_200, scrapePath: '/metrics', merged: false },
+  metrics: { enabled: false, scrapePort: 20_200, scrapePath: '/metrics', merged: false, isImplied: false },
 })
 const contextOf = (settings: Partial<InjectionSettings> = {}, more = {}): InjectionContext => ({
   settings: { ...SETTINGS, ...settings },

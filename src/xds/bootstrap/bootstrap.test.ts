@@ -290,3 +290,12 @@ test('the short list has what Hanse reads and the user adds, and nothing that an
     undefined,
   )
 })
+
+test("a pod's metrics port does not replace the configured one, and is bound once", () => {
+  const prometheus = { path: '/metrics', alsoAt: { host: '0.0.0.0', port: 20_200 } }
+  const portsWith = (config: BootstrapOptions['config']) =>
+    JSON.stringify(buildBootstrap({ ...FRONT, prometheus, config })).match(/(?<="port_value":)(?:9102|20200)\b/g)
+  assert.deepEqual(portsWith({}), ['20200'])
+  assert.deepEqual(portsWith({ envoy_prometheus_bind_addr: '0.0.0.0:9102' }), ['9102', '20200'])
+  assert.deepEqual(portsWith({ envoy_prometheus_bind_addr: '0.0.0.0:20200' }), ['20200'])
+})

@@ -77,6 +77,8 @@ export interface BootstrapOptions {
   readonly servesLifecycle?: boolean
   readonly prometheus: {
     readonly path: string
+    /** An address at which Envoy serves its metrics in addition to `envoy_prometheus_bind_addr`. */
+    readonly alsoAt?: HostPort | undefined
     /** The port of a local process that serves Envoy's metrics merged with metrics from other sources. */
     readonly backendPort?: number
     /**
@@ -247,7 +249,7 @@ function adminPathListeners({ ready, servesLifecycle, prometheus }: BootstrapOpt
     path: string,
     cluster = ADMIN_CLUSTER,
   ) => (at === undefined ? [] : [{ name, statPrefix, at, match, path, cluster }])
-  const { path, service, backendPort } = prometheus
+  const { path, service, backendPort, alsoAt } = prometheus
   const backend = backendPort === undefined ? ADMIN_CLUSTER : METRICS_BACKEND_CLUSTER
   const filters =
     service === undefined ? [] : [mergedMetricsFilter({ path, service, own: backend, other: SERVICE_METRICS_CLUSTER })]
@@ -260,6 +262,13 @@ function adminPathListeners({ ready, servesLifecycle, prometheus }: BootstrapOpt
       ENVOY_METRICS_PATH,
       backend,
     ).map((each) => ({ ...each, filters })),
+    ...shown(
+      'envoy_pod_metrics_listener',
+      'envoy_pod_metrics',
+      [metrics?.port, stats?.port].includes(alsoAt?.port) ? undefined : alsoAt,
+      { path },
+      ENVOY_METRICS_PATH,
+    ),
     ...shown('envoy_metrics_listener', 'envoy_metrics', stats, { prefix: '/stats' }, '/stats'),
     ...shown('envoy_ready_listener', 'envoy_ready', ready, { path: '/ready' }, '/ready').map((each) =>
       // Accept IPv4 too, because Kubernetes Jobs call the lifecycle endpoints on 127.0.0.1, even in IPv6 pods.

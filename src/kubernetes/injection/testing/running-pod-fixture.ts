@@ -13,7 +13,10 @@ import type { InjectablePod } from '../pods.ts'
 
 const SETTINGS = InjectionSettings.of({
   ...{ enabled: true, allowNamespaces: ['*'], transparentProxy: true, redirectIPv6: true, nativeSidecars: true },
-  ...{ concurrency: 1, metrics: { enabled: true, scrapePort: 20_200, scrapePath: '/metrics', merged: false } },
+  ...{
+    concurrency: 1,
+    metrics: { enabled: true, scrapePort: 20_200, scrapePath: '/metrics', merged: false, isImplied: false },
+  },
 })
 
 /** A ready pod with port 8080 on node `n1`, and a Service of the same name. */
