@@ -50,6 +50,7 @@ test('monitors turn on the metrics that are unset, and no others', async () => {
     ['consul-sidecars'],
   )
   assert.equal(furtherSettings(few).metricsToken, undefined)
+  assert.match(JSON.stringify(few), /serviceMonitor\.enabled: the servers serve no metrics/)
 })
 
 test("default metrics take neither a listener's port, nor a node's port, nor a server setting", async () => {

@@ -161,12 +161,14 @@ test('the Ingress routes to the UI Service with its scheme, and an upgrade adds 
   assert.deepEqual([await hasIngress({}), await hasIngress({ withoutACLs: true })], [false, true])
 })
 
-test('invalid values that earlier charts ignored are accepted with defaults 0.2, and rejected with 0.3', async () => {
+test('invalid values that earlier charts ignored are listed with defaults 0.2, and rejected with 0.3', async () => {
   const values = {
     ui: { ingress: { enabled: true, host: 'ui.example.com' } },
     meshGateway: { enabled: true, disruptionBudget: true },
     ingressGateways: { enabled: true, gateways: [{ name: 'edge', autoscaling: null, concurrency: 'many' }] },
   }
-  assert.ok((await render(values)).every(({ kind }) => kind !== 'Ingress'))
+  const paths = (await withoutEffect(values)).map((line) => line.split(':')[0])
+  const invalid = ['ingressGateways.gateways[0].concurrency', 'meshGateway.disruptionBudget']
+  assert.deepEqual(paths.sort(), [...invalid, 'ui.ingress.enabled', 'ui.ingress.host'])
   await assert.rejects(render({ ...values, ...RAISED }), /did you mean "ui\.ingress\.hosts"/)
 })

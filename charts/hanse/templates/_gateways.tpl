@@ -28,7 +28,6 @@ all gateways share, including mesh gateways.
 {{- end -}}
 {{- end -}}{{- end -}}
 {{- end -}}
-{{- include "hanse.forgiveNewValues" (dict "root" .found.root "found" .found) -}}
 {{- end -}}
 
 {{/* Fills in the defaults that a gateway does not override. Annotations are merged later, by "hanse.edgeGateway". */}}

@@ -33,6 +33,7 @@ A line has a value's name and the reason, but never the value, which may be a se
 {{- if and (not .Values.server.connect) (include "hanse.hasMesh" .) }}{{- $lines = append $lines "server.connect: sidecar injection, gateways and global.meshCA need the service mesh" }}{{- end }}
 {{- if and .Values.server.auditLog.enabled (.Values.server.auditLogs).sinks }}{{- $lines = append $lines "server.auditLogs.sinks: the audit log goes to standard output" }}{{- end }}
 {{- $keys := include "hanse.keys" . | fromJson }}
+{{- $lines = concat $lines (include "hanse.ignoredWorkloadValues" . | fromJsonArray) }}
 {{- range $keys.unread }}{{- $lines = append $lines (printf "%s: unknown value" .) }}{{- end }}
 {{- range $keys.unused }}{{- $lines = append $lines (printf "%s: only Consul's chart supports it" .) }}{{- end }}
 {{- /* The names of unknown values are the user's text, so each is made to fit on one line. */}}

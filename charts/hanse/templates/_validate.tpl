@@ -149,6 +149,7 @@ only where true would widen access.
 {{- $known := .Files.Get "known-values.json" | fromJson -}}{{- $consul := .Files.Get "consul-values.json" | fromJson -}}
 {{- include "hanse.checkKeys" (dict "values" .Values "known" $known "consul" $consul "path" "" "found" $found) -}}
 {{- include "hanse.normalizeGateways" (dict "values" .Values "known" $known "consul" $consul "found" $found) -}}
+{{- include "hanse.forgiveNewValues" (dict "root" . "found" $found) -}}
 {{- $_ := unset $found "root" -}}
 {{- toJson $found -}}
 {{- end -}}

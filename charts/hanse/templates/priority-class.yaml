@@ -7,9 +7,6 @@ metadata:
   name: {{ . }}
   labels:
     {{- include "hanse.labels" $ | nindent 4 }}
-  annotations:
-    # The uninstall hook's pod refers to the class.
-    helm.sh/resource-policy: keep
 value: 1000000
 description: Hanse's servers, controller and gateways
 {{- end }}

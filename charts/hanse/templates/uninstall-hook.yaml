@@ -75,7 +75,7 @@ spec:
   restartPolicy: Never
   terminationGracePeriodSeconds: 1
   # The pod may run wherever the controller may.
-  {{- toYaml (pick $pod.spec "enableServiceLinks" "securityContext" "nodeSelector" "tolerations" "priorityClassName" "imagePullSecrets") | nindent 2 }}
+  {{- toYaml (pick $pod.spec "enableServiceLinks" "securityContext" "nodeSelector" "tolerations" "imagePullSecrets") | nindent 2 }}
   containers:
     - name: cleanup
       args: [k8s, cleanup]
