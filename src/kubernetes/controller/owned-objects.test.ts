@@ -171,14 +171,9 @@ test('objects that the controller owns', { timeout: 60_000 }, async (context) =>
       allow()
       await untilStored(/new\.example/)
 
-      const allowAgain = await restartWithoutPermission()
-      const withoutSpec = await stored()
-      await reconcile()
-      assert.throws(() => gateways.checkPermissions(), /httproutes is forbidden/)
-      assert.deepEqual([await stored(), workloadsOf('shop')], [withoutSpec, 3])
-      allowAgain()
+      await restartWithoutPermission()
+      await assert.rejects(gateways.read(), /httproutes is forbidden/)
       putRoute([])
-      await eventually('the controller lists the routes', async () => gateways.checkPermissions())
     },
   )
 

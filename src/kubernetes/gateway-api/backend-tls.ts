@@ -9,13 +9,7 @@ import type { KubeObject } from '../api/kube-api.ts'
 import type { ReferencedObjectLookup } from '../controller/gateway-api/referenced-objects.ts'
 import type { BackendPort, BackendService } from './backends.ts'
 import { extractCaBundle, isReferenceProblem } from './certificates.ts'
-import {
-  decodeAttachedSource,
-  decodeAttachedSources,
-  fallbackCondition,
-  type SourceLookup,
-  withAttachedSources,
-} from './last-good.ts'
+import { decodeAttachedSource, fallbackCondition, type SourceLookup, withAttachedSources } from './last-good.ts'
 import {
   acceptedCondition,
   type Condition,
@@ -209,13 +203,6 @@ export const withPolicySources = (
   withAttachedSources(
     record,
     plans.flatMap(({ inEffect }) => (inEffect?.gateways.includes(record.Service) ? inEffect.version : [])),
-  )
-
-/** Keeps the last good specs of a gateway's policies while the controller may not list them. */
-export const withStoredPolicySources = (record: KubernetesGateway, sourceOf: SourceLookup): KubernetesGateway =>
-  withAttachedSources(
-    record,
-    decodeAttachedSources(sourceOf(record.Service)).filter(({ spec }) => 'validation' in spec),
   )
 
 function validate(version: BackendTlsPolicy, configMapOf: ReferencedObjectLookup): Validation {

@@ -62,20 +62,14 @@ export function withAttachedSources(
   return attached.length === 0 ? record : { ...record, Source: JSON.stringify({ ...own, attached }) }
 }
 
-/** Returns the objects that withAttachedSources() has added to a gateway's `Source`. They have no names. */
-export function decodeAttachedSources(source: string | undefined): readonly (KubeObject & { readonly spec: object })[] {
-  try {
-    const attached: readonly { uid: string; generation: number; spec: object }[] = JSON.parse(source ?? '').attached
-    return attached.map(({ uid, generation, spec }) => ({ metadata: { name: '', uid, generation }, spec }))
-  } catch {
-    return []
-  }
-}
-
 /** Like decodeSource(), for an object that withAttachedSources() has added to a gateway's `Source`. */
 export function decodeAttachedSource<T extends KubeObject>(object: T, source: string | undefined): T | undefined {
   const { uid } = object.metadata
   if (uid === undefined || !source?.includes(uid)) return undefined
-  const found = decodeAttachedSources(source).find(({ metadata }) => metadata.uid === uid)
-  return found && decodeSource(object, encodeSource(found))
+  try {
+    const attached: readonly { uid: string }[] = JSON.parse(source).attached ?? []
+    return decodeSource(object, JSON.stringify(attached.find((each) => each.uid === uid)))
+  } catch {
+    return undefined
+  }
 }

@@ -9,18 +9,17 @@ import { ROUTE_KINDS, type Route } from './route-objects.ts'
 /** Routes by kind. */
 export type RecoveredRoutes = Readonly<Partial<Record<RouteKind, readonly Route[]>>>
 
-export const recoverRoutes = (records: readonly KubernetesRoute[]): RecoveredRoutes =>
-  Object.fromEntries(
-    ROUTE_KINDS.map((kind) => [kind, records.flatMap((each) => (each.Kind === kind && recoverRoute(each)) || [])]),
-  )
+/** Omits a kind if one of its records has no spec, because a plan without that route would delete it. */
+export function recoverRoutes(records: readonly KubernetesRoute[]): RecoveredRoutes {
+  const recovered: Partial<Record<RouteKind, readonly Route[]>> = {}
+  for (const kind of ROUTE_KINDS) {
+    const routes = records.filter(({ Kind }) => Kind === kind).map(recoverRoute)
+    if (routes.every((route) => route !== undefined)) recovered[kind] = routes
+  }
+  return recovered
+}
 
-/** Returns undefined if the record has no spec. */
-export function recoverRoute({
-  Name: name,
-  Namespace: namespace,
-  CreatedAt,
-  Source,
-}: KubernetesRoute): Route | undefined {
+function recoverRoute({ Name: name, Namespace: namespace, CreatedAt, Source }: KubernetesRoute): Route | undefined {
   try {
     const { uid, generation, spec } = JSON.parse(Source)
     return spec ? { metadata: { name, namespace, uid, generation, creationTimestamp: CreatedAt }, spec } : undefined

@@ -2,20 +2,17 @@
  * Gateway API controller: plans Gateways and routes, and publishes the result to the servers.
  *
  * Each public step runs as its own reconcile task, so that an unreachable primary datacenter delays only the config
- * entries. No step acts before read() has made a plan, or on an object whose plan lacks an input.
+ * entries. No step acts before read() has made a plan from informers that have all synced.
  */
 
 import { isDeepStrictEqual } from 'node:util'
-import { foldCase } from '#base'
 import type { HttpClient } from '#client'
-import { configEntryName, type KubernetesRoute } from '#codec'
 import type { InformerDependencies } from '../../api/informer.ts'
-import { withPolicySources, withStoredPolicySources } from '../../gateway-api/backend-tls.ts'
+import { withPolicySources } from '../../gateway-api/backend-tls.ts'
 import type { GatewayApiPlan } from '../../gateway-api/plan.ts'
 import { type RoutePlan, routeIdOf } from '../../gateway-api/planned-route.ts'
 import type { RoutePlanningResult } from '../../gateway-api/route-plan.ts'
 import { applyServerRejection, rejectUnservableParents } from '../../gateway-api/route-status.ts'
-import { findHeldObjects, type HeldObjects, knowsGateways, NOTHING_HELD } from '../../gateway-api/unknown-kinds.ts'
 import type { NamespacesByServiceName } from '../../registration/pod-registrations.ts'
 import type { LocalAndPrimaryDatacenters } from '../entries/config-entries.ts'
 import { type ControllerSettings, joinsByInvitation } from '../settings.ts'
@@ -34,15 +31,7 @@ const RESYNC_MS = 25_000
 interface Plan extends RoutePlanningResult {
   readonly gateways: GatewayApiPlan['records']
   readonly foreignEntries: ReadonlySet<string>
-  /** The objects that the other fields leave out, because they depend on a kind that the controller may not list. */
-  readonly held: HeldObjects
-  readonly knowsGateways: boolean
 }
-
-const NO_GATEWAYS: GatewayApiPlan = { gateways: [], parents: [], records: [], entries: [] }
-
-const routeRecordsOf = ({ routes, held }: Plan): readonly KubernetesRoute[] =>
-  [...routes.map(({ record }) => record), ...held.routes.values()].filter((record) => record !== undefined)
 
 export class GatewayApiController {
   readonly #settings: ControllerSettings
@@ -71,16 +60,6 @@ export class GatewayApiController {
     return this.#gateways.wanted
   }
 
-  /** Whether `wanted` is complete. */
-  get knowsGateways(): boolean {
-    return this.#plan?.knowsGateways === true
-  }
-
-  /** @throws KUBE_STATUS while RBAC keeps the controller from listing a kind */
-  checkPermissions(): void {
-    for (const error of this.#informers.unknown.values()) throw error
-  }
-
   /** Reads the last good specs from the servers, once. Without them, read() would tear down an invalid Gateway. */
   async loadLastGood(client: HttpClient): Promise<void> {
     if (this.#plan !== undefined) return
@@ -95,58 +74,32 @@ export class GatewayApiController {
    * @returns whether `wanted` has changed, and whether write() has new work
    */
   async read(podNamespaces: NamespacesByServiceName = new Map()): Promise<{ gateways: boolean; entries: boolean }> {
-    // Only the records show what a forbidden kind has contributed.
-    await this.#informers.sync(this.#records.areSupported)
-    const unknown = new Set(this.#informers.unknown.keys())
-    const before = this.knowsGateways && this.wanted
+    await this.#informers.sync([...this.#records.unusedKinds, ...this.#routes.recoveredKinds])
+    const before = this.#plan && this.wanted
     const shared = {
       ...this.#routes.shared(),
       foreignEntries: this.#entries.foreign,
       gatewaySourceOf: this.#records.gatewaySourceOf,
     }
-    const gateways = knowsGateways(unknown) ? await this.#gateways.plan(shared) : NO_GATEWAYS
+    const gateways = await this.#gateways.plan(shared)
     const routes = await this.#routes.plan(gateways.parents, shared, podNamespaces, this.#records)
-    const held = this.#findHeld(unknown, gateways, routes)
-    const isComplete = knowsGateways(unknown) && held.gateways.size + held.routes.size === 0
-    const isPlanned = (service: string) => !held.gateways.has(foldCase(service))
-    const records = gateways.records
-      .filter(({ Service }) => isPlanned(Service))
-      .map((record) =>
-        unknown.has('BackendTLSPolicy')
-          ? withStoredPolicySources(record, shared.gatewaySourceOf)
-          : withPolicySources(record, routes.policies),
-      )
-    this.#gateways.adopt(gateways.gateways, held.gateways)
-    this.#plan = {
-      routes: routes.routes.filter((plan) => !held.routes.has(routeIdOf(plan))),
-      // A policy's status lists the gateways of all routes.
-      policies: isComplete ? routes.policies : [],
-      ...{ gateways: records, foreignEntries: shared.foreignEntries, held, knowsGateways: knowsGateways(unknown) },
-    }
-    const entries = [
-      ...gateways.entries.filter((entry) => entry.Kind !== 'api-gateway' || isPlanned(configEntryName(entry))),
-      ...this.#plan.routes.flatMap(({ entry }) => entry ?? []),
-    ]
+    const records = gateways.records.map((record) => withPolicySources(record, routes.policies))
+    this.#plan = { ...routes, gateways: records, foreignEntries: shared.foreignEntries }
+    const entries = [...gateways.entries, ...routes.routes.flatMap(({ entry }) => entry ?? [])]
     return {
-      gateways: this.knowsGateways && !isDeepStrictEqual(before, this.wanted),
-      entries: this.#entries.plan(entries, shared.foreignEntries, isComplete),
+      gateways: !isDeepStrictEqual(before, this.wanted),
+      entries: this.#entries.plan(entries, shared.foreignEntries),
     }
-  }
-
-  #findHeld(unknown: ReadonlySet<string>, { gateways }: GatewayApiPlan, { routes }: RoutePlanningResult): HeldObjects {
-    if (unknown.size === 0) return NOTHING_HELD
-    const plans = new Map(routes.map((plan) => [routeIdOf(plan), plan]))
-    return findHeldObjects({ unknown, stored: this.#records.stored, gateways, plans, routes: this.#routes.all })
   }
 
   /** Reconciles the gateway workloads with the plan. */
-  async run(): Promise<void> {
-    if (this.knowsGateways) await this.#gateways.run(this.#entries.own, this.#published())
+  run(): Promise<void> {
+    return this.#gateways.run(this.#entries.own, this.#published())
   }
 
   /** Updates the status of GatewayClasses, Gateways and ListenerSets. */
-  async updateStatus(): Promise<void> {
-    if (this.knowsGateways) await this.#gateways.updateStatus()
+  updateStatus(): Promise<void> {
+    return this.#gateways.updateStatus()
   }
 
   /** Updates the status of routes and policies. */
@@ -201,7 +154,8 @@ export class GatewayApiController {
       // again.
       if (!isDeepStrictEqual(plan.foreignEntries, this.#entries.foreign)) return
       if (isResync) this.#resyncedMs = nowMs
-      await this.#records.write(client, { gateways: plan.gateways, routes: routeRecordsOf(plan) }, plan.held.gateways)
+      const routes = plan.routes.flatMap(({ record }) => record ?? [])
+      await this.#records.write(client, { gateways: plan.gateways, routes })
     } finally {
       if (!isDeepStrictEqual(outcome(), before)) this.#informers.onChange()
     }

@@ -36,7 +36,6 @@ export class GatewayApiConfigEntrySync {
   /** `api-gateway` entries with another owner, read from the local replica, which works even if the primary is down. */
   #foreignHere: ReadonlySet<string> = new Set()
   #plannedForeign: ReadonlySet<string> | undefined
-  #isComplete = true
 
   /** Starts with no known entries. @param onChange - called when `own` or `foreign` has changed */
   constructor(onChange: () => void) {
@@ -61,15 +60,10 @@ export class GatewayApiConfigEntrySync {
   /**
    * Sets the entries to write.
    * @param foreign - the value of `foreign` that the plan was computed with
-   * @param isComplete - whether the entries that are not listed are obsolete
    * @returns whether write() has new work
    */
-  plan(entries: readonly ConfigEntry[], foreign: ReadonlySet<string>, isComplete: boolean): boolean {
-    const isSame = isDeepStrictEqual(
-      [entries, foreign, isComplete],
-      [this.#wanted, this.#plannedForeign, this.#isComplete],
-    )
-    this.#isComplete = isComplete
+  plan(entries: readonly ConfigEntry[], foreign: ReadonlySet<string>): boolean {
+    const isSame = isDeepStrictEqual([entries, foreign], [this.#wanted, this.#plannedForeign])
     this.#wanted = entries
     this.#plannedForeign = foreign
     return !isSame
@@ -104,7 +98,6 @@ export class GatewayApiConfigEntrySync {
     if (!this.#isCurrent) return this.#onChange()
     const own = new Set([...held.keys()].filter((key) => !foreign.has(key)))
     const wanted = new Map(this.#wanted.map((entry) => [keyOf(entry), entry]))
-    const obsolete = this.#isComplete ? [...held].filter(([key]) => !foreign.has(key) && !wanted.has(key)) : []
     const failures: unknown[] = []
     const note = (error: unknown) => {
       if (error instanceof HanseError && !clientError.is(error, 'API_STATUS')) throw error
@@ -120,8 +113,10 @@ export class GatewayApiConfigEntrySync {
     if (!isDeepStrictEqual(own, this.#own)) this.#onChange()
     this.#own = own
     // Delete in reverse order, so that an entry outlives the entries that reference it.
-    for (const [key, entry] of obsolete.reverse())
-      await deleteConfigEntry(entry, place, client).then(() => own.delete(key), note)
+    for (const [key, entry] of [...held].reverse()) {
+      if (!foreign.has(key) && !wanted.has(key))
+        await deleteConfigEntry(entry, place, client).then(() => own.delete(key), note)
+    }
     if (failures.length > 0) throw failures[0]
   }
 }

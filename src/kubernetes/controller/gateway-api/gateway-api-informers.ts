@@ -7,18 +7,12 @@ import type { KubeObject, KubeResourceType } from '../../api/kube-api.ts'
 
 export type { OptionalCrdInformer }
 
-interface Watched {
-  readonly kind: string
-  readonly informer: { readonly ready: Promise<void> }
-}
-
 export class GatewayApiInformers {
   readonly onChange: () => void
   readonly #dependencies: InformerDependencies
-  readonly #all: Watched[] = []
-  readonly #crds = new Map<string, { readonly hasSynced: boolean }>()
-  /** The API server's last refusal to list or watch each kind. */
-  readonly #forbidden = new Map<string, unknown>()
+  readonly #all: { readonly kind: string; readonly informer: { readonly ready: Promise<void> } }[] = []
+  /** The kinds that the API server has refused to list or watch. */
+  readonly #forbidden = new Set<string>()
   /** Notifies the pending sync() call, if any. */
   #onForbidden: ((kind: string, error: unknown) => void) | undefined
 
@@ -44,37 +38,30 @@ export class GatewayApiInformers {
       this.#dependencies,
     )
     this.#all.push({ kind: resource.kind, informer })
-    this.#crds.set(resource.kind, informer)
     return informer
-  }
-
-  /** The CRDs that have never been listed because RBAC forbids it, each with the API server's error. */
-  get unknown(): ReadonlyMap<string, unknown> {
-    return new Map([...this.#forbidden].filter(([kind]) => this.#crds.get(kind)?.hasSynced === false))
   }
 
   /**
    * Resolves once every informer has its initial list. If RBAC forbids listing a kind, this fails instead of treating
    * the list as empty. An empty list would make the controller delete gateways and routes, or disable TLS to a backend.
    *
-   * @param acceptsUnknown - whether to resolve without the CRDs in `unknown`, which the caller then has to allow for
+   * @param dispensable - the kinds that are unused, or that the caller can recover, while they are forbidden
    * @throws KUBE_STATUS if the API server denies a request in the meantime
    */
-  sync(acceptsUnknown = false): Promise<void> {
+  sync(dispensable: readonly string[] = []): Promise<void> {
     return new Promise((resolve, reject) => {
       const wait = () => {
-        const skipped = acceptsUnknown ? this.unknown : undefined
-        const needed = this.#all.filter(({ kind }) => !skipped?.has(kind))
+        const needed = this.#all.filter(({ kind }) => !(this.#forbidden.has(kind) && dispensable.includes(kind)))
         Promise.all(needed.map(({ informer }) => informer.ready)).then(() => resolve(), reject)
       }
-      this.#onForbidden = (kind, error) => (acceptsUnknown && this.#crds.has(kind) ? wait() : reject(error))
+      this.#onForbidden = (kind, error) => (dispensable.includes(kind) ? wait() : reject(error))
       wait()
     })
   }
 
   #callbacks({ kind }: KubeResourceType) {
     const onForbidden = (error: unknown) => {
-      this.#forbidden.set(kind, error)
+      this.#forbidden.add(kind)
       this.#onForbidden?.(kind, error)
     }
     return { onChange: () => this.onChange(), onForbidden }

@@ -7,6 +7,7 @@ import { clientError, type HttpClient } from '#client'
 import { KubernetesGateway, KubernetesRoute, list, struct } from '#codec'
 import { GATEWAY_API_LIMITS } from '#mesh'
 import { sourceGeneration } from '../../gateway-api/last-good.ts'
+import { routeTargets } from '../../gateway-api/mesh-route-budget.ts'
 
 const RECORDS = {
   path: '/v1/internal/gateway-api',
@@ -68,6 +69,17 @@ const putsOf = ({ gateways, routes }: DesiredGatewayApiRecords): readonly Change
   }),
 ]
 
+/** Returns the kinds that only add to the configuration, and of which the records contain nothing. */
+function findUnusedKinds({ gateways, routes }: DesiredGatewayApiRecords): readonly string[] {
+  const usesImport = (route: KubernetesRoute) =>
+    [...(route.Services ?? []), ...routeTargets(route)].some(({ ClusterSet }) => ClusterSet)
+  const hasListenerSet = ({ Listeners }: KubernetesGateway) => Listeners?.some(({ Name }) => Name.includes('/'))
+  return [
+    ...(routes.some(usesImport) ? [] : ['ServiceImport']),
+    ...(gateways.some(hasListenerSet) ? [] : ['ListenerSet']),
+  ]
+}
+
 export class GatewayApiRecordSync {
   /**
    * The stored records, serialized. Undefined before the first read(), and if the servers are too old to support them.
@@ -83,6 +95,7 @@ export class GatewayApiRecordSync {
   /** The rejected edits of routes that have a last good spec, by ID. They are tried again after the next read(). */
   readonly #rejectedEdits = new Map<string, { readonly source: string; readonly reason: string }>()
   #revision = 0
+  #unusedKinds: readonly string[] = []
 
   readonly gatewaySourceOf = (service: string) => this.#sources.get(`Gateways/${foldCase(service)}`)
   readonly routeSourceOf = (id: string) => this.#sources.get(`Routes/${id}`)
@@ -93,13 +106,9 @@ export class GatewayApiRecordSync {
     return rejected?.source === source ? rejected.reason : undefined
   }
 
-  /** The stored records, without private keys. */
-  get stored(): DesiredGatewayApiRecords {
-    const parsed = (table: Table) => [...(this.#stored?.[table].values() ?? [])].map((text) => JSON.parse(text))
-    return {
-      gateways: parsed('Gateways').map((json) => KubernetesGateway.fromJson(json, '', { unknownKeys: 'refuse' })),
-      routes: parsed('Routes').map((json) => KubernetesRoute.fromJson(json, '', { unknownKeys: 'refuse' })),
-    }
+  /** The kinds without which a plan removes nothing that the last read() found. */
+  get unusedKinds(): readonly string[] {
+    return this.#unusedKinds
   }
 
   /** Changes whenever the servers have applied a write or rejected an edit. */
@@ -151,6 +160,7 @@ export class GatewayApiRecordSync {
     this.#sources.clear()
     this.#rejectedEdits.clear()
     const records = { gateways: found?.Gateways ?? [], routes: found?.Routes ?? [] }
+    if (found) this.#unusedKinds = findUnusedKinds(records)
     for (const { table, key, text, source } of putsOf(records)) {
       stored[table].set(key, text)
       if (source) this.#sources.set(`${table}/${key}`, source)
@@ -164,10 +174,9 @@ export class GatewayApiRecordSync {
   /**
    * Writes the wanted records and deletes all others. A record that the servers reject does not stop the others.
    *
-   * @param held - the case-folded mesh services of the gateways whose records must not be deleted
    * @throws the servers' errors, including the rejection of a gateway; see rejectionOf() for routes
    */
-  async write(client: HttpClient, wanted: DesiredGatewayApiRecords, held?: ReadonlySet<string>): Promise<void> {
+  async write(client: HttpClient, wanted: DesiredGatewayApiRecords): Promise<void> {
     const stored = this.#stored
     if (stored === undefined) return
     const puts = new Map(putsOf(wanted).map((put) => [idOf(put), put]))
@@ -176,9 +185,7 @@ export class GatewayApiRecordSync {
       (put) => stored[put.table].get(put.key) !== put.text && (this.#mayRetry || !this.#rejected.has(idOf(put))),
     )
     const deletions = (['Gateways', 'Routes'] as const).flatMap((table) =>
-      [...stored[table].keys()]
-        .map((key) => ({ table, key, text: '' }))
-        .filter((each) => !puts.has(idOf(each)) && !(table === 'Gateways' && held?.has(each.key))),
+      [...stored[table].keys()].map((key) => ({ table, key, text: '' })).filter((each) => !puts.has(idOf(each))),
     )
     this.#mayRetry = false
     // Mark the cache as stale while writing, because the servers may or may not have applied a request that fails.

@@ -15,7 +15,6 @@ import { BACKEND_TLS_POLICIES, type BackendTlsPolicy } from '../../gateway-api/b
 import { BACKEND_SERVICE_IMPORTS, type BackendService, trimBackendService } from '../../gateway-api/backends.ts'
 import { CA_BUNDLE_DATA_KEY, CONFIG_MAPS } from '../../gateway-api/certificates.ts'
 import { REFERENCE_GRANTS, type ReferenceGrant, type RouteKind } from '../../gateway-api/objects.ts'
-import { routeIdOf } from '../../gateway-api/planned-route.ts'
 import { planRoutesWithFallback, type StoredRoutes } from '../../gateway-api/route-fallback.ts'
 import { ROUTE_API_VERSIONS, ROUTE_KINDS, type Route, routeResource } from '../../gateway-api/route-objects.ts'
 import type { RouteParent } from '../../gateway-api/route-parents.ts'
@@ -89,11 +88,9 @@ export class GatewayApiRouteReconciler {
     this.#recovered = recoverRoutes(records)
   }
 
-  /** All listed or recovered routes, by the ID of their record. */
-  get all(): ReadonlyMap<string, Route> {
-    return new Map(
-      ROUTE_KINDS.flatMap((kind) => this.#routesOf(kind).map((route) => [routeIdOf({ kind, route }), route])),
-    )
+  /** The kinds of route that plan() does not need to list. */
+  get recoveredKinds(): readonly string[] {
+    return Object.keys(this.#recovered)
   }
 
   #routesOf(kind: RouteKind): readonly Route[] {
@@ -108,7 +105,7 @@ export class GatewayApiRouteReconciler {
     }
   }
 
-  /** Computes the plan for all routes and policies. Each informer must have synced, or be forbidden. */
+  /** Computes the plan for all routes and policies. All informers but those of `recoveredKinds` must have synced. */
   async plan(
     parents: readonly RouteParent[],
     shared: SharedObjects,

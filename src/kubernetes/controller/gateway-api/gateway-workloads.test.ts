@@ -53,12 +53,7 @@ async function cluster(context: TestContext) {
         informers,
       )
       await informers.sync()
-      const plan = async () => {
-        const planned = await workloads.plan({ grants: [], labelsOf: () => ({}) })
-        workloads.adopt(planned.gateways)
-        return planned
-      }
-      return { workloads, plan }
+      return { workloads, plan: () => workloads.plan({ grants: [], labelsOf: () => ({}) }) }
     },
   }
 }
@@ -172,9 +167,8 @@ test('a kind that the controller may not list fails the plan with the reason, un
   const denial = context.mock.method(api, 'list', () => Promise.reject(kubernetesError('KUBE_STATUS', facts)))
   const all = informers()
   const sets = all.discover(LISTENER_SETS)
-  await assert.rejects(all.sync(), /listenersets is forbidden/)
-  await all.sync(true)
-  assert.deepEqual([...all.unknown.keys()], ['ListenerSet'])
+  await assert.rejects(all.sync(['GRPCRoute']), /listenersets is forbidden/)
+  await all.sync(['ListenerSet'])
   denial.mock.restore()
   await all.sync()
   assert.equal(sets.all.length, 1)

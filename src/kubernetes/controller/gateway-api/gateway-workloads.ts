@@ -1,7 +1,7 @@
 /**
  * Plans the Gateways and ListenerSets of the Gateway API, runs their workloads, and updates their status.
  */
-import { errorMessageOf, foldCase } from '#base'
+import { errorMessageOf } from '#base'
 import type { InformerDependencies } from '../../api/informer.ts'
 import { FIELD_MANAGER, type KubeObject, type KubeResourceType } from '../../api/kube-api.ts'
 import { formatKubeTimestamp, isPodReady, SECRETS } from '../../api/resources.ts'
@@ -64,8 +64,6 @@ export class GatewayReconciler {
   readonly #configMaps: ReferencedObjectWatcher
   #plans: readonly GatewayPlan[] = []
   #orphans: readonly ListenerSet[] = []
-  /** The plans that lack an input, and so must change neither a workload nor a status. */
-  #held: readonly GatewayPlan[] = []
   /** Mesh service names of the gateways whose configuration is stored on the servers. */
   #published: ReadonlySet<string> = new Set()
   /** Why the API server rejected a gateway's objects in the last run, keyed by the gateway's mesh service name. */
@@ -87,16 +85,13 @@ export class GatewayReconciler {
 
   /** The gateways that should exist. */
   get wanted(): readonly DesiredGateway[] {
-    return [...new Set([...this.#deployable(), ...this.#held])].map((plan) => ({
+    return this.#deployable().map((plan) => ({
       ...{ kind: KIND, name: plan.name, ports: gatewayListenerPorts(plan) },
       ...(plan.placement.isNamespaced && { placement: plan.placement }),
     }))
   }
 
-  /**
-   * Recomputes the plan from the current Kubernetes objects. Gateways and their classes must have been listed. The
-   * plan takes effect with adopt().
-   */
+  /** Recomputes the plan from the current Kubernetes objects. All informers must have synced. */
   async plan(
     shared: Pick<GatewayApiPlanInputs, 'grants' | 'labelsOf' | 'foreignEntries' | 'gatewaySourceOf'>,
   ): Promise<GatewayApiPlan> {
@@ -113,18 +108,15 @@ export class GatewayReconciler {
       classProblemOf: (name) => this.#classes.problemOf(name),
       rejectionReason: (gateway, placement) => this.#rejectionReason(gateway, placement),
     }
+    const orphans = this.#findOrphans()
     for (;;) {
       const plan = planGateways(objects)
       const settled = await Promise.all([this.#secrets.settle(), this.#configMaps.settle()])
-      if (!settled.includes(false)) return plan
+      if (settled.includes(false)) continue
+      this.#plans = plan.gateways
+      this.#orphans = orphans
+      return plan
     }
-  }
-
-  /** @param held - the case-folded mesh services of the gateways that must stay as they are */
-  adopt(plans: readonly GatewayPlan[], held: ReadonlySet<string> = new Set()): void {
-    this.#plans = plans
-    this.#held = plans.filter(({ name, problem }) => problem === undefined && held.has(foldCase(name)))
-    this.#orphans = this.#findOrphans()
   }
 
   /**
@@ -139,8 +131,7 @@ export class GatewayReconciler {
    */
   async run(ownEntries: ReadonlySet<string>, records: ReadonlySet<string>): Promise<void> {
     const failures: unknown[] = []
-    const [known, held] = [this.#plans, this.#held]
-    const wanted = this.#deployable().filter((plan) => !held.includes(plan))
+    const [known, wanted] = [this.#plans, this.#deployable()]
     const isStored = ({ name }: GatewayPlan) => records.has(name) || ownEntries.has(configEntryKey(KIND, name))
     this.#published = new Set(wanted.filter(isStored).map(({ name }) => name))
     this.#refusals.clear()
@@ -153,7 +144,7 @@ export class GatewayReconciler {
       })
     }
     const running = wanted.filter(({ addresses }) => addresses.withholds === undefined)
-    failures.push(...(await this.#objects.prune([...running, ...held], known)))
+    failures.push(...(await this.#objects.prune(running, known)))
     if (failures.length > 0) throw failures[0]
   }
 
@@ -162,7 +153,7 @@ export class GatewayReconciler {
     const { api, clock } = this.#dependencies
     const now = formatKubeTimestamp(clock.wallMs())
     const refusals: (Error | undefined)[] = [...(await this.#classes.updateStatus())]
-    for (const plan of this.#plans.filter((each) => !this.#held.includes(each))) {
+    for (const plan of this.#plans) {
       const state = this.#stateOf(plan)
       const { attachedListenerSets, ...status } = buildGatewayStatus(plan, state, now)
       // Set `attachedListenerSets` only if the ListenerSet CRD is installed, because older Gateway CRDs lack the field.
