@@ -64,7 +64,8 @@ export class GatewayApiController {
   async loadLastGood(client: HttpClient): Promise<void> {
     if (this.#plan !== undefined) return
     const stored = await this.#records.read(client)
-    if (stored) this.#routes.recover(stored.routes)
+    // Without any record, routes may still be served from the config entries of an earlier release.
+    if (stored?.routes.length) this.#routes.recover(stored.routes)
   }
 
   /**
