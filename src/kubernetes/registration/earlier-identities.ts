@@ -9,52 +9,54 @@ import {
   earlierIdentitiesOf,
   MAX_EARLIER_IDENTITIES,
 } from '#mesh'
+import { ROLLOUT_HASH_LABEL } from '../injection/pod-identity.ts'
 import { SIDECAR_SUFFIX } from './instance-ids.ts'
 import type { CatalogRegistration } from './pod-instances.ts'
 import type { PodRegistrationPlan } from './pod-plan.ts'
+import type { TrimmedKubeService } from './trimmed-objects.ts'
 
 /** What the controller remembers of a registration. */
 export interface NamedInstance {
   readonly id: string
   readonly service: string
   readonly earlier?: readonly string[]
-  /** The earlier identities whose restrictions apply to the calls to the pod. */
-  readonly destinations?: readonly string[]
 }
 
 /** Whether a registration's untyped field `Proxy` is set. */
 export const isProxy = (value: unknown): value is { readonly Config?: Readonly<Record<string, unknown>> | null } =>
   typeof value === 'object' && value !== null
 
-/** Returns the earlier identities in a registration's `Proxy`, as fields that are absent for most pods. */
-export function earlierFieldsOf(proxy: unknown): Pick<NamedInstance, 'earlier' | 'destinations'> {
-  const config = isProxy(proxy) ? proxy.Config : undefined
-  const earlier = earlierIdentitiesOf(config)
-  if (earlier.length === 0) return {}
-  return { earlier, destinations: earlierIdentitiesOf(config, EARLIER_DESTINATIONS_CONFIG_KEY) }
+/** Returns the earlier identities in a registration's `Proxy`, as a field that is absent for most pods. */
+export function earlierFieldOf(proxy: unknown): Pick<NamedInstance, 'earlier'> {
+  const earlier = isProxy(proxy) ? earlierIdentitiesOf(proxy.Config) : []
+  return earlier.length > 0 ? { earlier } : {}
 }
 
+const isSwitchedByArgo = (service: TrimmedKubeService | undefined): boolean =>
+  service?.spec?.selector?.[ROLLOUT_HASH_LABEL] !== undefined
+
 /**
- * Whether a pod that gets this plan's name keeps the restrictions on the calls to its old name. With qualified names,
- * each Service has its own. A Service that is older than the pod renames it in a blue-green switch, and a deny for the
- * preview Service must not cut off the promoted pod.
+ * Returns the Services that lead to a pod with a flat name. If the pod had the name of one, that name's restrictions
+ * still apply. With qualified names, each Service has its own. Argo Rollouts leaves its preview Service on a promoted
+ * pod, which a deny for the preview must not cut off.
  */
-export function keepsRestrictions(plan: PodRegistrationPlan | undefined): boolean {
-  if (plan === undefined || plan.hasQualifiedNames) return false
-  const serviceCreated = plan.instances[0]?.service?.metadata.creationTimestamp
-  return serviceCreated === undefined || serviceCreated > (plan.pod.metadata.creationTimestamp ?? '')
+export function restrictingServicesOf(plan: PodRegistrationPlan | undefined): readonly string[] {
+  const instance = plan?.hasQualifiedNames === false ? plan.instances[0] : undefined
+  return (instance?.memberships ?? [])
+    .filter(({ service }) => !(isSwitchedByArgo(service) && isSwitchedByArgo(instance?.service)))
+    .map(({ service }) => service.metadata.name)
 }
 
 /**
  * Adds the earlier identities to a pod's new registrations.
  *
  * @param held - the pod's registrations in the catalog
- * @param isRestricted - the result of keepsRestrictions()
+ * @param restricting - the result of restrictingServicesOf()
  */
 export const withEarlierIdentities = (
   registrations: readonly CatalogRegistration[],
   held: readonly NamedInstance[],
-  isRestricted: boolean,
+  restricting: readonly string[],
 ) =>
   registrations.map((registration): CatalogRegistration => {
     const { Service } = registration
@@ -62,29 +64,17 @@ export const withEarlierIdentities = (
     if (!isProxy(proxy)) return registration
     const nameOf = (sidecar: string) => sidecar.slice(0, -SIDECAR_SUFFIX.length)
     const current = nameOf(Service.Service)
-    const before = held.find(({ id }) => id === Service.ID)
-    if (before === undefined) return registration
-    const { earlier = [], destinations = [] } = before
-    const previous = nameOf(before.service)
-    const others = (names: readonly string[]) =>
+    const all = held
+      .flatMap(({ id, service, earlier = [] }) => (id === Service.ID ? [...earlier, nameOf(service)] : []))
       // After a name migration, the pod's flat name means another service, in the namespace `default`.
-      [...new Set(names)]
-        .filter((name) => name !== current && intentionNamespace(name) === intentionNamespace(current))
-        .slice(0, MAX_EARLIER_IDENTITIES)
-    const names = others([...earlier, previous])
-    if (names.length === 0) return registration
-    // A pod that returns to a name, as in a rollback, keeps only the restrictions that it had under that name.
-    const returnsAt = earlier.indexOf(current)
-    const restricting =
-      returnsAt >= 0
-        ? destinations.filter((name) => earlier.indexOf(name) < returnsAt)
-        : previous === current
-          ? destinations
-          : others(isRestricted ? [...destinations, previous] : [])
+      .filter((name) => name !== current && intentionNamespace(name) === intentionNamespace(current))
+    if (all.length === 0) return registration
+    const names = [...new Set(all)].slice(0, MAX_EARLIER_IDENTITIES)
+    const destinations = names.filter((name) => restricting.includes(name))
     const Config = {
       ...proxy.Config,
       [EARLIER_IDENTITIES_CONFIG_KEY]: names,
-      ...(restricting.length > 0 && { [EARLIER_DESTINATIONS_CONFIG_KEY]: restricting }),
+      ...(destinations.length > 0 && { [EARLIER_DESTINATIONS_CONFIG_KEY]: destinations }),
     }
     return { ...registration, Service: { ...Service, Proxy: { ...proxy, Config } } }
   })

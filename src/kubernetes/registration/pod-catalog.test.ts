@@ -8,12 +8,14 @@ import { ADDITIONAL_PROXIES_CONFIG_KEY, POD_MANAGED_BY_META_VALUE } from '#mesh'
 import { eventually } from '../../../test/support/eventually.ts'
 import { testServers } from '../../../test/support/servers.ts'
 import { InjectionSettings } from '../injection/injection-settings.ts'
-import { keepsRestrictions } from './earlier-identities.ts'
+import { ROLLOUT_HASH_LABEL } from '../injection/pod-identity.ts'
+import { restrictingServicesOf } from './earlier-identities.ts'
 import { PodCatalogCache } from './pod-catalog.ts'
 import { buildPodRegistrations, type CatalogRegistration } from './pod-instances.ts'
 import { planPodRegistration } from './pod-plan.ts'
 import { ServiceIndex } from './service-index.ts'
 import { type PodFields, TestCluster, testPod, testService } from './testing/cluster-fixture.ts'
+import type { MeshPod, TrimmedKubeService } from './trimmed-objects.ts'
 
 /** Envoy cannot listen on one port for two upstreams. */
 const INVALID = { annotations: { 'connect-service-upstreams': 'a:1,b:1' } }
@@ -93,49 +95,67 @@ test('pods in the catalog of a real server', { timeout: 120_000 }, async (contex
     )
   }
 
-  await context.test('a deny of calls to a flat name follows its pod, except in a blue-green switch', async () => {
-    const intend = (Name: string, sources: Readonly<Record<string, string>>) => {
-      const Sources = Object.entries(sources).map(([Name, Action]) => ({ Name, Action }))
-      return client.expect('PUT', '/v1/config', { body: { Kind: 'service-intentions', Name, Sources } })
-    }
-    const createdIn = <T extends { readonly metadata: object }>(year: number, object: T): T => ({
-      ...object,
-      metadata: { ...object.metadata, creationTimestamp: `${year}-01-01T00:00:00Z` },
-    })
+  const intend = (Name: string, sources: Readonly<Record<string, string>>) => {
+    const Sources = Object.entries(sources).map(([Name, Action]) => ({ Name, Action }))
+    return client.expect('PUT', '/v1/config', { body: { Kind: 'service-intentions', Name, Sources } })
+  }
+  const serviceOf = (key: string, year: number, spec: TrimmedKubeService['spec'] = {}): TrimmedKubeService => {
+    const service = testService(key, undefined, spec)
+    return { ...service, metadata: { ...service.metadata, creationTimestamp: `${year}-01-01T00:00:00Z` } }
+  }
+  /** Registers a pod under a new controller. Returns its name, and the callers that it admits. */
+  const callersOf = async (pod: MeshPod, ...services: readonly TrimmedKubeService[]) => {
     const settings = InjectionSettings.of({})
-    const pod = createdIn(2021, testPod('d/shop', { isFlat: true }))
-    /** Lets one Service select the pod, under a new controller. Returns the callers that the pod then admits. */
-    const callersAs = async (destination: string, year: number) => {
-      const restarted = new PodCatalogCache('consul')
-      await restarted.read(client)
-      const services = new ServiceIndex([createdIn(year, testService(`d/${destination}`))])
-      const plan = planPodRegistration(pod, { settings, services })
-      const context = { settings, idOf: restarted.ids.idOf, isShared: () => false, isServedOutside: () => false }
-      const registrations = buildPodRegistrations(plan, context)
-      await restarted.write(
-        client,
-        new Set(['uid-d-shop']),
-        () => false,
-        () => registrations,
-        () => keepsRestrictions(plan),
-      )
-      const allowed: string[] = []
-      for (const source of ['web', 'job', 'other']) {
-        const { body } = await client.expect('GET', '/v1/connect/intentions/check', { query: { source, destination } })
-        if (JSON.parse(String(body)).Allowed) allowed.push(source)
-      }
-      return allowed.join()
+    const restarted = new PodCatalogCache('consul')
+    await restarted.read(client)
+    const plan = planPodRegistration(pod, { settings, services: new ServiceIndex(services) })
+    const context = { settings, idOf: restarted.ids.idOf, isShared: () => false, isServedOutside: () => false }
+    await restarted.write(
+      client,
+      new Set([pod.metadata.uid ?? '']),
+      () => false,
+      () => buildPodRegistrations(plan, context),
+      () => restrictingServicesOf(plan),
+    )
+    const destination = plan.instances[0]?.name ?? ''
+    const allowed: string[] = []
+    for (const source of ['web', 'job', 'other']) {
+      const { body } = await client.expect('GET', '/v1/connect/intentions/check', { query: { source, destination } })
+      if (JSON.parse(String(body)).Allowed) allowed.push(source)
     }
+    return `${destination}: ${allowed}`
+  }
+
+  await context.test('a deny of calls to a flat name follows its pod while that Service selects it', async () => {
     await intend('shop', { web: 'allow', job: 'deny', '*': 'deny' })
-    assert.equal(await callersAs('shop', 2020), 'web')
-    assert.equal(await callersAs('shop-v1', 2022), 'web')
-    assert.equal(await callersAs('shop-v1', 2022), 'web')
-    await intend('shop-v1', { '*': 'allow' })
-    assert.equal(await callersAs('shop-v1', 2022), 'web,other')
-    await intend('shop-preview', { web: 'deny', job: 'allow' })
-    assert.equal(await callersAs('shop-preview', 2023), 'job')
-    assert.equal(await callersAs('shop-v1', 2022), 'web,other')
-    assert.equal(await callersAs('shop-active', 2020), 'web,job,other')
+    const pod = testPod('d/shop', { isFlat: true, spec: { serviceAccountName: 'shop-sa' } })
+    const [shop, account] = [serviceOf('d/shop', 2020), serviceOf('d/shop-sa', 2022)]
+    for (const _ of ['created', 'created again']) {
+      assert.equal(await callersOf(pod, shop), 'shop: web')
+      assert.equal(await callersOf(pod, shop, account), 'shop-sa: web')
+    }
+    assert.equal(await callersOf(pod, shop, serviceOf('d/shop-metrics', 2019)), 'shop-metrics: web')
+    await intend('shop-sa', { '*': 'allow' })
+    assert.equal(await callersOf(pod, shop, account), 'shop-sa: web,other')
+    assert.equal(await callersOf(pod, account), 'shop-sa: web,job,other')
+  })
+
+  await context.test("a pod does not keep the denies of another namespace's service", async () => {
+    await intend('api', { web: 'allow', '*': 'deny' })
+    const pod = testPod('b/orders', { isFlat: true, podIP: '10.1.0.2', spec: { containers: [{ name: 'api' }] } })
+    const api = serviceOf('a/api', 2020)
+    assert.match(await callersOf(pod, api), /^api:/)
+    assert.equal(await callersOf(pod, api, serviceOf('b/orders', 2022)), 'orders: web,job,other')
+  })
+
+  await context.test('a deny for the preview Service of Argo Rollouts ends with the promotion', async () => {
+    await intend('pay-preview', { job: 'allow', '*': 'deny' })
+    const labels = { app: 'pay', [ROLLOUT_HASH_LABEL]: 'green' }
+    const pod = testPod('d/pay', { isFlat: true, podIP: '10.1.0.3', labels })
+    const preview = serviceOf('d/pay-preview', 2021, { selector: labels })
+    assert.equal(await callersOf(pod, preview), 'pay-preview: job')
+    const active = serviceOf('d/pay-active', 2020, { selector: labels })
+    assert.equal(await callersOf(pod, preview, active), 'pay-active: web,job,other')
   })
 
   await context.test('registrations beyond the size limit are rejected without a request', async (inner) => {

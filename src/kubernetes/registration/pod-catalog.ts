@@ -19,7 +19,7 @@ import {
   VIRTUAL_NODE_NAME_SUFFIX,
 } from '#mesh'
 import { forEachConcurrently, type RejectedWrite } from './concurrent-writes.ts'
-import { earlierFieldsOf, isProxy, type NamedInstance, withEarlierIdentities } from './earlier-identities.ts'
+import { earlierFieldOf, isProxy, type NamedInstance, withEarlierIdentities } from './earlier-identities.ts'
 import { InstanceIdAllocator, SIDECAR_SUFFIX } from './instance-ids.ts'
 import { type CatalogRegistration, USES_QUALIFIED_NAMES_META_KEY } from './pod-instances.ts'
 
@@ -84,7 +84,7 @@ const instanceOf = (
   ...{ service: String(Service), isFlat: !Kind && !Meta?.[USES_QUALIFIED_NAMES_META_KEY] },
   isEndpoint:
     isProxy(proxy) && !!Kind && !!Meta?.[USES_QUALIFIED_NAMES_META_KEY] && !proxy.Config?.[STANDBY_CONFIG_KEY],
-  ...earlierFieldsOf(proxy),
+  ...earlierFieldOf(proxy),
 })
 
 const deletionOf = ({ node, id }: RegisteredInstance) => ({
@@ -187,7 +187,7 @@ export class PodCatalogCache {
    * Writes the pods, and removes each from `pending` once it is written.
    *
    * @param pending - pod UIDs
-   * @param keepsRestrictions - whether a renamed pod keeps the restrictions on the calls to its old name
+   * @param restrictingOf - the names whose restrictions a pod keeps, if it has had them
    * @returns the pods that the servers rejected
    * @throws errors from reaching the servers
    */
@@ -196,7 +196,7 @@ export class PodCatalogCache {
     pending: Set<string>,
     isDeleted: (uid: string) => boolean,
     registrationsOf: (uid: string) => readonly CatalogRegistration[],
-    keepsRestrictions: (uid: string) => boolean = () => false,
+    restrictingOf: (uid: string) => readonly string[] = () => [],
   ): Promise<readonly RejectedWrite<string>[]> {
     // Write previously rejected pods last. A run stops after too many rejections, so they could starve the other pods.
     const rejected = this.#rejected
@@ -215,7 +215,7 @@ export class PodCatalogCache {
       const registrations = withEarlierIdentities(
         registrationsOf(uid),
         this.#registered.get(uid) ?? [],
-        keepsRestrictions(uid),
+        restrictingOf(uid),
       )
       try {
         await this.#writePod(client, uid, withContents(registrations))

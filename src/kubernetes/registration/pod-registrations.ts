@@ -9,7 +9,7 @@ import { PODS, SERVICES } from '../api/resources.ts'
 import { kubernetesError } from '../errors.ts'
 import type { InjectionSettings } from '../injection/injection-settings.ts'
 import { DesiredCatalogModel, type NamespacesByServiceName } from './cluster-model.ts'
-import { keepsRestrictions } from './earlier-identities.ts'
+import { restrictingServicesOf } from './earlier-identities.ts'
 import { EndpointHandover } from './endpoint-handover.ts'
 import { LoginPermissions } from './login-permissions.ts'
 import type { NodeLocalityCache } from './node-localities.ts'
@@ -301,7 +301,7 @@ export class PodRegistrationReconciler {
           const plan = model.planOf(uid)
           return plan ? buildPodRegistrations(this.#handover.adjust(plan), context) : []
         },
-        (uid) => keepsRestrictions(model.planOf(uid)),
+        (uid) => restrictingServicesOf(model.planOf(uid)),
       )
       const errors = rejections.map(({ item: uid, error }) => {
         const refused = kubernetesError('POD_REFUSED', {

@@ -88,7 +88,7 @@ export function trimPod(pod: MeshPod): MeshPod {
   const owner = metadata.ownerReferences?.find(({ controller }) => controller)
   return {
     metadata: {
-      ...pick(metadata, ['name', 'namespace', 'uid', 'labels', 'creationTimestamp', 'deletionTimestamp']),
+      ...pick(metadata, ['name', 'namespace', 'uid', 'labels', 'deletionTimestamp']),
       annotations: consulKeys(metadata.annotations),
       ownerReferences: owner ? [pick(owner, ['kind', 'name', 'controller'])] : NONE,
     },
