@@ -69,7 +69,14 @@ const onEvil = (given: Partial<RegisterRequest>) => RegisterRequest.of({ Node: '
 
 type Case = readonly [what: string, token: string, request: RegisterRequest, permission: string]
 
+const renamed = (name: string, key: string) => {
+  const proxy = { ...proxyOf(name), Config: { [key]: ['payroll'] } }
+  return onEvil({ Service: service({ ID: key, Service: name, Kind: 'connect-proxy', Proxy: proxy }) })
+}
+
 const REFUSED: readonly Case[] = [
+  ['a sidecar with earlier identities', EVIL, renamed('evil', 'earlier_identities'), "'mesh:write'"],
+  ['a sidecar with earlier destinations', EVIL, renamed('evil', 'earlier_destinations'), "'mesh:write'"],
   ["another's service", EVIL, onServer({ Service: service({ Service: 'payroll' }) }), `'service:write' on "payroll"`],
   ['the ID of another service', EVIL, onServer({ Service: service({ ID: 'payroll-1' }) }), `on "payroll"`],
   [
@@ -121,6 +128,7 @@ const REFUSED: readonly Case[] = [
 ]
 
 const ALLOWED: readonly Case[] = [
+  ['a sidecar with earlier destinations', MESH, renamed('edge', 'earlier_destinations'), ''],
   ['a service on any node', EVIL, onServer({ Service: service({}), Check: check({ ServiceID: 'new' }) }), ''],
   ['its own sidecar', EVIL, onEvil({ Service: service({ Kind: 'connect-proxy', Proxy: proxyOf('evil') }) }), ''],
   ['its own node', EVIL, RegisterRequest.of({ Node: 'evil', Address: '10.0.0.67' }), ''],

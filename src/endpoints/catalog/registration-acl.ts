@@ -7,11 +7,13 @@
  * - A mesh gateway is advertised to every datacenter. `service:write` is enough only for the conventional gateway name,
  *   which no workload uses; any other name requires `mesh:write`.
  * - A registration that grants permissions to a Kubernetes pod also requires `node:write`.
+ * - A proxy with earlier names gets their intentions, and uses up a limit of the datacenter, so it requires `mesh:write`.
  * - A record that replaces another also requires write permission on the replaced record.
  */
 import { allowAllAuthorizer } from '#acl'
 import { foldCase } from '#base'
 import type { HealthCheck, Node, NodeService, RegisterRequest } from '#codec'
+import { EARLIER_DESTINATIONS_CONFIG_KEY, earlierIdentitiesOf } from '#mesh'
 import type { ReadTx } from '#state'
 import { grantsPodPermissions, usesPodBoundTokens } from '../acl/pod-permissions.ts'
 import type { AclPermissions } from '../permissions.ts'
@@ -80,12 +82,15 @@ export function authorizeRegistration(permissions: AclPermissions, registration:
   authorizeChecks(permissions, registration)
 }
 
+const hasEarlierNames = ({ Proxy: { Config } }: ServiceRecord): boolean =>
+  earlierIdentitiesOf(Config).length + earlierIdentitiesOf(Config, EARLIER_DESTINATIONS_CONFIG_KEY).length > 0
+
 function authorizeServices(permissions: AclPermissions, { services, held: existing }: RegistrationToAuthorize): void {
   for (const service of services) {
     requireServiceWrite(permissions, service.Service)
     if (service.Proxy.DestinationServiceName !== '')
       requireServiceWrite(permissions, service.Proxy.DestinationServiceName)
-    if (service.Kind === 'mesh-gateway' && service.Service !== GATEWAY_SERVICE) {
+    if ((service.Kind === 'mesh-gateway' && service.Service !== GATEWAY_SERVICE) || hasEarlierNames(service)) {
       permissions.need(permissions.allows.meshWrite(), 'mesh:write')
     }
     for (const { Service } of existing.services(service.ID)) requireServiceWrite(permissions, Service)
