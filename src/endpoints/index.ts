@@ -93,7 +93,12 @@ export {
   readOwnServiceCalls,
 } from './catalog/virtual-upstreams.ts'
 export { checkCasIndex } from './check-and-set.ts'
-export { isAuditedService, readSidecarIntentions, readSidecarPolicy } from './config/audit-mode.ts'
+export {
+  isAuditedService,
+  matchSidecarIntentions,
+  readSidecarIntentions,
+  readSidecarPolicy,
+} from './config/audit-mode.ts'
 export { readCallerRule, summarizeLocalAllows } from './config/callable-destinations.ts'
 export { withCentralConfig } from './config/central-config.ts'
 export * as configEntry from './config/config-entry.ts'

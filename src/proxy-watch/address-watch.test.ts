@@ -132,6 +132,29 @@ test('when audit mode ends, no version of a config closes an excepted port that 
   assert.deepEqual(await nextDenied(), ['10.1.0.2:80'])
 })
 
+test("a renamed pod's plaintext ports refuse the pods that its earlier name denies", async (context) => {
+  const rename: Change = (tx) => {
+    const held = tx.services.get(NODE, 'db-1')!
+    tx.putService(NODE, { ...held, Proxy: { ...held.Proxy, Config: { earlier_destinations: ['old'] } } })
+  }
+  const { dc1 } = await mesh(
+    context,
+    ...[WEB, pod('db-1', '10.1.0.2'), pod('db-2', '10.1.0.3'), rename],
+    entry('service-intentions', 'old', { Sources: [{ Name: 'web', Action: 'deny', Precedence: 9 }] }),
+    (tx) =>
+      tx.putNamespacePolicy(NamespacePolicy.of({ Namespace: 'default', Exceptions: [{ Service: 'db', Port: 80 }] })),
+  )
+  const { proxies } = proxyWatcherFor(dc1, undefined, false, resolveDefaults('0.2'))
+  context.after(() => proxies.close())
+  const refusedBy = async (id: string) => {
+    const { proxyConfig } = await proxies.get({ id }, watchOptions())
+    assert.ok(proxyConfig.Kind === 'connect-proxy')
+    return proxyConfig.Plaintext?.Denied
+  }
+  assert.deepEqual(await refusedBy('db-1'), [{ Port: 80, Addresses: ['10.1.0.1'] }])
+  assert.deepEqual(await refusedBy('db-2'), [])
+})
+
 /** Opens a table. `change` returns the notified topics, and how many services were read. */
 function tableOf(context: TestContext, state: State, topics: readonly string[] = []) {
   const clock = new ManualClock()

@@ -4,14 +4,15 @@
  */
 import { foldCase, intentionNamespace } from '#base'
 import type { Intention, NodeService } from '#codec'
-import { configEntrySourceForReads, type ServiceAddresses } from '#endpoints'
+import { configEntrySourceForReads, matchSidecarIntentions, type ServiceAddresses } from '#endpoints'
 import {
   applicationPortsOf,
+  EARLIER_DESTINATIONS_CONFIG_KEY,
+  earlierIdentitiesOf,
   evaluateIntentions,
   hasFixedIdentity,
   IDENTITY_SCOPE_CONFIG_KEY,
   intentionsForPodPort,
-  matchIntentions,
   type PlaintextAccess,
   withAuditMode,
 } from '#mesh'
@@ -47,7 +48,7 @@ function readDenyingPorts(tx: ReadTx, { identity, additional, Audit, Ports }: Op
   const entries = withAuditMode(configEntrySourceForReads(tx))
   const all = [identity, ...additional].map((proxy) => ({
     proxy,
-    intentions: matchIntentions(entries, { by: 'destination', name: proxy.Proxy.DestinationServiceName }),
+    intentions: matchSidecarIntentions(entries, proxy, true),
     extensions: [],
   }))
   return [...new Set(Audit ? [0, ...all.flatMap(applicationPortsOf)] : Ports)].flatMap((Port) => {
@@ -166,6 +167,7 @@ export function acquirePlaintextSources(
     applicationPortsOf({ proxy }),
     hasFixedIdentity(proxy),
     String(proxy.Proxy.Config?.[IDENTITY_SCOPE_CONFIG_KEY]),
+    earlierIdentitiesOf(proxy.Proxy.Config, EARLIER_DESTINATIONS_CONFIG_KEY),
   ])
   const key = `plaintext sources ${JSON.stringify([services, pod.Audit, pod.Ports])}`
   return factory.viewWatch(key, (shared) => new PlaintextSourcesWatch(shared, pod))

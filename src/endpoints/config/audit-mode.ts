@@ -11,7 +11,6 @@ import {
   intentionsForRenamedPod,
   isNameGranted,
   matchIntentions,
-  POD_UID_META_KEY,
   sidecarPodNamespace,
   withAuditMode,
 } from '#mesh'
@@ -51,16 +50,21 @@ export function entrySourceForSidecar(tx: ReadTx, proxy: NodeService): ConfigEnt
   return isOpen ? withAuditMode(entries) : entries
 }
 
-/** Returns the intentions of a sidecar's service, including those that audit mode and the pod's earlier names add. */
-export function readSidecarIntentions(tx: ReadTx, proxy: NodeService, defaultAllow: boolean): readonly Intention[] {
-  const entries = entrySourceForSidecar(tx, proxy)
+/** Returns the intentions of a sidecar's service, including the restrictions of its pod's earlier names. */
+export function matchSidecarIntentions(
+  entries: ConfigEntrySource,
+  proxy: NodeService,
+  defaultAllow: boolean,
+): readonly Intention[] {
   const intentionsOf = (name: string) => matchIntentions(entries, { by: 'destination', name })
   const { DestinationServiceName, Config } = proxy.Proxy
-  // Registering a pod needs mesh:write. A service's own token must not learn the intentions of other services this way.
-  const isPod = proxy.Meta?.[POD_UID_META_KEY] !== undefined
-  const earlier = isPod ? earlierIdentitiesOf(Config, EARLIER_DESTINATIONS_CONFIG_KEY).map(intentionsOf) : []
+  const earlier = earlierIdentitiesOf(Config, EARLIER_DESTINATIONS_CONFIG_KEY).map(intentionsOf)
   return intentionsForRenamedPod({ proxy, intentions: intentionsOf(DestinationServiceName) }, earlier, defaultAllow)
 }
+
+/** Like matchSidecarIntentions(), and includes the intention that audit mode adds. */
+export const readSidecarIntentions = (tx: ReadTx, proxy: NodeService, defaultAllow: boolean): readonly Intention[] =>
+  matchSidecarIntentions(entrySourceForSidecar(tx, proxy), proxy, defaultAllow)
 
 /** Whether a Kubernetes Service of this datacenter is in audit mode. */
 export const isAuditedService = (tx: ReadTx, { Namespace, Service }: KubernetesService): boolean =>
