@@ -174,14 +174,14 @@ test("the end of audit mode closes foreign callers singly, and their lanes leave
   )
 })
 
+const withPorts = ({ ports: [port], ...rest }: LaneInputs, isL7: Readonly<Record<string, boolean>>): LaneInputs => ({
+  ...rest,
+  ports: Object.entries(isL7).map(([name, isL7]) => ({ ...port!, name, isL7 })),
+})
+const numbered = (prefix: string, length: number) => Array.from({ length }, (_, index) => `${prefix}${index}`)
+
 test('the end of audit mode closes the streams of a foreign caller singly, and HTTP ports take no TCP lanes', () => {
-  const withHttp = ({ ports: [port], ...rest }: LaneInputs): LaneInputs => ({
-    ...rest,
-    ports: [
-      { ...port!, isL7: true },
-      { ...port!, name: 'tcp' },
-    ],
-  })
+  const withHttp = (given: LaneInputs) => withPorts(given, { port: true, tcp: false })
   const ledger = new LaneLedger()
   const foreign = Array.from({ length: 100 }, (_, index) => `ops_s${index}`)
   ledger.update(withHttp(auditing('+*', foreign)))
@@ -192,6 +192,29 @@ test('the end of audit mode closes the streams of a foreign caller singly, and H
   const used = ['ops_s0', 'ops_s1'].map((caller) => laneOf(ledger, caller))
   ledger.update(withHttp(auditing('+ops_s0 +*', foreign)))
   ledger.update(withHttp(inputs('+ops_s0 -*')))
+  assert.deepEqual(
+    used.map((name) => ledger.lanes.find((lane) => lane.name === name)?.record.state),
+    ['open', 'revoked'],
+  )
+})
+
+test('ports share the foreign lanes evenly', () => {
+  const ledger = new LaneLedger()
+  ledger.update(withPorts(auditing('+*', numbered('ops_s', 32)), { metrics: true, port: true }))
+  const counts = ['metrics', 'port'].map(
+    (name) => ledger.lanes.filter(({ record }) => record.port === name && /^ops_\w/.test(record.source)).length,
+  )
+  assert.deepEqual(counts, [MAX_FOREIGN_LANES.http / 2, MAX_FOREIGN_LANES.http / 2])
+})
+
+test('foreign lanes that outlive audit mode leave room for callers that intentions name', () => {
+  const ports = { port: true, tcp: false }
+  const ledger = new LaneLedger()
+  ledger.update(withPorts(auditing('+*', [...numbered('ops_s', 100), ...numbered('shop_s', 16)]), ports))
+  ledger.update(withPorts(inputs('+*'), ports))
+  ledger.update(withPorts(inputs('+new_a +new_b +*'), ports))
+  const used = ['new_a', 'new_b'].map((caller) => laneOf(ledger, caller))
+  ledger.update(withPorts(inputs('+new_a -new_b +*'), ports))
   assert.deepEqual(
     used.map((name) => ledger.lanes.find((lane) => lane.name === name)?.record.state),
     ['open', 'revoked'],

@@ -25,6 +25,8 @@ export const MAX_UNROUTED_LANES = 256
 const MAX_RESUMED_LANES = 8_192
 /** Matches the name of a lane's cluster, and captures its serial number. */
 export const LANE_NAME = /^lane:(\d{1,12}):/
+/** Ends the name of a lane that was added for a foreign caller in audit mode. Envoy reports names when it reconnects. */
+const FOREIGN_SUFFIX = ':audit'
 
 /** A service's intentions, and whether it has `graceful_default_deny`. */
 export interface ServicePolicy {
@@ -163,32 +165,44 @@ export class LaneLedger {
     const ports = [...this.#ports.values()]
     const kindOf = ({ isL7 }: { readonly isL7: boolean }) => (isL7 ? 'http' : 'tcp')
     const foreign = { tcp: 0, http: 0 }
-    for (const { record } of routed.values())
-      if (isForeignAuditedCaller(this.#ports.get(record.port)!, record, here)) foreign[kindOf(record)]++
+    for (const { name, record } of routed.values()) {
+      const each = this.#ports.get(record.port)!
+      // Such a lane outlives audit mode if a wildcard allows its caller, and must still leave room for named callers.
+      const isLeftOver = name.endsWith(FOREIGN_SUFFIX) && !each.grants.sources.includes(record.source)
+      if (isLeftOver || isForeignAuditedCaller(each, record, here)) foreign[kindOf(record)]++
+    }
     const add = (each: RoutedPort, { datacenter, source, limit }: WantedLane) => {
       const { name, service, isL7, backend, template } = each.port
       const key = keyOf(name, datacenter, source)
       if (routed.has(key) || routed.size - foreign.tcp - foreign.http - 2 * ports.length >= limit) return
-      if (isForeignAuditedCaller(each, { datacenter, source }, here)) {
+      const isForeign = isForeignAuditedCaller(each, { datacenter, source }, here)
+      if (isForeign) {
         const kind = kindOf(each.port)
         if (foreign[kind] >= MAX_FOREIGN_LANES[kind]) return
         foreign[kind]++
       }
       const serial = ++this.#serial
-      const lane = new Lane(`lane:${serial}:${datacenter}/${source}:${service}`, serial, {
-        ...{ port: name, service, isL7, backend, datacenter, source },
-        ...{ state: 'open', admitted: new Map() },
-      })
+      const lane = new Lane(
+        `lane:${serial}:${datacenter}/${source}:${service}${isForeign ? FOREIGN_SUFFIX : ''}`,
+        serial,
+        {
+          ...{ port: name, service, isL7, backend, datacenter, source },
+          ...{ state: 'open', admitted: new Map() },
+        },
+      )
       lane.template = template
       this.#lanes.push(lane)
       routed.set(key, lane)
     }
     const wanted = ports.flatMap((each) => {
       const own = audited.filter((source) => isInNamespaceOf(each.port, source))
-      const lanes = [...wantedLanes(each.grants, here, known, own), ...wantedForeignLanes(each, here, known, audited)]
-      return lanes.map((lane) => ({ each, lane }))
+      return [
+        ...wantedLanes(each.grants, here, known, own).map((lane) => ({ each, lane, turn: 0 })),
+        // The ports take turns, so that the first does not get all foreign lanes.
+        ...wantedForeignLanes(each, here, known, audited).map((lane, index) => ({ each, lane, turn: index + 1 })),
+      ]
     })
-    for (const { each, lane } of wanted.sort((a, b) => b.lane.limit - a.lane.limit || 0)) add(each, lane)
+    for (const { each, lane } of wanted.sort((a, b) => b.lane.limit - a.lane.limit || a.turn - b.turn)) add(each, lane)
   }
 
   /**
