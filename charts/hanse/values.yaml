@@ -21,7 +21,7 @@ global:
   # DNS domain for service discovery.
   domain: consul
   # Make the Kubernetes namespace part of each service's name. If injected pods are already running, follow the migration in
-  # docs/guides/identities.md. If unset, follows global.defaults. (type: boolean)
+  # docs/reference/compatibility.md#migrate-from-flat-names. If unset, follows global.defaults. (type: boolean)
   enableConsulNamespaces: null
   openshift:
     # Let OpenShift assign the UIDs of the chart's pods, and choose the UIDs of injected containers from each namespace's UID range.
@@ -500,7 +500,7 @@ connectInject:
     mirroringK8SPrefix: ""
     # The namespace of all services if mirroringK8S is false. Must then be "default".
     consulDestinationNamespace: default
-    # The current step of a migration from flat names: "prepare", then "switch", then "". See docs/guides/identities.md.
+    # The current step of a migration from flat names: "prepare", then "switch", then "". See docs/reference/compatibility.md#migrate-from-flat-names.
     migration: ""
   transparentProxy:
     # Redirect the TCP traffic of injected pods to their sidecars.
