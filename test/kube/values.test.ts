@@ -251,7 +251,7 @@ interface Fixed {
   readonly spec?: Readonly<Record<string, unknown>>
 }
 
-test('an upgrade from an earlier release keeps the same objects, and changes no immutable field', () => {
+test('an upgrade from an earlier release keeps its objects, adds no workload, and changes no immutable field', () => {
   unpackRelease('dcb3d7b', clusters.folder)
   const fixedOf = (chart: string) => {
     const text = clusters.sh(`helm template consul ${chart} --kube-version 1.30 --is-upgrade --values values.json`)
@@ -266,7 +266,11 @@ test('an upgrade from an earlier release keeps the same objects, and changes no 
     clusters.write('values.json', values)
     const before = fixedOf('./dcb3d7b/charts/hanse')
     assert.ok(before.some(({ kind }) => kind === 'StatefulSet'))
-    assert.deepEqual(fixedOf('./charts/hanse'), before)
+    const mayBeNew = /^(ConfigMap|CustomResourceDefinition|(Cluster)?Role(Binding)?|ValidatingWebhookConfiguration)$/
+    const after = fixedOf('./charts/hanse').filter(
+      ({ kind, name }) => !mayBeNew.test(kind) || before.some((each) => each.kind === kind && each.name === name),
+    )
+    assert.deepEqual(after, before)
   }
 })
 
