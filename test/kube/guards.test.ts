@@ -107,8 +107,11 @@ test('no object of a destructive change is applied, and the hook for Argo CD is 
     if (cleanup) kubectl(cleanup)
     assert.doesNotMatch(apply(), /^Error/im)
   }
+  // Argo CD creates the hook before any other object. kubectl would reach it last.
   kubectl('delete clusterrole consul-guard-consul-check')
-  assert.match(apply({ global: { datacenter: 'dc9' } }), /creating "STDIN": admission .* global\.datacenter/)
+  const documents = clusters.sh(manifests({ global: { datacenter: 'dc9' } })).split('\n---\n')
+  clusters.write('hook.yaml', documents.find((text) => text.includes('name: consul-guard-consul-check')) ?? '')
+  assert.throws(() => kubectl('create --filename hook.yaml'), /cannot change global\.datacenter/)
   assert.doesNotMatch(apply(), /^Error/im)
 })
 
