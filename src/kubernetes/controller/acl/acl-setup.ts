@@ -296,6 +296,12 @@ export async function createToken(client: HttpClient, secretId: string, policy: 
   await client.expect('PUT', '/v1/acl/token', { body })
 }
 
+/** Whether a token links a policy. Links are by ID, so a policy that was deleted and created again is not linked. */
+export async function linksPolicy(client: HttpClient, accessorId: string, policyName: string): Promise<boolean> {
+  const token = await find(client, { path: `/v1/acl/token/${accessorId}`, kind: ACLToken })
+  return token?.Policies?.some(({ Name }) => Name === policyName) === true
+}
+
 /** Deletes a token, if it exists. */
 export async function deleteToken(client: HttpClient, accessorId: string): Promise<void> {
   const path = `/v1/acl/token/${accessorId}`

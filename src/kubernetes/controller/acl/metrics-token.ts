@@ -8,7 +8,7 @@ import { secretNames } from '../../api/object-names.ts'
 import type { KubeSecretStore } from '../secrets/secrets.ts'
 import type { ControllerSettings } from '../settings.ts'
 import { metricsPolicy } from './acl-objects.ts'
-import { aclTokenExists, deleteToken, reconcilePolicy } from './acl-setup.ts'
+import { aclTokenExists, deleteToken, linksPolicy, reconcilePolicy } from './acl-setup.ts'
 
 /** A fixed AccessorID, so that a release has at most one token, whatever happens to its Secret. */
 const accessorOf = ({ datacenter, namespace, name }: ControllerSettings): string =>
@@ -35,7 +35,8 @@ export async function reconcileMetricsToken(
   if (!settings.metricsToken) return held === undefined ? undefined : await deleteToken(client, AccessorID)
   const policy = metricsPolicy(settings)
   const Name = await reconcilePolicy(client, policy)
-  if (held !== undefined && (await aclTokenExists(client, held))) return
+  if (held !== undefined && (await aclTokenExists(client, held)) && (await linksPolicy(client, AccessorID, Name)))
+    return
   await deleteToken(client, AccessorID)
   const SecretID = uuid(random)
   const body = { AccessorID, SecretID, Local: true, Description: policy.Description, Policies: [{ Name }] }
