@@ -27,7 +27,10 @@ const SERVER_EFFECTS: readonly (readonly [keyof Defaults, string])[] = [
     'meshAddresses',
     'callers in the mesh need an intention for permissive services too, and internalTrafficPolicy is enforced',
   ],
-  ['highAvailability', 'by default, the controller and each API gateway run two pods, and pods spread over zones'],
+  [
+    'highAvailability',
+    "by default, the controller and each API gateway run two pods, pods spread over zones, and the chart's pods can preempt applications (global.createPriorityClass)",
+  ],
   ['fixedGatewayConcurrency', 'by default, gateways run two Envoy worker threads instead of one for each CPU'],
   ['metrics', 'by default, servers, gateways and new sidecars serve Prometheus metrics'],
   ['proportionalImportShares', "a ServiceImport's clusters get calls in proportion to their ready pods, not equally"],

@@ -428,6 +428,26 @@ test('preflight announces default deny for ACLs that the chart does not manage',
   assert.match(JSON.stringify(findings), /unless it sets acl\.default_policy/)
 })
 
+test('preflight asks for cluster-wide permission to create a PriorityClass, and announces preemption', async () => {
+  class NamespaceAdministrator extends Cluster {
+    override async helm(args: readonly string[], options?: ToolRunOptions): Promise<string> {
+      const more = ['PriorityClass', 'MutatingWebhookConfiguration'].map(
+        (kind) => `\n---\n{kind: ${kind}, metadata: {}}`,
+      )
+      return (await super.helm(args, options)) + (args[0] === 'template' ? more.join('') : '')
+    }
+
+    override async kubectl(args: readonly string[], options?: ToolRunOptions): Promise<string> {
+      return args[1] === 'can-i' && args.includes('--all-namespaces') ? 'no' : await super.kubectl(args, options)
+    }
+  }
+  const tools = Object.assign(new NamespaceAdministrator('{}'), { installed: OPEN, next: { ...OPEN, defaults: '0.3' } })
+  const options = { release: 'consul', chart: 'chart', valuesFiles: [], defaults: '0.3' }
+  const findings = JSON.stringify(await runPreflightChecks(options, { tools, clock: systemClock }, false))
+  assert.match(findings, /not allowed to create PriorityClass, MutatingWebhookConfiguration"/)
+  assert.match(findings, /can preempt applications/)
+})
+
 test('raising the generation under pods with flat names warns about applications on loopback', async () => {
   const installed = { ...PROTECTED, injection: { enabled: true } }
   const next = { ...installed, defaults: '0.3' }

@@ -242,7 +242,7 @@ async function checkStorage(objects: readonly KubeObject[], tools: ClusterTools)
 
 /** Cluster-scoped kinds. */
 const CLUSTER_SCOPED_KINDS =
-  /^(?:ClusterRole|ClusterRoleBinding|CustomResourceDefinition|ValidatingWebhookConfiguration)$/
+  /^(?:ClusterRole|ClusterRoleBinding|CustomResourceDefinition|GatewayClass|PriorityClass|(?:Mutating|Validating)WebhookConfiguration)$/
 
 async function checkPermissions(objects: readonly KubeObject[], tools: ClusterTools): Promise<readonly Finding[]> {
   const kinds = new Set(objects.map(({ kind = '' }) => kind))
