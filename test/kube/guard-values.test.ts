@@ -54,7 +54,7 @@ test('every object has the facts and is guarded, and the facts restart no pod', 
   for (const { kind, metadata } of installed) {
     if (/^(Notes|CustomResourceDefinition|.*WebhookConfiguration)$/.test(kind)) continue
     assert.equal(metadata.labels?.['guard.hanse/datacenter'], 'dc1', `${kind} ${metadata.name}`)
-    assert.ok(guarded.includes(`"${kind.toLowerCase().replace(/y$/, 'ie')}s"`), kind)
+    assert.ok(guarded.includes(`"${kind.toLowerCase().replace(/y$/, 'ie').replace(/s$/, 'se')}s"`), kind)
   }
   assert.deepEqual(pods(await rendered({ server: { storage: '20Gi' } })), pods(installed))
 })

@@ -15,6 +15,7 @@ export const GUARDED_REQUESTS: readonly object[] = Object.entries({
   'networking.k8s.io': ['ingresses', 'networkpolicies'],
   policy: ['poddisruptionbudgets'],
   'rbac.authorization.k8s.io': ['clusterrolebindings', 'clusterroles', 'rolebindings', 'roles'],
+  'scheduling.k8s.io': ['priorityclasses'],
 }).map(([group, resources]) => ({
   apiGroups: [group],
   apiVersions: ['*'],
