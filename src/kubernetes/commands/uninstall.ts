@@ -70,7 +70,8 @@ async function remove({ release, deleteData, print }: UninstallOptions, tools: C
   const dns = settings && (await readDnsForwardingTarget(settings, tools).catch(() => undefined))
   const secrets = await secretsOf(release, settings, others, tools)
   const definitions = await definitionsOf(own, !byHelm && settings?.customResources === true, others, tools)
-  await stopController(release, tools)
+  // A running controller would block the deletion of each custom resource until its config entry has been deleted.
+  await stop('controller', release, tools)
   if (definitions.length > 0) await removeFinalizersWithKubectl(tools)
   if (!byHelm) print(`No release "${release}" is installed in namespace "${tools.namespace}"`)
   else {
@@ -101,6 +102,8 @@ async function remove({ release, deleteData, print }: UninstallOptions, tools: C
   ]
   if (left.length === 0 && secrets.others.length === 0) return print('No resources remain')
   if (left.length > 0 && deleteData) {
+    // Plain manifests are still applied, and Kubernetes keeps a volume while a pod uses it.
+    if (!byHelm) await stop('server', release, tools)
     await tools.kubectl(['delete', ...left])
     print(`Deleted:\n  ${left.join('\n  ')}`)
   } else if (left.length > 0) {
@@ -173,15 +176,15 @@ async function definitionsOf(
   return all.filter((each) => isOwn(owningHelmRelease(each))).map(({ metadata }) => metadata.name)
 }
 
-/**
- * Scales the controller to zero replicas. A running controller would block the deletion of each custom resource until
- * the corresponding config entry has been deleted.
- */
-async function stopController(release: string, tools: ClusterTools): Promise<void> {
-  const selector = `app=consul,component=controller,release=${release}`
-  const [deployment] = await namesOf(['deployments', '--selector', selector], tools)
-  if (deployment === undefined) return
-  await tools.kubectl(['scale', `deployment/${deployment}`, '--replicas=0'])
+const WORKLOAD_KINDS = { controller: 'deployment', server: 'statefulset' }
+
+/** Scales a component to zero replicas, and waits for its pods to terminate. */
+async function stop(component: keyof typeof WORKLOAD_KINDS, release: string, tools: ClusterTools): Promise<void> {
+  const kind = WORKLOAD_KINDS[component]
+  const selector = `app=consul,component=${component},release=${release}`
+  const [name] = await namesOf([`${kind}s`, '--selector', selector], tools)
+  if (name === undefined) return
+  await tools.kubectl(['scale', `${kind}/${name}`, '--replicas=0'])
   await waitForPodsDeleted(selector, tools)
 }
 
