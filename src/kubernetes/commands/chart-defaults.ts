@@ -106,7 +106,7 @@ export const DEFAULTED_VALUES: readonly DefaultedValue[] = [
     path: 'global.disruptionBudgets',
     option: 'disruptionBudgets',
     feature: 'disruption budgets',
-    isOn: ({ disruptionBudgets }) => disruptionBudgets,
+    isOn: (settings) => settings.disruptionBudgets,
     effect: 'delete your own budgets for the gateways and the controller, because a pod with two cannot be evicted',
   },
 ]
