@@ -54,7 +54,9 @@ async function stop(child: ChildProcess | undefined): Promise<void> {
   if (child?.kill('SIGKILL')) await once(child, 'exit')
 }
 
-before(async () => {
+before(release, { timeout: COMMAND_MS })
+
+async function release(): Promise<void> {
   // Clusters that were created independently often have the same pod and Service ranges.
   process.env.OVERLAPPING_CIDRS = '1'
   // The clusters must pull the image, so none is loaded.
@@ -70,7 +72,8 @@ before(async () => {
   await sh(
     `cd ${root}; npm run release -- --out ${folder} --registry ${REGISTRY} --plain-http --buildah ${HARNESS}/buildah`,
   )
-})
+}
+
 after(async () => {
   await stop(registry)
   await endClusters?.()
