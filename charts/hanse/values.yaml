@@ -7,11 +7,11 @@
 fullnameOverride: null
 
 # Do not set. The newest generation that these defaults support; it lets the chart detect "helm upgrade --reuse-values" from an earlier chart.
-valuesGeneration: "0.3"
+valuesGeneration: "0.4"
 
 global:
-  # Generation of defaults. Use "0.3" for new installations: it enables TLS, ACLs, gossip encryption, namespaces, sidecar injection,
-  # metrics and high availability. Unset means "0.2", which enables none of them. Explicit values win.
+  # Generation of defaults. Use "0.4" for new installations: it enables TLS, ACLs, gossip encryption, namespaces, sidecar injection,
+  # metrics and high availability. Unset means "0.2", which enables none of them. A generation includes the earlier ones. Explicit values win.
   # Read docs/reference/compatibility.md before you change it. (type: string)
   defaults: null
   # Prefix for all object names. Cannot be changed after installation. Defaults to "<release>-consul". (type: string)

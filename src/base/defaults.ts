@@ -4,8 +4,10 @@
  */
 import { defaultsError } from './defaults-errors.ts'
 
+/** The generation that new installations should select. Only this one may change, until it is released. */
+export const NEWEST_DEFAULTS = '0.4'
 /** The generations of defaults, oldest first. The oldest applies if none is set. */
-export const DEFAULTS_GENERATIONS = ['0.2', '0.3'] as const
+export const DEFAULTS_GENERATIONS = ['0.2', '0.3', NEWEST_DEFAULTS] as const
 type Generation = (typeof DEFAULTS_GENERATIONS)[number]
 
 /**
@@ -16,8 +18,7 @@ type Generation = (typeof DEFAULTS_GENERATIONS)[number]
  */
 export function resolveDefaults(generation = '') {
   const position = DEFAULTS_GENERATIONS.findIndex((each) => generation === '' || each === generation)
-  if (position < 0)
-    throw defaultsError('DEFAULTS_UNKNOWN', { generation, supported: DEFAULTS_GENERATIONS.join(' and ') })
+  if (position < 0) throw defaultsError('DEFAULTS_UNKNOWN', { generation, supported: DEFAULTS_GENERATIONS.join(', ') })
   const since = (first: Generation) => position >= DEFAULTS_GENERATIONS.indexOf(first)
   return {
     /** Servers use TLS and verify each other's certificates. */

@@ -253,7 +253,7 @@ export const kubernetesError = errorTable({
   SERVICE_POLICY_IGNORED: {
     status: 422,
     message: () => 'Callers in the mesh ignore internalTrafficPolicy, and reach pods on all nodes',
-    hint: () => 'set the Helm value global.defaults to "0.3"',
+    hint: () => 'set the Helm value global.defaults to "0.3" or later',
   },
   SERVICE_LIMIT: {
     status: 422,

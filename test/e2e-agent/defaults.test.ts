@@ -1,11 +1,13 @@
 /**
- * A real server with `defaults = "0.3"`: validation, default deny, and claims on addresses.
+ * A real server with the newest defaults: validation, default deny, and claims on addresses.
  */
+
 import assert from 'node:assert/strict'
 import { randomBytes, randomUUID } from 'node:crypto'
 import { rmSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { after, before, test } from 'node:test'
+import { NEWEST_DEFAULTS } from '#base'
 import { createCertificate, createCertificateAuthority } from '#codec'
 import { eventually } from '../support/eventually.ts'
 import { runProgram, ServerProcess, serverSettings, temporaryDirectory } from './server-process.ts'
@@ -26,7 +28,7 @@ before(async () => {
   const ca = createCertificateAuthority({})
   const { certPem, keyPem } = createCertificate({ ca, commonName: 'server', dnsNames: ['server.dc1.consul'], days: 90 })
   server = await ServerProcess.start({
-    defaults: '0.3',
+    defaults: NEWEST_DEFAULTS,
     encrypt: randomBytes(32).toString('base64'),
     tls: {
       defaults: { ca_file: file('ca', ca.certPem), cert_file: file('cert', certPem), key_file: file('key', keyPem) },
@@ -47,9 +49,9 @@ after(async () => {
 
 test('hanse validate names the missing certificates and key', async () => {
   const path = file('bare.json', JSON.stringify(serverSettings(directory)))
-  const { code, stderr } = await runProgram(['validate', '-defaults', '0.3', path])
+  const { code, stderr } = await runProgram(['validate', '-defaults', NEWEST_DEFAULTS, path])
   assert.equal(code, 1)
-  assert.match(stderr, /"defaults" = "0.3".*"cert_file".*"encrypt"/)
+  assert.match(stderr, /"defaults" = "[\d.]+".*"cert_file".*"encrypt"/)
 })
 
 test('a request without a token is denied', async () => {

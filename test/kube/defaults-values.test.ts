@@ -1,15 +1,17 @@
 /**
  * Tests global.defaults in the chart. Needs Helm, but no cluster.
  */
+
 import assert from 'node:assert/strict'
 import { readFileSync } from 'node:fs'
 import { test } from 'node:test'
 import { parse } from 'yaml'
+import { NEWEST_DEFAULTS } from '#base'
 import { DEFAULTED_VALUES } from '#kubernetes'
 import { merged, secondaryValues } from './installation.ts'
 import { CHART, type Rendered, render, renderAsSubchart, renderUpgrade } from './rendering.ts'
 
-const RAISED = { global: { defaults: '0.3' } }
+const RAISED = { global: { defaults: NEWEST_DEFAULTS } }
 const raised = (global: object) => merged(RAISED, { global })
 const features = (on: unknown) => ({
   global: {
@@ -32,12 +34,12 @@ function enabledIn(objects: readonly Rendered[]): string {
   return [...all, gossip.key.secretName].filter(Boolean).join(' ')
 }
 
-test('0.3 enables the recommended features, also unquoted, and reaches the servers and the controller', async () => {
+test('the newest generation enables the recommended features, also unquoted, and reaches the servers and the controller', async () => {
   const objects = await render(RAISED)
   assert.equal(enabledIn(objects), 'tls acls namespaces injection consul-consul-gossip-encryption-key')
-  for (const file of ['defaults.json', 'further.json']) assert.equal(fileOf(objects, file).defaults, '0.3')
+  for (const file of ['defaults.json', 'further.json']) assert.equal(fileOf(objects, file).defaults, NEWEST_DEFAULTS)
   assert.match(JSON.stringify(objects), /"hanse\/defaulted-values":"[^"]*global\.tls\.enabled/)
-  assert.deepEqual(await render(raised({ defaults: 0.3, enableConsulNamespaces: null })), objects)
+  assert.deepEqual(await render(raised({ defaults: Number(NEWEST_DEFAULTS), enableConsulNamespaces: null })), objects)
 })
 
 test('without a generation, no feature is enabled and no component gets the setting', async () => {
@@ -55,7 +57,7 @@ test("the sidecar's CPU request follows the generation unless it is set", async 
 })
 
 test('unknown generations are rejected', async () => {
-  for (const defaults of ['0.4', false, { a: 1 }])
+  for (const defaults of ['9.9', false, { a: 1 }])
     await assert.rejects(render(raised({ defaults })), /global\.defaults is ".*": it must be 0\.2 or 0\.3/)
 })
 
@@ -63,7 +65,7 @@ test("explicit values and the user's own gossip key win", async () => {
   const objects = await render(merged(RAISED, features(false)))
   assert.equal(enabledIn(objects), '')
   const optOuts = { acl: { enabled: false }, encrypt: '', verify_incoming: false, verify_outgoing: false }
-  assert.deepEqual(fileOf(objects, 'defaults.json'), { defaults: '0.3', ...optOuts })
+  assert.deepEqual(fileOf(objects, 'defaults.json'), { defaults: NEWEST_DEFAULTS, ...optOuts })
   const { namespaceLabel, sidecarFirst } = fileOf(objects, 'further.json').injection
   assert.deepEqual([namespaceLabel, sidecarFirst], [true, true])
   assert.doesNotMatch(JSON.stringify(objects), /"hanse\/defaulted-values":"[^"]*global\.(?!disruptionBudgets|metrics)/)
@@ -86,15 +88,30 @@ test('defaults that --reuse-values carries over from an earlier chart do not sil
   await reused(true)
 })
 
+test("--reuse-values from the chart of 0.3.0 keeps the user's own opt-outs when the generation rises", async () => {
+  const values = merged(RAISED, features(false))
+  assert.deepEqual(enabledIn(await render({ ...values, valuesGeneration: '0.3' })), enabledIn(await render(values)))
+})
+
 test('an upgrade cannot drop the generation, and lowers it only with explicit values', async () => {
   const maps = (await render(RAISED)).filter(({ kind }) => kind === 'ConfigMap')
   const lowered = raised({ defaults: '0.2' })
   const metrics = { enabled: true, enableAgentMetrics: true, enableGatewayMetrics: true }
   await renderUpgrade(RAISED, [], maps)
-  await assert.rejects(renderUpgrade({}, [], maps), /cannot unset global\.defaults: the release has "0\.3"/)
+  await assert.rejects(renderUpgrade({}, [], maps), /cannot unset global\.defaults: the release has "0\.\d+"/)
   await assert.rejects(renderUpgrade(lowered, [], maps), /cannot lower .*global\.acls\.manageSystemACLs/)
   await renderUpgrade(merged(merged(lowered, features(true)), { global: { metrics } }), [], maps)
   await assert.rejects(renderUpgrade(raised({ datacenter: 'dc9' }), [], maps), /cannot change global\.datacenter/)
+})
+
+test('a release moves between the generations 0.3 and 0.4 without further values', async () => {
+  for (const [from, to] of [
+    ['0.3', '0.4'],
+    ['0.4', '0.3'],
+  ]) {
+    const maps = (await render(raised({ defaults: from }))).filter(({ kind }) => kind === 'ConfigMap')
+    assert.equal(fileOf(await renderUpgrade(raised({ defaults: to }), [], maps), 'defaults.json').defaults, to)
+  }
 })
 
 test('the defaults that Helm stores in a release read as off, except where the chart rejects null', () => {

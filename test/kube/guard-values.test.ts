@@ -2,8 +2,10 @@
  * Tests what the chart records for the cluster: values without effect, and the facts and rules of its guards. Needs
  * Helm, but no cluster.
  */
+
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
+import { NEWEST_DEFAULTS } from '#base'
 import { createReleaseReviewer, GUARDED_REQUESTS } from '#kubernetes'
 import { merged } from './installation.ts'
 import { type Rendered, render, renderUpgrade } from './rendering.ts'
@@ -18,7 +20,7 @@ interface Manifest extends Rendered {
 }
 
 const VALUES = {
-  global: { name: 'consul', defaults: '0.3' },
+  global: { name: 'consul', defaults: NEWEST_DEFAULTS },
   server: { replicas: 5 },
   meshGateway: { enabled: true },
   connectInject: { apiGateway: { enabled: true } },

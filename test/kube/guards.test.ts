@@ -2,13 +2,15 @@
  * Tests what protects a release that is applied as plain manifests, as GitOps tools do, and what `helm uninstall` and
  * `helm rollback` do to a release of Helm.
  */
+
 import assert from 'node:assert/strict'
 import { after, before, test } from 'node:test'
+import { NEWEST_DEFAULTS } from '#base'
 import { Clusters } from './clusters.ts'
 import { Installation, merged } from './installation.ts'
 
 const VALUES = {
-  global: { name: 'consul', defaults: '0.3', imageK8S: 'consul-k8s:1' },
+  global: { name: 'consul', defaults: NEWEST_DEFAULTS, imageK8S: 'consul-k8s:1' },
   server: { replicas: 1 },
   controller: { replicas: 1 },
 }

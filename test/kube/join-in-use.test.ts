@@ -2,8 +2,10 @@
  * A cluster that is in use joins a federation with its data, gets a new local CA, and replaces the lost primary. The calls
  * between its own services continue throughout.
  */
+
 import assert from 'node:assert/strict'
 import { after, before, type TestContext, test } from 'node:test'
+import { NEWEST_DEFAULTS } from '#base'
 import { deploy, endsOfCallsDuring } from './applications.ts'
 import { Clusters } from './clusters.ts'
 import { Installation } from './installation.ts'
@@ -13,8 +15,7 @@ import { allowWeb, changedKeys, untilHealthy, untilSynced } from './trust.ts'
 const SLOW = { timeout: 900_000 }
 const ANSWER = 'api in dc2'
 const URLS = { dc1: 'http://api.virtual.dc2.consul', dc2: 'http://api' }
-const FEDERATE =
-  'hanse k8s federate -primary-context dc1 -secondary-context dc2 -defaults 0.3 -primary-values small.json'
+const FEDERATE = `hanse k8s federate -primary-context dc1 -secondary-context dc2 -defaults ${NEWEST_DEFAULTS} -primary-values small.json`
 
 let clusters: Clusters
 let dc1: Installation
@@ -44,7 +45,7 @@ before(async () => {
   clusters.write('small.json', small)
   dc2.apply({
     ...small,
-    global: { name: 'consul', datacenter: 'dc2', defaults: '0.3' },
+    global: { name: 'consul', datacenter: 'dc2', defaults: NEWEST_DEFAULTS },
     connectInject: { enabled: true },
   })
   await untilHealthy(clusters, dc2)

@@ -2,8 +2,10 @@
  * Runs the commands of docs/guides/join-machines-to-kubernetes.md. Each server needs its own node, so the test uses three
  * servers in a cluster with three workers, and otherwise one.
  */
+
 import assert from 'node:assert/strict'
 import { after, before, test } from 'node:test'
+import { NEWEST_DEFAULTS } from '#base'
 import { Page } from '../support/pages.ts'
 import { configure, deploy } from './applications.ts'
 import { Clusters } from './clusters.ts'
@@ -41,7 +43,11 @@ before(async () => {
   dc1 = new Installation(clusters, 'dc1')
   clusters.sh('kubectl config use-context dc1')
   replicas = clusters.sh('kubectl get nodes --output name').trim().split('\n').length > 3 ? 3 : 1
-  dc1.apply({ global: { name: 'consul', defaults: '0.3' }, server: { replicas }, controller: { replicas: 1 } })
+  dc1.apply({
+    global: { name: 'consul', defaults: NEWEST_DEFAULTS },
+    server: { replicas },
+    controller: { replicas: 1 },
+  })
   await clusters.until('the datacenter is healthy', 'hanse k8s status')
   clusters.sh('hanse k8s dns')
   deploy(clusters, 'dc1', 'api')

@@ -1,11 +1,13 @@
 /**
  * Tests that the chart's monitors match the ports, labels and Secrets of its pods. Needs Helm, but no cluster.
  */
+
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
+import { NEWEST_DEFAULTS } from '#base'
 import { furtherSettings, GATEWAYS, isSelected, type Manifest, podOf, renderAll } from './workloads.ts'
 
-const RAISED = { global: { defaults: '0.3' } }
+const RAISED = { global: { defaults: NEWEST_DEFAULTS } }
 const MONITORED = { global: { metrics: { serviceMonitor: { enabled: true, labels: { release: 'prometheus' } } } } }
 
 const monitorsOf = (objects: readonly Manifest[]) => objects.filter(({ kind }) => kind.endsWith('Monitor'))

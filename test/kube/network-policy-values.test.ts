@@ -2,8 +2,10 @@
  * Evaluates the chart's NetworkPolicies for the rendered ports, because the test clusters do not enforce them. Needs
  * Helm, but no cluster.
  */
+
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
+import { NEWEST_DEFAULTS } from '#base'
 import { GATEWAYS, isSelected, type Manifest, podOf, renderAll } from './workloads.ts'
 
 interface Policy {
@@ -14,7 +16,7 @@ interface Policy {
   }[]
 }
 
-const VALUES = { global: { defaults: '0.3', networkPolicy: { enabled: true } } }
+const VALUES = { global: { defaults: NEWEST_DEFAULTS, networkPolicy: { enabled: true } } }
 const COMPONENTS = ['server', 'controller', ...GATEWAYS]
 /** `outside` is any address that is no pod, and `application` is a pod in another namespace. */
 const SOURCES = ['outside', 'application', 'mesh-gateway', 'server']

@@ -2,12 +2,14 @@
  * Runs the Kubernetes commands of docs/operations/disaster-recovery.md: the primary's cluster is deleted and rebuilt from
  * its backup alone, and an invited secondary is rebuilt with three servers.
  */
+
 import assert from 'node:assert/strict'
 import { createReadStream, readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { buffer } from 'node:stream/consumers'
 import { after, before, test } from 'node:test'
 import { decryptBackup } from '#backup'
+import { NEWEST_DEFAULTS } from '#base'
 import { readReleaseBackup } from '#kubernetes'
 import { eventually } from '../support/eventually.ts'
 import { configure, deploy } from './applications.ts'
@@ -70,7 +72,7 @@ before(async () => {
   clusters.sh(dc1.kubectl('create namespace consul'))
   clusters.sh(dc1.kubectl('create configmap extra --from-literal extra.json={}'))
   const values = '-primary-values small.json -primary-values extra.json -secondary-values small.json'
-  clusters.sh(`hanse k8s federate -primary-context dc1 -secondary-context dc2 -defaults 0.3 ${values}`)
+  clusters.sh(`hanse k8s federate -primary-context dc1 -secondary-context dc2 -defaults ${NEWEST_DEFAULTS} ${values}`)
   for (const [context, name] of Object.entries(APPLICATIONS)) deploy(clusters, context, name)
   // Without a grant, only the servers of dc2 store this one.
   allowWeb(clusters, 'dc2', 'api')

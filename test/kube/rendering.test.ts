@@ -1,12 +1,14 @@
 /**
  * Tests how the chart handles values that would lose data, widen access or be ignored. Needs Helm, but no cluster.
  */
+
 import assert from 'node:assert/strict'
 import { readFileSync } from 'node:fs'
 import { test } from 'node:test'
 import { parse } from 'yaml'
 import { loadConfig } from '#agent'
 import { generateBackupKey } from '#backup'
+import { NEWEST_DEFAULTS } from '#base'
 import { merged, primaryValues, secondaryValues } from './installation.ts'
 import { asRows, documentedPermissions, permissionsOf } from './permissions.ts'
 import { CHART, type Rendered, render, renderUpgrade, withoutEffect } from './rendering.ts'
@@ -227,7 +229,7 @@ test('with all features enabled, the chart grants exactly the documented permiss
     multiClusterServices: enabled,
     zoneAwareRouting: enabled,
   }
-  const global = { defaults: '0.3' }
+  const global = { defaults: NEWEST_DEFAULTS }
   const objects = await render(
     primaryValues({ global, connectInject, ingressGateways: enabled, terminatingGateways: enabled }),
   )
@@ -411,7 +413,10 @@ test('a value that earlier charts ignored is rejected only if its loss widens ac
 
 test('audit mode reaches the controller only with defaults under which a denied caller sends no plaintext', async () => {
   const connectInject = { enabled: true, allowAuditMode: true }
-  assert.match(JSON.stringify(await render({ global: { defaults: '0.3' }, connectInject })), /allowAuditMode\W+true/)
+  assert.match(
+    JSON.stringify(await render({ global: { defaults: NEWEST_DEFAULTS }, connectInject })),
+    /allowAuditMode\W+true/,
+  )
   await assert.rejects(render({ global: { enableConsulNamespaces: true }, connectInject }), /require global\.defaults/)
 })
 
@@ -430,7 +435,7 @@ test('with defaults 0.3, virtual IPs have the IP families of the pods, unless IP
     ]
     return loadConfig({ args: ['-dev', ...own] }).config.virtualIpFamilies.WithIPv6Export
   }
-  const global = { defaults: '0.3' }
+  const global = { defaults: NEWEST_DEFAULTS }
   const bypassing = { global, connectInject: { transparentProxy: { defaultRedirectIPv6: false } } }
   assert.deepEqual(await familiesOf({ global }, 'fd00::5'), ['IPv6'])
   assert.deepEqual(await familiesOf({ global }, '10.0.0.5,fd00::5'), ['IPv4', 'IPv6'])

@@ -1,12 +1,14 @@
 /**
  * Tests the values for the servers' gossip port and volumes. Needs Helm, but no cluster.
  */
+
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
+import { NEWEST_DEFAULTS } from '#base'
 import { render, renderUpgrade, withoutEffect } from './rendering.ts'
 
 const EXPOSED = { exposeGossipAndRPCPorts: true, exposeService: { enabled: true } }
-const valuesWith = (ports: unknown, defaults: string | null = '0.3') => ({
+const valuesWith = (ports: unknown, defaults: string | null = NEWEST_DEFAULTS) => ({
   global: { defaults, networkPolicy: { enabled: true } },
   server: { ...EXPOSED, ports },
 })
@@ -49,7 +51,7 @@ test('server.claimPrefix names the claims, and an upgrade cannot change it', asy
 
 test('with defaults 0.3, an upgrade does not patch the host ports', async () => {
   const setsOf = async (values: object) => (await render(values)).filter(({ kind }) => kind === 'StatefulSet')
-  const [closed, exposed] = [{ global: { defaults: '0.3' } }, valuesWith({})]
+  const [closed, exposed] = [{ global: { defaults: NEWEST_DEFAULTS } }, valuesWith({})]
   const sets = await setsOf(exposed)
   await renderUpgrade(exposed, sets)
   for (const changed of [closed, valuesWith({ serflan: { port: 9301 } })])

@@ -214,7 +214,7 @@ test('an evicted cluster is installed again with Helm, and joins with an invitat
   clusters.sh(withPrimary('primary federation evict -auto-approve dc2'))
   clusters.clean(['dc2'])
   run(/^kubectl create namespace/)
-  const values = use(/^ {2}datacenter: dc2$/m).replace('  defaults: "0.3"', LIKE_PRIMARY)
+  const values = use(/^ {2}datacenter: dc2$/m).replace(/^ {2}defaults: "[\d.]+"/m, LIKE_PRIMARY)
   clusters.write('invited.yaml', `${values}connectInject: { enabled: true }\n`)
   assert.throws(() => run(/^hanse k8s preflight/), /PROBLEM +invitation: .*not found/)
   run(/^primary federation invite/)

@@ -2,8 +2,10 @@
  * Runs applications whose manifests know nothing of the mesh on two clusters with ACLs, after one namespace label and
  * their intentions.
  */
+
 import assert from 'node:assert/strict'
 import { after, before, test } from 'node:test'
+import { NEWEST_DEFAULTS } from '#base'
 import { LONG } from '../support/long.ts'
 import { Clusters } from './clusters.ts'
 import { commandOf, readGuide } from './guide.ts'
@@ -125,7 +127,7 @@ test('the secondary has joined as requested, and an upgrade cannot drop its gene
   const { global } = JSON.parse(
     clusters.sh('helm get values consul --kube-context dc2 --namespace consul --output json'),
   )
-  assert.deepEqual([global.defaults, 'invitation' in global.federation], ['0.3', !LONG])
+  assert.deepEqual([global.defaults, 'invitation' in global.federation], [NEWEST_DEFAULTS, !LONG])
   clusters.write('dropped.json', { global: { name: 'consul', datacenter: 'dc2' } })
   assert.match(clusters.sh('! hanse k8s preflight -context dc2 -f dropped.json'), /cannot unset global\.defaults/)
 })

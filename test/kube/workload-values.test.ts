@@ -1,12 +1,14 @@
 /**
  * Tests the standard settings of the chart's workloads, and their defaults. Needs Helm, but no cluster.
  */
+
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
+import { NEWEST_DEFAULTS } from '#base'
 import { render, renderUpgrade, withoutEffect } from './rendering.ts'
 import { findOf, forGateways, GATEWAYS, isSelected, type Manifest, podOf, renderAll } from './workloads.ts'
 
-const RAISED = { global: { defaults: '0.3' } }
+const RAISED = { global: { defaults: NEWEST_DEFAULTS } }
 const SPREAD = ['server', 'controller', ...GATEWAYS]
 const BUDGET = /^PodDisruptionBudget$/
 const AUTOSCALER = /^HorizontalPodAutoscaler$/

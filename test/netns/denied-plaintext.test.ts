@@ -2,8 +2,10 @@
  * A caller's sidecar passes plaintext to the addresses that it does not know. Whatever the pod's mode, a real Envoy with
  * defaults 0.3 must keep a denied pod's bytes from the application.
  */
+
 import assert from 'node:assert/strict'
 import { after, before, test } from 'node:test'
+import { NEWEST_DEFAULTS } from '#base'
 import { ADDITIONAL_PROXIES_CONFIG_KEY, FIXED_IDENTITY_CONFIG_KEY, POD_MANAGED_BY_META_VALUE } from '#mesh'
 import { ENVOY } from '../support/envoy.ts'
 import { eventually } from '../support/eventually.ts'
@@ -62,7 +64,7 @@ before(async () => {
   makeNetwork()
   client = await Machine.start('client', [`${OUTSIDE}/24`, `${DENIED}/24`], programs)
   pod = await Machine.start('pod', [`${POD}/24`], programs)
-  await pod.start(`hanse agent -dev -hcl 'defaults = "0.3"' -hcl 'acl { enabled = false }'`)
+  await pod.start(`hanse agent -dev -hcl 'defaults = "${NEWEST_DEFAULTS}"' -hcl 'acl { enabled = false }'`)
   await pod.start(`${process.execPath} -e "${APPLICATION}"`)
   await eventually('the CA is ready', async () =>
     assert.match(await pod.run(`curl -sS ${API}/v1/agent/connect/ca/roots`), /BEGIN CERTIFICATE/),

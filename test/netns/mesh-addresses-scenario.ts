@@ -2,10 +2,12 @@
  * Calls through real transparent Envoys with defaults 0.3: pod IPs, load balancer addresses, denied Services and
  * `internalTrafficPolicy`. mesh-addresses.test.ts runs this file.
  */
+
 import assert from 'node:assert/strict'
 import { execFileSync } from 'node:child_process'
 import { Resolver } from 'node:dns/promises'
 import { after, before, test } from 'node:test'
+import { NEWEST_DEFAULTS } from '#base'
 import { TrafficSummary } from '#codec'
 import { eventually } from '../support/eventually.ts'
 import {
@@ -24,7 +26,7 @@ import {
 
 const MAIN = { Port: 80, Default: true, Protocol: 'http' }
 
-before(() => startWorld({ defaults: '0.3', acl: { enabled: false } }))
+before(() => startWorld({ defaults: NEWEST_DEFAULTS, acl: { enabled: false } }))
 after(stopWorld)
 
 async function answersOf(destination: string, from = 1): Promise<readonly string[]> {

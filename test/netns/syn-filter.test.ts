@@ -4,7 +4,7 @@
  */
 import assert from 'node:assert/strict'
 import { after, before, test } from 'node:test'
-import { SIDECAR_PORTS, SYN_FILTER } from '#base'
+import { NEWEST_DEFAULTS, SIDECAR_PORTS, SYN_FILTER } from '#base'
 import { ADDITIONAL_PROXIES_CONFIG_KEY, FIXED_IDENTITY_CONFIG_KEY, POD_MANAGED_BY_META_VALUE } from '#mesh'
 import { ENVOY } from '../support/envoy.ts'
 import { eventually } from '../support/eventually.ts'
@@ -85,7 +85,9 @@ before(async () => {
   web = await Machine.start('web', [`${WEB}/24`, `${WEB_IPV6}/64 nodad`], programs)
   await web.write('network.nft', NETWORK_RULES)
   await web.run(`nft -f network.nft && ip route add ${CLUSTER_IP} dev eth0`)
-  await outside.start(`hanse agent -dev -client ${OUTSIDE} -hcl 'defaults = "0.3"' -hcl 'acl { enabled = false }'`)
+  await outside.start(
+    `hanse agent -dev -client ${OUTSIDE} -hcl 'defaults = "${NEWEST_DEFAULTS}"' -hcl 'acl { enabled = false }'`,
+  )
   await db.start(`${process.execPath} -e "${APPLICATION}"`)
   await eventually('the CA is ready', async () =>
     assert.match(await outside.run(`curl -sS ${API}/v1/agent/connect/ca/roots`), /BEGIN CERTIFICATE/),

@@ -1,9 +1,11 @@
 /**
  * The systemd units, installed as described in `docs/get-started/machines.md` and run by a real systemd.
  */
+
 import assert from 'node:assert/strict'
 import { randomUUID } from 'node:crypto'
 import { after, before, test } from 'node:test'
+import { NEWEST_DEFAULTS } from '#base'
 import { eventually } from '../support/eventually.ts'
 import { Page } from '../support/pages.ts'
 import { Programs } from '../support/programs.ts'
@@ -93,7 +95,7 @@ test('a client agent keeps its node across a restart, and leaves when the machin
   }
   const address = '198.51.100.1'
   const server = {
-    ...{ defaults: '0.3', server: true, bootstrap: true, node_name: 's1', data_dir: 'data', encrypt: key },
+    ...{ defaults: NEWEST_DEFAULTS, server: true, bootstrap: true, node_name: 's1', data_dir: 'data', encrypt: key },
     ...{ bind_addr: address, client_addr: address, tls: { defaults: files }, auto_encrypt: { allow_tls: true } },
     acl: { tokens: { initial_management: token } },
   }

@@ -5,7 +5,7 @@
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
-import { errorMessageOf } from '#base'
+import { errorMessageOf, NEWEST_DEFAULTS } from '#base'
 import { startExternalEtcd } from './external-etcd.ts'
 import { withFastTime } from './fast-time.ts'
 import { inlineThreads } from './inline-threads.ts'
@@ -51,7 +51,7 @@ async function failureOf(world: World, steps: readonly string[]): Promise<string
 export async function play(words: readonly string[], keep = false): Promise<Outcome> {
   const directory = mkdtempSync(join(tmpdir(), 'hanse-history-'))
   const etcd = words.includes('etcd') ? await startExternalEtcd() : undefined
-  const defaults = words.includes('defaults:0.2') ? '0.2' : '0.3'
+  const defaults = words.includes('defaults:0.2') ? '0.2' : NEWEST_DEFAULTS
   const steps = words.filter((word) => !/^(etcd$|defaults:)/.test(word))
   const handlers = process.listeners('uncaughtException')
   const run = async () => {

@@ -1,6 +1,7 @@
 /**
  * Installs the recommended federation with the workload, and reads and changes its Kubernetes objects.
  */
+import { NEWEST_DEFAULTS } from '#base'
 import type { Clusters } from '../kube/clusters.ts'
 import { Installation } from '../kube/installation.ts'
 import { eventually } from '../support/eventually.ts'
@@ -77,12 +78,14 @@ export class Federation {
     this.primary = new Installation(clusters, 'dc1')
   }
 
-  /** Installs Hanse with defaults 0.3, and with further `name=value` settings. */
+  /** Installs Hanse with the newest defaults, and with further `name=value` settings. */
   install(settings: readonly string[]): void {
     const size = options.short ? ['server.replicas=1', 'meshGateway.replicas=1'] : []
     const set = [...size, ...settings].map((setting) => `-set ${setting}`).join(' ')
     const flags = `-invite=${!options.secret} ${set}`
-    this.clusters.sh(`hanse k8s federate -primary-context dc1 -secondary-context dc2 -defaults 0.3 ${flags}`)
+    this.clusters.sh(
+      `hanse k8s federate -primary-context dc1 -secondary-context dc2 -defaults ${NEWEST_DEFAULTS} ${flags}`,
+    )
   }
 
   /** Creates or updates the workload. */

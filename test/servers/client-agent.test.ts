@@ -10,7 +10,7 @@ import { join } from 'node:path'
 import { type TestContext, test } from 'node:test'
 import { connect } from 'node:tls'
 import { loadConfig, type RunningAgent, startAgent } from '#agent'
-import { LogSink, systemClock, systemRandom } from '#base'
+import { LogSink, NEWEST_DEFAULTS, systemClock, systemRandom } from '#base'
 import { authorityKeyIdOf } from '#ca'
 import { findFreePorts } from '#local'
 import { askDns } from '../support/dns.ts'
@@ -49,7 +49,7 @@ async function secureDatacenter(t: TestContext) {
   const ca_file = join(root, 'ca.pem')
   writeFileSync(ca_file, ca.certPem)
   const { cert: cert_file, key: key_file } = makeCertificate(root, ca, 'server.dc1.consul', ['127.0.0.1'])
-  const shared = { defaults: '0.3', encrypt: GOSSIP_KEY, gossip_lan: GOSSIP }
+  const shared = { defaults: NEWEST_DEFAULTS, encrypt: GOSSIP_KEY, gossip_lan: GOSSIP }
   const servers = await testServers(t, {
     ...shared,
     tls: { internal_rpc: { ca_file, cert_file, key_file } },

@@ -1,9 +1,11 @@
 /**
  * Tests the import with real programs: on three servers with etcd, and under a running Consul agent.
  */
+
 import assert from 'node:assert/strict'
 import { X509Certificate } from 'node:crypto'
 import { test } from 'node:test'
+import { NEWEST_DEFAULTS } from '#base'
 import { ConsulDatacenter, type DatacenterNode } from '../support/consul.ts'
 import { compareWithRecording, expectedOf, recordedSnapshot, send } from '../support/consul-snapshots.ts'
 import { eventually } from '../support/eventually.ts'
@@ -75,6 +77,11 @@ test("with defaults 0.3, an empty store starts above Consul's index, so the agen
   const { consul, agent } = await runningConsul(datacenter)
   await consul.stop()
   const tls = { internal_rpc: { verify_incoming: false, verify_outgoing: false, verify_server_hostname: false } }
-  const [hanse] = await datacenter.startHanseServers(1, { defaults: '0.3', tls, encrypt: '', acl: { enabled: false } })
+  const [hanse] = await datacenter.startHanseServers(1, {
+    defaults: NEWEST_DEFAULTS,
+    tls,
+    encrypt: '',
+    acl: { enabled: false },
+  })
   await expectNewDeny(hanse, agent)
 })

@@ -74,7 +74,12 @@ This runs before the values are validated, so it must expect any type.
 {{- end -}}
 {{- $overridden := .Defaults.overridden -}}
 {{- range include "hanse.impliedValues" . | fromJsonArray -}}{{- $overridden = without $overridden . -}}{{- end -}}
-{{- if and $overridden (semverCompare (print "<" $generation) (.Values.valuesGeneration | default (first $table.generations))) -}}
+{{- /* An earlier chart leaves unset what its own newest generation changes, so there the user has set the value. */ -}}
+{{- $reused := .Values.valuesGeneration | default (first $table.generations) -}}
+{{- range $path, $default := get $table.values $reused | default dict -}}
+{{- if eq $default (get (get $table.values $generation) $path) -}}{{- $overridden = without $overridden $path -}}{{- end -}}
+{{- end -}}
+{{- if and $overridden (semverCompare (print "<" $generation) $reused) -}}
 {{- $errors = append $errors (printf "global.defaults %q cannot change %s: --reuse-values carries over the defaults of an earlier chart, as if you had set them. Use --reset-then-reuse-values, or pass your values files" $generation (join ", " $overridden)) -}}
 {{- end -}}
 {{- if and (include "hanse.secondary" .) (not $global.federation.invitation.secretName) $global.gossipEncryption.autoGenerate (has "global.gossipEncryption.autoGenerate" .Defaults.followed) -}}

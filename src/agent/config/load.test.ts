@@ -704,7 +704,7 @@ test('the defaults of 0.3 verify servers and deny by default, and those of 0.2 c
   assert.ok(!tls.https.verifyIncoming && !tls.grpc.verifyIncoming)
   assert.deepEqual([acl.enabled, acl.defaultPolicy], [true, 'deny'])
   assert.deepEqual(load('defaults = "0.2"').config, load('').config)
-  assert.match(faultOf('defaults = "0.4"').message, /"defaults" at .*"0.4" is not one of 0.2, 0.3/)
+  assert.match(faultOf('defaults = "9.9"').message, /"defaults" at .*"9.9" is not one of 0.2, 0.3, 0.4/)
 })
 
 test('an explicit setting overrides the generation in every spelling, even from an earlier source', () => {

@@ -42,7 +42,7 @@ secondary adopts the primary's CA and gossip key.`,
     defaults: {
       kind: 'string',
       value: 'generation',
-      help: 'Generation of defaults (global.defaults). 0.3 is recommended, and implies -invite and -enable-namespaces for new installations. Without this flag, a release keeps its generation',
+      help: 'Generation of defaults (global.defaults). 0.4 is recommended, and implies -invite and -enable-namespaces for new installations. Without this flag, a release keeps its generation, and a new federation gets 0.2',
     },
     'enable-namespaces': {
       kind: 'bool',
@@ -68,7 +68,7 @@ secondary adopts the primary's CA and gossip key.`,
     ...(release && { release }),
   },
   async run(context) {
-    const { flags, print, signal } = context
+    const { flags, print, warn, signal } = context
     const { federateClusters } = await import('#kubernetes')
     const explicit = (name: string) => (flags.string(name) === undefined ? undefined : flags.bool(name))
     const options = {
@@ -82,7 +82,7 @@ secondary adopts the primary's CA and gossip key.`,
       release: flags.string('release') ?? 'consul',
       chart: flags.string('chart') ?? BUNDLED_CHART_PATH,
     }
-    await federateClusters(options, { clock: systemClock, random: systemRandom, signal, print })
+    await federateClusters(options, { clock: systemClock, random: systemRandom, signal, print, warn })
     return 0
   },
 }

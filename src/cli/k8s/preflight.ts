@@ -17,7 +17,7 @@ first. Makes no changes. Exits with status 1 if it finds a problem.`,
     defaults: {
       kind: 'string',
       value: 'generation',
-      help: "Check with this generation of defaults, such as 0.3. Without -f, uses the installed release's values",
+      help: "Check with this generation of defaults, such as 0.4. Without -f, uses the installed release's values",
     },
     chart: { kind: 'string', value: 'directory', help: 'Path of the Helm chart (default: the bundled chart)' },
     offline: { kind: 'bool', help: 'Validate only the values, without contacting a cluster' },

@@ -4,7 +4,7 @@
  */
 import { readFile, stat } from 'node:fs/promises'
 import { parse } from 'yaml'
-import { errorMessageOf, HanseError, resolveDefaults } from '#base'
+import { errorMessageOf, HanseError, NEWEST_DEFAULTS, resolveDefaults } from '#base'
 import { kubernetesError } from '../errors.ts'
 import type { ClusterToFederate, FederateOptions, FederatePlan } from './federate-options.ts'
 import { generationIn, hasJoinedFederation, invitationSecretRef } from './federation-values.ts'
@@ -31,6 +31,19 @@ export async function planFederation(options: FederateOptions): Promise<Federate
     generations: { primary, secondary },
     present: { primary: inPrimary, secondary: inSecondary },
   }
+}
+
+/** Returns a warning if the plan installs a new release for which nobody has chosen a generation. */
+export function missingDefaultsWarning({ generations, present, primary, secondary }: FederatePlan): string | undefined {
+  const guide = 'see docs/reference/compatibility.md#generations-of-defaults'
+  const start = ({ datacenter }: ClusterToFederate) =>
+    `Warning: without -defaults, the new datacenter "${datacenter}" gets the oldest defaults`
+  if (present.primary === undefined && generations.primary === '')
+    return `${start(primary)}, and raising them later can need a migration. Pass -defaults ${NEWEST_DEFAULTS} for the recommended ones; ${guide}`
+  // Here, the flag would also change the running primary.
+  if (present.secondary === undefined && generations.secondary === '')
+    return `${start(secondary)}. To move the federation to the recommended ${NEWEST_DEFAULTS}, ${guide}`
+  return undefined
 }
 
 /** An unreadable release must not count as a new one, which would inherit a generation and a way of joining. */

@@ -126,6 +126,7 @@ async function federated(
   more = {},
 ): Promise<string> {
   const lines: string[] = []
+  const print = (line: string) => void lines.push(line)
   const side = (tools: Cluster, datacenter: string) => ({ tools, datacenter, valuesFiles: ['own.yaml'], set: ['a=b'] })
   await federateClusters(
     {
@@ -136,7 +137,13 @@ async function federated(
       enableNamespaces,
       ...more,
     },
-    { clock: systemClock, random: systemRandom, signal: primary.signal, print: (line) => void lines.push(line) },
+    {
+      clock: systemClock,
+      random: systemRandom,
+      signal: primary.signal,
+      print,
+      warn: (line) => print(`stderr: ${line}`),
+    },
   )
   return lines.join('\n')
 }
@@ -357,6 +364,18 @@ test('a new secondary inherits the generation from the release, a values file or
   }
 })
 
+test('a new installation without a generation gets a warning, before anything is installed', async () => {
+  assert.match(
+    await federated(new Cluster()),
+    /^stderr: Warning: without -defaults, .*"dc1".*Pass -defaults[\s\S]*^1\. /m,
+  )
+  assert.match(await federated(having({})), /^stderr: Warning: without -defaults, .*"dc2".*To move the federation/m)
+  assert.doesNotMatch(await federated(having({}), having({})), /stderr/)
+  const primary = Object.assign(new Cluster(), { next: RAISED })
+  const secondary = Object.assign(new Cluster(), { next: { ...RAISED, datacenter: 'dc2' } })
+  assert.doesNotMatch(await federated(primary, secondary, false, BY_GENERATION), /stderr/)
+})
+
 test('explicit flags and values win over the generation, which converts no secondary', async () => {
   const flags = { defaults: '0.3', invite: false, enableNamespaces: false }
   const values = await federatedWithGeneration(flags, having({ connectInject: { enabled: false } }))
@@ -366,7 +385,7 @@ test('explicit flags and values win over the generation, which converts no secon
 })
 
 test('nothing is installed with an unknown generation, a missing migration, or datacenters that would differ', async () => {
-  await assert.rejects(federatedWithGeneration({ defaults: '0.4' }), /Unknown generation of defaults "0\.4"/)
+  await assert.rejects(federatedWithGeneration({ defaults: '9.9' }), /Unknown generation of defaults "9\.9"/)
   await assert.rejects(federatedWithGeneration(WITHOUT_FLAGS), /renders global\.defaults as "0\.3" instead of ""/)
   const flat = Object.assign(having({}), {
     installed: PROTECTED,

@@ -1,5 +1,5 @@
 /**
- * Implements `hanse k8s federate`, which automates the manual federation steps in docs/guides/federation-secret.md.
+ * Implements `hanse k8s federate`, which automates the steps in docs/guides/federate.md and federation-secret.md.
  *
  * Every step is idempotent, so an interrupted run can be repeated. The invitation or the federation secret is copied
  * between the clusters in memory only.
@@ -27,7 +27,7 @@ import {
   plannedPrimaryValues,
   plannedSecondaryValues,
 } from './federate-options.ts'
-import { planFederation } from './federate-plan.ts'
+import { missingDefaultsWarning, planFederation } from './federate-plan.ts'
 import { preflightBothClusters } from './federate-preflight.ts'
 import { hasOwnCaOrGossipKey, invitedSecondaryHelmValues, secondaryHelmValues } from './federation-values.ts'
 import { type InstallDependencies, install, makeNamespace, waitFor } from './install.ts'
@@ -46,7 +46,10 @@ const NEEDS_INVITE =
  *
  * @throws CLUSTERS_UNFIT, DEFAULTS_UNKNOWN, TOOL_FAILED, TOOL_MISSING, CHART_UNKNOWN, STEP_TIMEOUT; SECRET_*
  */
-export async function federateClusters(options: FederateOptions, dependencies: InstallDependencies): Promise<void> {
+export async function federateClusters(
+  options: FederateOptions,
+  dependencies: InstallDependencies & { warn(line: string): void },
+): Promise<void> {
   const { primary, secondary } = options
   const { print } = dependencies
   const until = (what: string, check: () => Promise<void>) => waitFor(what, check, dependencies)
@@ -54,6 +57,8 @@ export async function federateClusters(options: FederateOptions, dependencies: I
   print('Running preflight checks on both clusters')
   const plan = await planFederation(options)
   if (!plan.invite && plan.configWrite?.length) throw kubernetesError('CLUSTERS_UNFIT', { problems: [NEEDS_INVITE] })
+  const warning = missingDefaultsWarning(plan)
+  if (warning) dependencies.warn(warning)
   const apiUrl = await preflightBothClusters(plan, print)
   print(`1. Installing "${primary.datacenter}" in ${primary.tools.name}: the primary datacenter, which holds the CA`)
   const ofPrimary = plannedPrimaryValues(plan, await readHelmValues(plan.release, primary.tools))

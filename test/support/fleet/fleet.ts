@@ -5,7 +5,7 @@
 import { randomUUID } from 'node:crypto'
 import { join } from 'node:path'
 import { createSecureContext } from 'node:tls'
-import { DEFAULTS_GENERATIONS } from '#base'
+import { NEWEST_DEFAULTS } from '#base'
 import { AccessLogsConfig } from '#codec'
 import { findFreePorts } from '#local'
 import { buildBootstrap, linuxVersion } from '#xds'
@@ -21,7 +21,6 @@ const NAMESPACES = 20
 const PODS_PER_NODE = 50
 const CONCURRENCY = 32
 const READY = { timeoutMs: 120_000, pollMs: 20 }
-const NEWEST_DEFAULTS = DEFAULTS_GENERATIONS.at(-1) ?? ''
 
 export interface FleetOptions {
   /** The `hanse` command of the server. */

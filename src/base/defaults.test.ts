@@ -1,0 +1,26 @@
+/**
+ * Released generations of defaults are frozen: a new option must be off in all of them.
+ */
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import { NEWEST_DEFAULTS, resolveDefaults } from './defaults.ts'
+
+const enabledBy = (generation: string) =>
+  Object.entries(resolveDefaults(generation)).flatMap(([option, isOn]) => (isOn ? [option] : []))
+
+const OF_0_3 = `
+  tls acls restrictedAddressClaims sanitizedForwardingHeaders untimedRequests proportionalImportShares meshAddresses
+  ipv6VirtualIps skipsClientOnlyPods externalRouteBackends memoryBoundStreams shortEnvoyStats sharedServerConnection
+  tlsSessionCache refusesOutdatedPrimary clockBasedFirstIndex serverPortRanges gossipEncryption qualifiedNames
+  injection namespaceLabel sidecarFirst disruptionBudgets highAvailability fixedGatewayConcurrency metrics
+  largerSidecarCpuRequest invitations localIntentions narrowsOnRejectedEdit
+`.match(/\w+/g)
+
+test('the released generations enable what they enabled at their release', () => {
+  assert.deepEqual([enabledBy(''), enabledBy('0.2')], [[], []])
+  assert.deepEqual(new Set(enabledBy('0.3')), new Set(OF_0_3))
+})
+
+test('the newest generation enables every option', () => {
+  assert.deepEqual(enabledBy(NEWEST_DEFAULTS), Object.keys(resolveDefaults()))
+})
