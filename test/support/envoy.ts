@@ -43,6 +43,8 @@ interface Registered {
   readonly dnsPort?: number
   /** Whether Envoy gets the product's bootstrap, which reports traffic; `on-request` only when `/stats` is read. */
   readonly reports?: boolean | 'on-request'
+  /** Omits what 0.3.0 added to the bootstrap, like an Envoy that has been running since before that upgrade. */
+  readonly earlierBootstrap?: boolean
 }
 
 /** Builds the Envoy bootstrap: the node identity and the xDS server. */
@@ -94,7 +96,7 @@ function reportingBootstrap(proxy: Registered, datacenter: string, xds: number, 
       ...(xdsCaPem && { tls: { roots: xdsCaPem, names: ['localhost'] } }),
     },
     admin: { host: '127.0.0.1', port: admin },
-    config: { envoy_stats_flush_interval: '0.5s' },
+    config: { envoy_stats_flush_interval: '0.5s', envoy_traffic_reports: !proxy.earlierBootstrap },
     ...{
       prometheus: { path: '/metrics' },
       omitDeprecatedTags: true,
@@ -104,7 +106,8 @@ function reportingBootstrap(proxy: Registered, datacenter: string, xds: number, 
   })
   const layers = [...(built.layered_runtime?.layers ?? []), { name: 'admin', admin_layer: {} }]
   const flush = reports === 'on-request' ? { stats_flush_interval: undefined, stats_flush_on_admin: true } : {}
-  return { ...built, ...flush, layered_runtime: { layers } }
+  const earlier = { node: { ...built.node, metadata: { node_name: node } }, bootstrap_extensions: undefined }
+  return { ...built, ...flush, ...(proxy.earlierBootstrap && earlier), layered_runtime: { layers } }
 }
 
 const RESOLVER = 'envoy.extensions.network.dns_resolver.cares.v3.CaresDnsResolverConfig'
@@ -142,7 +145,10 @@ export async function startEnvoy(
   mkdirSync(directory, { recursive: true })
   const config = join(directory, 'bootstrap.json')
   const xds = datacenter.ports.grpc ?? 0
-  const content = proxy.reports ? reportingBootstrap(proxy, datacenter.name, xds, port) : bootstrap(proxy, xds, port)
+  const content =
+    proxy.reports || proxy.earlierBootstrap
+      ? reportingBootstrap(proxy, datacenter.name, xds, port)
+      : bootstrap(proxy, xds, port)
   writeFileSync(config, JSON.stringify(content), { mode: 0o600 })
   const args = ['-c', config, '--concurrency', '1', '--use-dynamic-base-id', '--log-level', 'warning']
   const program = programs.start(`Envoy of ${id} in ${datacenter.name}`, [binary, ...args, ...flags], {
