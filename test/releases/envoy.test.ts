@@ -11,13 +11,14 @@ import { findFreePorts } from '#local'
 import { type Envoy, startEnvoy } from '../support/envoy.ts'
 import { eventually } from '../support/eventually.ts'
 import { TestBed } from '../support/federation.ts'
+import { NO_DEFAULTS } from '../support/server-defaults.ts'
 import { luaExtension, POD_NODE, registerInPod, registerPod } from './mesh-data.ts'
 import { RELEASES, releasedProgram, supportsEnvoy } from './released.ts'
 
 const LOOPBACK = '127.0.0.1'
 const HOST = 'shop.example.com'
 
-const bed = new TestBed()
+const bed = new TestBed({ defaults: NO_DEFAULTS })
 after(() => bed.stop())
 
 /** Sends one request on a new connection. @returns the status, the header that the Lua extension adds, and the body */

@@ -14,6 +14,7 @@ import { eventually } from '../support/eventually.ts'
 import { TestBed } from '../support/federation.ts'
 import { invite, joined, makeInvited, memberOf, startInvited } from '../support/invited.ts'
 import { HANSE } from '../support/programs.ts'
+import { NO_DEFAULTS } from '../support/server-defaults.ts'
 import { registerPod } from './mesh-data.ts'
 import { releasedProgram } from './released.ts'
 import { TOKEN } from './server.ts'
@@ -28,7 +29,7 @@ const READ_ALL = 'node_prefix "" { policy = "read" } service_prefix "" { policy 
 /** A global token, which the invited member knows only by its hash. */
 const READER = randomUUID()
 
-const bed = new TestBed()
+const bed = new TestBed({ defaults: NO_DEFAULTS })
 const released = releasedProgram('298de0fd')
 const stored = new Map<Datacenter, { readonly data: ReadonlyMap<string, unknown>; readonly snapshot: Buffer }>()
 let dc1: Datacenter

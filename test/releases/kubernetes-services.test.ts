@@ -7,10 +7,11 @@ import { type Datacenter, readEachOther } from '../support/datacenter.ts'
 import { askDns } from '../support/dns.ts'
 import { eventually } from '../support/eventually.ts'
 import { TestBed } from '../support/federation.ts'
+import { NO_DEFAULTS } from '../support/server-defaults.ts'
 import { releasedProgram } from './released.ts'
 
 const ROUTE = '/v1/internal/kubernetes-services'
-const bed = new TestBed()
+const bed = new TestBed({ defaults: NO_DEFAULTS })
 after(() => bed.stop())
 
 test('1fa59881 ignores the records, keeps them in its store, and learns the pods after its upgrade', async () => {

@@ -6,10 +6,11 @@ import { after, type TestContext, test } from 'node:test'
 import { type Datacenter, readEachOther } from '../support/datacenter.ts'
 import { eventually } from '../support/eventually.ts'
 import { TestBed } from '../support/federation.ts'
+import { NO_DEFAULTS } from '../support/server-defaults.ts'
 import { releasedProgram } from './released.ts'
 
 const SOON = { timeoutMs: 60_000 }
-const bed = new TestBed()
+const bed = new TestBed({ defaults: NO_DEFAULTS })
 after(() => bed.stop())
 
 /** Starts dc1 and dc2, and runs the last release in the datacenter `earlier`. */

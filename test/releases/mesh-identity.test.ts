@@ -11,11 +11,12 @@ import type { Datacenter } from '../support/datacenter.ts'
 import { eventually } from '../support/eventually.ts'
 import { TestBed } from '../support/federation.ts'
 import { LONG } from '../support/long.ts'
+import { NO_DEFAULTS } from '../support/server-defaults.ts'
 import { RELEASES, releasedProgram } from './released.ts'
 
 const BEFORE_NAMED_ISSUERS = RELEASES.slice(0, RELEASES.indexOf('298de0fd'))
 
-const bed = new TestBed()
+const bed = new TestBed({ defaults: NO_DEFAULTS })
 let primaryGateway = ''
 let dc1: Datacenter
 let services = 0

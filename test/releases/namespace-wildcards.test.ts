@@ -6,9 +6,10 @@ import { after, test } from 'node:test'
 import { readEachOther } from '../support/datacenter.ts'
 import { eventually } from '../support/eventually.ts'
 import { TestBed } from '../support/federation.ts'
+import { NO_DEFAULTS } from '../support/server-defaults.ts'
 import { releasedProgram } from './released.ts'
 
-const bed = new TestBed()
+const bed = new TestBed({ defaults: NO_DEFAULTS })
 after(() => bed.stop())
 
 test('a 1fa59881 datacenter that joins keeps every deny for a namespace, until the wildcard is deleted', async () => {

@@ -14,9 +14,10 @@ import { type Datacenter, readEachOther } from '../support/datacenter.ts'
 import { eventually } from '../support/eventually.ts'
 import { TestBed } from '../support/federation.ts'
 import { HANSE } from '../support/programs.ts'
+import { NO_DEFAULTS } from '../support/server-defaults.ts'
 import { RELEASES, releasedProgram } from './released.ts'
 
-const bed = new TestBed()
+const bed = new TestBed({ defaults: NO_DEFAULTS })
 after(() => bed.stop())
 
 /** Registers a service with a sidecar, and starts the sidecar. */

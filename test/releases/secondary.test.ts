@@ -7,9 +7,10 @@ import { after, test } from 'node:test'
 import type { Datacenter } from '../support/datacenter.ts'
 import { eventually } from '../support/eventually.ts'
 import { TestBed } from '../support/federation.ts'
+import { NO_DEFAULTS } from '../support/server-defaults.ts'
 import { RELEASES, releasedProgram } from './released.ts'
 
-const bed = new TestBed()
+const bed = new TestBed({ defaults: NO_DEFAULTS })
 after(() => bed.stop())
 
 const write = (datacenter: Datacenter, Name: string) =>

@@ -6,10 +6,11 @@ import { after, test } from 'node:test'
 import { type Datacenter, readEachOther } from '../support/datacenter.ts'
 import { eventually } from '../support/eventually.ts'
 import { TestBed } from '../support/federation.ts'
+import { NO_DEFAULTS } from '../support/server-defaults.ts'
 import { releasedProgram } from './released.ts'
 
 const ROUTE = '/v1/internal/multi-cluster-services'
-const bed = new TestBed()
+const bed = new TestBed({ defaults: NO_DEFAULTS })
 after(() => bed.stop())
 
 test('exports pass between 0.2.0 and this release, whichever is the primary', async () => {

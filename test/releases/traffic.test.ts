@@ -14,13 +14,14 @@ import { ENVOY, type Envoy } from '../support/envoy.ts'
 import { eventually } from '../support/eventually.ts'
 import { TestBed } from '../support/federation.ts'
 import { HANSE, type Program } from '../support/programs.ts'
+import { NO_DEFAULTS } from '../support/server-defaults.ts'
 import { releasedProgram } from './released.ts'
 
 const LOOPBACK = '127.0.0.1'
 /** More than the 200 after which a server of 1fa59881 closes a connection that carried them all. */
 const REFUSED_REPORTS = 250
 
-const bed = new TestBed()
+const bed = new TestBed({ defaults: NO_DEFAULTS })
 const application = createServer((_, response) => response.end('hello'))
 let current: Datacenter
 let earlier: Datacenter

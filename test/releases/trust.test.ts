@@ -19,6 +19,7 @@ import { eventually } from '../support/eventually.ts'
 import { TestBed } from '../support/federation.ts'
 import { readPage } from '../support/pages.ts'
 import { HANSE, type Program } from '../support/programs.ts'
+import { NO_DEFAULTS } from '../support/server-defaults.ts'
 import { releasedProgram } from './released.ts'
 
 const PAGE = readPage('docs/guides/federation-secret.md#convert-machines')
@@ -34,7 +35,7 @@ const RULES = {
     .join(' ')}`,
 }
 
-const bed = new TestBed()
+const bed = new TestBed({ defaults: NO_DEFAULTS })
 const application = createServer((_, response) => response.end('hello')).listen(0, '127.0.0.1')
 await once(application, 'listening')
 after(async () => {

@@ -111,8 +111,8 @@ export class Fleet {
       token,
       serverProgram: program,
       serverPrefix,
+      defaults,
       settings: {
-        ...(defaults && { defaults }),
         connect: { enabled: true },
         acl: { enabled: true, default_policy: 'deny', tokens: { initial_management: token } },
         tls: {

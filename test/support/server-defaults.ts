@@ -1,0 +1,25 @@
+/**
+ * Gives a test server the newest generation of defaults, as a new installation has.
+ */
+
+type Settings = Readonly<Record<string, unknown>>
+
+/** Selects no generation, like an installation from before 0.3.0, whose binaries reject the `defaults` key. */
+export const NO_DEFAULTS = ''
+
+/**
+ * Adds the generation to a server's settings, unless they name one. The server opts out of ACLs, gossip encryption and
+ * mTLS between servers if the settings do not set them up.
+ */
+export function withDefaults(settings: Settings, defaults: string = NO_DEFAULTS): Settings {
+  if (defaults === NO_DEFAULTS || 'defaults' in settings) return settings
+  const tls: Settings = Object(settings['tls'])
+  const hasMtls = 'internal_rpc' in tls || 'verify_outgoing' in Object(tls['defaults'])
+  return {
+    defaults,
+    encrypt: '',
+    acl: { enabled: false },
+    ...settings,
+    tls: hasMtls ? tls : { ...tls, internal_rpc: { verify_incoming: false, verify_outgoing: false } },
+  }
+}
