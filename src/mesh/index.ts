@@ -59,7 +59,14 @@ export { findMissingGrant, isNameGranted } from './entries/member-grants.ts'
 export { entryHash, normalizeAndHashEntry, normalizeEntry } from './entries/normalize.ts'
 export { findProxyTypeWarnings } from './entries/spellings.ts'
 export { validateEntry } from './entries/validate.ts'
-export { ENVOY_VERSIONS } from './envoy-versions.ts'
+export {
+  ENVOY_PROFILES,
+  type EnvoyBuild,
+  type EnvoyFeatures,
+  type EnvoyProfile,
+  resolveEnvoyFeatures,
+} from './envoy-features.ts'
+export { ENVOY_VERSIONS, isVersionAtLeast } from './envoy-versions.ts'
 export { meshError } from './errors.ts'
 export {
   LAMBDA_ARN_PATTERN,

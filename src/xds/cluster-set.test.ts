@@ -17,7 +17,7 @@ import {
   NodeService,
   ServiceExport,
 } from '#codec'
-import { decodeEntryValue, type ProxyIssuerPolicy, withIssuerPolicy } from '#mesh'
+import { decodeEntryValue, type ProxyIssuerPolicy, resolveEnvoyFeatures, withIssuerPolicy } from '#mesh'
 import { StoredRoots } from '#state'
 import { eventually } from '../../test/support/eventually.ts'
 import { assignVirtualIps, federation } from '../endpoints/testing/datacenters-fixture.ts'
@@ -77,7 +77,7 @@ async function importing(
   assert.ok(config.Kind === 'connect-proxy')
   const upstream = config.Transparent.Upstreams.find(({ Upstream }) => Upstream.ID.includes('?clusterset=80'))
   const render = (policy: ProxyIssuerPolicy | null = null) => {
-    const envoy = { version: '1.40.0', tls: 'BoringSSL' }
+    const envoy = resolveEnvoyFeatures({ version: '1.40.0', tls: 'BoringSSL' })
     const { clusters, endpoints, listeners, routes } = renderResources(withIssuerPolicy(config, policy), {
       envoy,
       messages,
@@ -164,7 +164,7 @@ test('the shares follow the numbers of instances only with defaults 0.3', async 
     return { ...config, Clusters: [{ ...cluster!, Targets: [local!, { ...remote!, Endpoints, Remote }] }] }
   }
   const [unknown, known] = [withRemote(), withRemote(['a', 'b', 'c'])]
-  const envoy = { version: '1.40.0', tls: 'BoringSSL', stableListeners: true }
+  const envoy = resolveEnvoyFeatures({ version: '1.40.0', tls: 'BoringSSL', stableListeners: true })
   for (const [generation, [near, far]] of Object.entries({ '0.2': [50, 50], '0.3': [25, 75] })) {
     const options = { envoy, messages, defaults: resolveDefaults(generation), onProblem() {} }
     const [before, after] = [renderResources(unknown, options).endpoints, renderResources(known, options).endpoints]

@@ -3,7 +3,7 @@
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { type ProxyConfig, type ProxyIssuerPolicy, withIssuerPolicy } from '#mesh'
+import { type ProxyConfig, type ProxyIssuerPolicy, resolveEnvoyFeatures, withIssuerPolicy } from '#mesh'
 import { EnvoyMessageCodec } from './messages.ts'
 import { renderResources } from './pipeline.ts'
 import type { ProxyResources } from './resources/kinds.ts'
@@ -26,7 +26,7 @@ function render(
 ): ProxyResources {
   const withPolicy = withIssuerPolicy(config, change && { ...ENFORCED, ...change })
   const context = {
-    envoy: { version: '1.40.0', tls: 'BoringSSL', stableListeners },
+    envoy: resolveEnvoyFeatures({ version: '1.40.0', tls: 'BoringSSL', stableListeners }),
     messages,
     onProblem: () => assert.fail(),
   }

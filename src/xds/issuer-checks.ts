@@ -4,18 +4,18 @@
  *
  * A revoked datacenter needs nothing here, because the proxy config has a deny rule for it.
  */
-import { FIXED_IDENTITY_CONFIG_KEY, type ProxyConfig } from '#mesh'
+import type { ProxyConfig } from '#mesh'
 import {
+  checksCertificatePerConnection,
   connectionIssuerFilter,
   httpIssuerFilter,
-  MIN_ENVOY_FOR_L4_ISSUER_CHECK,
   networkIssuerFilters,
   requiresIssuerCheck,
 } from './resources/authorization/issuer-rbac.ts'
 import { chainPolicyName } from './resources/inbound/chain-policies.ts'
 import type { FilterChain, ProxyResources } from './resources/kinds.ts'
 import { isHttpChain, leadingHttpFilters, mapFilterChains, mapTerminalFilters } from './resources/listener-settings.ts'
-import { isVersionAtLeast, type RenderContext } from './resources/render-context.ts'
+import type { RenderContext } from './resources/render-context.ts'
 import type { OutboundSettings } from './resources/sidecar-parts.ts'
 import {
   closedDatacenterSecrets,
@@ -35,10 +35,8 @@ export function withIssuerChecks(
   if (config.Kind === 'mesh-gateway' || !config.IssuerPolicy || !requiresIssuerCheck(config.IssuerPolicy))
     return resources
   const policy = config.IssuerPolicy
-  const seesHandshake = isVersionAtLeast(envoy.version, MIN_ENVOY_FOR_L4_ISSUER_CHECK)
-  const l4 = seesHandshake ? networkIssuerFilters(config.TrustDomain, policy) : []
-  // Other proxies may predate this, and a changed filter chain would close their connections.
-  const isPerConnection = seesHandshake && 'ProxyID' in config && config.Config[FIXED_IDENTITY_CONFIG_KEY] === true
+  const l4 = envoy.handshakeFilters ? networkIssuerFilters(config.TrustDomain, policy) : []
+  const isPerConnection = 'ProxyID' in config && checksCertificatePerConnection(config, envoy)
   const l7 = [httpIssuerFilter(policy)]
   const checked = (chain: FilterChain): FilterChain => {
     const { transport_socket: socket, filters = [] } = chain

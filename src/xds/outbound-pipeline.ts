@@ -213,12 +213,12 @@ const LISTENER_STAGES: readonly Stage<ListenerConfig, ListenerContext & RenderCo
       },
       ...rest,
     ),
-  when(({ envoy }) => envoy.reports, [withDenialLogs]),
+  when(({ envoy }) => envoy.denialLogs, [withDenialLogs]),
   withIssuerChecks,
   when(({ isFallback }) => !isFallback, [withHybridKeyExchange]),
   withMeshGatewayListener,
   when(({ omitsRevocation }) => !omitsRevocation, [withUpstreamDrain, withRouteRbac]),
-  when(({ envoy }) => envoy.stableListeners, [withConstantListenerFields]),
+  when(({ envoy }) => envoy.retainsChains, [withConstantListenerFields]),
   withHopSettings,
 ]
 
@@ -271,6 +271,6 @@ export const withChainHistory = (
   part: OutboundPart,
   context: OutboundContext & { readonly listenerVersions: ListenerVersions },
 ): OutboundPart =>
-  context.envoy.stableListeners
+  context.envoy.retainsChains
     ? { ...part, resources: withRetainedChains(settings, part.resources, { ...context, aliases: part.aliases }) }
     : part

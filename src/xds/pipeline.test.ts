@@ -4,12 +4,12 @@
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
+import { type EnvoyBuild, resolveEnvoyFeatures } from '#mesh'
 import type { Nack } from './delta/types.ts'
 import { satisfiesVersion } from './extensions/apply.ts'
 import { packAny } from './messages.ts'
 import type { Listener, ProxyResources } from './resources/kinds.ts'
 import { connectionManagerOf } from './resources/listener-settings.ts'
-import type { EnvoyBuild } from './resources/render-context.ts'
 import { readScenario, replay, type Scenario } from './testing/scenario-fixture.ts'
 
 const PORT = 20_000
@@ -54,7 +54,10 @@ async function told({ config = {}, extensions = [], protocol = 'http', envoy = N
     ],
   }
   const problems: Nack[] = []
-  const resources = await replay(scenario, { envoy, onProblem: (problem) => void problems.push(problem) })
+  const resources = await replay(scenario, {
+    envoy: resolveEnvoyFeatures(envoy),
+    onProblem: (problem) => void problems.push(problem),
+  })
   return { resources, problems }
 }
 
@@ -65,7 +68,7 @@ async function ofGateway(name: string, defaults: object) {
   const problems: Nack[] = []
   const resources = await replay(
     { ...scenario, inputs: [...scenario.inputs, { api: 'PUT /v1/config', body }] },
-    { envoy: NEW, onProblem: (problem) => void problems.push(problem) },
+    { envoy: resolveEnvoyFeatures(NEW), onProblem: (problem) => void problems.push(problem) },
   )
   return { resources, problems }
 }
@@ -176,7 +179,10 @@ test('an AWS Lambda function is also reachable at its virtual IP', async () => {
     EnvoyExtensions: [{ Name: 'builtin/aws/lambda', Arguments }],
   }
   const inputs = [...recorded.inputs, { api: 'PUT /v1/config', body }]
-  const { clusters, listeners } = await replay({ ...recorded, inputs }, { envoy: NEW, onProblem: () => undefined })
+  const { clusters, listeners } = await replay(
+    { ...recorded, inputs },
+    { envoy: resolveEnvoyFeatures(NEW), onProblem: () => undefined },
+  )
   const chains = listeners.find(({ name }) => name?.startsWith('outbound_listener'))?.filter_chains ?? []
   const signing = chains.filter((chain) => JSON.stringify(chain).includes('aws_lambda'))
   assert.equal(signing.length, 1)

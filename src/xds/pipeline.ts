@@ -65,7 +65,7 @@ const STAGES: readonly ProxyStage[] = [
 
   // Before issuer checks, which replace the roots by which this stage recognizes mesh TLS. The fallback keeps these
   // logs, because removing a listener's access log would drain all of its filter chains.
-  when(({ envoy }) => envoy.reports, [withDenialLogs]),
+  when(({ envoy }) => envoy.denialLogs, [withDenialLogs]),
   // These two recognize mesh TLS in the same way.
   withSessionCaches,
   withExpiryChecks,
@@ -80,7 +80,7 @@ const STAGES: readonly ProxyStage[] = [
       // After all HTTP filters are final, because open connections obey the copies of the policies that this stage makes.
       withRouteRbac,
       // After the inbound routes have moved to RDS.
-      when(({ envoy }) => envoy.stableListeners, [withTermination]),
+      when(({ envoy }) => envoy.gracefulTermination, [withTermination]),
       (config, resources, context) =>
         usesLanes(config, context.envoy)
           ? withLanes(config, resources, context)
@@ -94,13 +94,13 @@ const STAGES: readonly ProxyStage[] = [
   withAllTrustDomains,
   // After the stages that enforce intentions, none of which applies to a caller without a certificate.
   withPlaintextPorts,
-  when(({ envoy }) => envoy.stableListeners, [withConstantListenerFields]),
+  when(({ envoy }) => envoy.retainsChains, [withConstantListenerFields]),
   // Again, for the clusters and listeners that later stages have added.
   withHopSettings,
   // These resources have passed all other stages in outbound-pipeline.ts.
   withHandovers,
   // Last, because a retained filter chain must stay exactly as Envoy has it.
-  when(({ envoy }) => envoy.stableListeners, [withRetainedChains]),
+  when(({ envoy }) => envoy.retainsChains, [withRetainedChains]),
 ]
 
 /** Returns all resources of an Envoy, from scratch. A stream gets the same from sharing/proxy-renderer.ts. */

@@ -115,13 +115,13 @@ export function withPlaintextPorts(
   const matcher = own?.filter_chain_matcher
   // A permissive pod has only refusals here.
   const opensPorts = Boolean(config.Plaintext?.Audit || config.Plaintext?.Ports.length)
-  if (!own || !matcher || !context.envoy.stableListeners || hasCustomListener(config)) {
+  if (!own || !matcher || !context.envoy.plaintextPorts || hasCustomListener(config)) {
     const reason =
       'plaintext is refused: audit mode and port exceptions need a current bootstrap and the generated public listener'
     if (opensPorts) context.onProblem({ kind: 'listeners', names: [], reason })
     return resources
   }
-  const isLogged = context.envoy.reports === true
+  const isLogged = context.envoy.denialLogs
   const listenersWith = (listener: Listener) =>
     resources.listeners.map((each) => (each === own ? withRefusals(listener, Public.Port, isLogged) : each))
   const served = servedInboundPorts(config)

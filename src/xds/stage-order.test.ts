@@ -3,7 +3,7 @@
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { type SidecarConfig, withIssuerPolicy } from '#mesh'
+import { resolveEnvoyFeatures, type SidecarConfig, withIssuerPolicy } from '#mesh'
 import { EnvoyMessageCodec, packAny } from './messages.ts'
 import { type PipelineOptions, renderResources } from './pipeline.ts'
 import { ISSUER_FILTER_NAME } from './resources/authorization/issuer-rbac.ts'
@@ -13,7 +13,7 @@ import { ConnectionRevoker } from './revocation/revocation.ts'
 import { sidecarFromJson } from './testing/sidecar-fixture.ts'
 
 const messages = await EnvoyMessageCodec.load()
-const envoy = { version: '1.40.0', tls: 'BoringSSL', reports: true }
+const envoy = resolveEnvoyFeatures({ version: '1.40.0', tls: 'BoringSSL', reports: true })
 const Issuers = [{ Datacenter: 'dc1', Subject: 'CN=dc1.1', CertPEM: 'PEM' }]
 const POLICY = { Enforced: true, Issuers, RevokedSubjects: [], RevokedDatacenters: [] }
 

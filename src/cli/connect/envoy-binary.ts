@@ -7,7 +7,7 @@ import { accessSync, closeSync, constants, existsSync, openSync, unlinkSync, wri
 import { tmpdir } from 'node:os'
 import { delimiter, join } from 'node:path'
 import { errorMessageOf, runChildProcess, systemRandom, TruncatingOutputBuffer, uuid } from '#base'
-import { ENVOY_VERSIONS } from '#xds'
+import { ENVOY_VERSIONS, resolveEnvoyFeatures } from '#mesh'
 import type { CommandContext } from '../command.ts'
 import { cliError } from '../errors.ts'
 
@@ -41,14 +41,6 @@ function isExecutable(path: string): boolean {
   }
 }
 
-const numbers = (version: string) => version.split('.').map(Number)
-
-/** Compares major and minor versions. The patch version is ignored, because it does not affect the configuration. */
-function isOlder(version: string, than: string): boolean {
-  const [[major = 0, minor = 0], [thanMajor = 0, thanMinor = 0]] = [numbers(version), numbers(than)]
-  return major === thanMajor ? minor < thanMinor : major < thanMajor
-}
-
 /**
  * Returns the version that `envoy --version` prints. Versions newer than the supported ones are accepted.
  *
@@ -59,8 +51,7 @@ export async function checkEnvoyVersion(program: string, { env, signal }: Pick<C
   await runChildProcess({ words: [program, '--version'], env, stdout, stderr, signal, graceMs: 0 })
   signal.throwIfAborted()
   const version = /\/(\d+\.\d+\.\d+)[^/]*\//.exec(stdout.text)?.[1]
-  const oldest = ENVOY_VERSIONS.at(-1) ?? ''
-  if (version !== undefined && !isOlder(version, oldest)) return version
+  if (version !== undefined && resolveEnvoyFeatures({ version }).isSupported) return version
   throw cliError('ENVOY_VERSION', { program, version: version ?? '(unknown)', versions: supported() })
 }
 

@@ -3,16 +3,9 @@
  */
 import { type HostPort, parseHostPort, withoutBrackets } from '#base'
 import { HttpClient, type HttpClientOptions } from '#client'
-import { FREEBIND_WAN_CONFIG_KEY } from '#mesh'
+import { FREEBIND_WAN_CONFIG_KEY, resolveEnvoyFeatures } from '#mesh'
 import { buildGatewayServiceDefinition } from '#proxy'
-import {
-  ANY_LINUX,
-  type BootstrapOptions,
-  buildBootstrap,
-  envoySelectsInstances,
-  isIpv6OnlyHost,
-  linuxVersion,
-} from '#xds'
+import { ANY_LINUX, type BootstrapOptions, buildBootstrap, isIpv6OnlyHost, linuxVersion } from '#xds'
 import { AgentApi } from '../agent-api.ts'
 import { httpClientOptionsFromFlags } from '../api-flags.ts'
 import type { CommandContext, Flags } from '../command.ts'
@@ -221,7 +214,9 @@ async function registerGateway(
       kind,
       routesInstances:
         kind === 'mesh-gateway' &&
-        (version === '' ? !flags.bool('ignore-envoy-compatibility') : envoySelectsInstances(version)),
+        (version === ''
+          ? !flags.bool('ignore-envoy-compatibility')
+          : resolveEnvoyFeatures({ version }).selectsInstances),
       ...(deregisterAfter === undefined ? {} : { deregisterAfter }),
       ...(config === undefined ? {} : { config }),
     },

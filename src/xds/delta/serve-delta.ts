@@ -21,16 +21,14 @@ import {
   type Timer,
 } from '#base'
 import type { RelayOrigin } from '#codec'
-import { meshError, type ProxyConfig } from '#mesh'
+import { type EnvoyFeatures, meshError, type ProxyConfig, resolveEnvoyFeatures } from '#mesh'
 import { GRPC_STATUS, type GrpcCall, GrpcError, RateLimitedLog } from '#net'
 import type { ProxyConfigSnapshot, ProxyConfigWatcher, RegisteredProxyRef, TrustLedgerSession } from '#proxy-watch'
 import type { ServiceInstance } from '#state'
 import type { StreamAdmission } from '../capacity/admission.ts'
 import type { ConnectedProxies, StreamRegistration } from '../connected-proxies.ts'
 import { TOKEN_METADATA_KEY } from '../login-metadata.ts'
-import type { EnvoyBuild } from '../resources/render-context.ts'
 import type { TelemetryDefaults } from '../resources/telemetry.ts'
-import { supportsLanes } from '../revocation/lanes/lanes.ts'
 import { LaneLedger } from '../revocation/lanes/ledger.ts'
 import { ConnectionRevoker } from '../revocation/revocation.ts'
 import { CONNECTION_REVOCATION_LISTENER } from '../revocation/tcp-close.ts'
@@ -222,7 +220,7 @@ function statusOf(error: unknown) {
 class DeltaSession {
   readonly #dependencies: DeltaXdsDependencies
   readonly #name: RegisteredProxyRef
-  readonly #envoy: EnvoyBuild
+  readonly #envoy: EnvoyFeatures
   readonly #presence: StreamRegistration
   readonly #memory: StreamMemoryTracker
   readonly #stream = new DeltaStream()
@@ -259,10 +257,8 @@ class DeltaSession {
     this.#dependencies = dependencies
     this.#memory = memory
     this.#name = name
-    // Proxies share resources only if their builds are equal, so the build must not identify the proxy.
-    const { id: _, nodeName: __, ...build } = node
-    this.#envoy = build
-    this.#stream.holdsListeners = supportsLanes(node)
+    this.#envoy = resolveEnvoyFeatures(node)
+    this.#stream.holdsListeners = this.#envoy.lanes
     const proxy = { id: name.id, node: name.node ?? '', version: node.version }
     this.#presence = dependencies.proxies.add(proxy, () => [...this.#problems, ...this.#stream.nacks])
   }
@@ -282,7 +278,7 @@ class DeltaSession {
   /** Processes one request from Envoy. Throws GrpcError if the stream exceeds its memory budget. */
   handleRequest({ kind, typeUrl, ...request }: DecodedDeltaRequest): void {
     const { log } = this.#dependencies
-    const versions = kind === 'listeners' && this.#envoy.stableListeners && this.#stream.listenerVersions
+    const versions = kind === 'listeners' && this.#envoy.retainsChains && this.#stream.listenerVersions
     const nack = kind && this.#stream.request({ kind, ...request })
     const identityBytes = this.#name.id.length + (this.#name.node?.length ?? 0)
     this.#memory.onProcessed(identityBytes + this.#stream.clientBytes + this.#revocation.clientBytes)
@@ -438,7 +434,7 @@ class DeltaSession {
             remoteAddress,
             admit,
             isEnvoy: true,
-            hasLanes: supportsLanes(this.#envoy),
+            hasLanes: this.#envoy.lanes,
           },
           () => CONFIG_WAIT_MS,
         )) {

@@ -6,6 +6,7 @@
  * Source: Envoy's discovery.proto (DeltaDiscoveryRequest, DeltaDiscoveryResponse) and base.proto (Node).
  */
 import { BinaryReader, BinaryWriter, WireType } from '@bufbuild/protobuf/wire'
+import type { EnvoyBuild } from '#mesh'
 import { typeUrlOf } from '../messages.ts'
 import { RESOURCE_KINDS, type ResourceKind } from '../resources/kinds.ts'
 import {
@@ -19,19 +20,10 @@ import type { ResourceTable } from './resource-table.ts'
 import type { DeltaRequest, DeltaResponse } from './types.ts'
 
 /** The identity that a proxy reports. */
-export interface EnvoyNode {
+export interface EnvoyNode extends EnvoyBuild {
   readonly id: string
   /** The catalog node name from Envoy's node metadata; empty if absent. */
   readonly nodeName: string
-  /** Envoy's version, such as `1.40.0`; empty if not reported. */
-  readonly version: string
-  /** Envoy's TLS library, such as `BoringSSL`; empty if not reported. */
-  readonly tls: string
-  /** Set if Envoy's bootstrap enables traffic reports, and Envoy was built with the extensions that log denials. */
-  readonly reports?: true
-  readonly stableListeners?: true
-  readonly linux?: string
-  readonly ipv6Only?: true
 }
 
 /** A decoded request. Envoy's `node` message stays undecoded, since that message is the same in every request. */

@@ -9,6 +9,7 @@ import {
   exposedPathsAndChecks,
   type IngressConfig,
   isL7Protocol,
+  isVersionAtLeast,
   type ParsedExtension,
   type ProxyConfig,
   type ProxyExtension,
@@ -27,7 +28,7 @@ import type { BaseResourceKind, Listener, ProxyResources } from '../resources/ki
 import { renderedTargets } from '../resources/outbound/last-resort.ts'
 import { allUpstreams, candidateRouteConfigNames } from '../resources/outbound/outbound.ts'
 import { instancesEdsName } from '../resources/outbound/remote-instances.ts'
-import { isVersionAtLeast, type RenderContext } from '../resources/render-context.ts'
+import type { RenderContext } from '../resources/render-context.ts'
 import { extensionAffectedDirections, extensionListenerDirection } from './direction.ts'
 import { createExtAuthzExtension } from './ext-authz.ts'
 import type { Extension, ExtensionContext, ResourceWithDirection } from './extension.ts'
@@ -176,7 +177,7 @@ function applyExtension(configured: ProxyExtension, resources: ProxyResources, s
     const reason = `requires Envoy ${configured.EnvoyVersion}, but the version is ${context.envoy.version || 'unknown'}`
     return configured.Required ? withoutEffect(reason) : resources
   }
-  if (configured.Name === 'builtin/wasm' && !supportsWasm(context.envoy.version, configured)) {
+  if (configured.Name === 'builtin/wasm' && !supportsWasm(context.envoy, configured)) {
     const risk = `Envoy ${context.envoy.version || 'of an unknown version'} may crash when it loads its first Wasm module at runtime`
     return withoutEffect(`${risk}: use 1.39 or newer, or accept the risk with "EnvoyVersion": ">= 1.36"`)
   }

@@ -2,9 +2,8 @@
  * `builtin/wasm`: runs a user-supplied Wasm module on connections or requests.
  */
 import type { ExtensionRetryPolicy, WasmArguments } from '#codec'
-import { isL7Protocol, type ProxyExtension } from '#mesh'
+import { type EnvoyFeatures, isL7Protocol, type ProxyExtension } from '#mesh'
 import { type Message, packAny, packString } from '../messages.ts'
-import { isVersionAtLeast } from '../resources/render-context.ts'
 import { msToProtoDuration } from '../resources/values.ts'
 import {
   createListenerExtension,
@@ -24,17 +23,11 @@ const LOCAL_CLUSTER = 'local_wasm'
 const RUNTIME = 'v8'
 
 /**
- * The minimum Envoy version for Wasm. On CPUs with memory protection keys, earlier versions crash when they load their
- * first Wasm module at runtime.
- */
-const MIN_ENVOY_VERSION = [1, 39]
-
-/**
  * Whether it is safe to send Wasm modules to an Envoy version. An explicit `EnvoyVersion` constraint overrides the
  * check.
  */
-export const supportsWasm = (version: string, extension: ProxyExtension): boolean =>
-  extension.EnvoyVersion !== '' || isVersionAtLeast(version, MIN_ENVOY_VERSION)
+export const supportsWasm = (envoy: EnvoyFeatures, extension: ProxyExtension): boolean =>
+  extension.EnvoyVersion !== '' || envoy.wasm
 
 /**
  * Creates the `builtin/wasm` extension from its arguments.

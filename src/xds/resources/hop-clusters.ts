@@ -2,13 +2,12 @@
  * Applies a hop's `server` settings to a cluster: circuit breakers, dead peer detection and HTTP protocol options.
  * Also adapts the cluster's DNS lookups to Envoy's network.
  */
-import { isL7Protocol, type ProxyConfig } from '#mesh'
+import { type EnvoyFeatures, isL7Protocol, type ProxyConfig, resolveEnvoyFeatures } from '#mesh'
 import { type Message, packAny } from '../messages.ts'
 import { HTTP_OPTIONS } from './cluster.ts'
 import { HOP_TAG, HOPS, NO_CIRCUIT_BREAKERS, type ServerSettings, type Tagged } from './hops.ts'
 import type { Cluster } from './kinds.ts'
 import { withIpv6Lookups } from './outbound/discovery.ts'
-import type { EnvoyBuild } from './render-context.ts'
 import { HTTP2_USER_TIMEOUT_MS, retransmissionOptions } from './socket-options.ts'
 import { msToProtoDuration, speaksHttp2 } from './values.ts'
 
@@ -19,21 +18,22 @@ type HttpOptions = Message<typeof HTTP_OPTIONS>
 const MAX_KEEPALIVE_SECONDS = 32_767
 const MAX_KEEPALIVE_PROBES = 127
 const MAX_USER_TIMEOUT_MS = 2 ** 31 - 1
+const ANY_ENVOY = resolveEnvoyFeatures({ version: '' })
 
 /** Applies the settings of a tagged cluster's hop, and removes the tag. The cluster's own fields take precedence. */
 export function withServerSettings(
   tagged: Tagged<Cluster>,
-  envoy: Pick<EnvoyBuild, 'stableListeners' | 'linux' | 'ipv6Only'> = {},
+  envoy: EnvoyFeatures = ANY_ENVOY,
   config: Config = {},
 ): Cluster {
   const tag = tagged[HOP_TAG]
   if (!tag) return tagged
   const { [HOP_TAG]: _, ...untagged } = tagged
-  const cluster = envoy.ipv6Only ? withIpv6Lookups(untagged) : untagged
+  const cluster = envoy.ipv6Lookups ? withIpv6Lookups(untagged) : untagged
   const { hop, protocol } = tag
   const { server: defaults, isRevocable, hasKeepaliveKeys } = HOPS[hop]
   // A server upgrade must not replace this cluster: a later deny could not close the connections that are open now.
-  if (isRevocable && !isL7Protocol(protocol) && !envoy.stableListeners) return cluster
+  if (isRevocable && !isL7Protocol(protocol) && !envoy.inboundTcpSettings) return cluster
   const server = hasKeepaliveKeys ? withConfiguredKeepalive(defaults, config) : defaults
   const [configured, ...otherPriorities] = cluster.circuit_breakers?.thresholds ?? []
   const thresholds = [{ ...NO_CIRCUIT_BREAKERS, ...configured }, ...otherPriorities]
@@ -41,7 +41,7 @@ export function withServerSettings(
   const userTimeoutMs =
     positiveInteger(config['envoy_tcp_user_timeout_ms'], MAX_USER_TIMEOUT_MS) ??
     (speaksHttp2(protocol) && server === defaults ? HTTP2_USER_TIMEOUT_MS : 0)
-  const socket_options = retransmissionOptions(server, envoy.linux, userTimeoutMs)
+  const socket_options = retransmissionOptions(server, envoy, userTimeoutMs)
   const address = cluster.load_assignment?.endpoints?.[0]?.lb_endpoints?.[0]?.endpoint?.address
   const usesTcp = address === undefined || address.socket_address !== undefined
   const http = cluster.typed_extension_protocol_options?.[HTTP_OPTIONS] as HttpOptions | undefined

@@ -31,7 +31,7 @@ export function withHopSettings(
   const withSettings = memoized(context, 'hop', (chain: FilterChain): FilterChain => {
     const { filters = [], transport_socket } = chain
     const terminal = filters.at(-1)!
-    if (!envoy.stableListeners) return { ...chain, filters: filters.with(-1, untagged(terminal)) }
+    if (!envoy.clientSettings) return { ...chain, filters: filters.with(-1, untagged(terminal)) }
     return {
       ...(transport_socket && { transport_socket_connect_timeout: msToProtoDuration(TLS_HANDSHAKE_TIMEOUT_MS) }),
       ...chain,
@@ -51,7 +51,7 @@ export function withHopSettings(
     const hop = hopOfRoutes.get(table.name)
     if (!hop) return table
     return memoized(context, `routes of ${hop}`, (each: RouteConfiguration) => {
-      const own = envoy.stableListeners ? withRouteSettings(each, HOPS[hop], defaults) : each
+      const own = envoy.clientSettings ? withRouteSettings(each, HOPS[hop], defaults) : each
       return HOPS[hop].retriesRefusals ? withRefusalRetries(own) : own
     })(table)
   })
@@ -106,9 +106,9 @@ export function withListenerSockets(
   resources: ProxyResources,
   { envoy }: RenderContext,
 ): ProxyResources {
-  if (!envoy.stableListeners) return resources
+  if (!envoy.clientSettings) return resources
   const listeners = resources.listeners.map((listener) => {
-    const socket_options = listenerSocketOptions(HOPS[hopOfSocket(config, listener)].client, envoy.linux)
+    const socket_options = listenerSocketOptions(HOPS[hopOfSocket(config, listener)].client, envoy)
     return socket_options.length === 0 ? listener : { socket_options, ...listener }
   })
   return { ...resources, listeners }

@@ -6,6 +6,7 @@ import { globSync, readFileSync } from 'node:fs'
 import { basename } from 'node:path'
 import { test } from 'node:test'
 import { resolveDefaults } from '#base'
+import { resolveEnvoyFeatures } from '#mesh'
 import { EnvoyMessageCodec } from '../messages.ts'
 import { renderResources } from '../pipeline.ts'
 import { proxyConfigOf, readScenario, replay } from '../testing/scenario-fixture.ts'
@@ -45,8 +46,8 @@ const SCENARIOS = [
   'tproxy-dialed-directly',
 ]
 
-const OLD = { version: '1.40.0', tls: '' }
-const NEW = { ...OLD, stableListeners: true, linux: '6.15' }
+const OLD = resolveEnvoyFeatures({ version: '1.40.0', tls: '' })
+const NEW = resolveEnvoyFeatures({ version: '1.40.0', tls: '', stableListeners: true, linux: '6.15' })
 const messages = await EnvoyMessageCodec.load()
 
 const objectsIn = (value: unknown): Record<string, unknown>[] =>
@@ -100,7 +101,7 @@ test('a cluster gets only the socket options that suit its kernel, protocol and 
   const namesOf = (protocol: string, linux?: string, config = {}) =>
     withServerSettings(
       buildCluster('upstream', { name: 'a', protocol }),
-      { linux },
+      resolveEnvoyFeatures({ version: '', ...(linux && { linux }) }),
       config,
     ).upstream_bind_config?.socket_options?.map(({ name }) => name)
   assert.equal(namesOf('grpc'), undefined)

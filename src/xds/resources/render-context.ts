@@ -3,42 +3,21 @@
  */
 
 import type { Defaults } from '#base'
+import type { EnvoyFeatures } from '#mesh'
 import type { Nack } from '../delta/types.ts'
 import type { EnvoyMessageCodec } from '../messages.ts'
 import type { InboundPortGroup } from './inbound/inbound-groups.ts'
 import type { StageMemo } from './stage-memo.ts'
 
-/** The node metadata key with which a bootstrap sets {@link EnvoyBuild.stableListeners}. */
+/** The node metadata key with which a bootstrap sets `EnvoyBuild.stableListeners`. */
 export const STABLE_LISTENERS_METADATA_KEY = 'hanse_stable_listeners'
-/** The node metadata key with which a bootstrap sets {@link EnvoyBuild.linux}. */
+/** The node metadata key with which a bootstrap sets `EnvoyBuild.linux`. */
 export const LINUX_METADATA_KEY = 'hanse_linux'
-/** The node metadata key with which a bootstrap sets {@link EnvoyBuild.ipv6Only}. */
+/** The node metadata key with which a bootstrap sets `EnvoyBuild.ipv6Only`. */
 export const IPV6_ONLY_METADATA_KEY = 'hanse_ipv6_only'
 
-/** The build information that an Envoy reports. */
-export interface EnvoyBuild {
-  /** Envoy's version, such as `1.40.0`; empty if unknown. */
-  readonly version: string
-  /** Envoy's TLS library, such as `BoringSSL`. */
-  readonly tls: string
-  /**
-   * Whether Envoy can send denial logs: it has the required extensions, and its bootstrap adds credentials to access
-   * log streams.
-   */
-  readonly reports?: boolean
-  /**
-   * Whether Envoy's bootstrap enables internal listeners, and asks for listeners that configuration changes leave
-   * intact. Other Envoys keep the listeners of 0.2, because changing them in a server upgrade would close connections.
-   */
-  readonly stableListeners?: boolean
-  /** The lowest version of Linux that Envoy may be running on, such as `6.8`. Unset for other and unknown systems. */
-  readonly linux?: string
-  /** Whether Envoy's pod or host has no IPv4 address. */
-  readonly ipv6Only?: boolean
-}
-
 export interface RenderContext {
-  readonly envoy: EnvoyBuild
+  readonly envoy: EnvoyFeatures
   /** The server's generation of defaults. Unset means the oldest. */
   readonly defaults?: Defaults | undefined
   readonly messages: Pick<EnvoyMessageCodec, 'read' | 'patched'>
@@ -57,15 +36,4 @@ export interface RenderContext {
   readonly group?: InboundPortGroup
   /** Called for each user-supplied setting that cannot be applied, with the affected resources. */
   readonly onProblem: (problem: Nack) => void
-}
-
-/** Whether a version is at least `first`. Returns false for an unknown version. */
-export function isVersionAtLeast(version: string, first: readonly number[]): boolean {
-  if (version === '') return false
-  const numbers = version.split('.').map(Number)
-  for (const [index, wanted] of first.entries()) {
-    const number = numbers[index] ?? 0
-    if (number !== wanted) return number > wanted
-  }
-  return true
 }

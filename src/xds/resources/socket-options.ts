@@ -2,9 +2,10 @@
  * The Linux socket options with which Envoy detects a dead peer. Envoy passes their numbers to the kernel, and fails the
  * connection or listener if the kernel does not know one. So an Envoy on an unknown system gets none.
  */
+
+import type { EnvoyFeatures } from '#mesh'
 import type { Message } from '../messages.ts'
 import type { PeerSettings, ServerSettings } from './hops.ts'
-import { isVersionAtLeast } from './render-context.ts'
 
 type SocketOption = Message<'envoy.config.core.v3.SocketOption'>
 
@@ -14,7 +15,6 @@ const TCP_KEEPINTVL = { level: 6, name: 5 }
 const TCP_KEEPCNT = { level: 6, name: 6 }
 const TCP_USER_TIMEOUT = { level: 6, name: 18 }
 const TCP_RTO_MAX_MS = { level: 6, name: 44 }
-const FIRST_LINUX_WITH_RTO_MAX = [6, 15]
 
 /** With this cap on the backoff, the 15 retransmissions of `tcp_retries2` take about 22 s instead of 15 minutes. */
 const MAX_RETRANSMISSION_INTERVAL_MS = 1_500
@@ -25,15 +25,11 @@ const MAX_RETRANSMISSION_INTERVAL_MS = 1_500
  */
 export const HTTP2_USER_TIMEOUT_MS = 20_000
 
-/**
- * Returns the options that limit how long data may stay unacknowledged.
- *
- * @param linux - the kernel's version
- */
-export function retransmissionOptions(peer: ServerSettings, linux?: string, userTimeoutMs = 0): SocketOption[] {
-  if (!linux || !peer.limitsRetransmission) return []
+/** Returns the options that limit how long data may stay unacknowledged. */
+export function retransmissionOptions(peer: ServerSettings, envoy: EnvoyFeatures, userTimeoutMs = 0): SocketOption[] {
+  if (!envoy.linuxSocketOptions || !peer.limitsRetransmission) return []
   if (userTimeoutMs > 0) return [{ ...TCP_USER_TIMEOUT, int_value: userTimeoutMs }]
-  if (!isVersionAtLeast(linux, FIRST_LINUX_WITH_RTO_MAX)) return []
+  if (!envoy.capsRetransmissionInterval) return []
   return [{ ...TCP_RTO_MAX_MS, int_value: MAX_RETRANSMISSION_INTERVAL_MS }]
 }
 
@@ -41,8 +37,8 @@ export function retransmissionOptions(peer: ServerSettings, linux?: string, user
  * Returns the options of a listening socket, which accepted connections inherit. They do not limit retransmission: with
  * TCP_RTO_MAX_MS, Linux discards the unsent data of a closed socket as soon as the client pauses for three seconds.
  */
-export function listenerSocketOptions(peer: PeerSettings, linux?: string): SocketOption[] {
-  if (!linux || !peer.keepalive) return []
+export function listenerSocketOptions(peer: PeerSettings, envoy: EnvoyFeatures): SocketOption[] {
+  if (!envoy.linuxSocketOptions || !peer.keepalive) return []
   return [
     { ...SO_KEEPALIVE, int_value: 1 },
     { ...TCP_KEEPIDLE, int_value: peer.keepalive.keepalive_time },

@@ -4,7 +4,7 @@
 
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import type { ProxyConfig } from '#mesh'
+import { type ProxyConfig, resolveEnvoyFeatures } from '#mesh'
 import { EnvoyMessageCodec } from '../messages.ts'
 import { renderResources } from '../pipeline.ts'
 import { sidecarFromJson } from '../testing/sidecar-fixture.ts'
@@ -12,7 +12,7 @@ import { REMOVED_CLUSTER_GRACE_MS } from './retired-clusters.ts'
 import { ConnectionRevoker } from './revocation.ts'
 
 const context = {
-  envoy: { version: '', tls: '' },
+  envoy: resolveEnvoyFeatures({ version: '', tls: '' }),
   messages: await EnvoyMessageCodec.load(),
   onProblem: () => assert.fail(),
 }

@@ -12,7 +12,6 @@ import type { FilterChain, ProxyResources } from '../resources/kinds.ts'
 import { mapFilterChains } from '../resources/listener-settings.ts'
 import type { RenderContext } from '../resources/render-context.ts'
 import type { ClusterDestinations } from '../resources/sidecar-parts.ts'
-import { supportsLanes } from './lanes/lanes.ts'
 
 /** Returns what withUpstreamDrain() needs of a proxy's clusters: nothing, unless one routes to a revoked datacenter. */
 export function destinationsToDrain(
@@ -72,7 +71,7 @@ export function withUpstreamDrain(
     const isLeftToGateway =
       clusters.some((name) => inUse.has(name)) && !clusters.some((name) => bypassesGateway.has(name))
     // An older Envoy may already have the metadata.
-    if (supportsLanes(envoy) && isLeftToGateway) return chain
+    if (envoy.lanes && isLeftToGateway) return chain
     const filter_metadata = { ...chain.metadata?.filter_metadata, hanse: { revoked_datacenters } }
     return { ...chain, metadata: { ...chain.metadata, filter_metadata } }
   }

@@ -5,14 +5,13 @@
  * The step that removes a name also removes every sign of the migration from the proxy config. The chain history
  * therefore records each chain's alias in advance: the chain that serves the same port under the other name.
  */
-import type { ProxyConfig, TransparentProxyRules } from '#mesh'
+import type { EnvoyFeatures, ProxyConfig, TransparentProxyRules } from '#mesh'
 import { OTHER_CLIENTS } from '../resources/gateways/ingress-tls.ts'
 import { inboundFilterChainName, permissiveFilterChainName } from '../resources/inbound/inbound-selection.ts'
 import { flatNameOf, isMigrating, portAliasesOf } from '../resources/inbound/port-aliases.ts'
 import type { FilterChain, Listener, RouteConfiguration } from '../resources/kinds.ts'
 import { connectionManagerOf } from '../resources/listener-settings.ts'
 import { isMeshUpstreamChain, upstreamChainName } from '../resources/outbound/transparent.ts'
-import type { EnvoyBuild } from '../resources/render-context.ts'
 import type { OutboundSettings } from '../resources/sidecar-parts.ts'
 import { usesLanes } from '../revocation/lanes/lanes.ts'
 import { baseChainName, type ChainAliases } from './chain-history.ts'
@@ -20,7 +19,7 @@ import { baseChainName, type ChainAliases } from './chain-history.ts'
 /** Returns a function that gives the aliases of a listener's chains; none outside a migration. */
 export function chainAliasesOf(
   config: ProxyConfig | OutboundSettings,
-  envoy: EnvoyBuild,
+  envoy: EnvoyFeatures,
   upstreams: TransparentProxyRules['Aliases'] = [],
 ): (listener: Listener) => ChainAliases {
   if (!isMigrating(config)) return () => []

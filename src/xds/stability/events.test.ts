@@ -14,6 +14,7 @@ import {
   NAME_MIGRATION_CONFIG_KEY,
   type ProxyConfig,
   type ProxyIssuerPolicy,
+  resolveEnvoyFeatures,
   withIssuerPolicy,
 } from '#mesh'
 import { ResourceEncoder } from '../delta/encoder.ts'
@@ -38,7 +39,12 @@ class Listeners {
 
   /** Applies a config, and returns what Envoy would drain. */
   update(config: ProxyConfig): string[] {
-    const envoy = { version: this.version, tls: 'BoringSSL', reports: true, stableListeners: true }
+    const envoy = resolveEnvoyFeatures({
+      version: this.version,
+      tls: 'BoringSSL',
+      reports: true,
+      stableListeners: true,
+    })
     const before = this.resources?.listeners.filter(({ name }) => name !== CONNECTION_REVOCATION_LISTENER) ?? []
     const now = renderResources(config, {
       envoy,

@@ -10,8 +10,6 @@ import { ISSUER_FILTER_NAME } from '../resources/authorization/issuer-rbac.ts'
 import type { FilterChain, RouteConfiguration } from '../resources/kinds.ts'
 import { connectionManagerOf, isHttpChain, mapTerminalFilters } from '../resources/listener-settings.ts'
 
-/** The oldest Envoy whose Lua filter can drain a connection. */
-export const MIN_ENVOY_FOR_RECONNECT = [1, 37, 0]
 /** Starts the filter's name. The rest is a hash of its connection manager. */
 export const RECONNECT_FILTER_PREFIX = 'hanse_reconnect_'
 /** Each enabled filter costs one Lua state per Envoy thread, and a sidecar can have thousands of upstreams. */

@@ -8,7 +8,7 @@ import { hash } from 'node:crypto'
 import type { ProxyConfig, ProxyIssuerPolicy, TransparentProxyRules } from '#mesh'
 import { findResourceReferences } from '../delta/references.ts'
 import type { FilterChain, Listener, ProxyResources } from '../resources/kinds.ts'
-import { isVersionAtLeast, type RenderContext } from '../resources/render-context.ts'
+import type { RenderContext } from '../resources/render-context.ts'
 import type { OutboundSettings } from '../resources/sidecar-parts.ts'
 import { memoized } from '../resources/stage-memo.ts'
 import {
@@ -29,7 +29,7 @@ import {
   versionSuffixes,
 } from './chain-history.ts'
 import { matcherOf, supportsMatcher, withRenamedChains } from './chain-selection.ts'
-import { MIN_ENVOY_FOR_RECONNECT, withReconnectFilter, withReconnects } from './graceful-reconnect.ts'
+import { withReconnectFilter, withReconnects } from './graceful-reconnect.ts'
 import { isHarmlessChange } from './harmless-changes.ts'
 
 /** The version of each listener that Envoy has accepted, by name. */
@@ -69,7 +69,7 @@ export function withRetainedChains(
 ): ProxyResources {
   const { envoy, listenerVersions = new Map<string, string>() } = context
   const policy = config.Kind === 'mesh-gateway' ? null : config.IssuerPolicy
-  const reconnects = isVersionAtLeast(envoy.version, MIN_ENVOY_FOR_RECONNECT)
+  const reconnects = envoy.gracefulReconnect
   const [nameOf, aliasesOf] = [acceptedListenerNames(listenerVersions), chainAliasesOf(config, envoy, context.aliases)]
   const renderedListeners = resources.listeners.map((listener): Rendered => {
     if (!supportsMatcher(listener)) return { listener, json: '', aliases: [] }

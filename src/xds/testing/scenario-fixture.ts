@@ -18,7 +18,7 @@ import {
   RegisterRequest,
 } from '#codec'
 import { catalog, configEntry, preparedQuery } from '#endpoints'
-import { decodeEntryJson, type ProxyConfig } from '#mesh'
+import { decodeEntryJson, type ProxyConfig, resolveEnvoyFeatures } from '#mesh'
 import { StoredRoots } from '#state'
 import {
   assignVirtualIps,
@@ -57,7 +57,7 @@ const messages = EnvoyMessageCodec.load()
  */
 export async function replay(scenario: Scenario, change: Partial<RenderContext> = {}): Promise<ProxyResources> {
   const context: RenderContext = {
-    envoy: { version: '', tls: '' },
+    envoy: resolveEnvoyFeatures({ version: '', tls: '' }),
     messages: await messages,
     onProblem: ({ names, reason }) => {
       throw new Error(`${names.join(', ')}: ${reason}`)

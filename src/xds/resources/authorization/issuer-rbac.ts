@@ -7,7 +7,7 @@
  * list datacenters.
  */
 import { escapeRegex } from '#base'
-import type { ProxyIssuerPolicy } from '#mesh'
+import { type EnvoyFeatures, FIXED_IDENTITY_CONFIG_KEY, type ProxyConfig, type ProxyIssuerPolicy } from '#mesh'
 import { type AnyMessage, type EnvoyMessageName, type Message, packAny, typeUrlOf } from '../../messages.ts'
 import type { Filter, HttpFilter } from '../kinds.ts'
 
@@ -105,8 +105,15 @@ export const httpIssuerFilter = (policy: ProxyIssuerPolicy): HttpFilter => ({
   }),
 })
 
-/** The oldest Envoy version whose network filters can read the issuer. */
-export const MIN_ENVOY_FOR_L4_ISSUER_CHECK = [1, 37, 0]
+/**
+ * Whether all of a proxy's mesh filter chains check the client certificate once, after the handshake. Adding those
+ * filters to a running proxy would close its connections, so they need proof that the proxy does not predate them. A
+ * fixed identity is that proof, because both came with 0.3.
+ */
+export const checksCertificatePerConnection = (
+  { Config }: Pick<ProxyConfig, 'Config'>,
+  envoy: EnvoyFeatures,
+): boolean => envoy.handshakeFilters && Config[FIXED_IDENTITY_CONFIG_KEY] === true
 
 /**
  * Wraps a message in a TypedStruct, so that it can have fields that the generated definitions lack. Envoy converts the

@@ -25,7 +25,7 @@ const FORWARDING_HEADERS = `${ENVOY_HEADERS}|x[-_]forwarded[-_].*|forwarded|x[-_
 function trustedProxiesOf({ ClientAddress }: IngressConfig, context: RenderContext): TrustedProxies | undefined {
   if (ClientAddress?.TrustedProxies !== undefined) return ClientAddress.TrustedProxies
   const hasProxyProtocol = (ClientAddress?.ProxyProtocol ?? 'none') !== 'none'
-  if (!context.envoy.stableListeners && !hasProxyProtocol) return undefined
+  if (!context.envoy.detectsClientAddress && !hasProxyProtocol) return undefined
   return context.defaults?.sanitizedForwardingHeaders ? 0 : 'all'
 }
 

@@ -6,16 +6,12 @@
  * as `<key>_0`, so it lands exactly on its instance. If the instance is not on the ring, the connection lands on the
  * next healthy instance.
  */
-import { ANY_INSTANCE, INSTANCE_SNI_PATTERN, instanceKey, type ResolvedEndpoint } from '#mesh'
+import { ANY_INSTANCE, type EnvoyFeatures, INSTANCE_SNI_PATTERN, instanceKey, type ResolvedEndpoint } from '#mesh'
 import { type Message, packAny } from '../../messages.ts'
 import type { ClusterFields } from '../cluster.ts'
 import { tcpProxyFilter } from '../http-manager.ts'
 import type { Filter, LoadAssignment } from '../kinds.ts'
-import { isVersionAtLeast } from '../render-context.ts'
 import { buildEnvoyAddress } from '../values.ts'
-
-/** Whether an Envoy version can hash a string. An earlier version gives an instance SNI to any healthy instance. */
-export const envoySelectsInstances = (version: string): boolean => isVersionAtLeast(version, [1, 38])
 
 const HASH_INPUT = 'hanse.instance'
 const SNI = 'connection.requested_server_name'
@@ -28,14 +24,14 @@ function rewrittenSni(replacement: string) {
 }
 
 /** Filters that forward an instance SNI to its instance, and any other SNI to the cluster of that name. */
-export function instanceSelectionFilters(statPrefix: string, envoyVersion: string): Filter[] {
+export function instanceSelectionFilters(statPrefix: string, envoy: EnvoyFeatures): Filter[] {
   const cluster = { object_key: 'envoy.tcp_proxy.cluster', format_string: rewrittenSni(`\\1${ANY_INSTANCE}\\3`) }
   const hash = { object_key: HASH_INPUT, factory_key: 'envoy.hashable_string', format_string: rewrittenSni('\\2_0') }
   return [
     {
       name: 'envoy.filters.network.set_filter_state',
       typed_config: packAny('envoy.extensions.filters.network.set_filter_state.v3.Config', {
-        on_new_connection: envoySelectsInstances(envoyVersion) ? [cluster, hash] : [cluster],
+        on_new_connection: envoy.selectsInstances ? [cluster, hash] : [cluster],
       }),
     },
     tcpProxyFilter('gatewayToLocal', statPrefix, { cluster: '', hash_policy: [{ filter_state: { key: HASH_INPUT } }] }),
@@ -58,8 +54,8 @@ const FEW_STATISTICS = {
  * The settings of a target's instance cluster. Each endpoint gets at least two points on the ring, because Envoy's
  * rounding may take one away. The size is a power of two, so that the cluster rarely changes.
  */
-export function instanceClusterFields(endpoints: number, envoyVersion: string): ClusterFields {
-  if (!envoySelectsInstances(envoyVersion)) return {}
+export function instanceClusterFields(endpoints: number, envoy: EnvoyFeatures): ClusterFields {
+  if (!envoy.selectsInstances) return {}
   const minimum_ring_size = Math.max(MIN_RING_SIZE, 2 ** Math.ceil(Math.log2(2 * endpoints)))
   return { lb_policy: 'RING_HASH', ring_hash_lb_config: { minimum_ring_size }, metadata: FEW_STATISTICS }
 }

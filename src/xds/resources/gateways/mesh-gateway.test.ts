@@ -4,7 +4,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { AccessLogs } from '#codec'
-import type { MeshGatewayProxyConfig } from '#mesh'
+import { type MeshGatewayProxyConfig, resolveEnvoyFeatures } from '#mesh'
 import type { Cluster } from '../kinds.ts'
 import { meshGatewayResources } from './mesh-gateway.ts'
 
@@ -35,7 +35,10 @@ function discovery({ type, cluster_type }: Cluster): unknown {
 
 /** The clusters with their discovery types, and the SNI names of the filter chains. */
 function told(change: Partial<MeshGatewayProxyConfig> = {}) {
-  const { clusters, listeners } = meshGatewayResources({ ...proxyConfig, ...change }, { version: '1.40.0', tls: '' })
+  const { clusters, listeners } = meshGatewayResources(
+    { ...proxyConfig, ...change },
+    resolveEnvoyFeatures({ version: '1.40.0', tls: '' }),
+  )
   return {
     clusters: Object.fromEntries(clusters.map((cluster) => [cluster.name, discovery(cluster)])),
     names: (listeners[0]?.filter_chains ?? []).flatMap((chain) => chain.filter_chain_match?.server_names ?? ['any']),
@@ -72,7 +75,7 @@ test('servers are reachable before the CA is initialized, and only through gatew
 })
 
 test('the listener stays the same when all servers, services and remote gateways disappear', () => {
-  const envoy = { version: '1.40.0', tls: '', stableListeners: true }
+  const envoy = resolveEnvoyFeatures({ version: '1.40.0', tls: '', stableListeners: true })
   const OtherDatacenters = proxyConfig.OtherDatacenters.map(({ Name }) => ({ Name, Gateways: [], ServerGateways: [] }))
   const empty = { ...proxyConfig, OtherDatacenters, Servers: [], Services: [] }
   assert.deepEqual(meshGatewayResources(empty, envoy).listeners, meshGatewayResources(proxyConfig, envoy).listeners)

@@ -7,6 +7,7 @@
  */
 import {
   datacenterSni,
+  type EnvoyFeatures,
   type GatewayBindAddress,
   type MeshGatewayProxyConfig,
   type MeshGatewayServiceTarget,
@@ -28,7 +29,6 @@ import {
   fastRefreshDnsClusterSettings,
 } from '../outbound/discovery.ts'
 import { instanceOutlierDetection } from '../outbound/outlier-detection.ts'
-import { type EnvoyBuild, isVersionAtLeast } from '../render-context.ts'
 import { buildEnvoyAddress, PANIC_MODE_DISABLED, TLS_INSPECTOR } from '../values.ts'
 import { instanceClusterFields, instanceSelectionFilters, keyedLoadAssignment } from './instance-selection.ts'
 
@@ -45,11 +45,10 @@ export const REMOTE_GATEWAY_OUTLIER_DETECTION: Cluster['outlier_detection'] = {
 }
 
 /** Returns all resources of a mesh gateway. */
-export function meshGatewayResources(proxyConfig: MeshGatewayProxyConfig, envoy: EnvoyBuild): ProxyResources {
+export function meshGatewayResources(proxyConfig: MeshGatewayProxyConfig, envoy: EnvoyFeatures): ProxyResources {
   const remote = [...remoteServices(proxyConfig), ...remoteServers(proxyConfig)]
   const servers = localServers(proxyConfig)
-  const routesInstances =
-    (envoy.stableListeners || proxyConfig.RoutesInstances) && isVersionAtLeast(envoy.version, [1, 36])
+  const routesInstances = (envoy.constantGatewayChains || proxyConfig.RoutesInstances) && envoy.acceptsInstanceSni
   const { Config, ConnectTimeoutMs, Services } = proxyConfig
   const services = serviceResources(Services, {
     Config,
@@ -59,9 +58,9 @@ export function meshGatewayResources(proxyConfig: MeshGatewayProxyConfig, envoy:
   })
   const chains = [
     ...sniChains('gatewayToRemote', remote),
-    ...(envoy.stableListeners ? anyServerChain(proxyConfig) : sniChains('gatewayToLocal', servers)),
+    ...(envoy.constantGatewayChains ? anyServerChain(proxyConfig) : sniChains('gatewayToLocal', servers)),
     {
-      filters: routesInstances ? instanceSelectionFilters(LOCAL_STAT_PREFIX, envoy.version) : bySni(LOCAL_STAT_PREFIX),
+      filters: routesInstances ? instanceSelectionFilters(LOCAL_STAT_PREFIX, envoy) : bySni(LOCAL_STAT_PREFIX),
     },
   ]
   const clusters = [...remote, ...servers]
@@ -85,7 +84,7 @@ export function meshGatewayResources(proxyConfig: MeshGatewayProxyConfig, envoy:
 }
 
 type ClusterSettings = Pick<MeshGatewayProxyConfig, 'Config' | 'ConnectTimeoutMs'>
-type ServiceSettings = ClusterSettings & { readonly envoy: EnvoyBuild; readonly routesInstances: boolean }
+type ServiceSettings = ClusterSettings & { readonly envoy: EnvoyFeatures; readonly routesInstances: boolean }
 type ServiceResources = Pick<ProxyResources, 'clusters' | 'endpoints'> & { readonly settings: string }
 
 /** The gateways of a datacenter differ only during a rollout. */
@@ -195,7 +194,7 @@ const localCluster = ({ Config, ConnectTimeoutMs }: ClusterSettings, { name, end
  */
 function instanceCluster(
   { SNI, InstanceSNI, Endpoints }: MeshGatewayServiceTarget,
-  { ConnectTimeoutMs, envoy: { version } }: ServiceSettings,
+  { ConnectTimeoutMs, envoy }: ServiceSettings,
 ) {
   if (!InstanceSNI) return undefined
   const name = InstanceSNI.toLowerCase()
@@ -205,7 +204,7 @@ function instanceCluster(
     alt_stat_name: SNI.toLowerCase(),
     discovery: clusterDiscoverySettings(name, Endpoints, 'STRICT_DNS', (type) => dnsClusterSettings(type, assignment)),
     connectTimeoutMs: ConnectTimeoutMs,
-    ...instanceClusterFields(Endpoints.length, version),
+    ...instanceClusterFields(Endpoints.length, envoy),
     // By default Envoy may hold a health change back for a second, while callers already select the instance.
     common_lb_config: { ...PANIC_MODE_DISABLED.common_lb_config, update_merge_window: '0s' },
   })

@@ -88,8 +88,7 @@ function clustersOf(
   balancer: LoadBalancer | null,
   { envoy, defaults }: RenderContext,
 ): Cluster[] {
-  // Only an Envoy with a current bootstrap has internal listeners.
-  const hasInstances = envoy.stableListeners ? hasInstanceEndpoints : undefined
+  const hasInstances = envoy.remoteInstances ? hasInstanceEndpoints : undefined
   const all = renderedTargets(cluster)
   const outliers = targetOutlierDetection(proxyConfig.Datacenter, cluster, upstream, hasInstances)
   const { Service, Datacenter, TLS } = proxyConfig

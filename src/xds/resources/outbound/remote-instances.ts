@@ -7,12 +7,12 @@
  * See docs/decisions/0023-remote-instances.md.
  */
 import { isIP } from 'node:net'
-import type { RemoteInstance, ResolvedCluster, ResolvedTarget, ResolvedUpstream } from '#mesh'
+import type { EnvoyFeatures, RemoteInstance, ResolvedCluster, ResolvedTarget, ResolvedUpstream } from '#mesh'
 import { packAny } from '../../messages.ts'
 import { buildCluster, type ClusterOptions } from '../cluster.ts'
 import { tcpProxyFilter } from '../http-manager.ts'
 import type { Cluster, Listener, LoadAssignment, ProxyResources } from '../kinds.ts'
-import type { EnvoyBuild, RenderContext } from '../render-context.ts'
+import type { RenderContext } from '../render-context.ts'
 import { ADS_CONFIG_SOURCE, speaksHttp2 } from '../values.ts'
 import { PANIC_IF_ALL_EJECTED } from './cluster-set.ts'
 import { dnsClusterSettings, loadAssignment } from './discovery.ts'
@@ -123,7 +123,7 @@ export function withMeshGatewayListener(
   resources: ProxyResources,
   { envoy }: RenderContext,
 ): ProxyResources {
-  return envoy.stableListeners ? { ...resources, listeners: [...resources.listeners, gatewayListener()] } : resources
+  return envoy.remoteInstances ? { ...resources, listeners: [...resources.listeners, gatewayListener()] } : resources
 }
 
 /** Makes each cluster of remote instances pass the name of its mesh gateways to that listener. */
@@ -133,8 +133,8 @@ export const withGatewayMetadata = (_: unknown, resources: ProxyResources): Prox
 })
 
 /** Returns the clusters of mesh gateways to which that listener connects. */
-export function meshGatewayClusters(clusters: readonly ResolvedCluster[], envoy: EnvoyBuild): Cluster[] {
-  if (!envoy.stableListeners) return []
+export function meshGatewayClusters(clusters: readonly ResolvedCluster[], envoy: EnvoyFeatures): Cluster[] {
+  if (!envoy.remoteInstances) return []
   const isPooled = ({ Remote }: ResolvedTarget) => Remote?.IsPooled
   const targets = clusters
     .filter(({ Targets }) => Targets.some(isPooled))

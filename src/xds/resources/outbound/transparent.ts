@@ -5,6 +5,7 @@
 import { formatHostPort } from '#base'
 import {
   type DirectlyDialedPods,
+  type EnvoyFeatures,
   serviceSni,
   serviceSpiffeId,
   sniForEndpointSelector,
@@ -16,7 +17,6 @@ import { buildCluster } from '../cluster.ts'
 import { isDualStack } from '../dual-stack.ts'
 import { CLOSE_CONNECTION_FILTER, tcpProxyFilter } from '../http-manager.ts'
 import type { Cluster, Filter, FilterChain, Listener } from '../kinds.ts'
-import type { EnvoyBuild } from '../render-context.ts'
 import type { ClusterSettings, OutboundConfig, UpstreamSet } from '../sidecar-parts.ts'
 import { upstreamMtlsSocket } from '../tls/tls.ts'
 import { buildEnvoyAddress, hostRange, ORIGINAL_DST_FILTER, PASSTHROUGH_CLUSTER } from '../values.ts'
@@ -56,12 +56,12 @@ export const outboundListenerName = ({ Transparent }: UpstreamSet): string =>
  * Returns the listener for redirected connections. Envoy rejects a listener without filter chains, so no listener is
  * returned if there are no filter chains. Redirected connections are then refused.
  */
-export function transparentProxyListeners(proxyConfig: OutboundConfig, { stableListeners }: EnvoyBuild): Listener[] {
+export function transparentProxyListeners(proxyConfig: OutboundConfig, { retainsChains }: EnvoyFeatures): Listener[] {
   const { Port, MeshOnly, RoutesPorts, Destinations } = proxyConfig.Transparent
   if (Port === 0) return []
   const routing =
-    RoutesPorts || stableListeners
-      ? routingByMatcher(proxyConfig, Boolean(stableListeners))
+    RoutesPorts || retainsChains
+      ? routingByMatcher(proxyConfig, retainsChains)
       : { filter_chains: chainsByAddress(proxyConfig) }
   if (MeshOnly && routing.filter_chains?.length === 0) return []
   const passing = tcpProxyFilter('passthrough', `upstream.${PASSTHROUGH_CLUSTER}`, { cluster: PASSTHROUGH_CLUSTER })
@@ -87,7 +87,7 @@ function chainsByAddress(proxyConfig: OutboundConfig): FilterChain[] {
 }
 
 /** Returns named filter chains, and the matcher that selects among them. */
-function routingByMatcher(proxyConfig: OutboundConfig, stableListeners: boolean): FilterChainsWithMatcher {
+function routingByMatcher(proxyConfig: OutboundConfig, retainsChains: boolean): FilterChainsWithMatcher {
   const { Upstreams, Pods, ClusterIPs, RefusedPorts, Denied = [], NodeAddresses } = proxyConfig.Transparent
   const pods = Pods.flatMap((each): FilterChainWithAddresses[] => {
     const cluster = podsClusterName(proxyConfig, each)
@@ -120,7 +120,7 @@ function routingByMatcher(proxyConfig: OutboundConfig, stableListeners: boolean)
   const inMesh = [...Upstreams.flatMap((each) => upstreamChains(proxyConfig, each)), ...pods, refused, denied]
   const chains = isDualStack(proxyConfig) ? inMesh.map(withIpv6VirtualIps) : inMesh
   const routing = buildOriginalDstChainMatcher(chains, externalDestinationFilterChains(proxyConfig), NodeAddresses)
-  return proxyConfig.Transparent.PassesOwnIP ? passingOwnIp(routing, stableListeners) : routing
+  return proxyConfig.Transparent.PassesOwnIP ? passingOwnIp(routing, retainsChains) : routing
 }
 
 const withIpv6VirtualIps = (chain: FilterChainWithAddresses): FilterChainWithAddresses => ({

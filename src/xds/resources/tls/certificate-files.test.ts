@@ -3,7 +3,7 @@
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import type { IngressConfig, LinkedServiceConfig } from '#mesh'
+import { type IngressConfig, type LinkedServiceConfig, resolveEnvoyFeatures } from '#mesh'
 import { ingressSecrets } from '../gateways/ingress-tls.ts'
 import { tlsOriginationSecrets } from '../gateways/terminating-gateway-tls.ts'
 import type { RenderContext } from '../render-context.ts'
@@ -15,7 +15,7 @@ const Certificates: IngressConfig['Certificates'] = [
 const WATCH = { watched_directory: { path: '/tls' } }
 
 function secretsFor(version: string, isFallback = false) {
-  const context = { envoy: { version, tls: '' }, isFallback } as RenderContext
+  const context = { envoy: resolveEnvoyFeatures({ version, tls: '' }), isFallback } as RenderContext
   return [
     ...ingressSecrets({ Certificates } as IngressConfig, context),
     ...tlsOriginationSecrets({ CAFile: '/tls/ca.crt', CertFile: '', KeyFile: '' } as LinkedServiceConfig, context),

@@ -6,23 +6,16 @@
  */
 import { basename, dirname } from 'node:path'
 import type { Secret } from '../kinds.ts'
-import { isVersionAtLeast, type RenderContext } from '../render-context.ts'
-
-/**
- * The oldest Envoy version known to survive missing files in a `watched_directory`. Envoy 1.36 starts the watch before
- * it reads the files, but sets the callback only afterwards. If the read fails, the next change in the directory
- * crashes Envoy.
- */
-const MIN_WATCHED_DIRECTORY_VERSION = [1, 40]
+import type { RenderContext } from '../render-context.ts'
 
 /** Whether Envoy reads a secret from files. */
 export const isFileBackedSecret = ({ tls_certificate, validation_context }: Secret): boolean =>
   Boolean(tls_certificate?.private_key?.filename || validation_context?.trusted_ca?.filename)
 
 /** Returns the builders of a secret's file references and directory watch for one Envoy. */
-export function secretFileFields({ envoy: { version }, isFallback }: Pick<RenderContext, 'envoy' | 'isFallback'>) {
+export function secretFileFields({ envoy, isFallback }: Pick<RenderContext, 'envoy' | 'isFallback'>) {
   // Without `watched_directory`, Envoy watches each file's parent directory, but only after reading the files.
-  const isWatchSafe = version === '' || isVersionAtLeast(version, MIN_WATCHED_DIRECTORY_VERSION)
+  const isWatchSafe = envoy.watchedDirectory
   return {
     watch: (path: string) => (isWatchSafe ? { watched_directory: { path } } : {}),
     file(configured: string) {

@@ -4,26 +4,17 @@
  */
 import type { Cluster, FilterChain, ProxyResources } from '../kinds.ts'
 import { mapFilterChains } from '../listener-settings.ts'
-import { isVersionAtLeast, type RenderContext } from '../render-context.ts'
+import type { RenderContext } from '../render-context.ts'
 import { type CommonTlsContext, commonTlsContextOf, withCommonTlsFields } from './tls.ts'
 
 const GROUPS = ['X25519MLKEM768', 'X25519', 'P-256']
-/**
- * The oldest Envoy version known to accept these key exchange groups. An Envoy that does not accept them would reject
- * every resource that uses TLS.
- */
-const MIN_ENVOY_VERSION = [1, 36, 2]
-/**
- * The TLS library that supports these key exchange groups. FIPS builds use a different library with different groups.
- */
-const SUPPORTED_TLS_LIBRARY = 'BoringSSL'
 
 /**
  * Adds the key exchange groups to every TLS context that does not configure its own groups, if this Envoy supports the
  * hybrid groups.
  */
 export function withHybridKeyExchange(_: unknown, resources: ProxyResources, { envoy }: RenderContext): ProxyResources {
-  if (envoy.tls !== SUPPORTED_TLS_LIBRARY || !isVersionAtLeast(envoy.version, MIN_ENVOY_VERSION)) return resources
+  if (!envoy.hybridKeyExchange) return resources
   return {
     ...resources,
     clusters: resources.clusters.map((cluster) => withGroups(cluster, ALLOW_TLS_1_3)),

@@ -6,11 +6,11 @@
  * of a service shared would resume more sessions, but outlive those changes. Only a certificate's expiry changes no
  * context, and so needs a check of its own.
  */
-import { FIXED_IDENTITY_CONFIG_KEY, type ProxyConfig } from '#mesh'
-import { MIN_ENVOY_FOR_L4_ISSUER_CHECK, typedStruct } from '../authorization/issuer-rbac.ts'
+import type { ProxyConfig } from '#mesh'
+import { checksCertificatePerConnection, typedStruct } from '../authorization/issuer-rbac.ts'
 import type { Cluster, Filter, FilterChain, ProxyResources } from '../kinds.ts'
 import { mapFilterChains } from '../listener-settings.ts'
-import { isVersionAtLeast, type RenderContext } from '../render-context.ts'
+import type { RenderContext } from '../render-context.ts'
 import { isMeshTls } from './issuer-secrets.ts'
 
 /** Envoy uses a TLS 1.3 ticket once, so with its default of one ticket, only the first connection of a burst resumes. */
@@ -84,17 +84,13 @@ const EXPIRY_FILTERS: readonly Filter[] = [
   },
 ]
 
-/**
- * The pipeline stage that refuses expired certificates also in resumed sessions. It applies only to pods with a fixed
- * identity: other proxies may predate it, and a changed filter chain would close their connections.
- */
+/** The pipeline stage that refuses expired certificates also in resumed sessions. */
 export function withExpiryChecks(
   config: ProxyConfig,
   resources: ProxyResources,
   { envoy }: RenderContext,
 ): ProxyResources {
-  const isFixed = config.Kind === 'connect-proxy' && config.Config[FIXED_IDENTITY_CONFIG_KEY] === true
-  if (!isFixed || !isVersionAtLeast(envoy.version, MIN_ENVOY_FOR_L4_ISSUER_CHECK)) return resources
+  if (config.Kind !== 'connect-proxy' || !checksCertificatePerConnection(config, envoy)) return resources
   const checked = (chain: FilterChain): FilterChain =>
     isMeshTls(chain.transport_socket) ? { ...chain, filters: [...EXPIRY_FILTERS, ...(chain.filters ?? [])] } : chain
   return { ...resources, listeners: resources.listeners.map((each) => mapFilterChains(each, checked)) }

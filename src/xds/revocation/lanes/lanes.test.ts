@@ -3,13 +3,13 @@
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import type { SidecarConfig } from '#mesh'
+import { resolveEnvoyFeatures, type SidecarConfig } from '#mesh'
 import { EnvoyMessageCodec } from '../../messages.ts'
 import { renderResources } from '../../pipeline.ts'
 import { proxyConfigOf, readScenario } from '../../testing/scenario-fixture.ts'
 
 const messages = await EnvoyMessageCodec.load()
-const envoy = { version: '1.40.0', tls: 'BoringSSL', stableListeners: true }
+const envoy = resolveEnvoyFeatures({ version: '1.40.0', tls: 'BoringSSL', stableListeners: true })
 
 async function lanesOf(change: Partial<SidecarConfig>) {
   const config = await proxyConfigOf(readScenario('inbound-http'))

@@ -6,7 +6,7 @@
  * Failing the health check of a lane's cluster closes that caller's connections and streams, and no others. ledger.ts
  * decides which lanes exist. Reasons and costs: docs/decisions/0015-revocation.md.
  */
-import { inboundPoliciesOf, inboundPolicyOf, type ProxyConfig } from '#mesh'
+import { type EnvoyFeatures, inboundPoliciesOf, inboundPolicyOf, type ProxyConfig } from '#mesh'
 import { chainPolicyName } from '../../resources/inbound/chain-policies.ts'
 import { hasEscapeHatch, inboundPortClusterName } from '../../resources/inbound/inbound-groups.ts'
 import { isMigrating, portAliasesOf } from '../../resources/inbound/port-aliases.ts'
@@ -20,7 +20,6 @@ import {
   type Secret,
 } from '../../resources/kinds.ts'
 import { connectionManagerOf, mapFilterChains } from '../../resources/listener-settings.ts'
-import { type EnvoyBuild, isVersionAtLeast } from '../../resources/render-context.ts'
 import { commonTlsContextOf, leafSecretName } from '../../resources/tls/tls.ts'
 import { hasGracefulDefaultDeny } from '../graceful-default-deny.ts'
 import {
@@ -34,19 +33,12 @@ import { laneResources } from './lane-resources.ts'
 import { LaneLedger, type ServicePolicy } from './ledger.ts'
 import { constantHttpChain, constantTcpChain } from './public-chains.ts'
 
-/** The oldest Envoy with `envoy.hashable_string`. */
-const MIN_ENVOY_FOR_LANES = [1, 38, 0]
-
-/** Whether an Envoy's version and bootstrap allow lanes. */
-export const supportsLanes = ({ stableListeners, version }: EnvoyBuild): boolean =>
-  stableListeners === true && isVersionAtLeast(version, MIN_ENVOY_FOR_LANES)
-
 /**
  * Whether a proxy gets lanes. An escape-hatch listener may route anywhere, and an escape-hatch cluster may need the
  * caller's real connection, for PROXY protocol or the original destination.
  */
-export const usesLanes = (config: ProxyConfig, envoy: EnvoyBuild): boolean =>
-  supportsLanes(envoy) && enforcesIntentions(config) && !(config.Kind === 'connect-proxy' && hasEscapeHatch(config))
+export const usesLanes = (config: ProxyConfig, envoy: EnvoyFeatures): boolean =>
+  envoy.lanes && enforcesIntentions(config) && !(config.Kind === 'connect-proxy' && hasEscapeHatch(config))
 
 /** Builds the route table of the health check listener. */
 export const laneCheckRoutes = (failing: readonly { readonly serial: number }[]): RouteConfiguration =>

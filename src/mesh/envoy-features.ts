@@ -1,0 +1,103 @@
+/**
+ * Resolves an Envoy's version and node metadata into named options. No other file compares Envoy's version, except
+ * with a user's `EnvoyVersion` constraint.
+ */
+import { ENVOY_VERSIONS, isVersionAtLeast } from './envoy-versions.ts'
+
+/** The facts that an Envoy reports in its xDS node. */
+export interface EnvoyBuild {
+  /** Envoy's version, such as `1.40.0`; empty if unknown. */
+  readonly version: string
+  /** Envoy's TLS library, such as `BoringSSL`. */
+  readonly tls?: string
+  /** Whether Envoy has the extensions that log denials, and its bootstrap adds credentials to access log streams. */
+  readonly reports?: boolean
+  /**
+   * Whether Envoy's bootstrap enables internal listeners, and asks for listeners that configuration changes leave
+   * intact. Other Envoys keep the listeners of 0.2, because changing them in a server upgrade would close connections.
+   */
+  readonly stableListeners?: boolean
+  /** The lowest version of Linux that Envoy may be running on, such as `6.8`. Unset for other and unknown systems. */
+  readonly linux?: string
+  /** Whether Envoy's pod or host has no IPv4 address. */
+  readonly ipv6Only?: boolean
+}
+
+const OLDEST_MINOR_VERSION = ENVOY_VERSIONS.at(-1)!.split('.', 2).map(Number)
+
+/** Returns the options of an Envoy. An unknown version counts as older than all others, unless an option says otherwise. */
+export function resolveEnvoyFeatures(build: EnvoyBuild) {
+  const { version, tls, linux, reports = false, stableListeners = false, ipv6Only = false } = build
+  const since = (...first: number[]) => isVersionAtLeast(version, first)
+  const hasHashableString = since(1, 38)
+  return {
+    /** For messages, and for users' `EnvoyVersion` constraints. */
+    version,
+    /** Servers also serve an unsupported Envoy, which may reject its resources. */
+    isSupported: since(...OLDEST_MINOR_VERSION),
+    /** A new deny closes only the denied caller's connections. A sidecar's escape hatches can still rule that out. */
+    lanes: stableListeners && hasHashableString,
+
+    /** Listeners have constant fields, select named filter chains by a matcher, and retain replaced chains. */
+    retainsChains: stableListeners,
+    /** Listeners and routes get their hop's timeouts, keepalives and other settings for clients. */
+    clientSettings: stableListeners,
+    /** The clusters behind inbound TCP ports get their hop's settings, as all other clusters do. */
+    inboundTcpSettings: stableListeners,
+    /** A caller can balance over the instances behind remote mesh gateways, through an internal listener. */
+    remoteInstances: stableListeners,
+    /** Inbound routes take part in the graceful shutdown of a pod. */
+    gracefulTermination: stableListeners,
+    /** A sidecar can admit plaintext, for audit mode and port exceptions. */
+    plaintextPorts: stableListeners,
+    /** Ingress and API gateways detect the client's address, also without a `ClientAddress` setting. */
+    detectsClientAddress: stableListeners,
+    /** A mesh gateway's filter chains depend neither on the local servers nor on whether it advertises instance SNIs. */
+    constantGatewayChains: stableListeners,
+
+    /** A mesh gateway can forward an instance SNI to its service. */
+    acceptsInstanceSni: since(1, 36),
+    /** A mesh gateway selects the instance that an SNI names, instead of any healthy instance. */
+    selectsInstances: hasHashableString,
+    /** Envoy accepts X25519MLKEM768. Other versions, and FIPS builds, may reject every resource that names it. */
+    hybridKeyExchange: tls === 'BoringSSL' && since(1, 36, 2),
+    /** Network filters can read the client certificate, such as its issuer, after the TLS handshake. */
+    handshakeFilters: since(1, 37),
+    /** The Lua filter can drain a connection, which moves HTTP clients off a retained filter chain. */
+    gracefulReconnect: since(1, 37),
+    /** On CPUs with memory protection keys, earlier versions crash when they load their first Wasm module at runtime. */
+    wasm: since(1, 39),
+    /**
+     * Envoy survives missing files in a `watched_directory`, which is also assumed of an unknown version. Envoy 1.36
+     * sets the watch's callback only after it has read the files. If that fails, the directory's next change crashes it.
+     */
+    watchedDirectory: version === '' || since(1, 40),
+
+    /** Envoy sends access logs of denied calls to the server. */
+    denialLogs: reports,
+    /** Clusters look up IPv6 addresses in DNS. */
+    ipv6Lookups: ipv6Only,
+    /** The kernel knows Linux's numbers for socket options. */
+    linuxSocketOptions: Boolean(linux),
+    /** The kernel has TCP_RTO_MAX_MS. */
+    capsRetransmissionInterval: isVersionAtLeast(linux ?? '', [6, 15]),
+  } as const
+}
+/** The options of an Envoy. They must not identify the proxy, because only Envoys with equal options share resources. */
+export type EnvoyFeatures = ReturnType<typeof resolveEnvoyFeatures>
+
+/** A supported combination of an Envoy release and a bootstrap. */
+export interface EnvoyProfile {
+  /** Such as `1.40` or `1.36-earlier-bootstrap`. */
+  readonly name: string
+  /** It leaves out the facts of the host, which combine with every profile. */
+  readonly build: Required<Omit<EnvoyBuild, 'linux' | 'ipv6Only'>>
+}
+
+/** Each supported version with the current bootstrap, newest first, and then each with the bootstrap of 0.2. */
+export const ENVOY_PROFILES: readonly EnvoyProfile[] = [true, false].flatMap((stableListeners) =>
+  ENVOY_VERSIONS.map((version) => ({
+    name: `${version.split('.', 2).join('.')}${stableListeners ? '' : '-earlier-bootstrap'}`,
+    build: { version, tls: 'BoringSSL', reports: true, stableListeners },
+  })),
+)
