@@ -199,6 +199,7 @@ export {
 export { findNamespacePolicyProblem, NAMESPACE_POLICY_LIMITS, withAuditMode } from './namespace-policy.ts'
 export * from './namespaces.ts'
 export { withNormalizedKeys } from './opaque-config.ts'
+export * from './pod-facts.ts'
 export * from './pod-listeners.ts'
 export * from './pod-registration.ts'
 export * from './pod-termination.ts'

@@ -52,31 +52,12 @@ export const FIXED_IDENTITY_CONFIG_KEY = 'fixed_identity'
 export const SHARED_INTENTIONS_CONFIG_KEY = 'shared_intentions'
 /** `Proxy.Config` key with the `IdentityScope` of a fixed identity. The default is `service`. */
 export const IDENTITY_SCOPE_CONFIG_KEY = 'identity_scope'
-/**
- * Where the intentions for a pod's identity apply, apart from denies by name, which apply on every port.
- * - `pod`: on every port, because no Service has the name.
- * - `account`: as `pod`, but other workloads may share the name, so its allows skip a port whose Service has its own.
- * - `service`: on the ports of the Service with that name. Its callers must not gain access to the pod's other Services.
- * - `fallback`: that Service only has metrics, so also for the callers that the other Services' intentions do not match.
- */
-export type IdentityScope = 'pod' | 'account' | 'service' | 'fallback'
 /** `Proxy.Config` key that is true if the pod is prepared for a Service that does not select it, and so is no endpoint. */
 export const STANDBY_CONFIG_KEY = 'standby'
 /** `Proxy.Config` key with the names under which a running pod has called before a Service changed its identity. */
 export const EARLIER_IDENTITIES_CONFIG_KEY = 'earlier_identities'
 /** `Proxy.Config` key with the earlier identities whose restrictions still apply to the calls to the pod. */
 export const EARLIER_DESTINATIONS_CONFIG_KEY = 'earlier_destinations'
-/** The most earlier identities that are kept for one pod, oldest first. */
-export const MAX_EARLIER_IDENTITIES = 16
-
-/** Returns the earlier identities in a sidecar's `Proxy.Config`, or those that another key lists. */
-export function earlierIdentitiesOf(
-  config: Readonly<Record<string, unknown>> | null | undefined,
-  key = EARLIER_IDENTITIES_CONFIG_KEY,
-): readonly string[] {
-  const names = config?.[key]
-  return Array.isArray(names) ? names.slice(0, MAX_EARLIER_IDENTITIES).filter((name) => typeof name === 'string') : []
-}
 
 /** The `managed-by` meta value of the registrations that the controller writes for pods. */
 export const POD_MANAGED_BY_META_VALUE = 'consul-k8s-endpoints-controller'

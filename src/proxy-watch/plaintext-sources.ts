@@ -7,13 +7,11 @@ import type { Intention, NodeService } from '#codec'
 import { configEntrySourceForReads, matchSidecarIntentions, type ServiceAddresses } from '#endpoints'
 import {
   applicationPortsOf,
-  EARLIER_DESTINATIONS_CONFIG_KEY,
-  earlierIdentitiesOf,
   evaluateIntentions,
   hasFixedIdentity,
-  IDENTITY_SCOPE_CONFIG_KEY,
   intentionsForPodPort,
   type PlaintextAccess,
+  podFactsOf,
   withAuditMode,
 } from '#mesh'
 import type { ReadTx } from '#state'
@@ -166,8 +164,8 @@ export function acquirePlaintextSources(
     proxy.Proxy.DestinationServiceName,
     applicationPortsOf({ proxy }),
     hasFixedIdentity(proxy),
-    String(proxy.Proxy.Config?.[IDENTITY_SCOPE_CONFIG_KEY]),
-    earlierIdentitiesOf(proxy.Proxy.Config, EARLIER_DESTINATIONS_CONFIG_KEY),
+    podFactsOf(proxy).identityScope,
+    podFactsOf(proxy).earlierDestinations,
   ])
   const key = `plaintext sources ${JSON.stringify([services, pod.Audit, pod.Ports])}`
   return factory.viewWatch(key, (shared) => new PlaintextSourcesWatch(shared, pod))

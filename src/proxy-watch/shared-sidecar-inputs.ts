@@ -27,14 +27,13 @@ import {
 import { configEntrySourceForReads, readSidecarIntentions } from '#endpoints'
 import {
   applyRoutesToExplicitUpstream,
-  BYPASS_OWN_SERVICE_CONFIG_KEY,
   buildUpstreamQueries,
-  EARLIER_DESTINATIONS_CONFIG_KEY,
-  earlierIdentitiesOf,
   isTransparentProxy,
   POD_NAMESPACE_META_KEY,
   POD_UID_META_KEY,
   type ProxyLeafCertificate,
+  podConfigOf,
+  podFactsOf,
   resolveServiceConfig,
   sidecarPodNamespace,
   type UpstreamContext,
@@ -95,7 +94,8 @@ export function acquireSharedSidecarInputs(
   factory: WatchFactory,
   proxy: NodeService,
 ): SharedBuildRef<NodeService, SharedSidecarSnapshot> {
-  const { DestinationServiceName, Mode, MeshGateway, Upstreams, TransparentProxy, Config } = proxy.Proxy
+  const { DestinationServiceName, Mode, MeshGateway, Upstreams, TransparentProxy } = proxy.Proxy
+  const { bypassesOwnService, earlierDestinations } = podFactsOf(proxy)
   const isPod = proxy.Meta?.[POD_UID_META_KEY] !== undefined
   const args = NodeService.of({
     Kind: 'connect-proxy',
@@ -106,10 +106,7 @@ export function acquireSharedSidecarInputs(
       MeshGateway,
       Upstreams,
       TransparentProxy,
-      Config: {
-        [BYPASS_OWN_SERVICE_CONFIG_KEY]: Config?.[BYPASS_OWN_SERVICE_CONFIG_KEY] === true,
-        [EARLIER_DESTINATIONS_CONFIG_KEY]: earlierIdentitiesOf(Config, EARLIER_DESTINATIONS_CONFIG_KEY),
-      },
+      Config: podConfigOf({ bypassesOwnService, earlierDestinations }),
     }),
   })
   return new SharedBuildRef(factory, { builder: SharedSidecarInputs, key: `sidecars ${contentKey(args)}`, args })

@@ -8,11 +8,10 @@ import {
   authorizeRequest,
   buildIntentionRules,
   evaluateIntentions,
-  isHeadlessServiceProxy,
   isL7Protocol,
   namedPorts,
   POD_MANAGED_BY_META_VALUE,
-  SHARED_INTENTIONS_CONFIG_KEY,
+  podFactsOf,
   serviceSpiffeId,
 } from '#mesh'
 import { diagnoseFailedQuery, sidecarRegistrationOf } from './diagnose-service.ts'
@@ -47,8 +46,8 @@ export function diagnoseIntention(
   const defaultAllow = facts.allowsWithoutIntention
   const { intention, allowed } = evaluateIntentions(intentions.value, { source, datacenter, defaultAllow })
   const sidecars = fetchedValueOr(service.meshEndpoints, []).flatMap(sidecarRegistrationOf)
-  const shares = sidecars.some(({ Proxy: { Config } }) => Config?.[SHARED_INTENTIONS_CONFIG_KEY] === true)
-  const isHeadless = !shares && sidecars.some(isHeadlessServiceProxy)
+  const shares = sidecars.some((each) => podFactsOf(each).sharesIntentions)
+  const isHeadless = !shares && sidecars.some((each) => podFactsOf(each).isHeadless)
   if (allowed && !isAllowed.value && isHeadless) {
     const text = `the headless Service ${name} denies ${source}, because another Service on the same pod port restricts that caller`
     const Hint = `an intention whose destination is exactly "${name}" overrides the inherited restriction`

@@ -43,7 +43,7 @@ export async function waitForProxyRegistrations(
   { flags, signal, warn }: CommandContext,
 ): Promise<PodProxies> {
   // Imported on demand, so that `hanse -help` does not load the mesh code.
-  const { ADDITIONAL_PROXIES_CONFIG_KEY, POD_UID_META_KEY } = await import('#mesh')
+  const { POD_UID_META_KEY, podFactsOf } = await import('#mesh')
   const [namespace = '', name = ''] = (flags.string('pod') ?? '').split('/')
   const uid = flags.string('pod-uid')
   // Match the pod UID as well as the pod name, to ignore stale registrations of an earlier pod with the same name.
@@ -63,7 +63,8 @@ export async function waitForProxyRegistrations(
   try {
     const answers = watchApiResource(client, servicesOf(node), { query: { filter } }, { clock: systemClock, signal })
     for await (const { Services } of answers) {
-      const found = select(Services, flags.number('services') ?? 1, ADDITIONAL_PROXIES_CONFIG_KEY)
+      const listed = new Set(Services.flatMap((each) => podFactsOf(each).additionalProxyIds ?? []))
+      const found = select(Services, flags.number('services') ?? 1, listed)
       if (found !== undefined) return found
     }
   } finally {
@@ -78,11 +79,10 @@ export async function waitForProxyRegistrations(
  * additional if its ID is listed in another registration's `Proxy.Config`.
  *
  * @param count - the number of the pod's Envoys
- * @param listKey - the `Proxy.Config` key with the IDs of the additional registrations
+ * @param listed - the IDs of the additional registrations
  * @returns undefined while the registrations are incomplete
  */
-function select(all: readonly RegisteredProxy[], count: number, listKey: string): PodProxies | undefined {
-  const listed = new Set(all.flatMap(({ Proxy: { Config } }) => Config?.[listKey] ?? []))
+function select(all: readonly RegisteredProxy[], count: number, listed: ReadonlySet<string>): PodProxies | undefined {
   const additional = all.filter(({ ID }) => listed.has(ID))
   // Sort by port to get the order of the pod's services, because proxy ports are assigned in that order. The sidecar
   // containers expect their readiness and admin ports in the same order.

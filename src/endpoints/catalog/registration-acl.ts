@@ -13,7 +13,7 @@
 import { allowAllAuthorizer } from '#acl'
 import { foldCase } from '#base'
 import type { HealthCheck, Node, NodeService, RegisterRequest } from '#codec'
-import { EARLIER_DESTINATIONS_CONFIG_KEY, earlierIdentitiesOf } from '#mesh'
+import { podFactsOf } from '#mesh'
 import type { ReadTx } from '#state'
 import { grantsPodPermissions, usesPodBoundTokens } from '../acl/pod-permissions.ts'
 import type { AclPermissions } from '../permissions.ts'
@@ -82,8 +82,10 @@ export function authorizeRegistration(permissions: AclPermissions, registration:
   authorizeChecks(permissions, registration)
 }
 
-const hasEarlierNames = ({ Proxy: { Config } }: ServiceRecord): boolean =>
-  earlierIdentitiesOf(Config).length + earlierIdentitiesOf(Config, EARLIER_DESTINATIONS_CONFIG_KEY).length > 0
+function hasEarlierNames(service: ServiceRecord): boolean {
+  const { earlierIdentities, earlierDestinations } = podFactsOf(service)
+  return earlierIdentities.length + earlierDestinations.length > 0
+}
 
 /** Whether registering a service needs `mesh:write`, which Consul does not require. */
 export const isRenamedMeshGateway = ({ Kind, Service }: ServiceRecord): boolean =>

@@ -6,11 +6,10 @@ import { findActiveFederationMember } from '#ca'
 import type { Intention, KubernetesService, NamespacePolicy, NodeService } from '#codec'
 import {
   type ConfigEntrySource,
-  EARLIER_DESTINATIONS_CONFIG_KEY,
-  earlierIdentitiesOf,
   intentionsForRenamedPod,
   isNameGranted,
   matchIntentions,
+  podFactsOf,
   sidecarPodNamespace,
   withAuditMode,
 } from '#mesh'
@@ -57,8 +56,8 @@ export function matchSidecarIntentions(
   defaultAllow: boolean,
 ): readonly Intention[] {
   const intentionsOf = (name: string) => matchIntentions(entries, { by: 'destination', name })
-  const { DestinationServiceName, Config } = proxy.Proxy
-  const earlier = earlierIdentitiesOf(Config, EARLIER_DESTINATIONS_CONFIG_KEY).map(intentionsOf)
+  const { DestinationServiceName } = proxy.Proxy
+  const earlier = podFactsOf(proxy).earlierDestinations.map(intentionsOf)
   return intentionsForRenamedPod({ proxy, intentions: intentionsOf(DestinationServiceName) }, earlier, defaultAllow)
 }
 

@@ -10,22 +10,18 @@ import {
   applicationPortsOf,
   buildIntentionRules,
   type checkIntention,
-  EARLIER_DESTINATIONS_CONFIG_KEY,
-  earlierIdentitiesOf,
   evaluateIntentions,
   hasFixedIdentity,
-  IDENTITY_SCOPE_CONFIG_KEY,
   type IntentionDecision,
   intentionsForHeadlessService,
   intentionsForPodPort,
-  isHeadlessServiceProxy,
   matchIntentions,
   POD_UID_META_KEY,
   type PodService,
+  podFactsOf,
   resolveEnvoyExtensions,
   resolveServiceConfig,
   restrictionsOfEarlierNames,
-  STANDBY_CONFIG_KEY,
   sidecarPodNamespace,
 } from '#mesh'
 import type { ReadTx, ServiceInstance } from '#state'
@@ -63,7 +59,7 @@ export function checkEnforcedIntention(
   const decideAt = (own: PodService, others: readonly PodService[]): IntentionDecision => {
     if (![own, ...others].some(({ proxy }) => hasFixedIdentity(proxy)))
       return decide(
-        isHeadlessServiceProxy(own.proxy) ? intentionsForHeadlessService(own, others, defaultAllow) : own.intentions,
+        podFactsOf(own.proxy).isHeadless ? intentionsForHeadlessService(own, others, defaultAllow) : own.intentions,
       )
     const [main = decide(own.intentions), ...further] = applicationPortsOf(own).map((port) =>
       decide(intentionsForPodPort(own, others, port, defaultAllow)),
@@ -77,7 +73,7 @@ export function checkEnforcedIntention(
   const decisions = new Map<string, IntentionDecision>()
   for (const instance of tx.services.connectFor(destination)) {
     const { service: own } = instance
-    if (own.Kind !== 'connect-proxy' || own.Proxy.Config?.[STANDBY_CONFIG_KEY] === true) continue
+    if (own.Kind !== 'connect-proxy' || podFactsOf(own).isStandby) continue
     const others = otherProxiesOfSidecar(tx, instance)
     const key = JSON.stringify([own, ...others].map(decidingFieldsOf))
     if (!decisions.has(key)) decisions.set(key, decideAt(podService(own), others.map(podService)))
@@ -96,9 +92,9 @@ const decidingFieldsOf = (proxy: NodeService) => [
   sidecarPodNamespace(proxy),
   applicationPortsOf({ proxy }),
   hasFixedIdentity(proxy),
-  String(proxy.Proxy.Config?.[IDENTITY_SCOPE_CONFIG_KEY]),
-  isHeadlessServiceProxy(proxy),
-  earlierIdentitiesOf(proxy.Proxy.Config, EARLIER_DESTINATIONS_CONFIG_KEY),
+  podFactsOf(proxy).identityScope,
+  podFactsOf(proxy).isHeadless,
+  podFactsOf(proxy).earlierDestinations,
 ]
 
 /** Returns the other registrations that the same Envoy serves. */
@@ -107,7 +103,7 @@ function otherProxiesOfSidecar(tx: ReadTx, { node, service: own }: ServiceInstan
   // Only pods inherit, so a service on machines needs no scan of its nodes.
   const candidates = uid
     ? tx.services.ofPod(uid).flatMap((each) => (each.node.Node === node.Node ? each.service : []))
-    : isHeadlessServiceProxy(own)
+    : podFactsOf(own).isHeadless
       ? tx.services.ofNode(node.Node)
       : []
   const sameListener = candidates.filter(

@@ -3,7 +3,7 @@
  * its own in its federation state, as "<name> <earlier name>". A false claim can only restrict that datacenter's callers.
  */
 import { foldCase, intentionNamespace } from '#base'
-import { earlierIdentitiesOf, POD_NAMESPACE_META_KEY, type RenamedCaller } from '#mesh'
+import { POD_NAMESPACE_META_KEY, podFactsIn, type RenamedCaller } from '#mesh'
 import type { ReadTx } from '#state'
 
 const MAX_RENAMES = 256
@@ -15,7 +15,7 @@ export function listLocalRenames(tx: ReadTx): readonly string[] {
     .renamed()
     .filter(({ Kind, Meta }) => Kind === 'connect-proxy' && Meta?.[POD_NAMESPACE_META_KEY])
   const pairs = sidecars.flatMap(({ Proxy: { DestinationServiceName, Config } }) =>
-    earlierIdentitiesOf(Config).map((earlier) => foldCase(`${DestinationServiceName} ${earlier}`)),
+    podFactsIn(Config).earlierIdentities.map((earlier) => foldCase(`${DestinationServiceName} ${earlier}`)),
   )
   const valid = [...new Set(pairs)].filter((pair) => RENAME.test(pair)).sort()
   return [...Map.groupBy(valid, (pair) => intentionNamespace(nameOf(pair))).values()]

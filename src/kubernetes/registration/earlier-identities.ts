@@ -3,12 +3,7 @@
  * changes the pod's identity, so the catalog shows the change, also to a controller that has just started. No I/O.
  */
 import { intentionNamespace } from '#base'
-import {
-  EARLIER_DESTINATIONS_CONFIG_KEY,
-  EARLIER_IDENTITIES_CONFIG_KEY,
-  earlierIdentitiesOf,
-  MAX_EARLIER_IDENTITIES,
-} from '#mesh'
+import { MAX_EARLIER_IDENTITIES, podConfigOf, podFactsIn } from '#mesh'
 import { ROLLOUT_HASH_LABEL } from '../injection/pod-identity.ts'
 import { SIDECAR_SUFFIX } from './instance-ids.ts'
 import type { CatalogRegistration } from './pod-instances.ts'
@@ -28,7 +23,7 @@ export const isProxy = (value: unknown): value is { readonly Config?: Readonly<R
 
 /** Returns the earlier identities in a registration's `Proxy`, as a field that is absent for most pods. */
 export function earlierFieldOf(proxy: unknown): Pick<NamedInstance, 'earlier'> {
-  const earlier = isProxy(proxy) ? earlierIdentitiesOf(proxy.Config) : []
+  const earlier = isProxy(proxy) ? podFactsIn(proxy.Config).earlierIdentities : []
   return earlier.length > 0 ? { earlier } : {}
 }
 
@@ -71,10 +66,6 @@ export const withEarlierIdentities = (
     if (all.length === 0) return registration
     const names = [...new Set(all)].slice(0, MAX_EARLIER_IDENTITIES)
     const destinations = names.filter((name) => restricting.includes(name))
-    const Config = {
-      ...proxy.Config,
-      [EARLIER_IDENTITIES_CONFIG_KEY]: names,
-      ...(destinations.length > 0 && { [EARLIER_DESTINATIONS_CONFIG_KEY]: destinations }),
-    }
+    const Config = { ...proxy.Config, ...podConfigOf({ earlierIdentities: names, earlierDestinations: destinations }) }
     return { ...registration, Service: { ...Service, Proxy: { ...proxy, Config } } }
   })

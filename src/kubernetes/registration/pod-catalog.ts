@@ -11,13 +11,7 @@ import { hash } from 'node:crypto'
 import { SIDECAR_PORTS } from '#base'
 import { clientError, encodePathSegment, type HttpClient, nonNullList } from '#client'
 import { any, int, list, map, string, struct } from '#codec'
-import {
-  ADDITIONAL_PROXIES_CONFIG_KEY,
-  POD_MANAGED_BY_META_VALUE,
-  POD_UID_META_KEY,
-  STANDBY_CONFIG_KEY,
-  VIRTUAL_NODE_NAME_SUFFIX,
-} from '#mesh'
+import { POD_MANAGED_BY_META_VALUE, POD_UID_META_KEY, podFactsIn, VIRTUAL_NODE_NAME_SUFFIX } from '#mesh'
 import { forEachConcurrently, type RejectedWrite } from './concurrent-writes.ts'
 import { earlierFieldOf, isProxy, type NamedInstance, withEarlierIdentities } from './earlier-identities.ts'
 import { InheritedPods } from './inherited-pods.ts'
@@ -86,7 +80,7 @@ const instanceOf = (
   ...{ node, id: String(ID), content: Meta?.[CONTENT_HASH_META] ?? '' },
   ...{ service: String(Service), isFlat: !Kind && !Meta?.[USES_QUALIFIED_NAMES_META_KEY] },
   isEndpoint:
-    isProxy(proxy) && !!Kind && !!Meta?.[USES_QUALIFIED_NAMES_META_KEY] && !proxy.Config?.[STANDBY_CONFIG_KEY],
+    isProxy(proxy) && !!Kind && !!Meta?.[USES_QUALIFIED_NAMES_META_KEY] && !podFactsIn(proxy.Config).isStandby,
   ...earlierFieldOf(proxy),
 })
 
@@ -159,9 +153,7 @@ export class PodCatalogCache {
       // another pod's proxy IDs, and such a list must not affect that other pod.
       const listed = new Set(
         ofPods.flatMap(({ Meta, Proxy: { Config } }) =>
-          [Config?.[ADDITIONAL_PROXIES_CONFIG_KEY] ?? []]
-            .flat()
-            .flatMap((id) => (typeof id === 'string' ? `${Meta?.[POD_UID_META_KEY]}/${id}` : [])),
+          (podFactsIn(Config).additionalProxyIds ?? []).map((id) => `${Meta?.[POD_UID_META_KEY]}/${id}`),
         ),
       )
       await inherited.add(

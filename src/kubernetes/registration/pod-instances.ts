@@ -6,27 +6,16 @@
 import { isIPv6 } from 'node:net'
 import { formatHostPort, isUnspecifiedIp, resolveNaming, SIDECAR_PORTS, wildcardAddress } from '#base'
 import {
-  ADDITIONAL_PROXIES_CONFIG_KEY,
-  BYPASS_OWN_SERVICE_CONFIG_KEY,
-  EXCLUDED_PORTS_CONFIG_KEY,
-  FIXED_IDENTITY_CONFIG_KEY,
-  HEADLESS_SERVICE_CONFIG_KEY,
   HOST_PORT_TAG_PREFIX,
-  IDENTITY_SCOPE_CONFIG_KEY,
   JOINING_CHECK_NOTES,
-  KEEP_HTTP_VERSION_CONFIG_KEY,
   keepsHttpVersion,
-  LOCAL_FALLBACK_ADDRESS_CONFIG_KEY,
   MAX_NAMED_PORTS_PER_SERVICE,
-  NAME_MIGRATION_CONFIG_KEY,
   POD_HOSTNAME_META_KEY,
   POD_MANAGED_BY_META_VALUE,
   POD_UID_META_KEY,
-  SHARED_INTENTIONS_CONFIG_KEY,
+  podConfigOf,
   STANDBY_CHECK_NOTES,
-  STANDBY_CONFIG_KEY,
   TERMINATING_CHECK_NOTES,
-  TERMINATING_CONFIG_KEY,
   VIRTUAL_NODE_NAME_SUFFIX,
 } from '#mesh'
 import { AnnotationReader } from '../injection/annotations.ts'
@@ -159,21 +148,19 @@ function proxyOf(instance: Instance, additional: readonly Instance[], context: R
     new AnnotationReader(pod.metadata.annotations).text('connect-service-port') === ''
   const unlisted = usesPodIP ? unlistedPortsOf(instance, additional) : []
   const LocalServicePorts = [...namedPortsOf(instance, context), ...unlisted].slice(0, MAX_NAMED_PORTS_PER_SERVICE)
-  const excluded = options.excluded.inboundPorts.join()
   const isFixed = hasQualifiedNames && options.identity !== undefined
-  const isOfHeadless = instance.memberships.some(({ isFlat, service }) => !isFlat && isHeadless(service))
+  const isFixedIdentity = isFixed && !instance.isAdditional
   const keptVersions = routesOf(instance).filter((each) => keepsHttpVersion(each.protocol, each.protocolSource))
-  const Config = {
-    ...(keptVersions.length > 0 && { [KEEP_HTTP_VERSION_CONFIG_KEY]: keptVersions.map(({ target }) => target) }),
-    ...(usesPodIP ? {} : { [LOCAL_FALLBACK_ADDRESS_CONFIG_KEY]: podIP }),
-    ...(isFixed ? { [SHARED_INTENTIONS_CONFIG_KEY]: true } : {}),
-    ...(isFixed && !instance.isAdditional
-      ? { [FIXED_IDENTITY_CONFIG_KEY]: true, [IDENTITY_SCOPE_CONFIG_KEY]: identityScopeOf(instance, pod) }
-      : {}),
-    ...(instance.standbyRoutes ? { [STANDBY_CONFIG_KEY]: true } : {}),
-    ...(excluded === '' ? {} : { [EXCLUDED_PORTS_CONFIG_KEY]: excluded }),
-    ...(isOfHeadless ? { [HEADLESS_SERVICE_CONFIG_KEY]: true } : {}),
-  }
+  const Config = podConfigOf({
+    keepHttpVersionPorts: keptVersions.map(({ target }) => target),
+    fallbackAddress: usesPodIP ? undefined : podIP,
+    sharesIntentions: isFixed,
+    isFixedIdentity,
+    identityScope: isFixedIdentity ? identityScopeOf(instance, pod) : undefined,
+    isStandby: instance.standbyRoutes !== undefined,
+    excludedPorts: options.excluded.inboundPorts,
+    isHeadless: instance.memberships.some(({ isFlat, service }) => !isFlat && isHeadless(service)),
+  })
   const inbound = {
     DestinationServiceName: name,
     DestinationServiceID: id,
@@ -185,18 +172,15 @@ function proxyOf(instance: Instance, additional: readonly Instance[], context: R
   if (instance.isAdditional) return { ...inbound, Config }
   // Set the list of additional proxies even if it is empty. Envoy then matches filter chains by SNI from the start, so
   // adding a Service later does not drain the listener.
-  const listed = options.hasSharedListener
-    ? { [ADDITIONAL_PROXIES_CONFIG_KEY]: additional.map((each) => each.id + SIDECAR_SUFFIX) }
-    : {}
-  const migration = resolveNaming(context.settings).isMigrating && { [NAME_MIGRATION_CONFIG_KEY]: true }
+  const additionalProxyIds = options.hasSharedListener ? additional.map((each) => each.id + SIDECAR_SUFFIX) : undefined
   return {
     ...inbound,
     Config: {
       ...Config,
-      ...migration,
+      ...podConfigOf({ isMigrating: resolveNaming(context.settings).isMigrating }),
       ...envoyConfigOf(instance),
       ...(instance.index === 0 ? options.proxyConfig : {}),
-      ...listed,
+      ...podConfigOf({ additionalProxyIds }),
     },
     Upstreams: options.upstreams.map((upstream) => ({
       DestinationType: upstream.kind,
@@ -291,8 +275,10 @@ function envoyConfigOf({ pod, options, index }: Instance): object {
   return {
     ...(metrics.enabled ? { envoy_prometheus_bind_addr: metricsAddress } : {}),
     ...(redirectsIPv6 && hasIPv6 ? { dual_stack: true } : {}),
-    ...(pod.metadata.deletionTimestamp === undefined ? {} : { [TERMINATING_CONFIG_KEY]: true }),
-    ...(hasPlaintextPeers ? { [BYPASS_OWN_SERVICE_CONFIG_KEY]: true } : {}),
+    ...podConfigOf({
+      isTerminating: pod.metadata.deletionTimestamp !== undefined,
+      bypassesOwnService: hasPlaintextPeers,
+    }),
   }
 }
 

@@ -3,6 +3,7 @@
  *
  * Pure: equal inputs produce an equal config. The watcher rebuilds it when an input changes.
  */
+
 import {
   type AccessLogs,
   EnvoyExtension,
@@ -17,6 +18,7 @@ import { meshError } from '../errors.ts'
 import { appliesToProxyKind } from '../extensions/parse-extension.ts'
 import { isAuditIntention } from '../namespace-policy.ts'
 import { msgpackToJsonObject } from '../opaque-config.ts'
+import { podFactsOf } from '../pod-facts.ts'
 import type { UpstreamWithClusters } from './build-upstream.ts'
 import { telemetryCollectorUpstream } from './collector.ts'
 import { exposedChecks, exposedPaths } from './exposed.ts'
@@ -26,7 +28,6 @@ import {
   hasFixedIdentity,
   intentionsForHeadlessService,
   intentionsForPodPort,
-  isHeadlessServiceProxy,
   servicesDecidingPort,
 } from './port-intentions.ts'
 import {
@@ -206,7 +207,7 @@ export function resolveEnvoyExtensions(
  * the sidecar's other services (see port-intentions.ts).
  */
 function intentionsOf(own: InboundServiceInputs, inputs: SidecarParts): InboundServiceInputs['intentions'] {
-  if (!isHeadlessServiceProxy(own.proxy)) return own.intentions
+  if (!podFactsOf(own.proxy).isHeadless) return own.intentions
   return intentionsForHeadlessService(podService(own), otherServices(own, inputs), inputs.defaultAllow)
 }
 

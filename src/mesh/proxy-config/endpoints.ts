@@ -3,12 +3,14 @@
  *
  * Source: docs/protocol/federation.md §8.
  */
+
 import { isIP } from 'node:net'
 import { ChunkedListMemo, canonicalHost } from '#base'
 import { type CheckServiceNode, DiscoveryTarget, type ServiceAddress } from '#codec'
 import { advertisedAddress, routeToTarget } from '../datacenter-route.ts'
 import { findPortNumberProblem } from '../entries/field-checks.ts'
-import { CLUSTER_IP_TAGS, JOINING_CHECK_NOTES, STANDBY_CONFIG_KEY } from '../pod-registration.ts'
+import { podFactsOf } from '../pod-facts.ts'
+import { CLUSTER_IP_TAGS, JOINING_CHECK_NOTES } from '../pod-registration.ts'
 import { TERMINATING_CHECK_NOTES } from '../pod-termination.ts'
 import { instanceLocality, localityPreferenceOf } from './locality.ts'
 import type { ResolvedEndpoint, ResolvedTarget } from './types.ts'
@@ -87,7 +89,7 @@ export const instancesToEndpoints = (
 function addressOf({ Node, Service }: CheckServiceNode, side: AddressKind): ServiceAddress | undefined {
   if (Node === null || Service === null) return undefined
   // As an unhealthy endpoint, a standby instance would make Envoy send a share of the calls to failover targets.
-  if (Service.Proxy.Config?.[STANDBY_CONFIG_KEY] === true) return undefined
+  if (podFactsOf(Service).isStandby) return undefined
   const nodeAddress = (side === 'wan' && Node.TaggedAddresses?.['wan']) || Node.Address
   const chosen = advertisedAddress(Service, side === 'lan' || side === 'wan' ? side : undefined, nodeAddress)
   const Port = chosen.Port || Service.Port

@@ -2,12 +2,14 @@
  * Individual pods of a service, which callers select by host name or dial at their own IPs. Readiness is ignored,
  * because replicas must be able to reach each other before they are ready.
  */
+
 import { isIP } from 'node:net'
 import { canonicalHost } from '#base'
 import type { CheckServiceNode, NodeService } from '#codec'
 import { findPortNumberProblem } from '../entries/field-checks.ts'
 import { isPortName, namedPorts } from '../named-ports.ts'
-import { EXCLUDED_PORTS_CONFIG_KEY, POD_HOSTNAME_META_KEY, POD_MANAGED_BY_META_VALUE } from '../pod-registration.ts'
+import { podFactsOf } from '../pod-facts.ts'
+import { POD_HOSTNAME_META_KEY, POD_MANAGED_BY_META_VALUE } from '../pod-registration.ts'
 import { instanceIps } from './endpoints.ts'
 import type { AddressPort } from './types.ts'
 
@@ -61,8 +63,7 @@ export const isPodRegistration = ({ Meta }: Partial<Pick<NodeService, 'Meta'>>):
 /** Whether connections to a pod's port bypass its sidecar. */
 export function isExcludedPort(sidecar: NodeService, port: number): boolean {
   if (isPodRegistration(sidecar) && sidecar.Proxy.Mode !== 'transparent') return true
-  const ports = sidecar.Proxy.Config?.[EXCLUDED_PORTS_CONFIG_KEY]
-  return typeof ports === 'string' && ports.split(',').includes(String(port))
+  return podFactsOf(sidecar).excludedPorts.includes(port)
 }
 
 /** Returns the application ports of a service's pods. Each pod's default port comes before its named ports. */

@@ -14,12 +14,7 @@ import { intentionPrecedence } from '../entries/intentions.ts'
 import { targetsOutboundListeners } from '../extensions/parse-extension.ts'
 import { compareIntentionPrecedence, pickHighestPrecedenceRule } from '../intentions/view.ts'
 import { namedPorts } from '../named-ports.ts'
-import {
-  FIXED_IDENTITY_CONFIG_KEY,
-  HEADLESS_SERVICE_CONFIG_KEY,
-  IDENTITY_SCOPE_CONFIG_KEY,
-  type IdentityScope,
-} from '../pod-registration.ts'
+import { type IdentityScope, podFactsOf } from '../pod-facts.ts'
 import { MIGRATION_ALIAS_DESCRIPTION } from './intention-rules.ts'
 import type { ProxyExtension } from './types.ts'
 
@@ -34,10 +29,6 @@ export interface PodService {
 const GUARDS = ['builtin/ext-authz', 'builtin/lua', 'builtin/wasm']
 const ALLOW = Intention.of({ Action: 'allow' })
 const DENY = Intention.of({ Action: 'deny' })
-
-/** Whether a sidecar registration represents a headless Kubernetes Service. */
-export const isHeadlessServiceProxy = (proxy: NodeService): boolean =>
-  proxy.Proxy.Config?.[HEADLESS_SERVICE_CONFIG_KEY] === true
 
 /**
  * Returns the intentions that a sidecar enforces for a headless Service. An intention whose destination is the headless
@@ -95,8 +86,7 @@ export function intentionsForRenamedPod(
 }
 
 /** Whether a sidecar's primary registration is the fixed identity of a pod. */
-export const hasFixedIdentity = (proxy: NodeService): boolean =>
-  proxy.Proxy.Config?.[FIXED_IDENTITY_CONFIG_KEY] === true
+export const hasFixedIdentity = (proxy: NodeService): boolean => podFactsOf(proxy).isFixedIdentity
 
 /** Returns the services that have a say in the calls to a port: the identity, and those that serve the port. */
 export const servicesDecidingPort = <T extends PodService>(services: readonly T[], port: number): readonly T[] =>
@@ -208,8 +198,7 @@ export const applicationPortsOf = ({ proxy }: Pick<PodService, 'proxy'>): readon
 const hasOtherGuard = ({ extensions }: PodService, own: PodService): boolean =>
   extensions.some((each) => isGuard(each) && !own.extensions.some((same) => isDeepStrictEqual(same, each)))
 
-const hasScope = ({ proxy }: PodService, scope: IdentityScope): boolean =>
-  proxy.Proxy.Config?.[IDENTITY_SCOPE_CONFIG_KEY] === scope
+const hasScope = ({ proxy }: PodService, scope: IdentityScope): boolean => podFactsOf(proxy).identityScope === scope
 
 const deniesByName = ({ Action, SourceName }: Intention): boolean => Action === 'deny' && !isWildcardName(SourceName)
 

@@ -1,18 +1,15 @@
 /**
  * Builds the inbound side of one sidecar registration: its ports and their protocols, its intentions and its limits.
  */
+
 import { isIP } from 'node:net'
 import { wildcardAddress } from '#base'
 import type { Intention, JwtProvider, MeshConfigEntry, MsgpackValue, Node, NodeService, ServicePort } from '#codec'
 import { namedPorts } from '../named-ports.ts'
 import { isL7Protocol, namedPortSni } from '../names.ts'
 import { mergeOpaqueConfigs } from '../opaque-config.ts'
-import {
-  ADDITIONAL_PROXIES_CONFIG_KEY,
-  LOCAL_FALLBACK_ADDRESS_CONFIG_KEY,
-  POD_HOSTNAME_META_KEY,
-  POD_UID_META_KEY,
-} from '../pod-registration.ts'
+import { podFactsIn } from '../pod-facts.ts'
+import { POD_HOSTNAME_META_KEY, POD_UID_META_KEY } from '../pod-registration.ts'
 import { inboundHttpSettings } from './inbound-http.ts'
 import { buildIntentionRules } from './intention-rules.ts'
 import type { LocalApp, NamedPort, PublicListener, RateLimit } from './types.ts'
@@ -44,10 +41,7 @@ const LOCAL_CONNECT_TIMEOUT_MS_DEFAULT = 5000
  * never comes from proxy-defaults, which would apply it to every sidecar.
  */
 export function additionalProxyIds({ Kind, ID, Proxy: { Config } }: NodeService): readonly string[] | undefined {
-  const ids = Config?.[ADDITIONAL_PROXIES_CONFIG_KEY]
-  if (Kind !== 'connect-proxy' || ids === undefined) return undefined
-  const listed: readonly unknown[] = Array.isArray(ids) ? ids : []
-  return [...new Set(listed.filter((id) => typeof id === 'string'))].filter((id) => id !== ID)
+  return Kind === 'connect-proxy' ? podFactsIn(Config).additionalProxyIds?.filter((id) => id !== ID) : undefined
 }
 
 /** Merges the opaque proxy configuration from the config entries and the registration. The registration wins. */
@@ -133,7 +127,7 @@ function rateLimits({ defaults }: UpstreamContext): RateLimit[] {
 
 function localApp({ Proxy: sidecar }: NodeService, config: Config): LocalApp {
   const Address = sidecar.LocalServiceAddress || LOCAL_ADDRESS_DEFAULT
-  const fallback = readOpaqueString(sidecar.Config ?? {}, LOCAL_FALLBACK_ADDRESS_CONFIG_KEY)
+  const fallback = podFactsIn(sidecar.Config).fallbackAddress
   return {
     Address,
     // Ignore a fallback that is not a plain IP address, because it would make Envoy reject the whole cluster.

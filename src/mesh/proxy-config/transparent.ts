@@ -7,12 +7,14 @@
  * hijack the traffic of another service by claiming that service's address. If two services claim the same address, the
  * older service keeps it. Load balancer and external IPs have the lowest precedence.
  */
+
 import { canonicalHost, foldCase, intentionNamespace, NS_PER_MS, ObjectIdentityMemo } from '#base'
 import type { ImplicitUpstream } from '#codec'
 import { deepFreeze } from '../entries/deep-freeze.ts'
 import { findSniProblem } from '../entries/envoy/values.ts'
 import { externalDestinationSni, sniForEndpointSelector } from '../names.ts'
-import { BYPASS_OWN_SERVICE_CONFIG_KEY, POD_UID_META_KEY } from '../pod-registration.ts'
+import { podFactsOf } from '../pod-facts.ts'
+import { POD_UID_META_KEY } from '../pod-registration.ts'
 import { isReservedForVirtualIps } from '../virtual-ipv6.ts'
 import type { UpstreamWithClusters } from './build-upstream.ts'
 import { isAddressAcceptedByEnvoy } from './endpoints.ts'
@@ -89,12 +91,12 @@ export function transparentCallerOf(
   { datacenter, trustDomain, proxy, defaults }: UpstreamContext,
   meshOnly: boolean,
 ): TransparentCaller {
-  const { DestinationServiceName: service, Config, TransparentProxy: own } = proxy.Proxy
+  const { DestinationServiceName: service, TransparentProxy: own } = proxy.Proxy
   return {
     datacenter,
     trustDomain,
     service,
-    bypassesOwnService: Config?.[BYPASS_OWN_SERVICE_CONFIG_KEY] === true,
+    bypassesOwnService: podFactsOf(proxy).bypassesOwnService,
     isPod: proxy.Meta?.[POD_UID_META_KEY] !== undefined,
     port: own.OutboundListenerPort || defaults.TransparentProxy.OutboundListenerPort || OUTBOUND_PORT_DEFAULT,
     meshOnly,
