@@ -1,5 +1,5 @@
 /**
- * Holds ARCHITECTURE.md to the files that are there, and proves on made-up text that the rule can fail.
+ * Holds ARCHITECTURE.md and the code map to the files that are there, and proves on made-up text that the rule can fail.
  */
 import assert from 'node:assert/strict'
 import { readFileSync } from 'node:fs'
@@ -21,8 +21,10 @@ function missingFiles(text: string, files: readonly string[]): string[] {
     })
 }
 
-test('every file that ARCHITECTURE.md names is there', () => {
-  const text = readFileSync(join(root, 'ARCHITECTURE.md'), 'utf8')
+test('every file that ARCHITECTURE.md or the code map names is there', () => {
+  const text = ['ARCHITECTURE.md', 'docs/internals/code-map.md']
+    .map((page) => readFileSync(join(root, page), 'utf8'))
+    .join('\n')
   assert.ok([...text.matchAll(NAMED)].length > 100)
   assert.deepEqual(missingFiles(text, projectFiles()), [])
 })
