@@ -6,8 +6,8 @@
 
 import type { Cluster, Listener, ResourceKind } from '../resources/kinds.ts'
 import { isFileBackedSecret } from '../resources/tls/certificate-files.ts'
+import { CONNECTION_REVOCATION_LISTENER } from '../revocation/health-checks.ts'
 import { isLaneListener } from '../revocation/lanes/lane-port.ts'
-import { CONNECTION_REVOCATION_LISTENER } from '../revocation/tcp-close.ts'
 import type { EncodedResource } from './types.ts'
 
 /** The resources that one resource needs. */

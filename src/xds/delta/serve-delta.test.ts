@@ -15,7 +15,7 @@ import { federation } from '../../endpoints/testing/datacenters-fixture.ts'
 import { proxyWatcherFor, registerSidecar } from '../../proxy-watch/testing/watcher-fixture.ts'
 import { ConnectedProxies } from '../connected-proxies.ts'
 import { DELTA_ADS_METHOD_PATH } from '../on-demand.ts'
-import { CONNECTION_REVOCATION_LISTENER } from '../revocation/tcp-close.ts'
+import { CONNECTION_REVOCATION_LISTENER } from '../revocation/health-checks.ts'
 import { ResourceEncoder } from './encoder.ts'
 import { serveDeltaXds } from './serve-delta.ts'
 

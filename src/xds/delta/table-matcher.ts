@@ -4,8 +4,9 @@
  * A reconnecting Envoy lists thousands of resources in any order, and nearly all of them are current. Comparing their
  * bytes is several times as fast as creating strings and looking those up, and leaves nothing to store.
  */
+
+import { CONNECTION_REVOCATION_LISTENER } from '../revocation/health-checks.ts'
 import { LANE_NAME } from '../revocation/lanes/ledger.ts'
-import { CONNECTION_REVOCATION_LISTENER } from '../revocation/tcp-close.ts'
 import type { ResourceTable } from './resource-table.ts'
 import type { EncodedResource } from './types.ts'
 

@@ -17,7 +17,7 @@ import { mapFilterChains, mapTerminalFilters, withAccessLog } from '../resources
 import { DENIED_CHAIN } from '../resources/outbound/transparent.ts'
 import { isMeshTls } from '../resources/tls/issuer-secrets.ts'
 import { ORIGINAL_DST_FILTER, PASSTHROUGH_CLUSTER } from '../resources/values.ts'
-import { enforcesIntentions } from '../revocation/tcp-close.ts'
+import { enforcesIntentions } from '../revocation/enforcing-config.ts'
 import { CEL_FILTER, XDS_SERVER_CLUSTER } from '../traffic/protocol.ts'
 import { PLAINTEXT_NAME } from './log-entries.ts'
 

@@ -4,16 +4,15 @@
  * listener drains. The connections are therefore closed in the same way as the connections of denied services
  * (tcp-close.ts). Until the connections are closed, their clusters stay unchanged, and new requests use duplicate
  * clusters with different names.
+ *
+ * Only Envoys without lanes use this file, so it gets no new features.
  */
 import { isL7Protocol, type ProxyConfig, type SidecarConfig } from '#mesh'
 import { inboundPortClusterName, servedInboundPorts } from '../resources/inbound/inbound-groups.ts'
 import type { Cluster, LoadAssignment, ProxyResources, RouteConfiguration } from '../resources/kinds.ts'
-import {
-  CONNECTION_REVOCATION_LISTENER,
-  connectionRevocationResources,
-  enforcesIntentions,
-  serviceByL4Cluster,
-} from './tcp-close.ts'
+import { enforcesIntentions } from './enforcing-config.ts'
+import { CONNECTION_REVOCATION_LISTENER } from './health-checks.ts'
+import { connectionRevocationResources, serviceByL4Cluster } from './tcp-close.ts'
 
 /** The resources that must be kept until the connections that predate a protocol change are closed. */
 export interface RetainedL4Resources {

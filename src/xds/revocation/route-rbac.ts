@@ -18,7 +18,7 @@ import {
 } from '../resources/listener-settings.ts'
 import type { OutboundSettings } from '../resources/sidecar-parts.ts'
 import { ADS_CONFIG_SOURCE } from '../resources/values.ts'
-import { enforcesIntentions } from './tcp-close.ts'
+import { enforcesIntentions } from './enforcing-config.ts'
 
 const RBAC_TYPE_URL = typeUrlOf('envoy.extensions.filters.http.rbac.v3.RBAC')
 

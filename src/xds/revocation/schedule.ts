@@ -5,11 +5,13 @@
  *
  * Connections are closed in rounds. In each round, the health check of the affected services fails for a while. Envoy
  * closes connections only on the transition from healthy to unhealthy, so two rounds need a pause between them.
+ *
+ * Only Envoys without lanes use this file, so it gets no new features.
  */
 
 /**
  * How long the health check fails in order to close connections (one round). This spans several check intervals
- * (tcp-close.ts), so that a delayed check still sees the failure.
+ * (health-checks.ts), so that a delayed check still sees the failure.
  */
 const ROUND_MS = 3_000
 /** How long the health check fails if other services are already waiting for the next round. */

@@ -3,10 +3,8 @@
  * listener update, the connection stays open while the old listener drains for ten minutes, even if the downstream
  * service is now denied.
  *
- * Only a failed active health check of the upstream cluster makes Envoy close connections immediately. So the clusters
- * behind L4 listeners are health-checked against a loopback listener of the same Envoy. That listener's route table
- * returns 503 for the services whose connections must be closed. New connections still succeed while the check fails:
- * all endpoints are unhealthy, so the cluster is in panic mode and uses them all.
+ * The clusters behind L4 listeners therefore get a health check (health-checks.ts), whose failure closes the connections
+ * of all of a service's callers. Only Envoys without lanes use this file, so it gets no new features.
  */
 import { hash } from 'node:crypto'
 import {
@@ -15,30 +13,12 @@ import {
   inboundPolicyOf,
   isL7Protocol,
   type ProxyConfig,
-  type SidecarConfig,
-  type TerminatingGatewayConfig,
 } from '#mesh'
-import { type Message, packAny } from '../messages.ts'
-import { httpConnectionManager } from '../resources/http-manager.ts'
 import { inboundPortClusterName, servedInboundPorts } from '../resources/inbound/inbound-groups.ts'
-import type { Cluster, Listener, LoadAssignment, ProxyResources, RouteConfiguration } from '../resources/kinds.ts'
-import { buildEnvoyAddress, msToProtoDuration } from '../resources/values.ts'
+import type { ProxyResources, RouteConfiguration } from '../resources/kinds.ts'
+import { type EnforcingConfig, enforcesIntentions } from './enforcing-config.ts'
 import { hasGracefulDefaultDeny, hasNewlyDeniedDatacenter, withDefaultPolicyFrom } from './graceful-default-deny.ts'
-
-/**
- * The name of the loopback listener, and of its route table, whose failing health check makes Envoy close open
- * connections.
- */
-export const CONNECTION_REVOCATION_LISTENER = 'open_connections'
-/** The health check interval, which bounds how quickly connections close. */
-const HEALTH_CHECK_INTERVAL_MS = 500
-/** The port of the health check listener, unless the application already uses this port. */
-const HEALTH_CHECK_PORT = 20_700
-/**
- * The unhealthy threshold for health check timeouts, set so high that it is never reached. Only a 503 response may
- * close connections. A missing response, for example while Envoy starts or stops, must not close them.
- */
-const UNREACHABLE_THRESHOLD = 1_000_000
+import { healthCheckListener, healthCheckRoutes, withCheckAddress, withRevocationCheck } from './health-checks.ts'
 
 /** A service that is authorized per connection (L4), and the clusters that its connections use. */
 interface L4Service {
@@ -53,9 +33,6 @@ interface L4Service {
 
 const ALLOW_ALL: InboundIntentionPolicy = { DefaultAllow: true, Rules: [] }
 const DENY_ALL: InboundIntentionPolicy = { DefaultAllow: false, Rules: [] }
-
-/** The config of a proxy that enforces intentions. */
-export type EnforcingConfig = SidecarConfig | TerminatingGatewayConfig
 
 function l4Services(proxyConfig: EnforcingConfig): readonly L4Service[] {
   if (proxyConfig.Kind === 'terminating-gateway') {
@@ -78,12 +55,6 @@ function l4Services(proxyConfig: EnforcingConfig): readonly L4Service[] {
   // primary service.
   return services.sort((a, b) => (a.service < b.service ? -1 : 1))
 }
-
-/** Whether the proxy enforces intentions on inbound traffic: a sidecar or a terminating gateway. */
-export const enforcesIntentions = <C extends Pick<ProxyConfig, 'Kind'>>(
-  proxyConfig: C,
-): proxyConfig is Extract<C, Pick<EnforcingConfig, 'Kind'>> =>
-  proxyConfig.Kind === 'connect-proxy' || proxyConfig.Kind === 'terminating-gateway'
 
 /** Returns the L4 services that deny any caller. The others have no connection to close, whatever they allowed before. */
 export const servicesWithDeniedCallers = (proxyConfig: ProxyConfig): readonly string[] =>
@@ -154,112 +125,13 @@ export function withTcpConnectionRevocation(proxyConfig: ProxyConfig, resources:
   }
 }
 
-const withCheckAddress = (config: EnforcingConfig, { endpoints = [], ...rest }: LoadAssignment): LoadAssignment => ({
-  ...rest,
-  endpoints: endpoints.map(({ lb_endpoints = [], ...locality }) => ({
-    ...locality,
-    lb_endpoints: lb_endpoints.map((each) => ({
-      ...each,
-      endpoint: { ...each.endpoint, health_check_config: { address: socketOf(config) } },
-    })),
-  })),
-})
-
 /** The loopback listener that responds to the health checks, and its route table. */
 export const connectionRevocationResources = (
   proxyConfig: ProxyConfig,
 ): Pick<ProxyResources, 'listeners' | 'routes'> =>
   enforcesIntentions(proxyConfig)
-    ? { listeners: [listenerAt(socketOf(proxyConfig))], routes: [connectionRevocationRoutes(proxyConfig)] }
+    ? { listeners: [healthCheckListener(proxyConfig)], routes: [connectionRevocationRoutes(proxyConfig)] }
     : { listeners: [], routes: [] }
-
-const socketOf = (proxyConfig: EnforcingConfig) =>
-  buildEnvoyAddress({ Address: loopbackOf(proxyConfig), Port: freePortOf(proxyConfig) })
-
-/**
- * A loopback address that no other Envoy on the host is likely to use. A Unix socket would be simpler, but Envoy
- * crashes in `/config_dump?include_eds` if a health check address is a Unix socket.
- */
-function loopbackOf({ TrustDomain, IssuerPolicy, Datacenter, Node, ProxyID }: EnforcingConfig): string {
-  // The clusters of open connections keep checking the first address.
-  const domain = IssuerPolicy?.TrustDomains?.[0] ?? TrustDomain
-  const [a = 0, b = 0, c = 0] = hash('sha256', JSON.stringify([domain, Datacenter, Node, ProxyID]), 'buffer')
-  // The last byte avoids the network address, the broadcast address and 127.0.0.1.
-  return `127.${a}.${b}.${2 + (c % 253)}`
-}
-
-function freePortOf(proxyConfig: EnforcingConfig): number {
-  const ports = proxyConfig.Kind === 'connect-proxy' ? servedInboundPorts(proxyConfig) : []
-  const taken = new Set(ports.map(({ port }) => port))
-  let port = HEALTH_CHECK_PORT
-  while (taken.has(port)) port++
-  return port
-}
-
-const listenerAt = (address: Message<'envoy.config.core.v3.Address'>): Listener => ({
-  name: CONNECTION_REVOCATION_LISTENER,
-  address,
-  filter_chains: [
-    {
-      filters: [
-        httpConnectionManager('revocation', {
-          statPrefix: CONNECTION_REVOCATION_LISTENER,
-          protocol: 'http',
-          routes: CONNECTION_REVOCATION_LISTENER,
-        }),
-      ],
-    },
-  ],
-})
-
-/** The health check path of a service. */
-const pathOf = (service: string) => `/${encodeURIComponent(service)}`
-/** Selects a plaintext transport socket for health checks on a cluster that uses TLS. */
-const PLAIN = { plain: true }
-
-/** The transport socket without TLS. */
-export const PLAINTEXT_SOCKET = {
-  name: 'envoy.transport_sockets.raw_buffer',
-  typed_config: packAny('envoy.extensions.transport_sockets.raw_buffer.v3.RawBuffer', {}),
-}
-
-/** Builds the health check of a service or a lane. */
-export const revocationHealthCheck = (subject: string): Message<'envoy.config.core.v3.HealthCheck'> => ({
-  http_health_check: { path: pathOf(subject), host: CONNECTION_REVOCATION_LISTENER },
-  ...{
-    interval: msToProtoDuration(HEALTH_CHECK_INTERVAL_MS),
-    no_traffic_interval: msToProtoDuration(HEALTH_CHECK_INTERVAL_MS),
-    timeout: msToProtoDuration(10 * HEALTH_CHECK_INTERVAL_MS),
-  },
-  ...{ healthy_threshold: 1, unhealthy_threshold: UNREACHABLE_THRESHOLD },
-})
-
-/** Makes a cluster close its connections when the health check of `subject` fails. */
-export const withRevocationCheck = (config: EnforcingConfig, cluster: Cluster, subject = ''): Cluster => ({
-  ...cluster,
-  ...(cluster.load_assignment && { load_assignment: withCheckAddress(config, cluster.load_assignment) }),
-  close_connections_on_host_health_failure: true,
-  // By default, Envoy keeps a removed endpoint for as long as the endpoint's health check passes. The health checks
-  // added here normally always pass, so removed endpoints would never go away.
-  ignore_health_on_host_removal: true,
-  health_checks: [
-    {
-      ...revocationHealthCheck(subject),
-      ...(cluster.transport_socket ? { transport_socket_match_criteria: PLAIN } : {}),
-    },
-  ],
-  ...(cluster.transport_socket
-    ? {
-        transport_socket_matches: [
-          {
-            name: 'plain',
-            match: PLAIN,
-            transport_socket: PLAINTEXT_SOCKET,
-          },
-        ],
-      }
-    : {}),
-})
 
 /**
  * Builds the route table of the health check listener. The table's version changes whenever the set of allowed
@@ -288,21 +160,4 @@ export function connectionRevocationRoutes(
     },
   )
   return healthCheckRoutes(hash('sha256', JSON.stringify(rules)), closing, isUnfinished)
-}
-
-/** Builds a route table in which the health checks of the `closing` services or lanes fail. */
-export function healthCheckRoutes(name: string, closing: Iterable<string>, isUnfinished = false): RouteConfiguration {
-  return {
-    name: CONNECTION_REVOCATION_LISTENER,
-    virtual_hosts: [
-      {
-        name,
-        domains: ['*'],
-        routes: [
-          ...[...closing].map((service) => ({ match: { path: pathOf(service) }, direct_response: { status: 503 } })),
-          { ...(isUnfinished ? { name: 'revoking' } : {}), match: { prefix: '/' }, direct_response: { status: 200 } },
-        ],
-      },
-    ],
-  }
 }

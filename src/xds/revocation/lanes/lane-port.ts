@@ -10,7 +10,8 @@ import { withServerSettings } from '../../resources/hop-clusters.ts'
 import { httpConnectionManager, tcpProxyFilter } from '../../resources/http-manager.ts'
 import type { Cluster, Filter, Listener, Route, RouteConfiguration, TransportSocket } from '../../resources/kinds.ts'
 import { NO_TIMEOUTS } from '../../resources/values.ts'
-import { type EnforcingConfig, PLAINTEXT_SOCKET, withRevocationCheck } from '../tcp-close.ts'
+import type { EnforcingConfig } from '../enforcing-config.ts'
+import { PLAINTEXT_SOCKET, withRevocationCheck } from '../health-checks.ts'
 import { digest } from './grants.ts'
 
 /** An inbound port with lanes. */

@@ -21,13 +21,9 @@ import {
 } from '../../resources/kinds.ts'
 import { connectionManagerOf, mapFilterChains } from '../../resources/listener-settings.ts'
 import { commonTlsContextOf, leafSecretName } from '../../resources/tls/tls.ts'
+import { type EnforcingConfig, enforcesIntentions } from '../enforcing-config.ts'
 import { hasGracefulDefaultDeny } from '../graceful-default-deny.ts'
-import {
-  connectionRevocationResources,
-  type EnforcingConfig,
-  enforcesIntentions,
-  healthCheckRoutes,
-} from '../tcp-close.ts'
+import { healthCheckListener, healthCheckRoutes } from '../health-checks.ts'
 import { type LanePort, lanePort, routeIntoLanes } from './lane-port.ts'
 import { laneResources } from './lane-resources.ts'
 import { LaneLedger, type ServicePolicy } from './ledger.ts'
@@ -86,7 +82,7 @@ export function withLanes(config: ProxyConfig, resources: ProxyResources, contex
     ...redirected,
     clusters: [...redirected.clusters, ...clusters],
     // Envoy adds listeners in order, and a public filter chain needs its internal listener.
-    listeners: [...listeners, ...redirected.listeners, ...connectionRevocationResources(config).listeners],
+    listeners: [...listeners, ...redirected.listeners, healthCheckListener(config)],
     routes: [...routes, ...redirected.routes, laneCheckRoutes([])],
   }
 }
