@@ -324,7 +324,7 @@ class DeltaSession {
   /** Takes over the lanes that Envoy reports in its first CDS request. */
   #resumeLanes(versions: DecodedDeltaRequest['initialVersions']): void {
     this.#stream.holdsListeners = false
-    this.#revocation.lanes = new LaneLedger(versions)
+    this.#revocation.useLanes(new LaneLedger(versions))
     this.#renderer?.invalidateOwn()
     this.#rerender?.()
   }

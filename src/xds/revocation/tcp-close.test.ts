@@ -8,6 +8,7 @@ import { Intention } from '#codec'
 import { buildIntentionRules, intentionPrecedence, MIGRATION_ALIAS_DESCRIPTION } from '#mesh'
 import type { Cluster } from '../resources/kinds.ts'
 import { sidecarFromJson } from '../testing/sidecar-fixture.ts'
+import { LaneLedger } from './lanes/ledger.ts'
 import { ConnectionRevoker } from './revocation.ts'
 import { connectionRevocationRoutes, servicesWithNewlyDeniedCallers, withTcpConnectionRevocation } from './tcp-close.ts'
 
@@ -83,6 +84,18 @@ test('a change that Envoy missed closes connections only if the service denies a
   assert.equal(closes(false, '* allow dc1'), true)
   assert.equal(closes(false, '* allow', 'web deny'), true)
   assert.equal(closes(true, '* deny dc2'), true)
+})
+
+test('a missed deny still closes connections if the stream resumes lanes that an escape hatch then rules out', () => {
+  const config = sidecarFromJson(DB, { DefaultAllow: false })
+  const revoker = new ConnectionRevoker()
+  revoker.resumeFrom('earlier')
+  revoker.catchUp(config, 'current')
+  revoker.useLanes(new LaneLedger())
+  assert.equal(revoker.activeRoutes(config), undefined)
+  revoker.useLanes(undefined)
+  assert.equal(revoker.step(revoker.step(0, true).nextMs!, true).changed, 'routes')
+  assert.deepEqual(revoker.activeRoutes(config), connectionRevocationRoutes(config, ['db'], true))
 })
 
 test('with graceful_default_deny, a new default closes no connections, but every other denial does', () => {

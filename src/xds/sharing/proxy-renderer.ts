@@ -106,7 +106,7 @@ export class ProxyRenderer {
     countRecomputation(metrics, 'proxy_resources')
     const problems: Nack[] = []
     const onProblem = (problem: Nack) => void problems.push(problem)
-    if (!isFallback) revoker.lanes = usesLanes(config, envoy) ? (revoker.lanes ?? new LaneLedger()) : undefined
+    if (!isFallback) revoker.useLanes(usesLanes(config, envoy) ? (revoker.lanes ?? new LaneLedger()) : undefined)
     const rendered = renderOwnResources(config, handovers, {
       ...this.#options,
       messages: encoder.messages,
