@@ -3,7 +3,7 @@
  * See docs/decisions/0037-syn-filter.md.
  */
 import { SYN_FILTER } from '#base'
-import { buildCluster } from './resources/cluster.ts'
+import { buildCluster, TCP_CONNECT_CHECK } from './resources/cluster.ts'
 import type { Cluster } from './resources/kinds.ts'
 import { buildEnvoyAddress } from './resources/values.ts'
 
@@ -28,12 +28,6 @@ export function synFilterCluster(publicPort: number, openPorts: readonly number[
       ...ports.map((port) => endpointFor('add', port)),
       endpointFor(isAudited ? 'remove' : 'add', publicPort),
     ],
-    health_checks: [
-      {
-        ...{ tcp_health_check: {}, reuse_connection: false, timeout: '1s' },
-        ...{ healthy_threshold: 1, unhealthy_threshold: 1 },
-        ...{ interval: RENEWAL_INTERVAL, no_traffic_interval: RENEWAL_INTERVAL },
-      },
-    ],
+    health_checks: [{ ...TCP_CONNECT_CHECK, interval: RENEWAL_INTERVAL, no_traffic_interval: RENEWAL_INTERVAL }],
   })
 }

@@ -78,6 +78,15 @@ export const inlineEndpoints = (cluster_name: string, endpoints: readonly Endpoi
   endpoints: [{ lb_endpoints: endpoints.map((endpoint) => ({ endpoint })) }],
 })
 
+/** A health check that only opens a connection, and whose first result counts. The caller adds the intervals. */
+export const TCP_CONNECT_CHECK = {
+  tcp_health_check: {},
+  reuse_connection: false,
+  timeout: '1s',
+  healthy_threshold: 1,
+  unhealthy_threshold: 1,
+} as const
+
 export const upstreamTlsSocket = (context: Message<typeof TLS_CONTEXT>): TransportSocket => ({
   name: 'tls',
   typed_config: packAny(TLS_CONTEXT, context),

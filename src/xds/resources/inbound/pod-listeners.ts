@@ -11,7 +11,7 @@ import {
   type SidecarConfig,
 } from '#mesh'
 import { packAny } from '../../messages.ts'
-import { buildCluster } from '../cluster.ts'
+import { buildCluster, TCP_CONNECT_CHECK } from '../cluster.ts'
 import { httpConnectionManager } from '../http-manager.ts'
 import type { Cluster, Filter, HttpFilter, Listener } from '../kinds.ts'
 import { buildEnvoyAddress, msToProtoDuration, NO_TIMEOUTS } from '../values.ts'
@@ -63,11 +63,11 @@ function connectCluster(name: string, app: LocalApp, { delayMs }: PodListener): 
     },
     health_checks: [
       {
-        ...{ tcp_health_check: {}, reuse_connection: false, timeout: '1s' },
-        ...{ healthy_threshold: 1, unhealthy_threshold: 1 },
+        ...TCP_CONNECT_CHECK,
         // This cluster has no traffic, so Envoy uses only the two `no_traffic_*` intervals.
         no_traffic_interval: msToProtoDuration(MIN_CONNECT_INTERVAL_MS),
-        ...{ no_traffic_healthy_interval: interval, interval },
+        no_traffic_healthy_interval: interval,
+        interval,
       },
     ],
   })
@@ -109,7 +109,9 @@ function managerOf(listener: PodListener): Filter {
       ? [clusterHealthFilter(cluster)]
       : [...(delayMs > 0 ? [delayFilter(delayMs)] : []), podListenerLuaFilter(listener, cluster)]
   return httpConnectionManager('kubelet', {
-    ...{ statPrefix: name, protocol: 'http', filters },
+    statPrefix: name,
+    protocol: 'http',
+    filters,
     routes: { name, virtual_hosts: [{ name, domains: ['*'], routes }] },
   })
 }
