@@ -2,13 +2,16 @@
  * During a name migration, a pod serves each application port under a flat and a qualified name. This module tells
  * which of them answers for the open connections of the other, once that name is removed.
  */
-import { foldCase, splitQualifiedName } from '#base'
+import { DEFAULT_NAMESPACE, foldCase, intentionNamespace, splitQualifiedName } from '#base'
 import { type InboundPort, NAME_MIGRATION_CONFIG_KEY, type ProxyConfig } from '#mesh'
 import { servedInboundPorts } from './inbound-groups.ts'
 
 /** Whether a proxy is the sidecar of a pod whose cluster is in a name migration. */
 export const isMigrating = ({ Config }: Pick<ProxyConfig, 'Config'>): boolean =>
   Config[NAME_MIGRATION_CONFIG_KEY] === true
+
+/** Whether a name or wildcard matches flat names. */
+export const isFlat = (source: string): boolean => intentionNamespace(source) === DEFAULT_NAMESPACE
 
 /** Returns a service's name without its namespace. */
 export const flatNameOf = (name: string): string => foldCase(splitQualifiedName(name).name)
@@ -27,7 +30,6 @@ export function portAliasesOf(config: ProxyConfig): readonly (readonly [port: In
 /** Several Services can share a port. The one with the same name wins, and then one with the other kind of name. */
 function likeness(own: InboundPort, other: InboundPort): number {
   const [a, b] = [own.service.Service, other.service.Service]
-  const isFlat = (name: string) => flatNameOf(name) === foldCase(name)
   return (
     4 * Number(flatNameOf(a) === flatNameOf(b)) +
     2 * Number(isFlat(a) !== isFlat(b)) +

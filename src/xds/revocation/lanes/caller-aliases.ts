@@ -7,13 +7,10 @@
  */
 import { DEFAULT_NAMESPACE, intentionNamespace, isWildcardName, namespaceWildcard, qualifiedName } from '#base'
 import type { KnownCallers } from '#mesh'
-import { flatNameOf } from '../../resources/inbound/port-aliases.ts'
+import { flatNameOf, isFlat } from '../../resources/inbound/port-aliases.ts'
 import { buildCallerTable, type CallerTable, lookUpCaller, sourcesIn } from './caller-table.ts'
 import { coversGrant, type Grant, type Grants, OTHERS } from './grants.ts'
 import type { LaneRecord } from './lane-record.ts'
-
-/** Whether a name or wildcard matches flat names. */
-const isFlat = (source: string): boolean => intentionNamespace(source) === DEFAULT_NAMESPACE
 
 /** Whether a migration may remove a name. A qualified name ends only with a rollback. */
 export const canBeRenamed = (source: string, remaining: RemainingNames): boolean =>
@@ -73,64 +70,100 @@ export interface LostAlias {
  * @param known - undefined after the migration, when a name that gains access is no longer an alias
  */
 export function reviewAliases(
-  { admitted, source: pattern, aliases }: LaneRecord,
+  lane: LaneRecord,
   grants: Grants,
   known: KnownCallers | undefined,
   remaining: RemainingNames,
   isMigrating: boolean,
 ): { readonly callers: CallerTable<Grant>; readonly lost: readonly LostAlias[] } {
-  const before = aliases?.callers ?? new Map()
+  const review: Review = { lane, grants, known, remaining, isMigrating }
+  const before: CallerTable<Grant> = lane.aliases?.callers ?? new Map()
   const lost: LostAlias[] = []
-  const endsMigration = !isMigrating && aliases?.isMigrating === true
-  const isShared = isWildcardName(pattern)
-  /** Returns the names under which the lane may know the callers with this alias. */
-  const inLane = (datacenter: string, alias: string): readonly string[] => {
-    if (!isShared) return [pattern]
-    const sources = [...sourcesIn(admitted, datacenter)]
-    if (isWildcardName(alias)) return [pattern, ...sources]
-    if (!isFlat(pattern)) return [qualifiedName(intentionNamespace(pattern), alias)]
-    if (!isFlat(alias)) return [flatNameOf(alias)]
-    return [alias, ...sources.filter((each) => isWildcardName(each) || flatNameOf(each) === alias)]
-  }
   const namesIn = (datacenter: string) => [
     ...sourcesIn(before, datacenter),
-    ...aliasesOf(pattern, [...grants.sources, ...knownIn(known, datacenter)]),
+    ...aliasesOf(lane.source, [...grants.sources, ...knownIn(known, datacenter)]),
   ]
-  /** Whether the migration has made an alias the only name of one of the lane's callers. */
-  const takesOver = (alias: string) =>
-    isFlat(alias) && alias !== OTHERS
-      ? remaining === 'flat'
-      : remaining === 'qualified' && (isShared || !isWildcardName(alias))
-  const callers = buildCallerTable(admitted.keys(), namesIn, (datacenter, source): Grant | null => {
-    const [recorded, now] = [lookUpCaller<Grant>(before, datacenter, source), grants.of(datacenter, source)]
-    const grant = recorded?.[1].length ? recorded : null
-    const isUncovered = (name: string) => {
-      const own = lookUpCaller(admitted, datacenter, name)
-      return own !== null && !covers(now, own)
-    }
-    const uncovered = inLane(datacenter, source).filter(isUncovered)
-    // A wildcard need not allow the callers that intentions name.
-    const dependents = isWildcardName(source) ? uncovered.filter(isWildcardName) : uncovered
-    if (endsMigration && dependents.length > 0 && takesOver(source))
-      lost.push({ datacenter, source, grant: ['alias', []] })
-    // A namesake that depends on its flat name or on an alias needs an entry, because the catalog may stop listing it
-    // before this proxy's migration ends.
-    const isBorrowing =
-      isMigrating &&
-      (uncovered.length > 0 || now?.[0] === 'alias') &&
-      !grants.sources.includes(source) &&
-      (recorded?.[0] === 'renamed' || callersIn(known, datacenter)?.Namesakes?.includes(source))
-    const next: Grant | null = isBorrowing ? ['renamed', now?.[1] ?? []] : now
-    if (!grant) return known ? next : null
-    if (uncovered.length === 0 || covers(now, grant)) return next
-    // A migration removes aliases, and flat names end with it. Only a rule for that very name is then a deny.
-    const isRenamed = (name: string) => lookUpCaller(admitted, datacenter, name)?.[0] === 'renamed'
-    const isNeeded = source !== OTHERS && uncovered.some((name) => name !== source && isRenamed(name))
-    const isRetired =
-      !isNeeded && (grant[0] === 'alias' || (!isFlat(pattern) && !isMigrating && remaining === 'qualified'))
-    if (isRetired && !grants.isByName(datacenter, source)) return next
-    lost.push({ datacenter, source, grant })
-    return grant
+  const callers = buildCallerTable(lane.admitted.keys(), namesIn, (datacenter, source): Grant | null => {
+    const recorded = lookUpCaller(before, datacenter, source)
+    const now = grants.of(datacenter, source)
+    const uncovered = uncoveredNames(lane, datacenter, source, now)
+    const alias: Alias = { datacenter, source, recorded, now, uncovered }
+    if (takesOverWithoutGrant(review, alias)) lost.push({ datacenter, source, grant: ['alias', []] })
+    if (!recorded?.[1].length) return known ? grantToRecord(review, alias) : null
+    if (uncovered.length === 0 || covers(now, recorded) || isRetired(review, alias)) return grantToRecord(review, alias)
+    lost.push({ datacenter, source, grant: recorded })
+    return recorded
   })
   return { callers, lost }
+}
+
+/** The inputs that are the same for all aliases of a lane. */
+interface Review {
+  readonly lane: LaneRecord
+  readonly grants: Grants
+  readonly known: KnownCallers | undefined
+  readonly remaining: RemainingNames
+  readonly isMigrating: boolean
+}
+
+/** Another name for some of a lane's callers. */
+interface Alias {
+  readonly datacenter: string
+  readonly source: string
+  /** Its grant in the lane's record. */
+  readonly recorded: Grant | null
+  /** Its grant under the current intentions. */
+  readonly now: Grant | null
+  readonly uncovered: readonly string[]
+}
+
+/** Returns the names under which a lane may know the callers with this alias. */
+function namesInLane({ admitted, source: pattern }: LaneRecord, datacenter: string, alias: string): readonly string[] {
+  if (!isWildcardName(pattern)) return [pattern]
+  const sources = [...sourcesIn(admitted, datacenter)]
+  if (isWildcardName(alias)) return [pattern, ...sources]
+  if (!isFlat(pattern)) return [qualifiedName(intentionNamespace(pattern), alias)]
+  if (!isFlat(alias)) return [flatNameOf(alias)]
+  return [alias, ...sources.filter((each) => isWildcardName(each) || flatNameOf(each) === alias)]
+}
+
+/** Returns the names under which a lane has admitted more than their alias is granted now. */
+const uncoveredNames = (lane: LaneRecord, datacenter: string, alias: string, now: Grant | null): readonly string[] =>
+  namesInLane(lane, datacenter, alias).filter((name) => {
+    const own = lookUpCaller(lane.admitted, datacenter, name)
+    return own !== null && !covers(now, own)
+  })
+
+/** Whether the end of the migration makes an alias the only name of a caller whose grant it does not cover. */
+function takesOverWithoutGrant({ lane, remaining, isMigrating }: Review, { source, uncovered }: Alias): boolean {
+  const endsMigration = !isMigrating && lane.aliases?.isMigrating === true
+  // A wildcard need not allow the callers that intentions name.
+  const dependents = isWildcardName(source) ? uncovered.filter(isWildcardName) : uncovered
+  if (!endsMigration || dependents.length === 0) return false
+  if (isFlat(source) && source !== OTHERS) return remaining === 'flat'
+  return remaining === 'qualified' && (isWildcardName(lane.source) || !isWildcardName(source))
+}
+
+/**
+ * Returns an alias's entry in the lane's record. A namesake that depends on its flat name or on an alias needs its own
+ * entry, because the catalog may stop listing it before this proxy's migration ends.
+ */
+function grantToRecord({ grants, known, isMigrating }: Review, alias: Alias): Grant | null {
+  const { datacenter, source, recorded, now, uncovered } = alias
+  const isDependent = uncovered.length > 0 || now?.[0] === 'alias'
+  if (!isMigrating || !isDependent || grants.sources.includes(source)) return now
+  const isNamesake = recorded?.[0] === 'renamed' || callersIn(known, datacenter)?.Namesakes?.includes(source)
+  return isNamesake ? ['renamed', now?.[1] ?? []] : now
+}
+
+/**
+ * Whether an alias has lost its grant only because a migration removes aliases, and flat names end with it. A rule for
+ * that very name is still a deny.
+ */
+function isRetired({ lane, grants, remaining, isMigrating }: Review, alias: Alias): boolean {
+  const { datacenter, source, recorded, uncovered } = alias
+  const isRenamed = (name: string) => lookUpCaller(lane.admitted, datacenter, name)?.[0] === 'renamed'
+  const isNeeded = source !== OTHERS && uncovered.some((name) => name !== source && isRenamed(name))
+  const hasFlatNameEnded = !isFlat(lane.source) && !isMigrating && remaining === 'qualified'
+  return !isNeeded && (recorded?.[0] === 'alias' || hasFlatNameEnded) && !grants.isByName(datacenter, source)
 }
