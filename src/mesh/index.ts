@@ -288,7 +288,14 @@ export {
   podHostName,
   podPortsOf,
 } from './proxy-config/pods.ts'
-export * from './proxy-config/port-intentions.ts'
+export {
+  applicationPortsOf,
+  enforcedIntentions,
+  hasFixedIdentity,
+  intentionFieldsOf,
+  intentionsForRenamedPod,
+  type PodService,
+} from './proxy-config/port-intentions.ts'
 export { type ProxyConfig, proxyConfigToJson, toBuiltInSidecarConfig } from './proxy-config/proxy-config.ts'
 export { additionalProxyIds, isPermissiveMtls, MAX_ADDITIONAL_PROXIES } from './proxy-config/public-listener.ts'
 export { registrationDigest } from './proxy-config/registration-digest.ts'

@@ -7,11 +7,12 @@ import type { Intention, NodeService } from '#codec'
 import { configEntrySourceForReads, matchSidecarIntentions, type ServiceAddresses } from '#endpoints'
 import {
   applicationPortsOf,
+  enforcedIntentions,
   evaluateIntentions,
   hasFixedIdentity,
-  intentionsForPodPort,
+  intentionFieldsOf,
   type PlaintextAccess,
-  podFactsOf,
+  type PodService,
   withAuditMode,
 } from '#mesh'
 import type { ReadTx } from '#state'
@@ -49,17 +50,16 @@ function readDenyingPorts(tx: ReadTx, { identity, additional, Audit, Ports }: Op
     intentions: matchSidecarIntentions(entries, proxy, true),
     extensions: [],
   }))
+  // Without a fixed identity, a headless Service inherits restrictions only for mTLS calls.
+  const podFor = (own: PodService) => ({
+    primary: identity,
+    services: hasFixedIdentity(identity) ? all : [own],
+    defaultAllow: true,
+  })
   return [...new Set(Audit ? [0, ...all.flatMap(applicationPortsOf)] : Ports)].flatMap((Port) => {
     const serving = all.filter((each) => applicationPortsOf(each).includes(Port))
     const services = (serving.length > 0 ? serving : all.slice(0, 1)).map((own) =>
-      hasFixedIdentity(identity)
-        ? intentionsForPodPort(
-            own,
-            all.filter((each) => each !== own),
-            Port,
-            true,
-          )
-        : own.intentions,
+      enforcedIntentions(podFor(own), own, Port),
     )
     return services.every((each) => each.some(isDeny)) ? { Port, services } : []
   })
@@ -160,13 +160,7 @@ export function acquirePlaintextSources(
   factory: WatchFactory,
   pod: OpenPod,
 ): WatchHandle & { readonly part: { get(): Sources } } {
-  const services = [pod.identity, ...pod.additional].map((proxy) => [
-    proxy.Proxy.DestinationServiceName,
-    applicationPortsOf({ proxy }),
-    hasFixedIdentity(proxy),
-    podFactsOf(proxy).identityScope,
-    podFactsOf(proxy).earlierDestinations,
-  ])
+  const services = [pod.identity, ...pod.additional].map(intentionFieldsOf)
   const key = `plaintext sources ${JSON.stringify([services, pod.Audit, pod.Ports])}`
   return factory.viewWatch(key, (shared) => new PlaintextSourcesWatch(shared, pod))
 }

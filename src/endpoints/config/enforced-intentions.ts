@@ -10,11 +10,11 @@ import {
   applicationPortsOf,
   buildIntentionRules,
   type checkIntention,
+  enforcedIntentions,
   evaluateIntentions,
   hasFixedIdentity,
   type IntentionDecision,
-  intentionsForHeadlessService,
-  intentionsForPodPort,
+  intentionFieldsOf,
   matchIntentions,
   POD_UID_META_KEY,
   type PodService,
@@ -57,12 +57,11 @@ export function checkEnforcedIntention(
     }
   }
   const decideAt = (own: PodService, others: readonly PodService[]): IntentionDecision => {
-    if (![own, ...others].some(({ proxy }) => hasFixedIdentity(proxy)))
-      return decide(
-        podFactsOf(own.proxy).isHeadless ? intentionsForHeadlessService(own, others, defaultAllow) : own.intentions,
-      )
+    const services = [own, ...others]
+    // Without a fixed identity, it does not matter which registration is the primary.
+    const primary = services.map(({ proxy }) => proxy).find(hasFixedIdentity) ?? own.proxy
     const [main = decide(own.intentions), ...further] = applicationPortsOf(own).map((port) =>
-      decide(intentionsForPodPort(own, others, port, defaultAllow)),
+      decide(enforcedIntentions({ primary, services, defaultAllow }, own, port)),
     )
     return (
       further.find(({ allowed, intention }) => !allowed && intention && !isWildcardName(intention.DestinationName)) ??
@@ -87,14 +86,9 @@ export function checkEnforcedIntention(
 }
 
 const decidingFieldsOf = (proxy: NodeService) => [
-  proxy.Proxy.DestinationServiceName,
+  intentionFieldsOf(proxy),
   proxy.Proxy.EnvoyExtensions?.length ? proxy.ID : '',
   sidecarPodNamespace(proxy),
-  applicationPortsOf({ proxy }),
-  hasFixedIdentity(proxy),
-  podFactsOf(proxy).identityScope,
-  podFactsOf(proxy).isHeadless,
-  podFactsOf(proxy).earlierDestinations,
 ]
 
 /** Returns the other registrations that the same Envoy serves. */

@@ -18,16 +18,16 @@ import { meshError } from '../errors.ts'
 import { appliesToProxyKind } from '../extensions/parse-extension.ts'
 import { isAuditIntention } from '../namespace-policy.ts'
 import { msgpackToJsonObject } from '../opaque-config.ts'
-import { podFactsOf } from '../pod-facts.ts'
 import type { UpstreamWithClusters } from './build-upstream.ts'
 import { telemetryCollectorUpstream } from './collector.ts'
 import { exposedChecks, exposedPaths } from './exposed.ts'
 import { buildIntentionRules } from './intention-rules.ts'
 import {
   applicationPortsOf,
+  type EnforcingPod,
+  enforcedIntentions,
   hasFixedIdentity,
-  intentionsForHeadlessService,
-  intentionsForPodPort,
+  type PodService,
   servicesDecidingPort,
 } from './port-intentions.ts'
 import {
@@ -127,10 +127,12 @@ export function buildOwnSidecarConfig(inputs: SidecarParts): OwnSidecarConfig {
   if (proxy.Kind !== 'connect-proxy') incomplete(proxy, `kind ${JSON.stringify(proxy.Kind)} is not connect-proxy`)
   const service = proxy.Proxy.DestinationServiceName
   if (service === '') incomplete(proxy, 'the registration has no destination service')
-  const primary = inboundService(inputs, inputs)
+  const [identity, additional] = [podService(inputs), (inputs.additional ?? []).map(podService)]
+  const pod = { primary: proxy, services: [identity, ...additional], defaultAllow: inputs.defaultAllow }
+  const primary = inboundService(identity, pod, inputs)
   const { Name, Address, Port } = primary.Public
-  const others = (inputs.additional ?? [])
-    .map((own) => inboundService(own, inputs))
+  const others = additional
+    .map((own) => inboundService(own, pod, inputs))
     .map((each) => ({ ...each, Public: { ...each.Public, Name, Address, Port, Shared: true } }))
     .sort((a, b) => (a.Service < b.Service ? -1 : 1))
   return deepFreeze({
@@ -202,32 +204,30 @@ export function resolveEnvoyExtensions(
   }))
 }
 
-/**
- * Returns the intentions to enforce for one of a sidecar's services. For a headless Service, the result also depends on
- * the sidecar's other services (see port-intentions.ts).
- */
-function intentionsOf(own: InboundServiceInputs, inputs: SidecarParts): InboundServiceInputs['intentions'] {
-  if (!podFactsOf(own.proxy).isHeadless) return own.intentions
-  return intentionsForHeadlessService(podService(own), otherServices(own, inputs), inputs.defaultAllow)
+type ServedService = InboundServiceInputs & PodService
+
+interface SidecarPod extends EnforcingPod {
+  readonly services: readonly ServedService[]
 }
 
-const podService = (inputs: InboundServiceInputs) => ({ ...inputs, extensions: resolveEnvoyExtensions(inputs) })
-
-const otherServices = (own: InboundServiceInputs, sidecar: SidecarParts) =>
-  [sidecar, ...(sidecar.additional ?? [])].filter((each) => each !== own).map(podService)
+const podService = (inputs: InboundServiceInputs): ServedService => ({
+  ...inputs,
+  extensions: resolveEnvoyExtensions(inputs),
+})
 
 /** Gives each port of a service the rules that it shares with the pod's identity and the other services on the port. */
 function withPortPolicies(
   service: InboundService,
-  inputs: InboundServiceInputs,
-  sidecar: SidecarParts,
+  own: ServedService,
+  pod: SidecarPod,
+  trustDomain: string,
 ): InboundService {
-  const [own, others] = [podService(inputs), otherServices(inputs, sidecar)]
+  const others = pod.services.filter((each) => each !== own)
   const PortPolicies = applicationPortsOf(own).map((Port) => {
     const providers = [own, ...servicesDecidingPort(others, Port)].flatMap(({ jwtProviders = [] }) => jwtProviders)
     return {
       Port,
-      Rules: buildIntentionRules(sidecar.trustDomain, intentionsForPodPort(own, others, Port, sidecar.defaultAllow)),
+      Rules: buildIntentionRules(trustDomain, enforcedIntentions(pod, own, Port)),
       JwtProviders: [...new Map(providers.map((each) => [each.Name, each])).values()],
     }
   })
@@ -236,21 +236,23 @@ function withPortPolicies(
 }
 
 /** Builds the inbound config of one service. The proxy mode is the same for all services of a sidecar. */
-function inboundService(own: InboundServiceInputs, sidecar: SidecarParts): InboundService {
+function inboundService(own: ServedService, pod: SidecarPod, sidecar: SidecarParts): InboundService {
   const { datacenter, trustDomain, node, mesh, defaultAllow } = sidecar
-  const all = { datacenter, trustDomain, node, mesh, defaultAllow, ...own, intentions: intentionsOf(own, sidecar) }
+  const isPerPort = hasFixedIdentity(pod.primary)
+  const intentions = isPerPort ? own.intentions : enforcedIntentions(pod, own, own.proxy.Proxy.LocalServicePort)
+  const all = { datacenter, trustDomain, node, mesh, defaultAllow, ...own, intentions }
   const service = {
     ProxyID: own.proxy.ID,
     Service: own.proxy.Proxy.DestinationServiceName,
     Leaf: own.leaf,
-    Extensions: resolveEnvoyExtensions(own),
+    Extensions: own.extensions,
     Public: {
       ...buildPublicListener(all, sidecar.isTransparent),
       ...(own.intentions.some(isAuditIntention) && { IsAudited: true }),
     },
     Config: msgpackToJsonObject(mergeOpaqueProxyConfig(all)),
   }
-  return hasFixedIdentity(sidecar.proxy) ? withPortPolicies(service, own, sidecar) : service
+  return isPerPort ? withPortPolicies(service, own, pod, trustDomain) : service
 }
 
 /** Lists the configured settings that a proxy config cannot express. */

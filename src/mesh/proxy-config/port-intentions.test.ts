@@ -1,15 +1,22 @@
 /**
  * Tests how the intentions of a pod's other services apply to the callers of one of its Services.
  */
+
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { isWildcardName, seededRandom } from '#base'
 import { ConnectProxyConfig, Intention, IntentionPermission, JwtRequirement, NodeService } from '#codec'
 import { intentionPrecedence } from '../entries/intentions.ts'
 import { evaluateIntentions } from '../intentions/view.ts'
+import { type PodFacts, podConfigOf } from '../pod-facts.ts'
 import { FIXED_IDENTITY_CONFIG_KEY, IDENTITY_SCOPE_CONFIG_KEY } from '../pod-registration.ts'
 import { buildIntentionRules, MIGRATION_ALIAS_DESCRIPTION } from './intention-rules.ts'
-import { intentionsForHeadlessService, intentionsForPodPort, type PodService } from './port-intentions.ts'
+import {
+  enforcedIntentions,
+  intentionsForHeadlessService,
+  intentionsForPodPort,
+  type PodService,
+} from './port-intentions.ts'
 
 const EFFECTS = {
   allow: { Action: 'allow' },
@@ -179,4 +186,36 @@ test("a shared ServiceAccount's allows do not open a port whose Service has its 
   assert.equal(effects(account, db, headless), 'deny allow deny')
   assert.equal(effects(headless, account, db), 'deny allow deny')
   assert.equal(effects(account, service('a_db', [intention('*', 'a_db', 'allow')])), 'allow allow l7')
+})
+
+test('enforcedIntentions() selects the rule by the kind of pod and Service', () => {
+  const withFacts = (own: PodService, facts: Partial<PodFacts>): PodService => ({
+    ...own,
+    proxy: { ...own.proxy, Proxy: { ...own.proxy.Proxy, Config: podConfigOf(facts) } },
+  })
+  const api = service('a_api', [intention('a_web', 'a_api', 'allow'), intention('b_*', 'a_api', 'deny')], 80)
+  const [fixed, headless] = [{ isFixedIdentity: true }, { isHeadless: true }]
+  // The facts of the primary and of the dialed service, its port, the default policy, and the admitted callers.
+  const rows: readonly (readonly [Partial<PodFacts>, Partial<PodFacts>, number, boolean, string])[] = [
+    [{}, {}, 80, true, 'a_web a_job b_web'],
+    [{}, {}, 80, false, ''],
+    [{}, headless, 80, true, 'a_web a_job'],
+    [{}, headless, 80, false, ''],
+    [{}, headless, 90, true, 'a_web a_job b_web'],
+    [{}, fixed, 80, false, ''],
+    [fixed, {}, 80, true, 'a_web a_job'],
+    [fixed, {}, 80, false, 'a_web'],
+    [fixed, headless, 80, false, 'a_web'],
+    [fixed, {}, 90, false, ''],
+    [{ ...fixed, identityScope: 'pod' }, {}, 90, false, 'a_web'],
+  ]
+  for (const row of rows) {
+    const [ofPrimary, ofOwn, port, defaultAllow, expected] = row
+    const [first, own] = [withFacts(api, ofPrimary), withFacts(service('a_other', [], port), ofOwn)]
+    const intentions = enforcedIntentions({ primary: first.proxy, services: [first, own], defaultAllow }, own, port)
+    const allowed = ['a_web', 'a_job', 'b_web'].filter(
+      (source) => evaluateIntentions(intentions, { source, datacenter: 'dc1', defaultAllow }).allowed,
+    )
+    assert.equal(allowed.join(' '), expected, JSON.stringify(row))
+  }
 })

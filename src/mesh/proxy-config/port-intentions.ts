@@ -25,10 +25,40 @@ export interface PodService {
   readonly extensions: readonly ProxyExtension[]
 }
 
+/** A pod's sidecar, with the inputs that decide its inbound calls. */
+export interface EnforcingPod {
+  /** The registration under which Envoy runs. */
+  readonly primary: NodeService
+  readonly services: readonly PodService[]
+  readonly defaultAllow: boolean
+}
+
 /** The Envoy extensions that can deny a caller. */
 const GUARDS = ['builtin/ext-authz', 'builtin/lua', 'builtin/wasm']
 const ALLOW = Intention.of({ Action: 'allow' })
 const DENY = Intention.of({ Action: 'deny' })
+
+/**
+ * Returns the intentions that a sidecar enforces for the calls to an application port.
+ *
+ * @param own - the item of `services` that the caller has dialed
+ */
+export function enforcedIntentions(
+  { primary, services, defaultAllow }: EnforcingPod,
+  own: PodService,
+  port: number,
+): readonly Intention[] {
+  const others = services.filter((each) => each !== own)
+  if (hasFixedIdentity(primary)) return intentionsForPodPort(own, others, port, defaultAllow)
+  return podFactsOf(own.proxy).isHeadless ? intentionsForHeadlessService(own, others, defaultAllow) : own.intentions
+}
+
+/** Returns the fields of a registration that this module's results depend on, so that replicas can share a result. */
+export function intentionFieldsOf(proxy: NodeService): readonly unknown[] {
+  const { isFixedIdentity, identityScope, isHeadless, earlierDestinations } = podFactsOf(proxy)
+  const ports = applicationPortsOf({ proxy })
+  return [proxy.Proxy.DestinationServiceName, ports, isFixedIdentity, identityScope, isHeadless, earlierDestinations]
+}
 
 /**
  * Returns the intentions that a sidecar enforces for a headless Service. An intention whose destination is the headless
