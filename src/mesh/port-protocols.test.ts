@@ -7,7 +7,7 @@ import { KubernetesService, KubernetesServicePort } from '#codec'
 import { validateConfigEntryDelete, validateConfigEntryWrite } from './entries/check-write.ts'
 import { decodeEntryValue } from './entries/decode.ts'
 import { ConfigEntrySet, type ConfigEntrySource } from './entries/entry-source.ts'
-import { effectivePortProtocols } from './port-protocols.ts'
+import { effectivePortProtocol, effectivePortProtocols } from './port-protocols.ts'
 import { compileUpstreamChain } from './proxy-config/upstream-chain.ts'
 
 const port = KubernetesServicePort.of
@@ -72,4 +72,17 @@ test('effectivePortProtocols() names what decided each protocol, and has a fix f
       ['tcp', 'older-defaults', true],
     ],
   )
+})
+
+test('effectivePortProtocol() ranks the service above the port, and the port above the mesh', () => {
+  for (const [isMain, ofService, ofPort, ofMesh, protocol, decidedBy] of [
+    [true, 'tcp', 'grpc', 'http', 'tcp', 'service'],
+    [true, '', 'grpc', 'http', 'grpc', 'port'],
+    [true, '', 'tcp', 'http', 'tcp', 'port'],
+    [true, '', '', 'http', 'http', 'mesh'],
+    [true, '', '', '', 'tcp', 'mesh'],
+    [false, 'http2', 'grpc', 'http', 'grpc', 'port'],
+    [false, 'http2', '', 'http', 'tcp', 'port'],
+  ] as const)
+    assert.deepEqual(effectivePortProtocol({ isMain, ofService, ofPort, ofMesh }), { protocol, decidedBy })
 })

@@ -81,24 +81,51 @@ export const keepsHttpVersion = (protocol: string, source = ''): boolean => prot
 /** `Proxy.Config` key with the application ports to which keepsHttpVersion() applies. */
 export const KEEP_HTTP_VERSION_CONFIG_KEY = 'keep_http_version_ports'
 
+/** The protocols that compete for a port. Each is empty if it is not set. */
+export interface PortProtocolSettings {
+  readonly isMain: boolean
+  /** From service-defaults, or from the `Config` of a registration or upstream. */
+  readonly ofService: string
+  /** Declared by the port itself. */
+  readonly ofPort: string
+  /** From proxy-defaults. */
+  readonly ofMesh: string
+}
+
+/** Returns a port's protocol, and which setting decides it. Config entries apply only to a service's main port. */
+export function effectivePortProtocol({ isMain, ofService, ofPort, ofMesh }: PortProtocolSettings): {
+  readonly protocol: string
+  readonly decidedBy: 'service' | 'port' | 'mesh'
+} {
+  if (!isMain) return { protocol: ofPort || 'tcp', decidedBy: 'port' }
+  if (ofService) return { protocol: ofService, decidedBy: 'service' }
+  return ofPort ? { protocol: ofPort, decidedBy: 'port' } : { protocol: ofMesh || 'tcp', decidedBy: 'mesh' }
+}
+
 /** Returns the protocols that sidecars use for a Service's ports, taking config entries into account. */
 export const effectivePortProtocols = (entries: ConfigEntrySource, record: KubernetesService): PortProtocol[] =>
   (record.Ports ?? []).map((port) => {
-    const [Protocol, Source] = effectiveProtocol(entries, record, port)
+    const [Protocol, Source] = protocolWithSource(entries, record, port)
     const Name = port.PortName || (record.AppliesToVirtualIPs ? port.Name : '')
     const explanation = explainPortProtocol(Source, Protocol)
     return PortProtocol.of({ Service: record.Service, Port: port.Port, Name, Protocol, Source, ...explanation })
   })
 
-function effectiveProtocol(
+function protocolWithSource(
   entries: ConfigEntrySource,
   { Service, AppliesToVirtualIPs }: KubernetesService,
   { Default, Protocol, ProtocolSource }: KubernetesServicePort,
 ): readonly [string, PortProtocolSource] {
-  const configured = Default ? serviceProtocol(entries, Service) : 'tcp'
-  if (Default && entries.get('service-defaults', Service)?.Protocol) return [configured, 'service-defaults']
-  if (Protocol === '' && configured !== 'tcp') return [configured, 'proxy-defaults']
-  if (isSource(ProtocolSource)) return [Protocol || 'tcp', ProtocolSource]
+  const configured = serviceProtocol(entries, Service)
+  const { protocol, decidedBy } = effectivePortProtocol({
+    isMain: Default,
+    ofService: entries.get('service-defaults', Service)?.Protocol ? configured : '',
+    ofPort: Protocol,
+    ofMesh: configured,
+  })
+  if (decidedBy === 'service') return [protocol, 'service-defaults']
+  if (decidedBy === 'mesh' && protocol !== 'tcp') return [protocol, 'proxy-defaults']
+  if (isSource(ProtocolSource)) return [protocol, ProtocolSource]
   if (Protocol !== '') return [Protocol, 'appProtocol']
   return ['tcp', AppliesToVirtualIPs ? 'older-defaults' : 'flat-names']
 }

@@ -10,6 +10,7 @@ import { isL7Protocol, namedPortSni } from '../names.ts'
 import { mergeOpaqueConfigs } from '../opaque-config.ts'
 import { podFactsIn } from '../pod-facts.ts'
 import { POD_HOSTNAME_META_KEY, POD_UID_META_KEY } from '../pod-registration.ts'
+import { effectivePortProtocol } from '../port-protocols.ts'
 import { inboundHttpSettings } from './inbound-http.ts'
 import { buildIntentionRules } from './intention-rules.ts'
 import type { LocalApp, NamedPort, PublicListener, RateLimit } from './types.ts'
@@ -65,11 +66,13 @@ export function buildPublicListener(inputs: PublicListenerInputs, isTransparent:
   const isPod = proxy.Meta?.[POD_UID_META_KEY] !== undefined
   const mainPort = proxy.Proxy.LocalServicePort
   const declared = declaredProtocol(ports.find((each) => each.Default && each.Port === mainPort))
-  const own = readOpaqueString(proxy.Proxy.Config ?? {}, 'protocol') || inputs.serviceProtocol
-  const main = {
-    Protocol: own || declared || readOpaqueString(config, 'protocol') || 'tcp',
-    Untimed: isL7Protocol(declared),
-  }
+  const { protocol } = effectivePortProtocol({
+    isMain: true,
+    ofService: readOpaqueString(proxy.Proxy.Config ?? {}, 'protocol') || (inputs.serviceProtocol ?? ''),
+    ofPort: declared,
+    ofMesh: readOpaqueString(config, 'protocol'),
+  })
+  const main = { Protocol: protocol, Untimed: isL7Protocol(declared) }
   return {
     Name: `public_listener:${Address}:${Port}`,
     Address,

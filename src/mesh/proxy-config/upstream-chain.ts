@@ -5,6 +5,7 @@
  * upstream ignore all of those entries and are proxied at L4: a single pod, and a named port of a service that is not a
  * Kubernetes Service.
  */
+
 import { hash } from 'node:crypto'
 import {
   type CompiledDiscoveryChain,
@@ -21,6 +22,7 @@ import { compileServiceChain, withUniformProtocol } from '../chains/port-chains.
 import type { ConfigEntrySource } from '../entries/entry-source.ts'
 import { meshError } from '../errors.ts'
 import { isL7Protocol, serviceSni, sniForEndpointSelector } from '../names.ts'
+import { effectivePortProtocol } from '../port-protocols.ts'
 import { compileServiceImportChain, exportedPortName } from './cluster-set.ts'
 import { withNodeLocalTargets } from './locality.ts'
 import type { ServicePortSettings, UpstreamQuery } from './upstreams.ts'
@@ -165,13 +167,14 @@ export const hasSessionAffinity = (chain: CompiledDiscoveryChain): boolean =>
  * config instead.
  */
 function portProtocol(source: ConfigEntrySource, { chain }: Query, { protocol, isMain }: ServicePortSettings): string {
-  if (!isMain) return protocol || 'tcp'
-  if (source.get('service-defaults', chain.service)?.Protocol) return ''
+  const ofMesh = serviceProtocol(source, chain.service)
   const { overrideProtocol: override = '' } = chain
   // An explicit upstream inherits the L7 protocol of proxy-defaults in the form of an override. Such an inherited value
   // must not override the port's protocol.
-  const isInherited = override === '' || (override !== 'tcp' && override === serviceProtocol(source, chain.service))
-  return isInherited ? protocol : ''
+  const isInherited = override !== 'tcp' && override === ofMesh
+  const ofService = source.get('service-defaults', chain.service)?.Protocol || (isInherited ? '' : override)
+  const effective = effectivePortProtocol({ isMain, ofService, ofPort: protocol, ofMesh })
+  return effective.decidedBy === 'port' ? effective.protocol : ''
 }
 
 /**
