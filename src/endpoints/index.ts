@@ -46,6 +46,7 @@ export {
 } from './catalog/kubernetes-virtual-ips.ts'
 export { listLocalMeshGateways } from './catalog/local-mesh-gateways.ts'
 export {
+  acceptsPlaintext,
   isCallingIdentity,
   isPermissiveService,
   podAddressesOf,

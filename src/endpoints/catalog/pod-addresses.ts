@@ -3,7 +3,7 @@
  */
 import { isIP } from 'node:net'
 import { canonicalHost } from '#base'
-import type { NodeService } from '#codec'
+import type { NamespacePolicy, NodeService } from '#codec'
 import {
   type AddressPort,
   additionalProxyIds,
@@ -65,6 +65,14 @@ export const isPermissiveService = ({ configEntries }: ReadTx, service: string):
   (configEntries.get('service-defaults', service)?.MutualTLSMode ||
     configEntries.get('proxy-defaults', 'global')?.MutualTLSMode) === 'permissive'
 
+/**
+ * Whether a pod's port accepts plaintext. Only an exception's port counts, because it may name any of the pod's services.
+ *
+ * @param isPermissive - whether a service on the port is in permissive mTLS mode
+ */
+export const acceptsPlaintext = (policy: NamespacePolicy | undefined, port: number, isPermissive: boolean): boolean =>
+  isPermissive || Boolean(policy?.Audit || policy?.Exceptions?.some(({ Port }) => Port === port))
+
 /** Reads no health check. Returns undefined if the service has no pod with a sidecar. */
 export function readServiceAddresses(tx: ReadTx, name: string): ServiceAddresses | undefined {
   const registered = tx.services
@@ -78,14 +86,13 @@ export function readServiceAddresses(tx: ReadTx, name: string): ServiceAddresses
     redirectedPortsOf(service).map((port) => ({ node: node.Node, ...port })),
   )
   const policy = pods.map(({ service }) => readSidecarPolicy(tx, service)).find(Boolean)
-  const isOpen = policy?.Audit || isPermissiveService(tx, name)
+  const isPermissive = isPermissiveService(tx, name)
   return {
     service: first.Proxy.DestinationServiceName,
     namespace: sidecarPodNamespace(first),
     pods: pods.map(({ node }) => ({ node: node.Node, nodeAddress: canonicalHost(node.Address) })),
     ports,
-    // Compare only the port, because an exception may name any of the pod's services.
-    open: ports.filter(({ port }) => isOpen || policy?.Exceptions?.some(({ Port }) => Port === port)),
+    open: ports.filter(({ port }) => acceptsPlaintext(policy, port, isPermissive)),
     guarded: tx.kubernetesServices.ofService(name).flatMap(guardedAddressesOf),
     sources: pods.flatMap(({ service }) => (isCallingIdentity(service) ? podAddressesOf(service) : [])),
   }

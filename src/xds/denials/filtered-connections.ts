@@ -4,7 +4,7 @@
  */
 import { BoundedMap, type Clock } from '#base'
 import type { NodeService } from '#codec'
-import { isPermissiveService, podSidecarsAt, readSidecarPolicy, redirectedPortsOf } from '#endpoints'
+import { acceptsPlaintext, isPermissiveService, podSidecarsAt, readSidecarPolicy, redirectedPortsOf } from '#endpoints'
 import { hasFixedIdentity, isExcludedPort } from '#mesh'
 import type { ReadTx, State } from '#state'
 import { MAX_QUERY_WINDOW_MS, type OutsideCallerSample } from '#traffic'
@@ -20,10 +20,9 @@ function filteringSidecars(tx: ReadTx, address: string, port: number): readonly 
   const sidecars = podSidecarsAt(tx, address)
   const identity = sidecars.find(hasFixedIdentity)
   if (!identity || port === identity.Port || isExcludedPort(identity, port)) return undefined
-  const policy = readSidecarPolicy(tx, identity)
   const opens = (sidecar: NodeService) =>
     isPermissiveService(tx, sidecar.Proxy.DestinationServiceName) && applicationPorts(sidecar).includes(port)
-  if (policy?.Audit || policy?.Exceptions?.some(({ Port }) => Port === port) || sidecars.some(opens)) return undefined
+  if (acceptsPlaintext(readSidecarPolicy(tx, identity), port, sidecars.some(opens))) return undefined
   return [identity, ...sidecars.filter((each) => each !== identity)]
 }
 
