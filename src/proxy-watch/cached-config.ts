@@ -2,6 +2,7 @@
  * Caches one proxy's config, and keeps the watches on its inputs running, for as long as clients request the config.
  * Rebuilds the config when an input changes.
  */
+
 import { createHash } from 'node:crypto'
 import { meshError, type ProxyConfig, proxyConfigToJson, withIssuerPolicy, withRenamedCallers } from '#mesh'
 import { type AuthorizedProxy, isSameProxy } from './additional-proxies.ts'
@@ -9,10 +10,12 @@ import { AsyncMemo } from './async-memo.ts'
 import { useCallerRestrictions } from './caller-restrictions.ts'
 import type { ProxyWatchDependencies, ProxyWatchServer } from './dependencies.ts'
 import { IngressWatch } from './ingress-watch.ts'
+import { followsNameMigration } from './known-callers.ts'
 import { MeshGatewayWatch } from './mesh-gateway-watch.ts'
 import { SidecarWatch } from './sidecar-watch.ts'
 import { TerminatingGatewayWatch } from './terminating-gateway-watch.ts'
 import { type SharedWatchPools, WatchFactory, type WatchOwner } from './watch-factory.ts'
+import type { WatchHandle } from './watches.ts'
 
 /** A proxy config and its content hash. The same object is returned until an input of the config changes. */
 export class ProxyConfigSnapshot {
@@ -45,6 +48,8 @@ export class CachedProxyConfig {
   readonly #factory: WatchFactory
   readonly #restrictions: ReturnType<typeof useCallerRestrictions>
   readonly #callers: ReturnType<WatchFactory['knownCallers']> | undefined
+  readonly #namesakes: WatchHandle | undefined
+  #followsMigration = false
   #sidecar: SidecarWatch | undefined
   #meshGateway: MeshGatewayWatch | undefined
   #ingress: IngressWatch | undefined
@@ -68,6 +73,11 @@ export class CachedProxyConfig {
     })
     this.#restrictions = useCallerRestrictions(this.#factory)
     if (callers !== 'none') this.#callers = this.#factory.knownCallers(callers === 'names')
+    // Other proxies are not woken. Their next request still gets the current namesakes, because an Envoy that
+    // reconnects may have lanes from a migration that has ended since.
+    this.#namesakes = this.#callers?.part.watchNamesakes(() =>
+      this.#followsMigration ? this.#invalidate(false) : this.#building.invalidate(),
+    )
   }
 
   /**
@@ -103,6 +113,7 @@ export class CachedProxyConfig {
     this.#isEnded = true
     for (const parts of [this.#sidecar, this.#meshGateway, this.#ingress, this.#terminatingGateway]) parts?.end()
     this.#restrictions.end()
+    this.#namesakes?.end()
     this.#callers?.end()
   }
 
@@ -116,7 +127,9 @@ export class CachedProxyConfig {
     const KnownCallers = this.#callers?.part.current
     const config = KnownCallers && built.Kind !== 'mesh-gateway' ? { ...built, KnownCallers } : built
     const { policy, renamed } = this.#restrictions.part.get()
-    return new ProxyConfigSnapshot(withIssuerPolicy(withRenamedCallers(config, renamed), policy))
+    const restricted = withIssuerPolicy(withRenamedCallers(config, renamed), policy)
+    this.#followsMigration = KnownCallers !== undefined && followsNameMigration(restricted)
+    return new ProxyConfigSnapshot(restricted)
   }
 
   #buildConfig(proxy: AuthorizedProxy): Promise<ProxyConfig> {

@@ -2,6 +2,7 @@
  * Watches which datacenters, namespaces and services may call a proxy, so that Envoy can separate the callers that only
  * a wildcard allows (xds/revocation/lanes/). Each change renders every proxy again, so a large mesh lists no services.
  */
+import { isDeepStrictEqual } from 'node:util'
 import {
   foldCase,
   intentionNamespace,
@@ -13,7 +14,7 @@ import {
 import { activeFederationMembers } from '#ca'
 import type { NodeService } from '#codec'
 import { MeshInstanceNames, type RemoteService, readRemoteServices } from '#endpoints'
-import type { KnownCallers } from '#mesh'
+import { type InboundIntentionPolicy, inboundPoliciesOf, type KnownCallers, type ProxyConfig, podFactsIn } from '#mesh'
 import type { ReadTx } from '#state'
 import type { ProxyWatchDependencies } from './dependencies.ts'
 import { reuseIfEqual, StateWatch, type WatchHandle } from './watches.ts'
@@ -80,11 +81,25 @@ function readRemoteCallers(tx: ReadTx, here: string, listsNames: boolean): Known
   })
 }
 
+const withoutNamesakes = (known: KnownCallers) => known.map(({ Datacenter, Sources }) => [Datacenter, Sources])
+
+/** Whether a proxy's lanes follow a name migration. That of another cluster shows only in the intentions. */
+export function followsNameMigration(config: ProxyConfig): boolean {
+  const hasAliases = ({ Rules }: InboundIntentionPolicy) => Rules.some(({ IsAlias }) => IsAlias)
+  if (podFactsIn(config.Config).isMigrating) return true
+  if (config.Kind === 'terminating-gateway') return config.Services.some(hasAliases)
+  return (
+    config.Kind === 'connect-proxy' &&
+    config.Services.flatMap(inboundPoliciesOf).some(({ listener }) => hasAliases(listener))
+  )
+}
+
 /** The known callers, shared by all proxies of a server. */
 export class KnownCallersWatch implements WatchHandle {
   /** Stays the same object until its content changes. */
   current: KnownCallers
   readonly #watches: readonly WatchHandle[]
+  readonly #namesakeListeners = new Set<() => void>()
   #timer: Timer | undefined
 
   /** @param listsNames - whether the proxies' tokens may read all services; otherwise they learn only datacenters */
@@ -94,7 +109,9 @@ export class KnownCallersWatch implements WatchHandle {
       const before = this.current
       this.#timer = undefined
       this.current = reuseIfEqual(before, read())
-      if (this.current !== before) onChange()
+      if (this.current === before) return
+      if (!isDeepStrictEqual(withoutNamesakes(before), withoutNamesakes(this.current))) onChange()
+      else for (const listener of this.#namesakeListeners) listener()
     }
     const schedule = () => {
       this.#timer ??= clock.after(DEBOUNCE_MS, update)
@@ -108,6 +125,12 @@ export class KnownCallersWatch implements WatchHandle {
     ]
     this.#watches = [remote, ...local]
     this.current = read()
+  }
+
+  /** Reports the changes that affect only `Namesakes`, for which `onChange` is not called. */
+  watchNamesakes(listener: () => void): WatchHandle {
+    this.#namesakeListeners.add(listener)
+    return { end: () => this.#namesakeListeners.delete(listener) }
   }
 
   end(): void {

@@ -92,7 +92,7 @@ export interface ProxyLeafCertificate {
 export type KnownCallers = readonly {
   readonly Datacenter: string
   readonly Sources: readonly string[]
-  /** During a name migration, the qualified names that share their flat name. Omitted if empty. */
+  /** The qualified names that share their flat name. Only a name migration needs them. Omitted if empty. */
   readonly Namesakes?: readonly string[]
 }[]
 
