@@ -321,6 +321,7 @@ export {
   transparentProxyRulesCacheKey,
 } from './proxy-config/transparent.ts'
 export type * from './proxy-config/types.ts'
+export { withUpstreamAliases } from './proxy-config/upstream-aliases.ts'
 export {
   compileUpstreamChain,
   hasSessionAffinity,

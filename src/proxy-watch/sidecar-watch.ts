@@ -20,6 +20,7 @@ import {
   mergeClusters,
   NO_TRANSPARENT_PROXY,
   type OwnSidecarConfig,
+  podFactsIn,
   type ResolvedCluster,
   rankEndpointsByLocality,
   type SidecarConfig,
@@ -136,8 +137,9 @@ export class SidecarWatch {
         }
       },
     )
-    const Transparent = this.#transparent.get([set?.rules, proxy, node], () =>
-      set ? withoutOwnAddresses(set.rules, node, proxy) : NO_TRANSPARENT_PROXY,
+    const outbound = podFactsIn(rules.Config).isMigrating ? set?.migrationRules() : set?.rules
+    const Transparent = this.#transparent.get([outbound, proxy, node], () =>
+      outbound ? withoutOwnAddresses(outbound, node, proxy) : NO_TRANSPARENT_PROXY,
     )
     return { ...rules, Transparent, Clusters: rankEndpointsByLocality(unranked, place) }
   }

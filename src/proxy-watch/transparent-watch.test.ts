@@ -16,7 +16,13 @@ import {
   ServiceDefaults,
   ServicePort,
 } from '#codec'
-import { BYPASS_OWN_SERVICE_CONFIG_KEY, decodeEntryValue, POD_UID_META_KEY, type SidecarConfig } from '#mesh'
+import {
+  BYPASS_OWN_SERVICE_CONFIG_KEY,
+  decodeEntryValue,
+  POD_UID_META_KEY,
+  podConfigOf,
+  type SidecarConfig,
+} from '#mesh'
 import { StoredRoots } from '#state'
 import { eventually } from '../../test/support/eventually.ts'
 import {
@@ -367,5 +373,30 @@ test('with defaults 0.3 and default allow, pods without a Service reach each oth
       assert.ok(proxyConfig.Kind === 'connect-proxy')
       assert.deepEqual(Object.keys(called(proxyConfig)), expected)
     }
+  })
+})
+
+test('upstreams get aliases only while the sidecar is in a name migration', async () => {
+  await world({}, async ({ write, told }) => {
+    await write((tx) => {
+      const Ports = [KubernetesServicePort.of({ Port: 80, Default: true })]
+      for (const Service of ['api', 'shop_api']) {
+        tx.putService(NODE, sidecar(Service))
+        tx.putKubernetesService(KubernetesService.of({ ID: Service, Service, Namespace: 'shop', Name: 'api', Ports }))
+      }
+    })
+    const rulesWhile = async (isMigrating: boolean) => {
+      await write((tx) =>
+        tx.putService(NODE, sidecar('web', { Mode: 'transparent', Config: podConfigOf({ isMigrating }) })),
+      )
+      return (await told()).proxyConfig.Transparent
+    }
+    const [before, during, after] = [await rulesWhile(false), await rulesWhile(true), await rulesWhile(false)]
+    assert.equal(before.Aliases, undefined)
+    assert.deepEqual(during.Aliases, [
+      { ID: 'api', Alias: 'shop_api' },
+      { ID: 'shop_api', Alias: 'api' },
+    ])
+    assert.equal(after, before, 'the shared rules are not rebuilt')
   })
 })

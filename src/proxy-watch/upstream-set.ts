@@ -18,6 +18,7 @@ import {
   type TransparentCaller,
   type TransparentProxyInputs,
   type TransparentProxyRules,
+  withUpstreamAliases,
 } from '#mesh'
 import { CallerAddressesWatch } from './address-watch.ts'
 import { type CallableService, type CallIndex, useCallIndex } from './call-index.ts'
@@ -48,6 +49,8 @@ export interface UpstreamSetArgs {
 /** The outbound part of the proxy configs of a set's sidecars. */
 export interface UpstreamSet extends Shareable {
   readonly rules: TransparentProxyRules
+  /** The rules with upstream aliases. They are built only if a sidecar is in a name migration. */
+  readonly migrationRules: () => TransparentProxyRules
   readonly dialsPods: boolean
   /** Distinct, and sorted by name. */
   readonly clusters: readonly ResolvedCluster[]
@@ -57,6 +60,13 @@ export interface UpstreamSet extends Shareable {
 interface Summary extends Shareable {
   readonly called: readonly ImplicitUpstream[]
   readonly warnings: readonly string[]
+}
+
+function buildRules(caller: TransparentCaller, inputs: TransparentProxyInputs) {
+  const rules = buildTransparentProxyRules(caller, inputs)
+  // The closure must not retain the upstreams, whose endpoints become outdated.
+  const { routes } = inputs
+  return { rules, migrationRules: lazy(() => withUpstreamAliases(rules, routes, caller.datacenter)) }
 }
 
 /** The watches for one set. */
@@ -69,7 +79,7 @@ export class UpstreamSetWatch implements Builder<UpstreamSet> {
   readonly #addresses: CallerAddressesWatch | undefined
   readonly #lastAddresses = new Memo<CallerAddresses | undefined>()
   readonly #index: WatchRef<CallIndex>
-  readonly #rules = new Memo<TransparentProxyRules>()
+  readonly #rules = new Memo<Pick<UpstreamSet, 'rules' | 'migrationRules'>>()
   #clusters: readonly ResolvedCluster[] | undefined
   #summary: Summary | undefined
 
@@ -109,11 +119,11 @@ export class UpstreamSetWatch implements Builder<UpstreamSet> {
     }
     const { called, warnings, needsToken } = this.#summary
     const addresses = this.#lastAddresses.get([called], () => this.#addressesOf(called))
-    const rules = this.#rules.get([this.#summary, addresses], () => {
+    const built = this.#rules.get([this.#summary, addresses], () => {
       countRecomputation(this.#factory.dependencies.metrics, 'upstream_set')
-      return buildTransparentProxyRules(this.#args.caller, { ...inputs(), addresses })
+      return buildRules(this.#args.caller, { ...inputs(), addresses })
     })
-    return { rules, dialsPods: this.#args.dialsPods, clusters: this.#clusters, warnings, needsToken }
+    return { ...built, dialsPods: this.#args.dialsPods, clusters: this.#clusters, warnings, needsToken }
   }
 
   end(): void {

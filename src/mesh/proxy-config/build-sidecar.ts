@@ -18,6 +18,7 @@ import { meshError } from '../errors.ts'
 import { appliesToProxyKind } from '../extensions/parse-extension.ts'
 import { isAuditIntention } from '../namespace-policy.ts'
 import { msgpackToJsonObject } from '../opaque-config.ts'
+import { podFactsIn } from '../pod-facts.ts'
 import type { UpstreamWithClusters } from './build-upstream.ts'
 import { telemetryCollectorUpstream } from './collector.ts'
 import { exposedChecks, exposedPaths } from './exposed.ts'
@@ -52,6 +53,7 @@ import type {
   ResolvedCluster,
   SidecarConfig,
 } from './types.ts'
+import { withUpstreamAliases } from './upstream-aliases.ts'
 
 /** Inputs to a sidecar's proxy config. */
 export interface SidecarInputs extends PublicListenerInputs {
@@ -87,13 +89,12 @@ export type InboundServiceInputs = Pick<
  */
 export function buildSidecarConfig(inputs: SidecarInputs): SidecarConfig {
   const caller = transparentCallerOf(inputs, inputs.mesh?.TransparentProxy.MeshDestinationsOnly ?? false)
-  const shared = inputs.transparent && buildTransparentProxyRules(caller, inputs.transparent)
+  const own = buildOwnSidecarConfig({ ...inputs, isTransparent: inputs.transparent !== undefined })
+  const rules = inputs.transparent && buildTransparentProxyRules(caller, inputs.transparent)
+  const routes = podFactsIn(own.Config).isMigrating ? inputs.transparent?.routes : undefined
+  const shared = rules && routes ? withUpstreamAliases(rules, routes, inputs.datacenter) : rules
   const Transparent = shared ? withoutOwnAddresses(shared, inputs.node, inputs.proxy) : NO_TRANSPARENT_PROXY
-  return deepFreeze({
-    ...buildOwnSidecarConfig({ ...inputs, isTransparent: shared !== undefined }),
-    Transparent,
-    Clusters: distinctClusters(inputs),
-  })
+  return deepFreeze({ ...own, Transparent, Clusters: distinctClusters(inputs) })
 }
 
 /** Returns the deduplicated clusters of a proxy's upstreams. */

@@ -29,7 +29,6 @@ import type {
   TransparentProxyRules,
   TransparentProxyUpstream,
 } from './types.ts'
-import { upstreamAliasesOf } from './upstream-aliases.ts'
 import { buildUpstreamQuery, hasDiscoveryChain, type UpstreamContext, type UpstreamQuery } from './upstreams.ts'
 
 /** The default port that outbound connections are redirected to. */
@@ -135,7 +134,6 @@ export function buildTransparentProxyRules(
       pairs.some(({ route, called }) => route.clusterSet || called.Kubernetes?.length),
     ...meshRules(caller, inputs, all.filter(isInMesh), Destinations),
     ...(inputs.addresses?.nodes && { NodeAddresses: inputs.addresses.nodes }),
-    ...upstreamAliasesOf(inputs.routes, caller.datacenter),
     Destinations,
   })
 }

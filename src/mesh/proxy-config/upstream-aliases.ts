@@ -2,14 +2,16 @@
  * Pairs the flat and the qualified upstream of each port of a Kubernetes Service, during a name migration. The names
  * alone do not tell: a flat name may come from a ServiceAccount, and may belong to several Services.
  */
+import { deepFreeze } from '../entries/deep-freeze.ts'
 import { type ImplicitUpstreamRoute, upstreamIdOfServicePort } from './implicit-routes.ts'
 import type { TransparentProxyRules } from './types.ts'
 
-/** Returns no field outside a migration. An upstream that several Services share has no alias. */
-export function upstreamAliasesOf(
+/** Adds the aliases to a migrating sidecar's rules. An upstream that several Services share has no alias. */
+export function withUpstreamAliases(
+  rules: TransparentProxyRules,
   routes: readonly ImplicitUpstreamRoute[],
   here: string,
-): Pick<TransparentProxyRules, 'Aliases'> {
+): TransparentProxyRules {
   const records = routes
     .filter(({ isFallback, called }) => isFallback && called.Datacenter === here && called.Port + called.Host === '')
     .flatMap(({ called }) => (called.Kubernetes ?? []).map((record) => ({ called, record })))
@@ -29,5 +31,5 @@ export function upstreamAliasesOf(
     }
   }
   const Aliases = [...aliases].flatMap(([ID, Alias]) => (Alias ? { ID, Alias } : []))
-  return Aliases.length > 0 ? { Aliases } : {}
+  return Aliases.length > 0 ? deepFreeze({ ...rules, Aliases }) : rules
 }
