@@ -18,6 +18,8 @@ export const unitTests = () => testFiles('src', { deep: true }).filter((file) =>
 
 /** Files that each get a process of their own. */
 export const endToEndTests = () => [
-  ...['test/e2e-local', 'test/e2e-agent', 'test/servers', 'test/simulation'].flatMap((folder) => testFiles(folder)),
+  ...['test/e2e-local', 'test/e2e-agent', 'test/servers', 'test/simulation', 'test/xds-golden'].flatMap((folder) =>
+    testFiles(folder),
+  ),
   ...SLOW_IN_SOURCE,
 ]

@@ -6,7 +6,7 @@
  */
 import { Readable } from 'node:stream'
 import { setImmediate } from 'node:timers/promises'
-import { errorMessageOf, ManualClock, silentLogger } from '#base'
+import { errorMessageOf, ManualClock, resolveDefaults, silentLogger } from '#base'
 import { CARoot } from '#codec'
 import { StoredRoots } from '#state'
 import { openMemoryStore, type StoreEngine } from '#store'
@@ -45,16 +45,20 @@ export async function playAll(scenarios: readonly Scenario[]): Promise<Recording
 
 async function play(scenario: Scenario, engines: Readonly<Record<string, StoreEngine>>): Promise<Recording> {
   const { defaultAllow, telemetry } = scenario
+  const defaults = resolveDefaults(scenario.defaults)
   const clock = new ManualClock()
   const acl = { intentionPolicy: defaultAllow ? 'allow' : 'deny' } as const
   const datacenters = await federation(DATACENTERS, { clock, acl, engines })
   const dc1 = datacenters.of('dc1')
   if (scenario.unreachable) datacenters.silent.add(scenario.unreachable)
   if (!scenario.lacksCa) await dc1.state.write((tx) => tx.putCaRoots(ROOTS))
-  const { proxies: proxyConfigs } = proxyWatcherFor(dc1, clock, defaultAllow)
+  const { proxies: proxyConfigs } = proxyWatcherFor(dc1, clock, defaultAllow, defaults)
   const proxies = new ConnectedProxies({ clock, metrics: dc1.metrics })
   const serve: XdsHandler = (call) =>
-    serveDeltaXds({ proxyConfigs, proxies, encoder: () => encoder, telemetry, clock, log: silentLogger }, call)
+    serveDeltaXds(
+      { proxyConfigs, proxies, encoder: () => encoder, defaults, telemetry, clock, log: silentLogger },
+      call,
+    )
 
   const recording: Recording = new Map()
   const record = async (label: string, output: () => unknown) => {
@@ -71,7 +75,8 @@ async function play(scenario: Scenario, engines: Readonly<Record<string, StoreEn
       await idle()
     }
     for (const envoy of envoys) {
-      const { id } = envoy.settings
+      const { id, metadata } = envoy.settings
+      const node = metadata['node_name']
       for (const [label, output] of envoy.take()) recording.set(`${stage}, ${id}: ${label}`, output)
       await record(
         `${stage}, ${id}: problems`,
@@ -82,7 +87,10 @@ async function play(scenario: Scenario, engines: Readonly<Record<string, StoreEn
             ?.refusals.map((each) => JSON.stringify(each))
             .sort() ?? null,
       )
-      await record(`${stage}, ${id}: proxy-config`, async () => (await proxyConfigs.get({ id }, watchOptions())).json)
+      await record(
+        `${stage}, ${id}: proxy-config`,
+        async () => (await proxyConfigs.get({ id, ...(node && { node }) }, watchOptions())).json,
+      )
     }
   }
 
@@ -95,7 +103,8 @@ async function play(scenario: Scenario, engines: Readonly<Record<string, StoreEn
     }
     while (await assignVirtualIps(dc1.state)) await idle()
     const isShort = scenario.overlaps && step > 0 && step < scenario.steps.length - 1
-    await observe(`step ${step}`, envoys, isShort ? SHORT_TICKS_MS : STEP_TICKS_MS)
+    const connected = envoys.filter(({ settings }) => step >= (settings.resumes?.step ?? 0))
+    await observe(`step ${step}`, connected, isShort ? SHORT_TICKS_MS : STEP_TICKS_MS)
   }
   await record(
     'unregistered mesh gateway: proxy-config',

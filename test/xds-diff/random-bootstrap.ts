@@ -20,6 +20,8 @@ export function bootstrapOptions(c: Choices): BootstrapOptions {
     envoy_stats_flush_interval: '9s',
     envoy_stats_config_json: '{}',
     envoy_fast_stats_tags: true,
+    envoy_short_stats: true,
+    envoy_shared_server_connection: true,
     envoy_traffic_reports: false,
     envoy_tracing_json: '{}',
     envoy_telemetry_collector_bind_socket_dir: '/sockets',
@@ -41,6 +43,13 @@ export function bootstrapOptions(c: Choices): BootstrapOptions {
     config: c.fields(config, 3),
     accessLogs: AccessLogsConfig.of(c.maybe(accessLogs(c))),
     environment: { SINK: 'udp://127.0.0.1:8126' },
-    ...c.fields({ node: 'node', adminLog: '/log', ready: address(21_000), servesLifecycle: true }),
+    ...c.fields({
+      node: 'node',
+      adminLog: '/log',
+      ready: address(21_000),
+      servesLifecycle: true,
+      linux: '6.8',
+      ipv6Only: true,
+    }),
   }
 }

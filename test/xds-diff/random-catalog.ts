@@ -28,7 +28,13 @@ export const registration = (c: Choices, Service: Service, Node = NODE) => ({
 const locality = (c: Choices) =>
   c.pick(undefined, { Region: 'r1', Zone: 'a' }, { Region: c.pick('r1', 'r2'), Zone: c.pick('', 'b') })
 const podMeta = (c: Choices) =>
-  c.fields({ version: 'v1', 'pod-uid': 'uid', 'k8s-hostname': 'pod-0', 'k8s-namespace': c.pick('default', 'bank') })
+  c.fields({
+    'managed-by': 'consul-k8s-endpoints-controller',
+    version: 'v1',
+    'pod-uid': 'uid',
+    'k8s-hostname': 'pod-0',
+    'k8s-namespace': c.pick('default', 'bank'),
+  })
 const namedPorts = (c: Choices) =>
   c
     .subset([
@@ -108,6 +114,13 @@ const podListener = (c: Choices, at: number) => ({
   delayMs: c.pick(0, 1000),
 })
 
+const fixedIdentityConfig = (c: Choices, isIdentity: boolean) => ({
+  shared_intentions: true,
+  ...(isIdentity
+    ? { fixed_identity: true, identity_scope: c.pick('pod', 'account', 'service', 'fallback') }
+    : { standby: c.maybe(true, 4) }),
+})
+
 /** The registrations of one sidecar that serves all these services. The sidecar's ID is `<pod>-0`. */
 export function sidecar(c: Choices, pod: string, services: readonly string[], isTransparent: boolean): object[] {
   const common = {
@@ -118,11 +131,13 @@ export function sidecar(c: Choices, pod: string, services: readonly string[], is
     Locality: locality(c),
   }
   const ids = services.map((_, at) => `${pod}-${at}`)
+  const hasFixedIdentity = c.oneIn(2)
   return services.map((name, at) => {
     const Config = {
       additional_proxy_ids:
         at === 0 && (ids.length > 1 || c.oneIn(3)) ? [...ids.slice(1), ...c.subset(['absent'], 8)] : undefined,
       ...opaqueConfig(c),
+      ...(hasFixedIdentity && fixedIdentityConfig(c, at === 0)),
       ...c.fields(
         {
           protocol: c.pick(...PROTOCOLS),
@@ -130,6 +145,12 @@ export function sidecar(c: Choices, pod: string, services: readonly string[], is
           local_fallback_address: '10.1.0.1',
           bypass_own_service: true,
           headless_service: true,
+          name_migration: true,
+          pod_terminating: true,
+          excluded_inbound_ports: '8081,9090',
+          keep_http_version_ports: [8080],
+          earlier_identities: [c.service()],
+          earlier_destinations: [c.service()],
           pod_listeners: c.some(3, (at) => podListener(c, at)),
         },
         4,

@@ -1,5 +1,5 @@
 /**
- * Random records of the Kubernetes controller: Services, ServiceExports, Gateways and routes.
+ * Random records of the Kubernetes controller: Services, ServiceExports, namespace policies, Gateways and routes.
  */
 import { splitQualifiedName } from '#base'
 import { type Choices, PROTOCOLS, SERVICES } from './choices.ts'
@@ -47,6 +47,14 @@ export const serviceExport = (c: Choices, service: string): object => ({
   IPFamilies: ['IPv4'],
   Ports: c.some(2, (at) => ({ Name: `p${at}`, Protocol: 'TCP', Port: 80 + at })),
   ...c.fields({ Headless: c.oneIn(2), SessionAffinitySeconds: 60, TrafficDistribution: 'PreferClose' }, 3),
+})
+
+export const namespacePolicy = (c: Choices, Namespace: string): object => ({
+  Namespace,
+  Audit: c.oneIn(2),
+  Exceptions: c
+    .subset(SERVICES.filter((name) => objectName(name).Namespace === Namespace))
+    .map((Service) => ({ Service, Port: c.pick(8080, 8081, 9090) })),
 })
 
 /** The Gateway `edge`. */

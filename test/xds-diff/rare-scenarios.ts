@@ -2,8 +2,9 @@
  * Hand-written scenarios for states that the generators rarely or never reach.
  */
 import { NODE } from '../../src/proxy-watch/testing/watcher-fixture.ts'
+import { currentEnvoy } from './envoys.ts'
 import { KEY_PAIR } from './random-config.ts'
-import { CURRENT_ENVOY, type Scenario, type Write } from './scenario.ts'
+import type { Scenario, Write } from './scenario.ts'
 
 const entry = (Kind: string, Name: string, fields: object): Write => ({
   type: 'entry',
@@ -26,10 +27,11 @@ const route = (fields: object) => ({
 
 const scenario = (name: string, ids: readonly string[], ...steps: readonly Write[][]): Scenario => ({
   name,
+  defaults: '0.3',
   defaultAllow: true,
   overlaps: true,
   steps,
-  envoys: ids.map((id) => ({ ...CURRENT_ENVOY, id, rejects: ['Listener'] })),
+  envoys: ids.map((id) => ({ ...currentEnvoy(id), rejects: ['Listener'] })),
   bootstraps: [],
 })
 

@@ -3,17 +3,26 @@
  * need to contain this tool.
  */
 import { once } from 'node:events'
+import { existsSync, mkdtempSync, rmSync } from 'node:fs'
 import { registerHooks } from 'node:module'
-import { join } from 'node:path'
+import { tmpdir } from 'node:os'
+import { join, resolve } from 'node:path'
 import { pathToFileURL } from 'node:url'
 import { parentPort, Worker, workerData } from 'node:worker_threads'
+import { unpackRelease } from '../releases/released.ts'
 import type { Recording, Scenario } from './scenario.ts'
 
-/** Returns one recording for each scenario. `tree` is the root directory of a checkout. */
-export async function recordWith(tree: string, scenarios: readonly Scenario[]): Promise<Recording[]> {
-  const worker = new Worker(new URL(import.meta.url), { workerData: { tree, json: JSON.stringify(scenarios) } })
-  const [recordings] = await once(worker, 'message')
-  return recordings
+/** Returns one recording for each scenario. `source` is a commit, or the root directory of a checkout. */
+export async function recordWith(source: string, scenarios: readonly Scenario[]): Promise<Recording[]> {
+  const folder = mkdtempSync(join(tmpdir(), 'hanse-xds-diff-'))
+  try {
+    const tree = existsSync(join(source, 'src')) ? resolve(source) : resolve(unpackRelease(source, folder), '../..')
+    const worker = new Worker(new URL(import.meta.url), { workerData: { tree, json: JSON.stringify(scenarios) } })
+    const [recordings] = await once(worker, 'message')
+    return recordings
+  } finally {
+    rmSync(folder, { recursive: true })
+  }
 }
 
 if (parentPort) {

@@ -1,11 +1,10 @@
 /**
- * A fake Envoy that subscribes to all resources of every type, and records what the server sends. It has its own wire
- * format code, so that it does not depend on the tree under test.
+ * A fake Envoy that subscribes to all resources of every type, and records what the server sends.
  */
 import { PassThrough } from 'node:stream'
-import { BinaryReader, BinaryWriter, WireType } from '@bufbuild/protobuf/wire'
 import type { GrpcCall } from '#net'
 import type { EnvoySettings, Recording } from './scenario.ts'
+import { encode, type Field, read, text } from './wire.ts'
 
 const TYPE_URLS = [
   'extensions.transport_sockets.tls.v3.Secret',
@@ -17,39 +16,16 @@ const TYPE_URLS = [
 ].map((name) => `type.googleapis.com/envoy.${name}`)
 const ACCESS_LOGGERS = ['extension_filters.cel', 'http_grpc', 'tcp_grpc'].map((name) => `envoy.access_loggers.${name}`)
 
-type Field = readonly [number: number, value: string | number | Uint8Array]
 export type XdsHandler = (call: GrpcCall) => AsyncIterable<Buffer>
 
-const writer = new BinaryWriter()
-
-function encode(...fields: readonly Field[]): Buffer {
-  for (const [number, value] of fields) {
-    if (typeof value === 'number') writer.tag(number, WireType.Varint).uint32(value)
-    else writer.tag(number, WireType.LengthDelimited).bytes(Buffer.from(value))
-  }
-  return Buffer.from(writer.finish())
-}
-
-/** Returns the values of a length-delimited field. */
-function read(message: Uint8Array | undefined, number: number): Buffer[] {
-  const values: Buffer[] = []
-  for (const reader = new BinaryReader(message ?? new Uint8Array()); reader.pos < reader.len; ) {
-    const [found, type] = reader.tag()
-    if (found === number) values.push(Buffer.from(reader.bytes()))
-    else reader.skip(type, found)
-  }
-  return values
-}
-
-const text = (message: Uint8Array, number: number): string => read(message, number).join('')
 const struct = (key: string, value: string): Buffer => encode([1, encode([1, key], [2, encode([3, value])])])
 
-function encodeNode({ id, version, tls, reports, stableListeners }: EnvoySettings): Buffer {
+function encodeNode({ id, version, tls, metadata }: EnvoySettings): Buffer {
   const numbers = encode(...version.split('.').map((each, at): Field => [at + 1, Number(each)]))
   const build = version === '' ? encode() : encode([1, numbers], [2, struct('ssl.version', tls)])
   const extensions = ACCESS_LOGGERS.map((name): Field => [9, encode([1, name])])
-  const metadata = [struct('hanse_reports', String(reports)), struct('hanse_stable_listeners', String(stableListeners))]
-  return encode([1, id], [3, Buffer.concat(metadata)], [8, build], ...extensions)
+  const fields = Object.entries(metadata).map(([key, value]) => struct(key, value))
+  return encode([1, id], [3, Buffer.concat(fields)], [8, build], ...extensions)
 }
 
 export class RecordingEnvoy {
@@ -64,6 +40,11 @@ export class RecordingEnvoy {
   constructor(settings: EnvoySettings, rejected: readonly string[] = []) {
     this.settings = settings
     this.#rejected = new Set(rejected)
+    for (const [url, versions] of this.#versions) {
+      const prefix = `${shortType(url)} `
+      for (const [key, version] of Object.entries(settings.resumes?.versions ?? {}))
+        if (key.startsWith(prefix)) versions.set(key.slice(prefix.length), version)
+    }
   }
 
   /** Returns a new Envoy that NACKs this Envoy's resources of the types in `rejects`, and so receives their fallbacks. */

@@ -43,7 +43,8 @@ function explain(before: Output, after: Output): string[] {
   return [`the messages are equal, but ${what}: check the key order and the default values in the rendered object`]
 }
 
-function decode(output: Output): unknown {
+/** Returns an output in JSON form. */
+export function decode(output: Output): unknown {
   if (typeof output !== 'object') return output && JSON.parse(output)
   return messages.decoded(output.typeUrl.split('/')[1] as Parameters<typeof messages.decoded>[0], output.bytes)
 }

@@ -1,7 +1,7 @@
 /**
  * The data that the two compared trees exchange with run.ts: scenarios go in, and recordings come out.
  */
-import { type BootstrapOptions, ENVOY_VERSIONS, type TelemetryDefaults } from '#xds'
+import type { BootstrapOptions, TelemetryDefaults } from '#xds'
 
 export const DATACENTERS = ['dc1', 'dc2', 'dc3']
 
@@ -12,6 +12,8 @@ export interface Write {
     | 'entry'
     | 'storedEntry'
     | 'register'
+    | 'deregister'
+    | 'namespacePolicy'
     | 'query'
     | 'services'
     | 'exports'
@@ -22,25 +24,28 @@ export interface Write {
   readonly body: object
 }
 
+/** A resource's type and name, such as `Cluster local_app`. */
+export type ResourceKey = string
+
 /** An Envoy that connects to dc1. */
 export interface EnvoySettings {
   readonly id: string
   readonly version: string
   readonly tls: string
-  /** Whether Envoy can send denial logs. */
-  readonly reports: boolean
-  /** Whether Envoy's bootstrap asks for lanes and retained filter chains. */
-  readonly stableListeners?: boolean
+  /** The node metadata in Envoy's bootstrap. */
+  readonly metadata: Readonly<Record<string, string>>
+  /** Makes Envoy connect only after this step, with the versions that it got from another server. */
+  readonly resumes?: { readonly step: number; readonly versions: Readonly<Record<ResourceKey, string>> }
   /** Whether Envoy is disconnected during each step's writes, and then resumes with the versions that it has. */
   readonly reconnects?: boolean
   /** Resource types, such as `Listener`. After the last step, a second Envoy NACKs all resources of these types. */
   readonly rejects?: readonly string[]
 }
 
-export const CURRENT_ENVOY = { version: ENVOY_VERSIONS[0] ?? '', tls: 'BoringSSL', reports: true }
-
 export interface Scenario {
   readonly name: string
+  /** The server's generation of defaults. */
+  readonly defaults: string
   readonly defaultAllow: boolean
   readonly lacksCa?: boolean
   /** A datacenter that does not respond to dc1. */

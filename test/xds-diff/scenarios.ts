@@ -9,11 +9,18 @@ import { ENVOY_VERSIONS } from '#xds'
 import { agentRegistration, readScenario, SCENARIOS } from '../../src/xds/testing/scenario-fixture.ts'
 import { RandomEntries } from '../compat/random-entries.ts'
 import { Choices, EXTERNAL, PROTOCOLS, SERVICES } from './choices.ts'
+import { currentEnvoy, withEarlierBootstrap } from './envoys.ts'
 import { bootstrapOptions } from './random-bootstrap.ts'
 import { gateway, instance, registration, sidecar } from './random-catalog.ts'
 import * as config from './random-config.ts'
-import { kubernetesGateway, kubernetesRoute, kubernetesService, serviceExport } from './random-kubernetes.ts'
-import { CURRENT_ENVOY, DATACENTERS, type EnvoySettings, type Scenario, type Write } from './scenario.ts'
+import {
+  kubernetesGateway,
+  kubernetesRoute,
+  kubernetesService,
+  namespacePolicy,
+  serviceExport,
+} from './random-kubernetes.ts'
+import { DATACENTERS, type EnvoySettings, type Scenario, type Write } from './scenario.ts'
 
 const GATEWAYS = {
   ingress: 'ingress-gateway',
@@ -51,9 +58,17 @@ function recordedScenario(name: string): Scenario {
   })
   for (const at of new Set(inputs.map(({ at = 'dc1' }) => at))) step.push({ type: 'federationState', at, body: {} })
   const id = /-proxy-id (\S+)/.exec(proxy)?.[1] ?? ''
-  const envoys = [{ ...CURRENT_ENVOY, id }]
-  return { name, defaultAllow: acl_default_policy !== 'deny', steps: [step], envoys, bootstraps: [] }
+  const envoys = [currentEnvoy(id)]
+  return { name, defaults: '0.3', defaultAllow: acl_default_policy !== 'deny', steps: [step], envoys, bootstraps: [] }
 }
+
+/** Returns a scenario as it runs in an installation of 0.2 in which only the servers were upgraded. */
+export const inEarlierForm = (scenario: Scenario): Scenario => ({
+  ...scenario,
+  name: `${scenario.name} (0.2)`,
+  defaults: '0.2',
+  envoys: scenario.envoys.map(withEarlierBootstrap),
+})
 
 export function generatedScenario(seed: number): Scenario {
   const c = new Choices(seed)
@@ -82,6 +97,10 @@ export function generatedScenario(seed: number): Scenario {
       { PutGateways: [kubernetesGateway(c)] },
       ...c.some(6, (at) => ({ PutRoutes: [kubernetesRoute(c, `route${at}`)] })),
     ]),
+    ...writes(
+      'namespacePolicy',
+      c.subset(['default', 'bank']).map((name) => ({ Policy: namespacePolicy(c, name) })),
+    ),
     ...writes('trust', c.subset([trustRecord(c)])),
     ...(c.oneIn(4) ? edgeCases(c) : []),
     ...writes('storedEntry', c.subset(config.unvalidatedEntries(c), 10)),
@@ -95,6 +114,7 @@ export function generatedScenario(seed: number): Scenario {
   })
   return {
     name: `seed-${seed}`,
+    defaults: seed % 3 === 0 ? '0.2' : '0.3',
     defaultAllow: !c.oneIn(3),
     telemetry: c.maybe({ accessLogs: c.oneIn(2), tracing }),
     steps: [setup, change(), change()],
@@ -203,12 +223,14 @@ const trustRecord = (c: Choices) => ({
   })),
 })
 
-const envoy = (c: Choices, id: string): EnvoySettings => ({
-  id,
-  version: c.pick(...ENVOY_VERSIONS, ...ENVOY_VERSIONS.slice(0, 2), '1.35.0', ''),
-  tls: c.oneIn(4) ? 'OpenSSL' : 'BoringSSL',
-  reports: c.oneIn(2),
-  stableListeners: c.oneIn(2),
-  reconnects: c.oneIn(6),
-  rejects: c.maybe(['Listener', ...c.subset(['Cluster', 'RouteConfiguration', 'Secret'], 3)], 4),
-})
+function envoy(c: Choices, id: string): EnvoySettings {
+  const config = { envoy_traffic_reports: c.oneIn(2) }
+  const settings = {
+    ...currentEnvoy(id, { config, linux: c.pick('', '3.0', '6.15'), ipv6Only: c.oneIn(6) }),
+    version: c.pick(...ENVOY_VERSIONS, ...ENVOY_VERSIONS.slice(0, 2), '1.35.0', ''),
+    tls: c.oneIn(4) ? 'OpenSSL' : 'BoringSSL',
+    reconnects: c.oneIn(6),
+    rejects: c.maybe(['Listener', ...c.subset(['Cluster', 'RouteConfiguration', 'Secret'], 3)], 4),
+  }
+  return c.oneIn(3) ? withEarlierBootstrap(settings) : settings
+}

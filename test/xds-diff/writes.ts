@@ -3,11 +3,13 @@
  */
 import {
   ConfigEntryRequest,
+  DeregisterRequest,
   FederatedKubernetesService,
   FederationState,
   FederationTrust,
   GatewayApiRequest,
   KubernetesServicesRequest,
+  NamespacePolicyRequest,
   PreparedQueryRequest,
   RegisterRequest,
   ServiceDumpRequest,
@@ -43,6 +45,10 @@ export async function applyWrite(datacenters: Federation, { type, at = 'dc1', bo
       return state.write((tx) => tx.putConfigEntry(decodeEntryJson(JSON.stringify(body))))
     case 'register':
       return endpoints.call(catalog.register, parse(RegisterRequest, request))
+    case 'deregister':
+      return endpoints.call(catalog.deregister, parse(DeregisterRequest, request))
+    case 'namespacePolicy':
+      return endpoints.call(catalog.applyNamespacePolicy, parse(NamespacePolicyRequest, request))
     case 'query':
       return endpoints.call(preparedQuery.apply, parse(PreparedQueryRequest, { Op: 'create', Query: body }))
     case 'services':

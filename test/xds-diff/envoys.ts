@@ -1,0 +1,34 @@
+/**
+ * The settings of a scenario's Envoys, with the node metadata of the product's bootstrap.
+ */
+import { AccessLogsConfig } from '#codec'
+import { type BootstrapOptions, buildBootstrap, ENVOY_VERSIONS } from '#xds'
+import type { EnvoySettings } from './scenario.ts'
+
+/** The newest supported Envoy, on a kernel that has every socket option. */
+export function currentEnvoy(id: string, options: Partial<BootstrapOptions> = {}): EnvoySettings {
+  const { node } = buildBootstrap({
+    proxyId: id,
+    service: id,
+    datacenter: 'dc1',
+    server: { at: '/sockets/xds', token: '' },
+    admin: '/sockets/admin',
+    prometheus: { path: '/metrics' },
+    omitDeprecatedTags: true,
+    config: {},
+    accessLogs: AccessLogsConfig.of(),
+    environment: {},
+    linux: '6.15',
+    ...options,
+  })
+  const metadata = Object.fromEntries(Object.entries(node?.metadata ?? {}).map(([key, value]) => [key, String(value)]))
+  return { id, version: ENVOY_VERSIONS[0] ?? '', tls: 'BoringSSL', metadata }
+}
+
+const METADATA_OF_0_2 = ['node_name', 'namespace', 'partition', 'hanse_reports']
+
+/** Returns the same Envoy as release 0.2.0 started it. */
+export const withEarlierBootstrap = (envoy: EnvoySettings): EnvoySettings => ({
+  ...envoy,
+  metadata: Object.fromEntries(Object.entries(envoy.metadata).filter(([key]) => METADATA_OF_0_2.includes(key))),
+})
