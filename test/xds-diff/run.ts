@@ -1,7 +1,7 @@
 /**
  * `npm run xds:diff`: checks that this checkout sends proxies the same configuration as another commit, byte for byte.
  *
- *   npm run xds:diff -- COMMIT                the recorded and hand-written scenarios, and 50 generated ones
+ *   npm run xds:diff -- COMMIT                the recorded, rare and golden scenarios, and 50 generated ones
  *   npm run xds:diff -- DIRECTORY             the same, against another checkout
  *   npm run xds:diff -- COMMIT --seeds 300    more generated scenarios
  *   npm run xds:diff -- COMMIT --seed 42      only this generated scenario
@@ -11,7 +11,9 @@ import { goldenScenarios } from '../xds-golden/scenarios.ts'
 import { rareScenarios } from './rare-scenarios.ts'
 import { recordWith } from './record.ts'
 import { report } from './report.ts'
-import { generatedScenario, inEarlierForm, recordedScenarios } from './scenarios.ts'
+import { generatedScenario, inEarlierForm, recordedScenarios, withEachProfile } from './scenarios.ts'
+
+const FOR_EACH_PROFILE = ['pod-tcp-invitation', 'pod-http-retained-chains', 'mesh-gateway', 'api-gateway']
 
 const options = { seeds: { type: 'string', default: '50' }, seed: { type: 'string' } } as const
 const { values, positionals } = parseArgs({ options, allowPositionals: true })
@@ -24,7 +26,9 @@ const scenarios = values.seed
   ? [generatedScenario(Number(values.seed))]
   : [
       ...[...recordedScenarios(), ...rareScenarios()].flatMap((each) => [each, inEarlierForm(each)]),
-      ...goldenScenarios('0.3'),
+      ...goldenScenarios('0.3').flatMap((each) =>
+        FOR_EACH_PROFILE.includes(each.name) ? withEachProfile(each) : each,
+      ),
       ...Array.from({ length: Number(values.seeds) }, (_, at) => generatedScenario(at + 1)),
     ]
 

@@ -5,7 +5,7 @@ import { readdirSync } from 'node:fs'
 import { basename } from 'node:path'
 import { shuffled } from '#base'
 import { RegisterRequest } from '#codec'
-import { ENVOY_VERSIONS } from '#xds'
+import { ENVOY_PROFILES, ENVOY_VERSIONS } from '#mesh'
 import { agentRegistration, readScenario, SCENARIOS } from '../../src/xds/testing/scenario-fixture.ts'
 import { RandomEntries } from '../compat/random-entries.ts'
 import { Choices, EXTERNAL, PROTOCOLS, SERVICES } from './choices.ts'
@@ -69,6 +69,14 @@ export const inEarlierForm = (scenario: Scenario): Scenario => ({
   defaults: '0.2',
   envoys: scenario.envoys.map(withEarlierBootstrap),
 })
+
+/** Returns a scenario once for each supported combination of an Envoy version and a bootstrap. */
+export const withEachProfile = (scenario: Scenario): Scenario[] =>
+  ENVOY_PROFILES.map(({ name, build: { version, stableListeners } }) => ({
+    ...scenario,
+    name: `${scenario.name} (${name})`,
+    envoys: scenario.envoys.map((each) => ({ ...(stableListeners ? each : withEarlierBootstrap(each)), version })),
+  }))
 
 export function generatedScenario(seed: number): Scenario {
   const c = new Choices(seed)
