@@ -11,9 +11,14 @@ export const REPLACEMENT_SUFFIX = '.new'
  *
  * @param mode - by default, only the owner may read the file
  * @param flush - without it, a power failure can leave the file empty
+ * @param suffix - the temporary file's suffix, for a folder that other software reads too
  */
-export function replaceFile(path: string, content: string | Uint8Array, { mode = 0o600, flush = true } = {}): void {
-  const temporary = path + REPLACEMENT_SUFFIX
+export function replaceFile(
+  path: string,
+  content: string | Uint8Array,
+  { mode = 0o600, flush = true, suffix = REPLACEMENT_SUFFIX } = {},
+): void {
+  const temporary = path + suffix
   // A leftover would keep its own mode, and may be a symlink.
   rmSync(temporary, { force: true })
   writeFileSync(temporary, content, { mode, flush, flag: 'wx' })

@@ -3,9 +3,9 @@
  *
  * A secondary is set up using only the primary's federation secret.
  */
-import { existsSync, readFileSync, renameSync, writeFileSync } from 'node:fs'
+import { existsSync, readFileSync, writeFileSync } from 'node:fs'
 import { join, sep } from 'node:path'
-import { DAY_MS, systemClock, systemRandom } from '#base'
+import { DAY_MS, replaceFile, systemClock, systemRandom } from '#base'
 import {
   certificatesFromPem,
   createCertificate,
@@ -173,8 +173,7 @@ function amendConfigs(plan: DatacenterPlan, amend: (key: string, value: string) 
     )
     if (amended === held) continue
     // Write atomically, because the file contains the gossip key.
-    writeSecret(`${config}.new`, amended)
-    renameSync(`${config}.new`, config)
+    replaceFile(config, amended, { flush: false })
   }
 }
 

@@ -6,9 +6,9 @@
  *
  * Source: docs/protocol/gossip.md §12.
  */
-import { mkdir, readFile, rename, writeFile } from 'node:fs/promises'
+import { mkdir, readFile } from 'node:fs/promises'
 import { dirname, join } from 'node:path'
-import { errorCodeOf } from '#base'
+import { errorCodeOf, replaceFile } from '#base'
 import type { GossipPoolName } from '../api.ts'
 import { formatKeyringFile, Keyring, parseGossipKey, parseKeyringFile } from '../wire/keyring.ts'
 
@@ -68,6 +68,5 @@ async function readIfExists(path: string): Promise<string | undefined> {
 /** Replaces the file atomically and durably, because an empty file after a power failure would prevent startup. */
 export async function saveKeyring(path: string, keysBase64: readonly string[]): Promise<void> {
   await mkdir(dirname(path), { recursive: true, mode: 0o700 })
-  await writeFile(`${path}.new`, formatKeyringFile(keysBase64), { mode: 0o600, flush: true })
-  await rename(`${path}.new`, path)
+  replaceFile(path, formatKeyringFile(keysBase64))
 }

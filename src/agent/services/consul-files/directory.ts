@@ -6,9 +6,9 @@
  * that cannot be read is logged and left in place.
  */
 import { createHash } from 'node:crypto'
-import { mkdirSync, readdirSync, readFileSync, renameSync, rmSync, statSync, writeFileSync } from 'node:fs'
+import { mkdirSync, readdirSync, readFileSync, rmSync, statSync } from 'node:fs'
 import { basename, join } from 'node:path'
-import { errorMessageOf, type Logger } from '#base'
+import { errorMessageOf, type Logger, replaceFile } from '#base'
 import { localServiceError } from '../errors.ts'
 import { attemptWrite } from '../files.ts'
 import { InvalidRegistrationFileError } from '../records.ts'
@@ -97,8 +97,7 @@ export class RecordDirectory {
     if (files.length === 1 && files[0]?.text === text) return
     const path = files.at(-1)?.path ?? join(directory, createHash(hash()).update(id).digest('hex'))
     attemptWrite(path, () => {
-      writeFileSync(path + TEMPORARY_SUFFIX, text, { mode: 0o600, flush: isDurable })
-      renameSync(path + TEMPORARY_SUFFIX, path)
+      replaceFile(path, text, { flush: isDurable, suffix: TEMPORARY_SUFFIX })
       for (const older of files.slice(0, -1)) rmSync(older.path, { force: true })
     })
     this.#files.set(id, [{ path, text }])
