@@ -97,6 +97,7 @@ export {
   MAX_GATEWAY_ROUTE_BYTES,
   selectRoutesWithinSizeLimit,
 } from './gateway-api/route-budget.ts'
+export * from './gateway-api/route-kinds.ts'
 export * from './gateway-api/route-table.ts'
 export {
   createRouteTargetResolver,

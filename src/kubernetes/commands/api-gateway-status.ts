@@ -2,6 +2,7 @@
  * Reports the health of Gateway API objects from their status conditions, and the CRDs that are missing.
  */
 import { errorMessageOf } from '#base'
+import { ROUTE_KINDS } from '#mesh'
 import type { KubeObject } from '../api/kube-api.ts'
 import type { ControllerSettings } from '../controller/settings.ts'
 import { isGatewayClassOfRelease } from '../gateway-api/class-owner.ts'
@@ -34,7 +35,7 @@ interface ApiObject extends KubeObject {
 /** A gateway serves nothing without these kinds. The other kinds were added in later versions of the Gateway API. */
 const REQUIRED_KINDS = ['Gateway', 'HTTPRoute']
 /** The kinds whose status has a `parents` or `ancestors` list, to which each controller adds its entries. */
-const ATTACHING_KINDS = ['HTTPRoute', 'GRPCRoute', 'TCPRoute', 'BackendTLSPolicy']
+const ATTACHING_KINDS = [...ROUTE_KINDS, 'BackendTLSPolicy']
 const KINDS = ['GatewayClass', 'Gateway', 'ListenerSet', ...ATTACHING_KINDS, 'ReferenceGrant']
 /** Condition types with negative polarity: status `True` indicates a problem. */
 const NEGATIVE_TYPES = ['Conflicted', 'PartiallyInvalid', 'OverlappingTLSConfig', 'InsecureFrontendValidationMode']

@@ -2,7 +2,7 @@
  * The checks of `hanse k8s check` during a migration to qualified names: the pods to restart and the objects to edit.
  */
 import { foldCase } from '#base'
-import { DEFAULT_NAMESPACE, splitQualifiedName } from '#mesh'
+import { DEFAULT_NAMESPACE, ROUTE_KINDS, splitQualifiedName } from '#mesh'
 import type { KubeObject } from '../api/kube-api.ts'
 import type { ControllerSettings } from '../controller/settings.ts'
 import { CONSUL_API_GROUP, CUSTOM_RESOURCE_KINDS, type CustomResourceObject } from '../definitions/custom-resources.ts'
@@ -11,7 +11,7 @@ import { serviceNamingFromSettings } from '../definitions/naming.ts'
 import { isGatewayClassOfRelease } from '../gateway-api/class-owner.ts'
 import { deriveGatewayWorkloadNames } from '../gateway-api/gateway-names.ts'
 import type { Gateway, GatewayClass } from '../gateway-api/objects.ts'
-import { ROUTE_KINDS, type Route, routeResource } from '../gateway-api/route-objects.ts'
+import { type Route, routeResource } from '../gateway-api/route-objects.ts'
 import { GATEWAY_CONTROLLER_NAME } from '../gateway-api/statuses.ts'
 import { INJECTED_METADATA_KEYS, INJECTED_PODS_SELECTOR } from '../injection/annotations.ts'
 import type { ClusterTools } from './cluster-tools.ts'

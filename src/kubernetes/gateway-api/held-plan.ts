@@ -5,6 +5,7 @@
 import { isDeepStrictEqual } from 'node:util'
 import { foldCase } from '#base'
 import { type ConfigEntry, type GatewayParentRef, type KubernetesGateway, KubernetesListener } from '#codec'
+import { ROUTE_KIND_TRAITS, ROUTE_KINDS } from '#mesh'
 import { withPolicySources } from './backend-tls.ts'
 import { configEntryKey } from './entries.ts'
 import { type HeldGatewayInputs, retainsListener } from './held-gateways.ts'
@@ -13,8 +14,7 @@ import { withStoredAttachments } from './last-good.ts'
 import type { ListenerSet } from './objects.ts'
 import { type GatewayPlan, gatewayEntries } from './plan.ts'
 import type { RoutePlan } from './planned-route.ts'
-import { ROUTE_ENTRY_KINDS, routeEntryName } from './route-entries.ts'
-import { ROUTE_KINDS } from './route-objects.ts'
+import { routeEntryName } from './route-entries.ts'
 import type { RoutePlanningResult, RouteReferenceResolver } from './route-plan.ts'
 import { listenerSetOf } from './unknown-kinds.ts'
 
@@ -94,13 +94,13 @@ export function applyHolds(
     const heldBy = [...new Set([...(plan.heldBy ?? []), ...(plan.record?.Gateways?.flatMap(heldByListener) ?? [])])]
     if (heldBy.length === 0) return plan
     const held = holdRoute({ ...plan, heldBy }, { unknown, referencesOf, hasListener, isOpen })
-    const entryKind = ROUTE_ENTRY_KINDS[plan.kind]
+    const { entryKind } = ROUTE_KIND_TRAITS[plan.kind]
     const parents = held.entryParents?.filter(({ Listener }) => listenerSetOf(Listener) === undefined)
     if (entryKind) listeners.set(configEntryKey(entryKind, routeEntryName(plan.route)), parents)
     return held.plan
   })
   const kinds = [
-    ...ROUTE_KINDS.flatMap((kind) => (unknown.has(kind) && ROUTE_ENTRY_KINDS[kind]) || []),
+    ...ROUTE_KINDS.flatMap((kind) => (unknown.has(kind) && ROUTE_KIND_TRAITS[kind].entryKind) || []),
     ...(unknown.has('Gateway') ? ['api-gateway'] : []),
     ...(unknown.has('Gateway') || gateways.some(({ heldBy }) => heldBy) ? ['file-system-certificate'] : []),
   ]

@@ -5,7 +5,7 @@
 import { isDeepStrictEqual } from 'node:util'
 import { splitQualifiedName } from '#base'
 import { type GatewayFilters, type GatewayParentRef, GatewayTarget, type KubernetesRoute } from '#codec'
-import { intersectHostnames, NAMESPACE_SEPARATOR } from '#mesh'
+import { intersectHostnames, NAMESPACE_SEPARATOR, routeTraitsOf } from '#mesh'
 import { BACKEND_SERVICE_IMPORTS } from './backends.ts'
 import { decodeSource } from './last-good.ts'
 import { routeTargets } from './mesh-route-budget.ts'
@@ -156,7 +156,7 @@ function withRetainedBackends(
   unknown: UnknownKinds,
 ): KubernetesRoute {
   const served = servedVersion(stored, route)
-  const usesPolicies = stored.Kind !== 'TCPRoute' && (stored.Gateways ?? []).length > 0
+  const usesPolicies = routeTraitsOf(stored.Kind)?.layer === 'L7' && (stored.Gateways ?? []).length > 0
   const retained = (target: GatewayTarget) => {
     const origins = originsOf(target, served)
     const results = origins.map((ref) => references.targetOf(ref).Service)

@@ -3,7 +3,7 @@
  */
 import { SIDECAR_PORTS } from '#base'
 import type { GatewayCertificate } from '#codec'
-import { findHostNameProblem, intersectHostnames } from '#mesh'
+import { findHostNameProblem, intersectHostnames, ROUTE_KIND_TRAITS, ROUTE_KINDS, type RouteKind } from '#mesh'
 import {
   type CertificateReferrer,
   type CertificateResolverInputs,
@@ -11,14 +11,7 @@ import {
   resolveCaBundle,
   resolveCertificate,
 } from './certificates.ts'
-import {
-  type Condition,
-  createCondition,
-  GATEWAY_API_GROUP,
-  type Gateway,
-  type GatewayListener,
-  type RouteKind,
-} from './objects.ts'
+import { type Condition, createCondition, GATEWAY_API_GROUP, type Gateway, type GatewayListener } from './objects.ts'
 import { TLS_MAX_VERSION_OPTION, TLS_MIN_VERSION_OPTION, unsupportedListenerFields } from './supported-fields.ts'
 
 export interface ListenerPlan {
@@ -39,7 +32,6 @@ export interface ListenerPlan {
   routes: number
 }
 
-const HTTP_KINDS: readonly RouteKind[] = ['HTTPRoute', 'GRPCRoute']
 const PROTOCOLS: ReadonlyMap<string, { readonly isHttp: boolean; readonly tls: boolean }> = new Map([
   ['HTTP', { isHttp: true, tls: false }],
   ['HTTPS', { isHttp: true, tls: true }],
@@ -136,11 +128,9 @@ export function planListener(
 const unresolved = (reason: string, message: string) => createCondition('ResolvedRefs', false, reason, message)
 
 function routeKindsOf(listener: GatewayListener): { kinds: readonly RouteKind[]; warnings: Condition[] } {
-  const possible: readonly RouteKind[] = !isSupportedListener(listener)
-    ? []
-    : isHttpListener(listener)
-      ? HTTP_KINDS
-      : ['TCPRoute']
+  const possible = isSupportedListener(listener)
+    ? ROUTE_KINDS.filter((kind) => ROUTE_KIND_TRAITS[kind].listenerProtocols.some((each) => each === listener.protocol))
+    : []
   const listed = (listener.allowedRoutes?.kinds ?? []).map(({ group = GATEWAY_API_GROUP, kind }) =>
     group === GATEWAY_API_GROUP ? kind : `${kind}.${group}`,
   )

@@ -85,8 +85,6 @@ export const ignoredFieldsConditions = (fields: readonly string[]): readonly Con
         ),
       ]
 
-export type RouteKind = 'HTTPRoute' | 'GRPCRoute' | 'TCPRoute'
-
 interface FrontendTls {
   readonly validation?: { readonly caCertificateRefs?: readonly ObjectReference[]; readonly mode?: string }
 }

@@ -2,7 +2,8 @@
  * The desired state for one Gateway API route: its KubernetesRoute record, its config entry and its status.
  */
 import type { ConfigEntry, GatewayParentRef, KubernetesRoute } from '#codec'
-import type { Condition, RouteKind } from './objects.ts'
+import type { RouteKind } from '#mesh'
+import type { Condition } from './objects.ts'
 import type { ParentReference, Route } from './route-objects.ts'
 import type { Holdable } from './unknown-kinds.ts'
 

@@ -6,14 +6,13 @@
  * a partial translation could misroute requests.
  */
 import type { ConfigEntry } from '#codec'
-import { PERMITTED_SERVICES_META_KEY } from '#mesh'
+import { PERMITTED_SERVICES_META_KEY, ROUTE_KIND_TRAITS, type RouteKind } from '#mesh'
 import {
   assertEntryNameAvailable,
   assertEnvoyAccepts,
   buildManagedConfigEntry,
   type ConfigEntryBuildContext,
 } from './entries.ts'
-import type { RouteKind } from './objects.ts'
 import type { RequestMatch, Route, RouteBackendRef, RouteFilter, RouteRule } from './route-objects.ts'
 
 /** A listener of an `api-gateway` entry. */
@@ -41,8 +40,6 @@ function permittedServicesMeta(permitted: readonly string[]): Readonly<Record<st
 
 const inexpressible = (what: string): Error => new Error(`a config entry cannot express ${what}`)
 
-export const ROUTE_ENTRY_KINDS = { HTTPRoute: 'http-route', GRPCRoute: undefined, TCPRoute: 'tcp-route' } as const
-
 /** The name includes the namespace, because route names repeat across namespaces. */
 export const routeEntryName = ({ metadata }: Route): string => `${metadata.namespace ?? ''}.${metadata.name}`
 
@@ -54,7 +51,8 @@ export function buildRouteConfigEntry(
   { nameOf, permitted }: RouteReferences,
   context: ConfigEntryBuildContext,
 ): ConfigEntry | undefined {
-  if (kind === 'GRPCRoute' || parents.length === 0) return undefined
+  const { entryKind } = ROUTE_KIND_TRAITS[kind]
+  if (entryKind === undefined || parents.length === 0) return undefined
   const Name = routeEntryName(route)
   const Parents = parents.map((parent) => ({ Kind: 'api-gateway', ...parent }))
   const { rules = [], hostnames = [] } = route.spec
@@ -66,11 +64,11 @@ export function buildRouteConfigEntry(
   }
   try {
     const fields =
-      kind === 'HTTPRoute'
+      entryKind === 'http-route'
         ? { Hostnames: hostnames, Rules: entryRules(rules, serviceOf) }
         : { Services: backends.map((backend) => ({ Name: serviceOf(backend) })) }
     const made = buildManagedConfigEntry(
-      ROUTE_ENTRY_KINDS[kind],
+      entryKind,
       Name,
       { Parents, ...fields },
       context,

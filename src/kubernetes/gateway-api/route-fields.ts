@@ -1,7 +1,8 @@
 /**
  * Allowlist of the route fields that the controller implements. No I/O.
  */
-import type { RouteKind } from './objects.ts'
+
+import type { RouteKind } from '#mesh'
 import type { Route, RouteRule } from './route-objects.ts'
 import {
   allowFields,

@@ -3,10 +3,10 @@
  *
  * Source: the reference of the Gateway API, https://gateway-api.sigs.k8s.io/reference/spec/
  */
-import type { KubeObject, KubeResourceType } from '../api/kube-api.ts'
-import { type Condition, gatewayApiResource, type ObjectReference, type RouteKind } from './objects.ts'
 
-export const ROUTE_KINDS: readonly RouteKind[] = ['HTTPRoute', 'GRPCRoute', 'TCPRoute']
+import type { RouteKind } from '#mesh'
+import type { KubeObject, KubeResourceType } from '../api/kube-api.ts'
+import { type Condition, gatewayApiResource, type ObjectReference } from './objects.ts'
 
 /** The supported API versions of each route kind, in order of preference. */
 export const ROUTE_API_VERSIONS: Readonly<Record<RouteKind, readonly string[]>> = {

@@ -1,14 +1,13 @@
 /**
  * Finds the listeners of a Gateway or ListenerSet that accept a route. No I/O.
  */
-import { intersectHostnames } from '#mesh'
+import { intersectHostnames, type RouteKind } from '#mesh'
 import {
   type Condition,
   createCondition,
   type GatewayListener,
   matchesLabelSelector,
   type NamespaceLabelLookup,
-  type RouteKind,
 } from './objects.ts'
 import type { ParentReference, Route } from './route-objects.ts'
 import type { UnknownKindInputs } from './unknown-kinds.ts'

@@ -3,7 +3,15 @@
  */
 
 import type { GatewayTarget, PlaintextBackend, ServiceParentRef } from '#codec'
-import { type ConfigEntrySource, findUngrantedTargets, GATEWAY_API_LIMITS, permittedServices } from '#mesh'
+import {
+  type ConfigEntrySource,
+  findUngrantedTargets,
+  GATEWAY_API_LIMITS,
+  permittedServices,
+  ROUTE_KIND_TRAITS,
+  ROUTE_KINDS,
+  type RouteKind,
+} from '#mesh'
 import { NamespaceQuota } from '../api/namespace-quota.ts'
 import { type BackendTlsPolicyInputs, type BackendTlsPolicyPlan, BackendTlsPolicyResolver } from './backend-tls.ts'
 import {
@@ -23,14 +31,13 @@ import {
   GATEWAY_API_GROUP,
   ignoredFieldsConditions,
   type NamespaceLabelLookup,
-  type RouteKind,
 } from './objects.ts'
 import { type PlaintextEndpointLookup, withPlaintextBackends } from './plaintext-backends.ts'
 import type { RoutePlan, ServicePortRef } from './planned-route.ts'
 import { enforceRouteSizeLimits } from './route-budgets.ts'
 import { buildRouteConfigEntry } from './route-entries.ts'
 import { createRouteGrantLookup, type RouteGrantLookup, ungrantedTargetsCondition } from './route-grants.ts'
-import { type ParentReference, ROUTE_KINDS, type Route, type RouteBackendRef } from './route-objects.ts'
+import type { ParentReference, Route, RouteBackendRef } from './route-objects.ts'
 import { findAttachableListeners, type ParentListener, type RouteParent } from './route-parents.ts'
 import { translateRoute } from './route-record.ts'
 import { UnknownKinds } from './unknown-kinds.ts'
@@ -286,7 +293,7 @@ function referencesOf(
       checkFinalTargets(target)
       checkEndpoints(found)
       // BackendTLSPolicy does not apply to a TCPRoute: it forwards the client's raw bytes, which may already be TLS.
-      if (service === undefined || gateways.length === 0 || kind === 'TCPRoute') return target
+      if (service === undefined || gateways.length === 0 || ROUTE_KIND_TRAITS[kind].layer === 'L4') return target
       const TLS = context.policies.use(service, port, gateways)
       return TLS === 'invalid' ? { ...target, InvalidTLS: true } : { ...target, TLS }
     },

@@ -3,8 +3,8 @@
  * No I/O.
  */
 import { GatewayRule, KubernetesRoute } from '#codec'
-import { findKubernetesRouteProblem, findRouteForEnvoyProblem } from '#mesh'
-import { type Condition, createCondition, type RouteKind } from './objects.ts'
+import { findKubernetesRouteProblem, findRouteForEnvoyProblem, ROUTE_KIND_TRAITS, type RouteKind } from '#mesh'
+import { type Condition, createCondition } from './objects.ts'
 import { unsupportedRouteFields, unsupportedRuleFields } from './route-fields.ts'
 import type { Route, RouteRule } from './route-objects.ts'
 import { buildGatewayRule, InvalidRuleError, type RuleBackendResolver, translateRuleMatches } from './route-rules.ts'
@@ -53,7 +53,9 @@ export function translateRoute(kind: RouteKind, route: Route, references: RuleBa
   const served = translated.flatMap(({ rule }) => rule ?? [])
   // TCP rules have no match conditions, so merge them into one rule that balances over all their backends.
   const Rules =
-    kind === 'TCPRoute' ? [GatewayRule.of({ Backends: served.flatMap(({ Backends }) => Backends ?? []) })] : served
+    ROUTE_KIND_TRAITS[kind].layer === 'L4'
+      ? [GatewayRule.of({ Backends: served.flatMap(({ Backends }) => Backends ?? []) })]
+      : served
   const faults = translated.flatMap(({ path, problem }) => (problem ? [{ path, problem }] : []))
   const whole = rejected[0] === undefined ? problemOf({ Hostnames, Rules }) : `${rejected[0]} is not supported`
   const fatal = whole ? new InvalidRuleError(whole) : faults.length === rules.length ? faults[0]?.problem : undefined

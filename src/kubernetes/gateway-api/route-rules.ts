@@ -12,7 +12,8 @@ import {
   type GatewayTarget,
   type GatewayValueMatch,
 } from '#codec'
-import { type Condition, createCondition, type RouteKind } from './objects.ts'
+import { ROUTE_KIND_TRAITS, type RouteKind } from '#mesh'
+import { type Condition, createCondition } from './objects.ts'
 import type {
   GrpcMethod,
   HttpHeaderFilter,
@@ -52,10 +53,11 @@ const UNIT_MS = new Map(Object.entries({ h: HOUR_MS, m: MINUTE_MS, s: SECOND_MS,
 
 /** Translates the `matches` of a route rule. @throws InvalidRuleError */
 export function translateRuleMatches(kind: RouteKind, { matches = [] }: RouteRule): readonly GatewayRouteMatch[] {
-  if (kind === 'TCPRoute') return []
+  const { layer, isGrpc } = ROUTE_KIND_TRAITS[kind]
+  if (layer === 'L4') return []
   return (matches.length === 0 ? [{}] : matches).map(({ path = {}, method, headers = [], queryParams = [] }) => {
     const Headers = firstOfEachHeader(headers).map(valueMatchOf)
-    if (kind === 'GRPCRoute') {
+    if (isGrpc) {
       const hasType = Headers.some(({ Name }) => Name.toLowerCase() === IS_GRPC.Name)
       const Path = grpcPathOf(typeof method === 'object' ? method : {})
       return GatewayRouteMatch.of({ Path, Headers: hasType ? Headers : [...Headers, IS_GRPC] })

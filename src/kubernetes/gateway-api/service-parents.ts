@@ -9,9 +9,9 @@
  * Source: GEP-1294 and GEP-1748 of the Gateway API.
  */
 import { GatewayTarget, type KubernetesService, ServiceParentRef } from '#codec'
-import { isL7Protocol, qualifiedName, resolvePortProtocol } from '#mesh'
+import { isL7Protocol, qualifiedName, ROUTE_KIND_TRAITS, type RouteKind, resolvePortProtocol } from '#mesh'
 import { BACKEND_SERVICE_IMPORTS, type BackendPort, type BackendService } from './backends.ts'
-import { type Condition, createCondition, type RouteKind } from './objects.ts'
+import { type Condition, createCondition } from './objects.ts'
 import type { ParentReference, Route } from './route-objects.ts'
 import type { RoutePlanInputs, ServiceRouteAttachment } from './route-plan.ts'
 import { translateRoute } from './route-record.ts'
@@ -106,7 +106,8 @@ function parentResolver(objects: ServiceRouteAttacherInputs) {
     const key = `${namespace}/${name}`
     const what = `${kind} "${key}"`
     const ClusterSet = kind === 'ServiceImport'
-    if (routeKind === 'TCPRoute') return refused('UnsupportedValue', `a TCPRoute cannot have a ${kind} as its parent`)
+    if (!ROUTE_KIND_TRAITS[routeKind].allowsServiceParents)
+      return refused('UnsupportedValue', `a ${routeKind} cannot have a ${kind} as its parent`)
     if (ClusterSet && imports === undefined) {
       return refused('UnsupportedValue', `${what} can be a parent only with connectInject.multiClusterServices.enabled`)
     }

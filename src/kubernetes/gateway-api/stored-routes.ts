@@ -3,7 +3,7 @@
  * they still need their parents and ReferenceGrants. No I/O.
  */
 import type { KubernetesRoute } from '#codec'
-import type { RouteKind } from './objects.ts'
+import type { RouteKind } from '#mesh'
 import type { Route } from './route-objects.ts'
 import { listenerSetOf, type UnknownKinds } from './unknown-kinds.ts'
 

@@ -16,6 +16,7 @@ import {
   isGeneratedByLocalController,
 } from './entry-routes.ts'
 import { estimateRouteBytes, MAX_GATEWAY_ROUTE_BYTES, selectRoutesWithinSizeLimit } from './route-budget.ts'
+import { routeTraitsOf } from './route-kinds.ts'
 import { compareRoutesOldestFirst, compileRoutes, type RouteTargetResolver } from './route-table.ts'
 import {
   ANY_HOST,
@@ -82,7 +83,7 @@ export function findRoutesWithoutFallback(
   listeners: readonly Pick<KubernetesListener, 'Name' | 'Hostname' | 'Port'>[],
   routes: readonly KubernetesRoute[],
 ): ReadonlySet<KubernetesRoute> {
-  const http = routes.filter(({ Kind }) => Kind !== 'TCPRoute').sort(compareRoutesOldestFirst)
+  const http = routes.filter(({ Kind }) => routeTraitsOf(Kind)?.layer === 'L7').sort(compareRoutesOldestFirst)
   if (!http.some(({ Hostnames }) => !Hostnames?.length || Hostnames.some((name) => name.startsWith('*'))))
     return new Set()
   const compiled = new Map(
@@ -184,7 +185,7 @@ class Planner {
     const TLS = this.#tlsOf([listener])
     if (TLS.Enabled && TLS.Certificates.length === 0) return undefined
     const host = { Name: listener.Name, Domains: [], Upstream: '', RequestHeaders: null, ResponseHeaders: null }
-    const record = [...(this.#records.get(listener.Name) ?? [])].find(({ Kind }) => Kind === 'TCPRoute')
+    const record = [...(this.#records.get(listener.Name) ?? [])].find(({ Kind }) => routeTraitsOf(Kind)?.layer === 'L4')
     if (record) return { TLS, Hosts: [{ ...host, Routes: this.#compile(record).routes }] }
     const service = this.#configEntryBindings.get(listener.Name)?.tcp.flatMap(({ Services }) => Services ?? [])[0]
     return service && { TLS, Hosts: [{ ...host, Upstream: this.#query(service.Name) }] }
@@ -230,7 +231,7 @@ class Planner {
   }
 
   #attachedTo(listener: string): readonly AttachedRoute[] {
-    const records = [...(this.#records.get(listener) ?? [])].filter(({ Kind }) => Kind !== 'TCPRoute')
+    const records = [...(this.#records.get(listener) ?? [])].filter(({ Kind }) => routeTraitsOf(Kind)?.layer === 'L7')
     const entries = this.#configEntryBindings.get(listener)?.http ?? []
     return [...records.map((record) => this.#compile(record)), ...entries.map((entry) => this.#entryRoute(entry))]
   }

@@ -5,6 +5,7 @@
 import { isIP } from 'node:net'
 import { encode, type GatewayTarget, KubernetesGateway, KubernetesRoute } from '#codec'
 import { isNamespaceName } from '../namespaces.ts'
+import { ROUTE_KINDS, routeTraitsOf } from './route-kinds.ts'
 
 /** Limits of the Gateway API records of one datacenter. */
 export const GATEWAY_API_LIMITS = {
@@ -26,7 +27,7 @@ export const GATEWAY_API_LIMITS = {
   nameLength: 400,
 } as const
 
-const ROUTE_KINDS: readonly string[] = ['HTTPRoute', 'GRPCRoute', 'TCPRoute']
+const KIND_NAMES = `${ROUTE_KINDS.slice(0, -1).join(', ')} or ${ROUTE_KINDS.at(-1)}`
 const PROTOCOLS: readonly string[] = ['HTTP', 'HTTPS', 'TCP']
 const MAX_PORT = 65_535
 
@@ -91,7 +92,7 @@ const targetProblem = ({ Service, Port }: GatewayTarget): string | undefined =>
 /** Returns the first reason why a route is invalid, or undefined if it is valid. */
 export function findKubernetesRouteProblem(route: KubernetesRoute): string | undefined {
   const { ID, Kind, Namespace, Name } = route
-  if (!ROUTE_KINDS.includes(Kind)) return `Kind ${quoted(Kind)} is not HTTPRoute, GRPCRoute or TCPRoute`
+  if (!routeTraitsOf(Kind)) return `Kind ${quoted(Kind)} is not ${KIND_NAMES}`
   return (
     findGatewayApiRecordKeyProblem('ID', ID) ??
     namespaceProblem(Namespace) ??

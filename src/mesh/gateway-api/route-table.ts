@@ -6,6 +6,7 @@
  */
 import type { GatewayFilters, GatewayRouteMatch, GatewayTarget, GatewayValueMatch, KubernetesRoute } from '#codec'
 import type { UpstreamQuery } from '../proxy-config/upstreams.ts'
+import { routeTraitsOf } from './route-kinds.ts'
 import type { RouteTableEntry, RouteTableFilters, RouteTableTarget } from './route-table-types.ts'
 
 export type * from './route-table-types.ts'
@@ -60,7 +61,11 @@ export function compileRoutes<Q extends Pick<UpstreamQuery, 'id'>>(
     })
     return (Rules ?? []).flatMap(({ Name: _, Matches, Filters, Backends, ...settings }, Rule) => {
       const rule = {
-        ...{ ...settings, Route: ID, Rule, IsGrpc: Kind === 'GRPCRoute', Filters: filtersOf(Filters) },
+        ...settings,
+        Route: ID,
+        Rule,
+        IsGrpc: routeTraitsOf(Kind)?.isGrpc === true,
+        Filters: filtersOf(Filters),
         Backends: (Backends ?? [])
           .filter(({ Weight }) => Weight > 0)
           .map(({ Target, Weight, Filters: own }) => ({ ...targetOf(Target), Weight, Filters: filtersOf(own) })),

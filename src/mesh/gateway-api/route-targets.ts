@@ -19,6 +19,7 @@ import {
 } from '../proxy-config/upstreams.ts'
 import { findUngrantedTargets, permittedServices } from './final-targets.ts'
 import { withPlaintextQuery } from './plaintext-backends.ts'
+import { routeTraitsOf } from './route-kinds.ts'
 import { listBackendsAndMirrors, type RouteTable, type RouteTargetResolver } from './route-table.ts'
 
 /** The state needed to resolve a route's backends. A state store read transaction satisfies this interface. */
@@ -57,8 +58,11 @@ export const createRouteTargetResolver =
  * Returns the HTTP version to use with a backend. Returns undefined if the mesh sees only opaque TCP: for a TCPRoute,
  * or with TLS to the application.
  */
-const routeProtocolOf = ({ TLS }: GatewayTarget, routeKind: string): UpstreamQuery['routeProtocol'] =>
-  TLS || routeKind === 'TCPRoute' ? undefined : routeKind === 'GRPCRoute' ? 'http2' : 'http'
+function routeProtocolOf({ TLS }: GatewayTarget, routeKind: string): UpstreamQuery['routeProtocol'] {
+  const traits = routeTraitsOf(routeKind)
+  if (TLS || traits?.layer !== 'L7') return undefined
+  return traits.isGrpc ? 'http2' : 'http'
+}
 
 const DEFAULT_PORT = KubernetesServicePort.of({ Default: true })
 

@@ -13,6 +13,7 @@ import type { UpstreamWithClusters } from '../proxy-config/build-upstream.ts'
 import { clusterIpsOf, type ImplicitUpstreamRoute } from '../proxy-config/implicit-routes.ts'
 import type { TransparentProxyInputs } from '../proxy-config/transparent.ts'
 import type { UpstreamQuery } from '../proxy-config/upstreams.ts'
+import { routeTraitsOf } from './route-kinds.ts'
 
 /** One port of a Service or ServiceImport, with the routes that apply to one caller. */
 export interface ServicePortWithRoutes {
@@ -47,7 +48,7 @@ export function findServicePortsWithRoutes(
   callerNamespace: string,
 ): readonly ServicePortWithRoutes[] {
   const attached = records.flatMap((route) =>
-    (route.Kind === 'TCPRoute' ? [] : (route.Services ?? []))
+    (routeTraitsOf(route.Kind)?.allowsServiceParents ? (route.Services ?? []) : [])
       .filter(({ Service }) => foldCase(Service) === foldCase(service))
       .filter(({ CallerNamespace }) => CallerNamespace === '' || CallerNamespace === callerNamespace)
       .map((parent) => ({ parent, route })),
@@ -55,7 +56,7 @@ export function findServicePortsWithRoutes(
   const byPort = Map.groupBy(attached, ({ parent }) => `${parent.ClusterSet} ${parent.Record} ${parent.Port}`)
   return [...byPort.values()].map((all) => {
     const ofCaller = preferred(all, ({ parent }) => parent.CallerNamespace !== '')
-    const winners = preferred(ofCaller, ({ route }) => route.Kind === 'GRPCRoute')
+    const winners = preferred(ofCaller, ({ route }) => routeTraitsOf(route.Kind)?.isGrpc === true)
     return { parent: winners[0]!.parent, routes: [...new Set(winners.map(({ route }) => route))] }
   })
 }

@@ -3,7 +3,7 @@
  */
 import { formatDuration, NS_PER_MS } from '#base'
 import type { GatewayRouteMatch, GatewayTarget, GatewayValueMatch } from '#codec'
-import type { RouteTableEntry, RouteTableFilters } from '#mesh'
+import { type RouteTableEntry, type RouteTableFilters, routeTraitsOf } from '#mesh'
 import type { ExplanationLine } from '../explained-line.ts'
 import type { PortRoutes, RouteFacts, RouteList } from './route-facts.ts'
 
@@ -51,7 +51,8 @@ export function describeRouteScope({ parent: { CallerNamespace, Port, ClusterSet
 function ruleLines({ routes, targets }: RouteList): readonly ExplanationLine[] {
   return routes.flatMap((route) => {
     const { Route, Match, Filters, Backends } = route
-    const requests = Route.startsWith('TCPRoute/') ? 'all connections' : describeRequests(Match)
+    const [kind = ''] = Route.split('/')
+    const requests = routeTraitsOf(kind)?.layer === 'L4' ? 'all connections' : describeRequests(Match)
     const head = line(1, [requests, ...describeFilters(Filters, targets), ...describeLimits(route)].join(', '), Route)
     if (Filters.Redirect) return [head]
     if (Backends.length === 0) return [head, line(2, 'fail, because the rule has no backend', Route)]

@@ -4,7 +4,7 @@
 
 import { resolveDefaults, resolveWorkloadOptions } from '#base'
 import type { HttpClient } from '#client'
-import { resolvePortProtocol } from '#mesh'
+import { ROUTE_KINDS, type RouteKind, resolvePortProtocol } from '#mesh'
 import type { Informer, InformerDependencies } from '../../api/informer.ts'
 import type { KubeObject } from '../../api/kube-api.ts'
 import { formatKubeTimestamp, NAMESPACES, SERVICES } from '../../api/resources.ts'
@@ -13,9 +13,9 @@ import { kubernetesError } from '../../errors.ts'
 import { BACKEND_TLS_POLICIES, type BackendTlsPolicy } from '../../gateway-api/backend-tls.ts'
 import { BACKEND_SERVICE_IMPORTS, type BackendService, trimBackendService } from '../../gateway-api/backends.ts'
 import { CA_BUNDLE_DATA_KEY, CONFIG_MAPS } from '../../gateway-api/certificates.ts'
-import { REFERENCE_GRANTS, type ReferenceGrant, type RouteKind } from '../../gateway-api/objects.ts'
+import { REFERENCE_GRANTS, type ReferenceGrant } from '../../gateway-api/objects.ts'
 import { planRoutesWithFallback, type StoredRoutes } from '../../gateway-api/route-fallback.ts'
-import { ROUTE_API_VERSIONS, ROUTE_KINDS, type Route, routeResource } from '../../gateway-api/route-objects.ts'
+import { ROUTE_API_VERSIONS, type Route, routeResource } from '../../gateway-api/route-objects.ts'
 import type { RouteParent } from '../../gateway-api/route-parents.ts'
 import {
   createRouteReferenceResolver,
