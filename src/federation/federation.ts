@@ -54,13 +54,9 @@ import { joinConfiguredAddresses, type WanJoinSettings } from './wan/configured-
 import { ConsulMembers } from './wan/consul-members.ts'
 import { authenticatesDatacenters } from './wan/direct-servers.ts'
 import type { LocalServerRpcClient } from './wan/local-servers.ts'
+import { type PeerFeature, supports } from './wan/peer-features.ts'
 import { WanRouter } from './wan/router.ts'
-import {
-  allServersRouteInstances,
-  isServerMemberEvent,
-  parseServerMember,
-  serviceRecordSupport,
-} from './wan/servers.ts'
+import { isServerMemberEvent, parseServerMember, serversAmong, serversWithout } from './wan/servers.ts'
 import { WanFloodJoiner } from './wan/wan-flood.ts'
 import { anyServerOf, WanJoiner } from './wan/wan-join.ts'
 import type { WanLink } from './wan/wan-link.ts'
@@ -426,7 +422,7 @@ export class Federation {
     const checkLists = maintainInlineLists(() => support.needsLists, upkeep.signal, this.#dependencies)
     if (this.#primary) reapServiceRecords(upkeep.signal, this.#dependencies)
     const checkServers = () => {
-      antiEntropy.setInstanceRouting(allServersRouteInstances(lan.members()))
+      antiEntropy.setInstanceRouting(serversWithout(lan.members(), 'instanceRouting').length === 0)
       const before = support
       support = this.#recordSupport()
       if (support.storesRecords !== before.storesRecords) antiEntropy.recheck()
@@ -447,12 +443,12 @@ export class Federation {
   #recordSupport(): { readonly storesRecords: boolean | undefined; readonly needsLists: boolean } {
     const { lan, wan } = this.#dependencies
     const { datacenter, primaryDatacenter } = this.#options
-    const servers = serviceRecordSupport([...lan.members(), ...(wan?.members() ?? [])])
+    const servers = serversAmong([...lan.members(), ...(wan?.members() ?? [])])
     const primary = servers.filter((server) => server.datacenter === primaryDatacenter)
     const readers = servers.filter((server) => this.#primary || server.datacenter === datacenter)
     return {
-      storesRecords: primary.length === 0 ? undefined : primary.every(({ isSupported }) => isSupported),
-      needsLists: readers.some(({ isHanse, isSupported }) => isHanse && !isSupported),
+      storesRecords: primary.length === 0 ? undefined : primary.every((server) => supports(server, 'serviceRecords')),
+      needsLists: readers.some((server) => server.isHanse && !supports(server, 'serviceRecords')),
     }
   }
 
@@ -553,17 +549,17 @@ export class Federation {
   }
 
   /** Whether the primary's servers predate a feature. Failed servers count only if none is alive: they may be replaced. */
-  #primaryLacks(feature: 'federationStates' | 'serviceIntentions'): boolean {
+  #primaryLacks(feature: PeerFeature): boolean {
     const all = this.#primary ? [] : this.router.servers(this.#options.primaryDatacenter)
     const alive = all.filter(({ status }) => status === 'alive')
-    return (alive.length > 0 ? alive : all).some((server) => !server[feature])
+    return (alive.length > 0 ? alive : all).some((server) => !supports(server, feature))
   }
 
   /** Federation states are replicated only when every server in this datacenter and in the primary supports them. */
   #requireFederationStates(): void {
     const without = [this.#options.datacenter, this.#options.primaryDatacenter]
       .flatMap((datacenter) => this.router.servers(datacenter))
-      .find((server) => server.status === 'alive' && !server.federationStates)
+      .find((server) => server.status === 'alive' && !supports(server, 'federationStates'))
     if (without)
       throw new Error(`server "${without.node}" in "${without.datacenter}" does not support federation states`)
   }

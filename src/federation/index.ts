@@ -65,7 +65,7 @@ export {
   isServerCertificate,
   isServerMemberEvent,
   parseServerMember,
-  serversWithoutScopedIntentions,
+  serversWithout,
 } from './wan/servers.ts'
 export { WanFloodJoiner } from './wan/wan-flood.ts'
 export { WanJoiner } from './wan/wan-join.ts'

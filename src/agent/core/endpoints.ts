@@ -4,7 +4,7 @@
 
 import type { CADriver } from '#ca'
 import { kvs, RpcEndpoints, type StalenessReporter, type TakeoverSite, TrafficQueryState } from '#endpoints'
-import { datacentersWithoutServers, type Federation, serversWithoutScopedIntentions } from '#federation'
+import { datacentersWithoutServers, type Federation, serversWithout } from '#federation'
 import type { Gossip } from '#gossip'
 import { SHARED_CONNECTION_CONFIG_KEY, SHORT_STATS_CONFIG_KEY, TRAFFIC_REPORTS_CONFIG_KEY } from '#mesh'
 import type { State } from '#state'
@@ -83,7 +83,7 @@ export function createServerRpcEndpoints(
       callerDatacenters(datacenters, feature) {
         const members = [...gossip.lan.members(), ...(gossip.wan?.members() ?? [])]
         return {
-          unaware: serversWithoutScopedIntentions(members, feature),
+          unaware: serversWithout(members, feature),
           unheard: datacentersWithoutServers(members, datacenters),
         }
       },

@@ -27,6 +27,7 @@ import type { State } from '#state'
 import { federationError } from '../errors.ts'
 import type { GatewayLocator } from '../gateways/gateway-locator.ts'
 import { watchState } from '../trust/reconcile.ts'
+import type { PeerFeature } from '../wan/peer-features.ts'
 import { AclReplicaWriter } from './acl-replica-writer.ts'
 import {
   aclReplicationStatus,
@@ -70,7 +71,7 @@ export interface ReplicationManagerDependencies {
   /** Throws if any server does not support federation states. */
   readonly requireFederationStates: () => void
   /** Whether the primary runs a Consul version that predates a feature. By default, it has all features. */
-  readonly primaryLacks?: (feature: 'federationStates' | 'serviceIntentions') => boolean
+  readonly primaryLacks?: (feature: PeerFeature) => boolean
   readonly identity: PrimaryIdentityGuard
   readonly clock: Clock
   readonly random: Random

@@ -16,6 +16,7 @@ import { federationError } from '../errors.ts'
 import { usableGatewayAddresses } from '../gateways/gateway-locator.ts'
 import { computeCaId, parsePemBundle } from '../trust/identity/server-certificates.ts'
 import { joinError } from '../trust/join/errors.ts'
+import { supports } from '../wan/peer-features.ts'
 import type { FederationSecret } from './secret.ts'
 
 const MESH_GATEWAYS = {
@@ -63,7 +64,7 @@ export async function exportFederationSecret(
 
 /** Returns the federation's current server CA. After a CA rotation, it differs from the CA in the files. */
 async function serverCaOf(client: HttpClient, self: AgentSelf, files: FederationSecretFileContents) {
-  if (self.Member.Tags?.['ft_tr'] !== '1') return files.ca()
+  if (!supports({ tags: self.Member.Tags ?? {} }, 'trust')) return files.ca()
   const { CertPEM, KeyPEM, Source } = await client.get(SERVER_CA)
   if (Source === 'tls') return files.ca()
   if (KeyPEM !== '') return { caCert: CertPEM, caKey: KeyPEM }

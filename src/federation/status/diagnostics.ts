@@ -14,7 +14,7 @@ import type { FederationActivation } from '../wan/activation.ts'
 import type { ConsulMembers } from '../wan/consul-members.ts'
 import { authenticatesDatacenters, type DirectServers } from '../wan/direct-servers.ts'
 import type { WanRouter } from '../wan/router.ts'
-import { parseServerMember, serversWithoutScopedIntentions } from '../wan/servers.ts'
+import { parseServerMember, serversWithout } from '../wan/servers.ts'
 import { findDatacenterIntentionProblems, findNamespaceWildcardProblems, findOlderConsulProblems } from './callers.ts'
 import { findCertificateExpiryProblems, toCertificateStatus } from './certificates.ts'
 import { readExpectedDatacenters } from './expected-datacenters.ts'
@@ -168,11 +168,11 @@ export class FederationDiagnostics {
         ...findStaleSidecarProblems(this.#dependencies.state),
         ...findDatacenterIntentionProblems(
           this.#dependencies.state,
-          serversWithoutScopedIntentions(wan?.members() ?? [], 'callerDatacenters'),
+          serversWithout(wan?.members() ?? [], 'callerDatacenters'),
         ),
         ...findNamespaceWildcardProblems(
           this.#dependencies.state,
-          serversWithoutScopedIntentions(wan?.members() ?? [], 'namespaceWildcards'),
+          serversWithout(wan?.members() ?? [], 'namespaceWildcards'),
         ),
         ...findOlderConsulProblems(this.#dependencies.state, this.#dependencies.consulMembers.list()),
         ...findAmbiguousSettingProblems(this.#dependencies.state),

@@ -10,9 +10,10 @@ import type {
   MemberTrustReport,
   ServerTrustReport,
 } from '#codec'
+import { supports } from '../wan/peer-features.ts'
 import type { ServerMember } from '../wan/servers.ts'
 
-export type ServerGossipInfo = Pick<ServerMember, 'node' | 'status' | 'isHanse' | 'trust'>
+export type ServerGossipInfo = Pick<ServerMember, 'node' | 'status' | 'isHanse' | 'tags'>
 
 /**
  * Checks one server's trust report. Returns undefined if it passes, and otherwise a phrase to print after the server's
@@ -40,7 +41,7 @@ export interface FederationMembersView {
  * Returns why a datacenter cannot take part in federation trust, or undefined if all of its known servers support it.
  */
 export function trustUnsupportedReason(servers: readonly ServerGossipInfo[]): string | undefined {
-  const without = servers.find(({ trust }) => !trust)
+  const without = servers.find((server) => !supports(server, 'trust'))
   return without && `server "${without.node}" runs ${without.isHanse ? 'an earlier release of Hanse' : 'Consul'}`
 }
 

@@ -5,6 +5,7 @@
 import { credentialHash, errorMessageOf, formatHostPort } from '#base'
 import { decode, Empty, encode, MemberTrustReport, MemberTrustReportRequest, ServerTrustReport } from '#codec'
 import type { AnyOperation, CallOperation } from '#endpoints'
+import { supports } from '../wan/peer-features.ts'
 import { parseServerMember, type ServerMember } from '../wan/servers.ts'
 import { startReconcileLoop, watchState } from './reconcile.ts'
 import { memberReportOperation } from './record-operations.ts'
@@ -89,7 +90,7 @@ export class TrustReporter {
     const core = this.#core
     const notify = async () => {
       const others = this.#servers().filter(({ node }) => node !== core.nodeName)
-      if (this.#gather || !others.some(({ trust }) => trust) || core.record() === undefined) return
+      if (this.#gather || !others.some((server) => supports(server, 'trust')) || core.record() === undefined) return
       // The leader also gathers periodically, so a notification that fails is not repeated.
       await core.endpoints.call(this.#reportChanged, Empty.of(), { internal: true, signal }).catch(() => undefined)
     }
@@ -130,7 +131,7 @@ export class TrustReporter {
     const { calls, log } = this.#core.dependencies
     const { node } = server
     if (node === this.#core.nodeName) return this.own()
-    if (server.status !== 'alive' || !server.trust) return undefined
+    if (server.status !== 'alive' || !supports(server, 'trust')) return undefined
     try {
       const address = formatHostPort(server.address, server.rpcPort)
       const call = { method: this.#serverReport.name, body: encode(Empty, Empty.of()), timeoutMs: SERVER_TIMEOUT_MS }
@@ -164,7 +165,7 @@ export class TrustReporter {
       await core.callPrimary(memberReportOperation, MemberTrustReportRequest.of({ Report }), { signal })
       this.#sent = { bytes, atMs: clock.nowMs() }
     }
-    const silent = unreported.find(({ status, trust }) => status === 'alive' && trust)
+    const silent = unreported.find((server) => server.status === 'alive' && supports(server, 'trust'))
     if (silent) throw new Error(`server "${silent.node}" did not send its trust report`)
   }
 }

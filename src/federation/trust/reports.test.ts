@@ -64,7 +64,7 @@ test('a report does not count for a server that it leaves out', () => {
     node,
     status: 'alive',
     isHanse: true,
-    trust: true,
+    tags: { ft_tr: '1' },
     ...more,
   })
   const reason = (report: MemberTrustReport | undefined, ...servers: readonly ServerGossipInfo[]) =>
@@ -78,6 +78,6 @@ test('a report does not count for a server that it leaves out', () => {
   assert.equal(reason(undefined, server('a')), 'it has not reported its status to the primary yet')
   assert.equal(reason(report, server('a'), server('b')), 'server "b" has not reported')
   assert.equal(reason({ ...report, Unreported: ['c'] }, server('a')), 'server "c" has not reported')
-  assert.equal(reason(report, server('a', { trust: false })), 'server "a" runs an earlier release of Hanse')
-  assert.equal(reason(report, server('a', { trust: false, isHanse: false })), 'server "a" runs Consul')
+  assert.equal(reason(report, server('a', { tags: {} })), 'server "a" runs an earlier release of Hanse')
+  assert.equal(reason(report, server('a', { tags: {}, isHanse: false })), 'server "a" runs Consul')
 })

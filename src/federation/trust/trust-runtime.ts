@@ -18,6 +18,7 @@ import {
 } from '#codec'
 import type { AnyOperation, CallOperation, RpcEndpoints } from '#endpoints'
 import type { GossipEvent } from '#gossip'
+import { supports } from '../wan/peer-features.ts'
 import { isServerMemberEvent } from '../wan/servers.ts'
 import {
   type FederationMembersView,
@@ -99,7 +100,7 @@ export class TrustRuntime implements TrustCore {
     const servers = this.dependencies.router.servers(this.primary).filter(({ status }) => status === 'alive')
     // If gossip has not found the primary yet, a replicated trust record proves that the primary supports the RPCs.
     if (servers.length === 0) return this.isPrimary || this.record() !== undefined
-    return this.isPrimary || servers.some(({ trust }) => trust)
+    return this.isPrimary || servers.some((server) => supports(server, 'trust'))
   }
 
   record(): FederationTrust | undefined {

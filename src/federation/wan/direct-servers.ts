@@ -8,6 +8,7 @@ import type { HostPort } from '#base'
 import type { GossipPool } from '#gossip'
 import { type ServerConnectionForm, serverConnectionForm } from '#mesh'
 import { dialTcp, dialTls, PROTOCOL_BYTE, type TlsIdentity } from '#net'
+import { supports } from './peer-features.ts'
 import { parseServerMember, type ServerMember } from './servers.ts'
 
 /** The first byte that stands for each ALPN protocol in Consul's form of a connection. Gossip has none. */
@@ -52,7 +53,8 @@ export class DirectServers {
     const [peer] = this.#servers(datacenter, node)
     return serverConnectionForm({
       isAlpnRequired: this.requiresTls || !BYTE_OF_ALPN.has(alpn),
-      bothAuthenticate: authenticatesDatacenters(own) && peer?.authenticatesDatacenters === true,
+      bothAuthenticate:
+        authenticatesDatacenters(own) && peer !== undefined && supports(peer, 'authenticatesDatacenters'),
       verifyOutgoing: own.verifyOutgoing,
     })
   }

@@ -10,6 +10,7 @@ import { createHash } from 'node:crypto'
 import { CONSUL_VERSION, HANSE_BUILD_SUFFIX, PROTOCOL_VERSION } from '#base'
 import { certificatesFromPem } from '#codec'
 import { type GossipEvent, type GossipPool, type Member, type MemberEvent, TRUSTED_CAS_TAG } from '#gossip'
+import { PEER_FEATURES, type PeerFeature, RELEASE_FEATURE_TAGS, supports } from './peer-features.ts'
 
 /**
  * The gossip tag with the highest store schema version that a server can read. The tag is named like Consul's feature
@@ -17,23 +18,7 @@ import { type GossipEvent, type GossipPool, type Member, type MemberEvent, TRUST
  */
 const SCHEMA_TAG = 'ft_schema'
 
-/** Advertises support for datacenter-scoped intention sources. */
-const CALLER_DATACENTERS_TAG = 'ft_cd'
-/** Advertises support for namespace wildcards in intentions. */
-const NAMESPACE_WILDCARDS_TAG = 'ft_nw'
-/** Advertises support for federation trust: the trust record and the reports. */
-const TRUST_TAG = 'ft_tr'
-/** Advertises that the server configures mesh gateways for instance routing. */
-const INSTANCE_ROUTING_TAG = 'ft_ir'
-/** Advertises that the server stores and reads service records. */
-const SERVICE_RECORDS_TAG = 'ft_sr'
-/** Advertises that the server federates without gateways, and authenticates the datacenter of every connection. */
-const AUTHENTICATES_TAG = 'ft_da'
-
-/**
- * Inputs for a server's gossip tags. Other servers enable features based on the tags `acls`, `ft_fs` (federation
- * states) and `ft_si` (service intentions).
- */
+/** Inputs for a server's gossip tags. */
 export interface ServerTagOptions {
   readonly datacenter: string
   readonly nodeId: string
@@ -72,18 +57,12 @@ export function buildServerGossipTags(options: ServerTagOptions, wanJoinPort?: n
     build: `${CONSUL_VERSION}${HANSE_BUILD_SUFFIX}`,
     port: String(options.rpcPort),
     acls: options.acls ? '1' : '0',
-    ft_fs: '1',
-    ft_si: '1',
-    [CALLER_DATACENTERS_TAG]: '1',
-    [NAMESPACE_WILDCARDS_TAG]: '1',
-    [TRUST_TAG]: '1',
-    [INSTANCE_ROUTING_TAG]: '1',
-    [SERVICE_RECORDS_TAG]: '1',
+    ...RELEASE_FEATURE_TAGS,
   }
   if (options.bootstrap) tags.bootstrap = '1'
   if (options.expect !== undefined) tags.expect = String(options.expect)
   if (options.useTls) tags.use_tls = '1'
-  if (options.authenticatesDatacenters) tags[AUTHENTICATES_TAG] = '1'
+  if (options.authenticatesDatacenters) tags[PEER_FEATURES.authenticatesDatacenters.tag] = '1'
   if (options.grpcPort > 0) tags.grpc_port = String(options.grpcPort)
   if (options.grpcTlsPort > 0) tags.grpc_tls_port = String(options.grpcTlsPort)
   if (wanJoinPort !== undefined) tags.wan_join_port = String(wanJoinPort)
@@ -92,25 +71,6 @@ export function buildServerGossipTags(options: ServerTagOptions, wanJoinPort?: n
   if (authorities !== undefined) tags[TRUSTED_CAS_TAG] = authorities
   return tags
 }
-
-/** Whether all servers among the members support instance routing, including failed servers that may return. */
-export const allServersRouteInstances = (members: readonly Member[]): boolean =>
-  members.every(
-    (member) =>
-      member.status === 'left' ||
-      member.status === 'none' ||
-      !parseServerMember(member) ||
-      member.tags[INSTANCE_ROUTING_TAG] === '1',
-  )
-
-/** Returns the servers among the members, including failed ones, with whether each supports service records. */
-export const serviceRecordSupport = (
-  members: readonly Member[],
-): readonly (ServerMember & { readonly isSupported: boolean })[] =>
-  members.flatMap((member) => {
-    const server = member.status === 'left' || member.status === 'none' ? undefined : parseServerMember(member)
-    return server ? { ...server, isSupported: member.tags[SERVICE_RECORDS_TAG] === '1' } : []
-  })
 
 /** Updates this server's tag after its CAs have changed, so that servers with only the new CA can join. */
 export async function advertiseTrustedCas(lan: GossipPool, caPem: string): Promise<void> {
@@ -152,17 +112,8 @@ export interface ServerMember {
   readonly build: string
   /** Whether the server runs Hanse rather than Consul. */
   readonly isHanse: boolean
-  readonly federationStates: boolean
-  /** Whether the server stores intentions as config entries, as Consul does since 1.9. */
-  readonly serviceIntentions: boolean
-  /** Whether the server supports datacenter-scoped intention sources. */
-  readonly callerDatacenters: boolean
-  /** Whether the server supports namespace wildcards in intentions. */
-  readonly namespaceWildcards: boolean
-  /** Whether the server supports federation trust. */
-  readonly trust: boolean
-  /** Whether the server expects direct connections to use ALPN. */
-  readonly authenticatesDatacenters: boolean
+  /** For supports(). */
+  readonly tags: Member['tags']
   /** The highest store schema version that the server can read; 1 if not advertised. */
   readonly schema: number
   /** Whether the server's datacenter has ACLs enabled; undefined if not advertised. */
@@ -224,30 +175,22 @@ export function parseServerMember(member: Member): ServerMember | undefined {
     nodeId: tags.id ?? '',
     build: build[0],
     isHanse: tags.build?.endsWith(HANSE_BUILD_SUFFIX) ?? false,
-    federationStates: tags.ft_fs === '1',
-    serviceIntentions: tags.ft_si === '1',
-    callerDatacenters: tags[CALLER_DATACENTERS_TAG] === '1',
-    namespaceWildcards: tags[NAMESPACE_WILDCARDS_TAG] === '1',
-    trust: tags[TRUST_TAG] === '1',
-    authenticatesDatacenters: tags[AUTHENTICATES_TAG] === '1',
+    tags,
     schema: Number(tags[SCHEMA_TAG] ?? 1),
     acls: tags.acls === '1' ? true : tags.acls === '0' ? false : undefined,
     status: member.status,
   }
 }
 
-/**
- * Lists the servers that do not support intentions that are scoped to a source datacenter, or to a namespace. Failed
- * servers are included, since they may recover.
- */
-export function serversWithoutScopedIntentions(
-  members: readonly Member[],
-  feature: 'callerDatacenters' | 'namespaceWildcards',
-): readonly ServerMember[] {
-  const servers = members.flatMap((member) =>
+/** Returns the servers among the members. Failed servers are included, since they may recover. */
+export const serversAmong = (members: readonly Member[]): readonly ServerMember[] =>
+  members.flatMap((member) =>
     member.status === 'left' || member.status === 'none' ? [] : (parseServerMember(member) ?? []),
   )
-  const unaware = servers.filter((server) => !server[feature])
+
+/** Lists the servers that lack a feature, including failed ones. A member of both pools is listed once. */
+export function serversWithout(members: readonly Member[], feature: PeerFeature): readonly ServerMember[] {
+  const unaware = serversAmong(members).filter((server) => !supports(server, feature))
   return [...new Map(unaware.map((server) => [`${server.node}.${server.datacenter}`, server])).values()]
 }
 
@@ -268,7 +211,5 @@ export function isServerMemberEvent(event: GossipEvent): event is MemberEvent {
 }
 
 /** Returns the datacenters with a server that predates Hanse 0.3.0, which introduced service records. */
-export const datacentersOfEarlierReleases = (
-  members: Parameters<typeof serviceRecordSupport>[0],
-): ReadonlySet<string> =>
-  new Set(serviceRecordSupport(members).flatMap(({ datacenter, isSupported }) => (isSupported ? [] : datacenter)))
+export const datacentersOfEarlierReleases = (members: readonly Member[]): ReadonlySet<string> =>
+  new Set(serversWithout(members, 'serviceRecords').map(({ datacenter }) => datacenter))

@@ -54,7 +54,9 @@ function viewOf(IssuerBinding: string, Issuers: MeshIssuer[], servers: Record<st
   return {
     trust: FederationTrust.of({ Version: 5, IssuerBinding, Members }),
     reportOf: (name: string) => servers[name] && MemberTrustReport.of({ Servers: [servers[name]] }),
-    serversOf: (name: string) => [{ node: 's', status: 'alive', isHanse: false, trust: !!servers[name] } as const],
+    serversOf: (name: string) => [
+      { node: 's', status: 'alive', isHanse: false, tags: { ft_tr: servers[name] ? '1' : '0' } } as const,
+    ],
   }
 }
 
@@ -98,15 +100,15 @@ test('a replaced issuer is pruned after twice the leaf TTL, unless a leaf still 
 })
 
 test('an earlier release still counts while gossip does not know its servers', () => {
-  const counts = (Unsupported: string, servers: readonly { isHanse: boolean; trust: boolean }[]) =>
+  const counts = (Unsupported: string, servers: readonly { isHanse: boolean; tags: Record<string, string> }[]) =>
     mayHaveLegacyHanseMember({
       trust: FederationTrust.of({ Members: [FederationMember.of({ Status: 'active', Unsupported })] }),
       reportOf: () => undefined,
       serversOf: () => servers.map((each) => ({ node: 's', status: 'alive', ...each })),
     })
   const recorded = 'server "s" runs an earlier release of Hanse'
-  assert.equal(counts('', [{ isHanse: true, trust: false }]), true)
+  assert.equal(counts('', [{ isHanse: true, tags: {} }]), true)
   assert.equal(counts(recorded, []), true)
-  assert.equal(counts(recorded, [{ isHanse: true, trust: true }]), false)
+  assert.equal(counts(recorded, [{ isHanse: true, tags: { ft_tr: '1' } }]), false)
   assert.equal(counts('', []), false)
 })

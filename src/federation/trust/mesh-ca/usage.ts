@@ -7,6 +7,7 @@
 import { X509Certificate } from 'node:crypto'
 import { activeFederationMembers, issuerKeyId, subjectKeyIdOf } from '#ca'
 import type { BlockingDatacenter, CARoot, MemberTrustReport, ServerTrustReport } from '#codec'
+import { supports } from '../../wan/peer-features.ts'
 import {
   type FederationMembersView,
   membersFailingCheck,
@@ -19,7 +20,9 @@ export function mayHaveLegacyHanseMember(view: FederationMembersView): boolean {
   return activeFederationMembers(view.trust).some(({ Datacenter, Unsupported }) => {
     const servers = view.serversOf(Datacenter)
     // Right after startup, gossip may not list the member's servers yet. Fall back to the value in the trust record.
-    return servers.length === 0 ? Unsupported !== '' : servers.some(({ isHanse, trust }) => isHanse && !trust)
+    return servers.length === 0
+      ? Unsupported !== ''
+      : servers.some((server) => server.isHanse && !supports(server, 'trust'))
   })
 }
 
