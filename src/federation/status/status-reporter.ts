@@ -1,0 +1,110 @@
+/**
+ * Assembles this server's federation status from the diagnostics, the history, replication and the trust record.
+ */
+
+import type { AnyOperation, ConsulMemberDirectory, RpcEndpoints } from '#endpoints'
+import { type FederationDependencies, type FederationOptions, isPrimary } from '../dependencies.ts'
+import { createGatewayTrafficOperation, type GatewayTrafficOperation } from '../gateways/gateway-traffic.ts'
+import type { PrimaryIdentityGuard } from '../replication/primary-identity.ts'
+import type { ReplicationManager } from '../replication/replicators.ts'
+import { findMissingEvictionProblems, readSecurityFeatureStatus } from '../trust/members/status.ts'
+import { readPromotionReadiness } from '../trust/promotion/prepared.ts'
+import { withDivergences } from '../trust/recovery/problems.ts'
+import type { TrustRuntime } from '../trust/trust-runtime.ts'
+import { ConsulMembers } from '../wan/consul-members.ts'
+import type { WanRouter } from '../wan/router.ts'
+import { ConsulReplicationMonitor } from './consul-replication.ts'
+import { FederationDiagnostics } from './diagnostics.ts'
+import { FederationHistory } from './history.ts'
+import type { FederationStatus } from './status.ts'
+
+/** How often followers poll the leader for the replication status. */
+const STATUS_POLL_INTERVAL_MS = 10_000
+
+interface StatusReporterDependencies extends FederationDependencies {
+  readonly router: WanRouter
+  readonly replicators: ReplicationManager
+  readonly identity: PrimaryIdentityGuard
+  readonly trust: TrustRuntime
+}
+
+export class FederationStatusReporter {
+  readonly #options: FederationOptions
+  readonly #dependencies: StatusReporterDependencies
+  readonly #diagnostics: FederationDiagnostics
+  readonly #consulReplication: ConsulReplicationMonitor
+  readonly #history: FederationHistory
+  readonly consulMembers: ConsulMemberDirectory
+  readonly trafficOperation: GatewayTrafficOperation
+
+  constructor(options: FederationOptions, dependencies: StatusReporterDependencies) {
+    this.#options = options
+    this.#dependencies = dependencies
+    const { link, wan, router, replicators, identity } = dependencies
+    const others = () => router.datacenters().filter((name) => name !== options.datacenter)
+    this.#history = new FederationHistory({ ...dependencies, datacenters: others })
+    this.trafficOperation = createGatewayTrafficOperation(this.#history.traffic)
+    const members = new ConsulMembers(dependencies)
+    this.#consulReplication = new ConsulReplicationMonitor(options, { ...dependencies, members })
+    this.consulMembers = {
+      list: () => members.list(),
+      datacentersAt: (remote) => members.datacentersAt(remote),
+      versionOf: (datacenter, remote) => members.versionOf(datacenter, remote),
+      recordRound: (datacenter, index) => this.#consulReplication.record(datacenter, index),
+    }
+    this.#diagnostics = new FederationDiagnostics(options, {
+      ...dependencies,
+      ...link,
+      wan,
+      router,
+      replication: () => replicators.status,
+      identity,
+      consulMembers: members,
+      onCheck: (view) => {
+        this.#history.record(view)
+        this.#consulReplication.refresh()
+      },
+    })
+  }
+
+  get operations(): readonly AnyOperation[] {
+    return [this.trafficOperation, this.#history.operation, this.#consulReplication.operation]
+  }
+
+  /** Starts the periodic diagnostics. @returns a function that stops them */
+  start(): () => void {
+    this.#diagnostics.start()
+    return () => this.#diagnostics.stop()
+  }
+
+  /** In a secondary, polls the leader for the replication status. @returns a function that stops it */
+  pollLeader(endpoints: RpcEndpoints): () => void {
+    const { clock, replicators } = this.#dependencies
+    const timer = clock.every(STATUS_POLL_INTERVAL_MS, () => {
+      if (!isPrimary(this.#options)) void replicators.fetchLeaderStatus(endpoints)
+    })
+    return () => timer.cancel()
+  }
+
+  degraded(): string | undefined {
+    return this.#diagnostics.degraded()
+  }
+
+  /** Returns this server's federation status. In a secondary, first fetches the replication status from the leader. */
+  async read(endpoints: RpcEndpoints | undefined): Promise<FederationStatus> {
+    const { link, replicators, trust } = this.#dependencies
+    if (!isPrimary(this.#options) && link.activation.isActive && endpoints)
+      await replicators.fetchLeaderStatus(endpoints)
+    const history = endpoints ? await this.#history.fetchFromLeader(endpoints) : this.#history.own
+    const view = withDivergences(this.#diagnostics.status(await this.#consulReplication.problems()), trust)
+    const Problems = [...view.Problems, ...findMissingEvictionProblems(trust)]
+    return {
+      ...view,
+      ...history,
+      Runway: await this.#dependencies.runway(),
+      Problems,
+      Promotion: readPromotionReadiness(trust),
+      Protections: readSecurityFeatureStatus(trust),
+    }
+  }
+}
