@@ -3,7 +3,7 @@
  */
 import { isDeepStrictEqual } from 'node:util'
 import { errorMessageOf, HanseError } from '#base'
-import { type HttpClient, nonNullList } from '#client'
+import type { HttpClient } from '#client'
 import { NamespacePolicy } from '#codec'
 import { OptionalCrdInformer } from '../api/discovered-informer.ts'
 import { Informer, type InformerDependencies } from '../api/informer.ts'
@@ -14,10 +14,10 @@ import { namespaceOf } from '../definitions/namespace-rules.ts'
 import { AUDIT_LABEL, PORT_EXCEPTIONS, type PortException } from '../definitions/port-exceptions.ts'
 import { INJECTED_METADATA_KEYS } from '../injection/annotations.ts'
 import type { InjectionSettings } from '../injection/injection-settings.ts'
+import { RECORD_APIS, readRecords, writeRecords } from '../record-client.ts'
 import { type MeshPod, trimPod } from '../registration/trimmed-objects.ts'
 import { isAudited, planNamespacePolicies } from './policy-plan.ts'
 
-const POLICIES = { path: '/v1/internal/namespace-policies', kind: nonNullList(NamespacePolicy) }
 /** So that one namespace's resources cannot delay the policies of the others. */
 const MAX_STATUS_WRITES = { perNamespace: 8, perRun: 32 }
 
@@ -70,7 +70,9 @@ export class NamespacePolicyController {
     for (const Namespace of new Set([...stored.keys(), ...policies.keys()])) {
       const body = NamespacePolicy.toJson(policies.get(Namespace) ?? NamespacePolicy.of({ Namespace }))
       if (isDeepStrictEqual(body, stored.get(Namespace))) continue
-      await client.expect('PUT', POLICIES.path, { body }).catch((error: unknown) => failures.set(Namespace, error))
+      await writeRecords(client, RECORD_APIS.namespacePolicies, body).catch((error: unknown) =>
+        failures.set(Namespace, error),
+      )
     }
     await this.#writeStatuses(exceptions, (object) => {
       const failure = failures.get(namespaceOf(object))
@@ -82,12 +84,11 @@ export class NamespacePolicyController {
   /** Returns the stored policies as JSON, by namespace. */
   async #read(client: HttpClient): Promise<ReadonlyMap<string, unknown>> {
     const { allowAuditMode, allowPortExceptions } = this.#settings
-    const response = await client.getAllowingNotFound(POLICIES.path).catch((error: unknown) => {
+    const stored = await readRecords(client, RECORD_APIS.namespacePolicies).catch((error: unknown) => {
       // A release that manages its own ACLs and uses neither feature need not grant `mesh:read`.
       if (allowAuditMode || allowPortExceptions || statusOf(error) !== 403) throw error
     })
-    const stored = !response || response.status === 404 ? [] : client.decode(POLICIES, response)
-    return new Map(stored.map((each) => [each.Namespace, NamespacePolicy.toJson(each)]))
+    return new Map(stored?.map((each) => [each.Namespace, NamespacePolicy.toJson(each)]))
   }
 
   #audited() {

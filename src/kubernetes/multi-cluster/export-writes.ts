@@ -3,11 +3,10 @@
  */
 import { HanseError } from '#base'
 import type { HttpClient } from '#client'
-import { MultiClusterServices, ServiceExport } from '#codec'
+import { type MultiClusterServices, ServiceExport } from '#codec'
 import { SERVICE_EXPORT_LIMITS, serviceExportId } from '#mesh'
+import { RECORD_APIS, readRecords, writeRecords } from '../record-client.ts'
 import { isEqualIgnoringEndpoints, serializeExport } from './export-plan.ts'
-
-export const MULTI_CLUSTER_SERVICES_API = { path: '/v1/internal/multi-cluster-services', kind: MultiClusterServices }
 
 export interface ServiceExportChanges {
   readonly puts: readonly ServiceExport[]
@@ -47,7 +46,7 @@ export async function writeServiceExports(
   { puts, deletes, enabled }: ServiceExportChanges,
 ): Promise<void> {
   const { operations, requestBytes } = SERVICE_EXPORT_LIMITS
-  const send = (body: object) => client.expect('PUT', MULTI_CLUSTER_SERVICES_API.path, { body })
+  const send = (body: object) => writeRecords(client, RECORD_APIS.multiClusterServices, body)
   for (let at = 0; at < deletes.length; at += operations) await send({ Delete: deletes.slice(at, at + operations) })
   let [batch, bytes]: [unknown[], number] = [[], 0]
   for (const record of puts) {
@@ -72,10 +71,8 @@ export async function writeServiceExports(
  * @throws the servers' errors
  */
 export async function withdrawServiceExports(client: HttpClient, hasToken: boolean): Promise<void> {
-  const response = await client.getAllowingNotFound(MULTI_CLUSTER_SERVICES_API.path).catch((error: unknown) => {
+  const stored = await readRecords(client, RECORD_APIS.multiClusterServices).catch((error: unknown) => {
     if (hasToken || !(error instanceof HanseError) || error.facts['statusCode'] !== 403) throw error
   })
-  // Servers of an earlier release lack this HTTP endpoint, and have nothing to withdraw.
-  if (response === undefined || response.status === 404) return
-  await writeServiceExports(client, diffServiceExports(client.decode(MULTI_CLUSTER_SERVICES_API, response), undefined))
+  if (stored) await writeServiceExports(client, diffServiceExports(stored, undefined))
 }

@@ -14,8 +14,9 @@ import { testServers } from '../../../test/support/servers.ts'
 import { KubeApi, type KubeObject, type KubeResourceType, type ListOptions, type ObjectMeta } from '../api/kube-api.ts'
 import { NAMESPACES, SERVICES } from '../api/resources.ts'
 import { kubernetesError } from '../errors.ts'
+import { RECORD_APIS } from '../record-client.ts'
 import { ENDPOINT_SLICES, SERVICE_NAME_LABEL } from '../registration/trimmed-objects.ts'
-import { MULTI_CLUSTER_SERVICES_API, withdrawServiceExports } from './export-writes.ts'
+import { withdrawServiceExports } from './export-writes.ts'
 import { MultiClusterController } from './multi-cluster-controller.ts'
 import { IMPORTED_BY_LABEL, SERVICE_EXPORTS, SERVICE_IMPORTS } from './objects.ts'
 
@@ -217,7 +218,7 @@ test('the controller', { timeout: 60_000 }, async (context) => {
 
   await context.test('withdraws the exports when the setting is turned off', async () => {
     const stored = async () => {
-      const { Enabled, Exports, Imports } = await client.get(MULTI_CLUSTER_SERVICES_API)
+      const { Enabled, Exports, Imports } = await client.get(RECORD_APIS.multiClusterServices)
       return [Enabled, Exports?.length ?? 0, Imports?.length ?? 0]
     }
     assert.deepEqual(await stored(), [true, 1, 1])

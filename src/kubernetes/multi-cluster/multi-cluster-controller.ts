@@ -10,6 +10,7 @@ import { OptionalCrdInformer } from '../api/discovered-informer.ts'
 import { Informer, type InformerDependencies } from '../api/informer.ts'
 import type { KubeObject, KubeResourceType } from '../api/kube-api.ts'
 import { formatKubeTimestamp, NAMESPACES, SERVICES } from '../api/resources.ts'
+import { RECORD_APIS } from '../record-client.ts'
 import { ENDPOINT_SLICES, namespacedNameOf, SERVICE_NAME_LABEL } from '../registration/trimmed-objects.ts'
 import {
   createExportConditionBuilder,
@@ -17,7 +18,7 @@ import {
   planServiceExports,
   type ServiceExportPlan,
 } from './export-plan.ts'
-import { diffServiceExports, MULTI_CLUSTER_SERVICES_API, writeServiceExports } from './export-writes.ts'
+import { diffServiceExports, writeServiceExports } from './export-writes.ts'
 import { buildImportEndpointSlices, buildServiceImport, buildServiceImportStatus } from './import-objects.ts'
 import { KubeObjectWriter, runAllWrites } from './object-writer.ts'
 import {
@@ -135,7 +136,7 @@ export class MultiClusterController {
       onImportChange()
     }
     async function* open() {
-      yield* watchApiResource(await client(), MULTI_CLUSTER_SERVICES_API, {}, dependencies)
+      yield* watchApiResource(await client(), RECORD_APIS.multiClusterServices, {}, dependencies)
     }
     await watchWithRetry(open, {
       ...dependencies,

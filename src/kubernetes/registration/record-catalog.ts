@@ -2,12 +2,12 @@
  * Syncs KubernetesService records to the servers. Like the pods' instances, the records are cached between resyncs.
  */
 import { errorMessageOf } from '#base'
-import { clientError, type HttpClient, nonNullList } from '#client'
+import { clientError, type HttpClient } from '#client'
 import { KubernetesService } from '#codec'
 import { KUBERNETES_SERVICE_LIMITS } from '#mesh'
+import { RECORD_APIS, readRecords, writeRecords } from '../record-client.ts'
 import type { RejectedWrite } from './concurrent-writes.ts'
 
-const RECORDS = { path: '/v1/internal/kubernetes-services', kind: nonNullList(KubernetesService) }
 /** Maximum JSON size of one write batch, well below the servers' limit on a request body. */
 const MAX_BATCH_CHARACTERS = 256 * 1024
 /** The HTTP status for an invalid record. Other errors are not caused by a particular Service. */
@@ -63,8 +63,7 @@ export class ServiceRecordSync {
    * @throws the servers' errors
    */
   async read(client: HttpClient): Promise<readonly string[]> {
-    const response = await client.getAllowingNotFound(RECORDS.path)
-    const records = response.status === 404 ? undefined : client.decode(RECORDS, response)
+    const records = await readRecords(client, RECORD_APIS.services)
     const before = this.#stored ?? new Map<string, readonly KubernetesService[]>()
     const now = records && Map.groupBy(records, ({ Namespace, Name }) => `${Namespace}/${Name}`)
     this.#stored = now
@@ -130,7 +129,7 @@ export class ServiceRecordSync {
     for (const { key, records, deleted } of batch)
       this.#uncertain.set(key, [...deleted, ...records.map(({ ID }) => ID)])
     const Put = batch.flatMap(({ records }) => records.map((record) => KubernetesService.toJson(record)))
-    await client.expect('PUT', RECORDS.path, { body: { Put, Delete: batch.flatMap(({ deleted }) => deleted) } })
+    await writeRecords(client, RECORD_APIS.services, { Put, Delete: batch.flatMap(({ deleted }) => deleted) })
     for (const { key, records } of batch) {
       this.#uncertain.delete(key)
       if (records.length === 0) this.#stored?.delete(key)

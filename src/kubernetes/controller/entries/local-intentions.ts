@@ -3,16 +3,15 @@
  * of them are stored, with or without a grant, so that they still apply when a grant or the primary's copy comes or goes.
  */
 import { foldCase, matchingIntentionPatterns } from '#base'
-import { type HttpClient, nonNullList } from '#client'
-import { any, type ConfigEntry, configEntryName, configEntryToJson } from '#codec'
+import type { HttpClient } from '#client'
+import { type ConfigEntry, configEntryName, configEntryToJson } from '#codec'
 import { ConfigEntrySet, checkIntention, decodeEntryValue, normalizeEntry, withoutForfeitedDenies } from '#mesh'
 import { type CustomResourceKind, configEntryNameForResource } from '../../definitions/custom-resources.ts'
+import { RECORD_APIS, writeRecords } from '../../record-client.ts'
 import { type ConfigEntryOwnership, isMarkedForDeletion } from './entry-claims.ts'
 import { isSameEntry } from './entry-copies.ts'
 import { writeOrKeepLastGood } from './rejected-edits.ts'
 import { reasonToRetainUnqualifiedEntry } from './replaced-entries.ts'
-
-const LOCAL_INTENTIONS = { path: '/v1/internal/local-intentions', kind: nonNullList(any) }
 
 /** The outcome for each desired entry, by name. Empty if local intentions are off, or the servers are too old. */
 export type LocalOutcomes = ReadonlyMap<string, 'stored' | { readonly error: unknown }>
@@ -45,7 +44,7 @@ export function findOverriddenAllow(
 
 /** Deletes the local intentions of one destination, if there are any. */
 export async function deleteLocalIntentions(name: string, client: HttpClient): Promise<void> {
-  await client.expect('DELETE', LOCAL_INTENTIONS.path, { query: { name } })
+  await client.expect('DELETE', RECORD_APIS.localIntentions.path, { query: { name } })
 }
 
 /** Makes the local intentions match the resources. Needs no other datacenter. @throws if a read or a deletion fails */
@@ -56,13 +55,13 @@ export async function syncLocalIntentions(
   client: HttpClient,
 ): Promise<LocalOutcomes> {
   const outcomes = new Map<string, 'stored' | { readonly error: unknown }>()
-  const found = (await client.find(LOCAL_INTENTIONS))?.map((each) => normalizeEntry(decodeEntryValue(each)))
+  const found = (await client.find(RECORD_APIS.localIntentions))?.map((each) => normalizeEntry(decodeEntryValue(each)))
   if (found === undefined || !isEnabled) {
     for (const entry of found ?? []) await deleteLocalIntentions(configEntryName(entry), client)
     return outcomes
   }
   const stored = new Map(found.map((entry) => [foldCase(configEntryName(entry)), entry]))
-  const put = (entry: ConfigEntry) => client.expect('PUT', LOCAL_INTENTIONS.path, { body: configEntryToJson(entry) })
+  const put = (entry: ConfigEntry) => writeRecords(client, RECORD_APIS.localIntentions, configEntryToJson(entry))
   for (const claim of claims.all) {
     for (const { name, entry } of claim.entries) {
       if (entry === undefined || claims.ownerOf(name) !== claim) continue

@@ -4,22 +4,16 @@
 
 import { foldCase } from '#base'
 import { clientError, type HttpClient } from '#client'
-import { KubernetesGateway, KubernetesRoute, list, struct } from '#codec'
+import { KubernetesGateway, KubernetesRoute } from '#codec'
 import { GATEWAY_API_LIMITS } from '#mesh'
 import { sourceGeneration } from '../../gateway-api/last-good.ts'
 import type { StoredRecords } from '../../gateway-api/unknown-kinds.ts'
+import { RECORD_APIS, readRecords, writeRecords } from '../../record-client.ts'
 
-const RECORDS = {
-  path: '/v1/internal/gateway-api',
-  kind: struct('GatewayApiRecords', { Gateways: list(KubernetesGateway), Routes: list(KubernetesRoute) }),
-}
 /** Maximum JSON size of one write batch, well below the servers' limit on a request body. */
 const MAX_BATCH_CHARACTERS = 256 * 1024
 /** HTTP status codes that mean a record is invalid or too large. Other errors are not caused by the record. */
 const REJECTED: readonly unknown[] = [400, 413]
-
-/** The fields that earlier servers reject, and without which a record still works. */
-const NEWER_FIELDS = ['Grants', 'Source', 'Plaintext']
 
 export interface DesiredGatewayApiRecords {
   readonly gateways: readonly KubernetesGateway[]
@@ -139,8 +133,7 @@ export class GatewayApiRecordSync {
    * @throws the servers' errors
    */
   async read(client: HttpClient): Promise<void> {
-    const response = await client.getAllowingNotFound(RECORDS.path)
-    const found = response.status === 404 ? undefined : client.decode(RECORDS, response)
+    const found = await readRecords(client, RECORD_APIS.gatewayApi)
     const stored = { Gateways: new Map<string, string>(), Routes: new Map<string, string>() }
     this.#records.gateways.clear()
     this.#records.routes.clear()
@@ -213,7 +206,7 @@ export class GatewayApiRecordSync {
   }
 
   async #apply(client: HttpClient, batch: readonly Change[]): Promise<void> {
-    await send(client, batch)
+    await writeRecords(client, RECORD_APIS.gatewayApi, bodyOf(batch))
     this.#revision++
     for (const change of batch) {
       const { table, key, json, text } = change
@@ -231,19 +224,9 @@ export class GatewayApiRecordSync {
   }
 }
 
-/** Sends a batch, without the fields that the server rejects. The first resync after its upgrade adds them. */
-async function send(client: HttpClient, batch: readonly Change[], omitted: object = {}): Promise<void> {
+function bodyOf(batch: readonly Change[]): object {
   const lists = Map.groupBy(batch, ({ table, json }) => (json === undefined ? 'Delete' : 'Put') + table)
-  const itemOf = ({ json, key }: Change) => (json === undefined ? key : Object.assign({}, json, omitted))
-  const body = Object.fromEntries([...lists].map(([name, all]) => [name, all.map(itemOf)]))
-  try {
-    await client.expect('PUT', RECORDS.path, { body })
-  } catch (error) {
-    if (!clientError.is(error, 'API_STATUS')) throw error
-    const field = NEWER_FIELDS.find((each) => !(each in omitted) && error.message.includes(`unknown field "${each}"`))
-    if (field === undefined) throw error
-    await send(client, batch, { ...omitted, [field]: undefined })
-  }
+  return Object.fromEntries([...lists].map(([name, all]) => [name, all.map(({ json, key }) => json ?? key)]))
 }
 
 const idOf = ({ table, key }: Change): string => `${table}/${key}`
