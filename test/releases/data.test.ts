@@ -1,5 +1,6 @@
-/** This release opens the data directories and snapshots of earlier releases without losing data. */
+/** This release opens the data directories, snapshots and backups of earlier releases without losing data. */
 import assert from 'node:assert/strict'
+import { execFileSync } from 'node:child_process'
 import { mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
@@ -7,7 +8,7 @@ import { after, test } from 'node:test'
 import { eventually } from '../support/eventually.ts'
 import { HANSE, Programs } from '../support/programs.ts'
 import { fill, shown } from './everything.ts'
-import { RELEASES, type Release, releasedProgram, supportsEnvoy } from './released.ts'
+import { defaultsOf, RELEASES, type Release, releasedProgram, SINCE_0_3, supportsEnvoy } from './released.ts'
 import { Place } from './server.ts'
 import { missing } from './whole.ts'
 
@@ -31,7 +32,7 @@ const isWhole = (place: Place, release: Release, before: ReadonlyMap<string, unk
 
 for (const release of RELEASES) {
   test(`all data of a ${release} server survives an upgrade to this release, and a restore from its snapshot`, async () => {
-    const place = await Place.make(join(folder, `data-${release}`))
+    const place = await Place.make(join(folder, `data-${release}`), {}, defaultsOf(release))
     const earlier = await place.start(programs, `a server of ${release}`, releasedProgram(release))
     await fill(place.client, release)
     const before = await shown(place.client, release)
@@ -49,13 +50,42 @@ for (const release of RELEASES) {
         /Start the version of Hanse that wrote it/,
       )
     }
+    if (SINCE_0_3.includes(release)) {
+      const rolledBack = await place.start(programs, 'the earlier release again', releasedProgram(release))
+      await isWhole(place, release, before)
+      await rolledBack.stop()
+    }
 
     // The agent's own services are in its data directory and not in the snapshot, so only the store is lost.
     rmSync(join(place.directory, 'data', 'store'), { recursive: true })
-    await place.start(programs, 'a server of this release without its store', HANSE)
+    const restored = await place.start(programs, 'a server of this release without its store', HANSE)
     assert.notDeepEqual(missing(before, await shown(place.client, release)), [])
     const { status, body } = await place.client.request('PUT', '/v1/snapshot', { body: snapshot })
     assert.equal(status, 200, body.toString())
+    await isWhole(place, release, before)
+    await restored.stop()
+  })
+}
+
+for (const release of SINCE_0_3) {
+  test(`this release rebuilds a lost ${release} server, with all its data and settings, from a scheduled backup`, async () => {
+    const at = (name: string) => join(folder, `backup-${release}-${name}`)
+    const recipient = execFileSync(releasedProgram(release), ['snapshot', 'keygen', at('key')], { encoding: 'utf8' })
+    const backup = { recipients: [recipient.trim()], interval: '1s', directory: at('backups') }
+    const place = await Place.make(at('server'), { backup }, defaultsOf(release))
+    const earlier = await place.start(programs, `a server of ${release}`, releasedProgram(release))
+    await fill(place.client, release)
+    const before = await shown(place.client, release)
+    // The next backup may have begun before the last write.
+    const seen = earlier.output.length
+    await eventually('two backups follow', () => earlier.output.slice(seen).split('backup written').length > 2)
+    await earlier.stop('SIGKILL')
+    rmSync(place.directory, { recursive: true })
+
+    const flags = ['-config-dir', at('config')]
+    const { code, output } = await programs.hanse(['snapshot', 'rebuild', ...flags, at('key'), backup.directory])
+    assert.equal(code, 0, output)
+    await place.start(programs, 'the rebuilt server', HANSE, flags)
     await isWhole(place, release, before)
   })
 }

@@ -1,24 +1,28 @@
 /**
  * Real Envoy sidecars and gateways keep serving while their server is upgraded, and then receive xDS updates from the new release.
+ * From 0.3.0 on, open connections survive the upgrade, and the new server can still close them.
  */
 import assert from 'node:assert/strict'
 import { once } from 'node:events'
 import { createServer, request } from 'node:http'
-import type { AddressInfo } from 'node:net'
+import { type AddressInfo, connect } from 'node:net'
+import type { Duplex } from 'node:stream'
 import { text } from 'node:stream/consumers'
-import { after, test } from 'node:test'
+import { after, type TestContext, test } from 'node:test'
+import type { HttpClient } from '#client'
 import { findFreePorts } from '#local'
-import { type Envoy, startEnvoy } from '../support/envoy.ts'
+import type { Envoy } from '../support/envoy.ts'
 import { eventually } from '../support/eventually.ts'
 import { TestBed } from '../support/federation.ts'
-import { NO_DEFAULTS } from '../support/server-defaults.ts'
-import { luaExtension, POD_NODE, registerInPod, registerPod } from './mesh-data.ts'
-import { RELEASES, releasedProgram, supportsEnvoy } from './released.ts'
+import { assertEchoes, hasEnded, STREAM_APPLICATIONS, startStream } from '../support/held-stream.ts'
+import { luaExtension, registerInPod, registerPod } from './mesh-data.ts'
+import { defaultsOf, RELEASES, releasedProgram, SINCE_0_3, supportsEnvoy } from './released.ts'
+import { startReleasedEnvoy } from './released-envoy.ts'
 
 const LOOPBACK = '127.0.0.1'
 const HOST = 'shop.example.com'
 
-const bed = new TestBed({ defaults: NO_DEFAULTS })
+const bed = new TestBed()
 after(() => bed.stop())
 
 /** Sends one request on a new connection. @returns the status, the header that the Lua extension adds, and the body */
@@ -31,7 +35,38 @@ async function get(port: number): Promise<string> {
 /** Sums the Envoy statistics whose names match `filter`. */
 async function statOf({ admin }: Envoy, filter: string): Promise<number> {
   const { body } = await admin.expect('GET', '/stats', { query: { filter } })
+  assert.notEqual(body.length, 0, `Envoy has no statistic ${filter}`)
   return [...body.toString().matchAll(/: (\d+)$/gm)].reduce((sum, [, value]) => sum + Number(value), 0)
+}
+
+/** Returns the distinct states in the lane records, which are the versions of clusters. */
+async function laneStatesOf(envoys: readonly Envoy[]): Promise<string[]> {
+  const query = { resource: 'dynamic_active_clusters', mask: 'version_info' }
+  const dumps = await Promise.all(envoys.map(({ admin }) => admin.expect('GET', '/config_dump', { query })))
+  return [...new Set(dumps.flatMap(({ body }) => String(body).match(/\b(?:open|draining|revoked)\b/g) ?? []))]
+}
+
+/** Registers a pod that echoes streams, with its protocol as its name. @returns its sidecar, and an upstream for it */
+async function registerEcho(context: TestContext, client: HttpClient, protocol: 'tcp' | 'grpc') {
+  const [port = 0, sidecarPort = 0, LocalBindPort = 0] = await findFreePorts(3)
+  const application = STREAM_APPLICATIONS[protocol]().listen(port, LOOPBACK)
+  context.after(() => application.close())
+  await client.expect('PUT', '/v1/config', { body: { Kind: 'service-defaults', Name: protocol, Protocol: protocol } })
+  const id = await registerPod(client, { service: protocol, address: LOOPBACK, port, sidecarPort })
+  return { id, upstream: { DestinationName: protocol, LocalBindPort } }
+}
+
+/** Changes the filter chains of every Envoy in a way that retains the earlier ones, and checks that none drains. */
+async function changeAccessLogs(client: HttpClient, envoys: readonly Envoy[], TextFormat: string): Promise<void> {
+  const body = { Kind: 'proxy-defaults', Name: 'global', AccessLogs: { Enabled: true, TextFormat } }
+  await client.expect('PUT', '/v1/config', { body })
+  for (const envoy of envoys) {
+    const { admin, program } = envoy
+    const query = { resource: 'dynamic_listeners', mask: 'active_state' }
+    const isActive = async () => (await admin.expect('GET', '/config_dump', { query })).body.includes(TextFormat)
+    await eventually(`${program.name} has the new listeners`, isActive, { timeoutMs: 60_000 })
+    assert.equal(await statOf(envoy, 'total_(filter_chains|listeners)_draining$'), 0, `${program.name} drains`)
+  }
 }
 
 for (const release of RELEASES.filter(supportsEnvoy)) {
@@ -45,7 +80,12 @@ for (const release of RELEASES.filter(supportsEnvoy)) {
     const { port } = application.address() as AddressInfo
     const [http = 0, dns = 0, server = 0, serf_lan = 0, serf_wan = 0, grpc = 0, ...free] = await findFreePorts(15)
     const [toShop = 0, toMail = 0, ingress = 0, edge = 0] = free.splice(0, 4)
-    const options = { name: 'dc1', label: release, ports: { http, dns, server, serf_lan, serf_wan, grpc } }
+    const options = {
+      name: 'dc1',
+      label: release,
+      defaults: defaultsOf(release),
+      ports: { http, dns, server, serf_lan, serf_wan, grpc },
+    }
     let datacenter = await bed.make({ ...options, serverProgram: releasedProgram(release) })
     const earlier = datacenter.startServer()
     await datacenter.ready()
@@ -64,11 +104,15 @@ for (const release of RELEASES.filter(supportsEnvoy)) {
     const external = { Node: 'external', Address: LOOPBACK, Service: { Service: 'mail', Port: port } }
     await datacenter.client.expect('PUT', '/v1/catalog/register', { body: external })
 
+    const keepsConnections = SINCE_0_3.includes(release)
+    const protocols = keepsConnections ? (['tcp', 'grpc'] as const) : []
+    const echoes = await Promise.all(protocols.map((each) => registerEcho(context, datacenter.client, each)))
     const Upstreams = [
+      ...echoes.map(({ upstream }) => upstream),
       { DestinationName: 'shop', LocalBindPort: toShop },
       { DestinationName: 'mail', LocalBindPort: toMail },
     ]
-    const ids: string[] = []
+    const ids = echoes.map(({ id }) => id)
     for (const pod of [{ service: 'shop' }, { service: 'cart', proxy: { Upstreams } }]) {
       ids.push(await registerPod(datacenter.client, { ...pod, address: LOOPBACK, port, sidecarPort: free.pop() ?? 0 }))
     }
@@ -77,15 +121,23 @@ for (const release of RELEASES.filter(supportsEnvoy)) {
       await registerInPod(datacenter.client, ID, { Kind, ID, Service: ID, Address: LOOPBACK, Port: free.pop() })
       ids.push(ID)
     }
-    const envoys: Envoy[] = []
-    for (const id of ids)
-      envoys.push(await startEnvoy(bed.programs, { folder: bed.root, datacenter, id, node: POD_NODE }))
+    const envoys = await Promise.all(ids.map((id) => startReleasedEnvoy(bed.programs, release, datacenter, id)))
 
     const assertTraffic = async (header: string) => {
       const [shop, mail] = [`200 ${header} hello`, '200 - hello']
       assert.deepEqual(await Promise.all([toShop, ingress, edge, toMail].map(get)), [shop, shop, shop, mail])
     }
     await eventually('all routes work with the earlier release', () => assertTraffic('before'))
+    const held = new Map<string, Duplex>()
+    for (const { DestinationName, LocalBindPort } of echoes.map(({ upstream }) => upstream)) {
+      await eventually(`a ${DestinationName} stream opens`, async () => {
+        const stream = await startStream(DestinationName, connect(LocalBindPort, LOOPBACK))
+        await assertEchoes(stream)
+        held.set(DestinationName, stream)
+      })
+    }
+    // The held connections are then on retained chains, of which the next server knows only from Envoy's versions.
+    if (keepsConnections) await changeAccessLogs(datacenter.client, envoys, 'before-the-upgrade')
 
     await earlier.stop()
     await assertTraffic('before')
@@ -93,6 +145,15 @@ for (const release of RELEASES.filter(supportsEnvoy)) {
     datacenter.startServer()
     await datacenter.ready()
     await assertTraffic('before')
+
+    if (keepsConnections) await changeAccessLogs(datacenter.client, envoys, 'after-the-upgrade')
+    // A revoked lane still echoes until its health check fails.
+    assert.deepEqual(await laneStatesOf(envoys), keepsConnections ? ['open'] : [])
+    for (const [Name, stream] of held) {
+      await assertEchoes(stream)
+      await write({ Kind: 'service-intentions', Name, Sources: [{ Name: 'cart', Action: 'deny' }] })
+      await eventually(`a new deny closes the ${Name} stream`, () => hasEnded(stream))
+    }
 
     await extend('after')
     await eventually('the sidecar runs the updated extension', () => assertTraffic('after'), { timeoutMs: 60_000 })

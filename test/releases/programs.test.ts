@@ -14,10 +14,9 @@ import { type Datacenter, readEachOther } from '../support/datacenter.ts'
 import { eventually } from '../support/eventually.ts'
 import { TestBed } from '../support/federation.ts'
 import { HANSE } from '../support/programs.ts'
-import { NO_DEFAULTS } from '../support/server-defaults.ts'
-import { RELEASES, releasedProgram } from './released.ts'
+import { defaultsOf, RELEASES, releasedProgram } from './released.ts'
 
-const bed = new TestBed({ defaults: NO_DEFAULTS })
+const bed = new TestBed()
 after(() => bed.stop())
 
 /** Registers a service with a sidecar, and starts the sidecar. */
@@ -32,12 +31,14 @@ async function serve(datacenter: Datacenter, name: string, port: number, upstrea
 for (const release of RELEASES) {
   test(`servers, gateways, sidecars and commands of ${release} and of this release work together`, async (context) => {
     const earlier = releasedProgram(release)
+    const defaults = defaultsOf(release)
     const primaryGateway = await bed.address()
     const label = (name: string) => `${release}-${name}`
-    const dc1 = await bed.make({ name: 'dc1', label: label('dc1'), proxyProgram: earlier })
+    const dc1 = await bed.make({ name: 'dc1', label: label('dc1'), defaults, proxyProgram: earlier })
     const dc2 = await bed.make({
       name: 'dc2',
       label: label('dc2'),
+      defaults,
       primaryGateways: [primaryGateway],
       serverProgram: earlier,
     })

@@ -7,10 +7,9 @@ import { after, test } from 'node:test'
 import type { Datacenter } from '../support/datacenter.ts'
 import { eventually } from '../support/eventually.ts'
 import { TestBed } from '../support/federation.ts'
-import { NO_DEFAULTS } from '../support/server-defaults.ts'
-import { RELEASES, releasedProgram } from './released.ts'
+import { defaultsOf, RELEASES, releasedProgram } from './released.ts'
 
-const bed = new TestBed({ defaults: NO_DEFAULTS })
+const bed = new TestBed()
 after(() => bed.stop())
 
 const write = (datacenter: Datacenter, Name: string) =>
@@ -31,9 +30,10 @@ async function holds(datacenter: Datacenter, names: readonly string[]): Promise<
 for (const release of RELEASES) {
   test(`a secondary with data from ${release} keeps replicating in this release, also after a snapshot restore`, async (context) => {
     const serverProgram = releasedProgram(release)
+    const defaults = defaultsOf(release)
     const primaryGateway = await bed.address()
-    const dc1 = await bed.make({ name: 'dc1', label: `${release}-dc1`, serverProgram })
-    const secondary = { name: 'dc2', label: `${release}-dc2`, primaryGateways: [primaryGateway] }
+    const dc1 = await bed.make({ name: 'dc1', label: `${release}-dc1`, defaults, serverProgram })
+    const secondary = { name: 'dc2', label: `${release}-dc2`, defaults, primaryGateways: [primaryGateway] }
     const before = await bed.make({ ...secondary, serverProgram })
     context.after(() => bed.programs.stop())
     dc1.startServer()

@@ -8,6 +8,7 @@ import { HttpClient } from '#client'
 import { findFreePorts } from '#local'
 import { eventually } from '../support/eventually.ts'
 import type { Program, Programs } from '../support/programs.ts'
+import { NO_DEFAULTS, withDefaults } from '../support/server-defaults.ts'
 
 /** The management token. */
 export const TOKEN = '5f6e1f8a-2f0b-4f2a-9a55-6f0d1c3b2a11'
@@ -18,7 +19,7 @@ export class Place {
   readonly client: HttpClient
   readonly #file: string
 
-  private constructor(directory: string, ports: readonly number[], more: object) {
+  private constructor(directory: string, ports: readonly number[], more: object, defaults: string) {
     const [http = 0, dns = 0, server = 0, serf_lan = 0] = ports
     this.directory = directory
     this.client = new HttpClient({ address: `127.0.0.1:${http}`, token: TOKEN })
@@ -37,11 +38,11 @@ export class Place {
       acl: { enabled: true, default_policy: 'deny', tokens: { initial_management: TOKEN, agent: TOKEN } },
       ...more,
     }
-    writeFileSync(this.#file, JSON.stringify(config), { mode: 0o600 })
+    writeFileSync(this.#file, JSON.stringify(withDefaults(config, defaults)), { mode: 0o600 })
   }
 
-  static async make(directory: string, more: object = {}): Promise<Place> {
-    return new Place(directory, await findFreePorts(4), more)
+  static async make(directory: string, more: object = {}, defaults = NO_DEFAULTS): Promise<Place> {
+    return new Place(directory, await findFreePorts(4), more, defaults)
   }
 
   get address(): string {
@@ -49,8 +50,8 @@ export class Place {
   }
 
   /** Starts a server with the given `hanse` command, and waits until it serves requests. */
-  async start(programs: Programs, name: string, hanse: string): Promise<Program> {
-    const program = programs.start(name, [hanse, 'agent', '-config-file', this.#file])
+  async start(programs: Programs, name: string, hanse: string, flags = ['-config-file', this.#file]): Promise<Program> {
+    const program = programs.start(name, [hanse, 'agent', ...flags])
     await eventually(`${name} has a leader`, async () => {
       if (!program.running) return
       assert.notEqual(await this.client.json('GET', '/v1/status/leader'), '')
