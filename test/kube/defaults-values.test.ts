@@ -114,6 +114,10 @@ test('a release moves between the generations 0.3 and 0.4 without further values
   }
 })
 
+test('unchanged values keep the guard labels of 0.3.0, so that their upgrade needs no running webhook', async () => {
+  assert.match(JSON.stringify(await render(raised({ defaults: '0.3' }))), /"guard\.hanse\/checksum":"8a9d3aef660b6853"/)
+})
+
 test('the defaults that Helm stores in a release read as off, except where the chart rejects null', () => {
   const values = parse(readFileSync(new URL('values.yaml', CHART), 'utf8'))
   const isTruthy = (path: string) => path.split('.').reduce((section, key) => section[key], values)

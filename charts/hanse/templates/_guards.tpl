@@ -38,16 +38,17 @@ object carries its facts as labels, and the controller's webhook evaluates them 
 {{- toJson $changed -}}
 {{- end -}}
 
-{{/* The facts of these values, as JSON. "defaults" ends in "-explicit" if no value follows a generation that is not the newest. */}}
+{{/* The facts of these values, as JSON. "defaults" ends in "-explicit" if the generation has fewer protections than the newest, but no value follows it. */}}
 {{- define "hanse.facts" -}}
 {{- if not .Facts -}}
 {{- include "hanse.normalizeValues" . -}}
 {{- $defaults := "unset" -}}
 {{- if .Values.global.defaults -}}
 {{- $defaults = .Defaults.generation -}}
-{{- $newest := last (.Files.Get "defaults.json" | fromJson).generations -}}{{- $isExplicit := ne $defaults $newest -}}
+{{- $newest := last (.Files.Get "defaults.json" | fromJson).generations -}}
+{{- $lowered := include "hanse.loweredValues" (list $newest $defaults .) | fromJsonArray -}}{{- $isExplicit := not (empty $lowered) -}}
 {{- $implied := include "hanse.impliedValues" . | fromJsonArray -}}
-{{- range include "hanse.loweredValues" (list $newest $defaults .) | fromJsonArray -}}
+{{- range $lowered -}}
 {{- if and (has . $.Defaults.followed) (not (has . $implied)) -}}{{- $isExplicit = false -}}{{- end -}}
 {{- end -}}
 {{- if $isExplicit -}}{{- $defaults = print $defaults "-explicit" -}}{{- end -}}
@@ -104,8 +105,10 @@ guard.hanse/{{ $fact }}: {{ quote $value }}
 {{- $rules = append $rules (merge (dict "rejects" "^unset$"
       "message" (printf "cannot unset global.defaults: the release has %q, and would lose those defaults. Pass the value again, or see docs/reference/compatibility.md#lower-the-generation to lower it" $before)) $rule) -}}
 {{- end -}}
+{{- with include "hanse.loweredValues" (list $before $lower $.root) | fromJsonArray -}}
 {{- $rules = append $rules (merge (dict "rejects" (printf "^%s$" (regexQuoteMeta $lower))
-      "message" (printf "cannot lower global.defaults from %q to %q while any of these values follows it: %s. Set them explicitly; see docs/reference/compatibility.md#lower-the-generation" $before $lower (include "hanse.loweredValues" (list $before $lower $.root) | fromJsonArray | join ", "))) $rule) -}}
+      "message" (printf "cannot lower global.defaults from %q to %q while any of these values follows it: %s. Set them explicitly; see docs/reference/compatibility.md#lower-the-generation" $before $lower (join ", " .))) $rule) -}}
+{{- end -}}
 {{- end -}}
 {{- end -}}
 {{- toJson $rules -}}
