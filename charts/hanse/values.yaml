@@ -262,7 +262,7 @@ server:
   exposeGossipAndRPCPorts: false
   ports:
     serflan:
-      # Port of the servers' LAN gossip. Change it if a client agent on the nodes already uses 8301. Requires global.defaults "0.3".
+      # Port of the servers' LAN gossip. Change it if a client agent on the nodes already uses 8301. Requires global.defaults "0.3" or later.
       port: 8301
   exposeService:
     # Create the Service "<name>-expose-servers", which exposes the servers outside the cluster. "-" means false.
@@ -653,9 +653,9 @@ connectInject:
         # The autoscaler's `behavior`. (type: object)
         behavior: null
   # Let a namespace with the label hanse/audit=true accept and record plaintext, and calls that no intention covers. Requires
-  # global.defaults "0.3".
+  # global.defaults "0.3" or later.
   allowAuditMode: false
-  # Let PortException resources open single ports of their namespace's pods to clients outside the mesh. Requires global.defaults "0.3".
+  # Let PortException resources open single ports of their namespace's pods to clients outside the mesh. Requires global.defaults "0.3" or later.
   allowPortExceptions: false
   zoneAwareRouting:
     # Register pods with the region and zone of their node, and apply the trafficDistribution of Services. Also required for

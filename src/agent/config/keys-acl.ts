@@ -45,7 +45,7 @@ export const ACL_CONFIG_KEYS: ConfigKeyTable = {
     restrict_address_claims: supportedKey(
       'bool',
       'Require `mesh:write` to give a service a new `virtual` tagged address or `Destination`',
-      { unset: 'true with defaults = "0.3", otherwise false' },
+      { unset: 'true with defaults = "0.3" or later, otherwise false' },
     ),
     tokens: supportedSection('Tokens that the agent uses', {
       initial_management: supportedKey('string', 'Secret ID of the initial management token', { secret: true }),
