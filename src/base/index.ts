@@ -55,7 +55,7 @@ export { InterruptibleSleep } from './pause.ts'
 export { type ChildProcessExit, killProcessGroupOnExit, runChildProcess, TruncatingOutputBuffer } from './program.ts'
 export { type Random, seededRandom, shuffled, systemRandom, uuid } from './random.ts'
 export { countRecomputation, type RecomputationStage } from './recomputations.ts'
-export { REPLACEMENT_SUFFIX, replaceFile } from './replace-file.ts'
+export { REPLACEMENT_SUFFIX, replaceFile, replaceFileAsync } from './replace-file.ts'
 export {
   CPU_CORE_COUNT,
   createEventLoopUsageSampler,

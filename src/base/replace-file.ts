@@ -2,6 +2,7 @@
  * Replaces a file atomically: a reader, or the next start after a crash, sees either the old content or the new.
  */
 import { renameSync, rmSync, writeFileSync } from 'node:fs'
+import { rename, rm, writeFile } from 'node:fs/promises'
 
 /** The suffix of the temporary file, which a crash can leave behind. */
 export const REPLACEMENT_SUFFIX = '.new'
@@ -23,4 +24,12 @@ export function replaceFile(
   rmSync(temporary, { force: true })
   writeFileSync(temporary, content, { mode, flush, flag: 'wx' })
   renameSync(temporary, path)
+}
+
+/** Like `replaceFile()`, for a thread that a slow disk must not stall. Calls for one path must not overlap. */
+export async function replaceFileAsync(path: string, content: string): Promise<void> {
+  const temporary = path + REPLACEMENT_SUFFIX
+  await rm(temporary, { force: true })
+  await writeFile(temporary, content, { mode: 0o600, flush: true, flag: 'wx' })
+  await rename(temporary, path)
 }

@@ -8,7 +8,7 @@
  */
 import { mkdir, readFile } from 'node:fs/promises'
 import { dirname, join } from 'node:path'
-import { errorCodeOf, replaceFile } from '#base'
+import { errorCodeOf, replaceFileAsync } from '#base'
 import type { GossipPoolName } from '../api.ts'
 import { formatKeyringFile, Keyring, parseGossipKey, parseKeyringFile } from '../wire/keyring.ts'
 
@@ -68,5 +68,5 @@ async function readIfExists(path: string): Promise<string | undefined> {
 /** Replaces the file atomically and durably, because an empty file after a power failure would prevent startup. */
 export async function saveKeyring(path: string, keysBase64: readonly string[]): Promise<void> {
   await mkdir(dirname(path), { recursive: true, mode: 0o700 })
-  replaceFile(path, formatKeyringFile(keysBase64))
+  await replaceFileAsync(path, formatKeyringFile(keysBase64))
 }
