@@ -34,16 +34,17 @@ export async function planFederation(options: FederateOptions): Promise<Federate
 }
 
 /** Returns a warning if the plan installs a new release for which nobody has chosen a generation. */
-export function missingDefaultsWarning({ generations, present, primary, secondary }: FederatePlan): string | undefined {
-  const guide = 'see docs/reference/compatibility.md#generations-of-defaults'
-  const start = ({ datacenter }: ClusterToFederate) =>
-    `Warning: without -defaults, the new datacenter "${datacenter}" gets the oldest defaults`
-  if (present.primary === undefined && generations.primary === '')
-    return `${start(primary)}, and raising them later can need a migration. Pass -defaults ${NEWEST_DEFAULTS} for the recommended ones; ${guide}`
-  // Here, the flag would also change the running primary.
-  if (present.secondary === undefined && generations.secondary === '')
-    return `${start(secondary)}. To move the federation to the recommended ${NEWEST_DEFAULTS}, ${guide}`
-  return undefined
+export function missingDefaultsWarning(plan: FederatePlan): string | undefined {
+  const { generations, present } = plan
+  const fresh = (['primary', 'secondary'] as const).filter((role) => present[role] === undefined)
+  const names = fresh.filter((role) => generations[role] === '').map((role) => `"${plan[role].datacenter}"`)
+  if (names.length === 0) return undefined
+  // The flag applies to both clusters, so it would also change a release that is running.
+  const advice =
+    fresh.length === 2
+      ? `Pass -defaults ${NEWEST_DEFAULTS} for the recommended ones;`
+      : `To move the federation to the recommended ${NEWEST_DEFAULTS},`
+  return `Warning: without -defaults, ${names.join(' and ')} will get the oldest defaults, and raising them later can need a migration. ${advice} see docs/reference/compatibility.md#generations-of-defaults`
 }
 
 /** An unreadable release must not count as a new one, which would inherit a generation and a way of joining. */
