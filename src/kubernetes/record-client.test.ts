@@ -7,6 +7,10 @@ import { createServer } from 'node:http'
 import { text } from 'node:stream/consumers'
 import { type TestContext, test } from 'node:test'
 import { HttpClient } from '#client'
+import { ConfigEntryOwnership } from './controller/entries/entry-claims.ts'
+import { syncLocalIntentions } from './controller/entries/local-intentions.ts'
+import { CUSTOM_RESOURCE_KINDS } from './definitions/custom-resources.ts'
+import { FLAT_SERVICE_NAMING } from './definitions/naming.ts'
 import { RECORD_APIS, readRecords, writeRecords } from './record-client.ts'
 
 async function serve(context: TestContext, respond: (body: string) => readonly [status: number, body: string]) {
@@ -58,4 +62,12 @@ test('writeRecords() fails for a required field, and retries a newer field only 
     )
     assert.equal(bodies.length, requests)
   }
+})
+
+test('a server without local intentions does not fail the sync of ServiceIntentions', async (context) => {
+  const { client } = await serve(context, () => [404, 'Invalid URL path'])
+  const kind = CUSTOM_RESOURCE_KINDS.find(({ entryKind }) => entryKind === 'service-intentions')!
+  const claims = new ConfigEntryOwnership(kind, [], 'dc2', FLAT_SERVICE_NAMING)
+  for (const isEnabled of [true, false])
+    assert.equal((await syncLocalIntentions(kind, claims, isEnabled, client)).size, 0)
 })

@@ -7,7 +7,7 @@ import type { HttpClient } from '#client'
 import { type ConfigEntry, configEntryName, configEntryToJson } from '#codec'
 import { ConfigEntrySet, checkIntention, decodeEntryValue, normalizeEntry, withoutForfeitedDenies } from '#mesh'
 import { type CustomResourceKind, configEntryNameForResource } from '../../definitions/custom-resources.ts'
-import { RECORD_APIS, writeRecords } from '../../record-client.ts'
+import { RECORD_APIS, readRecords, writeRecords } from '../../record-client.ts'
 import { type ConfigEntryOwnership, isMarkedForDeletion } from './entry-claims.ts'
 import { isSameEntry } from './entry-copies.ts'
 import { writeOrKeepLastGood } from './rejected-edits.ts'
@@ -55,7 +55,8 @@ export async function syncLocalIntentions(
   client: HttpClient,
 ): Promise<LocalOutcomes> {
   const outcomes = new Map<string, 'stored' | { readonly error: unknown }>()
-  const found = (await client.find(RECORD_APIS.localIntentions))?.map((each) => normalizeEntry(decodeEntryValue(each)))
+  const records = await readRecords(client, RECORD_APIS.localIntentions)
+  const found = records?.map((each) => normalizeEntry(decodeEntryValue(each)))
   if (found === undefined || !isEnabled) {
     for (const entry of found ?? []) await deleteLocalIntentions(configEntryName(entry), client)
     return outcomes
