@@ -1,7 +1,9 @@
 /**
  * Installs what the conformance suites need in dc1 and dc2: the CRDs of both APIs, and a federation with ACLs.
  */
+
 import { fileURLToPath } from 'node:url'
+import { NEWEST_DEFAULTS } from '#base'
 import type { Clusters } from '../kube/clusters.ts'
 import { Installation } from '../kube/installation.ts'
 
@@ -47,7 +49,9 @@ export async function install(clusters: Clusters): Promise<void> {
   for (const context of CONTEXTS) clusters.sh(`kubectl --context ${context} apply --server-side ${definitions}`)
   clusters.write('values.json', VALUES)
   const values = '-primary-values values.json -secondary-values values.json'
-  clusters.sh(`hanse k8s federate -primary-context dc1 -secondary-context dc2 -enable-namespaces ${values}`)
+  // An invited cluster would need a grant for the namespaces that the suites create.
+  const setUp = `-defaults ${NEWEST_DEFAULTS} -invite=false`
+  clusters.sh(`hanse k8s federate -primary-context dc1 -secondary-context dc2 ${setUp} ${values}`)
   // `federate` only warns if it fails to configure DNS, but the tests of clusterset.local depend on it.
   for (const context of CONTEXTS) {
     clusters.sh(`hanse k8s dns -context ${context}`)
