@@ -5,6 +5,8 @@
  * By default, the harness in `test/harness` creates the clusters, and they are deleted afterwards. `--contexts a,b`
  * uses existing clusters from the user's kubeconfig. Clusters that the harness did not create need neither the harness
  * nor root, but must have the images or be able to pull them.
+ *
+ * With HANSE_SHARED_CLUSTERS=1, a suite leaves its clusters and their image to the next one.
  */
 import { existsSync, readFileSync } from 'node:fs'
 import { delimiter, join } from 'node:path'
@@ -14,6 +16,9 @@ export const HARNESS = join(root, 'test', 'harness')
 /** The chart's default image. */
 const IMAGE = `hanse:${JSON.parse(readFileSync(join(root, 'package.json'), 'utf8')).version}`
 const ENVOY = 'envoyproxy/envoy:v1.40.2'
+
+export const CLUSTERS = ['dc1', 'dc2']
+const ARE_SHARED = process.env.HANSE_SHARED_CLUSTERS === '1'
 
 const kubeTests = (...names) => names.map((name) => `test/kube/${name}.test.ts`)
 
@@ -42,6 +47,10 @@ export const OF_ONE_CLUSTER = kubeTests(
   'neighbours',
   'strict-namespace',
   'login',
+)
+
+/** Tests that need only Helm or CoreDNS. They use the CPU time that the other tests leave while they wait for pods. */
+export const OF_NO_CLUSTER = kubeTests(
   'rendering',
   'coredns',
   'api-gateway-values',
@@ -80,22 +89,25 @@ export async function installHarness() {
  * @returns {Promise<{ problem?: string, hint?: string, names: string[], isHarness?: boolean, end: () => Promise<unknown> }>}
  *   `end` deletes the clusters that were created
  */
-export async function prepareClusters(contexts, created = ['dc1', 'dc2'], { workers = {}, hasImage = false } = {}) {
+export async function prepareClusters(contexts, created = CLUSTERS, { workers = {}, hasImage = false } = {}) {
   const names = contexts?.split(',') ?? created
   process.env.KUBE_HARNESS = HARNESS
   process.env.HANSE_ENVOY_IMAGE = ENVOY
   process.env.HANSE_KUBE_CONTEXTS = names.join()
+  const areInherited = ARE_SHARED && (await Promise.all(names.map(isRunning))).every(Boolean)
   const clusters = {
     names,
     end: async () => {},
     ...(await (contexts === undefined ? create(names, workers) : find(names))),
   }
-  if (clusters.isHarness && !hasImage && (await loadImage(names)) !== 0) {
+  if (clusters.isHarness && !hasImage && !areInherited && (await loadImage(names)) !== 0) {
     Object.assign(clusters, { problem: 'failed to build or load the image', hint: 'see the output above' })
   }
   if (clusters.problem) await clusters.end()
-  return clusters
+  return ARE_SHARED ? { ...clusters, end: async () => {} } : clusters
 }
+
+const isRunning = async (name) => (await capture(join(HARNESS, 'enter'), [name, 'true'])).code === 0
 
 async function create(names, workers) {
   const installed = await installHarness()
@@ -129,26 +141,25 @@ async function find(names) {
     if (code !== 0) {
       return { problem: `cannot list the nodes of context "${name}": ${output.trim()}`, hint: 'check KUBECONFIG' }
     }
-    isHarness &&=
-      output.includes(`node/${name}-node\n`) && (await capture(join(HARNESS, 'enter'), [name, 'true'])).code === 0
+    isHarness &&= output.includes(`node/${name}-node\n`) && (await isRunning(name))
   }
   if (!isHarness) process.stdout.write(`The clusters must have ${IMAGE} and ${ENVOY}, or be able to pull them\n`)
   return { isHarness }
 }
 
 /**
- * Builds the image from the Dockerfile and loads it into the harness's clusters. Prints the build output only on
+ * Builds the image from the Dockerfile and loads it into the named clusters, if any. Prints the build output only on
  * failure. HANSE_IMAGE_FILE names a tar file in which the first of several suites leaves the image for the others.
  */
-async function loadImage(names) {
+export async function loadImage(names) {
   const image = join(HARNESS, 'image')
   // Concurrent runs use the same tag, so hold the lock until the image is loaded.
   const script = `set -e; "$0" base; "$0" tag envoyproxy/envoy:latest ${ENVOY}
     if [ ! -f "$HANSE_IMAGE_FILE" ]; then
       "$0" build -t ${IMAGE} .
-      [ -z "$HANSE_IMAGE_FILE" ] || "$0" save ${IMAGE} "$HANSE_IMAGE_FILE"
+      [ -z "$HANSE_IMAGE_FILE" ] || { "$0" save ${IMAGE} "$HANSE_IMAGE_FILE.new"; mv "$HANSE_IMAGE_FILE"{.new,}; }
     fi
-    "$0" load "$@" -- "\${HANSE_IMAGE_FILE:-${IMAGE}}" ${ENVOY}`
+    [ $# = 0 ] || "$0" load "$@" -- "\${HANSE_IMAGE_FILE:-${IMAGE}}" ${ENVOY}`
   const { code, output } = await capture('flock', [image, 'bash', '-c', script, image, ...names])
   if (code !== 0) process.stdout.write(output)
   return code

@@ -1,14 +1,18 @@
 /**
- * Test files that are too slow for `.ci/run`. They run in `.ci/long`, with a suite's `--all` flag, or when named
- * explicitly.
+ * Test files that are too slow for every run. They run in `.ci/long`, with a suite's `--all` flag, or when named
+ * explicitly, and take turns in `.ci/run`. Run this file to see whose turn it is.
  *
  * They cover slow variations and failure scenarios. The files that cover a suite's main paths always run.
  */
+import { spawnSync } from 'node:child_process'
+import { OF_ONE_CLUSTER } from './kube-clusters.mjs'
+import { root } from './processes.mjs'
+
+const FILES_PER_SLICE = 2
 
 const inFolder = (folder, names) => names.match(/\S+/g).map((name) => `test/${folder}/${name}.test.ts`)
 
 export const LONG_TESTS = [
-  'src/kubernetes/controller/gateway-api/any-forbidden-kind.test.ts',
   ...inFolder('browser', 'broken caller-datacenters keys many overfull services'),
   ...inFolder(
     'compat',
@@ -34,3 +38,42 @@ export const LONG_TESTS = [
   ...inFolder('takeover', 'envoy-beside-agent federation gateways-beside-agent hanse-agent interruptions story'),
   ...inFolder('simulation', 'gossip'),
 ]
+
+/** A file that occupies several clusters would add all of its minutes to the run, because nothing runs beside it. */
+const TAKING_TURNS = LONG_TESTS.filter((file) => !file.startsWith('test/kube/') || OF_ONE_CLUSTER.includes(file))
+
+/** Returns the long files of a turn. They are far apart in the list, so that they lengthen different suites. */
+export function sliceOf(turn) {
+  const slices = Math.ceil(TAKING_TURNS.length / FILES_PER_SLICE)
+  return TAKING_TURNS.filter((_, at) => at % slices === turn % slices)
+}
+
+/**
+ * Returns the long files that this run adds. Only commits to the product count, so the commit that mends a test runs
+ * that test again.
+ *
+ * @param {string} [choice] - `auto`, `none`, or the number of a turn
+ */
+export function currentSlice(choice = process.env.HANSE_SLICE || 'none') {
+  if (choice === 'none') return []
+  if (/^\d+$/.test(choice)) return sliceOf(Number(choice))
+  if (choice !== 'auto') throw new Error(`invalid HANSE_SLICE "${choice}": expected auto, none or a number`)
+  const { stdout } = spawnSync('git', ['rev-list', '--count', 'HEAD', '--', 'src', 'charts'], { cwd: root })
+  // A source archive has no commits.
+  return sliceOf(Number(stdout ?? 0))
+}
+
+/**
+ * Returns a shard's share of a suite's files. The long files are dealt out first, so that each shard gets as many.
+ *
+ * @param {string[]} files
+ * @param {string} [shard] - such as `3/8`
+ * @param {number} [offset] - differs between suites, so that their remainders go to different shards
+ */
+export function shardOf(files, shard = '1/1', offset = 0) {
+  const [number, count] = shard.split('/').map(Number)
+  const dealt = files.toSorted((one, other) => LONG_TESTS.includes(other) - LONG_TESTS.includes(one))
+  return files.filter((file) => (dealt.indexOf(file) + offset) % count === number - 1)
+}
+
+if (process.argv[1] === import.meta.filename) process.stdout.write(`${currentSlice('auto').join('\n')}\n`)

@@ -10,11 +10,19 @@
 import { existsSync } from 'node:fs'
 import { delimiter, isAbsolute } from 'node:path'
 import { parseArgs } from 'node:util'
+import { buildRelease } from './build.mjs'
 import { ACTIONLINT, CONSUL, HELM, installConda, SEAWEEDFS } from './conda.mjs'
 import { installEtcd } from './etcd.mjs'
 import { installBuild, NEWEST_ETCD, PORCUPINE } from './go-builds.mjs'
-import { installHarness, OF_ONE_CLUSTER, OF_THE_HARNESS, OF_THREE_CLUSTERS, prepareClusters } from './kube-clusters.mjs'
-import { LONG_TESTS } from './long-tests.mjs'
+import {
+  installHarness,
+  OF_NO_CLUSTER,
+  OF_ONE_CLUSTER,
+  OF_THE_HARNESS,
+  OF_THREE_CLUSTERS,
+  prepareClusters,
+} from './kube-clusters.mjs'
+import { currentSlice, LONG_TESTS, shardOf } from './long-tests.mjs'
 import { endToEndTests } from './node-tests.mjs'
 import { ensurePackages } from './packages.mjs'
 import { capture, isInPath } from './processes.mjs'
@@ -185,9 +193,12 @@ await ensurePackages()
 const beside = suite.beside ? testFiles(suite.beside, { deep: true, ending: '.suite.ts' }) : []
 const found = [...beside, ...(suite.files ?? testFiles(`test/${name}`))]
 const isShort = only.length === 0 && !options.all && process.env.HANSE_LONG !== '1'
-const deferred = isShort ? found.filter((file) => LONG_TESTS.includes(file)) : []
+const slice = isShort ? currentSlice().filter((file) => found.includes(file)) : []
+for (const file of slice) say(`with the long file ${file}`)
+const deferred = isShort ? found.filter((file) => LONG_TESTS.includes(file) && !slice.includes(file)) : []
 if (deferred.length > 0) say(`Skipping slow tests (run them with --all or .ci/long): ${deferred.join(', ')}`)
-const files = found.filter((file) => (only.length === 0 ? !deferred.includes(file) : only.includes(file)))
+const ofShard = shardOf(found, process.env.HANSE_SHARD, Object.keys(SUITES).indexOf(name))
+const files = ofShard.filter((file) => (only.length === 0 ? !deferred.includes(file) : only.includes(file)))
 const unknown = only.filter((file) => !found.includes(file))
 if (unknown.length > 0) stop(`suite "${name}" has no file ${unknown.join(', ')}`, `name files such as ${found.at(-1)}`)
 const totals = suite.clusters ? await runInClusters(files) : await runTests(eachAlone(files), { concurrency: 1 })
@@ -208,12 +219,17 @@ async function runInClusters(wanted) {
   const files = wanted.filter((file) => !leftOut.includes(file))
   const ofOne = OF_ONE_CLUSTER.filter((file) => files.includes(file))
   const ofThree = OF_THREE_CLUSTERS.filter((file) => files.includes(file))
-  const ofTwo = files.filter((file) => !ofOne.includes(file) && !ofThree.includes(file))
+  const ofNone = OF_NO_CLUSTER.filter((file) => files.includes(file))
+  const ofTwo = files.filter((file) => ![...ofNone, ...ofOne, ...ofThree].includes(file))
   const envOf = (place) => ({ HANSE_KUBE_CONTEXTS: names[place] })
+  // Both groups use the program, so neither may build it.
+  process.env.HANSE_PROGRAM ??= await buildRelease()
+  const beside = runTests(eachAlone(ofNone), { concurrency: 1, isQuiet: true })
   let totals = added(
     await runTests(eachAlone(ofTwo), { concurrency: 1 }),
     await runTests(eachAlone(ofOne), { concurrency: Math.min(names.length, ofOne.length), envOf }),
   )
+  totals = added(totals, await beside)
   if (ofThree.length > 0) {
     const three = await prepareClusters(options.contexts, [...names, 'dc3'])
     if (three.problem) conclude(totals, `npm run test:${name} --`)

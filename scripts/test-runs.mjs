@@ -49,12 +49,15 @@ export function testFiles(folder, { deep = false, ending = '.test.ts' } = {}) {
  * Runs each group of test files in one process, then retries each failed file in its own process.
  *
  * @param {string[][]} groups - the files of each process
- * @param {{ concurrency: number, envOf?: (place: number) => Record<string, string>, retries?: boolean }} options - with
- *   a `concurrency` above 1, a process's output is printed when it exits; `envOf` returns the environment for each
- *   concurrent slot
+ * @param {{ concurrency: number, envOf?: (place: number) => Record<string, string>, retries?: boolean,
+ *   isQuiet?: boolean }} options - with `isQuiet`, a process's output is printed when it exits; `envOf` returns the
+ *   environment for each concurrent slot
  * @returns {Promise<Totals>}
  */
-export async function runTests(groups, { concurrency, envOf = () => ({}), retries = !IS_LONG }) {
+export async function runTests(
+  groups,
+  { concurrency, envOf = () => ({}), retries = !IS_LONG, isQuiet = concurrency > 1 },
+) {
   // Tests start servers from the built release, because users run it and it starts twice as fast as the source.
   if (groups.flat().some((file) => file.startsWith('test/'))) process.env.HANSE_PROGRAM ??= await buildRelease()
   const folder = mkdtempSync(join(tmpdir(), 'hanse-test-'))
@@ -62,7 +65,7 @@ export async function runTests(groups, { concurrency, envOf = () => ({}), retrie
     const results = new Map()
     const waiting = groups.filter((files) => files.length > 0)
     const work = async (_, place) => {
-      const options = { folder, isQuiet: concurrency > 1, env: envOf(place) }
+      const options = { folder, isQuiet, env: envOf(place) }
       for (let files = waiting.shift(); files !== undefined; files = waiting.shift()) {
         for (const [file, counts] of await runProcess(files, options)) results.set(file, counts)
       }
@@ -100,9 +103,13 @@ async function runProcess(files, { folder, isQuiet, env }) {
     ...(files.length === 1 ? files : [join(root, 'scripts', 'test-folder.mjs')]),
   ]
   const outputFile = isQuiet ? join(run, 'output') : undefined
+  const startedMs = performance.now()
   const code = await runPinnedNodeInGroup(args, { env: { ...env, ...together }, outputFile })
   if (outputFile !== undefined) process.stdout.write(readText(outputFile))
-  return countsOf(readText(totals), files, code)
+  const counts = countsOf(readText(totals), files, code)
+  // The durations of the tests leave out loading and much of the set-up.
+  if (files.length === 1) counts.get(files[0]).ms = performance.now() - startedMs
+  return counts
 }
 
 /**

@@ -1,9 +1,13 @@
-# Runs the checks and tests on every push, and builds a release from a version tag. See docs/internals/releasing.md.
+# Runs the checks and tests on every push and the long tests every night, and builds a release from a version tag.
+# See docs/internals/releasing.md.
 name: CI
 
 on:
   push:
   pull_request:
+  schedule:
+    - cron: '17 1 * * *'
+  workflow_dispatch:
 
 permissions:
   contents: read
@@ -16,6 +20,8 @@ jobs:
       - uses: actions/checkout@v4
         with:
           persist-credentials: false
+          # The number of commits selects the slice of the long files.
+          fetch-depth: 0
       - uses: actions/setup-node@v4
         with:
           node-version: 24
@@ -24,6 +30,35 @@ jobs:
           go install github.com/rhysd/actionlint/cmd/actionlint@v1.7.7
           echo "$(go env GOPATH)/bin" >> "$GITHUB_PATH"
       - run: .ci/run unit check e2e artifacts
+
+  # The runners have only cgroup v2, on which the cluster harness does not run, and are too noisy for the suites that measure.
+  # Ubuntu ships Chromium only as a snap.
+  long:
+    if: github.event_name == 'schedule' || github.event_name == 'workflow_dispatch'
+    runs-on: ubuntu-24.04
+    timeout-minutes: 350
+    strategy:
+      fail-fast: false
+      matrix:
+        shard: [1, 2, 3, 4, 5, 6, 7, 8]
+    steps:
+      - uses: actions/checkout@v4
+        with:
+          persist-credentials: false
+          # test:releases unpacks the released commits.
+          fetch-depth: 0
+      - uses: actions/setup-node@v4
+        with:
+          node-version: 24
+      - uses: actions/setup-go@v5
+        with:
+          go-version: stable
+          cache: false
+      - name: Install micromamba
+        run: |
+          "$CONDA/bin/conda" create --yes --prefix "$RUNNER_TEMP/mamba" --override-channels --channel conda-forge micromamba
+          sudo ln -s "$RUNNER_TEMP/mamba/bin/micromamba" /usr/local/bin/micromamba
+      - run: sudo env "PATH=$PATH" .ci/long ${{ matrix.shard }}/8 unit e2e etcd releases compat takeover netns start
 
   release:
     if: github.event_name == 'push' && startsWith(github.ref, 'refs/tags/v')

@@ -42,7 +42,7 @@ export async function render(
   path = chart,
 ): Promise<readonly Rendered[]> {
   const args = ['template', 'consul', path, '--namespace=mesh', '--values=-', ...flags]
-  const env = { PATH: process.env.PATH, HOME: folder, KUBECONFIG: join(folder, 'kubeconfig') }
+  const env = { PATH: process.env.PATH, GOGC: process.env.GOGC, HOME: folder, KUBECONFIG: join(folder, 'kubeconfig') }
   const running = promisify(execFile)('helm', args, { env, timeout: 60_000 })
   running.child.stdin?.end(JSON.stringify(values))
   return parseAllDocuments((await running).stdout).flatMap((document) => document.toJS() ?? [])

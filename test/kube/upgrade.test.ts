@@ -6,7 +6,6 @@ import assert from 'node:assert/strict'
 import { after, before, test } from 'node:test'
 import { fileURLToPath } from 'node:url'
 import { seconds } from '../support/eventually.ts'
-import { LONG } from '../support/long.ts'
 import { Clusters, IMAGE } from './clusters.ts'
 import { federated, Installation, primaryValues, secondaryValues } from './installation.ts'
 
@@ -47,45 +46,42 @@ function loadPod(): object {
   return { apiVersion: 'v1', kind: 'Pod', metadata: { name: 'load' }, spec }
 }
 
-// The upgrade takes a few minutes.
-if (LONG) {
-  before(() => {
-    clusters = new Clusters()
-    dc1 = new Installation(clusters, 'dc1')
-    dc2 = new Installation(clusters, 'dc2')
-  })
-  after(() => clusters?.end())
+before(() => {
+  clusters = new Clusters()
+  dc1 = new Installation(clusters, 'dc1')
+  dc2 = new Installation(clusters, 'dc2')
+})
+after(() => clusters?.end())
 
-  test('a rolling upgrade of servers and gateways fails no request', async (t) => {
-    dc1.apply(primaryValues(SEVERAL))
-    await dc1.giveSecretTo(dc2)
-    dc2.apply(secondaryValues('dc2', dc2.apiUrl))
-    await federated(clusters, [dc1, dc2], t, 'installation')
-    clusters.sh(dc1.kubectl(`rollout status statefulset/consul-server --timeout=300s`))
+test('a rolling upgrade of servers and gateways fails no request', { timeout: 1_200_000 }, async (t) => {
+  dc1.apply(primaryValues(SEVERAL))
+  await dc1.giveSecretTo(dc2)
+  dc2.apply(secondaryValues('dc2', dc2.apiUrl))
+  await federated(clusters, [dc1, dc2], t, 'installation')
+  clusters.sh(dc1.kubectl(`rollout status statefulset/consul-server --timeout=300s`))
 
-    clusters.sh(dc1.kubectl(`create configmap load --from-file=${LOAD}`))
-    clusters.write('load.json', loadPod())
-    clusters.sh(dc1.kubectl('apply --filename load.json'))
-    const begun = dc1.consulAsManager('kv get "load/new connections"')
-    await clusters.until('requests are made', begun)
+  clusters.sh(dc1.kubectl(`create configmap load --from-file=${LOAD}`))
+  clusters.write('load.json', loadPod())
+  clusters.sh(dc1.kubectl('apply --filename load.json'))
+  const begun = dc1.consulAsManager('kv get "load/new connections"')
+  await clusters.until('requests are made', begun)
 
-    const startedMs = performance.now()
-    const annotations = 'example.com/version: "2"'
-    dc1.apply(primaryValues({ server: { replicas: 3, annotations }, meshGateway: { replicas: 2, annotations } }))
-    for (const workload of ['statefulset/consul-server', 'deployment/consul-mesh-gateway']) {
-      clusters.sh(dc1.kubectl(`rollout status ${workload} --timeout=500s`))
-    }
-    t.diagnostic(`upgrade of three servers and two gateways: ${seconds(performance.now() - startedMs)}`)
+  const startedMs = performance.now()
+  const annotations = 'example.com/version: "2"'
+  dc1.apply(primaryValues({ server: { replicas: 3, annotations }, meshGateway: { replicas: 2, annotations } }))
+  for (const workload of ['statefulset/consul-server', 'deployment/consul-mesh-gateway']) {
+    clusters.sh(dc1.kubectl(`rollout status ${workload} --timeout=500s`))
+  }
+  t.diagnostic(`upgrade of three servers and two gateways: ${seconds(performance.now() - startedMs)}`)
 
-    clusters.sh(dc1.consulAsManager('kv put load/end now'))
-    clusters.sh(dc1.kubectl("wait pod/load --for=jsonpath='{.status.phase}'=Succeeded --timeout=120s"))
-    const seen: Record<string, { requests: number; slowestMs: number; failures: string[] }> = JSON.parse(
-      clusters.sh(dc1.kubectl('logs load')),
-    )
-    for (const [what, { requests, slowestMs, failures }] of Object.entries(seen)) {
-      t.diagnostic(`${what}: ${requests} requests, the slowest ${slowestMs} ms, ${failures.length} failed`)
-    }
-    const failures = Object.entries(seen).flatMap(([what, { failures }]) => failures.map((one) => `${what}: ${one}`))
-    assert.deepEqual(failures, [])
-  })
-}
+  clusters.sh(dc1.consulAsManager('kv put load/end now'))
+  clusters.sh(dc1.kubectl("wait pod/load --for=jsonpath='{.status.phase}'=Succeeded --timeout=120s"))
+  const seen: Record<string, { requests: number; slowestMs: number; failures: string[] }> = JSON.parse(
+    clusters.sh(dc1.kubectl('logs load')),
+  )
+  for (const [what, { requests, slowestMs, failures }] of Object.entries(seen)) {
+    t.diagnostic(`${what}: ${requests} requests, the slowest ${slowestMs} ms, ${failures.length} failed`)
+  }
+  const failures = Object.entries(seen).flatMap(([what, { failures }]) => failures.map((one) => `${what}: ${one}`))
+  assert.deepEqual(failures, [])
+})

@@ -179,12 +179,12 @@ test('the lock file pins one Node version for Linux, the same major version for 
 function runCi(t: TestContext, failing = 'none', script = '.ci/run', ...parts: readonly string[]) {
   const folder = mkdtempSync(join(tmpdir(), 'hanse-ci-'))
   t.after(() => rmSync(folder, { recursive: true, force: true }))
-  const npm = `echo "$*\${HANSE_LONG:+ (long)}" >> "$0.calls"; [ "$2" = ${failing} ] && echo '1 passed, 1 failed' || echo '2 passed, 0 failed'`
+  const npm = `echo "$*\${HANSE_LONG:+ (long)}\${HANSE_SHARD#1/1}" >> "$0.calls"; [ "$2" = ${failing} ] && echo '1 passed, 1 failed' || echo '2 passed, 0 failed'`
   for (const [name, program] of Object.entries({ npm, node: 'echo 24' })) {
     writeFileSync(join(folder, name), `#!/bin/sh\n${program}\n`, { mode: 0o700 })
   }
   writeFileSync(join(folder, 'npm.calls'), '')
-  const env = { ...process.env, PATH: `${folder}:${process.env.PATH}`, HANSE_LONG: '' }
+  const env = { ...process.env, PATH: `${folder}:${process.env.PATH}`, HANSE_LONG: '', HANSE_SHARD: '' }
   const { status, stdout } = spawnSync(join(root, script), parts, { encoding: 'utf8', env })
   const calls = readFileSync(join(folder, 'npm.calls'), 'utf8').trim().split('\n')
   return { status, calls, stdout, last: stdout.trim().split('\n').at(-1) }
@@ -232,6 +232,45 @@ test('the parts of .ci/long add up to the whole, and an unknown part runs nothin
   assert.deepEqual(suitesOf('kube', 'etcd'), ['run test:etcd (long)', 'run test:kube (long)'])
   const { status, calls } = long('etcd', 'kub')
   assert.deepEqual([status, calls], [2, ['']])
+})
+
+test('the shards of .ci/long run each part once, or divide its files; an invalid shard runs nothing', async (t) => {
+  const suitesOf = (...words: readonly string[]) =>
+    runCi(t, 'none', '.ci/long', ...words).calls.filter((call) => call !== 'run build (long)')
+  const shards = ['1/3', '2/3', '3/3']
+  const divided = /test:(e2e|etcd|releases|compat|takeover|netns|browser|kube) /
+  assert.deepEqual(
+    shards.flatMap((shard) => suitesOf(shard)).sort(),
+    suitesOf()
+      .flatMap((call) => (divided.test(call) ? shards.map((shard) => call + shard) : call))
+      .sort(),
+  )
+  assert.deepEqual(suitesOf('3/8', 'etcd', 'unit'), ['run test:etcd (long)3/8'])
+  for (const shard of ['0/8', '9/8', '1/11', 'a/b', '1/2/3', '/']) {
+    const { status, calls } = runCi(t, 'none', '.ci/long', shard)
+    assert.deepEqual([status, calls], [2, ['']], shard)
+  }
+
+  const { shardOf } = await import(script('long-tests.mjs'))
+  for (const suite of ['e2e-local', 'etcd', 'releases', 'compat', 'takeover', 'netns', 'browser', 'kube']) {
+    const files = testFiles(`test/${suite}`)
+    const shares: string[][] = Array.from({ length: 10 }, (_, at) => shardOf(files, `${at + 1}/10`, suite.length))
+    assert.deepEqual(shares.flat().sort(), files)
+    assert.ok(
+      shares.every((share) => share.length > 0),
+      suite,
+    )
+  }
+})
+
+test('consecutive commits give each long file a turn, unless it needs several clusters', async () => {
+  const { currentSlice, LONG_TESTS } = await import(script('long-tests.mjs'))
+  const slices: string[][] = LONG_TESTS.map((_: string, at: number) => currentSlice(String(1_000 + at)))
+  assert.ok([...slices, currentSlice('auto')].every(({ length }) => length === 1 || length === 2))
+  for (const file of LONG_TESTS) assert.ok(slices.flat().includes(file) || file.startsWith('test/kube/'), file)
+  assert.ok(slices.flat().includes('test/kube/security.test.ts'))
+  assert.deepEqual(currentSlice('none'), [])
+  assert.throws(() => currentSlice('all'), /invalid HANSE_SLICE "all"/)
 })
 
 test('.ci/run gives a suite its time budget, capped by the remainder of a total below 90 minutes', () => {
