@@ -4,7 +4,8 @@
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { type EnvoyBuild, resolveEnvoyFeatures } from '#mesh'
+import { NEWEST_DEFAULTS, resolveDefaults } from '#base'
+import { ENVOY_PROFILES, ENVOY_VERSIONS, type EnvoyBuild, resolveEnvoyFeatures } from '#mesh'
 import type { Nack } from './delta/types.ts'
 import { satisfiesVersion } from './extensions/apply.ts'
 import { packAny } from './messages.ts'
@@ -15,20 +16,32 @@ import { readScenario, replay, type Scenario } from './testing/scenario-fixture.
 const PORT = 20_000
 const LISTENER = `public_listener:10.1.0.10:${PORT}`
 const UPSTREAM = 'orders:127.0.0.1:5001'
-const NEW: EnvoyBuild = { version: '1.40.0', tls: 'BoringSSL' }
+
+/** Runs a test for the newest Envoy, with the current and with the earlier bootstrap. */
+function testBothForms(title: string, run: (envoy: EnvoyBuild) => Promise<void>): void {
+  for (const { name, build } of ENVOY_PROFILES.filter(({ build }) => build.version === ENVOY_VERSIONS[0]))
+    test(`${name}: ${title}`, () => run(build))
+}
+
+const contextOf = (build: EnvoyBuild) => ({
+  envoy: resolveEnvoyFeatures(build),
+  defaults: resolveDefaults(build.stableListeners ? NEWEST_DEFAULTS : '0.2'),
+})
 
 interface Said {
   readonly config?: Readonly<Record<string, unknown>>
   readonly extensions?: readonly object[]
   readonly protocol?: string
-  readonly envoy?: EnvoyBuild
   readonly ports?: readonly object[]
   /** Additional service-defaults fields. */
   readonly defaults?: object
 }
 
 /** The xDS resources of a sidecar with one upstream, and the problems found while building them. */
-async function told({ config = {}, extensions = [], protocol = 'http', envoy = NEW, defaults = {}, ports = [] }: Said) {
+async function told(
+  envoy: EnvoyBuild,
+  { config = {}, extensions = [], protocol = 'http', defaults = {}, ports = [] }: Said,
+) {
   const registered = {
     ...{ DestinationServiceName: 'front', LocalServicePort: 8080, Config: { protocol, ...config } },
     LocalServicePorts: ports,
@@ -55,25 +68,29 @@ async function told({ config = {}, extensions = [], protocol = 'http', envoy = N
   }
   const problems: Nack[] = []
   const resources = await replay(scenario, {
-    envoy: resolveEnvoyFeatures(envoy),
+    ...contextOf(envoy),
     onProblem: (problem) => void problems.push(problem),
   })
   return { resources, problems }
 }
 
 /** The xDS resources of a recorded scenario's gateway, with additional proxy-defaults. */
-async function ofGateway(name: string, defaults: object) {
+async function ofGateway(envoy: EnvoyBuild, name: string, defaults: object) {
   const scenario = readScenario(name)
   const body = { Kind: 'proxy-defaults', Name: 'global', ...defaults }
   const problems: Nack[] = []
   const resources = await replay(
     { ...scenario, inputs: [...scenario.inputs, { api: 'PUT /v1/config', body }] },
-    { envoy: resolveEnvoyFeatures(NEW), onProblem: (problem) => void problems.push(problem) },
+    { ...contextOf(envoy), onProblem: (problem) => void problems.push(problem) },
   )
   return { resources, problems }
 }
 
-const namesOf = ({ listeners }: ProxyResources) => listeners.map(({ name }) => name).sort()
+const boundListeners = ({ listeners }: ProxyResources) => listeners.filter((each) => !each.internal_listener)
+const namesOf = (resources: ProxyResources) =>
+  boundListeners(resources)
+    .map(({ name }) => name)
+    .sort()
 const listenerOf = ({ listeners }: ProxyResources, name: string): Listener =>
   listeners.find((each) => each.name === name) ?? assert.fail(`there is no listener ${name}`)
 const managerAt = (listener: Listener) =>
@@ -100,26 +117,29 @@ const ownListener = (manager: object, more: object = {}) =>
     ...more,
   })
 
-test('an escape-hatch public listener enforces intentions before its own filters, also for upgraded connections', async () => {
-  const upgrade_configs = [{ upgrade_type: 'websocket', filters: [ROUTER] }, { upgrade_type: 'CONNECT' }]
-  const common_http_protocol_options = { idle_timeout: '5s' }
-  const text = ownListener({ http_filters: [ROUTER], upgrade_configs, common_http_protocol_options })
-  const { resources, problems } = await told({ config: { envoy_public_listener_json: text } })
-  assert.deepEqual(problems, [])
-  assert.deepEqual(namesOf(resources), [UPSTREAM, 'own'])
-  const own = listenerOf(resources, 'own')
-  const [chain] = own.filter_chains ?? []
-  assert.equal(chain?.filters?.[0]?.name, 'envoy.filters.network.rbac')
-  assert.equal(chain?.transport_socket?.typed_config?.['require_client_certificate'], true)
-  const manager = managerAt(own)
-  const [reader, access] = manager?.http_filters ?? []
-  assert.equal(reader?.name, 'hanse.request_readings')
-  assert.match(JSON.stringify(access), /rbac.*open.*web/)
-  assert.deepEqual(manager?.upgrade_configs?.[0]?.filters, [reader, access, ROUTER])
-  assert.equal(manager?.upgrade_configs?.[1]?.filters, undefined)
-  assert.equal(manager?.normalize_path, true)
-  assert.deepEqual(manager?.common_http_protocol_options, common_http_protocol_options)
-})
+testBothForms(
+  'an escape-hatch public listener enforces intentions before its own filters, also for upgraded connections',
+  async (envoy) => {
+    const upgrade_configs = [{ upgrade_type: 'websocket', filters: [ROUTER] }, { upgrade_type: 'CONNECT' }]
+    const common_http_protocol_options = { idle_timeout: '5s' }
+    const text = ownListener({ http_filters: [ROUTER], upgrade_configs, common_http_protocol_options })
+    const { resources, problems } = await told(envoy, { config: { envoy_public_listener_json: text } })
+    assert.deepEqual(problems, [])
+    assert.deepEqual(namesOf(resources), [UPSTREAM, 'own'])
+    const own = listenerOf(resources, 'own')
+    const [chain] = own.filter_chains ?? []
+    assert.equal(chain?.filters?.[0]?.name, 'envoy.filters.network.rbac')
+    assert.equal(chain?.transport_socket?.typed_config?.['require_client_certificate'], true)
+    const manager = managerAt(own)
+    const [reader, access] = manager?.http_filters ?? []
+    assert.equal(reader?.name, 'hanse.request_readings')
+    assert.match(JSON.stringify(access), /rbac.*open.*web/)
+    assert.deepEqual(manager?.upgrade_configs?.[0]?.filters, [reader, access, ROUTER])
+    assert.equal(manager?.upgrade_configs?.[1]?.filters, undefined)
+    assert.equal(manager?.normalize_path, true)
+    assert.deepEqual(manager?.common_http_protocol_options, common_http_protocol_options)
+  },
+)
 
 const virtualHost = { name: 'all', domains: ['*'], typed_per_filter_config: { connect_authz: {} } }
 const unusable: readonly (readonly [what: string, text: string, reason: RegExp])[] = [
@@ -135,8 +155,8 @@ const unusable: readonly (readonly [what: string, text: string, reason: RegExp])
   ['is for UDP', ownListener({}, { udp_listener_config: {} }), /UDP/],
 ]
 for (const [what, text, reason] of unusable) {
-  test(`an escape-hatch listener that ${what} is omitted and reported, with no fallback`, async () => {
-    const { resources, problems } = await told({ config: { envoy_public_listener_json: text } })
+  testBothForms(`an escape-hatch listener that ${what} is omitted and reported, with no fallback`, async (envoy) => {
+    const { resources, problems } = await told(envoy, { config: { envoy_public_listener_json: text } })
     assert.deepEqual(namesOf(resources), [UPSTREAM])
     assert.deepEqual(
       problems.map(({ kind, names }) => [kind, names]),
@@ -146,32 +166,35 @@ for (const [what, text, reason] of unusable) {
   })
 }
 
-test('an invalid extension is skipped; if it is required, its listener is removed', async () => {
+testBothForms('an invalid extension is skipped; if it is required, its listener is removed', async (envoy) => {
   const lua = { Name: 'builtin/lua', Arguments: { ProxyType: 'connect-proxy', Listener: 'inbound', Skript: 'x' } }
-  const optional = await told({ extensions: [lua] })
+  const optional = await told(envoy, { extensions: [lua] })
   assert.deepEqual(namesOf(optional.resources), [UPSTREAM, LISTENER])
   assert.match(optional.problems[0]?.reason ?? '', /extension "builtin\/lua": .*"Skript"/)
-  const required = await told({ extensions: [{ ...lua, Required: true }] })
+  const required = await told(envoy, { extensions: [{ ...lua, Required: true }] })
   assert.deepEqual(namesOf(required.resources), [UPSTREAM])
   assert.deepEqual(required.problems[0]?.names, [LISTENER])
 })
 
-test('a gateway extension does not apply to sidecars, and is reported where it is unsupported', async () => {
-  const extensionFor = (ProxyType: string) => {
-    const Arguments = { ProxyType, Listener: 'inbound', Script: 'x' }
-    return [{ Name: 'builtin/lua', Required: true, Arguments }]
-  }
-  const filtersOf = (all: ProxyResources) =>
-    all.listeners.flatMap((listener) => managerAt(listener)?.http_filters?.map(({ name }) => name) ?? [])
-  const sidecar = await told({ extensions: extensionFor('api-gateway') })
-  assert.deepEqual([namesOf(sidecar.resources), sidecar.problems], [[UPSTREAM, LISTENER], []])
-  const gateway = await ofGateway('api-gateway-http', { EnvoyExtensions: extensionFor('api-gateway') })
-  assert.deepEqual([filtersOf(gateway.resources).includes('envoy.filters.http.lua'), gateway.problems], [true, []])
-  const exit = await ofGateway('terminating-plain', { EnvoyExtensions: extensionFor('terminating-gateway') })
-  assert.match(exit.problems[0]?.reason ?? '', /not supported: extension "builtin\/lua"/)
-})
+testBothForms(
+  'a gateway extension does not apply to sidecars, and is reported where it is unsupported',
+  async (envoy) => {
+    const extensionFor = (ProxyType: string) => {
+      const Arguments = { ProxyType, Listener: 'inbound', Script: 'x' }
+      return [{ Name: 'builtin/lua', Required: true, Arguments }]
+    }
+    const filtersOf = (all: ProxyResources) =>
+      all.listeners.flatMap((listener) => managerAt(listener)?.http_filters?.map(({ name }) => name) ?? [])
+    const sidecar = await told(envoy, { extensions: extensionFor('api-gateway') })
+    assert.deepEqual([namesOf(sidecar.resources), sidecar.problems], [[UPSTREAM, LISTENER], []])
+    const gateway = await ofGateway(envoy, 'api-gateway-http', { EnvoyExtensions: extensionFor('api-gateway') })
+    assert.deepEqual([filtersOf(gateway.resources).includes('envoy.filters.http.lua'), gateway.problems], [true, []])
+    const exit = await ofGateway(envoy, 'terminating-plain', { EnvoyExtensions: extensionFor('terminating-gateway') })
+    assert.match(exit.problems[0]?.reason ?? '', /not supported: extension "builtin\/lua"/)
+  },
+)
 
-test('an AWS Lambda function is also reachable at its virtual IP', async () => {
+testBothForms('an AWS Lambda function is also reachable at its virtual IP', async (envoy) => {
   const recorded = readScenario('tproxy-l7-chain')
   const Arguments = { ARN: 'arn:aws:lambda:eu-west-1:123456789012:function:resize' }
   const body = {
@@ -181,7 +204,7 @@ test('an AWS Lambda function is also reachable at its virtual IP', async () => {
   const inputs = [...recorded.inputs, { api: 'PUT /v1/config', body }]
   const { clusters, listeners } = await replay(
     { ...recorded, inputs },
-    { envoy: resolveEnvoyFeatures(NEW), onProblem: () => undefined },
+    { ...contextOf(envoy), onProblem: () => undefined },
   )
   const chains = listeners.find(({ name }) => name?.startsWith('outbound_listener'))?.filter_chains ?? []
   const signing = chains.filter((chain) => JSON.stringify(chain).includes('aws_lambda'))
@@ -191,25 +214,28 @@ test('an AWS Lambda function is also reachable at its virtual IP', async () => {
   assert.deepEqual(functions, ['catalog'])
 })
 
-test('gateways get access logs, tracing and header limits from proxy-defaults', async () => {
+testBothForms('gateways get access logs, tracing and header limits from proxy-defaults', async (envoy) => {
   const Config = { max_request_headers_kb: 96, envoy_listener_tracing_json: '{"random_sampling": {"value": 7}}' }
+  const countLogs = (logs: unknown) => Array.isArray(logs) && logs.filter(({ name }) => name !== 'hanse_denials').length
   for (const name of ['ingress-http', 'api-gateway-http', 'terminating-plain', 'mesh-gateway-services']) {
-    const { resources, problems } = await ofGateway(name, { AccessLogs: { Enabled: true }, Config })
+    const { resources, problems } = await ofGateway(envoy, name, { AccessLogs: { Enabled: true }, Config })
     assert.deepEqual(problems, [], name)
-    assert.ok(resources.listeners.length > 0, name)
-    for (const listener of resources.listeners) {
-      assert.equal(listener.access_log?.length, 1, name)
+    assert.ok(boundListeners(resources).length > 0, name)
+    for (const listener of boundListeners(resources)) {
+      // With the current bootstrap, filter chains do all logging, because a listener's log cannot change without a drain.
+      assert.equal(countLogs(listener.access_log ?? []), envoy.stableListeners ? 0 : 1, name)
+      assert.equal(countLogs(listener.filter_chains?.[0]?.filters?.at(-1)?.typed_config?.['access_log']), 1, name)
       const manager = managerAt(listener)
       if (!manager) continue
       const { max_request_headers_kb: kb, tracing, access_log: logs } = manager
-      assert.deepEqual([kb, tracing, logs?.length], [96, { random_sampling: { value: 7 } }, 1], name)
+      assert.deepEqual([kb, tracing, countLogs(logs)], [96, { random_sampling: { value: 7 } }, 1], name)
     }
   }
 })
 
-test('a required L7 extension removes the public listener of a TCP service', async () => {
+testBothForms('a required L7 extension removes the public listener of a TCP service', async (envoy) => {
   const Arguments = { ProxyType: 'connect-proxy', Listener: 'inbound', Script: 'x' }
-  const { resources, problems } = await told({
+  const { resources, problems } = await told(envoy, {
     protocol: 'tcp',
     extensions: [{ Name: 'builtin/lua', Arguments, Required: true }],
   })
@@ -217,7 +243,7 @@ test('a required L7 extension removes the public listener of a TCP service', asy
   assert.match(problems[0]?.reason ?? '', /matches no resource of this proxy/)
 })
 
-test('a named port cannot be used to bypass required L7 filters', async () => {
+testBothForms('a named port cannot be used to bypass required L7 filters', async (envoy) => {
   const ports = [
     { Name: 'http', Port: 8080 },
     { Name: 'admin', Port: 9090 },
@@ -233,23 +259,26 @@ test('a named port cannot be used to bypass required L7 filters', async () => {
         ),
       ]),
     )
-  const optional = await told({ ports, extensions: [lua] })
+  const optional = await told(envoy, { ports, extensions: [lua] })
   const open = { 0: [true], closed: [false] }
   assert.deepEqual(chains(optional, LISTENER), { ...open, local_app_admin: [false, false] })
   assert.match(JSON.stringify(optional.resources.clusters), /"local_app_admin".*9090/)
-  assert.deepEqual(chains(await told({ ports, extensions: [{ ...lua, Required: true }] }), LISTENER), open)
+  assert.deepEqual(chains(await told(envoy, { ports, extensions: [{ ...lua, Required: true }] }), LISTENER), open)
   const text = ownListener({ http_filters: [ROUTER] })
-  const own = await told({ ports, config: { envoy_public_listener_json: text } })
-  assert.deepEqual(Object.keys(chains(own, 'own')), ['', '*'])
+  const own = await told(envoy, { ports, config: { envoy_public_listener_json: text } })
+  const names = envoy.stableListeners
+    ? ['(other)', '*.port.front.default.dc1.internal.<trust-domain>.consul']
+    : ['', '*']
+  assert.deepEqual(Object.keys(chains(own, 'own')), names)
 })
 
-test('an L7 port cannot be used to bypass a required network filter', async () => {
+testBothForms('an L7 port cannot be used to bypass a required network filter', async (envoy) => {
   const Arguments = {
     Protocol: 'tcp',
     ListenerType: 'inbound',
     PluginConfig: { VmConfig: { Code: { Local: { Filename: '/guard.wasm' } } } },
   }
-  const { resources } = await told({
+  const { resources } = await told(envoy, {
     protocol: 'tcp',
     ports: [{ Name: 'web', Port: 9090, Protocol: 'http' }],
     extensions: [{ Name: 'builtin/wasm', Required: true, Arguments }],
@@ -261,13 +290,13 @@ test('an L7 port cannot be used to bypass a required network filter', async () =
   )
 })
 
-test('a property override with an invalid path is reported with its target resource', async () => {
+testBothForms('a property override with an invalid path is reported with its target resource', async (envoy) => {
   const patch = (Path: string, Value: unknown) => ({
     ...{ Op: 'add', Path, Value },
     ResourceFilter: { ResourceType: 'listener', TrafficDirection: 'inbound' },
   })
   const extensionOf = (...Patches: readonly object[]) => ({ Name: 'builtin/property-override', Arguments: { Patches } })
-  const { resources, problems } = await told({
+  const { resources, problems } = await told(envoy, {
     extensions: [extensionOf(patch('/filter_chains', [])), extensionOf(patch('/stat_prefix', 'own'))],
   })
   assert.equal(listenerOf(resources, LISTENER).stat_prefix, 'own')
@@ -289,25 +318,25 @@ test('an extension applies to the Envoy versions that satisfy its constraint', (
   assert.equal(fits('>= 1.0', ''), false)
 })
 
-test('mesh TLS offers hybrid key exchange only with Envoy builds that support it', async () => {
-  const curves = async (envoy: EnvoyBuild) => {
-    const { listeners, clusters } = (await told({ envoy })).resources
+testBothForms('mesh TLS offers hybrid key exchange only with Envoy builds that support it', async (envoy) => {
+  const curves = async (build: EnvoyBuild) => {
+    const { listeners, clusters } = (await told(build, {})).resources
     const found = [...JSON.stringify([listeners, clusters]).matchAll(/"ecdh_curves":(\[[^\]]*\])/g)]
     return [...new Set(found.map(([, groups = '']) => groups))]
   }
-  assert.deepEqual(await curves(NEW), ['["X25519MLKEM768","X25519","P-256"]'])
+  assert.deepEqual(await curves(envoy), ['["X25519MLKEM768","X25519","P-256"]'])
   assert.deepEqual(await curves({ version: '1.20.0', tls: 'BoringSSL' }), [])
   assert.deepEqual(await curves({ version: '1.40.0', tls: 'BoringSSL-FIPS' }), [])
   assert.deepEqual(await curves({ version: '', tls: '' }), [])
   // Hybrid key exchange needs TLS 1.3, which Envoy as a client uses only if configured to.
-  const { clusters } = (await told({})).resources
+  const { clusters } = (await told(envoy, {})).resources
   assert.match(JSON.stringify(clusters), /"tls_maximum_protocol_version":"TLSv1_3"/)
 })
 
-test('the first matching path sets the rate limit, and all other requests share one bucket', async () => {
+testBothForms('the first matching path sets the rate limit, and all other requests share one bucket', async (envoy) => {
   const one = { PathPrefix: '/slow', RequestsPerSecond: 5, RequestsMaxBurst: 9 }
   const limits = async (InstanceLevel: object) => {
-    const { resources } = await told({ defaults: { RateLimits: { InstanceLevel } } })
+    const { resources } = await told(envoy, { defaults: { RateLimits: { InstanceLevel } } })
     const manager = managerAt(listenerOf(resources, LISTENER))
     const filters = (manager?.http_filters ?? []).map(({ name }) => name)
     assert.ok(filters.indexOf('instance_rate_limits') > filters.indexOf('envoy.filters.http.rbac'), 'after intentions')
@@ -327,8 +356,8 @@ test('the first matching path sets the rate limit, and all other requests share 
   ])
 })
 
-test('invalid rate limits and extensions are rejected on write', async () => {
-  const refused = (defaults: object, reason: RegExp) => assert.rejects(told({ defaults }), reason)
+testBothForms('invalid rate limits and extensions are rejected on write', async (envoy) => {
+  const refused = (defaults: object, reason: RegExp) => assert.rejects(told(envoy, { defaults }), reason)
   const route = (said: object) => ({ RateLimits: { InstanceLevel: { Routes: [said] } } })
   await refused({ RateLimits: { InstanceLevel: { RequestsMaxBurst: 5 } } }, /RequestsPerSecond must be from 1/)
   await refused(route({ PathExact: '/a', PathPrefix: '/b', RequestsPerSecond: 1 }), /Routes\[0\] needs exactly one of/)
@@ -337,45 +366,48 @@ test('invalid rate limits and extensions are rejected on write', async () => {
   await refused({ EnvoyExtensions }, /EnvoyExtensions\[0\]\[builtin\/lua\]: Script is missing/)
 })
 
-test("the caller's SPIFFE ID is parsed into metadata only if tracing or an extension could read it", async () => {
-  const filterOf = async (said: Said) => {
-    const { resources } = await told(said)
-    return managerAt(listenerOf(resources, LISTENER))?.http_filters?.find(({ name }) => name?.endsWith('to_metadata'))
-  }
-  assert.equal(await filterOf({}), undefined)
-  const tag = {
-    tag: 'from',
-    metadata: { kind: { request: {} }, metadata_key: { key: 'consul', path: [{ key: 'service' }] } },
-  }
-  const recorded = JSON.parse(JSON.stringify(readScenario('inbound-http').resources?.listeners?.[0]), (key, value) =>
-    key === 'google_re2' ? undefined : value,
-  ) as Listener
-  const expected = managerAt(recorded)?.http_filters?.find(({ name }) => name?.endsWith('to_metadata'))
-  assert.ok(expected)
-  for (const said of [
-    { config: { envoy_listener_tracing_json: JSON.stringify({ custom_tags: [tag] }) } },
-    {
-      extensions: [
-        { Name: 'builtin/lua', Arguments: { Listener: 'inbound', Script: 'function envoy_on_request() end' } },
-      ],
-    },
-  ]) {
-    assert.deepEqual(await filterOf(said), expected)
-  }
-})
+testBothForms(
+  "the caller's SPIFFE ID is parsed into metadata only if tracing or an extension could read it",
+  async (envoy) => {
+    const filterOf = async (said: Said) => {
+      const { resources } = await told(envoy, said)
+      return managerAt(listenerOf(resources, LISTENER))?.http_filters?.find(({ name }) => name?.endsWith('to_metadata'))
+    }
+    assert.equal(await filterOf({}), undefined)
+    const tag = {
+      tag: 'from',
+      metadata: { kind: { request: {} }, metadata_key: { key: 'consul', path: [{ key: 'service' }] } },
+    }
+    const recorded = JSON.parse(JSON.stringify(readScenario('inbound-http').resources?.listeners?.[0]), (key, value) =>
+      key === 'google_re2' ? undefined : value,
+    ) as Listener
+    const expected = managerAt(recorded)?.http_filters?.find(({ name }) => name?.endsWith('to_metadata'))
+    assert.ok(expected)
+    for (const said of [
+      { config: { envoy_listener_tracing_json: JSON.stringify({ custom_tags: [tag] }) } },
+      {
+        extensions: [
+          { Name: 'builtin/lua', Arguments: { Listener: 'inbound', Script: 'function envoy_on_request() end' } },
+        ],
+      },
+    ]) {
+      assert.deepEqual(await filterOf(said), expected)
+    }
+  },
+)
 
-test("an extension's local target keeps the default port of its scheme", async () => {
+testBothForms("an extension's local target keeps the default port of its scheme", async (envoy) => {
   const ports = { 'localhost:80': 80, 'http://[::1]:80/a': 80, 'https://localhost:443': 443, 'localhost:443': 443 }
   for (const [URI, port] of Object.entries(ports)) {
     const Arguments = { Config: { GrpcService: { Target: { URI } } } }
-    const { resources } = await told({ extensions: [{ Name: 'builtin/ext-authz', Arguments }] })
+    const { resources } = await told(envoy, { extensions: [{ Name: 'builtin/ext-authz', Arguments }] })
     const cluster = resources.clusters.find(({ name }) => name?.includes('authz'))
     assert.match(JSON.stringify(cluster), new RegExp(`"port_value":${port}\\b`), URI)
   }
 })
 
-test('a limit in Config is enforced in every spelling that validation accepts', async () => {
-  const { resources } = await told({ config: { maxInboundConnections: 17, MaxRequestHeadersKB: 8 } })
+testBothForms('a limit in Config is enforced in every spelling that validation accepts', async (envoy) => {
+  const { resources } = await told(envoy, { config: { maxInboundConnections: 17, MaxRequestHeadersKB: 8 } })
   assert.match(JSON.stringify(listenerOf(resources, LISTENER)), /"max_connections":"?17/)
   assert.equal(managerAt(listenerOf(resources, LISTENER))?.max_request_headers_kb, 8)
 })

@@ -3,17 +3,18 @@
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { resolveEnvoyFeatures, type SidecarConfig, withIssuerPolicy } from '#mesh'
+import { NEWEST_DEFAULTS, resolveDefaults } from '#base'
+import { ENVOY_PROFILES, type EnvoyProfile, resolveEnvoyFeatures, type SidecarConfig, withIssuerPolicy } from '#mesh'
 import { EnvoyMessageCodec, packAny } from './messages.ts'
 import { type PipelineOptions, renderResources } from './pipeline.ts'
 import { ISSUER_FILTER_NAME } from './resources/authorization/issuer-rbac.ts'
 import type { FilterChain, ProxyResources } from './resources/kinds.ts'
 import { connectionManagerOf } from './resources/listener-settings.ts'
 import { ConnectionRevoker } from './revocation/revocation.ts'
+import { RECONNECT_FILTER_PREFIX } from './stability/graceful-reconnect.ts'
 import { sidecarFromJson } from './testing/sidecar-fixture.ts'
 
 const messages = await EnvoyMessageCodec.load()
-const envoy = resolveEnvoyFeatures({ version: '1.40.0', tls: 'BoringSSL', reports: true })
 const Issuers = [{ Datacenter: 'dc1', Subject: 'CN=dc1.1', CertPEM: 'PEM' }]
 const POLICY = { Enforced: true, Issuers, RevokedSubjects: [], RevokedDatacenters: [] }
 
@@ -23,17 +24,23 @@ function sidecar(Protocol: string, more: object = {}, Shared = false) {
   return sidecarFromJson({ Service: 'web', Datacenter: 'dc1', TrustDomain: 'c.consul', Public, ...more })
 }
 
-const render = (config: SidecarConfig, options: Partial<PipelineOptions> = {}) =>
-  renderResources(withIssuerPolicy(config, POLICY), {
-    envoy,
-    messages,
-    onProblem: ({ reason }) => assert.fail(reason),
-    ...options,
-  })
+const rendererFor =
+  ({ build }: EnvoyProfile) =>
+  (config: SidecarConfig, options: Partial<PipelineOptions> = {}) =>
+    renderResources(withIssuerPolicy(config, POLICY), {
+      envoy: resolveEnvoyFeatures(build),
+      defaults: resolveDefaults(build.stableListeners ? NEWEST_DEFAULTS : '0.2'),
+      messages,
+      onProblem: ({ reason }) => assert.fail(reason),
+      ...options,
+    })
 
 const meshChains = ({ listeners }: ProxyResources) =>
   listeners.flatMap(({ filter_chains = [] }) => filter_chains.filter((each) => each.transport_socket))
 const managerOf = (chain: FilterChain | undefined) => connectionManagerOf(chain?.filters?.at(-1) ?? {}) ?? assert.fail()
+/** Skips the reconnect filter, which reads no request and only closes its connection afterwards. */
+const firstFilterOf = (chain: FilterChain | undefined) =>
+  managerOf(chain).http_filters?.find(({ name }) => !name?.startsWith(RECONNECT_FILTER_PREFIX))?.name
 const lua = (Script: string, Required = true) => ({
   Name: 'builtin/lua',
   Required,
@@ -51,8 +58,10 @@ const typed_config = packAny('envoy.extensions.filters.network.http_connection_m
 })
 const envoy_public_listener_json = JSON.stringify({ name: 'own', filter_chains: [{ filters: [{ typed_config }] }] })
 
-for (const isFallback of [false, true]) {
-  const kind = isFallback ? 'fallback' : 'desired'
+const cases = ENVOY_PROFILES.flatMap((profile) => [false, true].map((isFallback) => ({ profile, isFallback })))
+for (const { profile, isFallback } of cases) {
+  const kind = `${profile.name}, ${isFallback ? 'fallback' : 'desired'}`
+  const render = rendererFor(profile)
 
   test(`${kind}: an escape-hatch listener gets required extensions, denial logs, issuer checks and revocation`, () => {
     const Extensions = [lua('-- required'), lua('-- optional', false)]
@@ -67,7 +76,7 @@ for (const isFallback of [false, true]) {
     assert.match(JSON.stringify(http_filters), /-- required/)
     assert.equal(JSON.stringify(http_filters).includes('-- optional'), !isFallback)
     assert.equal(access_log.map(({ name }) => name).join(), 'hanse_denials')
-    assert.equal(http_filters[0]?.name, ISSUER_FILTER_NAME)
+    assert.equal(firstFilterOf(chain), ISSUER_FILTER_NAME)
     assert.match(JSON.stringify(chain?.transport_socket), /"name":"issuers"/)
     const [host] = resources.routes.find(({ name }) => name === rds?.route_config_name)?.virtual_hosts ?? []
     assert.match(JSON.stringify(host?.typed_per_filter_config?.['connect_authz']), /"issuer"/)
@@ -91,7 +100,7 @@ for (const isFallback of [false, true]) {
       return meshChains(render(config, { isFallback, onProblem: () => undefined }))
     }
     const [web, shop] = chainsWith([], [])
-    for (const chain of [web, shop]) assert.equal(managerOf(chain).http_filters?.[0]?.name, ISSUER_FILTER_NAME)
+    for (const chain of [web, shop]) assert.equal(firstFilterOf(chain), ISSUER_FILTER_NAME)
     const scripts = chainsWith([lua('-- web')], [lua('-- shop')]).map((each) =>
       JSON.stringify(each).match(/-- (web|shop)/g),
     )
@@ -102,12 +111,17 @@ for (const isFallback of [false, true]) {
   })
 }
 
-test('after a change from TCP to HTTP, the old cluster is unchanged and requests use another cluster', () => {
-  const previous = sidecar('tcp')
-  const { clusters, routes } = render(sidecar('http'), { stream: { revoker: new ConnectionRevoker(), previous } })
-  assert.deepEqual(
-    clusters.filter(({ name }) => name === 'local_app'),
-    render(previous).clusters,
-  )
-  assert.equal(routes[0]?.virtual_hosts?.[0]?.routes?.[0]?.route?.cluster, 'local_app__next')
-})
+// With lanes, connections close with their lane, whatever happens to the application's cluster.
+for (const profile of ENVOY_PROFILES.filter(({ build }) => !resolveEnvoyFeatures(build).lanes)) {
+  test(`${profile.name}: after a change from TCP to HTTP, the old cluster is unchanged and requests use another cluster`, () => {
+    const render = rendererFor(profile)
+    const previous = sidecar('tcp')
+    const { clusters, routes } = render(sidecar('http'), { stream: { revoker: new ConnectionRevoker(), previous } })
+    assert.deepEqual(
+      clusters.filter(({ name }) => name === 'local_app'),
+      render(previous).clusters,
+    )
+    const targets = routes[0]?.virtual_hosts?.[0]?.routes?.flatMap(({ route }) => route?.cluster ?? [])
+    assert.deepEqual([...new Set(targets)], ['local_app__next'])
+  })
+}
