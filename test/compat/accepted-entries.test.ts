@@ -5,7 +5,7 @@
  */
 import assert from 'node:assert/strict'
 import { env } from 'node:process'
-import { after, before, test } from 'node:test'
+import { type TestContext, test } from 'node:test'
 import { seededRandom } from '#base'
 import { findFreePorts } from '#local'
 import type { Datacenter } from '../support/datacenter.ts'
@@ -21,7 +21,6 @@ const WRITES_PER_ROUND = 80
 const LOOPBACK = '127.0.0.1'
 const NODE = 'proxies'
 
-const bed = new TestBed()
 const envoys = new Map<string, Envoy>()
 let datacenter: Datacenter
 let ports: TestPorts
@@ -31,7 +30,7 @@ let sidecar: (proxy: { readonly Upstreams: readonly object[] }) => object
 const registration = (Service: object) => ({ Node: NODE, Address: LOOPBACK, Service })
 const put = (path: string, body: object) => datacenter.client.expect('PUT', path, { body })
 
-before(async () => {
+async function startProxies(bed: TestBed, earlierBootstrap: boolean): Promise<void> {
   const free = [...(await findFreePorts(28))]
   const next = () => free.pop() ?? 0
   const own = { http: next(), dns: next(), server: next(), serf_lan: next(), serf_wan: next(), grpc: next() }
@@ -71,13 +70,11 @@ before(async () => {
     Object.keys(proxies).map(async (id) => {
       const binary = id === 'web-proxy' || id === 'ingress' ? OLD_ENVOY : ENVOY
       // Envoy resolves the random host names at the test's own DNS server, which knows none of them.
-      const proxy = { id, node: NODE, dnsPort: own.dns, binary }
+      const proxy = { id, node: NODE, dnsPort: own.dns, binary, earlierBootstrap }
       envoys.set(id, await startEnvoy(bed.programs, { folder: bed.root, datacenter, ...proxy }))
     }),
   )
-})
-
-after(() => bed.stop())
+}
 
 /** Returns the NACKs of all Envoys since they started, and the resources that the server failed to encode. */
 async function rejections(): Promise<string[]> {
@@ -115,7 +112,7 @@ async function untilAllHave(round: number): Promise<void> {
   }
 }
 
-test(`Envoy ACKs every random write that the server accepts (seed ${SEED})`, async (context) => {
+async function assertAllAcked(context: TestContext): Promise<void> {
   const random = seededRandom(SEED)
   const entries = new RandomEntries(random, ports)
   const writeOf = (): readonly [kind: string, path: string, body: object] => {
@@ -147,4 +144,14 @@ test(`Envoy ACKs every random write that the server accepts (seed ${SEED})`, asy
   context.diagnostic([...counts].map(([kind, count]) => `${kind} ${count.accepted}/${count.rejected}`).join(', '))
   // The property would also hold for a server that rejects everything.
   for (const [kind, { accepted }] of counts) assert.ok(accepted > 0, `no ${kind} was accepted`)
-})
+}
+
+for (const earlierBootstrap of [false, true]) {
+  const form = earlierBootstrap ? 'an earlier bootstrap and defaults 0.2' : 'the current bootstrap'
+  test(`with ${form}, Envoy ACKs every random write that the server accepts (seed ${SEED})`, async (context) => {
+    const bed = new TestBed(earlierBootstrap ? { defaults: '0.2' } : {})
+    context.after(() => bed.stop())
+    await startProxies(bed, earlierBootstrap)
+    await assertAllAcked(context)
+  })
+}

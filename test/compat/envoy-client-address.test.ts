@@ -110,7 +110,7 @@ before(async () => {
       Address: LOOPBACK,
       Service: { Service: id, Address: LOOPBACK, Port: sidecar, ...Service },
     })
-    await startEnvoy(bed.programs, { folder: bed.root, datacenter, id, node: 'n', binary, reports: 'on-request' })
+    await startEnvoy(bed.programs, { folder: bed.root, datacenter, id, node: 'n', binary })
   }
   await Promise.all([
     start('web-proxy', { Kind: 'connect-proxy', Proxy: { DestinationServiceName: 'web', LocalServicePort: Port } }),
@@ -125,9 +125,8 @@ after(async () => {
   await bed.stop()
 })
 
-test("with defaults 0.2, a gateway adds a missing address and leaves a load balancer's headers alone", async () => {
-  await assertSeen(CLIENT, {}, { 'x-forwarded-for': CLIENT })
-  await assertSeen(BALANCER, FORWARDED, FORWARDED)
+test('by default, a gateway trusts no forwarding headers', async () => {
+  await assertSeen(BALANCER, SENT, only(BALANCER))
 })
 
 test('without trusted proxies, the application sees only what the gateway saw', async () => {
@@ -161,4 +160,14 @@ test('the server rejects an invalid setting, and lists the valid ones', async ()
   for (const value of ['', '11', '-1', '10.0.0.0/33', '10.0.0.0/8,', 'fe80::1%eth0'])
     await assert.rejects(configure({ 'hanse/trusted-proxies': value }), /trusted-proxies.*comma-separated CIDRs/)
   await assert.rejects(configure({ 'hanse/proxy-protocol': 'true' }), /proxy-protocol.*"required"/)
+})
+
+test("with defaults 0.2, a gateway adds a missing address and leaves a load balancer's headers alone", async () => {
+  await configure({})
+  await datacenter.server?.stop()
+  datacenter = await bed.make({ name: 'dc1', ports: datacenter.ports, defaults: '0.2' })
+  datacenter.startServer()
+  await datacenter.ready()
+  await assertSeen(CLIENT, {}, { 'x-forwarded-for': CLIENT })
+  await assertSeen(BALANCER, FORWARDED, FORWARDED)
 })

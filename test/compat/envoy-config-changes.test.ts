@@ -16,6 +16,7 @@ import { eventually } from '../support/eventually.ts'
 import { TestBed } from '../support/federation.ts'
 import { invite } from '../support/invited.ts'
 import { longTest } from '../support/long.ts'
+import { NO_DEFAULTS } from '../support/server-defaults.ts'
 
 const LOOPBACK = '127.0.0.1'
 /** The long form adds the first invitation, a server restart and the oldest Envoy. */
@@ -37,8 +38,8 @@ async function echoes(stream: Duplex): Promise<void> {
 }
 
 /** Starts a mesh in which `web` calls the echo services `db` (TCP), `api` (HTTP/2) and `outside` (behind a gateway). */
-async function startMesh(t: TestContext, binary: string) {
-  const bed = new TestBed()
+async function startMesh(t: TestContext, binary: string, defaults?: string) {
+  const bed = new TestBed({ defaults })
   t.after(() => bed.stop())
   const [http = 0, dns = 0, server = 0, serf_lan = 0, serf_wan = 0, grpc = 0, db = 0, api = 0, outside = 0, ...free] =
     await findFreePorts(13)
@@ -48,8 +49,7 @@ async function startMesh(t: TestContext, binary: string) {
   const write = (body: object) => datacenter.client.expect('PUT', '/v1/config', { body })
   await write({ Kind: 'service-defaults', Name: 'api', Protocol: 'http2' })
   const flags = ['--drain-time-s', '1', '--file-flush-interval-msec', '50']
-  const run = (id: string) =>
-    startEnvoy(bed.programs, { folder: bed.root, datacenter, id, binary, flags, reports: true })
+  const run = (id: string) => startEnvoy(bed.programs, { folder: bed.root, datacenter, id, binary, flags })
   const start = async (Name: string, application: Server, proxy: object = {}) => {
     const SidecarService = { Port: free.pop(), Proxy: proxy, Checks: [{ TTL: '1h', Status: 'passing' }] }
     const body = {
@@ -177,7 +177,7 @@ test('accepted and rejected config changes close no connection', (t) => changesC
 longTest('the same holds for the oldest Envoy', (t) => changesCloseNothing(t, OLD_ENVOY))
 
 longTest('current Envoys follow a rollback of their server to 0.2.0, and its next upgrade', async (t) => {
-  const { datacenter, envoys, write, open } = await startMesh(t, ENVOY)
+  const { datacenter, envoys, write, open } = await startMesh(t, ENVOY, NO_DEFAULTS)
   for (const [round, program] of [releasedProgram('298de0fd'), undefined].entries()) {
     await eventually('the mesh carries calls', () => open())
     await datacenter.server?.stop()

@@ -14,7 +14,7 @@ import { ENVOY, OLD_ENVOY, startEnvoy } from '../support/envoy.ts'
 import { identityOf } from '../support/envoy-service.ts'
 import { eventually } from '../support/eventually.ts'
 import { TestBed } from '../support/federation.ts'
-import { application, closeApplications, LOOPBACK, newPod, POD_NODE } from '../support/shared-sidecar.ts'
+import { application, closeApplications, LOOPBACK, newPod, POD_NODE, responder } from '../support/shared-sidecar.ts'
 
 const MANAGEMENT = '11111111-2222-4333-8444-555555555555'
 const bed = new TestBed()
@@ -67,8 +67,8 @@ describe('Envoy reports denials', { concurrency: true }, () => {
     const named = (...names: readonly string[]) => names.map((name) => `${version}-${name}`)
     const start = async (id: string, services: readonly string[], node?: string) => {
       const token = await tokenFor(...services)
-      const options = { folder: bed.root, datacenter, id, token, binary, reports: true, ...(node && { node }) }
-      return { token, ...(await startEnvoy(bed.programs, options)) }
+      const options = { folder: bed.root, datacenter, id, token, binary, node, extraStats: ['*.logs_written'] }
+      return { token, ...(await startEnvoy(bed.programs, { ...options, reports: 'often' })) }
     }
 
     test(`the ${version}est, as the sidecar of an HTTP and a TCP service`, async () => {
@@ -84,7 +84,8 @@ describe('Envoy reports denials', { concurrency: true }, () => {
       await pod.register(
         { name: api, port: ports.http },
         { name: db, port: ports.tcp },
-        { name: open, port: ports.http },
+        // On api's port, the L7 intentions would deny this TCP service.
+        { name: open, port: await responder('hello') },
       )
       const { admin, token, program } = await start(pod.id, [api, db, open], POD_NODE)
       await eventually('the sidecar serves', async () => assert.equal(await pod.get(open), '200 hello'))

@@ -288,10 +288,14 @@ before(async () => {
   })
   const body = { Kind: 'api-gateway', Name: 'edge', Address: LOOPBACK, Port: next() }
   await datacenter.client.expect('PUT', '/v1/agent/service/register', { body })
-  const binary = LONG ? OLD_ENVOY : ENVOY
-  envoy = await startEnvoy(bed.programs, { folder: bed.root, datacenter, id: 'edge', binary })
-  await eventually('the gateway serves its routes', async () => assert.equal(await who('/tls'), 'secure'))
+  await startGateway()
 })
+
+async function startGateway({ earlierBootstrap = false } = {}): Promise<void> {
+  const binary = LONG ? OLD_ENVOY : ENVOY
+  envoy = await startEnvoy(bed.programs, { folder: bed.root, datacenter, id: 'edge', binary, earlierBootstrap })
+  await eventually('the gateway serves its routes', async () => assert.equal(await who('/tls'), 'secure'))
+}
 
 after(async () => {
   for (const server of servers) server.close()
@@ -323,20 +327,6 @@ test('filters change headers, and their values stay text', async () => {
   const { 'x-set': set, 'x-add': added, 'x-gone': gone } = seen.headers
   assert.deepEqual([set, added, gone], ['100% %REQ(x-add)%', 'one, two', undefined])
   assert.deepEqual([headers['x-internal'], headers['x-public']], [undefined, 'yes'])
-})
-
-test('with an earlier bootstrap, the gateway leaves X-Forwarded headers alone, and drops x-envoy headers', async () => {
-  const forwarded = async (sent: Record<string, string>) => {
-    const { headers } = (await ask('/', sent)).seen
-    return ['x-forwarded-for', 'x-forwarded-proto', 'x-envoy-expected-rq-timeout-ms'].map((name) => headers[name])
-  }
-  assert.deepEqual(await forwarded({}), [undefined, 'http', '15000'])
-  const sent = {
-    'x-forwarded-for': '10.0.0.1',
-    'x-forwarded-proto': 'https',
-    'x-envoy-upstream-rq-timeout-ms': '99000',
-  }
-  assert.deepEqual(await forwarded(sent), ['10.0.0.1', 'https', '15000'])
 })
 
 test('a rewrite replaces the host, the prefix or the path, and keeps the query', async () => {
@@ -497,4 +487,20 @@ test('the server refuses a route that Envoy would reject, and Envoy has rejected
   const bad = route('bad', ['http'], [{ Matches: [{ Path: { Type: 'regex', Value: '(?=a)' } }] }])
   await assert.rejects(publish({ PutRoutes: [bad] }), /Rules\[0\]\.Matches\[0\]\.Path\.Value .* not a valid RE2/)
   assert.doesNotMatch(envoy.program.output, /(Cluster|Listener|RouteConfiguration) rejected/)
+})
+
+test('with an earlier bootstrap, the gateway leaves X-Forwarded headers alone, and drops x-envoy headers', async () => {
+  await envoy.program.stop()
+  await startGateway({ earlierBootstrap: true })
+  const forwarded = async (sent: Record<string, string>) => {
+    const { headers } = (await ask('/', sent)).seen
+    return ['x-forwarded-for', 'x-forwarded-proto', 'x-envoy-expected-rq-timeout-ms'].map((name) => headers[name])
+  }
+  assert.deepEqual(await forwarded({}), [undefined, 'http', '15000'])
+  const sent = {
+    'x-forwarded-for': '10.0.0.1',
+    'x-forwarded-proto': 'https',
+    'x-envoy-upstream-rq-timeout-ms': '99000',
+  }
+  assert.deepEqual(await forwarded(sent), ['10.0.0.1', 'https', '15000'])
 })

@@ -40,7 +40,13 @@ async function datacenterAt(name: string, primaryGateways?: readonly string[]): 
 
 async function start(datacenter: Datacenter, id: string, body: object): Promise<Envoy> {
   await datacenter.client.expect('PUT', '/v1/agent/service/register', { body })
-  const envoy = await startEnvoy(bed.programs, { folder: bed.root, datacenter, id, dnsPort: names.port })
+  const envoy = await startEnvoy(bed.programs, {
+    folder: bed.root,
+    datacenter,
+    id,
+    dnsPort: names.port,
+    extraStats: ['listener.*.downstream_cx_total'],
+  })
   envoys.push(envoy)
   return envoy
 }

@@ -1,12 +1,13 @@
 /**
  * Revocation on open connections to a real Envoy: once an intention denies a caller, its HTTP requests are denied on
- * existing connections too, and its TCP (L4) connections are closed.
+ * existing connections too, and its TCP (L4) connections are closed. These Envoys have an earlier bootstrap, and
+ * therefore no lanes; envoy-lanes.test.ts tests the current one.
  */
 import assert from 'node:assert/strict'
 import { once } from 'node:events'
 import { createServer } from 'node:http'
 import { Agent, request } from 'node:https'
-import { type AddressInfo, createServer as createTcpServer } from 'node:net'
+import { type AddressInfo, createServer as createTcpServer, type Server } from 'node:net'
 import { after, before, test } from 'node:test'
 import { connect, type TLSSocket } from 'node:tls'
 import { IndexedCARoots } from '#codec'
@@ -44,13 +45,16 @@ after(async () => {
   await bed.stop()
 })
 
+const startSidecar = (name: string, program: Server, binary?: string) =>
+  startService(bed, datacenter, { name, program, binary, earlierBootstrap: true })
+
 const intend = (Name: string, ...Sources: readonly object[]) =>
   datacenter.client.expect('PUT', '/v1/config', { body: { Kind: 'service-intentions', Name, Sources } })
 
 test('a deny intention applies to existing connections', async () => {
   const { client } = datacenter
   await client.expect('PUT', '/v1/config', { body: { Kind: 'service-defaults', Name: 'api', Protocol: 'http' } })
-  const { sidecar } = await startService(bed, datacenter, { name: 'api', program: application })
+  const { sidecar } = await startSidecar('api', application)
   const identity = await identityOf(datacenter, 'web')
   const newAgent = () => {
     const agent = new Agent({ keepAlive: true, maxSockets: 1, ...identity })
@@ -75,7 +79,7 @@ test('a deny intention applies to existing connections', async () => {
 
 test("TCP connections opened before a service's protocol changed to HTTP are closed, so that they cannot bypass L7 intentions", async () => {
   const { client } = datacenter
-  const { sidecar } = await startService(bed, datacenter, { name: 'shop', program: application })
+  const { sidecar } = await startSidecar('shop', application)
   const agent = new Agent({ keepAlive: true, maxSockets: 1, ...(await identityOf(datacenter, 'web')) })
   agents.push(agent)
   const ask = async (path: string) => {
@@ -113,7 +117,7 @@ for (const [name, binary] of [
     timeout: 60_000,
   }, async () => {
     const service = binary ? 'old-database' : 'database'
-    const { sidecar, envoy } = await startService(bed, datacenter, { name: service, program: database, binary })
+    const { sidecar, envoy } = await startSidecar(service, database, binary)
     const [web, job] = [await identityOf(datacenter, 'web'), await identityOf(datacenter, 'job')]
     const [ofWeb, ofJob] = [dial(sidecar, web), dial(sidecar, job)]
     await Promise.all([ofWeb.hears(GREETING), ofJob.hears(GREETING)])
@@ -154,7 +158,7 @@ async function startExit(Name: string, services: readonly string[]) {
   const [Port = 0] = await findFreePorts(1)
   const body = { Kind: 'terminating-gateway', Name, Address: LOOPBACK, Port }
   await client.expect('PUT', '/v1/agent/service/register', { body })
-  const { admin } = await startEnvoy(bed.programs, { folder: bed.root, datacenter, id: Name })
+  const { admin } = await startEnvoy(bed.programs, { folder: bed.root, datacenter, id: Name, earlierBootstrap: true })
   const { TrustDomain } = await client.get({ path: '/v1/connect/ca/roots', kind: IndexedCARoots })
   const identity = await identityOf(datacenter, 'web')
   return {
@@ -201,7 +205,7 @@ test('a TCP connection stays open when an unrelated subset of its service is rem
 test('a TCP connection survives a server restart, unless its caller was denied in the meantime', {
   timeout: 60_000,
 }, async () => {
-  const { sidecar, envoy } = await startService(bed, datacenter, { name: 'archive', program: database })
+  const { sidecar, envoy } = await startSidecar('archive', database)
   const kept = dial(sidecar, await identityOf(datacenter, 'web'))
   await kept.hears(GREETING)
   const restart = async () => {
@@ -232,7 +236,7 @@ test('with graceful_default_deny, a TCP connection survives the switch to defaul
 }, async () => {
   await write({ Kind: 'proxy-defaults', Name: 'global', Config: { graceful_default_deny: true } })
   await intend('vault', { Name: 'web', Action: 'allow' })
-  const { sidecar, envoy } = await startService(bed, datacenter, { name: 'vault', program: database })
+  const { sidecar, envoy } = await startSidecar('vault', database)
   const [web, job] = [await identityOf(datacenter, 'web'), await identityOf(datacenter, 'job')]
   const kept = dial(sidecar, web)
   await kept.hears(GREETING)

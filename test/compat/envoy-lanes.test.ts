@@ -63,7 +63,7 @@ const start = (id: string) =>
     folder: bed.root,
     datacenter,
     id,
-    reports: true,
+    extraStats: ['cluster.lanes*', 'listener.*.downstream_cx_active'],
     flags: ['--file-flush-interval-msec', '200'],
   })
 const admin = async (envoy: Envoy, path: string) => String((await envoy.admin.request('GET', path)).body)

@@ -28,7 +28,7 @@ async function startGateway(datacenter: Datacenter, port: number): Promise<Envoy
     TaggedAddresses: { lan: address, wan: { Address: 'localhost', Port: port } },
   }
   await datacenter.client.expect('PUT', '/v1/agent/service/register', { body })
-  return startEnvoy(bed.programs, { folder: bed.root, datacenter, id: 'gateway', reports: true })
+  return startEnvoy(bed.programs, { folder: bed.root, datacenter, id: 'gateway', reports: 'often' })
 }
 
 test('servers federate through Envoy gateways, which get their configuration before the federation exists', async () => {

@@ -125,9 +125,7 @@ async function startShop(protocol: StreamProtocol, annotatesPort: boolean, first
   await enter(first)
   const flags = ['--drain-time-s', '1']
   const envoys = await Promise.all(
-    [WEB, ORDERS, 'gateway'].map((id) =>
-      startEnvoy(bed.programs, { folder: bed.root, datacenter, id, node, reports: 'on-request', flags }),
-    ),
+    [WEB, ORDERS, 'gateway'].map((id) => startEnvoy(bed.programs, { folder: bed.root, datacenter, id, node, flags })),
   )
   // Envoy would otherwise pass a connection through to itself.
   await envoys[0]!.admin.expect(

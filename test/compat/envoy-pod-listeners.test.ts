@@ -117,7 +117,6 @@ for (const [Name, binary] of Object.entries({ old: OLD_ENVOY, new: ENVOY })) {
       const Config = {
         pod_listeners: [...sidecar.listeners, ...edited],
         local_fallback_address: POD_IP,
-        envoy_short_stats: true,
         envoy_extra_stats: ['*lua.errors'],
       }
       const proxy = { ...sidecar.proxy, Config, Upstreams: [{ DestinationName: Name, LocalBindPort: upstream }] }

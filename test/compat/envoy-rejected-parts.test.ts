@@ -100,7 +100,7 @@ for (const [name, binary] of [
       chain('127.0.0.2', 'api', route('/', 201)),
       chain('127.0.0.3', 'bad', route('/', 201, SETS_HOST)),
     ])
-    const datacenter = { name, ports: { grpc: (server.address() as AddressInfo).port } }
+    const datacenter = { name, ports: { grpc: (server.address() as AddressInfo).port }, client: undefined }
     const envoy = await startEnvoy(bed.programs, { folder: bed.root, datacenter, id: 'shared', binary })
     await eventually('shop is served', async () => assert.equal(await status('/shop'), 201))
     const paths = ['/blog/post', '/blog/images', '/wiki', '/lost', '/unwritable', '/']

@@ -38,8 +38,9 @@ let direct: readonly number[]
 let failingOver: readonly number[]
 
 const put = ({ client }: Datacenter, path: string, body?: object) => client.expect('PUT', `/v1/${path}`, { body })
+const extraStats = ['*.init_fetch_timeout', '*.upstream_cx_max_duration_reached']
 const start = (datacenter: Datacenter, id: string, more: object = {}) =>
-  startEnvoy(bed.programs, { folder: bed.root, datacenter, id, reports: 'on-request', ...more })
+  startEnvoy(bed.programs, { folder: bed.root, datacenter, id, extraStats, ...more })
 const writeResolver = (more: object = {}) =>
   put(dc1, 'config', { Kind: 'service-resolver', Name: 'api', Failover: { '*': { Datacenters: ['dc2'] } }, ...more })
 

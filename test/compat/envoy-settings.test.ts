@@ -5,12 +5,14 @@
 import assert from 'node:assert/strict'
 import { once } from 'node:events'
 import { createServer, request, type Server } from 'node:http'
+import { get as getTls } from 'node:https'
 import type { AddressInfo } from 'node:net'
 import { text } from 'node:stream/consumers'
 import { after, before, test } from 'node:test'
 import { findFreePorts } from '#local'
 import type { Datacenter } from '../support/datacenter.ts'
 import { type Envoy, OLD_ENVOY, startEnvoy } from '../support/envoy.ts'
+import { identityOf } from '../support/envoy-service.ts'
 import { eventually } from '../support/eventually.ts'
 import { TestBed } from '../support/federation.ts'
 
@@ -69,8 +71,13 @@ before(async () => {
   ]) {
     await datacenter.client.expect('PUT', '/v1/agent/service/register', { body })
   }
-  const common = { folder: bed.root, datacenter }
-  api = await startEnvoy(bed.programs, { ...common, id: 'api-sidecar-proxy', binary: OLD_ENVOY })
+  const common = { folder: bed.root, datacenter, flags: ['--file-flush-interval-msec', '50'] }
+  api = await startEnvoy(bed.programs, {
+    ...common,
+    id: 'api-sidecar-proxy',
+    binary: OLD_ENVOY,
+    extraStats: ['*.ssl.curves.*'],
+  })
   // This Envoy resolves AWS host names, and the lookups must return nothing.
   web = await startEnvoy(bed.programs, { ...common, id: 'web-sidecar-proxy', dnsPort: dns })
   await answers(/^200 from api$/)
@@ -133,9 +140,13 @@ test('an access log format that Envoy rejects leaves all proxies working', async
   await answers(/^403 /)
   await intend('allow')
   await logs('{"asked": "%REQ(:PATH)%"}')
-  await eventually('Envoy logs requests', async () => {
+  const direct = { host: LOOPBACK, port: inbound, agent: false, ...(await identityOf(datacenter, 'web')) }
+  await eventually('both Envoys log requests', async () => {
     await ask()
-    assert.match(api.program.output, /"asked":"\/"/)
+    // The oldest Envoy applies log settings only to new connections, and web's sidecar reuses its connection.
+    const [response] = await once(getTls(direct), 'response')
+    response.resume()
+    for (const { program } of [web, api]) assert.match(program.output, /"asked":"\/"/)
   })
 })
 

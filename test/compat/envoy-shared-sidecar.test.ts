@@ -9,12 +9,7 @@ import { createServer as createTcpServer, type Socket } from 'node:net'
 import { after, before, describe, test } from 'node:test'
 import { ProxiesReply } from '#codec'
 import { findFreePorts } from '#local'
-import {
-  FIXED_IDENTITY_CONFIG_KEY,
-  HEADLESS_SERVICE_CONFIG_KEY,
-  KEEP_HTTP_VERSION_CONFIG_KEY,
-  LOCAL_FALLBACK_ADDRESS_CONFIG_KEY,
-} from '#mesh'
+import { HEADLESS_SERVICE_CONFIG_KEY, KEEP_HTTP_VERSION_CONFIG_KEY, LOCAL_FALLBACK_ADDRESS_CONFIG_KEY } from '#mesh'
 import type { Datacenter } from '../support/datacenter.ts'
 import { ENVOY, type Envoy, OLD_ENVOY, startEnvoy } from '../support/envoy.ts'
 import { eventually } from '../support/eventually.ts'
@@ -96,7 +91,7 @@ for (const [version, binary] of [
         id: pod.id,
         node: POD_NODE,
         binary,
-        reports: hasLanes && 'on-request',
+        earlierBootstrap: !hasLanes,
       })
     })
 
@@ -200,7 +195,7 @@ for (const [version, binary] of [
         { name: green, ...httpPort(ports.two) },
       ]
       const database = { name: db, port: ports.database }
-      await pod.register(a)
+      await pod.registerEarlierForm(a)
       await responds(blue, '200 one')
       const kept = pod.dial(blue)
       const ask = async () => {
@@ -216,18 +211,18 @@ for (const [version, binary] of [
           assert.equal(await pod.get(blue), '200 one')
         }
       })()
-      await pod.register(a, b, database)
+      await pod.registerEarlierForm(a, b, database)
       const session = await greeted(db)
-      await pod.register(b, { name: extra, port: ports.three }, database, a)
+      await pod.registerEarlierForm(b, { name: extra, port: ports.three }, database, a)
       await responds('', '200 two')
-      await pod.register(a, database)
+      await pod.registerEarlierForm(a, database)
       await responds(green, 'closed')
       isChanging = false
       await load
       assert.equal(await exchange(session, 'still here'), 'still here')
 
       // A caller that has not yet learned of the removal gets a response, and is told to reconnect.
-      await pod.register(database)
+      await pod.registerEarlierForm(database)
       await responds(blue, 'closed')
       await ask()
     })
@@ -239,7 +234,7 @@ for (const [version, binary] of [
         '127.0.0.2',
       )
       const proxy = { Config: { [LOCAL_FALLBACK_ADDRESS_CONFIG_KEY]: '127.0.0.2' } }
-      await pod.register(
+      await pod.registerEarlierForm(
         { name: cache, port: ports.database },
         { name: db, port: ports.database, ports: [{ Name: 'second', Port: second }], proxy },
       )
@@ -253,7 +248,7 @@ for (const [version, binary] of [
       const [redis = '', headless = '', other = ''] = named('redis', 'redis-headless', 'redis-other')
       const port = ports.database
       const proxy = { Config: { [HEADLESS_SERVICE_CONFIG_KEY]: true } }
-      await pod.register({ name: redis, port }, { name: headless, port, proxy }, { name: other, port })
+      await pod.registerEarlierForm({ name: redis, port }, { name: headless, port, proxy }, { name: other, port })
       const [denied, kept] = [await greeted(headless), await greeted(other)]
       await intend(redis, { Action: 'deny' })
       await eventually('the connection is closed', () => assert.ok(denied.closed))
@@ -273,7 +268,7 @@ for (const [version, binary] of [
         { Name: 'http', Port: ports.one, Protocol: 'http' },
       ]
       const services = [
-        { name: id, port: 0, proxy: { Config: { [FIXED_IDENTITY_CONFIG_KEY]: true } } },
+        { name: id, port: 0 },
         { name: wide, port: ports.database, ports: further },
       ]
       await pod.register(...services)
@@ -302,12 +297,17 @@ for (const [version, binary] of [
         await write({ Kind: 'service-defaults', Name, EnvoyExtensions })
       }
       await Promise.all([guard(broken, 200), guard(first, 200), guard(second, 401)])
-      const raw = { Name: 'raw', Port: ports.three }
+      // Services that shared a port would guard each other.
+      const raw = { Name: 'raw', Port: await responder('raw') }
       // The HTTP authorization service cannot protect an L4 port.
       await pod.register(
-        { name: broken, port: ports.one },
+        { name: broken, port: await responder('broken') },
         { name: first, ...httpPort(ports.one) },
-        { name: second, port: ports.one, ports: [{ Name: 'http', Port: ports.two, Protocol: 'http' }, raw] },
+        {
+          name: second,
+          port: await responder('second'),
+          ports: [{ Name: 'http', Port: ports.two, Protocol: 'http' }, raw],
+        },
         { name: plain, port: ports.three },
       )
       await responds(first, '200 one')

@@ -14,17 +14,11 @@ import { setTimeout as pause } from 'node:timers/promises'
 import { promisify } from 'node:util'
 import { AccessLogsConfig } from '#codec'
 import { findFreePorts } from '#local'
-import {
-  POD_HOOK_KEY,
-  REFUSED_HEADER,
-  SHORT_STATS_CONFIG_KEY,
-  TERMINATING_CHECK_NOTES,
-  TERMINATING_CONFIG_KEY,
-} from '#mesh'
+import { POD_HOOK_KEY, REFUSED_HEADER, TERMINATING_CHECK_NOTES, TERMINATING_CONFIG_KEY } from '#mesh'
 import { buildBootstrap, linuxVersion } from '#xds'
 import { injectedSidecar } from '../../src/kubernetes/injection/testing/running-pod-fixture.ts'
 import { type Datacenter, readEachOther } from '../support/datacenter.ts'
-import { ENVOY, OLD_ENVOY } from '../support/envoy.ts'
+import { bootstrapConfigOf, ENVOY, OLD_ENVOY } from '../support/envoy.ts'
 import { eventually } from '../support/eventually.ts'
 import { TestBed } from '../support/federation.ts'
 import { LONG, longTest } from '../support/long.ts'
@@ -96,7 +90,7 @@ async function startProxy(datacenter: Datacenter, ID: string, fields: object, bi
     ...{ admin: at(admin), ready: at(ready), servesLifecycle: true, prometheus: { path: '/metrics' } },
     ...{
       omitDeprecatedTags: true,
-      config: { [SHORT_STATS_CONFIG_KEY]: true },
+      config: await bootstrapConfigOf(datacenter.client, ID),
       accessLogs: AccessLogsConfig.of(),
       linux: linuxVersion(),
       environment: {},

@@ -103,6 +103,10 @@ test('both sidecars log each request', async () => {
 })
 
 test('tracing and access logs in proxy-defaults replace those of the server', async () => {
+  // The oldest Envoy would keep its settings for the connection that web's sidecar reuses.
+  await api.program.stop()
+  api = await startEnvoy(bed.programs, { folder: bed.root, datacenter, id: 'api-sidecar-proxy' })
+  await eventually('api responds again', async () => assert.match(await get(upstream), /^00-/))
   await writeDefaults({
     AccessLogs: { Enabled: true, TextFormat: 'own format %REQ(:PATH)%' },
     Config: { protocol: 'http', envoy_listener_tracing_json: '{"random_sampling": {"value": 0}}' },

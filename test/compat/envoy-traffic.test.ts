@@ -14,9 +14,10 @@ import { ACLToken, IssuedCert, ProxyDefaults } from '#codec'
 import { findFreePorts } from '#local'
 import { alignQueryWindow, computeTrafficStats, mergeEdgeCounters } from '#traffic'
 import { buildBootstrap } from '#xds'
-import { ENVOY, OLD_ENVOY } from '../support/envoy.ts'
+import { bootstrapConfigOf, ENVOY, OLD_ENVOY } from '../support/envoy.ts'
 import { eventually } from '../support/eventually.ts'
 import { TestBed } from '../support/federation.ts'
+import { withDefaults } from '../support/server-defaults.ts'
 import { type TestServer, testServers } from '../support/servers.ts'
 
 const LOOPBACK = '127.0.0.1'
@@ -27,11 +28,14 @@ const UPSTREAMS = ['api', 'shop', 'db', 'gone'] as const
 
 /** Starts two servers, and the services `api`, `spare` and `db`. `shop` has no instance, and fails over to `spare`. */
 async function startMesh(context: TestContext) {
-  const servers = await testServers(context, {
-    acl: { enabled: true, default_policy: 'deny', tokens: { initial_management: MANAGEMENT } },
-    bootstrap_expect: 2,
-    gossip_lan: {},
-  })
+  const servers = await testServers(
+    context,
+    withDefaults({
+      acl: { enabled: true, default_policy: 'deny', tokens: { initial_management: MANAGEMENT } },
+      bootstrap_expect: 2,
+      gossip_lan: {},
+    }),
+  )
   const grpcPorts = await findFreePorts(2)
   const started: TestServer[] = []
   for (const [index, grpc] of grpcPorts.entries()) {
@@ -119,7 +123,7 @@ async function startCaller(
     server: { at: { host: LOOPBACK, port: grpcPorts[0] ?? 0 }, token },
     admin: { host: LOOPBACK, port: adminPort },
     prometheus: { path: '/metrics' },
-    config: { envoy_stats_flush_interval: '0.5s', envoy_short_stats: true, envoy_shared_server_connection: true },
+    config: { ...(await bootstrapConfigOf(client, proxyId, 'apps')), envoy_stats_flush_interval: '0.5s' },
     accessLogs: ProxyDefaults.zero().AccessLogs,
   })
   // Envoy takes the servers in turn, as it does those of the chart's headless Service.

@@ -321,7 +321,8 @@ test('splits with different timeouts keep their weights', async (context) => {
     { Weight: 60, Service: 'spare' },
     { Weight: 30, ServiceSubset: 'v2' },
   )
-  await hasTimeouts(['api 20000', 'spare 15000'], '/', ['explicit'])
+  await hasTimeouts(['api 20000', 'spare none'], '/', ['explicit'])
+  await hasTimeouts(['api 20000', 'spare 15000'], '/', ['ingress'])
   const agent = new Agent({ keepAlive: true })
   context.after(() => agent.destroy())
   const ids: string[] = []
@@ -409,7 +410,8 @@ test('a terminating gateway applies timeouts and hash policies and ejects a brok
   await write('service-intentions', 'vendor', { Sources: [{ Name: 'web', Action: 'allow' }] })
   await write('terminating-gateway', 'exit', { Services: [{ Name: 'legacy' }, { Name: 'vendor' }] })
   await put('/v1/agent/service/register', { Kind: 'terminating-gateway', Name: 'exit', Address: LOOPBACK, Port })
-  await startEnvoy(bed.programs, { folder: bed.root, datacenter, id: 'exit' })
+  const exit = { folder: bed.root, datacenter, id: 'exit' }
+  const earlier = await startEnvoy(bed.programs, { ...exit, earlierBootstrap: true })
   await eventually('the sidecar has the destination', async () =>
     assert.match(await admin(envoys[0]!, '/config_dump?resource=dynamic_listeners'), /192\.0\.2\.1/),
   )
@@ -419,7 +421,16 @@ test('a terminating gateway applies timeouts and hash policies and ejects a brok
   const LoadBalancer = { Policy: 'maglev', HashPolicies: [{ Field: 'header', FieldValue: 'x-user' }] }
   await write('service-resolver', 'legacy', { RequestTimeout: '40s', LoadBalancer })
   await hasTimeouts(['legacy 40000'], '/', ['legacy'])
-  assert.match((await responders('legacy', 12, '/', { 'x-user': 'ada' })).join(), /^200 legacy-.$/)
+  const assertHashed = async () =>
+    assert.match((await responders('legacy', 12, '/', { 'x-user': 'ada' })).join(), /^200 legacy-.$/)
+  await assertHashed()
+
+  await earlier.program.stop()
+  const current = await startEnvoy(bed.programs, exit)
+  // A known limitation: the lanes' exit listener removes the header that announces the timeout to the application.
+  await hasTimeouts(['legacy none'], '/', ['legacy'])
+  assert.match(await admin(current, '/config_dump?resource=dynamic_route_configs'), /"timeout": "40s"/)
+  await assertHashed()
 
   await remove('service-resolver', 'legacy')
   await startInstance('legacy', 'legacy-broken', 'external')

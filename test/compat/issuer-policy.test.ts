@@ -26,6 +26,7 @@ import { TestBed } from '../support/federation.ts'
 import { echoApplication, greetAndEcho, HeldConnection, worksOnce } from '../support/held-connection.ts'
 import { intermediateOf, leafOf, type TestIssuer } from '../support/mesh-issuers.ts'
 import { HANSE } from '../support/programs.ts'
+import { withDefaults } from '../support/server-defaults.ts'
 import { testServers } from '../support/servers.ts'
 
 const LOOPBACK = '127.0.0.1'
@@ -99,7 +100,10 @@ async function startMesh(t: TestContext) {
     root_cert: root.signer.certPem,
   }
   const ports = { http, server: rpc, serf_lan, serf_wan, grpc, dns: -1, grpc_tls: -1 }
-  const servers = await testServers(t, { bootstrap_expect: 1, ports, connect: { enabled: true, ca_config } })
+  const servers = await testServers(
+    t,
+    withDefaults({ bootstrap_expect: 1, ports, connect: { enabled: true, ca_config } }),
+  )
   const { agent, client } = await servers.start('server')
   const report = () => agent.core.federation.trust.ownReport().Proxies
   assert.ok(report().Complete, 'a server without registered proxies waits for none')
@@ -131,7 +135,9 @@ async function startMesh(t: TestContext) {
   const upstreams: { readonly name: string; readonly port: number }[] = []
   const starting: Promise<Envoy>[] = []
   const run = (id: string, binary: string) =>
-    starting.push(startEnvoy(bed.programs, { folder: bed.root, datacenter: { name: 'dc1', ports }, id, binary }))
+    starting.push(
+      startEnvoy(bed.programs, { folder: bed.root, datacenter: { name: 'dc1', ports, client }, id, binary }),
+    )
   const sidecars = [
     ['envoy', 'tcp', ENVOY],
     ['old-envoy', 'http', OLD_ENVOY],
@@ -289,15 +295,19 @@ test('every data plane enforces the issuer policy', async (t) => {
   const [next, dc4, long] = [issuer('dc2', 'dc2.2'), issuer('dc4', 'dc4.1'), issuer(LONG_NAME, 'dc-xxx-1a2b3c.1')]
   const listenerUpdates = () =>
     Promise.all(
-      envoys.map(async ({ admin }) =>
-        String(
-          (await admin.request('GET', '/stats', { query: { filter: '^listener_manager.listener_modified' } })).body,
-        ),
-      ),
+      envoys.map(async ({ admin }) => {
+        const { configs } = (await admin.json('GET', '/config_dump?resource=dynamic_listeners')) as {
+          configs: { name: string; active_state: { last_updated: string }; warming_state?: object }[]
+        }
+        // A new member gets its own lanes, which the internal listeners select.
+        return configs
+          .filter(({ name }) => !name.startsWith('lanes:'))
+          .map(({ name, active_state, warming_state }) => [name, active_state.last_updated, warming_state])
+      }),
     )
 
   await t.test(
-    'replacing an issuer and adding a member changes no listener, and ends earlier TLS sessions',
+    'replacing an issuer and adding a member changes only lane listeners, and ends earlier TLS sessions',
     async () => {
       const old = honest(dc2)
       const open = await hold(old, [...inbound, ...vaults])

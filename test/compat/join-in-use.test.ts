@@ -67,9 +67,7 @@ async function startService(bed: TestBed, datacenter: Datacenter, Name: string, 
   const { SecretID: token } = await createToken(datacenter, { ServiceIdentities: [{ ServiceName: Name }] })
   const id = `${Name}-sidecar-proxy`
   if (!binary) datacenter.startSidecar(Name, token)
-  const envoy = binary
-    ? await startEnvoy(bed.programs, { folder: bed.root, datacenter, id, token, binary, reports: true })
-    : undefined
+  const envoy = binary ? await startEnvoy(bed.programs, { folder: bed.root, datacenter, id, token, binary }) : undefined
   const open = (name: string) =>
     new HeldConnection(connect(ports[upstreams.indexOf(name)] ?? 0, LOOPBACK), protocolOf(name))
   const calls = upstreams.map((name) => async () => assert.ok(await worksOnce(open(name)), `${Name} calls ${name}`))

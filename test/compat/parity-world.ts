@@ -129,6 +129,7 @@ export class ParityWorld {
     this.datacenter.startSidecar('built-in')
     await Promise.all([
       this.startEnvoy('envoy-sidecar-proxy'),
+      // The oldest Envoy has no lanes, so the two versions cover both ways of enforcing intentions.
       this.startEnvoy('old-envoy-sidecar-proxy', { binary: OLD_ENVOY }),
       this.startEnvoy('exit', { token: (await this.tokenFor('exit', 'wiki', 'store')).SecretID }),
     ])
@@ -167,9 +168,8 @@ export class ParityWorld {
 
   async startEnvoy(id: string, { binary = ENVOY, token = ROOT_TOKEN } = {}): Promise<Envoy> {
     const { bed, datacenter } = this
-    // The product's bootstrap enables lanes, so the two versions cover both ways of enforcing intentions.
-    const reports = binary === ENVOY && 'on-request'
-    const envoy = await startEnvoy(bed.programs, { folder: bed.root, datacenter, id, binary, token, reports })
+    const extraStats = ['*.ssl.curves.*']
+    const envoy = await startEnvoy(bed.programs, { folder: bed.root, datacenter, id, binary, token, extraStats })
     this.envoys.set(id, envoy)
     return envoy
   }

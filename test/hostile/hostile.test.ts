@@ -59,7 +59,7 @@ before(async () => {
     name: 'dc1',
     settings: {
       // Also serve plaintext RPC, for a larger attack surface.
-      tls: { internal_rpc: { ...identity, verify_outgoing: true }, https: identity },
+      tls: { internal_rpc: { ...identity, verify_incoming: false, verify_outgoing: true }, https: identity },
       connect: { enabled: true },
       auto_encrypt: { allow_tls: true },
     },

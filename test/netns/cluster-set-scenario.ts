@@ -168,7 +168,7 @@ async function startEdge(): Promise<void> {
     PutRoutes: [route('HTTPRoute', 'http'), route('TCPRoute', 'tcp')],
   })
   await put('/v1/agent/service/register', { Kind: 'api-gateway', Name: 'edge', Address: '127.0.0.1' })
-  await startEnvoy(bed.programs, { folder: bed.root, datacenter: world.dc1, id: 'edge', reports: 'on-request' })
+  await startEnvoy(bed.programs, { folder: bed.root, datacenter: world.dc1, id: 'edge' })
 }
 
 const AT_EDGE = Object.values(EDGE).map((port) => `127.0.0.1:${port}`)

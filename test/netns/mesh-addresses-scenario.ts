@@ -7,7 +7,6 @@ import assert from 'node:assert/strict'
 import { execFileSync } from 'node:child_process'
 import { Resolver } from 'node:dns/promises'
 import { after, before, test } from 'node:test'
-import { NEWEST_DEFAULTS } from '#base'
 import { TrafficSummary } from '#codec'
 import { eventually } from '../support/eventually.ts'
 import {
@@ -26,7 +25,7 @@ import {
 
 const MAIN = { Port: 80, Default: true, Protocol: 'http' }
 
-before(() => startWorld({ defaults: NEWEST_DEFAULTS, acl: { enabled: false } }))
+before(() => startWorld())
 after(stopWorld)
 
 async function answersOf(destination: string, from = 1): Promise<readonly string[]> {

@@ -11,6 +11,7 @@ import { findFreePorts } from '#local'
 import { startEnvoy } from '../support/envoy.ts'
 import { EtcdDatacenter } from '../support/etcd-datacenter.ts'
 import { eventually } from '../support/eventually.ts'
+import { withDefaults } from '../support/server-defaults.ts'
 
 const LOOPBACK = '127.0.0.1'
 const PROXIES = 9
@@ -36,7 +37,10 @@ test('Envoys that all use one server move to the others, and keep their connecti
   const ports = [...(await findFreePorts(3 + 2 * PROXIES))]
   const [grpc, sidecars, upstreams] = [ports.splice(0, 3), ports.splice(0, PROXIES), ports]
   for (const [at, server] of datacenter.servers.entries()) {
-    server.settings = { ...server.settings, ports: { ...(server.settings['ports'] as object), grpc: grpc[at] } }
+    server.settings = withDefaults({
+      ...server.settings,
+      ports: { ...(server.settings['ports'] as object), grpc: grpc[at] },
+    })
   }
   await datacenter.start()
   let [reachable, turn] = [1, 0]
@@ -51,9 +55,9 @@ test('Envoys that all use one server move to the others, and keep their connecti
     const proxy = { DestinationServiceName: `app${at}`, LocalServicePort: application, Upstreams }
     const Service = { Kind: 'connect-proxy', Service: id, Port, Proxy: proxy }
     await http.expect('PUT', '/v1/catalog/register', { body: { Node: 'worker', Address: LOOPBACK, Service } })
-    const xds = { name: 'dc1', ports: { grpc: balancer } }
-    // Without reports, Envoy would open its next stream on the same connection.
-    const options = { id, node: 'worker', reports: at > 0, flags: ['--drain-time-s', '1'] }
+    const xds = { name: 'dc1', ports: { grpc: balancer }, client: http }
+    // With an earlier bootstrap, Envoy would open its next stream on the same connection.
+    const options = { id, node: 'worker', earlierBootstrap: at === 0, flags: ['--drain-time-s', '1'] }
     await startEnvoy(datacenter.programs, { folder: datacenter.root, datacenter: xds, ...options })
   }
   const call = (port: number) => echo(connect(port, LOOPBACK).on('error', () => {}))

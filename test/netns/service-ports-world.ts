@@ -46,13 +46,12 @@ function redirectClients(): void {
   execFileSync('nft', [`table ip nat { chain output { type nat hook output priority -100; ${rules.join(' ')} }; }`])
 }
 
-export async function startDatacenter(name: string, gateway: number, settings = {}): Promise<Datacenter> {
+export async function startDatacenter(name: string, gateway: number): Promise<Datacenter> {
   const [http = 0, dns = 0, server = 0, serf_lan = 0, serf_wan = 0, grpc = 0] = await findFreePorts(6)
   const ports = { http, dns, server, serf_lan, serf_wan, grpc }
   const made = await bed.make({
     name,
     ports,
-    settings,
     ...(name === 'dc1' ? {} : { primaryGateways: ['127.0.0.1:8443'] }),
   })
   made.startServer()
@@ -61,10 +60,10 @@ export async function startDatacenter(name: string, gateway: number, settings = 
   return made
 }
 
-export async function startWorld(settings = {}): Promise<void> {
+export async function startWorld(): Promise<void> {
   redirectClients()
-  world.dc1 = await startDatacenter('dc1', 8443, settings)
-  world.dc2 = await startDatacenter('dc2', GATEWAY_PORTS.builtIn, settings)
+  world.dc1 = await startDatacenter('dc1', 8443)
+  world.dc2 = await startDatacenter('dc2', GATEWAY_PORTS.builtIn)
   const gateway = { Kind: 'mesh-gateway', Name: 'envoy-gateway', Address: '127.0.0.1', Port: GATEWAY_PORTS.envoy }
   await put('/v1/agent/service/register', gateway, world.dc2)
   await write('proxy-defaults', 'global', { MeshGateway: { Mode: 'local' } })
@@ -82,7 +81,8 @@ export async function startWorld(settings = {}): Promise<void> {
     return startEnvoy(bed.programs, {
       ...options,
       // One client has the current bootstrap, whose listeners differ from those of older pods.
-      reports: index === 0,
+      earlierBootstrap: index > 0,
+      extraStats: ['*.update_success'],
       flags: ['--drain-time-s', '1', '--config-yaml', JSON.stringify(DEFERRED_CLUSTER_CREATION)],
     })
   })

@@ -6,7 +6,7 @@ import type { AddressInfo, Server } from 'node:net'
 import { IndexedCARoots, IssuedCert } from '#codec'
 import { findFreePorts } from '#local'
 import type { Datacenter } from './datacenter.ts'
-import { type Envoy, startEnvoy } from './envoy.ts'
+import { type Envoy, type EnvoyOptions, startEnvoy } from './envoy.ts'
 import type { TestBed } from './federation.ts'
 
 const LOOPBACK = '127.0.0.1'
@@ -19,14 +19,18 @@ const LOOPBACK = '127.0.0.1'
 export async function startService(
   bed: TestBed,
   datacenter: Datacenter,
-  { name, program, binary }: { readonly name: string; readonly program: Server; readonly binary?: string | undefined },
+  {
+    name,
+    program,
+    ...envoy
+  }: { readonly name: string; readonly program: Server } & Pick<EnvoyOptions, 'binary' | 'earlierBootstrap'>,
 ): Promise<{ readonly sidecar: number; readonly envoy: Envoy }> {
   if (!program.listening) await once(program.listen(0, LOOPBACK), 'listening')
   const [sidecar = 0] = await findFreePorts(1)
   const { port: Port } = program.address() as AddressInfo
   const body = { Name: name, Address: LOOPBACK, Port, Connect: { SidecarService: { Port: sidecar } } }
   await datacenter.client.expect('PUT', '/v1/agent/service/register', { body })
-  const options = { folder: bed.root, datacenter, id: `${name}-sidecar-proxy`, ...(binary ? { binary } : {}) }
+  const options = { folder: bed.root, datacenter, id: `${name}-sidecar-proxy`, ...envoy }
   return { sidecar, envoy: await startEnvoy(bed.programs, options) }
 }
 

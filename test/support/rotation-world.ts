@@ -112,7 +112,7 @@ export class RotationWorld {
   }
 
   async #startEnvoy(datacenter: Datacenter, id: string, token: string): Promise<void> {
-    const tls = this.#usesLocalCa && ({ reports: 'on-request', xdsCaPem: this.caOf(datacenter.name).certPem } as const)
+    const tls = this.#usesLocalCa && { xdsCaPem: this.caOf(datacenter.name).certPem }
     await startEnvoy(this.bed.programs, { folder: this.bed.root, datacenter, id, token, ...tls })
   }
 

@@ -1,6 +1,7 @@
 /**
  * Gives a test server the newest generation of defaults, as a new installation has.
  */
+import { NEWEST_DEFAULTS } from '#base'
 
 type Settings = Readonly<Record<string, unknown>>
 
@@ -11,7 +12,7 @@ export const NO_DEFAULTS = ''
  * Adds the generation to a server's settings, unless they name one. The server opts out of ACLs, gossip encryption and
  * mTLS between servers if the settings do not set them up.
  */
-export function withDefaults(settings: Settings, defaults: string = NO_DEFAULTS): Settings {
+export function withDefaults(settings: Settings, defaults: string = NEWEST_DEFAULTS): Settings {
   if (defaults === NO_DEFAULTS || 'defaults' in settings) return settings
   const tls: Settings = Object(settings['tls'])
   const hasMtls = 'internal_rpc' in tls || 'verify_outgoing' in Object(tls['defaults'])

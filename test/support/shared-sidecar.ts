@@ -7,7 +7,7 @@ import type { AddressInfo, Server, Socket } from 'node:net'
 import { connect, type TLSSocket } from 'node:tls'
 import { IndexedCARoots } from '#codec'
 import { findFreePorts } from '#local'
-import { ADDITIONAL_PROXIES_CONFIG_KEY, POD_HOSTNAME_META_KEY } from '#mesh'
+import { ADDITIONAL_PROXIES_CONFIG_KEY, POD_HOSTNAME_META_KEY, podConfigOf } from '#mesh'
 import type { Datacenter } from './datacenter.ts'
 import { identityOf } from './envoy-service.ts'
 
@@ -56,8 +56,20 @@ export async function newPod(datacenter: Datacenter, id: string) {
   await client.expect('PUT', '/v1/catalog/register', { body: { Node: POD_NODE, Address: LOOPBACK } })
   let registered: readonly string[] = []
 
-  /** Replaces the pod's services in one transaction. The first is the primary. */
-  async function register(...services: readonly PodService[]): Promise<void> {
+  /** Replaces the pod's services in one transaction. The first is the pod's fixed identity. */
+  const register = (...services: readonly PodService[]) =>
+    registerEarlierForm(
+      ...services.map((service, index) => {
+        const Config = {
+          ...service.proxy?.Config,
+          ...podConfigOf({ sharesIntentions: true, isFixedIdentity: index === 0 }),
+        }
+        return { ...service, proxy: { ...service.proxy, Config } }
+      }),
+    )
+
+  /** Registers a pod of defaults 0.2: the first service is the primary, and each has only its own intentions. */
+  async function registerEarlierForm(...services: readonly PodService[]): Promise<void> {
     const ids = services.map(({ name }, index) => (index === 0 ? id : `${id}-${name}`))
     const sets = services.map(({ name, port, ports, proxy }, index) => ({
       ...{ Kind: 'connect-proxy', ID: ids[index], Service: `${name}-sidecar-proxy`, Address: LOOPBACK, Port: sidecar },
@@ -94,5 +106,5 @@ export async function newPod(datacenter: Datacenter, id: string) {
       sent.on('error', () => resolve('closed')).end()
     })
 
-  return { id, sidecar, register, dial, get }
+  return { id, sidecar, register, registerEarlierForm, dial, get }
 }

@@ -11,7 +11,7 @@ const Address = '127.0.0.1'
 const Checks = [{ Name: 'ready', TTL: '1h', Status: 'passing' }]
 
 /**
- * Starts a service for each protocol. All Envoys have the product's bootstrap.
+ * Starts a service for each protocol.
  *
  * @returns for each protocol, the port of the caller's upstream listener and of the destination's public listener;
  *   and `put`, which writes to the HTTP API
@@ -37,7 +37,7 @@ export async function startSidecarPairs<P extends string>(bed: TestBed, applicat
   }
   const Upstreams = names.map((name) => ({ DestinationName: name, LocalBindPort: ports[name].upstream }))
   await register('web', 1, { Port: free.pop(), Proxy: { Upstreams } })
-  const common = { folder: bed.root, datacenter, reports: 'on-request' } as const
+  const common = { folder: bed.root, datacenter }
   await Promise.all([
     startEnvoy(bed.programs, { ...common, id: 'web-sidecar-proxy', binary: OLD_ENVOY }),
     ...names.map((name) => startEnvoy(bed.programs, { ...common, id: `${name}-sidecar-proxy` })),

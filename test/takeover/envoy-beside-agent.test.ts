@@ -78,8 +78,14 @@ test('Envoys beside client agents', { timeout: 600_000 }, async (t) => {
   })
   // This Envoy has a bootstrap like Consul's, and a token that may not read its upstream.
   const token = await mesh.token('service "web" { policy = "write" }')
-  const datacenter = { name: dc.name, ports: { grpc } }
-  const caller = await startEnvoy(dc.programs, { folder: dc.root, datacenter, id: 'web-sidecar-proxy', token })
+  const datacenter = { name: dc.name, ports: { grpc }, client: undefined }
+  const caller = await startEnvoy(dc.programs, {
+    folder: dc.root,
+    datacenter,
+    id: 'web-sidecar-proxy',
+    token,
+    earlierBootstrap: true,
+  })
   t.after(() => caller.admin.close())
   admins.push(caller.admin)
 
