@@ -1,6 +1,6 @@
 /**
  * A real Envoy calls a service in another datacenter through that datacenter's gateways (mode `remote`), one of which
- * has died without deregistering.
+ * has died without deregistering. These Envoy gateways are also the only path between the servers.
  */
 import assert from 'node:assert/strict'
 import { once } from 'node:events'
@@ -24,6 +24,7 @@ const application = createServer(({ url }, response) => response.writeHead(url =
 const spare = createServer((_, response) => response.end('from spare'))
 let dc1: Datacenter
 let dc2: Datacenter
+let localGateway: Envoy
 let remoteGateway: Envoy
 let upstream = 0
 let gateway = 0
@@ -34,12 +35,12 @@ async function datacenterAt(name: string, primaryGateways: readonly string[] = [
   return bed.make({ name, ports, ...(primaryGateways.length > 0 ? { primaryGateways } : {}) })
 }
 
-const registerGateway = (datacenter: Datacenter, id: string, Address: string, Port: number) =>
+const registerGateway = (datacenter: Datacenter, id: string, Address: string, Port: number, wan = Address) =>
   datacenter.client.expect('PUT', '/v1/agent/service/register', {
     body: {
       ...{ Kind: 'mesh-gateway', ID: id, Name: 'mesh-gateway', Address, Port },
       Meta: { 'consul-wan-federation': '1' },
-      TaggedAddresses: { lan: { Address, Port }, wan: { Address, Port } },
+      TaggedAddresses: { lan: { Address, Port }, wan: { Address: wan, Port } },
     },
   })
 
@@ -57,10 +58,12 @@ before(async () => {
   for (const datacenter of [dc1, dc2]) datacenter.startServer()
   await Promise.all([dc1.ready(), dc2.ready()])
   const start = (datacenter: Datacenter, id: string) => startEnvoy(bed.programs, { folder: bed.root, datacenter, id })
-  await registerGateway(dc1, 'gateway', LOOPBACK, first)
-  await start(dc1, 'gateway')
+  // The secondary has no CA yet, and cannot initialize it until its servers reach the primary.
   await registerGateway(dc2, 'gateway', '127.0.0.2', gateway)
   remoteGateway = await start(dc2, 'gateway')
+  // A host name, as load balancers have.
+  await registerGateway(dc1, 'gateway', LOOPBACK, first, 'localhost')
+  localGateway = await startEnvoy(bed.programs, { folder: bed.root, datacenter: dc1, id: 'gateway', reports: 'often' })
   await readEachOther([dc1, dc2])
   const write = (body: object) => dc1.client.expect('PUT', '/v1/config', { body })
   await write({ Kind: 'proxy-defaults', Name: 'global', MeshGateway: { Mode: 'remote' } })
@@ -107,6 +110,18 @@ async function failures(): Promise<readonly string[]> {
   }
   return (await Promise.all(Array.from({ length: CALLERS }, caller))).flat()
 }
+
+test('servers federate through Envoy gateways, which get their configuration before the federation exists', async () => {
+  await dc1.put('greeting', 'hello')
+  assert.equal(await dc2.get('greeting', { dc: 'dc1' }), 'hello')
+  await eventually('the status has the traffic of the gateways', async () => {
+    await dc1.reads('dc2')
+    const { Traffic } = await dc1.status()
+    const { Connections = 0, SentPerSecond = 0, ReceivedPerSecond = 0 } = Traffic['dc2'] ?? {}
+    assert.ok(Connections > 0 && SentPerSecond > 0 && ReceivedPerSecond > 0, JSON.stringify(Traffic))
+  })
+  for (const { program } of [localGateway, remoteGateway]) assert.doesNotMatch(program.output, /deprecated|rejected/i)
+})
 
 test('no request fails while one of two gateways refuses connections', async () => {
   await registerGateway(dc2, 'refusing', '127.0.0.3', gateway)
