@@ -4,7 +4,7 @@
  * A filter chain depends on nothing but its port, so an excepted port keeps its connections when audit mode ends.
  * Reasons: docs/decisions/0028-audit-mode.md.
  */
-import { FIXED_IDENTITY_CONFIG_KEY, isL7Protocol, type ProxyConfig, primaryService, type SidecarConfig } from '#mesh'
+import { isL7Protocol, type ProxyConfig, podFactsIn, primaryService, type SidecarConfig } from '#mesh'
 import { REFUSED_PLAINTEXT_LOG, serverAccessLog } from './denials/denial-logs.ts'
 import { PLAINTEXT_NAME } from './denials/log-entries.ts'
 import { buildCluster } from './resources/cluster.ts'
@@ -89,7 +89,7 @@ function withRefusals(listener: Listener, publicPort: number, isLogged: boolean)
 
 /** Whether all callers of the mesh dial the sidecar's own port. Otherwise a redirected connection may be mTLS. */
 const isDialedAtSidecar = ({ Config }: SidecarConfig, { defaults }: RenderContext): boolean =>
-  defaults?.meshAddresses === true && Config[FIXED_IDENTITY_CONFIG_KEY] === true
+  defaults?.meshAddresses === true && podFactsIn(Config).isFixedIdentity
 
 const tree = (
   input: 'SourceIP' | 'DestinationPort',

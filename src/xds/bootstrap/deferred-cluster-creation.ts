@@ -2,7 +2,7 @@
  * Bootstrap settings that reduce the memory use of a sidecar that has clusters for many services but calls only a few
  * of them.
  */
-import { ADDITIONAL_PROXIES_CONFIG_KEY } from '#mesh'
+import { podFactsIn } from '#mesh'
 import type { Message } from '../messages.ts'
 
 type Fields = Pick<Message<'envoy.config.bootstrap.v3.Bootstrap'>, 'deferred_stat_options' | 'cluster_manager'>
@@ -20,7 +20,7 @@ export const DEFERRED_CLUSTER_CREATION: Fields = {
 
 /** Whether a proxy's `Config` belongs to the sidecar of a pod with this option of `WorkloadOptions`. */
 export const hasSharedListener = (config: Readonly<Record<string, unknown>>): boolean =>
-  Array.isArray(config[ADDITIONAL_PROXIES_CONFIG_KEY])
+  podFactsIn(config).additionalProxyIds !== undefined
 
 /**
  * Enables deferred creation of clusters and stats for the sidecars of pods with a shared listener, and of stats for

@@ -7,7 +7,7 @@
  * list datacenters.
  */
 import { escapeRegex } from '#base'
-import { type EnvoyFeatures, FIXED_IDENTITY_CONFIG_KEY, type ProxyConfig, type ProxyIssuerPolicy } from '#mesh'
+import { type EnvoyFeatures, type ProxyConfig, type ProxyIssuerPolicy, podFactsIn } from '#mesh'
 import { type AnyMessage, type EnvoyMessageName, type Message, packAny, typeUrlOf } from '../../messages.ts'
 import type { Filter, HttpFilter } from '../kinds.ts'
 
@@ -113,7 +113,7 @@ export const httpIssuerFilter = (policy: ProxyIssuerPolicy): HttpFilter => ({
 export const checksCertificatePerConnection = (
   { Config }: Pick<ProxyConfig, 'Config'>,
   envoy: EnvoyFeatures,
-): boolean => envoy.handshakeFilters && Config[FIXED_IDENTITY_CONFIG_KEY] === true
+): boolean => envoy.handshakeFilters && podFactsIn(Config).isFixedIdentity
 
 /**
  * Wraps a message in a TypedStruct, so that it can have fields that the generated definitions lack. Envoy converts the

@@ -6,10 +6,9 @@ import {
   type InboundService,
   inboundPolicyOf,
   isL7Protocol,
-  KEEP_HTTP_VERSION_CONFIG_KEY,
   type PublicListener,
+  podFactsIn,
   primaryService,
-  SHARED_INTENTIONS_CONFIG_KEY,
   type SidecarConfig,
   XFCC_CERTIFICATES_CONFIG_KEY,
 } from '#mesh'
@@ -129,7 +128,7 @@ export function filterChainsDenyingNamedPorts(proxyConfig: SidecarConfig): Filte
 
 /** By default, this applies to the services of pods with a fixed identity, which came with defaults 0.3. */
 const omitsCertificates = (config: SidecarConfig['Config']): boolean =>
-  String(config[XFCC_CERTIFICATES_CONFIG_KEY] ?? !config[SHARED_INTENTIONS_CONFIG_KEY]) === 'false'
+  String(config[XFCC_CERTIFICATES_CONFIG_KEY] ?? !podFactsIn(config).sharesIntentions) === 'false'
 
 function publicFilters(
   listener: PublicListener,
@@ -201,6 +200,6 @@ export const inboundPortClusters = (ports: readonly InboundPort[]): Cluster[] =>
     const app = isMain ? LocalApp : localAppAtPort(LocalApp, port)
     const limits = isLimited ? { circuit_breakers: { thresholds: [{ max_connections }] } } : {}
     const cluster = localAppCluster('application', inboundPortClusterName(each), app, protocol, limits)
-    const kept = service.Config[KEEP_HTTP_VERSION_CONFIG_KEY]
-    return protocol === 'http' && Array.isArray(kept) && kept.includes(port) ? withClientHttpVersion(cluster) : cluster
+    const kept = podFactsIn(service.Config).keepHttpVersionPorts
+    return protocol === 'http' && kept.includes(port) ? withClientHttpVersion(cluster) : cluster
   })

@@ -3,12 +3,11 @@
  * which of them answers for the open connections of the other, once that name is removed.
  */
 import { DEFAULT_NAMESPACE, foldCase, intentionNamespace, splitQualifiedName } from '#base'
-import { type InboundPort, NAME_MIGRATION_CONFIG_KEY, type ProxyConfig } from '#mesh'
+import { type InboundPort, type ProxyConfig, podFactsIn } from '#mesh'
 import { servedInboundPorts } from './inbound-groups.ts'
 
 /** Whether a proxy is the sidecar of a pod whose cluster is in a name migration. */
-export const isMigrating = ({ Config }: Pick<ProxyConfig, 'Config'>): boolean =>
-  Config[NAME_MIGRATION_CONFIG_KEY] === true
+export const isMigrating = ({ Config }: Pick<ProxyConfig, 'Config'>): boolean => podFactsIn(Config).isMigrating
 
 /** Whether a name or wildcard matches flat names. */
 export const isFlat = (source: string): boolean => intentionNamespace(source) === DEFAULT_NAMESPACE

@@ -2,7 +2,7 @@
  * The xDS resources that a terminating sidecar's preStop hook uses (bootstrap/termination-hooks.ts). The hook switches
  * the routes on through Envoy's runtime, so it needs no server at that moment.
  */
-import { type ProxyConfig, REFUSED_HEADER, TERMINATING_CONFIG_KEY } from '#mesh'
+import { type ProxyConfig, podFactsIn, REFUSED_HEADER } from '#mesh'
 import { buildCluster } from '../cluster.ts'
 import type { ProxyResources, Route, RouteConfiguration } from '../kinds.ts'
 import { inboundPortClusterName, servedInboundPorts } from './inbound-groups.ts'
@@ -41,7 +41,7 @@ export function withTermination(config: ProxyConfig, resources: ProxyResources):
     }
   }
   const routes = resources.routes.map(withRefusal)
-  if (config.Config[TERMINATING_CONFIG_KEY] !== true) return { ...resources, routes }
+  if (!podFactsIn(config.Config).isTerminating) return { ...resources, routes }
   const marker = buildCluster('internal', { name: TERMINATING_CLUSTER, endpoints: [] })
   return { ...resources, routes, clusters: [...resources.clusters, marker] }
 }
