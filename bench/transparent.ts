@@ -5,7 +5,6 @@
 import { HttpClient } from '#client'
 import { ProxyDefaults } from '#codec'
 import { findFreePorts } from '#local'
-import { ADDITIONAL_PROXIES_CONFIG_KEY } from '#mesh'
 import { buildBootstrap } from '#xds'
 import { ENVOY, type Envoy } from '../test/support/envoy.ts'
 import { eventually } from '../test/support/eventually.ts'
@@ -41,7 +40,7 @@ const record = (service: number) => ({
 async function startSidecar(bed: TestBed, xdsPort: number): Promise<Envoy> {
   const [port = 0] = await findFreePorts(1)
   const bootstrap = buildBootstrap({
-    ...{ proxyId: 'web-proxy', service: 'web', datacenter: 'dc1', config: { [ADDITIONAL_PROXIES_CONFIG_KEY]: [] } },
+    ...{ proxyId: 'web-proxy', service: 'web', datacenter: 'dc1', config: { additional_proxy_ids: [] } },
     server: { at: { host: '127.0.0.1', port: xdsPort }, token: '' },
     admin: { host: '127.0.0.1', port },
     prometheus: { path: '/metrics' },

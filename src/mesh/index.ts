@@ -207,7 +207,6 @@ export * from './pod-termination.ts'
 export {
   effectivePortProtocols,
   explainPortProtocol,
-  KEEP_HTTP_VERSION_CONFIG_KEY,
   keepsHttpVersion,
   type PortProtocolSource,
   resolvePortProtocol,

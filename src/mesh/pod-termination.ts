@@ -4,8 +4,6 @@
 
 /** The `Notes` of the critical check of a pod that is terminating, but still ready. */
 export const TERMINATING_CHECK_NOTES = 'terminating'
-/** `Proxy.Config` key that is true once the controller has seen that the pod is terminating. */
-export const TERMINATING_CONFIG_KEY = 'pod_terminating'
 /** Marks the response to a request that a sidecar did not forward to its application, so any request can be retried. */
 export const REFUSED_HEADER = 'x-hanse-refused'
 

@@ -78,9 +78,6 @@ export function explainPortProtocol(source: PortProtocolSource, protocol = ''): 
 /** Whether sidecars forward each request in the client's HTTP version. A port named `http` may serve h2c or gRPC. */
 export const keepsHttpVersion = (protocol: string, source = ''): boolean => protocol === 'http' && source === 'name'
 
-/** `Proxy.Config` key with the application ports to which keepsHttpVersion() applies. */
-export const KEEP_HTTP_VERSION_CONFIG_KEY = 'keep_http_version_ports'
-
 /** The protocols that compete for a port. Each is empty if it is not set. */
 export interface PortProtocolSettings {
   readonly isMain: boolean

@@ -6,9 +6,7 @@ import { type TestContext, test } from 'node:test'
 import { setImmediate } from 'node:timers/promises'
 import { ACLToken, ConnectProxyConfig, Node, NodeService, ProxyDefaults, ServiceDefaults, ServicePort } from '#codec'
 import {
-  ADDITIONAL_PROXIES_CONFIG_KEY,
   decodeEntryValue,
-  EARLIER_DESTINATIONS_CONFIG_KEY,
   MAX_ADDITIONAL_PROXIES,
   normalizeAndHashEntry,
   POD_MANAGED_BY_META_VALUE,
@@ -28,7 +26,7 @@ const sidecar = (ID: string, service: string, proxy: Partial<ConnectProxyConfig>
     Meta: { 'managed-by': POD_MANAGED_BY_META_VALUE, 'pod-uid': uid, 'k8s-namespace': 'default' },
     Proxy: ConnectProxyConfig.of({ DestinationServiceName: service, LocalServicePort: 80, ...proxy }),
   })
-const listing = (...ids: readonly string[]) => ({ Config: { [ADDITIONAL_PROXIES_CONFIG_KEY]: [...ids] } })
+const listing = (...ids: readonly string[]) => ({ Config: { additional_proxy_ids: [...ids] } })
 
 function sidecarConfig(proxyConfig: ProxyConfig) {
   assert.ok(proxyConfig.Kind === 'connect-proxy')
@@ -200,7 +198,7 @@ test("a renamed pod enforces its earlier name's restrictions, and none of its al
     { Kind: 'service-intentions', Name: 'old', Sources },
     { Kind: 'service-intentions', Name: 'api', Sources: [{ Name: '*', Action: 'allow' }] },
   )
-  await register(sidecar('primary', 'api', { Config: { [EARLIER_DESTINATIONS_CONFIG_KEY]: ['old'] } }))
+  await register(sidecar('primary', 'api', { Config: { earlier_destinations: ['old'] } }))
   const rules = async () =>
     (await current()).Services[0].Public.Rules.map(({ Source, Action }) => `${Source} ${Action || 'L7'}`).sort()
   assert.deepEqual(await rules(), ['* allow', 'job deny', 'web L7'])

@@ -16,13 +16,7 @@ import {
   ServiceDefaults,
   ServicePort,
 } from '#codec'
-import {
-  BYPASS_OWN_SERVICE_CONFIG_KEY,
-  decodeEntryValue,
-  POD_UID_META_KEY,
-  podConfigOf,
-  type SidecarConfig,
-} from '#mesh'
+import { decodeEntryValue, POD_UID_META_KEY, podConfigOf, type SidecarConfig } from '#mesh'
 import { StoredRoots } from '#state'
 import { eventually } from '../../test/support/eventually.ts'
 import {
@@ -246,7 +240,7 @@ test("DialedDirectly in config entries does not capture the plaintext ports of t
 
 test('a flat pod with excluded inbound ports calls its own ClusterIP outside the mesh', async () => {
   await world({}, async ({ write, told }) => {
-    await putPeers(write, { ClusterIPs: ['10.96.0.1'] }, { [BYPASS_OWN_SERVICE_CONFIG_KEY]: true })
+    await putPeers(write, { ClusterIPs: ['10.96.0.1'] }, { bypass_own_service: true })
     const { Upstreams, ClusterIPs } = (await told()).proxyConfig.Transparent
     assert.deepEqual([Upstreams, ClusterIPs], [[], []])
   })

@@ -9,7 +9,6 @@ import { createServer as createTcpServer, type Socket } from 'node:net'
 import { after, before, describe, test } from 'node:test'
 import { ProxiesReply } from '#codec'
 import { findFreePorts } from '#local'
-import { HEADLESS_SERVICE_CONFIG_KEY, KEEP_HTTP_VERSION_CONFIG_KEY, LOCAL_FALLBACK_ADDRESS_CONFIG_KEY } from '#mesh'
 import type { Datacenter } from '../support/datacenter.ts'
 import { ENVOY, type Envoy, OLD_ENVOY, startEnvoy } from '../support/envoy.ts'
 import { eventually } from '../support/eventually.ts'
@@ -132,7 +131,7 @@ for (const [version, binary] of [
 
     test('acknowledged ports serve the first call, and a port named http keeps the HTTP version', async () => {
       const [plain = '', h2c = ''] = named('plain', 'h2c')
-      const proxy = { Config: { [KEEP_HTTP_VERSION_CONFIG_KEY]: [ports.one, ports.grpc] } }
+      const proxy = { Config: { keep_http_version_ports: [ports.one, ports.grpc] } }
       await pod.register({ name: plain, ...httpPort(ports.one), proxy }, { name: h2c, ...httpPort(ports.grpc), proxy })
       await eventually('Envoy acknowledges the port', async () => {
         const reply = await datacenter.client.get({ path: `/v1/internal/proxies?service=${h2c}`, kind: ProxiesReply })
@@ -233,7 +232,7 @@ for (const [version, binary] of [
         createTcpServer((socket) => void socket.write(GREETING)),
         '127.0.0.2',
       )
-      const proxy = { Config: { [LOCAL_FALLBACK_ADDRESS_CONFIG_KEY]: '127.0.0.2' } }
+      const proxy = { Config: { local_fallback_address: '127.0.0.2' } }
       await pod.registerEarlierForm(
         { name: cache, port: ports.database },
         { name: db, port: ports.database, ports: [{ Name: 'second', Port: second }], proxy },
@@ -247,7 +246,7 @@ for (const [version, binary] of [
     test('a deny for a service also closes the headless Service on its port, unless that has an intention', async () => {
       const [redis = '', headless = '', other = ''] = named('redis', 'redis-headless', 'redis-other')
       const port = ports.database
-      const proxy = { Config: { [HEADLESS_SERVICE_CONFIG_KEY]: true } }
+      const proxy = { Config: { headless_service: true } }
       await pod.registerEarlierForm({ name: redis, port }, { name: headless, port, proxy }, { name: other, port })
       const [denied, kept] = [await greeted(headless), await greeted(other)]
       await intend(redis, { Action: 'deny' })
@@ -320,7 +319,7 @@ for (const [version, binary] of [
       const [api = '', shop = ''] = named('local', 'bound')
       const [ListenerPort = 0] = await findFreePorts(1)
       const bound = await responder('bound', '127.0.0.2')
-      const Config = { [LOCAL_FALLBACK_ADDRESS_CONFIG_KEY]: '127.0.0.2' }
+      const Config = { local_fallback_address: '127.0.0.2' }
       const Expose = { Paths: [{ Path: '/live', ListenerPort, LocalPathPort: bound }] }
       await pod.register(
         { name: api, ...httpPort(bound), proxy: { Config, Expose } },

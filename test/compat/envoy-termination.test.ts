@@ -14,7 +14,7 @@ import { setTimeout as pause } from 'node:timers/promises'
 import { promisify } from 'node:util'
 import { AccessLogsConfig } from '#codec'
 import { findFreePorts } from '#local'
-import { POD_HOOK_KEY, REFUSED_HEADER, TERMINATING_CHECK_NOTES, TERMINATING_CONFIG_KEY } from '#mesh'
+import { POD_HOOK_KEY, REFUSED_HEADER, TERMINATING_CHECK_NOTES } from '#mesh'
 import { buildBootstrap, linuxVersion } from '#xds'
 import { injectedSidecar } from '../../src/kubernetes/injection/testing/running-pod-fixture.ts'
 import { type Datacenter, readEachOther } from '../support/datacenter.ts'
@@ -241,7 +241,7 @@ describe('a terminating pod', { concurrency: true }, () => {
     const [local = []] = callers
     assert.equal(await pod.hook(injected.preStop, 'wrong'), '403')
     const Check = { TTL: '1h', Status: 'critical', Notes: TERMINATING_CHECK_NOTES }
-    await pod.register({ Check, Proxy: { ...pod.proxy, Config: { [TERMINATING_CONFIG_KEY]: true } } })
+    await pod.register({ Check, Proxy: { ...pod.proxy, Config: { pod_terminating: true } } })
     const running = call('last', local, '/slow')
     const stopped = pod.hook(injected.preStop).then(() => pod.envoy.stop())
     await underLoad(['last'], async (moreCalls) => {

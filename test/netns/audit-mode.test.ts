@@ -4,7 +4,7 @@
  */
 import assert from 'node:assert/strict'
 import { after, before, test } from 'node:test'
-import { ADDITIONAL_PROXIES_CONFIG_KEY, POD_MANAGED_BY_META_VALUE } from '#mesh'
+import { POD_MANAGED_BY_META_VALUE } from '#mesh'
 import { ENVOY } from '../support/envoy.ts'
 import { eventually } from '../support/eventually.ts'
 import { Programs } from '../support/programs.ts'
@@ -44,7 +44,7 @@ const register = (name: string, Address: string, more: object = {}) =>
     Proxy: {
       DestinationServiceName: name,
       Mode: 'transparent',
-      Config: { [ADDITIONAL_PROXIES_CONFIG_KEY]: [] },
+      Config: { additional_proxy_ids: [] },
       ...more,
     },
   })

@@ -6,7 +6,7 @@
 import assert from 'node:assert/strict'
 import { after, before, test } from 'node:test'
 import { NEWEST_DEFAULTS } from '#base'
-import { ADDITIONAL_PROXIES_CONFIG_KEY, FIXED_IDENTITY_CONFIG_KEY, POD_MANAGED_BY_META_VALUE } from '#mesh'
+import { POD_MANAGED_BY_META_VALUE } from '#mesh'
 import { ENVOY } from '../support/envoy.ts'
 import { eventually } from '../support/eventually.ts'
 import { Programs } from '../support/programs.ts'
@@ -40,7 +40,7 @@ const register = (name: string, Address: string) =>
       DestinationServiceName: name,
       Mode: 'transparent',
       LocalServicePort: DECLARED,
-      Config: { [ADDITIONAL_PROXIES_CONFIG_KEY]: [], [FIXED_IDENTITY_CONFIG_KEY]: true },
+      Config: { additional_proxy_ids: [], fixed_identity: true },
     },
   })
 

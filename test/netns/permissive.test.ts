@@ -4,7 +4,6 @@
  */
 import assert from 'node:assert/strict'
 import { after, before, test } from 'node:test'
-import { ADDITIONAL_PROXIES_CONFIG_KEY } from '#mesh'
 import { ENVOY, OLD_ENVOY } from '../support/envoy.ts'
 import { eventually } from '../support/eventually.ts'
 import { Programs } from '../support/programs.ts'
@@ -59,7 +58,7 @@ before(async () => {
   await put('/v1/config', { Kind: 'mesh', AllowEnablingPermissiveMutualTLS: true })
   await register('db', 7001, {
     LocalServicePorts: [{ Name: 'second', Port: 7002 }],
-    Config: { [ADDITIONAL_PROXIES_CONFIG_KEY]: ['cache-proxy'] },
+    Config: { additional_proxy_ids: ['cache-proxy'] },
   })
   await pod.run('hanse connect redirect-traffic -proxy-id db-proxy -proxy-uid root')
 })

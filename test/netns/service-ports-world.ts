@@ -13,7 +13,7 @@ import { networkInterfaces } from 'node:os'
 import { text } from 'node:stream/consumers'
 import { createSecureContext, createServer, type TLSSocket } from 'node:tls'
 import { findFreePorts } from '#local'
-import { EXCLUDED_PORTS_CONFIG_KEY, POD_MANAGED_BY_META_VALUE } from '#mesh'
+import { POD_MANAGED_BY_META_VALUE } from '#mesh'
 import { DEFERRED_CLUSTER_CREATION } from '#xds'
 import type { Datacenter } from '../support/datacenter.ts'
 import { ENVOY, type Envoy, OLD_ENVOY, startEnvoy } from '../support/envoy.ts'
@@ -150,7 +150,7 @@ export async function startPod(pod: Pod): Promise<void> {
 
 export async function registerPod(pod: Pod): Promise<void> {
   const { name, address, services, datacenter, isReady = true, sidecarPort = SIDECAR_PORT } = pod
-  const Config = { [EXCLUDED_PORTS_CONFIG_KEY]: pod.excludedPorts?.join() }
+  const Config = { excluded_inbound_ports: pod.excludedPorts?.join() }
   for (const [service, { '': LocalServicePort, ...named }] of Object.entries(services)) {
     const LocalServicePorts = Object.entries(named).map(([Name, Port]) => ({ Name, Port }))
     const ID = `${name}-${service}`

@@ -5,7 +5,7 @@
 import assert from 'node:assert/strict'
 import { after, before, test } from 'node:test'
 import { NEWEST_DEFAULTS, SIDECAR_PORTS, SYN_FILTER } from '#base'
-import { ADDITIONAL_PROXIES_CONFIG_KEY, FIXED_IDENTITY_CONFIG_KEY, POD_MANAGED_BY_META_VALUE } from '#mesh'
+import { POD_MANAGED_BY_META_VALUE } from '#mesh'
 import { ENVOY } from '../support/envoy.ts'
 import { eventually } from '../support/eventually.ts'
 import { Programs } from '../support/programs.ts'
@@ -49,7 +49,7 @@ async function startSidecar(pod: Machine, name: string, Address: string): Promis
       DestinationServiceName: name,
       Mode: 'transparent',
       LocalServicePort: DECLARED,
-      Config: { [ADDITIONAL_PROXIES_CONFIG_KEY]: [], [FIXED_IDENTITY_CONFIG_KEY]: true, dual_stack: true },
+      Config: { additional_proxy_ids: [], fixed_identity: true, dual_stack: true },
     },
   })
   const proxy = `-http-addr ${API} -proxy-id ${name}-proxy`

@@ -7,7 +7,7 @@ import type { AddressInfo, Server, Socket } from 'node:net'
 import { connect, type TLSSocket } from 'node:tls'
 import { IndexedCARoots } from '#codec'
 import { findFreePorts } from '#local'
-import { ADDITIONAL_PROXIES_CONFIG_KEY, POD_HOSTNAME_META_KEY, podConfigOf } from '#mesh'
+import { POD_HOSTNAME_META_KEY, podConfigOf } from '#mesh'
 import type { Datacenter } from './datacenter.ts'
 import { identityOf } from './envoy-service.ts'
 
@@ -76,7 +76,7 @@ export async function newPod(datacenter: Datacenter, id: string) {
       Meta: { [POD_HOSTNAME_META_KEY]: POD_HOST },
       Proxy: {
         ...{ DestinationServiceName: name, LocalServicePort: port, LocalServicePorts: ports, ...proxy },
-        Config: { ...proxy?.Config, ...(index === 0 ? { [ADDITIONAL_PROXIES_CONFIG_KEY]: ids.slice(1) } : {}) },
+        Config: { ...proxy?.Config, ...(index === 0 ? { additional_proxy_ids: ids.slice(1) } : {}) },
       },
     }))
     const body = [

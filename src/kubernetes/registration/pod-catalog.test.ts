@@ -4,7 +4,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { HttpClient, serviceHealthResource } from '#client'
-import { ADDITIONAL_PROXIES_CONFIG_KEY, POD_MANAGED_BY_META_VALUE } from '#mesh'
+import { POD_MANAGED_BY_META_VALUE } from '#mesh'
 import { eventually } from '../../../test/support/eventually.ts'
 import { testServers } from '../../../test/support/servers.ts'
 import { InjectionSettings } from '../injection/injection-settings.ts'
@@ -188,7 +188,7 @@ test('pods in the catalog of a real server', { timeout: 120_000 }, async (contex
     // Without a pod UID, service:write is enough for this registration.
     const proxy = {
       DestinationServiceName: 'b_x',
-      Config: { [ADDITIONAL_PROXIES_CONFIG_KEY]: ['web-1-web-sidecar-proxy'] },
+      Config: { additional_proxy_ids: ['web-1-web-sidecar-proxy'] },
     }
     const Meta = { 'managed-by': POD_MANAGED_BY_META_VALUE }
     const Service = { Kind: 'connect-proxy', Service: 'b_x-sidecar-proxy', Port: 20_000, Meta, Proxy: proxy }

@@ -9,7 +9,6 @@ import { ConnectProxyConfig, Intention, IntentionPermission, JwtRequirement, Nod
 import { intentionPrecedence } from '../entries/intentions.ts'
 import { evaluateIntentions } from '../intentions/view.ts'
 import { type PodFacts, podConfigOf } from '../pod-facts.ts'
-import { FIXED_IDENTITY_CONFIG_KEY, IDENTITY_SCOPE_CONFIG_KEY } from '../pod-registration.ts'
 import { buildIntentionRules, MIGRATION_ALIAS_DESCRIPTION } from './intention-rules.ts'
 import {
   enforcedIntentions,
@@ -111,7 +110,7 @@ const asIdentity = (own: PodService, scope = 'pod'): PodService => ({
   ...own,
   proxy: {
     ...own.proxy,
-    Proxy: { ...own.proxy.Proxy, Config: { [FIXED_IDENTITY_CONFIG_KEY]: true, [IDENTITY_SCOPE_CONFIG_KEY]: scope } },
+    Proxy: { ...own.proxy.Proxy, Config: { fixed_identity: true, identity_scope: scope } },
   },
 })
 

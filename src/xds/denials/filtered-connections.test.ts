@@ -6,7 +6,7 @@ import assert from 'node:assert/strict'
 import { type TestContext, test } from 'node:test'
 import { HOUR_MS, ManualClock } from '#base'
 import { ConnectProxyConfig, NamespacePolicy, Node, NodeService } from '#codec'
-import { ADDITIONAL_PROXIES_CONFIG_KEY, FIXED_IDENTITY_CONFIG_KEY, POD_MANAGED_BY_META_VALUE } from '#mesh'
+import { POD_MANAGED_BY_META_VALUE } from '#mesh'
 import { federation } from '../../endpoints/testing/datacenters-fixture.ts'
 import { FilteredConnections, MAX_RECORDS_PER_REPORTER } from './filtered-connections.ts'
 import { PlaintextCallerResolver } from './plaintext-callers.ts'
@@ -17,7 +17,7 @@ const pod = (name: string, Address: string) =>
     Meta: { 'k8s-namespace': 'team', 'managed-by': POD_MANAGED_BY_META_VALUE, 'pod-uid': name },
     Proxy: ConnectProxyConfig.of({
       ...{ DestinationServiceName: name, Mode: 'transparent' },
-      Config: { [ADDITIONAL_PROXIES_CONFIG_KEY]: [], [FIXED_IDENTITY_CONFIG_KEY]: true },
+      Config: { additional_proxy_ids: [], fixed_identity: true },
     }),
   })
 const [DB, WEB, JOB] = [pod('team_db', '10.1.0.1'), pod('team_web', '10.1.0.2'), pod('team_job', '10.1.0.3')]

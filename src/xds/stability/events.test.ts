@@ -7,11 +7,9 @@ import { readFileSync } from 'node:fs'
 import { test } from 'node:test'
 import { isDeepStrictEqual } from 'node:util'
 import {
-  ADDITIONAL_PROXIES_CONFIG_KEY,
   DRAINING_CHANGES,
   decodeEntryJson,
   findDrainWarnings,
-  NAME_MIGRATION_CONFIG_KEY,
   type ProxyConfig,
   type ProxyIssuerPolicy,
   resolveEnvoyFeatures,
@@ -223,8 +221,8 @@ function podNamed(prefixes: readonly string[], ...more: MeshEvent['writes']): Pr
   const [first = '', ...others] = prefixes
   const Upstreams = ['db', 'api'].map((name, at) => ({ DestinationName: first + name, LocalBindPort: 9000 + at }))
   const Config = {
-    [ADDITIONAL_PROXIES_CONFIG_KEY]: others.map((prefix) => `${prefix}second`),
-    ...(others.length > 0 && { [NAME_MIGRATION_CONFIG_KEY]: true }),
+    additional_proxy_ids: others.map((prefix) => `${prefix}second`),
+    ...(others.length > 0 && { name_migration: true }),
   }
   return configOf('inbound-tcp-none', [
     ...prefixes.flatMap((prefix) => [

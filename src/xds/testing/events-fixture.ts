@@ -1,7 +1,6 @@
 /**
  * Test fixture: the events of docs/reference/connections.md, as writes that follow a recorded scenario.
  */
-import { ADDITIONAL_PROXIES_CONFIG_KEY } from '#mesh'
 import { readScenario } from './scenario-fixture.ts'
 
 /** A config entry, or a service registration if it has an `ID`. */
@@ -70,7 +69,7 @@ const OUTSIDE = { Destination: { Addresses: ['example.com'], Port: 443 } }
 const MAY_PERMIT = mesh({ AllowEnablingPermissiveMutualTLS: true })
 const PERMISSIVE = defaults('front', { MutualTLSMode: 'permissive' })
 const TRANSPARENT = global({ Mode: 'transparent' })
-const sharing = (...ids: string[]) => sidecar('front', { Config: { [ADDITIONAL_PROXIES_CONFIG_KEY]: ids } })
+const sharing = (...ids: string[]) => sidecar('front', { Config: { additional_proxy_ids: ids } })
 const SECOND_SERVICE = [sidecar('second', { LocalServicePort: 8081 }), sharing('second-sidecar-proxy')]
 const besidesWeb = (...writes: Write[]): MeshEvent => ({
   ...on(CALLEES, ...writes),
