@@ -142,6 +142,9 @@ only where true would widen access.
 
 {{/* Runs "hanse.checkKeys" on all values, and returns the result as JSON. consul-values.json lists the keys that only Consul's chart has. */}}
 {{- define "hanse.keys" -}}
+{{- /* Every template gets here, and a pass is slow. Once a pass leaves the values as they were, its result stays valid. */ -}}
+{{- $input := toJson .Values -}}
+{{- if or (not $input) (ne $input (.CheckedValues | default "")) -}}
 {{- include "hanse.resolveApiGateway" . -}}
 {{- include "hanse.addNewValues" (dict "values" .Values "new" (include "hanse.newValues" . | fromJson)) -}}
 {{- include "hanse.resolveDefaults" . -}}
@@ -151,7 +154,9 @@ only where true would widen access.
 {{- include "hanse.normalizeGateways" (dict "values" .Values "known" $known "consul" $consul "found" $found) -}}
 {{- include "hanse.forgiveNewValues" (dict "root" . "found" $found) -}}
 {{- $_ := unset $found "root" -}}
-{{- toJson $found -}}
+{{- $_ := set . "CheckedValues" $input -}}{{- $_ := set . "CheckedKeys" (toJson $found) -}}
+{{- end -}}
+{{- .CheckedKeys -}}
 {{- end -}}
 
 {{/*
