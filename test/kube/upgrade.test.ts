@@ -2,15 +2,18 @@
  * Upgrades a datacenter with three servers and two mesh gateways under load. No local or cross-datacenter request may
  * fail.
  */
+
 import assert from 'node:assert/strict'
 import { after, before, test } from 'node:test'
 import { fileURLToPath } from 'node:url'
+import { NEWEST_DEFAULTS } from '#base'
 import { seconds } from '../support/eventually.ts'
 import { Clusters, IMAGE } from './clusters.ts'
 import { federated, Installation, primaryValues, secondaryValues } from './installation.ts'
 
 const LOAD = fileURLToPath(new URL('load.ts', import.meta.url))
-const SEVERAL = { server: { replicas: 3 }, meshGateway: { replicas: 2 } }
+const global = { defaults: NEWEST_DEFAULTS }
+const SEVERAL = { global, server: { replicas: 3 }, meshGateway: { replicas: 2 } }
 
 let clusters: Clusters
 let dc1: Installation
@@ -56,7 +59,7 @@ after(() => clusters?.end())
 test('a rolling upgrade of servers and gateways fails no request', { timeout: 1_200_000 }, async (t) => {
   dc1.apply(primaryValues(SEVERAL))
   await dc1.giveSecretTo(dc2)
-  dc2.apply(secondaryValues('dc2', dc2.apiUrl))
+  dc2.apply(secondaryValues('dc2', dc2.apiUrl, { global }))
   await federated(clusters, [dc1, dc2], t, 'installation')
   clusters.sh(dc1.kubectl(`rollout status statefulset/consul-server --timeout=300s`))
 
@@ -68,7 +71,7 @@ test('a rolling upgrade of servers and gateways fails no request', { timeout: 1_
 
   const startedMs = performance.now()
   const annotations = 'example.com/version: "2"'
-  dc1.apply(primaryValues({ server: { replicas: 3, annotations }, meshGateway: { replicas: 2, annotations } }))
+  dc1.apply(primaryValues({ global, server: { replicas: 3, annotations }, meshGateway: { replicas: 2, annotations } }))
   for (const workload of ['statefulset/consul-server', 'deployment/consul-mesh-gateway']) {
     clusters.sh(dc1.kubectl(`rollout status ${workload} --timeout=500s`))
   }
