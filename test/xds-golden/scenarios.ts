@@ -3,10 +3,11 @@
  */
 import { MIGRATION_ALIAS_DESCRIPTION } from '#mesh'
 import { ENVOY_VERSIONS } from '#xds'
+import { NAMESPACE, type Workload } from '../../src/kubernetes/registration/testing/workloads-fixture.ts'
 import { currentEnvoy, withEarlierBootstrap } from '../xds-diff/envoys.ts'
 import type { Scenario, Write } from '../xds-diff/scenario.ts'
 import { accessLogs, continued, entry, federate, INVITATION, intentions, register, type Story } from './builders.ts'
-import { Deployed, NAMESPACE, type Workload } from './pods.ts'
+import { Deployed } from './pods.ts'
 
 const WEB: Workload = { name: 'web', host: 1, ports: [] }
 const API: Workload = { name: 'api', host: 2, ports: [{ name: 'http', port: 8080 }] }
