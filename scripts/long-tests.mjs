@@ -49,7 +49,7 @@ export function sliceOf(turn) {
 }
 
 /**
- * Returns the long files that this run adds. Only commits to the product count, so the commit that mends a test runs
+ * Returns the long files that this run adds. Only commits to the product count, so the commit that fixes a test runs
  * that test again.
  *
  * @param {string} [choice] - `auto`, `none`, or the number of a turn
