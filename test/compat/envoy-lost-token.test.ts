@@ -13,7 +13,6 @@ import { ENVOY, OLD_ENVOY } from '../support/envoy.ts'
 import { eventually } from '../support/eventually.ts'
 import { TestBed } from '../support/federation.ts'
 import { ACCOUNT_RULE, POD_METHOD, POD_RULE, sidecarOf, type TestPod, tokenReviewer } from '../support/pod-logins.ts'
-import { withDefaults } from '../support/server-defaults.ts'
 import { testServers } from '../support/servers.ts'
 
 const MANAGEMENT = '11111111-2222-4333-8444-555555555555'
@@ -26,14 +25,11 @@ async function runningPod(context: TestContext, binary: string, isNamespaced: bo
   const bed = new TestBed()
   context.after(() => bed.stop())
   const [http = 0, server = 0, serf_lan = 0, serf_wan = 0, grpc = 0, adminPort = 0, Port = 0] = await findFreePorts(7)
-  const servers = await testServers(
-    context,
-    withDefaults({
-      acl: { enabled: true, default_policy: 'deny', tokens: { initial_management: MANAGEMENT } },
-      ports: { http, server, serf_lan, serf_wan, grpc, dns: -1, grpc_tls: -1 },
-      log_level: 'debug',
-    }),
-  )
+  const servers = await testServers(context, {
+    acl: { enabled: true, default_policy: 'deny', tokens: { initial_management: MANAGEMENT } },
+    ports: { http, server, serf_lan, serf_wan, grpc, dns: -1, grpc_tls: -1 },
+    log_level: 'debug',
+  })
   const { log, agent } = await servers.start('s1')
   const reports = context.mock.method(agent.core.traffic!, 'report').mock
   const client = new HttpClient({ address: `127.0.0.1:${http}`, token: MANAGEMENT })

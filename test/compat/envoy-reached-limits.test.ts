@@ -16,7 +16,6 @@ import { ENVOY, OLD_ENVOY, startEnvoy } from '../support/envoy.ts'
 import { identityOf } from '../support/envoy-service.ts'
 import { eventually } from '../support/eventually.ts'
 import { TestBed } from '../support/federation.ts'
-import { withDefaults } from '../support/server-defaults.ts'
 import { testServers } from '../support/servers.ts'
 
 const LOOPBACK = '127.0.0.1'
@@ -24,15 +23,12 @@ const token = '11111111-2222-4333-8444-555555555555'
 
 async function startServers(context: TestContext) {
   const acl = { enabled: true, default_policy: 'allow', tokens: { initial_management: token } }
-  const servers = await testServers(
-    context,
-    withDefaults({
-      acl,
-      bootstrap_expect: 2,
-      gossip_lan: {},
-      telemetry: { prometheus_retention_time: '1m' },
-    }),
-  )
+  const servers = await testServers(context, {
+    acl,
+    bootstrap_expect: 2,
+    gossip_lan: {},
+    telemetry: { prometheus_retention_time: '1m' },
+  })
   const start = async (name: string) => {
     const [http, server, serf_lan, serf_wan, grpc = 0] = await findFreePorts(5)
     await servers.start(name, { ports: { http, server, serf_lan, serf_wan, grpc, dns: -1, grpc_tls: -1 } })

@@ -16,7 +16,6 @@ import { eventually } from '../support/eventually.ts'
 import { TestBed } from '../support/federation.ts'
 import { echoApplication, HeldConnection, worksOnce } from '../support/held-connection.ts'
 import { intermediateOf, leafOf, type TestIssuer } from '../support/mesh-issuers.ts'
-import { withDefaults } from '../support/server-defaults.ts'
 import { testServers } from '../support/servers.ts'
 
 const LOOPBACK = '127.0.0.1'
@@ -72,10 +71,7 @@ test('a resumed session has no more access than a new one', async (t) => {
   const ports = { http, server, serf_lan, serf_wan, grpc, dns: -1, grpc_tls: -1 }
   const root = newRoot()
   const ca_config = { cluster_id: CLUSTER_ID, private_key: root.keyPem, root_cert: root.certPem }
-  const servers = await testServers(
-    t,
-    withDefaults({ bootstrap_expect: 1, ports, connect: { enabled: true, ca_config } }),
-  )
+  const servers = await testServers(t, { bootstrap_expect: 1, ports, connect: { enabled: true, ca_config } })
   const { agent, client } = await servers.start('server')
   const { state } = agent.core
   const put = (path: string, body: object) => client.expect('PUT', `/v1/${path}`, { body })

@@ -17,7 +17,6 @@ import { buildBootstrap } from '#xds'
 import { bootstrapConfigOf, ENVOY, OLD_ENVOY } from '../support/envoy.ts'
 import { eventually } from '../support/eventually.ts'
 import { TestBed } from '../support/federation.ts'
-import { withDefaults } from '../support/server-defaults.ts'
 import { type TestServer, testServers } from '../support/servers.ts'
 
 const LOOPBACK = '127.0.0.1'
@@ -28,14 +27,11 @@ const UPSTREAMS = ['api', 'shop', 'db', 'gone'] as const
 
 /** Starts two servers, and the services `api`, `spare` and `db`. `shop` has no instance, and fails over to `spare`. */
 async function startMesh(context: TestContext) {
-  const servers = await testServers(
-    context,
-    withDefaults({
-      acl: { enabled: true, default_policy: 'deny', tokens: { initial_management: MANAGEMENT } },
-      bootstrap_expect: 2,
-      gossip_lan: {},
-    }),
-  )
+  const servers = await testServers(context, {
+    acl: { enabled: true, default_policy: 'deny', tokens: { initial_management: MANAGEMENT } },
+    bootstrap_expect: 2,
+    gossip_lan: {},
+  })
   const grpcPorts = await findFreePorts(2)
   const started: TestServer[] = []
   for (const [index, grpc] of grpcPorts.entries()) {

@@ -26,7 +26,6 @@ import { TestBed } from '../support/federation.ts'
 import { echoApplication, greetAndEcho, HeldConnection, worksOnce } from '../support/held-connection.ts'
 import { intermediateOf, leafOf, type TestIssuer } from '../support/mesh-issuers.ts'
 import { HANSE } from '../support/programs.ts'
-import { withDefaults } from '../support/server-defaults.ts'
 import { testServers } from '../support/servers.ts'
 
 const LOOPBACK = '127.0.0.1'
@@ -100,10 +99,7 @@ async function startMesh(t: TestContext) {
     root_cert: root.signer.certPem,
   }
   const ports = { http, server: rpc, serf_lan, serf_wan, grpc, dns: -1, grpc_tls: -1 }
-  const servers = await testServers(
-    t,
-    withDefaults({ bootstrap_expect: 1, ports, connect: { enabled: true, ca_config } }),
-  )
+  const servers = await testServers(t, { bootstrap_expect: 1, ports, connect: { enabled: true, ca_config } })
   const { agent, client } = await servers.start('server')
   const report = () => agent.core.federation.trust.ownReport().Proxies
   assert.ok(report().Complete, 'a server without registered proxies waits for none')

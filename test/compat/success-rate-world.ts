@@ -25,7 +25,6 @@ import { alignQueryWindow, computeTrafficStats, mergeEdgeCounters } from '#traff
 import { ENVOY, OLD_ENVOY, startEnvoy } from '../support/envoy.ts'
 import { eventually } from '../support/eventually.ts'
 import { TestBed } from '../support/federation.ts'
-import { withDefaults } from '../support/server-defaults.ts'
 import { testServers } from '../support/servers.ts'
 
 const LOOPBACK = '127.0.0.1'
@@ -187,7 +186,7 @@ export async function startWorld(context: TestContext, callees: readonly Callee[
     6 + CALLERS.length * (1 + callees.length),
   )
   const ports = { http, server, serf_lan, serf_wan, grpc, dns: -1, grpc_tls: -1 }
-  const { agent, client } = await (await testServers(context)).start('s0', withDefaults({ ports }))
+  const { agent, client } = await (await testServers(context)).start('s0', { ports })
   const put = (path: string, body: object) => client.expect('PUT', path, { body })
   const register = (Service: object) => put('/v1/agent/service/register', { Address: LOOPBACK, ...Service })
   await eventually('the CA signs', () => client.expect('GET', '/v1/agent/connect/ca/leaf/any'))

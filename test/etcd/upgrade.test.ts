@@ -1,6 +1,7 @@
 /**
  * Rolling upgrade of three servers on etcd from an earlier release, while clients write to all of them.
  */
+
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { setTimeout as delay } from 'node:timers/promises'
@@ -8,6 +9,7 @@ import { releasedProgram } from '../releases/released.ts'
 import { EtcdDatacenter, type EtcdServer } from '../support/etcd-datacenter.ts'
 import { eventually } from '../support/eventually.ts'
 import { HANSE } from '../support/programs.ts'
+import { NO_DEFAULTS } from '../support/server-defaults.ts'
 
 const PAUSE_MS = 50
 
@@ -30,7 +32,10 @@ for (const release of ['dcb3d7b', '823aa0a'] as const) {
   test(`a rolling upgrade from ${release} loses no acknowledged write`, async (context) => {
     const dc = await EtcdDatacenter.make(context, ['s1', 's2', 's3'])
     const earlier = releasedProgram(release)
-    for (const server of dc.servers) server.command = earlier
+    for (const server of dc.servers) {
+      server.command = earlier
+      server.defaults = NO_DEFAULTS
+    }
     await dc.start()
     let running = true
     const writing = dc.servers.map((server) => writeTo(server, () => running))

@@ -2,12 +2,14 @@
  * A namespace goes through audit mode, by way of `intention suggest`. The pod is a network namespace with the
  * redirection rules and a real Envoy, and a mesh-wide intention denies by default.
  */
+
 import assert from 'node:assert/strict'
 import { after, before, test } from 'node:test'
 import { POD_MANAGED_BY_META_VALUE } from '#mesh'
 import { ENVOY } from '../support/envoy.ts'
 import { eventually } from '../support/eventually.ts'
 import { Programs } from '../support/programs.ts'
+import { DEV_AGENT } from '../support/server-defaults.ts'
 import { Machine, makeNetwork } from './machine.ts'
 import { removeLeftBehind, removeNamespaces } from './namespaces.ts'
 
@@ -94,7 +96,7 @@ before(async () => {
     programs,
   )
   pod = await Machine.start('pod', [`${POD}/24`], programs)
-  await pod.start('hanse agent -dev')
+  await pod.start(DEV_AGENT)
   await pod.start(`${process.execPath} -e "${APPLICATION}"`)
   await eventually('the CA is ready', async () =>
     assert.match(await pod.run(`curl -sS ${API}/v1/agent/connect/ca/roots`), /BEGIN CERTIFICATE/),

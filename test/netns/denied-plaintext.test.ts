@@ -5,11 +5,11 @@
 
 import assert from 'node:assert/strict'
 import { after, before, test } from 'node:test'
-import { NEWEST_DEFAULTS } from '#base'
 import { POD_MANAGED_BY_META_VALUE } from '#mesh'
 import { ENVOY } from '../support/envoy.ts'
 import { eventually } from '../support/eventually.ts'
 import { Programs } from '../support/programs.ts'
+import { DEV_AGENT } from '../support/server-defaults.ts'
 import { Machine, makeNetwork } from './machine.ts'
 import { removeLeftBehind, removeNamespaces } from './namespaces.ts'
 
@@ -64,7 +64,7 @@ before(async () => {
   makeNetwork()
   client = await Machine.start('client', [`${OUTSIDE}/24`, `${DENIED}/24`], programs)
   pod = await Machine.start('pod', [`${POD}/24`], programs)
-  await pod.start(`hanse agent -dev -hcl 'defaults = "${NEWEST_DEFAULTS}"' -hcl 'acl { enabled = false }'`)
+  await pod.start(DEV_AGENT)
   await pod.start(`${process.execPath} -e "${APPLICATION}"`)
   await eventually('the CA is ready', async () =>
     assert.match(await pod.run(`curl -sS ${API}/v1/agent/connect/ca/roots`), /BEGIN CERTIFICATE/),

@@ -11,7 +11,6 @@ import { findFreePorts } from '#local'
 import { startEnvoy } from '../support/envoy.ts'
 import { EtcdDatacenter } from '../support/etcd-datacenter.ts'
 import { eventually } from '../support/eventually.ts'
-import { withDefaults } from '../support/server-defaults.ts'
 
 const LOOPBACK = '127.0.0.1'
 const PROXIES = 9
@@ -37,10 +36,10 @@ test('Envoys that all use one server move to the others, and keep their connecti
   const ports = [...(await findFreePorts(3 + 2 * PROXIES))]
   const [grpc, sidecars, upstreams] = [ports.splice(0, 3), ports.splice(0, PROXIES), ports]
   for (const [at, server] of datacenter.servers.entries()) {
-    server.settings = withDefaults({
+    server.settings = {
       ...server.settings,
       ports: { ...(server.settings['ports'] as object), grpc: grpc[at] },
-    })
+    }
   }
   await datacenter.start()
   let [reachable, turn] = [1, 0]

@@ -2,13 +2,15 @@
  * A caller's sidecar passes a connection to an unknown address through. Two pods with real Envoys show that none of its
  * bytes leave the caller, unless the destination's port accepts plaintext.
  */
+
 import assert from 'node:assert/strict'
 import { after, before, test } from 'node:test'
-import { NEWEST_DEFAULTS, SIDECAR_PORTS, SYN_FILTER } from '#base'
+import { SIDECAR_PORTS, SYN_FILTER } from '#base'
 import { POD_MANAGED_BY_META_VALUE } from '#mesh'
 import { ENVOY } from '../support/envoy.ts'
 import { eventually } from '../support/eventually.ts'
 import { Programs } from '../support/programs.ts'
+import { DEV_AGENT } from '../support/server-defaults.ts'
 import { Machine, makeNetwork } from './machine.ts'
 import { removeLeftBehind, removeNamespaces } from './namespaces.ts'
 
@@ -85,9 +87,7 @@ before(async () => {
   web = await Machine.start('web', [`${WEB}/24`, `${WEB_IPV6}/64 nodad`], programs)
   await web.write('network.nft', NETWORK_RULES)
   await web.run(`nft -f network.nft && ip route add ${CLUSTER_IP} dev eth0`)
-  await outside.start(
-    `hanse agent -dev -client ${OUTSIDE} -hcl 'defaults = "${NEWEST_DEFAULTS}"' -hcl 'acl { enabled = false }'`,
-  )
+  await outside.start(`${DEV_AGENT} -client ${OUTSIDE}`)
   await db.start(`${process.execPath} -e "${APPLICATION}"`)
   await eventually('the CA is ready', async () =>
     assert.match(await outside.run(`curl -sS ${API}/v1/agent/connect/ca/roots`), /BEGIN CERTIFICATE/),

@@ -24,3 +24,6 @@ export function withDefaults(settings: Settings, defaults: string = NEWEST_DEFAU
     tls: hasMtls ? tls : { ...tls, internal_rpc: { verify_incoming: false, verify_outgoing: false } },
   }
 }
+
+/** The command that starts a development server with the newest defaults, but without ACLs. */
+export const DEV_AGENT = `hanse agent -dev -defaults ${NEWEST_DEFAULTS} -hcl 'acl { enabled = false }'`
