@@ -19,6 +19,8 @@ const ENVOY = 'envoyproxy/envoy:v1.40.2'
 
 export const CLUSTERS = ['dc1', 'dc2']
 const ARE_SHARED = process.env.HANSE_SHARED_CLUSTERS === '1'
+/** On a node of a shared cluster, this file shows that an earlier suite has loaded the image. */
+const IMAGE_MARKER = '/run/hanse-image-loaded'
 
 const kubeTests = (...names) => names.map((name) => `test/kube/${name}.test.ts`)
 
@@ -94,20 +96,26 @@ export async function prepareClusters(contexts, created = CLUSTERS, { workers = 
   process.env.KUBE_HARNESS = HARNESS
   process.env.HANSE_ENVOY_IMAGE = ENVOY
   process.env.HANSE_KUBE_CONTEXTS = names.join()
-  const areInherited = ARE_SHARED && (await Promise.all(names.map(isRunning))).every(Boolean)
   const clusters = {
     names,
     end: async () => {},
     ...(await (contexts === undefined ? create(names, workers) : find(names))),
   }
+  const areInherited = ARE_SHARED && (await succeedsOnAll(names, ['test', '-e', IMAGE_MARKER]))
   if (clusters.isHarness && !hasImage && !areInherited && (await loadImage(names)) !== 0) {
     Object.assign(clusters, { problem: 'failed to build or load the image', hint: 'see the output above' })
   }
   if (clusters.problem) await clusters.end()
-  return ARE_SHARED ? { ...clusters, end: async () => {} } : clusters
+  if (clusters.problem || !ARE_SHARED) return clusters
+  await succeedsOnAll(names, ['touch', IMAGE_MARKER])
+  return { ...clusters, end: async () => {} }
 }
 
-const isRunning = async (name) => (await capture(join(HARNESS, 'enter'), [name, 'true'])).code === 0
+/** Runs a command on the first node of each of the harness's clusters. */
+async function succeedsOnAll(names, command) {
+  const results = await Promise.all(names.map((name) => capture(join(HARNESS, 'enter'), [name, ...command])))
+  return results.every(({ code }) => code === 0)
+}
 
 async function create(names, workers) {
   const installed = await installHarness()
@@ -141,7 +149,7 @@ async function find(names) {
     if (code !== 0) {
       return { problem: `cannot list the nodes of context "${name}": ${output.trim()}`, hint: 'check KUBECONFIG' }
     }
-    isHarness &&= output.includes(`node/${name}-node\n`) && (await isRunning(name))
+    isHarness &&= output.includes(`node/${name}-node\n`) && (await succeedsOnAll([name], ['true']))
   }
   if (!isHarness) process.stdout.write(`The clusters must have ${IMAGE} and ${ENVOY}, or be able to pull them\n`)
   return { isHarness }

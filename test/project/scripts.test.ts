@@ -246,6 +246,7 @@ test('the shards of .ci/long run each part once, or divide its files; an invalid
       .sort(),
   )
   assert.deepEqual(suitesOf('3/8', 'etcd', 'unit'), ['run test:etcd (long)3/8'])
+  assert.equal(runCi(t, 'none', '.ci/long', '3/8', 'unit').status, 2, 'a part of another shard')
   for (const shard of ['0/8', '9/8', '1/11', 'a/b', '1/2/3', '/']) {
     const { status, calls } = runCi(t, 'none', '.ci/long', shard)
     assert.deepEqual([status, calls], [2, ['']], shard)
