@@ -96,7 +96,8 @@ before(async () => {
       ...shared,
       acl: { ...acl, enable_token_replication: true, tokens: { replication: REPLICATION[name] } },
     }
-    return bed.make({ name, token: MANAGEMENT, primaryGateways: [gateway], settings })
+    // With later defaults, a secondary refuses a primary that has forgotten an eviction, which test/recovery covers.
+    return bed.make({ name, token: MANAGEMENT, primaryGateways: [gateway], settings, defaults: '0.2' })
   }
   dc2 = await secondary('dc2')
   dc3 = await secondary('dc3')
