@@ -16,7 +16,7 @@ const SLOW_IN_SOURCE = [
 /** Files that can share a process. */
 export const unitTests = () => testFiles('src', { deep: true }).filter((file) => !SLOW_IN_SOURCE.includes(file))
 
-/** Files that each get a process of their own. */
+/** Files that start whole servers, or are slow. */
 export const endToEndTests = () => [
   ...['test/e2e-local', 'test/e2e-agent', 'test/servers', 'test/simulation', 'test/xds-golden'].flatMap((folder) =>
     testFiles(folder),
