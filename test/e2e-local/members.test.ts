@@ -96,7 +96,7 @@ before(async () => {
       ...shared,
       acl: { ...acl, enable_token_replication: true, tokens: { replication: REPLICATION[name] } },
     }
-    // With later defaults, a secondary refuses a primary that has forgotten an eviction, which test/recovery covers.
+    // With later defaults, a secondary refuses a primary that has forgotten an eviction, and reports another code.
     return bed.make({ name, token: MANAGEMENT, primaryGateways: [gateway], settings, defaults: '0.2' })
   }
   dc2 = await secondary('dc2')
