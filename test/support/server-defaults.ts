@@ -19,7 +19,7 @@ export function withDefaults(settings: Settings, defaults: string = NEWEST_DEFAU
   return {
     defaults,
     encrypt: '',
-    acl: { enabled: false },
+    acl: { enabled: 'acl_datacenter' in settings },
     ...settings,
     tls: hasMtls ? tls : { ...tls, internal_rpc: { verify_incoming: false, verify_outgoing: false } },
   }
