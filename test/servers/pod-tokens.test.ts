@@ -24,7 +24,7 @@ const EVIL: TestPod = { namespace: 'evil', name: 'api-1', uid: 'uid-2', account:
 
 async function cluster(context: TestContext, rules: readonly object[]) {
   const acl = { enabled: true, default_policy: 'deny', tokens: { initial_management: MANAGEMENT } }
-  // The sidecars have a virtual address, so that restriction would reject them before the token's binding does.
+  // The sidecars have a virtual IP, so that restriction would reject them before the token's binding does.
   const settings = { acl: { ...acl, restrict_address_claims: false } }
   const { agent, client } = await (await testServers(context)).start('s1', settings)
   const kubernetes = await tokenReviewer(context)
