@@ -39,8 +39,9 @@ export const LONG_TESTS = [
   ...inFolder('simulation', 'gossip'),
 ]
 
-/** A file that occupies several clusters would add all of its minutes to the run, because nothing runs beside it. */
-const TAKING_TURNS = LONG_TESTS.filter((file) => !file.startsWith('test/kube/') || OF_ONE_CLUSTER.includes(file))
+/** The other Kubernetes files occupy all clusters, and would add all of their minutes to the run. */
+const KUBE_TAKING_TURNS = [...OF_ONE_CLUSTER, 'test/kube/upgrade.test.ts']
+const TAKING_TURNS = LONG_TESTS.filter((file) => !file.startsWith('test/kube/') || KUBE_TAKING_TURNS.includes(file))
 
 /** Returns the long files of a turn. They are far apart in the list, so that they lengthen different suites. */
 export function sliceOf(turn) {
