@@ -31,6 +31,8 @@ test('a new secondary and its primary can query each other without waiting for a
   const startedMs = performance.now()
   dc2.startServer()
   dc2.startGateway(await bed.address())
+  // The next test moves the only gateway that dc2 knows at first, so a slow join would fail all later tests.
+  t.after(() => readEachOther([dc1, dc2], HEALS))
   await readEachOther([dc1, dc2], { timeoutMs: 10_000 })
   t.diagnostic(`start of the secondary until both read each other: ${seconds(performance.now() - startedMs)}`)
   await dc1.put('from', 'dc1')
