@@ -44,7 +44,7 @@ const KUBE_TAKING_TURNS = [...OF_ONE_CLUSTER, 'test/kube/upgrade.test.ts']
 const TAKING_TURNS = LONG_TESTS.filter((file) => !file.startsWith('test/kube/') || KUBE_TAKING_TURNS.includes(file))
 
 /** Returns the long files of a turn. They are far apart in the list, so that they lengthen different suites. */
-export function sliceOf(turn) {
+function sliceOf(turn) {
   const slices = Math.ceil(TAKING_TURNS.length / FILES_PER_SLICE)
   return TAKING_TURNS.filter((_, at) => at % slices === turn % slices)
 }
