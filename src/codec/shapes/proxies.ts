@@ -2,7 +2,7 @@
  * Hanse extension: status schemas for the Envoy and built-in proxies that get their configuration from a datacenter's
  * servers.
  */
-import { int, jsonOmitEmpty, list, string, struct, wireOmitEmpty } from '../schema/schema.ts'
+import { bool, int, jsonOmitEmpty, list, string, struct, wireOmitEmpty } from '../schema/schema.ts'
 import { queryOptions } from './common.ts'
 
 /** An xDS update that Envoy rejected (NACK). `Kind` is secrets, clusters, endpoints, listeners or routes. */
@@ -29,6 +29,18 @@ export const ProxyUpstream = struct('ProxyUpstream', {
 })
 export type ProxyUpstream = ReturnType<typeof ProxyUpstream.of>
 
+/**
+ * Whether a proxy has its configuration.
+ * - `current`: it has acknowledged every change.
+ * - `behind`: a change has not been built, sent or acknowledged yet.
+ * - `rejecting`: Envoy rejects a resource (NACK), or the server cannot generate one.
+ * - `disconnected`: it is registered, but no server configures it.
+ * - `unsupported`: its Envoy is too old, and may ignore parts of what it acknowledges.
+ * - `unknown`: the servers cannot observe it.
+ */
+export const PROXY_STATES = ['current', 'behind', 'rejecting', 'disconnected', 'unsupported', 'unknown'] as const
+export type ProxyState = (typeof PROXY_STATES)[number]
+
 /** The status of a proxy, as seen by the server that it is connected to. */
 export const ProxyStatus = struct('ProxyStatus', {
   ID: string,
@@ -50,11 +62,27 @@ export const ProxyStatus = struct('ProxyStatus', {
   Refusals: list(ProxyNack),
   /** The service's application ports in the last configuration that Envoy acknowledged. Only in a query by service. */
   AcknowledgedPorts: jsonOmitEmpty(wireOmitEmpty(list(int))),
+  /** A ProxyState. Servers before 0.4.0 leave it empty. */
+  State: string,
+  /** Since when the proxy has had this state, in RFC 3339. Empty if unknown. */
+  StateSince: string,
+  /** Why the proxy is not current, as a clause such as "Envoy has not acknowledged the last update". */
+  Reason: string,
+  /** `starting`, `stopping` or `external` for a proxy that is not expected to be connected; otherwise empty. */
+  Phase: jsonOmitEmpty(string),
+  /** Whether the state needs an operator: it has lasted too long, and the proxy is neither starting nor stopping. */
+  NeedsAttention: bool,
 })
 export type ProxyStatus = ReturnType<typeof ProxyStatus.of>
 
 /** Queries the proxies of one service, or all proxies. */
-export const ProxiesRequest = struct('ProxiesRequest', { Datacenter: string, Service: string, ...queryOptions })
+export const ProxiesRequest = struct('ProxiesRequest', {
+  Datacenter: string,
+  Service: string,
+  /** Leaves out each proxy's `Upstreams`, which make up most of a large reply. */
+  OmitUpstreams: bool,
+  ...queryOptions,
+})
 export type ProxiesRequest = ReturnType<typeof ProxiesRequest.of>
 
 /** A server that did not report its connected proxies. */
@@ -63,7 +91,10 @@ export type UnresponsiveServer = ReturnType<typeof UnresponsiveServer.of>
 
 /** Response to ProxiesRequest, including the servers that responded and the servers that did not. */
 export const ProxiesReply = struct('ProxiesReply', {
+  /** The connected proxies. */
   Proxies: list(ProxyStatus),
+  /** The registered proxies that no server lists as connected. */
+  Disconnected: list(ProxyStatus),
   Servers: list(string),
   Silent: list(UnresponsiveServer),
 })
