@@ -170,6 +170,8 @@ spec:
                         type: string
                       lastTransitionTime:
                         type: string
+                      observedGeneration:
+                        type: integer
                 lastSyncedTime:
                   type: string
                   format: date-time
@@ -303,6 +305,8 @@ spec:
                         type: string
                       lastTransitionTime:
                         type: string
+                      observedGeneration:
+                        type: integer
                 lastSyncedTime:
                   type: string
                   format: date-time
@@ -608,6 +612,8 @@ spec:
                         type: string
                       lastTransitionTime:
                         type: string
+                      observedGeneration:
+                        type: integer
                 lastSyncedTime:
                   type: string
                   format: date-time
@@ -808,6 +814,8 @@ spec:
                         type: string
                       lastTransitionTime:
                         type: string
+                      observedGeneration:
+                        type: integer
                 lastSyncedTime:
                   type: string
                   format: date-time
@@ -1001,6 +1009,8 @@ spec:
                         type: string
                       lastTransitionTime:
                         type: string
+                      observedGeneration:
+                        type: integer
                 lastSyncedTime:
                   type: string
                   format: date-time
@@ -1121,6 +1131,8 @@ spec:
                         type: string
                       lastTransitionTime:
                         type: string
+                      observedGeneration:
+                        type: integer
                 lastSyncedTime:
                   type: string
                   format: date-time
@@ -1317,6 +1329,8 @@ spec:
                         type: string
                       lastTransitionTime:
                         type: string
+                      observedGeneration:
+                        type: integer
                 lastSyncedTime:
                   type: string
                   format: date-time
@@ -1415,6 +1429,8 @@ spec:
                         type: string
                       lastTransitionTime:
                         type: string
+                      observedGeneration:
+                        type: integer
                 lastSyncedTime:
                   type: string
                   format: date-time
@@ -1657,6 +1673,8 @@ spec:
                         type: string
                       lastTransitionTime:
                         type: string
+                      observedGeneration:
+                        type: integer
                 lastSyncedTime:
                   type: string
                   format: date-time
@@ -1755,6 +1773,8 @@ spec:
                         type: string
                       lastTransitionTime:
                         type: string
+                      observedGeneration:
+                        type: integer
                 lastSyncedTime:
                   type: string
                   format: date-time

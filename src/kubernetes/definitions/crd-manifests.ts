@@ -108,9 +108,13 @@ function specSchema({ entryKind }: CustomResourceKind): Schema {
 const CONDITION = {
   type: 'object',
   required: ['status', 'type'],
-  properties: Object.fromEntries(
-    ['type', 'status', 'reason', 'message', 'lastTransitionTime'].map((name) => [name, { type: 'string' }]),
-  ),
+  properties: {
+    ...Object.fromEntries(
+      ['type', 'status', 'reason', 'message', 'lastTransitionTime'].map((name) => [name, { type: 'string' }]),
+    ),
+    // With this field, `kubectl wait` and `hanse connect status -wait` ignore the condition from before an edit.
+    observedGeneration: { type: 'integer' },
+  },
 }
 
 /** Returns the CRD of one kind. */
@@ -140,8 +144,6 @@ export function crdManifest(kind: CustomResourceKind): object {
 export const portExceptionManifest = (): object =>
   manifestOf(PORT_EXCEPTIONS, {
     shortNames: ['port-exception'],
-    // With this field, `kubectl wait` ignores the condition from before an edit.
-    condition: { ...CONDITION, properties: { ...CONDITION.properties, observedGeneration: { type: 'integer' } } },
     root: { description: 'Opens ports of pods in this namespace to clients outside the mesh', required: ['spec'] },
     spec: {
       type: 'object',
@@ -172,14 +174,10 @@ interface ManifestParts {
   readonly shortNames: readonly string[]
   readonly root: Schema
   readonly spec: Schema
-  readonly condition?: Schema
   readonly columns: readonly object[]
 }
 
-function manifestOf(
-  kind: KubeResourceType,
-  { shortNames, root, spec, condition = CONDITION, columns }: ManifestParts,
-): object {
+function manifestOf(kind: KubeResourceType, { shortNames, root, spec, columns }: ManifestParts): object {
   const { plural, version } = kind
   return {
     apiVersion: 'apiextensions.k8s.io/v1',
@@ -223,7 +221,7 @@ function manifestOf(
                 status: {
                   type: 'object',
                   properties: {
-                    conditions: { type: 'array', items: condition },
+                    conditions: { type: 'array', items: CONDITION },
                     lastSyncedTime: { type: 'string', format: 'date-time' },
                   },
                 },

@@ -55,6 +55,8 @@ export interface Condition {
   readonly lastTransitionTime: string
   readonly reason: string
   readonly message: string
+  /** The version of the resource that the condition describes. */
+  readonly observedGeneration?: number
 }
 
 export interface CustomResourceObject extends KubeObject {

@@ -22,7 +22,7 @@ export const PORT_EXCEPTIONS: KubeResourceType = {
 /** Opens container ports to callers outside the mesh. `service` is the pods' identity, or one of their Services. */
 export interface PortException extends KubeObject {
   readonly spec: { readonly service: string; readonly ports: readonly number[] }
-  readonly status?: { readonly conditions?: readonly (Condition & { readonly observedGeneration?: number })[] }
+  readonly status?: { readonly conditions?: readonly Condition[] }
 }
 
 /** Returns the ports that exceptions open on a pod. @param names - its identity and Services, without the namespace */

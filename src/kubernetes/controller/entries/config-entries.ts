@@ -5,7 +5,16 @@
  * Clusters with identical resources share the entry (entry-copies.ts). Different content, or an entry from another tool,
  * is a conflict that the status reports. The annotation `consul.hashicorp.com/migrate-entry: "true"` adopts such an entry.
  */
-import { type Clock, type Defaults, errorMessageOf, foldCase, HanseError, type Logger, resolveDefaults } from '#base'
+import {
+  type Clock,
+  type Defaults,
+  errorMessageOf,
+  foldCase,
+  HanseError,
+  type Logger,
+  ObjectIdentityMemo,
+  resolveDefaults,
+} from '#base'
 import { encodePathSegment, type HttpClient, nonNullList } from '#client'
 import { any, configEntryToJson as bodyOf, bool, type ConfigEntry, configEntryName as nameOf } from '#codec'
 import { decodeEntryValue, normalizeEntry } from '#mesh'
@@ -456,6 +465,9 @@ const notSynced = (error: unknown, clock: Clock): NewCondition => ({
   now: formatKubeTimestamp(clock.wallMs()),
 })
 
+/** The kinds whose CRD lacks `observedGeneration`, because it is Consul's or that of an earlier release. */
+const kindsWithoutGeneration = new ObjectIdentityMemo<Set<CustomResourceKind>>()
+
 async function updateStatus(
   kind: CustomResourceKind,
   { metadata, status }: CustomResourceObject,
@@ -464,8 +476,11 @@ async function updateStatus(
 ): Promise<void> {
   const { name, namespace } = metadata
   const before = status?.conditions?.find(({ type }) => type === 'Synced')
+  const withoutField = kindsWithoutGeneration.get([api], () => new Set())
+  const observedGeneration = withoutField.has(kind) ? undefined : metadata.generation
   const isSame =
     before?.status === condition.status &&
+    (observedGeneration === undefined || before.observedGeneration === observedGeneration) &&
     before.reason === condition.reason &&
     (before.message === condition.message ||
       // Only server errors are throttled, because their text may differ with each retry.
@@ -475,15 +490,25 @@ async function updateStatus(
   const lastSyncedTime = condition.status === 'True' ? now : status?.lastSyncedTime
   if (condition.status === 'False')
     log.warn('failed to sync a custom resource', { kind: kind.kind, name, reason: condition.message })
-  await api.apply<CustomResourceObject>(
-    kind,
-    {
-      metadata: { name, ...(namespace === undefined ? {} : { namespace }) },
-      status: {
-        conditions: [{ type: 'Synced', ...condition, lastTransitionTime }],
-        ...(lastSyncedTime === undefined ? {} : { lastSyncedTime }),
+  const apply = (generation: Pick<Condition, 'observedGeneration'>) =>
+    api.apply<CustomResourceObject>(
+      kind,
+      {
+        metadata: { name, ...(namespace === undefined ? {} : { namespace }) },
+        status: {
+          conditions: [{ type: 'Synced', ...condition, lastTransitionTime, ...generation }],
+          ...(lastSyncedTime === undefined ? {} : { lastSyncedTime }),
+        },
       },
-    },
-    'status',
-  )
+      'status',
+    )
+  if (observedGeneration === undefined) return void (await apply({}))
+  try {
+    const applied = await apply({ observedGeneration })
+    if (applied.status?.conditions?.[0]?.observedGeneration === undefined) withoutField.add(kind)
+  } catch (error) {
+    if (!errorMessageOf(error).includes('observedGeneration')) throw error
+    withoutField.add(kind)
+    await apply({})
+  }
 }
