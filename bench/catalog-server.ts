@@ -177,6 +177,7 @@ function noAgent(): AgentBackend {
     events: { list: absent, onEvent: absent },
     federationStatus: absent,
     connectedProxies: refuse,
+    proxyAcknowledgements: refuse,
     gatewayTraffic: refuse,
   }
 }

@@ -394,7 +394,14 @@ export const ROUTE_SECTIONS: Readonly<Record<string, Readonly<Record<string, Rou
       "Receives a mesh gateway's traffic report.",
       'service:write on the gateway, or event:write on `mesh-gateway-traffic`',
     ],
-    'GET /v1/internal/proxies': ['Lists the connected proxies. `?service=` filters them by service.', 'service:read'],
+    'GET /v1/internal/proxies/acknowledgements': [
+      'Reports whether the proxies have acknowledged the config entry `?kind=` and `?name=`, or all changes. Repeat the request with `?at=` and the `Index` of the first response.',
+      'service:read, or mesh:read',
+    ],
+    'GET /v1/internal/proxies': [
+      'Lists the connected proxies, and the registered ones that are not connected, with their states. `?service=` filters them by service, and `?omit-upstreams` shortens the response.',
+      'service:read',
+    ],
     'GET /v1/internal/traffic': [
       'Returns the observed traffic in all datacenters, per service and per caller-callee pair. Accepts `?window=`, `?end=`, `?service=`, `?namespace=`, `?datacenter=`, `?pods` and `?group=datacenter`.',
       'service:read',

@@ -27,6 +27,7 @@ export interface AgentRole
     | 'trafficRecorder'
     | 'federationStatus'
     | 'connectedProxies'
+    | 'proxyAcknowledgements'
     | 'gatewayTraffic'
   > {
   /** Returns the sections of `hanse info` that depend on the role. */
@@ -166,6 +167,9 @@ export class AgentAdapter implements AgentBackend {
     this.#dependencies.role.trafficRecorder(...asked)
   readonly federationStatus: AgentRole['federationStatus'] = (...asked) =>
     this.#dependencies.role.federationStatus(...asked)
+  readonly proxyAcknowledgements: AgentRole['proxyAcknowledgements'] = (...asked) =>
+    this.#dependencies.role.proxyAcknowledgements(...asked)
+
   readonly connectedProxies: AgentRole['connectedProxies'] = (...asked) =>
     this.#dependencies.role.connectedProxies(...asked)
   readonly gatewayTraffic: AgentRole['gatewayTraffic'] = (...asked) => this.#dependencies.role.gatewayTraffic(...asked)

@@ -120,7 +120,7 @@ async function startComponents(
   // Some components depend on components that were created after them. Inject those dependencies now.
   core.certificates.connect(() => own.leafs?.certificates() ?? [])
   core.runway.leafs = own.leafs
-  core.proxies.connect({ nodeName: config.nodeName, proxyConfigs: own.proxies, envoys: own.envoys })
+  core.proxies.connect({ proxyConfigs: own.proxies, envoys: own.envoys })
 
   // Startup is complete. Begin serving requests, unless a shutdown is already required.
   core.mustStop.throwIfAborted()

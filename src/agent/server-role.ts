@@ -5,7 +5,7 @@
 import { WorkerPool } from '#api'
 import { errorMessageOf, formatDuration, NS_PER_MS, openFileLimit, sleep } from '#base'
 import { DCSpecificRequest } from '#codec'
-import { proxies } from '#endpoints'
+import { proxies, proxyAcknowledgements } from '#endpoints'
 import type { ProxyConfigWatcher } from '#proxy-watch'
 import type { AgentRole } from './agent-adapter.ts'
 import type { ProcessDependencies } from './assembly.ts'
@@ -36,6 +36,10 @@ export function serverRole(config: RuntimeConfig, core: ServerCore, proxyConfigs
     async connectedProxies(args, caller) {
       federation.requireProxyListSupport(args.Datacenter || config.datacenter)
       return endpoints.call(proxies.listDatacenterProxies, args, caller)
+    },
+    async proxyAcknowledgements(args, caller) {
+      federation.requireProxyListSupport(args.Datacenter || config.datacenter)
+      return endpoints.call(proxyAcknowledgements, args, caller)
     },
     gatewayTraffic: (report, caller) => endpoints.call(federation.trafficOperation, report, caller),
   }

@@ -20,9 +20,9 @@ function member(name: string, role: string, status: Member['status'] = 'alive'):
 
 const NOBODY = { list: () => [] }
 
-function proxy(id: string, dataPlane: ConnectedProxy['dataPlane'], ...refused: readonly string[]): ConnectedProxy {
+function proxy(id: string, dataPlane: ConnectedProxy['dataPlane'], ...refused: readonly string[]) {
   const refusals = refused.map((name) => ({ Kind: 'listeners', Names: [name], Reason: 'bad' }))
-  return { id, node: 'n1', dataPlane, version: '', sinceMs: 0, refusals, told: () => undefined }
+  return { id, dataPlane, refusals }
 }
 
 test('gauges report catalog and store contents, member counts and memory use', async (t) => {

@@ -21,7 +21,7 @@ export interface UsageGaugesDependencies {
   readonly state: State
   readonly lan: Pick<GossipPool, 'members'>
   /** The proxies connected to this server. */
-  readonly proxies: { list(): readonly ConnectedProxy[] }
+  readonly proxies: { list(): readonly Pick<ConnectedProxy, 'dataPlane' | 'refusals'>[] }
   readonly clock: Clock
   readonly metrics: Metrics
 }

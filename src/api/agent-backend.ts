@@ -8,6 +8,8 @@
  */
 import type { LogListener, Metrics } from '#base'
 import type {
+  AcknowledgementsReply,
+  AcknowledgementsRequest,
   AgentCheckDefinition,
   AgentServiceDefinition,
   GatewayTrafficRequest,
@@ -218,6 +220,8 @@ export interface AgentBackend {
    * runs Consul instead of Hanse.
    */
   connectedProxies(args: ProxiesRequest, caller: CallOptions): Promise<ProxiesReply>
+  /** Returns whether a datacenter's proxies have acknowledged a change. */
+  proxyAcknowledgements(args: AcknowledgementsRequest, caller: CallOptions): Promise<AcknowledgementsReply>
   /** Accepts a mesh gateway's traffic report. Rejects clients that may not register that gateway. */
   gatewayTraffic(report: GatewayTrafficRequest, caller: CallOptions): Promise<unknown>
 }

@@ -30,6 +30,7 @@ import { kvRoutes } from './routes/kv.ts'
 import { operatorRoutes } from './routes/operator.ts'
 import { peeringRoutes } from './routes/peering.ts'
 import { primaryPromotionRoutes } from './routes/promotion.ts'
+import { proxyRoutes } from './routes/proxies.ts'
 import { preparedQueryRoutes } from './routes/query.ts'
 import { trustRotationRoutes } from './routes/rotation.ts'
 import { sessionRoutes } from './routes/session.ts'
@@ -122,6 +123,7 @@ export function createHttpApi(options: HttpApiOptions): HttpServer {
       ...trustRotationRoutes(context),
       ...snapshotRoutes(context),
       ...trafficMetricsRoutes(context),
+      ...proxyRoutes(agent),
       ...troubleshootRoutes(context, agent),
       ...uiTopologyRoutes(context),
       ...uiCatalogRoutes(context, options.domain ?? DEFAULT_DOMAIN),

@@ -80,6 +80,8 @@ export function resolveDefaults(generation = '') {
     localIntentions: since('0.3'),
     /** If the servers reject an edit of a ServiceIntentions, its new denies and removed allows still take effect. */
     narrowsOnRejectedEdit: since('0.3'),
+    /** A healthy proxy on a machine that never connects is a problem. `consul connect proxy` works without connecting. */
+    expectsAllProxies: since('0.4'),
   } as const
 }
 /** The options of a generation. */

@@ -10,6 +10,7 @@ import {
   ACLPolicy,
   ACLRole,
   ACLToken,
+  AcknowledgementsReply,
   CheckServiceNode,
   Intention,
   KeyringResponse,
@@ -93,6 +94,12 @@ export const explainDiscoveryChainResource = (service: string): ApiResource<Chai
 export const CONNECTED_PROXIES_RESOURCE: ApiResource<ProxiesReply> = {
   path: '/v1/internal/proxies',
   kind: ProxiesReply,
+}
+
+/** Whether a datacenter's proxies have acknowledged a change. */
+export const PROXY_ACKNOWLEDGEMENTS_RESOURCE: ApiResource<AcknowledgementsReply> = {
+  path: '/v1/internal/proxies/acknowledgements',
+  kind: AcknowledgementsReply,
 }
 
 /** The observed traffic of all datacenters. Only Hanse servers support it. */

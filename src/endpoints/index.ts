@@ -55,7 +55,6 @@ export {
   redirectedPortsOf,
   type ServiceAddresses,
 } from './catalog/pod-addresses.ts'
-export * as proxies from './catalog/proxies.ts'
 export { readPublishedExports } from './catalog/published-exports.ts'
 export {
   type AliasCheckTarget,
@@ -126,7 +125,7 @@ export { MAX_STALE_RESULT_AGE_MS } from './forwarding/cached-reads.ts'
 export { ForwardingEndpoints } from './forwarding/forwarding-endpoints.ts'
 export type { ForwardingEndpointsOptions } from './forwarding/forwarding-options.ts'
 export type { ServerCall, ServerTransport } from './forwarding/server-transport.ts'
-export { type LeaderContact, UP_TO_DATE_LEADER_CONTACT } from './freshness.ts'
+export { type LeaderContact, STORE_UNRESPONSIVE_AFTER_MS, UP_TO_DATE_LEADER_CONTACT } from './freshness.ts'
 export * as internal from './internal.ts'
 export * as kvs from './kv/kvs.ts'
 export * as session from './kv/session.ts'
@@ -150,11 +149,13 @@ export { ANY_DATACENTER, defineCallOperation, defineWriteOperation } from './ope
 export type {
   AutoEncryptTlsSettings,
   ConnectedProxy,
+  ConnectedProxyState,
   ConsulMember,
   ConsulMemberDirectory,
   DatacenterServer,
   ForwardedRpcRequest,
   OperationDependencies,
+  ProxyDirectory,
   RemoteStreamRequest,
   RpcRouter,
   ServerCluster,
@@ -189,6 +190,15 @@ export * as takeover from './operator/takeover.ts'
 export { isDatacenterInUse } from './operator/takeover.ts'
 export { GRPC_TRUST_BUNDLES_PATH, TrustBundleHandler } from './operator/trust-bundles.ts'
 export { type AclFilteredReply, AclPermissions, type AuthorizationContext, filterVisibleItems } from './permissions.ts'
+export { proxyAcknowledgements } from './proxies/acknowledgements.ts'
+export * as proxies from './proxies/proxies.ts'
+export {
+  oncePerProcess,
+  type RegisteredProxyState,
+  registeredProxies,
+  resolveProxyStates,
+} from './proxies/proxy-states.ts'
+export { proxyKey, surveyDatacenter } from './proxies/survey.ts'
 export * as preparedQuery from './queries/prepared-query.ts'
 export { resolvePreparedQuery } from './queries/query-lookup.ts'
 export { recoveryTokenPermissions } from './recovery.ts'

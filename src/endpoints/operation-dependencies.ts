@@ -12,7 +12,9 @@ import type {
   ConsulServerProbe,
   DatacenterMap,
   IssuedCert,
+  ProxyDisconnection,
   ProxyNack,
+  ProxyState,
   ProxyUpstream,
   RaftStats,
   TakeoverServer,
@@ -162,6 +164,13 @@ export interface StalenessReporter {
   lastContactMs(): number
 }
 
+/** Whether a connected proxy has its configuration, since when (Unix time in milliseconds), and if not, why. */
+export interface ConnectedProxyState {
+  readonly state: ProxyState
+  readonly sinceMs: number
+  readonly reason: string
+}
+
 /** A proxy that gets its configuration from this server. */
 export interface ConnectedProxy {
   readonly id: string
@@ -171,12 +180,33 @@ export interface ConnectedProxy {
   readonly version: string
   readonly sinceMs: number
   readonly refusals: readonly ProxyNack[]
-  /** Returns a summary of the last configuration pushed to the proxy, or undefined if none was pushed yet. */
-  told(): { readonly certificateEnds: string; readonly upstreams: readonly ProxyUpstream[] } | undefined
+  /** Whether the client has proved that it may act as the proxy. */
+  readonly isAuthorized: boolean
+  /** @param index - if not 0, the proxy counts as current once it has acknowledged the changes up to this index */
+  status(index: number): ConnectedProxyState
+  /** Returns when the last certificate that the proxy acknowledged expires; empty if there is none. */
+  certificateEnds(): string
+  /** Returns the upstreams in the last configuration that was pushed to the proxy. */
+  upstreams(): readonly ProxyUpstream[]
   /** Returns a service's application ports in the last configuration that Envoy acknowledged. */
   acknowledgedPorts?(service: string): readonly number[]
   /** Returns the other proxy registrations that this Envoy serves, if it is the sidecar of several services. */
   additional?(): readonly { readonly id: string; readonly certificateEnds: string }[]
+}
+
+/** What this server knows about proxies, apart from the catalog. */
+export interface ProxyDirectory {
+  /** Lists the proxies connected to this server. */
+  list(): readonly ConnectedProxy[]
+  disconnections(): readonly ProxyDisconnection[]
+  /** Whether a route is held back until another datacenter's mesh gateways know its new subset. */
+  holdsRoutes(): boolean
+  /** Whether the node has an agent of Consul, which configures its proxies itself. */
+  runsConsul(node: string): boolean
+  /** Returns when this server first found a registered proxy connected to no server. */
+  missingSinceMs(key: string): number | undefined
+  /** Whether a healthy proxy on a machine is expected to connect, even if no server remembers that it ever did. */
+  readonly expectsAllProxies: boolean
 }
 
 /** The intention features that Consul and earlier Hanse versions lack. */
@@ -261,8 +291,12 @@ export interface OperationDependencies {
   readonly keyring: GossipKeyrings
   /** Fires user events. If unset, the operation fails. */
   readonly events?: UserEventBroadcaster
-  /** Lists the proxies connected to this server. If unset, there are none. */
-  readonly proxies?: () => readonly ConnectedProxy[]
+  /** If unset, no proxy is connected to this server. */
+  readonly proxies?: ProxyDirectory
+  /** In a secondary, replicates the config entries that the primary has now. Returns whether that succeeded. */
+  readonly replicateConfigEntries?: () => Promise<boolean>
+  /** Lists the datacenters of the federation, including this one and those that are unreachable. */
+  readonly expectedDatacenters?: () => readonly string[]
   /** The traffic that this server's proxies have reported. Unset if collection is disabled. */
   readonly traffic?: TrafficStore | undefined
   /** The queues and recent results of traffic queries. If unset, those queries fail. */

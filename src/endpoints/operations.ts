@@ -8,7 +8,6 @@ import * as connectCa from './ca/connect-ca.ts'
 import * as catalog from './catalog/catalog.ts'
 import * as coordinate from './catalog/coordinate.ts'
 import * as health from './catalog/health.ts'
-import * as proxies from './catalog/proxies.ts'
 import { watchRoutableInstances } from './catalog/routable-instances.ts'
 import * as configEntry from './config/config-entry.ts'
 import * as discoveryChain from './config/discovery-chain.ts'
@@ -25,6 +24,9 @@ import { mergePlan } from './operator/invited-merge.ts'
 import * as operator from './operator/operator.ts'
 import * as status from './operator/status.ts'
 import * as takeover from './operator/takeover.ts'
+import { proxyAcknowledgements } from './proxies/acknowledgements.ts'
+import * as proxies from './proxies/proxies.ts'
+import { ownProxySurvey } from './proxies/survey.ts'
 import * as preparedQuery from './queries/prepared-query.ts'
 import * as traffic from './traffic/traffic.ts'
 
@@ -152,6 +154,8 @@ export const allRpcOperations: readonly AnyOperation[] = [
   operator.autopilotState,
   proxies.listDatacenterProxies,
   proxies.listLocalProxies,
+  ownProxySurvey,
+  proxyAcknowledgements,
   watchRoutableInstances,
   preparedQuery.apply,
   preparedQuery.execute,

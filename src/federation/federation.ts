@@ -16,12 +16,14 @@ import { createPrimaryCaClient } from './primary-ca.ts'
 import { PrimaryIdentityGuard } from './replication/primary-identity.ts'
 import { createReplicateNowOperation, waitUntilWriteReplicated } from './replication/read-your-writes.ts'
 import { ReplicationManager } from './replication/replicators.ts'
+import { readExpectedDatacenters } from './status/expected-datacenters.ts'
 import {
   createFederationStatusOperation,
   type FederationStatusOperation,
   requireHanseServers,
 } from './status/status-call.ts'
 import { FederationStatusReporter } from './status/status-reporter.ts'
+import { PLACEHOLDER_PRIMARY_NAME } from './trust/join/invitation.ts'
 import { setUpStaleSecretsCheck } from './trust/kubernetes/secrets-check.ts'
 import { setUpMemberManagement } from './trust/members/membership.ts'
 import { setUpPromotion } from './trust/promotion/promotions.ts'
@@ -262,6 +264,18 @@ export class Federation {
     const endpoints = this.#endpoints
     if (endpoints)
       await waitUntilWriteReplicated(method, { ...this.#dependencies, endpoints, operation: this.#replicateNow })
+  }
+
+  /** Replicates the config entries that the primary has now. Returns whether that succeeded. */
+  replicateConfigEntries(): Promise<boolean> {
+    return this.#connected.call(this.#replicateNow, { Type: 'config-entries' }, { internal: true })
+  }
+
+  /** Lists the datacenters of the federation, including this one and those that are unreachable. */
+  expectedDatacenters(): readonly string[] {
+    const expected = this.isActive ? this.#dependencies.state.read(readExpectedDatacenters).value : []
+    const names = [this.#options.datacenter, this.#options.primaryDatacenter, ...expected, ...this.router.datacenters()]
+    return [...new Set(names)].filter((name) => name !== PLACEHOLDER_PRIMARY_NAME).sort()
   }
 
   /** Serves GET /v1/acl/replication. `enabled` is whether ACLs are enabled. */

@@ -42,12 +42,6 @@ export const meshError = errorTable({
     hint: () =>
       "to check the proxy's registration, request /v1/agent/service/<id>, or run: hanse catalog services -tags",
   },
-  REGISTRATION_TOKEN_DENIED: {
-    status: 403,
-    message: ({ id, reason }: { id: string; reason: string }) =>
-      `Cannot configure proxy "${id}" with the token of its registration: ${reason}`,
-    hint: () => 'register the service again with a token that has its service identity',
-  },
   UNKNOWN_PROXY: {
     status: 404,
     message: ({ id, node }: { id: string; node: string }) =>

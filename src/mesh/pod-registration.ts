@@ -31,5 +31,7 @@ export const VIRTUAL_NODE_NAME_SUFFIX = '-virtual'
 export const CLUSTER_IP_TAGS = ['virtual', 'dual_stack_virtual'] as const
 /** The `Notes` of the critical check of an instance whose sidecar does not serve it yet. */
 export const JOINING_CHECK_NOTES = 'joining'
+/** The `Notes` of the passing check of a pending pod, whose Service has `publishNotReadyAddresses`. */
+export const STARTING_CHECK_NOTES = 'starting'
 /** The `Notes` of the critical check of a standby instance, which is no failure. */
 export const STANDBY_CHECK_NOTES = 'standby'

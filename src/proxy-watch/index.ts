@@ -4,9 +4,11 @@
 
 export { authorizeAdditionalProxies, withAdditionalProxies } from './additional-proxies.ts'
 export type { ProxyConfigSnapshot } from './cached-config.ts'
+export type { ConfigProgress } from './config-progress.ts'
 export { readIssuerPolicy } from './issuer-policy.ts'
 export { type PodDialers, podDialersOf } from './pod-dialers.ts'
 export {
+  gatewaySubscriberId,
   type ProxyConfigOptions,
   ProxyConfigWatcher,
   type ProxyRef,

@@ -7,16 +7,20 @@
  * because a proxy sends its next request as soon as it has a response.
  *
  * Beside a client agent, as beside Consul's, Envoy's token only proves that it may act as the proxy. The config is built
- * with the token of the proxy's registration, which must pass the same check.
+ * with the token of the proxy's registration, which must pass the same check. If it does not, for example because it
+ * has expired, Envoy's own token takes its place, so that the proxy still gets new denies.
  */
-import { HanseError, type Timer, waitForAbort } from '#base'
+import { errorMessageOf, HanseError, type Timer, waitForAbort } from '#base'
 import { Node, NodeService } from '#codec'
 import { type AclPermissions, requireServiceWrite } from '#endpoints'
 import { additionalProxyIds, meshError, type ProxyConfig, registrationDigest } from '#mesh'
+import { RateLimitedLog } from '#net'
 import type { ServiceInstance, StateReadResult } from '#state'
 import { authorizeAdditionalProxies, type RegisteredProxy, withAdditionalProxies } from './additional-proxies.ts'
 import { CachedProxyConfig, type CallerDetail, type ProxyConfigSnapshot } from './cached-config.ts'
+import { ConfigProgress } from './config-progress.ts'
 import type { ProxyWatchDependencies, ProxyWatchServer } from './dependencies.ts'
+import { ProxyDisconnections } from './disconnections.ts'
 import { ProxyKeyAuditor } from './key-audit.ts'
 import { PendingChanges, RebuildScheduler } from './rebuild-scheduler.ts'
 import { type ProxySubscriber, ProxySubscribers } from './subscribers.ts'
@@ -30,6 +34,8 @@ const PENDING_WAIT_MS = 3_000
 /** Maximum number of cached configs that no request is currently using. */
 const MAX_IDLE_CONFIGS = 1_000
 
+const NOT_POLLING = 'it has stopped requesting its configuration'
+
 /** A registered proxy. `node` defaults to this server's node. */
 export type RegisteredProxyRef = {
   readonly id: string
@@ -39,9 +45,9 @@ export type RegisteredProxyRef = {
 }
 /**
  * Identifies a proxy. A registered proxy is identified by its ID. A mesh gateway that is not registered yet is
- * identified by its service name.
+ * identified by its service name. Its LAN address then tells which registration it has, if any.
  */
-export type ProxyRef = RegisteredProxyRef | { readonly meshGateway: string }
+export type ProxyRef = RegisteredProxyRef | { readonly meshGateway: string; readonly address?: string | undefined }
 
 /** The client that requests a proxy config: its token and abort signal. */
 export interface ProxyConfigClient {
@@ -55,6 +61,8 @@ export interface ProxyConfigClient {
   readonly isEnvoy?: boolean
   /** Whether the config must list its `KnownCallers`. */
   readonly hasLanes?: boolean
+  /** Receives the changes and builds. The client reports what it sends, and what the proxy acknowledges. */
+  readonly progress?: ConfigProgress
   /** Called after each authorization, before the config is built. It may throw to refuse the proxy. */
   readonly admit?: ((proxy: ServiceInstance, isReadOnly: boolean) => void) | undefined
 }
@@ -83,6 +91,8 @@ interface CacheEntry {
 interface Grant {
   readonly caller: AclPermissions
   readonly rights: AclPermissions
+  /** The token that has `rights`. */
+  readonly token: string
   readonly key: string
 }
 
@@ -91,6 +101,10 @@ const isNamed = (service: NodeService | undefined, digest: string | undefined): 
 
 const representedService = ({ Kind, Service, Proxy: sidecar }: NodeService): string =>
   Kind === 'connect-proxy' ? sidecar.DestinationServiceName : Service
+
+/** Returns the ID under which a built-in mesh gateway is a subscriber. Its node is empty. */
+export const gatewaySubscriberId = ({ meshGateway, address }: Exclude<ProxyRef, RegisteredProxyRef>): string =>
+  address ? `${meshGateway}@${address}` : ''
 
 const hasPending = (proxyConfig: ProxyConfig): boolean =>
   'Clusters' in proxyConfig && proxyConfig.Clusters.some(({ Targets }) => Targets.some(({ Pending }) => Pending))
@@ -106,12 +120,18 @@ export class ProxyConfigWatcher {
   readonly #subscribers: ProxySubscribers
   readonly #pools = createWatchPools()
   readonly #scheduler: RebuildScheduler
+  readonly #warnings: RateLimitedLog
   readonly trust: ProxyTrustLedger
+  readonly disconnections: ProxyDisconnections
 
   constructor(here: ProxyWatchServer, dependencies: ProxyWatchDependencies) {
     this.#here = here
     this.#dependencies = dependencies
-    this.#subscribers = new ProxySubscribers(dependencies.clock)
+    this.disconnections = new ProxyDisconnections(dependencies)
+    this.#subscribers = new ProxySubscribers(dependencies.clock, ({ id, node, isEnvoy, progress }) => {
+      if (!isEnvoy) this.disconnections.record(node, id, NOT_POLLING, progress.behindSinceMs)
+    })
+    this.#warnings = new RateLimitedLog(dependencies.log, dependencies.clock)
     this.#scheduler = new RebuildScheduler(dependencies.clock)
     this.trust = new ProxyTrustLedger(dependencies.clock)
   }
@@ -119,6 +139,21 @@ export class ProxyConfigWatcher {
   /** Lists the proxies that are watching their config on this server. */
   subscribers(): readonly ProxySubscriber[] {
     return this.#subscribers.list()
+  }
+
+  /** Whether a route is held back until another datacenter's mesh gateways know its new subset. */
+  get holdsRoutes(): boolean {
+    return this.#pools.heldChains.size > 0
+  }
+
+  /** Starts to track a new connection of a proxy. */
+  progressOf({ id, node = this.#here.nodeName }: RegisteredProxyRef): ConfigProgress {
+    return new ConfigProgress(this.#dependencies, this.disconnections.sinceMs(node, id))
+  }
+
+  /** Records why a proxy's connection has ended. */
+  disconnected({ id, node = this.#here.nodeName }: RegisteredProxyRef, progress: ConfigProgress, reason: string): void {
+    this.disconnections.record(node, id, reason, progress.behindSinceMs)
   }
 
   /**
@@ -137,16 +172,26 @@ export class ProxyConfigWatcher {
     const deadline = clock.nowMs() + (isFirst ? PENDING_WAIT_MS : waitMs)
     const leftMs = () => deadline - clock.nowMs()
     let session: TrustLedgerSession | undefined
+    const progress = 'id' in name ? this.progressOf(name) : new ConfigProgress(this.#dependencies)
     try {
-      for await (const snapshot of this.follow(name, client, leftMs)) {
+      for await (const snapshot of this.follow(name, { ...client, progress }, leftMs)) {
+        progress.sent()
         const { proxyConfig } = snapshot
         const waits = isFirst ? hasPending(proxyConfig) : isKnown(snapshot)
         if (proxyConfig.Kind === 'connect-proxy') session ??= this.trust.open(proxyConfig.ProxyID, proxyConfig.Node)
         // Record the config as applied, because a sidecar sends a config's hash only after applying the config.
-        if (waits && !isFirst) session?.applied(proxyConfig, checksIssuers)
+        if (waits && !isFirst) {
+          session?.applied(proxyConfig, checksIssuers)
+          progress.acknowledged()
+        }
         if (!waits || leftMs() <= 0 || client.signal.aborted) return snapshot
       }
+    } catch (error) {
+      if ('id' in name && !client.signal.aborted)
+        this.disconnected(name, progress, `the server refused its request: ${errorMessageOf(error)}`)
+      throw error
     } finally {
+      progress.changed()
       session?.end()
     }
     throw client.signal.reason
@@ -165,15 +210,20 @@ export class ProxyConfigWatcher {
     waitMs: () => number,
   ): AsyncGenerator<ProxyConfigSnapshot, void> {
     const { signal, token, registrationToken = token, remoteAddress, isEnvoy, hasLanes, admit } = client
+    const { progress = new ConfigProgress(this.#dependencies) } = client
     const { clock, endpoints } = this.#dependencies
     const auditor = endpoints.audit && new ProxyKeyAuditor(endpoints, name, { token, remoteAddress, isEnvoy })
     const changes = new PendingChanges(this.#scheduler)
+    const onChange = (isUrgent?: boolean) => {
+      progress.changed()
+      changes.add(isUrgent)
+    }
     // The watches below outlive a rebuild. They are set up again only if the registration or the token has changed.
     let isCurrent: boolean
     // Not urgent, or rolling pods would delay denies. No config is returned without a new check of the token.
     const restart = () => {
       isCurrent = false
-      changes.add()
+      onChange()
     }
     for (;;) {
       isCurrent = true
@@ -182,14 +232,16 @@ export class ProxyConfigWatcher {
       if (!grant) continue
       const { caller, rights } = grant
       const { Kind, Service } = registered.service
-      admit?.(registered, Kind === 'mesh-gateway' && !rights.allows.serviceWrite(Service))
+      const isReadOnly = Kind === 'mesh-gateway' && !rights.allows.serviceWrite(Service)
+      admit?.(registered, isReadOnly)
+      const id = 'meshGateway' in name && !isReadOnly ? gatewaySubscriberId(name) : registered.service.ID
       const proxy = authorizeAdditionalProxies(registered, caller, rights)
       const callers = !hasLanes ? 'none' : rights.allows.serviceReadAll() ? 'names' : 'datacenters'
-      const entry = this.#acquire(name, registrationToken, grant, callers)
+      const entry = this.#acquire(name, grant, callers)
       const ends = [
         watch.onFire(restart),
         ...[...new Set([token, registrationToken])].map((each) => endpoints.onPermissionsChange(each, restart)),
-        entry.proxyConfig.onChange(changes.add),
+        entry.proxyConfig.onChange(onChange),
       ]
       signal.addEventListener('abort', restart, { once: true })
       let timer: Timer | undefined
@@ -197,6 +249,7 @@ export class ProxyConfigWatcher {
       let untrack: (() => void) | undefined
       try {
         while (isCurrent) {
+          progress.building()
           const snapshot = await entry.proxyConfig.get(proxy)
           // Check the token again: its permissions may have changed while the build waited for the certificate and the
           // upstreams.
@@ -207,7 +260,7 @@ export class ProxyConfigWatcher {
           yield snapshot
           if (signal.aborted) return
           const untrackPrevious = untrack
-          untrack = this.#subscribers.track(proxy.service.ID, proxy.node.Node, snapshot.proxyConfig, isEnvoy)
+          untrack = this.#subscribers.track(id, proxy.node.Node, snapshot.proxyConfig, progress, isEnvoy)
           untrackPrevious?.()
           timer ??= clock.after(waitMs(), restart)
           await changes.next()
@@ -332,18 +385,25 @@ export class ProxyConfigWatcher {
     }
   }
 
-  /** Checks the client's tokens. @throws PERMISSION_DENIED, ACL_NOT_FOUND, REGISTRATION_TOKEN_DENIED */
+  /** Checks the client's tokens. @throws PERMISSION_DENIED, ACL_NOT_FOUND */
   async #grant(service: NodeService, { token, registrationToken }: ProxyConfigClient): Promise<Grant> {
     const caller = await this.#authorize(service, token)
-    if (registrationToken === undefined) return { caller, rights: caller, key: caller.key }
+    const own = { caller, rights: caller, token, key: caller.key }
+    if (registrationToken === undefined) return own
     // Reading a mesh gateway is enough only for what the caller's own token may read.
     requireServiceWrite(caller, representedService(service))
     try {
       const rights = await this.#authorize(service, registrationToken)
-      return { caller, rights, key: `${caller.key} ${rights.key}` }
+      return { caller, rights, token: registrationToken, key: `${caller.key} ${rights.key}` }
     } catch (error) {
       if (!(error instanceof HanseError && error.status === 403)) throw error
-      throw meshError('REGISTRATION_TOKEN_DENIED', { id: service.ID, reason: error.message }, error)
+      const facts = { proxy: service.ID, error: error.message }
+      this.#warnings.warn(
+        service.ID,
+        "the token of a proxy's registration is denied: using the proxy's own token",
+        facts,
+      )
+      return own
     }
   }
 
@@ -373,8 +433,7 @@ export class ProxyConfigWatcher {
 
   #acquire(
     name: ProxyRef,
-    token: string,
-    { key: grantKey, rights: { key: rightsKey, allows } }: Grant,
+    { token, key: grantKey, rights: { key: rightsKey, allows } }: Grant,
     callers: CallerDetail,
   ): CacheEntry {
     const key = `${JSON.stringify(name)} ${token} ${grantKey} ${callers}`

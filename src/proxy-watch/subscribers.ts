@@ -4,6 +4,7 @@
  */
 import type { Clock, Timer } from '#base'
 import type { ProxyConfig } from '#mesh'
+import type { ConfigProgress } from './config-progress.ts'
 
 /**
  * How long a proxy stays listed after its last request. This exceeds the longest pause that an authorized proxy makes
@@ -22,21 +23,27 @@ export interface ProxySubscriber {
    * Envoy stays in the subscriber list for a while after the stream closes.
    */
   readonly isEnvoy: boolean
+  /** The progress of the last request. */
+  readonly progress: ConfigProgress
+  readonly openRequests: number
 }
 
 interface SubscriberState extends ProxySubscriber {
   proxyConfig: ProxyConfig
   isEnvoy: boolean
+  progress: ConfigProgress
   openRequests: number
   timer: Timer | undefined
 }
 
 export class ProxySubscribers {
   readonly #clock: Clock
+  readonly #onTimeout: (subscriber: ProxySubscriber) => void
   readonly #subscribers = new Map<string, SubscriberState>()
 
-  constructor(clock: Clock) {
+  constructor(clock: Clock, onTimeout: (subscriber: ProxySubscriber) => void = () => {}) {
     this.#clock = clock
+    this.#onTimeout = onTimeout
   }
 
   list(): readonly ProxySubscriber[] {
@@ -48,7 +55,7 @@ export class ProxySubscribers {
    *
    * @returns a function to call when the request finishes
    */
-  track(id: string, node: string, proxyConfig: ProxyConfig, isEnvoy = false): () => void {
+  track(id: string, node: string, proxyConfig: ProxyConfig, progress: ConfigProgress, isEnvoy = false): () => void {
     const key = keyOf(id, node)
     const known = this.#subscribers.get(key)
     const subscriber = known ?? {
@@ -57,17 +64,22 @@ export class ProxySubscribers {
       sinceMs: this.#clock.wallMs(),
       proxyConfig,
       isEnvoy,
+      progress,
       openRequests: 0,
       timer: undefined,
     }
     subscriber.proxyConfig = proxyConfig
     subscriber.isEnvoy = isEnvoy
+    subscriber.progress = progress
     subscriber.openRequests++
     subscriber.timer?.cancel()
     this.#subscribers.set(key, subscriber)
     return () => {
       if (--subscriber.openRequests > 0 || this.#subscribers.get(key) !== subscriber) return
-      subscriber.timer = this.#clock.after(SUBSCRIBER_TIMEOUT_MS, () => this.#subscribers.delete(key))
+      subscriber.timer = this.#clock.after(SUBSCRIBER_TIMEOUT_MS, () => {
+        this.#subscribers.delete(key)
+        this.#onTimeout(subscriber)
+      })
     }
   }
 

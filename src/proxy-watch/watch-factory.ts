@@ -38,6 +38,8 @@ export interface SharedWatchPools {
   readonly chains: SharedWatches<SharedChain>
   readonly parts: SharedWatches<WatchHandle>
   readonly callers: SharedWatches<KnownCallersWatch>
+  /** The chains whose new version waits for another datacenter's gateways. */
+  readonly heldChains: Set<WatchHandle>
 }
 
 export const createWatchPools = (): SharedWatchPools => ({
@@ -45,6 +47,7 @@ export const createWatchPools = (): SharedWatchPools => ({
   chains: new SharedWatches(),
   parts: new SharedWatches(),
   callers: new SharedWatches(),
+  heldChains: new Set(),
 })
 
 /** The ACL token that a proxy's watches use, and the callback that the watches call after a change. */
@@ -84,11 +87,18 @@ class SharedChain implements WatchHandle {
   readonly #clock: Clock
   readonly #log: Logger
   readonly #metrics: ProxyWatchDependencies['metrics']
+  readonly #held: Set<WatchHandle>
   #lastValid: CompiledDiscoveryChain | undefined
   /** When the chain began to wait for another datacenter's gateways; undefined if it is not waiting. */
   #waitingSinceMs: number | undefined
 
-  constructor(datacenter: string, { state, clock, log, metrics }: ProxyWatchDependencies, onChange: () => void) {
+  constructor(
+    datacenter: string,
+    { state, clock, log, metrics }: ProxyWatchDependencies,
+    held: Set<WatchHandle>,
+    onChange: () => void,
+  ) {
+    this.#held = held
     this.#part = new StateWatch(state, onChange)
     this.#alarm = new Alarm(clock, () => {
       this.#part.end()
@@ -109,6 +119,7 @@ class SharedChain implements WatchHandle {
   get(compile: Compile, placeholder: Compile): CompiledDiscoveryChain {
     return this.#part.get([], (tx) => {
       countRecomputation(this.#metrics, 'chain')
+      this.#held.delete(this)
       try {
         this.#lastValid = reuseIfEqual(this.#lastValid, this.#onceRoutable(tx, compile(tx)))
         return this.#lastValid
@@ -127,6 +138,7 @@ class SharedChain implements WatchHandle {
   end(): void {
     this.#part.end()
     this.#alarm.end()
+    this.#held.delete(this)
   }
 
   /** Returns `next`, or the previous chain while remote gateways may not know a subset that `next` adds. */
@@ -139,6 +151,7 @@ class SharedChain implements WatchHandle {
     const waits = nowMs < untilMs
     this.#waitingSinceMs = waits ? sinceMs : undefined
     this.#alarm.set(waits ? untilMs : undefined)
+    if (waits) this.#held.add(this)
     return waits ? previous : next
   }
 }
@@ -211,7 +224,8 @@ export class WatchFactory {
    * @param key - must identify all inputs of the chain other than config entries
    */
   chain(key: string): DiscoveryChainRef {
-    const make = (onChange: () => void) => new SharedChain(this.here.datacenter, this.dependencies, onChange)
+    const make = (onChange: () => void) =>
+      new SharedChain(this.here.datacenter, this.dependencies, this.#pools.heldChains, onChange)
     return this.#pools.chains.use(key, this.#owner.onChange, make)
   }
 

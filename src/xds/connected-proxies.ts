@@ -4,6 +4,7 @@
  */
 import type { Clock, Metrics } from '#base'
 import type { ProxyConfig } from '#mesh'
+import type { ConfigProgress } from '#proxy-watch'
 import type { Nack } from './delta/types.ts'
 
 /** An Envoy with an open xDS stream. */
@@ -12,20 +13,31 @@ export interface ConnectedProxy {
   readonly node: string
   /** Envoy's version; empty if it reports none. */
   readonly version: string
+  /** False if Envoy reports a version that is too old. */
+  readonly isSupported: boolean
   readonly sinceMs: number
+  readonly progress: ConfigProgress
+  /** Whether the stream's token may act as the proxy. */
+  readonly isAuthorized: boolean
+  /** The last config whose certificates Envoy has ACKed. */
+  readonly trusted?: ProxyConfig | undefined
+  /** When the first of the current `refusals` occurred. */
+  readonly refusingSinceMs: number | undefined
   /** The resources that Envoy rejected (NACK) or that could not be generated. */
   readonly refusals: readonly Nack[]
   /** The last config whose listeners, with everything that they need, Envoy has ACKed. */
   readonly acknowledged?: ProxyConfig | undefined
 }
 
-type Identity = Pick<ConnectedProxy, 'id' | 'node' | 'version'>
+type Identity = Pick<ConnectedProxy, 'id' | 'node' | 'version' | 'isSupported' | 'progress'>
 
 /** A stream's handle on its registry entry. */
 export interface StreamRegistration {
   /** Counts a NACK, or a resource that could not be generated. */
   countNack(): void
-  acknowledge(config: ProxyConfig): void
+  authorize(): void
+  /** Records what Envoy has ACKed of a config: all of it, its certificates, or neither. */
+  update(config: ProxyConfig, acked: 'all' | 'trust' | 'nothing', isRefusing: boolean): void
   end(): void
 }
 
@@ -38,13 +50,24 @@ class Stream implements ConnectedProxy {
   readonly node: string
   readonly version: string
   readonly sinceMs: number
+  readonly isSupported: boolean
+  readonly progress: ConfigProgress
+  isAuthorized = false
   acknowledged: ProxyConfig | undefined
+  trusted: ProxyConfig | undefined
+  refusingSinceMs: number | undefined
   readonly #nacks: () => readonly Nack[]
 
-  constructor({ id, node, version }: Identity, sinceMs: number, refusals: () => readonly Nack[]) {
+  constructor(
+    { id, node, version, isSupported, progress }: Identity,
+    sinceMs: number,
+    refusals: () => readonly Nack[],
+  ) {
     this.id = id
     this.node = node
     this.version = version
+    this.isSupported = isSupported
+    this.progress = progress
     this.sinceMs = sinceMs
     this.#nacks = refusals
   }
@@ -85,8 +108,16 @@ export class ConnectedProxies {
     this.#updateGauge()
     return {
       countNack: () => this.#metrics.count('hanse.xds.refused'),
-      acknowledge: (config) => {
+      authorize: () => {
+        connected.isAuthorized = true
+      },
+      update: (config, acked, isRefusing) => {
+        connected.refusingSinceMs = isRefusing ? (connected.refusingSinceMs ?? this.#clock.wallMs()) : undefined
+        if (acked === 'nothing') return
+        connected.trusted = config
+        if (acked === 'trust') return
         connected.acknowledged = config
+        connected.progress.acknowledged()
       },
       end: () => {
         this.#all.delete(connected)

@@ -157,17 +157,30 @@ test('a relayed stream gets what the token of its registration may read', async 
     assert.match(await (await relay.connect('gateway', reader.SecretID)).end(), /^7 .*service:write/)
   })
 
-  await t.test('the stream ends when its registration gets another token, or loses it', async () => {
-    const first = await relay.connect(WEB.ID, envoy)
-    await first.receives(API_CLUSTER)
-    relay.register(WEB, owner.SecretID)
-    assert.match(await first.end(), /^14 the registration of this proxy has changed/)
-    const second = await relay.connect(WEB.ID, envoy)
-    await second.receives(API_CLUSTER)
-    await api(server, 'DELETE', `acl/token/${owner.AccessorID}`)
-    assert.match(await second.end(), /^7 .*with the token of its registration: ACL not found/)
-    assert.ok(![...relay.log, ...server.log].some((line) => line.includes(owner.SecretID) || line.includes(envoy)))
-  })
+  await t.test(
+    'the stream ends when its registration gets another token, and outlives the loss of that token',
+    async () => {
+      const first = await relay.connect(WEB.ID, envoy)
+      await first.receives(API_CLUSTER)
+      relay.register(WEB, owner.SecretID)
+      assert.match(await first.end(), /^14 the registration of this proxy has changed/)
+      const second = await relay.connect(WEB.ID, envoy)
+      await second.receives(API_CLUSTER)
+      await api(server, 'DELETE', `acl/token/${owner.AccessorID}`)
+      await eventually('the server uses the token of the stream', () =>
+        server.log.some((line) => line.includes("the token of a proxy's registration is denied")),
+      )
+      second.subscribe('listeners', [])
+      await api(server, 'PUT', 'config', {
+        Kind: 'service-intentions',
+        Name: 'web',
+        Sources: [{ Name: 'billing', Action: 'allow' }],
+      })
+      await second.receives(/billing/)
+      second.call.cancel()
+      assert.ok(![...relay.log, ...server.log].some((line) => line.includes(owner.SecretID) || line.includes(envoy)))
+    },
+  )
 
   await t.test('ports.grpc also accepts TLS if the agent has a certificate', async () => {
     const { certPem, keyPem } = makeCa()

@@ -424,6 +424,7 @@ const ROWS: Readonly<Record<string, Row | Open>> = {
   },
   'GET /v1/internal/federation-status': { needs: [agent('read')], shows: /dc1/ },
   'GET /v1/internal/port-protocols': { needs: [service('read')], path: '?service=payroll', shows: /^\[/ },
+  'GET /v1/internal/proxies/acknowledgements': { needs: [service('read')], path: '?name=payroll', shows: /Pending/ },
   'GET /v1/internal/proxies': { needs: [service('read')], path: '?service=payroll', shows: /Proxies/ },
   'GET /v1/internal/traffic': { needs: [service('read')], path: '?service=payroll', shows: /Edges/ },
   'GET /v1/internal/traffic/series': { needs: [service('read')], path: '?service=payroll', shows: /Inbound/ },

@@ -309,6 +309,8 @@ const ROWS: Readonly<Record<string, Row | Open>> = {
   'Hanse.FederationStatus': { needs: [agent('read')], shows: /dc1/ },
   'Hanse.Proxies': { needs: [service('read')], args: { Service: 'payroll' }, shows: DONE },
   'Hanse.OwnProxies': { needs: [service('read')], args: { Service: 'payroll' }, shows: DONE },
+  'Hanse.ProxySurvey': { open: 'every server needs to know which proxies the other servers configure' },
+  'Hanse.ProxyAcknowledgements': { needs: [service('read')], args: { Name: 'payroll' }, shows: DONE },
   'Hanse.TrafficSummary': { needs: [service('read')], args: { Service: 'payroll', WindowMs: 5000 }, shows: DONE },
   'Hanse.TrafficSeries': { needs: [service('read')], args: { Service: 'payroll', WindowMs: 5000 }, shows: DONE },
   'Hanse.DatacenterTraffic': { needs: [service('read')], args: { Service: 'payroll', BoundsMs: [1, 2] }, shows: DONE },

@@ -70,7 +70,9 @@ export function createServerRpcEndpoints(
       spoolDirectory: dataDir,
       servers,
       freshness,
-      proxies: () => proxies.list(),
+      proxies,
+      replicateConfigEntries: () => federation.replicateConfigEntries(),
+      expectedDatacenters: () => federation.expectedDatacenters(),
       takeover: parts.takeover,
       traffic: parts.traffic,
       trafficQueries: new TrafficQueryState({

@@ -1,29 +1,65 @@
 /**
- * Lists the Envoy and built-in proxies that are connected to this server, for the status and troubleshooting endpoints.
+ * Lists the Envoy and built-in proxies that are connected to this server, and whether each has its configuration.
  */
-import { formatHostPort } from '#base'
-import type { ProxyUpstream } from '#codec'
-import type { ConnectedProxy } from '#endpoints'
-import { inboundPorts, type ProxyConfig, primaryService, type ResolvedCluster, type ResolvedUpstream } from '#mesh'
-import type { ProxyConfigWatcher, ProxySubscriber } from '#proxy-watch'
-import type { ConnectedProxies, ProxyLoadMonitor } from '#xds'
+import { type Clock, formatHostPort, HANSE_BUILD_SUFFIX, type Metrics } from '#base'
+import type { ProxyDisconnection, ProxyUpstream } from '#codec'
+import {
+  type ConnectedProxy,
+  type ConnectedProxyState,
+  type ProxyDirectory,
+  proxyKey,
+  type ServerCluster,
+  STORE_UNRESPONSIVE_AFTER_MS,
+  type StalenessReporter,
+} from '#endpoints'
+import type { GossipPool } from '#gossip'
+import { ENVOY_VERSIONS, inboundPorts, type ProxyConfig, type ResolvedCluster, type ResolvedUpstream } from '#mesh'
+import { type ConfigProgress, gatewaySubscriberId, type ProxyConfigWatcher, type ProxySubscriber } from '#proxy-watch'
+import type { State } from '#state'
+import type { ConnectedProxies, ConnectedProxy as Envoy, ProxyLoadMonitor } from '#xds'
+import type { RuntimeConfig } from '../config/runtime.ts'
+import { ProxyStateMonitor } from './proxy-state-monitor.ts'
+
+const MAX_REASON_CHARACTERS = 300
 
 /** The components that track connected proxies. */
 export interface ProxyInventorySources {
-  /** This server's node name, used for proxies that do not specify a node. */
-  readonly nodeName: string
-  readonly proxyConfigs: Pick<ProxyConfigWatcher, 'subscribers'>
+  readonly proxyConfigs: Pick<ProxyConfigWatcher, 'subscribers' | 'disconnections' | 'holdsRoutes'>
   readonly envoys: Pick<ConnectedProxies, 'list'>
+}
+
+interface Dependencies {
+  readonly state: State
+  readonly lan: Pick<GossipPool, 'member'>
+  readonly servers: ServerCluster
+  readonly freshness: StalenessReporter
+  readonly clock: Clock
+  readonly metrics: Metrics
 }
 
 /**
  * Lists connected proxies. The endpoints are created before the components that track proxies, so the list is empty
  * until `connect()` is called.
  */
-export class ProxyInventory {
+export class ProxyInventory implements ProxyDirectory {
   /** Set once the gRPC ports serve proxies. */
   monitor: ProxyLoadMonitor | undefined
+  readonly states: ProxyStateMonitor
+  readonly expectsAllProxies: boolean
+  readonly #nodeName: string
+  readonly #dependencies: Dependencies
   #sources: ProxyInventorySources | undefined
+
+  constructor({ nodeName, defaults }: Pick<RuntimeConfig, 'nodeName' | 'defaults'>, dependencies: Dependencies) {
+    this.#nodeName = nodeName
+    this.#dependencies = dependencies
+    this.expectsAllProxies = defaults.expectsAllProxies
+    this.states = new ProxyStateMonitor({
+      ...dependencies,
+      proxies: this,
+      forget: (isOver) => this.#sources?.proxyConfigs.disconnections.forget(isOver),
+    })
+  }
 
   connect(sources: ProxyInventorySources): void {
     this.#sources = sources
@@ -31,30 +67,93 @@ export class ProxyInventory {
 
   list(): readonly ConnectedProxy[] {
     if (!this.#sources) return []
-    const { nodeName, proxyConfigs, envoys } = this.#sources
-    const followers = new Map(proxyConfigs.subscribers().map((each) => [keyOf(each), each]))
-    // Each Envoy also appears among the proxy config subscribers, so take care to list each Envoy only once.
-    const connected = envoys.list().map((envoy) => {
-      const proxy = { ...envoy, node: envoy.node || nodeName, refusals: envoy.refusals.map(nackOf) }
-      const follower = followers.get(keyOf(proxy))
-      followers.delete(keyOf(proxy))
-      const told = () => follower && summarizeConfig(follower.proxyConfig)
-      const acknowledgedPorts = (service: string) => servedPortsOf(envoy.acknowledged, service)
-      return {
-        ...proxy,
-        dataPlane: 'envoy' as const,
-        told,
-        acknowledgedPorts,
-        additional: () => additionalOf(follower?.proxyConfig),
-      }
-    })
-    return [...connected, ...[...followers.values()].filter(({ isEnvoy }) => !isEnvoy).map(builtIn)]
+    const { proxyConfigs, envoys } = this.#sources
+    const { freshness, clock } = this.#dependencies
+    const staleMs = freshness.lastContactMs()
+    const outdatedSinceMs = staleMs > STORE_UNRESPONSIVE_AFTER_MS ? clock.wallMs() - staleMs : undefined
+    const subscribers = proxyConfigs.subscribers()
+    let byKey: ReadonlyMap<string, ProxySubscriber> | undefined
+    const sentTo = (node: string, id: string) => {
+      byKey ??= new Map(subscribers.map((each) => [proxyKey(each.node, each.id), each]))
+      return byKey.get(proxyKey(node, id))?.proxyConfig
+    }
+    return [
+      ...envoys.list().map((envoy) => ofEnvoy(envoy, envoy.node || this.#nodeName, sentTo, outdatedSinceMs)),
+      // Each Envoy also appears among the subscribers.
+      ...subscribers.flatMap((each) => (each.isEnvoy ? [] : ofBuiltIn(this.#withRegistration(each), outdatedSinceMs))),
+    ]
+  }
+
+  disconnections(): readonly ProxyDisconnection[] {
+    return this.#sources?.proxyConfigs.disconnections.list() ?? []
+  }
+
+  holdsRoutes(): boolean {
+    return this.#sources?.proxyConfigs.holdsRoutes ?? false
+  }
+
+  runsConsul(node: string): boolean {
+    const member = this.#dependencies.lan.member(node)
+    return member !== undefined && !member.tags['build']?.endsWith(HANSE_BUILD_SUFFIX)
+  }
+
+  missingSinceMs(key: string): number | undefined {
+    return this.states.missingSinceMs(key)
+  }
+
+  /** A built-in mesh gateway requests its config before it is registered, so it names its address instead of its ID. */
+  #withRegistration(subscriber: ProxySubscriber): ProxySubscriber {
+    if (subscriber.node !== '') return subscriber
+    const registered = this.#dependencies.state
+      .read((tx) => tx.services.ofKind('mesh-gateway'))
+      .value.find(
+        ({ service: { Service, Address, Port } }) =>
+          gatewaySubscriberId({ meshGateway: Service, address: formatHostPort(Address, Port) }) === subscriber.id,
+      )
+    return registered ? { ...subscriber, id: registered.service.ID, node: registered.node.Node } : subscriber
   }
 }
 
-const keyOf = ({ id, node }: { readonly id: string; readonly node: string }) => JSON.stringify([node, id])
+function ofEnvoy(
+  envoy: Envoy,
+  node: string,
+  sentTo: (node: string, id: string) => ProxyConfig | undefined,
+  outdatedSinceMs: number | undefined,
+): ConnectedProxy {
+  const { id, version, sinceMs, isAuthorized, progress } = envoy
+  const refusals = envoy.refusingSinceMs === undefined ? [] : envoy.refusals.map(nackOf)
+  const config = () => envoy.trusted ?? sentTo(node, id)
+  return {
+    id,
+    node,
+    dataPlane: 'envoy',
+    version,
+    sinceMs,
+    refusals,
+    isAuthorized,
+    status(index) {
+      if (!envoy.isSupported) {
+        const oldest = ENVOY_VERSIONS.at(-1)?.split('.', 2).join('.')
+        return {
+          state: 'unsupported',
+          sinceMs,
+          reason: `Envoy ${version} is older than ${oldest}, and may reject or ignore intentions and certificates`,
+        }
+      }
+      const [nack] = refusals
+      if (!nack) return stateOf(progress, index, outdatedSinceMs, 'Envoy has not acknowledged the last update')
+      const reason = `Envoy rejected its ${nack.Kind}: ${nack.Reason}`.slice(0, MAX_REASON_CHARACTERS)
+      return { state: 'rejecting', sinceMs: envoy.refusingSinceMs ?? sinceMs, reason }
+    },
+    certificateEnds: () => certificateEndOf(envoy.trusted),
+    upstreams: () => upstreamsOf(sentTo(node, id)),
+    acknowledgedPorts: (service) => servedPortsOf(envoy.acknowledged, service),
+    additional: () => additionalOf(progress.behindSinceMs === undefined ? config() : (sentTo(node, id) ?? config())),
+  }
+}
 
-function builtIn({ id, node, sinceMs, proxyConfig }: ProxySubscriber): ConnectedProxy {
+function ofBuiltIn(subscriber: ProxySubscriber, outdatedSinceMs: number | undefined): ConnectedProxy {
+  const { id, node, sinceMs, proxyConfig, progress, openRequests } = subscriber
   return {
     id,
     node,
@@ -62,13 +161,41 @@ function builtIn({ id, node, sinceMs, proxyConfig }: ProxySubscriber): Connected
     version: '',
     sinceMs,
     refusals: [],
-    told: () => summarizeConfig(proxyConfig),
+    isAuthorized: true,
+    status(index) {
+      const status = stateOf(progress, index, outdatedSinceMs, 'it has not applied the last update')
+      const isIdle = status.state === 'behind' && openRequests === 0
+      if (isIdle) return { ...status, reason: 'it is not requesting its configuration' }
+      return status
+    },
+    certificateEnds: () => certificateEndOf(proxyConfig),
+    upstreams: () => upstreamsOf(proxyConfig),
   }
 }
 
-type EnvoyNack = ReturnType<ConnectedProxies['list']>[number]['refusals'][number]
+function stateOf(
+  progress: ConfigProgress,
+  index: number,
+  outdatedSinceMs: number | undefined,
+  unacknowledged: string,
+): ConnectedProxyState {
+  const { behindSinceMs, currentSinceMs, acknowledgedIndex, awaitsAck, failure } = progress
+  if (index > 0 && acknowledgedIndex >= index) return { state: 'current', sinceMs: currentSinceMs, reason: '' }
+  const behind = (sinceMs: number, reason: string) => ({ state: 'behind', sinceMs, reason }) as const
+  if (outdatedSinceMs !== undefined) return behind(outdatedSinceMs, 'its server has lost the store')
+  if (behindSinceMs === undefined) {
+    if (index > 0) return behind(currentSinceMs, 'its server has not applied the change')
+    return { state: 'current', sinceMs: currentSinceMs, reason: '' }
+  }
+  if (failure !== '')
+    return behind(
+      behindSinceMs,
+      `its server cannot build its configuration: ${failure}`.slice(0, MAX_REASON_CHARACTERS),
+    )
+  return behind(behindSinceMs, awaitsAck ? unacknowledged : 'its server has not sent the last change')
+}
 
-function nackOf({ kind, names, reason }: EnvoyNack): ConnectedProxy['refusals'][number] {
+function nackOf({ kind, names, reason }: Envoy['refusals'][number]): ConnectedProxy['refusals'][number] {
   return { Kind: kind, Names: names, Reason: reason }
 }
 
@@ -84,13 +211,22 @@ const additionalOf = (proxyConfig: ProxyConfig | undefined) =>
     ? proxyConfig.Services.slice(1).map(({ ProxyID, Leaf }) => ({ id: ProxyID, certificateEnds: Leaf.ValidBefore }))
     : []
 
-function summarizeConfig(proxyConfig: ProxyConfig): NonNullable<ReturnType<ConnectedProxy['told']>> {
-  if (proxyConfig.Kind !== 'connect-proxy') return { certificateEnds: '', upstreams: [] }
+function certificateEndOf(config: ProxyConfig | undefined): string {
+  if (!config || config.Kind === 'mesh-gateway') return ''
+  if (config.Kind === 'connect-proxy') return config.Services[0]?.Leaf.ValidBefore ?? ''
+  const leafs = 'Services' in config ? config.Services.map(({ Leaf }) => Leaf) : [config.Leaf]
+  return (
+    leafs
+      .map(({ ValidBefore }) => ValidBefore)
+      .filter((end) => end !== '')
+      .sort()[0] ?? ''
+  )
+}
+
+function upstreamsOf(proxyConfig: ProxyConfig | undefined): readonly ProxyUpstream[] {
+  if (proxyConfig?.Kind !== 'connect-proxy') return []
   const clusters = new Map(proxyConfig.Clusters.map((cluster) => [cluster.Name, cluster]))
-  return {
-    certificateEnds: primaryService(proxyConfig).Leaf.ValidBefore,
-    upstreams: proxyConfig.Upstreams.map((upstream) => upstreamOf(upstream, clusters)),
-  }
+  return proxyConfig.Upstreams.map((upstream) => upstreamOf(upstream, clusters))
 }
 
 function upstreamOf(

@@ -130,6 +130,7 @@ export async function startServerCore(
         ...consulGuard.problems(),
         ...meshCaProblems(ca),
         ...(proxies.monitor?.problems() ?? []),
+        ...proxies.states.problems(),
         ...findTokenProblems(federation.trust),
         ...invitations.problems(),
       ],
@@ -161,7 +162,14 @@ export async function startServerCore(
   started.add(runway.start(), (timer) => timer.cancel())
   started.add(servers, (watch) => watch.stop())
   const ca = config.connect.enabled ? createMeshCa(options, dependencies, { state, tokens, federation }) : undefined
-  const proxies = new ProxyInventory()
+  const proxies: ProxyInventory = new ProxyInventory(config, {
+    state,
+    lan: gossip.lan,
+    servers,
+    freshness,
+    clock,
+    metrics,
+  })
   const traffic = startTrafficStore(options, dependencies, started)
   const parts = { tokens, recoveryToken, gossip, state, federation, leadership, servers, freshness, proxies, ca }
   const takeover = createTakeoverSite(options, network, tokens)
@@ -190,6 +198,7 @@ export async function startServerCore(
   started.add(certificates, (running) => running.stop()).start()
   const usage = new UsageGauges(datacenter, { state, lan: gossip.lan, proxies, clock, metrics })
   started.add(usage, (running) => running.stop()).start()
+  started.add(proxies.states, (running) => running.stop()).start()
   await registerLeaderTasks(leadership, options, dependencies, { ...parts, members, announce })
   await started.add(leadership, (running) => running.stop()).start()
   if (backups) started.add(backups, (running) => running.stop()).start()

@@ -18,7 +18,7 @@ import {
   RotationStatusRequest,
   StartRotationRequest,
 } from '#codec'
-import { type CallOperation, type Endpoints, endpointError, proxies } from '#endpoints'
+import { type CallOperation, type Endpoints, endpointError, proxies, proxyAcknowledgements } from '#endpoints'
 import type { AgentBackend } from '../agent-backend.ts'
 
 type FederationOperation = CallOperation<object, unknown>
@@ -61,12 +61,13 @@ export function federationOperation(endpoints: Endpoints, name: string): Federat
 /** Returns the methods of a client agent's backend that its servers serve. */
 export function forwardedAgentQueries(
   endpoints: Endpoints,
-): Pick<AgentBackend, 'federationStatus' | 'connectedProxies' | 'gatewayTraffic'> {
+): Pick<AgentBackend, 'federationStatus' | 'connectedProxies' | 'proxyAcknowledgements' | 'gatewayTraffic'> {
   const named = (name: string) => federationOperation(endpoints, name)
   return {
     federationStatus: async (Datacenter, caller) =>
       Object(await endpoints.call(named('Hanse.FederationStatus'), DCSpecificRequest.of({ Datacenter }), caller)),
     connectedProxies: (args, caller) => endpoints.call(proxies.listDatacenterProxies, args, caller),
+    proxyAcknowledgements: (args, caller) => endpoints.call(proxyAcknowledgements, args, caller),
     gatewayTraffic: (report, caller) => endpoints.call(named('Hanse.GatewayTraffic'), report, caller),
   }
 }

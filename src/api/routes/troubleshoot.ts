@@ -1,9 +1,8 @@
 /**
- * /v1/internal/troubleshoot and /v1/internal/proxies: diagnoses a call between services, explains a service's routing,
- * and lists the connected proxies. Results are filtered by ACLs.
+ * /v1/internal/troubleshoot: diagnoses a call between services, and explains a service's routing.
+ * Results are filtered by ACLs.
  */
 import { FEDERATION_STATUS_RESOURCE, type FederationStatus } from '#client'
-import { ProxiesRequest, ProxyStatus, UnresponsiveServer } from '#codec'
 import type { CallOptions } from '#endpoints'
 import { diagnoseCall, explainChain, gatherCallFacts, gatherChainFacts, TroubleshootClient } from '#troubleshoot'
 import type { AgentBackend } from '../agent-backend.ts'
@@ -15,24 +14,9 @@ import { type RouteContext, requireNameInPath } from './read-route.ts'
 
 export function troubleshootRoutes(context: RouteContext, agent: AgentBackend): Route[] {
   return [
-    { pattern: '/v1/internal/proxies', methods: { GET: proxiesHandler(agent) } },
     { pattern: '/v1/internal/troubleshoot/call', methods: { GET: callHandler(context, agent) } },
     { pattern: '/v1/internal/troubleshoot/chain/', methods: { GET: chainHandler(context, agent) } },
   ]
-}
-
-/** Lists the connected proxies. `?service=` limits them to one service. */
-function proxiesHandler(agent: AgentBackend): RouteHandler {
-  return uncachedHandler(async (request) => {
-    const args = ProxiesRequest.of({ Datacenter: request.datacenter, Service: request.query.get('service') ?? '' })
-    const { Proxies, Servers, Silent } = await agent.connectedProxies(args, request)
-    const response = {
-      Proxies: (Proxies ?? []).map(ProxyStatus.toJson),
-      Servers: Servers ?? [],
-      Silent: (Silent ?? []).map(UnresponsiveServer.toJson),
-    }
-    return jsonResponse(response, request.pretty)
-  })
 }
 
 /**

@@ -4,7 +4,7 @@
  */
 import { request } from 'node:http'
 import { errorMessageOf, Metrics, seededRandom, silentLogger, systemClock } from '#base'
-import { NodeService, ProxiesReply } from '#codec'
+import { AcknowledgementsReply, NodeService, ProxiesReply } from '#codec'
 import {
   ACLS_DISABLED_SETTINGS,
   type AclSettingsAndTokens,
@@ -223,6 +223,7 @@ export function emptyAgent(metrics = new Metrics()): AgentBackend {
     events: { list: () => [], onEvent: () => () => {} },
     monitor: () => () => {},
     federationStatus: () => ({ Datacenter: 'dc1' }),
+    proxyAcknowledgements: async () => AcknowledgementsReply.of(),
     connectedProxies: async () => ProxiesReply.of(),
     gatewayTraffic: refuse,
   }

@@ -30,7 +30,10 @@ export async function runMeshGateway(context: CommandContext): Promise<number> {
     alsoAt,
     whenAvailable,
     ownAddresses: [lan, wan],
-    source: createGatewayConfigSource(service, client, { clock: systemClock }),
+    source: createGatewayConfigSource(service, client, {
+      clock: systemClock,
+      address: formatHostPort(lan.host, lan.port),
+    }),
     clock: systemClock,
     log,
     metrics: new Metrics(),

@@ -65,7 +65,7 @@ test('every server reports an Envoy NACK, and an unresponsive server is named', 
   await eventually('the NACK is reported', async () => {
     const { status, stdout } = await run('connect status -service web')
     assert.equal(status, 1)
-    assert.match(stdout, /\nweb +web-sidecar-proxy +s1 +envoy +s2 .* refused\n/)
+    assert.match(stdout, /\nweb +web-sidecar-proxy +s1 +envoy +s2 .* refused +rejecting /)
     assert.match(stdout, /\nEnvoy "web-sidecar-proxy" on node s1 rejected its listeners .*Address already in use\n/)
   })
   const call = await run('troubleshoot call web api')

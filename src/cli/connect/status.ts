@@ -1,76 +1,174 @@
 /**
- * `hanse connect status`: lists the proxies connected to a datacenter's servers, and the xDS updates that Envoy
- * rejected (NACK).
+ * `hanse connect status`: lists a datacenter's proxies, and whether each has its configuration.
  */
-import { escapeControlCharacters } from '#base'
+import { escapeControlCharacters, SECOND_MS, sleep, splitQualifiedName, systemClock } from '#base'
 import { CONNECTED_PROXIES_RESOURCE } from '#client'
-import { encodeGoJson, type ProxiesReply, type ProxyStatus } from '#codec'
+import { AcknowledgementsReply, encodeGoJson, list, ProxiesReply, type ProxyStatus, struct } from '#codec'
+import type { ClusterTools } from '#kubernetes'
 import { withAgentApi } from '../agent-api.ts'
-import { API_FLAGS } from '../api-flags.ts'
+import { DATACENTER_AND_STALE_FLAGS } from '../api-flags.ts'
 import { formatColumns } from '../columns.ts'
-import type { Command } from '../command.ts'
+import type { Command, CommandContext } from '../command.ts'
+import { resolveServiceArguments } from '../namespaces.ts'
+import { kubectlFromContextFlag, TRAFFIC_SOURCE_FLAGS } from '../traffic/source.ts'
+import {
+  describeProxyState,
+  isAcknowledged,
+  NOT_ACKNOWLEDGED,
+  reportAcknowledgements,
+  WAIT_EXITS,
+  WAIT_FLAGS,
+  waitForAcknowledgements,
+  waitTimeoutMs,
+} from './acknowledgements.ts'
 
+const ERROR_PREFIX = 'Error listing proxies'
 const JSON_INDENT = '    '
 const HEAD = ['Service', 'Proxy', 'Node', 'Data Plane', 'Server', 'Since', 'Configuration']
+const STATE_HEAD = ['State', 'State Since', 'Certificate Expires']
+/** A command in a server pod must end before `kubectl exec` is stopped. */
+const MAX_POD_WAIT_MS = 15 * SECOND_MS
+const RESOURCE_POLL_MS = 500
 
-function rowOf({ Service, ID, Node, DataPlane, Version, Server, Since, Refusals }: ProxyStatus): readonly string[] {
-  const refused = (Refusals ?? []).length > 0
-  return [
-    Service || '-',
-    ID,
-    Node,
-    `${DataPlane} ${Version}`.trim(),
-    Server || '-',
-    Since,
-    refused ? 'refused' : 'taken',
-  ]
+const WaitResult = struct('WaitResult', { Acknowledgements: list(AcknowledgementsReply) })
+
+interface Result {
+  readonly found: ProxiesReply
+  /** Set with `-wait`. */
+  readonly acknowledgements?: readonly AcknowledgementsReply[] | undefined
 }
 
-function nackLines({ Proxies }: ProxiesReply): readonly string[] {
-  return (Proxies ?? []).flatMap(({ ID, Node, Refusals }) =>
-    (Refusals ?? []).map(
-      ({ Kind, Names, Reason }) =>
-        `Envoy "${ID}" on node ${Node} rejected its ${[Kind, (Names ?? []).join(', ')].join(' ').trim()}: ${Reason}`,
-    ),
+const allOf = ({ Proxies, Disconnected }: ProxiesReply) => [...(Proxies ?? []), ...(Disconnected ?? [])]
+/** An earlier release reports no state. */
+const stateOf = ({ State, Refusals }: ProxyStatus) => State || (Refusals?.length ? 'rejecting' : 'unknown')
+
+function configurationOf({ Refusals, State, Since }: ProxyStatus): string {
+  if (Refusals?.length) return 'refused'
+  if (Since === '') return '-'
+  return State === 'behind' ? 'pending' : 'taken'
+}
+
+function rowOf(proxy: ProxyStatus): readonly string[] {
+  const { Service, ID, Node, DataPlane, Version, Server, Since, Phase, StateSince, CertificateEnds } = proxy
+  const state = Phase === '' ? stateOf(proxy) : `${stateOf(proxy)} (${Phase})`
+  const cells = [Service, ID, Node, `${DataPlane} ${Version}`.trim(), Server, Since, configurationOf(proxy)]
+  return [...cells, state, StateSince, CertificateEnds].map((cell) => cell || '-')
+}
+
+function explanationsOf(proxy: ProxyStatus): readonly string[] {
+  const { ID, Node, Refusals, State, Reason } = proxy
+  const nacks = (Refusals ?? []).map(
+    (each) =>
+      `Envoy "${ID}" on node ${Node} rejected its ${[each.Kind, (each.Names ?? []).join(', ')].join(' ').trim()}: ${each.Reason}`,
   )
+  return State === 'rejecting' || Reason === '' ? nacks : [describeProxyState(proxy), ...nacks]
 }
 
 function pretty(found: ProxiesReply): string {
-  const proxies = found.Proxies ?? []
-  const table =
-    proxies.length === 0
-      ? 'No proxies are connected to this datacenter’s servers.'
-      : formatColumns([HEAD, ...proxies.map(rowOf)])
+  const proxies = allOf(found)
   const silent = (found.Silent ?? []).map(
     ({ Node, Reason }) => `Server ${Node} did not report its connected proxies: ${Reason}`,
   )
-  return [table, nackLines(found).join('\n'), silent.join('\n')].filter((block) => block !== '').join('\n\n')
+  const blocks = [
+    found.Proxies?.length ? '' : 'No proxies are connected to this datacenter’s servers.',
+    proxies.length === 0 ? '' : formatColumns([[...HEAD, ...STATE_HEAD], ...proxies.map(rowOf)]),
+    proxies.flatMap(explanationsOf).join('\n'),
+    silent.join('\n'),
+  ]
+  return blocks.filter((block) => block !== '').join('\n\n')
+}
+
+const isHealthy = (found: ProxiesReply): boolean =>
+  !found.Silent?.length && allOf(found).every(({ Refusals, NeedsAttention }) => !Refusals?.length && !NeedsAttention)
+
+async function readFromAgent(context: CommandContext, omitsUpstreams: boolean, deadlineMs: number | undefined) {
+  const { flags, signal } = context
+  let result: Result = { found: ProxiesReply.of() }
+  await withAgentApi(context, async (agent) => {
+    const [service] = await resolveServiceArguments(agent, ERROR_PREFIX, flags.list('service').slice(-1))
+    const change = { kind: '', name: service ?? '' }
+    const acknowledgements =
+      deadlineMs === undefined ? undefined : await waitForAcknowledgements(agent, change, deadlineMs, signal)
+    const query = { service, 'omit-upstreams': omitsUpstreams || undefined }
+    result = { found: await agent.get(ERROR_PREFIX, CONNECTED_PROXIES_RESOURCE, query), acknowledgements }
+    return 0
+  })
+  return result
+}
+
+async function readFromCluster(
+  { flags, signal }: CommandContext,
+  cluster: ClusterTools,
+  omitsUpstreams: boolean,
+  deadlineMs: number | undefined,
+): Promise<Result> {
+  const { listUnsyncedResources, runHanseInServerPod } = await import('#kubernetes')
+  const passed = ['service', 'datacenter'].flatMap((name) => (flags.has(name) ? `-${name}=${flags.string(name)}` : []))
+  const words = ['connect', 'status', '-format=json', ...passed, ...(omitsUpstreams ? ['-omit-upstreams'] : [])]
+  const read = async (...more: readonly string[]) => {
+    const json = await runHanseInServerPod([...words, ...more], flags.string('release'), cluster)
+    const { Acknowledgements } = WaitResult.fromJson(json, '', { unknownKeys: 'skip' })
+    return {
+      found: ProxiesReply.fromJson(json, '', { unknownKeys: 'skip' }),
+      acknowledgements: Acknowledgements ?? undefined,
+    }
+  }
+  if (deadlineMs === undefined) return read()
+  const leftMs = () => Math.max(0, Math.ceil(deadlineMs - systemClock.nowMs()))
+  const service = flags.string('service')?.replace('/', '_') ?? ''
+  const namespace = service.includes('_') ? splitQualifiedName(service).namespace : undefined
+  let Obstacles = await listUnsyncedResources(cluster, flags.string('release'), namespace)
+  while (Obstacles.length > 0 && leftMs() > 0) {
+    await sleep(systemClock, RESOURCE_POLL_MS, signal)
+    Obstacles = await listUnsyncedResources(cluster, flags.string('release'), namespace)
+  }
+  for (;;) {
+    const { found, acknowledgements = [] } = await read('-wait', `-timeout=${Math.min(leftMs(), MAX_POD_WAIT_MS)}ms`)
+    const unsynced = Obstacles.length === 0 ? [] : [AcknowledgementsReply.of({ Datacenter: cluster.name, Obstacles })]
+    if (leftMs() === 0 || acknowledgements.every(isAcknowledged))
+      return { found, acknowledgements: [...unsynced, ...acknowledgements] }
+  }
 }
 
 export const command: Command = {
   name: 'connect status',
-  help: `Lists Envoy proxies and built-in sidecars, with the server that configures each of them. If Envoy rejects an xDS update (NACK),
-Envoy keeps its previous configuration. The table then shows "refused" instead of "taken", and Envoy's error appears below the table.`,
-  exits: { 1: 'an Envoy rejected its configuration, or a server did not respond' },
-  flags: {
-    ...API_FLAGS,
-    service: { kind: 'string', value: 'name', help: 'List only the proxies of this service' },
-    format: { kind: 'string', value: 'pretty or json', help: 'Output format (default: pretty)' },
+  help: `Lists every proxy of a datacenter, with the server that configures it and its state: current, behind, rejecting, disconnected,
+unsupported or unknown. The reason for each state but "current" appears below the table.
+
+With -wait, first waits until the proxies of all datacenters have acknowledged every change so far. With -context, that includes the
+custom resources that the cluster's controller has yet to sync.`,
+  exits: {
+    1: 'an Envoy rejected its configuration or is unsupported, a proxy has been behind or disconnected for 30 seconds, or a server did not respond',
+    ...WAIT_EXITS,
   },
-  run(context) {
+  flags: {
+    ...TRAFFIC_SOURCE_FLAGS,
+    ...DATACENTER_AND_STALE_FLAGS,
+    ...WAIT_FLAGS,
+    service: { kind: 'string', value: 'name', help: 'List, and wait for, only the proxies of this service' },
+    format: { kind: 'string', value: 'pretty or json', help: 'Output format (default: pretty)' },
+    'omit-upstreams': {
+      kind: 'bool',
+      help: 'Leave each proxy’s upstreams out of the JSON, which is faster in a large mesh',
+    },
+  },
+  async run(context) {
     const { flags, print } = context
-    const format = flags.choice('format', ['pretty', 'json'])
-    return withAgentApi(context, async (agent) => {
-      const found = await agent.get('Error listing proxies', CONNECTED_PROXIES_RESOURCE, {
-        service: flags.string('service'),
-      })
-      print(
-        format === 'json'
-          ? encodeGoJson(CONNECTED_PROXIES_RESOURCE.kind.toJson(found), { indent: JSON_INDENT })
-          : escapeControlCharacters(pretty(found)),
-      )
-      const isWhole = (found.Silent ?? []).length === 0
-      return isWhole && nackLines(found).length === 0 ? 0 : 1
-    })
+    const isJson = flags.choice('format', ['pretty', 'json']) === 'json'
+    const omitsUpstreams = !isJson || flags.bool('omit-upstreams')
+    const timeoutMs = waitTimeoutMs(flags)
+    const deadlineMs = timeoutMs === undefined ? undefined : systemClock.nowMs() + timeoutMs
+    const cluster = await kubectlFromContextFlag(context)
+    const { found, acknowledgements } = cluster
+      ? await readFromCluster(context, cluster, omitsUpstreams, deadlineMs)
+      : await readFromAgent(context, omitsUpstreams, deadlineMs)
+    if (isJson) {
+      const waited = acknowledgements && WaitResult.toJson({ Acknowledgements: acknowledgements })
+      print(encodeGoJson({ ...Object(ProxiesReply.toJson(found)), ...Object(waited) }, { indent: JSON_INDENT }))
+    } else print(escapeControlCharacters(pretty(found)))
+    if (!acknowledgements) return isHealthy(found) ? 0 : 1
+    if (isJson) return acknowledgements.every(isAcknowledged) ? 0 : NOT_ACKNOWLEDGED
+    print('')
+    return reportAcknowledgements(acknowledgements, context)
   },
 }

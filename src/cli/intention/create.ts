@@ -6,6 +6,7 @@ import { Intention } from '#codec'
 import { type AgentApi, withAgentApi } from '../agent-api.ts'
 import { API_FLAGS } from '../api-flags.ts'
 import type { Command, CommandContext, Flags } from '../command.ts'
+import { awaitChanges, type Change, WAIT_EXITS, WAIT_FLAGS, waitTimeoutMs } from '../connect/acknowledgements.ts'
 import { readHclOrJsonFile } from '../entry-text.ts'
 import { cliError } from '../errors.ts'
 import { resolveServiceArguments } from '../namespaces.ts'
@@ -113,8 +114,10 @@ export const command: Command = {
   usage: 'SOURCE DESTINATION',
   help: 'Creates an intention that allows or denies calls from SOURCE to DESTINATION. "*" matches all services, and "NAMESPACE/*" matches all services in a namespace. With -file, reads the intentions from files.',
   args: [0, Number.POSITIVE_INFINITY],
+  exits: WAIT_EXITS,
   flags: {
     ...API_FLAGS,
+    ...WAIT_FLAGS,
     ...SOURCE_DATACENTER_FLAG,
     allow: { kind: 'bool', help: 'Allow the calls (default)' },
     deny: { kind: 'bool', help: 'Deny the calls' },
@@ -124,8 +127,10 @@ export const command: Command = {
   },
   async run(context) {
     const { flags, print } = context
+    const timeoutMs = waitTimeoutMs(flags)
     const intentions = await intentionsOf(context)
     return withAgentApi(context, async (agent) => {
+      const changes: Change[] = []
       for (const given of intentions) {
         const intention = flags.bool('file') ? given : await qualified(agent, given)
         const doing = `Error creating intention "${formatIntention(intention)}"`
@@ -134,8 +139,10 @@ export const command: Command = {
         const replaced = flags.bool('replace') && (await replace(agent, doing, intention))
         if (!replaced) await agent.send(doing, 'POST', INTENTIONS_RESOURCE.path, { body: bodyOf(intention) })
         print(`Created: ${formatIntention(intention)}`)
+        const callers = intention.Action === 'deny' ? [] : [intention.SourceName]
+        changes.push({ kind: 'service-intentions', name: intention.DestinationName, callers })
       }
-      return 0
+      return awaitChanges(agent, changes, timeoutMs, context)
     })
   },
 }

@@ -4,6 +4,7 @@
 import { withAgentApi } from '../agent-api.ts'
 import { API_FLAGS } from '../api-flags.ts'
 import type { Command } from '../command.ts'
+import { awaitChanges, WAIT_EXITS, WAIT_FLAGS, waitTimeoutMs } from '../connect/acknowledgements.ts'
 import { findIntention, intentionPathAndQuery, qualifyIntentionArguments, SOURCE_DATACENTER_FLAG } from './names.ts'
 
 const ERROR_PREFIX = 'Error deleting the intention'
@@ -13,17 +14,21 @@ export const command: Command = {
   usage: 'SOURCE DESTINATION',
   help: 'Deletes an intention, identified by its source and destination or by its ID.',
   args: [1, 2],
-  flags: { ...API_FLAGS, ...SOURCE_DATACENTER_FLAG },
+  exits: WAIT_EXITS,
+  flags: { ...API_FLAGS, ...WAIT_FLAGS, ...SOURCE_DATACENTER_FLAG },
   run(context) {
+    const timeoutMs = waitTimeoutMs(context.flags)
     return withAgentApi(context, async (agent) => {
       const named = await qualifyIntentionArguments(agent, ERROR_PREFIX, context)
       const { path, query } = intentionPathAndQuery(named)
       // Read the intention first, because the read detects an agent that does not support -source-datacenter. Such an
       // agent would ignore the flag and delete the wrong intention: the one that applies to all source datacenters.
-      if (context.flags.has('source-datacenter')) await findIntention(agent, ERROR_PREFIX, named)
+      const needsRead = context.flags.has('source-datacenter') || (timeoutMs !== undefined && named.args.length === 1)
+      const found = needsRead ? await findIntention(agent, ERROR_PREFIX, named) : undefined
       await agent.send(ERROR_PREFIX, 'DELETE', path, { query })
       context.print('Intention deleted.')
-      return 0
+      const [source = '', name = ''] = found ? [found.SourceName, found.DestinationName] : named.args
+      return awaitChanges(agent, [{ kind: 'service-intentions', name, callers: [source] }], timeoutMs, context)
     })
   },
 }

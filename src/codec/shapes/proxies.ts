@@ -99,3 +99,70 @@ export const ProxiesReply = struct('ProxiesReply', {
   Silent: list(UnresponsiveServer),
 })
 export type ProxiesReply = ReturnType<typeof ProxiesReply.of>
+
+/** A connected proxy that is not current, in a ProxySurvey. Times are Unix times in milliseconds. */
+const LaggingProxy = struct('LaggingProxy', {
+  Key: string,
+  ConnectedMs: int,
+  State: string,
+  SinceMs: int,
+  Reason: string,
+})
+
+/** Why a proxy last lost its connection to a server. `SinceMs` can precede `AtMs`, if the proxy was behind before. */
+export const ProxyDisconnection = struct('ProxyDisconnection', {
+  Key: string,
+  AtMs: int,
+  SinceMs: int,
+  /** The server's index at that time. */
+  Index: int,
+  Reason: string,
+})
+export type ProxyDisconnection = ReturnType<typeof ProxyDisconnection.of>
+
+/** With an `Index`, a proxy counts as current once it has acknowledged the changes up to that index. */
+export const ProxySurveyRequest = struct('ProxySurveyRequest', { Index: int })
+export type ProxySurveyRequest = ReturnType<typeof ProxySurveyRequest.of>
+
+/** The states of one server's proxies. Servers exchange it regularly, so a current proxy has only a key and a time. */
+export const ProxySurvey = struct('ProxySurvey', {
+  CurrentKeys: list(string),
+  /** When each of `CurrentKeys` connected. It is 0 for a client that has not proved that it may act as the proxy. */
+  ConnectedMs: list(int),
+  Lagging: list(LaggingProxy),
+  Disconnections: list(ProxyDisconnection),
+  /** Whether the server holds back a route, until another datacenter's mesh gateways know its new subset. */
+  HoldsRoutes: bool,
+})
+export type ProxySurvey = ReturnType<typeof ProxySurvey.of>
+
+/** Asks whether a datacenter's proxies have acknowledged a change of a config entry, or without `Kind`, all changes. */
+export const AcknowledgementsRequest = struct('AcknowledgementsRequest', {
+  Datacenter: string,
+  Kind: string,
+  /** The entry's name. Without `Kind`, the service whose proxies are meant, or empty for all. */
+  Name: string,
+  /** For intentions, the sources that may have gained access. A transparent proxy then needs a new upstream. */
+  Callers: list(string),
+  /** The `Index` of the first reply. With 0, the datacenter first catches up with the primary. */
+  Index: int,
+  ...queryOptions,
+})
+export type AcknowledgementsRequest = ReturnType<typeof AcknowledgementsRequest.of>
+
+/** The change is in force in the datacenter if `Pending` is 0 and `Obstacles` is empty. */
+export const AcknowledgementsReply = struct('AcknowledgementsReply', {
+  Datacenter: string,
+  /** An index of this datacenter that includes the change. */
+  Index: int,
+  /** The numbers of affected proxies. */
+  Acknowledged: int,
+  Pending: int,
+  /** The first pending proxies that the token may read. */
+  Proxies: list(ProxyStatus),
+  /** Other reasons why the change is not known to be in force. */
+  Obstacles: list(string),
+  /** The datacenters of the federation, including those that are unreachable. */
+  Datacenters: list(string),
+})
+export type AcknowledgementsReply = ReturnType<typeof AcknowledgementsReply.of>

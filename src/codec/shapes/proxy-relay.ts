@@ -26,6 +26,8 @@ export const RelayedConfigRequest = struct('RelayedConfigRequest', {
   ID: string,
   Node: string,
   MeshGateway: string,
+  /** The mesh gateway's LAN address. */
+  Address: string,
   Hash: string,
   WaitMs: int,
   ChecksIssuers: bool,

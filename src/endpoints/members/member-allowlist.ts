@@ -34,9 +34,8 @@ const WRITER = granting(`
 /**
  * The reads that a member datacenter forwards to the primary with its member credential, for clients with local tokens.
  */
-const DELEGATED_READS = names(
-  'ConfigEntry.Get ConfigEntry.List ACL.PolicyRead ACL.PolicyList ACL.RoleRead ACL.RoleList',
-)
+const DELEGATED_READS = names(`
+  ConfigEntry.Get ConfigEntry.List ACL.PolicyRead ACL.PolicyList ACL.RoleRead ACL.RoleList Hanse.ProxyAcknowledgements`)
 /**
  * The writes that a member datacenter forwards to the primary with its member credential, for clients with local
  * tokens.
@@ -50,6 +49,7 @@ const REPLICATION_READS = names(`
 const CREDENTIAL_RIGHTS: ReadonlyMap<string, Authorizer> = new Map([
   ...[...REPLICATION_READS, ...DELEGATED_READS].map((name) => [name, READER] as const),
   ...DELEGATED_WRITES.map((name) => [name, WRITER] as const),
+  ['Hanse.ProxyAcknowledgements', granting('service_prefix "" { policy = "read" } node_prefix "" { policy = "read" }')],
   ['FederationState.Apply', OPERATOR],
   ['ConnectCA.SignIntermediate', OPERATOR],
 ])

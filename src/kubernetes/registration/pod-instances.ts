@@ -15,6 +15,7 @@ import {
   POD_UID_META_KEY,
   podConfigOf,
   STANDBY_CHECK_NOTES,
+  STARTING_CHECK_NOTES,
   TERMINATING_CHECK_NOTES,
   VIRTUAL_NODE_NAME_SUFFIX,
 } from '#mesh'
@@ -322,6 +323,7 @@ function registration(
       Status: problem === undefined ? 'passing' : 'critical',
       Output:
         problem === undefined ? 'Kubernetes health checks passing' : `Pod "${namespace}/${metadata.name}" ${problem}`,
+      ...(problem === undefined && pod.status?.phase === 'Pending' && { Notes: STARTING_CHECK_NOTES }),
       ...(problem === TERMINATING_PROBLEM && { Notes: TERMINATING_CHECK_NOTES }),
       ...(standbyRoutes && { Notes: STANDBY_CHECK_NOTES }),
       ...(problem === JOINING_PROBLEM && { Notes: JOINING_CHECK_NOTES }),

@@ -19,14 +19,15 @@ const LEGACY_POLL_MS = 5_000
  * Creates a config source that watches the server behind `client`. The source throws on the first failed request.
  *
  * @param service - the gateway's service name, which need not be registered yet
+ * @param options.address - the gateway's LAN address, by which the server finds its registration
  */
 export function createGatewayConfigSource(
   service: string,
   client: HttpClient,
-  { clock }: { readonly clock: Clock },
+  { clock, address }: { readonly clock: Clock; readonly address?: string },
 ): GatewayConfigSource {
   const request = { path: `/v1/internal/proxy-snapshot/${encodePathSegment(service)}`, kind: MeshGatewayProxyConfig }
-  const how = { query: { kind: 'mesh-gateway' }, by: 'hash', wait: WAIT } as const
+  const how = { query: { kind: 'mesh-gateway', address }, by: 'hash', wait: WAIT } as const
   return async function* routes(signal) {
     for (;;) {
       try {

@@ -21,9 +21,15 @@ import {
   type Timer,
 } from '#base'
 import type { RelayOrigin } from '#codec'
-import { type EnvoyFeatures, meshError, type ProxyConfig, resolveEnvoyFeatures } from '#mesh'
+import { ENVOY_VERSIONS, type EnvoyFeatures, meshError, type ProxyConfig, resolveEnvoyFeatures } from '#mesh'
 import { GRPC_STATUS, type GrpcCall, GrpcError, RateLimitedLog } from '#net'
-import type { ProxyConfigSnapshot, ProxyConfigWatcher, RegisteredProxyRef, TrustLedgerSession } from '#proxy-watch'
+import type {
+  ConfigProgress,
+  ProxyConfigSnapshot,
+  ProxyConfigWatcher,
+  RegisteredProxyRef,
+  TrustLedgerSession,
+} from '#proxy-watch'
 import type { ServiceInstance } from '#state'
 import type { StreamAdmission } from '../capacity/admission.ts'
 import type { ConnectedProxies, StreamRegistration } from '../connected-proxies.ts'
@@ -120,6 +126,7 @@ export async function* serveDeltaXds(dependencies: DeltaXdsDependencies, call: G
   const requests = call.messages[Symbol.asyncIterator]()
   let session: DeltaSession | undefined
   let memory: StreamMemoryTracker | undefined
+  let failure: unknown
   const { signal } = ended
   try {
     memory = await memoryOf(dependencies, call, end)
@@ -135,11 +142,12 @@ export async function* serveDeltaXds(dependencies: DeltaXdsDependencies, call: G
     }
     if (ended.signal.reason instanceof Error) throw ended.signal.reason
   } catch (error) {
+    failure = error
     throw error instanceof GrpcError ? error : new GrpcError(statusOf(error), errorMessageOf(error), error)
   } finally {
     end(undefined)
     call.signal.removeEventListener('abort', onGone)
-    session?.end()
+    session?.end(failure)
     memory?.close()
     dependencies.admission?.end(call)
   }
@@ -164,7 +172,7 @@ async function openSession(
   try {
     session.handleRequest(first)
   } catch (error) {
-    session.end()
+    session.end(error)
     throw error
   }
   return session
@@ -222,6 +230,7 @@ class DeltaSession {
   readonly #name: RegisteredProxyRef
   readonly #envoy: EnvoyFeatures
   readonly #presence: StreamRegistration
+  readonly #progress: ConfigProgress
   readonly #memory: StreamMemoryTracker
   readonly #stream = new DeltaStream()
   /** Resources that failed to render or encode. */
@@ -259,7 +268,10 @@ class DeltaSession {
     this.#name = name
     this.#envoy = resolveEnvoyFeatures(node)
     this.#stream.holdsListeners = this.#envoy.lanes
-    const proxy = { id: name.id, node: name.node ?? '', version: node.version }
+    this.#progress = dependencies.proxyConfigs.progressOf(name)
+    const { version } = node
+    const isSupported = version === '' || this.#envoy.isSupported
+    const proxy = { id: name.id, node: name.node ?? '', version, isSupported, progress: this.#progress }
     this.#presence = dependencies.proxies.add(proxy, () => [...this.#problems, ...this.#stream.nacks])
   }
 
@@ -268,7 +280,10 @@ class DeltaSession {
     this.#changed.resolve()
   }
 
-  end(): void {
+  end(failure: unknown): void {
+    const reason =
+      failure === undefined ? 'its xDS stream has closed' : `its xDS stream failed: ${errorMessageOf(failure)}`
+    this.#dependencies.proxyConfigs.disconnected(this.#name, this.#progress, reason)
     this.#pacer.close()
     this.#presence.end()
     this.#trust?.end()
@@ -419,6 +434,8 @@ class DeltaSession {
       if (signal.aborted) return
       admission?.admit(call, proxy, isReadOnly)
       call.relay?.accept()
+      if (!isReadOnly) this.#presence.authorize()
+      this.#warnIfUnsupported()
     }
     const registrationToken = this.#name.digest === undefined ? undefined : call.relay?.origin.Registration?.Token
     const encoder = await this.#dependencies.encoder()
@@ -435,20 +452,28 @@ class DeltaSession {
             admit,
             isEnvoy: true,
             hasLanes: this.#envoy.lanes,
+            progress: this.#progress,
           },
           () => CONFIG_WAIT_MS,
         )) {
           if (signal.aborted) return 'done'
-          if (snapshot === known) continue
-          this.#update(snapshot.proxyConfig, encoder)
-          this.#rerender = () => this.#update(snapshot.proxyConfig, encoder)
-          known = snapshot
-          admission?.started(call)
+          if (snapshot !== known) {
+            this.#update(snapshot.proxyConfig, encoder)
+            this.#rerender = () => this.#update(snapshot.proxyConfig, encoder)
+            known = snapshot
+            admission?.started(call)
+          }
+          this.#progress.sent()
           this.#changed.resolve()
         }
       } catch (error) {
         admission?.started(call)
-        if (!meshError.is(error, 'UNKNOWN_PROXY')) throw error
+        this.#progress.changed()
+        const isUnknown = meshError.is(error, 'UNKNOWN_PROXY')
+        this.#progress.failure = isUnknown
+          ? "the catalog lacks its agent's current registration"
+          : errorMessageOf(error)
+        if (!isUnknown) throw error
         await proxyConfigs.waitUntilRegistered(this.#name, signal)
       }
       return 0
@@ -497,9 +522,23 @@ class DeltaSession {
     for (const fault of this.#stream.takeFaults()) this.#warn(fault)
     this.#scheduleResend()
     this.#recordTrust()
-    if (this.#config && this.#stream.isSettled) this.#presence.acknowledge(this.#config)
+    this.#recordAcks()
     this.#waits = responses.length > 0 || !this.#stepRevocation()
     return responses
+  }
+
+  #recordAcks(): void {
+    if (!this.#config) return
+    const acked = !this.#pacer.hasAckedTrust ? 'nothing' : this.#stream.isSettled ? 'all' : 'trust'
+    this.#presence.update(this.#config, acked, this.#problems.length > 0 || this.#stream.hasNacks)
+  }
+
+  #warnIfUnsupported(): void {
+    const { version, isSupported } = this.#envoy
+    if (version === '' || isSupported) return
+    const facts = { proxy: this.#name.id, version, oldest: ENVOY_VERSIONS.at(-1) ?? '' }
+    const message = 'Envoy is too old, and may reject or ignore intentions and certificates: upgrade it'
+    sharedOf(this.#dependencies).warnings.warn(`${facts.proxy} version`, message, facts)
   }
 
   #recordTrust(): void {

@@ -42,7 +42,10 @@ export function relayBuiltInProxies({ proxies, configs, reports, log }: Dependen
   }
   return {
     async proxyConfig(name, { token, signal, knownHash, waitMs, checksIssuers }) {
-      const named = 'id' in name ? { ID: name.id, Node: name.node ?? '' } : { MeshGateway: name.meshGateway }
+      const named =
+        'id' in name
+          ? { ID: name.id, Node: name.node ?? '' }
+          : { MeshGateway: name.meshGateway, Address: name.address ?? '' }
       const request = RelayedConfigRequest.of({
         ...named,
         Hash: knownHash,

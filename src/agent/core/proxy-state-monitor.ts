@@ -1,0 +1,147 @@
+/**
+ * Regularly compares the catalog with the proxies of all servers, for `hanse federation status` and the gauges of
+ * proxy states. Every server does so itself, so a change of leader resets nothing.
+ */
+import { type Clock, escapeControlCharacters, type Metrics, SECOND_MS, type Timer } from '#base'
+import { PROXY_STATES, type ProxyDisconnection, type ProxyState } from '#codec'
+import {
+  oncePerProcess,
+  type ProxyDirectory,
+  type RegisteredProxyState,
+  registeredProxies,
+  resolveProxyStates,
+  type ServerCluster,
+  surveyDatacenter,
+} from '#endpoints'
+import type { FederationProblem } from '#federation'
+import { SIDECAR_RULES_CHECK_PREFIX } from '#mesh'
+import type { State } from '#state'
+
+const INTERVAL_MS = 10 * SECOND_MS
+/** A repair shows sooner than a fault. */
+const INTERVAL_WITH_PROBLEMS_MS = 2 * SECOND_MS
+const MAX_NAMED = 3
+const MAX_NAME_CHARACTERS = 128
+
+const LIST_HINT = 'list them with `hanse connect status`'
+const PROBLEMS: readonly (Omit<FederationProblem, 'Remedy'> & { readonly states: readonly ProxyState[] })[] = [
+  {
+    states: ['unsupported'],
+    Code: 'PROXY_UNSUPPORTED',
+    Message: 'These proxies run an unsupported Envoy',
+    Hint: `upgrade Envoy; ${LIST_HINT}`,
+  },
+  {
+    states: ['rejecting'],
+    Code: 'PROXY_REJECTING',
+    Message: 'These proxies reject a part of their configuration',
+    Hint: `fix what Envoy's error names; ${LIST_HINT}`,
+  },
+  {
+    states: ['behind'],
+    Code: 'PROXY_BEHIND',
+    Message: 'These proxies lack recent changes, so they may not enforce newer intentions',
+    Hint: `check the load and the log of each proxy and its server; ${LIST_HINT}`,
+  },
+  {
+    states: ['disconnected', 'unknown'],
+    Code: 'PROXY_DISCONNECTED',
+    Message: 'These proxies get no configuration, so they may not enforce newer intentions',
+    Hint: `check that each proxy runs, has a valid token and reaches a server, or deregister it; ${LIST_HINT}`,
+  },
+]
+
+interface Dependencies {
+  readonly state: State
+  readonly servers: ServerCluster
+  readonly proxies: ProxyDirectory
+  /** Forgets the disconnections that a function selects. */
+  readonly forget: (isOver: (entry: ProxyDisconnection) => boolean) => void
+  readonly clock: Clock
+  readonly metrics: Metrics
+}
+
+export class ProxyStateMonitor {
+  readonly #dependencies: Dependencies
+  #missingSinceMs: ReadonlyMap<string, number> = new Map()
+  #problems: readonly FederationProblem[] = []
+  #timer: Timer | undefined
+
+  constructor(dependencies: Dependencies) {
+    this.#dependencies = dependencies
+  }
+
+  start(): void {
+    const waitMs = this.#problems.length > 0 ? INTERVAL_WITH_PROBLEMS_MS : INTERVAL_MS
+    this.#timer = this.#dependencies.clock.after(waitMs, async () => {
+      try {
+        await this.check()
+      } finally {
+        if (this.#timer) this.start()
+      }
+    })
+  }
+
+  stop(): void {
+    this.#timer?.cancel()
+    this.#timer = undefined
+  }
+
+  /** Returns the problems that the last check has found. */
+  problems(): readonly FederationProblem[] {
+    return this.#problems
+  }
+
+  missingSinceMs(key: string): number | undefined {
+    return this.#missingSinceMs.get(key)
+  }
+
+  async check(): Promise<void> {
+    const { state, proxies, clock, forget } = this.#dependencies
+    const startedMs = clock.wallMs()
+    const hasProxies = state.read(registeredProxies).value.length > 0
+    const found = hasProxies ? await surveyDatacenter(this.#dependencies) : undefined
+    const all = found ? state.read((tx) => resolveProxyStates(tx, found, proxies, clock.wallMs())).value : []
+    const lagging = all.filter((proxy) => proxy.state !== 'current')
+    // The time for which a pod was starting does not count against it.
+    const missing = lagging.filter(({ server, phase }) => server === undefined && phase === '')
+    this.#missingSinceMs = new Map(missing.map(({ key }) => [key, this.#missingSinceMs.get(key) ?? startedMs]))
+    const keys = new Set(lagging.map(({ key }) => key))
+    forget(({ Key, AtMs }) => AtMs < startedMs && !keys.has(Key))
+    const processes = oncePerProcess(all)
+    this.#measure(processes)
+    this.#problems = problemsOf(processes.filter((proxy) => proxy.needsAttention && !this.#hasOwnProblem(proxy)))
+  }
+
+  /** SIDECAR_WITHOUT_RULES reports a sidecar that has stopped polling its agent. */
+  #hasOwnProblem({ node, service, server }: RegisteredProxyState): boolean {
+    const { value: check } = this.#dependencies.state.read((tx) =>
+      tx.checks.get(node.Node, SIDECAR_RULES_CHECK_PREFIX + service.ID),
+    )
+    return server === undefined && check?.Status === 'warning'
+  }
+
+  #measure(proxies: readonly RegisteredProxyState[]): void {
+    const { metrics } = this.#dependencies
+    for (const state of PROXY_STATES) {
+      const inState = proxies.filter((proxy) => proxy.state === state)
+      metrics.gauge('hanse.proxies.registered', inState.length, { state })
+      if (state !== 'current')
+        metrics.gauge('hanse.proxies.outdated', inState.filter((proxy) => proxy.needsAttention).length, { state })
+    }
+  }
+}
+
+function problemsOf(proxies: readonly RegisteredProxyState[]): readonly FederationProblem[] {
+  return PROBLEMS.flatMap(({ states, Code, Message, Hint }) => {
+    const found = proxies.filter(({ state }) => states.includes(state))
+    if (found.length === 0) return []
+    const more = found.length > MAX_NAMED ? `; and ${found.length - MAX_NAMED} more` : ''
+    return { Code, Message: `${Message}: ${found.slice(0, MAX_NAMED).map(describe).join('; ')}${more}`, Hint }
+  })
+}
+
+const describe = ({ node, service, sinceMs, reason }: RegisteredProxyState): string =>
+  escapeControlCharacters(
+    `"${service.ID.slice(0, MAX_NAME_CHARACTERS)}" on node "${node.Node}" since ${new Date(sinceMs).toISOString()} (${reason})`,
+  )

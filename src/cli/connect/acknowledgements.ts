@@ -1,0 +1,150 @@
+/**
+ * The `-wait` flag: waits until the proxies of all datacenters have acknowledged a change.
+ */
+import { errorMessageOf, escapeControlCharacters, MINUTE_MS, raceWithAbort, sleep, systemClock } from '#base'
+import { PROXY_ACKNOWLEDGEMENTS_RESOURCE } from '#client'
+import { AcknowledgementsReply, type ProxyStatus } from '#codec'
+import type { AgentApi } from '../agent-api.ts'
+import type { CommandContext, FlagSpecs, Flags } from '../command.ts'
+import { cliError } from '../errors.ts'
+
+const DEFAULT_TIMEOUT_MS = MINUTE_MS
+const POLL_MS = { first: 50, longest: 1_000 }
+/** How long a request may take beyond the timeout, so that even `-timeout 0s` gets one result. */
+const LAST_REQUEST_MS = 3_000
+
+/** The exit status of a command whose change is stored, but is not known to be in force. */
+export const NOT_ACKNOWLEDGED = 2
+export const WAIT_EXITS = {
+  [NOT_ACKNOWLEDGED]: 'with -wait: a proxy or datacenter has not acknowledged the change in time',
+}
+export const WAIT_FLAGS: FlagSpecs = {
+  wait: { kind: 'bool', help: 'Wait until the affected proxies of all datacenters have acknowledged the change' },
+  timeout: { kind: 'string', value: 'duration', help: 'How long -wait waits (default: 1m)' },
+}
+
+/** A change of a config entry. Without `kind`, all changes so far, for the proxies of the service `name` or for all. */
+export interface Change {
+  readonly kind: string
+  readonly name: string
+  /** For intentions, the sources that may have gained access. */
+  readonly callers?: readonly string[]
+}
+
+/** Returns when `-wait` ends, or undefined without that flag. Call it before the change. @throws ARGUMENTS, FLAG_VALUE */
+export function waitTimeoutMs(flags: Flags): number | undefined {
+  const timeoutMs = flags.durationMs('timeout')
+  if (flags.bool('wait')) return timeoutMs ?? DEFAULT_TIMEOUT_MS
+  if (timeoutMs !== undefined) throw cliError('ARGUMENTS', { message: '-timeout requires -wait' })
+  return undefined
+}
+
+export const isAcknowledged = ({ Index, Pending, Obstacles }: AcknowledgementsReply): boolean =>
+  Index > 0 && Pending === 0 && !Obstacles?.length
+
+/** Returns the last result of each datacenter. Datacenters are polled independently, so that none delays another. */
+export async function waitForAcknowledgements(
+  agent: AgentApi,
+  { kind, name, callers = [] }: Change,
+  deadlineMs: number,
+  signal: AbortSignal,
+): Promise<readonly AcknowledgementsReply[]> {
+  const late = new AbortController()
+  const timer = systemClock.after(Math.max(0, deadlineMs - systemClock.nowMs()) + LAST_REQUEST_MS, () =>
+    late.abort(new Error('it did not respond')),
+  )
+  const polls = new Map<string, Promise<AcknowledgementsReply>>()
+  const poll = async (dc: string | undefined) => {
+    let last = AcknowledgementsReply.of({ Datacenter: dc ?? '' })
+    let isNamed = dc !== undefined
+    for (let pauseMs = POLL_MS.first; ; pauseMs = Math.min(2 * pauseMs, POLL_MS.longest)) {
+      try {
+        const query = { dc, kind, name, caller: callers, at: last.Index }
+        const request = agent.get('its state is unknown', PROXY_ACKNOWLEDGEMENTS_RESOURCE, query)
+        last = await raceWithAbort(request, late.signal)
+        if (!isNamed) polls.set(last.Datacenter, polls.get('') ?? Promise.resolve(last))
+        isNamed = true
+        for (const other of last.Datacenters ?? []) if (!polls.has(other)) polls.set(other, poll(other))
+      } catch (error) {
+        signal.throwIfAborted()
+        last = AcknowledgementsReply.of({
+          Datacenter: last.Datacenter,
+          Index: last.Index,
+          Obstacles: [obstacleOf(error)],
+        })
+      }
+      const leftMs = deadlineMs - systemClock.nowMs()
+      if (isAcknowledged(last) || leftMs <= 0) return last
+      await sleep(systemClock, Math.min(pauseMs, leftMs), signal)
+    }
+  }
+  try {
+    polls.set('', poll(undefined))
+    // Each datacenter may name further ones.
+    for (let awaited = 0; awaited < polls.size; ) {
+      awaited = polls.size
+      await Promise.allSettled(polls.values())
+    }
+    const results = await Promise.all(new Set(polls.values()))
+    return results.sort((one, other) => (one.Datacenter < other.Datacenter ? -1 : 1))
+  } finally {
+    timer.cancel()
+  }
+}
+
+function obstacleOf(error: unknown): string {
+  const text = errorMessageOf(error)
+  const isOlder = /rpc: can't find |\b404\b/.test(text)
+  return isOlder ? 'its state is unknown: its servers or the agent run Consul, or a release before 0.4.0' : text
+}
+
+/** Describes a proxy that is not current. */
+export function describeProxyState({ ID, Node, State, StateSince, Reason }: ProxyStatus): string {
+  return `Proxy "${ID}" on node ${Node} is ${State}${StateSince === '' ? '' : ` since ${StateSince}`}: ${Reason}`
+}
+
+const proxies = (count: number) => `${count} ${count === 1 ? 'proxy' : 'proxies'}`
+
+/** Prints the results of waitForAcknowledgements(). @returns the exit status */
+export function reportAcknowledgements(
+  results: readonly AcknowledgementsReply[],
+  { print, warn }: Pick<CommandContext, 'print' | 'warn'>,
+): number {
+  const done = results.filter(isAcknowledged).map((each) => `${proxies(each.Acknowledged)} in ${each.Datacenter}`)
+  if (done.length === results.length) {
+    print(escapeControlCharacters(`Acknowledged by all affected proxies: ${done.join(', ')}.`))
+    return 0
+  }
+  const lines = results.flatMap(({ Datacenter, Pending, Proxies, Obstacles }) => {
+    const others = Pending - (Proxies?.length ?? 0)
+    return [
+      ...(Obstacles ?? []),
+      ...(Proxies ?? []).map(describeProxyState),
+      ...(others > 0 ? [`${proxies(others)} not listed here, or hidden from this token, did not acknowledge`] : []),
+    ].map((line) => `  ${Datacenter || 'the local datacenter'}: ${line}`)
+  })
+  const rest = done.length === 0 ? [] : [`Acknowledged by ${done.join(', ')}.`]
+  warn(
+    escapeControlCharacters(
+      ['Timed out: the change is not known to be in force everywhere.', ...lines, ...rest].join('\n'),
+    ),
+  )
+  return NOT_ACKNOWLEDGED
+}
+
+/** Implements `-wait` for a command that has written these changes. @returns the exit status */
+export async function awaitChanges(
+  agent: AgentApi,
+  changes: readonly Change[],
+  timeoutMs: number | undefined,
+  context: CommandContext,
+): Promise<number> {
+  if (timeoutMs === undefined) return 0
+  const deadlineMs = systemClock.nowMs() + timeoutMs
+  let status = 0
+  for (const change of changes) {
+    const results = await waitForAcknowledgements(agent, change, deadlineMs, context.signal)
+    status = Math.max(status, reportAcknowledgements(results, context))
+  }
+  return status
+}

@@ -1,0 +1,96 @@
+/**
+ * Hanse.ProxyAcknowledgements: whether the proxies of a datacenter have acknowledged a change.
+ *
+ * The first request makes the datacenter catch up with the primary, and returns an index that includes every write
+ * before that request. The client repeats the request with that index until no affected proxy is pending.
+ */
+import { intentionPatternCovers, isWildcardName } from '#base'
+import { AcknowledgementsReply, AcknowledgementsRequest } from '#codec'
+import { canReadInstance } from '../acl-filters.ts'
+import { logicalServiceName } from '../catalog/service-topology.ts'
+import { endpointError } from '../errors.ts'
+import { type CallContext, defineCallOperation } from '../operation.ts'
+import type { AclPermissions } from '../permissions.ts'
+import { affectedBy } from './affected-proxies.ts'
+import { oncePerProcess, type RegisteredProxyState, resolveProxyStates, toProxyStatus } from './proxy-states.ts'
+import { surveyDatacenter } from './survey.ts'
+
+const MAX_LISTED = 100
+const MAX_CALLERS = 100
+
+/** The reply counts proxies that the token may not read, or it would confirm a change that they lack. */
+function authorize({ Name }: AcknowledgementsRequest, permissions: AclPermissions): void {
+  const { allows } = permissions
+  if (allows.meshRead() || allows.serviceReadAll()) return
+  if (Name === '') permissions.need(false, 'mesh:read')
+  else
+    permissions.need(
+      allows.intentionRead(Name) || (!isWildcardName(Name) && allows.serviceRead(Name)),
+      'service:read',
+      Name,
+    )
+}
+
+/** A member datacenter passes the reply on to its client, whose token it has checked only for `Name`. */
+function mayList(
+  { node, service }: RegisteredProxyState,
+  { Name }: AcknowledgementsRequest,
+  permissions: AclPermissions,
+): boolean {
+  const name = logicalServiceName(service)
+  const isChecked = permissions.member === undefined || Name === '' || intentionPatternCovers(Name, name)
+  return isChecked && canReadInstance(permissions, node.Node, name)
+}
+
+/** A proxy that has not started gets the change with its first configuration, and one that has stopped needs none. */
+const isRunning = ({ server, phase }: RegisteredProxyState) =>
+  server !== undefined || (phase !== 'starting' && phase !== 'stopping')
+
+export const proxyAcknowledgements = defineCallOperation({
+  name: 'Hanse.ProxyAcknowledgements',
+  args: AcknowledgementsRequest,
+  reply: AcknowledgementsReply,
+  scope: 'datacenter',
+  authorize,
+  async run(context, args) {
+    if ((args.Callers?.length ?? 0) > MAX_CALLERS)
+      throw endpointError('INVALID_REQUEST', { text: `A request may name at most ${MAX_CALLERS} callers` })
+    const { ports, state, permissions, clock, datacenter: Datacenter } = context
+    const Datacenters = ports.expectedDatacenters?.() ?? [Datacenter]
+    const Index = args.Index > 0 ? args.Index : await catchUp(context)
+    if (Index === 0) {
+      const Obstacles = [`it cannot replicate config entries from "${context.primaryDatacenter}"`]
+      return AcknowledgementsReply.of({ Datacenter, Datacenters, Obstacles })
+    }
+    const found = await surveyDatacenter(ports, Index)
+    const affected = state
+      .read((tx) =>
+        oncePerProcess(resolveProxyStates(tx, found, ports.proxies, clock.wallMs()).filter(affectedBy(tx, args))),
+      )
+      .value.filter(isRunning)
+    const pending = affected.filter((proxy) => proxy.state !== 'current')
+    const holdsRoutes = args.Kind !== 'service-intentions' && found.surveys.some(({ survey }) => survey.HoldsRoutes)
+    return AcknowledgementsReply.of({
+      Datacenter,
+      Datacenters,
+      Index,
+      Acknowledged: affected.length - pending.length,
+      Pending: pending.length,
+      Proxies: pending
+        .filter((proxy) => mayList(proxy, args, permissions))
+        .slice(0, MAX_LISTED)
+        .map(toProxyStatus),
+      Obstacles: [
+        ...(state.index < Index ? ['the responding server has not applied the change'] : []),
+        ...(holdsRoutes ? ["a route waits until another datacenter's mesh gateways know its new subset"] : []),
+      ],
+    })
+  },
+})
+
+/** Returns an index that includes all config entries that the primary has now, or 0 if replication fails. */
+async function catchUp({ ports, state, datacenter, primaryDatacenter }: CallContext): Promise<number> {
+  if (datacenter !== primaryDatacenter && !(await ports.replicateConfigEntries?.())) return 0
+  await state.consistent()
+  return Math.max(1, state.index)
+}

@@ -1,0 +1,191 @@
+/**
+ * Decides the state of each registered proxy. It starts from the catalog, so that a proxy that no server configures is
+ * found too.
+ */
+import { SECOND_MS } from '#base'
+import { type NodeService, PROXY_STATES, type ProxyDisconnection, type ProxyState, ProxyStatus } from '#codec'
+import {
+  additionalProxyIds,
+  POD_UID_META_KEY,
+  podFactsOf,
+  SIDECAR_RULES_CHECK_PREFIX,
+  STARTING_CHECK_NOTES,
+} from '#mesh'
+import type { ReadTx, ServiceInstance } from '#state'
+import { logicalServiceName } from '../catalog/service-topology.ts'
+import type { ProxyDirectory } from '../operation-dependencies.ts'
+import { type DatacenterSurvey, proxyKey } from './survey.ts'
+
+/** How long a proxy may be without a change, or without a server, before an operator is told. */
+export const ATTENTION_AFTER_MS = 30 * SECOND_MS
+/** Service meta for a proxy that does not get its configuration from the servers, such as `consul connect proxy`. */
+export const EXTERNAL_PROXY_META_KEY = 'external-proxy'
+
+const PROXY_KINDS = ['connect-proxy', 'mesh-gateway', 'terminating-gateway', 'ingress-gateway', 'api-gateway']
+const MAINTENANCE_CHECK = /^_(node_maintenance$|service_maintenance:)/
+
+/** A registered proxy and its state. */
+export interface RegisteredProxyState extends ServiceInstance {
+  readonly key: string
+  readonly state: ProxyState
+  /** The server that configures the proxy; undefined if none does. */
+  readonly server?: string
+  /** Unix time in milliseconds; 0 if unknown, or if the proxy is current. */
+  readonly sinceMs: number
+  readonly reason: string
+  readonly phase: '' | 'starting' | 'stopping' | 'external'
+  readonly needsAttention: boolean
+}
+
+type Verdict = Omit<RegisteredProxyState, 'key' | 'node' | 'service'>
+type Stream = Pick<Verdict, 'state' | 'server' | 'sinceMs' | 'reason'> & { readonly connectedMs: number }
+type Context = Pick<ProxyDirectory, 'runsConsul' | 'missingSinceMs' | 'expectsAllProxies'>
+
+export const registeredProxies = (tx: ReadTx): readonly ServiceInstance[] =>
+  PROXY_KINDS.flatMap((kind) => tx.services.ofKind(kind))
+
+/** Returns the state of every proxy registration. Several registrations can belong to one Envoy. */
+export function resolveProxyStates(
+  tx: ReadTx,
+  found: DatacenterSurvey,
+  context: Context | undefined,
+  nowMs: number,
+): readonly RegisteredProxyState[] {
+  const streams = newestStreams(found)
+  const disconnections = latestDisconnections(found)
+  return registeredProxies(tx).map(({ node, service }) => {
+    const key = proxyKey(node.Node, service.ID)
+    const stream = streams.get(key)
+    const verdict = stream
+      ? connected(tx, { node, service }, stream, nowMs)
+      : missing(tx, { node, service }, disconnections.get(key), found, context, nowMs)
+    return { key, node, service, ...verdict }
+  })
+}
+
+/** Leaves out the registrations whose Envoy is listed under another registration, in the same state. */
+export function oncePerProcess(proxies: readonly RegisteredProxyState[]): readonly RegisteredProxyState[] {
+  const shared = new Set(
+    proxies.flatMap(({ node, service, state }) =>
+      (additionalProxyIds(service) ?? []).flatMap((id) =>
+        id === service.ID ? [] : `${state} ${proxyKey(node.Node, id)}`,
+      ),
+    ),
+  )
+  // A registration that lists others always stays, so that two registrations cannot hide each other.
+  return proxies.filter(
+    ({ key, state, service }) => !shared.has(`${state} ${key}`) || additionalProxyIds(service)?.length,
+  )
+}
+
+/** Returns the facts of a proxy's status that its registration determines. */
+export function describeRegistration(service: NodeService): Pick<ProxyStatus, 'Service' | 'ServiceID'> {
+  const Service = logicalServiceName(service)
+  return {
+    Service,
+    ServiceID: service.Proxy.DestinationServiceID || (service.Kind === 'connect-proxy' ? Service : service.ID),
+  }
+}
+
+export const toProxyStatus = (proxy: RegisteredProxyState): ProxyStatus =>
+  ProxyStatus.of({
+    ...describeRegistration(proxy.service),
+    ID: proxy.service.ID,
+    Node: proxy.node.Node,
+    Server: proxy.server ?? '',
+    Upstreams: [],
+    Refusals: [],
+    State: proxy.state,
+    StateSince: proxy.sinceMs === 0 ? '' : new Date(proxy.sinceMs).toISOString(),
+    Reason: proxy.reason,
+    Phase: proxy.phase,
+    NeedsAttention: proxy.needsAttention,
+  })
+
+/** A server notices a dead connection only after a minute, so a proxy's newest connection decides. */
+function newestStreams({ surveys }: DatacenterSurvey): ReadonlyMap<string, Stream> {
+  const streams = new Map<string, Stream>()
+  const offer = (key: string, stream: Stream) => {
+    if (stream.connectedMs >= (streams.get(key)?.connectedMs ?? 0)) streams.set(key, stream)
+  }
+  for (const { server, survey } of surveys) {
+    for (const [at, key] of (survey.CurrentKeys ?? []).entries())
+      offer(key, { server, connectedMs: survey.ConnectedMs?.[at] ?? 0, state: 'current', sinceMs: 0, reason: '' })
+    for (const { Key, ConnectedMs, State, SinceMs, Reason } of survey.Lagging ?? []) {
+      const state = PROXY_STATES.find((each) => each === State) ?? 'unknown'
+      offer(Key, { server, connectedMs: ConnectedMs, state, sinceMs: SinceMs, reason: Reason })
+    }
+  }
+  return streams
+}
+
+/** A proxy that is refused tries one server after another. Keeps the latest reason, and the earliest time. */
+function latestDisconnections({ surveys }: DatacenterSurvey): ReadonlyMap<string, ProxyDisconnection> {
+  const latest = new Map<string, ProxyDisconnection>()
+  for (const each of surveys.flatMap(({ survey }) => survey.Disconnections ?? [])) {
+    const other = latest.get(each.Key) ?? each
+    latest.set(each.Key, { ...(each.AtMs > other.AtMs ? each : other), SinceMs: Math.min(each.SinceMs, other.SinceMs) })
+  }
+  return latest
+}
+
+function connected(
+  tx: ReadTx,
+  instance: ServiceInstance,
+  { connectedMs: _, ...stream }: Stream,
+  nowMs: number,
+): Verdict {
+  if (stream.state === 'current') return { ...stream, phase: '', needsAttention: false }
+  if (isStopping(tx, instance)) return { ...stream, phase: 'stopping', needsAttention: false }
+  const hasLasted = stream.state === 'unsupported' || nowMs - stream.sinceMs >= ATTENTION_AFTER_MS
+  return { ...stream, phase: '', needsAttention: hasLasted }
+}
+
+function isStopping(tx: ReadTx, { node, service }: ServiceInstance): boolean {
+  if (podFactsOf(service).isTerminating) return true
+  return tx.checks
+    .forInstance(node.Node, service.ID)
+    .some(
+      ({ CheckID, Status }) =>
+        MAINTENANCE_CHECK.test(CheckID) ||
+        (CheckID === SIDECAR_RULES_CHECK_PREFIX + service.ID && Status === 'critical'),
+    )
+}
+
+function missing(
+  tx: ReadTx,
+  instance: ServiceInstance,
+  recorded: ProxyDisconnection | undefined,
+  { silent, older }: DatacenterSurvey,
+  context: Context | undefined,
+  nowMs: number,
+): Verdict {
+  const { node, service } = instance
+  const quiet = (state: ProxyState, phase: Verdict['phase'], reason: string, sinceMs = 0): Verdict => ({
+    state,
+    phase,
+    reason,
+    sinceMs,
+    needsAttention: false,
+  })
+  if (context?.runsConsul(node.Node)) return quiet('unknown', 'external', "Consul's agent on its node configures it")
+  if (service.Meta?.[EXTERNAL_PROXY_META_KEY] === 'true')
+    return quiet('unknown', 'external', `its service meta has "${EXTERNAL_PROXY_META_KEY}"`)
+  const isPod = service.Meta?.[POD_UID_META_KEY] !== undefined
+  // A StatefulSet's next pod may take over the registration of the previous one.
+  const last = recorded && recorded.Index >= (isPod ? service.ModifyIndex : service.CreateIndex) ? recorded : undefined
+  const sinceMs = last?.SinceMs ?? context?.missingSinceMs(proxyKey(node.Node, service.ID)) ?? 0
+  if (isStopping(tx, instance)) return quiet('disconnected', 'stopping', 'it is stopping, or in maintenance', sinceMs)
+  const checks = tx.checks.forInstance(node.Node, service.ID).filter(({ ServiceID }) => ServiceID !== '')
+  if (!last && checks.some(({ Status, Notes }) => Status === 'critical' || Notes === STARTING_CHECK_NOTES))
+    return quiet('disconnected', 'starting', 'it has not connected, and is not ready', sinceMs)
+  if (older.length > 0)
+    return quiet('unknown', '', `it may be connected to ${older.join(' or ')}, whose release does not report its state`)
+  // Without a passing check, nothing shows that a proxy runs at all.
+  const isExpected = last !== undefined || (checks.length > 0 && (isPod || context?.expectsAllProxies === true))
+  const needsAttention = isExpected && sinceMs > 0 && nowMs - sinceMs >= ATTENTION_AFTER_MS
+  const reason = last?.Reason ?? 'no server has a connection from it'
+  if (silent.length === 0) return { state: 'disconnected', phase: '', reason, sinceMs, needsAttention }
+  const doubt = `it may be connected to ${silent.map(({ Node }) => Node).join(' or ')}, which did not respond`
+  return { state: 'unknown', phase: '', reason: last ? `${reason}; ${doubt}` : doubt, sinceMs, needsAttention }
+}
