@@ -89,6 +89,12 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: "Envoy rejected its configuration (NACK)"
+      - alert: HanseProxiesOutdated
+        expr: max by (state) (hanse_proxies_outdated) > 0
+        for: 2m
+        labels: { severity: critical }
+        annotations:
+          summary: "Proxies lack recent changes, such as new denies"
       - alert: HanseStoreFailing
         expr: increase(hanse_store_failed[5m]) > 0 or (hanse_store_failed unless hanse_store_failed offset 5m)
         labels: { severity: critical }

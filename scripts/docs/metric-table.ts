@@ -59,6 +59,14 @@ export const METRIC_SECTIONS: Readonly<Record<string, MetricTable>> = {
       'data_plane',
     ),
     'hanse.proxies.refusals': gauge("xDS resources that this server's Envoys currently reject (NACK).", 'datacenter'),
+    'hanse.proxies.registered': gauge(
+      "The datacenter's registered proxies in each [state](../operations/proxies.md), on all servers. Every server reports all of them.",
+      'state',
+    ),
+    'hanse.proxies.outdated': gauge(
+      'Those of them that need attention: they are unsupported, or have not been current for 30 seconds, and are neither starting nor stopping.',
+      'state',
+    ),
     'hanse.proxies.limit_reached': counter(
       'Requests and connections that reached a limit in a proxy that reports to this server. `hanse federation status` names the services.',
       'limit',

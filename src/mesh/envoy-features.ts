@@ -35,6 +35,11 @@ export function resolveEnvoyFeatures(build: EnvoyBuild) {
     version,
     /** Servers also serve an unsupported Envoy, which may reject its resources. */
     isSupported: since(...OLDEST_MINOR_VERSION),
+    /** Why operators must upgrade this Envoy. Empty if it is supported, or reports no version. */
+    unsupportedReason:
+      version === '' || since(...OLDEST_MINOR_VERSION)
+        ? ''
+        : `Envoy ${version} is older than ${OLDEST_MINOR_VERSION.join('.')}, and may reject or ignore intentions and certificates`,
     /** A new deny closes only the denied caller's connections. A sidecar's escape hatches can still rule that out. */
     lanes: stableListeners && hasHashableString,
 

@@ -80,7 +80,12 @@ function connectionOf(
 ): ProxyConnection {
   const node = Node?.Node ?? ''
   const id = Service?.ID ?? ''
-  const { Proxies, Servers, Silent }: ProxiesReply = fetchedValueOr(proxies, { Proxies: [], Disconnected: [], Servers: [], Silent: [] })
+  const { Proxies, Servers, Silent }: ProxiesReply = fetchedValueOr(proxies, {
+    Proxies: [],
+    Disconnected: [],
+    Servers: [],
+    Silent: [],
+  })
   const proxy = (Proxies ?? []).find((each) => each.ID === id && each.Node === node)
   if (proxy) return { kind: 'follows', proxy }
   const silent = (Silent ?? []).map((server) => server.Node)

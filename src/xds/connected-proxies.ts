@@ -13,8 +13,8 @@ export interface ConnectedProxy {
   readonly node: string
   /** Envoy's version; empty if it reports none. */
   readonly version: string
-  /** False if Envoy reports a version that is too old. */
-  readonly isSupported: boolean
+  /** Empty unless Envoy reports a version that is too old. */
+  readonly unsupportedReason: string
   readonly sinceMs: number
   readonly progress: ConfigProgress
   /** Whether the stream's token may act as the proxy. */
@@ -29,7 +29,7 @@ export interface ConnectedProxy {
   readonly acknowledged?: ProxyConfig | undefined
 }
 
-type Identity = Pick<ConnectedProxy, 'id' | 'node' | 'version' | 'isSupported' | 'progress'>
+type Identity = Pick<ConnectedProxy, 'id' | 'node' | 'version' | 'unsupportedReason' | 'progress'>
 
 /** A stream's handle on its registry entry. */
 export interface StreamRegistration {
@@ -50,7 +50,7 @@ class Stream implements ConnectedProxy {
   readonly node: string
   readonly version: string
   readonly sinceMs: number
-  readonly isSupported: boolean
+  readonly unsupportedReason: string
   readonly progress: ConfigProgress
   isAuthorized = false
   acknowledged: ProxyConfig | undefined
@@ -59,14 +59,14 @@ class Stream implements ConnectedProxy {
   readonly #nacks: () => readonly Nack[]
 
   constructor(
-    { id, node, version, isSupported, progress }: Identity,
+    { id, node, version, unsupportedReason, progress }: Identity,
     sinceMs: number,
     refusals: () => readonly Nack[],
   ) {
     this.id = id
     this.node = node
     this.version = version
-    this.isSupported = isSupported
+    this.unsupportedReason = unsupportedReason
     this.progress = progress
     this.sinceMs = sinceMs
     this.#nacks = refusals

@@ -106,7 +106,7 @@ test('connect status lists Envoys, built-in proxies, and a proxy that has never 
   assert.equal(code, 0, output)
 })
 
-test('when -wait returns, the change is in force in the other datacenter', async () => {
+test('when -wait returns, the change is in effect in the other datacenter', async () => {
   for (const action of ['allow', 'deny', 'allow']) {
     const { code, output } = await hanse(dc1, `intention create -${action} -replace -wait web api`)
     assert.match(output, /\nAcknowledged by all affected proxies: 0 proxies in dc1, 1 proxy in dc2\.\n$/)

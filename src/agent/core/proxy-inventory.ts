@@ -13,7 +13,7 @@ import {
   type StalenessReporter,
 } from '#endpoints'
 import type { GossipPool } from '#gossip'
-import { ENVOY_VERSIONS, inboundPorts, type ProxyConfig, type ResolvedCluster, type ResolvedUpstream } from '#mesh'
+import { inboundPorts, type ProxyConfig, type ResolvedCluster, type ResolvedUpstream } from '#mesh'
 import { type ConfigProgress, gatewaySubscriberId, type ProxyConfigWatcher, type ProxySubscriber } from '#proxy-watch'
 import type { State } from '#state'
 import type { ConnectedProxies, ConnectedProxy as Envoy, ProxyLoadMonitor } from '#xds'
@@ -132,14 +132,7 @@ function ofEnvoy(
     refusals,
     isAuthorized,
     status(index) {
-      if (!envoy.isSupported) {
-        const oldest = ENVOY_VERSIONS.at(-1)?.split('.', 2).join('.')
-        return {
-          state: 'unsupported',
-          sinceMs,
-          reason: `Envoy ${version} is older than ${oldest}, and may reject or ignore intentions and certificates`,
-        }
-      }
+      if (envoy.unsupportedReason !== '') return { state: 'unsupported', sinceMs, reason: envoy.unsupportedReason }
       const [nack] = refusals
       if (!nack) return stateOf(progress, index, outdatedSinceMs, 'Envoy has not acknowledged the last update')
       const reason = `Envoy rejected its ${nack.Kind}: ${nack.Reason}`.slice(0, MAX_REASON_CHARACTERS)

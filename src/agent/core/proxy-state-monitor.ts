@@ -17,7 +17,7 @@ import type { FederationProblem } from '#federation'
 import { SIDECAR_RULES_CHECK_PREFIX } from '#mesh'
 import type { State } from '#state'
 
-const INTERVAL_MS = 10 * SECOND_MS
+export const PROXY_CHECK_INTERVAL_MS = 10 * SECOND_MS
 /** A repair shows sooner than a fault. */
 const INTERVAL_WITH_PROBLEMS_MS = 2 * SECOND_MS
 const MAX_NAMED = 3
@@ -72,7 +72,7 @@ export class ProxyStateMonitor {
   }
 
   start(): void {
-    const waitMs = this.#problems.length > 0 ? INTERVAL_WITH_PROBLEMS_MS : INTERVAL_MS
+    const waitMs = this.#problems.length > 0 ? INTERVAL_WITH_PROBLEMS_MS : PROXY_CHECK_INTERVAL_MS
     this.#timer = this.#dependencies.clock.after(waitMs, async () => {
       try {
         await this.check()

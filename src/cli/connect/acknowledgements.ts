@@ -13,7 +13,7 @@ const POLL_MS = { first: 50, longest: 1_000 }
 /** How long a request may take beyond the timeout, so that even `-timeout 0s` gets one result. */
 const LAST_REQUEST_MS = 3_000
 
-/** The exit status of a command whose change is stored, but is not known to be in force. */
+/** The exit status of a command whose change is stored, but is not known to be in effect. */
 export const NOT_ACKNOWLEDGED = 2
 export const WAIT_EXITS = {
   [NOT_ACKNOWLEDGED]: 'with -wait: a proxy or datacenter has not acknowledged the change in time',
@@ -126,7 +126,7 @@ export function reportAcknowledgements(
   const rest = done.length === 0 ? [] : [`Acknowledged by ${done.join(', ')}.`]
   warn(
     escapeControlCharacters(
-      ['Timed out: the change is not known to be in force everywhere.', ...lines, ...rest].join('\n'),
+      ['Timed out: the change is not known to be in effect everywhere.', ...lines, ...rest].join('\n'),
     ),
   )
   return NOT_ACKNOWLEDGED

@@ -39,6 +39,7 @@ export type ProxyUpstream = ReturnType<typeof ProxyUpstream.of>
  * - `unknown`: the servers cannot observe it.
  */
 export const PROXY_STATES = ['current', 'behind', 'rejecting', 'disconnected', 'unsupported', 'unknown'] as const
+/** One of PROXY_STATES. */
 export type ProxyState = (typeof PROXY_STATES)[number]
 
 /** The status of a proxy, as seen by the server that it is connected to. */
@@ -150,7 +151,7 @@ export const AcknowledgementsRequest = struct('AcknowledgementsRequest', {
 })
 export type AcknowledgementsRequest = ReturnType<typeof AcknowledgementsRequest.of>
 
-/** The change is in force in the datacenter if `Pending` is 0 and `Obstacles` is empty. */
+/** The change is in effect in the datacenter if `Pending` is 0 and `Obstacles` is empty. */
 export const AcknowledgementsReply = struct('AcknowledgementsReply', {
   Datacenter: string,
   /** An index of this datacenter that includes the change. */
@@ -160,7 +161,7 @@ export const AcknowledgementsReply = struct('AcknowledgementsReply', {
   Pending: int,
   /** The first pending proxies that the token may read. */
   Proxies: list(ProxyStatus),
-  /** Other reasons why the change is not known to be in force. */
+  /** Other reasons why the change is not known to be in effect. */
   Obstacles: list(string),
   /** The datacenters of the federation, including those that are unreachable. */
   Datacenters: list(string),

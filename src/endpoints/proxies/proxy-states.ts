@@ -41,6 +41,7 @@ type Verdict = Omit<RegisteredProxyState, 'key' | 'node' | 'service'>
 type Stream = Pick<Verdict, 'state' | 'server' | 'sinceMs' | 'reason'> & { readonly connectedMs: number }
 type Context = Pick<ProxyDirectory, 'runsConsul' | 'missingSinceMs' | 'expectsAllProxies'>
 
+/** Lists the sidecars and gateways in the catalog. */
 export const registeredProxies = (tx: ReadTx): readonly ServiceInstance[] =>
   PROXY_KINDS.flatMap((kind) => tx.services.ofKind(kind))
 

@@ -50,7 +50,11 @@ function surveyOwn({ proxies }: Ports, index: number): ProxySurvey {
   return { CurrentKeys, ConnectedMs, Lagging, Disconnections, HoldsRoutes }
 }
 
-/** @param index - if not 0, a proxy counts as current once it has acknowledged the changes up to this index */
+/**
+ * Collects the surveys of all servers.
+ *
+ * @param index - if not 0, a proxy counts as current once it has acknowledged the changes up to this index
+ */
 export async function surveyDatacenter(ports: Ports, index = 0): Promise<DatacenterSurvey> {
   const { servers } = ports
   const all = servers?.now().filter(({ status }) => status !== 'left') ?? []

@@ -21,7 +21,7 @@ import {
   type Timer,
 } from '#base'
 import type { RelayOrigin } from '#codec'
-import { ENVOY_VERSIONS, type EnvoyFeatures, meshError, type ProxyConfig, resolveEnvoyFeatures } from '#mesh'
+import { type EnvoyFeatures, meshError, type ProxyConfig, resolveEnvoyFeatures } from '#mesh'
 import { GRPC_STATUS, type GrpcCall, GrpcError, RateLimitedLog } from '#net'
 import type {
   ConfigProgress,
@@ -269,9 +269,8 @@ class DeltaSession {
     this.#envoy = resolveEnvoyFeatures(node)
     this.#stream.holdsListeners = this.#envoy.lanes
     this.#progress = dependencies.proxyConfigs.progressOf(name)
-    const { version } = node
-    const isSupported = version === '' || this.#envoy.isSupported
-    const proxy = { id: name.id, node: name.node ?? '', version, isSupported, progress: this.#progress }
+    const { version, unsupportedReason } = this.#envoy
+    const proxy = { id: name.id, node: name.node ?? '', version, unsupportedReason, progress: this.#progress }
     this.#presence = dependencies.proxies.add(proxy, () => [...this.#problems, ...this.#stream.nacks])
   }
 
@@ -534,11 +533,13 @@ class DeltaSession {
   }
 
   #warnIfUnsupported(): void {
-    const { version, isSupported } = this.#envoy
-    if (version === '' || isSupported) return
-    const facts = { proxy: this.#name.id, version, oldest: ENVOY_VERSIONS.at(-1) ?? '' }
-    const message = 'Envoy is too old, and may reject or ignore intentions and certificates: upgrade it'
-    sharedOf(this.#dependencies).warnings.warn(`${facts.proxy} version`, message, facts)
+    const { unsupportedReason: reason } = this.#envoy
+    const proxy = this.#name.id
+    if (reason !== '')
+      sharedOf(this.#dependencies).warnings.warn(`${proxy} version`, 'a proxy runs an unsupported Envoy', {
+        proxy,
+        reason,
+      })
   }
 
   #recordTrust(): void {
