@@ -119,6 +119,23 @@ export async function runEvents(): Promise<readonly BenchResult[]> {
   ]
 }
 
+export async function runStatus(): Promise<readonly BenchResult[]> {
+  const run = await runFleet({ pods: 2_000, services: 1_000, upstreams: 10 }, 'reports status')
+  const figure = (name: string) => run.figure('status', name)
+  return [
+    benchResult(`${run.label}: \`connect status\`; baseline: \`members\``, 's', figure('statusS'), figure('membersS'), {
+      valueAtMost: 1,
+    }),
+    benchResult(
+      `${run.label}: server CPU for the check of proxy states; baseline: all server CPU`,
+      '% of a core',
+      figure('checkPercent'),
+      figure('steadyPercent'),
+      { ratioAtMost: 0.02 },
+    ),
+  ]
+}
+
 export async function runLarge(): Promise<readonly BenchResult[]> {
   const steps = '--warm-up=40 --rounds=31 reports unready service'
   const small = await runFleet({ pods: 1_000, services: 200, upstreams: 10 }, steps)

@@ -32,6 +32,7 @@ const BENCHMARKS: Readonly<Record<string, () => Promise<{ run(): Promise<readonl
   'cluster-small': async () => ({ run: (await import('./cluster.ts')).runSmall }),
   'cluster-allow-all': async () => ({ run: (await import('./cluster.ts')).runAllowAll }),
   'cluster-events': async () => ({ run: (await import('./cluster.ts')).runEvents }),
+  'cluster-status': async () => ({ run: (await import('./cluster.ts')).runStatus }),
   'cluster-large': async () => ({ run: (await import('./cluster.ts')).runLarge }),
   envoy: () => import('./envoy.ts'),
   transparent: () => import('./transparent.ts'),

@@ -2,6 +2,7 @@
  * The steps that a fleet can go through once its Envoys are connected.
  */
 import { setTimeout } from 'node:timers/promises'
+import { PROXY_CHECK_INTERVAL_MS } from '#agent'
 import { TRAFFIC_REPORT_INTERVAL_MS } from '#traffic'
 import { eventually } from '../../test/support/eventually.ts'
 import { type Fleet, type FleetPod, inParallel, numbers, serviceName } from '../../test/support/fleet/fleet.ts'
@@ -15,6 +16,7 @@ const ROLL_WAVES = 4
 const WARM_UP_WINDOW_MS = 30
 const DENY_PAUSE_MS = 500
 const OVERLOAD_QUIET_MS = 10_000
+const CHECKS = 100
 const CURRENT = { timeoutMs: 240_000, pollMs: 100 }
 
 export interface Scenario {
@@ -197,6 +199,46 @@ async function restart({ fleet }: Scenario): Promise<Figures> {
   return { currentS: (lastResponseMs - startMs) / 1_000 }
 }
 
+/**
+ * Runs `hanse connect status`, and measures the server's periodic check of the proxies against all its other work.
+ * A request for acknowledgements does the same work as that check, and a little more.
+ */
+async function status({ fleet, meter, rounds }: Scenario): Promise<Figures> {
+  const { client, ports } = fleet.datacenter
+  const env = { CONSUL_HTTP_ADDR: `127.0.0.1:${ports.http}`, CONSUL_HTTP_TOKEN: fleet.token }
+  const secondsOf = async (words: readonly string[], pattern: RegExp) => {
+    const times = []
+    for (const _ of numbers(rounds)) {
+      const startMs = performance.now()
+      const { code, output } = await fleet.bed.programs.hanse(words, env)
+      if (code !== 0 || !pattern.test(output))
+        throw new Error(`hanse ${words.join(' ')} failed:\n${output.slice(-2_000)}`)
+      times.push((performance.now() - startMs) / 1_000)
+    }
+    return median(times)
+  }
+  const cpuOf = async (work: () => Promise<unknown>) => {
+    const [startMs, cpuMs] = [performance.now(), meter.cpuMs]
+    await work()
+    return { cpuMs: meter.cpuMs - cpuMs, wallMs: performance.now() - startMs }
+  }
+  const statusS = await secondsOf(['connect', 'status'], / current /)
+  const membersS = await secondsOf(['members'], /alive/)
+  const steady = await cpuOf(() => setTimeout(2 * PROXY_CHECK_INTERVAL_MS))
+  const checks = await cpuOf(async () => {
+    for (const _ of numbers(CHECKS)) await client.json('GET', '/v1/internal/proxies/acknowledgements')
+  })
+  const steadyShare = steady.cpuMs / steady.wallMs
+  const checkMs = (checks.cpuMs - steadyShare * checks.wallMs) / CHECKS
+  return {
+    statusS,
+    membersS,
+    checkMs,
+    checkPercent: (100 * checkMs) / PROXY_CHECK_INTERVAL_MS,
+    steadyPercent: 100 * steadyShare,
+  }
+}
+
 export const STEPS: Readonly<Record<string, (scenario: Scenario) => Promise<Figures>>> = {
   unready,
   service,
@@ -211,4 +253,5 @@ export const STEPS: Readonly<Record<string, (scenario: Scenario) => Promise<Figu
   roll,
   deny,
   restart,
+  status,
 }

@@ -17,3 +17,4 @@ export { hasServerData, rejectConsulDataDirectory } from './store/data-kinds.ts'
 
 /** Loads the code that rebuilds a server from a backup, which includes the state tables. */
 export const loadRebuild = () => import('./rebuild/rebuild.ts')
+export { PROXY_CHECK_INTERVAL_MS } from './core/proxy-state-monitor.ts'

@@ -79,6 +79,8 @@ export class Fleet {
   readonly pool = new ResourcePool()
   readonly totals = new XdsTotals()
   readonly workloads: Workloads
+  /** The management token. */
+  readonly token = randomUUID()
   datacenter!: Datacenter
   reviewer!: Awaited<ReturnType<typeof tokenReviewer>>
   grpcPort = 0
@@ -103,7 +105,7 @@ export class Fleet {
     const [http = 0, server = 0, serf_lan = 0, serf_wan = 0, grpc_tls = 0] = await findFreePorts(5)
     const ports = { http, dns: -1, server, serf_lan, serf_wan, grpc_tls }
     const file = (name: string) => join(this.bed.root, 'dc1', `${name}.pem`)
-    const token = randomUUID()
+    const { token } = this
     this.grpcPort = grpc_tls
     this.datacenter = await this.bed.make({
       name: 'dc1',
