@@ -17,6 +17,7 @@ import {
   proxyDefaults,
 } from './manifests.ts'
 import { HANG_MS } from './pods/protocol.ts'
+import { partitionServer } from './server-partition.ts'
 import {
   addThirdDatacenterBySecret,
   deleteThirdDatacenter,
@@ -30,8 +31,12 @@ const OUTAGE_MS = HANG_MS + 10_000
 const REMOTE_SUBSET_MS = 10_000
 const ALLOWED = { caller: 'allow', guest: 'allow' } as const
 
-/** One change. The suite waits until the clusters have settled after it. */
-export type Step = (federation: Federation, random: Random) => unknown
+/**
+ * One change. The suite waits until the clusters have settled after it.
+ *
+ * @param checkDeny - checks that a new deny takes effect now, and removes it again
+ */
+export type Step = (federation: Federation, random: Random, checkDeny: () => Promise<void>) => unknown
 
 /** Something that happens to a running mesh. */
 export interface MeshEvent {
@@ -255,6 +260,7 @@ export const EVENTS: Readonly<Record<string, MeshEvent>> = {
     steps: [cutLink],
     isOutage: true,
   },
+  'server-partition': { title: 'A server is cut off from the other servers', steps: [partitionServer] },
 }
 
 /** The events of a federation that has had no invitation. They run in this order, because they cannot be undone. */

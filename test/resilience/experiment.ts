@@ -62,13 +62,21 @@ export class Experiment {
       outcome.note(what)
       return work().catch((error) => outcome.problems.push(`${what}: ${errorMessageOf(error)}`))
     }
+    const checkDeny = async () => {
+      try {
+        await this.#deny(outcome)
+        outcome.note(`a deny took effect in ${outcome.denyMs?.toFixed()} ms`)
+      } finally {
+        this.#setGuest('allow')
+      }
+    }
     await attempt('allow guest', async () => {
       this.#setGuest('allow')
       await this.#holdConnections()
       await this.#collect(outcome, [])
     })
     for (const [at, step] of event.steps.entries()) {
-      await attempt(`step ${at + 1}`, () => this.#observe(outcome, () => step(this.#federation, random)))
+      await attempt(`step ${at + 1}`, () => this.#observe(outcome, () => step(this.#federation, random, checkDeny)))
       await attempt('connect to every pod', () => this.#holdConnections())
     }
     await attempt('deny guest', () => this.#deny(outcome))
