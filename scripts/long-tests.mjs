@@ -33,7 +33,10 @@ export const LONG_TESTS = [
     from-consul join-in-use machines trust-guide two-secondaries upgrade values variations`,
   ),
   ...inFolder('compat', 'join-in-use'),
-  ...inFolder('netns', 'cluster-set dead-peers etcd-partition federation full-disk ipv6 proxy-balance systemd'),
+  ...inFolder(
+    'netns',
+    'cluster-set dead-peers etcd-partition federation full-disk ipv6 proxy-balance server-handover systemd',
+  ),
   ...inFolder('releases', 'caller-datacenters mesh-identity new-tokens secondary service-records traffic way-back'),
   ...inFolder('takeover', 'envoy-beside-agent federation gateways-beside-agent hanse-agent interruptions story'),
   ...inFolder('simulation', 'gossip'),

@@ -96,7 +96,7 @@ export const METRIC_SECTIONS: Readonly<Record<string, MetricTable>> = {
     'hanse.xds.streams': gauge('Open xDS streams.'),
     'hanse.xds.capacity': gauge('The number of xDS streams that this server admits while it has free memory.'),
     'hanse.xds.streams_refused': counter(
-      'xDS streams that this server refused. `reason` is `capacity`, `memory` (near the memory limit), `starting` (too many at once) or `duplicate` (too many of one proxy).',
+      'xDS streams that this server refused. `reason` is `capacity`, `memory` (near the memory limit), `starting` (too many at once), `duplicate` (too many of one proxy) or `outdated` (the server has lost its store; includes built-in proxies).',
       'reason',
     ),
     'hanse.relay.xds_streams': gauge('xDS streams that this client agent relays to servers.'),
@@ -139,6 +139,7 @@ export const METRIC_SECTIONS: Readonly<Record<string, MetricTable>> = {
       'Failed store operations, for example because the disk is full or etcd is unavailable.',
     ),
     'hanse.store.replaced': counter("Times that the store's whole contents were replaced, as in a snapshot restore."),
+    'hanse.server.outdated': gauge('1 while this server has lost etcd, otherwise 0.'),
     'hanse.store.stale_ms': gauge('How long this server took to catch up with etcd the last time, in milliseconds.'),
     'hanse.takeover.consul_servers': gauge(
       'Consul servers of this datacenter that are running beside the Hanse servers.',

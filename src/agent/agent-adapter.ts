@@ -30,6 +30,8 @@ export interface AgentRole
     | 'proxyAcknowledgements'
     | 'gatewayTraffic'
   > {
+  /** Runs before a leaf is served. A client agent has none, because its servers check each signature. @throws HanseError */
+  checkLeafRequest?(token: string): Promise<void>
   /** Returns the sections of `hanse info` that depend on the role. */
   stats(): AgentSelf['Stats']
 }
@@ -149,9 +151,10 @@ export class AgentAdapter implements AgentBackend {
     return this.#dependencies.local
   }
 
-  leaf(service: string, options: Parameters<AgentBackend['leaf']>[1]): ReturnType<AgentBackend['leaf']> {
-    const { leafs } = this.#dependencies
-    if (!leafs) return Promise.reject(agentError('CONNECT_OFF', {}))
+  async leaf(service: string, options: Parameters<AgentBackend['leaf']>[1]): ReturnType<AgentBackend['leaf']> {
+    const { leafs, role } = this.#dependencies
+    if (!leafs) throw agentError('CONNECT_OFF', {})
+    await role.checkLeafRequest?.(options.token ?? '')
     return leafs.get(service, options)
   }
 

@@ -102,7 +102,8 @@ async function startComponents(
   const adapter = new AgentAdapter(options, { ...shared, role: serverRole(config, core, own.proxies) })
   const readers = serverReaderThreads(options, dependencies, core, started)
   const degraded = () => core.federation.degraded()
-  const servers = await startHttpAndDnsServers(settings, { ...shared, adapter, readers, degraded }, started)
+  const isOutdated = () => core.standing.handsOver
+  const servers = await startHttpAndDnsServers(settings, { ...shared, adapter, readers, degraded, isOutdated }, started)
   const openGrpc = startGrpcServices(options, dependencies, core, own, servers, started)
   const { http, dns, ports } = servers
   const watches = createWatchRunner(ports, settings, dependencies, started)

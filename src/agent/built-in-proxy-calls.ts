@@ -17,6 +17,7 @@ import type { ProxyConfigOptions, ProxyConfigWatcher, RegisteredProxyRef } from 
 import { MAX_SAMPLES_PER_REPORT, proxyInstanceKey } from '#traffic'
 import { agentError } from './agent-errors.ts'
 import type { ServerCore } from './core/server-core.ts'
+import { proxyClientKey } from './proxy-handover.ts'
 
 /** The longest wait of a blocking query. */
 const MAX_WAIT_MS = 600_000
@@ -30,11 +31,34 @@ interface Dependencies {
 }
 
 /** Converts a built-in proxy's query to the watcher's options. */
-export function toProxyConfigOptions({
+function toProxyConfigOptions({
   knownHash,
   ...others
 }: Parameters<AgentBackend['proxyConfig']>[1]): ProxyConfigOptions {
   return { ...others, isKnown: ({ hash }) => hash === knownHash, isFirst: knownHash === '' }
+}
+
+/** See `AgentBackend.proxyConfig()`. */
+export async function serveProxyConfig(
+  { proxies, handover }: Pick<Dependencies, 'proxies'> & Pick<ServerCore, 'handover'>,
+  ...[name, query]: Parameters<AgentBackend['proxyConfig']>
+): ReturnType<AgentBackend['proxyConfig']> {
+  const [moved, done] = [new AbortController(), new AbortController()]
+  const signal = AbortSignal.any([query.signal, moved.signal])
+  try {
+    await handover.admit({
+      client: () => proxyClientKey(query.remoteAddress ?? '', query.token, JSON.stringify(name)),
+      // A built-in proxy sends no hash after a failure, although it still has its config.
+      inspect: async () => ({ isLocal: 'id' in name && name.node === undefined, hasConfig: true }),
+      end: (reason) => moved.abort(reason),
+      signal: AbortSignal.any([query.signal, done.signal]),
+    })
+    return await proxies.get(name, toProxyConfigOptions({ ...query, signal }))
+  } catch (error) {
+    throw moved.signal.aborted ? moved.signal.reason : error
+  } finally {
+    done.abort()
+  }
 }
 
 /** See `AgentBackend.trafficRecorder()`. */

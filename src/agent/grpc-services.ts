@@ -4,7 +4,7 @@
 import { hash } from 'node:crypto'
 import { type Clock, collectSmallHeap, createCgroupMemoryReader, HANSE_VERSION } from '#base'
 import { isDefaultIntentionAllow } from '#endpoints'
-import { GRPC_STATUS, type GrpcCall, GrpcError, type GrpcHandler } from '#net'
+import { BUILT_IN_PROXY_METHODS, GRPC_STATUS, type GrpcCall, GrpcError, type GrpcHandler } from '#net'
 import { podDialersOf } from '#proxy-watch'
 import {
   DELTA_ADS_METHOD_PATH,
@@ -26,6 +26,7 @@ import type { HttpAndDnsServers } from './user-servers.ts'
 /** A gRPC method handler. It may return a promise if it needs asynchronous setup, such as renewing a token. */
 type Method = GrpcHandler | ((call: GrpcCall) => Promise<ReturnType<GrpcHandler>>)
 
+const CONFIG_PATHS: ReadonlySet<string> = new Set([DELTA_ADS_METHOD_PATH, BUILT_IN_PROXY_METHODS.config])
 const REPORT_PATHS: ReadonlySet<string> = new Set([STREAM_METRICS_METHOD_PATH, STREAM_ACCESS_LOGS_METHOD_PATH])
 
 /**
@@ -37,7 +38,7 @@ const REPORT_PATHS: ReadonlySet<string> = new Set([STREAM_METRICS_METHOD_PATH, S
 export function startGrpcServices(
   options: ServerCoreOptions,
   { clock, random, logSink, metrics }: ServerCoreDependencies,
-  { grpc, endpoints, state, traffic, federation, servers, proxies: inventory }: ServerCore,
+  { grpc, endpoints, state, traffic, federation, servers, handover, proxies: inventory }: ServerCore,
   { proxies: proxyConfigs, envoys: proxies, leafs }: LocalServiceComponents,
   { dns }: Pick<HttpAndDnsServers, 'dns'>,
   started: ComponentStack,
@@ -102,6 +103,7 @@ export function startGrpcServices(
   // `serve` is deliberately not a generator with `yield*`. A generator would keep each Envoy's last response in memory
   // until the next response.
   const serve = async (call: GrpcCall) => {
+    if (CONFIG_PATHS.has(call.path)) await handover.admitCall(call)
     const relayed = builtIn.get(call.path)
     if (relayed) return relayed(call)
     const methods = await loaded()

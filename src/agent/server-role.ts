@@ -5,11 +5,11 @@
 import { WorkerPool } from '#api'
 import { errorMessageOf, formatDuration, NS_PER_MS, openFileLimit, sleep } from '#base'
 import { DCSpecificRequest } from '#codec'
-import { proxies, proxyAcknowledgements } from '#endpoints'
+import { proxies, proxyAcknowledgements, requireTrustedTokens } from '#endpoints'
 import type { ProxyConfigWatcher } from '#proxy-watch'
 import type { AgentRole } from './agent-adapter.ts'
 import type { ProcessDependencies } from './assembly.ts'
-import { toProxyConfigOptions, trafficRecorderOf } from './built-in-proxy-calls.ts'
+import { serveProxyConfig, trafficRecorderOf } from './built-in-proxy-calls.ts'
 import type { ComponentStack } from './component-stack.ts'
 import type { RuntimeConfig } from './config/runtime.ts'
 import type { ServerCoreOptions } from './core/options.ts'
@@ -26,7 +26,11 @@ export function serverRole(config: RuntimeConfig, core: ServerCore, proxyConfigs
   return {
     stats: () => serverStats(config, core),
     trafficMetrics: (reader) => traffic?.prometheusText(reader) ?? '',
-    proxyConfig: (name, query) => proxyConfigs.get(name, toProxyConfigOptions(query)),
+    proxyConfig: (name, query) => serveProxyConfig({ proxies: proxyConfigs, handover: core.handover }, name, query),
+    async checkLeafRequest(token) {
+      await endpoints.latestPermissionsOf(token)
+      requireTrustedTokens(endpoints.acl, { freshness: core.freshness, isBehind: () => core.standing.isBehind })
+    },
     reportProxyStopping: (id, token) => proxyConfigs.markStopping({ id }, token),
     trafficRecorder: (id, token) => trafficRecorderOf({ proxies: proxyConfigs, traffic }, { id }, token),
     async federationStatus(Datacenter, caller) {

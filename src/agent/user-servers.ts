@@ -24,6 +24,7 @@ export interface HttpAndDnsDependencies extends ProcessDependencies {
   readonly grpcAddresses: GrpcAddresses
   readonly readers?: ReaderThreads | undefined
   readonly degraded?: Parameters<typeof createHttpApi>[0]['degraded']
+  readonly isOutdated?: () => boolean
 }
 
 export interface HttpAndDnsServers {
@@ -61,7 +62,7 @@ export async function startHttpAndDnsServers(
 /** Creates the HTTP API. @param given.isServing - while false, requests are rejected as if there were no leader */
 function makeHttpServer(
   config: RuntimeConfig,
-  { clock, random, metrics, logSink, endpoints, tokens, adapter: agent, degraded }: HttpAndDnsDependencies,
+  { clock, random, metrics, logSink, endpoints, tokens, adapter: agent, degraded, isOutdated }: HttpAndDnsDependencies,
   given: { readonly isServing: () => boolean; readonly isShared: boolean; readonly hasFastPath: boolean },
 ): HttpServer {
   const { limits, httpConfig } = config
@@ -87,6 +88,7 @@ function makeHttpServer(
     handshakeTimeoutMs: limits.httpsHandshakeTimeoutMs,
     responseHeaders: httpConfig.responseHeaders,
     ...(degraded && { degraded }),
+    ...(isOutdated && { isOutdated }),
     blockEndpoints: httpConfig.blockEndpoints,
     allowWriteHttpFrom: httpConfig.allowWriteHttpFrom,
   })

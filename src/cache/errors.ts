@@ -4,6 +4,12 @@
 import { errorTable } from '#base'
 
 export const cacheError = errorTable({
+  OLDER_RESULT: {
+    status: 503,
+    message: (_: Record<never, never>) =>
+      'No cluster leader: the server has lost its store, and its result is older than one that this agent has seen',
+    hint: () => 'restore the connection to a server that has the store',
+  },
   TOO_MANY_WAITERS: {
     status: 429,
     message: ({ limit }: { limit: number }) =>

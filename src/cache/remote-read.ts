@@ -6,6 +6,7 @@
  * server that was restored or replaced may have new data at a lower index.
  */
 import { type Clock, MINUTE_MS, sleep } from '#base'
+import { cacheError } from './errors.ts'
 import { type RenderedBytes, RenderedFormatCache } from './renderings.ts'
 import type { CacheValidity } from './validity.ts'
 
@@ -219,7 +220,7 @@ export class RemoteRead<R> {
     if (this.#watch !== undefined && isUnchanged) return
     // With one call at a time, an older response cannot overtake a newer one.
     this.stopWatch()
-    const response = await this.query.fetch(0)
+    const response = await this.#fetch(0)
     this.#accessVersion = version
     this.#writes = writes
     this.#accept(response)
@@ -230,7 +231,7 @@ export class RemoteRead<R> {
     let usedMs = clock.nowMs()
     while (this.#value?.isCurrent && clock.nowMs() - usedMs < REMOTE_WATCH_IDLE_MS) {
       const startedMs = clock.nowMs()
-      const response = await this.query.fetch(Math.max(1, this.query.indexOf?.(this.reply) ?? 0), signal)
+      const response = await this.#fetch(Math.max(1, this.query.indexOf?.(this.reply) ?? 0), signal)
       if (signal.aborted) return
       this.#accept(response)
       if (this.#isUsed) usedMs = clock.nowMs()
@@ -239,6 +240,14 @@ export class RemoteRead<R> {
       if (pauseMs > 0) await sleep(clock, pauseMs, signal)
       if (signal.aborted) return
     }
+  }
+
+  /** Fails instead of returning an older result from a server that has lost its store. */
+  async #fetch(minIndex: number, signal?: AbortSignal): Promise<RemoteResponse<R>> {
+    const response = await this.query.fetch(minIndex, signal)
+    const indexOf = (reply: R) => this.query.indexOf?.(reply) ?? 0
+    if (response.isCurrent || !this.hasValue || indexOf(response.decode()) >= indexOf(this.reply)) return response
+    throw cacheError('OLDER_RESULT', {})
   }
 
   #watchFailed(error: unknown): void {

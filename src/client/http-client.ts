@@ -5,10 +5,12 @@
  * `ApiResource` carries the schema of its response, and a response that does not match is rejected.
  */
 import http from 'node:http'
+import { isIP } from 'node:net'
 import { pipeline, Readable } from 'node:stream'
 import { errorCodeOf, errorMessageOf, withoutBrackets } from '#base'
 import { codecError, parseGoJson } from '#codec'
 import { clientError } from './errors.ts'
+import { OUTDATED_HEADER, OutdatedServers } from './outdated-servers.ts'
 import type { ApiResource } from './resources.ts'
 
 /** Maximum response size. */
@@ -20,6 +22,7 @@ const CONNECT_TIMEOUT_MS = 5_000
  * Added to a blocking query's timeout on top of its `wait` time, to allow for the server's jitter and the round trip.
  */
 const WAIT_SLACK_MS = 60_000
+const OUTDATED_HEADER_KEY = OUTDATED_HEADER.toLowerCase()
 /** Matches JSON that may contain an integer wider than 53 bits. */
 const WIDE_INTEGER = /[:[,]\s*-?\d{16}/
 
@@ -147,6 +150,7 @@ export class HttpClient {
   readonly #options: HttpClientOptions
   readonly #endpoint: ServerAddress
   readonly #agent: http.Agent
+  readonly #outdated = new OutdatedServers()
 
   /** Creates a client without connecting yet. @throws ADDRESS_INVALID */
   constructor(options: HttpClientOptions) {
@@ -178,6 +182,11 @@ export class HttpClient {
    * @throws API_UNREACHABLE, API_TIMEOUT, API_TOO_LARGE; the signal's reason if it is aborted
    */
   request(method: string, path: string, options: RequestOptions = {}): Promise<ClientResponse> {
+    return this.#request(method, path, options, method === 'GET')
+  }
+
+  /** @param mayRepeat - whether to ask again if the server turns out to be outdated */
+  #request(method: string, path: string, options: RequestOptions, mayRepeat: boolean): Promise<ClientResponse> {
     const { index, hash, wait } = options.query ?? {}
     const waitsMs = (index ?? hash) === undefined ? 0 : WAIT_SLACK_MS + waitMs(wait)
     const timeoutMs = options.timeoutMs ?? DEFAULT_TIMEOUT_MS + waitsMs
@@ -202,6 +211,7 @@ export class HttpClient {
       fail(clientError('API_UNREACHABLE', { method, url, reason: reasonOf(error) }, error)),
     )
     request.on('response', (response) => {
+      const isRepeated = this.#noteOutdated(response) && mayRepeat
       const note = response.headers['x-hanse-local-token']
       if (typeof note === 'string') this.#options.onNote?.(note)
       const chunks: Buffer[] = []
@@ -217,6 +227,7 @@ export class HttpClient {
       )
       response.on('end', () => {
         settle()
+        if (isRepeated) return resolve(this.#request(method, path, options, false))
         resolve({
           status: response.statusCode ?? 0,
           headers: response.headers,
@@ -227,6 +238,13 @@ export class HttpClient {
     })
     send(request, options.body)
     return promise
+  }
+
+  /** @returns whether the response is from an outdated server, and the next connection may reach another */
+  #noteOutdated({ headers, socket }: http.IncomingMessage): boolean {
+    const { connect } = this.#endpoint
+    if (headers[OUTDATED_HEADER_KEY] === undefined || !('host' in connect) || isIP(connect.host) !== 0) return false
+    return this.#outdated.add(socket.remoteAddress ?? '', this.#agent)
   }
 
   /** Makes a request that must succeed. @throws API_STATUS for any status but 200; errors from request() */
@@ -352,6 +370,7 @@ export class HttpClient {
     if (body !== undefined) headers['Content-Length'] = String(Buffer.byteLength(body))
     const request = (this.#endpoint.secure ? https() : http).request({
       ...this.#endpoint.connect,
+      ...this.#outdated.connectOptions,
       method,
       path: this.#endpoint.prefix + path + encodeQuery({ ...defaults, ...options.query }),
       agent: this.#agent,

@@ -15,6 +15,7 @@ export {
   type RequestOptions,
 } from './http-client.ts'
 export { AutoLoginHttpClient, type LoginOptions } from './login-client.ts'
+export { OUTDATED_HEADER } from './outdated-servers.ts'
 export * from './resources.ts'
 export * from './response-schemas.ts'
 export { deriveRotationId, ROTATION_STATUS_RESOURCE } from './rotation.ts'

@@ -70,6 +70,8 @@ export interface CallOptions {
 }
 
 export interface RpcCallerContext {
+  /** Called before an operation that another server could run instead. @throws HanseError to send the caller there */
+  readonly admit?: () => void
   readonly signal?: AbortSignal | undefined
   readonly remote: string
   readonly client?: string

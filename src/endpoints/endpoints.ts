@@ -328,6 +328,7 @@ export class RpcEndpoints implements Endpoints {
       remoteAddress: context.client ?? context.remote,
     }
     try {
+      if (operation.scope !== 'here' || operation.isMovable) context.admit?.()
       if (operation.access === 'read') {
         const args = decode(operation.args, body, MSGPACK_REQUEST_LIMITS)
         const reply = await this.#audited.run(operation, args, options, () =>
@@ -469,7 +470,7 @@ export class RpcEndpoints implements Endpoints {
     return currentPermissions()
   }
 
-  #catchUp(): Promise<void> {
+  #catchUp(): Promise<boolean> {
     const { state, clock, ports } = this.#options
     return catchUpWithStore({ state, clock, freshness: ports.freshness }, QueryOptions.of())
   }

@@ -3,7 +3,17 @@
  *
  * Texts that Consul's clients match on must stay identical, byte for byte.
  */
-import { errorTable } from '#base'
+import { errorMessageOf, errorTable } from '#base'
+
+const OUTDATED_TEXT = 'has lost its store, try another server'
+const TOKEN_NOT_FRESH_TEXT = 'Cannot check the token: the server has lost its store'
+const OUTDATED_PATTERN = new RegExp(`^No cluster leader \\(server "[^"]*" ${OUTDATED_TEXT}\\)`)
+
+/** Whether the called server itself rejected an RPC with SERVER_OUTDATED. An error that it relays has a prefix. */
+export const isOutdatedServerError = (error: unknown): boolean => OUTDATED_PATTERN.test(errorMessageOf(error))
+
+/** Whether the called server itself rejected an RPC with TOKEN_NOT_FRESH. */
+export const isTokenNotFreshError = (error: unknown): boolean => errorMessageOf(error).startsWith(TOKEN_NOT_FRESH_TEXT)
 
 /** Maximum number of names listed in an error message. For the remaining names, the message gives only a count. */
 const MAX_NAMES_SHOWN = 8
@@ -76,6 +86,17 @@ export const endpointError = errorTable({
     status: 500,
     message: (_: Record<never, never>) => 'No cluster leader',
     hint: () => 'Retry in a few seconds; "hanse operator raft list-peers -stale" lists the servers',
+  },
+  // Consul's agents and servers repeat a call after "No cluster leader". A colon would mean that the call has run.
+  SERVER_OUTDATED: {
+    status: 503,
+    message: ({ server }: { server: string }) => `No cluster leader (server "${server}" ${OUTDATED_TEXT})`,
+    hint: () => 'use another server; "hanse federation status" names the servers that have lost the store',
+  },
+  TOKEN_NOT_FRESH: {
+    status: 503,
+    message: (_: Record<never, never>) => TOKEN_NOT_FRESH_TEXT,
+    hint: () => 'use another server; "hanse federation status" names the servers that have lost the store',
   },
   DATACENTER_NAME_TAKEN: {
     status: 409,

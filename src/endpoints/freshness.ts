@@ -9,12 +9,13 @@
  *
  * With a single-process store, memory is never stale and none of this has any cost.
  */
-import { type Clock, NS_PER_MS, sleep } from '#base'
-import type { QueryMeta } from '#codec'
+import { type Clock, NS_PER_MS, parseDuration, sleep } from '#base'
+import type { QueryMeta, RaftStats } from '#codec'
 import type { State } from '#state'
+import type { AclSettingsAndTokens } from './acl-settings.ts'
 import { endpointError } from './errors.ts'
 import type { ReadOperationArgs } from './operation.ts'
-import type { StalenessReporter } from './operation-dependencies.ts'
+import type { OperationDependencies, StalenessReporter } from './operation-dependencies.ts'
 
 /** Maximum staleness of a read in the default consistency mode. */
 export const DEFAULT_MODE_MAX_STALENESS_MS = 2_000
@@ -22,6 +23,34 @@ export const DEFAULT_MODE_MAX_STALENESS_MS = 2_000
 export const STORE_UNRESPONSIVE_AFTER_MS = 5_000
 
 type Mode = Pick<ReadOperationArgs, 'RequireConsistent' | 'AllowStale' | 'MaxStaleDuration'>
+
+/** Whether the store has not responded for so long that memory may lack any number of writes. */
+export function hasLostStore(freshness: StalenessReporter | undefined): boolean {
+  return (freshness?.lastContactMs() ?? 0) >= STORE_UNRESPONSIVE_AFTER_MS
+}
+
+/** Returns the staleness that another server reports. */
+export const reportedLastContactMs = ({ LastContact }: RaftStats): number =>
+  (parseDuration(LastContact) ?? 0) / NS_PER_MS
+
+/** Like `hasLostStore()`, for another server. */
+export const reportsLostStore = (stats: RaftStats): boolean =>
+  reportedLastContactMs(stats) >= STORE_UNRESPONSIVE_AFTER_MS
+
+/**
+ * Checks that a token may obtain a certificate, which outlives its revocation. Without the store, the tokens in memory
+ * are a cache: `acl.down_policy` decides, unless another server is known to have newer ones.
+ *
+ * @throws TOKEN_NOT_FRESH
+ */
+export function requireTrustedTokens(
+  { enabled, downPolicy }: Pick<AclSettingsAndTokens, 'enabled' | 'downPolicy'>,
+  { freshness, isBehind }: Pick<OperationDependencies, 'freshness' | 'isBehind'>,
+): void {
+  if (enabled && hasLostStore(freshness) && (downPolicy === 'deny' || isBehind?.())) {
+    throw endpointError('TOKEN_NOT_FRESH', {})
+  }
+}
 
 /** Returns whether in-memory state is fresh enough for the consistency mode. */
 export function satisfiesConsistencyMode(freshness: StalenessReporter | undefined, mode: Mode): boolean {
@@ -38,6 +67,7 @@ export function satisfiesConsistencyMode(freshness: StalenessReporter | undefine
 /**
  * Catches in-memory state up with the store, for a read that needs fresher data.
  *
+ * @returns false if the store did not respond, and the read may use memory anyway
  * @throws NO_CLUSTER_LEADER if the store does not respond and the consistency mode allows no fallback
  */
 export async function catchUpWithStore(
@@ -51,21 +81,25 @@ export async function catchUpWithStore(
     readonly clock: Clock
   },
   mode: Mode,
-): Promise<void> {
+): Promise<boolean> {
   if (mode.RequireConsistent || mode.AllowStale) {
     await state.consistent().catch((error: unknown) => {
       throw endpointError('NO_CLUSTER_LEADER', {}, error)
     })
-    return
+    return true
   }
   const waitMs = STORE_UNRESPONSIVE_AFTER_MS - (freshness?.lastContactMs() ?? 0)
   // The store watcher is already retrying. If every read sent another request to the store, those requests would only
   // pile up.
-  if (waitMs <= 0) return
+  if (waitMs <= 0) return false
   const done = new AbortController()
-  const answered = state.consistent().catch(() => {})
-  await Promise.race([answered, sleep(clock, waitMs, done.signal).catch(() => {})])
+  const answered = state.consistent().then(
+    () => true,
+    () => false,
+  )
+  const isCaughtUp = await Promise.race([answered, sleep(clock, waitMs, done.signal).catch(() => {})])
   done.abort()
+  return isCaughtUp === true
 }
 
 /** The freshness metadata of a response: known leader and last contact. */

@@ -118,14 +118,22 @@ export { listLocalRenames, readRenamedCallers } from './config/renamed-callers.t
 export { RpcEndpoints } from './endpoints.ts'
 export type { Endpoints, ServedResult } from './endpoints-interface.ts'
 export type { CallOptions } from './endpoints-options.ts'
-export { endpointError } from './errors.ts'
+export { endpointError, isOutdatedServerError, isTokenNotFreshError } from './errors.ts'
 export { FairSemaphore, type SemaphoreLimits } from './fair-semaphore.ts'
 export { checkServiceNodeFilterFields, healthCheckFilterFields } from './filter-fields.ts'
 export { MAX_STALE_RESULT_AGE_MS } from './forwarding/cached-reads.ts'
 export { ForwardingEndpoints } from './forwarding/forwarding-endpoints.ts'
 export type { ForwardingEndpointsOptions } from './forwarding/forwarding-options.ts'
 export type { ServerCall, ServerTransport } from './forwarding/server-transport.ts'
-export { type LeaderContact, STORE_UNRESPONSIVE_AFTER_MS, UP_TO_DATE_LEADER_CONTACT } from './freshness.ts'
+export {
+  hasLostStore,
+  type LeaderContact,
+  reportedLastContactMs,
+  reportsLostStore,
+  requireTrustedTokens,
+  STORE_UNRESPONSIVE_AFTER_MS,
+  UP_TO_DATE_LEADER_CONTACT,
+} from './freshness.ts'
 export * as internal from './internal.ts'
 export * as kvs from './kv/kvs.ts'
 export * as session from './kv/session.ts'

@@ -270,6 +270,8 @@ export interface OperationDependencies {
   readonly servers?: ServerCluster
   /** The staleness of the tables. If unset, they are always fresh. */
   readonly freshness?: StalenessReporter
+  /** Whether another server is known to have the store that this one has lost, or newer data. */
+  readonly isBehind?: () => boolean
   /**
    * Waits briefly until a write to the primary has been replicated here (read-your-writes). If unset, the response is
    * sent immediately.

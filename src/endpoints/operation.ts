@@ -61,6 +61,8 @@ export interface OperationBase<A extends OperationArgs, R> {
   readonly args: Struct<A>
   readonly reply: Kind<R>
   readonly scope: OperationScope
+  /** Whether any server of the datacenter can run this operation, although its scope is `here`. */
+  readonly isMovable?: boolean
   /** Accessors for the target datacenter, if it is not in the `Datacenter` field. */
   readonly route?: DatacenterFieldAccessors<A>
   /** Returns whether a request for the local datacenter must be forwarded to the primary. */

@@ -35,6 +35,8 @@ export interface FederationDependencies {
   readonly certificates: () => readonly CertificateExpiry[]
   /** Returns the problems of the server's other components, for the federation status. */
   readonly serverProblems?: () => readonly FederationProblem[]
+  /** Asks the datacenter's other servers for the problems that only they know. */
+  readonly peerProblems?: () => Promise<readonly FederationProblem[]>
   readonly runway: () => Promise<TrafficRunway | null>
   readonly clock: Clock
   readonly random: Random

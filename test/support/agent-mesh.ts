@@ -35,6 +35,11 @@ export class AgentMesh {
   static async start(context: TestContext, servers: number): Promise<AgentMesh> {
     const dc = await ConsulDatacenter.make(context)
     const [first] = await dc.startHanseServers(servers)
+    return AgentMesh.of(context, dc, first)
+  }
+
+  /** Uses a datacenter whose server `first` has been started. */
+  static async of(context: TestContext, dc: ConsulDatacenter, first: DatacenterNode): Promise<AgentMesh> {
     await first.serves()
     const mesh = new AgentMesh(context, dc, first, await findFreePorts(24))
     const rules = 'node_prefix "" { policy = "write" } service_prefix "" { policy = "read" }'
@@ -92,14 +97,8 @@ export class AgentMesh {
   /** Runs `hanse connect envoy`, and waits until Envoy is ready. @returns a client of its admin interface */
   async connectEnvoy(agent: DatacenterNode, token: string, ...words: readonly string[]): Promise<HttpClient> {
     const address = `${LOOPBACK}:${this.freePort()}`
-    const flags = [
-      '-envoy-binary',
-      ENVOY,
-      '-admin-bind',
-      address,
-      '-grpc-addr',
-      `${agent.address}:${this.dc.ports.grpc}`,
-    ]
+    const grpc = words.includes('-grpc-addr') ? [] : ['-grpc-addr', `${agent.address}:${this.dc.ports.grpc}`]
+    const flags = ['-envoy-binary', ENVOY, '-admin-bind', address, ...grpc]
     const program = this.connect(agent, token, 'envoy', ...flags, ...words, '--', '--concurrency', '1', '-l', 'warn')
     const admin = new HttpClient({ address })
     this.#context.after(() => admin.close())

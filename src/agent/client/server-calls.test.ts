@@ -6,6 +6,7 @@ import { once } from 'node:events'
 import { type AddressInfo, createServer } from 'node:net'
 import { type TestContext, test } from 'node:test'
 import { Metrics, seededRandom, silentLogger, systemClock } from '#base'
+import { endpointError } from '#endpoints'
 import type { GossipEvent, Member } from '#gossip'
 import { ServerPort, serveRpcStream } from '#net'
 import { ServerCalls } from './server-calls.ts'
@@ -108,4 +109,20 @@ test('a write waits for a leader, unless the store may have committed it', async
     await assert.rejects(agent(t, failing).write(), { message: text })
     assert.equal(failing.methods.length, 1)
   }
+})
+
+test('calls leave a server that has lost its store, and return only if no other server responds', async (t) => {
+  const refusal = endpointError('SERVER_OUTDATED', { server: 's0' })
+  const isolated = () => server(t, async (count) => (count === 1 ? Promise.reject(refusal) : NIL))
+  const [left, good] = [await isolated(), await server(t)]
+  const { read, write } = agent(t, left, good)
+  await write()
+  await read()
+  assert.deepEqual([left.methods, good.methods], [['KVS.Apply'], ['KVS.Apply', 'KVS.Get']])
+  const only = await isolated()
+  await agent(t, only).read()
+  assert.equal(only.methods.length, 2)
+  const superseded = await server(t, () => Promise.reject(refusal))
+  await assert.rejects(agent(t, superseded).read(), { message: refusal.message })
+  assert.equal(superseded.methods.length, 2)
 })

@@ -5,12 +5,15 @@
  * a read, or if the server's error shows that nothing was written. A slow call makes the agent ping the server; if the
  * ping fails, the reads move to another server. Writes keep waiting, because their outcome is unknown.
  *
+ * A server that has lost its store rejects calls without running them. It gets a second call only if no other server
+ * responds, and accepts that one unless it knows of a better server.
+ *
  * Source: docs/protocol/rpc.md §9.
  */
 import type { Duplex } from 'node:stream'
 import { Backoff, type Clock, errorMessageOf, HanseError, type Logger, type Metrics, type Random, sleep } from '#base'
 import { EmptyReadRequest, encode } from '#codec'
-import type { ServerCall, ServerTransport } from '#endpoints'
+import { isOutdatedServerError, isTokenNotFreshError, type ServerCall, type ServerTransport } from '#endpoints'
 import { isLocalLimitError, netError, PROTOCOL_BYTE, RpcConnectionPool } from '#net'
 import { agentError } from '../agent-errors.ts'
 import { SERVER_DIAL_TIMEOUT_MS, type ServerDialer } from './server-dialer.ts'
@@ -43,7 +46,7 @@ export interface ServerCallsOptions {
 }
 
 export interface ServerCallsDependencies {
-  readonly servers: Pick<ServerList, 'all' | 'at' | 'demote' | 'hasLeft' | 'onChange'>
+  readonly servers: Pick<ServerList, 'all' | 'at' | 'demote' | 'hasLeft' | 'markOutdated' | 'onChange'>
   readonly dialer: Pick<ServerDialer, 'dial' | 'dialMultiplexed'>
   readonly clock: Clock
   readonly random: Random
@@ -133,14 +136,25 @@ export class ServerCalls implements ServerTransport {
       await sleep(clock, FIRST_SERVER_POLL_MS, signal)
     }
     const tried = new Set<string>()
+    const outdated = new Set<string>()
     let failure: unknown
     for (;;) {
-      const server = servers.all().find(({ address }) => !tried.has(address))
+      const server =
+        servers.all().find(({ address }) => !tried.has(address)) ??
+        servers.all().find(({ address }) => outdated.delete(address))
       if (!server) throw failure ?? agentError('NO_KNOWN_SERVERS', {})
+      const isFirstAttempt = !tried.has(server.address)
       tried.add(server.address)
       try {
         return await attempt(server)
       } catch (error) {
+        if (!signal?.aborted && (isOutdatedServerError(error) || isTokenNotFreshError(error))) {
+          failure = error
+          if (!isOutdatedServerError(error)) continue
+          if (isFirstAttempt) outdated.add(server.address)
+          this.#leave(server, error)
+          continue
+        }
         if (signal?.aborted || isLocalLimitError(error) || netError.is(error, 'RPC_REMOTE', 'RPC_TOO_LARGE'))
           throw error
         log.debug('a server did not respond', { node: server.node, error: errorMessageOf(error) })
@@ -170,6 +184,15 @@ export class ServerCalls implements ServerTransport {
       this.#reads.delete(stop)
       signal?.removeEventListener('abort', onAbort)
     }
+  }
+
+  /** Moves the reads away from a server that has lost its store. */
+  #leave(server: KnownServer, error: unknown): void {
+    const { servers, log } = this.#dependencies
+    const { address, node } = server
+    if (!servers.markOutdated(server) || servers.all().length < 2) return
+    log.warn('a server has lost its store, switching to another', { node, address })
+    for (const [read, at] of this.#reads) if (at === address) read.abort(error)
   }
 
   /** Moves the reads away from a server that does not respond, if there is another server. */
@@ -202,7 +225,7 @@ const wasNotSent = (error: unknown): boolean => error instanceof HanseError && e
 
 /** Whether a call may succeed after a pause. A call to servers that are down fails at once, so that caches take over. */
 function isWorthWaiting(error: unknown, { repeatable }: ServerCall): boolean {
-  if (!netError.is(error, 'RPC_REMOTE')) return false
+  if (!netError.is(error, 'RPC_REMOTE') || isOutdatedServerError(error)) return false
   const text = errorMessageOf(error)
   return NOT_RUN.test(text) || (repeatable === true && TEMPORARY.test(text))
 }

@@ -45,6 +45,8 @@ export class ServerList {
   readonly #dependencies: ServerListDependencies
   readonly #listeners = new Set<ServerListListener>()
   readonly #unsubscribe: () => void
+  /** The addresses of the servers that have reported the loss of their store since the last shuffle. */
+  readonly #outdated = new Set<string>()
   #servers: readonly KnownServer[] = []
   #rebalance: Timer
 
@@ -84,6 +86,18 @@ export class ServerList {
     this.#servers = this.#servers.toSorted((a, b) => rank(a) - rank(b))
   }
 
+  /**
+   * Moves a server that has lost its store to the end, and keeps it there through the next shuffle.
+   *
+   * @returns false if that was known
+   */
+  markOutdated(server: KnownServer): boolean {
+    this.demote(server)
+    const isNew = !this.#outdated.has(server.address)
+    this.#outdated.add(server.address)
+    return isNew
+  }
+
   /** @returns a function that removes the listener */
   onChange(listener: ServerListListener): () => void {
     this.#listeners.add(listener)
@@ -117,7 +131,9 @@ export class ServerList {
     const { lan, clock, random } = this.#dependencies
     const spreadMs = (1000 * lan.members().length) / (REBALANCES_PER_SERVER_SECOND * Math.max(1, this.#servers.length))
     return clock.after(Math.max(MIN_REBALANCE_INTERVAL_MS, spreadMs) + random.float() * REBALANCE_JITTER_MS, () => {
-      this.#servers = shuffled(this.#servers, random)
+      const rank = ({ address }: KnownServer) => Number(this.#outdated.has(address))
+      this.#servers = shuffled(this.#servers, random).toSorted((a, b) => rank(a) - rank(b))
+      this.#outdated.clear()
       this.#rebalance = this.#scheduleRebalance()
     })
   }

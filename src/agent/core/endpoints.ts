@@ -17,6 +17,7 @@ import { createAutoEncryptTlsSettings } from './client-agents.ts'
 import type { Leadership } from './leadership.ts'
 import type { ServerCoreDependencies, ServerCoreOptions } from './options.ts'
 import type { ProxyInventory } from './proxy-inventory.ts'
+import type { StoreStanding } from './store-standing.ts'
 
 export interface RpcEndpointComponents {
   readonly tokens: AgentTokens
@@ -27,6 +28,7 @@ export interface RpcEndpointComponents {
   readonly leadership: Leadership
   readonly servers: DatacenterServers
   readonly freshness: StalenessReporter
+  readonly standing: StoreStanding
   readonly proxies: ProxyInventory
   readonly takeover: TakeoverSite
   readonly traffic: TrafficStore | undefined
@@ -70,6 +72,7 @@ export function createServerRpcEndpoints(
       spoolDirectory: dataDir,
       servers,
       freshness,
+      isBehind: () => parts.standing.isBehind,
       proxies,
       replicateConfigEntries: () => federation.replicateConfigEntries(),
       expectedDatacenters: () => federation.expectedDatacenters(),

@@ -25,6 +25,7 @@ import { joinLan } from '../members/lan-join.ts'
 import type { ServerCoreDependencies, ServerCoreOptions } from './options.ts'
 import { startGossipPools } from './pools.ts'
 import { listenOnServerPort, ServerPortHandlers } from './port.ts'
+import type { StoreStanding } from './store-standing.ts'
 
 export interface ServerNetwork {
   readonly serverPort: ServerPort
@@ -45,6 +46,7 @@ export interface ServerNetwork {
     readonly endpoints: RpcEndpoints
     readonly state: State
     readonly invitations: InvitationService
+    readonly standing: StoreStanding
   }): void
   /** Tells clients to use another server, and completes the in-flight RPCs. */
   drain(): Promise<void>

@@ -43,6 +43,7 @@ import type { State } from '#state'
 import type { InFlightRpcTracker } from '../drain.ts'
 import { clientAgentTlsVerification } from './client-agents.ts'
 import type { ServerCoreDependencies, ServerCoreOptions } from './options.ts'
+import type { StoreStanding } from './store-standing.ts'
 
 /** Maximum RPCs started per event-loop tick, across all clients. */
 const MAX_CALLS_PER_TICK = 16
@@ -74,6 +75,7 @@ export class ServerPortHandlers {
   grpcPorts: GrpcListeners | undefined
   wanIdentity: WanTlsIdentityProvider | undefined
   invitations: InvitationService | undefined
+  standing: StoreStanding | undefined
   readonly link: WanLink
 
   constructor(link: WanLink) {
@@ -122,6 +124,7 @@ export async function listenOnServerPort(
       (!certificatesIdentifyServers(options) || isServerCertificate(info.peerNames, config.domain, datacenter))
     const callerDatacenter = info.clientAgent ? undefined : datacenterOfCertificate(info.peerNames, config.domain)
     const { maxBodyBytes, maxCalls = Number.POSITIVE_INFINITY } = only ?? {}
+    const admit = () => parts.standing?.admitCall(info)
     let calls = 0
     serveRpcStream(
       stream,
@@ -130,7 +133,14 @@ export async function listenOnServerPort(
           throw new UnknownMethodError(method, 'service')
         const answer = async () => {
           await turns.wait(info.client)
-          return endpoints.handle(method, body, { signal, remote, client: info.client, isServerOf, callerDatacenter })
+          return endpoints.handle(method, body, {
+            signal,
+            remote,
+            client: info.client,
+            isServerOf,
+            callerDatacenter,
+            admit,
+          })
         }
         return drain.count(answer(), endpoints.isWrite(method))
       },
@@ -206,7 +216,8 @@ export async function listenOnServerPort(
         const relay = isLocal ? parts.grpcPorts : undefined
         const serve = (call: GrpcCall) => {
           if (relay && RELAYED_METHODS.has(call.path)) return relay.serveRelayed(call, info.client)
-          return call.path === GRPC_TRUST_BUNDLES_PATH ? bundles.serve(call) : serveSubscription(endpoints, call)
+          if (call.path === GRPC_TRUST_BUNDLES_PATH) return bundles.serve(call)
+          return serveSubscription(endpoints, call, () => parts.standing?.admitCall(info))
         }
         serveGrpc(stream, serve, { remote: info.remote, streamed: STREAMED_RELAYED_METHODS, clock, log, metrics })
       },

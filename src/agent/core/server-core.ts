@@ -4,7 +4,7 @@
  */
 import { errorMessageOf, type Logger } from '#base'
 import type { CADriver } from '#ca'
-import { type RpcEndpoints, withPrimaryDatacenterGetter } from '#endpoints'
+import { type RpcEndpoints, type StalenessReporter, withPrimaryDatacenterGetter } from '#endpoints'
 import {
   Federation,
   type FederationProblem,
@@ -23,6 +23,7 @@ import type { ComponentStack } from '../component-stack.ts'
 import { parseMeshGatewayAddress } from '../gateway-addresses.ts'
 import { LeafRunway } from '../leaf-runway.ts'
 import { DatacenterServers } from '../members/datacenter-servers.ts'
+import { ProxyHandover } from '../proxy-handover.ts'
 import { makeRecoveryToken } from '../recovery-token.ts'
 import type { StoreHandle } from '../store/options.ts'
 import { ConsulServerGuard } from '../takeover/consul-guard.ts'
@@ -39,6 +40,7 @@ import { createMeshCa, meshCaProblems } from './mesh-ca.ts'
 import { type ServerNetwork, startServerNetwork } from './network.ts'
 import type { ServerCoreDependencies, ServerCoreOptions } from './options.ts'
 import { ProxyInventory } from './proxy-inventory.ts'
+import { StoreStanding } from './store-standing.ts'
 import { startTrafficStore } from './traffic.ts'
 
 export interface ServerCore {
@@ -58,6 +60,9 @@ export interface ServerCore {
   readonly tokens: AgentTokens
   readonly leadership: Leadership
   readonly servers: DatacenterServers
+  readonly freshness: StalenessReporter
+  readonly standing: StoreStanding
+  readonly handover: ProxyHandover
   readonly proxies: ProxyInventory
   /** Undefined if traffic collection is disabled. */
   readonly traffic: TrafficStore | undefined
@@ -125,7 +130,9 @@ export async function startServerCore(
       state,
       certificates: () => certificates.list(),
       runway: () => runway.measure(),
+      peerProblems: (): Promise<readonly FederationProblem[]> => standing.peerProblems(),
       serverProblems: (): readonly FederationProblem[] => [
+        ...standing.ownProblems(),
         ...(backups?.problems() ?? []),
         ...consulGuard.problems(),
         ...meshCaProblems(ca),
@@ -158,6 +165,8 @@ export async function startServerCore(
     clock,
     log,
   })
+  const standing = new StoreStanding(nodeName, { servers, state, freshness, clock, log, metrics })
+  const handover = new ProxyHandover(nodeName, { standing, clock, metrics })
   const runway: LeafRunway = new LeafRunway({ servers, lan: gossip.lan, clock, metrics })
   started.add(runway.start(), (timer) => timer.cancel())
   started.add(servers, (watch) => watch.stop())
@@ -173,7 +182,7 @@ export async function startServerCore(
   const traffic = startTrafficStore(options, dependencies, started)
   const parts = { tokens, recoveryToken, gossip, state, federation, leadership, servers, freshness, proxies, ca }
   const takeover = createTakeoverSite(options, network, tokens)
-  const endpoints = createServerRpcEndpoints(options, dependencies, { ...parts, traffic, takeover })
+  const endpoints = createServerRpcEndpoints(options, dependencies, { ...parts, standing, traffic, takeover })
   federation.connect(endpoints)
   const backups = createBackupSchedule(options, dependencies, { state, endpoints, leadership, gossip })
 
@@ -202,10 +211,13 @@ export async function startServerCore(
   await registerLeaderTasks(leadership, options, dependencies, { ...parts, members, announce })
   await started.add(leadership, (running) => running.stop()).start()
   if (backups) started.add(backups, (running) => running.stop()).start()
+  if (engine.kind === 'etcd') started.add(standing.start(endpoints.waiterSlots), (stop) => stop())
   started.add(network, (open) => open.drain())
-  const open = () => network.open({ endpoints, state, invitations })
+  const open = () => network.open({ endpoints, state, invitations, standing })
   return {
     ...parts,
+    standing,
+    handover,
     traffic,
     primary,
     certificates,

@@ -5,7 +5,14 @@
 
 import { type Clock, errorMessageOf, formatDuration, formatHostPort, type Logger, NS_PER_MS, sleep } from '#base'
 import { AutopilotConfig, decode, EmptyReadRequest, encode, type LeafExpiry, type ProxyLoad, RaftStats } from '#codec'
-import { type DatacenterServer, endpointError, type ServerCluster, type StalenessReporter, status } from '#endpoints'
+import {
+  type DatacenterServer,
+  endpointError,
+  hasLostStore,
+  type ServerCluster,
+  type StalenessReporter,
+  status,
+} from '#endpoints'
 import { isServerMemberEvent, type LocalServerRpcClient, parseServerMember } from '#federation'
 import type { GossipPool, Member } from '#gossip'
 import { netError } from '#net'
@@ -194,7 +201,9 @@ export class DatacenterServers implements ServerCluster {
     body: Buffer,
     options: { timeoutMs: number; signal?: AbortSignal },
   ): Promise<Buffer> {
-    const { clock, leadership, calls } = this.#dependencies
+    const { clock, leadership, calls, freshness } = this.#dependencies
+    // Only the store knows the leader, and a status request must not wait for it.
+    if (hasLostStore(freshness)) throw endpointError('NO_CLUSTER_LEADER', {})
     const startedMs = clock.nowMs()
     for (;;) {
       const leader = await leadership.refreshLeader()

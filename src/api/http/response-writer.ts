@@ -4,6 +4,7 @@
 import { type ServerResponse, STATUS_CODES, validateHeaderName, validateHeaderValue } from 'node:http'
 import type { Socket } from 'node:net'
 import { type Clock, errorMessageOf, type Logger } from '#base'
+import { OUTDATED_HEADER } from '#client'
 import { MAX_SINGLE_WRITE_BYTES, RawResponseWriter } from './raw-response.ts'
 import {
   type ApiResponse,
@@ -32,6 +33,7 @@ export interface ResponseWriterOptions {
   readonly defaultPolicy: (() => string | undefined) | undefined
   /** Returns a description of the server's degraded state, if any. */
   readonly degraded: (() => string | undefined) | undefined
+  readonly isOutdated: (() => boolean) | undefined
   /** Returns whether the server is shutting down. */
   readonly ending: () => boolean
   /** Called with a response that the client has not fully read yet. */
@@ -53,11 +55,23 @@ export class ResponseWriter {
   }
 
   /**
-   * Whether cached responses can be written unchanged. False while the server is shutting down or degraded, because
-   * both states add a header.
+   * Whether cached responses can be written unchanged. False while the server is shutting down, degraded or
+   * outdated, because these states add a header.
    */
   get isPlain(): boolean {
-    return this.canWriteDirect && !this.#options.ending() && this.#options.degraded?.() === undefined
+    return this.canWriteDirect && !this.#closes && this.#options.degraded?.() === undefined
+  }
+
+  /** Whether to close keep-alive connections, so that clients send their next request to another server. */
+  get #closes(): boolean {
+    return this.#options.ending() || this.#options.isOutdated?.() === true
+  }
+
+  /** Returns the headers that describe the server's state; undefined if there are none. */
+  #stateHeaders(): HeaderList | undefined {
+    const degraded = this.#options.degraded?.()
+    const headers = degraded === undefined ? undefined : [DEGRADED_HEADER, degraded]
+    return this.#options.isOutdated?.() ? [...(headers ?? []), OUTDATED_HEADER, 'true'] : headers
   }
 
   /**
@@ -77,11 +91,11 @@ export class ResponseWriter {
    * @returns whether the connection stays open
    */
   writeDirect(response: ApiResponse, socket: Socket): boolean {
-    const degraded = this.#options.degraded?.()
-    const keepAlive = !this.#options.ending()
+    const more = this.#stateHeaders()
+    const keepAlive = !this.#closes
     try {
       const head = this.headOf(response)
-      const whole = degraded === undefined ? head : head + headerLines([DEGRADED_HEADER, degraded])
+      const whole = more === undefined ? head : head + headerLines(more)
       this.#raw.write(socket, whole, response.body, keepAlive)
     } catch (thrown) {
       this.#options.log.error('failed to write an HTTP response', { error: errorMessageOf(thrown) })
@@ -101,11 +115,10 @@ export class ResponseWriter {
 
   write(answer: ApiResponse, response: ServerResponse): void {
     const { headers } = this.#wireOf(answer)
-    const degraded = this.#options.degraded?.()
-    // Close keep-alive connections, so that clients send their next request to another server.
-    if (this.#options.ending()) response.shouldKeepAlive = false
+    const more = this.#stateHeaders()
+    if (this.#closes) response.shouldKeepAlive = false
     try {
-      response.writeHead(answer.status, degraded === undefined ? headers : [...headers, DEGRADED_HEADER, degraded])
+      response.writeHead(answer.status, more === undefined ? headers : [...headers, ...more])
     } catch (thrown) {
       // node:http rejected a header. The connection is unusable, but the server keeps running.
       this.#options.log.error('failed to write an HTTP response', { error: errorMessageOf(thrown) })

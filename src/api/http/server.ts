@@ -86,6 +86,8 @@ export interface HttpServerOptions {
   readonly allowWriteHttpFrom?: readonly string[]
   /** Returns a description of the server's degraded state, which is sent as a header on every response. */
   readonly degraded?: () => string | undefined
+  /** Whether clients should use another server, because this one has lost its store. */
+  readonly isOutdated?: () => boolean
   /** ACL settings. If unset, tokens are ignored. */
   readonly acl?: HttpAclOptions
   /** While this returns false, requests fail with "No cluster leader", which clients retry. */
@@ -167,6 +169,7 @@ export class HttpServer {
       extraHeaders: sanitizeConfiguredHeaders(options.responseHeaders ?? {}),
       defaultPolicy: options.acl?.defaultPolicy,
       degraded: options.degraded,
+      isOutdated: options.isOutdated,
       ending: () => this.#ports.ending,
       onPending: (response) => this.#connections.closeIfUnread(response),
     })

@@ -3,12 +3,14 @@
  *
  * Source: docs/protocol/xds.md §9.
  */
-import { message, textField } from '../protobuf/protobuf-message.ts'
+import { bytesField, message, textField } from '../protobuf/protobuf-message.ts'
 import { structField } from '../protobuf/protobuf-struct.ts'
 import { bool, int, pointer, string, struct } from '../schema/schema.ts'
 
 /** The fields of Envoy's `Node` that identify a proxy. */
 export const EnvoyIdentity = message({ id: textField(1), metadata: structField(3) })
+/** The last entry of `initial_resource_versions` in a delta xDS request; null if it has none. */
+export const XdsResourceVersions = message({ last: bytesField(5) })
 
 /** What an agent adds to a call. A server trusts none of it: each token is authorized on its own. */
 export const RelayOrigin = struct('RelayOrigin', {

@@ -9,6 +9,7 @@
 import { parseCsrIdentity } from '#ca'
 import { CASignRequest, SignedResponse } from '#codec'
 import { endpointError } from '../errors.ts'
+import { requireTrustedTokens } from '../freshness.ts'
 import { defineCallOperation } from '../operation.ts'
 import { readCARoots, requireCA } from './connect-ca.ts'
 
@@ -17,6 +18,7 @@ export const sign = defineCallOperation({
   args: CASignRequest,
   reply: SignedResponse,
   scope: 'here',
+  isMovable: true,
   hasExternalEffects: true,
   authorize({ CSR }, permissions) {
     const { id } = parseCsrIdentity(CSR)
@@ -33,6 +35,7 @@ export const sign = defineCallOperation({
       const text = `Cannot sign CSR for an agent in datacenter "${Datacenter}": this server is in datacenter "${datacenter}"`
       throw endpointError('INVALID_REQUEST', { text })
     }
+    requireTrustedTokens(context.acl, ports)
     const IssuedCert = await requireCA(context).sign(CSR)
     return SignedResponse.of({
       IssuedCert,

@@ -32,6 +32,7 @@ import {
 } from '#codec'
 import type { ReadTx } from '#state'
 import { endpointError } from '../errors.ts'
+import { requireTrustedTokens } from '../freshness.ts'
 import {
   ANY_DATACENTER,
   type CallContext,
@@ -125,7 +126,10 @@ export const sign = defineCallOperation({
     else if (id.kind === 'mesh-gateway') permissions.need(allows.meshWrite(), 'mesh:write')
     else requireOperatorWrite(permissions)
   },
-  run: (context, { CSR }) => requireCA(context).sign(CSR),
+  async run(context, { CSR }) {
+    requireTrustedTokens(context.acl, context.ports)
+    return requireCA(context).sign(CSR)
+  },
 })
 
 /**
@@ -141,6 +145,7 @@ export const signIntermediate = defineCallOperation({
   callers: () => ANY_DATACENTER,
   authorize: (_, permissions) => requireOperatorWrite(permissions),
   async run(context, { CSR, Token, AcceptsName }) {
+    requireTrustedTokens(context.acl, context.ports)
     const { callerDatacenter, state } = context
     const member = findActiveFederationMember(state.read((tx) => tx.federationTrust()).value, callerDatacenter ?? '')
     // Require an invited datacenter's member credential. The ACL and TLS checks alone do not prove the caller's

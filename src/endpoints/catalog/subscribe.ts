@@ -40,11 +40,20 @@ const RECHECK_NS = 60_000_000_000
 /** Maximum size of the events in one message. Clients accept 4 MiB. */
 export const MAX_EVENT_BATCH_BYTES = 1024 * 1024
 
-/** Serves a gRPC Subscribe call from a server in another datacenter. @throws GrpcError */
-export async function* serveSubscription(endpoints: RpcEndpoints, call: GrpcCall): AsyncGenerator<Buffer> {
+/**
+ * Serves a gRPC Subscribe call from a server in another datacenter.
+ *
+ * @param admit - see `RpcCallerContext`; called before each query
+ * @throws GrpcError
+ */
+export async function* serveSubscription(
+  endpoints: RpcEndpoints,
+  call: GrpcCall,
+  admit = () => {},
+): AsyncGenerator<Buffer> {
   if (call.path !== GRPC_SUBSCRIBE_PATH) throw new GrpcError(GRPC_STATUS.unimplemented, `unknown method ${call.path}`)
   try {
-    yield* subscription(endpoints, SubscribeRequest.decode(call.message), call)
+    yield* subscription(endpoints, SubscribeRequest.decode(call.message), call, admit)
   } catch (error) {
     throw error instanceof GrpcError ? error : new GrpcError(statusOf(error), errorMessageOf(error), error)
   }
@@ -59,6 +68,7 @@ const STATUS_OF_CODE: ReadonlyMap<string, GrpcStatus> = new Map<
   ['INVALID_REQUEST', GRPC_STATUS.invalidArgument],
   ['NO_PATH_TO_DATACENTER', GRPC_STATUS.notFound],
   ['REMOTE_DC_UNREACHABLE', GRPC_STATUS.unavailable],
+  ['SERVER_OUTDATED', GRPC_STATUS.unavailable],
   ['TOO_MANY_WAITERS', GRPC_STATUS.resourceExhausted],
   ['REQUEST_CANCELLED', GRPC_STATUS.cancelled],
 ])
@@ -77,7 +87,9 @@ async function* subscription(
   endpoints: RpcEndpoints,
   request: SubscribeRequest,
   { signal, remote }: GrpcCall,
+  admit: () => void,
 ): AsyncGenerator<Buffer> {
+  admit()
   const caller = { signal, remoteAddress: remote.address }
   const args = readArgs(request)
   const rightsKey = await localPermissionsKey(endpoints, args)
@@ -88,6 +100,7 @@ async function* subscription(
   yield encodeSubscribeEvent({ Index: result.Index, EndOfSnapshot: true })
 
   while (!signal.aborted) {
+    admit()
     const blockingArgs = { ...args, MinQueryIndex: result.Index, MaxQueryTime: RECHECK_NS }
     const next = await withUnchangedPermissions(rightsKey, endpoints, args, () =>
       nextResult(endpoints, blockingArgs, caller),

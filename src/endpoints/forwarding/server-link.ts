@@ -9,7 +9,7 @@ import { type Clock, errorMessageOf, HanseError, MINUTE_MS } from '#base'
 import { decode, encode } from '#codec'
 import { isLocalLimitError, netError } from '#net'
 import { classifyRemoteError } from '../addressing.ts'
-import { endpointError } from '../errors.ts'
+import { endpointError, isOutdatedServerError, isTokenNotFreshError } from '../errors.ts'
 import type { RpcMethodSchema } from '../operation.ts'
 import { AGENT_METHOD_SUFFIX, decodeDetailedError } from './agent-protocol.ts'
 import type { ServerCall, ServerTransport } from './server-transport.ts'
@@ -57,7 +57,7 @@ export class ServerLink {
     return this.#clock.nowMs() < this.#plainUntilMs
   }
 
-  /** Whether a call failed because no server responded, and not by cancellation, a limit or a server's error. */
+  /** Whether a call failed because no server with the store responded, and not by cancellation, a limit or a server's error. */
   foundNoServer(error: unknown): boolean {
     return error instanceof Error && this.#unanswered.has(error)
   }
@@ -90,8 +90,14 @@ export class ServerLink {
       return reply
     } catch (error) {
       if (!netError.is(error, 'RPC_REMOTE')) throw this.#noted(error, call)
-      this.#markUp()
       const text = error.message
+      if (isOutdatedServerError(error)) throw this.#noted(decodeDetailedError(text) ?? errorFromText(text), call)
+      this.#markUp()
+      if (isTokenNotFreshError(error)) {
+        const notFresh = endpointError('TOKEN_NOT_FRESH', {})
+        this.#unanswered.add(notFresh)
+        throw notFresh
+      }
       if (isPlain) throw errorFromText(text)
       if (!isUnknownMethod(error) || !text.endsWith(method)) throw decodeDetailedError(text) ?? errorFromText(text)
       this.#plainUntilMs = this.#clock.nowMs() + PLAIN_METHODS_MS

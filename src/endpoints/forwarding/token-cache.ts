@@ -1,8 +1,8 @@
 /**
  * A client agent's token resolution: asks a server, and caches the permissions for `acl.token_ttl`.
  *
- * `acl.down_policy` applies only if no server responds, never after a limit or a server's error. Unknown tokens are not
- * cached, and their lookups have a queue of their own, so that made-up tokens cannot delay a revocation.
+ * `acl.down_policy` applies only if no server with the store responds, never after a limit or a server's error. Unknown
+ * tokens are not cached, and their lookups have a queue of their own, so that made-up tokens cannot delay a revocation.
  */
 import {
   ANONYMOUS_ACCESSOR,
@@ -214,7 +214,7 @@ export class TokenCache {
       throw aclError('ACL_NOT_FOUND', { subject: '' })
     }
     const { downPolicy } = acl
-    this.#log.warn('down', 'no server responds, so acl.down_policy applies to a token', {
+    this.#log.warn('down', 'no server with the store responds, so acl.down_policy applies to a token', {
       policy: downPolicy,
       error: errorMessageOf(error),
     })

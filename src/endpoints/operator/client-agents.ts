@@ -1,7 +1,9 @@
 /**
  * The operations with which a client agent learns what it needs to authorize its own routes.
  */
-import { DCSpecificRequest, ResolvedToken, ServerSettings } from '#codec'
+import { DCSpecificRequest, QueryOptions, ResolvedToken, ServerSettings } from '#codec'
+import { endpointError } from '../errors.ts'
+import { catchUpWithStore, satisfiesConsistencyMode } from '../freshness.ts'
 import { defineCallOperation } from '../operation.ts'
 
 export const serverSettings = defineCallOperation({
@@ -23,12 +25,23 @@ export const serverSettings = defineCallOperation({
     }),
 })
 
-/** Uses the server's own resolver, so that an agent accepts exactly the tokens that its servers accept. */
+/**
+ * Uses the server's own resolver, so that an agent accepts exactly the tokens that its servers accept. It fails without
+ * the store, so that the agent's `acl.down_policy` decides.
+ */
 export const resolveToken = defineCallOperation({
   name: 'Hanse.ResolveToken',
   args: DCSpecificRequest,
   reply: ResolvedToken,
   scope: 'here',
   publicReason: 'the result describes only the calling token, as ACL.TokenRead does',
-  run: (context, { Token }) => context.describeToken(Token),
+  isMovable: true,
+  async run({ acl, state, clock, ports: { freshness }, describeToken }, { Token }) {
+    const mode = QueryOptions.of()
+    if (acl.enabled && !satisfiesConsistencyMode(freshness, mode)) {
+      const isCaughtUp = await catchUpWithStore({ state, clock, freshness }, mode)
+      if (!isCaughtUp) throw endpointError('TOKEN_NOT_FRESH', {})
+    }
+    return describeToken(Token)
+  },
 })

@@ -11,7 +11,7 @@
 import type { Duplex } from 'node:stream'
 import { type Clock, formatHostPort, HanseError, type Metrics, type Random, shuffled } from '#base'
 import { type DatacenterMap, EmptyReadRequest, encode, NodeCoordinate } from '#codec'
-import type { ForwardedRpcRequest, RemoteStreamRequest, RpcRouter } from '#endpoints'
+import { type ForwardedRpcRequest, isOutdatedServerError, type RemoteStreamRequest, type RpcRouter } from '#endpoints'
 import { coordinateDistanceSeconds, type GossipPool, type Member } from '#gossip'
 import { isLocalLimitError, netError, type RpcConnectionPool } from '#net'
 import type { RemoteDialer } from '../gateways/dialer.ts'
@@ -124,8 +124,10 @@ export class WanRouter implements RpcRouter {
     const begunMs = clock.nowMs()
     if (servers.length === 0) throw this.#unreachable(datacenter)
     let last: unknown
-    const attempts = this.#attempts(servers, request)
-    let left = attempts.length
+    let refusal: unknown
+    const attempts = [...this.#attempts(servers, request)]
+    const planned = attempts.length
+    let left = planned
     for (const server of attempts) {
       left--
       try {
@@ -141,6 +143,17 @@ export class WanRouter implements RpcRouter {
         return reply
       } catch (error) {
         if (request.signal?.aborted) throw error
+        if (isOutdatedServerError(error)) {
+          // The call has not run. The server may accept it at a second attempt, after the others have failed.
+          if (this.#preferred.get(datacenter)?.node === server.node) this.#preferred.delete(datacenter)
+          reachability.succeeded(datacenter)
+          refusal = error
+          if (attempts.length - left > planned) continue
+          attempts.push(server)
+          left++
+          continue
+        }
+        refusal = undefined
         // The server did respond, with its own error or with an oversized reply.
         if (netError.is(error, 'RPC_REMOTE', 'RPC_TOO_LARGE')) {
           this.#recordSuccess(datacenter, server.node)
@@ -153,6 +166,7 @@ export class WanRouter implements RpcRouter {
         if (!mayRetry(error, request, servers.length)) break
       }
     }
+    if (refusal) throw refusal
     // The connection was closed locally, for a reason that is already recorded.
     if (netError.is(last, 'RPC_POOL_CLOSED')) throw this.#unreachable(datacenter)
     if (isLocalLimitError(last)) throw last

@@ -3,7 +3,7 @@
  */
 import { type Clock, credentialHash, type Metrics, SECOND_MS, type Timer } from '#base'
 import type { ProxyLoad } from '#codec'
-import type { ServerCluster } from '#endpoints'
+import { reportsLostStore, type ServerCluster } from '#endpoints'
 import type { FederationProblem } from '#federation'
 import { GRPC_STATUS, type GrpcCall, GrpcError } from '#net'
 import type { PodDialers } from '#proxy-watch'
@@ -45,7 +45,7 @@ export class ProxyLoadMonitor {
   readonly #dependencies: Dependencies
   readonly #balancers = { Streams: new StreamBalancer(), Reports: new StreamBalancer() }
   readonly #timer: Timer
-  /** The loads of the other live servers, by name; null for a server that has not reported one. */
+  /** The loads of the other live servers, by name; null for a server that has reported none, or has lost its store. */
   #peers: ReadonlyMap<string, ProxyLoad | null> = new Map()
   #stableRounds = 0
 
@@ -105,7 +105,10 @@ export class ProxyLoadMonitor {
     const { servers, admission, reportCalls } = this.#dependencies
     if (admission.count === 0 && reportCalls().length === 0) return new Map()
     const others = servers.now().filter((server) => server.status === 'alive' && !servers.isOwn(server))
-    const loads = others.map(async (server) => [server.name, (await servers.stats(server))?.ProxyLoad ?? null] as const)
+    const loads = others.map(async (server) => {
+      const stats = await servers.stats(server)
+      return [server.name, stats && !reportsLostStore(stats) ? stats.ProxyLoad : null] as const
+    })
     return new Map(await Promise.all(loads))
   }
 

@@ -1,9 +1,9 @@
 /**
- * Finds out which proxy an xDS stream is for. Only the `node` field at the start of the first request is decoded.
+ * Finds out which proxy an xDS stream is for, and whether it has a configuration, without consuming the first request.
  */
 import type { Readable } from 'node:stream'
 import { errorMessageOf } from '#base'
-import { EnvoyIdentity } from '#codec'
+import { EnvoyIdentity, XdsResourceVersions } from '#codec'
 import { ByteAccumulator, GRPC_PREFIX_BYTES, GRPC_STATUS, GrpcError, readChunk } from '#net'
 
 /** Envoy's `node` lists its extensions, and has about 50 KB. */
@@ -11,6 +11,8 @@ export const MAX_ENVOY_NODE_BYTES = 256 * 1024
 /** The protobuf tag of field 1 with a length. Serializers write fields in the order of their numbers. */
 const NODE_TAG = 0x0a
 const MAX_LENGTH_BYTES = 3
+/** A longer first request lists resources besides its node. */
+const MAX_BARE_REQUEST_BYTES = MAX_ENVOY_NODE_BYTES + 4 * 1024
 
 /** The proxy that Envoy names. `node` is empty unless the bootstrap has a `node_name`. */
 export interface NamedProxy {
@@ -72,5 +74,29 @@ export async function peekNamedProxy(requests: Readable, signal: AbortSignal): P
     if (!proxy) continue
     requests.unshift(start.bytes())
     return proxy
+  }
+}
+
+/**
+ * Returns whether the first request lists resources that Envoy already has, and puts the bytes back.
+ *
+ * @throws GrpcError
+ */
+export async function peekHasResources(requests: Readable, signal: AbortSignal): Promise<boolean> {
+  const start = new ByteAccumulator()
+  for (;;) {
+    const chunk = await readChunk(requests, signal)
+    if (!chunk) throw invalid('the stream ended before its first request')
+    start.add(chunk)
+    const bytes = start.bytes()
+    if (bytes.length < GRPC_PREFIX_BYTES) continue
+    const end = GRPC_PREFIX_BYTES + bytes.readUInt32BE(1)
+    if (end <= MAX_BARE_REQUEST_BYTES && bytes.length < end) continue
+    requests.unshift(bytes)
+    try {
+      return bytes.length < end || XdsResourceVersions.decode(bytes.subarray(GRPC_PREFIX_BYTES, end)).last !== null
+    } catch (error) {
+      throw invalid(errorMessageOf(error), error)
+    }
   }
 }
