@@ -16,6 +16,7 @@ import {
   type PemCertAndKey,
   string,
 } from '#codec'
+import { endpointError } from '#endpoints'
 import type { GossipPool, Member } from '#gossip'
 import { netError, RpcConnectionPool, ServerPort, serveRpcStream, type TlsIdentity } from '#net'
 import { SERVER_REBALANCE_INTERVAL_MS, WanRouter } from './router.ts'
@@ -46,6 +47,7 @@ async function serverOfDc1(identity: TlsIdentity): Promise<ServerPort> {
           stream,
           async ({ method }) => {
             if (method === 'Test.Fail') throw new Error('ACL not found')
+            if (method === 'Test.Outdated' && outdated-- > 0) throw endpointError('SERVER_OUTDATED', { server: 's1' })
             if (method === 'Test.Wait') {
               waiting.emit('wait')
               await new Promise(() => {})
@@ -67,6 +69,8 @@ let refusals = 0
 const waiting = new EventEmitter()
 /** Number of Test.Cut calls so far. Every other call loses its connection. */
 let cuts = 0
+/** Number of upcoming Test.Outdated calls to reject, as a server without its store does. */
+let outdated = 0
 
 let server: ServerPort
 before(async () => {
@@ -154,6 +158,21 @@ test('forward() reaches a server of the other datacenter through the gateway tha
   assert.deepEqual(await way.call('Test.Ask'), encode(string, 'answer to Test.Ask'))
   assert.equal(way.link.reachability.path('dc1')?.reachable, true)
   way.close()
+})
+
+test('forward() leaves a server that has lost its store, and asks it again only as the last resort', async (t) => {
+  const gateways = [server.address.port]
+  const two = wayToDc1({ gateways, members: [member('alive'), { ...member('alive'), name: 's2.dc1' }] })
+  const one = wayToDc1({ gateways })
+  for (const way of [one, two]) {
+    t.after(way.close)
+    outdated = 1
+    await way.call('Test.Outdated')
+  }
+  assert.deepEqual(two.dialled.toSorted(), ['s1', 's2'])
+  outdated = 5
+  await assert.rejects(two.call('Test.Outdated'), /has lost its store/)
+  assert.deepEqual([outdated, two.link.reachability.path('dc1')?.reachable], [1, true])
 })
 
 test('forward() passes on a remote error unchanged', async () => {

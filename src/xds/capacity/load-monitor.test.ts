@@ -13,7 +13,7 @@ const PROXIES = 900
 const SERVERS = [0, 1, 2].map((at) => ({ name: String(at), status: 'alive' }) as DatacenterServer)
 
 /** Starts with no proxy on the last server. @param reachable - the number of servers that proxies can reach */
-function datacenter(reachable: number, builds = ['a', 'a', 'a']) {
+function datacenter(reachable: number, builds = ['a', 'a', 'a'], lastContacts = ['1s', '1s', '1s']) {
   const [clock, random] = [new ManualClock(), seededRandom(1)]
   let moves = 0
   const proxies = Array.from({ length: PROXIES }, (_, at) => {
@@ -38,7 +38,11 @@ function datacenter(reachable: number, builds = ['a', 'a', 'a']) {
     const servers = {
       now: () => SERVERS,
       isOwn: (server: DatacenterServer) => server === SERVERS[at],
-      stats: async ({ name }: DatacenterServer) => RaftStats.of({ ProxyLoad: monitors[Number(name)]?.load() ?? null }),
+      stats: async ({ name }: DatacenterServer) =>
+        RaftStats.of({
+          LastContact: lastContacts[Number(name)] ?? '',
+          ProxyLoad: monitors[Number(name)]?.load() ?? null,
+        }),
     }
     const podDialers = { keys: () => [`of ${at}`], merge: (keys: readonly string[]) => merged[at]?.push(...keys) }
     const dependencies = { podDialers, admission, servers, reportCalls: () => [], clock, metrics: new Metrics() }
@@ -82,4 +86,8 @@ test('no proxy moves during an upgrade, but a full server is reported by the oth
   const { run, monitors } = datacenter(3, ['old', 'new', 'new'])
   assert.equal(await run(2), 0)
   assert.match(monitors[0]?.problems()[0]?.Message ?? '', /^Server "1" refuses/)
+})
+
+test('no proxy is sent to an idle server that has lost its store', async () => {
+  assert.equal(await datacenter(3, undefined, ['1s', '1s', '1m']).run(2), 0)
 })
