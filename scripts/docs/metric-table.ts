@@ -68,7 +68,7 @@ export const METRIC_SECTIONS: Readonly<Record<string, MetricTable>> = {
       'state',
     ),
     'hanse.proxies.limit_reached': counter(
-      'Requests and connections that reached a limit in a proxy that reports to this server. `hanse federation status` names the services.',
+      'Requests and connections that reached a limit in a proxy that reports to this server. `Lanes` keeps rising while an Envoy has too few lanes. `hanse federation status` names the services.',
       'limit',
     ),
     'hanse.traffic.proxies': gauge('Proxies that report their traffic to this server.'),

@@ -62,6 +62,7 @@ export function startGrpcServices(
       metrics,
       admission,
       log,
+      reachedLimits: traffic?.reachedLimits,
     }
     const renewal = new LoginTokenRenewer({ endpoints, clock, log: delta.log })
     const methods = new Map<string, Method>([

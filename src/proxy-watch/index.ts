@@ -6,6 +6,7 @@ export { authorizeAdditionalProxies, withAdditionalProxies } from './additional-
 export type { ProxyConfigSnapshot } from './cached-config.ts'
 export type { ConfigProgress } from './config-progress.ts'
 export { readIssuerPolicy } from './issuer-policy.ts'
+export { isCallerRegistered } from './known-callers.ts'
 export { type PodDialers, podDialersOf } from './pod-dialers.ts'
 export {
   gatewaySubscriberId,

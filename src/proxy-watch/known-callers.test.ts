@@ -9,7 +9,7 @@ import { decodeEntryValue, MIGRATION_ALIAS_DESCRIPTION, type ProxyConfig, podCon
 import { StoredRoots } from '#state'
 import { eventually } from '../../test/support/eventually.ts'
 import { federation } from '../endpoints/testing/datacenters-fixture.ts'
-import { namesakesOf } from './known-callers.ts'
+import { isCallerRegistered, namesakesOf } from './known-callers.ts'
 import { NODE, proxyWatcherFor, watchOptions } from './testing/watcher-fixture.ts'
 
 test('namesakes are listed only while their flat name is registered', () => {
@@ -83,4 +83,27 @@ test('a further namesake rebuilds only the proxies that follow a name migration'
   await receive('20001 a_web,b_web,c_web,d_web', plain)
   await receive('20000 a_web,b_web,c_web,d_web', machine)
   assert.equal([...pod].at(-1), '20001 a_web,b_web,c_web')
+})
+
+test('the earlier identity of a running pod counts as registered', async (context) => {
+  const datacenters = await federation(['dc1'])
+  const { state } = datacenters.of('dc1')
+  const { proxies } = proxyWatcherFor(datacenters.of('dc1'))
+  context.after(() => {
+    proxies.close()
+    return datacenters.close()
+  })
+  const Config = podConfigOf({ earlierIdentities: ['shop_old'] })
+  const proxy = ConnectProxyConfig.of({ DestinationServiceName: 'shop_new', Config })
+  await state.write((tx) => {
+    tx.putCaRoots(StoredRoots.of({ ClusterID: 'c' }))
+    tx.putNode(Node.of({ Node: NODE, Address: '10.0.0.1' }))
+    tx.putService(NODE, NodeService.of({ Kind: 'connect-proxy', ID: 'pod', Service: 'proxy', Port: 1, Proxy: proxy }))
+  })
+  const { proxyConfig } = await proxies.get({ id: 'pod' }, { ...watchOptions(), hasLanes: true })
+  const known = (proxyConfig.Kind === 'connect-proxy' && proxyConfig.KnownCallers) || []
+  assert.deepEqual(
+    ['shop_new', 'shop_old', 'shop_gone'].map((source) => isCallerRegistered(known, 'dc1', source)),
+    [true, true, false],
+  )
 })

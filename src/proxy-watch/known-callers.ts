@@ -4,8 +4,11 @@
  */
 import { isDeepStrictEqual } from 'node:util'
 import {
+  DEFAULT_NAMESPACE,
   foldCase,
   intentionNamespace,
+  isNamespaceWildcard,
+  isWildcardName,
   namespaceWildcard,
   ObjectIdentityMemo,
   splitQualifiedName,
@@ -21,7 +24,8 @@ import { reuseIfEqual, StateWatch, type WatchHandle } from './watches.ts'
 
 /** A datacenter with more services than this lists only its namespaces. */
 const MAX_SERVICES = 16
-const MAX_NAMESPACES = 64
+/** More than get a lane, because only a complete list shows that a namespace is gone. */
+const MAX_NAMESPACES = 256
 const MAX_NAMESAKES = 256
 const MAX_DATACENTERS = 128
 /** Another datacenter chooses its own names, which end up in the listeners of all proxies. */
@@ -81,7 +85,40 @@ function readRemoteCallers(tx: ReadTx, here: string, listsNames: boolean): Known
   })
 }
 
-const withoutNamesakes = (known: KnownCallers) => known.map(({ Datacenter, Sources }) => [Datacenter, Sources])
+const readEarlierIdentities = (tx: ReadTx): readonly string[] =>
+  tx.services.renamed().flatMap(({ Proxy: { Config } }) => podFactsIn(Config).earlierIdentities.map(foldCase))
+
+function withRenamed(callers: Callers, earlier: readonly string[]): Callers {
+  const listsServices = !callers.Sources.every(isWildcardName)
+  const sources = [...(listsServices ? earlier : []), ...earlier.map(intentionNamespace).map(namespaceWildcard)]
+  const Renamed = [...new Set(sources)].filter((each) => !callers.Sources.includes(each)).sort()
+  return Renamed.length > 0 ? { ...callers, Renamed } : callers
+}
+
+/**
+ * Whether a datacenter (`*`), namespace or service is registered. Undefined if the lists cannot tell, because they are
+ * omitted or truncated, or because the caller may have another name now.
+ */
+export function isCallerRegistered(known: KnownCallers, datacenter: string, source: string): boolean | undefined {
+  const callers = known.find(({ Datacenter }) => Datacenter === datacenter)
+  if (!callers) return known.length > 0 && known.length < MAX_DATACENTERS ? false : undefined
+  const { Sources, Renamed = [] } = callers
+  if (source === '*' || Sources.includes(source) || Renamed.includes(source)) return true
+  if (isNamespaceWildcard(source)) {
+    const listed = Sources.filter(isNamespaceWildcard).length
+    // A name migration empties the default namespace, whose pods keep their connections.
+    return listed > 0 && listed < MAX_NAMESPACES && intentionNamespace(source) !== DEFAULT_NAMESPACE ? false : undefined
+  }
+  const services = Sources.filter((each) => !isWildcardName(each))
+  const mayBeMigrated = services.some(
+    (each) => splitQualifiedName(each).name === source || splitQualifiedName(source).name === each,
+  )
+  // Only the local datacenter, which comes first, lists the earlier names of its pods.
+  return callers === known[0] && services.length > 0 && !mayBeMigrated ? false : undefined
+}
+
+const withoutNamesakes = (known: KnownCallers) =>
+  known.map(({ Datacenter, Sources, Renamed }) => [Datacenter, Sources, Renamed])
 
 /** Whether a proxy's lanes follow a name migration. That of another cluster shows only in the intentions. */
 export function followsNameMigration(config: ProxyConfig): boolean {
@@ -119,11 +156,16 @@ export class KnownCallersWatch implements WatchHandle {
     const remote = new StateWatch<KnownCallers>(state, schedule)
     const local = listsNames ? [namespaceOf, callerOf].map((each) => new MeshInstanceNames(state, each, schedule)) : []
     const [namespaces, services] = local
+    const earlier = new StateWatch<readonly string[]>(state, schedule)
+    const readLocal = () =>
+      namespaces && services
+        ? withRenamed(callersOf(namespaces.counts.keys(), services.counts), earlier.get([], readEarlierIdentities))
+        : NO_CALLERS
     const read = (): KnownCallers => [
-      { Datacenter, ...(namespaces && services ? callersOf(namespaces.counts.keys(), services.counts) : NO_CALLERS) },
+      { Datacenter, ...readLocal() },
       ...remote.get([], (tx) => readRemoteCallers(tx, Datacenter, listsNames)),
     ]
-    this.#watches = [remote, ...local]
+    this.#watches = [remote, earlier, ...local]
     this.current = read()
   }
 

@@ -13,7 +13,13 @@ export {
   type OutsideCallerSample,
   type OutsideCallers,
 } from './outside-callers.ts'
-export { isProxyLimit, mergeReachedLimits, type ProxyLimit, type ReachedLimits } from './reached-limits.ts'
+export {
+  isProxyLimit,
+  mergeReachedLimits,
+  type ProxyLimit,
+  REACHED_LIMIT_TTL_MS,
+  type ReachedLimits,
+} from './reached-limits.ts'
 export { isValidTrafficPeer, MAX_LATENCY_POINTS, MAX_PEER_NAME_LENGTH, MAX_SAMPLES_PER_REPORT } from './samples.ts'
 export { LatencySketch } from './sketch.ts'
 export { computeTrafficStats, mergeEdgeCounters, sanitizeDatacenterCounters } from './statistics.ts'

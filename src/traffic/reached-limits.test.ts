@@ -36,3 +36,12 @@ test("invalid samples are dropped, and one service cannot displace another's rec
   assert.deepEqual(dropped, { invalid: 3, limit: 1_950 })
   assert.equal(limits.read((name) => name !== 'noisy').length, 1)
 })
+
+test('full lanes of many services leave room for other limits', () => {
+  const limits = new ReachedLimits({ datacenter: 'dc1', wallMs: () => 0 })
+  for (let index = 0; index < 2_000; index++)
+    limits.report(`s${index}`, 'connect-proxy', [{ Limit: 'Lanes', Upstream: '', Count: 1 }])
+  limits.report('web', 'connect-proxy', [{ Limit: 'RateLimits', Upstream: '', Count: 1 }])
+  const listed = limits.read(() => true).map(({ Limit }) => Limit)
+  assert.deepEqual(listed, [...Array(10).fill('Lanes'), 'RateLimits'])
+})

@@ -13,8 +13,9 @@ const PROXY_LIMITS = [
   'RateLimits',
   'BuiltInConnections',
   'BuiltInHandshakes',
+  'Lanes',
 ] as const
-/** A limit of a proxy, named after its setting. The `BuiltIn` limits are fixed. */
+/** A limit of a proxy, named after its setting. The `BuiltIn` limits and `Lanes` are fixed. */
 export type ProxyLimit = (typeof PROXY_LIMITS)[number]
 /** Whether this version knows a reported limit. */
 export const isProxyLimit = (name: string): name is ProxyLimit => PROXY_LIMITS.some((each) => each === name)
@@ -22,6 +23,8 @@ export const isProxyLimit = (name: string): name is ProxyLimit => PROXY_LIMITS.s
 /** How long a limit stays listed after a proxy last reached it. */
 export const REACHED_LIMIT_TTL_MS = 300_000
 const QUOTA = { perService: 50, total: 1_000 }
+/** A large mesh fills the lanes of all its sidecars at once, which must not crowd out the limits that fail calls. */
+const MAX_LANE_RECORDS = 10
 
 /** The arguments of `ReachedLimits`. */
 export interface ReachedLimitsOptions {
@@ -84,12 +87,17 @@ export class ReachedLimits {
   #add(record: ReachedLimit): void {
     const key = keyOf(record)
     const known = this.#records.get(key)
+    if (known === undefined && record.Limit === 'Lanes' && this.#countLaneRecords() >= MAX_LANE_RECORDS) return
     if (known === undefined && !this.#charge(record.Service, 1)) {
       this.#options.onDropped?.('limit')
       return
     }
     this.#records.delete(key)
     this.#records.set(key, { ...record, Count: sum(record.Count, known?.Count ?? 0) })
+  }
+
+  #countLaneRecords(): number {
+    return [...this.#records.values()].filter(({ Limit }) => Limit === 'Lanes').length
   }
 
   #charge(service: string, amount: 1 | -1): boolean {

@@ -11,6 +11,7 @@ import { text } from 'node:stream/consumers'
 import { after, before, describe, test } from 'node:test'
 import { setTimeout } from 'node:timers/promises'
 import { type ConnectionOptions, connect } from 'node:tls'
+import { FEDERATION_STATUS_RESOURCE } from '#client'
 import { IndexedCARoots } from '#codec'
 import { findFreePorts } from '#local'
 import type { Datacenter } from '../support/datacenter.ts'
@@ -287,4 +288,47 @@ test('after a server restart, a missed deny or narrowed permission ends streams,
   assert.equal((await get(target, 'tcp')).status, 503)
   await intend('chat', deny('*'))
   await Promise.all([kept, widened].map(ends))
+})
+
+test('deleted namespaces leave room for a new one and stay revocable, and a full budget shows in the status', async () => {
+  const target = await startSidecar('store', 'tcp')
+  const deploy = async (Node: string, services: readonly string[]) => {
+    for (const name of services) {
+      const Service = { Kind: 'connect-proxy', Service: `${name}-proxy`, Port: 1 }
+      await put('catalog/register', {
+        ...{ Node, Address: LOOPBACK },
+        Service: { ...Service, Proxy: { DestinationServiceName: name } },
+      })
+    }
+  }
+  const hasLane = (namespace: string) =>
+    eventually(`${namespace} has a lane`, async () => {
+      assert.ok((await admin(target.envoy, '/config_dump?resource=dynamic_listeners')).includes(`dc1/${namespace}_*`))
+    })
+  const apps = (round: string) => Array.from({ length: 36 }, (_, index) => `${round}${index + 10}_app`)
+  const limits = async () => (await datacenter.client.get(FEDERATION_STATUS_RESOURCE)).ReachedLimits
+  for (const round of ['a', 'b']) {
+    await deploy('preview', apps(round))
+    await hasLane(`${round}45`)
+    await put('catalog/deregister', { Node: 'preview' })
+  }
+  await deploy('lasting', ['red_a', 'shop_web'])
+  await hasLane('shop')
+  assert.deepEqual(await limits(), [])
+  const [shop, red, departed] = [
+    await hold(target, 'shop_web'),
+    await hold(target, 'red_a'),
+    await hold(target, 'a10_app'),
+  ]
+  await intend('store', deny('shop_web'))
+  await ends(shop)
+  await Promise.all([red, departed].map(assertEchoes))
+  await intend('store', deny('shop_web'), deny('a10_app'))
+  await ends(departed)
+  await assertEchoes(red)
+
+  await deploy('preview', [...apps('c'), ...apps('d')])
+  await eventually('the status names the service', async () =>
+    assert.ok((await limits()).some(({ Service, Limit }) => Service === 'store' && Limit === 'Lanes')),
+  )
 })

@@ -30,6 +30,8 @@ const HINTS: Readonly<Record<ProxyLimit, (reached: ReachedLimit) => string>> = {
   BuiltInConnections: () => "the built-in proxy's connection limit is fixed: add instances, or use Envoy",
   BuiltInHandshakes: () =>
     "the built-in proxy's limit for pending TLS handshakes is fixed: look for clients that stall, or add instances",
+  Lanes: ({ Service }) =>
+    `some callers share a lane, so a deny of one also closes the others' connections. Allow the important callers of "${Service}" by name, or allow fewer`,
 }
 
 /** Describes the first records. Omits limits that only a newer server knows. */
@@ -39,6 +41,9 @@ export const describeReachedLimits = (records: readonly ReachedLimit[]): readonl
     if (!isProxyLimit(Limit)) return []
     const LastAt = new Date(LastMs).toISOString()
     const upstream = Upstream === '' ? '' : ` for upstream "${Upstream}"`
-    const Message = `Service "${Service}" reached ${Limit}${upstream} ${Count === 1 ? 'once' : `${Count} times`}, last at ${LastAt}`
+    const Message =
+      Limit === 'Lanes'
+        ? `Service "${Service}" has more callers than lanes, last seen at ${LastAt}`
+        : `Service "${Service}" reached ${Limit}${upstream} ${Count === 1 ? 'once' : `${Count} times`}, last at ${LastAt}`
     return { Service, Limit, Upstream, Count, LastAt, Message, Hint: HINTS[Limit](reached) }
   })

@@ -94,6 +94,8 @@ export type KnownCallers = readonly {
   readonly Sources: readonly string[]
   /** The qualified names that share their flat name. Only a name migration needs them. Omitted if empty. */
   readonly Namesakes?: readonly string[]
+  /** The sources that are gone from the catalog, but under which running pods may have connections. Omitted if empty. */
+  readonly Renamed?: readonly string[]
 }[]
 
 /** An intermediate CA that signs the leaf certificates of one datacenter. */

@@ -36,6 +36,7 @@ import type { ConnectedProxies, StreamRegistration } from '../connected-proxies.
 import { TOKEN_METADATA_KEY } from '../login-metadata.ts'
 import type { TelemetryDefaults } from '../resources/telemetry.ts'
 import { CONNECTION_REVOCATION_LISTENER } from '../revocation/health-checks.ts'
+import { type LaneBudgetDependencies, LaneBudgetMonitor } from '../revocation/lanes/budget-monitor.ts'
 import { LaneLedger } from '../revocation/lanes/ledger.ts'
 import { ConnectionRevoker } from '../revocation/revocation.ts'
 import { ProxyRenderer } from '../sharing/proxy-renderer.ts'
@@ -68,7 +69,7 @@ const RESEND_MS = { first: 1_000, longest: 30_000 }
 const CLOSED_NORMALLY = 'over'
 
 /** The dependencies of the stream handler. */
-export interface DeltaXdsDependencies {
+export interface DeltaXdsDependencies extends Pick<LaneBudgetDependencies, 'reachedLimits'> {
   readonly proxyConfigs: ProxyConfigWatcher
   readonly proxies: ConnectedProxies
   /** Without it, every stream is admitted at once. */
@@ -242,6 +243,7 @@ class DeltaSession {
   #config: ProxyConfig | undefined
   #desired: EncodedResources | undefined
   readonly #revocation = new ConnectionRevoker()
+  readonly #laneBudget: LaneBudgetMonitor
   #trust: TrustLedgerSession | undefined
   #revocationTimer: Timer | undefined
   /** Fires when the stream should stop waiting for clusters or endpoints to warm. */
@@ -265,6 +267,7 @@ class DeltaSession {
   ) {
     this.#dependencies = dependencies
     this.#memory = memory
+    this.#laneBudget = new LaneBudgetMonitor(dependencies, sharedOf(dependencies).warnings)
     this.#name = name
     this.#envoy = resolveEnvoyFeatures(node)
     this.#stream.holdsListeners = this.#envoy.lanes
@@ -284,6 +287,7 @@ class DeltaSession {
       failure === undefined ? 'its xDS stream has closed' : `its xDS stream failed: ${errorMessageOf(failure)}`
     this.#dependencies.proxyConfigs.disconnected(this.#name, this.#progress, reason)
     this.#pacer.close()
+    this.#laneBudget.end()
     this.#presence.end()
     this.#trust?.end()
     for (const timer of [this.#revocationTimer, this.#warmingTimer, this.#resend]) timer?.cancel()
@@ -363,6 +367,7 @@ class DeltaSession {
     this.#config = proxyConfig
     this.#memory.onGranted(Object.values(desired).reduce((sum, { size }) => sum + size, 0))
     this.#desired = desired
+    this.#laneBudget.update(proxyConfig, this.#revocation.lanes?.missing)
     this.#catchUp()
     this.#stream.update(this.#withRevocationRoutes(desired, proxyConfig, encoder), substitutes, fallbackPolicy, encoder)
     const known = new Set(this.#problems.map((problem) => JSON.stringify(problem)))

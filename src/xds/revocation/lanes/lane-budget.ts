@@ -20,6 +20,12 @@ export const LANE_LIMITS = { datacenter: 160, named: 128, audited: 96, namespace
  */
 export const MAX_FOREIGN_LANES = { tcp: 64, http: 32 }
 
+/**
+ * Returns how many spare lanes do not count towards a limit. A lane is spare if it would not be added again, usually
+ * because its caller has left the catalog. It stays for a while, because it may still have connections.
+ */
+export const freeSpareLanes = (limit: number): number => Math.min(4 * limit, 320)
+
 interface GrantedPort {
   readonly port: LanePort
   readonly grants: Grants

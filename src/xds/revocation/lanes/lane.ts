@@ -2,8 +2,9 @@
  * One lane: the callers that it admitted, whether new intentions revoke it, and the timing of its closing. Pure: time
  * is an argument.
  */
-import { intentionPatternCovers } from '#base'
+import { intentionPatternCovers, isWildcardName, MINUTE_MS, matchingIntentionPatterns } from '#base'
 import type { KnownCallers } from '#mesh'
+import { isCallerRegistered } from '#proxy-watch'
 import type { Cluster } from '../../resources/kinds.ts'
 import { canBeRenamed, isCoveredByAliases, type RemainingNames, reviewAliases } from './caller-aliases.ts'
 import { buildCallerTable, type CallerTable, lookUpCaller, sourcesIn } from './caller-table.ts'
@@ -12,6 +13,11 @@ import { encodeLaneRecord, type LaneRecord } from './lane-record.ts'
 
 /** Envoy's default drain time, after which a removed filter chain has no connections. */
 export const DRAIN_MS = 600_000
+/**
+ * How long a lane's caller must be gone from the catalog before the lane drains. A server cannot see a lane's
+ * connections, so this must outlast a pod's shutdown and the new registrations after a restore.
+ */
+export const ABANDONED_MS = 30 * MINUTE_MS
 /** How long a new lane needs to pass a health check. Envoy closes connections only when a healthy host fails. */
 const FIRST_CHECK_MS = 1_000
 /** How long short requests get to finish, because a revoked L7 lane may also carry requests that are still allowed. */
@@ -54,6 +60,9 @@ export class Lane {
   /** The settings that the lane's cluster is built from; undefined if only an earlier server knew them. */
   template: Cluster | undefined
   readonly #resumedVersion: string
+  /** The lane's source and its wildcards, as far as the catalog has listed them. A caller need not be registered. */
+  #listed: readonly string[] = []
+  #abandoned: { untilMs?: number } | undefined
   #ackedMs: number | undefined
   #drainEndMs: number | undefined
   /** The index into ROUNDS_MS. */
@@ -65,6 +74,7 @@ export class Lane {
     this.serial = serial
     this.record = record
     this.#resumedVersion = resumedVersion
+    if (resumedVersion) this.#listed = matchingIntentionPatterns(record.source).filter(isWildcardName)
   }
 
   /** The cluster's xDS version. A cluster with unknown settings keeps its version, so that it is never sent. */
@@ -85,6 +95,24 @@ export class Lane {
   /** Stops the lane from taking new connections. */
   retire(state: 'draining' | 'revoked'): void {
     if (this.record.state !== 'revoked') this.record = { ...this.record, state }
+  }
+
+  /**
+   * Notes whether the lane's callers have left the catalog.
+   *
+   * @param isSpare - whether neither an intention nor a known caller asks for the lane
+   */
+  followCatalog(known: KnownCallers, isSpare: boolean): void {
+    const { datacenter, source, aliases } = this.record
+    const isRegistered = (pattern: string) => isCallerRegistered(known, datacenter, pattern)
+    if (this.#listed[0] !== source)
+      this.#listed = matchingIntentionPatterns(source).filter(
+        (each) => this.#listed.includes(each) || isRegistered(each),
+      )
+    // The callers of a lane from a name migration are registered under other names.
+    const canLeave = isSpare && !aliases && datacenter !== OTHERS
+    const hasLeft = canLeave && this.#listed.some((each) => isRegistered(each) === false)
+    this.#abandoned = hasLeft ? (this.#abandoned ?? {}) : undefined
   }
 
   /**
@@ -149,10 +177,14 @@ export class Lane {
    */
   step(nowMs: number, hasPort: boolean): number | undefined {
     this.#ackedMs ??= nowMs
+    if (this.record.state === 'open' && hasPort && this.#abandoned) {
+      this.#abandoned.untilMs ??= nowMs + ABANDONED_MS
+      if (nowMs >= this.#abandoned.untilMs) this.retire('draining')
+    }
     if (this.record.state !== 'revoked') {
       const isDraining = this.record.state === 'draining' || !hasPort
       this.#drainEndMs = isDraining ? (this.#drainEndMs ?? nowMs + DRAIN_MS) : undefined
-      if (nowMs < (this.#drainEndMs ?? Infinity)) return this.#drainEndMs
+      if (nowMs < (this.#drainEndMs ?? Infinity)) return this.#drainEndMs ?? this.#abandoned?.untilMs
       this.retire('revoked')
     }
     const graceMs = Math.max(this.record.isL7 ? REQUEST_GRACE_MS : 0, this.#ackedMs + FIRST_CHECK_MS - nowMs)

@@ -7,8 +7,8 @@ import { HttpPermission, Intention, IntentionPermission } from '#codec'
 import { buildIntentionRules, intentionPrecedence, MIGRATION_ALIAS_DESCRIPTION } from '#mesh'
 import { lookUpCaller } from './caller-table.ts'
 import { type Clause, coversGrant } from './grants.ts'
-import { DRAIN_MS } from './lane.ts'
-import { LANE_LIMITS, MAX_FOREIGN_LANES } from './lane-budget.ts'
+import { ABANDONED_MS, DRAIN_MS } from './lane.ts'
+import { freeSpareLanes, LANE_LIMITS, MAX_FOREIGN_LANES } from './lane-budget.ts'
 import { type LaneInputs, LaneLedger, MAX_UNROUTED_LANES } from './ledger.ts'
 
 /**
@@ -383,4 +383,125 @@ test('a reconnect drains a lane whose aliases do not fit into its version', () =
     [first, second].map(({ lanes }) => lanes.find(({ name }) => name === held)?.record.state),
     ['open', 'draining'],
   )
+})
+
+const registered = (rules: string, ...Sources: readonly string[]): LaneInputs => ({
+  ...inputs(rules),
+  known: [{ Datacenter: 'dc1', Sources }],
+})
+const reconnect = ({ lanes }: LaneLedger) =>
+  new LaneLedger(Object.fromEntries(lanes.map((each) => [each.name, each.version])))
+const stateOf = ({ lanes }: LaneLedger, lane: string | null) => lanes.find(({ name }) => name === lane)?.record.state
+const namespaces = (prefix: string, length: number) => numbered(prefix, length).map((name) => `${name}_*`)
+
+/** Steps and renders as a stream does, until nothing is scheduled before `untilMs`. */
+function play(ledger: LaneLedger, given: LaneInputs, fromMs = 0, untilMs = Infinity): void {
+  ledger.update(given)
+  for (let nowMs = fromMs; nowMs < untilMs; ) {
+    const { changed, nextMs = Infinity } = ledger.step(nowMs, true)
+    if (changed === 'all') ledger.update(given)
+    if (changed === 'nothing') nowMs = nextMs
+  }
+}
+
+test('deleted namespaces and services leave room at once, and lose their lanes later, also after a reconnect', () => {
+  const ports = { port: false, admin: false, metrics: true }
+  const lasting = withPorts(registered('+*', 'shop_*', 'shop_web'), ports)
+  for (const reconnects of [false, true]) {
+    let ledger = new LaneLedger()
+    for (const round of numbered('pr', 6)) {
+      const names = numbered(`${round}-`, 12).flatMap((name) => [`${name}_*`, `${name}_app`])
+      ledger.update(withPorts(registered('+*', ...names), ports))
+      assert.deepEqual(ledger.missing, [])
+    }
+    if (reconnects) ledger = reconnect(ledger)
+    ledger.update(lasting)
+    assert.match(laneOf(ledger, 'shop_api')!, /shop_\*/)
+    play(ledger, lasting)
+    const sources = ledger.lanes.flatMap(({ record }) => (record.port === 'port' ? record.source : []))
+    assert.deepEqual(sources.sort(), ['*', '*', 'shop_*', 'shop_web'])
+  }
+})
+
+test('the lanes of services that come and go, and of a removed datacenter, go away', () => {
+  const ledger = new LaneLedger()
+  ledger.update(inputs('+*'))
+  for (const name of numbered('shop_pr', 60)) {
+    ledger.update(registered('+*', 'shop_*', name))
+    assert.ok(laneOf(ledger, name)!.includes(name))
+  }
+  play(ledger, registered('+*', 'shop_*', 'shop_db'))
+  const left = ledger.lanes.map(({ record }) => `${record.datacenter}/${record.source}`)
+  assert.deepEqual(left.sort(), ['*/*', 'dc1/*', 'dc1/shop_*', 'dc1/shop_db'])
+})
+
+test('a caller that is missing for a while keeps its lane, and a deny closes it in every phase', () => {
+  const [present, absent] = [registered('+*', 'shop_*', 'ops_*'), registered('+*', 'shop_*')]
+  const phases = [
+    [ABANDONED_MS, 'open'],
+    [2 * ABANDONED_MS, 'open'],
+    [2 * ABANDONED_MS + DRAIN_MS / 2, 'draining'],
+  ] as const
+  for (const [untilMs, state] of phases) {
+    const ledger = new LaneLedger()
+    ledger.update(present)
+    const held = laneOf(ledger, 'ops_cron')
+    play(ledger, absent, 0, ABANDONED_MS)
+    ledger.update(present)
+    play(ledger, absent, ABANDONED_MS, untilMs)
+    for (const each of [reconnect(ledger), ledger]) {
+      each.update(absent)
+      assert.equal(stateOf(each, held), state)
+      each.update(registered('+* -ops_cron', 'shop_*'))
+      assert.equal(stateOf(each, held), 'revoked')
+    }
+  }
+})
+
+test('a lane stays unless its caller is known to be gone', () => {
+  const before = registered('+*', 'default_*', 'ops_*', 'ops_cron', 'web')
+  const renamed = [{ Datacenter: 'dc1', Sources: ['ops_*', 'ops_job'], Renamed: ['ops_cron'] }]
+  const cases: readonly (readonly [reason: string, caller: string, LaneInputs, LaneInputs])[] = [
+    ['the token cannot list names', 'ops_cron', before, registered('+*')],
+    ['nothing is known', 'ops_cron', before, { ...before, known: [] }],
+    ['the mesh has too many services', 'ops_cron', before, registered('+*', 'ops_*')],
+    ['the mesh has too many namespaces', 'ops_job', before, registered('+*', ...namespaces('a', 256))],
+    ['its pod has another identity', 'ops_cron', before, { ...before, known: renamed }],
+    ['it has a qualified name now', 'web', before, registered('+*', 'shop_*', 'shop_web')],
+    ['its namespace may have migrated', 'api', before, registered('+*', 'shop_*')],
+    ['an intention names it', 'ops_cron', before, registered('+* +ops_cron', 'shop_*', 'shop_db')],
+    ['it never was registered', 'ext_job', registered('+ext_job', 'shop_*'), registered('+*', 'shop_*', 'shop_db')],
+    [
+      'its datacenter has published nothing',
+      'ops_cron@dc2',
+      inputs('+*'),
+      { ...before, known: [...before.known, { Datacenter: 'dc2', Sources: [] }] },
+    ],
+  ]
+  for (const [reason, caller, first, second] of cases) {
+    const ledger = new LaneLedger()
+    ledger.update(first)
+    const held = laneOf(ledger, caller)
+    play(ledger, second)
+    assert.equal(stateOf(ledger, held), 'open', reason)
+  }
+})
+
+test('too many spare lanes close nothing, but are reported until they have gone', () => {
+  const ledger = new LaneLedger()
+  for (const round of numbered('pr', 10)) ledger.update(registered('+*', ...namespaces(`${round}-`, 50)))
+  const lasting = registered('+*', 'shop_*')
+  ledger.update(lasting)
+  const open = ledger.lanes.filter(({ record }) => record.state === 'open')
+  assert.equal(open.length, 2 + LANE_LIMITS.namespace + freeSpareLanes(LANE_LIMITS.namespace))
+  assert.deepEqual(ledger.missing, ['dc1/shop_*'])
+  play(ledger, lasting)
+  assert.deepEqual([ledger.missing, ledger.lanes.length], [[], 3])
+})
+
+test('pods that have left in audit mode make room for other foreign callers', () => {
+  const ledger = new LaneLedger()
+  ledger.update(auditing('+*', numbered('ops_old', MAX_FOREIGN_LANES.tcp)))
+  ledger.update(auditing('+*', ['ops_new']))
+  assert.match(laneOf(ledger, 'ops_new')!, /ops_new/)
 })

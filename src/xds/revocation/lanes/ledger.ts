@@ -1,6 +1,6 @@
 /**
- * The lanes of one Envoy over time. A lane stays until one of its callers loses access, so that a connection remains
- * revocable whatever else changes. Pure: time is an argument.
+ * The lanes of one Envoy over time. A lane stays until one of its callers loses access or all have long left the
+ * catalog, so that a connection remains revocable whatever else changes. Pure: time is an argument.
  */
 import { matchingIntentionPatterns } from '#base'
 import type { InboundIntentionPolicy, KnownCallers } from '#mesh'
@@ -10,8 +10,10 @@ import { buildCallerTable, type CallerTable } from './caller-table.ts'
 import { digest, Grants, OTHERS } from './grants.ts'
 import { DRAIN_MS, Lane, type ReviewContext } from './lane.ts'
 import {
+  freeSpareLanes,
   isForeignAuditedCaller,
   isInNamespaceOf,
+  LANE_LIMITS,
   MAX_FOREIGN_LANES,
   type WantedLane,
   wantedForeignLanes,
@@ -72,6 +74,7 @@ export class LaneLedger {
   /** The ports that a name migration has removed. Their lanes stay open, under the intentions of another port. */
   #inherited: ReadonlyMap<string, LaneHeir> = new Map()
   #serial = 0
+  #missing: readonly string[] = []
   /** The audited callers of the previous update. */
   #audited: ReadonlySet<string> | undefined
   /** The reported lanes. They are decoded by the first update, which happens only for an authorized proxy. */
@@ -98,6 +101,11 @@ export class LaneLedger {
     return this.#inherited
   }
 
+  /** The callers that share a lane because of a limit, as `datacenter/source`. */
+  get missing(): readonly string[] {
+    return this.#missing
+  }
+
   /** Memory used by the versions that are not decoded yet. */
   get clientBytes(): number {
     return this.#resumed.reduce((sum, [name, version]) => sum + name.length + version.length, 0)
@@ -118,6 +126,8 @@ export class LaneLedger {
       if (port?.backend === backend && takesConnections(lane.record)) routed.set(keyOf(name, datacenter, source), lane)
       else if (state !== 'revoked') unrouted.push(lane)
     }
+    // A draining lane closes soon anyway.
+    unrouted.sort((a, b) => Number(a.record.state === 'open') - Number(b.record.state === 'open'))
     for (const lane of unrouted.slice(0, -MAX_UNROUTED_LANES)) lane.retire('revoked')
     const before = this.#lanes.length
     this.#addLanes(inputs, routed)
@@ -205,17 +215,36 @@ export class LaneLedger {
   #addLanes({ datacenter: here, known, audited = [] }: LaneInputs, routed: Map<string, Lane>): void {
     const ports = [...this.#ports.values()]
     const kindOf = ({ isL7 }: { readonly isL7: boolean }) => (isL7 ? 'http' : 'tcp')
+    const wanted = ports.flatMap((each) => {
+      const own = audited.filter((source) => isInNamespaceOf(each.port, source))
+      return [
+        ...wantedLanes(each.grants, here, known, own).map((lane) => ({ each, lane, turn: 0 })),
+        // The ports take turns, so that the first does not get all foreign lanes.
+        ...wantedForeignLanes(each, here, known, audited).map((lane, index) => ({ each, lane, turn: index + 1 })),
+      ]
+    })
+    const wantedKeys = new Set(wanted.map(({ each, lane }) => keyOf(each.port.name, lane.datacenter, lane.source)))
+    const isSpare = ({ port, datacenter, source }: LaneRecord) => !wantedKeys.has(keyOf(port, datacenter, source))
     const foreign = { tcp: 0, http: 0 }
+    const missing = new Set<string>()
+    let spare = 0
     for (const { name, record } of routed.values()) {
       const each = this.#ports.get(record.port)!
       // Such a lane outlives audit mode if a wildcard allows its caller, and must still leave room for named callers.
       const isLeftOver = name.endsWith(FOREIGN_SUFFIX) && !each.grants.sources.includes(record.source)
-      if (isLeftOver || isForeignAuditedCaller(each, record, here)) foreign[kindOf(record)]++
+      if (isSpare(record)) spare++
+      else if (isLeftOver || isForeignAuditedCaller(each, record, here)) foreign[kindOf(record)]++
     }
     const add = (each: RoutedPort, { datacenter, source, limit }: WantedLane) => {
       const { name, service, isL7, backend, template } = each.port
       const key = keyOf(name, datacenter, source)
-      if (routed.has(key) || routed.size - foreign.tcp - foreign.http - 2 * ports.length >= limit) return
+      if (routed.has(key)) return
+      const uncounted = foreign.tcp + foreign.http + 2 * ports.length + Math.min(spare, freeSpareLanes(limit))
+      if (routed.size - uncounted >= limit) {
+        // Only a small mesh has lanes for services that no intention names, so their absence is normal.
+        if (limit > LANE_LIMITS.service) missing.add(`${datacenter}/${source}`)
+        return
+      }
       const isForeign = isForeignAuditedCaller(each, { datacenter, source }, here)
       if (isForeign) {
         const kind = kindOf(each.port)
@@ -235,15 +264,9 @@ export class LaneLedger {
       this.#lanes.push(lane)
       routed.set(key, lane)
     }
-    const wanted = ports.flatMap((each) => {
-      const own = audited.filter((source) => isInNamespaceOf(each.port, source))
-      return [
-        ...wantedLanes(each.grants, here, known, own).map((lane) => ({ each, lane, turn: 0 })),
-        // The ports take turns, so that the first does not get all foreign lanes.
-        ...wantedForeignLanes(each, here, known, audited).map((lane, index) => ({ each, lane, turn: index + 1 })),
-      ]
-    })
     for (const { each, lane } of wanted.sort((a, b) => b.lane.limit - a.lane.limit || a.turn - b.turn)) add(each, lane)
+    this.#missing = [...missing]
+    for (const lane of this.#lanes) lane.followCatalog(known, isSpare(lane.record))
   }
 
   /**
@@ -266,11 +289,11 @@ export class LaneLedger {
       else changesAll = this.#ports.delete(name)
     }
     for (const lane of this.#lanes) {
-      const wasFailing = lane.isFailing
+      const [wasFailing, wasOpen] = [lane.isFailing, lane.record.state === 'open']
       const hasPort = this.#ports.has(lane.record.port) || this.#inherited.has(lane.record.port)
       nextMs = Math.min(nextMs, lane.step(nowMs, hasPort) ?? Infinity)
       changesRoutes ||= lane.isFailing !== wasFailing
-      changesAll ||= lane.isClosed
+      changesAll ||= lane.isClosed || (wasOpen && lane.record.state === 'draining')
     }
     if (changesAll) this.#lanes = this.#lanes.filter(({ isClosed }) => !isClosed)
     const changed = changesAll ? 'all' : changesRoutes ? 'routes' : 'nothing'
