@@ -36,6 +36,13 @@ export const endpointError = errorTable({
     message: (_: Record<never, never>) => 'AutoEncrypt must be enabled in order to use this endpoint',
     hint: () => 'set auto_encrypt { allow_tls = true } on the servers',
   },
+  NO_FREE_VIRTUAL_IP: {
+    status: 500,
+    message: (_: Record<never, never>) =>
+      'every virtual IP is in use, or close to one that was released in the last day',
+    hint: () =>
+      'delete unused services, or create fewer; new services get their virtual IPs when addresses are free again',
+  },
   CALLER_DATACENTER_UNKNOWN: {
     status: 409,
     message: ({ callers, servers }: { callers: string; servers: readonly string[] }) =>

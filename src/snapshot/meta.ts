@@ -74,6 +74,12 @@ export function decodeArchiveMeta(bytes: Buffer): ArchiveMeta {
   return own
 }
 
+/** Returns when a snapshot of Hanse or Consul was taken, unless its ID has another form. */
+export function snapshotWallMs({ ID }: ArchiveMeta): number | undefined {
+  const [, wallMs] = /^\d+-\d+-(\d{13})$/.exec(ID) ?? []
+  return wallMs === undefined ? undefined : Number(wallMs)
+}
+
 /** Whether an archive contains Hanse records. */
 export const isHanseSnapshot = (meta: ArchiveMeta): meta is SnapshotMeta => 'Records' in meta
 

@@ -132,6 +132,10 @@ function originIn({ value }: KeyValueRecord): string {
   return Origin || ID
 }
 
+/** Returns the ID of a dump's store, if `record` is the one that has it. */
+export const storeIdIn = ({ key, value }: KeyValueRecord): string | undefined =>
+  key === DATA_SET_KEY ? decodeRecord(StoreIdentity, storeIdTable.name, storeIdKey, value).ID : undefined
+
 const SIGNING_CA_KEY = `${signingCaTable.name}/${signingCaRecordKey}`
 const ROOTS_KEY = `${caRootsTable.name}/${caRootsRecordKey}`
 

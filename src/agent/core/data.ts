@@ -7,6 +7,7 @@
  */
 import { sleep, uuid } from '#base'
 import { StoreIdentity } from '#codec'
+import { clockBasedIndex } from '#endpoints'
 import type { GossipPool } from '#gossip'
 import { State } from '#state'
 import { agentError } from '../agent-errors.ts'
@@ -27,12 +28,6 @@ const FIRST_JOIN_TIMEOUT_MS = 5_000
  * How often a server, while waiting to bootstrap etcd, checks whether another server already uses a separate store.
  */
 const CONFLICT_POLL_MS = 3_000
-
-/**
- * Consul's agents ignore a result whose index has not grown, so a new store must start above the store that it replaces.
- * A first index that follows the clock does so, unless that store averaged more writes than this per millisecond.
- */
-const FIRST_INDEX_PER_MS = 10
 
 /** The store and state of a running server. */
 export interface StoreAndState {
@@ -88,7 +83,7 @@ export async function openDatacenterState(
   const store =
     ownStore ??
     started.add(await openSharedStore(options, dependencies, gossip.lan, storeIdGuard), (shared) => shared.close())
-  const firstIndex = config.defaults.clockBasedFirstIndex ? Math.floor(clock.wallMs()) * FIRST_INDEX_PER_MS : 0
+  const firstIndex = config.defaults.clockBasedFirstIndex ? clockBasedIndex(clock.wallMs()) : 0
   const opening = State.open({ engine: store.engine, clock, log: log.named('state'), metrics, datacenter, firstIndex })
   const state = started.add(await opening, (tables) => tables.close())
   const own = await getOrCreateDataSet(state, storeIdGuard, options, dependencies)

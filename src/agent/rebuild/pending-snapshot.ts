@@ -6,7 +6,7 @@ import { createReadStream, existsSync, rmSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import type { Logger } from '#base'
 import { RESTORED_TRUST, restoredTrustMarker } from '#ca'
-import { type RestoreSite, receiveSnapshot } from '#endpoints'
+import { type RestoreSite, readVirtualIpPool, receiveSnapshot, skipVirtualIps } from '#endpoints'
 import { recordTypeOfKey, SpoolFile } from '#snapshot'
 import type { State } from '#state'
 import { STORE_META_PREFIX, type StoreEngine, storeError } from '#store'
@@ -60,8 +60,10 @@ async function restore({ datacenter, site, dataDir, state, log }: Target, revisi
   const spool = await SpoolFile.open(dataDir)
   try {
     const archive = createReadStream(pendingSnapshotPath(dataDir))
-    const received = await receiveSnapshot(archive, spool, { ...site, datacenter, isSwitched: true })
+    const received = await receiveSnapshot(archive, spool, { ...site, datacenter, state, isSwitched: true })
     await state.restore(received.records(), received.index, () => ({ revision, keys: ['nodes/'] }), received)
+    const { lostVirtualIps: lost } = received
+    if (lost > 0) await state.write((tx) => tx.putReservedVirtualIps(skipVirtualIps(readVirtualIpPool(tx), lost)))
     for (const what of received.consul?.skipped ?? []) log.info('the import skipped a part of the snapshot', { what })
     return true
   } catch (error) {

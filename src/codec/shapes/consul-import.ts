@@ -4,7 +4,7 @@
  * Source: docs/protocol/snapshot.md §2.
  */
 import { message, textField } from '../protobuf/protobuf-message.ts'
-import { bool, bytes, list, string, struct, uint, uint64 } from '../schema/schema.ts'
+import { bool, bytes, list, string, struct, uint, uint64, wireOmitEmpty } from '../schema/schema.ts'
 import { raftIndex } from './common.ts'
 
 /** A service's virtual IP. Before Consul 1.13, `Service` has `Name` instead of `ServiceName`. */
@@ -39,12 +39,16 @@ export const ConsulPeering = message({ name: textField(2) })
 export const ImportedNode = struct('ImportedNode', { ID: string, Node: string, Address: string })
 export type ImportedNode = ReturnType<typeof ImportedNode.of>
 
-/** Hanse extension: the virtual IPs that clients may have cached from Consul, and that no other service may get. */
+/** The last release of a virtual IP in one /24, counted from 240.0.0.0. */
+const VirtualIpRelease = struct('VirtualIpRelease', { Block: uint, AtMs: uint })
+
+/** Hanse extension: the virtual IPs that clients may have cached, and that no other service may get. */
 export const ReservedVirtualIps = struct('ReservedVirtualIps', {
-  /** The highest virtual IP that Consul has allocated, as an offset from 240.0.0.0. */
+  /** The virtual IP that Hanse or Consul allocated last, as an offset from 240.0.0.0. */
   LastOffset: uint,
-  /** The services that had a virtual IP but no instance. They keep the address. */
+  /** The services that had a virtual IP but no instance in Consul. They keep the address. */
   IdleServices: list(string),
+  Released: wireOmitEmpty(list(VirtualIpRelease)),
   ...raftIndex,
 })
 export type ReservedVirtualIps = ReturnType<typeof ReservedVirtualIps.of>

@@ -2,7 +2,7 @@
  * Virtual IP allocation: which services get an IP, when it is released, and uniqueness.
  */
 import assert from 'node:assert/strict'
-import { test } from 'node:test'
+import { type TestContext, test } from 'node:test'
 import { setImmediate } from 'node:timers/promises'
 import { ManualClock, Metrics, silentLogger, systemClock } from '#base'
 import {
@@ -14,6 +14,7 @@ import {
   Node,
   NodeService,
   RegisterRequest,
+  ReservedVirtualIps,
   ServiceConnect,
   ServiceDefaults,
   ServiceIntentions,
@@ -24,6 +25,7 @@ import {
 import { eventually } from '../../../test/support/eventually.ts'
 import { catalog, discoveryChain, internal, startVirtualIpReconciler } from '../index.ts'
 import { federation } from '../testing/fixture.ts'
+import { VIRTUAL_IP_BLOCKS, VIRTUAL_IP_REUSE_MS } from './virtual-ip-pool.ts'
 import { assignVirtualIps } from './virtual-ips.ts'
 
 test('each mesh service has a virtual IP until nothing refers to its name', async (context) => {
@@ -215,4 +217,67 @@ test('the leader reads the whole catalog only if a virtual IP is missing or unus
   await eventually('the virtual IP is released', () =>
     assert.deepEqual(state.read((tx) => tx.virtualAddresses.all()).value, []),
   )
+})
+
+async function pool(context: TestContext) {
+  const all = await federation(['dc1'])
+  context.after(() => all.close())
+  const { state, endpoints } = all.of('dc1')
+  const addressOf = (name: string) => state.read((tx) => tx.virtualAddresses.get(name)?.Address).value
+  return {
+    state,
+    addressOf,
+    async register(name: string) {
+      const Service = NodeService.of({ Service: name, Port: 1, Connect: ServiceConnect.of({ Native: true }) })
+      await endpoints.call(catalog.register, RegisterRequest.of({ Node: name, Address: '10.0.0.1', Service }))
+      return addressOf(name)
+    },
+    async remove(name: string, wallMs = 0) {
+      await state.write((tx) => tx.deleteNode(name))
+      await assignVirtualIps(state, wallMs)
+    },
+    moveTo: (LastOffset: number) =>
+      state.write((tx) => tx.putReservedVirtualIps({ ...tx.reservedVirtualIps()!, LastOffset })),
+  }
+}
+const LAST_OFFSET = VIRTUAL_IP_BLOCKS * 256 - 1
+
+test('a released virtual IP is not reused, nor is a gap that an earlier release left', async (context) => {
+  const { state, register, remove } = await pool(context)
+  await state.write((tx) => tx.putVirtualAddress(ServiceVirtualIp.of({ Service: 'old', Address: '240.0.0.7' })))
+  await assignVirtualIps(state)
+  assert.equal(await register('web'), '240.0.0.8')
+  await remove('web')
+  assert.equal(await register('api'), '240.0.0.9')
+})
+
+test('at the end of the range, allocation starts again and skips recent releases', async (context) => {
+  const { register, remove, moveTo } = await pool(context)
+  for (const name of ['first', 'second', 'third', 'fourth']) await register(name)
+  await remove('first')
+  await moveTo(LAST_OFFSET - 1)
+  assert.deepEqual([await register('a'), await register('b')], ['240.15.255.255', '240.0.1.0'])
+  await remove('b', VIRTUAL_IP_REUSE_MS)
+  await moveTo(LAST_OFFSET)
+  assert.equal(await register('c'), '240.0.0.1')
+  await remove('third', VIRTUAL_IP_REUSE_MS)
+  assert.equal(await register('d'), '240.0.0.5')
+})
+
+test('without a free virtual IP, a service registers, and gets its address later', async (context) => {
+  const { state, register, addressOf } = await pool(context)
+  const [clock, metrics] = [new ManualClock(), new Metrics()]
+  const counted = context.mock.method(metrics, 'count')
+  const Released = Array.from({ length: VIRTUAL_IP_BLOCKS }, (_, Block) => ({ Block, AtMs: clock.wallMs() }))
+  await state.write((tx) => tx.putReservedVirtualIps(ReservedVirtualIps.of({ LastOffset: LAST_OFFSET, Released })))
+  assert.equal(await register('web'), undefined)
+  context.after(startVirtualIpReconciler(state, { clock, log: silentLogger, metrics }))
+  await eventually('the leader counts the shortage', () =>
+    assert.ok(counted.mock.calls.some(({ arguments: [, , labels] }) => labels?.['limit'] === 'virtual_ips')),
+  )
+  clock.advance(VIRTUAL_IP_REUSE_MS)
+  await eventually('the service has an address', () => {
+    clock.advance(5_000)
+    assert.equal(addressOf('web'), '240.0.0.1')
+  })
 })

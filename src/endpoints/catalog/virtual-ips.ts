@@ -1,6 +1,6 @@
 /**
  * Virtual IP allocation. Each mesh service, and each of its named ports and individually callable pods, gets an address
- * from 240.0.0.1 upwards, which transparent proxy clients dial.
+ * from virtual-ip-pool.ts, which transparent proxy clients dial.
  *
  * A service gets its virtual IP when its first sidecar registers. The leader allocates virtual IPs for config entries,
  * parents of Gateway API routes and services in other datacenters, and releases the virtual IPs of services that are no
@@ -19,7 +19,7 @@ import {
   type Timer,
 } from '#base'
 import { activeFederationMembers } from '#ca'
-import { type FederationState, type NodeService, ServiceSpecificRequest, ServiceVirtualIp, string } from '#codec'
+import { type FederationState, type NodeService, ServiceSpecificRequest, type ServiceVirtualIp, string } from '#codec'
 import {
   CLUSTER_SET_DOMAIN,
   joinServiceAndPodHostName,
@@ -30,6 +30,7 @@ import {
 } from '#mesh'
 import type { ReadTx, ServiceInstance, State, StateReadResult, WriteTx } from '#state'
 import { requireServiceRead } from '../acl-filters.ts'
+import { endpointError } from '../errors.ts'
 import { defineCallOperation } from '../operation.ts'
 import { listGatewayLinks } from './gateway-links.ts'
 import {
@@ -47,10 +48,9 @@ import { readRemoteServices } from './remote-services.ts'
 import { onServiceChanges } from './service-changes.ts'
 import { areRetainedExportsObsolete, serviceImportVirtualIpNames } from './service-imports.ts'
 import { logicalServiceName } from './service-topology.ts'
+import { allocateVirtualIps, releaseVirtualIps } from './virtual-ip-pool.ts'
 import { acceptsMeshTraffic, withVirtualIpTags } from './virtual-ip-tags.ts'
 
-const FIRST_VIRTUAL_IP = 0xf000_0001
-const LAST_VIRTUAL_IP = 0xffff_fffd
 /** Maximum allocations, releases and instance updates per transaction. */
 const BATCH_SIZE = 64
 /** Debounce delay, so that a burst of catalog changes is reconciled once. */
@@ -271,8 +271,8 @@ export const meshNamesOfService = (tx: ReadTx, name: string): readonly string[] 
   tx.services.connectFor(name).flatMap(({ service }) => namesOf(service))
 
 /** Allocates and releases one batch of virtual IPs. @returns whether there was anything to do */
-export async function assignVirtualIps(state: State): Promise<boolean> {
-  return (await applyPendingChanges(state, { retained: new VirtualIpRetention(), nowMs: 0 })) === undefined
+export async function assignVirtualIps(state: State, wallMs = 0): Promise<boolean> {
+  return (await applyPendingChanges(state, { retained: new VirtualIpRetention(), nowMs: 0 }, wallMs)) === undefined
 }
 
 type Settled = Pick<PendingChanges, 'overLimit'> & { readonly inputs: StateReadResult<unknown> }
@@ -280,8 +280,9 @@ type Settled = Pick<PendingChanges, 'overLimit'> & { readonly inputs: StateReadR
 /**
  * Applies one batch of pending virtual IP changes. @returns the shared inputs that were read, if nothing was
  * pending; otherwise undefined
+ * @throws NO_FREE_VIRTUAL_IP, after applying the other changes
  */
-async function applyPendingChanges(state: State, retention: Retention): Promise<Settled | undefined> {
+async function applyPendingChanges(state: State, retention: Retention, wallMs: number): Promise<Settled | undefined> {
   const look = () => state.read((tx) => pendingChanges(tx, state.datacenter, retention))
   const seen = look()
   // Catch up with the store before releasing virtual IPs. On a lagging server, an address may look unused although a
@@ -291,18 +292,20 @@ async function applyPendingChanges(state: State, retention: Retention): Promise<
   const { value: due } = seen.watch.fired ? look() : seen
   if (!hasChanges(due))
     return { inputs: state.read((tx) => readSharedInputs(tx, state.datacenter)), overLimit: due.overLimit }
-  await state.write((tx) => {
-    for (const name of due.unused.slice(0, BATCH_SIZE)) tx.deleteVirtualAddress(name)
+  const { value: hasAllocated } = await state.write((tx) => {
+    releaseVirtualIps(tx, due.unused.slice(0, BATCH_SIZE), wallMs)
     for (const each of due.obsoleteExports.length === 0 ? [] : tx.absentExports())
       if (areRetainedExportsObsolete(tx, each)) tx.deleteAbsentExports(each.Datacenter)
     // A registration may have allocated the address in the meantime.
     const missing = due.missing.slice(0, BATCH_SIZE).filter((name) => tx.virtualAddresses.get(name) === undefined)
-    allocate(tx, missing)
+    const isComplete = allocateVirtualIps(tx, missing)
     for (const { node, service } of due.staleTags.slice(0, BATCH_SIZE)) {
       const known = tx.services.get(node.Node, service.ID)
       if (known !== undefined) tx.putService(node.Node, withVirtualIpTags(tx, known))
     }
+    return isComplete
   })
+  if (!hasAllocated) throw endpointError('NO_FREE_VIRTUAL_IP', {})
   return undefined
 }
 
@@ -310,30 +313,9 @@ async function applyPendingChanges(state: State, retention: Retention): Promise<
 export function withAllocatedVirtualIps(tx: WriteTx, service: NodeService): NodeService {
   const names = acceptsMeshTraffic(service) ? namesOf(service) : []
   const missing = names.filter((name) => tx.virtualAddresses.get(name) === undefined)
-  if (missing.length > 0) allocate(tx, missing)
+  // If no address is free, the instance still registers, and the leader reports the shortage.
+  allocateVirtualIps(tx, missing)
   return withVirtualIpTags(tx, service)
-}
-
-function allocate(tx: WriteTx, names: readonly string[]): void {
-  const free = freeAddresses(tx)
-  for (const Service of names) {
-    const { value: Address } = free.next()
-    if (Address !== undefined) tx.putVirtualAddress(ServiceVirtualIp.of({ Service, Address }))
-  }
-}
-
-/** Yields the unused addresses, lowest first. Clients may have cached any that Consul allocated before an import. */
-function* freeAddresses(tx: ReadTx): Generator<string, undefined> {
-  const lowest = FIRST_VIRTUAL_IP + (tx.reservedVirtualIps()?.LastOffset ?? 0)
-  for (let start = lowest - (lowest % 256); start < LAST_VIRTUAL_IP; start += 256) {
-    const block = [24, 16, 8].map((shift) => (start >>> shift) & 255).join('.')
-    const [first, last] = [Math.max(start, lowest) - start, Math.min(255, LAST_VIRTUAL_IP - start)]
-    const held = tx.virtualAddresses.inBlock(block)
-    if (held.length > last - first && first <= 1) continue
-    const used = new Set(held.map(({ Address }) => Address))
-    for (let host = first; host <= last; host++) if (!used.has(`${block}.${host}`)) yield `${block}.${host}`
-  }
-  return undefined
 }
 
 /**
@@ -377,7 +359,7 @@ export function startVirtualIpReconciler(
     while (!isStopped && !inputs) {
       changed.clear()
       countRecomputation(metrics, 'virtual_ips')
-      const settled = await applyPendingChanges(state, { retained, nowMs: clock.nowMs() })
+      const settled = await applyPendingChanges(state, { retained, nowMs: clock.nowMs() }, clock.wallMs())
       inputs = settled?.inputs
       if (settled) report(settled.overLimit.join(', '))
     }
@@ -393,6 +375,8 @@ export function startVirtualIpReconciler(
     timer?.cancel()
     timer = undefined
     running = running.then(reconcile).catch((error: unknown) => {
+      if (endpointError.is(error, 'NO_FREE_VIRTUAL_IP'))
+        metrics.count('hanse.catalog.limit_reached', 1, { limit: 'virtual_ips' })
       log.warn('failed to allocate virtual IPs, retrying', { error: errorMessageOf(error) })
       inputs = undefined
       schedule(RETRY_MS)

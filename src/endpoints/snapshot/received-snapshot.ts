@@ -12,11 +12,12 @@ import {
   type SpoolFile,
   snapshotError,
 } from '#snapshot'
-import { RestoredRecordValidator, type RestoreOrigin, STATE_SCHEMA_VERSION } from '#state'
+import { RestoredRecordValidator, type RestoreOrigin, STATE_SCHEMA_VERSION, type State, storeIdIn } from '#state'
 import { ConsulConverter, type ConsulSnapshotSummary, type ImportSite } from './import/converter.ts'
+import { indexAfterLoss, lostVirtualIps, lostWrites } from './lost-writes.ts'
 
 /**
- * The distance between a Consul snapshot's index and the first index after its import. Consul keeps writing after the
+ * The least distance between a Consul snapshot's index and the first index after its import. Consul keeps writing after the
  * snapshot, and its agents ignore a result whose index has not grown.
  */
 export const IMPORT_INDEX_MARGIN = 1_000_000_000
@@ -25,6 +26,8 @@ export const IMPORT_INDEX_MARGIN = 1_000_000_000
 export interface RestoreSite extends Required<ImportSite> {
   readonly datacenter: string
   readonly wallMs: number
+  /** Undefined counts as an empty store. */
+  readonly state?: State
   /** Whether Consul's servers are known to be gone. */
   readonly isSwitched?: boolean
   /** The operator's agreement to lose the cluster peerings of a Consul snapshot. */
@@ -36,6 +39,8 @@ export interface ReceivedSnapshot extends RestoreOrigin {
   readonly meta: ArchiveMeta
   /** The index that all later ones must exceed. */
   readonly index: number
+  /** How many virtual IPs another store may have allocated after the snapshot. */
+  readonly lostVirtualIps: number
   /** Undefined for a Hanse snapshot. */
   readonly consul: ConsulSnapshotSummary | undefined
   /** Reads the records from the start, while the spool file is open. */
@@ -48,7 +53,8 @@ export async function receiveSnapshot(
   spool: SpoolFile,
   site: RestoreSite,
 ): Promise<ReceivedSnapshot> {
-  const { datacenter } = site
+  const { datacenter, state, wallMs } = site
+  let storeId: string | undefined
   const validator = new RestoredRecordValidator()
   const sorter = new RecordSorter(spool)
   const converter = new ConsulConverter(site, (record) => sorter.add(record))
@@ -60,7 +66,10 @@ export async function receiveSnapshot(
         throw snapshotError('SNAPSHOT_OF_ANOTHER_DATACENTER', { found: Datacenter, datacenter })
     },
     onState: async (bytes, records) => {
-      for (const record of records) checkRecord(validator, record)
+      for (const record of records) {
+        checkRecord(validator, record)
+        storeId ??= storeIdIn(record)
+      }
       await spool.write(bytes)
     },
     onConsulRecords: (records) => {
@@ -68,7 +77,15 @@ export async function receiveSnapshot(
       return sorter.flush()
     },
   })
-  if (isHanseSnapshot(meta)) return { meta, index: meta.Index, consul: undefined, records: () => recordsOf(spool) }
+  if (isHanseSnapshot(meta)) {
+    const received = { meta, consul: undefined, records: () => recordsOf(spool) }
+    const liveIndex = state?.index ?? 0
+    // A store knows what followed its own snapshot, unless its disk was rolled back.
+    const isOwn = storeId === state?.read((tx) => tx.dataSet()?.ID).value && liveIndex >= meta.Index
+    if (isOwn) return { ...received, index: meta.Index, lostVirtualIps: 0 }
+    const index = indexAfterLoss(meta, liveIndex, wallMs)
+    return { ...received, index, lostVirtualIps: lostVirtualIps(meta, wallMs) }
+  }
   const consul = converter.finish(meta)
   requireImportable(consul, site)
   await sorter.flush(true)
@@ -76,11 +93,12 @@ export async function receiveSnapshot(
   for await (const records of sorter.read()) for (const record of records) checkRecord(validator, record)
   const imported = {
     index: meta.Index,
-    wallMs: site.wallMs,
+    wallMs,
     isSwitched: site.isSwitched === true,
     hasAgents: consul.agents.length > 0,
   }
-  return { meta, index: meta.Index + IMPORT_INDEX_MARGIN, imported, consul, records: () => sorter.read() }
+  const index = meta.Index + IMPORT_INDEX_MARGIN + lostWrites(meta, wallMs)
+  return { meta, index, lostVirtualIps: 0, imported, consul, records: () => sorter.read() }
 }
 
 function requireImportable(summary: ConsulSnapshotSummary, site: RestoreSite): void {

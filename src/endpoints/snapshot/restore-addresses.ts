@@ -2,7 +2,8 @@
  * The addresses that a restore does not roll back, because other datacenters and running clients dial them.
  */
 import { foldCase } from '#base'
-import type { ReadTx, RestoreDraft } from '#state'
+import { type ReadTx, type RestoreDraft, reservedVirtualIpsKey } from '#state'
+import { readVirtualIpPool, skipVirtualIps } from '../catalog/virtual-ip-pool.ts'
 import { withVirtualIpTags } from '../catalog/virtual-ip-tags.ts'
 import { reportLine } from './restore-trust.ts'
 
@@ -31,6 +32,22 @@ function keepMeshGateways(draft: RestoreDraft): readonly string[] {
     'the registration of mesh gateways',
     changed.map(({ ID }) => ID),
   )
+}
+
+/**
+ * Makes allocation continue after the virtual IPs that were allocated since the snapshot, whichever trust wins.
+ *
+ * @param lost - how many another store may have allocated
+ */
+export function keepVirtualIpPosition(draft: RestoreDraft, lost: number): void {
+  const [live, saved] = [readVirtualIpPool(draft.live), readVirtualIpPool(draft.saved)]
+  // The live position is the later one even if it is lower, because allocation starts again at the end of the range.
+  const isLiveCurrent = lost === 0 && draft.live.reservedVirtualIps() !== undefined
+  const restored = lost === 0 ? saved : skipVirtualIps(saved, lost)
+  const LastOffset = isLiveCurrent ? live.LastOffset : Math.max(live.LastOffset, restored.LastOffset)
+  const releases = [...(saved.Released ?? []), ...(live.Released ?? [])].sort((a, b) => a.AtMs - b.AtMs)
+  const Released = releases.length === 0 ? null : [...new Map(releases.map((each) => [each.Block, each])).values()]
+  if (LastOffset > 0) draft.set('reservedVirtualIps', reservedVirtualIpsKey, { ...saved, LastOffset, Released })
 }
 
 /** A restored service gets its former virtual IP only if no other service has it now. */

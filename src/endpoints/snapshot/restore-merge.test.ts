@@ -25,6 +25,7 @@ import {
   TrustRotation,
 } from '#codec'
 import { putDivergences, type ReadTx, StoredRoots, StoredSigningCa, type WriteTx } from '#state'
+import { allocateVirtualIps, releaseVirtualIps } from '../catalog/virtual-ip-pool.ts'
 import { federation } from '../testing/fixture.ts'
 import type { RestoreMode } from './snapshot-call.ts'
 
@@ -286,4 +287,28 @@ test('no write of trust is lost during concurrent restores', async (t) => {
     read((tx) => tx.trustSecrets.withPrefix('secret/').length),
     written,
   )
+})
+
+test('after a restore, no index or virtual IP is issued again, also in a new store', async (t) => {
+  const lost = await datacenter(t)
+  const allocate = async ({ state, read }: typeof lost, name: string) => {
+    await state.write((tx) => allocateVirtualIps(tx, [name]))
+    const address = read((tx) => tx.virtualAddresses.get(name)!.Address)
+    await state.write((tx) => releaseVirtualIps(tx, [name], 0))
+    return address
+  }
+  const snapshot = await lost.save()
+  const issued = [await allocate(lost, 'a')]
+  for (const rollbackTrust of [false, true]) {
+    await lost.restore(snapshot, { rollbackTrust })
+    issued.push(await allocate(lost, 'b'))
+  }
+  assert.deepEqual(issued, ['240.0.0.1', '240.0.0.2', '240.0.0.3'])
+  assert.ok(lost.state.index < 100, "a store's own snapshot needs no margin")
+
+  const empty = await datacenter(t)
+  await empty.restore(snapshot)
+  assert.ok(!issued.includes(await allocate(empty, 'c')))
+  const { index } = empty.state.read((tx) => tx.nodes.all())
+  assert.ok(index > lost.state.index && index < 2 ** 31)
 })

@@ -6,7 +6,7 @@ import { RESTORED_TRUST, restoredTrustMarker } from '#ca'
 import { RestoreReport, TrustSecret } from '#codec'
 import { type DraftTableName, federationTrustRecordKey, type RestoreDraft } from '#state'
 import { mergeAcls } from './restore-acls.ts'
-import { mergeAddresses } from './restore-addresses.ts'
+import { keepVirtualIpPosition, mergeAddresses } from './restore-addresses.ts'
 import { chooseTrust, describeLiveTrust, holdsReplicas } from './restore-trust.ts'
 
 /**
@@ -41,10 +41,10 @@ const RULES: Readonly<Record<DraftTableName, Rule>> = {
   services: mergeAddresses,
   checks: mergeAddresses,
   virtualAddresses: mergeAddresses,
+  reservedVirtualIps: mergeAddresses,
   coordinates: 'data',
   localIntentions: 'data',
   autopilot: 'data',
-  reservedVirtualIps: 'data',
   sessions: 'data',
   sessionRenewals: 'data',
   lockDelays: 'data',
@@ -75,7 +75,8 @@ function keepTlsGossip(draft: RestoreDraft): void {
 }
 
 /** Puts the live trust into a draft, unless the snapshot's is to replace it. */
-export function mergeRestore(draft: RestoreDraft, rollbackTrust: boolean): RestoreReport {
+export function mergeRestore(draft: RestoreDraft, rollbackTrust: boolean, lostVirtualIps: number): RestoreReport {
+  keepVirtualIpPosition(draft, lostVirtualIps)
   const Trust = rollbackTrust ? 'rollback' : chooseTrust(draft)
   const SecretValue = Trust !== 'live' && restoredTrustMarker(draft.saved)
   if (SecretValue) draft.set('trustSecrets', RESTORED_TRUST, TrustSecret.of({ Name: RESTORED_TRUST, SecretValue }))

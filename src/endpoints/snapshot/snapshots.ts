@@ -187,7 +187,7 @@ export class SnapshotManager {
       if (admission === 'token' || consul === undefined) await this.#authorize(options)
       const merge = (draft: RestoreDraft) => {
         if (mode.takeoverRun !== undefined) requireCurrentTakeoverRun(draft, mode.takeoverRun)
-        if (consul === undefined) return mergeRestore(draft, mode.rollbackTrust === true)
+        if (consul === undefined) return mergeRestore(draft, mode.rollbackTrust === true, received.lostVirtualIps)
         if (admission !== 'token') this.#authorizeFirstImport(draft, options.token, admission.denial)
         return mergeImport(draft, consul)
       }
@@ -241,7 +241,7 @@ export class SnapshotManager {
   }
 
   #receive({ spool }: SnapshotJob, archive: AsyncIterable<Uint8Array>, mode: RestoreMode): Promise<ReceivedSnapshot> {
-    const { datacenter, clock, acl, site } = this.#dependencies
+    const { datacenter, clock, acl, site, state } = this.#dependencies
     const gaveUp = Promise.withResolvers<never>()
     const reading = receiveSnapshot(
       withIdleTimeout(clock, archive, () => gaveUp.reject(idle('sender'))),
@@ -251,6 +251,7 @@ export class SnapshotManager {
         primaryDatacenter: site.primaryDatacenter,
         defaultPolicy: acl.enabled ? acl.defaultPolicy : 'deny',
         wallMs: clock.wallMs(),
+        state,
         dropPeerings: mode.dropPeerings,
       },
     )

@@ -46,7 +46,7 @@ export interface OperatorReaders {
    * created it.
    */
   dataSet(): StoreIdentity | undefined
-  /** Returns undefined unless the data was imported from a Consul snapshot. */
+  /** Returns undefined until a virtual IP is allocated or imported. */
   reservedVirtualIps(): ReservedVirtualIps | undefined
 }
 
@@ -57,6 +57,7 @@ export interface OperatorWriters {
   putAutopilotConfig(config: AutopilotConfig): boolean
   putFollowedPrimary(followed: FollowedPrimary): boolean
   putDataSet(dataSet: StoreIdentity): boolean
+  putReservedVirtualIps(reserved: ReservedVirtualIps): boolean
   /**
    * Records that a server has started replicating from the primary datacenter. replicationTermIndex() then returns the
    * index of this transaction.
@@ -127,6 +128,7 @@ export function createOperatorWriters(plan: WritePlan): OperatorWriters {
     putAutopilotConfig: (config) => plan.put(plan.tables().autopilot, autopilotKey, config),
     putFollowedPrimary: (followed) => plan.put(plan.tables().followedPrimary, followedPrimaryKey, followed),
     putDataSet: (dataSet) => plan.put(plan.tables().dataSet, storeIdKey, dataSet),
+    putReservedVirtualIps: (reserved) => plan.put(plan.tables().reservedVirtualIps, reservedVirtualIpsKey, reserved),
     beginReplicationTerm() {
       const { replicationTerm: copyingTerm } = plan.tables()
       const before = copyingTerm.get(replicationTermKey)?.value.Number ?? 0
