@@ -139,6 +139,7 @@ export {
   serialNumberToBytes,
   signerFromPem,
 } from './x509/x509-issue.ts'
+export { certificatePath, lastToExpire } from './x509/x509-path.ts'
 export {
   certificatesFromPem,
   parseRawSubjectAndKeyIds,

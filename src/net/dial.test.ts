@@ -66,6 +66,19 @@ test('dialTls() connects with the requested ALPN protocol and server name', asyn
   assert.equal(String(bytes), 'hello')
 })
 
+test('dialTls() names the CA if that has expired, and not the certificate', async () => {
+  const clock = new ManualClock(0, systemClock.wallMs() - 3 * 86_400_000)
+  const old = createCertificateAuthority({ commonName: 'Old CA', days: 1 }, { clock })
+  const own = leaf(old, { clock })
+  const port = await tlsServer({ cert: own.certPem, key: own.keyPem })
+  await assert.rejects(dial(port, { identity: { ...identity, caPem: old.certPem } }), {
+    code: 'DIAL_EXPIRED',
+    message: /its CA "CN=Old CA" expired at \d{4}-/,
+  })
+  const past = leaf(ca, { clock })
+  await assert.rejects(dial(await tlsServer({ cert: past.certPem, key: past.keyPem })), /its certificate has expired/)
+})
+
 test('dialTls() reports an unknown CA, an expired certificate and a name mismatch', async () => {
   const stranger = leaf(otherCa)
   const foreign = await tlsServer({ cert: stranger.certPem, key: stranger.keyPem })

@@ -6,9 +6,12 @@
  *
  * Source: docs/protocol/rpc.md §2 (TLS, ALPN, SNI), §13 (timeouts).
  */
+
+import { X509Certificate } from 'node:crypto'
 import { connect as connectTcp, type Socket } from 'node:net'
 import { checkServerIdentity, connect as connectTls, type PeerCertificate, type TLSSocket } from 'node:tls'
 import { type Clock, errorCodeOf, errorMessageOf, formatHostPort, HanseError, type HostPort, systemClock } from '#base'
+import { certificatePath, certificatesFromPem, summarizeCertificate } from '#codec'
 import { netError } from './errors.ts'
 import { cachedSecureContext, type TlsIdentity } from './tls-identity.ts'
 
@@ -179,7 +182,7 @@ function startTls(socket: Socket, { identity, servername, verifyName, alpn }: Di
       checkServerIdentity: (_host, certificate) =>
         verifyName === undefined ? undefined : checkServerIdentity(verifyName, certificate),
     })
-    tls.prependListener('secure', () => rememberIssuer(tls))
+    tls.prependListener('secure', () => rememberPeer(tls, identity.caPem))
     return tls
   } catch (error) {
     socket.destroy()
@@ -248,9 +251,8 @@ function toDialError(error: Error, step: string, where: DialTarget, socket: Sock
   const code = errorCodeOf(error) ?? ''
   if (step === 'connection request' || EXHAUSTION_CODES.has(code)) return requestFailure(error, where)
   if (UNKNOWN_CA_CODES.has(code))
-    return netError('DIAL_UNKNOWN_CA', { ...where, issuer: issuers.get(socket) ?? 'unknown' }, error)
-  if (code === 'CERT_HAS_EXPIRED')
-    return netError('DIAL_EXPIRED', { ...where, reason: 'its certificate has expired' }, error)
+    return netError('DIAL_UNKNOWN_CA', { ...where, issuer: peers.get(socket)?.issuer ?? 'unknown' }, error)
+  if (code === 'CERT_HAS_EXPIRED') return netError('DIAL_EXPIRED', { ...where, reason: describeExpiry(socket) }, error)
   if (code === 'CERT_NOT_YET_VALID') {
     return netError('DIAL_EXPIRED', { ...where, reason: 'its certificate is not valid yet' }, error)
   }
@@ -288,14 +290,30 @@ export function tlsAlertFromError(error: unknown): string | undefined {
 }
 
 /**
- * The issuer of each connection's peer certificate. The issuer is saved here because the socket no longer has the
+ * Each connection's peer certificate and trusted CAs. They are saved here because the socket no longer has the
  * certificate by the time a TLS error is reported.
  */
-const issuers = new WeakMap<Socket, string>()
+const peers = new WeakMap<Socket, { issuer: string; raw: Buffer | undefined; caPem: string }>()
 
-function rememberIssuer(socket: TLSSocket): void {
-  const name = socket.getPeerCertificate()?.issuer?.CN
-  issuers.set(socket, (Array.isArray(name) ? name[0] : name) ?? 'unknown')
+function rememberPeer(socket: TLSSocket, caPem: string): void {
+  const certificate = socket.getPeerCertificate()
+  const name = certificate?.issuer?.CN
+  peers.set(socket, { issuer: (Array.isArray(name) ? name[0] : name) ?? 'unknown', raw: certificate?.raw, caPem })
+}
+
+/** Tells which certificate has expired, because OpenSSL reports the same error for a certificate and for its CA. */
+function describeExpiry(socket: Socket): string {
+  const { raw, caPem = '', issuer } = peers.get(socket) ?? {}
+  const own = 'its certificate has expired'
+  try {
+    const path = raw ? certificatePath([new X509Certificate(raw)], certificatesFromPem(caPem, 'ca_file')) : []
+    const expired = path.map(summarizeCertificate).findLast(({ notAfterMs }) => notAfterMs <= systemClock.wallMs())
+    if (expired === undefined) return raw ? `its CA "${issuer}", or a CA above that, has expired` : own
+    return expired.isCa ? `its CA "${expired.subject}" expired at ${new Date(expired.notAfterMs).toISOString()}` : own
+  } catch {
+    // OpenSSL accepts bundles that certificatesFromPem() rejects, such as very large ones.
+    return 'its certificate or its CA has expired'
+  }
 }
 
 function nameMismatch(error: Error, where: DialTarget): HanseError {

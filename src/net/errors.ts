@@ -98,7 +98,8 @@ export const netError = errorTable({
     status: 500,
     mayRepeat: true,
     message: (facts: Dial & { reason: string }) => `cannot connect to ${to(facts)}: ${facts.reason}`,
-    hint: () => 'issue a new certificate for the remote host, or check for clock skew between the two hosts',
+    hint: () =>
+      'issue a new certificate for the remote host, from a new CA if the CA has expired, or check for clock skew between the two hosts',
   },
   DIAL_NAME_MISMATCH: {
     status: 500,

@@ -6,6 +6,7 @@
  *
  * Source: docs/protocol/rpc.md §2.
  */
+import { X509Certificate } from 'node:crypto'
 import { existsSync } from 'node:fs'
 import { errorMessageOf } from '#base'
 import { type CertificateOptions, createCertificate, DEFAULT_CERT_VALIDITY_DAYS } from '#codec'
@@ -110,7 +111,8 @@ function readCa(path: string): string {
 export const command: Command = {
   name: 'tls cert create',
   help: `Creates a certificate and key, signed by a CA from \`hanse tls ca create\`, in the working directory. The files are named
-<dc>-<server, client or cli>-<domain>-<number>.pem and …-key.pem. The number is incremented so that no file is overwritten.`,
+<dc>-<server, client or cli>-<domain>-<number>.pem and …-key.pem. The number is incremented so that no file is overwritten.
+The certificate expires no later than the CA.`,
   flags: {
     server: { kind: 'bool', help: 'Create a server certificate' },
     client: { kind: 'bool', help: 'Create a client agent certificate' },
@@ -125,7 +127,7 @@ export const command: Command = {
     ca: { kind: 'string', value: 'file', help: 'CA certificate (default: <domain>-agent-ca.pem)' },
     key: { kind: 'string', value: 'file', help: 'CA private key (default: <domain>-agent-ca-key.pem)' },
   },
-  async run({ flags, print }) {
+  async run({ flags, print, warn }) {
     const kind = kindOf(flags)
     const domain = flags.string('domain') ?? DEFAULT_CERTIFICATE_DOMAIN
     const datacenter = flags.string('dc') ?? DATACENTER_DEFAULT
@@ -145,6 +147,11 @@ export const command: Command = {
     writeCertificateAndKey(paths, pair)
     print(`==> Saved ${paths.cert}`)
     print(`==> Saved ${paths.key}`)
+    const caEnd = new X509Certificate(ca.certPem).validToDate
+    if (new X509Certificate(pair.certPem).validToDate >= caEnd)
+      warn(
+        `The certificate expires with its CA, at ${caEnd.toISOString()}. Replace the CA before then: see docs/operations/rotate.md`,
+      )
     return 0
   },
 }

@@ -6,6 +6,7 @@
  */
 import type { X509Certificate } from 'node:crypto'
 import { x509Error } from './x509-errors.ts'
+import { signedBy } from './x509-path.ts'
 import { type CertificateSummary, certificatesFromPem, privateKeyFromPem, summarizeCertificate } from './x509-read.ts'
 
 /** A certificate, its key and its trusted CAs, as PEM. `certPem` may be a chain, with the leaf first. */
@@ -26,14 +27,6 @@ export interface TlsIdentityRequirements {
   readonly names?: readonly string[]
   /** File or setting names for the three PEM texts, used in errors. */
   readonly sources?: { readonly ca: string; readonly cert: string; readonly key: string }
-}
-
-function signedBy(certificate: X509Certificate, issuer: X509Certificate): boolean {
-  try {
-    return certificate.checkIssued(issuer) && certificate.verify(issuer.publicKey)
-  } catch {
-    return false
-  }
 }
 
 /** Whether `leaf` chains to one of `roots` through the intermediates in `chain`. */

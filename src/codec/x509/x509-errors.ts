@@ -36,6 +36,12 @@ export const x509Error = errorTable({
       `cannot use certificate "${source}" of "${subject}": expired at ${notAfter}`,
     hint: () => 'create a new certificate with: hanse tls cert create -server -dc <datacenter>',
   },
+  X509_CA_EXPIRED: {
+    status: 400,
+    message: ({ subject, notAfter }: { subject: string; notAfter: string }) =>
+      `cannot sign with CA "${subject}": it expired at ${notAfter}`,
+    hint: () => 'replace the CA: see "Replace the server CA" in docs/operations/rotate.md',
+  },
   X509_NOT_YET_VALID: {
     status: 400,
     message: ({ source, subject, notBefore }: { source: string; subject: string; notBefore: string }) =>

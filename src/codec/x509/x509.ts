@@ -27,6 +27,7 @@ import {
   parseCertificateExtensions,
   parseRawSubjectAndKeyIds,
   privateKeyFromPem,
+  summarizeCertificate,
 } from './x509-read.ts'
 
 /** Default validity of a CA, in days. */
@@ -155,15 +156,20 @@ function issuerFrom(ca: PemCertAndKey): Issuer {
 }
 
 /**
- * Creates a certificate with a new P-256 key, signed by `ca` (whose key may be EC or RSA).
+ * Creates a certificate with a new P-256 key, signed by `ca` (whose key may be EC or RSA). It ends no later than the CA.
  *
- * @throws X509_BAD_ARGUMENT, X509_NOT_PEM, X509_BAD_CERTIFICATE, X509_BAD_KEY, X509_KEY_MISMATCH, X509_NOT_A_CA
+ * @throws X509_BAD_ARGUMENT, X509_NOT_PEM, X509_BAD_CERTIFICATE, X509_BAD_KEY, X509_KEY_MISMATCH, X509_NOT_A_CA,
+ *   X509_CA_EXPIRED
  */
 export function createCertificate(
   options: CertificateOptions,
   { clock = systemClock, random = systemRandom }: ClockAndRandomSource = {},
 ): PemCertAndKey {
   const issuer = issuerFrom(options.ca)
+  const dates = validity(options.days ?? DEFAULT_CERT_VALIDITY_DAYS, clock)
+  const { subject, notAfterMs: caEndMs } = summarizeCertificate(new X509Certificate(options.ca.certPem))
+  if (caEndMs <= clock.wallMs())
+    throw x509Error('X509_CA_EXPIRED', { subject, notAfter: new Date(caEndMs).toISOString() })
   const key = newKey()
   const uses = [
     ...((options.serverAuth ?? true) ? [derOid(OID.serverAuth)] : []),
@@ -182,7 +188,8 @@ export function createCertificate(
     serial: newSerial(random),
     issuer: issuer.subject,
     subject: encodeDistinguishedName(options.commonName),
-    ...validity(options.days ?? DEFAULT_CERT_VALIDITY_DAYS, clock),
+    notBeforeMs: dates.notBeforeMs,
+    notAfterMs: Math.min(dates.notAfterMs, caEndMs),
     publicKey: key.publicKey,
     extensions,
   }

@@ -37,6 +37,8 @@ interface CertificateNames {
   readonly commonName: string
   readonly dnsNames: readonly string[]
   readonly ipAddresses: readonly string[]
+  /** Whether a renewal uses the same CA, and so cannot extend a certificate that ends with it. */
+  readonly isCaKept?: boolean
 }
 
 /**
@@ -59,7 +61,7 @@ export async function reconcileServerCertificates(
   }
   const { serverCert } = names
   const held = secrets.value({ secretName: serverCert, secretKey: 'tls.crt' })
-  if (held !== undefined && isUpToDate(held, wanted, clock.wallMs())) return
+  if (held !== undefined && isUpToDate(held, { ...wanted, isCaKept: true }, clock.wallMs())) return
   const { certPem, keyPem } = createCertificate({ ca, ...wanted, days: SERVER_DAYS }, { clock })
   await secrets.write(serverCert, { 'tls.crt': certPem + ca.chain.join(''), 'tls.key': keyPem }, 'kubernetes.io/tls')
 }
@@ -102,12 +104,17 @@ function serverAddresses({ name, namespace, datacenter, domain, tls }: Controlle
   }
 }
 
-function isUpToDate(certPem: string, { caPem, dnsNames, ipAddresses }: CertificateNames, nowMs: number): boolean {
+function isUpToDate(
+  certPem: string,
+  { caPem, dnsNames, ipAddresses, isCaKept }: CertificateNames,
+  nowMs: number,
+): boolean {
   const certificate = parsed(certPem)
   const ca = parsed(caPem)
   if (certificate === undefined || ca === undefined || !certificate.verify(ca.publicKey)) return false
   const [fromMs, toMs] = [certificate.validFromDate.getTime(), certificate.validToDate.getTime()]
-  if (fromMs > nowMs || toMs - nowMs < (toMs - fromMs) * RENEW_FRACTION) return false
+  const canExtend = !isCaKept || toMs < ca.validToDate.getTime()
+  if (fromMs > nowMs || (canExtend && toMs - nowMs < (toMs - fromMs) * RENEW_FRACTION)) return false
   const names = certificate.subjectAltName?.split(', ') ?? []
   return (
     dnsNames.every((name) => names.includes(`DNS:${name}`)) &&
