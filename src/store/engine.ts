@@ -132,6 +132,15 @@ export interface Lease {
   holder(): Promise<string | undefined>
 }
 
+/** How much of its size limit a store uses. */
+export interface StoreUsage {
+  readonly usedBytes: number
+  /** Undefined if an external etcd does not reveal its quota. */
+  readonly limitBytes: number | undefined
+  /** Whether the store rejects writes because of its size. */
+  readonly isFull: boolean
+}
+
 /** A key-value store. See the file header for the guarantees that every engine gives. */
 export interface StoreEngine {
   /** 'sqlite', 'memory' or 'etcd'. For display only; do not branch on it. */
@@ -209,6 +218,9 @@ export interface StoreEngine {
    * a single-process engine.
    */
   staleMs(): number
+
+  /** @throws STORE_UNREACHABLE, STORE_REFUSED, STORE_FAILED, STORE_CLOSED */
+  usage?(): Promise<StoreUsage>
 
   lease(name: string, options: LeaseOptions): Lease
 

@@ -13,6 +13,7 @@ export {
   STORE_META_PREFIX,
   type StoredRecord,
   type StoreEngine,
+  type StoreUsage,
   type Transaction,
 } from './engine.ts'
 export { storeError } from './errors.ts'

@@ -8,6 +8,7 @@
  */
 import { DatabaseSync, type SQLOutputValue, type StatementSync } from 'node:sqlite'
 import { crc32 } from 'node:zlib'
+import type { StoreUsage } from './engine.ts'
 import { storeError } from './errors.ts'
 import { toStoreError } from './sqlite-failure.ts'
 import {
@@ -31,6 +32,8 @@ const PAGE_RECORDS = 1000
 const PAGE_BYTES = 1_048_576
 /** The WAL is truncated to this size after a checkpoint. */
 const WAL_SIZE_LIMIT_BYTES = 16_777_216
+/** Large transactions fail before the last page is used. */
+const FULL_FRACTION = 0.99
 
 const NO_BYTES = new Uint8Array(0)
 
@@ -120,6 +123,15 @@ export class SqliteDatabase {
 
   get revision(): number {
     return this.#revision
+  }
+
+  /** Free pages do not count as used, because the file never shrinks but reuses them. */
+  usage(): StoreUsage {
+    const pragma = (name: string) => numberOf(this.#database.prepare(`PRAGMA ${name}`).get()?.[name])
+    const pageBytes = pragma('page_size')
+    const usedBytes = (pragma('page_count') - pragma('freelist_count')) * pageBytes
+    const limitBytes = pragma('max_page_count') * pageBytes
+    return { usedBytes, limitBytes, isFull: usedBytes >= limitBytes * FULL_FRACTION }
   }
 
   /** Takes the lock, rechecks the header fields that the WAL may have changed, then checks every page. */

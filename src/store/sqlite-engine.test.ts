@@ -54,9 +54,12 @@ test('commit() fails with STORE_FULL at maxBytes, and accepts writes again when 
   }
   assert.equal(errorCodeOf(refused), 'STORE_FULL')
   assert.equal(metrics.counters.get('hanse.store.failed')?.sum, 1)
+  const full = (await engine.usage?.()) ?? assert.fail('no usage')
+  assert.ok(full.usedBytes > 300_000 && full.limitBytes === 401_408, JSON.stringify(full))
   const before = await engine.barrier()
   const deleted = await engine.commit({ writes: [{ key: written[0] ?? '', value: null }] })
   assert.ok(deleted.ok && deleted.revision > before)
+  assert.ok(Number((await engine.usage?.())?.usedBytes) < full.usedBytes - 90_000)
   assert.ok((await engine.commit({ writes: [{ key: 'small', value: new Uint8Array(10) }] })).ok)
   const keys: string[] = []
   await engine.load((batch) => keys.push(...batch.map((record) => record.key)))

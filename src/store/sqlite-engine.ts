@@ -19,6 +19,7 @@ import type {
   LoadResult,
   StoredRecord,
   StoreEngine,
+  StoreUsage,
   Transaction,
 } from './engine.ts'
 import { isStoragePathError, storeError } from './errors.ts'
@@ -249,6 +250,11 @@ class SqliteEngine implements StoreEngine {
         throw error
       }
     })
+  }
+
+  async usage(): Promise<StoreUsage> {
+    this.#assertOpen()
+    return (await this.#channel.call('measured', { kind: 'measure' })).usage
   }
 
   async raiseVersion(): Promise<void> {

@@ -75,6 +75,9 @@ function serve(database: SqliteDatabase, request: SqliteRequest): void {
         return { kind: 'raised' }
       })
       break
+    case 'measure':
+      respond(() => ({ kind: 'measured', usage: database.usage() }))
+      break
     case 'close':
       respond(() => {
         database.close()

@@ -4,7 +4,7 @@
  *
  * Both threads run in the same process, so messages are not validated. Only the database file's content is untrusted.
  */
-import type { StoredRecord, Transaction } from './engine.ts'
+import type { StoredRecord, StoreUsage, Transaction } from './engine.ts'
 import type { StoragePathErrorCode } from './errors.ts'
 
 /** Sentinel value length for a key that is compared but not written. */
@@ -56,6 +56,7 @@ export type SqliteRequest =
   | { readonly kind: 'end-replacing' }
   | { readonly kind: 'stop-replacing' }
   | { readonly kind: 'raise-version' }
+  | { readonly kind: 'measure' }
   | { readonly kind: 'close' }
 
 /** A worker thread error as plain data, from which the engine recreates the error. */
@@ -73,6 +74,7 @@ export type SqliteReply =
   | { readonly kind: 'replacing' }
   | { readonly kind: 'replaced'; readonly revision: number }
   | { readonly kind: 'raised' }
+  | { readonly kind: 'measured'; readonly usage: StoreUsage }
   | { readonly kind: 'closed' }
   | { readonly kind: 'failed'; readonly failure: SqliteFailure }
 

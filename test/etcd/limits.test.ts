@@ -69,7 +69,9 @@ test("at etcd's quota an engine rejects writes with STORE_FULL, still reads, and
       }
       return undefined
     }
+    assert.partialDeepStrictEqual(await two.usage?.(), { limitBytes: QUOTA_BYTES, isFull: false })
     assert.equal(errorCodeOf(await fill()), 'STORE_FULL')
+    await eventually('the alarm is reported', async () => assert.equal((await two.usage?.())?.isFull, true))
     const before = await loaded(two)
     assert.equal(before.records.length, KEYS)
     await assert.rejects(two.commit({ writes: [{ key: 'k/0', value: Buffer.alloc(1) }] }), hasErrorCode('STORE_FULL'))
@@ -78,6 +80,7 @@ test("at etcd's quota an engine rejects writes with STORE_FULL, still reads, and
     assert.deepEqual((await loaded(two)).records, before.records)
 
     await makeRoom(cluster)
+    await eventually('the alarm is gone', async () => assert.equal((await two.usage?.())?.isFull, false))
     await eventually('there is room again', () =>
       committed(two, { writes: [{ key: 'after', value: Buffer.alloc(1) }] }),
     )

@@ -29,6 +29,7 @@ import type {
   ReplacementGuard,
   StoredRecord,
   StoreEngine,
+  StoreUsage,
   Transaction,
 } from '../engine.ts'
 import { storeError } from '../errors.ts'
@@ -42,6 +43,7 @@ import { EtcdLeases } from './leases.ts'
 import { rangeRpc, statusRpc } from './methods.ts'
 import { prefixRangeRequest, type rangeRequest } from './operations.ts'
 import { cleanUpAfterRestore, deleteUnusedGenerations, writeDraftGeneration } from './replacement.ts'
+import { EtcdUsage } from './usage.ts'
 import { knownEtcdDefect } from './versions.ts'
 
 /**
@@ -83,6 +85,8 @@ export interface EtcdOptions {
   readonly metrics?: Metrics
   /** Maximum size of an etcd response. It must fit 16 records. */
   readonly maxReplyBytes?: number
+  /** Whether the servers run and maintain this etcd. */
+  readonly isManaged?: boolean
 }
 
 /** The engine interface plus etcd-specific methods. */
@@ -116,6 +120,7 @@ class OpenEtcd implements EtcdEngine {
   readonly #commits: EtcdCommitter
   readonly #leases: EtcdLeases
   readonly #tracker: GenerationTracker
+  readonly #usage: EtcdUsage
   readonly #timers: Timer[] = []
   /** The error code of the last heartbeat, if it failed. */
   #heartbeatError: string | undefined
@@ -129,6 +134,7 @@ class OpenEtcd implements EtcdEngine {
     this.#options = options
     this.#client = client
     this.#keyspace = new Keyspace(prefix)
+    this.#usage = new EtcdUsage(client, options)
     this.#tracker = new GenerationTracker({
       ...options,
       client,
@@ -222,6 +228,10 @@ class OpenEtcd implements EtcdEngine {
         })
       })
     }
+  }
+
+  usage(): Promise<StoreUsage> {
+    return this.#usage.measure()
   }
 
   async raiseVersion(): Promise<void> {
