@@ -106,6 +106,28 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: "A scheduled backup is overdue"
+      - alert: HanseLocalCAExpiring
+        expr: hanse_certificate_expiry{kind=~".* CA", kind!="server CA"} < 90 * 86400
+        labels: { severity: warning }
+        annotations:
+          summary: "A CA in the TLS settings expires within 90 days"
+      - alert: HanseDiskLow
+        expr: hanse_disk_free_bytes < 2^30 and hanse_disk_free_bytes < 0.1 * hanse_disk_size_bytes
+        for: 5m
+        labels: { severity: critical }
+        annotations:
+          summary: "A server's disk is nearly full"
+      - alert: HanseStoreFilling
+        expr: hanse_store_used_bytes > 0.8 * hanse_store_limit_bytes
+        for: 10m
+        labels: { severity: warning }
+        annotations:
+          summary: "The store nears its limit or etcd's quota"
+      - alert: HanseStoreFull
+        expr: hanse_store_full == 1
+        labels: { severity: critical }
+        annotations:
+          summary: "The store is full and rejects writes"
       - alert: HanseRootCAExpiring
         expr: consul_mesh_active_root_ca_expiry < 90 * 86400
         labels: { severity: warning }

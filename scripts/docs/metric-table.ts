@@ -108,7 +108,7 @@ export const METRIC_SECTIONS: Readonly<Record<string, MetricTable>> = {
   },
   Certificates: {
     'hanse.certificate.expiry': gauge(
-      'Seconds until a certificate expires. Leaf certificates have no `key_id`.',
+      'Seconds until a certificate, or a CA above it, expires. Client agents report their own. Leaf certificates have no `key_id`.',
       'datacenter',
       'kind',
       'name',
@@ -138,6 +138,16 @@ export const METRIC_SECTIONS: Readonly<Record<string, MetricTable>> = {
     'hanse.store.failed': counter(
       'Failed store operations, for example because the disk is full or etcd is unavailable.',
     ),
+    'hanse.store.used_bytes': gauge("The size that counts against the store's limit or etcd's quota."),
+    'hanse.store.limit_bytes': gauge(
+      "The store's limit or etcd's quota. Absent if an external etcd does not reveal it.",
+    ),
+    'hanse.store.full': gauge('1 if the store has reached its limit, or etcd has a NOSPACE alarm.'),
+    'hanse.disk.free_bytes': gauge(
+      "Free space on each disk that holds a server's data directory, store or backups.",
+      'path',
+    ),
+    'hanse.disk.size_bytes': gauge('Size of that disk.', 'path'),
     'hanse.store.replaced': counter("Times that the store's whole contents were replaced, as in a snapshot restore."),
     'hanse.server.outdated': gauge('1 while this server has lost etcd, otherwise 0.'),
     'hanse.store.stale_ms': gauge('How long this server took to catch up with etcd the last time, in milliseconds.'),

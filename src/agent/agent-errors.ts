@@ -105,6 +105,11 @@ export const agentError = errorTable({
     message: ({ path }: { path: string }) => `Failed to read node ID from "${path}": not a valid UUID`,
     hint: ({ path }: { path: string }) => `set node_id, or remove "${path}" to generate a new ID`,
   },
+  TLS_CERTIFICATE_EXPIRED: {
+    status: 400,
+    message: ({ problem }: { problem: string; remedy: string }) => problem,
+    hint: ({ remedy }: { problem: string; remedy: string }) => remedy,
+  },
   TLS_FILE_UNREADABLE: {
     status: 500,
     message: ({ setting, path, reason }: { setting: string; path: string; reason: string }) =>

@@ -9,12 +9,13 @@ import type { TlsIdentity } from '#net'
 import { State } from '#state'
 import { openMemoryStore } from '#store'
 import { CertificateMonitor } from './certificates.ts'
+import { portCertificates } from './loaded-certificates.ts'
 
 const LEAF = 'spiffe://x.consul/ns/default/dc/dc2/svc/web'
 
 test('expiry gauges report the remaining lifetime, count down, and are removed with their certificate', async (t) => {
   const [clock, metrics] = [new ManualClock(), new Metrics()]
-  const ca = createCertificateAuthority({}, { clock })
+  const ca = createCertificateAuthority({ commonName: 'CA' }, { clock })
   const own = createCertificate({ ca, commonName: 'server.dc2.consul', days: 30 }, { clock })
   const api = createCertificate({ ca, commonName: 'api.dc2', days: 60 }, { clock })
   const leaf = createCertificate({ ca, commonName: '', uris: [LEAF], days: 3 }, { clock })
@@ -32,9 +33,8 @@ test('expiry gauges report the remaining lifetime, count down, and are removed w
   }
   const certificates = new CertificateMonitor('dc2', {
     state,
-    identity: () => ({ ...identity, certPem: now.certPem }),
-    https: () => now.https,
-    grpc: () => undefined,
+    tls: () =>
+      portCertificates(true, { server: { ...identity, certPem: now.certPem }, https: now.https, grpc: undefined }),
     clock,
     log: silentLogger,
     metrics,
@@ -49,11 +49,13 @@ test('expiry gauges report the remaining lifetime, count down, and are removed w
       ['leaf', LEAF],
       ['server', 'server.dc2.consul'],
       ['https', 'api.dc2'],
+      ['local CA', 'CA'],
     ],
   )
   assert.equal(value('consul.agent.tls.cert.expiry'), 30 * 86_400)
   assert.equal(value('hanse.certificate.expiry', 'leaf'), 3 * 86_400)
   assert.equal(value('hanse.certificate.expiry', 'https'), 60 * 86_400)
+  assert.equal(value('hanse.certificate.expiry', 'local CA'), 1825 * 86_400)
   assert.equal(value('consul.mesh.active-root-ca.expiry'), undefined)
 
   clock.advance(DAY_MS)
@@ -63,11 +65,11 @@ test('expiry gauges report the remaining lifetime, count down, and are removed w
   clock.advance(5_000)
   assert.equal(value('hanse.certificate.expiry', 'leaf'), undefined)
   assert.equal(value('hanse.certificate.expiry', 'https'), undefined)
-  assert.equal(metrics.gauges.size, 2)
+  assert.equal(metrics.gauges.size, 3)
 
   now.certPem = 'no certificate'
   assert.deepEqual(certificates.list(), [])
   certificates.stop()
   clock.advance(DAY_MS)
-  assert.equal(metrics.gauges.size, 2)
+  assert.equal(metrics.gauges.size, 3)
 })

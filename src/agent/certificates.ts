@@ -1,27 +1,29 @@
 /**
- * Tracks the expiry of the certificates that this server depends on: mesh roots and intermediates, the server's TLS
- * certificates (RPC, HTTPS, gRPC, WAN), and the leaf certificates of local services. Expiry is reported in the
+ * Tracks the expiry of the certificates that an agent depends on: its TLS certificates and their CAs, the leaf
+ * certificates of local services and, on a server, the mesh roots and intermediates. Expiry is reported in the
  * federation status and as gauges, in seconds from now.
  *
  * `hanse.certificate.expiry` covers every certificate. The gauges that use Consul's metric names cover only the active
  * certificates.
  */
 import { type Clock, errorCodeOf, errorMessageOf, type Logger, type MetricLabels, type Metrics, SECOND_MS } from '#base'
-import { type CertificateExpiry, CertificateExpiryTracker, readCARootsForClients, readSigningCertificate } from '#ca'
+import {
+  type CertificateExpiry,
+  CertificateExpiryTracker,
+  readCARootsForClients,
+  readSigningCertificate,
+  type TlsCertificates,
+} from '#ca'
 import type { CARoot } from '#codec'
 import { readWanCertAndServerCa } from '#federation'
-import type { TlsIdentity } from '#net'
 import type { ReadTx, State } from '#state'
 
 const MEASURE_INTERVAL_MS = 5_000
 
 export interface CertificateMonitorDependencies {
-  readonly state: State
-  readonly identity: () => TlsIdentity | undefined
-  /** The HTTPS listener's certificate, or undefined if there is none. */
-  readonly https: () => TlsIdentity | undefined
-  /** The gRPC listener's certificate, or undefined if there is none. */
-  readonly grpc: () => TlsIdentity | undefined
+  /** Undefined on a client agent. */
+  readonly state: State | undefined
+  readonly tls: () => readonly TlsCertificates[]
   readonly clock: Clock
   readonly log: Logger
   readonly metrics: Metrics
@@ -46,7 +48,7 @@ function readRootsWithSigningIntermediate(tx: ReadTx): readonly CARoot[] {
   })
 }
 
-/** Monitors the expiry of this server's certificates. */
+/** Monitors the expiry of an agent's certificates. */
 export class CertificateMonitor {
   readonly #datacenter: string
   readonly #dependencies: CertificateMonitorDependencies
@@ -84,14 +86,11 @@ export class CertificateMonitor {
    * empty list.
    */
   list(): readonly CertificateExpiry[] {
-    const { state, identity, https, grpc, clock, log } = this.#dependencies
-    const roots = state.read(readRootsWithSigningIntermediate).value
-    const own = Object.entries({ server: identity(), https: https(), grpc: grpc() }).flatMap(([port, shown]) =>
-      shown === undefined ? [] : [[port, shown.certPem] as const],
-    )
+    const { state, tls, clock, log } = this.#dependencies
+    const roots = state?.read(readRootsWithSigningIntermediate).value ?? []
     try {
-      const issued = state.read(readWanCertAndServerCa).value
-      return this.#expiries.list({ roots, ...issued, leafs: this.#leafs(), ...Object.fromEntries(own) }, clock.wallMs())
+      const issued = state?.read(readWanCertAndServerCa).value
+      return this.#expiries.list({ roots, ...issued, leafs: this.#leafs(), tls: tls() }, clock.wallMs())
     } catch (error) {
       const reason = errorMessageOf(error)
       if (reason !== this.#failed) {
@@ -123,7 +122,7 @@ export class CertificateMonitor {
       // Fall back to the root: the primary datacenter signs with an intermediate only if proxies check certificate
       // issuers.
       'consul.mesh.active-signing-ca.expiry': active('intermediate') ?? root,
-      'consul.agent.tls.cert.expiry': active('server'),
+      'consul.agent.tls.cert.expiry': active('server') ?? active('client') ?? active('auto_encrypt'),
     }
     return [
       ...Object.entries(consuls).flatMap(([name, expiry]) =>

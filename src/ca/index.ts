@@ -8,7 +8,12 @@ export { DEFAULT_CA_CONFIGURATION, validateCAConfiguration } from './configurati
 export { convertConsulCA, type ImportedCA } from './consul-ca.ts'
 export { CADriver } from './driver.ts'
 export { caError } from './errors.ts'
-export { type CertificateExpiry, CertificateExpiryTracker, type CertificateKind } from './expiry.ts'
+export {
+  type CertificateExpiry,
+  CertificateExpiryTracker,
+  type CertificateKind,
+  type TlsCertificates,
+} from './expiry.ts'
 export * from './handover.ts'
 export { certificateSubject, findIssuerInTrustRecord, issuerKeyId, withIssuerBindingEnabled } from './issuers.ts'
 export {

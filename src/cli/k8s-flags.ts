@@ -6,6 +6,7 @@ import { systemClock } from '#base'
 import type { ClusterTools, Finding } from '#kubernetes'
 import type { CommandContext, FlagSpecs } from './command.ts'
 import { humanDuration } from './human-duration.ts'
+import { omittedConsequences } from './omitted-consequences.ts'
 
 /** Path of the bundled Helm chart, in either a source checkout or an installed Hanse package. */
 export const BUNDLED_CHART_PATH = fileURLToPath(new URL('../../charts/hanse', import.meta.url))
@@ -31,14 +32,15 @@ const LEVELS: Readonly<Record<Finding['level'], string>> = { ok: 'ok     ', warn
 export const exitStatusOf = (findings: readonly Finding[]): number =>
   findings.some(({ level }) => level === 'problem') ? 1 : 0
 
-/** Prints the findings, with warnings and problems last. @returns the exit status */
+/** Prints the findings, with warnings and problems last, and without those that follow from another. @returns the exit status */
 export function printFindings(
   findings: readonly Finding[],
   print: (line: string) => void,
   nowMs = systemClock.wallMs(),
 ): number {
   const line = ({ level, what, text }: Finding) => `${LEVELS[level]}  ${what}: ${text}`
-  const of = (wanted: Finding['level']) => findings.filter(({ level }) => level === wanted)
+  const shown = findings.filter(({ causedBy }) => causedBy === undefined)
+  const of = (wanted: Finding['level']) => shown.filter(({ level }) => level === wanted)
   for (const finding of of('ok')) print(line(finding))
   for (const finding of [...of('warning'), ...of('problem')]) {
     print(line(finding))
@@ -47,5 +49,6 @@ export function printFindings(
       print(`         since: ${finding.since}, ${humanDuration((nowMs - sinceMs) / 1000)} ago`)
     if (finding.hint !== undefined) print(`         hint: ${finding.hint}`)
   }
+  for (const note of omittedConsequences(findings.length - shown.length)) print(note)
   return exitStatusOf(findings)
 }

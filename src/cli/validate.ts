@@ -15,7 +15,8 @@ export const command: Command = {
   usage: '[flags of hanse agent] FILE or DIRECTORY...',
   help: `Loads the configuration and its certificates as \`hanse agent\` would, and reports any errors. Nothing is started. If you start the
 agent with flags, such as -server, pass them here too. If validation succeeds, an agent can start on this host, provided that the
-configured ports are free and the configured directories are writable.`,
+configured ports are free and the configured directories are writable. An expired certificate or CA is an error, and one that expires
+soon is a warning.`,
   args: [1, Number.POSITIVE_INFINITY],
   flags: {
     'config-format': {
@@ -33,6 +34,7 @@ configured ports are free and the configured directories are writable.`,
       rejectConsulDataDirectory,
       checkRequiredBinaries: checkPrograms,
       hasOnlyServicesAndChecks: holdDefinitionsOnly,
+      findConfiguredCertificateProblems,
       loadConfig,
       readConfiguredFiles: readNamedFiles,
       splitFlagsAndPositionals,
@@ -49,7 +51,8 @@ configured ports are free and the configured directories are writable.`,
     try {
       const { config } = loadConfig({ paths, args: flags, warnings })
       for (const warning of warnings.splice(0)) warn(warning)
-      readNamedFiles(config, systemClock)
+      const identities = readNamedFiles(config, systemClock)
+      for (const warning of findConfiguredCertificateProblems(config, identities, systemClock)) warn(warning)
       const ofConsul = rejectConsulDataDirectory(config)
       if (ofConsul !== undefined) warn(ofConsul)
       await checkPrograms(config, signal)

@@ -55,7 +55,14 @@ const RemedyStep = struct('RemedyStep', {
   Token: string,
   Stdout: string,
 })
-const Problem = struct('Problem', { Code: string, Message: string, Hint: string, Remedy: nonNullList(RemedyStep) })
+const Problem = struct('Problem', {
+  Code: string,
+  Message: string,
+  Hint: string,
+  Remedy: nonNullList(RemedyStep),
+  /** The code of the root cause, if the problem follows from another in the same status. */
+  CausedBy: string,
+})
 const ReachedLimit = struct('ReachedLimit', {
   Service: string,
   Limit: string,

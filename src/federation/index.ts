@@ -14,6 +14,8 @@ export { exportFederationSecret, fetchActiveGossipKey } from './secret/export-se
 export { type FederationSecret, parseFederationSecret, renderFederationSecret } from './secret/secret.ts'
 export { findFederationSecretProblems } from './secret/secret-check.ts'
 export { buildFederationConfig } from './secret/server-settings.ts'
+export { findCertificateExpiryProblems, toCertificateStatus } from './status/certificates.ts'
+export { markConsequences } from './status/consequences.ts'
 export type {
   CertificateStatus,
   DatacenterStatus,
@@ -21,7 +23,7 @@ export type {
   FederationStatus,
   TrafficRunway,
 } from './status/status.ts'
-export { toStatusReply } from './status/status-call.ts'
+export { toProblemReply, toStatusReply } from './status/status-call.ts'
 export { type PrimaryLocation, readStoredPrimaryLocation, storePrimaryLocation } from './trust/effective-primary.ts'
 export { membershipError } from './trust/errors.ts'
 export { readWanCertAndServerCa } from './trust/identity/stored-identity.ts'

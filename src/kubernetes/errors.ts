@@ -3,6 +3,10 @@
  */
 import { errorTable } from '#base'
 
+/** How to replace a release's CA. */
+export const LOCAL_CA_HINT =
+  'in a federation without client agents, run: hanse federation rotate local-ca. Otherwise, or if that skips this datacenter, see "Replace the CA on Kubernetes" in docs/operations/rotate.md'
+
 export const kubernetesError = errorTable({
   ANNOTATION_INVALID: {
     status: 422,
@@ -64,6 +68,18 @@ export const kubernetesError = errorTable({
       key === '' ? `Secret "${secret}" not found` : `Secret "${secret}" has no key "${key}"`,
     hint: ({ secret }: { secret: string }) =>
       `the Helm values refer to this Secret: create "${secret}" in the release's namespace`,
+  },
+  LOCAL_CA_ENDS: {
+    status: 500,
+    message: ({ name, secret, end }: { name: string; secret: string; end: string }) =>
+      `The CA "${name}" in Secret "${secret}" is valid only until ${end}`,
+    hint: () => LOCAL_CA_HINT,
+  },
+  CERTIFICATE_NOT_RENEWED: {
+    status: 500,
+    message: ({ secret, end }: { secret: string; end: string }) =>
+      `The certificate in Secret "${secret}" was not renewed, and is valid only until ${end}`,
+    hint: () => "check the controller's log, and that the controller may update the Secret",
   },
   CA_KEY_LOST: {
     status: 500,

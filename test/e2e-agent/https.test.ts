@@ -60,7 +60,7 @@ test('an HTTPS certificate that expires soon is reported as a problem until a re
   assert.equal(await shown(https, ca.certPem), 'old')
   const before = await status()
   assert.deepEqual(
-    before.Certificates.map(({ Kind, Name }) => [Kind, Name]),
+    before.Certificates.filter(({ Kind }) => Kind !== 'local CA').map(({ Kind, Name }) => [Kind, Name]),
     [['https', 'old']],
   )
   const ends = before.Problems.find(({ Code }) => Code === 'CERTIFICATE_ENDS')
@@ -75,7 +75,7 @@ test('an HTTPS certificate that expires soon is reported as a problem until a re
   assert.match(server.output, /configuration reloaded: applied=tls/)
   const after = await status()
   assert.deepEqual(
-    after.Certificates.map(({ Name }) => Name),
+    after.Certificates.filter(({ Kind }) => Kind !== 'local CA').map(({ Name }) => Name),
     ['new'],
   )
   assert.ok(!after.Problems.some(({ Code }) => Code === 'CERTIFICATE_ENDS'))

@@ -85,7 +85,11 @@ test('status and metrics report the expiry of the root, signing, leaf and server
   const { Certificates, Problems } = await dc2.status()
   const active = Certificates.filter(({ Active, State }) => Active && State === 'ok')
   const kinds = new Set(active.map(({ Kind }) => Kind))
-  assert.deepEqual([...kinds].sort(), ['intermediate', 'leaf', 'root', 'server'], JSON.stringify(Certificates))
+  assert.deepEqual(
+    [...kinds].sort(),
+    ['intermediate', 'leaf', 'local CA', 'root', 'server'],
+    JSON.stringify(Certificates),
+  )
   assert.deepEqual(Problems, [])
   const server = Certificates.find(({ Kind }) => Kind === 'server')
   assert.equal(server?.Name, 'server.dc2.consul')

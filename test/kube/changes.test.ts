@@ -149,7 +149,10 @@ test('changes made while no controller is running are reconciled when it starts'
   clusters.sh(dc1.kubectl('wait --for=delete pod --selector component=controller --timeout=100s'))
   clusters.sh(dc1.kubectl('delete secret consul-server-cert'))
   clusters.sh(dc1.kubectl(`patch service consul-mesh-gateway --patch '{"spec":{"type":"LoadBalancer"}}'`))
-  await clusters.until('it is said', status('dc1'), (text) => /^PROBLEM .*controller: no active leader/m.test(text))
+  await clusters.until('it is said', status('dc1'), (text) => /^PROBLEM .*consul-controller: scaled to 0/m.test(text))
+  await clusters.until('its consequence is marked', 'hanse k8s status -context dc1 -format json || true', (text) =>
+    text.includes('NO_CONTROLLER_LEADER'),
+  )
   clusters.sh(dc1.kubectl(`scale ${controller} --replicas=${replicas}`))
   await clusters.until('the certificate is back', dc1.kubectl('get secret consul-server-cert'))
   const ip = clusters.sh(

@@ -9,5 +9,5 @@ import type { CertificateStatus } from '#client'
  */
 export function certificateName({ Kind, Name }: Pick<CertificateStatus, 'Kind' | 'Name'>): string {
   if (Kind === 'leaf') return /^spiffe:\/\/.*\/svc\/(.+)$/.exec(Name)?.[1] ?? Name
-  return ['server', 'https', 'grpc', 'wan'].includes(Kind) ? Name : ''
+  return ['server', 'https', 'grpc', 'wan', 'client', 'etcd client'].includes(Kind) ? Name : ''
 }

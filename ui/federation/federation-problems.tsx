@@ -44,13 +44,15 @@ interface FederationProblem {
   readonly seenFrom: readonly string[]
 }
 
-/** Collects the problems from all datacenters, merging identical ones. */
+/** Collects the root causes from all datacenters, merging identical ones. */
 export function collectFederationProblems(views: readonly DatacenterStatusReport[]): readonly FederationProblem[] {
   const found = views.flatMap(({ from, live: { value } }) =>
-    [...(value?.Problems ?? []), ...(value?.Datacenters.flatMap(({ Problems }) => Problems) ?? [])].map((problem) => ({
-      from,
-      problem,
-    })),
+    [...(value?.Problems ?? []), ...(value?.Datacenters.flatMap(({ Problems }) => Problems) ?? [])]
+      .filter(({ CausedBy }) => !CausedBy)
+      .map((problem) => ({
+        from,
+        problem,
+      })),
   )
   return [...Map.groupBy(found, ({ problem }) => problem.Message).values()].map((same) => ({
     code: same[0]?.problem.Code ?? '',

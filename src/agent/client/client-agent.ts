@@ -31,6 +31,7 @@ import { ShutdownCoordinator, type ShutdownPlan } from '../shutdown.ts'
 import { openDataDirectory } from '../store/data-directory.ts'
 import { NEW_LEADER_EVENT, UserEvents } from '../user-events.ts'
 import { startHttpAndDnsServers } from '../user-servers.ts'
+import { ClientCertificates } from './client-certificates.ts'
 import { announceRestart } from './client-gossip.ts'
 import { agentTokenOf, type ClientNetwork, startClientNetwork } from './client-network.ts'
 import { listensWithIssuedCertificate } from './client-tls.ts'
@@ -97,7 +98,15 @@ async function startComponents({ config, reloadConfig }: AgentOptions, context: 
     metrics,
   })
   started.add(events, (running) => running.stop())
-  const role = clientRole(network, endpoints, relay)
+  const certificates = new ClientCertificates(settings, {
+    issued: () => certificate?.current,
+    leafs,
+    clock,
+    log,
+    metrics,
+  })
+  started.add(certificates, (running) => running.stop()).start()
+  const role = clientRole(network, endpoints, relay, certificates)
   const shared = { ...context, endpoints, local, grpcAddresses: relay.addresses }
   const adapter = new AgentAdapter({ config, nodeId }, { ...shared, gossip, role, events, leafs })
   const degraded = () => endpoints.degraded
@@ -210,12 +219,19 @@ function startRelay(context: ClientContext, { local }: ClientServices): Promise<
   })
 }
 
-function clientRole({ servers }: ClientNetwork, endpoints: ForwardingEndpoints, relay: ProxyRelay): AgentRole {
+function clientRole(
+  { servers }: ClientNetwork,
+  endpoints: ForwardingEndpoints,
+  relay: ProxyRelay,
+  certificates: ClientCertificates,
+): AgentRole {
   const { proxyConfig, reportProxyStopping, trafficRecorder } = relay
   const acl = () => (endpoints.acl.enabled ? 'enabled' : 'disabled')
+  const forwarded = forwardedAgentQueries(endpoints)
   return {
     ...{ proxyConfig, reportProxyStopping, trafficRecorder },
-    ...forwardedAgentQueries(endpoints),
+    ...forwarded,
+    federationStatus: async (...asked) => certificates.addTo(await forwarded.federationStatus(...asked)),
     // The servers collect the traffic of relayed proxies.
     trafficMetrics: () => '',
     stats: () => ({ consul: { acl: acl(), known_servers: String(servers.all().length), server: 'false' } }),

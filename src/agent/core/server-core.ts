@@ -22,10 +22,13 @@ import { CertificateMonitor } from '../certificates.ts'
 import type { ComponentStack } from '../component-stack.ts'
 import { parseMeshGatewayAddress } from '../gateway-addresses.ts'
 import { LeafRunway } from '../leaf-runway.ts'
+import { serverTlsCertificates } from '../loaded-certificates.ts'
 import { DatacenterServers } from '../members/datacenter-servers.ts'
+import { PeerProblems } from '../members/peer-problems.ts'
 import { ProxyHandover } from '../proxy-handover.ts'
 import { makeRecoveryToken } from '../recovery-token.ts'
 import type { StoreHandle } from '../store/options.ts'
+import { SpaceMonitor } from '../store/space-monitor.ts'
 import { ConsulServerGuard } from '../takeover/consul-guard.ts'
 import { createTakeoverSite } from '../takeover/takeover-site.ts'
 import { UsageGauges } from '../usage-gauges.ts'
@@ -112,7 +115,9 @@ export async function startServerCore(
 
   // Construct and wire all components before starting any of them.
   const consulGuard = new ConsulServerGuard(datacenter, { gossip, calls, state, clock, log, metrics })
-  const certificates = new CertificateMonitor(datacenter, { ...options, state, clock, log, metrics })
+  const tls = serverTlsCertificates(options, store)
+  const certificates = new CertificateMonitor(datacenter, { state, tls, clock, log, metrics })
+  const space = new SpaceMonitor(config, { engine, clock, log, metrics })
   const federation = new Federation(
     withPrimaryDatacenterGetter(config, {
       datacenter,
@@ -134,6 +139,8 @@ export async function startServerCore(
       serverProblems: (): readonly FederationProblem[] => [
         ...standing.ownProblems(),
         ...(backups?.problems() ?? []),
+        ...space.problems(),
+        ...peers.problems(),
         ...consulGuard.problems(),
         ...meshCaProblems(ca),
         ...(proxies.monitor?.problems() ?? []),
@@ -161,12 +168,14 @@ export async function startServerCore(
     state,
     freshness,
     leafExpiry: () => runway.own(),
+    problems: () => peers.own(),
     proxyLoad: () => proxies.monitor?.load() ?? null,
     clock,
     log,
   })
   const standing = new StoreStanding(nodeName, { servers, state, freshness, clock, log, metrics })
   const handover = new ProxyHandover(nodeName, { standing, clock, metrics })
+  const peers: PeerProblems = new PeerProblems(config, { servers, certificates, space, clock })
   const runway: LeafRunway = new LeafRunway({ servers, lan: gossip.lan, clock, metrics })
   started.add(runway.start(), (timer) => timer.cancel())
   started.add(servers, (watch) => watch.stop())
@@ -205,6 +214,8 @@ export async function startServerCore(
   })
   if (ca) await started.add(ca, (running) => running.stop()).start()
   started.add(certificates, (running) => running.stop()).start()
+  started.add(space, (running) => running.stop()).start()
+  started.add(peers.start(), (timer) => timer.cancel())
   const usage = new UsageGauges(datacenter, { state, lan: gossip.lan, proxies, clock, metrics })
   started.add(usage, (running) => running.stop()).start()
   started.add(proxies.states, (running) => running.stop()).start()

@@ -51,7 +51,7 @@ export class EtcdDirectory {
   readonly #file: string
 
   constructor(dataDir: string) {
-    this.dataDir = resolve(dataDir, 'etcd')
+    this.dataDir = etcdMemberPath(dataDir)
     this.#file = resolve(dataDir, RECORD_FILE)
   }
 
@@ -134,4 +134,9 @@ function isText(value: unknown): value is string {
 function isInitialMember(value: unknown): value is InitialEtcdMember {
   const { name, peerUrl } = Object(value)
   return isText(name) && isText(peerUrl)
+}
+
+/** Returns the data directory of a server's managed etcd member. */
+export function etcdMemberPath(dataDir: string): string {
+  return resolve(dataDir, 'etcd')
 }

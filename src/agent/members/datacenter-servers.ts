@@ -4,7 +4,16 @@
  */
 
 import { type Clock, errorMessageOf, formatDuration, formatHostPort, type Logger, NS_PER_MS, sleep } from '#base'
-import { AutopilotConfig, decode, EmptyReadRequest, encode, type LeafExpiry, type ProxyLoad, RaftStats } from '#codec'
+import {
+  AutopilotConfig,
+  decode,
+  EmptyReadRequest,
+  encode,
+  type LeafExpiry,
+  type ProxyLoad,
+  RaftStats,
+  type ServerProblem,
+} from '#codec'
 import {
   type DatacenterServer,
   endpointError,
@@ -42,6 +51,7 @@ export interface DatacenterServersDependencies {
   /** Returns null while this server serves no proxies. */
   readonly proxyLoad: () => ProxyLoad | null
   readonly leafExpiry: () => LeafExpiry
+  readonly problems: () => readonly ServerProblem[]
   readonly clock: Clock
   readonly log: Logger
 }
@@ -165,7 +175,7 @@ export class DatacenterServers implements ServerCluster {
   }
 
   ownStats(): RaftStats {
-    const { freshness, state, proxyLoad, leafExpiry } = this.#dependencies
+    const { freshness, state, proxyLoad, leafExpiry, problems } = this.#dependencies
     const LastContact = formatDuration(Math.round(freshness.lastContactMs()) * NS_PER_MS)
     return RaftStats.of({
       LastContact,
@@ -173,6 +183,7 @@ export class DatacenterServers implements ServerCluster {
       LastIndex: state.index,
       ProxyLoad: proxyLoad(),
       LeafExpiry: leafExpiry(),
+      Problems: problems(),
     })
   }
 

@@ -26,7 +26,7 @@ export async function openExternalEtcd(options: StoreOptions, dependencies: Stor
       identity = fresh
     }
   }
-  return { engine, renew, close: () => engine.close() }
+  return { engine, renew, credentials: () => identity, close: () => engine.close() }
 }
 
 /**
@@ -55,7 +55,12 @@ export async function openManagedEtcd(
   try {
     const { identity } = etcd
     const { endpoints } = etcd.members
-    const opening = openEtcdEngine({ ...etcdOptions(store.prefix, options, dependencies), endpoints, identity })
+    const opening = openEtcdEngine({
+      ...etcdOptions(store.prefix, options, dependencies),
+      endpoints,
+      identity,
+      isManaged: true,
+    })
     const engine = await unlessAborted(dependencies.signal, opening)
     etcd.members.onEndpoints((known) => engine.useEndpoints(known))
     engine.useEndpoints(etcd.members.endpoints)

@@ -4,7 +4,7 @@
 import type { Clock, LogSink, Metrics, Random } from '#base'
 import type { GossipPool } from '#gossip'
 import type { TlsIdentity } from '#net'
-import type { StoreEngine, StoreMembership } from '#store'
+import type { EtcdTlsCredentials, StoreEngine, StoreMembership } from '#store'
 import type { RuntimeConfig } from '../config/runtime.ts'
 
 export interface StoreOptions {
@@ -48,6 +48,8 @@ export interface StoreHandle {
   }
   /** The etcd cluster's membership. Set only for the managed etcd, where each server runs one member. */
   readonly members?: StoreMembership
+  /** Returns the certificates in use for an external etcd. */
+  readonly credentials?: () => EtcdTlsCredentials | undefined
   /**
    * Re-reads the store's client certificates. The returned function activates them.
    *

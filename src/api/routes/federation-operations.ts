@@ -59,9 +59,12 @@ export function federationOperation(endpoints: Endpoints, name: string): Federat
 }
 
 /** Returns the methods of a client agent's backend that its servers serve. */
-export function forwardedAgentQueries(
-  endpoints: Endpoints,
-): Pick<AgentBackend, 'federationStatus' | 'connectedProxies' | 'proxyAcknowledgements' | 'gatewayTraffic'> {
+export function forwardedAgentQueries(endpoints: Endpoints): Pick<
+  AgentBackend,
+  'connectedProxies' | 'proxyAcknowledgements' | 'gatewayTraffic'
+> & {
+  federationStatus(...asked: Parameters<AgentBackend['federationStatus']>): Promise<FederationStatus>
+} {
   const named = (name: string) => federationOperation(endpoints, name)
   return {
     federationStatus: async (Datacenter, caller) =>

@@ -212,3 +212,15 @@ test('shows how long calls would continue without servers, and whether that is c
   const ran = await ask(status([DC1], { Runway: { Seconds: 30 * 3_600, IsComplete: false } }))
   assert.match(ran.stdout, /would continue for 30 hours.*It may be less/)
 })
+
+test('federation status: prints a root cause once, and its consequences only as JSON', async () => {
+  const cause = { Code: 'GATEWAY_UNREACHABLE', Message: 'Mesh gateway: connection refused', Hint: '' }
+  const effect = { Code: 'NOT_COPIED', Message: 'Replication is failing', Hint: '', CausedBy: cause.Code }
+  const body = status([{ ...DC3, Gateways: [], Problems: [cause, effect] }])
+  const { status: exit, stdout } = await ask(body)
+  assert.equal(exit, 1)
+  assert.equal(stdout.match(/connection refused/g)?.length, 1)
+  assert.doesNotMatch(stdout, /NOT_COPIED/)
+  assert.match(stdout, /^Not shown: 1 that follows from the above/m)
+  assert.match((await ask(body, ['-format=json'])).stdout, /"CausedBy": "GATEWAY_UNREACHABLE"/)
+})

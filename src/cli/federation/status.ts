@@ -14,6 +14,7 @@ import { HTTP_CLIENT_FLAGS } from '../api-flags.ts'
 import { formatColumns } from '../columns.ts'
 import type { Command } from '../command.ts'
 import { formatSeconds, humanDuration } from '../human-duration.ts'
+import { omittedConsequences } from '../omitted-consequences.ts'
 import { formatGatewayTrafficTable, formatStatusChangesTable } from './history.ts'
 import { formatPromotionReadiness, formatSecurityFeatures } from './protections.ts'
 
@@ -76,7 +77,7 @@ function gateways({ Datacenters, DirectGossip }: FederationStatus): string {
 }
 
 function replications({ Datacenters }: FederationStatus): string {
-  const rows = Datacenters.flatMap(({ Name, Replication }) =>
+  const rows = Datacenters.flatMap(({ Name, Replication, RPC }) =>
     Object.entries(Replication ?? {}).map(([type, { Running, Index, LastSuccess, LastError, LagSeconds }]) => [
       Name,
       type,
@@ -84,8 +85,8 @@ function replications({ Datacenters }: FederationStatus): string {
       String(Index),
       orNothing(LastSuccess),
       formatSeconds(LagSeconds),
-      // Hide the last replication error if a later replication round has resolved it.
-      Running && LagSeconds === 0 ? EMPTY_CELL : orNothing(LastError),
+      // Hide the last replication error if a later replication round has resolved it, or if the primary is unreachable.
+      (Running && LagSeconds === 0) || !RPC.OK ? EMPTY_CELL : orNothing(LastError),
     ]),
   )
   if (rows.length === 0) return ''
@@ -125,23 +126,31 @@ interface NamedProblem {
   readonly code: string
   readonly message: string
   readonly hint: string
+  readonly isConsequence: boolean
 }
 
 function problemsOf(status: FederationStatus): readonly NamedProblem[] {
   const general = { Name: '', Problems: status.Problems }
   return [general, ...status.Datacenters].flatMap(({ Name, Problems }) =>
-    Problems.map(({ Code, Message, Hint }) => ({ where: Name, code: Code, message: Message, hint: Hint })),
+    Problems.map(({ Code, Message, Hint, CausedBy }) => ({
+      where: Name,
+      code: Code,
+      message: Message,
+      hint: Hint,
+      isConsequence: CausedBy !== '',
+    })),
   )
 }
 
-/** Renders the problems that need operator action. Connection errors appear only in the gateway table. */
+/** Renders the root causes. Connection errors appear only in the gateway table. */
 function problems(found: readonly NamedProblem[]): string {
   if (found.length === 0) return ''
-  const texts = found.map(({ where, code, message, hint }) => {
+  const causes = found.filter(({ isConsequence }) => !isConsequence)
+  const texts = causes.map(({ where, code, message, hint }) => {
     const line = `  ${where === '' ? '' : `${where}: `}${message} (${code})`
     return hint === '' ? line : `${line}\n    hint: ${hint}`
   })
-  return `Problems:\n${texts.join('\n')}`
+  return ['Problems:', ...texts, ...omittedConsequences(found.length - causes.length)].join('\n')
 }
 
 function reachedLimits({ ReachedLimits }: FederationStatus): string {
@@ -149,8 +158,12 @@ function reachedLimits({ ReachedLimits }: FederationStatus): string {
   return ['Limits reached:', ...ReachedLimits.map(({ Message, Hint }) => `  ${Message}\n    hint: ${Hint}`)].join('\n')
 }
 
+/** Renders the RPC errors that no problem quotes. */
 function rpcErrors({ Datacenters }: FederationStatus): string {
-  const failing = Datacenters.filter(({ RPC }) => !RPC.OK && RPC.LastError !== '')
+  const failing = Datacenters.filter(
+    ({ RPC, Problems }) =>
+      !RPC.OK && RPC.LastError !== '' && !Problems.some(({ Message }) => Message.includes(RPC.LastError)),
+  )
   return failing
     .map(({ Name, RPC }) => {
       const since = RPC.Since === '' ? '' : ` since ${RPC.Since}`
@@ -190,8 +203,8 @@ export const command: Command = {
   name: 'federation status',
   help: `Shows the agent's view of each datacenter in the federation, the traffic through the mesh gateways, the expiry of the local
 datacenter's certificates, recent changes, and which protections are in effect. For each problem, names the setting involved and how
-to fix it. Exits with status 1 if a datacenter is degraded or unreachable, or if there is any problem. Also lists the limits that local
-proxies have recently reached, which do not affect the exit status.`,
+to fix it. A problem that follows from another appears only in JSON. Exits with status 1 if a datacenter is degraded or unreachable, or
+if there is any problem. Also lists the limits that local proxies have recently reached, which do not affect the exit status.`,
   flags: {
     ...HTTP_CLIENT_FLAGS,
     format: { kind: 'string', value: 'pretty or json', help: 'Output format (default: pretty)' },

@@ -101,6 +101,16 @@ export type ProxyLoad = ReturnType<typeof ProxyLoad.of>
 export const LeafExpiry = struct('LeafExpiry', { NotAfterMs: uint, IsComplete: bool })
 export type LeafExpiry = ReturnType<typeof LeafExpiry.of>
 
+/** Hanse extension: a problem that only one server can observe, such as a full disk. See `FederationProblem`. */
+export const ServerProblem = struct('ServerProblem', {
+  Code: string,
+  Message: string,
+  Hint: string,
+  KeyID: string,
+  EndsWith: string,
+})
+export type ServerProblem = ReturnType<typeof ServerProblem.of>
+
 /**
  * The Raft-style statistics that a server reports about itself. `LastContact` is the maximum staleness of the server's
  * data, as a duration string.
@@ -111,6 +121,7 @@ export const RaftStats = struct('RaftStats', {
   LastIndex: uint,
   ProxyLoad: wireOmitEmpty(pointer(ProxyLoad)),
   LeafExpiry: wireOmitEmpty(pointer(LeafExpiry)),
+  Problems: wireOmitEmpty(list(ServerProblem)),
 })
 export type RaftStats = ReturnType<typeof RaftStats.of>
 

@@ -4,7 +4,7 @@
  * No I/O: the agent supplies the certificates.
  */
 import type { CertificateExpiry, CertificateKind } from '#ca'
-import type { DiagnosisContext } from './problem-texts.ts'
+import { type DiagnosisContext, REPLACE_CA_HINT } from './problem-texts.ts'
 import type { CertificateStatus, FederationProblem } from './status.ts'
 
 /** Maximum number of certificates named in one problem. */
@@ -28,7 +28,9 @@ export function toCertificateStatus(expiry: CertificateExpiry): CertificateStatu
 
 interface Advice {
   readonly title: string
-  hint(context: DiagnosisContext): string
+  /** Whether the certificate is a CA in the TLS settings, which has problem codes of its own. */
+  readonly isConfiguredCa?: boolean
+  hint(context: DiagnosisContext, isExpired: boolean): string
 }
 
 /**
@@ -76,11 +78,44 @@ const ADVICE: Readonly<Partial<Record<CertificateKind, Advice>>> = {
     hint: ({ datacenter }) =>
       `create a new certificate with "hanse tls cert create -server -dc ${datacenter}", replace the files, then run "hanse reload"`,
   },
+  client: {
+    title: 'Client certificate (setting "cert_file")',
+    hint: ({ datacenter }) =>
+      `create a new certificate with "hanse tls cert create -client -dc ${datacenter}", replace the files, then run "hanse reload"`,
+  },
+  auto_encrypt: {
+    title: 'Certificate from "auto_encrypt"',
+    hint: () => "the certificate should have been renewed automatically: check this agent's log and its agent token",
+  },
+  'local CA': {
+    title: 'Local CA (setting "ca_file" or "ca_path", or the chain in "cert_file")',
+    isConfiguredCa: true,
+    hint: (_, isExpired) =>
+      isExpired
+        ? REPLACE_CA_HINT
+        : `in a federation without client agents, run: hanse federation rotate local-ca. Otherwise, or if that skips this datacenter, ${REPLACE_CA_HINT}`,
+  },
+  'etcd client': {
+    title: 'Client certificate for etcd (setting "store.etcd.cert_file")',
+    hint: () => 'get a new certificate from the CA of your etcd, replace the files, then run "hanse reload"',
+  },
+  'etcd CA': {
+    title: 'CA of etcd (setting "store.etcd.ca_file")',
+    isConfiguredCa: true,
+    hint: () =>
+      'add a new CA to the file and run "hanse reload", then issue the certificates of etcd and its clients from it',
+  },
+  'backup CA': {
+    title: 'CA of the backup bucket (variable NODE_EXTRA_CA_CERTS)',
+    isConfiguredCa: true,
+    hint: () => "add the bucket's new CA to the file, then restart the server",
+  },
 }
 
 /**
- * Returns one problem per certificate kind that has expired or expiring certificates. Times are absolute, so that a
- * problem's text is stable.
+ * Returns one problem per expired or expiring CA in the TLS settings, and one per kind of other such certificates.
+ * Those that end with their CA are listed apart, because replacing them alone does not help. Times are absolute, so
+ * that a problem's text is stable.
  *
  * @param expiries - sorted by expiry, earliest first
  */
@@ -88,12 +123,14 @@ export function findCertificateExpiryProblems(
   expiries: readonly CertificateExpiry[],
   context: DiagnosisContext,
 ): readonly FederationProblem[] {
-  const ending = expiries.filter(({ state, active }) => active && state !== 'ok')
-  const kinds = [...new Set(ending.map(({ kind }) => kind))]
-  return kinds.flatMap((kind) => {
-    const advice = ADVICE[kind]
+  const groups = Map.groupBy(
+    expiries.filter(({ state, active }) => active && state !== 'ok'),
+    ({ kind, keyId, endsWith }) => `${kind} ${endsWith} ${ADVICE[kind]?.isConfiguredCa ? keyId : ''}`,
+  )
+  return [...groups.values()].flatMap((all) => {
+    const [first] = all
+    const advice = first && ADVICE[first.kind]
     if (!advice) return []
-    const all = ending.filter((expiry) => expiry.kind === kind)
     const ends = all
       .slice(0, MAX_NAMES)
       .map(
@@ -101,11 +138,15 @@ export function findCertificateExpiryProblems(
           `"${name}" ${state === 'expired' ? 'expired' : 'expires'} ${stamp(notAfterMs)}`,
       )
     const more = all.length > ends.length ? `, and ${all.length - ends.length} more` : ''
+    const isExpired = first.state === 'expired'
+    const caCode = isExpired ? 'CA_EXPIRED' : 'CA_ENDS'
     return [
       {
-        Code: 'CERTIFICATE_ENDS',
-        Message: `${advice.title}: ${ends.join(', ')}${more}`,
-        Hint: advice.hint(context),
+        Code: advice.isConfiguredCa ? caCode : 'CERTIFICATE_ENDS',
+        Message: `${advice.title}: ${ends.join(', ')}${more}${first.endsWith ? ', with its CA' : ''}`,
+        Hint: advice.hint(context, isExpired),
+        KeyID: first.keyId,
+        ...(first.endsWith && { EndsWith: first.endsWith }),
       },
     ]
   })

@@ -236,6 +236,10 @@ export function diagnoseFailedServers(datacenter: string, dead: readonly string[
   }
 }
 
+/** How to replace the CA in the `tls` settings without a rotation. */
+export const REPLACE_CA_HINT =
+  'create a new CA with "hanse tls ca create", add it to "ca_file" on every server and client agent, then issue their certificates from it. Run "hanse reload" after each step. See "Replace the server CA" in docs/operations/rotate.md'
+
 const CERTIFICATE_FAILURES = new Set(['DIAL_UNKNOWN_CA', 'DIAL_REJECTED', 'DIAL_EXPIRED', 'DIAL_NAME_MISMATCH'])
 
 /**
@@ -280,7 +284,9 @@ export function diagnoseDialFailure(
       return {
         Code: 'CERTIFICATE_EXPIRED',
         Message: `Server certificate (setting "cert_file") of ${other}: ${error}`,
-        Hint: `to create a new certificate for ${other}, run: hanse tls cert create -server -dc ${datacenter}`,
+        Hint: error.includes('its CA')
+          ? REPLACE_CA_HINT
+          : `to create a new certificate for ${other}, run: hanse tls cert create -server -dc ${datacenter}`,
       }
     case 'DIAL_NAME_MISMATCH':
       return {

@@ -45,10 +45,18 @@ export const toStatusReply = (view: FederationStatus): StatusReply => ({
   ReachedLimits: [],
 })
 
-/** Fills in the optional fields of problems, which the wire form requires. */
+/** Converts a problem to its wire form, which has no optional fields. */
+export const toProblemReply = ({ Code, Message, Hint, Remedy = [], CausedBy = '' }: FederationProblem) => ({
+  Code,
+  Message,
+  Hint,
+  Remedy: Remedy.map((step) => ({ Stdout: '', ...step })),
+  CausedBy,
+})
+
 const withRemedies = <T extends { readonly Problems: readonly FederationProblem[] }>({ Problems, ...rest }: T) => ({
   ...rest,
-  Problems: Problems.map((each) => ({ ...each, Remedy: (each.Remedy ?? []).map((step) => ({ Stdout: '', ...step })) })),
+  Problems: Problems.map(toProblemReply),
 })
 
 /**

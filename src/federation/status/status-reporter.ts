@@ -13,6 +13,7 @@ import { withDivergences } from '../trust/recovery/problems.ts'
 import type { TrustRuntime } from '../trust/trust-runtime.ts'
 import { ConsulMembers } from '../wan/consul-members.ts'
 import type { WanRouter } from '../wan/router.ts'
+import { withConsequencesMarked } from './consequences.ts'
 import { ConsulReplicationMonitor } from './consul-replication.ts'
 import { FederationDiagnostics } from './diagnostics.ts'
 import { FederationHistory } from './history.ts'
@@ -100,10 +101,9 @@ export class FederationStatusReporter {
     const view = withDivergences(this.#diagnostics.status(await this.#consulReplication.problems()), trust)
     const Problems = [...ofPeers, ...view.Problems, ...findMissingEvictionProblems(trust)]
     return {
-      ...view,
+      ...withConsequencesMarked({ ...view, Problems }),
       ...history,
       Runway: await this.#dependencies.runway(),
-      Problems,
       Promotion: readPromotionReadiness(trust),
       Protections: readSecurityFeatureStatus(trust),
     }

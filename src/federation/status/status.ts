@@ -18,6 +18,12 @@ export interface FederationProblem {
   readonly Hint: string
   /** The commands of the hint, in order, if commands can fix the problem. */
   readonly Remedy?: readonly RemedyStep[]
+  /** The code of the root cause, if the problem follows from another in the same status. */
+  readonly CausedBy?: string
+  /** The key ID of the certificate that expires. Only used to find root causes, like `EndsWith`. */
+  readonly KeyID?: string
+  /** The key ID of the CA with which that certificate expires. */
+  readonly EndsWith?: string
 }
 
 /** A datacenter's mesh gateway, and the result of the last connection to it. */
@@ -74,7 +80,7 @@ export interface CertificateStatus {
   readonly NotAfter: string
   /** Seconds until expiry; negative once expired. */
   readonly RemainingSeconds: number
-  /** The expiry state. `soon` means that less than a tenth of the certificate's lifetime remains. */
+  /** The expiry state. `soon` means that the certificate, or a CA that it depends on, is due for replacement. */
   readonly State: 'ok' | 'soon' | 'expired'
   /** Whether the certificate is in use. False for a root that a CA rotation has replaced. */
   readonly Active: boolean
@@ -147,7 +153,7 @@ export interface FederationView {
 }
 
 /** A limit that a service's proxies have recently reached. */
-export interface ReachedLimitStatus extends Omit<FederationProblem, 'Code' | 'Remedy'> {
+export interface ReachedLimitStatus extends Pick<FederationProblem, 'Message' | 'Hint'> {
   readonly Service: string
   readonly Limit: string
   /** The called service, for the limit of an upstream; otherwise empty. */

@@ -3,6 +3,7 @@
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
+import { CONSUL_API_GROUP, CUSTOM_RESOURCE_KINDS } from '../definitions/custom-resources.ts'
 import { checkClusterStatus } from './cluster-status.ts'
 import { FakeCluster, SERVER } from './testing/fake-cluster.ts'
 
@@ -33,4 +34,25 @@ test('hints name Helm values and Secrets instead of settings and files', async (
   assert.match(await hint({ Code: 'GATEWAY_MISSING' }), /meshGateway.enabled/)
   assert.equal(await hint({ Hint: 'check "primary_gateways"' }), 'check global.federation.primaryGateways')
   assert.match(await hint({ Remedy: [{ Args: ['-invitation-file'] }] }), /the invitation in its Secret/)
+})
+
+test('a controller without pods explains the missing leader, and the resources that wait for it', async () => {
+  const cluster = new WithServer({ enabled: false })
+  cluster.exec = async () => ({})
+  const selector = { matchLabels: { component: 'controller' } }
+  const deployment = { kind: 'Deployment', metadata: { name: 'consul-controller' }, spec: { replicas: 0, selector } }
+  const rejected = { conditions: [{ type: 'Synced', status: 'False', message: 'invalid protocol' }] }
+  const entries = [undefined, rejected].map((status) => ({ kind: 'Mesh', metadata: { name: 'mesh' }, status }))
+  cluster.objects['deployments,statefulsets,daemonsets'] = [deployment]
+  cluster.objects[CUSTOM_RESOURCE_KINDS.map(({ plural }) => `${plural}.${CONSUL_API_GROUP}`).join(',')] = entries
+  const findings = await checkClusterStatus(cluster, undefined, 0)
+  assert.deepEqual(
+    findings.flatMap(({ code, causedBy }) => (code ? [[code, causedBy]] : [])),
+    [
+      ['CONTROLLER_POD_DOWN', undefined],
+      ['NO_CONTROLLER_LEADER', 'CONTROLLER_POD_DOWN'],
+      ['RESOURCE_PENDING', 'CONTROLLER_POD_DOWN'],
+      ['RESOURCE_NOT_SYNCED', undefined],
+    ],
+  )
 })

@@ -3,7 +3,7 @@
  * the primary, and federation problems reported by the servers. Each problem comes with its start time and a hint.
  */
 import { errorMessageOf, HOUR_MS, SECOND_MS } from '#base'
-import { FederationStatus } from '#client'
+import { FederationStatus, findRootCauses } from '#client'
 import { isPodReady, type Lease, type Pod } from '../api/resources.ts'
 import { parseEventMessage } from '../controller/events.ts'
 import { LEASE_DURATION_SECONDS } from '../controller/leader.ts'
@@ -86,7 +86,16 @@ export async function checkClusterStatus(
     { level: 'problem', what: `cluster of ${tools.name}`, text: errorMessageOf(error) },
   ]
   const found = await Promise.all(parts.map((part) => part.catch(failed)))
-  return merged([...checkPodsAndWorkloads(workloads, pods, events), ...found.flat()])
+  return merged(withRootCauses([...checkPodsAndWorkloads(workloads, pods, events), ...found.flat()]))
+}
+
+/** Marks the findings that follow from another. */
+function withRootCauses(findings: readonly Finding[]): readonly Finding[] {
+  const causes = findRootCauses(findings, ({ code = '', text, datacenter = '' }) => ({ code, text, datacenter }))
+  return findings.map((each) => {
+    const causedBy = causes.get(each)
+    return causedBy === undefined ? each : { ...each, causedBy }
+  })
 }
 
 /** Lists the Helm values that have no effect, as the chart recorded them. */
@@ -112,7 +121,7 @@ async function dnsFindings(settings: ControllerSettings, tools: ClusterTools): P
 function merged(findings: readonly Finding[]): readonly Finding[] {
   const byText = new Map<string, Finding>()
   for (const finding of findings) {
-    const key = finding.level === 'ok' ? `${finding.what}: ${finding.text}` : finding.text
+    const key = finding.level === 'ok' ? `${finding.what}: ${finding.text}` : `${finding.causedBy} ${finding.text}`
     const before = byText.get(key)
     byText.set(key, before === undefined ? finding : { ...before, what: `${before.what}, ${finding.what}` })
   }
@@ -135,16 +144,17 @@ async function controllerFindings(
     ({ source, involvedObject }) =>
       source?.component === 'hanse-controller' && involvedObject.name === `${name}-server`,
   )
-  const wrong = own.flatMap(({ type, message, firstTimestamp, lastTimestamp }): readonly Finding[] => {
+  const wrong = own.flatMap(({ type, reason, message, firstTimestamp, lastTimestamp }): readonly Finding[] => {
     if (type !== 'Warning' || nowMs - Date.parse(lastTimestamp ?? '') > RECENT_MS) return []
     const { task: duty, ...said } = parseEventMessage(message)
-    return [{ level: 'problem', what: duty, ...said, since: firstTimestamp ?? '' }]
+    const code = reason === 'LocalCaEnds' ? 'CONTROLLER_CA_ENDS' : 'TASK_FAILING'
+    return [{ level: 'problem', code, what: duty, ...said, since: firstTimestamp ?? '' }]
   })
   if (hasLeader) return [{ level: 'ok', what, text: `${lease?.holderIdentity} is the leader` }, ...wrong]
   const text =
     'no active leader: Secrets, certificates, custom resources and mesh gateway addresses are not being reconciled'
   const hint = `to find the cause, run kubectl describe deployment ${name}-controller --namespace ${tools.namespace}; once the controller is running, it reconciles all missed changes`
-  return [{ level: 'problem', what, text, hint, since: since ?? '' }, ...wrong]
+  return [{ level: 'problem', code: 'NO_CONTROLLER_LEADER', what, text, hint, since: since ?? '' }, ...wrong]
 }
 
 async function configEntryFindings(tools: ClusterTools): Promise<readonly Finding[]> {
@@ -155,7 +165,10 @@ async function configEntryFindings(tools: ClusterTools): Promise<readonly Findin
     if (synced?.status === 'True' && metadata.deletionTimestamp === undefined) return []
     const what = `${kind} ${metadata.namespace}/${metadata.name}`
     const text = synced?.message || 'not yet reconciled by the controller'
-    return [{ level: 'problem', what, text, since: synced?.lastTransitionTime ?? metadata.creationTimestamp ?? '' }]
+    const code = synced?.message ? 'RESOURCE_NOT_SYNCED' : 'RESOURCE_PENDING'
+    return [
+      { level: 'problem', code, what, text, since: synced?.lastTransitionTime ?? metadata.creationTimestamp ?? '' },
+    ]
   })
   return wrong.length > 0 || objects.length === 0
     ? wrong
@@ -173,6 +186,7 @@ async function federationFindings(
     return [
       {
         level: 'problem',
+        code: 'NO_SERVER_READY',
         what: 'servers',
         text: 'no server is ready: this datacenter cannot serve reads or writes',
         hint,
@@ -190,16 +204,21 @@ async function federationFindings(
     text: Message,
     ...(Hint === '' ? {} : { hint: Hint }),
   })
+  const problem = (what: string, each: FederationStatus['Problems'][number]): Finding => ({
+    ...found(what, { ...each, Hint: kubernetesHintOf(each) }),
+    code: each.Code,
+    ...(each.CausedBy !== '' && { causedBy: each.CausedBy }),
+  })
   return [
-    ...Problems.map((each) => found('federation', { ...each, Hint: kubernetesHintOf(each) })),
+    ...Problems.map((each) => problem('federation', each)),
     ...(Runway ? [runwayFinding(Runway)] : []),
     ...ReachedLimits.map((each): Finding => ({ ...found('limits', each), level: 'warning' })),
-    ...Datacenters.flatMap(({ Name, State, Since, Problems: own }): readonly Finding[] => {
+    ...Datacenters.flatMap(({ Name, Local, State, Since, Problems: own }): readonly Finding[] => {
       const what = `datacenter ${Name}`
       if (State === 'ok' && own.length === 0) return [{ level: 'ok', what, text: State }]
       const wrong =
         own.length > 0
-          ? own.map((each) => found(what, { ...each, Hint: kubernetesHintOf(each) }))
+          ? own.map((each) => ({ ...problem(what, each), ...(!Local && { datacenter: Name }) }))
           : [found(what, { Message: State, Hint: '' })]
       // Use the time at which the datacenter became unhealthy, because the servers do not record when each problem
       // began.

@@ -14,6 +14,12 @@ export interface Finding {
   readonly hint?: string
   /** When the problem began, as an RFC 3339 timestamp; empty if unknown. */
   readonly since?: string
+  /** Identifies a kind of problem that can cause others or follow from them. */
+  readonly code?: string
+  /** The datacenter that has the problem, or to which a connection fails, if it is not the cluster's own. */
+  readonly datacenter?: string
+  /** The code of the root cause, if the problem follows from another finding. */
+  readonly causedBy?: string
 }
 
 /** The warning for one line of the chart's list of values without effect. */

@@ -38,6 +38,9 @@ export interface Workload {
 /** Event prefix for a missing Secret or volume. The kubelet retries the mount with exponential backoff. */
 const MOUNT_FAILURE_PREFIX = 'MountVolume'
 
+/** The code of a workload's missing or unready pods, by component. */
+const POD_DOWN_CODES: Labels = { server: 'SERVER_POD_DOWN', controller: 'CONTROLLER_POD_DOWN' }
+
 type Labels = Readonly<Record<string, string>>
 
 /** Returns one finding per pod, plus one per workload that has too few pods or inconsistent host ports. */
@@ -46,6 +49,12 @@ export function checkPodsAndWorkloads(
   pods: readonly Pod[],
   events: readonly KubeEvent[],
 ): readonly Finding[] {
+  const hasGateway = pods.some((pod) => pod.metadata.labels?.component === 'mesh-gateway' && isPodReady(pod))
+  const codes: Labels = { ...POD_DOWN_CODES, ...(!hasGateway && { 'mesh-gateway': 'NO_GATEWAY_READY' }) }
+  const coded = (finding: Finding, labels: Labels | undefined): Finding => {
+    const code = finding.level === 'problem' ? codes[labels?.component ?? ''] : undefined
+    return code === undefined ? finding : { ...finding, code }
+  }
   const missing = workloads.flatMap(({ kind, metadata: { name }, spec, status }): readonly Finding[] => {
     const { replicas = status?.desiredNumberScheduled ?? 1, selector } = spec
     const own = Object.entries(selector.matchLabels ?? {})
@@ -57,9 +66,13 @@ export function checkPodsAndWorkloads(
       replicas === 0
         ? `run kubectl scale ${object} --replicas=1, or raise the replica count in the Helm values`
         : `kubectl describe ${object}`
-    return [{ level: 'problem', what: `${kind} ${name}`, text, hint }]
+    return [coded({ level: 'problem', what: `${kind} ${name}`, text, hint }, selector.matchLabels)]
   })
-  return [...missing, ...pods.map((pod) => podFinding(pod, events)), ...workloads.flatMap(checkGossipHostPort)]
+  return [
+    ...missing,
+    ...pods.map((pod) => coded(podFinding(pod, events), pod.metadata.labels)),
+    ...workloads.flatMap(checkGossipHostPort),
+  ]
 }
 
 /** A patch identifies a container's port by its number alone, so it changes the TCP gossip port but not the UDP one. */

@@ -8,6 +8,7 @@
 import { setMaxListeners } from 'node:events'
 import { isDeepStrictEqual } from 'node:util'
 import { type Clock, HOUR_MS, type Logger, MINUTE_MS, type Random, SECOND_MS, uuid, waitForAbort } from '#base'
+import { CertificateExpiryTracker } from '#ca'
 import { ACL_TOKEN_SELF_RESOURCE, type HttpClient } from '#client'
 import { Informer, type InformerDependencies } from '../api/informer.ts'
 import type { KubeApi } from '../api/kube-api.ts'
@@ -48,6 +49,7 @@ import { buildPodRegistrationSettings } from './pod-release.ts'
 import type { Reconciler } from './reconciler.ts'
 import { reportIgnoredValues } from './release-record.ts'
 import { reconcileServerCertificates } from './secrets/certificates.ts'
+import { checkCertificateExpiry } from './secrets/expiry.ts'
 import { reconcileGossipKey } from './secrets/gossip-key.ts'
 import { KubeSecretStore } from './secrets/secrets.ts'
 import {
@@ -159,6 +161,7 @@ class Leader {
     const { settings } = this.#options
     const material = this.#tasks.start('keys and certificates', HOUR_MS, () => this.#reconcileSecrets())
     this.#tasks.secrets.onChange(() => material.trigger())
+    this.#startExpiryTask()
     if (this.#tasks.names.gossipKey.secretName !== '') this.#startGossipKeyTask()
     if (isInstalledAsSecondary(settings) && !joinsByInvitation(settings)) this.#watchReceivedSecret()
     if (settings.acls.manage) this.#startAclTasks()
@@ -198,6 +201,16 @@ class Leader {
     if (isInstalledAsSecondary(settings)) return
     if (settings.acls.bootstrapToken.secretName === '') await own(names.bootstrapToken, newToken)
     if (settings.acls.createReplicationToken) await own(names.replicationToken, newToken)
+  }
+
+  #startExpiryTask(): void {
+    const { secrets, names, dependencies } = this.#tasks
+    const tracker = new CertificateExpiryTracker()
+    const task = this.#tasks.start('certificate expiry', HOUR_MS, async () => {
+      await secrets.ready
+      checkCertificateExpiry(names, secrets, tracker, dependencies.clock.wallMs())
+    })
+    secrets.onChange(() => task.trigger())
   }
 
   #startGossipKeyTask(): void {

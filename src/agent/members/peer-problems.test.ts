@@ -1,0 +1,37 @@
+/**
+ * Tests how a server reports the problems of its datacenter's other servers, and a server that does not answer.
+ */
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import { setImmediate as turn } from 'node:timers/promises'
+import { ManualClock } from '#base'
+import { encode, RaftStats, ServerProblem } from '#codec'
+import type { DatacenterServer } from '#endpoints'
+import { PeerProblems } from './peer-problems.ts'
+
+test('a shared problem is listed once, and a server that stays silent is a problem itself', async () => {
+  const clock = new ManualClock()
+  const reports: Record<string, readonly string[] | undefined> = { s2: ['all', 'two'], s3: ['all', 'two', 'one'] }
+  const servers = {
+    now: () => Object.keys(reports).map((name) => ({ name, status: 'alive' }) as DatacenterServer),
+    isOwn: () => false,
+    async call({ name }: DatacenterServer) {
+      const Problems = reports[name]?.map((Message) => ServerProblem.of({ Message })) ?? assert.fail('refused')
+      return encode(RaftStats, RaftStats.of({ Problems }))
+    },
+  }
+  const space = { problems: () => [{ Code: '', Message: 'all', Hint: '' }] }
+  const settings = { datacenter: 'dc1', primaryDatacenter: 'dc1', domain: 'consul' }
+  const peers = new PeerProblems(settings, { servers, certificates: { list: () => [] }, space, clock })
+  peers.start()
+  const after = async (polls: number) => {
+    for (await turn(); polls > 0; polls--, await turn()) clock.advance(5_000)
+    return peers.problems().map(({ Code, Message }) => Code || Message)
+  }
+  assert.deepEqual(await after(0), ['Servers "s2", "s3": two', 'Server "s3": one'])
+  Object.assign(reports, { s2: [], s3: undefined })
+  assert.deepEqual(await after(2), ['Server "s3": two', 'Server "s3": one'])
+  assert.equal((await after(5)).at(-1), 'SERVER_SILENT')
+  reports.s3 = []
+  assert.deepEqual(await after(1), [])
+})

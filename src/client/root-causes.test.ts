@@ -1,0 +1,42 @@
+/**
+ * Tests which problems count as consequences, and that independent problems stay visible.
+ */
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import { findRootCauses, type Symptom } from './root-causes.ts'
+
+const problem = (code: string, text = '', more: Partial<Symptom> = {}) => ({ code, text, datacenter: 'dc1', ...more })
+
+function causesOf(...problems: readonly Symptom[]) {
+  const causes = findRootCauses(problems, (each) => each)
+  return problems.map((each) => causes.get(each) ?? '')
+}
+
+test('a chain of consequences leads to its root cause', () => {
+  const [outdated, behind] = [problem('SERVER_OUTDATED', 'Server "s1" has lost'), problem('PROXY_BEHIND')]
+  assert.deepEqual(causesOf(behind, outdated, problem('DISK_FULL', 'Server "s1": the disk')), [
+    'DISK_FULL',
+    'DISK_FULL',
+    '',
+  ])
+  assert.deepEqual(causesOf(behind, outdated, problem('DISK_FULL', 'Server "s2": the disk')), [
+    'SERVER_OUTDATED',
+    '',
+    '',
+  ])
+})
+
+test('a problem with a cause of its own is no consequence', () => {
+  const backups = ['ENOSPC', 'AccessDenied'].map((reason) => problem('BACKUP_LATE', reason))
+  assert.deepEqual(causesOf(problem('DISK_FULL'), ...backups), ['', 'DISK_FULL', ''])
+  assert.deepEqual(causesOf(problem('SERVER_FAILED', '', { datacenter: 'dc2' }), problem('PROXY_BEHIND')), ['', ''])
+  const certificates = ['aa', 'bb', undefined].map((endsWith) => problem('CERTIFICATE_ENDS', '', { endsWith }))
+  assert.deepEqual(causesOf(problem('CA_ENDS', '', { keyId: 'aa' }), ...certificates), ['', 'CA_ENDS', '', ''])
+})
+
+test('of problems that explain each other, the first is the root cause', () => {
+  const failures = ['10.0.0.1', '10.0.0.1', '10.0.0.2', '10.0.0.1'].map((host) =>
+    problem('GATEWAY_UNREACHABLE', `cannot connect to "${host}:8443"`),
+  )
+  assert.deepEqual(causesOf(...failures), ['', 'GATEWAY_UNREACHABLE', '', 'GATEWAY_UNREACHABLE'])
+})
