@@ -439,6 +439,11 @@ export const ROUTE_SECTIONS: Readonly<Record<string, Readonly<Record<string, Rou
       'mesh:read',
       'index',
     ],
+    'GET /v1/internal/route-backends': [
+      'Lists the parents and backends of the Gateway API routes, without their matches and filters.',
+      'service:read',
+      'index',
+    ],
     'PUT /v1/internal/gateway-api': [
       'Publishes or removes Gateway API gateways and routes, up to 64 per request.',
       'mesh:write',

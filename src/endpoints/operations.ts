@@ -83,6 +83,7 @@ export const allRpcOperations: readonly AnyOperation[] = [
   catalog.listNamespacePolicies,
   catalog.applyNamespacePolicy,
   catalog.listGatewayApi,
+  catalog.listRouteBackends,
   catalog.applyGatewayApi,
   catalog.listMultiClusterServices,
   catalog.getServiceImport,

@@ -315,6 +315,7 @@ const ROWS: Readonly<Record<string, Row | Open>> = {
   },
   'GET /v1/internal/gateway-api': { needs: [mesh('read')], shows: /Gateways/ },
   'PUT /v1/internal/gateway-api': { needs: [mesh('write')], body: { DeleteGateways: ['edge'] }, shows: /true/ },
+  'GET /v1/internal/route-backends': { needs: [service('read')] },
   'GET /v1/internal/kubernetes-secrets': { needs: [operator('read')], shows: /Step/ },
   'PUT /v1/internal/kubernetes-secrets': { needs: [operator('write')], body: { Step: '' }, shows: /^true/ },
   'DELETE /v1/internal/kubernetes-secrets': { needs: [operator('write')], shows: /^true/ },

@@ -17,9 +17,11 @@ import {
   DirEntry,
   FederationState,
   HealthCheck,
+  KubernetesRoute,
   Node,
   NodeService,
   PreparedQuery,
+  ServiceParentRef,
   ServiceQuery,
   Session,
 } from '#codec'
@@ -110,6 +112,9 @@ export async function putTeam(state: State): Promise<void> {
       tx.putConfigEntry(normalizeAndHashEntry(decodeEntryValue(entry)))
       tx.putService('ledger', NodeService.of({ ID: entry.Name, Kind: entry.Kind, Service: entry.Name, Port: 443 }))
     }
+    tx.putKubernetesRoute(
+      KubernetesRoute.of({ ID: 'HTTPRoute/hr/payroll', Services: [ServiceParentRef.of({ Service: 'payroll' })] }),
+    )
     tx.putCoordinate({ Node: 'ledger', Segment: '', Partition: '', Coord })
     tx.putKv(DirEntry.of({ Key: 'payroll/salaries', Value: Buffer.from('much') }))
     tx.putSession(Session.of({ ID: OWN_ID, Name: 'payroll', Node: 'ledger' }))

@@ -34,7 +34,7 @@ import {
   serviceWithWanAddress,
   shouldTranslateWanAddresses,
 } from '../wan-addresses.ts'
-import { gatewayApiRoute } from './gateway-api.ts'
+import { gatewayApiRoute, routeBackendsRoute } from './gateway-api.ts'
 import { kubernetesSecretsRoute } from './kubernetes-secrets.ts'
 import { kubernetesServicesRoute, portProtocolsRoute } from './kubernetes-services.ts'
 import { multiClusterServicesRoute } from './multi-cluster-services.ts'
@@ -68,6 +68,7 @@ export function catalogRoutes(context: RouteContext): Route[] {
     portProtocolsRoute(context),
     namespacePoliciesRoute(context),
     gatewayApiRoute(context),
+    routeBackendsRoute(context),
     multiClusterServicesRoute(context),
     kubernetesSecretsRoute(context),
   ]

@@ -30,3 +30,15 @@ export function gatewayApiRoute(context: RouteContext): Route {
   })
   return { pattern: '/v1/internal/gateway-api', methods: { GET, PUT } }
 }
+
+/** The parents and backends of the routes, for clients that may not read the whole records. */
+export function routeBackendsRoute(context: RouteContext): Route {
+  const GET = createReadHandler(context, {
+    operation: catalog.listRouteBackends,
+    format: 'route backends',
+    args: (_, target) => DCSpecificRequest.of(target),
+    present: ({ Routes }) =>
+      lazyJsonContent(() => ({ Routes: (Routes ?? []).map((route) => KubernetesRoute.toJson(route)) })),
+  })
+  return { pattern: '/v1/internal/route-backends', methods: { GET } }
+}

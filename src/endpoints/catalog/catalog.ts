@@ -43,6 +43,7 @@ export { applyKubernetesServices, listKubernetesServices } from './kubernetes-se
 export { applyServiceExports, getServiceImport, listMultiClusterServices } from './multi-cluster-services.ts'
 export { applyNamespacePolicy, listNamespacePolicies } from './namespace-policies.ts'
 export { listPortProtocols } from './port-protocols.ts'
+export { listRouteBackends } from './route-backends.ts'
 export { virtualIpForService } from './virtual-ips.ts'
 export { listImplicitUpstreams } from './virtual-upstreams.ts'
 

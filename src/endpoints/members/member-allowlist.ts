@@ -66,7 +66,7 @@ const FORWARDED: ReadonlySet<string> = new Set(
     ConfigEntry.ResolveServiceConfig Coordinate.ListDatacenters Coordinate.ListNodes Coordinate.Node DiscoveryChain.Get
     FederationState.Get FederationState.ListMeshGateways
     Hanse.ACLPreview Hanse.FederationStatus Hanse.GatewayTraffic Hanse.KubernetesServiceList Hanse.Proxies
-    Hanse.PortProtocols
+    Hanse.GatewayAPIList Hanse.LocalIntentionsList Hanse.NamespacePolicyList Hanse.PortProtocols Hanse.RouteBackends
     Hanse.DatacenterTraffic Hanse.RoutableInstances
     Hanse.VirtualUpstreams Health.ChecksInState Health.NodeChecks Health.ServiceChecks Health.ServiceNodes
     Intention.Check Intention.Get Intention.List Intention.Match
