@@ -34,9 +34,10 @@ export class AgentApi {
   getFiltered<T>(
     errorPrefix: string,
     resource: ApiResource<T>,
+    query: QueryParams = {},
   ): Promise<{ readonly value: T; readonly isFiltered: boolean }> {
     return this.#withErrorPrefix(errorPrefix, async () => {
-      const response = await this.#client.expect('GET', resource.path, { signal: this.#signal })
+      const response = await this.#client.expect('GET', resource.path, { query, signal: this.#signal })
       const isFiltered = response.headers['x-consul-results-filtered-by-acls'] === 'true'
       return { value: this.#client.decode(resource, response), isFiltered }
     })

@@ -136,6 +136,7 @@ export {
   suggestIntentions,
 } from './intentions/suggest.ts'
 export { type NamespaceSuggestion, suggestForNamespace } from './intentions/suggest-namespace.ts'
+export { type ExplainedCalls, explainDeniedCalls } from './intentions/suggest-overrides.ts'
 export {
   allowedDestinationPredicate,
   checkIntention,

@@ -35,6 +35,14 @@ export const IntentionSuggestCommandInputs = struct('SuggestInputs', {
   Services: nonNullList(KubernetesService),
   /** The local datacenter's policy for `-namespace`, if there is one. */
   Policies: nonNullList(NamespacePolicy),
+  /** The audit modes and local intentions of the datacenters where the token may read them. */
+  Overrides: nonNullList(
+    struct('DatacenterOverrides', {
+      Datacenter: string,
+      AuditNamespaces: nonNullList(string),
+      LocalIntentions: nonNullList(ServiceIntentions),
+    }),
+  ),
   /** Warnings about inputs that could not be read, or were filtered by ACLs. */
   Warnings: nonNullList(string),
 })
@@ -44,9 +52,34 @@ const GATEWAY_API = {
   path: '/v1/internal/gateway-api',
   kind: struct('GatewayApi', { Routes: nonNullList(KubernetesRoute) }),
 }
+const ROUTE_BACKENDS = { ...GATEWAY_API, path: '/v1/internal/route-backends' }
 const KUBERNETES_SERVICES = { path: '/v1/internal/kubernetes-services', kind: nonNullList(KubernetesService) }
 const LOCAL_INTENTIONS = { path: '/v1/internal/local-intentions', kind: nonNullList(ServiceIntentions) }
 const NAMESPACE_POLICIES = { path: '/v1/internal/namespace-policies', kind: nonNullList(NamespacePolicy) }
+
+/** Another datacenter treats a local token as anonymous, which may usually read the routes' backends but not the routes. */
+async function fetchRoutes(agent: AgentApi, Datacenter: string) {
+  const doing = `failed to read the Gateway API routes of ${Datacenter}`
+  const { Routes } = await agent.get(doing, GATEWAY_API, { dc: Datacenter }).catch(async (error: unknown) => {
+    const backends = await agent.getFiltered(doing, ROUTE_BACKENDS, { dc: Datacenter }).catch(() => undefined)
+    if (backends === undefined || backends.isFiltered) throw error
+    return backends.value
+  })
+  return [{ Datacenter, Routes }]
+}
+
+/** Returns nothing if the token may not read the overrides. The report then names the calls that they may explain. */
+async function fetchOverrides(agent: AgentApi, Datacenter: string) {
+  const doing = `failed to read the overrides of ${Datacenter}`
+  try {
+    const policies = await agent.get(doing, NAMESPACE_POLICIES, { dc: Datacenter })
+    const LocalIntentions = await agent.get(doing, LOCAL_INTENTIONS, { dc: Datacenter })
+    const AuditNamespaces = policies.filter(({ Audit }) => Audit).map(({ Namespace }) => Namespace)
+    return [{ Datacenter, AuditNamespaces, LocalIntentions }]
+  } catch {
+    return []
+  }
+}
 
 /** Fetches traffic, config entries, Gateway API routes and Kubernetes Services. @throws REQUEST_FAILED */
 export async function fetchIntentionSuggestInputs(
@@ -72,20 +105,17 @@ export async function fetchIntentionSuggestInputs(
   const Traffic = await fetchTrafficSummary(agent, { window })
   // Fetch the routes of every datacenter that responded, even if it has no current traffic, because the -include files
   // may contain calls from that datacenter.
-  const routes = (Traffic.Datacenters ?? [])
+  const responding = (Traffic.Datacenters ?? [])
     .filter(({ Status }) => ['ok', 'partial'].includes(Status))
-    .map(({ Datacenter }) =>
-      agent
-        .get(`failed to read the Gateway API routes of ${Datacenter}`, GATEWAY_API, { dc: Datacenter })
-        .then(({ Routes }) => [{ Datacenter, Routes }], optional),
-    )
-  const [replicated, Routers, Splitters, Resolvers, Services, Routes] = await Promise.all([
+    .map(({ Datacenter }) => Datacenter)
+  const [replicated, Routers, Splitters, Resolvers, Services, Routes, Overrides] = await Promise.all([
     entries('service-intentions', ServiceIntentions),
     entries('service-router', ServiceRouter),
     entries('service-splitter', ServiceSplitter),
     entries('service-resolver', ServiceResolver),
     agent.get('failed to read the Kubernetes Services', KUBERNETES_SERVICES).catch(optional),
-    Promise.all(routes).then((each) => each.flat()),
+    Promise.all(responding.map((name) => fetchRoutes(agent, name).catch(optional))).then((each) => each.flat()),
+    Promise.all(responding.map((name) => fetchOverrides(agent, name))).then((each) => each.flat()),
   ])
   // In an invited cluster without a grant, the namespace's resources may be stored only there.
   const local =
@@ -102,7 +132,18 @@ export async function fetchIntentionSuggestInputs(
       ? []
       : await agent.get('failed to read the namespaces in audit mode', NAMESPACE_POLICIES).catch(optional)
   const Policies = policies.filter(({ Namespace }) => Namespace === namespace)
-  return { Policies, Traffic, Intentions, Routers, Splitters, Resolvers, Routes, Services, Warnings: Warnings.sort() }
+  return {
+    Policies,
+    Traffic,
+    Intentions,
+    Routers,
+    Splitters,
+    Resolvers,
+    Routes,
+    Services,
+    Overrides,
+    Warnings: Warnings.sort(),
+  }
 }
 
 /** Reads the saved output of `hanse traffic -format=json`, with or without `-watch`. @throws FILE_UNREADABLE */

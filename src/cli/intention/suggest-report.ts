@@ -1,8 +1,15 @@
 /**
  * The report of `hanse intention suggest`: the observed period, the changes, unused intentions and warnings.
  */
+import { foldCase, intentionNamespace } from '#base'
 import type { NamespacePolicy, TrafficSummary } from '#codec'
-import type { IntentionSuggestion, NamespaceSuggestion, ServiceCall, SuggestedIntentionSource } from '#mesh'
+import type {
+  ExplainedCalls,
+  IntentionSuggestion,
+  NamespaceSuggestion,
+  ServiceCall,
+  SuggestedIntentionSource,
+} from '#mesh'
 import { formatColumns } from '../columns.ts'
 import {
   describeTrafficDataGaps,
@@ -124,6 +131,8 @@ function tcpDisconnectWarning(summaries: readonly TrafficSummary[]): string[] {
 /** The suggestion for `-namespace`, and the namespace's current policy. */
 export interface NamespaceReport {
   readonly policy: NamespacePolicy
+  /** The datacenters in which the namespace is known to be in audit mode. */
+  readonly auditedIn: readonly string[]
   readonly suggestion: NamespaceSuggestion
 }
 
@@ -148,7 +157,25 @@ export function namespaceWarnings({ policy, suggestion }: NamespaceReport): stri
   return [...new Set([...warnings, ...elsewhere])]
 }
 
-function namespaceSections({ policy, suggestion: { exceptions, allowAll, lasting } }: NamespaceReport): string[] {
+/**
+ * Names the commands that suggest intentions for the calls that only audit mode allows.
+ * @param scope - the value of `-namespace`; the owners of other namespaces must allow the calls to them
+ */
+export function auditModeWarnings({ audited }: ExplainedCalls, scope: string): string[] {
+  const warnings = audited.flatMap(({ destination, datacenter }) => {
+    const namespace = intentionNamespace(foldCase(destination))
+    if (scope !== '' && scope !== namespace) return []
+    return `the output lacks the calls that audit mode allows in ${datacenter}: run this command for that cluster, with -namespace ${namespace}`
+  })
+  return [...new Set(warnings)]
+}
+
+function namespaceSections({ policy, auditedIn, suggestion }: NamespaceReport): string[] {
+  const { exceptions, allowAll, lasting } = suggestion
+  const withoutAudit =
+    auditedIn.length > 0
+      ? `Namespace ${policy.Namespace} is in audit mode in ${auditedIn.join(', ')}, but not in this cluster.`
+      : `To allow and record the calls that have no intention, give namespace ${policy.Namespace} the label ${AUDIT_LABEL}=true.`
   const steps = [
     ...allowAll.map(
       (each) =>
@@ -175,19 +202,17 @@ function namespaceSections({ policy, suggestion: { exceptions, allowAll, lasting
         String(Port),
       ]),
     ),
-    steps.length > 0
-      ? `To deny all other calls once the resources are synced, ${steps.join(', and ')}.`
-      : `To allow and record the calls that have no intention, give namespace ${policy.Namespace} the label ${AUDIT_LABEL}=true.`,
+    steps.length > 0 ? `To deny all other calls once the resources are synced, ${steps.join(', and ')}.` : withoutAudit,
   ]
 }
 
 export function formatSuggestionReport(
-  suggestion: IntentionSuggestion,
+  suggestion: IntentionSuggestion & ExplainedCalls,
   summaries: readonly [TrafficSummary, ...TrafficSummary[]],
   warnings: readonly string[],
   namespace?: NamespaceReport,
 ): string {
-  const { entries, denied, unused, allowAll } = suggestion
+  const { entries, denied, audited, unknown, unused, allowAll } = suggestion
   const periods = observedTrafficTimeRanges(summaries).map(({ StartMs, EndMs }) => formatTimeRange(StartMs, EndMs))
   const changes = entries.flatMap((each) => each.changes)
   const rowOf = (each: SuggestedIntentionSource) => [
@@ -207,12 +232,14 @@ export function formatSuggestionReport(
       : [`set default_intention_policy = "deny" in ${allowing.map(({ Datacenter }) => Datacenter).join(', ')}`]),
   ]
   const ends = ['Source', 'Destination']
+  const withDatacenter = (call: ServiceCall) => [...callCells(call), call.datacenter]
+  const needsNothing = changes.length + audited.length + unknown.length === 0
   return [
     [
       `Observed ${periods.join(', and ')}. Calls at other times may be missing.`,
       ...findPartialTrafficCoverage(summaries).map(formatPartialTrafficCoverage),
     ].join('\n'),
-    ...(changes.length === 0 ? ['The observed calls need no further intentions.'] : []),
+    ...(needsNothing ? ['The observed calls need no further intentions.'] : []),
     ...section('Suggested intentions:', [...ends, 'Reason'], observed),
     ...section(
       'Inferred intentions, which allow calls that were not observed (-observed-only omits them):',
@@ -220,6 +247,12 @@ export function formatSuggestionReport(
       inferred,
     ),
     ...section('Denied calls, which get no intention:', ends, denied.map(callCells)),
+    ...section('Calls that only audit mode allows:', [...ends, 'Datacenter'], audited.map(withDatacenter)),
+    ...section(
+      "Calls that succeeded without an intention. The token may not read their datacenter's audit mode and local intentions, so run this command there:",
+      [...ends, 'Datacenter'],
+      unknown.map(withDatacenter),
+    ),
     ...section(
       'Intentions that no observed call used:',
       ends,

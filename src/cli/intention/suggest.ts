@@ -27,6 +27,7 @@ import {
   readSavedTrafficSummaries,
 } from './suggest-inputs.ts'
 import {
+  auditModeWarnings,
   describeSuggestionReason,
   formatSuggestionReport,
   intentionSuggestionWarnings,
@@ -158,7 +159,7 @@ observed. The command changes nothing.`,
         print(encodeGoJson(IntentionSuggestCommandInputs.toJson(inputs)))
         return 0
       }
-      const { suggestForNamespace, suggestIntentions } = await import('#mesh')
+      const { explainDeniedCalls, suggestForNamespace, suggestIntentions } = await import('#mesh')
       const summaries = [inputs.Traffic, ...saved] as const
       const observed = {
         edges: summaries.flatMap(({ Edges }) => Edges ?? []),
@@ -171,12 +172,17 @@ observed. The command changes nothing.`,
       const policy = inputs.Policies[0] ?? NamespacePolicy.of({ Namespace: namespace })
       const callers = summaries.flatMap(({ OutsideCallers }) => OutsideCallers ?? [])
 
+      const auditedIn = inputs.Overrides.filter(({ AuditNamespaces }) => AuditNamespaces.includes(namespace)).map(
+        ({ Datacenter }) => Datacenter,
+      )
       const scoped =
-        namespace === '' ? undefined : { policy, suggestion: suggestForNamespace(observed, policy, callers) }
-      const suggestion = scoped?.suggestion ?? suggestIntentions(observed)
+        namespace === '' ? undefined : { policy, auditedIn, suggestion: suggestForNamespace(observed, policy, callers) }
+      const unexplained = scoped?.suggestion ?? suggestIntentions(observed)
+      const suggestion = { ...unexplained, ...explainDeniedCalls(observed, unexplained.denied, inputs.Overrides) }
       const warnings = [
         ...intentionSuggestionWarnings(summaries, suggestion),
         ...(scoped ? namespaceWarnings(scoped) : []),
+        ...auditModeWarnings(suggestion, namespace),
         ...inputs.Warnings,
       ]
       if (format === 'json') {
@@ -187,6 +193,8 @@ observed. The command changes nothing.`,
           Changes: suggestion.entries.flatMap(({ changes }) => changes.map(changeJson)),
           ...(scoped && { PortExceptions: scoped.suggestion.exceptions }),
           Denied: suggestion.denied.map(callJson),
+          Audited: suggestion.audited.map(callJson),
+          Unknown: suggestion.unknown.map(callJson),
           Unused: suggestion.unused.map((each) => Intention.toJson(each)),
           Warnings: warnings,
         }

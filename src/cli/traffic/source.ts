@@ -64,7 +64,9 @@ export async function kubectlFromContextFlag({ flags, signal }: CommandContext):
 export function withLocalAgentApi(context: CommandContext, run: (agent: AgentApi) => Promise<number>): Promise<number> {
   const given = Object.keys(HTTP_CLIENT_FLAGS).filter((name) => context.flags.has(name))
   const flags = new Flags(new Map(given.map((name) => [name, context.flags.list(name)])))
-  return withAgentApi({ ...context, flags }, run)
+  // Drop the note that other datacenters do not know a local token. The traffic summary says whether that hid anything,
+  // and with `-context` the note would precede the JSON that the server pod prints.
+  return withAgentApi({ ...context, flags, warn: () => {} }, run)
 }
 
 /** Fetches the traffic summary from the agent. @throws REQUEST_FAILED */

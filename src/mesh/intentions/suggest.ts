@@ -137,11 +137,12 @@ const matchesAnyRequest = ({ HTTP }: IntentionPermission): boolean =>
 const isOnlyDenied = ({ Denied, Requests, Connections, OpenConnections, BytesReceived }: TrafficStats): boolean =>
   Denied > 0 && (Requests > 0 ? Requests <= Denied : Connections <= Denied && OpenConnections + BytesReceived === 0)
 
-const keyOf = ({ caller, destination, datacenter }: ServiceCall): string =>
+/** Identifies a call by its ends. */
+export const callKey = ({ caller, destination, datacenter }: ServiceCall): string =>
   foldCase(JSON.stringify([caller.name, caller.datacenter, destination, datacenter]))
 
 const distinct = (calls: readonly ServiceCall[]): ServiceCall[] =>
-  [...Map.groupBy(calls, keyOf)].sort(([a], [b]) => (a < b ? -1 : 1)).flatMap(([, same]) => same.slice(0, 1))
+  [...Map.groupBy(calls, callKey)].sort(([a], [b]) => (a < b ? -1 : 1)).flatMap(([, same]) => same.slice(0, 1))
 
 /** Evaluates calls against the stored intentions and each datacenter's default policy. */
 class Policy {
@@ -321,7 +322,13 @@ function changedEntry(name: string, policy: Policy, all: readonly SuggestedInten
   return { before, entry: { ...(before ?? ServiceIntentions.of({ Name: name })), Sources }, changes }
 }
 
-function observedCall({ Source, SourceDatacenter, Destination, DestinationDatacenter }: TrafficEdge): ServiceCall {
+/** Returns the call that an edge shows. */
+export function observedCall({
+  Source,
+  SourceDatacenter,
+  Destination,
+  DestinationDatacenter,
+}: TrafficEdge): ServiceCall {
   const caller = { name: Source, datacenter: SourceDatacenter }
   return {
     caller,
@@ -342,11 +349,11 @@ export function suggestIntentions(inputs: IntentionSuggestionInputs): IntentionS
   const passed = distinct(edges.filter(({ Figures }) => !isOnlyDenied(Figures)).map(observedCall))
   const working = passed.filter((call) => policy.now(call).allowed)
   const partial = passed.filter((call) => policy.partlyInheritedAllows(call).length > 0 && !policy.now(call).allowed)
-  const workingKeys = new Set([...working, ...partial].map(keyOf))
-  const denied = distinct(edges.map(observedCall)).filter((call) => !workingKeys.has(keyOf(call)))
+  const workingKeys = new Set([...working, ...partial].map(callKey))
+  const denied = distinct(edges.map(observedCall)).filter((call) => !workingKeys.has(callKey(call)))
 
   const relatedTo = createRelatedServicesLookup(inputs.entries, inputs.routes)
-  const pairOf = (call: ServiceCall) => keyOf({ ...call, datacenter: '' })
+  const pairOf = (call: ServiceCall) => callKey({ ...call, datacenter: '' })
   const seen = new Set([...working, ...partial, ...denied].map(pairOf))
   const implied = [...working, ...partial].flatMap((call) =>
     relatedTo(call.caller, call.destination).map(({ name, reason }) => {
