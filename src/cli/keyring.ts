@@ -66,6 +66,10 @@ async function show(agent: AgentApi, context: CommandContext, primary: boolean):
     warn(`Error listing keys of ${poolName(pool)}: ${pool.Error}`)
     for (const [node, message] of Object.entries(pool.Messages ?? {})) warn(`  ${node}: ${message}`)
   }
+  if (silent.some((pool) => pool.Error.includes('joined by invitation')))
+    warn(
+      'hint: a datacenter that joined by invitation can list only its own keys. Add -local-only, or run this command in the primary',
+    )
   return silent.length > 0 ? 1 : 0
 }
 

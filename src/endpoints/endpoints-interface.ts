@@ -91,7 +91,7 @@ export interface Endpoints {
    */
   onPermissionsChange(token: string, callback: () => void): () => void
   /** Returns a note if `datacenter` treats this token as anonymous because the token is local. */
-  localTokenNote(token: string, datacenter: string): string | undefined
+  localTokenNote(token: string, datacenter: string, read?: string): string | undefined
   /** Whether a token is known only to this datacenter. */
   isLocalToken(token: string): boolean
 

@@ -553,10 +553,11 @@ export class RpcEndpoints implements Endpoints {
 
   /**
    * Returns a note explaining that another datacenter treats a local token as anonymous. Returns undefined for any
-   * other token.
+   * other token, and for a read that is forwarded with the member credential.
    */
-  localTokenNote(token: string, datacenter: string): string | undefined {
+  localTokenNote(token: string, datacenter: string, read = ''): string | undefined {
     if (datacenter === '' || datacenter === this.datacenter || !this.#tokens.isLocal(token)) return undefined
+    if (this.#delegatingCredential({ name: read }, { Token: token }, datacenter) !== undefined) return undefined
     return describeLocalToken(this.datacenter, datacenter)
   }
 

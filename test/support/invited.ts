@@ -82,6 +82,30 @@ export async function startInvited(bed: TestBed, primary: Datacenter, options: I
   return datacenter
 }
 
+/** The management token of the primary that `startInvitedPair()` starts. */
+export const GLOBAL_MANAGEMENT = '610ba100-7c4f-4a52-8d8e-5e2f8a1b7d90'
+
+/**
+ * Starts the primary dc1 and the invited dc2 with the ACLs of the quick start: default deny, and an anonymous token that
+ * reads the catalog. Each datacenter's `client` has the token that `-context` uses in its cluster.
+ */
+export async function startInvitedPair(bed: TestBed): Promise<{ readonly dc1: Datacenter; readonly dc2: Datacenter }> {
+  const token = GLOBAL_MANAGEMENT
+  const acl = { enabled: true, default_policy: 'deny', tokens: { initial_management: token, agent: token } }
+  const dc1 = await bed.make({ name: 'dc1', token, settings: { acl } })
+  dc1.startServer()
+  await dc1.ready()
+  const policy = {
+    Name: 'anonymous-read',
+    Rules: 'node_prefix "" { policy = "read" } service_prefix "" { policy = "read" }',
+  }
+  await eventually('the ACL system is ready', () => dc1.client.expect('PUT', '/v1/acl/policy', { body: policy }))
+  const body = { Description: 'Anonymous Token', Policies: [{ Name: policy.Name }] }
+  await dc1.client.expect('PUT', '/v1/acl/token/00000000-0000-0000-0000-000000000002', { body })
+  dc1.startGateway(await bed.address())
+  return { dc1, dc2: await startInvited(bed, dc1, { name: 'dc2' }) }
+}
+
 export interface ListedMember {
   readonly ID: string
   readonly Datacenter: string

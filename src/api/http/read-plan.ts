@@ -325,9 +325,9 @@ class Plan<A, R> implements ReadPlan {
   }
 
   #compose(presented: ReadResponseContent, reply: QueryMeta, body: Buffer | undefined): ApiResponse {
-    const { context, args, showsMeta } = this.#options
+    const { context, operation, args, showsMeta } = this.#options
     const meta = showsMeta === false ? [] : this.#meta(reply)
-    const note = context.endpoints.localTokenNote(args.Token, args.Datacenter)
+    const note = context.endpoints.localTokenNote(args.Token, args.Datacenter, operation.name)
     const local = note === undefined ? [] : [LOCAL_TOKEN_HEADER, note]
     if (presented.kind === 'bare') {
       return {

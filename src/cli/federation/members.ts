@@ -62,6 +62,11 @@ function rotationText({ Rotation }: FederationMembers): string {
   ].join('\n')
 }
 
+function missingReportsText({ Members, Primary }: FederationMembers): string {
+  if (!Members?.some(({ Report }) => Report.State === 'unknown')) return ''
+  return `Only the primary has the members' reports, and it is unreachable or does not accept this token. To see them, run this command in ${Primary}.`
+}
+
 /**
  * Fetches the member list, preferably from the primary, because only the primary has the members' status reports. Falls
  * back to the local replica if the primary is unreachable or the caller's token is valid only locally.
@@ -95,6 +100,7 @@ member list, with "unknown" in the Report column.`,
       const list = await fetchMembers(agent)
       const blocks = [
         membersTable(list),
+        missingReportsText(list),
         serverCaTable(list),
         rotationText(list),
         formatSecurityFeatures(list.Protections),
