@@ -13,7 +13,7 @@ const FILES_PER_SLICE = 2
 const inFolder = (folder, names) => names.match(/\S+/g).map((name) => `test/${folder}/${name}.test.ts`)
 
 export const LONG_TESTS = [
-  ...inFolder('browser', 'broken caller-datacenters keys many overfull services'),
+  ...inFolder('browser', 'broken caller-datacenters invited keys many overfull services'),
   ...inFolder(
     'compat',
     'backups chaos dashboard envoy-gateway-moves envoy-name-migration envoy-service-returns local-ca rotate success-rate up-envoy',

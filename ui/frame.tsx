@@ -17,11 +17,12 @@ import { KvPage } from './keys/keys-page.tsx'
 import { NodePage } from './nodes/node-page.tsx'
 import { NodesPage } from './nodes/nodes-page.tsx'
 import { PageIcon } from './page-icon.tsx'
-import { LoginDialog, LoginStatus } from './parts/login.tsx'
+import { LocalTokenBanner, LoginDialog, LoginStatus } from './parts/login.tsx'
 import { Notice, Page } from './parts/parts.tsx'
 import { currentRoute, PAGES, type PageName, pageUrl, type UiRoute } from './parts/router.ts'
 import { serverInfo } from './server/facts.ts'
 import { InstancePage } from './services/instance-page.tsx'
+import { ProxiesPage } from './services/proxies-page.tsx'
 import { ServicePage } from './services/service-page.tsx'
 import { ServicesPage } from './services/services-page.tsx'
 import { SettingsPage } from './settings-page.tsx'
@@ -31,6 +32,7 @@ const TITLES: Readonly<Record<PageName, string>> = {
   federation: 'Federation',
   services: 'Services',
   traffic: 'Traffic',
+  proxies: 'Proxies',
   nodes: 'Nodes',
   intentions: 'Intentions',
   kv: 'Key/Value',
@@ -74,6 +76,7 @@ export function AppShell() {
       </header>
       <main id="page">
         <PrimaryUnreachableBanner />
+        <LocalTokenBanner />
         <CurrentPage />
       </main>
       <LoginDialog />
@@ -105,6 +108,8 @@ function pageOf({ datacenter, page, names, query }: UiRoute) {
       return <ServicePage datacenter={datacenter} service={first} tab="routing" />
     case 'traffic':
       return <TrafficPage datacenter={datacenter} />
+    case 'proxies':
+      return <ProxiesPage datacenter={datacenter} />
     case 'nodes':
       if (first === '') return <NodesPage datacenter={datacenter} />
       return <NodePage datacenter={datacenter} node={first} tab={second} />

@@ -13,6 +13,8 @@ const LINES: Readonly<Record<PageName, string>> = {
   services: 'M8 1.8 13.5 4.9v6.2L8 14.2 2.5 11.1V4.9zM2.5 4.9 8 8l5.5-3.1M8 8v6.2',
   // A pulse.
   traffic: 'M1.5 8.5h2.8L6.3 3l3.4 10 2-4.5h2.8',
+  // Arrows in both directions.
+  proxies: 'M2 5.2h11.5M11 2.7l2.5 2.5L11 7.7M14 10.8H2.5M5 8.3l-2.5 2.5L5 13.3',
   // A server rack.
   nodes: 'M2 2.5h12v4.7H2zM2 8.8h12v4.7H2zM4.8 4.85h.01M4.8 11.15h.01',
   // A shield with a check mark.

@@ -103,6 +103,7 @@ const IN_SERVER_POD: Readonly<Record<string, readonly string[]>> = {
   'k8s troubleshoot': ['troubleshoot call -format json q_web q_api'],
   'intention suggest': ['intention suggest -dump-inputs -namespace=q'],
   traffic: ['traffic -format=json -window=1h'],
+  'connect status': ['connect status -format=json', 'connect status -format=json -wait -timeout=1s'],
 }
 
 /** The reads that the primary refuses to an invited datacenter, because the replies may hold secrets. */

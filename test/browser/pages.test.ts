@@ -5,6 +5,7 @@ import assert from 'node:assert/strict'
 import { after, before, test } from 'node:test'
 import { gzipSync } from 'node:zlib'
 import type { Request } from 'playwright-core'
+import { ProxiesReply, ProxyStatus } from '#codec'
 import { assertUsable, button, follow, picture, shows } from './browser.ts'
 import { LocalFederation } from './local-federation.ts'
 
@@ -208,6 +209,65 @@ test('the node list marks the leader', async () => {
   await page.getByRole('link', { name: /server-dc1 Leader/ }).waitFor()
 })
 
+test('the proxy table shows a running sidecar, and a registered one that never connected', async () => {
+  const proxy = { DestinationServiceName: 'absent' }
+  const Service = { ID: 'absent-proxy', Service: 'absent-sidecar-proxy', Kind: 'connect-proxy', Port: 1, Proxy: proxy }
+  await federation.client.expect('PUT', '/v1/catalog/register', { body: { Node: 'far', Address: '10.0.0.7', Service } })
+  const page = await federation.open('/ui/dc2/services')
+  await page.getByRole('link', { name: 'Proxies' }).click()
+  await page.getByRole('row', { name: /hello-dc2.*built-in.*server-dc2.*current/ }).waitFor()
+  await follow(page, '/ui/dc1/proxies')
+  await page.getByRole('row', { name: /absent-proxy.*far.*disconnected/ }).waitFor()
+  await federation.client.expect('PUT', '/v1/catalog/deregister', { body: { Node: 'far' } })
+  await page.getByRole('row', { name: /absent-proxy/ }).waitFor({ state: 'detached' })
+  await page.getByRole('link', { name: 'hello-dc1', exact: true }).click()
+  await shows(page, /HTTP GET .*200 OK/)
+  await page.close()
+})
+
+test('among 2,000 proxies, those that need attention come first, and the instance page warns too', async () => {
+  const now = Date.now()
+  const proxy = (Service: string, more: object = {}) => ({
+    ...{ ID: `${Service}-sidecar-proxy`, Service, ServiceID: Service, Node: 'server-dc1', Server: 'server-dc1' },
+    ...{ DataPlane: 'envoy', Version: '1.38.0', CertificateEnds: new Date(now + 2e8).toISOString() },
+    ...{ State: 'current', StateSince: new Date(now - 3e5).toISOString(), ...more },
+  })
+  const Reason = 'Envoy has not acknowledged the last update'
+  const reply = ProxiesReply.of({
+    Proxies: [
+      ...Array.from({ length: 1_997 }, (_, index) => proxy(`app-${index}`)),
+      proxy('hello-dc1', { State: 'behind', Reason, NeedsAttention: true }),
+      proxy(HOSTILE[0], { State: 'rejecting', Reason: HOSTILE[1], NeedsAttention: true }),
+    ].map((each) => ProxyStatus.of(each)),
+    Disconnected: [ProxyStatus.of(proxy('new', { State: 'disconnected', Phase: 'starting', Server: '' }))],
+    Silent: [{ Node: 'server-2', Reason: 'timed out' }],
+  })
+  for (const options of [{ isSmall: true }, { isDark: true }]) {
+    const page = await federation.open('/ui/dc1/settings', options)
+    // Real proxies would take a minute to need attention.
+    await page.route('**/v1/internal/proxies?*', (route) => route.fulfill({ json: ProxiesReply.toJson(reply) }))
+    await follow(page, '/ui/dc1/proxies')
+    await shows(page, '2000 proxies, 2 need attention')
+    await shows(page, 'Server server-2 did not report its proxies: timed out')
+    const names = page.locator('main tbody a')
+    assert.deepEqual((await names.allTextContents()).slice(0, 4), [HOSTILE[0], 'hello-dc1', 'new', 'app-0'])
+    assert.equal(await names.count(), 100)
+    await button(page, 'Show 100 more').click()
+    await names.nth(199).waitFor()
+    await page.getByLabel('Search by service').fill('APP-1996')
+    await shows(page, '1 of 2000 proxies')
+    await page.getByLabel('Search by service').fill('')
+    await page.getByRole('combobox', { name: 'State' }).selectOption('needs attention')
+    await shows(page, '2 of 2000 proxies')
+    await assertUsable(page, 'the proxies')
+    await names.last().click()
+    await page.getByRole('alert').getByText(Reason).waitFor()
+    await assertUsable(page, 'an instance whose proxy is behind')
+    await page.close()
+  }
+  assert.deepEqual(federation.browser.errors, [])
+})
+
 test('hostile names are displayed literally on every page', async () => {
   for (const name of HOSTILE) await register(name)
   const page = await federation.open('/ui/dc1/services')
@@ -269,6 +329,7 @@ test('a search without matches reports that, and "Show all" resets it', async ()
 test('every page is accessible: on a phone, in dark mode, and with a screen reader', async () => {
   const names = [
     'services?in=all',
+    'proxies',
     'nodes',
     'nodes/server-dc1',
     'intentions',

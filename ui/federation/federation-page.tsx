@@ -28,6 +28,7 @@ export function FederationPage({ datacenter }: { readonly datacenter: string }) 
         {() => (
           <>
             <Summary views={views} />
+            <RefusedViews views={views} />
             <FailingServicesAndNodes datacenters={views.map(({ from }) => from)} />
             <RotationProgress rotation={membership.value?.Rotation} />
             {views.length > 1 && <DatacenterConnectivity views={views} />}
@@ -44,6 +45,20 @@ export function FederationPage({ datacenter }: { readonly datacenter: string }) 
 
 /** Whether a datacenter is reachable but denied the request or does not support it. */
 const isRejected = (status: number): boolean => status === 403 || status === 501
+
+/** Names the datacenters whose own view is missing, since the summary covers only what the others observe. */
+function RefusedViews({ views }: { readonly views: readonly DatacenterStatusReport[] }) {
+  const refused = views.filter(({ live }) => live.error?.status === 403)
+  if (refused.length === 0) return null
+  return (
+    <p class="banner" role="note">
+      <span>
+        Your token cannot read the status in {refused.map(({ from }) => from).join(', ')}, so problems that are visible
+        only there are missing. Open the UI of that datacenter’s own servers to see them.
+      </span>
+    </p>
+  )
+}
 
 function Summary({ views }: { readonly views: readonly DatacenterStatusReport[] }) {
   const problems = collectFederationProblems(views)

@@ -6,6 +6,7 @@ import { useEffect, useRef, useState } from 'preact/hooks'
 import { serverInfo } from '../server/facts.ts'
 import { useLiveQuery } from '../server/live.ts'
 import { apiRequest, currentAclToken, RequestError, setAclToken } from '../server/request.ts'
+import { currentRoute } from './router.ts'
 
 export const isLoginOpen = signal(false)
 
@@ -15,6 +16,7 @@ export const TOKEN_SELF_PATH = '/v1/acl/token/self'
 interface OwnToken {
   readonly AccessorID: string
   readonly Description: string
+  readonly Local: boolean
 }
 
 /** Shows the current login with a button to log in or out. With ACLs disabled there is no login. */
@@ -41,6 +43,22 @@ function LoggedIn() {
         Log out
       </button>
     </div>
+  )
+}
+
+/** Warns that other datacenters treat a local token as anonymous, because their lists then look complete but may not be. */
+export function LocalTokenBanner() {
+  const { value } = useLiveQuery<OwnToken>(currentAclToken.value === '' ? undefined : TOKEN_SELF_PATH)
+  const { datacenter, page, query } = currentRoute.value
+  const isRemote = datacenter !== serverInfo.datacenter && page !== 'settings'
+  if (!value?.Local || !(isRemote || query.get('in') === 'all')) return null
+  return (
+    <p class="banner" role="note">
+      <span>
+        Your token is local to <bdi>{serverInfo.datacenter}</bdi>. Other datacenters treat you as anonymous, so this
+        page may be incomplete. To see everything, open the UI of that datacenter’s own servers.
+      </span>
+    </p>
   )
 }
 

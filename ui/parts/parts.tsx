@@ -108,6 +108,7 @@ export function Loading() {
 }
 
 function Failure({ error, needs }: { readonly error: { status: number; message: string }; readonly needs: string }) {
+  if (error.status === 403 && NEEDS_OTHER_SERVERS.test(error.message)) return <AskDirectly message={error.message} />
   if (error.status === 403) return <NotPermitted needs={needs} message={error.message} />
   return (
     <Notice title={error.status === 404 ? 'Not found' : 'Failed to load'}>
@@ -118,6 +119,21 @@ function Failure({ error, needs }: { readonly error: { status: number; message: 
           <a href={`/ui/${encodeURIComponent(serverInfo.datacenter)}/federation`}>Check the federation for problems</a>
         </p>
       )}
+    </Notice>
+  )
+}
+
+/** The server's errors for a request that another datacenter refuses whatever the token's policies say. */
+const NEEDS_OTHER_SERVERS = /joined by invitation, so its servers may not call|this token is local to/
+
+function AskDirectly({ message }: { readonly message: string }) {
+  return (
+    <Notice title="This page needs that datacenter’s own UI">
+      <p>
+        The servers of <bdi>{serverInfo.datacenter}</bdi> cannot read this for you. Open the UI of the datacenter that
+        has the data, and log in there.
+      </p>
+      <p class="said soft">{message}</p>
     </Notice>
   )
 }

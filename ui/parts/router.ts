@@ -9,6 +9,7 @@ export const PAGES = [
   'federation',
   'services',
   'traffic',
+  'proxies',
   'nodes',
   'intentions',
   'kv',

@@ -125,20 +125,34 @@ export interface ServiceInstance {
   readonly Checks: readonly HealthCheck[]
 }
 
-/** A proxy that is connected to a server to receive its configuration. */
-export interface ConnectedProxy {
+/** A proxy and the state of its configuration. Servers before 0.4.0 omit the optional fields. */
+export interface ProxyStatus {
   readonly ID: string
   readonly Node: string
-  /** The ID of the service instance that the proxy belongs to. */
+  /** The name and instance ID of the service that the proxy belongs to. */
+  readonly Service: string
   readonly ServiceID: string
+  readonly DataPlane: string
+  readonly Version: string
+  readonly Server: string
+  readonly CertificateEnds: string
   /** The xDS updates that Envoy has rejected (NACKs). */
-  readonly Refusals: readonly { readonly Kind: string; readonly Names: readonly string[]; readonly Reason: string }[]
+  readonly Refusals:
+    | readonly { readonly Kind: string; readonly Names: readonly string[] | null; readonly Reason: string }[]
+    | null
+  readonly State?: string
+  readonly StateSince?: string
+  readonly Reason?: string
+  /** Set for a proxy that is not expected to be connected, such as one that is starting. */
+  readonly Phase?: string
+  readonly NeedsAttention?: boolean
 }
 
-/** The proxies that are connected to a datacenter's servers, plus the servers that failed to list their proxies. */
-export interface ConnectedProxies {
-  readonly Proxies: readonly ConnectedProxy[]
-  readonly Silent: readonly { readonly Node: string }[]
+/** A datacenter's proxies, plus the servers that failed to list theirs. */
+export interface ProxyList {
+  readonly Proxies: readonly ProxyStatus[] | null
+  readonly Disconnected?: readonly ProxyStatus[] | null
+  readonly Silent: readonly { readonly Node: string; readonly Reason: string }[] | null
 }
 
 /** A node with its services. */

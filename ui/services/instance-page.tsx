@@ -15,7 +15,7 @@ import { useLiveQuery } from '../server/live.ts'
 import { apiPath, withQueryParams } from '../server/request.ts'
 import type { ProxyRegistration, ServiceInstance } from '../server/responses.ts'
 import { formatHostPort } from './instances.tsx'
-import { EnvoyNackNotice } from './rejected-configuration.tsx'
+import { ProxyNotice } from './proxy-notice.tsx'
 import { ExternalSourceBadge } from './service-badges.tsx'
 import type { ServiceProps } from './service-page.tsx'
 
@@ -108,7 +108,7 @@ function InstanceTabs({ datacenter, instance, tab }: InstanceTabsProps) {
         </span>
         {Service.Meta?.['external-source'] && <ExternalSourceBadge source={Service.Meta['external-source']} hasWords />}
       </p>
-      <EnvoyNackNotice datacenter={datacenter} instance={instance} />
+      <ProxyNotice datacenter={datacenter} instance={instance} />
       <Tabs
         label="Instance details"
         tabs={ALL.map((name) => ({ href: hrefOf(name), title: TABS[name], count: counts[name] }))}

@@ -1,42 +1,74 @@
 /**
- * Shows the xDS updates that an instance's Envoy has rejected (NACKs), which explain why a change has no effect.
+ * Warns when an instance's proxy does not have its configuration, which explains why a change has no effect.
  */
-
+import { RelativeTime } from '../parts/parts.tsx'
 import { useLiveQuery } from '../server/live.ts'
-import { apiPath, withQueryParams } from '../server/request.ts'
-import type { ConnectedProxies, ServiceInstance } from '../server/responses.ts'
+import type { ProxyList, ProxyStatus, ServiceInstance } from '../server/responses.ts'
+import { allProxies, proxiesPath } from './proxy-state.tsx'
 
-interface RejectedConfigurationProps {
+interface ProxyNoticeProps {
   readonly datacenter: string
   readonly instance: ServiceInstance
 }
 
-/** Shows each rejection with Envoy's error. Renders nothing if there is none or the instance has no Envoy. */
-export function EnvoyNackNotice({ datacenter, instance: { Node, Service } }: RejectedConfigurationProps) {
-  const service = Service.Proxy?.DestinationServiceName || Service.Service
-  const { value } = useLiveQuery<ConnectedProxies>(
-    withQueryParams(apiPath(datacenter, '/v1/internal/proxies'), { service }),
+/** Shows each of the instance's proxies that rejects an update or needs attention. */
+export function ProxyNotice({ datacenter, instance: { Node, Service } }: ProxyNoticeProps) {
+  const { value } = useLiveQuery<ProxyList>(
+    proxiesPath(datacenter, Service.Proxy?.DestinationServiceName || Service.Service),
   )
-  const isOwn = ({ ID, ServiceID, Node: node }: ConnectedProxies['Proxies'][number]) =>
+  const isOwn = ({ ID, ServiceID, Node: node }: ProxyStatus) =>
     node === Node.Node && (ID === Service.ID || ServiceID === Service.ID)
-  const refusing = (value?.Proxies ?? []).filter((proxy) => isOwn(proxy) && proxy.Refusals.length > 0)
+  const own = value === undefined ? [] : allProxies(value).filter(isOwn)
   return (
     <>
-      {refusing.map(({ ID, Refusals }) => (
-        <div key={ID} class="banner critical">
-          <p role="alert">
-            <strong>
-              Envoy <bdi>{ID}</bdi> rejected part of its configuration (NACK).
-            </strong>{' '}
-            It continues to run without that part.
-          </p>
-          {Refusals.map(({ Kind, Names, Reason }) => (
-            <p key={`${Kind} ${Names.join(' ')} ${Reason}`}>
-              {Kind} <bdi>{Names.join(', ')}</bdi>: <bdi>{Reason}</bdi>
-            </p>
-          ))}
-        </div>
+      {own
+        .filter(({ NeedsAttention, Refusals }) => NeedsAttention || Refusals?.length)
+        .map((proxy) => (
+          <div key={`${proxy.ID} ${proxy.Server}`} class="banner critical">
+            {proxy.Refusals?.length ? <Rejections proxy={proxy} /> : <State proxy={proxy} />}
+          </div>
+        ))}
+    </>
+  )
+}
+
+function Rejections({ proxy: { ID, Refusals } }: { readonly proxy: ProxyStatus }) {
+  return (
+    <>
+      <p role="alert">
+        <strong>
+          Envoy <bdi>{ID}</bdi> rejected part of its configuration (NACK).
+        </strong>{' '}
+        It continues to run without that part.
+      </p>
+      {Refusals?.map(({ Kind, Names, Reason }) => (
+        <p key={`${Kind} ${Names?.join(' ')} ${Reason}`}>
+          {Kind} <bdi>{Names?.join(', ')}</bdi>: <bdi>{Reason}</bdi>
+        </p>
       ))}
+    </>
+  )
+}
+
+function State({ proxy: { ID, State: state, StateSince, Reason } }: { readonly proxy: ProxyStatus }) {
+  return (
+    <>
+      <p role="alert">
+        <strong>
+          The state of proxy <bdi>{ID}</bdi> is “{state}”
+        </strong>
+        {Reason && ': '}
+        <bdi>{Reason}</bdi>.
+      </p>
+      <p>
+        Changes to its intentions and routes may not be in effect.
+        {StateSince && (
+          <>
+            {' '}
+            This began <RelativeTime at={StateSince} />.
+          </>
+        )}
+      </p>
     </>
   )
 }
