@@ -3,7 +3,6 @@
  */
 import assert from 'node:assert/strict'
 import { setTimeout as delay } from 'node:timers/promises'
-import type { Step } from './events.ts'
 import type { Federation, Pod } from './federation.ts'
 
 /** The time in which proxies and the controller must have moved. */
@@ -23,7 +22,7 @@ function networkOf(federation: Federation, { name, node = '' }: Pod) {
 }
 
 /** Chooses the server with the most proxies, and denies a caller during the partition. */
-export const partitionServer: Step = async (federation, _, checkDeny) => {
+export async function partitionServer(federation: Federation, _: unknown, checkDeny: () => Promise<void>) {
   const [server, ...others] = federation.pods
     .filter(({ context, role }) => context === 'dc1' && role === 'server')
     .map((pod) => networkOf(federation, pod))

@@ -4,7 +4,7 @@
  * A server that reaches too few of the others cannot tell a partition from their death. It sends its clients away, and
  * serves those that come back: see `admitCall()`, and proxy-handover.ts for proxies.
  */
-import { type Clock, type Logger, type Metrics, raceWithAbort, sleep } from '#base'
+import { type Clock, type Logger, type Metrics, raceWithAbort } from '#base'
 import type { RaftStats } from '#codec'
 import {
   endpointError,
@@ -25,7 +25,6 @@ const HAS_STORE_MS = 3_000
 const RECOVERY_MS = 5_000
 /** Long enough that a client without another server does not spin. */
 const MAX_QUERY_WAIT_MS = 3_000
-const CONFIRM_RETRY_MS = 250
 /** An isolated server rejects one call of each connection in this time. */
 const REDIRECT_INTERVAL_MS = 10_000
 
@@ -68,6 +67,7 @@ export class StoreStanding {
   /** The highest index that another server has reported during this outage. */
   #newestIndex = 0
   #undecidedUntilMs = Number.NEGATIVE_INFINITY
+  #nextCheck = Promise.withResolvers<false>()
   #isRunning = false
   #isPolling = false
 
@@ -130,14 +130,14 @@ export class StoreStanding {
    * @throws the signal's reason
    */
   async confirm(signal: AbortSignal): Promise<void> {
-    const { state, clock } = this.#dependencies
+    const { state } = this.#dependencies
     const isOpen = () => this.#isRunning && (this.standing === 'current' || this.standing === 'undecided')
     while (isOpen()) {
       const changed = Promise.withResolvers<false>()
       const unwatch = this.onChange(() => changed.resolve(false))
       const caughtUp = state.consistent().then(
         () => true,
-        () => sleep(clock, CONFIRM_RETRY_MS).then(() => false),
+        () => this.#nextCheck.promise,
       )
       if (await raceWithAbort(Promise.race([caughtUp, changed.promise]), signal).finally(unwatch)) return
     }
@@ -175,6 +175,8 @@ export class StoreStanding {
 
   async #check(): Promise<void> {
     const { freshness, clock } = this.#dependencies
+    this.#nextCheck.resolve(false)
+    this.#nextCheck = Promise.withResolvers()
     if (!hasLostStore(freshness)) return this.#set('current')
     // After a pause of the whole process, the store's heartbeat needs a moment.
     if (this.#standing === 'current') return this.#set('undecided')
