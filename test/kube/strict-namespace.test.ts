@@ -56,7 +56,7 @@ function objectsOf(name: string, program: string): readonly object[] {
   ]
 }
 
-test('pods of a restricted namespace call each other through their proxies, under intentions', async () => {
+test('pods of a restricted namespace call each other through their proxies, under intentions', async (context) => {
   const items = [...objectsOf('api', ANSWERING), ...objectsOf('web', 'setInterval(() => {}, 1e6)')]
   clusters.write('pods.json', { apiVersion: 'v1', kind: 'List', items })
   clusters.sh('kubectl --context dc1 apply --filename pods.json')
@@ -72,6 +72,31 @@ test('pods of a restricted namespace call each other through their proxies, unde
   clusters.sh('kubectl --context dc1 apply --filename intentions.json')
   await clusters.until('the call is answered', call, (text) => text === '200 from api\n')
   assert.match(clusters.sh('hanse k8s status -context dc1 || true'), /^ok +pod consul-redirector-\w+/m)
+
+  const apply = (source: object) => {
+    clusters.write('intentions.json', { ...intentions, spec: { ...spec, sources: [{ name: 'web', ...source }] } })
+    clusters.sh('kubectl --context dc1 apply --filename intentions.json')
+  }
+  const wait = 'hanse connect status -context dc1 -wait'
+  apply({ action: 'deny' })
+  const table = clusters.sh(wait)
+  assert.equal(clusters.sh(call), 'refused\n')
+  assert.match(table, /^api +api-\S+ .* envoy 1\.\d+\.\d+ +consul-server-\d .* current /m)
+  assert.match(table, /^mesh-gateway .* current /m)
+  assert.match(table, /^Acknowledged by all affected proxies: \d proxies in dc1\.$/m)
+  apply({ action: 'allow', permissions: [{ action: 'allow', http: { pathPrefix: '/' } }] })
+  assert.match(clusters.sh(`! ${wait} -timeout 2s 2>&1`), /^ {2}.*: ServiceIntentions strict\/api: /m)
+
+  // The CRDs of Consul and of earlier releases cannot store the generation.
+  const field = '/spec/versions/0/schema/openAPIV3Schema/properties/status/properties/conditions/items/properties'
+  const patchCrd = (change: object) => {
+    const patch = JSON.stringify([{ path: `${field}/observedGeneration`, ...change }])
+    clusters.sh(`kubectl --context dc1 patch crd serviceintentions.consul.hashicorp.com --type json --patch '${patch}'`)
+  }
+  patchCrd({ op: 'remove' })
+  context.after(() => patchCrd({ op: 'add', value: { type: 'integer' } }))
+  apply({ action: 'allow' })
+  clusters.sh(`kubectl --context dc1 --namespace ${NAMESPACE} wait --for condition=Synced serviceintentions/api`)
 })
 
 test('preflight rejects the generation 0.3 while pods have flat names, unless the values keep those names', () => {
