@@ -295,8 +295,8 @@ export interface OperationDependencies {
   readonly events?: UserEventBroadcaster
   /** If unset, no proxy is connected to this server. */
   readonly proxies?: ProxyDirectory
-  /** In a secondary, replicates the config entries that the primary has now. Returns whether that succeeded. */
-  readonly replicateConfigEntries?: () => Promise<boolean>
+  /** In a secondary, replicates the config entries that the primary has now. Returns the skipped ones; undefined on failure. */
+  readonly replicateConfigEntries?: () => Promise<readonly string[] | undefined>
   /** Lists the datacenters of the federation, including this one and those that are unreachable. */
   readonly expectedDatacenters?: () => readonly string[]
   /** The traffic that this server's proxies have reported. Unset if collection is disabled. */

@@ -266,9 +266,12 @@ export class Federation {
       await waitUntilWriteReplicated(method, { ...this.#dependencies, endpoints, operation: this.#replicateNow })
   }
 
-  /** Replicates the config entries that the primary has now. Returns whether that succeeded. */
-  replicateConfigEntries(): Promise<boolean> {
-    return this.#connected.call(this.#replicateNow, { Type: 'config-entries' }, { internal: true })
+  /** Replicates the config entries that the primary has now. Returns the skipped ones; undefined on failure. */
+  async replicateConfigEntries(): Promise<readonly string[] | undefined> {
+    const Type = 'config-entries'
+    if (!(await this.#connected.call(this.#replicateNow, { Type }, { internal: true }))) return undefined
+    await this.#replicators.fetchLeaderStatus(this.#connected)
+    return this.#replicators.status[Type]?.unreadable
   }
 
   /** Lists the datacenters of the federation, including this one and those that are unreachable. */

@@ -65,6 +65,11 @@ export class ConfigProgress {
     return this.#sentMs ?? this.#buildingMs ?? this.#queuedMs
   }
 
+  /** Whether the proxy was authorized, and got a config. */
+  get wasSent(): boolean {
+    return this.#sentMs !== undefined || this.currentSinceMs > 0
+  }
+
   /** Whether the oldest change waits for the proxy, and not for the server. */
   get awaitsAck(): boolean {
     return this.#sentMs !== undefined

@@ -5,6 +5,7 @@ import { BoundedMap, type Clock } from '#base'
 import type { ProxyDisconnection } from '#codec'
 import { proxyKey } from '#endpoints'
 import type { State } from '#state'
+import type { ConfigProgress } from './config-progress.ts'
 
 const MAX_ENTRIES = 20_000
 const MAX_REASON_CHARACTERS = 300
@@ -26,17 +27,19 @@ export class ProxyDisconnections {
     return this.#entries.get(proxyKey(node, id))?.SinceMs
   }
 
-  /**
-   * Ignores a proxy that is not registered, because any client can claim any ID.
-   *
-   * @param sinceMs - the time of the oldest change that the proxy has not acknowledged
-   */
-  record(node: string, id: string, Reason: string, sinceMs: number | undefined): void {
+  /** Ignores a proxy that is not registered, because any client can claim any ID. */
+  record(node: string, id: string, reason: string, progress: ConfigProgress): void {
     const { clock, state } = this.#sources
     if (!state.read((tx) => tx.services.get(node, id)).value) return
     const [Key, AtMs] = [proxyKey(node, id), clock.wallMs()]
-    const SinceMs = sinceMs ?? AtMs
-    this.#entries.set(Key, { Key, AtMs, SinceMs, Index: state.index, Reason: Reason.slice(0, MAX_REASON_CHARACTERS) })
+    this.#entries.set(Key, {
+      Key,
+      AtMs,
+      SinceMs: progress.behindSinceMs ?? AtMs,
+      Index: state.index,
+      Reason: reason.slice(0, MAX_REASON_CHARACTERS),
+      WasConfigured: progress.wasSent || this.#entries.get(Key)?.WasConfigured === true,
+    })
   }
 
   /** Forgets the entries that `isOver` selects. */

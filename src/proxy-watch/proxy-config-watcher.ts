@@ -129,7 +129,7 @@ export class ProxyConfigWatcher {
     this.#dependencies = dependencies
     this.disconnections = new ProxyDisconnections(dependencies)
     this.#subscribers = new ProxySubscribers(dependencies.clock, ({ id, node, isEnvoy, progress }) => {
-      if (!isEnvoy) this.disconnections.record(node, id, NOT_POLLING, progress.behindSinceMs)
+      if (!isEnvoy) this.disconnections.record(node, id, NOT_POLLING, progress)
     })
     this.#warnings = new RateLimitedLog(dependencies.log, dependencies.clock)
     this.#scheduler = new RebuildScheduler(dependencies.clock)
@@ -153,7 +153,7 @@ export class ProxyConfigWatcher {
 
   /** Records why a proxy's connection has ended. */
   disconnected({ id, node = this.#here.nodeName }: RegisteredProxyRef, progress: ConfigProgress, reason: string): void {
-    this.disconnections.record(node, id, reason, progress.behindSinceMs)
+    this.disconnections.record(node, id, reason, progress)
   }
 
   /**
@@ -234,7 +234,9 @@ export class ProxyConfigWatcher {
       const { Kind, Service } = registered.service
       const isReadOnly = Kind === 'mesh-gateway' && !rights.allows.serviceWrite(Service)
       admit?.(registered, isReadOnly)
-      const id = 'meshGateway' in name && !isReadOnly ? gatewaySubscriberId(name) : registered.service.ID
+      const ownId = 'meshGateway' in name ? gatewaySubscriberId(name) : registered.service.ID
+      // A reader of a gateway's config must not pass for that gateway.
+      const id = isReadOnly && !isEnvoy ? '' : ownId
       const proxy = authorizeAdditionalProxies(registered, caller, rights)
       const callers = !hasLanes ? 'none' : rights.allows.serviceReadAll() ? 'names' : 'datacenters'
       const entry = this.#acquire(name, grant, callers)

@@ -107,8 +107,9 @@ export class ProxyInventory implements ProxyDirectory {
     const registered = this.#dependencies.state
       .read((tx) => tx.services.ofKind('mesh-gateway'))
       .value.find(
-        ({ service: { Service, Address, Port } }) =>
-          gatewaySubscriberId({ meshGateway: Service, address: formatHostPort(Address, Port) }) === subscriber.id,
+        ({ node, service: { Service, Address, Port } }) =>
+          gatewaySubscriberId({ meshGateway: Service, address: formatHostPort(Address || node.Address, Port) }) ===
+          subscriber.id,
       )
     return registered ? { ...subscriber, id: registered.service.ID, node: registered.node.Node } : subscriber
   }

@@ -141,7 +141,11 @@ function problemsOf(proxies: readonly RegisteredProxyState[]): readonly Federati
   })
 }
 
-const describe = ({ node, service, sinceMs, reason }: RegisteredProxyState): string =>
+/** Envoy's error can quote a service's configuration, which a reader of the status may have no permission for. */
+const withoutQuotes = (reason: string): string =>
+  [reason.split(': ', 1)[0], ...(/cannot bind[^\n]{0,100}/.exec(reason) ?? [])].join(': ')
+
+const describe = ({ node, service, state, sinceMs, reason }: RegisteredProxyState): string =>
   escapeControlCharacters(
-    `"${service.ID.slice(0, MAX_NAME_CHARACTERS)}" on node "${node.Node}" since ${new Date(sinceMs).toISOString()} (${reason})`,
+    `"${service.ID.slice(0, MAX_NAME_CHARACTERS)}" on node "${node.Node}" since ${new Date(sinceMs).toISOString()} (${state === 'rejecting' ? withoutQuotes(reason) : reason})`,
   )

@@ -118,11 +118,17 @@ export const ProxyDisconnection = struct('ProxyDisconnection', {
   /** The server's index at that time. */
   Index: int,
   Reason: string,
+  /** Whether the proxy had a configuration. If not, any client may have named the proxy. */
+  WasConfigured: bool,
 })
 export type ProxyDisconnection = ReturnType<typeof ProxyDisconnection.of>
 
 /** With an `Index`, a proxy counts as current once it has acknowledged the changes up to that index. */
-export const ProxySurveyRequest = struct('ProxySurveyRequest', { Index: int })
+export const ProxySurveyRequest = struct('ProxySurveyRequest', {
+  Index: int,
+  /** If set, the survey has only these proxies. */
+  Keys: list(string),
+})
 export type ProxySurveyRequest = ReturnType<typeof ProxySurveyRequest.of>
 
 /** The states of one server's proxies. Servers exchange it regularly, so a current proxy has only a key and a time. */

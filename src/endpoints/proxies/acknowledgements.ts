@@ -4,7 +4,7 @@
  * The first request makes the datacenter catch up with the primary, and returns an index that includes every write
  * before that request. The client repeats the request with that index until no affected proxy is pending.
  */
-import { intentionPatternCovers, isWildcardName } from '#base'
+import { foldCase, intentionPatternCovers, isWildcardName } from '#base'
 import { AcknowledgementsReply, AcknowledgementsRequest } from '#codec'
 import { canReadInstance } from '../acl-filters.ts'
 import { logicalServiceName } from '../catalog/service-topology.ts'
@@ -57,12 +57,10 @@ export const proxyAcknowledgements = defineCallOperation({
       throw endpointError('INVALID_REQUEST', { text: `A request may name at most ${MAX_CALLERS} callers` })
     const { ports, state, permissions, clock, datacenter: Datacenter } = context
     const Datacenters = ports.expectedDatacenters?.() ?? [Datacenter]
-    const Index = args.Index > 0 ? args.Index : await catchUp(context)
-    if (Index === 0) {
-      const Obstacles = [`it cannot replicate config entries from "${context.primaryDatacenter}"`]
-      return AcknowledgementsReply.of({ Datacenter, Datacenters, Obstacles })
-    }
-    const found = await surveyDatacenter(ports, Index)
+    const obstacle = args.Index > 0 ? undefined : await catchUp(context, args)
+    if (obstacle) return AcknowledgementsReply.of({ Datacenter, Datacenters, Obstacles: [obstacle] })
+    const Index = args.Index || Math.max(1, state.index)
+    const found = await surveyDatacenter(ports, { Index, Keys: null })
     const affected = state
       .read((tx) =>
         oncePerProcess(resolveProxyStates(tx, found, ports.proxies, clock.wallMs()).filter(affectedBy(tx, args))),
@@ -88,9 +86,19 @@ export const proxyAcknowledgements = defineCallOperation({
   },
 })
 
-/** Returns an index that includes all config entries that the primary has now, or 0 if replication fails. */
-async function catchUp({ ports, state, datacenter, primaryDatacenter }: CallContext): Promise<number> {
-  if (datacenter !== primaryDatacenter && !(await ports.replicateConfigEntries?.())) return 0
+/** Makes this server apply all config entries that the primary has now. @returns why that failed, if it did */
+async function catchUp(
+  { ports, state, datacenter, primaryDatacenter }: CallContext,
+  { Kind, Name }: AcknowledgementsRequest,
+): Promise<string | undefined> {
+  if (datacenter !== primaryDatacenter) {
+    const skipped = await ports.replicateConfigEntries?.()
+    if (!skipped) return `it cannot replicate config entries from "${primaryDatacenter}"`
+    // The list may end with a count of further entries, and an entry that cannot be decoded may have no name.
+    const isOther = (line: string) => /^"[^"]/.test(line) && !foldCase(line).includes(foldCase(Name))
+    if (skipped.some((line) => Kind === '' || !isOther(line)))
+      return 'it cannot store a config entry of the primary: see its `hanse federation status`'
+  }
   await state.consistent()
-  return Math.max(1, state.index)
+  return undefined
 }

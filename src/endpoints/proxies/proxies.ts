@@ -14,7 +14,14 @@ import { DEFAULT_MODE_MAX_STALENESS_MS } from '../freshness.ts'
 import { type CallContext, defineCallOperation } from '../operation.ts'
 import type { ConnectedProxy, DatacenterServer, ServerCluster } from '../operation-dependencies.ts'
 import type { AclPermissions } from '../permissions.ts'
-import { describeRegistration, oncePerProcess, resolveProxyStates, toProxyStatus } from './proxy-states.ts'
+import {
+  describeRegistration,
+  oncePerProcess,
+  registeredProxies,
+  registrationsOfProcess,
+  resolveProxyStates,
+  toProxyStatus,
+} from './proxy-states.ts'
 import { proxyKey, surveyDatacenter } from './survey.ts'
 
 /**
@@ -47,9 +54,20 @@ export const listDatacenterProxies = defineCallOperation({
   authorize: requireService,
   async run(context, args) {
     const { ports, state, permissions, clock } = context
-    const [results, found] = await Promise.all([fetchAllProxies(context, args), surveyDatacenter(ports)])
+    // The controller polls the proxies of single services, so that must not cost as much as all proxies.
+    const ofService = (tx: ReadTx) =>
+      registeredProxies(tx).filter(({ service }) => isWanted(logicalServiceName(service), args))
+    const keysOf = (tx: ReadTx) =>
+      ofService(tx)
+        .flatMap((each) => registrationsOfProcess(tx, each))
+        .map(({ node, service }) => proxyKey(node.Node, service.ID))
+    const Keys = args.Service === '' ? null : state.read(keysOf).value
+    const [results, found] = await Promise.all([
+      fetchAllProxies(context, args),
+      surveyDatacenter(ports, { Index: 0, Keys }),
+    ])
     const successes = results.flatMap((each) => ('proxies' in each ? [each] : []))
-    const all = state.read((tx) => resolveProxyStates(tx, found, ports.proxies, clock.wallMs())).value
+    const all = state.read((tx) => resolveProxyStates(tx, found, ports.proxies, clock.wallMs(), ofService(tx))).value
     const lagging = new Map(all.flatMap((each) => (each.state === 'current' ? [] : [[each.key, each] as const])))
     const Proxies = successes.flatMap(({ Node, proxies }) =>
       proxies.map((proxy) => {
@@ -68,7 +86,6 @@ export const listDatacenterProxies = defineCallOperation({
       ({ key, node, service, server }) =>
         server === undefined &&
         !listed.has(key) &&
-        isWanted(logicalServiceName(service), args) &&
         canReadInstance(permissions, node.Node, logicalServiceName(service)),
     )
     return ProxiesReply.of({

@@ -14,7 +14,7 @@ import { type DatacenterSurvey, proxyKey } from './survey.ts'
 
 const NOW_MS = 1_000_000
 const LONG_AGO_MS = NOW_MS - ATTENTION_AFTER_MS
-const POD = { Meta: { [POD_UID_META_KEY]: 'uid' } }
+const pod = (uid: string) => ({ Meta: { [POD_UID_META_KEY]: uid } })
 const CONTEXT = { runsConsul: () => false, missingSinceMs: () => LONG_AGO_MS, expectsAllProxies: true }
 
 async function catalog(context: TestContext) {
@@ -67,6 +67,7 @@ async function catalog(context: TestContext) {
       SinceMs: LONG_AGO_MS,
       Index: state.index,
       Reason: 'closed',
+      WasConfigured: true,
     })
   return { state, register, resolve, summary, lost }
 }
@@ -81,11 +82,11 @@ const lagging = (id: string, State: string, SinceMs: number, ConnectedMs = 1) =>
 
 test('a proxy without a server needs attention, unless it is starting, stopping or external', async (context) => {
   const { register, summary, lost } = await catalog(context)
-  await register('ready', POD, {})
-  await register('unready', POD, { Status: 'critical' })
-  await register('pending', POD, { Notes: STARTING_CHECK_NOTES })
-  await register('crashed', POD, { Status: 'critical' })
-  await register('terminating', { ...POD, Proxy: { Config: podConfigOf({ isTerminating: true }) } }, {})
+  await register('ready', pod('ready'), {})
+  await register('unready', pod('unready'), { Status: 'critical' })
+  await register('pending', pod('pending'), { Notes: STARTING_CHECK_NOTES })
+  await register('crashed', pod('crashed'), { Status: 'critical' })
+  await register('terminating', { ...pod('terminating'), Proxy: { Config: podConfigOf({ isTerminating: true }) } }, {})
   await register('maintained', {}, { CheckID: '_service_maintenance:maintained', Status: 'critical' })
   await register('haproxy', { Meta: { 'external-proxy': 'true' } }, {})
   await register('machine', {}, {})
@@ -134,6 +135,16 @@ test('a connected proxy needs attention once it has lagged for long, and its new
     moved: 'current',
     impersonated: 'rejecting !',
   })
+})
+
+test('a pod with a ready Service is not starting, and a refused client does not end the start of another', async (context) => {
+  const { register, summary, lost } = await catalog(context)
+  const Config = podConfigOf({ additionalProxyIds: ['stable'] })
+  await register('canary', { ...pod('a'), Proxy: { Config } }, { Status: 'critical' })
+  await register('stable', pod('a'), {})
+  await register('new', pod('b'), { Status: 'critical' })
+  const Disconnections = [{ ...lost('new'), WasConfigured: false }]
+  assert.deepEqual(summary([{ Disconnections }]), { canary: 'disconnected !', new: 'disconnected starting' })
 })
 
 test('a shared Envoy counts once, and no registration hides a proxy in another state', async (context) => {

@@ -14,7 +14,7 @@ import {
 import type { ReadTx, ServiceInstance } from '#state'
 import { logicalServiceName } from '../catalog/service-topology.ts'
 import type { ProxyDirectory } from '../operation-dependencies.ts'
-import { type DatacenterSurvey, proxyKey } from './survey.ts'
+import { type DatacenterSurvey, proxyKey, UNMATCHED_GATEWAY_PREFIX } from './survey.ts'
 
 /** How long a proxy may be without a change, or without a server, before an operator is told. */
 export const ATTENTION_AFTER_MS = 30 * SECOND_MS
@@ -51,32 +51,33 @@ export function resolveProxyStates(
   found: DatacenterSurvey,
   context: Context | undefined,
   nowMs: number,
+  registered = registeredProxies(tx),
 ): readonly RegisteredProxyState[] {
   const streams = newestStreams(found)
   const disconnections = latestDisconnections(found)
-  return registeredProxies(tx).map(({ node, service }) => {
+  const hasUnmatchedGateway =
+    streams.size > 0 && [...streams.keys()].some((key) => key.startsWith(UNMATCHED_GATEWAY_PREFIX))
+  const facts = { ...found, disconnections, hasUnmatchedGateway }
+  return registered.map(({ node, service }) => {
     const key = proxyKey(node.Node, service.ID)
     const stream = streams.get(key)
     const verdict = stream
       ? connected(tx, { node, service }, stream, nowMs)
-      : missing(tx, { node, service }, disconnections.get(key), found, context, nowMs)
+      : missing(tx, { node, service }, facts, context, nowMs)
     return { key, node, service, ...verdict }
   })
 }
 
 /** Leaves out the registrations whose Envoy is listed under another registration, in the same state. */
 export function oncePerProcess(proxies: readonly RegisteredProxyState[]): readonly RegisteredProxyState[] {
+  const rowOf = ({ state, phase, needsAttention, service }: RegisteredProxyState, key: string) =>
+    `${state} ${phase} ${needsAttention} ${service.Port} ${key}`
+  const listedBy = ({ service }: RegisteredProxyState) => additionalProxyIds(service) ?? []
   const shared = new Set(
-    proxies.flatMap(({ node, service, state }) =>
-      (additionalProxyIds(service) ?? []).flatMap((id) =>
-        id === service.ID ? [] : `${state} ${proxyKey(node.Node, id)}`,
-      ),
-    ),
+    proxies.flatMap((each) => listedBy(each).map((id) => rowOf(each, proxyKey(each.node.Node, id)))),
   )
   // A registration that lists others always stays, so that two registrations cannot hide each other.
-  return proxies.filter(
-    ({ key, state, service }) => !shared.has(`${state} ${key}`) || additionalProxyIds(service)?.length,
-  )
+  return proxies.filter((each) => listedBy(each).length > 0 || !shared.has(rowOf(each, each.key)))
 }
 
 /** Returns the facts of a proxy's status that its registration determines. */
@@ -125,7 +126,11 @@ function latestDisconnections({ surveys }: DatacenterSurvey): ReadonlyMap<string
   const latest = new Map<string, ProxyDisconnection>()
   for (const each of surveys.flatMap(({ survey }) => survey.Disconnections ?? [])) {
     const other = latest.get(each.Key) ?? each
-    latest.set(each.Key, { ...(each.AtMs > other.AtMs ? each : other), SinceMs: Math.min(each.SinceMs, other.SinceMs) })
+    latest.set(each.Key, {
+      ...(each.AtMs > other.AtMs ? each : other),
+      WasConfigured: each.WasConfigured || other.WasConfigured,
+      SinceMs: Math.min(each.SinceMs, other.SinceMs),
+    })
   }
   return latest
 }
@@ -153,11 +158,25 @@ function isStopping(tx: ReadTx, { node, service }: ServiceInstance): boolean {
     )
 }
 
+interface MissingFacts extends DatacenterSurvey {
+  readonly disconnections: ReadonlyMap<string, ProxyDisconnection>
+  readonly hasUnmatchedGateway: boolean
+}
+
+/** Returns the registrations that share one Envoy with this one. A pod has one for each of its Services. */
+export function registrationsOfProcess(tx: ReadTx, instance: ServiceInstance): readonly ServiceInstance[] {
+  const { Meta, Kind, Port } = instance.service
+  const uid = Meta?.[POD_UID_META_KEY]
+  if (!uid) return [instance]
+  return tx.services
+    .ofPod(uid)
+    .filter(({ node, service }) => node.Node === instance.node.Node && service.Kind === Kind && service.Port === Port)
+}
+
 function missing(
   tx: ReadTx,
   instance: ServiceInstance,
-  recorded: ProxyDisconnection | undefined,
-  { silent, older }: DatacenterSurvey,
+  { silent, older, disconnections, hasUnmatchedGateway }: MissingFacts,
   context: Context | undefined,
   nowMs: number,
 ): Verdict {
@@ -173,17 +192,27 @@ function missing(
   if (service.Meta?.[EXTERNAL_PROXY_META_KEY] === 'true')
     return quiet('unknown', 'external', `its service meta has "${EXTERNAL_PROXY_META_KEY}"`)
   const isPod = service.Meta?.[POD_UID_META_KEY] !== undefined
-  // A StatefulSet's next pod may take over the registration of the previous one.
-  const last = recorded && recorded.Index >= (isPod ? service.ModifyIndex : service.CreateIndex) ? recorded : undefined
-  const sinceMs = last?.SinceMs ?? context?.missingSinceMs(proxyKey(node.Node, service.ID)) ?? 0
+  const siblings = registrationsOfProcess(tx, instance)
+  const [last] = siblings.flatMap(({ service: { ID, CreateIndex, ModifyIndex } }) => {
+    const recorded = disconnections.get(proxyKey(node.Node, ID))
+    // A StatefulSet's next pod may take over the registration of the previous one.
+    return recorded && recorded.Index >= (isPod ? ModifyIndex : CreateIndex) ? recorded : []
+  })
+  const hasRun = last?.WasConfigured === true
+  const sinceMs = (hasRun ? last.SinceMs : context?.missingSinceMs(proxyKey(node.Node, service.ID))) ?? 0
   if (isStopping(tx, instance)) return quiet('disconnected', 'stopping', 'it is stopping, or in maintenance', sinceMs)
-  const checks = tx.checks.forInstance(node.Node, service.ID).filter(({ ServiceID }) => ServiceID !== '')
-  if (!last && checks.some(({ Status, Notes }) => Status === 'critical' || Notes === STARTING_CHECK_NOTES))
-    return quiet('disconnected', 'starting', 'it has not connected, and is not ready', sinceMs)
+  const checksOf = (each: ServiceInstance) =>
+    tx.checks.forInstance(node.Node, each.service.ID).filter(({ ServiceID }) => ServiceID !== '')
+  const isUnready = (each: ServiceInstance) =>
+    checksOf(each).some(({ Status, Notes }) => Status === 'critical' || Notes === STARTING_CHECK_NOTES)
+  if (!hasRun && siblings.every(isUnready))
+    return quiet('disconnected', 'starting', last?.Reason ?? 'it has not connected, and is not ready', sinceMs)
+  if (!hasRun && hasUnmatchedGateway && service.Kind === 'mesh-gateway')
+    return quiet('unknown', '', 'it may be a built-in gateway that does not name its registered address')
   if (older.length > 0)
     return quiet('unknown', '', `it may be connected to ${older.join(' or ')}, whose release does not report its state`)
   // Without a passing check, nothing shows that a proxy runs at all.
-  const isExpected = last !== undefined || (checks.length > 0 && (isPod || context?.expectsAllProxies === true))
+  const isExpected = hasRun || (checksOf(instance).length > 0 && (isPod || context?.expectsAllProxies === true))
   const needsAttention = isExpected && sinceMs > 0 && nowMs - sinceMs >= ATTENTION_AFTER_MS
   const reason = last?.Reason ?? 'no server has a connection from it'
   if (silent.length === 0) return { state: 'disconnected', phase: '', reason, sinceMs, needsAttention }

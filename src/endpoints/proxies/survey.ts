@@ -13,6 +13,9 @@ type Ports = Pick<OperationDependencies, 'servers' | 'proxies'>
 /** Identifies a proxy's registration. */
 export const proxyKey = (node: string, id: string): string => `${foldCase(node)}\0${id}`
 
+/** Starts the key of a built-in mesh gateway that matches no registration, such as one of a release before 0.4.0. */
+export const UNMATCHED_GATEWAY_PREFIX = proxyKey('', '')
+
 /** The surveys of a datacenter's servers. */
 export interface DatacenterSurvey {
   readonly surveys: readonly { readonly server: string; readonly survey: ProxySurvey }[]
@@ -28,39 +31,39 @@ export const ownProxySurvey = defineCallOperation({
   scope: 'here',
   callers: (_, { datacenter }) => datacenter,
   publicReason: 'every server needs to know which proxies the other servers configure',
-  run: async ({ ports }, { Index }) => surveyOwn(ports, Index),
+  run: async ({ ports }, args) => surveyOwn(ports, args),
 })
 
-function surveyOwn({ proxies }: Ports, index: number): ProxySurvey {
+function surveyOwn({ proxies }: Ports, { Index, Keys }: ProxySurveyRequest): ProxySurvey {
+  const wanted = Keys && new Set(Keys)
+  // A built-in mesh gateway without a node may be any of the registered ones.
+  const isWanted = (key: string) => !wanted || wanted.has(key) || key.startsWith(UNMATCHED_GATEWAY_PREFIX)
   const CurrentKeys: string[] = []
   const ConnectedMs: number[] = []
   const Lagging: NonNullable<ProxySurvey['Lagging']>[number][] = []
   for (const proxy of proxies?.list() ?? []) {
-    const { state, sinceMs, reason } = proxy.status(index)
+    const { state, sinceMs, reason } = proxy.status(Index)
     const connectedMs = proxy.isAuthorized ? Math.round(proxy.sinceMs) : 0
     for (const { id } of [proxy, ...(proxy.additional?.() ?? [])]) {
       const Key = proxyKey(proxy.node, id)
+      if (!isWanted(Key)) continue
       if (state === 'current') {
         CurrentKeys.push(Key)
         ConnectedMs.push(connectedMs)
       } else Lagging.push({ Key, ConnectedMs: connectedMs, State: state, SinceMs: Math.round(sinceMs), Reason: reason })
     }
   }
-  const [Disconnections, HoldsRoutes] = [proxies?.disconnections() ?? [], proxies?.holdsRoutes() ?? false]
-  return { CurrentKeys, ConnectedMs, Lagging, Disconnections, HoldsRoutes }
+  const Disconnections = (proxies?.disconnections() ?? []).filter(({ Key }) => isWanted(Key))
+  return { CurrentKeys, ConnectedMs, Lagging, Disconnections, HoldsRoutes: proxies?.holdsRoutes() ?? false }
 }
 
-/**
- * Collects the surveys of all servers.
- *
- * @param index - if not 0, a proxy counts as current once it has acknowledged the changes up to this index
- */
-export async function surveyDatacenter(ports: Ports, index = 0): Promise<DatacenterSurvey> {
+/** Collects the surveys of all servers. */
+export async function surveyDatacenter(ports: Ports, args = ProxySurveyRequest.of()): Promise<DatacenterSurvey> {
   const { servers } = ports
   const all = servers?.now().filter(({ status }) => status !== 'left') ?? []
   const others = all.filter((server) => !servers?.isOwn(server))
-  const results = servers ? await Promise.all(others.map((server) => fetchSurvey(servers, server, index))) : []
-  const own = { server: all.find((server) => servers?.isOwn(server))?.name ?? '', survey: surveyOwn(ports, index) }
+  const results = servers ? await Promise.all(others.map((server) => fetchSurvey(servers, server, args))) : []
+  const own = { server: all.find((server) => servers?.isOwn(server))?.name ?? '', survey: surveyOwn(ports, args) }
   return {
     surveys: [own, ...results.flatMap((each) => ('survey' in each ? each : []))],
     silent: results.flatMap((each) => ('Reason' in each ? each : [])),
@@ -71,11 +74,11 @@ export async function surveyDatacenter(ports: Ports, index = 0): Promise<Datacen
 async function fetchSurvey(
   servers: ServerCluster,
   server: DatacenterServer,
-  Index: number,
+  args: ProxySurveyRequest,
 ): Promise<DatacenterSurvey['surveys'][number] | UnresponsiveServer | { readonly older: string }> {
   if (server.status !== 'alive') return { Node: server.name, Reason: 'server is not alive' }
   try {
-    const reply = await servers.call(server, ownProxySurvey.name, encode(ProxySurveyRequest, { Index }))
+    const reply = await servers.call(server, ownProxySurvey.name, encode(ProxySurveyRequest, args))
     return { server: server.name, survey: decode(ProxySurvey, reply) }
   } catch (error) {
     return isUnknownRpcMethodError(error)

@@ -626,3 +626,15 @@ test('a listener with many route configurations is updated without them', () => 
   stream.update(resources({ listeners: [`out:2>${routes.join('>')}`], routes }))
   assert.deepEqual(taking(stream), ['listeners +out:2', 'routes +r0:1'])
 })
+
+test('a reconnecting Envoy has its intentions only after it has requested the routes of its listeners', () => {
+  const stream = new DeltaStream()
+  stream.update(resources({ listeners: ['!inbound>rules'], routes: ['!rules:2'] }))
+  stream.request(asks('listeners', { initialVersions: { inbound: '1' } }))
+  assert.deepEqual([stream.next(), stream.isSettled, stream.hasEnforcingChildren()], [[], true, false])
+  stream.request(asks('routes', { subscribe: ['rules'], initialVersions: { rules: '1' } }))
+  const [response] = stream.next()
+  assert.equal(stream.isSettled, false)
+  stream.request(asks('routes', { responseNonce: response?.nonce ?? '' }))
+  assert.deepEqual([stream.next(), stream.isSettled, stream.hasEnforcingChildren()], [[], true, true])
+})

@@ -91,6 +91,8 @@ export class DeltaStream {
   #intentionsHeldSinceMs: number | undefined
   /** When the wait for each pending EDS resource began, by resource name. */
   readonly #pendingSinceMs = new Map<string, number>()
+  /** The versions of the listeners that hasEnforcingChildren() has checked. */
+  readonly #completeListeners = new Map<string, string>()
 
   /**
    * Sets the desired resources.
@@ -312,6 +314,24 @@ export class DeltaStream {
   get isSettled(): boolean {
     const isBusy = this.#isHolding || this.#isInFlight(['clusters', 'endpoints'])
     return !isBusy && this.hasAckedTrust && this.#subscriptions.get('listeners')?.rejections.size === 0
+  }
+
+  /**
+   * Whether Envoy has the routes and extension configs of every listener that enforces intentions. It requests them only
+   * after the listeners, so in between nothing is in flight.
+   */
+  hasEnforcingChildren(): boolean {
+    const all = this.#resources
+    if (!all) return false
+    const has = (kind: ResourceKind, names: readonly string[] = []) =>
+      names.every((name) => !all[kind].has(name) || this.#subscriptions.get(kind)?.has(name))
+    for (const { name, version, enforces, children, extensionConfigs } of all.listeners.values()) {
+      if (!enforces || this.#completeListeners.get(name) === version) continue
+      if (!has('routes', children) || !has('extensionConfigs', extensionConfigs)) return false
+      this.#completeListeners.set(name, version)
+    }
+    if (this.#completeListeners.size > all.listeners.size) this.#completeListeners.clear()
+    return true
   }
 
   /**

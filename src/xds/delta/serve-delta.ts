@@ -533,7 +533,8 @@ class DeltaSession {
 
   #recordAcks(): void {
     if (!this.#config) return
-    const acked = !this.#pacer.hasAckedTrust ? 'nothing' : this.#stream.isSettled ? 'all' : 'trust'
+    const isSettled = () => this.#stream.isSettled && this.#stream.hasEnforcingChildren()
+    const acked = !this.#pacer.hasAckedTrust ? 'nothing' : isSettled() ? 'all' : 'trust'
     this.#presence.update(this.#config, acked, this.#problems.length > 0 || this.#stream.hasNacks)
   }
 

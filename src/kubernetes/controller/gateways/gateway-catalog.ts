@@ -119,9 +119,10 @@ function instancesIn(
   const stays = ({ metadata }: Pod) => metadata.deletionTimestamp === undefined
   const isReplaced = pods.some((pod) => stays(pod) && isPodReady(pod))
   return pods.flatMap((pod) => {
-    const { podIP = '', hostIP = '' } = pod.status ?? {}
+    const { podIP = '', hostIP = '', phase } = pod.status ?? {}
     const node = pod.spec?.nodeName ?? ''
-    if (podIP === '' || node === '') return []
+    // An evicted pod keeps its address until it is deleted.
+    if (podIP === '' || node === '' || phase === 'Failed' || phase === 'Succeeded') return []
     const lan = { host: podIP, port }
     return [
       {
