@@ -209,8 +209,10 @@ export const METRIC_SECTIONS: Readonly<Record<string, MetricTable>> = {
     'hanse.endpoints.waits_ended': counter(
       'Blocking queries ended early because too many were waiting (`TOO_MANY_WAITERS`).',
     ),
-    'hanse.client.rpc': counter('RPCs from a client agent to its servers.'),
-    'hanse.client.rpc.failed': counter('RPCs from a client agent that failed after all retries.'),
+    'consul.client.rpc': counter('RPCs from a client agent to its servers.'),
+    'consul.client.rpc.failed': counter('RPCs from a client agent that failed after all retries.'),
+    'hanse.client.rpc': counter('The same as `consul.client.rpc`.'),
+    'hanse.client.rpc.failed': counter('The same as `consul.client.rpc.failed`.'),
     'hanse.agent.cache.stale': counter(
       'Results that a client agent served from its cache because no server confirmed them.',
     ),

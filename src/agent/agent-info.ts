@@ -62,12 +62,15 @@ export function buildDebugConfig(config: RuntimeConfig, open: GrpcAddresses): Re
  * features. A closed port is reported as -1.
  */
 function consulCompatibleFields(
-  { connect, listen, ports }: RuntimeConfig,
+  { acl, connect, listen, ports }: RuntimeConfig,
   { grpc, grpcTls }: GrpcAddresses,
 ): Readonly<Record<string, unknown>> {
   const addresses = (protocol: string, hosts: readonly string[], port: number) =>
     port < 0 ? [] : hosts.map((host) => `${protocol}://${formatHostPort(host, port)}`)
   return {
+    ACLsEnabled: acl.enabled,
+    // `consul debug` requires the field. If it is false, the command skips the Go profiles, which Hanse does not have.
+    EnableDebug: false,
     ConnectEnabled: connect.enabled,
     DNSAddrs: [...addresses('tcp', listen.dns, ports.dns), ...addresses('udp', listen.dns, ports.dns)],
     DNSPort: ports.dns,

@@ -91,6 +91,7 @@ export class ServerCalls implements ServerTransport {
   /** @throws RPC_REMOTE, NO_KNOWN_SERVERS, or the error of the last server that was tried */
   async call(request: ServerCall): Promise<Buffer> {
     const { servers, clock, random, metrics } = this.#dependencies
+    metrics.count('consul.client.rpc')
     metrics.count('hanse.client.rpc')
     let backoff: Backoff | undefined
     let retryUntilMs: number | undefined
@@ -104,6 +105,7 @@ export class ServerCalls implements ServerTransport {
       } catch (error) {
         retryUntilMs ??= clock.nowMs() + this.#options.holdMs
         if (!isWorthWaiting(error, request) || clock.nowMs() >= retryUntilMs) {
+          metrics.count('consul.client.rpc.failed')
           metrics.count('hanse.client.rpc.failed')
           throw error
         }
