@@ -5,6 +5,7 @@
 import { aclError } from '#acl'
 import type { Clock, Logger, Metrics, Random } from '#base'
 import type { Endpoints } from '#endpoints'
+import { FailureLog } from '#net'
 import type { AgentBackend } from './agent-backend.ts'
 import { HttpServer, type HttpServerOptions } from './http/server.ts'
 import { TimeSlicer } from './http/time-slicer.ts'
@@ -77,6 +78,7 @@ export function createHttpApi(options: HttpApiOptions): HttpServer {
     work: new TimeSlicer(clock),
     random,
     clock,
+    failures: new FailureLog(options.log, clock),
     agentNode: agent.nodeName,
     translateWanAddresses,
   }
@@ -87,9 +89,12 @@ export function createHttpApi(options: HttpApiOptions): HttpServer {
   }
   const defaultToken = options.defaultToken ?? (() => '')
   const defaultPolicy = () => (endpoints.acl.enabled ? endpoints.acl.defaultPolicy : undefined)
+  const accessorOf = (token: string) => endpoints.accessorOf(token)
   // A client agent passes tokens on in any case, because it may not know yet that its servers enforce ACLs.
   const acl =
-    endpoints.acl.enabled || endpoints.isClientAgent ? { acl: { defaultPolicy, defaultToken, allowLargeBody } } : {}
+    endpoints.acl.enabled || endpoints.isClientAgent
+      ? { acl: { defaultPolicy, defaultToken, allowLargeBody, accessorOf } }
+      : {}
   return new HttpServer({
     ...options,
     ...acl,

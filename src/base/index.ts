@@ -55,6 +55,7 @@ export { InterruptibleSleep } from './pause.ts'
 export { type ChildProcessExit, killProcessGroupOnExit, runChildProcess, TruncatingOutputBuffer } from './program.ts'
 export { type Random, seededRandom, shuffled, systemRandom, uuid } from './random.ts'
 export { countRecomputation, type RecomputationStage } from './recomputations.ts'
+export { HIDDEN_TEXT, redactSecrets } from './redact.ts'
 export { REPLACEMENT_SUFFIX, replaceFile, replaceFileAsync } from './replace-file.ts'
 export {
   CPU_CORE_COUNT,

@@ -30,6 +30,8 @@ export interface Logger {
   info(message: string, fields?: LogFields): void
   warn(message: string, fields?: LogFields): void
   error(message: string, fields?: LogFields): void
+  /** Whether the output or a listener wants this level. It lets a hot path skip building a line. */
+  isEnabled?(level: LogLevel): boolean
   /** Returns a logger for a subcomponent: `agent` → `agent.server`. */
   named(part: string): Logger
 }
@@ -42,6 +44,8 @@ export function parseLogLevel(text: string): LogLevel | undefined {
   return LOG_LEVELS.find((level) => level === lower)
 }
 
+const RANKS: Record<LogLevel, number> = { trace: 0, debug: 1, info: 2, warn: 3, error: 4 }
+
 const TAGS: Record<LogLevel, string> = {
   trace: '[TRACE]',
   debug: '[DEBUG]',
@@ -53,7 +57,9 @@ const TAGS: Record<LogLevel, string> = {
 function textValue(value: string | number | boolean | null): string {
   const text = String(value)
   const isPlain = typeof value !== 'string' || /^[^\s"=\p{Cc}]+$/u.test(text)
-  return isPlain ? text : escapeControlCharacters(JSON.stringify(text))
+  if (isPlain) return text
+  // Some log viewers start a new line at Unicode's line and paragraph separators.
+  return escapeControlCharacters(JSON.stringify(text)).replace(/[\u2028\u2029]/g, ' ')
 }
 
 /** Formats a record as a Consul log line: time, [LEVEL], component, message and the fields, quoted if needed. */
@@ -105,14 +111,22 @@ export class LogSink {
     return () => this.#listeners.delete(listener)
   }
 
+  isEnabled(level: LogLevel): boolean {
+    const rank = RANKS[level]
+    if (rank >= RANKS[this.level]) return true
+    if (this.#listeners.size === 0) return false
+    for (const listener of this.#listeners) if (rank >= RANKS[listener.level]) return true
+    return false
+  }
+
   emit(level: LogLevel, component: string, message: string, fields: LogFields = {}): void {
-    const rank = LOG_LEVELS.indexOf(level)
-    const wanted = rank >= LOG_LEVELS.indexOf(this.level)
-    if (!wanted && this.#listeners.size === 0) return
+    if (!this.isEnabled(level)) return
+    const rank = RANKS[level]
+    const wanted = rank >= RANKS[this.level]
     const record: LogRecord = { wallMs: this.#wallMs(), level, component, message, fields }
     if (wanted) this.#write(this.#json ? formatLogAsJson(record) : formatLogAsText(record))
     for (const listener of this.#listeners) {
-      if (rank >= LOG_LEVELS.indexOf(listener.level)) {
+      if (rank >= RANKS[listener.level]) {
         listener.write(listener.json ? formatLogAsJson(record) : formatLogAsText(record))
       }
     }
@@ -125,6 +139,7 @@ export class LogSink {
       info: (message, fields) => this.emit('info', component, message, fields),
       warn: (message, fields) => this.emit('warn', component, message, fields),
       error: (message, fields) => this.emit('error', component, message, fields),
+      isEnabled: (level) => this.isEnabled(level),
       named: (part) => this.logger(`${component}.${part}`),
     }
   }

@@ -94,6 +94,8 @@ export interface Endpoints {
   localTokenNote(token: string, datacenter: string, read?: string): string | undefined
   /** Whether a token is known only to this datacenter. */
   isLocalToken(token: string): boolean
+  /** Returns a token's accessor ID or `anonymous` for the log, without a lookup. Undefined if it is not known here. */
+  accessorOf(token: string): string | undefined
 
   /** Returns the timeout of a blocking query, without jitter. @param maxQueryTimeNs - 0 for the default */
   cappedWaitMs(maxQueryTimeNs: number): number

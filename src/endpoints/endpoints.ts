@@ -65,6 +65,7 @@ import {
   rejectMisdirectedPrimaryCall,
   rejectRelayedServerCall,
 } from './routing.ts'
+import { RpcLog } from './rpc-log.ts'
 import { SnapshotManager } from './snapshot/snapshots.ts'
 import { DEFAULT_QUERY_TIMEOUTS } from './timeouts.ts'
 import { TokenResolver } from './token-resolver.ts'
@@ -91,6 +92,7 @@ export class RpcEndpoints implements Endpoints {
   readonly #site: RoutingContext
   readonly #reads: LocalReadExecutor
   readonly #audited: RpcAuditor
+  readonly #rpcLog: RpcLog
   /** The part of the call context that all calls share. */
   readonly #shared: Omit<
     CallContext,
@@ -152,6 +154,7 @@ export class RpcEndpoints implements Endpoints {
       // The cast is safe, because `args` always has the argument type that `operation` declares.
       forwardingTarget: (operation, args) => datacenterToForwardTo(operation, args as ReadOperationArgs, this.#site),
     })
+    this.#rpcLog = new RpcLog(options.log, options.clock, (token) => this.accessorOf(token))
     const served = [...allRpcOperations, ...(options.operations ?? [])]
     this.#operations = new Map(served.map((each) => [each.name, each]))
     this.#services = new Set(served.map(({ name }) => rpcServiceName(name)))
@@ -327,10 +330,13 @@ export class RpcEndpoints implements Endpoints {
       ...resolveOriginalCaller(method, context, this.datacenter),
       remoteAddress: context.client ?? context.remote,
     }
+    let decoded: OperationArgs | undefined
+    this.#rpcLog.received(operation.name, context)
     try {
       if (operation.scope !== 'here' || operation.isMovable) context.admit?.()
       if (operation.access === 'read') {
         const args = decode(operation.args, body, MSGPACK_REQUEST_LIMITS)
+        decoded = args
         const reply = await this.#audited.run(operation, args, options, () =>
           this.#handleRead(operation, args, options, isHanseAgent),
         )
@@ -338,9 +344,10 @@ export class RpcEndpoints implements Endpoints {
         return reply
       }
       const args = decode(operation.args, body, MSGPACK_REQUEST_LIMITS)
+      decoded = args
       return await this.#audited.run(operation, args, options, () => this.#handleOther(operation, args, options))
     } catch (error) {
-      this.#options.log.debug('RPC call failed', { method, from: context.remote, error: errorMessageOf(error) })
+      this.#rpcLog.failed(operation.name, decoded, context, error)
       const isDetailed = isHanseAgent && error instanceof HanseError && !codecError.is(error)
       throw isDetailed ? new Error(encodeDetailedError(error), { cause: error }) : error
     }
@@ -564,6 +571,11 @@ export class RpcEndpoints implements Endpoints {
   /** Whether a token is known only to this datacenter. */
   isLocalToken(token: string): boolean {
     return this.#tokens.isLocal(token)
+  }
+
+  accessorOf(token: string): string | undefined {
+    if (!this.acl.enabled) return undefined
+    return token === '' ? 'anonymous' : this.#tokens.accessorOf(token)
   }
 
   /**

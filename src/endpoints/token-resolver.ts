@@ -196,6 +196,12 @@ export class TokenResolver {
     }
   }
 
+  /** Returns the accessor ID of a token that is cached or stored, even if it is no longer valid. */
+  accessorOf(secret: string): string | undefined {
+    const cached = this.#resolved.get(secret)?.permissions.accessor
+    return cached ?? this.#options.state.read((tx) => tx.aclTokens.bySecret(secret)).value?.AccessorID
+  }
+
   /** Returns the token to forward to another datacenter. Local tokens are stripped. */
   forwarded(token: string): string {
     return this.isLocal(token) ? '' : token

@@ -22,6 +22,7 @@ import {
   type Metrics,
   sleep,
 } from '#base'
+import { FailureLog } from './failure-log.ts'
 import { GRPC_STATUS, type GrpcCall, GrpcError, type GrpcHandler, serveGrpc } from './grpc-server.ts'
 import { RateLimitedLog } from './limited-log.ts'
 import { listeningAddress, listenOn } from './listen.ts'
@@ -106,6 +107,7 @@ interface RunningCall {
 export class GrpcListeners {
   readonly #options: GrpcListenersOptions
   readonly #log: RateLimitedLog
+  readonly #failures: FailureLog
   readonly #servers = new Set<Server>()
   readonly #sockets = new Set<Socket>()
   /** An abort controller for each connection and each relayed call being served. */
@@ -123,6 +125,7 @@ export class GrpcListeners {
     this.#options = options
     this.#calls = new FairEvictionSet(options.limits.calls)
     this.#backgroundCalls = new FairEvictionSet(options.limits.backgroundCalls)
+    this.#failures = new FailureLog(options.log, options.clock)
     this.#log = new RateLimitedLog(options.log, options.clock)
     this.#pending = new PendingConnections({
       timeoutMs: FIRST_CALL_TIMEOUT_MS,
@@ -301,6 +304,7 @@ export class GrpcListeners {
       streamed: services.streamed,
       limits: { calls: MAX_CALLS_PER_CONNECTION, incompleteBytes: MAX_INCOMPLETE_BYTES },
       ending: connection.signal,
+      failures: this.#failures,
       clock,
       log,
       metrics,

@@ -5,8 +5,9 @@ import assert from 'node:assert/strict'
 import { once } from 'node:events'
 import { connect, createServer, type Socket } from 'node:net'
 import { after, test } from 'node:test'
-import { ManualClock, waitForAbort } from '#base'
+import { LogSink, ManualClock, waitForAbort } from '#base'
 import { eventually } from '../../test/support/eventually.ts'
+import { FailureLog } from './failure-log.ts'
 import {
   GRPC_STATUS,
   type GrpcCall,
@@ -71,6 +72,24 @@ test('serveGrpc() finishes a call with the status that its handler throws, befor
   assert.equal(String(await after.next()), 'abc')
   assert.deepEqual(await after.end(), { status: '7', text: 'ACL not found' })
   assert.deepEqual(await call(framed(Buffer.from('abcd'))).end(), { status: '13', text: 'über 100%\n' })
+})
+
+test('serveGrpc() logs a denied call without its token, and not a call that it sends elsewhere', async () => {
+  const lines: string[] = []
+  const log = new LogSink({ level: 'info', write: (line) => lines.push(line) }).logger('grpc')
+  const refuse: GrpcHandler = ({ path, metadata }) => {
+    const status = path === '/a.B/Denied' ? GRPC_STATUS.permissionDenied : GRPC_STATUS.unavailable
+    throw new GrpcError(status, `refused ${metadata('x-consul-token')}`)
+  }
+  const { call } = await serving(refuse, { log, failures: new FailureLog(log, new ManualClock()) })
+  for (const path of ['/a.B/Draining', '/a.B/Denied', '/a.B/Denied']) {
+    await call(framed(Buffer.alloc(0)), path, { 'x-consul-token': 's3cret' }).end()
+  }
+  assert.equal(lines.length, 1)
+  assert.match(
+    lines.join(),
+    /denied: protocol=grpc method=\/a.B\/Denied from=client status=7 error="refused <hidden>"$/,
+  )
 })
 
 test('serveGrpc() rejects malformed gRPC requests and keeps serving the connection', async () => {

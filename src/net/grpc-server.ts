@@ -17,10 +17,20 @@ import {
   type ServerHttp2Stream,
 } from 'node:http2'
 import type { Duplex } from 'node:stream'
-import { type Clock, errorMessageOf, type Logger, type Metrics, silentLogger, systemClock } from '#base'
+import {
+  type Clock,
+  clientNetworkKey,
+  errorMessageOf,
+  type Logger,
+  type Metrics,
+  redactSecrets,
+  silentLogger,
+  systemClock,
+} from '#base'
 import type { RelayOrigin } from '#codec'
 import { ByteAccumulator } from './chunks.ts'
 import { netError } from './errors.ts'
+import type { FailureLog } from './failure-log.ts'
 import {
   forEachGrpcMessage,
   frameGrpcMessage,
@@ -121,6 +131,14 @@ const SESSION_MEMORY_MB = 64
 const MAX_HEADER_BYTES = 16 * 1024
 /** HTTP/2 flow-control window sizes: `initial` is the protocol's default, and `wide` applies after `widenWindow()`. */
 const WINDOW_BYTES = { initial: 65_535, wide: 512 * 1024 }
+/** The statuses with which servers move clients elsewhere, or report that they lack a newer method. */
+const ROUTINE_STATUSES: ReadonlySet<GrpcStatus> = new Set([
+  GRPC_STATUS.cancelled,
+  GRPC_STATUS.aborted,
+  GRPC_STATUS.unimplemented,
+  GRPC_STATUS.unavailable,
+])
+const MAX_LOGGED_PATH_CHARACTERS = 128
 const OK = { [constants.HTTP2_HEADER_STATUS]: 200, 'content-type': 'application/grpc' }
 
 /** The client's address, and the server's logging, metrics and limits. */
@@ -128,6 +146,8 @@ export interface GrpcServerOptions {
   readonly remote: RpcRemoteAddress
   readonly clock?: Clock
   readonly log?: Logger
+  /** The log of denied and failed calls, which all connections of a port share. */
+  readonly failures?: FailureLog
   readonly metrics?: Metrics
   readonly limits?: Partial<GrpcLimits>
   /** The methods that stream their requests. */
@@ -255,7 +275,7 @@ class GrpcConnection {
     } catch (error) {
       if (stream.destroyed) return
       const status = error instanceof GrpcError ? error.status : GRPC_STATUS.internal
-      this.#log.debug('gRPC call failed', { path, from: this.#options.remote.address, error: errorMessageOf(error) })
+      this.#logFailure(path, status, errorMessageOf(error), headers['x-consul-token']?.toString() ?? '')
       finish(stream, status, errorMessageOf(error))
     } finally {
       // Discard buffered and future request data, which no longer counts against any memory limit. A client can keep
@@ -263,6 +283,25 @@ class GrpcConnection {
       received.close()
       stream.resume()
     }
+  }
+
+  #logFailure(path: string, status: GrpcStatus, error: string, token: string): void {
+    const { failures, remote } = this.#options
+    const fields = () => ({ protocol: 'grpc', method: redactSecrets(path, [token]), from: remote.address, status })
+    if (failures === undefined || ROUTINE_STATUSES.has(status)) {
+      if (this.#log.isEnabled?.('debug'))
+        this.#log.debug('gRPC call failed', { ...fields(), error: redactSecrets(error, [token]) })
+      return
+    }
+    const isDenied = status === GRPC_STATUS.permissionDenied || status === GRPC_STATUS.unauthenticated
+    failures.request({
+      source: clientNetworkKey(remote.address),
+      subject: path.slice(0, MAX_LOGGED_PATH_CHARACTERS),
+      outcome: isDenied ? 'denied' : 'failed',
+      error,
+      secrets: [token],
+      fields,
+    })
   }
 
   /** Reads the single message of a unary request. @throws GrpcError */

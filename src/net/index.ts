@@ -18,6 +18,7 @@ export {
   toTcpDialError,
 } from './dial.ts'
 export { isLocalLimitError, netError, UnknownMethodError } from './errors.ts'
+export { FailureLog } from './failure-log.ts'
 export { type GrpcClientCall, GrpcClientConnection, readGrpcResponses } from './grpc-client.ts'
 export { frameGrpcMessage, GRPC_PREFIX_BYTES, readChunk } from './grpc-messages.ts'
 export { GrpcListeners, type GrpcServices, type GrpcTls } from './grpc-ports.ts'

@@ -87,6 +87,7 @@ export function rateLimitedLogger(log: Logger, clock: Clock = systemClock): Logg
     info: (message, fields) => log.info(message, fields),
     warn: (message, fields) => limited.warn(message, message, fields),
     error: (message, fields) => limited.error(message, message, fields),
+    isEnabled: (level) => log.isEnabled?.(level) === true,
     named: (part) => rateLimitedLogger(log.named(part), clock),
   }
 }

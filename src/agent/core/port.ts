@@ -26,6 +26,7 @@ import {
 import type { Gossip } from '#gossip'
 import {
   type ConnectionInfo,
+  FailureLog,
   type GrpcCall,
   type GrpcListeners,
   RateLimitedLog,
@@ -110,6 +111,7 @@ export async function listenOnServerPort(
   const { config, identity, tls } = options
   const log = logSink.logger('agent.server.rpc')
   const limitedLog = new RateLimitedLog(log, clock)
+  const failures = new FailureLog(log, clock)
   const memory = new RequestMemoryBudget({ metrics })
   const { gate, direct, activation } = parts.link
   const turns = new PerTickTaskLimiter(MAX_CALLS_PER_TICK)
@@ -219,7 +221,14 @@ export async function listenOnServerPort(
           if (call.path === GRPC_TRUST_BUNDLES_PATH) return bundles.serve(call)
           return serveSubscription(endpoints, call, () => parts.standing?.admitCall(info))
         }
-        serveGrpc(stream, serve, { remote: info.remote, streamed: STREAMED_RELAYED_METHODS, clock, log, metrics })
+        serveGrpc(stream, serve, {
+          remote: info.remote,
+          streamed: STREAMED_RELAYED_METHODS,
+          clock,
+          log,
+          failures,
+          metrics,
+        })
       },
       snapshot: (stream, { peerNames, remote }) => {
         const { endpoints } = parts

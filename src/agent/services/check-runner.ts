@@ -52,6 +52,8 @@ export interface CheckRunnerDependencies extends ProbeEnvironment {
   readonly random: Random
   readonly log: Logger
   readonly onResult: (checkId: string, result: ProbeResult) => void
+  /** Called for a failure that does not count towards the check's status yet. */
+  readonly onToleratedFailure?: (spec: CheckSpec, result: ProbeResult) => void
   /** Maximum size of a check's stored output (`check_output_max_size`). */
   readonly maxOutputBytes?: number | undefined
 }
@@ -196,6 +198,7 @@ export class CheckRunner {
       // A new check is retried faster than its interval. Count the failures of those retries as a single failure,
       // because the thresholds assume results that are one interval apart.
       if (wasSpread || running.failures === 0 || result.status !== 'critical') this.#applyThresholds(running, result)
+      else this.#dependencies.onToleratedFailure?.(spec, result)
     }
     this.#fillSlots()
   }
@@ -233,5 +236,6 @@ export class CheckRunner {
     const beforeWarning = type.FailuresBeforeWarning > 0 ? type.FailuresBeforeWarning : type.FailuresBeforeCritical
     if (running.failures >= type.FailuresBeforeCritical) this.#dependencies.onResult(id, result)
     else if (running.failures >= beforeWarning) this.#dependencies.onResult(id, { ...result, status: 'warning' })
+    else this.#dependencies.onToleratedFailure?.(running.spec, result)
   }
 }

@@ -10,6 +10,7 @@ import { type Clock, type Logger, NS_PER_MS, type Random, type Timer } from '#ba
 import { isCheckStatus, isProbedCheckKind, type ProbeResult } from '#checks'
 import type { HealthCheck, NodeService } from '#codec'
 import { type AliasCheckTarget, evaluateAliasCheck } from './alias-checks.ts'
+import { CheckFailureLog } from './check-log.ts'
 import { CheckRunner, type ProbeEnvironment } from './check-runner.ts'
 import type { AliasTargetWatch, DatacenterView } from './datacenter-view.ts'
 import { type CheckSpec, initialCheckRecord } from './definitions.ts'
@@ -76,6 +77,7 @@ export class LocalChecks {
    */
   readonly #aliases = new Map<string, Set<string>>()
   readonly #runner: CheckRunner
+  readonly #failures: CheckFailureLog
   /** The watches of the alias checks that mirror other nodes, by check ID. */
   readonly #remoteTargets = new Map<string, AliasTargetWatch>()
   /** The IDs of the checks whose status is only their initial one. Undefined after `endStartup()`. */
@@ -85,10 +87,16 @@ export class LocalChecks {
   constructor(options: LocalChecksOptions, dependencies: LocalChecksDependencies) {
     this.#options = options
     this.#dependencies = dependencies
+    this.#failures = new CheckFailureLog(
+      dependencies.log,
+      dependencies.clock,
+      () => options.discardsOutput?.() === true,
+    )
     this.#runner = new CheckRunner({
       ...dependencies,
       ...(options.probes ?? { env: {} }),
       maxOutputBytes: options.checkOutputMaxBytes,
+      onToleratedFailure: (spec, result) => this.#failures.record(spec, result),
       onResult: (id, result) => {
         if (this.report(id, result) && this.get(id)?.spec?.kind === 'ttl') dependencies.onTtlExpired(id, result)
       },
@@ -178,6 +186,7 @@ export class LocalChecks {
     this.#runner.stop(id)
     this.#watchRemoteTarget(id)
     this.#withoutResult?.delete(id)
+    this.#failures.forget(id)
     this.#changed(entry.record.ServiceID)
   }
 
@@ -200,6 +209,7 @@ export class LocalChecks {
     const entry = this.#entries.get(id)
     if (!entry) return false
     if (this.#withoutResult?.delete(id)) this.#onResult()
+    if (entry.spec) this.#failures.record(entry.spec, result)
     const turned = entry.record.Status !== result.status
     if (!this.#set(entry, result)) return false
     if (turned) this.#dependencies.log.info('check status changed', { check: id, status: result.status })

@@ -12,6 +12,8 @@ import {
 } from '#base'
 import { CacheAdmissionFilter, DnsCache, MAX_DNS_CACHE_KEY_BYTES, type WorkerCacheableDnsEntry } from '#cache'
 import type { Endpoints } from '#endpoints'
+import type { FailureLog } from '#net'
+import { logDnsDenial } from './denial-log.ts'
 import { type DnsTransport, encodeWithinSizeLimit } from './encode-answer.ts'
 import { CnameResolver, type DnsQueryContext, MAX_CNAME_CHAIN_LENGTH } from './host-names.ts'
 import { parseDnsLookup } from './lookup.ts'
@@ -42,6 +44,8 @@ export interface DnsResponderOptions {
   readonly clock: Clock
   readonly random: Random
   readonly log: Logger
+  /** The log of lookups that ACLs deny. */
+  readonly failures?: FailureLog
   readonly metrics: Metrics
   /** Returns the default ACL token, used if the client sends none. */
   readonly token?: () => string
@@ -203,7 +207,11 @@ export class DnsResponder {
         return found.then((late) => (late.rcode === RCODE.NOERROR ? late : FORWARD_TO_RECURSORS))
       if (found.rcode === RCODE.NXDOMAIN) return 'foreign'
     }
-    const follow = (known: DnsLookupResult) => this.#hosts.follow(question, known, queryContext, settings)
+    const follow = (known: DnsLookupResult) => {
+      const { endpoints, failures } = this.#options
+      if (failures && known.rcode === RCODE.NXDOMAIN) void logDnsDenial({ endpoints, failures }, lookup, queryContext)
+      return this.#hosts.follow(question, known, queryContext, settings)
+    }
     return found instanceof Promise ? found.then(follow) : follow(found)
   }
 

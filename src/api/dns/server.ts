@@ -4,7 +4,7 @@
 import { createSocket, type RemoteInfo, type Socket as UdpSocket } from 'node:dgram'
 import { createServer, type Server, type Socket } from 'node:net'
 import { clientNetworkKey, errorMessageOf, FairEvictionSet } from '#base'
-import { listeningAddress, listenOn, rateLimitedLogger, toListenError } from '#net'
+import { FailureLog, listeningAddress, listenOn, rateLimitedLogger, toListenError } from '#net'
 import type { HttpListener } from '../http/ports.ts'
 import { DnsResponder, type DnsResponderOptions } from './responder.ts'
 import { DEFAULT_DNS_SETTINGS, type DnsSettings } from './settings.ts'
@@ -18,7 +18,7 @@ export const MAX_TCP_CONNECTIONS = 1024
 const RECEIVE_BUFFER_BYTES = 1024 * 1024
 
 /** Options of the DNS server. Omitted settings take their defaults. */
-export interface DnsServerOptions extends DnsResponderOptions {
+export interface DnsServerOptions extends Omit<DnsResponderOptions, 'failures'> {
   readonly settings?: Partial<DnsSettings>
   /** Whether worker threads also listen on the UDP ports. */
   readonly isShared?: boolean
@@ -35,7 +35,8 @@ export class DnsServer {
 
   constructor(options: DnsServerOptions) {
     this.#options = { ...options, log: rateLimitedLogger(options.log, options.clock) }
-    this.#responder = new DnsResponder(this.#options, { ...DEFAULT_DNS_SETTINGS, ...options.settings })
+    const failures = new FailureLog(options.log, options.clock)
+    this.#responder = new DnsResponder({ ...this.#options, failures }, { ...DEFAULT_DNS_SETTINGS, ...options.settings })
   }
 
   configure(settings: Partial<DnsSettings>): void {

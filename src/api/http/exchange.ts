@@ -4,6 +4,7 @@
 import type { Clock, HanseError } from '#base'
 import type { CachedRequest, ReadRequestClient } from './read-plan.ts'
 import type { RequestLatencyMetric } from './request-latency.ts'
+import type { HttpRequestLog } from './request-log.ts'
 import type { ApiResponse } from './response.ts'
 
 export abstract class HttpExchange implements ReadRequestClient {
@@ -12,6 +13,9 @@ export abstract class HttpExchange implements ReadRequestClient {
    * series.
    */
   times: RequestLatencyMetric | undefined
+  log: HttpRequestLog | undefined
+  /** Whether the handler threw an error that it was not meant to throw. */
+  hasCrashed = false
   readonly #clock: Clock
   readonly #startedMs: number
   #controller: AbortController | undefined
@@ -25,6 +29,8 @@ export abstract class HttpExchange implements ReadRequestClient {
   /** The request target: path and query string, as sent. */
   abstract readonly target: string
   abstract readonly remoteAddress: string
+  /** Whether the client has disconnected. */
+  abstract readonly isGone: boolean
 
   /** Returns the value of a request header. @param name - the header name, in lower case */
   abstract header(name: string): string | undefined
@@ -68,7 +74,9 @@ export abstract class HttpExchange implements ReadRequestClient {
   }
 
   deliver(response: ApiResponse): void {
-    this.times?.add(this.#clock.nowMs() - this.#startedMs)
+    const latencyMs = this.#clock.nowMs() - this.#startedMs
+    this.times?.add(latencyMs)
+    this.log?.responded(this, response, latencyMs)
     this.write(response)
   }
 }

@@ -43,6 +43,10 @@ export class FastPathExchange extends HttpExchange {
     return this.#state === 'due'
   }
 
+  get isGone(): boolean {
+    return this.#state === 'left'
+  }
+
   get method(): string {
     return this.#request.method
   }

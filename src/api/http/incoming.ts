@@ -57,6 +57,10 @@ export class NodeHttpExchange extends HttpExchange {
     return this.request.socket.remoteAddress ?? ''
   }
 
+  get isGone(): boolean {
+    return this.response.destroyed || this.request.socket.destroyed
+  }
+
   header(name: string): string | undefined {
     const value = this.request.headers[name]
     return Array.isArray(value) ? value.join(', ') : value

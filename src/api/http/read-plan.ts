@@ -19,6 +19,7 @@ import { cacheHeaders } from './cache-control.ts'
 import { GZIP_MIN_BYTES, gzipIncrementally, withGzipHeaders } from './gzip.ts'
 import { encodeJsonBytes, encodeJsonListIncrementally } from './json-bytes.ts'
 import type { RequestLatencyMetric } from './request-latency.ts'
+import type { LoggedRequest } from './request-log.ts'
 import { type ApiResponse, COMMON_RESPONSE_HEADERS, errorResponse, type HeaderList } from './response.ts'
 import { chainMaybePromise, type TimeSlicer } from './time-slicer.ts'
 
@@ -102,6 +103,7 @@ export interface CachedRequest {
   readonly gzip: boolean
   /** The agent's default token, if the plan uses it because the request has no token. */
   readonly defaultToken: string | undefined
+  readonly logged: LoggedRequest
 }
 
 /** Headers of a read's error response. */

@@ -14,7 +14,13 @@ const times = new RequestLatencyMetric(new Metrics(), { method: 'GET', path: 'x'
 function answeredBy(plan: { readonly heldBytes: number }): CachedRequest {
   const answer = errorResponse(new Error('x'))
   const whole = { serve: () => answer, cachedResponse: () => answer, share: () => undefined }
-  return { plan: Object.assign(plan, whole), times, gzip: false, defaultToken: undefined }
+  return {
+    plan: Object.assign(plan, whole),
+    times,
+    gzip: false,
+    defaultToken: undefined,
+    logged: { method: 'GET', target: '/', token: '' },
+  }
 }
 
 const get = (path: string) => `GET ${path} HTTP/1.1\r\nHost: x\r\n\r\n`

@@ -11,7 +11,6 @@ import {
   type CidrMatcher,
   type Clock,
   createCidrMatcher,
-  errorMessageOf,
   HanseError,
   type Logger,
   type Metrics,
@@ -34,6 +33,7 @@ import { type HttpListener, HttpListeners, type ListenAddress } from './ports.ts
 import type { CachedRequest } from './read-plan.ts'
 import { extractRequestToken, hasQueryFlag, parseDatacenterParam } from './request.ts'
 import { RequestLatencyMetric } from './request-latency.ts'
+import { HttpRequestLog } from './request-log.ts'
 import {
   type ApiResponse,
   COMMON_RESPONSE_HEADERS,
@@ -101,6 +101,8 @@ export interface HttpAclOptions {
   readonly defaultToken: () => string
   /** Called before a large body is read. @throws HanseError if the token is unknown or has no write permissions */
   readonly allowLargeBody: (token: string) => Promise<void>
+  /** Returns a token's accessor ID for the log, if it is known. */
+  readonly accessorOf?: (token: string) => string | undefined
 }
 
 /** A response that worker threads may serve for the same request until it is invalidated. */
@@ -120,6 +122,7 @@ export class HttpServer {
   readonly limits: HttpLimits
   readonly #options: HttpServerOptions
   readonly #table: RouteTable
+  readonly #requestLog: HttpRequestLog
   readonly #times = new Map<Route, Map<string, RequestLatencyMetric>>()
   readonly #fastPath: HttpFastPath
   readonly #connections: ConnectionLimiter
@@ -141,6 +144,13 @@ export class HttpServer {
     const { hasFastPath = true, isShared = false } = options
     this.#options = options
     this.#table = new RouteTable(options.routes)
+    this.#requestLog = new HttpRequestLog({
+      log: given.log,
+      clock: given.clock,
+      routes: this.#table,
+      defaultToken: () => given.acl?.defaultToken() ?? '',
+      accessorOf: (token) => given.acl?.accessorOf?.(token),
+    })
     this.#fastPath = new HttpFastPath({
       ...options,
       maxHeadBytes: Math.min(options.maxHeaderBytes || MAX_FAST_PATH_HEAD_BYTES, MAX_FAST_PATH_HEAD_BYTES),
@@ -258,7 +268,11 @@ export class HttpServer {
     const response = cached.plan.cachedResponse(cached.gzip)
     if (response === undefined || !this.#writer.writeCached(response, socket)) return false
     this.#connections.closeIfUndrained(socket)
-    cached.times.add(clock.nowMs() - startedMs)
+    const latencyMs = clock.nowMs() - startedMs
+    cached.times.add(latencyMs)
+    if (this.#requestLog.logsEveryRequest) {
+      this.#requestLog.finished(cached.logged, socket.remoteAddress ?? '', response.status, latencyMs)
+    }
     return true
   }
 
@@ -291,6 +305,7 @@ export class HttpServer {
   }
 
   #handle(exchange: HttpExchange, cached?: CachedRequest): void {
+    exchange.log = this.#requestLog
     if (this.#options.isServing?.() === false) {
       exchange.deliver(errorResponse(endpointError('NO_CLUSTER_LEADER', {})))
     } else if (cached !== undefined && this.#isForCaller(cached)) this.#serve(cached, exchange)
@@ -300,6 +315,7 @@ export class HttpServer {
   /** Runs the handler for a fast-path request. @returns false if the request must take the slow path */
   #handleDirect(exchange: FastPathExchange, cached: CachedRequest | undefined): boolean {
     if (this.#options.isServing?.() === false || !this.#writer.canWriteDirect) return false
+    exchange.log = this.#requestLog
     if (cached !== undefined && this.#isForCaller(cached)) {
       this.#serve(cached, exchange)
       return true
@@ -357,7 +373,8 @@ export class HttpServer {
       const plan = handler.plan({ rest, query, datacenter: parseDatacenterParam(query), pretty, token, bringsToken })
       const times = exchange.times ?? this.#timesOf(route, exchange.method)
       const defaultToken = acl === undefined || bringsToken ? undefined : token
-      this.#serve({ plan, times, gzip: exchange.gzip, defaultToken }, exchange)
+      const logged = { method: exchange.method, target: exchange.target, token }
+      this.#serve({ plan, times, gzip: exchange.gzip, defaultToken, logged }, exchange)
       return
     }
     const request = new ParsedRequest(exchange, { rest, query, pretty, token, bringsToken }, this.#allowLargeBody)
@@ -373,6 +390,7 @@ export class HttpServer {
    */
   #stream(handler: StreamHandler, request: ParsedRequest, exchange: NodeHttpExchange): void {
     this.#connections.closeIfUnread(exchange.response)
+    if (this.#requestLog.logsEveryRequest) this.#requestLog.streams(exchange)
     const begun = handler.run(request, exchange.response)
     if (begun instanceof Promise) begun.catch((thrown) => this.#fail(thrown, exchange))
   }
@@ -409,9 +427,7 @@ export class HttpServer {
   }
 
   #fail(thrown: unknown, exchange: HttpExchange): void {
-    if (!(thrown instanceof HanseError)) {
-      this.#options.log.error('request failed', { method: exchange.method, error: errorMessageOf(thrown) })
-    }
+    exchange.hasCrashed = !(thrown instanceof HanseError)
     // After TOO_MANY_CHUNKS, close the connection, because discarding the remaining chunks would be as expensive as
     // reading the earlier ones.
     exchange.deliver(errorResponse(thrown, apiError.is(thrown, 'TOO_MANY_CHUNKS') ? ['Connection', 'close'] : []))

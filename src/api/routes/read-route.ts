@@ -5,6 +5,7 @@ import type { Clock, Random } from '#base'
 import type { QueryMeta, QueryOptions } from '#codec'
 import type { ReadOperation } from '#endpoints'
 import { isNamespaceName, qualifiedName } from '#mesh'
+import type { FailureLog } from '#net'
 import { apiError } from '../errors.ts'
 import { parseReadOptions, type ReadOptions } from '../http/read-options.ts'
 import {
@@ -22,6 +23,7 @@ export interface RouteContext extends ReadPlanContext, Pick<WanTranslationContex
   readonly agentNode: string
   readonly clock: Clock
   readonly random: Random
+  readonly failures: FailureLog
 }
 
 /** The arguments common to every read: the target datacenter, the token and the query options. */

@@ -3,7 +3,7 @@
  * an HTTP client.
  */
 import { request } from 'node:http'
-import { errorMessageOf, Metrics, seededRandom, silentLogger, systemClock } from '#base'
+import { errorMessageOf, type Logger, Metrics, seededRandom, silentLogger, systemClock } from '#base'
 import { AcknowledgementsReply, NodeService, ProxiesReply } from '#codec'
 import {
   ACLS_DISABLED_SETTINGS,
@@ -58,6 +58,7 @@ export async function twoDatacenters(
     readonly acl?: Partial<AclSettingsAndTokens>
     readonly waits?: QueryTimeouts
     readonly maxValueBytes?: number
+    readonly log?: Logger
   } = {},
 ): Promise<TwoDatacenters> {
   const members = new Map<string, Datacenter>()
@@ -71,6 +72,7 @@ export async function twoDatacenters(
     const events: Datacenter['events'] = []
     const endpoints = new RpcEndpoints({
       ...base,
+      log: options.log ?? silentLogger,
       datacenter: name,
       primaryDatacenter: 'dc1',
       state,

@@ -185,6 +185,11 @@ export class ForwardingEndpoints implements Endpoints {
     return this.#tokens.isLocal(token)
   }
 
+  accessorOf(token: string): string | undefined {
+    if (!this.acl.enabled) return undefined
+    return token === '' ? 'anonymous' : this.#tokens.accessorOf(token)
+  }
+
   cappedWaitMs(maxQueryTimeNs: number): number {
     return blockingQueryWaitMs(this.#waits, maxQueryTimeNs)
   }

@@ -131,6 +131,11 @@ export class TokenCache {
     return () => timer.cancel()
   }
 
+  /** Returns the accessor ID of a cached token. */
+  accessorOf(token: string): string | undefined {
+    return this.#tokens.get(token)?.permissions.accessor
+  }
+
   /** Whether a token is cached, and local to this datacenter. */
   isLocal(token: string): boolean {
     return this.#tokens.get(token)?.isLocal === true
