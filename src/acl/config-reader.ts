@@ -17,11 +17,11 @@ export function authMethodConfigError(problem: string): HanseError {
 export class AuthMethodConfigReader {
   readonly #values = new Map<string, ConfigValue>()
 
-  /** Creates a reader for `config`. @throws HanseError AUTH_METHOD_INVALID if a key is not in `known` */
+  /** Creates a reader for `config`. @throws HanseError AUTH_METHOD_UNKNOWN_KEY if a key is not in `known` */
   constructor(config: Config | null, known: readonly string[]) {
     for (const [key, value] of Object.entries(config ?? {})) {
       const name = known.find((candidate) => candidate.toLowerCase() === key.toLowerCase())
-      if (name === undefined) throw authMethodConfigError(`Config has an unknown key "${key}"`)
+      if (name === undefined) throw aclError('AUTH_METHOD_UNKNOWN_KEY', { key })
       this.#values.set(name, value)
     }
   }

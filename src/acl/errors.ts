@@ -109,6 +109,10 @@ export const aclError = errorTable({
     status: 500,
     message: ({ problem }: { problem: string }) => `Invalid Auth Method: ${problem}`,
   },
+  AUTH_METHOD_UNKNOWN_KEY: {
+    status: 400,
+    message: ({ key }: { key: string }) => `Invalid Auth Method: Config has an unknown key "${key}"`,
+  },
   BINDING_RULE_INVALID: {
     status: 500,
     message: ({ problem }: { problem: string }) => `Invalid Binding Rule: ${problem}`,

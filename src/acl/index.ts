@@ -65,7 +65,7 @@ export {
   policiesForDatacenter,
   refreshAclLinks,
 } from './resolve.ts'
-export { hidesRulesInComment, type PolicyRules, parsePolicyRules } from './rules.ts'
+export { findIgnoredRules, hidesRulesInComment, type PolicyRules, parsePolicyRules } from './rules.ts'
 export { type AclObjectLookup, validateAclLookupId } from './stored-objects.ts'
 export { builtinPolicyTemplates, checkTemplateVariables, getPolicyTemplate } from './templated-policies.ts'
 export {

@@ -362,8 +362,8 @@ test('invalid JWT auth method configs are rejected', () => {
     { ...keys, ClaimMappings: ['a'] },
     { ...keys, BoundAudiences: 'x' },
     { ...keys, ClockSkewLeeway: 'soon' },
-    { ...keys, BoundIssuers: ['x'] },
   ]
+  assert.throws(() => methodOf({ ...keys, BoundIssuers: ['x'] }), { status: 400, message: /"BoundIssuers"/ })
   for (const config of configs) {
     assert.throws(() => methodOf(config), { code: 'AUTH_METHOD_INVALID', status: 500 }, JSON.stringify(config))
   }

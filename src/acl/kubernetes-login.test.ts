@@ -209,11 +209,11 @@ test('prepareAuthMethod() rejects the recorded invalid requests and unusable con
     { ...good, Config: { ...Config, CACert: 'x' } },
     { ...good, Config: { ...Config, ServiceAccountJWT: '' } },
     { ...good, Config: { ...Config, ServiceAccountJWT: 'x' } },
-    { ...good, Config: { ...Config, Hots: 'x' } },
     { ...good, Config: null },
   ]) {
     assert.throws(() => write(given), { code: 'AUTH_METHOD_INVALID', status: 500 }, JSON.stringify(given))
   }
+  assert.throws(() => write({ ...good, Config: { ...Config, Hots: 'x' } }), { status: 400, message: /"Hots"/ })
   assert.throws(() => write({ Name: 'k8s', Type: 'jwt', Config: {} }, true, stored), /type is not permitted/)
 })
 

@@ -2,8 +2,8 @@
  * Parses an ACL policy's rules from HCL or JSON into typed rules.
  *
  * `acl = "write"` applies to a resource without names. `key "a" {…}` and `key_prefix "a/" {…}` match by exact name and
- * by prefix. Levels are case-insensitive. As in the test vectors, unknown resources are ignored, because a policy may
- * be written for a newer server. `sentinel` and `identity` blocks are ignored too, whatever they contain.
+ * by prefix. Levels are case-insensitive. Unknown resources, `sentinel` and `identity` blocks are ignored, because a
+ * stored policy may come from Consul or a newer server. `findIgnoredRules()` lets the HTTP API reject them in a write.
  *
  * Source: test/vectors/http-acl.json "acl policy"; the public ACL rules reference.
  */
@@ -75,6 +75,46 @@ const LONE_CR = /\r(?!\n)/
 /** Whether rules follow a comment that ends in a lone CR, where Consul and earlier releases do not see them. */
 export function hidesRulesInComment(text: string): boolean {
   return LONE_CR.test(text) && !isDeepStrictEqual(tryRules(text, false), tryRules(text, true))
+}
+
+/** A key in a policy's rules that has no effect. */
+export interface IgnoredRule {
+  readonly path: string
+  /** Whether the key denies something, or narrows the rule that contains it. */
+  readonly restricts: boolean
+}
+
+/** Lists the keys that `parsePolicyRules()` ignores. Returns none for invalid rules, which that function reports. */
+export function findIgnoredRules(text: string): readonly IgnoredRule[] {
+  try {
+    return Object.entries(parseText(text, true)).flatMap(([word, value]) => ignoredKeysOf(word, value))
+  } catch (thrown) {
+    if (aclError.is(thrown)) return []
+    throw thrown
+  }
+}
+
+function ignoredKeysOf(word: string, value: RuleValue): readonly IgnoredRule[] {
+  const keyword = word.toLowerCase()
+  if (UNNAMED_ACL_RESOURCES.some((resource) => resource === keyword)) return []
+  const resource = NAMED_ACL_RESOURCES.find((name) => keyword === name || keyword === `${name}_prefix`)
+  if (resource === undefined) return [{ path: word, restricts: denies(value) }]
+  // Hanse has no workload identities, so their rules have nothing to restrict.
+  if (resource === 'identity') return []
+  const known = resource === 'service' ? ['policy', 'intentions'] : ['policy']
+  return blocks(resource, value).flatMap(([name, body]) =>
+    Object.entries(body)
+      .filter(([key]) => !known.includes(key.toLowerCase()))
+      .map(([key, inner]) => ({
+        path: `${word}.${name}.${key}`,
+        restricts: denies(inner) || (inner !== '' && /sentinel|datacent|namespace|partition/i.test(key)),
+      })),
+  )
+}
+
+function denies(value: RuleValue): boolean {
+  if (typeof value === 'string') return value.toLowerCase() === 'deny'
+  return typeof value === 'object' && value !== null && Object.values(value).some(denies)
 }
 
 function tryRules(text: string, commentsSpanCr: boolean): PolicyRules | undefined {

@@ -17,6 +17,7 @@ export function configuredAclSettings({ acl, nodeName }: RuntimeConfig, tokens: 
     tokenTtlMs: acl.tokenTtlMs,
     keyListPolicy: acl.enableKeyListPolicy,
     restrictsAddressClaims: acl.restrictAddressClaims,
+    rejectsUnknownFields: acl.rejectUnknownFields,
     recovery() {
       const all = [tokens.get('agent_recovery'), recoveryToken]
       const ofFiles = tokens.isConfigured('agent_recovery') ? all : [recoveryToken]

@@ -82,6 +82,8 @@ export function resolveDefaults(generation = '') {
     narrowsOnRejectedEdit: since('0.3'),
     /** A healthy proxy on a machine that never connects is a problem. `consul connect proxy` works without connecting. */
     expectsAllProxies: since('0.4'),
+    /** ACL writes reject all unknown fields, and not only those that look like a restriction. */
+    strictAclWrites: since('0.4'),
   } as const
 }
 /** The options of a generation. */

@@ -14,8 +14,10 @@ import { cliError } from './errors.ts'
 export class AgentApi {
   readonly #client: HttpClient
   readonly #signal: AbortSignal
+  readonly #warn: CommandContext['warn'] | undefined
 
-  constructor(client: HttpClient, signal: AbortSignal) {
+  constructor(client: HttpClient, signal: AbortSignal, warn?: CommandContext['warn']) {
+    this.#warn = warn
     this.#client = client
     this.#signal = signal
   }
@@ -56,9 +58,12 @@ export class AgentApi {
     body: unknown,
     query: QueryParams = {},
   ): Promise<T> {
-    return this.#withErrorPrefix(errorPrefix, () =>
-      this.#client.send(method, resource, { query, body, signal: this.#signal }),
-    )
+    return this.#withErrorPrefix(errorPrefix, async () => {
+      const response = await this.#client.expect(method, resource.path, { query, body, signal: this.#signal })
+      const ignored = response.headers['x-hanse-ignored-fields']
+      if (ignored) this.#warn?.(`WARNING: the agent ignored these unknown fields: ${ignored}`)
+      return this.#client.decode(resource, response, method)
+    })
   }
 
   /** Sends a request and fails unless the status is 200. @throws REQUEST_FAILED */
@@ -119,7 +124,7 @@ export async function withAgentApi(
 ): Promise<number> {
   const client = createApiClient(context)
   try {
-    return await run(new AgentApi(client, context.signal))
+    return await run(new AgentApi(client, context.signal, context.warn))
   } finally {
     client.close()
   }

@@ -23,6 +23,8 @@ export interface AclSettingsAndTokens {
   readonly keyListPolicy: boolean
   /** Whether claiming an address for a service requires `mesh:write`. */
   readonly restrictsAddressClaims: boolean
+  /** Whether ACL writes reject all unknown fields, and not only those that look like a restriction. */
+  readonly rejectsUnknownFields: boolean
   /**
    * Whether a secondary datacenter replicates the primary's tokens. Local tokens and logins require token replication.
    */
@@ -59,6 +61,7 @@ export const ACLS_DISABLED_SETTINGS: AclSettingsAndTokens = {
   tokenTtlMs: 30_000,
   keyListPolicy: false,
   restrictsAddressClaims: false,
+  rejectsUnknownFields: false,
   replicatesTokens: false,
   hasInitialManagement: false,
   replicationToken: () => '',

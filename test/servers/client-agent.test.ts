@@ -75,13 +75,14 @@ async function secureDatacenter(t: TestContext) {
     }
     writeFileSync(file, JSON.stringify(config))
   }
+  const clientLog: string[] = []
   const startClient = async (settings: Settings = {}) => {
     configure(settings)
     const load = () => loadConfig({ args: ['-config-file', file] })
     const logSink = new LogSink({
       level: 'debug',
       json: false,
-      write() {},
+      write: (line) => void clientLog.push(line),
     })
     const dependencies = { logSink, clock: systemClock, random: systemRandom }
     const client = await startAgent({ config: load().config, reloadConfig: load }, dependencies)
@@ -89,7 +90,7 @@ async function secureDatacenter(t: TestContext) {
     return client
   }
   const saved = () => JSON.parse(readFileSync(join(dataDir, 'auto-encrypt.json'), 'utf8'))
-  return { root, ca, ca_file, dataDir, servers, first, configure, startClient, saved }
+  return { root, ca, ca_file, dataDir, servers, first, configure, startClient, saved, clientLog }
 }
 
 const serves = (agent: RunningAgent) => eventually('the agent serves', () => api(agent, 'GET', 'catalog/nodes'))
@@ -336,3 +337,27 @@ longTest(
     assert.deepEqual(new Set(await signers()), new Set((await roots()).Roots.map(({ SigningKeyID }) => SigningKeyID)))
   },
 )
+
+test("a client agent logs denials and failing checks, and rejects unknown ACL fields as its servers' defaults say", async (t) => {
+  const { startClient, clientLog } = await secureDatacenter(t)
+  const [closed] = await findFreePorts(1)
+  const check = { id: 'down', name: 'down', tcp: `127.0.0.1:${closed}`, interval: '1h', failures_before_critical: 3 }
+  const client = await startClient({ defaults: '0.3', check })
+  await serves(client)
+  const unknown = await request(client, 'PUT', 'acl/token', { Comment: 'x' })
+  assert.deepEqual(unknown, { status: 400, text: 'Token decoding failed: json: unknown field "Comment"' })
+
+  const { AccessorID } = await api(client, 'GET', 'acl/token/self', undefined, AGENT_TOKEN)
+  assert.equal((await request(client, 'PUT', 'kv/denied', '1', AGENT_TOKEN)).status, 403)
+  assert.match(clientLog.join('\n'), new RegExp(`WARN.*denied: method=PUT path=/v1/kv/denied .*accessor=${AccessorID}`))
+  await eventually('the check is logged', () => clientLog.some((line) => /INFO.*check=down .*refused/.test(line)))
+  assert.ok(!clientLog.some((line) => line.includes(AGENT_TOKEN) || line.includes(ROOT_TOKEN)))
+
+  const { DebugConfig } = await api<{ DebugConfig: Settings }>(client, 'GET', 'agent/self')
+  assert.equal(DebugConfig['EnableDebug'], false)
+  await eventually('both names count the failed RPC', async () => {
+    await request(client, 'PUT', 'kv/denied', '1', AGENT_TOKEN)
+    const { text } = await request(client, 'GET', 'agent/metrics')
+    return text.includes('consul.client.rpc.failed') && text.includes('hanse.client.rpc.failed')
+  })
+})

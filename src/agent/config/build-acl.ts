@@ -29,6 +29,7 @@ export function buildAclConfig(reader: ConfigTreeReader, defaults: Defaults): Ac
     enableTokenPersistence: reader.bool('acl.enable_token_persistence'),
     enableKeyListPolicy: reader.bool(named('enable_key_list_policy', 'acl_enable_key_list_policy')),
     restrictAddressClaims: reader.bool('acl.restrict_address_claims', defaults.restrictedAddressClaims),
+    rejectUnknownFields: reader.bool('acl.reject_unknown_fields', defaults.strictAclWrites),
     intentionPolicy: intentionPolicy === 'allow' || intentionPolicy === 'deny' ? intentionPolicy : undefined,
     tokens: tokensOf(reader),
   }

@@ -42,6 +42,11 @@ export const ACL_CONFIG_KEYS: ConfigKeyTable = {
     enable_key_list_policy: supportedKey('bool', 'Require the `list` permission, not just `read`, to list keys', {
       default: false,
     }),
+    reject_unknown_fields: supportedKey(
+      'bool',
+      'Reject every unknown field in an ACL write, and not only those that look like a restriction',
+      { unset: 'true with defaults = "0.4" or later, otherwise false' },
+    ),
     restrict_address_claims: supportedKey(
       'bool',
       'Require `mesh:write` to give a service a new `virtual` tagged address or `Destination`',

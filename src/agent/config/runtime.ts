@@ -135,6 +135,7 @@ export interface AclConfig {
   readonly enableTokenPersistence: boolean
   readonly enableKeyListPolicy: boolean
   readonly restrictAddressClaims: boolean
+  readonly rejectUnknownFields: boolean
   /** Policy for connections that match no intention. If undefined, the ACL default policy applies. */
   readonly intentionPolicy: 'allow' | 'deny' | undefined
   /** The agent's ACL tokens, by their key in `acl.tokens` (`agent`, `replication`, …). The values are secret. */

@@ -23,7 +23,7 @@ import { acl } from '#endpoints'
 import { lazyJsonContent, lazyJsonListContent } from '../http/read-plan.ts'
 import { EMPTY_RESPONSE, jsonResponse } from '../http/response.ts'
 import { type CachedReadHandler, type Route, type RouteHandler, uncachedHandler } from '../http/route.ts'
-import { readAclBody, requireMatchingPathAndBodyId } from './acl-bodies.ts'
+import { aclWriteHandler, requireMatchingPathAndBodyId } from './acl-bodies.ts'
 import { withCasParameter } from './cas-parameter.ts'
 import { createReadHandler, type RouteContext, requireNameInPath } from './read-route.ts'
 
@@ -73,8 +73,7 @@ function methodHandler(context: RouteContext): CachedReadHandler {
 }
 
 function setMethodHandler(context: RouteContext): RouteHandler {
-  return uncachedHandler(async (request) => {
-    const body = await readAclBody(request, ACLAuthMethod, 'AuthMethod')
+  return aclWriteHandler(context, { kind: ACLAuthMethod, name: 'AuthMethod' }, async (request, body) => {
     const Name =
       request.rest === ''
         ? body.Name
@@ -131,8 +130,7 @@ function ruleHandler(context: RouteContext): CachedReadHandler {
 }
 
 function setRuleHandler(context: RouteContext): RouteHandler {
-  return uncachedHandler(async (request) => {
-    const body = await readAclBody(request, ACLBindingRule, 'BindingRule')
+  return aclWriteHandler(context, { kind: ACLBindingRule, name: 'BindingRule' }, async (request, body) => {
     const Datacenter = request.datacenter
     const BindingRuleID = requireMatchingPathAndBodyId(request, body.ID, 'BindingRule ID', 'binding rule')
     const { CAS, object: BindingRule } = await withCasParameter(
@@ -164,8 +162,7 @@ function deleteRuleHandler(context: RouteContext): RouteHandler {
 
 /** Handles a login. Any token on the request is ignored, because a client that logs in has none yet. */
 function loginHandler(context: RouteContext): RouteHandler {
-  return uncachedHandler(async (request) => {
-    const Auth = await readAclBody(request, ACLLoginParams, 'Login')
+  return aclWriteHandler(context, { kind: ACLLoginParams, name: 'Login' }, async (request, Auth) => {
     const args = ACLLoginRequest.of({ Datacenter: request.datacenter, Auth })
     const { signal, remoteAddress } = request
     const token = await context.endpoints.call(acl.login, args, { signal, remoteAddress })

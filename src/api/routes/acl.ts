@@ -3,6 +3,7 @@
  *
  * Auth methods, binding rules and logins are in acl-login.ts.
  */
+import { isDeepStrictEqual } from 'node:util'
 import {
   aclError,
   builtinPolicyTemplates,
@@ -56,7 +57,7 @@ import {
   type RouteHandler,
   uncachedHandler,
 } from '../http/route.ts'
-import { readAclBody, readJsonBody, requireMatchingPathAndBodyId } from './acl-bodies.ts'
+import { aclWriteHandler, readJsonBody, requireMatchingPathAndBodyId } from './acl-bodies.ts'
 import { withCasParameter } from './cas-parameter.ts'
 import { createReadHandler, type RouteContext } from './read-route.ts'
 
@@ -106,17 +107,20 @@ export function aclRoutes(context: RouteContext): Route[] {
 const BootstrapBody = struct('BootstrapBody', { BootstrapSecret: string })
 
 function bootstrapHandler(context: RouteContext): RouteHandler {
-  return uncachedHandler(async (request) => {
-    const { BootstrapSecret } = await readAclBody(request, BootstrapBody, 'Request', { optional: true })
-    const args = ACLInitialTokenBootstrapRequest.of({ Datacenter: request.datacenter, BootstrapSecret })
-    try {
-      const token = await context.endpoints.call(acl.bootstrapTokens, args, request)
-      return jsonResponse(ACLBootstrapToken.toJson({ ...token, ID: token.SecretID }), request.pretty)
-    } catch (thrown) {
-      if (!aclError.is(thrown, 'BOOTSTRAP_DONE')) throw thrown
-      throw aclError('PERMISSION_REFUSED', { reason: thrown instanceof Error ? thrown.message : '' }, thrown)
-    }
-  })
+  return aclWriteHandler(
+    context,
+    { kind: BootstrapBody, name: 'Request', isOptional: true },
+    async (request, { BootstrapSecret }) => {
+      const args = ACLInitialTokenBootstrapRequest.of({ Datacenter: request.datacenter, BootstrapSecret })
+      try {
+        const token = await context.endpoints.call(acl.bootstrapTokens, args, request)
+        return jsonResponse(ACLBootstrapToken.toJson({ ...token, ID: token.SecretID }), request.pretty)
+      } catch (thrown) {
+        if (!aclError.is(thrown, 'BOOTSTRAP_DONE')) throw thrown
+        throw aclError('PERMISSION_REFUSED', { reason: thrown instanceof Error ? thrown.message : '' }, thrown)
+      }
+    },
+  )
 }
 
 function replicationHandler(context: RouteContext): RouteHandler {
@@ -167,24 +171,27 @@ function inPrimary({ endpoints }: RouteContext) {
 }
 
 function setPolicyHandler(context: RouteContext): RouteHandler {
-  return uncachedHandler(async (request) => {
-    const body = await readAclBody(request, ACLPolicy, 'Policy')
-    const PolicyID = requireMatchingPathAndBodyId(request, body.ID, 'Policy ID', 'policy')
-    const { CAS, object: Policy } = await withCasParameter(
-      request,
-      { ...body, ID: PolicyID },
-      {
-        what: `policy "${body.Name}"`,
-        stored: async () => {
-          if (PolicyID === '') return null
-          const lookup = ACLPolicyGetRequest.of({ ...inPrimary(context), PolicyID })
-          return (await context.endpoints.call(acl.policyRead, lookup, request)).Policy
+  return aclWriteHandler(
+    context,
+    { kind: ACLPolicy, name: 'Policy', rulesOf: ({ Rules }) => Rules },
+    async (request, body) => {
+      const PolicyID = requireMatchingPathAndBodyId(request, body.ID, 'Policy ID', 'policy')
+      const { CAS, object: Policy } = await withCasParameter(
+        request,
+        { ...body, ID: PolicyID },
+        {
+          what: `policy "${body.Name}"`,
+          stored: async () => {
+            if (PolicyID === '') return null
+            const lookup = ACLPolicyGetRequest.of({ ...inPrimary(context), PolicyID })
+            return (await context.endpoints.call(acl.policyRead, lookup, request)).Policy
+          },
         },
-      },
-    )
-    const args = ACLPolicySetRequest.of({ Datacenter: request.datacenter, Policy, CAS })
-    return jsonResponse(ACLPolicy.toJson(await context.endpoints.call(acl.policySet, args, request)), request.pretty)
-  })
+      )
+      const args = ACLPolicySetRequest.of({ Datacenter: request.datacenter, Policy, CAS })
+      return jsonResponse(ACLPolicy.toJson(await context.endpoints.call(acl.policySet, args, request)), request.pretty)
+    },
+  )
 }
 
 function deletePolicyHandler(context: RouteContext): RouteHandler {
@@ -221,8 +228,7 @@ function roleHandler(context: RouteContext, named: (rest: string) => RoleName): 
 }
 
 function setRoleHandler(context: RouteContext): RouteHandler {
-  return uncachedHandler(async (request) => {
-    const body = await readAclBody(request, ACLRole, 'Role')
+  return aclWriteHandler(context, { kind: ACLRole, name: 'Role' }, async (request, body) => {
     const RoleID = requireMatchingPathAndBodyId(request, body.ID, 'Role ID', 'role')
     const { CAS, object: Role } = await withCasParameter(
       request,
@@ -311,22 +317,23 @@ function readToken(
   })
 }
 
+const TOKEN_BODY = { kind: ACLToken, name: 'Token' }
+
 function createTokenHandler(context: RouteContext): RouteHandler {
-  return uncachedHandler(async (request) =>
-    setToken(context, request, await readAclBody(request, ACLToken, 'Token'), true),
-  )
+  return aclWriteHandler(context, TOKEN_BODY, (request, body) => setToken(context, request, body, true))
 }
 
 const CLONE_SUFFIX = '/clone'
 
 function changeTokenHandler(context: RouteContext): RouteHandler {
-  return uncachedHandler(async (request) => {
-    if (request.rest.endsWith(CLONE_SUFFIX))
-      return cloneToken(context, request, request.rest.slice(0, -CLONE_SUFFIX.length))
-    const body = await readAclBody(request, ACLToken, 'Token')
+  const clone = aclWriteHandler(context, { ...TOKEN_BODY, isOptional: true }, (request, body) =>
+    cloneToken(context, request, { ...body, AccessorID: request.rest.slice(0, -CLONE_SUFFIX.length) }),
+  )
+  const update = aclWriteHandler(context, TOKEN_BODY, (request, body) => {
     const AccessorID = requireMatchingPathAndBodyId(request, body.AccessorID, 'Token Accessor ID', 'token')
     return setToken(context, request, { ...body, AccessorID }, false)
   })
+  return uncachedHandler((request) => (request.rest.endsWith(CLONE_SUFFIX) ? clone : update).run(request))
 }
 
 async function setToken(
@@ -349,8 +356,34 @@ async function setToken(
   return jsonResponse(ACLToken.toJson(await context.endpoints.call(acl.tokenSet, args, request)), request.pretty)
 }
 
-async function cloneToken(context: RouteContext, request: ApiRequest, AccessorID: string): Promise<ApiResponse> {
-  const { Description } = await readAclBody(request, ACLToken, 'Token', { optional: true })
+/** The fields that limit a token. A clone takes them from the original. */
+const CLONED_FIELDS = [
+  'ExpirationTTL',
+  'ExpirationTime',
+  'Local',
+  'Policies',
+  'Roles',
+  'ServiceIdentities',
+  'NodeIdentities',
+  'TemplatedPolicies',
+] as const
+
+/** @throws HanseError BAD_PARAMETER if the request asks for a clone that differs from the original */
+async function rejectChangesInClone(context: RouteContext, request: ApiRequest, given: ACLToken): Promise<void> {
+  const asked = CLONED_FIELDS.filter((field) => !ACLToken.fields[field]?.isEmpty(given[field]))
+  if (asked.length === 0) return
+  const { datacenter: Datacenter } = request
+  const lookup = ACLTokenGetRequest.of({ Datacenter, TokenID: given.AccessorID, TokenIDType: 'accessor' })
+  const { Token } = await context.endpoints.call(acl.tokenRead, lookup, request)
+  const [wanted, stored] = [given, Token ?? ACLToken.of()].map((token) => Object(ACLToken.toJson(token)))
+  const changed = asked.find((field) => !isDeepStrictEqual(wanted[field], stored[field]))
+  if (changed === undefined) return
+  throw apiError('BAD_PARAMETER', { text: `Cannot set "${changed}" in a clone: only Description can differ` })
+}
+
+async function cloneToken(context: RouteContext, request: ApiRequest, given: ACLToken): Promise<ApiResponse> {
+  await rejectChangesInClone(context, request, given)
+  const { AccessorID, Description } = given
   const token = ACLToken.of({ AccessorID, Description })
   const args = ACLTokenSetRequest.of({ Datacenter: request.datacenter, ACLToken: token, Create: true })
   return jsonResponse(ACLToken.toJson(await context.endpoints.call(acl.tokenClone, args, request)), request.pretty)

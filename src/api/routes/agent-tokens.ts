@@ -6,8 +6,8 @@ import { string, struct } from '#codec'
 import type { AgentBackend } from '../agent-backend.ts'
 import { apiError } from '../errors.ts'
 import { EMPTY_RESPONSE } from '../http/response.ts'
-import { type Route, uncachedHandler } from '../http/route.ts'
-import { readAclBody } from './acl-bodies.ts'
+import type { Route } from '../http/route.ts'
+import { aclWriteHandler } from './acl-bodies.ts'
 import { agentAclChecks, withConsistentAclCheck } from './agent-acl.ts'
 import { setAuditTarget } from './agent-audit.ts'
 import type { RouteContext } from './read-route.ts'
@@ -32,9 +32,8 @@ export function agentTokenRoutes(
   agent: AgentBackend,
   set: (kind: string, token: string) => boolean,
 ): Route[] {
-  const handler = uncachedHandler(async (request) => {
+  const handler = aclWriteHandler(context, { kind: TokenBody, name: 'Request' }, async (request, { Token }) => {
     if (!context.endpoints.acl.enabled) throw aclError('ACL_DISABLED', {})
-    const { Token } = await readAclBody(request, TokenBody, 'Request')
     const kind = OLD_NAMES.get(request.rest) ?? request.rest
     if (!set(kind, Token)) throw apiError('AGENT_TOKEN_UNKNOWN', { kind: request.rest })
     setAuditTarget(request, { kind, cleared: Token === '' })

@@ -51,6 +51,8 @@ export interface FieldEncodingOptions {
 export interface JsonReadOptions {
   /** How to handle an unknown key: Consul's API rejects it, while readers of stored data skip it. */
   readonly unknownKeys: 'refuse' | 'skip'
+  /** Called for each key that a struct skips. `parent` is the struct's path. */
+  readonly onSkipped?: (parent: string, key: string, value: unknown) => void
 }
 
 /** The TypeScript type of the values of a kind. */

@@ -175,6 +175,7 @@ export function struct<F extends Fields>(name: string, declared: F): Struct<Stru
         const match = byName.get(key.toLowerCase())
         if (match) out[match.field] = match.kind.fromJson(entry, path === '' ? key : `${path}.${key}`, options)
         else if (options.unknownKeys === 'refuse') throw codecError('JSON_UNKNOWN_FIELD', { field: key })
+        else options.onSkipped?.(path, key, entry)
       }
       return typed(out)
     },

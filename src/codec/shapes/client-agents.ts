@@ -11,6 +11,7 @@ export const ServerSettings = struct('ServerSettings', {
   ACLsAllowByDefault: bool,
   IntentionsAllowByDefault: bool,
   RestrictsAddressClaims: bool,
+  RejectsUnknownACLFields: bool,
   MaxValueBytes: int,
   BootstrapDefaults: map(bool),
   /** The value of the header `X-Hanse-Degraded`; empty if the datacenter is not degraded. */

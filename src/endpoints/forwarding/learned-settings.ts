@@ -50,6 +50,9 @@ export class LearnedSettings {
         if (settings === undefined) return own.intentionPolicy
         return settings.IntentionsAllowByDefault ? 'allow' : 'deny'
       },
+      get rejectsUnknownFields() {
+        return own.rejectsUnknownFields || learned()?.RejectsUnknownACLFields === true
+      },
       get restrictsAddressClaims() {
         return learned()?.RestrictsAddressClaims ?? own.restrictsAddressClaims
       },

@@ -19,6 +19,7 @@ export const serverSettings = defineCallOperation({
       ACLsAllowByDefault: acl.defaultPolicy === 'allow',
       IntentionsAllowByDefault: allowsWithoutIntention,
       RestrictsAddressClaims: acl.restrictsAddressClaims,
+      RejectsUnknownACLFields: acl.rejectsUnknownFields,
       MaxValueBytes: maxValueBytes,
       Degraded: ports.degraded?.() ?? '',
       BootstrapDefaults: bootstrapDefaults ?? null,

@@ -22,6 +22,7 @@ const SERVER_EFFECTS: readonly (readonly [keyof Defaults, string])[] = [
     'restrictedAddressClaims',
     'with ACLs, a new virtual tagged address or Destination requires mesh:write (acl.restrict_address_claims)',
   ],
+  ['strictAclWrites', 'ACL writes with an unknown field or rule are rejected (acl.reject_unknown_fields)'],
   ['untimedRequests', 'Envoy sidecars have no default request timeout, instead of 15 seconds'],
   [
     'meshAddresses',
