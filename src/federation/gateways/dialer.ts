@@ -167,8 +167,9 @@ export class RemoteDialer {
     if (!own || this.isDirect) return
     for (const { host, port, source } of locator.candidates(datacenter, random)) {
       const address = formatHostPort(host, port)
-      const hasFailed = reachability.gateway(address) ?? reachability.route(datacenter, address)?.answered === false
-      if (source === 'local' || !hasFailed || signal.aborted) continue
+      // A local gateway only has to accept the connection, because its route also depends on the remote gateways.
+      const lacksRoute = source !== 'local' && reachability.route(datacenter, address)?.answered === false
+      if (!(reachability.gateway(address) || lacksRoute) || signal.aborted) continue
       try {
         const server = { datacenter, node: '*' }
         const stream = await this.#connect(server, { host, port }, { alpn: PING_ALPN, identity: own, signal })
