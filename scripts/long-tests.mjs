@@ -35,7 +35,7 @@ export const LONG_TESTS = [
   ...inFolder('compat', 'join-in-use'),
   ...inFolder(
     'netns',
-    'cluster-set dead-peers etcd-partition federation full-disk ipv6 proxy-balance server-handover systemd',
+    'all-faults cluster-set dead-peers etcd-partition federation full-disk ipv6 proxy-balance server-handover systemd',
   ),
   ...inFolder('releases', 'caller-datacenters mesh-identity new-tokens secondary service-records traffic way-back'),
   ...inFolder('takeover', 'envoy-beside-agent federation gateways-beside-agent hanse-agent interruptions story'),
@@ -44,7 +44,11 @@ export const LONG_TESTS = [
 
 /** The other Kubernetes files occupy all clusters, and would add all of their minutes to the run. */
 const KUBE_TAKING_TURNS = [...OF_ONE_CLUSTER, 'test/kube/upgrade.test.ts']
-const TAKING_TURNS = LONG_TESTS.filter((file) => !file.startsWith('test/kube/') || KUBE_TAKING_TURNS.includes(file))
+/** It waits for default timeouts, for about a quarter of an hour. */
+const TOO_SLOW_FOR_A_TURN = 'test/netns/all-faults.test.ts'
+const TAKING_TURNS = LONG_TESTS.filter((file) =>
+  file.startsWith('test/kube/') ? KUBE_TAKING_TURNS.includes(file) : file !== TOO_SLOW_FOR_A_TURN,
+)
 
 /** Returns the long files of a turn. They are far apart in the list, so that they lengthen different suites. */
 function sliceOf(turn) {

@@ -71,6 +71,7 @@ const SUITES = {
       'datacenters in network namespaces that are connected only through gateways; the operator guide; systemd services; etcd partitions',
     programs: {
       ip: 'iproute2',
+      nft: 'nftables',
       go: 'golang-go',
       curl: 'curl',
       jq: 'jq',

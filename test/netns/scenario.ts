@@ -1,5 +1,6 @@
 /**
- * Runs a file of tests in a network namespace of its own, where they can redirect and drop their own connections.
+ * Runs a file of tests in network and mount namespaces of its own, where they can redirect and drop their own
+ * connections, and fill their own disks.
  */
 import assert from 'node:assert/strict'
 import { spawn } from 'node:child_process'
@@ -8,11 +9,15 @@ import { join } from 'node:path'
 import { text } from 'node:stream/consumers'
 
 /** Returns the scenario's report. */
-export async function runScenario(file: string, signal: AbortSignal): Promise<string> {
+export async function runScenario(
+  file: string,
+  signal: AbortSignal,
+  variables: Record<string, string> = {},
+): Promise<string> {
   // With the variable, the scenario would report in the test runner's binary format.
   const { NODE_TEST_CONTEXT: _, ...env } = process.env
   const node = [process.execPath, '--test-reporter=spec', join(import.meta.dirname, file)]
-  const scenario = spawn('unshare', ['--net', ...node], { env, signal })
+  const scenario = spawn('unshare', ['--net', '--mount', ...node], { env: { ...env, ...variables }, signal })
   const [output, errors, [status]] = await Promise.all([
     text(scenario.stdout),
     text(scenario.stderr),

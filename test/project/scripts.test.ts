@@ -264,11 +264,12 @@ test('the shards of .ci/long run each part once, or divide its files; an invalid
   }
 })
 
-test('consecutive commits give each long file a turn, unless it needs several clusters', async () => {
+test('consecutive commits give each long file a turn, unless it needs several clusters or runs all faults', async () => {
   const { currentSlice, LONG_TESTS } = await import(script('long-tests.mjs'))
   const slices: string[][] = LONG_TESTS.map((_: string, at: number) => currentSlice(String(1_000 + at)))
   assert.ok([...slices, currentSlice('auto')].every(({ length }) => length === 1 || length === 2))
-  for (const file of LONG_TESTS) assert.ok(slices.flat().includes(file) || file.startsWith('test/kube/'), file)
+  const without = LONG_TESTS.filter((file: string) => !slices.flat().includes(file) && !file.startsWith('test/kube/'))
+  assert.deepEqual(without, ['test/netns/all-faults.test.ts'])
   assert.ok(slices.flat().includes('test/kube/security.test.ts'))
   assert.deepEqual(currentSlice('none'), [])
   assert.throws(() => currentSlice('all'), /invalid HANSE_SLICE "all"/)
