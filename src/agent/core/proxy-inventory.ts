@@ -136,7 +136,7 @@ function ofEnvoy(
       if (envoy.unsupportedReason !== '') return { state: 'unsupported', sinceMs, reason: envoy.unsupportedReason }
       const [nack] = refusals
       if (!nack) return stateOf(progress, index, outdatedSinceMs, 'Envoy has not acknowledged the last update')
-      const reason = `Envoy rejected its ${nack.Kind}: ${nack.Reason}`.slice(0, MAX_REASON_CHARACTERS)
+      const reason = `Envoy rejected its ${nack.Kind}: ${nack.Reason.trim()}`.slice(0, MAX_REASON_CHARACTERS)
       return { state: 'rejecting', sinceMs: envoy.refusingSinceMs ?? sinceMs, reason }
     },
     certificateEnds: () => certificateEndOf(envoy.trusted),
