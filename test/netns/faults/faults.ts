@@ -116,7 +116,7 @@ export const FAULTS: Readonly<Record<string, Fault>> = {
     },
     named: { 'status in dc1': /SERVER_OUTDATED|STORE_UNREACHABLE/ },
   },
-  'etcd-quota': { inject: fillEtcd, named: { 'status in dc1': /etcd.*quota/ } },
+  'etcd-quota': { inject: fillEtcd, named: { 'status in dc1': /etcd.*quota.*\(STORE_FULL\)/ } },
   'server-frozen': {
     inject: async (world) => freeze(world.avoid(await world.serverOfWeb()).server),
     named: { 'status in dc1': /<server>.*\(SERVER_FAILED\)/ },
@@ -139,7 +139,7 @@ export const FAULTS: Readonly<Record<string, Fault>> = {
     inject: (world) => killAgents(world, world.secondary),
     named: { 'status in dc1': /dc2: .*\(DATACENTER_SILENT\)/ },
   },
-  'disk-full': { inject: fillDisk, named: { 'status in dc2': /disk.*\(\w*DISK\w*\)/i } },
+  'disk-full': { inject: fillDisk, named: { 'status in dc2': /Server "s4": the disk .*\(DISK_FULL\)/ } },
   'agent-killed': {
     inject: (world) => killAgents(world, world.app),
     named: { 'troubleshoot api web': /cannot call web: .*of node app reports: Agent not live/ },
@@ -150,7 +150,10 @@ export const FAULTS: Readonly<Record<string, Fault>> = {
   },
   'envoy-killed': {
     inject: (world) => killProxy(world, 'api'),
-    named: { 'status in dc2': /api-sidecar-proxy.*\(PROXY_DISCONNECTED\)/ },
+    named: {
+      'status in dc2': /api-sidecar-proxy.*\((PROXY_DISCONNECTED|SIDECAR_WITHOUT_RULES)\)/,
+      'troubleshoot api web': /cannot call web: no proxy is running for the sidecar "api-sidecar-proxy"/,
+    },
   },
   'envoy-frozen': {
     inject: (world) => freeze(world.proxy('api').program),
@@ -176,7 +179,10 @@ export const FAULTS: Readonly<Record<string, Fault>> = {
         await world.startProxy('web')
       }
     },
-    named: { 'status in dc1': /web-sidecar-proxy.*(token|ACL not found).*\(PROXY_\w+\)/ },
+    named: {
+      'status in dc1': /web-sidecar-proxy.*\((PROXY_DISCONNECTED|SIDECAR_WITHOUT_RULES)\)/,
+      'troubleshoot web api': /"web-sidecar-proxy" of web is disconnected .*(token|ACL not found)/,
+    },
   },
   'registration-token-deleted': {
     async inject(world) {
@@ -216,7 +222,7 @@ export const FAULTS: Readonly<Record<string, Fault>> = {
         createCertificateAuthority({ days: 1_825 }, agedClock(1_825, 2 * DAY_MS)),
         300 * DAY_MS,
       ),
-    named: { 'status in dc2': /ca_file.* expires .*\(CERTIFICATE_ENDS\)/ },
+    named: { 'status in dc2': /ca_file.* expires .*\(CA_ENDS\)/ },
   },
   'certificate-expired': {
     inject: (world) =>
@@ -235,7 +241,7 @@ export const FAULTS: Readonly<Record<string, Fault>> = {
       await api.listen(SPARE_PORT)
       return () => api.listen(LAYOUT.api.port)
     },
-    named: { 'troubleshoot web api': /cannot call api: .*(application|8082)/ },
+    named: { 'troubleshoot web api': /cannot call api: .*cannot connect to its application/ },
   },
   'tls-on-http-port': {
     inject(world) {
@@ -244,7 +250,7 @@ export const FAULTS: Readonly<Record<string, Fault>> = {
         world.webSendsTls = false
       }
     },
-    named: { 'troubleshoot web api': /cannot call api: .*(protocol error|not HTTP)/ },
+    named: { 'troubleshoot web api': /cannot call api: .*web sends TLS or other non-HTTP bytes/ },
   },
   'intention-missing': {
     async inject(world) {
