@@ -65,7 +65,14 @@ export function hourOfHistory(proxies = 50): number {
   let nowMs = 0
   const store = new TrafficStore({ datacenter: 'dc1', wallMs: () => nowMs })
   const counts = { Requests: TIMES.count, Errors: 3, OpenConnections: 4, BytesSent: 120_000, BytesReceived: 900_000 }
-  const rest = { PeerDatacenter: '', IsInbound: false, Denied: 0, Connections: 1, FailedConnections: 0 }
+  const rest = {
+    PeerDatacenter: '',
+    IsInbound: false,
+    Denied: 0,
+    Connections: 1,
+    FailedConnections: 0,
+    ProtocolErrors: 0,
+  }
   const Statuses = [
     { Code: 200, Count: counts.Requests - counts.Errors },
     { Code: 503, Count: counts.Errors },

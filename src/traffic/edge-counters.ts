@@ -22,6 +22,7 @@ export const CALLER_COUNTER_FIELDS = [
   'BytesSent',
   'BytesReceived',
   'DeniedAtCaller',
+  'ProtocolErrors',
 ] as const
 /** The counter fields that the destination service's proxy reports. */
 export const CALLEE_COUNTER_FIELDS = ['DeniedAtCallee', 'DeniedRequests'] as const

@@ -37,6 +37,7 @@ export const areSampleValuesInRange = (sample: TrafficSample): boolean =>
   isCount(sample.Denied) &&
   isCount(sample.Connections) &&
   isCount(sample.FailedConnections) &&
+  isCount(sample.ProtocolErrors) &&
   isCount(sample.OpenConnections) &&
   isCount(sample.BytesSent) &&
   isCount(sample.BytesReceived) &&
@@ -68,6 +69,7 @@ export function fillAccumulatorFromSample(tally: TrafficAccumulator, sample: Tra
   counts[COUNTER_INDEX_BY_FIELD.Errors] = Math.round(sample.Errors)
   counts[COUNTER_INDEX_BY_FIELD.Connections] = Math.round(sample.Connections)
   counts[COUNTER_INDEX_BY_FIELD.FailedConnections] = Math.round(sample.FailedConnections)
+  counts[COUNTER_INDEX_BY_FIELD.ProtocolErrors] = Math.round(sample.ProtocolErrors)
   counts[COUNTER_INDEX_BY_FIELD.BytesSent] = Math.round(sample.BytesSent)
   counts[COUNTER_INDEX_BY_FIELD.BytesReceived] = Math.round(sample.BytesReceived)
   counts[COUNTER_INDEX_BY_FIELD.DeniedAtCaller] = Math.round(sample.Denied)

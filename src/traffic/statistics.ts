@@ -91,6 +91,7 @@ export function computeTrafficStats(edges: Iterable<TrafficEdgeCounters>, durati
     Denied: 0,
     Connections: 0,
     FailedConnections: 0,
+    ProtocolErrors: 0,
     OpenConnections: 0,
     BytesSent: 0,
     BytesReceived: 0,
@@ -116,6 +117,7 @@ export function computeTrafficStats(edges: Iterable<TrafficEdgeCounters>, durati
     sum.Denied = plus(sum.Denied, deniedInAll)
     sum.Connections = plus(sum.Connections, edge.Connections)
     sum.FailedConnections = plus(sum.FailedConnections, edge.FailedConnections)
+    sum.ProtocolErrors = plus(sum.ProtocolErrors, edge.ProtocolErrors)
     sum.OpenConnections = plus(sum.OpenConnections, edge.OpenConnections)
     sum.BytesSent = plus(sum.BytesSent, edge.BytesSent)
     sum.BytesReceived = plus(sum.BytesReceived, edge.BytesReceived)

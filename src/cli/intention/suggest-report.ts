@@ -12,6 +12,7 @@ import type {
 } from '#mesh'
 import { formatColumns } from '../columns.ts'
 import {
+  describeProtocolErrors,
   describeTrafficDataGaps,
   displayServiceName,
   findPartialTrafficCoverage,
@@ -65,6 +66,7 @@ export function intentionSuggestionWarnings(
       ? ['no calls were observed']
       : []),
     ...gaps,
+    ...describeProtocolErrors(edges),
     ...savedGaps.map((gap) => `in the saved traffic, ${gap}`),
     ...(hidden.size === 0
       ? []

@@ -2,7 +2,7 @@
  * Renders observed traffic as tables, with notes about gaps in the data.
  */
 import { splitQualifiedName } from '#base'
-import type { TrafficCoverage, TrafficStats, TrafficSummary } from '#codec'
+import type { TrafficCoverage, TrafficEdge, TrafficStats, TrafficSummary } from '#codec'
 import { formatColumns } from '../columns.ts'
 import { humanDuration } from '../human-duration.ts'
 import type { TcpPort } from './tcp-ports.ts'
@@ -190,8 +190,17 @@ function namesText(all: readonly string[]): string {
   return `${names.slice(0, MAX_NAMES_SHOWN).join(', ')}${more}`
 }
 
+/** Names each caller whose own sidecar closed its connections, because they were not HTTP. */
+export const describeProtocolErrors = (edges: readonly TrafficEdge[]): string[] =>
+  edges
+    .filter(({ Source, Figures }) => Source !== '' && Figures.ProtocolErrors > 0)
+    .map(
+      ({ Source, Destination }) =>
+        `connections from ${displayServiceName(Source)} to ${displayServiceName(Destination)} failed with protocol errors: the caller sent TLS or other non-HTTP bytes to an HTTP or gRPC port; set that port's protocol to tcp`,
+    )
+
 /** Says what a table of figures leaves out. */
-function omissions({ OutsideCallers, Datacenters }: TrafficSummary, tcpPorts: readonly TcpPort[]): string[] {
+function omissions({ Edges, OutsideCallers, Datacenters }: TrafficSummary, tcpPorts: readonly TcpPort[]): string[] {
   const portsText = (rows: readonly Pick<TcpPort, 'Service' | 'Port'>[]) =>
     namesText(rows.map(({ Service, Port }) => `${displayServiceName(Service)}:${Port}`))
   const byResult = Map.groupBy(OutsideCallers ?? [], ({ IsRefused }) =>
@@ -199,6 +208,7 @@ function omissions({ OutsideCallers, Datacenters }: TrafficSummary, tcpPorts: re
   )
   const byCause = Map.groupBy(tcpPorts, ({ Reason, Fix }) => `${Reason}; ${Fix}`)
   return [
+    ...new Set(describeProtocolErrors(Edges ?? []).slice(0, MAX_NAMES_SHOWN)),
     ...[...byCause].map(([cause, ports]) => `${portsText(ports)}: treated as TCP, because ${cause}`),
     ...[...byResult].map(([result, rows]) => `${portsText(rows)}: ${result}; use -outside to see the callers`),
     ...(Datacenters ?? [])

@@ -30,6 +30,8 @@ const counts = {
   Connections: uint,
   /** Connection attempts that failed. */
   FailedConnections: uint,
+  /** Those of `FailedConnections` that the caller's Envoy closed, because the port is HTTP and the bytes were not. */
+  ProtocolErrors: jsonOmitEmpty(wireOmitEmpty(uint)),
   /** Connections that were open at the end of the period. */
   OpenConnections: uint,
   /** Bytes from the caller to the callee. */
@@ -77,6 +79,7 @@ export const TrafficEdgeCounters = struct('EdgeTally', {
   Errors: uint,
   Connections: uint,
   FailedConnections: uint,
+  ProtocolErrors: wireOmitEmpty(uint),
   BytesSent: uint,
   BytesReceived: uint,
   /** Calls that the caller's proxy recognized as denied by an intention. They are not included in `Requests`. */

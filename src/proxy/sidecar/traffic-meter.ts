@@ -48,6 +48,7 @@ class PeerCounts {
     Denied: 0,
     Connections: 0,
     FailedConnections: 0,
+    ProtocolErrors: 0,
     BytesSent: 0,
     BytesReceived: 0,
     OpenConnections: 0,

@@ -8,7 +8,12 @@
 import { escapeRegex } from '#base'
 import type { Message } from '../messages.ts'
 import { TERMINATING_CLUSTER } from '../resources/inbound/termination.ts'
-import { CLUSTER_LIMIT_STATS, CLUSTER_STAT_FIELDS, INBOUND_LIMIT_STATS } from '../traffic/protocol.ts'
+import {
+  CLUSTER_LIMIT_STATS,
+  CLUSTER_STAT_FIELDS,
+  INBOUND_LIMIT_STATS,
+  PROTOCOL_ERROR_STAT,
+} from '../traffic/protocol.ts'
 
 const anyOf = (...patterns: readonly string[]) => `(?:${patterns.join('|')})`
 
@@ -23,12 +28,14 @@ const SHORT_LIST = anyOf(
       ...Object.keys({ ...CLUSTER_STAT_FIELDS, ...CLUSTER_LIMIT_STATS }),
       String.raw`upstream_rq_(?:\d..|active|retry)`,
       String.raw`grpc\..+\.\d+`,
-      String.raw`ssl\.fail_verify_(?:san|error)`,
+      String.raw`ssl\.(?:handshake|fail_verify_(?:san|error))`,
       String.raw`outlier_detection\.ejections_enforced_total`,
     ),
   // The health check filter that answers a `tcpSocket` probe reads these gauges (pod-listeners.ts).
   String.raw`cluster\.exposed_cluster_\d+_tcp\.membership_.+`,
   `${FILTER}downstream_${anyOf('cx_(?:total|active|no_route)', 'rq_(?:total|active|time|.xx)')}`,
+  // These connections never reach the upstream's cluster.
+  String.raw`http\.upstream\..+\.${PROTOCOL_ERROR_STAT}`,
   String.raw`.*(?:rbac|jwt_authn|ext_authz)\.(?:.+\.)?(?:denied|error)`,
   String.raw`listener\..+\.ssl\.(?:handshake|session_reused|connection_error|fail_verify_.+|certificate\..+)`,
   String.raw`listener\..+\.downstream_(?:global_)?cx_overflow`,

@@ -14,12 +14,13 @@ import { overflowToSample, servicesWithLimit } from './limit-samples.ts'
 import {
   type ClusterStats,
   type Overflow,
+  type ProtocolErrors,
   readMetricsReport,
   type StatSuffixes,
   statSuffixes,
 } from './metrics-report.ts'
 import { type ReportingProxy, serviceOfProxy } from './report-streams.ts'
-import { clusterStatsToSamples, receivedSamples } from './samples.ts'
+import { clusterStatsToSamples, protocolErrorSamples, receivedSamples } from './samples.ts'
 
 /** TTL and maximum size of the cache that maps cluster names to called services. */
 const CALLEES = { ttlMs: 5_000, max: 20_000 }
@@ -69,7 +70,8 @@ export class EnvoyTrafficCollector {
     const { node, service } = proxy
     const suffixes = service.Kind === 'mesh-gateway' ? this.#gatewaySuffixes() : undefined
     const overflows: Overflow[] = []
-    const clusters = readMetricsReport(message, suffixes, overflows)
+    const protocolErrors: ProtocolErrors[] = []
+    const clusters = readMetricsReport(message, suffixes, overflows, protocolErrors)
     if (this.#callees.size >= CALLEES.max) this.#callees.clear()
     this.#expiry ??= clock.after(CALLEES.ttlMs, this.#forgetCallees)
     if (overflows.length > 0) this.#reportLimits(proxy, overflows)
@@ -77,9 +79,12 @@ export class EnvoyTrafficCollector {
       onGateway?.(proxy, clusters)
       return
     }
+    const calleeOf = (name: string) => this.#calleeOf(name)
     // Ignore a terminating gateway's statistics, because its callers' proxies already report the same traffic.
     const samples =
-      service.Kind === 'terminating-gateway' ? [] : clusterStatsToSamples(clusters, (name) => this.#calleeOf(name))
+      service.Kind === 'terminating-gateway'
+        ? []
+        : [...clusterStatsToSamples(clusters, calleeOf), ...protocolErrorSamples(protocolErrors, calleeOf)]
     sink.report({ service: serviceOfProxy(service), proxy: proxyInstanceKey(node, service.ID) }, samples)
     const others = this.#additionalProxies(proxy)
     // All outbound calls are attributed to the primary service, so the other services would appear not to be reporting.

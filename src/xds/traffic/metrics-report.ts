@@ -8,7 +8,7 @@ import { lazy } from '#base'
 import type { StatusCount } from '#codec'
 import { isCountedStatus, isGrpcStatus, type ProxyLimit } from '#traffic'
 import { LOCAL_APP_CLUSTER } from '../resources/inbound/local-cluster.ts'
-import { CLUSTER_LIMIT_STATS, CLUSTER_STAT_FIELDS, INBOUND_LIMIT_STATS } from './protocol.ts'
+import { CLUSTER_LIMIT_STATS, CLUSTER_STAT_FIELDS, INBOUND_LIMIT_STATS, PROTOCOL_ERROR_STAT } from './protocol.ts'
 
 type Stat = (typeof CLUSTER_STAT_FIELDS)[keyof typeof CLUSTER_STAT_FIELDS]
 
@@ -32,16 +32,24 @@ export interface Overflow {
   readonly count: number
 }
 
+/** The connections to an HTTP upstream that were not HTTP. `upstream` is the stat prefix, without `upstream.`. */
+export interface ProtocolErrors {
+  readonly upstream: string
+  readonly count: number
+}
+
 /** Maximum number of clusters in one report. */
 export const MAX_CLUSTERS_PER_REPORT = 2_000
 /** Maximum number of quantiles read per cluster. Envoy sends ten. */
 const MAX_QUANTILES = 16
 const MAX_OVERFLOWS = 200
+const MAX_UPSTREAMS_WITH_ERRORS = 200
 const MAX_NAME_BYTES = 1_024
 /** Upper limit for reported values, higher than a proxy can count in one interval. */
 const MAX_VALUE = 2 ** 40
 
 const PREFIX = 'cluster.'
+const UPSTREAM_PREFIX = 'http.upstream.'
 /**
  * The grpc_stats filter counts calls in `<cluster>.grpc.<service>.<method>.<status>`. Applications control the last
  * three components, so a gRPC statistic can have the same suffix as any other statistic. This infix distinguishes them.
@@ -74,6 +82,7 @@ const endingsOf = (clusterEnds: readonly string[]) => [
     bytes: Buffer.from(name in INBOUND_LIMIT_STATS ? name : `.${name}`),
     nameBytes: name.length,
   })),
+  { isProtocolError: true, bytes: Buffer.from(`.${PROTOCOL_ERROR_STAT}`), nameBytes: PROTOCOL_ERROR_STAT.length },
   ...STATUSES.filter(isGrpcStatus).map((code) => ({
     stat: code,
     bytes: Buffer.from(`.${code}`),
@@ -167,7 +176,11 @@ class Cursor {
    */
   wantedName(
     end: number,
-  ): { readonly stat: Stat | number; readonly cluster: string } | Omit<Overflow, 'count'> | undefined {
+  ):
+    | { readonly stat: Stat | number; readonly cluster: string }
+    | Omit<Overflow, 'count'>
+    | Omit<ProtocolErrors, 'count'>
+    | undefined {
     const stop = this.span(end)
     const start = this.at
     const name = this.#bytes
@@ -186,6 +199,10 @@ class Cursor {
       let at = bytes.length - 1
       while (at >= 0 && name[from + at] === bytes[at]) at--
       if (at >= 0) continue
+      if ('isProtocolError' in ending) {
+        const scope = name.toString('utf8', start, from)
+        return scope.startsWith(UPSTREAM_PREFIX) ? { upstream: scope.slice(UPSTREAM_PREFIX.length) } : undefined
+      }
       if ('limit' in ending && ending.isWholeName)
         return from === start ? { limit: ending.limit, cluster: '' } : undefined
       const { cluster, hasMethod } = this.#scope(start, stop - nameBytes - 1 - start)
@@ -262,18 +279,20 @@ const noStats = (): ClusterStats => ({
  * Returns the statistics of the mesh's and the application's clusters, keyed by each cluster's stat name.
  *
  * @param overflows - receives the limits that Envoy has reached
+ * @param protocolErrors - receives the upstreams whose callers did not speak HTTP
  * @throws Error if the message is malformed, or has too many clusters or a value out of range
  */
 export function readMetricsReport(
   message: Buffer,
   suffixes = serviceSuffixes(),
   overflows: Overflow[] = [],
+  protocolErrors: ProtocolErrors[] = [],
 ): Map<string, ClusterStats> {
   const clusters = new Map<string, ClusterStats>()
   const statuses: Found['statuses'] = []
   const cursor = new Cursor(message, suffixes)
   const end = message.length
-  const found = { clusters, statuses, overflows }
+  const found = { clusters, statuses, overflows, protocolErrors }
   while (cursor.at < end) {
     const tag = cursor.varint(end)
     if (tag === TAG.family) readFamily(cursor, cursor.span(end), found)
@@ -294,13 +313,14 @@ interface Found {
   readonly clusters: Map<string, ClusterStats>
   readonly statuses: (StatusCount & { readonly cluster: string })[]
   readonly overflows: Overflow[]
+  readonly protocolErrors: ProtocolErrors[]
 }
 
 /**
  * Reads one statistic (a MetricFamily). Envoy writes the name first, so the rest of an unwanted statistic is not even
  * read.
  */
-function readFamily(cursor: Cursor, end: number, { clusters, statuses, overflows }: Found): void {
+function readFamily(cursor: Cursor, end: number, { clusters, statuses, overflows, protocolErrors }: Found): void {
   const wanted = cursor.at < end && cursor.varint(end) === TAG.name ? cursor.wantedName(end) : undefined
   if (wanted === undefined) {
     cursor.at = end
@@ -309,6 +329,11 @@ function readFamily(cursor: Cursor, end: number, { clusters, statuses, overflows
   if ('limit' in wanted) {
     const count = readMetrics(cursor, end, noStats(), 'errors').errors
     if (count > 0 && overflows.length < MAX_OVERFLOWS) overflows.push({ ...wanted, count })
+    return
+  }
+  if ('upstream' in wanted) {
+    const count = readMetrics(cursor, end, noStats(), 'errors').errors
+    if (count > 0 && protocolErrors.length < MAX_UPSTREAMS_WITH_ERRORS) protocolErrors.push({ ...wanted, count })
     return
   }
   const { stat, cluster } = wanted

@@ -45,6 +45,9 @@ export const CLUSTER_STAT_FIELDS = {
   upstream_cx_rx_bytes_total: 'bytesReceived',
 } as const
 
+/** The counter of an upstream's HTTP connection manager for connections whose bytes are not HTTP. */
+export const PROTOCOL_ERROR_STAT = 'downstream_cx_protocol_error'
+
 /** Maps the overflow counters of a cluster's circuit breakers to their limits. */
 export const CLUSTER_LIMIT_STATS = {
   upstream_cx_overflow: 'MaxConnections',

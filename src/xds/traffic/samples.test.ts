@@ -70,7 +70,14 @@ test('retries, and the copies of a statistic, are not counted as requests', () =
   assert.deepEqual(others, [])
   assert.deepEqual(sample, {
     ...{ Peer: 'api', PeerDatacenter: 'dc1', IsInbound: false, Requests: 10, Errors: 1, Denied: 0, Latency: [] },
-    ...{ Connections: 2, FailedConnections: 1, OpenConnections: 2, BytesSent: 500, BytesReceived: 900 },
+    ...{
+      Connections: 2,
+      FailedConnections: 1,
+      ProtocolErrors: 0,
+      OpenConnections: 2,
+      BytesSent: 500,
+      BytesReceived: 900,
+    },
     Statuses: [{ Code: 200, Count: 9 }],
   })
 })

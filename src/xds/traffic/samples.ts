@@ -5,12 +5,13 @@
  * that the route points to. With failover or a ServiceImport, the route points to an aggregate cluster. The aggregate's
  * responses are then attributed to its members in proportion to their attempts.
  */
-import type { TrafficSample } from '#codec'
+import { TrafficSample } from '#codec'
+import { CLUSTER_SET_DOMAIN } from '#mesh'
 import { GRPC_SERVER_ERRORS } from '#traffic'
 import { LOCAL_APP_CLUSTER } from '../resources/inbound/local-cluster.ts'
 import type { CalledService } from './callees.ts'
 import { quantilesToLatencyPoints } from './latency.ts'
-import type { ClusterStats } from './metrics-report.ts'
+import type { ClusterStats, ProtocolErrors } from './metrics-report.ts'
 
 const GRPC_UNAVAILABLE = 14
 
@@ -59,6 +60,29 @@ export function receivedSamples(
   })
 }
 
+/** An upstream's stat prefix: `<service>.<namespace>.<partition>.<datacenter>`. */
+const UPSTREAM = /^(.+)\.default\.default\.([^.]+|clusterset\.local)$/
+
+/**
+ * Returns a sample for each upstream whose listener closed connections that were not HTTP. No route was chosen, so the
+ * peer is the service that the application dialed.
+ *
+ * @param calleeOf - resolves an external destination, whose stat prefix is the name of its cluster
+ */
+export const protocolErrorSamples = (
+  errors: readonly ProtocolErrors[],
+  calleeOf: (cluster: string) => CalledService | undefined,
+): TrafficSample[] =>
+  errors.flatMap(({ upstream, count }) => {
+    const [, named, inDatacenter] = UPSTREAM.exec(upstream) ?? []
+    const callee = named && inDatacenter ? { service: named, datacenter: inDatacenter } : calleeOf(upstream)
+    if (callee === undefined) return []
+    const counts = { FailedConnections: count, ProtocolErrors: count }
+    // No exporter of a ServiceImport was chosen either. An empty datacenter is the caller's.
+    const PeerDatacenter = callee.datacenter === CLUSTER_SET_DOMAIN ? '' : callee.datacenter
+    return TrafficSample.of({ Peer: callee.service, PeerDatacenter, ...counts })
+  })
+
 const connectionSample = ({ service, datacenter }: CalledService, stats: ClusterStats): Sample => ({
   Peer: service,
   PeerDatacenter: datacenter,
@@ -68,6 +92,7 @@ const connectionSample = ({ service, datacenter }: CalledService, stats: Cluster
   Denied: 0,
   Connections: Math.max(0, stats.connections - stats.connectFailures),
   FailedConnections: stats.connectFailures + stats.noEndpoint,
+  ProtocolErrors: 0,
   OpenConnections: stats.openConnections,
   BytesSent: stats.bytesSent,
   BytesReceived: stats.bytesReceived,
