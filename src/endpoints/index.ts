@@ -48,7 +48,7 @@ export { listLocalMeshGateways } from './catalog/local-mesh-gateways.ts'
 export {
   acceptsPlaintext,
   isCallingIdentity,
-  isPermissiveService,
+  isPermissiveSidecar,
   podAddressesOf,
   podSidecarsAt,
   readServiceAddresses,

@@ -98,4 +98,16 @@ test('data hidden from the token is reported as unknown, and a sidecar token wit
     assert.match((await run('troubleshoot call api next')).stdout, /inherits an allow/)
     assert.match((await run('troubleshoot call web next')).stdout, /an intention denies the call: one for the identity/)
   })
+
+  await context.test('only the registration that Envoy runs as gives a pod a fixed identity', async () => {
+    const configs = { cart: { additional_proxy_ids: ['extra'] }, extra: { fixed_identity: true } }
+    for (const [name, Config] of Object.entries(configs)) {
+      const proxy = { DestinationServiceName: name, LocalServicePort: 80, Config }
+      const Service = { Kind: 'connect-proxy', ID: name, Service: `${name}-sidecar-proxy`, Port: 20_002, Proxy: proxy }
+      const body = { Node: 'pod', Address: '127.0.0.1', Service: { ...Service, Meta: { 'pod-uid': 'v' } } }
+      await server.client.expect('PUT', '/v1/catalog/register', { token: MANAGEMENT, body })
+    }
+    await run('intention create -allow api extra')
+    assert.equal((await run('intention check api cart')).stdout, 'Denied\n')
+  })
 })

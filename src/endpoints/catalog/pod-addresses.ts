@@ -60,10 +60,20 @@ export function podSidecarsAt(tx: ReadTx, address: string): readonly NodeService
 export const isCallingIdentity = (sidecar: NodeService): boolean =>
   sidecar.Proxy.Mode === 'transparent' && additionalProxyIds(sidecar) !== undefined
 
-/** Whether config entries put a service in permissive mTLS mode. */
-export const isPermissiveService = ({ configEntries }: ReadTx, service: string): boolean =>
-  (configEntries.get('service-defaults', service)?.MutualTLSMode ||
-    configEntries.get('proxy-defaults', 'global')?.MutualTLSMode) === 'permissive'
+const configuredMtlsMode = ({ configEntries }: ReadTx, service: string) =>
+  configEntries.get('service-defaults', service)?.MutualTLSMode ||
+  configEntries.get('proxy-defaults', 'global')?.MutualTLSMode
+
+/** Whether a sidecar is in permissive mTLS mode. Its registration's own mode overrides the config entries. */
+export const isPermissiveSidecar = (tx: ReadTx, { Proxy: proxy }: NodeService): boolean =>
+  (proxy.MutualTLSMode || configuredMtlsMode(tx, proxy.DestinationServiceName)) === 'permissive'
+
+/** Whether any sidecar of a service is in permissive mTLS mode or, if it has none, would be. */
+export function isPermissiveService(tx: ReadTx, name: string): boolean {
+  const sidecars = tx.services.connectFor(name).filter(({ service }) => service.Kind === 'connect-proxy')
+  if (sidecars.length === 0) return configuredMtlsMode(tx, name) === 'permissive'
+  return sidecars.some(({ service }) => isPermissiveSidecar(tx, service))
+}
 
 /**
  * Whether a pod's port accepts plaintext. Only an exception's port counts, because it may name any of the pod's services.
@@ -82,17 +92,18 @@ export function readServiceAddresses(tx: ReadTx, name: string): ServiceAddresses
   const first = registered[0]?.service
   if (!first) return undefined
   const pods = registered.filter(({ service }) => podSidecarsAt(tx, service.Address).includes(service))
-  const ports = pods.flatMap(({ node, service }) =>
-    redirectedPortsOf(service).map((port) => ({ node: node.Node, ...port })),
-  )
+  const portsOf = ({ node, service }: (typeof pods)[number]) =>
+    redirectedPortsOf(service).map((port) => ({ node: node.Node, ...port }))
   const policy = pods.map(({ service }) => readSidecarPolicy(tx, service)).find(Boolean)
-  const isPermissive = isPermissiveService(tx, name)
   return {
     service: first.Proxy.DestinationServiceName,
     namespace: sidecarPodNamespace(first),
     pods: pods.map(({ node }) => ({ node: node.Node, nodeAddress: canonicalHost(node.Address) })),
-    ports,
-    open: ports.filter(({ port }) => acceptsPlaintext(policy, port, isPermissive)),
+    ports: pods.flatMap(portsOf),
+    open: pods.flatMap((pod) => {
+      const isPermissive = isPermissiveSidecar(tx, pod.service)
+      return portsOf(pod).filter(({ port }) => acceptsPlaintext(policy, port, isPermissive))
+    }),
     guarded: tx.kubernetesServices.ofService(name).flatMap(guardedAddressesOf),
     sources: pods.flatMap(({ service }) => (isCallingIdentity(service) ? podAddressesOf(service) : [])),
   }

@@ -12,7 +12,6 @@ import {
   type checkIntention,
   enforcedIntentions,
   evaluateIntentions,
-  hasFixedIdentity,
   type IntentionDecision,
   intentionFieldsOf,
   matchIntentions,
@@ -58,8 +57,9 @@ export function checkEnforcedIntention(
   }
   const decideAt = (own: PodService, others: readonly PodService[]): IntentionDecision => {
     const services = [own, ...others]
-    // Without a fixed identity, it does not matter which registration is the primary.
-    const primary = services.map(({ proxy }) => proxy).find(hasFixedIdentity) ?? own.proxy
+    // As in the sidecar, only the registration that Envoy runs as can give the pod a fixed identity.
+    const serving = others.find(({ proxy }) => additionalProxyIds(proxy)?.includes(own.proxy.ID))
+    const primary = additionalProxyIds(own.proxy) ? own.proxy : (serving ?? own).proxy
     const [main = decide(own.intentions), ...further] = applicationPortsOf(own).map((port) =>
       decide(enforcedIntentions({ primary, services, defaultAllow }, own, port)),
     )

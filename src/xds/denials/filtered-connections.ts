@@ -4,7 +4,7 @@
  */
 import { BoundedMap, type Clock } from '#base'
 import type { NodeService } from '#codec'
-import { acceptsPlaintext, isPermissiveService, podSidecarsAt, readSidecarPolicy, redirectedPortsOf } from '#endpoints'
+import { acceptsPlaintext, isPermissiveSidecar, podSidecarsAt, readSidecarPolicy, redirectedPortsOf } from '#endpoints'
 import { hasFixedIdentity, isExcludedPort } from '#mesh'
 import type { ReadTx, State } from '#state'
 import { MAX_QUERY_WINDOW_MS, type OutsideCallerSample } from '#traffic'
@@ -20,8 +20,7 @@ function filteringSidecars(tx: ReadTx, address: string, port: number): readonly 
   const sidecars = podSidecarsAt(tx, address)
   const identity = sidecars.find(hasFixedIdentity)
   if (!identity || port === identity.Port || isExcludedPort(identity, port)) return undefined
-  const opens = (sidecar: NodeService) =>
-    isPermissiveService(tx, sidecar.Proxy.DestinationServiceName) && applicationPorts(sidecar).includes(port)
+  const opens = (sidecar: NodeService) => isPermissiveSidecar(tx, sidecar) && applicationPorts(sidecar).includes(port)
   if (acceptsPlaintext(readSidecarPolicy(tx, identity), port, sidecars.some(opens))) return undefined
   return [identity, ...sidecars.filter((each) => each !== identity)]
 }
