@@ -411,6 +411,10 @@ export const COMMANDS: Readonly<Record<string, CommandEntry>> = {
     summary: 'Checks which ports of a server are reachable from this host',
     load: () => import('./troubleshoot/ports.ts'),
   },
+  'troubleshoot probe': {
+    summary: 'Makes one call through the local sidecar, and prints its steps as JSON',
+    load: () => import('./troubleshoot/probe.ts'),
+  },
   'troubleshoot proxy': {
     summary: 'Checks that an Envoy has the configuration needed to call an upstream',
     load: () => import('./troubleshoot/proxy.ts'),

@@ -171,6 +171,23 @@ export const AutopilotState = struct('AutopilotState', {
 })
 export type AutopilotState = ReturnType<typeof AutopilotState.of>
 
+/** One step of a call: the wire form of `HopDiagnosis` in troubleshoot/. Servers before 0.4.0 set no `Evidence`. */
+export const CallDiagnosisHop = struct('Hop', {
+  Name: string,
+  /** "works", "warning", "broken" or "unknown". */
+  State: string,
+  Text: string,
+  Hint: string,
+  Command: string,
+  /** "observed" or "inferred". */
+  Evidence: string,
+  Doubt: string,
+})
+export type CallDiagnosisHop = ReturnType<typeof CallDiagnosisHop.of>
+
+/** The output of `hanse troubleshoot probe`. */
+export const CallProbe = struct('CallProbe', { Hops: nonNullList(CallDiagnosisHop) })
+
 /** The diagnosis of a call between two services: the wire form of `CallDiagnosis` in troubleshoot/. */
 export const CallDiagnosis = struct('CallDiagnosis', {
   Source: string,
@@ -179,8 +196,13 @@ export const CallDiagnosis = struct('CallDiagnosis', {
   /** "works", "broken" or "unknown". */
   Verdict: string,
   Text: string,
-  /** `State`: "works", "warning", "broken" or "unknown". */
-  Hops: nonNullList(struct('Hop', { Name: string, State: string, Text: string, Hint: string, Command: string })),
+  Evidence: string,
+  Hops: nonNullList(CallDiagnosisHop),
+  Protocol: string,
+  Targets: nonNullList(struct('CallTarget', { Service: string, Datacenter: string })),
+  Dialed: nonNullList(
+    struct('DialedAddress', { Node: string, NodeAddress: string, Address: string, IsListener: bool }),
+  ),
 })
 export type CallDiagnosis = ReturnType<typeof CallDiagnosis.of>
 

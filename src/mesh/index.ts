@@ -2,6 +2,7 @@
  * mesh/: pure functions for config entries, intentions, discovery chains and proxy configs.
  */
 
+export { concludeCall } from './call-verdict.ts'
 export { authorizeConnection, authorizeRequest } from './calls/authorize.ts'
 export {
   deniesPreviouslyAllowedCaller,
@@ -206,11 +207,13 @@ export * from './pod-listeners.ts'
 export * from './pod-registration.ts'
 export * from './pod-termination.ts'
 export {
+  effectivePortProtocol,
   effectivePortProtocols,
   explainPortProtocol,
   keepsHttpVersion,
   type PortProtocolSource,
   resolvePortProtocol,
+  upstreamPortProtocol,
 } from './port-protocols.ts'
 export { planApiGateway, readApiGatewayListeners } from './proxy-config/api-gateway.ts'
 export { firstChainNodeAfterRouter } from './proxy-config/api-gateway-chain.ts'
@@ -333,6 +336,7 @@ export {
 } from './proxy-config/upstream-chain.ts'
 export {
   buildUpstreamQueries,
+  readOpaqueString,
   requiredGatewayDatacenters,
   type UpstreamContext,
   type UpstreamQuery,

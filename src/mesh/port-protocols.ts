@@ -99,13 +99,34 @@ export function effectivePortProtocol({ isMain, ofService, ofPort, ofMesh }: Por
   return ofPort ? { protocol: ofPort, decidedBy: 'port' } : { protocol: ofMesh || 'tcp', decidedBy: 'mesh' }
 }
 
+/**
+ * Returns a port's protocol in the caller's sidecar.
+ *
+ * @param override - the protocol in the upstream's config
+ */
+export function upstreamPortProtocol(settings: PortProtocolSettings, override = '') {
+  // An explicit upstream inherits the L7 protocol of proxy-defaults in the form of an override. Such an inherited value
+  // must not override the port's protocol.
+  const isInherited = override !== 'tcp' && override === settings.ofMesh
+  return effectivePortProtocol({ ...settings, ofService: settings.ofService || (isInherited ? '' : override) })
+}
+
 /** Returns the protocols that sidecars use for a Service's ports, taking config entries into account. */
 export const effectivePortProtocols = (entries: ConfigEntrySource, record: KubernetesService): PortProtocol[] =>
   (record.Ports ?? []).map((port) => {
     const [Protocol, Source] = protocolWithSource(entries, record, port)
     const Name = port.PortName || (record.AppliesToVirtualIPs ? port.Name : '')
     const explanation = explainPortProtocol(Source, Protocol)
-    return PortProtocol.of({ Service: record.Service, Port: port.Port, Name, Protocol, Source, ...explanation })
+    return PortProtocol.of({
+      Service: record.Service,
+      Port: port.Port,
+      Name,
+      Protocol,
+      IsMain: port.Default,
+      IsClusterIPOnly: !record.AppliesToVirtualIPs,
+      Source,
+      ...explanation,
+    })
   })
 
 function protocolWithSource(

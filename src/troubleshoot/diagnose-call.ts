@@ -4,18 +4,31 @@
  */
 import { formatHostPort } from '#base'
 import type { IndexedCARoots, NodeService } from '#codec'
+import { concludeCall } from '#mesh'
 import { diagnoseIntention } from './diagnose-intention.ts'
 import { diagnoseIssuerTrust } from './diagnose-issuer.ts'
 import {
   diagnoseFailedQuery,
   diagnoseRegistration,
-  diagnoseSidecars,
   preferHealthyNodes,
   sidecarRegistrationOf,
 } from './diagnose-service.ts'
+import { diagnoseSidecars, doubtAboutSidecars } from './diagnose-sidecar.ts'
 import { diagnoseMeshGateways, diagnoseTargetHealth, healthyInstancesOf } from './diagnose-target.ts'
+import { diagnoseTraffic } from './diagnose-traffic.ts'
+import { type DialedAddress, dialedAddressesOf } from './dialed-addresses.ts'
 import { type CallFacts, type ClusterFacts, type FetchResult, fetchedValueOr, type TargetFacts } from './facts.ts'
-import { brokenHop, type HopDiagnosis, shellQuote, unknownHop, warningHop, workingHop } from './hop.ts'
+import {
+  brokenHop,
+  doubted,
+  type HopDiagnosis,
+  observed,
+  shellQuote,
+  unknownHop,
+  warningHop,
+  workingHop,
+} from './hop.ts'
+import { describeProtocol, findServicePort } from './protocol.ts'
 import { diagnoseRoutes } from './routes/routed-call.ts'
 import { findUpstream } from './upstream.ts'
 
@@ -25,30 +38,46 @@ export interface CallDiagnosis {
   readonly Destination: string
   /** The source service's datacenter. */
   readonly Datacenter: string
-  /** The overall result. `unknown` means that no broken hop was found, but some hops could not be checked. */
-  readonly Verdict: 'works' | 'broken' | 'unknown'
+  /** The overall result. `works`, `broken`, or `unknown` if some hops could not be checked or may not be in effect. */
+  readonly Verdict: string
+  /** `observed` if real calls support the verdict, otherwise `inferred`. */
+  readonly Evidence: string
   /** A one-sentence summary. */
   readonly Text: string
   readonly Hops: readonly HopDiagnosis[]
+  /** The protocol that the caller's sidecar expects. */
+  readonly Protocol: string
+  /** The services that may receive the call. */
+  readonly Targets: readonly { readonly Service: string; readonly Datacenter: string }[]
+  readonly Dialed: readonly DialedAddress[]
 }
 
 /** Diagnoses a call from its facts. */
 export function diagnoseCall(facts: CallFacts): CallDiagnosis {
   const { source: Source, destination: Destination, datacenter: Datacenter } = facts.question
-  const found = [...callerHops(facts), ...caHops(facts), ...routingHops(facts)]
-  const Hops = distinct([...found, ...facts.clusters.flatMap((way) => clusterHops(facts, way))])
+  const traffic = diagnoseTraffic(facts)
+  const endpoints = preferHealthyNodes(fetchedValueOr(facts.caller.meshEndpoints, []))
+  // The caller's sidecar chooses the way and the instances, so an outdated one may still have both.
+  const doubt = doubtAboutSidecars(facts.caller, endpoints, concernsCaller(facts))
+  const ofWay = [...routingHops(facts), ...facts.clusters.flatMap((way) => clusterHops(facts, way))]
+  const isWayOnly = (hop: HopDiagnosis) => hop.Name !== 'intention' && hop.Evidence === 'inferred'
+  const found = distinct([
+    ...callerHops(facts, traffic.State === 'works').map((hop) => (hop.Name === 'upstream' ? doubted(hop, doubt) : hop)),
+    ...caHops(facts),
+    ...ofWay.map((hop) => (isWayOnly(hop) ? doubted(hop, doubt) : hop)),
+  ])
   // Check the proxy's config only if no earlier hop is broken, because the config depends on all of those hops. Also
   // skip the check if a Gateway API route handles the call, because proxies do not report the clusters of route
   // backends.
-  const all = facts.routed || Hops.some(({ State }) => State === 'broken') ? Hops : [...Hops, ...proxyConfigHops(facts)]
-  const first = all.find(({ State }) => State === 'broken') ?? all.find(({ State }) => State === 'unknown')
-  const base = { Source, Destination, Datacenter, Hops: all }
-  if (!first) return { ...base, Verdict: 'works', Text: `${Source} can call ${Destination}` }
-  if (first.State === 'broken') {
-    return { ...base, Verdict: 'broken', Text: `${Source} cannot call ${Destination}: ${first.Text}` }
-  }
-  const Text = `cannot determine whether ${Source} can call ${Destination}: ${first.Text}`
-  return { ...base, Verdict: 'unknown', Text }
+  const isChecked = !facts.routed && !found.some(({ State }) => State === 'broken')
+  const Hops = [...found, ...(isChecked ? proxyConfigHops(facts).map(observed) : []), traffic]
+  const { Verdict, Text, Evidence } = concludeCall(Source, Destination, Hops)
+  const Targets = facts.clusters.flatMap(({ targets }) =>
+    targets.map(({ target }) => ({ Service: target.Service, Datacenter: target.Datacenter })),
+  )
+  const Protocol = facts.routed ? 'http' : facts.protocol.protocol
+  const way = { Protocol, Targets, Dialed: dialedAddressesOf(facts) }
+  return { Source, Destination, Datacenter, Hops, Verdict, Text, Evidence, ...way }
 }
 
 /** Removes duplicate hops, which occur when several Envoy clusters have the same finding. */
@@ -59,17 +88,25 @@ function distinct(hops: readonly HopDiagnosis[]): readonly HopDiagnosis[] {
 const hasNoBlockingHop = (hops: readonly HopDiagnosis[]) =>
   hops.every(({ State }) => State === 'works' || State === 'warning')
 
-function callerHops(facts: CallFacts): readonly HopDiagnosis[] {
-  const { caller, nowMs, upstreamId, clusters: ways } = facts
+/** Returns whether the call depends on the xDS resource of the caller's sidecar that has a name. */
+const concernsCaller =
+  ({ upstreamId, clusters }: CallFacts) =>
+  (resource: string) =>
+    resource === upstreamId ||
+    resource.startsWith(`${upstreamId}:`) ||
+    clusters.some(({ cluster }) => resource.endsWith(cluster))
+
+const concernsDestination = (resource: string) => /^public_listener|^local_app/.test(resource)
+
+function callerHops(facts: CallFacts, isServing: boolean): readonly HopDiagnosis[] {
+  const { caller, nowMs } = facts
   const registered = diagnoseRegistration(caller)
   if (!hasNoBlockingHop(registered)) return registered
   const callerEndpoints = preferHealthyNodes(fetchedValueOr(caller.meshEndpoints, []))
-  const clusters = ways.map(({ cluster }) => cluster)
-  const concerns = (resource: string) =>
-    resource === upstreamId || resource.startsWith(`${upstreamId}:`) || clusters.some((name) => resource.endsWith(name))
+  const needs = { nowMs, concerns: concernsCaller(facts), isServing }
   const sidecars = callerEndpoints.flatMap(sidecarRegistrationOf)
   const upstream = sidecars.length === 0 ? [] : [upstreamHop(facts, sidecars)]
-  return [...registered, ...diagnoseSidecars(caller, callerEndpoints, { nowMs, concerns }), ...upstream]
+  return [...registered, ...diagnoseSidecars(caller, callerEndpoints, needs), ...upstream]
 }
 
 function upstreamHop({ question }: CallFacts, sidecars: readonly NodeService[]): HopDiagnosis {
@@ -160,7 +197,7 @@ function routingHops(facts: CallFacts): readonly HopDiagnosis[] {
   return [brokenHop('intention', text, { Command }), ...hops]
 }
 
-function chainHops({ question, chain, clusters: ways }: CallFacts): readonly HopDiagnosis[] {
+function chainHops({ question, chain, clusters: ways, protocol, ports }: CallFacts): readonly HopDiagnosis[] {
   const { source, destination, target } = question
   const Command = `hanse config explain ${shellQuote(destination)} -from ${shellQuote(source)}`
   if (!('value' in chain)) return [diagnoseFailedQuery('chain', `the discovery chain of ${destination}`, chain)]
@@ -172,10 +209,14 @@ function chainHops({ question, chain, clusters: ways }: CallFacts): readonly Hop
     const text = `the upstream ${destination} of ${source} resolves to ${places}, not to ${target}`
     return [brokenHop('upstream', text, upstreamRemedy(question))]
   }
+  if (question.port !== 0 && !findServicePort(ports, question.port))
+    return [unknownHop('chain', `no Kubernetes Service of ${destination} is known to have port ${question.port}`)]
   const ends = [...new Set(ways.flatMap((way) => way.targets[0] ?? []).map(describeTarget))].join(', ')
-  const by = `${destination} uses protocol ${chain.value.Protocol}`
-  if (chain.value.Default) return [workingHop('chain', `${by} in ${targets[0]?.target.Datacenter}`)]
-  return [workingHop('chain', `${by}; config entries route to ${ends}`, { Command })]
+  if (chain.value.Default)
+    return [workingHop('chain', describeProtocol(destination, protocol, ` in ${targets[0]?.target.Datacenter}`))]
+  return [
+    workingHop('chain', `${describeProtocol(destination, protocol)}; config entries route to ${ends}`, { Command }),
+  ]
 }
 
 function describeTarget({ target: { Service, ServiceSubset, Datacenter } }: TargetFacts): string {
@@ -196,14 +237,15 @@ function clusterHops(facts: CallFacts, { targets }: ClusterFacts): readonly HopD
 }
 
 function targetHops(facts: CallFacts, end: TargetFacts): readonly HopDiagnosis[] {
-  const allowed = diagnoseIntention(facts, end)
+  const doubt = doubtAboutSidecars(end.service, healthyInstancesOf(end), concernsDestination)
+  const allowed = doubted(diagnoseIntention(facts, end), doubt)
   const gateways = diagnoseMeshGateways(facts, end)
   const registered = diagnoseRegistration(end.service)
   if (!hasNoBlockingHop(registered)) return [allowed, ...gateways, ...registered]
   const health = diagnoseTargetHealth(end)
   if (health.State !== 'works') return [allowed, ...gateways, ...registered, health]
-  const concerns = (resource: string) => /^public_listener|^local_app/.test(resource)
-  const proxies = diagnoseSidecars(end.service, healthyInstancesOf(end), { nowMs: facts.nowMs, concerns })
+  const needs = { nowMs: facts.nowMs, concerns: concernsDestination, isServing: true }
+  const proxies = diagnoseSidecars(end.service, healthyInstancesOf(end), needs)
   return [allowed, ...gateways, ...registered, ...proxies, health]
 }
 
@@ -219,9 +261,11 @@ function proxyConfigHops({ question, caller, upstreamId, clusters: ways }: CallF
     return upstream ? [{ proxy, clusters: upstream.Clusters ?? [] }] : []
   })
   if (received.length === 0) return []
-  const names = new Set(ways.map(({ cluster }) => cluster))
+  // A Service's port adds prefixes to the names of its clusters.
+  const unprefixed = (cluster: string) => cluster.slice(cluster.lastIndexOf('~') + 1)
+  const names = new Set(ways.map(({ cluster }) => unprefixed(cluster)))
   const lacking = received.find(({ clusters }) =>
-    clusters.some(({ Name, Healthy }) => names.has(Name) && Healthy === 0),
+    clusters.some(({ Name, Healthy }) => names.has(unprefixed(Name)) && Healthy === 0),
   )
   if (lacking) {
     const text = `the sidecar "${lacking.proxy.ID}" has received no healthy endpoint of ${destination}, although healthy instances exist`
@@ -234,7 +278,7 @@ function proxyConfigHops({ question, caller, upstreamId, clusters: ways }: CallF
   if (unready)
     return [unknownHop('endpoints', `not every sidecar of ${source} has received the upstream ${destination} yet`)]
   const healthy = received[0]?.clusters
-    .filter(({ Name }) => names.has(Name))
+    .filter(({ Name }) => names.has(unprefixed(Name)))
     .reduce((sum, { Healthy }) => sum + Healthy, 0)
   return [
     workingHop(

@@ -9,7 +9,6 @@ import {
   buildIntentionRules,
   evaluateIntentions,
   isL7Protocol,
-  namedPorts,
   POD_MANAGED_BY_META_VALUE,
   podFactsOf,
   serviceSpiffeId,
@@ -17,16 +16,22 @@ import {
 import { diagnoseFailedQuery, sidecarRegistrationOf } from './diagnose-service.ts'
 import { type CallFacts, fetchedValueOr, type TargetFacts } from './facts.ts'
 import { brokenHop, type HopDiagnosis, shellQuote, unknownHop, workingHop } from './hop.ts'
+import { destinationProtocol, findServicePort } from './protocol.ts'
 import { findUpstream } from './upstream.ts'
 
 /** Returns the decision that the destination's sidecar makes for this call. */
 export function diagnoseIntention(
   facts: CallFacts,
-  { target, service, intentions, isAllowed, allowsSomeRequests }: TargetFacts,
+  { target, service, ports, intentions, isAllowed, allowsSomeRequests }: TargetFacts,
 ): HopDiagnosis {
   const { source, datacenter, request } = facts.question
   const name = target.Service
-  const protocol = protocolOf(facts, service)
+  const sidecars = fetchedValueOr(service.meshEndpoints, []).flatMap(sidecarRegistrationOf)
+  const protocol = destinationProtocol(
+    ports,
+    name === facts.question.destination ? facts.question.port : 0,
+    sidecars[0],
+  )
   const pair = `${shellQuote(source)} ${shellQuote(name)}`
   if (!('value' in isAllowed)) return diagnoseFailedQuery('intention', `whether ${source} may call ${name}`, isAllowed)
   if (!('value' in intentions)) {
@@ -45,7 +50,6 @@ export function diagnoseIntention(
   }
   const defaultAllow = facts.allowsWithoutIntention
   const { intention, allowed } = evaluateIntentions(intentions.value, { source, datacenter, defaultAllow })
-  const sidecars = fetchedValueOr(service.meshEndpoints, []).flatMap(sidecarRegistrationOf)
   const shares = sidecars.some((each) => podFactsOf(each).sharesIntentions)
   const isHeadless = !shares && sidecars.some((each) => podFactsOf(each).isHeadless)
   if (allowed && !isAllowed.value && isHeadless) {
@@ -95,7 +99,8 @@ export function diagnoseIntention(
   }
   if (!isL7Protocol(protocol)) {
     const text = `${which} has L7 permissions, but ${name} uses protocol ${protocol}`
-    const Hint = `set Protocol = "http" in the config entry service-defaults/${name}, or use an L4 allow intention`
+    const fix = findServicePort(ports, facts.question.port)?.Fix
+    const Hint = `${fix || `set Protocol = "http" in the config entry service-defaults/${name}`}, or use an L4 allow intention`
     return brokenHop('intention', text, { Hint, Command: readCommand(intention) })
   }
   const what = `${request.method} ${request.target}`
@@ -115,14 +120,6 @@ function needsIntentionToItself({ question, caller }: CallFacts, datacenter: str
   const sidecars = fetchedValueOr(caller.meshEndpoints, []).flatMap(sidecarRegistrationOf)
   if (sidecars.some(({ Meta }) => Meta?.['managed-by'] === POD_MANAGED_BY_META_VALUE)) return false
   return sidecars.some((sidecar) => sidecar.Proxy.Mode === 'transparent' && !findUpstream(sidecar, question))
-}
-
-/** The protocol of the main port. The chain shows only what config entries set, not what the port declares. */
-function protocolOf({ chain, routed }: CallFacts, { meshEndpoints }: TargetFacts['service']): string {
-  const configured = routed ? 'http' : (fetchedValueOr(chain, undefined)?.Protocol ?? 'tcp')
-  if (isL7Protocol(configured)) return configured
-  const ports = fetchedValueOr(meshEndpoints, []).flatMap(({ Service }) => namedPorts(Service))
-  return ports.find(({ Default }) => Default)?.Protocol || configured
 }
 
 const decidesByRequest = ({ Permissions, JWT }: Intention): boolean => (Permissions ?? []).length > 0 || JWT !== null

@@ -6,9 +6,19 @@ import { formatHostPort } from '#base'
 import type { CheckServiceNode, HealthCheck } from '#codec'
 import { IMPLICIT_UPSTREAM_GATEWAY_MODE } from '#endpoints'
 import { datacenterRoute, type GatewayHop } from '#mesh'
-import { diagnoseFailedQuery, sidecarStartCommand } from './diagnose-service.ts'
+import { diagnoseFailedQuery } from './diagnose-service.ts'
+import { sidecarStartCommand } from './diagnose-sidecar.ts'
 import { type CallFacts, fetchedValueOr, type GatewaysByDatacenter, type TargetFacts } from './facts.ts'
-import { brokenHop, type HopDiagnosis, pluralize, shellQuote, unknownHop, warningHop, workingHop } from './hop.ts'
+import {
+  brokenHop,
+  type HopDiagnosis,
+  observed,
+  pluralize,
+  shellQuote,
+  unknownHop,
+  warningHop,
+  workingHop,
+} from './hop.ts'
 import { findUpstream } from './upstream.ts'
 
 const MAX_OUTPUT_CHARACTERS = 200
@@ -43,12 +53,14 @@ export function diagnoseTargetHealth(facts: TargetFacts): HopDiagnosis {
     const all = chosen.value.length
     const count =
       healthy.length === all ? pluralize(all, 'instance') : `${healthy.length} of ${pluralize(all, 'instance')}`
-    return workingHop('endpoints', `${count} of ${where} ${healthy.length === 1 ? 'is' : 'are'} healthy`)
+    const hop = workingHop('endpoints', `${count} of ${where} ${healthy.length === 1 ? 'is' : 'are'} healthy`)
+    // An instance without a check counts as healthy, although nothing has looked at it.
+    return healthy.every(({ Checks }) => Checks?.some(({ ServiceID }) => ServiceID !== '')) ? observed(hop) : hop
   }
   const { text, ...remedy } = failureOf(chosen.value, fetchedValueOr(service.instances, []))
   const none =
     chosen.value.length === 1 ? `the only instance of ${where} is not healthy` : `no instance of ${where} is healthy`
-  return brokenHop('endpoints', `${none}: ${text}`, remedy)
+  return observed(brokenHop('endpoints', `${none}: ${text}`, remedy))
 }
 
 interface Failure {
@@ -140,13 +152,13 @@ function gatewayHop(
   const names = (all: readonly CheckServiceNode[]) => all.map((each) => addressOf(each, side)).join(', ')
   if (healthy.length === 0) {
     const text = `no mesh gateway of ${of} is healthy: ${names(known)}`
-    return brokenHop('gateway', text, { Hint: `start it in ${of}`, Command: START_GATEWAY })
+    return observed(brokenHop('gateway', text, { Hint: `start it in ${of}`, Command: START_GATEWAY }))
   }
   const reachable = healthy.filter((gateway) => deadGateways[addressOf(gateway, side)] === undefined)
   const [first] = healthy
   if (reachable.length === 0 && first) {
     const text = `no mesh gateway of ${of} is reachable from ${datacenter}: ${deadGateways[addressOf(first, side)]}`
-    return brokenHop('gateway', text, { Command: 'hanse federation status' })
+    return observed(brokenHop('gateway', text, { Command: 'hanse federation status' }))
   }
   return workingHop('gateway', `traffic goes through the mesh gateways of ${of}: ${names(reachable)}`)
 }

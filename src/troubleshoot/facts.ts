@@ -8,7 +8,9 @@ import type {
   DiscoveryTarget,
   IndexedCARoots,
   Intention,
+  PortProtocol,
   ProxiesReply,
+  TrafficSummary,
 } from '#codec'
 import type { MatchableRequest } from '#mesh'
 import type { PortRoutes, RouteMatchResult } from './routes/route-facts.ts'
@@ -46,6 +48,8 @@ export interface CallDiagnosisQuery {
    * is used.
    */
   readonly target: string
+  /** The dialed port of the destination's Kubernetes Service; 0 for the main port. */
+  readonly port: number
   /** The HTTP request to diagnose. Used only if the destination is an HTTP service. */
   readonly request: MatchableRequest
 }
@@ -60,6 +64,21 @@ export interface ServiceFacts {
   readonly proxies: FetchResult<ProxiesReply>
 }
 
+/** The settings that compete for the protocol of a service's ports. Each is empty if it is unset or unreadable. */
+export interface ProtocolFacts {
+  readonly ofService: string
+  readonly ofMesh: string
+  /** The ports of the service's Kubernetes Services. */
+  readonly ports: readonly PortProtocol[]
+}
+
+/** The protocol that the caller's sidecar expects from the application. */
+export interface CallerProtocol {
+  readonly protocol: string
+  /** Set if the Service's port decides the protocol, rather than a config entry or the upstream. */
+  readonly port?: PortProtocol
+}
+
 /** Mesh gateways by datacenter. */
 export type GatewaysByDatacenter = Readonly<Record<string, readonly CheckServiceNode[] | null>>
 
@@ -67,6 +86,7 @@ export type GatewaysByDatacenter = Readonly<Record<string, readonly CheckService
 export interface TargetFacts {
   readonly target: DiscoveryTarget
   readonly service: ServiceFacts
+  readonly ports: ProtocolFacts
   /** The instances that match the target's subset. */
   readonly chosen: FetchResult<readonly CheckServiceNode[]>
   readonly authority: FetchResult<IndexedCARoots>
@@ -95,6 +115,14 @@ export interface CallFacts {
   readonly caller: ServiceFacts
   /** The ID of the source service's upstream, such as `api?dc=dc2`. */
   readonly upstreamId: string
+  /** The datacenter that the upstream names, before any redirect or failover. */
+  readonly upstreamDatacenter: string
+  readonly ports: ProtocolFacts
+  readonly protocol: CallerProtocol
+  /** What the destination's sidecars passed to their applications, in the first of `TRAFFIC_PERIODS`. */
+  readonly received: FetchResult<TrafficSummary>
+  /** The source's traffic in each of `TRAFFIC_PERIODS`. */
+  readonly traffic: readonly FetchResult<TrafficSummary>[]
   readonly authority: FetchResult<IndexedCARoots>
   readonly chain: FetchResult<CompiledDiscoveryChain>
   /** The destination's ports that have Gateway API routes for the source. */

@@ -1,7 +1,7 @@
 /**
  * Gathers the facts about a call from the servers of both datacenters, using the user's token for every query.
  */
-import type { Clock } from '#base'
+import { type Clock, sleep } from '#base'
 import {
   type CompiledDiscoveryChain,
   DCSpecificRequest,
@@ -9,11 +9,13 @@ import {
   IntentionQueryRequest,
   ProxiesRequest,
   ServiceSpecificRequest,
+  TrafficQueryRequest,
 } from '#codec'
-import { connectCa, federationState, health, intention } from '#endpoints'
+import { connectCa, federationState, health, intention, traffic } from '#endpoints'
 import { applyChainRouter, firstChainNodeAfterRouter, isL7Protocol } from '#mesh'
 import { fetchUpstreamChain } from './chain/gather-chain.ts'
 import type { TroubleshootClient } from './client.ts'
+import { TRAFFIC_PERIODS } from './diagnose-traffic.ts'
 import {
   type CallDiagnosisQuery,
   type CallFacts,
@@ -22,12 +24,15 @@ import {
   type ServiceFacts,
   type TargetFacts,
 } from './facts.ts'
+import { callerProtocol, fetchProtocolFacts } from './protocol.ts'
 import { fetchGatewayApiRoutes } from './routes/gather-routes.ts'
 import { matchCallToRoute, whyRoutesAreIgnored } from './routes/routed-call.ts'
 import { findUpstream } from './upstream.ts'
 
 /** If a splitter has more destinations than this, only those with the largest weights are checked. */
 const MAX_CLUSTERS = 8
+/** Every change puts a proxy behind for a moment, so its state is read again for this long. */
+const CATCH_UP = { totalMs: 2_000, intervalMs: 250 }
 
 /**
  * Gathers the facts about a call. If the token cannot read a fact, that fact holds the query's error instead of a
@@ -39,11 +44,23 @@ export async function gatherCallFacts(
   clock: Clock,
 ): Promise<CallFacts> {
   const { source, datacenter } = question
-  const [caller, authority, gateways, deadGateways] = await Promise.all([
-    serviceFacts(client, source, datacenter),
+  const [caller, authority, gateways, deadGateways, received, ...observed] = await Promise.all([
+    serviceFacts(client, source, datacenter, clock),
     caRootsOf(client, datacenter),
     gatewaysOf(client, datacenter),
     client.deadGateways(datacenter),
+    client.call(
+      traffic.summary,
+      TrafficQueryRequest.of({
+        Service: question.destination,
+        WindowMs: TRAFFIC_PERIODS[0].windowMs,
+        WantsInstances: true,
+      }),
+      (reply) => reply,
+    ),
+    ...TRAFFIC_PERIODS.map(({ windowMs }) =>
+      client.call(traffic.summary, TrafficQueryRequest.of({ Service: source, WindowMs: windowMs }), (reply) => reply),
+    ),
   ])
   const sidecars = fetchedValueOr(caller.meshEndpoints, []).flatMap(({ Service }) =>
     Service?.Kind === 'connect-proxy' ? [Service] : [],
@@ -51,6 +68,10 @@ export async function gatherCallFacts(
   const sidecar = sidecars.find((each) => findUpstream(each, question)) ?? sidecars[0]
   const trustDomain = fetchedValueOr(authority, undefined)?.TrustDomain ?? ''
   const { id: upstreamId, overrides, chain } = await fetchUpstreamChain(client, question, { sidecar, trustDomain })
+  const isExplicit = sidecar !== undefined && findUpstream(sidecar, question) !== undefined
+  const ports = await fetchProtocolFacts(client, question.destination, overrides.datacenter, isExplicit)
+  const ofChain = fetchedValueOr(chain, undefined)?.Protocol ?? 'tcp'
+  const protocol = callerProtocol(ports, question.port, ofChain, overrides.overrideProtocol)
   const routedPorts =
     overrides.datacenter === datacenter ? (await fetchGatewayApiRoutes(client, question, sidecar)).ports : []
   const routed = whyRoutesAreIgnored(caller) ? undefined : matchCallToRoute(routedPorts, question.request)
@@ -61,20 +82,21 @@ export async function gatherCallFacts(
     // Skip the service-router in the backend's discovery chain, because the Gateway API route replaces that router.
     return 'value' in own ? clustersFrom(own.value, firstChainNodeAfterRouter({ Chain: own.value })) : []
   })
-  const ofChain = 'value' in chain && !routed ? findClustersForRequest(chain.value, question) : []
-  const found = [...ofChain, ...(await Promise.all(ofBackends)).flat()].slice(0, MAX_CLUSTERS)
-  const isImplicit = sidecar !== undefined && !findUpstream(sidecar, question)
+  const ofEntries = 'value' in chain && !routed ? findClustersForRequest(chain.value, question) : []
+  const found = [...ofEntries, ...(await Promise.all(ofBackends)).flat()].slice(0, MAX_CLUSTERS)
+  const isImplicit = sidecar !== undefined && !isExplicit
   const parent = { Service: question.destination, Datacenter: datacenter }
   const mayCallParent = routed && isImplicit ? await allows(client, question, parent) : undefined
   const ways = await Promise.all(
     found.map(async ({ cluster, targets }) => ({
       cluster,
-      targets: await Promise.all(targets.map((target) => targetFacts(client, question, target))),
+      targets: await Promise.all(targets.map((target) => targetFacts(client, question, target, clock))),
     })),
   )
   const { allowsWithoutIntention } = client
   const known = { question, nowMs: clock.wallMs(), allowsWithoutIntention, caller, upstreamId, authority, chain }
-  return { ...known, routedPorts, routed, mayCallParent, clusters: ways, gateways, deadGateways }
+  const upstream = { upstreamDatacenter: overrides.datacenter, ports, protocol, received, traffic: observed }
+  return { ...known, ...upstream, routedPorts, routed, mayCallParent, clusters: ways, gateways, deadGateways }
 }
 
 interface RoutedCluster {
@@ -108,13 +130,29 @@ function clustersFrom(chain: CompiledDiscoveryChain, start: string): readonly Ro
   })
 }
 
-async function serviceFacts(client: TroubleshootClient, name: string, datacenter: string): Promise<ServiceFacts> {
+async function serviceFacts(
+  client: TroubleshootClient,
+  name: string,
+  datacenter: string,
+  clock: Clock,
+): Promise<ServiceFacts> {
   const [instances, speakers, proxies] = await Promise.all([
     instancesOf(client, name, { Datacenter: datacenter }),
     instancesOf(client, name, { Datacenter: datacenter, Connect: true }),
-    client.proxies(ProxiesRequest.of({ Datacenter: datacenter, Service: name })),
+    settledProxies(client, ProxiesRequest.of({ Datacenter: datacenter, Service: name }), clock),
   ])
   return { name, datacenter, instances, meshEndpoints: speakers, proxies }
+}
+
+async function settledProxies(client: TroubleshootClient, args: ProxiesRequest, clock: Clock) {
+  for (let waitedMs = 0; ; waitedMs += CATCH_UP.intervalMs) {
+    const result = await client.proxies(args)
+    const isCatchingUp = fetchedValueOr(result, undefined)?.Proxies?.some(
+      ({ State, StateSince }) => State === 'behind' && !(clock.wallMs() - Date.parse(StateSince) > CATCH_UP.totalMs),
+    )
+    if (!isCatchingUp || waitedMs >= CATCH_UP.totalMs) return result
+    await sleep(clock, CATCH_UP.intervalMs)
+  }
 }
 
 function instancesOf(client: TroubleshootClient, ServiceName: string, more: Partial<ServiceSpecificRequest>) {
@@ -136,11 +174,13 @@ async function targetFacts(
   client: TroubleshootClient,
   question: CallDiagnosisQuery,
   target: DiscoveryTarget,
+  clock: Clock,
 ): Promise<TargetFacts> {
   const { Service, Datacenter, Subset } = target
-  const service = serviceFacts(client, Service, Datacenter)
-  const [known, chosen, authority, gateways, intentions, isAllowed, allowsSomeRequests] = await Promise.all([
+  const service = serviceFacts(client, Service, Datacenter, clock)
+  const [known, ports, chosen, authority, gateways, intentions, isAllowed, allowsSomeRequests] = await Promise.all([
     service,
+    fetchProtocolFacts(client, Service, Datacenter),
     Subset.Filter === ''
       ? service.then(({ meshEndpoints: speakers }) => speakers)
       : instancesOf(client, Service, { Datacenter, Connect: true, Filter: Subset.Filter }),
@@ -161,7 +201,7 @@ async function targetFacts(
     allows(client, question, target),
     allows(client, question, target, true),
   ])
-  return { target, service: known, chosen, authority, gateways, intentions, isAllowed, allowsSomeRequests }
+  return { target, service: known, ports, chosen, authority, gateways, intentions, isAllowed, allowsSomeRequests }
 }
 
 function allows(

@@ -12,6 +12,7 @@ export type HopName =
   | 'intention'
   | 'gateway'
   | 'endpoints'
+  | 'traffic'
 
 /**
  * The result of a hop. `warning` is a problem that does not break this call. `unknown` means that the token cannot read
@@ -29,6 +30,10 @@ export interface HopDiagnosis {
   readonly Hint: string
   /** A command that fixes the problem or shows details; empty if there is no such command. */
   readonly Command: string
+  /** `observed` if a proxy, a health check or a server's connection shows it; `inferred` from stored configuration. */
+  readonly Evidence: 'observed' | 'inferred'
+  /** For a broken hop, why calls may succeed nevertheless, as a clause; otherwise empty. */
+  readonly Doubt: string
 }
 
 type Remedy = Partial<Pick<HopDiagnosis, 'Hint' | 'Command'>>
@@ -41,6 +46,8 @@ const hopOf =
     Text,
     Hint: '',
     Command: '',
+    Evidence: 'inferred',
+    Doubt: '',
     ...remedy,
   })
 
@@ -48,6 +55,12 @@ export const workingHop = hopOf('works')
 export const warningHop = hopOf('warning')
 export const brokenHop = hopOf('broken')
 export const unknownHop = hopOf('unknown')
+
+export const observed = (hop: HopDiagnosis): HopDiagnosis => ({ ...hop, Evidence: 'observed' })
+
+/** Adds a doubt to a hop if it is broken. */
+export const doubted = (hop: HopDiagnosis, Doubt: string): HopDiagnosis =>
+  hop.State === 'broken' && hop.Doubt === '' ? { ...hop, Doubt } : hop
 
 /** Quotes a name as a single shell word. */
 export function shellQuote(text: string): string {

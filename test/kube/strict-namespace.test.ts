@@ -99,6 +99,30 @@ test('pods of a restricted namespace call each other through their proxies, unde
   clusters.sh(`kubectl --context dc1 --namespace ${NAMESPACE} wait --for condition=Synced serviceintentions/api`)
 })
 
+test('troubleshoot makes a live call from a restricted pod, and names TLS on an HTTP port', async () => {
+  const kubectl = `kubectl --context dc1 --namespace ${NAMESPACE}`
+  const pod = clusters.sh(`${kubectl} get pods --selector app=web --output jsonpath='{.items[0].metadata.name}'`)
+  const troubleshoot = `hanse k8s troubleshoot -context dc1 ${NAMESPACE}/${pod} api`
+  const silent = clusters.sh(`${troubleshoot} -live || true`)
+  assert.match(silent, /✓ live: api\.strict\.svc resolves to .*\n.*connected.*\n.*✓ live: .* mTLS handshake/)
+
+  const metadata = { name: 'api', namespace: NAMESPACE }
+  const spec = { protocol: 'http' }
+  clusters.write('defaults.json', {
+    apiVersion: 'consul.hashicorp.com/v1alpha1',
+    kind: 'ServiceDefaults',
+    metadata,
+    spec,
+  })
+  clusters.sh('kubectl --context dc1 apply --filename defaults.json')
+  const withTls = `${kubectl} exec ${pod} --container main -- node -e "fetch('https://api:80').catch(() => {})"`
+  await clusters.until('the protocol errors are named', `${withTls}; ${troubleshoot} || true`, (text) =>
+    /^(?:web cannot call|cannot determine) .* sends TLS .* expects http\n.*ServiceDefaults/.test(text),
+  )
+  const live = clusters.sh(`${troubleshoot} -live -path '/$(HOME)' || true`)
+  assert.match(live, /✓ live: .* mTLS connection \[observed\]\n.*✓ live: GET \/\$\(HOME\) returned 200/)
+})
+
 test('preflight rejects the generation 0.3 while pods have flat names, unless the values keep those names', () => {
   const preflight = 'hanse k8s preflight -context dc1 -defaults 0.3'
   const report = clusters.sh(`! ${preflight}`)

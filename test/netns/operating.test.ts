@@ -164,7 +164,10 @@ test('a service calls a service in the other datacenter until an intention denie
   const [why] = page.examples('hanse troubleshoot call web api')
   const { status, output } = await dc1.try(why?.command ?? '')
   assert.equal(status, 1)
-  assert.match(output.trimEnd().split('\n').sort().join('\n'), why?.output ?? /^$/)
+  // What follows depends on whether the sidecars have reported the calls yet.
+  const [steps = '', calls] = output.split(/\n.* from web to api .*\[observed\]\n/)
+  assert.ok(calls, output)
+  assert.match(steps.split('\n').sort().join('\n'), why?.output ?? /^$/)
 
   await dc1.run('hanse intention delete web api')
   for (const command of fromOneDatacenter) await dc1.run(command)

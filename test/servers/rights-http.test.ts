@@ -497,7 +497,7 @@ const CLIENT_AGENT_ROWS: typeof ROWS = {
   'GET /v1/internal/troubleshoot/call': {
     ...ROWS['GET /v1/internal/troubleshoot/call'],
     needs: [server('read'), service('read'), on('service', 'payroll-sidecar-proxy')('read')],
-    shows: /the agent on s1/,
+    shows: /no proxy is running for the sidecar/,
   },
   'GET /v1/internal/federation-status': { needs: [on('agent', SERVER_OF_CLIENT)('read')], shows: /dc1/ },
 }

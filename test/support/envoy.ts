@@ -125,7 +125,7 @@ const resolver = (port_value: number) => ({
 })
 
 /** Starts an Envoy for a proxy that is registered in a datacenter with a gRPC port, and waits until it is ready. */
-export async function startEnvoy(programs: Programs, options: EnvoyOptions): Promise<Envoy> {
+export async function startEnvoy(programs: Programs, options: EnvoyOptions): Promise<Envoy & { adminAddress: string }> {
   const { folder, datacenter, id, binary = ENVOY, flags = [], env = {} } = options
   const [port = 0] = await findFreePorts(1)
   const directory = join(folder, `envoy-${datacenter.name}-${id}`)
@@ -136,11 +136,12 @@ export async function startEnvoy(programs: Programs, options: EnvoyOptions): Pro
   const program = programs.start(`Envoy of ${id} in ${datacenter.name}`, [binary, ...args, ...flags], {
     env: { ...CREDENTIALS, ...env },
   })
-  const admin = new HttpClient({ address: `${LOOPBACK}:${port}` })
+  const adminAddress = `${LOOPBACK}:${port}`
+  const admin = new HttpClient({ address: adminAddress })
   await eventually(`Envoy of ${id} in ${datacenter.name} is ready`, async () => {
     if (!program.running) throw new Error(`Envoy exited:\n${program.output.slice(-2_000)}`)
     const { status } = await admin.request('GET', '/ready')
     if (status !== 200) throw new Error(`/ready returned ${status}:\n${program.output.slice(-2_000)}`)
   })
-  return { program, admin }
+  return { program, admin, adminAddress }
 }

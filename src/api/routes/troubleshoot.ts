@@ -20,7 +20,8 @@ export function troubleshootRoutes(context: RouteContext, agent: AgentBackend): 
 }
 
 /**
- * Diagnoses a call from `?source=` to `?destination=`, optionally in the datacenter `?target=`. `method`, `path` and
+ * Diagnoses a call from `?source=` to `?destination=`, optionally in the datacenter `?target=` and on the
+ * Service's `?port=`. `method`, `path` and
  * `header` describe an HTTP request.
  */
 function callHandler(context: RouteContext, agent: AgentBackend): RouteHandler {
@@ -31,6 +32,7 @@ function callHandler(context: RouteContext, agent: AgentBackend): RouteHandler {
       destination: required(query, 'destination'),
       datacenter: request.datacenter || context.endpoints.datacenter,
       target: query.get('target') ?? '',
+      port: portIn(query.get('port') || '0'),
       request: {
         method: query.get('method') || 'GET',
         target: query.get('path') || '/',
@@ -63,6 +65,12 @@ function required(query: URLSearchParams, name: string): string {
   const value = query.get(name)
   if (!value) throw apiError('BAD_PARAMETER', { text: `Missing parameter "${name}"` })
   return value
+}
+
+/** @throws BAD_PARAMETER */
+function portIn(text: string): number {
+  if (/^\d{1,5}$/.test(text) && Number(text) <= 65_535) return Number(text)
+  throw apiError('BAD_PARAMETER', { text: 'Invalid value for ?port: it must be a port number' })
 }
 
 /** Parses headers in "name: value" form. @throws BAD_PARAMETER */

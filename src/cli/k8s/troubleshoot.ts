@@ -3,7 +3,8 @@
  */
 import type { Command } from '../command.ts'
 import { createKubectlAndHelm, KUBERNETES_CLUSTER_FLAGS } from '../k8s-flags.ts'
-import { diagnosisExitStatus, formatCallDiagnosis } from '../troubleshoot/call.ts'
+import { diagnosisExitStatus, renderCallDiagnosis } from '../troubleshoot/call.ts'
+import { checkProbePath } from '../troubleshoot/live/probe-call.ts'
 
 export const command: Command = {
   name: 'k8s troubleshoot',
@@ -13,7 +14,7 @@ export const command: Command = {
 namespace, namespace/name, name.namespace, or pod.name for one pod of a headless Service, optionally followed by :port.`,
   args: [2, 2],
   flagsAnywhere: true,
-  exits: { 1: 'the call fails', 2: 'no problem was found, but some steps could not be checked' },
+  exits: { 1: 'the call fails', 2: 'the result is uncertain, or some steps could not be checked' },
   flags: {
     ...KUBERNETES_CLUSTER_FLAGS,
     release: { kind: 'string', value: 'name', help: 'Name of the Helm release, if the namespace has several' },
@@ -22,14 +23,23 @@ namespace, namespace/name, name.namespace, or pod.name for one pod of a headless
       value: 'name',
       help: 'Datacenter of the destination service (default: the datacenter of the pod’s upstream)',
     },
+    path: { kind: 'string', value: 'path', help: 'HTTP path of the traced GET request (default: /)' },
+    live: {
+      kind: 'bool',
+      help: 'Also make the call from an ephemeral container in the pod, with a GET request if -path is given',
+    },
+    format: { kind: 'string', value: 'pretty or json', help: 'Output format (default: pretty)' },
   },
   async run(context) {
     const { flags, args, print } = context
     const [pod = '', service = ''] = args
+    const format = flags.choice('format', ['pretty', 'json'])
+    const request = { path: flags.string('path'), isLive: flags.bool('live') }
+    checkProbePath(request.path)
     const { troubleshootPodCall: followPodCall } = await import('#kubernetes')
     const call = { pod, service, datacenter: flags.string('datacenter'), release: flags.string('release') }
-    const found = await followPodCall(call, await createKubectlAndHelm(context))
-    print(formatCallDiagnosis(found))
+    const found = await followPodCall({ ...call, ...request }, await createKubectlAndHelm(context))
+    print(renderCallDiagnosis(found, format))
     return diagnosisExitStatus(found)
   },
 }

@@ -5,10 +5,12 @@
 import { escapeControlCharacters } from '#base'
 import { CALL_DIAGNOSIS_RESOURCE, type CallDiagnosis } from '#client'
 import { encodeGoJson } from '#codec'
-import { withAgentApi } from '../agent-api.ts'
+import { type AgentApi, withAgentApi } from '../agent-api.ts'
 import { HTTP_CLIENT_FLAGS } from '../api-flags.ts'
-import type { Command } from '../command.ts'
+import type { Command, CommandContext } from '../command.ts'
+import { cliError } from '../errors.ts'
 import { resolveServiceArguments } from '../namespaces.ts'
+import { checkProbePath } from './live/probe-call.ts'
 
 const MARKS: Readonly<Record<string, string>> = { works: '✓', warning: '!', broken: '✗', unknown: '?' }
 const STATUS: Readonly<Record<string, number>> = { works: 0, broken: 1, unknown: 2 }
@@ -20,32 +22,54 @@ type Hop = CallDiagnosis['Hops'][number]
 export const diagnosisExitStatus = ({ Verdict }: CallDiagnosis): number => STATUS[Verdict] ?? 2
 
 /** Formats one hop of the diagnosis. A working hop gets one line. Any other hop is followed by its suggested fix. */
-function hopLines({ State, Text, Hint, Command }: Hop): readonly string[] {
-  const line = `  ${MARKS[State] ?? '?'} ${Text}`
+function hopLines({ State, Text, Hint, Command, Evidence }: Hop): readonly string[] {
+  const line = `  ${MARKS[State] ?? '?'} ${Text}${Evidence && ` [${Evidence}]`}`
   if (State === 'works') return [line]
   return [line, ...(Hint === '' ? [] : [`      ${Hint}`]), ...(Command === '' ? [] : [`      $ ${Command}`])]
 }
 
-/** Formats a diagnosis for the terminal. */
-export function formatCallDiagnosis({ Text, Verdict, Hops }: CallDiagnosis): string {
-  const first = Hops.find(({ State }) => State === Verdict)
-  const remedy = Verdict === 'works' || !first ? [] : [first.Hint, first.Command && `$ ${first.Command}`]
+const BASES: Readonly<Record<string, string>> = {
+  observed: 'Observed calls support this result.',
+  inferred: 'This result is inferred: no observed call confirms it.',
+}
+
+function formatCallDiagnosis({ Text, Verdict, Evidence, Hops }: CallDiagnosis): string {
+  const first = Hops.find(
+    (hop) => (hop.State === 'broken' || hop.State === 'unknown') && Text.includes(`: ${hop.Text}`),
+  )
+  const remedy = first ? [first.Hint, first.Command && `$ ${first.Command}`] : []
   const head = [Text, ...remedy.filter((line) => line !== '').map((line) => `  ${line}`)]
-  // Omit the fix for the first broken hop, because the heading already shows it.
-  const rest = Hops.flatMap((hop) => (hop === first && Verdict !== 'works' ? hopLines(hop).slice(0, 1) : hopLines(hop)))
-  return escapeControlCharacters([...head, '', ...rest].join('\n'))
+  // Omit the fix for the deciding hop, because the heading already shows it.
+  const rest = Hops.flatMap((hop) => (hop === first ? hopLines(hop).slice(0, 1) : hopLines(hop)))
+  const basis = Verdict === 'unknown' ? undefined : BASES[Evidence]
+  return escapeControlCharacters([...head, '', ...rest, ...(basis ? ['', basis] : [])].join('\n'))
+}
+
+/** Formats a diagnosis for the terminal, or as JSON. */
+export const renderCallDiagnosis = (found: CallDiagnosis, format: 'pretty' | 'json'): string =>
+  format === 'json'
+    ? encodeGoJson(CALL_DIAGNOSIS_RESOURCE.kind.toJson(found), { indent: JSON_INDENT })
+    : formatCallDiagnosis(found)
+
+async function withLiveCall(found: CallDiagnosis, agent: AgentApi, context: CommandContext): Promise<CallDiagnosis> {
+  const [{ probeFromMachine }, { concludeCall }] = await Promise.all([
+    import('./live/from-machine.ts'),
+    import('#mesh'),
+  ])
+  const Hops = [...found.Hops, ...(await probeFromMachine(found, agent, context))]
+  return { ...found, Hops, ...concludeCall(found.Source, found.Destination, Hops) }
 }
 
 export const command: Command = {
   name: 'troubleshoot call',
   usage: 'SOURCE DESTINATION',
-  help: `Traces a call through the mesh, using the state of the servers in both datacenters. Checks registrations, sidecars, rejected
-xDS updates, certificates, config entries, intentions, mesh gateways and healthy instances. The first line of output states
-whether the call works or why it fails, followed by a suggested fix. A step is reported as unknown if the token lacks
-permission to check it.`,
+  help: `Traces a call through the mesh, using the state of the servers in both datacenters. Checks registrations, the state of both
+sidecars, certificates, config entries, intentions, mesh gateways, healthy instances and the recent calls. The first line of output states
+whether the call works or why it fails, followed by a suggested fix. Each step is marked as observed or inferred, and is reported as unknown
+if the token lacks permission to check it.`,
   args: [2, 2],
   flagsAnywhere: true,
-  exits: { 1: 'the call fails', 2: 'no problem was found, but some steps could not be checked' },
+  exits: { 1: 'the call fails', 2: 'the result is uncertain, or some steps could not be checked' },
   flags: {
     ...HTTP_CLIENT_FLAGS,
     datacenter: {
@@ -56,12 +80,32 @@ permission to check it.`,
     method: { kind: 'string', value: 'method', help: 'HTTP method of the traced request (default: GET)' },
     path: { kind: 'string', value: 'path', help: 'HTTP path of the traced request (default: /)' },
     header: { kind: 'list', value: 'name: value', help: 'HTTP header of the traced request; repeatable' },
+    port: {
+      kind: 'string',
+      value: 'number',
+      help: 'Port of the destination’s Kubernetes Service (default: its main port)',
+    },
+    live: {
+      kind: 'bool',
+      help: 'Also make the call through this machine’s sidecar of SOURCE, with a GET request if -path is given',
+    },
+    'envoy-admin-endpoint': {
+      kind: 'string',
+      value: 'address:port',
+      help: 'With -live, the admin API of that sidecar, whose counters show the mTLS handshake at once',
+    },
     format: { kind: 'string', value: 'pretty or json', help: 'Output format (default: pretty)' },
   },
   run(context) {
     const { flags, args, print } = context
     const format = flags.choice('format', ['pretty', 'json'])
+    if (flags.bool('live')) {
+      checkProbePath(flags.string('path'))
+      if ((flags.string('method') ?? 'GET') !== 'GET')
+        throw cliError('ARGUMENTS', { message: 'The -live flag sends only GET requests: omit -method' })
+    }
     const query = {
+      port: flags.string('port'),
       target: flags.string('datacenter'),
       method: flags.string('method'),
       path: flags.string('path'),
@@ -73,12 +117,9 @@ permission to check it.`,
     return withAgentApi(context, async (agent) => {
       const doing = 'Error tracing the call'
       const [source, destination] = await resolveServiceArguments(agent, doing, args)
-      const found = await agent.get(doing, CALL_DIAGNOSIS_RESOURCE, { source, destination, ...query })
-      print(
-        format === 'json'
-          ? encodeGoJson(CALL_DIAGNOSIS_RESOURCE.kind.toJson(found), { indent: JSON_INDENT })
-          : formatCallDiagnosis(found),
-      )
+      const traced = await agent.get(doing, CALL_DIAGNOSIS_RESOURCE, { source, destination, ...query })
+      const found = flags.bool('live') ? await withLiveCall(traced, agent, context) : traced
+      print(renderCallDiagnosis(found, format))
       return diagnosisExitStatus(found)
     })
   },

@@ -112,6 +112,10 @@ export const PortProtocol = struct('PortProtocol', {
   Port: int,
   Name: string,
   Protocol: string,
+  /** Whether this is the Service's main port. Servers before 0.4.0 leave it unset. */
+  IsMain: jsonOmitEmpty(wireOmitEmpty(bool)),
+  /** Whether the port applies only to calls to the ClusterIP, and not to explicit upstreams or virtual IPs. */
+  IsClusterIPOnly: jsonOmitEmpty(wireOmitEmpty(bool)),
   /** A code for `Reason`. */
   Source: string,
   Reason: string,

@@ -59,6 +59,12 @@ export async function withKubernetesHints(hop: CallHop, context: CallHintContext
     return { ...hop, Hint: 'that cluster needs meshGateway.enabled and a ready gateway pod', Command: own('status') }
   if (runs('connect proxy') || runs('connect status'))
     return check(runs('connect status') ? hop.Hint : "the pod's Envoy is not connected")
+  if (hop.Name === 'traffic' && hop.Hint.includes('service-defaults/'))
+    return {
+      ...hop,
+      Hint: `if ${context.destination.service} serves TLS, set the protocol in its ServiceDefaults to tcp`,
+    }
+  if (runs('traffic')) return { ...hop, Command: `${hop.Command}${contextFlag}` }
   if (runs('acl token')) return check("if the sidecar's ACL token continues to lack permissions, recreate the pod")
   if (runs('federation status') || runs('catalog datacenters')) return { ...hop, Command: own('status') }
   if (hop.Name === 'gateway' && hop.State === 'warning')

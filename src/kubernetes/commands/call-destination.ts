@@ -2,6 +2,7 @@
  * Resolves the name that a pod dials to the mesh services that can receive the call, using the controller's
  * `DesiredCatalogModel`. No I/O.
  */
+import { CallDiagnosisHop } from '#client'
 import { DEFAULT_NAMESPACE, NAMESPACE_SEPARATOR } from '#mesh'
 import type { ControllerSettings } from '../controller/settings.ts'
 import { meshServiceName, serviceNamingFromSettings } from '../definitions/naming.ts'
@@ -55,6 +56,10 @@ export interface CallDestination {
   readonly services: readonly string[]
   /** The diagnosis steps that concern the Kubernetes Service. */
   readonly hops: readonly CallHop[]
+  /** The Service's DNS name and port; undefined if no Service was found. */
+  readonly dialed?: string
+  /** The dialed port, if it is not the main port. */
+  readonly furtherPort?: number
   /** The dialed port, if it is not the main port and carries plain TCP. */
   readonly tcpPort?: number
   /** The dialed port's `appProtocol`, if it is an L7 protocol. */
@@ -68,7 +73,8 @@ export interface CallDestinationContext {
   readonly plans: readonly PodRegistrationPlan[]
 }
 
-const hop = (State: string, Text: string, Hint = ''): CallHop => ({ Name: 'service', State, Text, Hint, Command: '' })
+const hop = (State: string, Text: string, Hint = ''): CallHop =>
+  CallDiagnosisHop.of({ Name: 'service', State, Text, Hint, Evidence: 'inferred' })
 
 /** Derives the mesh service from the dialed name alone. Used when no Service in this cluster matches the name. */
 export function inferDestinationFromHostName(
@@ -130,7 +136,11 @@ function throughService(
       ),
     )
   }
-  if (record === undefined) return { ...inferDestinationFromHostName(address, settings), namespace }
+  if (record === undefined) {
+    const { port } = tcpPortsOf(service).find((each) => ['', each.name, String(each.port)].includes(address.port)) ?? {}
+    const dialed = port === undefined ? {} : { dialed: `${name}.${namespace}.svc:${port}` }
+    return { ...inferDestinationFromHostName(address, settings), namespace, ...dialed }
+  }
 
   const dialed = members.filter(
     ({ pod: { spec } }) => host === '' || (spec.hostname === host && spec.subdomain === name),
@@ -174,6 +184,11 @@ function throughService(
   const text = `${number === undefined ? '' : `port ${number} of `}${what} leads to ${services.join(' or ')}`
   const appProtocol = port?.Protocol === 'tcp' ? '' : (port?.Protocol ?? '')
   const hops = [hop('works', target ? `${text}, on port ${target} of ${host || 'its pods'}` : text)]
-  if (appProtocol !== '') return { namespace, services, hops, appProtocol }
-  return { namespace, services, hops, ...(port?.Default === false ? { tcpPort: port.Port } : {}) }
+  const found = {
+    ...{ namespace, services, hops },
+    ...(number !== undefined && { dialed: `${host && `${host}.`}${name}.${namespace}.svc:${number}` }),
+    ...(port?.Default === false && { furtherPort: port.Port }),
+  }
+  if (appProtocol !== '') return { ...found, appProtocol }
+  return { ...found, ...(port?.Default === false ? { tcpPort: port.Port } : {}) }
 }

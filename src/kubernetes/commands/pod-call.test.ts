@@ -35,8 +35,8 @@ test('a call is followed through the pod, the Service and the mesh, with advice 
   })
   cluster.exec = async (script) => {
     const [, source = '', destination = ''] = /-- (\S+) (\S+)/.exec(script) ?? []
-    const { body } = await client.expect('GET', '/v1/internal/troubleshoot/call', { query: { source, destination } })
-    return JSON.parse(String(body))
+    const query = { source, destination, port: /-port (\d+)/.exec(script)?.[1] }
+    return JSON.parse(String((await client.expect('GET', '/v1/internal/troubleshoot/call', { query })).body))
   }
   const trace = async (service: string, pod = 'a/redis-0') => {
     const { Hops } = await troubleshootPodCall({ pod, service, datacenter: undefined, release: undefined }, cluster)
@@ -62,6 +62,52 @@ test('a call is followed through the pod, the Service and the mesh, with advice 
   assert.match(await trace('shop/api'), /kubectl --context dc1 edit \S+ api --namespace shop$/m)
   resource.spec.sources[0].namespace = 'b'
   assert.match(await trace('shop/api'), /kubectl --context dc1 patch \S+ api --namespace shop .*"namespace":"a"/)
+})
+
+test("a port's protocol is the one that sidecars use, in the diagnosis and in config explain", async (context) => {
+  const { client } = await (await testServers(context, { bootstrap_expect: 1 })).start('s1')
+  const put = (path: string, body: object) => client.expect('PUT', `/v1/${path}`, { body })
+  const sidecar = (name: string, more: object) => ({
+    ...{ Node: 'n1', Address: '10.1.0.1' },
+    Service: {
+      Kind: 'connect-proxy',
+      Service: `${name}-proxy`,
+      Port: 1,
+      Proxy: { DestinationServiceName: name, ...more },
+    },
+  })
+  await put('catalog/register', sidecar('web', { Mode: 'transparent' }))
+  const LocalServicePorts = [{ Name: 'http', Port: 80, Protocol: 'http', Default: true }]
+  await put('catalog/register', sidecar('api', { LocalServicePort: 80, LocalServicePorts }))
+  const Ports = [
+    { Port: 80, Name: 'http', Protocol: 'http', ProtocolSource: 'name', Default: true },
+    { Port: 9090, Name: 'admin', ProtocolSource: 'none' },
+  ]
+  const record = {
+    ID: 'default/api',
+    Namespace: 'default',
+    Name: 'api',
+    Service: 'api',
+    Ports,
+    AppliesToVirtualIPs: true,
+  }
+  await put('internal/kubernetes-services', { Put: [record] })
+  const Permissions = [{ Action: 'allow', HTTP: { PathPrefix: '/' } }]
+  await put('config', { Kind: 'service-intentions', Name: 'api', Sources: [{ Name: 'web', Permissions }] })
+  const get = async (path: string, port?: string) => {
+    const query = { source: 'web', destination: 'api', port }
+    return String((await client.expect('GET', `/v1/internal/troubleshoot/${path}`, { query })).body)
+  }
+
+  assert.match(await get('call'), /uses protocol http in dc1 on port 80, because the port's name.*which allow GET/s)
+  assert.match(await get('chain/api'), /api uses protocol http on port 80/)
+  assert.match(await get('call', '9090'), /uses protocol tcp in dc1 on port 9090.*but api uses protocol tcp/s)
+  assert.match(await get('call', '81'), /is known to have port 81/)
+  await assert.rejects(get('call', '65536'), /port number/)
+  await put('config', { Kind: 'service-intentions', Name: 'api', Sources: [{ Name: 'web', Action: 'allow' }] })
+  await put('config', { Kind: 'service-defaults', Name: 'api', Protocol: 'tcp' })
+  assert.match(await get('call'), /uses protocol tcp in dc1"/)
+  assert.match(await get('chain/api'), /api uses protocol tcp"/)
 })
 
 test('any dialed address has a reading, whose namespace is safe as a kubectl argument', () => {

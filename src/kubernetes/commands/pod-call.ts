@@ -2,8 +2,10 @@
  * Diagnoses why a pod can or cannot call a service: first from the pod's state, then from the Kubernetes Service, and
  * then from the servers' state.
  */
-import { CALL_DIAGNOSIS_RESOURCE, type CallDiagnosis } from '#client'
+import { splitQualifiedName } from '#base'
+import { CallDiagnosis, CallDiagnosisHop } from '#client'
 import { ProxiesReply } from '#codec'
+import { concludeCall } from '#mesh'
 import type { KubeObject } from '../api/kube-api.ts'
 import type { ControllerSettings } from '../controller/settings.ts'
 import { kubernetesError } from '../errors.ts'
@@ -26,6 +28,7 @@ import {
   listObjectsIfAllowed,
   loadDesiredCatalogModel,
 } from './mesh-pods.ts'
+import { probeFromPod, unprobedHop } from './pod-probe.ts'
 import type { KubeEvent } from './pod-status.ts'
 import { readReleaseSettings } from './releases.ts'
 import { createServerCommandRunner } from './server-shell.ts'
@@ -50,6 +53,10 @@ export interface PodToServiceCall {
    */
   readonly datacenter: string | undefined
   readonly release: string | undefined
+  /** The path of a GET request. */
+  readonly path?: string | undefined
+  /** Whether the pod makes the call too. */
+  readonly isLive?: boolean
 }
 
 /** Maximum number of mesh services to diagnose behind a headless Service. Each needs one request to a server. */
@@ -66,11 +73,14 @@ export async function troubleshootPodCall(call: PodToServiceCall, tools: Cluster
   const unknownPod = () => kubernetesError('POD_UNKNOWN', { pod: `${namespace}/${name}` })
   if (pod === undefined) throw unknownPod()
   const concluded = (Source: string, Destination: string, Hops: readonly CallHop[]) =>
-    diagnosisOf({ Source, Destination, Datacenter: settings.datacenter, Hops })
-  const stopped = ({ text, hint = '' }: PodDiagnosis) =>
-    concluded(namespacedNameOf(pod), call.service, [
-      { Name: 'pod', State: 'broken', Text: text, Hint: hint, Command: '' },
-    ])
+    CallDiagnosis.of({
+      Source,
+      Destination,
+      Datacenter: settings.datacenter,
+      Hops,
+      ...concludeCall(Source, Destination, Hops),
+    })
+  const stopped = (problem: PodDiagnosis) => concluded(namespacedNameOf(pod), call.service, [podHop('broken', problem)])
   if (pod.metadata.annotations?.[INJECTED_METADATA_KEYS.status] !== INJECTED_STATUS)
     return stopped(await missingSidecar(pod, settings, tools))
   if (!isPodActive(pod))
@@ -95,13 +105,11 @@ export async function troubleshootPodCall(call: PodToServiceCall, tools: Cluster
   const run = await createServerCommandRunner(settings, tools)
   const status = ProxiesReply.fromJson(await run('hanse connect status -format json'), '', { unknownKeys: 'skip' })
   const connected = findPodProxies(pod, pods, status.Proxies ?? []).map(({ Service }) => Service)
-  if (connected.length === 0 && (status.Silent ?? []).length === 0)
-    return stopped(
-      explainPodRejection(pod, plan, events) ?? {
-        text: "the pod's Envoy is not connected to any server",
-        hint: RESTART_HINT,
-      },
-    )
+  const isDisconnected = connected.length === 0 && (status.Silent ?? []).length === 0
+  const rejection = isDisconnected ? explainPodRejection(pod, plan, events) : undefined
+  if (rejection) return stopped(rejection)
+  const text = "the pod's Envoy is not connected to any server, and keeps its last configuration if it runs"
+  const ofPod = isDisconnected ? [podHop('unknown', { text, hint: RESTART_HINT })] : []
   // Prefer the service name under which the proxy is connected. During a name migration it can differ from the name
   // computed here, because it depends on ACL rules that only the servers have.
   const source = connected.includes(planned) ? planned : (connected[0] ?? planned)
@@ -112,25 +120,69 @@ export async function troubleshootPodCall(call: PodToServiceCall, tools: Cluster
   const upstream = upstreams.find(({ kind, name }) => kind === 'service' && byName.services.includes(name))
   const destination =
     isRemote || !transparentProxy || upstream ? byName : resolveCallDestination(address, { settings, model, plans })
-  const target = call.datacenter === undefined ? '' : `-datacenter ${quoteShellWord(call.datacenter)}`
-  let first: CallDiagnosis | undefined
+  const flags = [
+    ...(call.datacenter === undefined ? [] : ['-datacenter', call.datacenter]),
+    ...(call.path === undefined ? [] : ['-path', call.path]),
+  ]
+  const trace = async (service: string, ...more: readonly string[]) => {
+    const words = [...flags, ...more, '--', source, service].map(quoteShellWord)
+    const answer = await run(`hanse troubleshoot call -format json ${words.join(' ')}`)
+    return CallDiagnosis.fromJson(answer, '', { unknownKeys: 'skip' })
+  }
+  let best: CallDiagnosis | undefined
   for (const service of destination.services.slice(0, MAX_DESTINATIONS)) {
-    const answer = await run(
-      `hanse troubleshoot call -format json ${target} -- ${quoteShellWord(source)} ${quoteShellWord(service)}`,
-    )
-    const found = CALL_DIAGNOSIS_RESOURCE.kind.fromJson(answer, '', { unknownKeys: 'skip' })
+    let found = await trace(service)
+    const knowsPorts = found.Protocol !== ''
+    if (knowsPorts && destination.furtherPort && service === destination.services[0])
+      found = await trace(service, '-port', String(destination.furtherPort))
     const ends = { source: { service: source, namespace }, destination: { service, namespace: destination.namespace } }
     const context = { ...ends, datacenter: call.datacenter, settings, tools }
-    const hops = found.Hops.map((hop) => withKubernetesHints(onPort(hop, service, destination), context))
-    const diagnosis = concluded(source, service, [...destination.hops, ...(await Promise.all(hops))])
-    if (diagnosis.Verdict === 'works') return diagnosis
-    first ??= diagnosis
+    const hops = found.Hops.map((hop) =>
+      withKubernetesHints(knowsPorts ? hop : onPort(hop, service, destination), context),
+    )
+    const { Protocol, Targets } = found
+    const all = [...ofPod, ...destination.hops, ...(await Promise.all(hops))]
+    const diagnosis = { ...concluded(source, service, all), Protocol, Targets }
+    if (best === undefined || diagnosis.Verdict === 'works') best = diagnosis
+    if (best.Verdict === 'works') break
   }
-  return first ?? concluded(source, call.service, destination.hops)
+  if (best === undefined) return concluded(source, call.service, [...ofPod, ...destination.hops])
+  if (!call.isLive) return best
+
+  const { Destination, Protocol, Targets } = best
+  const listener = upstreams.find(
+    (each) =>
+      each.kind === 'service' &&
+      each.name === Destination &&
+      [undefined, each.datacenter || settings.datacenter].includes(call.datacenter),
+  )
+  const dialed = listener
+    ? `127.0.0.1:${listener.port}`
+    : (destination.dialed ?? virtualAddress(Destination, address.port, call, settings))
+  const probe = { address: dialed, isListener: listener !== undefined, path: call.path, Protocol, Targets }
+  const live =
+    Protocol === ''
+      ? [unprobedHop('the servers run an earlier release', 'upgrade the servers')]
+      : await probeFromPod(pod, probe, settings, tools)
+  return { ...concluded(source, Destination, [...best.Hops, ...live]), Protocol, Targets }
+}
+
+const podHop = (State: string, { text, hint = '' }: PodDiagnosis): CallHop =>
+  CallDiagnosisHop.of({ Name: 'pod', State, Text: text, Hint: hint, Evidence: 'observed' })
+
+/** The address of a service that has no Service in this cluster. Without a port number, it has port 80. */
+function virtualAddress(
+  service: string,
+  port: string,
+  call: PodToServiceCall,
+  { datacenter, domain }: ControllerSettings,
+): string {
+  const { namespace, name } = splitQualifiedName(service)
+  return `${name}.virtual.${namespace}.ns.${call.datacenter ?? datacenter}.dc.${domain}:${Number(port) || 80}`
 }
 
 /**
- * Corrects the intention hop for the dialed port. The servers diagnose only the service's main port, using the protocol
+ * Corrects the intention hop of servers before 0.4.0, which diagnose only the service's main port, using the protocol
  * from the service's config entries. On a TCP port, an intention with L7 permissions denies every connection.
  */
 function onPort(hop: CallHop, service: string, { tcpPort, appProtocol }: CallDestination): CallHop {
@@ -148,19 +200,6 @@ function onPort(hop: CallHop, service: string, { tcpPort, appProtocol }: CallDes
   if (tcpPort === undefined) return hop
   const Text = `the intention to "${service}" has L7 permissions, which deny port ${tcpPort} because it has no HTTP appProtocol`
   return { ...hop, State: 'broken', Text, Hint: '', Command: '' }
-}
-
-function diagnosisOf(call: Omit<CallDiagnosis, 'Verdict' | 'Text'>): CallDiagnosis {
-  const { Source, Destination, Hops } = call
-  const broken = Hops.find(({ State }) => State === 'broken')
-  if (broken) return { ...call, Verdict: 'broken', Text: `${Source} cannot call ${Destination}: ${broken.Text}` }
-  const unknown = Hops.find(({ State }) => State === 'unknown')
-  if (unknown === undefined) return { ...call, Verdict: 'works', Text: `${Source} can call ${Destination}` }
-  return {
-    ...call,
-    Verdict: 'unknown',
-    Text: `cannot determine whether ${Source} can call ${Destination}: ${unknown.Text}`,
-  }
 }
 
 async function missingSidecar(pod: MeshPod, settings: ControllerSettings, tools: ClusterTools): Promise<PodDiagnosis> {

@@ -22,7 +22,7 @@ import { compileServiceChain, withUniformProtocol } from '../chains/port-chains.
 import type { ConfigEntrySource } from '../entries/entry-source.ts'
 import { meshError } from '../errors.ts'
 import { isL7Protocol, serviceSni, sniForEndpointSelector } from '../names.ts'
-import { effectivePortProtocol } from '../port-protocols.ts'
+import { upstreamPortProtocol } from '../port-protocols.ts'
 import { compileServiceImportChain, exportedPortName } from './cluster-set.ts'
 import { withNodeLocalTargets } from './locality.ts'
 import type { ServicePortSettings, UpstreamQuery } from './upstreams.ts'
@@ -168,12 +168,8 @@ export const hasSessionAffinity = (chain: CompiledDiscoveryChain): boolean =>
  */
 function portProtocol(source: ConfigEntrySource, { chain }: Query, { protocol, isMain }: ServicePortSettings): string {
   const ofMesh = serviceProtocol(source, chain.service)
-  const { overrideProtocol: override = '' } = chain
-  // An explicit upstream inherits the L7 protocol of proxy-defaults in the form of an override. Such an inherited value
-  // must not override the port's protocol.
-  const isInherited = override !== 'tcp' && override === ofMesh
-  const ofService = source.get('service-defaults', chain.service)?.Protocol || (isInherited ? '' : override)
-  const effective = effectivePortProtocol({ isMain, ofService, ofPort: protocol, ofMesh })
+  const ofService = source.get('service-defaults', chain.service)?.Protocol ?? ''
+  const effective = upstreamPortProtocol({ isMain, ofService, ofPort: protocol, ofMesh }, chain.overrideProtocol)
   return effective.decidedBy === 'port' ? effective.protocol : ''
 }
 

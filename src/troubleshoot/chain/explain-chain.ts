@@ -13,6 +13,7 @@ import type {
 } from '#codec'
 import { datacenterRoute, localityPreferenceOf } from '#mesh'
 import type { ExplanationLine } from '../explained-line.ts'
+import { describeProtocol } from '../protocol.ts'
 import { explainRoutes } from '../routes/explain-routes.ts'
 import { describeRouteMatch } from './describe-match.ts'
 import { type ChainFacts, configEntryLookupKey } from './gather-chain.ts'
@@ -40,8 +41,8 @@ class Explanation {
   }
 
   lines(): readonly ExplanationLine[] {
-    const { chain } = this.#facts
-    this.#addLine(0, `${chain.ServiceName} uses protocol ${chain.Protocol}`, this.#sourceOfProtocol())
+    const { chain, protocol } = this.#facts
+    this.#addLine(0, describeProtocol(chain.ServiceName, protocol), protocol.port ? '' : this.#sourceOfProtocol())
     this.#visit(chain.ServiceName, chain.StartNode, 1)
     return this.#lines
   }

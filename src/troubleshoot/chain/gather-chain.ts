@@ -17,7 +17,8 @@ import {
 import { catalog, configEntry, discoveryChain, health } from '#endpoints'
 import { type UpstreamQuery, withTrafficDistribution } from '#mesh'
 import type { TroubleshootClient } from '../client.ts'
-import { type CallDiagnosisQuery, type FetchResult, fetchedValueOr } from '../facts.ts'
+import { type CallDiagnosisQuery, type CallerProtocol, type FetchResult, fetchedValueOr } from '../facts.ts'
+import { callerProtocol, fetchProtocolFacts } from '../protocol.ts'
 import { fetchGatewayApiRoutes } from '../routes/gather-routes.ts'
 import type { RouteFacts } from '../routes/route-facts.ts'
 import { findUpstream, sidecarUpstreamQuery } from '../upstream.ts'
@@ -46,6 +47,8 @@ export interface ChainFacts extends Omit<UpstreamChainResult, 'chain'> {
   /** The config entries, keyed by configEntryLookupKey(). */
   readonly entries: ReadonlyMap<string, ConfigEntry>
   readonly routes: RouteFacts
+  /** The protocol of the main port. */
+  readonly protocol: CallerProtocol
 }
 
 export const configEntryLookupKey = (kind: ConfigEntryKind, name: string): string => `${kind}/${foldCase(name)}`
@@ -117,7 +120,8 @@ export async function gatherChainFacts(
     if (next && names.size < MAX_SERVICES) names.add(next)
   }
   const { datacenter } = question
-  const [routes, records] = await Promise.all([
+  const isExplicit = sidecar !== undefined && findUpstream(sidecar, question) !== undefined
+  const [routes, records, ports] = await Promise.all([
     // Gateway API routes apply only to calls within a datacenter.
     overrides.datacenter === datacenter
       ? fetchGatewayApiRoutes(client, question, sidecar)
@@ -127,6 +131,7 @@ export async function gatherChainFacts(
       DCSpecificRequest.of({ Datacenter: datacenter }),
       (all) => all.Services,
     ),
+    fetchProtocolFacts(client, question.destination, overrides.datacenter, isExplicit),
   ])
   const recordsOf = (name: string) =>
     (fetchedValueOr(records, null) ?? []).filter(({ Service }) => foldCase(Service) === foldCase(name))
@@ -137,6 +142,7 @@ export async function gatherChainFacts(
     chain: withTrafficDistribution(chain.value, datacenter, recordsOf),
     entries,
     routes,
+    protocol: callerProtocol(ports, 0, chain.value.Protocol, overrides.overrideProtocol),
   }
 }
 

@@ -68,6 +68,21 @@ test('each workload has one identity, even without pods, and each port a protoco
   await expect(cluster, 'warning', [/^namespace shop: .* => add the label hanse\/audit=true/])
 })
 
+test('a probe with HTTPS on a port that the mesh treats as HTTP is a warning, until the port is TCP', async () => {
+  const cluster = shop()
+  const readinessProbe = { httpGet: { path: '/', port: 'http', scheme: 'HTTPS' } }
+  cluster.pods = cluster.pods.map((pod) => ({
+    ...pod,
+    spec: { ...pod.spec, containers: pod.spec.containers.map((each) => ({ ...each, readinessProbe })) },
+  }))
+  await expect(cluster, 'warning', [
+    /^Service shop\/web port 80: .* with HTTPS, but .* as http, .* appProtocol to tcp$/,
+  ])
+  const port = { name: 'http', port: 80, targetPort: 'http', appProtocol: 'tcp' }
+  cluster.objects['services'] = [testService('shop/web', [port])]
+  await expect(cluster, 'warning', [])
+})
+
 test('callers from outside the mesh are named with their ports, until a synced exception covers them', async () => {
   const cluster = shop({ type: 'LoadBalancer' })
   const service = { namespace: 'shop', name: 'web' }

@@ -4,7 +4,7 @@
  * The pods pass through the injector's and the controller's own code, so the preview cannot disagree with them.
  */
 import { errorMessageOf } from '#base'
-import { explainPortProtocol, type PortProtocolSource, resolvePortProtocol } from '#mesh'
+import { explainPortProtocol } from '#mesh'
 import type { KubeObject } from '../../api/kube-api.ts'
 import type { ControllerSettings } from '../../controller/settings.ts'
 import { AUDIT_LABEL } from '../../definitions/port-exceptions.ts'
@@ -28,6 +28,7 @@ import { explainPodRejection } from '../waiting-pods.ts'
 import { checkBlockedCalls, isAudited } from './blocked-calls.ts'
 import { type Configured, readConfigured } from './configured.ts'
 import { describeWorkload, distinctFindings, type Member, membersOf, type ServedPort } from './members.ts'
+import { servedPortProtocol } from './port-protocols.ts'
 import { ObjectReader } from './reader.ts'
 
 /** The controller plans only pods that have an address. This one is reserved for documentation (RFC 5737). */
@@ -158,24 +159,9 @@ function protocolFindings(member: Member, port: ServedPort, configured: Configur
   const what = `Service ${namespacedNameOf(port.service)} port ${port.spec.port}`
   if (member.options.excluded.inboundPorts.includes(port.target))
     return [{ level: 'ok', what, text: 'excluded from the mesh' }]
-  const { protocol, source } = protocolOf(member, port, configured)
+  const { protocol, source } = servedPortProtocol(member, port, configured)
   const { Reason, Fix } = explainPortProtocol(source, protocol)
   return [{ level: 'ok', what, text: `${protocol || 'tcp'}, because ${Reason}${Fix && `; ${Fix}`}` }]
-}
-
-function protocolOf(
-  member: Member,
-  { service, spec, target }: ServedPort,
-  { serviceDefaults, proxyDefaults }: Configured,
-): { readonly protocol: string; readonly source: PortProtocolSource } {
-  const declared = resolvePortProtocol(spec, member.options)
-  const main = member.instances.find((each) => each.service === service && each.isCalled && each.port === target)
-  const [own, shared] = [
-    main && serviceDefaults(member, main.shortName)?.protocol,
-    main && proxyDefaults?.config?.protocol,
-  ]
-  if (own) return { protocol: own, source: 'service-defaults' }
-  return shared && declared.protocol === '' ? { protocol: shared, source: 'proxy-defaults' } : declared
 }
 
 function auditAdvice(what: string, { acls, injection }: ControllerSettings): Finding {
