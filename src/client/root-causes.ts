@@ -80,6 +80,7 @@ const RULES: readonly Rule[] = [
     effects: ['PROXY_BEHIND'],
     when: [sameDatacenter],
   },
+  { causes: ['PROXY_DISCONNECTED'], effects: ['SIDECAR_WITHOUT_RULES'], when: [sameMatch(/"[^"]+" on node "[^"]+"/)] },
   { causes: ['SERVER_AT_CAPACITY'], effects: ['PROXY_DISCONNECTED'], when: [sameDatacenter] },
   { causes: ['SERVER_OUTDATED'], effects: ['SERVER_SILENT'], when: [sameServer] },
   { causes: ['SERVER_OUTDATED'], effects: [...NO_BACKUP, 'NOT_COPIED'], when: [reports(/etcd .* is not responding/)] },

@@ -14,7 +14,6 @@ import {
   surveyDatacenter,
 } from '#endpoints'
 import type { FederationProblem } from '#federation'
-import { SIDECAR_RULES_CHECK_PREFIX } from '#mesh'
 import type { State } from '#state'
 
 export const PROXY_CHECK_INTERVAL_MS = 10 * SECOND_MS
@@ -110,15 +109,7 @@ export class ProxyStateMonitor {
     forget(({ Key, AtMs }) => AtMs < startedMs && !keys.has(Key))
     const processes = oncePerProcess(all)
     this.#measure(processes)
-    this.#problems = problemsOf(processes.filter((proxy) => proxy.needsAttention && !this.#hasOwnProblem(proxy)))
-  }
-
-  /** SIDECAR_WITHOUT_RULES reports a sidecar that has stopped polling its agent. */
-  #hasOwnProblem({ node, service, server }: RegisteredProxyState): boolean {
-    const { value: check } = this.#dependencies.state.read((tx) =>
-      tx.checks.get(node.Node, SIDECAR_RULES_CHECK_PREFIX + service.ID),
-    )
-    return server === undefined && check?.Status === 'warning'
+    this.#problems = problemsOf(processes.filter((proxy) => proxy.needsAttention))
   }
 
   #measure(proxies: readonly RegisteredProxyState[]): void {
