@@ -161,7 +161,10 @@ async function configEntryFindings(tools: ClusterTools): Promise<readonly Findin
   const kinds = CUSTOM_RESOURCE_KINDS.map(({ plural }) => `${plural}.${CONSUL_API_GROUP}`).join(',')
   const objects = (await tools.get<List<CustomResourceObject>>([kinds, '--all-namespaces']))?.items ?? []
   const wrong = objects.flatMap(({ kind = '', metadata, status }): readonly Finding[] => {
-    const synced = status?.conditions?.find(({ type }) => type === 'Synced')
+    const synced = status?.conditions?.find(
+      ({ type, observedGeneration = metadata.generation }) =>
+        type === 'Synced' && observedGeneration === metadata.generation,
+    )
     if (synced?.status === 'True' && metadata.deletionTimestamp === undefined) return []
     const what = `${kind} ${metadata.namespace}/${metadata.name}`
     const text = synced?.message || 'not yet reconciled by the controller'
