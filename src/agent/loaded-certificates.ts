@@ -2,7 +2,7 @@
  * Lists the TLS certificates and CAs that an agent has loaded, for the checks of their expiry.
  */
 import { readFileSync } from 'node:fs'
-import type { Clock } from '#base'
+import { type Clock, environment } from '#base'
 import { CertificateExpiryTracker, type CertificateKind, type TlsCertificates } from '#ca'
 import { certificatesFromPem, type PemCertAndKey } from '#codec'
 import { findCertificateExpiryProblems, markConsequences } from '#federation'
@@ -53,7 +53,7 @@ function etcdCertificates({ ca, cert }: EtcdTlsCredentials = {}): readonly TlsCe
 }
 
 function backupCertificates({ backup }: RuntimeConfig): readonly TlsCertificates[] {
-  const file = process.env.NODE_EXTRA_CA_CERTS
+  const file = environment()['NODE_EXTRA_CA_CERTS']
   if (!file || !backup?.s3?.bucketUrl.startsWith('https:')) return []
   return [{ kind: 'backup CA', caKind: 'backup CA', certPem: '', caPem: readable(() => readFileSync(file, 'utf8')) }]
 }
