@@ -31,9 +31,19 @@ test('a source cannot use up the lines of others, however it varies its requests
 
 test('a transient failure is a warning only while it recurs', async () => {
   const { lines, clock, fail } = recording()
-  for (const pauseMs of [10_000, 60_000, 0]) {
+  for (const pauseMs of [10_000, 10_000, 10_000, 60_000, 0]) {
     fail('a', '', 'a')
     await clock.advance(pauseMs)
   }
-  assert.deepEqual(lines.join().match(/INFO|WARN/g), ['INFO', 'WARN', 'INFO'])
+  assert.deepEqual(lines.join().match(/INFO|WARN/g), ['INFO', 'INFO', 'INFO', 'WARN', 'INFO'])
+})
+
+test('a short burst of failures is no warning, even if it spans two intervals', async () => {
+  const { lines, clock, fail } = recording()
+  fail('other', '', 'a')
+  await clock.advance(9_900)
+  fail('a', '', 'a')
+  await clock.advance(200)
+  fail('a', '', 'a')
+  assert.deepEqual(lines.join().match(/INFO|WARN/g), ['INFO', 'INFO', 'INFO'])
 })

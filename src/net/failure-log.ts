@@ -7,6 +7,8 @@ import { LOG_RATE_LIMIT_INTERVAL_MS } from './limited-log.ts'
 
 /** The limits for one interval. Further sources share one entry. */
 export const FAILURE_LOG_LIMITS = { sources: 128, callersPerSource: 16, linesPerCaller: 8 } as const
+/** How long a transient failure must recur to be a warning. An election or a slow start ends sooner. */
+const TRANSIENT_FAILURE_MS = 30_000
 const OTHER_SOURCES = 'others'
 const ACCESSOR_IN_DENIAL =
   /^(?:rpc error making call: )*Permission denied: (?:token with AccessorID '([\da-f-]{36})'|anonymous token)/
@@ -18,7 +20,7 @@ export interface Failure {
   readonly caller: string
   /** What failed. Each subject of a caller gets one line per interval. */
   readonly subject: string
-  /** `transient` is INFO, and WARN if the last interval had the same failure. Every startup has such failures. */
+  /** `transient` is INFO, and WARN once it has recurred for TRANSIENT_FAILURE_MS. Every startup has such failures. */
   readonly level: 'info' | 'transient' | 'warn' | 'error'
   readonly message: string
   /** Called only if the line is written. */
@@ -42,7 +44,8 @@ export interface FailedRequest {
 const REQUEST_LEVELS = { denied: 'warn', invalid: 'warn', failed: 'transient', crashed: 'error' } as const
 
 interface Source {
-  readonly subjectsByCaller: Map<string, Set<string>>
+  /** For each subject, the time since which it has failed in every interval. */
+  readonly subjectsByCaller: Map<string, Map<string, number>>
   suppressed: number
 }
 
@@ -77,7 +80,7 @@ export class FailureLog {
   write({ source: name, caller, subject, level, message, fields }: Failure): boolean {
     const source = this.#source(name)
     const { subjectsByCaller } = source
-    const subjects = subjectsByCaller.get(caller) ?? new Set()
+    const subjects = subjectsByCaller.get(caller) ?? new Map<string, number>()
     const isFull =
       subjects.size >= FAILURE_LOG_LIMITS.linesPerCaller ||
       (subjects.size === 0 && subjectsByCaller.size >= FAILURE_LOG_LIMITS.callersPerSource)
@@ -85,10 +88,11 @@ export class FailureLog {
       source.suppressed++
       return false
     }
-    subjectsByCaller.set(caller, subjects.add(subject))
-    const isOngoing =
-      this.#clock.nowMs() - this.#previousEndMs < LOG_RATE_LIMIT_INTERVAL_MS &&
-      this.#previous.get(name)?.subjectsByCaller.get(caller)?.has(subject)
+    const nowMs = this.#clock.nowMs()
+    const previous = nowMs - this.#previousEndMs < LOG_RATE_LIMIT_INTERVAL_MS ? this.#previous.get(name) : undefined
+    const sinceMs = previous?.subjectsByCaller.get(caller)?.get(subject) ?? nowMs
+    subjectsByCaller.set(caller, subjects.set(subject, sinceMs))
+    const isOngoing = nowMs - sinceMs >= TRANSIENT_FAILURE_MS
     this.#log[level !== 'transient' ? level : isOngoing ? 'warn' : 'info'](message, fields())
     return true
   }

@@ -131,9 +131,10 @@ const SESSION_MEMORY_MB = 64
 const MAX_HEADER_BYTES = 16 * 1024
 /** HTTP/2 flow-control window sizes: `initial` is the protocol's default, and `wide` applies after `widenWindow()`. */
 const WINDOW_BYTES = { initial: 65_535, wide: 512 * 1024 }
-/** The statuses with which servers move clients elsewhere, or report that they lack a newer method. */
+/** The statuses with which servers move clients elsewhere, or report that they lack an object or a newer method. */
 const ROUTINE_STATUSES: ReadonlySet<GrpcStatus> = new Set([
   GRPC_STATUS.cancelled,
+  GRPC_STATUS.notFound,
   GRPC_STATUS.aborted,
   GRPC_STATUS.unimplemented,
   GRPC_STATUS.unavailable,
