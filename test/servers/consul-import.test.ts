@@ -194,8 +194,14 @@ test("the server's gRPC certificate follows the imported CA, and no cached virtu
   await server.ask(token, '/v1/config', 'PUT', JSON.stringify({ Kind: 'service-defaults', Name: 'configured' }))
   const { state } = server.agent.core
   await eventually('an allocation', () => state.read((tx) => tx.virtualAddresses.get('configured')).value !== undefined)
-  assert.ok(Number((await register('new')).split('.')[3]) > 7)
+  const hostOf = async (name: string) => Number((await register(name)).split('.')[3])
+  const added = await hostOf('new')
+  assert.ok(added > 7)
   assert.equal(await register('gone'), '240.0.0.1')
+
+  const again = await server.ask(token, '/v1/snapshot?drop-peerings', 'PUT', recordedSnapshot('primary'))
+  assert.equal(again.status, 200)
+  assert.ok((await hostOf('newer')) > added, 'a second import must not free the addresses allocated since the first')
 })
 
 const SECONDARY = { management: 'c0000000-0000-0000-0000-00000000000a', agent: 'c0000000-0000-0000-0000-00000000000b' }

@@ -38,11 +38,12 @@ function keepMeshGateways(draft: RestoreDraft): readonly string[] {
  * Makes allocation continue after the virtual IPs that were allocated since the snapshot, whichever trust wins.
  *
  * @param lost - how many another store may have allocated
+ * @param isOwn - whether the live store has continued from the snapshot
  */
-export function keepVirtualIpPosition(draft: RestoreDraft, lost: number): void {
+export function keepVirtualIpPosition(draft: RestoreDraft, lost: number, isOwn = lost === 0): void {
   const [live, saved] = [readVirtualIpPool(draft.live), readVirtualIpPool(draft.saved)]
   // The live position is the later one even if it is lower, because allocation starts again at the end of the range.
-  const isLiveCurrent = lost === 0 && draft.live.reservedVirtualIps() !== undefined
+  const isLiveCurrent = isOwn && draft.live.reservedVirtualIps() !== undefined
   const restored = lost === 0 ? saved : skipVirtualIps(saved, lost)
   const LastOffset = isLiveCurrent ? live.LastOffset : Math.max(live.LastOffset, restored.LastOffset)
   const releases = [...(saved.Released ?? []), ...(live.Released ?? [])].sort((a, b) => a.AtMs - b.AtMs)

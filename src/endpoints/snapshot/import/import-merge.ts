@@ -7,6 +7,7 @@ import { RestoreReport } from '#codec'
 import { snapshotError } from '#snapshot'
 import type { ReadTx, RestoreDraft } from '#state'
 import { MEMBER_CREDENTIAL_SECRET_NAME } from '../../members/member-secrets.ts'
+import { keepVirtualIpPosition } from '../restore-addresses.ts'
 import { holdsReplicas } from '../restore-trust.ts'
 import type { ConsulSnapshotSummary } from './converter.ts'
 
@@ -47,6 +48,7 @@ export function mergeImport(draft: RestoreDraft, { clusterId, counts, skipped }:
   if (!hasCA) for (const name of ['caRoots', 'caAuthority'] as const) draft.keep(name)
   if (holdsReplicas(live)) draft.keep('followedPrimary')
   draft.keep('autopilot')
+  keepVirtualIpPosition(draft, 0, false)
   // If Consul ran without ACLs, the operator's token is the only one.
   if (!counts['tokens']) for (const name of ACL_TABLES) draft.keep(name, (_, found) => found !== 'saved')
   // A bootstrap that has happened must not become possible again.
