@@ -151,7 +151,7 @@ export const FAULTS: Readonly<Record<string, Fault>> = {
   'envoy-killed': {
     inject: (world) => killProxy(world, 'api'),
     named: {
-      'status in dc2': /api-sidecar-proxy.*\((PROXY_DISCONNECTED|SIDECAR_WITHOUT_RULES)\)/,
+      'status in dc2': /api-sidecar-proxy.*\(PROXY_DISCONNECTED\)/,
       'troubleshoot api web': /cannot call web: no proxy is running for the sidecar "api-sidecar-proxy"/,
     },
   },
@@ -180,7 +180,7 @@ export const FAULTS: Readonly<Record<string, Fault>> = {
       }
     },
     named: {
-      'status in dc1': /web-sidecar-proxy.*\((PROXY_DISCONNECTED|SIDECAR_WITHOUT_RULES)\)/,
+      'status in dc1': /web-sidecar-proxy.*(token|ACL not found).*\(PROXY_DISCONNECTED\)/,
       'troubleshoot web api': /"web-sidecar-proxy" of web is disconnected .*(token|ACL not found)/,
     },
   },
