@@ -71,14 +71,13 @@ function server(...peers: (RaftStats | undefined)[]) {
   return { standing, store, peers, ended, connect, pass, insist, loseStore }
 }
 
-test('proxies leave for a server with the store, and only those that cannot be set back return', async () => {
+test('proxies leave for a server with the store, and only those of this server’s own agent return', async () => {
   const { standing, ended, connect, insist, loseStore } = server(WITH_STORE, SILENT)
   await connect('a')
   await loseStore()
   assert.deepEqual(ended, ['a'])
   assert.equal(await insist('a'), false)
-  await assert.rejects(connect('new', { hasConfig: false }), OUTDATED)
-  assert.equal(await insist('new', { hasConfig: false }), true)
+  assert.equal(await insist('restarted', { hasConfig: false }), false)
   await connect('registered here', { isLocal: true })
   const connection = {}
   for (const _ of [1, 2]) assert.throws(() => standing.admitCall(connection), OUTDATED)
@@ -128,16 +127,19 @@ test('an isolated server sends all clients away, and takes back those that found
   assert.equal(await insist('stays'), true)
   await pass(MAX_ABSENCE_MS)
   assert.equal(await insist('moves'), false)
+  await assert.rejects(connect('new', { hasConfig: false }), OUTDATED)
+  assert.equal(await insist('new', { hasConfig: false }), true)
   assert.deepEqual(ended, ['stays', 'moves'])
   const connection = {}
   assert.throws(() => standing.admitCall(connection), OUTDATED)
   standing.admitCall(connection)
 })
 
-test('a server that has seen newer data takes no configured proxy back when the other server dies', async () => {
+test('a server that has seen newer data takes no proxy back when the other server dies', async () => {
   const { peers, insist, pass, loseStore } = server({ ...WITHOUT_STORE, LastIndex: INDEX + 1 }, WITHOUT_STORE)
   await loseStore()
   peers[0] = SILENT
   await pass(STANDING_CHECK_MS)
   assert.equal(await insist('a'), false)
+  assert.equal(await insist('restarted', { hasConfig: false }), false)
 })

@@ -3,7 +3,8 @@
  * an older configuration.
  *
  * A proxy that keeps coming back has no other server. It is served again if it cannot have anything newer: it has no
- * configuration, or it has never stayed away for long and no server is known to have newer data.
+ * configuration, or it has never stayed away for long. A server that is known to be behind takes no proxy back, because
+ * a restarted Envoy would lose a deny, and a deleted token would obtain a certificate.
  */
 import { BoundedMap, type Clock, credentialHash, foldCase, type Metrics, SECOND_MS } from '#base'
 import { GRPC_STATUS, type GrpcCall, GrpcError, TOKEN_METADATA_KEY } from '#net'
@@ -123,7 +124,7 @@ export class ProxyHandover {
     const wasAbsent = nowMs - before.lastMs > MAX_ABSENCE_MS
     const { firstMs, isUnbroken } = wasAbsent ? { firstMs: nowMs, isUnbroken: false } : before
     attempts.set(client, { firstMs, lastMs: nowMs, isUnbroken })
-    return nowMs - firstMs >= PATIENCE_MS && (!hasConfig || (isUnbroken && !standing.isBehind))
+    return nowMs - firstMs >= PATIENCE_MS && !standing.isBehind && (!hasConfig || isUnbroken)
   }
 
   /** The time during which this server served a proxy is no absence. */
