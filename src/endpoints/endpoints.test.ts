@@ -379,3 +379,13 @@ test('a query runs once for any number of filters, and a change wakes the waiter
     await alone.close()
   }
 })
+
+test('a server without its store can redirect every read of the catalog, but no question about itself', async () => {
+  const admit = () => assert.fail('redirected')
+  const ask = (method: string) =>
+    dc1.endpoints.handle(method, encode(DCSpecificRequest, DCSpecificRequest.of()), { remote: 'test', admit })
+  for (const { name } of [catalog.listNodes, catalog.getServiceImport, catalog.listImplicitUpstreams]) {
+    await assert.rejects(ask(name), { message: 'redirected' }, name)
+  }
+  await ask(status.ping.name)
+})

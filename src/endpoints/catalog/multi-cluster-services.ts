@@ -78,6 +78,7 @@ export const getServiceImport = defineReadOperation({
   args: ServiceSpecificRequest,
   reply: IndexedServiceImport,
   scope: 'here',
+  isMovable: true,
   query: (tx, { ServiceName }, { datacenter }) =>
     IndexedServiceImport.of({
       Enabled: tx.isMultiClusterEnabled(),

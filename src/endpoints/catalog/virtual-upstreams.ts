@@ -38,6 +38,7 @@ export const listImplicitUpstreams = defineReadOperation({
   args: ServiceSpecificRequest,
   reply: IndexedImplicitUpstreams,
   scope: 'here',
+  isMovable: true,
   authorize: requireServiceRead,
   query(tx, { ServiceName: source }, { datacenter, allowsWithoutIntention: defaultAllow }) {
     const question = { source, datacenter, defaultAllow, allowsRequests: true }
