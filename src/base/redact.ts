@@ -24,7 +24,11 @@ const SECRET_PATTERNS: readonly (readonly [RegExp, string])[] = [
   [/(?<![\w+/])[A-Za-z\d+/]{22,}={1,2}/g, HIDDEN_TEXT],
 ]
 
-/** @param secrets - known secrets, which may have any form */
+/**
+ * Hides everything in a text that looks like a credential.
+ *
+ * @param secrets - known secrets, which may have any form
+ */
 export function redactSecrets(text: string, secrets: readonly string[] = []): string {
   let shown = text
   for (const secret of secrets) {

@@ -49,6 +49,7 @@ interface Source {
   suppressed: number
 }
 
+/** Logs failures within each source's share, and counts the lines that it suppresses. */
 export class FailureLog {
   readonly #log: Logger
   readonly #clock: Clock

@@ -4,7 +4,6 @@
 import type { Clock, HanseError } from '#base'
 import type { CachedRequest, ReadRequestClient } from './read-plan.ts'
 import type { RequestLatencyMetric } from './request-latency.ts'
-import type { HttpRequestLog } from './request-log.ts'
 import type { ApiResponse } from './response.ts'
 
 export abstract class HttpExchange implements ReadRequestClient {
@@ -13,7 +12,7 @@ export abstract class HttpExchange implements ReadRequestClient {
    * series.
    */
   times: RequestLatencyMetric | undefined
-  log: HttpRequestLog | undefined
+  log: { responded(exchange: HttpExchange, response: ApiResponse, latencyMs: number): void } | undefined
   /** Whether the handler threw an error that it was not meant to throw. */
   hasCrashed = false
   readonly #clock: Clock

@@ -19,7 +19,6 @@ import { cacheHeaders } from './cache-control.ts'
 import { GZIP_MIN_BYTES, gzipIncrementally, withGzipHeaders } from './gzip.ts'
 import { encodeJsonBytes, encodeJsonListIncrementally } from './json-bytes.ts'
 import type { RequestLatencyMetric } from './request-latency.ts'
-import type { LoggedRequest } from './request-log.ts'
 import { type ApiResponse, COMMON_RESPONSE_HEADERS, errorResponse, type HeaderList } from './response.ts'
 import { chainMaybePromise, type TimeSlicer } from './time-slicer.ts'
 
@@ -104,6 +103,14 @@ export interface CachedRequest {
   /** The agent's default token, if the plan uses it because the request has no token. */
   readonly defaultToken: string | undefined
   readonly logged: LoggedRequest
+}
+
+/** What identifies a request in the log. */
+export interface LoggedRequest {
+  readonly method: string
+  readonly target: string
+  /** The token in effect, which may be the agent's default token. */
+  readonly token: string
 }
 
 /** Headers of a read's error response. */

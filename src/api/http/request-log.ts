@@ -6,6 +6,7 @@ import { type Clock, clientNetworkKey, HIDDEN_TEXT, type LogFields, type Logger,
 import { FailureLog } from '#net'
 import type { HttpExchange } from './exchange.ts'
 import { parseRequestTarget } from './path.ts'
+import type { LoggedRequest } from './read-plan.ts'
 import { extractRequestToken, parseDatacenterParam } from './request.ts'
 import type { ApiResponse } from './response.ts'
 import type { RouteTable } from './route.ts'
@@ -18,14 +19,6 @@ const ROUTE_WORDS = /^(?:\/v1)?(?:\/[a-z.-]{1,24}(?=\/|$)){0,2}/
 const HEALTH_ROUTES = '/v1/agent/health/'
 const MAX_ERROR_BYTES = 4_096
 const FIRST_TXN_ERROR = /"What": ?"((?:[^"\\]|\\.)*)/
-
-/** What identifies a request in the log. */
-export interface LoggedRequest {
-  readonly method: string
-  readonly target: string
-  /** The token in effect, which may be the agent's default token. */
-  readonly token: string
-}
 
 export interface RequestLogOptions {
   readonly log: Logger
