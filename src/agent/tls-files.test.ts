@@ -115,3 +115,9 @@ test('loadTlsIdentity() rejects an empty CA file or directory, which would make 
   writeFileSync(join(path, 'ca.crt'), ca.certPem)
   assert.ok(loadTlsIdentity({ ...GOOD, caFile: '', caPath: path }, [], systemClock)?.caPem.includes(ca.certPem))
 })
+
+test('loadTlsIdentity() advises a new CA only if the CA has expired too', () => {
+  const hintAfter = (days: number) => fault({}, [], new ManualClock(0, systemClock.wallMs() + days * 86_400_000)).hint
+  assert.match(hintAfter(1.5) ?? '', /^create a new certificate/)
+  assert.match(hintAfter(3) ?? '', /^its CA .* has expired too, so replace the CA/)
+})

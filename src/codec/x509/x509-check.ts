@@ -6,7 +6,7 @@
  */
 import type { X509Certificate } from 'node:crypto'
 import { x509Error } from './x509-errors.ts'
-import { signedBy } from './x509-path.ts'
+import { certificatePath, signedBy } from './x509-path.ts'
 import { type CertificateSummary, certificatesFromPem, privateKeyFromPem, summarizeCertificate } from './x509-read.ts'
 
 /** A certificate, its key and its trusted CAs, as PEM. `certPem` may be a chain, with the leaf first. */
@@ -72,7 +72,10 @@ export function checkTlsIdentity(identity: PemIdentity, check: TlsIdentityRequir
   const subject = facts.subject
   if (!leaf.checkPrivateKey(key)) throw x509Error('X509_KEY_MISMATCH', { source, key: sources.key, subject })
   if (facts.notAfterMs <= check.nowMs) {
-    throw x509Error('X509_EXPIRED', { source, subject, notAfter: new Date(facts.notAfterMs).toISOString() })
+    const issuers = certificatePath([leaf, ...chain], roots ?? []).slice(1)
+    const expiredCa = issuers.map(summarizeCertificate).findLast(({ notAfterMs }) => notAfterMs <= check.nowMs)?.subject
+    const notAfter = new Date(facts.notAfterMs).toISOString()
+    throw x509Error('X509_EXPIRED', { source, subject, notAfter, expiredCa })
   }
   if (facts.notBeforeMs > check.nowMs) {
     throw x509Error('X509_NOT_YET_VALID', { source, subject, notBefore: new Date(facts.notBeforeMs).toISOString() })

@@ -3,6 +3,10 @@
  */
 import { errorTable } from '#base'
 
+const REPLACE_CA_HINT = 'replace the CA: see "Replace the server CA" in docs/operations/rotate.md'
+
+type ExpiredCertificate = { source: string; subject: string; notAfter: string; expiredCa: string | undefined }
+
 export const x509Error = errorTable({
   X509_BAD_DER: {
     status: 400,
@@ -32,15 +36,18 @@ export const x509Error = errorTable({
   },
   X509_EXPIRED: {
     status: 400,
-    message: ({ source, subject, notAfter }: { source: string; subject: string; notAfter: string }) =>
+    message: ({ source, subject, notAfter }: ExpiredCertificate) =>
       `cannot use certificate "${source}" of "${subject}": expired at ${notAfter}`,
-    hint: () => 'create a new certificate with: hanse tls cert create -server -dc <datacenter>',
+    hint: ({ expiredCa }: ExpiredCertificate) =>
+      expiredCa === undefined
+        ? 'create a new certificate with: hanse tls cert create -server -dc <datacenter>'
+        : `its CA "${expiredCa}" has expired too, so ${REPLACE_CA_HINT}`,
   },
   X509_CA_EXPIRED: {
     status: 400,
     message: ({ subject, notAfter }: { subject: string; notAfter: string }) =>
       `cannot sign with CA "${subject}": it expired at ${notAfter}`,
-    hint: () => 'replace the CA: see "Replace the server CA" in docs/operations/rotate.md',
+    hint: () => REPLACE_CA_HINT,
   },
   X509_NOT_YET_VALID: {
     status: 400,
