@@ -35,8 +35,8 @@ export interface FederationDependencies {
   readonly certificates: () => readonly CertificateExpiry[]
   /** Returns the problems of the server's other components, for the federation status. */
   readonly serverProblems?: () => readonly FederationProblem[]
-  /** Asks the datacenter's other servers for the problems that only they know. */
-  readonly peerProblems?: () => Promise<readonly FederationProblem[]>
+  /** Updates the part of `serverProblems` that comes from the datacenter's other servers. */
+  readonly refreshServerProblems?: () => Promise<void>
   readonly runway: () => Promise<TrafficRunway | null>
   readonly clock: Clock
   readonly random: Random

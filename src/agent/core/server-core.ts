@@ -135,7 +135,7 @@ export async function startServerCore(
       state,
       certificates: () => certificates.list(),
       runway: () => runway.measure(),
-      peerProblems: (): Promise<readonly FederationProblem[]> => standing.peerProblems(),
+      refreshServerProblems: (): Promise<void> => peers.refresh(),
       serverProblems: (): readonly FederationProblem[] => [
         ...standing.ownProblems(),
         ...(backups?.problems() ?? []),

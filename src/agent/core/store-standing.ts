@@ -10,12 +10,12 @@ import {
   endpointError,
   hasLostStore,
   reportedLastContactMs,
-  reportsLostStore,
   type ServerCluster,
   type StalenessReporter,
 } from '#endpoints'
 import type { FederationProblem } from '#federation'
 import type { State } from '#state'
+import { outdatedProblem } from '../members/peer-problems.ts'
 
 export const STANDING_CHECK_MS = 1_000
 const POLL_TIMEOUT_MS = 1_500
@@ -51,12 +51,6 @@ interface Dependencies {
   readonly log: Logger
   readonly metrics: Metrics
 }
-
-const outdatedProblem = (name: string): FederationProblem => ({
-  Code: 'SERVER_OUTDATED',
-  Message: `Server "${name}" has lost its store, so it receives no changes`,
-  Hint: "check etcd's quorum, and this server's connection to etcd and to the other servers",
-})
 
 export class StoreStanding {
   readonly #nodeName: string
@@ -166,13 +160,6 @@ export class StoreStanding {
       : [outdatedProblem(this.#nodeName)]
   }
 
-  /** Asks the other servers, and returns a problem for each one that has lost its store. */
-  async peerProblems(): Promise<readonly FederationProblem[]> {
-    return (await this.#poll()).flatMap(({ name, stats }) =>
-      stats && reportsLostStore(stats) ? outdatedProblem(name) : [],
-    )
-  }
-
   async #check(): Promise<void> {
     const { freshness, clock } = this.#dependencies
     this.#nextCheck.resolve(false)
@@ -186,7 +173,7 @@ export class StoreStanding {
       this.#isPolling = false
     })
     if (!this.#isRunning || this.standing === 'current') return
-    const verdict = this.#judge(peers.map(({ stats }) => stats))
+    const verdict = this.#judge(peers)
     if (this.#standing === 'latest' && verdict !== 'latest') this.#undecidedUntilMs = clock.nowMs() + RECOVERY_MS
     this.#set(verdict !== 'latest' && clock.nowMs() < this.#undecidedUntilMs ? 'undecided' : verdict)
   }
@@ -201,17 +188,16 @@ export class StoreStanding {
     return isMajority && this.#newestIndex <= index ? 'latest' : 'isolated'
   }
 
-  async #poll(): Promise<readonly { readonly name: string; readonly stats: RaftStats | undefined }[]> {
+  async #poll(): Promise<readonly (RaftStats | undefined)[]> {
     const { servers, clock } = this.#dependencies
     const late = Promise.withResolvers<undefined>()
     const timer = clock.after(POLL_TIMEOUT_MS, () => late.resolve(undefined))
     const asked = servers
       .now()
       .filter((server) => !servers.isOwn(server))
-      .map(async (server) => ({
-        name: server.name,
-        stats: server.status === 'failed' ? undefined : await Promise.race([servers.stats(server), late.promise]),
-      }))
+      .map(async (server) =>
+        server.status === 'failed' ? undefined : Promise.race([servers.stats(server), late.promise]),
+      )
     return Promise.all(asked).finally(() => timer.cancel())
   }
 

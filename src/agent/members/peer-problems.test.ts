@@ -12,12 +12,13 @@ import { PeerProblems } from './peer-problems.ts'
 test('a shared problem is listed once, and a server that stays silent is a problem itself', async () => {
   const clock = new ManualClock()
   const reports: Record<string, readonly string[] | undefined> = { s2: ['all', 'two'], s3: ['all', 'two', 'one'] }
+  let LastContact = '0s'
   const servers = {
     now: () => Object.keys(reports).map((name) => ({ name, status: 'alive' }) as DatacenterServer),
     isOwn: () => false,
     async call({ name }: DatacenterServer) {
       const Problems = reports[name]?.map((Message) => ServerProblem.of({ Message })) ?? assert.fail('refused')
-      return encode(RaftStats, RaftStats.of({ Problems }))
+      return encode(RaftStats, RaftStats.of({ Problems, LastContact }))
     },
   }
   const space = { problems: () => [{ Code: '', Message: 'all', Hint: '' }] }
@@ -34,4 +35,10 @@ test('a shared problem is listed once, and a server that stays silent is a probl
   assert.equal((await after(5)).at(-1), 'SERVER_SILENT')
   reports.s3 = []
   assert.deepEqual(await after(1), [])
+  LastContact = '1m'
+  await peers.refresh()
+  assert.deepEqual(await after(0), ['SERVER_OUTDATED', 'SERVER_OUTDATED'])
+  reports.s3 = undefined
+  await peers.refresh()
+  assert.deepEqual(await after(0), ['SERVER_OUTDATED'])
 })

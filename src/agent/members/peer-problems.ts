@@ -4,7 +4,7 @@
 import { type Clock, errorMessageOf, SECOND_MS, type Timer } from '#base'
 import type { CertificateKind } from '#ca'
 import { decode, EmptyReadRequest, encode, RaftStats, ServerProblem } from '#codec'
-import { type DatacenterServer, type ServerCluster, status } from '#endpoints'
+import { type DatacenterServer, reportsLostStore, type ServerCluster, status } from '#endpoints'
 import { type FederationProblem, findCertificateExpiryProblems } from '#federation'
 import type { CertificateMonitor } from '../certificates.ts'
 import type { RuntimeConfig } from '../config/runtime.ts'
@@ -13,6 +13,8 @@ import type { SpaceMonitor } from '../store/space-monitor.ts'
 const POLL_INTERVAL_MS = 5 * SECOND_MS
 /** Longer than gossip needs to detect a failed server, and than a server usually needs to load its store. */
 const SILENT_AFTER_MS = 30 * SECOND_MS
+/** How long a status waits for a server's answer before it uses the previous one. */
+const REFRESH_WAIT_MS = SECOND_MS
 const MAX_PROBLEMS_PER_SERVER = 32
 /** All servers read these from the store, so each reports them itself. */
 const SHARED_KINDS: readonly CertificateKind[] = ['root', 'intermediate', 'wan', 'server CA']
@@ -27,11 +29,20 @@ interface Dependencies {
 interface Peer {
   /** The last report, which stays in effect while the server does not respond. */
   problems: readonly ServerProblem[]
+  /** Unlike a full disk, this ends with the server's process, so it counts only while the server responds. */
+  isOutdated?: boolean
   failure?: { readonly sinceMs: number; readonly reason: string } | undefined
-  isAsked: boolean
+  asking?: Promise<void> | undefined
 }
 
 type Settings = Pick<RuntimeConfig, 'datacenter' | 'primaryDatacenter' | 'domain'>
+
+/** Reports a server that has lost its store. */
+export const outdatedProblem = (name: string): FederationProblem => ({
+  Code: 'SERVER_OUTDATED',
+  Message: `Server "${name}" has lost its store, so it receives no changes`,
+  Hint: "check etcd's quorum, and this server's connection to etcd and to the other servers",
+})
 
 export class PeerProblems {
   readonly #config: Settings
@@ -48,6 +59,15 @@ export class PeerProblems {
   start(): Timer {
     this.#poll()
     return this.#dependencies.clock.every(POLL_INTERVAL_MS, () => this.#poll())
+  }
+
+  /** Asks the other servers now, and waits briefly for their answers. */
+  async refresh(): Promise<void> {
+    this.#poll()
+    const late = Promise.withResolvers<void>()
+    const timer = this.#dependencies.clock.after(REFRESH_WAIT_MS, () => late.resolve())
+    await Promise.race([Promise.all([...this.#peers.values()].map(({ asking }) => asking)), late.promise])
+    timer.cancel()
   }
 
   /** Returns what this server reports to the others. */
@@ -73,7 +93,8 @@ export class PeerProblems {
       const names = same.map(({ name }) => `"${name}"`).sort()
       return { ...problem, Message: `Server${names.length > 1 ? 's' : ''} ${names.join(', ')}: ${problem.Message}` }
     })
-    return [...reported, ...this.#silentServers()]
+    const outdated = [...this.#peers].flatMap(([name, { isOutdated }]) => (isOutdated ? outdatedProblem(name) : []))
+    return [...outdated, ...reported, ...this.#silentServers()]
   }
 
   #silentServers(): readonly FederationProblem[] {
@@ -95,23 +116,25 @@ export class PeerProblems {
     const before = this.#peers
     this.#peers = new Map()
     for (const server of others) {
-      const peer = before.get(server.name) ?? { problems: [], isAsked: false }
+      const peer: Peer = before.get(server.name) ?? { problems: [] }
       this.#peers.set(server.name, peer)
-      if (!peer.isAsked) void this.#ask(server, peer)
+      peer.asking ??= this.#ask(server, peer).finally(() => {
+        peer.asking = undefined
+      })
     }
   }
 
   async #ask(server: DatacenterServer, peer: Peer): Promise<void> {
     const { servers, clock } = this.#dependencies
-    peer.isAsked = true
     try {
       const reply = await servers.call(server, status.raftStats.name, encode(EmptyReadRequest, EmptyReadRequest.of()))
-      peer.problems = decode(RaftStats, reply).Problems?.slice(0, MAX_PROBLEMS_PER_SERVER) ?? []
+      const stats = decode(RaftStats, reply)
+      peer.problems = stats.Problems?.slice(0, MAX_PROBLEMS_PER_SERVER) ?? []
+      peer.isOutdated = reportsLostStore(stats)
       peer.failure = undefined
     } catch (error) {
+      peer.isOutdated = false
       peer.failure = { sinceMs: peer.failure?.sinceMs ?? clock.nowMs(), reason: errorMessageOf(error) }
-    } finally {
-      peer.isAsked = false
     }
   }
 }

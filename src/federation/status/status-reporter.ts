@@ -94,12 +94,12 @@ export class FederationStatusReporter {
   /** Returns this server's federation status. In a secondary, first fetches the replication status from the leader. */
   async read(endpoints: RpcEndpoints | undefined): Promise<FederationStatus> {
     const { link, replicators, trust } = this.#dependencies
-    const ofPeers = (await this.#dependencies.peerProblems?.()) ?? []
+    await this.#dependencies.refreshServerProblems?.()
     if (!isPrimary(this.#options) && link.activation.isActive && endpoints)
       await replicators.fetchLeaderStatus(endpoints)
     const history = endpoints ? await this.#history.fetchFromLeader(endpoints) : this.#history.own
     const view = withDivergences(this.#diagnostics.status(await this.#consulReplication.problems()), trust)
-    const Problems = [...ofPeers, ...view.Problems, ...findMissingEvictionProblems(trust)]
+    const Problems = [...view.Problems, ...findMissingEvictionProblems(trust)]
     return {
       ...withConsequencesMarked({ ...view, Problems }),
       ...history,
