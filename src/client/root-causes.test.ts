@@ -13,23 +13,22 @@ function causesOf(...problems: readonly Symptom[]) {
 }
 
 test('a chain of consequences leads to its root cause', () => {
-  const [outdated, behind] = [problem('SERVER_OUTDATED', 'Server "s1" has lost'), problem('PROXY_BEHIND')]
-  assert.deepEqual(causesOf(behind, outdated, problem('DISK_FULL', 'Server "s1": the disk')), [
-    'DISK_FULL',
-    'DISK_FULL',
-    '',
-  ])
-  assert.deepEqual(causesOf(behind, outdated, problem('DISK_FULL', 'Server "s2": the disk')), [
-    'SERVER_OUTDATED',
-    '',
-    '',
-  ])
+  const outdated = problem('SERVER_OUTDATED', 'Server "s1" has lost')
+  const behind = problem('PROXY_BEHIND', 'These proxies use an outdated server')
+  const withDisk = (text: string) => causesOf(behind, outdated, problem('DISK_FULL', text))
+  assert.deepEqual(withDisk('Server "s1": full. It holds the data of etcd'), ['DISK_FULL', 'DISK_FULL', ''])
+  assert.deepEqual(withDisk('Server "s2": full. It holds the data of etcd'), ['SERVER_OUTDATED', '', ''])
+  assert.deepEqual(withDisk('Server "s1": full'), ['SERVER_OUTDATED', '', ''])
 })
 
 test('a problem with a cause of its own is no consequence', () => {
   const backups = ['ENOSPC', 'AccessDenied'].map((reason) => problem('BACKUP_LATE', reason))
   assert.deepEqual(causesOf(problem('DISK_FULL'), ...backups), ['', 'DISK_FULL', ''])
-  assert.deepEqual(causesOf(problem('SERVER_FAILED', '', { datacenter: 'dc2' }), problem('PROXY_BEHIND')), ['', ''])
+  const pod = problem('SERVER_POD_DOWN', '', { subject: 'pod s1' })
+  const silent = ['s1', 's2'].map((name) => problem('SERVER_SILENT', `Server "${name}" gossips`))
+  assert.deepEqual(causesOf(pod, ...silent), ['', 'SERVER_POD_DOWN', ''])
+  const tasks = ['No path to datacenter', 'cannot connect to vault:8200'].map((text) => problem('TASK_FAILING', text))
+  assert.deepEqual(causesOf(problem('DATACENTER_SILENT'), ...tasks), ['', 'DATACENTER_SILENT', ''])
   const certificates = ['aa', 'bb', undefined].map((endsWith) => problem('CERTIFICATE_ENDS', '', { endsWith }))
   assert.deepEqual(causesOf(problem('CA_ENDS', '', { keyId: 'aa' }), ...certificates), ['', 'CA_ENDS', '', ''])
 })

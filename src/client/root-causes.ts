@@ -11,6 +11,8 @@ export interface Symptom {
   readonly text: string
   /** The datacenter that has the problem, or to which a connection fails. */
   readonly datacenter: string
+  /** The Kubernetes object that has the problem, such as `pod NAME`. */
+  readonly subject?: string
   /** The key ID of the certificate that expires. */
   readonly keyId?: string | undefined
   /** The key ID of the CA with which that certificate expires. */
@@ -42,12 +44,14 @@ const namesDatacenter: Condition = (cause, effect) => cause.text.includes(`"${ef
 const sameServer = sameMatch(/^Server "[^"]+"/)
 const sameAddress = sameMatch(/(?:[\w.-]+|\[[\da-f:]+\]):\d+\b/)
 const issuedIt: Condition = ({ keyId }, { endsWith }) => Boolean(keyId) && keyId === endsWith
+const holdsEtcd: Condition = ({ text }) => text.endsWith('. It holds the data of etcd')
+const isItsPod: Condition = ({ subject }, { text }) => subject === `pod ${/^Server "([^"]+)"/.exec(text)?.[1]}`
 const reportsNoSpace = reports(/no space|ENOSPC/i)
 const reportsExpiry = reports(/expired/)
 const reportsNoServer = reports(
   /ECONNREFUSED|ECONNRESET|EHOSTUNREACH|ENOTFOUND|connection refused|no response within|No cluster leader|no server/i,
 )
-const reportsNoPath = reports(/No path to datacenter|Remote DC has no server|cannot connect to/i)
+const reportsNoPath = reports(/No path to datacenter|Remote DC has no server/i)
 
 const NO_CONNECTION = [
   'GATEWAY_MISSING',
@@ -75,14 +79,8 @@ const RULES: readonly Rule[] = [
   { causes: ['MEMBER_REMOVED', 'MEMBER_OUTDATED'], effects: ['CA_DIFFERS', 'NOT_COPIED'], when: [namesDatacenter] },
 
   // Servers and their proxies
-  {
-    causes: ['SERVER_OUTDATED', 'SERVER_FAILED', 'SERVER_SILENT'],
-    effects: ['PROXY_BEHIND'],
-    when: [sameDatacenter],
-  },
+  { causes: ['SERVER_OUTDATED'], effects: ['PROXY_BEHIND'], when: [reports(/^These proxies use an outdated server/)] },
   { causes: ['PROXY_DISCONNECTED'], effects: ['SIDECAR_WITHOUT_RULES'], when: [sameMatch(/"[^"]+" on node "[^"]+"/)] },
-  { causes: ['SERVER_AT_CAPACITY'], effects: ['PROXY_DISCONNECTED'], when: [sameDatacenter] },
-  { causes: ['SERVER_OUTDATED'], effects: ['SERVER_SILENT'], when: [sameServer] },
   { causes: ['SERVER_OUTDATED'], effects: [...NO_BACKUP, 'NOT_COPIED'], when: [reports(/etcd .* is not responding/)] },
 
   // Space
@@ -91,7 +89,7 @@ const RULES: readonly Rule[] = [
     effects: [...NO_BACKUP, 'NOT_COPIED', ...NO_RECONCILIATION],
     when: [reportsNoSpace],
   },
-  { causes: ['DISK_FULL'], effects: ['SERVER_OUTDATED'], when: [sameServer] },
+  { causes: ['DISK_FULL'], effects: ['SERVER_OUTDATED'], when: [sameServer, holdsEtcd] },
 
   // Certificates
   {
@@ -114,11 +112,8 @@ const RULES: readonly Rule[] = [
 
   // Kubernetes
   { causes: ['CA_ENDS', 'CA_EXPIRED'], effects: ['CONTROLLER_CA_ENDS'], when: [sameMatch(/\d{4}-\d\d-\d\dT[\d:.]+Z/)] },
-  {
-    causes: ['SERVER_POD_DOWN'],
-    effects: ['NO_SERVER_READY', 'SERVER_FAILED', 'SERVER_SILENT'],
-    when: [sameDatacenter],
-  },
+  { causes: ['SERVER_POD_DOWN'], effects: ['NO_SERVER_READY', 'SERVER_FAILED'], when: [sameDatacenter] },
+  { causes: ['SERVER_POD_DOWN'], effects: ['SERVER_SILENT'], when: [isItsPod] },
   { causes: ['NO_SERVER_READY', 'SERVER_OUTDATED'], effects: NO_RECONCILIATION, when: [reportsNoServer] },
   { causes: ['CONTROLLER_POD_DOWN'], effects: ['NO_CONTROLLER_LEADER'], when: [] },
   { causes: ['NO_CONTROLLER_LEADER', 'NO_SERVER_READY'], effects: ['RESOURCE_PENDING'], when: [] },

@@ -1,6 +1,6 @@
 /**
  * What expires or fills up, as the status and the metrics of real servers and a client agent report it: the local CA,
- * and the quota of an external etcd.
+ * and the quota of etcd.
  */
 import assert from 'node:assert/strict'
 import { mkdirSync, writeFileSync } from 'node:fs'
@@ -102,4 +102,14 @@ test("the status names an ending CA once until every agent has a new one, and th
   writeFileSync(join(dc.root, 'expired.json'), JSON.stringify(settings))
   const refused = await dc.programs.hanse(['validate', join(dc.root, 'expired.json')])
   assert.deepEqual([refused.code, /"Expired CA" expired/.test(refused.output)], [1, true], refused.output)
+})
+
+test('servers with managed etcd measure its size, and a CA of 30 days raises no alarm', async (context) => {
+  const dc = await EtcdDatacenter.make(context, ['a', 'b', 'c'])
+  await dc.start()
+  for (const server of dc.servers) {
+    await eventually('the size is known', async () => Number(await gauge(server, 'hanse.store.used_bytes')) > 0)
+    assert.equal(await gauge(server, 'hanse.store.limit_bytes'), 8 * 1024 ** 3)
+    await reports(server)
+  }
 })

@@ -18,7 +18,7 @@ import { type ConfigProgress, gatewaySubscriberId, type ProxyConfigWatcher, type
 import type { State } from '#state'
 import type { ConnectedProxies, ConnectedProxy as Envoy, ProxyLoadMonitor } from '#xds'
 import type { RuntimeConfig } from '../config/runtime.ts'
-import { ProxyStateMonitor } from './proxy-state-monitor.ts'
+import { OUTDATED_SERVER_REASON, ProxyStateMonitor } from './proxy-state-monitor.ts'
 
 const MAX_REASON_CHARACTERS = 300
 
@@ -176,7 +176,7 @@ function stateOf(
   const { behindSinceMs, currentSinceMs, acknowledgedIndex, awaitsAck, failure } = progress
   if (index > 0 && acknowledgedIndex >= index) return { state: 'current', sinceMs: currentSinceMs, reason: '' }
   const behind = (sinceMs: number, reason: string) => ({ state: 'behind', sinceMs, reason }) as const
-  if (outdatedSinceMs !== undefined) return behind(outdatedSinceMs, 'its server has lost the store')
+  if (outdatedSinceMs !== undefined) return behind(outdatedSinceMs, OUTDATED_SERVER_REASON)
   if (behindSinceMs === undefined) {
     if (index > 0) return behind(currentSinceMs, 'its server has not applied the change')
     return { state: 'current', sinceMs: currentSinceMs, reason: '' }

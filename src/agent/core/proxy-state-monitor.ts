@@ -22,8 +22,18 @@ const INTERVAL_WITH_PROBLEMS_MS = 2 * SECOND_MS
 const MAX_NAMED = 3
 const MAX_NAME_CHARACTERS = 128
 
+/** Why a proxy is behind although it has everything that its server has. */
+export const OUTDATED_SERVER_REASON = 'its server has lost the store'
+
 const LIST_HINT = 'list them with `hanse connect status`'
-const PROBLEMS: readonly (Omit<FederationProblem, 'Remedy'> & { readonly states: readonly ProxyState[] })[] = [
+
+interface ProblemKind extends Omit<FederationProblem, 'Remedy'> {
+  readonly states: readonly ProxyState[]
+  /** Such proxies are listed apart, so that the status omits no others as a consequence of the server's problem. */
+  readonly hasOutdatedServer?: true
+}
+
+const PROBLEMS: readonly ProblemKind[] = [
   {
     states: ['unsupported'],
     Code: 'PROXY_UNSUPPORTED',
@@ -41,6 +51,13 @@ const PROBLEMS: readonly (Omit<FederationProblem, 'Remedy'> & { readonly states:
     Code: 'PROXY_BEHIND',
     Message: 'These proxies lack recent changes, so they may not enforce newer intentions',
     Hint: `check the load and the log of each proxy and its server; ${LIST_HINT}`,
+  },
+  {
+    states: ['behind'],
+    hasOutdatedServer: true,
+    Code: 'PROXY_BEHIND',
+    Message: 'These proxies use an outdated server, so they may not enforce newer intentions',
+    Hint: `restore that server's connection to etcd; ${LIST_HINT}`,
   },
   {
     states: ['disconnected', 'unknown'],
@@ -109,7 +126,7 @@ export class ProxyStateMonitor {
     forget(({ Key, AtMs }) => AtMs < startedMs && !keys.has(Key))
     const processes = oncePerProcess(all)
     this.#measure(processes)
-    this.#problems = problemsOf(processes.filter((proxy) => proxy.needsAttention))
+    this.#problems = findProxyProblems(processes.filter((proxy) => proxy.needsAttention))
   }
 
   #measure(proxies: readonly RegisteredProxyState[]): void {
@@ -123,9 +140,12 @@ export class ProxyStateMonitor {
   }
 }
 
-function problemsOf(proxies: readonly RegisteredProxyState[]): readonly FederationProblem[] {
-  return PROBLEMS.flatMap(({ states, Code, Message, Hint }) => {
-    const found = proxies.filter(({ state }) => states.includes(state))
+/** Returns the problems of the proxies that need attention. */
+export function findProxyProblems(proxies: readonly RegisteredProxyState[]): readonly FederationProblem[] {
+  return PROBLEMS.flatMap(({ states, hasOutdatedServer = false, Code, Message, Hint }) => {
+    const found = proxies.filter(
+      ({ state, reason }) => states.includes(state) && (reason === OUTDATED_SERVER_REASON) === hasOutdatedServer,
+    )
     if (found.length === 0) return []
     const more = found.length > MAX_NAMED ? `; and ${found.length - MAX_NAMED} more` : ''
     return { Code, Message: `${Message}: ${found.slice(0, MAX_NAMED).map(describe).join('; ')}${more}`, Hint }

@@ -22,6 +22,8 @@ interface Dependencies {
 
 type Settings = Pick<RuntimeConfig, 'nodeName' | 'dataDir' | 'store' | 'backup'>
 
+const deviceOf = async (path: string) => (await stat(path).catch(() => undefined))?.dev
+
 export class SpaceMonitor {
   readonly #config: Settings
   readonly #dependencies: Dependencies
@@ -65,22 +67,23 @@ export class SpaceMonitor {
   }
 
   async #measureDisks(): Promise<void> {
-    const { nodeName, dataDir, backup } = this.#config
+    const { nodeName, dataDir, backup, store } = this.#config
     const { metrics } = this.#dependencies
     // Each can be a mount point or a link to another disk.
     const directories = dataDir === '' ? [] : [dataDir, embeddedStorePath(dataDir), etcdMemberPath(dataDir)]
+    const etcdDevice = store.kind === 'own-etcd' ? await deviceOf(etcdMemberPath(dataDir)) : undefined
     const devices = new Set<number>()
     const problems: FederationProblem[] = []
     for (const path of [...directories, ...(backup?.directory ? [backup.directory] : [])].map((each) =>
       resolve(each),
     )) {
-      const device = (await stat(path).catch(() => undefined))?.dev
+      const device = await deviceOf(path)
       if (device === undefined || devices.has(device)) continue
       devices.add(device)
       const disk = await statfs(path)
       metrics.gauge('hanse.disk.free_bytes', disk.bavail * disk.bsize, { path })
       metrics.gauge('hanse.disk.size_bytes', disk.blocks * disk.bsize, { path })
-      const problem = findDiskProblem(nodeName, path, disk)
+      const problem = findDiskProblem(nodeName, path, disk, device === etcdDevice)
       if (problem) problems.push(problem)
     }
     this.#ofDisks = problems

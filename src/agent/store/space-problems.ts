@@ -27,6 +27,7 @@ export function findDiskProblem(
   nodeName: string,
   path: string,
   { bavail, blocks, bsize, ffree, files }: Pick<StatsFs, 'bavail' | 'blocks' | 'bsize' | 'ffree' | 'files'>,
+  holdsEtcd = false,
 ): FederationProblem | undefined {
   for (const { Code, state, bytes, inodes, fraction } of DISK_LEVELS) {
     // A file system without a fixed size or number of inodes reports 0, which no count is below.
@@ -36,7 +37,7 @@ export function findDiskProblem(
     if (!lack) continue
     return {
       Code,
-      Message: `Server "${nodeName}": the disk of "${path}" is ${state}, with less than ${lack} free`,
+      Message: `Server "${nodeName}": the disk of "${path}" is ${state}, with less than ${lack} free${holdsEtcd ? '. It holds the data of etcd' : ''}`,
       Hint: 'enlarge the disk, or delete other files from it, such as old backups and audit logs. Writes fail while no space is left',
     }
   }

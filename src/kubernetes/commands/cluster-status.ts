@@ -91,7 +91,12 @@ export async function checkClusterStatus(
 
 /** Marks the findings that follow from another. */
 function withRootCauses(findings: readonly Finding[]): readonly Finding[] {
-  const causes = findRootCauses(findings, ({ code = '', text, datacenter = '' }) => ({ code, text, datacenter }))
+  const causes = findRootCauses(findings, ({ code = '', text, datacenter = '', what }) => ({
+    code,
+    text,
+    datacenter,
+    subject: what,
+  }))
   return findings.map((each) => {
     const causedBy = causes.get(each)
     return causedBy === undefined ? each : { ...each, causedBy }
