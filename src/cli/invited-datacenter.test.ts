@@ -95,7 +95,7 @@ const RUNS_UNTIL_STOPPED = lines(`agent, connect envoy, connect proxy, connect r
   k8s pod-init, k8s redirector, monitor, up`)
 const ASKS_NO_AGENT = lines(`completion, example, federation import, k8s backup, k8s preflight, keygen, snapshot decode,
   snapshot decrypt, snapshot inspect, snapshot keygen, tls ca create, tls cert create, troubleshoot ports,
-  troubleshoot proxy, troubleshoot upstreams, validate, version`)
+  troubleshoot probe, troubleshoot proxy, troubleshoot upstreams, validate, version`)
 /** What these commands, or their `-context` flag, run in a server pod. Any other output would break the JSON. */
 const IN_SERVER_POD: Readonly<Record<string, readonly string[]>> = {
   'k8s check': ['connect status -format json'],
