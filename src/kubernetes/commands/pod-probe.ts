@@ -29,6 +29,8 @@ const POLL_INTERVAL_MS = 500
 /** The user of Hanse's image. */
 const IMAGE_USER = 1_000
 const CONTAINER_PREFIX = 'hanse-probe-'
+/** Each probe stays in the pod's spec and status, and a pod that outgrows etcd's limit can no longer be updated. */
+const MAX_PROBES = 50
 const CANNOT_START = /^(?:ErrImage|ImagePull|InvalidImage|Create)/
 
 /** Returns the application's user, whose traffic the pod treats alike. Never root, which Pod Security may forbid. */
@@ -72,6 +74,23 @@ function probeContainer(pod: MeshPod, probe: PodProbe, settings: ControllerSetti
   }
 }
 
+async function addContainer(pod: readonly string[], container: object, tools: ClusterTools): Promise<void> {
+  const patch = JSON.stringify({ spec: { ephemeralContainers: [container] } })
+  try {
+    await tools.kubectl(['patch', 'pod', ...pod, '--subresource', 'ephemeralcontainers', '--patch', patch])
+  } catch (error) {
+    // An older kubectl patches only the subresources `status` and `scale`.
+    if (!/invalid subresource value/.test(errorMessageOf(error))) throw error
+    const current = await tools.get<MeshPod>(['pod', ...pod])
+    if (current === undefined) throw new Error('the pod was deleted')
+    const { metadata, spec } = current
+    const ephemeralContainers = [...(spec.ephemeralContainers ?? []), container]
+    const path = `/api/v1/namespaces/${metadata.namespace}/pods/${metadata.name}/ephemeralcontainers`
+    const input = JSON.stringify({ ...current, spec: { ...spec, ephemeralContainers } })
+    await tools.kubectl(['replace', '--raw', path, '--filename', '-'], { input })
+  }
+}
+
 async function awaitExit(pod: readonly string[], container: string, tools: ClusterTools): Promise<void> {
   const endMs = systemClock.nowMs() + TIMEOUT_MS
   while (systemClock.nowMs() < endMs) {
@@ -103,11 +122,13 @@ export async function probeFromPod(
   settings: ControllerSettings,
   tools: ClusterTools,
 ): Promise<readonly CallDiagnosisHop[]> {
+  const earlier = pod.spec.ephemeralContainers?.filter(({ name }) => name.startsWith(CONTAINER_PREFIX)) ?? []
+  if (earlier.length >= MAX_PROBES)
+    return [unprobedHop(`the pod already has ${MAX_PROBES} probe containers`, 'use another pod, or recreate this one')]
   const container = probeContainer(pod, probe, settings)
   const own = [pod.metadata.name, '--namespace', pod.metadata.namespace ?? '']
-  const patch = JSON.stringify({ spec: { ephemeralContainers: [container] } })
   try {
-    await tools.kubectl(['patch', 'pod', ...own, '--subresource', 'ephemeralcontainers', '--patch', patch])
+    await addContainer(own, container, tools)
     await awaitExit(own, container.name, tools)
     const lines = (await tools.kubectl(['logs', ...own, '--container', container.name, '--tail', '20'])).split('\n')
     const result = lines.find((line) => line.startsWith('{'))
@@ -116,7 +137,7 @@ export async function probeFromPod(
   } catch (error) {
     tools.signal.throwIfAborted()
     const hint =
-      "-live needs the rights to patch pods/ephemeralcontainers and to get pods/log, and the pod must be able to pull Hanse's image"
+      "-live needs the rights to patch or update pods/ephemeralcontainers and to get pods/log, and the pod must be able to pull Hanse's image"
     return [unprobedHop(errorMessageOf(error), hint)]
   }
 }
