@@ -59,7 +59,11 @@ export function diagnoseCall(facts: CallFacts): CallDiagnosis {
   const endpoints = preferHealthyNodes(fetchedValueOr(facts.caller.meshEndpoints, []))
   // The caller's sidecar chooses the way and the instances, so an outdated one may still have both.
   const doubt = doubtAboutSidecars(facts.caller, endpoints, concernsCaller(facts))
-  const ofWay = [...routingHops(facts), ...facts.clusters.flatMap((way) => clusterHops(facts, way))]
+  const routeDoubt = facts.unreadableRoutes ? 'a Gateway API route may send the call to another service' : ''
+  const ofClusters = facts.clusters
+    .flatMap((way) => clusterHops(facts, way))
+    .map((hop) => (hop.Name === 'intention' ? hop : doubted(hop, routeDoubt)))
+  const ofWay = [...routingHops(facts), ...ofClusters]
   const isWayOnly = (hop: HopDiagnosis) => hop.Name !== 'intention' && hop.Evidence === 'inferred'
   const found = distinct([
     ...callerHops(facts, traffic.State === 'works').map((hop) => (hop.Name === 'upstream' ? doubted(hop, doubt) : hop)),
@@ -188,9 +192,10 @@ function trustHop(
 }
 
 function routingHops(facts: CallFacts): readonly HopDiagnosis[] {
-  const { question, routed, mayCallParent } = facts
+  const { question, routed, mayCallParent, unreadableRoutes } = facts
   const { source, destination } = question
-  const hops = [...(routed ? [] : chainHops(facts)), ...diagnoseRoutes(facts)]
+  const unread = unreadableRoutes ? [unknownHop('chain', unreadableRoutes)] : []
+  const hops = [...(routed ? [] : chainHops(facts)), ...diagnoseRoutes(facts), ...unread]
   if (mayCallParent === undefined || fetchedValueOr(mayCallParent, true)) return hops
   const text = `intentions do not allow ${source} to call ${destination}, so the caller’s sidecar does not apply the Gateway API routes`
   const Command = `hanse intention create -allow ${shellQuote(source)} ${shellQuote(destination)}`

@@ -127,6 +127,8 @@ export interface CallFacts {
   readonly chain: FetchResult<CompiledDiscoveryChain>
   /** The destination's ports that have Gateway API routes for the source. */
   readonly routedPorts: readonly PortRoutes[]
+  /** Set if routes may apply to the call, but could not be read. */
+  readonly unreadableRoutes: string | undefined
   /**
    * Set if Gateway API routes apply to the call. `clusters` then lists the clusters of the matching rule's backends.
    */

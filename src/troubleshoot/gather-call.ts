@@ -72,8 +72,10 @@ export async function gatherCallFacts(
   const ports = await fetchProtocolFacts(client, question.destination, overrides.datacenter, isExplicit)
   const ofChain = fetchedValueOr(chain, undefined)?.Protocol ?? 'tcp'
   const protocol = callerProtocol(ports, question.port, ofChain, overrides.overrideProtocol)
-  const routedPorts =
-    overrides.datacenter === datacenter ? (await fetchGatewayApiRoutes(client, question, sidecar)).ports : []
+  const routes =
+    overrides.datacenter === datacenter ? await fetchGatewayApiRoutes(client, question, sidecar) : undefined
+  const routedPorts = routes?.ports ?? []
+  const unreadableRoutes = whyRoutesAreIgnored(caller) ? undefined : routes?.unreadable
   const routed = whyRoutesAreIgnored(caller) ? undefined : matchCallToRoute(routedPorts, question.request)
   const backends = (routed?.backends ?? []).filter(({ ClusterSet }) => !ClusterSet).slice(0, MAX_CLUSTERS)
   const ofBackends = backends.map(async ({ Service: destination }) => {
@@ -96,7 +98,17 @@ export async function gatherCallFacts(
   const { allowsWithoutIntention } = client
   const known = { question, nowMs: clock.wallMs(), allowsWithoutIntention, caller, upstreamId, authority, chain }
   const upstream = { upstreamDatacenter: overrides.datacenter, ports, protocol, received, traffic: observed }
-  return { ...known, ...upstream, routedPorts, routed, mayCallParent, clusters: ways, gateways, deadGateways }
+  return {
+    ...known,
+    ...upstream,
+    routedPorts,
+    unreadableRoutes,
+    routed,
+    mayCallParent,
+    clusters: ways,
+    gateways,
+    deadGateways,
+  }
 }
 
 interface RoutedCluster {

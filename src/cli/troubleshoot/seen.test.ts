@@ -62,6 +62,18 @@ test('data hidden from the token is reported as unknown, and a sidecar token wit
     1,
   )
 
+  await context.test('routes that the token may not read are unknown, if the service can have routes', async () => {
+    const reader = terminalOf(server, await tokenWith('-service-identity web'))
+    const unreadable = /cannot read the Gateway API routes of api: .*mesh:read/
+    const outputs = async () => [await reader('troubleshoot call pod api'), await reader('config explain api')]
+    for (const { both } of await outputs()) assert.doesNotMatch(both, /Gateway API/)
+    const record = { ID: 'default/api', Namespace: 'default', Name: 'api', Service: 'api', AppliesToVirtualIPs: true }
+    const body = { Put: [{ ...record, Ports: [{ Port: 80, Default: true }] }] }
+    await server.client.expect('PUT', '/v1/internal/kubernetes-services', { token: MANAGEMENT, body })
+    for (const { both } of await outputs()) assert.match(both, unreadable)
+    assert.doesNotMatch((await run('troubleshoot call pod api')).both, unreadable)
+  })
+
   await context.test('a denial that a headless Service inherits is reported', async () => {
     const configs = { db: { additional_proxy_ids: ['peers'] }, peers: { headless_service: true } }
     for (const [name, Config] of Object.entries(configs)) {

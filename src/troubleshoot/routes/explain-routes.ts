@@ -10,7 +10,8 @@ import type { PortRoutes, RouteFacts, RouteList } from './route-facts.ts'
 const line = (Depth: number, Text: string, Source = ''): ExplanationLine => ({ Depth, Text, Source })
 
 /** Returns the explanation lines: one tree for each Service port or gateway listener that has routes. */
-export const explainRoutes = ({ ports, listeners }: RouteFacts): readonly ExplanationLine[] => [
+export const explainRoutes = ({ ports, listeners, unreadable }: RouteFacts): readonly ExplanationLine[] => [
+  ...(unreadable === undefined ? [] : [line(0, unreadable)]),
   ...ports.flatMap(portLines),
   ...listeners.flatMap(({ listener, hostnames, ...list }) => [
     line(0, `listener ${listener}${hostnames.length === 0 ? '' : `, for ${hostnames.join(', ')}`}`),

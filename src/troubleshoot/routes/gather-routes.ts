@@ -2,7 +2,14 @@
  * Fetches the Gateway API routes that apply to calls to a service, and compiles them as a proxy does.
  */
 import { foldCase } from '#base'
-import { ConfigEntryQuery, DCSpecificRequest, type GatewayTarget, type KubernetesRoute, type NodeService } from '#codec'
+import {
+  ConfigEntryQuery,
+  DCSpecificRequest,
+  type GatewayTarget,
+  type KubernetesRoute,
+  type NodeService,
+  ServiceSpecificRequest,
+} from '#codec'
 import { catalog, configEntry } from '#endpoints'
 import { compileRoutes, findServicePortsWithRoutes, ROUTE_OVERRIDING_ENTRY_KINDS, sidecarPodNamespace } from '#mesh'
 import type { TroubleshootClient } from '../client.ts'
@@ -11,8 +18,7 @@ import { findUpstream } from '../upstream.ts'
 import type { ListenerRoutes, RouteFacts, RouteList } from './route-facts.ts'
 
 /**
- * Fetches the Gateway API routes for a destination service. The result is empty if the token lacks `mesh:read`, or if
- * the datacenter's Hanse version does not support these routes.
+ * Fetches the Gateway API routes for a destination service. Reading them needs `mesh:read`.
  *
  * @param sidecar - a sidecar of the source service. If `question.source` is empty, the routes of all namespaces are
  *   returned
@@ -24,7 +30,17 @@ export async function fetchGatewayApiRoutes(
 ): Promise<RouteFacts> {
   const { source, destination, datacenter: Datacenter } = question
   const args = DCSpecificRequest.of({ Datacenter })
-  const records = fetchedValueOr(await client.read(catalog.listGatewayApi, args, ({ Routes }) => Routes ?? []), [])
+  const listed = await client.read(catalog.listGatewayApi, args, ({ Routes }) => Routes ?? [])
+  const isExplicit = sidecar !== undefined && findUpstream(sidecar, question) !== undefined
+  if ('error' in listed) {
+    // Only the port of a Kubernetes Service can have routes, and listing those ports needs only `service:read`.
+    const query = ServiceSpecificRequest.of({ ServiceName: destination, Datacenter })
+    const ports = fetchedValueOr(await client.read(catalog.listPortProtocols, query, ({ Ports }) => Ports ?? []), [])
+    const mayHaveRoutes = ports.some(({ IsClusterIPOnly }) => !(isExplicit && IsClusterIPOnly))
+    const unreadable = `cannot read the Gateway API routes of ${destination}: ${listed.error.message}`
+    return { ports: [], listeners: [], ...(mayHaveRoutes && { unreadable }) }
+  }
+  const records = listed.value
   const isNamed = (name: string) => foldCase(name) === foldCase(destination)
   const listeners = listenerRoutes(records, isNamed)
   const parents = records.flatMap(({ Services }) => Services ?? []).filter(({ Service }) => isNamed(Service))
@@ -50,7 +66,6 @@ export async function fetchGatewayApiRoutes(
     }),
   ])
   const own = fetchedValueOr(services, []).filter(({ Service }) => isNamed(Service))
-  const isExplicit = sidecar !== undefined && findUpstream(sidecar, question) !== undefined
   // If service names do not include the namespace, routes apply only to calls to a ClusterIP. Assume such a call only
   // if the source has no explicit upstream and exactly one matching Service has a ClusterIP.
   const dialsClusterIp = !isExplicit && own.filter(({ ClusterIPs }) => ClusterIPs?.length).length === 1

@@ -29,6 +29,8 @@ export interface ListenerRoutes extends RouteList {
 export interface RouteFacts {
   readonly ports: readonly PortRoutes[]
   readonly listeners: readonly ListenerRoutes[]
+  /** Why the routes could not be read, if the service can have any. */
+  readonly unreadable?: string
 }
 
 /** The result of matching a request against the Gateway API routes of a Service port. */
