@@ -27,8 +27,8 @@ export function concludeCall(source: string, destination: string, hops: readonly
   const isAnswered = hops.some(({ Name, State }) => Name === 'request' && State === 'works')
   const broken = hops
     .filter(({ State }) => State === 'broken')
-    .map((hop) => (isAnswered && !isOfCalls(hop) ? { ...hop, Doubt: hop.Doubt || 'the live call succeeded' } : hop))
-  const hasFailed = broken.some(isOfCalls)
+    .map((hop) => (isAnswered ? { ...hop, Doubt: hop.Doubt || 'the live call succeeded' } : hop))
+  const hasFailed = broken.some((hop) => isOfCalls(hop) && hop.Doubt === '')
   const certain = hasFailed ? broken[0] : broken.find(({ Doubt }) => Doubt === '')
   if (certain) {
     const Evidence = hasFailed ? 'observed' : 'inferred'

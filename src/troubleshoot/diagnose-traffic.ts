@@ -1,11 +1,20 @@
 /**
  * Diagnoses a call from the calls that the proxies have reported.
  */
-import type { TrafficStats, TrafficSummary } from '#codec'
+import type { PortProtocol, TrafficStats, TrafficSummary } from '#codec'
 import { isL7Protocol } from '#mesh'
 import { TRAFFIC_REPORT_INTERVAL_MS } from '#traffic'
 import { type CallFacts, fetchedValueOr } from './facts.ts'
-import { brokenHop, type HopDiagnosis, observed, pluralize, unknownHop, warningHop, workingHop } from './hop.ts'
+import {
+  brokenHop,
+  doubted,
+  type HopDiagnosis,
+  observed,
+  pluralize,
+  unknownHop,
+  warningHop,
+  workingHop,
+} from './hop.ts'
 
 /**
  * The periods to examine, and the state of a hop whose calls all failed. Only the shortest period with calls counts, so
@@ -24,7 +33,10 @@ interface Outcomes {
   passed: number
   denied: number
   notHttp: number
+  /** Server errors that a proxy may have sent. */
   errors: number
+  /** Server errors that only the application sends, so the mesh delivered the call. */
+  ofApplication: number
   unconnected: number
   /** TCP connections on which the caller sent data, and which ended without any from the destination. */
   unanswered: number
@@ -36,24 +48,42 @@ const FAILURES = [
   ['notHttp', 'protocol error'],
   ['denied', 'denial'],
   ['errors', 'server error'],
+  ['ofApplication', 'application error'],
   ['unconnected', 'failed connection'],
 ] as const
 
+/** A proxy that gets no response sends 502 to 504, or their gRPC equivalents. */
+const APPLICATION_ERROR = /^(?:5(?!0[234])\d\d|UNKNOWN|UNIMPLEMENTED|INTERNAL|DATA_LOSS)$/
+
+const applicationErrorsOf = ({ Statuses, Errors }: TrafficStats): number =>
+  Math.min(
+    Errors,
+    Object.entries(Statuses ?? {}).reduce((sum, [name, count]) => sum + (APPLICATION_ERROR.test(name) ? count : 0), 0),
+  )
+
 function outcomesOf(edges: readonly TrafficStats[]): Outcomes {
-  const sum = { passed: 0, denied: 0, notHttp: 0, errors: 0, unconnected: 0, unanswered: 0, empty: 0 }
+  const sum = { passed: 0, denied: 0, notHttp: 0, errors: 0, ofApplication: 0, unconnected: 0, unanswered: 0, empty: 0 }
   for (const edge of edges) {
     sum.denied += edge.Denied
     sum.notHttp += edge.ProtocolErrors
-    sum.errors += edge.Errors
+    const ofApplication = applicationErrorsOf(edge)
+    sum.ofApplication += ofApplication
+    sum.errors += edge.Errors - ofApplication
     if (edge.Requests > 0) {
       sum.passed += Math.round(edge.Requests * (edge.SuccessRate ?? 0))
+      continue
+    }
+    // A proxy retries a failed attempt at another instance, so the attempts are calls only if none connected. Envoy
+    // reports an attempt as an open connection until it times out.
+    const failures = Math.max(0, edge.FailedConnections - edge.ProtocolErrors)
+    const hasData = edge.BytesSent > 0 || edge.BytesReceived > 0
+    if (edge.Connections === 0 || (!hasData && failures >= edge.Connections)) {
+      sum.unconnected += failures
       continue
     }
     const admitted = Math.max(0, edge.Connections - edge.Denied)
     const isAlive = edge.BytesReceived > 0 || edge.OpenConnections > 0
     sum[isAlive ? 'passed' : edge.BytesSent > 0 ? 'unanswered' : 'empty'] += admitted
-    // A proxy retries a failed attempt at another instance, so the attempts are calls only if none connected.
-    if (edge.Connections === 0) sum.unconnected += Math.max(0, edge.FailedConnections - edge.ProtocolErrors)
   }
   return sum
 }
@@ -103,14 +133,18 @@ function hopOfCalls(
   startMs: number,
 ): HopDiagnosis {
   const { source, destination } = facts.question
-  const { passed, denied, notHttp, unanswered, empty } = outcomes
+  const { passed, denied, notHttp, errors, ofApplication, unanswered, empty } = outcomes
   const failed = FAILURES.reduce((sum, [kind]) => sum + outcomes[kind], 0)
   const between = `from ${source} to ${destination}`
   const Command = 'hanse traffic -edges -codes'
-  const unreachable = passed === 0 && period === TRAFFIC_PERIODS[0] ? unreachableApplication(facts) : undefined
+  const delivered = passed + ofApplication
+  // The destination's figures cover all its callers, so they explain only calls that reached its sidecar.
+  const isUnexplained = delivered === 0 && errors + unanswered + empty > 0
+  const unreachable = isUnexplained && period === TRAFFIC_PERIODS[0] ? unreachableApplication(facts) : undefined
   if (unreachable !== undefined) {
     const text = `no call ${between} succeeded in ${period.text}: the sidecar of "${unreachable}" cannot connect to its application`
-    return brokenHop('traffic', text, { Hint: 'check that the application listens on the registered address and port' })
+    const Hint = 'check that the application listens on the registered address and port'
+    return doubted(brokenHop('traffic', text, { Hint }), doubtAboutPort(facts.ports.ports))
   }
   if (failed === 0) {
     if (passed > 0) return workingHop('traffic', `${pluralize(passed, 'call')} ${between} succeeded in ${period.text}`)
@@ -131,27 +165,55 @@ function hopOfCalls(
     const isRecent = period.failedHop !== warningHop
     const hop = passed === 0 ? (isRecent ? brokenHop : unknownHop) : isRecent ? unknownHop : warningHop
     const cause = `${source} sends TLS or other non-HTTP bytes, but its sidecar expects ${facts.routed ? 'http' : protocol}`
-    return hop('traffic', `${text}: ${cause}`, { Hint: tcpHint(facts) })
+    const httpPorts = facts.ports.ports.filter(({ Protocol }) => isL7Protocol(Protocol))
+    return doubted(hop('traffic', `${text}: ${cause}`, { Hint: tcpHint(facts) }), doubtAboutPort(httpPorts))
   }
-  const remaining = failed - notHttp - (hasProxyChangedSince(facts, startMs) ? denied : 0)
+  const remaining = failed - notHttp - ofApplication - (hasProxyChangedSince(facts, startMs) ? denied : 0)
   if (remaining === 0) {
-    const Hint = 'they may be older than the current configuration, or concern another port or path'
+    const Hint =
+      ofApplication === failed
+        ? `the mesh delivered these calls; check the log of ${destination}`
+        : 'they may be older than the current configuration, or concern another port or path'
     return warningHop('traffic', text, { Hint, Command })
   }
-  if (passed === 0) return period.failedHop('traffic', text, { Command })
-  const isMostly = remaining >= passed && period.failedHop !== warningHop
+  if (delivered === 0)
+    return doubted(
+      period.failedHop('traffic', text, { Command }),
+      doubtAboutFailures(facts, denied === failed, startMs),
+    )
+  const isMostly = remaining >= delivered && period.failedHop !== warningHop
   return (isMostly ? unknownHop : warningHop)('traffic', text, { Command })
 }
 
-/** Returns an instance of the destination whose sidecar reports only failed connections to the application. */
+const doubtAboutPort = (ports: readonly PortProtocol[]) =>
+  new Set(ports.map(({ Port }) => Port)).size > 1 ? 'those calls may have used another port' : ''
+
+/** Says why the diagnosed call may succeed although all recent calls failed; empty if nothing suggests that. */
+function doubtAboutFailures(facts: CallFacts, areDenials: boolean, startMs: number): string {
+  const targets = facts.clusters.flatMap((cluster) => cluster.targets)
+  const hasPermissions = targets
+    .flatMap(({ intentions }) => fetchedValueOr(intentions, []))
+    .some(
+      ({ SourceName, Permissions }) =>
+        Permissions?.length && (SourceName === facts.question.source || SourceName.endsWith('*')),
+    )
+  if (areDenials && hasPermissions) return 'L7 permissions may treat those requests differently'
+  const proxies = targets.flatMap(({ service }) => fetchedValueOr(service.proxies, undefined)?.Proxies ?? [])
+  const areNew =
+    proxies.length > 0 && proxies.every(({ Since }) => Date.parse(Since) > startMs - TRAFFIC_REPORT_INTERVAL_MS)
+  return areNew
+    ? `the sidecar of ${facts.question.destination} may have started after them`
+    : doubtAboutPort(facts.ports.ports)
+}
+
+/** Returns an instance of the destination, if its sidecars report only failed connections to their applications. */
 function unreachableApplication({ received, clusters }: CallFacts): string | undefined {
   const targets = clusters.flatMap((cluster) => cluster.targets.map(({ target }) => target))
-  return fetchedValueOr(received, undefined)?.Instances?.find(
-    ({ Service, Datacenter, Figures }) =>
-      Figures.FailedConnections > 0 &&
-      Figures.Connections === 0 &&
-      targets.some((each) => each.Service === Service && each.Datacenter === Datacenter),
-  )?.Instance
+  const instances = (fetchedValueOr(received, undefined)?.Instances ?? []).filter(({ Service, Datacenter }) =>
+    targets.some((each) => each.Service === Service && each.Datacenter === Datacenter),
+  )
+  if (instances.some(({ Figures }) => Figures.Connections > 0)) return undefined
+  return instances.find(({ Figures }) => Figures.FailedConnections > 0)?.Instance
 }
 
 function tcpHint({ question: { destination }, protocol: { port }, routed }: CallFacts): string {

@@ -94,8 +94,10 @@ export function trafficWitness(agent: AgentApi, { Source, Datacenter, Targets }:
       )
       if (edges.length === 0) return undefined
       const opened = edges.reduce((sum, { Figures }) => sum + Math.min(Figures.Connections, Figures.OpenConnections), 0)
-      const failures = edges.reduce((sum, { Figures }) => sum + Figures.FailedConnections, 0)
-      return { attempts: opened + failures, handshakes: failures === 0 ? opened : 0, failures, rejections: 0 }
+      const failures = edges.reduce((sum, { Figures }) => sum + Figures.FailedConnections - Figures.ProtocolErrors, 0)
+      // The reports do not say which of the two was this call, and a retry at another instance causes both.
+      if (opened > 0 && failures > 0) return undefined
+      return { attempts: opened + failures, handshakes: opened, failures, rejections: 0 }
     },
   }
 }
