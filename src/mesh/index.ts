@@ -128,7 +128,7 @@ export {
   upsertIntention,
 } from './intentions/edit.ts'
 export { FORFEITED_DENY_DESCRIPTION, withoutForfeitedDenies } from './intentions/forfeited.ts'
-export { mergeLocalIntentions } from './intentions/local.ts'
+export { findLocalIntentionsSizeProblem, mergeLocalIntentions } from './intentions/local.ts'
 export {
   type IntentionSuggestion,
   type ServiceCall,

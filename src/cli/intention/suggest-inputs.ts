@@ -68,12 +68,15 @@ async function fetchRoutes(agent: AgentApi, Datacenter: string) {
   return [{ Datacenter, Routes }]
 }
 
-/** Returns nothing if the token may not read the overrides. The report then names the calls that they may explain. */
+/** Returns nothing if the overrides are unreadable or too large. The report then names the calls that they may explain. */
 async function fetchOverrides(agent: AgentApi, Datacenter: string) {
   const doing = `failed to read the overrides of ${Datacenter}`
   try {
     const policies = await agent.get(doing, NAMESPACE_POLICIES, { dc: Datacenter })
     const LocalIntentions = await agent.get(doing, LOCAL_INTENTIONS, { dc: Datacenter })
+    const { findLocalIntentionsSizeProblem } = await import('#mesh')
+    // A hostile datacenter may send entries that no server would store, to stall this command.
+    if (LocalIntentions.some(findLocalIntentionsSizeProblem)) return []
     const AuditNamespaces = policies.filter(({ Audit }) => Audit).map(({ Namespace }) => Namespace)
     return [{ Datacenter, AuditNamespaces, LocalIntentions }]
   } catch {

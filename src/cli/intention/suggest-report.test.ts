@@ -21,6 +21,7 @@ function suggest(
   words: readonly string[],
   entries: Readonly<Record<string, object>> = {},
   remoteRoutes: object[] = [],
+  otherAnswers: object = {},
 ) {
   const lists = ['intentions', 'router', 'splitter', 'resolver'].map((kind) => [
     `GET /v1/config/service-${kind}`,
@@ -32,6 +33,7 @@ function suggest(
     'GET /v1/internal/kubernetes-services': { body: [] },
     'GET /v1/internal/gateway-api?dc=dc1': { body: {} },
     'GET /v1/internal/gateway-api?dc=dc2': { body: { Routes: remoteRoutes } },
+    ...otherAnswers,
   }
   return runCommand(['intention', 'suggest', ...words], { answers })
 }
@@ -89,4 +91,23 @@ test('an inferred source is named with its reason, also if it extends permission
     (await suggest([], entries)).stderr,
     new RegExp(`^Inferred .* not observed.*\\n.*\\n +web +spare +${reason}$`, 'm'),
   )
+})
+
+test("another datacenter's local intentions count only within the size that a server stores", async () => {
+  const Datacenters = TRAFFIC.Datacenters.map((each) => ({ ...each, DefaultIntentionPolicy: 'deny' }))
+  const Edges = TRAFFIC.Edges.map((each) => ({ ...each, DestinationDatacenter: 'dc2' }))
+  const unknownCalls = async (...Sources: object[]) => {
+    const { stdout } = await suggest(['-format=json'], {}, [], {
+      'GET /v1/internal/traffic?window=1h': { body: { ...TRAFFIC, Datacenters, Edges } },
+      'GET /v1/internal/namespace-policies?dc=dc2': { body: [] },
+      'GET /v1/internal/local-intentions?dc=dc2': { body: [{ Kind: 'service-intentions', Name: 'api', Sources }] },
+    })
+    const { Unknown, Denied, Changes } = JSON.parse(stdout)
+    assert.deepEqual([Denied, Changes], [[], []])
+    return Unknown.length
+  }
+  const web = { Name: 'web', Action: 'allow', Type: 'consul' }
+  assert.equal(await unknownCalls(web), 0)
+  const many = Array.from({ length: 33 }, (_, at) => ({ ...web, Name: `s${at}`, Datacenter: `dc${at}` }))
+  assert.equal(await unknownCalls(web, ...many), 1)
 })

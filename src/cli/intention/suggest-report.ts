@@ -251,7 +251,7 @@ export function formatSuggestionReport(
     ...section('Denied calls, which get no intention:', ends, denied.map(callCells)),
     ...section('Calls that only audit mode allows:', [...ends, 'Datacenter'], audited.map(withDatacenter)),
     ...section(
-      "Calls that succeeded without an intention. The token may not read their datacenter's audit mode and local intentions, so run this command there:",
+      "Calls that succeeded without an intention. Their datacenter's audit mode and local intentions are unknown, because of the token or an earlier release. Run this command there, with a token that has mesh:read:",
       [...ends, 'Datacenter'],
       unknown.map(withDatacenter),
     ),

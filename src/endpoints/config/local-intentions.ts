@@ -3,15 +3,8 @@
  * replicated, so writing them needs neither a grant nor the primary. entry-source.ts merges them into the federation's.
  */
 import { intentionNamespace } from '#base'
-import {
-  bool,
-  DCSpecificRequest,
-  encode,
-  IndexedLocalIntentions,
-  LocalIntentionsRequest,
-  ServiceIntentions,
-} from '#codec'
-import { overlayConfigEntryChange, validateConfigEntryWrite } from '#mesh'
+import { bool, DCSpecificRequest, IndexedLocalIntentions, LocalIntentionsRequest, type ServiceIntentions } from '#codec'
+import { findLocalIntentionsSizeProblem, overlayConfigEntryChange, validateConfigEntryWrite } from '#mesh'
 import type { ReadTx } from '#state'
 import { endpointError } from '../errors.ts'
 import { defineReadOperation, defineWriteOperation } from '../operation.ts'
@@ -19,8 +12,7 @@ import { filterVisibleItems } from '../permissions.ts'
 import { requireConfigEntryWrite } from './config-entry-acl.ts'
 import { configEntrySourceForWrites } from './entry-source.ts'
 
-/** The cost of merging an entry grows with its sources times its datacenters. */
-const LIMITS = { entries: 16_384, entriesPerNamespace: 512, entryBytes: 64 * 1024, datacenters: 32 } as const
+const LIMITS = { entries: 16_384, entriesPerNamespace: 512 } as const
 
 /** Lists the local intentions of a datacenter, as they were written. */
 export const listLocalIntentions = defineReadOperation({
@@ -74,10 +66,9 @@ const invalid = (problem: string) =>
   endpointError('INVALID_REQUEST', { text: `Cannot write local intentions: ${problem}` })
 
 function limitProblem(tx: ReadTx, entry: ServiceIntentions): string | undefined {
-  const { entries, entriesPerNamespace, entryBytes, datacenters } = LIMITS
-  if (encode(ServiceIntentions, entry).length > entryBytes) return `the entry is larger than ${entryBytes} bytes`
-  if (new Set(entry.Sources?.flatMap((each) => each?.Datacenter || [])).size > datacenters)
-    return `the sources name more than ${datacenters} datacenters`
+  const { entries, entriesPerNamespace } = LIMITS
+  const sizeProblem = findLocalIntentionsSizeProblem(entry)
+  if (sizeProblem !== undefined) return sizeProblem
   if (tx.localIntentions.get(entry.Name) !== undefined) return undefined
   const [all, namespace] = [tx.localIntentions.all(), intentionNamespace(entry.Name)]
   if (all.length >= entries) return `the datacenter has reached the limit of ${entries} entries`

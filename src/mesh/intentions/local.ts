@@ -6,7 +6,7 @@
  */
 import { isDeepStrictEqual } from 'node:util'
 import { foldCase, intentionWildcardRank, matchingIntentionPatterns } from '#base'
-import { type ServiceIntentions, SourceIntention } from '#codec'
+import { encode, ServiceIntentions, SourceIntention } from '#codec'
 import { intentionPrecedence } from '../entries/intentions.ts'
 import { bindingIntentions } from './forfeited.ts'
 
@@ -23,6 +23,18 @@ const indexOf = (sources: readonly SourceIntention[]) =>
 const strictness = ({ Action }: SourceIntention): number => (Action === 'deny' ? 2 : Number(Action !== 'allow'))
 const breadth = ({ Name, Datacenter }: SourceIntention): number => 2 * intentionWildcardRank(Name) + Number(!Datacenter)
 const DENY = SourceIntention.of({ Action: 'deny' })
+
+/** The cost of merging an entry grows with its sources times its datacenters. */
+const LIMITS = { entryBytes: 64 * 1024, datacenters: 32 } as const
+
+/** Returns why a local entry is too large to merge, if it is. */
+export function findLocalIntentionsSizeProblem(entry: ServiceIntentions): string | undefined {
+  const { entryBytes, datacenters } = LIMITS
+  if (encode(ServiceIntentions, entry).length > entryBytes) return `the entry is larger than ${entryBytes} bytes`
+  if (new Set(entry.Sources?.flatMap((each) => each?.Datacenter || [])).size > datacenters)
+    return `the sources name more than ${datacenters} datacenters`
+  return undefined
+}
 
 /** Returns the source that decides for a class of callers: those that no narrower name or datacenter matches. */
 function winner(sources: ReadonlyMap<string, SourceIntention>, name: string, datacenter: string) {
