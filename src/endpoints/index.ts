@@ -202,9 +202,9 @@ export { type AclFilteredReply, AclPermissions, type AuthorizationContext, filte
 export { proxyAcknowledgements } from './proxies/acknowledgements.ts'
 export * as proxies from './proxies/proxies.ts'
 export {
+  hasRegisteredProxies,
   oncePerProcess,
   type RegisteredProxyState,
-  registeredProxies,
   resolveProxyStates,
 } from './proxies/proxy-states.ts'
 export { proxyKey, surveyDatacenter } from './proxies/survey.ts'

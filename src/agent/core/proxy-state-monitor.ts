@@ -5,10 +5,10 @@
 import { type Clock, escapeControlCharacters, type Metrics, SECOND_MS, type Timer } from '#base'
 import { PROXY_STATES, type ProxyDisconnection, type ProxyState } from '#codec'
 import {
+  hasRegisteredProxies,
   oncePerProcess,
   type ProxyDirectory,
   type RegisteredProxyState,
-  registeredProxies,
   resolveProxyStates,
   type ServerCluster,
   surveyDatacenter,
@@ -115,7 +115,7 @@ export class ProxyStateMonitor {
   async check(): Promise<void> {
     const { state, proxies, clock, forget } = this.#dependencies
     const startedMs = clock.wallMs()
-    const hasProxies = state.read(registeredProxies).value.length > 0
+    const hasProxies = state.read(hasRegisteredProxies).value
     const found = hasProxies ? await surveyDatacenter(this.#dependencies) : undefined
     const all = found ? state.read((tx) => resolveProxyStates(tx, found, proxies, clock.wallMs())).value : []
     const lagging = all.filter((proxy) => proxy.state !== 'current')

@@ -45,6 +45,10 @@ type Context = Pick<ProxyDirectory, 'runsConsul' | 'missingSinceMs' | 'expectsAl
 export const registeredProxies = (tx: ReadTx): readonly ServiceInstance[] =>
   PROXY_KINDS.flatMap((kind) => tx.services.ofKind(kind))
 
+/** Whether the catalog has a sidecar or a gateway. Most datacenters have a gateway, and few of them. */
+export const hasRegisteredProxies = (tx: ReadTx): boolean =>
+  PROXY_KINDS.findLast((kind) => tx.services.ofKind(kind).length > 0) !== undefined
+
 /** Returns the state of every proxy registration. Several registrations can belong to one Envoy. */
 export function resolveProxyStates(
   tx: ReadTx,
@@ -58,26 +62,32 @@ export function resolveProxyStates(
   const hasUnmatchedGateway =
     streams.size > 0 && [...streams.keys()].some((key) => key.startsWith(UNMATCHED_GATEWAY_PREFIX))
   const facts = { ...found, disconnections, hasUnmatchedGateway }
-  return registered.map(({ node, service }) => {
+  return registered.map((instance): RegisteredProxyState => {
+    const { node, service } = instance
     const key = proxyKey(node.Node, service.ID)
     const stream = streams.get(key)
-    const verdict = stream
-      ? connected(tx, { node, service }, stream, nowMs)
-      : missing(tx, { node, service }, facts, context, nowMs)
+    // Nearly all proxies are current, and spreading objects would double their cost.
+    if (stream?.state === 'current') {
+      const { server } = stream
+      return { key, node, service, state: 'current', server, sinceMs: 0, reason: '', phase: '', needsAttention: false }
+    }
+    const verdict = stream ? lagging(tx, instance, stream, nowMs) : missing(tx, instance, facts, context, nowMs)
     return { key, node, service, ...verdict }
   })
 }
 
 /** Leaves out the registrations whose Envoy is listed under another registration, in the same state. */
 export function oncePerProcess(proxies: readonly RegisteredProxyState[]): readonly RegisteredProxyState[] {
-  const rowOf = ({ state, phase, needsAttention, service }: RegisteredProxyState, key: string) =>
-    `${state} ${phase} ${needsAttention} ${service.Port} ${key}`
-  const listedBy = ({ service }: RegisteredProxyState) => additionalProxyIds(service) ?? []
-  const shared = new Set(
-    proxies.flatMap((each) => listedBy(each).map((id) => rowOf(each, proxyKey(each.node.Node, id)))),
-  )
-  // A registration that lists others always stays, so that two registrations cannot hide each other.
-  return proxies.filter((each) => listedBy(each).length > 0 || !shared.has(rowOf(each, each.key)))
+  const listers = new Map<string, RegisteredProxyState>()
+  for (const each of proxies)
+    for (const id of additionalProxyIds(each.service) ?? []) listers.set(proxyKey(each.node.Node, id), each)
+  if (listers.size === 0) return proxies
+  return proxies.filter(({ key, state, phase, needsAttention, service }) => {
+    const lister = listers.get(key)
+    const isSame = lister?.state === state && lister.phase === phase && lister.needsAttention === needsAttention
+    // A registration that lists others always stays, so that two registrations cannot hide each other.
+    return !isSame || lister.service.Port !== service.Port || Boolean(additionalProxyIds(service)?.length)
+  })
 }
 
 /** Returns the facts of a proxy's status that its registration determines. */
@@ -135,13 +145,7 @@ function latestDisconnections({ surveys }: DatacenterSurvey): ReadonlyMap<string
   return latest
 }
 
-function connected(
-  tx: ReadTx,
-  instance: ServiceInstance,
-  { connectedMs: _, ...stream }: Stream,
-  nowMs: number,
-): Verdict {
-  if (stream.state === 'current') return { ...stream, phase: '', needsAttention: false }
+function lagging(tx: ReadTx, instance: ServiceInstance, { connectedMs: _, ...stream }: Stream, nowMs: number): Verdict {
   if (isStopping(tx, instance)) return { ...stream, phase: 'stopping', needsAttention: false }
   const hasLasted = stream.state === 'unsupported' || nowMs - stream.sinceMs >= ATTENTION_AFTER_MS
   return { ...stream, phase: '', needsAttention: hasLasted }
