@@ -174,16 +174,27 @@ function hopOfCalls(
       ofApplication === failed
         ? `the mesh delivered these calls; check the log of ${destination}`
         : 'they may be older than the current configuration, or concern another port or path'
+    // Envoy can send status 500 too, for example if an extension's authorizer is down.
+    if (passed === 0 && codes.has('500') && period === TRAFFIC_PERIODS[0])
+      return unknownHop('traffic', text, { Hint: `check the logs of ${destination} and of its sidecar`, Command })
     return warningHop('traffic', text, { Hint, Command })
   }
+  const mayHaveRetried =
+    outcomes.unconnected > 0 && edges.some(({ Connections }) => Connections > 0) && hasSeveralInstances(facts)
   if (delivered === 0)
     return doubted(
       period.failedHop('traffic', text, { Command }),
-      doubtAboutFailures(facts, denied === failed, startMs),
+      mayHaveRetried
+        ? 'the sidecar may have retried them at another instance'
+        : doubtAboutFailures(facts, denied === failed, startMs),
     )
   const isMostly = remaining >= delivered && period.failedHop !== warningHop
   return (isMostly ? unknownHop : warningHop)('traffic', text, { Command })
 }
+
+const hasSeveralInstances = ({ clusters }: CallFacts): boolean =>
+  clusters.flatMap(({ targets }) => targets.flatMap(({ service }) => fetchedValueOr(service.meshEndpoints, [])))
+    .length > 1
 
 const doubtAboutPort = (ports: readonly PortProtocol[]) =>
   new Set(ports.map(({ Port }) => Port)).size > 1 ? 'those calls may have used another port' : ''

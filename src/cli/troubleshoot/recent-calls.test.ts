@@ -15,6 +15,8 @@ const failing = (Code: number) => ({ Requests: 3, Errors: 3, Statuses: [{ Code, 
 const CASES = {
   down: [failing(503), /^broken .* failed .*status 503\)\|\|$/],
   buggy: [failing(501), /^warning .*application errors.*the mesh delivered these calls/],
+  crashing: [failing(500), /^unknown .*status 500.*of its sidecar/],
+  retried: [{ Connections: 1, OpenConnections: 1, FailedConnections: 1 }, /^broken .*\|the sidecar may have retried/],
   dropped: [{ Connections: 2, OpenConnections: 2, FailedConnections: 2 }, /^broken .*failed connections\)\|\|$/],
   idle: [{ Connections: 2, OpenConnections: 2 }, /^works /],
   ports: [failing(503), /^broken .*\|those calls may have used another port$/],
@@ -26,6 +28,8 @@ test('failed calls prove a broken call only if nothing else explains them', asyn
   const put = (path: string, body: object) => server.client.expect('PUT', `/v1/${path}`, { body })
   await put('agent/service/register', { Name: 'web', Port: 80, Connect: { SidecarService: {} } })
   for (const Name of Object.keys(CASES)) await put('agent/service/register', { Name, Port: 80 })
+  for (const ID of ['retried-1', 'retried-2'])
+    await put('agent/service/register', { ID, Name: 'retried', Port: 80, Connect: { Native: true } })
   const record = { ID: 'default/ports', Namespace: 'default', Name: 'ports', Service: 'ports' }
   await put('internal/kubernetes-services', {
     Put: [
