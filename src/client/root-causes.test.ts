@@ -27,6 +27,10 @@ test('a problem with a cause of its own is no consequence', () => {
   const pod = problem('SERVER_POD_DOWN', '', { subject: 'pod s1' })
   const silent = ['s1', 's2'].map((name) => problem('SERVER_SILENT', `Server "${name}" gossips`))
   assert.deepEqual(causesOf(pod, ...silent), ['', 'SERVER_POD_DOWN', ''])
+  const failed = ['"s1" at 10.0.0.1:8300', '"s1" at 10.0.0.1:8300, "s2" at 10.0.0.2:8300'].map((names) =>
+    problem('SERVER_FAILED', `Failed servers in datacenter "dc1": ${names}`),
+  )
+  assert.deepEqual(causesOf(pod, ...failed), ['', 'SERVER_POD_DOWN', ''])
   const tasks = ['No path to datacenter', 'cannot connect to vault:8200'].map((text) => problem('TASK_FAILING', text))
   assert.deepEqual(causesOf(problem('DATACENTER_SILENT'), ...tasks), ['', 'DATACENTER_SILENT', ''])
   const certificates = ['aa', 'bb', undefined].map((endsWith) => problem('CERTIFICATE_ENDS', '', { endsWith }))

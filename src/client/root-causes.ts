@@ -46,6 +46,8 @@ const sameAddress = sameMatch(/(?:[\w.-]+|\[[\da-f:]+\]):\d+\b/)
 const issuedIt: Condition = ({ keyId }, { endsWith }) => Boolean(keyId) && keyId === endsWith
 const holdsEtcd: Condition = ({ text }) => text.endsWith('. It holds the data of etcd')
 const isItsPod: Condition = ({ subject }, { text }) => subject === `pod ${/^Server "([^"]+)"/.exec(text)?.[1]}`
+const listsOnlyItsPod: Condition = ({ subject }, { text }) =>
+  subject === `pod ${/: "([^"]+)" at [^,]+$/.exec(text)?.[1]}`
 const reportsNoSpace = reports(/no space|ENOSPC/i)
 const reportsExpiry = reports(/expired/)
 const reportsNoServer = reports(
@@ -112,7 +114,8 @@ const RULES: readonly Rule[] = [
 
   // Kubernetes
   { causes: ['CA_ENDS', 'CA_EXPIRED'], effects: ['CONTROLLER_CA_ENDS'], when: [sameMatch(/\d{4}-\d\d-\d\dT[\d:.]+Z/)] },
-  { causes: ['SERVER_POD_DOWN'], effects: ['NO_SERVER_READY', 'SERVER_FAILED'], when: [sameDatacenter] },
+  { causes: ['SERVER_POD_DOWN'], effects: ['NO_SERVER_READY'], when: [sameDatacenter] },
+  { causes: ['SERVER_POD_DOWN'], effects: ['SERVER_FAILED'], when: [sameDatacenter, listsOnlyItsPod] },
   { causes: ['SERVER_POD_DOWN'], effects: ['SERVER_SILENT'], when: [isItsPod] },
   { causes: ['NO_SERVER_READY', 'SERVER_OUTDATED'], effects: NO_RECONCILIATION, when: [reportsNoServer] },
   { causes: ['CONTROLLER_POD_DOWN'], effects: ['NO_CONTROLLER_LEADER'], when: [] },
