@@ -76,7 +76,7 @@ async function fetchOverrides(agent: AgentApi, Datacenter: string) {
     const LocalIntentions = await agent.get(doing, LOCAL_INTENTIONS, { dc: Datacenter })
     const { findLocalIntentionsSizeProblem } = await import('#mesh')
     // A hostile datacenter may send entries that no server would store, to stall this command.
-    if (LocalIntentions.some(findLocalIntentionsSizeProblem)) return []
+    if (LocalIntentions.some((entry) => findLocalIntentionsSizeProblem(entry, true))) return []
     const AuditNamespaces = policies.filter(({ Audit }) => Audit).map(({ Namespace }) => Namespace)
     return [{ Datacenter, AuditNamespaces, LocalIntentions }]
   } catch {

@@ -28,8 +28,10 @@ const DENY = SourceIntention.of({ Action: 'deny' })
 const LIMITS = { entryBytes: 64 * 1024, datacenters: 32 } as const
 
 /** Returns why a local entry is too large to merge, if it is. */
-export function findLocalIntentionsSizeProblem(entry: ServiceIntentions): string | undefined {
-  const { entryBytes, datacenters } = LIMITS
+export function findLocalIntentionsSizeProblem(entry: ServiceIntentions, isStored = false): string | undefined {
+  const { datacenters } = LIMITS
+  // The server adds fields to each source after it has checked an entry.
+  const entryBytes = LIMITS.entryBytes * (isStored ? 2 : 1)
   if (encode(ServiceIntentions, entry).length > entryBytes) return `the entry is larger than ${entryBytes} bytes`
   if (new Set(entry.Sources?.flatMap((each) => each?.Datacenter || [])).size > datacenters)
     return `the sources name more than ${datacenters} datacenters`
