@@ -13,8 +13,8 @@ const SIDECAR = { Kind: 'connect-proxy', Proxy: { DestinationServiceID: 'web' } 
 for (const { what, words, answers } of [
   {
     what: 'a mesh gateway',
-    words: ['-gateway=mesh', '-register', '-expose-servers'],
-    answers: { [`GET ${PATH}/mesh-gateway?kind=mesh-gateway`]: UNKNOWN },
+    words: ['-gateway=mesh', '-register', '-expose-servers', '-address', '127.0.0.1:8443'],
+    answers: { [`GET ${PATH}/mesh-gateway?kind=mesh-gateway&address=127.0.0.1%3A8443`]: UNKNOWN },
   },
   {
     what: 'a sidecar',

@@ -173,6 +173,7 @@ test('only the listed operations are public', () => {
     'Status.RaftStats',
     'ConnectCA.Roots',
     // Requires a server's certificate.
+    'Hanse.ProxySurvey',
     'Hanse.RoutableInstances',
     'Hanse.TakeoverServer',
     // Authorized against the objects they access: see prepared-query.test.ts, session.test.ts, txn.test.ts.
