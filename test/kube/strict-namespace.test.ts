@@ -84,7 +84,7 @@ test('pods of a restricted namespace call each other through their proxies, unde
   assert.match(table, /^api +api-\S+ .* envoy 1\.\d+\.\d+ +consul-server-\d .* current /m)
   assert.match(table, /^mesh-gateway .* current /m)
   assert.match(table, /^Acknowledged by all affected proxies: \d proxies in dc1\.$/m)
-  apply({ action: 'allow', permissions: [{ action: 'allow', http: { pathPrefix: '/' } }] })
+  apply({ permissions: [{ action: 'allow', http: { pathPrefix: '/' } }] })
   assert.match(clusters.sh(`! ${wait} -timeout 2s 2>&1`), /^ {2}.*: ServiceIntentions strict\/api: /m)
 
   // The CRDs of Consul and of earlier releases cannot store the generation.
