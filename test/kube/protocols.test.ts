@@ -64,7 +64,9 @@ for (const mode of ['local', 'remote']) {
     // Envoy's admin interface lists the endpoints of each cluster.
     const ask = `${exec} node -e "fetch('http://127.0.0.1:19000/clusters').then(async (r) => console.log(await r.text()))"`
     await clusters.until(`calls go by mode ${mode}`, ask, (text) => {
-      const endpoints = text.split('\n').filter((line) => /^(\w+~)?(greeter|shop)\..*::cx_active::/.test(line))
+      // The endpoints of an HTTP service are an internal listener, whose cluster has the gateways.
+      const pattern = /^(?:(?:\w+~)?(?:greeter|shop)\.[^:]*|mesh_gateways~dc2)::\d.*::cx_active::/
+      const endpoints = text.split('\n').filter((line) => pattern.test(line))
       return endpoints.length > 0 && endpoints.every((line) => line.includes(`::${gateway}:`) === (mode === 'remote'))
     })
     await clusters.until('both are answered', `${exec} node - < caller.js`, (text) => text === 'hello 0\n')
