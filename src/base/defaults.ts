@@ -84,6 +84,12 @@ export function resolveDefaults(generation = '') {
     expectsAllProxies: since('0.4'),
     /** ACL writes reject all unknown fields, and not only those that look like a restriction. */
     strictAclWrites: since('0.4'),
+    /** A sidecar connects to an application on loopback from another address, so that callers do not look local. */
+    avoidsLoopbackSource: since('0.4'),
+    /** A pod's application sees the IP address of each caller, instead of its own. */
+    preservesCallerIP: since('0.4'),
+    /** A pod's connections to a Service without a usable endpoint are refused, instead of accepted and closed. */
+    refusesUnavailableServices: since('0.4'),
   } as const
 }
 /** The options of a generation. */
@@ -128,6 +134,8 @@ export function resolveWorkloadOptions(settings: { readonly defaults: string; re
   const { defaults, qualifiedNames } = settings
   const isRaised = defaults !== '' && defaults !== DEFAULTS_GENERATIONS[0]
   const isImproved = qualifiedNames || isRaised
+  const known = DEFAULTS_GENERATIONS.find((each) => each === defaults)
+  const generation = resolveDefaults(known ?? (isRaised ? NEWEST_DEFAULTS : ''))
   return {
     /** The pod's services have qualified names, and the pod logs in with a pod-bound token. */
     hasQualifiedNames: qualifiedNames,
@@ -156,6 +164,10 @@ export function resolveWorkloadOptions(settings: { readonly defaults: string; re
     publishesAllAddresses: isRaised,
     /** A Service port without `appProtocol` takes its protocol from its name. */
     readsPortNames: qualifiedNames && isRaised,
+    /** A pod's annotations override these three. */
+    avoidsLoopbackSource: generation.avoidsLoopbackSource,
+    preservesCallerIP: generation.preservesCallerIP,
+    refusesUnavailableServices: generation.refusesUnavailableServices,
     /** Options for services with flat names. Services with qualified names always behave this way. */
     flatNames: {
       /** Envoy reaches the application at the pod IP, instead of trying loopback first. */
