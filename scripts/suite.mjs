@@ -72,6 +72,7 @@ const SUITES = {
     programs: {
       ip: 'iproute2',
       nft: 'nftables',
+      conntrack: 'conntrack',
       go: 'golang-go',
       curl: 'curl',
       jq: 'jq',

@@ -26,6 +26,16 @@ export const POD_SECTIONS: Readonly<Record<string, PodAnnotations>> = {
       "the Service's `targetPort` if `global.enableConsulNamespaces` is on, otherwise the first container port",
       "The application's port. A multi-port pod lists one port for each service.",
     ],
+    'sidecar-proxy-loopback-source': [
+      'boolean',
+      '`false` with `global.defaults: "0.4"`, otherwise `true`',
+      'Whether Envoy connects to an application on loopback from 127.0.0.1, so that [remote callers look local](applications.md#listeners-on-loopback).',
+    ],
+    'identity-from-owner': [
+      'boolean',
+      '`true` with `global.defaults: "0.4"`',
+      "Whether a Job's pod gets its [identity](../guides/identities.md#pod-identities) from the Job's owner.",
+    ],
     'connect-service-upstreams': [
       'list of `NAME[.NAMESPACE]:PORT[:DATACENTER]`, `NAME.svc[.NAMESPACE.ns][.DATACENTER.dc]:PORT` or `prepared_query:NAME:PORT`',
       'none',
@@ -68,6 +78,16 @@ export const POD_SECTIONS: Readonly<Record<string, PodAnnotations>> = {
       'boolean',
       '`true` with `global.enableConsulNamespaces` or `global.defaults: "0.3"`',
       'Whether `preStop` hooks with `httpGet` are rewritten, like probes, to work without mTLS. Before Kubernetes 1.29, any client that can reach the pod can then call these hooks.',
+    ],
+    'transparent-proxy-preserve-caller-ip': [
+      'boolean',
+      '`true` with `global.defaults: "0.4"`',
+      "Whether the application sees [each caller's IP](applications.md#the-callers-address). An explicit `true` also makes Envoy connect to the pod IP despite `connect-service-port`.",
+    ],
+    'transparent-proxy-refuse-unavailable': [
+      'boolean',
+      '`true` with `global.defaults: "0.4"`',
+      "Whether the pod's connections to [Services without endpoints](applications.md#services-without-endpoints) are refused.",
     ],
     'transparent-proxy-redirect-ipv6': [
       'boolean',

@@ -20,8 +20,8 @@ test('each option begins with its Envoy version', () => {
   assert.deepEqual(at('2.0.0'), at('1.40.0'))
 })
 
-test('an Envoy that reports nothing is unsupported, and only watches directories', () => {
-  assert.deepEqual(optionsOf({ version: '' }), ['watchedDirectory'])
+test('an Envoy that reports nothing is unsupported, and is only assumed to watch directories and bind any loopback address', () => {
+  assert.deepEqual(optionsOf({ version: '' }), ['watchedDirectory', 'hasLoopbackRange'])
 })
 
 test('all profiles are supported, and lanes need both the version and the bootstrap', () => {

@@ -2,6 +2,7 @@
  * Resolves an Envoy's version and node metadata into named options. No other file compares Envoy's version, except
  * with a user's `EnvoyVersion` constraint.
  */
+import type { PodRule } from '#base'
 import { ENVOY_VERSIONS, isVersionAtLeast } from './envoy-versions.ts'
 
 /** The facts that an Envoy reports in its xDS node. */
@@ -21,13 +22,15 @@ export interface EnvoyBuild {
   readonly linux?: string
   /** Whether Envoy's pod or host has no IPv4 address. */
   readonly ipv6Only?: boolean
+  /** The optional packet rules that the pod's init container has installed. */
+  readonly podRules?: readonly PodRule[]
 }
 
 const OLDEST_MINOR_VERSION = ENVOY_VERSIONS.at(-1)!.split('.', 2).map(Number)
 
 /** Returns the options of an Envoy. An unknown version counts as older than all others, unless an option says otherwise. */
 export function resolveEnvoyFeatures(build: EnvoyBuild) {
-  const { version, tls, linux, reports = false, stableListeners = false, ipv6Only = false } = build
+  const { version, tls, linux, reports = false, stableListeners = false, ipv6Only = false, podRules = [] } = build
   const since = (...first: number[]) => isVersionAtLeast(version, first)
   const hasHashableString = since(1, 38)
   return {
@@ -42,6 +45,10 @@ export function resolveEnvoyFeatures(build: EnvoyBuild) {
         : `Envoy ${version} is older than ${OLDEST_MINOR_VERSION.join('.')}, and may reject or ignore intentions and certificates`,
     /** A new deny closes only the denied caller's connections. A sidecar's escape hatches can still rule that out. */
     lanes: stableListeners && hasHashableString,
+    /** A sidecar connects to its application from each caller's IP. Callers with mTLS need lanes for that. */
+    preservesCallerIP: stableListeners && hasHashableString && podRules.includes('preserve-caller-ip'),
+    /** The pod's kernel refuses connections to the addresses that Envoy names. */
+    refusesUnavailable: podRules.includes('refuse-unavailable'),
 
     /** Listeners have constant fields, select named filter chains by a matcher, and retain replaced chains. */
     retainsChains: stableListeners,
@@ -84,6 +91,10 @@ export function resolveEnvoyFeatures(build: EnvoyBuild) {
     ipv6Lookups: ipv6Only,
     /** The kernel knows Linux's numbers for socket options. */
     linuxSocketOptions: Boolean(linux),
+    /** Envoy can bind any address in 127.0.0.0/8. Only a current bootstrap shows that a system is not Linux. */
+    hasLoopbackRange: Boolean(linux) || !stableListeners,
+    /** The kernel has IP_BIND_ADDRESS_NO_PORT. */
+    choosesPortsLate: isVersionAtLeast(linux ?? '', [4, 2]),
     /** The kernel has TCP_RTO_MAX_MS. */
     capsRetransmissionInterval: isVersionAtLeast(linux ?? '', [6, 15]),
   } as const
@@ -96,7 +107,7 @@ export interface EnvoyProfile {
   /** Such as `1.40` or `1.36-earlier-bootstrap`. */
   readonly name: string
   /** It leaves out the facts of the host, which combine with every profile. */
-  readonly build: Required<Omit<EnvoyBuild, 'linux' | 'ipv6Only'>>
+  readonly build: Required<Omit<EnvoyBuild, 'linux' | 'ipv6Only' | 'podRules'>>
 }
 
 /** Each supported version with the current bootstrap, newest first, and then each with the bootstrap of 0.2. */

@@ -270,6 +270,7 @@ export {
 } from './proxy-config/intention-rules.ts'
 export { withIssuerPolicy } from './proxy-config/issuer-policy.ts'
 export { joinImplicitUpstreams } from './proxy-config/join-upstreams.ts'
+export { LOCAL_SOURCE_CONFIG_KEY, localSourceAddress } from './proxy-config/local-source.ts'
 export {
   instanceLocality,
   localityPreferenceOf,
@@ -325,6 +326,7 @@ export {
   transparentProxyRulesCacheKey,
 } from './proxy-config/transparent.ts'
 export type * from './proxy-config/types.ts'
+export { unavailableAddresses } from './proxy-config/unavailable.ts'
 export { withUpstreamAliases } from './proxy-config/upstream-aliases.ts'
 export {
   compileUpstreamChain,

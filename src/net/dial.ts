@@ -25,6 +25,8 @@ const TLS_BYTE = 3
 export interface DialOptions {
   readonly host: string
   readonly port: number
+  /** The source address. By default, the kernel chooses it. */
+  readonly localAddress?: string | undefined
   readonly signal?: AbortSignal
   /** Total timeout for name resolution, TCP and TLS. */
   readonly timeoutMs?: number
@@ -161,10 +163,11 @@ export async function dialPinnedTls(
   })
 }
 
-function openTcp({ host, port, allowHalfOpen = false }: DialOptions): Socket {
+function openTcp({ host, port, localAddress, allowHalfOpen = false }: DialOptions): Socket {
   return connectTcp({
     host,
     port,
+    localAddress,
     allowHalfOpen,
     noDelay: true,
     keepAlive: true,

@@ -30,6 +30,8 @@ export class TargetInstances implements WatchHandle {
   instances: RemoteTargetState['instances']
   /** False if the last reply left the choice of the instance to the mesh gateways. */
   isRoutable = true
+  /** See `RemoteTarget.IsDown`. */
+  isDown = false
   /** The target's entry in the next poll. */
   request: WatchedTarget
   /** Resolves after the first reply or failure, or after a short wait. */
@@ -61,18 +63,20 @@ export class TargetInstances implements WatchHandle {
     const listed = change?.Routable && isValid ? all : undefined
     const newUntilMs = this.#clock.nowMs() + (this.instances ? NEW_INSTANCE_MS : 0)
     this.#newUntilMs = new Map(listed?.map(({ Key }) => [Key, this.#newUntilMs.get(Key) ?? newUntilMs]))
-    this.#publish(listed, change ? listed !== undefined : this.isRoutable)
+    this.#publish(listed, change ? listed !== undefined : this.isRoutable, listed?.length === 0 && change?.IsDown)
     this.#first.resolve()
   }
 
-  #publish(listed: readonly RoutableInstance[] | undefined, isRoutable = true): void {
+  #publish(listed: readonly RoutableInstance[] | undefined, isRoutable = true, isDown = false): void {
     this.#timer?.cancel()
     const nowMs = this.#clock.nowMs()
     const nextMs = Math.min(...[...this.#newUntilMs.values()].filter((ms) => ms > nowMs))
     if (nextMs < Infinity) this.#timer = this.#clock.after(nextMs - nowMs, () => this.#publish(listed))
     const instances = listed?.map((each) => ({ ...each, IsNew: this.#newUntilMs.get(each.Key)! > nowMs }))
-    if (isRoutable === this.isRoutable && JSON.stringify(instances) === JSON.stringify(this.instances)) return
+    const hasSameFlags = isRoutable === this.isRoutable && isDown === this.isDown
+    if (hasSameFlags && JSON.stringify(instances) === JSON.stringify(this.instances)) return
     this.isRoutable = isRoutable
+    this.isDown = isDown
     this.instances = instances
     this.#onChange()
   }

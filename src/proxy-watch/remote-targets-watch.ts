@@ -98,8 +98,12 @@ export class RemoteTargetsWatch implements WatchHandle {
   ): Promise<ReadonlyMap<DiscoveryTarget, RemoteTargetState>> {
     const factory = this.#factory
     const { datacenter } = factory.here
+    const refuses = factory.here.defaults?.refusesUnavailableServices
     const needed = queries.flatMap((query, index) =>
-      targetsNeedingRemoteState(chains[index]!, datacenter).map((target) => ({ query, target })),
+      targetsNeedingRemoteState(chains[index]!, datacenter, refuses && query.isOptional).map((target) => ({
+        query,
+        target,
+      })),
     )
     const keys: string[] = []
     const use = <P extends WatchHandle>(map: WatchMap<Ref<P>>, id: unknown, make: (onChange: () => void) => P): P => {
@@ -127,9 +131,9 @@ export class RemoteTargetsWatch implements WatchHandle {
     await Promise.all(watched.map(({ watch }) => watch?.settled))
     return new Map(
       watched.map(({ target, path, watch }) => {
-        const { instances, isRoutable = false } = watch ?? {}
+        const { instances, isRoutable = false, isDown = false } = watch ?? {}
         const key = watch && isRoutable ? [path, instances ?? watch] : [path]
-        return [target, states.get(key, () => ({ pathId: path.id, isRoutable, instances }))]
+        return [target, states.get(key, () => ({ pathId: path.id, isRoutable, instances, ...(isDown && { isDown }) }))]
       }),
     )
   }

@@ -124,6 +124,7 @@ export class SidecarWatch {
         const made = buildOwnSidecarConfig({
           ...{ ...serviceInputs, ...context, node, upstreams, collector, checks, defaultAllow, roots },
           ...{ isTransparent: set !== undefined, serviceProtocol, additional: additional?.inputs ?? [] },
+          avoidsLoopbackSource: this.#factory.here.defaults?.avoidsLoopbackSource,
         })
         return {
           ...made,

@@ -8,6 +8,7 @@ export { DEFERRED_CLUSTER_CREATION } from './bootstrap/deferred-cluster-creation
 export { isIpv6OnlyHost } from './bootstrap/ipv6-only.ts'
 export { ANY_LINUX, linuxVersion } from './bootstrap/linux-version.ts'
 export type { ProxyLoginSettings } from './bootstrap/login.ts'
+export { podRulesOf, withPodRules } from './bootstrap/pod-rules.ts'
 export { shortStatsMatcher } from './bootstrap/short-stats.ts'
 export { StreamAdmission } from './capacity/admission.ts'
 export { deriveStreamLimits, type StreamLimits } from './capacity/limits.ts'

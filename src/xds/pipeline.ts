@@ -6,14 +6,17 @@
  */
 
 import type { InboundService, ProxyConfig } from '#mesh'
+import { withCallerIP } from './caller-ip.ts'
 import { withDenialLogs } from './denials/denial-logs.ts'
 import { withExtensions } from './extensions/apply.ts'
 import { withIssuerChecks } from './issuer-checks.ts'
 import { completeHandover, type Handover, type ListenerContext, renderOutboundParts } from './outbound-pipeline.ts'
 import { withPlaintextPorts } from './plaintext.ts'
+import { Refusals, withRefusalClusters } from './refusals.ts'
 import { withEscapeHatches } from './resources/escape-hatches.ts'
 import { withHopSettings, withListenerSockets } from './resources/hop-settings.ts'
 import { joinPortGroups } from './resources/inbound/join-groups.ts'
+import { withLocalSource } from './resources/inbound/local-source.ts'
 import { withTermination } from './resources/inbound/termination.ts'
 import { distinctByName, joinResources, NO_RESOURCES, type ProxyResources } from './resources/kinds.ts'
 import { type ProxyTelemetry, withListenerSettings } from './resources/listener-settings.ts'
@@ -52,6 +55,7 @@ const STAGES: readonly ProxyStage[] = [
   forEachPortGroup([
     (config, _, context) => renderBaseResources(config, context),
     // Before everything that users configure, which takes precedence.
+    withLocalSource,
     withHopSettings,
     withListenerSockets,
     // Before escape hatches, whose listeners have their own logs and tracing.
@@ -94,6 +98,8 @@ const STAGES: readonly ProxyStage[] = [
   withAllTrustDomains,
   // After the stages that enforce intentions, none of which applies to a caller without a certificate.
   withPlaintextPorts,
+  when(({ envoy }) => envoy.preservesCallerIP, [withCallerIP]),
+  when(({ envoy }) => envoy.refusesUnavailable, [withRefusalClusters]),
   when(({ envoy }) => envoy.retainsChains, [withConstantListenerFields]),
   // Again, for the clusters and listeners that later stages have added.
   withHopSettings,
@@ -113,7 +119,8 @@ export function renderResources(complete: ProxyConfig, options: PipelineOptions)
     parts.map(({ handover }) => handover),
     options,
   )
-  return joinResources([own, ...parts.map(({ resources }) => resources)])
+  const endpoints = (options.envoy.refusesUnavailable && new Refusals().update(config)) || []
+  return joinResources([own, { ...NO_RESOURCES, endpoints }, ...parts.map(({ resources }) => resources)])
 }
 
 /** Returns the resources that an Envoy shares with no other: all but its outbound parts. */
@@ -168,6 +175,7 @@ function withRetainedClusters(config: ProxyConfig, resources: ProxyResources, co
   const { revoker, previous } = context.stream
   const quiet = {
     envoy: context.envoy,
+    hostAddresses: context.hostAddresses,
     defaults: context.defaults,
     messages: context.messages,
     onProblem: () => undefined,

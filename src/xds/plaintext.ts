@@ -5,9 +5,10 @@
  * Reasons: docs/decisions/0028-audit-mode.md.
  */
 import { isL7Protocol, type ProxyConfig, podFactsIn, primaryService, type SidecarConfig } from '#mesh'
+import { callerIpCluster, dialingAsCaller } from './caller-ip.ts'
 import { REFUSED_PLAINTEXT_LOG, serverAccessLog } from './denials/denial-logs.ts'
 import { PLAINTEXT_NAME } from './denials/log-entries.ts'
-import { buildCluster } from './resources/cluster.ts'
+import { buildCluster, type ClusterOptions } from './resources/cluster.ts'
 import { inputOf, isAnyOf, selectFilterChainAction } from './resources/connection-matchers.ts'
 import { httpConnectionManager, tcpProxyFilter } from './resources/http-manager.ts'
 import { hasCustomListener, servedInboundPorts } from './resources/inbound/inbound-groups.ts'
@@ -25,16 +26,18 @@ const ONE_REQUEST = { common_http_protocol_options: { max_requests_per_connectio
 const chainName = (port: number | 'other' | 'mesh' | 'refused') => `${PLAINTEXT_NAME}:${port}`
 
 /** Connects to the pod's IP, so a port on loopback stays as unreachable as it is without a sidecar. */
-const plaintextCluster = () =>
-  buildCluster('application', {
-    name: PLAINTEXT_NAME,
-    discovery: { type: 'ORIGINAL_DST' },
-    lb_policy: 'CLUSTER_PROVIDED',
-    http: {
-      ...ONE_REQUEST,
-      use_downstream_protocol_config: { http_protocol_options: { enable_trailers: true }, http2_protocol_options: {} },
-    },
-  })
+const PLAINTEXT_CLUSTER: ClusterOptions = {
+  name: PLAINTEXT_NAME,
+  discovery: { type: 'ORIGINAL_DST' },
+  lb_policy: 'CLUSTER_PROVIDED',
+  http: {
+    ...ONE_REQUEST,
+    use_downstream_protocol_config: { http_protocol_options: { enable_trailers: true }, http2_protocol_options: {} },
+  },
+}
+
+const plaintextCluster = ({ envoy }: RenderContext) =>
+  envoy.preservesCallerIP ? callerIpCluster(PLAINTEXT_CLUSTER) : buildCluster('application', PLAINTEXT_CLUSTER)
 
 /** Logs neither a connection that the application refused, nor its end, when the caller's pod may already be gone. */
 function tcpChain(port: number | 'other', isLogged: boolean): FilterChain {
@@ -128,7 +131,7 @@ export function withPlaintextPorts(
   const open = [...served.filter(acceptsPlaintext).map(({ port }) => port), ...(config.Plaintext?.Ports ?? [])]
   const clusters = [
     ...resources.clusters,
-    ...(opensPorts ? [plaintextCluster()] : []),
+    ...(opensPorts ? [plaintextCluster(context)] : []),
     ...(isDialedAtSidecar(config, context) ? [synFilterCluster(Public.Port, open, !!config.Plaintext?.Audit)] : []),
   ]
   if (!config.Plaintext) return { ...resources, clusters, listeners: listenersWith(own) }
@@ -171,13 +174,16 @@ export function withPlaintextPorts(
     ...(opensPorts ? [{ predicate: toPorts(Audit ? undefined : opened), on_match: { matcher: byPort } }] : []),
     ...(matcher.matcher_list?.matchers ?? []),
   ]
+  const chains = [
+    ...opened.map((port) => tcpChain(port, isLogged)),
+    ...(hasShared ? [tcpChain('other', isLogged)] : []),
+    ...(Audit ? [reconnectingChain(isLogged)] : []),
+  ]
   const listener: Listener = {
     ...own,
     filter_chains: [
       ...(own.filter_chains ?? []),
-      ...opened.map((port) => tcpChain(port, isLogged)),
-      ...(hasShared ? [tcpChain('other', isLogged)] : []),
-      ...(Audit ? [reconnectingChain(isLogged)] : []),
+      ...(context.envoy.preservesCallerIP ? chains.map(dialingAsCaller) : chains),
     ],
     filter_chain_matcher: { ...matcher, matcher_list: { matchers } },
   }

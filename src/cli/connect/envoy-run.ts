@@ -1,7 +1,7 @@
 /**
  * Implements `hanse connect envoy`: finds or registers the proxy, builds its bootstrap configuration, and starts Envoy.
  */
-import { type HostPort, parseHostPort, withoutBrackets } from '#base'
+import { type HostPort, hostAddresses, parseHostPort, withoutBrackets } from '#base'
 import { HttpClient, type HttpClientOptions } from '#client'
 import { FREEBIND_WAN_CONFIG_KEY, resolveEnvoyFeatures } from '#mesh'
 import { buildGatewayServiceDefinition } from '#proxy'
@@ -67,6 +67,8 @@ export interface EnvoySettings {
   readonly linux?: string
   /** Defaults to whether this host has only IPv6. */
   readonly ipv6Only?: boolean
+  /** Defaults to this host's addresses, for a sidecar. */
+  readonly hostAddresses?: readonly string[]
   readonly login?: Parameters<typeof buildBootstrap>[0]['login']
 }
 
@@ -87,6 +89,7 @@ export async function generateEnvoyBootstrapJson(
   const bootstrap = buildBootstrap({
     linux: linuxVersion(),
     ipv6Only: isIpv6OnlyHost(),
+    ...(proxy.Kind === 'connect-proxy' && { hostAddresses: hostAddresses() }),
     ...settings,
     proxyId: proxy.ID,
     service: DestinationServiceName || proxy.Service,
@@ -110,7 +113,7 @@ function settingsOf(flags: Flags, proxy: ProxyService): EnvoySettings {
     omitDeprecatedTags: flags.bool('omit-deprecated-tags'),
     // A printed bootstrap may be used on another host, or after a kernel rollback.
     ...(flags.bool('bootstrap') && linuxVersion() && { linux: ANY_LINUX }),
-    ...(flags.bool('bootstrap') && { ipv6Only: false }),
+    ...(flags.bool('bootstrap') && { ipv6Only: false, hostAddresses: [] }),
   }
 }
 

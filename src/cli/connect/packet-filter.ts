@@ -18,7 +18,6 @@ import {
   renderNftRules,
   type TrafficRedirectConfig,
 } from './redirect-rules.ts'
-import { renderSynFilterRules } from './syn-filter-rules.ts'
 
 const GRACE_MS = 1_000
 const OUTPUT_BYTES = 4_096
@@ -50,12 +49,15 @@ export async function installRedirectRules(
 }
 
 /**
- * Installs the SYN filter. A failure is not fatal, because Envoy refuses the same connections after the handshake.
+ * Installs further nftables rules.
  *
  * @returns the reason if it failed
  */
-export const installSynFilter = (context: CommandContext, wanted: TrafficRedirectConfig): Promise<string | undefined> =>
-  new PacketFilter(context, wanted).installSynFilter()
+export const installNftRules = (
+  context: CommandContext,
+  wanted: TrafficRedirectConfig,
+  rules: string,
+): Promise<string | undefined> => new PacketFilter(context, wanted).runNft(rules)
 
 class PacketFilter {
   /** The errors of all failed attempts to install the rules. */
@@ -82,8 +84,8 @@ class PacketFilter {
     return false
   }
 
-  installSynFilter(): Promise<string | undefined> {
-    return this.#run(['nft', '-f', '-'], renderSynFilterRules(this.#wanted.withoutUsers[0]))
+  runNft(rules: string): Promise<string | undefined> {
+    return this.#run(['nft', '-f', '-'], rules)
   }
 
   async hasNoIPv6(): Promise<boolean> {
@@ -92,11 +94,10 @@ class PacketFilter {
 
   async #nft(families: readonly IpFamilyAction[]): Promise<string | undefined> {
     const rules = renderNftRules(this.#wanted, families)
-    const run = (input: string) => this.#run(['nft', '-f', '-'], input)
-    if (families.some(({ family }) => family === 'ip6')) return run(rules)
+    if (families.some(({ family }) => family === 'ip6')) return this.runNft(rules)
     // Also delete any IPv6 rules left by an earlier run. The deletion fails on a kernel without IPv6 support. Such a
     // kernel has no IPv6 rules to delete, so retry with only the new rules.
-    return (await run(NFT_DELETE_IPV6_RULES + rules)) && run(rules)
+    return (await this.runNft(NFT_DELETE_IPV6_RULES + rules)) && this.runNft(rules)
   }
 
   async #iptables(families: readonly IpFamilyAction[]): Promise<string | undefined> {

@@ -55,6 +55,10 @@ function nftDeletion(family: IpFamilyAction['family']): readonly string[] {
   return [`add table ${family} ${TABLE_NAME}`, `delete table ${family} ${TABLE_NAME}`]
 }
 
+/** Renders the input for `nft -f -` that creates or replaces a table, such as `inet hanse_syn_filter`. */
+export const replacingTable = (table: string, body: string): string =>
+  lines([`add table ${table}`, `delete table ${table}`, `table ${table} {`, body, '}'])
+
 function nftTable(wanted: TrafficRedirectConfig, { family, action }: IpFamilyAction): readonly string[] {
   const { inboundPort, outboundPort, withoutInboundPorts, withoutOutboundPorts, dns } = wanted
   const isBlocked = action === 'block'

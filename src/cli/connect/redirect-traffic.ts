@@ -2,13 +2,14 @@
  * `hanse connect redirect-traffic`: redirects the TCP traffic of a host or network namespace to its sidecar.
  */
 import { isIPv4, isIPv6 } from 'node:net'
-import { parseHostPort } from '#base'
+import { type PodRuleResults, parseHostPort } from '#base'
 import { type AgentApi, withAgentApi } from '../agent-api.ts'
 import { API_FLAGS } from '../api-flags.ts'
 import type { Command, CommandContext, Flags } from '../command.ts'
 import { cliError } from '../errors.ts'
 import { type AgentPorts, fetchClientAgentPorts } from './agent-ports.ts'
-import { installRedirectRules, installSynFilter } from './packet-filter.ts'
+import { installRedirectRules } from './packet-filter.ts'
+import { describePodRuleFailures, installPodRules } from './pod-rules.ts'
 import type { TrafficRedirectConfig } from './redirect-rules.ts'
 import { fetchExposedCheckPorts, findProxy, type ProxyService } from './registered-proxy.ts'
 
@@ -103,20 +104,23 @@ export async function redirectToProxy(
   id: string,
   node: string | undefined,
   ofAgent?: AgentPorts,
-): Promise<void> {
+): Promise<PodRuleResults> {
   const proxy = await findProxy(agent, { id }, node)
-  await redirect(context, { ...registeredPorts(proxy, await fetchExposedCheckPorts(agent, proxy, node)), ofAgent })
+  return redirect(context, { ...registeredPorts(proxy, await fetchExposedCheckPorts(agent, proxy, node)), ofAgent })
 }
 
-async function redirect(context: CommandContext, known: RegisteredPorts): Promise<void> {
+/** Installs the rules that the flags describe. @throws REDIRECT_FAILED, ARGUMENTS, FLAG_VALUE */
+export async function redirect(
+  context: CommandContext,
+  known: RegisteredPorts = { open: [] },
+): Promise<PodRuleResults> {
   const { flags, print, warn } = context
   const wanted = redirectionOf(flags, known)
   const ipv6 = await installRedirectRules(context, wanted, { ipv6: flags.bool('ipv6') })
   if (ipv6 === 'block') warn('The kernel cannot redirect IPv6: TCP over IPv6 is blocked instead')
-  const problem = flags.bool('syn-filter') && (await installSynFilter(context, wanted))
-  if (problem)
-    warn(`Failed to install the SYN filter, so refused calls can send their first bytes in plaintext: ${problem}`)
+  const results = await installPodRules(context, wanted)
   print('Successfully applied traffic redirection rules')
+  return results
 }
 
 export const command: Command = {
@@ -186,15 +190,16 @@ the first.`,
   },
   async run(context) {
     const id = context.flags.string('proxy-id')
-    if (id === undefined) {
-      await redirect(context, { open: [] })
+    const finish = (results: PodRuleResults) => {
+      for (const line of describePodRuleFailures(results)) context.warn(line)
       return 0
     }
+    if (id === undefined) return finish(await redirect(context))
     return withAgentApi(context, async (agent) => {
       const node = context.flags.string('node-name')
       const isBesideAgent = node === undefined && !context.flags.has('netns')
-      await redirectToProxy(context, agent, id, node, isBesideAgent ? await fetchClientAgentPorts(agent) : undefined)
-      return 0
+      const ofAgent = isBesideAgent ? await fetchClientAgentPorts(agent) : undefined
+      return finish(await redirectToProxy(context, agent, id, node, ofAgent))
     })
   },
 }

@@ -1,16 +1,20 @@
 /**
- * Renders the nftables rules with which a pod refuses another sidecar's plaintext connection before the TCP handshake
- * completes, so that the caller sends none of its application's bytes. See docs/decisions/0037-syn-filter.md.
+ * Renders the nftables rules with which a pod refuses connections before the TCP handshake completes: another sidecar's
+ * plaintext, and its own connections to Services without endpoints. Envoy's health checks lease the elements of their
+ * sets. See docs/decisions/0037-syn-filter.md.
  */
-import { SYN_FILTER } from '#base'
+import { REFUSALS, SOCKET_MARKS, SYN_FILTER } from '#base'
+import { replacingTable } from './redirect-rules.ts'
 
-const TABLE = 'inet hanse_syn_filter'
 /** Between the usual initial values of 64 and 128. A client that starts at 128 must be 32 hops away to match. */
 const SIDECAR_TTL = 96
 const MAX_HOPS = 15
-const MAX_PORTS = 4_096
+const MAX_ELEMENTS = 4_096
 /** The last 16 bits of the IPv4 destination address. */
 const PORT_IN_ADDRESS = '@nh,144,16'
+
+const leasedSet = (name: string, type: string, seconds: number) =>
+  `set ${name} { type ${type}; flags dynamic, timeout; timeout ${seconds}s; size ${MAX_ELEMENTS}; }`
 
 /**
  * Renders the input for `nft -f -`. The set holds the ports that accept plaintext, and the sidecar's own port as a
@@ -22,10 +26,9 @@ export function renderSynFilterRules(proxyUser: string): string {
   // After redirection, the destination port is the sidecar's, and conntrack has the one that the caller dialed.
   const toClosedPort = 'ct state new tcp dport @ports ct original proto-dst != @ports'
   const marked = `${SIDECAR_TTL - MAX_HOPS}-${SIDECAR_TTL}`
-  return `add table ${TABLE}
-delete table ${TABLE}
-table ${TABLE} {
-  set ports { type inet_service; flags dynamic, timeout; timeout ${leaseSeconds}s; size ${MAX_PORTS}; }
+  return replacingTable(
+    'inet hanse_syn_filter',
+    `  ${leasedSet('ports', 'inet_service', leaseSeconds)}
   chain outbound {
     type filter hook output priority 0; policy accept;
     ${fromSidecar} ip daddr ${add}.0.0/16 tcp dport ${port} update @ports { ${PORT_IN_ADDRESS} }
@@ -38,7 +41,49 @@ table ${TABLE} {
     type filter hook input priority 0; policy accept;
     ip ttl ${marked} ${toClosedPort} reject with tcp reset
     ip6 hoplimit ${marked} ${toClosedPort} reject with tcp reset
-  }
+  }`,
+  )
 }
-`
+
+/** Each IP family has a set of whole addresses, and one of single ports. */
+const REFUSAL_SETS = Object.entries({ ip: 'ipv4_addr', ip6: 'ipv6_addr' }).flatMap(([family, type]) => {
+  const [checked, dialed] = [`${family} daddr`, `ct original ${family} daddr`]
+  return [
+    { name: `${family}_addresses`, type, ports: `== ${REFUSALS.anyPort}`, checked, dialed },
+    {
+      name: `${family}_ports`,
+      type: `${type} . inet_service`,
+      ports: `!= ${REFUSALS.anyPort}`,
+      checked: `${checked} . tcp dport`,
+      dialed: `${dialed} . ct original proto-dst`,
+    },
+  ]
+})
+
+/**
+ * Renders the input for `nft -f -`. Envoy's checks never leave the pod. Only redirected connections are refused, so
+ * the pod's exclusions apply.
+ */
+export function renderRefusalRules(proxyUser: string, outboundPort: number): string {
+  const perSet = (rule: (set: (typeof REFUSAL_SETS)[number]) => string) => REFUSAL_SETS.map(rule).join('\n    ')
+  const onCheck = (mark: number, change: 'update' | 'delete') => {
+    const marked = `meta skuid ${proxyUser} meta priority 0:${mark}`
+    return `${perSet(({ name, ports, checked }) => `${marked} tcp dport ${ports} ${change} @${name} { ${checked} }`)}
+    ${marked} reject with tcp reset`
+  }
+  return replacingTable(
+    'inet hanse_refusals',
+    `  ${perSet(({ name, type }) => leasedSet(name, type, REFUSALS.leaseSeconds))}
+  chain checks {
+    type filter hook output priority -300; policy accept;
+    tcp flags & (syn | ack) != syn accept
+    ${onCheck(SOCKET_MARKS.refuse, 'update')}
+    ${onCheck(SOCKET_MARKS.restore, 'delete')}
+  }
+  chain redirected {
+    type filter hook input priority 0; policy accept;
+    tcp flags & (syn | ack) != syn accept
+    ${perSet(({ name, dialed }) => `tcp dport ${outboundPort} ${dialed} @${name} reject with tcp reset`)}
+  }`,
+  )
 }

@@ -12,6 +12,7 @@ import {
   formatHostPort,
   HanseError,
   type HostPort,
+  type PodRuleResults,
   RetryLoop,
   type RetryPolicy,
   SIDECAR_PORTS,
@@ -25,6 +26,7 @@ import { HttpClient, type HttpClientOptions } from '#client'
 import type { ProxyLoginSettings } from '#xds'
 import { AgentApi } from '../agent-api.ts'
 import type { Command, CommandContext } from '../command.ts'
+import { POD_RULE_FLAGS } from '../connect/pod-rules.ts'
 import { redirectToProxy } from '../connect/redirect-traffic.ts'
 import { findProxy } from '../connect/registered-proxy.ts'
 import { cliError } from '../errors.ts'
@@ -32,6 +34,7 @@ import { writeFileSet } from '../file-set.ts'
 import { PodAclTokenCache } from './pod-logins.ts'
 import { type RegisteredProxy, waitForProxyRegistrations } from './pod-proxies.ts'
 import { isRedirectedToProxy } from './pod-redirection.ts'
+import { bootstrapWithRules, earlierResults, parseRedirectorResults, reportFailures } from './pod-rule-report.ts'
 
 /**
  * Backoff for requests to the Hanse servers. The pod cannot start without the servers, so the requests are retried for
@@ -85,6 +88,12 @@ Envoy, and redirects the pod's traffic to Envoy. The admission webhook adds this
     },
     ipv6: { kind: 'bool', help: 'Also redirect IPv6 traffic; see `hanse connect redirect-traffic`' },
     'syn-filter': { kind: 'bool', help: 'Also install the SYN filter; see `hanse connect redirect-traffic`' },
+    ...POD_RULE_FLAGS,
+    'termination-log': {
+      kind: 'string',
+      value: 'file',
+      help: 'Existing file in which to list the rules that could not be installed (default: /dev/termination-log)',
+    },
     'admin-socket': {
       kind: 'string',
       value: 'path',
@@ -138,7 +147,10 @@ Envoy, and redirects the pod's traffic to Envoy. The admission webhook adds this
     const pod = required(context, 'pod')
     const logins = loginsOf(context, http, pod)
     required(context, 'grpc-addr')
+    // A pod with transparent proxy has only one Envoy.
+    const bootstrapFile = join(folder, 'envoy-bootstrap.json')
     if (await isInitialized(context, folder, address)) {
+      reportFailures(context, await earlierResults(context, bootstrapFile))
       context.print('The pod is already initialized')
       return 0
     }
@@ -146,17 +158,21 @@ Envoy, and redirects the pod's traffic to Envoy. The admission webhook adds this
     // attempts the pod's service name can change and its ACL token can become invalid.
     const { token, proxyId } = await retryUntilSuccess(context, () => writeBootstraps(context, http, logins, node))
     const client = new HttpClient(withToken(http, token))
+    let results: PodRuleResults = {}
     try {
       const redirector = flags.string('redirector')
       if (redirector !== undefined) {
         const at = formatHostPort(redirector, flags.number('redirector-port') ?? 0)
-        await retryUntilSuccess(context, () => requestRedirection(at, pod, signal))
+        results = await retryUntilSuccess(context, () => requestRedirection(context, at, pod))
       } else if (flags.has('proxy-uid')) {
-        await redirectToProxy(context, new AgentApi(client, signal), proxyId, node)
+        results = await redirectToProxy(context, new AgentApi(client, signal), proxyId, node)
       }
     } finally {
       client.close()
     }
+    const amended = await bootstrapWithRules(bootstrapFile, results)
+    if (amended) write(bootstrapFile, amended)
+    reportFailures(context, results)
     return 0
   },
 }
@@ -283,10 +299,12 @@ async function isInitialized(context: CommandContext, folder: string, address: s
 }
 
 /** Asks the node's redirector to install this pod's redirection rules. @throws if the request fails */
-async function requestRedirection(address: string, pod: string, signal: AbortSignal): Promise<void> {
-  const client = new HttpClient({ address, signal })
+async function requestRedirection(context: CommandContext, address: string, pod: string): Promise<PodRuleResults> {
+  const client = new HttpClient({ address, signal: context.signal })
+  const ips = context.flags.string('preserve-caller-ip')
   try {
-    await client.expect('POST', '/redirect', { query: { pod } })
+    const { body } = await client.expect('POST', '/redirect', { query: { pod, ...(ips && { ips }) } })
+    return parseRedirectorResults(context, body.toString())
   } finally {
     client.close()
   }

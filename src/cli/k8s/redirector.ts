@@ -4,7 +4,8 @@
  */
 import { errorMessageOf, LogSink, parseLogLevel, surviveUncaughtErrors } from '#base'
 import { type Command, parseFlags } from '../command.ts'
-import { command as redirectTraffic } from '../connect/redirect-traffic.ts'
+import { describePodRuleFailures, POD_RULE_FLAGS } from '../connect/pod-rules.ts'
+import { redirect as installRules, command as redirectTraffic } from '../connect/redirect-traffic.ts'
 import { cliError } from '../errors.ts'
 import { createLogWriter } from '../log-output.ts'
 
@@ -32,9 +33,15 @@ export const command: Command = {
     const { createInClusterClient, openPodNetworkNamespace, runRedirector } = await import('#kubernetes')
     const log = new LogSink({ level, json: false, write: createLogWriter(stdout) }).logger('redirector')
     surviveUncaughtErrors((what, thrown) => log.error(what, { error: errorMessageOf(thrown) }), { holdsData: false })
-    const redirect = (namespace: string, words: readonly string[]) => {
-      const parsed = parseFlags([`-netns=${namespace}`, ...words], redirectTraffic.flags, redirectTraffic)
-      return redirectTraffic.run({ ...context, ...parsed, print: () => {} })
+    const redirect = async (namespace: string, words: readonly string[]) => {
+      const parsed = parseFlags(
+        [`-netns=${namespace}`, ...words],
+        { ...redirectTraffic.flags, ...POD_RULE_FLAGS },
+        redirectTraffic,
+      )
+      const results = await installRules({ ...context, ...parsed, print: () => {} })
+      for (const line of describePodRuleFailures(results)) context.warn(line)
+      return results
     }
     const api = createInClusterClient()
     await runRedirector({ host, port }, { api, node, networkOf: openPodNetworkNamespace, redirect, log }, signal)

@@ -25,6 +25,8 @@ export const ChangedTarget = struct('ChangedTarget', {
   /** If false, callers must leave the choice of the instance to the mesh gateway. */
   Routable: bool,
   Instances: list(RoutableInstance),
+  /** Whether not even a terminating pod is left, to which a mesh gateway would fall back. */
+  IsDown: bool,
 })
 export type ChangedTarget = ReturnType<typeof ChangedTarget.of>
 

@@ -84,14 +84,16 @@ function changedTargets(context: Context, targets: readonly WatchedTarget[]) {
       watches.push(cached.watch)
       continue
     }
-    const { value, watch } = state.read((tx) => healthyInstances(tx, target))
-    const Instances = withinLimit(context, target.Service, value)
-    const Version = hash('sha256', JSON.stringify(Instances), 'base64').slice(0, 12)
+    const { value, watch } = state.read((tx) => endpointsOf(tx, target))
+    const healthy = value?.flatMap((each) => (each.Healthy ? { Key: instanceKey(each), Weight: each.Weight } : []))
+    const Instances = withinLimit(context, target.Service, healthy ?? null)
+    const IsDown = Instances?.length === 0 && !value?.some(({ Terminating }) => Terminating)
+    const Version = IsDown ? 'down' : hash('sha256', JSON.stringify(Instances), 'base64').slice(0, 12)
     if (key.length <= MAX_CACHED_KEY_LENGTH) cache.set(key, { version: Version, watch })
     watches.push(watch)
     if (Version === target.Version) continue
-    Changed.push({ Position, Version, Routable: Instances !== null, Instances })
-    count += value?.length ?? 0
+    Changed.push({ Position, Version, Routable: Instances !== null, Instances, IsDown })
+    count += healthy?.length ?? 0
     if (count > ROUTABLE_INSTANCE_LIMITS.instancesPerReply) break
   }
   return { Changed, watches }
@@ -107,7 +109,7 @@ function withinLimit({ metrics, limitedLog }: Context, service: string, instance
 }
 
 /** Selects the same instances as a mesh gateway does for the target's SNI. Returns null if callers cannot choose. */
-function healthyInstances(tx: ReadTx, { Service, Subset, Port }: WatchedTarget): RoutableInstance[] | null {
+function endpointsOf(tx: ReadTx, { Service, Subset, Port }: WatchedTarget) {
   const resolver = tx.configEntries.get('service-resolver', Service)
   const name = Subset || (Port === '' && resolver?.DefaultSubset) || ''
   const subsets = resolver?.Subsets ?? {}
@@ -119,8 +121,7 @@ function healthyInstances(tx: ReadTx, { Service, Subset, Port }: WatchedTarget):
   try {
     const selected = applyFilterExpression(all, subset?.Filter ?? '', checkServiceNodeFilterFields)
     const serving = selected.filter((each) => sidecarServesNamedPort(each.Service, Port))
-    const healthy = instancesToEndpoints(serving, 'plain', subset?.OnlyPassing ?? false).filter((each) => each.Healthy)
-    return healthy.map((each) => ({ Key: instanceKey(each), Weight: each.Weight }))
+    return instancesToEndpoints(serving, 'plain', subset?.OnlyPassing ?? false)
   } catch (error) {
     // One invalid filter must not fail the other targets.
     if (error instanceof HanseError) return null

@@ -12,6 +12,7 @@ type Values = Readonly<Record<string, string>> | undefined
 export const KNOWN_POD_ANNOTATIONS: readonly string[] = `connect-inject connect-service connect-service-port
   connect-service-upstreams connect-service-tags kubernetes-service service-tags transparent-proxy
   transparent-proxy-overwrite-probes transparent-proxy-expose-metrics transparent-proxy-redirect-ipv6
+  transparent-proxy-preserve-caller-ip transparent-proxy-refuse-unavailable sidecar-proxy-loopback-source identity-from-owner
   transparent-proxy-expose-prestop transparent-proxy-exclude-inbound-ports transparent-proxy-exclude-outbound-ports
   transparent-proxy-exclude-outbound-cidrs transparent-proxy-exclude-uids sidecar-proxy-cpu-request
   sidecar-proxy-cpu-limit sidecar-proxy-memory-request sidecar-proxy-memory-limit sidecar-proxy-before-init-containers

@@ -19,6 +19,9 @@ import { upstreamEnvVars } from './upstream-annotation.ts'
 
 export { INIT_CONTAINER_NAME }
 
+/** The kubelet expands the variable for the init container, and the redirector for itself. */
+export const CALLER_IP_FLAG = '-preserve-caller-ip=$(POD_IPS)'
+
 const VOLUME = 'consul-connect-inject-data'
 const DATA_DIR = '/consul/connect-inject'
 /** A dedicated projected token for login, because many pods disable `automountServiceAccountToken`. */
@@ -263,6 +266,8 @@ function initContainer(
             `-proxy-uid=${users.proxy}`,
             ...(options.redirectsIPv6 ? ['-ipv6=true'] : []),
             ...(options.hasFixedIdentity ? ['-syn-filter=true'] : []),
+            ...(options.preservesCallerIP ? [CALLER_IP_FLAG] : []),
+            ...(options.refusesUnavailableServices ? ['-refuse-unavailable=true'] : []),
             ...open.map((port) => `-exclude-inbound-port=${port}`),
             ...excluded.outboundPorts.map((port) => `-exclude-outbound-port=${port}`),
             ...excluded.outboundCidrs.map((cidr) => `-exclude-outbound-cidr=${cidr}`),
@@ -276,6 +281,7 @@ function initContainer(
       fieldOf('POD_UID', 'metadata.uid'),
       fieldOf('NODE_NAME', 'spec.nodeName'),
       ...(isRedirected ? [fieldOf('HOST_IP', 'status.hostIP')] : []),
+      ...(options.preservesCallerIP ? [fieldOf('POD_IPS', 'status.podIPs')] : []),
       ...(caPem === '' ? [] : [{ name: 'HANSE_CA_PEM', value: caPem }]),
       ...identityVariables(options.identity),
     ],

@@ -18,6 +18,7 @@ import {
 } from './pod-metrics.ts'
 import { type InjectablePod, resolveContainerPort } from './pods.ts'
 import { appShutdownDelaySeconds } from './termination.ts'
+import { resolveTransparency } from './transparency.ts'
 import { type PodUpstream, parseUpstreamsAnnotation } from './upstream-annotation.ts'
 
 /** Kubernetes system namespaces. Sidecar injection must never prevent their pods from starting. */
@@ -59,6 +60,8 @@ export interface PodMeshOptions extends WorkloadOptions {
   readonly upstreams: readonly PodUpstream[]
   readonly transparentProxy: boolean
   readonly redirectsIPv6: boolean
+  /** Whether the pod's annotations make Envoy dial the pod IP, or loopback first; undefined if its naming decides. */
+  readonly forwardsTo: 'podIP' | 'loopback' | undefined
   readonly exposedPaths: readonly ExposedPath[]
   /** The plaintext listeners for probes, hooks and the application's metrics. */
   readonly listeners: readonly PodListener[]
@@ -170,6 +173,7 @@ export function resolvePodMeshOptions(
   const meta = Object.entries(annotations.group('service-meta-'))
   return {
     ...workload,
+    ...resolveTransparency(annotations, workload, { transparentProxy, isStored }),
     identity,
     ...{ services, transparentProxy, excluded, ...access },
     upstreams: parseUpstreamsAnnotation(annotations, workload.hasQualifiedNames ? naming : undefined),
@@ -293,3 +297,7 @@ function servicesOf({ spec }: InjectablePod, annotations: AnnotationReader): rea
     return { name, port }
   })
 }
+
+/** Whether Envoy reaches the application at the pod IP, instead of trying loopback first. */
+export const forwardsToPodIP = ({ forwardsTo, flatNames }: PodMeshOptions, hasQualifiedNames: boolean): boolean =>
+  forwardsTo ? forwardsTo === 'podIP' : hasQualifiedNames || flatNames.forwardToPodIP

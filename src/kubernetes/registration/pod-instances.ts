@@ -9,6 +9,7 @@ import {
   HOST_PORT_TAG_PREFIX,
   JOINING_CHECK_NOTES,
   keepsHttpVersion,
+  LOCAL_SOURCE_CONFIG_KEY,
   MAX_NAMED_PORTS_PER_SERVICE,
   POD_HOSTNAME_META_KEY,
   POD_MANAGED_BY_META_VALUE,
@@ -19,9 +20,8 @@ import {
   TERMINATING_CHECK_NOTES,
   VIRTUAL_NODE_NAME_SUFFIX,
 } from '#mesh'
-import { AnnotationReader } from '../injection/annotations.ts'
 import type { InjectionSettings } from '../injection/injection-settings.ts'
-import { type PodMeshOptions, resolvePodMeshOptions } from '../injection/pod-options.ts'
+import { forwardsToPodIP, type PodMeshOptions, resolvePodMeshOptions } from '../injection/pod-options.ts'
 import { JOINING_PROBLEM } from './endpoint-handover.ts'
 import { InstanceIdAllocator, SIDECAR_SUFFIX } from './instance-ids.ts'
 import type { NodeLocality } from './node-localities.ts'
@@ -141,18 +141,13 @@ const routesOf = ({ memberships, standbyRoutes }: Instance) =>
 function proxyOf(instance: Instance, additional: readonly Instance[], context: RegistrationContext): object {
   const { pod, id, name, port, options, hasQualifiedNames } = instance
   const podIP = pod.status?.podIP ?? ''
-  // If `connect-service-port` is set, forward to 127.0.0.1 instead of the pod IP. Applications written for Consul set
-  // that annotation, and may listen only on loopback.
-  const usesPodIP =
-    (hasQualifiedNames || options.flatNames.forwardToPodIP) &&
-    options.transparentProxy &&
-    new AnnotationReader(pod.metadata.annotations).text('connect-service-port') === ''
+  const usesPodIP = forwardsToPodIP(options, hasQualifiedNames)
   const unlisted = usesPodIP ? unlistedPortsOf(instance, additional) : []
   const LocalServicePorts = [...namedPortsOf(instance, context), ...unlisted].slice(0, MAX_NAMED_PORTS_PER_SERVICE)
   const isFixed = hasQualifiedNames && options.identity !== undefined
   const isFixedIdentity = isFixed && !instance.isAdditional
   const keptVersions = routesOf(instance).filter((each) => keepsHttpVersion(each.protocol, each.protocolSource))
-  const Config = podConfigOf({
+  const facts = podConfigOf({
     keepHttpVersionPorts: keptVersions.map(({ target }) => target),
     fallbackAddress: usesPodIP ? undefined : podIP,
     sharesIntentions: isFixed,
@@ -162,6 +157,7 @@ function proxyOf(instance: Instance, additional: readonly Instance[], context: R
     excludedPorts: options.excluded.inboundPorts,
     isHeadless: instance.memberships.some(({ isFlat, service }) => !isFlat && isHeadless(service)),
   })
+  const Config = { ...facts, ...(options.avoidsLoopbackSource && !usesPodIP && { [LOCAL_SOURCE_CONFIG_KEY]: 'auto' }) }
   const inbound = {
     DestinationServiceName: name,
     DestinationServiceID: id,

@@ -13,6 +13,7 @@ import { POD_HOSTNAME_META_KEY, POD_UID_META_KEY } from '../pod-registration.ts'
 import { effectivePortProtocol } from '../port-protocols.ts'
 import { inboundHttpSettings } from './inbound-http.ts'
 import { buildIntentionRules } from './intention-rules.ts'
+import { LOCAL_SOURCE_CONFIG_KEY, localSourceFields } from './local-source.ts'
 import type { LocalApp, NamedPort, PublicListener, RateLimit } from './types.ts'
 import { readOpaqueNumber, readOpaqueString, type UpstreamContext } from './upstreams.ts'
 
@@ -26,6 +27,8 @@ export interface PublicListenerInputs extends UpstreamContext {
   /** The `mesh` config entry. */
   readonly mesh?: MeshConfigEntry | undefined
   readonly defaultAllow: boolean
+  /** The server's option. It applies to machines, because a pod keeps the options of its injection. */
+  readonly avoidsLoopbackSource?: boolean | undefined
   /** The protocol in the service's own service-defaults entry. Unlike `defaults`, it excludes proxy-defaults. */
   readonly serviceProtocol?: string
 }
@@ -73,12 +76,16 @@ export function buildPublicListener(inputs: PublicListenerInputs, isTransparent:
     ofMesh: readOpaqueString(config, 'protocol'),
   })
   const main = { Protocol: protocol, Untimed: isL7Protocol(declared) }
+  const app = localApp(proxy, config)
+  const source =
+    readOpaqueString(config, LOCAL_SOURCE_CONFIG_KEY) || (inputs.avoidsLoopbackSource && !isPod ? 'auto' : 'none')
+  const addresses = { bound: Address, advertised: proxy.Address || inputs.node.Address }
   return {
     Name: `public_listener:${Address}:${Port}`,
     Address,
     Port,
     ...main,
-    LocalApp: localApp(proxy, config),
+    LocalApp: { ...app, ...localSourceFields(app, source, addresses) },
     Ports: ports.map((port) => {
       const called = { service: proxy.Proxy.DestinationServiceName, datacenter: inputs.datacenter }
       // On a pod, `Default` marks the main port of each Kubernetes Service that maps to this service.

@@ -18,6 +18,8 @@ export interface RemoteTargetState {
   readonly isRoutable: boolean
   /** Undefined if unknown. */
   readonly instances: readonly Omit<RemoteInstance, 'SNI'>[] | undefined
+  /** See `RemoteTarget.IsDown`. */
+  readonly isDown?: boolean
 }
 
 /** Whether a chain calls a Service of another datacenter with session affinity. A mesh gateway cannot see the client. */
@@ -27,10 +29,16 @@ const hasRemoteAffinity = (chain: CompiledDiscoveryChain, here: string): boolean
 /**
  * Returns the targets whose remote state matters. A TCP upstream without affinity needs it only to choose between
  * targets, because the mesh gateway picks a healthy instance for each connection.
+ *
+ * @param mayRefuse - whether callers refuse connections to an upstream without instances
  */
-export function targetsNeedingRemoteState(chain: CompiledDiscoveryChain, here: string): DiscoveryTarget[] {
+export function targetsNeedingRemoteState(
+  chain: CompiledDiscoveryChain,
+  here: string,
+  mayRefuse = false,
+): DiscoveryTarget[] {
   const targets = Object.values(chain.Targets ?? {}).filter((target) => target !== null)
-  if (targets.length < 2 && !isL7Protocol(chain.Protocol) && !hasRemoteAffinity(chain, here)) return []
+  if (!mayRefuse && targets.length < 2 && !isL7Protocol(chain.Protocol) && !hasRemoteAffinity(chain, here)) return []
   return targets.filter((target) => routeToTarget(target, here).mode !== 'none')
 }
 
@@ -51,13 +59,19 @@ export function resolveRemoteTarget(
   chain: CompiledDiscoveryChain,
   here: string,
   Gateways: RemoteTarget['Gateways'],
-  { pathId, isRoutable, instances }: RemoteTargetState,
+  { pathId, isRoutable, instances, isDown }: RemoteTargetState,
 ): RemoteTarget {
   const wildcard = isRoutable ? instanceSniWildcard(target) : undefined
   const Instances = wildcard && instances?.map((each) => ({ ...each, SNI: wildcard.replace(ANY_INSTANCE, each.Key) }))
   const IsRoutable = wildcard !== undefined
   const IsPooled = isL7Protocol(chain.Protocol) || (IsRoutable && hasRemoteAffinity(chain, here))
-  return { PathID: pathId, IsPooled, IsRoutable, Gateways, ...(Instances && { Instances }) }
+  return {
+    PathID: pathId,
+    IsPooled,
+    IsRoutable,
+    Gateways,
+    ...(Instances && { Instances, ...(isDown && { IsDown: true }) }),
+  }
 }
 
 /**

@@ -146,6 +146,8 @@ const Rule: Struct<ruleset.IntentionRule> = struct('IntentionRule', {
 const LocalApp: Struct<ruleset.LocalApp> = struct('LocalApp', {
   Address: string,
   FallbackAddress: string,
+  SourceAddress: jsonOmitEmpty(wireOmitEmpty(string)),
+  AdvertisedAddress: jsonOmitEmpty(wireOmitEmpty(string)),
   Port: number,
   SocketPath: string,
   ConnectTimeoutMs: number,

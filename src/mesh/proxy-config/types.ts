@@ -219,6 +219,10 @@ export interface LocalApp {
   readonly Address: string
   /** The address to try if connections to `Address` are refused; empty for none. */
   readonly FallbackAddress: string
+  /** The address to connect from. */
+  readonly SourceAddress?: string
+  /** Set if the proxy must choose the source among its host's addresses, of which it prefers this one. */
+  readonly AdvertisedAddress?: string
   readonly Port: number
   /** The path of the application's Unix socket. If set, it is used instead of `Address` and `Port`. */
   readonly SocketPath: string
@@ -453,6 +457,8 @@ export interface RemoteTarget {
   readonly Gateways: readonly ResolvedEndpoint[]
   /** The healthy instances; unset if they are unknown. */
   readonly Instances?: readonly RemoteInstance[]
+  /** Set if the target's servers report that it has neither a healthy instance nor a terminating pod. */
+  readonly IsDown?: true
 }
 
 /** An instance behind mesh gateways, and the SNI that selects it. */

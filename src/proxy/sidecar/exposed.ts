@@ -14,7 +14,7 @@ import { listenOn, PendingConnections } from '#net'
 import { settleAllOrThrow } from '../apply-all.ts'
 import type { SidecarComponentDependencies } from './dependencies.ts'
 import { DEFAULT_MAX_INBOUND_CONNECTIONS, HANDSHAKE_LIMITS } from './inbound.ts'
-import { APP_UNREACHABLE_REPLY, appDestination } from './local-app.ts'
+import { APP_UNREACHABLE_REPLY, type AppAddress, appAddress, appDestination } from './local-app.ts'
 import { Http1Proxy, type L7ProxyContext } from './requests.ts'
 import { serveHttp2 } from './requests-http2.ts'
 
@@ -23,7 +23,7 @@ interface ExposedPort {
   readonly name: string
   readonly host: string
   readonly port: number
-  readonly app: { readonly host: string; readonly port: number }
+  readonly app: AppAddress
   readonly connectTimeoutMs: number
   readonly protocol: string
   readonly paths: ReadonlySet<string>
@@ -166,13 +166,13 @@ async function encrypted(socket: Socket, signal: AbortSignal): Promise<Socket> {
 function portsOf(proxyConfig: BuiltInSidecarConfig): ExposedPort[] {
   const { Public } = proxyConfig
   const host = Public.Address
-  const { Address, ConnectTimeoutMs: connectTimeoutMs } = Public.LocalApp
+  const { ConnectTimeoutMs: connectTimeoutMs } = Public.LocalApp
   const ports = new Map<string, ExposedPort>()
   for (const { Path, ListenerPort: port, LocalPathPort, Protocol: protocol, Callers: callers } of exposedPathsAndChecks(
     proxyConfig,
   )) {
     const key = `${port} ${LocalPathPort} ${protocol} ${callers}`
-    const app = { host: Address, port: LocalPathPort }
+    const app = appAddress({ ...Public.LocalApp, Port: LocalPathPort, SocketPath: '' })
     const name = `exposed_path_${Path}:${formatHostPort(host, port)}`
     const { paths = [], ...known } = ports.get(key) ?? { name, host, port, app, connectTimeoutMs, protocol, callers }
     ports.set(key, { ...known, paths: new Set([...paths, Path]) })

@@ -2,13 +2,13 @@
  * Connects to a sidecar's local application, on a port or a Unix socket.
  */
 import type { Socket } from 'node:net'
-import type { Clock } from '#base'
+import { type Clock, hostAddresses, ObjectIdentityMemo } from '#base'
 import { HeaderModifiers } from '#codec'
-import type { LocalApp } from '#mesh'
+import { type LocalApp, localSourceAddress } from '#mesh'
 import { type DialOptions, dialTcp, dialUnixSocket } from '#net'
 import { DESTINATION_DEFAULTS, type RequestDestination } from './destination.ts'
 
-export type AppAddress = { readonly host: string; readonly port: number } | { readonly socketPath: string }
+export type AppAddress = Pick<DialOptions, 'host' | 'port' | 'localAddress'> | { readonly socketPath: string }
 
 /** Timeouts for the application in milliseconds: for the complete response (0 for none), and for connecting. */
 export interface AppTimeouts {
@@ -19,9 +19,20 @@ export interface AppTimeouts {
 /** The response to a downstream client when the application is unreachable. */
 export const APP_UNREACHABLE_REPLY = { status: 502, text: 'the application is not responding' }
 
+/** Listing the host's addresses is too slow for each request. */
+const addresses = new ObjectIdentityMemo<AppAddress>()
+
 /** Returns the application's address from the proxy config. */
-export function appAddress({ Address, Port, SocketPath }: LocalApp): AppAddress {
-  return SocketPath === '' ? { host: Address, port: Port } : { socketPath: SocketPath }
+export function appAddress(app: LocalApp): AppAddress {
+  return addresses.get([app], () => {
+    const { Address, Port: port, SocketPath, AdvertisedAddress } = app
+    if (SocketPath !== '') return { socketPath: SocketPath }
+    const own = AdvertisedAddress ? hostAddresses() : []
+    const localAddress = localSourceAddress(app, { addresses: own, hasLoopbackRange: process.platform === 'linux' })
+    if (!localAddress) return { host: Address, port }
+    // The name could resolve to the other IP family.
+    return { host: Address === 'localhost' ? '127.0.0.1' : Address, port, localAddress }
+  })
 }
 
 /**

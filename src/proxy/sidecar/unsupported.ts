@@ -15,6 +15,7 @@ const SUPPORTED: ReadonlySet<string> = new Set([
   'bind_port',
   'local_connect_timeout_ms',
   'local_request_timeout_ms',
+  'local_source_address',
   'max_inbound_connections',
   'protocol',
 ])

@@ -17,6 +17,7 @@ import { networkFilterAccessLogs } from '../resources/access-logs.ts'
 import { upstreamTlsSocket } from '../resources/cluster.ts'
 import type { Cluster, Listener, Route } from '../resources/kinds.ts'
 import {
+  HOST_ADDRESSES_METADATA_KEY,
   IPV6_ONLY_METADATA_KEY,
   LINUX_METADATA_KEY,
   STABLE_LISTENERS_METADATA_KEY,
@@ -100,6 +101,8 @@ export interface BootstrapOptions {
   readonly linux?: string
   /** Whether Envoy's pod or host has no IPv4 address. */
   readonly ipv6Only?: boolean
+  /** The addresses of Envoy's pod or host, if they are known. */
+  readonly hostAddresses?: readonly string[]
 }
 
 /** Envoy's bootstrap message. */
@@ -117,6 +120,8 @@ const FLUSH_AFTER_RESET = {
   'envoy.reloadable_features.propagate_upstream_rst_through_tunneled_tcp_proxy': '0',
   'envoy.reloadable_features.propagate_downstream_rst_to_upstream': '0',
 }
+/** Keeps the list below the servers' limit for a value in the node metadata. */
+const MAX_HOST_ADDRESSES = 12
 const ADMIN_CLUSTER = 'self_admin'
 const METRICS_BACKEND_CLUSTER = 'prometheus_backend'
 const SERVICE_METRICS_CLUSTER = 'service_metrics'
@@ -148,6 +153,7 @@ export function buildBootstrap(options: BootstrapOptions): Bootstrap {
     ...shown.map(buildAdminPathListener),
     ...settings.messages('envoy_extra_static_listeners_json'),
   ]
+  const addresses = options.hostAddresses?.slice(0, MAX_HOST_ADDRESSES).join()
   const flush = settings.text('envoy_stats_flush_interval')
   const tracing = settings.message('envoy_tracing_json')
   return {
@@ -165,6 +171,7 @@ export function buildBootstrap(options: BootstrapOptions): Bootstrap {
         [STABLE_LISTENERS_METADATA_KEY]: 'true',
         ...(options.linux && { [LINUX_METADATA_KEY]: options.linux }),
         ...(options.ipv6Only && { [IPV6_ONLY_METADATA_KEY]: 'true' }),
+        ...(addresses && { [HOST_ADDRESSES_METADATA_KEY]: addresses }),
         ...(reports ? { [TRAFFIC_REPORTS_METADATA_KEY]: 'true' } : {}),
       },
     },

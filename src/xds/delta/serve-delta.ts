@@ -229,6 +229,7 @@ function statusOf(error: unknown) {
 class DeltaSession {
   readonly #dependencies: DeltaXdsDependencies
   readonly #name: RegisteredProxyRef
+  readonly #hostAddresses: readonly string[] | undefined
   readonly #envoy: EnvoyFeatures
   readonly #presence: StreamRegistration
   readonly #progress: ConfigProgress
@@ -270,6 +271,7 @@ class DeltaSession {
     this.#laneBudget = new LaneBudgetMonitor(dependencies, sharedOf(dependencies).warnings)
     this.#name = name
     this.#envoy = resolveEnvoyFeatures(node)
+    this.#hostAddresses = node.hostAddresses
     this.#stream.holdsListeners = this.#envoy.lanes
     this.#progress = dependencies.proxyConfigs.progressOf(name)
     const { version, unsupportedReason } = this.#envoy
@@ -378,7 +380,7 @@ class DeltaSession {
   #newRenderer(encoder: ResourceEncoder, isFallback: boolean): ProxyRenderer {
     const { defaults, telemetry: telemetryDefaults, metrics } = this.#dependencies
     return new ProxyRenderer(
-      { envoy: this.#envoy, defaults, telemetryDefaults, isFallback },
+      { envoy: this.#envoy, hostAddresses: this.#hostAddresses, defaults, telemetryDefaults, isFallback },
       { encoder, metrics, revoker: this.#revocation, stream: this.#stream },
     )
   }

@@ -5,13 +5,17 @@
  *
  * Source: Envoy's discovery.proto (DeltaDiscoveryRequest, DeltaDiscoveryResponse) and base.proto (Node).
  */
+
 import { BinaryReader, BinaryWriter, WireType } from '@bufbuild/protobuf/wire'
 import type { EnvoyBuild } from '#mesh'
+import { parsePodRules } from '../bootstrap/pod-rules.ts'
 import { typeUrlOf } from '../messages.ts'
 import { RESOURCE_KINDS, type ResourceKind } from '../resources/kinds.ts'
 import {
+  HOST_ADDRESSES_METADATA_KEY,
   IPV6_ONLY_METADATA_KEY,
   LINUX_METADATA_KEY,
+  POD_RULES_METADATA_KEY,
   STABLE_LISTENERS_METADATA_KEY,
 } from '../resources/render-context.ts'
 import { DENIAL_LOG_EXTENSIONS, TRAFFIC_REPORTS_METADATA_KEY } from '../traffic/protocol.ts'
@@ -24,6 +28,7 @@ export interface EnvoyNode extends EnvoyBuild {
   readonly id: string
   /** The catalog node name from Envoy's node metadata; empty if absent. */
   readonly nodeName: string
+  readonly hostAddresses?: readonly string[]
 }
 
 /** A decoded request. Envoy's `node` message stays undecoded, since that message is the same in every request. */
@@ -148,6 +153,8 @@ export function decodeEnvoyNode(bytes: Uint8Array): EnvoyNode {
   let reports = false
   let linux = ''
   let ipv6Only = false
+  let podRules = ''
+  let addresses = ''
   let stableListeners = false
   readFields(bytes, {
     1: (reader) => (id = nodeText(reader, 'the node ID')),
@@ -156,6 +163,8 @@ export function decodeEnvoyNode(bytes: Uint8Array): EnvoyNode {
       nodeName = structText(metadata, 'node_name')
       linux = structText(metadata, LINUX_METADATA_KEY)
       ipv6Only = structText(metadata, IPV6_ONLY_METADATA_KEY) === 'true'
+      podRules = structText(metadata, POD_RULES_METADATA_KEY)
+      addresses = structText(metadata, HOST_ADDRESSES_METADATA_KEY)
       stableListeners = structText(metadata, STABLE_LISTENERS_METADATA_KEY) === 'true'
       reports = structText(metadata, TRAFFIC_REPORTS_METADATA_KEY) === 'true'
     },
@@ -183,6 +192,8 @@ export function decodeEnvoyNode(bytes: Uint8Array): EnvoyNode {
     ...(reports ? { reports } : {}),
     ...(/^\d{1,3}\.\d{1,3}$/.test(linux) ? { linux } : {}),
     ...(ipv6Only ? { ipv6Only } : {}),
+    ...(podRules ? { podRules: parsePodRules(podRules) } : {}),
+    ...(addresses ? { hostAddresses: addresses.split(',') } : {}),
     ...(stableListeners ? { stableListeners } : {}),
   }
 }

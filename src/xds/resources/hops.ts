@@ -138,6 +138,11 @@ const TABLE = {
     isRevocable: true,
     manager: PROXIED,
   },
+  /** The last part of `application`, from the caller's IP. Conntrack would forget a silent, half-closed connection. */
+  applicationAsCaller: {
+    ...LOCAL,
+    server: { ...APPLICATION, keepalive: { keepalive_time: 30, keepalive_interval: 10, keepalive_probes: 6 } },
+  },
   /** From a client without mTLS to one path of the application. */
   exposedPath: { client: PUBLIC_CLIENT, server: APPLICATION, retriesSafeRequests: true, manager: PROXIED },
   /** From the kubelet or Prometheus to the application. Like the kubelet, Envoy opens a connection for each request. */

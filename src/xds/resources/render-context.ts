@@ -15,9 +15,15 @@ export const STABLE_LISTENERS_METADATA_KEY = 'hanse_stable_listeners'
 export const LINUX_METADATA_KEY = 'hanse_linux'
 /** The node metadata key with which a bootstrap sets `EnvoyBuild.ipv6Only`. */
 export const IPV6_ONLY_METADATA_KEY = 'hanse_ipv6_only'
+/** The node metadata key with which a bootstrap sets `EnvoyBuild.podRules`, separated by commas. */
+export const POD_RULES_METADATA_KEY = 'hanse_pod_rules'
+/** The node metadata key with which a bootstrap sets `RenderContext.hostAddresses`, separated by commas. */
+export const HOST_ADDRESSES_METADATA_KEY = 'hanse_host_addresses'
 
 export interface RenderContext {
   readonly envoy: EnvoyFeatures
+  /** Some addresses that Envoy can bind. Shared resources must not depend on them. */
+  readonly hostAddresses?: readonly string[] | undefined
   /** The server's generation of defaults. Unset means the oldest. */
   readonly defaults?: Defaults | undefined
   readonly messages: Pick<EnvoyMessageCodec, 'read' | 'patched'>

@@ -1,5 +1,5 @@
 /**
- * The Linux socket options with which Envoy detects a dead peer. Envoy passes their numbers to the kernel, and fails the
+ * Linux socket options, mostly to detect a dead peer. Envoy passes their numbers to the kernel, and fails the
  * connection or listener if the kernel does not know one. So an Envoy on an unknown system gets none.
  */
 
@@ -15,6 +15,15 @@ const TCP_KEEPINTVL = { level: 6, name: 5 }
 const TCP_KEEPCNT = { level: 6, name: 6 }
 const TCP_USER_TIMEOUT = { level: 6, name: 18 }
 const TCP_RTO_MAX_MS = { level: 6, name: 44 }
+const SO_PRIORITY = { level: 1, name: 12 }
+
+/** IP_BIND_ADDRESS_NO_PORT. Without it, each closed connection keeps a port of its source address for a minute. */
+export const LATE_PORT_OPTION: SocketOption = { level: 0, name: 24, int_value: 1 }
+/** SO_BINDTODEVICE with the value `lo`. */
+export const BIND_TO_LOOPBACK_OPTION: SocketOption = { level: 1, name: 25, buf_value: btoa('lo') }
+
+/** Marks a socket's packets for the pod's rules. */
+export const socketMark = (int_value: number): SocketOption => ({ ...SO_PRIORITY, int_value })
 
 /** With this cap on the backoff, the 15 retransmissions of `tcp_retries2` take about 22 s instead of 15 minutes. */
 const MAX_RETRANSMISSION_INTERVAL_MS = 1_500

@@ -9,6 +9,7 @@ import { encodeLanes } from '../delta/lane-versions.ts'
 import { EMPTY_TABLE, LayeredTable, type ResourceTable } from '../delta/resource-table.ts'
 import type { EncodedResources, Nack, ResourceFallbackPolicy } from '../delta/types.ts'
 import { listenerContextOf, type PipelineOptions, renderOwnResources, withoutOptionalExtensions } from '../pipeline.ts'
+import { Refusals } from '../refusals.ts'
 import { joinResources, type ResourceKind } from '../resources/kinds.ts'
 import { type CallerConfig, inboundConfigOf } from '../resources/sidecar-parts.ts'
 import { usesLanes } from '../revocation/lanes/lanes.ts'
@@ -19,7 +20,10 @@ import type { SharedHandover, SharingDependencies } from './encoded-part.ts'
 import { handoversOf, type OutboundTables, OutboundView } from './outbound-view.ts'
 
 /** The inputs that stay the same for the life of a stream. */
-export type RendererOptions = Pick<PipelineOptions, 'envoy' | 'defaults' | 'telemetryDefaults' | 'isFallback'>
+export type RendererOptions = Pick<
+  PipelineOptions,
+  'envoy' | 'hostAddresses' | 'defaults' | 'telemetryDefaults' | 'isFallback'
+>
 
 /** The server's encoder, and the state of the Envoy. */
 export interface RendererDependencies extends SharingDependencies {
@@ -38,6 +42,8 @@ export interface RenderedConfig {
 export class ProxyRenderer {
   readonly #options: RendererOptions
   readonly #dependencies: RendererDependencies
+  readonly #refusals = new Refusals()
+  #refusalEndpoints = EMPTY_TABLE
   #config: ProxyConfig | undefined
   #view: OutboundView | undefined
   #outbound: OutboundTables | undefined
@@ -78,7 +84,7 @@ export class ProxyRenderer {
         this.#outbound?.clusters.forListeners.key === outbound?.clusters.forListeners.key) &&
       (!this.#outbound || isDeepStrictEqual(handoversOf(this.#outbound), handovers))
     const own = (isOwnValid && this.#own) || this.#renderOwn(config, handovers, policy)
-    this.#resources = this.#layered(outbound, own.resources)
+    this.#resources = this.#layered(outbound, this.#withRefusals(config, own.resources))
     this.#config = config
     this.#view = view
     this.#outbound = outbound
@@ -121,6 +127,18 @@ export class ProxyRenderer {
     const clusters = all.clusters.filter(({ name = '' }) => !lanes.has(name))
     const encoded = encoder.encode({ ...all, clusters }, this.#resources, onProblem, policy)
     return { resources: { ...encoded, clusters: new Map([...encoded.clusters, ...lanes]) }, problems }
+  }
+
+  /** Adds the refused addresses, which change with the endpoints of upstreams, without rendering anything else. */
+  #withRefusals(config: ProxyConfig, own: EncodedResources): EncodedResources {
+    if (!this.#options.envoy.refusesUnavailable) return own
+    const { encoder, metrics } = this.#dependencies
+    const changed = this.#refusals.update(config)?.map((each) => encoder.encodeOne('endpoints', each))
+    if (changed) this.#refusalEndpoints = new Map(changed.map((each) => [each.name, each]))
+    if (changed && this.#refusals.isOverLimit)
+      metrics?.count('hanse.catalog.limit_reached', 1, { limit: 'refused_addresses' })
+    const added = this.#refusalEndpoints
+    return { ...own, endpoints: own.endpoints.size === 0 ? added : new Map([...own.endpoints, ...added]) }
   }
 
   /** The bottom layer has only shared resources, even if there are none (delta/reference-tables.ts). */

@@ -34,6 +34,7 @@ import { LOCAL_APP_CLUSTER, localAppAtPort, localAppCluster } from './local-clus
 import { rateLimitFilter, withRateLimits } from './rate-limits.ts'
 
 const PUBLIC_LISTENER = 'public_listener'
+export const PERMISSIVE_STAT_PREFIX = 'permissive_public_listener'
 /**
  * Extracts the downstream service's SPIFFE ID from the XFCC header that Envoy adds, so that logs and filters can use
  * the ID's components.
@@ -74,7 +75,7 @@ const selectedChains = (proxyConfig: SidecarConfig, ports: readonly InboundPort[
 })
 
 const plaintextChain = (port: InboundPort): FilterChain => ({
-  filters: [tcpProxyFilter('application', 'permissive_public_listener', { cluster: inboundPortClusterName(port) })],
+  filters: [tcpProxyFilter('application', PERMISSIVE_STAT_PREFIX, { cluster: inboundPortClusterName(port) })],
 })
 
 /** The filter chain for mTLS connections to one port. */

@@ -12,14 +12,19 @@ import {
   type TransparentProxyUpstream,
   withVirtualIpv6,
 } from '#mesh'
-import { packAny } from '../../messages.ts'
 import { buildCluster } from '../cluster.ts'
 import { isDualStack } from '../dual-stack.ts'
 import { CLOSE_CONNECTION_FILTER, tcpProxyFilter } from '../http-manager.ts'
-import type { Cluster, Filter, FilterChain, Listener } from '../kinds.ts'
+import type { Cluster, FilterChain, Listener } from '../kinds.ts'
 import type { ClusterSettings, OutboundConfig, UpstreamSet } from '../sidecar-parts.ts'
 import { upstreamMtlsSocket } from '../tls/tls.ts'
-import { buildEnvoyAddress, hostRange, ORIGINAL_DST_FILTER, PASSTHROUGH_CLUSTER } from '../values.ts'
+import {
+  buildEnvoyAddress,
+  hostRange,
+  ORIGINAL_DST_FILTER,
+  originalDstOverride,
+  PASSTHROUGH_CLUSTER,
+} from '../values.ts'
 import {
   buildOriginalDstChainMatcher,
   type FilterChainsWithMatcher,
@@ -129,19 +134,6 @@ const withIpv6VirtualIps = (chain: FilterChainWithAddresses): FilterChainWithAdd
   addressPorts: chain.addressPorts.flatMap((each) =>
     withVirtualIpv6(each.Address).map((Address) => ({ ...each, Address })),
   ),
-})
-
-/** Makes an ORIGINAL_DST cluster connect to another address than the application dialed. */
-const originalDstOverride = (inline_string: string): Filter => ({
-  name: 'envoy.filters.network.set_filter_state',
-  typed_config: packAny('envoy.extensions.filters.network.set_filter_state.v3.Config', {
-    on_new_connection: [
-      {
-        object_key: 'envoy.network.transport_socket.original_dst_address',
-        format_string: { text_format_source: { inline_string } },
-      },
-    ],
-  }),
 })
 
 /**

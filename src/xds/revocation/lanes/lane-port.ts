@@ -1,15 +1,16 @@
 /**
  * The two ends of one inbound port's lanes: the entry cluster that the public filter chain uses, and the destination.
  *
- * A lane connects to a sidecar's application directly. A destination with load balancing, TLS or health checks must
- * remain one cluster, so its lanes join again in a second internal listener, the exit.
+ * A lane connects to a sidecar's application directly, or through caller-ip.ts. A destination with load balancing, TLS
+ * or health checks must remain one cluster, so its lanes join again in a second internal listener, the exit.
  */
+import { CALLER_IP_EXIT, exitMetadata, portAtPodIP } from '../../caller-ip.ts'
 import { packAny } from '../../messages.ts'
 import { buildCluster, inlineEndpoints } from '../../resources/cluster.ts'
 import { withServerSettings } from '../../resources/hop-clusters.ts'
 import { httpConnectionManager, tcpProxyFilter } from '../../resources/http-manager.ts'
 import type { Cluster, Filter, Listener, Route, RouteConfiguration, TransportSocket } from '../../resources/kinds.ts'
-import { NO_TIMEOUTS } from '../../resources/values.ts'
+import { INTERNAL_BUFFERS, NO_TIMEOUTS } from '../../resources/values.ts'
 import type { EnforcingConfig } from '../enforcing-config.ts'
 import { PLAINTEXT_SOCKET, withRevocationCheck } from '../health-checks.ts'
 import { digest } from './grants.ts'
@@ -34,8 +35,6 @@ export interface LanePort {
 export const LANE_STATS = 'lanes'
 /** Whether a listener selects lanes, and so decides which callers are admitted. */
 export const isLaneListener = ({ stat_prefix }: Listener): boolean => stat_prefix === LANE_STATS
-/** The public filter chain already buffers for a slow reader. With Envoy's default, a lane would add megabytes. */
-export const LANE_BUFFERS = { per_connection_buffer_limit_bytes: 65_536 }
 /**
  * Under a wildcard, most lanes are those of namespaces that never call, so their checks decide Envoy's idle CPU use.
  * Recovery stays fast: a starting Envoy's first check fails, and only a healthy lane can be closed.
@@ -72,12 +71,31 @@ const atListener = (server_listener_name: string) => [{ address: { envoy_interna
 const pick = (cluster: Cluster, ...fields: readonly (keyof Cluster)[]): Cluster =>
   Object.fromEntries(fields.flatMap((field) => (field in cluster ? [[field, cluster[field]]] : [])))
 
+/** The fields of a lane's cluster that connects to this port of the application from the caller's IP. */
+const asCaller = (port: number): Cluster => ({
+  load_assignment: inlineEndpoints(LANE_STATS, atListener(CALLER_IP_EXIT)),
+  metadata: { ...FEW_STATISTICS, filter_metadata: exitMetadata(port) },
+  transport_socket: {
+    ...INTERNAL_SOCKET,
+    typed_config: {
+      ...INTERNAL_SOCKET.typed_config!,
+      passthrough_metadata: [{ kind: { cluster: {} }, name: CALLER_IP_EXIT }],
+    },
+  },
+})
+
 /**
  * Describes the lanes in front of a cluster.
  *
  * @param route - the route to the cluster; undefined for an L4 port
  */
-export function lanePort(config: EnforcingConfig, service: string, destination: Cluster, route?: Route): LanePort {
+export function lanePort(
+  config: EnforcingConfig,
+  service: string,
+  destination: Cluster,
+  route?: Route,
+  preservesCallerIP = false,
+): LanePort {
   const { name: cluster = '', load_assignment, transport_socket } = destination
   const isL7 = route !== undefined
   const name = `lanes:${isL7 ? 'http' : 'tcp'}:${cluster}`
@@ -98,7 +116,9 @@ export function lanePort(config: EnforcingConfig, service: string, destination: 
     ...pick(destination, 'connect_timeout', ...SOCKET_FIELDS),
     load_assignment: inlineEndpoints(LANE_STATS, [endpoints[0]?.endpoint ?? {}]),
   }
-  const template = withRevocationCheck(config, { ...lane, ...LANE_BUFFERS, ...connecting, metadata: FEW_STATISTICS })
+  const podPort = isDirect && preservesCallerIP && portAtPodIP(destination)
+  const target = podPort ? asCaller(podPort) : { ...connecting, metadata: FEW_STATISTICS }
+  const template = withRevocationCheck(config, { ...lane, ...INTERNAL_BUFFERS, ...target })
   const port = { name, service, isL7, cluster, template, backend: digest([template, NAMESPACE_CHECK]) }
   if (!isDirect) return { ...port, entry, exit: exitOf(exitName, cluster, route) }
   // The entry takes the place of the application's cluster, with its limits, HTTP settings and statistics.

@@ -10,11 +10,12 @@ import { selectFilterChainAction } from '../../resources/connection-matchers.ts'
 import { tcpProxyFilter } from '../../resources/http-manager.ts'
 import { CLOSE_CONNECTION_CHAIN } from '../../resources/inbound/inbound-selection.ts'
 import type { Cluster, Listener, ProxyResources } from '../../resources/kinds.ts'
+import { INTERNAL_BUFFERS } from '../../resources/values.ts'
 import { revocationHealthCheck } from '../health-checks.ts'
 import type { CallerTable } from './caller-table.ts'
 import { OTHERS } from './grants.ts'
 import type { Lane } from './lane.ts'
-import { LANE_BUFFERS, LANE_STATS, type LanePort, NAMESPACE_CHECK, removedPortExit } from './lane-port.ts'
+import { LANE_STATS, type LanePort, NAMESPACE_CHECK, removedPortExit } from './lane-port.ts'
 import type { LaneLedger, RoutedPort } from './ledger.ts'
 import { CALLER_STATE_KEY } from './public-chains.ts'
 
@@ -81,7 +82,7 @@ function selectingListener(name: string, lanes: readonly Lane[], routes: CallerT
     name,
     stat_prefix: LANE_STATS,
     internal_listener: {},
-    ...LANE_BUFFERS,
+    ...INTERNAL_BUFFERS,
     filter_chains: [...chains, CLOSE_CONNECTION_CHAIN],
     filter_chain_matcher: {
       matcher_list: { matchers: rows.flatMap(([datacenter, row]) => matchersOf(datacenter, row)) },

@@ -27,7 +27,7 @@ import { healthCheckListener, healthCheckRoutes } from '../health-checks.ts'
 import { type LanePort, lanePort, routeIntoLanes } from './lane-port.ts'
 import { laneResources } from './lane-resources.ts'
 import { LaneLedger, type ServicePolicy } from './ledger.ts'
-import { constantHttpChain, constantTcpChain } from './public-chains.ts'
+import { constantHttpChain, constantTcpChain, storingCaller } from './public-chains.ts'
 
 /**
  * Whether a proxy gets lanes. An escape-hatch listener may route anywhere, and an escape-hatch cluster may need the
@@ -59,6 +59,7 @@ const heirsOf = (config: ProxyConfig): ReadonlyMap<string, string> =>
   new Map(portAliasesOf(config).map(([port, alias]) => [inboundPortClusterName(port), inboundPolicyOf(alias).name]))
 
 interface LaneContext {
+  readonly envoy: EnvoyFeatures
   /** The lanes that the Envoy already has. The fallback after a NACK only reads them. */
   readonly lanes?: LaneLedger | undefined
   readonly isFallback?: boolean
@@ -68,7 +69,7 @@ interface LaneContext {
 export function withLanes(config: ProxyConfig, resources: ProxyResources, context: LaneContext): ProxyResources {
   if (!enforcesIntentions(config)) return resources
   const policies = policiesOf(config)
-  const { ports, redirected } = redirect(config, resources, [...policies.keys()])
+  const { ports, redirected } = redirect(config, resources, [...policies.keys()], context.envoy)
   const ledger = context.lanes ?? new LaneLedger()
   if (!context.lanes || !context.isFallback) {
     const datacenter = config.Datacenter.toLowerCase()
@@ -88,7 +89,12 @@ export function withLanes(config: ProxyConfig, resources: ProxyResources, contex
 }
 
 /** Points the public filter chains and their routes at entry clusters, and returns the ports that they need. */
-function redirect(config: EnforcingConfig, resources: ProxyResources, services: readonly string[]) {
+function redirect(
+  config: EnforcingConfig,
+  resources: ProxyResources,
+  services: readonly string[],
+  { preservesCallerIP }: EnvoyFeatures,
+) {
   const serviceByLeaf = new Map(services.map((service) => [leafSecretName(service), service]))
   const clusters = new Map(resources.clusters.map((each) => [each.name, each]))
   const ports = new Map<string, LanePort>()
@@ -99,7 +105,7 @@ function redirect(config: EnforcingConfig, resources: ProxyResources, services: 
     const cluster = name === undefined ? undefined : clusters.get(name)
     // The Lambda filter needs its own cluster, and has no streams to close.
     if (!cluster || cluster.metadata?.filter_metadata?.['com.amazonaws.lambda']) return undefined
-    const port = lanePort(config, service, cluster, route)
+    const port = lanePort(config, service, cluster, route, preservesCallerIP)
     ports.set(port.name, port)
     return port
   }
@@ -112,14 +118,14 @@ function redirect(config: EnforcingConfig, resources: ProxyResources, services: 
     const rds = connectionManagerOf(terminal)?.rds
     if (rds) {
       serviceByRoutes.set(rds.route_config_name, service)
-      return constantHttpChain(chain)
+      return storingCaller(constantHttpChain(chain), preservesCallerIP)
     }
     const port = portOf(service, String(terminal.typed_config?.['cluster']))
     if (!port) return chain
     const moved = constantTcpChain(chain, service, port.name, resources.secrets)
     secrets.push(...moved.secrets)
     extensionConfigs.push(...moved.extensionConfigs)
-    return moved.chain
+    return storingCaller(moved.chain, preservesCallerIP)
   }
   const isPublic = (name = '') => config.Kind !== 'connect-proxy' || name === config.Services[0].Public.Name
   const listeners = resources.listeners.map((each) => (isPublic(each.name) ? mapFilterChains(each, constant) : each))

@@ -2,6 +2,7 @@
  * Takes the intentions out of a public filter chain, so that they can change without draining it. HTTP policies are
  * only in RDS, the network RBAC filter is in ECDS, and the handshake's SAN matchers are in SDS.
  */
+import { CALLER_IP_STATE } from '../../caller-ip.ts'
 import { packAny } from '../../messages.ts'
 import { httpRbacFilter, NETWORK_RBAC_STAT_PREFIX } from '../../resources/authorization/intentions.ts'
 import { intentionLuaFilter } from '../../resources/authorization/request-reader.ts'
@@ -16,7 +17,7 @@ export const CALLER_STATE_KEY = 'hanse.lane_caller'
 /** How much the TCP proxy buffers before it stops reading, while it waits for its lane. */
 const EARLY_DATA_BYTES = 16_384
 
-const STORE_CALLER: Filter = {
+const callerFilter = (...more: readonly (typeof CALLER_IP_STATE)[]): Filter => ({
   name: 'hanse_lane_caller',
   typed_config: packAny('envoy.extensions.filters.network.set_filter_state.v3.Config', {
     on_downstream_tls_handshake: [
@@ -27,9 +28,16 @@ const STORE_CALLER: Filter = {
         format_string: { text_format_source: { inline_string: '%DOWNSTREAM_PEER_URI_SAN%' } },
         shared_with_upstream: 'ONCE',
       },
+      ...more,
     ],
   }),
-}
+})
+
+/** Makes a public filter chain pass the caller's identity to the lanes, and optionally its IP. */
+export const storingCaller = (chain: FilterChain, withIP: boolean): FilterChain => ({
+  ...chain,
+  filters: [withIP ? callerFilter(CALLER_IP_STATE) : callerFilter(), ...(chain.filters ?? [])],
+})
 
 /** These filters deny every request, unless the route table overrides them (route-rbac.ts). */
 const DENY_ALL = [
@@ -54,7 +62,7 @@ export function constantHttpChain(chain: FilterChain): FilterChain {
     ...loggingApplication(manager),
     http_filters: (manager.http_filters ?? []).map((own) => DENY_ALL.find(({ name }) => name === own.name) ?? own),
   }))
-  return { ...chain, filters: [STORE_CALLER, ...filters] }
+  return { ...chain, filters }
 }
 
 /**
@@ -90,7 +98,7 @@ export function constantTcpChain(chain: FilterChain, service: string, cluster: s
     },
   })
   return {
-    chain: { ...chain, filters: [STORE_CALLER, ...filters], transport_socket },
+    chain: { ...chain, filters, transport_socket },
     extensionConfigs,
     secrets: trusted ? [{ name, validation_context }] : [],
   }

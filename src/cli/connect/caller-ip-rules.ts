@@ -1,0 +1,41 @@
+/**
+ * Renders the nftables rules with which an application sees its callers' addresses. Envoy dials the caller's IP at the
+ * application's port, and the rules turn that into a connection from the caller's IP to the pod.
+ * See docs/decisions/0039-transparency.md.
+ */
+import { isIPv6 } from 'node:net'
+import { CALLER_IP_SOURCES, SOCKET_MARKS } from '#base'
+import { replacingTable } from './redirect-rules.ts'
+
+/** Renders the input for `nft -f -`, with a table for each IP family of the pod. */
+export const renderCallerIpRules = (proxyUser: string, podIPs: readonly string[]): string =>
+  podIPs.map((podIP) => tableOf(proxyUser, podIP)).join('')
+
+/**
+ * The application's socket has the caller's real address. If conntrack forgets the connection, only the chain `guard`
+ * keeps the application's replies from going there in plaintext. It leaves the ports alone that Envoy never dialed.
+ */
+function tableOf(proxyUser: string, podIP: string): string {
+  const family = isIPv6(podIP) ? 'ip6' : 'ip'
+  const marked = `meta skuid ${proxyUser} meta priority 0:${SOCKET_MARKS.callerIP} ${family} saddr ${CALLER_IP_SOURCES[family]}`
+  return replacingTable(
+    `${family} hanse_caller_ip`,
+    `  set ports { type inet_service; flags dynamic; size 65536; }
+  chain destination {
+    type nat hook output priority -110; policy accept;
+    ${marked} add @ports { tcp dport } dnat to ${podIP}
+  }
+  chain source {
+    type nat hook postrouting priority 90; policy accept;
+    ${marked} snat to ct original ${family} daddr
+  }
+  chain guard {
+    type filter hook output priority 0; policy accept;
+    ct state established,related accept
+    oifname "lo" accept
+    tcp sport @ports tcp flags & (syn | rst) == 0 ct state new reject with tcp reset
+    tcp sport @ports tcp flags & (ack | rst) == ack drop
+    ${family} saddr ${CALLER_IP_SOURCES[family]} ct state invalid drop
+  }`,
+  )
+}

@@ -1,0 +1,115 @@
+/**
+ * Dual-stack pods in network namespaces, without Kubernetes. The real init command writes their bootstraps and rules.
+ * Envoy runs as user 0 without capabilities, and applications as `nobody`.
+ */
+import assert from 'node:assert/strict'
+import { SIDECAR_PORTS } from '#base'
+import { POD_MANAGED_BY_META_VALUE } from '#mesh'
+import { ENVOY } from '../support/envoy.ts'
+import { eventually } from '../support/eventually.ts'
+import { Programs } from '../support/programs.ts'
+import { DEV_AGENT } from '../support/server-defaults.ts'
+import { Machine, makeNetwork } from './machine.ts'
+import { removeLeftBehind, removeNamespaces } from './namespaces.ts'
+
+/** The address of the server's machine, which has no sidecar. */
+export const OUTSIDE = '10.1.0.5'
+export const API = `${OUTSIDE}:8500`
+export const AS_APPLICATION = 'setpriv --reuid nobody'
+
+export interface PodOptions {
+  /** The identity in the namespace `team`. Defaults to the pod's name. */
+  readonly service?: string
+  /** The protocol of each port. The lowest is the main port. */
+  readonly ports?: Readonly<Record<number, string>>
+  readonly proxy?: object
+  readonly config?: object
+  readonly preservesCallerIP?: boolean
+  /** A command that runs before the init command. */
+  readonly prepare?: string
+}
+
+export interface Pod {
+  readonly machine: Machine
+  readonly ip: string
+  readonly ipv6: string
+  setReady(isReady: boolean): Promise<unknown>
+}
+
+export class PodNetwork {
+  readonly #programs = new Programs()
+  readonly #names = ['net', 'outside']
+  outside!: Machine
+
+  async start(): Promise<void> {
+    removeLeftBehind()
+    makeNetwork()
+    this.outside = await Machine.start('outside', [`${OUTSIDE}/24`, 'fd00::5/64 nodad'], this.#programs)
+    await this.outside.start(`${DEV_AGENT} -client ${OUTSIDE} -bind ${OUTSIDE}`)
+    await eventually('the CA is ready', async () =>
+      assert.match(await this.outside.run(`curl -sS ${API}/v1/agent/connect/ca/roots`), /BEGIN CERTIFICATE/),
+    )
+  }
+
+  async stop(): Promise<void> {
+    await this.#programs.stop()
+    removeNamespaces(this.#names)
+  }
+
+  put(path: string, body: object): Promise<string> {
+    return this.outside.run(`curl -sS --fail-with-body ${API}${path} -X PUT -d '${JSON.stringify(body)}'`)
+  }
+
+  /** Publishes a Service whose ports have the same numbers as those of its pods. */
+  publish(Name: string, ClusterIPs: readonly string[], ports: Readonly<Record<number, string>>): Promise<string> {
+    const record = { ID: Name, Namespace: 'team', Name, Service: `team_${Name}`, AppliesToVirtualIPs: true }
+    return this.put('/v1/internal/kubernetes-services', { Put: [{ ...record, ClusterIPs, Ports: portsOf(ports) }] })
+  }
+
+  async addPod(name: string, options: PodOptions = {}): Promise<Pod> {
+    const { service = name, ports = {}, proxy, config, preservesCallerIP = true, prepare = 'true' } = options
+    const number = 10 + this.#names.push(name)
+    const [ip, ipv6] = [`10.1.0.${number}`, `fd00::${number}`]
+    const machine = await Machine.start(name, [`${ip}/24`, `${ipv6}/64 nodad`], this.#programs)
+    const Service = {
+      ...{ Kind: 'connect-proxy', ID: name, Service: `team_${service}-proxy`, Address: ip, Port: SIDECAR_PORTS.public },
+      TaggedAddresses: { dual_stack: { Address: ipv6 } },
+      Meta: { 'k8s-namespace': 'team', 'managed-by': POD_MANAGED_BY_META_VALUE, 'pod-uid': name, 'pod-name': name },
+      Proxy: {
+        ...{ DestinationServiceName: `team_${service}`, Mode: 'transparent', LocalServiceAddress: ip },
+        ...{ LocalServicePort: portsOf(ports)[0]?.Port, LocalServicePorts: portsOf(ports), ...proxy },
+        Config: {
+          additional_proxy_ids: [],
+          fixed_identity: true,
+          shared_intentions: true,
+          dual_stack: true,
+          ...config,
+        },
+      },
+    }
+    const setReady = (isReady: boolean) => {
+      const Check = { CheckID: name, Name: name, ServiceID: name, Status: isReady ? 'passing' : 'critical' }
+      return this.put('/v1/catalog/register', { Node: 'node-virtual', Address: '10.1.0.1', Service, Check })
+    }
+    await setReady(true)
+    await machine.run(
+      `ip route add default dev eth0 && ip -6 route add default dev eth0 && touch message && ${prepare}`,
+    )
+    await machine.run('echo 1 >/proc/sys/net/ipv4/conf/all/rp_filter')
+    const rules = `-ipv6 -syn-filter -refuse-unavailable ${preservesCallerIP ? `-preserve-caller-ip ${ip},${ipv6}` : ''}`
+    await machine.run(
+      `hanse k8s pod-init -pod team/${name} -node node -namespaced -folder . -termination-log message -http-addr ${API} -grpc-addr ${OUTSIDE}:8502 -proxy-uid 0 ${rules}`,
+    )
+    await machine.start(
+      `echo $BASHPID >envoy.pid; exec setpriv --bounding-set -all ${ENVOY} -c envoy-bootstrap.json --concurrency 1 --disable-hot-restart`,
+    )
+    await eventually('Envoy is ready', () => machine.run(`curl -sS --fail 127.0.0.1:${SIDECAR_PORTS.ready}/ready`))
+    return { machine, ip, ipv6, setReady }
+  }
+}
+
+const portsOf = (ports: Readonly<Record<number, string>>) =>
+  Object.entries(ports).map(([port, Protocol], at) => ({
+    ...{ Name: `p${port}`, Port: Number(port) },
+    ...{ Protocol, Default: at === 0 },
+  }))
