@@ -39,6 +39,7 @@ import {
   type UpstreamContext,
   type UpstreamQuery,
   type UpstreamWithClusters,
+  type VacantService,
 } from '#mesh'
 import type { StoredRoots } from '#state'
 import { LeafCertWatch } from './leaf-watch.ts'
@@ -47,6 +48,7 @@ import { type Builder, type Shareable, SharedBuildRef } from './shared-build.ts'
 import { ImplicitUpstreamsWatch } from './transparent-watch.ts'
 import type { UpstreamSet } from './upstream-set.ts'
 import { UpstreamWatch } from './upstream-watch.ts'
+import { VacantServicesWatch } from './vacant-services.ts'
 import type { WatchFactory } from './watch-factory.ts'
 import { contentKey, Memo, type StateWatch } from './watches.ts'
 
@@ -84,6 +86,7 @@ export interface SharedSidecarSnapshot extends Shareable {
   readonly upstreams: readonly UpstreamWithClusters[]
   /** Set in transparent proxy mode. */
   readonly set: UpstreamSet | undefined
+  readonly vacant: readonly VacantService[] | undefined
 }
 
 /**
@@ -131,6 +134,7 @@ class SharedSidecarInputs implements Builder<SharedSidecarSnapshot> {
   readonly #upstreams: UpstreamWatch | undefined
   readonly #routes: ServiceRoutesWatch | undefined
   #transparent: ImplicitUpstreamsWatch | undefined
+  readonly #vacant: VacantServicesWatch | undefined
   readonly #leafs: LeafCertWatch
 
   /** @param proxy - the registration fields that the group shares: its service and upstreams */
@@ -146,6 +150,8 @@ class SharedSidecarInputs implements Builder<SharedSidecarSnapshot> {
       this.#upstreams = new UpstreamWatch(factory)
       this.#routes = new ServiceRoutesWatch(factory)
     }
+    if (proxy.Meta?.[POD_UID_META_KEY] !== undefined && proxy.Proxy.Mode === 'transparent')
+      this.#vacant = new VacantServicesWatch(factory, proxy.Proxy.DestinationServiceName, sidecarPodNamespace(proxy))
     this.#leafs = new LeafCertWatch(factory)
   }
 
@@ -200,6 +206,7 @@ class SharedSidecarInputs implements Builder<SharedSidecarSnapshot> {
       serviceInputs,
       upstreams,
       set,
+      vacant: this.#vacant?.get(),
       needsToken: parts.some((part) => part?.needsToken),
     }
   }
@@ -207,7 +214,8 @@ class SharedSidecarInputs implements Builder<SharedSidecarSnapshot> {
   /** Stops all watches. */
   end(): void {
     const tables = [this.#caRoots, this.#defaults, this.#intentions, this.#jwtProviders, this.#mesh]
-    for (const part of [...tables, this.#upstreams, this.#transparent, this.#routes, this.#leafs]) part?.end()
+    for (const part of [...tables, this.#upstreams, this.#transparent, this.#routes, this.#vacant, this.#leafs])
+      part?.end()
   }
 
   #transparentWatch(context: UpstreamContext): ImplicitUpstreamsWatch | undefined {

@@ -101,7 +101,7 @@ export class SidecarWatch {
     // Again after the waits. Otherwise, a deny that has moved from the identity to a Service would be missing from both.
     const additional = await this.#additional?.get(listed)
     const serviceProtocol = this.#protocolOf(proxy)
-    const { serviceInputs, set } = shared
+    const { serviceInputs, set, vacant } = shared
     this.#chargeForListener(set?.rules, set?.dialsPods)
     const context = { datacenter, trustDomain: serviceInputs.trustDomain, proxy, defaults: serviceInputs.defaults }
     const checks = this.#checksOf(context, node.Node)
@@ -142,7 +142,8 @@ export class SidecarWatch {
     const Transparent = this.#transparent.get([outbound, proxy, node], () =>
       outbound ? withoutOwnAddresses(outbound, node, proxy) : NO_TRANSPARENT_PROXY,
     )
-    return { ...rules, Transparent, Clusters: rankEndpointsByLocality(unranked, place) }
+    const Clusters = rankEndpointsByLocality(unranked, place)
+    return { ...rules, Transparent, Clusters, ...(vacant?.[0] && { Vacant: vacant }) }
   }
 
   /** Stops all watches. */

@@ -61,8 +61,13 @@ export class PodNetwork {
   }
 
   /** Publishes a Service whose ports have the same numbers as those of its pods. */
-  publish(Name: string, ClusterIPs: readonly string[], ports: Readonly<Record<number, string>>): Promise<string> {
-    const record = { ID: Name, Namespace: 'team', Name, Service: `team_${Name}`, AppliesToVirtualIPs: true }
+  publish(
+    Name: string,
+    ClusterIPs: readonly string[],
+    ports: Readonly<Record<number, string>>,
+    more = {},
+  ): Promise<string> {
+    const record = { ID: Name, Namespace: 'team', Name, Service: `team_${Name}`, AppliesToVirtualIPs: true, ...more }
     return this.put('/v1/internal/kubernetes-services', { Put: [{ ...record, ClusterIPs, Ports: portsOf(ports) }] })
   }
 

@@ -49,7 +49,7 @@ async function openStream(from: Pod, port: number) {
 before(async () => {
   await network.start()
   await network.publish('db', [DB], PORTS)
-  await network.publish('down', [DOWN, DOWN_IPV6], PORTS)
+  await network.publish('down', [DOWN, DOWN_IPV6], PORTS, { IsVacant: true })
   await network.put('/v1/config', { Kind: 'mesh', AllowEnablingPermissiveMutualTLS: true })
   await decide('allow')
   db = await network.addPod('db', { ports: PORTS })

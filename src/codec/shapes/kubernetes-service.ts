@@ -72,6 +72,8 @@ export const KubernetesService = struct('KubernetesService', {
   SharesPartlyWith: jsonOmitEmpty(wireOmitEmpty(list(string))),
   /** The Service's `trafficDistribution`; empty unless zone-aware routing is enabled. */
   TrafficDistribution: jsonOmitEmpty(wireOmitEmpty(string)),
+  /** Whether the Service has no pods, or only its first pods in the mesh, none of which is ready yet. */
+  IsVacant: jsonOmitEmpty(wireOmitEmpty(bool)),
 })
 export type KubernetesService = ReturnType<typeof KubernetesService.of>
 

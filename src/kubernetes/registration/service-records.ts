@@ -83,9 +83,18 @@ export function planServiceRecords(service: TrimmedKubeService, context: Service
         if (each.service.metadata.name === name) members.push({ ...each, pod, instance })
     }
   }
-  const hasOutside = [...context.slices].some(({ endpoints }) =>
-    endpoints?.some(({ addresses, conditions }) => conditions?.ready !== false && !inMesh.has(addresses[0] ?? '')),
+  const endpoints = [...context.slices].flatMap((slice) => slice.endpoints ?? [])
+  const hasOutside = endpoints.some(
+    ({ addresses, conditions }) => conditions?.ready !== false && !inMesh.has(addresses[0] ?? ''),
   )
+  // It outlasts the arrival of the first pods, because the Service takes a moment to become its callers' upstream.
+  const isStarting = () =>
+    context.before.some(({ IsVacant }) => IsVacant) &&
+    !hasReady(members) &&
+    endpoints.every(({ addresses, conditions }) => conditions?.ready === false && inMesh.has(addresses[0] ?? ''))
+  const isVacant =
+    resolveWorkloadOptions(context.settings).refusesUnavailableServices &&
+    (members.length + endpoints.length === 0 || isStarting())
   const isServedOutside = hasOutside && !hasReady(members)
   const qualified = members.filter(({ isFlat }) => !isFlat)
   const allFlat = members.filter(({ isFlat }) => isFlat)
@@ -104,6 +113,7 @@ export function planServiceRecords(service: TrimmedKubeService, context: Service
     KubernetesService.of({
       ...{ ID: namespacedNameOf(service) + (isFlat ? '/flat' : ''), Namespace: namespace, Name: name, Service },
       ClusterIPs: isFlat === isFlatOwner ? addresses : [],
+      IsVacant: isVacant && isFlat === isFlatOwner && addresses.length > 0,
       DialedDirectly: own.some(({ isDialedDirectly }) => isDialedDirectly),
       ...(!isFlat && servicesSharingIntentions(Service, context.plans)),
       SessionAffinity: sessionAffinity === 'ClientIP',

@@ -64,6 +64,14 @@ export interface SidecarConfig extends CommonMtlsProxyConfig {
   readonly Upstreams: readonly ResolvedUpstream[]
   /** The clusters of all upstreams, deduplicated and sorted by name. */
   readonly Clusters: readonly ResolvedCluster[]
+  /** The Services without pods that a pod might dial, whether or not they are upstreams. Omitted if empty. Envoy only. */
+  readonly Vacant?: readonly VacantService[] | undefined
+}
+
+/** A Kubernetes Service without pods. */
+export interface VacantService {
+  readonly Service: string
+  readonly ClusterIPs: readonly string[]
 }
 
 /** A service whose inbound traffic a sidecar serves. */

@@ -3,17 +3,25 @@
  * as available. Pure.
  */
 import { isIP } from 'node:net'
-import { intentionNamespace, ObjectIdentityMemo } from '#base'
+import { canonicalHost, intentionNamespace, ObjectIdentityMemo } from '#base'
 import type { AddressPort, ResolvedCluster, ResolvedUpstream, SidecarConfig, TransparentProxyRules } from './types.ts'
 
-const NONE: readonly AddressPort[] = []
+/** An address of a service. Port 0 stands for all ports. */
+type Entry = AddressPort & { readonly Service: string }
+
+interface RoutedAddresses {
+  /** Identifies the empty clusters. Most changes of endpoints leave it, and then cost no walk over the rules. */
+  readonly key: string
+  readonly down: readonly Entry[]
+  /** The addresses with a port that leads somewhere. */
+  readonly inUse: ReadonlySet<string>
+}
+
+const NONE: readonly never[] = []
 
 const emptyClusters = new ObjectIdentityMemo<{ readonly names: ReadonlySet<string>; readonly key: string }>()
-/** Most changes of endpoints leave the same clusters empty, and then cost no walk over the rules. */
-const lastResults = new WeakMap<
-  TransparentProxyRules,
-  { readonly key: string; readonly found: readonly AddressPort[] }
->()
+const lastRouted = new WeakMap<TransparentProxyRules, RoutedAddresses>()
+const results = new ObjectIdentityMemo<readonly AddressPort[]>()
 
 const isEmpty = ({ Targets }: ResolvedCluster): boolean =>
   !Targets.some(
@@ -27,17 +35,22 @@ const isEmpty = ({ Targets }: ResolvedCluster): boolean =>
 export function unavailableAddresses({
   Transparent,
   Clusters,
-}: Pick<SidecarConfig, 'Transparent' | 'Clusters'>): readonly AddressPort[] {
+  Vacant = NONE,
+}: Pick<SidecarConfig, 'Transparent' | 'Clusters' | 'Vacant'>): readonly AddressPort[] {
   const { names, key } = emptyClusters.get([Clusters], () => {
     const all = Clusters.filter(isEmpty).map(({ Name }) => Name)
     return { names: new Set(all), key: all.join() }
   })
-  if (names.size === 0) return NONE
-  const last = lastResults.get(Transparent)
-  if (last?.key === key) return last.found
-  const found = addressesOf(Transparent, names)
-  lastResults.set(Transparent, { key, found })
-  return found
+  if (names.size + Vacant.length === 0) return NONE
+  const last = lastRouted.get(Transparent)
+  const routed = last?.key === key ? last : { key, ...routedAddresses(Transparent, names) }
+  lastRouted.set(Transparent, routed)
+  return results.get([routed, Vacant], () => {
+    const vacant = Vacant.flatMap(({ Service, ClusterIPs }) =>
+      ClusterIPs.map((each) => ({ Service, Address: canonicalHost(each), Port: 0 })),
+    )
+    return takingTurns([...routed.down, ...vacant.filter(({ Address }) => !routed.inUse.has(Address))])
+  })
 }
 
 function isUnavailable(upstream: ResolvedUpstream, empty: ReadonlySet<string>): boolean {
@@ -62,32 +75,27 @@ function isUnavailable(upstream: ResolvedUpstream, empty: ReadonlySet<string>): 
   return clusters.length > 0 && clusters.every((name) => empty.has(name))
 }
 
-function addressesOf(rules: TransparentProxyRules, empty: ReadonlySet<string>): readonly AddressPort[] {
+function routedAddresses(rules: TransparentProxyRules, empty: ReadonlySet<string>): Omit<RoutedAddresses, 'key'> {
   const { down = [], up = [] } = Object.groupBy(rules.Upstreams, ({ Upstream }) =>
     isUnavailable(Upstream, empty) ? 'down' : 'up',
   )
-  const served = [...up.flatMap(({ AddressPorts }) => AddressPorts), ...rules.Destinations].map(
-    ({ Address }) => Address,
-  )
-  const inUse = new Set([...served, ...up.flatMap(({ Addresses }) => Addresses)])
+  const served = [...up.flatMap(({ AddressPorts }) => AddressPorts), ...rules.Destinations]
+  const inUse = new Set([...served.map(({ Address }) => Address), ...up.flatMap(({ Addresses }) => Addresses)])
   // The other ports of a load balancer's address may lead out of the mesh.
   const ofServices = new Set([...rules.ClusterIPs, ...down.flatMap(({ Addresses }) => Addresses)])
   const isWhole = (address: string) => ofServices.has(address) && !inUse.has(address)
-  const found = new Map<string, AddressPort & { readonly turn: number }>()
-  const turns = new Map<string, number>()
-  for (const { Upstream, Addresses, AddressPorts } of down) {
-    const namespace = intentionNamespace(Upstream.Name)
-    for (const { Address, Port: own } of [
-      ...AddressPorts,
-      ...Addresses.filter(isWhole).map((Address) => ({ Address, Port: 0 })),
-    ]) {
-      const Port = isWhole(Address) ? 0 : own
-      // A node port has no single address.
-      if (isIP(Address) === 0 || found.has(`${Address} ${Port}`)) continue
-      const turn = turns.get(namespace) ?? 0
-      turns.set(namespace, turn + 1)
-      found.set(`${Address} ${Port}`, { Address, Port, turn })
-    }
-  }
-  return [...found.values()].sort((a, b) => a.turn - b.turn).map(({ Address, Port }) => ({ Address, Port }))
+  const entries = down.flatMap(({ Upstream: { Name: Service }, Addresses, AddressPorts }) => [
+    ...AddressPorts.map(({ Address, Port }) => ({ Service, Address, Port: isWhole(Address) ? 0 : Port })),
+    ...Addresses.filter(isWhole).map((Address) => ({ Service, Address, Port: 0 })),
+  ])
+  // A node port has no single address.
+  return { down: entries.filter(({ Address }) => isIP(Address) !== 0), inUse }
+}
+
+function takingTurns(entries: readonly Entry[]): readonly AddressPort[] {
+  const distinct = new Map(entries.map((each) => [`${each.Address} ${each.Port}`, each])).values()
+  return [...Map.groupBy(distinct, ({ Service }) => intentionNamespace(Service)).values()]
+    .flatMap((own) => own.map((entry, turn) => ({ entry, turn })))
+    .sort((a, b) => a.turn - b.turn)
+    .map(({ entry: { Address, Port } }) => ({ Address, Port }))
 }

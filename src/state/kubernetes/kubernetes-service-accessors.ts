@@ -13,6 +13,8 @@ export interface KubernetesServicesReader {
   /** Returns the Kubernetes Services that map to a mesh service. The service name is case-insensitive. */
   ofService(service: string): readonly KubernetesService[]
   all(): readonly KubernetesService[]
+  /** The records that have `IsVacant`. */
+  vacant(): readonly KubernetesService[]
 }
 
 export interface KubernetesServiceReaders {
@@ -31,6 +33,11 @@ export function createKubernetesServiceReaders(source: ReadSource): KubernetesSe
         const { kubernetesServices } = source.tables()
         source.see(kubernetesServices.bucketTopic('service', foldCase(service)))
         return rowValues(kubernetesServices.bucket('service', foldCase(service)))
+      },
+      vacant() {
+        const { kubernetesServices } = source.tables()
+        source.see(kubernetesServices.bucketTopic('vacant', 'true'))
+        return rowValues(kubernetesServices.bucket('vacant', 'true'))
       },
       all() {
         const { kubernetesServices } = source.tables()

@@ -17,5 +17,6 @@ export const kubernetesServicesTable: TableDeclaration<KubernetesService> = {
   matchesKey: ({ ID }, key) => ID === key,
   indexes: {
     service: { of: ({ Service }) => [foldCase(Service)] },
+    vacant: { of: ({ IsVacant }) => (IsVacant ? ['true'] : []) },
   },
 }

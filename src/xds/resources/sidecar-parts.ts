@@ -132,6 +132,7 @@ export function inboundConfigOf(config: SidecarConfig): SidecarConfig {
   return {
     ...config,
     Clusters: NONE,
+    Vacant: undefined,
     Transparent: { ...NO_RULES, Port, Upstreams: mayCall ? Upstreams : NONE },
     ...(!mayCall && { Upstreams: NONE, Collector: null }),
   }

@@ -166,8 +166,8 @@ type Change = 'clusters' | 'outbound' | 'all'
 function changeBetween(before: ProxyConfig | undefined, now: ProxyConfig): Change {
   if (before === now) return 'clusters'
   if (!before || !('Clusters' in before && 'Clusters' in now)) return 'all'
-  const keys = [...Object.keys(before), ...Object.keys(now)] as (keyof CallerConfig)[]
-  if (keys.every((key) => key === 'Clusters' || before[key] === now[key])) return 'clusters'
+  const keys = [...Object.keys(before), ...Object.keys(now)] as (keyof CallerConfig | 'Vacant')[]
+  if (keys.every((key) => key === 'Clusters' || key === 'Vacant' || before[key] === now[key])) return 'clusters'
   if (before.Kind !== 'connect-proxy' || now.Kind !== 'connect-proxy') return 'all'
   return isDeepStrictEqual(inboundConfigOf(before), inboundConfigOf(now)) ? 'outbound' : 'all'
 }

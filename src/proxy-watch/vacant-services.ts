@@ -1,0 +1,87 @@
+/**
+ * Watches the Kubernetes Services that have no pods. They have no virtual IP, and so are nobody's upstream, but a pod
+ * must refuse connections to them. It gets those of its own namespace, and those that intentions let it call.
+ */
+import { matchingIntentionPatterns } from '#base'
+import type { KubernetesService } from '#codec'
+import { readCallerRule } from '#endpoints'
+import type { VacantService } from '#mesh'
+import type { ReadTx } from '#state'
+import { withinLimits } from './address-limits.ts'
+import type { WatchRef } from './shared-watches.ts'
+import type { WatchFactory } from './watch-factory.ts'
+import { DistinctStateWatch, reuseIfEqual, type WatchHandle } from './watches.ts'
+
+/** Each change reads the intentions of all listed Services again. */
+const LIMITS = { perNamespace: 128, total: 1_024 }
+
+interface Entry {
+  readonly namespace: string
+  readonly value: VacantService
+  /** Whether each source that intentions name may call the Service. */
+  readonly decisions: ReadonlyMap<string, boolean>
+}
+
+type Server = Pick<WatchFactory, 'here' | 'dependencies'>
+
+const entryOf = ({ Namespace, Service, ClusterIPs }: KubernetesService) => ({
+  namespace: Namespace,
+  value: { Service, ClusterIPs: ClusterIPs ?? [] },
+})
+
+function readEntries(tx: ReadTx, { here: { datacenter, defaultAllow }, dependencies }: Server): readonly Entry[] {
+  const onLimit = () => dependencies.metrics?.count('hanse.catalog.limit_reached', 1, { limit: 'refused_addresses' })
+  return withinLimits(tx.kubernetesServices.vacant().map(entryOf), LIMITS, onLimit).map((entry) => {
+    const rule = readCallerRule(tx, entry.value.Service, { datacenter, defaultAllow, allowsRequests: true })
+    const sources = ['*', ...rule.sources()]
+    return { ...entry, decisions: new Map(sources.map((each) => [each, rule.admits(matchingIntentionPatterns(each))])) }
+  })
+}
+
+/** The server's watch outlives the proxy that needed it first, so it must not retain that proxy's factory. */
+const serverWatchOf = (server: Server) => (onChange: () => void) =>
+  new DistinctStateWatch(server.dependencies.state, (tx) => readEntries(tx, server), onChange)
+
+/** The watch for the pods of one service. A change that does not concern them wakes none of them. */
+export class VacantServicesWatch implements WatchHandle {
+  readonly #factory: WatchFactory
+  readonly #all: WatchRef<DistinctStateWatch<readonly Entry[]>>
+  readonly #patterns: readonly string[]
+  readonly #namespace: string
+  #selected: readonly VacantService[] | undefined
+  #visible: readonly VacantService[] | undefined
+
+  constructor(factory: WatchFactory, service: string, namespace: string) {
+    this.#factory = factory
+    this.#patterns = matchingIntentionPatterns(service)
+    this.#namespace = namespace
+    const onChange = () => {
+      const before = this.#selected
+      if (this.#select() !== before) factory.notify()
+    }
+    const { here, dependencies } = factory
+    this.#all = factory.withOnChange(onChange).serverWatch('vacant services', serverWatchOf({ here, dependencies }))
+  }
+
+  /** Returns the same object until its content changes. */
+  get(): readonly VacantService[] {
+    const visible = (this.#selected ?? this.#select()).filter(({ Service }) =>
+      this.#factory.allows.serviceRead(Service),
+    )
+    this.#visible = reuseIfEqual(this.#visible, visible)
+    return this.#visible
+  }
+
+  end(): void {
+    this.#all.end()
+  }
+
+  #select(): readonly VacantService[] {
+    const isAllowed = ({ decisions }: Entry) => decisions.get(this.#patterns.find((each) => decisions.has(each)) ?? '*')
+    const own = this.#all.part
+      .get()
+      .flatMap((each) => (each.namespace === this.#namespace || isAllowed(each) ? each.value : []))
+    this.#selected = reuseIfEqual(this.#selected, own)
+    return this.#selected
+  }
+}
