@@ -1,76 +1,168 @@
 /**
- * Runs the Corefile block that `hanse k8s dns` writes in a real CoreDNS on loopback. Needs no cluster.
+ * Runs the Corefile blocks that `hanse k8s dns` writes in a real CoreDNS on loopback. Needs no cluster.
  */
 import assert from 'node:assert/strict'
-import { spawn } from 'node:child_process'
+import { execFileSync, spawn } from 'node:child_process'
+import { createSocket } from 'node:dgram'
 import { Resolver } from 'node:dns/promises'
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs'
+import { createServer } from 'node:net'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
-import { test } from 'node:test'
-import { addServerBlock, buildNodeLocalCorefile } from '#kubernetes'
+import { describe, type TestContext, test } from 'node:test'
+import { addServerBlock, buildNodeLocalCorefile, resolveCoreDnsFeatures, serverForwardingPlugins } from '#kubernetes'
 import { findFreePorts } from '#local'
-import { askDns } from '../support/dns.ts'
+import { dnsAnswers } from '../support/dns.ts'
 import { eventually } from '../support/eventually.ts'
 import { testServers } from '../support/servers.ts'
 
-test('CoreDNS serves an expired answer only while the servers are down', async (context) => {
-  const [port = 0, dns = 0, http = 0, rpc = 0, serf_lan = 0, serf_wan = 0] = await findFreePorts(6)
-  const ports = { dns, http, server: rpc, serf_lan, serf_wan, grpc_tls: -1 }
-  const server = await (await testServers(context)).start('s1', { ports })
-  const names = ['idle', 'down', 'polled']
-  const register = async (Address: string) => {
-    for (const Name of names)
-      await server.client.expect('PUT', '/v1/agent/service/register', { body: { Name, Address } })
-  }
-  await register('10.1.0.1')
-  const folder = mkdtempSync(join(tmpdir(), 'coredns-'))
-  const corefile = join(folder, 'Corefile')
-  writeFileSync(
-    corefile,
-    addServerBlock(`.:${port} {\n    bind 127.0.0.1\n}\n`, { domain: 'consul', address: `127.0.0.1:${dns}` }),
-  )
-  const coredns = spawn('coredns', ['-conf', corefile], { stdio: ['ignore', 'ignore', 'inherit'] })
-  context.after(() => {
-    coredns.kill()
-    rmSync(folder, { recursive: true })
-  })
-  const resolve = async (name: string) => String(await askDns(port, `${name}.service.consul`, 'A'))
-  for (const name of names) await eventually(`${name} is cached`, async () => (await resolve(name)) === '10.1.0.1')
+/** Less than the 2 seconds for which CoreDNS waits for a server. */
+const LOOKUP_TIMEOUT_MS = 1_500
+const UNTIL_EXPIRY = { timeoutMs: 30_000, pollMs: 200 }
+const CACHE_ADDRESSES = ['127.0.0.1', '127.0.0.2']
+const IMAGE = execFileSync('coredns', ['-version'], { encoding: 'utf8' }).replace('CoreDNS-', 'coredns:')
 
-  await register('10.1.0.2')
-  // This name was cached last, so once it has expired, the others have too.
-  await eventually('the cache has expired', async () => (await resolve('polled')) === '10.1.0.2')
-  assert.equal(await resolve('idle'), '10.1.0.2')
-  await server.agent.shutdown()
-  await eventually('the stale answer is served', async () => (await resolve('down')) === '10.1.0.1')
-})
-
-test('the block for NodeLocal DNSCache answers on each address of the cache', async (context) => {
-  const [port = 0, dns = 0, http = 0, rpc = 0, serf_lan = 0, serf_wan = 0] = await findFreePorts(6)
-  const ports = { dns, http, server: rpc, serf_lan, serf_wan, grpc_tls: -1 }
-  const server = await (await testServers(context)).start('s1', { ports })
-  await server.client.expect('PUT', '/v1/agent/service/register', { body: { Name: 'api', Address: '10.1.0.1' } })
-  const addresses = ['127.0.0.1', '127.0.0.2']
-  const block = (zone: string) => `${zone}:${port} {\n    bind ${addresses.join(' ')}\n    errors\n}\n`
-  const forwarded = { domain: 'consul', address: `127.0.0.1:${dns}` }
-  const text = buildNodeLocalCorefile(block('cluster.local') + block('.'), forwarded, {
-    clusterDns: [],
-    stub: undefined,
-  })
+function runCoreDns(context: TestContext, corefile = ''): void {
   const folder = mkdtempSync(join(tmpdir(), 'coredns-'))
-  writeFileSync(join(folder, 'Corefile'), text ?? '')
+  writeFileSync(join(folder, 'Corefile'), corefile)
   const coredns = spawn('coredns', ['-conf', join(folder, 'Corefile')], { stdio: ['ignore', 'ignore', 'inherit'] })
   context.after(() => {
     coredns.kill()
     rmSync(folder, { recursive: true })
   })
-  for (const address of addresses) {
-    const resolver = new Resolver({ timeout: 1_000, tries: 1 })
-    resolver.setServers([`${address}:${port}`])
+}
+
+/** Queries A and AAAA together, like getaddrinfo(). @returns the addresses or the error code of each */
+async function lookUp(server: string, name: string): Promise<string> {
+  const resolver = new Resolver({ timeout: LOOKUP_TIMEOUT_MS, tries: 1 })
+  resolver.setServers([server])
+  const queries = [resolver.resolve4(`${name}.consul`), resolver.resolve6(`${name}.consul`)]
+  return (await Promise.all(queries.map((query) => query.catch(({ code }) => code)))).join(' ')
+}
+
+/** Starts a server, cluster DNS, and a NodeLocal DNSCache. */
+async function start(context: TestContext) {
+  const [port = 0, cachePort = 0, dns = 0, http = 0, rpc = 0, serf_lan = 0, serf_wan = 0] = await findFreePorts(7)
+  const ports = { dns, http, server: rpc, serf_lan, serf_wan, grpc_tls: -1 }
+  const servers = await testServers(context)
+  let server = await servers.start('s1', { ports })
+  const register = (Name: string, Address: string) =>
+    server.client.expect('PUT', '/v1/agent/service/register', {
+      body: { Name, Address, Port: 80, Connect: { Native: true } },
+    })
+  for (const name of ['busy', 'idle', 'last']) await register(name, '10.1.0.1')
+
+  const forwarded = { domain: 'consul', address: `127.0.0.1:${dns}` }
+  const plugins = serverForwardingPlugins(forwarded, resolveCoreDnsFeatures([IMAGE]))
+  runCoreDns(context, addServerBlock(`.:${port} {\n    bind 127.0.0.1\n}\n`, forwarded, { plugins }))
+  const cluster = `127.0.0.1:${port}`
+  const block = (zone: string, line: string) =>
+    `${zone}:${cachePort} {\n bind ${CACHE_ADDRESSES.join(' ')}\n ${line}\n}\n`
+  const ofCache = block('cluster.local', `forward . ${cluster}`) + block('.', 'errors')
+  runCoreDns(context, buildNodeLocalCorefile(ofCache, forwarded, { clusterDns: [], stub: undefined }))
+  const caches = CACHE_ADDRESSES.map((address) => `${address}:${cachePort}`)
+  for (const each of [cluster, ...caches])
     await eventually(
-      `${address} answers`,
-      async () => String(await resolver.resolve4('api.service.consul')) === '10.1.0.1',
+      `${each} answers`,
+      async () => assert.match(await lookUp(each, 'busy.virtual'), /^240\./),
+      UNTIL_EXPIRY,
     )
+  const restart = async () => {
+    server = await servers.start('s1', { ports })
+  }
+  return { port, dns, cluster, caches, register, restart, stop: () => server.agent.shutdown() }
+}
+
+/** Takes a server's place on its DNS port. @returns a function that frees the port */
+function standIn(port: number, respond: (query: Buffer) => Buffer | undefined): () => void {
+  const udp = createSocket('udp4', (query, from) => {
+    const response = respond(query)
+    if (response) udp.send(response, from.port, from.address)
+  })
+  const tcp = createServer((socket) => {
+    socket.on('error', () => {})
+    socket.on('data', (framed: Buffer) => {
+      const response = respond(framed.subarray(2))
+      if (response) socket.end(Buffer.concat([framed.subarray(0, 2), response]))
+    })
+  })
+  udp.bind(port, '127.0.0.1')
+  tcp.listen(port, '127.0.0.1')
+  return () => {
+    udp.close()
+    tcp.close()
+  }
+}
+
+const SERVFAIL_FLAGS = Buffer.from([0x81, 0x02])
+const OUTAGES: Readonly<Record<string, (port: number) => () => void>> = {
+  'refuse queries': () => () => {},
+  'are silent': (port) => standIn(port, () => undefined),
+  'return SERVFAIL': (port) =>
+    standIn(port, (query) => Buffer.concat([query.subarray(0, 2), SERVFAIL_FLAGS, query.subarray(4)])),
+}
+
+// Each test waits for CoreDNS's cache to expire.
+describe('CoreDNS', { concurrency: true }, () => {
+  test('serves no expired answer or denial while the servers are up', async (context) => {
+    const { cluster, register } = await start(context)
+    assert.equal(await lookUp(cluster, 'idle.service'), '10.1.0.1 ENODATA')
+    assert.equal(await lookUp(cluster, 'new.service'), 'ENOTFOUND ENOTFOUND')
+    assert.equal(await lookUp(cluster, 'new.virtual'), 'ENODATA ENODATA')
+    for (const name of ['idle', 'new']) await register(name, '10.1.0.2')
+    // A query would refresh the name. The expiry therefore shows only in another CoreDNS, which has no server.
+    const other = await start(context)
+    await lookUp(other.cluster, 'last.service')
+    await other.stop()
+    await untilStale(other.port, async () => {})
+    for (const name of ['idle', 'new']) assert.equal(await lookUp(cluster, `${name}.service`), '10.1.0.2 ENODATA')
+    assert.match(await lookUp(cluster, 'new.virtual'), /^240\./)
+  })
+
+  for (const [outage, begin] of Object.entries(OUTAGES)) {
+    test(`answers cached names without delay while the servers ${outage}`, async (context) => {
+      const { port, dns, cluster, caches, register, stop, restart } = await start(context)
+      // The earlier denial of a name must not come back during the outage.
+      await lookUp(cluster, 'late.service')
+      await register('late', '10.1.0.3')
+      await eventually(
+        'the new service resolves',
+        async () => (await lookUp(cluster, 'late.service')) === '10.1.0.3 ENODATA',
+      )
+      // The last name stands for a miss in a search list.
+      const names = ['busy.virtual', 'busy.service', 'late.service', 'example.org.service']
+      const lookUpAll = () =>
+        Promise.all([cluster, ...caches].flatMap((each) => names.map((name) => lookUp(each, name))))
+      const before = await lookUpAll()
+      assert.doesNotMatch(before.join(), /ETIMEOUT|ESERVFAIL/)
+      for (const name of ['idle', 'last']) await lookUp(cluster, `${name}.service`)
+
+      await stop()
+      const end = begin(dns)
+      try {
+        const seen = new Set<string>()
+        await untilStale(port, async () => void seen.add(String(await lookUpAll())))
+        assert.deepEqual([...seen], [String(before)])
+        assert.equal(await lookUp(cluster, 'idle.service'), '10.1.0.1 ENODATA')
+        assert.equal(await lookUp(cluster, 'uncached.service'), 'ESERVFAIL ESERVFAIL')
+      } finally {
+        end()
+      }
+      await restart()
+      await register('busy', '10.1.0.2')
+      await eventually('answers are fresh', async () => (await lookUp(cluster, 'busy.service')) === '10.1.0.2 ENODATA')
+    })
   }
 })
+
+/** Repeats an action until the name that was cached last is stale, also for a NodeLocal DNSCache. */
+async function untilStale(port: number, action: () => Promise<void>): Promise<void> {
+  // The TTL reads 0 for a second before CoreDNS treats the answer as stale, and the node's cache adds two.
+  let remainingPolls = 3_000 / UNTIL_EXPIRY.pollMs
+  const attempt = async () => {
+    await action()
+    const [answer] = await dnsAnswers(port, 'last.service.consul', 'A')
+    return answer?.ttl === 0 && remainingPolls-- === 0
+  }
+  await eventually('the cache has expired', attempt, UNTIL_EXPIRY)
+}

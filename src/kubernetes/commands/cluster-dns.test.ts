@@ -8,6 +8,7 @@ import {
   configureDomainForwarding,
   diagnoseDnsForwarding,
   isDomainForwardingConfigured,
+  removeClusterSetDnsForwarding,
   removeDomainForwarding,
   removeServerBlock,
 } from './cluster-dns.ts'
@@ -172,18 +173,30 @@ test("a user's block between the markers is kept, and one after them does not ma
   assert.equal(addServerBlock(followed, HERE), followed)
 })
 
-test('a CoreDNS that cannot verify stale answers serves none', async () => {
-  for (const [version, stale] of [
-    ['1.8.7-eksbuild.1', undefined],
-    ['1.12.2', 'serve_stale 24h verify'],
-  ]) {
-    const tools = cluster(
-      { coredns: { Corefile: COREFILE } },
-      { containers: [{ image: `registry:5000/coredns:v${version}` }] },
-    )
+const ofVersion = (version: string) => ({ containers: [{ image: `registry:5000/coredns:${version}` }] })
+
+test('CoreDNS gets only the options that its version accepts, and keeps them if the version is unknown', async () => {
+  for (const [version, options] of [
+    ['v1.8.7-eksbuild.1', undefined],
+    ['latest', 'verify'],
+    ['v1.9.3', 'verify'],
+    ['v1.12.0', 'verify,servfail'],
+    ['1.12.1', 'verify,servfail,failfast'],
+  ] as const) {
+    const tools = cluster({ coredns: { Corefile: COREFILE } }, ofVersion(version))
     await configureDomainForwarding(HERE, tools)
-    assert.equal(/serve_stale.*/.exec(tools.maps['coredns']?.['Corefile'] ?? '')?.[0], stale)
+    assert.equal(tools.maps['coredns']?.['Corefile']?.match(/verify|servfail|failfast/g)?.join(), options)
+    if (options) assert.equal(await configureDomainForwarding(HERE, cluster(tools.maps)), false)
   }
+})
+
+test('an outdated block for clusterset.local is removed, unless it belongs to another release', async () => {
+  const forwarded = { ...HERE, domain: 'clusterset.local' }
+  const tools = cluster({ coredns: { Corefile: addServerBlock(COREFILE, forwarded) } }, ofVersion('1.12.2'))
+  assert.match((await diagnoseDnsForwarding(forwarded, tools))?.text ?? '', /CoreDNS is outdated/)
+  assert.deepEqual(await removeClusterSetDnsForwarding('10.0.0.1', tools), [])
+  await removeClusterSetDnsForwarding(HERE.address, tools)
+  assert.deepEqual(tools.maps, { coredns: { Corefile: COREFILE } })
 })
 
 test('a NodeLocal DNSCache that bypasses the forwarding and has no bind address is reported', async () => {
@@ -220,7 +233,7 @@ const CACHE = `cluster.local:53 {
 }
 `
 
-test('NodeLocal DNSCache gets a block on its own addresses, which follows the Service and is removed cleanly', async () => {
+test('NodeLocal DNSCache gets a block on its own addresses, which queries cluster DNS and is removed cleanly', async () => {
   const maps = { coredns: { Corefile: COREFILE }, 'node-local-dns': { Corefile: CACHE } }
   const tools = cluster(structuredClone(maps))
   const cached = () => tools.maps['node-local-dns']?.['Corefile'] ?? ''
@@ -229,8 +242,10 @@ test('NodeLocal DNSCache gets a block on its own addresses, which follows the Se
     [true, false],
   )
   assert.match(cached(), /^consul:53 \{\n.*\n {4}bind __PILLAR__LOCAL__DNS__ __PILLAR__DNS__SERVER__\n/m)
-  await configureDomainForwarding({ ...HERE, address: '10.0.0.10' }, tools)
-  assert.deepEqual(cached().match(/10\.0\.0\.\d+/g), ['10.0.0.10'])
+  tools.maps['node-local-dns'] = { Corefile: addServerBlock(CACHE, HERE) }
+  assert.match((await diagnoseDnsForwarding(HERE, tools))?.text ?? '', /NodeLocal DNSCache is outdated/)
+  await configureDomainForwarding(HERE, tools)
+  assert.match(cached(), /^consul:53 \{[^}]*forward \. __PILLAR__CLUSTER__DNS__$/m)
   assert.deepEqual(nodeLocalDnsManualSteps('cache', cached(), {}, HERE), [])
   const managed = { 'addonmanager.kubernetes.io/mode': 'Reconcile' }
   assert.match(nodeLocalDnsManualSteps('cache', cached(), managed, HERE).join(), /an add-on manager, .* copy the block/)

@@ -12,7 +12,8 @@ import type { Service } from '../api/resources.ts'
 import type { ControllerSettings } from '../controller/settings.ts'
 import { kubernetesError } from '../errors.ts'
 import type { ClusterTools } from './cluster-tools.ts'
-import { addServerBlock, type ForwardedDomain, removeServerBlock } from './coredns-block.ts'
+import { addServerBlock, type ForwardedDomain, hasServerBlock, removeServerBlock } from './coredns-block.ts'
+import { resolveCoreDnsFeatures, serverForwardingPlugins } from './coredns-plugins.ts'
 import { importPatternMatchesFile, normalizeZone, parseCorefile } from './corefile.ts'
 import { buildNodeLocalCorefile, NODE_LOCAL_CONFIG_MAPS, nodeLocalDnsManualSteps } from './node-local-dns.ts'
 import { readReleaseSettings } from './releases.ts'
@@ -65,6 +66,7 @@ interface Edit extends File {
 
 const textOf = ({ read, key }: File): string | undefined => read?.data?.[key]
 const isChange = (edit: Edit): boolean => (textOf(edit) ?? null) !== edit.text
+const isForwarding = (file: File, forwarded: ForwardedDomain): boolean => hasServerBlock(textOf(file) ?? '', forwarded)
 const customKey = (domain: string): string => `hanse-${domain}.server`
 
 async function fileOf(configMap: string, key: string, tools: Tools): Promise<File> {
@@ -101,15 +103,6 @@ function withoutBlock(file: File, domain: string): Edit {
 }
 
 /**
- * Whether a CoreDNS image supports `serve_stale … verify`, which requires CoreDNS 1.9.3 or later. An image whose tag
- * has no version is assumed to be recent.
- */
-function canVerify(image: string): boolean {
-  const [, minor = '99', patch = '0'] = /coredns[^:]*:v?1\.(\d+)\.(\d+)/.exec(image) ?? []
-  return Number(minor) > 9 || (Number(minor) === 9 && Number(patch) >= 3)
-}
-
-/**
  * Computes the edits to the Corefile and to `coredns-custom`. The domain's server block belongs in only one of the two
  * files. The block is first removed from the other file, so that CoreDNS never loads the zone twice.
  */
@@ -138,10 +131,12 @@ async function coreDnsEdits(main: File, forwarded: ForwardedDomain, tools: Tools
     const reason = `key "${file.key}" of ConfigMap "${file.configMap}" has missing or unbalanced braces`
     throw kubernetesError('DNS_UNSAFE', { ...forwarded, reason })
   })
+  const images = containers.map(({ image }) => image)
+  const features = resolveCoreDnsFeatures(images, [main, target].map(textOf).join('\n'))
   const context = {
     configMap: target.configMap,
     otherBlocks,
-    canVerify: containers.every(({ image }) => canVerify(image)),
+    plugins: serverForwardingPlugins(forwarded, features),
   }
   return [removal, { ...target, text: addServerBlock(textOf(target) ?? '', forwarded, context) }]
 }
@@ -293,7 +288,7 @@ export async function diagnoseDnsForwarding(
   forwarded: ForwardedDomain,
   tools: Tools,
 ): Promise<{ readonly text: string; readonly hint: string } | undefined> {
-  const { domain, address } = forwarded
+  const { domain } = forwarded
   const hint = 'hanse k8s dns'
   const missing = { text: `cluster DNS does not forward "${domain}" to the datacenter`, hint }
   const edits = await editsFor(forwarded, tools).catch((error: unknown) => {
@@ -301,16 +296,16 @@ export async function diagnoseDnsForwarding(
     throw error
   })
   if (edits === undefined) return missing
-  if (edits.some(isChange)) {
-    const isOutdated = edits.some(
-      (edit) => isChange(withoutBlock(edit, domain)) && textOf(edit)?.includes(`forward . ${address}\n`),
-    )
-    const text = `the block for "${domain}" in CoreDNS is outdated, and may serve stale answers even while the Hanse servers are up`
-    return isOutdated ? { text, hint } : missing
-  }
+  const outdated = (where: string) => ({
+    text: `the block for "${domain}" in ${where} is outdated: answers may be stale, or slow while the Hanse servers are down`,
+    hint,
+  })
+  if (edits.some(isChange)) return edits.some((edit) => isForwarding(edit, forwarded)) ? outdated('CoreDNS') : missing
   try {
-    const configMap = (await cacheEdits(forwarded, tools)).find(isChange)?.configMap
-    if (configMap === undefined) return undefined
+    const edit = (await cacheEdits(forwarded, tools)).find(isChange)
+    if (edit === undefined) return undefined
+    if (isForwarding(edit, forwarded)) return outdated('NodeLocal DNSCache')
+    const { configMap } = edit
     const { message: text, hint: byHand } = kubernetesError('DNS_NODE_LOCAL', { ...forwarded, configMap })
     return {
       text,
@@ -383,7 +378,8 @@ export async function removeClusterSetDnsForwarding(address: string, tools: Tool
   // Remove only forwarding that points to this release. The domain may belong to another release, or to another
   // implementation of Multi-Cluster Services.
   const edits = await editsFor({ domain, address }, tools).catch(() => undefined)
-  if (edits === undefined || edits.some(isChange) || !(await removeDomainForwarding(domain, tools, address))) return []
+  const isOurs = edits && (!edits.some(isChange) || edits.some((edit) => isForwarding(edit, { domain, address })))
+  if (!isOurs || !(await removeDomainForwarding(domain, tools, address))) return []
   return [`Cluster DNS no longer forwards "${domain}"`]
 }
 

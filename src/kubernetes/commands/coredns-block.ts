@@ -1,14 +1,9 @@
 /**
  * Adds and removes the Corefile server block that makes CoreDNS forward a domain to a datacenter. No I/O.
- *
- * Source: https://coredns.io/plugins/cache/
  */
 import { kubernetesError } from '../errors.ts'
+import { resolveCoreDnsFeatures, serverForwardingPlugins } from './coredns-plugins.ts'
 import { findZoneBlock, normalizeZone, parseCorefile, pluginArguments, type ServerBlock } from './corefile.ts'
-
-/** How long CoreDNS caches a DNS answer, and how long it serves a stale answer while no Hanse server responds. */
-const CACHE_TTL_SECONDS = 10
-const SERVE_STALE_DURATION = '24h'
 
 /** A domain and the IP of the DNS Service that serves it. */
 export interface ForwardedDomain {
@@ -22,8 +17,8 @@ export interface CoreDnsContext {
   readonly configMap?: string
   /** The server blocks in the other configuration files that CoreDNS loads. */
   readonly otherBlocks?: readonly ServerBlock[]
-  /** False if the installed CoreDNS version rejects `serve_stale … verify`. */
-  readonly canVerify?: boolean
+  /** The block's `cache` and `forward` lines; by default, the lines for a CoreDNS of unknown version. */
+  readonly plugins?: readonly string[]
 }
 
 const startMarker = (domain: string): string => `# hanse: names of "${domain}"`
@@ -33,30 +28,29 @@ const endMarker = (domain: string): string => `# hanse: end of "${domain}"`
  * Builds the server block for the domain, with the same port and bind address as the root zone's block. Queries arrive
  * only on that port and address, and CoreDNS may lack the privilege to bind port 53.
  */
-function serverBlock({ domain, address }: ForwardedDomain, blocks: readonly ServerBlock[], canVerify: boolean): string {
+function serverBlock(domain: string, blocks: readonly ServerBlock[], plugins: readonly string[]): string {
   const isRoot = (key: string) => /^(?:dns:\/\/)?\.(?::|$)/.test(key)
   const root = blocks.find(({ keys }) => keys.some(isRoot))
   const port = (root?.keys.find(isRoot) ?? '.:53').replace(/^[^.]*\./, '')
   const bind = pluginArguments('bind', root)
-  const lines = [
-    'errors',
-    ...(bind === undefined ? [] : [`bind ${bind.join(' ')}`]),
-    // Without "verify", CoreDNS serves an expired answer first and refreshes it afterwards, even while the servers are
-    // up.
-    ...(canVerify
-      ? [`cache ${CACHE_TTL_SECONDS} {`, `    serve_stale ${SERVE_STALE_DURATION} verify`, '}']
-      : [`cache ${CACHE_TTL_SECONDS}`]),
-    `forward . ${address}`,
-  ]
+  const lines = ['errors', ...(bind === undefined ? [] : [`bind ${bind.join(' ')}`]), ...plugins]
   return `${startMarker(domain)}\n${domain}${port} {\n${lines.map((line) => `    ${line}\n`).join('')}}\n${endMarker(domain)}\n`
 }
 
-/** Removes the server block that Hanse wrote for a domain. Any other text between the marker comments is preserved. */
-export function removeServerBlock(corefile: string, domain: string): string {
+function ownBlocks(corefile: string, domain: string): readonly ServerBlock[] {
   const isOurs = ({ keys, start }: ServerBlock) =>
     keys.every((key) => normalizeZone(key) === normalizeZone(domain)) &&
     corefile.slice(0, start).trimEnd().endsWith(startMarker(domain))
-  const ours = parseCorefile(corefile)?.blocks.filter(isOurs) ?? []
+  return parseCorefile(corefile)?.blocks.filter(isOurs) ?? []
+}
+
+/** Whether any release of Hanse has written a block that forwards the domain to this address. */
+export const hasServerBlock = (corefile: string, { domain, address }: ForwardedDomain): boolean =>
+  ownBlocks(corefile, domain).some((block) => pluginArguments('forward', block)?.includes(address))
+
+/** Removes the server block that Hanse wrote for a domain. Any other text between the marker comments is preserved. */
+export function removeServerBlock(corefile: string, domain: string): string {
+  const ours = ownBlocks(corefile, domain)
   if (ours.length === 0) return corefile
   return ours
     .reduceRight((text, { start, end }) => text.slice(0, start) + text.slice(end).replace(/^[ \t\r]*\n/, ''), corefile)
@@ -70,7 +64,7 @@ export function removeServerBlock(corefile: string, domain: string): string {
  * @throws DNS_TAKEN if another block serves the domain; DNS_UNSAFE
  */
 export function addServerBlock(corefile: string, forwarded: ForwardedDomain, context: CoreDnsContext = {}): string {
-  const { configMap = 'coredns', otherBlocks = [], canVerify = true } = context
+  const { configMap = 'coredns', otherBlocks = [] } = context
   const { domain } = forwarded
   const unsafe = (reason: string) => kubernetesError('DNS_UNSAFE', { ...forwarded, reason })
   if (!/^(?:[\w-]{1,63}\.)*[\w-]{1,63}\.?$/.test(domain) || domain.length > 253)
@@ -84,7 +78,11 @@ export function addServerBlock(corefile: string, forwarded: ForwardedDomain, con
     pluginArguments('kubernetes', block)?.map(normalizeZone).includes(normalizeZone(domain)),
   )
   if (isClusterDomain || findZoneBlock(domain, blocks) !== undefined) throw kubernetesError('DNS_TAKEN', { domain })
-  const block = serverBlock(forwarded, blocks, canVerify)
+  const block = serverBlock(
+    domain,
+    blocks,
+    context.plugins ?? serverForwardingPlugins(forwarded, resolveCoreDnsFeatures()),
+  )
   if (corefile.replace(block, '') === others && corefile !== others) return corefile
   return `${others}${others === '' || others.endsWith('\n') ? '' : '\n'}${block}`
 }

@@ -1,14 +1,17 @@
 /**
- * Makes NodeLocal DNSCache forward a domain to the Hanse servers. No I/O.
+ * Makes NodeLocal DNSCache forward a domain to cluster DNS, which forwards it to the Hanse servers. No I/O.
  *
  * By default the cache sends only the cluster's own zones to cluster DNS, and everything else to the node's resolver.
  * Source: https://kubernetes.io/docs/tasks/administer-cluster/nodelocaldns/
  */
 import { addServerBlock, type ForwardedDomain, removeServerBlock } from './coredns-block.ts'
+import { nodeLocalPlugins } from './coredns-plugins.ts'
 import { findZoneBlock, normalizeZone, parseCorefile, pluginArguments } from './corefile.ts'
 
 /** ConfigMap names of NodeLocal DNSCache in the Kubernetes addon and in Kubespray. */
 export const NODE_LOCAL_CONFIG_MAPS = ['node-local-dns', 'nodelocaldns']
+/** NodeLocal DNSCache replaces this word with the IP of cluster DNS. */
+const CLUSTER_DNS_PLACEHOLDER = '__PILLAR__CLUSTER__DNS__'
 
 export interface NodeLocalDnsContext {
   /** The IPs of the cluster DNS Services. */
@@ -46,7 +49,7 @@ export function buildNodeLocalCorefile(
   const upstreamsOf = (zone: string) =>
     pluginArguments('forward', findZoneBlock(zone, blocks))?.slice(1).map(hostOf) ?? []
   const reaching = [
-    ...[address, '__PILLAR__CLUSTER__DNS__', ...upstreamsOf('in-addr.arpa'), ...upstreamsOf('cluster.local')],
+    ...[address, CLUSTER_DNS_PLACEHOLDER, ...upstreamsOf('in-addr.arpa'), ...upstreamsOf('cluster.local')],
     ...clusterDns,
   ]
   const upstreams = upstreamsOf('.')
@@ -54,8 +57,10 @@ export function buildNodeLocalCorefile(
   // Give up if the root zone has no "bind" to copy. NodeLocal DNSCache uses the host network, so a server block without
   // "bind" would listen on port 53 of all the node's addresses.
   if (pluginArguments('bind', root) === undefined || (imports.length > 0 && others === corefile)) return undefined
-  // The cache's image tag does not reveal its CoreDNS version, so the block uses no option that an old version rejects.
-  return addServerBlock(corefile, forwarded, { canVerify: false })
+  // Another cluster domain is recognized by the placeholder. The reverse zone may go to an outside resolver.
+  const placeholder = others.includes(CLUSTER_DNS_PLACEHOLDER) ? [CLUSTER_DNS_PLACEHOLDER] : []
+  const next = [upstreamsOf('cluster.local'), placeholder].find(({ length }) => length > 0) ?? [address]
+  return addServerBlock(corefile, forwarded, { plugins: nodeLocalPlugins(next) })
 }
 
 /** Returns any manual steps needed to make NodeLocal DNSCache load the new server block and to prevent a revert. */
