@@ -90,6 +90,8 @@ export function resolveDefaults(generation = '') {
     preservesCallerIP: since('0.4'),
     /** A pod's connections to a Service without a usable endpoint are refused, instead of accepted and closed. */
     refusesUnavailableServices: since('0.4'),
+    /** A Job's pods take their identity from the Job's owner, instead of the Job's name. */
+    identityFromOwner: since('0.4'),
   } as const
 }
 /** The options of a generation. */
@@ -164,10 +166,11 @@ export function resolveWorkloadOptions(settings: { readonly defaults: string; re
     publishesAllAddresses: isRaised,
     /** A Service port without `appProtocol` takes its protocol from its name. */
     readsPortNames: qualifiedNames && isRaised,
-    /** A pod's annotations override these three. */
+    /** A pod's annotations override these four. */
     avoidsLoopbackSource: generation.avoidsLoopbackSource,
     preservesCallerIP: generation.preservesCallerIP,
     refusesUnavailableServices: generation.refusesUnavailableServices,
+    identityFromOwner: generation.identityFromOwner,
     /** Options for services with flat names. Services with qualified names always behave this way. */
     flatNames: {
       /** Envoy reaches the application at the pod IP, instead of trying loopback first. */

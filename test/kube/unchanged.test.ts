@@ -107,6 +107,11 @@ test('an init container migrates PostgreSQL, and a CronJob reads the result and 
   const [pod] = (await clusters.until('a Job completes', finished, (text) => text !== '')).split('\n')
   assert.match(shop.sh(`logs ${pod} --container main`), /migrated by shop-catalog-v1-/)
   assert.match(shop.sh(`get ${pod} --output jsonpath='{.spec.initContainers[*].name}'`), /envoy-sidecar/)
+  shop.sh('create job by-hand --from cronjob/report')
+  const variable = `'{.items[*].spec.initContainers[*].env[?(@.name=="HANSE_IDENTITY")].value}'`
+  const identity = `${shop.kubectl} get pods --selector job-name=by-hand --output jsonpath=${variable}`
+  assert.equal(await clusters.until('the Job has a pod', identity, (text) => text !== ''), 'report')
+  shop.sh('wait job/by-hand --for condition=Complete --timeout 90s')
   shop.sh('delete cronjob report')
 })
 

@@ -30,6 +30,10 @@ rules:
   - apiGroups: [""]
     resources: [namespaces]
     verbs: [get]
+  # A Job's pods take their identity from the Job's owner.
+  - apiGroups: [batch]
+    resources: [jobs]
+    verbs: [get]
   {{- if .Values.global.acls.manageSystemACLs }}
   # A pod's ServiceAccount determines which service the pod may register as.
   - apiGroups: [""]

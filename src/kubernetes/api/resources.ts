@@ -31,6 +31,7 @@ export const DEPLOYMENTS: KubeResourceType = {
   kind: 'Deployment',
   namespaced: true,
 }
+export const JOBS: KubeResourceType = { group: 'batch', version: 'v1', plural: 'jobs', kind: 'Job', namespaced: true }
 export const ROLES: KubeResourceType = {
   group: 'rbac.authorization.k8s.io',
   version: 'v1',

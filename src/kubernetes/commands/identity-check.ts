@@ -1,57 +1,109 @@
 /**
- * The preflight check of fixed identities: lists the running pods that will call under another name once they restart.
+ * The preflight check of fixed identities: lists the workloads whose next pods will call under another name.
  */
+import { resolveWorkloadOptions } from '#base'
 import { qualifiedName } from '#mesh'
 import type { KubeObject } from '../api/kube-api.ts'
 import type { ControllerSettings } from '../controller/settings.ts'
-import { AnnotationReader } from '../injection/annotations.ts'
+import { isSelectedForInjection, type Workload, wouldInjectIfNamespaceLabeled } from '../injection/admission.ts'
+import { ANNOTATION_PREFIX, AnnotationReader } from '../injection/annotations.ts'
+import { IDENTITY_FROM_OWNER, indexJobs, type Job, withJobOwner } from '../injection/job-owner.ts'
 import { derivePodIdentity, recordsIdentity, serviceAccountNameOf, workloadNameOf } from '../injection/pod-identity.ts'
-import { namespacedNameOf } from '../registration/trimmed-objects.ts'
+import { type MeshPod, namespacedNameOf } from '../registration/trimmed-objects.ts'
 import type { ClusterTools } from './cluster-tools.ts'
 import type { Finding } from './finding.ts'
 import { ALL_NAMESPACES_ARGS, listInjectedPods, listObjectsIfAllowed, loadDesiredCatalogModel } from './mesh-pods.ts'
+import { templatePod } from './template-pod.ts'
 
-const fixesIdentities = ({ injection, defaults }: ControllerSettings): boolean =>
-  injection.enabled && recordsIdentity({ ...injection, defaults })
+type Warning = Omit<Finding, 'what'>
+
+const ADD_NEW_NAME = 'add the new name to every allow and deny of the old name first'
+
+const injectionOf = ({ injection, defaults }: ControllerSettings) => ({ ...injection, defaults })
+const fixesIdentities = (settings: ControllerSettings): boolean =>
+  settings.injection.enabled && recordsIdentity(injectionOf(settings))
+const usesJobOwners = (settings: ControllerSettings): boolean =>
+  resolveWorkloadOptions(injectionOf(settings)).identityFromOwner
+const warnings = (texts: Iterable<string>, hint: string): readonly Warning[] =>
+  [...new Set(texts)].sort().map((text) => ({ level: 'warning', text, hint }))
+
+/** Reads the Jobs and ServiceAccounts, from which it predicts the identity that the webhook gives a pod. */
+async function readIdentityInputs({ acls }: ControllerSettings, tools: ClusterTools) {
+  const [jobs, accounts] = await Promise.all([
+    listObjectsIfAllowed<Job & Workload>(tools, 'jobs.batch', ...ALL_NAMESPACES_ARGS),
+    acls.manage ? listObjectsIfAllowed<KubeObject>(tools, 'serviceaccounts', ...ALL_NAMESPACES_ARGS) : [],
+  ])
+  const jobOf = indexJobs(jobs)
+  const byAccount = new Map(accounts.map((each) => [namespacedNameOf(each), each.metadata.annotations]))
+  const identityOf = (pod: MeshPod, settings: ControllerSettings) => {
+    const { namespace = '' } = pod.metadata
+    const account = new AnnotationReader(
+      byAccount.get(namespacedNameOf({ metadata: { namespace, name: serviceAccountNameOf(pod) } })),
+    )
+    const owned = withJobOwner(pod, jobOf(pod), injectionOf(settings))
+    return qualifiedName(namespace, derivePodIdentity(owned, account.text('service-name')).name)
+  }
+  return { jobs, identityOf }
+}
+
+/** Examines Jobs instead of pods, because most Jobs have finished at the time of an upgrade. */
+async function jobWarnings(before: ControllerSettings, after: ControllerSettings, tools: ClusterTools) {
+  const [{ jobs, identityOf }, namespaces] = await Promise.all([
+    readIdentityInputs(after, tools),
+    listObjectsIfAllowed<KubeObject>(tools, 'namespaces'),
+  ])
+  const labels = new Map(namespaces.map(({ metadata }) => [metadata.name, metadata.labels]))
+  const context = {
+    settings: injectionOf(after),
+    releaseNamespace: after.namespace,
+    labelsOf: (name: string) => labels.get(name) ?? {},
+  }
+  const renamed = jobs.flatMap(templatePod).flatMap((pod) => {
+    const { namespace = '' } = pod.metadata
+    // The first test skips a pod with an invalid annotation, for which the second would throw.
+    if (!wouldInjectIfNamespaceLabeled(pod, namespace, context) || !isSelectedForInjection(pod, namespace, context))
+      return []
+    const [old, next] = [identityOf(pod, before), identityOf(pod, after)]
+    return old === next ? [] : `new pods of Job ${namespacedNameOf(pod)} will call as "${next}" instead of "${old}"`
+  })
+  const keep = `set the pod annotation ${ANNOTATION_PREFIX}${IDENTITY_FROM_OWNER} to "${usesJobOwners(before)}"`
+  return warnings(renamed, `${ADD_NEW_NAME}, or ${keep}`)
+}
 
 /**
- * Returns the warnings for an upgrade that starts to record identities.
+ * Returns the warnings for an upgrade that starts to record identities, or changes the identities of Jobs.
  * @throws TOOL_FAILED, TOOL_MISSING
  */
 export async function identityChangeWarnings(
   before: ControllerSettings,
   after: ControllerSettings,
   tools: ClusterTools,
-): Promise<readonly Omit<Finding, 'what'>[]> {
-  if (!before.injection.enabled || fixesIdentities(before) || !fixesIdentities(after)) return []
+): Promise<readonly Warning[]> {
+  if (!before.injection.enabled || !fixesIdentities(after)) return []
+  if (fixesIdentities(before))
+    return usesJobOwners(before) === usesJobOwners(after) ? [] : jobWarnings(before, after, tools)
   const pods = await listInjectedPods(before, tools)
   if (pods.length === 0) return []
-  const [model, accounts] = await Promise.all([
+  const [model, { identityOf }] = await Promise.all([
     loadDesiredCatalogModel(pods, after, tools),
-    after.acls.manage ? listObjectsIfAllowed<KubeObject>(tools, 'serviceaccounts', ...ALL_NAMESPACES_ARGS) : [],
+    readIdentityInputs(after, tools),
   ])
-  const byAccount = new Map(accounts.map((each) => [namespacedNameOf(each), each.metadata.annotations]))
   const [renamed, sharing] = [new Set<string>(), new Set<string>()]
   for (const pod of pods) {
     const { namespace = '', uid = '' } = pod.metadata
     const plan = model.planOf(uid)
     const names = plan?.hasQualifiedNames ? plan.instances.map(({ name }) => name) : []
     if (names.length === 0) continue
-    const account = new AnnotationReader(
-      byAccount.get(namespacedNameOf({ metadata: { namespace, name: serviceAccountNameOf(pod) } })),
-    )
-    const next = qualifiedName(namespace, derivePodIdentity(pod, account.text('service-name')).name)
+    const next = identityOf(pod, after)
     const workload = `${namespace}/${workloadNameOf(pod)}`
     if (next !== names[0]) renamed.add(`new pods of ${workload} will call as "${next}" instead of "${names[0]}"`)
     if (names.length > 1)
       sharing.add(`new pods of ${workload} will share intentions between ${names.toSorted().join(', ')}`)
   }
-  const warnings = (texts: ReadonlySet<string>, hint: string) =>
-    [...texts].sort().map((text) => ({ level: 'warning' as const, text, hint }))
   return [
     ...warnings(
       renamed,
-      'add the new name to every allow and deny of the old name first, or keep the old name with the pod annotation consul.hashicorp.com/connect-service',
+      `${ADD_NEW_NAME}, or keep the old name with the pod annotation ${ANNOTATION_PREFIX}connect-service`,
     ),
     ...warnings(sharing, 'see docs/guides/identities.md#several-services-on-one-pod'),
   ]

@@ -3,8 +3,9 @@
  */
 import { errorMessageOf, HanseError, uuid } from '#base'
 import { adaptAddedContainers } from './added-containers.ts'
-import { CONNECT_INJECT_KEY, INJECTED_METADATA_KEYS } from './annotations.ts'
+import { AnnotationReader, CONNECT_INJECT_KEY, INJECTED_METADATA_KEYS } from './annotations.ts'
 import { injectSidecar, type PodServerConnection } from './injected-pod.ts'
+import { IDENTITY_FROM_OWNER, type Job, withJobOwner, withoutJobOwner } from './job-owner.ts'
 import { derivePodIdentity, recordsIdentity } from './pod-identity.ts'
 import { resolvePodMeshOptions, shouldInject } from './pod-options.ts'
 import { type InjectionWarningContext, injectedPodWarnings, uninjectedPodWarnings } from './pod-warnings.ts'
@@ -22,6 +23,8 @@ export interface InjectionContext extends InjectionWarningContext {
   readonly labelsOf: (namespace: string) => Readonly<Record<string, string>>
   /** The `service-name` annotation of the pod's ServiceAccount. */
   readonly accountService?: string
+  /** The pod's Job, if the pod's identity depends on it. */
+  readonly job?: Job | undefined
   /** The annotations of a namespace. */
   readonly annotationsOf?: (namespace: string) => Readonly<Record<string, string>>
 }
@@ -55,8 +58,11 @@ export function admitPod(written: InjectablePod, namespace: string, context: Inj
 }
 
 /** Returns the pod with its sidecar, and any warnings. @throws if the pod must be rejected */
-export function inject(pod: InjectablePod, context: InjectionContext) {
+export function inject(written: InjectablePod, context: InjectionContext) {
   const { settings, servers, labelsOf, annotationsOf } = context
+  // Reading the annotation validates it.
+  new AnnotationReader(written.metadata.annotations).bool(IDENTITY_FROM_OWNER, false)
+  const pod = withJobOwner(written, context.job, settings)
   const { namespace = '' } = pod.metadata
   const identity = recordsIdentity(settings) ? derivePodIdentity(pod, context.accountService).name : undefined
   const options = { ...resolvePodMeshOptions(pod, labelsOf(namespace), settings, uuid()), identity }
@@ -65,7 +71,7 @@ export function inject(pod: InjectablePod, context: InjectionContext) {
     : DEFAULT_SIDECAR_UIDS
   const injected = injectSidecar(pod, options, settings, servers(), users)
   assertNoContainerUsesProxyUid(injected)
-  return { injected, warnings: injectedPodWarnings(pod, options, context) }
+  return { injected, warnings: injectedPodWarnings(withoutJobOwner(pod), options, context) }
 }
 
 /** The part of a workload from which its pods are created. */

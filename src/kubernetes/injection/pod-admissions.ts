@@ -1,11 +1,11 @@
 /**
- * Serves the admission reviews of pods and workloads on every controller replica: looks up the pod's namespace, on
- * which the decision depends, and applies the rules of admission.ts.
+ * Serves the admission reviews of pods and workloads on every controller replica: looks up the pod's namespace,
+ * ServiceAccount and Job, on which the decision depends, and applies the rules of admission.ts.
  */
 import { errorMessageOf } from '#base'
 import { Informer, type InformerDependencies } from '../api/informer.ts'
 import type { KubeObject } from '../api/kube-api.ts'
-import { NAMESPACES, SERVICE_ACCOUNTS } from '../api/resources.ts'
+import { JOBS, NAMESPACES, SERVICE_ACCOUNTS } from '../api/resources.ts'
 import {
   type AdmissionResponse,
   admitPod,
@@ -17,13 +17,14 @@ import {
   wouldInjectIfNamespaceLabeled,
 } from './admission.ts'
 import { AnnotationReader } from './annotations.ts'
+import { decidingJobNameOf, type Job } from './job-owner.ts'
 import { recordsIdentity, serviceAccountNameOf } from './pod-identity.ts'
 import type { InjectablePod } from './pods.ts'
 
 /** Timeout for reading a pod's Namespace, well below the webhook's timeout of 10 seconds. */
 const LOOKUP_TIMEOUT_MS = 2_000
-/** A ServiceAccount has no cached copy, so its lookup gets most of the remaining time. */
-const ACCOUNT_TIMEOUT_MS = 7_000
+/** ServiceAccounts and Jobs have no cached copy, so their lookups get most of the remaining time. */
+const UNCACHED_TIMEOUT_MS = 7_000
 
 /** The inputs of admission that are the same in every namespace. */
 export type ReleaseInjectionContext = Omit<InjectionContext, 'labelsOf' | 'annotationsOf'>
@@ -44,8 +45,9 @@ export class PodAdmissionController {
     // Fast path: skip the Namespace lookup if no namespace label could cause this pod to be injected.
     if (!wouldInjectIfNamespaceLabeled(pod, name, this.#release)) return admitPod(pod, name, this.#contextIn(undefined))
     const context = this.#contextIn(await this.#namespace(name))
-    const accountService = isSelectedForInjection(pod, name, context) ? await this.#accountService(pod, name) : ''
-    return admitPod(pod, name, { ...context, accountService })
+    if (!isSelectedForInjection(pod, name, context)) return admitPod(pod, name, context)
+    const [accountService, job] = await Promise.all([this.#accountService(pod, name), this.#job(pod, name)])
+    return admitPod(pod, name, { ...context, accountService, job })
   }
 
   /** Always admits the workload, but returns any warnings about its pod template. */
@@ -62,11 +64,23 @@ export class PodAdmissionController {
   async #accountService(pod: InjectablePod, namespace: string): Promise<string> {
     const { settings, bindingRuleSelector } = this.#release
     if (bindingRuleSelector === undefined || !recordsIdentity(settings)) return ''
-    const api = this.#dependencies.api.until(AbortSignal.timeout(ACCOUNT_TIMEOUT_MS))
+    const api = this.#dependencies.api.until(AbortSignal.timeout(UNCACHED_TIMEOUT_MS))
     const name = serviceAccountNameOf(pod)
     // The controller may list ServiceAccounts, but not get them.
     const { items } = await api.list(SERVICE_ACCOUNTS, namespace, { fieldSelector: `metadata.name=${name}` })
     return new AnnotationReader(items[0]?.metadata.annotations).text('service-name')
+  }
+
+  /**
+   * Reads a pod's Job, if the pod's identity depends on it. The Job is often only milliseconds old, so an informer could
+   * lack it. A Job that the API server lacks has been deleted, and the garbage collector will delete the pod too.
+   *
+   * @throws the lookup's error, after which the Job controller retries the pod
+   */
+  async #job(pod: InjectablePod, namespace: string): Promise<Job | undefined> {
+    const name = decidingJobNameOf(pod, this.#release.settings)
+    if (name === undefined) return undefined
+    return this.#dependencies.api.until(AbortSignal.timeout(UNCACHED_TIMEOUT_MS)).get<Job>(JOBS, name, namespace)
   }
 
   #contextIn(namespace: KubeObject | undefined): InjectionContext {

@@ -1,11 +1,11 @@
 /**
- * The identity with which a pod calls other services. The injector derives it from the pod alone, and records it in the
- * init container, which nobody can edit afterwards. No I/O.
+ * The identity with which a pod calls other services. The injector derives it from the pod and its Job's owner, and
+ * records it in the init container, which nobody can edit afterwards. No I/O.
  *
  * Reasons: docs/decisions/0025-fixed-pod-identity.md.
  */
 import { foldCase, qualifiedName, resolveNaming, resolveWorkloadOptions } from '#base'
-import { AnnotationReader } from './annotations.ts'
+import { ANNOTATION_PREFIX, AnnotationReader } from './annotations.ts'
 import type { InjectionSettings } from './injection-settings.ts'
 import { INIT_CONTAINER_NAME, type InjectablePod } from './pods.ts'
 
@@ -19,15 +19,22 @@ const VARIANT_SUFFIX = /(?<=.)(?:-(?:v\d+(?:-\d+)*|primary|canary|stable|preview
 /** The workloads that are rolled out as variants. The StatefulSet `db-primary` has a role, and is no variant of `db`. */
 const KINDS_WITH_VARIANTS = ['ReplicaSet', 'Deployment', 'Rollout', 'DaemonSet']
 
+/** The annotation in which the injector records the owner of a pod's Job, as in `CronJob/report`. */
+export const JOB_OWNER_KEY = `${ANNOTATION_PREFIX}job-owner-status`
+
+/** An entry of `metadata.ownerReferences`. */
+export interface OwnerReference {
+  readonly apiVersion?: string
+  readonly kind: string
+  readonly name: string
+  readonly controller?: boolean
+}
+
 /** A pod, with the fields that name its workload. At admission, most pods have only a `generateName`. */
 export interface OwnedPod extends InjectablePod {
   readonly metadata: InjectablePod['metadata'] & {
     readonly generateName?: string
-    readonly ownerReferences?: readonly {
-      readonly kind: string
-      readonly name: string
-      readonly controller?: boolean
-    }[]
+    readonly ownerReferences?: readonly OwnerReference[]
   }
 }
 
@@ -37,8 +44,17 @@ export interface PodIdentity {
   readonly source: 'annotation' | 'ServiceAccount' | 'workload'
 }
 
-const ownerOf = ({ metadata }: OwnedPod) => metadata.ownerReferences?.find(({ controller }) => controller)
+/** The object that controls a pod. */
+export const ownerOf = ({ metadata }: OwnedPod) => metadata.ownerReferences?.find(({ controller }) => controller)
 const withoutSuffix = (name: string, suffix: string) => (name.endsWith(suffix) ? name.slice(0, -suffix.length) : name)
+
+/** The recorded owner of a pod's Job or, without one, the pod's own owner. */
+export function workloadOwnerOf(pod: OwnedPod): OwnerReference | undefined {
+  const owner = ownerOf(pod)
+  if (owner?.kind !== 'Job') return owner
+  const [kind, name] = pod.metadata.annotations?.[JOB_OWNER_KEY]?.split('/') ?? []
+  return kind && name ? { kind, name } : owner
+}
 
 /** Whether a pod's kind of workload is rolled out as variants. */
 export const hasVariants = (pod: OwnedPod): boolean => KINDS_WITH_VARIANTS.includes(ownerOf(pod)?.kind ?? '')
@@ -51,11 +67,18 @@ export const serviceAccountNameOf = ({ spec }: InjectablePod): string => spec.se
  */
 export function workloadNameOf(pod: OwnedPod): string {
   const { name, generateName = '', labels } = pod.metadata
-  const owner = ownerOf(pod)
+  const owner = workloadOwnerOf(pod)
   if (owner === undefined) return name || generateName
   // Strip the suffix that a CronJob appends to its Jobs' names: the scheduled time in minutes since 1970.
   if (owner.kind === 'Job') return owner.name.replace(/-\d{8}$/, '')
   return withoutSuffix(owner.name, `-${labels?.['pod-template-hash'] ?? labels?.[ROLLOUT_HASH_LABEL]}`)
+}
+
+/** Returns a pod as the webhook sees it. The API server generates a name, with five random characters, only afterwards. */
+export function asAdmitted(pod: OwnedPod): OwnedPod {
+  const { name = '', generateName } = pod.metadata
+  const isGenerated = generateName && name.slice(0, -5) === generateName.slice(0, MAX_NAME_LENGTH - 5)
+  return isGenerated ? { ...pod, metadata: { ...pod.metadata, name: '' } } : pod
 }
 
 /** Turns the name of a Kubernetes object, which may be long and contain dots, into a DNS label. */
@@ -76,7 +99,7 @@ export function derivePodIdentity(pod: OwnedPod, accountService = ''): PodIdenti
   if (annotated !== undefined) return { name: foldCase(annotated), source: 'annotation' }
   const account = accountService || serviceAccountNameOf(pod)
   if (account !== 'default') return { name: sanitizeServiceName(account), source: 'ServiceAccount' }
-  return { name: workloadIdentityOf(pod), source: 'workload' }
+  return { name: workloadIdentityOf(asAdmitted(pod)), source: 'workload' }
 }
 
 /** The name that all variants of a pod's workload have in common. */

@@ -6,6 +6,7 @@ import { annotationWarnings, ignoredAnnotationMessage, SIDECAR_LIFECYCLE_NOTE } 
 import { AnnotationReader, CONNECT_INJECT_KEY, isTrueString } from './annotations.ts'
 import { unknownEnvoyFlags } from './envoy-arguments.ts'
 import type { InjectionSettings } from './injection-settings.ts'
+import { IDENTITY_FROM_OWNER } from './job-owner.ts'
 import { exposesMetricsWithoutMtls, parsePrometheusAnnotations } from './pod-metrics.ts'
 import {
   honorsNamespaceInjectLabel,
@@ -97,6 +98,7 @@ function* inactiveAnnotationWarnings(pod: InjectablePod, options: PodMeshOptions
   const rules: readonly (readonly [prefix: string, isActive: boolean, reason: string])[] = [
     ['transparent-proxy-expose-metrics', transparentProxy || metrics.enabled, 'transparent proxy is off'],
     ['transparent-proxy-', transparentProxy, 'transparent proxy is off'],
+    [IDENTITY_FROM_OWNER, options.identity !== undefined, 'it requires mesh namespaces and defaults 0.3 or later'],
     ['prometheus-scrape-', metrics.enabled, 'it requires enable-metrics'],
     ['enable-metrics-merging', metrics.enabled, 'it requires enable-metrics'],
     ['service-metrics-', metrics.program !== undefined, 'it requires enable-metrics and enable-metrics-merging'],

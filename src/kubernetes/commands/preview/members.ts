@@ -3,8 +3,9 @@
  */
 
 import { matchesLabelSelector } from '../../gateway-api/objects.ts'
+import { INJECTED_METADATA_KEYS } from '../../injection/annotations.ts'
 import type { InjectionSettings } from '../../injection/injection-settings.ts'
-import { ROLLOUT_HASH_LABEL, workloadNameOf } from '../../injection/pod-identity.ts'
+import { ROLLOUT_HASH_LABEL, workloadNameOf, workloadOwnerOf } from '../../injection/pod-identity.ts'
 import { type PodMeshOptions, resolvePodMeshOptions } from '../../injection/pod-options.ts'
 import type { DesiredCatalogModel } from '../../registration/cluster-model.ts'
 import type { PlannedServiceInstance } from '../../registration/pod-plan.ts'
@@ -31,10 +32,14 @@ export interface ServedPort {
   readonly target: number
 }
 
+/** Whether a pod has been injected. */
+export const hasSidecar = ({ metadata }: MeshPod): boolean =>
+  Boolean(metadata.annotations?.[INJECTED_METADATA_KEYS.status])
+
 /** Names a pod's workload, such as "Deployment shop/web". */
 export function describeWorkload(pod: MeshPod): string {
-  const { namespace, labels, ownerReferences } = pod.metadata
-  const owner = ownerReferences?.find(({ controller }) => controller)
+  const { namespace, labels } = pod.metadata
+  const owner = workloadOwnerOf(pod)
   const name = workloadNameOf(pod)
   if (owner === undefined || owner.name === name) return `${owner?.kind ?? 'Pod'} ${namespace}/${name}`
   if (owner.kind === 'Job') return `CronJob ${namespace}/${name}`

@@ -5,7 +5,7 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { AUDIT_LABEL } from '../../definitions/port-exceptions.ts'
 import { testService } from '../../registration/testing/cluster-fixture.ts'
-import { FakeCluster, podIn } from '../testing/fake-cluster.ts'
+import { FakeCluster, podIn, testJob } from '../testing/fake-cluster.ts'
 import { previewNamespace } from './preview.ts'
 
 const POLICIES = 'networkpolicies.networking.k8s.io'
@@ -191,4 +191,57 @@ test('defaults in another namespace set the protocol only with flat names', asyn
       assert.match(port?.text ?? '', qualifiedNames ? /^tcp/ : /^grpc/, plural)
     }
   }
+})
+
+/** A pod without a sidecar or ports. */
+function batchPod(phase: string, name: string, metadata: object) {
+  const pod = podIn(phase, `shop/${name}`)
+  return {
+    ...pod,
+    metadata: { ...pod.metadata, annotations: {}, labels: {}, ownerReferences: [], ...metadata },
+    spec: { containers: [{ name: 'main' }] },
+  }
+}
+const ownedBy = (kind: string, name: string) => ({ ownerReferences: [{ kind, name, controller: true }] })
+
+test('a CronJob that is started by hand keeps its identity, or gets a warning', async () => {
+  const startedByHand = (defaults: string) => {
+    const cluster = shop({ defaults })
+    const job = testJob('manual-1', { owner: 'CronJob/report' })
+    cluster.pods = [batchPod('Running', 'manual-1-x7k2p', ownedBy('Job', 'manual-1'))]
+    cluster.objects['jobs.batch'] = [job]
+    cluster.objects['deployments,statefulsets,daemonsets,cronjobs'] = [
+      object('report', { kind: 'CronJob', spec: { jobTemplate: job } }),
+    ]
+    return cluster
+  }
+  await expect(startedByHand('0.4'), 'ok', [/^CronJob shop\/report: identity shop\/report$/])
+  await expect(startedByHand('0.4'), 'warning', [])
+  await expect(startedByHand('0.3'), 'ok', [/identity shop\/manual-1$/, /identity shop\/report$/])
+  await expect(startedByHand('0.3'), 'warning', [/^CronJob shop\/report: .* by hand .*identity-from-owner/])
+})
+
+test('an identity from a generated name gets one warning for all runs, also after they have finished', async () => {
+  const cluster = shop({ defaults: '0.4' })
+  cluster.objects['jobs.batch'] = [
+    ...['migrate-41', 'migrate-42', 'seed-3fa9c1d', 'schema-v1.2.3', 'sync-s3', 'test-e2e', 'init-oauth2'].map((name) =>
+      testJob(name),
+    ),
+    testJob('hook-bcdfg', { generateName: 'hook-' }),
+    testJob('mail-x7k2p', { generateName: 'mail-', owner: 'ScaledJob/mail' }),
+    testJob('named-7', { annotations: { 'consul.hashicorp.com/connect-service': 'named' } }),
+    testJob('outside-7', { annotations: { 'consul.hashicorp.com/connect-inject': 'false' } }),
+  ]
+  cluster.pods = [
+    batchPod('Succeeded', 'step', ownedBy('Workflow', 'etl-x7kzp')),
+    batchPod('Running', 'task-x7k2p', { generateName: 'task-' }),
+  ]
+  await expect(cluster, 'warning', [
+    /^Job shop\/migrate-\*: .* each run.* ServiceAccount/,
+    /seed-\*/,
+    /schema-\*/,
+    /hook-\*/,
+    /^Workflow shop\/etl-\*/,
+  ])
+  await expect(cluster, 'ok', [/identity shop\/task$/])
 })

@@ -8,14 +8,9 @@ import { explainPortProtocol } from '#mesh'
 import type { KubeObject } from '../../api/kube-api.ts'
 import type { ControllerSettings } from '../../controller/settings.ts'
 import { AUDIT_LABEL } from '../../definitions/port-exceptions.ts'
-import {
-  type InjectionContext,
-  inject,
-  isSelectedForInjection,
-  podTemplateOf,
-  type Workload,
-} from '../../injection/admission.ts'
-import { AnnotationReader, CONNECT_INJECT_KEY, INJECTED_METADATA_KEYS } from '../../injection/annotations.ts'
+import { type InjectionContext, inject, isSelectedForInjection, type Workload } from '../../injection/admission.ts'
+import { AnnotationReader, CONNECT_INJECT_KEY } from '../../injection/annotations.ts'
+import { indexJobs, type Job, withJobOwner } from '../../injection/job-owner.ts'
 import { recordedIdentityOf, serviceAccountNameOf } from '../../injection/pod-identity.ts'
 import { uninjectedPodWarnings } from '../../injection/pod-warnings.ts'
 import { isServiceIgnored } from '../../registration/service-index.ts'
@@ -24,10 +19,12 @@ import type { ClusterTools } from '../cluster-tools.ts'
 import type { Finding } from '../finding.ts'
 import { isPodActive, listObjects, loadDesiredCatalogModel } from '../mesh-pods.ts'
 import { readReleaseSettings } from '../releases.ts'
+import { templatePod } from '../template-pod.ts'
 import { explainPodRejection } from '../waiting-pods.ts'
 import { checkBlockedCalls, isAudited } from './blocked-calls.ts'
+import { changingIdentityFindings } from './changing-identities.ts'
 import { type Configured, readConfigured } from './configured.ts'
-import { describeWorkload, distinctFindings, type Member, membersOf, type ServedPort } from './members.ts'
+import { describeWorkload, distinctFindings, hasSidecar, type Member, membersOf, type ServedPort } from './members.ts'
 import { servedPortProtocol } from './port-protocols.ts'
 import { ObjectReader } from './reader.ts'
 
@@ -49,27 +46,34 @@ export async function previewNamespace(
     return [{ level: 'problem', what, text: 'sidecar injection is off', hint: 'set connectInject.enabled' }]
   const scope = ['--namespace', namespace]
   const reader = new ObjectReader(tools, scope)
-  const [existing, workloads, accounts, configured] = await Promise.all([
+  const [existing, workloads, jobs, accounts, configured] = await Promise.all([
     listObjects<MeshPod>(tools, 'pods', ...scope),
     reader.list<Workload & KubeObject>('deployments,statefulsets,daemonsets,cronjobs'),
+    reader.list<Job & Workload>('jobs.batch'),
     settings.acls.manage ? reader.list<KubeObject>('serviceaccounts') : [],
     readConfigured(reader, settings),
     // The catalog model takes forbidden Services for none, which would hide every finding about them.
     listObjects(tools, 'services', ...scope),
   ])
-  const active = existing.filter(isPodActive)
+  const jobOf = indexJobs(jobs)
+  const context = injectionContext(settings, configured)
+  const contextOf = (pod: MeshPod): InjectionContext => {
+    const account = accounts.find(({ metadata }) => metadata.name === serviceAccountNameOf(pod))
+    const accountService = new AnnotationReader(account?.metadata.annotations).text('service-name')
+    return { ...context, accountService, job: jobOf(pod) }
+  }
+  const active = existing
+    .filter(isPodActive)
+    .map((pod) => (hasSidecar(pod) ? pod : withJobOwner(pod, jobOf(pod), settings.injection)))
   const running = new Set(active.map(describeWorkload))
   const written = [...active, ...workloads.flatMap(templatePod).filter((pod) => !running.has(describeWorkload(pod)))]
-  if (written.length === 0)
+  // Finished Jobs and pods show how the next run will be named.
+  const changing = [...[...workloads, ...jobs].flatMap(templatePod), ...existing].flatMap((pod) =>
+    changingIdentityFindings(pod, contextOf(pod)),
+  )
+  if (written.length === 0 && changing.length === 0)
     return [{ level: 'warning', what, text: 'has no workloads, or does not exist' }, ...reader.gaps]
-  const context = injectionContext(settings, configured)
-  const admitted = written.map((pod) => {
-    const account = accounts.find(({ metadata }) => metadata.name === serviceAccountNameOf(pod))
-    return dryRun(pod, {
-      ...context,
-      accountService: new AnnotationReader(account?.metadata.annotations).text('service-name'),
-    })
-  })
+  const admitted = written.map((pod) => dryRun(pod, contextOf(pod)))
   const pods = admitted.flatMap(({ pod }) => pod ?? [])
   const model = await loadDesiredCatalogModel(pods, settings, tools, [scope])
   const members = membersOf(pods, model, settings.injection)
@@ -77,6 +81,7 @@ export async function previewNamespace(
   return distinctFindings([
     ...members.map(identityFinding),
     ...members.flatMap((member) => member.ports.flatMap((port) => protocolFindings(member, port, configured))),
+    ...changing,
     ...admitted.flatMap(({ findings }) => findings),
     ...pods.flatMap((pod): Finding[] => {
       const rejection = explainPodRejection(pod, model.planOf(pod.metadata.uid ?? ''), [])
@@ -85,23 +90,6 @@ export async function previewNamespace(
     ...(await checkBlockedCalls(members, settings, reader)),
     ...(isJoining && !isAudited(namespace, configured, settings) ? [auditAdvice(what, settings)] : []),
   ])
-}
-
-/** Stands for the pods of a workload that has none now, such as a CronJob. */
-function templatePod(workload: Workload & KubeObject): MeshPod[] {
-  const {
-    kind = '',
-    metadata: { name, namespace = '' },
-  } = workload
-  const template = podTemplateOf(workload)
-  if (template === undefined) return []
-  const ownerReferences = [{ kind, name, controller: true }]
-  return [
-    {
-      metadata: { ...template.metadata, name, namespace, uid: `${kind}/${name}`, ownerReferences },
-      spec: template.spec,
-    },
-  ]
 }
 
 function injectionContext(settings: ControllerSettings, { namespaceOf }: Configured): InjectionContext {
@@ -122,8 +110,8 @@ function dryRun(
   pod: MeshPod,
   context: InjectionContext,
 ): { readonly pod?: MeshPod; readonly findings: readonly Finding[] } {
-  const { namespace = '', annotations } = pod.metadata
-  if (annotations?.[INJECTED_METADATA_KEYS.status]) return { pod, findings: [] }
+  const { namespace = '' } = pod.metadata
+  if (hasSidecar(pod)) return { pod, findings: [] }
   const what = describeWorkload(pod)
   const warning = (text: string): Finding => ({ level: 'warning', what, text })
   try {

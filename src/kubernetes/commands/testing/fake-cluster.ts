@@ -75,3 +75,11 @@ export class FakeCluster extends ClusterTools {
     return pods.flatMap((pod) => (isInjected(pod) ? [] : line(pod))).join('')
   }
 }
+
+/** A Job in the namespace `shop`. @param owner - as in `CronJob/report` */
+export function testJob(name: string, { owner = '', generateName = '', annotations = {} } = {}) {
+  const [kind = '', ownerName = ''] = owner.split('/')
+  const ownerReferences = owner ? [{ kind, name: ownerName, controller: true }] : []
+  const template = { metadata: { annotations }, spec: { containers: [{ name: 'main' }] } }
+  return { kind: 'Job', metadata: { name, namespace: 'shop', generateName, ownerReferences }, spec: { template } }
+}

@@ -1,0 +1,23 @@
+/**
+ * Builds a pod from a workload's template, so that checks also cover workloads that are not running. No I/O.
+ */
+import type { KubeObject } from '../api/kube-api.ts'
+import { podTemplateOf, type Workload } from '../injection/admission.ts'
+import type { MeshPod } from '../registration/trimmed-objects.ts'
+
+/** Stands for the pods of a workload that has none now, such as a CronJob. */
+export function templatePod(workload: Workload & KubeObject): MeshPod[] {
+  const {
+    kind = '',
+    metadata: { name, namespace = '' },
+  } = workload
+  const template = podTemplateOf(workload)
+  if (template === undefined) return []
+  const ownerReferences = [{ kind, name, controller: true }]
+  return [
+    {
+      metadata: { ...template.metadata, name, namespace, uid: `${kind}/${name}`, ownerReferences },
+      spec: template.spec,
+    },
+  ]
+}
