@@ -14,7 +14,7 @@ import {
   type PodMeshOptions,
   servicesWithDedicatedSidecar,
 } from './pod-options.ts'
-import { type InjectablePod, resolveContainerPort } from './pods.ts'
+import { type InjectablePod, isNativeSidecar, resolveContainerPort } from './pods.ts'
 import { appShutdownDelaySeconds, canDelayShutdown, sidecarShutdownSeconds } from './termination.ts'
 
 /** The parts of a Helm release that the warnings depend on. */
@@ -63,8 +63,9 @@ function* startupWarnings(
     yield `envoy-extra-args has the unknown flag ${flag}: if Envoy does not know it either, the pod will not start`
 }
 
-function* portWarnings({ spec }: InjectablePod, options: PodMeshOptions) {
-  const { metrics, upstreams, services, transparentProxy } = options
+/** The ports on which a pod's sidecars listen: for their metrics, and for everything else. */
+export function sidecarPortsOf(options: PodMeshOptions) {
+  const { metrics, transparentProxy } = options
   const bases = [SIDECAR_PORTS.public, SIDECAR_PORTS.admin, SIDECAR_PORTS.ready]
   const indexes = [...servicesWithDedicatedSidecar(options).keys()]
   const own = new Set([
@@ -72,17 +73,30 @@ function* portWarnings({ spec }: InjectablePod, options: PodMeshOptions) {
     ...(transparentProxy ? [SIDECAR_PORTS.outbound] : []),
     ...[...options.exposedPaths, ...options.listeners].map(({ listenerPort }) => listenerPort),
   ])
+  return { own, metricsPorts: metrics.enabled ? indexes.map((index) => metrics.port + index) : [] }
+}
+
+/** The TCP ports that a pod's containers and native sidecars declare. */
+export const declaredTcpPorts = ({ spec }: InjectablePod): readonly number[] =>
+  [...spec.containers, ...(spec.initContainers ?? []).filter(isNativeSidecar)]
+    .flatMap(({ ports = [] }) => ports.filter(({ protocol }) => (protocol ?? 'TCP') === 'TCP'))
+    .map(({ containerPort }) => containerPort)
+
+/** The warning for a port that both the application and the sidecar need. */
+export const reservedPortMessage = (port: number): string =>
+  `port ${port} is used by the sidecar, so the application cannot listen on it: use another port`
+
+function* portWarnings(pod: InjectablePod, options: PodMeshOptions) {
+  const { metrics, upstreams, services } = options
   // Merely declaring the sidecar's metrics port is not a conflict, since pods do that for PodMonitors. Warn only if a
   // service uses the port.
-  const metricsPorts = metrics.enabled ? indexes.map((index) => metrics.port + index) : []
-  const tcpPorts = spec.containers.flatMap(({ ports = [] }) => ports.filter(({ protocol }) => protocol !== 'UDP'))
+  const { own, metricsPorts } = sidecarPortsOf(options)
   const served = services.map(({ port }) => port)
-  const used = new Set([...tcpPorts.map(({ containerPort }) => containerPort), ...served])
+  const used = new Set([...declaredTcpPorts(pod), ...served])
   if (metricsPorts.some((port) => own.has(port)))
     yield `the sidecar already uses port ${metrics.port}, so the pod will not start: choose another prometheus-scrape-port`
   for (const port of used) {
-    if (own.has(port) || (served.includes(port) && metricsPorts.includes(port)))
-      yield `port ${port} is used by the sidecar, so the application cannot listen on it: use another port`
+    if (own.has(port) || (served.includes(port) && metricsPorts.includes(port))) yield reservedPortMessage(port)
   }
   const taken = new Set([...own, ...metricsPorts, ...used])
   for (const { shortName, port } of upstreams) {

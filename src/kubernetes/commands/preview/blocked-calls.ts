@@ -8,7 +8,7 @@ import { type Configured, readConfigured } from './configured.ts'
 import { describeWorkload, distinctFindings, isIntercepted, type Member } from './members.ts'
 import { type NetworkPolicy, networkPolicyFindings } from './network-policies.ts'
 import { type OutsideCall, readOutsideCalls } from './outside-callers.ts'
-import { tlsOnHttpPortFindings } from './port-protocols.ts'
+import { wrongProtocolFindings } from './port-protocols.ts'
 import type { ObjectReader } from './reader.ts'
 
 /** Whether the operator allows audit mode, and a namespace has its label. */
@@ -33,7 +33,7 @@ export async function checkBlockedCalls(
     const calls = callsOf(member)
     const inputs = { policies: policies.get(member.namespace) ?? [], callees, settings, labelsOf }
     return [
-      ...tlsOnHttpPortFindings(member, configured),
+      ...wrongProtocolFindings(member, configured),
       ...calls
         .filter(({ port }) => !acceptsPlaintext(member, port, configured))
         .map((call) => refusedCall(call, member, configured, settings)),

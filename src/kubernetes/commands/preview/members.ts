@@ -7,6 +7,7 @@ import { INJECTED_METADATA_KEYS } from '../../injection/annotations.ts'
 import type { InjectionSettings } from '../../injection/injection-settings.ts'
 import { ROLLOUT_HASH_LABEL, workloadNameOf, workloadOwnerOf } from '../../injection/pod-identity.ts'
 import { type PodMeshOptions, resolvePodMeshOptions } from '../../injection/pod-options.ts'
+import { PROBE_KINDS, resolveContainerPort } from '../../injection/pods.ts'
 import type { DesiredCatalogModel } from '../../registration/cluster-model.ts'
 import type { PlannedServiceInstance } from '../../registration/pod-plan.ts'
 import { hasSelector, isServiceIgnored, type PodServiceMatch } from '../../registration/service-index.ts'
@@ -80,6 +81,22 @@ function servedPorts(selection: PodServiceMatch, pod: MeshPod): readonly ServedP
     const target = mappings.find(({ name }) => name === (spec.name || String(spec.port)))?.target
     return target ? [{ service, spec, target }] : []
   })
+}
+
+/** The ports of a pod that its probes call. */
+export function probedPorts({ spec }: MeshPod): readonly { readonly port: number; readonly isHttps: boolean }[] {
+  const containers = [...spec.containers, ...(spec.initContainers ?? [])]
+  return containers.flatMap((container) =>
+    PROBE_KINDS.flatMap((kind) => {
+      const { httpGet, tcpSocket, grpc } = container[kind] ?? {}
+      const action = httpGet ?? tcpSocket ?? grpc
+      if (action === undefined || ('host' in action && action.host)) return []
+      return {
+        port: resolveContainerPort([container, ...containers], action.port),
+        isHttps: httpGet?.scheme === 'HTTPS',
+      }
+    }),
+  )
 }
 
 /** Whether connections to a port of the pod reach its sidecar instead of the application. */

@@ -8,12 +8,31 @@ import {
   type PortProtocolSource,
   resolvePortProtocol,
 } from '#mesh'
-import { PROBE_KINDS, resolveContainerPort } from '../../injection/pods.ts'
 import { isServiceIgnored } from '../../registration/service-index.ts'
 import { namespacedNameOf } from '../../registration/trimmed-objects.ts'
 import type { Finding } from '../finding.ts'
 import type { Configured } from './configured.ts'
-import { describeWorkload, type Member, type ServedPort } from './members.ts'
+import { describeWorkload, type Member, probedPorts, type ServedPort } from './members.ts'
+
+/** The usual port names and `appProtocol` values of protocols that sidecars cannot parse as HTTP. */
+const OTHER_PROTOCOLS = new Set(
+  `tcp tls ssl https wss grpcs mysql mariadb postgres postgresql pg pgsql pgbouncer mssql sql db mongo mongodb redis valkey
+  sentinel memcache memcached cassandra cql kafka zookeeper amqp amqps epmd mqtt mqtts nats stomp smtp smtps imap imaps
+  ldap ldaps ssh ftp sftp dns gossip`.split(/\s+/),
+)
+
+/** Returns the label that marks a port as not HTTP. A name such as `redis-metrics` belongs to an HTTP exporter. */
+function otherProtocolOf({ spec: { appProtocol, name, targetPort } }: ServedPort): string | undefined {
+  const label = (appProtocol || name || String(targetPort)).toLowerCase().replace('kubernetes.io/', '')
+  const [first = '', ...rest] = label.split('-')
+  const isExporter =
+    !/^(?:tcp|tls|https)$/.test(first) && rest.some((word) => /^(?:http|metrics|exporter|ui)$/.test(word))
+  return OTHER_PROTOCOLS.has(first) && !isExporter ? label : undefined
+}
+
+/** Whether a port could serve HTTP without TLS, for all that its Service and its pod's probes show. */
+export const mayServeHttp = (member: Member, port: ServedPort): boolean =>
+  otherProtocolOf(port) === undefined && !httpsProbePorts(member).includes(port.target)
 
 /** Returns the protocol that sidecars use for a port, and what decides it. */
 export function servedPortProtocol(
@@ -35,31 +54,32 @@ export function servedPortProtocol(
 }
 
 /** Returns the ports that a pod's probes call with HTTPS. Injection moves a probe's port and scheme to its listener. */
-function httpsProbePorts({ pod: { spec }, options }: Member): readonly number[] {
-  const containers = [...spec.containers, ...(spec.initContainers ?? [])]
-  const unchanged = containers.flatMap((container) =>
-    PROBE_KINDS.flatMap((kind) => {
-      const action = container[kind]?.httpGet
-      return action?.scheme === 'HTTPS' && !action.host
-        ? resolveContainerPort([container, ...containers], action.port)
-        : []
-    }),
-  )
+function httpsProbePorts({ pod, options }: Member): readonly number[] {
+  const unchanged = probedPorts(pod).flatMap(({ port, isHttps }) => (isHttps ? port : []))
   const rewritten = [...options.listeners, ...options.exposedPaths].filter(({ protocol }) => protocol === 'https')
   return [...unchanged, ...rewritten.map(({ port }) => port)]
 }
 
-/** Warns of each port that serves TLS, according to the pod's probes, but on which sidecars parse HTTP. */
-export function tlsOnHttpPortFindings(member: Member, configured: Configured): readonly Finding[] {
+/** Warns of each port that serves TLS or another protocol, according to its probes or name, but on which sidecars parse HTTP. */
+export function wrongProtocolFindings(member: Member, configured: Configured): readonly Finding[] {
   const secure = httpsProbePorts(member)
   return member.ports.flatMap((port): Finding[] => {
     const { service, spec, target } = port
-    if (!secure.includes(target) || isServiceIgnored(service) || member.options.excluded.inboundPorts.includes(target))
+    if (
+      mayServeHttp(member, port) ||
+      isServiceIgnored(service) ||
+      member.options.excluded.inboundPorts.includes(target)
+    )
       return []
     const { protocol, source } = servedPortProtocol(member, port, configured)
     if (!isL7Protocol(protocol)) return []
+    // A protocol that was chosen for this very service outweighs a port's name.
+    if (source === 'service-defaults' && !secure.includes(target)) return []
     const { Reason } = explainPortProtocol(source, protocol)
-    const text = `${describeWorkload(member.pod)} probes this port with HTTPS, but the mesh treats it as ${protocol}, because ${Reason}; TLS calls to it fail`
+    const [evidence, calls] = secure.includes(target)
+      ? [`${describeWorkload(member.pod)} probes this port with HTTPS`, 'TLS calls']
+      : [`this port is declared as "${otherProtocolOf(port)}"`, 'calls in another protocol']
+    const text = `${evidence}, but the mesh treats it as ${protocol}, because ${Reason}; ${calls} to it fail`
     const hint =
       source === 'service-defaults' || !member.options.hasQualifiedNames
         ? "set the protocol in the service's ServiceDefaults to tcp"

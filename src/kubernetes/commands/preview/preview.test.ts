@@ -245,3 +245,39 @@ test('an identity from a generated name gets one warning for all runs, also afte
   ])
   await expect(cluster, 'ok', [/identity shop\/task$/])
 })
+
+test('HTTP is not advised for a port of another protocol, and is a warning if ProxyDefaults impose it', async () => {
+  const withPort = (fields: object, defaults = '0.4') => {
+    const cluster = shop({ defaults })
+    cluster.objects['services'] = [testService('shop/web', [{ port: 80, targetPort: 8080, ...fields }])]
+    return cluster
+  }
+  const named = ['mysql', 'tcp-metrics', 'postgresql', 'amqp', 'https'].map((name) => ({ name }))
+  for (const fields of [...named, { name: 'http', appProtocol: 'tcp' }, { appProtocol: 'kubernetes.io/wss' }]) {
+    for (const defaults of ['0.2', '0.4'])
+      await expect(withPort(fields, defaults), 'ok', [/identity/, /80: tcp, [^;]*$/])
+  }
+  await expect(withPort({ name: 'kafka-metrics' }), 'ok', [/identity/, /set its appProtocol/])
+  const cluster = withPort({ name: 'postgresql' })
+  const status = { conditions: [{ type: 'Synced', status: 'True' }] }
+  cluster.objects['proxydefaults.consul.hashicorp.com'] = [
+    object('global', { spec: { config: { protocol: 'http' } }, status }, 'consul'),
+  ]
+  await expect(cluster, 'warning', [/"postgresql", but the mesh treats it as http.* appProtocol to tcp$/])
+})
+
+test("the sidecar's ports are found in containers, native sidecars, probes and Services, each once", async () => {
+  const cluster = shop({ annotations: { 'consul.hashicorp.com/enable-metrics': 'true' } })
+  const ports = [8080, 19_000, 20_200].map((containerPort) => ({ containerPort }))
+  const containers = [{ name: 'main', ports, livenessProbe: { tcpSocket: { port: 20_600 } } }]
+  const initContainers = [{ name: 'agent', restartPolicy: 'Always', ports: [{ containerPort: 15_001 }] }]
+  cluster.pods = cluster.pods.map((pod) => ({ ...pod, spec: { ...pod.spec, containers, initContainers } }))
+  cluster.objects['services'] = [testService('shop/web', [{ port: 80, targetPort: 20_000 }])]
+  await expect(cluster, 'warning', [
+    /port 19000 is used by the sidecar/,
+    /15001/,
+    /20200 .*prometheus-scrape-port/,
+    /20000/,
+    /20600/,
+  ])
+})

@@ -25,8 +25,9 @@ import { checkBlockedCalls, isAudited } from './blocked-calls.ts'
 import { changingIdentityFindings } from './changing-identities.ts'
 import { type Configured, readConfigured } from './configured.ts'
 import { describeWorkload, distinctFindings, hasSidecar, type Member, membersOf, type ServedPort } from './members.ts'
-import { servedPortProtocol } from './port-protocols.ts'
+import { mayServeHttp, servedPortProtocol } from './port-protocols.ts'
 import { ObjectReader } from './reader.ts'
+import { reservedPortFindings } from './reserved-ports.ts'
 
 /** The controller plans only pods that have an address. This one is reserved for documentation (RFC 5737). */
 const UNASSIGNED_IP = '192.0.2.1'
@@ -78,11 +79,13 @@ export async function previewNamespace(
   const model = await loadDesiredCatalogModel(pods, settings, tools, [scope])
   const members = membersOf(pods, model, settings.injection)
   const isJoining = members.some(({ pod }) => !existing.includes(pod) && running.has(describeWorkload(pod)))
+  const byUid = new Map(written.map((pod) => [pod.metadata.uid, pod]))
   return distinctFindings([
     ...members.map(identityFinding),
     ...members.flatMap((member) => member.ports.flatMap((port) => protocolFindings(member, port, configured))),
     ...changing,
     ...admitted.flatMap(({ findings }) => findings),
+    ...members.flatMap((member) => reservedPortFindings(member, byUid.get(member.pod.metadata.uid) ?? member.pod)),
     ...pods.flatMap((pod): Finding[] => {
       const rejection = explainPodRejection(pod, model.planOf(pod.metadata.uid ?? ''), [])
       return rejection ? [{ level: 'problem', what: describeWorkload(pod), ...rejection }] : []
@@ -149,7 +152,8 @@ function protocolFindings(member: Member, port: ServedPort, configured: Configur
     return [{ level: 'ok', what, text: 'excluded from the mesh' }]
   const { protocol, source } = servedPortProtocol(member, port, configured)
   const { Reason, Fix } = explainPortProtocol(source, protocol)
-  return [{ level: 'ok', what, text: `${protocol || 'tcp'}, because ${Reason}${Fix && `; ${Fix}`}` }]
+  const advice = Fix && source !== 'name' && mayServeHttp(member, port) ? `; ${Fix}` : ''
+  return [{ level: 'ok', what, text: `${protocol || 'tcp'}, because ${Reason}${advice}` }]
 }
 
 function auditAdvice(what: string, { acls, injection }: ControllerSettings): Finding {
