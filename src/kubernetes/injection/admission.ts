@@ -5,7 +5,7 @@ import { errorMessageOf, HanseError, uuid } from '#base'
 import { adaptAddedContainers } from './added-containers.ts'
 import { AnnotationReader, CONNECT_INJECT_KEY, INJECTED_METADATA_KEYS } from './annotations.ts'
 import { injectSidecar, type PodServerConnection } from './injected-pod.ts'
-import { IDENTITY_FROM_OWNER, type Job, withJobOwner, withoutJobOwner } from './job-owner.ts'
+import { type Job, withJobOwner, withoutJobOwner } from './job-owner.ts'
 import { derivePodIdentity, recordsIdentity } from './pod-identity.ts'
 import { resolvePodMeshOptions, shouldInject } from './pod-options.ts'
 import { type InjectionWarningContext, injectedPodWarnings, uninjectedPodWarnings } from './pod-warnings.ts'
@@ -61,7 +61,7 @@ export function admitPod(written: InjectablePod, namespace: string, context: Inj
 export function inject(written: InjectablePod, context: InjectionContext) {
   const { settings, servers, labelsOf, annotationsOf } = context
   // Reading the annotation validates it.
-  new AnnotationReader(written.metadata.annotations).bool(IDENTITY_FROM_OWNER, false)
+  new AnnotationReader(written.metadata.annotations).bool('identity-from-owner', false)
   const pod = withJobOwner(written, context.job, settings)
   const { namespace = '' } = pod.metadata
   const identity = recordsIdentity(settings) ? derivePodIdentity(pod, context.accountService).name : undefined

@@ -25,7 +25,7 @@ export interface Job extends KubeObject {
 
 /** Whether a pod asks for the identity of its Job's owner. Injection rejects an invalid annotation. */
 export function usesJobOwner({ metadata }: OwnedPod, settings: InjectionSettings): boolean {
-  const value = new AnnotationReader(metadata.annotations).text(IDENTITY_FROM_OWNER)
+  const value = new AnnotationReader(metadata.annotations).text('identity-from-owner')
   const isOn = isTrueString(value) || (!isFalseString(value) && resolveWorkloadOptions(settings).identityFromOwner)
   return isOn && recordsIdentity(settings)
 }

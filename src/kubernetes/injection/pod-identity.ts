@@ -74,10 +74,10 @@ export function workloadNameOf(pod: OwnedPod): string {
   return withoutSuffix(owner.name, `-${labels?.['pod-template-hash'] ?? labels?.[ROLLOUT_HASH_LABEL]}`)
 }
 
-/** Returns a pod as the webhook sees it. The API server generates a name, with five random characters, only afterwards. */
+/** Returns a stored pod as the webhook saw it, before the API server added five random characters to `generateName`. */
 export function asAdmitted(pod: OwnedPod): OwnedPod {
-  const { name = '', generateName } = pod.metadata
-  const isGenerated = generateName && name.slice(0, -5) === generateName.slice(0, MAX_NAME_LENGTH - 5)
+  const { name = '', uid, generateName } = pod.metadata
+  const isGenerated = uid && generateName && name.slice(0, -5) === generateName.slice(0, MAX_NAME_LENGTH - 5)
   return isGenerated ? { ...pod, metadata: { ...pod.metadata, name: '' } } : pod
 }
 
