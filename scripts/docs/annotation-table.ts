@@ -227,6 +227,7 @@ export const ANNOTATIONS_SET_BY_HANSE: PlacedAnnotations = {
   'transparent-proxy-ipv6-status': ['Pod', "`enabled` if the pod's IPv6 traffic is redirected too."],
   'namespaces-status': ['Pod', '`enabled` if the pod was injected with `global.enableConsulNamespaces`.'],
   'defaults-status': ['Pod', 'The value of `global.defaults` when the pod was injected, if it was set.'],
+  'job-owner-status': ['Pod', "The kind and name of the Job's owner, if it gives the pod its identity."],
   'exposed-paths': ['Pod', 'The paths and ports of the rewritten probes, as JSON.'],
   'pod-listeners': [
     'Pod',

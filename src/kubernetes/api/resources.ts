@@ -101,7 +101,7 @@ export interface Pod extends KubeObject {
       readonly started?: boolean
       readonly state?: {
         readonly waiting?: { readonly reason?: string; readonly message?: string }
-        readonly terminated?: { readonly exitCode?: number }
+        readonly terminated?: { readonly exitCode?: number; readonly message?: string }
       }
       readonly lastState?: { readonly terminated?: { readonly exitCode?: number } }
     }[]

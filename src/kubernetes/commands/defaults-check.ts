@@ -23,6 +23,16 @@ const SERVER_EFFECTS: readonly (readonly [keyof Defaults, string])[] = [
     'with ACLs, a new virtual tagged address or Destination requires mesh:write (acl.restrict_address_claims)',
   ],
   ['strictAclWrites', 'ACL writes with an unknown field or rule are rejected (acl.reject_unknown_fields)'],
+  [
+    'avoidsLoopbackSource',
+    'in recreated pods and on machines, callers no longer arrive from 127.0.0.1, so applications that trust loopback ask them to authenticate',
+  ],
+  ['preservesCallerIP', "in recreated pods, applications see each caller's pod IP instead of their own"],
+  [
+    'refusesUnavailableServices',
+    'in recreated pods, connections to a Service without endpoints are refused, instead of getting status 503 or a close',
+  ],
+  ['identityFromOwner', "new pods of a Job take their identity from the Job's owner"],
   ['untimedRequests', 'Envoy sidecars have no default request timeout, instead of 15 seconds'],
   [
     'meshAddresses',
@@ -117,7 +127,7 @@ function describeGenerationChange(before: ControllerSettings, after: ControllerS
       'for recreated pods, a port name such as http or grpc sets the protocol; set appProtocol: tcp on such a port if it uses TLS',
     )
   const hasFlatPods = after.injection.enabled && resolveNaming(after.injection).hasFlatNames
-  if (hasFlatPods && !isDeepStrictEqual(optionsOf(before), optionsOf(after)))
+  if (hasFlatPods && !isDeepStrictEqual(optionsOf(before).flatNames, optionsOf(after).flatNames))
     lines.push(
       'changes how pods with flat names are injected and reached; see docs/reference/compatibility.md#flat-names-with-defaults-03',
     )

@@ -29,6 +29,7 @@ import { checkBlockedCalls } from './preview/blocked-calls.ts'
 import { membersOf } from './preview/members.ts'
 import { ObjectReader } from './preview/reader.ts'
 import { execInServerPod, type ServerExecTarget } from './server-exec.ts'
+import { checkTransparency } from './transparency-checks.ts'
 import { checkUninjectedPods, RESTART_HINT } from './uninjected-pods.ts'
 import {
   diagnosePodStuckInInit,
@@ -96,6 +97,7 @@ export async function checkMeshPods(
         const mayBeAbsent = silent.length > 0 || isYoung(pod, nowMs)
         return envoyFindings(pod, connected.get(pod) ?? [], mayBeAbsent, settings)
       }),
+    ...checkTransparency(injected.filter(isConnected), (pod) => connected.get(pod) ?? [], settings.injection),
   ]
   if (findings.some(({ level }) => level === 'problem')) return findings
   return [

@@ -1,0 +1,76 @@
+/**
+ * Finds the pods whose applications see their connections differently than without a sidecar. Whole nodes or clusters
+ * share each cause, so it gets one warning.
+ */
+import { HanseError, POD_RULE_FAILURES } from '#base'
+import type { ProxyStatus } from '#codec'
+import { resolveEnvoyFeatures } from '#mesh'
+import { ANNOTATION_PREFIX, AnnotationReader } from '../injection/annotations.ts'
+import type { InjectionSettings } from '../injection/injection-settings.ts'
+import { forwardsToPodIP, type PodMeshOptions, resolvePodMeshOptions } from '../injection/pod-options.ts'
+import { INIT_CONTAINER_NAME } from '../injection/pods.ts'
+import { LOOPBACK_SOURCE } from '../injection/transparency.ts'
+import { type MeshPod, namespacedNameOf } from '../registration/trimmed-objects.ts'
+import type { Finding } from './finding.ts'
+
+type Cause = Required<Pick<Finding, 'text' | 'hint'>>
+
+const MAX_NAMES = 3
+const PAGE = 'docs/reference/applications.md'
+const LOOKS_LOCAL: Cause = {
+  text: 'callers arrive from 127.0.0.1, so an application that trusts loopback, such as PostgreSQL or Redis, admits them without a password',
+  hint: `set global.defaults to 0.4 or the annotation ${ANNOTATION_PREFIX}${LOOPBACK_SOURCE} to "false", and recreate the pods`,
+}
+const OLD_ENVOY: Cause = {
+  text: 'Envoy is older than 1.38, so the application sees its own pod IP as every caller',
+  hint: `use a newer Envoy image; see ${PAGE}`,
+}
+
+/** @param proxiesOf - returns a pod's connected proxies */
+export function checkTransparency(
+  pods: readonly MeshPod[],
+  proxiesOf: (pod: MeshPod) => readonly ProxyStatus[],
+  settings: InjectionSettings,
+): readonly Finding[] {
+  const found = pods.flatMap((pod) =>
+    [...missingRules(pod), ...causesInOptions(pod, proxiesOf(pod), settings)].map((cause) => ({ pod, cause })),
+  )
+  return [...Map.groupBy(found, ({ cause }) => cause.text).values()].map((same) => {
+    const names = same.slice(0, MAX_NAMES).map(({ pod }) => namespacedNameOf(pod))
+    const others = same.length > MAX_NAMES ? ` and ${same.length - MAX_NAMES} more` : ''
+    const { text, hint } = same[0]!.cause
+    return { level: 'warning', what: 'applications', text: `${text} (${names.join(', ')}${others})`, hint }
+  })
+}
+
+/** Shows only our own texts, because a tenant can choose the init container's termination message. */
+function missingRules({ status }: MeshPod): readonly Cause[] {
+  const init = status?.initContainerStatuses?.find(({ name }) => name === INIT_CONTAINER_NAME)
+  const hint = `the log of the container ${INIT_CONTAINER_NAME} has the reason, and ${PAGE} the requirements`
+  return Object.values(POD_RULE_FAILURES).flatMap((text) =>
+    init?.state?.terminated?.message?.includes(text) ? { text, hint } : [],
+  )
+}
+
+function causesInOptions(pod: MeshPod, proxies: readonly ProxyStatus[], settings: InjectionSettings): readonly Cause[] {
+  const options = optionsOf(pod, settings)
+  if (!options) return []
+  const isChosen = new AnnotationReader(pod.metadata.annotations).text(LOOPBACK_SOURCE) !== ''
+  const looksLocal = !options.avoidsLoopbackSource && !forwardsToPodIP(options, options.hasQualifiedNames)
+  const isOld = ({ Version: version }: ProxyStatus) =>
+    version !== '' && !resolveEnvoyFeatures({ version, stableListeners: true }).lanes
+  return [
+    ...(looksLocal && !isChosen ? [LOOKS_LOCAL] : []),
+    ...(options.preservesCallerIP && proxies.some(isOld) ? [OLD_ENVOY] : []),
+  ]
+}
+
+/** Another check reports a pod with an invalid annotation. */
+function optionsOf(pod: MeshPod, settings: InjectionSettings): PodMeshOptions | undefined {
+  try {
+    return resolvePodMeshOptions(pod, {}, settings)
+  } catch (error) {
+    if (error instanceof HanseError) return undefined
+    throw error
+  }
+}
