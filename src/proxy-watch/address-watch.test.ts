@@ -327,3 +327,20 @@ test('the services that dial pod IPs are limited for each namespace, and expire'
   clock.advance(POD_DIALER_LIMITS.ttlMs)
   assert.deepEqual([dialers.keys(), other.get()], [[], false])
 })
+
+test('a pod follows the vacant Services of its namespace, and those that it may call', async (context) => {
+  const vacant = (name: string, Namespace: string) => service(name, '10.96.0.1', { Namespace, IsVacant: true })
+  const { dc1, state } = await mesh(context, WEB, vacant('own', 'default'), vacant('other_db', 'other'))
+  const { proxies } = proxyWatcherFor(dc1, undefined, false, resolveDefaults('0.4'))
+  context.after(() => proxies.close())
+  const names = async () => {
+    await setImmediate()
+    const { proxyConfig } = await proxies.get({ id: 'web-1' }, watchOptions())
+    return proxyConfig.Kind === 'connect-proxy' && proxyConfig.Vacant?.map(({ Service }) => Service).sort()
+  }
+  assert.deepEqual(await names(), ['own'])
+  await state.write((tx) => void allow('other_db')(tx))
+  assert.deepEqual(await names(), ['other_db', 'own'])
+  await state.write((tx) => void service('own', '10.96.0.1')(tx))
+  assert.deepEqual(await names(), ['other_db'])
+})

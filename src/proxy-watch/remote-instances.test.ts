@@ -5,9 +5,11 @@ import assert from 'node:assert/strict'
 import { EventEmitter, once } from 'node:events'
 import { test } from 'node:test'
 import { ManualClock, seededRandom, silentLogger, systemClock } from '#base'
+import { HealthCheck } from '#codec'
+import { TERMINATING_CHECK_NOTES } from '#mesh'
 import { federation } from '../endpoints/testing/datacenters-fixture.ts'
 import { DatacenterSubscription, NEW_INSTANCE_MS, TargetInstances } from './remote-instances.ts'
-import { check, registerSidecar } from './testing/watcher-fixture.ts'
+import { check, NODE, registerSidecar } from './testing/watcher-fixture.ts'
 
 const API = { Service: 'api', Subset: '', Port: '' }
 const ignore = () => {}
@@ -34,6 +36,14 @@ test('a subscription follows health, and distinguishes no instances from unknown
   assert.deepEqual(counts(), [1, 0, undefined])
   await Promise.all([once(events, 'change'), check(dc1, 'api', 'critical')])
   assert.deepEqual(counts(), [0, 0, undefined])
+  assert.deepEqual(
+    targets.map(({ isDown }) => isDown),
+    [true, true, false],
+  )
+  const terminating = { Node: NODE, CheckID: 'of api', ServiceID: 'api-sidecar-proxy', Notes: TERMINATING_CHECK_NOTES }
+  const written = dc1.state.write((tx) => tx.putCheck(HealthCheck.of({ ...terminating, Status: 'critical' })))
+  await Promise.all([once(events, 'change'), written])
+  assert.deepEqual([counts()[0], targets[0]?.isDown], [0, false])
 })
 
 test('an added instance is new for a while, and an invalid list is unknown', async () => {
@@ -42,7 +52,7 @@ test('an added instance is new for a while, and an invalid list is unknown', asy
   const shown = () => target.instances?.map(({ Key, IsNew }) => `${Key[0]}${IsNew ? '+' : ''}`).join('')
   const receive = (keys: string, Weight = 1) => {
     const Instances = [...keys].map((key) => ({ Key: key.repeat(12), Weight }))
-    target.update({ Position: 0, Version: keys, Routable: true, Instances })
+    target.update({ Position: 0, Version: keys, Routable: true, Instances, IsDown: false })
     return shown()
   }
   assert.equal(receive('ab'), 'ab')

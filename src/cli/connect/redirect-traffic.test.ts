@@ -2,12 +2,14 @@
  * Tests `hanse connect redirect-traffic` with a fake nft script that records the rules. The effect of the rules is
  * tested in network namespaces (test/netns/).
  */
+
 import assert from 'node:assert/strict'
 import { chmodSync, existsSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { test } from 'node:test'
 import { runCommand } from '../test-run.ts'
+import { callerIpObstacle } from './pod-rules.ts'
 
 const SIDECAR = {
   Kind: 'connect-proxy',
@@ -115,4 +117,10 @@ test('a kernel that rejects the SYN filter causes only a warning', async () => {
   assert.equal(status, 0)
   assert.match(stderr, /^Failed to install the SYN filter.*: not supported/)
   assert.equal((await redirect(OWN, { script })).stderr, '')
+})
+
+test("the rules for callers' addresses need Linux 5.7 and the pod's addresses", () => {
+  assert.equal(callerIpObstacle(['10.0.0.1'], '5.4.0-100-generic'), 'Linux 5.4 is older than 5.7')
+  for (const kernel of ['5.10.0', '6.1.0']) assert.equal(callerIpObstacle(['10.0.0.1', 'fd00::1'], kernel), undefined)
+  for (const text of ['', '$(POD_IPS)', '10.0.0.1; accept']) assert.match(callerIpObstacle([text]) ?? '', /unknown/)
 })

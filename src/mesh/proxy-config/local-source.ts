@@ -25,7 +25,7 @@ export function localSourceFields(
   { Address, SocketPath }: LocalApp,
   setting: string,
   sidecar: { readonly bound: string; readonly advertised: string },
-): Pick<LocalApp, 'SourceAddress' | 'AdvertisedAddress'> {
+): Partial<LocalApp> {
   if (setting === 'none' || SocketPath !== '' || !isLoopback(Address)) return {}
   if (canReach(Address, setting)) return { SourceAddress: setting }
   if (canReach(Address, sidecar.bound) && !isLoopback(sidecar.bound)) return { SourceAddress: sidecar.bound }

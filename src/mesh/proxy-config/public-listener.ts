@@ -142,6 +142,8 @@ function localApp({ Proxy: sidecar }: NodeService, config: Config): LocalApp {
     Address,
     // Ignore a fallback that is not a plain IP address, because it would make Envoy reject the whole cluster.
     FallbackAddress: isIP(fallback) === 0 || fallback.includes('%') || fallback === Address ? '' : fallback,
+    SourceAddress: '',
+    AdvertisedAddress: '',
     Port: sidecar.LocalServicePort,
     SocketPath: sidecar.LocalServiceSocketPath,
     ConnectTimeoutMs: readOpaqueNumber(config, 'local_connect_timeout_ms') || LOCAL_CONNECT_TIMEOUT_MS_DEFAULT,

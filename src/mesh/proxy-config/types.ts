@@ -227,10 +227,10 @@ export interface LocalApp {
   readonly Address: string
   /** The address to try if connections to `Address` are refused; empty for none. */
   readonly FallbackAddress: string
-  /** The address to connect from. */
-  readonly SourceAddress?: string
+  /** The address to connect from; empty if the proxy or the kernel chooses it. */
+  readonly SourceAddress: string
   /** Set if the proxy must choose the source among its host's addresses, of which it prefers this one. */
-  readonly AdvertisedAddress?: string
+  readonly AdvertisedAddress: string
   readonly Port: number
   /** The path of the application's Unix socket. If set, it is used instead of `Address` and `Port`. */
   readonly SocketPath: string

@@ -25,6 +25,7 @@ export interface ProbedCall {
 const PROXY_FAILURES = [502, 503, 504]
 /** Envoy adds this header only to a response that it has received. */
 const UPSTREAM_HEADER = 'x-envoy-upstream-service-time'
+const REFUSED_HINT = "the destination has no usable endpoint, or the caller's sidecar does not run"
 
 const hop = (Name: string, State: string, Text: string, Hint = '') =>
   CallDiagnosisHop.of({ Name, State, Text: `live: ${Text}`, Hint, Evidence: 'observed' })
@@ -53,7 +54,9 @@ export async function probeCall(call: ProbedCall, signal: AbortSignal): Promise<
     socket = await openConnection(at ? { host, port: at.port } : { path: address }, signal)
   } catch (error) {
     signal.throwIfAborted()
-    return [...hops, hop(step.name, 'broken', `${step.failure}: ${errorMessageOf(error)}`)]
+    const reason = errorMessageOf(error)
+    const Hint = step.name === 'connect' && !call.isListener && /refused/i.test(reason) ? REFUSED_HINT : ''
+    return [...hops, hop(step.name, 'broken', `${step.failure}: ${reason}`, Hint)]
   }
   hops.push(hop('connect', 'works', `connected to ${address}`))
   try {
