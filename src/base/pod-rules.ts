@@ -26,4 +26,4 @@ export const SOCKET_MARKS = { restore: 3, callerIP: 4, refuse: 5 } as const
 export const CALLER_IP_SOURCES = { ip: '127.94.0.1', ip6: '::1' } as const
 
 /** The lease of a refused address, the port that stands for all of an address's ports, and the most addresses. */
-export const REFUSALS = { leaseSeconds: 12, anyPort: 65_535, limit: 256 } as const
+export const REFUSALS = { leaseSeconds: 8, anyPort: 65_535, limit: 256 } as const

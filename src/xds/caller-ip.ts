@@ -6,6 +6,7 @@
  *
  * See docs/decisions/0039-transparency.md.
  */
+import { isIPv6 } from 'node:net'
 import { CALLER_IP_SOURCES, isLoopback, SOCKET_MARKS } from '#base'
 import { type ProxyConfig, primaryService } from '#mesh'
 import type { Message } from './messages.ts'
@@ -40,8 +41,16 @@ export function portAtPodIP({ load_assignment, transport_socket, upstream_bind_c
   return !address || isLoopback(address) || other || transport_socket || upstream_bind_config ? undefined : port_value
 }
 
-/** Envoy skips the form that is invalid for the IP's family. */
-const dialing = (ip: string, port: string): Filter => originalDstOverride(`${ip}:${port}`, `[${ip}]:${port}`)
+/**
+ * Makes a callerIpCluster() dial `ip`. Envoy uses the last form that is a valid address.
+ *
+ * @param podIP - replaces an IP of the other family. The application may not listen in that one, and its client cannot
+ *   try the next address once a sidecar has accepted the connection.
+ */
+function dialing(ip: string, port: string, podIP?: string): Filter {
+  const hosts = podIP ? [podIP, ip].map((each) => (isIPv6(podIP) ? `[${each}]` : each)) : [ip, `[${ip}]`]
+  return originalDstOverride(...hosts.map((host) => `${host}:${port}`))
+}
 
 const SOCKET_OPTIONS = [socketMark(SOCKET_MARKS.callerIP), LATE_PORT_OPTION]
 
@@ -65,12 +74,12 @@ export const callerIpCluster = (options: ClusterOptions): Cluster =>
   })
 
 /** Prepares a plaintext filter chain for a callerIpCluster(). */
-export const dialingAsCaller = (chain: FilterChain): FilterChain => ({
+export const dialingAsCaller = (chain: FilterChain, podIP?: string): FilterChain => ({
   ...chain,
-  filters: [dialing(CALLER_IP, '%DOWNSTREAM_LOCAL_PORT%'), ...(chain.filters ?? [])],
+  filters: [dialing(CALLER_IP, '%DOWNSTREAM_LOCAL_PORT%', podIP), ...(chain.filters ?? [])],
 })
 
-/** The pipeline stage that adds the lanes' exit, and converts permissive ports. The exit never changes, or drains. */
+/** The pipeline stage that adds the lanes' exit, and converts permissive ports. The exit serves all ports, and so never drains. */
 export function withCallerIP(config: ProxyConfig, resources: ProxyResources): ProxyResources {
   if (config.Kind !== 'connect-proxy') return resources
   const { Name, LocalApp } = primaryService(config).Public
@@ -90,11 +99,12 @@ export function withCallerIP(config: ProxyConfig, resources: ProxyResources): Pr
         (manager) => manager,
         (each) => ({ ...each, cluster: name }),
       ),
+      LocalApp.Address,
     )
   }
   const listeners = resources.listeners.map((each) => (each.name === Name ? mapFilterChains(each, converted) : each))
   const filters = [
-    dialing(`%FILTER_STATE(${STATE_KEY}:PLAIN)%`, `%DYNAMIC_METADATA(${CALLER_IP_EXIT}:port)%`),
+    dialing(`%FILTER_STATE(${STATE_KEY}:PLAIN)%`, `%DYNAMIC_METADATA(${CALLER_IP_EXIT}:port)%`, LocalApp.Address),
     tcpProxyFilter('internal', CALLER_IP_EXIT, { cluster: CALLER_IP_EXIT }),
   ]
   const exit = { name: CALLER_IP_EXIT, internal_listener: {}, ...INTERNAL_BUFFERS, filter_chains: [{ filters }] }

@@ -183,7 +183,7 @@ export function withPlaintextPorts(
     ...own,
     filter_chains: [
       ...(own.filter_chains ?? []),
-      ...(context.envoy.preservesCallerIP ? chains.map(dialingAsCaller) : chains),
+      ...(context.envoy.preservesCallerIP ? chains.map((each) => dialingAsCaller(each)) : chains),
     ],
     filter_chain_matcher: { ...matcher, matcher_list: { matchers } },
   }

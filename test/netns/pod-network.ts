@@ -24,6 +24,7 @@ export interface PodOptions {
   readonly ports?: Readonly<Record<number, string>>
   readonly proxy?: object
   readonly config?: object
+  readonly isIPv6First?: boolean
   readonly preservesCallerIP?: boolean
   /** A command that runs before the init command. */
   readonly prepare?: string
@@ -76,12 +77,13 @@ export class PodNetwork {
     const number = 10 + this.#names.push(name)
     const [ip, ipv6] = [`10.1.0.${number}`, `fd00::${number}`]
     const machine = await Machine.start(name, [`${ip}/24`, `${ipv6}/64 nodad`], this.#programs)
+    const [Address, second] = options.isIPv6First ? [ipv6, ip] : [ip, ipv6]
     const Service = {
-      ...{ Kind: 'connect-proxy', ID: name, Service: `team_${service}-proxy`, Address: ip, Port: SIDECAR_PORTS.public },
-      TaggedAddresses: { dual_stack: { Address: ipv6 } },
+      ...{ Kind: 'connect-proxy', ID: name, Service: `team_${service}-proxy`, Address, Port: SIDECAR_PORTS.public },
+      TaggedAddresses: { dual_stack: { Address: second } },
       Meta: { 'k8s-namespace': 'team', 'managed-by': POD_MANAGED_BY_META_VALUE, 'pod-uid': name, 'pod-name': name },
       Proxy: {
-        ...{ DestinationServiceName: `team_${service}`, Mode: 'transparent', LocalServiceAddress: ip },
+        ...{ DestinationServiceName: `team_${service}`, Mode: 'transparent', LocalServiceAddress: Address },
         ...{ LocalServicePort: portsOf(ports)[0]?.Port, LocalServicePorts: portsOf(ports), ...proxy },
         Config: {
           additional_proxy_ids: [],
@@ -108,7 +110,7 @@ export class PodNetwork {
     await machine.start(
       `echo $BASHPID >envoy.pid; exec setpriv --bounding-set -all ${ENVOY} -c envoy-bootstrap.json --concurrency 1 --disable-hot-restart`,
     )
-    await eventually('Envoy is ready', () => machine.run(`curl -sS --fail 127.0.0.1:${SIDECAR_PORTS.ready}/ready`))
+    await eventually('Envoy is ready', () => machine.run(`curl -sS --fail localhost:${SIDECAR_PORTS.ready}/ready`))
     return { machine, ip, ipv6, setReady }
   }
 }

@@ -70,10 +70,24 @@ test('the application sees the IP of each caller, although they share an identit
   for (const port of [TCP, HTTP, HTTP2])
     for (const caller of [web, twin, web, twin]) assert.equal(await call(caller, `${DB}:${port}`), caller.ip)
   await becomes(web, `${db.ip}:${TCP}`, web.ip)
-  await becomes(web, `[${db.ipv6}]:${TCP}`, web.ipv6)
+  // The application may listen only in the pod's primary IP family.
+  await becomes(web, `[${db.ipv6}]:${TCP}`, db.ip)
   await becomes(db, `${DB}:${TCP}`, db.ip)
   for (const port of [TCP, HTTP]) assert.equal(Number(await call(web, `${DB}:${port}/large | wc -c`)), LARGE_BYTES)
 })
+
+for (const isIPv6First of [false, true]) {
+  test(`a closed port fails without a timeout, and then sees its caller, in an ${isIPv6First ? 'IPv6' : 'IPv4'} pod`, async () => {
+    const [name, address] = isIPv6First ? ['six', '10.96.0.6'] : ['four', '10.96.0.4']
+    await network.publish(name, [address], PORTS)
+    const pod = await network.addPod(name, { ports: PORTS, isIPv6First })
+    await becomes(web, `${address}:${HTTP} -o /dev/null -w %{http_code}`, '503')
+    assert.equal(await call(web, `${address}:${TCP}`), 'closed')
+    assert.match(await pod.machine.run('nstat -asz TcpExtTCPSynRetrans'), /Retrans +0 /)
+    await pod.machine.start(application('::'))
+    for (const port of [TCP, HTTP]) await becomes(web, `${address}:${port}`, isIPv6First ? web.ipv6 : web.ip)
+  })
+}
 
 test('the application sees plaintext callers in audit mode, on an excepted port and in permissive mode', async () => {
   const outside = { machine: network.outside }

@@ -7,13 +7,23 @@ import { isIPv6 } from 'node:net'
 import { CALLER_IP_SOURCES, SOCKET_MARKS } from '#base'
 import { replacingTable } from './redirect-rules.ts'
 
+/** Linux resets a SYN to a closed port only if its route is local, which that of a socket bound to `lo` is not. */
+const CLOSED_PORTS = `
+  chain closed_ports {
+    type filter hook input priority 0; policy accept;
+    tcp flags & (syn | ack) != syn accept
+    socket transparent 0 accept
+    socket transparent 1 accept
+    ct original ip saddr ${CALLER_IP_SOURCES.ip} reject with tcp reset
+  }`
+
 /** Renders the input for `nft -f -`, with a table for each IP family of the pod. */
 export const renderCallerIpRules = (proxyUser: string, podIPs: readonly string[]): string =>
   podIPs.map((podIP) => tableOf(proxyUser, podIP)).join('')
 
 /**
- * The application's socket has the caller's real address. If conntrack forgets the connection, only the chain `guard`
- * keeps the application's replies from going there in plaintext. It leaves the ports alone that Envoy never dialed.
+ * The application's socket has the caller's real address. If conntrack forgets the connection, only the two guards keep
+ * the application's replies from going there in plaintext. They leave the ports alone that Envoy never dialed.
  */
 function tableOf(proxyUser: string, podIP: string): string {
   const family = isIPv6(podIP) ? 'ip6' : 'ip'
@@ -29,13 +39,17 @@ function tableOf(proxyUser: string, podIP: string): string {
     type nat hook postrouting priority 90; policy accept;
     ${marked} snat to ct original ${family} daddr
   }
-  chain guard {
+  chain guard_input {
+    type filter hook input priority 0; policy accept;
+    ct state new iifname != "lo" tcp dport @ports tcp flags & (syn | rst) == 0 reject with tcp reset
+  }
+  chain guard_output {
     type filter hook output priority 0; policy accept;
     ct state established,related accept
     oifname "lo" accept
     tcp sport @ports tcp flags & (syn | rst) == 0 ct state new reject with tcp reset
     tcp sport @ports tcp flags & (ack | rst) == ack drop
     ${family} saddr ${CALLER_IP_SOURCES[family]} ct state invalid drop
-  }`,
+  }${family === 'ip' ? CLOSED_PORTS : ''}`,
   )
 }
