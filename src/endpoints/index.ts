@@ -96,6 +96,7 @@ export {
 } from './catalog/virtual-upstreams.ts'
 export { checkCasIndex } from './check-and-set.ts'
 export {
+  isAuditedAnywhere,
   isAuditedService,
   matchSidecarIntentions,
   readSidecarIntentions,

@@ -24,7 +24,12 @@ interface RecordApi<T> extends ApiResource<T> {
 }
 
 export const RECORD_APIS = {
-  services: { path: '/v1/internal/kubernetes-services', kind: nonNullList(KubernetesService), since: '0.2.0' },
+  services: {
+    path: '/v1/internal/kubernetes-services',
+    kind: nonNullList(KubernetesService),
+    since: '0.2.0',
+    newerFields: ['IsVacant'],
+  },
   gatewayApi: {
     path: '/v1/internal/gateway-api',
     kind: struct('GatewayApiRecords', { Gateways: list(KubernetesGateway), Routes: list(KubernetesRoute) }),

@@ -308,6 +308,7 @@ export {
   gatewayPathId,
   isValidRoutableInstance,
   type RemoteTargetState,
+  targetsBehindGateways,
   targetsNeedingRemoteState,
 } from './proxy-config/remote-targets.ts'
 export * from './proxy-config/renamed-callers.ts'

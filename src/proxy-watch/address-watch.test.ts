@@ -328,9 +328,9 @@ test('the services that dial pod IPs are limited for each namespace, and expire'
   assert.deepEqual([dialers.keys(), other.get()], [[], false])
 })
 
-test('a pod follows the vacant Services of its namespace, and those that it may call', async (context) => {
+test('a pod follows the vacant Services of its namespace, and those whose own intentions allow it', async (context) => {
   const vacant = (name: string, Namespace: string) => service(name, '10.96.0.1', { Namespace, IsVacant: true })
-  const { dc1, state } = await mesh(context, WEB, vacant('own', 'default'), vacant('other_db', 'other'))
+  const { dc1, state } = await mesh(context, WEB, vacant('own', 'default'), vacant('other_db', 'other'), allow('*'))
   const { proxies } = proxyWatcherFor(dc1, undefined, false, resolveDefaults('0.4'))
   context.after(() => proxies.close())
   const names = async () => {

@@ -64,3 +64,20 @@ test('an added instance is new for a while, and an invalid list is unknown', asy
   assert.deepEqual([receive('a.'), target.isRoutable], [undefined, false])
   assert.equal(receive('a', 2 ** 32), undefined)
 })
+
+test('a target that is watched only for refusals reports when it goes down or becomes unknown, and nothing else', () => {
+  const reported: boolean[] = []
+  const onChange = () => void reported.push(target.isDown)
+  const target: TargetInstances = new TargetInstances(
+    { ...API, isOnlyForRefusal: true },
+    new ManualClock(),
+    onChange,
+    ignore,
+  )
+  for (const keys of ['a', 'ab', '', 'b', '']) {
+    const Instances = [...keys].map((key) => ({ Key: key.repeat(12), Weight: 1 }))
+    target.update({ Position: 0, Version: keys, Routable: true, Instances, IsDown: keys === '' })
+  }
+  target.update()
+  assert.deepEqual(reported, [true, false, true, false])
+})

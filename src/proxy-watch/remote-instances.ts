@@ -22,7 +22,10 @@ const POLL_TIMEOUT_MS = ROUTABLE_INSTANCE_LIMITS.waitMs + 2_500
 
 type Dependencies = Pick<ProxyWatchDependencies, 'endpoints' | 'clock' | 'random' | 'log'>
 /** One port of a service or subset. */
-export type TargetSelector = Omit<WatchedTarget, 'Version'>
+export interface TargetSelector extends Omit<WatchedTarget, 'Version'> {
+  /** Whether only `isDown` matters. The instances then stay unknown, so that their changes wake no proxy. */
+  readonly isOnlyForRefusal?: boolean
+}
 
 /** The instances of one target, shared by all proxies that call it. */
 export class TargetInstances implements WatchHandle {
@@ -37,6 +40,7 @@ export class TargetInstances implements WatchHandle {
   /** Resolves after the first reply or failure, or after a short wait. */
   readonly settled: Promise<void>
   readonly end: () => void
+  readonly isOnlyForRefusal: boolean
   readonly #first = Promise.withResolvers<void>()
   readonly #clock: Dependencies['clock']
   readonly #onChange: () => void
@@ -45,7 +49,9 @@ export class TargetInstances implements WatchHandle {
   #timer: Timer | undefined
 
   constructor(selector: TargetSelector, clock: Dependencies['clock'], onChange: () => void, onEnd: () => void) {
-    this.request = { ...selector, Version: '' }
+    const { isOnlyForRefusal = false, ...watched } = selector
+    this.request = { ...watched, Version: '' }
+    this.isOnlyForRefusal = isOnlyForRefusal
     this.#clock = clock
     this.#onChange = onChange
     this.settled = Promise.race([this.#first.promise, sleep(clock, REMOTE_INITIAL_FETCH_TIMEOUT_MS)])
@@ -63,7 +69,9 @@ export class TargetInstances implements WatchHandle {
     const listed = change?.Routable && isValid ? all : undefined
     const newUntilMs = this.#clock.nowMs() + (this.instances ? NEW_INSTANCE_MS : 0)
     this.#newUntilMs = new Map(listed?.map(({ Key }) => [Key, this.#newUntilMs.get(Key) ?? newUntilMs]))
-    this.#publish(listed, change ? listed !== undefined : this.isRoutable, listed?.length === 0 && change?.IsDown)
+    const isDown = listed?.length === 0 && change?.IsDown
+    if (this.isOnlyForRefusal && !isDown) this.#publish(undefined)
+    else this.#publish(listed, change ? listed !== undefined : this.isRoutable, isDown)
     this.#first.resolve()
   }
 
@@ -132,7 +140,9 @@ export class DatacenterSubscription implements WatchHandle {
 
   async #poll(): Promise<number> {
     const { endpoints, clock } = this.#dependencies
-    const targets = [...this.#targets].slice(0, ROUTABLE_INSTANCE_LIMITS.targets)
+    const targets = [...this.#targets]
+      .sort((a, b) => Number(a.isOnlyForRefusal) - Number(b.isOnlyForRefusal))
+      .slice(0, ROUTABLE_INSTANCE_LIMITS.targets)
     if (targets.length === 0) return PAUSE_MS
     const args = { Datacenter: this.#datacenter, Targets: targets.map(({ request }) => request) }
     const cancel = new AbortController()

@@ -14,6 +14,7 @@ import {
   type RemoteTargetState,
   routesToInstances,
   routeToTarget,
+  targetsBehindGateways,
   targetsNeedingRemoteState,
   type UpstreamQuery,
 } from '#mesh'
@@ -99,19 +100,19 @@ export class RemoteTargetsWatch implements WatchHandle {
     const factory = this.#factory
     const { datacenter } = factory.here
     const refuses = factory.here.defaults?.refusesUnavailableServices
-    const needed = queries.flatMap((query, index) =>
-      targetsNeedingRemoteState(chains[index]!, datacenter, refuses && query.isOptional).map((target) => ({
-        query,
-        target,
-      })),
-    )
+    const needed = queries.flatMap((query, index) => {
+      const forRouting = targetsNeedingRemoteState(chains[index]!, datacenter)
+      const isOnlyForRefusal = Boolean(refuses && query.isOptional && forRouting.length === 0)
+      const targets = isOnlyForRefusal ? targetsBehindGateways(chains[index]!, datacenter) : forRouting
+      return targets.map((target) => ({ query, target, isOnlyForRefusal }))
+    })
     const keys: string[] = []
     const use = <P extends WatchHandle>(map: WatchMap<Ref<P>>, id: unknown, make: (onChange: () => void) => P): P => {
       const key = JSON.stringify(id)
       keys.push(key)
       return map.of(key, () => factory.serverWatch(key, make)).part
     }
-    const watched = needed.map(({ query, target }) => {
+    const watched = needed.map(({ query, target, isOnlyForRefusal }) => {
       const { Datacenter, Service, ServiceSubset: Subset } = target
       const route = routeToTarget(target, datacenter)
       const { path } = use(
@@ -120,7 +121,7 @@ export class RemoteTargetsWatch implements WatchHandle {
         (notify) => new GatewayPathWatch(route, datacenter, factory.dependencies, notify),
       )
       if (!path.routesToInstances || target.External || !factory.allows.serviceRead(Service)) return { target, path }
-      const selector = { Service, Subset, Port: portNameForTarget(query, target) }
+      const selector = { Service, Subset, Port: portNameForTarget(query, target), isOnlyForRefusal }
       const watch = use(this.#instances, [Datacenter, selector], (notify) =>
         subscribe(factory, Datacenter, selector, notify),
       )
@@ -128,7 +129,7 @@ export class RemoteTargetsWatch implements WatchHandle {
     })
     this.#paths.keepOnly(keys)
     this.#instances.keepOnly(keys)
-    await Promise.all(watched.map(({ watch }) => watch?.settled))
+    await Promise.all(watched.map(({ watch }) => watch?.isOnlyForRefusal || watch?.settled))
     return new Map(
       watched.map(({ target, path, watch }) => {
         const { instances, isRoutable = false, isDown = false } = watch ?? {}

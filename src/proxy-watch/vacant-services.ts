@@ -4,7 +4,7 @@
  */
 import { matchingIntentionPatterns } from '#base'
 import type { KubernetesService } from '#codec'
-import { readCallerRule } from '#endpoints'
+import { configEntrySourceForReads, isAuditedAnywhere, readCallerRule } from '#endpoints'
 import type { VacantService } from '#mesh'
 import type { ReadTx } from '#state'
 import { withinLimits } from './address-limits.ts'
@@ -14,6 +14,8 @@ import { DistinctStateWatch, reuseIfEqual, type WatchHandle } from './watches.ts
 
 /** Each change reads the intentions of all listed Services again. */
 const LIMITS = { perNamespace: 128, total: 1_024 }
+/** Any tenant can allow every caller, and each listed Service costs the caller's Envoy a health check. */
+const OF_OTHER_NAMESPACES = { perNamespace: 8, total: 32 }
 
 interface Entry {
   readonly namespace: string
@@ -29,9 +31,21 @@ const entryOf = ({ Namespace, Service, ClusterIPs }: KubernetesService) => ({
   value: { Service, ClusterIPs: ClusterIPs ?? [] },
 })
 
+/** Allow-all is no sign of that. A Service outside the mesh must not depend on the servers to end its refusal. */
+const isMeantForMesh = (tx: ReadTx, datacenter: string, service: string): boolean =>
+  isAuditedAnywhere(tx, datacenter, service) ||
+  matchingIntentionPatterns(service).some(
+    (name) => name !== '*' && configEntrySourceForReads(tx).get('service-intentions', name),
+  )
+
+const limitCounter =
+  ({ metrics }: Server['dependencies']) =>
+  () =>
+    metrics?.count('hanse.catalog.limit_reached', 1, { limit: 'refused_addresses' })
+
 function readEntries(tx: ReadTx, { here: { datacenter, defaultAllow }, dependencies }: Server): readonly Entry[] {
-  const onLimit = () => dependencies.metrics?.count('hanse.catalog.limit_reached', 1, { limit: 'refused_addresses' })
-  return withinLimits(tx.kubernetesServices.vacant().map(entryOf), LIMITS, onLimit).map((entry) => {
+  return withinLimits(tx.kubernetesServices.vacant().map(entryOf), LIMITS, limitCounter(dependencies)).map((entry) => {
+    if (!isMeantForMesh(tx, datacenter, entry.value.Service)) return { ...entry, decisions: new Map() }
     const rule = readCallerRule(tx, entry.value.Service, { datacenter, defaultAllow, allowsRequests: true })
     const sources = ['*', ...rule.sources()]
     return { ...entry, decisions: new Map(sources.map((each) => [each, rule.admits(matchingIntentionPatterns(each))])) }
@@ -78,10 +92,14 @@ export class VacantServicesWatch implements WatchHandle {
 
   #select(): readonly VacantService[] {
     const isAllowed = ({ decisions }: Entry) => decisions.get(this.#patterns.find((each) => decisions.has(each)) ?? '*')
-    const own = this.#all.part
-      .get()
-      .flatMap((each) => (each.namespace === this.#namespace || isAllowed(each) ? each.value : []))
-    this.#selected = reuseIfEqual(this.#selected, own)
+    const { own = [], other = [] } = Object.groupBy(this.#all.part.get(), ({ namespace }) =>
+      namespace === this.#namespace ? 'own' : 'other',
+    )
+    const allowed = withinLimits(other.filter(isAllowed), OF_OTHER_NAMESPACES, limitCounter(this.#factory.dependencies))
+    this.#selected = reuseIfEqual(
+      this.#selected,
+      [...own, ...allowed].map(({ value }) => value),
+    )
     return this.#selected
   }
 }

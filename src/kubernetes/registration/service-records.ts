@@ -9,7 +9,7 @@ import type { InjectionSettings } from '../injection/injection-settings.ts'
 import { checkReservedServiceName } from './pod-authorization.ts'
 import type { PlannedServiceInstance, PodRegistrationPlan, ServiceMembership } from './pod-plan.ts'
 import { addressFields, findAddressProblem } from './service-addresses.ts'
-import { isHeadless, isServiceIgnored } from './service-index.ts'
+import { hasSelector, isHeadless, isServiceIgnored } from './service-index.ts'
 import {
   MAX_SERVICE_PORTS,
   mapServicePorts,
@@ -94,6 +94,7 @@ export function planServiceRecords(service: TrimmedKubeService, context: Service
     endpoints.every(({ addresses, conditions }) => conditions?.ready === false && inMesh.has(addresses[0] ?? ''))
   const isVacant =
     resolveWorkloadOptions(context.settings).refusesUnavailableServices &&
+    hasSelector(service) &&
     (members.length + endpoints.length === 0 || isStarting())
   const isServedOutside = hasOutside && !hasReady(members)
   const qualified = members.filter(({ isFlat }) => !isFlat)

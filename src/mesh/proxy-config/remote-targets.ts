@@ -29,18 +29,17 @@ const hasRemoteAffinity = (chain: CompiledDiscoveryChain, here: string): boolean
 /**
  * Returns the targets whose remote state matters. A TCP upstream without affinity needs it only to choose between
  * targets, because the mesh gateway picks a healthy instance for each connection.
- *
- * @param mayRefuse - whether callers refuse connections to an upstream without instances
  */
-export function targetsNeedingRemoteState(
-  chain: CompiledDiscoveryChain,
-  here: string,
-  mayRefuse = false,
-): DiscoveryTarget[] {
-  const targets = Object.values(chain.Targets ?? {}).filter((target) => target !== null)
-  if (!mayRefuse && targets.length < 2 && !isL7Protocol(chain.Protocol) && !hasRemoteAffinity(chain, here)) return []
-  return targets.filter((target) => routeToTarget(target, here).mode !== 'none')
+export function targetsNeedingRemoteState(chain: CompiledDiscoveryChain, here: string): DiscoveryTarget[] {
+  const isNeeded = targetsOf(chain).length > 1 || isL7Protocol(chain.Protocol) || hasRemoteAffinity(chain, here)
+  return isNeeded ? targetsBehindGateways(chain, here) : []
 }
+
+const targetsOf = ({ Targets }: CompiledDiscoveryChain) => Object.values(Targets ?? {}).filter((each) => each !== null)
+
+/** Returns the targets of a chain that are reached through mesh gateways. */
+export const targetsBehindGateways = (chain: CompiledDiscoveryChain, here: string): DiscoveryTarget[] =>
+  targetsOf(chain).filter((target) => routeToTarget(target, here).mode !== 'none')
 
 /** Identifies a set of healthy gateways. Both addresses count, because gateways may share a load balancer. */
 export function gatewayPathId(gateways: readonly CheckServiceNode[]): string {

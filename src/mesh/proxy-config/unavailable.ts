@@ -49,7 +49,7 @@ export function unavailableAddresses({
     const vacant = Vacant.flatMap(({ Service, ClusterIPs }) =>
       ClusterIPs.map((each) => ({ Service, Address: canonicalHost(each), Port: 0 })),
     )
-    return takingTurns([...routed.down, ...vacant.filter(({ Address }) => !routed.inUse.has(Address))])
+    return takingTurns([...vacant.filter(({ Address }) => !routed.inUse.has(Address)), ...routed.down])
   })
 }
 
