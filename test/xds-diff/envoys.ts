@@ -25,6 +25,12 @@ export function currentEnvoy(id: string, options: Partial<BootstrapOptions> = {}
   return { id, version: ENVOY_VERSIONS[0] ?? '', tls: 'BoringSSL', metadata }
 }
 
+/** Returns the same Envoy in a pod that has the packet rules of defaults 0.4. */
+export const withPodRules = (envoy: EnvoySettings): EnvoySettings => ({
+  ...envoy,
+  metadata: { ...envoy.metadata, hanse_pod_rules: 'preserve-caller-ip,refuse-unavailable' },
+})
+
 const METADATA_OF_0_2 = ['node_name', 'namespace', 'partition', 'hanse_reports']
 
 /** Returns the same Envoy as release 0.2.0 started it. */

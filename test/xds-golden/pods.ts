@@ -1,17 +1,20 @@
 /**
  * Turns Kubernetes workloads into the writes and Envoys of a scenario.
  */
+import { resolveDefaults } from '#base'
 import type { TestCluster } from '../../src/kubernetes/registration/testing/cluster-fixture.ts'
 import { deploy, type Workload } from '../../src/kubernetes/registration/testing/workloads-fixture.ts'
-import { currentEnvoy } from '../xds-diff/envoys.ts'
+import { currentEnvoy, withPodRules } from '../xds-diff/envoys.ts'
 import type { EnvoySettings, Write } from '../xds-diff/scenario.ts'
 
 /** The registrations and records that the controller has written for some workloads. */
 export class Deployed {
   readonly #cluster: TestCluster
+  readonly #hasPodRules: boolean
 
   constructor(...inputs: Parameters<typeof deploy>) {
     this.#cluster = deploy(...inputs)
+    this.#hasPodRules = resolveDefaults(inputs[1]?.defaults).preservesCallerIP
   }
 
   get #registrations() {
@@ -36,6 +39,7 @@ export class Deployed {
 
   sidecarOf({ name }: Workload): EnvoySettings {
     const { Node, Service } = this.#cluster.registered.get(name)!.find((each) => each.Service['Kind'])!
-    return currentEnvoy(Service.ID, { node: Node })
+    const envoy = currentEnvoy(Service.ID, { node: Node })
+    return this.#hasPodRules ? withPodRules(envoy) : envoy
   }
 }
