@@ -2,7 +2,7 @@
  * The resources with which a pod's application sees its callers' addresses. Envoy dials the caller's IP at the
  * application's port, and the pod's rules (cli/connect/caller-ip-rules.ts) turn the connection around.
  *
- *     a lane's cluster → internal listener `caller_ip` → ORIGINAL_DST cluster → NAT → application
+ *     a lane's cluster → internal listener `caller_ip` → the port's ORIGINAL_DST cluster → NAT → application
  *
  * See docs/decisions/0039-transparency.md.
  */
@@ -16,9 +16,9 @@ import { PERMISSIVE_STAT_PREFIX } from './resources/inbound/inbound.ts'
 import { type Cluster, distinctByName, type Filter, type FilterChain, type ProxyResources } from './resources/kinds.ts'
 import { mapFilterChains, mapTerminalFilters } from './resources/listener-settings.ts'
 import { BIND_TO_LOOPBACK_OPTION, LATE_PORT_OPTION, socketMark } from './resources/socket-options.ts'
-import { INTERNAL_BUFFERS, originalDstOverride } from './resources/values.ts'
+import { filterStateSetter, INTERNAL_BUFFERS, originalDstOverride } from './resources/values.ts'
 
-/** The name of the internal listener in which all lanes join, and of its cluster. */
+/** The name of the internal listener in which all lanes join. */
 export const CALLER_IP_EXIT = 'caller_ip'
 const STATE_KEY = 'hanse.caller_ip'
 const CALLER_IP = '%DOWNSTREAM_DIRECT_REMOTE_ADDRESS_WITHOUT_PORT%'
@@ -31,8 +31,8 @@ export const CALLER_IP_STATE: Message<'envoy.extensions.filters.common.set_filte
   shared_with_upstream: 'TRANSITIVE',
 }
 
-/** The metadata in which a lane's cluster tells the exit the application's port. */
-export const exitMetadata = (port: number) => ({ [CALLER_IP_EXIT]: { port: String(port) } })
+/** The metadata in which a lane's cluster tells the exit the application's port, and its callerIpCluster(). */
+export const exitMetadata = (port: number, cluster: string) => ({ [CALLER_IP_EXIT]: { port: String(port), cluster } })
 
 /** Returns the port of a cluster that dials only the pod IP. The rules can lead nowhere else. */
 export function portAtPodIP({ load_assignment, transport_socket, upstream_bind_config }: Cluster): number | undefined {
@@ -84,7 +84,7 @@ export function withCallerIP(config: ProxyConfig, resources: ProxyResources): Pr
   if (config.Kind !== 'connect-proxy') return resources
   const { Name, LocalApp } = primaryService(config).Public
   const connectTimeoutMs = LocalApp.ConnectTimeoutMs
-  const added = [callerIpCluster({ name: CALLER_IP_EXIT, connectTimeoutMs, ...INTERNAL_BUFFERS })]
+  const added: Cluster[] = []
   const converted = (chain: FilterChain): FilterChain => {
     const proxy = chain.filters?.at(-1)?.typed_config
     if (proxy?.['stat_prefix'] !== PERMISSIVE_STAT_PREFIX) return chain
@@ -105,7 +105,8 @@ export function withCallerIP(config: ProxyConfig, resources: ProxyResources): Pr
   const listeners = resources.listeners.map((each) => (each.name === Name ? mapFilterChains(each, converted) : each))
   const filters = [
     dialing(`%FILTER_STATE(${STATE_KEY}:PLAIN)%`, `%DYNAMIC_METADATA(${CALLER_IP_EXIT}:port)%`, LocalApp.Address),
-    tcpProxyFilter('internal', CALLER_IP_EXIT, { cluster: CALLER_IP_EXIT }),
+    filterStateSetter('envoy.tcp_proxy.cluster', `%DYNAMIC_METADATA(${CALLER_IP_EXIT}:cluster)%`),
+    tcpProxyFilter('internal', CALLER_IP_EXIT, { cluster: '(per connection)' }),
   ]
   const exit = { name: CALLER_IP_EXIT, internal_listener: {}, ...INTERNAL_BUFFERS, filter_chains: [{ filters }] }
   return { ...resources, clusters: [...resources.clusters, ...distinctByName(added)], listeners: [exit, ...listeners] }

@@ -84,6 +84,9 @@ for (const isIPv6First of [false, true]) {
     await becomes(web, `${address}:${HTTP} -o /dev/null -w %{http_code}`, '503')
     assert.equal(await call(web, `${address}:${TCP}`), 'closed')
     assert.match(await pod.machine.run('nstat -asz TcpExtTCPSynRetrans'), /Retrans +0 /)
+    // From these figures, troubleshoot concludes that the application does not listen.
+    const figures = await pod.machine.run(`curl -s '127.0.0.1:19000/stats?filter=local_app.*${TCP}'`)
+    assert.match(figures, /cx_connect_fail: 1\n.*cx_total: 1\n/s)
     await pod.machine.start(application('::'))
     for (const port of [TCP, HTTP]) await becomes(web, `${address}:${port}`, isIPv6First ? web.ipv6 : web.ip)
   })

@@ -64,16 +64,20 @@ export const TLS_INSPECTOR: Message<'envoy.config.listener.v3.ListenerFilter'> =
 /** The name of the passthrough cluster, which forwards a redirected connection to its original destination. */
 export const PASSTHROUGH_CLUSTER = 'original-destination'
 
-/** Makes an ORIGINAL_DST cluster connect to another address than the client dialed. */
-export const originalDstOverride = (...formats: readonly string[]) => ({
+/** Sets a key of a new connection's filter state to the last of these formats that gives a valid value. */
+export const filterStateSetter = (object_key: string, ...formats: readonly string[]) => ({
   name: 'envoy.filters.network.set_filter_state',
   typed_config: packAny('envoy.extensions.filters.network.set_filter_state.v3.Config', {
     on_new_connection: formats.map((inline_string) => ({
-      object_key: 'envoy.network.transport_socket.original_dst_address',
+      object_key,
       format_string: { text_format_source: { inline_string } },
     })),
   }),
 })
+
+/** Makes an ORIGINAL_DST cluster connect to another address than the client dialed. */
+export const originalDstOverride = (...formats: readonly string[]) =>
+  filterStateSetter('envoy.network.transport_socket.original_dst_address', ...formats)
 
 /** The public filter chain already buffers for a slow reader. With Envoy's default, each later hop would add megabytes. */
 export const INTERNAL_BUFFERS = { per_connection_buffer_limit_bytes: 65_536 }

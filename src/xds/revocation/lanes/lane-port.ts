@@ -4,7 +4,7 @@
  * A lane connects to a sidecar's application directly, or through caller-ip.ts. A destination with load balancing, TLS
  * or health checks must remain one cluster, so its lanes join again in a second internal listener, the exit.
  */
-import { CALLER_IP_EXIT, exitMetadata, portAtPodIP } from '../../caller-ip.ts'
+import { CALLER_IP_EXIT, callerIpCluster, exitMetadata, portAtPodIP } from '../../caller-ip.ts'
 import { packAny } from '../../messages.ts'
 import { buildCluster, inlineEndpoints } from '../../resources/cluster.ts'
 import { withServerSettings } from '../../resources/hop-clusters.ts'
@@ -28,6 +28,8 @@ export interface LanePort {
   readonly template: Cluster
   /** A hash of all settings of the lanes' clusters. */
   readonly backend: string
+  /** The cluster that connects to the application from the caller's IP. */
+  readonly connector?: Cluster
   readonly exit?: { readonly listener: Listener; readonly routes: readonly RouteConfiguration[] }
 }
 
@@ -40,18 +42,19 @@ export const isLaneListener = ({ stat_prefix }: Listener): boolean => stat_prefi
  * Recovery stays fast: a starting Envoy's first check fails, and only a healthy lane can be closed.
  */
 export const NAMESPACE_CHECK = { interval: '1s', no_traffic_healthy_interval: '1s', unhealthy_interval: '0.5s' }
-/** Envoy runs the tag regexes for each statistic of a new cluster, which delays its start and the next deny. */
-const FEW_STATISTICS = {
+const onlyStatistics = (...names: readonly string[]) => ({
   typed_filter_metadata: {
     'envoy.stats_matcher': packAny('envoy.config.metrics.v3.StatsMatcher', {
       inclusion_list: {
-        patterns: ['total', 'active', 'connect_fail', 'connect_timeout'].map((name) => ({
+        patterns: names.map((name) => ({
           suffix: `.upstream_cx_${name}`,
         })),
       },
     }),
   },
-}
+})
+/** Envoy runs the tag regexes for each statistic of a new cluster, which delays its start and the next deny. */
+const FEW_STATISTICS = onlyStatistics('total', 'active', 'connect_fail', 'connect_timeout')
 /** Carries the caller's address to the exit, for hash policies. The exit removes the header. */
 const SOURCE_HEADER = 'x-hanse-lane-source'
 
@@ -72,9 +75,9 @@ const pick = (cluster: Cluster, ...fields: readonly (keyof Cluster)[]): Cluster 
   Object.fromEntries(fields.flatMap((field) => (field in cluster ? [[field, cluster[field]]] : [])))
 
 /** The fields of a lane's cluster that connects to this port of the application from the caller's IP. */
-const asCaller = (port: number): Cluster => ({
+const asCaller = (port: number, connector: string): Cluster => ({
   load_assignment: inlineEndpoints(LANE_STATS, atListener(CALLER_IP_EXIT)),
-  metadata: { ...FEW_STATISTICS, filter_metadata: exitMetadata(port) },
+  metadata: { ...FEW_STATISTICS, filter_metadata: exitMetadata(port, connector) },
   transport_socket: {
     ...INTERNAL_SOCKET,
     typed_config: {
@@ -82,6 +85,17 @@ const asCaller = (port: number): Cluster => ({
       passthrough_metadata: [{ kind: { cluster: {} }, name: CALLER_IP_EXIT }],
     },
   },
+})
+
+/** It adds its failures to the application's statistics, because the entry cluster sees only a closed connection. */
+const connectorOf = (name: string, destination: Cluster): Cluster => ({
+  ...callerIpCluster({
+    name,
+    alt_stat_name: destination.name,
+    metadata: onlyStatistics('connect_fail'),
+    ...INTERNAL_BUFFERS,
+  }),
+  ...pick(destination, 'connect_timeout'),
 })
 
 /**
@@ -117,7 +131,8 @@ export function lanePort(
     load_assignment: inlineEndpoints(LANE_STATS, [endpoints[0]?.endpoint ?? {}]),
   }
   const podPort = isDirect && preservesCallerIP && portAtPodIP(destination)
-  const target = podPort ? asCaller(podPort) : { ...connecting, metadata: FEW_STATISTICS }
+  const connector = `${name}:${CALLER_IP_EXIT}`
+  const target = podPort ? asCaller(podPort, connector) : { ...connecting, metadata: FEW_STATISTICS }
   const template = withRevocationCheck(config, { ...lane, ...INTERNAL_BUFFERS, ...target })
   const port = { name, service, isL7, cluster, template, backend: digest([template, NAMESPACE_CHECK]) }
   if (!isDirect) return { ...port, entry, exit: exitOf(exitName, cluster, route) }
@@ -126,7 +141,11 @@ export function lanePort(
   for (const field of SOCKET_FIELDS) delete settings[field]
   const named = atListener(name).map((each) => ({ ...each, hostname: addressText(endpoints[0]?.endpoint?.address) }))
   const address = { ...pick(entry, 'name', 'transport_socket'), load_assignment: inlineEndpoints(name, named) }
-  return { ...port, entry: { alt_stat_name: cluster, ...settings, ...address } }
+  return {
+    ...port,
+    entry: { alt_stat_name: cluster, ...settings, ...address },
+    ...(podPort ? { connector: connectorOf(connector, destination) } : {}),
+  }
 }
 
 /** Formats an address as Envoy's access logs do. */

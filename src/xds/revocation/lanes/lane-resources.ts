@@ -50,7 +50,11 @@ export function laneResources(
       .map(([name, { hasExit }]) => ({ name, exit: hasExit ? removedPortExit(name) : undefined, routes: NO_CALLERS })),
   ]
   return {
-    clusters: [...routed.map(entryOf), ...ledger.lanes.map(clusterOf)],
+    clusters: [
+      ...routed.flatMap(({ port }) => port.connector ?? []),
+      ...routed.map(entryOf),
+      ...ledger.lanes.map(clusterOf),
+    ],
     listeners: listening.flatMap(({ name, exit, routes }) => [
       ...(exit ? [exit.listener] : []),
       selectingListener(name, byPort.get(name) ?? [], routes),

@@ -28,20 +28,6 @@ Cluster AnyHTTP~shop_api.default.dc1.internal.ID.consul:
     common_http_protocol_options: {idle_timeout: 3600s, max_headers_count: 10000, max_response_headers_kb: 1024}
     use_downstream_protocol_config: {http_protocol_options.enable_trailers: true, http2_protocol_options: {}}
     "@type": HttpProtocolOptions
-Cluster caller_ip:
-  xds: {version: 22f7fbc024bb, bytes: bb1bba2ac809}
-  type: ORIGINAL_DST
-  connect_timeout: 5s
-  per_connection_buffer_limit_bytes: 65536
-  lb_policy: CLUSTER_PROVIDED
-  circuit_breakers.thresholds: [{max_connections: 2147483647, max_pending_requests: 2147483647, max_requests: 2147483647, max_retries: 2147483647}]
-  upstream_bind_config:
-    source_address: {address: 127.94.0.1, port_value: 0}
-    socket_options: [{level: "1", name: "12", int_value: "4"}, {name: "24", int_value: "1"}, {level: "1", name: "25", buf_value: bG8=}]
-    extra_source_addresses:
-    - address: {address: ::1, port_value: 0}
-      socket_options.socket_options: [{level: "1", name: "12", int_value: "4"}, {name: "24", int_value: "1"}]
-  upstream_connection_options.tcp_keepalive: {keepalive_probes: 6, keepalive_time: 30, keepalive_interval: 10}
 Cluster original-destination:
   xds: {version: 8912e6acd8be, bytes: 03ae09286487}
   type: ORIGINAL_DST
@@ -232,7 +218,7 @@ ClusterLoadAssignment shop_db.default.dc1.internal.ID.consul:
   - lb_endpoints:
     - {endpoint.address.socket_address: {address: 10.1.0.3, port_value: 20000}, health_status: HEALTHY, load_balancing_weight: 1}
 Listener caller_ip:
-  xds: {version: 2070bd82473f~plain.97c1e9fb7facef8b209704a2.391ee12d8c9f, bytes: a4c3ef39a045}
+  xds: {version: 17bfa02a4d4c~plain.020eb247374e0c8bb34044d7.fd75476f8214, bytes: dcacc1f5d9ff}
   filter_chains:
   - filters:
     - name: envoy.filters.network.set_filter_state
@@ -243,8 +229,13 @@ Listener caller_ip:
         - object_key: envoy.network.transport_socket.original_dst_address
           format_string.text_format_source.inline_string: "%FILTER_STATE(hanse.caller_ip:PLAIN)%:%DYNAMIC_METADATA(caller_ip:port)%"
         "@type": Config
+    - name: envoy.filters.network.set_filter_state
+      typed_config:
+        on_new_connection:
+        - {object_key: envoy.tcp_proxy.cluster, format_string.text_format_source.inline_string: "%DYNAMIC_METADATA(caller_ip:cluster)%"}
+        "@type": Config
     - name: envoy.filters.network.tcp_proxy
-      typed_config: {stat_prefix: caller_ip, cluster: caller_ip, idle_timeout: 0s, "@type": TcpProxy}
+      typed_config: {stat_prefix: caller_ip, cluster: (per connection), idle_timeout: 0s, "@type": TcpProxy}
     name: (other)
   per_connection_buffer_limit_bytes: 65536
   internal_listener: {}

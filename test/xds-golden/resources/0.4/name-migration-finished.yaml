@@ -4,8 +4,8 @@
 effects: []
 Cluster lane:10:*/*:shop_db:
   xds:
-    version: '["lanes:tcp:local_app_shop_db_5432_tcp","shop_db",false,"wjFdBm6kZLlQxsRP","*","*","open",[["*",[["shop_web",["rule",[[true,"",[],[]]]]]]],["dc1",[]]]]'
-    bytes: ac379d1d8713
+    version: '["lanes:tcp:local_app_shop_db_5432_tcp","shop_db",false,"jMgUOAkWMvTWwq05","*","*","open",[["*",[["shop_web",["rule",[[true,"",[],[]]]]]]],["dc1",[]]]]'
+    bytes: 17ea2ae7253f
   type: STATIC
   per_connection_buffer_limit_bytes: 65536
   health_checks:
@@ -23,7 +23,7 @@ Cluster lane:10:*/*:shop_db:
       transport_socket: {name: envoy.transport_sockets.raw_buffer, typed_config.@type: RawBuffer}
       "@type": InternalUpstreamTransport
   metadata:
-    filter_metadata.caller_ip.port: "5432"
+    filter_metadata.caller_ip: {port: "5432", cluster: lanes:tcp:local_app_shop_db_5432_tcp:caller_ip}
     typed_filter_metadata.envoy.stats_matcher:
       inclusion_list.patterns:
       - {suffix: .upstream_cx_total}
@@ -47,8 +47,8 @@ Cluster lane:10:*/*:shop_db:
     transport_socket: {name: envoy.transport_sockets.raw_buffer, typed_config.@type: RawBuffer}
 Cluster lane:11:dc1/shop_web:shop_db:
   xds:
-    version: '["lanes:tcp:local_app_shop_db_5432_tcp","shop_db",false,"wjFdBm6kZLlQxsRP","dc1","shop_web","open",[["dc1",[["shop_web",["rule",[[true,"",[],[]]]]]]]]]'
-    bytes: f84b337435b3
+    version: '["lanes:tcp:local_app_shop_db_5432_tcp","shop_db",false,"jMgUOAkWMvTWwq05","dc1","shop_web","open",[["dc1",[["shop_web",["rule",[[true,"",[],[]]]]]]]]]'
+    bytes: 0318fde0447c
   same: type per_connection_buffer_limit_bytes circuit_breakers transport_socket metadata alt_stat_name close_connections_on_host_health_failure ignore_health_on_host_removal load_assignment transport_socket_matches
   health_checks:
   - timeout: 5s
@@ -59,49 +59,49 @@ Cluster lane:11:dc1/shop_web:shop_db:
     no_traffic_interval: 0.500s
 Cluster lane:1:dc1/*:shop_db:
   xds:
-    version: '["lanes:tcp:local_app_shop_db_5432_tcp","shop_db",false,"wjFdBm6kZLlQxsRP","dc1","*","open",[["dc1",[]]],[[["dc1",[["shop_web",["rule",[[true,"",[],[]]]]]]]],"",false,false]]'
-    bytes: 919ed11aa25b
+    version: '["lanes:tcp:local_app_shop_db_5432_tcp","shop_db",false,"jMgUOAkWMvTWwq05","dc1","*","open",[["dc1",[]]],[[["dc1",[["shop_web",["rule",[[true,"",[],[]]]]]]]],"",false,false]]'
+    bytes: b66d9b3f2c92
   same: type per_connection_buffer_limit_bytes health_checks circuit_breakers transport_socket metadata alt_stat_name close_connections_on_host_health_failure ignore_health_on_host_removal load_assignment transport_socket_matches
 Cluster lane:2:*/*:shop_db:
   xds:
-    version: '["lanes:tcp:local_app_shop_db_5432_tcp","shop_db",false,"wjFdBm6kZLlQxsRP","*","*","open",[["*",[["shop_web",["rule",[[true,"",[],[]]]]],["web",["renamed",[[true,"",[],[]]]]]]],["dc1",[]]],[[["*",[["shop_web",["rule",[[true,"",[],[]]]]]]],["dc1",[["shop_web",["rule",[[true,"",[],[]]]]]]]],"",false,false]]'
-    bytes: c4a4218e8225
+    version: '["lanes:tcp:local_app_shop_db_5432_tcp","shop_db",false,"jMgUOAkWMvTWwq05","*","*","open",[["*",[["shop_web",["rule",[[true,"",[],[]]]]],["web",["renamed",[[true,"",[],[]]]]]]],["dc1",[]]],[[["*",[["shop_web",["rule",[[true,"",[],[]]]]]]],["dc1",[["shop_web",["rule",[[true,"",[],[]]]]]]]],"",false,false]]'
+    bytes: 3c3de065d02b
   same: type per_connection_buffer_limit_bytes health_checks circuit_breakers transport_socket metadata alt_stat_name close_connections_on_host_health_failure ignore_health_on_host_removal load_assignment transport_socket_matches
 Cluster lane:3:dc1/*:db:
   xds:
-    version: '["lanes:tcp:local_app_db_5432_tcp","db",false,"wjFdBm6kZLlQxsRP","dc1","*","open",[["dc1",[]]],[[["dc1",[["shop_web",["rule",[[true,"",[],[]]]]]]]],"shop_db",false,false]]'
-    bytes: de69297ef7ab
+    version: '["lanes:tcp:local_app_db_5432_tcp","db",false,"Sr5tVHFhjSGQvXQg","dc1","*","open",[["dc1",[]]],[[["dc1",[["shop_web",["rule",[[true,"",[],[]]]]]]]],"shop_db",false,false]]'
+    bytes: 63b62fa29a33
   same: type per_connection_buffer_limit_bytes health_checks circuit_breakers transport_socket metadata alt_stat_name close_connections_on_host_health_failure ignore_health_on_host_removal load_assignment transport_socket_matches
 Cluster lane:4:*/*:db:
   xds:
-    version: '["lanes:tcp:local_app_db_5432_tcp","db",false,"wjFdBm6kZLlQxsRP","*","*","open",[["*",[["shop_web",["rule",[[true,"",[],[]]]]],["web",["renamed",[[true,"",[],[]]]]]]],["dc1",[]]],[[["*",[["shop_web",["rule",[[true,"",[],[]]]]]]],["dc1",[["shop_web",["rule",[[true,"",[],[]]]]]]]],"shop_db",false,false]]'
-    bytes: e8d2c4ce1119
+    version: '["lanes:tcp:local_app_db_5432_tcp","db",false,"Sr5tVHFhjSGQvXQg","*","*","open",[["*",[["shop_web",["rule",[[true,"",[],[]]]]],["web",["renamed",[[true,"",[],[]]]]]]],["dc1",[]]],[[["*",[["shop_web",["rule",[[true,"",[],[]]]]]]],["dc1",[["shop_web",["rule",[[true,"",[],[]]]]]]]],"shop_db",false,false]]'
+    bytes: 003793e0ed7d
   same: type per_connection_buffer_limit_bytes health_checks circuit_breakers transport_socket metadata alt_stat_name close_connections_on_host_health_failure ignore_health_on_host_removal load_assignment transport_socket_matches
 Cluster lane:5:dc1/shop_web:shop_db:
   xds:
-    version: '["lanes:tcp:local_app_shop_db_5432_tcp","shop_db",false,"wjFdBm6kZLlQxsRP","dc1","shop_web","open",[["dc1",[["shop_web",["rule",[[true,"",[],[]]]]]]]],[[["dc1",[]]],"",false,false]]'
-    bytes: d2e7c4c5d437
+    version: '["lanes:tcp:local_app_shop_db_5432_tcp","shop_db",false,"jMgUOAkWMvTWwq05","dc1","shop_web","open",[["dc1",[["shop_web",["rule",[[true,"",[],[]]]]]]]],[[["dc1",[]]],"",false,false]]'
+    bytes: ba427eea89a5
   same: type per_connection_buffer_limit_bytes health_checks circuit_breakers transport_socket metadata alt_stat_name close_connections_on_host_health_failure ignore_health_on_host_removal load_assignment transport_socket_matches
 Cluster lane:6:dc1/web:shop_db:
   xds:
-    version: '["lanes:tcp:local_app_shop_db_5432_tcp","shop_db",false,"wjFdBm6kZLlQxsRP","dc1","web","open",[["dc1",[["web",["renamed",[[true,"",[],[]]]]]]]],[[["dc1",[["shop_web",["rule",[[true,"",[],[]]]]]]]],"",false,false]]'
-    bytes: 546a3a7532b0
+    version: '["lanes:tcp:local_app_shop_db_5432_tcp","shop_db",false,"jMgUOAkWMvTWwq05","dc1","web","open",[["dc1",[["web",["renamed",[[true,"",[],[]]]]]]]],[[["dc1",[["shop_web",["rule",[[true,"",[],[]]]]]]]],"",false,false]]'
+    bytes: 87d45c12688e
   same: type per_connection_buffer_limit_bytes health_checks circuit_breakers transport_socket metadata alt_stat_name close_connections_on_host_health_failure ignore_health_on_host_removal load_assignment transport_socket_matches
 Cluster lane:7:dc1/shop_web:db:
   xds:
-    version: '["lanes:tcp:local_app_db_5432_tcp","db",false,"wjFdBm6kZLlQxsRP","dc1","shop_web","open",[["dc1",[["shop_web",["rule",[[true,"",[],[]]]]]]]],[[["dc1",[]]],"shop_db",false,false]]'
-    bytes: f13142bf621c
+    version: '["lanes:tcp:local_app_db_5432_tcp","db",false,"Sr5tVHFhjSGQvXQg","dc1","shop_web","open",[["dc1",[["shop_web",["rule",[[true,"",[],[]]]]]]]],[[["dc1",[]]],"shop_db",false,false]]'
+    bytes: 51c7dbc11500
   same: type per_connection_buffer_limit_bytes health_checks circuit_breakers transport_socket metadata alt_stat_name close_connections_on_host_health_failure ignore_health_on_host_removal load_assignment transport_socket_matches
 Cluster lane:8:dc1/web:db:
   xds:
-    version: '["lanes:tcp:local_app_db_5432_tcp","db",false,"wjFdBm6kZLlQxsRP","dc1","web","open",[["dc1",[["web",["renamed",[[true,"",[],[]]]]]]]],[[["dc1",[["shop_web",["rule",[[true,"",[],[]]]]]]]],"shop_db",false,false]]'
-    bytes: 7e46dbb59f05
+    version: '["lanes:tcp:local_app_db_5432_tcp","db",false,"Sr5tVHFhjSGQvXQg","dc1","web","open",[["dc1",[["web",["renamed",[[true,"",[],[]]]]]]]],[[["dc1",[["shop_web",["rule",[[true,"",[],[]]]]]]]],"shop_db",false,false]]'
+    bytes: 2f693327b386
   same: type per_connection_buffer_limit_bytes health_checks circuit_breakers transport_socket metadata alt_stat_name close_connections_on_host_health_failure ignore_health_on_host_removal load_assignment transport_socket_matches
 Cluster lane:9:dc1/*:shop_db:
   xds:
-    version: '["lanes:tcp:local_app_shop_db_5432_tcp","shop_db",false,"wjFdBm6kZLlQxsRP","dc1","*","open",[["dc1",[]]]]'
-    bytes: c49acc2352a8
-  same: type per_connection_buffer_limit_bytes circuit_breakers transport_socket metadata alt_stat_name close_connections_on_host_health_failure ignore_health_on_host_removal load_assignment transport_socket_matches
+    version: '["lanes:tcp:local_app_shop_db_5432_tcp","shop_db",false,"jMgUOAkWMvTWwq05","dc1","*","open",[["dc1",[]]]]'
+    bytes: 05fdfefaf915
+  same: type per_connection_buffer_limit_bytes circuit_breakers transport_socket alt_stat_name close_connections_on_host_health_failure ignore_health_on_host_removal load_assignment transport_socket_matches
   health_checks:
   - timeout: 5s
     interval: 0.500s
@@ -109,7 +109,17 @@ Cluster lane:9:dc1/*:shop_db:
     healthy_threshold: 1
     http_health_check: {host: open_connections, path: /9}
     no_traffic_interval: 0.500s
+  metadata:
+    filter_metadata.caller_ip: {port: "5432", cluster: lanes:tcp:local_app_shop_db_5432_tcp:caller_ip}
+    typed_filter_metadata.envoy.stats_matcher:
+      inclusion_list.patterns:
+      - {suffix: .upstream_cx_total}
+      - {suffix: .upstream_cx_active}
+      - {suffix: .upstream_cx_connect_fail}
+      - {suffix: .upstream_cx_connect_timeout}
+      "@type": StatsMatcher
 Cluster lanes:tcp:local_app_db_5432_tcp: absent
+Cluster lanes:tcp:local_app_db_5432_tcp:caller_ip: absent
 Cluster local_app_db_5432_tcp: absent
 Listener lanes:tcp:local_app_db_5432_tcp:
   xds: {version: 280e1dce130f~plain.f578947c7073edd458b8feb9.70f2b0e879a9, bytes: 397a13042b47}

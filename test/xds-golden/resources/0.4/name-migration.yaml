@@ -1,24 +1,10 @@
 # A pod and its caller each have a flat and a qualified name.
 # "same" refers to the lane above. Written by `npm run xds:golden`.
 
-Cluster caller_ip:
-  xds: {version: 22f7fbc024bb, bytes: bb1bba2ac809}
-  type: ORIGINAL_DST
-  connect_timeout: 5s
-  per_connection_buffer_limit_bytes: 65536
-  lb_policy: CLUSTER_PROVIDED
-  circuit_breakers.thresholds: [{max_connections: 2147483647, max_pending_requests: 2147483647, max_requests: 2147483647, max_retries: 2147483647}]
-  upstream_bind_config:
-    source_address: {address: 127.94.0.1, port_value: 0}
-    socket_options: [{level: "1", name: "12", int_value: "4"}, {name: "24", int_value: "1"}, {level: "1", name: "25", buf_value: bG8=}]
-    extra_source_addresses:
-    - address: {address: ::1, port_value: 0}
-      socket_options.socket_options: [{level: "1", name: "12", int_value: "4"}, {name: "24", int_value: "1"}]
-  upstream_connection_options.tcp_keepalive: {keepalive_probes: 6, keepalive_time: 30, keepalive_interval: 10}
 Cluster lane:1:dc1/*:shop_db:
   xds:
-    version: '["lanes:tcp:local_app_shop_db_5432_tcp","shop_db",false,"wjFdBm6kZLlQxsRP","dc1","*","open",[["dc1",[]]],[[["dc1",[["shop_web",["rule",[[true,"",[],[]]]]],["web",["alias",[[true,"",[],[]]]]]]]],"db",false,true]]'
-    bytes: 919ed11aa25b
+    version: '["lanes:tcp:local_app_shop_db_5432_tcp","shop_db",false,"jMgUOAkWMvTWwq05","dc1","*","open",[["dc1",[]]],[[["dc1",[["shop_web",["rule",[[true,"",[],[]]]]],["web",["alias",[[true,"",[],[]]]]]]]],"db",false,true]]'
+    bytes: b66d9b3f2c92
   type: STATIC
   per_connection_buffer_limit_bytes: 65536
   health_checks:
@@ -36,7 +22,7 @@ Cluster lane:1:dc1/*:shop_db:
       transport_socket: {name: envoy.transport_sockets.raw_buffer, typed_config.@type: RawBuffer}
       "@type": InternalUpstreamTransport
   metadata:
-    filter_metadata.caller_ip.port: "5432"
+    filter_metadata.caller_ip: {port: "5432", cluster: lanes:tcp:local_app_shop_db_5432_tcp:caller_ip}
     typed_filter_metadata.envoy.stats_matcher:
       inclusion_list.patterns:
       - {suffix: .upstream_cx_total}
@@ -60,8 +46,8 @@ Cluster lane:1:dc1/*:shop_db:
     transport_socket: {name: envoy.transport_sockets.raw_buffer, typed_config.@type: RawBuffer}
 Cluster lane:2:*/*:shop_db:
   xds:
-    version: '["lanes:tcp:local_app_shop_db_5432_tcp","shop_db",false,"wjFdBm6kZLlQxsRP","*","*","open",[["*",[["shop_web",["rule",[[true,"",[],[]]]]],["web",["alias",[[true,"",[],[]]]]]]],["dc1",[]]],[[["*",[["shop_web",["rule",[[true,"",[],[]]]]],["web",["alias",[[true,"",[],[]]]]]]],["dc1",[["shop_web",["rule",[[true,"",[],[]]]]],["web",["alias",[[true,"",[],[]]]]]]]],"db",false,true]]'
-    bytes: c4a4218e8225
+    version: '["lanes:tcp:local_app_shop_db_5432_tcp","shop_db",false,"jMgUOAkWMvTWwq05","*","*","open",[["*",[["shop_web",["rule",[[true,"",[],[]]]]],["web",["alias",[[true,"",[],[]]]]]]],["dc1",[]]],[[["*",[["shop_web",["rule",[[true,"",[],[]]]]],["web",["alias",[[true,"",[],[]]]]]]],["dc1",[["shop_web",["rule",[[true,"",[],[]]]]],["web",["alias",[[true,"",[],[]]]]]]]],"db",false,true]]'
+    bytes: 3c3de065d02b
   same: type per_connection_buffer_limit_bytes circuit_breakers transport_socket metadata alt_stat_name close_connections_on_host_health_failure ignore_health_on_host_removal load_assignment transport_socket_matches
   health_checks:
   - timeout: 5s
@@ -72,9 +58,9 @@ Cluster lane:2:*/*:shop_db:
     no_traffic_interval: 0.500s
 Cluster lane:3:dc1/*:db:
   xds:
-    version: '["lanes:tcp:local_app_db_5432_tcp","db",false,"wjFdBm6kZLlQxsRP","dc1","*","open",[["dc1",[]]],[[["dc1",[["shop_web",["rule",[[true,"",[],[]]]]],["web",["alias",[[true,"",[],[]]]]]]]],"shop_db",false,true]]'
-    bytes: de69297ef7ab
-  same: type per_connection_buffer_limit_bytes circuit_breakers transport_socket metadata alt_stat_name close_connections_on_host_health_failure ignore_health_on_host_removal load_assignment transport_socket_matches
+    version: '["lanes:tcp:local_app_db_5432_tcp","db",false,"Sr5tVHFhjSGQvXQg","dc1","*","open",[["dc1",[]]],[[["dc1",[["shop_web",["rule",[[true,"",[],[]]]]],["web",["alias",[[true,"",[],[]]]]]]]],"shop_db",false,true]]'
+    bytes: 63b62fa29a33
+  same: type per_connection_buffer_limit_bytes circuit_breakers transport_socket alt_stat_name close_connections_on_host_health_failure ignore_health_on_host_removal load_assignment transport_socket_matches
   health_checks:
   - timeout: 5s
     interval: 0.500s
@@ -82,10 +68,19 @@ Cluster lane:3:dc1/*:db:
     healthy_threshold: 1
     http_health_check: {host: open_connections, path: /3}
     no_traffic_interval: 0.500s
+  metadata:
+    filter_metadata.caller_ip: {port: "5432", cluster: lanes:tcp:local_app_db_5432_tcp:caller_ip}
+    typed_filter_metadata.envoy.stats_matcher:
+      inclusion_list.patterns:
+      - {suffix: .upstream_cx_total}
+      - {suffix: .upstream_cx_active}
+      - {suffix: .upstream_cx_connect_fail}
+      - {suffix: .upstream_cx_connect_timeout}
+      "@type": StatsMatcher
 Cluster lane:4:*/*:db:
   xds:
-    version: '["lanes:tcp:local_app_db_5432_tcp","db",false,"wjFdBm6kZLlQxsRP","*","*","open",[["*",[["shop_web",["rule",[[true,"",[],[]]]]],["web",["alias",[[true,"",[],[]]]]]]],["dc1",[]]],[[["*",[["shop_web",["rule",[[true,"",[],[]]]]],["web",["alias",[[true,"",[],[]]]]]]],["dc1",[["shop_web",["rule",[[true,"",[],[]]]]],["web",["alias",[[true,"",[],[]]]]]]]],"shop_db",false,true]]'
-    bytes: e8d2c4ce1119
+    version: '["lanes:tcp:local_app_db_5432_tcp","db",false,"Sr5tVHFhjSGQvXQg","*","*","open",[["*",[["shop_web",["rule",[[true,"",[],[]]]]],["web",["alias",[[true,"",[],[]]]]]]],["dc1",[]]],[[["*",[["shop_web",["rule",[[true,"",[],[]]]]],["web",["alias",[[true,"",[],[]]]]]]],["dc1",[["shop_web",["rule",[[true,"",[],[]]]]],["web",["alias",[[true,"",[],[]]]]]]]],"shop_db",false,true]]'
+    bytes: 003793e0ed7d
   same: type per_connection_buffer_limit_bytes circuit_breakers transport_socket metadata alt_stat_name close_connections_on_host_health_failure ignore_health_on_host_removal load_assignment transport_socket_matches
   health_checks:
   - timeout: 5s
@@ -96,9 +91,9 @@ Cluster lane:4:*/*:db:
     no_traffic_interval: 0.500s
 Cluster lane:5:dc1/shop_web:shop_db:
   xds:
-    version: '["lanes:tcp:local_app_shop_db_5432_tcp","shop_db",false,"wjFdBm6kZLlQxsRP","dc1","shop_web","open",[["dc1",[["shop_web",["rule",[[true,"",[],[]]]]]]]],[[["dc1",[["web",["alias",[[true,"",[],[]]]]]]]],"db",false,true]]'
-    bytes: d2e7c4c5d437
-  same: type per_connection_buffer_limit_bytes circuit_breakers transport_socket metadata alt_stat_name close_connections_on_host_health_failure ignore_health_on_host_removal load_assignment transport_socket_matches
+    version: '["lanes:tcp:local_app_shop_db_5432_tcp","shop_db",false,"jMgUOAkWMvTWwq05","dc1","shop_web","open",[["dc1",[["shop_web",["rule",[[true,"",[],[]]]]]]]],[[["dc1",[["web",["alias",[[true,"",[],[]]]]]]]],"db",false,true]]'
+    bytes: ba427eea89a5
+  same: type per_connection_buffer_limit_bytes circuit_breakers transport_socket alt_stat_name close_connections_on_host_health_failure ignore_health_on_host_removal load_assignment transport_socket_matches
   health_checks:
   - timeout: 5s
     interval: 0.500s
@@ -106,10 +101,19 @@ Cluster lane:5:dc1/shop_web:shop_db:
     healthy_threshold: 1
     http_health_check: {host: open_connections, path: /5}
     no_traffic_interval: 0.500s
+  metadata:
+    filter_metadata.caller_ip: {port: "5432", cluster: lanes:tcp:local_app_shop_db_5432_tcp:caller_ip}
+    typed_filter_metadata.envoy.stats_matcher:
+      inclusion_list.patterns:
+      - {suffix: .upstream_cx_total}
+      - {suffix: .upstream_cx_active}
+      - {suffix: .upstream_cx_connect_fail}
+      - {suffix: .upstream_cx_connect_timeout}
+      "@type": StatsMatcher
 Cluster lane:6:dc1/web:shop_db:
   xds:
-    version: '["lanes:tcp:local_app_shop_db_5432_tcp","shop_db",false,"wjFdBm6kZLlQxsRP","dc1","web","open",[["dc1",[["web",["alias",[[true,"",[],[]]]]]]]],[[["dc1",[["shop_web",["rule",[[true,"",[],[]]]]]]]],"db",false,true]]'
-    bytes: 546a3a7532b0
+    version: '["lanes:tcp:local_app_shop_db_5432_tcp","shop_db",false,"jMgUOAkWMvTWwq05","dc1","web","open",[["dc1",[["web",["alias",[[true,"",[],[]]]]]]]],[[["dc1",[["shop_web",["rule",[[true,"",[],[]]]]]]]],"db",false,true]]'
+    bytes: 87d45c12688e
   same: type per_connection_buffer_limit_bytes circuit_breakers transport_socket metadata alt_stat_name close_connections_on_host_health_failure ignore_health_on_host_removal load_assignment transport_socket_matches
   health_checks:
   - timeout: 5s
@@ -120,9 +124,9 @@ Cluster lane:6:dc1/web:shop_db:
     no_traffic_interval: 0.500s
 Cluster lane:7:dc1/shop_web:db:
   xds:
-    version: '["lanes:tcp:local_app_db_5432_tcp","db",false,"wjFdBm6kZLlQxsRP","dc1","shop_web","open",[["dc1",[["shop_web",["rule",[[true,"",[],[]]]]]]]],[[["dc1",[["web",["alias",[[true,"",[],[]]]]]]]],"shop_db",false,true]]'
-    bytes: f13142bf621c
-  same: type per_connection_buffer_limit_bytes circuit_breakers transport_socket metadata alt_stat_name close_connections_on_host_health_failure ignore_health_on_host_removal load_assignment transport_socket_matches
+    version: '["lanes:tcp:local_app_db_5432_tcp","db",false,"Sr5tVHFhjSGQvXQg","dc1","shop_web","open",[["dc1",[["shop_web",["rule",[[true,"",[],[]]]]]]]],[[["dc1",[["web",["alias",[[true,"",[],[]]]]]]]],"shop_db",false,true]]'
+    bytes: 51c7dbc11500
+  same: type per_connection_buffer_limit_bytes circuit_breakers transport_socket alt_stat_name close_connections_on_host_health_failure ignore_health_on_host_removal load_assignment transport_socket_matches
   health_checks:
   - timeout: 5s
     interval: 0.500s
@@ -130,10 +134,19 @@ Cluster lane:7:dc1/shop_web:db:
     healthy_threshold: 1
     http_health_check: {host: open_connections, path: /7}
     no_traffic_interval: 0.500s
+  metadata:
+    filter_metadata.caller_ip: {port: "5432", cluster: lanes:tcp:local_app_db_5432_tcp:caller_ip}
+    typed_filter_metadata.envoy.stats_matcher:
+      inclusion_list.patterns:
+      - {suffix: .upstream_cx_total}
+      - {suffix: .upstream_cx_active}
+      - {suffix: .upstream_cx_connect_fail}
+      - {suffix: .upstream_cx_connect_timeout}
+      "@type": StatsMatcher
 Cluster lane:8:dc1/web:db:
   xds:
-    version: '["lanes:tcp:local_app_db_5432_tcp","db",false,"wjFdBm6kZLlQxsRP","dc1","web","open",[["dc1",[["web",["alias",[[true,"",[],[]]]]]]]],[[["dc1",[["shop_web",["rule",[[true,"",[],[]]]]]]]],"shop_db",false,true]]'
-    bytes: 7e46dbb59f05
+    version: '["lanes:tcp:local_app_db_5432_tcp","db",false,"Sr5tVHFhjSGQvXQg","dc1","web","open",[["dc1",[["web",["alias",[[true,"",[],[]]]]]]]],[[["dc1",[["shop_web",["rule",[[true,"",[],[]]]]]]]],"shop_db",false,true]]'
+    bytes: 2f693327b386
   same: type per_connection_buffer_limit_bytes circuit_breakers transport_socket metadata alt_stat_name close_connections_on_host_health_failure ignore_health_on_host_removal load_assignment transport_socket_matches
   health_checks:
   - timeout: 5s
@@ -158,6 +171,22 @@ Cluster lanes:tcp:local_app_db_5432_tcp:
     endpoints:
     - lb_endpoints:
       - {endpoint: {address.envoy_internal_address.server_listener_name: lanes:tcp:local_app_db_5432_tcp, hostname: 10.1.0.3:5432}}
+Cluster lanes:tcp:local_app_db_5432_tcp:caller_ip:
+  xds: {version: 73068b1e0c8d, bytes: e9f58366cb56}
+  type: ORIGINAL_DST
+  connect_timeout: 5s
+  per_connection_buffer_limit_bytes: 65536
+  lb_policy: CLUSTER_PROVIDED
+  circuit_breakers.thresholds: [{max_connections: 2147483647, max_pending_requests: 2147483647, max_requests: 2147483647, max_retries: 2147483647}]
+  upstream_bind_config:
+    source_address: {address: 127.94.0.1, port_value: 0}
+    socket_options: [{level: "1", name: "12", int_value: "4"}, {name: "24", int_value: "1"}, {level: "1", name: "25", buf_value: bG8=}]
+    extra_source_addresses:
+    - address: {address: ::1, port_value: 0}
+      socket_options.socket_options: [{level: "1", name: "12", int_value: "4"}, {name: "24", int_value: "1"}]
+  metadata.typed_filter_metadata.envoy.stats_matcher: {inclusion_list.patterns: [{suffix: .upstream_cx_connect_fail}], "@type": StatsMatcher}
+  alt_stat_name: local_app_db_5432_tcp
+  upstream_connection_options.tcp_keepalive: {keepalive_probes: 6, keepalive_time: 30, keepalive_interval: 10}
 Cluster lanes:tcp:local_app_shop_db_5432_tcp:
   xds: {version: 1209b6fa8fcc, bytes: b1640eb20f1d}
   type: STATIC
@@ -174,6 +203,22 @@ Cluster lanes:tcp:local_app_shop_db_5432_tcp:
     endpoints:
     - lb_endpoints:
       - endpoint: {address.envoy_internal_address.server_listener_name: lanes:tcp:local_app_shop_db_5432_tcp, hostname: 10.1.0.3:5432}
+Cluster lanes:tcp:local_app_shop_db_5432_tcp:caller_ip:
+  xds: {version: 12965ebe04d3, bytes: 20d2c7fa0b1a}
+  type: ORIGINAL_DST
+  connect_timeout: 5s
+  per_connection_buffer_limit_bytes: 65536
+  lb_policy: CLUSTER_PROVIDED
+  circuit_breakers.thresholds: [{max_connections: 2147483647, max_pending_requests: 2147483647, max_requests: 2147483647, max_retries: 2147483647}]
+  upstream_bind_config:
+    source_address: {address: 127.94.0.1, port_value: 0}
+    socket_options: [{level: "1", name: "12", int_value: "4"}, {name: "24", int_value: "1"}, {level: "1", name: "25", buf_value: bG8=}]
+    extra_source_addresses:
+    - address: {address: ::1, port_value: 0}
+      socket_options.socket_options: [{level: "1", name: "12", int_value: "4"}, {name: "24", int_value: "1"}]
+  metadata.typed_filter_metadata.envoy.stats_matcher: {inclusion_list.patterns: [{suffix: .upstream_cx_connect_fail}], "@type": StatsMatcher}
+  alt_stat_name: local_app_shop_db_5432_tcp
+  upstream_connection_options.tcp_keepalive: {keepalive_probes: 6, keepalive_time: 30, keepalive_interval: 10}
 Cluster local_app_db_5432_tcp:
   xds: {version: 6b35c917eed3, bytes: 79abb0191f5a}
   type: STATIC
@@ -233,7 +278,7 @@ Cluster restored_addresses:
 ClusterLoadAssignment refused_addresses: {xds: {version: 01ef2b32345c, bytes: 01ef2b32345c}, endpoints: [{}]}
 ClusterLoadAssignment restored_addresses: {xds: {version: be2cee669f41, bytes: be2cee669f41}, endpoints: [{}]}
 Listener caller_ip:
-  xds: {version: 17624c202835~plain.bbc6a837d499eddc5ff3d96b.83cf168481af, bytes: bcad73af677f}
+  xds: {version: 6ef4687d2d0b~plain.75a05f3bdbc73cd302747b0f.25eb4da9e9ff, bytes: edaf554dc9e1}
   filter_chains:
   - filters:
     - name: envoy.filters.network.set_filter_state
@@ -244,8 +289,13 @@ Listener caller_ip:
         - object_key: envoy.network.transport_socket.original_dst_address
           format_string.text_format_source.inline_string: "%FILTER_STATE(hanse.caller_ip:PLAIN)%:%DYNAMIC_METADATA(caller_ip:port)%"
         "@type": Config
+    - name: envoy.filters.network.set_filter_state
+      typed_config:
+        on_new_connection:
+        - {object_key: envoy.tcp_proxy.cluster, format_string.text_format_source.inline_string: "%DYNAMIC_METADATA(caller_ip:cluster)%"}
+        "@type": Config
     - name: envoy.filters.network.tcp_proxy
-      typed_config: {stat_prefix: caller_ip, cluster: caller_ip, idle_timeout: 0s, "@type": TcpProxy}
+      typed_config: {stat_prefix: caller_ip, cluster: (per connection), idle_timeout: 0s, "@type": TcpProxy}
     name: (other)
   per_connection_buffer_limit_bytes: 65536
   internal_listener: {}

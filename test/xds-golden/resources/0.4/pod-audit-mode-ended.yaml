@@ -22,13 +22,13 @@ effects:
 Cluster lane:1:dc1/*:shop_db:5432: absent
 Cluster lane:2:*/*:shop_db:5432:
   xds:
-    version: '["lanes:tcp:local_app_shop_db_5432_tcp","shop_db:5432",false,"wjFdBm6kZLlQxsRP","*","*","open",[["*",[["*",["audit",[[true,"",[],[]]]]],["shop_jobs",["rule",[[true,"",[],[]]]]],["shop_web",["rule",[[true,"",[],[]]]]]]],["dc1",[]]]]'
-    bytes: 899faf482232
+    version: '["lanes:tcp:local_app_shop_db_5432_tcp","shop_db:5432",false,"jMgUOAkWMvTWwq05","*","*","open",[["*",[["*",["audit",[[true,"",[],[]]]]],["shop_jobs",["rule",[[true,"",[],[]]]]],["shop_web",["rule",[[true,"",[],[]]]]]]],["dc1",[]]]]'
+    bytes: f9dfd0ecbd71
   same: type per_connection_buffer_limit_bytes health_checks circuit_breakers transport_socket metadata alt_stat_name close_connections_on_host_health_failure ignore_health_on_host_removal load_assignment transport_socket_matches
 Cluster lane:7:dc1/*:shop_db:5432:
   xds:
-    version: '["lanes:tcp:local_app_shop_db_5432_tcp","shop_db:5432",false,"wjFdBm6kZLlQxsRP","dc1","*","open",[["dc1",[]]]]'
-    bytes: 80cca3fe114e
+    version: '["lanes:tcp:local_app_shop_db_5432_tcp","shop_db:5432",false,"jMgUOAkWMvTWwq05","dc1","*","open",[["dc1",[]]]]'
+    bytes: 74077b02d5d9
   same: type per_connection_buffer_limit_bytes circuit_breakers transport_socket metadata alt_stat_name close_connections_on_host_health_failure ignore_health_on_host_removal load_assignment transport_socket_matches
   health_checks:
   - timeout: 5s

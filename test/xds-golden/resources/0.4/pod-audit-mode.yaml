@@ -4,18 +4,18 @@
 effects: [drains chain denied of Listener outbound_listener:127.0.0.1:15001]
 Cluster lane:1:dc1/*:shop_db:5432:
   xds:
-    version: '["lanes:tcp:local_app_shop_db_5432_tcp","shop_db:5432",false,"wjFdBm6kZLlQxsRP","dc1","*","open",[["dc1",[["*",["audit",[[true,"",[],[]]]]],["shop_*",null]]]]]'
-    bytes: 3fb6d55cf673
+    version: '["lanes:tcp:local_app_shop_db_5432_tcp","shop_db:5432",false,"jMgUOAkWMvTWwq05","dc1","*","open",[["dc1",[["*",["audit",[[true,"",[],[]]]]],["shop_*",null]]]]]'
+    bytes: 661ee1b13b9c
   same: type per_connection_buffer_limit_bytes health_checks circuit_breakers transport_socket metadata alt_stat_name close_connections_on_host_health_failure ignore_health_on_host_removal load_assignment transport_socket_matches
 Cluster lane:2:*/*:shop_db:5432:
   xds:
-    version: '["lanes:tcp:local_app_shop_db_5432_tcp","shop_db:5432",false,"wjFdBm6kZLlQxsRP","*","*","open",[["*",[["*",["audit",[[true,"",[],[]]]]],["shop_jobs",["rule",[[true,"",[],[]]]]],["shop_web",["rule",[[true,"",[],[]]]]]]],["dc1",[]]]]'
-    bytes: 899faf482232
+    version: '["lanes:tcp:local_app_shop_db_5432_tcp","shop_db:5432",false,"jMgUOAkWMvTWwq05","*","*","open",[["*",[["*",["audit",[[true,"",[],[]]]]],["shop_jobs",["rule",[[true,"",[],[]]]]],["shop_web",["rule",[[true,"",[],[]]]]]]],["dc1",[]]]]'
+    bytes: f9dfd0ecbd71
   same: type per_connection_buffer_limit_bytes health_checks circuit_breakers transport_socket metadata alt_stat_name close_connections_on_host_health_failure ignore_health_on_host_removal load_assignment transport_socket_matches
 Cluster lane:5:dc1/shop_db:shop_db:5432:
   xds:
-    version: '["lanes:tcp:local_app_shop_db_5432_tcp","shop_db:5432",false,"wjFdBm6kZLlQxsRP","dc1","shop_db","open",[["dc1",[["shop_db",["audit",[[true,"",[],[]]]]]]]]]'
-    bytes: 9f480778dfda
+    version: '["lanes:tcp:local_app_shop_db_5432_tcp","shop_db:5432",false,"jMgUOAkWMvTWwq05","dc1","shop_db","open",[["dc1",[["shop_db",["audit",[[true,"",[],[]]]]]]]]]'
+    bytes: b32b7cf00993
   same: type per_connection_buffer_limit_bytes circuit_breakers transport_socket metadata alt_stat_name close_connections_on_host_health_failure ignore_health_on_host_removal load_assignment transport_socket_matches
   health_checks:
   - timeout: 5s
@@ -26,8 +26,8 @@ Cluster lane:5:dc1/shop_db:shop_db:5432:
     no_traffic_interval: 0.500s
 Cluster lane:6:dc1/shop_*:shop_db:5432:
   xds:
-    version: '["lanes:tcp:local_app_shop_db_5432_tcp","shop_db:5432",false,"wjFdBm6kZLlQxsRP","dc1","shop_*","open",[["dc1",[["shop_*",["audit",[[true,"",[],[]]]]],["shop_db",null],["shop_jobs",null],["shop_web",null]]]]]'
-    bytes: 78c015af8157
+    version: '["lanes:tcp:local_app_shop_db_5432_tcp","shop_db:5432",false,"jMgUOAkWMvTWwq05","dc1","shop_*","open",[["dc1",[["shop_*",["audit",[[true,"",[],[]]]]],["shop_db",null],["shop_jobs",null],["shop_web",null]]]]]'
+    bytes: 80ae81ae0b7f
   same: type per_connection_buffer_limit_bytes circuit_breakers transport_socket metadata alt_stat_name close_connections_on_host_health_failure ignore_health_on_host_removal load_assignment transport_socket_matches
   health_checks:
   - timeout: 5s

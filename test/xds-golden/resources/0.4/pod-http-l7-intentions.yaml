@@ -4,13 +4,13 @@
 effects: []
 Cluster lane:2:*/*:shop_api:8080:
   xds:
-    version: '["lanes:http:local_app_shop_api_8080_http","shop_api:8080",true,"lhu5C7hVwPHZbdy-","*","*","open",[["*",[["shop_jobs",["rule",[[false,"/items/all ",[],[]],[true,"/items",["GET"],["30S0FbvlVZHnvV1p"]]]]],["shop_web",["rule",[[true,"",[],[]]]]]]],["dc1",[]]]]'
-    bytes: b91b12879491
+    version: '["lanes:http:local_app_shop_api_8080_http","shop_api:8080",true,"Gx1BMwf6O4YbCrDn","*","*","open",[["*",[["shop_jobs",["rule",[[false,"/items/all ",[],[]],[true,"/items",["GET"],["30S0FbvlVZHnvV1p"]]]]],["shop_web",["rule",[[true,"",[],[]]]]]]],["dc1",[]]]]'
+    bytes: 7d26a9554b06
   same: type per_connection_buffer_limit_bytes health_checks circuit_breakers transport_socket metadata alt_stat_name close_connections_on_host_health_failure ignore_health_on_host_removal load_assignment transport_socket_matches
 Cluster lane:4:dc1/shop_jobs:shop_api:8080:
   xds:
-    version: '["lanes:http:local_app_shop_api_8080_http","shop_api:8080",true,"lhu5C7hVwPHZbdy-","dc1","shop_jobs","open",[["dc1",[["shop_jobs",["rule",[[false,"/items/all ",[],[]],[true,"/items",["GET"],["30S0FbvlVZHnvV1p"]]]]]]]]]'
-    bytes: fc2493dca9d5
+    version: '["lanes:http:local_app_shop_api_8080_http","shop_api:8080",true,"Gx1BMwf6O4YbCrDn","dc1","shop_jobs","open",[["dc1",[["shop_jobs",["rule",[[false,"/items/all ",[],[]],[true,"/items",["GET"],["30S0FbvlVZHnvV1p"]]]]]]]]]'
+    bytes: 3c19d2e60dbb
   same: type per_connection_buffer_limit_bytes circuit_breakers transport_socket metadata alt_stat_name close_connections_on_host_health_failure ignore_health_on_host_removal load_assignment transport_socket_matches
   health_checks:
   - timeout: 5s

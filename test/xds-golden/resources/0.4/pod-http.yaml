@@ -1,20 +1,6 @@
 # A transparent pod with an HTTP port, its lanes, and a readiness probe.
 # "same" refers to the lane above. Written by `npm run xds:golden`.
 
-Cluster caller_ip:
-  xds: {version: 22f7fbc024bb, bytes: bb1bba2ac809}
-  type: ORIGINAL_DST
-  connect_timeout: 5s
-  per_connection_buffer_limit_bytes: 65536
-  lb_policy: CLUSTER_PROVIDED
-  circuit_breakers.thresholds: [{max_connections: 2147483647, max_pending_requests: 2147483647, max_requests: 2147483647, max_retries: 2147483647}]
-  upstream_bind_config:
-    source_address: {address: 127.94.0.1, port_value: 0}
-    socket_options: [{level: "1", name: "12", int_value: "4"}, {name: "24", int_value: "1"}, {level: "1", name: "25", buf_value: bG8=}]
-    extra_source_addresses:
-    - address: {address: ::1, port_value: 0}
-      socket_options.socket_options: [{level: "1", name: "12", int_value: "4"}, {name: "24", int_value: "1"}]
-  upstream_connection_options.tcp_keepalive: {keepalive_probes: 6, keepalive_time: 30, keepalive_interval: 10}
 Cluster exposed_cluster_8080_http:
   xds: {version: eeb8fd57e0a3, bytes: 0d5ebe80088a}
   type: STATIC
@@ -29,8 +15,8 @@ Cluster exposed_cluster_8080_http:
     "@type": HttpProtocolOptions
 Cluster lane:1:dc1/*:shop_api:8080:
   xds:
-    version: '["lanes:http:local_app_shop_api_8080_http","shop_api:8080",true,"lhu5C7hVwPHZbdy-","dc1","*","open",[["dc1",[]]]]'
-    bytes: ff54e2fad5b1
+    version: '["lanes:http:local_app_shop_api_8080_http","shop_api:8080",true,"Gx1BMwf6O4YbCrDn","dc1","*","open",[["dc1",[]]]]'
+    bytes: 7d81a4e7a9c4
   type: STATIC
   per_connection_buffer_limit_bytes: 65536
   health_checks:
@@ -48,7 +34,7 @@ Cluster lane:1:dc1/*:shop_api:8080:
       transport_socket: {name: envoy.transport_sockets.raw_buffer, typed_config.@type: RawBuffer}
       "@type": InternalUpstreamTransport
   metadata:
-    filter_metadata.caller_ip.port: "8080"
+    filter_metadata.caller_ip: {port: "8080", cluster: lanes:http:local_app_shop_api_8080_http:caller_ip}
     typed_filter_metadata.envoy.stats_matcher:
       inclusion_list.patterns:
       - {suffix: .upstream_cx_total}
@@ -72,8 +58,8 @@ Cluster lane:1:dc1/*:shop_api:8080:
     transport_socket: {name: envoy.transport_sockets.raw_buffer, typed_config.@type: RawBuffer}
 Cluster lane:2:*/*:shop_api:8080:
   xds:
-    version: '["lanes:http:local_app_shop_api_8080_http","shop_api:8080",true,"lhu5C7hVwPHZbdy-","*","*","open",[["*",[["shop_web",["rule",[[true,"",[],[]]]]]]],["dc1",[]]]]'
-    bytes: b91b12879491
+    version: '["lanes:http:local_app_shop_api_8080_http","shop_api:8080",true,"Gx1BMwf6O4YbCrDn","*","*","open",[["*",[["shop_web",["rule",[[true,"",[],[]]]]]]],["dc1",[]]]]'
+    bytes: 7d26a9554b06
   same: type per_connection_buffer_limit_bytes circuit_breakers transport_socket metadata alt_stat_name close_connections_on_host_health_failure ignore_health_on_host_removal load_assignment transport_socket_matches
   health_checks:
   - timeout: 5s
@@ -84,8 +70,8 @@ Cluster lane:2:*/*:shop_api:8080:
     no_traffic_interval: 0.500s
 Cluster lane:3:dc1/shop_web:shop_api:8080:
   xds:
-    version: '["lanes:http:local_app_shop_api_8080_http","shop_api:8080",true,"lhu5C7hVwPHZbdy-","dc1","shop_web","open",[["dc1",[["shop_web",["rule",[[true,"",[],[]]]]]]]]]'
-    bytes: d38c2112a8de
+    version: '["lanes:http:local_app_shop_api_8080_http","shop_api:8080",true,"Gx1BMwf6O4YbCrDn","dc1","shop_web","open",[["dc1",[["shop_web",["rule",[[true,"",[],[]]]]]]]]]'
+    bytes: 64d314aaf9fb
   same: type per_connection_buffer_limit_bytes circuit_breakers transport_socket metadata alt_stat_name close_connections_on_host_health_failure ignore_health_on_host_removal load_assignment transport_socket_matches
   health_checks:
   - timeout: 5s
@@ -115,6 +101,22 @@ Cluster lanes:http:local_app_shop_api_8080_http:
     common_http_protocol_options: {idle_timeout: 1.500s, max_headers_count: 10000, max_response_headers_kb: 1024}
     use_downstream_protocol_config: {http_protocol_options.enable_trailers: true, http2_protocol_options: {}}
     "@type": HttpProtocolOptions
+Cluster lanes:http:local_app_shop_api_8080_http:caller_ip:
+  xds: {version: 4740ea13cbb9, bytes: da1321232a4c}
+  type: ORIGINAL_DST
+  connect_timeout: 5s
+  per_connection_buffer_limit_bytes: 65536
+  lb_policy: CLUSTER_PROVIDED
+  circuit_breakers.thresholds: [{max_connections: 2147483647, max_pending_requests: 2147483647, max_requests: 2147483647, max_retries: 2147483647}]
+  upstream_bind_config:
+    source_address: {address: 127.94.0.1, port_value: 0}
+    socket_options: [{level: "1", name: "12", int_value: "4"}, {name: "24", int_value: "1"}, {level: "1", name: "25", buf_value: bG8=}]
+    extra_source_addresses:
+    - address: {address: ::1, port_value: 0}
+      socket_options.socket_options: [{level: "1", name: "12", int_value: "4"}, {name: "24", int_value: "1"}]
+  metadata.typed_filter_metadata.envoy.stats_matcher: {inclusion_list.patterns: [{suffix: .upstream_cx_connect_fail}], "@type": StatsMatcher}
+  alt_stat_name: local_app_shop_api_8080_http
+  upstream_connection_options.tcp_keepalive: {keepalive_probes: 6, keepalive_time: 30, keepalive_interval: 10}
 Cluster local_app_shop_api_8080_http:
   xds: {version: 8d95ed2f65be, bytes: bd00c0da0fb8}
   type: STATIC
@@ -186,7 +188,7 @@ Cluster syn_filter:
 ClusterLoadAssignment refused_addresses: {xds: {version: 01ef2b32345c, bytes: 01ef2b32345c}, endpoints: [{}]}
 ClusterLoadAssignment restored_addresses: {xds: {version: be2cee669f41, bytes: be2cee669f41}, endpoints: [{}]}
 Listener caller_ip:
-  xds: {version: 3d90a27b2316~plain.7ba2cf81fc8a4fc5ad291ddd.e49fad3a9563, bytes: 901fd8c05d4e}
+  xds: {version: 8e44fe4c4392~plain.270d0de0ebdc0e4ef8ff9f09.a62791932145, bytes: c0890ba94d67}
   filter_chains:
   - filters:
     - name: envoy.filters.network.set_filter_state
@@ -197,8 +199,13 @@ Listener caller_ip:
         - object_key: envoy.network.transport_socket.original_dst_address
           format_string.text_format_source.inline_string: "%FILTER_STATE(hanse.caller_ip:PLAIN)%:%DYNAMIC_METADATA(caller_ip:port)%"
         "@type": Config
+    - name: envoy.filters.network.set_filter_state
+      typed_config:
+        on_new_connection:
+        - {object_key: envoy.tcp_proxy.cluster, format_string.text_format_source.inline_string: "%DYNAMIC_METADATA(caller_ip:cluster)%"}
+        "@type": Config
     - name: envoy.filters.network.tcp_proxy
-      typed_config: {stat_prefix: caller_ip, cluster: caller_ip, idle_timeout: 0s, "@type": TcpProxy}
+      typed_config: {stat_prefix: caller_ip, cluster: (per connection), idle_timeout: 0s, "@type": TcpProxy}
     name: (other)
   per_connection_buffer_limit_bytes: 65536
   internal_listener: {}

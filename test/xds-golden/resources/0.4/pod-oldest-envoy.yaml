@@ -1,12 +1,12 @@
 # The oldest supported Envoy has no lanes.
 # Shows what differs from pod-tcp.yaml. "same" refers to that file, or else to the lane above. Written by `npm run xds:golden`.
 
-Cluster caller_ip: absent
 Cluster lane:1:dc1/*:shop_db:5432: absent
 Cluster lane:2:*/*:shop_db:5432: absent
 Cluster lane:3:dc1/shop_jobs:shop_db:5432: absent
 Cluster lane:4:dc1/shop_web:shop_db:5432: absent
 Cluster lanes:tcp:local_app_shop_db_5432_tcp: absent
+Cluster lanes:tcp:local_app_shop_db_5432_tcp:caller_ip: absent
 Cluster local_app_shop_db_5432_tcp:
   xds: {version: fcb3d2cf49e4, bytes: 2ff07563ab68}
   same: type connect_timeout circuit_breakers

@@ -12,8 +12,8 @@ Cluster lane:2:*/*:shop_db:5432: absent
 Cluster lane:4:dc1/shop_web:shop_db:5432: absent
 Cluster lane:5:*/*:shop_db:5432:
   xds:
-    version: '["lanes:tcp:local_app_shop_db_5432_tcp","shop_db:5432",false,"wjFdBm6kZLlQxsRP","*","*","open",[["*",[["shop_jobs",["rule",[[true,"",[],[]]]]]]],["dc1",[]]]]'
-    bytes: db4a8412213b
+    version: '["lanes:tcp:local_app_shop_db_5432_tcp","shop_db:5432",false,"jMgUOAkWMvTWwq05","*","*","open",[["*",[["shop_jobs",["rule",[[true,"",[],[]]]]]]],["dc1",[]]]]'
+    bytes: 160ab083ceb6
   type: STATIC
   per_connection_buffer_limit_bytes: 65536
   health_checks:
@@ -31,7 +31,7 @@ Cluster lane:5:*/*:shop_db:5432:
       transport_socket: {name: envoy.transport_sockets.raw_buffer, typed_config.@type: RawBuffer}
       "@type": InternalUpstreamTransport
   metadata:
-    filter_metadata.caller_ip.port: "5432"
+    filter_metadata.caller_ip: {port: "5432", cluster: lanes:tcp:local_app_shop_db_5432_tcp:caller_ip}
     typed_filter_metadata.envoy.stats_matcher:
       inclusion_list.patterns:
       - {suffix: .upstream_cx_total}

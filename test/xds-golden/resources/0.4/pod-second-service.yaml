@@ -4,8 +4,8 @@
 effects: []
 Cluster lane:5:dc1/*:shop_primary:5432:
   xds:
-    version: '["lanes:tcp:local_app_shop_primary_5432_tcp","shop_primary:5432",false,"wjFdBm6kZLlQxsRP","dc1","*","open",[["dc1",[]]]]'
-    bytes: 4fac1a7fa13e
+    version: '["lanes:tcp:local_app_shop_primary_5432_tcp","shop_primary:5432",false,"5IxPMVKC4qQR_t6x","dc1","*","open",[["dc1",[]]]]'
+    bytes: 1ae719750ab9
   type: STATIC
   per_connection_buffer_limit_bytes: 65536
   health_checks:
@@ -23,7 +23,7 @@ Cluster lane:5:dc1/*:shop_primary:5432:
       transport_socket: {name: envoy.transport_sockets.raw_buffer, typed_config.@type: RawBuffer}
       "@type": InternalUpstreamTransport
   metadata:
-    filter_metadata.caller_ip.port: "5432"
+    filter_metadata.caller_ip: {port: "5432", cluster: lanes:tcp:local_app_shop_primary_5432_tcp:caller_ip}
     typed_filter_metadata.envoy.stats_matcher:
       inclusion_list.patterns:
       - {suffix: .upstream_cx_total}
@@ -47,8 +47,8 @@ Cluster lane:5:dc1/*:shop_primary:5432:
     transport_socket: {name: envoy.transport_sockets.raw_buffer, typed_config.@type: RawBuffer}
 Cluster lane:6:*/*:shop_primary:5432:
   xds:
-    version: '["lanes:tcp:local_app_shop_primary_5432_tcp","shop_primary:5432",false,"wjFdBm6kZLlQxsRP","*","*","open",[["*",[["shop_jobs",["rule",[[true,"",[],[]]]]],["shop_web",["rule",[[true,"",[],[]]]]]]],["dc1",[]]]]'
-    bytes: b56806cee8b8
+    version: '["lanes:tcp:local_app_shop_primary_5432_tcp","shop_primary:5432",false,"5IxPMVKC4qQR_t6x","*","*","open",[["*",[["shop_jobs",["rule",[[true,"",[],[]]]]],["shop_web",["rule",[[true,"",[],[]]]]]]],["dc1",[]]]]'
+    bytes: 9bd462574b00
   same: type per_connection_buffer_limit_bytes circuit_breakers transport_socket metadata alt_stat_name close_connections_on_host_health_failure ignore_health_on_host_removal load_assignment transport_socket_matches
   health_checks:
   - timeout: 5s
@@ -59,8 +59,8 @@ Cluster lane:6:*/*:shop_primary:5432:
     no_traffic_interval: 0.500s
 Cluster lane:7:dc1/shop_jobs:shop_primary:5432:
   xds:
-    version: '["lanes:tcp:local_app_shop_primary_5432_tcp","shop_primary:5432",false,"wjFdBm6kZLlQxsRP","dc1","shop_jobs","open",[["dc1",[["shop_jobs",["rule",[[true,"",[],[]]]]]]]]]'
-    bytes: 8bf2be3e1bc4
+    version: '["lanes:tcp:local_app_shop_primary_5432_tcp","shop_primary:5432",false,"5IxPMVKC4qQR_t6x","dc1","shop_jobs","open",[["dc1",[["shop_jobs",["rule",[[true,"",[],[]]]]]]]]]'
+    bytes: 68a496411c6b
   same: type per_connection_buffer_limit_bytes circuit_breakers transport_socket metadata alt_stat_name close_connections_on_host_health_failure ignore_health_on_host_removal load_assignment transport_socket_matches
   health_checks:
   - timeout: 5s
@@ -71,8 +71,8 @@ Cluster lane:7:dc1/shop_jobs:shop_primary:5432:
     no_traffic_interval: 0.500s
 Cluster lane:8:dc1/shop_web:shop_primary:5432:
   xds:
-    version: '["lanes:tcp:local_app_shop_primary_5432_tcp","shop_primary:5432",false,"wjFdBm6kZLlQxsRP","dc1","shop_web","open",[["dc1",[["shop_web",["rule",[[true,"",[],[]]]]]]]]]'
-    bytes: 31b78492cc0b
+    version: '["lanes:tcp:local_app_shop_primary_5432_tcp","shop_primary:5432",false,"5IxPMVKC4qQR_t6x","dc1","shop_web","open",[["dc1",[["shop_web",["rule",[[true,"",[],[]]]]]]]]]'
+    bytes: bfabea98f6e5
   same: type per_connection_buffer_limit_bytes circuit_breakers transport_socket metadata alt_stat_name close_connections_on_host_health_failure ignore_health_on_host_removal load_assignment transport_socket_matches
   health_checks:
   - timeout: 5s
@@ -97,6 +97,22 @@ Cluster lanes:tcp:local_app_shop_primary_5432_tcp:
     endpoints:
     - lb_endpoints:
       - endpoint: {address.envoy_internal_address.server_listener_name: lanes:tcp:local_app_shop_primary_5432_tcp, hostname: 10.1.0.3:5432}
+Cluster lanes:tcp:local_app_shop_primary_5432_tcp:caller_ip:
+  xds: {version: eadf51517c59, bytes: bf5e97f67a06}
+  type: ORIGINAL_DST
+  connect_timeout: 5s
+  per_connection_buffer_limit_bytes: 65536
+  lb_policy: CLUSTER_PROVIDED
+  circuit_breakers.thresholds: [{max_connections: 2147483647, max_pending_requests: 2147483647, max_requests: 2147483647, max_retries: 2147483647}]
+  upstream_bind_config:
+    source_address: {address: 127.94.0.1, port_value: 0}
+    socket_options: [{level: "1", name: "12", int_value: "4"}, {name: "24", int_value: "1"}, {level: "1", name: "25", buf_value: bG8=}]
+    extra_source_addresses:
+    - address: {address: ::1, port_value: 0}
+      socket_options.socket_options: [{level: "1", name: "12", int_value: "4"}, {name: "24", int_value: "1"}]
+  metadata.typed_filter_metadata.envoy.stats_matcher: {inclusion_list.patterns: [{suffix: .upstream_cx_connect_fail}], "@type": StatsMatcher}
+  alt_stat_name: local_app_shop_primary_5432_tcp
+  upstream_connection_options.tcp_keepalive: {keepalive_probes: 6, keepalive_time: 30, keepalive_interval: 10}
 Cluster local_app_shop_primary_5432_tcp:
   xds: {version: 1edaddd318c6, bytes: 78bccefd8a57}
   type: STATIC

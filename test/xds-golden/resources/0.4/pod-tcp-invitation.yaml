@@ -4,13 +4,13 @@
 effects: []
 Cluster lane:2:*/*:shop_db:5432:
   xds:
-    version: '["lanes:tcp:local_app_shop_db_5432_tcp","shop_db:5432",false,"wjFdBm6kZLlQxsRP","*","*","open",[["*",[["shop_jobs",["rule",[[true,"",[],[]]]]],["shop_web",["rule",[[true,"",[],[]]]]]]],["dc1",[]],["dc2",[["shop_jobs",["rule",[[true,"",[],[]]]]],["shop_web",["rule",[[true,"",[],[]]]]]]]]]'
-    bytes: 899faf482232
+    version: '["lanes:tcp:local_app_shop_db_5432_tcp","shop_db:5432",false,"jMgUOAkWMvTWwq05","*","*","open",[["*",[["shop_jobs",["rule",[[true,"",[],[]]]]],["shop_web",["rule",[[true,"",[],[]]]]]]],["dc1",[]],["dc2",[["shop_jobs",["rule",[[true,"",[],[]]]]],["shop_web",["rule",[[true,"",[],[]]]]]]]]]'
+    bytes: f9dfd0ecbd71
   same: type per_connection_buffer_limit_bytes health_checks circuit_breakers transport_socket metadata alt_stat_name close_connections_on_host_health_failure ignore_health_on_host_removal load_assignment transport_socket_matches
 Cluster lane:5:dc2/*:shop_db:5432:
   xds:
-    version: '["lanes:tcp:local_app_shop_db_5432_tcp","shop_db:5432",false,"wjFdBm6kZLlQxsRP","dc2","*","open",[["dc2",[]]]]'
-    bytes: 5bf9554f927c
+    version: '["lanes:tcp:local_app_shop_db_5432_tcp","shop_db:5432",false,"jMgUOAkWMvTWwq05","dc2","*","open",[["dc2",[]]]]'
+    bytes: 1406581823ec
   same: type per_connection_buffer_limit_bytes circuit_breakers transport_socket metadata alt_stat_name close_connections_on_host_health_failure ignore_health_on_host_removal load_assignment transport_socket_matches
   health_checks:
   - timeout: 5s
@@ -21,8 +21,8 @@ Cluster lane:5:dc2/*:shop_db:5432:
     no_traffic_interval: 0.500s
 Cluster lane:6:dc2/shop_jobs:shop_db:5432:
   xds:
-    version: '["lanes:tcp:local_app_shop_db_5432_tcp","shop_db:5432",false,"wjFdBm6kZLlQxsRP","dc2","shop_jobs","open",[["dc2",[["shop_jobs",["rule",[[true,"",[],[]]]]]]]]]'
-    bytes: 29c73921244c
+    version: '["lanes:tcp:local_app_shop_db_5432_tcp","shop_db:5432",false,"jMgUOAkWMvTWwq05","dc2","shop_jobs","open",[["dc2",[["shop_jobs",["rule",[[true,"",[],[]]]]]]]]]'
+    bytes: eb3b32ed8263
   same: type per_connection_buffer_limit_bytes circuit_breakers transport_socket metadata alt_stat_name close_connections_on_host_health_failure ignore_health_on_host_removal load_assignment transport_socket_matches
   health_checks:
   - timeout: 5s
@@ -33,8 +33,8 @@ Cluster lane:6:dc2/shop_jobs:shop_db:5432:
     no_traffic_interval: 0.500s
 Cluster lane:7:dc2/shop_web:shop_db:5432:
   xds:
-    version: '["lanes:tcp:local_app_shop_db_5432_tcp","shop_db:5432",false,"wjFdBm6kZLlQxsRP","dc2","shop_web","open",[["dc2",[["shop_web",["rule",[[true,"",[],[]]]]]]]]]'
-    bytes: 6f986d177a5e
+    version: '["lanes:tcp:local_app_shop_db_5432_tcp","shop_db:5432",false,"jMgUOAkWMvTWwq05","dc2","shop_web","open",[["dc2",[["shop_web",["rule",[[true,"",[],[]]]]]]]]]'
+    bytes: c185f683ee23
   same: type per_connection_buffer_limit_bytes circuit_breakers transport_socket metadata alt_stat_name close_connections_on_host_health_failure ignore_health_on_host_removal load_assignment transport_socket_matches
   health_checks:
   - timeout: 5s

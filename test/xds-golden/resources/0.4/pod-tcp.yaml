@@ -1,24 +1,10 @@
 # A transparent pod with a fixed identity and a TCP port. Each allowed caller has a lane.
 # "same" refers to the lane above. Written by `npm run xds:golden`.
 
-Cluster caller_ip:
-  xds: {version: 22f7fbc024bb, bytes: bb1bba2ac809}
-  type: ORIGINAL_DST
-  connect_timeout: 5s
-  per_connection_buffer_limit_bytes: 65536
-  lb_policy: CLUSTER_PROVIDED
-  circuit_breakers.thresholds: [{max_connections: 2147483647, max_pending_requests: 2147483647, max_requests: 2147483647, max_retries: 2147483647}]
-  upstream_bind_config:
-    source_address: {address: 127.94.0.1, port_value: 0}
-    socket_options: [{level: "1", name: "12", int_value: "4"}, {name: "24", int_value: "1"}, {level: "1", name: "25", buf_value: bG8=}]
-    extra_source_addresses:
-    - address: {address: ::1, port_value: 0}
-      socket_options.socket_options: [{level: "1", name: "12", int_value: "4"}, {name: "24", int_value: "1"}]
-  upstream_connection_options.tcp_keepalive: {keepalive_probes: 6, keepalive_time: 30, keepalive_interval: 10}
 Cluster lane:1:dc1/*:shop_db:5432:
   xds:
-    version: '["lanes:tcp:local_app_shop_db_5432_tcp","shop_db:5432",false,"wjFdBm6kZLlQxsRP","dc1","*","open",[["dc1",[]]]]'
-    bytes: 3fb6d55cf673
+    version: '["lanes:tcp:local_app_shop_db_5432_tcp","shop_db:5432",false,"jMgUOAkWMvTWwq05","dc1","*","open",[["dc1",[]]]]'
+    bytes: 661ee1b13b9c
   type: STATIC
   per_connection_buffer_limit_bytes: 65536
   health_checks:
@@ -36,7 +22,7 @@ Cluster lane:1:dc1/*:shop_db:5432:
       transport_socket: {name: envoy.transport_sockets.raw_buffer, typed_config.@type: RawBuffer}
       "@type": InternalUpstreamTransport
   metadata:
-    filter_metadata.caller_ip.port: "5432"
+    filter_metadata.caller_ip: {port: "5432", cluster: lanes:tcp:local_app_shop_db_5432_tcp:caller_ip}
     typed_filter_metadata.envoy.stats_matcher:
       inclusion_list.patterns:
       - {suffix: .upstream_cx_total}
@@ -60,8 +46,8 @@ Cluster lane:1:dc1/*:shop_db:5432:
     transport_socket: {name: envoy.transport_sockets.raw_buffer, typed_config.@type: RawBuffer}
 Cluster lane:2:*/*:shop_db:5432:
   xds:
-    version: '["lanes:tcp:local_app_shop_db_5432_tcp","shop_db:5432",false,"wjFdBm6kZLlQxsRP","*","*","open",[["*",[["shop_jobs",["rule",[[true,"",[],[]]]]],["shop_web",["rule",[[true,"",[],[]]]]]]],["dc1",[]]]]'
-    bytes: 899faf482232
+    version: '["lanes:tcp:local_app_shop_db_5432_tcp","shop_db:5432",false,"jMgUOAkWMvTWwq05","*","*","open",[["*",[["shop_jobs",["rule",[[true,"",[],[]]]]],["shop_web",["rule",[[true,"",[],[]]]]]]],["dc1",[]]]]'
+    bytes: f9dfd0ecbd71
   same: type per_connection_buffer_limit_bytes circuit_breakers transport_socket metadata alt_stat_name close_connections_on_host_health_failure ignore_health_on_host_removal load_assignment transport_socket_matches
   health_checks:
   - timeout: 5s
@@ -72,8 +58,8 @@ Cluster lane:2:*/*:shop_db:5432:
     no_traffic_interval: 0.500s
 Cluster lane:3:dc1/shop_jobs:shop_db:5432:
   xds:
-    version: '["lanes:tcp:local_app_shop_db_5432_tcp","shop_db:5432",false,"wjFdBm6kZLlQxsRP","dc1","shop_jobs","open",[["dc1",[["shop_jobs",["rule",[[true,"",[],[]]]]]]]]]'
-    bytes: 8c7e78653be8
+    version: '["lanes:tcp:local_app_shop_db_5432_tcp","shop_db:5432",false,"jMgUOAkWMvTWwq05","dc1","shop_jobs","open",[["dc1",[["shop_jobs",["rule",[[true,"",[],[]]]]]]]]]'
+    bytes: 969a30b6d500
   same: type per_connection_buffer_limit_bytes circuit_breakers transport_socket metadata alt_stat_name close_connections_on_host_health_failure ignore_health_on_host_removal load_assignment transport_socket_matches
   health_checks:
   - timeout: 5s
@@ -84,8 +70,8 @@ Cluster lane:3:dc1/shop_jobs:shop_db:5432:
     no_traffic_interval: 0.500s
 Cluster lane:4:dc1/shop_web:shop_db:5432:
   xds:
-    version: '["lanes:tcp:local_app_shop_db_5432_tcp","shop_db:5432",false,"wjFdBm6kZLlQxsRP","dc1","shop_web","open",[["dc1",[["shop_web",["rule",[[true,"",[],[]]]]]]]]]'
-    bytes: 93eeb0a7a2be
+    version: '["lanes:tcp:local_app_shop_db_5432_tcp","shop_db:5432",false,"jMgUOAkWMvTWwq05","dc1","shop_web","open",[["dc1",[["shop_web",["rule",[[true,"",[],[]]]]]]]]]'
+    bytes: 4ffc3b9b8f4f
   same: type per_connection_buffer_limit_bytes circuit_breakers transport_socket metadata alt_stat_name close_connections_on_host_health_failure ignore_health_on_host_removal load_assignment transport_socket_matches
   health_checks:
   - timeout: 5s
@@ -110,6 +96,22 @@ Cluster lanes:tcp:local_app_shop_db_5432_tcp:
     endpoints:
     - lb_endpoints:
       - endpoint: {address.envoy_internal_address.server_listener_name: lanes:tcp:local_app_shop_db_5432_tcp, hostname: 10.1.0.3:5432}
+Cluster lanes:tcp:local_app_shop_db_5432_tcp:caller_ip:
+  xds: {version: 12965ebe04d3, bytes: 20d2c7fa0b1a}
+  type: ORIGINAL_DST
+  connect_timeout: 5s
+  per_connection_buffer_limit_bytes: 65536
+  lb_policy: CLUSTER_PROVIDED
+  circuit_breakers.thresholds: [{max_connections: 2147483647, max_pending_requests: 2147483647, max_requests: 2147483647, max_retries: 2147483647}]
+  upstream_bind_config:
+    source_address: {address: 127.94.0.1, port_value: 0}
+    socket_options: [{level: "1", name: "12", int_value: "4"}, {name: "24", int_value: "1"}, {level: "1", name: "25", buf_value: bG8=}]
+    extra_source_addresses:
+    - address: {address: ::1, port_value: 0}
+      socket_options.socket_options: [{level: "1", name: "12", int_value: "4"}, {name: "24", int_value: "1"}]
+  metadata.typed_filter_metadata.envoy.stats_matcher: {inclusion_list.patterns: [{suffix: .upstream_cx_connect_fail}], "@type": StatsMatcher}
+  alt_stat_name: local_app_shop_db_5432_tcp
+  upstream_connection_options.tcp_keepalive: {keepalive_probes: 6, keepalive_time: 30, keepalive_interval: 10}
 Cluster local_app_shop_db_5432_tcp:
   xds: {version: 4e3e501d7d58, bytes: b153631c325d}
   type: STATIC
@@ -177,7 +179,7 @@ Cluster syn_filter:
 ClusterLoadAssignment refused_addresses: {xds: {version: 01ef2b32345c, bytes: 01ef2b32345c}, endpoints: [{}]}
 ClusterLoadAssignment restored_addresses: {xds: {version: be2cee669f41, bytes: be2cee669f41}, endpoints: [{}]}
 Listener caller_ip:
-  xds: {version: 17624c202835~plain.bbc6a837d499eddc5ff3d96b.83cf168481af, bytes: bcad73af677f}
+  xds: {version: 6ef4687d2d0b~plain.75a05f3bdbc73cd302747b0f.25eb4da9e9ff, bytes: edaf554dc9e1}
   filter_chains:
   - filters:
     - name: envoy.filters.network.set_filter_state
@@ -188,8 +190,13 @@ Listener caller_ip:
         - object_key: envoy.network.transport_socket.original_dst_address
           format_string.text_format_source.inline_string: "%FILTER_STATE(hanse.caller_ip:PLAIN)%:%DYNAMIC_METADATA(caller_ip:port)%"
         "@type": Config
+    - name: envoy.filters.network.set_filter_state
+      typed_config:
+        on_new_connection:
+        - {object_key: envoy.tcp_proxy.cluster, format_string.text_format_source.inline_string: "%DYNAMIC_METADATA(caller_ip:cluster)%"}
+        "@type": Config
     - name: envoy.filters.network.tcp_proxy
-      typed_config: {stat_prefix: caller_ip, cluster: caller_ip, idle_timeout: 0s, "@type": TcpProxy}
+      typed_config: {stat_prefix: caller_ip, cluster: (per connection), idle_timeout: 0s, "@type": TcpProxy}
     name: (other)
   per_connection_buffer_limit_bytes: 65536
   internal_listener: {}
