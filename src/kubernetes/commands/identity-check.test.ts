@@ -29,3 +29,15 @@ test('the Jobs in the mesh whose identity 0.4 changes are listed, although they 
     ['new pods of Job shop/nightly-dump will call as "shop_nightly" instead of "shop_nightly-dump"'],
   )
 })
+
+test('a user who may not list Jobs is told that they were not checked', async (context) => {
+  const cluster = new FakeCluster({ qualifiedNames: true, byDefault: true })
+  context.mock.method(cluster, 'kubectl', () => Promise.reject(new Error('Error from server (Forbidden)')))
+  const settings = ControllerSettings.fromJson(cluster.settings, '', { unknownKeys: 'skip' })
+  const found = await identityChangeWarnings(
+    { ...settings, defaults: '0.3' },
+    { ...settings, defaults: '0.4' },
+    cluster,
+  )
+  assert.match(found.map(({ level, text }) => `${level}: ${text}`).join(), /^warning: skipped the check for Jobs/)
+})

@@ -1,7 +1,7 @@
 /**
  * The preflight check of fixed identities: lists the workloads whose next pods will call under another name.
  */
-import { resolveWorkloadOptions } from '#base'
+import { errorMessageOf, resolveWorkloadOptions } from '#base'
 import { qualifiedName } from '#mesh'
 import type { KubeObject } from '../api/kube-api.ts'
 import type { ControllerSettings } from '../controller/settings.ts'
@@ -12,12 +12,23 @@ import { derivePodIdentity, recordsIdentity, serviceAccountNameOf, workloadNameO
 import { type MeshPod, namespacedNameOf } from '../registration/trimmed-objects.ts'
 import type { ClusterTools } from './cluster-tools.ts'
 import type { Finding } from './finding.ts'
-import { ALL_NAMESPACES_ARGS, listInjectedPods, listObjectsIfAllowed, loadDesiredCatalogModel } from './mesh-pods.ts'
+import {
+  ALL_NAMESPACES_ARGS,
+  listInjectedPods,
+  listObjects,
+  listObjectsIfAllowed,
+  loadDesiredCatalogModel,
+} from './mesh-pods.ts'
 import { templatePod } from './template-pod.ts'
 
 type Warning = Omit<Finding, 'what'>
 
 const ADD_NEW_NAME = 'add the new name to every allow and deny of the old name first'
+const JOBS_SKIPPED: Warning = {
+  level: 'warning',
+  text: 'skipped the check for Jobs whose identity will change, because listing Jobs is forbidden',
+  hint: 'run the command as a user who may list jobs.batch in all namespaces',
+}
 
 const injectionOf = ({ injection, defaults }: ControllerSettings) => ({ ...injection, defaults })
 const fixesIdentities = (settings: ControllerSettings): boolean =>
@@ -30,10 +41,13 @@ const warnings = (texts: Iterable<string>, hint: string): readonly Warning[] =>
 /** Reads the Jobs and ServiceAccounts, from which it predicts the identity that the webhook gives a pod. */
 async function readIdentityInputs({ acls }: ControllerSettings, tools: ClusterTools) {
   const [jobs, accounts] = await Promise.all([
-    listObjectsIfAllowed<Job & Workload>(tools, 'jobs.batch', ...ALL_NAMESPACES_ARGS),
+    listObjects<Job & Workload>(tools, 'jobs.batch', ...ALL_NAMESPACES_ARGS).catch((error: unknown) => {
+      if (!/\bforbidden\b/i.test(errorMessageOf(error))) throw error
+      return undefined
+    }),
     acls.manage ? listObjectsIfAllowed<KubeObject>(tools, 'serviceaccounts', ...ALL_NAMESPACES_ARGS) : [],
   ])
-  const jobOf = indexJobs(jobs)
+  const jobOf = indexJobs(jobs ?? [])
   const byAccount = new Map(accounts.map((each) => [namespacedNameOf(each), each.metadata.annotations]))
   const identityOf = (pod: MeshPod, settings: ControllerSettings) => {
     const { namespace = '' } = pod.metadata
@@ -52,6 +66,7 @@ async function jobWarnings(before: ControllerSettings, after: ControllerSettings
     readIdentityInputs(after, tools),
     listObjectsIfAllowed<KubeObject>(tools, 'namespaces'),
   ])
+  if (jobs === undefined) return [JOBS_SKIPPED]
   const labels = new Map(namespaces.map(({ metadata }) => [metadata.name, metadata.labels]))
   const context = {
     settings: injectionOf(after),
@@ -84,7 +99,7 @@ export async function identityChangeWarnings(
     return usesJobOwners(before) === usesJobOwners(after) ? [] : jobWarnings(before, after, tools)
   const pods = await listInjectedPods(before, tools)
   if (pods.length === 0) return []
-  const [model, { identityOf }] = await Promise.all([
+  const [model, { jobs, identityOf }] = await Promise.all([
     loadDesiredCatalogModel(pods, after, tools),
     readIdentityInputs(after, tools),
   ])
@@ -101,6 +116,7 @@ export async function identityChangeWarnings(
       sharing.add(`new pods of ${workload} will share intentions between ${names.toSorted().join(', ')}`)
   }
   return [
+    ...(jobs === undefined && usesJobOwners(after) ? [JOBS_SKIPPED] : []),
     ...warnings(
       renamed,
       `${ADD_NEW_NAME}, or keep the old name with the pod annotation ${ANNOTATION_PREFIX}connect-service`,
