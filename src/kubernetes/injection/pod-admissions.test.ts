@@ -84,6 +84,6 @@ test("a Job's pod has the identity of the Job's owner, and is not admitted while
   assert.match(await identityOf('manual', fromOwner('maybe')), /identity-from-owner.*true or false/)
 
   kube.silentFor.add('controller')
-  await assert.rejects(identityOf('manual'))
+  assert.match(await identityOf('manual'), /^failed to read the pod's Job/)
   assert.match(kube.requests.at(-1) ?? '', /jobs\/manual/)
 })

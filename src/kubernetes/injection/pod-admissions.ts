@@ -46,8 +46,14 @@ export class PodAdmissionController {
     if (!wouldInjectIfNamespaceLabeled(pod, name, this.#release)) return admitPod(pod, name, this.#contextIn(undefined))
     const context = this.#contextIn(await this.#namespace(name))
     if (!isSelectedForInjection(pod, name, context)) return admitPod(pod, name, context)
-    const [accountService, job] = await Promise.all([this.#accountService(pod, name), this.#job(pod, name)])
-    return admitPod(pod, name, { ...context, accountService, job })
+    const [account, job] = await Promise.allSettled([this.#accountService(pod, name), this.#job(pod, name)])
+    if (job.status === 'rejected') {
+      // With the failure policy Ignore, an error would start the pod without a sidecar. A denied pod is retried.
+      const message = `failed to read the pod's Job, which determines its identity: ${errorMessageOf(job.reason)}`
+      return { allowed: false, status: { code: 503, message } }
+    }
+    if (account.status === 'rejected') throw account.reason
+    return admitPod(pod, name, { ...context, accountService: account.value, job: job.value })
   }
 
   /** Always admits the workload, but returns any warnings about its pod template. */
@@ -75,7 +81,7 @@ export class PodAdmissionController {
    * Reads a pod's Job, if the pod's identity depends on it. The Job is often only milliseconds old, so an informer could
    * lack it. A Job that the API server lacks has been deleted, and the garbage collector will delete the pod too.
    *
-   * @throws the lookup's error, after which the Job controller retries the pod
+   * @throws the lookup's error
    */
   async #job(pod: InjectablePod, namespace: string): Promise<Job | undefined> {
     const name = decidingJobNameOf(pod, this.#release.settings)
