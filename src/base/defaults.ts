@@ -80,6 +80,8 @@ export function resolveDefaults(generation = '') {
     localIntentions: since('0.3'),
     /** If the servers reject an edit of a ServiceIntentions, its new denies and removed allows still take effect. */
     narrowsOnRejectedEdit: since('0.3'),
+    /** CoreDNS answers cached names without waiting for absent servers. It caches for 10 seconds instead of 5. */
+    fastStaleDns: since('0.4'),
     /** A healthy proxy on a machine that never connects is a problem. `consul connect proxy` works without connecting. */
     expectsAllProxies: since('0.4'),
     /** ACL writes reject all unknown fields, and not only those that look like a restriction. */
@@ -171,6 +173,8 @@ export function resolveWorkloadOptions(settings: { readonly defaults: string; re
     preservesCallerIP: generation.preservesCallerIP,
     refusesUnavailableServices: generation.refusesUnavailableServices,
     identityFromOwner: generation.identityFromOwner,
+    /** Selects the rule that `hanse k8s dns` writes. */
+    fastStaleDns: generation.fastStaleDns,
     /** Options for services with flat names. Services with qualified names always behave this way. */
     flatNames: {
       /** Envoy reaches the application at the pod IP, instead of trying loopback first. */

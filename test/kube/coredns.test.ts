@@ -10,14 +10,13 @@ import { createServer } from 'node:net'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { describe, type TestContext, test } from 'node:test'
-import { addServerBlock, buildNodeLocalCorefile, resolveCoreDnsFeatures, serverForwardingPlugins } from '#kubernetes'
+import { addServerBlock, buildNodeLocalCorefile, resolveCoreDnsFeatures, serverForwardingRule } from '#kubernetes'
 import { findFreePorts } from '#local'
 import { dnsAnswers } from '../support/dns.ts'
 import { eventually } from '../support/eventually.ts'
 import { testServers } from '../support/servers.ts'
 
-/** Less than the 2 seconds for which CoreDNS waits for a server. */
-const LOOKUP_TIMEOUT_MS = 1_500
+const LOOKUP_TIMEOUT_MS = 5_000
 const UNTIL_EXPIRY = { timeoutMs: 30_000, pollMs: 200 }
 const CACHE_ADDRESSES = ['127.0.0.1', '127.0.0.2']
 const IMAGE = execFileSync('coredns', ['-version'], { encoding: 'utf8' }).replace('CoreDNS-', 'coredns:')
@@ -34,7 +33,7 @@ function runCoreDns(context: TestContext, corefile = ''): void {
 
 /** Queries A and AAAA together, like getaddrinfo(). @returns the addresses or the error code of each */
 async function lookUp(server: string, name: string): Promise<string> {
-  const resolver = new Resolver({ timeout: LOOKUP_TIMEOUT_MS, tries: 1 })
+  const resolver = new Resolver({ timeout: LOOKUP_TIMEOUT_MS, tries: 3 })
   resolver.setServers([server])
   const queries = [resolver.resolve4(`${name}.consul`), resolver.resolve6(`${name}.consul`)]
   return (await Promise.all(queries.map((query) => query.catch(({ code }) => code)))).join(' ')
@@ -42,7 +41,8 @@ async function lookUp(server: string, name: string): Promise<string> {
 
 /** Starts a server, cluster DNS, and a NodeLocal DNSCache. */
 async function start(context: TestContext) {
-  const [port = 0, cachePort = 0, dns = 0, http = 0, rpc = 0, serf_lan = 0, serf_wan = 0] = await findFreePorts(7)
+  const [port = 0, cachePort = 0, dns = 0, http = 0, rpc = 0, serf_lan = 0, serf_wan = 0, fallback = 0] =
+    await findFreePorts(8)
   const ports = { dns, http, server: rpc, serf_lan, serf_wan, grpc_tls: -1 }
   const servers = await testServers(context)
   let server = await servers.start('s1', { ports })
@@ -52,9 +52,9 @@ async function start(context: TestContext) {
     })
   for (const name of ['busy', 'idle', 'last']) await register(name, '10.1.0.1')
 
-  const forwarded = { domain: 'consul', address: `127.0.0.1:${dns}` }
-  const plugins = serverForwardingPlugins(forwarded, resolveCoreDnsFeatures([IMAGE]))
-  runCoreDns(context, addServerBlock(`.:${port} {\n    bind 127.0.0.1\n}\n`, forwarded, { plugins }))
+  const forwarded = { domain: 'consul', address: `127.0.0.1:${dns}`, fastStaleDns: true }
+  const rule = serverForwardingRule(forwarded, resolveCoreDnsFeatures([{ containers: [{ image: IMAGE }] }]), fallback)
+  runCoreDns(context, addServerBlock(`.:${port} {\n    bind 127.0.0.1\n}\n`, forwarded, { rule }))
   const cluster = `127.0.0.1:${port}`
   const block = (zone: string, line: string) =>
     `${zone}:${cachePort} {\n bind ${CACHE_ADDRESSES.join(' ')}\n ${line}\n}\n`
@@ -95,9 +95,9 @@ function standIn(port: number, respond: (query: Buffer) => Buffer | undefined): 
 }
 
 const SERVFAIL_FLAGS = Buffer.from([0x81, 0x02])
-const OUTAGES: Readonly<Record<string, (port: number) => () => void>> = {
+const OUTAGES: Readonly<Record<string, (port: number, unanswered: string[]) => () => void>> = {
   'refuse queries': () => () => {},
-  'are silent': (port) => standIn(port, () => undefined),
+  'are silent': (port, unanswered) => standIn(port, (query) => void unanswered.push(query.toString('latin1'))),
   'return SERVFAIL': (port) =>
     standIn(port, (query) => Buffer.concat([query.subarray(0, 2), SERVFAIL_FLAGS, query.subarray(4)])),
 }
@@ -138,13 +138,16 @@ describe('CoreDNS', { concurrency: true }, () => {
       for (const name of ['idle', 'last']) await lookUp(cluster, `${name}.service`)
 
       await stop()
-      const end = begin(dns)
+      const unanswered: string[] = []
+      const end = begin(dns, unanswered)
       try {
         const seen = new Set<string>()
         await untilStale(port, async () => void seen.add(String(await lookUpAll())))
         assert.deepEqual([...seen], [String(before)])
         assert.equal(await lookUp(cluster, 'idle.service'), '10.1.0.1 ENODATA')
         assert.equal(await lookUp(cluster, 'uncached.service'), 'ESERVFAIL ESERVFAIL')
+        // CoreDNS cannot have waited for a query that it never sent.
+        assert.doesNotMatch(unanswered.join(), /idle|uncached/)
       } finally {
         end()
       }

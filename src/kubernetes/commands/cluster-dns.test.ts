@@ -7,6 +7,7 @@ import {
   addServerBlock,
   configureDomainForwarding,
   diagnoseDnsForwarding,
+  dnsOutageNotes,
   isDomainForwardingConfigured,
   removeClusterSetDnsForwarding,
   removeDomainForwarding,
@@ -22,7 +23,7 @@ const COREFILE = `.:53 {
     forward . /etc/resolv.conf
 }
 `
-const HERE = { domain: 'consul', address: '10.0.0.9' }
+const HERE = { domain: 'consul', address: '10.0.0.9', fastStaleDns: true }
 
 test('addServerBlock() appends a block once, and replaces it when the address changes', () => {
   const once = addServerBlock(COREFILE, HERE)
@@ -180,13 +181,38 @@ test('CoreDNS gets only the options that its version accepts, and keeps them if 
     ['v1.8.7-eksbuild.1', undefined],
     ['latest', 'verify'],
     ['v1.9.3', 'verify'],
-    ['v1.12.0', 'verify,servfail'],
-    ['1.12.1', 'verify,servfail,failfast'],
+    ['v1.10.0', 'verify,servfail,max_concurrent'],
+    ['1.12.1', 'verify,servfail,max_concurrent'],
   ] as const) {
     const tools = cluster({ coredns: { Corefile: COREFILE } }, ofVersion(version))
     await configureDomainForwarding(HERE, tools)
-    assert.equal(tools.maps['coredns']?.['Corefile']?.match(/verify|servfail|failfast/g)?.join(), options)
+    assert.equal(tools.maps['coredns']?.['Corefile']?.match(/verify|servfail|max_concurrent/g)?.join(), options)
     if (options) assert.equal(await configureDomainForwarding(HERE, cluster(tools.maps)), false)
+    assert.equal((await dnsOutageNotes(HERE, tools)).length, options?.includes('servfail') ? 0 : 1)
+    await removeDomainForwarding('consul', tools)
+    assert.deepEqual(tools.maps, { coredns: { Corefile: COREFILE } })
+  }
+})
+
+test('during an upgrade of CoreDNS, the old pods can load the rule too', async () => {
+  const deployment = { spec: { template: { spec: ofVersion('1.12.2') } }, status: { replicas: 2, updatedReplicas: 1 } }
+  for (const [pod, options] of [
+    [{ spec: ofVersion('1.8.7') }, undefined],
+    [{ spec: ofVersion('1.8.7'), status: { phase: 'Failed' } }, 'verify,servfail'],
+    [{ spec: ofVersion('1.11.3') }, 'verify,servfail'],
+    [{ spec: { ...ofVersion('1.11.3'), hostNetwork: true } }, 'verify'],
+    [{ spec: ofVersion('latest') }, 'verify'],
+    ['forbidden', 'verify'],
+  ] as const) {
+    const tools = cluster({ coredns: { Corefile: COREFILE } })
+    const get = async <T>(args: readonly string[]) => {
+      if (args[0] === 'deployment') return deployment as T
+      if (args[0] !== 'pods') return tools.get<T>(args)
+      if (pod === 'forbidden') throw new Error('Forbidden')
+      return { items: [pod] } as T
+    }
+    await configureDomainForwarding(HERE, { ...tools, get })
+    assert.equal(tools.maps['coredns']?.['Corefile']?.match(/verify|servfail/g)?.join(), options, JSON.stringify(pod))
   }
 })
 
@@ -245,7 +271,7 @@ test('NodeLocal DNSCache gets a block on its own addresses, which queries cluste
   tools.maps['node-local-dns'] = { Corefile: addServerBlock(CACHE, HERE) }
   assert.match((await diagnoseDnsForwarding(HERE, tools))?.text ?? '', /NodeLocal DNSCache is outdated/)
   await configureDomainForwarding(HERE, tools)
-  assert.match(cached(), /^consul:53 \{[^}]*forward \. __PILLAR__CLUSTER__DNS__$/m)
+  assert.match(cached(), /^consul:53 \{[^}]*forward \. __PILLAR__CLUSTER__DNS__ \{\s+force_tcp$/m)
   assert.deepEqual(nodeLocalDnsManualSteps('cache', cached(), {}, HERE), [])
   const managed = { 'addonmanager.kubernetes.io/mode': 'Reconcile' }
   assert.match(nodeLocalDnsManualSteps('cache', cached(), managed, HERE).join(), /an add-on manager, .* copy the block/)
@@ -259,6 +285,20 @@ test('NodeLocal DNSCache gets a block on its own addresses, which queries cluste
   await configureDomainForwarding(HERE, tools)
   tools.maps['node-local-dns'] = { Corefile: CACHE }
   assert.match((await diagnoseDnsForwarding(HERE, tools))?.hint ?? '', /^hanse k8s dns; if an add-on manager reverts/)
+})
+
+test('with defaults before 0.4, the blocks of release 0.3 are up to date', async () => {
+  const block = (lines: string) =>
+    `# hanse: names of "consul"\nconsul:53 {\n    errors\n    ${lines}\n    forward . 10.0.0.9\n}\n# hanse: end of "consul"\n`
+  const maps = {
+    coredns: { Corefile: COREFILE + block('cache 10 {\n        serve_stale 24h verify\n    }') },
+    'node-local-dns': { Corefile: CACHE + block('bind __PILLAR__LOCAL__DNS__ __PILLAR__DNS__SERVER__\n    cache 10') },
+  }
+  const tools = cluster(maps, ofVersion('1.12.2'))
+  const forwarded = { ...HERE, fastStaleDns: false }
+  assert.equal(await diagnoseDnsForwarding(forwarded, tools), undefined)
+  assert.equal(await configureDomainForwarding(forwarded, tools), false)
+  assert.deepEqual(await dnsOutageNotes(forwarded, tools), [])
 })
 
 test('NodeLocal DNSCache is not edited if it might then load the zone twice', async () => {

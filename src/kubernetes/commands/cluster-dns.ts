@@ -6,14 +6,15 @@
  * Corefile; and kube-dns stub domains. NodeLocal DNSCache also gets a server block in its Corefile. Every pod depends
  * on cluster DNS, so any change that might break it is rejected.
  */
-import { errorMessageOf } from '#base'
+import { errorMessageOf, resolveWorkloadOptions } from '#base'
 import { CLUSTER_SET_DOMAIN } from '#mesh'
 import type { Service } from '../api/resources.ts'
 import type { ControllerSettings } from '../controller/settings.ts'
 import { kubernetesError } from '../errors.ts'
 import type { ClusterTools } from './cluster-tools.ts'
-import { addServerBlock, type ForwardedDomain, hasServerBlock, removeServerBlock } from './coredns-block.ts'
-import { resolveCoreDnsFeatures, serverForwardingPlugins } from './coredns-plugins.ts'
+import { addServerBlock, hasServerBlock, removeServerBlock } from './coredns-block.ts'
+import { type ForwardedDomain, resolveCoreDnsFeatures, serverForwardingRule } from './coredns-plugins.ts'
+import { readCoreDnsPods } from './coredns-pods.ts'
 import { importPatternMatchesFile, normalizeZone, parseCorefile } from './corefile.ts'
 import { buildNodeLocalCorefile, NODE_LOCAL_CONFIG_MAPS, nodeLocalDnsManualSteps } from './node-local-dns.ts'
 import { readReleaseSettings } from './releases.ts'
@@ -39,17 +40,6 @@ interface ConfigMap {
   readonly data?: Readonly<Record<string, string>>
 }
 
-interface Deployment {
-  readonly spec?: {
-    readonly template: {
-      readonly spec: {
-        readonly containers: readonly { readonly image: string }[]
-        readonly volumes?: readonly { readonly configMap?: { readonly name: string } }[]
-      }
-    }
-  }
-}
-
 /** One key of a ConfigMap, which the DNS pods see as a file. */
 interface File {
   readonly configMap: string
@@ -61,6 +51,8 @@ interface File {
 /** New content for a ConfigMap key. Null content deletes the key. */
 interface Edit extends File {
   readonly text: string | null
+  /** Whether the new rule answers cached names without waiting for absent servers. */
+  readonly failsFast?: boolean
   readonly annotations?: Readonly<Record<string, string | null>>
 }
 
@@ -110,14 +102,8 @@ async function coreDnsEdits(main: File, forwarded: ForwardedDomain, tools: Tools
   const { domain } = forwarded
   const { custom, imports, isManaged } = await customFileOf(main, domain, tools)
   const [target, other] = isManaged ? [custom, main] : [main, custom]
-  // Tolerate a failed read: a user who can edit the ConfigMap might lack permission to read the Deployment.
-  const deployment = await tools
-    .get<Deployment>(['deployment', 'coredns', '--namespace', NAMESPACE])
-    .catch(() => undefined)
-  const { containers = [], volumes = [] } = deployment?.spec?.template.spec ?? {}
-  const mounted = volumes
-    .flatMap(({ configMap }) => configMap?.name ?? [])
-    .filter((name) => name !== CUSTOM_CONFIG_MAP && name !== main.configMap)
+  const { pods, configMaps } = await readCoreDnsPods(NAMESPACE, tools)
+  const mounted = configMaps.filter((name) => name !== CUSTOM_CONFIG_MAP && name !== main.configMap)
   const maps = [main, custom, ...(await Promise.all(mounted.map((name) => fileIfAllowed(name, '', tools))))]
   const imported = maps
     .flatMap((map) => Object.keys(map.read?.data ?? {}).map((key) => ({ ...map, key })))
@@ -131,14 +117,9 @@ async function coreDnsEdits(main: File, forwarded: ForwardedDomain, tools: Tools
     const reason = `key "${file.key}" of ConfigMap "${file.configMap}" has missing or unbalanced braces`
     throw kubernetesError('DNS_UNSAFE', { ...forwarded, reason })
   })
-  const images = containers.map(({ image }) => image)
-  const features = resolveCoreDnsFeatures(images, [main, target].map(textOf).join('\n'))
-  const context = {
-    configMap: target.configMap,
-    otherBlocks,
-    plugins: serverForwardingPlugins(forwarded, features),
-  }
-  return [removal, { ...target, text: addServerBlock(textOf(target) ?? '', forwarded, context) }]
+  const rule = serverForwardingRule(forwarded, resolveCoreDnsFeatures(pods, [main, target].map(textOf).join('\n')))
+  const text = addServerBlock(textOf(target) ?? '', forwarded, { configMap: target.configMap, otherBlocks, rule })
+  return [removal, { ...target, text, failsFast: rule.fallbackPort !== undefined }]
 }
 
 /** Parses JSON. @returns undefined if the text is not a JSON object */
@@ -363,7 +344,19 @@ export async function configureClusterDns(
       }),
     ),
   )
-  return { ...forwarded, furtherDomains, notes: [...new Set(notes), ...removed] }
+  const limits = await dnsOutageNotes(forwarded, tools).catch(() => [])
+  return { ...forwarded, furtherDomains, notes: [...new Set(notes), ...limits, ...removed] }
+}
+
+/**
+ * Returns a note if cluster DNS cannot use the rule that the release's defaults select.
+ * @throws the same errors as configureDomainForwarding()
+ */
+export async function dnsOutageNotes(forwarded: ForwardedDomain, tools: Tools): Promise<readonly string[]> {
+  if (!forwarded.fastStaleDns || (await editsFor(forwarded, tools)).some(({ failsFast }) => failsFast)) return []
+  return [
+    `While the Hanse servers are down, lookups in "${forwarded.domain}" will be slow or fail. To avoid this, all pods of Deployment "coredns" need an image tag of 1.10.0 or later, and must not use the host network; see docs/guides/dns.md.`,
+  ]
 }
 
 /**
@@ -392,11 +385,11 @@ export const additionalDnsDomains = ({ multiClusterServices }: ControllerSetting
  * @throws DNS_OFF, TOOL_FAILED, TOOL_MISSING
  */
 export async function readDnsForwardingTarget(
-  { name, domain }: ControllerSettings,
+  { name, domain, defaults, injection }: ControllerSettings,
   tools: ClusterTools,
 ): Promise<ForwardedDomain> {
   const service = await tools.get<Service>(['service', `${name}-dns`])
   const address = service?.spec?.clusterIP
   if (!address || address === 'None') throw kubernetesError('DNS_OFF', { service: `${name}-dns` })
-  return { domain, address }
+  return { domain, address, fastStaleDns: resolveWorkloadOptions({ ...injection, defaults }).fastStaleDns }
 }

@@ -2,14 +2,14 @@
  * Adds and removes the Corefile server block that makes CoreDNS forward a domain to a datacenter. No I/O.
  */
 import { kubernetesError } from '../errors.ts'
-import { resolveCoreDnsFeatures, serverForwardingPlugins } from './coredns-plugins.ts'
+import {
+  FALLBACK_IP,
+  type ForwardedDomain,
+  type ForwardingRule,
+  resolveCoreDnsFeatures,
+  serverForwardingRule,
+} from './coredns-plugins.ts'
 import { findZoneBlock, normalizeZone, parseCorefile, pluginArguments, type ServerBlock } from './corefile.ts'
-
-/** A domain and the IP of the DNS Service that serves it. */
-export interface ForwardedDomain {
-  readonly domain: string
-  readonly address: string
-}
 
 /** What is known about the CoreDNS installation beyond the file being edited. */
 export interface CoreDnsContext {
@@ -17,8 +17,8 @@ export interface CoreDnsContext {
   readonly configMap?: string
   /** The server blocks in the other configuration files that CoreDNS loads. */
   readonly otherBlocks?: readonly ServerBlock[]
-  /** The block's `cache` and `forward` lines; by default, the lines for a CoreDNS of unknown version. */
-  readonly plugins?: readonly string[]
+  /** By default, the rule for a CoreDNS of unknown version. */
+  readonly rule?: ForwardingRule
 }
 
 const startMarker = (domain: string): string => `# hanse: names of "${domain}"`
@@ -28,13 +28,25 @@ const endMarker = (domain: string): string => `# hanse: end of "${domain}"`
  * Builds the server block for the domain, with the same port and bind address as the root zone's block. Queries arrive
  * only on that port and address, and CoreDNS may lack the privilege to bind port 53.
  */
-function serverBlock(domain: string, blocks: readonly ServerBlock[], plugins: readonly string[]): string {
+function serverBlock(
+  domain: string,
+  blocks: readonly ServerBlock[],
+  { plugins, fallbackPort }: ForwardingRule,
+): string {
   const isRoot = (key: string) => /^(?:dns:\/\/)?\.(?::|$)/.test(key)
   const root = blocks.find(({ keys }) => keys.some(isRoot))
   const port = (root?.keys.find(isRoot) ?? '.:53').replace(/^[^.]*\./, '')
   const bind = pluginArguments('bind', root)
-  const lines = ['errors', ...(bind === undefined ? [] : [`bind ${bind.join(' ')}`]), ...plugins]
-  return `${startMarker(domain)}\n${domain}${port} {\n${lines.map((line) => `    ${line}\n`).join('')}}\n${endMarker(domain)}\n`
+  // A start marker before each block, and one end marker, let every earlier CLI remove both blocks.
+  const block = (key: string, lines: readonly string[]) =>
+    `${startMarker(domain)}\n${key} {\n${lines.map((line) => `    ${line}\n`).join('')}}\n`
+  // A build of CoreDNS is only known to have the `bind` plugin if the root zone uses it.
+  const bindTo = (addresses: readonly string[] = []) => (bind === undefined ? [] : [`bind ${addresses.join(' ')}`])
+  const main = block(`${domain}${port}`, ['errors', ...bindTo(bind), ...plugins])
+  // With no plugin after it, `cache` returns SERVFAIL. An empty block would return REFUSED, which some resolvers ignore.
+  const fallback =
+    fallbackPort === undefined ? '' : block(`${domain}:${fallbackPort}`, [...bindTo([FALLBACK_IP]), 'cache'])
+  return `${main}${fallback}${endMarker(domain)}\n`
 }
 
 function ownBlocks(corefile: string, domain: string): readonly ServerBlock[] {
@@ -78,11 +90,7 @@ export function addServerBlock(corefile: string, forwarded: ForwardedDomain, con
     pluginArguments('kubernetes', block)?.map(normalizeZone).includes(normalizeZone(domain)),
   )
   if (isClusterDomain || findZoneBlock(domain, blocks) !== undefined) throw kubernetesError('DNS_TAKEN', { domain })
-  const block = serverBlock(
-    domain,
-    blocks,
-    context.plugins ?? serverForwardingPlugins(forwarded, resolveCoreDnsFeatures()),
-  )
+  const block = serverBlock(domain, blocks, context.rule ?? serverForwardingRule(forwarded, resolveCoreDnsFeatures()))
   if (corefile.replace(block, '') === others && corefile !== others) return corefile
   return `${others}${others === '' || others.endsWith('\n') ? '' : '\n'}${block}`
 }

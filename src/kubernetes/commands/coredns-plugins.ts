@@ -1,9 +1,12 @@
 /**
  * The `cache` and `forward` lines of a server block, for each CoreDNS version. No I/O.
  *
- * `serve_stale … immediate` would give a rare caller a day-old answer while the servers are up. With `verify`, a query
- * for an expired name waits for the servers instead. Two options remove that wait: prefetching discovers an outage
- * before the names in use expire, and `forward` then fails at once.
+ * `serve_stale … immediate` would give a rare caller a day-old answer while the servers are up, such as the virtual IP
+ * of a Service that has since been recreated. With `verify`, a query for an expired name waits for the servers instead.
+ * Two things remove that wait: prefetching discovers an outage before the names in use expire, and `forward` then skips
+ * to a fallback upstream, which fails at once. The fallback is a second server block in the same CoreDNS.
+ *
+ * `failfast_all_unhealthy_upstreams` would need CoreDNS 1.12.1, and retries for 5 seconds until the outage is known.
  *
  * Sources: https://coredns.io/plugins/cache/ and https://coredns.io/plugins/forward/
  */
@@ -13,32 +16,57 @@ const CACHE_TTL_SECONDS = 10
 /** CoreDNS's default, which must be given in order to set a minimum TTL. */
 const CACHE_CAPACITY = 9_984
 const SERVE_STALE_DURATION = '24h'
-const FAIL_FAST = 'failfast_all_unhealthy_upstreams'
+const NO_SERVFAIL_CACHING = 'servfail 0'
+/** Unprivileged, and below the ephemeral ports. */
+const FALLBACK_PORT = 28_653
+export const FALLBACK_IP = '127.0.0.1'
+
+/** A domain and the IP of the DNS Service that serves it. */
+export interface ForwardedDomain {
+  readonly domain: string
+  readonly address: string
+  /** The option of the release's generation of defaults. */
+  readonly fastStaleDns?: boolean
+}
+
+/** The parts of a CoreDNS pod's spec that decide which rule it can load. */
+export interface CoreDnsPodSpec {
+  readonly containers: readonly { readonly image: string }[]
+  readonly hostNetwork?: boolean
+}
 
 /** The options that a CoreDNS accepts. It does not start with any other. */
 export interface CoreDnsFeatures {
   readonly canVerify: boolean
-  /** Prefetching needs `servfail 0`, or a server's error would replace the cached answer. */
-  readonly canPrefetch: boolean
   readonly canFailFast: boolean
 }
 
+/** The contents of a domain's server blocks. */
+export interface ForwardingRule {
+  /** The `cache` and `forward` lines. */
+  readonly plugins: readonly string[]
+  /** The port of the fallback upstream, if `forward` has one. */
+  readonly fallbackPort?: number
+}
+
 /**
- * Returns the features of a Deployment's images. If no tag has a version, CoreDNS is assumed to have `verify`, and the
- * options that its configuration already uses.
+ * Returns the features that all the pods have. A pod without a version in an image tag is assumed to have `verify`, and
+ * the options that its configuration already uses.
  */
-export function resolveCoreDnsFeatures(images: readonly string[] = [], configuration = ''): CoreDnsFeatures {
-  const versions = images.flatMap((image) => {
-    const [, minor, patch] = /coredns[^:]*:v?1\.(\d+)\.(\d+)/.exec(image) ?? []
-    return minor === undefined ? [] : { minor: Number(minor), patch: Number(patch) }
-  })
-  if (versions.length === 0) {
-    const uses = (option: string) => configuration.split('\n').some((line) => line.trim() === option)
-    return { canVerify: true, canPrefetch: uses(FAIL_FAST) || uses('servfail 0'), canFailFast: uses(FAIL_FAST) }
-  }
+export function resolveCoreDnsFeatures(pods: readonly CoreDnsPodSpec[] = [], configuration = ''): CoreDnsFeatures {
+  const versions = pods.map(({ containers }) =>
+    containers.flatMap(({ image }) => {
+      const [, minor, patch] = /coredns[^:]*:v?1\.(\d+)\.(\d+)/.exec(image) ?? []
+      return minor === undefined ? [] : { minor: Number(minor), patch: Number(patch) }
+    }),
+  )
   const since = (minor: number, patch: number) =>
-    versions.every((each) => each.minor > minor || (each.minor === minor && each.patch >= patch))
-  return { canVerify: since(9, 3), canPrefetch: since(10, 0), canFailFast: since(12, 1) }
+    versions.flat().every((each) => each.minor > minor || (each.minor === minor && each.patch >= patch))
+  const isKnown = versions.length > 0 && versions.every(({ length }) => length > 0)
+  const usesNewestOption = configuration.split('\n').some((line) => line.trim() === NO_SERVFAIL_CACHING)
+  // On the host network, another program could hold the fallback's port, and CoreDNS would not start.
+  const ownsPorts = !pods.some(({ hostNetwork }) => hostNetwork)
+  return { canVerify: since(9, 3), canFailFast: since(10, 0) && (isKnown || usesNewestOption) && ownsPorts }
 }
 
 const plugin = (line: string, options: readonly string[]): readonly string[] =>
@@ -50,27 +78,35 @@ const PREFETCH_OPTIONS = [
   ...['success', 'denial'].map((kind) => `${kind} ${CACHE_CAPACITY} ${CACHE_TTL_SECONDS} ${CACHE_TTL_SECONDS}`),
   // Any query refreshes an answer that is a second old.
   'prefetch 1 1m 90%',
-  'servfail 0',
+  // An error must not replace the cached answer.
+  NO_SERVFAIL_CACHING,
 ]
 
-/** Returns the lines with which CoreDNS queries the Hanse servers. */
-export function serverForwardingPlugins(
-  { domain, address }: { readonly domain: string; readonly address: string },
-  { canVerify, canPrefetch, canFailFast }: CoreDnsFeatures,
-): readonly string[] {
-  return [
-    ...plugin(`cache ${CACHE_TTL_SECONDS}`, [
-      ...(canVerify ? [`serve_stale ${SERVE_STALE_DURATION} verify`] : []),
-      ...(canPrefetch ? PREFETCH_OPTIONS : []),
-    ]),
-    ...plugin(`forward . ${address}`, [
+/** Returns the rule with which CoreDNS queries the Hanse servers. */
+export function serverForwardingRule(
+  { domain, address, fastStaleDns }: ForwardedDomain,
+  { canVerify, canFailFast }: CoreDnsFeatures,
+  fallbackPort = FALLBACK_PORT,
+): ForwardingRule {
+  const cache = `cache ${CACHE_TTL_SECONDS}`
+  const serveStale = canVerify ? [`serve_stale ${SERVE_STALE_DURATION} verify`] : []
+  // Earlier CLIs compare this rule byte for byte.
+  if (!fastStaleDns || !canFailFast) return { plugins: [...plugin(cache, serveStale), `forward . ${address}`] }
+  const plugins = [
+    ...plugin(cache, [...serveStale, ...PREFETCH_OPTIONS]),
+    ...plugin(`forward . ${address} ${FALLBACK_IP}:${fallbackPort}`, [
+      'policy sequential',
+      // Until an outage is known, each query starts a prefetch that holds a goroutine and a socket.
+      'max_concurrent 1000',
       // Conntrack ties a pooled socket to one server. If that server is gone, a query times out after 2 seconds, and
-      // its retry must not take the next such socket.
-      ...(canPrefetch ? ['expire 2s'] : []),
+      // the client's retry must not take the next such socket.
+      'expire 2s',
+      'max_fails 1',
       // The default health check queries the root zone, and so would depend on the servers' recursors.
-      ...(canFailFast ? ['max_fails 1', `health_check 100ms domain ${domain}`, FAIL_FAST] : []),
+      `health_check 100ms domain ${domain}`,
     ]),
   ]
+  return { plugins, fallbackPort }
 }
 
 /**
@@ -79,5 +115,6 @@ export function serverForwardingPlugins(
  */
 export const nodeLocalPlugins = (upstreams: readonly string[]): readonly string[] => [
   'cache 2',
-  `forward . ${upstreams.join(' ')}`,
+  // As in the cache's own blocks: over UDP, a packet that conntrack drops costs a timeout.
+  ...plugin(`forward . ${upstreams.join(' ')}`, ['force_tcp']),
 ]

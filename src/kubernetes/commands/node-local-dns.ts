@@ -4,8 +4,8 @@
  * By default the cache sends only the cluster's own zones to cluster DNS, and everything else to the node's resolver.
  * Source: https://kubernetes.io/docs/tasks/administer-cluster/nodelocaldns/
  */
-import { addServerBlock, type ForwardedDomain, removeServerBlock } from './coredns-block.ts'
-import { nodeLocalPlugins } from './coredns-plugins.ts'
+import { addServerBlock, removeServerBlock } from './coredns-block.ts'
+import { type ForwardedDomain, nodeLocalPlugins, serverForwardingRule } from './coredns-plugins.ts'
 import { findZoneBlock, normalizeZone, parseCorefile, pluginArguments } from './corefile.ts'
 
 /** ConfigMap names of NodeLocal DNSCache in the Kubernetes addon and in Kubespray. */
@@ -57,10 +57,15 @@ export function buildNodeLocalCorefile(
   // Give up if the root zone has no "bind" to copy. NodeLocal DNSCache uses the host network, so a server block without
   // "bind" would listen on port 53 of all the node's addresses.
   if (pluginArguments('bind', root) === undefined || (imports.length > 0 && others === corefile)) return undefined
+  if (!forwarded.fastStaleDns) {
+    // The cache's image tag does not reveal its CoreDNS version.
+    const rule = serverForwardingRule(forwarded, { canVerify: false, canFailFast: false })
+    return addServerBlock(corefile, forwarded, { rule })
+  }
   // Another cluster domain is recognized by the placeholder. The reverse zone may go to an outside resolver.
   const placeholder = others.includes(CLUSTER_DNS_PLACEHOLDER) ? [CLUSTER_DNS_PLACEHOLDER] : []
   const next = [upstreamsOf('cluster.local'), placeholder].find(({ length }) => length > 0) ?? [address]
-  return addServerBlock(corefile, forwarded, { plugins: nodeLocalPlugins(next) })
+  return addServerBlock(corefile, forwarded, { rule: { plugins: nodeLocalPlugins(next) } })
 }
 
 /** Returns any manual steps needed to make NodeLocal DNSCache load the new server block and to prevent a revert. */
