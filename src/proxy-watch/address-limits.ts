@@ -43,7 +43,7 @@ export const sizeClassOf = (services: number, pods: number) => ({
 })
 
 /** Keeps each namespace's first entries. If there are too many in all, the largest namespaces lose some. */
-export function withinLimits<E extends Entry<unknown>>(
+export function withinLimits<E extends { readonly namespace: string }>(
   entries: readonly E[],
   { perNamespace, total }: { readonly perNamespace: number; readonly total: number },
   onLimit: (namespace: string) => void,

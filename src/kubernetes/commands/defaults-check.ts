@@ -33,6 +33,7 @@ const SERVER_EFFECTS: readonly (readonly [keyof Defaults, string])[] = [
     'in recreated pods, connections to a Service without endpoints are refused, instead of getting status 503 or a close',
   ],
   ['identityFromOwner', "new pods of a Job take their identity from the Job's owner"],
+  ['fastStaleDns', 'after "hanse k8s dns", cached mesh names resolve quickly while the servers are down'],
   ['untimedRequests', 'Envoy sidecars have no default request timeout, instead of 15 seconds'],
   [
     'meshAddresses',

@@ -9,7 +9,7 @@ import { ANNOTATION_PREFIX, AnnotationReader } from '../injection/annotations.ts
 import type { InjectionSettings } from '../injection/injection-settings.ts'
 import { forwardsToPodIP, type PodMeshOptions, resolvePodMeshOptions } from '../injection/pod-options.ts'
 import { INIT_CONTAINER_NAME } from '../injection/pods.ts'
-import { LOOPBACK_SOURCE } from '../injection/transparency.ts'
+import { choosesLoopbackSource, LOOPBACK_SOURCE } from '../injection/transparency.ts'
 import { type MeshPod, namespacedNameOf } from '../registration/trimmed-objects.ts'
 import type { Finding } from './finding.ts'
 
@@ -55,7 +55,7 @@ function missingRules({ status }: MeshPod): readonly Cause[] {
 function causesInOptions(pod: MeshPod, proxies: readonly ProxyStatus[], settings: InjectionSettings): readonly Cause[] {
   const options = optionsOf(pod, settings)
   if (!options) return []
-  const isChosen = new AnnotationReader(pod.metadata.annotations).text(LOOPBACK_SOURCE) !== ''
+  const isChosen = choosesLoopbackSource(new AnnotationReader(pod.metadata.annotations))
   const looksLocal = !options.avoidsLoopbackSource && !forwardsToPodIP(options, options.hasQualifiedNames)
   const isOld = ({ Version: version }: ProxyStatus) =>
     version !== '' && !resolveEnvoyFeatures({ version, stableListeners: true }).lanes

@@ -7,24 +7,30 @@ import { type AnnotationReader, isFalseString, isTrueString } from './annotation
 export const LOOPBACK_SOURCE = 'sidecar-proxy-loopback-source'
 const PRESERVE_CALLER_IP = 'transparent-proxy-preserve-caller-ip'
 
+const ignoringInvalidValues = (reader: AnnotationReader): Pick<AnnotationReader, 'bool' | 'text'> => ({
+  text: (name) => reader.text(name),
+  bool: (name, otherwise) => (otherwise ? !isFalseString(reader.text(name)) : isTrueString(reader.text(name))),
+})
+
+/** Whether the pod's owner has asked for callers from 127.0.0.1. */
+export const choosesLoopbackSource = (annotations: AnnotationReader): boolean =>
+  isTrueString(annotations.text(LOOPBACK_SOURCE))
+
 /** @throws ANNOTATION_INVALID, unless the pod is already injected: that would deregister it */
 export function resolveTransparency(
-  annotations: AnnotationReader,
+  reader: AnnotationReader,
   defaults: WorkloadOptions,
   { transparentProxy, isStored }: { readonly transparentProxy: boolean; readonly isStored: boolean },
 ) {
-  const read = (name: string, otherwise: boolean) => {
-    const text = annotations.text(name)
-    return isStored ? isTrueString(text) || (otherwise && !isFalseString(text)) : annotations.bool(name, otherwise)
-  }
+  const annotations = isStored ? ignoringInvalidValues(reader) : reader
   // Applications written for Consul set `connect-service-port`, and may listen only on loopback.
   const ofPort = annotations.text('connect-service-port') === '' ? undefined : 'loopback'
-  const ofAnnotations = read(PRESERVE_CALLER_IP, false) ? 'podIP' : ofPort
+  const ofAnnotations = annotations.bool(PRESERVE_CALLER_IP, false) ? 'podIP' : ofPort
   return {
     forwardsTo: transparentProxy ? ofAnnotations : 'loopback',
-    avoidsLoopbackSource: !read(LOOPBACK_SOURCE, !defaults.avoidsLoopbackSource),
-    preservesCallerIP: read(PRESERVE_CALLER_IP, defaults.preservesCallerIP) && transparentProxy,
+    avoidsLoopbackSource: !annotations.bool(LOOPBACK_SOURCE, !defaults.avoidsLoopbackSource),
+    preservesCallerIP: annotations.bool(PRESERVE_CALLER_IP, defaults.preservesCallerIP) && transparentProxy,
     refusesUnavailableServices:
-      read('transparent-proxy-refuse-unavailable', defaults.refusesUnavailableServices) && transparentProxy,
+      annotations.bool('transparent-proxy-refuse-unavailable', defaults.refusesUnavailableServices) && transparentProxy,
   } as const
 }
