@@ -20,6 +20,8 @@ import { filterStateSetter, INTERNAL_BUFFERS, originalDstOverride } from './reso
 
 /** The name of the internal listener in which all lanes join. */
 export const CALLER_IP_EXIT = 'caller_ip'
+/** The name of the cluster with which the exit continues the lanes behind an entry cluster. */
+export const connectorName = (entry: string): string => `${entry}:${CALLER_IP_EXIT}`
 const STATE_KEY = 'hanse.caller_ip'
 const CALLER_IP = '%DOWNSTREAM_DIRECT_REMOTE_ADDRESS_WITHOUT_PORT%'
 

@@ -5,6 +5,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { ManualClock, seededRandom } from '#base'
+import { connectorName } from '../caller-ip.ts'
 import type { ResourceKind } from '../resources/kinds.ts'
 import {
   CDS_ACK_WAIT_MS,
@@ -637,4 +638,15 @@ test('a reconnecting Envoy has its intentions only after it has requested the ro
   assert.equal(stream.isSettled, false)
   stream.request(asks('routes', { responseNonce: response?.nonce ?? '' }))
   assert.deepEqual([stream.next(), stream.isSettled, stream.hasEnforcingChildren()], [[], true, true])
+})
+
+test("a deferred large update still sends the cluster that connects from the caller's IP with its port", () => {
+  const stream = new DeltaStream()
+  for (const kind of ['clusters', 'listeners'] as const) stream.request(asks(kind))
+  stream.update(resources({ clusters: ['dns-old'], listeners: ['!in@dns-old'] }))
+  taking(stream)
+  const all = resources({ clusters: ['dns-port', 'dns-large'], listeners: ['!in:2@dns-port'] })
+  const name = connectorName('dns-port')
+  stream.update({ ...all, clusters: new Map(all.clusters).set(name, { ...all.clusters.get('dns-port')!, name }) })
+  assert.deepEqual(said(stream.next(0, false)), [`clusters +dns-port:1 +${name}:1`])
 })

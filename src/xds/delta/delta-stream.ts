@@ -12,6 +12,7 @@
  * Source: docs/protocol/xds.md §3, §8.
  */
 
+import { connectorName } from '../caller-ip.ts'
 import type { ResourceKind } from '../resources/kinds.ts'
 import { isMeshSecret } from '../resources/tls/issuer-secrets.ts'
 import { versionSuffixOf } from '../stability/chain-history.ts'
@@ -66,6 +67,8 @@ function clustersOfIntentions(all: EncodedResources): ReadonlySet<string> {
   const users = [...enforcing, ...configs.flatMap((name) => all.extensionConfigs.get(name) ?? [])]
   const names = new Set(users.flatMap(({ clusters }) => clusters))
   for (const name of names) for (const member of all.clusters.get(name)?.clusters ?? []) names.add(member)
+  // Only metadata names these, but an entry cluster fails every call without its own.
+  for (const name of [...names]) names.add(connectorName(name))
   return names
 }
 

@@ -4,6 +4,7 @@
  * too.
  */
 
+import { CALLER_IP_EXIT } from '../caller-ip.ts'
 import type { Cluster, Listener, ResourceKind } from '../resources/kinds.ts'
 import { isFileBackedSecret } from '../resources/tls/certificate-files.ts'
 import { CONNECTION_REVOCATION_LISTENER } from '../revocation/health-checks.ts'
@@ -34,6 +35,7 @@ export function findResourceReferences(kind: ResourceKind, name: string, resourc
       references.enforces ||
       direction === 'INBOUND' ||
       name === CONNECTION_REVOCATION_LISTENER ||
+      name === CALLER_IP_EXIT ||
       isLaneListener(resource),
   }
 }

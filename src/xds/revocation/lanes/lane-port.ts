@@ -4,7 +4,7 @@
  * A lane connects to a sidecar's application directly, or through caller-ip.ts. A destination with load balancing, TLS
  * or health checks must remain one cluster, so its lanes join again in a second internal listener, the exit.
  */
-import { CALLER_IP_EXIT, callerIpCluster, exitMetadata, portAtPodIP } from '../../caller-ip.ts'
+import { CALLER_IP_EXIT, callerIpCluster, connectorName, exitMetadata, portAtPodIP } from '../../caller-ip.ts'
 import { packAny } from '../../messages.ts'
 import { buildCluster, inlineEndpoints } from '../../resources/cluster.ts'
 import { withServerSettings } from '../../resources/hop-clusters.ts'
@@ -131,7 +131,7 @@ export function lanePort(
     load_assignment: inlineEndpoints(LANE_STATS, [endpoints[0]?.endpoint ?? {}]),
   }
   const podPort = isDirect && preservesCallerIP && portAtPodIP(destination)
-  const connector = `${name}:${CALLER_IP_EXIT}`
+  const connector = connectorName(name)
   const target = podPort ? asCaller(podPort, connector) : { ...connecting, metadata: FEW_STATISTICS }
   const template = withRevocationCheck(config, { ...lane, ...INTERNAL_BUFFERS, ...target })
   const port = { name, service, isL7, cluster, template, backend: digest([template, NAMESPACE_CHECK]) }
