@@ -140,9 +140,8 @@ export class DatacenterSubscription implements WatchHandle {
 
   async #poll(): Promise<number> {
     const { endpoints, clock } = this.#dependencies
-    const targets = [...this.#targets]
-      .sort((a, b) => Number(a.isOnlyForRefusal) - Number(b.isOnlyForRefusal))
-      .slice(0, ROUTABLE_INSTANCE_LIMITS.targets)
+    const targets = [...this.#targets].sort((a, b) => Number(a.isOnlyForRefusal) - Number(b.isOnlyForRefusal))
+    for (const displaced of targets.splice(ROUTABLE_INSTANCE_LIMITS.targets)) displaced.update()
     if (targets.length === 0) return PAUSE_MS
     const args = { Datacenter: this.#datacenter, Targets: targets.map(({ request }) => request) }
     const cancel = new AbortController()
