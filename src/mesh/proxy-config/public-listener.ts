@@ -77,8 +77,10 @@ export function buildPublicListener(inputs: PublicListenerInputs, isTransparent:
   })
   const main = { Protocol: protocol, Untimed: isL7Protocol(declared) }
   const app = localApp(proxy, config)
+  // An address in proxy-defaults is meant for machines, and must not override a pod's annotation.
   const source =
-    readOpaqueString(config, LOCAL_SOURCE_CONFIG_KEY) || (inputs.avoidsLoopbackSource && !isPod ? 'auto' : 'none')
+    readOpaqueString(isPod ? (proxy.Proxy.Config ?? {}) : config, LOCAL_SOURCE_CONFIG_KEY) ||
+    (inputs.avoidsLoopbackSource && !isPod ? 'auto' : 'none')
   const addresses = { bound: Address, advertised: proxy.Address || inputs.node.Address }
   return {
     Name: `public_listener:${Address}:${Port}`,
