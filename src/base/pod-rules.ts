@@ -5,6 +5,7 @@
 
 /** Each is named after the flag of `hanse k8s pod-init` that asks for it. */
 export const POD_RULES = ['syn-filter', 'preserve-caller-ip', 'refuse-unavailable'] as const
+/** The name of an optional rule. */
 export type PodRule = (typeof POD_RULES)[number]
 
 /** For each rule that a pod has asked for, why it is not installed; empty if it is. */

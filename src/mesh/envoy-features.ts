@@ -47,6 +47,8 @@ export function resolveEnvoyFeatures(build: EnvoyBuild) {
     lanes: stableListeners && hasHashableString,
     /** A sidecar connects to its application from each caller's IP. Callers with mTLS need lanes for that. */
     preservesCallerIP: stableListeners && hasHashableString && podRules.includes('preserve-caller-ip'),
+    /** Whether the version alone rules that out. */
+    isTooOldForCallerIP: version !== '' && !hasHashableString,
     /** The pod's kernel refuses connections to the addresses that Envoy names. */
     refusesUnavailable: podRules.includes('refuse-unavailable'),
 

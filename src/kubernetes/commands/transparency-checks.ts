@@ -57,8 +57,7 @@ function causesInOptions(pod: MeshPod, proxies: readonly ProxyStatus[], settings
   if (!options) return []
   const isChosen = choosesLoopbackSource(new AnnotationReader(pod.metadata.annotations))
   const looksLocal = !options.avoidsLoopbackSource && !forwardsToPodIP(options, options.hasQualifiedNames)
-  const isOld = ({ Version: version }: ProxyStatus) =>
-    version !== '' && !resolveEnvoyFeatures({ version, stableListeners: true }).lanes
+  const isOld = ({ Version: version }: ProxyStatus) => resolveEnvoyFeatures({ version }).isTooOldForCallerIP
   return [
     ...(looksLocal && !isChosen ? [LOOKS_LOCAL] : []),
     ...(options.preservesCallerIP && proxies.some(isOld) ? [OLD_ENVOY] : []),

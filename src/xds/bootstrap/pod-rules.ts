@@ -10,10 +10,12 @@ import type { Bootstrap } from './bootstrap.ts'
 export const parsePodRules = (text: string): readonly PodRule[] =>
   POD_RULES.filter((rule) => text.split(',').includes(rule))
 
+/** Returns a bootstrap that lists these rules. */
 export const withPodRules = (bootstrap: Bootstrap, rules: readonly PodRule[]): Bootstrap => ({
   ...bootstrap,
   node: { ...bootstrap.node, metadata: { ...bootstrap.node?.metadata, [POD_RULES_METADATA_KEY]: rules.join() } },
 })
 
+/** Returns the rules that a bootstrap lists. */
 export const podRulesOf = ({ node }: Bootstrap): readonly PodRule[] =>
   parsePodRules(String(node?.metadata?.[POD_RULES_METADATA_KEY]))
