@@ -9,7 +9,8 @@ import { Clusters, IMAGE } from './clusters.ts'
 import { Installation, primaryValues } from './installation.ts'
 
 const NAMESPACE = 'strict'
-const ANSWERING = "require('http').createServer((_, answer) => answer.end('from api')).listen(8080)"
+const ANSWERING =
+  "require('http').createServer(({ url, socket }, answer) => answer.end(url === '/caller' ? socket.remoteAddress : 'from api')).listen(8080)"
 const RESTRICTED = {
   pod: { runAsNonRoot: true, runAsUser: 1_000, seccompProfile: { type: 'RuntimeDefault' } },
   container: { allowPrivilegeEscalation: false, capabilities: { drop: ['ALL'] } },
@@ -42,7 +43,11 @@ function objectsOf(name: string, program: string): readonly object[] {
     securityContext: RESTRICTED.pod,
     containers: [{ ...container, ports: [{ containerPort: 8_080 }] }],
   }
-  const annotations = { 'consul.hashicorp.com/connect-inject': 'true' }
+  const annotations = {
+    'consul.hashicorp.com/connect-inject': 'true',
+    'consul.hashicorp.com/transparent-proxy-preserve-caller-ip': 'true',
+    'consul.hashicorp.com/transparent-proxy-refuse-unavailable': 'true',
+  }
   const template = { metadata: { labels, annotations }, spec }
   return [
     { apiVersion: 'v1', kind: 'ServiceAccount', metadata },
@@ -71,6 +76,12 @@ test('pods of a restricted namespace call each other through their proxies, unde
   clusters.write('intentions.json', intentions)
   clusters.sh('kubectl --context dc1 apply --filename intentions.json')
   await clusters.until('the call is answered', call, (text) => text === '200 from api\n')
+  const ofCaller = (path: string) =>
+    clusters.sh(
+      `kubectl --context dc1 --namespace ${NAMESPACE} get pods --selector app=web --output jsonpath='{.items[0].status.${path}}'`,
+    )
+  assert.equal(ofCaller('initContainerStatuses[0].state.terminated.message'), '')
+  assert.equal(clusters.sh(call.replace('//api', '//api/caller')).replace('::ffff:', ''), `200 ${ofCaller('podIP')}\n`)
   assert.match(clusters.sh('hanse k8s status -context dc1 || true'), /^ok +pod consul-redirector-\w+/m)
 
   const apply = (source: object) => {
