@@ -2,7 +2,7 @@
  * Gives a test file two or more clean clusters, with contexts renamed to `dc1`, `dc2`, …, and a shell to run user
  * commands in. `scripts/kube-clusters.mjs` creates the clusters, which all files in the suite share.
  */
-import { spawnSync } from 'node:child_process'
+import { execFile, spawnSync } from 'node:child_process'
 import { mkdtempSync, rmSync, symlinkSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
@@ -41,6 +41,9 @@ const cleaning = (name: string): string => `
   done <<< "$releases"
   [ -z "$made" ] || kubectl --context ${name} delete namespace $made`
 
+const failure = (command: string, status: unknown, output: string): Error =>
+  new Error(`"${command}" ended with ${status}: ${output}`.slice(0, 4_000))
+
 export class Clusters {
   /** The working directory for commands. Files are written here, and the chart is at ./charts/hanse. */
   readonly folder: string = mkdtempSync(join(tmpdir(), 'hanse-kube-'))
@@ -64,6 +67,15 @@ export class Clusters {
   /** Runs a shell command and returns its stdout. @throws with the command's output if it fails */
   sh(command: string): string {
     return this.#run(command, this.#env)
+  }
+
+  /** Like `sh()`, but lets concurrent tests continue. */
+  shAsync(command: string): Promise<string> {
+    return new Promise((resolve, reject) => {
+      execFile('bash', ['-c', command], this.#options(this.#env), (error, stdout, stderr) =>
+        error ? reject(failure(command, error.code ?? error.signal, stderr + stdout)) : resolve(stdout),
+      ).stdin?.end()
+    })
   }
 
   /** Repeats a command until it succeeds and `isGood` accepts its output. */
@@ -150,11 +162,14 @@ export class Clusters {
     return join(this.folder, 'kubeconfig')
   }
 
+  #options(env: Readonly<Record<string, string | undefined>>) {
+    return { cwd: this.folder, env, encoding: 'utf8', timeout: COMMAND_MS, maxBuffer: OUTPUT_BYTES } as const
+  }
+
   #run(command: string, env: Readonly<Record<string, string | undefined>>): string {
-    const options = { cwd: this.folder, env, encoding: 'utf8', timeout: COMMAND_MS, maxBuffer: OUTPUT_BYTES } as const
-    const { status, stdout, stderr, error } = spawnSync('bash', ['-c', command], options)
+    const { status, stdout, stderr, error } = spawnSync('bash', ['-c', command], this.#options(env))
     if (error) throw error
-    if (status !== 0) throw new Error(`"${command}" ended with ${status}: ${stderr}${stdout}`.slice(0, 4_000))
+    if (status !== 0) throw failure(command, status, stderr + stdout)
     return stdout
   }
 }

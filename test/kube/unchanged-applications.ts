@@ -1,24 +1,14 @@
 /**
  * Deploys the applications in `unchanged/`, whose manifests know nothing of the mesh, and makes calls from their pods.
  */
-import { hash } from 'node:crypto'
 import { readdirSync, readFileSync } from 'node:fs'
 import { fileURLToPath } from 'node:url'
 import { type Clusters, IMAGE } from './clusters.ts'
+import { DATABASE_IMAGE } from './images.ts'
 
 const FOLDER = fileURLToPath(new URL('./unchanged/', import.meta.url))
 const read = (name: string): string => readFileSync(FOLDER + name, 'utf8')
-/** Tagged by content, so that the image is built once per machine. */
-const DATABASE_IMAGE = `hanse-test-databases:${hash('sha256', read('Dockerfile')).slice(0, 12)}`
 const PROGRAMS = readdirSync(FOLDER).filter((name) => name.endsWith('.ts'))
-
-/** Builds the image with Redis, PostgreSQL and etcd, and loads it into the harness's clusters. */
-export function loadDatabaseImage(clusters: Clusters): void {
-  const image = '"$KUBE_HARNESS/image"'
-  const build = `${image} build -t ${DATABASE_IMAGE} -f ${FOLDER}Dockerfile ${FOLDER}`
-  clusters.sh(`set -e; ${image} list | grep -q '${DATABASE_IMAGE.replace(':', '.*')}' || flock ${image} ${build}
-    ${image} load \${HANSE_KUBE_CONTEXTS//,/ } -- ${DATABASE_IMAGE}`)
-}
 
 /** Applies manifests, after replacing their placeholders. */
 function applyText(
@@ -27,7 +17,7 @@ function applyText(
   text: string,
   values: Readonly<Record<string, string>> = {},
 ): void {
-  const all: Readonly<Record<string, string>> = { NODE_IMAGE: IMAGE, DATABASE_IMAGE, ...values }
+  const all: Readonly<Record<string, string>> = { NODE_IMAGE: IMAGE, DATABASE_IMAGE: DATABASE_IMAGE.tag, ...values }
   clusters.write(
     'manifests.yaml',
     text.replace(/\b[A-Z_]+\b/g, (word) => all[word] ?? word),

@@ -9,10 +9,11 @@ import { NEWEST_DEFAULTS } from '#base'
 import { LONG } from '../support/long.ts'
 import { Clusters } from './clusters.ts'
 import { commandOf, readGuide } from './guide.ts'
+import { DATABASE_IMAGE } from './images.ts'
 import { Installation } from './installation.ts'
 import { KnownTraffic } from './known-traffic.ts'
 import { checkTrafficPages } from './known-traffic-pages.ts'
-import { apply, loadDatabaseImage, Namespace, resultsDuring } from './unchanged-applications.ts'
+import { apply, Namespace, resultsDuring } from './unchanged-applications.ts'
 
 const QUICK_START = readGuide('docs/get-started/quick-start.md')
 const FAILED = /^failed/
@@ -32,7 +33,7 @@ let remote: Namespace
 
 before(() => {
   clusters = new Clusters()
-  loadDatabaseImage(clusters)
+  clusters.sh(DATABASE_IMAGE.load)
   clusters.write('small.json', {
     server: { replicas: 1 },
     meshGateway: { replicas: 1 },
