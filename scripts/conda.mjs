@@ -12,6 +12,8 @@ export const HELM = { from: 'kubernetes-helm', program: 'helm', variable: 'HANSE
 export const ACTIONLINT = { from: 'actionlint', program: 'actionlint', variable: 'HANSE_ACTIONLINT' }
 /** The real peer of the takeover tests. It is the only version in conda-forge, and is licensed under the MPL. */
 export const CONSUL = { from: 'consul', version: '1.7.3', program: 'consul', variable: 'HANSE_CONSUL' }
+/** A program of `test:applications`. Debian does not ship it. */
+export const MONGODB = { from: 'mongodb', version: '7.0', program: 'mongod', variable: 'HANSE_MONGOD' }
 
 /**
  * Uses the program that the variable names, if it is set. Otherwise uses the program in PATH if there is one, unless

@@ -1,6 +1,6 @@
 /**
  * Provides Kubernetes clusters with this checkout's image for `npm run test:kube`, `test:conformance`,
- * `test:resilience` and `bench:kube`.
+ * `test:resilience`, `test:applications` and `bench:kube`.
  *
  * By default, the harness in `test/harness` creates the clusters, and they are deleted afterwards. `--contexts a,b`
  * uses existing clusters from the user's kubeconfig. Clusters that the harness did not create need neither the harness

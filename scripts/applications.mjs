@@ -1,0 +1,62 @@
+/**
+ * `npm run test:applications -- [--all] [--compare] [--keep] [--reuse] [--prepare] [PROGRAM…]`: takes real databases
+ * and brokers into the mesh and out again, in two clusters of the harness. CONTRIBUTING.md describes the options.
+ */
+import { dirname } from 'node:path'
+import { parseArgs } from 'node:util'
+import { installConda, MONGODB } from './conda.mjs'
+import { CLUSTERS, installHarness, prepareClusters } from './kube-clusters.mjs'
+import { ensurePackages } from './packages.mjs'
+import { run } from './processes.mjs'
+import { runTests, testFiles } from './test-runs.mjs'
+
+const ALL = testFiles('test/applications/programs', { ending: '.ts' }).map((file) => file.replace(/.*\/|\.ts$/g, ''))
+const USUAL = ['redis-cluster', 'postgresql']
+
+const flag = { type: 'boolean', default: false }
+const { values, positionals } = parseArgs({
+  allowPositionals: true,
+  options: { all: flag, compare: flag, keep: flag, reuse: flag, prepare: flag, list: flag },
+})
+const { keep, reuse } = values
+const isLong = process.env.HANSE_LONG === '1'
+const compare = values.compare || isLong
+const programs = positionals.length > 0 ? [...new Set(positionals)] : values.all || isLong ? ALL : USUAL
+const unknown = programs.find((name) => !ALL.includes(name))
+if (unknown !== undefined) stopAt({ problem: `unknown program "${unknown}"`, hint: `choose from ${ALL.join(', ')}` })
+if (values.list) {
+  say(programs.join('\n'))
+  process.exit(0)
+}
+
+if (programs.some((name) => !USUAL.includes(name))) {
+  const mongod = await installConda(MONGODB, say)
+  stopAt(mongod)
+  process.env.HANSE_MONGODB_PREFIX = dirname(dirname(mongod.path))
+}
+if (values.prepare) {
+  stopAt(await installHarness())
+  process.exit(await run(process.execPath, ['scripts/run-node.mjs', 'test/kube/images.ts']))
+}
+
+await ensurePackages()
+const clusters = await prepareClusters(undefined, CLUSTERS, { hasImage: reuse })
+stopAt(clusters)
+process.env.HANSE_APPLICATIONS = JSON.stringify({ programs, compare, reuse })
+// A retry would hide a rare lost write.
+const { passed, failed } = await runTests([['test/applications/programs.test.ts']], { concurrency: 1, retries: false })
+if (!keep && !reuse) await clusters.end()
+if (failed > 0) say(`failed; rerun with: npm run test:applications -- --keep ${programs.join(' ')}`)
+say(`${passed} passed, ${failed} failed`)
+process.exit(failed === 0 && passed > 0 ? 0 : 1)
+
+function say(line) {
+  process.stdout.write(`${line}\n`)
+}
+
+function stopAt({ problem, hint }) {
+  if (!problem) return
+  process.stderr.write(`cannot run suite "applications": ${problem}\nhint: ${hint}\n`)
+  say('0 passed, 1 failed')
+  process.exit(1)
+}
