@@ -275,6 +275,20 @@ test('consecutive commits give each long file a turn, unless it needs several cl
   assert.throws(() => currentSlice('all'), /invalid HANSE_SLICE "all"/)
 })
 
+test('.ci/run tests two applications whatever its slice, and .ci/long tests all', () => {
+  const programs = (variables: object, ...args: readonly string[]) => {
+    const options = { encoding: 'utf8', env: { ...process.env, HANSE_LONG: '', ...variables } } as const
+    const { stdout } = spawnSync(process.execPath, [join(root, 'scripts/applications.mjs'), '--list', ...args], options)
+    return stdout.trim().split('\n')
+  }
+  const all = ['etcd', 'mongodb', 'nginx', 'postgresql', 'rabbitmq', 'redis-cluster', 'redis-sentinel']
+  assert.deepEqual(programs({ HANSE_SLICE: 'auto' }), ['redis-cluster', 'postgresql'])
+  assert.deepEqual(programs({ HANSE_LONG: '1' }), all)
+  assert.deepEqual(programs({}, '--all'), all)
+  assert.deepEqual(programs({}, 'etcd'), ['etcd'])
+  assert.deepEqual(programs({}, 'redis'), ['0 passed, 1 failed'])
+})
+
 test('.ci/run gives a suite its time budget, capped by the remainder of a total below 90 minutes', () => {
   const text = readFileSync(join(root, '.ci/run'), 'utf8')
   const [total] = /^TOTAL_MINUTES=\d+$/m.exec(text) ?? []
