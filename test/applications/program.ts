@@ -38,5 +38,10 @@ export interface Program {
   /** Stops the primary, waits until another member has taken over, and restores the stopped member. */
   readonly failOver: Step
   /** Moves the traffic between the clusters from load balancers to mesh gateways, and back. */
-  readonly gateways?: { readonly enter: Step; readonly leave: Step }
+  readonly gateways?: {
+    readonly enter: Step
+    readonly leave: Step
+    /** A script that calls a port without a load balancer. The others have port exceptions, which admit any client. */
+    readonly strictCall: string
+  }
 }

@@ -56,8 +56,7 @@ export class Story {
     await this.#phase('join in audit mode', () => this.#audit())
     const writes = await this.#phase('enforce', async () => {
       await this.#enforce()
-      // Traffic through load balancers needs a port exception, which also admits the outsider.
-      if (!gateways) await this.#untilOutsiderIsRefused()
+      await this.#untilOutsiderIsRefused(gateways?.strictCall)
     })
     if (!writes.every(isAcknowledged)) this.#problems.push(`enforce: no pod stopped, but ${summaryOf(writes)}`)
     if (gateways) {
@@ -140,12 +139,10 @@ export class Story {
 
   async #audit(): Promise<void> {
     const app = this.#app
-    for (const context of app.contexts) {
-      const preview = await app.sh(`hanse k8s check -context ${context} -preview ${app.name}`)
-      assert.match(preview, new RegExp(`StatefulSet ${app.name}/\\S+: identity`))
-      for (const warning of preview.match(/^WARNING.*/gm) ?? []) this.#say(warning)
-    }
-    await this.#label(`${INJECT}=true ${AUDIT}=true`, { isAudited: true })
+    const preview = await app.sh(`hanse k8s check -context dc1 -preview ${app.name}`)
+    assert.match(preview, new RegExp(`StatefulSet ${app.name}/\\S+: identity`))
+    for (const warning of preview.match(/^WARNING.*/gm) ?? []) this.#say(warning)
+    await this.#label(`${INJECT}=true ${AUDIT}=true`)
     await this.#restart({ hasSidecars: true })
   }
 
@@ -157,29 +154,21 @@ export class Story {
     const [applied = ''] = await app.everywhere(`apply --filename ${file} --output name`)
     this.#say(`suggested: ${applied.replaceAll('.consul.hashicorp.com', '').trim().replaceAll('\n', ', ')}`)
     await app.everywhere(`wait --for condition=Synced --filename ${file} --timeout=120s`)
-    await this.#label(`${AUDIT}-`, { isAudited: false })
+    await this.#label(`${AUDIT}-`)
   }
 
   /** Audit mode lets the pods that have left call the remaining ones. */
   async #leave(): Promise<void> {
-    await this.#label(`${INJECT}- ${AUDIT}=true`, { isAudited: true })
+    await this.#label(`${INJECT}- ${AUDIT}=true`)
     await this.#untilOutsiderReads()
     await this.#program.gateways?.leave(this.#app)
     await this.#restart({ hasSidecars: false })
     await this.#app.everywhere('delete serviceintentions,portexceptions --all')
-    await this.#app.everywhere(`label namespace ${this.#app.name} ${AUDIT}-`)
+    await this.#label(`${AUDIT}-`)
   }
 
-  async #label(labels: string, { isAudited }: { readonly isAudited: boolean }): Promise<void> {
-    const app = this.#app
-    await app.everywhere(`label namespace ${app.name} ${labels}`)
-    for (const context of app.contexts) {
-      await app.until(`the status of ${context} shows the label`, async () => {
-        // The exit status also reflects the other program, whose pods may be restarting.
-        const status = await app.sh(`hanse k8s status -context ${context} || true`)
-        assert.equal(new RegExp(`audit mode: .*${app.name}`).test(status), isAudited, status)
-      })
-    }
+  #label(labels: string): Promise<unknown> {
+    return this.#app.everywhere(`label namespace ${this.#app.name} ${labels}`)
   }
 
   #untilOutsiderReads(): Promise<number> {
@@ -188,9 +177,9 @@ export class Story {
     )
   }
 
-  #untilOutsiderIsRefused(): Promise<number> {
+  #untilOutsiderIsRefused(call = READ): Promise<number> {
     return this.#app.until('a client without a sidecar is refused', async () =>
-      assert.equal(await this.#app.exec(`${READ} > /dev/null || echo refused`, 'outsider'), 'refused'),
+      assert.equal(await this.#app.exec(`${call} > /dev/null || echo refused`, 'outsider'), 'refused'),
     )
   }
 

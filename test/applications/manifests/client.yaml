@@ -56,10 +56,10 @@ spec:
     - metadata: { name: data }
       spec: { accessModes: [ReadWriteOnce], resources: { requests: { storage: 1Gi } } }
 ---
-# No rollout restarts this pod, so it never gets a sidecar. It shows whether the mesh is enforced.
+# This pod is no part of the application, and stays outside the mesh. It shows whether the mesh is enforced.
 apiVersion: v1
 kind: Pod
-metadata: { name: outsider }
+metadata: { name: outsider, annotations: { consul.hashicorp.com/connect-inject: "false" } }
 spec:
   terminationGracePeriodSeconds: 1
   containers:

@@ -1,4 +1,4 @@
-# A Service without pods, and a PostgreSQL server that trusts loopback. The server has the suite's only annotation for the mesh,
+# A Service without pods, and a PostgreSQL server that trusts loopback. It is the only server with an annotation for the mesh,
 # with which the sidecar connects to it on loopback.
 apiVersion: v1
 kind: Service

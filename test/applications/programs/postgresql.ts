@@ -85,5 +85,5 @@ export const program: Program = {
       await app.kubectl('delete persistentvolumeclaim data-postgresql-0')
     })
   },
-  gateways: { enter: useGateways, leave: useLoadBalancers },
+  gateways: { enter: useGateways, leave: useLoadBalancers, strictCall: 'pg_isready -h annotated' },
 }
