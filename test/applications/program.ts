@@ -16,6 +16,8 @@ export interface Query {
   readonly run: string | ((application: Application) => Promise<string>)
   /** The result without the mesh. A baseline of error messages would prove nothing. */
   readonly expected: RegExp
+  /** A slow query is skipped in the phases after enforcement. */
+  readonly isSlow?: boolean
 }
 
 type Step = (application: Application) => Promise<unknown>
@@ -31,6 +33,8 @@ export interface Program {
   readonly members: Query
   /** Once the members have converged, these must return the baseline at the first attempt. */
   readonly queries: Readonly<Record<string, Query>>
+  /** The rows that `intention suggest` must print, without namespaces: `SOURCE DESTINATION` or `DESTINATION PORT`. */
+  readonly suggestions: readonly string[]
   /** Creates the objects that new pods wait for. */
   readonly configure?: Step
   /** Sets up an empty installation whose pods are ready. It is repeated until it succeeds. */

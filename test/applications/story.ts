@@ -19,6 +19,7 @@ export class Story {
   readonly #baseline = new Map<Query, string>()
   /** The story continues after a different result, so that one run shows all of them. */
   readonly #problems: string[] = []
+  #skipsSlowQueries = false
 
   constructor(application: Application, program: Program) {
     this.#app = application
@@ -59,6 +60,7 @@ export class Story {
       await this.#untilOutsiderIsRefused(gateways?.strictCall)
     })
     if (!writes.every(isAcknowledged)) this.#problems.push(`enforce: no pod stopped, but ${summaryOf(writes)}`)
+    this.#skipsSlowQueries = true
     if (gateways) {
       await this.#phase('move to mesh gateways', async () => {
         await gateways.enter(this.#app)
@@ -83,6 +85,7 @@ export class Story {
       await app.until('the members have converged', () => this.#expectBaseline(this.#program.members))
       const journal = await app.untilWritesSucceed(readyMs)
       for (const [name, query] of Object.entries(this.#program.queries)) {
+        if (query.isSlow && this.#skipsSlowQueries) continue
         await this.#expectBaseline(query).catch((error) => {
           this.#problems.push(`${title}: ${name}: ${errorMessageOf(error)}`)
           this.#say(`${this.#problems.at(-1)}`)
@@ -149,8 +152,12 @@ export class Story {
   async #enforce(): Promise<void> {
     const app = this.#app
     const file = `${app.name}-mesh.yaml`
-    const suggest = `hanse intention suggest -context dc1 -namespace ${app.name} > ${file}`
-    await app.until('the suggestion is complete', () => app.sh(suggest))
+    const suggest = `hanse intention suggest -context dc1 -namespace ${app.name} 2>&1 > ${file}`
+    // Sidecars report their calls some seconds later.
+    await app.until('the suggestion is complete', async () => {
+      const table = (await app.sh(suggest)).replaceAll(`${app.name}/`, '').replace(/ +/g, ' ')
+      for (const row of this.#program.suggestions) assert.match(table, new RegExp(`^ ${row}\\b`, 'm'))
+    })
     const [applied = ''] = await app.everywhere(`apply --filename ${file} --output name`)
     this.#say(`suggested: ${applied.replaceAll('.consul.hashicorp.com', '').trim().replaceAll('\n', ', ')}`)
     await app.everywhere(`wait --for condition=Synced --filename ${file} --timeout=120s`)

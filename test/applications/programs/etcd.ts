@@ -10,6 +10,7 @@ const NEW_CERTIFICATE = 'openssl req -x509 -newkey ec -pkeyopt ec_paramgen_curve
 export const program: Program = {
   image: DATABASE_IMAGE,
   version: 'etcd --version | sed -n 1p',
+  suggestions: ['client etcd', 'etcd etcd-headless'],
   members: {
     run: "etcdctl endpoint health --cluster 2>&1 | sed 's/: successfully.*//'",
     expected: /^(http:\/\/etcd-\d\S+ is healthy\n?){3}$/,

@@ -9,6 +9,7 @@ const python = (code: string) => `cd /client; python3 -c 'from connection import
 export const program: Program = {
   image: SERVER_IMAGE,
   version: 'mongod --version | sed -n 1p; dpkg-query --show python3-pymongo',
+  suggestions: ['client mongodb', 'mongodb mongodb'],
   members: {
     run: python(
       '[print(*sorted(m["stateStr"] for m in member(host).admin.command("replSetGetStatus")["members"])) for host in HOSTS]',

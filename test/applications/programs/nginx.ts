@@ -11,6 +11,7 @@ const get = (path: string) => `curl --silent --show-error --max-time 10 http://n
 export const program: Program = {
   image: SERVER_IMAGE,
   version: 'nginx -v 2>&1',
+  suggestions: ['client nginx', 'nginx primary', 'nginx backup'],
   members: { run: `${get('/name')}; ${get('/backup/name')}`, expected: /^backup-0\nprimary-0$/ },
   queries: {
     'the addresses of the proxy and the client': { run: get('/caller'), expected: /^nginx-0 for client-0$/ },

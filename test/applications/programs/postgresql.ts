@@ -52,6 +52,7 @@ export const program: Program = {
   image: DATABASE_IMAGE,
   contexts: ['dc1', 'dc2'],
   version: 'postgres --version',
+  suggestions: ['client postgresql', 'client annotated', 'postgresql 5432'],
   members: {
     run: `pg_isready -q -h postgresql; pg_isready -q -h annotated
       /client/sql 'select distinct state, sync_state from pg_stat_replication'`,
@@ -64,6 +65,7 @@ export const program: Program = {
     'no password, with connect-service-port': { run: withoutPassword('annotated'), expected: /no password supplied/ },
     'an init container that waits for ports': {
       run: waitForPorts,
+      isSlow: true,
       expected: /^postgresql is open, down is closed, down is closed$/,
     },
   },

@@ -12,6 +12,7 @@ const podsIn = (text: string): string => (text.match(/rabbitmq-\d/g) ?? []).join
 export const program: Program = {
   image: SERVER_IMAGE,
   version: 'dpkg-query --show rabbitmq-server python3-pika',
+  suggestions: ['client rabbitmq', 'rabbitmq rabbitmq'],
   members: {
     run: async (app) => podsIn(await list(app, 'queues online')),
     expected: /^rabbitmq-0\nrabbitmq-1\nrabbitmq-2$/,

@@ -10,6 +10,7 @@ const NODES = 'timeout 10 redis-cli -h redis cluster nodes'
 export const program: Program = {
   image: DATABASE_IMAGE,
   version: 'redis-server --version',
+  suggestions: ['client redis', 'redis redis', 'redis redis-headless'],
   members: {
     // Counts, for each address, the members that have a working link to it.
     run: `for ip in $(${NODES} | awk -F '[ :]' '{ print $2 }'); do

@@ -8,6 +8,7 @@ import type { Program } from '../program.ts'
 export const program: Program = {
   image: DATABASE_IMAGE,
   version: 'redis-server --version',
+  suggestions: ['client redis', 'redis redis'],
   members: {
     // Counts, for each address, the Sentinels that know it as a healthy master or replica, and as a peer.
     run: `for n in 0 1 2; do for list in master replicas sentinels; do
