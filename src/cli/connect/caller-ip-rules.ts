@@ -9,13 +9,10 @@ import { replacingTable } from './redirect-rules.ts'
 
 /** Linux resets a SYN to a closed port only if its route is local, which that of a socket bound to `lo` is not. */
 const CLOSED_PORTS = `
-  chain closed_ports {
-    type filter hook input priority 0; policy accept;
     tcp flags & (syn | ack) != syn accept
     socket transparent 0 accept
     socket transparent 1 accept
-    ct original ip saddr ${CALLER_IP_SOURCES.ip} reject with tcp reset
-  }`
+    ct original ip saddr ${CALLER_IP_SOURCES.ip} reject with tcp reset`
 
 /** Renders the input for `nft -f -`, with a table for each IP family of the pod. */
 export const renderCallerIpRules = (proxyUser: string, podIPs: readonly string[]): string =>
@@ -41,7 +38,8 @@ function tableOf(proxyUser: string, podIP: string): string {
   }
   chain guard_input {
     type filter hook input priority 0; policy accept;
-    ct state new iifname != "lo" tcp dport @ports tcp flags & (syn | rst) == 0 reject with tcp reset
+    ct state != new accept
+    iifname != "lo" tcp dport @ports tcp flags & (syn | rst) == 0 reject with tcp reset${family === 'ip' ? CLOSED_PORTS : ''}
   }
   chain guard_output {
     type filter hook output priority 0; policy accept;
@@ -50,6 +48,6 @@ function tableOf(proxyUser: string, podIP: string): string {
     tcp sport @ports tcp flags & (syn | rst) == 0 ct state new reject with tcp reset
     tcp sport @ports tcp flags & (ack | rst) == ack drop
     ${family} saddr ${CALLER_IP_SOURCES[family]} ct state invalid drop
-  }${family === 'ip' ? CLOSED_PORTS : ''}`,
+  }`,
   )
 }
