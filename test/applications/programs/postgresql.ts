@@ -34,6 +34,15 @@ async function useGateways(app: Application): Promise<void> {
   await app.everywhere('delete portexceptions --all')
 }
 
+/** A mesh gateway accepts every connection, so the caller must know that the other cluster has no pod. */
+async function untilPeerIsRefused(app: Application): Promise<void> {
+  const host = await app.kubectl("get configmap settings --output jsonpath='{.data.PEER_HOST}'", 'dc2')
+  if (!host.endsWith('.consul')) return
+  await app.until('the other cluster is refused', async () =>
+    assert.match(await app.exec(withoutPassword(host), 'postgresql-0', 'dc2'), /Connection refused/),
+  )
+}
+
 /** Starts a pod whose init container waits for ports, and returns its first log lines. */
 async function waitForPorts(app: Application): Promise<string> {
   await app.kubectl('delete pod waiter --ignore-not-found')
@@ -82,6 +91,7 @@ export const program: Program = {
       await app.until('the client reaches its second host', async () =>
         assert.equal(await app.exec("/client/sql 'select pg_is_in_recovery()'"), 'f'),
       )
+      await untilPeerIsRefused(app)
       // The former primary returns as a new replica.
       await set(app, 'dc1', { ROLE: 'replica' })
       await app.kubectl('delete persistentvolumeclaim data-postgresql-0')
