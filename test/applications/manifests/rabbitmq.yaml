@@ -62,6 +62,8 @@ spec:
               (umask 077; echo example > ~/.erlang.cookie)
               # A node that cannot resolve the first one would form a cluster of its own.
               [ $HOSTNAME = rabbitmq-0 ] || until timeout 3 bash -c ': < /dev/tcp/rabbitmq-0.rabbitmq-headless/5672'; do sleep 1; done
+              # While cluster DNS still has the pod's old IP, the node can hang at boot, also without the mesh.
+              [ ! -d /data/mnesia ] || sleep 30
               exec rabbitmq-server
           env:
             - { name: POD_NAME, valueFrom: { fieldRef: { fieldPath: metadata.name } } }
