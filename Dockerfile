@@ -46,12 +46,14 @@ RUN if [ "$TARGETARCH" != "$BUILDARCH" ]; then npm ci --ignore-scripts --omit de
   && mkdir /node && cp node_modules/node-linux-*/bin/node node_modules/node-linux-*/LICENSE /node
 # Warm the compile cache by running a server and a gateway briefly. Node keeps the cache per user, so they run as the runtime user.
 # The cache is then made read-only for that user, because it contains executable code. It is specific to an architecture, so
-# an image for another one has an empty cache.
+# an image for another one has an empty cache. The users of the injected init container get links to it.
 RUN [ "$TARGETARCH" != "$BUILDARCH" ] || { \
   export PATH="/node:/opt/hanse/bin:$PATH" NODE_COMPILE_CACHE=/opt/hanse/compiled && cd / && chown 1000:1000 /opt/hanse/compiled \
   && setpriv --reuid 1000 --regid 1000 --clear-groups sh -c \
     '(timeout --signal=TERM 6 hanse agent -dev & timeout --signal=TERM 6 hanse connect proxy -gateway=mesh; wait) > /dev/null; \
+    (hanse k8s pod-init; hanse connect envoy -gateway=mesh -bootstrap) > /dev/null 2>&1; \
     hanse members > /dev/null 2>&1; hanse version' \
+  && cache=$(echo /opt/hanse/compiled/*-1000) && for user in 0 5996; do ln -s "$cache" "${cache%1000}$user"; done \
   && chown -R 0:0 /opt/hanse/compiled && chmod -R u=rwX,go=rX /opt/hanse/compiled; }
 
 FROM base

@@ -32,7 +32,8 @@ fi
 if [ -z "$node" ]; then
   found='none in PATH'
   if system=$(command -v node); then
-    version=$("$system" -p process.versions.node 2>/dev/null) || version='a binary that fails to start'
+    version=$("$system" --version 2>/dev/null) || version='a binary that fails to start'
+    version=${version#v}
     found="$version ($system)"
     case ${version%%.*} in
       '' | *[!0-9]*) ;;

@@ -328,7 +328,8 @@ function madeUpCheckout(t: TestContext, { main = '', pinned = true, systemNode =
 }
 
 /** Fake Node that responds to the version query of node.sh, and otherwise prints its arguments. */
-const fakeNode = (version: string) => `#!/bin/sh\nif [ "$1" = -p ]; then echo ${version}; else echo "fake $*"; fi\n`
+const fakeNode = (version: string) =>
+  `#!/bin/sh\nif [ "$1" = --version ]; then echo v${version}; else echo "fake $*"; fi\n`
 
 test('bin/hanse runs the CLI in the pinned Node through symlinks, with its arguments and its exit code', (t) => {
   const main = 'console.log(JSON.stringify([process.execPath, process.argv.slice(2)])); process.exitCode = 3'
