@@ -20,7 +20,7 @@ if (clusters.problem) {
 }
 // The benchmarks need the `hanse` command to clean up the clusters.
 await buildRelease()
-const names = positionals.length > 0 ? positionals : ['kube-1', 'kube-3', 'kube-mesh']
+const names = positionals.length > 0 ? positionals : ['kube-1', 'kube-3', 'kube-mesh', 'kube-injection']
 const code = await runPinnedNode(['bench/run.ts', ...names])
 await clusters.end()
 process.exit(code)
