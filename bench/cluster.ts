@@ -1,12 +1,12 @@
 /**
- * What a whole cluster costs one server in the recommended set-up. Each size is a run of bench/fleet/main.ts. The runs
+ * What a whole cluster costs its servers in the recommended set-up. Each size is a run of bench/fleet/main.ts. The runs
  * with real pods require root, and HANSE_ENVOY, the path of an Envoy binary.
  */
 import { spawn } from 'node:child_process'
 import { once } from 'node:events'
 import { createInterface } from 'node:readline'
 import { fileURLToPath } from 'node:url'
-import { type BenchResult, benchResult } from './result.ts'
+import { type BenchResult, benchResult, type Goal } from './result.ts'
 
 const MAIN = fileURLToPath(new URL('fleet/main.ts', import.meta.url))
 /** In a longer window, the server's periodic work and garbage collection would drown the cost of one change. */
@@ -19,6 +19,9 @@ interface Size {
   readonly services: number
   readonly upstreams: number | 'all'
 }
+
+const TYPICAL: Size = { pods: 2_000, services: 1_000, upstreams: 10 }
+const SMALL_CHANGES = '--warm-up=40 --rounds=31'
 
 interface Run {
   readonly label: string
@@ -48,79 +51,81 @@ async function runFleet(size: Size, words: string): Promise<Run> {
   }
 }
 
-/** Returns a function that makes a result from one figure of a run. @param released - the same run with 0.2.0 */
-const resultsOf =
-  (run: Run, released?: Run) => (what: string, unit: string, step: string, name: string, goal?: number) =>
-    benchResult(
-      `${run.label}: ${what}${released ? '; baseline: 0.2.0' : ''}`,
-      unit,
-      run.figure(step, name),
-      released?.figure(step, name),
-      goal === undefined ? undefined : { valueAtMost: goal },
-    )
+/** Returns a function that makes a result from one figure of a run. @param released - the same run with 0.3.0 */
+const resultsOf = (run: Run, released?: Run) => (what: string, unit: string, step: string, name: string, goal?: Goal) =>
+  benchResult(
+    `${run.label}: ${what}${released ? '; baseline: 0.3.0' : ''}`,
+    unit,
+    run.figure(step, name),
+    released?.figure(step, name),
+    goal,
+  )
 
-function steadyState(run: Run, memoryGoalMib?: number, released?: Run): BenchResult[] {
+const memory = (run: Run, released?: Run, goal?: Goal): BenchResult =>
+  resultsOf(run, released)('server memory', 'MiB', 'reports', 'peakMib', goal)
+
+function unready(run: Run, released?: Run): BenchResult {
+  const what = `server CPU when a pod with ${run.figure('unready', 'affectedProxies')} callers becomes unready`
+  return resultsOf(run, released)(what, 'ms', 'unready', 'changeMs', released && { ratioAtMost: 0.3 })
+}
+
+function restart(run: Run, released: Run): BenchResult[] {
   const result = resultsOf(run, released)
-  const affected = run.figure('unready', 'affectedProxies')
   return [
-    result('server memory', 'MiB', 'reports', 'peakMib', memoryGoalMib),
-    result('server CPU for one traffic report', 'ms', 'reports', 'reportMs'),
-    result(
-      `server CPU when a pod with ${affected} callers becomes unready`,
-      'ms',
-      'unready',
-      'changeMs',
-      5 + 0.15 * affected,
-    ),
-  ]
-}
-
-function restart(run: Run): BenchResult[] {
-  const result = resultsOf(run)
-  return [
-    result('restart until all proxies are current', 's', 'restart', 'currentS', 30),
+    result('restart until all proxies are current', 's', 'restart', 'currentS', { ratioAtMost: 0.25 }),
     result('server CPU during the restart', 's', 'restart', 'cpuS'),
-    result('peak server memory during the restart', 'MiB', 'restart', 'peakMib', LIMIT_MIB),
-    result('failed calls during the restart', 'calls', 'restart', 'failedCalls', 0),
+    result('connect timeouts during the restart', 'timeouts', 'restart', 'connectTimeouts'),
+    result('peak server memory during the restart', 'MiB', 'restart', 'peakMib', { valueAtMost: LIMIT_MIB }),
+    resultsOf(run)('failed calls during the restart', 'calls', 'restart', 'failedCalls', { valueAtMost: 0 }),
   ]
-}
-
-/** The sizes that release 0.2.0 can carry. */
-export async function runSmall(): Promise<readonly BenchResult[]> {
-  const sizes: Size[] = [
-    { pods: 100, services: 50, upstreams: 'all' },
-    { pods: 400, services: 200, upstreams: 10 },
-  ]
-  const results: BenchResult[] = []
-  for (const size of sizes) {
-    const run = await runFleet(size, 'reports unready')
-    results.push(...steadyState(run, undefined, await runFleet(size, '--released reports unready')))
-  }
-  return results
 }
 
 export async function runAllowAll(): Promise<readonly BenchResult[]> {
-  const run = await runFleet(
-    { pods: 2_000, services: 1_000, upstreams: 'all' },
-    '--real --warm-up=5 --rounds=9 reports unready restart',
-  )
-  return [...steadyState(run, 600), ...restart(run)]
+  const size: Size = { ...TYPICAL, upstreams: 'all' }
+  const steps = '--real --warm-up=5 --rounds=9 reports unready restart'
+  const run = await runFleet(size, `${steps} --rolling=500 deny`)
+  const released = await runFleet(size, `--released ${steps}`)
+  const result = resultsOf(run)
+  return [
+    memory(run, released, { ratioAtMost: 0.65 }),
+    unready(run, released),
+    ...restart(run, released),
+    result('slowest deny while 500 pods roll, until new calls fail', 's', 'deny', 'refusedS', { valueAtMost: 1 }),
+    result('slowest deny while 500 pods roll, until an open stream closes', 's', 'deny', 'closedS', { valueAtMost: 2 }),
+    result('peak server memory while 500 pods roll', 'MiB', 'deny', 'peakMib', { valueAtMost: LIMIT_MIB }),
+  ]
 }
 
 export async function runEvents(): Promise<readonly BenchResult[]> {
-  const size = { pods: 2_000, services: 1_000, upstreams: 10 }
-  const run = await runFleet(size, '--real --warm-up=40 --rounds=31 --rolling=500 reports unready deny restart')
+  const steps = `--real ${SMALL_CHANGES} reports unready restart`
+  const run = await runFleet(TYPICAL, steps)
+  const released = await runFleet(TYPICAL, `--released ${steps} upgrade`)
+  const upgraded = resultsOf(released)
+  return [
+    memory(run, released),
+    unready(run, released),
+    ...restart(run, released),
+    upgraded('upgrade from 0.3.0 until all proxies are current', 's', 'upgrade', 'currentS'),
+    upgraded('failed calls during the upgrade', 'calls', 'upgrade', 'failedCalls', { valueAtMost: 0 }),
+  ]
+}
+
+/** Three servers on managed etcd, as the chart installs them. Requires HANSE_ETCD. */
+export async function runEtcd(): Promise<readonly BenchResult[]> {
+  const run = await runFleet(TYPICAL, `--servers=3 ${SMALL_CHANGES} reports unready restart`)
   const result = resultsOf(run)
   return [
-    ...steadyState(run),
-    result('slowest deny while 500 pods roll, until new calls fail', 's', 'deny', 'refusedS', 1),
-    result('slowest deny while 500 pods roll, until an open stream closes', 's', 'deny', 'closedS'),
-    ...restart(run),
+    result('memory of the largest of three servers, with its etcd member', 'MiB', 'reports', 'containerMib'),
+    unready(run),
+    result('crash of one server until all proxies are current', 's', 'restart', 'currentS'),
+    result('memory of the largest server after that, with its etcd member', 'MiB', 'restart', 'containerMib', {
+      valueAtMost: LIMIT_MIB,
+    }),
   ]
 }
 
 export async function runStatus(): Promise<readonly BenchResult[]> {
-  const run = await runFleet({ pods: 2_000, services: 1_000, upstreams: 10 }, 'reports status')
+  const run = await runFleet(TYPICAL, 'reports status')
   const figure = (name: string) => run.figure('status', name)
   return [
     benchResult(`${run.label}: \`connect status\`; baseline: \`members\``, 's', figure('statusS'), figure('membersS'), {
@@ -137,16 +142,20 @@ export async function runStatus(): Promise<readonly BenchResult[]> {
 }
 
 export async function runLarge(): Promise<readonly BenchResult[]> {
-  const steps = '--warm-up=40 --rounds=31 reports unready service'
+  const size = { pods: 10_000, services: 2_000, upstreams: 10 }
+  const steps = `${SMALL_CHANGES} reports unready service`
+  const released = await runFleet(size, '--released reports')
   const small = await runFleet({ pods: 1_000, services: 200, upstreams: 10 }, steps)
-  const large = await runFleet(
-    { pods: 10_000, services: 2_000, upstreams: 10 },
-    `--connected=3334 reports rest ${steps}`,
-  )
+  const large = await runFleet(size, `--connected=3334 reports rest ${steps}`)
+  const result = resultsOf(large, released)
   const third = `${large.label}: server memory with a third of the proxies, as one of three servers has`
   return [
-    ...steadyState(small),
-    ...steadyState(large, LIMIT_MIB),
+    memory(small),
+    unready(small),
+    memory(large, released, { ratioAtMost: 0.5 }),
+    unready(large),
+    result('server CPU while all proxies report traffic', '% of a core', 'reports', 'cpuPercent'),
+    result('traffic reports that were sent on time', '%', 'reports', 'sentPercent', { valueAtLeast: 99 }),
     benchResult(third, 'MiB', large.figure('reports', 'peakMib', 0), undefined),
     benchResult(
       `${large.label}: server CPU for a new Service that nobody may call; baseline: 1,000 pods`,

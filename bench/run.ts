@@ -30,9 +30,9 @@ const BENCHMARKS: Readonly<Record<string, () => Promise<{ run(): Promise<readonl
   steady: () => import('./steady.ts'),
   'client-agent': () => import('./client-agent.ts'),
   xds: () => import('./xds.ts'),
-  'cluster-small': async () => ({ run: (await import('./cluster.ts')).runSmall }),
   'cluster-allow-all': async () => ({ run: (await import('./cluster.ts')).runAllowAll }),
   'cluster-events': async () => ({ run: (await import('./cluster.ts')).runEvents }),
+  'cluster-etcd': async () => ({ run: (await import('./cluster.ts')).runEtcd }),
   'cluster-status': async () => ({ run: (await import('./cluster.ts')).runStatus }),
   'cluster-large': async () => ({ run: (await import('./cluster.ts')).runLarge }),
   envoy: () => import('./envoy.ts'),
@@ -48,9 +48,10 @@ const BENCHMARKS: Readonly<Record<string, () => Promise<{ run(): Promise<readonl
   'kube-1': async () => ({ run: (await import('./kube.ts')).runWithOneServer }),
   'kube-3': async () => ({ run: (await import('./kube.ts')).runWithThreeServers }),
   'kube-mesh': () => import('./kube-mesh.ts'),
+  'kube-injection': () => import('./kube-injection.ts'),
 }
 /** Benchmarks that need the clusters that `npm run bench:kube` creates. */
-const IN_CLUSTERS = ['kube-1', 'kube-3', 'kube-mesh']
+const IN_CLUSTERS = ['kube-1', 'kube-3', 'kube-mesh', 'kube-injection']
 
 /** Describes the machine and its load average just before the run. */
 function machine(): string {

@@ -5,7 +5,7 @@ import { spawnSync } from 'node:child_process'
 import { mkdirSync } from 'node:fs'
 import { join } from 'node:path'
 import { parseArgs } from 'node:util'
-import { releasedProgram } from '../../test/releases/released.ts'
+import { defaultsOf, releasedProgram } from '../../test/releases/released.ts'
 import { Fleet, inParallel } from '../../test/support/fleet/fleet.ts'
 import { KINDS } from '../../test/support/fleet/resource-pool.ts'
 import { HANSE } from '../../test/support/programs.ts'
@@ -15,11 +15,12 @@ import { type Figures, Meter } from './meter.ts'
 import { RealPods, setUpNetwork } from './real-pods.ts'
 import { type Scenario, STEPS } from './steps.ts'
 
-const RELEASE_0_2_0 = '298de0fd'
+const RELEASE_0_3_0 = '65b1d807'
 
 const { values, positionals } = parseArgs({
   allowPositionals: true,
   options: {
+    servers: { type: 'string', default: '1' },
     services: { type: 'string', default: '20' },
     pods: { type: 'string', default: '40' },
     upstreams: { type: 'string', default: '10' },
@@ -52,12 +53,13 @@ if (values.real && !values.isolated) {
 if (values.real) setUpNetwork()
 if (values.profile) mkdirSync(values.profile, { recursive: true })
 
-const program = values.released ? releasedProgram(RELEASE_0_2_0) : HANSE
+const program = values.released ? releasedProgram(RELEASE_0_3_0) : HANSE
 const limit = values.memory ? new MemoryLimit(Number(values.memory), Number(values.neighbor)) : undefined
 const fleet = new Fleet({
   program,
+  servers: Number(values.servers),
   ...(values.defaults && { defaults: values.defaults }),
-  ...(values.released && { defaults: '' }),
+  ...(values.released && { defaults: defaultsOf(RELEASE_0_3_0) }),
   settings: { ...(values.real && { client_addr: '0.0.0.0' }), ...JSON.parse(values.settings) },
   serverPrefix: [...(limit?.prefix ?? []), ...(values.profile ? INSPECTED : [])],
 })
@@ -103,9 +105,9 @@ try {
   if (values.list) listResources()
   for (const { name, step } of steps) {
     const startMs = Date.now()
-    if (name === 'restart') {
+    if (name === 'restart' || name === 'upgrade') {
       await meter.server.stop('SIGKILL')
-      fleet.datacenter.startServer()
+      fleet.datacenter.startServer(name === 'upgrade' ? HANSE : program)
     }
     await report(name, async () => ({
       ...(await step(scenario)),

@@ -6,6 +6,7 @@ import { join } from 'node:path'
 import { setTimeout } from 'node:timers/promises'
 import type { Fleet } from '../../test/support/fleet/fleet.ts'
 import type { Program } from '../../test/support/programs.ts'
+import { memoryOf } from '../process-use.ts'
 import { Inspector } from './inspector.ts'
 
 export const MIB = 2 ** 20
@@ -46,6 +47,11 @@ export class Meter {
   get memoryMib(): number {
     const status = readFileSync(`/proc/${this.server.pid}/status`, 'latin1')
     return Number(/^RssAnon:\s+(\d+)/m.exec(status)?.[1] ?? 0) / 1_024
+  }
+
+  /** The anonymous memory of the largest server, together with its etcd member. */
+  get #containerMib(): number {
+    return Math.max(...this.#fleet.servers.map(({ server }) => (server?.running ? memoryOf(server.pid) : 0))) / MIB
   }
 
   /** The CPU time of the server's threads, except the profiler's. Clock ticks would be too coarse for one change. */
@@ -102,6 +108,7 @@ export class Meter {
       xdsMib: (totals.bytes - bytes) / MIB,
       memoryMib: this.memoryMib,
       peakMib,
+      ...(this.#fleet.servers.length > 1 && { containerMib: this.#containerMib }),
     }
     if (inspector === undefined) return figures
     await inspector.saveProfile(join(this.#profiles ?? '', name))

@@ -106,9 +106,17 @@ async function reports(scenario: Scenario): Promise<Figures> {
   scenario.reports = started
   const expected = started.sent + 2 * simulatedPods(scenario.fleet).length
   await eventually('every Envoy has reported twice', () => started.sent >= expected, CURRENT)
-  const [cpuMs, sent] = [scenario.meter.cpuMs, started.sent]
+  const [startMs, cpuMs, before] = [performance.now(), scenario.meter.cpuMs, started.sent]
   await setTimeout(TRAFFIC_REPORT_INTERVAL_MS)
-  return { streams: started.streams, reportMs: (scenario.meter.cpuMs - cpuMs) / (started.sent - sent) }
+  const [wallMs, usedMs, sent] = [performance.now() - startMs, scenario.meter.cpuMs - cpuMs, started.sent - before]
+  // An Envoy whose last report is still waiting for the server sends no new one.
+  const due = (simulatedPods(scenario.fleet).length * wallMs) / TRAFFIC_REPORT_INTERVAL_MS
+  return {
+    streams: started.streams,
+    reportMs: usedMs / sent,
+    cpuPercent: (100 * usedMs) / wallMs,
+    sentPercent: (100 * sent) / due,
+  }
 }
 
 /** Connects the pods that `--connected` has left out. */
@@ -189,14 +197,15 @@ async function deny(scenario: Scenario): Promise<Figures> {
 async function restart({ fleet }: Scenario): Promise<Figures> {
   const startMs = performance.now()
   const pods = simulatedPods(fleet)
-  await fleet.datacenter.ready()
+  await eventually('the streams have closed', () => fleet.totals.closed.size > 0, CURRENT)
   await eventually('all Envoys are current', () => pods.every(({ envoy }) => envoy?.isReady), CURRENT)
   let lastResponseMs = performance.now()
   for (let responses = 0; performance.now() - lastResponseMs < 2_000; await setTimeout(CURRENT.pollMs)) {
     if (fleet.totals.responses !== responses) lastResponseMs = performance.now()
     responses = fleet.totals.responses
   }
-  return { currentS: (lastResponseMs - startMs) / 1_000 }
+  const connectTimeouts = fleet.totals.closed.get('connect timeout') ?? 0
+  return { currentS: (lastResponseMs - startMs) / 1_000, connectTimeouts }
 }
 
 /**
@@ -254,5 +263,6 @@ export const STEPS: Readonly<Record<string, (scenario: Scenario) => Promise<Figu
   roll,
   deny,
   restart,
+  upgrade: restart,
   status,
 }

@@ -296,7 +296,7 @@ export function tlsSettings({ ca, cert, key }: TlsPaths): Settings {
 }
 
 /** Kills the etcd members left behind by killed servers. */
-function killAll(programs: Programs): void {
+export function killAll(programs: Programs): void {
   for (const line of programs.running()) {
     try {
       process.kill(Number.parseInt(line, 10), 'SIGKILL')

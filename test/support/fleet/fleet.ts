@@ -2,15 +2,17 @@
  * A fleet: a real server process in the recommended set-up (ACLs, namespaces, transparent proxy, TLS), and pods that
  * are registered as the controller does. Each pod logs in, and runs a simulated Envoy.
  */
-import { randomUUID } from 'node:crypto'
+import { randomInt, randomUUID } from 'node:crypto'
 import { join } from 'node:path'
 import { createSecureContext } from 'node:tls'
-import { NEWEST_DEFAULTS } from '#base'
+import { NEWEST_DEFAULTS, type PodRule } from '#base'
 import { AccessLogsConfig } from '#codec'
 import { findFreePorts } from '#local'
-import { buildBootstrap, linuxVersion } from '#xds'
+import { buildBootstrap, linuxVersion, withPodRules } from '#xds'
 import { type WorkloadPod, Workloads } from '../../../src/kubernetes/testing/workloads-fixture.ts'
 import type { Datacenter } from '../datacenter.ts'
+import { etcdBinary } from '../etcd.ts'
+import { killAll } from '../etcd-datacenter.ts'
 import { eventually } from '../eventually.ts'
 import { TestBed } from '../federation.ts'
 import { POD_METHOD, POD_RULE, tokenReviewer } from '../pod-logins.ts'
@@ -30,6 +32,8 @@ export interface FleetOptions {
   readonly settings?: Readonly<Record<string, unknown>>
   readonly serverPrefix?: readonly string[]
   readonly podsPerNode?: number
+  /** Several servers use managed etcd, and need HANSE_ETCD. */
+  readonly servers?: number
 }
 
 export interface FleetPod extends WorkloadPod {
@@ -58,8 +62,8 @@ export async function inParallel<T>(items: Iterable<T>, work: (item: T) => Promi
   )
 }
 
-/** The node metadata that all injected Envoys have in common. */
-const NODE_METADATA = buildBootstrap({
+/** Has the node metadata that all injected Envoys have in common. */
+const BOOTSTRAP = buildBootstrap({
   proxyId: 'proxy',
   service: 'service',
   datacenter: 'dc1',
@@ -71,7 +75,7 @@ const NODE_METADATA = buildBootstrap({
   accessLogs: AccessLogsConfig.of(),
   environment: {},
   linux: linuxVersion(),
-}).node?.metadata
+})
 
 export class Fleet {
   readonly bed = new TestBed()
@@ -81,9 +85,9 @@ export class Fleet {
   readonly workloads: Workloads
   /** The management token. */
   readonly token = randomUUID()
-  datacenter!: Datacenter
+  readonly servers: Datacenter[] = []
   reviewer!: Awaited<ReturnType<typeof tokenReviewer>>
-  grpcPort = 0
+  readonly #grpcPorts: number[] = []
   readonly #options: FleetOptions
   readonly #secureContext = createSecureContext({ ca: this.bed.ca.certPem })
   readonly #cleanups: (() => void)[] = []
@@ -99,16 +103,32 @@ export class Fleet {
     return this.#options.defaults === ''
   }
 
-  /** Starts the server, with an empty catalog. */
-  async start(): Promise<void> {
-    const { defaults, program, serverPrefix, settings } = this.#options
-    const [http = 0, server = 0, serf_lan = 0, serf_wan = 0, grpc_tls = 0] = await findFreePorts(5)
+  /** The first server, which gets all requests to the HTTP API. */
+  get datacenter(): Datacenter {
+    return this.servers[0]!
+  }
+
+  get grpcPort(): number {
+    return this.#grpcPorts[0]!
+  }
+
+  /** The optional packet rules that the injector gives each pod, and that its bootstrap lists. */
+  get podRules(): readonly PodRule[] {
+    return this.#options.defaults === NEWEST_DEFAULTS ? ['preserve-caller-ip', 'refuse-unavailable'] : []
+  }
+
+  async #addServer(): Promise<void> {
+    const { defaults, program, serverPrefix, settings, servers = 1 } = this.#options
+    const [http = 0, server = 0, serf_lan = 0, serf_wan = 0, grpc_tls = 0, client_port, peer_port] =
+      await findFreePorts(7)
     const ports = { http, dns: -1, server, serf_lan, serf_wan, grpc_tls }
-    const file = (name: string) => join(this.bed.root, 'dc1', `${name}.pem`)
+    const label = this.servers.length === 0 ? 'dc1' : `dc1-${this.servers.length}`
+    const file = (name: string) => join(this.bed.root, label, `${name}.pem`)
     const { token } = this
-    this.grpcPort = grpc_tls
-    this.datacenter = await this.bed.make({
+    const made = await this.bed.make({
       name: 'dc1',
+      label,
+      node: `server-${label}`,
       ports,
       token,
       serverProgram: program,
@@ -122,10 +142,23 @@ export class Fleet {
           internal_rpc: { verify_incoming: true, verify_server_hostname: true },
         },
         telemetry: { prometheus_retention_time: '1h' },
+        ...(servers > 1 && {
+          bootstrap_expect: servers,
+          retry_join: this.servers.map((each) => `${each.host}:${each.ports.serf_lan}`),
+          retry_interval: '1s',
+          store: { etcd: { binary: etcdBinary(), client_port, peer_port } },
+        }),
         ...settings,
       },
     })
-    this.datacenter.startServer()
+    this.servers.push(made)
+    this.#grpcPorts.push(grpc_tls)
+    made.startServer()
+  }
+
+  /** Starts the servers, with an empty catalog. */
+  async start(): Promise<void> {
+    for (const _ of numbers(this.#options.servers ?? 1)) await this.#addServer()
     this.reviewer = await tokenReviewer({ after: (cleanup) => void this.#cleanups.push(cleanup) })
     await eventually('the auth method exists', () => this.put('/v1/acl/auth-method', this.reviewer.method), READY)
     await this.put('/v1/acl/binding-rule', POD_RULE)
@@ -213,10 +246,20 @@ export class Fleet {
 
   /** Starts an Envoy for a registered pod. The caller must stop it. */
   startEnvoy(pod: FleetPod, token: string): SimulatedEnvoy {
-    const { pool, totals, grpcPort: port } = this
-    const node = { id: this.workloads.proxyIdOf(pod), metadata: { ...NODE_METADATA, node_name: `${pod.node}-virtual` } }
+    const { pool, totals } = this
+    const common = withPodRules(BOOTSTRAP, this.podRules).node?.metadata
+    const node = { id: this.workloads.proxyIdOf(pod), metadata: { ...common, node_name: `${pod.node}-virtual` } }
     const metadata = { 'x-consul-token': token }
-    const target = { port, secureContext: this.#secureContext, localAddress: pod.localAddress, metadata }
+    const ports = this.#grpcPorts
+    const target = {
+      // Like kube-proxy, picks a server for each connection.
+      get port() {
+        return ports[randomInt(ports.length)]!
+      },
+      secureContext: this.#secureContext,
+      localAddress: pod.localAddress,
+      metadata,
+    }
     return new SimulatedEnvoy({ node, target, pool, totals })
   }
 
@@ -243,6 +286,12 @@ export class Fleet {
   async stop(): Promise<void> {
     for (const { envoy } of this.pods) envoy?.stop()
     for (const cleanup of this.#cleanups) cleanup()
+    if (this.servers.length > 1) {
+      const { programs } = this.bed
+      await programs.stop()
+      killAll(programs)
+      await eventually('the etcd members have exited', () => programs.running().length === 0)
+    }
     await this.bed.stop()
   }
 }
