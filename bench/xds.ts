@@ -1,14 +1,11 @@
 /**
- * Cost of pushing xDS updates: 1,000 sidecars that all call one service whose instances change; one sidecar that calls
- * a service with 10,000 instances; and 500 sidecars that call one another, each with a router, a splitter and a
- * resolver.
+ * Cost of pushing xDS updates in cases that the fleet lacks: one sidecar that calls a service with 10,000 instances, and
+ * 500 sidecars that call one another, each with a router, a splitter and a resolver.
  *
  * Measures Envoy's xDS streams from the request to the encoded response, without sockets. The numbers include the
  * simulated Envoy.
  */
 import { setTimeout } from 'node:timers/promises'
-import { setFlagsFromString } from 'node:v8'
-import { runInNewContext } from 'node:vm'
 import { Metrics, silentLogger, systemClock } from '#base'
 import { ConnectProxyConfig, Node, NodeService, Upstream } from '#codec'
 import { decodeEntryValue, normalizeAndHashEntry } from '#mesh'
@@ -16,14 +13,12 @@ import { StoredRoots } from '#state'
 import { ConnectedProxies, loadXdsHandlers } from '#xds'
 import { type Datacenter, federation } from '../src/endpoints/testing/datacenters-fixture.ts'
 import { proxyWatcherFor } from '../src/proxy-watch/testing/watcher-fixture.ts'
-import { EnvoyStream, extensionsOf } from '../src/xds/testing/envoy-fixture.ts'
+import { EnvoyStream } from '../src/xds/testing/envoy-fixture.ts'
 import { type BenchResult, benchResult } from './result.ts'
 
 const NODE = 'a1'
-const PROXIES = 1_000
 const ENDPOINTS = 10_000
 const SERVICES = 500
-const UPSTREAMS = 10
 /** Number of measured changes, which follow as many warm-up changes. */
 const CHANGES = 20
 
@@ -50,8 +45,8 @@ async function world<T>(use: (world: World) => Promise<T>): Promise<T> {
   const proxies = new ConnectedProxies({ clock: systemClock, metrics: new Metrics() })
   const dependencies = { proxyConfigs, proxies, encoder: () => encoder, clock: systemClock, log: silentLogger }
   const streams: EnvoyStream[] = []
-  const connect = async (ids: readonly string[], extensions?: Uint8Array) => {
-    const fresh = ids.map((id) => new EnvoyStream(id, extensions))
+  const connect = async (ids: readonly string[]) => {
+    const fresh = ids.map((id) => new EnvoyStream(id))
     for (const stream of fresh) stream.connect((call) => serveDeltaXds(dependencies, call))
     streams.push(...fresh)
     await Promise.all(fresh.map((stream) => stream.settled('listeners')))
@@ -69,7 +64,7 @@ async function world<T>(use: (world: World) => Promise<T>): Promise<T> {
 interface World {
   readonly datacenter: Datacenter
   /** Connects the sidecars with these IDs, and resolves when they have their full configuration. */
-  readonly connect: (ids: readonly string[], extensions?: Uint8Array) => Promise<readonly EnvoyStream[]>
+  readonly connect: (ids: readonly string[]) => Promise<readonly EnvoyStream[]>
 }
 
 /** Registers instances in batches. */
@@ -116,24 +111,6 @@ const moving =
   ({ state }: Datacenter, service: string) =>
   (at: number) =>
     state.write((tx) => tx.putService(NODE, sidecarOf(service, `${service}-0`, 30_000 + at)))
-
-const manyProxies = () =>
-  world(async ({ datacenter, connect }) => {
-    const callers = numbers(PROXIES).map((at) => `web-${at}`)
-    await register(datacenter, [
-      ...numbers(10).map((at) => sidecarOf('api', `api-${at}`, 20_000 + at)),
-      ...callers.map((id, at) => sidecarOf('web', id, 21_000 + at, ['api'])),
-    ])
-    const streams = await connect(callers)
-    const ms = await tellingMs(streams, 'endpoints', moving(datacenter, 'api'), moving(datacenter, 'other'))
-    return benchResult(
-      `CPU for each of ${PROXIES} proxies on a change that affects all of them`,
-      'us',
-      (ms * 1_000) / PROXIES,
-      undefined,
-      { valueAtMost: 150 },
-    )
-  })
 
 const manyEndpoints = () =>
   world(async ({ datacenter, connect }) => {
@@ -184,48 +161,6 @@ const manyEntries = () =>
     )
   })
 
-const memory = () =>
-  world(async ({ datacenter, connect }) => {
-    const names = numbers(UPSTREAMS).map((at) => `s${at}`)
-    const callers = numbers(PROXIES).map((at) => `web-${at}`)
-    await register(datacenter, [
-      ...names.map((name, at) => sidecarOf(name, name, 20_000 + at)),
-      ...['first', ...callers].map((id, at) => sidecarOf('web', id, 21_000 + at, names)),
-    ])
-    // Envoy sends this much data in each request, and the server must not retain it.
-    const extensions = extensionsOf(50_000)
-    await connect(['first'], extensions)
-    const before = await heapBytes()
-    await connect(callers, extensions)
-    const kB = ((await heapBytes()) - before) / PROXIES / 1_000
-    return benchResult(
-      `memory of a connected sidecar with ${UPSTREAMS} upstreams, without its socket`,
-      'kB',
-      kB,
-      undefined,
-      {
-        valueAtMost: 30,
-      },
-    )
-  })
-
-setFlagsFromString('--expose_gc')
-const collectGarbage: () => void = runInNewContext('gc')
-
-async function heapBytes(): Promise<number> {
-  // Another thread frees off-heap memory after a collection.
-  for (let times = 0; times < 3; times++) {
-    collectGarbage()
-    await setTimeout(100)
-  }
-  const { heapUsed, external } = process.memoryUsage()
-  return heapUsed + external
-}
-
 export async function run(): Promise<readonly BenchResult[]> {
-  // Measures memory first: garbage from another measurement would be freed meanwhile and lower the result.
-  const ofMemory = await memory()
-  const results: BenchResult[] = []
-  for (const question of [manyProxies, manyEndpoints, manyEntries]) results.push(await question())
-  return [...results, ofMemory]
+  return [await manyEndpoints(), await manyEntries()]
 }

@@ -46,24 +46,17 @@ function nameOf(resource: Uint8Array): string {
 /** Reused, so that the fixture adds little to benchmark results. */
 const writer = new BinaryWriter()
 
-/** Returns padding that stands in for the list of extensions in Envoy's node description. */
-export const extensionsOf = (bytes: number): Uint8Array =>
-  writer.tag(9, WireType.LengthDelimited).bytes(new Uint8Array(bytes)).finish()
-
 /** One fake Envoy. It subscribes to clusters, then to their endpoints, then to listeners. */
 export class EnvoyStream {
   readonly #id: Uint8Array
-  readonly #extensions: Uint8Array
   readonly #requests: Buffer[] = []
   #queued = Promise.withResolvers<void>()
   readonly #gone = new AbortController()
   readonly #received = new Map<ResourceKind, number>()
   readonly #waiting: { readonly kind: ResourceKind; readonly resolve: () => void }[] = []
 
-  /** @param extensions - the node description sent in each request besides the ID; see extensionsOf() */
-  constructor(id: string, extensions: Uint8Array = new Uint8Array()) {
+  constructor(id: string) {
     this.#id = writer.tag(1, WireType.LengthDelimited).string(id).finish()
-    this.#extensions = extensions
     this.#request('clusters', [])
   }
 
@@ -119,8 +112,7 @@ export class EnvoyStream {
   }
 
   #request(kind: ResourceKind, subscribe: readonly string[], nonce = ''): void {
-    const nodeBytes = this.#id.length + this.#extensions.length
-    writer.tag(1, WireType.LengthDelimited).uint32(nodeBytes).raw(this.#id).raw(this.#extensions)
+    writer.tag(1, WireType.LengthDelimited).bytes(this.#id)
     writer.tag(2, WireType.LengthDelimited).string(urlOf(kind))
     for (const name of subscribe) writer.tag(3, WireType.LengthDelimited).string(name)
     writer.tag(6, WireType.LengthDelimited).string(nonce)
