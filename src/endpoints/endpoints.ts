@@ -301,6 +301,11 @@ export class RpcEndpoints implements Endpoints {
     return this.#tokens.resolve(token, remoteAddress)
   }
 
+  /** Whether a token still has these permissions. False if only the primary datacenter can tell. */
+  hasPermissions(token: string, permissions: AclPermissions): boolean {
+    return this.#tokens.isCurrent(token, permissions)
+  }
+
   /**
    * Like `permissionsOf()`, but catches up with the store first. Use it for actions outside a store transaction,
    * because ACL preconditions protect only transactions.

@@ -1,6 +1,6 @@
 /**
  * Caches one proxy's config, and keeps the watches on its inputs running, for as long as clients request the config.
- * Rebuilds the config when an input changes.
+ * Rebuilds the config when an input changes. A change of a sidecar's endpoints only replaces its clusters.
  */
 
 import { createHash } from 'node:crypto'
@@ -19,12 +19,26 @@ import type { WatchHandle } from './watches.ts'
 
 /** A proxy config and its content hash. The same object is returned until an input of the config changes. */
 export class ProxyConfigSnapshot {
-  readonly proxyConfig: ProxyConfig
+  #proxyConfig: ProxyConfig
+  /** The same object for successive configs that differ only in `Clusters`. */
+  readonly structure: object
   #json: unknown
   #hash: string | undefined
 
-  constructor(proxyConfig: ProxyConfig) {
-    this.proxyConfig = proxyConfig
+  constructor(proxyConfig: ProxyConfig, structure: object) {
+    this.structure = structure
+    this.#proxyConfig = proxyConfig
+  }
+
+  get proxyConfig(): ProxyConfig {
+    return this.#proxyConfig
+  }
+
+  /** Takes a config with newer clusters. A new snapshot would leave the old clusters in the frames that wait for one. */
+  update(proxyConfig: ProxyConfig): void {
+    this.#proxyConfig = proxyConfig
+    this.#json = undefined
+    this.#hash = undefined
   }
 
   /** The config as a JSON value. */
@@ -43,6 +57,12 @@ export class ProxyConfigSnapshot {
 /** How much a config tells about the possible callers. */
 export type CallerDetail = 'none' | 'datacenters' | 'names'
 
+interface ReusableConfig {
+  /** The last config, without the issuer policy; undefined until its build has succeeded. */
+  config: ProxyConfig | undefined
+  readonly structure: object
+}
+
 /** Builds one proxy's config for one token, and rebuilds it after each change. */
 export class CachedProxyConfig {
   readonly #factory: WatchFactory
@@ -55,6 +75,8 @@ export class CachedProxyConfig {
   #ingress: IngressWatch | undefined
   #terminatingGateway: TerminatingGatewayWatch | undefined
   #proxy: AuthorizedProxy | undefined
+  /** Undefined once an input other than the shared ones has changed. */
+  #reusable: ReusableConfig | undefined
   #isEnded = false
   readonly #building = new AsyncMemo<ProxyConfigSnapshot>()
   readonly #waiting = new Set<WatchOwner['onChange']>()
@@ -76,7 +98,7 @@ export class CachedProxyConfig {
     // Other proxies are not woken. Their next request still gets the current namesakes, because an Envoy that
     // reconnects may have lanes from a migration that has ended since.
     this.#namesakes = this.#callers?.part.watchNamesakes(() =>
-      this.#followsMigration ? this.#invalidate(false) : this.#building.invalidate(),
+      this.#followsMigration ? this.#invalidate(false) : this.#discard(),
     )
   }
 
@@ -86,16 +108,26 @@ export class CachedProxyConfig {
    * @throws RULESET_INCOMPLETE, CA_NOT_READY, or the error of a failed watch
    */
   get(proxy: AuthorizedProxy): Promise<ProxyConfigSnapshot> {
-    if (!this.#proxy || !isSameProxy(proxy, this.#proxy)) this.#building.invalidate()
+    if (!this.#proxy || !isSameProxy(proxy, this.#proxy)) this.#discard()
     this.#proxy = proxy
     return this.#building.get(async () => {
       try {
-        return await this.#build(proxy)
+        const last = this.#reusable
+        if (last?.config) await this.#sidecar?.buildShared()
+        const config = this.#withCurrentClusters()
+        return last && config ? new ProxyConfigSnapshot(config, last.structure) : await this.#build(proxy)
       } finally {
         // The build may have started watches after end().
         if (this.#isEnded) this.end()
       }
     })
+  }
+
+  /** Makes a snapshot current. Returns false if that needs a build, or if more than its clusters has changed. */
+  refresh(snapshot: ProxyConfigSnapshot): boolean {
+    const config = snapshot.structure === this.#reusable?.structure ? this.#withCurrentClusters() : undefined
+    if (config) snapshot.update(config)
+    return config !== undefined
   }
 
   /**
@@ -117,25 +149,44 @@ export class CachedProxyConfig {
     this.#callers?.end()
   }
 
-  #invalidate(isUrgent: boolean | undefined): void {
+  #discard(): void {
+    this.#reusable = undefined
+    this.#building.invalidate()
+  }
+
+  #invalidate(isUrgent: boolean | undefined, mayBeEndpoints = false): void {
+    if (!mayBeEndpoints) this.#reusable = undefined
     this.#building.invalidate()
     for (const callback of this.#waiting) callback(isUrgent)
   }
 
+  #withCurrentClusters(): ProxyConfig | undefined {
+    const last = this.#reusable
+    if (last?.config?.Kind !== 'connect-proxy') return undefined
+    const Clusters = this.#sidecar?.currentClusters()
+    if (!Clusters) return undefined
+    last.config = { ...last.config, Clusters }
+    return withIssuerPolicy(last.config, this.#restrictions.part.get().policy)
+  }
+
   async #build(proxy: AuthorizedProxy): Promise<ProxyConfigSnapshot> {
+    // Set first, so that a change during the build discards it. A queued build may have an outdated registration.
+    const result: ReusableConfig = { config: undefined, structure: {} }
+    this.#reusable = proxy === this.#proxy ? result : undefined
     const built = await this.#buildConfig(proxy)
     const KnownCallers = this.#callers?.part.current
     const config = KnownCallers && built.Kind !== 'mesh-gateway' ? { ...built, KnownCallers } : built
     const { policy, renamed } = this.#restrictions.part.get()
-    const restricted = withIssuerPolicy(withRenamedCallers(config, renamed), policy)
+    result.config = withRenamedCallers(config, renamed)
+    const restricted = withIssuerPolicy(result.config, policy)
     this.#followsMigration = KnownCallers !== undefined && followsNameMigration(restricted)
-    return new ProxyConfigSnapshot(restricted)
+    return new ProxyConfigSnapshot(restricted, result.structure)
   }
 
   #buildConfig(proxy: AuthorizedProxy): Promise<ProxyConfig> {
     const { Kind, ID } = proxy.service
     if (Kind === 'connect-proxy') {
-      this.#sidecar ??= new SidecarWatch(this.#factory)
+      this.#sidecar ??= new SidecarWatch(this.#factory, (isUrgent) => this.#invalidate(isUrgent, !isUrgent))
       return this.#sidecar.build(proxy)
     }
     if (Kind === 'mesh-gateway') {

@@ -63,6 +63,11 @@ export interface ProxyConfigClient {
   readonly hasLanes?: boolean
   /** Receives the changes and builds. The client reports what it sends, and what the proxy acknowledges. */
   readonly progress?: ConfigProgress
+  /**
+   * Offers a config that differs from the last one only in `Clusters`. If this returns true, follow() does not yield it.
+   * The last snapshot is updated either way.
+   */
+  readonly onClusters?: (config: ProxyConfig) => boolean
   /** Called after each authorization, before the config is built. It may throw to refuse the proxy. */
   readonly admit?: ((proxy: ServiceInstance, isReadOnly: boolean) => void) | undefined
 }
@@ -108,6 +113,13 @@ export const gatewaySubscriberId = ({ meshGateway, address }: Exclude<ProxyRef, 
 
 const hasPending = (proxyConfig: ProxyConfig): boolean =>
   'Clusters' in proxyConfig && proxyConfig.Clusters.some(({ Targets }) => Targets.some(({ Pending }) => Pending))
+
+/** Passes a change of endpoints straight to an authorized client. Returns false if the change needs a build. */
+function offerClusters(cached: CachedProxyConfig, snapshot: ProxyConfigSnapshot, client: ProxyConfigClient): boolean {
+  if (!client.onClusters || !cached.refresh(snapshot)) return false
+  client.progress?.building()
+  return client.onClusters(snapshot.proxyConfig)
+}
 
 /** Builds, caches and serves the configs of the proxies in the catalog. */
 export class ProxyConfigWatcher {
@@ -249,23 +261,29 @@ export class ProxyConfigWatcher {
       let timer: Timer | undefined
       let endPresence: (() => void) | undefined
       let untrack: (() => void) | undefined
+      let structure: object | undefined
+      // New clusters bring no new private key, so it is enough that the registration and permissions are the same.
+      const isStillGranted = () => isCurrent && this.#hasPermissions(client, grant)
       try {
         while (isCurrent) {
           progress.building()
           const snapshot = await entry.proxyConfig.get(proxy)
           // Check the token again: its permissions may have changed while the build waited for the certificate and the
           // upstreams.
-          const grantNow = await this.#authorizeCurrent(name, registered, client, auditor)
-          if (grantNow?.key !== grant.key) break
-          endPresence ??= this.#reportPresence(proxy)
-          auditor?.granted(grantNow.caller, snapshot.proxyConfig)
+          if (snapshot.structure !== structure || !isStillGranted()) {
+            const grantNow = await this.#authorizeCurrent(name, registered, client, auditor)
+            if (grantNow?.key !== grant.key) break
+            endPresence ??= this.#reportPresence(proxy)
+            auditor?.granted(grantNow.caller, snapshot.proxyConfig)
+            structure = snapshot.structure
+          }
           yield snapshot
           if (signal.aborted) return
           const untrackPrevious = untrack
-          untrack = this.#subscribers.track(id, proxy.node.Node, snapshot.proxyConfig, progress, isEnvoy)
+          untrack = this.#subscribers.track(id, proxy.node.Node, snapshot, progress, isEnvoy)
           untrackPrevious?.()
           timer ??= clock.after(waitMs(), restart)
-          await changes.next()
+          await changes.next(() => isStillGranted() && offerClusters(entry.proxyConfig, snapshot, client))
           // An aborted blocking query still gets a response, but a closed stream does not.
           if (isEnvoy && signal.aborted) return
         }
@@ -385,6 +403,13 @@ export class ProxyConfigWatcher {
       auditor?.denied(error)
       throw error
     }
+  }
+
+  /** Whether the client's tokens are known to have the permissions of a grant. */
+  #hasPermissions({ token, registrationToken }: ProxyConfigClient, { caller, rights }: Grant): boolean {
+    const { endpoints } = this.#dependencies
+    if (!endpoints.hasPermissions(token, caller)) return false
+    return registrationToken === undefined || endpoints.hasPermissions(registrationToken, rights)
   }
 
   /** Checks the client's tokens. @throws PERMISSION_DENIED, ACL_NOT_FOUND */

@@ -95,16 +95,29 @@ export class PendingChanges {
     if (this.#resume) this.#scheduler.add(this.#resume, this.#isUrgent)
   }
 
-  /** Resolves once there is a change, and the scheduler lets this proxy rebuild. */
-  next(): Promise<void> {
-    return new Promise((resolve) => {
-      this.#resume = () => {
+  /**
+   * Resolves once there is a change, and the scheduler lets this proxy rebuild.
+   *
+   * @param shortcut - runs first. If it returns true, it has dealt with the changes, and the wait continues
+   */
+  next(shortcut?: () => boolean): Promise<void> {
+    return new Promise((resolve, reject) => {
+      const resume = () => {
         this.#resume = undefined
         this.#hasChange = false
         this.#isUrgent = false
-        resolve()
+        try {
+          if (shortcut?.()) wait()
+          else resolve()
+        } catch (error) {
+          reject(error)
+        }
       }
-      if (this.#hasChange) this.add()
+      const wait = () => {
+        this.#resume = resume
+        if (this.#hasChange) this.add()
+      }
+      wait()
     })
   }
 }

@@ -18,6 +18,8 @@ export interface Shareable {
 /** Builds a value from the watches that it creates with its factory. Builds never overlap. */
 export interface Builder<T> extends WatchHandle {
   build(): Promise<T>
+  /** Returns what build() would, if that is possible without waiting. */
+  refresh?(): T | undefined
 }
 
 /** Describes a build. It outlives the proxy that asked first, so it must not refer to that proxy. */
@@ -55,6 +57,11 @@ class SharedBuild<A, T> implements WatchHandle {
   get(): Promise<T> {
     this.#hasNotified = false
     return this.#memo.get(() => this.#build())
+  }
+
+  refresh(): void {
+    this.current ??= this.#builder.refresh?.()
+    if (this.current) this.#hasNotified = false
   }
 
   end(): void {
@@ -97,6 +104,12 @@ export class SharedBuildRef<A, T extends Shareable> implements WatchHandle {
     const value = this.#shared.part.current
     if (value?.needsToken && this.#factory.canQueryRemotely) return this.#own?.part.current
     return this.#own ? undefined : value
+  }
+
+  /** Like `current`, but lets the builder catch up first. */
+  refresh(): T | undefined {
+    this.#shared.part.refresh()
+    return this.current
   }
 
   async get(): Promise<T> {

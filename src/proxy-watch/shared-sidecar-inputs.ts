@@ -89,6 +89,10 @@ export interface SharedSidecarSnapshot extends Shareable {
   readonly vacant: readonly VacantService[] | undefined
 }
 
+/** Whether two snapshots are the same, apart from their clusters. `serviceInputs` changes with an explicit upstream. */
+export const differOnlyInClusters = (a: SharedSidecarSnapshot, b: SharedSidecarSnapshot): boolean =>
+  a.serviceInputs === b.serviceInputs && a.set?.rules === b.set?.rules && a.vacant === b.vacant
+
 /**
  * Returns a reference to a sidecar's shared inputs. Sidecars share them if their registrations have the same service,
  * earlier names, namespace, upstreams, proxy mode and mesh gateway mode.
@@ -121,6 +125,9 @@ export function acquireSharedSidecarInputs(
  */
 class SharedSidecarInputs implements Builder<SharedSidecarSnapshot> {
   readonly #factory: WatchFactory
+  readonly #setFactory: WatchFactory
+  /** Undefined once an input other than the upstream set has changed. It has a snapshot once the build has succeeded. */
+  #reusable: { snapshot?: SharedSidecarSnapshot } | undefined
   readonly #proxy: NodeService
   readonly #context = new Memo<UpstreamContext>()
   readonly #caRoots: StateWatch<StoredRoots | undefined>
@@ -138,7 +145,12 @@ class SharedSidecarInputs implements Builder<SharedSidecarSnapshot> {
   readonly #leafs: LeafCertWatch
 
   /** @param proxy - the registration fields that the group shares: its service and upstreams */
-  constructor(factory: WatchFactory, proxy: NodeService) {
+  constructor(owner: WatchFactory, proxy: NodeService) {
+    const factory = owner.withOnChange((isUrgent) => {
+      this.#reusable = undefined
+      owner.notify(isUrgent)
+    })
+    this.#setFactory = owner
     this.#factory = factory
     this.#proxy = proxy
     this.#caRoots = factory.urgent().stateWatch()
@@ -157,6 +169,7 @@ class SharedSidecarInputs implements Builder<SharedSidecarSnapshot> {
 
   /** Returns the current inputs. Throws CA_NOT_READY until the CA is initialized. */
   async build(): Promise<SharedSidecarSnapshot> {
+    this.#reusable = {}
     const service = this.#proxy.Proxy.DestinationServiceName
     const caRoots = this.#caRoots.get([], (tx) => tx.caRoots())
     const trustDomain = trustDomainForClusterId(caRoots?.ClusterID ?? '')
@@ -202,13 +215,24 @@ class SharedSidecarInputs implements Builder<SharedSidecarSnapshot> {
       ],
       () => ({ caRoots, trustDomain, defaults, intentions, jwtProviders, mesh, leaf, warnings }),
     )
-    return {
+    const snapshot = {
       serviceInputs,
       upstreams,
       set,
       vacant: this.#vacant?.get(),
       needsToken: parts.some((part) => part?.needsToken),
     }
+    if (this.#reusable) this.#reusable.snapshot = snapshot
+    return snapshot
+  }
+
+  /** Takes over the upstream set's new clusters, if nothing else has changed. Its warnings change only with its rules. */
+  refresh(): SharedSidecarSnapshot | undefined {
+    const last = this.#reusable
+    const set = this.#transparent?.current
+    if (!last?.snapshot || !set || set.rules !== last.snapshot.set?.rules) return undefined
+    last.snapshot = { ...last.snapshot, set }
+    return last.snapshot
   }
 
   /** Stops all watches. */
@@ -220,7 +244,11 @@ class SharedSidecarInputs implements Builder<SharedSidecarSnapshot> {
 
   #transparentWatch(context: UpstreamContext): ImplicitUpstreamsWatch | undefined {
     if (isTransparentProxy(context)) {
-      this.#transparent ??= new ImplicitUpstreamsWatch(this.#factory, this.#proxy.Proxy.DestinationServiceName)
+      this.#transparent ??= new ImplicitUpstreamsWatch(
+        this.#factory,
+        this.#proxy.Proxy.DestinationServiceName,
+        this.#setFactory,
+      )
     } else {
       this.#transparent?.end()
       this.#transparent = undefined

@@ -36,7 +36,12 @@ import { AdditionalServicesWatch, readServiceDefaultsProtocol } from './addition
 import { listenerBudgetOf } from './listener-budget.ts'
 import { PlaintextWatch } from './plaintext-watch.ts'
 import { PreparedQueryWatch } from './prepared-query-watch.ts'
-import { acquireSharedSidecarInputs, type SharedSidecarSnapshot } from './shared-sidecar-inputs.ts'
+import {
+  acquireSharedSidecarInputs,
+  differOnlyInClusters,
+  type SharedSidecarSnapshot,
+} from './shared-sidecar-inputs.ts'
+import type { OnChange } from './shared-watches.ts'
 import { UpstreamWatch } from './upstream-watch.ts'
 import type { WatchFactory } from './watch-factory.ts'
 import { Memo, type StateWatch } from './watches.ts'
@@ -57,9 +62,19 @@ function clustersOf(shared: SharedSidecarSnapshot, own: readonly UpstreamWithClu
   )
 }
 
+/** What a sidecar's clusters were last built from. */
+interface ClusterInputs {
+  shared: SharedSidecarSnapshot
+  readonly own: readonly UpstreamWithClusters[]
+  readonly place: ReturnType<typeof instanceLocality>
+  readonly warnings: string
+}
+
 /** The watches for one sidecar. */
 export class SidecarWatch {
   readonly #factory: WatchFactory
+  readonly #onSharedChange: OnChange
+  #clusterInputs: ClusterInputs | undefined
   #shared: { readonly proxy: NodeService; readonly use: SharedInputsRef } | undefined
   readonly #rules = new Memo<OwnSidecarConfig>()
   readonly #transparent = new Memo<TransparentProxyRules>()
@@ -77,7 +92,9 @@ export class SidecarWatch {
   #protocol: StateWatch<string> | undefined
   #listenerRules: TransparentProxyRules | undefined
 
-  constructor(factory: WatchFactory) {
+  /** @param onSharedChange - called instead of the factory's callback for the inputs that sidecars share */
+  constructor(factory: WatchFactory, onSharedChange: OnChange) {
+    this.#onSharedChange = onSharedChange
     this.#factory = factory
     this.#queries = new PreparedQueryWatch(factory)
     this.#plaintext = new PlaintextWatch(factory)
@@ -110,9 +127,12 @@ export class SidecarWatch {
       this.#queries.build(context, node.Node),
     ])
     const upstreams = [...shared.upstreams, ...queries]
-    const unranked = clustersOf(shared, collector ? [...queries, collector] : queries)
+    const own = collector ? [...queries, collector] : queries
+    const unranked = clustersOf(shared, own)
     const place = instanceLocality(node, proxy)
-    const warnings = [...ofProxy, ...localityWarnings(unranked, place)]
+    const ofLocality = localityWarnings(unranked, place)
+    const warnings = [...ofProxy, ...ofLocality]
+    this.#clusterInputs = { shared, own, place, warnings: ofLocality.join() }
     const Plaintext = this.#plaintext.get(proxy, listed, [context, ...(additional?.inputs ?? [])])
     const rules = this.#rules.get(
       [
@@ -146,6 +166,22 @@ export class SidecarWatch {
     return { ...rules, Transparent, Clusters, ...(vacant?.[0] && { Vacant: vacant }) }
   }
 
+  /** Brings the shared inputs of the last build up to date. */
+  buildShared(): Promise<unknown> | undefined {
+    return this.#shared?.use.get()
+  }
+
+  /** Undefined if the shared inputs need a build, or if they have changed more than clusters since the last build(). */
+  currentClusters(): Clusters | undefined {
+    const inputs = this.#clusterInputs
+    const shared = this.#shared?.use.refresh()
+    if (!inputs || !shared || !differOnlyInClusters(inputs.shared, shared)) return undefined
+    inputs.shared = shared
+    const unranked = clustersOf(shared, inputs.own)
+    if (localityWarnings(unranked, inputs.place).join() !== inputs.warnings) return undefined
+    return rankEndpointsByLocality(unranked, inputs.place)
+  }
+
   /** Stops all watches. */
   end(): void {
     for (const part of [
@@ -169,7 +205,7 @@ export class SidecarWatch {
   #sharedInputs(proxy: NodeService): Promise<SharedSidecarSnapshot> {
     const before = this.#shared
     if (before?.proxy === proxy) return before.use.get()
-    const use = acquireSharedSidecarInputs(this.#factory, proxy)
+    const use = acquireSharedSidecarInputs(this.#factory.withOnChange(this.#onSharedChange), proxy)
     this.#shared = { proxy, use }
     // Released last, so that the watches that both use keep their state.
     return use.get().finally(() => before?.use.end())

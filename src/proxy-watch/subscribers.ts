@@ -28,13 +28,20 @@ export interface ProxySubscriber {
   readonly openRequests: number
 }
 
-interface SubscriberState extends ProxySubscriber {
-  proxyConfig: ProxyConfig
+type Snapshot = Pick<ProxySubscriber, 'proxyConfig'>
+
+interface SubscriberState extends Omit<ProxySubscriber, 'proxyConfig'> {
+  snapshot: Snapshot
   isEnvoy: boolean
   progress: ConfigProgress
   openRequests: number
   timer: Timer | undefined
 }
+
+const subscriberOf = (state: SubscriberState): ProxySubscriber => ({
+  ...state,
+  proxyConfig: state.snapshot.proxyConfig,
+})
 
 export class ProxySubscribers {
   readonly #clock: Clock
@@ -47,7 +54,7 @@ export class ProxySubscribers {
   }
 
   list(): readonly ProxySubscriber[] {
-    return [...this.#subscribers.values()]
+    return Array.from(this.#subscribers.values(), subscriberOf)
   }
 
   /**
@@ -55,20 +62,20 @@ export class ProxySubscribers {
    *
    * @returns a function to call when the request finishes
    */
-  track(id: string, node: string, proxyConfig: ProxyConfig, progress: ConfigProgress, isEnvoy = false): () => void {
+  track(id: string, node: string, snapshot: Snapshot, progress: ConfigProgress, isEnvoy = false): () => void {
     const key = keyOf(id, node)
     const known = this.#subscribers.get(key)
     const subscriber = known ?? {
       id,
       node,
       sinceMs: this.#clock.wallMs(),
-      proxyConfig,
+      snapshot,
       isEnvoy,
       progress,
       openRequests: 0,
       timer: undefined,
     }
-    subscriber.proxyConfig = proxyConfig
+    subscriber.snapshot = snapshot
     subscriber.isEnvoy = isEnvoy
     subscriber.progress = progress
     subscriber.openRequests++
@@ -78,7 +85,7 @@ export class ProxySubscribers {
       if (--subscriber.openRequests > 0 || this.#subscribers.get(key) !== subscriber) return
       subscriber.timer = this.#clock.after(SUBSCRIBER_TIMEOUT_MS, () => {
         this.#subscribers.delete(key)
-        this.#onTimeout(subscriber)
+        this.#onTimeout(subscriberOf(subscriber))
       })
     }
   }

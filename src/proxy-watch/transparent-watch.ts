@@ -26,6 +26,7 @@ const MAX_ATTEMPTS = 3
 /** The watches for the implicit upstreams of one service's sidecars. */
 export class ImplicitUpstreamsWatch implements WatchHandle {
   readonly #factory: WatchFactory
+  readonly #setFactory: WatchFactory
   readonly #service: string
   readonly #index: WatchRef<CallIndex>
   readonly #subscription: WatchHandle
@@ -35,7 +36,9 @@ export class ImplicitUpstreamsWatch implements WatchHandle {
   #isCallableOutdated = false
   #set: SharedBuildRef<UpstreamSetArgs, UpstreamSet> | undefined
 
-  constructor(factory: WatchFactory, service: string) {
+  /** @param setFactory - hears of changes within the selected set, whereas `factory` hears of those of the selection */
+  constructor(factory: WatchFactory, service: string, setFactory: WatchFactory) {
+    this.#setFactory = setFactory
     this.#factory = factory
     this.#service = service
     this.#spec = factory.stateWatch()
@@ -48,12 +51,17 @@ export class ImplicitUpstreamsWatch implements WatchHandle {
     })
   }
 
+  /** The set that get() selected last, if it needs no build. */
+  get current(): UpstreamSet | undefined {
+    return this.#set?.current
+  }
+
   /** @param context - the same object while it is unchanged */
   async get(context: UpstreamContext): Promise<UpstreamSet> {
     for (let attempt = 1; ; attempt++) {
       const spec = this.#select(context)
       const before = this.#set
-      const ref = before?.key === spec.key ? before : new SharedBuildRef(this.#factory, spec)
+      const ref = before?.key === spec.key ? before : new SharedBuildRef(this.#setFactory, spec)
       this.#set = ref
       try {
         const set = ref.current ?? (await ref.get())

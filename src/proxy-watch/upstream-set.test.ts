@@ -20,7 +20,13 @@ import {
   ServiceParentRef,
 } from '#codec'
 import { configEntrySourceForReads } from '#endpoints'
-import { allowedDestinationPredicate, decodeEntryValue, POD_MANAGED_BY_META_VALUE, type SidecarConfig } from '#mesh'
+import {
+  allowedDestinationPredicate,
+  decodeEntryValue,
+  POD_MANAGED_BY_META_VALUE,
+  type ProxyConfig,
+  type SidecarConfig,
+} from '#mesh'
 import { StoredRoots, type WriteTx } from '#state'
 import { eventually } from '../../test/support/eventually.ts'
 import { assignVirtualIps, federation } from '../endpoints/testing/datacenters-fixture.ts'
@@ -94,8 +100,35 @@ async function mesh(t: TestContext, generation = '0.2') {
       putSidecar(tx, service)
     }
   })
-  return { state: dc1.state, remote: all.of('dc2').state, write, configOf, wokenBy }
+  return { state: dc1.state, remote: all.of('dc2').state, proxies, write, configOf, wokenBy }
 }
+
+test('new endpoints skip the rebuild, unless intentions or the token change with them', async (t) => {
+  const { proxies, write, configOf } = await mesh(t)
+  const offered: SidecarConfig[] = []
+  const onClusters = (config: ProxyConfig) => config.Kind === 'connect-proxy' && offered.push(config) > 0
+  const client = { signal: t.signal, token: tokenOf('a_web'), isEnvoy: true, onClusters }
+  const configs = proxies.follow({ id: 'a_web' }, client, () => 60_000)
+  const moveDb = async (Port: number, also?: (tx: WriteTx) => unknown) => {
+    await write((tx) => [putSidecar(tx, 'b_db', { Port }), also?.(tx)])
+    // The first proxy that asks builds the set.
+    await configOf('a_api')
+  }
+  const first = await configs.next()
+  const second = configs.next()
+  for (const port of [1, 2]) {
+    await moveDb(port)
+    await eventually('the endpoints are offered', () => offered.some((each) => portsOf(each).includes(port)))
+  }
+  assert.equal(proxies.subscribers().find(({ id }) => id === 'a_web')?.proxyConfig, offered[1])
+
+  await moveDb(3, (tx) => putIntentions(tx, 'a_web', { b_job: 'deny' }))
+  assert.notEqual((await second).value?.structure, first.value?.structure)
+  const refused = assert.rejects(configs.next(), /ACL not found/)
+  await moveDb(4, (tx) => tx.deleteAclToken(tokenOf('a_web')))
+  await refused
+  assert.equal(offered.length, 2)
+})
 
 test('services with different tokens share one set, which outlives the first token', async (t) => {
   const { write, configOf } = await mesh(t)

@@ -105,13 +105,14 @@ async function addServices(fleet: Fleet, first: number, count: number): Promise<
 /** @param perProxy - the stages that may run for each proxy, and how often */
 async function assertNoGrowth(t: TestContext, fleet: Fleet, grow: () => Promise<void>, perProxy: Counts = {}) {
   const small = await countAll(fleet, 0)
-  assert.ok(small.get('a pod changes its readiness')?.['sidecar'], 'the server counts recomputations')
+  assert.ok(small.get('a pod changes its readiness')?.['cluster'], 'the server counts recomputations')
   await grow()
   const grown = [...(await countAll(fleet, 1))].flatMap(([change, counts]) => {
     const before = small.get(change) ?? {}
+    const allowed: Counts = change === 'a pod changes its readiness' ? {} : perProxy
     t.diagnostic(`${change}: ${JSON.stringify(before)}, then ${JSON.stringify(counts)}`)
     return Object.entries(counts)
-      .filter(([stage, count]) => count > (before[stage] ?? 0) + TOLERANCE + GROWTH * (perProxy[stage] ?? 0))
+      .filter(([stage, count]) => count > (before[stage] ?? 0) + TOLERANCE + GROWTH * (allowed[stage] ?? 0))
       .map(([stage, count]) => `${change}: "${stage}" ran ${count} times instead of ${before[stage] ?? 0}`)
   })
   assert.deepEqual(grown, [])
