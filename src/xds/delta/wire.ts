@@ -84,6 +84,44 @@ function readFields(bytes: Uint8Array, fields: Fields): void {
   }
 }
 
+/** The length of this server's nonces. */
+export const NONCE_BYTES = 8
+
+/** Encodes a type URL and the start of a nonce, which have other field numbers in requests than in responses. */
+const headOfNonce = (typeUrl: string, urlField: number, nonceField: number): Uint8Array =>
+  new BinaryWriter()
+    .tag(urlField, WireType.LengthDelimited)
+    .string(typeUrl)
+    .tag(nonceField, WireType.LengthDelimited)
+    .uint32(NONCE_BYTES)
+    .finish()
+const ACK_HEADS = Array.from(KIND_OF_URL, ([typeUrl, kind]) => ({ kind, typeUrl, head: headOfNonce(typeUrl, 2, 6) }))
+const TRAILER_HEADS = new Map(Array.from(KIND_OF_URL, ([typeUrl, kind]) => [kind, headOfNonce(typeUrl, 4, 5)]))
+const NO_VERSIONS: DeltaRequest['initialVersions'] = Object.freeze(Object.create(null))
+
+/** Recognizes a request with only a type URL and a nonce. Each change of endpoints gets such ACKs from every caller. */
+function decodePlainAck(bytes: Uint8Array): DecodedDeltaRequest | undefined {
+  for (const { kind, typeUrl, head } of ACK_HEADS) {
+    if (bytes.length !== head.length + NONCE_BYTES) continue
+    let at = 0
+    while (at < head.length && bytes[at] === head[at]) at++
+    if (at < head.length) continue
+    let responseNonce = ''
+    while (at < bytes.length) responseNonce += String.fromCharCode(bytes[at++]!)
+    return {
+      kind,
+      typeUrl,
+      node: undefined,
+      unsubscribe: [],
+      responseNonce,
+      errorDetail: undefined,
+      subscribe: [],
+      initialVersions: NO_VERSIONS,
+    }
+  }
+  return undefined
+}
+
 /**
  * Decodes a DeltaDiscoveryRequest.
  *
@@ -94,6 +132,8 @@ export function decodeDeltaRequest(
   bytes: Uint8Array,
   tableFor?: (kind: ResourceKind) => ResourceTable | undefined,
 ): DecodedDeltaRequest {
+  const ack = decodePlainAck(bytes)
+  if (ack) return ack
   let node: Uint8Array | undefined
   let typeUrl = ''
   let responseNonce = ''
@@ -284,6 +324,8 @@ export function encodeDeltaResource(
 
 /** Encodes a response around resources that are already encoded, without copying them. */
 export function deltaResponseParts({ kind, nonce, resources, removed }: DeltaResponse): readonly Uint8Array[] {
+  const head = removed.length === 0 && nonce.length === NONCE_BYTES && TRAILER_HEADS.get(kind)
+  if (head) return [...resources.map(({ bytes }) => bytes), head, Buffer.from(nonce, 'latin1')]
   writer.tag(4, WireType.LengthDelimited).string(typeUrlOf(RESOURCE_KINDS[kind].message))
   writer.tag(5, WireType.LengthDelimited).string(nonce)
   for (const name of removed) writer.tag(6, WireType.LengthDelimited).string(name)
