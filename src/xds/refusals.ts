@@ -3,7 +3,7 @@
  * checks maintain a set in the pod's rules: one cluster leases addresses, and another ends their leases early.
  * See docs/decisions/0039-transparency.md.
  */
-import { REFUSALS, SOCKET_MARKS } from '#base'
+import { REFUSALS, SOCKET_MARKS, WeakValueMap } from '#base'
 import { type AddressPort, type ProxyConfig, unavailableAddresses, withVirtualIpv6 } from '#mesh'
 import { inlineEndpoints } from './resources/cluster.ts'
 import { isDualStack } from './resources/dual-stack.ts'
@@ -40,10 +40,17 @@ export function withRefusalClusters({ Kind }: ProxyConfig, resources: ProxyResou
 
 const keyOf = ({ Address, Port }: AddressPort) => `${Address} ${Port}`
 
+const assignments = new WeakValueMap<LoadAssignment>()
+
+/** All callers of a Service refuse the same addresses. They get the same object, which is then encoded only once. */
 const assignmentOf = (name: string, addresses: readonly AddressPort[]): LoadAssignment =>
-  inlineEndpoints(
-    name,
-    addresses.map(({ Address, Port }) => ({ address: buildEnvoyAddress({ Address, Port: Port || REFUSALS.anyPort }) })),
+  assignments.get(`${name} ${addresses.map(keyOf)}`, () =>
+    inlineEndpoints(
+      name,
+      addresses.map(({ Address, Port }) => ({
+        address: buildEnvoyAddress({ Address, Port: Port || REFUSALS.anyPort }),
+      })),
+    ),
   )
 
 /** The refused addresses of one xDS stream. An address that only an earlier stream knew waits for its lease to end. */
