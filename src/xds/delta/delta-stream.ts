@@ -23,9 +23,18 @@ import type { NackIsolationProbe, ResourceCodec } from './isolation.ts'
 import { childrenToResend } from './resent-children.ts'
 import { isListenerOrRouteKind, VALIDATION_PROBE_LISTENER_NAME } from './resource-parts.ts'
 import { type InFlightResponse, Subscription, TRAFFIC_KINDS } from './subscription.ts'
-import type { DeltaRequest, DeltaResponse, EncodedResource, EncodedResources, Nack } from './types.ts'
+import type {
+  DeltaRequest,
+  DeltaResponse,
+  EncodedResource,
+  EncodedResources,
+  Nack,
+  ResourceFallbackPolicy,
+} from './types.ts'
+import { NONCE_BYTES } from './wire.ts'
 
 const SEND_ORDER: readonly ResourceKind[] = ['secrets', 'clusters', 'endpoints', ...TRAFFIC_KINDS]
+const UNAFFECTED_BY_ENDPOINTS = SEND_ORDER.filter((kind) => kind !== 'clusters' && kind !== 'endpoints')
 /** The resource types that other resources reference, in removal order. */
 const REMOVAL_ORDER: readonly ResourceKind[] = ['endpoints', 'clusters', 'secrets']
 
@@ -70,6 +79,25 @@ function clustersOfIntentions(all: EncodedResources): ReadonlySet<string> {
   // Only metadata names these, but an entry cluster fails every call without its own.
   for (const name of [...names]) names.add(connectorName(name))
   return names
+}
+
+/**
+ * A cluster's outlier detection depends on how many of its endpoints are healthy, so the two often change together.
+ * Returns the names that then warm. Undefined if a cluster comes without its endpoints, or may have to wait.
+ */
+function warmingTogether(
+  clusters: readonly EncodedResource[],
+  endpoints: readonly EncodedResource[],
+): InFlightResponse['fresh'] | undefined {
+  const fresh = new Map<string, boolean>()
+  let totalBytes = 0
+  for (const { name, children, clusters: members, bytes } of clusters) {
+    totalBytes += bytes.length
+    if (totalBytes > LARGE_RESPONSE_BYTES || members.length > 0 || children.length !== 1) return undefined
+    if (children[0] !== name || !endpoints.some((each) => each.name === name)) return undefined
+    fresh.set(name, true)
+  }
+  return fresh
 }
 
 /** The state of one stream. */
@@ -117,6 +145,58 @@ export class DeltaStream {
     this.#resources = resources
     this.#policy = policy
     this.#fallbacks.update({ resources, substitutes, policy, codec }, this.#subscriptions)
+  }
+
+  /**
+   * A shortcut for update() and next() after a change of endpoints, whose responses wait for nothing. The last next() must
+   * have left the stream settled and without NACKs, and only these shortcuts may have run since.
+   *
+   * @returns the responses to send; undefined if the shortcut does not apply, and nothing was changed
+   */
+  replaceEndpoints(
+    resources: EncodedResources,
+    policy: ResourceFallbackPolicy,
+    nowMs: number,
+  ): readonly DeltaResponse[] | undefined {
+    const before = this.#resources
+    const cds = this.#subscriptions.get('clusters')
+    const eds = this.#subscriptions.get('endpoints')
+    if (!before || !cds || !eds || policy.pending !== this.#policy.pending) return undefined
+    if (UNAFFECTED_BY_ENDPOINTS.some((kind) => resources[kind] !== before[kind])) return undefined
+    const clusters = cds.replacementsIn(resources.clusters)
+    const endpoints = eds.replacementsIn(resources.endpoints)
+    if (!clusters || !endpoints || endpoints.some(({ name }) => policy.pending.has(name))) return undefined
+    const fresh = warmingTogether(clusters, endpoints)
+    if (!fresh) return undefined
+    const responses: DeltaResponse[] = []
+    const send = (kind: ResourceKind, changed: readonly EncodedResource[]) => {
+      if (changed.length === 0) return undefined
+      const response = this.#response(kind, changed, [])
+      responses.push(response)
+      return { response, sentMs: nowMs, fresh }
+    }
+    cds.replace(resources.clusters, send('clusters', clusters))
+    eds.replace(resources.endpoints, send('endpoints', endpoints))
+    this.#resources = resources
+    this.#policy = policy
+    this.#fallbacks.replace(resources, policy)
+    return responses
+  }
+
+  /**
+   * A shortcut for request() and next() after replaceEndpoints().
+   *
+   * @returns true if the request only ACKs one of its responses. Otherwise nothing was changed
+   */
+  ackEndpoints(kind: ResourceKind, request: Omit<DeltaRequest, 'kind'>): boolean {
+    const { responseNonce, errorDetail, subscribe, unsubscribe } = request
+    if (errorDetail !== undefined || subscribe.length + unsubscribe.length > 0) return false
+    return this.#subscriptions.get(kind)?.settled(responseNonce) !== undefined
+  }
+
+  /** Whether a CDS or EDS response has not been ACKed. */
+  get awaitsClusterAck(): boolean {
+    return this.#isInFlight(['clusters', 'endpoints'])
   }
 
   #retainRemoved(
@@ -320,7 +400,7 @@ export class DeltaStream {
 
   /** Whether Envoy has ACKed all desired listeners, and nothing is on its way. Call this method after next(). */
   get isSettled(): boolean {
-    const isBusy = this.#isHolding || this.#isInFlight(['clusters', 'endpoints'])
+    const isBusy = this.#isHolding || this.awaitsClusterAck
     return !isBusy && this.hasAckedTrust && this.#subscriptions.get('listeners')?.rejections.size === 0
   }
 
@@ -498,9 +578,13 @@ export class DeltaStream {
     trial?: NackIsolationProbe,
   ): DeltaResponse {
     if (!trial) this.#expectChildren(kind, subscription, resources)
-    const response = { kind, nonce: (++this.#sent).toString(16).padStart(8, '0'), resources, removed }
+    const response = this.#response(kind, resources, removed)
     subscription.send(response, this.#nowMs, trial)
     return response
+  }
+
+  #response(kind: ResourceKind, resources: readonly EncodedResource[], removed: readonly string[]): DeltaResponse {
+    return { kind, nonce: (++this.#sent).toString(16).padStart(NONCE_BYTES, '0'), resources, removed }
   }
 
   /** Marks the EDS or RDS resources that Envoy needs to warm these clusters or listeners, so that they are sent again. */
@@ -596,7 +680,7 @@ export class DeltaStream {
   /** Whether any cluster can be warming. If not, a listener's thousands of references need no check. */
   #mayBeWarming(): boolean {
     const clusters = this.#subscriptions.get('clusters')
-    return clusters !== undefined && (!clusters.isCurrent || this.#isInFlight(['clusters', 'endpoints']))
+    return clusters !== undefined && (!clusters.isCurrent || this.awaitsClusterAck)
   }
 
   /** Whether a cluster has not been sent yet, or was sent and is still within its warming timeout. */

@@ -82,6 +82,11 @@ export class NackFallbacks {
     }
   }
 
+  /** Like update(), for a stream without NACKs. */
+  replace(resources: EncodedResources, policy: ResourceFallbackPolicy): void {
+    this.#desired = { resources, substitutes: undefined, policy, codec: this.#desired?.codec }
+  }
+
   get isolates(): boolean {
     return this.#isolated.size > 0
   }

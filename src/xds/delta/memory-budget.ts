@@ -174,10 +174,10 @@ export class StreamMemoryTracker {
   /**
    * Accounts for a processed request.
    *
-   * @param bytes - the total client input that the stream retains
+   * @param bytes - the total client input that the stream retains, if it may have changed
    * @throws GrpcError
    */
-  onProcessed(bytes: number): void {
+  onProcessed(bytes = this.#keptBytes): void {
     this.#incomingBytes = 0
     this.#keptBytes = bytes
     this.#hold()

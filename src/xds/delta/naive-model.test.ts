@@ -115,6 +115,51 @@ test('the stream sends what a naive one sends', (context) => {
   for (const [at, seed] of seeds.entries()) assert.deepEqual([seed, actual[at]], [seed, play(seed)])
 })
 
+test('the shortcuts for endpoints send what update() and next() send, whatever follows them', () => {
+  let shortcuts = 0
+  const playEndpoints = (seed: number, usesShortcuts: boolean) => {
+    const random = seededRandom(seed)
+    const stream = new DeltaStream()
+    const log: string[] = []
+    const waiting: DeltaResponse[] = []
+    let desired = byKind((kind) => new Map(NAMES.map((name) => [name, resource(kind, name, 0)])))
+    let isSteady = false
+    for (const kind of KINDS) stream.request(request(kind, { subscribe: isWildcard(kind) ? [] : NAMES }))
+    stream.update(desired)
+    for (let step = 3; step < 150; step++) {
+      let responses: readonly DeltaResponse[] | undefined
+      if (waiting.length > 0 && random.int(5) > 0) {
+        const { kind, nonce } = waiting.splice(random.int(waiting.length), 1)[0]!
+        const ack = request(kind, { responseNonce: nonce, errorDetail: random.int(60) === 0 ? 'bad' : undefined })
+        if (isSteady && stream.ackEndpoints(kind, ack)) responses = []
+        else stream.request(ack)
+      } else {
+        const name = NAMES[random.int(NAMES.length)]!
+        for (const [kind, tenths] of [
+          ['endpoints', 8],
+          ['clusters', 4],
+          ['routes', 2],
+        ] as const) {
+          if (random.int(10) < tenths)
+            desired = { ...desired, [kind]: new Map(desired[kind]).set(name, resource(kind, name, step)) }
+        }
+        responses = isSteady ? stream.replaceEndpoints(desired, FAIL_CLOSED_POLICY, step) : undefined
+        if (responses) shortcuts++
+        else stream.update(desired)
+      }
+      if (!responses) {
+        responses = stream.next(step)
+        isSteady = usesShortcuts && stream.isSettled && !stream.hasNacks
+      }
+      waiting.push(...responses)
+      log.push(JSON.stringify([responses, stream.isSettled, stream.nacks]))
+    }
+    return log
+  }
+  for (let seed = 1; seed <= 30; seed++) assert.deepEqual(playEndpoints(seed, true), playEndpoints(seed, false))
+  assert.ok(shortcuts > 100)
+})
+
 test('layered tables, their differences and table-relative maps agree with plain maps', () => {
   const random = seededRandom(1)
   const names = Array.from({ length: 48 }, (_, at) => `n${at}`)
@@ -133,6 +178,11 @@ test('layered tables, their differences and table-relative maps agree with plain
     }
     const present = names.filter((name) => flat.get(name)).sort()
     assert.deepEqual([table.size, [...table.keys()].sort()], [present.length, present])
+    if (table instanceof LayeredTable) {
+      const [from, moved] = [table, table.withBase(bases[step % bases.length]!)]
+      const differing = names.filter((name) => from.get(name)?.version !== moved.get(name)?.version)
+      assert.deepEqual([moved.size, changedNames(from, moved).toSorted()], [[...moved].length, differing.sort()])
+    }
     const changed = changedNames(before, table)
     const expected = names.filter((name) => before.get(name)?.version !== flat.get(name)?.version)
     assert.deepEqual(changed.toSorted(), expected.sort())

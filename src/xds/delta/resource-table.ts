@@ -13,18 +13,29 @@ export type ResourceOverrides = ReadonlyMap<string, EncodedResource | undefined>
 /** A table without resources. */
 export const EMPTY_TABLE: ResourceTable = new Map()
 
+function sizeOf(base: ResourceTable, overrides: ResourceOverrides): number {
+  let { size } = base
+  for (const [name, resource] of overrides) size += Number(resource !== undefined) - Number(base.has(name))
+  return size
+}
+
 /** A view of `base` with some overrides. It copies neither, and `base` may be layered itself. */
 export class LayeredTable implements ResourceTable {
   readonly base: ResourceTable
   readonly overrides: ResourceOverrides
   readonly size: number
 
-  constructor(base: ResourceTable, overrides: ResourceOverrides) {
+  constructor(base: ResourceTable, overrides: ResourceOverrides, size = sizeOf(base, overrides)) {
     this.base = base
     this.overrides = overrides
-    let { size } = base
-    for (const [name, resource] of overrides) size += Number(resource !== undefined) - Number(base.has(name))
     this.size = size
+  }
+
+  /** Returns a view of another base with the same overrides. It costs in proportion to the difference of the bases. */
+  withBase(base: ResourceTable): LayeredTable {
+    if (base === this.base) return this
+    const hidesChange = changedNames(this.base, base).some((name) => this.overrides.has(name))
+    return new LayeredTable(base, this.overrides, hidesChange ? undefined : this.size + base.size - this.base.size)
   }
 
   get(name: string): EncodedResource | undefined {
@@ -75,6 +86,9 @@ const differences = new WeakMap<ResourceOverrides, WeakMap<ResourceOverrides, re
 export function changedNames(before: ResourceTable, after: ResourceTable): readonly string[] {
   if (before === after) return []
   if (before.size === 0) return [...after.keys()]
+  if (!(before instanceof LayeredTable || after instanceof LayeredTable)) return changesInLayer(before, after)
+  if (before instanceof LayeredTable && after instanceof LayeredTable && before.overrides === after.overrides)
+    return changedNames(before.base, after.base).filter((name) => !after.overrides.has(name))
   const suspects = [...new Set(changesInLayers(before, after))]
   return suspects.filter((name) => before.get(name)?.version !== after.get(name)?.version)
 }

@@ -11,11 +11,13 @@ import { AuditLog } from '#endpoints'
 import { decodeEntryValue, normalizeAndHashEntry } from '#mesh'
 import { GRPC_STATUS, type GrpcCall, GrpcError } from '#net'
 import { StoredRoots } from '#state'
+import { eventually } from '../../../test/support/eventually.ts'
 import { federation } from '../../endpoints/testing/datacenters-fixture.ts'
 import { proxyWatcherFor, registerSidecar } from '../../proxy-watch/testing/watcher-fixture.ts'
 import { ConnectedProxies } from '../connected-proxies.ts'
 import { DELTA_ADS_METHOD_PATH } from '../on-demand.ts'
 import { CONNECTION_REVOCATION_LISTENER } from '../revocation/health-checks.ts'
+import { DeltaStream } from './delta-stream.ts'
 import { ResourceEncoder } from './encoder.ts'
 import { serveDeltaXds } from './serve-delta.ts'
 
@@ -113,6 +115,63 @@ test('denied connections are closed even if the stream broke right after the new
     if (closes) break
   }
   assert.ok(isClosed)
+})
+
+test('a proxy is behind from a change of endpoints until its ACK, and a NACK is reported', async (context) => {
+  const datacenters = await federation(['dc1'], { clock })
+  const dc1 = datacenters.of('dc1')
+  const { proxies: proxyConfigs } = proxyWatcherFor(dc1)
+  const messages = new PassThrough({ objectMode: true })
+  const sent = new PassThrough({ objectMode: true })
+  await registerSidecar(dc1, 'db')
+  await registerSidecar(dc1, 'web', { upstreams: ['db'] })
+  await dc1.state.write((tx) => tx.putCaRoots(StoredRoots.of({ ClusterID: 'one' })))
+  const proxies = new ConnectedProxies({ clock, metrics: new Metrics() })
+  const shortcut = context.mock.method(DeltaStream.prototype, 'replaceEndpoints')
+  const served = serveDeltaXds(
+    { proxyConfigs, proxies, encoder: ResourceEncoder.load, clock, log: silentLogger },
+    {
+      path: DELTA_ADS_METHOD_PATH,
+      message: Buffer.alloc(0),
+      messages,
+      metadata: () => '',
+      signal: context.signal,
+      remote: { address: '127.0.0.1', port: 1 },
+      sendParts: async (parts) => sent.write(Buffer.concat(parts)),
+    },
+  ).next()
+  context.after(async () => {
+    messages.end()
+    await served
+    proxyConfigs.close()
+    await datacenters.close()
+  })
+  const responses = sent[Symbol.asyncIterator]()
+  const nextAck = async () => {
+    const { value } = await responses.next()
+    return message([2, fieldsOf(value, 4)[0]!], [6, fieldsOf(value, 5)[0]!])
+  }
+  const type = (name: string) => [2, `type.googleapis.com/envoy.config.${name}`] as const
+  for (const request of [
+    message([1, message([1, 'web-sidecar-proxy'])], type('cluster.v3.Cluster')),
+    message(type('endpoint.v3.ClusterLoadAssignment'), [3, 'db.default.dc1.internal.one.consul']),
+    message(type('listener.v3.Listener')),
+    message(type('route.v3.RouteConfiguration'), [3, CONNECTION_REVOCATION_LISTENER]),
+  ]) {
+    messages.write(request)
+    messages.write(await nextAck())
+  }
+  const proxy = proxies.list()[0]!
+  for (const port of [1, 2, 3]) {
+    await eventually('the proxy is current', () => proxy.progress.behindSinceMs === undefined)
+    await registerSidecar(dc1, 'db', { port })
+    assert.ok(proxy.progress.acknowledgedIndex < dc1.state.index)
+    const ack = await nextAck()
+    assert.ok(proxy.progress.awaitsAck)
+    messages.write(port < 3 ? ack : Buffer.concat([ack, message([7, message([2, 'bad'])])]))
+  }
+  await eventually('the NACK is reported', () => proxy.refusingSinceMs !== undefined)
+  assert.equal(shortcut.mock.calls.filter(({ result }) => result?.length).length, 3)
 })
 
 test('the audit log names the token of a stream that gets a private key, also after its deletion', async (context) => {

@@ -84,6 +84,8 @@ export interface DeltaXdsDependencies extends Pick<LaneBudgetDependencies, 'reac
   readonly log: Logger
 }
 
+type SendParts = NonNullable<GrpcCall['sendParts']>
+
 /** State shared by all streams of a server, created with the first stream. */
 interface SharedState {
   readonly budgets: XdsMemoryBudgets
@@ -259,6 +261,10 @@ class DeltaSession {
   #changed = Promise.withResolvers<void>()
   /** Whether next() must wait for a change before it can send anything. */
   #waits = false
+  /** Whether next() found everything ACKed, and nothing has happened since but #sendEndpoints() and its ACKs. */
+  #isSteady = false
+  /** The write of #sendEndpoints(), until it has succeeded. */
+  #writing: Promise<boolean> | undefined
   readonly #pacer = new ResponsePacer(this.#stream, (bytes) =>
     sharedOf(this.#dependencies).sends.request(this.#memory.client, bytes, () => this.wake()),
   )
@@ -284,6 +290,7 @@ class DeltaSession {
 
   /** Makes next() re-evaluate what can be sent. */
   wake(): void {
+    this.#isSteady = false
     this.#changed.resolve()
   }
 
@@ -299,7 +306,13 @@ class DeltaSession {
   }
 
   /** Processes one request from Envoy. Throws GrpcError if the stream exceeds its memory budget. */
-  handleRequest({ kind, typeUrl, ...request }: DecodedDeltaRequest): void {
+  handleRequest(decoded: DecodedDeltaRequest): void {
+    if (this.#isSteady && decoded.kind && this.#stream.ackEndpoints(decoded.kind, decoded)) {
+      this.#memory.onProcessed()
+      if (!this.#stream.awaitsClusterAck) this.#recordSteady()
+      return
+    }
+    const { kind, typeUrl, ...request } = decoded
     const { log } = this.#dependencies
     const versions = kind === 'listeners' && this.#envoy.retainsChains && this.#stream.listenerVersions
     const nack = kind && this.#stream.request({ kind, ...request })
@@ -329,7 +342,7 @@ class DeltaSession {
       this.#revocation.resumeFrom(request.initialVersions[CONNECTION_REVOCATION_LISTENER])
       if (this.#catchUp()) this.#rerender?.()
     }
-    this.#changed.resolve()
+    this.wake()
   }
 
   /**
@@ -457,6 +470,8 @@ class DeltaSession {
     const registrationToken = this.#name.digest === undefined ? undefined : call.relay?.origin.Registration?.Token
     const encoder = await this.#dependencies.encoder()
     let known: ProxyConfigSnapshot | undefined
+    const rerender = () => known && this.#update(known.proxyConfig, encoder)
+    const onClusters = (config: ProxyConfig) => this.#sendEndpoints(config, call, signal)
     const attempt = async () => {
       try {
         for await (const snapshot of proxyConfigs.follow(
@@ -467,6 +482,7 @@ class DeltaSession {
             registrationToken,
             remoteAddress,
             admit,
+            onClusters,
             isEnvoy: true,
             hasLanes: this.#envoy.lanes,
             progress: this.#progress,
@@ -474,14 +490,19 @@ class DeltaSession {
           () => CONFIG_WAIT_MS,
         )) {
           if (signal.aborted) return 'done'
+          if (snapshot.structure === known?.structure && onClusters(snapshot.proxyConfig)) {
+            known = snapshot
+            continue
+          }
           if (snapshot !== known) {
+            this.#isSteady = false
             this.#update(snapshot.proxyConfig, encoder)
-            this.#rerender = () => this.#update(snapshot.proxyConfig, encoder)
+            this.#rerender = rerender
             known = snapshot
             admission?.started(call)
           }
           this.#progress.sent()
-          this.#changed.resolve()
+          this.wake()
         }
       } catch (error) {
         admission?.started(call)
@@ -505,12 +526,49 @@ class DeltaSession {
   }
 
   /**
+   * Takes a config that differs from the last one only in its clusters, and sends its endpoints without examining the
+   * rest of the stream. Returns false if the config needs an ordinary update.
+   */
+  #sendEndpoints(built: ProxyConfig, { sendParts }: GrpcCall, signal: AbortSignal): boolean {
+    if (!this.#isSteady || !this.#renderer || this.#writing || !sendParts) return false
+    const config = this.#listenerNames?.applyTo(built) ?? built
+    const policy = buildResourceFallbackPolicy(config)
+    const resources = this.#renderer.renderClusters(config)
+    const responses = resources && this.#stream.replaceEndpoints(resources, policy, this.#dependencies.clock.nowMs())
+    if (!responses) return false
+    this.#config = config
+    this.#desired = resources
+    this.#progress.sent()
+    if (responses.length === 0) {
+      this.#recordSteady()
+      return true
+    }
+    this.#writing = this.#write(responses, sendParts, signal)
+    // sendNext() ends the stream after a failure.
+    const onWritten = (result: unknown) => {
+      if (result === true) this.#writing = undefined
+      else this.wake()
+    }
+    this.#writing.then(onWritten, onWritten)
+    return true
+  }
+
+  #recordSteady(): void {
+    if (this.#config) this.#presence.update(this.#config, 'all', this.#problems.length > 0)
+  }
+
+  /**
    * Waits for the next responses, and writes them. A loop in the caller would retain them during the following wait.
    *
    * @returns false if the call has ended
    */
-  async sendNext(send: NonNullable<GrpcCall['sendParts']>, signal: AbortSignal): Promise<boolean> {
+  async sendNext(send: SendParts, signal: AbortSignal): Promise<boolean> {
     const responses = await this.next(signal)
+    if (this.#writing && !(await this.#writing)) return false
+    return this.#write(responses, send, signal)
+  }
+
+  async #write(responses: readonly DeltaResponse[], send: SendParts, signal: AbortSignal): Promise<boolean> {
     const { desired } = this.#stream
     for (const response of responses) {
       const isUrgent = () => this.#stream.desired !== desired && this.#stream.hasStaleIntentions
@@ -527,6 +585,10 @@ class DeltaSession {
       this.#changed = Promise.withResolvers()
       if (signal.aborted) return []
     }
+    // A stalled write must still see that intentions are unsent.
+    if (this.#writing && !(await this.#writing)) return []
+    // Set first, because the steps below can call wake().
+    this.#isSteady = true
     const { clock } = this.#dependencies
     const nowMs = clock.nowMs()
     sharedOf(this.#dependencies).references.remember(this.#stream)
@@ -539,16 +601,19 @@ class DeltaSession {
     for (const fault of this.#stream.takeFaults()) this.#warn(fault)
     this.#scheduleResend()
     this.#recordTrust()
-    this.#recordAcks()
+    const isAcked = this.#recordAcks()
     this.#waits = responses.length > 0 || !this.#stepRevocation()
+    this.#isSteady &&= isAcked && this.#waits && !this.#fallbackRenderer && !this.#stream.hasNacks
     return responses
   }
 
-  #recordAcks(): void {
-    if (!this.#config) return
+  /** Returns whether Envoy has ACKed everything. */
+  #recordAcks(): boolean {
+    if (!this.#config) return false
     const isSettled = () => this.#stream.isSettled && this.#stream.hasEnforcingChildren()
     const acked = !this.#pacer.hasAckedTrust ? 'nothing' : isSettled() ? 'all' : 'trust'
     this.#presence.update(this.#config, acked, this.#problems.length > 0 || this.#stream.hasNacks)
+    return acked === 'all'
   }
 
   #warnIfUnsupported(): void {

@@ -20,6 +20,8 @@ const always = () => true
 const versionOf = ({ version }: EncodedResource) => version
 const itself = (resource: EncodedResource) => resource
 
+const NO_NAMES: readonly string[] = []
+
 /** The resource types that route to clusters and can enforce intentions. */
 export const TRAFFIC_KINDS: readonly ResourceKind[] = ['listeners', 'extensionConfigs', 'routes']
 
@@ -36,7 +38,7 @@ export interface InFlightResponse {
   readonly response: DeltaResponse
   readonly sentMs: number
   /** For each cluster or EDS resource in this response, whether Envoy cannot use it, in any version, until its ACK. */
-  readonly fresh: TableRelativeMap<boolean>
+  readonly fresh: Pick<TableRelativeMap<boolean>, 'get' | 'has'>
   readonly trial?: NackIsolationProbe
 }
 
@@ -110,9 +112,37 @@ export class Subscription {
   rebase(table: ResourceTable): readonly string[] {
     if (table === this.#table) return []
     const changed = changedNames(this.#table, table)
+    this.#moveTo(table, changed)
+    return changed
+  }
+
+  /**
+   * Returns the resources to which a table gives new versions. Undefined unless that is all that Envoy would lack: it has
+   * ACKed the whole desired table, and no resource is added or removed.
+   */
+  replacementsIn(table: ResourceTable): readonly EncodedResource[] | undefined {
+    if (this.inFlight.length + this.initial.size > 0 || !this.isCurrent) return undefined
+    if (!(this.isWildcard || this.names.matchesTable) || table.size !== this.#table.size) return undefined
+    const resources: EncodedResource[] = []
+    for (const name of changedNames(this.#table, table)) {
+      const resource = table.get(name)
+      if (!resource) return undefined
+      resources.push(resource)
+    }
+    return resources
+  }
+
+  /** Like rebase() and send() for the resources from replacementsIn(), but stores no exceptions in between. */
+  replace(table: ResourceTable, sent: InFlightResponse | undefined): void {
+    this.#moveTo(table, NO_NAMES)
+    if (!sent) return
+    this.hasResponded = true
+    this.inFlight.push(sent)
+  }
+
+  #moveTo(table: ResourceTable, changed: readonly string[]): void {
     this.#table = table
     for (const map of [this.names, this.known, this.awaited, this.#accepted, this.initial]) map.rebase(table, changed)
-    return changed
   }
 
   /**

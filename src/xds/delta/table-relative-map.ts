@@ -96,9 +96,10 @@ export class TableRelativeMap<V extends NonNullable<unknown>> {
 
   /** Moves to another table without changing the map's content. `changed` lists the differences between the tables. */
   rebase(table: ResourceTable, changed: readonly string[]): void {
-    const values = this.#includesTable ? changed.map((name) => this.get(name)) : []
+    const values = this.#includesTable && changed.length > 0 ? changed.map((name) => this.get(name)) : undefined
     this.#table = table
-    for (const [at, value] of values.entries()) this.#store(changed[at]!, value, this.#implied(changed[at]!))
+    if (values)
+      for (const [at, value] of values.entries()) this.#store(changed[at]!, value, this.#implied(changed[at]!))
     this.#rebalance()
   }
 

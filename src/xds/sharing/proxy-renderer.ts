@@ -38,6 +38,9 @@ export interface RenderedConfig {
   readonly problems: readonly Nack[]
 }
 
+const relayered = (before: ResourceTable | undefined, shared: ResourceTable, own: ResourceTable): ResourceTable =>
+  before instanceof LayeredTable && before.overrides === own ? before.withBase(shared) : new LayeredTable(shared, own)
+
 /** Renders for one stream. It retains bytes and the last config, but no rendered resource. */
 export class ProxyRenderer {
   readonly #options: RendererOptions
@@ -94,6 +97,27 @@ export class ProxyRenderer {
     return { resources: this.#resources, problems: own.problems }
   }
 
+  /**
+   * A shortcut for render(), for a sidecar's config that differs from the last one only in `Clusters`. Returns undefined
+   * if that changes more than CDS and EDS resources.
+   */
+  renderClusters(config: ProxyConfig): EncodedResources | undefined {
+    const before = this.#outbound
+    const isValid = this.#isOwnValid && this.#isHistoryValid && config.Kind === 'connect-proxy'
+    if (!isValid || !before || !this.#view || !this.#own || !this.#resources) return undefined
+    const outbound = this.#view.tablesOf(config, before.listeners, this.#dependencies.stream)
+    if (outbound.clusters.structure !== before.clusters.structure) return undefined
+    const { clusters, endpoints } = this.#withRefusals(config, this.#own.resources)
+    this.#resources = {
+      ...this.#resources,
+      clusters: relayered(this.#resources.clusters, outbound.clusters.clusters, clusters),
+      endpoints: relayered(this.#resources.endpoints, outbound.clusters.endpoints, endpoints),
+    }
+    this.#config = config
+    this.#outbound = outbound
+    return this.#resources
+  }
+
   #viewOf(config: CallerConfig, change: Change): OutboundView {
     if (change === 'clusters' && this.#view) return this.#view
     const { encoder, metrics } = this.#dependencies
@@ -144,11 +168,7 @@ export class ProxyRenderer {
   /** The bottom layer has only shared resources, even if there are none (delta/reference-tables.ts). */
   #layered(outbound: OutboundTables | undefined, own: EncodedResources): EncodedResources {
     const { clusters, listeners } = outbound ?? {}
-    const layer = (kind: ResourceKind, shared = EMPTY_TABLE): ResourceTable => {
-      const before = this.#resources?.[kind]
-      const isSame = before instanceof LayeredTable && before.base === shared && before.overrides === own[kind]
-      return isSame ? before : new LayeredTable(shared, own[kind])
-    }
+    const layer = (kind: ResourceKind, shared = EMPTY_TABLE) => relayered(this.#resources?.[kind], shared, own[kind])
     return {
       secrets: layer('secrets', clusters?.secrets),
       clusters: layer('clusters', clusters?.clusters),

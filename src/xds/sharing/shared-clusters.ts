@@ -2,6 +2,7 @@
  * The outbound clusters and endpoints of all proxies that have the same settings. Each upstream cluster is rendered
  * once, and each list of clusters is assembled once. An endpoint change repeats only these two steps.
  */
+import { isDeepStrictEqual } from 'node:util'
 import { countRecomputation, ObjectIdentityMemo } from '#base'
 import type { ResolvedCluster } from '#mesh'
 import type { ResourceTable } from '../delta/resource-table.ts'
@@ -29,6 +30,8 @@ import {
 export interface ClusterTables extends Readonly<Record<'secrets' | 'clusters' | 'endpoints', ResourceTable>> {
   readonly handovers: readonly SharedHandover[]
   readonly forListeners: ClusterFacts
+  /** The same object for successive tables that differ only in `clusters` and `endpoints`. */
+  readonly structure: object
 }
 
 /** The facts about clusters that the outbound listeners depend on. */
@@ -116,12 +119,13 @@ export class SharedClusters {
       destinations: destinationsToDrain(this.#settings.IssuerPolicy, Clusters),
       usedExtensions: handovers.flatMap(({ usedExtensions }) => usedExtensions),
     }
-    return {
-      secrets: tableOf(parts, 'secrets', last?.secrets),
-      clusters: tableOf(parts, 'clusters', last?.clusters),
-      endpoints: tableOf(parts, 'endpoints', last?.endpoints),
-      handovers,
-      forListeners: { ...facts, key: keyOf(facts) },
-    }
+    const secrets = tableOf(parts, 'secrets', last?.secrets)
+    const clusters = tableOf(parts, 'clusters', last?.clusters)
+    const endpoints = tableOf(parts, 'endpoints', last?.endpoints)
+    const isSame =
+      secrets === last?.secrets &&
+      isDeepStrictEqual([handovers, facts.destinations], [last.handovers, last.forListeners.destinations])
+    if (isSame) return { ...last, clusters, endpoints }
+    return { secrets, clusters, endpoints, handovers, forListeners: { ...facts, key: keyOf(facts) }, structure: {} }
   }
 }
