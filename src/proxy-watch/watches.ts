@@ -256,10 +256,12 @@ async function* changedResults<T>(query: BlockingQueryFn<T>, clock: Clock, signa
 
 /** A set of watches of one type, keyed by name. */
 export class WatchMap<P extends WatchHandle> implements WatchHandle {
-  readonly #watches = new Map<string, P>()
+  /** Created on first use: each sidecar has several of these sets, and most stay empty. */
+  #watches: Map<string, P> | undefined
 
   /** Returns the watch with this name, creating it if necessary. */
   of(name: string, make: () => P): P {
+    this.#watches ??= new Map()
     const part = this.#watches.get(name) ?? make()
     this.#watches.set(name, part)
     return part
@@ -267,6 +269,7 @@ export class WatchMap<P extends WatchHandle> implements WatchHandle {
 
   /** Stops and removes all watches except the named ones. */
   keepOnly(names: Iterable<string>): void {
+    if (!this.#watches) return
     const kept = new Set(names)
     for (const [name, part] of this.#watches) {
       if (kept.has(name)) continue

@@ -214,7 +214,7 @@ export class DeltaStream {
     for (const name of pending === this.#policy.pending ? changed : [...changed, ...pending]) {
       const resource = before.get(name)
       if (!resource || isThere(name) || this.#policy.pending.has(name)) continue
-      if (known.has(name) || names.has(name)) leaving.set(name, resource)
+      if (known.has(name) || names.has(name)) subscription.addLeaving(name, resource)
     }
   }
 

@@ -22,6 +22,12 @@ const itself = (resource: EncodedResource) => resource
 
 const NO_NAMES: readonly string[] = []
 
+/** A map that is nearly always empty, and is therefore created by the first withEntry(). */
+type RareEntries<V> = ReadonlyMap<string, V> & { delete(name: string): boolean }
+const NO_ENTRIES: RareEntries<never> = new Map<string, never>()
+const withEntry = <V>(map: RareEntries<V>, name: string, value: V): RareEntries<V> =>
+  (map.size > 0 && map instanceof Map ? map : new Map<string, V>()).set(name, value)
+
 /** The resource types that route to clusters and can enforce intentions. */
 export const TRAFFIC_KINDS: readonly ResourceKind[] = ['listeners', 'extensionConfigs', 'routes']
 
@@ -57,8 +63,8 @@ export class Subscription {
    * The last sent version of each resource that Envoy may still be using, although the resource is now removed or its
    * endpoints are pending.
    */
-  readonly leaving = new Map<string, EncodedResource>()
-  readonly rejections = new Map<string, readonly NackedVersion[]>()
+  leaving: RareEntries<EncodedResource> = NO_ENTRIES
+  rejections: RareEntries<readonly NackedVersion[]> = NO_ENTRIES
   /**
    * Names from a NACKed response, for bisection. Each group is sent in its own response until the invalid resource is
    * isolated.
@@ -314,13 +320,17 @@ export class Subscription {
     const { name, version } = first
     const before = this.rejections.get(name) ?? []
     const rest = before.filter((each) => each.version !== version)
-    this.rejections.set(name, [...rest, { version, reason, isDue: false }])
+    this.rejections = withEntry(this.rejections, name, [...rest, { version, reason, isDue: false }])
     return rest.length === before.length ? first : undefined
+  }
+
+  addLeaving(name: string, resource: EncodedResource): void {
+    this.leaving = withEntry(this.leaving, name, resource)
   }
 
   keepRejections(name: string, isKept: (version: string) => boolean): void {
     const kept = this.rejections.get(name)?.filter(({ version }) => isKept(version))
-    if (kept?.length) this.rejections.set(name, kept)
+    if (kept?.length) this.rejections = withEntry(this.rejections, name, kept)
     else this.rejections.delete(name)
   }
 
