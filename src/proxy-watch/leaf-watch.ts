@@ -2,15 +2,26 @@
  * Watches the leaf certificates of the services that a proxy represents.
  */
 import type { ProxyLeafCertificate } from '#mesh'
+import type { LeafCertSource } from './dependencies.ts'
 import type { WatchFactory } from './watch-factory.ts'
-import { type QueryWatch, WatchMap } from './watches.ts'
+import { type BlockingQueryFn, type QueryWatch, WatchMap } from './watches.ts'
 
 /** How long to wait for the first leaf certificate before failing the request, so that the proxy retries. */
 const FIRST_LEAF_WAIT_MS = 10_000
 /** Wait time of the blocking query for a renewed leaf. */
 const NEXT_LEAF_WAIT_MS = 300_000
 
-/** The leaf certificate watches of one proxy. */
+/** The query outlives the proxy that needed it first, so it must not refer to that proxy. */
+const leafQuery =
+  (leafs: LeafCertSource, service: string): BlockingQueryFn<ProxyLeafCertificate> =>
+  async (minIndex, signal) => {
+    const waitMs = minIndex === 0 ? FIRST_LEAF_WAIT_MS : NEXT_LEAF_WAIT_MS
+    const { certificate, index } = await leafs.get(service, { minIndex, waitMs, signal })
+    const { CertPEM, PrivateKeyPEM, ValidBefore } = certificate
+    return { value: { CertPEM, PrivateKeyPEM, ValidBefore }, index }
+  }
+
+/** The leaf certificate watches of one proxy, whose token must have `service:write` on each service. */
 export class LeafCertWatch {
   readonly #factory: WatchFactory
   /** The leaf certificate watches, keyed by service name. */
@@ -41,14 +52,7 @@ export class LeafCertWatch {
 
   #watchOf(service: string): QueryWatch<ProxyLeafCertificate> {
     const { leafs } = this.#factory.dependencies
-    return this.#leafs.of(service, () =>
-      this.#factory.watchQuery('leaf', async (minIndex, signal) => {
-        const waitMs = minIndex === 0 ? FIRST_LEAF_WAIT_MS : NEXT_LEAF_WAIT_MS
-        const { certificate, index } = await leafs.get(service, { minIndex, waitMs, signal })
-        const { CertPEM, PrivateKeyPEM, ValidBefore } = certificate
-        return { value: { CertPEM, PrivateKeyPEM, ValidBefore }, index }
-      }),
-    )
+    return this.#leafs.of(service, () => this.#factory.serverQuery(`leaf ${service}`, leafQuery(leafs, service)))
   }
 
   /** Stops all watches. */

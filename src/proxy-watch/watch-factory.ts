@@ -337,6 +337,12 @@ export class WatchFactory {
     return this.#watch(what, query, this.#owner.onChange)
   }
 
+  /** Like watchQuery(), but shared between all proxies under `key`. The caller must check the proxy's permissions. */
+  serverQuery<T>(key: string, query: BlockingQueryFn<T>): QueryWatch<T> {
+    const make = (notifyAll: () => void) => this.#watch(key, query, notifyAll)
+    return new SharedQueryRef(this.#pools.queries.use(key, this.#owner.onChange, make))
+  }
+
   #watch<T>(what: string, query: BlockingQueryFn<T>, onChange: () => void): QueryWatch<T> {
     const { clock, random, log } = this.dependencies
     const onFailure = (error: unknown) =>
