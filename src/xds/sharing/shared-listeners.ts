@@ -8,6 +8,7 @@ import { type ListenerContext, type OutboundPart, renderListenerPart, withChainH
 import type { OutboundSettings, UpstreamSet } from '../resources/sidecar-parts.ts'
 import { StageMemo } from '../resources/stage-memo.ts'
 import { acceptedListenerNames } from '../stability/chain-aliases.ts'
+import { versionSuffixOf } from '../stability/chain-history.ts'
 import type { ListenerVersions } from '../stability/retained-chains.ts'
 import { encodePart, keyOf, type SharedHandover, type SharingDependencies, tableOf } from './encoded-part.ts'
 import type { ClusterFacts } from './shared-clusters.ts'
@@ -18,7 +19,7 @@ const MAX_HISTORIES = 256
 /** The listeners of one upstream set, without retained filter chains. */
 export interface SetListeners {
   readonly part: OutboundPart
-  /** By the listener versions that an Envoy has. The client chooses these, so only an exact match may share a result. */
+  /** By the chain histories that an Envoy has. The client chooses these, so only an exact match may share a result. */
   readonly byHistory: WeakValueMap<ListenerTables>
   /** By the resulting versions, because most histories lead to the same resources. */
   readonly byResult: WeakValueMap<ListenerTables>
@@ -60,9 +61,10 @@ export class SharedListeners {
   tablesOf(source: SetListeners, accepted: ListenerVersions): ListenerTables {
     const { resources } = source.part
     const { encoder, metrics } = this.#dependencies
+    // Without the content hash, which differs between Envoys that have the same chains and other pod IPs.
     const history = resources.listeners
       .map(acceptedListenerNames(accepted))
-      .map((name) => [name, accepted.get(name) ?? ''] as const)
+      .map((name) => [name, versionSuffixOf(accepted.get(name))] as const)
     const tables = source.byHistory.get(keyOf(history), () => {
       countRecomputation(metrics, 'listener_table')
       const context = { ...this.#context, listenerVersions: new Map(history) }
