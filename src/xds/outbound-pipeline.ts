@@ -26,7 +26,7 @@ import {
   withGatewayMetadata,
   withMeshGatewayListener,
 } from './resources/outbound/remote-instances.ts'
-import { transparentProxyClusters } from './resources/outbound/transparent.ts'
+import { type PodsTarget, podsCluster, transparentProxyClusters } from './resources/outbound/transparent.ts'
 import { outboundListenerResources } from './resources/render.ts'
 import type { RenderContext } from './resources/render-context.ts'
 import {
@@ -176,9 +176,21 @@ const TRANSPARENT_CLUSTER_STAGES: readonly Stage<ClusterSettings & UpstreamSet, 
   ...FINAL_CLUSTER_STAGES,
 ]
 
-/** Renders the clusters that no discovery chain has: those for passthrough, pod IPs and external destinations. */
+/** Renders the clusters that no discovery chain has: those for passthrough and external destinations. */
 export const renderTransparentPart = (config: ClusterSettings & UpstreamSet, context: OutboundContext): OutboundPart =>
   renderPart(TRANSPARENT_CLUSTER_STAGES, config, context)
+
+type PodsConfig = ClusterSettings & { readonly pods: PodsTarget }
+
+const PODS_CLUSTER_STAGES: readonly Stage<PodsConfig, RenderContext>[] = [
+  (config, none) => ({ ...none, clusters: [podsCluster(config, config.pods)] }),
+  withHopSettings,
+  ...FINAL_CLUSTER_STAGES,
+]
+
+/** Renders the cluster for the pod IPs of one service's port. */
+export const renderPodsPart = (config: PodsConfig, context: OutboundContext): OutboundPart =>
+  renderPart(PODS_CLUSTER_STAGES, config, context)
 
 type GatewayConfig = ClusterSettings & Pick<SidecarConfig, 'Clusters'>
 
@@ -262,7 +274,8 @@ export function renderOutboundParts(
   })
   const used = clusters.flatMap(({ handover }) => handover.usedExtensions)
   const listeners = withChainHistory(all, renderListenerPart(all, context, used), { ...context, listenerVersions })
-  return [renderGatewayPart(all, context), ...clusters, renderTransparentPart(all, context), listeners]
+  const ofPods = all.Transparent.Pods.map((pods) => renderPodsPart({ ...all, pods }, context))
+  return [renderGatewayPart(all, context), ...clusters, renderTransparentPart(all, context), ...ofPods, listeners]
 }
 
 /** Adds the filter chains that the outbound listeners must retain for an Envoy. */

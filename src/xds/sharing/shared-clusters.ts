@@ -3,7 +3,7 @@
  * once, and each list of clusters is assembled once. An endpoint change repeats only these two steps.
  */
 import { isDeepStrictEqual } from 'node:util'
-import { countRecomputation, ObjectIdentityMemo } from '#base'
+import { countRecomputation, ObjectIdentityMemo, WeakValueMap } from '#base'
 import type { ResolvedCluster } from '#mesh'
 import type { ResourceTable } from '../delta/resource-table.ts'
 import {
@@ -11,9 +11,11 @@ import {
   type OutboundContext,
   renderClusterPart,
   renderGatewayPart,
+  renderPodsPart,
   renderTransparentPart,
 } from '../outbound-pipeline.ts'
 import { upstreamsOverriding } from '../resources/escape-hatches.ts'
+import type { PodsTarget } from '../resources/outbound/transparent.ts'
 import type { ClusterDestinations, ClusterSettings, ClusterUse, UpstreamSet } from '../resources/sidecar-parts.ts'
 import { destinationsToDrain } from '../revocation/upstream-drain.ts'
 import {
@@ -47,7 +49,7 @@ type ClusterRenderer = (cluster: ResolvedCluster) => EncodedPart
 
 interface SetClusters {
   readonly renderers: ReadonlyMap<string, ClusterRenderer>
-  readonly transparent: EncodedPart
+  readonly transparent: readonly EncodedPart[]
   readonly tables: ObjectIdentityMemo<ClusterTables>
   last?: ClusterTables
 }
@@ -62,6 +64,7 @@ export class SharedClusters {
   readonly #dependencies: SharingDependencies
   readonly #sets = new ObjectIdentityMemo<SetClusters>()
   readonly #renderers = new ObjectIdentityMemo<ClusterRenderer>()
+  readonly #pods = new WeakValueMap<EncodedPart>()
 
   constructor(settings: ClusterSettings, context: OutboundContext, dependencies: SharingDependencies) {
     this.#settings = settings
@@ -91,9 +94,19 @@ export class SharedClusters {
     const transparent = renderTransparentPart({ ...this.#settings, ...set }, this.#context)
     return {
       renderers,
-      transparent: encodePart(transparent, this.#dependencies.encoder),
+      transparent: [
+        encodePart(transparent, this.#dependencies.encoder),
+        ...set.Transparent.Pods.map((each) => this.#podsPart(each)),
+      ],
       tables: new ObjectIdentityMemo(),
     }
+  }
+
+  #podsPart({ Service, PortName, SidecarPort }: PodsTarget): EncodedPart {
+    const pods = { Service, PortName, SidecarPort }
+    return this.#pods.get(JSON.stringify(pods), () =>
+      encodePart(renderPodsPart({ ...this.#settings, pods }, this.#context), this.#dependencies.encoder),
+    )
   }
 
   #newRenderer(use: ClusterUse, overriding: UpstreamSet['Upstreams']): ClusterRenderer {
@@ -112,7 +125,7 @@ export class SharedClusters {
     const parts = [
       encodePart(renderGatewayPart({ ...this.#settings, Clusters }, this.#context), encoder),
       ...Clusters.map((cluster) => renderers.get(cluster.Name)?.(cluster)).filter((part) => part !== undefined),
-      transparent,
+      ...transparent,
     ]
     const handovers = joinedHandovers(parts)
     const facts = {

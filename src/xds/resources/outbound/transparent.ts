@@ -16,7 +16,7 @@ import { buildCluster } from '../cluster.ts'
 import { isDualStack } from '../dual-stack.ts'
 import { CLOSE_CONNECTION_FILTER, tcpProxyFilter } from '../http-manager.ts'
 import type { Cluster, FilterChain, Listener } from '../kinds.ts'
-import type { ClusterSettings, OutboundConfig, UpstreamSet } from '../sidecar-parts.ts'
+import type { ClusterSettings, OutboundConfig, OutboundSettings, UpstreamSet } from '../sidecar-parts.ts'
 import { upstreamMtlsSocket } from '../tls/tls.ts'
 import {
   buildEnvoyAddress,
@@ -172,15 +172,14 @@ function upstreamChains(
   return [whole, { name: cluster, filters, addresses: InstanceAddresses, addressPorts: [] }]
 }
 
-/** Returns the clusters that only redirected connections use. */
+/** Returns the clusters that only redirected connections use, except those for pod IPs. */
 export function transparentProxyClusters(proxyConfig: ClusterSettings & UpstreamSet): Cluster[] {
-  const { Port, MeshOnly, Upstreams, Pods } = proxyConfig.Transparent
+  const { Port, MeshOnly, Upstreams } = proxyConfig.Transparent
   if (Port === 0) return []
   const direct = Upstreams.filter(({ InstanceAddresses }) => InstanceAddresses.length > 0)
   return [
     ...(MeshOnly ? [] : [buildCluster('passthrough', { name: PASSTHROUGH_CLUSTER, ...ORIGINAL_DST })]),
     ...direct.map(({ Upstream: { Name } }) => instancesCluster(proxyConfig, Name)),
-    ...Pods.map((each) => podsCluster(proxyConfig, each)),
     ...externalDestinationClusters(proxyConfig),
   ]
 }
@@ -203,20 +202,23 @@ function instancesCluster(
   })
 }
 
+/** A port of a service's pods, without their addresses. */
+export type PodsTarget = Pick<DirectlyDialedPods, 'Service' | 'PortName' | 'SidecarPort'>
+
 /**
  * Returns the name of the cluster for dialing a service's pods directly. The name does not depend on individual pods,
  * so the cluster and its filter chain stay unchanged while pods come and go.
  */
 function podsClusterName(
-  { TrustDomain, Datacenter }: OutboundConfig,
-  { Service, PortName, SidecarPort }: DirectlyDialedPods,
+  { TrustDomain, Datacenter }: OutboundSettings,
+  { Service, PortName, SidecarPort }: PodsTarget,
 ): string {
   const sni = serviceSni(TrustDomain, { service: Service, subset: '', datacenter: Datacenter })
   return `${PODS_CLUSTER_PREFIX}${SidecarPort}${PortName && `_port_${PortName}`}~${sni}`
 }
 
 /** Connects to the sidecar of the pod that the application dialed. The SNI selects the application's port. */
-function podsCluster(proxyConfig: ClusterSettings & UpstreamSet, pods: DirectlyDialedPods): Cluster {
+export function podsCluster(proxyConfig: ClusterSettings, pods: PodsTarget): Cluster {
   const { TrustDomain, Datacenter: datacenter, TLS } = proxyConfig
   const { Service: service, PortName: port, SidecarPort } = pods
   const sni = sniForEndpointSelector(TrustDomain, { service, datacenter, subset: '', host: '', port })
