@@ -31,6 +31,8 @@ type Dependencies = Pick<ProxyWatchDependencies, 'state' | 'clock' | 'log' | 'me
 export class AddressTable implements WatchHandle {
   /** The destinations that the sidecars of denied callers close. */
   guarded: readonly GuardedAddress[] = []
+  /** Counts the changes of `guarded`, and of the services that accept plaintext, which may exceed its limit. */
+  guardedChanges = 0
   size = sizeClassOf(0, 0)
   /** The number of pods. One that several Services select counts once for each. */
   #podCount = 0
@@ -124,10 +126,12 @@ export class AddressTable implements WatchHandle {
     const size = reuseIfEqual(this.size, sizeClassOf(this.#services.size, this.#podCount))
     if (size !== this.size) topics.add(ADDRESS_TOPICS.size)
     this.size = size
-    if (topics.delete(ADDRESS_TOPICS.guarded) || size.listsStrictServices || topics.has(ADDRESS_TOPICS.size)) {
+    const changesOpen = topics.delete(ADDRESS_TOPICS.guarded)
+    if (changesOpen || size.listsStrictServices || topics.has(ADDRESS_TOPICS.size)) {
       const candidates = size.listsStrictServices ? this.#services.values() : this.#open
       const guarded = reuseIfEqual(this.guarded, selectGuardedAddresses([...candidates], size, this.onLimit))
       if (guarded !== this.guarded) topics.add(ADDRESS_TOPICS.guarded)
+      if (changesOpen || guarded !== this.guarded) this.guardedChanges++
       this.guarded = guarded
     }
     for (const listener of new Set([...topics].flatMap((topic) => [...(this.#subscribers.get(topic) ?? [])])))

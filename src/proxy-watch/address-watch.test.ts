@@ -317,6 +317,32 @@ test("no caller waits for a headless Service's pod, even if its IP was another p
   assert.deepEqual(podDialersOf(dependencies).keys(), [])
 })
 
+test('in a large mesh, a new pod IP waits for a pause with defaults 0.4, unless its pod accepts plaintext', async (context) => {
+  const many: Change = (tx) => {
+    for (let at = 1; at <= 200; at++) pod(`api-${at}`, `10.2.0.${at}`)(tx)
+  }
+  /** Returns whether `web` knows a new pod after one batch, and a second later. */
+  async function knowsPod(generation: string, ...changes: readonly Change[]) {
+    const { state, dc1 } = await mesh(context, WEB, many, service('api', '10.96.0.1'), allow('api'), ...changes)
+    const clock = new ManualClock()
+    const { proxies } = proxyWatcherFor(dc1, clock, false, resolveDefaults(generation))
+    context.after(() => proxies.close())
+    const knowsAfter = async (ms: number) => {
+      clock.advance(ms)
+      const { proxyConfig } = await proxies.get({ id: 'web-1' }, watchOptions())
+      assert.ok(proxyConfig.Kind === 'connect-proxy')
+      return texts(proxyConfig.Transparent.Pods.flatMap(({ AddressPorts }) => AddressPorts)).includes('10.3.0.1:80')
+    }
+    await knowsAfter(0)
+    listenerBudgetOf({ state, clock }).track(2_000 * 2_000)
+    await state.write((tx) => void pod('api-a', '10.3.0.1')(tx))
+    return [await knowsAfter(ADDRESS_BATCH_MS), await knowsAfter(1_000)]
+  }
+  assert.deepEqual(await knowsPod('0.4'), [false, true])
+  assert.deepEqual(await knowsPod('0.4', permissive('api')), [true, true])
+  assert.deepEqual(await knowsPod('0.3'), [true, true])
+})
+
 test('the services that dial pod IPs are limited for each namespace, and expire', async (context) => {
   const clock = new ManualClock()
   const dialers = new PodDialers({ state: (await mesh(context)).state, clock, log: silentLogger })

@@ -7,7 +7,7 @@ import type { ServiceAddresses } from '#endpoints'
 import { ANY_NODE, type CallerAddresses } from '#mesh'
 import { ADDRESS_LIMITS, withinLimits } from './address-limits.ts'
 import { ADDRESS_TOPICS, AddressTable } from './address-table.ts'
-import { listenerBudgetOf, type Pace, PacedUpdate } from './listener-budget.ts'
+import { type ListenerBudget, listenerBudgetOf, type Pace, PacedUpdate } from './listener-budget.ts'
 import type { WatchFactory } from './watch-factory.ts'
 import { reuseIfEqual, type WatchHandle } from './watches.ts'
 
@@ -26,10 +26,10 @@ export class AddressSubscription implements WatchHandle {
     this.#update = new PacedUpdate(factory.dependencies.clock, pace, update)
   }
 
-  /** Replaces the topics. */
-  watch(topics: readonly string[]): void {
+  /** Replaces the topics. @param request - requests the update for a change */
+  watch(topics: readonly string[], request = (update: PacedUpdate) => update.request()): void {
     this.#unsubscribe()
-    this.#unsubscribe = this.table.subscribe(topics, () => this.#update.request())
+    this.#unsubscribe = this.table.subscribe(topics, () => request(this.#update))
   }
 
   end(): void {
@@ -45,17 +45,23 @@ export interface CallableServices {
   isDenied(service: string): boolean
 }
 
+const countOf = ({ pods, denied }: CallerAddresses): number =>
+  [...pods.values()].reduce((sum, { length }) => sum + length, denied.length)
+
 /** The addresses that concern the sidecars of one upstream set. */
 export class CallerAddressesWatch implements WatchHandle {
   readonly #factory: WatchFactory
   readonly #subscription: AddressSubscription
+  readonly #budget: ListenerBudget
   #last: { readonly services: CallableServices; readonly addresses: CallerAddresses } | undefined
+  /** The table's count at the time of `#last`. */
+  #guardedChanges = 0
   #hasEnded = false
 
   constructor(factory: WatchFactory, dialsPods: boolean) {
     this.#factory = factory
-    const budget = listenerBudgetOf(factory.dependencies, dialsPods)
-    this.#subscription = new AddressSubscription(factory, budget, () => this.#update())
+    this.#budget = listenerBudgetOf(factory.dependencies, dialsPods)
+    this.#subscription = new AddressSubscription(factory, this.#budget, () => this.#update())
   }
 
   /** Returns the same object until its content changes. */
@@ -84,15 +90,20 @@ export class CallerAddressesWatch implements WatchHandle {
       denied.some(({ Address }) => Address === ANY_NODE) ||
       called.some(({ Kubernetes }) => Kubernetes?.some(({ NodePorts }) => NodePorts?.length))
     const names = called.map(({ Service }) => Service)
-    if (!this.#hasEnded)
-      this.#subscription.watch([
-        ...names.map(foldCase),
-        ADDRESS_TOPICS.guarded,
-        ...(hasNodePorts ? [ADDRESS_TOPICS.nodes] : []),
-      ])
+    const topics = [...names.map(foldCase), ADDRESS_TOPICS.guarded, ...(hasNodePorts ? [ADDRESS_TOPICS.nodes] : [])]
+    if (!this.#hasEnded) this.#subscription.watch(topics, this.#request)
+    this.#guardedChanges = table.guardedChanges
     const found = { pods: this.#podsOf(names), denied, ...(hasNodePorts && { nodes: this.#nodes() }) }
     this.#last = { services, addresses: reuseIfEqual(this.#last?.addresses, found) }
     return this.#last.addresses
+  }
+
+  readonly #request = (update: PacedUpdate): void => {
+    const defers = this.#factory.here.defaults?.defersPodAddresses && this.#budget.isScarce
+    // A guarded address may accept plaintext, so a caller that lacks it would bypass mTLS instead of failing.
+    if (defers && this.#last && this.#guardedChanges === this.#subscription.table.guardedChanges)
+      update.requestAfterRollout(countOf(this.#last.addresses))
+    else update.request()
   }
 
   #update(): number {
@@ -100,7 +111,7 @@ export class CallerAddressesWatch implements WatchHandle {
     const now = before && this.#select(before.services)
     if (!now || now === before.addresses) return 0
     this.#factory.notify()
-    return [...now.pods.values()].reduce((sum, { length }) => sum + length, now.denied.length)
+    return countOf(now)
   }
 
   #podsOf(names: readonly string[]): CallerAddresses['pods'] {

@@ -44,3 +44,29 @@ test('a few sidecars that dial pod IPs wait two seconds, and thousands cost no m
   assert.deepEqual(updatesOf(all, { ...all, sidecars: 10, dialsPods: true }), [[0, 300], everyOther])
   assert.deepEqual(updatesOf({ ...all, dialsPods: true }), [[0, 300]])
 })
+
+test('a deferred update follows the last change by one pause, and endless churn by five minutes', () => {
+  const updatesAfter = (churnSeconds: number) => {
+    const clock = new ManualClock()
+    const seconds: number[] = []
+    const paced = new PacedUpdate(clock, new ListenerBudget(clock), () => {
+      seconds.push(clock.nowMs() / 1_000)
+      return 2_000
+    })
+    for (let second = 0; second < 600; second++) {
+      if (second <= churnSeconds) paced.requestAfterRollout(2_000)
+      clock.advance(1_000)
+    }
+    return seconds
+  }
+  assert.deepEqual([0, 60, 600].map(updatesAfter), [[15], [75], [300, 600]])
+})
+
+test('a budget is scarce while many large listeners are connected, unless their sidecars dial pod IPs', () => {
+  const budgets = [false, true].map((dialsPods) => new ListenerBudget(new ManualClock(), dialsPods))
+  const areScarce = () => budgets.map(({ isScarce }) => isScarce)
+  const tracked = budgets.map((each) => each.track(2_000 * 2_000))
+  assert.deepEqual(areScarce(), [true, false])
+  for (const each of tracked) each.end()
+  assert.deepEqual(areScarce(), [false, false])
+})

@@ -19,11 +19,31 @@ export class ListenerBudget {
   /** The longest pause between two updates while the budget is not spent. */
   readonly maxPauseMs: number
   readonly #clock: Clock
+  readonly #dialsPods: boolean
   #spentUntilMs = Number.NEGATIVE_INFINITY
+  #connectedChains = 0
 
   constructor(clock: Clock, dialsPods = false) {
     this.maxPauseMs = dialsPods ? MAX_DIALER_PAUSE_MS : MAX_PAUSE_MS
     this.#clock = clock
+    this.#dialsPods = dialsPods
+  }
+
+  /** Whether one update of all sidecars would spend the budget for more than a pause, and none of them dials pod IPs. */
+  get isScarce(): boolean {
+    return !this.#dialsPods && this.#connectedChains / FILTER_CHAINS_PER_MS > MAX_PAUSE_MS
+  }
+
+  /** Counts a connected sidecar's listener, until the handle ends. */
+  track(filterChains: number): WatchHandle {
+    let counted = filterChains
+    this.#connectedChains += counted
+    return {
+      end: () => {
+        this.#connectedChains -= counted
+        counted = 0
+      },
+    }
   }
 
   get isSpent(): boolean {
@@ -50,6 +70,8 @@ export const listenerBudgetOf = (
 ): ListenerBudget =>
   budgets.get([state, clock], () => [new ListenerBudget(clock), new ListenerBudget(clock, true)])[dialsPods ? 1 : 0]
 
+const fullPauseMsOf = (addresses: number): number => Math.min(addresses ** 2 / 200, MAX_PAUSE_MS)
+
 /** Runs an update at once, and further ones after a pause that grows with the listener and with the server's load. */
 export class PacedUpdate implements WatchHandle {
   readonly #clock: Clock
@@ -57,6 +79,9 @@ export class PacedUpdate implements WatchHandle {
   readonly #update: () => number
   #pause: Timer | undefined
   #isDue = false
+  /** Runs while an update waits for the end of a rollout. */
+  #quiet: Timer | undefined
+  #latestMs: number | undefined
 
   /** @param update - returns the number of addresses that each sidecar gets again */
   constructor(clock: Clock, budget: Pace, update: () => number) {
@@ -68,16 +93,32 @@ export class PacedUpdate implements WatchHandle {
   request(): void {
     this.#isDue = this.#pause !== undefined
     if (this.#isDue) return
+    this.#quiet?.cancel()
+    this.#latestMs = undefined
     const addresses = this.#update()
     if (addresses === 0) return
-    const fullPauseMs = Math.min(addresses ** 2 / 200, MAX_PAUSE_MS)
+    const fullPauseMs = fullPauseMsOf(addresses)
     const pauseMs = Math.min(fullPauseMs, this.#budget.maxPauseMs)
     // The longest wait is the same for both budgets, so the cost stays bounded even if every sidecar dials pod IPs.
     this.#wait(pauseMs, MAX_PAUSES * (fullPauseMs / pauseMs))
   }
 
+  /**
+   * Like request(), but also waits for a pause without changes, within the same limit. Otherwise the first pods of a
+   * rollout would spend a scarce budget, and the others would stay unknown for minutes.
+   *
+   * @param addresses - the number that each sidecar has
+   */
+  requestAfterRollout(addresses: number): void {
+    const [nowMs, pauseMs] = [this.#clock.nowMs(), fullPauseMsOf(addresses)]
+    this.#latestMs ??= nowMs + MAX_PAUSES * pauseMs
+    this.#quiet?.cancel()
+    this.#quiet = this.#clock.after(Math.max(0, Math.min(pauseMs, this.#latestMs - nowMs)), () => this.request())
+  }
+
   end(): void {
     this.#pause?.cancel()
+    this.#quiet?.cancel()
   }
 
   #wait(pauseMs: number, pauses: number): void {

@@ -44,7 +44,7 @@ import {
 import type { OnChange } from './shared-watches.ts'
 import { UpstreamWatch } from './upstream-watch.ts'
 import type { WatchFactory } from './watch-factory.ts'
-import { Memo, type StateWatch } from './watches.ts'
+import { Memo, type StateWatch, type WatchHandle } from './watches.ts'
 
 type SharedInputsRef = ReturnType<typeof acquireSharedSidecarInputs>
 
@@ -91,6 +91,7 @@ export class SidecarWatch {
   #additional: AdditionalServicesWatch | undefined
   #protocol: StateWatch<string> | undefined
   #listenerRules: TransparentProxyRules | undefined
+  #trackedListener: WatchHandle | undefined
 
   /** @param onSharedChange - called instead of the factory's callback for the inputs that sidecars share */
   constructor(factory: WatchFactory, onSharedChange: OnChange) {
@@ -192,13 +193,18 @@ export class SidecarWatch {
       this.#collector,
       this.#additional,
       this.#protocol,
+      this.#trackedListener,
     ])
       part?.end()
   }
 
   #chargeForListener(rules: TransparentProxyRules | undefined, dialsPods = false): void {
-    if (rules && this.#listenerRules && rules !== this.#listenerRules)
-      listenerBudgetOf(this.#factory.dependencies, dialsPods).charge(rules.Upstreams.length + rules.Pods.length)
+    if (rules === this.#listenerRules) return
+    const budget = listenerBudgetOf(this.#factory.dependencies, dialsPods)
+    const chains = rules ? rules.Upstreams.length + rules.Pods.length : 0
+    if (this.#listenerRules) budget.charge(chains)
+    this.#trackedListener?.end()
+    this.#trackedListener = budget.track(chains)
     this.#listenerRules = rules
   }
 

@@ -45,6 +45,7 @@ const SERVER_EFFECTS: readonly (readonly [keyof Defaults, string])[] = [
     'publishesAllGatewayAddresses',
     "other datacenters dial all addresses of the mesh gateways' Service, not only the first",
   ],
+  ['defersPodAddresses', 'in a large mesh, services that have not dialed a pod IP learn new pod IPs after a rollout'],
   ['untimedRequests', 'Envoy sidecars have no default request timeout, instead of 15 seconds'],
   [
     'meshAddresses',
