@@ -36,7 +36,6 @@ const BENCHMARKS: Readonly<Record<string, () => Promise<{ run(): Promise<readonl
   'cluster-status': async () => ({ run: (await import('./cluster.ts')).runStatus }),
   'cluster-large': async () => ({ run: (await import('./cluster.ts')).runLarge }),
   envoy: () => import('./envoy.ts'),
-  transparent: () => import('./transparent.ts'),
   traffic: () => import('./traffic.ts'),
   'traffic-scale': () => import('./traffic-scale.ts'),
   'sidecar-cost': () => import('./sidecar-cost.ts'),

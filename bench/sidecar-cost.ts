@@ -8,6 +8,7 @@
 import { readdirSync, readFileSync } from 'node:fs'
 import { IssuedCert } from '#codec'
 import { findFreePorts } from '#local'
+import { releasedProgram } from '../test/releases/released.ts'
 import { eventually } from '../test/support/eventually.ts'
 import { Fleet, type FleetOptions, numbers, serviceName } from '../test/support/fleet/fleet.ts'
 import { invite } from '../test/support/invited.ts'
@@ -49,23 +50,23 @@ async function withFleet<T>(options: FleetOptions, work: (fleet: Fleet) => Promi
   }
 }
 
-/** Measures the start of a sidecar that may call every Service. */
-export const startCost = (): Promise<BenchResult[]> =>
-  withFleet({}, async (fleet) => {
+const measureStart = (options: FleetOptions) =>
+  withFleet(options, async (fleet) => {
     await fleet.populate(UPSTREAMS, UPSTREAMS, 'all')
-    const measure = async (config: Record<string, unknown>) => {
-      const { program } = await startSidecar(fleet, [...fleet.pods][0]!, { config })
-      const cost = { cpuS: cpuUsOf([program]) / 1e6, mib: memoryOf(program.pid) / 2 ** 20 }
-      await program.stop()
-      return cost
-    }
-    const [short, all] = [await measure({}), await measure({ envoy_short_stats: false })]
-    const question = (what: string) => `An Envoy with ${UPSTREAMS} upstreams: ${what}, against one with all statistics`
-    return [
-      benchResult(question('CPU time until it is ready'), 's', short.cpuS, all.cpuS, { ratioAtMost: 0.25 }),
-      benchResult(question('anonymous memory'), 'MiB', short.mib, all.mib, { valueAtMost: 45 }),
-    ]
+    const { program } = await startSidecar(fleet, [...fleet.pods][0]!)
+    return { cpuS: cpuUsOf([program]) / 1e6, mib: memoryOf(program.pid) / 2 ** 20 }
   })
+
+/** Measures the start of a sidecar that may call every Service. The baseline has the server and defaults of 0.3.0. */
+export async function startCost(): Promise<BenchResult[]> {
+  const now = await measureStart({})
+  const released = await measureStart({ program: releasedProgram('65b1d807'), defaults: '0.3' })
+  const question = (what: string) => `An Envoy with ${UPSTREAMS} upstreams: ${what}, against 0.3.0`
+  return [
+    benchResult(question('CPU time until it is ready'), 's', now.cpuS, released.cpuS),
+    benchResult(question('anonymous memory'), 'MiB', now.mib, released.mib, { ratioAtMost: 0.75 }),
+  ]
+}
 
 async function meshPair(fleet: Fleet, protocol: Protocol, applicationPort: number): Promise<Pair> {
   const [port = 0] = await findFreePorts(1)
