@@ -8,7 +8,8 @@ import { OTHERS } from './grants.ts'
 export type CallerTable<T> = ReadonlyMap<string, ReadonlyMap<string, T | null>>
 
 function lookUpSource<T>(row: ReadonlyMap<string, T | null> | undefined, source: string): T | null {
-  return row?.get(matchingIntentionPatterns(source).find((each) => row.has(each)) ?? OTHERS) ?? null
+  if (!row?.size) return null
+  return row.get(matchingIntentionPatterns(source).find((each) => row.has(each)) ?? OTHERS) ?? null
 }
 
 /** Returns the value for a caller. */
@@ -34,7 +35,8 @@ export function buildCallerTable<T>(
     for (const source of sources.sort((a, b) => intentionWildcardRank(b) - intentionWildcardRank(a))) {
       const value = valueFor(datacenter, source)
       const inherited = lookUpSource(row, source)
-      if (value !== inherited && JSON.stringify(value) !== JSON.stringify(inherited)) row.set(source, value)
+      if (value === inherited) continue
+      if (inherited === null || JSON.stringify(value) !== JSON.stringify(inherited)) row.set(source, value)
     }
     return row
   }

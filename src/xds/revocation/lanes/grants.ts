@@ -111,7 +111,7 @@ const includes = ([, path, methods, conditions]: Clause, [, subpath, fewer, more
 
 /** Whether `now` certainly allows every request that `before` allowed. */
 export function coversGrant([, now]: Grant, [, before]: Grant): boolean {
-  if (JSON.stringify(now) === JSON.stringify(before)) return true
+  if (now[0] === EVERYTHING || JSON.stringify(now) === JSON.stringify(before)) return true
   /** For each new clause, the position of the old clause from which on its requests were already decided. */
   const decidedAt = now.map((clause) => before.findIndex((old) => includes(old, clause)))
   return before.every((old, position) => {

@@ -2,7 +2,14 @@
  * One lane: the callers that it admitted, whether new intentions revoke it, and the timing of its closing. Pure: time
  * is an argument.
  */
-import { intentionPatternCovers, isWildcardName, MINUTE_MS, matchingIntentionPatterns } from '#base'
+import {
+  DEFAULT_NAMESPACE,
+  foldCase,
+  intentionPatternCovers,
+  isWildcardName,
+  MINUTE_MS,
+  matchingIntentionPatterns,
+} from '#base'
 import type { KnownCallers } from '#mesh'
 import { isCallerRegistered } from '#proxy-watch'
 import type { Cluster } from '../../resources/kinds.ts'
@@ -59,7 +66,9 @@ export class Lane {
   record: LaneRecord
   /** The settings that the lane's cluster is built from; undefined if only an earlier server knew them. */
   template: Cluster | undefined
-  readonly #resumedVersion: string
+  #version: string
+  /** The record that `#version` encodes. */
+  #versioned: LaneRecord | undefined
   /** The lane's source and its wildcards, as far as the catalog has listed them. A caller need not be registered. */
   #listed: readonly string[] = []
   #abandoned: { untilMs?: number } | undefined
@@ -73,13 +82,17 @@ export class Lane {
     this.name = name
     this.serial = serial
     this.record = record
-    this.#resumedVersion = resumedVersion
+    this.#version = resumedVersion
     if (resumedVersion) this.#listed = matchingIntentionPatterns(record.source).filter(isWildcardName)
   }
 
   /** The cluster's xDS version. A cluster with unknown settings keeps its version, so that it is never sent. */
   get version(): string {
-    return this.template ? encodeLaneRecord(this.record) : this.#resumedVersion
+    if (this.template && this.#versioned !== this.record) {
+      this.#version = encodeLaneRecord(this.record)
+      this.#versioned = this.record
+    }
+    return this.#version
   }
 
   /** Whether the lane's health check must fail now. */
@@ -126,7 +139,11 @@ export class Lane {
     const covered = new Set<'here' | 'moved'>()
     const endsMigration = !isMigrating && this.record.aliases?.isMigrating === true
     let learnsAliases = isMigrating || endsMigration
-    const isInside = (source: string) => intentionPatternCovers(pattern, source)
+    // Each namespace's lane sees the sources of all others, and a prefix rules those out cheaply. Flat names have none.
+    const folded = foldCase(pattern)
+    const prefix = folded.startsWith(DEFAULT_NAMESPACE) ? '' : folded.slice(0, -1)
+    const isInside = (source: string) =>
+      source === pattern || (source.startsWith(prefix) && intentionPatternCovers(pattern, source))
     const admitted = buildCallerTable(
       own === OTHERS ? [OTHERS, ...grants.datacenters, ...before.keys(), ...routes.keys()] : [own],
       (datacenter) =>
@@ -157,7 +174,7 @@ export class Lane {
         return old
       },
     )
-    this.record = { ...this.record, admitted }
+    if (admitted !== before) this.record = { ...this.record, admitted }
     if (this.record.aliases || learnsAliases) {
       const catalog = learnsAliases ? known : undefined
       const { callers, lost } = reviewAliases(this.record, grants, catalog, names, isMigrating)
