@@ -37,7 +37,10 @@ export const LONG_TESTS = [
     'netns',
     'all-faults cluster-set dead-peers dns-redirection etcd-partition federation full-disk ipv6 moving operating proxy-balance server-handover systemd',
   ),
-  ...inFolder('releases', 'caller-datacenters mesh-identity new-tokens secondary service-records traffic way-back'),
+  ...inFolder(
+    'releases',
+    'caller-datacenters lanes-rollback mesh-identity new-tokens secondary service-records traffic way-back',
+  ),
   ...inFolder('takeover', 'envoy-beside-agent federation gateways-beside-agent hanse-agent interruptions story'),
   ...inFolder('takeover', 'hints listener-names way-back'),
   ...inFolder('servers', 'traffic-bad-reports'),

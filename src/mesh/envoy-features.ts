@@ -18,6 +18,8 @@ export interface EnvoyBuild {
    * intact. Other Envoys keep the listeners of 0.2, because changing them in a server upgrade would close connections.
    */
   readonly stableListeners?: boolean
+  /** Whether Envoy has the filters that hold health checks, and a bootstrap after 0.3.0, whose lanes must not change. */
+  readonly longPolls?: boolean
   /** The lowest version of Linux that Envoy may be running on, such as `6.8`. Unset for other and unknown systems. */
   readonly linux?: string
   /** Whether Envoy's pod or host has no IPv4 address. */
@@ -45,6 +47,8 @@ export function resolveEnvoyFeatures(build: EnvoyBuild) {
         : `Envoy ${version} is older than ${OLDEST_MINOR_VERSION.join('.')}, and may reject or ignore intentions and certificates`,
     /** A new deny closes only the denied caller's connections. A sidecar's escape hatches can still rule that out. */
     lanes: stableListeners && hasHashableString,
+    /** The health checks of lanes are long polls. */
+    longPollsLanes: stableListeners && hasHashableString && build.longPolls === true,
     /** A sidecar connects to its application from each caller's IP. Callers with mTLS need lanes for that. */
     preservesCallerIP: stableListeners && hasHashableString && podRules.includes('preserve-caller-ip'),
     /** Whether the version alone rules that out. */
@@ -116,6 +120,6 @@ export interface EnvoyProfile {
 export const ENVOY_PROFILES: readonly EnvoyProfile[] = [true, false].flatMap((stableListeners) =>
   ENVOY_VERSIONS.map((version) => ({
     name: `${version.split('.', 2).join('.')}${stableListeners ? '' : '-earlier-bootstrap'}`,
-    build: { version, tls: 'BoringSSL', reports: true, stableListeners },
+    build: { version, tls: 'BoringSSL', reports: true, stableListeners, longPolls: stableListeners },
   })),
 )

@@ -28,6 +28,7 @@ import {
   STREAM_PROTOCOLS,
   startStream,
 } from '../support/held-stream.ts'
+import { CHECK_STATS, checkStat, checksAreHeld } from '../support/lane-checks.ts'
 
 const LOOPBACK = '127.0.0.1'
 /** The promise is 2 s. The rest is for a busy machine. */
@@ -64,7 +65,7 @@ const start = (id: string) =>
     folder: bed.root,
     datacenter,
     id,
-    extraStats: ['cluster.lanes*', 'listener.*.downstream_cx_active'],
+    extraStats: ['cluster.lanes*', 'listener.*.downstream_cx_active', CHECK_STATS],
     flags: ['--file-flush-interval-msec', '200'],
   })
 const admin = async (envoy: Envoy, path: string) => String((await envoy.admin.request('GET', path)).body)
@@ -171,6 +172,24 @@ describe('while the server runs', { concurrency: true }, () => {
       )
     })
   }
+
+  test('the checks of idle lanes are held before and after a deny, which releases them at once', async (t) => {
+    await intend('idle', ...BOTH)
+    const target = await startSidecar('idle', 'tcp')
+    const [web, batch] = [await hold(target, 'web'), await hold(target, 'batch')]
+    await checksAreHeld(target.envoy, 4)
+    await intend('idle', allow('web'), deny('*'))
+    const deniedMs = performance.now()
+    await ends(batch)
+    t.diagnostic(`closed after ${Math.round(performance.now() - deniedMs)} ms`)
+    await checksAreHeld(target.envoy, 3)
+    await assertEchoes(web)
+    await intend('idle', deny('*'))
+    await ends(web)
+    assert.ok((await checkStat(target.envoy, 'downstream_rq_rx_reset')) > 0, 'Envoy has cancelled the queued calls')
+    assert.equal(await checkStat(target.envoy, 'lua.errors'), 0)
+    assert.equal(await admin(target.envoy, '/stats?filter=held_checks'), '')
+  })
 
   test('a terminating gateway ends only the denied streams, and still balances each request', async (t) => {
     const register = async (Node: string, protocol: Protocol) => {

@@ -37,6 +37,7 @@ const printed = ({ stdout }: { readonly stdout: string }): Printed => JSON.parse
 const HANSE_METADATA = {
   hanse_reports: 'true',
   hanse_stable_listeners: 'true',
+  hanse_long_polls: 'true',
   ...(process.platform === 'linux' && { hanse_linux: '3.0' }),
 }
 

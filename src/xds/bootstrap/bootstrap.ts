@@ -20,6 +20,7 @@ import {
   HOST_ADDRESSES_METADATA_KEY,
   IPV6_ONLY_METADATA_KEY,
   LINUX_METADATA_KEY,
+  LONG_POLLS_METADATA_KEY,
   STABLE_LISTENERS_METADATA_KEY,
 } from '../resources/render-context.ts'
 import { exactSans, hostSans } from '../resources/tls/tls.ts'
@@ -169,6 +170,7 @@ export function buildBootstrap(options: BootstrapOptions): Bootstrap {
         namespace: 'default',
         partition: 'default',
         [STABLE_LISTENERS_METADATA_KEY]: 'true',
+        [LONG_POLLS_METADATA_KEY]: 'true',
         ...(options.linux && { [LINUX_METADATA_KEY]: options.linux }),
         ...(options.ipv6Only && { [IPV6_ONLY_METADATA_KEY]: 'true' }),
         ...(addresses && { [HOST_ADDRESSES_METADATA_KEY]: addresses }),

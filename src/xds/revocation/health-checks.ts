@@ -10,7 +10,7 @@ import { hash } from 'node:crypto'
 import { type Message, packAny } from '../messages.ts'
 import { httpConnectionManager } from '../resources/http-manager.ts'
 import { servedInboundPorts } from '../resources/inbound/inbound-groups.ts'
-import type { Cluster, Listener, LoadAssignment, RouteConfiguration } from '../resources/kinds.ts'
+import type { Cluster, HttpFilter, Listener, LoadAssignment, RouteConfiguration } from '../resources/kinds.ts'
 import { buildEnvoyAddress, msToProtoDuration } from '../resources/values.ts'
 import type { EnforcingConfig } from './enforcing-config.ts'
 
@@ -68,7 +68,7 @@ function freePortOf(proxyConfig: EnforcingConfig): number {
 }
 
 /** Builds the loopback listener that responds to the health checks. */
-export const healthCheckListener = (config: EnforcingConfig): Listener => ({
+export const healthCheckListener = (config: EnforcingConfig, filters: readonly HttpFilter[] = []): Listener => ({
   name: CONNECTION_REVOCATION_LISTENER,
   address: socketOf(config),
   filter_chains: [
@@ -78,6 +78,7 @@ export const healthCheckListener = (config: EnforcingConfig): Listener => ({
           statPrefix: CONNECTION_REVOCATION_LISTENER,
           protocol: 'http',
           routes: CONNECTION_REVOCATION_LISTENER,
+          filters,
         }),
       ],
     },

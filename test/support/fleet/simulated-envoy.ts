@@ -19,6 +19,7 @@ const BUILD = Buffer.concat([
   ...['extension_filters.cel', 'http_grpc', 'tcp_grpc'].map((name) =>
     field(9, field(1, `envoy.access_loggers.${name}`)),
   ),
+  ...['lua', 'fault'].map((name) => field(9, field(1, `envoy.filters.http.${name}`))),
   ...Array.from({ length: 400 }, () => field(9, field(1, 'x'.repeat(120)))),
 ])
 

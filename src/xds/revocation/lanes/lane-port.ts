@@ -4,6 +4,7 @@
  * A lane connects to a sidecar's application directly, or through caller-ip.ts. A destination with load balancing, TLS
  * or health checks must remain one cluster, so its lanes join again in a second internal listener, the exit.
  */
+import type { EnvoyFeatures } from '#mesh'
 import { CALLER_IP_EXIT, callerIpCluster, connectorName, exitMetadata, portAtPodIP } from '../../caller-ip.ts'
 import { packAny } from '../../messages.ts'
 import { buildCluster, inlineEndpoints } from '../../resources/cluster.ts'
@@ -14,6 +15,7 @@ import { INTERNAL_BUFFERS, NO_TIMEOUTS } from '../../resources/values.ts'
 import type { EnforcingConfig } from '../enforcing-config.ts'
 import { PLAINTEXT_SOCKET, withRevocationCheck } from '../health-checks.ts'
 import { digest } from './grants.ts'
+import { withHeldCheck } from './held-checks.ts'
 
 /** An inbound port with lanes. */
 export interface LanePort {
@@ -38,7 +40,7 @@ export const LANE_STATS = 'lanes'
 /** Whether a listener selects lanes, and so decides which callers are admitted. */
 export const isLaneListener = ({ stat_prefix }: Listener): boolean => stat_prefix === LANE_STATS
 /**
- * Under a wildcard, most lanes are those of namespaces that never call, so their checks decide Envoy's idle CPU use.
+ * For lanes that poll. Under a wildcard, most are those of namespaces that never call, and decide the idle CPU use.
  * Recovery stays fast: a starting Envoy's first check fails, and only a healthy lane can be closed.
  */
 export const NAMESPACE_CHECK = { interval: '1s', no_traffic_healthy_interval: '1s', unhealthy_interval: '0.5s' }
@@ -107,8 +109,8 @@ export function lanePort(
   config: EnforcingConfig,
   service: string,
   destination: Cluster,
-  route?: Route,
-  preservesCallerIP = false,
+  route: Route | undefined,
+  { preservesCallerIP, longPollsLanes }: EnvoyFeatures,
 ): LanePort {
   const { name: cluster = '', load_assignment, transport_socket } = destination
   const isL7 = route !== undefined
@@ -133,7 +135,8 @@ export function lanePort(
   const podPort = isDirect && preservesCallerIP && portAtPodIP(destination)
   const connector = connectorName(name)
   const target = podPort ? asCaller(podPort, connector) : { ...connecting, metadata: FEW_STATISTICS }
-  const template = withRevocationCheck(config, { ...lane, ...INTERNAL_BUFFERS, ...target })
+  const polling = withRevocationCheck(config, { ...lane, ...INTERNAL_BUFFERS, ...target })
+  const template = longPollsLanes ? withHeldCheck(polling) : polling
   const port = { name, service, isL7, cluster, template, backend: digest([template, NAMESPACE_CHECK]) }
   if (!isDirect) return { ...port, entry, exit: exitOf(exitName, cluster, route) }
   // The entry takes the place of the application's cluster, with its limits, HTTP settings and statistics.

@@ -14,6 +14,7 @@ import { INTERNAL_BUFFERS } from '../../resources/values.ts'
 import { revocationHealthCheck } from '../health-checks.ts'
 import type { CallerTable } from './caller-table.ts'
 import { OTHERS } from './grants.ts'
+import { hasHeldCheck, withHeldCheck } from './held-checks.ts'
 import type { Lane } from './lane.ts'
 import { LANE_STATS, type LanePort, NAMESPACE_CHECK, removedPortExit } from './lane-port.ts'
 import type { LaneLedger, RoutedPort } from './ledger.ts'
@@ -65,6 +66,7 @@ export function laneResources(
 
 /** Returns the cluster of one lane. */
 export function laneCluster({ name, serial, record, template }: Lane, settings = template): Cluster {
+  if (settings && hasHeldCheck(settings)) return withHeldCheck({ ...settings, name }, String(serial))
   const check = { ...revocationHealthCheck(String(serial)), ...(isNamespaceWildcard(record.source) && NAMESPACE_CHECK) }
   return { ...settings, name, health_checks: [check] }
 }

@@ -24,6 +24,7 @@ import { commonTlsContextOf, leafSecretName } from '../../resources/tls/tls.ts'
 import { type EnforcingConfig, enforcesIntentions } from '../enforcing-config.ts'
 import { hasGracefulDefaultDeny } from '../graceful-default-deny.ts'
 import { healthCheckListener, healthCheckRoutes } from '../health-checks.ts'
+import { heldCheckResources } from './held-checks.ts'
 import { type LanePort, lanePort, routeIntoLanes } from './lane-port.ts'
 import { laneResources } from './lane-resources.ts'
 import { LaneLedger, type ServicePolicy } from './ledger.ts'
@@ -79,12 +80,15 @@ export function withLanes(config: ProxyConfig, resources: ProxyResources, contex
   }
   if (ledger.lanes.length === 0) return redirected
   const { clusters, listeners, routes } = laneResources(ledger, ports)
+  const checks = context.envoy.longPollsLanes
+    ? heldCheckResources(config, laneCheckRoutes([]), ledger.isRevoking)
+    : { clusters: [], listeners: [healthCheckListener(config)], routes: [laneCheckRoutes([])] }
   return {
     ...redirected,
-    clusters: [...redirected.clusters, ...clusters],
+    clusters: [...redirected.clusters, ...checks.clusters, ...clusters],
     // Envoy adds listeners in order, and a public filter chain needs its internal listener.
-    listeners: [...listeners, ...redirected.listeners, healthCheckListener(config)],
-    routes: [...routes, ...redirected.routes, laneCheckRoutes([])],
+    listeners: [...listeners, ...redirected.listeners, ...checks.listeners],
+    routes: [...routes, ...redirected.routes, ...checks.routes],
   }
 }
 
@@ -93,8 +97,9 @@ function redirect(
   config: EnforcingConfig,
   resources: ProxyResources,
   services: readonly string[],
-  { preservesCallerIP }: EnvoyFeatures,
+  envoy: EnvoyFeatures,
 ) {
+  const { preservesCallerIP } = envoy
   const serviceByLeaf = new Map(services.map((service) => [leafSecretName(service), service]))
   const clusters = new Map(resources.clusters.map((each) => [each.name, each]))
   const ports = new Map<string, LanePort>()
@@ -105,7 +110,7 @@ function redirect(
     const cluster = name === undefined ? undefined : clusters.get(name)
     // The Lambda filter needs its own cluster, and has no streams to close.
     if (!cluster || cluster.metadata?.filter_metadata?.['com.amazonaws.lambda']) return undefined
-    const port = lanePort(config, service, cluster, route, preservesCallerIP)
+    const port = lanePort(config, service, cluster, route, envoy)
     ports.set(port.name, port)
     return port
   }

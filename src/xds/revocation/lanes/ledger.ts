@@ -92,6 +92,11 @@ export class LaneLedger {
     return this.#lanes
   }
 
+  /** Whether a lane is being closed. */
+  get isRevoking(): boolean {
+    return this.#lanes.some(({ record }) => record.state === 'revoked')
+  }
+
   get ports(): ReadonlyMap<string, Readonly<RoutedPort>> {
     return this.#ports
   }
@@ -289,11 +294,11 @@ export class LaneLedger {
       else changesAll = this.#ports.delete(name)
     }
     for (const lane of this.#lanes) {
-      const [wasFailing, wasOpen] = [lane.isFailing, lane.record.state === 'open']
+      const [wasFailing, { state }] = [lane.isFailing, lane.record]
       const hasPort = this.#ports.has(lane.record.port) || this.#inherited.has(lane.record.port)
       nextMs = Math.min(nextMs, lane.step(nowMs, hasPort) ?? Infinity)
       changesRoutes ||= lane.isFailing !== wasFailing
-      changesAll ||= lane.isClosed || (wasOpen && lane.record.state === 'draining')
+      changesAll ||= lane.isClosed || lane.record.state !== state
     }
     if (changesAll) this.#lanes = this.#lanes.filter(({ isClosed }) => !isClosed)
     const changed = changesAll ? 'all' : changesRoutes ? 'routes' : 'nothing'

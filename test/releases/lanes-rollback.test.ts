@@ -1,0 +1,71 @@
+/**
+ * An Envoy with this build's bootstrap moves between this build's server and that of 0.3.0, which knows no held health
+ * checks. Each server keeps the other's lanes open, and can close them.
+ */
+
+import { after, test } from 'node:test'
+import { connect } from 'node:tls'
+import { findFreePorts } from '#local'
+import { startEnvoy } from '../support/envoy.ts'
+import { identityOf } from '../support/envoy-service.ts'
+import { eventually } from '../support/eventually.ts'
+import { TestBed } from '../support/federation.ts'
+import { assertEchoes, hasEnded, STREAM_APPLICATIONS, startStream } from '../support/held-stream.ts'
+import { CHECK_STATS, checksAreHeld } from '../support/lane-checks.ts'
+import { POD_NODE, registerPod } from './mesh-data.ts'
+import { defaultsOf, releasedProgram } from './released.ts'
+
+const LOOPBACK = '127.0.0.1'
+const RELEASE = '65b1d807'
+
+const bed = new TestBed()
+after(() => bed.stop())
+
+test('lanes stay open and revocable through a rollback to 0.3.0 and the next upgrade', async (context) => {
+  const [http = 0, server = 0, serf_lan = 0, serf_wan = 0, grpc = 0, port = 0, sidecarPort = 0] = await findFreePorts(7)
+  const application = STREAM_APPLICATIONS.tcp().listen(port, LOOPBACK)
+  context.after(() => application.close())
+  const startServer = async (serverProgram?: string) => {
+    const ports = { http, dns: -1, server, serf_lan, serf_wan, grpc }
+    const made = await bed.make({ name: 'dc1', defaults: defaultsOf(RELEASE), ports, serverProgram })
+    made.startServer()
+    await made.ready()
+    return made
+  }
+  let datacenter = await startServer()
+  const allow = (...names: readonly string[]) => {
+    const Sources = [...names.map((Name) => ({ Name, Action: 'allow' })), { Name: '*', Action: 'deny' }]
+    return datacenter.client.expect('PUT', '/v1/config', { body: { Kind: 'service-intentions', Name: 'db', Sources } })
+  }
+  const hold = async (caller: string) => {
+    const socket = connect({ host: LOOPBACK, port: sidecarPort, ...(await identityOf(datacenter, caller)) })
+    context.after(() => socket.destroy())
+    const stream = await startStream('tcp', socket)
+    await assertEchoes(stream)
+    return stream
+  }
+  await allow('web', 'batch', 'cart')
+  const id = await registerPod(datacenter.client, { service: 'db', address: LOOPBACK, port, sidecarPort })
+  const envoy = await startEnvoy(bed.programs, {
+    folder: bed.root,
+    datacenter,
+    id,
+    node: POD_NODE,
+    extraStats: [CHECK_STATS],
+  })
+  const [web, batch, cart] = await Promise.all([hold('web'), hold('batch'), hold('cart')])
+  await checksAreHeld(envoy, 5)
+
+  await datacenter.server?.stop()
+  datacenter = await startServer(releasedProgram(RELEASE))
+  await allow('web', 'cart')
+  await eventually("0.3.0 closes this build's lane", () => hasEnded(batch))
+  const [laterWeb, laterCart] = await Promise.all([hold('web'), hold('cart')])
+  await Promise.all([web, cart].map(assertEchoes))
+
+  await datacenter.server?.stop()
+  datacenter = await startServer()
+  await allow('web')
+  await eventually('this build closes the lanes of both', () => [cart, laterCart].every(hasEnded))
+  await Promise.all([web, laterWeb].map(assertEchoes))
+})
