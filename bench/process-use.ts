@@ -29,6 +29,12 @@ export function cpuUsOf(pid: number): number {
   return sum(ticks) * TICK_US
 }
 
+/** CPU time of one process's live threads, in microseconds. The scheduler's figures are finer than clock ticks. */
+export function scheduledUsOf(pid: number): number {
+  const files = readdirSync(`/proc/${pid}/task`).map((task) => `/proc/${pid}/task/${task}/schedstat`)
+  return sum(files.map((file) => Number.parseInt(readFileSync(file, 'latin1'), 10))) / 1_000
+}
+
 /** Anonymous memory (neither file-backed nor shared), in bytes. */
 export function memoryOf(pid: number): number {
   return bytesOf(pid, 'smaps_rollup', /^Anonymous:\s+(\d+) kB$/m)

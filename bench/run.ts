@@ -39,6 +39,7 @@ const BENCHMARKS: Readonly<Record<string, () => Promise<{ run(): Promise<readonl
   traffic: () => import('./traffic.ts'),
   'traffic-scale': () => import('./traffic-scale.ts'),
   'sidecar-cost': () => import('./sidecar-cost.ts'),
+  'idle-sidecar': () => import('./idle-sidecar.ts'),
   'caller-ip': () => import('./caller-ip.ts'),
   gateway: () => import('./gateway.ts'),
   'gateway-connections': () => import('./gateway-connections.ts'),

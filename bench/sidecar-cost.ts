@@ -5,7 +5,6 @@
  * The baseline of the calls is a minimal static configuration with TLS 1.3 (static-envoys.ts). The pairs are loaded
  * alternately in short rounds, because machine speed drifts.
  */
-import { readdirSync, readFileSync } from 'node:fs'
 import { IssuedCert } from '#codec'
 import { findFreePorts } from '#local'
 import { releasedProgram } from '../test/releases/released.ts'
@@ -16,7 +15,7 @@ import type { Program } from '../test/support/programs.ts'
 import { median } from './child.ts'
 import { runEnvoy, startSidecar } from './fleet/loopback-sidecar.ts'
 import { open } from './http-load.ts'
-import { memoryOf } from './process-use.ts'
+import { memoryOf, scheduledUsOf } from './process-use.ts'
 import { type BenchResult, benchResult } from './result.ts'
 import { application, calledSidecar, callingSidecar } from './static-envoys.ts'
 
@@ -34,11 +33,7 @@ interface Pair {
   readonly envoys: readonly Program[]
 }
 
-/** Reads the scheduler's figures, because clock ticks are too coarse for one round. */
-const cpuUsOf = (programs: readonly Program[]): number =>
-  programs
-    .flatMap(({ pid }) => readdirSync(`/proc/${pid}/task`).map((task) => `/proc/${pid}/task/${task}/schedstat`))
-    .reduce((sum, file) => sum + Number.parseInt(readFileSync(file, 'latin1'), 10) / 1_000, 0)
+const cpuUsOf = (programs: readonly Program[]): number => programs.reduce((sum, { pid }) => sum + scheduledUsOf(pid), 0)
 
 async function withFleet<T>(options: FleetOptions, work: (fleet: Fleet) => Promise<T>): Promise<T> {
   const fleet = new Fleet(options)

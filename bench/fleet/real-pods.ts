@@ -28,8 +28,13 @@ export function setUpNetwork(): void {
   shell(`ip link set lo up; ip address add ${HOST}/32 dev lo; echo 1 > /proc/sys/net/ipv4/ip_forward`)
 }
 
-/** Starts a registered pod, and returns its application. */
-async function startPod(fleet: Fleet, pod: FleetPod, hanse: string): Promise<Program> {
+/** Starts a registered pod, and returns its containers. */
+export async function startPod(
+  fleet: Fleet,
+  pod: FleetPod,
+  hanse: string,
+  initFlags: object = {},
+): Promise<Record<'application' | 'envoy', Program>> {
   const { programs, root, ca } = fleet.bed
   const application = programs.start(pod.name, [
     'unshare',
@@ -59,6 +64,7 @@ async function startPod(fleet: Fleet, pod: FleetPod, hanse: string): Promise<Pro
     method: POD_METHOD,
     'bearer-token-file': join(folder, 'token'),
     'proxy-uid': PROXY_UID,
+    ...initFlags,
   }).map(([name, value]) => `-${name}=${value}`)
   const env = { HANSE_CA_PEM: ca.certPem }
   const init = programs.start('init container', [...inside, hanse, 'k8s', 'pod-init', ...flags], { env })
@@ -70,8 +76,7 @@ async function startPod(fleet: Fleet, pod: FleetPod, hanse: string): Promise<Pro
   const asProxy = ['setpriv', `--reuid=${PROXY_UID}`, `--regid=${PROXY_UID}`, '--clear-groups', '--pdeathsig=KILL']
   const options = ['--concurrency', '1', '--disable-hot-restart', '--log-level', 'warning']
   const envoy = [join(folder, 'envoy'), '-c', join(folder, 'envoy-bootstrap.json'), ...options]
-  programs.start('Envoy', [...inside, ...asProxy, ...envoy])
-  return application
+  return { application, envoy: programs.start('Envoy', [...inside, ...asProxy, ...envoy]) }
 }
 
 export class RealPods {
@@ -88,7 +93,7 @@ export class RealPods {
     for (const service of [CALLER, CALLEE]) fleet.putService(service)
     const [from, to] = [fleet.addPod(CALLER), fleet.addPod(CALLEE)]
     await fleet.write()
-    const [caller] = await Promise.all([startPod(fleet, from, hanse), startPod(fleet, to, hanse)])
+    const [{ application: caller }] = await Promise.all([startPod(fleet, from, hanse), startPod(fleet, to, hanse)])
     caller.write(`call ${CALLEE_URL}\n`)
     const pods = new RealPods(fleet, caller)
     await pods.allow()
