@@ -8,6 +8,7 @@
  *   npm run build [-- --out DIRECTORY]
  *   npm run build -- --tarball     hanse-VERSION-linux-ARCH.tar.gz, which includes Node
  */
+import { hash } from 'node:crypto'
 import { copyFileSync, cpSync, mkdirSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { basename, dirname, join, relative, resolve } from 'node:path'
 import { buildUi, UI_FOLDER } from './build-ui.mjs'
@@ -61,6 +62,17 @@ const LAZY_INDEXES = {
   load: { filter: { id: /\/lazy-index\.ts$/ }, handler: (id) => readFileSync(join(dirname(id), 'index.ts'), 'utf8') },
 }
 
+/** Makes readBuildId() return a hash of the bundle. */
+const BUILD_ID = {
+  name: 'build ID',
+  load: { filter: { id: /\/sharing\/build-id\.ts$/ }, handler: () => "export const readBuildId = () => '(build ID)'" },
+  generateBundle(_, files) {
+    const chunks = Object.values(files).filter(({ type }) => type === 'chunk')
+    const id = hash('sha256', chunks.map(({ code }) => code).join())
+    for (const chunk of chunks) chunk.code = chunk.code.replaceAll('(build ID)', id)
+  },
+}
+
 /**
  * Builds the release, overwriting an earlier build. Processes started from that build keep running.
  *
@@ -84,6 +96,7 @@ export async function buildRelease(out = join(root, 'dist')) {
     treeshake: { moduleSideEffects: [{ test: /\/src\//, sideEffects: false }] },
     plugins: [
       LAZY_INDEXES,
+      BUILD_ID,
       { name: 'entry point URLs', transform: { filter: { id: /\/src\/.*\.ts$/ }, handler: nameReleasedFiles } },
       { name: 'unused package', load: { filter: { id: UNUSED_PACKAGE }, handler: () => 'module.exports = {}' } },
       { name: 'ASCII only', generateBundle: (_, files) => Object.values(files).forEach(escapeCharacters) },
