@@ -55,6 +55,7 @@ export function startGrpcServices(
     const delta = {
       defaults,
       telemetry,
+      buildId: handlers.readBuildId(),
       proxyConfigs,
       proxies,
       encoder,

@@ -253,6 +253,12 @@ export class DeltaStream {
     return this.#subscriptions.get('listeners')?.histories ?? new Map()
   }
 
+  /** Returns the version that Envoy has or was sent: empty if none, and undefined if it has not subscribed. */
+  knownVersion(kind: ResourceKind, name: string): string | undefined {
+    const subscription = this.#subscriptions.get(kind)
+    return subscription?.isWildcard || subscription?.names.has(name) ? (subscription.known.get(name) ?? '') : undefined
+  }
+
   /** The names of the listeners that Envoy has reported or was sent. */
   get listenerNames(): readonly string[] {
     return this.#subscriptions.get('listeners')?.known.keys() ?? []

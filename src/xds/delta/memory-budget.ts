@@ -134,7 +134,7 @@ export class XdsMemoryBudgets {
  * The memory allowance per resource in a proxy's configuration. The allowance covers two copies of the resource's name:
  * one in the subscription, and one in `initial_resource_versions`.
  */
-const BYTES_PER_RESOURCE = 1_024
+export const BYTES_PER_RESOURCE = 1_024
 /** The size of an ordinary request. Most of a request is the list of the extensions that Envoy supports. */
 const ORDINARY_REQUEST_BYTES = 128 * 1024
 

@@ -40,6 +40,7 @@ import { type LaneBudgetDependencies, LaneBudgetMonitor } from '../revocation/la
 import { LaneLedger } from '../revocation/lanes/ledger.ts'
 import { ConnectionRevoker } from '../revocation/revocation.ts'
 import { ProxyRenderer } from '../sharing/proxy-renderer.ts'
+import { findRenderRecord } from '../sharing/render-record.ts'
 import { isSwitching, versionSuffixOf } from '../stability/chain-history.ts'
 import { ConsulListenerNames } from '../stability/consul-listener-names.ts'
 import { DeltaStream } from './delta-stream.ts'
@@ -66,6 +67,8 @@ const CONFIG_WAIT_MS = 300_000
 const RETRY: RetryPolicy = { name: 'xds_config', minMs: 500, maxMs: 1_000 }
 /** Backoff before resending NACKed resources. The delay doubles with each attempt. */
 const RESEND_MS = { first: 1_000, longest: 30_000 }
+/** How long the first render waits for the LDS request of a reconnecting Envoy, which sends none if it is still starting. */
+const LISTENER_REPORT_WAIT_MS = 1_000
 /** The abort reason of a stream that closes normally. */
 const CLOSED_NORMALLY = 'over'
 
@@ -77,6 +80,8 @@ export interface DeltaXdsDependencies extends Pick<LaneBudgetDependencies, 'reac
   readonly admission?: StreamAdmission
   /** Loads the encoder lazily, on the first stream. */
   readonly encoder: () => Promise<ResourceEncoder>
+  /** Identifies the program. Without it, every reconnect renders the proxy's own resources. */
+  readonly buildId?: string
   readonly defaults?: Defaults
   readonly telemetry?: TelemetryDefaults
   readonly clock: Clock
@@ -241,6 +246,11 @@ class DeltaSession {
   /** Resources that failed to render or encode. */
   #problems: readonly Nack[] = []
   #renderer: ProxyRenderer | undefined
+  /** Whether the first request had versions from an earlier stream. */
+  #isResuming: boolean | undefined
+  #renderRecord: string | undefined
+  /** Ends the wait of #awaitListenerReport(). */
+  #onListenerReport: (() => void) | undefined
   /** Renders the substitutes, while Envoy rejects a resource. */
   #fallbackRenderer: ProxyRenderer | undefined
   /** The config that was rendered last. */
@@ -300,6 +310,7 @@ class DeltaSession {
     this.#dependencies.proxyConfigs.disconnected(this.#name, this.#progress, reason)
     this.#pacer.close()
     this.#laneBudget.end()
+    this.#onListenerReport?.()
     this.#presence.end()
     this.#trust?.end()
     for (const timer of [this.#revocationTimer, this.#warmingTimer, this.#resend]) timer?.cancel()
@@ -330,6 +341,13 @@ class DeltaSession {
         this.#resend = undefined
         this.#resendMs = RESEND_MS.first
       }
+    }
+    this.#isResuming ??= Object.keys(request.initialVersions).length > 0
+    if (kind === 'listeners') this.#onListenerReport?.()
+    // The substitutes after a NACK need the lanes, which only a render reads.
+    if (this.#renderer?.hasAdopted && (request.errorDetail !== undefined || this.#renderer.lacksOwn(kind))) {
+      this.#renderer.invalidateOwn()
+      this.#rerender?.()
     }
     if (kind === 'listeners' && !this.#envoy.retainsChains) this.#keepListenerNames()
     const revealed = versions ? this.#withNewChainHistory(versions) : []
@@ -367,9 +385,21 @@ class DeltaSession {
   /** Takes over the lanes that Envoy reports in its first CDS request. */
   #resumeLanes(versions: DecodedDeltaRequest['initialVersions']): void {
     this.#stream.holdsListeners = false
+    this.#renderRecord = findRenderRecord(versions)
     this.#revocation.useLanes(new LaneLedger(versions))
     this.#renderer?.invalidateOwn()
     this.#rerender?.()
+  }
+
+  /** Waits for the listener versions of a reconnecting Envoy. A render without them may be needless, or need repeating. */
+  async #awaitListenerReport(): Promise<void> {
+    if (!this.#isResuming || !this.#envoy.retainsChains || this.#stream.hasSubscription('listeners')) return
+    const { promise, resolve } = Promise.withResolvers<void>()
+    const timer = this.#dependencies.clock.after(LISTENER_REPORT_WAIT_MS, resolve)
+    this.#onListenerReport = resolve
+    await promise
+    this.#onListenerReport = undefined
+    timer.cancel()
   }
 
   #warn({ kind, names, reason }: Nack): void {
@@ -402,10 +432,10 @@ class DeltaSession {
   }
 
   #newRenderer(encoder: ResourceEncoder, isFallback: boolean): ProxyRenderer {
-    const { defaults, telemetry: telemetryDefaults, metrics } = this.#dependencies
+    const { defaults, telemetry: telemetryDefaults, metrics, buildId } = this.#dependencies
     return new ProxyRenderer(
-      { envoy: this.#envoy, hostAddresses: this.#hostAddresses, defaults, telemetryDefaults, isFallback },
-      { encoder, metrics, revoker: this.#revocation, stream: this.#stream },
+      { envoy: this.#envoy, hostAddresses: this.#hostAddresses, defaults, telemetryDefaults, isFallback, buildId },
+      { encoder, metrics, revoker: this.#revocation, stream: this.#stream, record: this.#renderRecord },
     )
   }
 
@@ -468,6 +498,7 @@ class DeltaSession {
       this.#warnIfUnsupported()
     }
     const registrationToken = this.#name.digest === undefined ? undefined : call.relay?.origin.Registration?.Token
+    await this.#awaitListenerReport()
     const encoder = await this.#dependencies.encoder()
     let known: ProxyConfigSnapshot | undefined
     const rerender = () => known && this.#update(known.proxyConfig, encoder)

@@ -12,7 +12,7 @@ import { hopOf } from './hop-settings.ts'
 import { exposedPathClusters, exposedPathListeners } from './inbound/exposed-paths.ts'
 import { inboundPortClusters, publicListener } from './inbound/inbound.ts'
 import type { InboundPortGroup } from './inbound/inbound-groups.ts'
-import { distinctByName, type FilterChain, NO_RESOURCES, type ProxyResources } from './kinds.ts'
+import { distinctByName, type FilterChain, NO_RESOURCES, type ProxyResources, type Secret } from './kinds.ts'
 import { mapFilterChains } from './listener-settings.ts'
 import { externalDestinationRoutes } from './outbound/destinations.ts'
 import { allUpstreams, routeConfigName, upstreamListener, upstreamRoutes } from './outbound/outbound.ts'
@@ -40,13 +40,19 @@ function sidecarResources(proxyConfig: SidecarConfig, { ports, isPrimary }: Inbo
   }
 }
 
+/** Returns the secrets with a sidecar's certificates. */
+export function sidecarLeafSecrets(proxyConfig: SidecarConfig): readonly Secret[] {
+  const { Services } = proxyConfig
+  const leafs = Object.fromEntries(Services.map(({ Service, Leaf }) => [Service, Leaf]))
+  return meshTlsSecrets({ ...leafs, [outboundIdentityOf(proxyConfig)]: Services[0].Leaf }, [])
+}
+
 function sidecarWideResources(proxyConfig: SidecarConfig): ProxyResources {
   const { Services, Roots } = proxyConfig
   const providers = Services.flatMap(({ Public }) => Public.JwtProviders)
-  const leafs = Object.fromEntries(Services.map(({ Service, Leaf }) => [Service, Leaf]))
   return {
     ...NO_RESOURCES,
-    secrets: meshTlsSecrets({ ...leafs, [outboundIdentityOf(proxyConfig)]: Services[0].Leaf }, Roots),
+    secrets: [...sidecarLeafSecrets(proxyConfig), ...meshTlsSecrets({}, Roots)],
     clusters: [
       ...exposedPathClusters(proxyConfig),
       ...jwksClusters({ JwtProviders: [...new Map(providers.map((each) => [each.Name, each])).values()] }),

@@ -20,6 +20,10 @@ const LOCAL_PREFIX = 'local_'
 export class RecentlyRemovedClusters {
   #batches: { readonly clusters: readonly Cluster[]; untilMs: number | undefined }[] = []
 
+  get isEmpty(): boolean {
+    return this.#batches.length === 0
+  }
+
   /**
    * Retains the clusters of the L7 ports that the new config removes.
    * @param renderPrevious - renders `previous`; called only if an L7 port was removed

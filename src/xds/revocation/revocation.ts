@@ -32,6 +32,7 @@ export class ConnectionRevoker {
   #closer: ConnectionCloser = this.#byService
   #lanes: LaneLedger | undefined
   #resumedVersion: string | undefined
+  #firstAckMs: number | undefined
 
   /** The Envoy's lanes; undefined while the proxy uses none. */
   get lanes(): LaneLedger | undefined {
@@ -42,6 +43,16 @@ export class ConnectionRevoker {
   useLanes(lanes: LaneLedger | undefined): void {
     this.#lanes = lanes
     this.#closer = lanes ? createLaneCloser(lanes) : this.#byService
+  }
+
+  /** Whether the proxy has lanes, and nothing is scheduled. */
+  get isAtRest(): boolean {
+    return this.#lanes?.isAtRest === true && this.#retired.isEmpty && this.#byService.isIdle
+  }
+
+  /** Tells the lanes of a deferred render since when Envoy has had them. A deny would otherwise wait as for new lanes. */
+  replayFirstAck(): void {
+    if (this.#firstAckMs !== undefined) this.#lanes?.step(this.#firstAckMs, true)
   }
 
   /** Memory used by the data that this object retains from Envoy's requests. */
@@ -95,6 +106,7 @@ export class ConnectionRevoker {
    * @param isAcked - whether Envoy has ACKed the current intentions
    */
   step(nowMs: number, isAcked: boolean): ConnectionRevocationStep {
+    if (isAcked) this.#firstAckMs ??= nowMs
     const retired = this.#retired.step(nowMs)
     const current = this.#closer.step(nowMs, isAcked)
     const earlier = this.#closer === this.#byService ? undefined : this.#byService.step(nowMs, isAcked)

@@ -21,6 +21,10 @@ export class ServiceCloser implements ConnectionCloser {
   readonly #schedule = new ConnectionCloseSchedule()
   #legacy: RetainedL4Resources | undefined
 
+  get isIdle(): boolean {
+    return this.#schedule.isIdle && !this.#legacy
+  }
+
   configChanged(previous: ProxyConfig, current: ProxyConfig, renderPrevious: () => ProxyResources): void {
     this.#schedule.add(servicesWithNewlyDeniedCallers(previous, current))
     const services = servicesChangedToL7(previous, current)

@@ -70,7 +70,7 @@ async function server() {
   const stages: string[] = []
   const metrics: Pick<Metrics, 'count'> = { count: (_, __, labels) => void stages.push(String(labels?.['stage'])) }
   const connect = () => {
-    const stream = { listenerVersions: new Map<string, string>() }
+    const stream = { listenerVersions: new Map<string, string>(), knownVersion: () => undefined }
     const renderer = new ProxyRenderer(OPTIONS, { encoder, metrics, stream, revoker: new ConnectionRevoker() })
     return (config: ProxyConfig, acks = true) => {
       const rendered = renderer.render(config, buildResourceFallbackPolicy(config))
@@ -116,6 +116,17 @@ test('pods that name their service share the rendering of clusters, and get thei
   const Clusters = clustersWith('10.0.0.9')
   for (const { config, render } of pods) render({ ...config, Clusters })
   assert.deepEqual(takeStages(), ['cluster_table', 'cluster'])
+})
+
+test('a new leaf certificate renders nothing else', async () => {
+  const { connect, takeStages } = await server()
+  const [render, config] = [connect(), podOf('a')]
+  render(config)
+  takeStages()
+  const Leaf = { ...config.Services[0].Leaf, CertPEM: 'renewed' }
+  const { secrets } = render({ ...config, Services: [{ ...config.Services[0], Leaf }] }).resources
+  for (const name of ['leaf:a', 'leaf:(self)']) assert.ok(Buffer.from(secrets.get(name)!.bytes).includes('renewed'))
+  assert.deepEqual(takeStages(), [])
 })
 
 test('only an Envoy that has an earlier filter chain retains it', async () => {

@@ -1,42 +1,27 @@
 /**
  * Turns the successive configs of one proxy into tables of encoded resources. Its outbound resources come from
- * outbound-view.ts. The proxy's own resources are rendered here, and only if their inputs have changed.
+ * outbound-view.ts. The proxy's own resources come from own-renderer.ts, and only if their inputs have changed.
  */
 import { isDeepStrictEqual } from 'node:util'
-import { countRecomputation } from '#base'
 import type { ProxyConfig } from '#mesh'
-import { encodeLanes } from '../delta/lane-versions.ts'
 import { EMPTY_TABLE, LayeredTable, type ResourceTable } from '../delta/resource-table.ts'
-import type { EncodedResources, Nack, ResourceFallbackPolicy } from '../delta/types.ts'
-import { listenerContextOf, type PipelineOptions, renderOwnResources, withoutOptionalExtensions } from '../pipeline.ts'
+import type { EncodedResources, ResourceFallbackPolicy } from '../delta/types.ts'
+import { listenerContextOf, withoutOptionalExtensions } from '../pipeline.ts'
 import { Refusals } from '../refusals.ts'
-import { joinResources, type ResourceKind } from '../resources/kinds.ts'
+import type { ResourceKind } from '../resources/kinds.ts'
+import { sidecarLeafSecrets } from '../resources/render.ts'
 import { type CallerConfig, inboundConfigOf } from '../resources/sidecar-parts.ts'
-import { usesLanes } from '../revocation/lanes/lanes.ts'
-import { LaneLedger } from '../revocation/lanes/ledger.ts'
-import type { ConnectionRevoker } from '../revocation/revocation.ts'
-import type { ListenerVersions } from '../stability/retained-chains.ts'
-import type { SharedHandover, SharingDependencies } from './encoded-part.ts'
+import type { SharedHandover } from './encoded-part.ts'
 import { handoversOf, type OutboundTables, OutboundView } from './outbound-view.ts'
-
-/** The inputs that stay the same for the life of a stream. */
-export type RendererOptions = Pick<
-  PipelineOptions,
-  'envoy' | 'hostAddresses' | 'defaults' | 'telemetryDefaults' | 'isFallback'
->
-
-/** The server's encoder, and the state of the Envoy. */
-export interface RendererDependencies extends SharingDependencies {
-  readonly revoker: ConnectionRevoker
-  readonly stream: { readonly listenerVersions: ListenerVersions }
-}
-
-/** The encoded resources for one Envoy, and the resources that failed to render. */
-export interface RenderedConfig {
-  readonly resources: EncodedResources
-  /** The same object until the proxy's own resources are rendered again. */
-  readonly problems: readonly Nack[]
-}
+import {
+  adoptOwn,
+  type OwnResources,
+  type RenderedConfig,
+  type RendererDependencies,
+  type RendererOptions,
+  renderOwn,
+} from './own-renderer.ts'
+import { lacksAny } from './render-record.ts'
 
 const relayered = (before: ResourceTable | undefined, shared: ResourceTable, own: ResourceTable): ResourceTable =>
   before instanceof LayeredTable && before.overrides === own ? before.withBase(shared) : new LayeredTable(shared, own)
@@ -50,7 +35,9 @@ export class ProxyRenderer {
   #config: ProxyConfig | undefined
   #view: OutboundView | undefined
   #outbound: OutboundTables | undefined
-  #own: RenderedConfig | undefined
+  #own: OwnResources | undefined
+  /** The own secrets, with a sidecar's leaf certificates. */
+  #secrets = EMPTY_TABLE
   #resources: EncodedResources | undefined
   #isOwnValid = false
   #isHistoryValid = false
@@ -71,6 +58,16 @@ export class ProxyRenderer {
     else this.#isHistoryValid = false
   }
 
+  /** Whether the proxy's own resources were adopted from an earlier stream, and not rendered. */
+  get hasAdopted(): boolean {
+    return this.#own?.deferred !== undefined
+  }
+
+  /** Whether Envoy needs one of the proxy's own resources of this type. */
+  lacksOwn(kind: ResourceKind): boolean {
+    return this.#own !== undefined && lacksAny(this.#dependencies.stream, this.#own.resources, kind)
+  }
+
   /** Returns the resources of a config. A table stays the same object if none of its inputs has changed. */
   render(complete: ProxyConfig, policy: ResourceFallbackPolicy): RenderedConfig {
     const config = this.#options.isFallback ? withoutOptionalExtensions(complete) : complete
@@ -87,7 +84,8 @@ export class ProxyRenderer {
         this.#outbound?.clusters.forListeners.key === outbound?.clusters.forListeners.key) &&
       (!this.#outbound || isDeepStrictEqual(handoversOf(this.#outbound), handovers))
     const own = (isOwnValid && this.#own) || this.#renderOwn(config, handovers, policy)
-    this.#resources = this.#layered(outbound, this.#withRefusals(config, own.resources))
+    if (own !== this.#own || !hasSameLeafs(this.#config, config)) this.#secrets = this.#withLeafs(config, own.resources)
+    this.#resources = this.#layered(outbound, { ...this.#withRefusals(config, own.resources), secrets: this.#secrets })
     this.#config = config
     this.#view = view
     this.#outbound = outbound
@@ -126,31 +124,18 @@ export class ProxyRenderer {
     return new OutboundView(config, context, { encoder, metrics })
   }
 
-  #renderOwn(
-    config: ProxyConfig,
-    handovers: readonly SharedHandover[],
-    policy: ResourceFallbackPolicy,
-  ): RenderedConfig {
-    const { encoder, metrics, revoker, stream } = this.#dependencies
-    const { envoy, isFallback } = this.#options
-    countRecomputation(metrics, 'proxy_resources')
-    const problems: Nack[] = []
-    const onProblem = (problem: Nack) => void problems.push(problem)
-    if (!isFallback) revoker.useLanes(usesLanes(config, envoy) ? (revoker.lanes ?? new LaneLedger()) : undefined)
-    const rendered = renderOwnResources(config, handovers, {
-      ...this.#options,
-      messages: encoder.messages,
-      onProblem,
-      lanes: revoker.lanes,
-      listenerVersions: stream.listenerVersions,
-      ...(!isFallback && { stream: { revoker, previous: this.#config } }),
-    })
-    const all = joinResources([rendered, ...handovers.flatMap(({ unencodable }) => unencodable ?? [])])
-    if (isFallback) return { resources: encoder.encode(all, undefined, onProblem), problems }
-    const lanes = encodeLanes(revoker.lanes?.lanes ?? [], encoder.messages)
-    const clusters = all.clusters.filter(({ name = '' }) => !lanes.has(name))
-    const encoded = encoder.encode({ ...all, clusters }, this.#resources, onProblem, policy)
-    return { resources: { ...encoded, clusters: new Map([...encoded.clusters, ...lanes]) }, problems }
+  #renderOwn(config: ProxyConfig, handovers: readonly SharedHandover[], policy: ResourceFallbackPolicy): OwnResources {
+    const inputs = { options: this.#options, config: ownConfigOf(config), handovers }
+    const adopted = this.#own ? undefined : adoptOwn(inputs, this.#dependencies)
+    if (adopted) return adopted
+    this.#own?.deferred?.run()
+    return renderOwn(inputs, this.#dependencies, { config: this.#config, resources: this.#resources, policy })
+  }
+
+  #withLeafs(config: ProxyConfig, { secrets }: EncodedResources): ResourceTable {
+    if (config.Kind !== 'connect-proxy') return secrets
+    const leafs = sidecarLeafSecrets(config).map((each) => this.#dependencies.encoder.encodeOne('secrets', each))
+    return new Map([...leafs.map((each) => [each.name, each] as const), ...secrets])
   }
 
   /** Adds the refused addresses, which change with the endpoints of upstreams, without rendering anything else. */
@@ -180,7 +165,21 @@ export class ProxyRenderer {
   }
 }
 
-/** The most that can have changed: a proxy's clusters, all of its outbound resources, or all resources. */
+const NO_LEAF = { CertPEM: '', PrivateKeyPEM: '', ValidBefore: '' }
+
+/** Each server issues its own leaf certificates, so a sidecar's other resources are rendered without them. */
+function ownConfigOf(config: ProxyConfig): ProxyConfig {
+  if (config.Kind !== 'connect-proxy') return config
+  const [first, ...others] = config.Services.map((service) => ({ ...service, Leaf: NO_LEAF }))
+  return { ...inboundConfigOf(config), Services: [first!, ...others] }
+}
+
+const hasSameLeafs = (before: ProxyConfig | undefined, now: ProxyConfig): boolean =>
+  before?.Kind !== 'connect-proxy' ||
+  now.Kind !== 'connect-proxy' ||
+  now.Services.every(({ Leaf }, at) => Leaf === before.Services[at]?.Leaf)
+
+/** The most that can have changed: a proxy's clusters, its outbound resources and leaf certificates, or all resources. */
 type Change = 'clusters' | 'outbound' | 'all'
 
 function changeBetween(before: ProxyConfig | undefined, now: ProxyConfig): Change {
@@ -189,5 +188,5 @@ function changeBetween(before: ProxyConfig | undefined, now: ProxyConfig): Chang
   const keys = [...Object.keys(before), ...Object.keys(now)] as (keyof CallerConfig | 'Vacant')[]
   if (keys.every((key) => key === 'Clusters' || key === 'Vacant' || before[key] === now[key])) return 'clusters'
   if (before.Kind !== 'connect-proxy' || now.Kind !== 'connect-proxy') return 'all'
-  return isDeepStrictEqual(inboundConfigOf(before), inboundConfigOf(now)) ? 'outbound' : 'all'
+  return isDeepStrictEqual(ownConfigOf(before), ownConfigOf(now)) ? 'outbound' : 'all'
 }

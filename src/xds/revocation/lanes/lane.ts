@@ -105,6 +105,11 @@ export class Lane {
     return this.#round >= ROUNDS_MS.length
   }
 
+  /** Whether the lane stays as it is for as long as its port does. */
+  get isAtRest(): boolean {
+    return this.record.state === 'open' && !this.#abandoned && !this.record.aliases
+  }
+
   /** Stops the lane from taking new connections. */
   retire(state: 'draining' | 'revoked'): void {
     if (this.record.state !== 'revoked') this.record = { ...this.record, state }

@@ -111,6 +111,22 @@ export class LaneLedger {
     return this.#missing
   }
 
+  /** The lanes that Envoy has reported, until the first update. */
+  get reported(): readonly (readonly [name: string, version: string])[] {
+    return this.#resumed
+  }
+
+  /** Whether step() has nothing to do until the next update, and no limit needs reporting. */
+  get isAtRest(): boolean {
+    const isSettled = ({ port, routing, ackedRouting, removal }: RoutedPort) =>
+      !removal && (!port.isL7 || routing === ackedRouting)
+    return (
+      this.#missing.length === 0 &&
+      [...this.#ports.values()].every(isSettled) &&
+      this.#lanes.every((lane) => lane.isAtRest && this.#ports.has(lane.record.port))
+    )
+  }
+
   /** Memory used by the versions that are not decoded yet. */
   get clientBytes(): number {
     return this.#resumed.reduce((sum, [name, version]) => sum + name.length + version.length, 0)
