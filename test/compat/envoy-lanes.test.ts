@@ -35,11 +35,16 @@ const LOOPBACK = '127.0.0.1'
 const CLOSING = { timeoutMs: 20_000 }
 const bed = new TestBed()
 const cleanups: (() => void)[] = []
+const envoys: Envoy[] = []
 let datacenter: Datacenter
 
 before(async () => {
   const [http = 0, dns = 0, server = 0, serf_lan = 0, serf_wan = 0, grpc = 0] = await findFreePorts(6)
-  datacenter = await bed.make({ name: 'dc1', ports: { http, dns, server, serf_lan, serf_wan, grpc } })
+  datacenter = await bed.make({
+    name: 'dc1',
+    ports: { http, dns, server, serf_lan, serf_wan, grpc },
+    settings: { telemetry: { prometheus_retention_time: '1h' } },
+  })
   datacenter.startServer()
   await datacenter.ready()
   const AccessLogs = { Enabled: true, TextFormat: 'to %UPSTREAM_CLUSTER% at %UPSTREAM_HOST%' }
@@ -60,14 +65,17 @@ async function listen(server: Server): Promise<number> {
 }
 
 const put = (path: string, body: object) => datacenter.client.expect('PUT', `/v1/${path}`, { body })
-const start = (id: string) =>
-  startEnvoy(bed.programs, {
+async function start(id: string): Promise<Envoy> {
+  const envoy = await startEnvoy(bed.programs, {
     folder: bed.root,
     datacenter,
     id,
     extraStats: ['cluster.lanes*', 'listener.*.downstream_cx_active', CHECK_STATS],
     flags: ['--file-flush-interval-msec', '200'],
   })
+  envoys.push(envoy)
+  return envoy
+}
 const admin = async (envoy: Envoy, path: string) => String((await envoy.admin.request('GET', path)).body)
 const allow = (Name: string) => ({ Name, Action: 'allow' })
 const deny = (Name: string) => ({ Name, Action: 'deny' })
@@ -307,6 +315,39 @@ test('after a server restart, a missed deny or narrowed permission ends streams,
   assert.equal((await get(target, 'tcp')).status, 503)
   await intend('chat', deny('*'))
   await Promise.all([kept, widened].map(ends))
+})
+
+test('a restarted server renders nothing for a current sidecar, and a later deny still ends its streams', async (t) => {
+  const startHeld = async (protocol: Protocol) => {
+    await intend(`resumed-${protocol}`, ...BOTH)
+    const target = await startSidecar(`resumed-${protocol}`, protocol)
+    return { target, web: await hold(target, 'web'), batch: await hold(target, 'batch') }
+  }
+  // The server's counter includes every proxy.
+  await Promise.all(envoys.splice(0).map(({ program }) => program.stop('SIGKILL')))
+  const sidecars = await Promise.all([startHeld('tcp'), startHeld('http')])
+  const secrets = () =>
+    Promise.all(sidecars.map(({ target }) => admin(target.envoy, '/config_dump?resource=dynamic_active_secrets')))
+  const before = await secrets()
+  await datacenter.server?.stop()
+  datacenter.startServer()
+  await datacenter.ready()
+  await eventually(
+    'both have a new leaf',
+    async () => (await secrets()).every((now, at) => now !== before[at]),
+    CLOSING,
+  )
+  const { body } = await datacenter.client.expect('GET', '/v1/agent/metrics', { query: { format: 'prometheus' } })
+  assert.match(String(body), /stage="sidecar"/)
+  assert.doesNotMatch(String(body), /stage="proxy_resources"/)
+  for (const { target, web, batch } of sidecars) {
+    await assertEchoes(batch)
+    await intend(target.name, allow('web'), deny('*'))
+    const deniedMs = performance.now()
+    await ends(batch)
+    t.diagnostic(`${target.name}: closed after ${Math.round(performance.now() - deniedMs)} ms`)
+    await assertEchoes(web)
+  }
 })
 
 test('deleted namespaces leave room for a new one and stay revocable, and a full budget shows in the status', async () => {

@@ -6,9 +6,11 @@ import assert from 'node:assert/strict'
 import { env } from 'node:process'
 import { test } from 'node:test'
 import { errorMessageOf, seededRandom, shuffled } from '#base'
+import { eventually } from '../support/eventually.ts'
 import { Fleet, numbers } from '../support/fleet/fleet.ts'
 import { assertSameAsFromScratch } from '../support/fleet/from-scratch.ts'
 import { RandomChanges } from '../support/fleet/random-changes.ts'
+import type { SimulatedEnvoy } from '../support/fleet/simulated-envoy.ts'
 import { rounds } from '../support/long.ts'
 
 const SEEDS = env['HANSE_SEED'] ? [Number(env['HANSE_SEED'])] : numbers(rounds(1, 10))
@@ -25,6 +27,13 @@ function assertNoHiddenEndpoints({ pods }: Fleet, { restricted }: RandomChanges)
   }
 }
 
+/** The next changes then reach a stream that has adopted its Envoy's resources. */
+async function reconnect(envoy: SimulatedEnvoy): Promise<void> {
+  const { responses } = envoy
+  envoy.interrupt()
+  await eventually('Envoy has reconnected', () => envoy.responses > responses && envoy.isReady)
+}
+
 for (const seed of SEEDS) {
   test(`after random changes, each proxy has what a new server gives it (seed ${seed})`, async (t) => {
     const fleet = new Fleet({ podsPerNode: 4 })
@@ -36,6 +45,7 @@ for (const seed of SEEDS) {
     await changes.start()
     try {
       for (const comparison of numbers(COMPARISONS)) {
+        if (comparison % 3 === 1) await Promise.all(envoys().map(reconnect))
         for (const _ of numbers(CHANGES_PER_COMPARISON)) await changes.next()
         // At the end, each proxy gets a server of its own, which can share nothing with another proxy.
         const groups = comparison < COMPARISONS - 1 ? [shuffled(envoys(), random)] : envoys().map((envoy) => [envoy])

@@ -29,21 +29,25 @@ const SHORT_TICKS_MS = [20, 300, 300]
 const { ResourceEncoder, serveDeltaXds } = await loadXdsHandlers()
 const encoder = ResourceEncoder.load()
 
-export async function playAll(scenarios: readonly Scenario[]): Promise<Recording[]> {
+export async function playAll(scenarios: readonly Scenario[], handler = serveDeltaXds): Promise<Recording[]> {
   await encoder
   // The scenarios share the storage engines, because starting an engine's thread takes longer than most scenarios.
   const engines: Record<string, StoreEngine> = {}
   for (const name of DATACENTERS) engines[name] = await openMemoryStore()
   const recordings: Recording[] = []
   for (const scenario of scenarios) {
-    recordings.push(await play(scenario, engines))
+    recordings.push(await play(scenario, engines, handler))
     for (const engine of Object.values(engines)) await engine.replaceAll(Readable.from([]))
   }
   for (const engine of Object.values(engines)) await engine.close()
   return recordings
 }
 
-async function play(scenario: Scenario, engines: Readonly<Record<string, StoreEngine>>): Promise<Recording> {
+async function play(
+  scenario: Scenario,
+  engines: Readonly<Record<string, StoreEngine>>,
+  handler: typeof serveDeltaXds,
+): Promise<Recording> {
   const { defaultAllow, telemetry } = scenario
   const defaults = resolveDefaults(scenario.defaults)
   const clock = new ManualClock()
@@ -55,10 +59,7 @@ async function play(scenario: Scenario, engines: Readonly<Record<string, StoreEn
   const { proxies: proxyConfigs } = proxyWatcherFor(dc1, clock, defaultAllow, defaults)
   const proxies = new ConnectedProxies({ clock, metrics: dc1.metrics })
   const serve: XdsHandler = (call) =>
-    serveDeltaXds(
-      { proxyConfigs, proxies, encoder: () => encoder, defaults, telemetry, clock, log: silentLogger },
-      call,
-    )
+    handler({ proxyConfigs, proxies, encoder: () => encoder, defaults, telemetry, clock, log: silentLogger }, call)
 
   const recording: Recording = new Map()
   const record = async (label: string, output: () => unknown) => {
@@ -105,6 +106,9 @@ async function play(scenario: Scenario, engines: Readonly<Record<string, StoreEn
     const isShort = scenario.overlaps && step > 0 && step < scenario.steps.length - 1
     const connected = envoys.filter(({ settings }) => step >= (settings.resumes?.step ?? 0))
     await observe(`step ${step}`, connected, isShort ? SHORT_TICKS_MS : STEP_TICKS_MS)
+    if (!scenario.interrupts) continue
+    for (const envoy of connected) envoy.disconnect()
+    await observe(`reconnect ${step}`, connected, STEP_TICKS_MS)
   }
   await record(
     'unregistered mesh gateway: proxy-config',

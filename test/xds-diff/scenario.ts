@@ -55,6 +55,8 @@ export interface Scenario {
   readonly steps: readonly (readonly Write[])[]
   /** Whether each step starts while the connection revocation of the previous step is still running. */
   readonly overlaps?: boolean
+  /** Whether the Envoys reconnect after each step, before the next one's writes. */
+  readonly interrupts?: boolean
   readonly envoys: readonly EnvoySettings[]
   readonly bootstraps: readonly BootstrapOptions[]
 }

@@ -116,11 +116,11 @@ export class SimulatedEnvoy {
   }
 
   /**
-   * Closes the connection, as a network failure would. Envoy reconnects after its backoff. It forgets its secrets, because
+   * Closes the connection, as a network failure would. Envoy reconnects after its backoff. It forgets its leafs, because
    * the server would not respond at all to an Envoy that is up to date.
    */
   interrupt(): void {
-    for (const { name } of this.resources('secrets')) this.#delete(name)
+    for (const { name } of this.resources('secrets')) if (name.text.startsWith('leaf:')) this.#delete(name)
     this.#stream?.close()
   }
 
