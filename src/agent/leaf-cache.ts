@@ -33,14 +33,14 @@ import {
   type SpiffeId,
   serverCertificateSans,
 } from '#ca'
-import { type CARoot, type CertificateRequestOptions, createCertificateRequest, type IssuedCert } from '#codec'
+import type { CARoot, CertificateRequestOptions, IssuedCert } from '#codec'
 import { isDenial } from './services/remote/denials.ts'
 
 /** A leaf that has not been requested for this long is evicted and no longer renewed. */
 const EVICT_AFTER_MS = DAY_MS
 const MAX_TICK_MS = 60_000
 const MIN_TICK_MS = 100
-/** Each signature blocks the thread for a few milliseconds. */
+/** Each signature blocks the thread for a millisecond or two. */
 const SIGNATURES_PER_TICK = 2
 /**
  * How long a request for a new leaf waits while the CA is unavailable. This equals the time that RPCs wait for a
@@ -101,7 +101,10 @@ export interface LeafSource {
   roots(): { readonly roots: readonly CARoot[]; readonly isPrompt: boolean } | undefined
   /** Calls back whenever the roots may have changed, until the returned function is called. */
   watchRoots(onChange: () => void): () => void
-  sign(csr: string, caller: { readonly token: string; readonly isFirstOfProxy: boolean }): Promise<IssuedCert>
+  sign(
+    request: CertificateRequestOptions,
+    caller: { readonly token: string; readonly isFirstOfProxy: boolean },
+  ): Promise<IssuedCert>
   /** Returns the lowest index that a new leaf may have. */
   index(): number
 }
@@ -370,9 +373,8 @@ export class LeafCache {
     try {
       const privateKey = await makeKey()
       await this.#signatures.wait(wanted.client)
-      const csr = createCertificateRequest({ key: privateKey, uris: [uri], ...names })
       const isFirstOfProxy = wanted.client === uri && wanted.index === 0
-      const certificate = await source.sign(csr, { token, isFirstOfProxy })
+      const certificate = await source.sign({ key: privateKey, uris: [uri], ...names }, { token, isFirstOfProxy })
       this.#step({ kind: 'issued', uri: key, certificate, keyPem: privateKeyToPem(privateKey) })
     } catch (error) {
       if (this.#stopped) return

@@ -4,7 +4,13 @@
  */
 import { MINUTE_MS } from '#base'
 import { type CADriver, readCARootsForClients, trustDomainForClusterId } from '#ca'
-import { CASignRequest, DeregisterRequest, RegisterRequest } from '#codec'
+import {
+  CASignRequest,
+  createCertificateRequest,
+  DeregisterRequest,
+  localCertificateRequest,
+  RegisterRequest,
+} from '#codec'
 import { catalog, connectCa, type Endpoints, withCentralConfig } from '#endpoints'
 import type { ReadTx, State } from '#state'
 import type { LeafSource } from './leaf-cache.ts'
@@ -104,10 +110,11 @@ export function serverLeafSource(
     },
     watchRoots: (onChange) => onEveryChange(state, query, onChange),
     // After a restart, no proxy gets its intentions before it has a leaf. The cache's size bounds these signatures.
-    sign: (CSR, { isFirstOfProxy }) =>
-      ca && isFirstOfProxy
-        ? ca.sign(CSR, { isExempt: true })
-        : endpoints.call(connectCa.sign, CASignRequest.of({ CSR, Datacenter: datacenter }), INTERNAL),
+    sign(request, { isFirstOfProxy }) {
+      if (ca && isFirstOfProxy) return ca.sign(localCertificateRequest(request), { isExempt: true })
+      const CSR = createCertificateRequest(request)
+      return endpoints.call(connectCa.sign, CASignRequest.of({ CSR, Datacenter: datacenter }), INTERNAL)
+    },
     index: () => state.index,
   }
 }

@@ -280,6 +280,9 @@ export function allocateSerialNumber<S extends CommonCAState>(
   return { state: reserved, serial: storedSerial, stored: [persistCAStateEffect(reserved)] }
 }
 
+/** A CSR as PEM, or the result of `localCertificateRequest()`. */
+export type LeafCsr = string | CertificateRequest
+
 /** The identity that a CSR requests. The CSR's signature has been verified. */
 export interface CsrIdentity {
   readonly id: Exclude<SpiffeId, { kind: 'authority' }>
@@ -292,8 +295,8 @@ export interface CsrIdentity {
  * @throws X509_NO_PEM_DATA, X509_BAD_REQUEST, CA_NOT_SPIFFE, CA_BAD_SPIFFE_ID, CA_CSR_KIND, CA_CSR_NAMES,
  *   CA_CSR_AUTHORITY
  */
-export function parseCsrIdentity(csr: string): CsrIdentity {
-  const request = parseCertificateRequest(csr)
+export function parseCsrIdentity(csr: LeafCsr): CsrIdentity {
+  const request = typeof csr === 'string' ? parseCertificateRequest(csr) : csr
   const { uris, dnsNames, ipAddresses, otherNames, authority } = request
   const [uri, ...more] = uris
   if (uri === undefined) throw caError('CA_CSR_KIND', {})
@@ -375,7 +378,7 @@ export function errorReplyEffect(requestId: number, error: unknown): CAEffect {
 export function signLeaf<S extends CommonCAState>(
   state: S,
   requestId: number,
-  csr: string,
+  csr: LeafCsr,
   nowMs: number,
   isExempt = false,
 ): CAStepResult<S> {

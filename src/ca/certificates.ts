@@ -59,8 +59,18 @@ export function subjectKeyIdOf(certificate: X509Certificate): string {
 }
 
 /** Returns a certificate's authority key identifier; empty if it has none. */
-export function authorityKeyIdOf(certificate: X509Certificate): string {
+export function authorityKeyIdOf(certificate: Pick<X509Certificate, 'raw'>): string {
   return formatColonHex(parseRawSubjectAndKeyIds(certificate.raw).authorityKeyId ?? Buffer.alloc(0))
+}
+
+/**
+ * Returns the authority key identifier of a chain's first certificate, without the cost of parsing its public key.
+ *
+ * @throws X509_BAD_DER
+ */
+export function leafAuthorityKeyId(chainPem: string): string {
+  const [, base64 = ''] = /-----BEGIN CERTIFICATE-----([^-]*)/.exec(chainPem) ?? []
+  return authorityKeyIdOf({ raw: Buffer.from(base64, 'base64') })
 }
 
 /** Whether a certificate has this CA as its issuer and was signed with the CA's key. */

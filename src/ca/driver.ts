@@ -19,6 +19,7 @@ import {
   type CAEffect,
   type CAStepContext,
   type DatacenterTrustStatus,
+  type LeafCsr,
   persistCAStateEffect,
 } from './authority.ts'
 import { readStoredCA, SERIALIZED_EMPTY_CA, serializeStoredCA, writeStoredCA } from './ca-store.ts'
@@ -88,7 +89,7 @@ export interface CADriverDependencies extends RetryDependencies {
 }
 
 type Request =
-  | { kind: 'sign-leaf'; csr: string; isExempt: boolean }
+  | { kind: 'sign-leaf'; csr: LeafCsr; isExempt: boolean }
   | { kind: 'sign-intermediate'; csr: string; caller: IntermediateCertRequester | undefined }
   | { kind: 'configure'; configuration: CAConfiguration }
 type Input = PrimaryCAInput | SecondaryCAInput
@@ -195,7 +196,7 @@ export class CADriver {
    * Signs a leaf for this datacenter. The calling code must have authorized the client for the CSR's identity.
    * @param options.isExempt - whether to bypass `CSRMaxPerSecond`
    */
-  async sign(csr: string, { isExempt = false } = {}): Promise<IssuedCert> {
+  async sign(csr: LeafCsr, { isExempt = false } = {}): Promise<IssuedCert> {
     const result = await this.#request({ kind: 'sign-leaf', csr, isExempt })
     if (typeof result !== 'object') throw caError('CA_NOT_READY', {})
     return result

@@ -3,7 +3,7 @@
  * and secondary CAs, an agent's leaves, and expiry. Drivers supply time, keys, storage and RPC.
  */
 export { type DatacenterTrustStatus, parseCsrIdentity } from './authority.ts'
-export { authorityKeyIdOf, privateKeyToPem, subjectKeyIdOf } from './certificates.ts'
+export { authorityKeyIdOf, leafAuthorityKeyId, privateKeyToPem, subjectKeyIdOf } from './certificates.ts'
 export { DEFAULT_CA_CONFIGURATION, validateCAConfiguration } from './configuration.ts'
 export { convertConsulCA, type ImportedCA } from './consul-ca.ts'
 export { CADriver } from './driver.ts'

@@ -9,11 +9,10 @@
  *
  * Source: docs/protocol/federation.md §9.
  */
-import { X509Certificate } from 'node:crypto'
 import { type BackoffLimits, backoffMs } from '#base'
 import { type CARoot, IssuedCert } from '#codec'
 import type { CAStepContext } from './authority.ts'
-import { authorityKeyIdOf } from './certificates.ts'
+import { leafAuthorityKeyId } from './certificates.ts'
 import { caError } from './errors.ts'
 
 /** Maximum number of leaves that one agent caches. */
@@ -209,7 +208,7 @@ function issued(
   if (!leaf) return { state, effects: [] }
   let authorityKeyId: string
   try {
-    authorityKeyId = authorityKeyIdOf(new X509Certificate(signed.CertPEM))
+    authorityKeyId = leafAuthorityKeyId(signed.CertPEM)
   } catch {
     return refused(state, uri, 'the signed certificate cannot be parsed', context)
   }

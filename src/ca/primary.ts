@@ -30,6 +30,7 @@ import {
   type CommonCAState,
   errorReplyEffect,
   hasSameKeySpec,
+  type LeafCsr,
   MAX_TRUSTED_ROOTS,
   newCommonCAState,
   persistCAStateEffect,
@@ -104,7 +105,7 @@ export type PrimaryCAInput =
   | { readonly kind: 'key'; readonly key: KeyObject }
   | { readonly kind: 'key-failed'; readonly reason: string }
   | { readonly kind: 'configure'; readonly requestId: number; readonly configuration: CAConfiguration }
-  | { readonly kind: 'sign-leaf'; readonly requestId: number; readonly csr: string; readonly isExempt?: boolean }
+  | { readonly kind: 'sign-leaf'; readonly requestId: number; readonly csr: LeafCsr; readonly isExempt?: boolean }
   | {
       readonly kind: 'sign-intermediate'
       readonly requestId: number

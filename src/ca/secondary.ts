@@ -34,6 +34,7 @@ import {
   currentLeafSigner,
   errorReplyEffect,
   hasSameKeySpec,
+  type LeafCsr,
   newCommonCAState,
   persistCAStateEffect,
   restoreCommonCAState,
@@ -119,7 +120,7 @@ export type SecondaryCAInput =
   /** The primary rejected the request or was unreachable. */
   | { readonly kind: 'intermediate-refused'; readonly reason: string }
   | { readonly kind: 'configure'; readonly requestId: number; readonly configuration: CAConfiguration }
-  | { readonly kind: 'sign-leaf'; readonly requestId: number; readonly csr: string; readonly isExempt?: boolean }
+  | { readonly kind: 'sign-leaf'; readonly requestId: number; readonly csr: LeafCsr; readonly isExempt?: boolean }
   | { readonly kind: 'sign-intermediate'; readonly requestId: number; readonly csr: string }
   /** Runs scheduled work. Sent at `nextSecondaryCATickMs()`, and harmless at any other time. */
   | { readonly kind: 'tick' }

@@ -2,10 +2,11 @@
  * Tests which CSRs are signed or rejected: recorded messages, rate limits, serial numbers and validity periods.
  */
 import assert from 'node:assert/strict'
-import { X509Certificate } from 'node:crypto'
+import { generateKeyPairSync, X509Certificate } from 'node:crypto'
 import { test } from 'node:test'
 import { DAY_MS } from '#base'
-import { createCertificateRequest } from '#codec'
+import { createCertificateRequest, localCertificateRequest } from '#codec'
+import { signLeaf } from './authority.ts'
 import { Authorities, configured, makeKey, verifies } from './testing/fixture.ts'
 
 test('a certificate never outlives its issuer, and an expired CA signs nothing', () => {
@@ -106,4 +107,25 @@ test('applyPrimaryCAInput() signs an intermediate only for a CA in its own trust
   assert.equal(ask(createCertificateRequest({ key, uris: [`${own}/agent/server/dc/dc2`], authority: true })), 'refused')
   assert.equal(ask(createCertificateRequest({ key, uris: ['spiffe://other.consul'], authority: true })), 'refused')
   assert.equal(ask('zz'), 'refused')
+})
+
+test('a local request is checked and signed like a CSR', () => {
+  const all = new Authorities([])
+  all.start()
+  const { privateKey: key } = generateKeyPairSync('ec', { namedCurve: 'P-256' })
+  const uriIn = (datacenter: string) =>
+    `spiffe://${all.primary.authority?.trustDomain}/ns/default/dc/${datacenter}/svc/web`
+  for (const create of [createCertificateRequest, localCertificateRequest]) {
+    const outcomes = [{}, { uris: [uriIn('dc2')] }, { dnsNames: ['web'] }, { authority: true }].map((options) => {
+      const request = create({ key, uris: [uriIn('dc1')], ...options })
+      const reply = signLeaf(all.primary, 1, request, all.clock.wallMs()).effects.at(-1)
+      assert.ok(reply?.kind === 'reply')
+      if (!reply.ok) return reply.error.code
+      assert.ok(typeof reply.value === 'object')
+      const leaf = new X509Certificate(reply.value.CertPEM)
+      assert.ok(leaf.checkPrivateKey(key))
+      return leaf.subjectAltName
+    })
+    assert.deepEqual(outcomes, [`URI:${uriIn('dc1')}`, 'CA_CSR_DATACENTER', 'CA_CSR_NAMES', 'CA_CSR_AUTHORITY'])
+  }
 })

@@ -151,5 +151,6 @@ export {
   type CertificateRequest,
   type CertificateRequestOptions,
   createCertificateRequest,
+  localCertificateRequest,
   parseCertificateRequest,
 } from './x509/x509-request.ts'

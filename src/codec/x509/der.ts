@@ -6,6 +6,7 @@
  *
  * Source: ITU-T X.690 (DER).
  */
+import { BoundedMap } from '#base'
 import { x509Error } from './x509-errors.ts'
 
 export const DER_TAG = {
@@ -22,17 +23,20 @@ export const DER_TAG = {
   generalizedTime: 0x18,
 } as const
 
-function lengthBytes(length: number): Buffer {
-  if (length < 0x80) return Buffer.from([length])
-  const bytes: number[] = []
-  for (let rest = length; rest > 0; rest = Math.floor(rest / 256)) bytes.unshift(rest % 256)
-  return Buffer.from([0x80 | bytes.length, ...bytes])
-}
-
 /** Encodes one value, prefixed with its tag and length. */
 export function derValue(tag: number, ...parts: readonly Uint8Array[]): Buffer {
-  const content = Buffer.concat(parts)
-  return Buffer.concat([Buffer.from([tag]), lengthBytes(content.length), content])
+  let length = 0
+  for (const part of parts) length += part.length
+  const lengthSize = length < 0x80 ? 0 : Math.ceil((32 - Math.clz32(length)) / 8)
+  const value = Buffer.allocUnsafe(2 + lengthSize + length)
+  value[0] = tag
+  value[1] = lengthSize === 0 ? length : 0x80 | lengthSize
+  let at = lengthSize === 0 ? 2 : value.writeUIntBE(length, 2, lengthSize)
+  for (const part of parts) {
+    value.set(part, at)
+    at += part.length
+  }
+  return value
 }
 
 /** Encodes a SEQUENCE of already encoded values. */
@@ -49,8 +53,12 @@ export function derInteger(bytes: Uint8Array): Buffer {
   return derValue(DER_TAG.integer, signed ? Buffer.from([0]) : Buffer.alloc(0), trimmed)
 }
 
-/** Encodes a dotted object identifier such as "2.5.29.15". */
-export function derOid(dotted: string): Buffer {
+const oids = new BoundedMap<string, Buffer>({ maxEntries: 64 })
+
+/** Encodes a dotted object identifier such as "2.5.29.15". The result is shared, and must not be modified. */
+export const derOid = (dotted: string): Buffer => oids.get(dotted) ?? oids.touchOrCreate(dotted, encodeOid)
+
+function encodeOid(dotted: string): Buffer {
   const [first = 0, second = 0, ...rest] = dotted.split('.').map(Number)
   const bytes: number[] = []
   for (const part of [first * 40 + second, ...rest]) {
@@ -59,7 +67,9 @@ export function derOid(dotted: string): Buffer {
       groups.unshift(0x80 | (high & 0x7f))
     bytes.push(...groups)
   }
-  return derValue(DER_TAG.oid, Buffer.from(bytes))
+  const pooled = derValue(DER_TAG.oid, Buffer.from(bytes))
+  // A cached slice of Node's buffer pool would keep its whole slab in memory.
+  return Buffer.alloc(pooled.length, pooled)
 }
 
 /** Encodes a BIT STRING whose last byte has `unusedBits` padding bits. */

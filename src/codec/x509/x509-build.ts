@@ -101,9 +101,18 @@ export function encodeSubjectAltNames(options: SubjectAltNames): Buffer | undefi
   return names.length === 0 ? undefined : derSequence(...names)
 }
 
+const publicKeys = new WeakMap<KeyObject, Buffer>()
+
+/** Encodes a SubjectPublicKeyInfo. A certificate needs it twice, and OpenSSL takes longer to export than to sign. */
+export function encodePublicKey(publicKey: KeyObject): Buffer {
+  const der = publicKeys.get(publicKey) ?? publicKey.export({ type: 'spki', format: 'der' })
+  publicKeys.set(publicKey, der)
+  return der
+}
+
 /** SHA-256 of the public key bits, matching the key identifiers of Consul's TLS tools. */
 export function computeKeyIdentifier(publicKey: KeyObject): Buffer {
-  const spki = parseDerItems(publicKey.export({ type: 'spki', format: 'der' }))[0]
+  const spki = parseDerItems(encodePublicKey(publicKey))[0]
   const bits = spki && parseDerItems(spki.content)[1]
   return createHash('sha256')
     .update(bits?.content.subarray(1) ?? Buffer.alloc(0))
@@ -170,7 +179,7 @@ export function encodeTbsCertificate(body: CertificateBody, algorithm: Buffer): 
     body.issuer,
     derSequence(derTime(body.notBeforeMs), derTime(body.notAfterMs)),
     body.subject,
-    body.publicKey.export({ type: 'spki', format: 'der' }),
+    encodePublicKey(body.publicKey),
     derValue(0xa3, derSequence(...body.extensions)),
   )
 }

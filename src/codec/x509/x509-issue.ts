@@ -14,6 +14,7 @@ import {
   type CertificateBody,
   encodeDistinguishedName,
   encodeExtension,
+  encodePublicKey,
   encodeSubjectAltNames,
   OID,
   type SignatureDigest,
@@ -65,9 +66,7 @@ export interface CertificateSigner extends IssuerSubjectAndKeyId {
 
 /** The key identifier of mesh certificates: SHA-256 of the whole public key (SubjectPublicKeyInfo). */
 export function computeMeshKeyIdentifier(publicKey: KeyObject): Buffer {
-  return createHash('sha256')
-    .update(publicKey.export({ type: 'spki', format: 'der' }))
-    .digest()
+  return createHash('sha256').update(encodePublicKey(publicKey)).digest()
 }
 
 /** Encodes a subject with a common name, as used by mesh roots. @throws X509_BAD_ARGUMENT */

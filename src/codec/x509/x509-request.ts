@@ -73,6 +73,16 @@ export function createCertificateRequest({ key, authority = false, ...wanted }: 
   return signAndEncodePem('CERTIFICATE REQUEST', content, key, 'sha256')
 }
 
+/**
+ * Returns the contents that a CSR with these options would have. A CA in the process that holds the private key needs
+ * no proof of possession, which costs more than the certificate.
+ */
+export function localCertificateRequest(options: CertificateRequestOptions): CertificateRequest {
+  const { key, uris = [], dnsNames = [], ipAddresses = [], authority = false } = options
+  const publicKey = createPublicKey(key)
+  return { subject: EMPTY_DISTINGUISHED_NAME, publicKey, uris, dnsNames, ipAddresses, otherNames: 0, authority }
+}
+
 function invalidCsr(reason: string): HanseError {
   return x509Error('X509_BAD_REQUEST', { reason })
 }

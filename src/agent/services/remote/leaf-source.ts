@@ -3,7 +3,7 @@
  * the token of the caller.
  */
 import type { Clock } from '#base'
-import { CASignRequest, DCSpecificRequest, type IndexedCARoots } from '#codec'
+import { CASignRequest, createCertificateRequest, DCSpecificRequest, type IndexedCARoots } from '#codec'
 import { connectCa, type Endpoints } from '#endpoints'
 import type { LeafSource } from '../../leaf-cache.ts'
 import { nextQueryIndex, type QueryLoops } from './query-loops.ts'
@@ -36,7 +36,8 @@ export function remoteLeafSource(Datacenter: string, dependencies: RemoteLeafDep
           onChange()
         },
       }),
-    sign(CSR, { token }) {
+    sign(options, { token }) {
+      const CSR = createCertificateRequest(options)
       const request = CASignRequest.of({ Datacenter, CSR, Token: token || defaultToken() })
       return endpoints.call(connectCa.sign, request, { signal: dependencies.signal })
     },
