@@ -2,10 +2,9 @@
  * Summarizes which roots, issuers and certificates this server's proxies use (trust-ledger.ts) in a ProxyTrustReport,
  * and signals when the summary changes.
  */
-import { X509Certificate } from 'node:crypto'
 import { isDeepStrictEqual } from 'node:util'
-import { type Clock, ObjectIdentityMemo, type Timer } from '#base'
-import { authorityKeyIdOf, ROOT_CHANGE_RENEWAL_JITTER_MS, readCARootsForClients } from '#ca'
+import { type Clock, ObjectIdentityMemo, SECOND_MS, type Timer } from '#base'
+import { leafAuthorityKeyId, ROOT_CHANGE_RENEWAL_JITTER_MS, readCARootsForClients } from '#ca'
 import { ProxyTrustReport } from '#codec'
 import type { ProxyIssuerPolicy, ProxyLeafCertificate } from '#mesh'
 import type { State, Watch } from '#state'
@@ -25,6 +24,8 @@ export const STARTUP_GRACE_MS = 15_000
 export const AGENT_RENEWAL_MS = 2 * ROOT_CHANGE_RENEWAL_JITTER_MS
 /** Debounce interval: changes that arrive together cause the report to be recomputed only once. */
 const DEBOUNCE_MS = 100
+/** Spaces out the reports that visit many proxies, as all do while proxies reconnect after a restart. */
+const DEBOUNCE_PER_PROXY_MS = 0.5
 /** Maximum number of proxies in each of a report's `Lagging` and `Unenforcing` lists. */
 const MAX_NAMED = 5
 const MAX_NAME_LENGTH = 128
@@ -53,10 +54,13 @@ export class ProxyTrustReporter {
   /** The timer of the startup grace period; undefined once that period is over. */
   #grace: Timer | undefined
   #debounce: Timer | undefined
+  /** The number of proxies that the next report is expected to visit. */
+  #visited = 0
   #unwatch = () => {}
   #last: ProxyTrustReport | undefined
   /** Set if all proxies were current at the last report. Fires when that may no longer hold for the unchanged ones. */
   #allCurrent: Watch | undefined
+  #registered: { readonly value: number; readonly watch: Watch } | undefined
   #signingKeyId: string | undefined
   /** The key IDs of the replaced CAs whose leaves client agents are still renewing. */
   readonly #agentKeyIds = new Map<string, Timer>()
@@ -111,6 +115,7 @@ export class ProxyTrustReporter {
       Unenforcing: [...unenforcing],
     })
     this.#allCurrent = this.#last.Complete && lagging.size + unenforcing.size === 0 ? watch : undefined
+    this.#visited = this.#allCurrent ? 0 : proxies.length
     return this.#last
   }
 
@@ -119,7 +124,8 @@ export class ProxyTrustReporter {
    */
   changed(): void {
     if (this.#debounce || this.#isStopped) return
-    this.#debounce = this.#sources.clock.after(DEBOUNCE_MS, () => {
+    const delayMs = Math.max(DEBOUNCE_MS, Math.min(this.#visited * DEBOUNCE_PER_PROXY_MS, SECOND_MS))
+    this.#debounce = this.#sources.clock.after(delayMs, () => {
       this.#debounce = undefined
       const before = this.#last
       if (!isDeepStrictEqual(before, this.report())) this.#sources.onChange()
@@ -150,10 +156,13 @@ export class ProxyTrustReporter {
    */
   #isComplete(connected: number): boolean {
     if (!this.#grace) return true
-    const { value: registered } = this.#sources.state.read((tx) =>
-      KINDS_WITH_CERTIFICATES.reduce((sum, kind) => sum + tx.services.ofKind(kind).length, 0),
-    )
-    if (connected < registered) return false
+    if (this.#registered?.watch.fired !== false) {
+      this.#registered = this.#sources.state.read((tx) =>
+        KINDS_WITH_CERTIFICATES.reduce((sum, kind) => sum + tx.services.ofKind(kind).length, 0),
+      )
+    }
+    if (connected < this.#registered.value) return false
+    this.#registered = undefined
     this.#grace.cancel()
     this.#grace = undefined
     return true
@@ -181,4 +190,4 @@ function issuersMissing(trust: AppliedTrustConfig, current: ProxyIssuerPolicy | 
 const keyIds = new ObjectIdentityMemo<string>()
 
 const keyIdOf = (leaf: ProxyLeafCertificate): string =>
-  keyIds.get([leaf], () => (leaf.CertPEM === '' ? '' : authorityKeyIdOf(new X509Certificate(leaf.CertPEM))))
+  keyIds.get([leaf], () => (leaf.CertPEM === '' ? '' : leafAuthorityKeyId(leaf.CertPEM)))
