@@ -13,6 +13,14 @@ export const MAX_CACHED_AUTHORIZERS = 4096
 /** Maximum cached parsed policies. */
 export const MAX_CACHED_POLICIES = 8192
 
+function keyOf(policy: ACLPolicy): string {
+  const { ID, ModifyIndex, Rules } = policy
+  // A policy without an index is synthetic. Its rules are shorter than its ID, and its hash is computed on demand.
+  if (ModifyIndex === 0) return JSON.stringify(Rules)
+  // Include ModifyIndex, because a replicated policy's Hash comes from another datacenter and may not match its rules.
+  return `${ID}:${ModifyIndex}:${policy.Hash?.toString('base64') ?? Rules}`
+}
+
 /** Caches authorizers and the parsed rules of their policies. */
 export class AuthorizerCache {
   readonly #defaultPolicy: DefaultPolicy
@@ -31,11 +39,7 @@ export class AuthorizerCache {
    * @throws HanseError RULES_SYNTAX, RULES_INVALID
    */
   of(policies: readonly ACLPolicy[]): Authorizer {
-    // Include ModifyIndex in the cache key, because a replicated policy's Hash comes from another datacenter and may
-    // not match its rules.
-    const keys = policies.map(({ ID, ModifyIndex, Hash, Rules }) => {
-      return `${ID}:${ModifyIndex}:${Hash?.toString('base64') ?? Rules}`
-    })
+    const keys = policies.map(keyOf)
     const set = [...new Set(keys)].sort().join(' ')
     return this.#sets.touchOrCreate(set, () => {
       const rules = policies.map((policy, index) =>

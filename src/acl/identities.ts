@@ -49,7 +49,15 @@ export function renderSyntheticPolicy(
     Rules: rules,
     Datacenters: datacenters === null || datacenters.length === 0 ? null : datacenters,
   })
-  return { ...policy, Hash: policyHash(policy) }
+  let hash: Buffer | undefined
+  return {
+    ...policy,
+    // Only API responses show the hash, which would be the largest cost of resolving a token.
+    get Hash() {
+      hash ??= policyHash(policy)
+      return hash
+    },
+  }
 }
 
 type Holder = Pick<ACLRole, 'ServiceIdentities' | 'NodeIdentities' | 'TemplatedPolicies'>
