@@ -7,7 +7,7 @@ import { TableMatcher } from './table-matcher.ts'
 import type { DeltaRequest } from './types.ts'
 
 /** Skips the value of a length-delimited field, and returns the position where it started. */
-function skipValue(reader: BinaryReader): number {
+export function skipValue(reader: BinaryReader): number {
   const length = reader.uint32()
   if (length > reader.len - reader.pos) throw new RangeError('premature EOF')
   reader.pos += length

@@ -21,7 +21,7 @@ import {
 } from '../resources/render-context.ts'
 import { HELD_CHECK_EXTENSIONS } from '../revocation/lanes/held-checks.ts'
 import { DENIAL_LOG_EXTENSIONS, TRAFFIC_REPORTS_METADATA_KEY } from '../traffic/protocol.ts'
-import { ResourceListDecoder } from './resource-lists.ts'
+import { ResourceListDecoder, skipValue } from './resource-lists.ts'
 import type { ResourceTable } from './resource-table.ts'
 import type { DeltaRequest, DeltaResponse } from './types.ts'
 
@@ -58,6 +58,7 @@ export const MAX_ENVOY_NODE_FIELD_BYTES = 2_048
  */
 export const MAX_NACK_MESSAGE_BYTES = 2_048
 const MAX_TYPE_URL_BYTES = 256
+const MAX_METADATA_KEYS = 10_000
 
 /**
  * Decodes at most `maxBytes` as text. The bytes are truncated first, because a slice of the decoded string would keep
@@ -79,9 +80,14 @@ type Fields = Readonly<Record<number, (reader: BinaryReader) => void>>
 function readFields(bytes: Uint8Array, fields: Fields): void {
   const reader = new BinaryReader(bytes)
   while (reader.pos < reader.len) {
-    const [number, type] = reader.tag()
+    // The reader's tag() and skip() allocate, and a Node has hundreds of fields to skip.
+    const tag = reader.uint32()
+    const number = tag >>> 3
+    const type = tag & 7
+    if (number === 0 || type > WireType.Bit32) throw new Error(`illegal tag: field no ${number} wire type ${type}`)
     const read = fields[number]
     if (read) read(reader)
+    else if (type === WireType.LengthDelimited) skipValue(reader)
     else reader.skip(type, number)
   }
 }
@@ -202,7 +208,7 @@ export function decodeEnvoyNode(bytes: Uint8Array): EnvoyNode {
   readFields(bytes, {
     1: (reader) => (id = nodeText(reader, 'the node ID')),
     3: (reader) => {
-      const metadata = reader.bytes()
+      const metadata = structFields(reader.bytes())
       nodeName = structText(metadata, 'node_name')
       linux = structText(metadata, LINUX_METADATA_KEY)
       ipv6Only = structText(metadata, IPV6_ONLY_METADATA_KEY) === 'true'
@@ -222,7 +228,7 @@ export function decodeEnvoyNode(bytes: Uint8Array): EnvoyNode {
             3: (each) => (numbers[2] = each.uint32()),
           })
         },
-        2: (facts) => (tls = structText(facts.bytes(), 'ssl.version')),
+        2: (facts) => (tls = structText(structFields(facts.bytes()), 'ssl.version')),
       }),
   })
   // hasExtensions() scans the whole Node, so call it once here rather than in the metadata handler above, which runs as
@@ -251,19 +257,25 @@ export function decodeEnvoyNode(bytes: Uint8Array): EnvoyNode {
 const hasExtensions = (node: Uint8Array, names: readonly string[]): boolean =>
   names.every((name) => Buffer.from(node.buffer, node.byteOffset, node.length).includes(name))
 
-/**
- * Reads one string field of a google.protobuf.Struct; empty if absent. Everything else is skipped, however large or
- * deeply nested.
- */
-function structText(struct: Uint8Array, key: string): string {
-  let text = ''
+/** Splits a google.protobuf.Struct into its fields. Their values stay undecoded, however large or deeply nested. */
+function structFields(struct: Uint8Array): ReadonlyMap<string, Uint8Array> {
+  const entries = new Map<string, Uint8Array>()
   readFields(struct, {
     1: (reader) => {
       const entry = reader.bytes()
-      if (truncated(readBytesField(entry, 1), key.length + 1) !== key) return
-      readFields(readBytesField(entry, 2), { 3: (value) => (text = nodeText(value, `"${key}"`)) })
+      const key = truncated(readBytesField(entry, 1), MAX_ENVOY_NODE_FIELD_BYTES)
+      if (entries.set(key, entry).size > MAX_METADATA_KEYS)
+        throw new Error(`the node has more than ${MAX_METADATA_KEYS} metadata keys`)
     },
   })
+  return entries
+}
+
+/** Reads one string field of a Struct; empty if absent. */
+function structText(fields: ReadonlyMap<string, Uint8Array>, key: string): string {
+  let text = ''
+  const entry = fields.get(key)
+  if (entry) readFields(readBytesField(entry, 2), { 3: (value) => (text = nodeText(value, `"${key}"`)) })
   return text
 }
 
