@@ -16,6 +16,7 @@ import {
 import { FileDescriptorSetSchema } from '@bufbuild/protobuf/wkt'
 import { DESCRIPTORS } from './definitions/descriptors.ts'
 import { JsonToProtobufEncoder } from './json-writer.ts'
+import { selectFilterChainAction } from './resources/connection-matchers.ts'
 import { RESOURCE_KINDS, type ResourceKind } from './resources/kinds.ts'
 import { readScenario, SCENARIOS } from './testing/scenario-fixture.ts'
 
@@ -53,6 +54,17 @@ test('every protobuf JSON form of a value is encoded', () => {
     access_log: [{ name: 'x', typed_config: named({ a: null }) }],
     filter_chains: [{ filter_chain_match: { application_protocols: ['h2', 'http/1.1'], source_ports: [1, 70_000] } }],
   })
+})
+
+test('maps and wrapped strings get exactly the bytes of the library', () => {
+  const matcher = registry.getMessage('xds.type.matcher.v3.Matcher')!
+  for (const chain of ['web', 'ä'.repeat(200), '']) {
+    const action = selectFilterChainAction(chain, 'chain')
+    const map = { '': action, '10.0.0.1': action, 80: {} }
+    const message: object = { matcher_tree: { exact_match_map: { map } }, on_no_match: action }
+    const expected = toBinary(matcher, fromJson(matcher, message as JsonValue, { registry }))
+    assert.deepEqual(writer.bytes(matcher, message), expected)
+  }
 })
 
 test('unknown fields and values of the wrong type are rejected', () => {

@@ -43,6 +43,11 @@ const SCALARS: Readonly<Partial<Record<ScalarType, readonly [type: WireType, wri
   ],
 }
 
+/** Starts the URL of every message type. */
+export const TYPE_URL = 'type.googleapis.com/'
+/** The type URL of a string in an Any. */
+export const STRING_TYPE_URL = `${TYPE_URL}google.protobuf.StringValue`
+
 const ANY = 'google.protobuf.Any'
 /** Whether a message is one of protobuf's well-known types, which have special JSON forms. */
 const isSpecial = ({ typeName }: DescMessage) => typeName.startsWith('google.protobuf.')
@@ -61,6 +66,7 @@ export class JsonToProtobufEncoder {
   readonly #writes = new Map<DescMessage, ReadonlyMap<string, (writer: BinaryWriter, value: unknown) => boolean>>()
   /** The library's bytes as Latin-1 text, which needs far less memory than an array, by their input. */
   readonly #cached = new BoundedMap<string, string>({ ...LIBRARY_CACHE, weigh: ({ length }) => length })
+  readonly #typesByUrl = new Map<string, DescMessage>()
   /** Reused, because growing a buffer is slow. A failed write discards it. */
   #idle: BinaryWriter | undefined
 
@@ -87,13 +93,18 @@ export class JsonToProtobufEncoder {
   }
 
   #byLibrary(type: DescMessage, message: object): Uint8Array {
+    return Buffer.from(this.#textByLibrary(type, message), 'latin1')
+  }
+
+  #textByLibrary(type: DescMessage, message: object): string {
     const input = type.typeName + JSON.stringify(message)
     const key = input.length > MAX_PLAIN_KEY ? hash('sha256', input, 'base64') : input
     const known = this.#cached.get(key)
-    if (known !== undefined) return Buffer.from(known, 'latin1')
+    if (known !== undefined) return known
     const bytes = toBinary(type, fromJson(type, message as JsonValue, { registry: this.#registry }))
-    this.#cached.set(key, Buffer.from(bytes).toString('latin1'))
-    return bytes
+    const text = Buffer.from(bytes).toString('latin1')
+    this.#cached.set(key, text)
+    return text
   }
 
   #writesOf(type: DescMessage) {
@@ -111,14 +122,7 @@ export class JsonToProtobufEncoder {
 
   /** Returns the function that encodes a field, or undefined if the protobuf library must encode the field. */
   #field(type: DescMessage, field: DescField): ((writer: BinaryWriter, value: unknown) => boolean) | undefined {
-    if (field.fieldKind === 'map') {
-      return (writer, value) => {
-        if (!isObject(value)) return false
-        for (const [key, each] of Object.entries(value))
-          writer.raw(this.#byLibrary(type, { [field.name]: { [key]: each } }))
-        return true
-      }
-    }
+    if (field.fieldKind === 'map') return this.#map(type, field)
     if (field.fieldKind === 'message' && PRIMITIVE_TYPE.test(field.message.typeName))
       return this.#primitive(type, field)
     const [wireType, write] = this.#value(field) ?? []
@@ -129,6 +133,26 @@ export class JsonToProtobufEncoder {
       if (!Array.isArray(value)) return false
       for (const item of value) {
         if (!write(writer, tag, item)) writer.raw(this.#byLibrary(type, { [field.name]: [item] }))
+      }
+      return true
+    }
+  }
+
+  /** A message in a map is cached without its key, because a matcher maps many addresses to the same action. */
+  #map(type: DescMessage, field: DescField & { fieldKind: 'map' }): (writer: BinaryWriter, value: unknown) => boolean {
+    const valueType = field.mapKey === ScalarType.STRING ? field.message : undefined
+    const known = new WeakMap<object, string>()
+    return (writer, value) => {
+      if (!isObject(value)) return false
+      for (const [key, each] of Object.entries(value)) {
+        if (valueType && isObject(each) && key.isWellFormed()) {
+          if (!known.has(each)) known.set(each, this.#textByLibrary(valueType, each))
+          writer.tag(field.number, WireType.LengthDelimited).fork().tag(1, WireType.LengthDelimited).string(key)
+          writer
+            .tag(2, WireType.LengthDelimited)
+            .bytes(Buffer.from(known.get(each)!, 'latin1'))
+            .join()
+        } else writer.raw(this.#byLibrary(type, { [field.name]: { [key]: each } }))
       }
       return true
     }
@@ -172,15 +196,31 @@ export class JsonToProtobufEncoder {
   #any(writer: BinaryWriter, tag: number, value: unknown): boolean {
     if (!isObject(value)) return false
     const url = value['@type']
-    const type = typeof url === 'string' ? this.#registry.getMessage(url.slice(url.lastIndexOf('/') + 1)) : undefined
-    if (!type || isSpecial(type)) return false
+    const type = typeof url === 'string' ? this.#typeOf(url) : undefined
+    if (!type || (isSpecial(type) && !isPlainString(value))) return false
     writer.uint32(tag).fork().tag(1, WireType.LengthDelimited).string(String(url))
     writer.tag(2, WireType.LengthDelimited).fork()
     this.#members(writer, type, value, '@type')
     writer.join().join()
     return true
   }
+
+  #typeOf(url: string): DescMessage | undefined {
+    const known = this.#typesByUrl.get(url)
+    if (known) return known
+    const type = this.#registry.getMessage(url.slice(url.lastIndexOf('/') + 1))
+    if (type && url === TYPE_URL + type.typeName) this.#typesByUrl.set(url, type)
+    return type
+  }
 }
+
+/** Whether an Any is a StringValue whose special JSON form equals the ordinary one. Matchers name their chains so. */
+const isPlainString = (any: Readonly<Record<string, unknown>>): boolean =>
+  any['@type'] === STRING_TYPE_URL &&
+  typeof any['value'] === 'string' &&
+  any['value'] !== '' &&
+  any['value'].isWellFormed() &&
+  Object.keys(any).length === 2
 
 const isObject = (value: unknown): value is Readonly<Record<string, unknown>> =>
   typeof value === 'object' && value !== null && !Array.isArray(value)

@@ -16,7 +16,7 @@ import {
 import { reflect } from '@bufbuild/protobuf/reflect'
 import type { EnvoyMessages } from './definitions/types.ts'
 import { xdsError } from './errors.ts'
-import { JsonToProtobufEncoder } from './json-writer.ts'
+import { JsonToProtobufEncoder, STRING_TYPE_URL, TYPE_URL } from './json-writer.ts'
 import { createLazyProtobufRegistry } from './lazy-registry.ts'
 import { patchMessageField } from './patch.ts'
 
@@ -28,9 +28,6 @@ export type Message<N extends EnvoyMessageName> = EnvoyMessages[N]
 /** A google.protobuf.Any in JSON form. */
 export type AnyMessage = { readonly '@type': string; readonly [field: string]: unknown }
 
-const TYPE_URL = 'type.googleapis.com/'
-
-const STRING_TYPE_URL = `${TYPE_URL}google.protobuf.StringValue`
 /** Each URL is built once, because comparing or serializing a concatenated string first copies it. */
 const typeUrls: Partial<Record<EnvoyMessageName, string>> = {}
 

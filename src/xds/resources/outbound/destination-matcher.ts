@@ -6,7 +6,7 @@
  * addresses are outside the chains, so they can change without closing a connection.
  */
 import { isIP } from 'node:net'
-import { isDeepStrictEqual } from 'node:util'
+import { WeakValueMap } from '#base'
 import { type AddressPort, ANY_NODE } from '#mesh'
 import {
   DEFAULT_CHAIN,
@@ -102,27 +102,34 @@ function nodePortMatch(
 }
 
 function actionsByAddress(chains: readonly FilterChainWithAddresses[]): Map<string, OnMatch> {
-  const anyPort = new Map<string, OnMatch>()
-  const byPort = new Map<string, Map<string, OnMatch>>()
+  const anyPort = new Map<string, string>()
+  const byPort = new Map<string, Map<number, string>>()
   for (const { name, addresses, addressPorts } of chains) {
-    const action = select(name)
-    for (const address of addresses) if (!anyPort.has(address)) anyPort.set(address, action)
+    for (const address of addresses) if (!anyPort.has(address)) anyPort.set(address, name)
     for (const { Address, Port } of addressPorts) {
-      const ports = byPort.get(Address) ?? new Map<string, OnMatch>()
-      if (!ports.has(String(Port))) byPort.set(Address, ports.set(String(Port), action))
+      const ports = byPort.get(Address) ?? new Map<number, string>()
+      if (!ports.has(Port)) byPort.set(Address, ports.set(Port, name))
     }
   }
-  const actions = new Map(anyPort)
-  let last: { ports: ReadonlyMap<string, OnMatch>; otherwise: OnMatch | undefined; action: OnMatch } | undefined
+  const actions = new Map<string, OnMatch>()
+  for (const [address, name] of anyPort) actions.set(address, selectByPort([], name))
   // If an address has no action for a port, Envoy continues with the outer matcher's `on_no_match`.
-  for (const [address, ports] of byPort) {
-    const otherwise = anyPort.get(address)
-    // The pods of a service follow each other, and can share one matcher.
-    const isLikeLast = last && last.otherwise === otherwise && isDeepStrictEqual(last.ports, ports)
-    if (!last || !isLikeLast) last = { ports, otherwise, action: exactMatch('DestinationPort', ports, otherwise)! }
-    actions.set(address, last.action)
-  }
+  for (const [address, ports] of byPort) actions.set(address, selectByPort([...ports], anyPort.get(address)))
   return actions
+}
+
+/** A service's pods share one action, as do the listeners of all its callers, so it is stored and encoded once. */
+const addressActions = new WeakValueMap<OnMatch>()
+
+/** Returns the action for one address. It needs at least one chain. */
+function selectByPort(
+  ports: readonly (readonly [port: number, chain: string])[],
+  otherwise: string | undefined,
+): OnMatch {
+  return addressActions.get(JSON.stringify([ports, otherwise]), () => {
+    const actions = new Map(ports.map(([port, chain]) => [String(port), select(chain)]))
+    return exactMatch('DestinationPort', actions, otherwise === undefined ? undefined : select(otherwise))!
+  })
 }
 
 interface NamedChain {
@@ -162,8 +169,15 @@ function exactMatch(
   otherwise: OnMatch | undefined,
 ): OnMatch | undefined {
   if (actions.size === 0) return otherwise
-  const matcher_tree = { input: inputOf(input), exact_match_map: { map: Object.fromEntries(actions) } }
+  const matcher_tree = { input: inputOf(input), exact_match_map: { map: dictionaryOf(actions) } }
   return { matcher: { matcher_tree, ...(otherwise ? { on_no_match: otherwise } : {}) } }
+}
+
+/** Like Object.fromEntries(), for which V8 would keep a hidden class for each address of each listener. */
+function dictionaryOf(actions: ReadonlyMap<string, OnMatch>): Record<string, OnMatch> {
+  const dictionary: Record<string, OnMatch> = Object.create(null)
+  for (const [key, action] of actions) dictionary[key] = action
+  return Object.setPrototypeOf(dictionary, Object.prototype)
 }
 
 const select = (chain: string) => selectFilterChainAction(chain, 'chain')
