@@ -19,14 +19,14 @@ export const PLACEHOLDER_IDENTITY = '(caller)'
 const referenceTo = (service: string) => `"name":${JSON.stringify(leafSecretName(service))}`
 const PLACEHOLDER = referenceTo(PLACEHOLDER_IDENTITY)
 
-/** The JSON of each template, split at its placeholders. */
-const templates = new WeakMap<EncodedResource, readonly string[]>()
+/** The JSON of each template, split at its placeholders. Undefined for a cluster that has none. */
+const templates = new WeakMap<EncodedResource, readonly string[] | undefined>()
 
 /** Makes an encoded cluster a template, if it has the placeholder. */
 export function registerTemplate(encoded: EncodedResource, cluster: object): void {
   if (templates.has(encoded)) return
   const pieces = JSON.stringify(cluster).split(PLACEHOLDER)
-  if (pieces.length > 1) templates.set(encoded, pieces)
+  templates.set(encoded, pieces.length > 1 ? pieces : undefined)
 }
 
 class NamedCluster extends CompactResource {
