@@ -10,6 +10,7 @@ import { errorMessageOf, WeakValueMap } from '#base'
 import { EnvoyMessageCodec } from '../messages.ts'
 import { type ProxyResources, RESOURCE_KINDS, type ResourceKind } from '../resources/kinds.ts'
 import { versionSuffixes } from '../stability/chain-history.ts'
+import { jsonWithChains } from '../stability/chain-json.ts'
 import { FAIL_CLOSED_POLICY } from './fallback-policy.ts'
 import { ListenerEncoder } from './listener-encoder.ts'
 import { LoadAssignmentEncoder } from './load-assignment.ts'
@@ -136,7 +137,7 @@ export class ResourceEncoder {
     const message = kind === 'endpoints' ? this.#assignments.parts(resource) : undefined
     const version = message
       ? hashOf(message)
-      : contentVersionOf(kind, JSON.stringify(resource)) + (versionSuffixes.get(resource) ?? '')
+      : contentVersionOf(kind, jsonOf(kind, resource)) + (versionSuffixes.get(resource) ?? '')
     const encoded = this.#byVersion.get(version, () =>
       kind === 'listeners'
         ? this.#listeners.encode(name, version, resource)
@@ -165,6 +166,9 @@ export class ResourceEncoder {
 
 /** Returns the version of a resource, given as JSON. */
 export const contentVersionOf = (kind: ResourceKind, json: string): string => hash('sha256', `${kind} ${json}`)
+
+const jsonOf = (kind: ResourceKind, resource: object): string =>
+  kind === 'listeners' ? jsonWithChains(resource, 'filter_chains') : JSON.stringify(resource)
 
 const nameOf = (kind: ResourceKind, resource: object): string =>
   String((resource as Readonly<Record<string, unknown>>)[RESOURCE_KINDS[kind].key] ?? '')

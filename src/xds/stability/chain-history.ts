@@ -6,6 +6,7 @@
  */
 import { deflateRawSync, inflateRawSync } from 'node:zlib'
 import type { FilterChain } from '../resources/kinds.ts'
+import { jsonWithChains } from './chain-json.ts'
 
 /**
  * The chains that a name migration may remove, each with the chain that serves its port under the other name. That is
@@ -31,6 +32,9 @@ export interface ChainHistory {
 
 /** Envoy reports all listener versions in one request. If that exceeded gRPC's 4 MiB, Envoy could never reconnect. */
 const MAX_VERSION_BYTES = 1024 * 1024
+
+/** Most results have about 1 kB. A chunk of this size comes from Node's buffer pool. */
+const DEFLATE_OPTIONS = { level: 3, chunkSize: 2048 }
 
 const GENERATION = /#v\d+$/
 /** Returns a chain's name without its generation. */
@@ -72,11 +76,11 @@ export class HistoryCodec {
 
   /** Returns the version suffix for a history; empty if the history cannot be stored. */
   encode(history: ChainHistory, renderedHash: string, switches = false): string {
-    const json = JSON.stringify(history)
+    const json = jsonWithChains(history, 'selected')
     if (json.length > this.#writableBytes || SENSITIVE.test(json)) return ''
     this.#writableBytes -= json.length
     const isPlain = history.retained.length === 0 && !history.selected.some(({ name = '' }) => GENERATION.test(name))
-    const compressed = deflateRawSync(json, { level: 3 }).toString('base64url')
+    const compressed = deflateRawSync(json, DEFLATE_OPTIONS).toString('base64url')
     const state = isPlain ? 'plain' : 'retaining'
     return this.keep(`~${switches ? 'switching' : state}.${renderedHash}.${compressed}`)
   }

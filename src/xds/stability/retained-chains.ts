@@ -28,6 +28,7 @@ import {
   isVersionOf,
   versionSuffixes,
 } from './chain-history.ts'
+import { chainJson, chainsJson } from './chain-json.ts'
 import { matcherOf, supportsMatcher, withRenamedChains } from './chain-selection.ts'
 import { withReconnectFilter, withReconnects } from './graceful-reconnect.ts'
 import { isHarmlessChange } from './harmless-changes.ts'
@@ -77,7 +78,7 @@ export function withRetainedChains(
     const filter_chains = reconnects ? chains.map(memoized(context, 'reconnect', withReconnectFilter)) : chains
     return {
       listener: { ...listener, filter_chains },
-      json: JSON.stringify(filter_chains),
+      json: chainsJson(filter_chains),
       aliases: aliasesOf(listener),
     }
   })
@@ -138,10 +139,9 @@ function succeeding(
     return { listener: rendered, selected: chains, retained: [], outdated: [] }
   }
   const isCurrent = hasChains && before.revocations === revocationsOf(policy)
-  // Parsing drops undefined members, which the chains of the history lack too.
   const history = isCurrent
     ? before
-    : nextHistory(before, JSON.parse(json), aliases, rendered.traffic_direction === 'OUTBOUND', policy)
+    : nextHistory(before, chains, aliases, rendered.traffic_direction === 'OUTBOUND', policy)
   const { selected, retained } = history
   const names = new Map(
     chains.flatMap(({ name = '' }, at) => (name === selected[at]!.name ? [] : [[name, selected[at]!.name!]])),
@@ -183,11 +183,15 @@ function nextHistory(
   const kept = new Set<FilterChain>()
   /** The names of the chains that drain an earlier version. */
   const restricted = new Set<string>()
-  const selected = chains.map((chain) => {
-    const { name: base = '' } = chain
+  const selected = chains.map((rendered) => {
+    const { name: base = '' } = rendered
     const versions = byName.get(base) ?? []
-    const text = JSON.stringify(chain)
+    const text = chainJson(rendered)
     const same = versions.find((each) => JSON.stringify({ ...each, name: base }) === text)
+    // Nearly all chains are unchanged, and their rendered objects are already serialized and encoded.
+    if (versions.length === 1 && same?.name === base) return rendered
+    // Parsing drops undefined members, which the chains of the history lack too.
+    const chain: FilterChain = JSON.parse(text)
     const inheritsRoutes = isOutbound && aliases.has(base)
     const harmless = versions.filter(
       (each) =>
