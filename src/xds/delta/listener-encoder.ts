@@ -1,11 +1,14 @@
 /**
- * Encodes listeners chain by chain. A filter chain is encoded and stored once, however many listeners have it: the
- * outbound listeners of all callers, or the public listeners of a service's pods. Protobuf merges concatenated messages.
+ * Encodes listeners in pieces, because protobuf merges concatenated messages. A filter chain or a list of listener filters
+ * is encoded and stored once, however many listeners have it: the outbound listeners of all callers, or the public
+ * listeners of a service's pods.
  */
 import { hash } from 'node:crypto'
 import { WeakValueMap } from '#base'
 import type { EnvoyMessageCodec } from '../messages.ts'
 import { type FilterChain, type Listener, RESOURCE_KINDS } from '../resources/kinds.ts'
+import { isRetaining } from '../stability/chain-history.ts'
+import { chainJson } from '../stability/chain-json.ts'
 import { CompactResource } from './compact-resource.ts'
 import { findResourceReferences, joinReferences, type References } from './references.ts'
 import type { EncodedResource } from './types.ts'
@@ -13,15 +16,26 @@ import type { EncodedResource } from './types.ts'
 /** Bytes as Latin-1 text. A small array would take several times its length. */
 type Text = string
 
-interface EncodedChain {
+interface SharedPiece {
   readonly text: Text
+}
+
+interface EncodedChain extends SharedPiece {
   readonly references: References
 }
 
-class EncodedListener extends CompactResource {
-  readonly #pieces: readonly (Text | EncodedChain)[]
+/** A function encodes its fields again for each use. */
+type Piece = Text | SharedPiece | (() => Text)
 
-  constructor(name: string, version: string, references: References, pieces: readonly (Text | EncodedChain)[]) {
+function textOf(piece: Piece): Text {
+  if (typeof piece === 'function') return piece()
+  return typeof piece === 'string' ? piece : piece.text
+}
+
+class EncodedListener extends CompactResource {
+  readonly #pieces: readonly Piece[]
+
+  constructor(name: string, version: string, references: References, pieces: readonly Piece[]) {
     super(name, version, references)
     this.#pieces = pieces
   }
@@ -31,7 +45,7 @@ class EncodedListener extends CompactResource {
   }
 
   protected message(): readonly Uint8Array[] {
-    return [Buffer.from(this.#pieces.map((each) => (typeof each === 'string' ? each : each.text)).join(''), 'latin1')]
+    return [Buffer.from(this.#pieces.map(textOf).join(''), 'latin1')]
   }
 }
 
@@ -40,6 +54,7 @@ export class ListenerEncoder {
   readonly #messages: EnvoyMessageCodec
   readonly #byIdentity = new WeakMap<FilterChain, EncodedChain>()
   readonly #byContent = new WeakValueMap<EncodedChain>()
+  readonly #sharedFields = new WeakValueMap<SharedPiece>()
 
   constructor(messages: EnvoyMessageCodec) {
     this.#messages = messages
@@ -49,20 +64,34 @@ export class ListenerEncoder {
   encode(name: string, version: string, listener: Listener): EncodedResource {
     const { filter_chains = [], ...wide } = listener
     const chains = filter_chains.map((chain) => this.#chain(chain))
-    const fields = Object.entries(wide)
-    const at = Math.max(Object.keys(listener).indexOf('filter_chains'), 0)
-    const [head, tail] = [Object.fromEntries(fields.slice(0, at)), Object.fromEntries(fields.slice(at))]
+    // An upstream set keeps its rendered matcher anyway, which is far smaller than the bytes. Retention copies it.
+    const isMatcherKept = listener.traffic_direction === 'OUTBOUND' && !isRetaining(version)
+    const piecesOf = (field: string, value: unknown): readonly Piece[] | undefined => {
+      if (field === 'filter_chains') return chains
+      const fields: object = { [field]: value }
+      if (field === 'listener_filters') return [this.#shared(fields)]
+      return field === 'filter_chain_matcher' && isMatcherKept ? [this.#unstored(fields)] : undefined
+    }
+    const pieces: (Piece | readonly Piece[])[] = []
+    const others: [string, unknown][] = []
+    const writeOthers = () => (others.length === 0 ? [] : this.#write(Object.fromEntries(others.splice(0))))
+    for (const entry of Object.entries(listener)) {
+      const separate = piecesOf(...entry)
+      if (separate) pieces.push(writeOthers(), separate)
+      else others.push(entry)
+    }
     const references = joinReferences([
       findResourceReferences('listeners', name, wide),
       ...chains.map((each) => each.references),
     ])
-    return new EncodedListener(name, version, references, [this.#write(head), ...chains, this.#write(tail)])
+    // Unlike flat(), concat() leaves no spare capacity.
+    return new EncodedListener(name, version, references, Array.of<Piece>().concat(...pieces, writeOthers()))
   }
 
   #chain(chain: FilterChain): EncodedChain {
     const known = this.#byIdentity.get(chain)
     if (known) return known
-    const encoded = this.#byContent.get(hash('sha256', JSON.stringify(chain), 'base64'), () => ({
+    const encoded = this.#byContent.get(hash('sha256', chainJson(chain), 'base64'), () => ({
       text: this.#write({ filter_chains: [chain] }),
       references: findResourceReferences('listeners', '', chain),
     }))
@@ -70,7 +99,20 @@ export class ListenerEncoder {
     return encoded
   }
 
+  #shared(fields: Listener): SharedPiece {
+    return this.#sharedFields.get(hash('sha256', JSON.stringify(fields), 'base64'), () => ({
+      text: this.#write(fields),
+    }))
+  }
+
+  /** Encodes the fields once now, so that they cannot fail while they are sent. */
+  #unstored(fields: Listener): Piece {
+    this.#messages.bytes(RESOURCE_KINDS.listeners.message, fields)
+    return () => this.#write(fields)
+  }
+
   #write(fields: Listener): Text {
-    return Buffer.from(this.#messages.bytes(RESOURCE_KINDS.listeners.message, fields)).toString('latin1')
+    const { buffer, byteOffset, length } = this.#messages.bytes(RESOURCE_KINDS.listeners.message, fields)
+    return Buffer.from(buffer, byteOffset, length).toString('latin1')
   }
 }
