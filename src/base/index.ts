@@ -38,6 +38,7 @@ export * from './host-addresses.ts'
 export { ObjectIdentityMemo } from './identity-memo.ts'
 export { collectGarbageWhenIdle, collectSmallHeap, createMinorGcTrigger, currentThreadHeap } from './idle-gc.ts'
 export * from './intention-names.ts'
+export { internString } from './interned-string.ts'
 export { lazy } from './lazy.ts'
 export {
   LOG_LEVELS,

@@ -48,13 +48,15 @@ export class TrafficAccumulator {
   readonly statuses = new StatusCounts()
 
   clear(): void {
-    this.counts.fill(0)
+    // `fill()` is a call into V8's runtime, which takes longer than this loop.
+    for (let at = 0; at < this.counts.length; at++) this.counts[at] = 0
     this.latency.clear()
     this.statuses.clear()
   }
 
   get isEmpty(): boolean {
-    return this.latency.count === 0 && this.statuses.size === 0 && this.counts.every((count) => count === 0)
+    for (let at = 0; at < this.counts.length; at++) if (this.counts[at] !== 0) return false
+    return this.latency.count === 0 && this.statuses.size === 0
   }
 
   /** Returns the record that servers exchange. */

@@ -37,7 +37,14 @@ interface Slot {
  * waiting for the second to end.
  */
 const MAX_LOG_BYTES = 1 << 20
+/** The usual size of a record's ID and length, with room to spare. */
+const RECORD_HEADER_BYTES = 4
 const FINEST_MS = RETENTION_TIERS[0].slotMs
+/**
+ * Downsampling 100,000 rows at once would delay the server's other work, so each report does `rowsPerStep` of them.
+ * What is left after `maxMs` is done at once.
+ */
+const DOWNSAMPLING = { rowsPerStep: 32, maxMs: 10 * FINEST_MS }
 
 class Cursor extends VarintReader {
   #id = 0
@@ -63,23 +70,32 @@ class Cursor extends VarintReader {
 }
 
 class SlotWriter {
-  readonly #packer = new VarintWriter()
+  readonly #packer: VarintWriter
   readonly #record = new VarintWriter()
   #id = 0
+
+  constructor(expectedBytes?: number) {
+    this.#packer = new VarintWriter(expectedBytes)
+  }
 
   /** Appends a row's record, and returns the record's size in bytes. */
   write(id: number, tally: TrafficAccumulator): number {
     this.#record.length = 0
     tally.pack(this.#record)
-    this.#packer.uint(id - this.#id)
-    this.#packer.uint(this.#record.length)
-    this.#packer.append(this.#record)
-    this.#id = id
+    this.copy(id, this.#record, 0, this.#record.length)
     return this.#record.length
   }
 
+  /** Appends a row's record from counters that are already packed. */
+  copy(id: number, packed: VarintWriter, start: number, end: number): void {
+    this.#packer.uint(id - this.#id)
+    this.#packer.uint(end - start)
+    this.#packer.append(packed, start, end)
+    this.#id = id
+  }
+
   finish(startMs: number): Slot {
-    return { startMs, bytes: this.#packer.copy() }
+    return { startMs, bytes: this.#packer.finish() }
   }
 }
 
@@ -90,15 +106,19 @@ export class TrafficHistory<R extends HistoryRow> {
   readonly #tiers: Slot[][] = RETENTION_TIERS.map(() => [])
   readonly #tally = new TrafficAccumulator()
   /**
-   * The packed counters received in the current second, in arrival order. `#loggedRows` and `#loggedEnds` hold each
-   * entry's row and end offset. The arrays are reused, because an object that lives for a second is promoted to V8's
-   * old generation and is then not freed for minutes.
+   * The packed counters received in the current second, in arrival order. `#loggedRows`, `#loggedIds` and `#loggedEnds`
+   * hold each entry's row, its ID and the end offset. The arrays are reused, because an object that lives for a second is
+   * promoted to V8's old generation and is then not freed for minutes.
    */
   readonly #log = new VarintWriter()
   readonly #loggedRows: (R | undefined)[] = []
+  readonly #loggedIds: number[] = []
   readonly #loggedEnds: number[] = []
   #logged = 0
   #currentMs = 0
+  /** The remaining steps of the downsampling, and the last second in which none were left. */
+  #steps: Iterator<void> | undefined
+  #caughtUpMs = 0
 
   constructor(rows: HistoryRowRegistry<R>) {
     this.#rows = rows
@@ -109,6 +129,7 @@ export class TrafficHistory<R extends HistoryRow> {
     const start = this.#log.length
     tally.pack(this.#log)
     this.#loggedRows[this.#logged] = row
+    this.#loggedIds[this.#logged] = row.id
     this.#loggedEnds[this.#logged++] = this.#log.length
     this.#rows.resized(row, this.#log.length - start)
     if (this.#log.length > MAX_LOG_BYTES) this.#closeSlot()
@@ -123,61 +144,102 @@ export class TrafficHistory<R extends HistoryRow> {
     // Slots must stay in time order even if the clock goes backwards. After a small jump, stay in the current slot
     // until the clock catches up. After a large jump, discard the whole history.
     const isSetBack = currentMs < this.#currentMs - RETENTION_MARGIN_MS
-    if (currentMs <= this.#currentMs && !isSetBack) return false
+    const isNewSecond = currentMs > this.#currentMs || isSetBack
+    if (isNewSecond) this.#startSecond(currentMs, isSetBack)
+    this.#step()
+    return isNewSecond
+  }
+
+  #startSecond(currentMs: number, isSetBack: boolean): void {
     this.#closeSlot()
     this.#currentMs = currentMs
-    RETENTION_TIERS.forEach(({ slotMs, ageMs }, tier) => {
+    const isOverdue = isSetBack || currentMs - this.#caughtUpMs > DOWNSAMPLING.maxMs
+    while (isOverdue && this.#steps) this.#step()
+    this.#steps ??= this.#downsample(currentMs, isSetBack)
+    while (isOverdue && this.#steps) this.#step()
+  }
+
+  #step(): void {
+    if (!this.#steps?.next().done) return
+    this.#steps = undefined
+    this.#caughtUpMs = this.#currentMs
+  }
+
+  *#downsample(nowMs: number, discardsAll: boolean): Generator<void> {
+    for (const [tier, { slotMs, ageMs }] of RETENTION_TIERS.entries()) {
       const slots = this.#tiers[tier] ?? []
       const coarser = this.#tiers[tier + 1]
       const groupMs = RETENTION_TIERS[tier + 1]?.slotMs ?? slotMs
-      if (isSetBack) this.#merge(slots.splice(0))
+      if (discardsAll) yield* this.#merge(slots, slots.length)
       for (let oldest = slots[0]; oldest !== undefined; oldest = slots[0]) {
         const startMs = floorToTimeSlot(oldest.startMs, groupMs)
         if (startMs + groupMs > nowMs - ageMs - RETENTION_MARGIN_MS) break
         const count = slots.findLastIndex((slot) => slot.startMs < startMs + groupMs) + 1
         const writer = coarser && new SlotWriter()
-        this.#merge(slots.splice(0, count), writer)
+        yield* this.#merge(slots, count, writer)
         if (writer) coarser.push(writer.finish(startMs))
       }
-    })
-    return true
+    }
   }
 
   #closeSlot(): void {
     if (this.#logged === 0) return
-    const [rows, ends] = [this.#loggedRows, this.#loggedEnds]
-    const writer = new SlotWriter()
-    const log = new VarintReader(this.#log.bytes)
+    const ids = this.#loggedIds
+    const writer = new SlotWriter(this.#log.length + RECORD_HEADER_BYTES * this.#logged)
     // The sort is stable, so each row's entries stay in arrival order.
-    const order = Array.from({ length: this.#logged }, (_, at) => at).sort((a, b) => rows[a]!.id - rows[b]!.id)
-    for (let next = 0; next < order.length; ) {
-      const row = rows[order[next]!]!
-      this.#tally.clear()
-      let before = 0
-      for (; next < order.length && rows[order[next]!] === row; next++) {
-        const at = order[next]!
-        log.at = at === 0 ? 0 : ends[at - 1]!
-        before += ends[at]! - log.at
-        this.#tally.unpack(log, ends[at]!)
-      }
-      this.#rows.resized(row, writer.write(row.id, this.#tally) - before)
-    }
+    const order = ids
+      .slice(0, this.#logged)
+      .map((_, at) => at)
+      .sort((a, b) => ids[a]! - ids[b]!)
+    for (let next = 0; next < order.length; ) next = this.#writeLoggedRow(writer, order, next)
     this.#tiers[0]?.push(writer.finish(this.#currentMs))
-    rows.fill(undefined, 0, this.#logged)
+    this.#loggedRows.fill(undefined, 0, this.#logged)
     this.#logged = 0
     this.#log.length = 0
   }
 
-  /** Merges slots into `writer`, or discards them if no writer is given. */
-  #merge(slots: readonly Slot[], writer?: SlotWriter): void {
-    const cursors = slots.map(({ bytes }) => new Cursor(bytes))
+  /** Writes the record of the row whose entries start at `order[first]`, and returns where the next row's start. */
+  #writeLoggedRow(writer: SlotWriter, order: readonly number[], first: number): number {
+    const entry = order[first]!
+    const id = this.#loggedIds[entry]!
+    let end = first + 1
+    while (end < order.length && this.#loggedIds[order[end]!] === id) end++
+    if (end === first + 1) {
+      writer.copy(id, this.#log, this.#loggedStart(entry), this.#loggedEnds[entry]!)
+      return end
+    }
+    const log = new VarintReader(this.#log.bytes)
+    this.#tally.clear()
+    let before = 0
+    for (let next = first; next < end; next++) {
+      const at = order[next]!
+      log.at = this.#loggedStart(at)
+      before += this.#loggedEnds[at]! - log.at
+      this.#tally.unpack(log, this.#loggedEnds[at]!)
+    }
+    this.#rows.resized(this.#loggedRows[entry]!, writer.write(id, this.#tally) - before)
+    return end
+  }
+
+  #loggedStart(entry: number): number {
+    return entry === 0 ? 0 : this.#loggedEnds[entry - 1]!
+  }
+
+  /**
+   * Merges the oldest `count` slots into `writer`, or discards them if no writer is given. Queries read them until the
+   * last step.
+   */
+  *#merge(slots: Slot[], count: number, writer?: SlotWriter): Generator<void> {
+    const cursors = slots.slice(0, count).map(({ bytes }) => new Cursor(bytes))
+    let rows = 0
     for (const row of this.#rows.all()) {
+      if (++rows % DOWNSAMPLING.rowsPerStep === 0) yield
       const before = this.#sum(cursors, row)
       if (before > 0) this.#rows.resized(row, (writer?.write(row.id, this.#tally) ?? 0) - before)
     }
     // Detach the buffers to free their memory now. The garbage collector would wait until tens of megabytes of old
     // slots had piled up.
-    for (const { bytes } of slots) bytes.buffer.transfer(0)
+    for (const { bytes } of slots.splice(0, count)) bytes.buffer.transfer(0)
   }
 
   #sum(cursors: readonly Cursor[], row: R): number {

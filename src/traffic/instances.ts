@@ -4,6 +4,7 @@
  * An instance has one row, however many callers it has, and none while it is idle. The rows have their own quotas, so
  * pod churn never displaces the edges between services, or the pods of another namespace.
  */
+import { internString } from '#base'
 import type { TrafficEdgeCounters, TrafficSample } from '#codec'
 import { COUNTER_INDEX_BY_FIELD, type EdgeServicePair, TrafficAccumulator } from './edge-counters.ts'
 import { TrafficHistory } from './history.ts'
@@ -41,6 +42,7 @@ interface Service {
 
 interface Row extends EdgeServicePair {
   readonly id: number
+  readonly key: string
   readonly service: Service
   bytes: number
   open: number
@@ -83,16 +85,16 @@ export class InstanceTrafficStore {
   /** Records a sidecar's report, with one sample for each port of the service. Names must come from the catalog. */
   report(service: string, instance: InstanceName, samples: readonly TrafficSample[]): void {
     const nowMs = this.expire()
-    const source = sourceOf(instance)
+    const key = `${service}\0${instance.Node}\0${instance.Instance}`
     const tally = this.#tally
     const valid = samples.filter(areSampleValuesInRange)
     const open = Math.round(valid.reduce((sum, { OpenConnections }) => sum + OpenConnections, 0))
     for (const sample of valid) {
       this.#offset = nextDitherOffset(this.#offset)
       fillAccumulatorFromSample(tally, sample, this.#offset)
-      const known = this.#rows.get(`${service}\0${source}`)
+      const known = this.#rows.get(key)
       if (tally.isEmpty && !known?.open) continue
-      const row = this.#admit(service, source, known, nowMs)
+      const row = this.#admit(service, instance, key, known, nowMs)
       if (row === undefined) return
       row.open = open
       row.reportedMs = nowMs
@@ -119,14 +121,15 @@ export class InstanceTrafficStore {
   }
 
   /** Returns the instance's row, which may be new, if the quotas have room for another record. */
-  #admit(name: string, Source: string, known: Row | undefined, nowMs: number): Row | undefined {
+  #admit(name: string, instance: InstanceName, key: string, known: Row | undefined, nowMs: number): Row | undefined {
     const { datacenter, onDropped } = this.#options
     const { rows, bytes } = this.#quotas
-    const service = this.#services.get(name) ?? {
-      rows: FairShareQuota.account(name),
-      bytes: FairShareQuota.account(name),
-      truncatedMs: Number.NEGATIVE_INFINITY,
-    }
+    const service = known?.service ??
+      this.#services.get(name) ?? {
+        rows: FairShareQuota.account(name),
+        bytes: FairShareQuota.account(name),
+        truncatedMs: Number.NEGATIVE_INFINITY,
+      }
     if (!bytes.allows(service.bytes, 1) || !(known || rows.allows(service.rows, 1))) {
       if (service.rows.used === 0) this.#truncatedMs = nowMs
       service.truncatedMs = nowMs
@@ -134,24 +137,35 @@ export class InstanceTrafficStore {
       return undefined
     }
     if (known) return known
+    const Source = sourceOf(instance)
     if (!isValidTrafficPeer(Source, datacenter) || !parseInstanceSource(Source)) {
       onDropped?.('invalid')
       return undefined
     }
-    const ends = { Source, SourceDatacenter: datacenter, Destination: name, DestinationDatacenter: datacenter }
-    const row = { ...ends, id: ++this.#lastId, service, bytes: 0, open: 0, reportedMs: nowMs }
+    const row = {
+      Source,
+      SourceDatacenter: datacenter,
+      Destination: name,
+      DestinationDatacenter: datacenter,
+      id: ++this.#lastId,
+      key: internString(key),
+      service,
+      bytes: 0,
+      open: 0,
+      reportedMs: nowMs,
+    }
     rows.charge(service.rows, 1)
     this.#services.set(name, service)
-    this.#rows.set(`${name}\0${Source}`, row)
+    this.#rows.set(row.key, row)
     return row
   }
 
   #resized(row: Row, bytes: number): void {
-    const { service, Source, Destination } = row
+    const { service, key, Destination } = row
     row.bytes += bytes
     this.#quotas.bytes.charge(service.bytes, bytes)
     if (row.bytes > 0) return
-    this.#rows.delete(`${Destination}\0${Source}`)
+    this.#rows.delete(key)
     this.#quotas.rows.charge(service.rows, -1)
     if (service.rows.used === 0) this.#services.delete(Destination)
   }

@@ -6,8 +6,12 @@ const MAX_VARINT_BYTES = 8
 
 /** Appends integers and bytes to a growing array. */
 export class VarintWriter {
-  bytes = new Uint8Array(256)
+  bytes: Uint8Array<ArrayBuffer>
   length = 0
+
+  constructor(expectedBytes = 256) {
+    this.bytes = new Uint8Array(expectedBytes)
+  }
 
   #reserve(count: number): void {
     if (this.length + count <= this.bytes.length) return
@@ -18,21 +22,29 @@ export class VarintWriter {
 
   /** Appends an unsigned varint. Values above 2^53 are clamped. */
   uint(value: number): void {
+    // Keep this method short, so that V8 inlines it.
+    if (value < 128 && this.length < this.bytes.length) this.bytes[this.length++] = value
+    else this.#longUint(value)
+  }
+
+  #longUint(value: number): void {
     this.#reserve(MAX_VARINT_BYTES)
     let rest = Math.min(value, Number.MAX_SAFE_INTEGER)
     for (; rest >= 128; rest = Math.floor(rest / 128)) this.bytes[this.length++] = (rest & 127) | 128
     this.bytes[this.length++] = rest
   }
 
-  /** Appends the bytes written to `other`. */
-  append(other: VarintWriter): void {
-    this.#reserve(other.length)
-    for (let at = 0; at < other.length; at++) this.bytes[this.length++] = other.bytes[at] ?? 0
+  /** Appends a range of the bytes written to `other`. */
+  append({ bytes: source }: VarintWriter, start: number, end: number): void {
+    this.#reserve(end - start)
+    const { bytes, length } = this
+    for (let at = start; at < end; at++) bytes[length + at - start] = source[at]!
+    this.length += end - start
   }
 
-  /** Returns a copy of the written bytes. */
-  copy(): Uint8Array<ArrayBuffer> {
-    return this.bytes.slice(0, this.length)
+  /** Returns the written bytes, and frees the rest at once. The writer must not be used again. */
+  finish(): Uint8Array<ArrayBuffer> {
+    return new Uint8Array(this.bytes.buffer.transfer(this.length))
   }
 }
 
@@ -49,8 +61,13 @@ export class VarintReader {
   }
 
   uint(): number {
-    let value = 0
-    for (let scale = 1, count = 0; count < MAX_VARINT_BYTES; scale *= 128, count++) {
+    const first = this.bytes[this.at++] ?? 0
+    return first < 128 ? first : this.#longUint(first)
+  }
+
+  #longUint(first: number): number {
+    let value = first & 127
+    for (let scale = 128, count = 1; count < MAX_VARINT_BYTES; scale *= 128, count++) {
       const byte = this.bytes[this.at++] ?? 0
       value += (byte & 127) * scale
       if (byte < 128) break

@@ -17,10 +17,18 @@ export interface QuotaLimits {
 
 const RESERVE = 0.25
 
+/** A namespace's total usage, and the number of its services with non-zero usage. */
+interface NamespaceUsage {
+  used: number
+  services: number
+}
+
 /** One service's current usage of a quota. */
 export interface ServiceQuotaUsage {
   readonly namespace: string
   used: number
+  /** Set while `used` is above 0, to save a lookup for every sample. */
+  namespaceUsage: NamespaceUsage | undefined
 }
 
 /**
@@ -30,8 +38,7 @@ export interface ServiceQuotaUsage {
  */
 export class FairShareQuota {
   readonly #limits: QuotaLimits
-  /** Each namespace's total usage, and the number of its services with non-zero usage. */
-  readonly #namespaces = new Map<string, { used: number; services: number }>()
+  readonly #namespaces = new Map<string, NamespaceUsage>()
   used = 0
 
   constructor(limits: QuotaLimits) {
@@ -39,7 +46,7 @@ export class FairShareQuota {
   }
 
   static account(service: string): ServiceQuotaUsage {
-    return { namespace: splitQualifiedName(service).namespace, used: 0 }
+    return { namespace: splitQualifiedName(service).namespace, used: 0, namespaceUsage: undefined }
   }
 
   allows(account: ServiceQuotaUsage, amount: number): boolean {
@@ -57,11 +64,13 @@ export class FairShareQuota {
 
   /** Adds `amount` to a service's usage. A negative amount releases quota. */
   charge(account: ServiceQuotaUsage, amount: number): void {
-    const namespace = this.#namespaces.get(account.namespace) ?? { used: 0, services: 0 }
+    if (amount === 0) return
+    const namespace = account.namespaceUsage ?? this.#namespaces.get(account.namespace) ?? { used: 0, services: 0 }
     if (namespace.services === 0) this.#namespaces.set(account.namespace, namespace)
     namespace.services += Number(account.used + amount > 0) - Number(account.used > 0)
     namespace.used += amount
     account.used += amount
+    account.namespaceUsage = account.used > 0 ? namespace : undefined
     this.used += amount
     if (namespace.services === 0) this.#namespaces.delete(account.namespace)
   }

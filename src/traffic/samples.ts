@@ -45,6 +45,13 @@ export const areSampleValuesInRange = (sample: TrafficSample): boolean =>
   (sample.Latency?.length ?? 0) <= MAX_LATENCY_POINTS &&
   (sample.Latency ?? []).every(({ Ms, Count }) => isCount(Ms) && isCount(Count))
 
+/** Whether a validated sample has nothing to record. */
+export const isQuietSample = (sample: TrafficSample): boolean =>
+  sample.Requests + sample.Errors + sample.Denied + sample.BytesSent + sample.BytesReceived === 0 &&
+  sample.Connections + sample.FailedConnections + sample.ProtocolErrors + sample.OpenConnections === 0 &&
+  !sample.Statuses?.length &&
+  !sample.Latency?.length
+
 const GOLDEN_RATIO = 0.6180339887498949
 /** Returns the next of a sequence of evenly distributed offsets for `fillAccumulatorFromSample`. */
 export const nextDitherOffset = (offset: number): number => (offset + GOLDEN_RATIO) % 1
@@ -78,6 +85,6 @@ export function fillAccumulatorFromSample(tally: TrafficAccumulator, sample: Tra
   for (const { Ms, Count } of sample.Latency ?? []) {
     const whole = Math.floor(carry + Count)
     carry += Count - whole
-    tally.latency.add(Ms, whole)
+    if (whole > 0) tally.latency.add(Ms, whole)
   }
 }

@@ -9,7 +9,7 @@ import { LatencySketch, MAX_SKETCH_BYTES } from './sketch.ts'
 function packed(sketch: LatencySketch): Uint8Array {
   const packer = new VarintWriter()
   sketch.pack(packer)
-  return packer.copy()
+  return packer.finish()
 }
 
 test('percentiles of merged sketches are within 4 % from 10 µs to 50 minutes', () => {
@@ -39,7 +39,7 @@ test('integers survive packing up to 2^53', () => {
   const values = [0, 127, 128, 2 ** 32, Number.MAX_SAFE_INTEGER]
   const packer = new VarintWriter()
   for (const value of [...values, 2 ** 60]) packer.uint(value)
-  const unpacker = new VarintReader(packer.copy())
+  const unpacker = new VarintReader(packer.finish())
   for (const value of [...values, Number.MAX_SAFE_INTEGER]) assert.equal(unpacker.uint(), value)
 })
 

@@ -74,10 +74,11 @@ export class LatencySketch {
    * is set, a second varint gives the number of empty buckets skipped before this bucket.
    */
   pack(packer: VarintWriter): void {
-    for (let bucket = this.#first, next = 0; bucket <= this.#last; bucket++) {
-      const count = Math.min(this.#counts[bucket] ?? 0, 2 ** 51)
+    const counts = this.#counts
+    for (let bucket = this.#first, last = this.#last, next = 0; bucket <= last; bucket++) {
+      const count = counts[bucket]!
       if (count === 0) continue
-      packer.uint(count * 2 + (bucket === next ? 0 : 1))
+      packer.uint(Math.min(count, 2 ** 51) * 2 + (bucket === next ? 0 : 1))
       if (bucket !== next) packer.uint(bucket - next)
       next = bucket + 1
     }

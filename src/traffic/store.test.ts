@@ -40,6 +40,27 @@ test('every window and step has exactly the reports that arrived in it, also whe
   }
 })
 
+test('sums stay exact while many edges are downsampled in steps', () => {
+  // The larger store is not done in time, and finishes at once.
+  for (const edges of [150, 900]) {
+    const fixture = new StoreFixture()
+    fixture.report('web', peers(edges))
+    for (let second = 1; second <= 105; second++) {
+      fixture.report('web', [sample(`new-${second}`)])
+      const { tallies } = fixture.read(5 * MINUTE_MS)
+      assert.equal(
+        tallies.reduce((sum, { Requests }) => sum + Requests, 0),
+        edges + second,
+      )
+    }
+    for (let hour = 0; hour < 2; hour++) {
+      fixture.nowMs += 64 * MINUTE_MS
+      fixture.store.expire()
+    }
+    assert.deepEqual(fixture.store.usage, { edges: 0, bytes: 0, proxies: 0 })
+  }
+})
+
 test('a steady load has a steady rate, whenever it is read', () => {
   const fixture = new StoreFixture()
   for (let second = 0; second < 130; second++) {
@@ -87,6 +108,12 @@ test("a report is about the reporter's own service, and a callee reports only de
     .tallies.map((tally) => Object.fromEntries(Object.entries(tally).filter(([, value]) => value)))
   const ends = { Source: 'web', SourceDatacenter: 'dc2', Destination: 'api', DestinationDatacenter: 'dc1' }
   assert.deepEqual(found, [{ ...ends, DeniedAtCallee: 2, DeniedRequests: 2 }])
+})
+
+test("a peer's name cannot select the edge of a denied caller", () => {
+  const fixture = new StoreFixture()
+  fixture.report('api', [sample('web', { IsInbound: true, Denied: 1 }), sample('<dc1\0web')])
+  assert.deepEqual([fixture.read().tallies.map(({ Requests }) => Requests), fixture.dropped], [[0], ['invalid']])
 })
 
 test('invalid samples are dropped one by one and leave nothing behind', () => {

@@ -4,6 +4,7 @@
  *
  * The store has no timers. Instead, every report and query first removes expired data.
  */
+import { internString } from '#base'
 import type { TrafficEdgeCounters, TrafficSample } from '#codec'
 import { COUNTER_INDEX_BY_FIELD, type EdgeServicePair, TrafficAccumulator } from './edge-counters.ts'
 import { TrafficHistory } from './history.ts'
@@ -14,6 +15,7 @@ import { ReachedLimits, type ReachedLimitsOptions } from './reached-limits.ts'
 import {
   areSampleValuesInRange,
   fillAccumulatorFromSample,
+  isQuietSample,
   isValidTrafficPeer,
   MAX_SAMPLES_PER_REPORT,
   nextDitherOffset,
@@ -105,12 +107,14 @@ const OPEN_ENTRY_BYTES = 16
 type Resource = 'edges' | 'bytes' | 'proxies'
 type EdgeResource = 'edges' | 'deniedEdges'
 
-/** Returns the quota that an edge is charged to. Keys that start with `<` belong to denied inbound calls. */
-const resourceOf = (key: string): EdgeResource => (key.startsWith('<') ? 'deniedEdges' : 'edges')
+/** Returns the quota that an edge is charged to. An inbound edge has only denied calls. */
+const resourceOf = (isInbound: boolean): EdgeResource => (isInbound ? 'deniedEdges' : 'edges')
 
 interface Service {
   readonly name: string
   readonly edges: Map<string, Edge>
+  /** The active proxies. A shared sidecar is one in each of its services. */
+  readonly proxies: Map<string, Proxy>
   readonly accounts: Readonly<Record<Exclude<keyof TrafficLimits, keyof InstanceLimits>, ServiceQuotaUsage>>
 }
 
@@ -121,15 +125,19 @@ interface Service {
 interface Edge extends EdgeServicePair {
   readonly id: number
   readonly key: string
+  readonly isInbound: boolean
   readonly service: Service
   readonly series: PrometheusSeries
   bytes: number
   /** The sum of the open connections in the latest report of each proxy. */
   open: number
+  /** Whether `open` has changed since the edge's latest record. */
+  isOpenStale: boolean
   offset: number
 }
 
 interface Proxy {
+  readonly key: string
   readonly service: Service
   reportedMs: number
   /**
@@ -142,12 +150,6 @@ interface Proxy {
   openLength: number
 }
 
-/**
- * Copies a string before it is stored. In V8 a substring keeps its parent string in memory, and the parent may be a
- * large report.
- */
-const detached = (text: string): string => Buffer.from(text).toString()
-
 /** Stores the traffic metrics that this server's proxies report. */
 export class TrafficStore implements TrafficSink {
   readonly reachedLimits: ReachedLimits
@@ -159,11 +161,7 @@ export class TrafficStore implements TrafficSink {
   readonly #services = new Map<string, Service>()
   /** All edges, in ascending order of ID. */
   readonly #edges = new Set<Edge>()
-  /**
-   * The active proxies, keyed by both proxy key and service name, because a shared sidecar reports for several
-   * services.
-   */
-  readonly #proxies = new Map<string, Proxy>()
+  readonly #proxies = new Set<Proxy>()
   readonly #tally = new TrafficAccumulator()
   readonly #history = new TrafficHistory<Edge>({
     all: () => this.#edges,
@@ -190,21 +188,29 @@ export class TrafficStore implements TrafficSink {
   report(reporter: ReportingProxyIdentity, samples: readonly TrafficSample[]): void {
     const nowMs = this.expire()
     const service = this.#service(reporter.service)
-    const key = `${reporter.proxy}\0${reporter.service}`
-    let proxy = this.#proxies.get(key)
+    let proxy = service.proxies.get(reporter.proxy)
     if (proxy === undefined && this.#quotas.proxies.allows(service.accounts.proxies, 1)) {
-      proxy = { service, reportedMs: nowMs, openEdges: [], openCounts: [], openLength: 0 }
+      proxy = {
+        key: internString(reporter.proxy),
+        service,
+        reportedMs: nowMs,
+        openEdges: [],
+        openCounts: [],
+        openLength: 0,
+      }
       this.#quotas.proxies.charge(service.accounts.proxies, 1)
-      this.#proxies.set(detached(key), proxy)
+      this.#proxies.add(proxy)
+      service.proxies.set(proxy.key, proxy)
     }
     if (proxy === undefined) this.#overLimit()
     else {
       proxy.reportedMs = nowMs
       const closed = this.#closeConnections(proxy)
       this.#addAll(service, samples, proxy)
-      proxy.openEdges.length = proxy.openLength
-      proxy.openCounts.length = proxy.openLength
-      for (const edge of proxy.openEdges) closed.delete(edge)
+      if (proxy.openLength < closed.length) {
+        proxy.openEdges.length = proxy.openLength
+        proxy.openCounts.length = proxy.openLength
+      }
       this.#recordOpen(closed)
     }
     this.#forgetIfUnused(service)
@@ -243,10 +249,7 @@ export class TrafficStore implements TrafficSink {
   /** Returns the proxies that report to this server now. A shared sidecar is listed once for each of its services. */
   reporters(): ReportingProxyIdentity[] {
     this.expire()
-    return [...this.#proxies].map(([key, { service }]) => ({
-      service: service.name,
-      proxy: key.slice(0, -service.name.length - 1),
-    }))
+    return [...this.#proxies].map(({ key, service }) => ({ service: service.name, proxy: key }))
   }
 
   /** Returns the counters of the edges that a token may read, in the Prometheus text format. */
@@ -268,9 +271,10 @@ export class TrafficStore implements TrafficSink {
   expire(): number {
     const nowMs = this.instances.expire()
     if (!this.#history.advance(nowMs)) return nowMs
-    for (const [key, proxy] of this.#proxies) {
+    for (const proxy of this.#proxies) {
       if (Math.abs(nowMs - proxy.reportedMs) <= PROXY_TIMEOUT_MS) continue
-      this.#proxies.delete(key)
+      this.#proxies.delete(proxy)
+      proxy.service.proxies.delete(proxy.key)
       this.#recordOpen(this.#closeConnections(proxy))
       this.#quotas.proxies.charge(proxy.service.accounts.proxies, -1)
       this.#forgetIfUnused(proxy.service)
@@ -291,7 +295,7 @@ export class TrafficStore implements TrafficSink {
         deniedSeries: account(),
         destinationSeries: account(),
       }
-      service = { name, edges: new Map(), accounts }
+      service = { name, edges: new Map(), proxies: new Map(), accounts }
       this.#services.set(name, service)
       this.#options.onNewService?.()
     }
@@ -311,9 +315,12 @@ export class TrafficStore implements TrafficSink {
   }
 
   #add(service: Service, sample: TrafficSample, proxy?: Proxy): void {
+    if (isQuietSample(sample)) return
     const tally = this.#tally
     const datacenter = sample.PeerDatacenter || this.#options.datacenter
-    const key = `${sample.IsInbound ? '<' : '>'}${datacenter}\0${sample.Peer}`
+    // Most edges are found by the peer's name, which saves building a key. Only other keys contain a NUL.
+    const isPlain = !sample.IsInbound && datacenter === this.#options.datacenter && !sample.Peer.includes('\0')
+    const key = isPlain ? sample.Peer : `${sample.IsInbound ? '<' : '>'}${datacenter}\0${sample.Peer}`
     let edge = service.edges.get(key)
     fillAccumulatorFromSample(tally, sample, edge?.offset ?? 0.5)
     if (proxy === undefined) tally.counts[COUNTER_INDEX_BY_FIELD.OpenConnections] = 0
@@ -323,7 +330,7 @@ export class TrafficStore implements TrafficSink {
       return
     }
     const { bytes } = this.#quotas
-    const resource = resourceOf(key)
+    const resource = resourceOf(sample.IsInbound)
     const hasRoom = edge !== undefined || this.#quotas[resource].allows(service.accounts[resource], 1)
     if (!hasRoom || !bytes.allows(service.accounts.bytes, 1)) {
       // Dropping an inbound sample does not mark query results as truncated. Such a sample contains only denials, so no
@@ -332,7 +339,7 @@ export class TrafficStore implements TrafficSink {
       else this.#overLimit()
       return
     }
-    edge ??= this.#newEdge(service, detached(key))
+    edge ??= this.#newEdge(service, internString(key), sample)
     edge.offset = nextDitherOffset(edge.offset)
     edge.series.add(sample, tally)
     const open = tally.counts[COUNTER_INDEX_BY_FIELD.OpenConnections] ?? 0
@@ -343,17 +350,18 @@ export class TrafficStore implements TrafficSink {
       bytes.charge(service.accounts.bytes, OPEN_ENTRY_BYTES)
     }
     tally.counts[COUNTER_INDEX_BY_FIELD.OpenConnections] = edge.open
+    edge.isOpenStale = false
     this.#history.add(edge, tally)
   }
 
-  #chargeEdge({ key, service }: Edge, amount: number): void {
-    const resource = resourceOf(key)
+  #chargeEdge({ isInbound, service }: Edge, amount: number): void {
+    const resource = resourceOf(isInbound)
     this.#quotas[resource].charge(service.accounts[resource], amount)
   }
 
-  #newEdge(service: Service, key: string): Edge {
-    const [datacenter = '', peer = ''] = key.slice(1).split('\0')
-    const isInbound = key.startsWith('<')
+  #newEdge(service: Service, key: string, { Peer, PeerDatacenter, IsInbound: isInbound }: TrafficSample): Edge {
+    const peer = internString(Peer)
+    const datacenter = internString(PeerDatacenter || this.#options.datacenter)
     const Source = isInbound ? peer : service.name
     const SourceDatacenter = isInbound ? datacenter : this.#options.datacenter
     const Destination = isInbound ? service.name : peer
@@ -371,10 +379,12 @@ export class TrafficStore implements TrafficSink {
       DestinationDatacenter,
       id,
       key,
+      isInbound,
       service,
       series,
       bytes: 0,
       open: 0,
+      isOpenStale: false,
       offset: 0.5,
     }
     series.edges.add(edge)
@@ -385,21 +395,26 @@ export class TrafficStore implements TrafficSink {
   }
 
   /** Subtracts a proxy's open connections from the totals of its edges, and returns those edges. */
-  #closeConnections(proxy: Proxy): Set<Edge> {
+  #closeConnections(proxy: Proxy): Edge[] {
     const { openEdges, openCounts } = proxy
-    for (const [at, edge] of openEdges.entries()) edge.open = Math.max(0, edge.open - (openCounts[at] ?? 0))
+    for (let at = 0; at < openEdges.length; at++) {
+      const edge = openEdges[at]!
+      edge.open = Math.max(0, edge.open - openCounts[at]!)
+      edge.isOpenStale = true
+    }
     this.#quotas.bytes.charge(proxy.service.accounts.bytes, -openEdges.length * OPEN_ENTRY_BYTES)
     proxy.openLength = 0
-    return new Set(openEdges)
+    return openEdges.slice()
   }
 
   /**
    * Writes these edges' open connection counts to the history. Needed when a count changes without a new sample, for
    * example when a proxy times out.
    */
-  #recordOpen(edges: Iterable<Edge>): void {
+  #recordOpen(edges: readonly Edge[]): void {
     for (const edge of edges) {
-      if (!this.#edges.has(edge)) continue
+      if (!edge.isOpenStale || !this.#edges.has(edge)) continue
+      edge.isOpenStale = false
       this.#tally.clear()
       this.#tally.counts[COUNTER_INDEX_BY_FIELD.OpenConnections] = edge.open
       this.#history.add(edge, this.#tally)

@@ -25,8 +25,9 @@ const BOUNDS_MS = [1, 2.5, 5, 10, 25, 50, 100, 250, 500, 1000, 2500, 5000, 10_00
 export class PrometheusSeries {
   readonly ends: EdgeServicePair
   readonly labels: string
-  readonly counts = new Float64Array(COUNTER_FIELDS.length)
-  readonly buckets = new Float64Array(BOUNDS_MS.length)
+  // Typed arrays of this size would each have a buffer outside the heap.
+  readonly counts = COUNTER_FIELDS.map(() => 0)
+  readonly buckets = BOUNDS_MS.map(() => 0)
   /** The edges that add to this series, with their open connections. */
   readonly edges = new Set<{ readonly open: number }>()
   /** Releases the quota that was charged for this series. */
@@ -48,8 +49,10 @@ export class PrometheusSeries {
     for (let at = 0; at < counts.length; at++) this.counts[at] = (this.counts[at] ?? 0) + (counts[at] ?? 0)
     if (IsInbound) return
     this.hasCaller = true
+    let at = 0
     for (const { Ms, Count } of Latency ?? []) {
-      let at = 0
+      // Points usually ascend, so the search starts at the previous point's bucket.
+      while (at > 0 && Ms <= BOUNDS_MS[at - 1]!) at--
       while (Ms > (BOUNDS_MS[at] ?? Ms)) at++
       this.buckets[at] = (this.buckets[at] ?? 0) + Count
       this.sumMs += Ms * Count
@@ -66,6 +69,16 @@ function endLabels(end: string, service: string, datacenter: string): string {
 
 const labelsOf = (ends: EdgeServicePair): string =>
   `${endLabels('source', ends.Source, ends.SourceDatacenter)},${endLabels('destination', ends.Destination, ends.DestinationDatacenter)}`
+
+const keyOf = (ends: EdgeServicePair): string =>
+  [ends.Source, ends.SourceDatacenter, ends.Destination, ends.DestinationDatacenter].join('\0')
+
+const OVERFLOW_ENDS: EdgeServicePair = {
+  Source: OVERFLOW_LABEL,
+  SourceDatacenter: OVERFLOW_LABEL,
+  Destination: OVERFLOW_LABEL,
+  DestinationDatacenter: OVERFLOW_LABEL,
+}
 
 /** The limits of `PrometheusSeriesRegistry`. */
 export interface SeriesLimits {
@@ -113,24 +126,23 @@ export class PrometheusSeriesRegistry {
     own: 'edgeSeries' | 'deniedSeries',
   ): PrometheusSeries {
     const toDestination = { ...ends, Source: OVERFLOW_LABEL, SourceDatacenter: OVERFLOW_LABEL }
-    const rest = { ...toDestination, Destination: OVERFLOW_LABEL, DestinationDatacenter: OVERFLOW_LABEL }
     return (
       this.#within(ends, this.#quotas[own], accounts[own]) ??
       this.#within(toDestination, this.#quotas.destinationSeries, accounts.destinationSeries) ??
-      this.#series.get(labelsOf(rest)) ??
-      this.#create(rest, () => {})
+      this.#series.get(keyOf(OVERFLOW_ENDS)) ??
+      this.#create(OVERFLOW_ENDS, () => {})
     )
   }
 
   release(series: PrometheusSeries, edge: { readonly open: number }): void {
     series.edges.delete(edge)
     if (series.edges.size > 0) return
-    this.#series.delete(series.labels)
+    this.#series.delete(keyOf(series.ends))
     series.refund()
   }
 
   #within(ends: EdgeServicePair, quota: FairShareQuota, account: ServiceQuotaUsage): PrometheusSeries | undefined {
-    const known = this.#series.get(labelsOf(ends))
+    const known = this.#series.get(keyOf(ends))
     if (known !== undefined || !quota.allows(account, 1)) return known
     quota.charge(account, 1)
     return this.#create(ends, () => quota.charge(account, -1))
@@ -138,7 +150,7 @@ export class PrometheusSeriesRegistry {
 
   #create(ends: EdgeServicePair, refund: () => void): PrometheusSeries {
     const series = new PrometheusSeries(ends, labelsOf(ends), refund)
-    this.#series.set(series.labels, series)
+    this.#series.set(keyOf(ends), series)
     return series
   }
 }
