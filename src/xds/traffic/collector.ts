@@ -1,7 +1,7 @@
 /**
  * Collects the traffic that Envoys report through the metrics service (bootstrap/traffic-reports.ts).
  */
-import { type Clock, HanseError, lazy, type Timer } from '#base'
+import { BoundedMap, type Clock, HanseError, internString, type Timer } from '#base'
 import type { NodeService } from '#codec'
 import { configEntrySourceForReads, resolvePreparedQuery } from '#endpoints'
 import { additionalProxyIds, MAX_ADDITIONAL_PROXIES } from '#mesh'
@@ -11,28 +11,34 @@ import { type InstanceTrafficStore, proxyInstanceKey, type ReachedLimits, type T
 import { PODS_CLUSTER_PREFIX } from '../resources/outbound/transparent.ts'
 import { type CalledService, findServiceForCluster } from './callees.ts'
 import { overflowToSample, servicesWithLimit } from './limit-samples.ts'
-import {
-  type ClusterStats,
-  type Overflow,
-  type ProtocolErrors,
-  readMetricsReport,
-  type StatSuffixes,
-  statSuffixes,
-} from './metrics-report.ts'
+import { type ClusterStats, type MetricsReport, type Overflow, readMetricsReport } from './metrics-report.ts'
+import type { ReportLayout } from './report-layout.ts'
 import { type ReportingProxy, serviceOfProxy } from './report-streams.ts'
 import { clusterStatsToSamples, protocolErrorSamples, receivedSamples } from './samples.ts'
 
-/** TTL and maximum size of the cache that maps cluster names to called services. */
-const CALLEES = { ttlMs: 5_000, max: 20_000 }
+/** How often the caches are pruned, and how many times an unused entry survives that. */
+const PRUNING = { intervalMs: 5_000, maxIdleRounds: 3 }
+const MAX_CALLEES = 20_000
+/** Enough for about 19,000 proxies that each call ten upstreams. */
+const MAX_LAYOUT_BYTES = 64 << 20
+
+interface KnownLayout {
+  readonly layout: ReportLayout
+  /** One for each cluster of the layout. */
+  readonly callees: KnownCallee[]
+  idleRounds: number
+}
 
 interface KnownCallee {
   readonly callee: CalledService | undefined
+  /** Whether the cluster carries calls to pod IPs. */
+  readonly isToPods: boolean
   /**
    * Whether the callee was derived from the cluster name alone, without reading state. Such an entry stays cached as
    * long as the cluster keeps appearing in reports.
    */
   readonly isFixed: boolean
-  isKept: boolean
+  idleRounds: number
 }
 
 /** The dependencies of `EnvoyTrafficCollector`. */
@@ -46,64 +52,87 @@ export interface TrafficCollectorDependencies {
   /** The configured domain, which is the name suffix of a mesh gateway's server clusters. */
   readonly domain?: string
   /** Receives the statistics of a mesh gateway, whose connections belong to no single caller. */
-  readonly onGateway?: (proxy: ReportingProxy, clusters: ReadonlyMap<string, ClusterStats>) => void
+  readonly onGateway?: (proxy: ReportingProxy, clusters: readonly ClusterStats[]) => void
 }
 
 /** Delivers the reports of one server's Envoys to its traffic store. */
 export class EnvoyTrafficCollector {
   readonly #dependencies: TrafficCollectorDependencies
-  readonly #gatewaySuffixes: () => StatSuffixes
+  /** The layout of each proxy's latest report. */
+  readonly #layouts = new BoundedMap<string, KnownLayout>({
+    maxWeight: MAX_LAYOUT_BYTES,
+    weigh: ({ layout }, key) => layout.bytes + key.length,
+  })
   readonly #callees = new Map<string, KnownCallee>()
   /**
-   * Prunes `#callees`. A timer is needed so that these client-supplied names are freed even if no more reports arrive.
+   * Prunes the caches. A timer is needed so that these client-supplied names are freed even if no more reports arrive.
    */
   #expiry: Timer | undefined
 
   constructor(dependencies: TrafficCollectorDependencies) {
     this.#dependencies = dependencies
-    this.#gatewaySuffixes = lazy(() => statSuffixes(dependencies.domain))
   }
 
   /** Handles one StreamMetricsMessage. @throws Error if it is malformed */
   receive(message: Buffer, proxy: ReportingProxy): void {
-    const { sink, clock, onGateway } = this.#dependencies
+    const { sink, clock, domain, onGateway } = this.#dependencies
     const { node, service } = proxy
-    const suffixes = service.Kind === 'mesh-gateway' ? this.#gatewaySuffixes() : undefined
-    const overflows: Overflow[] = []
-    const protocolErrors: ProtocolErrors[] = []
-    const clusters = readMetricsReport(message, suffixes, overflows, protocolErrors)
-    if (this.#callees.size >= CALLEES.max) this.#callees.clear()
-    this.#expiry ??= clock.after(CALLEES.ttlMs, this.#forgetCallees)
+    const key = proxyInstanceKey(node, service.ID)
+    const known = this.#layouts.get(key)
+    const report = readMetricsReport(message, known?.layout, service.Kind === 'mesh-gateway' ? domain : undefined)
+    const { clusters, overflows, protocolErrors } = report
+    if (this.#callees.size >= MAX_CALLEES) this.#callees.clear()
+    this.#expiry ??= clock.after(PRUNING.intervalMs, this.#prune)
+    const { callees } = report.layout === known?.layout ? this.#refresh(known) : this.#remember(key, report)
     if (overflows.length > 0) this.#reportLimits(proxy, overflows)
     if (service.Kind === 'mesh-gateway') {
       onGateway?.(proxy, clusters)
       return
     }
-    const calleeOf = (name: string) => this.#calleeOf(name)
+    const samples = clusterStatsToSamples(clusters, (_, index) => callees[index]?.callee)
+    if (protocolErrors.length > 0)
+      samples.push(...protocolErrorSamples(protocolErrors, (name) => this.#lookUp(name).callee))
     // Ignore a terminating gateway's statistics, because its callers' proxies already report the same traffic.
-    const samples =
-      service.Kind === 'terminating-gateway'
-        ? []
-        : [...clusterStatsToSamples(clusters, calleeOf), ...protocolErrorSamples(protocolErrors, calleeOf)]
-    sink.report({ service: serviceOfProxy(service), proxy: proxyInstanceKey(node, service.ID) }, samples)
+    sink.report({ service: serviceOfProxy(service), proxy: key }, service.Kind === 'terminating-gateway' ? [] : samples)
     const others = this.#additionalProxies(proxy)
     // All outbound calls are attributed to the primary service, so the other services would appear not to be reporting.
     for (const other of others)
       sink.report({ service: serviceOfProxy(other), proxy: proxyInstanceKey(node, other.ID) }, [])
     if (service.Kind !== 'connect-proxy') return
-    this.#reportReceived(node, [service, ...others], clusters)
-    this.#reportPodCalls(serviceOfProxy(service), clusters)
+    this.#reportReceived(
+      node,
+      [service, ...others],
+      clusters.filter((_, index) => !callees[index]?.callee),
+    )
+    this.#reportPodCalls(serviceOfProxy(service), clusters, callees)
   }
 
-  #reportPodCalls(caller: string, clusters: ReadonlyMap<string, ClusterStats>): void {
-    for (const [name, { connections, openConnections }] of clusters) {
-      const isToPods = name.startsWith(PODS_CLUSTER_PREFIX) && name.includes('~')
-      const callee = isToPods && connections + openConnections > 0 && this.#calleeOf(name)
-      if (callee) this.#dependencies.podDialers?.reportCall(caller, callee.service)
-    }
+  #remember(key: string, { layout, clusters }: MetricsReport): KnownLayout {
+    const known = { layout, callees: clusters.map(({ name }) => this.#lookUp(name)), idleRounds: 0 }
+    this.#layouts.set(internString(key), known)
+    return known
   }
 
-  #reportReceived(Node: string, proxies: readonly NodeService[], clusters: ReadonlyMap<string, ClusterStats>): void {
+  /** Marks a layout and its callees as used, and looks up again those that depend on the state. */
+  #refresh(known: KnownLayout): KnownLayout {
+    const { layout, callees } = known
+    known.idleRounds = 0
+    callees.forEach((each, index) => {
+      if (each.isFixed) each.idleRounds = 0
+      else callees[index] = this.#lookUp(layout.owners[index]!)
+    })
+    return known
+  }
+
+  #reportPodCalls(caller: string, clusters: readonly ClusterStats[], callees: readonly KnownCallee[]): void {
+    clusters.forEach(({ connections, openConnections }, index) => {
+      const { callee, isToPods } = callees[index]!
+      if (callee && isToPods && connections + openConnections > 0)
+        this.#dependencies.podDialers?.reportCall(caller, callee.service)
+    })
+  }
+
+  #reportReceived(Node: string, proxies: readonly NodeService[], clusters: readonly ClusterStats[]): void {
     const services = proxies.map(serviceOfProxy)
     for (const [service, samples] of Map.groupBy(receivedSamples(clusters, services), ({ Peer }) => Peer)) {
       const proxy = proxies[services.indexOf(service)]!
@@ -112,13 +141,13 @@ export class EnvoyTrafficCollector {
     }
   }
 
-  readonly #forgetCallees = (): void => {
-    for (const [cluster, known] of this.#callees) {
-      if (known.isKept) known.isKept = false
-      else this.#callees.delete(cluster)
-    }
-    const { clock } = this.#dependencies
-    this.#expiry = this.#callees.size > 0 ? clock.after(CALLEES.ttlMs, this.#forgetCallees) : undefined
+  readonly #prune = (): void => {
+    const { intervalMs, maxIdleRounds } = PRUNING
+    for (const [cluster, known] of this.#callees)
+      if (!known.isFixed || ++known.idleRounds > maxIdleRounds) this.#callees.delete(cluster)
+    for (const [key, known] of this.#layouts) if (++known.idleRounds > maxIdleRounds) this.#layouts.delete(key)
+    const isEmpty = this.#callees.size + this.#layouts.size === 0
+    this.#expiry = isEmpty ? undefined : this.#dependencies.clock.after(intervalMs, this.#prune)
   }
 
   /** Returns the other registrations that a shared sidecar serves and may report for. */
@@ -133,33 +162,41 @@ export class EnvoyTrafficCollector {
   #reportLimits(proxy: ReportingProxy, overflows: readonly Overflow[]): void {
     const { limits, state } = this.#dependencies
     const proxies = [proxy.service, ...this.#additionalProxies(proxy)]
-    const samples = overflows.map((overflow) => overflowToSample(overflow, (name) => this.#calleeOf(name)))
+    const samples = overflows.map((overflow) => overflowToSample(overflow, (name) => this.#lookUp(name).callee))
     for (const [limit, same] of Map.groupBy(samples, ({ Limit }) => Limit)) {
       const services = state.read((tx) => servicesWithLimit(tx, proxies, limit)).value
       for (const service of services) limits.report(service, proxy.service.Kind, same)
     }
   }
 
-  #calleeOf(cluster: string): CalledService | undefined {
+  #lookUp(cluster: string): KnownCallee {
     const known = this.#callees.get(cluster)
     if (known !== undefined) {
-      known.isKept = known.isFixed
-      return known.callee
+      known.idleRounds = 0
+      return known
     }
     let isFixed = true
     const read = <T>(query: (tx: ReadTx) => T): T => {
       isFixed = false
       return this.#dependencies.state.read(query).value
     }
-    const callee = findServiceForCluster(cluster, {
+    const found = findServiceForCluster(cluster, {
       entries: {
         get: (kind, name) => read((tx) => configEntrySourceForReads(tx).get(kind, name)),
         all: (kind) => read((tx) => configEntrySourceForReads(tx).all(kind)),
       },
       serviceOfQuery: (name) => read((tx) => serviceOfQuery(tx, name)),
     })
-    this.#callees.set(cluster, { callee, isFixed, isKept: false })
-    return callee
+    // The store looks these names up for every sample.
+    const callee = found && {
+      ...found,
+      service: internString(found.service),
+      datacenter: internString(found.datacenter),
+    }
+    const isToPods = cluster.startsWith(PODS_CLUSTER_PREFIX) && cluster.includes('~')
+    const entry = { callee, isToPods, isFixed, idleRounds: 0 }
+    this.#callees.set(cluster, entry)
+    return entry
   }
 }
 

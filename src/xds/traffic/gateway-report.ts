@@ -28,12 +28,12 @@ type Passed = { Connections: number; BytesSent: number; BytesReceived: number }
  */
 function gatewayReport(
   { node, service, token }: ReportingProxy,
-  clusters: ReadonlyMap<string, ClusterStats>,
+  clusters: readonly ClusterStats[],
   domain: string,
 ): GatewayTrafficRequest {
   const passed = new Map<string, Passed>()
-  for (const [cluster, { openConnections, bytesSent, bytesReceived }] of clusters) {
-    const datacenter = datacenterOfCluster(cluster, domain)
+  for (const { name, openConnections, bytesSent, bytesReceived } of clusters) {
+    const datacenter = datacenterOfCluster(name, domain)
     if (datacenter === undefined) continue
     const sum = passed.get(datacenter) ?? { Connections: 0, BytesSent: 0, BytesReceived: 0 }
     sum.Connections += Math.round(openConnections)
@@ -60,7 +60,7 @@ export function createGatewayStatsForwarder(
   log: Logger,
 ) {
   const pending = new Set<string>()
-  return (proxy: ReportingProxy, clusters: ReadonlyMap<string, ClusterStats>): void => {
+  return (proxy: ReportingProxy, clusters: readonly ClusterStats[]): void => {
     const gateway = `${proxy.node}/${proxy.service.ID}`
     if (pending.has(gateway)) return
     pending.add(gateway)

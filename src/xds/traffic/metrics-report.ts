@@ -1,22 +1,19 @@
 /**
  * Reads the cluster statistics from a message of Envoy's metrics service. The parser is hand-written, because a server
- * reads hundreds of messages a second, and most of each message can be skipped.
+ * reads hundreds of messages a second, and most of each message is names, which only need to be recognized.
  *
  * Source: Envoy's metrics_service.proto (StreamMetricsMessage), and Prometheus' metrics.proto (MetricFamily).
  */
-import { lazy } from '#base'
-import type { StatusCount } from '#codec'
-import { isCountedStatus, isGrpcStatus, type ProxyLimit } from '#traffic'
-import { LOCAL_APP_CLUSTER } from '../resources/inbound/local-cluster.ts'
-import { CLUSTER_LIMIT_STATS, CLUSTER_STAT_FIELDS, INBOUND_LIMIT_STATS, PROTOCOL_ERROR_STAT } from './protocol.ts'
-
-type Stat = (typeof CLUSTER_STAT_FIELDS)[keyof typeof CLUSTER_STAT_FIELDS]
+import type { ProxyLimit } from '#traffic'
+import { type ClusterStatField, ReportLayout } from './report-layout.ts'
 
 /**
  * One cluster's statistics in an Envoy metrics report. Counters are the increase since the previous report;
  * `openConnections` is the current number.
  */
-export interface ClusterStats extends Record<Stat, number> {
+export interface ClusterStats extends Record<ClusterStatField, number> {
+  /** The cluster's name in statistics. */
+  readonly name: string
   /** The number of responses whose time was measured. */
   latency: number
   /** Pairs of a quantile, from 0 to 1, and its response time in milliseconds. */
@@ -38,76 +35,23 @@ export interface ProtocolErrors {
   readonly count: number
 }
 
-/** Maximum number of clusters in one report. */
-export const MAX_CLUSTERS_PER_REPORT = 2_000
+/** What the server needs of one message. */
+export interface MetricsReport {
+  /** The statistics of the mesh's and the application's clusters, in the same order for the same layout. */
+  readonly clusters: readonly ClusterStats[]
+  readonly overflows: readonly Overflow[]
+  readonly protocolErrors: readonly ProtocolErrors[]
+  readonly layout: ReportLayout
+}
+
 /** Maximum number of quantiles read per cluster. Envoy sends ten. */
 const MAX_QUANTILES = 16
 const MAX_OVERFLOWS = 200
 const MAX_UPSTREAMS_WITH_ERRORS = 200
-const MAX_NAME_BYTES = 1_024
+/** Statistics with other names are skipped. */
+const NAME_BYTES = { min: 16, max: 1_024 }
 /** Upper limit for reported values, higher than a proxy can count in one interval. */
 const MAX_VALUE = 2 ** 40
-
-const PREFIX = 'cluster.'
-const UPSTREAM_PREFIX = 'http.upstream.'
-/**
- * The grpc_stats filter counts calls in `<cluster>.grpc.<service>.<method>.<status>`. Applications control the last
- * three components, so a gRPC statistic can have the same suffix as any other statistic. This infix distinguishes them.
- */
-const GRPC_INFIX = '.consul.grpc.'
-/** Matches the scope of a gRPC method in a cluster that is not an upstream, such as the application's cluster. */
-const LOCAL_GRPC_SCOPE = /^[^.]+\.grpc\.(?!default\.)/
-const LOCAL_PREFIX = Buffer.from(PREFIX + LOCAL_APP_CLUSTER)
-/** Matches the scope of one of the application's clusters, or of a gRPC method in it. */
-const LOCAL_SCOPE = new RegExp(`^cluster\\.(${LOCAL_APP_CLUSTER}[^.]*)(\\.grpc\\.|$)`)
-const STATUSES = Array.from({ length: 600 }, (_, code) => code).filter(isCountedStatus)
-const HTTP_STATUS_STATS = STATUSES.filter((code) => !isGrpcStatus(code)).map(
-  (code) => [`upstream_rq_${code}`, code] as const,
-)
-/**
- * The name suffixes of the statistics to read; a number stands for a status. Each traffic suffix includes the end of the
- * cluster's name. That excludes the duplicates that Envoy keeps under `<cluster>.retry`, `.external` and others.
- */
-const endingsOf = (clusterEnds: readonly string[]) => [
-  ...clusterEnds.flatMap((end) =>
-    [...Object.entries(CLUSTER_STAT_FIELDS), ...HTTP_STATUS_STATS].map(([name, stat]) => ({
-      stat,
-      bytes: Buffer.from(`${end}.${name}`),
-      nameBytes: name.length,
-    })),
-  ),
-  ...Object.entries({ ...CLUSTER_LIMIT_STATS, ...INBOUND_LIMIT_STATS }).map(([name, limit]) => ({
-    limit,
-    isWholeName: name in INBOUND_LIMIT_STATS,
-    bytes: Buffer.from(name in INBOUND_LIMIT_STATS ? name : `.${name}`),
-    nameBytes: name.length,
-  })),
-  { isProtocolError: true, bytes: Buffer.from(`.${PROTOCOL_ERROR_STAT}`), nameBytes: PROTOCOL_ERROR_STAT.length },
-  ...STATUSES.filter(isGrpcStatus).map((code) => ({
-    stat: code,
-    bytes: Buffer.from(`.${code}`),
-    nameBytes: `${code}`.length,
-  })),
-]
-const isGrpc = (stat: Stat | number): boolean => typeof stat === 'number' && isGrpcStatus(stat)
-/** Hashes the last two bytes of a name. */
-const endingKey = (name: Buffer, end: number): number => (name[end - 2]! * 31 + name[end - 1]!) & 1023
-
-/**
- * Builds the lookup table from endingKey() to the matching suffixes. Most slots are empty. The table covers clusters
- * whose names end in `domain` or in `.consul`, the end of every trust domain.
- */
-export const statSuffixes = (domain = 'consul'): StatSuffixes =>
-  suffixTable([...new Set(['.consul', `.${domain.replace(/\.+$/, '').toLowerCase()}`])])
-
-function suffixTable(clusterEnds: readonly string[]) {
-  const byKey = Map.groupBy(endingsOf(clusterEnds), ({ bytes }) => endingKey(bytes, bytes.length))
-  return Array.from({ length: 1024 }, (_, key) => byKey.get(key))
-}
-export type StatSuffixes = ReturnType<typeof suffixTable>
-const serviceSuffixes = lazy(statSuffixes)
-/** The names of the application's clusters have no common end. */
-const localSuffixes = lazy(() => suffixTable(['']))
 
 /** Protobuf tags: the field number, shifted, and the wire type. */
 const TAG = {
@@ -123,31 +67,40 @@ const TAG = {
   quantile: 0x1a,
 } as const
 
-/** A statistic's name without its last part. */
-interface Scope {
-  readonly start: number
-  readonly length: number
-  readonly cluster: string | undefined
-  readonly hasMethod: boolean
+/**
+ * What Envoy writes after the name of a counter: the type (18 00), a metric (22 12), its counter (1a 09) with a double
+ * (09), and a timestamp. The masks clear the two bits in which a gauge differs.
+ */
+const PLAIN_NUMBER = { bytes: 22, metric: 0x18002212, metricMask: ~0x10000, value: 0x12120909, valueMask: ~0x80000 }
+
+function mix(hash: number, word: number): number {
+  const product = Math.imul(hash ^ word, 0x2c1b3c6d)
+  return product ^ (product >>> 15)
 }
 
 /** Reads nested protobuf messages without copying. Each `end` parameter is the end offset of the enclosing message. */
 class Cursor {
   readonly #bytes: Buffer
   readonly #view: DataView
-  readonly #suffixes: StatSuffixes
-  readonly #scopes = new Map<number, Scope>()
   at = 0
+  /** The offsets of the current statistic. */
+  nameStart = 0
+  familyEnd = 0
 
-  constructor(bytes: Buffer, suffixes: StatSuffixes) {
-    this.#suffixes = suffixes
+  constructor(bytes: Buffer) {
     this.#bytes = bytes
     this.#view = new DataView(bytes.buffer, bytes.byteOffset, bytes.length)
   }
 
   varint(end: number): number {
-    // Fast path for one-byte varints, the most common case. Keep this method short, so that V8 inlines it.
-    return this.at < end && this.#bytes[this.at]! < 0x80 ? this.#bytes[this.at++]! : this.#longVarint(end)
+    // Fast paths for tags and lengths. Keep this method short, so that V8 inlines it.
+    const { at } = this
+    if (at + 2 > end) return this.#longVarint(end)
+    const pair = this.#view.getUint16(at, true)
+    if ((pair & 0x8080) === 0x8080) return this.#longVarint(end)
+    const hasSecond = (pair >> 7) & 1
+    this.at = at + 1 + hasSecond
+    return (pair & 0x7f) | (((pair >> 8) << 7) & -hasSecond)
   }
 
   #longVarint(end: number): number {
@@ -165,84 +118,88 @@ class Cursor {
     return this.#ahead(this.varint(end), end)
   }
 
-  double(end: number): number {
-    this.at = this.#ahead(8, end)
+  /** Reads the next field if it has this tag, and otherwise returns 0. Envoy writes fields in the order of their tags. */
+  double(tag: number, end: number): number {
+    if (this.at >= end || this.#bytes[this.at] !== tag) return 0
+    this.at = this.#ahead(9, end)
     return this.#view.getFloat64(this.at - 8, true)
   }
 
   /**
-   * Reads a statistic's name; undefined if the statistic is not needed. The suffix is checked on the raw bytes first,
-   * because decoding strings is the most expensive step.
+   * Moves to the end of the name of the next statistic (a MetricFamily), which Envoy writes first. After the last one,
+   * it returns false and rewinds.
    */
-  wantedName(
-    end: number,
-  ):
-    | { readonly stat: Stat | number; readonly cluster: string }
-    | Omit<Overflow, 'count'>
-    | Omit<ProtocolErrors, 'count'>
-    | undefined {
-    const stop = this.span(end)
-    const start = this.at
-    const name = this.#bytes
-    this.at = stop
-    if (stop - start < PREFIX.length || stop - start > MAX_NAME_BYTES) return undefined
-    const key = endingKey(name, stop)
-    if (this.#suffixes[key] === undefined) return undefined
-    const isLocal = this.#isLocal(start)
-    const endings = (isLocal ? localSuffixes() : this.#suffixes)[key]!
-    for (let each = 0; each < endings.length; each++) {
-      const ending = endings[each]!
-      const { bytes, nameBytes } = ending
-      const from = stop - bytes.length
-      if (from < start) continue
-      // The suffixes begin alike, so a mismatch shows sooner from the end.
-      let at = bytes.length - 1
-      while (at >= 0 && name[from + at] === bytes[at]) at--
-      if (at >= 0) continue
-      if ('isProtocolError' in ending) {
-        const scope = name.toString('utf8', start, from)
-        return scope.startsWith(UPSTREAM_PREFIX) ? { upstream: scope.slice(UPSTREAM_PREFIX.length) } : undefined
+  nextFamily(): boolean {
+    const end = this.#bytes.length
+    this.at = this.familyEnd
+    while (this.at < end) {
+      const tag = this.varint(end)
+      if (tag !== TAG.family) {
+        this.skip(tag, end)
+        continue
       }
-      if ('limit' in ending && ending.isWholeName)
-        return from === start ? { limit: ending.limit, cluster: '' } : undefined
-      const { cluster, hasMethod } = this.#scope(start, stop - nameBytes - 1 - start)
-      if (cluster === undefined) return undefined
-      // The name of an upstream can start like that of the application's cluster.
-      const isDuplicate = isLocal && cluster.includes('.') && !cluster.endsWith('.consul')
-      if ('stat' in ending)
-        return !isDuplicate && isGrpc(ending.stat) === hasMethod ? { stat: ending.stat, cluster } : undefined
-      return hasMethod || LOCAL_GRPC_SCOPE.test(cluster) ? undefined : { limit: ending.limit, cluster }
+      this.familyEnd = this.span(end)
+      if (this.at < this.familyEnd && this.#bytes[this.at++] === TAG.name) {
+        const nameEnd = this.span(this.familyEnd)
+        const length = nameEnd - this.at
+        this.nameStart = this.at
+        this.at = nameEnd
+        if (length >= NAME_BYTES.min && length <= NAME_BYTES.max) return true
+      }
+      this.at = this.familyEnd
     }
-    return undefined
+    this.familyEnd = 0
+    return false
   }
 
-  #isLocal(start: number): boolean {
-    let at = LOCAL_PREFIX.length - 1
-    while (at >= 0 && this.#bytes[start + at] === LOCAL_PREFIX[at]) at--
-    return at < 0
+  readNames(): string[] {
+    const names: string[] = []
+    while (this.nextFamily()) names.push(this.#bytes.toString('utf8', this.nameStart, this.at))
+    return names
   }
 
-  /** Decodes a statistic's name without its last component. Results are cached, one per hash of the bytes. */
-  #scope(start: number, length: number): Scope {
-    let hash = length
-    for (let at = start; at + 4 <= start + length; at += 4) hash = (Math.imul(hash, 31) + this.#view.getInt32(at)) | 0
-    const known = this.#scopes.get(hash)
-    if (known?.length === length && this.#isSame(known.start, start, length)) return known
-    const text = this.#bytes.toString('utf8', start, start + length)
-    const infix = text.indexOf(GRPC_INFIX)
-    const stop = infix < 0 ? text.length : infix + '.consul'.length
-    const cluster = text.startsWith(PREFIX) ? text.slice(PREFIX.length, stop) : undefined
-    const [, local, method] = LOCAL_SCOPE.exec(text) ?? []
-    const scope = { start, length, cluster: local ?? cluster, hasMethod: infix >= 0 || Boolean(method) }
-    this.#scopes.set(hash, scope)
-    return scope
+  /**
+   * Returns 53 bits of a hash of all names, in their order. It need not be cryptographic, because it is compared only
+   * with that of the same proxy's previous report.
+   */
+  hashNames(): number {
+    const view = this.#view
+    let low = 0
+    let high = 0
+    while (this.nextFamily()) {
+      const last = this.at - 8
+      for (let at = this.nameStart; at < last; at += 8) {
+        const mixed = mix(low, view.getInt32(at, true))
+        low = mix(high, view.getInt32(at + 4, true))
+        high = mixed
+      }
+      low = mix(low ^ (last - this.nameStart), view.getInt32(last, true))
+      high = mix(high ^ low, view.getInt32(last + 4, true))
+    }
+    return (low >>> 11) * 2 ** 32 + (high >>> 0)
   }
 
-  #isSame(left: number, right: number, length: number): boolean {
-    let at = 0
-    while (at + 4 <= length && this.#view.getInt32(left + at) === this.#view.getInt32(right + at)) at += 4
-    while (at < length && this.#bytes[left + at] === this.#bytes[right + at]) at++
-    return at === length
+  /** Reads the value of the current statistic, if it is a counter or a gauge. */
+  number(): number {
+    const { at, familyEnd } = this
+    const view = this.#view
+    if (familyEnd - at === PLAIN_NUMBER.bytes) {
+      const isPlain =
+        (view.getInt32(at) & PLAIN_NUMBER.metricMask) === PLAIN_NUMBER.metric &&
+        (view.getInt32(at + 3) & PLAIN_NUMBER.valueMask) === PLAIN_NUMBER.value
+      if (isPlain) return view.getFloat64(at + 7, true)
+    }
+    return this.double(TAG.firstDouble, this.enter(this.enter(familyEnd, TAG.metric), TAG.counter, TAG.gauge))
+  }
+
+  /** Moves into the first field with one of these tags, and returns its end. A missing field counts as empty. */
+  enter(end: number, wanted: number, alternative = wanted): number {
+    while (this.at < end) {
+      const tag = this.varint(end)
+      if (tag === wanted || tag === alternative) return this.span(end)
+      this.skip(tag, end)
+    }
+    return end
   }
 
   skip(tag: number, end: number): void {
@@ -259,7 +216,8 @@ class Cursor {
   }
 }
 
-const noStats = (): ClusterStats => ({
+const noStats = (name: string): ClusterStats => ({
+  name,
   responses: 0,
   errors: 0,
   timeouts: 0,
@@ -276,124 +234,68 @@ const noStats = (): ClusterStats => ({
 })
 
 /**
- * Returns the statistics of the mesh's and the application's clusters, keyed by each cluster's stat name.
+ * Reads one StreamMetricsMessage.
  *
- * @param overflows - receives the limits that Envoy has reached
- * @param protocolErrors - receives the upstreams whose callers did not speak HTTP
+ * @param previous - the layout of the same proxy's previous report, which saves decoding the names if they are the same
+ * @param domain - clusters whose names end in it count like the mesh's
  * @throws Error if the message is malformed, or has too many clusters or a value out of range
  */
-export function readMetricsReport(
-  message: Buffer,
-  suffixes = serviceSuffixes(),
-  overflows: Overflow[] = [],
-  protocolErrors: ProtocolErrors[] = [],
-): Map<string, ClusterStats> {
-  const clusters = new Map<string, ClusterStats>()
-  const statuses: Found['statuses'] = []
-  const cursor = new Cursor(message, suffixes)
-  const end = message.length
-  const found = { clusters, statuses, overflows, protocolErrors }
+export function readMetricsReport(message: Buffer, previous?: ReportLayout, domain = 'consul'): MetricsReport {
+  const cursor = new Cursor(message)
+  const hash = cursor.hashNames()
+  const isSame = previous?.namesHash === hash && previous.domain === domain
+  return readValues(cursor, isSame ? previous : new ReportLayout(cursor.readNames(), hash, domain))
+}
+
+function readValues(cursor: Cursor, layout: ReportLayout): MetricsReport {
+  const { owners, clusterCount } = layout
+  const clusters: ClusterStats[] = []
+  const overflows: Overflow[] = []
+  const protocolErrors: ProtocolErrors[] = []
+  for (let owner = 0; owner < clusterCount; owner++) clusters.push(noStats(owners[owner]!))
+  for (let position = 0; cursor.nextFamily(); position++) {
+    const statistic = layout.statisticAt(position)
+    if (statistic === undefined) continue
+    const { kind, key } = statistic
+    const owner = layout.ownerAt(position)
+    if (kind === 'field' && key === 'latency') {
+      readSummary(cursor, clusters[owner]!)
+      continue
+    }
+    const count = inRange(cursor.number())
+    if (count === 0) continue
+    if (kind === 'field') clusters[owner]![key] = count
+    else if (kind === 'status' && owner < clusterCount) addStatus(clusters[owner]!, key, count)
+    else if (kind === 'limit' && overflows.length < MAX_OVERFLOWS)
+      overflows.push({ limit: key, cluster: owners[owner]!, count })
+    else if (kind === 'protocol-errors' && protocolErrors.length < MAX_UPSTREAMS_WITH_ERRORS)
+      protocolErrors.push({ upstream: owners[owner]!, count })
+  }
+  return { clusters, overflows, protocolErrors, layout }
+}
+
+function addStatus({ statuses }: ClusterStats, Code: number, Count: number): void {
+  const known = statuses.find((each) => each.Code === Code)
+  if (known) known.Count += Count
+  else statuses.push({ Code, Count })
+}
+
+function readSummary(cursor: Cursor, stats: ClusterStats): void {
+  const end = cursor.enter(cursor.enter(cursor.familyEnd, TAG.metric), TAG.summary)
   while (cursor.at < end) {
     const tag = cursor.varint(end)
-    if (tag === TAG.family) readFamily(cursor, cursor.span(end), found)
-    else cursor.skip(tag, end)
-  }
-  // Add statuses only to clusters that other statistics have reported. Any caller can craft a gRPC method name that
-  // makes an inbound statistic look like an upstream cluster's.
-  for (const { cluster, Code, Count } of statuses) {
-    const own = clusters.get(cluster)?.statuses
-    const known = own?.find((each) => each.Code === Code)
-    if (known) known.Count += Count
-    else own?.push({ Code, Count })
-  }
-  return clusters
-}
-
-interface Found {
-  readonly clusters: Map<string, ClusterStats>
-  readonly statuses: (StatusCount & { readonly cluster: string })[]
-  readonly overflows: Overflow[]
-  readonly protocolErrors: ProtocolErrors[]
-}
-
-/**
- * Reads one statistic (a MetricFamily). Envoy writes the name first, so the rest of an unwanted statistic is not even
- * read.
- */
-function readFamily(cursor: Cursor, end: number, { clusters, statuses, overflows, protocolErrors }: Found): void {
-  const wanted = cursor.at < end && cursor.varint(end) === TAG.name ? cursor.wantedName(end) : undefined
-  if (wanted === undefined) {
-    cursor.at = end
-    return
-  }
-  if ('limit' in wanted) {
-    const count = readMetrics(cursor, end, noStats(), 'errors').errors
-    if (count > 0 && overflows.length < MAX_OVERFLOWS) overflows.push({ ...wanted, count })
-    return
-  }
-  if ('upstream' in wanted) {
-    const count = readMetrics(cursor, end, noStats(), 'errors').errors
-    if (count > 0 && protocolErrors.length < MAX_UPSTREAMS_WITH_ERRORS) protocolErrors.push({ ...wanted, count })
-    return
-  }
-  const { stat, cluster } = wanted
-  if (typeof stat === 'number') {
-    const Count = readMetrics(cursor, end, noStats(), 'responses').responses
-    if (Count > 0) statuses.push({ cluster, Code: stat, Count })
-    return
-  }
-  let stats = clusters.get(cluster)
-  if (stats === undefined) {
-    if (clusters.size >= MAX_CLUSTERS_PER_REPORT)
-      throw new Error(`it has more than ${MAX_CLUSTERS_PER_REPORT} clusters`)
-    stats = noStats()
-    clusters.set(cluster, stats)
-  }
-  readMetrics(cursor, end, stats, stat)
-}
-
-function readMetrics(cursor: Cursor, end: number, stats: ClusterStats, stat: Stat): ClusterStats {
-  while (cursor.at < end) {
-    const tag = cursor.varint(end)
-    if (tag === TAG.metric) readMetric(cursor, cursor.span(end), stats, stat)
-    else cursor.skip(tag, end)
-  }
-  return stats
-}
-
-function readMetric(cursor: Cursor, end: number, stats: ClusterStats, stat: Stat): void {
-  while (cursor.at < end) {
-    const tag = cursor.varint(end)
-    if (stat === 'latency' && tag === TAG.summary) readSummary(cursor, cursor.span(end), stats)
-    else if (stat !== 'latency' && (tag === TAG.counter || tag === TAG.gauge)) {
-      stats[stat] = inRange(readDoubles(cursor, cursor.span(end))[0])
-    } else cursor.skip(tag, end)
-  }
-}
-
-function readSummary(cursor: Cursor, end: number, stats: ClusterStats): void {
-  while (cursor.at < end) {
-    const tag = cursor.varint(end)
-    if (tag === TAG.sampleCount) stats.latency = inRange(cursor.varint(end))
-    else if (tag === TAG.quantile && stats.quantiles.length < 2 * MAX_QUANTILES) {
-      const [quantile, ms] = readDoubles(cursor, cursor.span(end))
+    if (tag === TAG.sampleCount) {
+      stats.latency = inRange(cursor.varint(end))
+      if (stats.latency === 0) return
+    } else if (tag === TAG.quantile && stats.quantiles.length < 2 * MAX_QUANTILES) {
+      const pairEnd = cursor.span(end)
+      const quantile = cursor.double(TAG.firstDouble, pairEnd)
+      const ms = cursor.double(TAG.secondDouble, pairEnd)
+      cursor.at = pairEnd
       // Skip NaN quantiles, which Envoy sends for an interval without requests.
       if (!Number.isNaN(ms)) stats.quantiles.push(Math.min(1, inRange(quantile)), inRange(ms))
     } else cursor.skip(tag, end)
   }
-}
-
-/** Reads the first two fields of a message. */
-function readDoubles(cursor: Cursor, end: number): readonly [number, number] {
-  let first = 0
-  let second = 0
-  while (cursor.at < end) {
-    const tag = cursor.varint(end)
-    if (tag === TAG.firstDouble) first = cursor.double(end)
-    else if (tag === TAG.secondDouble) second = cursor.double(end)
-    else cursor.skip(tag, end)
-  }
-  return [first, second]
 }
 
 function inRange(value: number): number {

@@ -132,15 +132,15 @@ export class TrafficReportServer {
   #deliver(stream: Stream, message: Buffer, rights: AclPermissions): true {
     const { call } = stream
     stream.release()
-    stream.envoy ??= decoded(() => decodeEnvoyNode(readBytesField(readBytesField(message, 1), 1)))
+    stream.envoy ??= decoded(() => readIdentifier(message))
     const { id, nodeName } = stream.envoy
     if (id === '') throw new GrpcError(GRPC_STATUS.invalidArgument, 'the first report has no node ID')
     const node = nodeName || call.relay?.origin.Node || this.#dependencies.nodeName
     const service = this.#dependencies.state.read((tx) => tx.services.get(node, id)).value
     // Ignore reports from an unregistered proxy, but keep the stream open: an Envoy may start before it is registered.
     if (service !== undefined) {
-      requireReporter(rights, service)
-      decoded(() => stream.handle(message, { node, service, rights, token: call.metadata(TOKEN_METADATA_KEY) }))
+      const proxy = authorize(stream, node, service, rights)
+      decoded(() => stream.handle(message, proxy))
     }
     this.#onHandled(message.length)
     return true
@@ -164,10 +164,18 @@ interface Stream {
   readonly handle: TrafficReportHandler
   /** Returns a message's bytes to the memory budget. @throws GrpcError if the stream has ended */
   readonly release: () => void
-  envoy?: EnvoyNode
+  envoy?: Pick<EnvoyNode, 'id' | 'nodeName'>
+  /** The sender of the latest authorized report. */
+  proxy?: ReportingProxy
   /** The bytes left in the stream's rate limit token bucket, as of `lastMs`. */
   allowance: number
   lastMs: number
+}
+
+/** Reads the proxy's names from a stream's first message. */
+function readIdentifier(message: Buffer): Pick<EnvoyNode, 'id' | 'nodeName'> {
+  const { id, nodeName } = decodeEnvoyNode(readBytesField(readBytesField(message, 1), 1))
+  return { id, nodeName }
 }
 
 /**
@@ -182,6 +190,14 @@ function requireReporter(rights: AclPermissions, service: NodeService): void {
   requireServiceWrite(rights, serviceOfProxy(service))
   if (service.Kind === '')
     throw new GrpcError(GRPC_STATUS.invalidArgument, 'the Envoy node ID refers to a service that is not a proxy')
+}
+
+/** Registrations and permissions are immutable, so the same two need no second check. */
+function authorize(stream: Stream, node: string, service: NodeService, rights: AclPermissions): ReportingProxy {
+  if (stream.proxy?.service === service && stream.proxy.rights === rights) return stream.proxy
+  requireReporter(rights, service)
+  stream.proxy = { node, service, rights, token: stream.call.metadata(TOKEN_METADATA_KEY) }
+  return stream.proxy
 }
 
 const exhausted = (text: string) => new GrpcError(GRPC_STATUS.resourceExhausted, text)

@@ -7,9 +7,10 @@ import { ServiceResolver } from '#codec'
 import type { ConfigEntrySource } from '#mesh'
 import { findServiceForCluster } from './callees.ts'
 import { quantilesToLatencyPoints } from './latency.ts'
-import { MAX_CLUSTERS_PER_REPORT, readMetricsReport } from './metrics-report.ts'
+import { readMetricsReport } from './metrics-report.ts'
+import { MAX_CLUSTERS_PER_REPORT } from './report-layout.ts'
 import { clusterStatsToSamples, receivedSamples } from './samples.ts'
-import { clusterOf, metricsReport, QUANTILES, TRUST_DOMAIN } from './testing/report-fixture.ts'
+import { clusterOf, field, metricsReport, QUANTILES, TRUST_DOMAIN } from './testing/report-fixture.ts'
 
 const RESOLVERS = [
   { Name: 'api', Subsets: { v1: {}, v2: {} }, DefaultSubset: 'v1', Failover: { v2: { Datacenters: ['dc2', 'dc3'] } } },
@@ -25,7 +26,7 @@ const entries: ConfigEntrySource = {
 const callee = (cluster: string) =>
   findServiceForCluster(cluster, { entries, serviceOfQuery: (name) => (name === 'nearest' ? 'db' : undefined) })
 const samples = (clusters: Parameters<typeof metricsReport>[0]) =>
-  clusterStatsToSamples(readMetricsReport(metricsReport(clusters)), callee)
+  clusterStatsToSamples(readMetricsReport(metricsReport(clusters)).clusters, callee)
 
 test('the name of a cluster leads to the service that it calls', () => {
   const expected = {
@@ -131,7 +132,7 @@ test("the application's clusters count for their own services, without copies or
   const stats = { upstream_rq_completed: 3, upstream_rq_200: 3, 'external.upstream_rq_200': 3, 'grpc.a.B.Get.13': 1 }
   const clusters = { local_app: stats, local_app_shop_b_80_grpc: stats, [clusterOf('local_app')]: stats }
   const found = [
-    ...receivedSamples(readMetricsReport(metricsReport(clusters)), ['shop', 'shop_b']),
+    ...receivedSamples(readMetricsReport(metricsReport(clusters)).clusters, ['shop', 'shop_b']),
     ...samples(clusters),
   ]
   assert.deepEqual(
@@ -207,14 +208,39 @@ test("Envoy's rounding down to whole milliseconds is undone", () => {
   assert.deepEqual(times, ['0.5', '1.5', '12.5'])
 })
 
-test('clusters whose names have the same hash stay apart', () => {
-  const names = [clusterOf('xxxaxxxz'), clusterOf('xxxbxxx[')]
-  const report = metricsReport(
-    Object.fromEntries(names.map((name, at) => [name, { upstream_rq_total: at + 1, upstream_cx_total: at + 3 }])),
-  )
-  const read = [...readMetricsReport(report)].map(([name, stats]) => [name, stats.attempts, stats.connections])
-  assert.deepEqual(read, [
-    [names[0], 1, 3],
-    [names[1], 2, 4],
-  ])
+test("a report reuses the previous one's layout only if it has the same names in the same order", () => {
+  const report = (count: number, services = ['api', 'web']) => {
+    const stats = { upstream_rq_time: { count, times: QUANTILES }, upstream_rq_total: count, upstream_rq_200: count }
+    return metricsReport(Object.fromEntries(services.map((name) => [clusterOf(name), stats])))
+  }
+  const { layout } = readMetricsReport(report(0))
+  // The larger counts take more bytes, which moves all later statistics.
+  for (const count of [1, 200, 70_000]) {
+    const next = readMetricsReport(report(count), layout)
+    assert.equal(next.layout, layout)
+    assert.deepEqual(next.clusters, readMetricsReport(report(count)).clusters)
+    assert.equal(next.clusters[1]?.latency, count)
+  }
+  for (const services of [['web', 'api'], ['api'], ['api', 'web', 'db'], []]) {
+    const { clusters } = readMetricsReport(report(1, services), layout)
+    assert.deepEqual(
+      clusters.map(({ name }) => name),
+      services.map((name) => clusterOf(name)),
+    )
+  }
+  const name = `cluster.${clusterOf('api')}.upstream_rq_200`
+  for (let at = 0; at < name.length; at++) {
+    const changed = report(0)
+    changed.write('#', changed.indexOf(name) + at)
+    assert.notEqual(readMetricsReport(changed, layout).layout, layout, `byte ${at}`)
+  }
+  assert.notEqual(readMetricsReport(report(0), layout, 'example').layout, layout)
+})
+
+test('a counter is also read with labels, and without a type or timestamp', () => {
+  const value = Buffer.alloc(9, 0x09)
+  value.writeDoubleLE(7, 1)
+  const metric = field(4, field(1, field(1, Buffer.from('label'))), field(3, value))
+  const message = field(2, field(1, Buffer.from('cluster.local_app.upstream_rq_total')), metric)
+  assert.equal(readMetricsReport(Buffer.from(message)).clusters[0]?.attempts, 7)
 })

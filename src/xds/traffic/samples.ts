@@ -7,7 +7,7 @@
  */
 import { TrafficSample } from '#codec'
 import { CLUSTER_SET_DOMAIN } from '#mesh'
-import { GRPC_SERVER_ERRORS } from '#traffic'
+import { GRPC_SERVER_ERRORS, isGrpcStatus } from '#traffic'
 import { LOCAL_APP_CLUSTER } from '../resources/inbound/local-cluster.ts'
 import type { CalledService } from './callees.ts'
 import { quantilesToLatencyPoints } from './latency.ts'
@@ -24,22 +24,23 @@ interface Member {
 
 /** Returns one sample for each cluster that calls a service. Several samples may have the same peer. */
 export function clusterStatsToSamples(
-  clusters: ReadonlyMap<string, ClusterStats>,
-  calleeOf: (cluster: string) => CalledService | undefined,
+  clusters: readonly ClusterStats[],
+  calleeOf: (cluster: string, index: number) => CalledService | undefined,
 ): TrafficSample[] {
   const samples: Sample[] = []
   const routed: (Member & { readonly group: string })[] = []
-  const groups = new Map<string, Member[]>()
-  for (const [name, stats] of clusters) {
-    const callee = calleeOf(name)
+  let groups: Map<string, Member[]> | undefined
+  for (let index = 0; index < clusters.length; index++) {
+    const stats = clusters[index]!
+    const callee = calleeOf(stats.name, index)
     if (callee === undefined) continue
     const sample = connectionSample(callee, stats)
     samples.push(sample)
     if (!callee.isMember) routed.push({ stats, sample, group: callee.group })
-    else if (groups.get(callee.group)?.push({ stats, sample }) === undefined)
-      groups.set(callee.group, [{ stats, sample }])
+    else if (groups?.get(callee.group)?.push({ stats, sample }) === undefined)
+      groups = (groups ?? new Map()).set(callee.group, [{ stats, sample }])
   }
-  for (const cluster of routed) shareResponses(cluster, groups.get(cluster.group) ?? [])
+  for (const cluster of routed) shareResponses(cluster, groups?.get(cluster.group) ?? [])
   return samples
 }
 
@@ -48,12 +49,9 @@ export function clusterStatsToSamples(
  *
  * @param services - the sidecar's services. Clusters whose names include none of them belong to the first.
  */
-export function receivedSamples(
-  clusters: ReadonlyMap<string, ClusterStats>,
-  services: readonly string[],
-): TrafficSample[] {
-  const local = [...clusters.keys()].filter((name) => name.startsWith(LOCAL_APP_CLUSTER) && !name.includes('.'))
-  return clusterStatsToSamples(new Map(local.map((name) => [name, clusters.get(name)!])), (name) => {
+export function receivedSamples(clusters: readonly ClusterStats[], services: readonly string[]): TrafficSample[] {
+  const local = clusters.filter(({ name }) => name.startsWith(LOCAL_APP_CLUSTER) && !name.includes('.'))
+  return clusterStatsToSamples(local, (name) => {
     const named = /^_(.+)_\d+_[^_]+$/.exec(name.slice(LOCAL_APP_CLUSTER.length))?.[1]
     const service = services.find((each) => each === named) ?? services[0] ?? ''
     return { service, datacenter: '', group: name, isMember: false }
@@ -106,9 +104,14 @@ const connectionSample = ({ service, datacenter }: CalledService, stats: Cluster
  * overlap is unknown, the lower estimate is used.
  */
 function errorsOf({ errors, timeouts, statuses }: ClusterStats): number {
-  const count = (code: number) => statuses.find(({ Code }) => Code === code)?.Count ?? 0
-  const grpcErrors = GRPC_SERVER_ERRORS.reduce((sum, code) => sum + count(code), 0)
-  return grpcErrors + Math.max(0, errors - count(GRPC_UNAVAILABLE)) + Math.max(0, timeouts - count(504))
+  let grpcErrors = 0
+  let overlap = 0
+  for (const { Code, Count } of statuses) {
+    if (isGrpcStatus(Code) && GRPC_SERVER_ERRORS.includes(Code)) grpcErrors += Count
+    if (Code === GRPC_UNAVAILABLE) overlap += Math.min(errors, Count)
+    if (Code === 504) overlap += Math.min(timeouts, Count)
+  }
+  return grpcErrors + errors + timeouts - overlap
 }
 
 /**
@@ -134,8 +137,11 @@ function shareResponses(cluster: Member, members: readonly Member[]): void {
   if (weight === undefined) {
     // Drop latencies that cannot be attributed to a member. Recording them on the aggregate cluster would show traffic
     // to a primary target that received no calls.
-    const Latency = members.length > 0 && responses === 0 ? [] : points
-    Object.assign(cluster.sample, { Requests: responses, Errors: errors, Latency, Statuses: statuses })
+    const { sample } = cluster
+    if (members.length === 0 || responses > 0) sample.Latency = points
+    sample.Requests = responses
+    sample.Errors = errors
+    sample.Statuses = statuses
     return
   }
   const total = members.reduce((sum, { stats }) => sum + stats[weight], 0)
