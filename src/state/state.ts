@@ -111,7 +111,8 @@ export class State {
   /** The transaction passed to every write callback. Its changes are collected in the WritePlan. */
   readonly #writing: WriteTx
   /** The watch topics that the current read depends on, or undefined between reads. */
-  #seen: Map<string, WatchTopic> | undefined
+  /** The topics of the running query; null if it tracks none. */
+  #seen: Map<string, WatchTopic> | null | undefined
   #restores = 0
   #lastMerge: Promise<unknown> = Promise.resolve()
   #writes = 0
@@ -293,6 +294,18 @@ export class State {
       // Also data that has never existed must not get a lower index than it had in an earlier store, or in Consul.
       const index = Math.max(1, this.#follower.tables.base, highestTopicIndex(topics))
       return { value, index, watch: new StateWatch(this.#follower.watches, topics, index) }
+    } finally {
+      this.#seen = outer
+    }
+  }
+
+  /** Like `read()`, but cheaper, because it returns neither an index nor a watch. */
+  readUntracked<T>(query: (tx: ReadTx) => T): T {
+    if (this.#inWrite) throw stateError('STATE_NESTED', {})
+    const outer = this.#seen
+    this.#seen = null
+    try {
+      return query(this.#reads)
     } finally {
       this.#seen = outer
     }

@@ -153,7 +153,7 @@ export class EnvoyTrafficCollector {
   /** Returns the other registrations that a shared sidecar serves and may report for. */
   #additionalProxies({ node, service, rights }: ReportingProxy): readonly NodeService[] {
     return (additionalProxyIds(service)?.slice(0, MAX_ADDITIONAL_PROXIES) ?? []).flatMap((id) => {
-      const other = this.#dependencies.state.read((tx) => tx.services.get(node, id)).value
+      const other = this.#dependencies.state.readUntracked((tx) => tx.services.get(node, id))
       if (other?.Kind !== 'connect-proxy' || other === service) return []
       return rights.allows.serviceWrite(serviceOfProxy(other)) ? [other] : []
     })

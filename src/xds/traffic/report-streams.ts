@@ -136,7 +136,7 @@ export class TrafficReportServer {
     const { id, nodeName } = stream.envoy
     if (id === '') throw new GrpcError(GRPC_STATUS.invalidArgument, 'the first report has no node ID')
     const node = nodeName || call.relay?.origin.Node || this.#dependencies.nodeName
-    const service = this.#dependencies.state.read((tx) => tx.services.get(node, id)).value
+    const service = this.#dependencies.state.readUntracked((tx) => tx.services.get(node, id))
     // Ignore reports from an unregistered proxy, but keep the stream open: an Envoy may start before it is registered.
     if (service !== undefined) {
       const proxy = authorize(stream, node, service, rights)
