@@ -30,8 +30,10 @@ export class VarintWriter {
   #longUint(value: number): void {
     this.#reserve(MAX_VARINT_BYTES)
     let rest = Math.min(value, Number.MAX_SAFE_INTEGER)
-    for (; rest >= 128; rest = Math.floor(rest / 128)) this.bytes[this.length++] = (rest & 127) | 128
-    this.bytes[this.length++] = rest
+    for (; rest >= 2 ** 31; rest = Math.floor(rest / 128)) this.bytes[this.length++] = (rest & 127) | 128
+    let small = rest | 0
+    for (; small >= 128; small >>= 7) this.bytes[this.length++] = small | 128
+    this.bytes[this.length++] = small
   }
 
   /** Appends a range of the bytes written to `other`. */

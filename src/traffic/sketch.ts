@@ -22,8 +22,8 @@ const msOf = (bucket: number): number => LOWEST_MS * GROWTH ** bucket
  */
 export class LatencySketch {
   readonly #counts = new Float64Array(BUCKETS)
-  #first = BUCKETS
-  #last = -1
+  /** One bit for each non-empty bucket. A report fills only a few buckets, which lie far apart. */
+  readonly #used = new Int32Array(BUCKETS / 32)
   /** The number of recorded values. */
   count = 0
 
@@ -34,26 +34,32 @@ export class LatencySketch {
 
   #addTo(bucket: number, count: number): void {
     if (!(count > 0)) return
-    this.#counts[bucket] = (this.#counts[bucket] ?? 0) + count
+    const bits = this.#used[bucket >> 5]!
+    // An unused bucket may still hold a count from before `clear()`.
+    this.#counts[bucket] = (bits & (1 << (bucket & 31)) ? this.#counts[bucket]! : 0) + count
+    this.#used[bucket >> 5] = bits | (1 << (bucket & 31))
     this.count += count
-    if (bucket < this.#first) this.#first = bucket
-    if (bucket > this.#last) this.#last = bucket
+  }
+
+  /** Returns the first non-empty bucket at or above `from`, or `BUCKETS`. */
+  #nextUsed(from: number): number {
+    for (let bucket = from; bucket < BUCKETS; bucket = (bucket | 31) + 1) {
+      const bits = this.#used[bucket >> 5]! >> (bucket & 31)
+      if (bits !== 0) return bucket + 31 - Math.clz32(bits & -bits)
+    }
+    return BUCKETS
   }
 
   clear(): void {
-    if (this.count > 0) this.#counts.fill(0, this.#first, this.#last + 1)
-    this.#first = BUCKETS
-    this.#last = -1
+    for (let word = 0; word < this.#used.length; word++) this.#used[word] = 0
     this.count = 0
   }
 
   /** Returns the used buckets in ascending order, as the `Latency` of a `TrafficSample`. */
   points(): { Ms: number; Count: number }[] {
     const points = []
-    for (let bucket = this.#first; bucket <= this.#last; bucket++) {
-      const count = this.#counts[bucket] ?? 0
-      if (count > 0) points.push({ Ms: msOf(bucket), Count: count })
-    }
+    for (let bucket = this.#nextUsed(0); bucket < BUCKETS; bucket = this.#nextUsed(bucket + 1))
+      points.push({ Ms: msOf(bucket), Count: this.#counts[bucket]! })
     return points
   }
 
@@ -61,10 +67,10 @@ export class LatencySketch {
   quantile(share: number): number | null {
     if (this.count === 0) return null
     let missing = Math.max(1, Math.ceil(share * this.count - 1e-9))
-    let bucket = this.#first
-    for (; bucket < this.#last; bucket++) {
-      missing -= this.#counts[bucket] ?? 0
-      if (missing <= 0) break
+    let bucket = 0
+    for (let next = this.#nextUsed(0); next < BUCKETS && missing > 0; next = this.#nextUsed(next + 1)) {
+      bucket = next
+      missing -= this.#counts[bucket]!
     }
     return Number(msOf(bucket).toPrecision(4))
   }
@@ -74,10 +80,8 @@ export class LatencySketch {
    * is set, a second varint gives the number of empty buckets skipped before this bucket.
    */
   pack(packer: VarintWriter): void {
-    const counts = this.#counts
-    for (let bucket = this.#first, last = this.#last, next = 0; bucket <= last; bucket++) {
-      const count = counts[bucket]!
-      if (count === 0) continue
+    for (let bucket = this.#nextUsed(0), next = 0; bucket < BUCKETS; bucket = this.#nextUsed(next)) {
+      const count = this.#counts[bucket]!
       packer.uint(Math.min(count, 2 ** 51) * 2 + (bucket === next ? 0 : 1))
       if (bucket !== next) packer.uint(bucket - next)
       next = bucket + 1

@@ -10,7 +10,7 @@ import { EnvoyTrafficCollector } from './collector.ts'
 import type { ReportingProxy } from './report-streams.ts'
 import { clusterOf, metricsReport, statistic } from './testing/report-fixture.ts'
 
-test('a callee that depends on a config entry follows it, although reports keep naming the cluster', () =>
+test('a callee that depends on a config entry follows it, although reports keep naming the cluster', (t) =>
   withState(async (state) => {
     const clock = new ManualClock()
     let peers: string[] = []
@@ -41,6 +41,11 @@ test('a callee that depends on a config entry follows it, although reports keep 
     await state.write((tx) => tx.putConfigEntry(resolver))
     clock.advance(5_000)
     assert.deepEqual(report(), ['api', 'db'])
+    // The timer runs until the collector has forgotten every name.
+    clock.advance(30_000)
+    const after = t.mock.method(clock, 'after')
+    clock.advance(30_000)
+    assert.equal(after.mock.callCount(), 0)
   }))
 
 test('overflows of any cluster count as reached limits, but gRPC methods with such names do not', () =>

@@ -72,6 +72,8 @@ const TAG = {
  * (09), and a timestamp. The masks clear the two bits in which a gauge differs.
  */
 const PLAIN_NUMBER = { bytes: 22, metric: 0x18002212, metricMask: ~0x10000, value: 0x12120909, valueMask: ~0x80000 }
+/** A quantile (1a 12) with two doubles (09, 11). */
+const PLAIN_QUANTILE = { bytes: 20, start: 0x1a1209 }
 
 function mix(hash: number, word: number): number {
   const product = Math.imul(hash ^ word, 0x2c1b3c6d)
@@ -192,6 +194,17 @@ class Cursor {
     return this.double(TAG.firstDouble, this.enter(this.enter(familyEnd, TAG.metric), TAG.counter, TAG.gauge))
   }
 
+  /** Reads the following quantiles, as long as they have the form that Envoy writes. */
+  plainQuantiles(end: number, quantiles: number[]): void {
+    const view = this.#view
+    let { at } = this
+    for (; at + PLAIN_QUANTILE.bytes <= end; at += PLAIN_QUANTILE.bytes) {
+      if (view.getInt32(at) >> 8 !== PLAIN_QUANTILE.start || view.getUint8(at + 11) !== TAG.secondDouble) break
+      addQuantile(quantiles, view.getFloat64(at + 3, true), view.getFloat64(at + 12, true))
+    }
+    this.at = at
+  }
+
   /** Moves into the first field with one of these tags, and returns its end. A missing field counts as empty. */
   enter(end: number, wanted: number, alternative = wanted): number {
     while (this.at < end) {
@@ -287,15 +300,19 @@ function readSummary(cursor: Cursor, stats: ClusterStats): void {
     if (tag === TAG.sampleCount) {
       stats.latency = inRange(cursor.varint(end))
       if (stats.latency === 0) return
-    } else if (tag === TAG.quantile && stats.quantiles.length < 2 * MAX_QUANTILES) {
+    } else if (tag === TAG.quantile) {
       const pairEnd = cursor.span(end)
-      const quantile = cursor.double(TAG.firstDouble, pairEnd)
-      const ms = cursor.double(TAG.secondDouble, pairEnd)
+      addQuantile(stats.quantiles, cursor.double(TAG.firstDouble, pairEnd), cursor.double(TAG.secondDouble, pairEnd))
       cursor.at = pairEnd
-      // Skip NaN quantiles, which Envoy sends for an interval without requests.
-      if (!Number.isNaN(ms)) stats.quantiles.push(Math.min(1, inRange(quantile)), inRange(ms))
     } else cursor.skip(tag, end)
+    cursor.plainQuantiles(end, stats.quantiles)
   }
+}
+
+function addQuantile(quantiles: number[], quantile: number, ms: number): void {
+  // Skip NaN quantiles, which Envoy sends for an interval without requests.
+  if (Number.isNaN(ms) || quantiles.length >= 2 * MAX_QUANTILES) return
+  quantiles.push(Math.min(1, inRange(quantile)), inRange(ms))
 }
 
 function inRange(value: number): number {
