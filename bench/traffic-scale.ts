@@ -1,59 +1,66 @@
 /**
  * What traffic reports cost a server in the recommended set-up. Each simulated Envoy is a service of its own with ten
- * busy upstreams, and reports every five seconds on the TLS connection of its xDS stream.
+ * busy upstreams, and reports every five seconds on the TLS connection of its xDS stream. A server of release 0.3.0
+ * gets the same load at the same time.
  */
 import { setTimeout } from 'node:timers/promises'
 import { MAX_QUERY_WINDOW_MS, TRAFFIC_REPORT_INTERVAL_MS, TrafficStore } from '#traffic'
 import { pointsOf } from '../src/xds/traffic/testing/report-fixture.ts'
+import { releasedProgram } from '../test/releases/released.ts'
 import { Fleet, numbers } from '../test/support/fleet/fleet.ts'
 import { TIMES } from './envoy-report.ts'
-import { Meter, MIB } from './fleet/meter.ts'
+import { Meter } from './fleet/meter.ts'
 import { Reports } from './fleet/reports.ts'
 import { type BenchResult, benchResult } from './result.ts'
 
 const PROXIES = 1_000
 const UPSTREAMS = 10
-/** By then, the idle server has collected the garbage of the registrations, which would hide its growth. */
-const SETTLE_MS = 32_000
+/** The history starts to downsample full periods after this time. By then, V8 has also optimized the code. */
+const WARM_UP_MS = 90_000
+/** The history downsamples once in this time. */
+const MEASURED_MS = 20_000
+const IDLE_MS = 1_500
 const NODE = 'apps'
 
 const upstreamsOf = (at: number, proxies: number) => numbers(UPSTREAMS).map((each) => `s${(at + each + 1) % proxies}`)
 
-/**
- * Returns the server's CPU use for the reports, in percent of a core, and the growth of its memory, in MB.
- *
- * @param intervals - the number of measured report intervals, which follow as many to warm up
- */
-export async function serverCost(proxies: number, intervals = 4, settleMs = SETTLE_MS) {
-  const fleet = new Fleet()
+/** Returns the server's CPU use for the reports, in percent of a core, and its memory. */
+async function serverCost(fleet: Fleet) {
   const meter = new Meter(fleet)
-  const cpuMsDuring = async (count: number) => {
+  const cpuMsDuring = async (wallMs: number) => {
     const beforeMs = meter.cpuMs
-    await setTimeout(count * TRAFFIC_REPORT_INTERVAL_MS)
+    await setTimeout(wallMs)
     return meter.cpuMs - beforeMs
   }
-  let reports: Reports | undefined
+  const reports = new Reports(fleet, PROXIES, PROXIES)
   try {
-    await fleet.start()
-    await fleet.populate(proxies, proxies, UPSTREAMS)
-    await fleet.connect()
-    await setTimeout(settleMs)
-    // A late garbage collection in one interval must not count as the idle cost.
-    const idleMs = Math.min(await cpuMsDuring(0.5), await cpuMsDuring(0.5)) * 2
-    const beforeMib = meter.memoryMib
-    reports = new Reports(fleet, proxies, proxies)
-    await cpuMsDuring(intervals)
+    await setTimeout(WARM_UP_MS)
     const sentBefore = reports.sent
+    const busyMs = await cpuMsDuring(MEASURED_MS)
+    const { memoryMib } = meter
+    reports.isPaused = true
+    // A late garbage collection must not count as the idle cost.
+    const idleShare = Math.min(await cpuMsDuring(IDLE_MS), await cpuMsDuring(IDLE_MS)) / IDLE_MS
+    if (reports.streams !== PROXIES) throw new Error(`the server has ended ${PROXIES - reports.streams} report streams`)
     // A load generator that falls behind sends fewer reports per second.
-    const reportMs = ((await cpuMsDuring(intervals)) - intervals * idleMs) / (reports.sent - sentBefore)
-    if (reports.streams !== proxies) throw new Error(`the server has ended ${proxies - reports.streams} report streams`)
-    return {
-      percent: (100 * reportMs * proxies) / TRAFFIC_REPORT_INTERVAL_MS,
-      mb: ((meter.memoryMib - beforeMib) * MIB) / 1e6,
-    }
+    const reportMs = (busyMs - idleShare * MEASURED_MS) / (reports.sent - sentBefore)
+    return { percent: (100 * reportMs * PROXIES) / TRAFFIC_REPORT_INTERVAL_MS, memoryMib }
   } finally {
-    reports?.stop()
-    await fleet.stop()
+    reports.stop()
+  }
+}
+
+async function compareWithRelease() {
+  const fleets = [new Fleet(), new Fleet({ program: releasedProgram('65b1d807'), defaults: '0.3' })] as const
+  try {
+    for (const fleet of fleets) {
+      await fleet.start()
+      await fleet.populate(PROXIES, PROXIES, UPSTREAMS)
+      await fleet.connect()
+    }
+    return await Promise.all([serverCost(fleets[0]), serverCost(fleets[1])])
+  } finally {
+    for (const fleet of fleets) await fleet.stop()
   }
 }
 
@@ -92,11 +99,11 @@ export function hourOfHistory(proxies = 50): number {
 }
 
 export async function run(): Promise<readonly BenchResult[]> {
-  const { percent, mb } = await serverCost(PROXIES)
-  const question = (what: string) => `1,000 proxies with 10 upstreams each: ${what} of the server`
+  const [own, released] = await compareWithRelease()
+  const question = (what: string) => `1,000 proxies with 10 upstreams each: ${what} of the server, against 0.3.0`
   return [
-    benchResult(question('CPU'), '% of a core', percent, undefined, { valueAtMost: 5 }),
-    benchResult(question('memory'), 'MB', mb, undefined, { valueAtMost: 50 }),
+    benchResult(question('CPU'), '% of a core', own.percent, released.percent, { ratioAtMost: 0.4 }),
+    benchResult(question('memory'), 'MiB', own.memoryMib, released.memoryMib),
     benchResult('1,000 proxies: size of a full hour of history', 'MB', (hourOfHistory() * PROXIES) / 1e6, undefined),
   ]
 }

@@ -6,7 +6,7 @@ import { STREAM_METRICS_METHOD_PATH } from '#xds'
 import { type Fleet, type FleetPod, numbers, serviceName } from '../../test/support/fleet/fleet.ts'
 import { GrpcStream } from '../../test/support/fleet/grpc-stream.ts'
 import { field } from '../../test/support/fleet/protobuf.ts'
-import { busyReport } from '../envoy-report.ts'
+import { EnvoyReport } from '../envoy-report.ts'
 
 const BUSY_UPSTREAMS = 10
 /** Reports are spread over the interval in this many groups. */
@@ -14,26 +14,26 @@ const TICKS = 100
 
 export class Reports {
   sent = 0
+  /** The reports that were not sent, because the server had not yet taken the stream's previous one. */
+  skipped = 0
   /** While this is set, the connections stay open but carry nothing, so that small costs can be measured. */
   isPaused = false
   readonly #streams = new Map<FleetPod, GrpcStream>()
-  readonly #byService: readonly Buffer[]
+  readonly #byService: readonly EnvoyReport[]
   readonly #timer: NodeJS.Timeout
 
   /** @param count - the number of pods that report */
   constructor(fleet: Fleet, services: number, count: number) {
-    this.#byService = numbers(services).map((service) =>
-      busyReport(
-        numbers(BUSY_UPSTREAMS).map((at) => serviceName((service + at + 1) % services)),
-        !fleet.hasOldBootstrap,
-      ),
+    this.#byService = numbers(services).map(
+      (service) => new EnvoyReport(numbers(BUSY_UPSTREAMS).map((at) => serviceName((service + at + 1) % services))),
     )
     let tick = 0
     this.#timer = setInterval(() => {
       if (this.isPaused) return
       tick = (tick + 1) % TICKS
       for (const [pod, stream] of this.#streams) if (!fleet.pods.has(pod)) stream.close()
-      for (const pod of [...fleet.pods].filter((_, at) => at < count && at % TICKS === tick)) this.#report(pod, fleet)
+      const due = [...fleet.pods].filter((_, at) => at < count && at % TICKS === tick)
+      for (const pod of due) this.#report(pod)
     }, TRAFFIC_REPORT_INTERVAL_MS / TICKS)
   }
 
@@ -41,10 +41,12 @@ export class Reports {
     return this.#streams.size
   }
 
-  #report(pod: FleetPod, { hasOldBootstrap }: Fleet): void {
-    const [{ envoy }, report, open] = [pod, this.#byService[pod.service], this.#streams.get(pod)]
-    if (!envoy?.stream?.isOpen || report === undefined || open?.isBacklogged) return
+  #report(pod: FleetPod): void {
+    const [{ envoy }, reports, open] = [pod, this.#byService[pod.service], this.#streams.get(pod)]
+    if (!envoy?.stream?.isOpen || reports === undefined) return
+    if (open?.isBacklogged) return void this.skipped++
     this.sent++
+    const report = reports.next()
     if (open) return void open.send([report])
     const stream: GrpcStream = new GrpcStream(
       envoy.options.target,
@@ -54,7 +56,7 @@ export class Reports {
         onMessage: () => undefined,
         onClose: () => this.#streams.delete(pod),
       },
-      hasOldBootstrap ? undefined : envoy.stream,
+      envoy.stream,
     )
     this.#streams.set(pod, stream)
   }

@@ -37,9 +37,13 @@ function metric(name: string, value: Value): Uint8Array {
   return field(4, varint(1, value.count), double(2, 0), ...quantiles)
 }
 
+/** Encodes the fields of a statistic that follow its name. */
+export const statisticValue = (name: string, value: Value): Uint8Array =>
+  Buffer.concat([varint(3, 0), field(4, metric(name, value), varint(6, 1.8e12))])
+
 /** Encodes one statistic of a StreamMetricsMessage. */
 export const statistic = (name: string, value: Value): Uint8Array =>
-  field(2, text(1, name), varint(3, 0), field(4, metric(name, value), varint(6, 1.8e12)))
+  field(2, text(1, name), statisticValue(name, value))
 
 /**
  * Returns a StreamMetricsMessage.
