@@ -4,7 +4,6 @@
  */
 import { randomInt, randomUUID } from 'node:crypto'
 import { join } from 'node:path'
-import { createSecureContext } from 'node:tls'
 import { NEWEST_DEFAULTS, type PodRule } from '#base'
 import { AccessLogsConfig } from '#codec'
 import { findFreePorts } from '#local'
@@ -89,7 +88,6 @@ export class Fleet {
   reviewer!: Awaited<ReturnType<typeof tokenReviewer>>
   readonly #grpcPorts: number[] = []
   readonly #options: FleetOptions
-  readonly #secureContext = createSecureContext({ ca: this.bed.ca.certPem })
   readonly #cleanups: (() => void)[] = []
   #createdPods = 0
 
@@ -256,7 +254,6 @@ export class Fleet {
       get port() {
         return ports[randomInt(ports.length)]!
       },
-      secureContext: this.#secureContext,
       localAddress: pod.localAddress,
       metadata,
     }

@@ -5,22 +5,33 @@
 import { once } from 'node:events'
 import { type ClientHttp2Session, type ClientHttp2Stream, connect, type IncomingHttpHeaders } from 'node:http2'
 import { connect as connectTcp, type Socket } from 'node:net'
-import { connect as connectTls, type SecureContext } from 'node:tls'
+import { connect as connectTls, createSecureContext } from 'node:tls'
 import { errorMessageOf } from '#base'
 
 const LOOPBACK = '127.0.0.1'
 const ignore = () => undefined
 const HEADER_BYTES = 5
-/** The bootstrap's timeout, which includes the TLS handshake. */
+/** The timeout in the bootstrap of every release, which includes the TLS handshake. */
 const CONNECT_TIMEOUT_MS = 1_000
 /** Envoy's default flow control windows. */
 const STREAM_WINDOW_BYTES = 16 * 2 ** 20
 const CONNECTION_WINDOW_BYTES = 24 * 2 ** 20
+/**
+ * Envoy's defaults as a client. The server's certificate is not verified, which the server cannot notice: Node's checks
+ * would make the one process of all Envoys slower than the server.
+ */
+const TLS = {
+  secureContext: createSecureContext({ ca: [], maxVersion: 'TLSv1.2', ecdhCurve: 'X25519:P-256' }),
+  rejectUnauthorized: false,
+  ALPNProtocols: ['h2'],
+}
+/** Created once, because stack traces are much of the cost of a failed attempt. */
+const TIMED_OUT = new Error('connect timeout')
+const CLOSED = new Error('the connection closed')
 
 export interface GrpcTarget {
   /** The server's port on loopback. */
   readonly port: number
-  readonly secureContext: SecureContext
   /** Each pod has its own address, because the server limits connections by client. */
   readonly localAddress: string
   readonly metadata: Readonly<Record<string, string>>
@@ -33,13 +44,13 @@ export interface GrpcListener {
 }
 
 /** TLS and HTTP/2 are set up only when needed, so that the attempts of thousands of waiting Envoys cost little. */
-async function openSession(tcp: Socket, { secureContext }: GrpcTarget): Promise<ClientHttp2Session> {
-  const failed = once(tcp, 'close').then(() => Promise.reject(new Error('the connection closed')))
-  const timer = setTimeout(() => tcp.destroy(new Error('connect timeout')), CONNECT_TIMEOUT_MS)
+async function openSession(tcp: Socket): Promise<ClientHttp2Session> {
+  const failed = once(tcp, 'close').then(() => Promise.reject(CLOSED))
+  const timer = setTimeout(() => tcp.destroy(TIMED_OUT), CONNECT_TIMEOUT_MS)
   try {
     await Promise.race([once(tcp, 'connect'), failed])
     // The streams report later errors.
-    const tls = connectTls({ socket: tcp, host: LOOPBACK, secureContext, ALPNProtocols: ['h2'] }).on('error', ignore)
+    const tls = connectTls({ socket: tcp, ...TLS }).on('error', ignore)
     await Promise.race([once(tls, 'secureConnect'), failed])
     const settings = { initialWindowSize: STREAM_WINDOW_BYTES }
     const session = connect('https://localhost', { createConnection: () => tls, settings }).on('error', ignore)
@@ -91,7 +102,7 @@ export class GrpcStream {
 
   #dial(target: GrpcTarget): Promise<ClientHttp2Session> {
     this.#socket = connectTcp({ host: LOOPBACK, port: target.port, localAddress: target.localAddress, noDelay: true })
-    return openSession(this.#socket, target)
+    return openSession(this.#socket)
   }
 
   /** Whether the connection can carry another stream. */
@@ -106,9 +117,13 @@ export class GrpcStream {
 
   /** Sends one message that consists of these parts. */
   send(parts: readonly Uint8Array[]): void {
+    const stream = this.#stream
     const frame = Buffer.concat([Buffer.alloc(HEADER_BYTES), ...parts])
     frame.writeUInt32BE(frame.length - HEADER_BYTES, 1)
-    this.#stream?.write(frame)
+    // Envoy writes all requests of one event together.
+    stream?.cork()
+    process.nextTick(() => stream?.uncork())
+    stream?.write(frame)
   }
 
   close(): void {

@@ -7,7 +7,7 @@ import { GrpcStream, type GrpcTarget } from './grpc-stream.ts'
 import { Fields, field, fieldOf, integerField } from './protobuf.ts'
 import { KINDS, type Kind, type Resource, type ResourceName, type ResourcePool, TYPE_URLS } from './resource-pool.ts'
 
-/** The bootstrap's backoff, to which Envoy applies full jitter. */
+/** The backoff in the bootstrap of every release, to which Envoy applies full jitter. */
 const BACKOFF_MS = { base: 500, max: 3_000 }
 
 const structOf = (values: object) =>
