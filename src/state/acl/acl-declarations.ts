@@ -22,10 +22,13 @@ const linked = (links: Links): readonly string[] => [...new Set(links?.map(({ ID
 
 /**
  * Copies a record's `Hash`, because the decoded hash is a view into the source message and would keep that whole
- * message in memory.
+ * message in memory. Buffer.from() would likewise keep a 64 KiB slab of Node's buffer pool for each record.
  */
 function copyHash<T extends { readonly Hash: ACLToken['Hash'] }>(record: T): T {
-  return { ...record, Hash: record.Hash === null ? null : Buffer.from(record.Hash) }
+  if (record.Hash === null) return record
+  const Hash = Buffer.alloc(record.Hash.length)
+  Hash.set(record.Hash)
+  return { ...record, Hash }
 }
 
 /**
