@@ -36,6 +36,10 @@ export class SortedRows<R extends SortableRow> {
     return this.#size
   }
 
+  get first(): R | undefined {
+    return Array.isArray(this.#held) ? this.#held[0]?.[0] : this.#held
+  }
+
   get #chunks(): R[][] {
     return Array.isArray(this.#held) ? this.#held : [[this.#held]]
   }

@@ -20,6 +20,7 @@ import {
   type RecordSchema,
   withIndexFields,
 } from './records.ts'
+import { shareEqualFields } from './shared-fields.ts'
 import type { RevisionSlots } from './slots.ts'
 import { SortedRows } from './sorted-rows.ts'
 import type { RecordVersion, WatchTopic } from './watches.ts'
@@ -69,6 +70,8 @@ export interface TableDeclaration<T extends object> {
   slots?(key: string): readonly string[]
   /** Returns a decoded record in a form that takes less memory. */
   compact?(record: T): T
+  /** The secondary indexes in which to look for a similar record, best first. A new record shares its equal parts. */
+  readonly similarBy?: readonly string[]
 }
 
 /** The rows that share the same value in a secondary index. */
@@ -204,7 +207,20 @@ export class Table<T extends object> {
     if (!this.declaration.matchesKey(decoded, key)) {
       throw stateError('STATE_RECORD_CORRUPT', { table: this.name, key, reason: 'it is stored under the wrong key' })
     }
-    return freezeFields(compact ? compact(decoded) : decoded)
+    const record = compact ? compact(decoded) : decoded
+    const similar = this.#findSimilar(record, key)
+    if (similar) shareEqualFields(record, similar)
+    return freezeFields(record)
+  }
+
+  #findSimilar(record: T, key: string): T | undefined {
+    for (const name of this.declaration.similarBy ?? []) {
+      const index = this.#lists.get(name)?.of
+      const value = index?.declaration.of(record, key)[0]
+      const row = value === undefined ? undefined : index?.buckets.get(value)?.first
+      if (row) return row.value
+    }
+    return undefined
   }
 
   /**

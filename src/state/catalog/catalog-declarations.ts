@@ -73,6 +73,7 @@ export const servicesTable: TableDeclaration<NodeService> = {
     renamed: { of: ({ Proxy: { Config } }) => (Config?.['earlier_identities'] ? [''] : []), slot: () => 'services' },
   },
   slots: (key) => [`services.node:${firstKeySegment(key)}`],
+  similarBy: ['name', 'kind'],
   compact: (service) => {
     const proxy = compacted(ConnectProxyConfig, service.Proxy, NO_PROXY)
     const connect = compacted(ServiceConnect, service.Connect, NO_CONNECT)
@@ -103,6 +104,7 @@ export const checksTable: TableDeclaration<HealthCheck> = {
     state: { of: ({ Status }) => [Status] },
   },
   slots: (key) => [`checks.node:${firstKeySegment(key)}`],
+  similarBy: ['service', 'state'],
   compact: (check) => {
     const definition = compacted(HealthCheckDefinition, check.Definition, NO_DEFINITION)
     return definition === check.Definition ? check : { ...check, Definition: definition }
