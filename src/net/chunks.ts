@@ -74,10 +74,10 @@ export class ByteAccumulator {
    * freed.
    */
   drop(count: number): void {
+    if (count >= this.#length) return void this.clear()
     const rest = this.#buffer.subarray(count, this.#length)
     this.#length = rest.length
-    if (rest.length === 0) this.#buffer = EMPTY
-    else if (2 * rest.length >= rest.buffer.byteLength) this.#buffer = rest
+    if (2 * rest.length >= rest.buffer.byteLength) this.#buffer = rest
     else {
       this.#buffer = Buffer.allocUnsafeSlow(rest.length)
       rest.copy(this.#buffer)

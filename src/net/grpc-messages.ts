@@ -3,12 +3,15 @@
  */
 import type { ServerHttp2Stream } from 'node:http2'
 import type { Readable } from 'node:stream'
+import { createMinorGcTrigger } from '#base'
 import type { ByteAccumulator } from './chunks.ts'
 import { GRPC_STATUS, GrpcError } from './grpc-status.ts'
 
 /** Each message's prefix holds a compression flag and the length. */
 export const GRPC_PREFIX_BYTES = 5
 const READ_EVENTS = ['readable', 'end', 'close']
+/** Handling a large message allocates little on the heap, so V8 would be slow to free the chunks that carried it. */
+const countGarbage = createMinorGcTrigger(8 * 1024 * 1024)
 
 /**
  * Yields the messages of a streamed request. The generator keeps no reference to a message while it waits for the next
@@ -95,6 +98,7 @@ export function forEachGrpcMessage(
     }
   }
   const onData = (chunk: Buffer) => {
+    countGarbage(chunk.length)
     // Preallocate from the length prefix only in the 'reading' state, where hasMessage() has already checked that
     // length against the size limit.
     const isKnown = state === 'reading' && received.length >= GRPC_PREFIX_BYTES

@@ -35,7 +35,7 @@ import { listenOnUnixSocket, type SocketFile } from './unix-socket.ts'
 const FIRST_CALL_TIMEOUT_MS = 15_000
 /**
  * Envoy allows one second for connecting and the TLS handshake. With a long accept queue, a restarted server would
- * spend all its time on handshakes that Envoy has already abandoned. A dropped SYN costs the server nothing.
+ * accept only connections that Envoy has already abandoned. A dropped SYN costs the server nothing.
  */
 const ACCEPT_BACKLOG = 64
 /** Maximum concurrent calls per connection. */
@@ -100,7 +100,6 @@ export interface GrpcAddress {
 interface RunningCall {
   readonly client: string
   readonly call: GrpcCall
-  readonly end: (reason: GrpcError) => void
 }
 
 /** Serves gRPC at any number of addresses. */
@@ -216,7 +215,7 @@ export class GrpcListeners {
       return
     }
     this.#sockets.add(socket)
-    socket.once('close', () => this.#sockets.delete(socket))
+    socket.on('close', () => this.#sockets.delete(socket))
     // Limit pending connections only for TCP. Access to a Unix socket is already restricted by its file mode.
     if (socket.remoteAddress !== undefined) this.#pending.add(socket)
     const tlsServer = secure || acceptsTls ? this.#tlsServer(services, secure) : undefined
@@ -285,7 +284,7 @@ export class GrpcListeners {
   #serve(socket: Socket, services: GrpcServices): void {
     const connection = new AbortController()
     this.#served.add(connection)
-    socket.once('close', () => this.#served.delete(connection))
+    socket.on('close', () => this.#served.delete(connection))
     const client = clientNetworkKey(socket.remoteAddress ?? '')
     const { clock, log, metrics } = this.#options
     const drainConnection = (reason: GrpcError) => connection.abort(reason)
@@ -334,8 +333,7 @@ export class GrpcListeners {
    * @throws GrpcError if the limit is reached and this client would have the most calls, or tie for the most
    */
   async *#runCall({ serve, background }: GrpcServices, call: GrpcCall, client: string): AsyncGenerator<Buffer> {
-    const ended = new AbortController()
-    const running: RunningCall = { client, call, end: (reason) => ended.abort(reason) }
+    const running: RunningCall = { client, call }
     const calls = background?.has(call.path) ? this.#backgroundCalls : this.#calls
     const { next } = calls
     if (calls.taken >= calls.limit && next) {
@@ -345,14 +343,13 @@ export class GrpcListeners {
       )
       if (calls.heldBy(next.client) <= calls.heldBy(client) + 1) throw tooMany
       calls.release(next.client, next)
-      next.end(tooMany)
+      next.call.abort?.(tooMany)
     }
     calls.acquire(client, running)
-    const signal = AbortSignal.any([call.signal, ended.signal])
     const fresh: Buffer[] = []
     let responses: AsyncIterator<Buffer> | undefined
     try {
-      responses = (await serve({ ...call, signal }))[Symbol.asyncIterator]()
+      responses = (await serve(call))[Symbol.asyncIterator]()
       // Avoid `yield*`, which would keep the last response in memory until the next one arrives.
       while (await pullNextResponse(responses, fresh)) yield fresh.pop()!
     } finally {

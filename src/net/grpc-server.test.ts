@@ -266,6 +266,14 @@ test('the window stays narrow if another call began while the first one was bein
   assert.equal(session.remoteSettings.initialWindowSize, 65_535)
 })
 
+test('a call that is aborted while its client is not reading still ends with the status', async () => {
+  const { call } = await serving(async function* ({ abort }) {
+    abort?.(new GrpcError(GRPC_STATUS.resourceExhausted, 'evicted'))
+    for (;;) yield Buffer.alloc(200_000)
+  })
+  assert.deepEqual(await call(framed(Buffer.from('x'))).end(), { status: '8', text: 'evicted' })
+})
+
 test('sendParts() writes one message, and resets a call whose client stops reading', async () => {
   const parts = [0, 15_995, 1, 600_000, 7].map((length, at) => Buffer.alloc(length, at))
   const clock = new ManualClock()

@@ -54,7 +54,8 @@ export interface GrpcCall {
   /** The encoded messages of a streamed request, as they arrive. */
   readonly messages: AsyncIterable<Buffer>
   /**
-   * Calls `handle` for each message of a streamed request. Uses less memory than iterating over `messages`.
+   * Calls `handle` for each message of a streamed request. Uses less memory than iterating over `messages`, and
+   * continues where a finished iteration has stopped.
    * @throws GrpcError, or the handler's error
    */
   forEachMessage?(handle: GrpcMessageHandler): Promise<void>
@@ -65,8 +66,8 @@ export interface GrpcCall {
   onMessageLength?(check: (bytes: number) => void): void
   /**
    * Enlarges the HTTP/2 flow-control window, so that the client can send large messages without waiting for window
-   * updates. Has an effect only if this is the connection's first and only call. The limit on concurrent calls is
-   * lowered in proportion, so the total that the server may have to buffer stays about the same.
+   * updates. The window of the call itself grows only if this is the connection's first and only call. The limit on
+   * concurrent calls is then lowered in proportion, so the total that the server may have to buffer stays about the same.
    */
   widenWindow?(): void
   /**
@@ -75,6 +76,8 @@ export interface GrpcCall {
    * @returns false if the call has ended
    */
   sendParts?(parts: readonly Uint8Array[], options: GrpcWriteOptions): Promise<boolean>
+  /** Aborts this call's signal with `reason`. */
+  abort?(reason: GrpcError): void
   /** Sends GOAWAY, and aborts the connection's calls with `reason`, so that the client opens a new connection. */
   drainConnection?(reason: GrpcError): void
   /** The bytes of a streamed call, for a handler that relays them instead of using its messages. */
@@ -140,6 +143,7 @@ const ROUTINE_STATUSES: ReadonlySet<GrpcStatus> = new Set([
   GRPC_STATUS.unavailable,
 ])
 const MAX_LOGGED_PATH_CHARACTERS = 128
+const NO_MESSAGE = Buffer.alloc(0)
 const OK = { [constants.HTTP2_HEADER_STATUS]: 200, 'content-type': 'application/grpc' }
 
 /** The client's address, and the server's logging, metrics and limits. */
@@ -172,6 +176,8 @@ class GrpcConnection {
   readonly #clock: Clock
   readonly #log: Logger
   readonly #session: ServerHttp2Session
+  /** The controllers of the open calls' signals. */
+  readonly #calls = new Set<AbortController>()
   #incompleteBytes = 0
 
   constructor(stream: Duplex, handler: GrpcHandler, options: GrpcServerOptions) {
@@ -190,14 +196,17 @@ class GrpcConnection {
     session.on('stream', (call, headers) => void this.#serve(call, headers))
     // Destroy the session when the client half-closes, because such a client reads no more responses. The port allows
     // half-open connections, so the socket would otherwise stay open.
-    stream.once('end', () => session.destroy())
+    stream.on('end', () => session.destroy())
     this.#keepAlive(stream)
     const { ending } = options
     if (!ending) return
-    const onEnd = () => session.close()
+    const onEnd = () => {
+      session.close()
+      for (const call of this.#calls) call.abort(ending.reason)
+    }
     if (ending.aborted) onEnd()
     ending.addEventListener('abort', onEnd, { once: true })
-    session.once('close', () => ending.removeEventListener('abort', onEnd))
+    session.on('close', () => ending.removeEventListener('abort', onEnd))
   }
 
   #keepAlive(stream: Duplex): void {
@@ -210,16 +219,19 @@ class GrpcConnection {
       })
     })
     const stop = () => timer.cancel()
-    this.#session.once('close', stop)
-    stream.once('close', stop)
+    this.#session.on('close', stop)
+    stream.on('close', stop)
   }
 
   #widenWindow(): void {
     if (this.#session.destroyed) return
     const { initial, wide } = WINDOW_BYTES
+    // Node credits the connection's window even for data that no call has read, so that window never limits memory.
+    this.#session.setLocalWindowSize(wide)
+    // Other open streams would also get the larger window, and the lowered stream limit would not apply to them.
+    if (this.#session.state.lastProcStreamID !== 1) return
     const maxConcurrentStreams = Math.ceil((this.#limits.calls * initial) / wide)
     this.#session.settings({ initialWindowSize: wide, maxConcurrentStreams })
-    this.#session.setLocalWindowSize(wide)
   }
 
   async #serve(stream: ServerHttp2Stream, headers: IncomingHttpHeaders): Promise<void> {
@@ -227,18 +239,19 @@ class GrpcConnection {
     const controller = new AbortController()
     // Ignore errors here: every error is followed by a 'close' event, whose listener cleans up.
     stream.on('error', () => {})
-    stream.on('close', () => controller.abort(netError('RPC_CLIENT_GONE', { client: this.#options.remote.address })))
+    this.#calls.add(controller)
+    stream.on('close', () => {
+      this.#calls.delete(controller)
+      controller.abort(netError('RPC_CLIENT_GONE', { client: this.#options.remote.address }))
+    })
     const { ending } = this.#options
-    const onEnd = () => controller.abort(ending?.reason)
-    if (ending?.aborted) onEnd()
-    ending?.addEventListener('abort', onEnd, { once: true })
-    stream.once('close', () => ending?.removeEventListener('abort', onEnd))
+    if (ending?.aborted) controller.abort(ending.reason)
     this.#options.metrics?.count('hanse.grpc.calls')
     const received = new ByteAccumulator()
     try {
       checkHeaders(headers)
       const isStreamed = this.#options.streamed?.has(path) ?? false
-      const message = isStreamed ? Buffer.alloc(0) : await this.#request(stream, headers)
+      const message = isStreamed ? NO_MESSAGE : await this.#request(stream, headers)
       let check: ((bytes: number) => void) | undefined
       const call: GrpcCall = {
         path,
@@ -256,11 +269,8 @@ class GrpcConnection {
         onMessageLength: (given) => {
           check = given
         },
-        widenWindow: () => {
-          // Widen only if this is the connection's first and only stream. Other open streams would also get the larger
-          // window, and the lowered stream limit would not apply to them.
-          if (this.#session.state.lastProcStreamID === 1) this.#widenWindow()
-        },
+        widenWindow: () => this.#widenWindow(),
+        abort: (reason) => controller.abort(reason),
         metadata: (name) => headers[name]?.toString() ?? '',
         signal: controller.signal,
         remote: this.#options.remote,
@@ -368,7 +378,12 @@ async function sendNext(
   return writeMessage(stream, value, signal)
 }
 
-/** Writes a message and waits for the stream to drain. @returns false if the client has disconnected */
+/**
+ * Writes a message and waits for the stream to drain.
+ *
+ * @returns false if the client has disconnected
+ * @throws the signal's reason, so that a slow client still gets a status
+ */
 async function writeMessage(stream: ServerHttp2Stream, message: Buffer, signal: AbortSignal): Promise<boolean> {
   if (stream.destroyed || !stream.writable) return false
   if (stream.write(frameGrpcMessage(message))) return true
@@ -376,6 +391,7 @@ async function writeMessage(stream: ServerHttp2Stream, message: Buffer, signal: 
     await once(stream, 'drain', { signal })
     return true
   } catch {
+    signal.throwIfAborted()
     return false
   }
 }

@@ -29,6 +29,7 @@ interface PendingConnection extends PendingConnectionInfo {
   socket: Socket | undefined
   readonly key: string
   readonly timer: Timer
+  readonly onClose: () => void
 }
 
 /** Counts connections until they are established, and closes those that are too slow or over the limit. */
@@ -56,9 +57,10 @@ export class PendingConnections {
       key: addressPairOf(socket),
       timer: clock.after(timeoutMs, () => this.#refuse(connection, 'no handshake in time')),
       sinceMs: clock.nowMs(),
+      onClose: () => this.#forget(connection),
     }
     this.#byAddressPair.set(connection.key, connection)
-    socket.once('close', () => this.#forget(connection))
+    socket.on('close', connection.onClose)
     const evicted = this.#slots.take(connection)
     if (evicted !== undefined) this.#refuse(evicted, 'too many connections without a handshake')
   }
@@ -84,6 +86,7 @@ export class PendingConnections {
   }
 
   #forget(connection: PendingConnection): void {
+    connection.socket?.off('close', connection.onClose)
     connection.socket = undefined
     connection.timer.cancel()
     this.#slots.leave(connection)
