@@ -27,6 +27,8 @@ export interface GrpcWriteOptions {
 const isOpen = (stream: ServerHttp2Stream, signal: AbortSignal) =>
   stream.writable && !stream.destroyed && !signal.aborted
 
+const uncork = (stream: ServerHttp2Stream) => stream.uncork()
+
 /** Writes one message. @returns false if the call has ended */
 export async function writeGrpcParts(
   stream: ServerHttp2Stream,
@@ -39,7 +41,12 @@ export async function writeGrpcParts(
   const prefix = Buffer.allocUnsafe(GRPC_PREFIX_BYTES)
   prefix.writeUInt32BE(length, prefix.writeUInt8(0))
   if (stream.writableLength + length <= SLICE_BYTES) {
-    stream.write(Buffer.concat([prefix, ...parts]))
+    // Node would hold back a second response until the first has been written, and so make two system calls.
+    if (stream.writableCorked === 0) {
+      stream.cork()
+      process.nextTick(uncork, stream)
+    }
+    stream.write(Buffer.concat([prefix, ...parts], GRPC_PREFIX_BYTES + length))
     return true
   }
   for (const slice of slicesOf([prefix, ...parts], () => (isUrgent?.() ? URGENT_SLICE_BYTES : SLICE_BYTES))) {

@@ -142,7 +142,7 @@ export async function* serveDeltaXds(dependencies: DeltaXdsDependencies, call: G
     session = await openSession(dependencies, call, requests, memory, signal)
     if (session) {
       void session.watchConfig(call, signal).catch(end)
-      void session.listen(requests).then(() => end(undefined), end)
+      void session.listen(call, requests).then(() => end(undefined), end)
       signal.addEventListener('abort', () => session?.wake(), { once: true })
       while (!signal.aborted) {
         if (!call.sendParts) yield* (await session.next(signal)).map(encodeDeltaResponse)
@@ -210,11 +210,13 @@ function nameOf({ id, nodeName }: EnvoyNode, origin: RelayOrigin | undefined): R
 async function nextRequest(
   requests: AsyncIterator<Buffer>,
   references: ReferenceTables,
-  stream?: DeltaStream,
 ): Promise<DecodedDeltaRequest | undefined> {
   const { value, done } = await requests.next()
-  return done ? undefined : decodeOrReject(() => decodeDeltaRequest(value, (kind) => references.tableFor(kind, stream)))
+  return done ? undefined : decodeRequest(value, references)
 }
+
+const decodeRequest = (message: Buffer, references: ReferenceTables, stream?: DeltaStream) =>
+  decodeOrReject(() => decodeDeltaRequest(message, (kind) => references.tableFor(kind, stream)))
 
 function decodeOrReject<T>(read: () => T): T {
   try {
@@ -475,15 +477,18 @@ class DeltaSession {
     return true
   }
 
-  async listen(requests: AsyncIterator<Buffer>): Promise<void> {
-    let isOpen = true
-    while (isOpen) isOpen = await this.#readNext(requests)
-  }
-
-  async #readNext(requests: AsyncIterator<Buffer>): Promise<boolean> {
-    const request = await nextRequest(requests, sharedOf(this.#dependencies).references, this.#stream)
-    if (request) this.handleRequest(request)
-    return request !== undefined
+  /** Handles the requests after the first. A callback costs less than the iterator, and frees large requests at once. */
+  async listen(call: GrpcCall, requests: AsyncIterator<Buffer>): Promise<void> {
+    const { references } = sharedOf(this.#dependencies)
+    const handle = (message: Buffer) => {
+      this.handleRequest(decodeRequest(message, references, this.#stream))
+      return true
+    }
+    if (call.forEachMessage) {
+      await requests.return?.()
+      return call.forEachMessage(handle)
+    }
+    for (let next = await requests.next(); !next.done; next = await requests.next()) handle(next.value)
   }
 
   /** Watches the proxy config until the stream closes. @throws if the token is denied, or the server is full */
