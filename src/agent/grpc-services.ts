@@ -45,7 +45,14 @@ export function startGrpcServices(
 ): () => void {
   const log = logSink.logger('agent.envoy')
   const memory = memoryGuardOf(options, clock)
-  const admission = new StreamAdmission(options.config.nodeName, grpc.limits, { clock, metrics, log, memory })
+  const { handshakes } = grpc.ports
+  const admission = new StreamAdmission(options.config.nodeName, grpc.limits, {
+    clock,
+    metrics,
+    log,
+    memory,
+    handshakes,
+  })
   const podDialers = options.config.defaults.meshAddresses ? podDialersOf({ state, clock, log, metrics }) : undefined
   const load = async (): Promise<ReadonlyMap<string, Method>> => {
     const handlers = await loadXdsHandlers()

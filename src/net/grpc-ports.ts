@@ -24,6 +24,7 @@ import {
 } from '#base'
 import { FailureLog } from './failure-log.ts'
 import { GRPC_STATUS, type GrpcCall, GrpcError, type GrpcHandler, serveGrpc } from './grpc-server.ts'
+import { HandshakeQueue } from './handshake-queue.ts'
 import { RateLimitedLog } from './limited-log.ts'
 import { listeningAddress, listenOn } from './listen.ts'
 import { PendingConnections } from './pending-connections.ts'
@@ -104,6 +105,8 @@ interface RunningCall {
 
 /** Serves gRPC at any number of addresses. */
 export class GrpcListeners {
+  /** Lets the services hold back new TLS connections while they are busy. */
+  readonly handshakes: HandshakeQueue
   readonly #options: GrpcListenersOptions
   readonly #log: RateLimitedLog
   readonly #failures: FailureLog
@@ -122,6 +125,7 @@ export class GrpcListeners {
 
   constructor(options: GrpcListenersOptions) {
     this.#options = options
+    this.handshakes = new HandshakeQueue(options.clock)
     this.#calls = new FairEvictionSet(options.limits.calls)
     this.#backgroundCalls = new FairEvictionSet(options.limits.backgroundCalls)
     this.#failures = new FailureLog(options.log, options.clock)
@@ -248,7 +252,7 @@ export class GrpcListeners {
       socket.off('close', stopTimer)
       if (socket.readableLength === 0 || socket.destroyed) fail('socket hang up')
       else if (servePlaintext && peekByte(socket) !== TLS_HANDSHAKE_BYTE) servePlaintext()
-      else server.emit('connection', socket)
+      else this.handshakes.add(socket, () => server.emit('connection', socket))
     })
   }
 

@@ -23,6 +23,7 @@ export { type GrpcClientCall, GrpcClientConnection, readGrpcResponses } from './
 export { frameGrpcMessage, GRPC_PREFIX_BYTES, readChunk } from './grpc-messages.ts'
 export { GrpcListeners, type GrpcServices, type GrpcTls } from './grpc-ports.ts'
 export { GRPC_STATUS, type GrpcCall, GrpcError, type GrpcHandler, type GrpcStatus, serveGrpc } from './grpc-server.ts'
+export type { HandshakeQueue } from './handshake-queue.ts'
 export { discardRemainingInput, readStreamHeader, writeHeaderAndBody, writeStreamHeader } from './header-and-body.ts'
 export { RateLimitedLog, rateLimitedLogger } from './limited-log.ts'
 export { listeningAddress, listenOn, toListenError } from './listen.ts'

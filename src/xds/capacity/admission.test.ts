@@ -9,7 +9,7 @@ import { ManualClock, Metrics, MINUTE_MS, SECOND_MS, silentLogger } from '#base'
 import { Node, NodeService } from '#codec'
 import { GRPC_STATUS, type GrpcCall } from '#net'
 import { XdsMemoryBudgets } from '../delta/memory-budget.ts'
-import { LOW_MEMORY_WAITING, START_LIMITS, StreamAdmission, TICKS_PER_START } from './admission.ts'
+import { BUSY_STARTS, LOW_MEMORY_WAITING, START_LIMITS, StreamAdmission, TICKS_PER_START } from './admission.ts'
 import { deriveStreamLimits } from './limits.ts'
 import { MemoryGuard } from './memory-guard.ts'
 
@@ -118,7 +118,7 @@ test('starts leave event-loop ticks between them, in which the server can accept
   const { admission } = server(1)
   let started = 0
   for (let pod = 0; pod < 10; pod++) void admission.start({ ...CALL }, String(pod)).then(() => started++)
-  for (let tick = 0; tick < 4; tick++) await setImmediate()
+  for (let tick = 0; tick < TICKS_PER_START - 1; tick++) await setImmediate()
   assert.equal(started, 1)
   await passStarts(10)
   assert.equal(started, 10)
@@ -173,4 +173,21 @@ test('with little free memory, few streams wait to start', async () => {
   admission.started(CALL)
   await passStarts(1)
   await assert.doesNotReject(Promise.race([admission.start({ ...CALL }, 'late'), setImmediate()]))
+})
+
+test('a busy server allows one handshake for each start, until the queue is short again', async () => {
+  const events: string[] = []
+  const record = (event: string) => () => void events.push(event)
+  const admission = new StreamAdmission('s1', deriveStreamLimits(0, 0), {
+    clock: new ManualClock(),
+    metrics: new Metrics(),
+    log: silentLogger,
+    handshakes: { pause: record('pause'), allowOne: record('allowOne'), resume: record('resume') },
+  })
+  const calls = Array.from({ length: BUSY_STARTS + 1 }, () => ({ ...CALL }))
+  const starts = calls.map((call, at) => admission.start(call, `pod-${at}`))
+  await Promise.all(starts.slice(0, 2))
+  for (const call of calls.slice(0, 2)) admission.started(call)
+  await passStarts(1)
+  assert.deepEqual(events, ['pause', 'pause', 'allowOne', 'resume'])
 })

@@ -6,7 +6,7 @@
  */
 import { type Clock, foldCase, type Logger, type Metrics, MINUTE_MS, PerTickTaskLimiter, SECOND_MS } from '#base'
 import { FairSemaphore, type SemaphoreLimits } from '#endpoints'
-import { GRPC_STATUS, type GrpcCall, GrpcError, RateLimitedLog } from '#net'
+import { GRPC_STATUS, type GrpcCall, GrpcError, type HandshakeQueue, RateLimitedLog } from '#net'
 import type { ServiceInstance } from '#state'
 import type { MovableStream } from './balancer.ts'
 import type { StreamLimits } from './limits.ts'
@@ -14,13 +14,18 @@ import type { MemoryGuard } from './memory-guard.ts'
 
 /** A starting stream holds the versions of all of Envoy's resources, and a waiting one holds up to 64 KiB. */
 export const START_LIMITS: SemaphoreLimits = { running: 32, waiting: 1_024 }
+/**
+ * With this many pending starts, further proxies wait before their TLS handshake, where they cost almost nothing. It is
+ * enough work for the 3 s of Envoy's longest backoff, so the server does not idle until the last proxies return.
+ */
+export const BUSY_STARTS = 256
 /** Each waiting stream has a connection, which costs half as much as an admitted proxy. */
 export const LOW_MEMORY_WAITING = 32
 /**
  * Node accepts one connection per event-loop tick, and a first render can take 20 ms. With a start in every tick,
- * connections would stay in the accept queue for longer than Envoy waits, and their handshakes would be wasted.
+ * connections would stay in the accept queue for longer than Envoy waits.
  */
-export const TICKS_PER_START = 6
+export const TICKS_PER_START = 4
 /** How long a stream that sends nothing, or whose config is not ready, delays the others. */
 const START_TIMEOUT_MS = SECOND_MS
 /** The same while memory is short, when further starts would only get streams evicted. */
@@ -36,6 +41,7 @@ interface Dependencies {
   readonly log: Logger
   /** Without it, the capacity is fixed. */
   readonly memory?: MemoryGuard | undefined
+  readonly handshakes?: Pick<HandshakeQueue, 'pause' | 'allowOne' | 'resume'>
 }
 
 /** An admitted stream. */
@@ -128,12 +134,19 @@ export class StreamAdmission {
         timer.cancel()
         this.#starting.delete(call)
       }
-      this.#pendingStarts++
+      if (++this.#pendingStarts >= BUSY_STARTS) this.#dependencies.handshakes?.pause()
       this.#starts
         .run(client, hold)
-        .finally(() => this.#pendingStarts--)
+        .finally(() => this.#onStartEnd())
         .catch(reject)
     })
+  }
+
+  /** Each start makes room for a new connection, so a client that keeps the queue full cannot lock the others out. */
+  #onStartEnd(): void {
+    const { handshakes } = this.#dependencies
+    if (--this.#pendingStarts < BUSY_STARTS) handshakes?.resume()
+    else handshakes?.allowOne()
   }
 
   /** Reserves consecutive ticks for one start, and waits for the first. The start slots already ensure fairness. */
