@@ -9,7 +9,6 @@ import { type ChildProcess, fork } from 'node:child_process'
 import { once } from 'node:events'
 import { readFileSync } from 'node:fs'
 import { request } from 'node:https'
-import type { TestContext } from 'node:test'
 import { setTimeout as delay } from 'node:timers/promises'
 import type { HttpClient } from '#client'
 import { findFreePorts } from '#local'
@@ -78,7 +77,7 @@ interface Rig {
 
 async function withRig<T>(work: (rig: Rig) => Promise<T>): Promise<T> {
   const ends: (() => void)[] = []
-  const kube = await KubeServer.start({ after: (end: () => void) => void ends.push(end) } as unknown as TestContext)
+  const kube = await KubeServer.start({ after: (end) => void ends.push(end) })
   const bed = new TestBed()
   const controller = fork(new URL('./pod-controller.ts', import.meta.url), {
     // The same heap size as in bin/hanse.

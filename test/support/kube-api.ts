@@ -5,7 +5,6 @@
 import { EventEmitter } from 'node:events'
 import type { IncomingMessage, ServerResponse } from 'node:http'
 import { createServer } from 'node:https'
-import type { TestContext } from 'node:test'
 import { systemClock } from '#base'
 import { createCertificate, createCertificateAuthority } from '#codec'
 import { listenOn } from '#net'
@@ -20,6 +19,10 @@ interface Stored {
   readonly data?: Readonly<Record<string, string>>
 }
 
+/** Whether a list contains an object. Namespaced objects are below the path of the Namespaces, but not in that list. */
+const isIn = (list: string, path: string) =>
+  path.startsWith(`${list}/`) && !(list === '/api/v1/namespaces' && path.includes('/', list.length + 1))
+
 export class KubeServer {
   /** Objects by API path. */
   readonly objects = new Map<string, Stored>()
@@ -29,6 +32,8 @@ export class KubeServer {
   readonly requests: string[] = []
   /** The responses of API discovery, by path. */
   discovery: Readonly<Record<string, object>> = { '/apis': { groups: [] } }
+  /** Handles a PATCH request in place of the shallow merge, if it returns an object. */
+  onPatch: ((path: string, patch: Stored) => object | undefined) | undefined
   readonly #events = new EventEmitter().setMaxListeners(0)
   /** All changes, for watches that start at an earlier resource version. */
   readonly #history: { readonly version: number; readonly path: string; readonly event: object }[] = []
@@ -37,7 +42,7 @@ export class KubeServer {
   #url = ''
   #caPem = ''
 
-  static async start(context: TestContext): Promise<KubeServer> {
+  static async start(context: { after(cleanup: () => void): void }): Promise<KubeServer> {
     const kube = new KubeServer()
     const dependencies = { clock: systemClock }
     const ca = createCertificateAuthority({}, dependencies)
@@ -130,13 +135,13 @@ export class KubeServer {
       const at = `${path}/${sent.metadata.name}`
       return void (this.objects.has(at) ? end(409, {}) : end(201, this.put(at, sent)))
     }
-    if (method === 'PATCH') return void end(200, this.put(path, { ...there, ...sent }))
+    if (method === 'PATCH') return void end(200, this.onPatch?.(path, sent) ?? this.put(path, { ...there, ...sent }))
     const isNew = sent.metadata.resourceVersion === there?.metadata.resourceVersion
     return void (isNew ? end(200, this.put(path, sent)) : end(409, {}))
   }
 
   #page(path: string, query: URLSearchParams): object {
-    const all = [...this.objects].flatMap(([at, object]) => (at.startsWith(`${path}/`) ? [object] : []))
+    const all = [...this.objects].flatMap(([at, object]) => (isIn(path, at) ? [object] : []))
     const from = Number(query.get('continue') ?? 0)
     const to = from + Number(query.get('limit'))
     const next = to < all.length ? { continue: String(to) } : {}
@@ -145,7 +150,7 @@ export class KubeServer {
 
   #watch(path: string, since: number, response: ServerResponse): void {
     const tell = (at: string, event: object) => {
-      if (at.startsWith(`${path}/`)) response.write(`${JSON.stringify(event)}\n`)
+      if (isIn(path, at)) response.write(`${JSON.stringify(event)}\n`)
     }
     response.writeHead(200).flushHeaders()
     for (const change of this.#history) if (change.version > since) tell(change.path, change.event)

@@ -41,7 +41,13 @@ function reviewOf(pod: TestPod | undefined): object {
 export async function tokenReviewer(context: { after(cleanup: () => void): void }) {
   const dependencies = { clock: systemClock, random: systemRandom }
   const ca = createCertificateAuthority({ days: 1, domain: 'test' }, dependencies)
-  const names = { commonName: 'kube', dnsNames: [], ipAddresses: ['127.0.0.1'], uris: [], days: 1 }
+  const names = {
+    commonName: 'kube',
+    dnsNames: ['kubernetes.default.svc'],
+    ipAddresses: ['127.0.0.1'],
+    uris: [],
+    days: 1,
+  }
   const pair = createCertificate({ ca, ...names, serverAuth: true, clientAuth: false }, dependencies)
   const valid = new Map<string, TestPod>()
   const reviewed: string[] = []

@@ -39,11 +39,14 @@ export interface FleetPod extends WorkloadPod {
   /** The number of the pod's Service. */
   readonly service: number
   readonly localAddress: string
+  /** The ID of the pod's sidecar, if a controller process has registered it. */
+  proxyId?: string
   token?: string
   envoy?: SimulatedEnvoy
 }
 
-const addressOf = (prefix: string, number: number) => `${prefix}.${Math.floor(number / 250)}.${(number % 250) + 2}`
+export const addressOf = (prefix: string, number: number) =>
+  `${prefix}.${Math.floor(number / 250)}.${(number % 250) + 2}`
 const namespaceOf = (service: number) => `team${service % NAMESPACES}`
 const keyOf = (service: number) => `${namespaceOf(service)}/app${service}`
 /** Returns the name that a numbered Service has in the mesh. */
@@ -246,7 +249,7 @@ export class Fleet {
   startEnvoy(pod: FleetPod, token: string): SimulatedEnvoy {
     const { pool, totals } = this
     const common = withPodRules(BOOTSTRAP, this.podRules).node?.metadata
-    const node = { id: this.workloads.proxyIdOf(pod), metadata: { ...common, node_name: `${pod.node}-virtual` } }
+    const node = { id: pod.proxyId ?? this.workloads.proxyIdOf(pod), metadata: { ...common, node_name: `${pod.node}-virtual` } }
     const metadata = { 'x-consul-token': token }
     const ports = this.#grpcPorts
     const target = {

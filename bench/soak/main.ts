@@ -1,0 +1,102 @@
+/**
+ * Runs the soak, and prints a line of JSON for each sample and one for each figure's growth after the first third.
+ * bench/README.md describes the arguments.
+ */
+import { spawnSync } from 'node:child_process'
+import { readlinkSync } from 'node:fs'
+import { join } from 'node:path'
+import { setTimeout as delay } from 'node:timers/promises'
+import { parseArgs } from 'node:util'
+import { MINUTE_MS } from '#base'
+import { Fleet, inParallel, numbers } from '../../test/support/fleet/fleet.ts'
+import { KubeServer } from '../../test/support/kube-api.ts'
+import { INSPECTED } from '../fleet/inspector.ts'
+import { setUpNetwork } from '../fleet/real-pods.ts'
+import { Reports } from '../fleet/reports.ts'
+import { Churn } from './churn.ts'
+import { ClientAgent } from './client-agent.ts'
+import { Cluster } from './cluster.ts'
+import { startController } from './controller.ts'
+import { RealPod } from './real-pod.ts'
+import { Sampler } from './sampler.ts'
+
+const SAMPLES_PER_MEDIAN = 3
+
+const { values } = parseArgs({
+  options: {
+    minutes: { type: 'string', default: '45' },
+    rate: { type: 'string', default: '6' },
+    namespaces: { type: 'string', default: '20' },
+    samples: { type: 'string', default: '45' },
+    snapshots: { type: 'string' },
+  },
+})
+// The soak mounts over system files, which it must never do in its caller's namespace.
+if (
+  process.env.HANSE_SOAK_PARENT !== `${process.ppid}` ||
+  readlinkSync('/proc/self/ns/mnt') === readlinkSync(`/proc/${process.ppid}/ns/mnt`)
+) {
+  const command = ['setpriv', '--pdeathsig=TERM', process.execPath, ...process.execArgv, ...process.argv.slice(1)]
+  const env = { ...process.env, HANSE_SOAK_PARENT: `${process.pid}` }
+  process.exit(spawnSync('unshare', ['--net', '--mount', ...command], { stdio: 'inherit', env }).status ?? 1)
+}
+setUpNetwork()
+
+const print = (line: object) => process.stdout.write(`${JSON.stringify(line)}\n`)
+const fleet = new Fleet({ settings: { client_addr: '0.0.0.0' }, serverPrefix: INSPECTED })
+
+async function soak(churn: Churn, sampler: Sampler, { created }: Cluster): Promise<void> {
+  const [minutes, count] = [Number(values.minutes), Number(values.samples)]
+  const third = Math.ceil(count / 3)
+  const stepsPerSample = Math.ceil((minutes * Number(values.rate)) / count)
+  const stepMs = (minutes * MINUTE_MS) / count / stepsPerSample
+  const samples: Readonly<Record<string, number>>[] = []
+  const startMs = performance.now()
+  // A slow machine takes longer, but does not replace less.
+  while (samples.length < count) {
+    await inParallel(numbers(stepsPerSample), async (step) => {
+      await delay(Math.max(0, startMs + (samples.length * stepsPerSample + step) * stepMs - performance.now()))
+      await churn.add()
+      await churn.remove()
+    })
+    samples.push(await sampler.sample())
+    print({ minute: Number(((performance.now() - startMs) / MINUTE_MS).toFixed(1)), ...created, ...samples.at(-1) })
+    if (values.snapshots && [third, count].includes(samples.length))
+      await sampler.saveSnapshots(join(values.snapshots, samples.length === count ? 'end' : 'third'))
+  }
+  for (const figure of Object.keys(samples[0] ?? {})) {
+    const [before = 0, after = 0] = [third, count].map((end) => {
+      const last = samples.slice(0, end).slice(-Math.min(third, SAMPLES_PER_MEDIAN))
+      return last.map((sample) => sample[figure] ?? 0).sort((a, b) => a - b)[last.length >> 1]
+    })
+    print({ figure, before, after, growthPercent: Number((100 * (after / before - 1)).toFixed(1)) })
+  }
+}
+
+async function exit(code: number): Promise<void> {
+  for (const { name, output } of code === 0 ? [] : fleet.bed.programs.started)
+    process.stderr.write(`${name}:\n${output.slice(-2_000)}\n`)
+  await fleet.stop()
+  process.exit(code)
+}
+process.on('SIGTERM', () => exit(1)).on('SIGINT', () => exit(1))
+process.once('uncaughtException', (error) => {
+  process.stderr.write(`${error.stack}\n`)
+  void exit(1)
+})
+
+await fleet.start()
+const kube = await KubeServer.start({ after: () => undefined })
+const controller = startController(fleet, kube)
+const agent = new ClientAgent(fleet)
+const cluster = new Cluster(fleet, kube)
+const real = await RealPod.start(fleet, cluster)
+const sampler = new Sampler(fleet, real)
+await sampler.attach('server', fleet.datacenter.server!)
+await sampler.attach('controller', controller)
+await sampler.attach('agent', agent.program)
+new Reports(fleet, 1, Number.POSITIVE_INFINITY)
+const churn = new Churn(cluster, agent, real)
+await inParallel(numbers(Number(values.namespaces)), () => churn.add())
+await soak(churn, sampler, cluster)
+await exit(0)

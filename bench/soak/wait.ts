@@ -1,0 +1,9 @@
+/**
+ * Waiting in a benchmark that may share its machine with others.
+ */
+import { MINUTE_MS } from '#base'
+import { eventually } from '../../test/support/eventually.ts'
+
+/** Like eventually(), but polls less often and for longer. */
+export const until = (what: string, attempt: () => unknown): Promise<number> =>
+  eventually(what, attempt, { timeoutMs: 5 * MINUTE_MS, pollMs: 200 })
