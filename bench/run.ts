@@ -1,5 +1,5 @@
 /**
- * `npm run bench`: runs the named benchmarks (`npm run bench -- http dns`), or all that need no Kubernetes cluster.
+ * `npm run bench`: runs the named benchmarks (`npm run bench -- http dns`), or all but those in ONLY_BY_NAME.
  * Prints the results and records them in bench/results/: latest.json for comparisons, README.md for readers.
  *
  * A missed goal is marked but does not fail the run, because the machine may be busy. A benchmark that throws fails the
@@ -45,13 +45,14 @@ const BENCHMARKS: Readonly<Record<string, () => Promise<{ run(): Promise<readonl
   'gateway-connections': () => import('./gateway-connections.ts'),
   federation: () => import('./federation.ts'),
   pods: () => import('./pods.ts'),
+  soak: () => import('./soak.ts'),
   'kube-1': async () => ({ run: (await import('./kube.ts')).runWithOneServer }),
   'kube-3': async () => ({ run: (await import('./kube.ts')).runWithThreeServers }),
   'kube-mesh': () => import('./kube-mesh.ts'),
   'kube-injection': () => import('./kube-injection.ts'),
 }
-/** Benchmarks that need the clusters that `npm run bench:kube` creates. */
-const IN_CLUSTERS = ['kube-1', 'kube-3', 'kube-mesh', 'kube-injection']
+/** Benchmarks that need the clusters that `npm run bench:kube` creates, or most of an hour. */
+const ONLY_BY_NAME = ['kube-1', 'kube-3', 'kube-mesh', 'kube-injection', 'soak']
 
 /** Describes the machine and its load average just before the run. */
 function machine(): string {
@@ -73,7 +74,7 @@ async function main(names: readonly string[]): Promise<number> {
   const fresh: Record<string, Results[string]> = {}
   let failures = 0
   for (const [name, load] of Object.entries(BENCHMARKS)) {
-    if (names.length > 0 ? !names.includes(name) : IN_CLUSTERS.includes(name)) continue
+    if (names.length > 0 ? !names.includes(name) : ONLY_BY_NAME.includes(name)) continue
     process.stdout.write(`\n${name}\n`)
     const measuredOn = machine()
     try {

@@ -10,7 +10,7 @@ import { until } from './wait.ts'
 
 const REPLICAS = 2
 
-/** A namespace, whose frontend calls its database and the permanent Services. Those call both of them. */
+/** A namespace, whose frontend calls its database and the permanent Services, and is called by them. */
 interface Tenant {
   readonly frontend: Workload
   readonly database: Workload

@@ -89,13 +89,13 @@ export class ClientAgent {
   }
 
   async #watchUntilGone(service: string, token: string): Promise<void> {
-    let [index, count] = ['0', 1]
+    let [index, count] = [0, 1]
     while (count > 0) {
       await until(`a blocking query for ${service} returns`, async () => {
         const query = { index, wait: '20s' }
-        const { headers, body } = await this.#client.expect('GET', `/v1/health/service/${service}`, { token, query })
-        index = String(headers['x-consul-index'])
-        count = JSON.parse(String(body)).length
+        const response = await this.#client.expect('GET', `/v1/health/service/${service}`, { token, query })
+        index = response.index
+        count = JSON.parse(String(response.body)).length
       })
     }
   }

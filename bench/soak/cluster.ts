@@ -107,8 +107,7 @@ export class Cluster {
     const number = this.created.pods++
     const node = Math.floor(number / PODS_PER_NODE)
     const pod: FleetPod = {
-      // Selects the traffic report, which is the same for all pods.
-      service: 0,
+      service: workload.number,
       namespace: workload.namespace,
       account: workload.name,
       name: `${workload.name}-${POD_TEMPLATE_HASH}-${number}`,

@@ -10,6 +10,7 @@ import { parseArgs } from 'node:util'
 import { MINUTE_MS } from '#base'
 import { Fleet, inParallel, numbers } from '../../test/support/fleet/fleet.ts'
 import { KubeServer } from '../../test/support/kube-api.ts'
+import { median } from '../child.ts'
 import { INSPECTED } from '../fleet/inspector.ts'
 import { setUpNetwork } from '../fleet/real-pods.ts'
 import { Reports } from '../fleet/reports.ts'
@@ -26,7 +27,7 @@ const { values } = parseArgs({
   options: {
     minutes: { type: 'string', default: '45' },
     rate: { type: 'string', default: '6' },
-    namespaces: { type: 'string', default: '20' },
+    namespaces: { type: 'string', default: '10' },
     samples: { type: 'string', default: '45' },
     snapshots: { type: 'string' },
   },
@@ -67,20 +68,23 @@ async function soak(churn: Churn, sampler: Sampler, { created }: Cluster): Promi
   for (const figure of Object.keys(samples[0] ?? {})) {
     const [before = 0, after = 0] = [third, count].map((end) => {
       const last = samples.slice(0, end).slice(-Math.min(third, SAMPLES_PER_MEDIAN))
-      return last.map((sample) => sample[figure] ?? 0).sort((a, b) => a - b)[last.length >> 1]
+      return median(last.map((sample) => sample[figure] ?? 0))
     })
     print({ figure, before, after, growthPercent: Number((100 * (after / before - 1)).toFixed(1)) })
   }
 }
 
+let isExiting = false
 async function exit(code: number): Promise<void> {
+  if (isExiting) return
+  isExiting = true
   for (const { name, output } of code === 0 ? [] : fleet.bed.programs.started)
     process.stderr.write(`${name}:\n${output.slice(-2_000)}\n`)
   await fleet.stop()
   process.exit(code)
 }
 process.on('SIGTERM', () => exit(1)).on('SIGINT', () => exit(1))
-process.once('uncaughtException', (error) => {
+process.on('uncaughtException', (error) => {
   process.stderr.write(`${error.stack}\n`)
   void exit(1)
 })
@@ -91,12 +95,16 @@ const controller = startController(fleet, kube)
 const agent = new ClientAgent(fleet)
 const cluster = new Cluster(fleet, kube)
 const real = await RealPod.start(fleet, cluster)
-const sampler = new Sampler(fleet, real)
+// No intention closes the lanes of this pod's departed callers, so they stay until they expire.
+const open = await RealPod.start(fleet, cluster)
+await cluster.allow(open.workload, [{ namespace: '*', name: '*' }])
+const sampler = new Sampler(fleet, { envoy: real, openEnvoy: open })
 await sampler.attach('server', fleet.datacenter.server!)
 await sampler.attach('controller', controller)
 await sampler.attach('agent', agent.program)
-new Reports(fleet, 1, Number.POSITIVE_INFINITY)
 const churn = new Churn(cluster, agent, real)
+// Only the permanent Services' pods report traffic, because the history keeps each pair of services for an hour.
+new Reports(fleet, cluster.created.services, Number.POSITIVE_INFINITY)
 await inParallel(numbers(Number(values.namespaces)), () => churn.add())
 await soak(churn, sampler, cluster)
 await exit(0)

@@ -1,5 +1,5 @@
 /**
- * The soak's pod with a real Envoy, which outlives all its upstreams and callers.
+ * A pod with a real Envoy, which outlives all its upstreams and callers.
  */
 import { execFile } from 'node:child_process'
 import { once } from 'node:events'

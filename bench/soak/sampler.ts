@@ -4,22 +4,23 @@
 import { cpSync, mkdirSync, rmSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { DatabaseSync } from 'node:sqlite'
-import { embeddedStorePath } from '../../src/agent/store/data-kinds.ts'
+import { STORE_META_PREFIX } from '#store'
 import type { Fleet } from '../../test/support/fleet/fleet.ts'
 import type { Program } from '../../test/support/programs.ts'
 import { Inspector } from '../fleet/inspector.ts'
 import type { RealPod } from './real-pod.ts'
 
 const kibOf = (bytes: number) => Math.round(bytes / 1_024)
+const sizeOf = (records: readonly { bytes: number }[]) => kibOf(records.reduce((sum, { bytes }) => sum + bytes, 0))
 
 export class Sampler {
   readonly #fleet: Fleet
-  readonly #real: RealPod
+  readonly #pods: readonly (readonly [name: string, pod: RealPod])[]
   readonly #inspectors = new Map<string, Inspector>()
 
-  constructor(fleet: Fleet, real: RealPod) {
+  constructor(fleet: Fleet, pods: Readonly<Record<string, RealPod>>) {
     this.#fleet = fleet
-    this.#real = real
+    this.#pods = Object.entries(pods)
   }
 
   async attach(name: string, program: Program): Promise<void> {
@@ -32,14 +33,13 @@ export class Sampler {
       const { heap, buffers } = await inspector.liveBytes()
       figures[`${name}Kib`] = kibOf(heap + buffers)
     }
-    const records = this.#records()
-    return {
-      ...figures,
-      storeKib: kibOf(records.reduce((sum, { bytes }) => sum + Number(bytes), 0)),
-      envoyKib: kibOf(Number(JSON.parse(await this.#real.admin('/memory')).allocated)),
-      records: records.length,
-      envoyStatistics: (await this.#real.admin('/stats')).split('\n').length,
+    for (const [name, pod] of this.#pods) {
+      figures[`${name}Kib`] = kibOf(Number(JSON.parse(await pod.admin('/memory')).allocated))
+      figures[`${name}Clusters`] = Number(/active_clusters: (\d+)/.exec(await pod.admin('/stats'))?.[1])
     }
+    const records = this.#records()
+    const recordsKib = sizeOf(records.filter(({ key }) => !key.startsWith(STORE_META_PREFIX)))
+    return { ...figures, storeKib: sizeOf(records), recordsKib }
   }
 
   #records() {
@@ -47,9 +47,10 @@ export class Sampler {
     const { root } = this.#fleet.bed
     const copy = join(root, 'store-copy')
     rmSync(copy, { recursive: true, force: true })
-    cpSync(embeddedStorePath(join(root, 'dc1', 'data')), copy, { recursive: true })
+    cpSync(join(root, 'dc1', 'data', 'store'), copy, { recursive: true })
     using store = new DatabaseSync(join(copy, 'store.db'))
-    return store.prepare('SELECT key, length(key) + length(value) AS bytes FROM records').all()
+    const rows = store.prepare('SELECT key, length(key) + length(value) AS bytes FROM records').all()
+    return rows.map(({ key, bytes }) => ({ key: String(Buffer.from(key as Uint8Array)), bytes: Number(bytes) }))
   }
 
   /** Saves the heaps, the store's keys, and Envoy's statistics and configuration. */
@@ -57,11 +58,11 @@ export class Sampler {
     mkdirSync(folder, { recursive: true, mode: 0o700 })
     for (const [name, inspector] of this.#inspectors)
       await inspector.saveHeapSnapshot(join(folder, `${name}.heapsnapshot`))
-    const keys = this.#records().map(
-      ({ key, bytes }) => `${bytes} ${JSON.stringify(String(Buffer.from(key as Uint8Array)))}\n`,
-    )
+    const keys = this.#records().map(({ key, bytes }) => `${bytes} ${JSON.stringify(key)}\n`)
     writeFileSync(join(folder, 'store.txt'), keys.join(''))
-    writeFileSync(join(folder, 'envoy-stats.txt'), await this.#real.admin('/stats'))
-    writeFileSync(join(folder, 'envoy-config.json'), await this.#real.admin('/config_dump'))
+    for (const [name, pod] of this.#pods) {
+      writeFileSync(join(folder, `${name}-stats.txt`), await pod.admin('/stats'))
+      writeFileSync(join(folder, `${name}-config.json`), await pod.admin('/config_dump'))
+    }
   }
 }
