@@ -10,5 +10,6 @@ const DIGEST_BYTES = 32
 
 /** Returns the 32-byte BLAKE2b digest of `data`. */
 export function blake2b256(data: Uint8Array): Buffer {
-  return Buffer.from(blake2b(data, { dkLen: DIGEST_BYTES }))
+  // Buffer.from() would keep a slab of Node's buffer pool in memory for as long as the hash.
+  return Buffer.alloc(DIGEST_BYTES, blake2b(data, { dkLen: DIGEST_BYTES }))
 }

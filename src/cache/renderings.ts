@@ -33,7 +33,8 @@ export class RenderedFormatCache {
   get(format: string, make: () => RenderedBytes): RenderedBytes {
     const known = this.#made.touch(format)
     if (known !== undefined) return known
-    const made = make()
+    const rendered = make()
+    const made = rendered instanceof Promise ? rendered : unpooled(rendered)
     const before = this.#made.weight
     this.#made.set(format, made)
     this.#onGrowth(this.#made.weight - before)
@@ -50,7 +51,7 @@ export class RenderedFormatCache {
   #settle(format: string, awaited: RenderedBytes, bytes: Buffer | undefined): void {
     if (this.#made.get(format) !== awaited) return
     if (bytes === undefined) this.#made.delete(format)
-    else this.#made.set(format, bytes)
+    else this.#made.set(format, unpooled(bytes))
     this.#onGrowth(bytes?.length ?? -estimateStringBytes(format))
   }
 }

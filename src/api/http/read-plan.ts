@@ -6,7 +6,7 @@
  * time.
  */
 import { HanseError, NS_PER_MS } from '#base'
-import type { BlockingQueryCallbacks, CachedResult, CacheValidity } from '#cache'
+import { type BlockingQueryCallbacks, type CachedResult, type CacheValidity, unpooled } from '#cache'
 import type { QueryMeta, QueryOptions } from '#codec'
 import {
   type Endpoints,
@@ -293,7 +293,7 @@ class Plan<A, R> implements ReadPlan {
       ? zippedAs(plain, await awaitedBy(caller, context.work.run(gzipIncrementally(plain.body))))
       : plain
     if (Object.isFrozen(reply) && response.body.length <= MAX_RETAINED_RENDERING_BYTES) {
-      this.#rendered = { reply: new WeakRef(reply), gzip, response }
+      this.#rendered = { reply: new WeakRef(reply), gzip, response: { ...response, body: unpooled(response.body) } }
     }
     return response
   }
