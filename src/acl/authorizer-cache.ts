@@ -1,17 +1,15 @@
 /**
- * An LRU cache with one authorizer per policy set. Tokens with equal permissions share one authorizer object, so
+ * A cache with one authorizer per policy set. Tokens with equal permissions share one authorizer object, so
  * response caches can use that object as their key and serve all of those tokens from one entry.
+ *
+ * An authorizer stays only while something else refers to it, so the limits of the token caches also bound this one.
  */
-import { BoundedMap } from '#base'
+import { WeakValueMap } from '#base'
 import type { ACLPolicy } from '#codec'
 import type { Authorizer, DefaultPolicy } from './authorizer.ts'
 import { compileAuthorizer } from './compile-authorizer.ts'
 import { type PolicyRules, parsePolicyRules } from './rules.ts'
 
-/** Maximum cached authorizers. The least recently used is evicted. */
-export const MAX_CACHED_AUTHORIZERS = 4096
-/** Maximum cached parsed policies. */
-export const MAX_CACHED_POLICIES = 8192
 
 function keyOf(policy: ACLPolicy): string {
   const { ID, ModifyIndex, Rules } = policy
@@ -24,8 +22,10 @@ function keyOf(policy: ACLPolicy): string {
 /** Caches authorizers and the parsed rules of their policies. */
 export class AuthorizerCache {
   readonly #defaultPolicy: DefaultPolicy
-  readonly #sets = new BoundedMap<string, Authorizer>({ maxEntries: MAX_CACHED_AUTHORIZERS })
-  readonly #parsed = new BoundedMap<string, PolicyRules>({ maxEntries: MAX_CACHED_POLICIES })
+  readonly #sets = new WeakValueMap<Authorizer>()
+  readonly #parsed = new WeakValueMap<PolicyRules>()
+  /** Keeps parsed rules for as long as an authorizer uses them, because other policy sets may include them too. */
+  readonly #rulesOf = new WeakMap<Authorizer, readonly PolicyRules[]>()
 
   constructor(options: { readonly defaultPolicy: DefaultPolicy }) {
     this.#defaultPolicy = options.defaultPolicy
@@ -41,11 +41,13 @@ export class AuthorizerCache {
   of(policies: readonly ACLPolicy[]): Authorizer {
     const keys = policies.map(keyOf)
     const set = [...new Set(keys)].sort().join(' ')
-    return this.#sets.touchOrCreate(set, () => {
+    return this.#sets.get(set, () => {
       const rules = policies.map((policy, index) =>
-        this.#parsed.touchOrCreate(keys[index] ?? '', () => parsePolicyRules(policy.Rules)),
+        this.#parsed.get(keys[index] ?? '', () => parsePolicyRules(policy.Rules)),
       )
-      return compileAuthorizer(rules, { defaultPolicy: this.#defaultPolicy })
+      const authorizer = compileAuthorizer(rules, { defaultPolicy: this.#defaultPolicy })
+      this.#rulesOf.set(authorizer, rules)
+      return authorizer
     })
   }
 }

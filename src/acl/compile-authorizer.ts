@@ -16,6 +16,10 @@ import {
   type UnnamedAclResource,
 } from './rules.ts'
 
+/** Most policies have no rules for most resource types, so their authorizers share this table. */
+const NO_RULES = new RuleTable([])
+const tableOf = (entries: readonly RuleTableEntry[]) => (entries.length === 0 ? NO_RULES : new RuleTable(entries))
+
 export interface AuthorizerOptions {
   readonly defaultPolicy: DefaultPolicy
 }
@@ -60,12 +64,12 @@ function intentionLevels(merges: readonly Merged[]): readonly RuleTableEntry[] {
 }
 
 function tablesOf(policies: readonly PolicyRules[]): RulesByResource {
-  const written = (resource: NamedAclResource, entries = levels) => new RuleTable(entries(merged(policies, resource)))
+  const written = (resource: NamedAclResource, entries = levels) => tableOf(entries(merged(policies, resource)))
   const allFolded = policies.every(({ named }) => named.every(({ name }) => name === foldCase(name)))
   const cased = (resource: NamedAclResource): ResourceRuleTables => ({ written: written(resource), folded: undefined })
   const uncased = (resource: NamedAclResource, entries = levels): ResourceRuleTables => {
     const table = written(resource, entries)
-    return { written: table, folded: allFolded ? table : new RuleTable(entries(merged(policies, resource, foldCase))) }
+    return { written: table, folded: allFolded ? table : tableOf(entries(merged(policies, resource, foldCase))) }
   }
   return {
     agent: uncased('agent'),

@@ -4,6 +4,9 @@
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
+import { setImmediate as turn } from 'node:timers/promises'
+import { setFlagsFromString } from 'node:v8'
+import { runInNewContext } from 'node:vm'
 import { ManualClock, systemClock, systemRandom } from '#base'
 import {
   ACLPolicy,
@@ -383,4 +386,21 @@ test('onPermissionsChange() fires when a token expires, however far in the futur
   clock.advance(1)
   assert.equal(calls, 1)
   await all.close()
+})
+
+test('the permissions of a deleted token leave memory, although nobody presents it again', async (t) => {
+  const clock = new ManualClock()
+  const all = await federation(['dc1'], { acl: ON, clock })
+  t.after(() => all.close())
+  const dc1 = all.of('dc1')
+  const [deleted, other] = [await putToken(dc1, 1), await putToken(dc1, 2, { Policies: null })]
+  const weakly = async () => new WeakRef((await dc1.endpoints.permissionsOf(deleted)).allows)
+  const authorizer = await weakly()
+  await dc1.state.write((tx) => tx.deleteAclToken(deleted))
+  clock.advance(60_000)
+  await dc1.endpoints.permissionsOf(other)
+  await turn()
+  setFlagsFromString('--expose-gc')
+  runInNewContext('gc')()
+  assert.equal(authorizer.deref(), undefined)
 })

@@ -31,7 +31,7 @@ import {
   parseTokenAssertion,
   policiesForDatacenter,
 } from '#acl'
-import { BoundedMap, type Clock, clientNetworkKey, errorMessageOf, type Logger } from '#base'
+import { BoundedMap, type Clock, clientNetworkKey, errorMessageOf, type Logger, MINUTE_MS } from '#base'
 import type { ACLPolicy, ACLRole, ACLToken, ACLTokenResponse, ResolvedToken } from '#codec'
 import type { ReadTx, State, Watch } from '#state'
 import { unknownTokenError } from './acl/bootstrap-marker.ts'
@@ -46,8 +46,8 @@ import { isTokenNotFound, type PrimaryVerifier } from './primary-verifier.ts'
 
 /** Maximum cached tokens. The least recently used is evicted. */
 export const MAX_CACHED_TOKENS = 32_768
-/** The number of resolutions between two sweeps of the cache. */
-const SWEEP_INTERVAL = 1_024
+/** A resolution sweeps the cache after this many others, or this long after the last sweep. */
+const SWEEP_INTERVAL = { resolutions: 1_024, ms: MINUTE_MS }
 /** Limits on running and queued lookups of unknown tokens in the primary. Further lookups are rejected. */
 export const UNKNOWN_TOKEN_LOOKUP_LIMITS: SemaphoreLimits = { running: 256, waiting: 8192 }
 /**
@@ -111,6 +111,7 @@ export class TokenResolver {
   readonly #unknown = new FairSemaphore(UNKNOWN_TOKEN_LOOKUP_LIMITS, tooManyLookupsError)
   #lastKey = 0
   #resolutions = 0
+  #nextSweepMs = 0
   #isDown = false
   #probe: Promise<boolean> | undefined
 
@@ -384,13 +385,17 @@ export class TokenResolver {
       token.ExpirationTime === null ? Number.POSITIVE_INFINITY : Date.parse(token.ExpirationTime),
       parseTokenAssertion(secret)?.expiresWallMs ?? Number.POSITIVE_INFINITY,
     )
-    if (++this.#resolutions % SWEEP_INTERVAL === 0) this.#sweep()
+    this.#sweepIfDue()
     this.#resolved.set(secret, { ...lifetime, permissions, expiresWallMs })
     return permissions
   }
 
   /** Drops the invalid entries of stored tokens. The tokens of deleted pods would otherwise fill the cache. */
-  #sweep(): void {
+  #sweepIfDue(): void {
+    const nowMs = this.#options.clock.nowMs()
+    if (++this.#resolutions < SWEEP_INTERVAL.resolutions && nowMs < this.#nextSweepMs) return
+    this.#resolutions = 0
+    this.#nextSweepMs = nowMs + SWEEP_INTERVAL.ms
     const wallMs = this.#options.clock.wallMs()
     for (const [secret, { watch, refreshAtMs, expiresWallMs }] of this.#resolved) {
       const isFromTables = refreshAtMs === Number.POSITIVE_INFINITY
