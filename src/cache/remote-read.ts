@@ -25,7 +25,7 @@ export interface RemoteResponse<R> {
   readonly bytes: Buffer
   /** False if the server has lost contact with its store. */
   readonly isCurrent: boolean
-  decode(): R
+  readonly decode: () => R
 }
 
 /** The permissions of the token that a result is filtered for. Equal versions mean equal permissions. */
@@ -99,7 +99,9 @@ class RemoteValidity implements CacheValidity {
 }
 
 interface Value<R> {
-  readonly reply: R
+  /** A result that is kept only for outages needs just its bytes, which are several times smaller than the reply. */
+  decoded: WeakRef<{ readonly reply: R }>
+  readonly decode: () => R
   readonly bytes: Buffer
   readonly isCurrent: boolean
   readonly renderings: RenderedFormatCache
@@ -113,6 +115,8 @@ export class RemoteRead<R> {
   readonly #owner: RemoteReadOwner
   #hasEnded = false
   #value: Value<R> | undefined
+  /** Keeps the decoded reply in memory while a blocking query runs. */
+  #decoded: { readonly reply: R } | undefined
   #validity: RemoteValidity | undefined
   #watch: AbortController | undefined
   #watchAfterMs = Number.NEGATIVE_INFINITY
@@ -144,7 +148,13 @@ export class RemoteRead<R> {
   /** The last reply, whatever its age. Check `hasValue` first. */
   get reply(): R {
     if (this.#value === undefined) throw new TypeError('the entry has no value')
-    return this.#value.reply
+    let decoded = this.#decoded ?? this.#value.decoded.deref()
+    if (decoded === undefined) {
+      decoded = { reply: Object.freeze(this.#value.decode()) }
+      this.#value.decoded = new WeakRef(decoded)
+    }
+    if (this.#watch !== undefined) this.#decoded = decoded
+    return decoded.reply
   }
 
   /** Whether the token may see the value: now, or while no server responds. */
@@ -157,7 +167,7 @@ export class RemoteRead<R> {
     const value = this.#value
     if (value === undefined || !this.#use()) return undefined
     if (this.#validity?.hasEnded !== false) this.#validity = new RemoteValidity(() => this.#use())
-    const { reply, renderings } = value
+    const [{ reply }, { renderings }] = [this, value]
     const bytes: RemoteResult<R>['bytes'] = (format, make) => renderings.get(format, () => make(reply))
     return { reply, index: this.query.indexOf?.(reply) ?? 0, validity: this.#validity, bytes }
   }
@@ -197,6 +207,7 @@ export class RemoteRead<R> {
     const watch = this.#watch
     if (watch === undefined) return
     this.#watch = undefined
+    this.#decoded = undefined
     this.#confirmedMs = this.#owner.clock.nowMs()
     this.#validity?.end()
     this.#owner.watchEnded(this)
@@ -260,7 +271,8 @@ export class RemoteRead<R> {
     const before = this.#value
     if (!(before?.isCurrent && response.isCurrent && before.bytes.equals(response.bytes))) {
       const value: Value<R> = {
-        reply: Object.freeze(response.decode()),
+        decoded: new WeakRef({ reply: Object.freeze(response.decode()) }),
+        decode: response.decode,
         bytes: response.bytes,
         isCurrent: response.isCurrent,
         renderedBytes: 0,
@@ -270,6 +282,7 @@ export class RemoteRead<R> {
         }),
       }
       this.#value = value
+      this.#decoded = undefined
       this.#validity?.end()
     }
     this.#confirmedMs = this.#owner.clock.nowMs()
