@@ -4,6 +4,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { BoundedMap } from './bounded-map.ts'
+import { ManualClock } from './clock.ts'
 
 test('touch() and set() protect an entry from eviction, and get() does not', () => {
   const keysAfter = (use: (map: BoundedMap<string, number>) => unknown) => {
@@ -38,4 +39,15 @@ test('a bounded map stays within its weight, and reports each removed value once
   assert.equal(map.set('too large', { bytes: 6 }).size, 0)
   map.set('c', { bytes: 4 }).clear()
   assert.deepEqual([map.weight, removed], [0, [1, 2, 9, 6, 4]])
+})
+
+test('set() evicts the entries that have been idle for too long', () => {
+  const clock = new ManualClock()
+  const map = new BoundedMap<string, number>({ maxIdle: { ms: 10, clock } }).set('a', 0).set('b', 1)
+  clock.advance(9)
+  map.set('c', 2).touch('a')
+  clock.advance(1)
+  assert.deepEqual([...map.set('d', 3).keys()], ['c', 'a', 'd'])
+  clock.advance(10)
+  assert.deepEqual([...map.set('e', 4).keys()], ['e'])
 })

@@ -2,12 +2,15 @@
  * A Map that evicts its oldest entries to stay within limits. It is a FIFO cache when read with `get()`, and an LRU
  * cache when read with `touch()`.
  */
+import type { Clock } from './clock.ts'
 
 interface BoundedMapOptions<K, V> {
   readonly maxEntries?: number
   /** The limit for the sum of `weigh()` over all entries, usually in bytes. */
   readonly maxWeight?: number
   readonly weigh?: (value: V, key: K) => number
+  /** Makes `set()` evict the entries that have been neither stored nor touched for this long. There is no timer. */
+  readonly maxIdle?: { readonly ms: number; readonly clock: Clock }
   /** Called after an entry has been evicted, deleted or replaced. */
   readonly onRemoved?: (value: V) => void
 }
@@ -16,12 +19,17 @@ interface BoundedMapOptions<K, V> {
 export class BoundedMap<K, V extends NonNullable<unknown>> extends Map<K, V> {
   readonly #options: BoundedMapOptions<K, V>
   readonly #maxEntries: number
+  /** When each entry became the newest; undefined without `maxIdle`. */
+  readonly #usedMs: Map<K, number> | undefined
+  /** A lower bound of the times in `#usedMs`. */
+  #oldestMs = Number.NEGATIVE_INFINITY
   #maxWeight: number
   #weight = 0
 
   constructor(options: BoundedMapOptions<K, V>) {
     super()
     this.#options = options
+    this.#usedMs = options.maxIdle && new Map()
     this.#maxEntries = options.maxEntries ?? Number.POSITIVE_INFINITY
     this.#maxWeight = options.maxWeight ?? Number.POSITIVE_INFINITY
   }
@@ -33,7 +41,8 @@ export class BoundedMap<K, V extends NonNullable<unknown>> extends Map<K, V> {
   /** Stores an entry as the newest one, even if the key exists. */
   override set(key: K, value: V): this {
     this.delete(key)
-    super.set(key, value)
+    this.#evictIdle()
+    this.#append(key, value)
     this.addWeight(this.#options.weigh?.(value, key) ?? 0)
     return this
   }
@@ -43,8 +52,27 @@ export class BoundedMap<K, V extends NonNullable<unknown>> extends Map<K, V> {
     const value = this.get(key)
     if (value === undefined) return undefined
     super.delete(key)
-    super.set(key, value)
+    this.#append(key, value)
     return value
+  }
+
+  #append(key: K, value: V): void {
+    super.set(key, value)
+    const { maxIdle } = this.#options
+    if (maxIdle) this.#usedMs?.set(key, maxIdle.clock.nowMs())
+  }
+
+  #evictIdle(): void {
+    const { maxIdle } = this.#options
+    if (!maxIdle) return
+    const idleSinceMs = maxIdle.clock.nowMs() - maxIdle.ms
+    // Finding the first key is slow after many deletions.
+    if (this.#oldestMs > idleSinceMs) return
+    for (const key of this.keys()) {
+      this.#oldestMs = this.#usedMs?.get(key) ?? idleSinceMs
+      if (this.#oldestMs > idleSinceMs) return
+      this.delete(key)
+    }
   }
 
   /** Like `touch()`, but creates and stores a missing value. */
@@ -60,6 +88,7 @@ export class BoundedMap<K, V extends NonNullable<unknown>> extends Map<K, V> {
     const value = this.get(key)
     if (value === undefined) return false
     super.delete(key)
+    this.#usedMs?.delete(key)
     this.#weight -= this.#options.weigh?.(value, key) ?? 0
     this.#options.onRemoved?.(value)
     return true

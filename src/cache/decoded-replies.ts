@@ -2,7 +2,8 @@
  * Decoded replies of the reads that a client agent must send to a server every time. If the server sends the same bytes
  * again, the caller gets the same object, and can reuse whatever it has rendered from that object.
  */
-import { BoundedMap } from '#base'
+import { BoundedMap, type Clock } from '#base'
+import { idleLimit } from './idle-limit.ts'
 import { unpooled } from './renderings.ts'
 import { CacheAdmissionFilter } from './repeat-filter.ts'
 
@@ -12,12 +13,17 @@ export const MAX_DECODED_REPLY_BYTES = 4 * 1024 * 1024
 
 /** An LRU cache of the last reply to each repeated request. */
 export class DecodedReplyCache {
-  readonly #replies = new BoundedMap<string, { readonly bytes: Buffer; readonly reply: unknown }>({
-    maxEntries: MAX_DECODED_REPLIES,
-    maxWeight: MAX_DECODED_REPLY_BYTES,
-    weigh: ({ bytes }, key) => bytes.length + key.length,
-  })
+  readonly #replies: BoundedMap<string, { readonly bytes: Buffer; readonly reply: unknown }>
   readonly #repeats = new CacheAdmissionFilter()
+
+  constructor(clock: Clock) {
+    this.#replies = new BoundedMap({
+      maxIdle: idleLimit(clock),
+      maxEntries: MAX_DECODED_REPLIES,
+      maxWeight: MAX_DECODED_REPLY_BYTES,
+      weigh: ({ bytes }, key) => bytes.length + key.length,
+    })
+  }
 
   /** @param key - identifies the request, starting with the operation name, which determines the reply type */
   decode<R>(key: string, bytes: Buffer, decode: (bytes: Buffer) => R): R {

@@ -5,7 +5,8 @@
  * periodically regenerated, so that load spreads over all instances. An entry is invalidated when its records, the DNS
  * token or that token's permissions change.
  */
-import { BoundedMap } from '#base'
+import { BoundedMap, type Clock } from '#base'
+import { idleLimit } from './idle-limit.ts'
 import { unpooled } from './renderings.ts'
 import type { CacheValidity } from './validity.ts'
 
@@ -64,18 +65,20 @@ export interface WorkerCacheableDnsEntry {
 
 /** A FIFO cache of encoded DNS answers, bounded by count and by memory. */
 export class DnsCache {
-  readonly #entries = new BoundedMap<string, CachedAnswer>({
-    maxEntries: MAX_DNS_CACHE_ENTRIES,
-    maxWeight: MAX_DNS_CACHE_BYTES,
-    weigh: ({ bytes }) => bytes,
-    onRemoved: (entry) => entry.onDropped?.(),
-  })
+  readonly #entries: BoundedMap<string, CachedAnswer>
   readonly #token: () => string
   /** The token that all current entries were resolved with. */
   #resolvedWith = ''
 
   /** @param token - returns the ACL token used for DNS queries */
-  constructor(token: () => string) {
+  constructor(token: () => string, clock: Clock) {
+    this.#entries = new BoundedMap({
+      maxIdle: idleLimit(clock),
+      maxEntries: MAX_DNS_CACHE_ENTRIES,
+      maxWeight: MAX_DNS_CACHE_BYTES,
+      weigh: ({ bytes }) => bytes,
+      onRemoved: (entry) => entry.onDropped?.(),
+    })
     this.#token = token
   }
 

@@ -2,13 +2,14 @@
  * The query cache: one shared result per query, invalidated when any state that it read changes.
  *
  * Identical queries share one result object and its rendered bytes, and a state change reruns the query only once for
- * all requests that are blocked on it. A result is dropped when it is invalidated or by LRU eviction (bounded by count
- * and by bytes), but stays usable for requests that hold it or block on it.
+ * all requests that are blocked on it. A result is dropped when it is invalidated or by LRU eviction (bounded by count,
+ * bytes and idle time), but stays usable for requests that hold it or block on it.
  */
 import { BoundedMap, type Clock, type Metrics, type Timer } from '#base'
 import type { QueryMeta } from '#codec'
 import type { StateReadResult, Watch } from '#state'
 import { cacheError } from './errors.ts'
+import { idleLimit } from './idle-limit.ts'
 import { estimateStringBytes, type RenderedBytes, RenderedFormatCache } from './renderings.ts'
 import {
   type CacheValidity,
@@ -244,6 +245,7 @@ export class QueryCache {
     this.#entries = new BoundedMap({
       maxEntries: options.limits.answers,
       maxWeight: options.limits.maxBytes,
+      maxIdle: idleLimit(options.clock),
       weigh: ({ bytes }) => bytes,
       onRemoved: (entry) => {
         entry.unwatch()

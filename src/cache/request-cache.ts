@@ -5,7 +5,8 @@
  * Parsing a request costs more than the rest of an in-memory read (`npm run bench -- http`). Blocking queries are not
  * cached: their URLs change with every index, and they block far longer than parsing takes.
  */
-import { BoundedMap } from '#base'
+import { BoundedMap, type Clock } from '#base'
+import { idleLimit } from './idle-limit.ts'
 
 /** Maximum cached requests. The oldest is evicted first. */
 export const MAX_CACHED_REQUESTS = 8192
@@ -49,15 +50,20 @@ export const isCacheableRequest = (bytes: string): boolean => !bytes.slice(0, by
 
 /** A FIFO cache of parsed requests by their raw bytes, bounded by count and by memory. */
 export class RequestCache<R extends RequestWithResponseSize> {
-  readonly #entries = new BoundedMap<string, Entry<R>>({
-    maxEntries: MAX_CACHED_REQUESTS,
-    maxWeight: MAX_REQUEST_CACHE_BYTES,
-    weigh: (_, bytes) => requestBytes(bytes),
-    onRemoved: ({ heldBytes }) => {
-      this.#heldBytes -= heldBytes
-    },
-  })
+  readonly #entries: BoundedMap<string, Entry<R>>
   #heldBytes = 0
+
+  constructor(clock: Clock) {
+    this.#entries = new BoundedMap({
+      maxIdle: idleLimit(clock),
+      maxEntries: MAX_CACHED_REQUESTS,
+      maxWeight: MAX_REQUEST_CACHE_BYTES,
+      weigh: (_, bytes) => requestBytes(bytes),
+      onRemoved: ({ heldBytes }) => {
+        this.#heldBytes -= heldBytes
+      },
+    })
+  }
 
   get size(): number {
     return this.#entries.size

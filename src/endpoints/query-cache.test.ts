@@ -86,6 +86,24 @@ const next = (
   options: Partial<WaitForChangeOptions>,
 ) => waitForChange(answers.get(question), minIndex, { ...MINUTE, operation: question.operation, ...options })
 
+test('a new result evicts those that nobody has asked for in five minutes, but their blocking queries go on', async () => {
+  const { answers, topic, clock } = fixture()
+  const waiting = next(answers, topic.question('deleted'), 7, { timeoutMs: 600_000 })
+  clock.advance(300_000)
+  answers.get(topic.question('new'))
+  assert.equal(answers.size, 1)
+  topic.change(1)
+  assert.equal((await waiting).index, 8)
+})
+
+test("a cached rendering keeps no slab of Node's buffer pool in memory", async () => {
+  const { answers, topic } = fixture()
+  const result = answers.get(topic.question('a'))
+  assert.equal((await result.bytes('now', () => Buffer.from('[]'))).buffer.byteLength, 2)
+  await result.bytes('later', async () => Buffer.from('[]'))
+  assert.equal((await result.bytes('later', () => assert.fail('made again'))).buffer.byteLength, 2)
+})
+
 test('get() returns the same result until the data changes, then a new result', () => {
   const { answers, topic } = fixture()
   const first = answers.get(topic.question('a'))

@@ -3,6 +3,7 @@
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
+import { systemClock } from '#base'
 import { DnsCache, MAX_DNS_CACHE_BYTES, MAX_DNS_CACHE_ENTRIES } from '#cache'
 import { createAddressRecord, createDnsLookupResult, toAnswerGroup } from './resolution.ts'
 
@@ -10,7 +11,7 @@ const MESSAGE = Buffer.from([1, 2])
 const found = createDnsLookupResult({ sources: [] })
 
 test('small answers are cached up to the entry limit, and the oldest is evicted first', () => {
-  const cache = new DnsCache(() => '')
+  const cache = new DnsCache(() => '', systemClock)
   for (let n = 0; n <= MAX_DNS_CACHE_ENTRIES; n++) cache.store(`${n}`, found, () => Buffer.from([0, 0, 7]))
   assert.equal(cache.size, MAX_DNS_CACHE_ENTRIES)
   assert.equal(cache.answer('0', MESSAGE), undefined)
@@ -18,7 +19,7 @@ test('small answers are cached up to the entry limit, and the oldest is evicted 
 })
 
 test('large answers for many spellings of one name stay within the memory limit', () => {
-  const cache = new DnsCache(() => '')
+  const cache = new DnsCache(() => '', systemClock)
   const long = 64 * 1024
   for (let n = 0; n < 3_000; n++) {
     cache.store(`${n}`, found, () => Buffer.alloc(long))
@@ -29,7 +30,7 @@ test('large answers for many spellings of one name stay within the memory limit'
 })
 
 test('every cached record order is eventually regenerated, so that no order is served forever', () => {
-  const cache = new DnsCache(() => '')
+  const cache = new DnsCache(() => '', systemClock)
   const unit = toAnswerGroup(createAddressRecord(undefined, '10.0.0.1', 0))
   let made = 0
   cache.store('web', createDnsLookupResult({ sources: [], choice: 'any', units: [unit, unit] }), () =>

@@ -79,7 +79,7 @@ export class DnsResponder {
 
   constructor(options: DnsResponderOptions, settings: DnsSettings) {
     this.#options = options
-    this.#cache = new DnsCache(options.token ?? (() => ''))
+    this.#cache = new DnsCache(options.token ?? (() => ''), options.clock)
     this.#recursor = new Recursor(options)
     this.#resolver = new DnsResolver(options, settings)
     const resolve = (question: DnsQuestion, queryContext: DnsQueryContext) => this.#resolve(question, queryContext)

@@ -8,7 +8,7 @@
  */
 import type { IncomingMessage, ServerResponse } from 'node:http'
 import type { Socket } from 'node:net'
-import type { Random } from '#base'
+import type { Clock, Random } from '#base'
 import { CacheAdmissionFilter, isCacheableRequest, RequestCache, requestCacheKey } from '#cache'
 import { FastPathExchange, type FastPathExchangeOptions } from './fast-path-exchange.ts'
 import { parseFastPathRequest } from './fast-path-parser.ts'
@@ -20,6 +20,7 @@ const SPACE = 0x20
 const PUT_OR_POST_FIRST_BYTE = 0x50
 
 export interface HttpFastPathOptions extends FastPathExchangeOptions {
+  readonly clock: Clock
   readonly random: Random
   /** Maximum size of a request head on the fast path. */
   readonly maxHeadBytes: number
@@ -37,7 +38,7 @@ export type ConnectionIdleCallback = (last: CachedRequest | undefined) => void
 
 export class HttpFastPath {
   readonly #options: HttpFastPathOptions
-  readonly #requests = new RequestCache<CachedRequest>()
+  readonly #requests: RequestCache<CachedRequest>
   readonly #repeats = new CacheAdmissionFilter()
   readonly #connections = new WeakMap<Socket, Connection>()
   readonly #writeBatcher = new WriteBatcher()
@@ -59,6 +60,7 @@ export class HttpFastPath {
 
   constructor(options: HttpFastPathOptions) {
     this.#options = options
+    this.#requests = new RequestCache(options.clock)
   }
 
   /** Intercepts the data of a connection that node:http has just set up. */

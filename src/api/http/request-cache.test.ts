@@ -3,7 +3,7 @@
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { Metrics } from '#base'
+import { Metrics, systemClock } from '#base'
 import { MAX_CACHED_REQUESTS, MAX_REQUEST_CACHE_BYTES, RequestCache } from '#cache'
 import type { CachedRequest } from './read-plan.ts'
 import { RequestLatencyMetric } from './request-latency.ts'
@@ -26,7 +26,7 @@ function answeredBy(plan: { readonly heldBytes: number }): CachedRequest {
 const get = (path: string) => `GET ${path} HTTP/1.1\r\nHost: x\r\n\r\n`
 
 test('the oldest request is evicted first, and blocking queries evict nothing', () => {
-  const known = new RequestCache<CachedRequest>()
+  const known = new RequestCache<CachedRequest>(systemClock)
   for (let n = 0; n <= MAX_CACHED_REQUESTS; n++) known.store(get(`/v1/kv/${n}`), answeredBy({ heldBytes: 1 }))
   for (let n = 1; n <= MAX_CACHED_REQUESTS; n++) known.store(get(`/v1/kv/x?index=${n}`), answeredBy({ heldBytes: 1 }))
   assert.equal(known.get(get('/v1/kv/0')), undefined)
@@ -35,14 +35,14 @@ test('the oldest request is evicted first, and blocking queries evict nothing', 
 })
 
 test('long requests are bounded by their bytes', () => {
-  const known = new RequestCache<CachedRequest>()
+  const known = new RequestCache<CachedRequest>(systemClock)
   const path = 'x'.repeat(1_900)
   for (let n = 0; n < MAX_CACHED_REQUESTS; n++) known.store(get(`/v1/kv/${path}${n}`), answeredBy({ heldBytes: 0 }))
   assert.ok(known.size > 1_000 && known.size < MAX_REQUEST_CACHE_BYTES / (2 * path.length), `${known.size} requests`)
 })
 
 test('the size limit holds when responses grow on re-rendering', () => {
-  const known = new RequestCache<CachedRequest>()
+  const known = new RequestCache<CachedRequest>(systemClock)
   const plans = Array.from({ length: 1_000 }, () => ({ heldBytes: 0 }))
   for (const heldBytes of [0, 1024 * 1024]) {
     for (const [n, plan] of plans.entries()) {
@@ -54,7 +54,7 @@ test('the size limit holds when responses grow on re-rendering', () => {
 })
 
 test('the size limit holds for many large responses that are each requested once', () => {
-  const known = new RequestCache<CachedRequest>()
+  const known = new RequestCache<CachedRequest>(systemClock)
   let most = 0
   for (let n = 0; n < 1_000; n++) {
     known.store(get(`/v1/kv/${n}`), answeredBy({ heldBytes: 1024 * 1024 }))

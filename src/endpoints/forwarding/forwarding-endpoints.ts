@@ -62,7 +62,7 @@ export class ForwardingEndpoints implements Endpoints {
   readonly #settings: LearnedSettings
   readonly #tokens: TokenCache
   readonly #cached: CachedReads
-  readonly #decoded = new DecodedReplyCache()
+  readonly #decoded: DecodedReplyCache
   readonly #blocking: RemoteBlockingQueryCoalescer
   readonly #closed = new AbortController()
 
@@ -74,6 +74,7 @@ export class ForwardingEndpoints implements Endpoints {
     this.#waits = options.waits ?? DEFAULT_QUERY_TIMEOUTS
     this.waiterSlots = new BlockingQueryLimiter({ metrics, limit: QUERY_CACHE_LIMITS.parkedWaiters })
     this.#blocking = new RemoteBlockingQueryCoalescer(metrics)
+    this.#decoded = new DecodedReplyCache(options.clock)
     this.#link = new ServerLink(options.transport, options.clock)
     this.#settings = new LearnedSettings(options, this.#link)
     this.acl = this.#settings.acl
