@@ -17,7 +17,7 @@ import {
   toBinary,
 } from '@bufbuild/protobuf'
 import { BinaryWriter, WireType } from '@bufbuild/protobuf/wire'
-import { BoundedMap } from '#base'
+import { BoundedMap, MINUTE_MS, systemClock } from '#base'
 
 /**
  * Writes a field's tag and value. Returns false without writing anything if only the protobuf library can encode the
@@ -57,7 +57,11 @@ const MAX_VALUES_PER_FIELD = 64
 /** Longer cache keys are hashed. */
 const MAX_PLAIN_KEY = 128
 /** Limits the cached results of the library. The largest users are the matchers of outbound listeners. */
-const LIBRARY_CACHE = { maxEntries: 32_768, maxWeight: 16 * 1024 * 1024 }
+const LIBRARY_CACHE = {
+  maxEntries: 32_768,
+  maxWeight: 16 * 1024 * 1024,
+  maxIdle: { ms: 10 * MINUTE_MS, clock: systemClock },
+}
 
 /** Encodes messages whose types are in a registry. */
 export class JsonToProtobufEncoder {
