@@ -47,12 +47,7 @@ async function startSidecars(fleet: Fleet, program: string, first: number) {
       const pod = pods[first + at]!
       const callers = numbers(each.callers).map((caller) => serviceName(FIRST_CALLER + caller))
       await fleet.setIntentions(serviceName(pod.service), callers)
-      const rulesOf04 = program === HANSE && { 'preserve-caller-ip': pod.ip, 'refuse-unavailable': true }
-      const { envoy } = await startPod(fleet, pod, program, {
-        'exclude-inbound-port': SIDECAR_PORTS.ready,
-        'syn-filter': true,
-        ...rulesOf04,
-      })
+      const { envoy } = await startPod(fleet, pod, program)
       const isReady = async () => (await fetch(`http://${pod.ip}:${SIDECAR_PORTS.ready}/ready`)).ok
       await eventually(`the Envoy of ${pod.name} is ready`, isReady)
       const sockets: TLSSocket[] = []

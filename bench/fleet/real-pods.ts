@@ -6,6 +6,7 @@ import { execFileSync } from 'node:child_process'
 import { chmodSync, copyFileSync, mkdirSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { fileURLToPath } from 'node:url'
+import { SIDECAR_PORTS } from '#base'
 import { APPLICATION_PORT } from '../../src/kubernetes/testing/workloads-fixture.ts'
 import { ENVOY } from '../../test/support/envoy.ts'
 import { eventually } from '../../test/support/eventually.ts'
@@ -33,7 +34,6 @@ export async function startPod(
   fleet: Fleet,
   pod: FleetPod,
   hanse: string,
-  initFlags: object = {},
 ): Promise<Record<'application' | 'envoy', Program>> {
   const { programs, root, ca } = fleet.bed
   const application = programs.start(pod.name, [
@@ -64,7 +64,9 @@ export async function startPod(
     method: POD_METHOD,
     'bearer-token-file': join(folder, 'token'),
     'proxy-uid': PROXY_UID,
-    ...initFlags,
+    'exclude-inbound-port': SIDECAR_PORTS.ready,
+    'syn-filter': true,
+    ...Object.fromEntries(fleet.podRules.map((rule) => [rule, rule === 'preserve-caller-ip' ? pod.ip : true])),
   }).map(([name, value]) => `-${name}=${value}`)
   const env = { HANSE_CA_PEM: ca.certPem }
   const init = programs.start('init container', [...inside, hanse, 'k8s', 'pod-init', ...flags], { env })

@@ -28,7 +28,7 @@ export class RealPod {
   static async start(fleet: Fleet, cluster: Cluster): Promise<RealPod> {
     const real = new RealPod(fleet, cluster.addWorkload(cluster.addNamespace(), 'tcp'))
     await cluster.addPod(real.workload, async (pod) => {
-      real.#pid = (await startPod(fleet, pod, HANSE)).pid
+      real.#pid = (await startPod(fleet, pod, HANSE)).application.pid
       await until('Envoy is ready', async () => (await real.admin('/ready')).startsWith('LIVE'))
     })
     return real

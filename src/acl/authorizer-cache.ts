@@ -10,7 +10,6 @@ import type { Authorizer, DefaultPolicy } from './authorizer.ts'
 import { compileAuthorizer } from './compile-authorizer.ts'
 import { type PolicyRules, parsePolicyRules } from './rules.ts'
 
-
 function keyOf(policy: ACLPolicy): string {
   const { ID, ModifyIndex, Rules } = policy
   // A policy without an index is synthetic. Its rules are shorter than its ID, and its hash is computed on demand.

@@ -26,7 +26,7 @@ const READY = { timeoutMs: 120_000, pollMs: 20 }
 export interface FleetOptions {
   /** The `hanse` command of the server. */
   readonly program?: string
-  /** The generation of defaults; by default the newest. Empty for release 0.2.0, which has no such setting. */
+  /** The generation of defaults; by default the newest. */
   readonly defaults?: string
   readonly settings?: Readonly<Record<string, unknown>>
   readonly serverPrefix?: readonly string[]
@@ -97,11 +97,6 @@ export class Fleet {
   constructor(options: FleetOptions = {}) {
     this.#options = { defaults: NEWEST_DEFAULTS, ...options }
     this.workloads = new Workloads(this.#options.defaults ?? '')
-  }
-
-  /** Whether the pods have the bootstrap of release 0.2.0. */
-  get hasOldBootstrap(): boolean {
-    return this.#options.defaults === ''
   }
 
   /** The first server, which gets all requests to the HTTP API. */
@@ -249,7 +244,10 @@ export class Fleet {
   startEnvoy(pod: FleetPod, token: string): SimulatedEnvoy {
     const { pool, totals } = this
     const common = withPodRules(BOOTSTRAP, this.podRules).node?.metadata
-    const node = { id: pod.proxyId ?? this.workloads.proxyIdOf(pod), metadata: { ...common, node_name: `${pod.node}-virtual` } }
+    const node = {
+      id: pod.proxyId ?? this.workloads.proxyIdOf(pod),
+      metadata: { ...common, node_name: `${pod.node}-virtual` },
+    }
     const metadata = { 'x-consul-token': token }
     const ports = this.#grpcPorts
     const target = {
