@@ -18,6 +18,8 @@ import { clusterStatsToSamples, protocolErrorSamples, receivedSamples } from './
 
 /** How often the caches are pruned, and how many times an unused entry survives that. */
 const PRUNING = { intervalMs: 5_000, maxIdleRounds: 3 }
+/** A new entry survives one round, which is long enough for the next report. */
+const NEW_IDLE_ROUNDS = PRUNING.maxIdleRounds - 1
 const MAX_CALLEES = 20_000
 /** Enough for about 19,000 proxies that each call ten upstreams. */
 const MAX_LAYOUT_BYTES = 64 << 20
@@ -108,7 +110,7 @@ export class EnvoyTrafficCollector {
   }
 
   #remember(key: string, { layout, clusters }: MetricsReport): KnownLayout {
-    const known = { layout, callees: clusters.map(({ name }) => this.#lookUp(name)), idleRounds: 0 }
+    const known = { layout, callees: clusters.map(({ name }) => this.#lookUp(name)), idleRounds: NEW_IDLE_ROUNDS }
     this.#layouts.set(internString(key), known)
     return known
   }
@@ -194,7 +196,7 @@ export class EnvoyTrafficCollector {
       datacenter: internString(found.datacenter),
     }
     const isToPods = cluster.startsWith(PODS_CLUSTER_PREFIX) && cluster.includes('~')
-    const entry = { callee, isToPods, isFixed, idleRounds: 0 }
+    const entry = { callee, isToPods, isFixed, idleRounds: NEW_IDLE_ROUNDS }
     this.#callees.set(cluster, entry)
     return entry
   }
