@@ -184,10 +184,21 @@ test('a busy server allows one handshake for each start, until the queue is shor
     log: silentLogger,
     handshakes: { pause: record('pause'), allowOne: record('allowOne'), resume: record('resume') },
   })
-  const calls = Array.from({ length: BUSY_STARTS + 1 }, () => ({ ...CALL }))
+  const calls = Array.from({ length: BUSY_STARTS + 1 }, (_, at) => ({
+    ...CALL,
+    remote: { ...CALL.remote, address: `fd00::${at}` },
+  }))
   const starts = calls.map((call, at) => admission.start(call, `pod-${at}`))
   await Promise.all(starts.slice(0, 2))
   for (const call of calls.slice(0, 2)) admission.started(call)
   await passStarts(1)
   assert.deepEqual(events, ['pause', 'pause', 'allowOne', 'resume'])
+})
+
+test("one address's streams do not hold back handshakes", (t) => {
+  const handshakes = { pause: t.mock.fn(), allowOne: t.mock.fn(), resume: t.mock.fn() }
+  const dependencies = { clock: new ManualClock(), metrics: new Metrics(), log: silentLogger, handshakes }
+  const admission = new StreamAdmission('s1', deriveStreamLimits(0, 0), dependencies)
+  for (let token = 0; token <= BUSY_STARTS; token++) void admission.start({ ...CALL }, String(token))
+  assert.equal(handshakes.pause.mock.callCount(), 0)
 })

@@ -15,7 +15,7 @@ import type { MemoryGuard } from './memory-guard.ts'
 /** A starting stream holds the versions of all of Envoy's resources, and a waiting one holds up to 64 KiB. */
 export const START_LIMITS: SemaphoreLimits = { running: 32, waiting: 1_024 }
 /**
- * With this many pending starts, further proxies wait before their TLS handshake, where they cost almost nothing. It is
+ * With pending starts from this many addresses, further proxies wait before their TLS handshake, at almost no cost. It is
  * enough work for the 3 s of Envoy's longest backoff, so the server does not idle until the last proxies return.
  */
 export const BUSY_STARTS = 256
@@ -72,6 +72,8 @@ export class StreamAdmission {
   readonly #ticks = new PerTickTaskLimiter(1)
   /** The streams that have a start slot or wait for one. */
   #pendingStarts = 0
+  /** The same by address, so that one pod's streams cannot hold back the handshakes of all others. */
+  readonly #startsOfAddress = new Map<string, number>()
   #fullAtMs = Number.NEGATIVE_INFINITY
 
   constructor(nodeName: string, limits: StreamLimits, dependencies: Dependencies) {
@@ -134,18 +136,23 @@ export class StreamAdmission {
         timer.cancel()
         this.#starting.delete(call)
       }
-      if (++this.#pendingStarts >= BUSY_STARTS) this.#dependencies.handshakes?.pause()
+      const { address } = call.remote
+      this.#pendingStarts++
+      addTo(this.#startsOfAddress, address, 1)
+      if (this.#startsOfAddress.size >= BUSY_STARTS) this.#dependencies.handshakes?.pause()
       this.#starts
         .run(client, hold)
-        .finally(() => this.#onStartEnd())
+        .finally(() => this.#onStartEnd(address))
         .catch(reject)
     })
   }
 
-  /** Each start makes room for a new connection, so a client that keeps the queue full cannot lock the others out. */
-  #onStartEnd(): void {
+  /** Each start makes room for a new connection. */
+  #onStartEnd(address: string): void {
     const { handshakes } = this.#dependencies
-    if (--this.#pendingStarts < BUSY_STARTS) handshakes?.resume()
+    this.#pendingStarts--
+    addTo(this.#startsOfAddress, address, -1)
+    if (this.#startsOfAddress.size < BUSY_STARTS) handshakes?.resume()
     else handshakes?.allowOne()
   }
 
