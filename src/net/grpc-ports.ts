@@ -247,12 +247,13 @@ export class GrpcListeners {
     }
     const timer = this.#options.clock.after(this.#options.handshakeTimeoutMs, () => fail('TLS handshake timeout'))
     const stopTimer = () => timer.cancel()
+    const onAbandoned = () => fail('the client left while it waited for this server')
     socket.once('close', stopTimer).once('readable', () => {
       stopTimer()
       socket.off('close', stopTimer)
       if (socket.readableLength === 0 || socket.destroyed) fail('socket hang up')
       else if (servePlaintext && peekByte(socket) !== TLS_HANDSHAKE_BYTE) servePlaintext()
-      else this.handshakes.add(socket, () => server.emit('connection', socket))
+      else this.handshakes.add(socket, () => server.emit('connection', socket), onAbandoned)
     })
   }
 

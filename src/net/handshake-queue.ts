@@ -24,20 +24,19 @@ export class HandshakeQueue {
     this.#clock = clock
   }
 
-  /** Queues a connection whose first bytes have arrived. `start` is not called if the client closes it first. */
-  add(socket: Duplex, start: () => void): void {
+  /** Queues a connection whose first bytes have arrived. @param onAbandoned - called instead if the client leaves first */
+  add(socket: Duplex, start: () => void, onAbandoned?: () => void): void {
     // A socket reports its end only once its data has been read, and at the earliest in the next tick.
     const hello: Buffer = socket.read()
     const begin = () => {
-      if (socket.readableEnded || socket.destroyed) return
+      if (socket.readableEnded || socket.destroyed) return onAbandoned?.()
       socket.unshift(hello)
       start()
     }
-    setImmediate(() => setImmediate(() => (this.#isPaused ? this.#hold(socket, begin) : begin())))
+    setImmediate(() => setImmediate(() => (this.#isPaused && !socket.destroyed ? this.#hold(socket, begin) : begin())))
   }
 
   #hold(socket: Duplex, begin: () => void): void {
-    if (socket.destroyed) return
     const release = () => {
       timer.cancel()
       socket.off('close', release)
