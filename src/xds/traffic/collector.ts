@@ -16,13 +16,17 @@ import type { ReportLayout } from './report-layout.ts'
 import { type ReportingProxy, serviceOfProxy } from './report-streams.ts'
 import { clusterStatsToSamples, protocolErrorSamples, receivedSamples } from './samples.ts'
 
-/** How often the caches are pruned, and how many times an unused entry survives that. */
+/** How often the caches are pruned, and how many times an unused callee survives that. */
 const PRUNING = { intervalMs: 5_000, maxIdleRounds: 3 }
-/** A new entry survives one round, which is long enough for the next report. */
+/** A new callee survives one round, which is long enough for the next report. */
 const NEW_IDLE_ROUNDS = PRUNING.maxIdleRounds - 1
 const MAX_CALLEES = 20_000
 /** Enough for about 19,000 proxies that each call ten upstreams. */
 const MAX_LAYOUT_BYTES = 64 << 20
+/** Keeps a few proxies from filling the cache. One that calls 2,000 upstreams needs less. */
+const MAX_BYTES_PER_LAYOUT = 512 << 10
+/** Long enough for a flush interval of a minute. */
+const MAX_LAYOUT_IDLE_ROUNDS = 13
 
 interface KnownLayout {
   readonly layout: ReportLayout
@@ -110,8 +114,11 @@ export class EnvoyTrafficCollector {
   }
 
   #remember(key: string, { layout, clusters }: MetricsReport): KnownLayout {
-    const known = { layout, callees: clusters.map(({ name }) => this.#lookUp(name)), idleRounds: NEW_IDLE_ROUNDS }
-    this.#layouts.set(internString(key), known)
+    const known = { layout, callees: clusters.map(({ name }) => this.#lookUp(name)), idleRounds: 0 }
+    this.#layouts.delete(key)
+    // Proxies report in turn, so evicting the oldest layout would make every report miss.
+    const roomBytes = Math.min(MAX_BYTES_PER_LAYOUT, MAX_LAYOUT_BYTES - this.#layouts.weight)
+    if (layout.bytes + key.length <= roomBytes) this.#layouts.set(internString(key), known)
     return known
   }
 
@@ -147,7 +154,7 @@ export class EnvoyTrafficCollector {
     const { intervalMs, maxIdleRounds } = PRUNING
     for (const [cluster, known] of this.#callees)
       if (!known.isFixed || ++known.idleRounds > maxIdleRounds) this.#callees.delete(cluster)
-    for (const [key, known] of this.#layouts) if (++known.idleRounds > maxIdleRounds) this.#layouts.delete(key)
+    for (const [key, known] of this.#layouts) if (++known.idleRounds > MAX_LAYOUT_IDLE_ROUNDS) this.#layouts.delete(key)
     const isEmpty = this.#callees.size + this.#layouts.size === 0
     this.#expiry = isEmpty ? undefined : this.#dependencies.clock.after(intervalMs, this.#prune)
   }
