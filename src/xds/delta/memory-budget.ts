@@ -161,6 +161,11 @@ export class StreamMemoryTracker {
     this.#account.hold(0)
   }
 
+  /** Whether a large request is arriving, or those of other streams take much memory. */
+  get isBusy(): boolean {
+    return this.#incomingBytes > 0 || this.#budgets.authenticated.isCrowded
+  }
+
   /**
    * Accounts for an incoming request of this size.
    *

@@ -69,6 +69,8 @@ const RETRY: RetryPolicy = { name: 'xds_config', minMs: 500, maxMs: 1_000 }
 const RESEND_MS = { first: 1_000, longest: 30_000 }
 /** How long the first render waits for the LDS request of a reconnecting Envoy, which sends none if it is still starting. */
 const LISTENER_REPORT_WAIT_MS = 1_000
+/** How long that wait holds a start slot. A running Envoy sends all its requests at once. */
+const LISTENER_REPORT_SLOT_MS = 100
 /** The abort reason of a stream that closes normally. */
 const CLOSED_NORMALLY = 'over'
 
@@ -394,14 +396,19 @@ class DeltaSession {
   }
 
   /** Waits for the listener versions of a reconnecting Envoy. A render without them may be needless, or need repeating. */
-  async #awaitListenerReport(): Promise<void> {
+  async #awaitListenerReport(call: GrpcCall): Promise<void> {
     if (!this.#isResuming || !this.#envoy.retainsChains || this.#stream.hasSubscription('listeners')) return
     const { promise, resolve } = Promise.withResolvers<void>()
-    const timer = this.#dependencies.clock.after(LISTENER_REPORT_WAIT_MS, resolve)
+    const { clock, admission } = this.#dependencies
+    const timer = clock.after(LISTENER_REPORT_WAIT_MS, resolve)
+    const slotTimer = clock.every(LISTENER_REPORT_SLOT_MS, () => {
+      if (!this.#memory.isBusy) admission?.started(call)
+    })
     this.#onListenerReport = resolve
     await promise
     this.#onListenerReport = undefined
     timer.cancel()
+    slotTimer.cancel()
   }
 
   #warn({ kind, names, reason }: Nack): void {
@@ -503,7 +510,7 @@ class DeltaSession {
       this.#warnIfUnsupported()
     }
     const registrationToken = this.#name.digest === undefined ? undefined : call.relay?.origin.Registration?.Token
-    await this.#awaitListenerReport()
+    await this.#awaitListenerReport(call)
     const encoder = await this.#dependencies.encoder()
     let known: ProxyConfigSnapshot | undefined
     const rerender = () => known && this.#update(known.proxyConfig, encoder)
