@@ -1,6 +1,6 @@
 /**
  * Watches which datacenters, namespaces and services may call a proxy, so that Envoy can separate the callers that only
- * a wildcard allows (xds/revocation/lanes/). Each change renders every proxy again, so a large mesh lists no services.
+ * a wildcard allows (xds/revocation/lanes/). Each change rebuilds every proxy config, so a large mesh lists no services.
  */
 import { isDeepStrictEqual } from 'node:util'
 import {
@@ -30,7 +30,7 @@ const MAX_NAMESAKES = 256
 const MAX_DATACENTERS = 128
 /** Another datacenter chooses its own names, which end up in the listeners of all proxies. */
 const PLAIN_NAME = /^[\w.-]{1,256}$/
-/** Batches registrations, because each change renders every proxy again. */
+/** Batches registrations, because each change rebuilds every proxy config. */
 const DEBOUNCE_MS = 200
 
 type Callers = Omit<KnownCallers[number], 'Datacenter'>

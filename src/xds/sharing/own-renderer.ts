@@ -14,7 +14,14 @@ import type { ConnectionRevoker } from '../revocation/revocation.ts'
 import { isRetaining } from '../stability/chain-history.ts'
 import type { ListenerVersions } from '../stability/retained-chains.ts'
 import { keyOf, type SharedHandover, type SharingDependencies } from './encoded-part.ts'
-import { adoptRecorded, DeferredRender, type EnvoyVersions, withRenderRecord } from './render-record.ts'
+import {
+  adoptRecorded,
+  coversCallerNames,
+  DeferredRender,
+  type EnvoyVersions,
+  type InputsKey,
+  withRenderRecord,
+} from './render-record.ts'
 
 /** The inputs that stay the same for the life of a stream. */
 export interface RendererOptions
@@ -54,6 +61,8 @@ export interface EarlierRender {
 
 /** A proxy's own resources, without a sidecar's leaf certificates. */
 export interface OwnResources extends RenderedConfig {
+  /** If false, they stay valid when a namespace or service appears or disappears. */
+  readonly readsCallerNames: boolean
   /** Set if they were adopted. It must run before the next render, which builds on the lanes of this one. */
   readonly deferred?: DeferredRender
 }
@@ -66,6 +75,17 @@ const isRecordable = ({ options, config }: OwnInputs) =>
   config.Transparent.Upstreams.length === 0 &&
   usesLanes(config, options.envoy)
 
+/** Reduces the known callers to their datacenters. It is only for comparisons: a render always gets the names. */
+export const withoutCallerNames = (config: ProxyConfig): ProxyConfig =>
+  config.Kind === 'connect-proxy' && config.KnownCallers
+    ? { ...config, KnownCallers: config.KnownCallers.map(({ Datacenter }) => ({ Datacenter, Sources: [] })) }
+    : config
+
+const inputsKeyOf = (inputs: OwnInputs, readsCallerNames: boolean): InputsKey => ({
+  key: keyOf(readsCallerNames ? inputs : { ...inputs, config: withoutCallerNames(inputs.config) }),
+  readsCallerNames,
+})
+
 /** Takes the place of a stream's first render; undefined unless Envoy has its result. */
 export function adoptOwn(inputs: OwnInputs, dependencies: RendererDependencies): OwnResources | undefined {
   const { record, revoker, stream } = dependencies
@@ -75,8 +95,10 @@ export function adoptOwn(inputs: OwnInputs, dependencies: RendererDependencies):
     revoker.replayFirstAck()
     return resources
   })
-  const resources = adoptRecorded({ record, lanes: revoker.lanes.reported, envoy: stream }, keyOf(inputs), deferred)
-  return resources && { resources, problems: [], deferred }
+  const readsCallerNames = coversCallerNames(record)
+  const key = inputsKeyOf(inputs, readsCallerNames)
+  const resources = adoptRecorded({ record, lanes: revoker.lanes.reported, envoy: stream }, key, deferred)
+  return resources && { resources, problems: [], readsCallerNames, deferred }
 }
 
 /** Renders a proxy's own resources, and updates its lanes. */
@@ -97,7 +119,8 @@ export function renderOwn(inputs: OwnInputs, dependencies: RendererDependencies,
     ...(!isFallback && { stream: { revoker, previous: earlier.config } }),
   })
   const all = joinResources([rendered, ...handovers.flatMap(({ unencodable }) => unencodable ?? [])])
-  if (isFallback) return { resources: encoder.encode(all, undefined, onProblem), problems }
+  const readsCallerNames = revoker.lanes?.readsCallerNames ?? true
+  if (isFallback) return { resources: encoder.encode(all, undefined, onProblem), problems, readsCallerNames }
   const lanes = encodeLanes(revoker.lanes?.lanes ?? [], encoder.messages)
   const clusters = all.clusters.filter(({ name = '' }) => !lanes.has(name))
   const encoded = encoder.encode({ ...all, clusters }, earlier.resources, onProblem, earlier.policy)
@@ -108,7 +131,9 @@ export function renderOwn(inputs: OwnInputs, dependencies: RendererDependencies,
     revoker.isAtRest &&
     ![...resources.listeners.values()].some((each) => isRetaining(each.version))
   return {
-    resources: isFinal && isRecordable(inputs) ? withRenderRecord(resources, keyOf(inputs)) : resources,
+    resources:
+      isFinal && isRecordable(inputs) ? withRenderRecord(resources, inputsKeyOf(inputs, readsCallerNames)) : resources,
     problems,
+    readsCallerNames,
   }
 }

@@ -20,6 +20,7 @@ import {
   type RendererDependencies,
   type RendererOptions,
   renderOwn,
+  withoutCallerNames,
 } from './own-renderer.ts'
 import { lacksAny } from './render-record.ts'
 
@@ -71,7 +72,7 @@ export class ProxyRenderer {
   /** Returns the resources of a config. A table stays the same object if none of its inputs has changed. */
   render(complete: ProxyConfig, policy: ResourceFallbackPolicy): RenderedConfig {
     const config = this.#options.isFallback ? withoutOptionalExtensions(complete) : complete
-    const change = changeBetween(this.#config, config)
+    const change = changeBetween(this.#config, config, this.#own?.readsCallerNames ?? true)
     const view = 'Clusters' in config ? this.#viewOf(config, change) : undefined
     const listeners = this.#isHistoryValid ? this.#outbound?.listeners : undefined
     const outbound = 'Clusters' in config ? view?.tablesOf(config, listeners, this.#dependencies.stream) : undefined
@@ -182,11 +183,12 @@ const hasSameLeafs = (before: ProxyConfig | undefined, now: ProxyConfig): boolea
 /** The most that can have changed: a proxy's clusters, its outbound resources and leaf certificates, or all resources. */
 type Change = 'clusters' | 'outbound' | 'all'
 
-function changeBetween(before: ProxyConfig | undefined, now: ProxyConfig): Change {
+function changeBetween(before: ProxyConfig | undefined, now: ProxyConfig, readsCallerNames: boolean): Change {
   if (before === now) return 'clusters'
   if (!before || !('Clusters' in before && 'Clusters' in now)) return 'all'
   const keys = [...Object.keys(before), ...Object.keys(now)] as (keyof CallerConfig | 'Vacant')[]
   if (keys.every((key) => key === 'Clusters' || key === 'Vacant' || before[key] === now[key])) return 'clusters'
   if (before.Kind !== 'connect-proxy' || now.Kind !== 'connect-proxy') return 'all'
-  return isDeepStrictEqual(ownConfigOf(before), ownConfigOf(now)) ? 'outbound' : 'all'
+  const inputsOf = (config: ProxyConfig) => ownConfigOf(readsCallerNames ? config : withoutCallerNames(config))
+  return isDeepStrictEqual(inputsOf(before), inputsOf(now)) ? 'outbound' : 'all'
 }

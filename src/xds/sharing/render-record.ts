@@ -18,6 +18,8 @@ import { RESOURCE_KINDS, type ResourceKind } from '../resources/kinds.ts'
 import { LANE_NAME } from '../revocation/lanes/ledger.ts'
 
 const MARKER = '~rendered.'
+/** Precedes a digest that covers the names of the known callers. */
+const WITH_NAMES = '+'
 /** A proxy with a longer list gets no record. A pod with one port needs about 1,000 characters. */
 const MAX_RECORD_LENGTH = 16 * 1024
 /** Adopted versions come from the client, but leave its memory budget. A pod with one port has about 8 kB. */
@@ -29,14 +31,22 @@ export type NamedVersion = readonly [name: string, version: string]
 /** The versions that an Envoy has. */
 export type EnvoyVersions = Pick<DeltaStream, 'knownVersion'>
 
+/** A hash of everything that resources were rendered from. */
+export interface InputsKey {
+  readonly key: string
+  /** Whether that includes the known namespaces and services. */
+  readonly readsCallerNames: boolean
+}
+
 /** One resource of the list. It has references if it enforces intentions, because the stream checks those. */
 type Row = readonly [...NamedVersion, children?: readonly string[], extensionConfigs?: readonly string[]]
 
 /** Envoy has reported all of these before a record is read. It reports others later, or never if it does not use them. */
 const isReportedFirst = (kind: ResourceKind) => kind === 'clusters' || kind === 'listeners'
 
-const digestOf = (inputs: string, list: string, versions: readonly NamedVersion[]) =>
-  hash('sha256', [inputs, list, ...versions.map((each) => each.join('\0')).sort()].join('\0'), 'base64url')
+const digestOf = (inputs: InputsKey, list: string, versions: readonly NamedVersion[]) =>
+  (inputs.readsCallerNames ? WITH_NAMES : '') +
+  hash('sha256', [inputs.key, list, ...versions.map((each) => each.join('\0')).sort()].join('\0'), 'base64url')
 
 const bytesOf = (versions: readonly NamedVersion[]) =>
   versions.reduce((sum, [name, version]) => sum + name.length + version.length, 0)
@@ -58,8 +68,8 @@ class RecordingCluster extends CompactResource {
   }
 }
 
-/** Adds the record to a proxy's own resources. @param inputs - a hash of everything that they were rendered from */
-export function withRenderRecord(own: EncodedResources, inputs: string): EncodedResources {
+/** Adds the record to a proxy's own resources. */
+export function withRenderRecord(own: EncodedResources, inputs: InputsKey): EncodedResources {
   // The application's cluster comes first. Lanes replace it, so no route waits for its ACK.
   const [cluster] = own.clusters.values()
   if (!cluster || cluster.children.length > 0 || LANE_NAME.test(cluster.name)) return own
@@ -80,6 +90,9 @@ export function withRenderRecord(own: EncodedResources, inputs: string): Encoded
 /** Finds the record among the cluster versions that an Envoy reports. */
 export const findRenderRecord = (versions: Readonly<Record<string, string>>): string | undefined =>
   Object.values(versions).find((version) => version.length <= MAX_RECORD_LENGTH && version.includes(MARKER))
+
+/** Whether a record's resources depend on the known namespaces and services. */
+export const coversCallerNames = (record: string): boolean => record.includes(MARKER + WITH_NAMES)
 
 /** Renders the resources that a record stands for, at most once. */
 export class DeferredRender {
@@ -167,10 +180,10 @@ export interface ReportedState {
 /** Returns a proxy's own resources as Envoy has them; undefined unless `inputs` would render exactly those. */
 export function adoptRecorded(
   { record, lanes, envoy }: ReportedState,
-  inputs: string,
+  inputs: InputsKey,
   deferred: DeferredRender,
 ): EncodedResources | undefined {
-  const [, content = '', digest, list = ''] = /^(\w+)~rendered\.([\w-]+)\.(.*)$/s.exec(record) ?? []
+  const [, content = '', digest, list = ''] = /^(\w+)~rendered\.([\w+-]+)\.(.*)$/s.exec(record) ?? []
   const rows = parseList(list)
   // Until the ledger decodes its lanes, they count against the stream's memory allowance.
   if (!rows || bytesOf(lanes) > lanes.length * BYTES_PER_RESOURCE) return undefined

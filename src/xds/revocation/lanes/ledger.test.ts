@@ -505,3 +505,15 @@ test('pods that have left in audit mode make room for other foreign callers', ()
   ledger.update(auditing('+*', ['ops_new']))
   assert.match(laneOf(ledger, 'ops_new')!, /ops_new/)
 })
+
+test('lanes depend on the names in the catalog only with a wildcard allow, a migration or a closing lane', () => {
+  const reads = (...steps: (string | LaneInputs)[]) => {
+    const ledger = new LaneLedger()
+    for (const step of steps) ledger.update(typeof step === 'string' ? inputs(step) : step)
+    return ledger.readsCallerNames
+  }
+  assert.equal(reads('+ops_cron -shop_* -*'), false)
+  for (const rules of ['+*', '+absent_*', '+*@dc2', '+shop_web ~web']) assert.ok(reads(rules), rules)
+  assert.ok(reads('+*', '+ops_cron'))
+  assert.ok(reads(BOTH, after('+shop_web +shop_job')))
+})

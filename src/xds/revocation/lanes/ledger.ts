@@ -2,7 +2,7 @@
  * The lanes of one Envoy over time. A lane stays until one of its callers loses access or all have long left the
  * catalog, so that a connection remains revocable whatever else changes. Pure: time is an argument.
  */
-import { matchingIntentionPatterns } from '#base'
+import { isWildcardName, matchingIntentionPatterns } from '#base'
 import type { InboundIntentionPolicy, KnownCallers } from '#mesh'
 import { REMOVED_CLUSTER_GRACE_MS } from '../retired-clusters.ts'
 import { hasRenamedCallers, remainingNamesOf } from './caller-aliases.ts'
@@ -75,6 +75,7 @@ export class LaneLedger {
   #inherited: ReadonlyMap<string, LaneHeir> = new Map()
   #serial = 0
   #missing: readonly string[] = []
+  #readsCallerNames = true
   /** The audited callers of the previous update. */
   #audited: ReadonlySet<string> | undefined
   /** The reported lanes. They are decoded by the first update, which happens only for an authorized proxy. */
@@ -109,6 +110,11 @@ export class LaneLedger {
   /** The callers that share a lane because of a limit, as `datacenter/source`. */
   get missing(): readonly string[] {
     return this.#missing
+  }
+
+  /** Whether the last update depended on the known namespaces and services, and not only on the datacenters. */
+  get readsCallerNames(): boolean {
+    return this.#readsCallerNames || this.#lanes.some(({ record }) => record.state !== 'open' || record.aliases)
   }
 
   /** The lanes that Envoy has reported, until the first update. */
@@ -288,6 +294,8 @@ export class LaneLedger {
     for (const { each, lane } of wanted.sort((a, b) => b.lane.limit - a.lane.limit || a.turn - b.turn)) add(each, lane)
     this.#missing = [...missing]
     for (const lane of this.#lanes) lane.followCatalog(known, isSpare(lane.record))
+    this.#readsCallerNames =
+      this.#lanes.some(({ record }) => isSpare(record)) || ports.some(({ grants }) => allowsUnnamed(grants, known))
   }
 
   /**
@@ -321,6 +329,12 @@ export class LaneLedger {
     return { changed, nextMs: nextMs === Infinity ? undefined : nextMs }
   }
 }
+
+const allowsUnnamed = (grants: Grants, known: KnownCallers): boolean =>
+  grants.isAudited ||
+  [OTHERS, ...grants.sources.filter(isWildcardName)].some((source) =>
+    known.some(({ Datacenter }) => grants.of(Datacenter, source) !== null),
+  )
 
 /** A lane from a migration answers to other names too, which must not close the connections that open afterwards. */
 const takesConnections = (record: LaneRecord): boolean =>
