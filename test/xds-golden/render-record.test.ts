@@ -12,7 +12,7 @@ import { generatedScenario } from '../xds-diff/scenarios.ts'
 import { encode, text } from '../xds-diff/wire.ts'
 import { goldenScenarios } from './scenarios.ts'
 
-const { serveDeltaXds } = await loadXdsHandlers()
+const { BACKGROUND_DELAY_MS, serveDeltaXds } = await loadXdsHandlers()
 const GOLDEN = goldenScenarios(NEWEST_DEFAULTS)
 const golden = (name: string) => GOLDEN.find((each) => each.name === name)!
 
@@ -59,6 +59,8 @@ interface Case {
   readonly scenario: Scenario
   readonly fault?: Fault
   readonly upgrades?: boolean
+  /** Whether the background render precedes the next change. */
+  readonly idles?: boolean
   /** Whether the stream of the first reconnect renders the proxy's own resources. */
   readonly renders?: boolean
 }
@@ -79,6 +81,12 @@ const CASES: readonly Case[] = [
     // All steps but the last are then too short for a deny that waits as if its lanes were new.
     scenario: { ...each, steps: [...each.steps, []], overlaps: true },
   })),
+  ...['pod-tcp-deny', 'pod-http-l7-intentions'].map(golden).map((scenario) => ({
+    name: `${scenario.name}, with a background render`,
+    scenario,
+    idles: true,
+    renders: true,
+  })),
   ...Array.from({ length: rounds(0, 30) }, (_, at) => ({
     name: `seed ${at + 1}`,
     scenario: generatedScenario(at + 1),
@@ -92,7 +100,11 @@ async function play(hasRecords: boolean) {
   const recordings = await playAll(scenarios, (dependencies, call) => {
     const { clock } = dependencies
     const streams = renders.get(clock) ?? []
-    const { fault, upgrades } = CASES[renders.set(clock, streams).size - 1]!
+    const { fault, upgrades, idles } = CASES[renders.set(clock, streams).size - 1]!
+    if (idles && streams.length === 0) {
+      const after = clock.after.bind(clock)
+      clock.after = (ms, task) => after(ms === BACKGROUND_DELAY_MS ? 5_000 : ms, task)
+    }
     const [stream, metrics] = [streams.push(false) - 1, new Metrics()]
     metrics.count = (_, __, labels) => {
       streams[stream] ||= labels?.['stage'] === 'proxy_resources'

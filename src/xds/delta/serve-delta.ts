@@ -39,6 +39,7 @@ import { CONNECTION_REVOCATION_LISTENER } from '../revocation/health-checks.ts'
 import { type LaneBudgetDependencies, LaneBudgetMonitor } from '../revocation/lanes/budget-monitor.ts'
 import { LaneLedger } from '../revocation/lanes/ledger.ts'
 import { ConnectionRevoker } from '../revocation/revocation.ts'
+import { BackgroundRenders } from '../sharing/background-renders.ts'
 import { ProxyRenderer } from '../sharing/proxy-renderer.ts'
 import { findRenderRecord } from '../sharing/render-record.ts'
 import { isSwitching, versionSuffixOf } from '../stability/chain-history.ts'
@@ -98,6 +99,7 @@ interface SharedState {
   readonly budgets: XdsMemoryBudgets
   readonly sends: SendBudget
   readonly references: ReferenceTables
+  readonly renders: BackgroundRenders
   readonly warnings: RateLimitedLog
 }
 
@@ -107,6 +109,7 @@ const sharedOf = ({ proxies, log, clock, metrics }: DeltaXdsDependencies) =>
     budgets: new XdsMemoryBudgets(),
     sends: new SendBudget(clock, metrics),
     references: new ReferenceTables(),
+    renders: new BackgroundRenders(clock),
     warnings: new RateLimitedLog(log, clock),
   }))
 
@@ -253,6 +256,7 @@ class DeltaSession {
   /** Whether the first request had versions from an earlier stream. */
   #isResuming: boolean | undefined
   #renderRecord: string | undefined
+  #backgroundRender: Timer | undefined
   /** Ends the wait of #awaitListenerReport(). */
   #onListenerReport: (() => void) | undefined
   /** Renders the substitutes, while Envoy rejects a resource. */
@@ -317,7 +321,8 @@ class DeltaSession {
     this.#onListenerReport?.()
     this.#presence.end()
     this.#trust?.end()
-    for (const timer of [this.#revocationTimer, this.#warmingTimer, this.#resend]) timer?.cancel()
+    for (const timer of [this.#revocationTimer, this.#warmingTimer, this.#resend, this.#backgroundRender])
+      timer?.cancel()
   }
 
   /** Processes one request from Envoy. Throws GrpcError if the stream exceeds its memory budget. */
@@ -423,6 +428,7 @@ class DeltaSession {
     const fallbackPolicy = buildResourceFallbackPolicy(proxyConfig)
     this.#renderer ??= this.#newRenderer(encoder, false)
     const { resources: desired, problems } = this.#renderer.render(proxyConfig, fallbackPolicy)
+    if (this.#renderer.hasAdopted) this.#scheduleBackgroundRender()
     this.#fallbackRenderer = this.#stream.hasNacks
       ? (this.#fallbackRenderer ?? this.#newRenderer(encoder, true))
       : undefined
@@ -438,6 +444,15 @@ class DeltaSession {
     const known = new Set(this.#problems.map((problem) => JSON.stringify(problem)))
     this.#problems = problems
     for (const problem of problems) if (!known.has(JSON.stringify(problem))) this.#warn(problem)
+  }
+
+  #scheduleBackgroundRender(): void {
+    this.#backgroundRender ??= sharedOf(this.#dependencies).renders.schedule(() => {
+      if (!this.#renderer?.hasAdopted) return
+      this.#renderer.renderAdopted()
+      this.#rerender?.()
+      this.wake()
+    })
   }
 
   #newRenderer(encoder: ResourceEncoder, isFallback: boolean): ProxyRenderer {

@@ -45,7 +45,7 @@ export class ConnectionRevoker {
     this.#closer = lanes ? createLaneCloser(lanes) : this.#byService
   }
 
-  /** Whether the proxy has lanes, and nothing is scheduled. */
+  /** Whether the proxy has lanes, and nothing urgent is scheduled. */
   get isAtRest(): boolean {
     return this.#lanes?.isAtRest === true && this.#retired.isEmpty && this.#byService.isIdle
   }

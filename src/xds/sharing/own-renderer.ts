@@ -1,6 +1,6 @@
 /**
  * Renders and encodes the resources that a proxy shares with no other. If a reconnecting Envoy already has them
- * (render-record.ts), the first render is deferred until a second one is needed.
+ * (render-record.ts), the first render is deferred until a second one is needed, or background-renders.ts runs it.
  */
 import { countRecomputation } from '#base'
 import type { ProxyConfig } from '#mesh'
@@ -125,7 +125,7 @@ export function renderOwn(inputs: OwnInputs, dependencies: RendererDependencies,
   const clusters = all.clusters.filter(({ name = '' }) => !lanes.has(name))
   const encoded = encoder.encode({ ...all, clusters }, earlier.resources, onProblem, earlier.policy)
   const resources = { ...encoded, clusters: new Map([...encoded.clusters, ...lanes]) }
-  // A stream that adopts the resources runs no timer, reports no problem, and reads no chain history.
+  // Until it renders, an adopting stream runs no timer, reports no problem, and reads no chain history.
   const isFinal =
     problems.length === 0 &&
     revoker.isAtRest &&

@@ -64,6 +64,14 @@ export class ProxyRenderer {
     return this.#own?.deferred !== undefined
   }
 
+  /** Replaces adopted resources with rendered ones, which the next render() returns. */
+  renderAdopted(): void {
+    if (!this.#own?.deferred || !this.#config) return
+    const { deferred, ...own } = this.#own
+    this.#own = { ...own, resources: deferred.run() }
+    this.#secrets = this.#withLeafs(this.#config, this.#own.resources)
+  }
+
   /** Whether Envoy needs one of the proxy's own resources of this type. */
   lacksOwn(kind: ResourceKind): boolean {
     return this.#own !== undefined && lacksAny(this.#dependencies.stream, this.#own.resources, kind)

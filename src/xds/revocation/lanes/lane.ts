@@ -105,9 +105,9 @@ export class Lane {
     return this.#round >= ROUNDS_MS.length
   }
 
-  /** Whether the lane stays as it is for as long as its port does. */
+  /** Whether the lane has no deadline while its port exists. An abandoned lane may be removed late. */
   get isAtRest(): boolean {
-    return this.record.state === 'open' && !this.#abandoned && !this.record.aliases
+    return this.record.state === 'open' && !this.record.aliases
   }
 
   /** Stops the lane from taking new connections. */

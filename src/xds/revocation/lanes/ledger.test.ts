@@ -495,6 +495,7 @@ test('too many spare lanes close nothing, but are reported until they have gone'
   const open = ledger.lanes.filter(({ record }) => record.state === 'open')
   assert.equal(open.length, 2 + LANE_LIMITS.namespace + freeSpareLanes(LANE_LIMITS.namespace))
   assert.deepEqual(ledger.missing, ['dc1/shop_*'])
+  assert.ok(ledger.isAtRest, 'neither prevents a render record')
   play(ledger, lasting)
   assert.deepEqual([ledger.missing, ledger.lanes.length], [[], 3])
 })

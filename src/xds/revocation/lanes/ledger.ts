@@ -122,12 +122,11 @@ export class LaneLedger {
     return this.#resumed
   }
 
-  /** Whether step() has nothing to do until the next update, and no limit needs reporting. */
+  /** Whether step() has nothing urgent to do until the next update. */
   get isAtRest(): boolean {
     const isSettled = ({ port, routing, ackedRouting, removal }: RoutedPort) =>
       !removal && (!port.isL7 || routing === ackedRouting)
     return (
-      this.#missing.length === 0 &&
       [...this.#ports.values()].every(isSettled) &&
       this.#lanes.every((lane) => lane.isAtRest && this.#ports.has(lane.record.port))
     )
