@@ -71,5 +71,16 @@ export function joinedHandovers(parts: readonly EncodedPart[]): readonly SharedH
   return [...distinct.values()]
 }
 
+/** Rejects Maps and Sets at any depth, because JSON.stringify() omits their content. */
+type Serializable<T> = T extends ReadonlyMap<unknown, unknown> | ReadonlySet<unknown>
+  ? never
+  : T extends string | number | Uint8Array | ((...args: never) => unknown)
+    ? T
+    : T extends readonly (infer Item)[]
+      ? readonly Serializable<Item>[]
+      : T extends object
+        ? { [Key in keyof T]: Serializable<T[Key]> }
+        : T
+
 /** Returns a short key for a JSON value. */
-export const keyOf = (value: unknown): string => hash('sha256', JSON.stringify(value), 'base64')
+export const keyOf = <T>(value: T & NoInfer<Serializable<T>>): string => hash('sha256', JSON.stringify(value), 'base64')

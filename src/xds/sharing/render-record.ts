@@ -70,7 +70,8 @@ class RecordingCluster extends CompactResource {
 
 /** Adds the record to a proxy's own resources. */
 export function withRenderRecord(own: EncodedResources, inputs: InputsKey): EncodedResources {
-  // The application's cluster comes first. Lanes replace it, so no route waits for its ACK.
+  // The application's cluster comes first. Lanes replace it for callers from the mesh, so only permissive filter chains
+  // and exposed paths wait for its ACK, for up to 250 ms.
   const [cluster] = own.clusters.values()
   if (!cluster || cluster.children.length > 0 || LANE_NAME.test(cluster.name)) return own
   const rowsOf = (kind: ResourceKind) =>
