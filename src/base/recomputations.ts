@@ -31,6 +31,8 @@ export type RecomputationStage =
   | 'listener_table'
   /** The xDS resources that one proxy shares with no other. */
   | 'proxy_resources'
+  /** All tables of one xDS stream. A change of endpoints usually skips this. */
+  | 'stream'
 
 /** Counts one run of a stage. */
 export const countRecomputation = (metrics: Pick<Metrics, 'count'> | undefined, stage: RecomputationStage): void =>

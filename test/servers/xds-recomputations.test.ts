@@ -141,5 +141,61 @@ test('with narrow intentions, a change recomputes nothing for unrelated proxies 
 test('with allow-all, a change recomputes the shared resources once for all proxies', async (t) => {
   const fleet = await startFleet(t, 'all')
   await fleet.connect()
-  await assertNoGrowth(t, fleet, async () => fleet.connect(await addServices(fleet, 300, GROWTH)), { sidecar: 4 })
+  await assertNoGrowth(t, fleet, async () => fleet.connect(await addServices(fleet, 300, GROWTH)), {
+    sidecar: 4,
+    stream: 4,
+  })
 })
+
+const registerCaller = (fleet: Fleet, Service: string) =>
+  fleet.put('/v1/catalog/register', {
+    Node: 'vm',
+    Address: '127.0.0.1',
+    Service: { Service, Port: 1, Connect: { Native: true } },
+  })
+
+for (const upstreams of [2, 'all'] as const) {
+  test(`after a restart, pods with ${upstreams} upstreams are rendered only for an inbound change`, async (t) => {
+    const fleet = await startFleet(t, upstreams)
+    const { datacenter } = fleet
+    const pods = [...fleet.pods]
+    const spare = fleet.addPod(CALLEE)
+    // These namespaces exceed the lane budget under allow-all.
+    for (const at of numbers(70)) await registerCaller(fleet, `zone${at}_job`)
+    await fleet.write()
+    await fleet.connect(pods)
+    await settled(fleet)
+    await datacenter.server?.stop()
+    const responses = pods.map(({ envoy }) => envoy?.responses)
+    datacenter.startServer()
+    await datacenter.ready()
+    const haveReconnected = () => pods.every(({ envoy }, at) => envoy?.isReady && envoy.responses !== responses[at])
+    await eventually('all Envoys have reconnected', haveReconnected, { timeoutMs: 60_000 })
+    const restarted = await settled(fleet)
+    assert.ok(restarted['stream'])
+    assert.equal(restarted['proxy_resources'], undefined)
+
+    // A stream that still waits for an ACK makes an ordinary update.
+    let isReady = true
+    await eventually('a change of readiness takes the shortcut', async () => {
+      const before = await settled(fleet)
+      isReady = !isReady
+      await observed(fleet, 'endpoints', () => fleet.workloads.putPod(spare, isReady))
+      assert.equal((await settled(fleet))['stream'], before['stream'])
+    })
+
+    if (upstreams !== 'all') {
+      const { stream } = await settled(fleet)
+      await registerCaller(fleet, 'new_job')
+      await eventually('the streams know the namespace', async () => (await settled(fleet))['stream'] !== stream)
+    }
+    assert.equal((await settled(fleet))['proxy_resources'], undefined)
+
+    const { envoy } = podOf(fleet, CALLEE)
+    const lanes = () => envoy?.resources('clusters').filter(({ name }) => /^lane:\d+:dc1\/team0_/.test(name.text)) ?? []
+    const [lane] = lanes()
+    assert.ok(lane)
+    await fleet.setIntentions(serviceName(CALLEE), [], [serviceName(CALLER)])
+    await eventually('the lane is closed', () => !envoy?.resource(lane.name), { timeoutMs: 60_000 })
+  })
+}

@@ -9,6 +9,7 @@ import { aclError } from '#acl'
 import {
   type Clock,
   clientNetworkKey,
+  countRecomputation,
   type Defaults,
   errorMessageOf,
   HanseError,
@@ -424,6 +425,7 @@ class DeltaSession {
   }
 
   #update(built: ProxyConfig, encoder: ResourceEncoder): void {
+    countRecomputation(this.#dependencies.metrics, 'stream')
     const proxyConfig = this.#listenerNames?.applyTo(built) ?? built
     const fallbackPolicy = buildResourceFallbackPolicy(proxyConfig)
     this.#renderer ??= this.#newRenderer(encoder, false)
@@ -594,6 +596,7 @@ class DeltaSession {
     const resources = this.#renderer.renderClusters(config)
     const responses = resources && this.#stream.replaceEndpoints(resources, policy, this.#dependencies.clock.nowMs())
     if (!responses) return false
+    sharedOf(this.#dependencies).references.remember(this.#stream)
     this.#config = config
     this.#desired = resources
     this.#progress.sent()
