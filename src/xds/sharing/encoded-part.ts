@@ -82,5 +82,14 @@ type Serializable<T> = T extends ReadonlyMap<unknown, unknown> | ReadonlySet<unk
         ? { [Key in keyof T]: Serializable<T[Key]> }
         : T
 
+/** A config entry's hash can be a bigint, on which JSON.stringify() throws. A replacer would slow down every key. */
+function jsonOf(value: unknown): string {
+  try {
+    return JSON.stringify(value)
+  } catch {
+    return JSON.stringify(value, (_, each: unknown) => (typeof each === 'bigint' ? { bigint: String(each) } : each))
+  }
+}
+
 /** Returns a short key for a JSON value. */
-export const keyOf = <T>(value: T & NoInfer<Serializable<T>>): string => hash('sha256', JSON.stringify(value), 'base64')
+export const keyOf = <T>(value: T & NoInfer<Serializable<T>>): string => hash('sha256', jsonOf(value), 'base64')
