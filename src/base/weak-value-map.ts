@@ -2,13 +2,25 @@
  * Interns objects by a text, for as long as something else refers to them.
  */
 
+/** A reference that can remove itself from its map, so that the registry needs no further object for each entry. */
+class Entry<V extends object> extends WeakRef<V> {
+  readonly #entries: Map<string, WeakRef<V>>
+  readonly #key: string
+
+  constructor(entries: Map<string, WeakRef<V>>, key: string, value: V) {
+    super(value)
+    this.#entries = entries
+    this.#key = key
+  }
+
+  remove(): void {
+    if (this.#entries.get(this.#key) === this) this.#entries.delete(this.#key)
+  }
+}
+
 /** A map that does not keep its values alive. */
 export class WeakValueMap<V extends object> {
-  static readonly #collected = new FinalizationRegistry<readonly [Map<string, WeakRef<object>>, string]>(
-    ([entries, key]) => {
-      if (!entries.get(key)?.deref()) entries.delete(key)
-    },
-  )
+  static readonly #collected = new FinalizationRegistry<Entry<object>>((entry) => entry.remove())
 
   readonly #entries = new Map<string, WeakRef<V>>()
   readonly #maxEntries: number
@@ -24,8 +36,9 @@ export class WeakValueMap<V extends object> {
     if (known) return known
     const made = make()
     if (this.#entries.size >= this.#maxEntries) return made
-    this.#entries.set(key, new WeakRef(made))
-    WeakValueMap.#collected.register(made, [this.#entries, key])
+    const entry = new Entry(this.#entries, key, made)
+    this.#entries.set(key, entry)
+    WeakValueMap.#collected.register(made, entry)
     return made
   }
 }
