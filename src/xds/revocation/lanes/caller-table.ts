@@ -1,6 +1,7 @@
 /**
  * A table with a value for every possible caller, by datacenter and source. The most specific entry applies.
  */
+import { hash } from 'node:crypto'
 import { intentionWildcardRank, matchingIntentionPatterns, WeakValueMap } from '#base'
 import { OTHERS } from './grants.ts'
 
@@ -22,6 +23,8 @@ export const sourcesIn = (table: CallerTable<unknown>, datacenter: string): Iter
 
 /** All live tables by their content. The pods of a service have equal ones, and so do all lanes of one caller. */
 const tables = new WeakValueMap<CallerTable<unknown>>()
+/** Longer content is hashed, because the key would be as large as the table. */
+const MAX_KEY_LENGTH = 128
 
 /** Builds a table in a fixed order, least specific source first, without entries that repeat a wildcard's value. */
 export function buildCallerTable<T>(
@@ -42,5 +45,6 @@ export function buildCallerTable<T>(
   }
   const rows = [...new Set(datacenters)].sort().map((datacenter) => [datacenter, rowOf(datacenter)] as const)
   const content = JSON.stringify(rows.map(([datacenter, row]) => [datacenter, ...row]))
-  return tables.get(content, () => new Map(rows)) as CallerTable<T>
+  const key = content.length > MAX_KEY_LENGTH ? hash('sha256', content, 'base64') : content
+  return tables.get(key, () => new Map(rows)) as CallerTable<T>
 }

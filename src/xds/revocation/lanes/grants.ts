@@ -28,7 +28,17 @@ export const GRANT_BASES = ['rule', 'alias', 'default', 'audit', 'moved', 'renam
 export type Grant = readonly [basis: (typeof GRANT_BASES)[number], clauses: readonly Clause[]]
 
 const EVERYTHING: Clause = [true, '', [], []]
-const tables = new ObjectIdentityMemo<IntentionDecisionTable>()
+const byRules = new ObjectIdentityMemo<Map<string, Grants>>()
+
+/** Returns the grants of a port. The pods of a service have the same rules, and so share the result. */
+export function grantsOf({ Rules, DefaultAllow, IsAudited }: InboundIntentionPolicy, isL7: boolean): Grants {
+  const flags: Required<Omit<InboundIntentionPolicy, 'Rules'>> = { DefaultAllow, IsAudited: IsAudited === true }
+  const variants = byRules.get([Rules], () => new Map())
+  const key = [isL7, ...Object.values(flags)].join()
+  const grants = variants.get(key) ?? new Grants({ Rules, ...flags }, isL7)
+  variants.set(key, grants)
+  return grants
+}
 
 /** The grants of all callers of one port. */
 export class Grants {
@@ -45,7 +55,7 @@ export class Grants {
   readonly datacenters: readonly string[]
 
   constructor(policy: InboundIntentionPolicy, isL7: boolean) {
-    this.#table = tables.get([policy], () => new IntentionDecisionTable(policy))
+    this.#table = new IntentionDecisionTable(policy)
     this.#defaultAllow = policy.DefaultAllow
     this.#isL7 = isL7
     this.isAudited = policy.IsAudited === true

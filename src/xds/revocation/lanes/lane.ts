@@ -6,6 +6,7 @@ import {
   DEFAULT_NAMESPACE,
   foldCase,
   intentionPatternCovers,
+  internString,
   isWildcardName,
   MINUTE_MS,
   matchingIntentionPatterns,
@@ -123,10 +124,11 @@ export class Lane {
   followCatalog(known: KnownCallers, isSpare: boolean): void {
     const { datacenter, source, aliases } = this.record
     const isRegistered = (pattern: string) => isCallerRegistered(known, datacenter, pattern)
+    // map() also drops the spare capacity that filter() leaves.
     if (this.#listed[0] !== source)
-      this.#listed = matchingIntentionPatterns(source).filter(
-        (each) => this.#listed.includes(each) || isRegistered(each),
-      )
+      this.#listed = matchingIntentionPatterns(source)
+        .filter((each) => this.#listed.includes(each) || isRegistered(each))
+        .map(internString)
     // The callers of a lane from a name migration are registered under other names.
     const canLeave = isSpare && !aliases && datacenter !== OTHERS
     const hasLeft = canLeave && this.#listed.some((each) => isRegistered(each) === false)

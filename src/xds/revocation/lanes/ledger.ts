@@ -2,12 +2,12 @@
  * The lanes of one Envoy over time. A lane stays until one of its callers loses access or all have long left the
  * catalog, so that a connection remains revocable whatever else changes. Pure: time is an argument.
  */
-import { isWildcardName, matchingIntentionPatterns } from '#base'
+import { internString, isWildcardName, matchingIntentionPatterns } from '#base'
 import type { InboundIntentionPolicy, KnownCallers } from '#mesh'
 import { REMOVED_CLUSTER_GRACE_MS } from '../retired-clusters.ts'
 import { hasRenamedCallers, remainingNamesOf } from './caller-aliases.ts'
 import { buildCallerTable, type CallerTable } from './caller-table.ts'
-import { digest, Grants, OTHERS } from './grants.ts'
+import { digest, type Grants, grantsOf, OTHERS } from './grants.ts'
 import { DRAIN_MS, Lane, type ReviewContext } from './lane.ts'
 import {
   freeSpareLanes,
@@ -187,10 +187,10 @@ export class LaneLedger {
       // After a change from HTTP to TCP, requests keep arriving over the draining filter chain.
       each.removal ??= { keepMs: isL7 && clusters.has(cluster) ? DRAIN_MS : REMOVED_CLUSTER_GRACE_MS }
       const policy = policies.get(service)
-      if (policy) each.grants = new Grants(policy.intentions, isL7)
+      if (policy) each.grants = grantsOf(policy.intentions, isL7)
     }
     for (const port of ports) {
-      const grants = new Grants(policies.get(port.service)!.intentions, port.isL7)
+      const grants = grantsOf(policies.get(port.service)!.intentions, port.isL7)
       const before = this.#ports.get(port.name) ?? { routes: new Map(), routing: '' }
       this.#ports.set(port.name, { ...before, port, grants, removal: undefined })
     }
@@ -225,7 +225,7 @@ export class LaneLedger {
       const { port, isL7, state } = lane.record
       const { service } = this.#inherited.get(port) ?? lane.record
       const policy = policies.get(service)
-      const grants = this.#ports.get(port)?.grants ?? (policy && new Grants(policy.intentions, isL7))
+      const grants = this.#ports.get(port)?.grants ?? (policy && grantsOf(policy.intentions, isL7))
       if (!grants || state === 'revoked') return []
       const losses = lane.review(grants, reviewContextOf(inputs, service, grants))
       const isDenied = losses.has('denied') || losses.has('audit') || (losses.has('default') && !policy?.isGraceful)
@@ -279,7 +279,7 @@ export class LaneLedger {
       }
       const serial = ++this.#serial
       const lane = new Lane(
-        `lane:${serial}:${datacenter}/${source}:${service}${isForeign ? FOREIGN_SUFFIX : ''}`,
+        internString(`lane:${serial}:${datacenter}/${source}:${service}${isForeign ? FOREIGN_SUFFIX : ''}`),
         serial,
         {
           ...{ port: name, service, isL7, backend, datacenter, source },
