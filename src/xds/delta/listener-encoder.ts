@@ -4,7 +4,7 @@
  * listeners of a service's pods.
  */
 import { hash } from 'node:crypto'
-import { WeakValueMap } from '#base'
+import { internString, WeakValueMap } from '#base'
 import type { EnvoyMessageCodec } from '../messages.ts'
 import { type FilterChain, type Listener, RESOURCE_KINDS } from '../resources/kinds.ts'
 import { isRetaining } from '../stability/chain-history.ts'
@@ -17,7 +17,7 @@ import type { EncodedResource } from './types.ts'
 type Text = string
 
 interface SharedPiece {
-  readonly text: Text
+  readonly segments: readonly Text[]
 }
 
 interface EncodedChain extends SharedPiece {
@@ -29,8 +29,17 @@ type Piece = Text | SharedPiece | (() => Text)
 
 function textOf(piece: Piece): Text {
   if (typeof piece === 'function') return piece()
-  return typeof piece === 'string' ? piece : piece.text
+  return typeof piece === 'string' ? piece : piece.segments.join('')
 }
+
+/** Longer text has few repetitions among proxies, and would only fill the string table. */
+const MAX_SEGMENTED_LENGTH = 16_000
+/** The position of a cut affects only how much is shared. */
+const TYPE_URL = /(type\.googleapis\.com\/[\w.]+)/
+
+/** Cuts text at its typed configs, and interns the segments. Most are equal even if a pod's name or IP is in others. */
+const segmentsOf = (text: Text): readonly Text[] =>
+  text.length > MAX_SEGMENTED_LENGTH ? [text] : text.split(TYPE_URL).map(internString)
 
 class EncodedListener extends CompactResource {
   readonly #pieces: readonly Piece[]
@@ -63,18 +72,20 @@ export class ListenerEncoder {
   /** Keeps the order of the fields. @throws XDS_MESSAGE_INVALID */
   encode(name: string, version: string, listener: Listener): EncodedResource {
     const { filter_chains = [], ...wide } = listener
-    const chains = filter_chains.map((chain) => this.#chain(chain))
+    const isOutbound = listener.traffic_direction === 'OUTBOUND'
+    // Outbound chains are shared as a whole, and thousands may be joined for each change of a pod IP.
+    const chains = filter_chains.map((chain) => this.#chain(chain, isOutbound ? (text) => [text] : segmentsOf))
     // An upstream set keeps its rendered matcher anyway, which is far smaller than the bytes. Retention copies it.
-    const isMatcherKept = listener.traffic_direction === 'OUTBOUND' && !isRetaining(version)
+    const isMatcherKept = isOutbound && !isRetaining(version)
     const piecesOf = (field: string, value: unknown): readonly Piece[] | undefined => {
       if (field === 'filter_chains') return chains
       const fields: object = { [field]: value }
       if (field === 'listener_filters') return [this.#shared(fields)]
       return field === 'filter_chain_matcher' && isMatcherKept ? [this.#unstored(fields)] : undefined
     }
-    const pieces: (Piece | readonly Piece[])[] = []
+    const pieces: (readonly Piece[])[] = []
     const others: [string, unknown][] = []
-    const writeOthers = () => (others.length === 0 ? [] : this.#write(Object.fromEntries(others.splice(0))))
+    const writeOthers = () => (others.length === 0 ? [] : segmentsOf(this.#write(Object.fromEntries(others.splice(0)))))
     for (const entry of Object.entries(listener)) {
       const separate = piecesOf(...entry)
       if (separate) pieces.push(writeOthers(), separate)
@@ -88,11 +99,11 @@ export class ListenerEncoder {
     return new EncodedListener(name, version, references, Array.of<Piece>().concat(...pieces, writeOthers()))
   }
 
-  #chain(chain: FilterChain): EncodedChain {
+  #chain(chain: FilterChain, split: typeof segmentsOf): EncodedChain {
     const known = this.#byIdentity.get(chain)
     if (known) return known
     const encoded = this.#byContent.get(hash('sha256', chainJson(chain), 'base64'), () => ({
-      text: this.#write({ filter_chains: [chain] }),
+      segments: split(this.#write({ filter_chains: [chain] })),
       references: findResourceReferences('listeners', '', chain),
     }))
     this.#byIdentity.set(chain, encoded)
@@ -101,7 +112,7 @@ export class ListenerEncoder {
 
   #shared(fields: Listener): SharedPiece {
     return this.#sharedFields.get(hash('sha256', JSON.stringify(fields), 'base64'), () => ({
-      text: this.#write(fields),
+      segments: segmentsOf(this.#write(fields)),
     }))
   }
 
