@@ -71,6 +71,7 @@ export {
 export { type RetryDependencies, type RetryFailure, RetryLoop, type RetryPolicy } from './retry-loop.ts'
 export { credentialHash, tokenLookupHash } from './secret-hashes.ts'
 export { FairMemoryBudget } from './shared-bytes.ts'
+export { shareEqualFields } from './shared-fields.ts'
 export * from './sidecar-ports.ts'
 export { trustSystemCas } from './system-trust.ts'
 export { PerTickTaskLimiter } from './tick-budget.ts'

@@ -1,9 +1,9 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
+import { shareEqualFields } from '#base'
 import { ACLToken } from '#codec'
 import { aclTokensTable } from './acl/acl-declarations.ts'
 import { deepFreeze } from './records.ts'
-import { shareEqualFields } from './shared-fields.ts'
 
 test('shareEqualFields() shares exactly the equal parts, and changes no value', () => {
   const texts = '{} [] null 0 "" [1] [1,2] {"0":1} {"a":1} {"a":1,"b":[]} {"b":[],"a":1} {"__proto__":{}}'.split(' ')

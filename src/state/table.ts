@@ -8,6 +8,7 @@
  * `leave()`. A write can therefore apply changes tentatively and roll them back without a trace. Most writes read only
  * single records, so tentative changes are applied to the buckets lazily, when a bucket is read.
  */
+import { shareEqualFields } from '#base'
 import type { CheckServiceNode } from '#codec'
 import { stateError } from './errors.ts'
 import { toUtf8SortKey } from './keys.ts'
@@ -20,7 +21,6 @@ import {
   type RecordSchema,
   withIndexFields,
 } from './records.ts'
-import { shareEqualFields } from './shared-fields.ts'
 import type { RevisionSlots } from './slots.ts'
 import { SortedRows } from './sorted-rows.ts'
 import type { RecordVersion, WatchTopic } from './watches.ts'

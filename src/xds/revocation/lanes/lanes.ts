@@ -6,6 +6,7 @@
  * Failing the health check of a lane's cluster closes that caller's connections and streams, and no others. ledger.ts
  * decides which lanes exist. Reasons and costs: docs/decisions/0015-revocation.md.
  */
+import { shareEqualFields } from '#base'
 import { type EnvoyFeatures, inboundPoliciesOf, inboundPolicyOf, type ProxyConfig } from '#mesh'
 import { chainPolicyName } from '../../resources/inbound/chain-policies.ts'
 import { hasEscapeHatch, inboundPortClusterName } from '../../resources/inbound/inbound-groups.ts'
@@ -92,6 +93,15 @@ export function withLanes(config: ProxyConfig, resources: ProxyResources, contex
   }
 }
 
+let lastPort: LanePort | undefined
+
+/** A ledger keeps its ports, whose clusters differ from those of other proxies in only a few fields. */
+function compacted(port: LanePort): LanePort {
+  shareEqualFields(port, lastPort)
+  lastPort = port
+  return port
+}
+
 /** Points the public filter chains and their routes at entry clusters, and returns the ports that they need. */
 function redirect(
   config: EnforcingConfig,
@@ -110,7 +120,7 @@ function redirect(
     const cluster = name === undefined ? undefined : clusters.get(name)
     // The Lambda filter needs its own cluster, and has no streams to close.
     if (!cluster || cluster.metadata?.filter_metadata?.['com.amazonaws.lambda']) return undefined
-    const port = lanePort(config, service, cluster, route, envoy)
+    const port = compacted(lanePort(config, service, cluster, route, envoy))
     ports.set(port.name, port)
     return port
   }

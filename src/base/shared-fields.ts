@@ -1,5 +1,5 @@
 /**
- * Lets a decoded record share its strings, lists and objects with a similar record. The pods of a Service differ in
+ * Lets a new record share its strings, lists and objects with a similar record. The pods of a Service differ in
  * only a few fields, and records are immutable.
  */
 
