@@ -410,12 +410,14 @@ export class Table<T extends object> {
   }
 
   bucketTopic(name: string, value: string): WatchTopic {
+    return new BucketTopic(this, name, value)
+  }
+
+  /** Returns the index of a bucket's last change, including the removal of a row. */
+  bucketIndex(name: string, value: string): number {
     const list = this.#lists.get(name)
     const slot = this.#bucketSlot(list?.of.name ?? name, value)
-    return {
-      id: bucketTopicId(this.name, name, value),
-      index: () => Math.max(list ? this.#listIndex(name, list, value) : 0, this.slotIndex(slot)),
-    }
+    return Math.max(list ? this.#listIndex(name, list, value) : 0, this.slotIndex(slot))
   }
 
   #listIndex(name: string, { of, changed }: List<T>, value: string): number {
@@ -451,6 +453,24 @@ class RecordTopic implements WatchTopic {
 
   index(): number {
     return this.#table.recordIndex(this.#key)
+  }
+}
+
+class BucketTopic implements WatchTopic {
+  readonly id: string
+  readonly #table: Pick<Table<object>, 'name' | 'bucketIndex'>
+  readonly #list: string
+  readonly #value: string
+
+  constructor(table: Pick<Table<object>, 'name' | 'bucketIndex'>, list: string, value: string) {
+    this.id = bucketTopicId(table.name, list, value)
+    this.#table = table
+    this.#list = list
+    this.#value = value
+  }
+
+  index(): number {
+    return this.#table.bucketIndex(this.#list, this.#value)
   }
 }
 

@@ -29,8 +29,27 @@ export function prefixTopicId(table: string, prefix: string): string {
   return `${table}${PREFIX_MARK}${prefix}`
 }
 
+/** A set that takes no memory for a single member. Most topics have one watch, and most watches have one callback. */
+type Members<T extends object> = Set<T> | T | undefined
+
+function withMember<T extends object>(members: Members<T>, added: T): Members<T> {
+  if (members instanceof Set) return members.add(added)
+  return members ? new Set([members, added]) : added
+}
+
+/** Returns `members` itself, or undefined if no member is left. */
+function withoutMember<T extends object>(members: Members<T>, removed: T): Members<T> {
+  const isEmpty = members instanceof Set ? members.delete(removed) && members.size === 0 : members === removed
+  return isEmpty ? undefined : members
+}
+
+function membersOf<T extends object>(members: Members<T>): Iterable<T> {
+  if (members instanceof Set) return members
+  return members ? [members] : []
+}
+
 export class WatchRegistry {
-  readonly #waiting = new Map<string, Set<StateWatch>>()
+  readonly #waiting = new Map<string, Members<StateWatch>>()
   /**
    * The number of watched prefix topics for each prefix length. When a key changes, only its prefixes of these lengths
    * need to be looked up.
@@ -53,20 +72,16 @@ export class WatchRegistry {
 
   arm(watch: StateWatch): void {
     for (const { id } of watch.topics) {
-      let waiting = this.#waiting.get(id)
-      if (waiting === undefined) {
-        waiting = new Set()
-        this.#waiting.set(id, waiting)
-        this.#countPrefix(id, 1)
-      }
-      waiting.add(watch)
+      const waiting = this.#waiting.get(id)
+      if (waiting === undefined) this.#countPrefix(id, 1)
+      this.#waiting.set(id, withMember(waiting, watch))
     }
   }
 
   disarm(watch: StateWatch): void {
     for (const { id } of watch.topics) {
       const waiting = this.#waiting.get(id)
-      if (!waiting?.delete(watch) || waiting.size > 0) continue
+      if (!waiting || withoutMember(waiting, watch)) continue
       this.#waiting.delete(id)
       this.#countPrefix(id, -1)
     }
@@ -91,10 +106,7 @@ export class WatchRegistry {
   /** Removes and returns all watches on any of these topics. The caller then calls `fire()` on each watch. */
   take(touched: Iterable<string>): ReadonlySet<StateWatch> {
     const taken = new Set<StateWatch>()
-    for (const id of touched) {
-      const waiting = this.#waiting.get(id)
-      if (waiting) for (const watch of waiting) taken.add(watch)
-    }
+    for (const id of touched) for (const watch of membersOf(this.#waiting.get(id))) taken.add(watch)
     for (const watch of taken) this.disarm(watch)
     return taken
   }
@@ -129,7 +141,7 @@ export class StateWatch implements Watch {
   readonly #watches: WatchRegistry
   readonly #index: number
   readonly #generation: number
-  readonly #callbacks = new Set<() => void>()
+  #callbacks: Members<() => void>
   #fired = false
   #records: readonly RecordVersion[] | undefined
 
@@ -147,7 +159,7 @@ export class StateWatch implements Watch {
   }
 
   get fired(): boolean {
-    if (!this.#fired && this.#callbacks.size === 0) {
+    if (!this.#fired && !this.#callbacks) {
       this.#fired = this.#watches.generation !== this.#generation || highestTopicIndex(this.topics) > this.#index
     }
     return this.#fired
@@ -165,18 +177,20 @@ export class StateWatch implements Watch {
         cancelled = true
       }
     }
-    if (this.#callbacks.size === 0) this.#watches.arm(this)
-    this.#callbacks.add(once)
+    if (!this.#callbacks) this.#watches.arm(this)
+    this.#callbacks = withMember(this.#callbacks, once)
     return () => {
-      if (this.#callbacks.delete(once) && this.#callbacks.size === 0 && !this.#fired) this.#watches.disarm(this)
+      if (!this.#callbacks) return
+      this.#callbacks = withoutMember(this.#callbacks, once)
+      if (!this.#callbacks) this.#watches.disarm(this)
     }
   }
 
   /** Calls all callbacks. An exception from one callback does not prevent the other callbacks from running. */
   fire(onError: (error: unknown) => void): void {
     this.#fired = true
-    const callbacks = [...this.#callbacks]
-    this.#callbacks.clear()
+    const callbacks = membersOf(this.#callbacks)
+    this.#callbacks = undefined
     for (const callback of callbacks) {
       try {
         callback()
