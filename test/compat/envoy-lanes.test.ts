@@ -65,13 +65,13 @@ async function listen(server: Server): Promise<number> {
 }
 
 const put = (path: string, body: object) => datacenter.client.expect('PUT', `/v1/${path}`, { body })
-async function start(id: string): Promise<Envoy> {
+async function start(id: string, flags: readonly string[] = []): Promise<Envoy> {
   const envoy = await startEnvoy(bed.programs, {
     folder: bed.root,
     datacenter,
     id,
     extraStats: ['cluster.lanes*', 'listener.*.downstream_cx_active', CHECK_STATS],
-    flags: ['--file-flush-interval-msec', '200'],
+    flags: ['--file-flush-interval-msec', '200', ...flags],
   })
   envoys.push(envoy)
   return envoy
@@ -89,13 +89,18 @@ interface Target {
   readonly address: { readonly port: number; readonly servername?: string }
 }
 
-async function startSidecar(name: string, protocol: Protocol, application = STREAM_APPLICATIONS[protocol]()) {
+async function startSidecar(
+  name: string,
+  protocol: Protocol,
+  application = STREAM_APPLICATIONS[protocol](),
+  flags: readonly string[] = [],
+) {
   await put('config', { Kind: 'service-defaults', Name: name, Protocol: protocol })
   const [port = 0] = await findFreePorts(1)
   const moveTo = (Port: number) =>
     put('agent/service/register', { Name: name, Address: LOOPBACK, Port, Connect: { SidecarService: { Port: port } } })
   await moveTo(await listen(application))
-  return { name, protocol, moveTo, address: { port }, envoy: await start(`${name}-sidecar-proxy`) }
+  return { name, protocol, moveTo, address: { port }, envoy: await start(`${name}-sidecar-proxy`, flags) }
 }
 
 const optionsOf = async ({ address }: Target, caller: string) => ({
@@ -198,6 +203,16 @@ describe('while the server runs', { concurrency: true }, () => {
     assert.equal(await checkStat(target.envoy, 'lua.errors'), 0)
     assert.equal(await admin(target.envoy, '/stats?filter=held_checks'), '')
   })
+
+  for (const filter of ['lua', 'fault']) {
+    test(`a deny ends the caller's stream in an Envoy that rejects the ${filter} filter`, async (t) => {
+      await intend(`no-${filter}`, ...BOTH)
+      const flags = ['--disable-extensions', `envoy.filters.http/envoy.filters.http.${filter}`]
+      const target = await startSidecar(`no-${filter}`, 'tcp', undefined, flags)
+      await denyOneCaller(target, (message) => t.diagnostic(message))
+      assert.match(await admin(target.envoy, '/stats?filter=lds.update_rejected'), /: [1-9]/)
+    })
+  }
 
   test('a terminating gateway ends only the denied streams, and still balances each request', async (t) => {
     const register = async (Node: string, protocol: Protocol) => {

@@ -11,6 +11,7 @@ import type { FilterChain, Listener, ProxyResources } from '../resources/kinds.t
 import type { RenderContext } from '../resources/render-context.ts'
 import type { OutboundSettings } from '../resources/sidecar-parts.ts'
 import { memoized } from '../resources/stage-memo.ts'
+import { CONNECTION_REVOCATION_LISTENER } from '../revocation/health-checks.ts'
 import {
   type AliasedChains,
   acceptedListenerNames,
@@ -43,7 +44,7 @@ const MIB = 1024 * 1024
 /** Follows the proxy's real size, so that a small proxy cannot make the server decompress a huge history. */
 const maxHistoryBytes = (renderedBytes: number) => Math.min(MIB + maxRetainedChains(1) * renderedBytes, 16 * MIB)
 
-interface RetentionContext extends Pick<RenderContext, 'envoy' | 'memo'> {
+interface RetentionContext extends Pick<RenderContext, 'envoy' | 'memo' | 'isFallback'> {
   readonly listenerVersions?: ListenerVersions
   readonly aliases?: TransparentProxyRules['Aliases']
 }
@@ -75,7 +76,10 @@ export function withRetainedChains(
   const renderedListeners = resources.listeners.map((listener): Rendered => {
     if (!supportsMatcher(listener)) return { listener, json: '', aliases: [] }
     const { filter_chains: chains = [] } = listener
-    const filter_chains = reconnects ? chains.map(memoized(context, 'reconnect', withReconnectFilter)) : chains
+    // A deny must also close connections in an Envoy that rejects Lua.
+    const avoidsLua = context.isFallback && listener.name === CONNECTION_REVOCATION_LISTENER
+    const filter_chains =
+      reconnects && !avoidsLua ? chains.map(memoized(context, 'reconnect', withReconnectFilter)) : chains
     return {
       listener: { ...listener, filter_chains },
       json: chainsJson(filter_chains),

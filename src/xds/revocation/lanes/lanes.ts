@@ -81,7 +81,9 @@ export function withLanes(config: ProxyConfig, resources: ProxyResources, contex
   }
   if (ledger.lanes.length === 0) return redirected
   const { clusters, listeners, routes } = laneResources(ledger, ports)
-  const checks = context.envoy.longPollsLanes
+  // Envoy also lists the filters that --disable-extensions has disabled, and then rejects them.
+  const holdsChecks = context.envoy.longPollsLanes && !context.isFallback
+  const checks = holdsChecks
     ? heldCheckResources(config, laneCheckRoutes([]), ledger.isRevoking)
     : { clusters: [], listeners: [healthCheckListener(config)], routes: [laneCheckRoutes([])] }
   return {
