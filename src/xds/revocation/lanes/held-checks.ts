@@ -23,7 +23,7 @@ import { healthCheckListener, revocationHealthCheck } from '../health-checks.ts'
 const HELD_CHECKS = 'held_checks'
 const QUEUE_PATH = '/queue'
 /** How long the call at the head of the queue takes. It must end before a revoked lane's last round does (lane.ts). */
-const QUEUE_DELAY_MS = 4_000
+export const QUEUE_DELAY_MS = 4_000
 /** Further checks are answered at once. */
 const MAX_HELD_CHECKS = 1_024
 /** The filter then forgets all connections, which costs each lane one more check. */

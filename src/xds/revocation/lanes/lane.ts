@@ -34,7 +34,7 @@ const REQUEST_GRACE_MS = 200
  * How long a revoked lane's health check fails, passes, and fails again, each counted from Envoy's ACK. The second
  * round is for an Envoy that was too busy to see the first transition.
  */
-const ROUNDS_MS = [2_000, 1_500, 2_000]
+export const ROUNDS_MS = [2_000, 1_500, 2_000]
 
 /**
  * Why a lane's caller has lost access: by a real denial, a removed migration alias that admitted more callers than

@@ -7,6 +7,8 @@ import { resolveEnvoyFeatures, type SidecarConfig } from '#mesh'
 import { EnvoyMessageCodec } from '../../messages.ts'
 import { renderResources } from '../../pipeline.ts'
 import { proxyConfigOf, readScenario } from '../../testing/scenario-fixture.ts'
+import { QUEUE_DELAY_MS, withHeldCheck } from './held-checks.ts'
+import { ROUNDS_MS } from './lane.ts'
 
 const messages = await EnvoyMessageCodec.load()
 const envoy = resolveEnvoyFeatures({ version: '1.40.0', tls: 'BoringSSL', stableListeners: true })
@@ -34,4 +36,12 @@ test('a mesh with many namespaces costs a sidecar fewer than 70 health checks a 
   const lanes = await lanesOf({ KnownCallers: [{ Datacenter: 'dc1', Sources }] })
   const rates = lanes.map(({ health_checks }) => 1 / Number.parseFloat(String(health_checks?.[0]?.interval)))
   assert.ok(lanes.length > 60 && rates.reduce((sum, rate) => sum + rate) < 70, String(rates))
+})
+
+test('a lane whose check is released only by the route table has two more checks in its last failing round', () => {
+  const intervalMs = 1_000 * Number.parseFloat(String(withHeldCheck({}).health_checks?.[0]?.interval))
+  const endMs = ROUNDS_MS.reduce((sum, each) => sum + each)
+  const lastRoundStartMs = endMs - ROUNDS_MS.at(-1)!
+  assert.equal(ROUNDS_MS.length % 2, 1, 'the last round fails')
+  assert.ok(Math.max(QUEUE_DELAY_MS, lastRoundStartMs) + 2 * intervalMs < endMs)
 })
