@@ -15,6 +15,7 @@ const TYPE_URLS = [
   'config.route.v3.RouteConfiguration',
 ].map((name) => `type.googleapis.com/envoy.${name}`)
 const ACCESS_LOGGERS = ['extension_filters.cel', 'http_grpc', 'tcp_grpc'].map((name) => `envoy.access_loggers.${name}`)
+const HTTP_FILTERS = ['lua', 'fault'].map((name) => `envoy.filters.http.${name}`)
 
 export type XdsHandler = (call: GrpcCall) => AsyncIterable<Buffer>
 
@@ -23,7 +24,7 @@ const struct = (key: string, value: string): Buffer => encode([1, encode([1, key
 function encodeNode({ id, version, tls, metadata }: EnvoySettings): Buffer {
   const numbers = encode(...version.split('.').map((each, at): Field => [at + 1, Number(each)]))
   const build = version === '' ? encode() : encode([1, numbers], [2, struct('ssl.version', tls)])
-  const extensions = ACCESS_LOGGERS.map((name): Field => [9, encode([1, name])])
+  const extensions = [...ACCESS_LOGGERS, ...HTTP_FILTERS].map((name): Field => [9, encode([1, name])])
   const fields = Object.entries(metadata).map(([key, value]) => struct(key, value))
   return encode([1, id], [3, Buffer.concat(fields)], [8, build], ...extensions)
 }

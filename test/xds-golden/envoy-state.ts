@@ -37,7 +37,12 @@ function fingerprintOf(key: ResourceKey, { version, bytes }: SentResource): Fing
 }
 
 interface HealthCheckRoutes {
-  readonly virtual_hosts: readonly { readonly routes: readonly { readonly match: { readonly path?: string } }[] }[]
+  readonly virtual_hosts: readonly {
+    readonly routes: readonly {
+      readonly match: { readonly path?: string }
+      readonly direct_response: { readonly status: number }
+    }[]
+  }[]
 }
 
 export class EnvoyState {
@@ -87,8 +92,8 @@ export class EnvoyState {
   /** A failing health check has a route of its own, whose path is a lane's serial number or a service. */
   #failedChecks(table: SentResource): string[] {
     const routes = (decode(table) as HealthCheckRoutes).virtual_hosts.flatMap((host) => host.routes)
-    return routes.flatMap(({ match: { path } }) => {
-      if (path === undefined) return []
+    return routes.flatMap(({ match: { path }, direct_response }) => {
+      if (path === undefined || direct_response.status === 200) return []
       const lane = [...this.fingerprints.keys()].find((key) => key.startsWith(`Cluster lane:${path.slice(1)}:`))
       return `closes ${lane ?? `all connections with health check ${path}`}`
     })
