@@ -1,6 +1,7 @@
 # An Envoy that 0.2.0 started keeps the listeners of 0.2.
 # Shows what differs from machine.yaml. "same" refers to that file, or else to the lane above. Written by `npm run xds:golden`.
 
+Cluster held_checks: absent
 Cluster lane:1:dc1/*:ledger: absent
 Cluster lane:2:*/*:ledger: absent
 Cluster lane:3:dc1/shop_*:ledger: absent

@@ -4,17 +4,17 @@
 effects: []
 Cluster lane:10:*/*:shop_db:
   xds:
-    version: '["lanes:tcp:local_app_shop_db_5432_tcp","shop_db",false,"kDvxvkVcttj1olWI","*","*","open",[["*",[["shop_web",["rule",[[true,"",[],[]]]]]]],["dc1",[]]]]'
-    bytes: 2668cbcc3529
+    version: '["lanes:tcp:local_app_shop_db_5432_tcp","shop_db",false,"u_2PNjFUPhqL660T","*","*","open",[["*",[["shop_web",["rule",[[true,"",[],[]]]]]]],["dc1",[]]]]'
+    bytes: 577a40356b46
   type: STATIC
   connect_timeout: 5s
   per_connection_buffer_limit_bytes: 65536
   health_checks:
-  - timeout: 5s
+  - timeout: 130s
     interval: 0.500s
     unhealthy_threshold: 1000000
     healthy_threshold: 1
-    http_health_check: {host: open_connections, path: /10}
+    http_health_check: {host: held_checks, path: /10}
     no_traffic_interval: 0.500s
   circuit_breakers.thresholds: [{max_connections: 2147483647, max_pending_requests: 2147483647, max_requests: 2147483647, max_retries: 2147483647}]
   metadata.typed_filter_metadata.envoy.stats_matcher:
@@ -36,67 +36,67 @@ Cluster lane:10:*/*:shop_db:
           health_check_config.address.socket_address: {address: 127.118.20.18, port_value: 20700}
 Cluster lane:11:dc1/shop_web:shop_db:
   xds:
-    version: '["lanes:tcp:local_app_shop_db_5432_tcp","shop_db",false,"kDvxvkVcttj1olWI","dc1","shop_web","open",[["dc1",[["shop_web",["rule",[[true,"",[],[]]]]]]]]]'
-    bytes: 69fa382174a7
+    version: '["lanes:tcp:local_app_shop_db_5432_tcp","shop_db",false,"u_2PNjFUPhqL660T","dc1","shop_web","open",[["dc1",[["shop_web",["rule",[[true,"",[],[]]]]]]]]]'
+    bytes: 80cf73b79e62
   same: type connect_timeout per_connection_buffer_limit_bytes circuit_breakers metadata alt_stat_name close_connections_on_host_health_failure ignore_health_on_host_removal load_assignment
   health_checks:
-  - timeout: 5s
+  - timeout: 130s
     interval: 0.500s
     unhealthy_threshold: 1000000
     healthy_threshold: 1
-    http_health_check: {host: open_connections, path: /11}
+    http_health_check: {host: held_checks, path: /11}
     no_traffic_interval: 0.500s
 Cluster lane:1:dc1/*:shop_db:
   xds:
-    version: '["lanes:tcp:local_app_shop_db_5432_tcp","shop_db",false,"kDvxvkVcttj1olWI","dc1","*","open",[["dc1",[]]],[[["dc1",[["shop_web",["rule",[[true,"",[],[]]]]]]]],"",false,false]]'
-    bytes: 7b4e2c744c2e
+    version: '["lanes:tcp:local_app_shop_db_5432_tcp","shop_db",false,"u_2PNjFUPhqL660T","dc1","*","open",[["dc1",[]]],[[["dc1",[["shop_web",["rule",[[true,"",[],[]]]]]]]],"",false,false]]'
+    bytes: f07caba79cd1
   same: type connect_timeout per_connection_buffer_limit_bytes health_checks circuit_breakers metadata alt_stat_name close_connections_on_host_health_failure ignore_health_on_host_removal load_assignment
 Cluster lane:2:*/*:shop_db:
   xds:
-    version: '["lanes:tcp:local_app_shop_db_5432_tcp","shop_db",false,"kDvxvkVcttj1olWI","*","*","open",[["*",[["shop_web",["rule",[[true,"",[],[]]]]],["web",["renamed",[[true,"",[],[]]]]]]],["dc1",[]]],[[["*",[["shop_web",["rule",[[true,"",[],[]]]]]]],["dc1",[["shop_web",["rule",[[true,"",[],[]]]]]]]],"",false,false]]'
-    bytes: 6f30aec13510
+    version: '["lanes:tcp:local_app_shop_db_5432_tcp","shop_db",false,"u_2PNjFUPhqL660T","*","*","open",[["*",[["shop_web",["rule",[[true,"",[],[]]]]],["web",["renamed",[[true,"",[],[]]]]]]],["dc1",[]]],[[["*",[["shop_web",["rule",[[true,"",[],[]]]]]]],["dc1",[["shop_web",["rule",[[true,"",[],[]]]]]]]],"",false,false]]'
+    bytes: 5859de9f4987
   same: type connect_timeout per_connection_buffer_limit_bytes health_checks circuit_breakers metadata alt_stat_name close_connections_on_host_health_failure ignore_health_on_host_removal load_assignment
 Cluster lane:3:dc1/*:db:
   xds:
-    version: '["lanes:tcp:local_app_db_5432_tcp","db",false,"kDvxvkVcttj1olWI","dc1","*","open",[["dc1",[]]],[[["dc1",[["shop_web",["rule",[[true,"",[],[]]]]]]]],"shop_db",false,false]]'
-    bytes: 73d793a5bab5
+    version: '["lanes:tcp:local_app_db_5432_tcp","db",false,"u_2PNjFUPhqL660T","dc1","*","open",[["dc1",[]]],[[["dc1",[["shop_web",["rule",[[true,"",[],[]]]]]]]],"shop_db",false,false]]'
+    bytes: ba10c54d6d01
   same: type connect_timeout per_connection_buffer_limit_bytes health_checks circuit_breakers metadata alt_stat_name close_connections_on_host_health_failure ignore_health_on_host_removal load_assignment
 Cluster lane:4:*/*:db:
   xds:
-    version: '["lanes:tcp:local_app_db_5432_tcp","db",false,"kDvxvkVcttj1olWI","*","*","open",[["*",[["shop_web",["rule",[[true,"",[],[]]]]],["web",["renamed",[[true,"",[],[]]]]]]],["dc1",[]]],[[["*",[["shop_web",["rule",[[true,"",[],[]]]]]]],["dc1",[["shop_web",["rule",[[true,"",[],[]]]]]]]],"shop_db",false,false]]'
-    bytes: 4176e1dbdd1f
+    version: '["lanes:tcp:local_app_db_5432_tcp","db",false,"u_2PNjFUPhqL660T","*","*","open",[["*",[["shop_web",["rule",[[true,"",[],[]]]]],["web",["renamed",[[true,"",[],[]]]]]]],["dc1",[]]],[[["*",[["shop_web",["rule",[[true,"",[],[]]]]]]],["dc1",[["shop_web",["rule",[[true,"",[],[]]]]]]]],"shop_db",false,false]]'
+    bytes: 2a96a526d6be
   same: type connect_timeout per_connection_buffer_limit_bytes health_checks circuit_breakers metadata alt_stat_name close_connections_on_host_health_failure ignore_health_on_host_removal load_assignment
 Cluster lane:5:dc1/shop_web:shop_db:
   xds:
-    version: '["lanes:tcp:local_app_shop_db_5432_tcp","shop_db",false,"kDvxvkVcttj1olWI","dc1","shop_web","open",[["dc1",[["shop_web",["rule",[[true,"",[],[]]]]]]]],[[["dc1",[]]],"",false,false]]'
-    bytes: ca30ec671e9f
+    version: '["lanes:tcp:local_app_shop_db_5432_tcp","shop_db",false,"u_2PNjFUPhqL660T","dc1","shop_web","open",[["dc1",[["shop_web",["rule",[[true,"",[],[]]]]]]]],[[["dc1",[]]],"",false,false]]'
+    bytes: b1975acca114
   same: type connect_timeout per_connection_buffer_limit_bytes health_checks circuit_breakers metadata alt_stat_name close_connections_on_host_health_failure ignore_health_on_host_removal load_assignment
 Cluster lane:6:dc1/web:shop_db:
   xds:
-    version: '["lanes:tcp:local_app_shop_db_5432_tcp","shop_db",false,"kDvxvkVcttj1olWI","dc1","web","open",[["dc1",[["web",["renamed",[[true,"",[],[]]]]]]]],[[["dc1",[["shop_web",["rule",[[true,"",[],[]]]]]]]],"",false,false]]'
-    bytes: cd140978a800
+    version: '["lanes:tcp:local_app_shop_db_5432_tcp","shop_db",false,"u_2PNjFUPhqL660T","dc1","web","open",[["dc1",[["web",["renamed",[[true,"",[],[]]]]]]]],[[["dc1",[["shop_web",["rule",[[true,"",[],[]]]]]]]],"",false,false]]'
+    bytes: 699146d271d8
   same: type connect_timeout per_connection_buffer_limit_bytes health_checks circuit_breakers metadata alt_stat_name close_connections_on_host_health_failure ignore_health_on_host_removal load_assignment
 Cluster lane:7:dc1/shop_web:db:
   xds:
-    version: '["lanes:tcp:local_app_db_5432_tcp","db",false,"kDvxvkVcttj1olWI","dc1","shop_web","open",[["dc1",[["shop_web",["rule",[[true,"",[],[]]]]]]]],[[["dc1",[]]],"shop_db",false,false]]'
-    bytes: 6bf717a94f2b
+    version: '["lanes:tcp:local_app_db_5432_tcp","db",false,"u_2PNjFUPhqL660T","dc1","shop_web","open",[["dc1",[["shop_web",["rule",[[true,"",[],[]]]]]]]],[[["dc1",[]]],"shop_db",false,false]]'
+    bytes: 8e68f54cd2fe
   same: type connect_timeout per_connection_buffer_limit_bytes health_checks circuit_breakers metadata alt_stat_name close_connections_on_host_health_failure ignore_health_on_host_removal load_assignment
 Cluster lane:8:dc1/web:db:
   xds:
-    version: '["lanes:tcp:local_app_db_5432_tcp","db",false,"kDvxvkVcttj1olWI","dc1","web","open",[["dc1",[["web",["renamed",[[true,"",[],[]]]]]]]],[[["dc1",[["shop_web",["rule",[[true,"",[],[]]]]]]]],"shop_db",false,false]]'
-    bytes: a74542e7d336
+    version: '["lanes:tcp:local_app_db_5432_tcp","db",false,"u_2PNjFUPhqL660T","dc1","web","open",[["dc1",[["web",["renamed",[[true,"",[],[]]]]]]]],[[["dc1",[["shop_web",["rule",[[true,"",[],[]]]]]]]],"shop_db",false,false]]'
+    bytes: aed7cdec4a1b
   same: type connect_timeout per_connection_buffer_limit_bytes health_checks circuit_breakers metadata alt_stat_name close_connections_on_host_health_failure ignore_health_on_host_removal load_assignment
 Cluster lane:9:dc1/*:shop_db:
   xds:
-    version: '["lanes:tcp:local_app_shop_db_5432_tcp","shop_db",false,"kDvxvkVcttj1olWI","dc1","*","open",[["dc1",[]]]]'
-    bytes: aca8abfdc504
+    version: '["lanes:tcp:local_app_shop_db_5432_tcp","shop_db",false,"u_2PNjFUPhqL660T","dc1","*","open",[["dc1",[]]]]'
+    bytes: fd21aad74abd
   same: type connect_timeout per_connection_buffer_limit_bytes circuit_breakers metadata alt_stat_name close_connections_on_host_health_failure ignore_health_on_host_removal load_assignment
   health_checks:
-  - timeout: 5s
+  - timeout: 130s
     interval: 0.500s
     unhealthy_threshold: 1000000
     healthy_threshold: 1
-    http_health_check: {host: open_connections, path: /9}
+    http_health_check: {host: held_checks, path: /9}
     no_traffic_interval: 0.500s
 Cluster lanes:tcp:local_app_db_5432_tcp: absent
 Cluster local_app_db_5432_tcp: absent

@@ -4,40 +4,38 @@
 effects: [drains chain denied of Listener outbound_listener:127.0.0.1:15001]
 Cluster lane:1:dc1/*:shop_db:5432:
   xds:
-    version: '["lanes:tcp:local_app_shop_db_5432_tcp","shop_db:5432",false,"kDvxvkVcttj1olWI","dc1","*","open",[["dc1",[["*",["audit",[[true,"",[],[]]]]],["shop_*",null]]]]]'
-    bytes: e494a285f000
+    version: '["lanes:tcp:local_app_shop_db_5432_tcp","shop_db:5432",false,"u_2PNjFUPhqL660T","dc1","*","open",[["dc1",[["*",["audit",[[true,"",[],[]]]]],["shop_*",null]]]]]'
+    bytes: f6d2bac6017b
   same: type connect_timeout per_connection_buffer_limit_bytes health_checks circuit_breakers metadata alt_stat_name close_connections_on_host_health_failure ignore_health_on_host_removal load_assignment
 Cluster lane:2:*/*:shop_db:5432:
   xds:
-    version: '["lanes:tcp:local_app_shop_db_5432_tcp","shop_db:5432",false,"kDvxvkVcttj1olWI","*","*","open",[["*",[["*",["audit",[[true,"",[],[]]]]],["shop_jobs",["rule",[[true,"",[],[]]]]],["shop_web",["rule",[[true,"",[],[]]]]]]],["dc1",[]]]]'
-    bytes: fddbf34700a1
+    version: '["lanes:tcp:local_app_shop_db_5432_tcp","shop_db:5432",false,"u_2PNjFUPhqL660T","*","*","open",[["*",[["*",["audit",[[true,"",[],[]]]]],["shop_jobs",["rule",[[true,"",[],[]]]]],["shop_web",["rule",[[true,"",[],[]]]]]]],["dc1",[]]]]'
+    bytes: 36dfcca0b4a0
   same: type connect_timeout per_connection_buffer_limit_bytes health_checks circuit_breakers metadata alt_stat_name close_connections_on_host_health_failure ignore_health_on_host_removal load_assignment
 Cluster lane:5:dc1/shop_db:shop_db:5432:
   xds:
-    version: '["lanes:tcp:local_app_shop_db_5432_tcp","shop_db:5432",false,"kDvxvkVcttj1olWI","dc1","shop_db","open",[["dc1",[["shop_db",["audit",[[true,"",[],[]]]]]]]]]'
-    bytes: 61935afbcc44
+    version: '["lanes:tcp:local_app_shop_db_5432_tcp","shop_db:5432",false,"u_2PNjFUPhqL660T","dc1","shop_db","open",[["dc1",[["shop_db",["audit",[[true,"",[],[]]]]]]]]]'
+    bytes: 96066e7df308
   same: type connect_timeout per_connection_buffer_limit_bytes circuit_breakers metadata alt_stat_name close_connections_on_host_health_failure ignore_health_on_host_removal load_assignment
   health_checks:
-  - timeout: 5s
+  - timeout: 130s
     interval: 0.500s
     unhealthy_threshold: 1000000
     healthy_threshold: 1
-    http_health_check: {host: open_connections, path: /5}
+    http_health_check: {host: held_checks, path: /5}
     no_traffic_interval: 0.500s
 Cluster lane:6:dc1/shop_*:shop_db:5432:
   xds:
-    version: '["lanes:tcp:local_app_shop_db_5432_tcp","shop_db:5432",false,"kDvxvkVcttj1olWI","dc1","shop_*","open",[["dc1",[["shop_*",["audit",[[true,"",[],[]]]]],["shop_db",null],["shop_jobs",null],["shop_web",null]]]]]'
-    bytes: 4054aa9d8643
+    version: '["lanes:tcp:local_app_shop_db_5432_tcp","shop_db:5432",false,"u_2PNjFUPhqL660T","dc1","shop_*","open",[["dc1",[["shop_*",["audit",[[true,"",[],[]]]]],["shop_db",null],["shop_jobs",null],["shop_web",null]]]]]'
+    bytes: c140cbb32845
   same: type connect_timeout per_connection_buffer_limit_bytes circuit_breakers metadata alt_stat_name close_connections_on_host_health_failure ignore_health_on_host_removal load_assignment
   health_checks:
-  - timeout: 5s
-    interval: 1s
+  - timeout: 130s
+    interval: 0.500s
     unhealthy_threshold: 1000000
     healthy_threshold: 1
-    http_health_check: {host: open_connections, path: /6}
+    http_health_check: {host: held_checks, path: /6}
     no_traffic_interval: 0.500s
-    unhealthy_interval: 0.500s
-    no_traffic_healthy_interval: 1s
 Cluster plaintext:
   xds: {version: 34a1fcb94cde, bytes: 922b49a6020e}
   type: ORIGINAL_DST

@@ -4,20 +4,20 @@
 effects: []
 Cluster lane:2:*/*:shop_api:8080:
   xds:
-    version: '["lanes:http:local_app_shop_api_8080_http","shop_api:8080",true,"DHgaG4ek-1U4j-vr","*","*","open",[["*",[["shop_jobs",["rule",[[false,"/items/all ",[],[]],[true,"/items",["GET"],["30S0FbvlVZHnvV1p"]]]]],["shop_web",["rule",[[true,"",[],[]]]]]]],["dc1",[]]]]'
-    bytes: 470aeeb30e5e
+    version: '["lanes:http:local_app_shop_api_8080_http","shop_api:8080",true,"8q7pS6gp6S2x1PjJ","*","*","open",[["*",[["shop_jobs",["rule",[[false,"/items/all ",[],[]],[true,"/items",["GET"],["30S0FbvlVZHnvV1p"]]]]],["shop_web",["rule",[[true,"",[],[]]]]]]],["dc1",[]]]]'
+    bytes: d1ccc1d1ec0c
   same: type connect_timeout per_connection_buffer_limit_bytes health_checks circuit_breakers metadata alt_stat_name close_connections_on_host_health_failure ignore_health_on_host_removal load_assignment
 Cluster lane:4:dc1/shop_jobs:shop_api:8080:
   xds:
-    version: '["lanes:http:local_app_shop_api_8080_http","shop_api:8080",true,"DHgaG4ek-1U4j-vr","dc1","shop_jobs","open",[["dc1",[["shop_jobs",["rule",[[false,"/items/all ",[],[]],[true,"/items",["GET"],["30S0FbvlVZHnvV1p"]]]]]]]]]'
-    bytes: b88a8a230f82
+    version: '["lanes:http:local_app_shop_api_8080_http","shop_api:8080",true,"8q7pS6gp6S2x1PjJ","dc1","shop_jobs","open",[["dc1",[["shop_jobs",["rule",[[false,"/items/all ",[],[]],[true,"/items",["GET"],["30S0FbvlVZHnvV1p"]]]]]]]]]'
+    bytes: 37b8047b1779
   same: type connect_timeout per_connection_buffer_limit_bytes circuit_breakers metadata alt_stat_name close_connections_on_host_health_failure ignore_health_on_host_removal load_assignment
   health_checks:
-  - timeout: 5s
+  - timeout: 130s
     interval: 0.500s
     unhealthy_threshold: 1000000
     healthy_threshold: 1
-    http_health_check: {host: open_connections, path: /4}
+    http_health_check: {host: held_checks, path: /4}
     no_traffic_interval: 0.500s
 Cluster lanes:http:local_app_shop_api_8080_http:
   xds: {version: 2791aabb7fd2, bytes: a183e0eb2366}

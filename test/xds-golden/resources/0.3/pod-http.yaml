@@ -13,19 +13,27 @@ Cluster exposed_cluster_8080_http:
     common_http_protocol_options: {idle_timeout: 3600s, max_headers_count: 10000, max_requests_per_connection: 1, max_response_headers_kb: 1024}
     explicit_http_config.http_protocol_options.enable_trailers: true
     "@type": HttpProtocolOptions
+Cluster held_checks:
+  xds: {version: 11d00521043b, bytes: 7c1584850b98}
+  type: STATIC
+  circuit_breakers.thresholds: [{max_connections: 1, max_pending_requests: 1024, max_requests: 2147483647, max_retries: 2147483647}]
+  metadata.typed_filter_metadata.envoy.stats_matcher: {reject_all: true, "@type": StatsMatcher}
+  load_assignment:
+    cluster_name: held_checks
+    endpoints: [{lb_endpoints: [{endpoint.address.socket_address: {address: 127.193.18.104, port_value: 20700}}]}]
 Cluster lane:1:dc1/*:shop_api:8080:
   xds:
-    version: '["lanes:http:local_app_shop_api_8080_http","shop_api:8080",true,"DHgaG4ek-1U4j-vr","dc1","*","open",[["dc1",[]]]]'
-    bytes: 8cb457a9c544
+    version: '["lanes:http:local_app_shop_api_8080_http","shop_api:8080",true,"8q7pS6gp6S2x1PjJ","dc1","*","open",[["dc1",[]]]]'
+    bytes: 000142c502db
   type: STATIC
   connect_timeout: 5s
   per_connection_buffer_limit_bytes: 65536
   health_checks:
-  - timeout: 5s
+  - timeout: 130s
     interval: 0.500s
     unhealthy_threshold: 1000000
     healthy_threshold: 1
-    http_health_check: {host: open_connections, path: /1}
+    http_health_check: {host: held_checks, path: /1}
     no_traffic_interval: 0.500s
   circuit_breakers.thresholds: [{max_connections: 2147483647, max_pending_requests: 2147483647, max_requests: 2147483647, max_retries: 2147483647}]
   metadata.typed_filter_metadata.envoy.stats_matcher:
@@ -47,27 +55,27 @@ Cluster lane:1:dc1/*:shop_api:8080:
           health_check_config.address.socket_address: {address: 127.193.18.104, port_value: 20700}
 Cluster lane:2:*/*:shop_api:8080:
   xds:
-    version: '["lanes:http:local_app_shop_api_8080_http","shop_api:8080",true,"DHgaG4ek-1U4j-vr","*","*","open",[["*",[["shop_web",["rule",[[true,"",[],[]]]]]]],["dc1",[]]]]'
-    bytes: 470aeeb30e5e
+    version: '["lanes:http:local_app_shop_api_8080_http","shop_api:8080",true,"8q7pS6gp6S2x1PjJ","*","*","open",[["*",[["shop_web",["rule",[[true,"",[],[]]]]]]],["dc1",[]]]]'
+    bytes: d1ccc1d1ec0c
   same: type connect_timeout per_connection_buffer_limit_bytes circuit_breakers metadata alt_stat_name close_connections_on_host_health_failure ignore_health_on_host_removal load_assignment
   health_checks:
-  - timeout: 5s
+  - timeout: 130s
     interval: 0.500s
     unhealthy_threshold: 1000000
     healthy_threshold: 1
-    http_health_check: {host: open_connections, path: /2}
+    http_health_check: {host: held_checks, path: /2}
     no_traffic_interval: 0.500s
 Cluster lane:3:dc1/shop_web:shop_api:8080:
   xds:
-    version: '["lanes:http:local_app_shop_api_8080_http","shop_api:8080",true,"DHgaG4ek-1U4j-vr","dc1","shop_web","open",[["dc1",[["shop_web",["rule",[[true,"",[],[]]]]]]]]]'
-    bytes: 9fc009b28607
+    version: '["lanes:http:local_app_shop_api_8080_http","shop_api:8080",true,"8q7pS6gp6S2x1PjJ","dc1","shop_web","open",[["dc1",[["shop_web",["rule",[[true,"",[],[]]]]]]]]]'
+    bytes: 9c066a961f25
   same: type connect_timeout per_connection_buffer_limit_bytes circuit_breakers metadata alt_stat_name close_connections_on_host_health_failure ignore_health_on_host_removal load_assignment
   health_checks:
-  - timeout: 5s
+  - timeout: 130s
     interval: 0.500s
     unhealthy_threshold: 1000000
     healthy_threshold: 1
-    http_health_check: {host: open_connections, path: /3}
+    http_health_check: {host: held_checks, path: /3}
     no_traffic_interval: 0.500s
 Cluster lanes:http:local_app_shop_api_8080_http:
   xds: {version: ed5fe68342e1, bytes: 53e24f7af846}
@@ -362,7 +370,7 @@ Listener named_destinations_tls:
   enable_reuse_port: false
   filter_chain_matcher.on_no_match.action: {name: (default), typed_config: {value: (default), "@type": StringValue}}
 Listener open_connections:
-  xds: {version: 770deabde8f3~plain.6b6f487e309822e197d03048.107926678944, bytes: 2bae9247a03a}
+  xds: {version: 7c9823c2a5e6~plain.64ad03bd30b90b9c3b3d94c8.dd80f04790df, bytes: 5958a9925110}
   address.socket_address: {address: 127.193.18.104, port_value: 20700}
   filter_chains:
   - filters:
@@ -371,7 +379,25 @@ Listener open_connections:
         stat_prefix: open_connections
         rds: {config_source: {ads: {}, resource_api_version: V3}, route_config_name: open_connections}
         http_filters:
-        - {name: hanse_reconnect_ef19a889818a, typed_config.@type: Lua, disabled: true}
+        - {name: hanse_reconnect_b6073da3fed4, typed_config.@type: Lua, disabled: true}
+        - name: envoy.filters.http.lua
+          typed_config:
+            default_source_code.inline_string: |-
+              local lanes, count = {}, 0
+              function envoy_on_request(handle)
+                if not handle:metadata():get("hold") then return end
+                local client = handle:streamInfo():downstreamDirectRemoteAddress()
+                local lane = tonumber(handle:headers():get(":path"):sub(2)) or 0
+                if lanes[client] ~= lane then
+                  if count >= 2048 then lanes, count = {}, 0 end
+                  lanes[client], count = lane, count + 1
+                  return
+                end
+                local request = {[":method"] = "GET", [":path"] = "/queue", [":authority"] = "held_checks"}
+                pcall(handle.httpCall, handle, "held_checks", request, nil, 120000)
+              end
+            "@type": Lua
+        - {name: envoy.filters.http.fault, typed_config.@type: HTTPFault}
         - {name: envoy.filters.http.router, typed_config.@type: Router}
         tracing.random_sampling: {}
         http_protocol_options:
@@ -387,6 +413,7 @@ Listener open_connections:
         request_headers_timeout: 0s
         "@type": HttpConnectionManager
     name: (other)
+  metadata.filter_metadata.hanse.cluster: held_checks
 Listener outbound_listener:127.0.0.1:15001:
   xds: {version: 5d0e63dfcfe8~plain.e49124e9a9270c32f7e6ef65.316692bab8ea, bytes: 3036d18774d1}
   address.socket_address: {address: 127.0.0.1, port_value: 15001}
@@ -601,8 +628,16 @@ Listener public_listener:10.1.0.2:20000:
       on_match.action: {name: local_app_shop_api_8080_http, typed_config: {value: local_app_shop_api_8080_http, "@type": StringValue}}
     on_no_match.action: {name: local_app_shop_api_8080_http, typed_config: {value: local_app_shop_api_8080_http, "@type": StringValue}}
 RouteConfiguration open_connections:
-  xds: {version: 88af3e8361aa, bytes: 7824cc248766}
-  virtual_hosts: [{name: lanes, domains: ["*"], routes: [{match.prefix: /, direct_response.status: 200}]}]
+  xds: {version: aecf085cea34, bytes: 837b3b207561}
+  virtual_hosts:
+  - {name: lanes, domains: ["*"], routes: [{match.prefix: /, direct_response.status: 200}]}
+  - name: held_checks
+    domains: [held_checks]
+    routes:
+    - match.path: /queue
+      direct_response.status: 200
+      typed_per_filter_config.envoy.filters.http.fault: {delay: {fixed_delay: 4s, percentage.numerator: 100}, "@type": HTTPFault}
+    - {match.prefix: /, metadata.filter_metadata.envoy.filters.http.lua.hold: true, direct_response.status: 200}
 RouteConfiguration public_listener:10.1.0.2:20000#local_app_shop_api_8080_http:
   xds: {version: 75ef55a18a23, bytes: d01cbe2b9254}
   virtual_hosts:

@@ -12,17 +12,17 @@ Cluster lane:2:*/*:shop_db:5432: absent
 Cluster lane:4:dc1/shop_web:shop_db:5432: absent
 Cluster lane:5:*/*:shop_db:5432:
   xds:
-    version: '["lanes:tcp:local_app_shop_db_5432_tcp","shop_db:5432",false,"kDvxvkVcttj1olWI","*","*","open",[["*",[["shop_jobs",["rule",[[true,"",[],[]]]]]]],["dc1",[]]]]'
-    bytes: 07ed291c4716
+    version: '["lanes:tcp:local_app_shop_db_5432_tcp","shop_db:5432",false,"u_2PNjFUPhqL660T","*","*","open",[["*",[["shop_jobs",["rule",[[true,"",[],[]]]]]]],["dc1",[]]]]'
+    bytes: 5e11fd574440
   type: STATIC
   connect_timeout: 5s
   per_connection_buffer_limit_bytes: 65536
   health_checks:
-  - timeout: 5s
+  - timeout: 130s
     interval: 0.500s
     unhealthy_threshold: 1000000
     healthy_threshold: 1
-    http_health_check: {host: open_connections, path: /5}
+    http_health_check: {host: held_checks, path: /5}
     no_traffic_interval: 0.500s
   circuit_breakers.thresholds: [{max_connections: 2147483647, max_pending_requests: 2147483647, max_requests: 2147483647, max_retries: 2147483647}]
   metadata.typed_filter_metadata.envoy.stats_matcher:

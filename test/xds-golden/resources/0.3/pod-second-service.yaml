@@ -4,17 +4,17 @@
 effects: []
 Cluster lane:5:dc1/*:shop_primary:5432:
   xds:
-    version: '["lanes:tcp:local_app_shop_primary_5432_tcp","shop_primary:5432",false,"kDvxvkVcttj1olWI","dc1","*","open",[["dc1",[]]]]'
-    bytes: 1c74a82ff98d
+    version: '["lanes:tcp:local_app_shop_primary_5432_tcp","shop_primary:5432",false,"u_2PNjFUPhqL660T","dc1","*","open",[["dc1",[]]]]'
+    bytes: 6a91b31cece9
   type: STATIC
   connect_timeout: 5s
   per_connection_buffer_limit_bytes: 65536
   health_checks:
-  - timeout: 5s
+  - timeout: 130s
     interval: 0.500s
     unhealthy_threshold: 1000000
     healthy_threshold: 1
-    http_health_check: {host: open_connections, path: /5}
+    http_health_check: {host: held_checks, path: /5}
     no_traffic_interval: 0.500s
   circuit_breakers.thresholds: [{max_connections: 2147483647, max_pending_requests: 2147483647, max_requests: 2147483647, max_retries: 2147483647}]
   metadata.typed_filter_metadata.envoy.stats_matcher:
@@ -36,39 +36,39 @@ Cluster lane:5:dc1/*:shop_primary:5432:
           health_check_config.address.socket_address: {address: 127.118.20.18, port_value: 20700}
 Cluster lane:6:*/*:shop_primary:5432:
   xds:
-    version: '["lanes:tcp:local_app_shop_primary_5432_tcp","shop_primary:5432",false,"kDvxvkVcttj1olWI","*","*","open",[["*",[["shop_jobs",["rule",[[true,"",[],[]]]]],["shop_web",["rule",[[true,"",[],[]]]]]]],["dc1",[]]]]'
-    bytes: 0f186ea168c2
+    version: '["lanes:tcp:local_app_shop_primary_5432_tcp","shop_primary:5432",false,"u_2PNjFUPhqL660T","*","*","open",[["*",[["shop_jobs",["rule",[[true,"",[],[]]]]],["shop_web",["rule",[[true,"",[],[]]]]]]],["dc1",[]]]]'
+    bytes: 56061e61813c
   same: type connect_timeout per_connection_buffer_limit_bytes circuit_breakers metadata alt_stat_name close_connections_on_host_health_failure ignore_health_on_host_removal load_assignment
   health_checks:
-  - timeout: 5s
+  - timeout: 130s
     interval: 0.500s
     unhealthy_threshold: 1000000
     healthy_threshold: 1
-    http_health_check: {host: open_connections, path: /6}
+    http_health_check: {host: held_checks, path: /6}
     no_traffic_interval: 0.500s
 Cluster lane:7:dc1/shop_jobs:shop_primary:5432:
   xds:
-    version: '["lanes:tcp:local_app_shop_primary_5432_tcp","shop_primary:5432",false,"kDvxvkVcttj1olWI","dc1","shop_jobs","open",[["dc1",[["shop_jobs",["rule",[[true,"",[],[]]]]]]]]]'
-    bytes: ebfd40b6e54c
+    version: '["lanes:tcp:local_app_shop_primary_5432_tcp","shop_primary:5432",false,"u_2PNjFUPhqL660T","dc1","shop_jobs","open",[["dc1",[["shop_jobs",["rule",[[true,"",[],[]]]]]]]]]'
+    bytes: f85eab3e0151
   same: type connect_timeout per_connection_buffer_limit_bytes circuit_breakers metadata alt_stat_name close_connections_on_host_health_failure ignore_health_on_host_removal load_assignment
   health_checks:
-  - timeout: 5s
+  - timeout: 130s
     interval: 0.500s
     unhealthy_threshold: 1000000
     healthy_threshold: 1
-    http_health_check: {host: open_connections, path: /7}
+    http_health_check: {host: held_checks, path: /7}
     no_traffic_interval: 0.500s
 Cluster lane:8:dc1/shop_web:shop_primary:5432:
   xds:
-    version: '["lanes:tcp:local_app_shop_primary_5432_tcp","shop_primary:5432",false,"kDvxvkVcttj1olWI","dc1","shop_web","open",[["dc1",[["shop_web",["rule",[[true,"",[],[]]]]]]]]]'
-    bytes: "221762839921"
+    version: '["lanes:tcp:local_app_shop_primary_5432_tcp","shop_primary:5432",false,"u_2PNjFUPhqL660T","dc1","shop_web","open",[["dc1",[["shop_web",["rule",[[true,"",[],[]]]]]]]]]'
+    bytes: 30332455e68b
   same: type connect_timeout per_connection_buffer_limit_bytes circuit_breakers metadata alt_stat_name close_connections_on_host_health_failure ignore_health_on_host_removal load_assignment
   health_checks:
-  - timeout: 5s
+  - timeout: 130s
     interval: 0.500s
     unhealthy_threshold: 1000000
     healthy_threshold: 1
-    http_health_check: {host: open_connections, path: /8}
+    http_health_check: {host: held_checks, path: /8}
     no_traffic_interval: 0.500s
 Cluster lanes:tcp:local_app_shop_primary_5432_tcp:
   xds: {version: 1b4362f9825a, bytes: 7dea729270fe}

@@ -4,44 +4,44 @@
 effects: []
 Cluster lane:2:*/*:shop_db:5432:
   xds:
-    version: '["lanes:tcp:local_app_shop_db_5432_tcp","shop_db:5432",false,"kDvxvkVcttj1olWI","*","*","open",[["*",[["shop_jobs",["rule",[[true,"",[],[]]]]],["shop_web",["rule",[[true,"",[],[]]]]]]],["dc1",[]],["dc2",[["shop_jobs",["rule",[[true,"",[],[]]]]],["shop_web",["rule",[[true,"",[],[]]]]]]]]]'
-    bytes: fddbf34700a1
+    version: '["lanes:tcp:local_app_shop_db_5432_tcp","shop_db:5432",false,"u_2PNjFUPhqL660T","*","*","open",[["*",[["shop_jobs",["rule",[[true,"",[],[]]]]],["shop_web",["rule",[[true,"",[],[]]]]]]],["dc1",[]],["dc2",[["shop_jobs",["rule",[[true,"",[],[]]]]],["shop_web",["rule",[[true,"",[],[]]]]]]]]]'
+    bytes: 36dfcca0b4a0
   same: type connect_timeout per_connection_buffer_limit_bytes health_checks circuit_breakers metadata alt_stat_name close_connections_on_host_health_failure ignore_health_on_host_removal load_assignment
 Cluster lane:5:dc2/*:shop_db:5432:
   xds:
-    version: '["lanes:tcp:local_app_shop_db_5432_tcp","shop_db:5432",false,"kDvxvkVcttj1olWI","dc2","*","open",[["dc2",[]]]]'
-    bytes: fd0393c49c69
+    version: '["lanes:tcp:local_app_shop_db_5432_tcp","shop_db:5432",false,"u_2PNjFUPhqL660T","dc2","*","open",[["dc2",[]]]]'
+    bytes: 5e79d99eeb67
   same: type connect_timeout per_connection_buffer_limit_bytes circuit_breakers metadata alt_stat_name close_connections_on_host_health_failure ignore_health_on_host_removal load_assignment
   health_checks:
-  - timeout: 5s
+  - timeout: 130s
     interval: 0.500s
     unhealthy_threshold: 1000000
     healthy_threshold: 1
-    http_health_check: {host: open_connections, path: /5}
+    http_health_check: {host: held_checks, path: /5}
     no_traffic_interval: 0.500s
 Cluster lane:6:dc2/shop_jobs:shop_db:5432:
   xds:
-    version: '["lanes:tcp:local_app_shop_db_5432_tcp","shop_db:5432",false,"kDvxvkVcttj1olWI","dc2","shop_jobs","open",[["dc2",[["shop_jobs",["rule",[[true,"",[],[]]]]]]]]]'
-    bytes: 2d96274eb2a6
+    version: '["lanes:tcp:local_app_shop_db_5432_tcp","shop_db:5432",false,"u_2PNjFUPhqL660T","dc2","shop_jobs","open",[["dc2",[["shop_jobs",["rule",[[true,"",[],[]]]]]]]]]'
+    bytes: 4ca59b28330e
   same: type connect_timeout per_connection_buffer_limit_bytes circuit_breakers metadata alt_stat_name close_connections_on_host_health_failure ignore_health_on_host_removal load_assignment
   health_checks:
-  - timeout: 5s
+  - timeout: 130s
     interval: 0.500s
     unhealthy_threshold: 1000000
     healthy_threshold: 1
-    http_health_check: {host: open_connections, path: /6}
+    http_health_check: {host: held_checks, path: /6}
     no_traffic_interval: 0.500s
 Cluster lane:7:dc2/shop_web:shop_db:5432:
   xds:
-    version: '["lanes:tcp:local_app_shop_db_5432_tcp","shop_db:5432",false,"kDvxvkVcttj1olWI","dc2","shop_web","open",[["dc2",[["shop_web",["rule",[[true,"",[],[]]]]]]]]]'
-    bytes: a0c5ffe724a9
+    version: '["lanes:tcp:local_app_shop_db_5432_tcp","shop_db:5432",false,"u_2PNjFUPhqL660T","dc2","shop_web","open",[["dc2",[["shop_web",["rule",[[true,"",[],[]]]]]]]]]'
+    bytes: b0348afcd023
   same: type connect_timeout per_connection_buffer_limit_bytes circuit_breakers metadata alt_stat_name close_connections_on_host_health_failure ignore_health_on_host_removal load_assignment
   health_checks:
-  - timeout: 5s
+  - timeout: 130s
     interval: 0.500s
     unhealthy_threshold: 1000000
     healthy_threshold: 1
-    http_health_check: {host: open_connections, path: /7}
+    http_health_check: {host: held_checks, path: /7}
     no_traffic_interval: 0.500s
 Listener lanes:tcp:local_app_shop_db_5432_tcp:
   xds: {version: 1d04f3528077~plain.51162b4453e329dbc301e1bc.e315c65dd0a6, bytes: 1f6ab5335f1a}

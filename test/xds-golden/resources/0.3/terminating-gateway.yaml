@@ -20,18 +20,26 @@ Cluster billing.default.dc1.internal.ID.consul:
       sni: billing.test
       "@type": UpstreamTlsContext
   upstream_connection_options.tcp_keepalive: {keepalive_probes: 4, keepalive_time: 10, keepalive_interval: 3}
+Cluster held_checks:
+  xds: {version: 725c7883465e, bytes: 06b289f7783d}
+  type: STATIC
+  circuit_breakers.thresholds: [{max_connections: 1, max_pending_requests: 1024, max_requests: 2147483647, max_retries: 2147483647}]
+  metadata.typed_filter_metadata.envoy.stats_matcher: {reject_all: true, "@type": StatsMatcher}
+  load_assignment:
+    cluster_name: held_checks
+    endpoints: [{lb_endpoints: [{endpoint.address.socket_address: {address: 127.164.102.187, port_value: 20700}}]}]
 Cluster lane:1:dc1/*:billing:
   xds:
-    version: '["lanes:tcp:billing.default.dc1.internal.ID.consul","billing",false,"NbnjIczp__VxRqW5","dc1","*","open",[["dc1",[]]]]'
-    bytes: 826924ed8532
+    version: '["lanes:tcp:billing.default.dc1.internal.ID.consul","billing",false,"T3Dg_Yy2YI9Zhq2N","dc1","*","open",[["dc1",[]]]]'
+    bytes: 5c5d047cb506
   type: STATIC
   per_connection_buffer_limit_bytes: 65536
   health_checks:
-  - timeout: 5s
+  - timeout: 130s
     interval: 0.500s
     unhealthy_threshold: 1000000
     healthy_threshold: 1
-    http_health_check: {host: open_connections, path: /1}
+    http_health_check: {host: held_checks, path: /1}
     no_traffic_interval: 0.500s
   circuit_breakers.thresholds: [{max_connections: 2147483647, max_pending_requests: 2147483647, max_requests: 2147483647, max_retries: 2147483647}]
   metadata.typed_filter_metadata.envoy.stats_matcher:
@@ -53,27 +61,27 @@ Cluster lane:1:dc1/*:billing:
           health_check_config.address.socket_address: {address: 127.164.102.187, port_value: 20700}
 Cluster lane:2:*/*:billing:
   xds:
-    version: '["lanes:tcp:billing.default.dc1.internal.ID.consul","billing",false,"NbnjIczp__VxRqW5","*","*","open",[["*",[["shop_web",["rule",[[true,"",[],[]]]]]]],["dc1",[]]]]'
-    bytes: c97f1a924010
+    version: '["lanes:tcp:billing.default.dc1.internal.ID.consul","billing",false,"T3Dg_Yy2YI9Zhq2N","*","*","open",[["*",[["shop_web",["rule",[[true,"",[],[]]]]]]],["dc1",[]]]]'
+    bytes: 4fcaef19ccad
   same: type per_connection_buffer_limit_bytes circuit_breakers metadata alt_stat_name close_connections_on_host_health_failure ignore_health_on_host_removal load_assignment
   health_checks:
-  - timeout: 5s
+  - timeout: 130s
     interval: 0.500s
     unhealthy_threshold: 1000000
     healthy_threshold: 1
-    http_health_check: {host: open_connections, path: /2}
+    http_health_check: {host: held_checks, path: /2}
     no_traffic_interval: 0.500s
 Cluster lane:3:dc1/shop_web:billing:
   xds:
-    version: '["lanes:tcp:billing.default.dc1.internal.ID.consul","billing",false,"NbnjIczp__VxRqW5","dc1","shop_web","open",[["dc1",[["shop_web",["rule",[[true,"",[],[]]]]]]]]]'
-    bytes: 86c74425de09
+    version: '["lanes:tcp:billing.default.dc1.internal.ID.consul","billing",false,"T3Dg_Yy2YI9Zhq2N","dc1","shop_web","open",[["dc1",[["shop_web",["rule",[[true,"",[],[]]]]]]]]]'
+    bytes: 13cbc9b344fe
   same: type per_connection_buffer_limit_bytes circuit_breakers metadata alt_stat_name close_connections_on_host_health_failure ignore_health_on_host_removal load_assignment
   health_checks:
-  - timeout: 5s
+  - timeout: 130s
     interval: 0.500s
     unhealthy_threshold: 1000000
     healthy_threshold: 1
-    http_health_check: {host: open_connections, path: /3}
+    http_health_check: {host: held_checks, path: /3}
     no_traffic_interval: 0.500s
 Cluster lanes:tcp:billing.default.dc1.internal.ID.consul:
   xds: {version: 2e224634dc12, bytes: dfcc588411d3}
@@ -204,7 +212,7 @@ Listener lanes:tcp:billing.default.dc1.internal.ID.consul:exit:
   internal_listener: {}
   stat_prefix: lanes_exit
 Listener open_connections:
-  xds: {version: a92c5b2fa725~plain.ee986d5360fc9bf2b32b311a.63e08933ec8a, bytes: de1f7edecd8b}
+  xds: {version: 374ac2e68b55~plain.97144bb11d1780f6f4a2d226.58f483ece66b, bytes: ac832bec168e}
   address.socket_address: {address: 127.164.102.187, port_value: 20700}
   filter_chains:
   - filters:
@@ -213,7 +221,25 @@ Listener open_connections:
         stat_prefix: open_connections
         rds: {config_source: {ads: {}, resource_api_version: V3}, route_config_name: open_connections}
         http_filters:
-        - {name: hanse_reconnect_ef19a889818a, typed_config.@type: Lua, disabled: true}
+        - {name: hanse_reconnect_b6073da3fed4, typed_config.@type: Lua, disabled: true}
+        - name: envoy.filters.http.lua
+          typed_config:
+            default_source_code.inline_string: |-
+              local lanes, count = {}, 0
+              function envoy_on_request(handle)
+                if not handle:metadata():get("hold") then return end
+                local client = handle:streamInfo():downstreamDirectRemoteAddress()
+                local lane = tonumber(handle:headers():get(":path"):sub(2)) or 0
+                if lanes[client] ~= lane then
+                  if count >= 2048 then lanes, count = {}, 0 end
+                  lanes[client], count = lane, count + 1
+                  return
+                end
+                local request = {[":method"] = "GET", [":path"] = "/queue", [":authority"] = "held_checks"}
+                pcall(handle.httpCall, handle, "held_checks", request, nil, 120000)
+              end
+            "@type": Lua
+        - {name: envoy.filters.http.fault, typed_config.@type: HTTPFault}
         - {name: envoy.filters.http.router, typed_config.@type: Router}
         tracing.random_sampling: {}
         http_protocol_options:
@@ -229,9 +255,18 @@ Listener open_connections:
         request_headers_timeout: 0s
         "@type": HttpConnectionManager
     name: (other)
+  metadata.filter_metadata.hanse.cluster: held_checks
 RouteConfiguration open_connections:
-  xds: {version: 88af3e8361aa, bytes: 7824cc248766}
-  virtual_hosts: [{name: lanes, domains: ["*"], routes: [{match.prefix: /, direct_response.status: 200}]}]
+  xds: {version: aecf085cea34, bytes: 837b3b207561}
+  virtual_hosts:
+  - {name: lanes, domains: ["*"], routes: [{match.prefix: /, direct_response.status: 200}]}
+  - name: held_checks
+    domains: [held_checks]
+    routes:
+    - match.path: /queue
+      direct_response.status: 200
+      typed_per_filter_config.envoy.filters.http.fault: {delay: {fixed_delay: 4s, percentage.numerator: 100}, "@type": HTTPFault}
+    - {match.prefix: /, metadata.filter_metadata.envoy.filters.http.lua.hold: true, direct_response.status: 200}
 Secret authority:billing:
   xds: {version: 0cdd25eabf79, bytes: b078d05dde55}
   validation_context: {trusted_ca.filename: /tls/ca.crt, watched_directory.path: /tls}

@@ -1,19 +1,27 @@
 # A TCP service on a machine, with an explicit HTTP upstream. It allows a namespace, except for one service.
 # "same" refers to the lane above. Written by `npm run xds:golden`.
 
+Cluster held_checks:
+  xds: {version: 3bf839264556, bytes: c15d3a0e2591}
+  type: STATIC
+  circuit_breakers.thresholds: [{max_connections: 1, max_pending_requests: 1024, max_requests: 2147483647, max_retries: 2147483647}]
+  metadata.typed_filter_metadata.envoy.stats_matcher: {reject_all: true, "@type": StatsMatcher}
+  load_assignment:
+    cluster_name: held_checks
+    endpoints: [{lb_endpoints: [{endpoint.address.socket_address: {address: 127.120.139.50, port_value: 20700}}]}]
 Cluster lane:1:dc1/*:ledger:
   xds:
-    version: '["lanes:tcp:local_app","ledger",false,"WiNZjV9vU1a1QgUp","dc1","*","open",[["dc1",[]]]]'
-    bytes: 150b4b671ce3
+    version: '["lanes:tcp:local_app","ledger",false,"n9GbdBGU41POo8jG","dc1","*","open",[["dc1",[]]]]'
+    bytes: 37db1ef2cf95
   type: STATIC
   connect_timeout: 5s
   per_connection_buffer_limit_bytes: 65536
   health_checks:
-  - timeout: 5s
+  - timeout: 130s
     interval: 0.500s
     unhealthy_threshold: 1000000
     healthy_threshold: 1
-    http_health_check: {host: open_connections, path: /1}
+    http_health_check: {host: held_checks, path: /1}
     no_traffic_interval: 0.500s
   circuit_breakers.thresholds: [{max_connections: 2147483647, max_pending_requests: 2147483647, max_requests: 2147483647, max_retries: 2147483647}]
   upstream_bind_config: {source_address: {address: 10.0.0.1, port_value: 0}, socket_options: [{name: "24", int_value: "1"}]}
@@ -36,30 +44,28 @@ Cluster lane:1:dc1/*:ledger:
           health_check_config.address.socket_address: {address: 127.120.139.50, port_value: 20700}
 Cluster lane:2:*/*:ledger:
   xds:
-    version: '["lanes:tcp:local_app","ledger",false,"WiNZjV9vU1a1QgUp","*","*","open",[["*",[["shop_*",["rule",[[true,"",[],[]]]]],["shop_jobs",null]]],["dc1",[]]]]'
-    bytes: 3e953df756bc
+    version: '["lanes:tcp:local_app","ledger",false,"n9GbdBGU41POo8jG","*","*","open",[["*",[["shop_*",["rule",[[true,"",[],[]]]]],["shop_jobs",null]]],["dc1",[]]]]'
+    bytes: f09f19a1a326
   same: type connect_timeout per_connection_buffer_limit_bytes circuit_breakers upstream_bind_config metadata alt_stat_name close_connections_on_host_health_failure ignore_health_on_host_removal load_assignment
   health_checks:
-  - timeout: 5s
+  - timeout: 130s
     interval: 0.500s
     unhealthy_threshold: 1000000
     healthy_threshold: 1
-    http_health_check: {host: open_connections, path: /2}
+    http_health_check: {host: held_checks, path: /2}
     no_traffic_interval: 0.500s
 Cluster lane:3:dc1/shop_*:ledger:
   xds:
-    version: '["lanes:tcp:local_app","ledger",false,"WiNZjV9vU1a1QgUp","dc1","shop_*","open",[["dc1",[["shop_*",["rule",[[true,"",[],[]]]]],["shop_jobs",null]]]]]'
-    bytes: 34503bef9ca2
+    version: '["lanes:tcp:local_app","ledger",false,"n9GbdBGU41POo8jG","dc1","shop_*","open",[["dc1",[["shop_*",["rule",[[true,"",[],[]]]]],["shop_jobs",null]]]]]'
+    bytes: a85987442b74
   same: type connect_timeout per_connection_buffer_limit_bytes circuit_breakers upstream_bind_config metadata alt_stat_name close_connections_on_host_health_failure ignore_health_on_host_removal load_assignment
   health_checks:
-  - timeout: 5s
-    interval: 1s
+  - timeout: 130s
+    interval: 0.500s
     unhealthy_threshold: 1000000
     healthy_threshold: 1
-    http_health_check: {host: open_connections, path: /3}
+    http_health_check: {host: held_checks, path: /3}
     no_traffic_interval: 0.500s
-    unhealthy_interval: 0.500s
-    no_traffic_healthy_interval: 1s
 Cluster lanes:tcp:local_app:
   xds: {version: 980823bf401d, bytes: a8400a4343fe}
   type: STATIC
@@ -178,7 +184,7 @@ Listener mesh_gateways:
   internal_listener: {}
   stat_prefix: mesh_gateways
 Listener open_connections:
-  xds: {version: 216251dd2cba~plain.18770c5bc009944f95789bee.43c1605f0159, bytes: ad177ba08d58}
+  xds: {version: 852fcb4df23b~plain.c930ba58ee2f9ee8391c4b7f.172926272fea, bytes: 5962b0468de2}
   address.socket_address: {address: 127.120.139.50, port_value: 20700}
   filter_chains:
   - filters:
@@ -187,7 +193,25 @@ Listener open_connections:
         stat_prefix: open_connections
         rds: {config_source: {ads: {}, resource_api_version: V3}, route_config_name: open_connections}
         http_filters:
-        - {name: hanse_reconnect_ef19a889818a, typed_config.@type: Lua, disabled: true}
+        - {name: hanse_reconnect_b6073da3fed4, typed_config.@type: Lua, disabled: true}
+        - name: envoy.filters.http.lua
+          typed_config:
+            default_source_code.inline_string: |-
+              local lanes, count = {}, 0
+              function envoy_on_request(handle)
+                if not handle:metadata():get("hold") then return end
+                local client = handle:streamInfo():downstreamDirectRemoteAddress()
+                local lane = tonumber(handle:headers():get(":path"):sub(2)) or 0
+                if lanes[client] ~= lane then
+                  if count >= 2048 then lanes, count = {}, 0 end
+                  lanes[client], count = lane, count + 1
+                  return
+                end
+                local request = {[":method"] = "GET", [":path"] = "/queue", [":authority"] = "held_checks"}
+                pcall(handle.httpCall, handle, "held_checks", request, nil, 120000)
+              end
+            "@type": Lua
+        - {name: envoy.filters.http.fault, typed_config.@type: HTTPFault}
         - {name: envoy.filters.http.router, typed_config.@type: Router}
         tracing.random_sampling: {}
         http_protocol_options:
@@ -203,6 +227,7 @@ Listener open_connections:
         request_headers_timeout: 0s
         "@type": HttpConnectionManager
     name: (other)
+  metadata.filter_metadata.hanse.cluster: held_checks
 Listener public_listener:10.0.0.1:21000:
   xds: {version: a75946c658eb~plain.6021d709eece463cc2e0e758.942e1389fd64, bytes: 3b26acfa6c95}
   address.socket_address: {address: 10.0.0.1, port_value: 21000}
@@ -288,8 +313,16 @@ Listener rates:127.0.0.1:9000:
     name: (other)
   traffic_direction: OUTBOUND
 RouteConfiguration open_connections:
-  xds: {version: 88af3e8361aa, bytes: 7824cc248766}
-  virtual_hosts: [{name: lanes, domains: ["*"], routes: [{match.prefix: /, direct_response.status: 200}]}]
+  xds: {version: aecf085cea34, bytes: 837b3b207561}
+  virtual_hosts:
+  - {name: lanes, domains: ["*"], routes: [{match.prefix: /, direct_response.status: 200}]}
+  - name: held_checks
+    domains: [held_checks]
+    routes:
+    - match.path: /queue
+      direct_response.status: 200
+      typed_per_filter_config.envoy.filters.http.fault: {delay: {fixed_delay: 4s, percentage.numerator: 100}, "@type": HTTPFault}
+    - {match.prefix: /, metadata.filter_metadata.envoy.filters.http.lua.hold: true, direct_response.status: 200}
 RouteConfiguration rates:
   xds: {version: dfa80201a9aa, bytes: 025bd6f3daf3}
   virtual_hosts:

@@ -4,16 +4,16 @@
 effects: []
 Cluster lane:10:*/*:shop_db:
   xds:
-    version: '["lanes:tcp:local_app_shop_db_5432_tcp","shop_db",false,"jMgUOAkWMvTWwq05","*","*","open",[["*",[["shop_web",["rule",[[true,"",[],[]]]]]]],["dc1",[]]]]'
-    bytes: 17ea2ae7253f
+    version: '["lanes:tcp:local_app_shop_db_5432_tcp","shop_db",false,"t8j1lTX4item0SOo","*","*","open",[["*",[["shop_web",["rule",[[true,"",[],[]]]]]]],["dc1",[]]]]'
+    bytes: 328c00628765
   type: STATIC
   per_connection_buffer_limit_bytes: 65536
   health_checks:
-  - timeout: 5s
+  - timeout: 130s
     interval: 0.500s
     unhealthy_threshold: 1000000
     healthy_threshold: 1
-    http_health_check: {host: open_connections, path: /10}
+    http_health_check: {host: held_checks, path: /10}
     no_traffic_interval: 0.500s
   circuit_breakers.thresholds: [{max_connections: 2147483647, max_pending_requests: 2147483647, max_requests: 2147483647, max_retries: 2147483647}]
   transport_socket:
@@ -47,67 +47,67 @@ Cluster lane:10:*/*:shop_db:
     transport_socket: {name: envoy.transport_sockets.raw_buffer, typed_config.@type: RawBuffer}
 Cluster lane:11:dc1/shop_web:shop_db:
   xds:
-    version: '["lanes:tcp:local_app_shop_db_5432_tcp","shop_db",false,"jMgUOAkWMvTWwq05","dc1","shop_web","open",[["dc1",[["shop_web",["rule",[[true,"",[],[]]]]]]]]]'
-    bytes: 0318fde0447c
+    version: '["lanes:tcp:local_app_shop_db_5432_tcp","shop_db",false,"t8j1lTX4item0SOo","dc1","shop_web","open",[["dc1",[["shop_web",["rule",[[true,"",[],[]]]]]]]]]'
+    bytes: 65ec6183c722
   same: type per_connection_buffer_limit_bytes circuit_breakers transport_socket metadata alt_stat_name close_connections_on_host_health_failure ignore_health_on_host_removal load_assignment transport_socket_matches
   health_checks:
-  - timeout: 5s
+  - timeout: 130s
     interval: 0.500s
     unhealthy_threshold: 1000000
     healthy_threshold: 1
-    http_health_check: {host: open_connections, path: /11}
+    http_health_check: {host: held_checks, path: /11}
     no_traffic_interval: 0.500s
 Cluster lane:1:dc1/*:shop_db:
   xds:
-    version: '["lanes:tcp:local_app_shop_db_5432_tcp","shop_db",false,"jMgUOAkWMvTWwq05","dc1","*","open",[["dc1",[]]],[[["dc1",[["shop_web",["rule",[[true,"",[],[]]]]]]]],"",false,false]]'
-    bytes: b66d9b3f2c92
+    version: '["lanes:tcp:local_app_shop_db_5432_tcp","shop_db",false,"t8j1lTX4item0SOo","dc1","*","open",[["dc1",[]]],[[["dc1",[["shop_web",["rule",[[true,"",[],[]]]]]]]],"",false,false]]'
+    bytes: d25fb92b45a6
   same: type per_connection_buffer_limit_bytes health_checks circuit_breakers transport_socket metadata alt_stat_name close_connections_on_host_health_failure ignore_health_on_host_removal load_assignment transport_socket_matches
 Cluster lane:2:*/*:shop_db:
   xds:
-    version: '["lanes:tcp:local_app_shop_db_5432_tcp","shop_db",false,"jMgUOAkWMvTWwq05","*","*","open",[["*",[["shop_web",["rule",[[true,"",[],[]]]]],["web",["renamed",[[true,"",[],[]]]]]]],["dc1",[]]],[[["*",[["shop_web",["rule",[[true,"",[],[]]]]]]],["dc1",[["shop_web",["rule",[[true,"",[],[]]]]]]]],"",false,false]]'
-    bytes: 3c3de065d02b
+    version: '["lanes:tcp:local_app_shop_db_5432_tcp","shop_db",false,"t8j1lTX4item0SOo","*","*","open",[["*",[["shop_web",["rule",[[true,"",[],[]]]]],["web",["renamed",[[true,"",[],[]]]]]]],["dc1",[]]],[[["*",[["shop_web",["rule",[[true,"",[],[]]]]]]],["dc1",[["shop_web",["rule",[[true,"",[],[]]]]]]]],"",false,false]]'
+    bytes: a3ce2f2f5fa7
   same: type per_connection_buffer_limit_bytes health_checks circuit_breakers transport_socket metadata alt_stat_name close_connections_on_host_health_failure ignore_health_on_host_removal load_assignment transport_socket_matches
 Cluster lane:3:dc1/*:db:
   xds:
-    version: '["lanes:tcp:local_app_db_5432_tcp","db",false,"Sr5tVHFhjSGQvXQg","dc1","*","open",[["dc1",[]]],[[["dc1",[["shop_web",["rule",[[true,"",[],[]]]]]]]],"shop_db",false,false]]'
-    bytes: 63b62fa29a33
+    version: '["lanes:tcp:local_app_db_5432_tcp","db",false,"Zl6Iq1o242yuV7w8","dc1","*","open",[["dc1",[]]],[[["dc1",[["shop_web",["rule",[[true,"",[],[]]]]]]]],"shop_db",false,false]]'
+    bytes: e572db4bfc63
   same: type per_connection_buffer_limit_bytes health_checks circuit_breakers transport_socket metadata alt_stat_name close_connections_on_host_health_failure ignore_health_on_host_removal load_assignment transport_socket_matches
 Cluster lane:4:*/*:db:
   xds:
-    version: '["lanes:tcp:local_app_db_5432_tcp","db",false,"Sr5tVHFhjSGQvXQg","*","*","open",[["*",[["shop_web",["rule",[[true,"",[],[]]]]],["web",["renamed",[[true,"",[],[]]]]]]],["dc1",[]]],[[["*",[["shop_web",["rule",[[true,"",[],[]]]]]]],["dc1",[["shop_web",["rule",[[true,"",[],[]]]]]]]],"shop_db",false,false]]'
-    bytes: 003793e0ed7d
+    version: '["lanes:tcp:local_app_db_5432_tcp","db",false,"Zl6Iq1o242yuV7w8","*","*","open",[["*",[["shop_web",["rule",[[true,"",[],[]]]]],["web",["renamed",[[true,"",[],[]]]]]]],["dc1",[]]],[[["*",[["shop_web",["rule",[[true,"",[],[]]]]]]],["dc1",[["shop_web",["rule",[[true,"",[],[]]]]]]]],"shop_db",false,false]]'
+    bytes: 26d84bc58bcc
   same: type per_connection_buffer_limit_bytes health_checks circuit_breakers transport_socket metadata alt_stat_name close_connections_on_host_health_failure ignore_health_on_host_removal load_assignment transport_socket_matches
 Cluster lane:5:dc1/shop_web:shop_db:
   xds:
-    version: '["lanes:tcp:local_app_shop_db_5432_tcp","shop_db",false,"jMgUOAkWMvTWwq05","dc1","shop_web","open",[["dc1",[["shop_web",["rule",[[true,"",[],[]]]]]]]],[[["dc1",[]]],"",false,false]]'
-    bytes: ba427eea89a5
+    version: '["lanes:tcp:local_app_shop_db_5432_tcp","shop_db",false,"t8j1lTX4item0SOo","dc1","shop_web","open",[["dc1",[["shop_web",["rule",[[true,"",[],[]]]]]]]],[[["dc1",[]]],"",false,false]]'
+    bytes: 83bf1551845e
   same: type per_connection_buffer_limit_bytes health_checks circuit_breakers transport_socket metadata alt_stat_name close_connections_on_host_health_failure ignore_health_on_host_removal load_assignment transport_socket_matches
 Cluster lane:6:dc1/web:shop_db:
   xds:
-    version: '["lanes:tcp:local_app_shop_db_5432_tcp","shop_db",false,"jMgUOAkWMvTWwq05","dc1","web","open",[["dc1",[["web",["renamed",[[true,"",[],[]]]]]]]],[[["dc1",[["shop_web",["rule",[[true,"",[],[]]]]]]]],"",false,false]]'
-    bytes: 87d45c12688e
+    version: '["lanes:tcp:local_app_shop_db_5432_tcp","shop_db",false,"t8j1lTX4item0SOo","dc1","web","open",[["dc1",[["web",["renamed",[[true,"",[],[]]]]]]]],[[["dc1",[["shop_web",["rule",[[true,"",[],[]]]]]]]],"",false,false]]'
+    bytes: 3ad8d4b58294
   same: type per_connection_buffer_limit_bytes health_checks circuit_breakers transport_socket metadata alt_stat_name close_connections_on_host_health_failure ignore_health_on_host_removal load_assignment transport_socket_matches
 Cluster lane:7:dc1/shop_web:db:
   xds:
-    version: '["lanes:tcp:local_app_db_5432_tcp","db",false,"Sr5tVHFhjSGQvXQg","dc1","shop_web","open",[["dc1",[["shop_web",["rule",[[true,"",[],[]]]]]]]],[[["dc1",[]]],"shop_db",false,false]]'
-    bytes: 51c7dbc11500
+    version: '["lanes:tcp:local_app_db_5432_tcp","db",false,"Zl6Iq1o242yuV7w8","dc1","shop_web","open",[["dc1",[["shop_web",["rule",[[true,"",[],[]]]]]]]],[[["dc1",[]]],"shop_db",false,false]]'
+    bytes: b11a4de136af
   same: type per_connection_buffer_limit_bytes health_checks circuit_breakers transport_socket metadata alt_stat_name close_connections_on_host_health_failure ignore_health_on_host_removal load_assignment transport_socket_matches
 Cluster lane:8:dc1/web:db:
   xds:
-    version: '["lanes:tcp:local_app_db_5432_tcp","db",false,"Sr5tVHFhjSGQvXQg","dc1","web","open",[["dc1",[["web",["renamed",[[true,"",[],[]]]]]]]],[[["dc1",[["shop_web",["rule",[[true,"",[],[]]]]]]]],"shop_db",false,false]]'
-    bytes: 2f693327b386
+    version: '["lanes:tcp:local_app_db_5432_tcp","db",false,"Zl6Iq1o242yuV7w8","dc1","web","open",[["dc1",[["web",["renamed",[[true,"",[],[]]]]]]]],[[["dc1",[["shop_web",["rule",[[true,"",[],[]]]]]]]],"shop_db",false,false]]'
+    bytes: 37bfefefeee1
   same: type per_connection_buffer_limit_bytes health_checks circuit_breakers transport_socket metadata alt_stat_name close_connections_on_host_health_failure ignore_health_on_host_removal load_assignment transport_socket_matches
 Cluster lane:9:dc1/*:shop_db:
   xds:
-    version: '["lanes:tcp:local_app_shop_db_5432_tcp","shop_db",false,"jMgUOAkWMvTWwq05","dc1","*","open",[["dc1",[]]]]'
-    bytes: 05fdfefaf915
+    version: '["lanes:tcp:local_app_shop_db_5432_tcp","shop_db",false,"t8j1lTX4item0SOo","dc1","*","open",[["dc1",[]]]]'
+    bytes: 4deb9b61ffb1
   same: type per_connection_buffer_limit_bytes circuit_breakers transport_socket alt_stat_name close_connections_on_host_health_failure ignore_health_on_host_removal load_assignment transport_socket_matches
   health_checks:
-  - timeout: 5s
+  - timeout: 130s
     interval: 0.500s
     unhealthy_threshold: 1000000
     healthy_threshold: 1
-    http_health_check: {host: open_connections, path: /9}
+    http_health_check: {host: held_checks, path: /9}
     no_traffic_interval: 0.500s
   metadata:
     filter_metadata.caller_ip: {port: "5432", cluster: lanes:tcp:local_app_shop_db_5432_tcp:caller_ip}

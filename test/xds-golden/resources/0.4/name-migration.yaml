@@ -1,18 +1,26 @@
 # A pod and its caller each have a flat and a qualified name.
 # "same" refers to the lane above. Written by `npm run xds:golden`.
 
+Cluster held_checks:
+  xds: {version: c6d02fc090d5, bytes: c84a3c6bfcb9}
+  type: STATIC
+  circuit_breakers.thresholds: [{max_connections: 1, max_pending_requests: 1024, max_requests: 2147483647, max_retries: 2147483647}]
+  metadata.typed_filter_metadata.envoy.stats_matcher: {reject_all: true, "@type": StatsMatcher}
+  load_assignment:
+    cluster_name: held_checks
+    endpoints: [{lb_endpoints: [{endpoint.address.socket_address: {address: 127.118.20.18, port_value: 20700}}]}]
 Cluster lane:1:dc1/*:shop_db:
   xds:
-    version: '["lanes:tcp:local_app_shop_db_5432_tcp","shop_db",false,"jMgUOAkWMvTWwq05","dc1","*","open",[["dc1",[]]],[[["dc1",[["shop_web",["rule",[[true,"",[],[]]]]],["web",["alias",[[true,"",[],[]]]]]]]],"db",false,true]]'
-    bytes: b66d9b3f2c92
+    version: '["lanes:tcp:local_app_shop_db_5432_tcp","shop_db",false,"t8j1lTX4item0SOo","dc1","*","open",[["dc1",[]]],[[["dc1",[["shop_web",["rule",[[true,"",[],[]]]]],["web",["alias",[[true,"",[],[]]]]]]]],"db",false,true]]'
+    bytes: d25fb92b45a6
   type: STATIC
   per_connection_buffer_limit_bytes: 65536
   health_checks:
-  - timeout: 5s
+  - timeout: 130s
     interval: 0.500s
     unhealthy_threshold: 1000000
     healthy_threshold: 1
-    http_health_check: {host: open_connections, path: /1}
+    http_health_check: {host: held_checks, path: /1}
     no_traffic_interval: 0.500s
   circuit_breakers.thresholds: [{max_connections: 2147483647, max_pending_requests: 2147483647, max_requests: 2147483647, max_retries: 2147483647}]
   transport_socket:
@@ -46,27 +54,27 @@ Cluster lane:1:dc1/*:shop_db:
     transport_socket: {name: envoy.transport_sockets.raw_buffer, typed_config.@type: RawBuffer}
 Cluster lane:2:*/*:shop_db:
   xds:
-    version: '["lanes:tcp:local_app_shop_db_5432_tcp","shop_db",false,"jMgUOAkWMvTWwq05","*","*","open",[["*",[["shop_web",["rule",[[true,"",[],[]]]]],["web",["alias",[[true,"",[],[]]]]]]],["dc1",[]]],[[["*",[["shop_web",["rule",[[true,"",[],[]]]]],["web",["alias",[[true,"",[],[]]]]]]],["dc1",[["shop_web",["rule",[[true,"",[],[]]]]],["web",["alias",[[true,"",[],[]]]]]]]],"db",false,true]]'
-    bytes: 3c3de065d02b
+    version: '["lanes:tcp:local_app_shop_db_5432_tcp","shop_db",false,"t8j1lTX4item0SOo","*","*","open",[["*",[["shop_web",["rule",[[true,"",[],[]]]]],["web",["alias",[[true,"",[],[]]]]]]],["dc1",[]]],[[["*",[["shop_web",["rule",[[true,"",[],[]]]]],["web",["alias",[[true,"",[],[]]]]]]],["dc1",[["shop_web",["rule",[[true,"",[],[]]]]],["web",["alias",[[true,"",[],[]]]]]]]],"db",false,true]]'
+    bytes: a3ce2f2f5fa7
   same: type per_connection_buffer_limit_bytes circuit_breakers transport_socket metadata alt_stat_name close_connections_on_host_health_failure ignore_health_on_host_removal load_assignment transport_socket_matches
   health_checks:
-  - timeout: 5s
+  - timeout: 130s
     interval: 0.500s
     unhealthy_threshold: 1000000
     healthy_threshold: 1
-    http_health_check: {host: open_connections, path: /2}
+    http_health_check: {host: held_checks, path: /2}
     no_traffic_interval: 0.500s
 Cluster lane:3:dc1/*:db:
   xds:
-    version: '["lanes:tcp:local_app_db_5432_tcp","db",false,"Sr5tVHFhjSGQvXQg","dc1","*","open",[["dc1",[]]],[[["dc1",[["shop_web",["rule",[[true,"",[],[]]]]],["web",["alias",[[true,"",[],[]]]]]]]],"shop_db",false,true]]'
-    bytes: 63b62fa29a33
+    version: '["lanes:tcp:local_app_db_5432_tcp","db",false,"Zl6Iq1o242yuV7w8","dc1","*","open",[["dc1",[]]],[[["dc1",[["shop_web",["rule",[[true,"",[],[]]]]],["web",["alias",[[true,"",[],[]]]]]]]],"shop_db",false,true]]'
+    bytes: e572db4bfc63
   same: type per_connection_buffer_limit_bytes circuit_breakers transport_socket alt_stat_name close_connections_on_host_health_failure ignore_health_on_host_removal load_assignment transport_socket_matches
   health_checks:
-  - timeout: 5s
+  - timeout: 130s
     interval: 0.500s
     unhealthy_threshold: 1000000
     healthy_threshold: 1
-    http_health_check: {host: open_connections, path: /3}
+    http_health_check: {host: held_checks, path: /3}
     no_traffic_interval: 0.500s
   metadata:
     filter_metadata.caller_ip: {port: "5432", cluster: lanes:tcp:local_app_db_5432_tcp:caller_ip}
@@ -79,27 +87,27 @@ Cluster lane:3:dc1/*:db:
       "@type": StatsMatcher
 Cluster lane:4:*/*:db:
   xds:
-    version: '["lanes:tcp:local_app_db_5432_tcp","db",false,"Sr5tVHFhjSGQvXQg","*","*","open",[["*",[["shop_web",["rule",[[true,"",[],[]]]]],["web",["alias",[[true,"",[],[]]]]]]],["dc1",[]]],[[["*",[["shop_web",["rule",[[true,"",[],[]]]]],["web",["alias",[[true,"",[],[]]]]]]],["dc1",[["shop_web",["rule",[[true,"",[],[]]]]],["web",["alias",[[true,"",[],[]]]]]]]],"shop_db",false,true]]'
-    bytes: 003793e0ed7d
+    version: '["lanes:tcp:local_app_db_5432_tcp","db",false,"Zl6Iq1o242yuV7w8","*","*","open",[["*",[["shop_web",["rule",[[true,"",[],[]]]]],["web",["alias",[[true,"",[],[]]]]]]],["dc1",[]]],[[["*",[["shop_web",["rule",[[true,"",[],[]]]]],["web",["alias",[[true,"",[],[]]]]]]],["dc1",[["shop_web",["rule",[[true,"",[],[]]]]],["web",["alias",[[true,"",[],[]]]]]]]],"shop_db",false,true]]'
+    bytes: 26d84bc58bcc
   same: type per_connection_buffer_limit_bytes circuit_breakers transport_socket metadata alt_stat_name close_connections_on_host_health_failure ignore_health_on_host_removal load_assignment transport_socket_matches
   health_checks:
-  - timeout: 5s
+  - timeout: 130s
     interval: 0.500s
     unhealthy_threshold: 1000000
     healthy_threshold: 1
-    http_health_check: {host: open_connections, path: /4}
+    http_health_check: {host: held_checks, path: /4}
     no_traffic_interval: 0.500s
 Cluster lane:5:dc1/shop_web:shop_db:
   xds:
-    version: '["lanes:tcp:local_app_shop_db_5432_tcp","shop_db",false,"jMgUOAkWMvTWwq05","dc1","shop_web","open",[["dc1",[["shop_web",["rule",[[true,"",[],[]]]]]]]],[[["dc1",[["web",["alias",[[true,"",[],[]]]]]]]],"db",false,true]]'
-    bytes: ba427eea89a5
+    version: '["lanes:tcp:local_app_shop_db_5432_tcp","shop_db",false,"t8j1lTX4item0SOo","dc1","shop_web","open",[["dc1",[["shop_web",["rule",[[true,"",[],[]]]]]]]],[[["dc1",[["web",["alias",[[true,"",[],[]]]]]]]],"db",false,true]]'
+    bytes: 83bf1551845e
   same: type per_connection_buffer_limit_bytes circuit_breakers transport_socket alt_stat_name close_connections_on_host_health_failure ignore_health_on_host_removal load_assignment transport_socket_matches
   health_checks:
-  - timeout: 5s
+  - timeout: 130s
     interval: 0.500s
     unhealthy_threshold: 1000000
     healthy_threshold: 1
-    http_health_check: {host: open_connections, path: /5}
+    http_health_check: {host: held_checks, path: /5}
     no_traffic_interval: 0.500s
   metadata:
     filter_metadata.caller_ip: {port: "5432", cluster: lanes:tcp:local_app_shop_db_5432_tcp:caller_ip}
@@ -112,27 +120,27 @@ Cluster lane:5:dc1/shop_web:shop_db:
       "@type": StatsMatcher
 Cluster lane:6:dc1/web:shop_db:
   xds:
-    version: '["lanes:tcp:local_app_shop_db_5432_tcp","shop_db",false,"jMgUOAkWMvTWwq05","dc1","web","open",[["dc1",[["web",["alias",[[true,"",[],[]]]]]]]],[[["dc1",[["shop_web",["rule",[[true,"",[],[]]]]]]]],"db",false,true]]'
-    bytes: 87d45c12688e
+    version: '["lanes:tcp:local_app_shop_db_5432_tcp","shop_db",false,"t8j1lTX4item0SOo","dc1","web","open",[["dc1",[["web",["alias",[[true,"",[],[]]]]]]]],[[["dc1",[["shop_web",["rule",[[true,"",[],[]]]]]]]],"db",false,true]]'
+    bytes: 3ad8d4b58294
   same: type per_connection_buffer_limit_bytes circuit_breakers transport_socket metadata alt_stat_name close_connections_on_host_health_failure ignore_health_on_host_removal load_assignment transport_socket_matches
   health_checks:
-  - timeout: 5s
+  - timeout: 130s
     interval: 0.500s
     unhealthy_threshold: 1000000
     healthy_threshold: 1
-    http_health_check: {host: open_connections, path: /6}
+    http_health_check: {host: held_checks, path: /6}
     no_traffic_interval: 0.500s
 Cluster lane:7:dc1/shop_web:db:
   xds:
-    version: '["lanes:tcp:local_app_db_5432_tcp","db",false,"Sr5tVHFhjSGQvXQg","dc1","shop_web","open",[["dc1",[["shop_web",["rule",[[true,"",[],[]]]]]]]],[[["dc1",[["web",["alias",[[true,"",[],[]]]]]]]],"shop_db",false,true]]'
-    bytes: 51c7dbc11500
+    version: '["lanes:tcp:local_app_db_5432_tcp","db",false,"Zl6Iq1o242yuV7w8","dc1","shop_web","open",[["dc1",[["shop_web",["rule",[[true,"",[],[]]]]]]]],[[["dc1",[["web",["alias",[[true,"",[],[]]]]]]]],"shop_db",false,true]]'
+    bytes: b11a4de136af
   same: type per_connection_buffer_limit_bytes circuit_breakers transport_socket alt_stat_name close_connections_on_host_health_failure ignore_health_on_host_removal load_assignment transport_socket_matches
   health_checks:
-  - timeout: 5s
+  - timeout: 130s
     interval: 0.500s
     unhealthy_threshold: 1000000
     healthy_threshold: 1
-    http_health_check: {host: open_connections, path: /7}
+    http_health_check: {host: held_checks, path: /7}
     no_traffic_interval: 0.500s
   metadata:
     filter_metadata.caller_ip: {port: "5432", cluster: lanes:tcp:local_app_db_5432_tcp:caller_ip}
@@ -145,15 +153,15 @@ Cluster lane:7:dc1/shop_web:db:
       "@type": StatsMatcher
 Cluster lane:8:dc1/web:db:
   xds:
-    version: '["lanes:tcp:local_app_db_5432_tcp","db",false,"Sr5tVHFhjSGQvXQg","dc1","web","open",[["dc1",[["web",["alias",[[true,"",[],[]]]]]]]],[[["dc1",[["shop_web",["rule",[[true,"",[],[]]]]]]]],"shop_db",false,true]]'
-    bytes: 2f693327b386
+    version: '["lanes:tcp:local_app_db_5432_tcp","db",false,"Zl6Iq1o242yuV7w8","dc1","web","open",[["dc1",[["web",["alias",[[true,"",[],[]]]]]]]],[[["dc1",[["shop_web",["rule",[[true,"",[],[]]]]]]]],"shop_db",false,true]]'
+    bytes: 37bfefefeee1
   same: type per_connection_buffer_limit_bytes circuit_breakers transport_socket metadata alt_stat_name close_connections_on_host_health_failure ignore_health_on_host_removal load_assignment transport_socket_matches
   health_checks:
-  - timeout: 5s
+  - timeout: 130s
     interval: 0.500s
     unhealthy_threshold: 1000000
     healthy_threshold: 1
-    http_health_check: {host: open_connections, path: /8}
+    http_health_check: {host: held_checks, path: /8}
     no_traffic_interval: 0.500s
 Cluster lanes:tcp:local_app_db_5432_tcp:
   xds: {version: 42ee8e3b4000, bytes: ff2e9b47a47f}
@@ -474,7 +482,7 @@ Listener named_destinations_tls:
   enable_reuse_port: false
   filter_chain_matcher.on_no_match.action: {name: (default), typed_config: {value: (default), "@type": StringValue}}
 Listener open_connections:
-  xds: {version: a92756ac0524~plain.f726d51a529d5ecc450606d9.3e65790105df, bytes: c1972fcaf9ed}
+  xds: {version: bc6a81d9be05~plain.c368c47c3071ae5cfce44f31.9d9df2615a23, bytes: 1ee647920adb}
   address.socket_address: {address: 127.118.20.18, port_value: 20700}
   filter_chains:
   - filters:
@@ -483,7 +491,25 @@ Listener open_connections:
         stat_prefix: open_connections
         rds: {config_source: {ads: {}, resource_api_version: V3}, route_config_name: open_connections}
         http_filters:
-        - {name: hanse_reconnect_ef19a889818a, typed_config.@type: Lua, disabled: true}
+        - {name: hanse_reconnect_b6073da3fed4, typed_config.@type: Lua, disabled: true}
+        - name: envoy.filters.http.lua
+          typed_config:
+            default_source_code.inline_string: |-
+              local lanes, count = {}, 0
+              function envoy_on_request(handle)
+                if not handle:metadata():get("hold") then return end
+                local client = handle:streamInfo():downstreamDirectRemoteAddress()
+                local lane = tonumber(handle:headers():get(":path"):sub(2)) or 0
+                if lanes[client] ~= lane then
+                  if count >= 2048 then lanes, count = {}, 0 end
+                  lanes[client], count = lane, count + 1
+                  return
+                end
+                local request = {[":method"] = "GET", [":path"] = "/queue", [":authority"] = "held_checks"}
+                pcall(handle.httpCall, handle, "held_checks", request, nil, 120000)
+              end
+            "@type": Lua
+        - {name: envoy.filters.http.fault, typed_config.@type: HTTPFault}
         - {name: envoy.filters.http.router, typed_config.@type: Router}
         tracing.random_sampling: {}
         http_protocol_options:
@@ -499,6 +525,7 @@ Listener open_connections:
         request_headers_timeout: 0s
         "@type": HttpConnectionManager
     name: (other)
+  metadata.filter_metadata.hanse.cluster: held_checks
 Listener outbound_listener:127.0.0.1:15001:
   xds: {version: 7962e88e74f1~plain.e49124e9a9270c32f7e6ef65.316692bab8ea, bytes: 717c31bcff01}
   address.socket_address: {address: 127.0.0.1, port_value: 15001}
@@ -677,8 +704,16 @@ Listener public_listener:10.1.0.3:20000:
       on_match.action: {name: closed, typed_config: {value: closed, "@type": StringValue}}
     on_no_match.action: {name: local_app_shop_db_5432_tcp, typed_config: {value: local_app_shop_db_5432_tcp, "@type": StringValue}}
 RouteConfiguration open_connections:
-  xds: {version: 88af3e8361aa, bytes: 7824cc248766}
-  virtual_hosts: [{name: lanes, domains: ["*"], routes: [{match.prefix: /, direct_response.status: 200}]}]
+  xds: {version: aecf085cea34, bytes: 837b3b207561}
+  virtual_hosts:
+  - {name: lanes, domains: ["*"], routes: [{match.prefix: /, direct_response.status: 200}]}
+  - name: held_checks
+    domains: [held_checks]
+    routes:
+    - match.path: /queue
+      direct_response.status: 200
+      typed_per_filter_config.envoy.filters.http.fault: {delay: {fixed_delay: 4s, percentage.numerator: 100}, "@type": HTTPFault}
+    - {match.prefix: /, metadata.filter_metadata.envoy.filters.http.lua.hold: true, direct_response.status: 200}
 Secret handshake:db:
   xds: {version: b04e274abbb9, bytes: b491aa35a1d2}
   validation_context:

@@ -4,40 +4,38 @@
 effects: [drains chain denied of Listener outbound_listener:127.0.0.1:15001]
 Cluster lane:1:dc1/*:shop_db:5432:
   xds:
-    version: '["lanes:tcp:local_app_shop_db_5432_tcp","shop_db:5432",false,"jMgUOAkWMvTWwq05","dc1","*","open",[["dc1",[["*",["audit",[[true,"",[],[]]]]],["shop_*",null]]]]]'
-    bytes: 661ee1b13b9c
+    version: '["lanes:tcp:local_app_shop_db_5432_tcp","shop_db:5432",false,"t8j1lTX4item0SOo","dc1","*","open",[["dc1",[["*",["audit",[[true,"",[],[]]]]],["shop_*",null]]]]]'
+    bytes: f295f61b7a4e
   same: type per_connection_buffer_limit_bytes health_checks circuit_breakers transport_socket metadata alt_stat_name close_connections_on_host_health_failure ignore_health_on_host_removal load_assignment transport_socket_matches
 Cluster lane:2:*/*:shop_db:5432:
   xds:
-    version: '["lanes:tcp:local_app_shop_db_5432_tcp","shop_db:5432",false,"jMgUOAkWMvTWwq05","*","*","open",[["*",[["*",["audit",[[true,"",[],[]]]]],["shop_jobs",["rule",[[true,"",[],[]]]]],["shop_web",["rule",[[true,"",[],[]]]]]]],["dc1",[]]]]'
-    bytes: f9dfd0ecbd71
+    version: '["lanes:tcp:local_app_shop_db_5432_tcp","shop_db:5432",false,"t8j1lTX4item0SOo","*","*","open",[["*",[["*",["audit",[[true,"",[],[]]]]],["shop_jobs",["rule",[[true,"",[],[]]]]],["shop_web",["rule",[[true,"",[],[]]]]]]],["dc1",[]]]]'
+    bytes: 7444fb847d63
   same: type per_connection_buffer_limit_bytes health_checks circuit_breakers transport_socket metadata alt_stat_name close_connections_on_host_health_failure ignore_health_on_host_removal load_assignment transport_socket_matches
 Cluster lane:5:dc1/shop_db:shop_db:5432:
   xds:
-    version: '["lanes:tcp:local_app_shop_db_5432_tcp","shop_db:5432",false,"jMgUOAkWMvTWwq05","dc1","shop_db","open",[["dc1",[["shop_db",["audit",[[true,"",[],[]]]]]]]]]'
-    bytes: b32b7cf00993
+    version: '["lanes:tcp:local_app_shop_db_5432_tcp","shop_db:5432",false,"t8j1lTX4item0SOo","dc1","shop_db","open",[["dc1",[["shop_db",["audit",[[true,"",[],[]]]]]]]]]'
+    bytes: 5fbe6ad924e6
   same: type per_connection_buffer_limit_bytes circuit_breakers transport_socket metadata alt_stat_name close_connections_on_host_health_failure ignore_health_on_host_removal load_assignment transport_socket_matches
   health_checks:
-  - timeout: 5s
+  - timeout: 130s
     interval: 0.500s
     unhealthy_threshold: 1000000
     healthy_threshold: 1
-    http_health_check: {host: open_connections, path: /5}
+    http_health_check: {host: held_checks, path: /5}
     no_traffic_interval: 0.500s
 Cluster lane:6:dc1/shop_*:shop_db:5432:
   xds:
-    version: '["lanes:tcp:local_app_shop_db_5432_tcp","shop_db:5432",false,"jMgUOAkWMvTWwq05","dc1","shop_*","open",[["dc1",[["shop_*",["audit",[[true,"",[],[]]]]],["shop_db",null],["shop_jobs",null],["shop_web",null]]]]]'
-    bytes: 80ae81ae0b7f
+    version: '["lanes:tcp:local_app_shop_db_5432_tcp","shop_db:5432",false,"t8j1lTX4item0SOo","dc1","shop_*","open",[["dc1",[["shop_*",["audit",[[true,"",[],[]]]]],["shop_db",null],["shop_jobs",null],["shop_web",null]]]]]'
+    bytes: 4f3dfd1201cd
   same: type per_connection_buffer_limit_bytes circuit_breakers transport_socket metadata alt_stat_name close_connections_on_host_health_failure ignore_health_on_host_removal load_assignment transport_socket_matches
   health_checks:
-  - timeout: 5s
-    interval: 1s
+  - timeout: 130s
+    interval: 0.500s
     unhealthy_threshold: 1000000
     healthy_threshold: 1
-    http_health_check: {host: open_connections, path: /6}
+    http_health_check: {host: held_checks, path: /6}
     no_traffic_interval: 0.500s
-    unhealthy_interval: 0.500s
-    no_traffic_healthy_interval: 1s
 Cluster plaintext:
   xds: {version: 6a9c34967b7a, bytes: 362950ae265f}
   type: ORIGINAL_DST

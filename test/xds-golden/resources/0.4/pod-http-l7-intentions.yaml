@@ -4,20 +4,20 @@
 effects: []
 Cluster lane:2:*/*:shop_api:8080:
   xds:
-    version: '["lanes:http:local_app_shop_api_8080_http","shop_api:8080",true,"Gx1BMwf6O4YbCrDn","*","*","open",[["*",[["shop_jobs",["rule",[[false,"/items/all ",[],[]],[true,"/items",["GET"],["30S0FbvlVZHnvV1p"]]]]],["shop_web",["rule",[[true,"",[],[]]]]]]],["dc1",[]]]]'
-    bytes: 7d26a9554b06
+    version: '["lanes:http:local_app_shop_api_8080_http","shop_api:8080",true,"Ah3puuG3WUgeKC6c","*","*","open",[["*",[["shop_jobs",["rule",[[false,"/items/all ",[],[]],[true,"/items",["GET"],["30S0FbvlVZHnvV1p"]]]]],["shop_web",["rule",[[true,"",[],[]]]]]]],["dc1",[]]]]'
+    bytes: a92257831d3e
   same: type per_connection_buffer_limit_bytes health_checks circuit_breakers transport_socket metadata alt_stat_name close_connections_on_host_health_failure ignore_health_on_host_removal load_assignment transport_socket_matches
 Cluster lane:4:dc1/shop_jobs:shop_api:8080:
   xds:
-    version: '["lanes:http:local_app_shop_api_8080_http","shop_api:8080",true,"Gx1BMwf6O4YbCrDn","dc1","shop_jobs","open",[["dc1",[["shop_jobs",["rule",[[false,"/items/all ",[],[]],[true,"/items",["GET"],["30S0FbvlVZHnvV1p"]]]]]]]]]'
-    bytes: 3c19d2e60dbb
+    version: '["lanes:http:local_app_shop_api_8080_http","shop_api:8080",true,"Ah3puuG3WUgeKC6c","dc1","shop_jobs","open",[["dc1",[["shop_jobs",["rule",[[false,"/items/all ",[],[]],[true,"/items",["GET"],["30S0FbvlVZHnvV1p"]]]]]]]]]'
+    bytes: 4906886f4dc8
   same: type per_connection_buffer_limit_bytes circuit_breakers transport_socket metadata alt_stat_name close_connections_on_host_health_failure ignore_health_on_host_removal load_assignment transport_socket_matches
   health_checks:
-  - timeout: 5s
+  - timeout: 130s
     interval: 0.500s
     unhealthy_threshold: 1000000
     healthy_threshold: 1
-    http_health_check: {host: open_connections, path: /4}
+    http_health_check: {host: held_checks, path: /4}
     no_traffic_interval: 0.500s
 Cluster lanes:http:local_app_shop_api_8080_http:
   xds: {version: 2791aabb7fd2, bytes: a183e0eb2366}

@@ -1,6 +1,7 @@
 # The oldest supported Envoy has no lanes.
 # Shows what differs from pod-tcp.yaml. "same" refers to that file, or else to the lane above. Written by `npm run xds:golden`.
 
+Cluster held_checks: absent
 Cluster lane:1:dc1/*:shop_db:5432: absent
 Cluster lane:2:*/*:shop_db:5432: absent
 Cluster lane:3:dc1/shop_jobs:shop_db:5432: absent

@@ -12,16 +12,16 @@ Cluster lane:2:*/*:shop_db:5432: absent
 Cluster lane:4:dc1/shop_web:shop_db:5432: absent
 Cluster lane:5:*/*:shop_db:5432:
   xds:
-    version: '["lanes:tcp:local_app_shop_db_5432_tcp","shop_db:5432",false,"jMgUOAkWMvTWwq05","*","*","open",[["*",[["shop_jobs",["rule",[[true,"",[],[]]]]]]],["dc1",[]]]]'
-    bytes: 160ab083ceb6
+    version: '["lanes:tcp:local_app_shop_db_5432_tcp","shop_db:5432",false,"t8j1lTX4item0SOo","*","*","open",[["*",[["shop_jobs",["rule",[[true,"",[],[]]]]]]],["dc1",[]]]]'
+    bytes: d063b2230474
   type: STATIC
   per_connection_buffer_limit_bytes: 65536
   health_checks:
-  - timeout: 5s
+  - timeout: 130s
     interval: 0.500s
     unhealthy_threshold: 1000000
     healthy_threshold: 1
-    http_health_check: {host: open_connections, path: /5}
+    http_health_check: {host: held_checks, path: /5}
     no_traffic_interval: 0.500s
   circuit_breakers.thresholds: [{max_connections: 2147483647, max_pending_requests: 2147483647, max_requests: 2147483647, max_retries: 2147483647}]
   transport_socket:

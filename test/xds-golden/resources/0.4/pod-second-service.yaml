@@ -4,16 +4,16 @@
 effects: []
 Cluster lane:5:dc1/*:shop_primary:5432:
   xds:
-    version: '["lanes:tcp:local_app_shop_primary_5432_tcp","shop_primary:5432",false,"5IxPMVKC4qQR_t6x","dc1","*","open",[["dc1",[]]]]'
-    bytes: 1ae719750ab9
+    version: '["lanes:tcp:local_app_shop_primary_5432_tcp","shop_primary:5432",false,"Fx6P7ywAf7lERKkQ","dc1","*","open",[["dc1",[]]]]'
+    bytes: 3382e145eae2
   type: STATIC
   per_connection_buffer_limit_bytes: 65536
   health_checks:
-  - timeout: 5s
+  - timeout: 130s
     interval: 0.500s
     unhealthy_threshold: 1000000
     healthy_threshold: 1
-    http_health_check: {host: open_connections, path: /5}
+    http_health_check: {host: held_checks, path: /5}
     no_traffic_interval: 0.500s
   circuit_breakers.thresholds: [{max_connections: 2147483647, max_pending_requests: 2147483647, max_requests: 2147483647, max_retries: 2147483647}]
   transport_socket:
@@ -47,39 +47,39 @@ Cluster lane:5:dc1/*:shop_primary:5432:
     transport_socket: {name: envoy.transport_sockets.raw_buffer, typed_config.@type: RawBuffer}
 Cluster lane:6:*/*:shop_primary:5432:
   xds:
-    version: '["lanes:tcp:local_app_shop_primary_5432_tcp","shop_primary:5432",false,"5IxPMVKC4qQR_t6x","*","*","open",[["*",[["shop_jobs",["rule",[[true,"",[],[]]]]],["shop_web",["rule",[[true,"",[],[]]]]]]],["dc1",[]]]]'
-    bytes: 9bd462574b00
+    version: '["lanes:tcp:local_app_shop_primary_5432_tcp","shop_primary:5432",false,"Fx6P7ywAf7lERKkQ","*","*","open",[["*",[["shop_jobs",["rule",[[true,"",[],[]]]]],["shop_web",["rule",[[true,"",[],[]]]]]]],["dc1",[]]]]'
+    bytes: 3d3bb6911d49
   same: type per_connection_buffer_limit_bytes circuit_breakers transport_socket metadata alt_stat_name close_connections_on_host_health_failure ignore_health_on_host_removal load_assignment transport_socket_matches
   health_checks:
-  - timeout: 5s
+  - timeout: 130s
     interval: 0.500s
     unhealthy_threshold: 1000000
     healthy_threshold: 1
-    http_health_check: {host: open_connections, path: /6}
+    http_health_check: {host: held_checks, path: /6}
     no_traffic_interval: 0.500s
 Cluster lane:7:dc1/shop_jobs:shop_primary:5432:
   xds:
-    version: '["lanes:tcp:local_app_shop_primary_5432_tcp","shop_primary:5432",false,"5IxPMVKC4qQR_t6x","dc1","shop_jobs","open",[["dc1",[["shop_jobs",["rule",[[true,"",[],[]]]]]]]]]'
-    bytes: 68a496411c6b
+    version: '["lanes:tcp:local_app_shop_primary_5432_tcp","shop_primary:5432",false,"Fx6P7ywAf7lERKkQ","dc1","shop_jobs","open",[["dc1",[["shop_jobs",["rule",[[true,"",[],[]]]]]]]]]'
+    bytes: d456187a7323
   same: type per_connection_buffer_limit_bytes circuit_breakers transport_socket metadata alt_stat_name close_connections_on_host_health_failure ignore_health_on_host_removal load_assignment transport_socket_matches
   health_checks:
-  - timeout: 5s
+  - timeout: 130s
     interval: 0.500s
     unhealthy_threshold: 1000000
     healthy_threshold: 1
-    http_health_check: {host: open_connections, path: /7}
+    http_health_check: {host: held_checks, path: /7}
     no_traffic_interval: 0.500s
 Cluster lane:8:dc1/shop_web:shop_primary:5432:
   xds:
-    version: '["lanes:tcp:local_app_shop_primary_5432_tcp","shop_primary:5432",false,"5IxPMVKC4qQR_t6x","dc1","shop_web","open",[["dc1",[["shop_web",["rule",[[true,"",[],[]]]]]]]]]'
-    bytes: bfabea98f6e5
+    version: '["lanes:tcp:local_app_shop_primary_5432_tcp","shop_primary:5432",false,"Fx6P7ywAf7lERKkQ","dc1","shop_web","open",[["dc1",[["shop_web",["rule",[[true,"",[],[]]]]]]]]]'
+    bytes: 0cabde768e7e
   same: type per_connection_buffer_limit_bytes circuit_breakers transport_socket metadata alt_stat_name close_connections_on_host_health_failure ignore_health_on_host_removal load_assignment transport_socket_matches
   health_checks:
-  - timeout: 5s
+  - timeout: 130s
     interval: 0.500s
     unhealthy_threshold: 1000000
     healthy_threshold: 1
-    http_health_check: {host: open_connections, path: /8}
+    http_health_check: {host: held_checks, path: /8}
     no_traffic_interval: 0.500s
 Cluster lanes:tcp:local_app_shop_primary_5432_tcp:
   xds: {version: 1b4362f9825a, bytes: 7dea729270fe}

@@ -4,44 +4,44 @@
 effects: []
 Cluster lane:2:*/*:shop_db:5432:
   xds:
-    version: '["lanes:tcp:local_app_shop_db_5432_tcp","shop_db:5432",false,"jMgUOAkWMvTWwq05","*","*","open",[["*",[["shop_jobs",["rule",[[true,"",[],[]]]]],["shop_web",["rule",[[true,"",[],[]]]]]]],["dc1",[]],["dc2",[["shop_jobs",["rule",[[true,"",[],[]]]]],["shop_web",["rule",[[true,"",[],[]]]]]]]]]'
-    bytes: f9dfd0ecbd71
+    version: '["lanes:tcp:local_app_shop_db_5432_tcp","shop_db:5432",false,"t8j1lTX4item0SOo","*","*","open",[["*",[["shop_jobs",["rule",[[true,"",[],[]]]]],["shop_web",["rule",[[true,"",[],[]]]]]]],["dc1",[]],["dc2",[["shop_jobs",["rule",[[true,"",[],[]]]]],["shop_web",["rule",[[true,"",[],[]]]]]]]]]'
+    bytes: 7444fb847d63
   same: type per_connection_buffer_limit_bytes health_checks circuit_breakers transport_socket metadata alt_stat_name close_connections_on_host_health_failure ignore_health_on_host_removal load_assignment transport_socket_matches
 Cluster lane:5:dc2/*:shop_db:5432:
   xds:
-    version: '["lanes:tcp:local_app_shop_db_5432_tcp","shop_db:5432",false,"jMgUOAkWMvTWwq05","dc2","*","open",[["dc2",[]]]]'
-    bytes: 1406581823ec
+    version: '["lanes:tcp:local_app_shop_db_5432_tcp","shop_db:5432",false,"t8j1lTX4item0SOo","dc2","*","open",[["dc2",[]]]]'
+    bytes: 3f1ddb19a7a1
   same: type per_connection_buffer_limit_bytes circuit_breakers transport_socket metadata alt_stat_name close_connections_on_host_health_failure ignore_health_on_host_removal load_assignment transport_socket_matches
   health_checks:
-  - timeout: 5s
+  - timeout: 130s
     interval: 0.500s
     unhealthy_threshold: 1000000
     healthy_threshold: 1
-    http_health_check: {host: open_connections, path: /5}
+    http_health_check: {host: held_checks, path: /5}
     no_traffic_interval: 0.500s
 Cluster lane:6:dc2/shop_jobs:shop_db:5432:
   xds:
-    version: '["lanes:tcp:local_app_shop_db_5432_tcp","shop_db:5432",false,"jMgUOAkWMvTWwq05","dc2","shop_jobs","open",[["dc2",[["shop_jobs",["rule",[[true,"",[],[]]]]]]]]]'
-    bytes: eb3b32ed8263
+    version: '["lanes:tcp:local_app_shop_db_5432_tcp","shop_db:5432",false,"t8j1lTX4item0SOo","dc2","shop_jobs","open",[["dc2",[["shop_jobs",["rule",[[true,"",[],[]]]]]]]]]'
+    bytes: 17ed4ae19725
   same: type per_connection_buffer_limit_bytes circuit_breakers transport_socket metadata alt_stat_name close_connections_on_host_health_failure ignore_health_on_host_removal load_assignment transport_socket_matches
   health_checks:
-  - timeout: 5s
+  - timeout: 130s
     interval: 0.500s
     unhealthy_threshold: 1000000
     healthy_threshold: 1
-    http_health_check: {host: open_connections, path: /6}
+    http_health_check: {host: held_checks, path: /6}
     no_traffic_interval: 0.500s
 Cluster lane:7:dc2/shop_web:shop_db:5432:
   xds:
-    version: '["lanes:tcp:local_app_shop_db_5432_tcp","shop_db:5432",false,"jMgUOAkWMvTWwq05","dc2","shop_web","open",[["dc2",[["shop_web",["rule",[[true,"",[],[]]]]]]]]]'
-    bytes: c185f683ee23
+    version: '["lanes:tcp:local_app_shop_db_5432_tcp","shop_db:5432",false,"t8j1lTX4item0SOo","dc2","shop_web","open",[["dc2",[["shop_web",["rule",[[true,"",[],[]]]]]]]]]'
+    bytes: e070f22f63cf
   same: type per_connection_buffer_limit_bytes circuit_breakers transport_socket metadata alt_stat_name close_connections_on_host_health_failure ignore_health_on_host_removal load_assignment transport_socket_matches
   health_checks:
-  - timeout: 5s
+  - timeout: 130s
     interval: 0.500s
     unhealthy_threshold: 1000000
     healthy_threshold: 1
-    http_health_check: {host: open_connections, path: /7}
+    http_health_check: {host: held_checks, path: /7}
     no_traffic_interval: 0.500s
 Listener lanes:tcp:local_app_shop_db_5432_tcp:
   xds: {version: 1d04f3528077~plain.51162b4453e329dbc301e1bc.e315c65dd0a6, bytes: 1f6ab5335f1a}
