@@ -1,3 +1,6 @@
+/**
+ * Tests the order in which waiting connections get their TLS handshake.
+ */
 import assert from 'node:assert/strict'
 import { PassThrough } from 'node:stream'
 import { test } from 'node:test'

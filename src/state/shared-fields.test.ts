@@ -1,3 +1,6 @@
+/**
+ * Tests that stored records share equal fields, and retain no larger buffer.
+ */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { shareEqualFields } from '#base'
