@@ -35,7 +35,10 @@ function contentOf({ name, bytes }: Resource): unknown {
 
 /** Decodes the resources of one Envoy that the other lacks, or has with other bytes. */
 function differences(envoy: SimulatedEnvoy, other: SimulatedEnvoy): object {
-  const resources = KINDS.flatMap((kind) => envoy.resources(kind))
+  // The restored addresses are those that this very stream refused earlier.
+  const resources = KINDS.flatMap((kind) => envoy.resources(kind)).filter(
+    ({ name }) => name.text !== 'restored_addresses',
+  )
   const own = resources.filter(({ name, bytes }) => !other.resource(name)?.bytes.equals(bytes))
   return Object.fromEntries(own.map((each) => [`${each.name.kind} ${each.name.text}`, contentOf(each)]))
 }
