@@ -32,5 +32,8 @@ export function shareEqualFields(record: unknown, similar: unknown): boolean {
     if (isSame && part) record[name] = other
     isEqual &&= isSame && isInPlace
   }
-  return isEqual && count === names.length
+  return isEqual && count === names.length && hasSymbolsOf(record, similar) && hasSymbolsOf(similar, record)
 }
+
+const hasSymbolsOf = (one: object, other: object): boolean =>
+  Object.getOwnPropertySymbols(other).every((key) => Reflect.get(one, key) === Reflect.get(other, key))
