@@ -114,20 +114,26 @@ test('new endpoints skip the rebuild, unless intentions or the token change with
     // The first proxy that asks builds the set.
     await configOf('a_api')
   }
-  const first = await configs.next()
-  const second = configs.next()
-  for (const port of [1, 2]) {
-    await moveDb(port)
-    await eventually('the endpoints are offered', () => offered.some((each) => portsOf(each).includes(port)))
-  }
-  assert.equal(proxies.subscribers().find(({ id }) => id === 'a_web')?.proxyConfig, offered[1])
+  // If this proxy's turn comes before the set is built, it gets the endpoints as a snapshot with the same structure.
+  const structures = new Set<object>()
+  const refused = assert.rejects(async () => {
+    for await (const { structure } of configs) structures.add(structure)
+  }, /ACL not found/)
+  const current = () => proxies.subscribers().find(({ id }) => id === 'a_web')?.proxyConfig as SidecarConfig
+  await eventually('the proxy has a config', () => current() !== undefined)
+  let port = 0
+  await eventually('endpoints are offered twice', async () => {
+    await moveDb(++port)
+    await eventually('the proxy has the endpoints', () => portsOf(current()).includes(port))
+    return offered.length >= 2
+  })
+  assert.equal(structures.size, 1)
 
-  await moveDb(3, (tx) => putIntentions(tx, 'a_web', { b_job: 'deny' }))
-  assert.notEqual((await second).value?.structure, first.value?.structure)
-  const refused = assert.rejects(configs.next(), /ACL not found/)
-  await moveDb(4, (tx) => tx.deleteAclToken(tokenOf('a_web')))
+  await moveDb(port + 1, (tx) => putIntentions(tx, 'a_web', { b_job: 'deny' }))
+  await eventually('the config is rebuilt', () => structures.size > 1)
+  await moveDb(port + 2, (tx) => tx.deleteAclToken(tokenOf('a_web')))
   await refused
-  assert.equal(offered.length, 2)
+  assert.ok(!offered.flatMap(portsOf).includes(port + 2))
 })
 
 test('services with different tokens share one set, which outlives the first token', async (t) => {

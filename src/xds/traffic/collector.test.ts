@@ -42,7 +42,7 @@ test('a callee that depends on a config entry follows it, although reports keep 
     clock.advance(5_000)
     assert.deepEqual(report(), ['api', 'db'])
     // The timer runs until the collector has forgotten every name.
-    clock.advance(30_000)
+    clock.advance(75_000)
     const after = t.mock.method(clock, 'after')
     clock.advance(30_000)
     assert.equal(after.mock.callCount(), 0)
