@@ -33,6 +33,7 @@ test('a new secondary and its primary can query each other without waiting for a
   dc2.startGateway(await bed.address())
   // The next test moves the only gateway that dc2 knows at first, so a slow join would fail all later tests.
   t.after(() => readEachOther([dc1, dc2], HEALS))
+  await eventually('the secondary has a gateway', () => dc2.reads('dc2'))
   await readEachOther([dc1, dc2], { timeoutMs: 10_000 })
   t.diagnostic(`start of the secondary until both read each other: ${seconds(performance.now() - startedMs)}`)
   await dc1.put('from', 'dc1')
