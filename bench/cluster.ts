@@ -25,8 +25,7 @@ const SMALL_CHANGES = '--warm-up=40 --rounds=31'
 
 interface Run {
   readonly label: string
-  /** @param occurrence - which run of the step; by default the last */
-  figure(step: string, name: string, occurrence?: number): number
+  figure(step: string, name: string): number
 }
 
 async function runFleet(size: Size, words: string): Promise<Run> {
@@ -46,8 +45,7 @@ async function runFleet(size: Size, words: string): Promise<Run> {
   const calls = size.upstreams === 'all' ? 'allow-all' : `${size.upstreams} upstreams each`
   return {
     label: `${size.pods.toLocaleString('en')} pods, ${size.services.toLocaleString('en')} Services, ${calls}`,
-    figure: (step, name, occurrence = -1) =>
-      Number(steps.filter((each) => each['step'] === step).at(occurrence)?.[name]),
+    figure: (step, name) => Number(steps.findLast((each) => each['step'] === step)?.[name]),
   }
 }
 
@@ -144,19 +142,21 @@ export async function runStatus(): Promise<readonly BenchResult[]> {
 export async function runLarge(): Promise<readonly BenchResult[]> {
   const size = { pods: 10_000, services: 2_000, upstreams: 10 }
   const steps = `${SMALL_CHANGES} reports unready service`
-  const released = await runFleet(size, '--released reports')
+  // Without traffic reports, because 0.3.0 does not keep up with them.
+  const released = await runFleet(size, '--released')
   const small = await runFleet({ pods: 1_000, services: 200, upstreams: 10 }, steps)
-  const large = await runFleet(size, `--connected=3334 reports rest ${steps}`)
-  const result = resultsOf(large, released)
-  const third = `${large.label}: server memory with a third of the proxies, as one of three servers has`
+  const large = await runFleet(size, steps)
+  const result = resultsOf(large)
   return [
     memory(small),
     unready(small),
-    memory(large, released, { ratioAtMost: 0.5 }),
+    resultsOf(large, released)('server memory without traffic reports', 'MiB', 'connect', 'peakMib', {
+      ratioAtMost: 0.5,
+    }),
+    memory(large),
     unready(large),
     result('server CPU while all proxies report traffic', '% of a core', 'reports', 'cpuPercent'),
     result('traffic reports that were sent on time', '%', 'reports', 'sentPercent', { valueAtLeast: 99 }),
-    benchResult(third, 'MiB', large.figure('reports', 'peakMib', 0), undefined),
     benchResult(
       `${large.label}: server CPU for a new Service that nobody may call; baseline: 1,000 pods`,
       'ms',
