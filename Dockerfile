@@ -53,7 +53,7 @@ RUN [ "$TARGETARCH" != "$BUILDARCH" ] || { \
     '(timeout --signal=TERM 6 hanse agent -dev & timeout --signal=TERM 6 hanse connect proxy -gateway=mesh; wait) > /dev/null; \
     (hanse k8s pod-init; hanse connect envoy -gateway=mesh -bootstrap) > /dev/null 2>&1; \
     hanse members > /dev/null 2>&1; hanse version' \
-  && cache=$(echo /opt/hanse/compiled/*-1000) && for user in 0 5996; do ln -s "$cache" "${cache%1000}$user"; done \
+  && for cache in /opt/hanse/compiled/*-1000; do for user in 0 5996; do ln -s "$cache" "${cache%1000}$user"; done; done \
   && chown -R 0:0 /opt/hanse/compiled && chmod -R u=rwX,go=rX /opt/hanse/compiled; }
 
 FROM base
