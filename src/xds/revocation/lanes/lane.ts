@@ -26,6 +26,8 @@ export const DRAIN_MS = 600_000
  * connections, so this must outlast a pod's shutdown and the new registrations after a restore.
  */
 export const ABANDONED_MS = 30 * MINUTE_MS
+/** Abandoned lanes drain together, because Envoy keeps a copy of the listener for ten minutes after each change. */
+const DRAIN_BATCH_MS = 2 * MINUTE_MS
 /** How long a new lane needs to pass a health check. Envoy closes connections only when a healthy host fails. */
 const FIRST_CHECK_MS = 1_000
 /** How long short requests get to finish, because a revoked L7 lane may also carry requests that are still allowed. */
@@ -202,7 +204,7 @@ export class Lane {
   step(nowMs: number, hasPort: boolean): number | undefined {
     this.#ackedMs ??= nowMs
     if (this.record.state === 'open' && hasPort && this.#abandoned) {
-      this.#abandoned.untilMs ??= nowMs + ABANDONED_MS
+      this.#abandoned.untilMs ??= Math.ceil((nowMs + ABANDONED_MS) / DRAIN_BATCH_MS) * DRAIN_BATCH_MS
       if (nowMs >= this.#abandoned.untilMs) this.retire('draining')
     }
     if (this.record.state !== 'revoked') {

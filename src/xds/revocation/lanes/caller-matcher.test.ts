@@ -1,0 +1,43 @@
+/**
+ * Tests which lane a SPIFFE ID selects, with few namespaces and with many.
+ */
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import type { Message } from '../../messages.ts'
+import { selectFilterChainAction } from '../../resources/connection-matchers.ts'
+import { CLOSE_CONNECTION_CHAIN } from '../../resources/inbound/inbound-selection.ts'
+import { callerMatcher } from './caller-matcher.ts'
+
+function matcherFor(namespaces: number) {
+  const sources = ['*', ...Array.from({ length: namespaces }, (_, index) => `team${index}_*`), 'team1_api']
+  return callerMatcher(new Map([['dc1', new Map(sources.map((source) => [source, source]))]]))
+}
+
+function holds(predicate: Message<'xds.type.matcher.v3.Matcher.MatcherList.Predicate'>, id: string): boolean {
+  if (predicate.not_matcher) return !holds(predicate.not_matcher, id)
+  const { contains, ignore_case, safe_regex } = predicate.single_predicate!.value_match!
+  if (contains) return (ignore_case ? id.toLowerCase() : id).includes(contains)
+  return new RegExp(`^${safe_regex!.regex}$`).test(id)
+}
+
+test('a caller gets the same lane however many namespaces there are', () => {
+  const closed = CLOSE_CONNECTION_CHAIN.name!
+  for (const { matcher_list, on_no_match } of [matcherFor(2), matcherFor(100)])
+    for (const [path, lane] of [
+      ['dc1/svc/team1_web', 'team1_*'],
+      ['DC1/svc/Team1_web', 'team1_*'],
+      ['dc1/svc/team1_api', 'team1_api'],
+      ['dc1/svc/other_team1_web', '*'],
+      ['dc2/svc/team1_web', closed],
+      ['dc2/svc/web/ns/default/dc/dc1/svc/team1_web', closed],
+    ] as const) {
+      const id = `spiffe://mesh.consul/ns/default/dc/${path}`
+      const first = matcher_list!.matchers!.find(({ predicate }) => holds(predicate!, id))
+      assert.deepEqual(first?.on_match ?? on_no_match, selectFilterChainAction(lane), path)
+    }
+})
+
+test('further namespaces add no regex', () => {
+  const regexes = (namespaces: number) => JSON.stringify(matcherFor(namespaces)).split('safe_regex').length
+  assert.equal(regexes(300), regexes(10))
+})
