@@ -14,8 +14,6 @@ const TICKS = 100
 
 export class Reports {
   sent = 0
-  /** The reports that were not sent, because the server had not yet taken the stream's previous one. */
-  skipped = 0
   /** While this is set, the connections stay open but carry nothing, so that small costs can be measured. */
   isPaused = false
   readonly #streams = new Map<FleetPod, GrpcStream>()
@@ -27,14 +25,18 @@ export class Reports {
     this.#byService = numbers(services).map(
       (service) => new EnvoyReport(numbers(BUSY_UPSTREAMS).map((at) => serviceName((service + at + 1) % services))),
     )
-    let tick = 0
+    const tickMs = TRAFFIC_REPORT_INTERVAL_MS / TICKS
+    const currentTick = () => Math.floor(performance.now() / tickMs)
+    let last = currentTick()
     this.#timer = setInterval(() => {
+      // A busy process fires its timers late. Real Envoys would not report less often for that.
+      const ticks = currentTick() - last
+      last += ticks
       if (this.isPaused) return
-      tick = (tick + 1) % TICKS
       for (const [pod, stream] of this.#streams) if (!fleet.pods.has(pod)) stream.close()
-      const due = [...fleet.pods].filter((_, at) => at < count && at % TICKS === tick)
+      const due = [...fleet.pods].filter((_, at) => at < count && (at + last) % TICKS < ticks)
       for (const pod of due) this.#report(pod)
-    }, TRAFFIC_REPORT_INTERVAL_MS / TICKS)
+    }, tickMs)
   }
 
   get streams(): number {
@@ -44,7 +46,7 @@ export class Reports {
   #report(pod: FleetPod): void {
     const [{ envoy }, reports, open] = [pod, this.#byService[pod.service], this.#streams.get(pod)]
     if (!envoy?.stream?.isOpen || reports === undefined) return
-    if (open?.isBacklogged) return void this.skipped++
+    if (open?.isBacklogged) return
     this.sent++
     const report = reports.next()
     if (open) return void open.send([report])
