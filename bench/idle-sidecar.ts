@@ -7,18 +7,17 @@ import { once } from 'node:events'
 import { setTimeout } from 'node:timers/promises'
 import { connect, type TLSSocket } from 'node:tls'
 import { SIDECAR_PORTS } from '#base'
-import { defaultsOf, releasedProgram } from '../test/releases/released.ts'
 import { identityOf } from '../test/support/envoy-service.ts'
 import { eventually } from '../test/support/eventually.ts'
 import { Fleet, inParallel, numbers, serviceName } from '../test/support/fleet/fleet.ts'
 import { HANSE } from '../test/support/programs.ts'
+import { baselineRelease } from './baseline.ts'
 import { runEnvoy } from './fleet/loopback-sidecar.ts'
 import { setUpNetwork, startPod } from './fleet/real-pods.ts'
 import { memoryOf, scheduledUsOf } from './process-use.ts'
 import { type BenchResult, benchResult } from './result.ts'
 import { calledSidecar } from './static-envoys.ts'
 
-const RELEASE_0_3_0 = '65b1d807'
 /** Longer than a health check is held, so that it includes the renewal of each. */
 const WINDOW_SECONDS = 130
 const SETTLE_MS = 6_000
@@ -65,14 +64,11 @@ async function millicoresOf(pid: number, seconds: number): Promise<number> {
 
 async function measure(seconds: number): Promise<BenchResult[]> {
   setUpNetwork()
-  const [settings, program] = [{ client_addr: '0.0.0.0' }, releasedProgram(RELEASE_0_3_0)]
-  const [current, released] = [
-    new Fleet({ settings }),
-    new Fleet({ settings, program, defaults: defaultsOf(RELEASE_0_3_0) }),
-  ]
+  const [settings, baseline] = [{ client_addr: '0.0.0.0' }, baselineRelease()]
+  const [current, released] = [new Fleet({ settings }), new Fleet({ settings, ...baseline })]
   try {
     const sidecars = await startSidecars(current, HANSE, 0)
-    const earlier = await startSidecars(released, program, CASES.length)
+    const earlier = await startSidecars(released, baseline.program, CASES.length)
     const { cert, key, ca } = await identityOf(current.datacenter, 'static')
     const config = calledSidecar(0, 1, { chain: cert, key, roots: ca.join('\n') }, 'tcp')
     const staticEnvoy = runEnvoy(current, 'static', config)

@@ -7,11 +7,11 @@
  */
 import { IssuedCert } from '#codec'
 import { findFreePorts } from '#local'
-import { releasedProgram } from '../test/releases/released.ts'
 import { eventually } from '../test/support/eventually.ts'
 import { Fleet, type FleetOptions, numbers, serviceName } from '../test/support/fleet/fleet.ts'
 import { invite } from '../test/support/invited.ts'
 import type { Program } from '../test/support/programs.ts'
+import { baselineRelease } from './baseline.ts'
 import { median } from './child.ts'
 import { runEnvoy, startSidecar } from './fleet/loopback-sidecar.ts'
 import { open } from './http-load.ts'
@@ -55,7 +55,7 @@ const measureStart = (options: FleetOptions) =>
 /** Measures the start of a sidecar that may call every Service. The baseline has the server and defaults of 0.3.0. */
 export async function startCost(): Promise<BenchResult[]> {
   const now = await measureStart({})
-  const released = await measureStart({ program: releasedProgram('65b1d807'), defaults: '0.3' })
+  const released = await measureStart(baselineRelease())
   const question = (what: string) => `An Envoy with ${UPSTREAMS} upstreams: ${what}, against 0.3.0`
   return [
     benchResult(question('CPU time until it is ready'), 's', now.cpuS, released.cpuS),

@@ -6,8 +6,8 @@
 import { setTimeout } from 'node:timers/promises'
 import { MAX_QUERY_WINDOW_MS, TRAFFIC_REPORT_INTERVAL_MS, TrafficStore } from '#traffic'
 import { pointsOf } from '../src/xds/traffic/testing/report-fixture.ts'
-import { releasedProgram } from '../test/releases/released.ts'
 import { Fleet, numbers } from '../test/support/fleet/fleet.ts'
+import { baselineRelease } from './baseline.ts'
 import { TIMES } from './envoy-report.ts'
 import { Meter } from './fleet/meter.ts'
 import { Reports } from './fleet/reports.ts'
@@ -51,7 +51,7 @@ async function serverCost(fleet: Fleet) {
 }
 
 async function compareWithRelease() {
-  const fleets = [new Fleet(), new Fleet({ program: releasedProgram('65b1d807'), defaults: '0.3' })] as const
+  const fleets = [new Fleet(), new Fleet(baselineRelease())] as const
   try {
     for (const fleet of fleets) {
       await fleet.start()

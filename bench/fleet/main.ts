@@ -5,17 +5,15 @@ import { spawnSync } from 'node:child_process'
 import { mkdirSync } from 'node:fs'
 import { join } from 'node:path'
 import { parseArgs } from 'node:util'
-import { defaultsOf, releasedProgram } from '../../test/releases/released.ts'
 import { Fleet, inParallel } from '../../test/support/fleet/fleet.ts'
 import { KINDS } from '../../test/support/fleet/resource-pool.ts'
 import { HANSE } from '../../test/support/programs.ts'
+import { baselineRelease } from '../baseline.ts'
 import { INSPECTED } from './inspector.ts'
 import { MemoryLimit } from './memory-limit.ts'
 import { type Figures, Meter } from './meter.ts'
 import { RealPods, setUpNetwork } from './real-pods.ts'
 import { type Scenario, STEPS } from './steps.ts'
-
-const RELEASE_0_3_0 = '65b1d807'
 
 const { values, positionals } = parseArgs({
   allowPositionals: true,
@@ -53,13 +51,14 @@ if (values.real && !values.isolated) {
 if (values.real) setUpNetwork()
 if (values.profile) mkdirSync(values.profile, { recursive: true })
 
-const program = values.released ? releasedProgram(RELEASE_0_3_0) : HANSE
+const baseline = values.released ? baselineRelease() : undefined
+const program = baseline?.program ?? HANSE
 const limit = values.memory ? new MemoryLimit(Number(values.memory), Number(values.neighbor)) : undefined
 const fleet = new Fleet({
   program,
   servers: Number(values.servers),
   ...(values.defaults && { defaults: values.defaults }),
-  ...(values.released && { defaults: defaultsOf(RELEASE_0_3_0) }),
+  ...baseline,
   settings: { ...(values.real && { client_addr: '0.0.0.0' }), ...JSON.parse(values.settings) },
   serverPrefix: [...(limit?.prefix ?? []), ...(values.profile ? INSPECTED : [])],
 })
