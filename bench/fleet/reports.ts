@@ -11,6 +11,8 @@ import { EnvoyReport } from '../envoy-report.ts'
 const BUSY_UPSTREAMS = 10
 /** Reports are spread over the interval in this many groups. */
 const TICKS = 100
+/** A larger burst would block this process for so long that its simulated Envoys time out. */
+const MAX_LATE_TICKS = 3
 
 export class Reports {
   sent = 0
@@ -27,14 +29,15 @@ export class Reports {
     )
     const tickMs = TRAFFIC_REPORT_INTERVAL_MS / TICKS
     const currentTick = () => Math.floor(performance.now() / tickMs)
-    let last = currentTick()
+    let [last, turn] = [currentTick(), 0]
     this.#timer = setInterval(() => {
       // A busy process fires its timers late. Real Envoys would not report less often for that.
-      const ticks = currentTick() - last
-      last += ticks
+      const ticks = Math.min(currentTick() - last, MAX_LATE_TICKS)
+      last = currentTick()
+      turn += ticks
       if (this.isPaused) return
       for (const [pod, stream] of this.#streams) if (!fleet.pods.has(pod)) stream.close()
-      const due = [...fleet.pods].filter((_, at) => at < count && (at + last) % TICKS < ticks)
+      const due = [...fleet.pods].filter((_, at) => at < count && (at + turn) % TICKS < ticks)
       for (const pod of due) this.#report(pod)
     }, tickMs)
   }

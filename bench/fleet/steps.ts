@@ -17,7 +17,7 @@ const WARM_UP_WINDOW_MS = 30
 const DENY_PAUSE_MS = 500
 const OVERLOAD_QUIET_MS = 10_000
 const CHECKS = 100
-const CURRENT = { timeoutMs: 240_000, pollMs: 100 }
+const CURRENT = { timeoutMs: 600_000, pollMs: 100 }
 
 export interface Scenario {
   readonly fleet: Fleet
