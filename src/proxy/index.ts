@@ -8,7 +8,10 @@ export { buildGatewayServiceDefinition, GatewayRegistration } from './gateway/ga
 export { MeshGateway } from './gateway/mesh-gateway.ts'
 export { SniGateway } from './gateway/sni-passthrough.ts'
 export { reportTraffic } from './gateway/traffic-report.ts'
+export { ConnectionRelay } from './relay.ts'
+export { readPeerIdentity, type TlsPeerIdentity } from './sidecar/caller.ts'
 export { CONFIG_GRACE_PERIODS_MS, type ConfigGracePeriods } from './sidecar/config-expiry.ts'
+export { checkPeerIssuer, revocationReason } from './sidecar/issuers.ts'
 export { Sidecar } from './sidecar/sidecar.ts'
 export {
   fetchSidecarConfig,

@@ -33,6 +33,7 @@ export const LAYERS = [
   'federation',
   'xds',
   'proxy',
+  'tunnel',
   'api',
   'agent',
   'kubernetes',

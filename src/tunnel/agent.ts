@@ -1,0 +1,231 @@
+/**
+ * The tunnel agent: takes the connections that its Envoy mesh gateway cannot deliver by itself, and routes them by SNI.
+ * It never holds the keys of those connections. Reasons: docs/decisions/0042-tunnels.md.
+ */
+import { hash } from 'node:crypto'
+import { setMaxListeners } from 'node:events'
+import { createServer, type Socket } from 'node:net'
+import { isDeepStrictEqual } from 'node:util'
+import { errorMessageOf, MINUTE_MS, SECOND_MS, sleep, type Timer } from '#base'
+import { type TunnelConfig, tunnelSni } from '#mesh'
+import {
+  dialTcp,
+  isSameTlsIdentity,
+  listeningAddress,
+  listenOn,
+  PendingConnections,
+  rateLimitedLogger,
+  type TlsIdentity,
+} from '#net'
+import { ConnectionRelay } from '#proxy'
+import {
+  countRefusal,
+  lanDial,
+  type TunnelAgentStatus,
+  type TunnelContext,
+  type TunnelDependencies,
+} from './context.ts'
+import { datacenterOfSni, type FirstFlight, readFirstFlight } from './destination.ts'
+import { Forwarder } from './forwarder.ts'
+import { Hub } from './hub.ts'
+import { HubDialer } from './hub-dialer.ts'
+import { withLastKnownGateways } from './last-known.ts'
+import type { Tunnel } from './tunnel.ts'
+
+const HANDSHAKE_TIMEOUT_MS = 10 * SECOND_MS
+const MAX_CONNECTIONS = 20_000
+const DRAIN_POLL_MS = 500
+
+interface Configured {
+  readonly context: TunnelContext
+  readonly forwarder: Forwarder
+  readonly hub: Hub
+}
+
+/** The agent of one mesh gateway. It keeps working with its last config while the servers are unreachable. */
+export class TunnelAgent {
+  readonly #dependencies: TunnelDependencies
+  readonly #server = createServer({ allowHalfOpen: true, noDelay: true }, (socket) => this.#accept(socket))
+  readonly #closed = new AbortController()
+  readonly #pending: PendingConnections
+  readonly #sockets = new Set<Socket>()
+  /** The forwarded connections, each with its destination datacenter. */
+  readonly #relays = new Map<ConnectionRelay, string>()
+  /** The hashes of the ClientHellos that are being forwarded. One that arrives again has gone in a circle. */
+  readonly #forwarding = new Set<string>()
+  readonly #dialers = new Map<string, HubDialer>()
+  readonly #expiryCheck: Timer
+  #configured: Configured | undefined
+  #isDraining = false
+
+  constructor(dependencies: TunnelDependencies) {
+    const { clock, log } = dependencies
+    this.#dependencies = { ...dependencies, log: rateLimitedLogger(log, clock) }
+    const onRefused = () => countRefusal(dependencies, 'handshake')
+    this.#pending = new PendingConnections({ clock, timeoutMs: HANDSHAKE_TIMEOUT_MS, onRefused })
+    this.#server.maxConnections = MAX_CONNECTIONS
+    this.#server.on('drop', () => countRefusal(dependencies, 'connection_limit'))
+    this.#expiryCheck = clock.every(MINUTE_MS, () => this.#checkPeers())
+    setMaxListeners(0, this.#closed.signal)
+  }
+
+  /** Undefined until the first update. */
+  get config(): TunnelConfig | undefined {
+    return this.#configured?.context.config
+  }
+
+  get status(): TunnelAgentStatus {
+    const { hub, forwarder } = this.#configured ?? {}
+    return {
+      Tunnels: this.#tunnels.map(({ status }) => status),
+      Failures: [...(hub?.failures ?? []), ...[...this.#dialers.values()].flatMap(({ failures }) => failures)],
+      Relayed: [...(forwarder?.relayed ?? [])],
+    }
+  }
+
+  get #tunnels(): readonly Tunnel[] {
+    return [...(this.#configured?.hub.tunnels ?? []), ...[...this.#dialers.values()].flatMap(({ tunnels }) => tunnels)]
+  }
+
+  /** Listens on loopback. @param port - 0 for a free one @returns the port @throws LISTEN_IN_USE, LISTEN_FAILED */
+  async listen(port: number): Promise<number> {
+    await listenOn(this.#server, { host: '127.0.0.1', port, setting: '-port', backlog: 4_096 })
+    this.#server.on('error', (error) =>
+      this.#dependencies.log.warn('failed to accept a connection', { error: errorMessageOf(error) }),
+    )
+    return listeningAddress(this.#server)?.port ?? port
+  }
+
+  update(latest: TunnelConfig): void {
+    const config = withLastKnownGateways(latest, this.config)
+    this.#configured ??= this.#configure(config)
+    const { context, hub, forwarder } = this.#configured
+    const [before, identity] = [{ ...context }, identityOf(config)]
+    context.config = config
+    context.isServing = config.Gateway.Healthy && !this.#isDraining
+    if (identity && !(before.identity && isSameTlsIdentity(identity, before.identity))) context.identity = identity
+    if (!isDeepStrictEqual(before.config.IssuerPolicy, config.IssuerPolicy)) this.#checkPeers()
+    for (const name of forwarder.relayed)
+      if (!config.Datacenters.some(({ Name }) => Name === name)) forwarder.relayed.delete(name)
+    if (config.Role === 'accept') hub.update()
+    const hubs = config.Role === 'outbound' ? config.Hubs : []
+    for (const name of hubs) if (!this.#dialers.has(name)) this.#dialers.set(name, new HubDialer(name, context))
+    for (const [name, dialer] of this.#dialers) {
+      dialer.update((hubs.includes(name) && config.Datacenters.find(({ Name }) => Name === name)?.Addresses) || [])
+      if (before.isServing !== context.isServing) for (const tunnel of dialer.tunnels) tunnel.ping()
+    }
+  }
+
+  /** Asks the other ends to prefer other gateways. Resolves once Envoy has exited, or after the timeout. */
+  async drain(timeoutMs: number): Promise<void> {
+    this.#isDraining = true
+    const context = this.#configured?.context
+    if (!context) return
+    this.update(context.config)
+    const deadlineMs = context.clock.nowMs() + timeoutMs
+    while (context.clock.nowMs() < deadlineMs && !context.signal.aborted) {
+      if (this.#sockets.size === 0 && this.#tunnels.every(({ streams }) => streams.size === 0)) {
+        const probe = await dialTcp(lanDial(context, context.config.Gateway.Lan)).catch(() => undefined)
+        if (!probe) return
+        probe.destroy()
+      }
+      await sleep(context.clock, DRAIN_POLL_MS)
+    }
+  }
+
+  close(): void {
+    this.#closed.abort()
+    this.#expiryCheck.cancel()
+    this.#server.close()
+    for (const tunnel of this.#tunnels) tunnel.close('the gateway is stopping')
+    for (const socket of this.#sockets) socket.destroy()
+  }
+
+  #configure(config: TunnelConfig): Configured {
+    const context = {
+      ...this.#dependencies,
+      signal: this.#closed.signal,
+      config,
+      identity: undefined,
+      isServing: false,
+    }
+    return { context, forwarder: new Forwarder(context), hub: new Hub(context, this.#pending) }
+  }
+
+  #checkPeers(): void {
+    for (const tunnel of this.#tunnels) tunnel.checkPeer()
+    const revoked = this.config?.IssuerPolicy?.RevokedDatacenters ?? []
+    for (const [relay, datacenter] of this.#relays) if (revoked.includes(datacenter)) relay.cut()
+  }
+
+  #accept(socket: Socket): void {
+    this.#sockets.add(socket)
+    socket.on('error', () => socket.destroy()).on('close', () => this.#sockets.delete(socket))
+    this.#pending.add(socket)
+    const refuse = (reason: string, error?: unknown) => {
+      countRefusal(this.#dependencies, reason, error ? errorMessageOf(error) : '')
+      socket.destroy()
+    }
+    readFirstFlight(socket)
+      .then(
+        (hello) => this.#route(socket, hello),
+        () => 'handshake',
+      )
+      .then(
+        (reason) => reason && refuse(reason),
+        (error) => refuse('unreachable', error),
+      )
+  }
+
+  /** @returns the reason to refuse the connection */
+  async #route(socket: Socket, { sni, alpn, bytes }: FirstFlight): Promise<string | undefined> {
+    if (!this.#configured) return 'not_ready'
+    const { context, hub, forwarder } = this.#configured
+    const { Role, Datacenter, Domain, Hubs } = context.config
+    const [gateway = ''] = sni.split('.', 1)
+    if (Role === 'accept' && sni === tunnelSni(Domain, Datacenter, gateway)) {
+      const to = hub.destinationOf(gateway, alpn)
+      if (to === 'here') return void hub.terminate(socket, bytes)
+      if (!to) return 'unknown_gateway'
+      return this.#forward(socket, bytes, Datacenter, async () => {
+        const sibling = await dialTcp({ ...lanDial(context, to), timeoutMs: 2 * SECOND_MS })
+        sibling.write(bytes)
+        return sibling
+      })
+    }
+    const datacenter = datacenterOfSni(sni, Domain)
+    if (datacenter === undefined || datacenter === Datacenter) return 'unknown_name'
+    this.#pending.markEstablished(socket)
+    if (await hub.member(datacenter)?.carry(socket, bytes)) return undefined
+    const hubs = Hubs.includes(Datacenter) ? Hubs.slice(0, Hubs.indexOf(Datacenter)) : Hubs
+    return this.#forward(socket, bytes, datacenter, () => forwarder.connect(datacenter, hubs, bytes))
+  }
+
+  async #forward(
+    socket: Socket,
+    hello: Buffer,
+    datacenter: string,
+    connect: () => Promise<Socket>,
+  ): Promise<string | undefined> {
+    const key = hash('sha256', hello)
+    if (this.#forwarding.has(key)) return 'loop'
+    if (socket.destroyed) return undefined
+    this.#forwarding.add(key)
+    socket.on('close', () => this.#forwarding.delete(key))
+    this.#pending.markEstablished(socket)
+    const upstream = await connect()
+    if (socket.destroyed || upstream.destroyed) {
+      upstream.destroy()
+      return 'unreachable'
+    }
+    const relay = new ConnectionRelay(socket, upstream, this.#dependencies.clock)
+    this.#relays.set(relay, datacenter)
+    void relay.closed.then(() => this.#relays.delete(relay))
+    return undefined
+  }
+}
+
+function identityOf({ Leaf, Roots }: TunnelConfig): TlsIdentity | undefined {
+  if (!Leaf || Roots.length === 0) return undefined
+  return { caPem: Roots.join('\n'), certPem: Leaf.CertPEM, keyPem: Leaf.PrivateKeyPEM, minVersion: 'TLSv1.3' }
+}

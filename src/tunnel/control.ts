@@ -1,0 +1,74 @@
+/**
+ * A control connection: frames over mTLS, and the detection of a peer that has gone silent.
+ */
+import type { TLSSocket } from 'node:tls'
+import { type Clock, errorMessageOf, SECOND_MS, type Timer } from '#base'
+import { readPeerIdentity, type TlsPeerIdentity } from '#proxy'
+import { encodeFrame, type Frame, FrameDecoder, type FrameType, peerText } from './protocol.ts'
+
+export const HEARTBEAT_MS = 3 * SECOND_MS
+/** Heartbeats are counted instead of time, so that a process which was paused does not blame its peers. */
+export const MAX_SILENT_HEARTBEATS = 3
+/** With this much unsent, streams keep their data until they have connections of their own. */
+const CONGESTED_BYTES = 256 * 1024
+/** Only a peer that has stopped reading lets this much pile up. */
+const MAX_UNSENT_BYTES = 2 * 1024 * 1024
+
+export class ControlConnection {
+  readonly peer: TlsPeerIdentity
+  onFrame: (frame: Frame) => void = () => {}
+  onHeartbeat: () => void = () => {}
+  onClose: (reason: string) => void = () => {}
+  readonly #socket: TLSSocket
+  readonly #timer: Timer
+  #isClosed = false
+
+  constructor(socket: TLSSocket, clock: Clock) {
+    this.#socket = socket
+    this.peer = readPeerIdentity(socket)
+    const decoder = new FrameDecoder()
+    let silent = 0
+    this.#timer = clock.every(HEARTBEAT_MS, () =>
+      ++silent > MAX_SILENT_HEARTBEATS ? this.close('the other gateway stopped responding') : this.onHeartbeat(),
+    )
+    socket.on('data', (chunk: Buffer) => {
+      silent = 0
+      for (const frame of decoder.push(chunk)) {
+        if (frame.type === 'refused')
+          this.close(`the other gateway refused the tunnel: ${peerText(String(frame.payload))}`)
+        if (!this.#isClosed) this.onFrame(frame)
+      }
+    })
+    socket.on('error', (error) => this.close(errorMessageOf(error)))
+    for (const event of ['end', 'close']) socket.on(event, () => this.close('the connection closed'))
+  }
+
+  get isCongested(): boolean {
+    return this.#socket.writableLength > CONGESTED_BYTES
+  }
+
+  /** Whether even the small first frames of new streams must not be queued. */
+  get isFull(): boolean {
+    return this.#socket.writableLength > MAX_UNSENT_BYTES / 2
+  }
+
+  send(type: FrameType, id?: string, payload?: Buffer): void {
+    if (this.#socket.writableLength > MAX_UNSENT_BYTES)
+      this.#socket.destroy(new Error('the other gateway stopped reading'))
+    else if (this.#socket.writable) this.#socket.write(encodeFrame(type, id, payload))
+  }
+
+  /** Tells the peer why it gets no tunnel. The caller must close the socket if the peer does not. */
+  refuse(reason: string): void {
+    this.onFrame = () => {}
+    this.send('refused', '', Buffer.from(peerText(reason)))
+  }
+
+  close(reason: string): void {
+    if (this.#isClosed) return
+    this.#isClosed = true
+    this.#timer.cancel()
+    this.#socket.destroy()
+    this.onClose(reason)
+  }
+}

@@ -1,0 +1,220 @@
+/**
+ * Keeps a member's tunnels to one hub: one to each of the hub's gateways. The gateways announce each other, so a
+ * rollout of the hub does not depend on the member's servers.
+ */
+import type { TLSSocket } from 'node:tls'
+import { backoffMs, errorMessageOf, formatHostPort, SECOND_MS, type Timer } from '#base'
+import type { ServiceAddress } from '#codec'
+import { tunnelSni } from '#mesh'
+import { dialTls } from '#net'
+import { type TunnelContext, type TunnelFailure, WAN_KEEPALIVE_MS, wanDial } from './context.ts'
+import { ControlConnection } from './control.ts'
+import { MemberTunnel } from './member-tunnel.ts'
+import { datacenterOfPeer, gatewayProblem } from './peers.ts'
+import {
+  ANY_GATEWAY,
+  type AnnouncedGateway,
+  CONTROL_ALPN,
+  decodeAnnouncement,
+  MAX_HUB_GATEWAYS,
+  STREAM_ALPN,
+} from './protocol.ts'
+
+const BACKOFF = { minMs: 100, maxMs: 2 * SECOND_MS }
+/** A gateway that is not serving may be starting, but may also have been dead for hours. */
+const UNHEALTHY_BACKOFF = { minMs: SECOND_MS, maxMs: 30 * SECOND_MS }
+/** A tunnel that closes sooner counts as a failed attempt. */
+const STABLE_MS = 5 * SECOND_MS
+
+/** The state of the tunnel to one gateway. */
+interface Target {
+  tunnel?: MemberTunnel | undefined
+  /** The address through which the gateway was last reached. */
+  address?: ServiceAddress | undefined
+  /** The certificates with which the control connection was opened. */
+  certificates?: string
+  /** The value of `#departures` when the control connection was dialed. */
+  departures?: number
+  isDialing?: boolean
+  retry?: Timer | undefined
+  failures: number
+  error?: string | undefined
+}
+
+export class HubDialer {
+  readonly #context: TunnelContext
+  readonly #hub: string
+  readonly #targets = new Map<string, Target>()
+  #addresses: readonly ServiceAddress[] = []
+  #announced: ReadonlyMap<string, AnnouncedGateway> = new Map()
+  /** Counts the gateways that have stopped serving. Any control connection may pass one of them. */
+  #departures = 0
+
+  constructor(hub: string, context: TunnelContext) {
+    this.#hub = hub
+    this.#context = context
+  }
+
+  get tunnels(): readonly MemberTunnel[] {
+    return [...this.#targets.values()].flatMap(({ tunnel }) => tunnel ?? [])
+  }
+
+  get failures(): readonly TunnelFailure[] {
+    const errors = [...this.#targets].flatMap(
+      ([id, { tunnel, error }]) => (!tunnel && this.#isExpected(id) && error) || [],
+    )
+    return [...new Set(errors)].map((text) => ({ Datacenter: this.#hub, Error: text }))
+  }
+
+  /** @param addresses - empty if the datacenter is no longer a hub. Open tunnels then stay until they close. */
+  update(addresses: readonly ServiceAddress[]): void {
+    this.#addresses = addresses
+    this.#reconcile()
+  }
+
+  #isExpected(id: string): boolean {
+    return id === ANY_GATEWAY || this.#announced.get(id)?.isServing === true
+  }
+
+  #reconcile(): void {
+    this.#mergeAnnouncements()
+    const isActive = this.#addresses.length > 0 && !this.#context.signal.aborted
+    const wanted = new Set(isActive ? this.#announced.keys() : [])
+    if (isActive && !this.tunnels.some(({ status }) => status.IsServing)) wanted.add(ANY_GATEWAY)
+    for (const [id, { tunnel, isDialing, retry }] of this.#targets)
+      if (!wanted.has(id) && !tunnel && !isDialing && !retry) this.#targets.delete(id)
+    for (const id of wanted) {
+      const target = this.#target(id)
+      const { tunnel, certificates, departures, isDialing, retry } = target
+      const hubCertificate = tunnel?.announcement.certificate
+      const hasNewCertificate = hubCertificate && certificates !== this.#certificates(hubCertificate)
+      const mayLosePath = departures !== this.#departures
+      if ((!tunnel || hasNewCertificate || mayLosePath) && !isDialing && !retry) void this.#attempt(id, target)
+    }
+  }
+
+  /** A gateway knows its own state best, and one that is terminating may have an outdated list of the others. */
+  #mergeAnnouncements(): void {
+    const lists = this.tunnels.map(({ announcement }) => announcement.gateways)
+    const fromServing = lists.filter(([own]) => own?.isServing)
+    const all = [...(fromServing.length > 0 ? fromServing : lists).flat(), ...lists.flatMap(([own]) => own ?? [])]
+    const before = this.#announced
+    this.#announced = new Map([...new Map(all.map((each) => [each.id, each]))].slice(0, 2 * MAX_HUB_GATEWAYS))
+    if ([...before.values()].some(({ id, isServing }) => isServing && !this.#isExpected(id))) this.#departures++
+    for (const { id, isServing } of this.#announced.values()) {
+      const target = this.#targets.get(id)
+      if (!target || !isServing || before.get(id)?.isServing !== false) continue
+      target.retry?.cancel()
+      Object.assign(target, { retry: undefined, failures: 0, error: undefined })
+    }
+  }
+
+  #target(id: string): Target {
+    const target = this.#targets.get(id) ?? { failures: 0 }
+    this.#targets.set(id, target)
+    return target
+  }
+
+  #certificates(ofHub: string, own = this.#context.identity): string {
+    return `${ofHub} ${own?.certPem}`
+  }
+
+  async #attempt(id: string, target: Target): Promise<void> {
+    target.isDialing = true
+    try {
+      await this.#connect(id, target)
+      target.error = undefined
+    } catch (error) {
+      target.error = errorMessageOf(error)
+      if (this.#isExpected(id) && target.failures > 2 && !this.#context.signal.aborted)
+        this.#context.log.warn('failed to open a tunnel, retrying', { datacenter: this.#hub, error: target.error })
+    }
+    target.isDialing = false
+    // Also after a success, because the hub may yet close the tunnel.
+    const { clock, random } = this.#context
+    if (target.tunnel && !target.error && target.tunnel.announcement.certificate) target.failures = 0
+    target.retry = clock.after(
+      backoffMs(this.#isExpected(id) ? BACKOFF : UNHEALTHY_BACKOFF, target.failures++, random),
+      () => {
+        target.retry = undefined
+        this.#reconcile()
+      },
+    )
+  }
+
+  async #connect(id: string, dialed: Target): Promise<void> {
+    const context = this.#context
+    const [departures, { identity }, address] = [this.#departures, context, this.#addressFor(id, dialed.failures)]
+    const socket = await this.#dial(id, address, CONTROL_ALPN)
+    const { promise, resolve, reject } = Promise.withResolvers<void>()
+    const control = new ControlConnection(socket, context.clock)
+    control.onClose = (reason) => reject(new Error(`${formatHostPort(address.Address, address.Port)}: ${reason}`))
+    control.onFrame = ({ payload }) => {
+      const problem = gatewayProblem(control.peer, context.config, context.clock.wallMs())
+      if (problem || datacenterOfPeer(control.peer) !== this.#hub)
+        return control.close(problem ?? 'another datacenter responded')
+      const { gateways, certificate } = decodeAnnouncement(payload)
+      const reached = gateways[0]?.id
+      if (!reached || (id !== ANY_GATEWAY && reached !== id)) return control.close('another gateway responded')
+      const open = this.#targets.get(reached)?.tunnel
+      if (!open && this.tunnels.length >= 2 * MAX_HUB_GATEWAYS) return control.close('the hub has too many gateways')
+      resolve()
+      if (context.signal.aborted || (open && id === ANY_GATEWAY)) return control.close('not needed')
+      const target = this.#target(reached)
+      Object.assign(target, { address, departures, certificates: this.#certificates(certificate, identity) })
+      target.tunnel ??= this.#open(reached, target, control)
+      target.tunnel.adopt(control)
+    }
+    await promise
+  }
+
+  #open(id: string, target: Target, control: ControlConnection): MemberTunnel {
+    const { clock, log } = this.#context
+    const openedMs = clock.nowMs()
+    let failures = 0
+    log.info('tunnel opened', { datacenter: this.#hub, gateway: id })
+    return new MemberTunnel(control, this.#context, {
+      dialStream: async () => {
+        const address = target.address ?? this.#addressFor(id, failures++)
+        try {
+          const socket = await this.#dial(id, address, STREAM_ALPN)
+          target.address ??= address
+          return socket
+        } catch (error) {
+          if (target.address === address && this.#addresses.length > 0) target.address = undefined
+          throw error
+        }
+      },
+      onAnnouncement: () => this.#reconcile(),
+      onClose: (reason) => {
+        Object.assign(target, { tunnel: undefined, error: reason })
+        if (clock.nowMs() - openedMs > STABLE_MS) target.failures = 0
+        if (this.tunnels.length === 0) this.#target(ANY_GATEWAY).error = reason
+        this.#reconcile()
+      },
+    })
+  }
+
+  /** Prefers the gateway's own address. Any other leads to a gateway that passes the connection on. */
+  #addressFor(id: string, failures: number): ServiceAddress {
+    const all = this.#addresses
+    const own = all.find(({ Address, Port }) => formatHostPort(Address, Port) === this.#announced.get(id)?.wan)
+    const address = (failures < 2 ? own : undefined) ?? all[failures % all.length]
+    if (!address) throw new Error(`datacenter "${this.#hub}" no longer accepts tunnels`)
+    return address
+  }
+
+  async #dial(id: string, address: ServiceAddress, alpn: string): Promise<TLSSocket> {
+    const { identity, config } = this.#context
+    if (!identity) throw new Error("the gateway has no certificate yet, because its datacenter's CA cannot sign")
+    const servername = tunnelSni(config.Domain, this.#hub, id)
+    const socket = await dialTls({
+      ...wanDial(this.#context, address),
+      identity,
+      servername,
+      verifyName: undefined,
+      alpn,
+    })
+    return socket.setKeepAlive(true, WAN_KEEPALIVE_MS)
+  }
+}

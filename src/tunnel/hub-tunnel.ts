@@ -1,0 +1,66 @@
+/**
+ * The hub's end of a tunnel. Only this end opens streams, so a member reaches nothing through its tunnel.
+ */
+import type { Socket } from 'node:net'
+import type { TunnelStatus } from './context.ts'
+import type { ControlConnection } from './control.ts'
+import { decodeMemberState, type Frame, ID_BYTES, type MemberState } from './protocol.ts'
+import { Tunnel } from './tunnel.ts'
+
+export class HubTunnel extends Tunnel {
+  member: MemberState = { gateway: '', isServing: false, roundTripMs: 0 }
+  /** Whether the member has sent nothing since it failed to respond to a new stream. */
+  isSuspect = false
+  /** Settles the streams that the member has not accepted yet. */
+  readonly #opening = new Map<string, (isAccepted: boolean) => void>()
+
+  get status(): TunnelStatus {
+    const { roundTripMs, isServing } = this.member
+    return { Datacenter: this.datacenter, Streams: this.streams.size, RoundTripMs: roundTripMs, IsServing: isServing }
+  }
+
+  announce(payload: Buffer): void {
+    this.current.send('gateways', '', payload)
+  }
+
+  /** Offers a paused connection to the member. @returns false if it is untouched, so that another tunnel may take it */
+  open(local: Socket, clientHello: Buffer, timeoutMs: number): Promise<boolean> {
+    const [control, id] = [this.current, this.context.random.bytes(ID_BYTES).toString('hex')]
+    if (control.isFull) return Promise.resolve(false)
+    const { promise, resolve } = Promise.withResolvers<boolean>()
+    const settle = (isAccepted: boolean) => {
+      timer.cancel()
+      this.#opening.delete(id)
+      if (isAccepted && !local.destroyed) this.addStream({ id, local, control })
+      else control.send('reset', id)
+      resolve(isAccepted)
+    }
+    const timer = this.context.clock.after(timeoutMs, () => {
+      this.isSuspect = true
+      settle(false)
+    })
+    this.#opening.set(id, settle)
+    control.send('open', id, clientHello)
+    return promise
+  }
+
+  /** Returns a stream by ID. Its own connection may overtake the `accept` frame, and then stands for it. */
+  streamFor(id: string) {
+    this.#opening.get(id)?.(true)
+    return this.streams.get(id)
+  }
+
+  override close(reason: string): void {
+    super.close(reason)
+    for (const settle of this.#opening.values()) settle(false)
+  }
+
+  protected receive({ type, id, payload }: Frame, control: ControlConnection): void {
+    this.isSuspect = false
+    if (type === 'accept' || type === 'reset') this.#opening.get(id)?.(type === 'accept')
+    else if (type === 'ping') {
+      if (control === this.current) this.member = decodeMemberState(payload)
+      control.send('pong')
+    }
+  }
+}

@@ -1,0 +1,5 @@
+/**
+ * tunnel/: the agent beside an Envoy mesh gateway that carries connections into datacenters which accept none.
+ */
+export { TunnelAgent } from './agent.ts'
+export type { TunnelAgentStatus, TunnelDependencies } from './context.ts'

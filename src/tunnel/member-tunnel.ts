@@ -1,0 +1,127 @@
+/**
+ * The member's end of a tunnel: hands the hub's streams to the member's own gateway, and to nothing else.
+ */
+import type { TLSSocket } from 'node:tls'
+import { errorMessageOf, SECOND_MS } from '#base'
+import { tunnelGatewayId } from '#mesh'
+import { dialTcp, parseClientHello } from '#net'
+import { readPeerIdentity } from '#proxy'
+import { countRefusal, lanDial, type TunnelContext, type TunnelStatus } from './context.ts'
+import type { ControlConnection } from './control.ts'
+import { datacenterOfSni } from './destination.ts'
+import { certificateProblem } from './peers.ts'
+import { type Announcement, decodeAnnouncement, encodeJson, type Frame, ID_BYTES } from './protocol.ts'
+import type { TunnelStream } from './stream.ts'
+import { MAX_STREAMS, Tunnel } from './tunnel.ts'
+
+const REDIAL_MS = { first: 50, longest: 2 * SECOND_MS }
+
+/** What a tunnel needs from the dialer that has opened it. */
+export interface TunnelOwner {
+  /** Dials the connection of a stream, to the same hub gateway. */
+  dialStream(): Promise<TLSSocket>
+  onAnnouncement(): void
+  onClose(reason: string): void
+}
+
+export class MemberTunnel extends Tunnel {
+  /** Empty until the hub has accepted the tunnel. */
+  announcement: Announcement = { gateways: [], certificate: '' }
+  readonly #owner: TunnelOwner
+  /** The streams whose connection to the gateway is not open yet. */
+  readonly #opening = new Set<string>()
+  #dials = 0
+  #pingedMs: number | undefined
+  #roundTripMs = 0
+
+  constructor(first: ControlConnection, context: TunnelContext, owner: TunnelOwner) {
+    super(context.random.bytes(ID_BYTES).toString('hex'), first, context, owner.onClose)
+    this.#owner = owner
+  }
+
+  get status(): TunnelStatus {
+    const IsServing = this.announcement.gateways[0]?.isServing ?? false
+    return { Datacenter: this.datacenter, Streams: this.streams.size, RoundTripMs: this.#roundTripMs, IsServing }
+  }
+
+  override adopt(control: ControlConnection): void {
+    super.adopt(control)
+    this.#pingedMs = undefined
+    control.onHeartbeat = () => this.ping(control)
+    control.send('hello', this.id, this.#state())
+    this.ping()
+  }
+
+  /** Tells the hub whether this gateway is serving, and measures the round trip. */
+  ping(control = this.current): void {
+    if (control === this.current) this.#pingedMs ??= this.context.clock.nowMs()
+    control.send('ping', '', this.#state())
+  }
+
+  #state(): Buffer {
+    const { config, isServing } = this.context
+    return encodeJson({ gateway: tunnelGatewayId(config.Gateway.Lan), isServing, roundTripMs: this.#roundTripMs })
+  }
+
+  protected receive({ type, id, payload }: Frame, control: ControlConnection): void {
+    if (type === 'open') void this.#accept(id, payload, control)
+    else if (type === 'reset') this.#opening.delete(id)
+    else if (control !== this.current) return
+    else if (type === 'gateways') {
+      this.announcement = decodeAnnouncement(payload)
+      this.#owner.onAnnouncement()
+    } else if (type === 'pong' && this.#pingedMs !== undefined) {
+      this.#roundTripMs = Math.round(this.context.clock.nowMs() - this.#pingedMs)
+      this.#pingedMs = undefined
+    }
+  }
+
+  async #accept(id: string, clientHello: Buffer, control: ControlConnection): Promise<void> {
+    const { Datacenter, Domain, Gateway } = this.context.config
+    const refuse = (reason: string, detail?: string) => {
+      this.#opening.delete(id)
+      countRefusal(this.context, reason, detail)
+      control.send('reset', id)
+    }
+    this.#dials++
+    try {
+      if (this.streams.size + this.#dials > MAX_STREAMS) return refuse('stream_limit')
+      const hello = parseClientHello(clientHello)
+      // The gateway would also forward to other datacenters, and to any Envoy cluster that the SNI names.
+      if (!hello.complete || datacenterOfSni(hello.sni ?? '', Domain) !== Datacenter) return refuse('unknown_name')
+      this.#opening.add(id)
+      const local = await dialTcp(lanDial(this.context, Gateway.Lan))
+      if (!this.#opening.delete(id) || !this.isOpen(control)) return void local.destroy()
+      local.write(clientHello)
+      control.send('accept', id)
+      this.addStream({ id, local, control, onMoveDue: this.#mover(id) })
+    } catch (error) {
+      refuse('local_gateway', errorMessageOf(error))
+    } finally {
+      this.#dials--
+    }
+  }
+
+  #mover(id: string) {
+    const move = async (stream: TunnelStream, retryMs = REDIAL_MS.first) => {
+      if (stream.isClosed) return
+      let socket: TLSSocket | undefined
+      try {
+        socket = await this.#owner.dialStream()
+        const peer = readPeerIdentity(socket)
+        const problem = certificateProblem(peer, this.context.config, this.context.clock.wallMs())
+        if (problem || peer.spiffeId !== this.peerId) throw new Error(problem ?? 'another service responded')
+        socket.write(id, 'hex')
+        stream.attach(socket)
+      } catch (error) {
+        socket?.destroy()
+        this.context.log.warn('failed to dial the connection of a stream', {
+          datacenter: this.datacenter,
+          error: errorMessageOf(error),
+        })
+        this.context.clock.after(retryMs, () => move(stream, Math.min(2 * retryMs, REDIAL_MS.longest)))
+      }
+    }
+    return move
+  }
+}
