@@ -3,6 +3,7 @@
  * sidecar proxies one service's connections over mTLS and enforces intentions.
  */
 
+export { startDeadPeerChecks } from './dead-peers.ts'
 export { createGatewayConfigSource } from './gateway/gateway-feed.ts'
 export { buildGatewayServiceDefinition, GatewayRegistration } from './gateway/gateway-registration.ts'
 export { MeshGateway } from './gateway/mesh-gateway.ts'

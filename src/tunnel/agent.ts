@@ -17,7 +17,7 @@ import {
   rateLimitedLogger,
   type TlsIdentity,
 } from '#net'
-import { ConnectionRelay } from '#proxy'
+import { ConnectionRelay, startDeadPeerChecks } from '#proxy'
 import {
   countRefusal,
   lanDial,
@@ -54,7 +54,7 @@ export class TunnelAgent {
   /** The hashes of the ClientHellos that are being forwarded. One that arrives again has gone in a circle. */
   readonly #forwarding = new Set<string>()
   readonly #dialers = new Map<string, HubDialer>()
-  readonly #expiryCheck: Timer
+  readonly #timers: readonly Timer[]
   #configured: Configured | undefined
   #isDraining = false
 
@@ -65,7 +65,14 @@ export class TunnelAgent {
     this.#pending = new PendingConnections({ clock, timeoutMs: HANDSHAKE_TIMEOUT_MS, onRefused })
     this.#server.maxConnections = MAX_CONNECTIONS
     this.#server.on('drop', () => countRefusal(dependencies, 'connection_limit'))
-    this.#expiryCheck = clock.every(MINUTE_MS, () => this.#checkPeers())
+    this.#timers = [
+      clock.every(MINUTE_MS, () => this.#checkPeers()),
+      startDeadPeerChecks(clock, () =>
+        [...this.#relays.keys(), ...this.#tunnels.flatMap(({ streams }) => [...streams.values()])].flatMap(
+          ({ sockets }) => sockets,
+        ),
+      ),
+    ]
     setMaxListeners(0, this.#closed.signal)
   }
 
@@ -135,7 +142,7 @@ export class TunnelAgent {
 
   close(): void {
     this.#closed.abort()
-    this.#expiryCheck.cancel()
+    for (const timer of this.#timers) timer.cancel()
     this.#server.close()
     for (const tunnel of this.#tunnels) tunnel.close('the gateway is stopping')
     for (const socket of this.#sockets) socket.destroy()

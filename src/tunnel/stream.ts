@@ -52,6 +52,11 @@ export class TunnelStream {
     return this.#isClosed
   }
 
+  /** The stream's own connection, once it has one. */
+  get sockets(): readonly Socket[] {
+    return this.#own ? [this.#own] : []
+  }
+
   /** Whether the stream still needs a control connection. */
   uses(control: ControlConnection): boolean {
     return !this.#receivesOnOwn && control === this.#options.control
