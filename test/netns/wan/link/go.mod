@@ -1,0 +1,3 @@
+module hanse.test/link
+
+go 1.21
