@@ -3,3 +3,4 @@
  */
 export { TunnelAgent } from './agent.ts'
 export type { TunnelAgentStatus, TunnelDependencies } from './context.ts'
+export { reportTunnels } from './report.ts'

@@ -27,11 +27,8 @@ import { federationTokenRoutes } from './federation-tokens.ts'
 import { createReadHandler, type RouteContext, requireNameInPath } from './read-route.ts'
 
 const UNKNOWN_DATACENTER: ReadResponseContent = { kind: 'bare', status: 404, meta: false }
-/**
- * Maximum size of a gateway traffic report, which has about 100 bytes per datacenter. This is enough for a large
- * federation.
- */
-const MAX_TRAFFIC_BYTES = 64 * 1024
+/** Maximum size of a gateway's report. A tunnel agent's has up to 1 KiB for each of 1,024 datacenters. */
+const MAX_TRAFFIC_BYTES = 1024 * 1024
 /** Maximum size of a follow-primary request body, which has about 140 bytes per config entry. */
 const MAX_FOLLOW_BYTES = 2 * 1024 * 1024
 const gateways = map(list(CheckServiceNode))

@@ -135,6 +135,24 @@ export type FollowPrimaryRequest = ReturnType<typeof FollowPrimaryRequest.of>
  */
 export const FollowPrimaryBody = struct('FollowPrimaryBody', { PrimaryToken: string, Approval: pointer(MergeApproval) })
 
+/** The limits of a tunnel agent's report. */
+export const TUNNEL_REPORT_LIMITS = { peers: 1_024, errorLength: 300, roundTripMs: 60_000 }
+
+/** What a tunnel agent observes about another datacenter. */
+export const TunnelPeerReport = struct('TunnelPeerReport', {
+  Datacenter: string,
+  Open: uint,
+  /** The open tunnels whose other end is a healthy gateway. */
+  Serving: uint,
+  Streams: uint,
+  RoundTripMs: uint,
+  /** Why a tunnel is missing. */
+  Error: string,
+  /** Whether the last connection went through a hub, although the datacenter has WAN addresses. */
+  IsRelayed: bool,
+})
+export type TunnelPeerReport = ReturnType<typeof TunnelPeerReport.of>
+
 /** Traffic that a mesh gateway has forwarded to one datacenter since the gateway started. */
 const Passed = struct('Passed', { Connections: uint, BytesSent: uint, BytesReceived: uint })
 /** A mesh gateway's traffic report, by datacenter. `Address` is the gateway's "host:port" in its own datacenter. */
@@ -149,6 +167,8 @@ export const GatewayTrafficRequest = struct('GatewayTrafficRequest', {
    */
   IsDelta: bool,
   Limits: wireOmitEmpty(list(LimitSample)),
+  /** Set in a report of the gateway's tunnel agent, which says nothing about traffic. */
+  Tunnels: wireOmitEmpty(pointer(struct('TunnelReport', { Peers: list(TunnelPeerReport) }))),
   Token: string,
 })
 export type GatewayTrafficRequest = ReturnType<typeof GatewayTrafficRequest.of>

@@ -139,7 +139,7 @@ export function createGatewayTrafficOperation(traffic: GatewayTrafficCollector):
       })
     },
     run: async ({ ports }, request) => {
-      traffic.report(request)
+      if (!request.Tunnels) traffic.report(request)
       ports.traffic?.reachedLimits.report(request.Service, 'mesh-gateway', request.Limits ?? [])
       return Empty.of()
     },
