@@ -2,12 +2,19 @@
  * The route from one datacenter to another: the mesh gateways that a connection passes, and their addresses. Sidecars,
  * mesh gateways, servers and diagnostics all use it. Pure.
  */
-import type { DiscoveryTarget, NodeService, ServiceAddress } from '#codec'
+
+import type { CheckServiceNode, DiscoveryTarget, NodeService, ServiceAddress } from '#codec'
+import type { TunnelTopology } from './tunnel-topology.ts'
+import { tunnelRoleOf } from './tunnels.ts'
 
 /** The mesh gateways of one datacenter, and the tagged address at which they are dialed. */
 export interface GatewayHop {
   readonly datacenter: string
   readonly side: 'lan' | 'wan'
+  /** Set if these gateways pass the connection into a tunnel. */
+  readonly isHub?: true
+  /** Set if these gateways are not dialed, but reached through the tunnels that they keep to the hub. */
+  readonly isTunnel?: true
 }
 
 /** The mesh gateways that a connection to another datacenter passes. */
@@ -19,11 +26,51 @@ export interface DatacenterRoute {
 
 const DIRECT: DatacenterRoute = { mode: 'none', hops: [] }
 
-/** Returns the route for a mesh gateway mode. Mesh gateways themselves use the mode `remote`. */
+/** Returns the route for a mesh gateway mode. */
 export function datacenterRoute(from: string, to: string, mode: string): DatacenterRoute {
   const remote: GatewayHop = { datacenter: to, side: 'wan' }
   if (mode === 'local') return { mode, hops: [{ datacenter: from, side: 'lan' }, remote] }
   return mode === 'remote' ? { mode, hops: [remote] } : DIRECT
+}
+
+/**
+ * Like datacenterRoute(), but with the hub and the tunnel. If no hop is a hub, a tunnel cannot work. An outbound-only
+ * caller also uses its hub when a direct dial fails, which only its tunnel agents know.
+ */
+export function routeWithTunnels(from: string, to: string, mode: string, topology: TunnelTopology): DatacenterRoute {
+  const route = datacenterRoute(from, to, mode === 'remote' && topology.isOutboundOnly(from) ? 'local' : mode)
+  if (route.mode === 'none' || !topology.isOutboundOnly(to)) return route
+  const last = hopsIntoTunnel(from, to, topology)
+  if (last[0].datacenter === from) return { mode: 'local', hops: last }
+  return { ...route, hops: [...route.hops.slice(0, -1), ...last] }
+}
+
+function hopsIntoTunnel(from: string, to: string, topology: TunnelTopology): readonly [GatewayHop, ...GatewayHop[]] {
+  const hub = topology.hubFor(from)
+  const tunnel: GatewayHop = { datacenter: to, side: 'wan', isTunnel: true }
+  return hub === undefined ? [tunnel] : [{ datacenter: hub, side: hub === from ? 'lan' : 'wan', isHub: true }, tunnel]
+}
+
+/** Returns where a mesh gateway sends the connections for another datacenter: to its tunnel agent, or to a hop. */
+export function nextHopOfGateway(
+  gateway: NodeService,
+  from: string,
+  to: string,
+  topology: TunnelTopology,
+): GatewayHop | 'agent' {
+  const role = tunnelRoleOf(gateway)
+  if (role === 'outbound') return 'agent'
+  if (!topology.isOutboundOnly(to)) return { datacenter: to, side: 'wan' }
+  return role === 'accept' ? 'agent' : hopsIntoTunnel(from, to, topology)[0]
+}
+
+/** Returns the gateways to dial for a hop. In a hub, those without an agent would only pass the connection on. */
+export function gatewaysToDial(
+  { datacenter, side, isHub }: GatewayHop,
+  topology: TunnelTopology,
+): readonly CheckServiceNode[] {
+  if (isHub) return topology.accepting(datacenter)
+  return side === 'lan' ? topology.gateways(datacenter) : topology.dialable(datacenter)
 }
 
 /** Returns the route to a discovery chain target from a proxy in the datacenter `from`. */

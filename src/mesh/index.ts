@@ -33,8 +33,10 @@ export {
   furtherGatewayAddresses,
   type GatewayHop,
   gatewayAddressTag,
+  gatewaysToDial,
   MAX_GATEWAY_ADDRESSES,
   routeToTarget,
+  routeWithTunnels,
   type ServerConnectionForm,
   serverConnectionForm,
 } from './datacenter-route.ts'
@@ -239,6 +241,7 @@ export {
   type SidecarInputs,
 } from './proxy-config/build-sidecar.ts'
 export { buildLinkedService, buildTerminatingGatewayConfig } from './proxy-config/build-terminating-gateway.ts'
+export { buildTunnelRoutes } from './proxy-config/build-tunnel.ts'
 export {
   buildChainClusters,
   buildUpstream,
@@ -315,7 +318,7 @@ export {
   targetsNeedingRemoteState,
 } from './proxy-config/remote-targets.ts'
 export * from './proxy-config/renamed-callers.ts'
-export { BuiltInSidecarConfig, MeshGatewayProxyConfig } from './proxy-config/schema.ts'
+export { BuiltInSidecarConfig, MeshGatewayProxyConfig, TunnelConfigSchema } from './proxy-config/schema.ts'
 export { filterToUniqueValidSnis } from './proxy-config/server-names.ts'
 export { withoutOwnAddresses } from './proxy-config/shared-rules.ts'
 export { withMatchedTargetPorts } from './proxy-config/target-ports.ts'
@@ -351,5 +354,6 @@ export { resolveHeaderModifiers, resolveMethodMatch, resolveValueMatch } from '.
 export type * from './routes/model.ts'
 export { DEFAULT_RETRY, resolveTimeout } from './routes/policies.ts'
 export { backendTlsClusterName, resolveTableRoute, resolveUpstreamRoutes } from './routes/table-routes.ts'
+export { isHealthyGateway, TunnelTopology } from './tunnel-topology.ts'
 export * from './tunnels.ts'
 export { IPV4_VIRTUAL_IPS, serviceImportIps, virtualIpsIn, withVirtualIpv6 } from './virtual-ipv6.ts'

@@ -37,7 +37,7 @@ export function tunnelAgentAddress({ Meta }: Pick<NodeService, 'Meta'>): Service
 
 /** Returns the SNI of a hub's agents. @param gateway - a gateway's ID, or `*` for a pattern */
 export const tunnelSni = (domain: string, datacenter: string, gateway: string): string =>
-  `${gateway}.tunnel.${datacenter}.${domain}`.toLowerCase()
+  `${gateway}.tunnel.${datacenter}.${domain.replace(/\.+$/, '')}`.toLowerCase()
 
 /** Identifies a gateway within its datacenter, by its LAN address. */
 export const tunnelGatewayId = ({ Address, Port }: ServiceAddress): string =>
@@ -56,7 +56,7 @@ export interface TunnelDatacenter {
   readonly Name: string
   /** The service names of its gateways that have a tunnel role. Only their certificates are valid for a tunnel. */
   readonly GatewayServices: readonly string[]
-  /** The WAN addresses of its healthy gateways. Empty if it is outbound-only. */
+  /** The WAN addresses of its healthy gateways, except outbound ones. In a hub, those that accept tunnels. */
   readonly Addresses: readonly ServiceAddress[]
 }
 

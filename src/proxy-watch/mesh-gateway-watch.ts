@@ -5,7 +5,7 @@
  * - trust domain: the CA
  * - defaults: proxy-defaults, service-defaults
  * - servers: the health of the `consul` service
- * - gateways: the federation states of all datacenters
+ * - gateways: the federation states of all datacenters, and the local gateways that accept tunnels
  * - services and their subsets: see gateway-services.ts
  */
 import { trustDomainForClusterId } from '#ca'
@@ -16,17 +16,32 @@ import {
   type ServiceConfigResponse,
   ServiceSpecificRequest,
 } from '#codec'
-import { configEntrySourceForReads, federationState, health } from '#endpoints'
-import { buildMeshGatewayConfig, type MeshGatewayProxyConfig, resolveServiceConfig } from '#mesh'
-import type { ServiceInstance, StoredRoots } from '#state'
-import { onePerWanAddress } from './datacenter-gateways.ts'
+import { configEntrySourceForReads, federationState, health, listLocalMeshGateways } from '#endpoints'
+import { buildMeshGatewayConfig, type MeshGatewayProxyConfig, resolveServiceConfig, tunnelRoleOf } from '#mesh'
+import type { ReadTx, ServiceInstance, StoredRoots } from '#state'
+import { onePerWanAddress, readMembers } from './datacenter-gateways.ts'
 import { GatewayServicesWatch } from './gateway-services.ts'
 import type { WatchRef } from './shared-watches.ts'
 import type { WatchFactory } from './watch-factory.ts'
-import { type QueryWatch, type StateWatch, WatchMap } from './watches.ts'
+import { DistinctStateWatch, type QueryWatch, type StateWatch, WatchMap } from './watches.ts'
 
 /** The catalog service under which Hanse servers are registered. */
 const SERVER_SERVICE = 'consul'
+
+const readDatacenters = (tx: ReadTx, { here, allows, dependencies }: WatchFactory) => ({
+  /** Includes the datacenters that have no gateway at the moment. */
+  names: readMembers(dependencies.state, tx, here.datacenter),
+  primary: tx.federationTrust()?.Primary ?? '',
+  /** The only local gateways that another one dials. */
+  accepting: listLocalMeshGateways(tx).filter(
+    ({ Node, Service }) =>
+      Node &&
+      Service &&
+      tunnelRoleOf(Service) === 'accept' &&
+      allows.nodeRead(Node.Node) &&
+      allows.serviceRead(Service.Service),
+  ),
+})
 
 /** The watches for one mesh gateway. */
 export class MeshGatewayWatch {
@@ -35,8 +50,7 @@ export class MeshGatewayWatch {
   readonly #defaults: StateWatch<ServiceConfigResponse>
   readonly #servers: QueryWatch<IndexedCheckServiceNodes>
   readonly #gateways: QueryWatch<DatacenterIndexedCheckServiceNodes>
-  /** The names of all datacenters. `#gateways` omits those that have no gateway at the moment. */
-  readonly #datacenters: StateWatch<readonly string[]>
+  readonly #datacenters: DistinctStateWatch<ReturnType<typeof readDatacenters>>
   /** Has one entry, for the current trust domain. */
   readonly #services = new WatchMap<WatchRef<GatewayServicesWatch>>()
 
@@ -45,7 +59,11 @@ export class MeshGatewayWatch {
     this.#factory = factory
     this.#caRoots = factory.stateWatch()
     this.#defaults = factory.stateWatch()
-    this.#datacenters = factory.stateWatch()
+    this.#datacenters = new DistinctStateWatch(
+      factory.dependencies.state,
+      (tx) => readDatacenters(tx, factory),
+      () => factory.notify(),
+    )
     this.#servers = factory.read(
       health.serviceNodes,
       ServiceSpecificRequest.of({ Datacenter, ServiceName: SERVER_SERVICE }),
@@ -65,7 +83,7 @@ export class MeshGatewayWatch {
         upstreams: [],
       }),
     )
-    const datacenters = this.#datacenters.get([], (tx) => tx.federationStates.all().map(({ Datacenter }) => Datacenter))
+    const { names, primary, accepting } = this.#datacenters.get()
     const trustDomain = caRoots ? trustDomainForClusterId(caRoots.ClusterID) : ''
     const watchServices = () =>
       this.#factory.viewWatch(
@@ -75,10 +93,8 @@ export class MeshGatewayWatch {
     this.#services.keepOnly([trustDomain])
     const services = this.#services.of(trustDomain, watchServices).part.get()
     const [servers, gateways] = await Promise.all([this.#servers.get(), this.#gateways.get()])
-    const known = Object.entries(gateways.DatacenterNodes ?? {}).map(([name, all]) => [
-      name,
-      all && onePerWanAddress(all),
-    ])
+    const published = new Map(Object.entries(gateways.DatacenterNodes ?? {}))
+    const gatewaysOf = (name: string) => (name === datacenter ? accepting : onePerWanAddress(published.get(name) ?? []))
     return buildMeshGatewayConfig({
       datacenter,
       domain,
@@ -88,7 +104,8 @@ export class MeshGatewayWatch {
       defaults,
       servers: servers.Nodes ?? [],
       services,
-      gateways: Object.fromEntries([...datacenters.map((name) => [name, null]), ...known]),
+      gateways: Object.fromEntries(names.map((name) => [name, gatewaysOf(name)])),
+      primary,
     })
   }
 

@@ -8,17 +8,18 @@
 import { ObjectIdentityMemo, type Timer } from '#base'
 import type { CompiledDiscoveryChain, DiscoveryTarget } from '#codec'
 import {
-  type DatacenterRoute,
   gatewayPathId,
   portNameForTarget,
   type RemoteTargetState,
   routesToInstances,
   routeToTarget,
+  routeWithTunnels,
+  type TunnelTopology,
   targetsBehindGateways,
   targetsNeedingRemoteState,
   type UpstreamQuery,
 } from '#mesh'
-import { readMeshGateways } from './datacenter-gateways.ts'
+import { readTunnelTopology } from './datacenter-gateways.ts'
 import type { ProxyWatchDependencies } from './dependencies.ts'
 import { DatacenterSubscription, type TargetInstances, type TargetSelector } from './remote-instances.ts'
 import type { WatchRef } from './shared-watches.ts'
@@ -33,23 +34,30 @@ interface GatewayPath {
   readonly routesToInstances: boolean
 }
 
+/** Includes the hub that a tunnel agent falls back to. Other hubs must not be able to renew this route's connections. */
+function datacentersOnPath(from: string, to: string, mode: string, topology: TunnelTopology): readonly string[] {
+  const names = routeWithTunnels(from, to, mode, topology).hops.map(({ datacenter }) => datacenter)
+  const hasAgent = topology.isOutboundOnly(from) || topology.isOutboundOnly(to)
+  return [...new Set([...names, ...(hasAgent ? topology.hubs.slice(0, 1) : [])])]
+}
+
 /** Watches the gateways on one route. A new ID is published late, so that new connections already take the new path. */
 class GatewayPathWatch implements WatchHandle {
   path: GatewayPath
   readonly #watch: StateWatch<GatewayPath>
   readonly #timers = new Set<Timer>()
 
-  constructor({ hops }: DatacenterRoute, here: string, { state, clock }: ProxyWatchDependencies, onChange: () => void) {
+  constructor(here: string, to: string, mode: string, { state, clock }: ProxyWatchDependencies, onChange: () => void) {
     let isSupported = false
     const read = () =>
       this.#watch.get([], (tx) => {
-        const last = hops.at(-1)
-        const destination = last && tx.federationStates.get(last.datacenter)
+        const topology = readTunnelTopology(state, tx, here)
+        const destination = tx.federationStates.get(to)
         // The moment between two gateways says nothing about support, and a change replaces the callers' clusters.
         if (!destination || destination.MeshGateways?.length)
           isSupported = routesToInstances(destination?.MeshGateways ?? [])
         return {
-          id: gatewayPathId(hops.flatMap(({ datacenter }) => readMeshGateways(tx, datacenter, here))),
+          id: gatewayPathId(datacentersOnPath(here, to, mode, topology).flatMap(topology.gateways)),
           routesToInstances: isSupported,
         }
       })
@@ -118,7 +126,7 @@ export class RemoteTargetsWatch implements WatchHandle {
       const { path } = use(
         this.#paths,
         route,
-        (notify) => new GatewayPathWatch(route, datacenter, factory.dependencies, notify),
+        (notify) => new GatewayPathWatch(datacenter, Datacenter, route.mode, factory.dependencies, notify),
       )
       if (!path.routesToInstances || target.External || !factory.allows.serviceRead(Service)) return { target, path }
       const selector = { Service, Subset, Port: portNameForTarget(query, target), isOnlyForRefusal }

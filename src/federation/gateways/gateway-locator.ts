@@ -11,7 +11,7 @@
  */
 import { formatHostPort, type Random, shuffled, withoutMissingFamily } from '#base'
 import type { CheckServiceNode, FederationState } from '#codec'
-import { advertisedAddress, carriesServers, datacenterRoute, furtherGatewayAddresses } from '#mesh'
+import { advertisedAddress, carriesServers, datacenterRoute, furtherGatewayAddresses, tunnelRoleOf } from '#mesh'
 import { type GatewayDialResult, sortByLastDialResult } from './gateway-order.ts'
 
 export interface MeshGatewayAddress {
@@ -33,7 +33,7 @@ export const MAX_GATEWAY_ADDRESSES_PER_PUSH = 64
 /** Consecutive replication failures after which the leader dials the primary's gateways directly. */
 export const FAILURES_BEFORE_DIRECT_DIAL = 3
 
-/** The addresses of the gateways that carry server traffic and have no critical check. */
+/** The addresses of the gateways that carry server traffic and have no critical check. Outbound ones have no WAN address. */
 export function usableGatewayAddresses(
   gateways: readonly CheckServiceNode[] | null | undefined,
   tag: 'lan' | 'wan',
@@ -41,6 +41,7 @@ export function usableGatewayAddresses(
 ): readonly MeshGatewayAddress[] {
   return (gateways ?? []).flatMap(({ Node, Service, Checks }) => {
     if (!Service || !carriesServers(Service) || Checks?.some(({ Status }) => Status === 'critical')) return []
+    if (tag === 'wan' && tunnelRoleOf(Service) === 'outbound') return []
     const first = advertisedAddress(Service, tag, Node?.Address ?? '')
     const all = [first, ...(tag === 'wan' ? furtherGatewayAddresses(Service, tag) : [])]
     return all.flatMap(({ Address: host, Port: port }) => (host === '' ? [] : { host, port, source }))

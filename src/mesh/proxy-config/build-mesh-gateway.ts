@@ -7,18 +7,21 @@
  *
  * Source: docs/protocol/federation.md §6, §7.
  */
+
 import type { CheckServiceNode, Node, NodeService, ServiceConfigResponse } from '#codec'
-import { carriesServers, datacenterRoute } from '../datacenter-route.ts'
+import { carriesServers, gatewaysToDial, nextHopOfGateway } from '../datacenter-route.ts'
 import { deepFreeze } from '../entries/deep-freeze.ts'
 import { declaresInstanceRouting, instanceSniWildcard } from '../instance-routing.ts'
 import { sidecarServesNamedPort } from '../named-ports.ts'
 import { sniForEndpointSelector } from '../names.ts'
 import { mergeOpaqueConfigs, msgpackToJsonObject } from '../opaque-config.ts'
+import { TunnelTopology } from '../tunnel-topology.ts'
+import { tunnelAgentAddress, tunnelRoleOf } from '../tunnels.ts'
 import { resolveAccessLogSettings } from './build-sidecar.ts'
 import { instancesToEndpoints, withTerminatingFallback } from './endpoints.ts'
 import { gatewayBindAddresses } from './gateway-binds.ts'
 import { selectInstancesByPodHostName } from './pods.ts'
-import type { MeshGatewayProxyConfig, MeshGatewayServiceTarget } from './types.ts'
+import type { MeshGatewayProxyConfig, MeshGatewayServiceTarget, RemoteDatacenterGateways } from './types.ts'
 import { readOpaqueNumber } from './upstreams.ts'
 
 /** The mesh endpoints of a service or subset: sidecars and connect-native instances. */
@@ -53,6 +56,8 @@ export interface MeshGatewayInputs {
   readonly services: readonly MeshGatewayServiceTarget[]
   /** The mesh gateways of every datacenter, including the local one, by datacenter name. */
   readonly gateways: Readonly<Record<string, readonly CheckServiceNode[] | null>>
+  /** The primary datacenter, which is the preferred hub. */
+  readonly primary?: string
 }
 
 /** Builds a mesh gateway's frozen proxy config. */
@@ -60,6 +65,12 @@ export function buildMeshGatewayConfig(inputs: MeshGatewayInputs): MeshGatewayPr
   const { datacenter, domain, trustDomain, proxy, node, servers, services, gateways } = inputs
   const config = mergeOpaqueConfigs(inputs.defaults.ProxyConfig, proxy.Proxy.Config)
   const Config = msgpackToJsonObject(config)
+  const topology = new TunnelTopology({
+    primary: inputs.primary ?? '',
+    datacenters: () => Object.keys(gateways),
+    gateways: (name) => gateways[name] ?? [],
+  })
+  const agent = { ...tunnelAgentAddress(proxy), Healthy: true, Weight: 1 }
   return deepFreeze({
     Kind: 'mesh-gateway',
     ProxyID: proxy.ID,
@@ -72,6 +83,7 @@ export function buildMeshGatewayConfig(inputs: MeshGatewayInputs): MeshGatewayPr
     Binds: gatewayBindAddresses(proxy, node.Address, Config),
     ExposesServers: carriesServers(proxy),
     RoutesInstances: declaresInstanceRouting(proxy),
+    ...(tunnelRoleOf(proxy) === 'accept' && { AcceptsTunnelsAt: agent }),
     ConnectTimeoutMs: readOpaqueNumber(config, 'connect_timeout_ms'),
     AccessLogs: resolveAccessLogSettings(inputs),
     Config,
@@ -81,10 +93,11 @@ export function buildMeshGatewayConfig(inputs: MeshGatewayInputs): MeshGatewayPr
     }),
     Services: trustDomain === '' ? [] : services,
     RevokedDatacenters: [],
-    OtherDatacenters: Object.keys(gateways).flatMap((Name) => {
-      const [next] = datacenterRoute(datacenter, Name, 'remote').hops
-      if (Name === datacenter || !next) return []
-      const instances = gateways[next.datacenter] ?? []
+    OtherDatacenters: Object.keys(gateways).flatMap((Name): RemoteDatacenterGateways[] => {
+      if (Name === datacenter) return []
+      const next = nextHopOfGateway(proxy, datacenter, Name, topology)
+      if (next === 'agent') return [{ Name, Gateways: [agent], ServerGateways: [agent] }]
+      const instances = gatewaysToDial(next, topology)
       const forServers = instances.filter(({ Service }) => carriesServers(Service))
       const Gateways = instancesToEndpoints(instances, next.side, false)
       return [{ Name, Gateways, ServerGateways: instancesToEndpoints(forServers, next.side, false) }]

@@ -20,7 +20,7 @@ export interface EndpointSources {
   readonly datacenter: string
   /** A target's instances that match its subset filter, with their health in the target's datacenter. */
   readonly instances: (target: DiscoveryTarget) => readonly CheckServiceNode[]
-  /** Mesh gateways of a datacenter. */
+  /** The mesh gateways to dial for a datacenter, which are another's if the route has a tunnel. */
   readonly gateways: (datacenter: string) => readonly CheckServiceNode[]
 }
 

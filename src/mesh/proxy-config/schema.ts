@@ -4,6 +4,7 @@
  *
  * A proxy receives its config only from the Hanse server that it is connected to, but validates the config anyway.
  */
+
 import { foldCase } from '#base'
 import {
   AccessLogs,
@@ -23,12 +24,14 @@ import {
   map,
   pointer,
   RequestNormalization,
+  ServiceAddress,
   type Struct,
   string,
   struct,
   wireOmitEmpty,
   withFieldDowngrades,
 } from '#codec'
+import type { TunnelConfig } from '../tunnels.ts'
 import type * as ruleset from './types.ts'
 
 /** A list that is never nil. */
@@ -342,24 +345,45 @@ const GatewayDatacenter: Struct<ruleset.RemoteDatacenterGateways> = struct('Gate
 })
 
 /** Schema of a mesh gateway's proxy config. */
-export const MeshGatewayProxyConfig: Struct<ruleset.MeshGatewayProxyConfig> = struct('MeshGatewayRuleset', {
-  Kind: stringEnum('mesh-gateway'),
-  ProxyID: string,
-  Service: string,
+export const MeshGatewayProxyConfig: Struct<Omit<ruleset.MeshGatewayProxyConfig, 'AcceptsTunnelsAt'>> = struct(
+  'MeshGatewayRuleset',
+  {
+    Kind: stringEnum('mesh-gateway'),
+    ProxyID: string,
+    Service: string,
+    Datacenter: string,
+    Domain: string,
+    TrustDomain: string,
+    Address: string,
+    Port: number,
+    Binds: items(GatewayBind),
+    ExposesServers: bool,
+    RoutesInstances: jsonOmitEmpty(wireOmitEmpty(bool)),
+    ConnectTimeoutMs: number,
+    AccessLogs,
+    Config: entries(plainAny),
+    Servers: items(GatewayServer),
+    Services: items(GatewayService),
+    OtherDatacenters: items(GatewayDatacenter),
+    RevokedDatacenters: jsonOmitEmpty(wireOmitEmpty(items(string))),
+  },
+)
+export type MeshGatewayProxyConfig = ruleset.MeshGatewayProxyConfig
+
+const TunnelGateway = struct('TunnelGateway', { Lan: ServiceAddress, Wan: ServiceAddress, Healthy: bool })
+
+/** Schema of a tunnel agent's config. */
+export const TunnelConfigSchema: Struct<TunnelConfig> = struct('TunnelConfig', {
+  Role: stringEnum('accept', 'outbound'),
   Datacenter: string,
   Domain: string,
-  TrustDomain: string,
-  Address: string,
-  Port: number,
-  Binds: items(GatewayBind),
-  ExposesServers: bool,
-  RoutesInstances: jsonOmitEmpty(wireOmitEmpty(bool)),
-  ConnectTimeoutMs: number,
-  AccessLogs,
-  Config: entries(plainAny),
-  Servers: items(GatewayServer),
-  Services: items(GatewayService),
-  OtherDatacenters: items(GatewayDatacenter),
-  RevokedDatacenters: jsonOmitEmpty(wireOmitEmpty(items(string))),
+  Gateway: TunnelGateway,
+  Siblings: items(TunnelGateway),
+  Datacenters: items(
+    struct('TunnelDatacenter', { Name: string, GatewayServices: items(string), Addresses: items(ServiceAddress) }),
+  ),
+  Hubs: items(string),
+  Leaf: pointer(Leaf),
+  Roots: items(string),
+  IssuerPolicy: pointer(IssuerPolicy),
 })
-export type MeshGatewayProxyConfig = ruleset.MeshGatewayProxyConfig

@@ -517,6 +517,8 @@ export interface MeshGatewayProxyConfig extends CommonProxyConfig {
   readonly ExposesServers: boolean
   /** Whether the registration declares instance routing. The built-in gateway routes to instances regardless. */
   readonly RoutesInstances?: boolean
+  /** The tunnel agent of a hub's gateway. Only for Envoy. */
+  readonly AcceptsTunnelsAt?: ResolvedEndpoint
   /** Connect timeout; 0 uses the data plane's default. */
   readonly ConnectTimeoutMs: number
   /** All servers in the local datacenter. */
@@ -553,7 +555,7 @@ export interface MeshGatewayServiceTarget {
   readonly Endpoints: readonly ResolvedEndpoint[]
 }
 
-/** The mesh gateways of another datacenter, with their WAN addresses. */
+/** The next hop to another datacenter: its mesh gateways, those of a hub, or the gateway's own tunnel agent. */
 export interface RemoteDatacenterGateways {
   readonly Name: string
   readonly Gateways: readonly ResolvedEndpoint[]

@@ -13,6 +13,7 @@ import {
   type MeshGatewayServiceTarget,
   type ResolvedEndpoint,
   serverSni,
+  tunnelSni,
   usesIpFreebind,
 } from '#mesh'
 import { packAny } from '../../messages.ts'
@@ -34,7 +35,8 @@ import { instanceClusterFields, instanceSelectionFilters, keyedLoadAssignment } 
 
 /**
  * Ejects an unreachable remote gateway. The first ejection lasts only a second, because the gateway may just not be
- * listening yet. If most gateways are ejected, Envoy enters panic mode and uses all gateways.
+ * listening yet. If most gateways are ejected, Envoy enters panic mode and uses all gateways. So a tunnel
+ * agent, which is its cluster's only endpoint, is always dialed.
  */
 export const REMOTE_GATEWAY_OUTLIER_DETECTION: Cluster['outlier_detection'] = {
   consecutive_5xx: 2,
@@ -46,7 +48,7 @@ export const REMOTE_GATEWAY_OUTLIER_DETECTION: Cluster['outlier_detection'] = {
 
 /** Returns all resources of a mesh gateway. */
 export function meshGatewayResources(proxyConfig: MeshGatewayProxyConfig, envoy: EnvoyFeatures): ProxyResources {
-  const remote = [...remoteServices(proxyConfig), ...remoteServers(proxyConfig)]
+  const remote = [...remoteServices(proxyConfig), ...remoteServers(proxyConfig), ...tunnelAgent(proxyConfig)]
   const servers = localServers(proxyConfig)
   const routesInstances = (envoy.constantGatewayChains || proxyConfig.RoutesInstances) && envoy.acceptsInstanceSni
   const { Config, ConnectTimeoutMs, Services } = proxyConfig
@@ -148,6 +150,13 @@ function remoteServers({ Domain, ExposesServers, OtherDatacenters }: MeshGateway
     const name = serverSni(Domain, Name)
     return { name, asked: `*.${name}`, endpoints: ServerGateways, statistics: `mesh_gateway_remote.default.${Name}` }
   })
+}
+
+/** Returns a hub's destination for tunnels. Its filter chain never changes, because that would close them all. */
+function tunnelAgent({ Domain, Datacenter, AcceptsTunnelsAt }: MeshGatewayProxyConfig): NamedDestination[] {
+  if (!AcceptsTunnelsAt) return []
+  const asked = tunnelSni(Domain, Datacenter, '*')
+  return [{ name: 'tunnel_agent', asked, endpoints: [AcceptsTunnelsAt], statistics: 'mesh_gateway_tunnel.default' }]
 }
 
 /**
