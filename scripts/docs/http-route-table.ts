@@ -411,7 +411,7 @@ export const ROUTE_SECTIONS: Readonly<Record<string, Readonly<Record<string, Rou
       'service:read',
     ],
     'GET /v1/internal/proxy-snapshot/:id': [
-      "Returns a built-in proxy's configuration, including its private key.",
+      "Returns a built-in proxy's or tunnel agent's configuration, including its private key.",
       'service:write',
       'hash',
     ],

@@ -118,9 +118,15 @@ function handlerOf(serve: (call: GrpcCall, origin: RelayOrigin) => Promise<Parti
 }
 
 async function serveConfig({ proxies, clock }: Dependencies, call: GrpcCall, origin: RelayOrigin) {
-  const { ID, Node, MeshGateway, Address, Hash, WaitMs, ChecksIssuers } = decode(RelayedConfigRequest, call.message)
+  const { ID, Node, MeshGateway, Address, Hash, WaitMs, ChecksIssuers, IsTunnelAgent } = decode(
+    RelayedConfigRequest,
+    call.message,
+  )
   const { signal } = call
-  const name = ID === '' ? { meshGateway: MeshGateway, address: Address } : { id: ID, node: Node || origin.Node }
+  const name =
+    ID === ''
+      ? { meshGateway: MeshGateway, address: Address, isTunnelAgent: IsTunnelAgent }
+      : { id: ID, node: Node || origin.Node }
   const isOnAgent = origin.ProxyID !== ''
   if (isOnAgent) {
     const late = new AbortController()

@@ -48,4 +48,10 @@ export const meshError = errorTable({
       `Cannot configure proxy "${id}": node "${node}" has no such service`,
     hint: () => 'register the proxy as the Connect.SidecarService of a service, or as a service of Kind connect-proxy',
   },
+  UNKNOWN_TUNNEL_GATEWAY: {
+    status: 404,
+    message: ({ service, address }: { service: string; address: string }) =>
+      `Cannot configure a tunnel agent: no mesh gateway "${service}" with a tunnel role is registered at "${address}"`,
+    hint: () => 'register the gateway with -accept-tunnels or -outbound-only',
+  },
 })

@@ -14,6 +14,7 @@ import { followsNameMigration } from './known-callers.ts'
 import { MeshGatewayWatch } from './mesh-gateway-watch.ts'
 import { SidecarWatch } from './sidecar-watch.ts'
 import { TerminatingGatewayWatch } from './terminating-gateway-watch.ts'
+import { TunnelAgentWatch } from './tunnel-agent-watch.ts'
 import { type SharedWatchPools, WatchFactory, type WatchOwner } from './watch-factory.ts'
 import type { WatchHandle } from './watches.ts'
 
@@ -71,7 +72,7 @@ export class CachedProxyConfig {
   readonly #namesakes: WatchHandle | undefined
   #followsMigration = false
   #sidecar: SidecarWatch | undefined
-  #meshGateway: MeshGatewayWatch | undefined
+  #meshGateway: MeshGatewayWatch | TunnelAgentWatch | undefined
   #ingress: IngressWatch | undefined
   #terminatingGateway: TerminatingGatewayWatch | undefined
   #proxy: AuthorizedProxy | undefined
@@ -88,11 +89,13 @@ export class CachedProxyConfig {
     shared: SharedWatchPools,
     owner: Omit<WatchOwner, 'onChange'>,
     callers: CallerDetail,
+    isTunnelAgent = false,
   ) {
     this.#factory = new WatchFactory(here, dependencies, shared, {
       ...owner,
       onChange: (isUrgent) => this.#invalidate(isUrgent),
     })
+    if (isTunnelAgent) this.#meshGateway = new TunnelAgentWatch(this.#factory)
     this.#restrictions = useCallerRestrictions(this.#factory)
     if (callers !== 'none') this.#callers = this.#factory.knownCallers(callers === 'names')
     // Other proxies are not woken. Their next request still gets the current namesakes, because an Envoy that

@@ -16,7 +16,7 @@ type PrivateKey = readonly [owner: 'service' | 'certificate', name: string, pem:
 function privateKeysIn(config: ProxyConfig): readonly PrivateKey[] {
   switch (config.Kind) {
     case 'mesh-gateway':
-      return []
+      return config.Tunnel?.Leaf ? [['service', config.Service, config.Tunnel.Leaf.PrivateKeyPEM]] : []
     case 'connect-proxy':
       return config.Services.map(({ Service, Leaf }) => ['service', Service, Leaf.PrivateKeyPEM])
     case 'terminating-gateway':

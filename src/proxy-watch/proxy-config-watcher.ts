@@ -10,6 +10,7 @@
  * with the token of the proxy's registration, which must pass the same check. If it does not, for example because it
  * has expired, Envoy's own token takes its place, so that the proxy still gets new denies.
  */
+
 import { errorMessageOf, HanseError, type Timer, waitForAbort } from '#base'
 import { Node, NodeService } from '#codec'
 import { type AclPermissions, requireServiceWrite } from '#endpoints'
@@ -25,6 +26,7 @@ import { ProxyKeyAuditor } from './key-audit.ts'
 import { PendingChanges, RebuildScheduler } from './rebuild-scheduler.ts'
 import { type ProxySubscriber, ProxySubscribers } from './subscribers.ts'
 import { ProxyTrustLedger, type TrustLedgerSession } from './trust-ledger.ts'
+import { findTunnelGateway } from './tunnel-agent-watch.ts'
 import { createWatchPools, type WatchOwner } from './watch-factory.ts'
 
 /** How long a cached config is kept up to date after its last request has finished. */
@@ -47,7 +49,16 @@ export type RegisteredProxyRef = {
  * Identifies a proxy. A registered proxy is identified by its ID. A mesh gateway that is not registered yet is
  * identified by its service name. Its LAN address then tells which registration it has, if any.
  */
-export type ProxyRef = RegisteredProxyRef | { readonly meshGateway: string; readonly address?: string | undefined }
+export type ProxyRef =
+  | RegisteredProxyRef
+  | {
+      readonly meshGateway: string
+      readonly address?: string | undefined
+      /** Selects the config of the gateway's tunnel agent. The gateway must be registered. */
+      readonly isTunnelAgent?: boolean
+    }
+
+const isTunnelAgent = (name: ProxyRef): boolean => 'meshGateway' in name && name.isTunnelAgent === true
 
 /** The client that requests a proxy config: its token and abort signal. */
 export interface ProxyConfigClient {
@@ -191,9 +202,11 @@ export class ProxyConfigWatcher {
         const { proxyConfig } = snapshot
         const waits = isFirst ? hasPending(proxyConfig) : isKnown(snapshot)
         if (proxyConfig.Kind === 'connect-proxy') session ??= this.trust.open(proxyConfig.ProxyID, proxyConfig.Node)
+        if ('meshGateway' in name && name.isTunnelAgent)
+          session ??= this.trust.open(proxyConfig.ProxyID, gatewaySubscriberId(name))
         // Record the config as applied, because a sidecar sends a config's hash only after applying the config.
         if (waits && !isFirst) {
-          session?.applied(proxyConfig, checksIssuers)
+          session?.applied(proxyConfig, checksIssuers || isTunnelAgent(name))
           progress.acknowledged()
         }
         if (!waits || leftMs() <= 0 || client.signal.aborted) return snapshot
@@ -247,8 +260,8 @@ export class ProxyConfigWatcher {
       const isReadOnly = Kind === 'mesh-gateway' && !rights.allows.serviceWrite(Service)
       admit?.(registered, isReadOnly)
       const ownId = 'meshGateway' in name ? gatewaySubscriberId(name) : registered.service.ID
-      // A reader of a gateway's config must not pass for that gateway.
-      const id = isReadOnly && !isEnvoy ? '' : ownId
+      // A reader of a gateway's config, or its tunnel agent, must not pass for that gateway.
+      const id = (isReadOnly && !isEnvoy) || isTunnelAgent(name) ? '' : ownId
       const proxy = authorizeAdditionalProxies(registered, caller, rights)
       const callers = !hasLanes ? 'none' : rights.allows.serviceReadAll() ? 'names' : 'datacenters'
       const entry = this.#acquire(name, grant, callers)
@@ -367,6 +380,7 @@ export class ProxyConfigWatcher {
   #find(name: ProxyRef): StateReadResult<RegisteredProxy> {
     return this.#dependencies.state.read((tx) => {
       if ('meshGateway' in name) {
+        if (name.isTunnelAgent) return findTunnelGateway(tx, name.meshGateway, name.address)
         const service = NodeService.of({ Kind: 'mesh-gateway', Service: name.meshGateway })
         return { node: Node.of(), service }
       }
@@ -395,6 +409,7 @@ export class ProxyConfigWatcher {
     const isCurrent = () => 'meshGateway' in name || this.#find(name).value.service === service
     try {
       const grant = await this.#grant(service, client)
+      if (isTunnelAgent(name)) requireServiceWrite(grant.caller, service.Service)
       // Retry if the registration has changed. Checking a stale `additional_proxy_ids` list against newer permissions
       // could drop a service that the sidecar still serves.
       return additionalProxyIds(service) === undefined || isCurrent() ? grant : undefined
@@ -466,7 +481,7 @@ export class ProxyConfigWatcher {
     const key = `${JSON.stringify(name)} ${token} ${grantKey} ${callers}`
     const entry = this.#cache.get(key) ?? {
       key,
-      proxyConfig: this.#create({ token, rightsKey, allows }, callers),
+      proxyConfig: this.#create(name, { token, rightsKey, allows }, callers),
       refCount: 0,
     }
     this.#cache.set(key, entry)
@@ -476,8 +491,8 @@ export class ProxyConfigWatcher {
     return entry
   }
 
-  #create(client: Omit<WatchOwner, 'onChange'>, callers: CallerDetail): CachedProxyConfig {
-    return new CachedProxyConfig(this.#here, this.#dependencies, this.#pools, client, callers)
+  #create(name: ProxyRef, client: Omit<WatchOwner, 'onChange'>, callers: CallerDetail): CachedProxyConfig {
+    return new CachedProxyConfig(this.#here, this.#dependencies, this.#pools, client, callers, isTunnelAgent(name))
   }
 
   #release(entry: CacheEntry): void {

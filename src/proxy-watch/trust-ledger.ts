@@ -122,10 +122,11 @@ class Session implements TrustLedgerSession {
   }
 
   applied(config: ProxyConfig, checksIssuers: boolean): void {
-    if (!this.#entry || config.Kind === 'mesh-gateway') return
-    const holders = 'Services' in config ? config.Services : [config]
-    const leafs = holders.map(({ Leaf }) => Leaf)
-    this.#ledger.record(this.#entry, { roots: config.Roots, policy: config.IssuerPolicy, leafs, checksIssuers })
+    const used = config.Kind === 'mesh-gateway' ? config.Tunnel : config
+    if (!this.#entry || !used) return
+    const holders = 'Services' in used ? used.Services : [used]
+    const leafs = holders.flatMap(({ Leaf }) => Leaf ?? [])
+    this.#ledger.record(this.#entry, { roots: used.Roots, policy: used.IssuerPolicy, leafs, checksIssuers })
   }
 
   resumed(): void {

@@ -6,7 +6,7 @@ import { isDeepStrictEqual } from 'node:util'
 import { type Clock, ObjectIdentityMemo, SECOND_MS, type Timer } from '#base'
 import { leafAuthorityKeyId, ROOT_CHANGE_RENEWAL_JITTER_MS, readCARootsForClients } from '#ca'
 import { ProxyTrustReport } from '#codec'
-import type { ProxyIssuerPolicy, ProxyLeafCertificate } from '#mesh'
+import { type ProxyIssuerPolicy, type ProxyLeafCertificate, tunnelRoleOf } from '#mesh'
 import type { State, Watch } from '#state'
 import { readIssuerPolicy } from './issuer-policy.ts'
 import type { AppliedTrustConfig, ProxyTrustLedger } from './trust-ledger.ts'
@@ -157,9 +157,10 @@ export class ProxyTrustReporter {
   #isComplete(connected: number): boolean {
     if (!this.#grace) return true
     if (this.#registered?.watch.fired !== false) {
-      this.#registered = this.#sources.state.read((tx) =>
-        KINDS_WITH_CERTIFICATES.reduce((sum, kind) => sum + tx.services.ofKind(kind).length, 0),
-      )
+      this.#registered = this.#sources.state.read((tx) => {
+        const agents = tx.services.ofKind('mesh-gateway').filter(({ service }) => tunnelRoleOf(service))
+        return KINDS_WITH_CERTIFICATES.reduce((sum, kind) => sum + tx.services.ofKind(kind).length, agents.length)
+      })
     }
     if (connected < this.#registered.value) return false
     this.#registered = undefined

@@ -106,7 +106,8 @@ const leafAclCheck: AclCheck = (permissions, { rest }) => requireServiceWrite(pe
  *
  * The path contains the proxy's service ID, which is looked up on this agent's node or on the node named by `?node`.
  * With `?kind=mesh-gateway` the path contains the service name of a mesh gateway instead, because a gateway gets its
- * config before it is registered. Its `?address=` identifies its registration in the list of proxies.
+ * config before it is registered. Its `?address=` identifies its registration in the list of proxies. `?tunnel`
+ * selects the config of that registration's tunnel agent.
  */
 function proxyConfigHandler(context: RouteContext, agent: AgentBackend): RouteHandler {
   return uncachedHandler(async ({ query, rest, token, signal, pretty, remoteAddress }) => {
@@ -114,7 +115,11 @@ function proxyConfigHandler(context: RouteContext, agent: AgentBackend): RouteHa
     const isGateway = query.get('kind') === 'mesh-gateway'
     const { json, hash } = await agent.proxyConfig(
       isGateway
-        ? { meshGateway: rest, address: query.get('address') || undefined }
+        ? {
+            meshGateway: rest,
+            address: query.get('address') || undefined,
+            isTunnelAgent: hasQueryFlag(query, 'tunnel'),
+          }
         : { id: rest, node: query.get('node') || undefined },
       {
         knownHash: query.get('hash') ?? '',

@@ -33,6 +33,7 @@ export const RelayedConfigRequest = struct('RelayedConfigRequest', {
   Hash: string,
   WaitMs: int,
   ChecksIssuers: bool,
+  IsTunnelAgent: bool,
 })
 export type RelayedConfigRequest = ReturnType<typeof RelayedConfigRequest.of>
 

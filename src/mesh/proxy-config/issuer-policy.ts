@@ -38,6 +38,7 @@ const clusters = new ObjectIdentityMemo<ResolvedCluster>()
 export function withIssuerPolicy(config: ProxyConfig, IssuerPolicy: ProxyIssuerPolicy | null): ProxyConfig {
   if (IssuerPolicy === null) return config
   if (config.Kind === 'mesh-gateway') {
+    if (config.Tunnel) return { ...config, Tunnel: { ...config.Tunnel, IssuerPolicy } }
     const { RevokedDatacenters } = IssuerPolicy
     const OtherDatacenters = config.OtherDatacenters.filter(
       ({ Name }) => !RevokedDatacenters.includes(Name.toLowerCase()),

@@ -45,7 +45,7 @@ export function relayBuiltInProxies({ proxies, configs, reports, log }: Dependen
       const named =
         'id' in name
           ? { ID: name.id, Node: name.node ?? '' }
-          : { MeshGateway: name.meshGateway, Address: name.address ?? '' }
+          : { MeshGateway: name.meshGateway, Address: name.address ?? '', IsTunnelAgent: name.isTunnelAgent ?? false }
       const request = RelayedConfigRequest.of({
         ...named,
         Hash: knownHash,
