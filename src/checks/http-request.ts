@@ -1,7 +1,6 @@
 /**
  * Formats the HTTP/1.1 request of a check as Consul sends it, because simple servers compare its text. No I/O.
  */
-import { type HostPort, withoutBrackets } from '#base'
 import { type RequestHeaders, withContentLength } from '#client'
 
 const TOKEN = /^[\w!#$%&'*+.^`|~-]+$/
@@ -30,18 +29,4 @@ export function formatRequest(
     }),
   )
   return [`${method} ${target} HTTP/1.1`, ...lines, '', body].join('\r\n')
-}
-
-/** Returns the values of an authorization header for a URL's credentials: one, or none. */
-export function basicAuthorization({ username, password }: URL): string[] {
-  if (username === '' && password === '') return []
-  const bytes = `${username}:${password}`.replace(/%([\da-f]{2})/gi, (_, hex) =>
-    String.fromCharCode(Number.parseInt(hex, 16)),
-  )
-  return [`Basic ${btoa(bytes)}`]
-}
-
-/** Returns the host and port to connect to for an HTTP or HTTPS URL. */
-export function urlAddress({ hostname, port, protocol }: URL): HostPort {
-  return { host: withoutBrackets(hostname), port: Number(port || (protocol === 'https:' ? 443 : 80)) }
 }

@@ -2,7 +2,6 @@
  * checks/: the health check probes. A probe tests a service, script or container once, and uses Consul's wording in its
  * output.
  */
-export { urlAddress } from './http-request.ts'
 export {
   type CheckKind,
   inferCheckKind,
@@ -11,7 +10,6 @@ export {
 } from './kinds.ts'
 export type { ProbeDependencies } from './probe.ts'
 export { PROBES_BY_CHECK_KIND } from './probes.ts'
-export { proxyFor } from './proxy.ts'
 export {
   DEFAULT_MAX_CHECK_OUTPUT_BYTES,
   effectiveCheckOutputMaxBytes,

@@ -6,8 +6,8 @@ import { once } from 'node:events'
 import http from 'node:http'
 import { test } from 'node:test'
 import { ManualClock } from '#base'
+import { proxyFor } from '#net'
 import { probeHttp } from './http.ts'
-import { proxyFor } from './proxy.ts'
 import { listening, mockLookup, runProbe } from './testing/probe-fixture.ts'
 
 test('proxyFor() skips loopback and the names, ports and networks in NO_PROXY', () => {

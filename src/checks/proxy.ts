@@ -2,46 +2,14 @@
  * Connects HTTP and gRPC checks through the proxy in HTTP_PROXY or HTTPS_PROXY, if their target is not reachable
  * directly. Consul always uses the proxy. Earlier Hanse releases never did, and this order keeps the checks of both
  * passing.
- *
- * Source: the documentation of Go's package httpproxy.
  */
 import type { Socket } from 'node:net'
-import {
-  canonicalHost,
-  createCidrMatcher,
-  formatHostPort,
-  type HostPort,
-  isCidr,
-  isLoopback,
-  parseHostPort,
-} from '#base'
+import { formatHostPort, type HostPort } from '#base'
+import { proxyFor, requestProxyConnect, urlAddress } from '#net'
 import { dialTarget, isLocalRefusal } from './dial.ts'
-import { basicAuthorization, formatRequest, urlAddress } from './http-request.ts'
-import { ResponseReader } from './http-response.ts'
 import { destroyOnAbort, formatDialError, type ProbeDependencies, withProbeTimeout } from './probe.ts'
 import type { ProbeResult } from './results.ts'
 import { startTls } from './tls.ts'
-
-/** Returns the proxy that the environment names for a target. */
-export function proxyFor(target: HostPort, scheme: 'http' | 'https', env: ProbeDependencies['env']): URL | undefined {
-  const variable = (name: string) => env[name.toUpperCase()] || env[name] || ''
-  const text = variable(`${scheme}_proxy`)
-  const host = canonicalHost(target.host)
-  if (text === '' || isLoopback(host)) return undefined
-  const exceptions = variable('no_proxy').split(',')
-  if (exceptions.some((entry) => matches(entry.trim(), host, target.port))) return undefined
-  const url = URL.parse(text.includes('://') ? text : `http://${text}`)
-  return url?.protocol === 'http:' || url?.protocol === 'https:' ? url : undefined
-}
-
-function matches(entry: string, host: string, port: number): boolean {
-  if (entry === '*') return true
-  if (isCidr(entry)) return createCidrMatcher([entry])?.(host) === true
-  const pattern = parseHostPort(entry.replace(/^\*\./, '.'), port)
-  if (pattern?.port !== port) return false
-  const name = canonicalHost(pattern.host)
-  return host === name || host.endsWith(name.startsWith('.') ? name : `.${name}`)
-}
 
 /**
  * Returns a socket that ends with the probe, and the proxy if the request must be addressed to it. With "https", a
@@ -80,7 +48,7 @@ export function withProxyFallback(
         const tls = { type: { TLSServerName: '', TLSSkipVerify: false }, hosts: [urlAddress(proxy).host] }
         const socket = proxy.protocol === 'https:' ? await startTls(plain, tls, limit) : plain
         if (scheme === 'http') return { socket, proxy }
-        await openTunnel(socket, address, proxy)
+        await requestProxyConnect(socket, address, proxy)
         return { socket }
       } catch (error) {
         throw new Error(`proxyconnect: ${formatDialError(proxy.host, error)}`)
@@ -111,15 +79,4 @@ export function withProxyFallback(
     run(direct, limit).then((result) => resolve((isUnreachable && fallback) || result), reject)
     return promise
   })
-}
-
-async function openTunnel(socket: Socket, host: string, proxy: URL): Promise<void> {
-  socket.write(formatRequest('CONNECT', host, { host, 'proxy-authorization': basicAuthorization(proxy) }))
-  const chunks = socket.iterator({ destroyOnReturn: false })
-  const reader = new ResponseReader(chunks)
-  const { code } = await reader.head()
-  if (code !== 200) throw new Error(`status ${code}`)
-  await chunks.return?.()
-  // An HTTP/2 server may already have sent its settings.
-  socket.unshift(reader.unread)
 }

@@ -8,11 +8,21 @@
  */
 
 import { X509Certificate } from 'node:crypto'
-import { connect as connectTcp, type Socket } from 'node:net'
+import { connect as connectTcp, isIP, type Socket } from 'node:net'
 import { checkServerIdentity, connect as connectTls, type PeerCertificate, type TLSSocket } from 'node:tls'
-import { type Clock, errorCodeOf, errorMessageOf, formatHostPort, HanseError, type HostPort, systemClock } from '#base'
+import {
+  type Clock,
+  errorCodeOf,
+  errorMessageOf,
+  formatHostPort,
+  HanseError,
+  type HostPort,
+  systemClock,
+  trustSystemCas,
+} from '#base'
 import { certificatePath, certificatesFromPem, summarizeCertificate } from '#codec'
 import { netError } from './errors.ts'
+import { requestProxyConnect, urlAddress } from './http-proxy.ts'
 import { cachedSecureContext, type TlsIdentity } from './tls-identity.ts'
 
 export const DIAL_TIMEOUT_MS = 10_000
@@ -33,6 +43,8 @@ export interface DialOptions {
   readonly clock?: Clock
   /** Allows half-close in either direction, for snapshots. The caller must close the socket. */
   readonly allowHalfOpen?: boolean
+  /** An HTTP proxy to connect through, which also resolves the host name. Its failures have the code DIAL_PROXY. */
+  readonly proxy?: URL | undefined
 }
 
 /**
@@ -88,9 +100,38 @@ interface DialTarget extends Record<string, string> {
  *
  * @throws DIAL_REFUSED, DIAL_TIMEOUT, DIAL_UNREACHABLE, DIAL_EXHAUSTED, DIAL_ABORTED
  */
-export async function dialTcp(options: DialOptions): Promise<Socket> {
+export function dialTcp(options: DialOptions): Promise<Socket> {
+  return connect(options, dialTargetOf(options))
+}
+
+async function connect(options: DialOptions, where: DialTarget): Promise<Socket> {
+  if (options.proxy) return connectThroughProxy(options.proxy, options, where)
   const socket = openTcp(options)
-  return awaitConnected(socket, 'connect', 'connection request', dialTargetOf(options), options, () => socket)
+  return awaitConnected(socket, 'connect', 'connection request', where, options, () => socket)
+}
+
+async function connectThroughProxy(proxy: URL, options: DialOptions, where: DialTarget): Promise<Socket> {
+  const { host, port } = urlAddress(proxy)
+  const isTls = proxy.protocol === 'https:'
+  if (isTls) trustSystemCas()
+  const tcp = openTcp({ ...options, host, port })
+  const socket = isTls ? connectTls({ socket: tcp, host, servername: isIP(host) ? '' : host }) : tcp
+  socket.once(isTls ? 'secureConnect' : 'connect', () =>
+    requestProxyConnect(socket, where.address, proxy).then(
+      () => socket.emit('proxyConnect'),
+      (error) => socket.destroy(error),
+    ),
+  )
+  try {
+    return await awaitConnected(socket, 'proxyConnect', 'connection request', where, options, () => socket)
+  } catch (error) {
+    const failure = (reason: string) => netError('DIAL_PROXY', { ...where, proxy: proxy.host, reason }, error)
+    if (netError.is(error, 'DIAL_UNREACHABLE')) throw failure(String(error.facts.reason))
+    if (netError.is(error, 'DIAL_REFUSED')) throw failure('connection refused')
+    if (netError.is(error, 'DIAL_CLOSED')) throw failure('closed without a response')
+    if (netError.is(error, 'DIAL_TIMEOUT')) throw failure(`no response in ${error.facts.timeoutMs} ms`)
+    throw error
+  }
 }
 
 const dialTargetOf = ({ host, port }: HostPort): DialTarget => ({ address: formatHostPort(host, port), servername: '' })
@@ -129,8 +170,7 @@ export async function dialTls(options: DialTlsOptions): Promise<TLSSocket> {
   // Reject an empty CA, because Node would fall back to trusting all public CAs.
   if (options.identity.caPem.trim() === '') throw netError('DIAL_IDENTITY', { reason: 'no CA is configured' })
   const started = (options.clock ?? systemClock).nowMs()
-  const tcp = openTcp(options)
-  await awaitConnected(tcp, 'connect', 'connection request', where, options, () => tcp)
+  const tcp = await connect(options, where)
   if (options.tlsByte) tcp.write(Buffer.from([options.tlsByte === true ? TLS_BYTE : options.tlsByte]))
   const spentMs = (options.clock ?? systemClock).nowMs() - started
   const timeoutMs = Math.max(1, (options.timeoutMs ?? DIAL_TIMEOUT_MS) - spentMs)

@@ -73,6 +73,13 @@ export const netError = errorTable({
     mayRepeat: true,
     message: (facts: Dial & { reason: string }) => `cannot connect to ${to(facts)}: ${facts.reason}`,
   },
+  DIAL_PROXY: {
+    status: 500,
+    mayRepeat: true,
+    message: (facts: Dial & { proxy: string; reason: string }) =>
+      `cannot connect to ${to(facts)} through the proxy "${facts.proxy}": ${facts.reason}`,
+    hint: () => 'check the address and credentials in HTTPS_PROXY, and that the proxy allows CONNECT to that port',
+  },
   DIAL_EXHAUSTED: {
     status: 500,
     mayRepeat: true,

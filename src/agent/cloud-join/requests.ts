@@ -5,7 +5,7 @@
 import { Agent as HttpAgent, request as httpRequest, type IncomingMessage } from 'node:http'
 import { Agent as HttpsAgent, request as httpsRequest, type RequestOptions } from 'node:https'
 import { environment, errorMessageOf, SECOND_MS } from '#base'
-import { proxyFor, urlAddress } from '#checks'
+import { proxyFor, urlAddress } from '#net'
 
 const MAX_RESPONSE_MIB = 32
 const METADATA_TIMEOUT_MS = 5 * SECOND_MS

@@ -49,7 +49,7 @@ function gatewayAddressOfError(error: unknown): string {
 /** Whether a dial failed before a TCP connection was established. */
 export function isConnectFailure(error: unknown): boolean {
   if (netError.is(error, 'DIAL_TIMEOUT')) return error.facts.step === 'connection request'
-  return netError.is(error, 'DIAL_REFUSED', 'DIAL_UNREACHABLE')
+  return netError.is(error, 'DIAL_REFUSED', 'DIAL_UNREACHABLE', 'DIAL_PROXY')
 }
 
 /** Records whether each datacenter is reachable, and notifies listeners of changes. */
