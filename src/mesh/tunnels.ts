@@ -12,6 +12,8 @@ export type TunnelRole = 'accept' | 'outbound'
 const ROLE_KEY = 'hanse-tunnel'
 const PORT_KEY = 'hanse-tunnel-port'
 
+/** The gossip tag of the servers of an outbound-only datacenter, from which a new gateway learns its role. */
+export const OUTBOUND_ONLY_TAG = 'ft_oo'
 /** The default port of a tunnel agent, on its gateway's loopback interface. */
 export const TUNNEL_AGENT_PORT = 20_700
 /** The most hubs to which a datacenter keeps tunnels. */

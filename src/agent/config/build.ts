@@ -129,6 +129,7 @@ export function buildConfig(input: BuildConfigInput): RuntimeConfig {
     cloudJoin: buildCloudJoinConfig(reader, warnings),
     federation: {
       invitationFile,
+      outboundOnly: reader.bool('federation.outbound_only'),
       serverCa: {
         certFile: reader.text('federation.server_ca.cert_file'),
         keyFile: reader.text('federation.server_ca.key_file'),

@@ -154,6 +154,11 @@ const JOIN_KEYS: ConfigKeyTable = {
       'string',
       'File with the invitation (the output of `hanse federation invite`) that this datacenter uses to join the federation. The invitation replaces `primary_datacenter`, `primary_gateways` and the replication token. The file may be created after the server starts, and is not needed after the join',
     ),
+    outbound_only: supportedKey(
+      'bool',
+      'On the servers of a secondary datacenter: it accepts no connections from other datacenters, so its mesh gateways open tunnels to the primary. The servers use `HTTPS_PROXY` to reach other datacenters’ gateways',
+      { default: false },
+    ),
     server_ca: supportedSection(
       'In the primary datacenter: a CA that you supply to sign the certificates that servers present to other datacenters. Changes to the files take effect without a reload',
       {

@@ -303,6 +303,8 @@ export interface RuntimeConfig {
   /** Paths of the federation invitation and of the CA for server certificates. Each is '' if unset. */
   readonly federation: {
     readonly invitationFile: string
+    /** Whether other datacenters reach this one only through the tunnels of its mesh gateways. */
+    readonly outboundOnly: boolean
     readonly serverCa: { readonly certFile: string; readonly keyFile: string }
   }
   /** Whether this server issues TLS certificates to client agents. */

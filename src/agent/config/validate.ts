@@ -187,7 +187,8 @@ function validateFederation(rules: ValidationContext): void {
       `datacenter "${config.datacenter}" is the primary, and this setting is valid only in a secondary datacenter`,
     )
   }
-  const { invitationFile, serverCa } = config.federation
+  const { invitationFile, serverCa, outboundOnly } = config.federation
+  if (outboundOnly && !throughGateways) conflict(rules, '"federation.outbound_only"', `it requires ${flag}`)
   if ((serverCa.certFile === '') !== (serverCa.keyFile === '')) {
     conflict(rules, '"federation.server_ca"', 'it requires both "cert_file" and "key_file"')
   }

@@ -17,6 +17,7 @@ export function createInvitationService(
 ): InvitationService {
   return new InvitationService(federation.trust, {
     invitationFile: config.federation.invitationFile,
+    outboundOnly: config.federation.outboundOnly,
     serverCa: config.federation.serverCa,
     domain: config.domain,
     acls: config.acl.enabled,

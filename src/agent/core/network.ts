@@ -69,7 +69,9 @@ export async function startServerNetwork(
     tls: () => tls().internalRpc,
     isConfigured: expectsInvitation || config.federation.serverCa.certFile !== '',
   }
-  const route = config.connect.enableMeshGatewayWanFederation ? {} : { direct }
+  const route = config.connect.enableMeshGatewayWanFederation
+    ? { outboundOnly: config.federation.outboundOnly }
+    : { direct }
   const link = createWanLink(withPrimaryDatacenterGetter(config, { datacenter, domain, primaryGateways, ...route }), {
     identity: () => wanIdentity.current(),
     admit: (socket, own, dialed) => wanIdentity.admit(socket, own, dialed),

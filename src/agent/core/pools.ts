@@ -25,6 +25,7 @@ export function startGossipPools(
     rpcPort: open.rpc,
     ...(config.bootstrapExpect > 1 ? { bootstrap: false, expect: config.bootstrapExpect } : { bootstrap: true }),
     useTls: config.tls.internalRpc.caFile !== '' || config.tls.internalRpc.caPath !== '',
+    outboundOnly: config.federation.outboundOnly,
     acls: config.acl.enabled,
     grpcPort: firstTcpPort(open.grpc),
     grpcTlsPort: firstTcpPort(open.grpcTls),

@@ -37,6 +37,10 @@ expired. With ACLs, the command needs a global token with acl:write and operator
   flags: {
     ...HTTP_CLIENT_FLAGS,
     ...FEDERATION_MEMBER_FLAGS,
+    'outbound-only': {
+      kind: 'bool',
+      help: 'The datacenter accepts no inbound connections, and opens tunnels to the primary’s mesh gateways instead',
+    },
     ttl: { kind: 'string', value: 'duration', help: 'Time until the invitation expires, at most 24h (default: 15m)' },
   },
   run(context) {
@@ -44,15 +48,20 @@ expired. With ACLs, the command needs a global token with acl:write and operator
     const body = {
       Datacenter: requireDatacenterFlag(flags),
       TTL: flags.string('ttl') ?? '',
+      ...(flags.bool('outbound-only') && { OutboundOnly: true }),
       ...(flags.has('config-write') && { ConfigWritePrefixes: flags.list('config-write') }),
     }
     return withAgentApi(context, async (agent) => {
-      const { Invitation, Datacenter, ExpiresAt } = await agent.write(
+      const { Invitation, Datacenter, ExpiresAt, OutboundOnly } = await agent.write(
         'Error inviting the datacenter',
         'PUT',
         INVITATION,
         body,
       )
+      if (body.OutboundOnly && !OutboundOnly) {
+        const message = '-outbound-only needs Hanse 0.4.0 or later on this agent and on the primary’s servers'
+        throw cliError('ARGUMENTS', { message })
+      }
       print(Invitation)
       warn(`==> Datacenter "${Datacenter}" can use this invitation once, until ${ExpiresAt}.`)
       return 0

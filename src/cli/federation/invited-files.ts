@@ -21,7 +21,7 @@ const PUBLIC_MODE = 0o644
 interface EarlierSettings {
   readonly datacenter?: string
   readonly encrypt?: string
-  readonly federation?: object
+  readonly federation?: { readonly outbound_only?: boolean }
   readonly acl?: { readonly tokens?: { readonly local_management?: string } }
 }
 
@@ -84,10 +84,11 @@ export function generateInvitedDatacenterFiles(
     replicationToken: undefined,
     direct: invitation.direct,
   })
+  const isOutboundOnly = invitation.outboundOnly || earlier.federation?.outbound_only
   const settings = {
     ...common,
     domain,
-    federation: { invitation_file: invitationFile },
+    federation: { invitation_file: invitationFile, ...(isOutboundOnly && { outbound_only: true }) },
     ...(acls && { acl: { ...Object(acl), tokens: { local_management: token } } }),
   }
   const line = `${renderInvitation(invitation)}\n`

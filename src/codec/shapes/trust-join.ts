@@ -1,7 +1,7 @@
 /**
  * Schemas of the RPCs that invite a datacenter, admit it, and renew the certificate of its servers.
  */
-import { list, pointer, string, struct, time } from '../schema/schema.ts'
+import { bool, list, omitEmpty, pointer, string, struct, time, wireOmitEmpty } from '../schema/schema.ts'
 import { FederationTrust } from './trust.ts'
 import { federationMemberAuthFields } from './trust-members.ts'
 
@@ -10,6 +10,7 @@ export const FederationInviteBody = struct('InviteBody', {
   Datacenter: string,
   TTL: string,
   ConfigWritePrefixes: list(string),
+  OutboundOnly: bool,
 })
 
 /** The HTTP body of `hanse federation grant`. */
@@ -35,11 +36,18 @@ export const FederationInviteRequest = struct('InviteRequest', {
    * a member keeps its current prefixes.
    */
   ConfigWritePrefixes: list(string),
+  OutboundOnly: wireOmitEmpty(bool),
 })
 export type FederationInviteRequest = ReturnType<typeof FederationInviteRequest.of>
 
 /** Response to FederationInviteRequest. The invitation must be kept secret until it has been redeemed. */
-export const FederationInviteReply = struct('InviteReply', { Invitation: string, Datacenter: string, ExpiresAt: time })
+export const FederationInviteReply = struct('InviteReply', {
+  Invitation: string,
+  Datacenter: string,
+  ExpiresAt: time,
+  /** Confirms the request's field, which servers before 0.4.0 ignore. */
+  OutboundOnly: omitEmpty(bool),
+})
 export type FederationInviteReply = ReturnType<typeof FederationInviteReply.of>
 
 /**

@@ -9,11 +9,11 @@
  */
 import type { Duplex } from 'node:stream'
 import { TLSSocket } from 'node:tls'
-import { formatHostPort, type HostPort, type Random, shuffled } from '#base'
-import { dialTls, isLocalLimitError, netError, type TlsIdentity } from '#net'
+import { environment, formatHostPort, type HostPort, type Random, shuffled } from '#base'
+import { dialTls, isLocalLimitError, netError, proxyFor, type TlsIdentity } from '#net'
 import type { RemovedDatacenterBlocker } from '../wan/datacenter-gate.ts'
 import type { DirectServers } from '../wan/direct-servers.ts'
-import type { GatewayLocator } from './gateway-locator.ts'
+import type { GatewayLocator, MeshGatewayAddress } from './gateway-locator.ts'
 import { isConnectFailure, type ReachabilityTracker } from './reachability.ts'
 
 /** Maximum number of gateways that one dial tries. */
@@ -43,6 +43,9 @@ export interface DialerDependencies {
   readonly admit: (socket: TLSSocket, own: TlsIdentity, datacenter: string) => string | undefined
 }
 
+/** A mesh gateway, or without `source` a server port. */
+type NextHop = HostPort & Partial<Pick<MeshGatewayAddress, 'source'>>
+
 interface ConnectOptions {
   readonly alpn: string
   /** Undefined for a connection without TLS. */
@@ -69,6 +72,7 @@ interface DialerOptions {
   readonly datacenter: string
   readonly primaryDatacenter: string
   readonly domain: string
+  readonly outboundOnly?: boolean
 }
 
 export class RemoteDialer {
@@ -94,7 +98,7 @@ export class RemoteDialer {
   }
 
   /** Returns the addresses to dial for a server, in order of preference: mesh gateways, or else server ports. */
-  nextHops({ datacenter, node, at }: RemoteServer, random = this.#dependencies.random): readonly HostPort[] {
+  nextHops({ datacenter, node, at }: RemoteServer, random = this.#dependencies.random): readonly NextHop[] {
     const { locator, reachability, direct } = this.#dependencies
     const outcomeOf = (address: string) => reachability.route(datacenter, address)
     if (!direct) return locator.candidates(datacenter, random, outcomeOf)
@@ -103,6 +107,11 @@ export class RemoteDialer {
     const all = [...direct.addresses(datacenter, node), ...invited]
     const distinct = new Map(all.map((each) => [formatHostPort(each.host, each.port), each]))
     return shuffled([...distinct.values()], random)
+  }
+
+  /** Returns the HTTP proxy for a next hop. Only outbound-only datacenters use one, and never for their own gateways. */
+  proxyFor(hop: NextHop): URL | undefined {
+    return this.#options.outboundOnly && hop.source !== 'local' ? proxyFor(hop, 'https', environment()) : undefined
   }
 
   /** Returns the SNI. Only gateways need the node name, and certificates that never passed one often lack it. */
@@ -131,11 +140,11 @@ export class RemoteDialer {
     const gateways = this.nextHops(server).slice(0, MAX_GATEWAYS_PER_DIAL)
     const tried: string[] = []
     let last: unknown
-    for (const { host, port } of gateways) {
+    for (const { host, port, source } of gateways) {
       const address = formatHostPort(host, port)
       tried.push(address)
       try {
-        const stream = await this.#connect(server, { host, port }, { alpn, identity: own, halfOpen, signal })
+        const stream = await this.#connect(server, { host, port, source }, { alpn, identity: own, halfOpen, signal })
         reachability.gatewaySucceeded(server.datacenter, address)
         // The datacenter may have been evicted during the handshake.
         if (!gate.admit(stream, server.datacenter)) stream.destroy()
@@ -172,7 +181,7 @@ export class RemoteDialer {
       if (!(reachability.gateway(address) || lacksRoute) || signal.aborted) continue
       try {
         const server = { datacenter, node: '*' }
-        const stream = await this.#connect(server, { host, port }, { alpn: PING_ALPN, identity: own, signal })
+        const stream = await this.#connect(server, { host, port, source }, { alpn: PING_ALPN, identity: own, signal })
         stream.destroy()
         reachability.gatewaySucceeded(datacenter, address)
       } catch (error) {
@@ -183,7 +192,7 @@ export class RemoteDialer {
 
   async #connect(
     server: RemoteServer,
-    gateway: { readonly host: string; readonly port: number },
+    gateway: NextHop,
     { alpn, identity, signal, halfOpen = false }: ConnectOptions,
   ): Promise<Duplex> {
     const name = this.serverName(server)
@@ -193,7 +202,7 @@ export class RemoteDialer {
     const hasProtocolByte = direct !== undefined && direct.formFor(server.datacenter, server.node, alpn) !== 'alpn'
     const socket = hasProtocolByte
       ? await direct.dialWithProtocolByte(target, alpn, tls)
-      : tls && (await dialTls({ ...target, ...tls, alpn, verifyName: name }))
+      : tls && (await dialTls({ ...target, ...tls, alpn, verifyName: name, proxy: this.proxyFor(gateway) }))
     if (!socket) throw netError('DIAL_IDENTITY', { reason: 'the connection requires TLS' })
     if (!identity || !(socket instanceof TLSSocket)) return socket
     const reason = this.#dependencies.admit(socket, identity, server.datacenter)

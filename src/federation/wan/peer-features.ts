@@ -5,6 +5,7 @@
  *
  * Source: docs/protocol/gossip.md §15.
  */
+import { OUTBOUND_ONLY_TAG } from '#mesh'
 
 interface FeatureDefinition {
   readonly tag: `ft_${string}`
@@ -31,6 +32,10 @@ export const PEER_FEATURES = {
   serviceRecords: { tag: 'ft_sr', since: '0.3.0' },
   /** Federates without gateways, authenticates the datacenter of every connection, and so expects ALPN. */
   authenticatesDatacenters: { tag: 'ft_da', since: '0.3.0', needsSettings: true },
+  /** Configures tunnel agents, and routes to outbound-only datacenters. */
+  tunnels: { tag: 'ft_tn', since: '0.4.0' },
+  /** Has `federation.outbound_only`. */
+  outboundOnly: { tag: OUTBOUND_ONLY_TAG, since: '0.4.0', needsSettings: true },
 } as const satisfies Record<string, FeatureDefinition>
 
 export type PeerFeature = keyof typeof PEER_FEATURES

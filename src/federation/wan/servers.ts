@@ -28,6 +28,7 @@ export interface ServerTagOptions {
   /** The expected number of servers, if more than one. */
   readonly expect?: number
   readonly useTls: boolean
+  readonly outboundOnly?: boolean
   /** WAN tags only. */
   readonly authenticatesDatacenters?: boolean
   /** The CAs that the server port trusts; LAN tags only. */
@@ -63,6 +64,7 @@ export function buildServerGossipTags(options: ServerTagOptions, wanJoinPort?: n
   if (options.expect !== undefined) tags.expect = String(options.expect)
   if (options.useTls) tags.use_tls = '1'
   if (options.authenticatesDatacenters) tags[PEER_FEATURES.authenticatesDatacenters.tag] = '1'
+  if (options.outboundOnly) tags[PEER_FEATURES.outboundOnly.tag] = '1'
   if (options.grpcPort > 0) tags.grpc_port = String(options.grpcPort)
   if (options.grpcTlsPort > 0) tags.grpc_tls_port = String(options.grpcTlsPort)
   if (wanJoinPort !== undefined) tags.wan_join_port = String(wanJoinPort)

@@ -20,6 +20,8 @@ export interface WanLinkOptions {
   readonly domain: string
   /** `primary_gateways`, parsed. */
   readonly primaryGateways: readonly { readonly host: string; readonly port: number }[]
+  /** `federation.outbound_only`. */
+  readonly outboundOnly?: boolean
   /** Set if servers dial each other without mesh gateways. */
   readonly direct?: {
     readonly tls: () => DirectTlsSettings

@@ -16,6 +16,8 @@ export interface FederationJoinContext {
   readonly domain: string
   /** Whether ACLs are enabled in this datacenter. */
   readonly acls: boolean
+  /** `federation.outbound_only`. */
+  readonly outboundOnly?: boolean
   /** Returns the certificate, key and CA from the agent's `tls` settings. */
   readonly local: () => TlsIdentity | undefined
   /** The operator-supplied server CA; undefined unless `federation.server_ca` is configured. */

@@ -27,7 +27,8 @@ import { createJoinTlsIdentityGetter, createRedeemInvitationOperation } from './
 import { syncRotatedKeyring } from './rotated-keyring.ts'
 import { syncWanKeyring } from './wan-keyring.ts'
 
-export interface InvitationServiceOptions extends Pick<FederationJoinContext, 'domain' | 'acls' | 'local'> {
+export interface InvitationServiceOptions
+  extends Pick<FederationJoinContext, 'domain' | 'acls' | 'local' | 'outboundOnly'> {
   readonly wanIdentity: WanTlsIdentityProvider
   /** The path in `federation.invitation_file`; empty if unset, as are the paths in `serverCa`. */
   readonly invitationFile: string
@@ -51,6 +52,7 @@ export class InvitationService {
       domain,
       acls,
       local,
+      outboundOnly: options.outboundOnly,
       caFiles: serverCa.certFile ? new ServerCaFileLoader(files) : undefined,
     }
     this.#context = context

@@ -18,6 +18,8 @@ export const MAX_INVITATION_GATEWAYS = 16
 
 const PREFIX = 'hanse-invite-'
 const VERSION = '1'
+/** Releases before 0.4.0 ignore unknown fields, but refuse an unknown version. */
+const OUTBOUND_ONLY_VERSION = '2'
 const CHECKSUM_CHARACTERS = 8
 /** The latest time that a Date can hold. */
 const MAX_TIME_MS = 8.64e15
@@ -31,6 +33,8 @@ export interface Invitation {
   readonly gateways: readonly string[]
   /** Set if the federation uses no gateways. */
   readonly direct?: true
+  /** Set if the invited datacenter accepts no connections from the others. */
+  readonly outboundOnly?: true
   /** The ID of the server CA that the primary must present. */
   readonly caId: string
   readonly id: string
@@ -56,6 +60,7 @@ const FIELDS: Readonly<Record<keyof Invitation, (value: unknown) => boolean>> = 
   gateways: (value) =>
     Array.isArray(value) && value.length > 0 && value.length <= MAX_INVITATION_GATEWAYS && value.every(isAddress),
   direct: (value) => value === undefined || value === true,
+  outboundOnly: (value) => value === undefined || value === true,
   caId: matches(/^[0-9a-f]{64}$/),
   id: matches(/^[\w-]{1,64}$/),
   secret: matches(/^[\w-]{1,128}$/),
@@ -70,7 +75,7 @@ const checksumOf = (payload: string) => hash('sha256', payload, 'hex').slice(0, 
 /** Returns the invitation as one line. */
 export function renderInvitation(invitation: Invitation): string {
   const payload = Buffer.from(JSON.stringify(invitation)).toString('base64url')
-  return `${PREFIX}${VERSION}.${payload}.${checksumOf(payload)}`
+  return `${PREFIX}${invitation.outboundOnly ? OUTBOUND_ONLY_VERSION : VERSION}.${payload}.${checksumOf(payload)}`
 }
 
 /**
@@ -89,7 +94,8 @@ export function parseInvitation(text: string, source: string): Invitation {
   if (checksum !== checksumOf(payload) || rest.length > 0) {
     throw invalid('it is truncated or altered (checksum mismatch)')
   }
-  if (version !== VERSION) throw invalid('this release of Hanse does not support its format version')
+  if (version !== VERSION && version !== OUTBOUND_ONLY_VERSION)
+    throw invalid('this release of Hanse does not support its format version')
   const parsed = jsonObjectIn(payload)
   const fields = Object.entries(FIELDS).map(([name, isValid]) => {
     const value: unknown = Reflect.get(parsed, name)

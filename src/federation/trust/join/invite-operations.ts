@@ -42,6 +42,7 @@ import {
   renderInvitation,
 } from './invitation.ts'
 import { storeInvitation } from './invitations.ts'
+import { outboundInviteRefusal } from './outbound-only.ts'
 import { activateFederation, ownServerAddresses, ownSettingsRefusal, tlsGossipRefusal } from './without-gateways.ts'
 
 const DEFAULT_TTL = '15m'
@@ -128,7 +129,7 @@ export function createInviteOperation(context: FederationJoinContext, keeper: Se
     // Without gateways, the first invitation is what starts the federation.
     checkSent: () => (direct && core.isPrimary ? undefined : core.requireSupport()),
     authorize: authorizeTrustChange,
-    async run(call, { Member: datacenter, TTL, ConfigWritePrefixes }) {
+    async run(call, { Member: datacenter, TTL, ConfigWritePrefixes, OutboundOnly }) {
       const refused = (reason: string) =>
         joinError('INVITE_NOT_POSSIBLE', { datacenter: datacenter.slice(0, 64), reason })
       const { state, clock, random } = call
@@ -138,6 +139,8 @@ export function createInviteOperation(context: FederationJoinContext, keeper: Se
       if (datacenter === core.datacenter) throw refused('it is the primary')
       const ttlMs = Math.ceil((parseDuration(TTL || DEFAULT_TTL) ?? 0) / NS_PER_MS)
       if (ttlMs <= 0 || ttlMs > DAY_MS) throw refused('the TTL must be a positive duration of at most 24h')
+      const unreachable = OutboundOnly && outboundInviteRefusal(context)
+      if (unreachable) throw refused(unreachable)
       const unfit = ownSettingsRefusal(core)
       if (unfit !== undefined) throw refused(`the primary ${unfit}`)
       await activateFederation(core, call.signal())
@@ -174,11 +177,13 @@ export function createInviteOperation(context: FederationJoinContext, keeper: Se
         ...{ primary: core.datacenter, datacenter, gateways: addresses.slice(0, MAX_INVITATION_GATEWAYS), caId },
         ...{ id, secret, expiresAtMs, acls, encrypted: core.dependencies.wan?.encrypted ?? false, domain },
         ...(direct && { direct: true }),
+        ...(OutboundOnly && { outboundOnly: true }),
       })
       return FederationInviteReply.of({
         Invitation,
         Datacenter: datacenter,
         ExpiresAt: new Date(expiresAtMs).toISOString(),
+        OutboundOnly,
       })
     },
   })

@@ -27,6 +27,7 @@ import { enroll } from './enrollment.ts'
 import { joinError } from './errors.ts'
 import { type Invitation, MAX_INVITATION_CHARACTERS, parseInvitation } from './invitation.ts'
 import { authorizeTrustChange } from './invite-operations.ts'
+import { outboundJoinRefusal } from './outbound-only.ts'
 import { readSmallFile } from './polled-file.ts'
 import { sendRedeemInvitationRequest } from './redeem-client.ts'
 import { storeWanKeys } from './wan-keyring.ts'
@@ -130,7 +131,7 @@ export class FederationJoiner {
   }
 
   async #redeem(invitation: Invitation, signal: AbortSignal): Promise<void> {
-    const { core, domain } = this.#context
+    const { core, domain, outboundOnly } = this.#context
     const { state, clock, log } = core.dependencies
     const { datacenter } = core
     const { id, primary, gateways } = invitation
@@ -144,6 +145,7 @@ export class FederationJoiner {
     const { CertPEM, Trust, SecretGossipKeys } = await sendRedeemInvitationRequest(invitation, request, {
       clock,
       signal,
+      outboundOnly,
     }).catch(async (error: unknown) => {
       if (joinError.is(error, 'INVITATION_REFUSED')) await state.write((tx) => tx.deleteTrustSecret(PENDING_JOIN))
       throw error
@@ -187,7 +189,7 @@ export class FederationJoiner {
     if (direct && !invitation.direct) throw impossible('has not set connect.enable_mesh_gateway_wan_federation')
     if (!direct && invitation.direct)
       throw impossible('has set connect.enable_mesh_gateway_wan_federation, but the federation uses no gateways')
-    const unfit = ownSettingsRefusal(core)
+    const unfit = ownSettingsRefusal(core) ?? outboundJoinRefusal(this.#context, invitation)
     if (unfit !== undefined || !wan) throw impossible(unfit ?? '')
     if (invitation.domain !== domain) {
       throw impossible(`has the domain "${domain}", but the federation has "${invitation.domain}"`)

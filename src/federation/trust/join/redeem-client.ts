@@ -3,9 +3,9 @@
  * has presented a certificate from the CA that the invitation pins.
  */
 import type { TLSSocket } from 'node:tls'
-import { type Clock, errorMessageOf, parseHostPort } from '#base'
+import { type Clock, environment, errorMessageOf, parseHostPort } from '#base'
 import { decode, encode, RedeemInvitationReply, RedeemInvitationRequest } from '#codec'
-import { dialPinnedTls, FEDERATION_JOIN_ALPN, netError, RpcStreamClient } from '#net'
+import { dialPinnedTls, FEDERATION_JOIN_ALPN, netError, proxyFor, RpcStreamClient } from '#net'
 import { computeCaId, isSignedBy } from '../identity/server-certificates.ts'
 import { getPeerCertificateChain } from '../identity/wan-identity.ts'
 import { joinError } from './errors.ts'
@@ -23,7 +23,11 @@ const REFUSAL = /the primary refuses the invitation for datacenter "[^"]*", beca
 export async function sendRedeemInvitationRequest(
   invitation: Invitation,
   request: RedeemInvitationRequest,
-  { clock, signal }: { readonly clock: Clock; readonly signal: AbortSignal },
+  {
+    clock,
+    signal,
+    outboundOnly,
+  }: { readonly outboundOnly?: boolean; readonly clock: Clock; readonly signal: AbortSignal },
 ): Promise<RedeemInvitationReply> {
   const { primary, datacenter, domain, gateways } = invitation
   const servername = `server.${primary}.${domain}`
@@ -40,6 +44,7 @@ export async function sendRedeemInvitationRequest(
     try {
       socket = await dialPinnedTls({
         ...at,
+        proxy: outboundOnly ? proxyFor(at, 'https', environment()) : undefined,
         servername,
         alpn: FEDERATION_JOIN_ALPN,
         verify,

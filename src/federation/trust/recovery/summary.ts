@@ -11,7 +11,7 @@ import { credentialHash, SECOND_MS } from '#base'
 import { activeFederationMembers, isFormerFederationMember } from '#ca'
 import { decode, encode, type FederationTrust, TrustSummary, TrustSummaryReply, TrustSummaryRequest } from '#codec'
 import type { CallOperation } from '#endpoints'
-import { dialPinnedTls, FEDERATION_JOIN_ALPN, RpcStreamClient } from '#net'
+import { type DialOptions, dialPinnedTls, FEDERATION_JOIN_ALPN, RpcStreamClient } from '#net'
 import { lastTrustChange } from '#state'
 import { MAX_GATEWAYS_PER_DIAL } from '../../gateways/dialer.ts'
 import type { WanLink } from '../../wan/wan-link.ts'
@@ -113,8 +113,9 @@ export class TrustSummaries {
     const hops = dialer.nextHops({ datacenter, node: '*' })
     // A rebuilt datacenter may have no gateway of its own yet.
     const gateways = dialer.isDirect ? hops : [...hops.slice(0, 1), ...locator.of(datacenter)]
-    for (const { host, port } of gateways.slice(0, MAX_GATEWAYS_PER_DIAL)) {
-      const send = (request: TrustSummaryRequest) => this.#send({ host, port, servername }, request, signal)
+    for (const hop of gateways.slice(0, MAX_GATEWAYS_PER_DIAL)) {
+      const target = { ...hop, servername, proxy: dialer.proxyFor(hop) }
+      const send = (request: TrustSummaryRequest) => this.#send(target, request, signal)
       const summary = await this.#verified(datacenter, send).catch(() => undefined)
       if (summary) return summary
     }
@@ -122,7 +123,7 @@ export class TrustSummaries {
   }
 
   async #send(
-    target: { readonly host: string; readonly port: number; readonly servername: string },
+    target: DialOptions & { readonly servername: string },
     request: TrustSummaryRequest,
     outer: AbortSignal,
   ): Promise<TrustSummaryReply> {
