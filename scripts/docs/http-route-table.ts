@@ -312,7 +312,7 @@ export const ROUTE_SECTIONS: Readonly<Record<string, Readonly<Record<string, Rou
       'operator:read',
     ],
     'PUT /v1/federation/invitation': [
-      'Creates and returns an `Invitation` to join the federation (`hanse federation invite`). The body specifies the `Datacenter` to invite, and optionally `TTL` and `ConfigWritePrefixes`.',
+      'Creates and returns an `Invitation` to join the federation (`hanse federation invite`). The body specifies the `Datacenter` to invite, and optionally `TTL`, `ConfigWritePrefixes` and `OutboundOnly`, which the response confirms.',
       'acl:write and operator:write',
     ],
     'PUT /v1/federation/join': [

@@ -1,9 +1,8 @@
 /**
  * Generates docs/reference/metrics.md. The names come from the source code, the descriptions from metric-table.ts.
  */
-import { Metrics } from '#base'
+import { formatPrometheusMetrics, Metrics } from '#base'
 import { TRAFFIC_METRICS } from '#traffic'
-import { formatPrometheusMetrics } from '../../src/api/routes/metrics.ts'
 import { BUILT_IN_PROXY_METRICS, METRIC_SECTIONS, type Metric, type MetricType } from './metric-table.ts'
 import { code, findDocMismatches, page, type ReferencePage, readSourceFiles, table } from './reference.ts'
 

@@ -1,8 +1,17 @@
 /**
  * The parts of startup that servers (agent.ts) and client agents (client/client-agent.ts) share.
  */
-import { formatMetricsDump, type HttpServer } from '#api'
-import { type Clock, collectGarbageWhenIdle, currentThreadHeap, type LogSink, type Metrics, type Random } from '#base'
+
+import type { HttpServer } from '#api'
+import {
+  type Clock,
+  collectGarbageWhenIdle,
+  currentThreadHeap,
+  formatMetricsDump,
+  type LogSink,
+  type Metrics,
+  type Random,
+} from '#base'
 import type { GossipPool } from '#gossip'
 import type { StoreEngine } from '#store'
 import type { AgentAdapter } from './agent-adapter.ts'

@@ -50,6 +50,7 @@ export {
   parseLogLevel,
   silentLogger,
 } from './log.ts'
+export { formatMetricsDump, formatPrometheusMetrics, metricsJson } from './metric-formats.ts'
 export { exportedNames, type MetricNaming } from './metric-names.ts'
 export { type MetricLabels, Metrics, type SampleSeries } from './metrics.ts'
 export * from './namespaces.ts'

@@ -183,6 +183,11 @@ export const COMMANDS: Readonly<Record<string, CommandEntry>> = {
     summary: 'Lists connected proxies and any xDS updates that Envoy rejected (NACK)',
     load: () => import('./connect/status.ts'),
   },
+  'connect tunnel': {
+    isService: true,
+    summary: 'Runs the tunnel agent of an Envoy mesh gateway',
+    load: () => import('./connect/tunnel.ts'),
+  },
   debug: {
     summary: 'Captures an agent’s diagnostics, metrics and logs in an archive',
     load: () => import('./debug.ts'),

@@ -127,6 +127,10 @@ export const cliError = errorTable({
     hint: () =>
       "check that the pod's ServiceAccount matches connectInject.aclBindingRuleSelector, and that no Hanse server still runs an older release",
   },
+  TUNNEL_NOT_POSSIBLE: {
+    status: 400,
+    message: ({ reason }: { reason: string }) => `Cannot start the mesh gateway: ${reason}`,
+  },
   ENVOY_MISSING: {
     status: 400,
     message: ({ where, versions }: { where: string; versions: string }) =>

@@ -56,6 +56,11 @@ export function installSignalHandlers({ isService, isHungUp }: HangupOptions): A
   return abort.signal
 }
 
+/** Keeps a command that has become a daemon running after SIGHUP. */
+export function ignoreHangups(): void {
+  process.removeAllListeners('SIGHUP').on('SIGHUP', () => {})
+}
+
 /** Whether the stop signal was SIGINT. */
 export function wasInterrupted(signal: AbortSignal): boolean {
   return signal.reason instanceof Error && signal.reason.message === 'stopped by SIGINT'

@@ -12,6 +12,8 @@ export type TunnelRole = 'accept' | 'outbound'
 const ROLE_KEY = 'hanse-tunnel'
 const PORT_KEY = 'hanse-tunnel-port'
 
+/** The gossip tag of servers that support tunnels. */
+export const TUNNELS_TAG = 'ft_tn'
 /** The gossip tag of the servers of an outbound-only datacenter, from which a new gateway learns its role. */
 export const OUTBOUND_ONLY_TAG = 'ft_oo'
 /** The default port of a tunnel agent, on its gateway's loopback interface. */

@@ -5,7 +5,11 @@
 
 export { startDeadPeerChecks } from './dead-peers.ts'
 export { createGatewayConfigSource } from './gateway/gateway-feed.ts'
-export { buildGatewayServiceDefinition, GatewayRegistration } from './gateway/gateway-registration.ts'
+export {
+  buildGatewayServiceDefinition,
+  GatewayRegistration,
+  markGatewayStopping,
+} from './gateway/gateway-registration.ts'
 export { MeshGateway } from './gateway/mesh-gateway.ts'
 export { SniGateway } from './gateway/sni-passthrough.ts'
 export { reportTraffic } from './gateway/traffic-report.ts'

@@ -1,7 +1,7 @@
 /**
  * /v1/agent: agent information, members, join and leave, reload, metrics and log streaming.
  */
-import { parseLogLevel } from '#base'
+import { formatPrometheusMetrics, metricsJson, parseLogLevel } from '#base'
 import { compileFilter } from '#codec'
 import type { AgentBackend, AgentMember } from '../agent-backend.ts'
 import { apiError } from '../errors.ts'
@@ -33,7 +33,6 @@ import {
 } from './agent-acl.ts'
 import { memberFilterFields } from './agent-json.ts'
 import { agentServiceRoutes } from './agent-services.ts'
-import { formatPrometheusMetrics, metricsJson } from './metrics.ts'
 import { formatProcessMetrics } from './process-metrics.ts'
 import type { RouteContext } from './read-route.ts'
 

@@ -1,11 +1,11 @@
 /**
- * Locates the Envoy binary, checks its version, and replaces the current process with it (execve).
+ * Locates the Envoy binary, checks its version, and replaces the current process with it (execve) or starts it as a child.
  */
 
 import { spawn } from 'node:child_process'
 import { accessSync, closeSync, constants, existsSync, openSync, unlinkSync, writeSync } from 'node:fs'
-import { tmpdir } from 'node:os'
-import { delimiter, join } from 'node:path'
+import { constants as osConstants, tmpdir } from 'node:os'
+import { delimiter, join, resolve } from 'node:path'
 import { errorMessageOf, runChildProcess, systemRandom, TruncatingOutputBuffer, uuid } from '#base'
 import { ENVOY_VERSIONS, resolveEnvoyFeatures } from '#mesh'
 import type { CommandContext } from '../command.ts'
@@ -75,16 +75,52 @@ export function execEnvoy(program: string, bootstrap: string, words: readonly st
   // open() returns the lowest free descriptor. Descriptor 0 was just closed, so the bootstrap file becomes standard
   // input.
   const input = openSync(`/dev/fd/${file}`, 'r')
+  const variables = Object.entries(env).filter((pair): pair is [string, string] => pair[1] !== undefined)
+  process.execve?.(program, commandLine(program, input, words), Object.fromEntries(variables))
+  throw cliError('FILE_UNWRITABLE', { path: program, reason: 'this Node.js runtime does not support execve' })
+}
+
+/** @param input - the file descriptor of the bootstrap configuration */
+function commandLine(program: string, input: number, words: readonly string[]): string[] {
   const own = [
     ...(words.some((word) => HOT_RESTART.test(word)) ? [] : ['--disable-hot-restart']),
     // Drain keep-alive connections as soon as the configuration changes. By default Envoy spreads draining over ten
     // minutes.
     ...(words.some((word) => word.startsWith('--drain-strategy')) ? [] : ['--drain-strategy', 'immediate']),
   ]
-  const args = [program, '--config-path', `/dev/fd/${input}`, ...own, ...words]
-  const variables = Object.entries(env).filter((pair): pair is [string, string] => pair[1] !== undefined)
-  process.execve?.(program, args, Object.fromEntries(variables))
-  throw cliError('FILE_UNWRITABLE', { path: program, reason: 'this Node.js runtime does not support execve' })
+  return [program, '--config-path', `/dev/fd/${input}`, ...own, ...words]
+}
+
+/** An Envoy that runs as a child of this process. */
+export interface EnvoyChild {
+  /** Resolves with the exit status, as a shell reports it. */
+  readonly exited: Promise<number>
+  stop(): void
+}
+
+/** Becomes Envoy, beside a subshell that kills their process group once the pipe from this process has closed. */
+const DIE_WITH_PARENT = '(read -r _ <&3; kill -s KILL -- "-$$") > /dev/null 2>&1 & exec "$@" 3<&-'
+
+/**
+ * Like execEnvoy(), but starts a child, which does not survive even a SIGKILL of this process. It has its own process
+ * group, so that Ctrl-C does not stop it before it has drained.
+ *
+ * @throws FILE_UNWRITABLE
+ */
+export function spawnEnvoy(program: string, bootstrap: string, words: readonly string[], env: Environment): EnvoyChild {
+  const file = writeUnlinkedFile(bootstrap)
+  const args = ['-c', DIE_WITH_PARENT, 'sh', ...commandLine(resolve(program), STDIN, words)]
+  const child = spawn('/bin/sh', args, { env, detached: true, stdio: [file, 'inherit', 'inherit', 'pipe'] })
+  closeSync(file)
+  // Envoy reopens its access logs on this signal.
+  process.on('SIGUSR1', () => child.kill('SIGUSR1'))
+  const exited = new Promise<number>((settle, reject) => {
+    child.on('error', reject).on('exit', (code, signal) => {
+      child.stdio[3]?.destroy()
+      settle(signal ? 128 + osConstants.signals[signal] : (code ?? 1))
+    })
+  })
+  return { exited, stop: () => child.kill('SIGTERM') }
 }
 
 /** Writes text to an unlinked file, which cannot be opened by name. @returns the file descriptor */

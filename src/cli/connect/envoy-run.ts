@@ -3,7 +3,7 @@
  */
 import { type HostPort, hostAddresses, parseHostPort, withoutBrackets } from '#base'
 import { HttpClient, type HttpClientOptions } from '#client'
-import { FREEBIND_WAN_CONFIG_KEY, resolveEnvoyFeatures } from '#mesh'
+import { FREEBIND_WAN_CONFIG_KEY, resolveEnvoyFeatures, tunnelMeta } from '#mesh'
 import { buildGatewayServiceDefinition } from '#proxy'
 import { ANY_LINUX, type BootstrapOptions, buildBootstrap, isIpv6OnlyHost, linuxVersion } from '#xds'
 import { AgentApi } from '../agent-api.ts'
@@ -13,6 +13,7 @@ import { cliError } from '../errors.ts'
 import { advertisedAddresses, parseAddressFlag } from './addresses.ts'
 import { checkEnvoyVersion, execEnvoy, findEnvoyBinary } from './envoy-binary.ts'
 import { findProxy, type ProxySelector, ProxyService } from './registered-proxy.ts'
+import { resolveTunnelRole } from './tunnel-role.ts'
 import { chooseEnvoyWanBindMode } from './wan-address.ts'
 import { resolveXdsServer } from './xds-server.ts'
 
@@ -26,7 +27,7 @@ const METRICS_PATH = '/metrics'
  */
 const LOAD_BALANCED_GATEWAYS: ReadonlySet<string> = new Set(['ingress-gateway', 'api-gateway'])
 
-/** Prints the bootstrap configuration, or replaces this process with Envoy. @returns the exit status */
+/** Prints the bootstrap configuration, or runs Envoy. @returns the exit status */
 export async function runEnvoy(context: CommandContext): Promise<number> {
   const { flags, args, env, print } = context
   const kind = gatewayKind(flags)
@@ -40,9 +41,20 @@ export async function runEnvoy(context: CommandContext): Promise<number> {
   let bootstrap: string
   try {
     const agent = new AgentApi(client, context.signal)
-    if (flags.bool('register')) await registerGateway(flags, agent, kind, version)
-    const proxy = await proxyOf(flags, agent, wanted)
-    bootstrap = await generateEnvoyBootstrapJson(context, agent, http, proxy, settingsOf(flags, proxy))
+    const role = await resolveTunnelRole(context, client, kind === 'mesh-gateway' && flags.bool('register'))
+    const prepare = async (agentPort?: number) => {
+      if (flags.bool('register'))
+        await registerGateway(flags, agent, kind, version, role && tunnelMeta(role, agentPort))
+      const proxy = await proxyOf(flags, agent, wanted)
+      const settings = settingsOf(flags, proxy)
+      return { id: proxy.ID, bootstrap: await generateEnvoyBootstrapJson(context, agent, http, proxy, settings) }
+    }
+    if (role && !isPrinted) {
+      const { runEnvoyWithTunnels } = await import('./envoy-tunnel.ts')
+      return await runEnvoyWithTunnels(context, client, program, prepare)
+    }
+    if (role) context.warn('This gateway needs a tunnel agent. Beside Envoy, run: hanse connect tunnel')
+    bootstrap = (await prepare()).bootstrap
   } finally {
     client.close()
   }
@@ -193,11 +205,12 @@ async function registerGateway(
   agent: AgentApi,
   kind: string | undefined,
   version: string,
+  tunnel: Readonly<Record<string, string>> | undefined,
 ): Promise<void> {
   if (kind === undefined) throw cliError('ARGUMENTS', { message: '-register requires -gateway' })
   const { lan, wan } = advertisedAddresses(flags)
   const service = flags.string('service') ?? kind
-  const exposeServers = flags.bool('expose-servers')
+  const exposeServers = flags.bool('expose-servers') || tunnel !== undefined
   if (exposeServers && kind !== 'mesh-gateway') {
     throw cliError('ARGUMENTS', { message: '-expose-servers can only be used for mesh gateways' })
   }
@@ -215,6 +228,7 @@ async function registerGateway(
     { service, id: flags.string('proxy-id') ?? service, lan, wan, exposeServers },
     {
       kind,
+      meta: tunnel,
       routesInstances:
         kind === 'mesh-gateway' &&
         (version === ''

@@ -9,7 +9,10 @@ export const command: Command = {
   usage: '[-- ENVOY FLAGS...]',
   help: `Starts Envoy for a registered proxy. With -register, registers a gateway first. Envoy then receives its configuration from
 the server over xDS. Envoy replaces this process, so Envoy receives signals directly and sets the exit status. Bootstrap
-settings (\`envoy_…\` keys in proxy-defaults or in the proxy's Config) are read only at startup.`,
+settings (\`envoy_…\` keys in proxy-defaults or in the proxy's Config) are read only at startup.
+
+A mesh gateway that is registered with -accept-tunnels, or in an outbound-only datacenter, needs a tunnel agent. This process
+then runs the agent, with Envoy as its child. If either ends, both end.`,
   args: [0, Number.POSITIVE_INFINITY],
   flags: {
     ...API_FLAGS,
@@ -50,6 +53,29 @@ settings (\`envoy_…\` keys in proxy-defaults or in the proxy's Config) are rea
     'expose-servers': {
       kind: 'bool',
       help: 'With -register: forward server-to-server traffic between datacenters (WAN federation)',
+    },
+    'accept-tunnels': {
+      kind: 'bool',
+      help: 'With -register: accept the tunnels of outbound-only datacenters; implies -expose-servers',
+    },
+    'outbound-only': {
+      kind: 'bool',
+      help: 'With -register: open tunnels to other datacenters; implies -expose-servers (default: federation.outbound_only of the servers that the token may read)',
+    },
+    'drain-timeout': {
+      kind: 'string',
+      value: 'duration',
+      help: 'With tunnels: how long the gateway keeps forwarding after the stop signal (default: 5s)',
+    },
+    'tunnel-ready-bind': {
+      kind: 'string',
+      value: 'host:port',
+      help: 'Address of the tunnel agent’s /ready and /metrics (default: none)',
+    },
+    'log-level': {
+      kind: 'string',
+      value: 'level',
+      help: 'Log level of the tunnel agent: trace, debug, info, warn or error',
     },
     'deregister-after-critical': {
       kind: 'string',

@@ -4,13 +4,13 @@ import { AutoLoginHttpClient } from '#client'
 import { createGatewayConfigSource, GatewayRegistration, MeshGateway, reportTraffic } from '#proxy'
 import { createLongRunningApiClient } from '../api-flags.ts'
 import type { CommandContext } from '../command.ts'
+import { cliError } from '../errors.ts'
 import { advertisedAddresses, parseAddressFlag } from './addresses.ts'
-import { DEFAULT_DRAIN_TIMEOUT_MS, drainGracefully, proxyLogger } from './proxy-run.ts'
+import { DEFAULT_DRAIN_TIMEOUT_MS, drainGracefully, LOGOUT_TIMEOUT_MS, proxyLogger } from './proxy-run.ts'
+import { resolveTunnelRole } from './tunnel-role.ts'
 import { isBindableLocalAddress, needsWanListener } from './wan-address.ts'
 
 const DEFAULT_SERVICE = 'mesh-gateway'
-/** Timeout for the logout request at shutdown. */
-const LOGOUT_TIMEOUT_MS = 2_000
 
 /** Runs the mesh gateway until it is stopped. @returns the exit status */
 export async function runMeshGateway(context: CommandContext): Promise<number> {
@@ -40,6 +40,14 @@ export async function runMeshGateway(context: CommandContext): Promise<number> {
   })
   const stopping = waitForAbort(signal)
   await Promise.race([gateway.start(), stopping])
+  // Only now is the agent known to respond.
+  if (await resolveTunnelRole(context, client, !signal.aborted)) {
+    await gateway.close()
+    client.close()
+    const reason =
+      'its datacenter is outbound-only, and the built-in gateway has no tunnels. Run: hanse connect envoy -gateway=mesh -register'
+    throw cliError('TUNNEL_NOT_POSSIBLE', { reason })
+  }
   const registration = new GatewayRegistration(
     { service, id: flags.string('proxy-id') ?? service, lan, wan, exposeServers: flags.bool('expose-servers') },
     { client, clock: systemClock, random: systemRandom, log },

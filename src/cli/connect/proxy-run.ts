@@ -16,6 +16,8 @@ import type { CommandContext, Flags } from '../command.ts'
 import { cliError } from '../errors.ts'
 import { createLogWriter } from '../log-output.ts'
 
+/** Timeout for the logout request at shutdown. */
+export const LOGOUT_TIMEOUT_MS = 2_000
 /** Default for -drain-timeout: how long open connections may continue after the stop signal. */
 export const DEFAULT_DRAIN_TIMEOUT_MS = 10_000
 /**

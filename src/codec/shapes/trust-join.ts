@@ -1,7 +1,7 @@
 /**
  * Schemas of the RPCs that invite a datacenter, admit it, and renew the certificate of its servers.
  */
-import { bool, list, omitEmpty, pointer, string, struct, time, wireOmitEmpty } from '../schema/schema.ts'
+import { bool, jsonOmitEmpty, list, pointer, string, struct, time, wireOmitEmpty } from '../schema/schema.ts'
 import { FederationTrust } from './trust.ts'
 import { federationMemberAuthFields } from './trust-members.ts'
 
@@ -46,7 +46,7 @@ export const FederationInviteReply = struct('InviteReply', {
   Datacenter: string,
   ExpiresAt: time,
   /** Confirms the request's field, which servers before 0.4.0 ignore. */
-  OutboundOnly: omitEmpty(bool),
+  OutboundOnly: jsonOmitEmpty(bool),
 })
 export type FederationInviteReply = ReturnType<typeof FederationInviteReply.of>
 

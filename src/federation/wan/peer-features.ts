@@ -5,7 +5,7 @@
  *
  * Source: docs/protocol/gossip.md §15.
  */
-import { OUTBOUND_ONLY_TAG } from '#mesh'
+import { OUTBOUND_ONLY_TAG, TUNNELS_TAG } from '#mesh'
 
 interface FeatureDefinition {
   readonly tag: `ft_${string}`
@@ -33,7 +33,7 @@ export const PEER_FEATURES = {
   /** Federates without gateways, authenticates the datacenter of every connection, and so expects ALPN. */
   authenticatesDatacenters: { tag: 'ft_da', since: '0.3.0', needsSettings: true },
   /** Configures tunnel agents, and routes to outbound-only datacenters. */
-  tunnels: { tag: 'ft_tn', since: '0.4.0' },
+  tunnels: { tag: TUNNELS_TAG, since: '0.4.0' },
   /** Has `federation.outbound_only`. */
   outboundOnly: { tag: OUTBOUND_ONLY_TAG, since: '0.4.0', needsSettings: true },
 } as const satisfies Record<string, FeatureDefinition>

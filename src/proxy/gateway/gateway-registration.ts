@@ -15,6 +15,8 @@ import {
 import { encodePathSegment, type HttpClient } from '#client'
 import { INSTANCE_ROUTING_META } from '#mesh'
 
+const DEREGISTER_AFTER = '6h'
+const STOP_TIMEOUT_MS = 2_000
 const CHECK_INTERVAL_MS = 5_000
 /** Other datacenters find the gateway by its registration, so retry quickly while the agent is starting. */
 const RETRY: RetryPolicy = { name: 'gateway_registration', minMs: 50, maxMs: 5_000 }
@@ -39,13 +41,20 @@ export interface GatewayDefinitionOptions {
   readonly deregisterAfter?: string
   /** Whether the gateway is a mesh gateway that supports instance routing. */
   readonly routesInstances?: boolean
+  readonly meta?: Readonly<Record<string, string>>
   readonly config?: Readonly<Record<string, unknown>>
 }
 
 /** Returns the service definition that registers a gateway with an agent. */
 export function buildGatewayServiceDefinition(
   { service, id, lan, wan, exposeServers }: GatewayRegistrationOptions,
-  { kind = 'mesh-gateway', deregisterAfter = '6h', routesInstances, config }: GatewayDefinitionOptions = {},
+  {
+    kind = 'mesh-gateway',
+    deregisterAfter = DEREGISTER_AFTER,
+    routesInstances,
+    meta,
+    config,
+  }: GatewayDefinitionOptions = {},
 ): object {
   const title = kind.replace(/(^|-)([a-z])/g, (_, dash, letter) => `${dash && ' '}${letter.toUpperCase()}`)
   return {
@@ -54,7 +63,11 @@ export function buildGatewayServiceDefinition(
     Name: service,
     Address: lan.host,
     Port: lan.port,
-    Meta: { ...(exposeServers && { 'consul-wan-federation': '1' }), ...(routesInstances && INSTANCE_ROUTING_META) },
+    Meta: {
+      ...(exposeServers && { 'consul-wan-federation': '1' }),
+      ...(routesInstances && INSTANCE_ROUTING_META),
+      ...meta,
+    },
     TaggedAddresses: { lan: { Address: lan.host, Port: lan.port }, wan: { Address: wan.host, Port: wan.port } },
     ...(config === undefined ? {} : { Proxy: { Config: config } }),
     Check: {
@@ -65,6 +78,30 @@ export function buildGatewayServiceDefinition(
       DeregisterCriticalServiceAfter: deregisterAfter,
     },
   }
+}
+
+/**
+ * Replaces a gateway's check with a critical one, which the next registration replaces in turn. A deregistration would
+ * end Envoy's configuration while it drains, and maintenance mode would outlast a restart.
+ */
+export async function markGatewayStopping(
+  id: string,
+  client: HttpClient,
+  deregisterAfter = DEREGISTER_AFTER,
+): Promise<void> {
+  const ID = `service:${id}`
+  const put = (path: string, body: object) => client.expect('PUT', path, { body, timeoutMs: STOP_TIMEOUT_MS })
+  await put('/v1/agent/check/register', {
+    ID,
+    ServiceID: id,
+    Name: 'Mesh Gateway Listening',
+    TTL: '24h',
+    DeregisterCriticalServiceAfter: deregisterAfter,
+  })
+  await put(`/v1/agent/check/update/${encodePathSegment(ID)}`, {
+    Status: 'critical',
+    Output: 'The gateway was stopped.',
+  })
 }
 
 /** Keeps a gateway registered in the catalog while it runs. */
@@ -100,7 +137,7 @@ export class GatewayRegistration {
     const { client, log } = this.#dependencies
     try {
       await client.expect('PUT', `/v1/agent/service/deregister/${encodePathSegment(this.#options.id)}`, {
-        timeoutMs: 2_000,
+        timeoutMs: STOP_TIMEOUT_MS,
       })
     } catch (error) {
       log.warn('failed to deregister the gateway', { error: errorMessageOf(error) })

@@ -1,9 +1,10 @@
 /**
- * Formats metrics for /v1/agent/metrics, as Consul's JSON and as Prometheus text.
+ * Formats metrics as Consul's JSON and as Prometheus text.
  *
  * Counters and samples accumulate from the agent's start, and rates are per second over that period.
  */
-import { type MetricLabels, type Metrics, SECOND_MS } from '#base'
+import { SECOND_MS } from './durations.ts'
+import type { MetricLabels, Metrics } from './metrics.ts'
 
 interface Series {
   readonly name: string
