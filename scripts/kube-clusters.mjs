@@ -64,6 +64,7 @@ export const OF_NO_CLUSTER = kubeTests(
   'defaults-values',
   'namespace-values',
   'traffic-values',
+  'tunnel-values',
   'workload-values',
   'network-policy-values',
   'monitor-values',

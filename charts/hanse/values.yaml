@@ -173,6 +173,19 @@ global:
       secretName: null
       # Key in that Secret. Defaults to "invitation". (type: string)
       secretKey: null
+    # Secondaries only. Join without a load balancer or an inbound port: the mesh gateways get no Service, and open tunnels to the
+    # primary, which needs meshGateway.acceptTunnels. Requires an invitation.
+    outboundOnly: false
+    # With outboundOnly: an HTTP CONNECT proxy for the connections to other datacenters.
+    httpsProxy:
+      # URL of the proxy, such as `http://proxy.example.com:3128`, without credentials. (type: string)
+      url: null
+      # Name of a Secret that holds the URL instead, which may then contain credentials. Pods read it when they start. (type: string)
+      secretName: null
+      # Key in that Secret. Defaults to "url". (type: string)
+      secretKey: null
+      # Gateway addresses to connect to directly, in the format of NO_PROXY. (type: string)
+      noProxy: null
     # Primary only. Your own CA for the certificates that servers present to other datacenters. Renewing the CA does not
     # require a restart.
     serverCA:
@@ -365,6 +378,17 @@ meshGateway:
   replicas: 2
   # Proxy implementation: Envoy or BuiltIn.
   proxy: Envoy
+  # Accept tunnels from outbound-only datacenters, on the gateways' existing port. Requires Envoy.
+  acceptTunnels: false
+  # The container "tunnel", which gateway pods have with acceptTunnels or global.federation.outboundOnly.
+  tunnel:
+    # Resource requests and limits of the tunnel agent.
+    resources:
+      requests:
+        memory: 60Mi
+        cpu: 50m
+      limits:
+        memory: 500Mi
   # Service name of the gateways in the catalog.
   consulServiceName: mesh-gateway
   # Port that the gateway container listens on.

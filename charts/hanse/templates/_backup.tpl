@@ -36,7 +36,7 @@
 {{/* The controller's settings for backups, as JSON. They list the objects that pods need, and that its other settings do not name. */}}
 {{- define "hanse.backupSettings" -}}
 {{- $global := .Values.global -}}{{- $backup := .Values.server.backup -}}
-{{- $secrets := list $global.federation.serverCA.secretName $global.meshCA.secretName $backup.s3.credentialsSecret -}}
+{{- $secrets := list $global.federation.serverCA.secretName $global.federation.httpsProxy.secretName $global.meshCA.secretName $backup.s3.credentialsSecret -}}
 {{- range $global.imagePullSecrets -}}{{- $secrets = append $secrets .name -}}{{- end -}}
 {{- $volumes := .Values.server.extraVolumes | default list -}}
 {{- range $section, $_ := include "hanse.listedGateways" . | fromJson -}}

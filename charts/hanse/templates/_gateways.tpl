@@ -139,6 +139,43 @@ all gateways share, including mesh gateways.
       - serviceAccountToken: { path: token, expirationSeconds: 3600 }
 {{- end -}}
 
+{{/* How the built-in gateway and the tunnel agent reach the servers. @param list: root context, the login's metadata */}}
+{{- define "hanse.gatewayClientEnv" -}}
+{{- $root := first . -}}{{- $global := $root.Values.global -}}
+- name: POD_IP
+  valueFrom: { fieldRef: { fieldPath: status.podIP } }
+- name: CONSUL_HTTP_ADDR
+  value: {{ include "hanse.apiScheme" $root }}://{{ include "hanse.name" $root }}-server.{{ $root.Release.Namespace }}.svc:{{ include "hanse.apiPort" $root }}
+{{- if $global.tls.enabled }}
+- name: CONSUL_CACERT
+  value: /consul/tls/ca/tls.crt
+{{- end }}
+{{- if $global.acls.manageSystemACLs }}
+- name: CONSUL_LOGIN_AUTH_METHOD
+  value: consul-k8s-component-auth-method
+- name: CONSUL_LOGIN_BEARER_TOKEN_FILE
+  value: /consul/login/token
+- name: CONSUL_LOGIN_META
+  value: {{ last . }}
+{{- end }}
+{{- end -}}
+{{- define "hanse.gatewayClientMounts" -}}
+- { name: tmp, mountPath: /tmp }
+{{- if .Values.global.tls.enabled }}
+- { name: ca-cert, mountPath: /consul/tls/ca, readOnly: true }
+{{- end }}
+{{- if .Values.global.acls.manageSystemACLs }}
+- { name: login, mountPath: /consul/login, readOnly: true }
+{{- end }}
+{{- end -}}
+{{- define "hanse.gatewayCaVolume" -}}
+- name: ca-cert
+  secret:
+    secretName: {{ include "hanse.caCertSecret" . }}
+    items:
+      - { key: {{ include "hanse.caCertKey" . }}, path: tls.crt }
+{{- end -}}
+
 {{/* A gateway's init container. @param workload */}}
 {{- define "hanse.gatewayInitContainer" -}}
 {{- $component := .component -}}{{- $root := .root -}}

@@ -13,6 +13,7 @@ The controller in the host network (connectInject.hostNetwork). Each template ta
 {{- $ports := list $mesh.hostPort -}}
 {{- if $mesh.hostNetwork -}}{{- $ports = list $mesh.containerPort (include "hanse.readyPort" .) -}}{{- end -}}
 {{- $_ := set $taken "the mesh gateway" $ports -}}
+{{- if and $mesh.hostNetwork (include "hanse.tunnelRole" .) -}}{{- $_ := set $taken "the tunnel agent" (list (include "hanse.tunnelPort" .) (include "hanse.tunnelReadyPort" .)) -}}{{- end -}}
 {{- end -}}
 {{- range $owner, $ports := $taken -}}
 {{- if has (toString $port) (toStrings $ports) -}}

@@ -6,7 +6,7 @@ How Envoy gateways leave a node.
 The preStop hook of an Envoy gateway. Envoy closes all connections when it exits, so the hook asks HTTP clients to reconnect, accepts
 connections for .accepts seconds, and then waits for running calls until .ends seconds have passed. With .stopsListening, the gateway
 refuses new connections while it waits. The hook only sleeps if the image may lack bash, or if the admin interface has no port
-(.hasAdminSocket).
+(.hasAdminSocket). With .acceptsTunnels, it also waits for the tunnels that pass through the gateway.
 */}}
 {{- define "hanse.gatewayPreStop" -}}
 {{- if and (not .hasAdminSocket) (regexMatch "(^|/)envoyproxy/envoy(-contrib)?:(contrib-)?v" (include "hanse.envoyImage" .root)) -}}
@@ -22,7 +22,7 @@ preStop:
         {{- if .stopsListening }}
         admin 'POST /drain_listeners'
         {{- end }}
-        while (( SECONDS < {{ .ends }} )) && [[ $(admin 'GET /stats?usedonly&filter=internal.*upstream_rq_active') == *'_active: '[1-9]* ]]; do sleep 0.5; done
+        while (( SECONDS < {{ .ends }} )) && [[ $(admin 'GET /stats?usedonly&filter={{ if .acceptsTunnels }}(internal%7Ctunnel_agent){{ else }}internal{{ end }}.*upstream_rq_active') == *'_active: '[1-9]* ]]; do sleep 0.5; done
 {{- else if semverCompare ">=1.30-0" .root.Capabilities.KubeVersion.Version -}}
 preStop: { sleep: { seconds: {{ .sleeps }} } }
 {{- else -}}

@@ -76,7 +76,8 @@ only where true would widen access.
 {{- if and $isNull (eq .name "global.tls.enabled") -}}
 {{- $_ := set .found "refused" (append .found.refused "Value \"global.tls.enabled\" is empty: set it to true or false") -}}
 {{- end -}}
-{{- $opening := list "global.tls.enableAutoEncrypt" "server.exposeGossipAndRPCPorts" "meshGateway.hostNetwork" "connectInject.hostNetwork" "connectInject.cni.enabled" -}}
+{{- $opening := list "global.tls.enableAutoEncrypt" "server.exposeGossipAndRPCPorts" "meshGateway.hostNetwork" "connectInject.hostNetwork" "connectInject.cni.enabled"
+      "meshGateway.acceptTunnels" "global.federation.outboundOnly" -}}
 {{- if or $isNull (and (eq (toString $value | trim) "") (has .name $opening)) -}}
 {{- $on := list "global.enabled" "global.tls.httpsOnly" "global.tls.verify" "global.traffic.enabled" "server.disruptionBudget.enabled" "controller.enabled"
       "meshGateway.service.enabled" "connectInject.transparentProxy.defaultEnabled" "connectInject.transparentProxy.defaultOverwriteProbes"
@@ -173,6 +174,7 @@ the primary datacenter from server.extraConfig if it is set only there. Every te
 {{- if $federation.invitation.secretName -}}
 {{- range $section := list $federation $global.tls .Values.meshGateway -}}{{- $_ := set $section "enabled" true -}}{{- end -}}
 {{- end -}}
+{{- if $federation.outboundOnly -}}{{- $_ := set .Values.meshGateway.service "enabled" false -}}{{- end -}}
 {{- $_ := set $global "datacenter" (lower $global.datacenter) -}}
 {{- $named := include "hanse.primaryInExtraConfig" . -}}
 {{- if $federation.primaryDatacenter -}}{{- $_ := set $federation "primaryDatacenter" (lower $federation.primaryDatacenter) -}}
@@ -217,7 +219,7 @@ the primary datacenter from server.extraConfig if it is set only there. Every te
 {{- if and $global.gossipEncryption.autoGenerate $global.gossipEncryption.secretName -}}{{- $errors = append $errors "global.gossipEncryption: autoGenerate and secretName are mutually exclusive" -}}{{- end -}}
 {{- if and $global.gossipEncryption.secretName (not $global.gossipEncryption.secretKey) -}}{{- $errors = append $errors "global.gossipEncryption.secretName requires secretKey" -}}{{- end -}}
 {{- $gateway := .Values.meshGateway -}}
-{{- if and $gateway.enabled (eq $gateway.wanAddress.source "Service") -}}
+{{- if and $gateway.enabled (not $federation.outboundOnly) (eq $gateway.wanAddress.source "Service") -}}
 {{- if not $gateway.service.enabled -}}{{- $errors = append $errors "meshGateway.wanAddress.source \"Service\" requires meshGateway.service.enabled" -}}{{- end -}}
 {{- if and (eq $gateway.service.type "NodePort") (not $gateway.service.nodePort) -}}{{- $errors = append $errors "meshGateway.service.type \"NodePort\" requires meshGateway.service.nodePort" -}}{{- end -}}
 {{- end -}}
@@ -230,7 +232,7 @@ the primary datacenter from server.extraConfig if it is set only there. Every te
 {{- with .Values.server.claimPrefix -}}
 {{- if not (regexMatch "^data-[-a-z0-9]{0,57}[a-z0-9]$" .) -}}{{- $errors = append $errors (printf "server.claimPrefix is %q: it must be a DNS label that starts with \"data-\", such as \"data-hanse\"" .) -}}{{- end -}}
 {{- end -}}
-{{- $errors = concat $errors (include "hanse.hostWebhookErrors" . | fromJsonArray) -}}
+{{- $errors = concat $errors (include "hanse.hostWebhookErrors" . | fromJsonArray) (include "hanse.tunnelErrors" . | fromJsonArray) -}}
 {{- $replicas := int .Values.server.replicas -}}
 {{- if or (lt $replicas 1) (gt $replicas 7) (and (gt $replicas 1) (eq (mod $replicas 2) 0)) -}}{{- $errors = append $errors (printf "server.replicas is %d: it must be 1, 3, 5 or 7, because the servers need a majority for quorum" $replicas) -}}{{- end -}}
 {{- /* bootstrap_expect applies only to empty data directories, so it is harmless if the servers already form a cluster or share an external etcd. */ -}}

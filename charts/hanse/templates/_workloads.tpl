@@ -23,7 +23,7 @@ gateway: {{ quote . }}
 
 {{/* The user's labels without those that the chart or the controller interprets, as JSON. @param list: maps…, root context */}}
 {{- define "hanse.extraLabels" -}}
-{{- omit (include "hanse.mergedStrings" . | fromJson) "app" "chart" "heritage" "release" "component" "gateway" "hasDNS" "hanse-instance-routing" | toJson -}}
+{{- omit (include "hanse.mergedStrings" . | fromJson) "app" "chart" "heritage" "release" "component" "gateway" "hasDNS" "hanse-instance-routing" "hanse-tunnel" | toJson -}}
 {{- end -}}
 
 {{/* The metadata of a workload's objects. With .namespace, they are outside the release namespace. */}}

@@ -5,6 +5,7 @@
 {{- $gateway := .Values.meshGateway }}
 {{- $labels := include "hanse.labels" . }}
 {{- $workload := dict "root" . "of" $gateway "component" "mesh-gateway" "name" (print $name "-mesh-gateway") "ports" (list $gateway.containerPort) }}
+{{- $tunnelRole := include "hanse.tunnelRole" . }}
 {{- $bindsHostPort := or $gateway.hostNetwork $gateway.hostPort }}
 {{- $recreates := and $bindsHostPort (eq ($gateway.hostPortStrategy | default (include "hanse.workloadDefaults" . | fromJson).hostPortStrategy) "Recreate") }}
 {{- /* A replacement cannot start until the old pod releases the host port, so draining prolongs the outage unless another pod serves. */}}
@@ -63,6 +64,8 @@ spec:
       {{- /* With this label, callers in other datacenters may select single instances through the pod. Envoy needs version 1.38 for that. */}}
       {{- $isOld := and (eq $gateway.proxy "Envoy") (regexMatch ":[a-z-]*v1\\.3[67]\\b" (include "hanse.envoyImage" .)) }}
       {{- $routing := ternary dict (dict "hanse-instance-routing" "true") $isOld }}
+      {{- /* The controller registers each pod with its own role, because a rollout mixes pods with and without an agent. */}}
+      {{- with $tunnelRole }}{{- $_ := set $routing "hanse-tunnel" . }}{{- end }}
       {{- include "hanse.podMetadata" (list $workload (dict "labels" $routing "scraped" (include "hanse.gatewayScraping" $workload | fromJson))) | nindent 6 }}
     spec:
       serviceAccountName: {{ $name }}-mesh-gateway
@@ -81,15 +84,14 @@ spec:
       volumes:
         {{- if eq $gateway.proxy "Envoy" }}
         {{- include "hanse.gatewayVolumes" . | nindent 8 }}
+        {{- if $tunnelRole }}
+        {{- include "hanse.gatewayCaVolume" . | nindent 8 }}
+        {{- end }}
         {{- else }}
         - name: tmp
           emptyDir: {}
         {{- if $global.tls.enabled }}
-        - name: ca-cert
-          secret:
-            secretName: {{ include "hanse.caCertSecret" . }}
-            items:
-              - { key: {{ include "hanse.caCertKey" . }}, path: tls.crt }
+        {{- include "hanse.gatewayCaVolume" . | nindent 8 }}
         {{- end }}
         {{- if $global.acls.manageSystemACLs }}
         {{- include "hanse.loginVolume" . | nindent 8 }}
@@ -108,22 +110,7 @@ spec:
           securityContext:
             {{- include "hanse.containerSecurity" . | nindent 12 }}
           env:
-            - name: POD_IP
-              valueFrom: { fieldRef: { fieldPath: status.podIP } }
-            - name: CONSUL_HTTP_ADDR
-              value: {{ include "hanse.apiScheme" . }}://{{ $name }}-server.{{ .Release.Namespace }}.svc:{{ include "hanse.apiPort" . }}
-            {{- if $global.tls.enabled }}
-            - name: CONSUL_CACERT
-              value: /consul/tls/ca/tls.crt
-            {{- end }}
-            {{- if $global.acls.manageSystemACLs }}
-            - name: CONSUL_LOGIN_AUTH_METHOD
-              value: consul-k8s-component-auth-method
-            - name: CONSUL_LOGIN_BEARER_TOKEN_FILE
-              value: /consul/login/token
-            - name: CONSUL_LOGIN_META
-              value: component=mesh-gateway
-            {{- end }}
+            {{- include "hanse.gatewayClientEnv" (list . "component=mesh-gateway") | nindent 12 }}
           args:
             - connect
             - proxy
@@ -134,13 +121,7 @@ spec:
             - -log-level={{ $global.logLevel }}
             - -drain-timeout={{ ternary "35s" "2s" $drains }}
           volumeMounts:
-            - { name: tmp, mountPath: /tmp }
-            {{- if $global.tls.enabled }}
-            - { name: ca-cert, mountPath: /consul/tls/ca, readOnly: true }
-            {{- end }}
-            {{- if $global.acls.manageSystemACLs }}
-            - { name: login, mountPath: /consul/login, readOnly: true }
-            {{- end }}
+            {{- include "hanse.gatewayClientMounts" . | nindent 12 }}
       {{- end }}
           ports:
             - name: gateway
@@ -156,7 +137,7 @@ spec:
           lifecycle:
             {{- if eq $gateway.proxy "Envoy" }}
             # A mesh gateway cannot ask callers to reconnect, so it waits until their pooled connections expire, after 30 seconds.
-            {{- include "hanse.gatewayPreStop" (dict "root" . "accepts" 20 "stopsListening" true "ends" 55 "sleeps" 40 "hasAdminSocket" $gateway.hostNetwork) | nindent 12 }}
+            {{- include "hanse.gatewayPreStop" (dict "root" . "accepts" 20 "stopsListening" true "ends" 55 "sleeps" 40 "hasAdminSocket" $gateway.hostNetwork "acceptsTunnels" $gateway.acceptTunnels) | nindent 12 }}
             {{- else }}
             preStop: { exec: { command: [sleep, "5"] } }
             {{- end }}
@@ -167,6 +148,9 @@ spec:
           {{- include "hanse.gatewayProbes" (list $workload $listens $responds) | nindent 10 }}
           resources:
             {{- include "hanse.asYaml" (list $gateway.resources $) | nindent 12 }}
+        {{- if $tunnelRole }}
+        {{- include "hanse.tunnelContainer" (list . $drains) | nindent 8 }}
+        {{- end }}
 {{- /*
 Consul's chart has no value for the gateways' budget, so the injector's value stands for it. An installed release does not gain the budget
 that way, because the user may have created one, and a pod with two cannot be evicted.

@@ -57,11 +57,13 @@ spec:
       - { key: component, operator: In, values: [mesh-gateway, ingress-gateway, terminating-gateway, api-gateway] }
   podTargetLabels: [component, gateway]
   podMetricsEndpoints:
-    - port: metrics
+    {{- range list "metrics" (and (include "hanse.tunnelRole" .) "tunnel-metrics") | compact }}
+    - port: {{ . }}
       path: /metrics
       {{- with $monitor.interval }}
       interval: {{ quote . }}
       {{- end }}
+    {{- end }}
 {{- end }}
 {{- if and $monitor.enabled .Values.connectInject.enabled }}
 {{- $annotation := "__meta_kubernetes_pod_annotation_prometheus_io" }}

@@ -70,6 +70,10 @@ spec:
 {{- $workload := dict "root" . "of" $mesh "component" "mesh-gateway" "name" (print $name "-mesh-gateway") "ports" (list $mesh.containerPort) }}
 {{- include "hanse.networkPolicy" $workload }}
     - ports: [{ port: {{ $mesh.containerPort }} }]
+    {{- if include "hanse.tunnelRole" . }}
+    # The tunnel agent's probes and metrics.
+    - ports: [{ port: {{ include "hanse.tunnelReadyPort" . }} }]
+    {{- end }}
     {{- include "hanse.gatewayProbeRules" $workload }}
 {{- end }}
 {{- range $gateway := include "hanse.gatewaySettings" . | fromJsonArray }}

@@ -75,6 +75,7 @@ data:
     {{- if $global.federation.serverCA.secretName }}
     {{- $_ := set $trust "server_ca" (dict "cert_file" "/consul/tls/server-ca/tls.crt" "key_file" "/consul/tls/server-ca/tls.key") }}
     {{- end }}
+    {{- if $global.federation.outboundOnly }}{{- $_ := set $trust "outbound_only" true }}{{- end }}
     {{- with $trust }}{{- $_ := set $federation "federation" . }}{{- end }}
     {{- with $global.federation.primaryGateways }}{{- $_ := set $federation "primary_gateways" . }}{{- end }}
     {{- toPrettyJson $federation | nindent 4 }}

@@ -217,6 +217,9 @@ spec:
             - name: CONSUL_CACERT
               value: /consul/tls/ca/tls.crt
             {{- end }}
+            {{- with include "hanse.httpsProxyEnv" . }}
+            {{- . | nindent 12 }}
+            {{- end }}
             {{- range $key, $value := .Values.server.extraEnvironmentVars }}
             - name: {{ $key }}
               value: {{ $value | quote }}
