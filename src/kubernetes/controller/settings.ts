@@ -92,6 +92,8 @@ export const ControllerSettings = struct('ControllerSettings', {
     k8sAuthMethodHost: string,
   }),
   meshGateway: struct('MeshGateway', { enabled: bool, service: string, port: int, wanAddress: WAN_ADDRESS }),
+  /** The `TunnelRole` of new mesh gateway pods; empty if they have no tunnel agent. */
+  tunnelRole: string,
   /** Ingress and terminating gateways. */
   gateways: nonNullList(EdgeGateway),
   /** Gateways defined through the Kubernetes Gateway API. */
@@ -164,6 +166,10 @@ export function parseConfigMapSettings({ data }: ConfigMap): ControllerSettings 
 
 /** Whether this datacenter joins by invitation, and therefore has no global token. */
 export const joinsByInvitation = ({ invitation }: ControllerSettings): boolean => invitation.secretName !== ''
+
+/** Whether other datacenters reach this one only through the tunnels that it opens. */
+export const isOutboundOnly = ({ tunnelRole }: Pick<ControllerSettings, 'tunnelRole'>): boolean =>
+  tunnelRole === 'outbound'
 
 /**
  * Whether the release was installed as a secondary. That decides which Secrets it has and how its ACL objects are

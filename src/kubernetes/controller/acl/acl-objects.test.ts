@@ -132,3 +132,18 @@ test('with qualified names, pods are bound by a rule of their own, and account n
   assert.deepEqual(rulesOf(true, ''), { types: [['policy'], ['service']], selector: '' })
   assert.equal(rulesOf(true, '', 'serviceaccount.namespace!=guests').selector, 'serviceaccount.namespace!=guests')
 })
+
+test("with tunnels, only mesh gateways may act as the gateways' service, and only in their own datacenter", () => {
+  const invited = { ...secondary, invitation: { secretName: 'invitation', secretKey: '' } }
+  for (const settings of [primary, secondary, invited]) {
+    const meshGateway = { ...settings.meshGateway, service: 'border' }
+    assert.doesNotMatch(JSON.stringify(buildDesiredAclObjects({ ...settings, meshGateway })), /border/)
+    const { policies, roles, here } = buildDesiredAclObjects({ ...settings, meshGateway, tunnelRole: 'accept' })
+    const policy = policies.find(({ Rules }) => Rules === 'service "border" { policy = "write" }')
+    assert.ok(policy)
+    assert.deepEqual(policy.Datacenters, [settings.datacenter])
+    const holders = roles.filter(({ Policies }) => Policies.includes(policy.Name))
+    assert.match(holders.map(({ Name }) => Name).join(), /^consul-mesh-gateway-[\w-]+$/)
+    assert.match(here.rules.find(({ BindType }) => BindType === 'service')?.Selector ?? '', /name != "border"/)
+  }
+})

@@ -224,6 +224,15 @@ service_prefix "" { policy = "read" }`
 export const metricsPolicy = (settings: ControllerSettings): DesiredAclPolicy =>
   componentAcl(settings, 'prometheus_metrics', METRICS_RULES).policy
 
+/**
+ * Lets tunnel agents get the certificate of the gateways' service. This is a policy of its own, because the gateways'
+ * other policy may apply in all datacenters.
+ */
+function tunnelPolicy(settings: ControllerSettings): DesiredAclPolicy {
+  const rules = `service ${JSON.stringify(settings.meshGateway.service)} { policy = "write" }`
+  return { ...componentAcl(settings, 'tunnel_agent', rules).policy, Datacenters: [settings.datacenter] }
+}
+
 /** The name of the gateway for which the controller wrote a binding rule; undefined for any other rule. */
 export function gatewayNameOfBindingRule(
   settings: ControllerSettings,
@@ -236,10 +245,17 @@ export function gatewayNameOfBindingRule(
 }
 
 /** The binding rule that gives a pod the service identity named by its ServiceAccount. */
-export function serviceAccountBindingRule({ acls, gateways }: ControllerSettings): DesiredBindingRule {
+export function serviceAccountBindingRule({
+  acls,
+  gateways,
+  meshGateway,
+  tunnelRole,
+}: ControllerSettings): DesiredBindingRule {
   // Leave API gateway names out of the reserved names: creating a Gateway must not prevent a service of the same name
   // from logging in.
-  const listed = gateways.filter(({ kind }) => kind !== 'api-gateway')
+  const listed = gateways.filter(({ kind }) => kind !== 'api-gateway').map(({ name }) => name)
+  // The certificate of the gateways' service authenticates a tunnel.
+  if (tunnelRole !== '' && !SYSTEM_SERVICE_NAMES.includes(meshGateway.service)) listed.push(meshGateway.service)
   return {
     AuthMethod: APPLICATION_AUTH_METHOD,
     Description: 'Kubernetes binding rule',
@@ -285,9 +301,12 @@ export function buildDesiredAclObjects(
 ): DesiredAclObjects {
   const { acls, federation, gateways } = settings
   const secondary = isInstalledAsSecondary(settings)
-  const everywhere = Object.entries(GLOBAL_COMPONENT_RULES).map(([component, rules]) =>
-    componentAcl(settings, component, rules),
-  )
+  const forTunnels = settings.tunnelRole === '' ? [] : [tunnelPolicy(settings)]
+  const everywhere = Object.entries(GLOBAL_COMPONENT_RULES).map(([component, rules]) => {
+    const acl = componentAcl(settings, component, rules)
+    if (component !== 'mesh-gateway') return acl
+    return { ...acl, role: { ...acl.role, Policies: [acl.policy, ...forTunnels].map(({ Name }) => Name) } }
+  })
   const linkedTo = new Map(Object.entries(linked))
   const components = [
     ...everywhere,
@@ -310,7 +329,7 @@ export function buildDesiredAclObjects(
   const method = globalAuthMethodName(settings)
   const needsPrimary = secondary && !joinsByInvitation(settings) && federation.k8sAuthMethodHost !== ''
   return {
-    policies: components.map(({ policy }) => policy),
+    policies: [...components.map(({ policy }) => policy), ...forTunnels],
     roles: components.map(({ role }) => role),
     here,
     inPrimary: needsPrimary
@@ -330,8 +349,8 @@ export function buildDesiredAclObjects(
  * ServiceAccounts named like the Hanse servers or a gateway are always excluded. Other services' traffic is routed to
  * whatever registers under these names, and anyone who can create a ServiceAccount can choose its name.
  */
-function applicationSelector(selector: string, gateways: readonly EdgeGateway[]): string {
-  const names = [...SYSTEM_SERVICE_NAMES, ...gateways.map(({ name }) => name)]
+function applicationSelector(selector: string, gateways: readonly string[]): string {
+  const names = [...SYSTEM_SERVICE_NAMES, ...gateways]
   const others = names.map((name) => `serviceaccount.name != "${name}"`).join(' and ')
   return selector.trim() === '' ? others : `(${selector}) and ${others}`
 }

@@ -25,6 +25,7 @@ const service = (type: string, more: object = {}): Service => ({
 })
 const settings = (source = 'Service', more: object = {}) => ({
   defaults: '0.4',
+  tunnelRole: '',
   meshGateway: {
     enabled: true,
     service: 'mesh-gateway',
@@ -36,6 +37,18 @@ const wanOf = (...args: Parameters<typeof buildMeshGatewayInstances>) => {
   const [instance] = buildMeshGatewayInstances(...args)
   return `${instance?.wan.host}:${instance?.wan.port}`
 }
+
+test('during a rollout, each gateway has the tunnel role of its own pod, and outbound ones need no Service', () => {
+  const during = (tunnelRole: string, label: string, found?: Service) => {
+    const pods = [pod('a', true), pod('b', true, { labels: { 'hanse-tunnel': label } })]
+    return buildMeshGatewayInstances({ ...settings(), tunnelRole }, pods, found).map(
+      (each) => `${each.tunnelRole ?? 'none'} ${each.wan.host}`,
+    )
+  }
+  assert.deepEqual(during('accept', 'accept', service('ClusterIP')), ['none 10.96.0.9', 'accept 10.96.0.9'])
+  assert.deepEqual(during('outbound', 'outbound'), ['none 10.1.0.5', 'outbound 10.1.0.5'])
+  assert.deepEqual(during('', 'outbound', service('ClusterIP')), ['none 10.96.0.9', 'outbound 10.1.0.5'])
+})
 
 test('buildMeshGatewayInstances() returns the WAN address for each configured source', () => {
   const pods = [pod('a', true)]

@@ -15,12 +15,15 @@ import {
   INSTANCE_ROUTING_META,
   POD_MANAGED_BY_META_VALUE,
   POD_UID_META_KEY,
+  type TunnelRole,
+  tunnelMeta,
+  tunnelRoleOf,
   VIRTUAL_NODE_NAME_SUFFIX,
 } from '#mesh'
 import { isPodReady, type Pod, type Service } from '../../api/resources.ts'
 import { kubernetesError } from '../../errors.ts'
 import type { NodeLocality, NodeLocalityCache } from '../../registration/node-localities.ts'
-import type { ControllerSettings, EdgeGateway } from '../settings.ts'
+import { type ControllerSettings, type EdgeGateway, isOutboundOnly } from '../settings.ts'
 import {
   furtherPodIPs,
   furtherServiceAddresses,
@@ -52,6 +55,8 @@ export interface GatewayInstance {
   readonly ready: boolean
   /** Whether the pod is a mesh gateway that supports instance routing. */
   readonly routesInstances?: boolean
+  /** Set if the pod is a mesh gateway with a tunnel agent. */
+  readonly tunnelRole?: TunnelRole
   readonly locality?: NodeLocality | undefined
   /**
    * The pod's identity. If set, the registration authorizes the pod's ACL token to act as the gateway
@@ -68,21 +73,30 @@ const MANAGED_META_KEY = 'hanse-kubernetes'
 /** The chart sets this label on the mesh gateway pods that support instance routing. Pods of earlier charts lack it. */
 const INSTANCE_ROUTING_LABEL = 'hanse-instance-routing'
 
+/** The chart labels the pods that have a tunnel agent with the key and value of their service meta. */
+const tunnelRoleOfPod = ({ metadata }: Pod) => tunnelRoleOf({ Meta: metadata.labels ?? null })
+
 /**
  * Converts mesh gateway pods to catalog instances.
  *
  * @throws GATEWAY_NO_ADDRESS while the gateways have no WAN address
  */
 export function buildMeshGatewayInstances(
-  { meshGateway, defaults }: Pick<ControllerSettings, 'meshGateway' | 'defaults'>,
+  settings: Pick<ControllerSettings, 'meshGateway' | 'defaults' | 'tunnelRole'>,
   pods: readonly Pod[],
   service: Service | undefined,
 ): readonly GatewayInstance[] {
+  const { meshGateway, defaults } = settings
   const { port, wanAddress } = meshGateway
   const { publishesAllGatewayAddresses } = resolveDefaults(defaults)
-  return instancesIn(pods, port, (pod) => resolveGatewayWanAddress(meshGateway, service, pod)).map((instance) => {
+  // When a datacenter becomes outbound-only, its old pods lose their Service. They must not block their replacements.
+  const wanOf = (pod: Pod, lan: HostPort) =>
+    isOutboundOnly(settings) || tunnelRoleOfPod(pod) === 'outbound'
+      ? lan
+      : resolveGatewayWanAddress(meshGateway, service, pod)
+  return instancesIn(pods, port, wanOf).map((instance) => {
     const pod = pods.find(({ metadata }) => metadata.name === instance.id)
-    if (!publishesAllGatewayAddresses || !service || !pod) return instance
+    if (!publishesAllGatewayAddresses || !service || !pod || instance.tunnelRole === 'outbound') return instance
     const lan = furtherPodIPs(service, pod).map((host) => ({ host, port }))
     const wan = wanAddress.source === 'Service' ? furtherServiceAddresses(service, pod, instance.wan) : []
     return lan.length + wan.length === 0 ? instance : { ...instance, further: { lan, wan } }
@@ -141,6 +155,7 @@ function instancesIn(
     // An evicted pod keeps its address until it is deleted.
     if (podIP === '' || node === '' || phase === 'Failed' || phase === 'Succeeded') return []
     const lan = { host: podIP, port }
+    const tunnelRole = tunnelRoleOfPod(pod)
     return [
       {
         node: `${node}-virtual`,
@@ -150,6 +165,7 @@ function instancesIn(
         wan: wanOf(pod, lan),
         ready: isPodReady(pod) && (stays(pod) || !isReplaced),
         ...(pod.metadata.labels?.[INSTANCE_ROUTING_LABEL] === 'true' && { routesInstances: true }),
+        ...(tunnelRole && { tunnelRole }),
       },
     ]
   })
@@ -217,12 +233,13 @@ const isManaged = ({ ServiceKind, ServiceMeta }: ServiceNode): boolean =>
  * A fingerprint of the registration, stored in the service meta so that one catalog read shows whether an update is
  * needed.
  */
-const versionOf = ({ lan, wan, further, ready, pod, locality, routesInstances }: GatewayInstance): string =>
+const versionOf = ({ lan, wan, further, ready, pod, locality, routesInstances, tunnelRole }: GatewayInstance): string =>
   [
     ...[formatHostPort(lan.host, lan.port), formatHostPort(wan.host, wan.port), ready ? 'passing' : 'critical'],
     ...(pod ? [pod.uid] : []),
     ...(locality ? [`${locality.Region}/${locality.Zone}`] : []),
     ...(routesInstances ? ['instances'] : []),
+    ...(tunnelRole ? [tunnelRole] : []),
     // Hashed, because a meta value has at most 512 characters.
     ...(further ? [hash('sha256', JSON.stringify(further)).slice(0, 16)] : []),
   ].join(' ')
@@ -248,6 +265,7 @@ function registration({ kind, name, hasFastStatsTags }: GatewayService, instance
       Meta: {
         ...(kind === 'mesh-gateway' ? { 'consul-wan-federation': '1' } : {}),
         ...(instance.routesInstances && INSTANCE_ROUTING_META),
+        ...(kind === 'mesh-gateway' && instance.tunnelRole && tunnelMeta(instance.tunnelRole)),
         ...(pod && { 'managed-by': POD_MANAGED_BY_META_VALUE, [POD_UID_META_KEY]: pod.uid }),
         ...(pod && { 'k8s-namespace': pod.namespace, 'pod-name': pod.name }),
         ...{ 'external-source': 'kubernetes', [MANAGED_META_KEY]: versionOf(instance) },
