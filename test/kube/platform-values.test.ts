@@ -236,6 +236,13 @@ test('missing flags are reported before anything is installed', async (t) => {
   assert.equal(await dc1.get(['namespace', 'consul']), undefined)
 })
 
+test('an outbound-only secondary on a cloud is not asked about its load balancer', async (t) => {
+  await dc2.model(t, [], EKS)
+  const output = await federate({ outboundOnly: true })
+  assert.match(output, /Nothing was installed:\ndc2: .*\n.*-allow-privileged/)
+  assert.doesNotMatch(output, /load.balancer/)
+})
+
 test('an unknown cloud gets no load balancer if the user has asked for an internal one', async (t) => {
   await dc1.model(t, [provider('other://one')])
   assert.match(await federate({ allowPublicLoadBalancer: false }), /Nothing was installed:\ndc1: .*not recognized/)

@@ -54,6 +54,10 @@ Prints the values that each cluster's platform needs. With defaults 0.4, also ap
       kind: 'bool',
       help: "Join by invitation, so that the secondary gets neither the primary's CA key nor a global token. Also converts a secondary that joined with the federation secret",
     },
+    'outbound-only': {
+      kind: 'bool',
+      help: 'Join a secondary that accepts no connections: it needs no load balancer, and opens tunnels to the primary. Implies -invite for a new member',
+    },
     'config-write': {
       kind: 'list',
       value: 'prefix',
@@ -93,6 +97,7 @@ Prints the values that each cluster's platform needs. With defaults 0.4, also ap
       defaults: flags.string('defaults') || undefined,
       enableNamespaces: explicit('enable-namespaces'),
       invite: explicit('invite'),
+      outboundOnly: explicit('outbound-only'),
       configWrite: flags.list('config-write'),
       keepData: flags.string('keep-data'),
       allowPublicLoadBalancer: explicit('allow-public-load-balancer'),

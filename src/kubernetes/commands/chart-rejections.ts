@@ -34,7 +34,8 @@ export function fittingResourceValues(pod: InjectablePod, policies: ResourcePoli
   return containersOf(pod).flatMap((container) => {
     const { name, resources } = container
     const ofInit = name === `${component}-init` ? INIT_RESOURCE_VALUE : undefined
-    const path = container === pod.spec.containers[0] ? RESOURCE_VALUES[component] : ofInit
+    const ofOther = name === 'tunnel' ? 'meshGateway.tunnel.resources' : ofInit
+    const path = container === pod.spec.containers[0] ? RESOURCE_VALUES[component] : ofOther
     if (path === undefined) return []
     return RESOURCE_NAMES.flatMap((resource) => {
       const sizes = CONTAINER_SIZES[resource]

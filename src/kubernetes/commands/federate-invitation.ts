@@ -54,7 +54,13 @@ export const createInvitationInPrimary = (
   datacenter: string,
   prefixes: readonly string[],
   primary: InstalledRelease,
-): Promise<string> => run(['invite', ...grantFlags(datacenter, prefixes)], INVITATION, primary)
+  isOutboundOnly = false,
+): Promise<string> =>
+  run(
+    ['invite', ...grantFlags(datacenter, prefixes), ...(isOutboundOnly ? ['-outbound-only'] : [])],
+    INVITATION,
+    primary,
+  )
 
 /** Replaces the service name prefixes for which an already joined datacenter may write config entries. @returns the command's report */
 export const setConfigWritePrefixes = (

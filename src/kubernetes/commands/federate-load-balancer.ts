@@ -2,7 +2,7 @@
  * The step of `hanse k8s federate` that waits for a load balancer, and says early what to do if none comes.
  */
 import type { Service } from '../api/resources.ts'
-import type { ControllerSettings } from '../controller/settings.ts'
+import { type ControllerSettings, isOutboundOnly } from '../controller/settings.ts'
 import type { ClusterTools } from './cluster-tools.ts'
 import { type InstallDependencies, waitFor } from './install.ts'
 import { listObjectsIfAllowed } from './mesh-pods.ts'
@@ -21,11 +21,12 @@ export interface FederateDependencies extends InstallDependencies {
 /** Returns at once if the gateways' address does not come from a load balancer. @throws STEP_TIMEOUT */
 export async function waitForLoadBalancer(
   role: 'primary' | 'secondary',
-  { release, meshGateway }: ControllerSettings,
+  settings: ControllerSettings,
   tools: ClusterTools,
   dependencies: FederateDependencies,
 ): Promise<void> {
-  if (meshGateway.wanAddress.source !== 'Service') return
+  const { release, meshGateway } = settings
+  if (isOutboundOnly(settings) || meshGateway.wanAddress.source !== 'Service') return
   const { clock, warn } = dependencies
   const hintAtMs = clock.nowMs() + HINT_AFTER_MS
   let hasWarned = false
@@ -57,5 +58,6 @@ async function describePending(role: string, { metadata }: Service, tools: Clust
       ? events
       : ['the Service has no Events, so the cluster may have no load balancer controller']),
     `hint: a cloud can take a few minutes. To use the nodes' addresses instead, run the command again with: ${flags.join(' ')}`,
+    ...(role === 'secondary' ? ['hint: if other clusters cannot connect to this one, pass -outbound-only'] : []),
   ].join('\n  ')
 }

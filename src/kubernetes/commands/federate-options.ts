@@ -44,6 +44,8 @@ export interface FederateOptions {
    * federation secret is converted. If undefined, the generation decides for a secondary that has not joined yet.
    */
   readonly invite?: boolean | undefined
+  /** Whether the secondary accepts no connections, and opens tunnels to the primary. If undefined, its values decide. */
+  readonly outboundOnly?: boolean | undefined
   /** Service name prefixes. An invited secondary may write config entries for the services that match. */
   readonly configWrite?: readonly string[]
   /** The digest of the reviewed plan for merging the config entries and ACLs of an invited secondary that has run on its own. */
@@ -83,7 +85,8 @@ export function buildInvitationJoinOptions(
 export function plannedPrimaryValues(plan: FederatePlan, present: HelmValues | undefined): HelmValues {
   const generation = plan.generations.primary
   const values = withGeneration(primaryHelmValues(present, plan.primary.datacenter, plan.invite), generation, present)
-  const fitted = merged(values, plan.platformValues?.primary ?? {})
+  const hub = plan.outboundOnly ? { meshGateway: { acceptTunnels: true } } : {}
+  const fitted = merged(values, hub, plan.platformValues?.primary ?? {})
   return withConsulNamespaces(fitted, namespacesByFlag(plan, generation, present))
 }
 
@@ -102,7 +105,9 @@ export function plannedSecondaryValues(
   const inherits = present === undefined && !resolveNaming(primary.injection).hasFlatNames
   const inherited = inherits ? withConsulNamespaces(joining, true) : joining
   const values = withGeneration(inherited, generation, present, primary)
-  const fitted = merged(values, plan.platformValues?.secondary ?? {})
+  const { outboundOnly } = plan
+  const member = outboundOnly === undefined ? {} : { global: { federation: { outboundOnly } } }
+  const fitted = merged(values, member, plan.platformValues?.secondary ?? {})
   return withConsulNamespaces(fitted, namespacesByFlag(plan, generation, present))
 }
 

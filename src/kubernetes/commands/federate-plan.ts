@@ -5,9 +5,11 @@
 import { errorMessageOf, HanseError, NEWEST_DEFAULTS, resolveDefaults } from '#base'
 import { kubernetesError } from '../errors.ts'
 import type { ClusterToFederate, FederateOptions, FederatePlan } from './federate-options.ts'
-import { generationIn, hasJoinedFederation, invitationSecretRef } from './federation-values.ts'
+import { generationIn, hasJoinedFederation, invitationSecretRef, outboundOnlyIn } from './federation-values.ts'
 import { type HelmValues, readHelmValues } from './releases.ts'
 import { readUserValues } from './user-values.ts'
+
+const NEEDS_INVITATION = 'an outbound-only secondary cannot use the federation secret\n  hint: pass -invite'
 
 /** @throws CLUSTERS_UNFIT, DEFAULTS_UNKNOWN */
 export async function planFederation(options: FederateOptions): Promise<FederatePlan> {
@@ -16,13 +18,18 @@ export async function planFederation(options: FederateOptions): Promise<Federate
   const inherited = inSecondary === undefined ? primary : ''
   const secondary = (await findGeneration(options.secondary, options.defaults, inSecondary)) ?? inherited
   const defaults = [resolveDefaults(primary), resolveDefaults(secondary)]
+  const given = await readUserValues(options.secondary.valuesFiles, options.secondary.set)
+  const outboundOnly = outboundOnlyIn(given) ?? options.outboundOnly ?? outboundOnlyIn(inSecondary)
   // Only the flag converts a secondary, because an invited one can no longer sync its custom resources without a grant.
-  const byDefault = defaults.some(({ invitations }) => invitations) && !hasJoinedFederation(inSecondary)
+  const byDefault =
+    (outboundOnly || defaults.some(({ invitations }) => invitations)) && !hasJoinedFederation(inSecondary)
   // A secondary that has joined by invitation never gets the federation secret.
   const invite = (options.invite ?? byDefault) || invitationSecretRef(inSecondary) !== undefined
+  if (outboundOnly && !invite) throw kubernetesError('CLUSTERS_UNFIT', { problems: [NEEDS_INVITATION] })
   return {
     ...options,
     invite,
+    outboundOnly,
     generations: { primary, secondary },
     present: { primary: inPrimary, secondary: inSecondary },
   }

@@ -2,7 +2,7 @@
  * Decides which of a platform's values `hanse k8s federate` applies, and which of them wait for the user's flag.
  */
 import { resolveDefaults } from '#base'
-import type { ControllerSettings } from '../controller/settings.ts'
+import { type ControllerSettings, isOutboundOnly } from '../controller/settings.ts'
 import type { FederatePlan } from './federate-options.ts'
 import { at, merged, withValue } from './federation-values.ts'
 import type { Finding } from './finding.ts'
@@ -66,7 +66,7 @@ export async function planPlatformValues(
   }
   const survey = await surveyPlatform(release, tools)
   const decisions = [
-    await decideIpFamilies(plan, release.values),
+    isOutboundOnly(settings) ? NOTHING : await decideIpFamilies(plan, release.values),
     ...survey.needs.map((need) => decideNeed(need, release, plan.allowPrivileged, role)),
     decideLoadBalancer(survey, release.values, given, plan.allowPublicLoadBalancer),
   ]

@@ -3,7 +3,7 @@
  */
 import { resolveNaming } from '#base'
 import { secretNames } from '../api/object-names.ts'
-import type { ControllerSettings } from '../controller/settings.ts'
+import { type ControllerSettings, isOutboundOnly } from '../controller/settings.ts'
 import { kubernetesError } from '../errors.ts'
 import { INJECTED_PODS_SELECTOR } from '../injection/annotations.ts'
 import { ADMISSION_CHECK } from './admission-preflight.ts'
@@ -135,6 +135,10 @@ export async function preflightBothClusters(plan: FederatePlan, print: (line: st
       problems.push(
         `${secondary.tools.name}: this datacenter and the primary are both named "${datacenter}"\n  hint: ${hint}`,
       )
+    }
+    if (other && isOutboundOnly(other) && settings.tunnelRole !== 'accept') {
+      const hint = "set meshGateway.acceptTunnels to true in the primary's values"
+      problems.push(`${plan.primary.tools.name}: the primary would refuse the secondary's tunnels\n  hint: ${hint}`)
     }
     if (other && (settings.defaults || other.defaults)) {
       problems.push(...describeMismatches(settings, other).map((text) => `${secondary.tools.name}: ${text}`))

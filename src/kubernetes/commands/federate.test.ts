@@ -308,6 +308,24 @@ test('with an invitation, the secondary gets nothing else from the primary', asy
   assert.doesNotMatch(output + JSON.stringify(secondary.calls), /hush|k8sAuthMethodHost|replicationToken/)
 })
 
+test('an outbound-only secondary is invited by a primary that accepts tunnels, also in a rerun without the flag', async () => {
+  const rerun = having({ global: { federation: { outboundOnly: true } } })
+  for (const [secondary, flags] of [
+    [new Cluster(), { outboundOnly: true }],
+    [rerun, {}],
+  ] as const) {
+    const primary = new Cluster()
+    secondary.next = { ...PROTECTED, datacenter: 'dc2', tunnelRole: 'outbound' }
+    await assert.rejects(federated(primary, secondary, false, { ...flags, invite: false }), /pass -invite/)
+    await assert.rejects(federated(primary, secondary, false, flags), /would refuse the secondary's tunnels/)
+    primary.next = { ...PROTECTED, tunnelRole: 'accept' }
+    await federated(primary, secondary, false, flags)
+    assert.deepEqual(primary.commands, ["'invite' '-dc=dc2' '-outbound-only'"])
+    assert.equal(primary.given('--install').meshGateway.acceptTunnels, true)
+    assert.equal(secondary.given('--install').global.federation.outboundOnly, true)
+  }
+})
+
 test('a secondary that has joined by invitation is not invited again, and never gets the federation secret', async () => {
   const [primary, secondary] = [
     new Cluster(),

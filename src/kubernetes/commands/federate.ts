@@ -177,6 +177,11 @@ async function joinByInvitation(
   const hasGateways = () =>
     assertListsServices(primary.tools, settings, settings.datacenter, settings.meshGateway.service)
   await waitFor('the mesh gateways', hasGateways, dependencies)
+  if (options.outboundOnly) {
+    // The old gateways of an installed primary have no tunnel agent.
+    const rollout = ['rollout', 'status', `deployment/${settings.name}-mesh-gateway`, '--timeout=20s']
+    await waitFor("the primary's mesh gateways to accept tunnels", () => primary.tools.kubectl(rollout), dependencies)
+  }
   await routeThroughGateways(primary, dependencies)
 
   await makeNamespace(secondary.tools)
@@ -191,7 +196,7 @@ async function joinByInvitation(
     if (configWrite.length > 0) print(await setConfigWritePrefixes(datacenter, configWrite, inPrimary))
   } else {
     print(`4. Inviting "${datacenter}", and storing the invitation in ${secondary.tools.name}`)
-    const create = () => createInvitationInPrimary(datacenter, configWrite, inPrimary)
+    const create = () => createInvitationInPrimary(datacenter, configWrite, inPrimary, options.outboundOnly)
     const invitation = await waitFor('an invitation', create, dependencies, INVITE_TIMEOUT_SECONDS)
     await storeInvitation(invitation, joining.invitation, secondary.tools)
   }

@@ -54,6 +54,12 @@ function isOn(values: unknown, path: string): boolean {
   return text.trim().toLowerCase() === 'true'
 }
 
+/** Returns `global.federation.outboundOnly`; undefined if the values do not set it. */
+export function outboundOnlyIn(values: unknown): boolean | undefined {
+  const path = 'global.federation.outboundOnly'
+  return at(values, path) === undefined ? undefined : isOn(values, path)
+}
+
 const listAt = (values: unknown, path: string): readonly unknown[] => {
   const list = at(values, path)
   return Array.isArray(list) ? list : []

@@ -21,6 +21,7 @@ import { hasFederationManagedServerCA } from '../controller/federation/trust-api
 import {
   type ControllerSettings,
   isInstalledAsSecondary,
+  isOutboundOnly,
   joinsByInvitation,
   parseConfigMapSettings,
 } from '../controller/settings.ts'
@@ -346,6 +347,10 @@ async function checkUpgrade(
   const losses = securityFeaturesLostByUpgrade(before.settings, next.settings).map((loss) =>
     warning('upgrade', loss, hint),
   )
+  if (before.settings.tunnelRole !== '' && before.settings.tunnelRole !== next.settings.tunnelRole) {
+    const value = isOutboundOnly(before.settings) ? 'global.federation.outboundOnly' : 'meshGateway.acceptTunnels'
+    losses.push(warning('upgrade', `closes this datacenter's tunnels (${value})`, hint))
+  }
   if (before.settings.injection.enabled && !next.settings.injection.enabled) {
     const pods = await injectedPodsSummary(before.settings, tools).catch(() => undefined)
     const loss = `disables sidecar injection (connectInject.enabled)${pods ? `, but ${pods.count}: ${pods.names.join(', ')}` : ''}`

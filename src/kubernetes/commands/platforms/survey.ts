@@ -2,7 +2,7 @@
  * Finds the Helm values that a release still lacks on its cluster, from the table and by asking the cluster.
  */
 import { resolveDefaults } from '#base'
-import type { ControllerSettings } from '../../controller/settings.ts'
+import { type ControllerSettings, isOutboundOnly } from '../../controller/settings.ts'
 import { checkAdmission } from '../admission-preflight.ts'
 import { clusterDnsObstacle } from '../cluster-dns.ts'
 import type { ClusterTools } from '../cluster-tools.ts'
@@ -54,7 +54,8 @@ export async function surveyPlatform(release: SurveyedRelease, tools: ClusterToo
   const platforms = PLATFORMS.filter(({ matches }) => matches(facts))
   const workingService = service && !isLoadBalancerPending(service) ? service.metadata.name : undefined
   const isUsed: Record<Need['part'], boolean> = {
-    gateway: workingService === undefined && settings.meshGateway.wanAddress.source === 'Service',
+    gateway:
+      !isOutboundOnly(settings) && workingService === undefined && settings.meshGateway.wanAddress.source === 'Service',
     // In the host network, the kubelet has port 10250.
     webhook: String(at(values, 'connectInject.hostNetwork')) !== 'true',
     redirector: settings.injection.enabled && settings.injection.transparentProxy,
@@ -72,6 +73,7 @@ export async function surveyPlatform(release: SurveyedRelease, tools: ClusterToo
   if (obstacle) needs.push(dnsRedirection(obstacle))
   if (isRejected) needs.push(redirector('the API server rejects pods with NET_ADMIN'))
   const hasLoadBalancer =
+    !isOutboundOnly(settings) &&
     String(at(values, 'meshGateway.service.enabled')) !== 'false' &&
     (at(values, SERVICE_TYPE) ?? 'LoadBalancer') === 'LoadBalancer'
   return {
