@@ -3,13 +3,13 @@
 
 reset_options() {
 	ip_families=ipv4 kube_proxy= kubernetes= pod_security= idle_timeout=0
-	quotas=false no_load_balancer=false locked_dns=false socket_balancer=false network_policies=false
+	quotas=false no_load_balancer=false locked_dns=false socket_balancer=false network_policies=false no_inbound=false
 }
 
 print_options() {
 	local o
 	for o in ip_families kube_proxy kubernetes pod_security idle_timeout \
-		quotas no_load_balancer locked_dns socket_balancer network_policies; do
+		quotas no_load_balancer locked_dns socket_balancer network_policies no_inbound; do
 		echo "$o=${!o}"
 	done
 }
@@ -29,7 +29,7 @@ parse_option() {
 	kubernetes) values='1\.[0-9]{2}' ;;
 	pod-security) values='baseline|restricted' ;;
 	idle-timeout) values='0|[1-9][0-9]{0,3}' ;;
-	quotas | no-load-balancer | locked-dns | socket-balancer | network-policies) set -- "$1" true ;;
+	quotas | no-load-balancer | locked-dns | socket-balancer | network-policies | no-inbound) set -- "$1" true ;;
 	*) die "unknown option $1; see $here/README.md" ;;
 	esac
 	consumed=1
