@@ -1,6 +1,6 @@
 /**
- * `npm run test:resilience -- [--short] [--secret] [--seed N] [--keep] [--reuse] [EVENT…]`: applies events to two
- * clusters of the harness under load. CONTRIBUTING.md describes the options.
+ * `npm run test:resilience -- [--short] [--secret | --outbound-only] [--seed N] [--keep] [--reuse] [EVENT…]`: applies
+ * events to two clusters of the harness under load. CONTRIBUTING.md describes the options.
  */
 import { randomInt } from 'node:crypto'
 import { parseArgs } from 'node:util'
@@ -11,24 +11,25 @@ import { runTests } from './test-runs.mjs'
 const flag = { type: 'boolean', default: false }
 const { values, positionals: events } = parseArgs({
   allowPositionals: true,
-  options: { short: flag, secret: flag, keep: flag, reuse: flag, seed: { type: 'string' } },
+  options: { short: flag, secret: flag, 'outbound-only': flag, keep: flag, reuse: flag, seed: { type: 'string' } },
 })
-const { short, secret, keep, reuse } = values
+const { short, secret, 'outbound-only': outboundOnly, keep, reuse } = values
 const seed = Number(values.seed ?? (short ? 1 : randomInt(1_000_000)))
 if (!Number.isSafeInteger(seed)) stop({ problem: `invalid seed "${values.seed}"`, hint: 'pass an integer' })
 
 await ensurePackages()
 const clusters = await prepareClusters(undefined, CLUSTERS, {
-  flags: short ? {} : { dc1: '--workers 3' },
+  flags: { ...(!short && { dc1: '--workers 3' }), ...(outboundOnly && { dc2: '--no-inbound' }) },
   hasImage: reuse,
 })
 if (clusters.problem) stop(clusters)
 say(`The clusters are ready after ${Math.round(process.uptime())} s. The seed is ${seed}`)
-process.env.HANSE_RESILIENCE = JSON.stringify({ seed, events, short, secret, reuse })
+process.env.HANSE_RESILIENCE = JSON.stringify({ seed, events, short, secret, outboundOnly, reuse })
 // A retry would hide the rare failed call that this suite looks for.
 const { passed, failed } = await runTests([['test/resilience/events.test.ts']], { concurrency: 1, retries: false })
 if (!keep && !reuse) await clusters.end()
-const args = [...(short ? ['--short'] : []), ...(secret ? ['--secret'] : []), '--seed', seed, ...events]
+const forms = ['short', 'secret', 'outbound-only'].filter((name) => values[name])
+const args = [...forms.map((name) => `--${name}`), '--seed', seed, ...events]
 if (failed > 0) say(`failed; rerun with: npm run test:resilience -- ${args.join(' ')}`)
 say(`${passed} passed, ${failed} failed`)
 process.exit(failed === 0 && passed > 0 ? 0 : 1)

@@ -1,9 +1,12 @@
 /**
  * Controls the caller pods, and defines the paths on which they reach the echo servers.
  */
+import { execFile } from 'node:child_process'
+import { promisify } from 'node:util'
 import { eventually } from '../support/eventually.ts'
 import type { Federation, Pod } from './federation.ts'
 import { CONTEXTS, type Context, type Namespace, UPSTREAM_PORTS } from './manifests.ts'
+import { options } from './options.ts'
 import type { Commands } from './pods/caller.ts'
 import { CONTROL_PORT, HANG_MS, type Path } from './pods/protocol.ts'
 
@@ -17,6 +20,8 @@ export interface Route extends Path {
   readonly mode: 'plain' | 'transparent' | 'explicit' | 'passthrough'
 }
 
+const dropsInbound = (context: Context) => options.outboundOnly && context === 'dc2'
+
 async function routesOf(federation: Federation, from: Context, namespace: Namespace): Promise<Route[]> {
   const other = from === 'dc1' ? 'dc2' : 'dc1'
   const route = (mode: Route['mode'], to: Context, host: string, more: Partial<Path> = {}): Route => {
@@ -24,7 +29,11 @@ async function routesOf(federation: Federation, from: Context, namespace: Namesp
   }
   const plain = 'echo.plain.svc.cluster.local'
   if (namespace === 'plain') {
-    return [route('plain', from, plain), route('plain', other, await federation.addressOf(other, 'plain', 'echo'))]
+    const local = route('plain', from, plain)
+    if (dropsInbound(other)) return [local]
+    const remote = route('plain', other, await federation.addressOf(other, 'plain', 'echo'))
+    // Only the mesh can call into this cluster, so the twin of that route crosses the link in the other direction.
+    return dropsInbound(from) ? [local, remote, { ...remote, name: `${remote.name}, second` }] : [local, remote]
   }
   return [
     route('transparent', from, 'echo.mesh.svc.cluster.local'),
@@ -43,12 +52,20 @@ function echoPodsOf({ to, mode }: Route, pods: readonly Pod[]): string[] {
   )
 }
 
+async function postFromNode(context: Context, url: string, body: string): Promise<string> {
+  const curl = ['curl', '-sS', '--noproxy', '*', '--max-time', `${(3 * HANG_MS) / 1000}`, '--data-raw', body, url]
+  const enter = `${process.env.KUBE_HARNESS}/enter`
+  return (await promisify(execFile)(enter, [context, ...curl], { maxBuffer: 64 * 1024 * 1024 })).stdout
+}
+
 /** One caller pod. */
 export class Caller {
   readonly routes: readonly Route[]
+  readonly #context: Context
   readonly #address: string
 
-  constructor(address: string, routes: readonly Route[]) {
+  constructor(context: Context, address: string, routes: readonly Route[]) {
+    this.#context = context
     this.#address = address
     this.routes = routes
   }
@@ -58,7 +75,7 @@ export class Caller {
     const all = await routesOf(federation, context, namespace)
     // Intentions do not apply to passthrough traffic.
     const routes = name === 'guest' ? all.filter(({ mode }) => mode !== 'passthrough') : all
-    const caller = new Caller(await federation.addressOf(context, namespace, `${name}-control`), routes)
+    const caller = new Caller(context, await federation.addressOf(context, namespace, `${name}-control`), routes)
     await eventually(`${name} in ${context} responds`, () => caller.send('release'), { pollMs: 500 })
     return caller
   }
@@ -68,7 +85,9 @@ export class Caller {
     name: Name,
     ...args: Parameters<Commands[Name]>
   ): Promise<Awaited<ReturnType<Commands[Name]>>> {
-    const response = await fetch(`http://${this.#address}:${CONTROL_PORT}/${name}`, {
+    const url = `http://${this.#address}:${CONTROL_PORT}/${name}`
+    if (dropsInbound(this.#context)) return JSON.parse(await postFromNode(this.#context, url, JSON.stringify(args)))
+    const response = await fetch(url, {
       method: 'POST',
       // The test blocks while it runs kubectl, and would not notice that an idle connection has closed.
       headers: { connection: 'close' },

@@ -8,7 +8,7 @@ import { seededRandom, shuffled } from '#base'
 import { Clusters } from '../kube/clusters.ts'
 import { removeShop } from './adoption/shop.ts'
 import { ADOPTION_SETTINGS, adopt } from './adoption/story.ts'
-import { EVENTS, SECRET_EVENTS, SHORT_EVENTS } from './events.ts'
+import { EVENTS, outboundOnlyEvents, SECRET_EVENTS, SHORT_EVENTS, TUNNEL_EVENTS } from './events.ts'
 import { Experiment } from './experiment.ts'
 import { Federation } from './federation.ts'
 import { options } from './options.ts'
@@ -20,11 +20,12 @@ const LIMIT = { timeout: 1_800_000 }
 /** This event has its own application. It runs first, because two cores have no room for both workloads. */
 const ADOPTION = 'adoption'
 
-const available = options.secret ? { ...EVENTS, ...SECRET_EVENTS } : EVENTS
+const available = { ...EVENTS, ...(options.secret && SECRET_EVENTS), ...(options.outboundOnly && TUNNEL_EVENTS) }
 const all = [...Object.keys(available), ADOPTION]
+const ofSize = options.short ? SHORT_EVENTS : all
 const usual = options.secret
   ? Object.keys(SECRET_EVENTS)
-  : shuffled(options.short ? SHORT_EVENTS : all, seededRandom(options.seed))
+  : shuffled(options.outboundOnly ? outboundOnlyEvents(options.short) : ofSize, seededRandom(options.seed))
 const names = options.events.length > 0 ? options.events : usual
 const hasAdoption = names.includes(ADOPTION)
 const events = names

@@ -8,6 +8,7 @@ import { IMAGE } from '../kube/clusters.ts'
 import type { Federation, Pod } from './federation.ts'
 import {
   CONTEXTS,
+  type Context,
   ECHO_REPLICAS,
   echoDefaults,
   echoService,
@@ -62,10 +63,11 @@ const inBothClusters =
   (federation) => {
     for (const context of CONTEXTS) for (const command of commands) federation.kubectl(context, command)
   }
-const gatewaysOfSecondary =
+const gatewaysOf =
+  (context: Context) =>
   (command: string): Step =>
   (federation) =>
-    federation.kubectl('dc2', `${command} deployment/consul-mesh-gateway --namespace consul`)
+    federation.kubectl(context, `${command} deployment/consul-mesh-gateway --namespace consul`)
 
 const scaleEcho =
   (more: number): Step =>
@@ -239,7 +241,7 @@ export const EVENTS: Readonly<Record<string, MeshEvent>> = {
   },
   'only-gateway': {
     title: 'A mesh gateway is removed, the only one is replaced, and one is added',
-    steps: ['scale --replicas 1', 'rollout restart', 'scale --replicas 2'].map(gatewaysOfSecondary),
+    steps: ['scale --replicas 1', 'rollout restart', 'scale --replicas 2'].map(gatewaysOf('dc2')),
   },
   'leader-stop': {
     title: "The controller's leader and an application pod stop together",
@@ -274,6 +276,20 @@ export const SECRET_EVENTS: Readonly<Record<string, MeshEvent>> = {
     ],
   },
 }
+
+/** The further events of a federation whose secondary is outbound-only. */
+export const TUNNEL_EVENTS: Readonly<Record<string, MeshEvent>> = {
+  'hub-rollout': { title: "Rolling restart of the hub's mesh gateways", steps: [gatewaysOf('dc1')('rollout restart')] },
+}
+
+/** The events of a run with an outbound-only secondary. The short form has no node to drain. */
+export const outboundOnlyEvents = (isShort: boolean): string[] => [
+  'hub-rollout',
+  'gateway-rollout',
+  'only-gateway',
+  'cut-link',
+  ...(isShort ? [] : ['gateway-drain']),
+]
 
 /** The events of the short form. */
 export const SHORT_EVENTS = ['other-caller', 'leader-stop']

@@ -80,9 +80,9 @@ export class Federation {
 
   /** Installs Hanse with the newest defaults, and with further `name=value` settings. */
   install(settings: readonly string[]): void {
-    const size = options.short ? ['server.replicas=1', 'meshGateway.replicas=1'] : []
+    const size = options.short ? ['server.replicas=1', `meshGateway.replicas=${options.outboundOnly ? 2 : 1}`] : []
     const set = [...size, ...settings].map((setting) => `-set ${setting}`).join(' ')
-    const flags = `-invite=${!options.secret} ${set}`
+    const flags = `-invite=${!options.secret} ${options.outboundOnly ? '-outbound-only' : ''} ${set}`
     this.clusters.sh(
       `hanse k8s federate -primary-context dc1 -secondary-context dc2 -defaults ${NEWEST_DEFAULTS} ${flags}`,
     )

@@ -10,6 +10,8 @@ interface Options {
   short: boolean
   /** The secondary joins with the federation secret, so the federation has had no invitation. */
   secret: boolean
+  /** The secondary drops all inbound connections. Each cluster has two mesh gateways, also in the short form. */
+  outboundOnly: boolean
   reuse: boolean
 }
 

@@ -54,7 +54,7 @@ export class Shop {
     for (const context of CONTEXTS) federation.apply(context, ...namespaceOf(SHOP), ...services)
     federation.apply('dc1', web, orders('v1'), stock, ...visitor)
     await federation.settle()
-    const caller = new Caller(await federation.addressOf('dc1', OUTSIDE, 'visitor'), [])
+    const caller = new Caller('dc1', await federation.addressOf('dc1', OUTSIDE, 'visitor'), [])
     const shop = new Shop(federation, caller, await federation.addressOf('dc1', SHOP, 'web'))
     await eventually(
       'the shop responds',
