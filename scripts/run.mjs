@@ -21,7 +21,7 @@ if (args[0] === 'up' && asksForServers(args) && !process.env.HANSE_ETCD && !isIn
 }
 if (
   args[0] === 'up' &&
-  args.some((word) => /^--?envoy(=true)?$/.test(word)) &&
+  args.some((word) => /^--?(envoy|outbound-only)(=true)?$/.test(word)) &&
   !process.env.HANSE_ENVOY &&
   !isInPath('envoy')
 ) {

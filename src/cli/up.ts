@@ -2,6 +2,7 @@
  * `hanse up` (`npm start`): runs a federation of datacenters on this host.
  */
 import type { Command } from './command.ts'
+import { cliError } from './errors.ts'
 
 export const command: Command = {
   name: 'up',
@@ -34,6 +35,10 @@ gateways route by SNI.`,
       kind: 'bool',
       help: 'Use Envoy instead of the built-in proxies for sidecars and mesh gateways; Envoy must be installed',
     },
+    'outbound-only': {
+      kind: 'bool',
+      help: 'Make the secondaries outbound-only: other datacenters reach them only through the tunnels that they open to the primary; implies -envoy',
+    },
     acls: { kind: 'bool', help: 'Enable ACLs with a default deny policy; -acls=false disables ACLs' },
     'gossip-encryption': { kind: 'bool', help: 'Encrypt gossip; -gossip-encryption=false disables encryption' },
     'demo-traffic': {
@@ -43,6 +48,8 @@ gateways route by SNI.`,
     check: { kind: 'bool', help: 'Verify cross-datacenter queries and calls, then exit (status 0 on success)' },
   },
   async run({ flags, env, print, signal }) {
+    if (flags.bool('outbound-only') && flags.has('envoy') && !flags.bool('envoy'))
+      throw cliError('ARGUMENTS', { message: '-outbound-only needs Envoy, so it cannot be used with -envoy=false' })
     const { runLocalFederation } = await import('#local')
     const datacenters = flags.string('datacenters')
     const dataDir = flags.string('data-dir')
@@ -54,6 +61,7 @@ gateways route by SNI.`,
       ...(basePort === undefined ? {} : { basePort }),
       ...(servers === undefined ? {} : { servers }),
       ...(flags.has('envoy') ? { envoy: flags.bool('envoy') } : {}),
+      ...(flags.has('outbound-only') ? { outboundOnly: flags.bool('outbound-only') } : {}),
       ...(flags.has('acls') ? { acls: flags.bool('acls') } : {}),
       ...(flags.has('gossip-encryption') ? { gossipEncryption: flags.bool('gossip-encryption') } : {}),
       demoTraffic: flags.bool('demo-traffic'),

@@ -214,6 +214,7 @@ export function buildServerConfig(
       ...{ datacenter: plan.name, primaryDatacenter, primaryGateways },
       ...{ gossipKey, acls, replicationToken, tls },
     }),
+    ...(plan.tunnels === 'outbound' && { federation: { outbound_only: true } }),
     node_name: node,
     bootstrap_expect: all.length,
     data_dir: files.server(position).data,

@@ -285,6 +285,7 @@ export class LocalFederationRunner {
     // only after ten seconds.
     this.#startDemo(plan)
     await this.#startServer(plan)
+    if (plan.tunnels === 'accept' && !this.#seeded.has(plan)) await this.#bindIssuers(plan)
     for (const [position, server] of serversWithMeshGateway(plan).entries()) this.#startGateway(plan, server, position)
     const http = `127.0.0.1:${ports.http}`
     const sidecar = [...this.#proxy(plan, 0, 0), '-proxy-id', sidecarOf(name), '-http-addr', http]
@@ -307,11 +308,21 @@ export class LocalFederationRunner {
     this.#options.progress(`${name}: ${what}, mesh gateway and demo service are up`)
   }
 
+  /** Tunnels need issuer binding. An invitation would turn it on; with the federation secret, a rotation does. */
+  async #bindIssuers(primary: DatacenterPlan): Promise<void> {
+    await this.#retryStep(`the rotation of the mesh root in ${primary.name}`, () =>
+      this.client(primary).expect('PUT', '/v1/federation/rotation', { body: { Target: 'mesh-root' } }),
+    )
+  }
+
   #startGateway(plan: DatacenterPlan, { ports }: ServerPlan, position: number): void {
     const address = `127.0.0.1:${ports.gateway}`
     const args = [...this.#proxy(plan, position, position + 1), '-gateway=mesh', '-register', '-expose-servers']
     const name = position === 0 ? 'mesh-gateway' : `mesh-gateway-${position}`
-    const at = ['-address', address, '-wan-address', address, '-http-addr', `127.0.0.1:${ports.http}`]
+    const at = ['-address', address, '-http-addr', `127.0.0.1:${ports.http}`]
+    if (plan.tunnels !== 'outbound') at.push('-wan-address', address)
+    if (plan.tunnels === 'accept') args.push('-accept-tunnels')
+    if (plan.tunnels) args.push('-drain-timeout=0s')
     this.#start(plan, name, [...args, ...at], 'mesh-gateway')
   }
 

@@ -5,6 +5,7 @@
 import { mkdirSync, readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { errorCodeOf, errorMessageOf, replaceFile } from '#base'
+import type { TunnelRole } from '#mesh'
 import { localError } from './errors.ts'
 import { findFreePorts, requireFreePort } from './free-ports.ts'
 
@@ -56,6 +57,8 @@ export interface DatacenterPlan {
   readonly ports: DatacenterPorts
   /** The ports for Envoy. Undefined if the built-in proxies are the data plane. */
   readonly envoy?: EnvoyPorts
+  /** The role of the mesh gateways, if the secondaries are outbound-only. */
+  readonly tunnels?: TunnelRole
 }
 
 /** The federation's optional security features. TLS between servers is always enabled. */
@@ -154,8 +157,14 @@ export async function createFederationPlan(
   {
     servers,
     basePort,
-    envoy = false,
-  }: { readonly servers: number; readonly basePort: number | undefined; readonly envoy?: boolean },
+    outboundOnly = false,
+    envoy = outboundOnly,
+  }: {
+    readonly servers: number
+    readonly basePort: number | undefined
+    readonly envoy?: boolean
+    readonly outboundOnly?: boolean
+  },
   safeguards: LocalSecuritySettings,
 ): Promise<LocalFederationPlan> {
   if (!Number.isInteger(servers) || servers < 1 || servers > MAX_SERVERS_PER_DATACENTER) {
@@ -165,7 +174,7 @@ export async function createFederationPlan(
   const uses = ofServers + (envoy ? servers + 1 + MAX_GATEWAYS : 0)
   const step = Math.ceil(uses / BASE_PORT_STEP) * BASE_PORT_STEP
   const free = basePort === undefined ? await findFreePorts(names.length * uses) : undefined
-  const datacenters = names.map((name, index) => {
+  const datacenters = names.map((name, index): DatacenterPlan => {
     const numbers = Array.from(
       { length: uses },
       (_, use) => free?.[index * uses + use] ?? (basePort ?? 0) + index * step + use,
@@ -181,6 +190,7 @@ export async function createFederationPlan(
       others,
       directory: join(root, name),
       ports: portsFrom(numbers),
+      ...(outboundOnly && { tunnels: index === 0 ? 'accept' : 'outbound' }),
       ...(envoy
         ? { envoy: { grpc: numbers.slice(ofServers, ofServers + servers), admin: numbers.slice(ofServers + servers) } }
         : {}),

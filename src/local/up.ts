@@ -48,6 +48,8 @@ export interface UpCommandOptions {
   readonly servers?: number
   /** Whether Envoy is the data plane. Defaults to the setting saved in the data directory, or else false. */
   readonly envoy?: boolean
+  /** Whether the secondaries are outbound-only. Defaults to the setting saved in the data directory, or else false. */
+  readonly outboundOnly?: boolean
   /** Whether ACLs are enabled. Defaults to the setting saved in the data directory, or else true. */
   readonly acls?: boolean
   /** Whether gossip is encrypted. Defaults to the setting saved in the data directory, or else true. */
@@ -128,6 +130,7 @@ async function planFor(root: string, options: UpCommandOptions): Promise<LocalFe
     for (const [flag, has, asked] of [
       ['servers', held.datacenters[0] ? datacenterServers(held.datacenters[0]).length : 1, options.servers],
       ['envoy', held.datacenters[0]?.envoy !== undefined, options.envoy],
+      ['outbound-only', held.datacenters[0]?.tunnels !== undefined, options.outboundOnly],
       ['acls', held.acls, options.acls],
       ['gossip-encryption', held.gossipEncryption, options.gossipEncryption],
     ] as const) {
@@ -140,7 +143,12 @@ async function planFor(root: string, options: UpCommandOptions): Promise<LocalFe
   }
   const names = parseDatacenters(options.datacenters ?? DEFAULT_DATACENTERS)
   const safeguards = { acls: options.acls ?? true, gossipEncryption: options.gossipEncryption ?? true }
-  const size = { servers: options.servers ?? 1, basePort: options.basePort, envoy: options.envoy ?? false }
+  const size = {
+    servers: options.servers ?? 1,
+    basePort: options.basePort,
+    envoy: options.envoy,
+    outboundOnly: options.outboundOnly,
+  }
   const plan = await planWithFreePorts(
     () => createFederationPlan(root, names, size, safeguards),
     options.basePort !== undefined,

@@ -3,7 +3,7 @@
  * checks from the federation guide, then a cross-datacenter service call with and without a deny intention.
  */
 import { existsSync, rmSync, writeFileSync } from 'node:fs'
-import { errorMessageOf, runChildProcess, sleep, systemClock, TruncatingOutputBuffer } from '#base'
+import { errorMessageOf, runChildProcess, SECOND_MS, sleep, systemClock, TruncatingOutputBuffer } from '#base'
 import { HttpClient } from '#client'
 import { datacenterFilePaths } from './datacenter-files.ts'
 import { type DatacenterPlan, datacenterServers, demoUpstreamDatacenter, type LocalFederationPlan } from './plan.ts'
@@ -11,6 +11,7 @@ import { envWithTokenFile, HANSE_EXECUTABLE } from './processes.ts'
 
 /** How long an intention change may take to be enforced in the other datacenter. */
 const INTENTION_PROPAGATION_MS = 15_000
+const TUNNEL_REPORT_MS = 30_000
 const CALL_TIMEOUT_MS = 3_000
 const COMMAND_TIMEOUT_MS = 60_000
 const MAX_OUTPUT_BYTES = 1024 * 1024
@@ -82,12 +83,36 @@ export async function verifyFederation(plan: LocalFederationPlan, options: Verif
     verified &&= complete
   }
   verified = (await verifyCrossDatacenterCall(plan, primary, options)) && verified
+  if (primary.tunnels) verified = (await verifyTunnels(primary, others, options)) && verified
   options.print(
     verified
       ? '\nVerified: every datacenter can query the others and call their services through the mesh gateways, as intentions allow.'
       : '\nNOT verified.',
   )
   return verified
+}
+
+/** Prints the hub's status, once the tunnel agents have reported a tunnel for each outbound-only member. */
+async function verifyTunnels(
+  hub: DatacenterPlan,
+  members: readonly DatacenterPlan[],
+  options: VerifyOptions,
+): Promise<boolean> {
+  const deadline = systemClock.nowMs() + TUNNEL_REPORT_MS
+  for (;;) {
+    const { output } = await command(hub, ['federation', 'status'], options)
+    const isUp = members.every(({ name }) => new RegExp(`^${name} +${hub.name} +up `, 'm').test(output))
+    if (isUp || systemClock.nowMs() >= deadline || options.signal.aborted) {
+      options.print(`\n${hub.name}$ hanse federation status\n${output}`)
+      options.print(
+        isUp
+          ? `\nOutbound-only: ${members.map(({ name }) => name).join(', ')}. Queries and calls arrive there through tunnels that were opened to ${hub.name}.`
+          : 'NOT AS EXPECTED: every tunnel should be up',
+      )
+      return isUp
+    }
+    await sleep(systemClock, SECOND_MS)
+  }
 }
 
 /** Makes one call from the demo service in the datacenter `at` to the next datacenter's demo service. */
