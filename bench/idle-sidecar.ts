@@ -64,11 +64,11 @@ async function millicoresOf(pid: number, seconds: number): Promise<number> {
 
 async function measure(seconds: number): Promise<BenchResult[]> {
   setUpNetwork()
-  const [settings, baseline] = [{ client_addr: '0.0.0.0' }, baselineRelease()]
-  const [current, released] = [new Fleet({ settings }), new Fleet({ settings, ...baseline })]
+  const [settings, release] = [{ client_addr: '0.0.0.0' }, baselineRelease()]
+  const [current, released] = [new Fleet({ settings }), new Fleet({ settings, ...release })]
   try {
     const sidecars = await startSidecars(current, HANSE, 0)
-    const earlier = await startSidecars(released, baseline.program, CASES.length)
+    const earlier = await startSidecars(released, release.program, CASES.length)
     const { cert, key, ca } = await identityOf(current.datacenter, 'static')
     const config = calledSidecar(0, 1, { chain: cert, key, roots: ca.join('\n') }, 'tcp')
     const staticEnvoy = runEnvoy(current, 'static', config)
