@@ -17,7 +17,7 @@ export const TUNNELS_TAG = 'ft_tn'
 /** The gossip tag of the servers of an outbound-only datacenter, from which a new gateway learns its role. */
 export const OUTBOUND_ONLY_TAG = 'ft_oo'
 /** The default port of a tunnel agent, on its gateway's loopback interface. */
-export const TUNNEL_AGENT_PORT = 20_700
+export const TUNNEL_AGENT_PORT = 20_750
 /** The most hubs to which a datacenter keeps tunnels. */
 export const MAX_HUBS = 4
 
