@@ -5,8 +5,8 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { CheckServiceNode, NodeService } from '#codec'
 import { gatewayAddressTag } from '#mesh'
-import type { ReadTx } from '#state'
-import { onePerWanAddress, readMeshGateways } from './datacenter-gateways.ts'
+import type { ReadTx, State } from '#state'
+import { onePerWanAddress, readTunnelTopology } from './datacenter-gateways.ts'
 
 function gatewayAt(published: readonly string[]) {
   const tags = published.map((Address, at) => [gatewayAddressTag('wan', at), { Address, Port: 443 }])
@@ -28,10 +28,12 @@ test('onePerWanAddress() selects all addresses of one family that the server has
 test('sidecars get two addresses of each gateway, and mesh gateways get all', () => {
   const all = ['a', 'b', 'c', 'd']
   const federationStates = new Map([['dc2', { MeshGateways: [gatewayAt(all), gatewayAt(['e'])] }]])
-  assert.deepEqual(readMeshGateways({ federationStates } as unknown as ReadTx, 'dc2', 'dc1').map(wanOf), [
-    'a',
-    'b',
-    'e',
-  ])
+  const tx = { federationStates, federationTrust: () => undefined } as unknown as ReadTx
+  assert.deepEqual(
+    readTunnelTopology({} as State, tx, 'dc1')
+      .gateways('dc2')
+      .map(wanOf),
+    ['a', 'b', 'e'],
+  )
   assert.deepEqual(dialed(all), all)
 })

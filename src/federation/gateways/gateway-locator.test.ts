@@ -1,10 +1,12 @@
 /**
  * Tests which mesh gateways are tried for each datacenter, and in which order.
  */
+
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { ManualClock, seededRandom } from '#base'
 import { CheckServiceNode, FederationState, HealthCheck, Node, NodeService } from '#codec'
+import { tunnelMeta } from '#mesh'
 import { GatewayLocator, MAX_GATEWAY_ADDRESSES_PER_PUSH, type MeshGatewayAddress } from './gateway-locator.ts'
 import { ReachabilityTracker } from './reachability.ts'
 
@@ -157,4 +159,14 @@ test('setConfigured() replaces only the configured gateways', () => {
   const locator = new GatewayLocator({ datacenter: 'dc2', primaryDatacenter: 'dc1', configured })
   locator.setConfigured([{ host: '192.0.2.2', port: 8443 }])
   assert.deepEqual(locator.of('dc1'), [{ host: '192.0.2.2', port: 8443, source: 'configured' }])
+})
+
+test('an outbound gateway is dialed only from its own datacenter', () => {
+  const { Service, ...others } = gateway({ lan: '10.0.0.2:443', wan: '198.51.100.2:443' })
+  const outbound = { ...others, Service: { ...Service!, Meta: { ...Service?.Meta, ...tunnelMeta('outbound') } } }
+  const gateways = locator('dc2')
+  gateways.setStates([stateOf('dc3', outbound)])
+  gateways.setOwn([outbound])
+  assert.deepEqual(gateways.of('dc3'), [])
+  assert.deepEqual(gateways.candidates('dc3', seededRandom(1)), [{ host: '10.0.0.2', port: 443, source: 'local' }])
 })

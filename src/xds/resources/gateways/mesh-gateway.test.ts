@@ -86,3 +86,9 @@ test('logical_dns applies only to clusters with a single endpoint, as Envoy requ
   assert.equal(clusters['server.dc2.consul'], 'LOGICAL_DNS')
   assert.equal(clusters['dc2.internal.one.consul'], 'STRICT_DNS')
 })
+
+test("a hub's gateway has one more filter chain and cluster, for all tunnels", () => {
+  const [plain, hub] = [told(), told({ AcceptsTunnelsAt: endpoint('127.0.0.1') })]
+  assert.deepEqual(hub.clusters, { ...plain.clusters, tunnel_agent: 'EDS' })
+  assert.deepEqual(hub.names.toSorted(), [...plain.names, '*.tunnel.dc1.consul'].sort())
+})
