@@ -4,7 +4,7 @@
  */
 
 import type { CheckServiceNode, DiscoveryTarget, NodeService, ServiceAddress } from '#codec'
-import type { TunnelTopology } from './tunnel-topology.ts'
+import { isHealthyGateway, type TunnelTopology } from './tunnel-topology.ts'
 import { tunnelRoleOf } from './tunnels.ts'
 
 /** The mesh gateways of one datacenter, and the tagged address at which they are dialed. */
@@ -64,13 +64,17 @@ export function nextHopOfGateway(
   return role === 'accept' ? 'agent' : hopsIntoTunnel(from, to, topology)[0]
 }
 
+/** A hub's gateways are repeated for each outbound-only member, and a hostile hub could publish thousands. */
+const MAX_HUB_ENDPOINTS = 64
+
 /** Returns the gateways to dial for a hop. In a hub, those without an agent would only pass the connection on. */
 export function gatewaysToDial(
   { datacenter, side, isHub }: GatewayHop,
   topology: TunnelTopology,
 ): readonly CheckServiceNode[] {
-  if (isHub) return topology.accepting(datacenter)
-  return side === 'lan' ? topology.gateways(datacenter) : topology.dialable(datacenter)
+  if (!isHub) return side === 'lan' ? topology.gateways(datacenter) : topology.dialable(datacenter)
+  const all = topology.accepting(datacenter)
+  return all.length > MAX_HUB_ENDPOINTS ? all.filter(isHealthyGateway).slice(0, MAX_HUB_ENDPOINTS) : all
 }
 
 /** Returns the route to a discovery chain target from a proxy in the datacenter `from`. */

@@ -156,6 +156,8 @@ test('a secondary hub relays only while the primary cannot, or once it is promot
   await dial('main0.wan')
   await trust({ Primary: 'backup' })
   await dial('backup0.wan')
+  await publish({ backup: ['accept!', ...Array(70).fill('accept')] })
+  await dial(...Array.from({ length: 64 }, (_, index) => `backup${index + 1}.wan`))
 })
 
 test('a converting datacenter is reached through tunnels while it has a healthy outbound gateway', async (context) => {
