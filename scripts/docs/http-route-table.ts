@@ -391,7 +391,7 @@ export const ROUTE_SECTIONS: Readonly<Record<string, Readonly<Record<string, Rou
       'index',
     ],
     'PUT /v1/internal/gateway-traffic': [
-      "Receives a mesh gateway's traffic report.",
+      "Receives a mesh gateway's traffic report, or its tunnel agent's report.",
       'service:write on the gateway, or event:write on `mesh-gateway-traffic`',
     ],
     'GET /v1/internal/proxies/acknowledgements': [

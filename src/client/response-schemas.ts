@@ -8,6 +8,7 @@ import {
   bool,
   float,
   int,
+  jsonOmitEmpty,
   type Kind,
   list,
   map,
@@ -16,6 +17,7 @@ import {
   SecurityFeatureStatus,
   string,
   struct,
+  TunnelPeerReport,
   uint,
 } from '#codec'
 
@@ -82,6 +84,36 @@ const ReplicationType = struct('ReplicationType', {
   Unreadable: nonNullList(string),
 })
 
+/** A datacenter's part in tunnels, and the tunnels between it and the responding datacenter. */
+export const DatacenterTunnel = struct('DatacenterTunnel', {
+  /** "outbound", "accept" for a hub, or empty. */
+  Role: string,
+  /** The hubs of an outbound-only datacenter, the preferred first. */
+  Hubs: nonNullList(string),
+  /** "up", "connecting", "partial", "down" or "unknown". Empty if the two datacenters need no tunnel. */
+  State: string,
+  Open: uint,
+  Streams: uint,
+  /** That of the slowest tunnel. */
+  RoundTripMs: uint,
+  LastError: string,
+  /** Whether connections go through a hub, although the datacenter has WAN addresses. */
+  IsRelayed: bool,
+})
+export type DatacenterTunnel = ReturnType<typeof DatacenterTunnel.of>
+
+/** What the leader knows about the tunnel agent of a healthy local gateway. */
+const TunnelObservation = struct('TunnelObservation', {
+  Address: string,
+  HasReport: bool,
+  /** Whether the report has been missing for longer than the grace period. */
+  IsSilent: bool,
+  Peers: nonNullList(TunnelPeerReport),
+  /** The datacenters for which a tunnel has been missing for longer than the grace period. */
+  Overdue: nonNullList(string),
+})
+export type TunnelObservation = ReturnType<typeof TunnelObservation.of>
+
 /** The status of one federated datacenter, as seen by the responding server. */
 export const DatacenterStatus = struct('Datacenter', {
   Name: string,
@@ -92,6 +124,7 @@ export const DatacenterStatus = struct('Datacenter', {
   State: string,
   Since: string,
   Gateways: nonNullList(Gateway),
+  Tunnel: jsonOmitEmpty(pointer(DatacenterTunnel)),
   Gossip: struct('Gossip', { Alive: int, Failed: int, Left: int }),
   RPC: struct('RPC', { OK: bool, LastSuccessSeconds: pointer(float), LastError: string, Since: string }),
   /** Replication status by data type; null if nothing is replicated from this datacenter. */
@@ -122,7 +155,7 @@ const history = {
  * The mesh gateway traffic and the recent federation status changes that a datacenter's leader has recorded: the wire
  * form of `FederationHistoryReply` in federation/.
  */
-export const FederationHistoryReply = struct('History', history)
+export const FederationHistoryReply = struct('History', { ...history, Tunnels: nonNullList(TunnelObservation) })
 export type FederationHistoryReply = ReturnType<typeof FederationHistoryReply.of>
 
 /** The federation as seen by one server: the wire form of `FederationStatus` in federation/. */

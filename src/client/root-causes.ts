@@ -54,6 +54,10 @@ const reportsNoServer = reports(
   /ECONNREFUSED|ECONNRESET|EHOSTUNREACH|ENOTFOUND|connection refused|no response within|No cluster leader|no server/i,
 )
 const reportsNoPath = reports(/No path to datacenter|Remote DC has no server/i)
+const OUTBOUND_ONLY = /^Outbound-only datacenter "([^"]+)"/
+const sameMember = sameMatch(OUTBOUND_ONLY)
+const isItsHub: Condition = ({ datacenter }, { text }) => text.includes(`its hub "${datacenter}" is unreachable`)
+const isLocal: Condition = (_, { datacenter }) => datacenter === ''
 
 const NO_CONNECTION = [
   'GATEWAY_MISSING',
@@ -79,6 +83,14 @@ const RULES: readonly Rule[] = [
     when: [namesDatacenter],
   },
   { causes: ['MEMBER_REMOVED', 'MEMBER_OUTDATED'], effects: ['CA_DIFFERS', 'NOT_COPIED'], when: [namesDatacenter] },
+
+  // Tunnels
+  { causes: ['TUNNELS_NOT_ACCEPTED'], effects: ['DATACENTER_SILENT'], when: [reports(/because it has no hub/)] },
+  { causes: NO_CONNECTION, effects: ['DATACENTER_SILENT'], when: [isItsHub] },
+  { causes: ['TUNNEL_GATEWAY_MISSING', 'TUNNEL_DOWN'], effects: ['DATACENTER_SILENT'], when: [sameMember] },
+  { causes: ['TUNNEL_GATEWAY_MISSING'], effects: ['TUNNEL_DOWN'], when: [sameMember] },
+  // Replies to gossip probes need the tunnel, so the member takes the hub's servers for failed.
+  { causes: ['TUNNEL_DOWN'], effects: ['SERVER_FAILED', 'DATACENTER_UNKNOWN'], when: [sameDatacenter] },
 
   // Servers and their proxies
   { causes: ['SERVER_OUTDATED'], effects: ['PROXY_BEHIND'], when: [reports(/^These proxies use an outdated server/)] },
@@ -121,6 +133,7 @@ const RULES: readonly Rule[] = [
   { causes: ['CONTROLLER_POD_DOWN'], effects: ['NO_CONTROLLER_LEADER'], when: [] },
   { causes: ['NO_CONTROLLER_LEADER', 'NO_SERVER_READY'], effects: ['RESOURCE_PENDING'], when: [] },
   { causes: ['NO_GATEWAY_READY'], effects: ['GATEWAY_MISSING', 'GATEWAY_UNREACHABLE'], when: [] },
+  { causes: ['NO_GATEWAY_READY'], effects: ['TUNNEL_GATEWAY_MISSING'], when: [isLocal] },
   { causes: NO_CONNECTION, effects: NO_RECONCILIATION, when: [reportsNoPath] },
 ]
 

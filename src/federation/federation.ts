@@ -243,6 +243,7 @@ export class Federation {
    * @returns a function that stops the tasks
    */
   lead(signal: AbortSignal): () => void {
+    this.#status.lead(signal)
     let stop = () => {}
     const cancel = this.#dependencies.link.activation.whenActive(() => {
       if (!signal.aborted) stop = this.#leaderTasks.start(this.#connected, signal)

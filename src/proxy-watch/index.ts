@@ -5,6 +5,7 @@
 export { authorizeAdditionalProxies, withAdditionalProxies } from './additional-proxies.ts'
 export type { ProxyConfigSnapshot } from './cached-config.ts'
 export type { ConfigProgress } from './config-progress.ts'
+export { readTunnelTopology } from './datacenter-gateways.ts'
 export { readIssuerPolicy } from './issuer-policy.ts'
 export { isCallerRegistered } from './known-callers.ts'
 export { type PodDialers, podDialersOf } from './pod-dialers.ts'

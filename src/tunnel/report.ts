@@ -1,7 +1,7 @@
 /**
  * Reports an agent's tunnels to the local servers, for `hanse federation status`, and sets the agent's gauges.
  */
-import { errorMessageOf, formatHostPort, type HostPort, SECOND_MS, sleep } from '#base'
+import { canonicalHost, errorMessageOf, formatHostPort, type HostPort, SECOND_MS, sleep } from '#base'
 import type { HttpClient } from '#client'
 import { TUNNEL_REPORT_LIMITS, type TunnelPeerReport } from '#codec'
 import type { TunnelAgent } from './agent.ts'
@@ -19,7 +19,10 @@ export async function reportTunnels(
   gateway: { readonly service: string; readonly address: HostPort },
   { clock, log, metrics, signal }: Pick<TunnelDependencies, 'clock' | 'log' | 'metrics'> & { signal: AbortSignal },
 ): Promise<void> {
-  const sender = { Service: gateway.service, Address: formatHostPort(gateway.address.host, gateway.address.port) }
+  const sender = {
+    Service: gateway.service,
+    Address: formatHostPort(canonicalHost(gateway.address.host), gateway.address.port),
+  }
   let failures = 0
   while (!signal.aborted) {
     const { status, config } = agent

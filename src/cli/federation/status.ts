@@ -17,6 +17,7 @@ import { formatSeconds, humanDuration } from '../human-duration.ts'
 import { omittedConsequences } from '../omitted-consequences.ts'
 import { formatGatewayTrafficTable, formatStatusChangesTable } from './history.ts'
 import { formatPromotionReadiness, formatSecurityFeatures } from './protections.ts'
+import { formatTunnels } from './tunnels.ts'
 
 const ERROR_PREFIX = 'Error querying federation status'
 const JSON_INDENT = '    '
@@ -47,13 +48,23 @@ function replication({ Replication }: DatacenterStatus): string {
   return types.every(({ Running }) => Running) ? 'ok' : 'stopped'
 }
 
+function role({ Primary, NonMember, Local, Tunnel }: DatacenterStatus): string {
+  const inTunnels = Tunnel?.Role === 'outbound' ? ', outbound-only' : Tunnel?.Role === 'accept' ? ', hub' : ''
+  return `${Primary ? 'primary' : NonMember ? 'non-member' : 'secondary'}${inTunnels}${Local ? ' (local)' : ''}`
+}
+
+function gatewayCount({ Gateways, Local, Tunnel }: DatacenterStatus): string {
+  if (Tunnel?.Role === 'outbound' && !Local) return 'tunnel'
+  return `${Gateways.filter(({ Healthy }) => Healthy).length}/${Gateways.length}`
+}
+
 function overview({ Datacenters }: FederationStatus): string {
   const rows = Datacenters.map((each) => [
     each.Name,
-    `${each.Primary ? 'primary' : each.NonMember ? 'non-member' : 'secondary'}${each.Local ? ' (local)' : ''}`,
+    role(each),
     each.State,
     orNothing(each.Since),
-    `${each.Gateways.filter(({ Healthy }) => Healthy).length}/${each.Gateways.length}`,
+    gatewayCount(each),
     gossip(each),
     rpc(each),
     replication(each),
@@ -181,6 +192,7 @@ As seen by ${status.Node} in ${status.Datacenter}`
     head,
     overview(status),
     gateways(status),
+    formatTunnels(status),
     replications(status),
     formatGatewayTrafficTable(status),
     certificates(status),

@@ -121,7 +121,11 @@ function added(one: GatewayTrafficStatus | undefined, other: GatewayTrafficStatu
 
 export type GatewayTrafficOperation = CallOperation<GatewayTrafficRequest, Empty>
 
-export function createGatewayTrafficOperation(traffic: GatewayTrafficCollector): GatewayTrafficOperation {
+/** @param tunnels - receives the reports of tunnel agents, which have the same address as their Envoy's */
+export function createGatewayTrafficOperation(
+  traffic: GatewayTrafficCollector,
+  tunnels: Pick<GatewayTrafficCollector, 'report'>,
+): GatewayTrafficOperation {
   return {
     name: 'Hanse.GatewayTraffic',
     access: 'call',
@@ -139,7 +143,8 @@ export function createGatewayTrafficOperation(traffic: GatewayTrafficCollector):
       })
     },
     run: async ({ ports }, request) => {
-      if (!request.Tunnels) traffic.report(request)
+      if (request.Tunnels) tunnels.report(request)
+      else traffic.report(request)
       ports.traffic?.reachedLimits.report(request.Service, 'mesh-gateway', request.Limits ?? [])
       return Empty.of()
     },

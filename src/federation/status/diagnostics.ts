@@ -4,6 +4,7 @@
  */
 import { BoundedMap, type Clock, formatHostPort, type Logger, type Metrics } from '#base'
 import type { CertificateExpiry } from '#ca'
+import type { TunnelObservation } from '#client'
 import { type ConfigMismatchEvent, type GossipPool, type Member, MISMATCH_REPORT_INTERVAL_MS } from '#gossip'
 import type { GatewayLocator, MeshGatewayAddress } from '../gateways/gateway-locator.ts'
 import type { DatacenterReachability, ReachabilityTracker } from '../gateways/reachability.ts'
@@ -36,6 +37,8 @@ import type {
   FederationView,
   GatewayConnectionStatus,
 } from './status.ts'
+import type { TunnelPlan } from './tunnel-plan.ts'
+import { withTunnels } from './tunnels.ts'
 
 /**
  * A configuration mismatch detected by gossip counts as resolved if it has not been reported again for this long.
@@ -60,6 +63,8 @@ const JOINING_PROBLEMS = new Set([
   'GATEWAY_WRONG',
   'DATACENTER_SILENT',
   'DATACENTER_UNKNOWN',
+  'TUNNEL_DOWN',
+  'TUNNEL_GATEWAY_MISSING',
 ])
 /**
  * Grace period before a duplicate datacenter name is reported. The symptom is a WAN member that claims to be in this
@@ -87,6 +92,9 @@ export interface FederationDiagnosticsDependencies extends ReplicationDiagnostic
   readonly certificates: () => readonly CertificateExpiry[]
   /** Returns the problems of the server's other components, such as late backups. */
   readonly serverProblems?: (() => readonly FederationProblem[]) | undefined
+  readonly tunnelPlan: () => TunnelPlan
+  /** Returns nothing on a follower. */
+  readonly observeTunnels: () => readonly TunnelObservation[]
   /** Called after each diagnostics check with this server's view of the federation. */
   readonly onCheck: (view: FederationView) => void
   readonly clock: Clock
@@ -144,8 +152,14 @@ export class FederationDiagnostics {
     for (const cancel of this.#cancel.splice(0)) cancel()
   }
 
-  /** @param stopped - the replication problems of Consul secondaries, by datacenter */
-  status(stopped?: ReadonlyMap<string, readonly FederationProblem[]>): FederationView {
+  /**
+   * @param stopped - the replication problems of Consul secondaries, by datacenter
+   * @param tunnels - the leader's observations
+   */
+  status(
+    stopped?: ReadonlyMap<string, readonly FederationProblem[]>,
+    tunnels = this.#dependencies.observeTunnels(),
+  ): FederationView {
     const { router, wan, activation, direct, state } = this.#dependencies
     const { datacenter, primaryDatacenter, domain, nodeName } = this.#options
     const expected = activation.isActive ? state.read(readExpectedDatacenters).value : []
@@ -154,7 +168,7 @@ export class FederationDiagnostics {
     // separately.
     names.delete(PLACEHOLDER_PRIMARY_NAME)
     const certificates = this.#dependencies.certificates()
-    return {
+    const view: FederationView = {
       Datacenter: datacenter,
       PrimaryDatacenter: primaryDatacenter,
       Domain: domain,
@@ -180,6 +194,7 @@ export class FederationDiagnostics {
         ...(this.#dependencies.serverProblems?.() ?? []),
       ],
     }
+    return withTunnels(view, this.#dependencies.tunnelPlan(), tunnels)
   }
 
   /** Returns why a secondary is degraded; undefined if it is not. */

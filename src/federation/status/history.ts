@@ -1,16 +1,16 @@
 /**
- * Bounded in-memory history of the federation: recent changes, and the traffic reported by gateways.
+ * Bounded in-memory history of the federation: recent changes, and the traffic and tunnels reported by gateways.
  *
  * Every server records changes, so that a new leader has a history too. Gateways report only to the leader, so every
  * server responds with the leader's history, and all responses are identical.
  */
 import { type Clock, errorMessageOf, type Logger } from '#base'
-import { FederationHistoryReply as HistoryReply } from '#client'
+import { FederationHistoryReply as HistoryReply, type TunnelObservation } from '#client'
 import { ReplicationStatusRequest } from '#codec'
 import type { CallOperation, RpcEndpoints } from '#endpoints'
 import { GatewayTrafficCollector, type GatewayTrafficDependencies } from '../gateways/gateway-traffic.ts'
 import { federationChangesBetween } from './changes.ts'
-import type { FederationChange, FederationChangeHistory, FederationView } from './status.ts'
+import type { FederationChange, FederationView } from './status.ts'
 
 /** Maximum number of changes retained; certificate renewals are evicted first. */
 export const MAX_FEDERATION_HISTORY_ENTRIES = 200
@@ -19,12 +19,17 @@ export class FederationHistory {
   readonly traffic: GatewayTrafficCollector
   readonly #clock: Clock
   readonly #log: Logger
+  readonly #tunnels: () => readonly TunnelObservation[]
   readonly #since: string
   /** The recorded changes, oldest first. */
   readonly #changes: FederationChange[] = []
   #last: FederationView | undefined
 
-  constructor(dependencies: GatewayTrafficDependencies & { readonly log: Logger }) {
+  constructor(
+    dependencies: GatewayTrafficDependencies & { readonly log: Logger },
+    tunnels: () => readonly TunnelObservation[] = () => [],
+  ) {
+    this.#tunnels = tunnels
     this.traffic = new GatewayTrafficCollector(dependencies)
     this.#clock = dependencies.clock
     this.#log = dependencies.log
@@ -43,8 +48,13 @@ export class FederationHistory {
   }
 
   /** The history that this server has recorded. */
-  get own(): FederationChangeHistory {
-    return { Traffic: this.traffic.status, Changes: this.#changes.toReversed(), ChangesSince: this.#since }
+  get own(): HistoryReply {
+    return {
+      Traffic: this.traffic.status,
+      Changes: this.#changes.toReversed(),
+      ChangesSince: this.#since,
+      Tunnels: this.#tunnels(),
+    }
   }
 
   /** The RPC operation with which servers fetch the leader's history. Consul has no equivalent. */

@@ -304,6 +304,12 @@ export function diagnoseDialFailure(
         Message: `Mesh gateway on the path to ${other}: ${error}`,
         Hint: gatewayHint(datacenter, context),
       }
+    case 'DIAL_PROXY':
+      return {
+        Code: 'GATEWAY_UNREACHABLE',
+        Message: `HTTP proxy on the path to ${other}: ${error}`,
+        Hint: `check that the proxy in HTTPS_PROXY is running, accepts the credentials, and allows CONNECT to the gateways' port; ${gatewayHint(datacenter, context)}`,
+      }
     case 'DIAL_CLOSED':
     case 'DIAL_ALPN':
     case 'DIAL_TLS':

@@ -41,7 +41,11 @@ export function createFederationStatusOperation(
 export const toStatusReply = (view: FederationStatus): StatusReply => ({
   ...withRemedies(view),
   DirectGossip: view.DirectGossip ?? '',
-  Datacenters: view.Datacenters.map((each) => ({ ...withRemedies(each), NonMember: each.NonMember ?? false })),
+  Datacenters: view.Datacenters.map((each) => ({
+    ...withRemedies(each),
+    NonMember: each.NonMember ?? false,
+    Tunnel: each.Tunnel ?? null,
+  })),
   ReachedLimits: [],
 })
 

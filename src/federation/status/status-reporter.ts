@@ -18,6 +18,8 @@ import { ConsulReplicationMonitor } from './consul-replication.ts'
 import { FederationDiagnostics } from './diagnostics.ts'
 import { FederationHistory } from './history.ts'
 import type { FederationStatus } from './status.ts'
+import { TunnelMonitor } from './tunnel-monitor.ts'
+import { readTunnelPlan } from './tunnel-plan.ts'
 
 /** How often followers poll the leader for the replication status. */
 const STATUS_POLL_INTERVAL_MS = 10_000
@@ -35,6 +37,7 @@ export class FederationStatusReporter {
   readonly #diagnostics: FederationDiagnostics
   readonly #consulReplication: ConsulReplicationMonitor
   readonly #history: FederationHistory
+  readonly #tunnels: TunnelMonitor
   readonly consulMembers: ConsulMemberDirectory
   readonly trafficOperation: GatewayTrafficOperation
 
@@ -43,8 +46,11 @@ export class FederationStatusReporter {
     this.#dependencies = dependencies
     const { link, wan, router, replicators, identity } = dependencies
     const others = () => router.datacenters().filter((name) => name !== options.datacenter)
-    this.#history = new FederationHistory({ ...dependencies, datacenters: others })
-    this.trafficOperation = createGatewayTrafficOperation(this.#history.traffic)
+    const tunnelPlan = () => readTunnelPlan(options, dependencies)
+    this.#tunnels = new TunnelMonitor(dependencies.clock, tunnelPlan)
+    const observeTunnels = () => this.#tunnels.observe()
+    this.#history = new FederationHistory({ ...dependencies, datacenters: others }, observeTunnels)
+    this.trafficOperation = createGatewayTrafficOperation(this.#history.traffic, this.#tunnels)
     const members = new ConsulMembers(dependencies)
     this.#consulReplication = new ConsulReplicationMonitor(options, { ...dependencies, members })
     this.consulMembers = {
@@ -61,6 +67,8 @@ export class FederationStatusReporter {
       replication: () => replicators.status,
       identity,
       consulMembers: members,
+      tunnelPlan,
+      observeTunnels,
       onCheck: (view) => {
         this.#history.record(view)
         this.#consulReplication.refresh()
@@ -76,6 +84,11 @@ export class FederationStatusReporter {
   start(): () => void {
     this.#diagnostics.start()
     return () => this.#diagnostics.stop()
+  }
+
+  /** Expects the reports of tunnel agents until the signal aborts. */
+  lead(signal: AbortSignal): void {
+    this.#tunnels.lead(signal)
   }
 
   /** In a secondary, polls the leader for the replication status. @returns a function that stops it */
@@ -97,8 +110,8 @@ export class FederationStatusReporter {
     await this.#dependencies.refreshServerProblems?.()
     if (!isPrimary(this.#options) && link.activation.isActive && endpoints)
       await replicators.fetchLeaderStatus(endpoints)
-    const history = endpoints ? await this.#history.fetchFromLeader(endpoints) : this.#history.own
-    const view = withDivergences(this.#diagnostics.status(await this.#consulReplication.problems()), trust)
+    const { Tunnels, ...history } = endpoints ? await this.#history.fetchFromLeader(endpoints) : this.#history.own
+    const view = withDivergences(this.#diagnostics.status(await this.#consulReplication.problems(), Tunnels), trust)
     const Problems = [...view.Problems, ...findMissingEvictionProblems(trust)]
     return {
       ...withConsequencesMarked({ ...view, Problems }),

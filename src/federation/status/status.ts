@@ -3,6 +3,7 @@
  * expiry, and problems with the setting to change.
  */
 import type { CertificateKind } from '#ca'
+import type { DatacenterTunnel } from '#client'
 import type { PromotionReadiness, SecurityFeatureStatus } from '#codec'
 import type { RemedyStep } from './remedy.ts'
 
@@ -58,6 +59,8 @@ export interface DatacenterStatus {
   /** RFC 3339 time at which the datacenter entered its current state; empty if unknown. */
   readonly Since: string
   readonly Gateways: readonly GatewayConnectionStatus[]
+  /** Set for an outbound-only datacenter, for a hub, and for a datacenter that is reached through a hub. */
+  readonly Tunnel?: DatacenterTunnel
   readonly Gossip: { readonly Alive: number; readonly Failed: number; readonly Left: number }
   readonly RPC: {
     readonly OK: boolean

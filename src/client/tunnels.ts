@@ -1,0 +1,26 @@
+/**
+ * Reads the tunnels from a federation status, for the commands that show them. Pure.
+ */
+import type { DatacenterStatus, DatacenterTunnel, FederationStatus } from './response-schemas.ts'
+
+/** The tunnels between an outbound-only datacenter and one hub. */
+export interface ListedTunnel {
+  readonly member: string
+  readonly hub: string
+  /** Undefined unless the status comes from one of the two. */
+  readonly observed: DatacenterTunnel | undefined
+  /** Set if a tunnel is down or missing. */
+  readonly problem: DatacenterStatus['Problems'][number] | undefined
+}
+
+/** Lists each pair of member and hub, a member's preferred hub first. */
+export function listTunnels({ Datacenter: own, Datacenters }: FederationStatus): readonly ListedTunnel[] {
+  return Datacenters.flatMap((member) =>
+    (member.Tunnel?.Hubs ?? []).map((hub) => {
+      const atMember = member.Local ? Datacenters.find(({ Name }) => Name === hub) : undefined
+      const otherEnd = hub === own ? member : atMember
+      const problem = otherEnd?.Problems.find(({ Code }) => Code === 'TUNNEL_DOWN' || Code === 'TUNNEL_MISSING')
+      return { member: member.Name, hub, observed: otherEnd?.Tunnel ?? undefined, problem }
+    }),
+  )
+}
