@@ -3,6 +3,7 @@
  * thrown.
  */
 import { HanseError } from '#base'
+import type { FederationStatus } from '#client'
 import type { ProxiesReply, ProxiesRequest, QueryMeta } from '#codec'
 import {
   type CallOperation,
@@ -19,8 +20,8 @@ import type { FetchResult } from './facts.ts'
 export interface TroubleshootSources {
   /** The proxies that are connected to a datacenter's servers. */
   proxies(args: ProxiesRequest, caller: CallOptions): Promise<ProxiesReply>
-  /** The errors that a datacenter's servers got when dialing mesh gateways, by the gateway's "host:port". */
-  deadGateways(datacenter: string, caller: CallOptions): Promise<Readonly<Record<string, string>>>
+  /** A datacenter's view of the federation. */
+  federationStatus(datacenter: string, caller: CallOptions): Promise<FederationStatus>
 }
 
 /** Runs queries on behalf of one user. */
@@ -84,12 +85,10 @@ export class TroubleshootClient {
     })
   }
 
-  /**
-   * Returns the errors from dialing mesh gateways, by the gateway's "host:port". The result is empty if the user may
-   * not read this information.
-   */
-  deadGateways(datacenter: string): Promise<Readonly<Record<string, string>>> {
-    return this.#others.deadGateways(datacenter, this.#caller).catch(() => ({}))
+  federationStatus(datacenter: string): Promise<FetchResult<FederationStatus>> {
+    return settle(async () => {
+      return { value: await this.#others.federationStatus(datacenter, this.#caller), isPartial: false }
+    })
   }
 
   #hidesFrom(datacenter: string): boolean {

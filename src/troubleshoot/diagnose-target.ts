@@ -5,9 +5,10 @@
 import { formatHostPort } from '#base'
 import type { CheckServiceNode, HealthCheck } from '#codec'
 import { IMPLICIT_UPSTREAM_GATEWAY_MODE } from '#endpoints'
-import { datacenterRoute, type GatewayHop } from '#mesh'
+import { type GatewayHop, gatewaysToDial, routeWithTunnels } from '#mesh'
 import { diagnoseFailedQuery } from './diagnose-service.ts'
 import { sidecarStartCommand } from './diagnose-sidecar.ts'
+import { diagnoseOutboundCaller, diagnoseTunnel } from './diagnose-tunnel.ts'
 import { type CallFacts, fetchedValueOr, type GatewaysByDatacenter, type TargetFacts } from './facts.ts'
 import {
   brokenHop,
@@ -123,36 +124,59 @@ export function diagnoseMeshGateways(
     ({ Service }) => Service?.Proxy.Mode === 'transparent' && !findUpstream(Service, facts.question),
   )
   const mode = target.MeshGateway.Mode || (isByName ? IMPLICIT_UPSTREAM_GATEWAY_MODE : '')
-  const { hops } = datacenterRoute(datacenter, Datacenter, mode)
+  const { hops } = routeWithTunnels(datacenter, Datacenter, mode, facts.topology)
   if (hops.length === 0) {
     const text = `${target.Service} in ${Datacenter} is called directly, without mesh gateways: its sidecars must be reachable from ${datacenter}`
     const Hint = 'to go through gateways, set MeshGateway { Mode = "local" } in the config entry proxy-defaults/global'
-    return [warningHop('gateway', text, { Hint })]
+    if (!facts.topology.isOutboundOnly(Datacenter)) return [warningHop('gateway', text, { Hint })]
+    const bypass = `${Datacenter} is outbound-only, but the mesh gateway mode "none" dials the sidecars of ${target.Service} directly`
+    return [brokenHop('gateway', bypass, { Hint })]
   }
-  return hops.map((hop) => gatewayHop(facts, hop, fetchedValueOr(theirs, {})))
+  return hops.flatMap((hop) => {
+    const gateway = gatewayHop(facts, hop, fetchedValueOr(theirs, {}))
+    if (gateway.State !== 'works') return gateway
+    if (hop.isTunnel) return [diagnoseTunnel(facts, Datacenter), gateway]
+    return hop.datacenter === datacenter ? [gateway, ...diagnoseOutboundCaller(facts, Datacenter)] : gateway
+  })
 }
 
-function gatewayHop(
-  { question, gateways, deadGateways }: CallFacts,
-  { datacenter: of, side }: GatewayHop,
-  theirs: GatewaysByDatacenter,
-): HopDiagnosis {
+/** Returns the errors that the source's servers got when dialing gateways, by "host:port". */
+function deadGatewaysOf({ status }: CallFacts): Readonly<Record<string, string>> {
+  const all = fetchedValueOr(status, undefined)?.Datacenters.flatMap(({ Gateways }) => Gateways) ?? []
+  return Object.fromEntries(all.filter(({ Healthy }) => !Healthy).map(({ Address, LastError }) => [Address, LastError]))
+}
+
+function startCommandOf({ topology, status }: CallFacts, datacenter: string): string {
+  // Only the status knows an outbound-only datacenter that has no gateway.
+  const role = fetchedValueOr(status, undefined)?.Datacenters.find(({ Name }) => Name === datacenter)?.Tunnel?.Role
+  const envoy = 'hanse connect envoy -gateway=mesh -register -address LAN-ADDRESS:8443'
+  if (role === 'outbound' || topology.isOutboundOnly(datacenter)) return `${envoy} -outbound-only`
+  return topology.hubs.includes(datacenter) ? `${envoy} -wan-address WAN-ADDRESS:8443 -accept-tunnels` : START_GATEWAY
+}
+
+function gatewayHop(facts: CallFacts, hop: GatewayHop, theirs: GatewaysByDatacenter): HopDiagnosis {
+  const { question, gateways, topology } = facts
   const { datacenter } = question
+  const { datacenter: of, isTunnel } = hop
+  // A gateway behind a tunnel has only its private address, which a gateway of another datacenter may have too.
+  const side = isTunnel ? 'lan' : hop.side
+  const deadGateways = isTunnel ? {} : deadGatewaysOf(facts)
+  const Command = startCommandOf(facts, of)
   if (!('value' in gateways)) return diagnoseFailedQuery('gateway', `the mesh gateways of ${of}`, gateways)
-  const known = gateways.value[of] ?? []
+  const known = isTunnel ? topology.gateways(of) : gatewaysToDial(hop, topology)
   if (known.length === 0) {
     if (gateways.isPartial) return unknownHop('gateway', `the mesh gateways of ${of} are not visible with this token`)
     if ((theirs[of] ?? []).length > 0 && of !== datacenter) {
       const text = `${datacenter} has not received the addresses of the mesh gateways of ${of}`
       return brokenHop('gateway', text, { Command: 'hanse federation status' })
     }
-    return brokenHop('gateway', `${of} has no mesh gateway`, { Hint: `start one in ${of}`, Command: START_GATEWAY })
+    return brokenHop('gateway', `${of} has no mesh gateway`, { Hint: `start one in ${of}`, Command })
   }
   const healthy = known.filter((gateway) => isHealthy(gateway, false))
   const names = (all: readonly CheckServiceNode[]) => all.map((each) => addressOf(each, side)).join(', ')
   if (healthy.length === 0) {
     const text = `no mesh gateway of ${of} is healthy: ${names(known)}`
-    return observed(brokenHop('gateway', text, { Hint: `start it in ${of}`, Command: START_GATEWAY }))
+    return observed(brokenHop('gateway', text, { Hint: `start it in ${of}`, Command }))
   }
   const reachable = healthy.filter((gateway) => deadGateways[addressOf(gateway, side)] === undefined)
   const [first] = healthy

@@ -2,6 +2,7 @@
  * Types for diagnosing a service-to-service call: which call to diagnose, and the facts gathered about it. The
  * diagnosis depends only on these values.
  */
+import type { FederationStatus } from '#client'
 import type {
   CheckServiceNode,
   CompiledDiscoveryChain,
@@ -12,7 +13,7 @@ import type {
   ProxiesReply,
   TrafficSummary,
 } from '#codec'
-import type { MatchableRequest } from '#mesh'
+import type { MatchableRequest, TunnelTopology } from '#mesh'
 import type { PortRoutes, RouteMatchResult } from './routes/route-facts.ts'
 
 /** A query's result, or its error. */
@@ -142,6 +143,10 @@ export interface CallFacts {
   readonly clusters: readonly ClusterFacts[]
   /** The mesh gateways as seen from the source service's datacenter. */
   readonly gateways: FetchResult<GatewaysByDatacenter>
-  /** The errors that servers in the source service's datacenter got when dialing gateways, by "host:port". */
-  readonly deadGateways: Readonly<Record<string, string>>
+  /** The hubs and outbound-only datacenters among those gateways. */
+  readonly topology: TunnelTopology
+  /** The federation as seen from the source service's datacenter. */
+  readonly status: FetchResult<FederationStatus>
+  /** The federation as seen from the hub. Set only if a target is in an outbound-only datacenter. */
+  readonly hubStatus: FetchResult<FederationStatus> | undefined
 }

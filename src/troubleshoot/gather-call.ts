@@ -12,7 +12,7 @@ import {
   TrafficQueryRequest,
 } from '#codec'
 import { connectCa, federationState, health, intention, traffic } from '#endpoints'
-import { applyChainRouter, firstChainNodeAfterRouter, isL7Protocol } from '#mesh'
+import { applyChainRouter, firstChainNodeAfterRouter, isL7Protocol, TunnelTopology } from '#mesh'
 import { fetchUpstreamChain } from './chain/gather-chain.ts'
 import type { TroubleshootClient } from './client.ts'
 import { TRAFFIC_PERIODS } from './diagnose-traffic.ts'
@@ -44,11 +44,11 @@ export async function gatherCallFacts(
   clock: Clock,
 ): Promise<CallFacts> {
   const { source, datacenter } = question
-  const [caller, authority, gateways, deadGateways, received, ...observed] = await Promise.all([
+  const [caller, authority, gateways, status, received, ...observed] = await Promise.all([
     serviceFacts(client, source, datacenter, clock),
     caRootsOf(client, datacenter),
     gatewaysOf(client, datacenter),
-    client.deadGateways(datacenter),
+    client.federationStatus(datacenter),
     client.call(
       traffic.summary,
       TrafficQueryRequest.of({
@@ -107,8 +107,31 @@ export async function gatherCallFacts(
     mayCallParent,
     clusters: ways,
     gateways,
-    deadGateways,
+    status,
+    ...(await tunnelFacts(client, { question, gateways, status, clusters: ways })),
   }
+}
+
+async function tunnelFacts(
+  client: TroubleshootClient,
+  {
+    question: { datacenter },
+    gateways,
+    status,
+    clusters,
+  }: Pick<CallFacts, 'question' | 'gateways' | 'status' | 'clusters'>,
+): Promise<Pick<CallFacts, 'topology' | 'hubStatus'>> {
+  const known = new Map(Object.entries(fetchedValueOr(gateways, {})))
+  const topology = new TunnelTopology({
+    primary: fetchedValueOr(status, undefined)?.PrimaryDatacenter ?? '',
+    datacenters: () => [...known.keys()],
+    gateways: (name) => known.get(name) ?? [],
+  })
+  const destinations = clusters.flatMap(({ targets }) => targets.map(({ target }) => target.Datacenter))
+  const usesTunnel = destinations.some((name) => name !== datacenter && topology.isOutboundOnly(name))
+  const hub = usesTunnel ? topology.hubFor(datacenter) : undefined
+  if (hub === undefined) return { topology, hubStatus: undefined }
+  return { topology, hubStatus: hub === datacenter ? status : await client.federationStatus(hub) }
 }
 
 interface RoutedCluster {

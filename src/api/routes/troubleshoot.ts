@@ -88,16 +88,11 @@ function headersIn(texts: readonly string[]): ReadonlyMap<string, readonly strin
 function readerFor({ endpoints }: RouteContext, agent: AgentBackend, request: ApiRequest): Promise<TroubleshootClient> {
   return TroubleshootClient.for(endpoints, request, {
     proxies: (args, caller) => agent.connectedProxies(args, caller),
-    deadGateways: async (datacenter, caller) => deadGateways(await statusOf(agent, datacenter, caller)),
+    federationStatus: (datacenter, caller) => statusOf(agent, datacenter, caller),
   })
 }
 
 async function statusOf(agent: AgentBackend, datacenter: string, caller: CallOptions): Promise<FederationStatus> {
   const status = await agent.federationStatus(datacenter, caller)
   return FEDERATION_STATUS_RESOURCE.kind.fromJson(status, '', { unknownKeys: 'skip' })
-}
-
-function deadGateways({ Datacenters }: FederationStatus): Readonly<Record<string, string>> {
-  const dead = Datacenters.flatMap(({ Gateways }) => Gateways.filter(({ Healthy }) => !Healthy))
-  return Object.fromEntries(dead.map(({ Address, LastError }) => [Address, LastError]))
 }
