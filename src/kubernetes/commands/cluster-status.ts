@@ -3,7 +3,7 @@
  * the primary, and federation problems reported by the servers. Each problem comes with its start time and a hint.
  */
 import { errorMessageOf, HOUR_MS, SECOND_MS } from '#base'
-import { FederationStatus, findRootCauses } from '#client'
+import { FederationStatus, findRootCauses, type ListedTunnel, listTunnels } from '#client'
 import { isPodReady, type Lease, type Pod } from '../api/resources.ts'
 import { parseEventMessage } from '../controller/events.ts'
 import { LEASE_DURATION_SECONDS } from '../controller/leader.ts'
@@ -207,9 +207,8 @@ async function federationFindings(
   }
   const answer = await execInServerPod('hanse federation status -format json', { settings, server }, tools)
   if (typeof answer !== 'string') return [answer]
-  const { Problems, Datacenters, ReachedLimits, Runway } = FederationStatus.fromJson(JSON.parse(answer), '', {
-    unknownKeys: 'skip',
-  })
+  const status = FederationStatus.fromJson(JSON.parse(answer), '', { unknownKeys: 'skip' })
+  const { Problems, Datacenters, ReachedLimits, Runway } = status
   const found = (what: string, { Message, Hint }: { readonly Message: string; readonly Hint: string }): Finding => ({
     level: 'problem',
     what,
@@ -225,9 +224,10 @@ async function federationFindings(
     ...Problems.map((each) => problem('federation', each)),
     ...(Runway ? [runwayFinding(Runway)] : []),
     ...ReachedLimits.map((each): Finding => ({ ...found('limits', each), level: 'warning' })),
-    ...Datacenters.flatMap(({ Name, Local, State, Since, Problems: own }): readonly Finding[] => {
+    ...Datacenters.flatMap(({ Name, Local, State, Since, Tunnel, Problems: own }): readonly Finding[] => {
       const what = `datacenter ${Name}`
-      if (State === 'ok' && own.length === 0) return [{ level: 'ok', what, text: State }]
+      const role = Tunnel?.Role === 'outbound' ? `, outbound-only (hubs: ${Tunnel.Hubs.join(', ') || 'none'})` : ''
+      if (State === 'ok' && own.length === 0) return [{ level: 'ok', what, text: `${State}${role}` }]
       const wrong =
         own.length > 0
           ? own.map((each) => ({ ...problem(what, each), ...(!Local && { datacenter: Name }) }))
@@ -236,7 +236,18 @@ async function federationFindings(
       // began.
       return State === 'ok' ? wrong : wrong.map((each) => ({ ...each, since: Since }))
     }),
+    ...listTunnels(status).flatMap(tunnelFindings),
   ]
+}
+
+/** A tunnel with a problem is already listed under its datacenter. */
+function tunnelFindings({ member, hub, observed, problem }: ListedTunnel): readonly Finding[] {
+  if (!observed || problem) return []
+  const { State, Open, RoundTripMs, LastError } = observed
+  const what = `tunnel from ${member} to ${hub}`
+  if (State === 'up') return [{ level: 'ok', what, text: `up: ${Open} open, round trip ${RoundTripMs} ms` }]
+  const reason = State === 'unknown' ? 'no recent report from a tunnel agent' : LastError
+  return [{ level: 'warning', what, text: `${State}${reason && `: ${reason}`}` }]
 }
 
 function runwayFinding({ Seconds, IsComplete }: NonNullable<FederationStatus['Runway']>): Finding {

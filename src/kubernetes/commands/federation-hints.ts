@@ -9,6 +9,9 @@ const DISK_HINT = "enlarge the server's PersistentVolumeClaim, or delete old bac
 const HINTS: Readonly<Record<string, string>> = {
   GATEWAY_MISSING: 'set meshGateway.enabled, and check that a mesh gateway pod is ready in both clusters',
   SERVER_FAILED: 'check why these server pods are not running',
+  TUNNEL_GATEWAY_MISSING:
+    'set global.federation.outboundOnly in that cluster, and check that a mesh gateway pod is ready there',
+  TUNNELS_NOT_ACCEPTED: "set meshGateway.acceptTunnels=true in the primary's cluster",
   DISK_FULL: DISK_HINT,
   DISK_LOW: DISK_HINT,
 }
@@ -22,5 +25,11 @@ export function kubernetesHintOf({ Code, Message, Hint, Remedy }: FederationStat
   if (['CA_ENDS', 'CA_EXPIRED'].includes(Code) && Message.includes('Local CA')) return LOCAL_CA_HINT
   if (Code === 'CERTIFICATE_ENDS' && Message.includes('cert_file"'))
     return 'the controller renews this certificate unless you supply it, so check its log. If the CA expires too, run: hanse federation rotate local-ca'
-  return HINTS[Code] ?? Hint.replaceAll('"primary_gateways"', 'global.federation.primaryGateways')
+  return (
+    HINTS[Code] ??
+    Hint.replaceAll('"primary_gateways"', 'global.federation.primaryGateways')
+      .replaceAll('HTTPS_PROXY', 'global.federation.httpsProxy')
+      .replaceAll("the tunnel agent's log", 'the log of the container "tunnel" of the mesh gateway pods')
+      .replace(/(To see (?:its dial error|the tunnel), .*: hanse) federation status$/, '$1 k8s status')
+  )
 }

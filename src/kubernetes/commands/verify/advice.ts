@@ -2,6 +2,7 @@
  * Finds the likely cause of a failed check, with the diagnostics of `hanse k8s status` and `troubleshoot`.
  */
 import { SIDECAR_PORTS, systemClock } from '#base'
+import { isOutboundOnly } from '../../controller/settings.ts'
 import { type MeshPod, namespacedNameOf } from '../../registration/trimmed-objects.ts'
 import { explainRejection, isInjectorUnavailable } from '../admission-rejections.ts'
 import { checkClusterStatus } from '../cluster-status.ts'
@@ -35,7 +36,11 @@ async function adviseOnNetworkPolicies({ tools, settings }: TestCluster): Promis
 async function adviseFromStatus({ tools, settings }: TestCluster): Promise<Advice | undefined> {
   const findings = await checkClusterStatus(tools, settings.release, systemClock.wallMs())
   // A subject with a namespace, as in "ServiceRouter shop/api", is some tenant's own problem.
-  const problem = findings.find(({ level, causedBy, what }) => level === 'problem' && !causedBy && !what.includes('/'))
+  const causes = findings.filter(({ level, causedBy, what }) => level === 'problem' && !causedBy && !what.includes('/'))
+  // A datacenter that is too old for tunnels cannot take part in the test. A failed tunnel is only a warning at first.
+  const problem =
+    causes.find(({ code }) => code !== 'TUNNELS_UNSUPPORTED') ??
+    findings.find(({ level, what }) => level === 'warning' && what.startsWith(`tunnel from ${settings.datacenter} `))
   return (
     problem && {
       cause: `in ${settings.datacenter}, ${problem.what}: ${problem.text}`,
@@ -140,6 +145,7 @@ export async function adviseOnCall(service: string, here: StartedCluster): Promi
 }
 
 async function adviseOnLoadBalancer({ tools, settings }: TestCluster): Promise<Advice | undefined> {
+  if (isOutboundOnly(settings)) return undefined
   const service = await readGatewayService(settings.release, tools).catch(() => undefined)
   if (!service || !isLoadBalancerPending(service) || settings.meshGateway.wanAddress.source !== 'Service')
     return undefined

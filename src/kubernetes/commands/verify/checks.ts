@@ -3,6 +3,7 @@
  */
 import { formatHostPort, qualifiedName, resolveWorkloadOptions } from '#base'
 import { TEST_POD_PORTS } from '#client'
+import { isOutboundOnly } from '../../controller/settings.ts'
 import { checkTransparency } from '../transparency-checks.ts'
 import { adviseOnCall, adviseOnIgnoredSplit, adviseOnInstallation, adviseOnRemoteCall } from './advice.ts'
 import type { CallCheck } from './call-checks.ts'
@@ -137,11 +138,15 @@ export function transferCheck(here: StartedCluster, run: TestRun, to?: StartedCl
   }
 }
 
+const tunnelNote = ({ settings }: StartedCluster) =>
+  isOutboundOnly(settings) ? ` (${settings.datacenter} is outbound-only, behind a tunnel)` : ''
+
 export const remoteCallCheck = (here: StartedCluster, run: TestRun, to: StartedCluster): CallCheck => ({
   what: 'call',
   to,
   call: requestTo(remoteService(to, run), to),
-  judge: async ({ IsExpected, Text }) => (IsExpected ? passed(Text) : failed(Text, await adviseOnRemoteCall(here, to))),
+  judge: async ({ IsExpected, Text }) =>
+    IsExpected ? passed(Text + tunnelNote(to)) : failed(Text + tunnelNote(to), await adviseOnRemoteCall(here, to)),
 })
 
 export function failoverCheck(here: StartedCluster, run: TestRun, to: StartedCluster): CallCheck {
@@ -164,6 +169,11 @@ export const idleCheck = (here: StartedCluster, run: TestRun, to: StartedCluster
   async judge({ IsExpected, Step, Text }) {
     if (IsExpected) return passed(`a TCP connection worked after ${run.idleMs / 1_000} s without data`)
     if (Step !== 'idle') return failed(Text, await adviseOnRemoteCall(here, to))
+    if (isOutboundOnly(to.settings))
+      return failed(Text, {
+        cause: `a NAT, a proxy or a firewall between ${to.settings.datacenter} and its hub ends idle connections in spite of TCP keepalives`,
+        hint: "raise its idle timeout, and that in the hub's meshGateway.service.annotations",
+      })
     return failed(Text, {
       cause: `the load balancer of ${to.settings.datacenter}, or a firewall before it, ends idle connections in spite of TCP keepalives`,
       hint: `raise its idle timeout in meshGateway.service.annotations of ${to.settings.datacenter}; for an AWS Classic Load Balancer, with service.beta.kubernetes.io/aws-load-balancer-connection-idle-timeout`,
