@@ -6,7 +6,7 @@ import { HealthIcon } from '../parts/health.tsx'
 import { serverInfo } from '../server/facts.ts'
 import { DatacenterBadges } from './datacenter-menu.tsx'
 import { type DatacenterStatusReport, findDatacenterStatus, healthOfDatacenter } from './federation.ts'
-import { MeshGatewayList, ReplicationState, serverCountsText } from './status-parts.tsx'
+import { MeshGatewayList, ReplicationState, serverCountsText, tunnelRoleText } from './status-parts.tsx'
 
 /** Lists the datacenters. A reachable datacenter is shown with the status that it reports about itself. */
 export function DatacenterList({ views }: { readonly views: readonly DatacenterStatusReport[] }) {
@@ -41,6 +41,7 @@ interface RowProps {
 
 function Row({ view: { from: name, live }, views, hasOthers }: RowProps) {
   const status = findDatacenterStatus(name, views)
+  const role = tunnelRoleText(status)
   // At most one entry has a replication status, because a secondary replicates only from the primary.
   const copied = live.value?.Datacenters.find(({ Replication }) => Replication !== null)
   return (
@@ -50,6 +51,7 @@ function Row({ view: { from: name, live }, views, hasOthers }: RowProps) {
           <HealthIcon health={healthOfDatacenter(status)} />
           <span>
             <bdi>{name}</bdi> <DatacenterBadges datacenter={name} />
+            {role && <span class="badge">{role}</span>}
           </span>
         </span>
       </th>

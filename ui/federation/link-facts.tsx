@@ -11,6 +11,7 @@ import { certificateName } from './certificate-names.ts'
 import type { DatacenterLink, LinkDirection } from './directions.ts'
 import type { DatacenterStatusReport } from './federation.ts'
 import { MeshGatewayList, ReplicationState, serverCountsText } from './status-parts.tsx'
+import { TunnelState, tunnelLabel } from './tunnels.tsx'
 
 /** Number of certificates shown per datacenter, earliest expiry first. */
 const MAX_CERTIFICATES = 2
@@ -25,8 +26,10 @@ export function DatacenterLinkDetails({
   const { directions, rttMs: tookMs } = link
   const withStatus = (render: (status: DatacenterStatus) => ComponentChildren) => (direction: LinkDirection) =>
     direction.status === undefined ? <span class="soft">unknown</span> : render(direction.status)
+  const tunnel = ['Tunnel', (direction: LinkDirection) => <TunnelState direction={direction} />] as const
   const rows: readonly (readonly [string, (direction: LinkDirection) => ComponentChildren])[] = [
     ['State', (direction) => <State direction={direction} />],
+    ...(directions.some(tunnelLabel) ? [tunnel] : []),
     ['Round trip', () => (tookMs === undefined ? <span class="soft">unknown</span> : formatMilliseconds(tookMs))],
     [
       'Service calls',

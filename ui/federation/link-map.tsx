@@ -25,6 +25,8 @@ import {
   layOutDatacenters,
   type Point,
 } from './map-layout.ts'
+import { tunnelRoleText } from './status-parts.tsx'
+import { tunnelLabel } from './tunnels.tsx'
 
 /** With more datacenters than this, the lines cross, so only the selected link is labeled. */
 const MAX_LABELLED = 3
@@ -94,7 +96,11 @@ function tooltipOf({ directions, rttMs: tookMs }: DatacenterLink): string {
     ({ from, to, words, calls }) =>
       `${from} → ${to}: ${words}${calls === undefined ? '' : `, ${formatTrafficStats(calls)}`}`,
   )
-  return [...lines, ...(tookMs === undefined ? [] : [`round trip ${formatMilliseconds(tookMs)}`])].join('\n')
+  return [
+    ...lines,
+    ...new Set(directions.flatMap((each) => tunnelLabel(each) ?? [])),
+    ...(tookMs === undefined ? [] : [`round trip ${formatMilliseconds(tookMs)}`]),
+  ].join('\n')
 }
 
 /** Line width on a log scale: one more pixel for each tenfold increase in throughput above 1 kB/s. */
@@ -118,10 +124,17 @@ function Line({ link, halves }: { readonly link: DatacenterLink; readonly halves
   )
 }
 
-/** Shows the round-trip time on the line, the service calls above it, and the throughput below it. */
+/** Shows the tunnel and the round-trip time on the line, the service calls above it, and the throughput below it. */
 function Label({ link, at: [x, y] }: { readonly link: DatacenterLink; readonly at: Point }) {
   const rate = linkThroughput(link)
-  if (link.health === 'critical') return null
+  const tunnel = link.directions.map(tunnelLabel).find(Boolean)
+  if (link.health === 'critical')
+    return tunnel === undefined ? null : (
+      <text class="label" x={x} y={y + 26}>
+        {tunnel}
+      </text>
+    )
+  const path = [tunnel, link.rttMs !== undefined && formatMilliseconds(link.rttMs)].filter(Boolean).join(', ')
   const calls = linkCallStats(link)
   return (
     <>
@@ -130,9 +143,9 @@ function Label({ link, at: [x, y] }: { readonly link: DatacenterLink; readonly a
           {callsText(calls)}
         </text>
       )}
-      {link.rttMs !== undefined && (
+      {path !== '' && (
         <text class="label" x={x} y={y + 4}>
-          {formatMilliseconds(link.rttMs)}
+          {path}
         </text>
       )}
       {rate !== undefined && (
@@ -164,10 +177,13 @@ function DatacenterBox({ name, status, at: [x, y], sizes: { box, letters } }: Da
   const [width, height] = box
   const gateways = status?.Gateways ?? []
   const healthy = gateways.filter(({ Healthy }) => Healthy).length
-  const words =
+  const count =
     healthy === gateways.length
       ? pluralize(healthy, 'gateway')
       : `${healthy} of ${pluralize(gateways.length, 'gateway')}`
+  const role = tunnelRoleText(status)
+  // The box has no room for the longer role beside the count.
+  const words = role === 'hub' ? `${role}, ${count}` : (role ?? count)
   return (
     <g class={`place ${healthOfDatacenter(status)}`} transform={`translate(${x - width / 2} ${y - height / 2})`}>
       <rect width={width} height={height} rx="8" />

@@ -10,8 +10,19 @@ export function serverCountsText({ Gossip: { Alive, Failed } }: DatacenterStatus
   return Failed === 0 ? `${Alive} alive` : `${Alive} alive, ${Failed} failed`
 }
 
+/** Returns "outbound-only" or "hub"; undefined for any other datacenter. */
+export function tunnelRoleText(status: DatacenterStatus | undefined): string | undefined {
+  const role = status?.Tunnel?.Role
+  return role === 'outbound' ? 'outbound-only' : role === 'accept' ? 'hub' : undefined
+}
+
 /** A datacenter's mesh gateways, with their errors. */
-export function MeshGatewayList({ status: { Gateways: gateways } }: { readonly status: DatacenterStatus }) {
+export function MeshGatewayList({
+  status: { Gateways: gateways, Local, Tunnel },
+}: {
+  readonly status: DatacenterStatus
+}) {
+  if (Tunnel?.Role === 'outbound' && !Local) return <>behind a tunnel</>
   if (gateways.length === 0) return <>none known</>
   return (
     <ul>
