@@ -5,7 +5,7 @@ import type { Clock } from '#base'
 import { parseInvitation } from '#federation'
 import { secretNames } from '../api/object-names.ts'
 import { decodeSecretValue, type Secret } from '../api/resources.ts'
-import type { ControllerSettings } from '../controller/settings.ts'
+import { type ControllerSettings, isOutboundOnly } from '../controller/settings.ts'
 import type { ClusterTools } from './cluster-tools.ts'
 import type { Finding } from './finding.ts'
 import { listReleaseSettings } from './releases.ts'
@@ -21,18 +21,23 @@ export async function checkInvitation(
   const { datacenter, domain, acls, primaryDatacenter } = settings
   const { secretName, secretKey } = secretNames(settings).invitation
   const problem = (text: string, hint: string): Finding => ({ level: 'problem', what, text, hint })
-  const renew = `run "hanse federation invite -dc ${datacenter}" in the primary, and store the output in the key "${secretKey}" of Secret "${secretName}"`
+  const renew = `run "hanse federation invite -dc ${datacenter}${isOutboundOnly(settings) ? ' -outbound-only' : ''}" in the primary, and store the output in the key "${secretKey}" of Secret "${secretName}"`
   const text = decodeSecretValue(await tools.get<Secret>(['secret', secretName]), secretKey)
   if (text === undefined) {
     return [problem(`key "${secretKey}" of Secret "${secretName}" not found in namespace "${tools.namespace}"`, renew)]
   }
   const invitation = parseInvitation(text, `Secret "${secretName}"`)
+  // An invitation is used only once, to join. Afterwards it may expire, and the member may change how it is reached.
+  const installed = (await listReleaseSettings(tools, 'here')).find(({ release }) => release === settings.release)
+  const hasJoined = Boolean(installed?.invitation.secretName)
+  const outboundOnly = isOutboundOnly(settings)
   const compared = [
     ['global.datacenter', datacenter, invitation.datacenter],
     ['global.domain', domain.toLowerCase().replace(/\.$/, ''), invitation.domain.toLowerCase().replace(/\.$/, '')],
     ['global.acls.manageSystemACLs', acls.manage, invitation.acls],
     ['global.gossipEncryption', secretNames(settings).gossipKey.secretName !== '', invitation.encrypted],
     ['global.federation.primaryDatacenter', primaryDatacenter || invitation.primary, invitation.primary],
+    ['global.federation.outboundOnly', outboundOnly, hasJoined ? outboundOnly : invitation.outboundOnly === true],
   ] as const
   const problems = compared.flatMap(([value, here, invited]) =>
     here === invited
@@ -47,9 +52,7 @@ export async function checkInvitation(
   if (problems.length > 0) return problems
   if (invitation.expiresAtMs > clock.wallMs())
     return [{ level: 'ok', what, text: `from primary "${invitation.primary}"` }]
-  // An invitation is used only once, to join, so expiry is harmless if the release was already installed with one.
-  const installed = (await listReleaseSettings(tools, 'here')).find(({ release }) => release === settings.release)
   const expired = `it expired at ${new Date(invitation.expiresAtMs).toISOString()}`
-  if (!installed?.invitation.secretName) return [problem(expired, renew)]
+  if (!hasJoined) return [problem(expired, renew)]
   return [{ level: 'ok', what, text: `${expired}, which does not matter once the datacenter has joined` }]
 }
