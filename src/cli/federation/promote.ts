@@ -10,13 +10,17 @@ import { cliError } from '../errors.ts'
 import { TRAFFIC_SOURCE_FLAGS } from '../traffic/source.ts'
 import { PROMOTE_FAILED, PROMOTE_TIMEOUT_MS, promoteWithKeyFile, sendSignedRequest } from './signed-promotion.ts'
 
-function outcomeText({ Primary, Epoch, From, Following, Pending }: PromoteDatacenterReply, isLost: boolean): string {
+function outcomeText(
+  { Primary, Epoch, From, Following, Pending, Warning }: PromoteDatacenterReply,
+  isLost: boolean,
+): string {
   const lines = [
     From === ''
       ? `Datacenter "${Primary}" is already the primary (epoch ${Epoch}).`
       : `Datacenter "${Primary}" is now the primary, in place of "${From}" (epoch ${Epoch}).`,
     ...(Following?.length ? [`Following it: ${Following.join(', ')}`] : []),
     ...(Pending ?? []).map(({ Datacenter, Reason }) => `Not following yet: ${Datacenter}: ${Reason}`),
+    ...(Warning ? [`WARNING: ${Warning}`] : []),
   ]
   if (From === '') return lines.join('\n')
   lines.push(
@@ -37,6 +41,9 @@ services continue. If the command is interrupted, run it again.
 With -primary-lost, the promotion proceeds without the old primary, which is fenced if it comes back. With this flag, the
 command fails if the old primary still responds, or if DATACENTER lags behind another secondary. Changes that the lost primary
 had not replicated are dropped.
+
+An outbound-only datacenter cannot be promoted. If the federation has one, DATACENTER's mesh gateways must accept tunnels;
+with -primary-lost, the command only warns if they do not.
 
 The command works in any datacenter. With ACLs enabled, it needs a global token with acl:write and operator:write. With
 -key-file, it needs no token, and must be sent to DATACENTER. Use that form for a datacenter that joined by invitation.`,

@@ -1,7 +1,7 @@
 /**
  * Schemas of the RPCs behind `hanse federation promote`.
  */
-import { bool, list, map, pointer, string, struct, uint } from '../schema/schema.ts'
+import { bool, jsonOmitEmpty, list, map, pointer, string, struct, uint } from '../schema/schema.ts'
 import { BlockingDatacenter, PromotionProof } from './trust.ts'
 
 /**
@@ -94,5 +94,7 @@ export const PromoteDatacenterReply = struct('PromoteReply', {
   /** `Following` lists the datacenters that have switched to the new primary, and `Pending` lists the rest. */
   Following: list(string),
   Pending: list(BlockingDatacenter),
+  /** What the operator must still do for outbound-only members. */
+  Warning: jsonOmitEmpty(string),
 })
 export type PromoteDatacenterReply = ReturnType<typeof PromoteDatacenterReply.of>

@@ -24,6 +24,7 @@ import { callDatacenter, sanitizeForDisplay } from './calls.ts'
 import { promotionError } from './errors.ts'
 import { createPromotionContext } from './exchange.ts'
 import { invalidPromotionReason, unauthorizedPromotionReason } from './notice.ts'
+import { describeMissingHub } from './outbound-only.ts'
 
 /** Timeout for the candidate to catch up on replication. Applies twice: before and after global writes are blocked. */
 const CATCH_UP_MS = 5_000
@@ -65,6 +66,8 @@ export class PrimaryHandover {
     const candidate = sanitizeForDisplay(notice.Primary)
     const begun = state.read((tx) => this.#requireValid(tx, notice)).value
     requireMembersSupportPromotion(this.#core, candidate)
+    const reason = describeMissingHub(this.#core, notice.Primary)
+    if (reason !== undefined) throw promotionError('PROMOTION_INVALID', { candidate, reason })
     if (this.#running !== undefined) {
       throw promotionError('PROMOTION_CONFLICT', { candidate, reason: 'another promotion is in progress' })
     }

@@ -30,6 +30,7 @@ import {
   sharedClusterId,
   unauthorizedPromotionReason,
 } from './notice.ts'
+import { isOutboundOnlyMember } from './outbound-only.ts'
 import {
   announce,
   type PromoteDependencies,
@@ -170,7 +171,7 @@ export function readPromotionReadiness(core: TrustCore): PromotionReadiness | nu
     const servers = Datacenter === core.datacenter ? [core.ownReport()] : core.reportOf(Datacenter)?.Servers
     const hasTokens = servers?.every(({ LacksTokens }) => !LacksTokens) ?? Boolean(CredentialHashes?.length)
     const isAlive = core.view.serversOf(Datacenter).some(({ status }) => status === 'alive')
-    return isAlive && !Lost && !Absent && (hasTokens || !acl.enabled)
+    return isAlive && !Lost && !Absent && (hasTokens || !acl.enabled) && !isOutboundOnlyMember(core, Datacenter)
   })
   const isSupported = secondaries.every(({ Unsupported, Absent }) => Absent || Unsupported === '')
   return {

@@ -27,6 +27,7 @@ import { promotionError } from './errors.ts'
 import type { PromotionPropagator } from './exchange.ts'
 import { type PrimaryHandover, requireMembersSupportPromotion } from './handover.ts'
 import { latestPromotionNotice, signPromotionNotice, unauthorizedPromotionReason } from './notice.ts'
+import { describeMissingHub, isOutboundOnlyMember } from './outbound-only.ts'
 import { describeReplicaLag } from './replica-state.ts'
 
 /** Timeout of the Federation.Handover RPC. Must exceed the longest possible handover. */
@@ -81,6 +82,8 @@ export function requireCandidate(core: TrustCore, trust: FederationTrust, candid
   const member = findActiveFederationMember(trust, candidate)
   if (member === undefined) throw invalid('it is not a member of the federation')
   if (trust.Primary !== core.primary) throw invalid(`"${core.datacenter}" has not replicated from its primary yet`)
+  if (isOutboundOnlyMember(core, member.Datacenter))
+    throw invalid('it is outbound-only, and every member must be able to connect to the primary')
   return member
 }
 
@@ -221,6 +224,7 @@ export async function announce(
     Epoch,
     From,
     Following,
+    Warning: describeMissingHub(core, Primary) ?? '',
     Pending: outcomes.filter(({ Reason }) => Reason !== ''),
   })
 }

@@ -18,6 +18,7 @@ import type { WanLink } from '../../wan/wan-link.ts'
 import { membersToWaitFor } from '../blocking-datacenters.ts'
 import { callDatacenter } from '../promotion/calls.ts'
 import { latestPromotionNotice } from '../promotion/notice.ts'
+import { isOutboundOnlyMember } from '../promotion/outbound-only.ts'
 import { isDatacenterName } from '../registration.ts'
 import type { TrustCore } from '../trust-core.ts'
 
@@ -97,7 +98,9 @@ export class TrustSummaries {
       HasPromotionKey: trust.PromotionKey !== null,
       Authorities: macOf(trust, 'authorities', JSON.stringify(authorities)),
       CannotTakeOver:
-        (acl.enabled && !acl.replicatesTokens) || membersToWaitFor(trust).some(({ Unsupported }) => Unsupported !== ''),
+        isOutboundOnlyMember(core, core.datacenter) ||
+        (acl.enabled && !acl.replicatesTokens) ||
+        membersToWaitFor(trust).some(({ Unsupported }) => Unsupported !== ''),
     }
   }
 
