@@ -21,6 +21,7 @@ import {
   latestPromotionNotice,
   unauthorizedPromotionReason,
 } from './notice.ts'
+import { isOutboundOnlyMember } from './outbound-only.ts'
 
 const RETRY_MS = 1_000
 /** How often an exchange is repeated, in case the peer has restored a snapshot or received a newer promotion. */
@@ -185,8 +186,11 @@ export class PromotionPropagator {
       this.#shouldPollAllMembers || trust?.Promotion
         ? activeFederationMembers(trust).map(({ Datacenter }) => Datacenter)
         : [core.primary]
+    // Without a hub, gossip gets no replies and shows every server as failed, but outbound calls still work.
+    const mayBeCutOff = this.#shouldPollAllMembers && isOutboundOnlyMember(core, core.datacenter)
     return names.filter((name) => {
-      const alive = core.dependencies.router.servers(name).filter(({ status }) => status === 'alive')
+      const ignoresGossip = mayBeCutOff && !isOutboundOnlyMember(core, name)
+      const alive = core.dependencies.router.servers(name).filter(({ status }) => status === 'alive' || ignoresGossip)
       return trust !== undefined && name !== core.datacenter && alive.length > 0 && !trustUnsupportedReason(alive)
     })
   }
