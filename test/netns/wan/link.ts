@@ -17,6 +17,8 @@ import { addNamespace, inside, ip, name } from '../namespaces.ts'
 
 /** The address at which sites reach the calling process through their links. */
 export const INTERNET = '198.18.0.1'
+/** Linux's default. Some test machines use BBR, which hides most effects of packet loss. */
+const CUBIC = 'congctl cubic'
 /** The first reply waits for the Go compiler. */
 const REPLY = { timeoutMs: 5 * MINUTE_MS }
 
@@ -95,7 +97,7 @@ export class Link {
     ipHere(
       `link set ${place} netns ${name(place)} name wan`,
       `link set ${wan} ${up}`,
-      `route add 198.18.${this.#number}.0/24 dev ${wan} src ${INTERNET}`,
+      `route add 198.18.${this.#number}.0/24 dev ${wan} src ${INTERNET} ${CUBIC}`,
       `link add ${lan} type veth peer name lan netns ${name(place)}`,
       `addr add ${this.managementHost}/24 dev ${lan}`,
       `link set ${lan} up`,
@@ -106,7 +108,7 @@ export class Link {
       `addr add ${this.host}/24 dev lan`,
       'link set lan up',
       `link set wan ${up}`,
-      `route add default dev wan src ${this.host}`,
+      `route add default dev wan src ${this.host} ${CUBIC}`,
     )
   }
 
