@@ -86,6 +86,11 @@ export interface PooledRpcCall {
   readonly signal?: AbortSignal
   /** Defaults to 60 s. Blocking queries pass their own timeout. */
   readonly timeoutMs?: number
+  /**
+   * Whether `timeoutMs` starts again whenever the connection receives anything, for at most the default timeout. On a
+   * slow link, a ping waits behind the data of other calls.
+   */
+  readonly isIdleTimeout?: boolean
   /** Whether this server makes the call for itself rather than for a client. */
   readonly own?: boolean
 }
@@ -125,12 +130,17 @@ export class RpcConnectionPool {
     const { method } = call
     const onAbort = () => controller.abort(netError('RPC_ABORTED', { method, target }, call.signal?.reason))
     if (call.signal?.aborted) throw netError('RPC_ABORTED', { method, target }, call.signal.reason)
+    const connection = this.#connectionFor(call, target)
     call.signal?.addEventListener('abort', onAbort, { once: true })
-    const timer = this.#clock.after(timeoutMs, () => {
-      controller.abort(netError('RPC_TIMEOUT', { method, target, timeoutMs }))
-    })
+    const latestMs = call.isIdleTimeout ? this.#clock.nowMs() + this.#limits.callTimeoutMs : -Infinity
+    const onTimeout = () => {
+      const leftMs = Math.min(timeoutMs - (connection.session?.silentMs ?? Infinity), latestMs - this.#clock.nowMs())
+      if (leftMs > 0) timer = this.#clock.after(leftMs, onTimeout)
+      else controller.abort(netError('RPC_TIMEOUT', { method, target, timeoutMs }))
+    }
+    let timer = this.#clock.after(timeoutMs, onTimeout)
     try {
-      return await this.#callOn(this.#connectionFor(call, target), call, target, controller.signal)
+      return await this.#callOn(connection, call, target, controller.signal)
     } finally {
       timer.cancel()
       call.signal?.removeEventListener('abort', onAbort)

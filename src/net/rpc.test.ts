@@ -274,3 +274,26 @@ test('RpcConnectionPool closes idle connections, and propagates dial errors', as
   failing.close()
   await assert.rejects(failing.call({ target, method: 'A.B', body }), { code: 'RPC_POOL_CLOSED' })
 })
+
+for (const { name, isIdleTimeout, busyMs, failsAtMs } of [
+  { name: 'a timeout ignores the replies to other calls', isIdleTimeout: false, busyMs: 5_000, failsAtMs: 3_000 },
+  { name: 'an idle timeout starts at the last received frame', isIdleTimeout: true, busyMs: 5_000, failsAtMs: 8_000 },
+  { name: 'a busy peer cannot extend an idle timeout forever', isIdleTimeout: true, busyMs: 99_000, failsAtMs: 60_000 },
+]) {
+  test(`RpcConnectionPool: ${name}`, async () => {
+    const clock = new ManualClock(0)
+    const { pool } = await poolTo(async (call) => (call.method === 'A.Echo' ? call.body : new Promise(() => {})), {
+      clock,
+    })
+    let failure: unknown
+    pool.call({ target, method: 'A.Wait', body, timeoutMs: 3_000, isIdleTimeout }).catch((error) => {
+      failure = error
+    })
+    while (!failure && clock.nowMs() <= failsAtMs) {
+      if (clock.nowMs() <= busyMs) await pool.call({ target, method: 'A.Echo', body })
+      clock.advance(1_000)
+      await new Promise(setImmediate)
+    }
+    assert.deepEqual([errorCodeOf(failure), clock.nowMs()], ['RPC_TIMEOUT', failsAtMs])
+  })
+}

@@ -13,6 +13,7 @@ import {
   KEEPALIVE_TIMEOUT_MS,
   MAX_STREAMS_PER_SESSION,
   newYamuxState,
+  PROGRESS_INTERVAL_MS,
   STREAM_OPEN_TIMEOUT_MS,
   type YamuxEffect,
   type YamuxState,
@@ -279,6 +280,30 @@ test('applyYamuxInput() closes the session when a ping or an open is never ackno
   const opening = newYamuxState('client')
   applyYamuxInput(opening, { type: 'open' }, 0)
   assert.equal(fatalCode(applyYamuxInput(opening, { type: 'keepAlive' }, STREAM_OPEN_TIMEOUT_MS)), 'YAMUX_OPEN_TIMEOUT')
+})
+
+test('applyYamuxInput() keeps both ends of a slow transfer open, although their pings wait behind it', () => {
+  const [sender, receiver] = [newYamuxState('client'), newYamuxState('server')]
+  const header = { type: FRAME_TYPE.data, flags: FRAME_FLAG.syn, stream: 1, length: 1_000 }
+  applyYamuxInput(receiver, { type: 'header', header }, 0)
+  const verdicts = (nowMs: number) =>
+    [sender, receiver].map((state) => fatalCode(applyYamuxInput(state, { type: 'keepAlive' }, nowMs)))
+  const endMs = 2 * KEEPALIVE_TIMEOUT_MS
+  const updates: number[] = []
+  for (let nowMs = 0; nowMs <= endMs; nowMs += PROGRESS_INTERVAL_MS / 4) {
+    for (const effect of applyYamuxInput(
+      receiver,
+      { type: 'payload', header, piece: Buffer.of(0), last: false },
+      nowMs,
+    )) {
+      if (effect.type !== 'send') continue
+      updates.push(effect.header.length)
+      applyYamuxInput(sender, { type: 'header', header: effect.header }, nowMs)
+    }
+    assert.deepEqual(verdicts(nowMs), [undefined, undefined])
+  }
+  assert.deepEqual(updates, Array(endMs / PROGRESS_INTERVAL_MS).fill(0))
+  assert.deepEqual(verdicts(endMs + KEEPALIVE_TIMEOUT_MS), ['YAMUX_KEEPALIVE', 'YAMUX_KEEPALIVE'])
 })
 
 test('FrameParser and applyYamuxInput() report only YAMUX_ errors on corrupted bytes', () => {

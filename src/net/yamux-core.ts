@@ -17,6 +17,7 @@ import {
   MAX_STREAM_ID,
   MAX_STREAMS_PER_SESSION,
   MAX_WINDOW_BYTES,
+  PROGRESS_INTERVAL_MS,
   STREAM_OPEN_TIMEOUT_MS,
   type StreamState,
   type YamuxEffect,
@@ -29,9 +30,12 @@ export function applyYamuxInput(state: YamuxState, input: YamuxInput, nowMs: num
   const out: YamuxEffect[] = []
   switch (input.type) {
     case 'header':
+      state.receivedAtMs = nowMs
       onHeader(state, input.header, nowMs, out)
       break
     case 'payload':
+      state.receivedAtMs = nowMs
+      if (!input.last) showProgress(state, input.header.stream, nowMs, out)
       onPayload(state, input, out)
       break
     case 'open':
@@ -150,6 +154,14 @@ function onSyn(state: YamuxState, header: FrameHeader, out: YamuxEffect[]): bool
   return true
 }
 
+/** On a slow link, the sender's pings wait behind its data. An empty window update tells it that the data arrives. */
+function showProgress(state: YamuxState, id: number, nowMs: number, out: YamuxEffect[]): void {
+  state.progressAtMs ??= nowMs
+  if (nowMs - state.progressAtMs < PROGRESS_INTERVAL_MS) return
+  state.progressAtMs = nowMs
+  out.push(control(FRAME_TYPE.windowUpdate, 0, id))
+}
+
 function onPayload(
   state: YamuxState,
   { header, piece, last }: { header: FrameHeader; piece: Buffer; last: boolean },
@@ -266,7 +278,7 @@ function onEnd(state: YamuxState, id: number, out: YamuxEffect[]) {
 }
 
 function onKeepAlive(state: YamuxState, nowMs: number, out: YamuxEffect[]) {
-  if (state.ping && nowMs - state.ping.sentAtMs >= KEEPALIVE_TIMEOUT_MS) {
+  if (state.ping && nowMs - Math.max(state.ping.sentAtMs, state.receivedAtMs) >= KEEPALIVE_TIMEOUT_MS) {
     out.push({ type: 'fatal', error: netError('YAMUX_KEEPALIVE', { timeoutMs: KEEPALIVE_TIMEOUT_MS }) })
     return
   }

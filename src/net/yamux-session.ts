@@ -127,6 +127,11 @@ export class YamuxSession implements RequestMemoryOwner {
     return !this.#closed && !this.#state.remoteGoAway && !this.#state.localGoAway
   }
 
+  /** The time since anything arrived from the peer, or Infinity. */
+  get silentMs(): number {
+    return this.clock.nowMs() - this.#state.receivedAtMs
+  }
+
   get streamCount(): number {
     return this.#streams.size
   }

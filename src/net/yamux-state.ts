@@ -16,8 +16,10 @@ export const ACCEPT_BACKLOG = 256
 export const MAX_STREAMS_PER_SESSION = 1024
 /** The session is closed if the peer does not acknowledge a new stream within this time. */
 export const STREAM_OPEN_TIMEOUT_MS = 75_000
-/** The session is closed if a ping is not acknowledged within this time. */
+/** The session is closed if a ping is not acknowledged, and nothing else arrives, within this time. */
 export const KEEPALIVE_TIMEOUT_MS = 10_000
+/** How often a receiver shows that large frames are arriving. Shorter than the timeout of any ping. */
+export const PROGRESS_INTERVAL_MS = 1_000
 export const MAX_WINDOW_BYTES = 0xffff_ffff
 export const MAX_STREAM_ID = 0xffff_ffff
 
@@ -51,6 +53,10 @@ export interface YamuxState {
   accepting: boolean
   ping: { readonly id: number; readonly sentAtMs: number } | undefined
   nextPing: number
+  /** When any part of a frame last arrived. */
+  receivedAtMs: number
+  /** The start of the current PROGRESS_INTERVAL_MS. */
+  progressAtMs: number | undefined
   /** The number of inbound streams refused, because of MAX_STREAMS_PER_SESSION or while not accepting. */
   refused: number
 }
@@ -106,6 +112,8 @@ export function newYamuxState(role: 'client' | 'server'): YamuxState {
     accepting: true,
     ping: undefined,
     nextPing: 1,
+    receivedAtMs: -Infinity,
+    progressAtMs: undefined,
     refused: 0,
   }
 }
