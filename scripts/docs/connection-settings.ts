@@ -6,6 +6,7 @@ import {
   HOPS,
   type HopSettings,
   type PeerSettings,
+  type ServerSettings,
   TLS_HANDSHAKE_TIMEOUT_MS,
   UNLIMITED,
 } from '../../src/xds/resources/hops.ts'
@@ -17,8 +18,14 @@ const count = (value: number) => (value === UNLIMITED ? 'no limit' : value.toLoc
 const yes = (value?: boolean) => (value ? 'yes' : 'no')
 
 const PEER_COLUMNS = ['TCP keepalive', 'Header size and count']
-const peerCells = ({ keepalive: probe, headers }: PeerSettings) => [
-  probe ? `${probe.keepalive_time} s + ${probe.keepalive_probes} × ${probe.keepalive_interval} s` : 'none',
+const probes = (probe: PeerSettings['keepalive']) =>
+  probe ? `${probe.keepalive_time} s + ${probe.keepalive_probes} × ${probe.keepalive_interval} s` : 'none'
+const peerCells = ({
+  keepalive,
+  lossTolerantKeepalive: newer,
+  headers,
+}: PeerSettings & Pick<ServerSettings, 'lossTolerantKeepalive'>) => [
+  newer ? `${probes(newer)}; before defaults \`0.4\`, ${probes(keepalive)}` : probes(keepalive),
   `${count(headers.kilobytes)} KiB; ${count(headers.count)}`,
 ]
 

@@ -116,6 +116,8 @@ export function resolveDefaults(generation = '') {
     honorsDnsRedirection: since('0.4'),
     /** Envoys send HTTP/2 PINGs to their callers, so that load balancers keep quiet connections open. */
     pingsQuietConnections: since('0.4'),
+    /** A mesh gateway closes an idle connection to another datacenter after five lost probes, instead of three. */
+    toleratesLostProbes: since('0.4'),
     /** In a large mesh, sidecars that dial no pod IPs learn new ones after a rollout, instead of at its start. */
     defersPodAddresses: since('0.4'),
     /** Mesh gateways publish all addresses of their Service, instead of the first. */

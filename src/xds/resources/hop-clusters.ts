@@ -2,6 +2,7 @@
  * Applies a hop's `server` settings to a cluster: circuit breakers, dead peer detection and HTTP protocol options.
  * Also adapts the cluster's DNS lookups to Envoy's network.
  */
+import type { Defaults } from '#base'
 import { type EnvoyFeatures, isL7Protocol, type ProxyConfig, resolveEnvoyFeatures } from '#mesh'
 import { type Message, packAny } from '../messages.ts'
 import { HTTP_OPTIONS } from './cluster.ts'
@@ -25,6 +26,7 @@ export function withServerSettings(
   tagged: Tagged<Cluster>,
   envoy: EnvoyFeatures = ANY_ENVOY,
   config: Config = {},
+  generation?: Pick<Defaults, 'toleratesLostProbes'>,
 ): Cluster {
   const tag = tagged[HOP_TAG]
   if (!tag) return tagged
@@ -37,6 +39,8 @@ export function withServerSettings(
   const server = hasKeepaliveKeys ? withConfiguredKeepalive(defaults, config) : defaults
   const [configured, ...otherPriorities] = cluster.circuit_breakers?.thresholds ?? []
   const thresholds = [{ ...NO_CIRCUIT_BREAKERS, ...configured }, ...otherPriorities]
+  const keepalive =
+    (server === defaults && generation?.toleratesLostProbes && server.lossTolerantKeepalive) || server.keepalive
   // TCP_USER_TIMEOUT would override the number of keepalive probes that the user has configured.
   const userTimeoutMs =
     positiveInteger(config['envoy_tcp_user_timeout_ms'], MAX_USER_TIMEOUT_MS) ??
@@ -48,7 +52,7 @@ export function withServerSettings(
   return {
     ...cluster,
     circuit_breakers: { ...cluster.circuit_breakers, thresholds },
-    ...(usesTcp && server.keepalive && { upstream_connection_options: { tcp_keepalive: server.keepalive } }),
+    ...(usesTcp && keepalive && { upstream_connection_options: { tcp_keepalive: keepalive } }),
     ...(usesTcp && socket_options[0] && { upstream_bind_config: { socket_options, ...cluster.upstream_bind_config } }),
     ...(isL7Protocol(protocol) && {
       typed_extension_protocol_options: { [HTTP_OPTIONS]: packAny(HTTP_OPTIONS, httpOptions(server, http)) },

@@ -55,7 +55,7 @@ export function withHopSettings(
       return HOPS[hop].retriesRefusals ? withRefusalRetries(own) : own
     })(table)
   })
-  const clusters = resources.clusters.map((cluster) => withServerSettings(cluster, envoy, config.Config))
+  const clusters = resources.clusters.map((cluster) => withServerSettings(cluster, envoy, config.Config, defaults))
   return { ...resources, clusters, listeners, routes }
 }
 

@@ -135,6 +135,15 @@ test("gateways apply Consul's keepalive keys within the kernel's limits", () => 
   }
 })
 
+test('with defaults 0.4, mesh gateways tolerate more lost probes, unless their keepalive is configured', () => {
+  const probesOf = (generation: string, config = {}) =>
+    withServerSettings(buildCluster('gatewayToRemote', { name: 'a' }), NEW, config, resolveDefaults(generation))
+      .upstream_connection_options?.tcp_keepalive?.keepalive_probes
+  assert.deepEqual([probesOf('0.3'), probesOf('0.4')], [3, 5])
+  assert.equal(probesOf('0.4', { envoy_gateway_remote_tcp_keepalive_probes: 2 }), 2)
+  assert.equal(probesOf('0.4', { envoy_gateway_remote_tcp_enable_keepalive: false }), undefined)
+})
+
 test('defaults 0.3 remove the request timeout of sidecars, but not of edge gateways', async () => {
   const isUntimed = async (name: string, generation: string) =>
     JSON.stringify(await replay(readScenario(name), { envoy: NEW, defaults: resolveDefaults(generation) })).includes(

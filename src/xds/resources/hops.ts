@@ -38,6 +38,8 @@ export interface ClientSettings extends PeerSettings {
 
 /** The settings of a hop's cluster. */
 export interface ServerSettings extends PeerSettings {
+  /** Replaces `keepalive` if the generation of defaults has `toleratesLostProbes`. */
+  readonly lossTolerantKeepalive?: TcpKeepalive
   /** Whether the kernel gives up early on unacknowledged data, during which it sends no keepalive probes. */
   readonly limitsRetransmission?: boolean
   /** Replaces `idleTimeoutMs` for HTTP/1.1, where a server closes an idle connection without notice. */
@@ -211,7 +213,12 @@ const TABLE = {
   gatewayToRemote: {
     ...GATEWAY,
     // Short, because the next request on a dead idle connection would hang although other gateways are up.
-    server: { ...NETWORK_SERVER, keepalive: { keepalive_time: 5, keepalive_interval: 1, keepalive_probes: 3 } },
+    server: {
+      ...NETWORK_SERVER,
+      keepalive: { keepalive_time: 5, keepalive_interval: 1, keepalive_probes: 3 },
+      // As short. At 1% loss, three probes in a row get lost on one of 1,000 idle connections every ten minutes.
+      lossTolerantKeepalive: { keepalive_time: 3, keepalive_interval: 1, keepalive_probes: 5 },
+    },
     hasKeepaliveKeys: true,
     // Short, so that several gateways can be tried before the downstream sidecar times out.
     connectTimeoutMs: 1_000,
