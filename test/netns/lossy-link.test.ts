@@ -1,0 +1,13 @@
+/**
+ * Runs the scenarios of the WAN link itself, and of a federation across a bad one.
+ */
+import { test } from 'node:test'
+import { runScenario } from './scenario.ts'
+
+test('the link delays, limits and drops packets', async (context) => {
+  context.diagnostic(await runScenario('wan/link-scenario.ts', context.signal))
+})
+
+test('a federation works across a slow link that loses packets', async (context) => {
+  context.diagnostic(await runScenario('lossy-link-scenario.ts', context.signal))
+})
