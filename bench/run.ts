@@ -44,6 +44,7 @@ const BENCHMARKS: Readonly<Record<string, () => Promise<{ run(): Promise<readonl
   gateway: () => import('./gateway.ts'),
   'gateway-connections': () => import('./gateway-connections.ts'),
   federation: () => import('./federation.ts'),
+  tunnel: () => import('./tunnel.ts'),
   pods: () => import('./pods.ts'),
   soak: () => import('./soak.ts'),
   'kube-1': async () => ({ run: (await import('./kube.ts')).runWithOneServer }),

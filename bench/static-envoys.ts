@@ -78,15 +78,17 @@ export const callingSidecar = (
   )
 }
 
-/** Gateway that forwards connections for the called service by SNI, without terminating TLS. */
-export function gateway(port: number, nextPort: number): object {
-  const pass = typed('filters.network.tcp_proxy.v3.TcpProxy', { stat_prefix: 'pass', cluster: 'next' })
-  const chain = {
-    filter_chain_match: { server_names: [SERVER_NAME] },
-    filters: [{ name: 'pass', typed_config: pass }],
-  }
+/** Gateway that forwards connections by SNI, without terminating TLS. Each name has a filter chain and a cluster. */
+export function gateway(port: number, nextPort: number, names: readonly string[] = [SERVER_NAME]): object {
+  const filter_chains = names.map((name) => ({
+    filter_chain_match: { server_names: [name] },
+    filters: [forwarding('tcp', name)],
+  }))
   const inspector = { name: 'sni', typed_config: typed('filters.listener.tls_inspector.v3.TlsInspector') }
-  return configured([listener(port, chain, { listener_filters: [inspector] })], [cluster('next', nextPort)])
+  return configured(
+    [{ name: 'in', ...at(port), filter_chains, listener_filters: [inspector] }],
+    names.map((name) => cluster(name, nextPort)),
+  )
 }
 
 export const calledSidecar = (port: number, applicationPort: number, identity: Identity, protocol = 'http') => {
