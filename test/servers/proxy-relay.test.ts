@@ -1,6 +1,7 @@
 /**
  * A client agent's proxy relay with real servers: which token gets what, waiting for registrations, and failover.
  */
+
 import assert from 'node:assert/strict'
 import { once } from 'node:events'
 import { type AddressInfo, createServer, type Socket } from 'node:net'
@@ -8,6 +9,7 @@ import { type TestContext, test } from 'node:test'
 import { connect as connectTls } from 'node:tls'
 import { NodeService, TrafficReport, TrafficSample } from '#codec'
 import { findFreePorts } from '#local'
+import { tunnelMeta } from '#mesh'
 import { dial, RELAY_NODE, TestRelay, XdsClient } from '../../src/agent/client/proxy-relay/testing/relay-fixture.ts'
 import { makeCa } from '../support/etcd-datacenter.ts'
 import { eventually } from '../support/eventually.ts'
@@ -229,6 +231,19 @@ test('a built-in sidecar gets its config, reports traffic and stops through the 
   )
   relay.servers = []
   await assert.rejects(proxyConfig({ id: WEB.ID }, query), { status: 503, message: /no server is known/ })
+})
+
+test('a tunnel agent gets its config and key through the relay', async (t) => {
+  const { server, relay, owner, tokenWith } = await world(t)
+  await sync(server, NodeService.of({ Kind: 'mesh-gateway', Service: 'gw', Port: 443, Meta: tunnelMeta('accept') }))
+  const name = { meshGateway: 'gw', address: '203.0.113.1:443', isTunnelAgent: true }
+  const get = (token: string) =>
+    relay.relay.proxyConfig(name, { token, signal: NEVER, knownHash: '', waitMs: 0, checksIssuers: false })
+  await assert.rejects(get(owner.SecretID), { status: 403 })
+  const { SecretID } = await tokenWith('service "gw" { policy = "write" }')
+  await eventually('the agent has a key', async () =>
+    assert.match(JSON.stringify((await get(SecretID)).json), /"Role":"accept".*PRIVATE KEY/),
+  )
 })
 
 test('streams move to another server when one is full or stops, and wait while there is none', async (t) => {
