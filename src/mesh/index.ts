@@ -28,7 +28,6 @@ export { resolveServiceConfig } from './chains/service-config.ts'
 export {
   advertisedAddress,
   carriesServers,
-  type DatacenterRoute,
   datacenterRoute,
   furtherGatewayAddresses,
   type GatewayHop,
