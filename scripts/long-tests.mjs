@@ -32,7 +32,7 @@ export const LONG_TESTS = [
     `admission changes document gateways growth guards mesh migration mistakes neighbours protocols recovery security traffic trust
     from-consul helm-versions join-in-use machines platform-values trust-guide two-secondaries upgrade values variations`,
   ),
-  ...inFolder('compat', 'accepted-entries envoy-load-balancer join-in-use'),
+  ...inFolder('compat', 'accepted-entries envoy-load-balancer join-in-use outbound-promotion'),
   ...inFolder(
     'netns',
     'all-faults cluster-set dead-peers dns-redirection etcd-partition federation full-disk ipv6 lossy-link moving operating proxy-balance server-handover systemd tunnel-routes',

@@ -61,3 +61,11 @@ test('each field of an invitation is validated, and unknown fields are dropped',
   assert.throws(() => parseInvitation('x'.repeat(9000), 'file'), /more than 8192 characters/)
   assert.throws(() => parseInvitation('\n', 'file'), /it is empty/)
 })
+
+test('only an outbound-only invitation has the format version that releases before 0.4.0 refuse', () => {
+  const plain = someInvitation(seededRandom(1))
+  const text = renderInvitation({ ...plain, outboundOnly: true })
+  assert.match(renderInvitation(plain), /^hanse-invite-1\./)
+  assert.match(text, /^hanse-invite-2\./)
+  assert.equal(parseInvitation(text, 'file').outboundOnly, true)
+})

@@ -1,0 +1,38 @@
+/**
+ * Tests the tunnel role with which `hanse connect envoy` registers a mesh gateway.
+ */
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import { runCommand } from '../test-run.ts'
+
+const server = (tags: object) => ({ body: [{ Name: 's1', Status: 1, Tags: { role: 'consul', ...tags } }] })
+const MEMBERS = {
+  old: server({}),
+  reachable: server({ ft_tn: '1' }),
+  'outbound-only': server({ ft_tn: '1', ft_oo: '1' }),
+  hidden: { body: [] },
+  'late outbound-only': [server({ role: 'node' }), server({ ft_tn: '1', ft_oo: '1' })],
+}
+
+for (const [servers, flags, expected] of [
+  ['old', [], undefined],
+  ['reachable', [], undefined],
+  ['reachable', ['-accept-tunnels'], 'accept'],
+  ['outbound-only', [], 'outbound'],
+  ['late outbound-only', [], 'outbound'],
+  ['hidden', ['-outbound-only'], 'outbound'],
+  ['old', ['-accept-tunnels'], /0\.4\.0 or later on server "s1"/],
+  ['outbound-only', ['-accept-tunnels'], /cannot accept tunnels/],
+  ['reachable', ['-outbound-only'], /needs servers with federation.outbound_only/],
+  ['reachable', ['-accept-tunnels', '-outbound-only'], /cannot be used together/],
+  ['reachable', ['-accept-tunnels', '-gateway=ingress'], /requires -gateway=mesh and -register/],
+] as const) {
+  test(`${servers} servers and ${flags.join(' ') || 'no flag'}: ${expected ?? 'no role'}`, async () => {
+    const answers = { 'GET /v1/agent/members': MEMBERS[servers], 'PUT /v1/agent/service/register': {} }
+    const words = 'connect envoy -bootstrap -gateway=mesh -register -no-central-config -grpc-addr 127.0.0.1:8502'
+    const { status, stderr, asked } = await runCommand([...words.split(' '), ...flags], { answers })
+    const roles = asked.flatMap(({ body }) => (body ? [JSON.parse(body).Meta['hanse-tunnel']] : []))
+    assert.deepEqual([status, roles], expected instanceof RegExp ? [1, []] : [0, [expected]], stderr)
+    if (expected instanceof RegExp) assert.match(stderr, expected)
+  })
+}
