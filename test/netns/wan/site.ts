@@ -54,6 +54,8 @@ interface ServiceOptions {
   readonly id?: string
   /** As in a registration, without the local address and port. */
   readonly upstreams?: readonly object[]
+  /** Further fields of the registration's `Proxy`. */
+  readonly proxy?: object
   /** The default responds to HTTP requests with "ID in DATACENTER". */
   readonly application?: Server
 }
@@ -116,7 +118,7 @@ export class Site {
         SidecarService: {
           Port: 21_000,
           Checks,
-          Proxy: { LocalServiceAddress, Upstreams, Config: { bind_address: host } },
+          Proxy: { LocalServiceAddress, Upstreams, Config: { bind_address: host }, ...options.proxy },
         },
       },
     })

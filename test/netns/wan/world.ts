@@ -3,12 +3,12 @@
  * Envoy and default timings. It needs network and mount namespaces of its own (`runScenario()`).
  */
 import assert from 'node:assert/strict'
-import { writeFileSync } from 'node:fs'
+import { readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import type { Datacenter } from '../../support/datacenter.ts'
 import { eventually } from '../../support/eventually.ts'
 import { TestBed } from '../../support/federation.ts'
-import { GLOBAL_MANAGEMENT, joined, makeInvited } from '../../support/invited.ts'
+import { GLOBAL_MANAGEMENT, joined } from '../../support/invited.ts'
 import { Link } from './link.ts'
 import { Site, type SiteOptions } from './site.ts'
 
@@ -35,14 +35,9 @@ export class WanWorld {
   /** Invites a datacenter, starts it with one gateway, and waits until the primary can query it. */
   async startSecondary(name: string, options: SiteOptions = {}): Promise<Site> {
     const { link, place } = await this.#startLink(name, options)
-    const invitation = await this.#invite(name, options)
-    const invitation_file = join(this.bed.root, `${name}.invitation`)
-    writeFileSync(invitation_file, invitation, { mode: 0o600 })
-    const federation = { invitation_file, ...(options.outboundOnly && { outbound_only: true }) }
-    const { datacenter } = await makeInvited(this.bed, invitation, {
-      ...place,
-      settings: { federation, ...options.settings },
-    })
+    const { token, generated } = await this.#join(name, await this.#invite(name, options))
+    const settings = { primary_datacenter: undefined, ...generated, ...options.settings }
+    const datacenter = await this.bed.make({ ...place, token, settings })
     const site = await this.#startServer(datacenter, link, options)
     await joined(datacenter, this.#primary.datacenter)
     await site.startGateway(options.gateway)
@@ -90,6 +85,17 @@ export class WanWorld {
     datacenter.startServer()
     await datacenter.ready()
     return new Site(datacenter, link, this.bed.programs, options)
+  }
+
+  /** Returns the local management token and the settings that `federation join` generates. */
+  async #join(name: string, invitation: string): Promise<{ token: string; generated: object }> {
+    const [file, folder] = [join(this.bed.root, `${name}.invitation`), join(this.bed.root, name)]
+    writeFileSync(file, invitation, { mode: 0o600 })
+    const words = ['federation', 'join', '-invitation-file', file, '-config-dir', folder]
+    const { code, output } = await this.bed.programs.hanse(words)
+    assert.equal(code, 0, output)
+    const read = (written: string) => readFileSync(join(folder, written), 'utf8').trim()
+    return { token: read('management.token'), generated: JSON.parse(read('federation.json')) }
   }
 
   async #invite(name: string, { outboundOnly }: SiteOptions): Promise<string> {
