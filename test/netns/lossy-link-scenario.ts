@@ -1,6 +1,6 @@
 /**
- * Two datacenters whose gateways reach each other across a link with a round trip of 150 ms, 1% loss in each direction,
- * 2 Mbit/s and a small MTU. One TCP connection carries only about 100 kB/s there.
+ * Two datacenters across a link with a round trip of 150 ms, 1% loss in each direction, 2 Mbit/s and a small MTU. One TCP
+ * connection carries only about 100 kB/s there. With HANSE_OUTBOUND_ONLY=1, the secondary is reached through a tunnel.
  */
 import assert from 'node:assert/strict'
 import { after, before, type TestContext, test } from 'node:test'
@@ -13,8 +13,9 @@ import type { Service, Site } from './wan/site.ts'
 import { MANAGEMENT, WanWorld } from './wan/world.ts'
 
 const LINK = { delayMs: 75, loss: 0.01, mtu: 1_280, megabits: 2, queueMs: 150, natIdleMs: 30 * SECOND_MS }
-const STEADY_MS = LONG ? 3 * MINUTE_MS : 20 * SECOND_MS
+const STEADY_MS = LONG ? MINUTE_MS : 20 * SECOND_MS
 const LARGE = { keys: ['a', 'b', 'c', 'd', 'e'], value: 'x'.repeat(400_000) }
+const OUTBOUND_ONLY = process.env.HANSE_OUTBOUND_ONLY === '1'
 const POLL = { pollMs: 250 }
 
 const world = new WanWorld()
@@ -49,10 +50,10 @@ async function undisturbed(t: TestContext, work: () => Promise<unknown>): Promis
 
 before(async () => {
   try {
-    dc1 = await world.startPrimary()
+    dc1 = await world.startPrimary({ acceptTunnels: OUTBOUND_ONLY })
     await world.config({ Kind: 'service-defaults', Name: 'api', Protocol: 'http' })
     await Promise.all([world.allow('web', 'api'), world.allow('api', 'web')])
-    dc2 = await world.startSecondary('dc2', { link: LINK })
+    dc2 = await world.startSecondary('dc2', { link: LINK, outboundOnly: OUTBOUND_ONLY })
     web = await dc1.startService('web', { upstreams: [{ DestinationName: 'api', Datacenter: 'dc2' }] })
     api = await dc2.startService('api', { upstreams: [{ DestinationName: 'web', Datacenter: 'dc1' }] })
     await works()

@@ -2,6 +2,7 @@
  * Runs the scenarios of the WAN link itself, and of a federation across a bad one.
  */
 import { test } from 'node:test'
+import { LONG } from '../support/long.ts'
 import { runScenario } from './scenario.ts'
 
 test('the link delays, limits and drops packets', async (context) => {
@@ -11,3 +12,9 @@ test('the link delays, limits and drops packets', async (context) => {
 test('a federation works across a slow link that loses packets', async (context) => {
   context.diagnostic(await runScenario('lossy-link-scenario.ts', context.signal))
 })
+
+if (LONG) {
+  test('a tunnel works across that link', async (context) => {
+    context.diagnostic(await runScenario('lossy-link-scenario.ts', context.signal, { HANSE_OUTBOUND_ONLY: '1' }))
+  })
+}
