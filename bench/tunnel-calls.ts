@@ -84,9 +84,10 @@ async function p99BesideDownload({ request, download }: Path): Promise<number> {
     await Promise.all(Array.from({ length: CALLERS }, caller))
     return times.sort((a, b) => a - b)
   }
+  // Opens the callers' connections.
+  await callFor(2 * SECOND_MS)
   const socket = download()
-  await callFor(3 * SECOND_MS)
-  const times = await callFor(STREAM_MS)
+  const times = await callFor(2 * STREAM_MS)
   assert.ok(!socket.destroyed && socket.bytesRead > 0, 'the download has failed')
   socket.destroy()
   return times[Math.floor(0.99 * times.length)] ?? Number.NaN
