@@ -2,8 +2,10 @@
  * Adapts a server's core to the components that servers share with client agents: the HTTP API's backend, the worker
  * threads of HTTP and DNS, reload and shutdown.
  */
+
 import { WorkerPool } from '#api'
 import { errorMessageOf, formatDuration, NS_PER_MS, openFileLimit, sleep } from '#base'
+import { withoutEmptyTunnels } from '#client'
 import { DCSpecificRequest } from '#codec'
 import { proxies, proxyAcknowledgements, requireTrustedTokens } from '#endpoints'
 import type { ProxyConfigWatcher } from '#proxy-watch'
@@ -35,7 +37,9 @@ export function serverRole(config: RuntimeConfig, core: ServerCore, proxyConfigs
     trafficRecorder: (id, token) => trafficRecorderOf({ proxies: proxyConfigs, traffic }, { id }, token),
     async federationStatus(Datacenter, caller) {
       federation.requireStatusSupport(Datacenter || config.datacenter)
-      return endpoints.call(federation.statusOperation, DCSpecificRequest.of({ Datacenter }), caller)
+      return withoutEmptyTunnels(
+        await endpoints.call(federation.statusOperation, DCSpecificRequest.of({ Datacenter }), caller),
+      )
     },
     async connectedProxies(args, caller) {
       federation.requireProxyListSupport(args.Datacenter || config.datacenter)

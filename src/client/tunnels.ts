@@ -24,3 +24,9 @@ export function listTunnels({ Datacenter: own, Datacenters }: FederationStatus):
     }),
   )
 }
+
+/** Returns a status as the HTTP API serves it: only a datacenter with a part in tunnels has the field `Tunnel`. */
+export const withoutEmptyTunnels = (status: FederationStatus): object => ({
+  ...status,
+  Datacenters: status.Datacenters.map(({ Tunnel, ...rest }) => (Tunnel ? { ...rest, Tunnel } : rest)),
+})

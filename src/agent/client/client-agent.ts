@@ -2,9 +2,11 @@
  * Assembles a client agent. It owns its node's services and checks, and sends everything else to the servers. Startup
  * waits for no server, so that the agent also starts during an outage.
  */
+
 import { join } from 'node:path'
 import { forwardedAgentQueries } from '#api'
 import { errorMessageOf, formatHostPort, lazy, raceWithAbort, sleep } from '#base'
+import { withoutEmptyTunnels } from '#client'
 import { ACLS_DISABLED_SETTINGS, ForwardingEndpoints } from '#endpoints'
 import type { Gossip, GossipEvent } from '#gossip'
 import { configuredAclSettings } from '../acl-settings.ts'
@@ -225,7 +227,8 @@ function clientRole(
   return {
     ...{ proxyConfig, reportProxyStopping, trafficRecorder },
     ...forwarded,
-    federationStatus: async (...asked) => certificates.addTo(await forwarded.federationStatus(...asked)),
+    federationStatus: async (...asked) =>
+      withoutEmptyTunnels(certificates.addTo(await forwarded.federationStatus(...asked))),
     // The servers collect the traffic of relayed proxies.
     trafficMetrics: () => '',
     stats: () => ({ consul: { acl: acl(), known_servers: String(servers.all().length), server: 'false' } }),

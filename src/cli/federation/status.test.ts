@@ -1,8 +1,10 @@
 /**
  * Tests the output and the exit status of `hanse federation status`.
  */
+
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
+import { withoutEmptyTunnels } from '#client'
 import { type CertificateStatus, type DatacenterStatus, type FederationStatus, toStatusReply } from '#federation'
 import { runCommand } from '../test-run.ts'
 
@@ -171,7 +173,7 @@ test("federation status -format=json prints the agent's response, with the same 
   const answer = status([DC1, DC3])
   const { status: exit, stdout } = await ask(answer, ['-format=json'])
   assert.equal(exit, 1)
-  assert.deepEqual(JSON.parse(stdout), answer)
+  assert.deepEqual(JSON.parse(stdout), withoutEmptyTunnels(answer))
   assert.match(stdout, /^\{\n {4}"Datacenter": "dc2",\n/)
   assert.equal((await ask(status([DC1]), ['-format', 'json'])).status, 0)
 })
