@@ -135,7 +135,11 @@ export function diagnoseMeshGateways(
   return hops.flatMap((hop) => {
     const gateway = gatewayHop(facts, hop, fetchedValueOr(theirs, {}))
     if (gateway.State !== 'works') return gateway
-    if (hop.isTunnel) return [diagnoseTunnel(facts, Datacenter), gateway]
+    if (hop.isTunnel) {
+      const tunnel = diagnoseTunnel(facts, Datacenter)
+      // Without the tunnel, the published health of the gateways behind it may be outdated.
+      return tunnel.State === 'works' ? [tunnel, gateway] : tunnel
+    }
     return hop.datacenter === datacenter ? [gateway, ...diagnoseOutboundCaller(facts, Datacenter)] : gateway
   })
 }

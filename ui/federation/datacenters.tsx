@@ -51,7 +51,7 @@ function Row({ view: { from: name, live }, views, hasOthers }: RowProps) {
           <HealthIcon health={healthOfDatacenter(status)} />
           <span>
             <bdi>{name}</bdi> <DatacenterBadges datacenter={name} />
-            {role && <span class="badge">{role}</span>}
+            {role && <span class="badge">{role === 'hub' ? 'Hub' : 'Outbound-only'}</span>}
           </span>
         </span>
       </th>

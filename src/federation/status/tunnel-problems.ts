@@ -91,7 +91,7 @@ export function withTunnelPath(
   // Servers dial secondaries only through the local gateways.
   if (Code === 'GATEWAY_UNREACHABLE')
     return { Code, Message, Hint: `check that the mesh gateways of "${own}" are running` }
-  if (!isToMember) return { Code, Message, Hint: `check the servers of "${Name}"; ${egressHint(own, Name)}` }
+  if (!isToMember) return { Code, Message, Hint: `${egressHint(own, Name)}. Then check the servers of "${Name}"` }
   const silent = (where: string, Hint: string) => ({
     Code: 'DATACENTER_SILENT',
     Message: `Outbound-only datacenter "${Name}" does not respond${where}: ${RPC.LastError}`,
