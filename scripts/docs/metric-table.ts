@@ -313,3 +313,14 @@ export const BUILT_IN_PROXY_METRICS: MetricTable = {
   'hanse.gateway.failures': counter('Connections for which the mesh gateway reached no endpoint.', 'route'),
   'hanse.gateway.refused': counter('Connections that the mesh gateway refused.', 'reason'),
 }
+
+/** Metrics that tunnel agents record in their own processes. */
+export const TUNNEL_AGENT_METRICS: MetricTable = {
+  'hanse.tunnel.open': gauge('Open tunnels.'),
+  'hanse.tunnel.streams': gauge('Open connections through those tunnels.'),
+  'hanse.tunnel.streams_opened': counter('Connections that were opened through a tunnel.'),
+  'hanse.tunnel.connections_refused': counter(
+    'Connections that the agent closed instead of forwarding them.',
+    'reason',
+  ),
+}

@@ -3,7 +3,13 @@
  */
 import { formatPrometheusMetrics, Metrics } from '#base'
 import { TRAFFIC_METRICS } from '#traffic'
-import { BUILT_IN_PROXY_METRICS, METRIC_SECTIONS, type Metric, type MetricType } from './metric-table.ts'
+import {
+  BUILT_IN_PROXY_METRICS,
+  METRIC_SECTIONS,
+  type Metric,
+  type MetricType,
+  TUNNEL_AGENT_METRICS,
+} from './metric-table.ts'
 import { code, findDocMismatches, page, type ReferencePage, readSourceFiles, table } from './reference.ts'
 
 /**
@@ -97,6 +103,11 @@ An alert on a metric that is not on this page never fires. These are the common 
 
 export function metricReference(): ReferencePage {
   const cells = ([type, labels, meaning]: Metric) => [type, labels.map(code).join(', '), meaning]
+  const scraped = (metrics: Readonly<Record<string, Metric>>) =>
+    table(
+      ['Metric', 'Prometheus name', 'Type', 'Labels', 'Meaning'],
+      Object.entries(metrics).map(([name, metric]) => [code(name), code(prometheusName(name)), ...cells(metric)]),
+    )
   const text = page('Metrics', 'metric-table.ts', [
     `Each agent serves its metrics at \`/v1/agent/metrics\`, as JSON or in the Prometheus format. To set up scraping, statsd or the Grafana dashboard, see
 [Metrics](../operations/monitoring.md#scrape-the-metrics). The servers also export the [traffic between services](#traffic-between-services); [Envoy](../guides/observe-traffic.md#envoys-own-metrics) has more detail for each proxy.`,
@@ -105,13 +116,7 @@ export function metricReference(): ReferencePage {
 - Counters accumulate from the server's start. Their Prometheus names have no \`_total\` suffix.
 - A summary (\`Samples\` in JSON) has \`_sum\` and \`_count\` series, and the quantiles 0.5, 0.9 and 0.99 of its last 128 values. Durations are in
   milliseconds unless noted otherwise.`,
-    ...Object.entries(METRIC_SECTIONS).flatMap(([title, metrics]) => [
-      `## ${title}`,
-      table(
-        ['Metric', 'Prometheus name', 'Type', 'Labels', 'Meaning'],
-        Object.entries(metrics).map(([name, metric]) => [code(name), code(prometheusName(name)), ...cells(metric)]),
-      ),
-    ]),
+    ...Object.entries(METRIC_SECTIONS).flatMap(([title, metrics]) => [`## ${title}`, scraped(metrics)]),
     AFTER_THE_TABLES,
     '## Traffic between services',
     'These metrics exist only in the Prometheus format. [Traffic in Prometheus](../guides/observe-traffic.md#traffic-in-prometheus) describes their labels and limits.',
@@ -119,6 +124,9 @@ export function metricReference(): ReferencePage {
       ['Prometheus name', 'Type', 'Meaning'],
       TRAFFIC_METRICS.map(({ name, type, help }) => [code(name), type, help]),
     ),
+    '## Tunnel agents',
+    '`hanse connect tunnel` serves these metrics at `/metrics` on its `-ready-bind` address.',
+    scraped(TUNNEL_AGENT_METRICS),
     '## Built-in proxies',
     'The built-in sidecar and mesh gateway count the following events, but have no metrics endpoint. Run Envoy if you need metrics for each proxy.',
     table(
@@ -129,6 +137,9 @@ export function metricReference(): ReferencePage {
   const uses = [...readSourceFiles('src').values()].flatMap(metricsIn)
   return {
     text,
-    problems: metricProblems(uses, Object.assign({}, ...Object.values(METRIC_SECTIONS), BUILT_IN_PROXY_METRICS)),
+    problems: metricProblems(
+      uses,
+      Object.assign({}, ...Object.values(METRIC_SECTIONS), TUNNEL_AGENT_METRICS, BUILT_IN_PROXY_METRICS),
+    ),
   }
 }
