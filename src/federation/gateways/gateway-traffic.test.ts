@@ -5,7 +5,11 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { ManualClock, Metrics } from '#base'
 import { GatewayTrafficRequest } from '#codec'
-import { GATEWAY_TRAFFIC_REPORT_TTL_MS, GatewayTrafficCollector } from './gateway-traffic.ts'
+import {
+  createGatewayTrafficOperation,
+  GATEWAY_TRAFFIC_REPORT_TTL_MS,
+  GatewayTrafficCollector,
+} from './gateway-traffic.ts'
 
 const clock = new ManualClock()
 const metrics = new Metrics()
@@ -45,4 +49,18 @@ test('the bytes of a delta report are all new', async () => {
   await clock.advance(5_000)
   traffic.report(delta)
   assert.deepEqual(traffic.status.dc2, { Connections: 1, SentPerSecond: 1_000, ReceivedPerSecond: 100 })
+})
+
+test("a tunnel agent's report leaves the figures of its Envoy alone", async () => {
+  const received: GatewayTrafficRequest[] = []
+  const { run } = createGatewayTrafficOperation(traffic, { report: (each) => received.push(each) })
+  report('10.0.0.4:8443', [7, 0, 0])
+  const before = traffic.status
+  const request = GatewayTrafficRequest.of({
+    Service: 'mesh-gateway',
+    Address: '10.0.0.4:8443',
+    Tunnels: { Peers: [] },
+  })
+  await run({ ports: {} } as Parameters<typeof run>[0], request)
+  assert.deepEqual([traffic.status, received], [before, [request]])
 })

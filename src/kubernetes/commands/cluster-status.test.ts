@@ -56,3 +56,20 @@ test('a controller without pods explains the missing leader, and the resources t
     ],
   )
 })
+
+test('a tunnel is ok only if an agent reports it, and its hints name Helm values', async () => {
+  const status = (State: string, Problems: readonly object[] = []) => ({
+    Datacenter: 'dc2',
+    Datacenters: [
+      { Name: 'dc1', State: 'ok', Tunnel: { Role: 'accept', State, Open: 2, RoundTripMs: 80 }, Problems },
+      { Name: 'dc2', State: 'ok', Local: true, Tunnel: { Role: 'outbound', Hubs: ['dc1'] } },
+    ],
+  })
+  const what = 'tunnel from dc2 to dc1'
+  assert.equal((await findingFor('datacenter dc2', status('up')))?.text, 'ok, outbound-only (hubs: dc1)')
+  assert.deepEqual(await findingFor(what, status('up')), { level: 'ok', what, text: 'up: 2 open, round trip 80 ms' })
+  assert.equal((await findingFor(what, status('unknown')))?.level, 'warning')
+  const down = status('down', [{ Code: 'TUNNEL_DOWN', Hint: 'check HTTPS_PROXY' }])
+  assert.equal(await findingFor(what, down), undefined)
+  assert.equal((await findingFor('datacenter dc1', down))?.hint, 'check global.federation.httpsProxy')
+})
