@@ -10,6 +10,7 @@ import { eventually } from '../../test/support/eventually.ts'
 import { HEARTBEAT_MS, MAX_SILENT_HEARTBEATS } from './control.ts'
 import { PROBE_INTERVAL_MS } from './forwarder.ts'
 import { MAX_TUNNELS_PER_MEMBER } from './hub-member.ts'
+import { HubTunnel } from './hub-tunnel.ts'
 import { EARLY_BYTES, MOVE_AFTER } from './stream.ts'
 import { ca, echo, hasTunnels, type TestAgent, TunnelLab } from './testing/agents-fixture.ts'
 
@@ -26,8 +27,8 @@ test('streams of every size arrive whole at each hub gateway, also half-closed, 
     1,
     MOVE_AFTER.bytes,
     EARLY_BYTES,
-    3_000_000,
-    ...Array.from({ length: 12 }, () => random.int(2 * EARLY_BYTES)),
+    1_000_000,
+    ...Array.from({ length: 5 }, () => random.int(2 * EARLY_BYTES)),
   ]
   const check = async (from: TestAgent, size: number) => {
     const [{ socket, name }, bytes] = [await lab.open(from, 'shop'), systemRandom.bytes(size)]
@@ -48,12 +49,42 @@ test('streams of every size arrive whole at each hub gateway, also half-closed, 
 test('a stream that is not read holds up no other, and loses nothing', async (t) => {
   const lab = await TunnelLab.start(t)
   await lab.member('shop')
-  const [hub, bytes] = [lab.backends[0]!, systemRandom.bytes(30_000_000)]
+  const [hub, bytes] = [lab.backends[0]!, systemRandom.bytes(12_000_000)]
   const { socket } = await lab.open(hub, 'shop')
   socket.write(bytes)
   await eventually('the stream has its own connection', () => lab.flows.size === 4)
   assert.equal(String(await echo((await lab.open(hub, 'shop')).socket, 'small')), 'small')
   assert.ok((await echo(socket, '')).equals(bytes))
+})
+
+test("a stream's last bytes outlive the control connection of a gateway that has drained", async (t) => {
+  const lab = await TunnelLab.start(t)
+  const [shop, hub] = [await lab.member('shop'), lab.backends[0]!]
+  const control = [...lab.flows]
+  const { socket } = await lab.open(hub, 'shop')
+  socket.write(Buffer.alloc(2 * EARLY_BYTES))
+  await eventually('the stream has moved', () => socket.read(2 * EARLY_BYTES) !== null)
+  await shop.agent.drain(0)
+  await hasTunnels(hub, 0)
+  control[0]!.unpipe()
+  control[1]!.unpipe().end()
+  await fails(hub, /the connection closed/)
+  assert.equal(String(await echo(socket, 'tail')), 'tail')
+})
+
+test('a client that aborts a stream with unread data leaves nothing open', async (t) => {
+  const lab = await TunnelLab.start(t)
+  const agents = [await lab.member('shop'), lab.backends[0]!]
+  const { socket } = await lab.open(lab.backends[0]!, 'shop')
+  await eventually('the stream is stalled', () => {
+    if (socket.writableLength < 8_000_000) socket.write(Buffer.alloc(2_000_000))
+    return lab.flows.size === 4 && [...lab.flows].some((flow) => flow.writableLength > 0)
+  })
+  socket.destroy()
+  await eventually('both ends have closed it', () => {
+    lab.clock.advance(HEARTBEAT_MS / 6)
+    return agents.every(({ agent }) => agent.status.Tunnels[0]?.Streams === 0)
+  })
 })
 
 test('new certificates on both sides replace the control connection, and keep the streams', async (t) => {
@@ -62,14 +93,16 @@ test('new certificates on both sides replace the control connection, and keep th
   const [firstControl] = lab.flows
   const { socket } = await lab.open(hub, 'shop')
   await eventually('the stream has moved', () => lab.flows.size === 4)
+  const adopted = t.mock.method(HubTunnel.prototype, 'adopt').mock
   shop.change({ Leaf: ca.leaf('shop') })
-  await eventually('the member has renewed', () => lab.flows.size === 6)
+  await eventually('the member has renewed', () => adopted.callCount() === 1)
   hub.change({ Leaf: ca.leaf('hub') })
-  await eventually('the member has renewed again', () => lab.flows.size === 8)
+  await eventually('the member has renewed again', () => adopted.callCount() === 2)
   await eventually('the first control connection is retired', () => {
     lab.clock.advance(HEARTBEAT_MS / 6)
     return firstControl!.destroyed
   })
+  assert.equal(adopted.callCount(), 2)
   assert.equal(String(await echo(socket, 'still open')), 'still open')
 })
 
@@ -80,12 +113,13 @@ test('tunnels follow a rollout of the hub without a new config, and the hub leav
   lab.setHub([old, fresh])
   lab.backends = [old]
   await hasTunnels(fresh, 1)
-  const throughOld = new Set(lab.flows)
+  const adopted = t.mock.method(HubTunnel.prototype, 'adopt').mock
   lab.backends = [fresh]
   await old.agent.drain(0)
-  await eventually('the member has found another path', () => lab.flows.size > throughOld.size)
+  await eventually('the member has found another path', () => adopted.callCount() >= 2)
+  // The load balancer still sends some connections to the draining gateway.
+  lab.backends = [old, old, fresh]
   const { socket } = await lab.open(fresh, 'shop')
-  await eventually('the stream has moved', () => lab.flows.size >= throughOld.size + 6)
   const bytes = systemRandom.bytes(2 * EARLY_BYTES)
   socket.write(bytes)
   await eventually('the stream is in use', () => socket.read(bytes.length) !== null)

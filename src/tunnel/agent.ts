@@ -34,6 +34,8 @@ import type { Tunnel } from './tunnel.ts'
 
 const HANDSHAKE_TIMEOUT_MS = 10 * SECOND_MS
 const MAX_CONNECTIONS = 20_000
+/** The part of that limit that only the members' own dials may use, so that calls cannot crowd out tunnels. */
+const TUNNEL_RESERVE = 4_000
 const DRAIN_POLL_MS = 500
 
 interface Configured {
@@ -185,13 +187,13 @@ export class TunnelAgent {
   }
 
   /** @returns the reason to refuse the connection */
-  async #route(socket: Socket, { sni, alpn, bytes }: FirstFlight): Promise<string | undefined> {
+  async #route(socket: Socket, { sni, bytes }: FirstFlight): Promise<string | undefined> {
     if (!this.#configured) return 'not_ready'
     const { context, hub, forwarder } = this.#configured
     const { Role, Datacenter, Domain, Hubs } = context.config
     const [gateway = ''] = sni.split('.', 1)
     if (Role === 'accept' && sni === tunnelSni(Domain, Datacenter, gateway)) {
-      const to = hub.destinationOf(gateway, alpn)
+      const to = hub.destinationOf(gateway)
       if (to === 'here') return void hub.terminate(socket, bytes)
       if (!to) return 'unknown_gateway'
       return this.#forward(socket, bytes, Datacenter, async () => {
@@ -202,6 +204,7 @@ export class TunnelAgent {
     }
     const datacenter = datacenterOfSni(sni, Domain)
     if (datacenter === undefined || datacenter === Datacenter) return 'unknown_name'
+    if (this.#sockets.size > MAX_CONNECTIONS - TUNNEL_RESERVE) return 'connection_limit'
     this.#pending.markEstablished(socket)
     if (await hub.member(datacenter)?.carry(socket, bytes)) return undefined
     const hubs = Hubs.includes(Datacenter) ? Hubs.slice(0, Hubs.indexOf(Datacenter)) : Hubs

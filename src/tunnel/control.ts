@@ -14,6 +14,9 @@ const CONGESTED_BYTES = 256 * 1024
 /** Only a peer that has stopped reading lets this much pile up. */
 const MAX_UNSENT_BYTES = 2 * 1024 * 1024
 
+/** A queued frame costs far more than its bytes, and a peer can provoke small ones without reading them. */
+const MAX_UNSENT_FRAMES = 4_096
+
 export class ControlConnection {
   readonly peer: TlsPeerIdentity
   onFrame: (frame: Frame) => void = () => {}
@@ -22,6 +25,8 @@ export class ControlConnection {
   readonly #socket: TLSSocket
   readonly #timer: Timer
   #isClosed = false
+  #unsentFrames = 0
+  readonly #onSent = () => this.#unsentFrames--
 
   constructor(socket: TLSSocket, clock: Clock) {
     this.#socket = socket
@@ -44,7 +49,7 @@ export class ControlConnection {
   }
 
   get isCongested(): boolean {
-    return this.#socket.writableLength > CONGESTED_BYTES
+    return this.#socket.writableLength > CONGESTED_BYTES || this.#unsentFrames > MAX_UNSENT_FRAMES / 4
   }
 
   /** Whether even the small first frames of new streams must not be queued. */
@@ -53,9 +58,12 @@ export class ControlConnection {
   }
 
   send(type: FrameType, id?: string, payload?: Buffer): void {
-    if (this.#socket.writableLength > MAX_UNSENT_BYTES)
+    if (this.#socket.writableLength > MAX_UNSENT_BYTES || this.#unsentFrames > MAX_UNSENT_FRAMES)
       this.#socket.destroy(new Error('the other gateway stopped reading'))
-    else if (this.#socket.writable) this.#socket.write(encodeFrame(type, id, payload))
+    else if (this.#socket.writable) {
+      this.#unsentFrames++
+      this.#socket.write(encodeFrame(type, id, payload), this.#onSent)
+    }
   }
 
   /** Tells the peer why it gets no tunnel. The caller must close the socket if the peer does not. */

@@ -9,7 +9,6 @@ export interface FirstFlight {
   /** Everything that was read from the connection. */
   readonly bytes: Buffer
   readonly sni: string
-  readonly alpn: readonly string[]
 }
 
 /** Enough for the parser to accept or reject any ClientHello. */
@@ -27,7 +26,7 @@ export function readFirstFlight(socket: Socket): Promise<FirstFlight> {
       if (!hello.complete) return
       socket.pause().off('data', onData).off('end', onEnd).off('close', onEnd)
       if (bytes.length > MAX_FIRST_FLIGHT_BYTES) socket.unshift(bytes.subarray(MAX_FIRST_FLIGHT_BYTES))
-      resolve({ bytes: bytes.subarray(0, MAX_FIRST_FLIGHT_BYTES), sni: hello.sni ?? '', alpn: hello.alpn })
+      resolve({ bytes: bytes.subarray(0, MAX_FIRST_FLIGHT_BYTES), sni: hello.sni ?? '' })
     } catch (error) {
       reject(error)
     }

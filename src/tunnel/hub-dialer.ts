@@ -3,6 +3,7 @@
  * rollout of the hub does not depend on the member's servers.
  */
 import type { TLSSocket } from 'node:tls'
+import { isDeepStrictEqual } from 'node:util'
 import { backoffMs, errorMessageOf, formatHostPort, SECOND_MS, type Timer } from '#base'
 import type { ServiceAddress } from '#codec'
 import { tunnelSni } from '#mesh'
@@ -25,6 +26,9 @@ const BACKOFF = { minMs: 100, maxMs: 2 * SECOND_MS }
 const UNHEALTHY_BACKOFF = { minMs: SECOND_MS, maxMs: 30 * SECOND_MS }
 /** A tunnel that closes sooner counts as a failed attempt. */
 const STABLE_MS = 5 * SECOND_MS
+
+/** Limits the dials that a hub can cause by announcing ever new gateways. */
+const MAX_TARGETS = 4 * MAX_HUB_GATEWAYS
 
 /** The state of the tunnel to one gateway. */
 interface Target {
@@ -49,6 +53,8 @@ export class HubDialer {
   #announced: ReadonlyMap<string, AnnouncedGateway> = new Map()
   /** Counts the gateways that have stopped serving. Any control connection may pass one of them. */
   #departures = 0
+  /** The address of the tunnel that closed last. It may drop packets, so the others come first. */
+  #lostAddress: ServiceAddress | undefined
 
   constructor(hub: string, context: TunnelContext) {
     this.#hub = hub
@@ -84,6 +90,7 @@ export class HubDialer {
     for (const [id, { tunnel, isDialing, retry }] of this.#targets)
       if (!wanted.has(id) && !tunnel && !isDialing && !retry) this.#targets.delete(id)
     for (const id of wanted) {
+      if (id !== ANY_GATEWAY && !this.#targets.has(id) && this.#targets.size >= MAX_TARGETS) continue
       const target = this.#target(id)
       const { tunnel, certificates, departures, isDialing, retry } = target
       const hubCertificate = tunnel?.announcement.certificate
@@ -153,14 +160,13 @@ export class HubDialer {
       const problem = gatewayProblem(control.peer, context.config, context.clock.wallMs())
       if (problem || datacenterOfPeer(control.peer) !== this.#hub)
         return control.close(problem ?? 'another datacenter responded')
-      const { gateways, certificate } = decodeAnnouncement(payload)
-      const reached = gateways[0]?.id
+      const reached = decodeAnnouncement(payload).gateways[0]?.id
       if (!reached || (id !== ANY_GATEWAY && reached !== id)) return control.close('another gateway responded')
       const open = this.#targets.get(reached)?.tunnel
       if (!open && this.tunnels.length >= 2 * MAX_HUB_GATEWAYS) return control.close('the hub has too many gateways')
       resolve()
       if (context.signal.aborted || (open && id === ANY_GATEWAY)) return control.close('not needed')
-      const target = this.#target(reached)
+      const [target, certificate = ''] = [this.#target(reached), control.peer.certificate?.fingerprint256]
       Object.assign(target, { address, departures, certificates: this.#certificates(certificate, identity) })
       target.tunnel ??= this.#open(reached, target, control)
       target.tunnel.adopt(control)
@@ -188,6 +194,7 @@ export class HubDialer {
       onAnnouncement: () => this.#reconcile(),
       onClose: (reason) => {
         Object.assign(target, { tunnel: undefined, error: reason })
+        this.#lostAddress = target.address
         if (clock.nowMs() - openedMs > STABLE_MS) target.failures = 0
         if (this.tunnels.length === 0) this.#target(ANY_GATEWAY).error = reason
         this.#reconcile()
@@ -197,7 +204,8 @@ export class HubDialer {
 
   /** Prefers the gateway's own address. Any other leads to a gateway that passes the connection on. */
   #addressFor(id: string, failures: number): ServiceAddress {
-    const all = this.#addresses
+    const isLost = (address: ServiceAddress) => Number(isDeepStrictEqual(address, this.#lostAddress))
+    const all = this.#addresses.toSorted((a, b) => isLost(a) - isLost(b))
     const own = all.find(({ Address, Port }) => formatHostPort(Address, Port) === this.#announced.get(id)?.wan)
     const address = (failures < 2 ? own : undefined) ?? all[failures % all.length]
     if (!address) throw new Error(`datacenter "${this.#hub}" no longer accepts tunnels`)

@@ -50,8 +50,8 @@ export class HubTunnel extends Tunnel {
     return this.streams.get(id)
   }
 
-  override close(reason: string): void {
-    super.close(reason)
+  override close(reason: string, lingers = false): void {
+    super.close(reason, lingers)
     for (const settle of this.#opening.values()) settle(false)
   }
 

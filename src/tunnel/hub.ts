@@ -4,7 +4,7 @@
  *
  * Source: docs/protocol/tunnel.md §1.
  */
-import { hash } from 'node:crypto'
+import { X509Certificate } from 'node:crypto'
 import type { Socket } from 'node:net'
 import { createServer, type TLSSocket } from 'node:tls'
 import { BoundedMap, errorMessageOf, formatHostPort } from '#base'
@@ -89,19 +89,22 @@ export class Hub {
     )
     for (const { Lan } of siblings) this.#siblings.set(tunnelGatewayId(Lan), Lan)
     const gateways = [{ ...config.Gateway, Healthy: isServing }, ...siblings].map(announced)
-    const announcement = encodeJson({ gateways, certificate: hash('sha256', identity?.certPem ?? '') })
+    const certificate = identity ? new X509Certificate(identity.certPem).fingerprint256 : ''
+    const announcement = encodeJson({ gateways, certificate })
     if (announcement.equals(this.#announcement)) return
     this.#announcement = announcement
     for (const tunnel of this.tunnels) tunnel.announce(announcement)
   }
 
   /** Decides where a member's connection ends. @param gateway - the ID in its SNI */
-  destinationOf(gateway: string, alpn: readonly string[]): 'here' | ServiceAddress | undefined {
+  destinationOf(gateway: string): 'here' | ServiceAddress | undefined {
     const { config, isServing, identity } = this.#context
     const here = identity && 'here'
     if (gateway === tunnelGatewayId(config.Gateway.Lan)) return here
-    // Another gateway's control connection would die with this one. The member's next attempt may find a better path.
-    if (!isServing && alpn.includes(CONTROL_ALPN) && config.Siblings.some(({ Healthy }) => Healthy)) return undefined
+    // A healthy gateway's connection would die with this one. The member's next attempt may find a better path.
+    const isWanted = ({ Healthy, Lan }: TunnelGateway) =>
+      Healthy && [ANY_GATEWAY, tunnelGatewayId(Lan)].includes(gateway)
+    if (!isServing && config.Siblings.some(isWanted)) return undefined
     return gateway === ANY_GATEWAY ? here : this.#siblings.get(gateway)
   }
 

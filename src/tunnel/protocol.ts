@@ -82,7 +82,7 @@ export interface AnnouncedGateway {
 export interface Announcement {
   /** The sender first. */
   readonly gateways: readonly AnnouncedGateway[]
-  /** Changes with the sender's certificate. */
+  /** The SHA-256 fingerprint of the sender's current certificate. */
   readonly certificate: string
 }
 

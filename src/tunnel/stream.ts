@@ -29,7 +29,7 @@ export interface StreamOptions {
 
 export class TunnelStream {
   readonly #options: StreamOptions
-  readonly #deadline: Timer
+  #deadline: Timer
   #moveTimer: Timer | undefined
   #own: Socket | undefined
   #sentBytes = 0
@@ -85,6 +85,17 @@ export class TunnelStream {
     if (!this.#options.onMoveDue) this.#sendOn(own)
   }
 
+  /** Lets a moved stream deliver what the other end has sent before it left. */
+  linger(): void {
+    if (this.#receivesOnOwn) this.#closeSoon()
+    else this.destroy()
+  }
+
+  #closeSoon(): void {
+    this.#deadline.cancel()
+    this.#deadline = this.#options.clock.after(MOVE_TIMEOUT_MS, () => this.destroy(true))
+  }
+
   destroy(isLost = false): void {
     if (this.#isClosed) return
     if (!this.#receivesOnOwn) this.#options.control.send('reset', this.#options.id)
@@ -131,7 +142,10 @@ export class TunnelStream {
     if (own && this.#sendsOnOwn && !own.destroyed) {
       // What the gateway has sent must still arrive.
       if (isClean) own.resume()
-      else own.destroySoon()
+      else {
+        own.destroySoon()
+        this.#closeSoon()
+      }
     } else if (isClean) this.#finish(false)
     else this.destroy()
   }

@@ -57,7 +57,7 @@ export abstract class Tunnel {
     }
     control.onClose = (reason) => {
       this.#controls.delete(control)
-      if (control === this.current) this.close(reason)
+      if (control === this.current) this.close(reason, !this.status.IsServing)
       else for (const stream of this.streams.values()) if (stream.uses(control)) stream.destroy()
     }
     if (previous !== control) this.context.clock.after(RETIREMENT_MS, () => previous.close('replaced'))
@@ -70,11 +70,14 @@ export abstract class Tunnel {
     if (problem) this.close(problem)
   }
 
-  close(reason: string): void {
+  /** @param lingers - whether the other gateway has shut down in order, so that its last bytes may still be unread */
+  close(reason: string, lingers = false): void {
     if (this.#isClosed) return
     this.#isClosed = true
     for (const control of this.#controls) control.close(reason)
-    for (const stream of this.streams.values()) stream.destroy()
+    for (const stream of this.streams.values())
+      if (lingers) stream.linger()
+      else stream.destroy()
     this.context.log.info('tunnel closed', { datacenter: this.datacenter, reason })
     this.#onClose(reason)
   }
