@@ -18,6 +18,8 @@ export interface Route extends Path {
   readonly from: Context
   readonly to: Context
   readonly mode: 'plain' | 'transparent' | 'explicit' | 'passthrough'
+  /** Whether the route leads into an outbound-only cluster. It then has no twin, because only the mesh gets there. */
+  readonly isTunneled: boolean
 }
 
 const dropsInbound = (context: Context) => options.outboundOnly && context === 'dc2'
@@ -25,15 +27,24 @@ const dropsInbound = (context: Context) => options.outboundOnly && context === '
 async function routesOf(federation: Federation, from: Context, namespace: Namespace): Promise<Route[]> {
   const other = from === 'dc1' ? 'dc2' : 'dc1'
   const route = (mode: Route['mode'], to: Context, host: string, more: Partial<Path> = {}): Route => {
-    return { name: `${from}→${to} ${mode}`, from, to, mode, host, calls: CALLS, connections: CONNECTIONS, ...more }
+    const isTunneled = from !== to && dropsInbound(to)
+    return {
+      name: `${from}→${to} ${mode}`,
+      from,
+      to,
+      mode,
+      isTunneled,
+      host,
+      calls: CALLS,
+      connections: CONNECTIONS,
+      ...more,
+    }
   }
   const plain = 'echo.plain.svc.cluster.local'
   if (namespace === 'plain') {
     const local = route('plain', from, plain)
     if (dropsInbound(other)) return [local]
-    const remote = route('plain', other, await federation.addressOf(other, 'plain', 'echo'))
-    // Only the mesh can call into this cluster, so the twin of that route crosses the link in the other direction.
-    return dropsInbound(from) ? [local, remote, { ...remote, name: `${remote.name}, second` }] : [local, remote]
+    return [local, route('plain', other, await federation.addressOf(other, 'plain', 'echo'))]
   }
   return [
     route('transparent', from, 'echo.mesh.svc.cluster.local'),

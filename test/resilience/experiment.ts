@@ -9,7 +9,7 @@ import { Caller } from './callers.ts'
 import type { MeshEvent } from './events.ts'
 import type { Federation } from './federation.ts'
 import { CONTEXTS, ECHO_REPLICAS, intentions, NAMESPACES } from './manifests.ts'
-import { Outcome, timeOf } from './outcome.ts'
+import { type Outage, Outcome, timeOf } from './outcome.ts'
 import { HANG_MS } from './pods/protocol.ts'
 import { drainsBetween, type Proxies, readProxies, rejectionsBetween } from './proxies.ts'
 
@@ -90,8 +90,9 @@ export class Experiment {
   async #observe(outcome: Outcome, change: () => unknown): Promise<void> {
     const { isOutage, killsContainers } = outcome.event
     const before = this.#federation.pods
-    const outageAtMs = isOutage ? Date.now() : undefined
+    const startMs = Date.now()
     await change()
+    const outage = isOutage ? { startMs, endMs: Date.now() } : undefined
     outcome.note('applied')
     await this.#federation.settle()
     outcome.note('settled')
@@ -103,7 +104,7 @@ export class Experiment {
       outcome.note(`${namespace}/${name} on ${node} has stopped`)
       if (restarts.has(uid) && !killsContainers) outcome.problems.push(`a container of ${name} on ${node} crashed`)
     }
-    await this.#collect(outcome, stopped, outageAtMs)
+    await this.#collect(outcome, stopped, outage)
     await this.#checkProxies(outcome)
   }
 
@@ -113,10 +114,10 @@ export class Experiment {
     outcome.note('all calls succeed')
   }
 
-  async #collect(outcome: Outcome, stopped: Federation['pods'], outageAtMs?: number): Promise<void> {
+  async #collect(outcome: Outcome, stopped: Federation['pods'], outage?: Outage): Promise<void> {
     const reports = await Promise.all(this.#callers.map((caller) => caller.send('report')))
     const routes = this.#callers.flatMap((caller) => caller.routes)
-    outcome.add(routes, reports, stopped, outageAtMs)
+    outcome.add(routes, reports, stopped, outage)
   }
 
   async #checkProxies(outcome: Outcome): Promise<void> {

@@ -6,6 +6,15 @@ import type { MeshEvent } from './events.ts'
 import type { Pod } from './federation.ts'
 import { HANG_MS, type Incident, type Report } from './pods/protocol.ts'
 
+/** How soon after an outage the calls through a tunnel must succeed again. */
+const TUNNEL_RECOVERY_MS = 15_000
+
+/** The times at which a fault began and was removed. */
+export interface Outage {
+  readonly startMs: number
+  readonly endMs: number
+}
+
 /** Formats a time like the timestamps of the pods' logs. */
 export const timeOf = (ms: number): string => new Date(ms).toISOString().slice(11, 23)
 
@@ -45,9 +54,9 @@ export class Outcome {
     this.timeline.push(`${timeOf(Date.now())}: ${text}`)
   }
 
-  /** Judges the callers' reports of a period in which these pods stopped. `outageAtMs` is the start of an outage. */
-  add(routes: readonly Route[], reports: readonly Report[], stopped: readonly Pod[], outageAtMs?: number): void {
-    const isOutage = outageAtMs !== undefined
+  /** Judges the callers' reports of a period in which these pods stopped. */
+  add(routes: readonly Route[], reports: readonly Report[], stopped: readonly Pod[], outage?: Outage): void {
+    const isOutage = outage !== undefined
     const observed = routes.map((route) => ({
       ...route,
       count: reports.reduce((sum, { calls }) => sum + (calls[route.name] ?? 0), 0),
@@ -56,8 +65,11 @@ export class Outcome {
     }))
     // A caller cannot see which gateways carry its connection.
     const isCrossingLost = isOutage || stopped.some(({ role }) => role === 'mesh-gateway')
-    for (const { name, mode, from, to, count, failed, closed } of observed) {
-      if (mode === 'plain' || mode === 'transparent') {
+    for (const { name, mode, from, to, isTunneled, count, failed, closed } of observed) {
+      if (isOutage && isTunneled) {
+        const late = failed.filter(({ atMs }) => atMs - outage.endMs > TUNNEL_RECOVERY_MS)
+        this.problems.push(...describe('failed after the outage', late))
+      } else if (mode === 'plain' || mode === 'transparent') {
         const totals = mode === 'plain' ? this.#plain : this.#mesh
         totals.calls += count
         totals.failed += failed.length
@@ -69,7 +81,7 @@ export class Outcome {
       if (from === to || !isCrossingLost) this.problems.push(...describe('closed', needless))
       const hung = [...failed, ...closed].filter(({ waitedMs }) => waitedMs > HANG_MS)
       this.problems.push(...describe('hung', hung))
-      const stale = closed.filter((one) => isOutage && one.atMs - outageAtMs > HANG_MS && !needless.includes(one))
+      const stale = closed.filter((one) => isOutage && one.atMs - outage.startMs > HANG_MS && !needless.includes(one))
       this.problems.push(...describe('stayed open to a dead pod', stale))
       const list = isOutage ? this.timeline : this.problems
       list.push(...describe('failed', failed))
@@ -79,7 +91,7 @@ export class Outcome {
     }
   }
 
-  /** The event's row in the table. It counts only the routes that have a twin without sidecars. */
+  /** The event's row in the table. It counts the routes that have a twin, and in planned events also the tunnel's. */
   get row(): string {
     const cells = [
       this.event.title + (this.problems.length > 0 ? ' (**failed**)' : ''),
