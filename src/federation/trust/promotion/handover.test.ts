@@ -36,10 +36,11 @@ async function primary(
   const { state, endpoints } = all.of('dc1')
   await state.write((tx) => tx.putFederationTrust(FederationTrust.of({ Primary: 'dc1', Version: 1, Members })))
   const isFenced = () => state.read((tx) => tx.trustSecrets.get(WRITE_FENCE_KEY)).value !== undefined
-  const router = { forward: async () => encode(ReplicaState, await respond(isFenced())) }
+  const router = { servers: () => [], forward: async () => encode(ReplicaState, await respond(isFenced())) }
   let reconcile = async () => {}
   const core = {
     ...{ datacenter: 'dc1', primary: 'dc1', endpoints, unsupportedMembers: () => unsupported },
+    record: () => state.read((tx) => tx.federationTrust()).value,
     dependencies: { state, router, clock: systemClock, random: systemRandom, log: silentLogger },
     addReconciler(_place: string, _action: string, work: () => Promise<void>) {
       reconcile = work
