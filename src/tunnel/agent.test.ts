@@ -13,6 +13,7 @@ import { MAX_TUNNELS_PER_MEMBER } from './hub-member.ts'
 import { HubTunnel } from './hub-tunnel.ts'
 import { EARLY_BYTES, MOVE_AFTER } from './stream.ts'
 import { ca, echo, hasTunnels, type TestAgent, TunnelLab } from './testing/agents-fixture.ts'
+import { TestMeshCa } from './testing/certificates-fixture.ts'
 
 const fails = ({ agent }: TestAgent, reason: RegExp) =>
   eventually('the agent names the cause', () => assert.match(JSON.stringify(agent.status.Failures), reason))
@@ -225,4 +226,12 @@ test('a member remembers a hub that publishes no gateway for a while', async (t)
   old.agent.close()
   await once(flow!, 'close')
   await hasTunnels(lab.backends[0]!, 1)
+})
+
+test('an agent trusts new roots that arrive without a certificate', async (t) => {
+  const lab = await TunnelLab.start(t)
+  const shop = await lab.agent('shop', { Roots: new TestMeshCa([]).trust.Roots })
+  await fails(shop, /CA/)
+  shop.change({ Leaf: null, Roots: ca.trust.Roots })
+  await hasTunnels(shop, 1)
 })

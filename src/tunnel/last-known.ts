@@ -14,7 +14,12 @@ export function withLastKnownGateways(config: TunnelConfig, before: TunnelConfig
   const missing = new Set(config.Datacenters.filter(isMissing).map(({ Name }) => Name))
   return {
     ...config,
-    Datacenters: config.Datacenters.map((each) => (missing.has(each.Name) && known.get(each.Name)) || each),
+    Datacenters: config.Datacenters.map((each) => {
+      const last = (missing.has(each.Name) && known.get(each.Name)) || each
+      return isBlank(each) ? last : { ...each, Addresses: last.Addresses }
+    }),
+    // A restarted server may send new roots before it has signed a certificate.
+    Leaf: config.Leaf ?? before.Leaf,
     Hubs: [...new Set([...config.Hubs, ...before.Hubs.filter((name) => missing.has(name))])],
   }
 }
