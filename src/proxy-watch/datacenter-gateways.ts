@@ -14,6 +14,7 @@ import {
   isHealthyGateway,
   routeWithTunnels,
   TunnelTopology,
+  tunnelRoleOf,
 } from '#mesh'
 import type { ReadTx, State } from '#state'
 import { readIssuerPolicy } from './issuer-policy.ts'
@@ -48,7 +49,10 @@ export const readTunnelTopology = (
       datacenter === here
         ? listLocalMeshGateways(tx)
         : (tx.federationStates.get(datacenter)?.MeshGateways ?? []).flatMap((gateway) =>
-            onePerWanAddress([gateway]).slice(0, addressesPerGateway),
+            // The search for hubs passes every member, and most have no WAN address.
+            tunnelRoleOf(gateway.Service) === 'outbound'
+              ? gateway
+              : onePerWanAddress([gateway]).slice(0, addressesPerGateway),
           ),
   })
 

@@ -3,7 +3,7 @@
  */
 import { formatHostPort } from '#base'
 import type { CheckServiceNode, ServiceAddress } from '#codec'
-import { advertisedAddress, MAX_GATEWAY_ADDRESSES } from '../datacenter-route.ts'
+import { advertisedAddress, carriesServers, MAX_GATEWAY_ADDRESSES } from '../datacenter-route.ts'
 import { isHealthyGateway, type TunnelTopology } from '../tunnel-topology.ts'
 import { type TunnelConfig, type TunnelDatacenter, type TunnelGateway, tunnelRoleOf } from '../tunnels.ts'
 import { instancesToEndpoints } from './endpoints.ts'
@@ -59,7 +59,9 @@ function tunnelDatacenter(name: string, topology: TunnelTopology): TunnelDatacen
     .flatMap(({ Service }) => (Service && tunnelRoleOf(Service) ? Service.Service : []))
   // A hub's other gateways would refuse a tunnel.
   const accepting = topology.accepting(name).filter(isHealthyGateway)
-  const dialed = accepting.length > 0 ? accepting : topology.dialable(name).filter(isHealthyGateway)
+  const healthy = topology.dialable(name).filter(isHealthyGateway)
+  const forServers = healthy.filter(({ Service }) => carriesServers(Service))
+  const dialed = [accepting, forServers].find(({ length }) => length > 0) ?? healthy
   const addresses = instancesToEndpoints(dialed, 'wan', false).map(({ Address, Port }) => ({ Address, Port }))
   return {
     Name: name.toLowerCase(),
