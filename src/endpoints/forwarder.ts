@@ -149,7 +149,7 @@ export class RpcForwarder {
     const body = encode(operation.args, there)
     const { name: method, access } = operation
     const { signal, own, name: client } = from
-    const request = { datacenter, method, body, timeoutMs, repeatable: access === 'read', own }
+    const request = { datacenter, method, body, timeoutMs, waitsWhileBusy: blocks, repeatable: access === 'read', own }
     const send = (end: AbortSignal | undefined) => this.#send({ ...request, ...(end && { signal: end }) })
     if (!blocks || own || !signal) return send(signal)
     const consistent = 'RequireConsistent' in args && args.RequireConsistent === true

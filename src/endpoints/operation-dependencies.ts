@@ -40,6 +40,8 @@ export interface ForwardedRpcRequest {
   readonly body: Buffer
   /** Response timeout, including any time spent blocking. */
   readonly timeoutMs: number
+  /** Whether the timeout is extended while the connection keeps receiving. See `PooledRpcCall`. */
+  readonly waitsWhileBusy?: boolean
   /** Whether the call is read-only, and so may be retried if the connection breaks before the response. */
   readonly repeatable?: boolean
   /**

@@ -67,6 +67,8 @@ export const RPC_POOL_LIMITS: RpcPoolLimits = {
   callTimeoutMs: 60_000,
   idleMs: 120_000,
 }
+/** A connection counts as busy for this long after it has received anything. */
+const BUSY_MS = 3_000
 const SWEEP_INTERVAL_MS = 15_000
 
 /** The pool's dial function, and overrides for RPC_POOL_LIMITS. */
@@ -87,10 +89,10 @@ export interface PooledRpcCall {
   /** Defaults to 60 s. Blocking queries pass their own timeout. */
   readonly timeoutMs?: number
   /**
-   * Whether `timeoutMs` starts again whenever the connection receives anything, for at most the default timeout. On a
-   * slow link, a ping waits behind the data of other calls.
+   * Whether the call outlasts `timeoutMs` while its connection keeps receiving, by at most the default timeout. On a slow
+   * link, the reply to a ping or a blocking query waits behind the data of other calls.
    */
-  readonly isIdleTimeout?: boolean
+  readonly waitsWhileBusy?: boolean
   /** Whether this server makes the call for itself rather than for a client. */
   readonly own?: boolean
 }
@@ -132,9 +134,9 @@ export class RpcConnectionPool {
     if (call.signal?.aborted) throw netError('RPC_ABORTED', { method, target }, call.signal.reason)
     const connection = this.#connectionFor(call, target)
     call.signal?.addEventListener('abort', onAbort, { once: true })
-    const latestMs = call.isIdleTimeout ? this.#clock.nowMs() + this.#limits.callTimeoutMs : -Infinity
+    const latestMs = call.waitsWhileBusy ? this.#clock.nowMs() + timeoutMs + this.#limits.callTimeoutMs : -Infinity
     const onTimeout = () => {
-      const leftMs = Math.min(timeoutMs - (connection.session?.silentMs ?? Infinity), latestMs - this.#clock.nowMs())
+      const leftMs = Math.min(BUSY_MS - (connection.session?.silentMs ?? Infinity), latestMs - this.#clock.nowMs())
       if (leftMs > 0) timer = this.#clock.after(leftMs, onTimeout)
       else controller.abort(netError('RPC_TIMEOUT', { method, target, timeoutMs }))
     }

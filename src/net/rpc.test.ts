@@ -275,10 +275,10 @@ test('RpcConnectionPool closes idle connections, and propagates dial errors', as
   await assert.rejects(failing.call({ target, method: 'A.B', body }), { code: 'RPC_POOL_CLOSED' })
 })
 
-for (const { name, isIdleTimeout, busyMs, failsAtMs } of [
-  { name: 'a timeout ignores the replies to other calls', isIdleTimeout: false, busyMs: 5_000, failsAtMs: 3_000 },
-  { name: 'an idle timeout starts at the last received frame', isIdleTimeout: true, busyMs: 5_000, failsAtMs: 8_000 },
-  { name: 'a busy peer cannot extend an idle timeout forever', isIdleTimeout: true, busyMs: 99_000, failsAtMs: 60_000 },
+for (const { name, waitsWhileBusy, busyMs, failsAtMs } of [
+  { name: 'a timeout ignores the replies to other calls', waitsWhileBusy: false, busyMs: 5_000, failsAtMs: 3_000 },
+  { name: 'a call can wait until its connection is silent', waitsWhileBusy: true, busyMs: 5_000, failsAtMs: 8_000 },
+  { name: 'a busy peer cannot make a call wait forever', waitsWhileBusy: true, busyMs: 99_000, failsAtMs: 63_000 },
 ]) {
   test(`RpcConnectionPool: ${name}`, async () => {
     const clock = new ManualClock(0)
@@ -286,7 +286,7 @@ for (const { name, isIdleTimeout, busyMs, failsAtMs } of [
       clock,
     })
     let failure: unknown
-    pool.call({ target, method: 'A.Wait', body, timeoutMs: 3_000, isIdleTimeout }).catch((error) => {
+    pool.call({ target, method: 'A.Wait', body, timeoutMs: 3_000, waitsWhileBusy }).catch((error) => {
       failure = error
     })
     while (!failure && clock.nowMs() <= failsAtMs) {

@@ -134,7 +134,7 @@ export class DatacenterProbe {
         method: 'Status.Ping',
         body,
         timeoutMs: PING_TIMEOUT_MS,
-        isIdleTimeout: true,
+        waitsWhileBusy: true,
         signal,
         probe: true,
         own: true,

@@ -31,6 +31,7 @@ export function replicateTrustRecord(
     const options = {
       signal: AbortSignal.any([signal, request.signal]),
       timeoutMs: TRUST_RECORD_WAIT_MS + ROUND_TRIP_MS,
+      waitsWhileBusy: true,
     }
     const args = TrustRecordRequest.of({ Digest: digest, Primary, Epoch, Version })
     const { Trust, Digest } = await core.callPrimary(core.recordOperation, args, options)

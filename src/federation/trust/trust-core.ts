@@ -106,7 +106,7 @@ export interface TrustCore {
   callPrimary<A extends MemberAuthArgs, R>(
     operation: CallOperation<A, R>,
     args: A,
-    options?: { readonly signal?: AbortSignal; readonly timeoutMs?: number },
+    options?: { readonly signal?: AbortSignal; readonly timeoutMs?: number; readonly waitsWhileBusy?: boolean },
   ): Promise<R>
   /** Registers RPC operations. Call it before the endpoints are created. */
   addOperations(...operations: readonly AnyOperation[]): void

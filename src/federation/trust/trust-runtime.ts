@@ -187,12 +187,15 @@ export class TrustRuntime implements TrustCore {
   async callPrimary<A extends MemberAuthArgs, R>(
     operation: CallOperation<A, R>,
     args: A,
-    { signal, timeoutMs = CALL_TIMEOUT_MS }: { readonly signal?: AbortSignal; readonly timeoutMs?: number } = {},
+    { signal, timeoutMs = CALL_TIMEOUT_MS, waitsWhileBusy = false }: Parameters<TrustCore['callPrimary']>[2] = {},
   ): Promise<R> {
     const { primary: datacenter } = this
     const request = { ...args, Datacenter: datacenter, Member: this.datacenter, Token: this.credential() }
     const call = { datacenter, method: operation.name, body: encode(operation.args, request), timeoutMs, own: true }
-    return decode(operation.reply, await this.dependencies.router.forward({ ...call, ...(signal && { signal }) }))
+    return decode(
+      operation.reply,
+      await this.dependencies.router.forward({ ...call, waitsWhileBusy, ...(signal && { signal }) }),
+    )
   }
 
   get operations(): readonly AnyOperation[] {

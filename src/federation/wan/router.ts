@@ -33,12 +33,7 @@ const PING = encode(EmptyReadRequest, EmptyReadRequest.of())
  * A request to forward to another datacenter. If `probe` is set, the call bypasses the circuit breaker. `node` pins the
  * call to one server.
  */
-export type WanForwardRequest = ForwardedRpcRequest & {
-  readonly probe?: boolean
-  readonly node?: string
-  /** See `PooledRpcCall`. */
-  readonly isIdleTimeout?: boolean
-}
+export type WanForwardRequest = ForwardedRpcRequest & { readonly probe?: boolean; readonly node?: string }
 
 export interface WanRouterDependencies {
   /**
@@ -99,7 +94,7 @@ export class WanRouter implements RpcRouter {
   async handleFailedServer({ datacenter, node }: Pick<ServerMember, 'datacenter' | 'node'>): Promise<void> {
     if (this.#preferred.get(datacenter)?.node === node) this.#preferred.delete(datacenter)
     const ping = { method: 'Status.Ping', body: PING, timeoutMs: LOST_PING_TIMEOUT_MS, probe: true, own: true }
-    await this.forward({ datacenter, node, ...ping, isIdleTimeout: true }).catch(() => undefined)
+    await this.forward({ datacenter, node, ...ping, waitsWhileBusy: true }).catch(() => undefined)
   }
 
   /** All datacenters, nearest first, always including this one. */
@@ -141,7 +136,7 @@ export class WanRouter implements RpcRouter {
           method: request.method,
           body: request.body,
           timeoutMs: request.timeoutMs,
-          isIdleTimeout: request.isIdleTimeout ?? false,
+          waitsWhileBusy: request.waitsWhileBusy ?? false,
           own: request.own ?? false,
           ...(request.signal ? { signal: request.signal } : {}),
         })
