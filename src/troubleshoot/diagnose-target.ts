@@ -132,6 +132,9 @@ export function diagnoseMeshGateways(
     const bypass = `${Datacenter} is outbound-only, but the mesh gateway mode "none" dials the sidecars of ${target.Service} directly`
     return [brokenHop('gateway', bypass, { Hint })]
   }
+  // The choice among hubs depends on which is the primary, and only the status says that.
+  if (!('value' in facts.status) && hops.some(({ isHub }) => isHub) && facts.topology.hubs.length > 1)
+    return [diagnoseFailedQuery('gateway', `which hub leads to outbound-only ${Datacenter}`, facts.status)]
   return hops.flatMap((hop) => {
     const gateway = gatewayHop(facts, hop, fetchedValueOr(theirs, {}))
     if (gateway.State !== 'works') return gateway

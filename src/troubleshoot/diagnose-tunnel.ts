@@ -63,6 +63,8 @@ export function diagnoseOutboundCaller({ question, topology, status }: CallFacts
   const tunnel = own.find(({ hub }) => hub === to) ?? own[0]
   const { State, LastError } = tunnel?.observed ?? {}
   const subject = `${from} is outbound-only`
+  if (!State)
+    return [unknownHop('gateway', `${subject}, and has no tunnel that shows whether its agents work`, { Command })]
   if (State === 'unknown')
     return [unknownHop('gateway', `${subject}, and its tunnel agents have not reported recently`, { Command })]
   if (State === 'down' || State === 'connecting') {

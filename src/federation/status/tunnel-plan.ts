@@ -37,9 +37,11 @@ export function readTunnelPlan(
   const unsupported = new Set(servers.filter((each) => !supports(each, 'tunnels')).map((each) => each.datacenter))
   return state.read((tx) => {
     const topology = readTunnelTopology(state, tx, here)
-    const datacenters = new Set([here, ...topology.datacenters(), ...declared].sort())
+    const datacenters = new Set([here, ...topology.datacenters()].sort())
     // The servers' setting reveals a member that has no gateway yet, or one of the wrong kind.
-    const members = [...datacenters].filter((name) => topology.isOutboundOnly(name) || declared.has(name))
+    const members = [...datacenters].filter(
+      (name) => topology.isOutboundOnly(name) || (declared.has(name) && name !== primary),
+    )
     const hasGateway = (name: string) => topology.isOutboundOnly(name) && topology.gateways(name).some(isHealthyGateway)
     const first = topology.hubFor(here)
     const hubs = first === undefined ? [] : [...new Set([first, ...topology.hubs])]
