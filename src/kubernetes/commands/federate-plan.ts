@@ -9,6 +9,8 @@ import { generationIn, hasJoinedFederation, invitationSecretRef, outboundOnlyIn 
 import { type HelmValues, readHelmValues } from './releases.ts'
 import { readUserValues } from './user-values.ts'
 
+const CONFLICTING_VALUE =
+  "-outbound-only contradicts global.federation.outboundOnly in the secondary's values\n  hint: remove one of them"
 const NEEDS_INVITATION = 'an outbound-only secondary cannot use the federation secret\n  hint: pass -invite'
 
 /** @throws CLUSTERS_UNFIT, DEFAULTS_UNKNOWN */
@@ -20,6 +22,8 @@ export async function planFederation(options: FederateOptions): Promise<Federate
   const defaults = [resolveDefaults(primary), resolveDefaults(secondary)]
   const given = await readUserValues(options.secondary.valuesFiles, options.secondary.set)
   const outboundOnly = outboundOnlyIn(given) ?? options.outboundOnly ?? outboundOnlyIn(inSecondary)
+  if (options.outboundOnly !== undefined && options.outboundOnly !== outboundOnly)
+    throw kubernetesError('CLUSTERS_UNFIT', { problems: [CONFLICTING_VALUE] })
   // Only the flag converts a secondary, because an invited one can no longer sync its custom resources without a grant.
   const byDefault =
     (outboundOnly || defaults.some(({ invitations }) => invitations)) && !hasJoinedFederation(inSecondary)

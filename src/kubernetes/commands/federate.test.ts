@@ -326,6 +326,12 @@ test('an outbound-only secondary is invited by a primary that accepts tunnels, a
   }
 })
 
+test('a Helm value cannot silently override -outbound-only', async () => {
+  const tools = new Cluster()
+  const secondary = { tools, datacenter: 'dc2', valuesFiles: [], set: ['global.federation.outboundOnly=false'] }
+  await assert.rejects(federated(new Cluster(), tools, false, { secondary, outboundOnly: true }), /contradicts/)
+})
+
 test('a secondary that has joined by invitation is not invited again, and never gets the federation secret', async () => {
   const [primary, secondary] = [
     new Cluster(),
