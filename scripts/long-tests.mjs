@@ -49,10 +49,10 @@ export const LONG_TESTS = [
 
 /** The other Kubernetes files occupy all clusters, and would add all of their minutes to the run. */
 const KUBE_TAKING_TURNS = [...OF_ONE_CLUSTER, 'test/kube/upgrade.test.ts']
-/** It waits for default timeouts, for about a quarter of an hour. */
-const TOO_SLOW_FOR_A_TURN = 'test/netns/all-faults.test.ts'
+/** They wait for default timeouts, for four to fifteen minutes. */
+const TOO_SLOW_FOR_A_TURN = inFolder('netns', 'all-faults outbound-only-operations')
 const TAKING_TURNS = LONG_TESTS.filter((file) =>
-  file.startsWith('test/kube/') ? KUBE_TAKING_TURNS.includes(file) : file !== TOO_SLOW_FOR_A_TURN,
+  file.startsWith('test/kube/') ? KUBE_TAKING_TURNS.includes(file) : !TOO_SLOW_FOR_A_TURN.includes(file),
 )
 
 /** Returns the long files of a turn. They are far apart in the list, so that they lengthen different suites. */

@@ -9,10 +9,13 @@ import { INTERNET, type Link } from '../wan/link.ts'
 
 const PROXY_PORT = 3128
 const BALANCER_PORT = 443
+const CONNECT_TIMEOUT_MS = 10_000
 
 function relay(client: Duplex, target: string, greeting = ''): void {
   const [host = '', port] = target.split(':')
   const upstream = connect({ host, port: Number(port), allowHalfOpen: true, noDelay: true }).unref()
+  // A dial across a cut link would keep the process alive for two minutes.
+  setTimeout(() => upstream.connecting && upstream.destroy(), CONNECT_TIMEOUT_MS).unref()
   upstream.once('connect', () => client.write(greeting))
   pipeline(client, upstream, () => {})
   pipeline(upstream, client, () => {})

@@ -3,6 +3,8 @@
  * secondary, and dc3 has two instances of the HTTP service `api`. outbound-only-operations.test.ts runs this file.
  */
 import assert from 'node:assert/strict'
+import { writeFileSync } from 'node:fs'
+import { join } from 'node:path'
 import { after, before, beforeEach, test } from 'node:test'
 import { setTimeout as delay } from 'node:timers/promises'
 import { IndexedMultiClusterServices, TrafficSummary } from '#codec'
@@ -251,6 +253,27 @@ test('while a proxy blocks the tunnel, calls fail over, and status and troublesh
   for (const { name, output } of world.bed.programs.started) assert.ok(!output.includes(proxy.password), name)
 })
 
+test('calls recover after a gateway of the hub is killed', async (context) => {
+  const killed = dc1.gateways[1]!
+  context.after(() => removeGateway(dc1, killed))
+  await killed.program.stop('SIGKILL')
+  const startedMs = performance.now()
+  balancer.backends = balancer.backends.filter((each) => each !== killed.wan)
+  await Promise.all([untilConnected(sites), untilApiIs(INSTANCES)])
+  context.diagnostic(`recovered after ${seconds(performance.now() - startedMs)}`)
+})
+
+test('the member behind the proxy returns after a power failure, with a new gateway', async (context) => {
+  const [{ datacenter }, gateway] = [dc3, dc3.gateways.at(-1)!]
+  await Promise.all([datacenter.server?.stop('SIGKILL'), gateway.program.stop('SIGKILL')])
+  const startedMs = performance.now()
+  datacenter.startServer()
+  await removeGateway(dc3, gateway)
+  await dc3.startGateway()
+  await Promise.all([untilConnected(sites), untilReplicated('restarted', sites)])
+  context.diagnostic(`returned after ${seconds(performance.now() - startedMs)}`)
+})
+
 test('neither a member nor a secondary that accepts no tunnels can be promoted', async () => {
   assert.match(await hanse(dc1, 'federation promote dc2', 1), /outbound-only/)
   assert.match(await hanse(dc1, 'federation promote dc4', 1), /tunnels/)
@@ -269,8 +292,28 @@ test('members follow the promotion of a standby hub, and then outlast the first 
       sites.map(({ datacenter }) => datacenter),
     )
   })
+  context.after(() => dc1.link.shape({ loss: 0 }))
   await dc1.link.shape({ loss: 1 })
   const [startedMs, remaining] = [performance.now(), [dc2, dc3, dc4]]
   await Promise.all([untilConnected(remaining), untilReplicated('third', remaining)])
   context.diagnostic(`calls and replication work without dc1 after ${seconds(performance.now() - startedMs)}`)
+})
+
+test('after the loss of the primary, members call each other through the standby hub, and follow it', async (context) => {
+  const [keyFile, tokenFile] = [join(world.bed.root, 'old.token'), join(world.bed.root, 'new.token')]
+  writeFileSync(keyFile, MANAGEMENT, { mode: 0o600 })
+  await untilHealthy(sites)
+  await untilReplicated('before-loss', sites)
+  await dc4.link.shape({ loss: 1 })
+  const [startedMs, remaining] = [performance.now(), [dc1, dc2, dc3]]
+  await untilConnected(remaining)
+  context.diagnostic(`calls work without dc4 after ${seconds(performance.now() - startedMs)}`)
+  // The promotion's own rotations may have been running, so a member may have replicated more than dc1.
+  await hanse(dc1, `federation promote -primary-lost -force -key-file ${keyFile} -new-token-file ${tokenFile} dc1`)
+  await untilFollowing(
+    'dc1',
+    remaining.map(({ datacenter }) => datacenter),
+  )
+  await Promise.all([untilConnected(remaining), untilReplicated('after-loss', remaining)])
+  context.diagnostic(`members replicate from dc1 after ${seconds(performance.now() - startedMs)}`)
 })

@@ -37,7 +37,7 @@ export async function startHub(): Promise<Site> {
 
 /** Starts dc2 and dc3. */
 export function startMembers(): Promise<[Site, Site]> {
-  const member = { link: LINK, outboundOnly: true }
+  const member = { link: LINK, outboundOnly: true, gateway: { flags: ['-outbound-only'] } }
   const env = { HTTPS_PROXY: proxy.url, NO_PROXY: '', no_proxy: '' }
   return Promise.all([
     world.startSecondary('dc2', { ...member, env: { HTTPS_PROXY: '', https_proxy: '' } }),

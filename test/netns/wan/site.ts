@@ -89,10 +89,11 @@ export class Site {
     const { outboundOnly, acceptTunnels } = this.#options
     const host = this.link.addAddress('private')
     const [lan, wan] = [`${host}:8443`, outboundOnly ? '' : `${this.link.addAddress('public')}:8443`]
-    const words = ['-gateway=mesh', '-register', '-expose-servers', '-proxy-id', `gateway-${host}`, '-address', lan]
+    const words = ['-gateway=mesh', '-register', '-proxy-id', `gateway-${host}`, '-address', lan]
     if (wan) words.push('-wan-address', advertised ?? wan)
     if (advertised) words.push('-bind-address', `lan=${lan}`, '-bind-address', `wan=${wan}`)
     if (acceptTunnels) words.push('-accept-tunnels')
+    else if (!outboundOnly) words.push('-expose-servers')
     const gateway = { ...(await this.#startEnvoy('mesh-gateway', host, [...words, ...flags])), lan, wan }
     this.gateways.push(gateway)
     return gateway
