@@ -83,10 +83,12 @@ test('inspectEtcdBinary() is cancelled by its abort signal', async () => {
   await assert.rejects(asked, (error) => error === reason)
 })
 
-test('buildEtcdEnvironment() drops etcd settings and tokens, and passes on Go runtime settings', () => {
+test('buildEtcdEnvironment() drops etcd settings, tokens and proxies, and passes on Go runtime settings', () => {
   const env = {
     PATH: '/bin',
     ETCD_NAME: 'x',
+    HTTPS_PROXY: 'proxy.test',
+    http_proxy: 'proxy.test',
     ETCD_PORT: 'tcp://1.2.3.4:2379',
     CONSUL_HTTP_TOKEN: 'secret',
     GOMAXPROCS: '2',

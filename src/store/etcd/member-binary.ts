@@ -73,9 +73,11 @@ const GO_RUNTIME_DEFAULTS = { GOMAXPROCS: '1', GOGC: '25' }
 /**
  * Returns a member's environment. ETCD_ variables are removed because they would override the arguments (a Kubernetes
  * Service named "etcd" is enough to set some), and CONSUL_ variables because they hold tokens. Existing Go runtime
- * variables take precedence over the defaults.
+ * variables take precedence over the defaults. Proxy variables are removed, or etcd would send Raft through the proxy.
  */
 export function buildEtcdEnvironment(env: NodeJS.ProcessEnv = environment()): NodeJS.ProcessEnv {
-  const kept = Object.entries(env).filter(([name]) => !/^(?:ETCD|CONSUL)_/.test(name))
+  const kept = Object.entries(env).filter(
+    ([name]) => !/^(?:ETCD|CONSUL)_/.test(name) && !/^(?:https?|all)_proxy$/i.test(name),
+  )
   return { ...GO_RUNTIME_DEFAULTS, ...Object.fromEntries(kept) }
 }
