@@ -28,10 +28,6 @@ export class ResponseReader {
     this.#chunks = chunks
   }
 
-  get unread(): Buffer {
-    return this.#unread
-  }
-
   /** Skips informational responses. @throws if the response is incomplete, too large or no HTTP */
   async head(): Promise<ResponseHead> {
     for (;;) {

@@ -10,6 +10,7 @@ import { inspect } from 'node:util'
 import { ManualClock } from '#base'
 import { createCertificate, createCertificateAuthority } from '#codec'
 import { dialTcp, dialTls } from './dial.ts'
+import { proxyFor, warnOfUnusableProxy } from './http-proxy.ts'
 import { listeningAddress } from './listen.ts'
 
 const TARGET = { host: 'gateway.test', port: 8443 }
@@ -96,4 +97,13 @@ test('the timeout and the signal end the wait for a silent proxy', async () => {
   await assert.rejects(dialTcp({ ...TARGET, proxy: slow, clock, timeoutMs: 50 }), /proxy .*: no response in 50 ms/)
   const proxy = await startProxy(() => stop.abort())
   await assert.rejects(dialTcp({ ...TARGET, proxy, signal: stop.signal }), { code: 'DIAL_ABORTED' })
+})
+
+test('an unusable URL is ignored, with a warning that does not repeat it', () => {
+  for (const HTTPS_PROXY of ['socks5://hush.test', 'http://hush:123/a@proxy.test', 'http://a:hush#@proxy.test']) {
+    const warnings: string[] = []
+    warnOfUnusableProxy({ HTTPS_PROXY }, { warn: (text) => warnings.push(text) })
+    assert.match(warnings.join(), /^ignoring HTTPS_PROXY(?!.*hush)/)
+    assert.equal(proxyFor(TARGET, 'https', { HTTPS_PROXY }), undefined)
+  }
 })

@@ -11,6 +11,7 @@ import {
   type HostPort,
   isCidr,
   isLoopback,
+  type Logger,
   parseHostPort,
   withoutBrackets,
 } from '#base'
@@ -29,7 +30,20 @@ export function proxyFor(
   if (text === '' || isLoopback(host)) return undefined
   const exceptions = variable('no_proxy').split(',')
   if (exceptions.some((entry) => matches(entry.trim(), host, target.port))) return undefined
+  return parseProxyUrl(text)
+}
+
+/** Logs a warning, without the value, if proxyFor() would ignore HTTPS_PROXY. */
+export function warnOfUnusableProxy(env: Readonly<NodeJS.ProcessEnv>, log: Pick<Logger, 'warn'>): void {
+  const text = env['HTTPS_PROXY'] || env['https_proxy']
+  if (text && !parseProxyUrl(text))
+    log.warn('ignoring HTTPS_PROXY: it must be an http:// or https:// URL, with percent-encoded credentials')
+}
+
+function parseProxyUrl(text: string): URL | undefined {
   const url = URL.parse(text.includes('://') ? text : `http://${text}`)
+  // With an unencoded / ? or # in the password, the credentials would be taken for the host, and shown in errors.
+  if (url && `${url.pathname}${url.search}${url.hash}`.includes('@')) return undefined
   return url?.protocol === 'http:' || url?.protocol === 'https:' ? url : undefined
 }
 

@@ -4,7 +4,7 @@
  * The RPC and gRPC ports are bound before gossip starts, because gossip advertises the port numbers.
  */
 import { totalmem } from 'node:os'
-import { cgroupLimits, formatHostPort } from '#base'
+import { cgroupLimits, environment, formatHostPort } from '#base'
 import { type RpcEndpoints, withPrimaryDatacenterGetter } from '#endpoints'
 import {
   createWanLink,
@@ -14,7 +14,7 @@ import {
   WanTlsIdentityProvider,
 } from '#federation'
 import type { Gossip } from '#gossip'
-import { GrpcListeners, type ServerPort } from '#net'
+import { GrpcListeners, type ServerPort, warnOfUnusableProxy } from '#net'
 import type { State } from '#state'
 import { deriveStreamLimits, type StreamLimits } from '#xds'
 import type { ComponentStack } from '../component-stack.ts'
@@ -63,6 +63,7 @@ export async function startServerNetwork(
   const { datacenter, domain } = config
   const primaryGateways = config.primaryGateways.map(parseMeshGatewayAddress)
   const log = logSink.logger('agent.server.wan')
+  if (config.federation.outboundOnly) warnOfUnusableProxy(environment(), log)
   const expectsInvitation = config.federation.invitationFile !== ''
   const wanIdentity = new WanTlsIdentityProvider({ datacenter, domain, expectsInvitation, local: identity, clock, log })
   const direct = {

@@ -15,7 +15,7 @@ import {
 } from '#base'
 import { AutoLoginHttpClient, type HttpClient } from '#client'
 import { TUNNEL_AGENT_PORT } from '#mesh'
-import { listenOn, proxyFor } from '#net'
+import { listenOn, proxyFor, warnOfUnusableProxy } from '#net'
 import { reportTunnels, TunnelAgent, watchTunnelConfig } from '#tunnel'
 import { createLongRunningApiClient } from '../api-flags.ts'
 import type { CommandContext } from '../command.ts'
@@ -43,6 +43,7 @@ export class TunnelRunner {
     const { flags, env } = context
     this.#gateway = { service: flags.string('service') ?? 'mesh-gateway', address: advertisedAddresses(flags).lan }
     this.log = proxyLogger(context, 'tunnel')
+    warnOfUnusableProxy(env, this.log)
     this.agent = new TunnelAgent({
       clock: systemClock,
       random: systemRandom,
