@@ -58,7 +58,10 @@ export function installSignalHandlers({ isService, isHungUp }: HangupOptions): A
 
 /** Keeps a command that has become a daemon running after SIGHUP. */
 export function ignoreHangups(): void {
-  process.removeAllListeners('SIGHUP').on('SIGHUP', () => {})
+  const earlier = process.listeners('SIGHUP')
+  // Without any listener, the signal would end the process.
+  process.on('SIGHUP', () => {})
+  for (const listener of earlier) process.off('SIGHUP', listener)
 }
 
 /** Whether the stop signal was SIGINT. */

@@ -23,6 +23,7 @@ export async function runEnvoyWithTunnels(
 ): Promise<number> {
   const { flags, args, env, signal } = context
   const drainMs = flags.durationMs('drain-timeout') ?? DRAIN_TIMEOUT_MS
+  ignoreHangups()
   const runner = new TunnelRunner(context)
   const { agent, log } = runner
   let envoy: EnvoyChild | undefined
@@ -30,7 +31,6 @@ export async function runEnvoyWithTunnels(
     const flag = 'tunnel-ready-bind'
     if (flags.has(flag)) await runner.serveStatus(parseAddressFlag(flags, flag, TUNNEL_READY_ADDRESS), `-${flag}`)
     const { id, bootstrap } = await register(await agent.listen(0))
-    ignoreHangups()
     envoy = spawnEnvoy(program, bootstrap, args, env)
     await Promise.race([envoy.exited, runner.watch(client), waitForAbort(signal)])
     if (signal.aborted) {

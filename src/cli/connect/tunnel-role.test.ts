@@ -5,11 +5,12 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { runCommand } from '../test-run.ts'
 
-const server = (tags: object) => ({ body: [{ Name: 's1', Status: 1, Tags: { role: 'consul', ...tags } }] })
+const server = (tags: object, Status = 1) => ({ body: [{ Name: 's1', Status, Tags: { role: 'consul', ...tags } }] })
 const MEMBERS = {
   old: server({}),
   reachable: server({ ft_tn: '1' }),
   'outbound-only': server({ ft_tn: '1', ft_oo: '1' }),
+  'failed outbound-only': server({ ft_tn: '1', ft_oo: '1' }, 4),
   hidden: { body: [] },
   'late outbound-only': [server({ role: 'node' }), server({ ft_tn: '1', ft_oo: '1' })],
 }
@@ -20,6 +21,7 @@ for (const [servers, flags, expected] of [
   ['reachable', ['-accept-tunnels'], 'accept'],
   ['outbound-only', [], 'outbound'],
   ['late outbound-only', [], 'outbound'],
+  ['failed outbound-only', [], 'outbound'],
   ['hidden', ['-outbound-only'], 'outbound'],
   ['old', ['-accept-tunnels'], /0\.4\.0 or later on server "s1"/],
   ['outbound-only', ['-accept-tunnels'], /cannot accept tunnels/],

@@ -8,6 +8,7 @@ import type { CommandContext } from '../command.ts'
 import { cliError } from '../errors.ts'
 
 const ALIVE = 1
+const FAILED = 4
 /** How long to wait for a client agent that has started together with the gateway to find a server. */
 const JOIN_TIMEOUT_MS = 5 * SECOND_MS
 const POLL_MS = 250
@@ -16,10 +17,12 @@ const POLL_MS = 250
 async function fetchServers(client: HttpClient, signal: AbortSignal) {
   const deadlineMs = systemClock.nowMs() + JOIN_TIMEOUT_MS
   for (;;) {
-    const members = await client.get(AGENT_MEMBERS_RESOURCE, { signal }).catch(() => [])
-    const servers = members.filter(({ Tags, Status }) => Tags['role'] === 'consul' && Status === ALIVE)
+    const members = await client.get(AGENT_MEMBERS_RESOURCE, { signal, timeoutMs: JOIN_TIMEOUT_MS }).catch(() => [])
+    const having = (status: number) =>
+      members.filter(({ Tags, Status }) => Tags['role'] === 'consul' && Status === status)
+    const servers = having(ALIVE).length > 0 ? having(ALIVE) : having(FAILED)
     if (servers.length > 0 || members.length !== 1 || systemClock.nowMs() >= deadlineMs) return servers
-    await sleep(systemClock, POLL_MS, signal)
+    await sleep(systemClock, POLL_MS)
   }
 }
 
