@@ -15,12 +15,13 @@ const topologyOf = (core: TrustCore) =>
     gateways: (name) => core.dependencies.state.read((tx) => tx.federationStates.get(name)?.MeshGateways).value ?? [],
   })
 
-/** Its servers count too, because a member may have no gateway at the moment. */
+/** Its servers count too, because a member may have no gateway at the moment, but cannot veto a working hub. */
 export function isOutboundOnlyMember(core: TrustCore, datacenter: string): boolean {
   const servers = datacenter === core.primary ? [] : core.dependencies.router.servers(datacenter)
   const alive = servers.filter(({ status }) => status === 'alive')
   const hasSetting = (alive.length > 0 ? alive : servers).some((server) => supports(server, 'outboundOnly'))
-  return hasSetting || topologyOf(core).isOutboundOnly(datacenter)
+  const topology = topologyOf(core)
+  return topology.isOutboundOnly(datacenter) || (hasSetting && !topology.accepting(datacenter).some(isHealthyGateway))
 }
 
 /** Returns which members need tunnels that the candidate does not accept, and what to do; undefined if none does. */
