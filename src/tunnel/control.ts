@@ -25,6 +25,7 @@ export class ControlConnection {
   readonly #socket: TLSSocket
   readonly #timer: Timer
   #isClosed = false
+  #silentHeartbeats = 0
   #unsentFrames = 0
   readonly #onSent = () => this.#unsentFrames--
 
@@ -32,12 +33,13 @@ export class ControlConnection {
     this.#socket = socket
     this.peer = readPeerIdentity(socket)
     const decoder = new FrameDecoder()
-    let silent = 0
     this.#timer = clock.every(HEARTBEAT_MS, () =>
-      ++silent > MAX_SILENT_HEARTBEATS ? this.close('the other gateway stopped responding') : this.onHeartbeat(),
+      ++this.#silentHeartbeats > MAX_SILENT_HEARTBEATS
+        ? this.close('the other gateway stopped responding')
+        : this.onHeartbeat(),
     )
     socket.on('data', (chunk: Buffer) => {
-      silent = 0
+      this.#silentHeartbeats = 0
       for (const frame of decoder.push(chunk)) {
         if (frame.type === 'refused')
           this.close(`the other gateway refused the tunnel: ${peerText(String(frame.payload))}`)
@@ -48,13 +50,17 @@ export class ControlConnection {
     for (const event of ['end', 'close']) socket.on(event, () => this.close('the connection closed'))
   }
 
+  get isSilent(): boolean {
+    return this.#silentHeartbeats > MAX_SILENT_HEARTBEATS
+  }
+
   get isCongested(): boolean {
     return this.#socket.writableLength > CONGESTED_BYTES || this.#unsentFrames > MAX_UNSENT_FRAMES / 4
   }
 
   /** Whether even the small first frames of new streams must not be queued. */
   get isFull(): boolean {
-    return this.#socket.writableLength > MAX_UNSENT_BYTES / 2
+    return this.#socket.writableLength > MAX_UNSENT_BYTES / 2 || this.#unsentFrames > MAX_UNSENT_FRAMES / 2
   }
 
   send(type: FrameType, id?: string, payload?: Buffer): void {

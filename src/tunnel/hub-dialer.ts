@@ -35,6 +35,7 @@ interface Target {
   tunnel?: MemberTunnel | undefined
   /** The address through which the gateway was last reached. */
   address?: ServiceAddress | undefined
+  controlAddress?: ServiceAddress
   /** The certificates with which the control connection was opened. */
   certificates?: string
   /** The value of `#departures` when the control connection was dialed. */
@@ -167,7 +168,12 @@ export class HubDialer {
       resolve()
       if (context.signal.aborted || (open && id === ANY_GATEWAY)) return control.close('not needed')
       const [target, certificate = ''] = [this.#target(reached), control.peer.certificate?.fingerprint256]
-      Object.assign(target, { address, departures, certificates: this.#certificates(certificate, identity) })
+      Object.assign(target, {
+        address,
+        controlAddress: address,
+        departures,
+        certificates: this.#certificates(certificate, identity),
+      })
       target.tunnel ??= this.#open(reached, target, control)
       target.tunnel.adopt(control)
     }
@@ -194,7 +200,7 @@ export class HubDialer {
       onAnnouncement: () => this.#reconcile(),
       onClose: (reason) => {
         Object.assign(target, { tunnel: undefined, error: reason })
-        this.#lostAddress = target.address
+        this.#lostAddress = target.controlAddress
         if (clock.nowMs() - openedMs > STABLE_MS) target.failures = 0
         if (this.tunnels.length === 0) this.#target(ANY_GATEWAY).error = reason
         this.#reconcile()

@@ -131,7 +131,7 @@ export class TunnelStream {
     const [own, { local }] = [this.#own, this.#options]
     if (!own || (own.destroyed && !isFinished(own))) return void this.destroy()
     this.#receivesOnOwn = true
-    this.#deadline.cancel()
+    if (!local.destroyed || isFinished(local)) this.#deadline.cancel()
     if (!this.#sendsOnOwn) this.#sendOn(own)
     if (local.writable) own.pipe(local)
     else own.resume()

@@ -57,7 +57,7 @@ export abstract class Tunnel {
     }
     control.onClose = (reason) => {
       this.#controls.delete(control)
-      if (control === this.current) this.close(reason, !this.status.IsServing)
+      if (control === this.current) this.close(reason, !this.status.IsServing && !control.isSilent)
       else for (const stream of this.streams.values()) if (stream.uses(control)) stream.destroy()
     }
     if (previous !== control) this.context.clock.after(RETIREMENT_MS, () => previous.close('replaced'))
