@@ -266,7 +266,7 @@ test('the shards of .ci/long run each part once, or divide its files; an invalid
   }
 })
 
-test('consecutive commits give each long file a turn, unless it needs several clusters or runs all faults', async () => {
+test('consecutive commits give each long file a turn, unless it needs several clusters or is too slow', async () => {
   const { currentSlice, LONG_TESTS } = await import(script('long-tests.mjs'))
   const slices: string[][] = LONG_TESTS.map((_: string, at: number) => currentSlice(String(1_000 + at)))
   assert.ok([...slices, currentSlice('auto')].every(({ length }) => length === 1 || length === 2))

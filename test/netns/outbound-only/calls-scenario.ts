@@ -53,7 +53,12 @@ test("the members read each other's catalogs", async () => {
 })
 
 test("an intention tells a relayed member's calls from the hub's own", async () => {
-  await hanse(dc1, 'intention create -deny -replace -source-datacenter dc3 -wait app app')
+  const Sources = [
+    { Name: 'app', Action: 'allow' },
+    { Name: 'app', Datacenter: 'dc3', Action: 'deny' },
+  ]
+  await world.config({ Kind: 'service-intentions', Name: 'app', Sources })
+  await hanse(dc1, 'connect status -wait')
   await assert.rejects(assertCall(dc3, dc2))
   await until('dc1 still calls dc2', () => assertCall(dc1, dc2))
 })
