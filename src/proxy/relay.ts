@@ -33,6 +33,7 @@ export async function delayDrainWhileConnecting<T>(drainables: Set<Drainable>, c
   }
 }
 
+/** Relays bytes between two open sockets. */
 export class ConnectionRelay implements Drainable {
   /** Resolves when both connections are closed. */
   readonly closed: Promise<void>

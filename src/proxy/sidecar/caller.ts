@@ -16,6 +16,7 @@ export interface TlsPeerIdentity {
   readonly dnsNames: readonly string[]
 }
 
+/** Reads the identity of a peer after the TLS handshake. */
 export function readPeerIdentity(socket: TLSSocket): TlsPeerIdentity {
   const certificate = socket.getPeerX509Certificate()
   const { uris = [], dnsNames = [] } = certificate ? summarizeCertificate(certificate) : {}
