@@ -260,8 +260,8 @@ export class ProxyConfigWatcher {
       const isReadOnly = Kind === 'mesh-gateway' && !rights.allows.serviceWrite(Service)
       admit?.(registered, isReadOnly)
       const ownId = 'meshGateway' in name ? gatewaySubscriberId(name) : registered.service.ID
-      // A reader of a gateway's config, or its tunnel agent, must not pass for that gateway.
-      const id = (isReadOnly && !isEnvoy) || isTunnelAgent(name) ? '' : ownId
+      // A reader of a gateway's config must not pass for that gateway.
+      const id = isReadOnly && !isEnvoy ? '' : ownId
       const proxy = authorizeAdditionalProxies(registered, caller, rights)
       const callers = !hasLanes ? 'none' : rights.allows.serviceReadAll() ? 'names' : 'datacenters'
       const entry = this.#acquire(name, grant, callers)
@@ -293,7 +293,8 @@ export class ProxyConfigWatcher {
           yield snapshot
           if (signal.aborted) return
           const untrackPrevious = untrack
-          untrack = this.#subscribers.track(id, proxy.node.Node, snapshot, progress, isEnvoy)
+          // A tunnel agent is not a proxy, and must not pass for its gateway.
+          if (!isTunnelAgent(name)) untrack = this.#subscribers.track(id, proxy.node.Node, snapshot, progress, isEnvoy)
           untrackPrevious?.()
           timer ??= clock.after(waitMs(), restart)
           await changes.next(() => isStillGranted() && offerClusters(entry.proxyConfig, snapshot, client))

@@ -75,6 +75,11 @@ test('the status is healthy, and shows the tunnels', async () => {
   await Promise.all([shows(dc1, /^dc2 +dc1 +up .*\ndc3 +dc1 +up /m), shows(dc3, /^dc3 +dc1 +up /m)])
 })
 
+test('the list of proxies has the Envoys, and no tunnel agent', async () => {
+  const dataPlanes = (await hanse(dc1, 'connect status')).match(/(?<= {2})(envoy|built-in)\b/g)
+  assert.deepEqual(dataPlanes, ['envoy', 'envoy'])
+})
+
 test("an eviction closes that member's tunnel, and no other", async () => {
   const { program } = dc1.gateways[0]!
   const logged = program.output.length
