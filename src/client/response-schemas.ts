@@ -112,6 +112,7 @@ const TunnelObservation = struct('TunnelObservation', {
   /** The datacenters for which a tunnel has been missing for longer than the grace period. */
   Overdue: nonNullList(string),
 })
+/** One agent in `FederationHistoryReply.Tunnels`. */
 export type TunnelObservation = ReturnType<typeof TunnelObservation.of>
 
 /** The status of one federated datacenter, as seen by the responding server. */
