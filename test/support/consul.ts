@@ -22,6 +22,8 @@ const PORT_NAMES = ['http', 'dns', 'grpc', 'server', 'serf_lan', 'serf_wan', 'et
 const REQUEST_TIMEOUT_MS = 20_000
 /** Lets an agent register any node, and the servers replicate. */
 const AGENT_RULES = 'node_prefix "" { policy = "write" } service_prefix "" { policy = "read" }'
+/** On a busy machine, a Consul 1.7 client agent sometimes panics with this frame before it contacts any other node. */
+const CONSUL_STARTUP_PANIC = '(*Manager).checkServers(0x0,'
 
 export type Ports = Readonly<Record<(typeof PORT_NAMES)[number], number>>
 export type Product = 'consul' | 'hanse'
@@ -128,7 +130,10 @@ export class DatacenterNode {
 
   /** Waits until a consistent read through this node succeeds. */
   async serves(): Promise<void> {
-    await eventually(`${this.name} serves`, () => this.api('GET', 'catalog/nodes?consistent')).catch((error) => {
+    await eventually(`${this.name} serves`, () => {
+      if (!this.program.running && this.program.output.includes(CONSUL_STARTUP_PANIC)) this.start('consul')
+      return this.api('GET', 'catalog/nodes?consistent')
+    }).catch((error) => {
       throw new Error(`${error.message}\n${this.program.output.slice(-3_000)}`)
     })
   }
