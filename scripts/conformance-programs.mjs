@@ -5,13 +5,11 @@
 import { copyFileSync, mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
-import { installBuild } from './go-builds.mjs'
+import { installBuild, UNOPTIMIZED } from './go-builds.mjs'
 import { HARNESS } from './kube-clusters.mjs'
 import { capture, root } from './processes.mjs'
 
 const MODULE = 'test/conformance'
-/** These programs mostly wait, so they are compiled without optimization, which is faster. */
-const UNOPTIMIZED = ['-gcflags', 'all=-N -l -dwarf=false']
 const suite = (folder, variable) => ({
   from: MODULE,
   package: folder,

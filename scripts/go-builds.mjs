@@ -7,10 +7,21 @@ import { existsSync, readdirSync, readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { capture, root } from './processes.mjs'
 
+/** Halves the build time of a program that imports the Kubernetes client. */
+export const UNOPTIMIZED = ['-gcflags', 'all=-N -l -dwarf=false']
+
 /** The newest etcd. The first build takes 100 seconds of CPU, later builds one second. */
 export const NEWEST_ETCD = { from: 'test/etcd/newest', package: 'go.etcd.io/etcd/server/v3', variable: 'HANSE_ETCD' }
 /** The Porcupine linearizability checker. */
 export const PORCUPINE = { from: 'test/etcd/porcupine', package: '.', variable: 'HANSE_PORCUPINE' }
+/** cert-manager's controllers. The first build takes several minutes, so it waits until the file `onlyFor` runs. */
+export const CERT_MANAGER = {
+  from: 'test/kube/cert-manager',
+  package: '.',
+  command: ['build', ...UNOPTIMIZED],
+  variable: 'HANSE_CERT_MANAGER',
+  onlyFor: 'test/kube/trust-guide.test.ts',
+}
 
 /** Prevents Go from downloading another toolchain or modifying go.mod and go.sum. */
 const ENVIRONMENT = ['CGO_ENABLED=0', 'GOFLAGS=-mod=readonly', 'GOTOOLCHAIN=local']

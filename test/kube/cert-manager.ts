@@ -10,11 +10,10 @@ import type { Clusters } from './clusters.ts'
 const MODULE = fileURLToPath(new URL('./cert-manager/', import.meta.url))
 const GO = `GOTOOLCHAIN=local go -C ${MODULE}`
 
-/** Builds cert-manager, installs its CRDs and starts it. @returns a function that stops it and removes the CRDs */
+/** Installs cert-manager's CRDs and starts it. @returns a function that stops it and removes the CRDs */
 export function startCertManager(clusters: Clusters, context: string): () => Promise<void> {
-  const program = join(clusters.folder, 'cert-manager')
-  // Optimizations would double the first build, which takes about five minutes on one core.
-  clusters.sh(`${GO} build -gcflags='all=-N -l' -ldflags='-s -w' -o ${program} .`)
+  const program = process.env['HANSE_CERT_MANAGER']
+  if (!program) throw new Error('this test needs cert-manager: run it with "npm run test:kube", which builds it')
   const { Dir }: { readonly Dir: string } = JSON.parse(
     clusters.sh(`${GO} mod download -json github.com/cert-manager/cert-manager`),
   )
