@@ -48,14 +48,14 @@ const clientTable = () =>
       'Time to send headers',
       'Request timeout',
       'HTTP/2 streams',
-      'HTTP/2 PING',
+      'HTTP/2 PING; timeout',
     ],
     ({ client }) => [
       ...peerCells(client),
       ...[client.idleTimeoutMs, client.streamIdleTimeoutMs, client.headersTimeoutMs].map(time),
       client.isTimed ? '15 s' : '15 s; none with `0.3`',
       count(client.http2Streams),
-      client.ping ? `every ${time(client.ping.intervalMs)} with \`0.4\`` : 'none',
+      client.ping ? `every ${time(client.ping.intervalMs)} with \`0.4\`; ${time(client.ping.timeoutMs)}` : 'none',
     ],
   )
 
@@ -103,6 +103,9 @@ TCP keepalive detects a dead peer on an idle connection. While data is unacknowl
 Towards a client, Envoy retransmits for about 15 minutes, as the application would, because both options can cut off a slow download.
 With \`TCP_RTO_MAX_MS\`, a TCP server that half-closes its connection and then stops reading for three seconds can lose the end of a large upload.
 For such a server, set a high \`envoy_tcp_user_timeout_ms\` on its callers and gateways, which replaces that option.
+
+With defaults \`0.4\`, the destination's PINGs are such unacknowledged data. So its end of an HTTP/2 connection to a dead caller usually closes at the PING timeout, even when idle.
+Any frame from the caller restarts that timeout. A PING waits behind the response, so a download of many MiB can time out if its connection carries less than about 50 kB/s.
 
 On other operating systems, Envoy uses only keepalive towards servers, and PINGs. These keys in a proxy's \`Config\`, or in \`proxy-defaults\`, change the settings towards servers:
 

@@ -7,7 +7,7 @@ import { type EventEmitter, once } from 'node:events'
 import { connect as connectHttp2, createServer as createHttp2Server } from 'node:http2'
 import { connect, createServer, type Socket } from 'node:net'
 import type { Duplex } from 'node:stream'
-import { after, test } from 'node:test'
+import { after, type TestContext, test } from 'node:test'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { isVersionAtLeast } from '#mesh'
 import { linuxVersion } from '#xds'
@@ -16,6 +16,7 @@ import { longTest } from '../support/long.ts'
 import { startSidecarPairs } from '../support/sidecar-pairs.ts'
 
 const DETECTION_MS = 30_000
+const PING_DETECTION_MS = 330_000
 /** More than all buffers on the path hold. */
 const PAYLOAD = Buffer.alloc(128 << 20)
 const ignore = () => undefined
@@ -60,6 +61,36 @@ function receive(end: Duplex, bytes: number): Promise<void> {
   })
 }
 
+/** Drops all packets between the sidecars until the test ends. */
+function cutLink(context: TestContext): void {
+  const cut = `{ ${ports.tcp.inbound}, ${ports.http2.inbound} }`
+  const input = `table ip cut { chain in { type filter hook input priority 0; tcp dport ${cut} drop; tcp sport ${cut} drop; }; }\n`
+  execFileSync('nft', ['-f', '-'], { input })
+  context.after(() => execFileSync('nft', ['delete', 'table', 'ip', 'cut']))
+}
+
+// The tests that cut the link come first, so that each gets a new HTTP/2 connection, whose first PING is 30 s away.
+test('both ends of a connection close within 30 seconds of a cut link', { timeout: DETECTION_MS }, async (context) => {
+  const busy = isVersionAtLeast(linuxVersion() ?? '', [6, 15]) ? await openTcp() : []
+  const [idle, stream] = [await openTcp(), await openStream()]
+  // Lets the delayed ACKs pass, so that the idle connections have no unacknowledged data.
+  await sleep(500)
+  cutLink(context)
+  for (const client of [busy[0], stream[0]]) client?.write('a')
+  await Promise.all([...idle, ...busy, ...stream].map((end) => closed(end.resume())))
+})
+
+longTest(
+  'a stream closes if the link is cut just before a PING, which suspends TCP keepalive',
+  async (context) => {
+    const stream = await openStream()
+    await sleep(25_000)
+    cutLink(context)
+    await Promise.all(stream.map((end) => closed(end.resume())))
+  },
+  25_000 + PING_DETECTION_MS,
+)
+
 test('a connection stays open while it is idle, or while its receiver does not read', {
   timeout: 120_000,
 }, async () => {
@@ -90,15 +121,3 @@ longTest(
   },
   60_000,
 )
-
-test('both ends of a connection close within 30 seconds of a cut link', { timeout: DETECTION_MS }, async () => {
-  const [idle, stream] = [await openTcp(), await openStream()]
-  const busy = isVersionAtLeast(linuxVersion() ?? '', [6, 15]) ? await openTcp() : []
-  // Lets the delayed ACKs pass, so that the idle connections have no unacknowledged data.
-  await sleep(500)
-  const cut = `{ ${ports.tcp.inbound}, ${ports.http2.inbound} }`
-  const input = `table ip cut { chain in { type filter hook input priority 0; tcp dport ${cut} drop; tcp sport ${cut} drop; }; }\n`
-  execFileSync('nft', ['-f', '-'], { input })
-  for (const client of [busy[0], stream[0]]) client?.write('a')
-  await Promise.all([...idle, ...busy, ...stream].map((end) => closed(end.resume())))
-})

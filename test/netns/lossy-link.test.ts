@@ -14,6 +14,10 @@ test('a federation works across a slow link that loses packets', async (context)
 })
 
 if (LONG) {
+  test('a long HTTP/2 download completes across a slow link', async (context) => {
+    context.diagnostic(await runScenario('slow-download-scenario.ts', context.signal))
+  })
+
   test('a tunnel works across that link', async (context) => {
     context.diagnostic(await runScenario('lossy-link-scenario.ts', context.signal, { HANSE_OUTBOUND_ONLY: '1' }))
   })

@@ -104,9 +104,10 @@ const MESH_CLIENT: ClientSettings = { ...LOCAL_CLIENT, keepalive: PROBED.keepali
 /**
  * Load balancers between datacenters may close a connection after 60 s without payload. The destination sends the
  * PINGs, because a caller's could pass a proxy that forwards TCP, and gRPC servers disconnect clients that ping often.
- * Envoy requires a timeout. This one is never reached by a PING that waits behind data on a slow link.
+ * An unacknowledged PING suspends TCP keepalive, so its timeout has to detect a dead caller. It cannot be short: on a
+ * slow link the PING waits behind the response, and only the caller's WINDOW_UPDATE frames restart the timer.
  */
-const PINGED_CLIENT: ClientSettings = { ...MESH_CLIENT, ping: { intervalMs: 30_000, timeoutMs: 24 * HOUR_MS } }
+const PINGED_CLIENT: ClientSettings = { ...MESH_CLIENT, ping: { intervalMs: 30_000, timeoutMs: 300_000 } }
 /** A client without a mesh certificate, which may be hostile, or on a mobile network. */
 const PUBLIC_CLIENT: ClientSettings = {
   keepalive: { keepalive_time: 60, keepalive_interval: 15, keepalive_probes: 4 },

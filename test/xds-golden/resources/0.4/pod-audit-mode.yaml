@@ -249,7 +249,7 @@ Listener outbound_listener:127.0.0.1:15001:
             exact_match_map.map.5432.action: {name: chain, typed_config: {value: pods_20000~shop_db.default.dc1.internal.ID.consul, "@type": StringValue}}
       on_no_match.action: {name: (default), typed_config: {value: (default), "@type": StringValue}}
 Listener public_listener:10.1.0.3:20000:
-  xds: {version: fdd164b06874~plain.54f87c4504554f9171527b6b.3ba29908c6b5, bytes: e551b0332f95}
+  xds: {version: 0f63f8bd50f9~plain.2b0c12e530002f1c81a50254.42835a59f33b, bytes: cf7d69c5f70d}
   same: address listener_filters socket_options traffic_direction access_log
   filter_chains:
   - {same: local_app_shop_db_5432_tcp}
@@ -335,7 +335,7 @@ Listener public_listener:10.1.0.3:20000:
           default_host_for_http_10: unknown.invalid
           enable_trailers: true
           ignore_http_11_upgrade: [{safe_regex.regex: "[^wW].*"}]
-        http2_protocol_options: {max_concurrent_streams: 2147483647, connection_keepalive: {interval: 30s, timeout: 86400s}}
+        http2_protocol_options: {max_concurrent_streams: 2147483647, connection_keepalive: {interval: 30s, timeout: 300s}}
         access_log:
         - name: hanse_denials
           filter.log_type_filter.types: [DownstreamStart, DownstreamPeriodic]

@@ -358,7 +358,7 @@ Listener outbound_listener:127.0.0.1:15001:
             exact_match_map.map.8080.action: {name: chain, typed_config: {value: denied#v2, "@type": StringValue}}
       on_no_match.action: {name: (default), typed_config: {value: (default)#v2, "@type": StringValue}}
 Listener public_listener:10.1.0.2:20000:
-  xds: {version: 5a3edfe7370e~switching.26d038880fea835151ca9ab5.5d7e32c45962, bytes: 7e75b5a09f62}
+  xds: {version: b710bc92d908~switching.2b58cbb248290eb14bd1496d.84a09a1eabba, bytes: 9c787dd96da0}
   same: address listener_filters socket_options traffic_direction access_log
   filter_chains:
   - filters:
@@ -410,7 +410,7 @@ Listener public_listener:10.1.0.2:20000:
           config_source: {ads: {}, resource_api_version: V3}
           route_config_name: public_listener:10.1.0.2:20000#local_app_shop_api_8080_http
         http_filters:
-        - {name: hanse_reconnect_5d61b1431b28, typed_config.@type: Lua, disabled: true}
+        - {name: hanse_reconnect_3b1d62506683, typed_config.@type: Lua, disabled: true}
         - {name: hanse.request_readings, typed_config.@type: Lua, is_optional: true, disabled: true}
         - {name: envoy.filters.http.rbac, typed_config: {rules: {}, "@type": RBAC}}
         - {name: envoy.filters.http.router, typed_config.@type: Router}
@@ -420,7 +420,7 @@ Listener public_listener:10.1.0.2:20000:
           default_host_for_http_10: unknown.invalid
           enable_trailers: true
           ignore_http_11_upgrade: [{safe_regex.regex: "[^wW].*"}]
-        http2_protocol_options: {max_concurrent_streams: 2147483647, connection_keepalive: {interval: 30s, timeout: 86400s}}
+        http2_protocol_options: {max_concurrent_streams: 2147483647, connection_keepalive: {interval: 30s, timeout: 300s}}
         access_log:
         - name: Consul Listener Filter Log
           typed_config: {log_format.text_format_source.inline_string: "%PROTOCOL%\n", "@type": StdoutAccessLog}
@@ -475,8 +475,8 @@ Listener public_listener:10.1.0.2:20000:
       on_match.action: {name: local_app_shop_api_8080_http, typed_config: {value: local_app_shop_api_8080_http#v2, "@type": StringValue}}
     on_no_match.action: {name: local_app_shop_api_8080_http, typed_config: {value: local_app_shop_api_8080_http#v2, "@type": StringValue}}
 RouteConfiguration public_listener:10.1.0.2:20000#local_app_shop_api_8080_http:
-  xds: {version: 2a41784d8402, bytes: de43ef7f260c}
+  xds: {version: 2ef7e5ef5bbc, bytes: fac249c2c286}
   same: virtual_hosts
-  typed_per_filter_config.hanse_reconnect_728ac5a36948:
+  typed_per_filter_config.hanse_reconnect_60a6e159b284:
     source_code.inline_string: function envoy_on_request(h) h:streamInfo():drainConnectionUponCompletion() end
     "@type": LuaPerRoute

@@ -563,7 +563,7 @@ Listener outbound_listener:127.0.0.1:15001:
             exact_match_map.map.8080.action: {name: chain, typed_config: {value: denied, "@type": StringValue}}
       on_no_match.action: {name: (default), typed_config: {value: (default), "@type": StringValue}}
 Listener public_listener:10.1.0.2:20000:
-  xds: {version: a5341609fc59~plain.033f5270164988a43a6f6390.763b4bbcc100, bytes: b66b795834c4}
+  xds: {version: eec52415cb85~plain.9a3cba965a15d0120720be89.e3c0b396ec19, bytes: "576238e17677"}
   address.socket_address: {address: 10.1.0.2, port_value: 20000}
   filter_chains:
   - filters:
@@ -615,7 +615,7 @@ Listener public_listener:10.1.0.2:20000:
           config_source: {ads: {}, resource_api_version: V3}
           route_config_name: public_listener:10.1.0.2:20000#local_app_shop_api_8080_http
         http_filters:
-        - {name: hanse_reconnect_728ac5a36948, typed_config.@type: Lua, disabled: true}
+        - {name: hanse_reconnect_60a6e159b284, typed_config.@type: Lua, disabled: true}
         - {name: hanse.request_readings, typed_config.@type: Lua, is_optional: true, disabled: true}
         - {name: envoy.filters.http.rbac, typed_config: {rules: {}, "@type": RBAC}}
         - {name: envoy.filters.http.router, typed_config.@type: Router}
@@ -625,7 +625,7 @@ Listener public_listener:10.1.0.2:20000:
           default_host_for_http_10: unknown.invalid
           enable_trailers: true
           ignore_http_11_upgrade: [{safe_regex.regex: "[^wW].*"}]
-        http2_protocol_options: {max_concurrent_streams: 2147483647, connection_keepalive: {interval: 30s, timeout: 86400s}}
+        http2_protocol_options: {max_concurrent_streams: 2147483647, connection_keepalive: {interval: 30s, timeout: 300s}}
         access_log:
         - name: hanse_denials
           filter.metadata_filter:
