@@ -259,16 +259,24 @@ describe('a terminating pod', { concurrency: true }, () => {
   })
 })
 
-/** Runs the chart's preStop hook with shorter times. */
-function runGatewayHook(admin: number, { stopsListening }: { stopsListening: boolean }) {
+/** Returns the script of the chart's preStop hook, with shorter times. */
+function gatewayHook({ stopsListening }: { stopsListening: boolean }): string {
   const template = readFileSync(new URL('../../charts/hanse/templates/_termination.tpl', import.meta.url), 'utf8')
   const script = (/ admin\(\).* done\n/s.exec(template)?.[0] ?? '')
-    .replace('19000', String(admin))
     .replace('{{ .accepts }}', '1')
     .replace('{{ .ends }}', '36')
     .replace(/\{\{- if .stopsListening \}\}(.*)\{\{- end \}\}/s, stopsListening ? '$1' : '')
-  return promisify(execFile)('bash', ['-c', script])
+    .replace(/\{\{ if .acceptsTunnels \}\}.*?\{\{ else \}\}(.*?)\{\{ end \}\}/, '$1')
+  assert.ok(script && !script.includes('{{'), `cannot expand the template of the hook: ${script}`)
+  return script
 }
+
+// Expanded in the short form too, which then fails as soon as the template gets a new action.
+const MESH_GATEWAY_HOOK = gatewayHook({ stopsListening: true })
+const INGRESS_GATEWAY_HOOK = gatewayHook({ stopsListening: false })
+
+const runGatewayHook = (admin: number, script: string) =>
+  promisify(execFile)('bash', ['-c', script.replace('19000', String(admin))])
 
 longTest('a terminating mesh gateway fails no call without a catalog update', async () => {
   const services = ['http', 'grpc', 'tcp'] as const
@@ -280,7 +288,7 @@ longTest('a terminating mesh gateway fails no call without a catalog update', as
       async () => /: [1-9]/.test(await post(spare.admin, '/stats?filter=internal.*upstream_cx_total')),
       PATIENT,
     )
-    await runGatewayHook(gateway.admin, { stopsListening: true })
+    await runGatewayHook(gateway.admin, MESH_GATEWAY_HOOK)
     assert.doesNotMatch(
       await post(gateway.admin, '/stats?filter=mesh_gateway_local.default.*cx_active|internal.*upstream_cx_active'),
       /: [1-9]/,
@@ -303,7 +311,7 @@ longTest('a terminating ingress gateway asks clients to reconnect, and finishes 
     })
   await answersWith(null)
   const running = post(Port, '/slow')
-  const stopped = runGatewayHook(edge.admin, { stopsListening: false }).then(() => edge.envoy.stop())
+  const stopped = runGatewayHook(edge.admin, INGRESS_GATEWAY_HOOK).then(() => edge.envoy.stop())
   await answersWith('close')
   assert.equal(await Promise.race([stopped, pause(3_000, 'waiting')]), 'waiting')
   pod.finish()
