@@ -106,6 +106,7 @@ For such a server, set a high \`envoy_tcp_user_timeout_ms\` on its callers and g
 
 With defaults \`0.4\`, the destination's PINGs are such unacknowledged data. So its end of an HTTP/2 connection to a dead caller usually closes at the PING timeout, even when idle.
 Any frame from the caller restarts that timeout. A PING waits behind the response, so a download of many MiB can time out if its connection carries less than about 50 kB/s.
+If the caller's sidecar forwards TCP, the application acknowledges the PINGs, and must not stop reading for that long.
 
 On other operating systems, Envoy uses only keepalive towards servers, and PINGs. These keys in a proxy's \`Config\`, or in \`proxy-defaults\`, change the settings towards servers:
 
