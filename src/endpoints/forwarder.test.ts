@@ -11,6 +11,14 @@ import type { RpcRouter } from './operation-dependencies.ts'
 import { DEFAULT_QUERY_TIMEOUTS } from './timeouts.ts'
 
 const nowhere = () => assert.fail('unexpected call')
+const ROUTER = {
+  datacenter: 'dc2',
+  primaryDatacenter: 'dc1',
+  aliveServers: () => [],
+  datacenters: () => [],
+  datacenterMaps: () => [],
+  open: nowhere,
+}
 
 /** A fake primary with one response per consistency mode; `undefined` means "ACL not found". */
 function asking(answers: {
@@ -19,12 +27,7 @@ function asking(answers: {
 }) {
   const asked: string[] = []
   const router: RpcRouter = {
-    datacenter: 'dc2',
-    primaryDatacenter: 'dc1',
-    aliveServers: () => [],
-    datacenters: () => [],
-    datacenterMaps: () => [],
-    open: nowhere,
+    ...ROUTER,
     async forward({ method, body }) {
       const { AllowStale, RequireConsistent } = decode(ACLTokenGetRequest, body)
       assert.notEqual(AllowStale, RequireConsistent)
@@ -60,4 +63,13 @@ test('fetchToken() confirms with a consistent read that a token no longer exists
   await behind.ask(true)
   assert.deepEqual(behind.asked, ['stale', 'consistent'])
   await assert.rejects(asking({}).ask(true), { code: 'REMOTE_REFUSED' })
+})
+
+test('isReachable() does not take a busy link for an outage, which would apply the ACL down policy', async () => {
+  for (const isBusy of [true, false]) {
+    const forward: RpcRouter['forward'] = ({ method, timeoutMs }) =>
+      Promise.reject(netError('RPC_TIMEOUT', { method, target: 's1.dc1', timeoutMs, isBusy }))
+    const forwarder = new RpcForwarder({ ...ROUTER, forward }, DEFAULT_QUERY_TIMEOUTS, new Metrics())
+    assert.equal(await forwarder.isReachable('dc1'), isBusy)
+  }
 })

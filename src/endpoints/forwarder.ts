@@ -16,7 +16,7 @@ import {
   type QueryOptions,
   type Struct,
 } from '#codec'
-import { netError } from '#net'
+import { isBusyTimeout, netError } from '#net'
 import { classifyRemoteError } from './addressing.ts'
 import { endpointError } from './errors.ts'
 import { DEFAULT_MODE_MAX_STALENESS_MS } from './freshness.ts'
@@ -110,7 +110,7 @@ export class RpcForwarder {
     return this.call(CA_ROOTS_CALL, DCSpecificRequest.of({ Datacenter: datacenter }), to)
   }
 
-  /** Returns whether a datacenter responds at all, even with an error. */
+  /** Returns whether a datacenter responds at all, even with an error, or only to other calls. */
   async isReachable(datacenter: string): Promise<boolean> {
     const body = encode(EmptyReadRequest, EmptyReadRequest.of())
     const ping = { datacenter, method: 'Status.Ping', body, timeoutMs: PING_TIMEOUT_MS, repeatable: true, own: true }
@@ -118,7 +118,7 @@ export class RpcForwarder {
       await this.#router.forward(ping)
       return true
     } catch (error) {
-      return netError.is(error, 'RPC_REMOTE')
+      return netError.is(error, 'RPC_REMOTE') || isBusyTimeout(error)
     }
   }
 

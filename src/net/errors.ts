@@ -231,7 +231,7 @@ export const netError = errorTable({
   },
   RPC_TIMEOUT: {
     status: 500,
-    message: ({ method, target, timeoutMs }: { method: string; target: string; timeoutMs: number }) =>
+    message: ({ method, target, timeoutMs }: { method: string; target: string; timeoutMs: number; isBusy: boolean }) =>
       `cannot call "${method}" on "${target}": no reply in ${timeoutMs} ms`,
   },
   RPC_CLOSED: {
@@ -283,6 +283,12 @@ export const netError = errorTable({
  */
 export function isLocalLimitError(error: unknown): boolean {
   return netError.is(error, 'DIAL_EXHAUSTED', 'YAMUX_STREAMS', 'RPC_POOL_FULL', 'RPC_CALLS_FULL')
+}
+
+/** Whether a call timed out while its connection was still receiving. The link is slow, but the server is reachable. */
+export function isBusyTimeout(error: unknown): boolean {
+  const cause = netError.is(error, 'REMOTE_DC_UNREACHABLE') ? error.cause : error
+  return netError.is(cause, 'RPC_TIMEOUT') && cause.facts.isBusy === true
 }
 
 /** Thrown by a handler for an unknown RPC method. The stream is closed after the response. */

@@ -17,7 +17,7 @@ export {
   tcpDialTimeoutError,
   toTcpDialError,
 } from './dial.ts'
-export { isLocalLimitError, netError, UnknownMethodError } from './errors.ts'
+export { isBusyTimeout, isLocalLimitError, netError, UnknownMethodError } from './errors.ts'
 export { FailureLog } from './failure-log.ts'
 export { type GrpcClientCall, GrpcClientConnection, readGrpcResponses } from './grpc-client.ts'
 export { frameGrpcMessage, GRPC_PREFIX_BYTES, readChunk } from './grpc-messages.ts'

@@ -37,6 +37,11 @@ export class RpcConnection {
     return this.session === undefined || this.session.usable
   }
 
+  /** The time since anything arrived from the server, or Infinity. */
+  get silentMs(): number {
+    return this.session?.silentMs ?? Infinity
+  }
+
   close(): void {
     this.dialling.abort(netError('RPC_POOL_CLOSED', { target: this.label }))
     this.ready.then(

@@ -67,8 +67,8 @@ export const RPC_POOL_LIMITS: RpcPoolLimits = {
   callTimeoutMs: 60_000,
   idleMs: 120_000,
 }
-/** A connection counts as busy for this long after it has received anything. */
-const BUSY_MS = 3_000
+/** A connection counts as busy for this long after it has received anything. Packet loss stalls a transfer for seconds. */
+const BUSY_MS = 8_000
 const SWEEP_INTERVAL_MS = 15_000
 
 /** The pool's dial function, and overrides for RPC_POOL_LIMITS. */
@@ -123,7 +123,8 @@ export class RpcConnectionPool {
    *
    * @returns the reply as raw msgpack
    * @throws RPC_REMOTE with the peer's message; RPC_TIMEOUT, RPC_ABORTED, RPC_CLOSED, RPC_POOL_FULL, RPC_CALLS_FULL,
-   *   RPC_POOL_CLOSED, RPC_MALFORMED, RPC_TOO_LARGE, YAMUX_…; errors from `dial`
+   *   RPC_POOL_CLOSED, RPC_MALFORMED, RPC_TOO_LARGE, YAMUX_…; errors from `dial`. RPC_TIMEOUT has the fact `isBusy` if
+   *   the call did not wait for a connection that was still receiving.
    */
   async call(call: PooledRpcCall): Promise<Buffer> {
     const target = `${call.target.node}.${call.target.datacenter}`
@@ -134,13 +135,20 @@ export class RpcConnectionPool {
     if (call.signal?.aborted) throw netError('RPC_ABORTED', { method, target }, call.signal.reason)
     const connection = this.#connectionFor(call, target)
     call.signal?.addEventListener('abort', onAbort, { once: true })
-    const latestMs = call.waitsWhileBusy ? this.#clock.nowMs() + timeoutMs + this.#limits.callTimeoutMs : -Infinity
-    const onTimeout = () => {
-      const leftMs = Math.min(BUSY_MS - (connection.session?.silentMs ?? Infinity), latestMs - this.#clock.nowMs())
-      if (leftMs > 0) timer = this.#clock.after(leftMs, onTimeout)
-      else controller.abort(netError('RPC_TIMEOUT', { method, target, timeoutMs }))
+    const latestMs = this.#clock.nowMs() + timeoutMs + this.#limits.callTimeoutMs
+    const timeOut = (isBusy: boolean) =>
+      controller.abort(netError('RPC_TIMEOUT', { method, target, timeoutMs, isBusy }))
+    const keepWaiting = () => {
+      const leftMs = Math.min(BUSY_MS - connection.silentMs, latestMs - this.#clock.nowMs())
+      if (leftMs > 0) timer = this.#clock.after(leftMs, keepWaiting)
+      else timeOut(false)
     }
-    let timer = this.#clock.after(timeoutMs, onTimeout)
+    let timer = this.#clock.after(timeoutMs, () => {
+      // Only data that has arrived during the call counts.
+      const isBusy = connection.silentMs < Math.min(BUSY_MS, timeoutMs)
+      if (isBusy && call.waitsWhileBusy) keepWaiting()
+      else timeOut(isBusy)
+    })
     try {
       return await this.#callOn(connection, call, target, controller.signal)
     } finally {

@@ -277,7 +277,8 @@ test('RpcConnectionPool closes idle connections, and propagates dial errors', as
 
 for (const { name, waitsWhileBusy, busyMs, failsAtMs } of [
   { name: 'a timeout ignores the replies to other calls', waitsWhileBusy: false, busyMs: 5_000, failsAtMs: 3_000 },
-  { name: 'a call can wait until its connection is silent', waitsWhileBusy: true, busyMs: 5_000, failsAtMs: 8_000 },
+  { name: 'a call can wait until its connection is silent', waitsWhileBusy: true, busyMs: 5_000, failsAtMs: 13_000 },
+  { name: 'a call does not wait for a silent connection', waitsWhileBusy: true, busyMs: 0, failsAtMs: 3_000 },
   { name: 'a busy peer cannot make a call wait forever', waitsWhileBusy: true, busyMs: 99_000, failsAtMs: 63_000 },
 ]) {
   test(`RpcConnectionPool: ${name}`, async () => {

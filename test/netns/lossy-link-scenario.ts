@@ -15,6 +15,8 @@ import { MANAGEMENT, WanWorld } from './wan/world.ts'
 const LINK = { delayMs: 75, loss: 0.01, mtu: 1_280, megabits: 2, queueMs: 150, natIdleMs: 30 * SECOND_MS }
 const STEADY_MS = LONG ? MINUTE_MS : 20 * SECOND_MS
 const LARGE = { keys: ['a', 'b', 'c', 'd', 'e'], value: 'x'.repeat(400_000) }
+/** Covers every phase of the calls that servers repeat twice a minute, which wait behind the transfers. */
+const TRANSFER_MS = LONG ? MINUTE_MS : 0
 const OUTBOUND_ONLY = process.env.HANSE_OUTBOUND_ONLY === '1'
 const POLL = { pollMs: 250 }
 
@@ -48,6 +50,12 @@ async function undisturbed(t: TestContext, work: () => Promise<unknown>): Promis
   assert.deepEqual(await stop(), [])
 }
 
+async function transfer(one: (key: string) => Promise<unknown>): Promise<void> {
+  const endMs = performance.now() + TRANSFER_MS
+  do await Promise.all(LARGE.keys.map(one))
+  while (performance.now() < endMs)
+}
+
 before(async () => {
   try {
     dc1 = await world.startPrimary({ acceptTunnels: OUTBOUND_ONLY })
@@ -73,7 +81,7 @@ test('large requests are not mistaken for an outage', async (t) => {
   const client = dc2.datacenter.as(MANAGEMENT)
   t.after(() => client.close())
   const write = (key: string) => client.expect('PUT', `/v1/kv/${key}?dc=dc1`, { body: LARGE.value })
-  await undisturbed(t, () => Promise.all(LARGE.keys.map(write)))
+  await undisturbed(t, () => transfer(write))
 })
 
 test('large replies are not mistaken for an outage', async (t) => {
@@ -82,7 +90,7 @@ test('large replies are not mistaken for an outage', async (t) => {
   t.after(() => client.close())
   const read = async (key: string) =>
     assert.equal((await client.expect('GET', `/v1/kv/${key}?dc=dc1&raw`)).body.length, LARGE.value.length)
-  await undisturbed(t, () => Promise.all(LARGE.keys.map(read)))
+  await undisturbed(t, () => transfer(read))
 })
 
 test('a deny is replicated after the NAT has forgotten all flows', async (t) => {

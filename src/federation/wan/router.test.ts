@@ -18,7 +18,7 @@ import {
 } from '#codec'
 import { endpointError } from '#endpoints'
 import type { GossipPool, Member } from '#gossip'
-import { netError, RpcConnectionPool, ServerPort, serveRpcStream, type TlsIdentity } from '#net'
+import { isBusyTimeout, netError, RpcConnectionPool, ServerPort, serveRpcStream, type TlsIdentity } from '#net'
 import { SERVER_REBALANCE_INTERVAL_MS, WanRouter } from './router.ts'
 import { buildServerGossipTags } from './servers.ts'
 import { createWanLink } from './wan-link.ts'
@@ -148,7 +148,7 @@ function wayToDc1(options: {
   const router = new WanRouter({ datacenter: 'dc2', primaryDatacenter: 'dc1' }, { ...dependencies, ...link, pool, wan })
   const call = (method: string, datacenter = 'dc1', probe = false, repeatable = false) =>
     router.forward({ datacenter, method, body: encode(string, ''), timeoutMs: 5_000, probe, repeatable })
-  return { router, link, dialled, call, close: () => pool.close() }
+  return { router, pool, link, dialled, call, close: () => pool.close() }
 }
 
 const closedPort = 9
@@ -235,6 +235,25 @@ test('a timeout in forward() does not mark the datacenter unreachable if other c
   assert.equal(way.link.reachability.path('dc1')?.reachable, false, 'no other call has succeeded')
   way.close()
 })
+
+for (const isBusy of [true, false]) {
+  test(`a probe that times out ${isBusy ? 'keeps a busy' : 'drops a silent'} connection`, async (t) => {
+    const clock = new ManualClock()
+    const way = wayToDc1({ gateways: [server.address.port], clock })
+    t.after(way.close)
+    // This call bypasses the router, which sees no success, as during a large transfer.
+    const receiveData = () =>
+      way.pool.call({ target: { datacenter: 'dc1', node: 's1' }, method: 'Test.Ask', body: encode(string, '') })
+    const late = assert.rejects(way.call('Test.Wait', 'dc1', true), (error) => isBusyTimeout(error) === isBusy)
+    await once(waiting, 'wait')
+    clock.advance(4_000)
+    if (isBusy) await receiveData()
+    clock.advance(1_000)
+    await late
+    assert.equal(way.pool.isConnected('dc1'), isBusy)
+    assert.equal(way.link.reachability.circuitOpen('dc1'), !isBusy)
+  })
+}
 
 const two = [member('alive'), { ...member('alive'), name: 's2.dc1' }]
 

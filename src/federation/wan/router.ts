@@ -13,7 +13,7 @@ import { type Clock, formatHostPort, HanseError, type Metrics, type Random, shuf
 import { type DatacenterMap, EmptyReadRequest, encode, NodeCoordinate } from '#codec'
 import { type ForwardedRpcRequest, isOutdatedServerError, type RemoteStreamRequest, type RpcRouter } from '#endpoints'
 import { coordinateDistanceSeconds, type GossipPool, type Member } from '#gossip'
-import { isLocalLimitError, netError, type RpcConnectionPool } from '#net'
+import { isBusyTimeout, isLocalLimitError, netError, type RpcConnectionPool } from '#net'
 import type { RemoteDialer } from '../gateways/dialer.ts'
 import type { GatewayLocator } from '../gateways/gateway-locator.ts'
 import type { ReachabilityTracker } from '../gateways/reachability.ts'
@@ -160,10 +160,12 @@ export class WanRouter implements RpcRouter {
           this.#recordSuccess(datacenter, server.node)
           throw error
         }
-        last = rootCause(error)
+        // One busy server shows that the datacenter is reachable, whatever happens to the next attempts.
+        if (!isBusyTimeout(last)) last = rootCause(error)
         if (this.#preferred.get(datacenter)?.node === server.node) this.#preferred.delete(datacenter)
         // A timed-out ping may mean a half-open connection, so drop the connection and let the next call dial again.
-        if (request.probe && netError.is(error, 'RPC_TIMEOUT')) pool.drop({ datacenter, node: server.node })
+        const isSilent = netError.is(error, 'RPC_TIMEOUT') && !isBusyTimeout(error)
+        if (request.probe && isSilent) pool.drop({ datacenter, node: server.node })
         if (!mayRetry(error, request, servers.length)) break
       }
     }
@@ -172,8 +174,9 @@ export class WanRouter implements RpcRouter {
     if (netError.is(last, 'RPC_POOL_CLOSED')) throw this.#unreachable(datacenter)
     if (isLocalLimitError(last)) throw last
     // Do not mark the datacenter as unreachable just because one of several servers failed, or one call was slow while
-    // others succeeded.
-    const isSlowCall = netError.is(last, 'RPC_TIMEOUT') && (reachability.path(datacenter)?.lastSuccessMs ?? 0) > begunMs
+    // others succeeded or were transferring data.
+    const othersSucceeded = (reachability.path(datacenter)?.lastSuccessMs ?? 0) > begunMs
+    const isSlowCall = isBusyTimeout(last) || (netError.is(last, 'RPC_TIMEOUT') && othersSucceeded)
     const isWhole = request.node === undefined && (left === 0 || servers.length === 1)
     if (isWhole && !isSlowCall) reachability.failed(datacenter, last)
     throw this.#unreachable(datacenter, last)

@@ -5,6 +5,7 @@
 import { errorMessageOf } from '#base'
 import { decode, EmptyReadRequest, encode } from '#codec'
 import type { CallOperation } from '#endpoints'
+import { isBusyTimeout } from '#net'
 import type { TrustCore } from '../trust-core.ts'
 
 const PING_TIMEOUT_MS = 3_000
@@ -26,13 +27,13 @@ export async function callDatacenter<A extends object, R>(
   return decode(operation.reply, await router.forward({ ...call, own: true, probe: true }))
 }
 
-/** Whether any server of another datacenter responds right now. */
-export function pingDatacenter(core: TrustCore, datacenter: string): Promise<boolean> {
+/** Whether any server of another datacenter responds right now. A `busy` one is alive, but its replies are delayed. */
+export function pingDatacenter(core: TrustCore, datacenter: string): Promise<'responds' | 'busy' | 'down'> {
   const ping = { method: 'Status.Ping', body: encode(EmptyReadRequest, EmptyReadRequest.of()) }
   const call = { datacenter, ...ping, timeoutMs: PING_TIMEOUT_MS, own: true, probe: true }
   return core.dependencies.router.forward(call).then(
-    () => true,
-    () => false,
+    () => 'responds',
+    (error: unknown) => (isBusyTimeout(error) ? 'busy' : 'down'),
   )
 }
 

@@ -48,7 +48,9 @@ export async function requireCurrentPrimary(
 export async function isPrimaryUsable(core: TrustCore, summaries: TrustSummaries): Promise<boolean> {
   const { primary } = core
   const history = core.record()?.History ?? null
-  if (!(await pingDatacenter(core, primary))) return false
+  const ping = await pingDatacenter(core, primary)
+  // The summary of a busy primary would arrive after the caller's timeout.
+  if (ping !== 'responds') return ping === 'busy'
   const summary = await summaries.request(primary).catch(() => undefined)
   return !summary || (summary.Primary === primary && !hasForgottenTrust(primary, summary.History, history))
 }
