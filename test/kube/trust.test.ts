@@ -89,7 +89,7 @@ test('rotate all waits for a controller, survives SIGKILL without a failed call,
 
 test('afterwards, every pod can restart, even without the invitation', async () => {
   clusters.sh(dc2.kubectl('delete secret consul-invitation'))
-  restartEverything(clusters, dc1, dc2)
+  await restartEverything(clusters, dc1, dc2)
   await untilAnswered(clusters)
   await untilHealthy(clusters, dc1, dc2)
 })

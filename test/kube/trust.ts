@@ -57,14 +57,17 @@ export async function untilHealthy(clusters: Clusters, ...installations: readonl
 }
 
 /** Replaces all pods of these releases, and the applications' pods. */
-export function restartEverything(clusters: Clusters, ...installations: readonly Installation[]): void {
-  const deletions = installations.flatMap((each) => [
-    each.kubectl('delete pods --all --grace-period 1'),
-    `kubectl --context ${each.context} delete pods --selector app --grace-period 1`,
-  ])
-  clusters.sh(
-    `${deletions.map((each) => `${each} & begun="$begun $!"`).join('\n')}\nfor one in $begun; do wait $one || exit 1; done`,
-  )
+export async function restartEverything(clusters: Clusters, ...installations: readonly Installation[]): Promise<void> {
+  // kubectl 1.34 can wait forever for a pod that its StatefulSet has already replaced (kubernetes/kubernetes#135562).
+  const deletion = 'delete pods --grace-period 1 --wait=false'
+  for (const each of installations) {
+    clusters.sh(each.kubectl(`${deletion} --all`))
+    clusters.sh(`kubectl --context ${each.context} ${deletion} --selector app`)
+  }
+  for (const { context } of installations) {
+    const list = `kubectl --context ${context} get pods --all-namespaces --output 'jsonpath={..deletionTimestamp}'`
+    await clusters.until(`the old pods of ${context} are gone`, list, (times) => times.trim() === '')
+  }
 }
 
 /** Returns the names of the Secret keys whose values differ. It returns no values, so a failed assertion shows none. */
