@@ -35,6 +35,16 @@ async function remediableProblems(world: World): Promise<readonly Problem[]> {
   )
 }
 
+/** If the status proposes to promote a removed datacenter, the manual says to promote the restored primary instead. */
+async function promotionOfPrimary(world: World): Promise<Problem | undefined> {
+  const { Problems } = await world.status(world.machine(world.primary))
+  const problem = Problems.find(({ Code }) => Code === 'PRIMARY_OUTDATED')
+  const [step] = problem?.Remedy ?? []
+  if (!problem || !step || world.members.has(step.Datacenter)) return undefined
+  const Args = step.Args.with(-1, world.primary)
+  return { ...problem, Hint: `hanse ${Args.join(' ')}`, Remedy: [{ ...step, Datacenter: world.primary, Args }] }
+}
+
 async function applyRemedy(world: World, problem: Problem): Promise<void> {
   world.note(`  remedy for ${problem.Code}: ${commandsOf(problem)}`)
   const files = new Map([
@@ -96,7 +106,8 @@ export async function repair(world: World): Promise<void> {
     await repeatForgottenRemovals(world)
     const broken = await brokenInvariant(world)
     if (broken === '') break
-    const [problem] = (await remediableProblems(world)).toSorted((one, other) => doubtOf(one) - doubtOf(other))
+    const [offered] = (await remediableProblems(world)).toSorted((one, other) => doubtOf(one) - doubtOf(other))
+    const problem = offered ?? (waits === WAITS.most - 1 ? await promotionOfPrimary(world) : undefined)
     if (!problem || (doubtOf(problem) > 0 && waits < WAITS.beforeLastResort)) {
       assert.ok(++waits < WAITS.most, `${broken}, and status names no remedy`)
       continue
