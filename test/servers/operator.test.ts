@@ -120,8 +120,13 @@ test('a dead server is unhealthy, and any other server can remove it from the po
       [['s3', 'failed']],
     )
   })
+  await eventually('the other server has learned of it', async () => {
+    const members = JSON.parse((await ask(s2, 'GET', '/v1/agent/members')).text) as { Status: number }[]
+    assert.equal(members.filter(({ Status }) => Status === 1).length, 2)
+  })
   const gone = (await peers(s2)).find(({ Node }) => Node === 's3')
-  assert.equal((await ask(s2, 'DELETE', `/v1/operator/raft/peer?address=${gone?.Address}`)).status, 200)
+  const removal = await ask(s2, 'DELETE', `/v1/operator/raft/peer?address=${gone?.Address}`)
+  assert.equal(removal.status, 200, removal.text)
   await eventually('no server lists the removed peer', async () => {
     for (const server of [s1, s2]) {
       assert.equal((await peers(server)).length, 2)
