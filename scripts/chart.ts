@@ -5,7 +5,8 @@
 import { readFileSync, writeFileSync } from 'node:fs'
 import { isMap, isScalar, type Pair, parseDocument, stringify, type YAMLMap } from 'yaml'
 import { DEFAULTS_GENERATIONS, resolveDefaults } from '#base'
-import { CUSTOM_RESOURCE_KINDS, crdManifest, DEFAULTED_VALUES, portExceptionManifest } from '#kubernetes'
+import { DEFAULTED_VALUES } from '#k8s-commands'
+import { CUSTOM_RESOURCE_KINDS, crdManifest, portExceptionManifest } from '#kubernetes'
 
 const CHART = new URL('../charts/hanse/', import.meta.url)
 /** Matches "(type: NAME)" in a values.yaml comment. It declares a value's type when the default does not imply it. */

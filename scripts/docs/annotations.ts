@@ -71,6 +71,7 @@ const rows = (described: Readonly<Record<string, readonly string[]>>) =>
 export function annotationReference(): ReferencePage {
   const files = [
     ...readSourceFiles('src/kubernetes'),
+    ...readSourceFiles('src/k8s-commands'),
     ...readSourceFiles('src/acl'),
     ...readSourceFiles('src/mesh/entries'),
     ...readSourceFiles('charts/hanse/templates', '.yaml'),

@@ -8,7 +8,7 @@ import {
   PLATFORMS,
   type Platform,
   SERVICE_ANNOTATIONS,
-} from '../../src/kubernetes/commands/platforms/table.ts'
+} from '../../src/k8s-commands/platforms/table.ts'
 import { type ReferencePage, ROOT, table } from './reference.ts'
 
 export const REQUIREMENTS_PAGE = 'docs/get-started/requirements.md'

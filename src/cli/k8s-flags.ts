@@ -3,7 +3,7 @@
  */
 import { fileURLToPath } from 'node:url'
 import { systemClock } from '#base'
-import type { ClusterTools, Finding } from '#kubernetes'
+import type { ClusterTools, Finding } from '#k8s-commands'
 import type { CommandContext, FlagSpecs } from './command.ts'
 import { humanDuration } from './human-duration.ts'
 import { omittedConsequences } from './omitted-consequences.ts'
@@ -22,7 +22,7 @@ export async function createKubectlAndHelm(
   { flags, signal }: CommandContext,
   context: string | undefined = flags.string('context'),
 ): Promise<ClusterTools> {
-  const { ClusterTools: Tools } = await import('#kubernetes')
+  const { ClusterTools: Tools } = await import('#k8s-commands')
   return new Tools({ context, namespace: flags.string('namespace') ?? 'consul', signal })
 }
 

@@ -3,50 +3,193 @@
  * entries and the federation secret, and talks to the servers only through their HTTP API.
  */
 
+export { type HelmReleaseRef, type HelmValues, isHelmValues } from './api/helm-release.ts'
 export { createInClusterClient, SERVICE_ACCOUNT_FOLDER } from './api/in-cluster.ts'
-export { DEFAULTED_VALUES } from './commands/chart-defaults.ts'
-export { addServerBlock, configureClusterDns } from './commands/cluster-dns.ts'
-export { readClusterIntentions } from './commands/cluster-intentions.ts'
-export { checkClusterStatus } from './commands/cluster-status.ts'
-export { ClusterTools } from './commands/cluster-tools.ts'
-export { resolveCoreDnsFeatures, serverForwardingRule } from './commands/coredns-plugins.ts'
-export { federateClusters } from './commands/federate.ts'
-export { cleanUpAfterUninstall } from './commands/finalizers.ts'
-export type { Finding } from './commands/finding.ts'
-export { install } from './commands/install.ts'
-export { buildNodeLocalCorefile } from './commands/node-local-dns.ts'
-export { readClusterFacts } from './commands/platforms/cluster-facts.ts'
-export { toHelmFlags } from './commands/platforms/helm-advice.ts'
-export { checkSocketBalancer, socketBalancerAdvice } from './commands/platforms/socket-balancer.ts'
-export { PLATFORMS } from './commands/platforms/table.ts'
-export { troubleshootPodCall } from './commands/pod-call.ts'
-export { runPreflightChecks } from './commands/preflight.ts'
-export { previewNamespace } from './commands/preview/preview.ts'
-export { readReleaseSettings } from './commands/releases.ts'
-export { runHanseInServerPod } from './commands/server-shell.ts'
-export { uninstallRelease } from './commands/uninstall.ts'
-export { listUnsyncedResources } from './commands/unsynced-resources.ts'
-export type { VerifyFinding } from './commands/verify/test-run.ts'
-export { type VerifyOptions, verifyClusters } from './commands/verify/verify.ts'
+export { KubeApi, type KubeObject, type KubeResourceType } from './api/kube-api.ts'
+export { allSecretNames, managementTokenSecretRef, secretNames } from './api/object-names.ts'
+export {
+  decodeSecretValue,
+  encodeSecretData,
+  isPodReady,
+  type Lease,
+  NON_HELM_SECRETS_SELECTOR,
+  type Pod,
+  type Secret,
+  type Service,
+  VALIDATING_WEBHOOKS,
+} from './api/resources.ts'
+export { isAudited } from './audit/policy-plan.ts'
 export { createReleaseReviewer, GUARDED_REQUESTS } from './controller/admission/release-review.ts'
 export { runController } from './controller/controller.ts'
-export { ControllerSettings, readControllerSettings } from './controller/settings.ts'
-export { crdManifest, portExceptionManifest } from './definitions/crd-manifests.ts'
-export { CUSTOM_RESOURCE_KINDS } from './definitions/custom-resources.ts'
-export { buildDesiredConfigEntries } from './definitions/desired-entries.ts'
-export { portExceptionFor } from './definitions/port-exceptions.ts'
+export { FINALIZER, hasFinalizer } from './controller/entries/entry-claims.ts'
+export { parseEventMessage } from './controller/events.ts'
 export {
+  expectedFederationSettings,
+  findReceivedSecretProblems,
+  parseFederationKubeSecret,
+  probePrimaryTls,
+} from './controller/federation/received-secret.ts'
+export { FederationMembersReply, hasFederationManagedServerCA } from './controller/federation/trust-api.ts'
+export { LEASE_DURATION_SECONDS } from './controller/leader.ts'
+export { reservedServiceNames } from './controller/pod-release.ts'
+export { ignoredValuesIn, releaseRecordName } from './controller/release-record.ts'
+export { MESSAGE_DEDUP_WINDOW_MS } from './controller/repeat-filter.ts'
+export {
+  generatedSecretNames,
+  isLegacyGeneratedSecret,
+  isManagedByRelease,
+  releaseFieldManager,
+} from './controller/secrets/secret-ownership.ts'
+export { MANAGED_BY_LABELS } from './controller/secrets/secrets.ts'
+export { GRPC_PORT } from './controller/servers.ts'
+export {
+  type ConfigMap,
+  ControllerSettings,
+  type EdgeGateway,
+  hasExternalServers,
+  isInstalledAsSecondary,
+  isOutboundOnly,
+  joinsByInvitation,
+  meetsFederationPrerequisites,
+  parseConfigMapSettings,
+  readControllerSettings,
+  type SecretKeyRef,
+} from './controller/settings.ts'
+export { crdManifest, portExceptionManifest } from './definitions/crd-manifests.ts'
+export {
+  CONSUL_API_GROUP,
+  CUSTOM_RESOURCE_KINDS,
+  type CustomResourceObject,
+} from './definitions/custom-resources.ts'
+export { buildDesiredConfigEntries } from './definitions/desired-entries.ts'
+export { findRequiredMigrationEdits, type NameMigrationInputs } from './definitions/migration-edits.ts'
+export { meshServiceName, serviceNamingFromSettings } from './definitions/naming.ts'
+export {
+  AUDIT_LABEL,
+  exceptedPorts,
+  PORT_EXCEPTIONS,
+  type PortException,
+  portExceptionFor,
+} from './definitions/port-exceptions.ts'
+export {
+  type ClusterIntentions,
   datacenterManagingEntry,
   renderResourcesAsYaml,
   suggestIntentionResources,
 } from './definitions/suggested-resources.ts'
+export { DNS_REDIRECTION_HINT, kubernetesError, LOCAL_CA_HINT } from './errors.ts'
+export { claimOf, IDENTITY_NAMESPACE } from './external/cluster-claim.ts'
 export { detachCluster } from './external/detach.ts'
 export { detachAfterUninstall } from './external/detach-hook.ts'
+export { withDirectClient } from './external/direct-client.ts'
+export {
+  type NetworkNode,
+  type NetworkPod,
+  surveyPodNetwork,
+  UNFINISHED_PODS_SELECTOR,
+} from './external/pod-network.ts'
+export { findRefusals } from './external/refusals.ts'
+export { isLookupEntry } from './external/server-hosts.ts'
+export {
+  findOtherOwningHelmRelease,
+  type GatewayClassObject,
+  isGatewayClassOfRelease,
+} from './gateway-api/class-owner.ts'
+export { deriveGatewayWorkloadNames } from './gateway-api/gateway-names.ts'
+export {
+  type Condition,
+  createCondition,
+  FIELDS_SUPPORTED_CONDITION,
+  GATEWAY_API_GROUP,
+  type Gateway,
+  type GatewayClass,
+  matchesLabelSelector,
+  WILDCARD_FALLBACK_CONDITION,
+} from './gateway-api/objects.ts'
+export { type Route, routeResource } from './gateway-api/route-objects.ts'
+export { GATEWAY_CONTROLLER_NAME } from './gateway-api/statuses.ts'
+export {
+  type InjectionContext,
+  inject,
+  isSelectedForInjection,
+  NO_SERVERS,
+  podTemplateOf,
+  type Workload,
+  wouldInjectIfNamespaceLabeled,
+} from './injection/admission.ts'
+export { annotationWarnings, ignoredAnnotationMessage } from './injection/annotation-warnings.ts'
+export {
+  ANNOTATION_PREFIX,
+  AnnotationReader,
+  CONNECT_INJECT_KEY,
+  INJECTED_METADATA_KEYS,
+  INJECTED_PODS_SELECTOR,
+  INJECTED_STATUS,
+  isTrueString,
+} from './injection/annotations.ts'
+export {
+  asksForDnsRedirection,
+  CONSUL_DNS,
+  hasOutdatedDnsRedirection,
+  whyDnsRedirectionIsIgnored,
+} from './injection/dns-redirection.ts'
+export { CONTAINER_SIZES, chargeOf, containersOf } from './injection/injected-resources.ts'
+export { InjectionSettings } from './injection/injection-settings.ts'
+export {
+  IDENTITY_FROM_OWNER,
+  indexJobs,
+  type Job,
+  ownerOfJob,
+  usesJobOwner,
+  withJobOwner,
+} from './injection/job-owner.ts'
+export {
+  asAdmitted,
+  derivePodIdentity,
+  type OwnedPod,
+  ROLLOUT_HASH_LABEL,
+  recordedIdentityOf,
+  recordsIdentity,
+  serviceAccountNameOf,
+  workloadNameOf,
+  workloadOwnerOf,
+} from './injection/pod-identity.ts'
+export { parsePrometheusAnnotations } from './injection/pod-metrics.ts'
+export { forwardsToPodIP, type PodMeshOptions, resolvePodMeshOptions } from './injection/pod-options.ts'
 export { deleteUnqualifiedNameTokens } from './injection/pod-tokens.ts'
+export {
+  declaredTcpPorts,
+  reservedPortMessage,
+  sidecarPortsOf,
+  uninjectedPodWarnings,
+} from './injection/pod-warnings.ts'
+export { INIT_CONTAINER_NAME, type InjectablePod, PROBE_KINDS, resolveContainerPort } from './injection/pods.ts'
+export { amountOf, formatAmount, MIB, parseQuantity, RESOURCE_NAMES, type Resources } from './injection/quantities.ts'
+export {
+  allowancesOf,
+  appliesTo,
+  boundsOf,
+  fitResources,
+  type LimitRange,
+  NO_RESOURCE_POLICIES,
+  type ResourcePolicies,
+  type ResourceQuota,
+} from './injection/resource-bounds.ts'
+export { choosesLoopbackSource, LOOPBACK_SOURCE } from './injection/transparency.ts'
+export { isWindowsPod } from './injection/windows-pods.ts'
+export { IMPORTED_BY_LABEL, SERVICE_IMPORTS } from './multi-cluster/objects.ts'
 export { openPodNetworkNamespace } from './node/pod-network.ts'
 export { runRedirector } from './node/redirector.ts'
-export { consulSource } from './recovery/consul-source.ts'
-export { fetchNewestBackup } from './recovery/fetch-backup.ts'
-export { readReleaseBackup } from './recovery/release-backup.ts'
-export { restoreCluster } from './recovery/restore.ts'
-export { backupSource } from './recovery/restore-source.ts'
+export { portableObject, type ReleaseBackup, readReleaseBackup, type SavedObject } from './recovery/release-backup.ts'
+export { DesiredCatalogModel } from './registration/cluster-model.ts'
+export { ANY_LOGIN, belongsToOtherRelease, DEFAULT_REGISTRATION_SETTINGS } from './registration/pod-authorization.ts'
+export { type PlannedServiceInstance, type PodRegistrationPlan, planPodRegistration } from './registration/pod-plan.ts'
+export { hasSelector, isHeadless, isServiceIgnored, type PodServiceMatch } from './registration/service-index.ts'
+export { declaredContainerPorts, mapServicePorts, tcpPortsOf } from './registration/service-ports.ts'
+export {
+  type EndpointSlice,
+  type MeshPod,
+  namespacedNameOf,
+  type ServicePortSpec,
+  type TrimmedKubeService,
+} from './registration/trimmed-objects.ts'

@@ -6,7 +6,7 @@ import assert from 'node:assert/strict'
 import { after, test } from 'node:test'
 import { fileURLToPath } from 'node:url'
 import { silentLogger, systemClock, systemRandom } from '#base'
-import { ClusterTools } from '#kubernetes'
+import { ClusterTools } from '#k8s-commands'
 import {
   AdmissionWebhook,
   CONNECT_INJECT_KEY,

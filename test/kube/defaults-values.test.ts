@@ -7,7 +7,7 @@ import { readFileSync } from 'node:fs'
 import { test } from 'node:test'
 import { parse } from 'yaml'
 import { NEWEST_DEFAULTS } from '#base'
-import { DEFAULTED_VALUES } from '#kubernetes'
+import { DEFAULTED_VALUES } from '#k8s-commands'
 import { merged, secondaryValues } from './installation.ts'
 import { CHART, type Rendered, render, renderAsSubchart, renderUpgrade } from './rendering.ts'
 

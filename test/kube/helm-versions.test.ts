@@ -8,7 +8,7 @@ import { tmpdir } from 'node:os'
 import { delimiter, dirname, join } from 'node:path'
 import { after, before, test } from 'node:test'
 import { NEWEST_DEFAULTS, systemClock, systemRandom } from '#base'
-import { ClusterTools, install, runPreflightChecks, uninstallRelease } from '#kubernetes'
+import { ClusterTools, install, runPreflightChecks, uninstallRelease } from '#k8s-commands'
 import { BareApiServers } from './bare-api-servers.ts'
 
 const [release, chart] = ['consul', 'charts/hanse']

@@ -16,7 +16,7 @@ import {
   runPreflightChecks,
   socketBalancerAdvice,
   toHelmFlags,
-} from '#kubernetes'
+} from '#k8s-commands'
 import { eventually } from '../support/eventually.ts'
 import { BareApiServers } from './bare-api-servers.ts'
 import { CHART, render } from './rendering.ts'

@@ -3,7 +3,7 @@
  */
 import assert from 'node:assert/strict'
 import type { TestContext } from 'node:test'
-import type { VerifyFinding } from '#kubernetes'
+import type { VerifyFinding } from '#k8s-commands'
 import type { Clusters } from '../kube/clusters.ts'
 import { commandOf, readGuide } from '../kube/guide.ts'
 import { seconds } from '../support/eventually.ts'

@@ -37,6 +37,7 @@ export const LAYERS = [
   'api',
   'agent',
   'kubernetes',
+  'k8s-commands',
   'local',
   'cli',
 ] as const

@@ -1,6 +1,6 @@
 {{/*
 Versioned defaults. defaults.json has the values of each generation; "npm run chart" generates it from
-src/kubernetes/commands/chart-defaults.ts.
+src/k8s-commands/helm/chart-defaults.ts.
 */}}
 
 {{/*

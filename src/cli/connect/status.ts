@@ -4,7 +4,7 @@
 import { escapeControlCharacters, SECOND_MS, sleep, splitQualifiedName, systemClock } from '#base'
 import { CONNECTED_PROXIES_RESOURCE } from '#client'
 import { AcknowledgementsReply, encodeGoJson, list, ProxiesReply, type ProxyStatus, struct } from '#codec'
-import type { ClusterTools } from '#kubernetes'
+import type { ClusterTools } from '#k8s-commands'
 import { withAgentApi } from '../agent-api.ts'
 import { DATACENTER_AND_STALE_FLAGS } from '../api-flags.ts'
 import { formatColumns } from '../columns.ts'
@@ -102,7 +102,7 @@ async function readFromCluster(
   omitsUpstreams: boolean,
   deadlineMs: number | undefined,
 ): Promise<Result> {
-  const { listUnsyncedResources, runHanseInServerPod } = await import('#kubernetes')
+  const { listUnsyncedResources, runHanseInServerPod } = await import('#k8s-commands')
   const passed = ['service', 'datacenter'].flatMap((name) => (flags.has(name) ? `-${name}=${flags.string(name)}` : []))
   const words = ['connect', 'status', '-format=json', ...passed, ...(omitsUpstreams ? ['-omit-upstreams'] : [])]
   const read = async (...more: readonly string[]) => {

@@ -32,7 +32,7 @@ async function send(context: CommandContext, request: SignedPromotionRequest): P
   const parse = (json: unknown) => SignedPromotionReply.fromJson(json, '', { unknownKeys: 'skip' })
   const cluster = await kubectlFromContextFlag(context)
   if (!cluster) return parse(JSON.parse(await sendSignedRequest(context, body)))
-  const { runHanseInServerPod } = await import('#kubernetes')
+  const { runHanseInServerPod } = await import('#k8s-commands')
   const words = ['federation', 'promote', `-signed-request=${body}`, request.Candidate]
   return parse(await runHanseInServerPod(words, context.flags.string('release'), cluster))
 }

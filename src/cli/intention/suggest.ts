@@ -3,7 +3,7 @@
  */
 import { escapeControlCharacters, isNamespaceName } from '#base'
 import { encodeGoJson, Intention, NamespacePolicy, ServiceIntentions, SourceIntention } from '#codec'
-import type { ClusterTools } from '#kubernetes'
+import type { ClusterTools } from '#k8s-commands'
 import type {
   IntentionSuggestion,
   NamespaceSuggestion,
@@ -87,9 +87,8 @@ async function asResources(
   { flags }: CommandContext,
   cluster: ClusterTools | undefined,
 ): Promise<Output> {
-  const { portExceptionFor, readClusterIntentions, renderResourcesAsYaml, suggestIntentionResources } = await import(
-    '#kubernetes'
-  )
+  const { readClusterIntentions } = await import('#k8s-commands')
+  const { portExceptionFor, renderResourcesAsYaml, suggestIntentionResources } = await import('#kubernetes')
   const { resources, warnings } = suggestIntentionResources(entries, {
     datacenter: localDatacenter(inputs),
     releaseNamespace: releaseNamespaceFromFlags(flags),
@@ -117,7 +116,7 @@ async function ownPolicy(
   tools: ClusterTools | undefined,
 ) {
   if (tools === undefined || Policies.length === 0) return Policies.find(({ Audit }) => Audit) ?? Policies[0]
-  const { readReleaseSettings } = await import('#kubernetes')
+  const { readReleaseSettings } = await import('#k8s-commands')
   const { cluster } = await readReleaseSettings(flags.string('release'), tools)
   return Policies.find(({ Cluster }) => Cluster === cluster)
 }
@@ -224,7 +223,7 @@ observed. The command changes nothing.`,
       return withLocalAgentApi(context, async (agent) =>
         suggest(await fetchIntentionSuggestInputs(agent, window, namespace)),
       )
-    const { runHanseInServerPod } = await import('#kubernetes')
+    const { runHanseInServerPod } = await import('#k8s-commands')
     const words = [
       'intention',
       'suggest',

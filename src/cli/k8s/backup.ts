@@ -18,7 +18,7 @@ export const command: Command = {
   },
   async run(context) {
     const [path = ''] = context.args
-    const { fetchNewestBackup } = await import('#kubernetes')
+    const { fetchNewestBackup } = await import('#k8s-commands')
     const tools = await createKubectlAndHelm(context)
     const wanted = { release: context.flags.string('release'), prefix: context.flags.string('prefix') }
     const { name, content } = await fetchNewestBackup(wanted, tools)

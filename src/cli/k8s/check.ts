@@ -22,7 +22,7 @@ port's protocol, and what breaks in the mesh.`,
     preview: { kind: 'string', value: 'namespace', help: 'Show what joining the mesh means for this namespace' },
   },
   async run(context) {
-    const { checkClusterStatus, previewNamespace } = await import('#kubernetes')
+    const { checkClusterStatus, previewNamespace } = await import('#k8s-commands')
     const tools = await createKubectlAndHelm(context)
     const namespace = context.flags.string('preview')
     if (namespace)

@@ -16,9 +16,8 @@ syncs custom resources. The Helm chart runs this command in a pod after "helm un
     },
   },
   async run({ env, flags, print, signal }) {
-    const { ControllerSettings, cleanUpAfterUninstall, createInClusterClient, detachAfterUninstall } = await import(
-      '#kubernetes'
-    )
+    const { cleanUpAfterUninstall } = await import('#k8s-commands')
+    const { ControllerSettings, createInClusterClient, detachAfterUninstall } = await import('#kubernetes')
     const api = createInClusterClient()
     const detach = async () => {
       const text = env['HANSE_SETTINGS']

@@ -3,7 +3,7 @@
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { ClusterTools } from '#kubernetes'
+import { ClusterTools } from '#k8s-commands'
 import type { CommandContext } from '../command.ts'
 import { command } from './dns.ts'
 

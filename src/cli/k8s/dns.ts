@@ -14,7 +14,7 @@ cannot be added safely. To revert the change, run \`hanse k8s uninstall\`. If cl
 dns.enableRedirection=true instead.`,
   flags: KUBERNETES_CLUSTER_FLAGS,
   async run(context) {
-    const { configureClusterDns: forwardNames } = await import('#kubernetes')
+    const { configureClusterDns: forwardNames } = await import('#k8s-commands')
     const tools = await createKubectlAndHelm(context)
     const release = context.flags.string('release')
     const { domain, furtherDomains, address, notes, isRedirected } = await forwardNames(release, tools, {

@@ -89,7 +89,7 @@ Prints the values that each cluster's platform needs. With defaults 0.4, also ap
   },
   async run(context) {
     const { flags, print, warn, signal } = context
-    const { federateClusters } = await import('#kubernetes')
+    const { federateClusters } = await import('#k8s-commands')
     const explicit = (name: string) => (flags.string(name) === undefined ? undefined : flags.bool(name))
     const options = {
       primary: await sideOf(context, 'primary', 'dc1'),

@@ -25,7 +25,7 @@ first. Prints the Helm values that the cluster's platform needs. Makes no change
   },
   async run(context) {
     const { flags, print } = context
-    const { runPreflightChecks } = await import('#kubernetes')
+    const { runPreflightChecks } = await import('#k8s-commands')
     const options = {
       release: flags.string('release') ?? 'consul',
       chart: flags.string('chart') ?? BUNDLED_CHART_PATH,

@@ -14,7 +14,8 @@ import { consulLines } from '../snapshot/import-report.ts'
 import { verifyPendingImport } from '../snapshot/pending-import.ts'
 
 async function openBackup(context: CommandContext) {
-  const { backupSource, readReleaseBackup } = await import('#kubernetes')
+  const { backupSource } = await import('#k8s-commands')
+  const { readReleaseBackup } = await import('#kubernetes')
   const { flags, args } = context
   if (flags.string('release') !== undefined || flags.string('namespace') !== undefined)
     throw cliError('ARGUMENTS', { message: 'A backup determines the release and the namespace: remove these flags' })
@@ -25,7 +26,7 @@ async function openBackup(context: CommandContext) {
 }
 
 async function openConsulSnapshot(context: CommandContext) {
-  const { consulSource } = await import('#kubernetes')
+  const { consulSource } = await import('#k8s-commands')
   const { flags, print } = context
   const archive = await buffer((await findBackup(context))())
   if (isHanseSnapshot(await checkArchive(Readable.from([archive])))) {
@@ -58,7 +59,7 @@ The command never overwrites data. If it is interrupted, run it again with the s
   },
   async run(context) {
     const { args, flags, print, signal } = context
-    const { ClusterTools, restoreCluster } = await import('#kubernetes')
+    const { ClusterTools, restoreCluster } = await import('#k8s-commands')
     const { archive, source, namespace } = await (args.length === 2 ? openBackup : openConsulSnapshot)(context)
     const options = {
       archive,

@@ -17,7 +17,7 @@ effect. Exits with status 1 if there is a problem.`,
   },
   async run(context) {
     const format = context.flags.choice('format', ['pretty', 'json'])
-    const { checkClusterStatus } = await import('#kubernetes')
+    const { checkClusterStatus } = await import('#k8s-commands')
     const tools = await createKubectlAndHelm(context)
     const findings = await checkClusterStatus(tools, context.flags.string('release'), systemClock.wallMs())
     if (format !== 'json') return printFindings(findings, context.print)

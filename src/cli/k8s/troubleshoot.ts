@@ -36,7 +36,7 @@ namespace, namespace/name, name.namespace, or pod.name for one pod of a headless
     const format = flags.choice('format', ['pretty', 'json'])
     const request = { path: flags.string('path'), isLive: flags.bool('live') }
     checkProbePath(request.path)
-    const { troubleshootPodCall: followPodCall } = await import('#kubernetes')
+    const { troubleshootPodCall: followPodCall } = await import('#k8s-commands')
     const call = { pod, service, datacenter: flags.string('datacenter'), release: flags.string('release') }
     const found = await followPodCall({ ...call, ...request }, await createKubectlAndHelm(context))
     print(renderCallDiagnosis(found, format))

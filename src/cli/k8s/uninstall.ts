@@ -18,7 +18,7 @@ servers, removes the cluster's data from them. Refuses while other clusters use 
   },
   async run(context) {
     const { flags, print } = context
-    const { uninstallRelease } = await import('#kubernetes')
+    const { uninstallRelease } = await import('#k8s-commands')
     const options = { release: flags.string('release') ?? 'consul', deleteData: flags.bool('delete-data'), print }
     if (
       await uninstallRelease(

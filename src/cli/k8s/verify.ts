@@ -2,7 +2,7 @@
  * `hanse k8s verify`: tests installations with real pods and calls.
  */
 import { HOUR_MS, systemClock, systemRandom } from '#base'
-import type { ClusterTools, VerifyFinding, VerifyOptions } from '#kubernetes'
+import type { ClusterTools, VerifyFinding, VerifyOptions } from '#k8s-commands'
 import type { Command, CommandContext, Flags } from '../command.ts'
 import { cliError } from '../errors.ts'
 import { createKubectlAndHelm, exitStatusOf, KUBERNETES_CLUSTER_FLAGS, printFindings } from '../k8s-flags.ts'
@@ -22,7 +22,7 @@ export async function verifyAndPrint(
   options: VerifyOptions,
   { print, signal }: Pick<CommandContext, 'print' | 'signal'>,
 ): Promise<readonly VerifyFinding[]> {
-  const { verifyClusters } = await import('#kubernetes')
+  const { verifyClusters } = await import('#k8s-commands')
   const show = (findings: readonly VerifyFinding[]) =>
     printFindings(
       findings.map((each) => ({ ...each, what: `${each.from}${each.to ? ` to ${each.to}` : ''}: ${each.what}` })),

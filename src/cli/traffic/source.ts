@@ -5,7 +5,7 @@
 import { HanseError, HOUR_MS } from '#base'
 import { type QueryParams, TRAFFIC_SUMMARY_RESOURCE } from '#client'
 import type { TrafficSummary } from '#codec'
-import type { ClusterTools } from '#kubernetes'
+import type { ClusterTools } from '#k8s-commands'
 import { type AgentApi, withAgentApi } from '../agent-api.ts'
 import { HTTP_CLIENT_FLAGS } from '../api-flags.ts'
 import { type CommandContext, type FlagSpecs, Flags } from '../command.ts'
@@ -49,7 +49,7 @@ export async function kubectlFromContextFlag({ flags, signal }: CommandContext):
   // management token, and the user might wrongly assume that -token restricted the result.
   const ignored = Object.keys(HTTP_CLIENT_FLAGS).find((name) => flags.has(name))
   if (ignored !== undefined) throw cliError('ARGUMENTS', { message: `-context cannot be combined with -${ignored}` })
-  const { ClusterTools: Tools } = await import('#kubernetes')
+  const { ClusterTools: Tools } = await import('#k8s-commands')
   return new Tools({
     context: flags.string('context') || undefined,
     namespace: releaseNamespaceFromFlags(flags),

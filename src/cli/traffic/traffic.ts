@@ -172,7 +172,7 @@ are missing, and say why a port is treated as TCP. A token sees only the service
     }
     const cluster = await kubectlFromContextFlag(context)
     if (cluster === undefined) return withLocalAgentApi(context, (agent) => show(() => readFromAgent(agent, query)))
-    const { runHanseInServerPod } = await import('#kubernetes')
+    const { runHanseInServerPod } = await import('#k8s-commands')
     const words = ['traffic', '-format=json', ...Object.entries(query).map(([key, value]) => `-${key}=${value}`)]
     return show(async () => {
       const json = await runHanseInServerPod(words, flags.string('release'), cluster)

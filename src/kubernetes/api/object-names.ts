@@ -67,6 +67,7 @@ export function managementTokenSecretRef(settings: ControllerSettings): SecretKe
   return isInstalledAsSecondary(settings) ? replicationToken : bootstrapToken
 }
 
+/** The names of the release's own Secrets, and of the further ones that a backup includes. */
 export function allSecretNames(settings: ControllerSettings): readonly string[] {
   const own = Object.values(secretNames(settings)).map((each) => (typeof each === 'string' ? each : each.secretName))
   return [...own, ...settings.backup.secrets]

@@ -58,6 +58,7 @@ export const MUTATING_WEBHOOKS: KubeResourceType = {
   namespaced: false,
 }
 
+/** A Secret. Its values are base64-encoded. */
 export interface Secret extends KubeObject {
   readonly type?: string
   readonly metadata: KubeObject['metadata'] & { readonly ownerReferences?: readonly object[] }
@@ -118,6 +119,7 @@ export interface Pod extends KubeObject {
   }
 }
 
+/** Whether a pod's Ready condition is true. */
 export const isPodReady = ({ status }: Pod): boolean =>
   status?.conditions?.some(({ type, status: is }) => type === 'Ready' && is === 'True') === true
 
@@ -129,6 +131,7 @@ export const hasStartedWithSecret = (secret: string, { spec, status }: Pod): boo
   spec?.volumes?.some((volume) => volume.secret?.secretName === secret) === true &&
   status?.containerStatuses?.some(({ state, lastState }) => state?.running ?? lastState?.terminated) === true
 
+/** A Lease, as leader election uses it. */
 export interface Lease extends KubeObject {
   readonly spec?: {
     readonly holderIdentity?: string

@@ -12,6 +12,7 @@ import { InjectionSettings } from '../injection/injection-settings.ts'
 
 /** A key in a Secret. Both fields are empty if none is configured. */
 const SecretKeyRef = struct('SecretKey', { secretName: string, secretKey: string })
+/** A key of a Secret in the release's namespace. */
 export type SecretKeyRef = Infer<typeof SecretKeyRef>
 
 const WAN_ADDRESS = struct('WanAddress', { source: string, port: int, static: string })
@@ -31,6 +32,7 @@ const EdgeGateway = struct('EdgeGateway', {
    */
   ports: nonNullList(int),
 })
+/** An ingress or terminating gateway of the chart. */
 export type EdgeGateway = Infer<typeof EdgeGateway>
 
 /** The settings that the chart renders for the controller. */

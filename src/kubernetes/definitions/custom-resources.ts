@@ -59,6 +59,7 @@ export interface Condition {
   readonly observedGeneration?: number
 }
 
+/** A custom resource that stands for a config entry. */
 export interface CustomResourceObject extends KubeObject {
   readonly spec?: Readonly<Record<string, unknown>>
   readonly status?: { readonly conditions?: readonly Condition[]; readonly lastSyncedTime?: string }

@@ -20,6 +20,7 @@ import {
 import { isReservedServiceName, type ServiceNaming } from './naming.ts'
 import { findServiceReferences, type ServiceReference } from './service-references.ts'
 
+/** The objects that can contain flat service names. */
 export interface NameMigrationInputs {
   readonly resources: readonly CustomResource[]
   /** For each case-folded flat service name, the namespaces whose pods are registered under it. */
@@ -45,6 +46,7 @@ type Locate = (name: string) => readonly string[]
 const problem = (text: string): readonly Finding[] => [{ level: 'problem', text }]
 const listed = (namespaces: readonly string[]) => namespaces.map((each) => `"${each}"`).join(' and ')
 
+/** Lists the edits that users must make for a migration to qualified names. */
 export function findRequiredMigrationEdits(
   objects: NameMigrationInputs,
   naming: ServiceNaming,

@@ -16,6 +16,7 @@ export interface ServiceNaming extends NamingOptions {
 
 export const FLAT_SERVICE_NAMING: ServiceNaming = { ...NAMING_MODES.flat, releaseNamespace: '', reservedNames: [] }
 
+/** Returns how a release names services. */
 export function serviceNamingFromSettings({
   injection,
   namespace,

@@ -5,6 +5,7 @@
 import type { KubeObject } from '../api/kube-api.ts'
 import { GATEWAY_CONTROLLER_NAME } from './statuses.ts'
 
+/** The fields of a GatewayClass that decide who owns it. */
 export interface GatewayClassObject extends KubeObject {
   readonly spec?: { readonly controllerName?: string }
 }
@@ -20,6 +21,7 @@ export function findOtherOwningHelmRelease(
   return labels['app'] === 'consul' && labels['release'] !== release ? labels['release'] : undefined
 }
 
+/** Whether a GatewayClass names Hanse's controller, and no other release owns it. */
 export const isGatewayClassOfRelease = (gatewayClass: GatewayClassObject, release: string): boolean =>
   gatewayClass.spec?.controllerName === GATEWAY_CONTROLLER_NAME &&
   findOtherOwningHelmRelease(gatewayClass, release) === undefined

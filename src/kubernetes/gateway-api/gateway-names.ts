@@ -38,6 +38,7 @@ export function toUniqueDnsLabel(name: string, maxLength = MAX_LABEL_LENGTH): st
   return `${stem}-${hash('sha256', name).slice(0, HASH_LENGTH)}`
 }
 
+/** Returns the names of a Gateway's mesh service and Kubernetes objects. */
 export function deriveGatewayWorkloadNames(
   { metadata }: KubeObject,
   settings: GatewayNamingSettings,

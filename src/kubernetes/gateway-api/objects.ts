@@ -53,6 +53,7 @@ export interface GatewayListener {
   }
 }
 
+/** A status condition of a Gateway API object. */
 export interface Condition {
   readonly type: string
   readonly status: 'True' | 'False' | 'Unknown'
@@ -62,6 +63,7 @@ export interface Condition {
   readonly lastTransitionTime?: string
 }
 
+/** Builds a status condition. */
 export const createCondition = (type: string, status: boolean, reason: string, message = ''): Condition => ({
   ...{ type, status: status ? 'True' : 'False', reason, message },
 })
@@ -89,6 +91,7 @@ interface FrontendTls {
   readonly validation?: { readonly caCertificateRefs?: readonly ObjectReference[]; readonly mode?: string }
 }
 
+/** The fields of a Gateway that the controller reads. */
 export interface Gateway extends KubeObject {
   readonly spec: {
     readonly gatewayClassName: string
@@ -116,6 +119,7 @@ export interface ListenerSet extends KubeObject {
   readonly status?: object
 }
 
+/** The fields of a GatewayClass that the controller reads. */
 export interface GatewayClass extends KubeObject {
   readonly spec: { readonly controllerName: string; readonly parametersRef?: object }
   readonly status?: object

@@ -15,6 +15,7 @@ export const ROUTE_API_VERSIONS: Readonly<Record<RouteKind, readonly string[]>> 
   TCPRoute: ['v1', 'v1alpha2'],
 }
 
+/** The API resource of a route kind. */
 export const routeResource = (kind: RouteKind): KubeResourceType => gatewayApiResource(`${kind.toLowerCase()}s`, kind)
 
 export interface ParentReference extends ObjectReference {

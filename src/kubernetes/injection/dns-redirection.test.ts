@@ -4,7 +4,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { silentLogger } from '#base'
-import { checkTransparency } from '../commands/transparency-checks.ts'
+import { checkTransparency } from '../../k8s-commands/testing/commands-fixture.ts'
 import { redirectPodTraffic } from '../node/redirector.ts'
 import { inject, NO_SERVERS } from './admission.ts'
 import { ANNOTATION_PREFIX } from './annotations.ts'

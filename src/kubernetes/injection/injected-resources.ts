@@ -42,6 +42,7 @@ interface Fitting {
   readonly policies: ResourcePolicies
 }
 
+/** A pod's containers, with the init containers first. */
 export const containersOf = ({ spec }: InjectablePod): readonly Container[] => [
   ...(spec.initContainers ?? []),
   ...spec.containers,

@@ -35,6 +35,7 @@ export function amountOf(quantities: Quantities | undefined, resource: ResourceN
   return value === undefined ? undefined : Math.ceil(Number((value * (resource === 'cpu' ? 1_000 : 1)).toPrecision(15)))
 }
 
+/** Formats millicores or bytes as a Kubernetes quantity. */
 export function formatAmount(amount: number, resource: ResourceName): string {
   if (resource === 'cpu') return `${amount}m`
   return amount % MIB === 0 ? `${amount / MIB}Mi` : String(amount)

@@ -15,6 +15,7 @@ import {
 
 type LimitField = 'min' | 'max' | 'default' | 'defaultRequest' | 'maxLimitRequestRatio'
 
+/** The fields of a LimitRange that the injector reads. */
 export interface LimitRange extends KubeObject {
   readonly spec?: {
     readonly limits?: readonly ({ readonly type: string } & Partial<Record<LimitField, Quantities>>)[] | null
@@ -27,6 +28,7 @@ interface QuotaScope {
   readonly values?: readonly string[]
 }
 
+/** The fields of a ResourceQuota that the injector reads. */
 export interface ResourceQuota extends KubeObject {
   readonly spec?: {
     readonly hard?: Readonly<Record<string, string>>
@@ -36,6 +38,7 @@ export interface ResourceQuota extends KubeObject {
   readonly status?: { readonly used?: Readonly<Record<string, string>> }
 }
 
+/** A namespace's LimitRanges and ResourceQuotas. */
 export interface ResourcePolicies {
   readonly limitRanges: readonly LimitRange[]
   readonly quotas: readonly ResourceQuota[]
@@ -110,6 +113,7 @@ export function quotaSizeOf(
   return Math.min(...allowances.filter(({ field }) => field === of).map(({ hard }) => hard))
 }
 
+/** Whether a pod is in all of a quota's scopes. */
 export const appliesTo = (pod: InjectablePod, { spec }: ResourceQuota): boolean =>
   (spec?.scopes ?? []).every((scopeName) => isInScope(pod, { scopeName })) &&
   (spec?.scopeSelector?.matchExpressions ?? []).every((scope) => isInScope(pod, scope))

@@ -7,9 +7,9 @@ import { buffer } from 'node:stream/consumers'
 import { gunzipSync, gzipSync } from 'node:zlib'
 import { decryptBackup, encryptBackup } from '#backup'
 import { readBackup } from '#snapshot'
+import { type HelmReleaseRef, type HelmValues, isHelmValues } from '../api/helm-release.ts'
 import type { KubeObject } from '../api/kube-api.ts'
 import type { Secret } from '../api/resources.ts'
-import { type HelmReleaseRef, type HelmValues, isHelmValues } from '../commands/releases.ts'
 import { kubernetesError } from '../errors.ts'
 
 /** The key of the encrypted file in its Secret. */

@@ -3,10 +3,10 @@
  * mount. The servers take a backup whenever that file changes.
  */
 import { hash } from 'node:crypto'
+import type { HelmValues } from '../api/helm-release.ts'
 import { Informer, type InformerDependencies } from '../api/informer.ts'
 import { allSecretNames, managementTokenSecretRef, secretNames } from '../api/object-names.ts'
 import { SECRETS, type Secret } from '../api/resources.ts'
-import type { HelmValues } from '../commands/releases.ts'
 import type { KubeSecretStore } from '../controller/secrets/secrets.ts'
 import type { ControllerSettings } from '../controller/settings.ts'
 import { CONFIG_MAPS } from '../gateway-api/certificates.ts'

@@ -55,6 +55,7 @@ export interface ChangedPodsAndServices {
 const uidOf = ({ metadata }: MeshPod): string => metadata.uid ?? ''
 const NO_ACCOUNTS: ReadonlyMap<string, KubeObject> = new Map()
 
+/** Computes the desired registrations from a cluster's pods and Services. */
 export class DesiredCatalogModel {
   readonly services = new ServiceIndex()
   readonly #settings: InjectionSettings

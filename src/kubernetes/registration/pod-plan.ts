@@ -73,6 +73,7 @@ export interface PlannedServiceInstance {
   readonly standbyRoutes?: readonly PortMapping[]
 }
 
+/** What the controller registers for one pod. */
 export interface PodRegistrationPlan {
   readonly pod: MeshPod
   readonly hasQualifiedNames: boolean

@@ -21,12 +21,14 @@ export interface PodServiceMatch {
   readonly listed?: { readonly slice: EndpointSlice; readonly isReady: boolean }
 }
 
+/** Whether a Service has no ClusterIP. */
 export const isHeadless = ({ spec }: TrimmedKubeService): boolean => spec?.clusterIP === 'None'
 
 /** Whether the mesh ignores a Service, because it is an ExternalName Service or has the `service-ignore` label. */
 export const isServiceIgnored = ({ metadata, spec }: TrimmedKubeService): boolean =>
   spec?.type === 'ExternalName' || new AnnotationReader(metadata.labels).text('service-ignore') === 'true'
 
+/** Whether a Service selects pods. An empty selector selects none. */
 export const hasSelector = ({ spec }: TrimmedKubeService): boolean => Object.keys(spec?.selector ?? {}).length > 0
 
 /** The `namespace/name` of an EndpointSlice's Service. */

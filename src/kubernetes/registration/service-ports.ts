@@ -31,6 +31,7 @@ const isTcp = ({ protocol = 'TCP' }: { readonly protocol?: string }): boolean =>
 /** A port's name in its Service, or else its number. */
 export const portNameOf = ({ name, port }: ServicePortSpec): string => name || String(port)
 
+/** A Service's TCP ports, which are the only ones that the mesh carries. */
 export const tcpPortsOf = ({ spec }: TrimmedKubeService): readonly ServicePortSpec[] =>
   (spec?.ports ?? []).filter(isTcp)
 

@@ -64,6 +64,7 @@ export interface TrimmedKubeService extends KubeObject {
   }
 }
 
+/** The fields of an EndpointSlice that the controller keeps. */
 export interface EndpointSlice extends KubeObject {
   readonly addressType?: string
   readonly ports?: readonly { readonly name?: string; readonly port?: number }[] | null

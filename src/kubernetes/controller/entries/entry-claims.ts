@@ -27,6 +27,7 @@ export interface ConfigEntryClaim extends DesiredConfigEntries {
 }
 
 export const isMarkedForDeletion = ({ metadata }: KubeObject): boolean => metadata.deletionTimestamp !== undefined
+/** Whether a resource has the controller's finalizer. */
 export const hasFinalizer = ({ metadata }: KubeObject): boolean => metadata.finalizers?.includes(FINALIZER) === true
 
 /** Sorts custom resources oldest first, and puts terminating resources at the end. */

@@ -6,6 +6,7 @@
  */
 
 import { waitForAbort } from '#base'
+import type { HelmReleaseRef } from '../../api/helm-release.ts'
 import { Informer, type InformerDependencies } from '../../api/informer.ts'
 import type { KubeApi } from '../../api/kube-api.ts'
 import {
@@ -15,7 +16,6 @@ import {
   SECRETS,
   type Secret,
 } from '../../api/resources.ts'
-import type { HelmReleaseRef } from '../../commands/releases.ts'
 import { kubernetesError } from '../../errors.ts'
 import type { SecretKeyRef } from '../settings.ts'
 import { releaseFieldManager } from './secret-ownership.ts'

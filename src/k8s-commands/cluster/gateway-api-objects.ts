@@ -1,0 +1,27 @@
+/**
+ * Lists Gateway API objects with kubectl. Any of their CRDs may be missing.
+ */
+import { GATEWAY_API_GROUP, kubernetesError } from '#kubernetes'
+import type { ClusterTools } from './cluster-tools.ts'
+
+/**
+ * Lists the objects of all namespaces; undefined if the CRD is not installed.
+ * @throws TOOL_FAILED, TOOL_MISSING
+ */
+export async function listGatewayApiObjects<T>(
+  tools: Pick<ClusterTools, 'get'>,
+  plural: string,
+): Promise<readonly T[] | undefined> {
+  try {
+    const list = await tools.get<{ readonly items: readonly T[] }>([
+      `${plural}.${GATEWAY_API_GROUP}`,
+      '--all-namespaces',
+    ])
+    return list?.items ?? []
+  } catch (error) {
+    // kubectl prints "could not find the requested resource" while its discovery cache still has a deleted CRD.
+    const isMissing = /doesn't have a resource type|could not find the requested resource/
+    if (kubernetesError.is(error, 'TOOL_FAILED') && isMissing.test(error.message)) return undefined
+    throw error
+  }
+}

@@ -1,0 +1,95 @@
+/**
+ * Finds the chart's Helm releases in a cluster. There may be several, in the same or in different namespaces.
+ */
+
+import { errorMessageOf } from '#base'
+import {
+  type ConfigMap,
+  type ControllerSettings,
+  type HelmReleaseRef,
+  type HelmValues,
+  isHelmValues,
+  type KubeObject,
+  kubernetesError,
+  parseConfigMapSettings,
+} from '#kubernetes'
+import type { ClusterTools } from './cluster-tools.ts'
+
+export const isSameRelease = (one: HelmReleaseRef, other: HelmReleaseRef): boolean =>
+  one.release === other.release && one.namespace === other.namespace
+
+/**
+ * Returns the controller settings of all Helm releases of the chart, either cluster-wide or in the namespace of
+ * `tools`.
+ * @throws TOOL_FAILED, TOOL_MISSING
+ */
+export async function listReleaseSettings(
+  tools: ClusterTools,
+  where: 'everywhere' | 'here' = 'everywhere',
+): Promise<readonly ControllerSettings[]> {
+  const args = ['configmaps', '--selector', 'app=consul,component=controller']
+  const all = where === 'everywhere' ? ['--all-namespaces'] : []
+  const found = await tools.get<{ readonly items: readonly ConfigMap[] }>([...args, ...all])
+  return (found?.items ?? []).flatMap((each) => parseConfigMapSettings(each) ?? [])
+}
+
+/**
+ * Returns the controller settings of one Helm release in the namespace of `tools`.
+ *
+ * @param release - Helm release name; may be undefined if the namespace has only one
+ * @throws RELEASE_UNKNOWN, TOOL_FAILED, TOOL_MISSING
+ */
+export async function readReleaseSettings(
+  release: string | undefined,
+  tools: ClusterTools,
+): Promise<ControllerSettings> {
+  const installed = await listReleaseSettings(tools, 'here')
+  const [settings, ...more] = installed.filter((each) => release === undefined || each.release === release)
+  if (settings !== undefined && more.length === 0) return settings
+  const names = installed.map((each) => each.release)
+  throw kubernetesError('RELEASE_UNKNOWN', { namespace: tools.namespace, names })
+}
+
+/** `helm list` flags that select every release state except superseded. Not all Helm versions support `--all`. */
+const STATES = ['--deployed', '--failed', '--pending', '--uninstalled', '--uninstalling']
+
+/**
+ * Whether a Helm release exists in the namespace of `tools`.
+ * @throws TOOL_FAILED, TOOL_MISSING
+ */
+export async function isReleaseInstalled(release: string, tools: ClusterTools): Promise<boolean> {
+  return (await tools.helm(['list', ...STATES, '--filter', `^${release}$`, '--short'])).trim() !== ''
+}
+
+/**
+ * Returns the user-supplied values of a release's latest revision, even a failed or pending one. They may contain
+ * secrets.
+ *
+ * @returns undefined only if Helm reports that the release does not exist
+ * @throws TOOL_FAILED, TOOL_MISSING
+ */
+export async function readHelmValues(release: string, tools: ClusterTools): Promise<HelmValues | undefined> {
+  let text: string
+  try {
+    text = await tools.helm(['get', 'values', release, '--output', 'json'])
+  } catch (error) {
+    if (/\brelease: not found$/m.test(errorMessageOf(error))) return undefined
+    throw error
+  }
+  try {
+    // Helm prints null for a release without user-supplied values.
+    const values: unknown = JSON.parse(text) ?? {}
+    if (isHelmValues(values)) return values
+  } catch {
+    // Discard the parser's error, which quotes the text and could leak secrets.
+  }
+  const reason = `the values of release "${release}" are not a JSON object`
+  throw kubernetesError('TOOL_FAILED', { program: 'helm', command: 'get', reason })
+}
+
+/** The release that owns an object according to Helm's annotations; undefined if Helm did not create it. */
+export function owningHelmRelease({ metadata }: KubeObject): HelmReleaseRef | undefined {
+  const { 'meta.helm.sh/release-name': release, 'meta.helm.sh/release-namespace': namespace } =
+    metadata.annotations ?? {}
+  return release === undefined || namespace === undefined ? undefined : { release, namespace }
+}

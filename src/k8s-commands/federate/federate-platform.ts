@@ -1,0 +1,142 @@
+/**
+ * Decides which of a platform's values `hanse k8s federate` applies, and which of them wait for the user's flag.
+ */
+import { resolveDefaults } from '#base'
+import { type ControllerSettings, type HelmValues, isOutboundOnly } from '#kubernetes'
+import type { Finding } from '../cluster/finding.ts'
+import { readUserValues } from '../helm/user-values.ts'
+import { readFirstIpFamily } from '../platforms/cluster-facts.ts'
+import { checkPlatform } from '../platforms/helm-advice.ts'
+import {
+  choosesLoadBalancer,
+  conflictsWithText,
+  PLATFORM_CHECK,
+  type PlatformSurvey,
+  type SurveyedRelease,
+  surveyPlatform,
+} from '../platforms/survey.ts'
+import { type FlatValues, type Need, SERVICE_ANNOTATIONS, SERVICE_TYPE } from '../platforms/table.ts'
+import type { FederatePlan } from './federate-options.ts'
+import { at, merged, withValue } from './federation-values.ts'
+
+const what = PLATFORM_CHECK
+const SERVICE_SPEC = 'meshGateway.service.additionalSpec'
+const PUBLIC_FLAG = '-allow-public-load-balancer'
+
+interface Decision {
+  /** The values to merge into the release's. An undefined one removes the release's. */
+  readonly values: HelmValues
+  readonly findings: readonly Finding[]
+}
+
+const NOTHING: Decision = { values: {}, findings: [] }
+const report = (level: Finding['level'], text: string, hint: string): Decision => ({
+  values: {},
+  findings: [{ level, what, text, hint }],
+})
+const listed = (values: FlatValues): string =>
+  Object.entries(values)
+    .map(([path, value]) => `${path}=${value}`)
+    .join(', ')
+const nested = (entries: readonly (readonly [string, unknown])[]): HelmValues =>
+  merged(...entries.map(([path, value]) => withValue({}, path, value)))
+const apply = (values: FlatValues, reason: string): Decision => ({
+  values: nested(Object.entries(values)),
+  findings: [{ level: 'ok', what, text: `setting ${listed(values)}, because ${reason}` }],
+})
+
+/** @throws TOOL_FAILED, TOOL_MISSING */
+export async function planPlatformValues(
+  plan: FederatePlan,
+  role: 'primary' | 'secondary',
+  settings: ControllerSettings,
+): Promise<Decision> {
+  const { tools, valuesFiles, set } = plan[role]
+  const present = plan.present[role]
+  const given = await readUserValues(valuesFiles, set)
+  const release = { settings, values: merged(present ?? {}, given), isInstalled: present !== undefined }
+  if (!resolveDefaults(plan.generations[role]).appliesPlatformValues) {
+    const advice = await checkPlatform(release, tools)
+    if (!plan.allowPrivileged && plan.allowPublicLoadBalancer === undefined) return { values: {}, findings: advice }
+    // Ignoring the flags could create a public load balancer for a user who has asked for an internal one.
+    const text = `-allow-privileged and ${PUBLIC_FLAG} need defaults 0.4`
+    const hint = `pass -defaults 0.4, or omit these flags and put the platform's values in -${role}-values`
+    return { values: {}, findings: [...advice, { level: 'problem', what, text, hint }] }
+  }
+  const survey = await surveyPlatform(release, tools)
+  const decisions = [
+    isOutboundOnly(settings) ? NOTHING : await decideIpFamilies(plan, release.values),
+    ...survey.needs.map((need) => decideNeed(need, release, plan.allowPrivileged, role)),
+    decideLoadBalancer(survey, release.values, given, plan.allowPublicLoadBalancer),
+  ]
+  return {
+    values: merged(...decisions.map(({ values }) => values)),
+    findings: [survey, ...decisions].flatMap(({ findings }) => findings),
+  }
+}
+
+/** A Service has only its cluster's first IP family, which the other cluster may lack. A single-stack cluster ignores the value. */
+async function decideIpFamilies({ primary, secondary }: FederatePlan, values: HelmValues): Promise<Decision> {
+  if (at(values, SERVICE_SPEC) !== undefined) return NOTHING
+  const [one, other] = await Promise.all([primary, secondary].map(({ tools }) => readFirstIpFamily(tools)))
+  if (!one || !other || one === other) return NOTHING
+  return apply({ [`${SERVICE_SPEC}.ipFamilyPolicy`]: 'PreferDualStack' }, "the clusters' first IP families differ")
+}
+
+function decideNeed(
+  need: Need,
+  release: SurveyedRelease,
+  allowsPrivileged: boolean | undefined,
+  role: string,
+): Decision {
+  const addsRedirector = need.part === 'redirector' && release.settings.injection.redirectorPort === 0
+  if (!addsRedirector || allowsPrivileged) return apply(need.values, need.reason)
+  // The applications of an installed release may run in namespaces that allow NET_ADMIN.
+  return report(
+    release.isInstalled ? 'warning' : 'problem',
+    `${need.reason}, so injected pods need the redirector, a privileged DaemonSet`,
+    `pass -allow-privileged, which sets ${listed(need.values)}. If your applications' namespaces allow NET_ADMIN, pass -${role}-set connectInject.cni.enabled=false and -verify=false instead`,
+  )
+}
+
+/**
+ * Only the user knows whether the clusters' networks are connected, and some clouds cannot convert a load balancer
+ * later, so there is no default. The flag overrides what an earlier run left in the release, but not `given`.
+ */
+function decideLoadBalancer(
+  { loadBalancers, workingService, hasCloudLoadBalancer }: PlatformSurvey,
+  values: HelmValues,
+  given: HelmValues,
+  isPublic: boolean | undefined,
+): Decision {
+  if (loadBalancers === undefined) {
+    if (isPublic !== false || workingService !== undefined || choosesLoadBalancer(values) || !hasCloudLoadBalancer)
+      return NOTHING
+    const hint = `set ${SERVICE_TYPE}=LoadBalancer for this cluster, with the ${SERVICE_ANNOTATIONS} that make it internal there`
+    return report('problem', 'cannot request an internal load balancer, because the cloud is not recognized', hint)
+  }
+  if (isPublic === undefined) {
+    if (workingService !== undefined || choosesLoadBalancer(values)) return NOTHING
+    const hint = `pass ${PUBLIC_FLAG} if the clusters connect over the internet, or ${PUBLIC_FLAG}=false if their private networks are connected`
+    return report('problem', 'the mesh gateways need a public or an internal load balancer', hint)
+  }
+  const { internal = {} } = loadBalancers
+  const [kind, wanted] = isPublic ? ['a public', loadBalancers.public] : ['an internal', internal]
+  const removed = Object.keys(internal).filter((path) => !(path in wanted) && at(values, path) !== undefined)
+  const differing = Object.keys(wanted).filter((path) => at(values, path) !== wanted[path])
+  const isKnown = Object.keys(wanted).length > 0
+  if (isKnown && differing.length + removed.length === 0) return NOTHING
+  if (workingService !== undefined) {
+    const hint = `to replace it with ${kind} one, which changes its address, delete the Service and run the command again`
+    return report('warning', `${PUBLIC_FLAG} does not change the load balancer of Service "${workingService}"`, hint)
+  }
+  const isUsers = (path: string) => at(given, path) !== undefined || conflictsWithText(path, values)
+  if (!isKnown || at(given, SERVICE_ANNOTATIONS) === null || [...differing, ...removed].some(isUsers)) {
+    if (isPublic && choosesLoadBalancer(values)) return NOTHING
+    const needed = isKnown ? listed(wanted) : "your cloud's annotations and meshGateway.service.type=LoadBalancer"
+    const cause = isKnown ? `your own ${SERVICE_ANNOTATIONS} take precedence` : "this cloud's annotations are not known"
+    return report('problem', `cannot request ${kind} load balancer: ${cause}`, `omit ${PUBLIC_FLAG}, and set ${needed}`)
+  }
+  const applied = apply(wanted, `you chose ${kind} load balancer`)
+  return { ...applied, values: merged(nested(removed.map((path) => [path, undefined])), applied.values) }
+}

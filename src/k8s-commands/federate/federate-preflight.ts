@@ -1,0 +1,158 @@
+/**
+ * The checks that `hanse k8s federate` runs on both clusters before it changes anything.
+ */
+import { resolveNaming } from '#base'
+import {
+  type ControllerSettings,
+  type HelmValues,
+  INJECTED_PODS_SELECTOR,
+  isOutboundOnly,
+  kubernetesError,
+  secretNames,
+} from '#kubernetes'
+import { ADMISSION_CHECK } from '../admission/admission-preflight.ts'
+import type { ClusterTools } from '../cluster/cluster-tools.ts'
+import type { Finding } from '../cluster/finding.ts'
+import { DEFAULTED_VALUES } from '../helm/chart-defaults.ts'
+import { DEFAULTS_CHECK } from '../preflight/defaults-check.ts'
+import { renderChart, runClusterPreflightChecks } from '../preflight/preflight.ts'
+import {
+  buildInvitationJoinOptions,
+  type FederatePlan,
+  plannedPrimaryValues,
+  plannedSecondaryValues,
+} from './federate-options.ts'
+import { planPlatformValues } from './federate-platform.ts'
+import {
+  hasConsulNamespacesEnabled,
+  invitedSecondaryHelmValues,
+  merged,
+  secondaryHelmValues,
+} from './federation-values.ts'
+
+export const describeFinding = ({ what, text, hint }: Finding, { name }: ClusterTools): string =>
+  `${name}: ${what}: ${text}${hint === undefined ? '' : `\n  hint: ${hint}`}`
+
+/** Counts the injected pods in a cluster. */
+async function injectedPodCount(tools: ClusterTools): Promise<number> {
+  const selector = ['--selector', INJECTED_PODS_SELECTOR]
+  const names = await tools.kubectl(['get', 'pods', '--all-namespaces', ...selector, '--output', 'name'])
+  return names.split('\n').filter((line) => line !== '').length
+}
+
+/** Lists the features that only one datacenter would have. With a generation, explicit values can cause that. */
+function describeMismatches(primary: ControllerSettings, secondary: ControllerSettings): readonly string[] {
+  return DEFAULTED_VALUES.flatMap(({ path, feature, isOn, migration }) => {
+    const rule = migration?.breaks.federation
+    if (rule === undefined || isOn(primary) === isOn(secondary)) return []
+    const where = isOn(primary) ? 'primary' : 'secondary'
+    return [`only the ${where} would have ${feature} (${path})\n  hint: ${rule}; see ${migration?.guide}`]
+  })
+}
+
+/**
+ * Finds problems that would make federation fail halfway: values that the chart rejects, duplicate datacenter names,
+ * and objects owned by another release.
+ *
+ * @returns the URL of the secondary's Kubernetes API, which the primary uses to verify logins, and the values for
+ *   each cluster's platform
+ * @throws CLUSTERS_UNFIT, listing all problems
+ */
+export async function preflightBothClusters(plan: FederatePlan, print: (line: string) => void) {
+  const { secondary, release, chart, enableNamespaces, generations, invite: invites } = plan
+  const problems: string[] = []
+  const platformValues = { primary: {}, secondary: {} }
+  /** The platform's needs depend on the rendered chart, and the other checks must see the chart with its values. */
+  const renderForPlatform = async (role: 'primary' | 'secondary', values: HelmValues) => {
+    const { tools, valuesFiles, set } = plan[role]
+    const options = { release, chart, valuesFiles, values, set }
+    const rendered = await renderChart(options, tools)
+    if ('level' in rendered) return { options, rendered }
+    const platform = await planPlatformValues(plan, role, rendered.settings)
+    for (const finding of platform.findings) {
+      const report = describeFinding(finding, tools)
+      if (finding.level === 'problem') problems.push(report)
+      else print(finding.level === 'ok' ? `   ${report}` : `Warning: ${report}`)
+    }
+    if (Object.keys(platform.values).length === 0) return { options, rendered }
+    platformValues[role] = platform.values
+    const fitted = { ...options, values: merged(values, platform.values) }
+    return { options: fitted, rendered: await renderChart(fitted, tools) }
+  }
+  const check = async (role: 'primary' | 'secondary', values: HelmValues): Promise<ControllerSettings | undefined> => {
+    const [side, generation, present] = [plan[role], generations[role], plan.present[role]]
+    const { options, rendered } = await renderForPlatform(role, values)
+    const found = 'level' in rendered ? [rendered] : await runClusterPreflightChecks(options, rendered, side.tools)
+    for (const finding of found) {
+      const { level, what, text } = finding
+      if (level === 'ok' && what === DEFAULTS_CHECK) print(`   ${side.tools.name}: ${text}`)
+      const report = describeFinding(finding, side.tools)
+      if (level === 'warning' && what === DEFAULTS_CHECK) print(`Warning: ${report}`)
+      if (level === 'warning' && what === ADMISSION_CHECK) print(`Warning: ${report}`)
+      if (level === 'problem') problems.push(report)
+    }
+    if ('level' in rendered) return undefined
+    if (rendered.settings.defaults !== generation) {
+      const text = `the chart renders global.defaults as "${rendered.settings.defaults}" instead of "${generation}"`
+      problems.push(
+        `${side.tools.name}: ${text}\n  hint: pass -defaults, and use a chart that supports that generation`,
+      )
+    }
+    const { hasFlatNames } = resolveNaming(rendered.settings.injection)
+    const isRejected = found.some(({ level, what }) => level === 'problem' && what === DEFAULTS_CHECK)
+    const skipsMigration = present !== undefined && !hasConsulNamespacesEnabled(present) && !hasFlatNames && !isRejected
+    const pods = skipsMigration ? await injectedPodCount(side.tools) : 0
+    if (pods > 0) {
+      const text = `${side.tools.name}: namespaces: ${pods} injected pods have service names without a namespace. Once namespaces are enabled, calls to and from these pods can fail until the pods are restarted`
+      const hint = 'follow the migration in docs/reference/compatibility.md#migrate-from-flat-names'
+      // Fail if the `-enable-namespaces` flag would cause this outage. Only warn if the user set the Helm value
+      // explicitly, because that is how a user accepts the outage.
+      if (enableNamespaces) problems.push(`${text}\n  hint: omit -enable-namespaces, and ${hint}`)
+      else print(`Warning: ${text}. To avoid that, ${hint}`)
+    }
+    return rendered.settings
+  }
+  const url = ['config', 'view', '--minify', '--output', 'jsonpath={.clusters[0].cluster.server}']
+  const apiUrl = (await secondary.tools.kubectl(url)).trim()
+  const settings = await check('primary', plannedPrimaryValues(plan, plan.present.primary))
+  if (settings !== undefined) {
+    const { datacenter, acls } = settings
+    const names = secretNames(settings)
+    // Use a placeholder, because the federation secret does not exist yet. This check depends only on which keys the
+    // secret has, not on their values.
+    const secret = {
+      caCert: '',
+      caKey: '',
+      serverConfig: { primaryDatacenter: datacenter, primaryGateways: [] },
+      ...(acls.manage ? { replicationToken: '' } : {}),
+      ...(names.gossipKey.secretName === '' ? {} : { gossipEncryptionKey: '' }),
+    }
+    const joining = { datacenter: secondary.datacenter, secret, secretName: names.federation, apiUrl }
+    const present = plan.present.secondary
+    const values = invites
+      ? invitedSecondaryHelmValues(present, buildInvitationJoinOptions(secondary.datacenter, settings, present))
+      : secondaryHelmValues(present, joining)
+    const other = await check('secondary', plannedSecondaryValues(plan, values, settings, present))
+    if (invites && other?.datacenter === datacenter) {
+      const hint = 'give each datacenter a unique name'
+      problems.push(
+        `${secondary.tools.name}: this datacenter and the primary are both named "${datacenter}"\n  hint: ${hint}`,
+      )
+    }
+    if (other && isOutboundOnly(other) && settings.tunnelRole !== 'accept') {
+      const hint = "set meshGateway.acceptTunnels to true in the primary's values"
+      problems.push(`${plan.primary.tools.name}: the primary would refuse the secondary's tunnels\n  hint: ${hint}`)
+    }
+    if (other && (settings.defaults || other.defaults)) {
+      problems.push(...describeMismatches(settings, other).map((text) => `${secondary.tools.name}: ${text}`))
+    } else if (other && names.gossipKey.secretName === '' && secretNames(other).gossipKey.secretName !== '') {
+      const hint =
+        "configure a gossip key in the primary first, or remove global.gossipEncryption from the secondary's values"
+      problems.push(
+        `${secondary.tools.name}: gossip: encryption is enabled here but not in the primary\n  hint: ${hint}`,
+      )
+    }
+  }
+  if (problems.length > 0) throw kubernetesError('CLUSTERS_UNFIT', { problems })
+  return { apiUrl, platformValues }
+}

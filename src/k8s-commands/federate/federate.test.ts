@@ -1,0 +1,539 @@
+/**
+ * Tests how federate and preflight treat an existing release, with fake helm and kubectl.
+ */
+import assert from 'node:assert/strict'
+import { mkdtempSync, rmSync, writeFileSync } from 'node:fs'
+import { tmpdir } from 'node:os'
+import { join } from 'node:path'
+import { test } from 'node:test'
+import { errorMessageOf, systemClock, systemRandom } from '#base'
+import { renderFederationSecret } from '#federation'
+import { kubernetesError } from '#kubernetes'
+import { ClusterTools, type ToolRunOptions } from '../cluster/cluster-tools.ts'
+import { DEFAULTED_VALUES } from '../helm/chart-defaults.ts'
+import { runPreflightChecks } from '../preflight/preflight.ts'
+import { federateClusters } from './federate.ts'
+import type { Verifier } from './federate-verify.ts'
+
+const pem = (label: string) => `-----BEGIN ${label}-----\nAAAA\n-----END ${label}-----\n`
+const SECRET = renderFederationSecret({
+  ...{
+    caCert: pem('CERTIFICATE'),
+    caKey: pem('EC PRIVATE KEY'),
+    gossipEncryptionKey: btoa('k'.repeat(32)),
+    replicationToken: 'token',
+  },
+  serverConfig: { primaryDatacenter: 'dc1', primaryGateways: ['192.0.2.1:443'] },
+})
+const INVITATION = 'hanse-invite-1.hush.sum'
+const INVITED = { Datacenter: 'dc2', Status: 'active', JoinedBy: 'invitation' }
+const OPEN = { name: 'consul', release: 'consul', datacenter: 'dc1', meshGateway: { service: 'mesh-gateway' } }
+const PROTECTED = { ...OPEN, tls: { enabled: true }, acls: { manage: true }, gossip: { autoGenerate: true } }
+const NAMESPACED = { ...PROTECTED, injection: { qualifiedNames: true } }
+
+const configMap = (settings: object) => ({ metadata: {}, data: { 'controller.json': JSON.stringify(settings) } })
+
+function manifests(settings: object, { servers, defaulted }: Cluster): string {
+  const spec = { replicas: servers, template: { spec: { containers: [] } }, volumeClaimTemplates: [] }
+  const metadata = { annotations: { 'hanse/defaulted-values': defaulted } }
+  const objects = [
+    { ...configMap(settings), metadata },
+    { kind: 'StatefulSet', metadata: {}, spec },
+  ]
+  return objects.map((each) => JSON.stringify(each)).join('\n---\n')
+}
+
+class Cluster extends ClusterTools {
+  readonly calls: { readonly args: readonly string[]; readonly input: string }[] = []
+  /** The settings that the chart would render. */
+  next: object = PROTECTED
+  notes = ''
+  servers = 1
+  /** The values that follow the generation, separated by commas. */
+  defaulted = ''
+  /** The settings of the installed release. */
+  installed: object = NAMESPACED
+  /** The settings in the release's ConfigMap. */
+  running: object = PROTECTED
+  /** Names of the injected pods, one per line. */
+  pods = ''
+  /** The members that this cluster's servers list, and the PersistentVolumeClaims that it has. */
+  members: readonly object[] = []
+  claims = ''
+  /** The output of `follow-primary -dry-run`, and the arguments and input of the merges. */
+  ownData = ''
+  readonly merges: string[] = []
+  /** The arguments of the `hanse federation` commands that ran in a server, and the manifests that were applied. */
+  readonly commands: string[] = []
+  readonly applied: string[] = []
+  /** Output or error of `helm get values`. */
+  readonly #values: string | Error
+
+  constructor(values: string | Error = new Error('helm get: Error: release: not found')) {
+    super({ context: 'stand-in', namespace: 'consul', signal: new AbortController().signal })
+    this.#values = values
+  }
+
+  override async helm(args: readonly string[], { input = '' }: ToolRunOptions = {}): Promise<string> {
+    this.calls.push({ args, input: String(input) })
+    if (args[0] === 'version') return 'v3.19.0'
+    if (args[0] === 'template') return manifests(this.next, this)
+    if (args[0] === 'list') return this.#values instanceof Error ? '' : 'consul'
+    if (args[0] === 'upgrade') return this.notes
+    if (args[1] === 'manifest') return manifests(this.installed, this)
+    if (this.#values instanceof Error) throw this.#values
+    return this.#values
+  }
+
+  override async kubectl(args: readonly string[], { input = '' }: ToolRunOptions = {}): Promise<string> {
+    if (args[0] === 'create' && args.includes('--dry-run=server')) return String(input)
+    const [verb, what, name] = args
+    const [, command] = /hanse federation (.*) 2>&1/.exec(args.at(-1) ?? '') ?? []
+    if (command !== undefined) return this.#federation(command)
+    if (args.includes('-dry-run')) return this.ownData
+    if (args.includes('-keep')) this.merges.push(`${args.join(' ')} ${input}`)
+    if (verb === 'apply') this.applied.push(String(input))
+    if (name === 'consul-bootstrap-acl-token') return JSON.stringify({ data: { token: btoa('token') } })
+    const standard = { name: 'disk', annotations: { 'storageclass.kubernetes.io/is-default-class': 'true' } }
+    const answers: Readonly<Record<string, string>> = {
+      'config view': 'https://api.invalid',
+      'auth can-i': 'yes',
+      'get --raw': '{"major":"1","minor":"31"}',
+      'get storageclass': JSON.stringify({ items: [{ metadata: standard }] }),
+      'get configmaps': JSON.stringify({ items: [configMap(this.running)] }),
+      'get secret': SECRET,
+      'get pods': this.pods,
+      'get persistentvolumeclaims': this.claims,
+      'exec statefulset/consul-server': 'consul\nmesh-gateway',
+    }
+    return answers[`${verb} ${what}`] ?? ''
+  }
+
+  #federation(command: string): string {
+    if (command.startsWith("'members'")) return JSON.stringify({ Members: this.members })
+    this.commands.push(command)
+    this.members = [INVITED]
+    return command.startsWith("'invite'") ? `A note\n${INVITATION}\n` : 'Datacenter "dc2" may write'
+  }
+
+  /** Returns the values passed to the helm call that has the given argument. */
+  given(word: string) {
+    const call = this.calls.find(({ args }) => args.includes(word))
+    return call && JSON.parse(call.input)
+  }
+}
+
+const having = (values: object | null) => new Cluster(JSON.stringify(values))
+
+async function federated(
+  primary: Cluster,
+  secondary = new Cluster(),
+  enableNamespaces = false,
+  more = {},
+  verify: Verifier = async () => [],
+): Promise<string> {
+  const lines: string[] = []
+  const print = (line: string) => void lines.push(line)
+  const side = (tools: Cluster, datacenter: string) => ({ tools, datacenter, valuesFiles: ['own.yaml'], set: ['a=b'] })
+  await federateClusters(
+    {
+      primary: side(primary, 'dc1'),
+      secondary: side(secondary, 'dc2'),
+      release: 'consul',
+      chart: 'chart',
+      enableNamespaces,
+      ...more,
+    },
+    {
+      clock: systemClock,
+      random: systemRandom,
+      signal: primary.signal,
+      print,
+      warn: (line) => print(`stderr: ${line}`),
+      verify,
+    },
+  )
+  return lines.join('\n')
+}
+
+test("a release's values are the base for the check and the upgrade, and are passed only on standard input", async () => {
+  const own = { ingressGateways: { enabled: true }, server: { extraConfig: 'hush' } }
+  const connectInject = { default: true, k8sDenyNamespaces: ['no'], aclBindingRuleSelector: 'a==b' }
+  const clusters = [having({ ...own, connectInject }), having({ ...own, connectInject })] as const
+  assert.doesNotMatch(await federated(...clusters), /hush/)
+  for (const cluster of clusters) {
+    for (const word of ['template', '--dry-run=server', '--install']) {
+      const values = cluster.given(word)
+      assert.deepEqual(values.connectInject, { ...connectInject, enabled: true })
+      assert.deepEqual([values.ingressGateways.enabled, values.server.extraConfig], [true, 'hush'])
+      assert.equal(values.global.acls.manageSystemACLs, true)
+    }
+    const words = cluster.calls.map(({ args }) => args.join(' ')).join('\n')
+    assert.match(words, /--install .* --values - --values own.yaml --set a=b$/m)
+    assert.doesNotMatch(words, /hush/)
+  }
+})
+
+test('global.name is set only for a new release, even if the existing release has no values', async () => {
+  for (const [cluster, name] of [
+    [new Cluster(), 'consul'],
+    [having(null), undefined],
+    [having({ global: { name: 'shore' } }), 'shore'],
+  ] as const) {
+    await federated(cluster)
+    assert.equal(cluster.given('--install').global.name, name)
+  }
+})
+
+test('a primary keeps its CA and gossip key, and gets no security feature that its secondaries lack', async () => {
+  const key = { secretName: 'own', secretKey: 'key' }
+  const alone = having({ global: { tls: { caCert: key, caKey: key }, gossipEncryption: key } })
+  await federated(alone)
+  const { tls, gossipEncryption } = alone.given('--install').global
+  assert.deepEqual([tls, gossipEncryption], [{ enabled: true, caCert: key, caKey: key }, key])
+
+  const open = having({ global: { federation: { enabled: true } } })
+  await federated(open)
+  const { global } = open.given('--install')
+  assert.deepEqual([global.gossipEncryption, global.acls.manageSystemACLs], [undefined, undefined])
+})
+
+test('a secondary keeps its volumes, its URL and its own Secrets, however often it is federated', async () => {
+  const key = { secretName: 'own', secretKey: 'key' }
+  const volume = { type: 'configMap', name: 'more', load: true }
+  const federation = { enabled: true, primaryDatacenter: 'dc1', k8sAuthMethodHost: 'https://inner.invalid' }
+  const first = having({
+    global: { datacenter: 'dc2', federation, tls: { caCert: key, caKey: key }, gossipEncryption: key },
+    server: { extraVolumes: [volume] },
+  })
+  await federated(new Cluster(), first)
+  const values = first.given('--install')
+  assert.deepEqual(values.server.extraVolumes.slice(1), [volume])
+  assert.equal(values.server.extraVolumes[0].name, 'consul-federation')
+  assert.equal(values.global.federation.k8sAuthMethodHost, 'https://inner.invalid')
+  assert.deepEqual([values.global.tls.caKey, values.global.gossipEncryption.secretName], [key, 'own'])
+  const second = having(values)
+  await federated(new Cluster(), second)
+  assert.deepEqual(second.given('--install'), values)
+})
+
+test("a datacenter that becomes a secondary is warned that the primary's keys replace its own", async () => {
+  const alone = having({ global: { tls: { enabled: true }, gossipEncryption: { autoGenerate: true } } })
+  assert.match(await federated(new Cluster(), alone), /CA and gossip key are replaced by the primary's/)
+  const key = { autoGenerate: false, secretName: 'consul-federation', secretKey: 'gossipEncryptionKey' }
+  assert.deepEqual(alone.given('--install').global.gossipEncryption, key)
+})
+
+test("if a release's values cannot be read, nothing is installed and no value is printed", async () => {
+  for (const answer of [new Error('secrets is forbidden'), new Error('context "x" not found'), '{"a": hush', '']) {
+    const primary = new Cluster()
+    await assert.rejects(federated(primary, new Cluster(answer)), (error) => {
+      assert.match(errorMessageOf(error), /^Nothing was installed:\nstand-in: values of release "consul": /)
+      assert.doesNotMatch(errorMessageOf(error), /hush/)
+      return true
+    })
+    assert.equal(primary.given('--install'), undefined)
+  }
+})
+
+test('preflight warns about features that an upgrade disables, and about ignored values', async () => {
+  const tools = having({})
+  tools.next = NAMESPACED
+  const warnings = async () => {
+    const options = { release: 'consul', chart: 'chart', valuesFiles: [] }
+    const findings = await runPreflightChecks(options, { tools, clock: systemClock }, false)
+    return findings.flatMap(({ level, text }) => (level === 'warning' ? [text] : [])).join('\n')
+  }
+  assert.equal(await warnings(), '')
+  tools.next = { ...OPEN, name: 'other' }
+  tools.notes = 'NOTES:\nThese values have no effect:\n  - acls: nothing reads it\n'
+  assert.match(
+    await warnings(),
+    /disables ACLs.*disables TLS.*disables gossip encryption.*disables namespaces.*"other-server".*\nacls: nothing reads it$/s,
+  )
+  tools.installed = { ...PROTECTED, injection: { enabled: true } }
+  tools.next = PROTECTED
+  tools.pods = JSON.stringify({ items: [{ metadata: { namespace: 'shop', name: 'web-1' }, spec: {} }] })
+  assert.match(await warnings(), /^disables sidecar injection .*, but 1 pod has a sidecar: shop\/web-1$/m)
+})
+
+test('nothing is installed if only the secondary would encrypt gossip', async () => {
+  const clusters = [new Cluster(), new Cluster()] as const
+  clusters[0].next = { ...PROTECTED, gossip: {} }
+  await assert.rejects(federated(...clusters), /gossip: encryption is enabled here but not in the primary/)
+  for (const cluster of clusters)
+    assert.equal(
+      cluster.calls.find(({ args }) => args.includes('--create-namespace')),
+      undefined,
+    )
+})
+
+test('namespaces are enabled on request, are never disabled, and are not enabled silently under flat pods', async () => {
+  const enabled = (cluster: Cluster) => cluster.given('--install')?.global.enableConsulNamespaces
+  const fresh = [new Cluster(), new Cluster()] as const
+  await federated(...fresh, true)
+  assert.deepEqual(fresh.map(enabled), [true, true])
+  const again = [having(fresh[0].given('--install')), having(fresh[1].given('--install'))] as const
+  await federated(...again)
+  assert.deepEqual(again.map(enabled), [true, true])
+
+  const flat = having({})
+  flat.next = NAMESPACED
+  flat.pods = 'pod/web\npod/api\n'
+  await assert.rejects(federated(flat, new Cluster(), true), /2 injected pods have service names without a namespace/)
+  assert.equal(
+    flat.calls.some(({ args }) => args.includes('--create-namespace')),
+    false,
+  )
+  assert.match(await federated(flat), /^Warning: stand-in: namespaces: 2 injected pods/m)
+})
+
+test('with an invitation, the secondary gets nothing else from the primary', async () => {
+  const [primary, secondary] = [new Cluster(), new Cluster()]
+  await assert.rejects(federated(primary, secondary, false, { invite: true }), /both named "dc1"/)
+  await assert.rejects(federated(primary, secondary, false, { configWrite: ['a'] }), /-config-write requires -invite/)
+  assert.equal(primary.given('--install'), undefined)
+
+  secondary.next = { ...PROTECTED, datacenter: 'dc2' }
+  const output = await federated(primary, secondary, false, { invite: true, configWrite: ["it's; ", ''] })
+  assert.deepEqual(primary.commands, [`'invite' '-dc=dc2' '-config-write=it'\\''s; ' '-config-write='`])
+  assert.deepEqual(primary.given('--install').global.federation, { enabled: true })
+  assert.deepEqual(
+    secondary.applied.map((text) => JSON.parse(text).data),
+    [{ invitation: btoa(INVITATION) }],
+  )
+  const { global } = secondary.given('--install')
+  assert.deepEqual(global.federation.invitation, { secretName: 'consul-invitation', secretKey: 'invitation' })
+  assert.deepEqual([global.tls, global.gossipEncryption], [{ enabled: true }, { autoGenerate: true }])
+  assert.doesNotMatch(output + JSON.stringify(secondary.calls), /hush|k8sAuthMethodHost|replicationToken/)
+})
+
+test('an outbound-only secondary is invited by a primary that accepts tunnels, also in a rerun without the flag', async () => {
+  const rerun = having({ global: { federation: { outboundOnly: true } } })
+  for (const [secondary, flags] of [
+    [new Cluster(), { outboundOnly: true }],
+    [rerun, {}],
+  ] as const) {
+    const primary = new Cluster()
+    secondary.next = { ...PROTECTED, datacenter: 'dc2', tunnelRole: 'outbound' }
+    await assert.rejects(federated(primary, secondary, false, { ...flags, invite: false }), /pass -invite/)
+    await assert.rejects(federated(primary, secondary, false, flags), /would refuse the secondary's tunnels/)
+    primary.next = { ...PROTECTED, tunnelRole: 'accept' }
+    await federated(primary, secondary, false, flags)
+    assert.deepEqual(primary.commands, ["'invite' '-dc=dc2' '-outbound-only'"])
+    assert.equal(primary.given('--install').meshGateway.acceptTunnels, true)
+    assert.equal(secondary.given('--install').global.federation.outboundOnly, true)
+  }
+})
+
+test('a Helm value cannot silently override -outbound-only', async () => {
+  const tools = new Cluster()
+  const secondary = { tools, datacenter: 'dc2', valuesFiles: [], set: ['global.federation.outboundOnly=false'] }
+  await assert.rejects(federated(new Cluster(), tools, false, { secondary, outboundOnly: true }), /contradicts/)
+})
+
+test('a secondary that has joined by invitation is not invited again, and never gets the federation secret', async () => {
+  const [primary, secondary] = [
+    new Cluster(),
+    having({ global: { federation: { invitation: { secretName: 'own' } } } }),
+  ]
+  primary.members = [INVITED]
+  secondary.claims = 'persistentvolumeclaim/data'
+  secondary.next = { ...PROTECTED, datacenter: 'dc2' }
+  assert.match(await federated(primary, secondary, false, { configWrite: ['shop_'] }), /has already joined/)
+  assert.deepEqual([primary.commands, secondary.applied], [["'grant' '-dc=dc2' '-config-write=shop_'"], []])
+  assert.equal(secondary.given('--install').global.federation.invitation.secretName, 'own')
+})
+
+test('an invited secondary’s own data is merged only with -keep-data, and with signatures', async () => {
+  const [primary, secondary] = [new Cluster(), having({})]
+  secondary.next = { ...PROTECTED, datacenter: 'dc2' }
+  secondary.ownData = JSON.stringify({ Datacenter: 'dc2', Invited: true, ClusterID: 'c1' })
+  const refusal = await federated(primary, secondary, false, { invite: true, keepData: 'other' }).catch(errorMessageOf)
+  const [, keepData] = /-keep-data (\w{64})/.exec(refusal) ?? assert.fail(refusal)
+  assert.equal(secondary.merges.length, 0)
+  await federated(primary, secondary, false, { invite: true, keepData })
+  assert.match(secondary.merges.join(), /recovery\.token -keep -approval-file=- c1 \{"Signer":"[\w-]{43}",.*"acl":/)
+})
+
+const RAISED = { ...NAMESPACED, defaults: '0.3' }
+const BY_GENERATION = { defaults: '0.3', enableNamespaces: undefined }
+const WITHOUT_FLAGS = { enableNamespaces: undefined }
+const ONE_POD = JSON.stringify({ items: [{ metadata: { namespace: 'shop', name: 'web-1' }, spec: {} }] })
+
+/** Federates two clusters whose chart renders the generation 0.3. @returns the installed values of each */
+async function federatedWithGeneration(flags: object, primary = new Cluster(), secondary = new Cluster()) {
+  primary.next = RAISED
+  secondary.next = { ...RAISED, datacenter: 'dc2' }
+  await federated(primary, secondary, false, flags)
+  return [primary.given('--install'), secondary.given('--install')]
+}
+
+test('the generation invites, leaves its features to the chart, and survives a rerun without the flag', async () => {
+  const values = await federatedWithGeneration(BY_GENERATION)
+  for (const { global } of values) {
+    assert.deepEqual([global.defaults, global.tls, global.acls.manageSystemACLs], ['0.3', {}, undefined])
+  }
+  assert.equal(values[1].global.federation.invitation.secretName, 'consul-invitation')
+  assert.deepEqual(await federatedWithGeneration(WITHOUT_FLAGS, having(values[0]), having(values[1])), values)
+})
+
+test('a new secondary inherits the generation from the release, a values file or -set of the primary', async (t) => {
+  const folder = mkdtempSync(join(tmpdir(), 'hanse-values-'))
+  t.after(() => rmSync(folder, { recursive: true }))
+  const file = join(folder, 'values.yaml')
+  writeFileSync(file, 'global:\n  defaults: 0.3\n')
+  for (const [tools, valuesFiles, set] of [
+    [having({ global: { defaults: 0.3 } }), [], []],
+    [new Cluster(), [file], []],
+    [new Cluster(), [], ['a=b,global.defaults=0.3']],
+  ] as const) {
+    const primary = { tools, datacenter: 'dc1', valuesFiles, set }
+    const [, { global }] = await federatedWithGeneration({ ...WITHOUT_FLAGS, primary }, tools)
+    assert.deepEqual([global.defaults, global.federation.invitation.secretKey], ['0.3', 'invitation'])
+    // The installed primary of this fixture has flat names.
+    assert.equal(global.enableConsulNamespaces, false)
+  }
+})
+
+test('a new installation without a generation gets a warning, before anything is installed', async () => {
+  assert.match(
+    await federated(new Cluster()),
+    /^stderr: Warning: without -defaults, .*"dc1".*Pass -defaults[\s\S]*^1\. /m,
+  )
+  assert.match(await federated(having({})), /^stderr: Warning: without -defaults, .*"dc2".*To move the federation/m)
+  assert.doesNotMatch(await federated(having({}), having({})), /stderr/)
+  const primary = Object.assign(new Cluster(), { next: RAISED })
+  const secondary = Object.assign(new Cluster(), { next: { ...RAISED, datacenter: 'dc2' } })
+  assert.doesNotMatch(await federated(primary, secondary, false, BY_GENERATION), /stderr/)
+})
+
+test('explicit flags and values win over the generation, which converts no secondary', async () => {
+  const flags = { defaults: '0.3', invite: false, enableNamespaces: false }
+  const values = await federatedWithGeneration(flags, having({ connectInject: { enabled: false } }))
+  assert.deepEqual([values[0].global.enableConsulNamespaces, values[0].connectInject.enabled], [false, false])
+  assert.equal(values[1].global.gossipEncryption.secretName, 'consul-federation')
+  assert.deepEqual(await federatedWithGeneration(BY_GENERATION, having(values[0]), having(values[1])), values)
+})
+
+test('nothing is installed with an unknown generation, a missing migration, or datacenters that would differ', async () => {
+  await assert.rejects(federatedWithGeneration({ defaults: '9.9' }), /Unknown generation of defaults "9\.9"/)
+  await assert.rejects(federatedWithGeneration(WITHOUT_FLAGS), /renders global\.defaults as "0\.3" instead of ""/)
+  const flat = Object.assign(having({}), {
+    installed: PROTECTED,
+    pods: ONE_POD,
+    defaulted: 'global.enableConsulNamespaces',
+  })
+  await assert.rejects(federatedWithGeneration(BY_GENERATION, flat), /enables namespaces .*\n.*compatibility\.md/)
+  assert.equal(flat.given('--install'), undefined)
+  const primary = Object.assign(new Cluster(), { next: RAISED })
+  const open = Object.assign(new Cluster(), { next: { ...RAISED, datacenter: 'dc2', acls: {} } })
+  await assert.rejects(federated(primary, open, false, BY_GENERATION), /only the primary would have ACLs/)
+})
+
+test('preflight lists what a generation enables, and rejects what would break pods, servers or a federation', async () => {
+  const enabled = async (wanted: string, state: Partial<Cluster>) => {
+    const defaulted = DEFAULTED_VALUES.map(({ path }) => path).join()
+    const tools = Object.assign(having({ own: 1 }), { installed: OPEN, next: RAISED, defaulted }, state)
+    const options = { release: 'consul', chart: 'chart', valuesFiles: [], defaults: '0.3' }
+    const findings = await runPreflightChecks(options, { tools, clock: systemClock }, false)
+    assert.deepEqual(tools.given('global.defaults=0.3'), { own: 1 })
+    assert.ok(findings.some(({ text }) => text.includes('requires mesh:write')) || state.installed)
+    return findings.flatMap(({ level, text }) => (level === wanted && /^enables (\w+)/.exec(text)?.[1]) || []).join(' ')
+  }
+  assert.equal(await enabled('ok', {}), 'TLS ACLs gossip namespaces')
+  assert.equal(await enabled('problem', { pods: ONE_POD }), 'TLS ACLs namespaces')
+  assert.equal(await enabled('problem', { servers: 3 }), 'TLS gossip')
+  const federation = { ...OPEN, tls: { enabled: true }, meshGateway: { enabled: true } }
+  assert.equal(await enabled('problem', { installed: federation }), 'ACLs gossip namespaces')
+  assert.equal(await enabled('problem', { pods: ONE_POD, defaulted: '' }), '')
+  const prepared = { ...RAISED, injection: { qualifiedNames: true, nameMigration: 'prepare' } }
+  assert.equal(await enabled('problem', { pods: ONE_POD, installed: PROTECTED, next: prepared }), '')
+  assert.equal(await enabled('problem', { pods: ONE_POD, installed: prepared }), 'namespaces')
+})
+
+test('a secondary whose values cannot be read at first is not taken for a new one', async (t) => {
+  const [primary, secondary] = [having({ global: { defaults: '0.3' } }), having({})]
+  t.mock.method(secondary, 'helm', () => Promise.reject(new Error('timed out')), { times: 1 })
+  await assert.rejects(federatedWithGeneration(WITHOUT_FLAGS, primary, secondary), /values of release .*timed out/)
+  assert.equal(primary.given('--install'), undefined)
+})
+
+test('the generation does not convert a secondary that names its primary in server.extraConfig', async () => {
+  const global = { datacenter: 'dc2', federation: { enabled: true } }
+  for (const [extraConfig, isInvited] of [
+    ['{"primary_datacenter": "dc1"}', false],
+    [{ primary_datacenter: 'dc1' }, false],
+    [{ primary_datacenter: 'DC2' }, true],
+  ] as const) {
+    const secondary = having({ global, server: { extraConfig } })
+    const [, values] = await federatedWithGeneration(BY_GENERATION, new Cluster(), secondary)
+    assert.equal('invitation' in values.global.federation, isInvited)
+  }
+})
+
+test('preflight announces default deny for ACLs that the chart does not manage', async () => {
+  const tools = Object.assign(having({}), { installed: OPEN, next: { ...OPEN, defaults: '0.3' } })
+  const options = { release: 'consul', chart: 'chart', valuesFiles: [], defaults: '0.3' }
+  const findings = await runPreflightChecks(options, { tools, clock: systemClock }, false)
+  assert.match(JSON.stringify(findings), /unless it sets acl\.default_policy/)
+})
+
+test('preflight asks for cluster-wide permission to create a PriorityClass, and announces preemption', async () => {
+  class NamespaceAdministrator extends Cluster {
+    override async helm(args: readonly string[], options?: ToolRunOptions): Promise<string> {
+      const more = ['PriorityClass', 'MutatingWebhookConfiguration'].map(
+        (kind) => `\n---\n{kind: ${kind}, metadata: {}}`,
+      )
+      return (await super.helm(args, options)) + (args[0] === 'template' ? more.join('') : '')
+    }
+
+    override async kubectl(args: readonly string[], options?: ToolRunOptions): Promise<string> {
+      return args[1] === 'can-i' && args.includes('--all-namespaces') ? 'no' : await super.kubectl(args, options)
+    }
+  }
+  const tools = Object.assign(new NamespaceAdministrator('{}'), { installed: OPEN, next: { ...OPEN, defaults: '0.3' } })
+  const options = { release: 'consul', chart: 'chart', valuesFiles: [], defaults: '0.3' }
+  const findings = JSON.stringify(await runPreflightChecks(options, { tools, clock: systemClock }, false))
+  assert.match(findings, /not allowed to create PriorityClass, MutatingWebhookConfiguration"/)
+  assert.match(findings, /can preempt applications/)
+})
+
+test('raising the generation under pods with flat names warns about applications on loopback', async () => {
+  const installed = { ...PROTECTED, injection: { enabled: true } }
+  const next = { ...installed, defaults: '0.3' }
+  const output = (state: Partial<Cluster>) => {
+    const primary = Object.assign(having({}), { installed, next }, state)
+    const secondary = Object.assign(new Cluster(), { next: { ...next, datacenter: 'dc2' } })
+    return federated(primary, secondary, false, { defaults: '0.3' })
+  }
+  assert.match(await output({ pods: ONE_POD }), /Warning: .*1 pod has .*listens only on.*\n.*connect-service-port/)
+  assert.doesNotMatch(await output({}), /listens only on/)
+  assert.doesNotMatch(await output({ pods: ONE_POD, installed: next }), /listens only on/)
+})
+
+test('with defaults 0.4, the clusters count as federated only if no check of verify fails', async () => {
+  const run = (defaults: string, verifier: Verifier, verify?: boolean) => {
+    const next = { ...PROTECTED, defaults, injection: { transparentProxy: true } }
+    const primary = Object.assign(having({}), { installed: next, next, running: next })
+    const secondary = Object.assign(new Cluster(), { running: next, next: { ...next, datacenter: 'dc2' } })
+    return federated(primary, secondary, false, { defaults, verify }, verifier)
+  }
+  const fails: Verifier = async () => [{ level: 'problem', what: 'split', text: '' }]
+  const cannotRun = () => Promise.reject(kubernetesError('VERIFY_UNSUPPORTED', { reason: 'no injection' }))
+  await assert.rejects(run('0.4', fails), { code: 'VERIFY_FAILED' })
+  await assert.rejects(run('0.3', fails, true), { code: 'VERIFY_FAILED' })
+  assert.doesNotMatch((await run('0.3', fails)) + (await run('0.4', fails, false)), /^8\./m)
+  assert.match(await run('0.4', cannotRun), /^stderr: Warning: Cannot verify .*\nFederated/m)
+  await assert.rejects(run('0.4', cannotRun, true), { code: 'VERIFY_UNSUPPORTED' })
+})
+
+test('a release with external servers is refused before anything changes', async () => {
+  const [own, attached] = [new Cluster(), having({ externalServers: { enabled: true } })]
+  await assert.rejects(federated(own, attached), { code: 'SERVERS_EXTERNAL', hint: /hanse federation invite/ })
+  await assert.rejects(federated(attached, own), { code: 'SERVERS_EXTERNAL' })
+  assert.deepEqual(
+    [...own.calls, ...attached.calls].filter(({ args }) => args[0] !== 'get'),
+    [],
+  )
+})

@@ -1,0 +1,250 @@
+/**
+ * Implements `hanse k8s federate`, which automates the steps in docs/guides/federate.md and federation-secret.md.
+ *
+ * Every step is idempotent, so an interrupted run can be repeated. The invitation or the federation secret is copied
+ * between the clusters in memory only.
+ */
+import { errorMessageOf, HanseError } from '#base'
+import { parseFederationSecret, renderFederationSecret } from '#federation'
+import { type ControllerSettings, kubernetesError, secretNames } from '#kubernetes'
+import type { ClusterTools } from '../cluster/cluster-tools.ts'
+import { readHelmValues } from '../cluster/releases.ts'
+import { configureClusterDns } from '../dns/cluster-dns.ts'
+import { type InstallDependencies, install, makeNamespace, waitFor } from '../helm/install.ts'
+import {
+  createInvitationInPrimary,
+  hasServerVolumeClaims,
+  readJoinMethod,
+  setConfigWritePrefixes,
+  storeInvitation,
+} from './federate-invitation.ts'
+import { type FederateDependencies, waitForLoadBalancer } from './federate-load-balancer.ts'
+import { mergeOwnData, readPendingMerge } from './federate-merge.ts'
+import {
+  buildInvitationJoinOptions,
+  type ClusterToFederate,
+  type FederateOptions,
+  type FederatePlan,
+  plannedPrimaryValues,
+  plannedSecondaryValues,
+} from './federate-options.ts'
+import { missingDefaultsWarning, planFederation } from './federate-plan.ts'
+import { preflightBothClusters } from './federate-preflight.ts'
+import { warnOfRejectedPodsDuring } from './federate-rejections.ts'
+import { type Verifier, verifyFederation } from './federate-verify.ts'
+import { hasOwnCaOrGossipKey, invitedSecondaryHelmValues, secondaryHelmValues } from './federation-values.ts'
+
+/**
+ * How long to retry creating an invitation. The primary needs its mesh gateway addresses first, but publishes them
+ * within seconds, so an error that lasts longer is treated as permanent.
+ */
+const INVITE_TIMEOUT_SECONDS = 30
+const NEEDS_INVITE =
+  '-config-write requires -invite, because a secondary that joins with the federation secret can already write every config entry'
+/**
+ * Installs the primary and the secondary datacenter, and copies an invitation or the federation secret from the
+ * primary's cluster to the secondary's. An existing Helm release is upgraded, and retains its values.
+ *
+ * @throws CLUSTERS_UNFIT, DEFAULTS_UNKNOWN, TOOL_FAILED, TOOL_MISSING, CHART_UNKNOWN, STEP_TIMEOUT; SECRET_*; VERIFY_*
+ */
+export async function federateClusters(
+  options: FederateOptions,
+  dependencies: FederateDependencies & { readonly verify: Verifier },
+): Promise<void> {
+  const { primary, secondary } = options
+  const { print } = dependencies
+
+  print('Running preflight checks on both clusters')
+  const draft = await planFederation(options)
+  if (!draft.invite && draft.configWrite?.length) throw kubernetesError('CLUSTERS_UNFIT', { problems: [NEEDS_INVITE] })
+  const warning = missingDefaultsWarning(draft)
+  if (warning) dependencies.warn(warning)
+  const { apiUrl, platformValues } = await preflightBothClusters(draft, print)
+  const plan = { ...draft, platformValues }
+  print(`1. Installing "${primary.datacenter}" in ${primary.tools.name}: the primary datacenter, which holds the CA`)
+  const ofPrimary = plannedPrimaryValues(plan, await readHelmValues(plan.release, primary.tools))
+  const primarySettings = await install(primary, plan, ofPrimary, dependencies)
+  const joining = joinSecondary(plan, primarySettings, apiUrl, dependencies)
+  const secondarySettings = await warnOfRejectedPodsDuring(joining, plan, dependencies)
+  print('7. Configuring DNS in both clusters to resolve mesh names such as api.virtual.dc2.consul')
+  for (const { tools } of [primary, secondary]) {
+    // A failure to configure cluster DNS is not fatal, because upstreams that do not use DNS still work.
+    const { notes } = await configureClusterDns(options.release, tools).catch((error: unknown) => ({
+      notes: [errorMessageOf(error), ...(error instanceof HanseError && error.hint ? [`hint: ${error.hint}`] : [])],
+    }))
+    for (const note of notes) print(`   ${tools.name}: ${note}`)
+  }
+  await verifyFederation(plan, [primarySettings, secondarySettings], dependencies)
+  print(`Federated: ${primary.datacenter} and ${secondary.datacenter}`)
+}
+
+/** Steps 2 to 6. @returns the secondary's settings */
+async function joinSecondary(
+  plan: FederatePlan,
+  primarySettings: ControllerSettings,
+  apiUrl: string,
+  dependencies: FederateDependencies,
+): Promise<ControllerSettings> {
+  const { primary, secondary } = plan
+  const { print } = dependencies
+  const until = (what: string, check: () => Promise<void>) => waitFor(what, check, dependencies)
+  const secondarySettings = plan.invite
+    ? await joinByInvitation(plan, primarySettings, dependencies)
+    : await joinWithSecret(plan, primarySettings, apiUrl, dependencies)
+
+  print("6. Verifying that each datacenter can list the other's services")
+  await until(`"${primary.datacenter}" to read "${secondary.datacenter}"`, () =>
+    assertListsServices(primary.tools, primarySettings, secondary.datacenter),
+  )
+  await until(`"${secondary.datacenter}" to read "${primary.datacenter}"`, () =>
+    assertListsServices(secondary.tools, secondarySettings, primary.datacenter),
+  )
+  return secondarySettings
+}
+
+async function routeThroughGateways({ tools }: ClusterToFederate, dependencies: InstallDependencies): Promise<void> {
+  dependencies.print('3. Routing cross-datacenter traffic through the mesh gateways: ProxyDefaults "global"')
+  await waitFor('ProxyDefaults to be accepted', () => applyProxyDefaults(tools), dependencies)
+}
+
+/** Copies the federation secret and installs the secondary. @returns the secondary's settings */
+async function joinWithSecret(
+  options: FederatePlan,
+  primarySettings: ControllerSettings,
+  apiUrl: string,
+  dependencies: FederateDependencies,
+): Promise<ControllerSettings> {
+  const { primary, secondary } = options
+  const { print } = dependencies
+  const secretName = secretNames(primarySettings).federation
+  print('2. Waiting for the federation secret, which is created once the mesh gateways have an address')
+  await waitForLoadBalancer('primary', primarySettings, primary.tools, dependencies)
+  const read = async ({ tools }: ClusterToFederate) =>
+    parseFederationSecret(
+      await tools.kubectl(['get', 'secret', secretName, '--output', 'yaml']),
+      `Secret ${secretName}`,
+    )
+  await waitFor('the federation secret', async () => void (await read(primary)), dependencies)
+  await routeThroughGateways(primary, dependencies)
+
+  print(`4. Copying the federation secret to ${secondary.tools.name}`)
+  await makeNamespace(secondary.tools)
+  let secret = await read(primary)
+  const held = await read(secondary).catch(() => undefined)
+  if (held !== undefined && held.caKey !== secret.caKey) {
+    // The primary's and the secondary's CAs differ after a server CA rotation. A secondary that has already joined
+    // retains the old CA for TLS within its datacenter, because its running pods trust only the old CA.
+    const lookUp = () =>
+      readJoinMethod(secondary.datacenter.toLowerCase(), { settings: primarySettings, tools: primary.tools })
+    if (
+      (await waitFor('the list of members', lookUp, dependencies)) &&
+      (await hasServerVolumeClaims(options.release, secondary.tools))
+    ) {
+      secret = { ...secret, caCert: held.caCert, caKey: held.caKey }
+    }
+  }
+  const manifest = renderFederationSecret(secret, secretName, secondary.tools.namespace)
+  await secondary.tools.kubectl(['apply', '--server-side', '--force-conflicts', '--filename', '-'], { input: manifest })
+  // Read the Helm release's values again, since minutes may have passed. Read them before calling install(), which may
+  // delete the only Helm release Secret that records the values.
+  const present = await readHelmValues(options.release, secondary.tools)
+  print(
+    `5. Installing "${secondary.datacenter}" in ${secondary.tools.name}; the primary will validate this cluster's ServiceAccount tokens at ${apiUrl}`,
+  )
+  if (hasOwnCaOrGossipKey(present))
+    print("   The secondary's CA and gossip key are replaced by the primary's, which all datacenters share")
+  const joining = secondaryHelmValues(present, { datacenter: secondary.datacenter, secret, secretName, apiUrl })
+  const values = plannedSecondaryValues(options, joining, primarySettings, present)
+  const installed = await install(secondary, options, values, dependencies)
+  await waitForLoadBalancer('secondary', installed, secondary.tools, dependencies)
+  return installed
+}
+
+/** Invites the secondary unless it has joined, and installs it. @returns the secondary's settings */
+async function joinByInvitation(
+  options: FederatePlan,
+  settings: ControllerSettings,
+  dependencies: FederateDependencies,
+): Promise<ControllerSettings> {
+  const { primary, secondary, release, configWrite = [] } = options
+  const { print } = dependencies
+  const datacenter = secondary.datacenter.toLowerCase()
+  const inPrimary = { settings, tools: primary.tools }
+  print("2. Waiting for the primary's mesh gateways to get an address, which the invitation contains")
+  await waitForLoadBalancer('primary', settings, primary.tools, dependencies)
+  const hasGateways = () =>
+    assertListsServices(primary.tools, settings, settings.datacenter, settings.meshGateway.service)
+  await waitFor('the mesh gateways', hasGateways, dependencies)
+  if (options.outboundOnly) {
+    // The old gateways of an installed primary have no tunnel agent.
+    const rollout = ['rollout', 'status', `deployment/${settings.name}-mesh-gateway`, '--timeout=20s']
+    await waitFor("the primary's mesh gateways to accept tunnels", () => primary.tools.kubectl(rollout), dependencies)
+  }
+  await routeThroughGateways(primary, dependencies)
+
+  await makeNamespace(secondary.tools)
+  const present = await readHelmValues(release, secondary.tools)
+  const joining = buildInvitationJoinOptions(datacenter, settings, present)
+  const hasJoined = async () => (await readJoinMethod(datacenter, inPrimary)) === 'invitation'
+  if (
+    (await waitFor('the list of members', hasJoined, dependencies)) &&
+    (await hasServerVolumeClaims(release, secondary.tools))
+  ) {
+    print(`4. "${datacenter}" has already joined, and needs no invitation`)
+    if (configWrite.length > 0) print(await setConfigWritePrefixes(datacenter, configWrite, inPrimary))
+  } else {
+    print(`4. Inviting "${datacenter}", and storing the invitation in ${secondary.tools.name}`)
+    const create = () => createInvitationInPrimary(datacenter, configWrite, inPrimary, options.outboundOnly)
+    const invitation = await waitFor('an invitation', create, dependencies, INVITE_TIMEOUT_SECONDS)
+    await storeInvitation(invitation, joining.invitation, secondary.tools)
+  }
+  print(`5. Installing "${datacenter}" in ${secondary.tools.name}; its servers redeem the invitation`)
+  const values = plannedSecondaryValues(options, invitedSecondaryHelmValues(present, joining), settings, present)
+  const installed = await install(secondary, options, values, dependencies)
+  await waitForLoadBalancer('secondary', installed, secondary.tools, dependencies)
+  const assertJoined = async () => {
+    if (!(await hasJoined())) throw new Error('the datacenter has not redeemed the invitation yet')
+  }
+  await waitFor(`"${datacenter}" to join`, assertJoined, dependencies)
+  if (present === undefined) return installed
+  const inSecondary = { settings: installed, tools: secondary.tools }
+  // The secondary notices its own data only once it has reached the primary.
+  const findOwnData = async () => {
+    const found = await readPendingMerge(inSecondary)
+    if (found) return found
+    await assertListsServices(primary.tools, settings, datacenter)
+    return readPendingMerge(inSecondary)
+  }
+  const ownData = await waitFor(`"${datacenter}" to reach the primary`, findOwnData, dependencies)
+  const { keepData = '' } = options
+  const wallMs = dependencies.clock.wallMs()
+  if (ownData)
+    await mergeOwnData(
+      { ...ownData, Datacenter: datacenter },
+      { primary: inPrimary, secondary: inSecondary, keepData, wallMs, print },
+    )
+  return installed
+}
+
+async function applyProxyDefaults(tools: ClusterTools): Promise<void> {
+  const there = await tools.get(['proxydefaults', 'global'])
+  if (there !== undefined) return
+  const manifest = {
+    apiVersion: 'consul.hashicorp.com/v1alpha1',
+    kind: 'ProxyDefaults',
+    metadata: { name: 'global' },
+    spec: { meshGateway: { mode: 'local' } },
+  }
+  await tools.kubectl(['create', '--filename', '-'], { input: JSON.stringify(manifest) })
+}
+
+async function assertListsServices(
+  tools: ClusterTools,
+  { name }: ControllerSettings,
+  datacenter: string,
+  service = 'consul',
+): Promise<void> {
+  const exec = ['exec', `statefulset/${name}-server`, '--', 'consul', 'catalog', 'services', '-datacenter', datacenter]
+  const services = await tools.kubectl(exec, { timeoutMs: 20_000 })
+  if (!services.split('\n').includes(service)) throw new Error(`the service "${service}" is not listed yet`)
+}

@@ -1,0 +1,33 @@
+/**
+ * Reads the values that a user passes to Helm, for decisions that depend on whether a value is set. Helm still gets the
+ * files and flags themselves.
+ */
+import { readFile, stat } from 'node:fs/promises'
+import { parse } from 'yaml'
+import { type HelmValues, isHelmValues } from '#kubernetes'
+import { merged, withValue } from '../federate/federation-values.ts'
+
+/** Helm stores a release in a Secret, so usable values are far smaller. */
+const MAX_VALUES_FILE_BYTES = 8 * 1024 * 1024
+
+/** Merges values files and `--set` flags with Helm's precedence. The flags' values stay strings. */
+export async function readUserValues(valuesFiles: readonly string[], set: readonly string[] = []): Promise<HelmValues> {
+  let values = merged(...(await Promise.all(valuesFiles.map(readValuesFile))))
+  for (const assignment of set.flatMap((each) => each.split(/(?<!\\),/))) {
+    const [, path, value] = /^([^=]+)=(.*)$/s.exec(assignment) ?? []
+    if (path !== undefined) values = withValue(values, path, value === 'null' ? null : value)
+  }
+  return values
+}
+
+async function readValuesFile(path: string): Promise<HelmValues> {
+  try {
+    const file = await stat(path)
+    if (!file.isFile() || file.size > MAX_VALUES_FILE_BYTES) return {}
+    const values: unknown = parse(await readFile(path, 'utf8'), { uniqueKeys: false, logLevel: 'error' })
+    return isHelmValues(values) ? values : {}
+  } catch {
+    // Helm reports an invalid file. If only Helm can read it, such as a URL, preflight notices a generation in it.
+    return {}
+  }
+}

@@ -1,0 +1,33 @@
+/**
+ * k8s-commands/: the `hanse k8s` commands that an operator runs, with a folder for each. They reach a cluster through
+ * the operator's own kubectl and helm.
+ */
+
+export { fetchNewestBackup } from './backup/fetch-backup.ts'
+export { readClusterIntentions } from './cluster/cluster-intentions.ts'
+export { ClusterTools } from './cluster/cluster-tools.ts'
+export type { Finding } from './cluster/finding.ts'
+export { readReleaseSettings } from './cluster/releases.ts'
+export { runHanseInServerPod } from './cluster/server-shell.ts'
+export { listUnsyncedResources } from './cluster/unsynced-resources.ts'
+export { addServerBlock, configureClusterDns } from './dns/cluster-dns.ts'
+export { resolveCoreDnsFeatures, serverForwardingRule } from './dns/coredns-plugins.ts'
+export { buildNodeLocalCorefile } from './dns/node-local-dns.ts'
+export { federateClusters } from './federate/federate.ts'
+export { DEFAULTED_VALUES } from './helm/chart-defaults.ts'
+export { install } from './helm/install.ts'
+export { readClusterFacts } from './platforms/cluster-facts.ts'
+export { toHelmFlags } from './platforms/helm-advice.ts'
+export { checkSocketBalancer, socketBalancerAdvice } from './platforms/socket-balancer.ts'
+export { PLATFORMS } from './platforms/table.ts'
+export { runPreflightChecks } from './preflight/preflight.ts'
+export { previewNamespace } from './preview/preview.ts'
+export { consulSource } from './restore/consul-source.ts'
+export { restoreCluster } from './restore/restore.ts'
+export { backupSource } from './restore/restore-source.ts'
+export { checkClusterStatus } from './status/cluster-status.ts'
+export { troubleshootPodCall } from './troubleshoot/pod-call.ts'
+export { cleanUpAfterUninstall } from './uninstall/finalizers.ts'
+export { uninstallRelease } from './uninstall/uninstall.ts'
+export type { VerifyFinding } from './verify/test-run.ts'
+export { type VerifyOptions, verifyClusters } from './verify/verify.ts'

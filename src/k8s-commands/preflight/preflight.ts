@@ -1,0 +1,470 @@
+/**
+ * Preflight checks: finds problems that would break a datacenter before anything is installed or upgraded.
+ *
+ * The chart validates the values itself (`templates/_validate.tpl`), so it is rendered once. The checks here are those
+ * that depend on the cluster.
+ */
+import { isIP } from 'node:net'
+import { connect } from 'node:tls'
+import { isDeepStrictEqual } from 'node:util'
+import { parseAllDocuments } from 'yaml'
+import { type Clock, errorCodeOf, errorMessageOf, HanseError, resolveDefaults } from '#base'
+import {
+  type ControllerSettings,
+  expectedFederationSettings,
+  findReceivedSecretProblems,
+  type HelmReleaseRef,
+  hasExternalServers,
+  hasFederationManagedServerCA,
+  isInstalledAsSecondary,
+  isOutboundOnly,
+  joinsByInvitation,
+  type KubeObject,
+  parseConfigMapSettings,
+  parseFederationKubeSecret,
+  probePrimaryTls,
+  type Secret,
+} from '#kubernetes'
+import { checkAdmission } from '../admission/admission-preflight.ts'
+import type { ClusterTools } from '../cluster/cluster-tools.ts'
+import { injectedPodsSummary, RECREATE_PODS_HINT } from '../cluster/dependents.ts'
+import { checkExternalServers } from '../cluster/external-servers.ts'
+import { type Finding, ignoredValueFinding } from '../cluster/finding.ts'
+import { isReleaseInstalled, isSameRelease, owningHelmRelease, readHelmValues } from '../cluster/releases.ts'
+import { listFederationMembers } from '../federate/federate-invitation.ts'
+import { merged } from '../federate/federation-values.ts'
+import { checkFieldConflicts, FORCE_CONFLICTS } from '../helm/field-conflicts.ts'
+import { readUserValues } from '../helm/user-values.ts'
+import { checkPlatform } from '../platforms/helm-advice.ts'
+import { checkDefaults } from './defaults-check.ts'
+import { checkGatewayApi } from './gateway-api-check.ts'
+import { checkInvitation } from './invitation-check.ts'
+import { describeUpgradeEffects, securityFeaturesLostByUpgrade } from './upgrade-effects.ts'
+
+/** The release, chart and values to check. */
+export interface PreflightOptions {
+  readonly release: string
+  /** Path of the chart. */
+  readonly chart: string
+  /** Paths of the values files, in order. */
+  readonly valuesFiles: readonly string[]
+  /** Base values, which the values files override. */
+  readonly values?: object
+  /** Individual values in Helm's --set syntax. */
+  readonly set?: readonly string[]
+  /** A generation of defaults to check, on top of the values files or else the installed release's values. */
+  readonly defaults?: string | undefined
+}
+
+/** The result of rendering the chart. */
+export interface RenderedChart {
+  /** The controller settings from the rendered manifests. These settings describe the datacenter. */
+  readonly settings: ControllerSettings
+  readonly objects: readonly KubeObject[]
+}
+
+const MIN_KUBERNETES_MINOR = 25
+const CONNECT_TIMEOUT_MS = 5_000
+
+const ok = (what: string, text: string): Finding => ({ level: 'ok', what, text })
+const problem = (what: string, text: string, hint?: string): Finding => ({
+  level: 'problem',
+  what,
+  text,
+  ...(hint === undefined ? {} : { hint }),
+})
+const warning = (what: string, text: string, hint: string): Finding => ({ level: 'warning', what, text, hint })
+
+/**
+ * Runs all preflight checks.
+ *
+ * @param offline - skip the checks that need a cluster
+ */
+export async function runPreflightChecks(
+  given: PreflightOptions,
+  { tools, clock }: { readonly tools: ClusterTools; readonly clock: Clock },
+  offline: boolean,
+): Promise<readonly Finding[]> {
+  const options = await applyDefaultsFlag(given, tools, offline)
+  const rendered = await renderChart(options, tools)
+  if ('level' in rendered) return [rendered]
+  const findings: Finding[] = [ok('values', 'accepted by the chart')]
+  if (offline) return findings
+  const { settings } = rendered
+  findings.push(...(await runClusterPreflightChecks(options, rendered, tools)))
+  const values = merged({ ...options.values }, await readUserValues(options.valuesFiles, options.set))
+  // The check of the upgrade has already reported a failure of this query.
+  const isInstalled = await isReleaseInstalled(options.release, tools).catch(() => false)
+  findings.push(...(await checkPlatform({ settings, values, isInstalled }, tools)))
+  // Only for the user's own "helm upgrade": install() forces conflicts.
+  const upgrade = findings.find(({ level, what }) => level === 'ok' && what === 'upgrade')
+  if (upgrade) {
+    const conflicts = await checkFieldConflicts(options, toHelmArgsAndStdin(options), tools).catch(failed(tools))
+    const forced: Finding = { ...upgrade, level: 'warning', text: `with ${FORCE_CONFLICTS}: ${upgrade.text}` }
+    if (conflicts.length > 0) findings.splice(findings.indexOf(upgrade), 1, ...conflicts, forced)
+  }
+  if (hasExternalServers(settings)) {
+    findings.push(...(await checkExternalServers(settings, tools)))
+    findings.push(...(await checkAuthMethodHost(settings, tools).catch(failed(tools))))
+  } else if (joinsByInvitation(settings))
+    findings.push(...(await checkInvitation(settings, tools, clock).catch(failed(tools))))
+  else if (isInstalledAsSecondary(settings))
+    findings.push(...(await checkSecondary(settings, tools, clock).catch(failed(tools))))
+  return findings
+}
+
+/** @throws DEFAULTS_UNKNOWN, TOOL_FAILED, TOOL_MISSING */
+async function applyDefaultsFlag(
+  options: PreflightOptions,
+  tools: ClusterTools,
+  offline: boolean,
+): Promise<PreflightOptions> {
+  const { defaults, release, valuesFiles, set = [] } = options
+  if (defaults === undefined) return options
+  // Validates the text before it becomes part of Helm's --set syntax.
+  resolveDefaults(defaults)
+  const values = offline || valuesFiles.length > 0 ? undefined : await readHelmValues(release, tools)
+  return { ...options, ...(values && { values }), set: [...set, `global.defaults=${defaults}`] }
+}
+
+/** Runs the checks that query the cluster, for an installation or an upgrade. */
+export async function runClusterPreflightChecks(
+  options: PreflightOptions,
+  rendered: RenderedChart,
+  tools: ClusterTools,
+): Promise<readonly Finding[]> {
+  const own = { release: options.release, namespace: tools.namespace }
+  const checks = [
+    checkVersion(tools),
+    ...(hasExternalServers(rendered.settings) ? [] : [checkStorage(rendered.objects, tools)]),
+    checkPermissions(rendered.objects, tools),
+    checkAdmission(rendered, tools),
+    checkOwners(rendered.objects, own, tools),
+    checkUpgrade(rendered, options, tools),
+    checkGatewayApi(rendered.settings, tools),
+  ]
+  return (await Promise.all(checks.map((check) => check.catch(failed(tools))))).flat()
+}
+
+const failed =
+  (tools: ClusterTools) =>
+  (error: unknown): readonly Finding[] => [
+    problem(`cluster of ${tools.name}`, errorMessageOf(error), error instanceof HanseError ? error.hint : undefined),
+  ]
+
+/** Extracts the chart's validation message from Helm's error output. */
+const CHART_ERROR_PATTERN = /execution error at .*\n\n([\s\S]*?)(?:\n\n|$)/
+
+/** Renders the chart with `helm template`, without contacting a cluster. */
+export async function renderChart(
+  options: PreflightOptions,
+  tools: ClusterTools,
+  apiVersions: readonly string[] = [],
+): Promise<Finding | RenderedChart> {
+  const { release, chart } = options
+  const { args, input } = toHelmArgsAndStdin(options)
+  const capabilities = [
+    `--kube-version=1.${MIN_KUBERNETES_MINOR}`,
+    ...apiVersions.map((each) => `--api-versions=${each}`),
+  ]
+  try {
+    const text = await tools.helm(['template', release, chart, ...capabilities, ...args], { input })
+    return (
+      renderedIn(text) ??
+      problem('values', `chart "${chart}" is not a Hanse chart`, 'specify the Hanse chart with -chart')
+    )
+  } catch (error) {
+    const message = errorMessageOf(error)
+    return problem('values', CHART_ERROR_PATTERN.exec(message)?.[1] ?? message)
+  }
+}
+
+/** Converts values to Helm arguments and stdin. */
+export function toHelmArgsAndStdin({
+  valuesFiles,
+  values,
+  set = [],
+}: Pick<PreflightOptions, 'valuesFiles' | 'values' | 'set'>): {
+  readonly args: readonly string[]
+  readonly input: string
+} {
+  const files = [...(values === undefined ? [] : ['-']), ...valuesFiles].flatMap((file) => ['--values', file])
+  // Pass the values as JSON, which quotes every string. In YAML, Helm would read a bare `no` or `on` as a boolean.
+  const input = values ? JSON.stringify(values) : ''
+  return { args: [...files, ...set.flatMap((value) => ['--set', value])], input }
+}
+
+/** Parses rendered manifests; undefined if they were not rendered from the Hanse chart. */
+function renderedIn(text: string): RenderedChart | undefined {
+  const documents: readonly (KubeObject | null)[] = parseAllDocuments(text).map((document) => document.toJS())
+  const objects = documents.filter((object) => object !== null)
+  const [settings] = objects.flatMap((object) => parseConfigMapSettings(object) ?? [])
+  return settings && { settings, objects }
+}
+
+async function checkVersion(tools: ClusterTools): Promise<readonly Finding[]> {
+  const { major, minor }: { major: string; minor: string } = JSON.parse(
+    await tools.kubectl(['get', '--raw', '/version']),
+  )
+  const version = `${major}.${minor}`
+  if (Number(major) === 1 && Number.parseInt(minor, 10) < MIN_KUBERNETES_MINOR) {
+    return [problem('Kubernetes', `version ${version} is too old`, `use 1.${MIN_KUBERNETES_MINOR} or newer`)]
+  }
+  return [ok('Kubernetes', `version ${version}`)]
+}
+
+/** The StatefulSet fields that the checks read. */
+interface StatefulSet extends KubeObject {
+  readonly spec: {
+    readonly replicas: number
+    readonly template: object
+    readonly volumeClaimTemplates: readonly { readonly spec: { readonly storageClassName?: string } }[]
+  }
+}
+
+const isStatefulSet = (object: KubeObject): object is StatefulSet => object.kind === 'StatefulSet'
+
+async function checkStorage(objects: readonly KubeObject[], tools: ClusterTools): Promise<readonly Finding[]> {
+  interface StorageClasses {
+    readonly items: readonly {
+      readonly metadata: { readonly name: string; readonly annotations?: Readonly<Record<string, string>> }
+    }[]
+  }
+  const classes = (await tools.get<StorageClasses>(['storageclass']))?.items ?? []
+  const names = classes.map(({ metadata }) => metadata.name)
+  const chosen = objects.find(isStatefulSet)?.spec.volumeClaimTemplates[0]?.spec.storageClassName
+  if (chosen !== undefined) {
+    if (names.includes(chosen)) return [ok('storage', `class "${chosen}"`)]
+    return [
+      problem(
+        'storage',
+        `storage class "${chosen}" does not exist`,
+        `available values for server.storageClass: ${names.join(', ') || 'none'}`,
+      ),
+    ]
+  }
+  const standard = classes.find(
+    ({ metadata }) => metadata.annotations?.['storageclass.kubernetes.io/is-default-class'] === 'true',
+  )
+  if (standard !== undefined) return [ok('storage', `class "${standard.metadata.name}"`)]
+  return [
+    problem(
+      'storage',
+      'the cluster has no default storage class',
+      'set server.storageClass, or mark a storage class as the default',
+    ),
+  ]
+}
+
+/** Cluster-scoped kinds. */
+const CLUSTER_SCOPED_KINDS =
+  /^(?:ClusterRole|ClusterRoleBinding|CustomResourceDefinition|GatewayClass|PriorityClass|(?:Mutating|Validating)WebhookConfiguration)$/
+
+async function checkPermissions(objects: readonly KubeObject[], tools: ClusterTools): Promise<readonly Finding[]> {
+  const kinds = new Set(objects.map(({ kind = '' }) => kind))
+  const refused: string[] = []
+  for (const kind of kinds) {
+    const where = CLUSTER_SCOPED_KINDS.test(kind) ? ['--all-namespaces'] : []
+    const answer = await tools
+      .kubectl(['auth', 'can-i', 'create', kind.toLowerCase(), ...where])
+      .catch((error) => errorMessageOf(error))
+    if (!answer.trim().startsWith('yes')) refused.push(kind)
+  }
+  if (refused.length === 0) return [ok('permissions', `allowed to create all ${kinds.size} object kinds`)]
+  return [problem('permissions', `not allowed to create ${refused.join(', ')}`, 'install as a cluster administrator')]
+}
+
+/** Returns the cluster's versions of those objects that exist. @throws TOOL_FAILED, TOOL_MISSING */
+export async function findExistingObjects<T extends KubeObject>(
+  objects: readonly KubeObject[],
+  tools: ClusterTools,
+): Promise<readonly T[]> {
+  const existing: T[] = []
+  // kubectl rejects an object outside the selected namespace, such as a redirector in kube-system.
+  for (const [namespace, items] of Map.groupBy(objects, ({ metadata }) => metadata.namespace || tools.namespace)) {
+    const input = JSON.stringify({ apiVersion: 'v1', kind: 'List', items })
+    const args = ['get', '--filename', '-', '--ignore-not-found', '--output', 'json', '--namespace', namespace]
+    const text = await tools.kubectl(args, { input })
+    const found: T & { readonly items?: readonly T[] } = JSON.parse(text.trim() || '{"items":[]}')
+    existing.push(...(found.items ?? [found]))
+  }
+  return existing
+}
+
+/**
+ * Finds objects of the chart that already exist and belong to another Helm release. Helm refuses to adopt such objects.
+ */
+async function checkOwners(
+  objects: readonly KubeObject[],
+  own: HelmReleaseRef,
+  tools: ClusterTools,
+): Promise<readonly Finding[]> {
+  const byOwner = new Map<string, Finding>()
+  for (const object of await findExistingObjects(objects, tools)) {
+    const owner = owningHelmRelease(object)
+    if (owner === undefined || isSameRelease(owner, own)) continue
+    const isDefinition = object.kind === 'CustomResourceDefinition'
+    const what = isDefinition ? 'custom resources' : `${object.kind} "${object.metadata.name}"`
+    const of = `release "${owner.release}" in namespace "${owner.namespace}"`
+    const hint = isDefinition
+      ? `only one release per cluster can own the CRDs: set controller.enabled to false here, or uninstall the other release by running: hanse k8s uninstall -release ${owner.release} -namespace ${owner.namespace} -delete-data`
+      : 'set a unique global.name for this release'
+    byOwner.set(`${of} ${hint}`, problem('objects', `${what}: owned by ${of}`, hint))
+  }
+  return byOwner.size > 0 ? [...byOwner.values()] : [ok('objects', 'none is owned by another release')]
+}
+
+/** For an installed release, reports the user-visible effects of the upgrade, or why it would fail. */
+async function checkUpgrade(
+  next: RenderedChart,
+  options: PreflightOptions,
+  tools: ClusterTools,
+): Promise<readonly Finding[]> {
+  const { release, chart } = options
+  if (!(await isReleaseInstalled(release, tools))) return []
+  const { args, input } = toHelmArgsAndStdin(options)
+  let notes = ''
+  try {
+    // Use a server-side dry run, because the chart's cluster lookups do not work in `helm template`.
+    notes = await tools.helm(['upgrade', release, chart, '--dry-run=server', ...args], { input })
+  } catch (error) {
+    const refused = CHART_ERROR_PATTERN.exec(errorMessageOf(error))?.[1]
+    if (refused !== undefined) return [problem('upgrade', refused)]
+  }
+  // Compare with the previous manifest, because Helm applies the difference between that manifest and the new one.
+  const before = renderedIn(await tools.helm(['get', 'manifest', release]))
+  const [there, changed] = [before?.objects.find(isStatefulSet), next.objects.find(isStatefulSet)]
+  if (before === undefined || (!hasExternalServers(next.settings) && !(there && changed))) return []
+  const installed = { settings: before.settings, servers: there?.spec.replicas ?? 0 }
+  const restarts = !isDeepStrictEqual(there?.spec.template, changed?.spec.template)
+  const text = describeUpgradeEffects(
+    installed,
+    { settings: next.settings, servers: changed?.spec.replicas ?? 0 },
+    restarts,
+  )
+  const hint = 'an upgrade drops every value that is not passed again; "helm get values" shows the current values'
+  const losses = securityFeaturesLostByUpgrade(before.settings, next.settings).map((loss) =>
+    warning('upgrade', loss, hint),
+  )
+  if (before.settings.tunnelRole !== '' && before.settings.tunnelRole !== next.settings.tunnelRole) {
+    const value = isOutboundOnly(before.settings) ? 'global.federation.outboundOnly' : 'meshGateway.acceptTunnels'
+    losses.push(warning('upgrade', `closes this datacenter's tunnels (${value})`, hint))
+  }
+  if (before.settings.injection.enabled && !next.settings.injection.enabled) {
+    const pods = await injectedPodsSummary(before.settings, tools).catch(() => undefined)
+    const loss = `disables sidecar injection (connectInject.enabled)${pods ? `, but ${pods.count}: ${pods.names.join(', ')}` : ''}`
+    losses.push(
+      warning('upgrade', loss, pods ? `keep the current Helm value, or after the upgrade ${RECREATE_PODS_HINT}` : hint),
+    )
+  }
+  const defaults = await checkDefaults(installed, next, tools)
+  return [ok('upgrade', text), ...defaults, ...losses, ...ignoredValues(notes)]
+}
+
+/**
+ * Extracts from the chart's notes (NOTES.txt) the list of Helm values that the chart ignores. Helm prints the notes
+ * only when it contacts a cluster.
+ */
+function ignoredValues(notes: string): readonly Finding[] {
+  const [, list = ''] = /^These values have no effect:\n((?: {2}- .*\n?)*)/m.exec(notes) ?? []
+  return [...list.matchAll(/^ {2}- (.*)$/gm)].map(([, text = '']) => ignoredValueFinding(text))
+}
+
+async function checkSecondary(
+  settings: ControllerSettings,
+  tools: ClusterTools,
+  clock: Clock,
+): Promise<readonly Finding[]> {
+  const { federation, tls } = settings
+  const what = 'federation secret'
+  const name = tls.caCert.secretName
+  const found = await tools.get<Secret>(['secret', name])
+  if (found === undefined) {
+    const hint = `export the Secret in the primary and apply it here: kubectl apply --filename ${name}-secret.yaml`
+    return [problem(what, `Secret "${name}" not found in namespace "${tools.namespace}"`, hint)]
+  }
+  const findings: Finding[] = []
+  const expected = expectedFederationSettings(settings)
+  const secret = parseFederationKubeSecret(found)
+  const wrong = findReceivedSecretProblems(secret, expected, clock.wallMs())
+  for (const { text, hint } of wrong) findings.push(problem(what, text, hint))
+  if (wrong.length === 0) {
+    findings.push(ok(what, `complete, from primary "${secret.serverConfig.primaryDatacenter}"`))
+    const answer = await probePrimaryTls(secret, expected, { clock, signal: tools.signal })
+    const gateways = secret.serverConfig.primaryGateways.join(', ')
+    if (answer.is === 'untrusted') {
+      const isCaLocal = hasFederationManagedServerCA(
+        await listFederationMembers({ settings, tools }).catch(() => undefined),
+      )
+      const rotated = ok(
+        what,
+        'the CA in the secret has been rotated out of the federation, and is now used only inside this datacenter',
+      )
+      findings.push(isCaLocal ? rotated : problem(what, answer.text, answer.hint))
+    } else if (answer.is === 'trusted') findings.push(ok('primary', `reachable through its mesh gateways: ${gateways}`))
+    else {
+      const hint =
+        "this cluster's pods must be able to reach the primary; if the primary's gateway addresses have changed, copy the key serverConfigJSON from the primary's federation secret"
+      findings.push(warning('primary', `not reachable from this machine at ${gateways}`, hint))
+    }
+  }
+  if (federation.k8sAuthMethodHost !== '') findings.push(await checkApiUrl(federation.k8sAuthMethodHost, tools))
+  return findings
+}
+
+/** Only the servers must reach the URL, which is often a private endpoint. A failure here is therefore a warning. */
+async function checkAuthMethodHost(
+  { acls, externalServers }: ControllerSettings,
+  tools: ClusterTools,
+): Promise<readonly Finding[]> {
+  const host = externalServers.k8sAuthMethodHost
+  if (!acls.manage || host === '') return []
+  const finding = await checkApiUrl(host, tools, 'externalServers.k8sAuthMethodHost', 'the servers')
+  return [finding.level === 'ok' ? finding : { ...finding, level: 'warning' }]
+}
+
+/**
+ * Checks that a URL points to this cluster's API server, by verifying the TLS certificate served at that URL against
+ * the cluster CA.
+ */
+async function checkApiUrl(
+  host: string,
+  tools: ClusterTools,
+  what = 'global.federation.k8sAuthMethodHost',
+  callers = "the primary's pods",
+): Promise<Finding> {
+  interface RootCa {
+    readonly data: Readonly<Record<string, string>>
+  }
+  const ca = (await tools.get<RootCa>(['configmap', 'kube-root-ca.crt', '--namespace', 'kube-system']))?.data['ca.crt']
+  if (ca === undefined) return problem(what, "failed to read this cluster's CA certificate")
+  const url = new URL(host)
+  const { promise, resolve, reject } = Promise.withResolvers<void>()
+  const socket = connect(
+    {
+      host: url.hostname,
+      port: Number(url.port || 443),
+      ca,
+      timeout: CONNECT_TIMEOUT_MS,
+      // SNI does not allow IP addresses.
+      ...(isIP(url.hostname) === 0 ? { servername: url.hostname } : {}),
+    },
+    () => resolve(),
+  )
+  socket.on('error', reject)
+  socket.on('timeout', () => reject(new Error(`no response within ${CONNECT_TIMEOUT_MS / 1_000} s`)))
+  try {
+    await promise
+    return ok(
+      what,
+      `${host} is this cluster's API server, as verified from this machine; ${callers} must be able to reach this URL too`,
+    )
+  } catch (error) {
+    const hint = `run kubectl config view to see the API server's URL; it must be reachable from ${callers}`
+    const isAnother = /CERT|SIGNATURE|ALTNAME/.test(errorCodeOf(error) ?? '')
+    const reason = isAnother ? 'its certificate was issued by another CA or for another name' : errorMessageOf(error)
+    return problem(what, `failed to verify ${host} as this cluster's API server: ${reason}`, hint)
+  } finally {
+    socket.destroy()
+  }
+}

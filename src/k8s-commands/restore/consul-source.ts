@@ -1,0 +1,160 @@
+/**
+ * A snapshot of Consul as the source of `hanse k8s restore`. The keys and tokens come from the Secrets that Consul's chart has
+ * left in the cluster, so this file checks that the snapshot, those Secrets and the values describe the same datacenter.
+ */
+import { createPrivateKey, X509Certificate } from 'node:crypto'
+import { resolveNaming } from '#base'
+import {
+  allSecretNames,
+  type ConfigMap,
+  type ControllerSettings,
+  decodeSecretValue,
+  isInstalledAsSecondary,
+  joinsByInvitation,
+  MANAGED_BY_LABELS,
+  managementTokenSecretRef,
+  type Secret,
+  type SecretKeyRef,
+  secretNames,
+} from '#kubernetes'
+import type { ClusterTools } from '../cluster/cluster-tools.ts'
+import { listInjectedPods } from '../cluster/mesh-pods.ts'
+import { findExistingObjects, type RenderedChart } from '../preflight/preflight.ts'
+import { planConsulRelease } from './consul-release.ts'
+import type { RestoreSource } from './restore-source.ts'
+
+/** What a verified snapshot of Consul says about its datacenter. */
+export interface ConsulSnapshotFacts {
+  readonly datacenter: string
+  readonly role: 'primary' | 'secondary' | 'unknown'
+  /** The SecretIDs of its ACL tokens. */
+  readonly secrets: ReadonlySet<string>
+}
+
+type SecretReader = (key: SecretKeyRef) => string | undefined
+
+/**
+ * Restores from a snapshot of Consul and the Secrets in the cluster.
+ * @param release - the name of the Helm release to create, or of Consul's release to replace
+ */
+export function consulSource(snapshot: ConsulSnapshotFacts, release: string): RestoreSource {
+  return {
+    release,
+    datacenter: snapshot.datacenter,
+    replacesRelease: true,
+    values: undefined,
+    missingValues: `pass the values of Consul's release with -values; "helm get values ${release} --output yaml" prints them`,
+    nextSteps: () => 'and then restart the pods that Consul has injected',
+    async plan(rendered, tools, installs) {
+      const { settings } = rendered
+      const secrets = await readSecrets(settings, tools)
+      const read: SecretReader = ({ secretName, secretKey }) => decodeSecretValue(secrets.get(secretName), secretKey)
+      const replaced = await planConsulRelease(rendered, [...secrets.values()], tools, installs)
+      const { serverCert, federation } = secretNames(settings)
+      const rewritten = [serverCert, ...(settings.federation.createSecret ? [federation] : [])]
+      return {
+        problems: [
+          ...findValueProblems(snapshot, rendered),
+          ...findSecretProblems(snapshot, settings, read),
+          ...(await findInjectionProblems(settings, tools)),
+          ...replaced.problems,
+        ],
+        notes: [],
+        runningServers: replaced.runningServers,
+        async createObjects() {
+          // The controller renews these, but writes only to Secrets that have its label.
+          const names = rewritten.filter((name) => secrets.has(name))
+          const labels = Object.entries(MANAGED_BY_LABELS).map((each) => each.join('='))
+          if (names.length > 0) await tools.kubectl(['label', '--overwrite', 'secrets', ...names, ...labels])
+        },
+        beforeInstall: replaced.clearTheWay,
+      }
+    },
+  }
+}
+
+async function readSecrets(settings: ControllerSettings, tools: ClusterTools): Promise<ReadonlyMap<string, Secret>> {
+  const names = new Set(allSecretNames(settings).filter(Boolean))
+  const wanted = [...names].map((name) => ({ apiVersion: 'v1', kind: 'Secret', metadata: { name } }))
+  return new Map((await findExistingObjects<Secret>(wanted, tools)).map((each) => [each.metadata.name, each]))
+}
+
+function findValueProblems(snapshot: ConsulSnapshotFacts, rendered: RenderedChart): readonly string[] {
+  const { settings } = rendered
+  const problems: string[] = []
+  const role = isInstalledAsSecondary(settings) ? 'secondary' : 'primary'
+  if (snapshot.role !== 'unknown' && snapshot.role !== role)
+    problems.push(
+      `the snapshot is from a ${snapshot.role}, but the values configure a ${role}: check global.federation`,
+    )
+  if (joinsByInvitation(settings))
+    problems.push('global.federation.invitation is set: keep the federation secret until the migration has finished')
+  if (resolveNaming(settings.injection).hasQualifiedNames)
+    problems.push(
+      'the values would rename all services, whose intentions would no longer apply: set global.enableConsulNamespaces to false',
+    )
+  if (snapshot.secrets.size > 0 && !mayEnableAcls(rendered))
+    problems.push('the snapshot has ACL tokens, but the values disable ACLs: set global.acls.manageSystemACLs to true')
+  return problems
+}
+
+/** Whether the chart enables ACLs, or the user's own settings may. */
+function mayEnableAcls({ settings, objects }: RenderedChart): boolean {
+  const config: ConfigMap | undefined = objects.find(
+    ({ metadata }) => metadata.name === `${settings.name}-server-config`,
+  )
+  const loadsVolumes = JSON.stringify(objects.filter(({ kind }) => kind === 'StatefulSet')).includes(
+    '-config-dir=/consul/userconfig/',
+  )
+  return (
+    settings.acls.manage || loadsVolumes || /"acl(_datacenter)?"/.test(config?.data?.['extra-from-values.json'] ?? '')
+  )
+}
+
+/** The controller would generate a missing key or token, which no agent, sidecar or other datacenter knows. */
+function findSecretProblems(
+  snapshot: ConsulSnapshotFacts,
+  settings: ControllerSettings,
+  read: SecretReader,
+): readonly string[] {
+  const { tls, acls } = settings
+  const { caCert, caKey, gossipKey, replicationToken } = secretNames(settings)
+  const management = managementTokenSecretRef(settings)
+  const needs: readonly (readonly [boolean, SecretKeyRef, string])[] = [
+    [tls.enabled, caCert, 'global.tls.enabled'],
+    [tls.enabled, caKey, 'global.tls.enabled'],
+    [gossipKey.secretName !== '', gossipKey, 'global.gossipEncryption'],
+    [acls.manage, management, 'global.acls.manageSystemACLs'],
+    [acls.manage && acls.createReplicationToken, replicationToken, 'global.acls.createReplicationToken'],
+  ]
+  const missing = needs
+    .filter(([isNeeded, key]) => isNeeded && !read(key))
+    .map(([, key, value]) => `${describe(key)} is missing: create it, or turn off ${value} if Consul did not use it`)
+  if (missing.length > 0) return missing
+  const problems: string[] = []
+  if (tls.enabled && !isKeyOf(read(caCert) ?? '', read(caKey) ?? ''))
+    problems.push(`${describe(caKey)} is not the private key of the certificate in ${describe(caCert)}`)
+  // A secondary may leave its tokens to the primary.
+  if (acls.manage && !isInstalledAsSecondary(settings) && !snapshot.secrets.has(read(management) ?? ''))
+    problems.push(
+      `the snapshot has no token with the secret in ${describe(management)}: store a management token there`,
+    )
+  return problems
+}
+
+const describe = ({ secretName, secretKey }: SecretKeyRef) => `the key "${secretKey}" of Secret/${secretName}`
+
+function isKeyOf(certPem: string, keyPem: string): boolean {
+  try {
+    return new X509Certificate(certPem).checkPrivateKey(createPrivateKey(keyPem))
+  } catch {
+    return false
+  }
+}
+
+async function findInjectionProblems(settings: ControllerSettings, tools: ClusterTools): Promise<readonly string[]> {
+  const [pod] = settings.injection.enabled ? [] : await listInjectedPods(settings, tools)
+  if (pod === undefined) return []
+  const { namespace, name } = pod.metadata
+  return [`pods such as ${namespace}/${name} would lose their sidecars: set connectInject.enabled to true`]
+}

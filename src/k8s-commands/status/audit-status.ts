@@ -1,0 +1,65 @@
+/**
+ * The part of `hanse k8s status` that lists the namespaces in audit mode, and the port exceptions.
+ */
+import { errorMessageOf } from '#base'
+import {
+  AUDIT_LABEL,
+  type ControllerSettings,
+  isAudited,
+  type KubeObject,
+  PORT_EXCEPTIONS,
+  type PortException,
+} from '#kubernetes'
+import type { ClusterTools } from '../cluster/cluster-tools.ts'
+import type { Finding } from '../cluster/finding.ts'
+import { ALL_NAMESPACES_ARGS, listObjectsIfAllowed } from '../cluster/mesh-pods.ts'
+
+/** Lists the PortExceptions of all namespaces; none if the chart is too old to have their CRD. */
+export const listPortExceptions = (tools: ClusterTools): Promise<readonly PortException[]> =>
+  listObjectsIfAllowed<PortException>(
+    tools,
+    `${PORT_EXCEPTIONS.plural}.${PORT_EXCEPTIONS.group}`,
+    ...ALL_NAMESPACES_ARGS,
+  ).catch((error: unknown) => {
+    if (!/doesn't have a resource type/.test(errorMessageOf(error))) throw error
+    return []
+  })
+
+function exceptionFinding({ metadata, spec, status }: PortException): Finding {
+  const what = `PortException ${metadata.namespace}/${metadata.name}`
+  const [synced] = status?.conditions ?? []
+  return synced?.status === 'True'
+    ? { level: 'ok', what, text: `${spec.service} accepts plaintext on ${spec.ports.join(', ')}` }
+    : { level: 'problem', what, text: synced?.message || 'not yet reconciled by the controller' }
+}
+
+/** Reports where the cluster's pods accept more than their intentions allow. */
+export async function checkAuditMode(
+  { injection }: ControllerSettings,
+  tools: ClusterTools,
+): Promise<readonly Finding[]> {
+  const [namespaces, exceptions] = await Promise.all([
+    listObjectsIfAllowed<KubeObject>(tools, 'namespaces', '--selector', AUDIT_LABEL),
+    listPortExceptions(tools),
+  ])
+  const labeled = namespaces.filter(({ metadata }) => metadata.labels?.[AUDIT_LABEL] === 'true')
+  const warning = (what: string, isInEffect: boolean, hint: string): Finding[] => {
+    const names = labeled
+      .filter((each) => isAudited(each, injection) === isInEffect)
+      .map(({ metadata }) => metadata.name)
+    return names.length === 0 ? [] : [{ level: 'warning', what, text: names.join(', '), hint }]
+  }
+  return [
+    ...warning(
+      'audit mode',
+      true,
+      `these namespaces accept plaintext and calls without an intention; apply the output of "hanse intention suggest -namespace NAME", then remove the label ${AUDIT_LABEL}`,
+    ),
+    ...warning(
+      'audit label without effect',
+      false,
+      'audit mode requires the Helm value connectInject.allowAuditMode, and a namespace that the mesh does not exclude',
+    ),
+    ...exceptions.map(exceptionFinding),
+  ]
+}

@@ -1,0 +1,75 @@
+/**
+ * Tests what `hanse k8s status` makes of the servers' federation status.
+ */
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import { CONSUL_API_GROUP, CUSTOM_RESOURCE_KINDS } from '#kubernetes'
+import { FakeCluster, SERVER } from '../testing/fake-cluster.ts'
+import { checkClusterStatus } from './cluster-status.ts'
+
+class WithServer extends FakeCluster {
+  override async kubectl(args: readonly string[]): Promise<string> {
+    const server = { ...SERVER, metadata: { name: 'server', labels: { component: 'server' } } }
+    return args[1] === 'pods' ? JSON.stringify({ items: [server] }) : await super.kubectl(args)
+  }
+}
+
+async function findingFor(what: string, status: object) {
+  const cluster = new WithServer({ enabled: false })
+  cluster.exec = async () => status
+  return (await checkClusterStatus(cluster, undefined, 0)).find((each) => each.what === what)
+}
+
+test('the status shows how long calls would continue without servers, if the servers know', async () => {
+  const text = async (IsComplete: boolean) =>
+    (await findingFor('certificates', { Runway: { Seconds: 30.5 * 3_600, IsComplete } }))?.text
+  assert.equal(await text(true), 'without servers, calls would continue for 30.5 hours')
+  assert.equal(await text(false), 'without servers, calls would continue for at most 30.5 hours')
+  assert.equal(await findingFor('certificates', {}), undefined)
+})
+
+test('hints name Helm values and Secrets instead of settings and files', async () => {
+  const hint = async (problem: object) =>
+    (await findingFor('datacenter dc2', { Datacenters: [{ Name: 'dc2', Problems: [problem] }] }))?.hint ?? ''
+  assert.match(await hint({ Code: 'GATEWAY_MISSING' }), /meshGateway.enabled/)
+  assert.equal(await hint({ Hint: 'check "primary_gateways"' }), 'check global.federation.primaryGateways')
+  assert.match(await hint({ Remedy: [{ Args: ['-invitation-file'] }] }), /the invitation in its Secret/)
+})
+
+test('a controller without pods explains the missing leader, and the resources that wait for it', async () => {
+  const cluster = new WithServer({ enabled: false })
+  cluster.exec = async () => ({})
+  const selector = { matchLabels: { component: 'controller' } }
+  const deployment = { kind: 'Deployment', metadata: { name: 'consul-controller' }, spec: { replicas: 0, selector } }
+  const rejected = { conditions: [{ type: 'Synced', status: 'False', message: 'invalid protocol' }] }
+  const entries = [undefined, rejected].map((status) => ({ kind: 'Mesh', metadata: { name: 'mesh' }, status }))
+  cluster.objects['deployments,statefulsets,daemonsets'] = [deployment]
+  cluster.objects[CUSTOM_RESOURCE_KINDS.map(({ plural }) => `${plural}.${CONSUL_API_GROUP}`).join(',')] = entries
+  const findings = await checkClusterStatus(cluster, undefined, 0)
+  assert.deepEqual(
+    findings.flatMap(({ code, causedBy }) => (code ? [[code, causedBy]] : [])),
+    [
+      ['CONTROLLER_POD_DOWN', undefined],
+      ['NO_CONTROLLER_LEADER', 'CONTROLLER_POD_DOWN'],
+      ['RESOURCE_PENDING', 'CONTROLLER_POD_DOWN'],
+      ['RESOURCE_NOT_SYNCED', undefined],
+    ],
+  )
+})
+
+test('a tunnel is ok only if an agent reports it, and its hints name Helm values', async () => {
+  const status = (State: string, Problems: readonly object[] = []) => ({
+    Datacenter: 'dc2',
+    Datacenters: [
+      { Name: 'dc1', State: 'ok', Tunnel: { Role: 'accept', State, Open: 2, RoundTripMs: 80 }, Problems },
+      { Name: 'dc2', State: 'ok', Local: true, Tunnel: { Role: 'outbound', Hubs: ['dc1'] } },
+    ],
+  })
+  const what = 'tunnel from dc2 to dc1'
+  assert.equal((await findingFor('datacenter dc2', status('up')))?.text, 'ok, outbound-only (hubs: dc1)')
+  assert.deepEqual(await findingFor(what, status('up')), { level: 'ok', what, text: 'up: 2 open, round trip 80 ms' })
+  assert.equal((await findingFor(what, status('unknown')))?.level, 'warning')
+  const down = status('down', [{ Code: 'TUNNEL_DOWN', Hint: 'check HTTPS_PROXY' }])
+  assert.equal(await findingFor(what, down), undefined)
+  assert.equal((await findingFor('datacenter dc1', down))?.hint, 'check global.federation.httpsProxy')
+})

@@ -1,0 +1,283 @@
+/**
+ * Implements `hanse k8s status`: pod health, controller leadership and reconcile errors, config entries not synced to
+ * the primary, and federation problems reported by the servers. Each problem comes with its start time and a hint.
+ */
+
+import { errorMessageOf, HOUR_MS, SECOND_MS } from '#base'
+import { FederationStatus, findRootCauses, type ListedTunnel, listTunnels } from '#client'
+import {
+  CONSUL_API_GROUP,
+  type ConfigMap,
+  type ControllerSettings,
+  CUSTOM_RESOURCE_KINDS,
+  type CustomResourceObject,
+  hasExternalServers,
+  ignoredValuesIn,
+  LEASE_DURATION_SECONDS,
+  type Lease,
+  MESSAGE_DEDUP_WINDOW_MS,
+  type Pod,
+  parseEventMessage,
+  releaseRecordName,
+} from '#kubernetes'
+import { checkFailedCreates } from '../admission/failed-creates.ts'
+import type { ClusterTools } from '../cluster/cluster-tools.ts'
+import { type Finding, ignoredValueFinding } from '../cluster/finding.ts'
+import { listReleaseSettings } from '../cluster/releases.ts'
+import { execInServerPod, findExecTarget, missingTargetReason, type ServerExecTarget } from '../cluster/server-exec.ts'
+import { additionalDnsDomains, diagnoseDnsForwarding, readDnsForwardingTarget } from '../dns/cluster-dns.ts'
+import { checkSocketBalancer } from '../platforms/socket-balancer.ts'
+import { checkRestore } from '../restore/restore-objects.ts'
+import { checkApiGatewayStatus } from './api-gateway-status.ts'
+import { checkAuditMode } from './audit-status.ts'
+import { checkDnsProxy, describeExternalServers } from './external-status.ts'
+import { kubernetesHintOf } from './federation-hints.ts'
+import { checkGatewayServices } from './gateway-status.ts'
+import { checkQualifiedNameMigration } from './migration-checks.ts'
+import { checkMeshPods } from './pod-checks.ts'
+import { checkPodsAndWorkloads, type KubeEvent, type Workload } from './pod-status.ts'
+
+interface List<T> {
+  readonly items: readonly T[]
+}
+
+/**
+ * Kubernetes Events older than this are ignored. The controller repeats an Event while its problem persists, so an old
+ * Event is out of date.
+ */
+const RECENT_MS = 2 * MESSAGE_DEDUP_WINDOW_MS
+
+/** The reasons of the controller's Events that the table of root causes tells apart. */
+const EVENT_CODES: Readonly<Record<string, string>> = {
+  LocalCaEnds: 'CONTROLLER_CA_ENDS',
+  ClusterRefused: 'CLUSTER_REFUSED',
+}
+
+/**
+ * Checks all components of a datacenter in a cluster and returns the findings.
+ *
+ * @param release - Helm release name; may be undefined if the namespace has only one
+ * @param options.pods - whether to check application pods too
+ */
+export async function checkClusterStatus(
+  tools: ClusterTools,
+  release: string | undefined,
+  nowMs: number,
+  options: { readonly pods: boolean } = { pods: false },
+): Promise<readonly Finding[]> {
+  const list = async <T>(...args: readonly string[]) => (await tools.get<List<T>>(args))?.items ?? []
+  let installed: readonly ControllerSettings[]
+  try {
+    installed = await listReleaseSettings(tools, 'here')
+  } catch (error) {
+    // Stop here: all other checks need the Kubernetes API too.
+    const hint = 'check that the Kubernetes API server is running and reachable from here: run kubectl cluster-info'
+    return [{ level: 'problem', what: `cluster of ${tools.name}`, text: errorMessageOf(error), hint }]
+  }
+  const [settings, ...more] = installed.filter((each) => release === undefined || each.release === release)
+  if (settings === undefined || more.length > 0) {
+    const names = installed.map((each) => `"${each.release}"`).join(', ')
+    const text = `${names === '' ? 'no release found' : `found ${names}`} in namespace "${tools.namespace}"`
+    const hint =
+      names === ''
+        ? 'specify the namespace with -namespace, or install the chart'
+        : 'select a release with -release, or another namespace with -namespace'
+    return [{ level: 'problem', what: 'release', text, hint }]
+  }
+  const [workloads, pods, events, target] = await Promise.all([
+    list<Workload>('deployments,statefulsets,daemonsets', '--selector', `app=consul,release=${settings.release}`),
+    list<Pod>('pods', '--selector', `app=consul,release=${settings.release}`),
+    list<KubeEvent>('events'),
+    findExecTarget(settings, tools),
+  ])
+  const parts = [federationFindings(settings, target, tools), controllerFindings(settings, events, tools, nowMs)]
+  parts.push(ignoredValueFindings(settings, tools), checkFailedCreates(settings, tools, options.pods))
+  if (settings.customResources) parts.push(configEntryFindings(tools), checkRestore(settings, tools))
+  if (settings.injection.enabled) parts.push(dnsFindings(settings, tools), checkAuditMode(settings, tools))
+  if (settings.injection.enabled) parts.push(checkSocketBalancer(tools))
+  if (settings.apiGateways.enabled) parts.push(checkApiGatewayStatus(settings, tools))
+  if (target) {
+    parts.push(checkGatewayServices(target, tools))
+    if (options.pods) parts.push(checkQualifiedNameMigration(target, tools))
+    if (options.pods) parts.push(checkMeshPods(target, tools, nowMs))
+  }
+  const failed = (error: unknown): readonly Finding[] => [
+    { level: 'problem', what: `cluster of ${tools.name}`, text: errorMessageOf(error) },
+  ]
+  const found = await Promise.all(parts.map((part) => part.catch(failed)))
+  return merged(
+    withRootCauses([
+      ...checkPodsAndWorkloads(workloads, pods, events),
+      ...found.flat(),
+      ...checkDnsProxy(settings, pods),
+    ]),
+  )
+}
+
+/** Marks the findings that follow from another. */
+function withRootCauses(findings: readonly Finding[]): readonly Finding[] {
+  const causes = findRootCauses(findings, ({ code = '', text, datacenter = '', what }) => ({
+    code,
+    text,
+    datacenter,
+    subject: what,
+  }))
+  return findings.map((each) => {
+    const causedBy = causes.get(each)
+    return causedBy === undefined ? each : { ...each, causedBy }
+  })
+}
+
+/** Lists the Helm values that have no effect, as the chart recorded them. */
+async function ignoredValueFindings(settings: ControllerSettings, tools: ClusterTools): Promise<readonly Finding[]> {
+  return ignoredValuesIn(await tools.get<ConfigMap>(['configmap', releaseRecordName(settings)])).map(
+    ignoredValueFinding,
+  )
+}
+
+/** Checks that pods can resolve mesh DNS names. Skipped if the user cannot read the cluster DNS configuration. */
+async function dnsFindings(settings: ControllerSettings, tools: ClusterTools): Promise<readonly Finding[]> {
+  if (settings.injection.dnsRedirection.byDefault) return []
+  const forwarded = await readDnsForwardingTarget(settings, tools).catch(() => undefined)
+  if (forwarded === undefined) return []
+  const problems = await Promise.all(
+    [forwarded.domain, ...additionalDnsDomains(settings)].map((domain) =>
+      diagnoseDnsForwarding({ ...forwarded, domain }, tools).catch(() => undefined),
+    ),
+  )
+  return problems.flatMap((problem) => (problem === undefined ? [] : [{ level: 'warning', what: 'names', ...problem }]))
+}
+
+/** Merges findings that have the same text, since they share a cause and a fix. */
+function merged(findings: readonly Finding[]): readonly Finding[] {
+  const byText = new Map<string, Finding>()
+  for (const finding of findings) {
+    const key = finding.level === 'ok' ? `${finding.what}: ${finding.text}` : `${finding.causedBy} ${finding.text}`
+    const before = byText.get(key)
+    byText.set(key, before === undefined ? finding : { ...before, what: `${before.what}, ${finding.what}` })
+  }
+  return [...byText.values()]
+}
+
+/** Checks that the controller has a leader, and collects the latest error of each reconcile task. */
+async function controllerFindings(
+  { name }: ControllerSettings,
+  events: readonly KubeEvent[],
+  tools: ClusterTools,
+  nowMs: number,
+): Promise<readonly Finding[]> {
+  const what = 'controller'
+  const lease = (await tools.get<Lease>(['lease', `${name}-controller`]))?.spec
+  const since = lease?.renewTime
+  const hasLeader =
+    (lease?.holderIdentity ?? '') !== '' && nowMs - Date.parse(since ?? '') < 2 * LEASE_DURATION_SECONDS * 1_000
+  const own = events.filter(
+    ({ source, involvedObject }) =>
+      source?.component === 'hanse-controller' && involvedObject.name === `${name}-server`,
+  )
+  const wrong = own.flatMap(({ type, reason, message, firstTimestamp, lastTimestamp }): readonly Finding[] => {
+    if (type !== 'Warning' || nowMs - Date.parse(lastTimestamp ?? '') > RECENT_MS) return []
+    const { task: duty, ...said } = parseEventMessage(message)
+    const code = EVENT_CODES[reason ?? ''] ?? 'TASK_FAILING'
+    return [{ level: 'problem', code, what: duty, ...said, since: firstTimestamp ?? '' }]
+  })
+  if (hasLeader) return [{ level: 'ok', what, text: `${lease?.holderIdentity} is the leader` }, ...wrong]
+  const text =
+    'no active leader: Secrets, certificates, custom resources and mesh gateway addresses are not being reconciled'
+  const hint = `to find the cause, run kubectl describe deployment ${name}-controller --namespace ${tools.namespace}; once the controller is running, it reconciles all missed changes`
+  return [{ level: 'problem', code: 'NO_CONTROLLER_LEADER', what, text, hint, since: since ?? '' }, ...wrong]
+}
+
+async function configEntryFindings(tools: ClusterTools): Promise<readonly Finding[]> {
+  const kinds = CUSTOM_RESOURCE_KINDS.map(({ plural }) => `${plural}.${CONSUL_API_GROUP}`).join(',')
+  const objects = (await tools.get<List<CustomResourceObject>>([kinds, '--all-namespaces']))?.items ?? []
+  const wrong = objects.flatMap(({ kind = '', metadata, status }): readonly Finding[] => {
+    const synced = status?.conditions?.find(
+      ({ type, observedGeneration = metadata.generation }) =>
+        type === 'Synced' && observedGeneration === metadata.generation,
+    )
+    if (synced?.status === 'True' && metadata.deletionTimestamp === undefined) return []
+    const what = `${kind} ${metadata.namespace}/${metadata.name}`
+    const text = synced?.message || 'not yet reconciled by the controller'
+    const code = synced?.message ? 'RESOURCE_NOT_SYNCED' : 'RESOURCE_PENDING'
+    return [
+      { level: 'problem', code, what, text, since: synced?.lastTransitionTime ?? metadata.creationTimestamp ?? '' },
+    ]
+  })
+  return wrong.length > 0 || objects.length === 0
+    ? wrong
+    : [{ level: 'ok', what: 'config entries', text: `all ${objects.length} are synced to the primary` }]
+}
+
+/** Runs `hanse federation status` with this datacenter's management token. */
+async function federationFindings(
+  settings: ControllerSettings,
+  target: ServerExecTarget | undefined,
+  tools: ClusterTools,
+): Promise<readonly Finding[]> {
+  const isExternal = hasExternalServers(settings)
+  if (target === undefined) {
+    if (isExternal)
+      return [{ level: 'warning', what: 'external servers', text: `not checked: ${missingTargetReason(settings)}` }]
+    const hint = 'check why the server pods are not ready'
+    return [
+      {
+        level: 'problem',
+        code: 'NO_SERVER_READY',
+        what: 'servers',
+        text: 'no server is ready: this datacenter cannot serve reads or writes',
+        hint,
+      },
+    ]
+  }
+  const answer = await execInServerPod('hanse federation status -format json', target, tools)
+  if (typeof answer !== 'string') return [answer]
+  const status = FederationStatus.fromJson(JSON.parse(answer), '', { unknownKeys: 'skip' })
+  const { Problems, Datacenters, ReachedLimits, Runway } = status
+  const found = (what: string, { Message, Hint }: { readonly Message: string; readonly Hint: string }): Finding => ({
+    level: 'problem',
+    what,
+    text: Message,
+    ...(Hint === '' ? {} : { hint: Hint }),
+  })
+  const problem = (what: string, each: FederationStatus['Problems'][number]): Finding => ({
+    ...found(what, { ...each, Hint: isExternal ? each.Hint : kubernetesHintOf(each) }),
+    code: each.Code,
+    ...(each.CausedBy !== '' && { causedBy: each.CausedBy }),
+  })
+  return [
+    ...(isExternal ? [await describeExternalServers(settings, status.Node, tools)] : []),
+    ...Problems.map((each) => problem('federation', each)),
+    ...(Runway ? [runwayFinding(Runway)] : []),
+    ...ReachedLimits.map((each): Finding => ({ ...found('limits', each), level: 'warning' })),
+    ...Datacenters.flatMap(({ Name, Local, State, Since, Tunnel, Problems: own }): readonly Finding[] => {
+      const what = `datacenter ${Name}`
+      const role = Tunnel?.Role === 'outbound' ? `, outbound-only (hubs: ${Tunnel.Hubs.join(', ') || 'none'})` : ''
+      if (State === 'ok' && own.length === 0) return [{ level: 'ok', what, text: `${State}${role}` }]
+      const wrong =
+        own.length > 0
+          ? own.map((each) => ({ ...problem(what, each), ...(!Local && { datacenter: Name }) }))
+          : [found(what, { Message: State, Hint: '' })]
+      // Use the time at which the datacenter became unhealthy, because the servers do not record when each problem
+      // began.
+      return State === 'ok' ? wrong : wrong.map((each) => ({ ...each, since: Since }))
+    }),
+    ...listTunnels(status).flatMap(tunnelFindings),
+  ]
+}
+
+/** A tunnel with a problem is already listed under its datacenter. */
+function tunnelFindings({ member, hub, observed, problem }: ListedTunnel): readonly Finding[] {
+  if (!observed || problem) return []
+  const { State, Open, RoundTripMs, LastError } = observed
+  const what = `tunnel from ${member} to ${hub}`
+  if (State === 'up') return [{ level: 'ok', what, text: `up: ${Open} open, round trip ${RoundTripMs} ms` }]
+  const reason = State === 'unknown' ? 'no recent report from a tunnel agent' : LastError
+  return [{ level: 'warning', what, text: `${State}${reason && `: ${reason}`}` }]
+}
+
+function runwayFinding({ Seconds, IsComplete }: NonNullable<FederationStatus['Runway']>): Finding {
+  const hours = ((Seconds * SECOND_MS) / HOUR_MS).toFixed(1)
+  const text = `without servers, calls would continue for ${IsComplete ? '' : 'at most '}${hours} hours`
+  return { level: 'ok', what: 'certificates', text }
+}

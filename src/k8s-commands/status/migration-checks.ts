@@ -1,0 +1,119 @@
+/**
+ * The checks of `hanse k8s check` during a migration to qualified names: the pods to restart and the objects to edit.
+ */
+import { foldCase } from '#base'
+import {
+  CONSUL_API_GROUP,
+  type ControllerSettings,
+  CUSTOM_RESOURCE_KINDS,
+  type CustomResourceObject,
+  deriveGatewayWorkloadNames,
+  findRequiredMigrationEdits,
+  GATEWAY_CONTROLLER_NAME,
+  type Gateway,
+  type GatewayClass,
+  INJECTED_METADATA_KEYS,
+  INJECTED_PODS_SELECTOR,
+  isGatewayClassOfRelease,
+  type KubeObject,
+  type NameMigrationInputs,
+  type Route,
+  routeResource,
+  serviceNamingFromSettings,
+} from '#kubernetes'
+import { DEFAULT_NAMESPACE, ROUTE_KINDS, splitQualifiedName } from '#mesh'
+import type { ClusterTools } from '../cluster/cluster-tools.ts'
+import type { Finding } from '../cluster/finding.ts'
+import { listGatewayApiObjects } from '../cluster/gateway-api-objects.ts'
+import { execInServerPod, type ServerExecTarget } from '../cluster/server-exec.ts'
+
+const WHAT = 'namespace migration'
+const HEADING = 'services:'
+/** Lists the services of all datacenters, because a resource may configure a service that runs in another cluster. */
+const LIST_SERVICES = `sh -c 'all=$(hanse catalog datacenters) && names=$(for dc in $all; do hanse catalog services -datacenter "$dc" || exit; done) && printf "${HEADING}\\n%s\\n" "$names"'`
+
+type PodWithPhase = KubeObject & { readonly status?: { readonly phase?: string } }
+
+const list = async <T>(tools: ClusterTools, ...args: readonly string[]) =>
+  (await tools.get<{ readonly items: readonly T[] }>([...args, '--all-namespaces']))?.items ?? []
+
+export async function checkQualifiedNameMigration(
+  target: ServerExecTarget,
+  tools: ClusterTools,
+): Promise<readonly Finding[]> {
+  const { settings } = target
+  const naming = serviceNamingFromSettings(settings)
+  if (!naming.isMigrating) return []
+  const pods = await list<PodWithPhase>(tools, 'pods', '--selector', INJECTED_PODS_SELECTOR)
+  const flat = pods.filter(
+    ({ metadata, status }) =>
+      metadata.annotations?.[INJECTED_METADATA_KEYS.namespacesStatus] === undefined &&
+      !['Succeeded', 'Failed'].includes(status?.phase ?? ''),
+  )
+  // Stop here while any pod still has flat (unqualified) service names. The catalog shows a service's namespace only
+  // once its pods have qualified names.
+  if (flat.length > 0) {
+    const namespaces = [...new Set(flat.map(({ metadata }) => metadata.namespace))].sort().join(', ')
+    const text = `${flat.length} pods have no namespace-qualified service name yet. They run in these namespaces: ${namespaces}`
+    return [{ level: 'problem', what: WHAT, text, hint: 'restart these pods, then run this check again' }]
+  }
+  const output = await execInServerPod(LIST_SERVICES, target, tools, HEADING)
+  if (typeof output !== 'string') return [output]
+  const kinds = CUSTOM_RESOURCE_KINDS.map(({ plural }) => `${plural}.${CONSUL_API_GROUP}`).join(',')
+  const resources = (settings.customResources ? await list<CustomResourceObject>(tools, kinds) : []).flatMap((object) =>
+    CUSTOM_RESOURCE_KINDS.filter(({ kind }) => kind === object.kind).map((kind) => ({ kind, object })),
+  )
+  const objects = {
+    resources,
+    podNamespaces: namespacesInCatalog(output.split('\n').slice(1)),
+    ...(settings.apiGateways.enabled ? await gatewayApiObjects(settings, tools) : {}),
+  }
+  const edits = findRequiredMigrationEdits(objects, naming)
+  if (edits.length > 0) return edits.map(({ object, level, text }) => ({ level, what: object, text }))
+  return [
+    {
+      level: 'ok',
+      what: WHAT,
+      text: 'all pods and resources of this cluster are ready for namespace-qualified service names',
+    },
+  ]
+}
+
+/**
+ * Maps each unqualified service name in the catalog to its namespaces. If the name also occurs in qualified form, the
+ * flat name is only an alias, and the namespaces come from the qualified names. Otherwise the namespace is `default`.
+ */
+function namespacesInCatalog(names: readonly string[]): NameMigrationInputs['podNamespaces'] {
+  const folded = names.map(foldCase)
+  const qualified = folded.map(splitQualifiedName).filter(({ namespace }) => namespace !== DEFAULT_NAMESPACE)
+  const found = new Map(folded.map((name) => [name, new Set([DEFAULT_NAMESPACE])]))
+  for (const [name, all] of Map.groupBy(qualified, ({ name }) => name)) {
+    found.set(name, new Set(all.map(({ namespace }) => namespace)))
+  }
+  return found
+}
+
+async function gatewayApiObjects(
+  { name: prefix, namespace, release, apiGateways }: ControllerSettings,
+  tools: ClusterTools,
+): Promise<Partial<NameMigrationInputs>> {
+  const [classes = [], gateways = [], routes] = await Promise.all([
+    listGatewayApiObjects<GatewayClass>(tools, 'gatewayclasses'),
+    listGatewayApiObjects<Gateway>(tools, 'gateways'),
+    Promise.all(ROUTE_KINDS.map((kind) => listGatewayApiObjects<Route>(tools, routeResource(kind).plural))),
+  ])
+  const own = (kind: string, routes: readonly Route[]) =>
+    routes
+      .filter(({ status }) => status?.parents?.some(({ controllerName }) => controllerName === GATEWAY_CONTROLLER_NAME))
+      .map((route) => ({ kind, route }))
+  const isServed = ({ spec: { gatewayClassName: name } }: Gateway) => {
+    const found = classes.find(({ metadata }) => metadata.name === name)
+    return found ? isGatewayClassOfRelease(found, release) : name === apiGateways.className
+  }
+  const placement = { prefix, namespace, allNamespaces: apiGateways.allNamespaces }
+  return {
+    // Skip a gateway that runs in its own namespace, because it already has a qualified name.
+    gateways: gateways.filter((each) => isServed(each) && !deriveGatewayWorkloadNames(each, placement).isNamespaced),
+    routes: ROUTE_KINDS.flatMap((kind, at) => own(kind, routes[at] ?? [])),
+  }
+}

@@ -1,0 +1,105 @@
+/**
+ * Finds pods that should have a sidecar but have none, by the rules of the admission webhook.
+ */
+import { errorMessageOf } from '#base'
+import {
+  CONNECT_INJECT_KEY,
+  type ControllerSettings,
+  INJECTED_METADATA_KEYS,
+  type InjectablePod,
+  isSelectedForInjection,
+  isTrueString,
+  isWindowsPod,
+  type KubeObject,
+  uninjectedPodWarnings,
+} from '#kubernetes'
+import type { ClusterTools } from '../cluster/cluster-tools.ts'
+import type { Finding } from '../cluster/finding.ts'
+import { listObjectsIfAllowed } from '../cluster/mesh-pods.ts'
+
+export const RESTART_HINT = 'recreate the pod: run kubectl rollout restart on its Deployment'
+const UNPROTECTED = 'intentions do not apply to its inbound or outbound traffic'
+
+/**
+ * The pod fields to fetch, since complete pods would exceed the output limit in a large cluster. Tabs and newlines are
+ * safe separators, because kubectl prints maps as compact JSON.
+ */
+const FIELDS = [
+  ...['metadata.namespace', 'metadata.name', 'metadata.deletionTimestamp', 'spec.hostNetwork'],
+  ...['metadata.labels', 'metadata.annotations'],
+  'spec.os.name',
+  'spec.nodeSelector',
+  'spec.affinity.nodeAffinity',
+]
+
+type Labels = Readonly<Record<string, string>>
+
+/** Reports all pods in the cluster that should have a sidecar but have none. @throws TOOL_FAILED, TOOL_MISSING */
+export async function checkUninjectedPods(
+  settings: ControllerSettings,
+  tools: ClusterTools,
+): Promise<readonly Finding[]> {
+  const template = `{range .items[*]}${FIELDS.map((field) => `{.${field}}`).join('{"\\t"}')}{"\\n"}{end}`
+  const [text, namespaces] = await Promise.all([
+    tools.kubectl([
+      ...['get', 'pods', '--all-namespaces', '--selector', `!${INJECTED_METADATA_KEYS.status}`],
+      ...['--field-selector', 'status.phase!=Succeeded,status.phase!=Failed', '--output', `jsonpath=${template}`],
+    ]),
+    listObjectsIfAllowed<KubeObject>(tools, 'namespaces'),
+  ])
+  const labelsOf = new Map(namespaces.map(({ metadata }) => [metadata.name, metadata.labels]))
+  return text.split('\n').flatMap((line) => {
+    const [namespace = '', name = '', deleted, hostNetwork, labels, annotations, os = '', selector, affinity] =
+      line.split('\t')
+    if (name === '' || deleted) return []
+    const maps = { labels: JSON.parse(labels || '{}'), annotations: JSON.parse(annotations || '{}') }
+    const pod = {
+      metadata: { namespace, name, ...maps },
+      spec: {
+        containers: [],
+        hostNetwork: hostNetwork === 'true',
+        os: { name: os },
+        nodeSelector: JSON.parse(selector || '{}'),
+        affinity: { nodeAffinity: JSON.parse(affinity || '{}') },
+      },
+    }
+    return diagnoseMissingSidecar(pod, labelsOf.get(namespace) ?? {}, settings)
+  })
+}
+
+/**
+ * Explains why a pod has no sidecar; empty if injection was not requested. A restart is advised only if it would help.
+ */
+export function diagnoseMissingSidecar(
+  pod: InjectablePod,
+  namespaceLabels: Labels,
+  { injection: settings, namespace: releaseNamespace }: ControllerSettings,
+): readonly Finding[] {
+  const { namespace = '', name, annotations = {} } = pod.metadata
+  const what = `pod ${namespace}/${name}`
+  const context = { settings, releaseNamespace, labelsOf: () => namespaceLabels }
+  const isAnnotated = isTrueString(annotations[CONNECT_INJECT_KEY]?.trim() ?? '')
+  if (annotations[INJECTED_METADATA_KEYS.status]) {
+    const text = `has no sidecar, because it was created with the annotation "${INJECTED_METADATA_KEYS.status}"`
+    return isAnnotated ? [{ level: 'problem', what, text, hint: "remove the annotation from the pod's template" }] : []
+  }
+  try {
+    if (!isSelectedForInjection(pod, namespace, context)) {
+      if (isWindowsPod(pod) && !isAnnotated) return []
+      const level = isAnnotated && !isWindowsPod(pod) ? 'problem' : 'warning'
+      return uninjectedPodWarnings(pod, namespaceLabels, context).map((text) => ({ level, what, text }))
+    }
+  } catch (error) {
+    return [
+      { level: 'warning', what, text: `has no sidecar, and a new pod would be rejected: ${errorMessageOf(error)}` },
+    ]
+  }
+  const finding = (level: Finding['level'], text: string) => [
+    { level, what, text: `${text}: ${UNPROTECTED}`, hint: RESTART_HINT },
+  ]
+  if (isAnnotated)
+    return finding('problem', 'requests sidecar injection but was created while the injector was unavailable')
+  return isSelectedForInjection(pod, namespace, { ...context, settings: { ...settings, byDefault: false } })
+    ? finding('problem', 'has no sidecar yet, although its namespace is labeled for injection')
+    : finding('warning', 'has no sidecar yet, although connectInject.default is set')
+}

@@ -1,0 +1,83 @@
+/**
+ * Test fixture: answers the commands' kubectl and helm calls from objects in memory.
+ */
+import { INIT_CONTAINER_NAME, INJECTED_METADATA_KEYS, type KubeObject, type MeshPod } from '#kubernetes'
+import { type PodFields, testPod } from '../../kubernetes/registration/testing/cluster-fixture.ts'
+import { ClusterTools } from '../cluster/cluster-tools.ts'
+
+export const SERVER = { metadata: { name: 'server' }, status: { conditions: [{ type: 'Ready', status: 'True' }] } }
+
+/** An injected pod in a phase. A pending pod waits for the mesh's init container. */
+export function podIn(phase: string, key: string, fields: PodFields = {}): MeshPod {
+  const pod = testPod(key, fields)
+  return { ...pod, status: { ...pod.status, phase, initContainerStatuses: [{ name: INIT_CONTAINER_NAME }] } }
+}
+
+export class FakeCluster extends ClusterTools {
+  readonly settings: object
+  /** The cluster's objects, keyed by the plural resource name that is passed to kubectl. */
+  readonly objects: Record<string, KubeObject[]> = {}
+  /** The `kubectl` and `helm` subcommands that change something. */
+  readonly changes: string[] = []
+  /** kubectl's error message for a resource. */
+  readonly failures: Record<string, string> = {}
+  pods: MeshPod[] = []
+  apiGatewayPods: MeshPod[] = []
+  proxies: { readonly ID: string; readonly Service: string }[] = []
+  log = ''
+  /** Answers the other commands that run in a server. */
+  exec: (script: string) => Promise<unknown> = () => Promise.reject(new Error('no server'))
+
+  constructor(injection: object = {}) {
+    super({ context: 'dc1', namespace: 'consul', signal: new AbortController().signal })
+    this.settings = {
+      ...{ name: 'consul', release: 'consul', namespace: 'consul', datacenter: 'dc1', customResources: true },
+      ...{ domain: 'consul', injection: { enabled: true, allowNamespaces: ['*'], ...injection } },
+    }
+  }
+
+  override async helm([verb = '']: readonly string[]): Promise<string> {
+    if (verb !== 'list') this.changes.push(verb)
+    return verb === 'list' ? 'consul' : 'release "consul" uninstalled'
+  }
+
+  override async kubectl(args: readonly string[]): Promise<string> {
+    const [verb = '', kind = '', name] = args
+    const flag = (flagName: string) => (args.includes(flagName) ? args[args.indexOf(flagName) + 1] : undefined)
+    const script = args.at(-1) ?? ''
+    if (args.includes('--dry-run=server')) return JSON.stringify(testPod('shop/admitted'))
+    if (verb === 'logs') return this.log
+    if (script.includes('hanse connect status'))
+      return JSON.stringify({ Proxies: this.proxies.map((proxy) => ({ ...proxy, Node: 'n1-virtual' })) })
+    if (verb === 'exec') return JSON.stringify(await this.exec(script))
+    if (verb !== 'get') {
+      this.changes.push(verb)
+      return ''
+    }
+    const isHere = ({ metadata }: KubeObject) => [undefined, metadata.namespace].includes(flag('--namespace'))
+    const list = (items: readonly object[]) => JSON.stringify({ items })
+    const pods = this.pods.filter(isHere)
+    const isInjected = ({ metadata }: KubeObject) => metadata.labels?.[INJECTED_METADATA_KEYS.status] !== undefined
+    const selector = flag('--selector') ?? ''
+    if (kind === 'configmaps')
+      return list([{ metadata: {}, data: { 'controller.json': JSON.stringify(this.settings) } }])
+    if (kind === 'pod') return JSON.stringify(pods.find(({ metadata }) => metadata.name === name)) ?? ''
+    if (kind in this.failures) throw new Error(this.failures[kind])
+    if (kind !== 'pods') return list((this.objects[kind] ?? []).filter(isHere))
+    if (selector === '') return list(pods)
+    if (selector.startsWith('component=api-gateway')) return list(this.apiGatewayPods)
+    if (selector.includes('component')) return list(selector.includes('component=server') ? [SERVER] : [])
+    if (!selector.startsWith('!')) return list(pods.filter(isInjected))
+    const line = ({ metadata: { namespace, name, deletionTimestamp, labels, annotations }, spec }: MeshPod) =>
+      `${[namespace, name, deletionTimestamp, spec.hostNetwork, JSON.stringify(labels), JSON.stringify(annotations)].join('\t')}\n`
+    return pods.flatMap((pod) => (isInjected(pod) ? [] : line(pod))).join('')
+  }
+}
+
+/** A Job in the namespace `shop`. @param owner - as in `CronJob/report` */
+export function testJob(name: string, { owner = '', generateName = '', annotations = {} } = {}) {
+  const [kind = '', ownerName = ''] = owner.split('/')
+  const ownerReferences = owner ? [{ kind, name: ownerName, controller: true }] : []
+  const template = { metadata: { annotations }, spec: { containers: [{ name: 'main' }] } }
+  return { kind: 'Job', metadata: { name, namespace: 'shop', generateName, ownerReferences }, spec: { template } }
+}

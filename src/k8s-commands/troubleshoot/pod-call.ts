@@ -1,0 +1,244 @@
+/**
+ * Diagnoses why a pod can or cannot call a service: first from the pod's state, then from the Kubernetes Service, and
+ * then from the servers' state.
+ */
+import { splitQualifiedName } from '#base'
+import { CallDiagnosis, CallDiagnosisHop } from '#client'
+import { ProxiesReply } from '#codec'
+import {
+  type ControllerSettings,
+  hasExternalServers,
+  INJECTED_METADATA_KEYS,
+  INJECTED_STATUS,
+  type KubeObject,
+  kubernetesError,
+  type MeshPod,
+  namespacedNameOf,
+  type PodRegistrationPlan,
+  resolvePodMeshOptions,
+} from '#kubernetes'
+import { concludeCall } from '#mesh'
+import type { ClusterTools } from '../cluster/cluster-tools.ts'
+import {
+  findPodProxies,
+  isPodActive,
+  listInjectedPods,
+  listObjectsIfAllowed,
+  listProxiesCommand,
+  loadDesiredCatalogModel,
+} from '../cluster/mesh-pods.ts'
+import { readReleaseSettings } from '../cluster/releases.ts'
+import { createServerCommandRunner } from '../cluster/server-shell.ts'
+import {
+  diagnosePodStuckInInit,
+  explainPodRejection,
+  isBlockedOnMeshContainer,
+  listPodWarningEvents,
+  type PodDiagnosis,
+  quoteShellWord,
+} from '../cluster/waiting-pods.ts'
+import { meshNameHint } from '../dns/cluster-dns.ts'
+import type { KubeEvent } from '../status/pod-status.ts'
+import { diagnoseMissingSidecar, RESTART_HINT } from '../status/uninjected-pods.ts'
+import { type CallHop, withKubernetesHints } from './call-advice.ts'
+import {
+  type CallDestination,
+  inferDestinationFromHostName,
+  parseDialedAddress,
+  resolveCallDestination,
+} from './call-destination.ts'
+import { probeFromPod, unprobedHop } from './pod-probe.ts'
+
+/** Identifies a call from a pod to a service. */
+export interface PodToServiceCall {
+  /** The pod, as `namespace/name`. A name alone refers to the namespace "default". */
+  readonly pod: string
+  /** The address that the pod dials, in a format that parseDialedAddress() accepts. */
+  readonly service: string
+  /**
+   * The called service's datacenter. If undefined, the datacenter is taken from the pod's upstream for that service.
+   */
+  readonly datacenter: string | undefined
+  readonly release: string | undefined
+  /** The path of a GET request. */
+  readonly path?: string | undefined
+  /** Whether the pod makes the call too. */
+  readonly isLive?: boolean
+}
+
+/** Maximum number of mesh services to diagnose behind a headless Service. Each needs one request to a server. */
+const MAX_DESTINATIONS = 4
+
+/**
+ * Checks each hop of a call from a pod to a service, for `hanse k8s troubleshoot`.
+ * @throws RELEASE_UNKNOWN, POD_UNKNOWN, SERVERS_NOT_READY, TOOL_FAILED, TOOL_MISSING
+ */
+export async function troubleshootPodCall(call: PodToServiceCall, tools: ClusterTools): Promise<CallDiagnosis> {
+  const settings = await readReleaseSettings(call.release, tools)
+  const [name = '', namespace = 'default'] = call.pod.split('/').reverse()
+  const pod = name === '' ? undefined : await tools.get<MeshPod>(['pod', name, '--namespace', namespace])
+  const unknownPod = () => kubernetesError('POD_UNKNOWN', { pod: `${namespace}/${name}` })
+  if (pod === undefined) throw unknownPod()
+  const concluded = (Source: string, Destination: string, Hops: readonly CallHop[]) =>
+    CallDiagnosis.of({
+      Source,
+      Destination,
+      Datacenter: settings.datacenter,
+      Hops,
+      ...concludeCall(Source, Destination, Hops),
+    })
+  const stopped = (problem: PodDiagnosis) => concluded(namespacedNameOf(pod), call.service, [podHop('broken', problem)])
+  if (pod.metadata.annotations?.[INJECTED_METADATA_KEYS.status] !== INJECTED_STATUS)
+    return stopped(await missingSidecar(pod, settings, tools))
+  if (!isPodActive(pod))
+    return stopped({ text: 'the pod has finished or is terminating', hint: 'specify a running pod' })
+
+  const address = parseDialedAddress(call.service, namespace)
+  const namespaces = new Set([namespace, ...address.readings.map((reading) => reading.namespace)])
+  const scopes = [...namespaces].map((each) => ['--namespace', each])
+  const listed = await Promise.all(
+    scopes.map((scope) => listInjectedPods(settings, tools, scope, listObjectsIfAllowed)),
+  )
+  const pods = [pod, ...listed.flat().filter((each) => namespacedNameOf(each) !== namespacedNameOf(pod))]
+  const model = await loadDesiredCatalogModel(pods, settings, tools, scopes)
+  const plans = pods.flatMap(({ metadata }) => model.planOf(metadata.uid ?? '') ?? [])
+  const plan = model.planOf(pod.metadata.uid ?? '')
+  const events = await listPodWarningEvents(tools, ['--namespace', namespace])
+  const obstacle = await obstacleOf(pod, plan, events, tools)
+  if (obstacle !== undefined) return stopped(obstacle)
+  const planned = plan?.instances[0]?.name
+  if (planned === undefined) throw unknownPod()
+
+  const run = await createServerCommandRunner(settings, tools)
+  const status = ProxiesReply.fromJson(await run(listProxiesCommand(settings)), '', { unknownKeys: 'skip' })
+  const connected = findPodProxies(pod, pods, status.Proxies ?? [], settings.cluster).map(({ Service }) => Service)
+  const isDisconnected = connected.length === 0 && (status.Silent ?? []).length === 0
+  const rejection = isDisconnected ? explainPodRejection(pod, plan, events) : undefined
+  if (rejection) return stopped(rejection)
+  const text = "the pod's Envoy is not connected to any server, and keeps its last configuration if it runs"
+  const ofPod = isDisconnected ? [podHop('unknown', { text, hint: RESTART_HINT })] : []
+  // Prefer the service name under which the proxy is connected. During a name migration it can differ from the name
+  // computed here, because it depends on ACL rules that only the servers have.
+  const source = connected.includes(planned) ? planned : (connected[0] ?? planned)
+
+  const { upstreams, transparentProxy } = resolvePodMeshOptions(pod, {}, settings.injection)
+  const byName = inferDestinationFromHostName(address, settings)
+  const isRemote = call.datacenter !== undefined && call.datacenter !== settings.datacenter
+  const upstream = upstreams.find(({ kind, name }) => kind === 'service' && byName.services.includes(name))
+  const destination =
+    isRemote || !transparentProxy || upstream ? byName : resolveCallDestination(address, { settings, model, plans })
+  const flags = [
+    ...(hasExternalServers(settings) ? ['-cluster', settings.cluster] : []),
+    ...(call.datacenter === undefined ? [] : ['-datacenter', call.datacenter]),
+    ...(call.path === undefined ? [] : ['-path', call.path]),
+  ]
+  const trace = async (service: string, ...more: readonly string[]) => {
+    const words = [...flags, ...more, '--', source, service].map(quoteShellWord)
+    const answer = await run(`hanse troubleshoot call -format json ${words.join(' ')}`)
+    return CallDiagnosis.fromJson(answer, '', { unknownKeys: 'skip' })
+  }
+  let best: CallDiagnosis | undefined
+  for (const service of destination.services.slice(0, MAX_DESTINATIONS)) {
+    let found = await trace(service)
+    const knowsPorts = found.Protocol !== ''
+    if (knowsPorts && destination.furtherPort && service === destination.services[0])
+      found = await trace(service, '-port', String(destination.furtherPort))
+    const ends = { source: { service: source, namespace }, destination: { service, namespace: destination.namespace } }
+    const context = { ...ends, datacenter: call.datacenter, settings, tools }
+    const hops = found.Hops.map((hop) =>
+      withKubernetesHints(knowsPorts ? hop : onPort(hop, service, destination), context),
+    )
+    const { Protocol, Targets } = found
+    const all = [...ofPod, ...destination.hops, ...(await Promise.all(hops))]
+    const diagnosis = { ...concluded(source, service, all), Protocol, Targets }
+    if (best === undefined || diagnosis.Verdict === 'works') best = diagnosis
+    if (best.Verdict === 'works') break
+  }
+  if (best === undefined) return concluded(source, call.service, [...ofPod, ...destination.hops])
+  if (!call.isLive) return best
+
+  const { Destination, Protocol, Targets } = best
+  const listener = upstreams.find(
+    (each) =>
+      each.kind === 'service' &&
+      each.name === Destination &&
+      [undefined, each.datacenter || settings.datacenter].includes(call.datacenter),
+  )
+  const dialed = listener
+    ? `127.0.0.1:${listener.port}`
+    : (destination.dialed ?? virtualAddress(Destination, address.port, call, settings))
+  const probe = { address: dialed, isListener: listener !== undefined, path: call.path, Protocol, Targets }
+  const live =
+    Protocol === ''
+      ? [unprobedHop('the servers run an earlier release', 'upgrade the servers')]
+      : await probeFromPod(pod, probe, settings, tools)
+  const isMeshName = dialed.includes(`.${settings.domain}:`)
+  const hinted = live.map((hop) =>
+    isMeshName && hop.Name === 'dns' && hop.State === 'broken' ? { ...hop, Hint: meshNameHint(settings) } : hop,
+  )
+  return { ...concluded(source, Destination, [...best.Hops, ...hinted]), Protocol, Targets }
+}
+
+const podHop = (State: string, { text, hint = '' }: PodDiagnosis): CallHop =>
+  CallDiagnosisHop.of({ Name: 'pod', State, Text: text, Hint: hint, Evidence: 'observed' })
+
+/** The address of a service that has no Service in this cluster. Without a port number, it has port 80. */
+function virtualAddress(
+  service: string,
+  port: string,
+  call: PodToServiceCall,
+  { datacenter, domain }: ControllerSettings,
+): string {
+  const { namespace, name } = splitQualifiedName(service)
+  return `${name}.virtual.${namespace}.ns.${call.datacenter ?? datacenter}.dc.${domain}:${Number(port) || 80}`
+}
+
+/**
+ * Corrects the intention hop of servers before 0.4.0, which diagnose only the service's main port, using the protocol
+ * from the service's config entries. On a TCP port, an intention with L7 permissions denies every connection.
+ */
+function onPort(hop: CallHop, service: string, { tcpPort, appProtocol }: CallDestination): CallHop {
+  if (hop.Name !== 'intention' || !hop.Text.includes('has L7 permissions')) return hop
+  if (appProtocol !== undefined && hop.Text.endsWith('uses protocol tcp')) {
+    const Text = `the intention to "${service}" has L7 permissions, which allow or deny each ${appProtocol} request`
+    return {
+      ...hop,
+      State: 'unknown',
+      Text,
+      Hint: 'if a ServiceDefaults sets the protocol to tcp, the L7 permissions deny all connections to the main port',
+      Command: '',
+    }
+  }
+  if (tcpPort === undefined) return hop
+  const Text = `the intention to "${service}" has L7 permissions, which deny port ${tcpPort} because it has no HTTP appProtocol`
+  return { ...hop, State: 'broken', Text, Hint: '', Command: '' }
+}
+
+async function missingSidecar(pod: MeshPod, settings: ControllerSettings, tools: ClusterTools): Promise<PodDiagnosis> {
+  const selector = ['--field-selector', `metadata.name=${pod.metadata.namespace}`]
+  const [namespace] = await listObjectsIfAllowed<KubeObject>(tools, 'namespaces', ...selector)
+  const [finding] = diagnoseMissingSidecar(pod, namespace?.metadata.labels ?? {}, settings)
+  const hint = 'give the pod the annotation consul.hashicorp.com/connect-inject: "true", and recreate it'
+  return finding ?? { text: 'the pod has no sidecar, so it is not in the mesh', hint }
+}
+
+/** Explains why an injected pod cannot make any calls yet; undefined if nothing prevents it. */
+async function obstacleOf(
+  pod: MeshPod,
+  plan: PodRegistrationPlan | undefined,
+  events: readonly KubeEvent[],
+  tools: ClusterTools,
+): Promise<PodDiagnosis | undefined> {
+  const { name, namespace = '' } = pod.metadata
+  // An Event can outlive its problem, so ignore Events once the pod has started.
+  const rejection = explainPodRejection(pod, plan, isBlockedOnMeshContainer(pod) ? events : [])
+  if (isBlockedOnMeshContainer(pod)) {
+    const reason = rejection ?? (await diagnosePodStuckInInit(pod, events, tools))
+    return { ...reason, text: `the pod is stuck in Init: ${reason.text}` }
+  }
+  if (rejection !== undefined || pod.status?.podIP !== undefined) return rejection
+  return {
+    text: 'the pod has not started',
+    hint: `for details, run kubectl describe pod ${name} --namespace ${namespace}`,
+  }
+}

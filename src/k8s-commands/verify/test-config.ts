@@ -1,0 +1,67 @@
+/**
+ * Applies the test's custom resources: the check `config entries`.
+ */
+import { errorMessageOf } from '#base'
+import type { CustomResourceObject } from '#kubernetes'
+import { listObjects } from '../cluster/mesh-pods.ts'
+import { syncProblemOf } from '../cluster/unsynced-resources.ts'
+import { waitFor } from '../helm/install.ts'
+import { adviseOnInstallation } from './advice.ts'
+import { applyObjects, RESOURCE_KINDS } from './test-namespace.ts'
+import { ALLOW_INTENTION, routingResources } from './test-objects.ts'
+import { failed, record, type TestCluster, type TestRun } from './test-run.ts'
+
+const lacksGrant = ({ status }: CustomResourceObject) =>
+  status?.conditions?.some(({ reason }) => reason === 'NotGrantedError')
+
+/** @returns false if the cluster may not write routing entries */
+async function assertSynced(cluster: TestCluster, run: TestRun): Promise<boolean> {
+  const objects = await listObjects<CustomResourceObject>(cluster.tools, RESOURCE_KINDS, '--namespace', run.namespace)
+  if (objects.some(lacksGrant)) return false
+  for (const object of objects) {
+    const problem = syncProblemOf(object)
+    if (problem !== undefined) throw new Error(`${object.kind} ${object.metadata.name}: ${problem}`)
+  }
+  return true
+}
+
+/** Where the test's config entries are written. */
+export interface TestConfig {
+  /** The clusters that hold the intentions. Empty if they could not be applied. */
+  readonly holders: readonly TestCluster[]
+  /** Whether the splitter and the resolvers are stored. */
+  readonly hasRouting: boolean
+}
+
+/**
+ * Applies the resources in one cluster after the other, until one may write them. The others get them by replication,
+ * which is then tested too. If none may, each has the intentions for its own pods.
+ *
+ * @param clusters - the likeliest writer first
+ */
+export async function applyConfig(clusters: readonly TestCluster[], run: TestRun): Promise<TestConfig> {
+  const holders: TestCluster[] = []
+  const seconds = Math.ceil(run.startMs / 1_000)
+  for (const cluster of clusters) {
+    holders.push(cluster)
+    try {
+      const apply = () => applyObjects([ALLOW_INTENTION, ...routingResources(run)], cluster, run)
+      await waitFor('the custom resources to be accepted', apply, run, seconds)
+      if (await waitFor('the custom resources to be synced', () => assertSynced(cluster, run), run, seconds))
+        return { holders, hasRouting: true }
+    } catch (error) {
+      const otherwise = {
+        cause: 'the controller cannot write to the primary datacenter',
+        hint: "read the controller's log",
+      }
+      record(
+        run,
+        [cluster],
+        'config entries',
+        failed(errorMessageOf(error), (await adviseOnInstallation(cluster)) ?? otherwise),
+      )
+      return { holders: [], hasRouting: false }
+    }
+  }
+  return { holders, hasRouting: false }
+}
