@@ -3,7 +3,7 @@
  *
  * If the thread dies for any reason, the in-flight request and all later requests fail.
  */
-import { Worker } from 'node:worker_threads'
+import { MessageChannel, Worker } from 'node:worker_threads'
 import { errorMessageOf } from '#base'
 import { storeError } from './errors.ts'
 import type { SqliteFailure, SqliteReply, SqliteRequest, SqliteWorkerOptions } from './sqlite-wire.ts'
@@ -25,8 +25,33 @@ function errorOf({ code, path, reason }: SqliteFailure): Error {
  */
 const YOUNG_GENERATION_MB = 3
 
+/** A worker thread, or a port that this thread serves. */
+interface DatabaseWorker extends Pick<Worker, 'postMessage'> {
+  on(event: 'message', listener: (reply: SqliteReply) => void): unknown
+  on(event: string, listener: (error: unknown) => void): unknown
+  once(event: string, listener: (code: unknown) => void): unknown
+}
+
+function startThread(options: SqliteWorkerOptions): DatabaseWorker {
+  return new Worker(new URL('./sqlite-thread.ts', import.meta.url), {
+    workerData: options,
+    name: 'store',
+    resourceLimits: { maxYoungGenerationSizeMb: YOUNG_GENERATION_MB },
+    // Do not inherit the process's arguments (--eval, --inspect), which are not meant for the thread.
+    execArgv: ['--disable-warning=ExperimentalWarning'],
+  })
+}
+
+async function startOnThisThread(options: SqliteWorkerOptions): Promise<DatabaseWorker> {
+  // With a file, the main thread never loads SQLite.
+  const { serveDatabase } = await import('./sqlite-server.ts')
+  const { port1, port2 } = new MessageChannel()
+  serveDatabase(port2, options)
+  return port1
+}
+
 export class SqliteWorkerChannel {
-  readonly #worker: Worker
+  readonly #worker: DatabaseWorker
   readonly #path: string
   readonly #exited: Promise<void>
   /** The tail of the request queue. Requests run sequentially. */
@@ -34,32 +59,28 @@ export class SqliteWorkerChannel {
   #waiting: PendingReply | undefined
   #fatalError: Error | undefined
 
-  private constructor(options: SqliteWorkerOptions) {
+  private constructor(options: SqliteWorkerOptions, worker: DatabaseWorker) {
     this.#path = options.path ?? ':memory:'
-    this.#worker = new Worker(new URL('./sqlite-thread.ts', import.meta.url), {
-      workerData: options,
-      name: 'store',
-      resourceLimits: { maxYoungGenerationSizeMb: YOUNG_GENERATION_MB },
-      // Do not inherit the process's arguments (--eval, --inspect), which are not meant for the thread.
-      execArgv: ['--disable-warning=ExperimentalWarning'],
-    })
+    this.#worker = worker
     this.#worker.on('message', (reply: SqliteReply) => this.#settle((waiting) => waiting.resolve(reply)))
     this.#worker.on('error', (error) => this.#die(errorMessageOf(error)))
+    const isThread = options.path !== null
     this.#exited = new Promise((resolve) => {
-      this.#worker.once('exit', (code) => {
-        this.#die(`its worker thread exited with code ${code}`)
+      this.#worker.once(isThread ? 'exit' : 'close', (code) => {
+        this.#die(isThread ? `its worker thread exited with code ${code}` : 'it is closed')
         resolve()
       })
     })
   }
 
   /**
-   * Starts the thread and opens the database in it.
+   * Opens a file in a new thread. A database in memory waits for no disk, so the calling thread serves it.
    *
    * @throws the errors of SqliteDatabase.open()
    */
   static async start(options: SqliteWorkerOptions): Promise<{ channel: SqliteWorkerChannel; revision: number }> {
-    const channel = new SqliteWorkerChannel(options)
+    const worker = options.path === null ? await startOnThisThread(options) : startThread(options)
+    const channel = new SqliteWorkerChannel(options, worker)
     try {
       const { revision } = await channel.#reply('opened')
       return { channel, revision }

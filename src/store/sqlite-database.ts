@@ -1,6 +1,6 @@
 /**
  * The embedded store's SQLite database, which commits many conditional transactions per fsync. All calls are
- * synchronous and run in the engine's worker thread (sqlite-thread.ts).
+ * synchronous, so those to a file run in the engine's worker thread (sqlite-thread.ts).
  *
  * With a write-ahead log and synchronous=FULL, a commit returns once the log is on disk. locking_mode=EXCLUSIVE locks
  * out other processes, and the OS releases the lock when this process dies. Every record has a checksum, because SQLite
