@@ -178,6 +178,12 @@ test('objects that the controller owns', { timeout: 60_000 }, async (context) =>
       assert.deepEqual(JSON.parse(await stored()).Routes, withoutSpec)
       allowAgain()
       putRoute([])
+      // The informer lists the routes again only after its backoff.
+      await eventually('the valid route has its entry', async () => {
+        await reconcile()
+        gateways.assertNothingUnknown()
+        assert.deepEqual(await entries('http-route'), ['team.shop'])
+      })
     },
   )
 
