@@ -6,9 +6,6 @@ import { testThroughClientAgents } from './testing/client-agent-fixture.ts'
 
 after(testThroughClientAgents())
 
-await Promise.all([
-  import('./replay.test.ts'),
-  import('./acl-replay.test.ts'),
-  import('./mesh-replay.test.ts'),
-  import('./dns-replay.test.ts'),
-])
+const REPLAYS = ['./replay.test.ts', './acl-replay.test.ts', './mesh-replay.test.ts', './dns-replay.test.ts']
+// A module runs once for each URL, and these files also run on their own, possibly in this process.
+await Promise.all(REPLAYS.map((file) => import(`${file}?client-agent`)))

@@ -90,6 +90,7 @@ export function testThroughClientAgents(): () => void {
   const made: ForwardingEndpoints[] = []
   agents = made
   return () => {
+    agents = undefined
     for (const agent of made) agent.close()
   }
 }
