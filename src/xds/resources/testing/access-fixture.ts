@@ -2,6 +2,7 @@
  * Test fixture: evaluates Envoy RBAC rules as Envoy's documentation specifies. Supports only the conditions that
  * intentions are compiled to.
  */
+import { proxyRegexMatches } from '#codec'
 import type { Message } from '../../messages.ts'
 
 type Rules = Message<'envoy.config.rbac.v3.RBAC'>
@@ -65,7 +66,8 @@ function permits(permission: Permission, request: RbacRequest): boolean {
 export function matchesString({ exact, prefix, safe_regex: pattern }: Text, text: string): boolean {
   if (exact !== undefined) return text === exact
   if (prefix !== undefined) return text.startsWith(prefix)
-  return new RegExp(`^(?:${pattern?.regex ?? '[]'})$`).test(text)
+  // V8 loses the flag of a group such as `(?i:…)` once a process has compiled so many patterns that it stops optimizing.
+  return pattern?.regex !== undefined && proxyRegexMatches(pattern.regex, text)
 }
 
 function isFound(

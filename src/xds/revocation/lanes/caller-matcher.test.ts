@@ -3,6 +3,7 @@
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
+import { proxyRegexMatches } from '#codec'
 import type { Message } from '../../messages.ts'
 import { selectFilterChainAction } from '../../resources/connection-matchers.ts'
 import { CLOSE_CONNECTION_CHAIN } from '../../resources/inbound/inbound-selection.ts'
@@ -17,7 +18,7 @@ function holds(predicate: Message<'xds.type.matcher.v3.Matcher.MatcherList.Predi
   if (predicate.not_matcher) return !holds(predicate.not_matcher, id)
   const { contains, ignore_case, safe_regex } = predicate.single_predicate!.value_match!
   if (contains) return (ignore_case ? id.toLowerCase() : id).includes(contains)
-  return new RegExp(`^${safe_regex!.regex}$`).test(id)
+  return proxyRegexMatches(safe_regex!.regex!, id)
 }
 
 test('a caller gets the same lane however many namespaces there are', () => {
