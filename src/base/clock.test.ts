@@ -20,7 +20,8 @@ test('timers of a year do not fire immediately', async () => {
   assert.deepEqual(ran, [])
 })
 
-test('a task that throws is reported, and its timer keeps running', async () => {
+test('a task that throws is reported, and its timer keeps running', async (t) => {
+  t.after(() => setTimerErrorHandler(undefined))
   const told: string[] = []
   setTimerErrorHandler((thrown) => told.push(String(thrown)))
   let runs = 0

@@ -32,8 +32,8 @@ export interface Clock {
  */
 let onFailure: ((thrown: unknown) => void) | undefined
 
-/** Reports errors thrown by `systemClock` tasks instead of letting them crash the process. */
-export function setTimerErrorHandler(report: (thrown: unknown) => void): void {
+/** Reports errors thrown by `systemClock` tasks instead of letting them crash the process; undefined ends that. */
+export function setTimerErrorHandler(report: typeof onFailure): void {
   onFailure = report
 }
 

@@ -11,6 +11,7 @@ export {
   type Clock,
   ManualClock,
   raceWithAbort,
+  setTimerErrorHandler,
   sleep,
   systemClock,
   type Timer,

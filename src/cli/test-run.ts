@@ -3,6 +3,7 @@
  */
 import http from 'node:http'
 import { PassThrough, Readable, Writable } from 'node:stream'
+import { setTimerErrorHandler } from '#base'
 import { runCommandLine } from './program.ts'
 
 /** A canned response of the fake agent. */
@@ -86,6 +87,7 @@ export async function runCommand(words: readonly string[], options: CliRunOption
   const [stdout, stderr, both]: [Buffer[], Buffer[], Buffer[]] = [[], [], []]
   const address = server?.address()
   const port = typeof address === 'object' && address ? address.port : 1
+  const handlers = process.listeners('uncaughtException')
   try {
     const status = await runCommandLine(words, {
       env: { CONSUL_HTTP_ADDR: `127.0.0.1:${port}`, ...options.env },
@@ -97,6 +99,10 @@ export async function runCommand(words: readonly string[], options: CliRunOption
     const text = (parts: readonly Buffer[]) => Buffer.concat(parts).toString('utf8')
     return { status, stdout: text(stdout), stderr: text(stderr), both: text(both), asked }
   } finally {
+    // A long-running command handles the errors of its process, which would hide those of later tests.
+    setTimerErrorHandler(undefined)
+    for (const added of process.listeners('uncaughtException').filter((each) => !handlers.includes(each)))
+      process.off('uncaughtException', added)
     server?.closeAllConnections()
     server?.close()
   }
