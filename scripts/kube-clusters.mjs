@@ -76,6 +76,9 @@ export const OF_NO_CLUSTER = kubeTests(
   'platform-values',
 )
 
+/** It runs first, because it takes over the federation of the previous suite, which the other tests would uninstall. */
+export const OF_SHARED_FEDERATION = kubeTests('unchanged')
+
 /** Tests that need a third cluster. It runs only while they do, because even an idle cluster slows the others. */
 export const OF_THREE_CLUSTERS = kubeTests('two-secondaries')
 

@@ -21,6 +21,7 @@ import {
   OF_NO_CLUSTER,
   OF_ONE_CLUSTER,
   OF_ROUTED_CLUSTERS,
+  OF_SHARED_FEDERATION,
   OF_THE_HARNESS,
   OF_THREE_CLUSTERS,
   prepareClusters,
@@ -248,7 +249,7 @@ async function runInRoutedClusters(files) {
   const down = () => run(join(HARNESS, 'down'), CLUSTERS)
   await down()
   stopAt(await prepareClusters(undefined, CLUSTERS, { flags: ROUTED_FLAGS }))
-  const totals = await runTests(eachAlone(files), { concurrency: 1, retries: false })
+  const totals = await runTests(eachAlone(files), { concurrency: 1 })
   await down()
   return totals
 }
@@ -270,6 +271,7 @@ async function runInUsualClusters(wanted) {
   const ofThree = OF_THREE_CLUSTERS.filter((file) => files.includes(file))
   const ofNone = OF_NO_CLUSTER.filter((file) => files.includes(file))
   const ofTwo = files.filter((file) => ![...ofNone, ...ofOne, ...ofThree].includes(file))
+  ofTwo.sort((one, other) => OF_SHARED_FEDERATION.includes(other) - OF_SHARED_FEDERATION.includes(one))
   const envOf = (place) => ({ HANSE_KUBE_CONTEXTS: names[place] })
   // Both groups use the program, so neither may build it.
   process.env.HANSE_PROGRAM ??= await buildRelease()

@@ -25,11 +25,11 @@ const SYSTEM_NAMESPACE = '/(default|kube-.*|local-path-storage)$'
 export const APPLICATION = 'hanse/test-application'
 
 /** A shell script that removes all releases, test applications and test namespaces from one cluster. */
-const cleaning = (name: string): string => `
+const cleaning = (name: string, keep: string): string => `
   set -e
   kubectl --context ${name} delete deployments,services,serviceaccounts --selector ${APPLICATION}
   namespaces=$(kubectl --context ${name} get namespaces --output name)
-  made=$(grep -vE '${SYSTEM_NAMESPACE}' <<< "$namespaces" | cut -d / -f 2)
+  made=$(grep -vE '${SYSTEM_NAMESPACE}' <<< "$namespaces" | cut -d / -f 2 | sed '/^${keep}$/d')
   for namespace in $made; do
     # Skip connection draining.
     kubectl --context ${name} --namespace $namespace delete deployments,statefulsets --all
@@ -37,7 +37,7 @@ const cleaning = (name: string): string => `
   done
   releases=$(helm list --kube-context ${name} --deployed --failed --pending --uninstalling --all-namespaces --no-headers)
   while read -r release namespace _; do
-    [ -z "$release" ] || hanse k8s uninstall -context ${name} -namespace $namespace -release $release -delete-data
+    [ -z "$release" ] || [ $namespace = "${keep}" ] || hanse k8s uninstall -context ${name} -namespace $namespace -release $release -delete-data
   done <<< "$releases"
   # A namespace that the previous test deleted may have disappeared meanwhile.
   [ -z "$made" ] || kubectl --context ${name} delete namespace --ignore-not-found $made`
@@ -99,9 +99,9 @@ export class Clusters {
     writeFileSync(join(this.folder, name), text, { mode: 0o600 })
   }
 
-  /** Removes all releases, their data and the test namespaces from these clusters, in parallel. */
-  clean(names: readonly string[]): void {
-    const begun = names.map((name) => `(${cleaning(name)}) & begun="$begun $!"`)
+  /** Removes all releases, their data and the test namespaces from these clusters, except the namespace `keep`. */
+  clean(names: readonly string[], { keep = '' } = {}): void {
+    const begun = names.map((name) => `(${cleaning(name, keep)}) & begun="$begun $!"`)
     this.sh(`${begun.join('\n')}\nfor one in $begun; do wait $one || exit 1; done`)
   }
 

@@ -8,14 +8,13 @@ import { after, before, test } from 'node:test'
 import { NEWEST_DEFAULTS } from '#base'
 import { LONG } from '../support/long.ts'
 import { Clusters } from './clusters.ts'
-import { commandOf, readGuide } from './guide.ts'
 import { DATABASE_IMAGE } from './images.ts'
 import { Installation } from './installation.ts'
 import { KnownTraffic } from './known-traffic.ts'
 import { checkTrafficPages } from './known-traffic-pages.ts'
+import { acquireFederation, FEDERATE } from './shared-federation.ts'
 import { apply, Namespace, resultsDuring } from './unchanged-applications.ts'
 
-const QUICK_START = readGuide('docs/get-started/quick-start.md')
 const FAILED = /^failed/
 const TEAM = ['deployment/api', 'statefulset/redis']
 const DATABASES = ['statefulset/postgres', 'statefulset/etcd']
@@ -31,18 +30,12 @@ let shop: Namespace
 /** team-a in the second cluster. */
 let remote: Namespace
 
-before(() => {
-  clusters = new Clusters()
+before(async () => {
+  clusters = new Clusters({ isReused: !LONG })
   clusters.sh(DATABASE_IMAGE.load)
-  clusters.write('small.json', {
-    server: { replicas: 1 },
-    meshGateway: { replicas: 1 },
-    controller: { replicas: 1 },
-  })
-  const values = '-primary-values small.json -secondary-values small.json'
   // In the long run, document.test.ts covers invitations, so this file covers the federation secret.
-  const joining = LONG ? '-invite=false' : ''
-  clusters.sh(`${commandOf(QUICK_START, 'hanse k8s federate').command} -verify=false ${joining} ${values}`)
+  if (LONG) clusters.sh(`${FEDERATE} -set controller.replicas=1 -invite=false -verify=false`)
+  else await acquireFederation(clusters)
   teamA = new Namespace(clusters, 'dc1', 'team-a')
   teamB = new Namespace(clusters, 'dc1', 'team-b')
   shop = new Namespace(clusters, 'dc1', 'shop')

@@ -6,7 +6,8 @@ import assert from 'node:assert/strict'
 import { dirname } from 'node:path'
 import { after, test } from 'node:test'
 import { Clusters } from '../kube/clusters.ts'
-import { assertAllPassed, assertQuickStartCalls, FEDERATE, nameOf, setValues, VERIFY, verify } from './verification.ts'
+import { FEDERATE } from '../kube/shared-federation.ts'
+import { assertAllPassed, assertQuickStartCalls, nameOf, setValues, VERIFY, verify } from './verification.ts'
 
 process.env.PATH = `${dirname(process.env.HANSE_HELM4 ?? '')}:${process.env.PATH}`
 const clusters = new Clusters()

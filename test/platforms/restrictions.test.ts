@@ -5,7 +5,8 @@
 import assert from 'node:assert/strict'
 import { after, test } from 'node:test'
 import { Clusters } from '../kube/clusters.ts'
-import { assertAllPassed, assertQuickStartCalls, FEDERATE, nameOf, setValues, VERIFY, verify } from './verification.ts'
+import { FEDERATE } from '../kube/shared-federation.ts'
+import { assertAllPassed, assertQuickStartCalls, nameOf, setValues, VERIFY, verify } from './verification.ts'
 
 const clusters = new Clusters()
 after(() => clusters.end())

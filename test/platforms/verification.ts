@@ -9,8 +9,6 @@ import { commandOf, readGuide } from '../kube/guide.ts'
 import { seconds } from '../support/eventually.ts'
 
 const QUICK_START = readGuide('docs/get-started/quick-start.md')
-/** Two cores cannot run all replicas of two datacenters at their usual speed. */
-export const FEDERATE = `${commandOf(QUICK_START, 'hanse k8s federate').command} -set server.replicas=1 -set meshGateway.replicas=1`
 export const VERIFY = commandOf(readGuide('docs/operations/verify.md'), 'hanse k8s verify').command
 
 const LOCAL_CHECKS = [

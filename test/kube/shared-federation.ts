@@ -1,0 +1,36 @@
+/**
+ * The quick start's federation, with as many servers and gateways as two cores have room for. In `.ci/run`, a suite
+ * hands it over to the next one, which then neither uninstalls nor installs Hanse.
+ */
+import type { Clusters } from './clusters.ts'
+import { commandOf, readGuide } from './guide.ts'
+
+const QUICK_START = commandOf(readGuide('docs/get-started/quick-start.md'), 'hanse k8s federate').command
+export const FEDERATE = `${QUICK_START} -set server.replicas=1 -set meshGateway.replicas=1`
+
+const NAMESPACE = 'consul'
+/** It is in the release's namespace, so a test that cleans the cluster deletes it. */
+const MARKER = `configmap handed-over --namespace ${NAMESPACE}`
+
+/**
+ * Provides the federation without applications. Open the clusters with `isReused`.
+ *
+ * @param options.verifies - a new installation ends with `hanse k8s verify`
+ */
+export async function acquireFederation(clusters: Clusters, { verifies = false } = {}): Promise<void> {
+  const markers = clusters.names.map((name) =>
+    clusters.sh(`kubectl --context ${name} delete ${MARKER} --ignore-not-found`),
+  )
+  if (markers.every((output) => output !== '')) {
+    process.stdout.write('Using the federation of the previous suite\n')
+    return clusters.clean(clusters.names, { keep: NAMESPACE })
+  }
+  clusters.clean(clusters.names)
+  await clusters.shAsync(verifies ? FEDERATE : `${FEDERATE} -verify=false`)
+}
+
+/** Offers the federation to the next suite. The caller must have changed only its own namespaces. */
+export function handOverFederation(clusters: Clusters): void {
+  if (process.env.HANSE_SHARED_CLUSTERS !== '1') return
+  for (const name of clusters.names) clusters.sh(`kubectl --context ${name} create ${MARKER}`)
+}
