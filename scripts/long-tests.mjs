@@ -9,6 +9,7 @@ import { OF_ONE_CLUSTER } from './kube-clusters.mjs'
 import { root } from './processes.mjs'
 
 const FILES_PER_SLICE = 2
+const DAY_SECONDS = 86_400
 
 const inFolder = (folder, names) => names.match(/\S+/g).map((name) => `test/${folder}/${name}.test.ts`)
 
@@ -62,8 +63,8 @@ function sliceOf(turn) {
 }
 
 /**
- * Returns the long files that this run adds. Only commits to the product count, so the commit that fixes a test runs
- * that test again.
+ * Returns the long files that this run adds. The turn is the day of the last commit, in UTC, so a commit always runs
+ * the same files, and so does a fix on the same day.
  *
  * @param {string} [choice] - `auto`, `none`, or the number of a turn
  */
@@ -71,9 +72,9 @@ export function currentSlice(choice = process.env.HANSE_SLICE || 'none') {
   if (choice === 'none') return []
   if (/^\d+$/.test(choice)) return sliceOf(Number(choice))
   if (choice !== 'auto') throw new Error(`invalid HANSE_SLICE "${choice}": expected auto, none or a number`)
-  const { stdout } = spawnSync('git', ['rev-list', '--count', 'HEAD', '--', 'src', 'charts'], { cwd: root })
+  const { stdout } = spawnSync('git', ['log', '-1', '--no-show-signature', '--format=%ct'], { cwd: root })
   // A source archive has no commits.
-  return sliceOf(Number(stdout ?? 0))
+  return sliceOf(Math.floor(Number(stdout ?? 0) / DAY_SECONDS))
 }
 
 /**
