@@ -41,7 +41,7 @@ for (const name of positionals.length > 0 ? positionals : Object.keys(PAIRS)) {
   if (problem) process.stderr.write(`cannot run the pair "${name}": ${problem}\nhint: ${hint}\n`)
   const counts = problem
     ? { passed: 0, failed: 1 }
-    : await runTests([[`test/platforms/${name}.test.ts`]], { concurrency: 1, retries: false })
+    : await runTests([[`test/platforms/${name}.test.ts`]], { concurrency: 1 })
   if (!values.keep) await end()
   if (counts.failed > 0) process.stdout.write(`failed; rerun with: npm run test:platforms -- --keep ${name}\n`)
   passed += counts.passed

@@ -19,6 +19,9 @@ const SAME_KEYSTROKE_MS = 1_000
 const PARENT_CHECK_MS = 1_000
 const FORWARDED = ['SIGINT', 'SIGTERM', 'SIGHUP']
 
+/** The last signal that this script has forwarded to a child. It should then start no further child. */
+export let receivedSignal
+
 /**
  * Runs a program with the pinned Node in its own process group, and waits for it to exit.
  *
@@ -76,6 +79,7 @@ function supervise(args, options) {
 function forwardSignals(child) {
   const lastMs = new Map()
   const forward = (signal) => {
+    receivedSignal = signal
     const nowMs = performance.now()
     const before = lastMs.get(signal)
     lastMs.set(signal, nowMs)

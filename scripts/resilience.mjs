@@ -25,8 +25,7 @@ const clusters = await prepareClusters(undefined, CLUSTERS, {
 if (clusters.problem) stop(clusters)
 say(`The clusters are ready after ${Math.round(process.uptime())} s. The seed is ${seed}`)
 process.env.HANSE_RESILIENCE = JSON.stringify({ seed, events, short, secret, outboundOnly, reuse })
-// A retry would hide the rare failed call that this suite looks for.
-const { passed, failed } = await runTests([['test/resilience/events.test.ts']], { concurrency: 1, retries: false })
+const { passed, failed } = await runTests([['test/resilience/events.test.ts']], { concurrency: 1 })
 if (!keep && !reuse) await clusters.end()
 const forms = ['short', 'secret', 'outbound-only'].filter((name) => values[name])
 const args = [...forms.map((name) => `--${name}`), '--seed', seed, ...events]

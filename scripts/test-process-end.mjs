@@ -34,7 +34,8 @@ export function endProcessSoon() {
   setInterval(look, LOOK_MS).unref()
 }
 
-function usageUs() {
+/** The CPU time of this process and its threads, in microseconds. */
+export function usageUs() {
   const { user, system } = process.cpuUsage()
   return user + system
 }

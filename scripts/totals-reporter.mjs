@@ -1,23 +1,17 @@
 /**
- * A `node --test` reporter that writes one JSON line per finished test. When files share a process (test-folder.mjs),
- * it also writes a line for each file, after that file's tests.
- *
- * It runs alongside the spec reporter, so that test-runs.mjs does not have to parse human-readable output.
+ * A `node --test` reporter that writes one JSON line for each finished test and suite, so that test-results.mjs does not
+ * have to parse human-readable output. A skipped test or suite has not passed.
  */
 
-/**
- * @typedef {{ suite?: string, isPassed: boolean, ms: number }} Ended - `suite` is set on the line that closes a file;
- *   `ms` is 0 for nested tests
- */
+import { resolve } from 'node:path'
 
 export default async function* totals(events) {
   for await (const { type, data } of events) {
     if (type !== 'test:pass' && type !== 'test:fail') continue
-    const { nesting, details, name, skip, todo } = data
-    const isSuite = details.type === 'suite'
-    if (isSuite && nesting > 0) continue
+    const { nesting, details, name, file, skip, todo } = data
     const isPassed = type === 'test:pass' && skip === undefined && todo === undefined
-    const ended = { ...(isSuite ? { suite: name } : {}), isPassed, ms: nesting === 0 ? details.duration_ms : 0 }
-    yield `${JSON.stringify(ended)}\n`
+    // Node reports a failed process as a test with the name of its file.
+    const { exitCode, signal } = (nesting === 0 && file === resolve(name) && details.error) || {}
+    yield `${JSON.stringify({ suite: details.type === 'suite' ? name : undefined, isPassed, exitCode, signal })}\n`
   }
 }

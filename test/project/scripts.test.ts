@@ -39,13 +39,12 @@ interface PackagesScript {
   stalePackage(lock: Lock, installed: Lock | undefined, onDisk: (path: string) => boolean): string | undefined
 }
 interface TestRunsScript {
-  countsOf(totals: string, files: string[], code: number): Map<string, { passed: number; failed: number; ms: number }>
   testFiles(folder: string, options?: { deep?: boolean }): string[]
 }
 
 const script = (name: string) => pathToFileURL(join(root, 'scripts', name)).href
 const { stalePackage }: PackagesScript = await import(script('packages.mjs'))
-const { countsOf, testFiles }: TestRunsScript = await import(script('test-runs.mjs'))
+const { testFiles }: TestRunsScript = await import(script('test-runs.mjs'))
 
 const lock: Lock = {
   packages: {
@@ -81,59 +80,6 @@ test('stalePackage() names a package that is missing, differs in version or cont
     stalePackage(lock, installed, (path) => !path.endsWith('@s/b')),
     '@s/b is missing',
   )
-})
-
-test('countsOf() counts tests that did not pass and files that did not finish as failed', () => {
-  const good = '{"isPassed":true,"ms":2}\n'
-  const bad = '{"isPassed":false,"ms":1}\n'
-  const end = (suite: string, isPassed: boolean) => `${JSON.stringify({ suite, isPassed, ms: 0 })}\n`
-  const counts = (totals: string, files: string[], code: number) =>
-    [...countsOf(totals, files, code).values()].map(({ passed, failed }) => [passed, failed])
-
-  assert.deepEqual(counts(good + good, ['a'], 0), [[2, 0]])
-  assert.deepEqual(counts(good + bad, ['a'], 1), [[1, 1]])
-  assert.deepEqual(counts(good, ['a'], 7), [[1, 1]], 'a crash')
-  assert.deepEqual(counts('{"isPass', ['a'], 137), [[0, 1]], 'killed while writing')
-
-  const two = good + end('a', true) + good + bad + end('b', false)
-  assert.deepEqual(counts(two, ['a', 'b'], 1), [
-    [1, 0],
-    [1, 1],
-  ])
-  assert.deepEqual(counts(end('a', false), ['a', 'b'], 1), [
-    [0, 1],
-    [0, 1],
-  ])
-})
-
-test('the files of a folder share a process; a file that fails there but passes alone is reported as flaky', (t) => {
-  const folder = mkdtempSync(join(root, '.made-up-'))
-  t.after(() => rmSync(folder, { recursive: true, force: true }))
-  const write = (name: string, text: string) =>
-    writeFileSync(join(folder, `${name}.test.mjs`), `import { test } from 'node:test'\n${text}\n`)
-  write('a', `test('a', () => {})`)
-  write('b', `test('b', () => {})`)
-  write('c', `globalThis.cFailed = true\ntest('c', () => {})\nthrow new Error('cannot be loaded')`)
-  write('d', `test('d', () => { if (globalThis.cFailed) throw new Error('c was here') })`)
-  const files = ['a', 'b', 'c', 'd'].map((name) => `${folder.slice(root.length + 1)}/${name}.test.mjs`)
-  const program = `
-    const { conclude, runTests } = await import(${JSON.stringify(script('test-runs.mjs'))})
-    process.exit(conclude(await runTests([${JSON.stringify(files)}], { concurrency: 1 }), 'npm test --'))`
-  const { NODE_TEST_CONTEXT: _, ...env } = process.env
-  const runWith = (HANSE_LONG: string) =>
-    spawnSync(process.execPath, ['--input-type=module', '-e', program], {
-      encoding: 'utf8',
-      env: { ...env, HANSE_PROGRAM: 'none', HANSE_LONG },
-    })
-  assert.match(runWith('1').stdout, /^failed; rerun with: .*\/d\.test\.mjs$/m, 'the long form retries nothing')
-  const run = runWith('')
-  const lines = run.stdout.trim().split('\n').slice(-3)
-  assert.deepEqual(lines, [
-    `flaky, passed on retry: ${files[3]}`,
-    `failed; rerun with: npm test -- ${files[2]}`,
-    '4 passed, 1 failed',
-  ])
-  assert.equal(run.status, 1)
 })
 
 test('a test file with open handles exits and all its tests are counted; a failure or an early exit fails the run', (t) => {
@@ -266,7 +212,7 @@ test('the shards of .ci/long run each part once, or divide its files; an invalid
   }
 })
 
-test('consecutive commits give each long file a turn, unless it needs several clusters or is too slow', async () => {
+test('consecutive days give each long file a turn, unless it needs several clusters or is too slow', async () => {
   const { currentSlice, LONG_TESTS } = await import(script('long-tests.mjs'))
   const slices: string[][] = LONG_TESTS.map((_: string, at: number) => currentSlice(String(1_000 + at)))
   assert.ok([...slices, currentSlice('auto')].every(({ length }) => length === 1 || length === 2))

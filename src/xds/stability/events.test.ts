@@ -125,7 +125,11 @@ for (const [change] of DRAINING_CHANGES) {
         [change],
       )
     }
-    assert.ok(readFileSync('docs/reference/connections.md', 'utf8').includes(`| ${change} |`))
+    assert.ok(
+      readFileSync(new URL('../../../docs/reference/connections.md', import.meta.url), 'utf8').includes(
+        `| ${change} |`,
+      ),
+    )
   })
 }
 

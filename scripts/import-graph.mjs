@@ -1,0 +1,41 @@
+/**
+ * Finds the files that a test depends on: those that it imports, and those whose relative path it names, such as a
+ * worker thread.
+ */
+import { existsSync, readFileSync } from 'node:fs'
+import { join, posix } from 'node:path'
+import { root } from './processes.mjs'
+
+const REFERENCE = /['`](\.\.?\/[^'`$\n]*|#[a-z0-9-]+(?='))/g
+const TYPE_IMPORT = /^(?:import|export) type \{[^}]*\} from '.*'$/gm
+const references = new Map([['bin/hanse', ['src/cli/main.ts']]])
+
+function referencesOf(file) {
+  if (!references.has(file)) {
+    const path = join(root, file)
+    const source = /\.(?:ts|mjs)$/.test(file) && existsSync(path) ? readFileSync(path, 'utf8') : ''
+    const resolve = ([, name]) => (name[0] === '#' ? `src/${name.slice(1)}/index.ts` : posix.join(file, '..', name))
+    references.set(file, [...source.replace(TYPE_IMPORT, '').matchAll(REFERENCE)].map(resolve))
+  }
+  return references.get(file)
+}
+
+/**
+ * Returns the `files` that are among the `targets`, or depend on one, directly or not.
+ *
+ * @param {string[]} files - paths relative to the checkout
+ * @param {string[]} targets - likewise; they need not exist any more
+ * @param {(file: string) => boolean} [isFollowed] - limits the search to these dependencies
+ */
+export function dependentsOf(files, targets, isFollowed = () => true) {
+  const users = new Map(files.map((file) => [file, []]))
+  for (const file of users.keys()) {
+    for (const used of referencesOf(file).filter(isFollowed)) {
+      if (!users.has(used)) users.set(used, [])
+      users.get(used).push(file)
+    }
+  }
+  const reached = new Set(targets)
+  for (const file of reached) for (const user of users.get(file) ?? []) reached.add(user)
+  return files.filter((file) => reached.has(file))
+}

@@ -1,0 +1,133 @@
+/**
+ * Tests that the test runner loses no failure, and which files it selects and retries.
+ */
+import assert from 'node:assert/strict'
+import { spawnSync } from 'node:child_process'
+import { existsSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs'
+import { tmpdir } from 'node:os'
+import { join, relative } from 'node:path'
+import { type TestContext, test } from 'node:test'
+import { pathToFileURL } from 'node:url'
+import { root } from './checkout.ts'
+
+const script = (name: string) => pathToFileURL(join(root, 'scripts', name)).href
+const { unitTests, endToEndTests } = await import(script('node-tests.mjs'))
+const { reachedTests } = await import(script('changed-tests.mjs'))
+const { RETRIED_TESTS } = await import(script('retried-tests.mjs'))
+
+const GOOD = "test('passes', () => {})"
+
+/** Runs made-up files as one group. @returns the runner's conclusion, with the files' short names */
+function run(t: TestContext, sources: Readonly<Record<string, string>>, retried: readonly string[] = []) {
+  const folder = mkdtempSync(join(tmpdir(), 'hanse-runner-'))
+  t.after(() => rmSync(folder, { recursive: true, force: true }))
+  const fileOf = (name: string) => relative(root, join(folder, `${name}.test.mjs`))
+  for (const [name, source] of Object.entries(sources)) {
+    writeFileSync(join(root, fileOf(name)), `import fs from 'node:fs'\nimport { test } from 'node:test'\n${source}\n`)
+  }
+  const args = [[Object.keys(sources).map(fileOf)], { concurrency: 1, retried: retried.map(fileOf) }]
+  const program = `
+    const { conclude, runTests } = await import(${JSON.stringify(script('test-runs.mjs'))})
+    process.exit(conclude(await runTests(...${JSON.stringify(args)}), 'run'))`
+  const { NODE_TEST_CONTEXT: _, ...env } = process.env
+  const { status, stdout } = spawnSync(process.execPath, ['--input-type=module', '-e', program], {
+    encoding: 'utf8',
+    env,
+  })
+  const lines = stdout.replace(/\S*\/(\w+)\.test\.mjs/g, '$1').split('\n')
+  return [...lines.filter((line) => /^(FAILED|failed;|flaky|\d+ passed)/.test(line)), `status ${status}`]
+}
+
+test('an error after its test has ended fails the file that caused it', (t) => {
+  const late = (action: string) => `test('leaves a task', () => {
+    const timer = setInterval(() => { if (globalThis.go) { clearInterval(timer); globalThis.go(); ${action} } }, 1) })`
+  const next = "test('waits', () => new Promise((resolve) => { globalThis.go = resolve }))"
+  for (const [kind, action] of [
+    ['uncaughtException', "throw new Error('late')"],
+    ['unhandledRejection', "Promise.reject(new Error('late'))"],
+  ] as const) {
+    assert.deepEqual(run(t, { a: late(action), b: next }), [
+      `FAILED a: ${kind}: Error: late`,
+      'failed; rerun with: run a',
+      '2 passed, 1 failed',
+      'status 1',
+    ])
+  }
+})
+
+test('a signal or an exit fails the running file, and the remaining files still run', (t) => {
+  for (const [action, ending] of [
+    ["process.kill(process.pid, 'SIGKILL')", 'was killed by SIGKILL'],
+    ['process.exit(7)', 'exited with code 7'],
+    ['process.exit(0)', 'exited with code 0'],
+  ]) {
+    assert.deepEqual(run(t, { a: GOOD, b: `test('ends', () => ${action})`, c: GOOD }), [
+      `FAILED b: its process ${ending} while it ran`,
+      'failed; rerun with: run b',
+      '2 passed, 1 failed',
+      'status 1',
+    ])
+  }
+})
+
+test('a process that fails after all its tests have passed fails the run', (t) => {
+  const b = `${GOOD}\nprocess.on('exit', () => process.kill(process.pid, 'SIGKILL'))`
+  for (const lines of [run(t, { a: GOOD, b }), run(t, { b })]) {
+    assert.deepEqual([lines[0], lines.at(-1)], ['FAILED b: its process was killed by SIGKILL', 'status 1'])
+  }
+})
+
+test('a file fails if it does not load, has no test, or skips a test or a suite', (t) => {
+  const sources = {
+    a: "throw new Error('no')",
+    b: '',
+    c: "test.skip('c')",
+    d: `${GOOD}\ntest.suite.skip('d')`,
+    e: GOOD,
+  }
+  const failed = run(t, sources).flatMap((line) => /rerun with: run (.*)/.exec(line)?.[1] ?? [])
+  assert.deepEqual(failed, ['a', 'b', 'c', 'd'])
+})
+
+test('only a listed file is retried, once', (t) => {
+  const flaky = `test('fails at first', () => {
+    if (fs.mkdirSync(import.meta.filename + '.ran', { recursive: true })) throw new Error('first run') })`
+  const broken = "test('fails', () => { throw new Error('no') })"
+  assert.deepEqual(run(t, { a: flaky, b: flaky, c: broken }, ['b', 'c']), [
+    'failed; rerun with: run a',
+    'flaky, passed on retry: b',
+    'failed; rerun with: run c',
+    '1 passed, 2 failed',
+    'status 1',
+  ])
+})
+
+test('each retried file exists, has a reason, and is neither a unit test nor a search for rare faults', () => {
+  for (const [file, reason] of Object.entries<string>(RETRIED_TESTS)) {
+    assert.ok(existsSync(join(root, file)) && reason.length > 20 && !unitTests().includes(file), file)
+    assert.doesNotMatch(file, /^test\/(resilience|applications|platforms)\//)
+  }
+})
+
+test('a file that starts whole servers is an end-to-end test, also through a fixture', () => {
+  for (const name of ['owned-objects', 'gateway-api/held-objects', 'acl/invited-cluster']) {
+    const file = `src/kubernetes/controller/${name}.test.ts`
+    assert.deepEqual([unitTests().includes(file), endToEndTests().includes(file)], [false, true], file)
+  }
+})
+
+test('a change reaches tests through imports, threads, programs and named files, and any other input reaches all', () => {
+  const tests = [
+    'src/base/failures.test.ts',
+    'src/store/sqlite-engine.test.ts',
+    'src/cli/cli-reference.test.ts',
+    'test/e2e-local/up.test.ts',
+  ]
+  const [base, store, cli, up] = tests
+  assert.deepEqual(reachedTests(tests, [base]), [base])
+  assert.deepEqual(reachedTests(tests, ['src/store/sqlite-thread.ts']), [store, cli, up])
+  assert.deepEqual(reachedTests(tests, ['src/cli/kv/get.ts']), [cli, up])
+  assert.deepEqual(reachedTests(tests, ['docs/reference/cli.md']), [cli])
+  assert.deepEqual(reachedTests(tests, ['SECURITY.md']), [])
+  assert.deepEqual(reachedTests(tests, ['charts/hanse/values.yaml']), tests)
+})
