@@ -4,9 +4,10 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { HOUR_MS } from '#base'
+import { rounds } from '../../test/support/long.ts'
 import { Authorities, ChainChecker, configured, type SignedLeaf } from './testing/fixture.ts'
 
-for (const seed of [1, 2, 3, 4]) {
+for (let seed = 1; seed <= rounds(2, 8); seed++) {
   test(`every leaf in use verifies with every bundle in use, under random rotations and delays (seed ${seed})`, () => {
     const names = ['dc1', 'dc2', 'dc3']
     const all = new Authorities(names.slice(1), seed)

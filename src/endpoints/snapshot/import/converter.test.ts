@@ -22,6 +22,7 @@ import {
   recordsOf,
   stateOf,
 } from '../../../../test/support/consul-snapshots.ts'
+import { rounds } from '../../../../test/support/long.ts'
 import { withState } from '../../../state/testing/test-state.ts'
 import { readCompromiseCutoff, recordCompromiseCutoff } from '../../acl/compromise-cutoff.ts'
 import { receiveSnapshot } from '../received-snapshot.ts'
@@ -259,7 +260,7 @@ test('a damaged archive is rejected, and damaged records never give an unloadabl
     return bytes
   }
   const codes = new Set<string>()
-  for (let round = 0; round < 90; round++) {
+  for (let round = 0; round < rounds(45, 180); round++) {
     const hasValidSums = round % 3 === 2
     const archive = hasValidSums
       ? await consulArchive(damage(state))
