@@ -31,8 +31,8 @@ describe('real programs', { concurrency: 2, timeout: LIMIT.timeout * (programs.s
   }, LIMIT)
 
   after(() => {
-    handOverFederation(clusters)
-    clusters.end()
+    handOverFederation()
+    clusters?.end()
   })
 
   for (const [name, program] of programs) {

@@ -12,6 +12,8 @@ const NAMESPACE = 'consul'
 /** It is in the release's namespace, so a test that cleans the cluster deletes it. */
 const MARKER = `configmap handed-over --namespace ${NAMESPACE}`
 
+let acquired: Clusters | undefined
+
 /**
  * Provides the federation without applications. Open the clusters with `isReused`.
  *
@@ -23,14 +25,16 @@ export async function acquireFederation(clusters: Clusters, { verifies = false }
   )
   if (markers.every((output) => output !== '')) {
     process.stdout.write('Using the federation of the previous suite\n')
-    return clusters.clean(clusters.names, { keep: NAMESPACE })
+    clusters.clean(clusters.names, { keep: NAMESPACE })
+  } else {
+    clusters.clean(clusters.names)
+    await clusters.shAsync(verifies ? FEDERATE : `${FEDERATE} -verify=false`)
   }
-  clusters.clean(clusters.names)
-  await clusters.shAsync(verifies ? FEDERATE : `${FEDERATE} -verify=false`)
+  acquired = clusters
 }
 
-/** Offers the federation to the next suite. The caller must have changed only its own namespaces. */
-export function handOverFederation(clusters: Clusters): void {
-  if (process.env.HANSE_SHARED_CLUSTERS !== '1') return
-  for (const name of clusters.names) clusters.sh(`kubectl --context ${name} create ${MARKER}`)
+/** Offers the acquired federation, if any, to the next suite. The caller must have changed only its own namespaces. */
+export function handOverFederation(): void {
+  if (acquired === undefined || process.env.HANSE_SHARED_CLUSTERS !== '1') return
+  for (const name of acquired.names) acquired.sh(`kubectl --context ${name} create ${MARKER}`)
 }

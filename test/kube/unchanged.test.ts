@@ -15,6 +15,7 @@ import { checkTrafficPages } from './known-traffic-pages.ts'
 import { acquireFederation, FEDERATE } from './shared-federation.ts'
 import { apply, Namespace, resultsDuring } from './unchanged-applications.ts'
 
+const SET_UP = { timeout: 1_200_000 }
 const FAILED = /^failed/
 const TEAM = ['deployment/api', 'statefulset/redis']
 const DATABASES = ['statefulset/postgres', 'statefulset/etcd']
@@ -46,7 +47,7 @@ before(async () => {
   remote.apply('client.yaml', 'redis-replica.yaml')
   clusters.sh([teamA.rollouts(TEAM), teamB.rollouts(TEAM), remote.rollouts([CLIENT])].join(' && '))
   shop.apply('postgres.yaml', 'etcd.yaml', 'shop.yaml')
-})
+}, SET_UP)
 after(() => clusters?.end())
 
 const prints = (namespace: Namespace, pod: string, program: string, output: RegExp) =>

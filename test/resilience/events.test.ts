@@ -54,7 +54,7 @@ before(async () => {
 
 after(async () => {
   if (outcomes.size > 0) process.stdout.write(`\n${tableOf(all.flatMap((name) => outcomes.get(name) ?? []))}\n\n`)
-  if (clusters && isShared) handOverFederation(clusters)
+  handOverFederation()
   clusters?.end()
   await experiment?.stop()
 })
