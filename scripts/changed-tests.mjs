@@ -2,11 +2,11 @@
  * Selects the tests that a change can reach, for `npm test -- --changed`.
  */
 import { execFileSync } from 'node:child_process'
-import { dependentsOf } from './import-graph.mjs'
+import { ANY_FILE, dependentsOf } from './import-graph.mjs'
 import { root } from './processes.mjs'
 
 /** Any other file, such as a chart template or the runner, can reach a test that does not name it. */
-const IN_IMPORT_GRAPH = /\.(?:tsx?|md)$/
+const IN_IMPORT_GRAPH = /^(?:src|test|bench)\/.*\.ts$|\.md$/
 
 /** Lists the files that differ from a commit, including deleted and untracked ones. @throws if git fails */
 export function changedFiles(commit) {
@@ -19,5 +19,7 @@ export function changedFiles(commit) {
 }
 
 /** @param {string[]} tests @param {string[]} changed */
-export const reachedTests = (tests, changed) =>
-  changed.every((file) => IN_IMPORT_GRAPH.test(file)) ? dependentsOf(tests, changed) : tests
+export function reachedTests(tests, changed) {
+  if (changed.length === 0) return []
+  return changed.every((file) => IN_IMPORT_GRAPH.test(file)) ? dependentsOf(tests, [...changed, ANY_FILE]) : tests
+}
