@@ -20,8 +20,6 @@ jobs:
       - uses: actions/checkout@v4
         with:
           persist-credentials: false
-          # The number of commits selects the slice of the long files.
-          fetch-depth: 0
       - uses: actions/setup-node@v4
         with:
           node-version: 24

@@ -32,7 +32,7 @@ const SERVER_FILES = [
 /** Returns the modules that a file imports statically, ignoring type-only imports. */
 function facesOf(file: string): string[] {
   const source = readFileSync(join(folder, file), 'utf8')
-  const imports = [...source.matchAll(/^(?:import|export) (?!type )[^'"]*?from '(#\w+)'/gm)]
+  const imports = [...source.matchAll(/^(?:import|export) (?!type )[^'"]*?from '(#[\w-]+)'/gm)]
   return imports.map(([, face = '']) => face)
 }
 

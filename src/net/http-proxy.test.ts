@@ -5,7 +5,7 @@ import assert from 'node:assert/strict'
 import { once } from 'node:events'
 import { createServer, type Server, type Socket } from 'node:net'
 import { after, test } from 'node:test'
-import { createServer as createTlsServer, setDefaultCACertificates } from 'node:tls'
+import { createServer as createTlsServer, getCACertificates, setDefaultCACertificates } from 'node:tls'
 import { inspect } from 'node:util'
 import { ManualClock } from '#base'
 import { createCertificate, createCertificateAuthority } from '#codec'
@@ -43,6 +43,9 @@ test('an https proxy needs a trusted certificate', async () => {
   const proxy = await startProxy((socket) => socket.end(OK), 'https')
   await assert.rejects(dialTcp({ ...TARGET, proxy }), { code: 'DIAL_PROXY', message: /certificate/ })
 })
+
+const defaultCas = getCACertificates()
+after(() => setDefaultCACertificates(defaultCas))
 
 for (const scheme of ['http', 'https']) {
   test(`an ${scheme} proxy gets the credentials, and carries early bytes and a half-close`, async () => {

@@ -1,5 +1,5 @@
 /**
- * The main thread's channel to the SQLite worker thread: one request at a time, each with one reply.
+ * The main thread's channel to sqlite-server.ts: one request at a time, each with one reply.
  *
  * If the thread dies for any reason, the in-flight request and all later requests fail.
  */
