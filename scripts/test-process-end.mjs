@@ -1,13 +1,9 @@
 /**
- * Exits a test process after its tests finish, even if a test leaked an open handle. It is preloaded with `--import`.
- * When several files share a process, test-folder.mjs triggers the exit.
+ * Exits a test process after its tests finish, even if a test leaked an open handle.
  *
  * `--test-force-exit` exits immediately instead, which loses test results that have not been reported yet.
  */
-import { after } from 'node:test'
-import { isMainThread } from 'node:worker_threads'
 
-const TEST_FILE = /\.(?:test|suite)\.\w+$/
 /** Idle time before a forced exit. A process without open handles exits much earlier on its own. */
 const QUIET_MS = 3_000
 /** Upper limit for a process that never becomes idle because a leaked handle keeps it busy. */
@@ -38,19 +34,4 @@ export function endProcessSoon() {
 export function usageUs() {
   const { user, system } = process.cpuUsage()
   return user + system
-}
-
-/** Fails the file if the process exits early. Node counts exit code 0 as a pass even if some tests did not run. */
-function failUnlessThrough() {
-  const fail = () => {
-    process.exitCode ||= 1
-  }
-  process.on('exit', fail)
-  after(() => void process.off('exit', fail))
-}
-
-if (process.env.NODE_TEST_CONTEXT?.startsWith('child') && process.env.HANSE_TEST_FILES === undefined) {
-  // Worker threads and forks of a test load this file too, and may exit at any time.
-  if (isMainThread && TEST_FILE.test(process.argv[1] ?? '')) failUnlessThrough()
-  after(endProcessSoon)
 }

@@ -3,7 +3,7 @@
  */
 
 /**
- * @typedef {{ file: string, passed: number, failed: number, problems: string[], ms: number, cpuMs?: number,
+ * @typedef {{ file: string, passed: number, failed: number, problems: string[], ms: number, cpuMs: number,
  *   isFlaky?: boolean }} Result - `problems` are the failures that belong to no test
  */
 
@@ -18,14 +18,13 @@ const parseLines = (text) =>
  * @param {string[]} files
  * @param {number} code - the exit code of `node --test`
  * @param {string} totals - the output of totals-reporter.mjs
- * @param {string} journal - the journal of test-folder.mjs, if the files shared the process
+ * @param {string} journal - the journal of test-process.mjs
  * @returns {Result[]} a result for the first file, and for each further one that the process started
  */
 export function resultsOf(files, code, totals, journal) {
-  const isShared = files.length > 1
   const entries = parseLines(journal)
   const started = Math.max(1, entries.filter(({ event }) => event === 'start').length)
-  const results = files.slice(0, started).map((file) => ({ file, passed: 0, failed: 0, problems: [], ms: 0 }))
+  const results = files.slice(0, started).map((file) => ({ file, passed: 0, failed: 0, problems: [], ms: 0, cpuMs: 0 }))
   const last = results.at(-1)
   const fail = (result, problem) => {
     result.failed ||= 1
@@ -40,7 +39,7 @@ export function resultsOf(files, code, totals, journal) {
     else if (exitCode) ending = `exited with code ${exitCode}`
     else if (suite === undefined) result[isPassed ? 'passed' : 'failed']++
     else if (!isPassed) result.failed ||= 1
-    if (isShared && suite === result.file) reported++
+    if (suite === result.file) reported++
   }
 
   for (const { event, file, ms, cpuMs, error } of entries) {
@@ -48,10 +47,13 @@ export function resultsOf(files, code, totals, journal) {
     if (event === 'end') Object.assign(result, { ms, cpuMs })
     if (event === 'error') fail(result, error)
   }
-  for (const result of isShared ? results.slice(reported) : []) {
+  for (const result of results.slice(reported)) {
     fail(result, result === last ? `its process ${ending} while it ran` : `its results were lost when ${last.file} ran`)
   }
-  if (code !== 0 && results.every(({ failed }) => failed === 0)) fail(last, `its process ${ending}`)
+  if (code !== 0 && results.every(({ failed }) => failed === 0)) {
+    const culprit = entries.find(({ exitCode }) => exitCode)?.file
+    fail(results.find(({ file }) => file === culprit) ?? last, `its process ${ending}`)
+  }
   for (const result of results) if (result.passed + result.failed === 0) fail(result, 'it ran no test')
   return results
 }

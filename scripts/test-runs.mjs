@@ -98,24 +98,23 @@ async function runProcess(files, { folder, isQuiet, env }) {
   const run = mkdtempSync(join(folder, 'run-'))
   const totals = join(run, 'totals.jsonl')
   const journal = join(run, 'journal.jsonl')
-  const together = files.length === 1 ? {} : { HANSE_TEST_FILES: JSON.stringify(files), HANSE_TEST_JOURNAL: journal }
+  const variables = { ...env, HANSE_TEST_FILES: JSON.stringify(files), HANSE_TEST_JOURNAL: journal }
   const args = [
     '--test',
-    `--import=${join(root, 'scripts', 'test-process-end.mjs')}`,
     `--import=${join(root, 'scripts', 'test-built-threads.mjs')}`,
     `--test-timeout=${TEST_TIMEOUT_MS}`,
     '--test-reporter=spec',
     '--test-reporter-destination=stdout',
     `--test-reporter=${join(root, 'scripts', 'totals-reporter.mjs')}`,
     `--test-reporter-destination=${totals}`,
-    ...(files.length === 1 ? files : [join(root, 'scripts', 'test-folder.mjs')]),
+    join(root, 'scripts', 'test-process.mjs'),
   ]
   const outputFile = isQuiet ? join(run, 'output') : undefined
-  const startedMs = performance.now()
-  const code = await runPinnedNodeInGroup(args, { env: { ...env, ...together }, outputFile })
+  const code = await runPinnedNodeInGroup(args, { env: variables, outputFile })
   if (outputFile !== undefined) process.stdout.write(readText(outputFile))
   const results = resultsOf(files, code, readText(totals), readText(journal))
-  if (files.length === 1) results[0].ms = performance.now() - startedMs
+  for (const { file, problems } of results)
+    for (const problem of problems) process.stdout.write(`FAILED ${file}: ${problem}\n`)
   return results
 }
 
@@ -137,14 +136,13 @@ export const added = (one, other) => totalsOf([...one.results, ...other.results]
  */
 export function conclude({ passed, failed, results }, command) {
   const say = (line) => process.stdout.write(`${line}\n`)
-  say('\nslowest files:')
+  say('\nslowest files, and their CPU time without child processes:')
   const seconds = (ms) => `${(ms / 1000).toFixed(1).padStart(7)} s`
   for (const { file, ms, cpuMs } of results.toSorted((one, other) => other.ms - one.ms).slice(0, SLOWEST_FILES)) {
-    say(`${seconds(ms)}${(cpuMs === undefined ? '' : `${seconds(cpuMs)} CPU`).padEnd(13)}  ${file}`)
+    say(`${seconds(ms)}${seconds(cpuMs)}  ${file}`)
   }
-  for (const { file, failed, isFlaky, problems } of results) {
+  for (const { file, failed, isFlaky } of results) {
     if (isFlaky) say(`flaky, passed on retry: ${file}`)
-    for (const problem of problems) say(`FAILED ${file}: ${problem}`)
     if (failed > 0) say(`failed; rerun with: ${command} ${file}`)
   }
   if (passed + failed === 0) {

@@ -77,6 +77,18 @@ test('a process that fails after all its tests have passed fails the run', (t) =
   }
 })
 
+test('a file that sets an exit code is named', (t) => {
+  const [first] = run(t, { a: "test('sets it', () => { process.exitCode = 3 })", b: GOOD })
+  assert.equal(first, 'FAILED a: its process exited with code 3')
+})
+
+test('a process with open handles exits, but only after all its tests and a slow hook', (t) => {
+  const a = `(await import('node:net')).createServer().listen(0, '127.0.0.1')
+    for (let n = 0; n < 400; n++) ${GOOD}
+    test.after(() => new Promise((_, reject) => setTimeout(reject, 4_000, new Error('in the hook'))))`
+  assert.deepEqual(run(t, { a }), ['failed; rerun with: run a', '400 passed, 1 failed', 'status 1'])
+})
+
 test('a file fails if it does not load, has no test, or skips a test or a suite', (t) => {
   const sources = {
     a: "throw new Error('no')",
@@ -128,6 +140,13 @@ test('a change reaches tests through imports, threads, programs and named files,
   assert.deepEqual(reachedTests(tests, ['src/store/sqlite-thread.ts']), [store, cli, up])
   assert.deepEqual(reachedTests(tests, ['src/cli/kv/get.ts']), [cli, up])
   assert.deepEqual(reachedTests(tests, ['docs/reference/cli.md']), [cli])
+  for (const [file, changed] of [
+    ['src/agent/numbers.test.ts', 'docs/reference/limits.md'],
+    ['src/cli/imports.test.ts', 'src/cli/kv/get.ts'],
+    ['src/api/ui-files.test.ts', 'ui/main.tsx'],
+    ['test/project/headers.test.ts', 'src/cli/kv/get.ts'],
+  ])
+    assert.deepEqual(reachedTests([file], [changed]), [file])
   assert.deepEqual(reachedTests(tests, ['SECURITY.md']), [])
   assert.deepEqual(reachedTests(tests, ['charts/hanse/values.yaml']), tests)
 })

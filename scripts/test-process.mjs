@@ -1,5 +1,5 @@
 /**
- * Runs several test files in one process, so that their shared imports load only once. `node --test` runs this file,
+ * Runs test files in one process, so that their shared imports load only once. `node --test` runs this file,
  * and HANSE_TEST_FILES lists the test files as a JSON array of paths relative to the checkout.
  *
  * Each file becomes a suite of the same name and is loaded after the previous one finishes, which isolates its hooks
@@ -43,9 +43,17 @@ for (const file of files) {
   const [startedMs, usedUs] = [performance.now(), usageUs()]
   record({ event: 'start', file })
   await origin.run(file, () => suite(file, () => import(pathToFileURL(join(root, file)).href)))
-  record({ event: 'end', file, ms: performance.now() - startedMs, cpuMs: (usageUs() - usedUs) / 1_000 })
+  record({
+    event: 'end',
+    file,
+    exitCode: process.exitCode,
+    ms: performance.now() - startedMs,
+    cpuMs: (usageUs() - usedUs) / 1_000,
+  })
   // Sends this file's results before the next file can crash the process.
   await new Promise((resolve) => setImmediate(() => process.stdout.write('', resolve)))
 }
+// A test that was declared outside its file's suite is queued before this one.
+await suite('end of the process')
 clearInterval(awake)
 endProcessSoon()
