@@ -7,10 +7,10 @@
 fullnameOverride: null
 
 # Do not set. The newest generation that these defaults support; it lets the chart detect "helm upgrade --reuse-values" from an earlier chart.
-valuesGeneration: "0.4"
+valuesGeneration: "0.5"
 
 global:
-  # Generation of defaults. Use "0.4" for new installations: it enables TLS, ACLs, gossip encryption, namespaces, sidecar injection,
+  # Generation of defaults. Use "0.5" for new installations: it enables TLS, ACLs, gossip encryption, namespaces, sidecar injection,
   # metrics and high availability. Unset means "0.2", which enables none of them. A generation includes the earlier ones. Explicit values win.
   # Read docs/reference/compatibility.md before you change it. (type: string)
   defaults: null
@@ -300,7 +300,7 @@ server:
       serf: null
       # Node port for RPC. (type: integer)
       rpc: null
-      # Node port for gRPC, which other clusters need to use these servers. Exposed with global.defaults "0.4". (type: integer)
+      # Node port for gRPC, which other clusters need to use these servers. Exposed with global.defaults "0.4" or later. (type: integer)
       grpc: null
     # Service annotations, as a YAML string. (type: string)
     annotations: null
@@ -740,7 +740,7 @@ ui:
 dns:
   # Create a Service for DNS. "-" inherits global.enabled.
   enabled: "-"
-  # Send injected pods' queries for mesh names to the DNS Service, for clusters whose DNS cannot be edited. Requires global.defaults 0.4. "-" means false. (type: switch)
+  # Send injected pods' queries for mesh names to the DNS Service, for clusters whose DNS cannot be edited. Requires global.defaults 0.4 or later. "-" means false. (type: switch)
   enableRedirection: false
   # Service type: LoadBalancer, NodePort or ClusterIP.
   type: ClusterIP
@@ -797,7 +797,7 @@ client:
   enabled: "-"
 
 syncCatalog:
-  # Sync services between Kubernetes and the catalog. Requires global.defaults "0.4".
+  # Sync services between Kubernetes and the catalog. Requires global.defaults "0.4" or later.
   enabled: false
   # Register Kubernetes Services in the catalog.
   toConsul: true
@@ -829,7 +829,7 @@ syncCatalog:
   nodePortSyncType: ExternalFirst
 
 externalServers:
-  # Use Hanse servers outside this cluster; see docs/guides/external-servers.md. Requires global.defaults "0.4", and server.enabled or
+  # Use Hanse servers outside this cluster; see docs/guides/external-servers.md. Requires global.defaults "0.4" or later, and server.enabled or
   # global.enabled false. Setting hosts then implies it. Cannot be changed after installation.
   enabled: false
   # Up to 32 IP addresses, DNS names or cloud auto-join strings of the servers, without ports. They are stored in a ConfigMap, so give the

@@ -28,12 +28,12 @@ export const POD_SECTIONS: Readonly<Record<string, PodAnnotations>> = {
     ],
     'sidecar-proxy-loopback-source': [
       'boolean',
-      '`false` with `global.defaults: "0.4"`, otherwise `true`',
+      '`false` with `global.defaults: "0.4"` or later, otherwise `true`',
       'Whether Envoy connects to an application on loopback from 127.0.0.1, so that [remote callers look local](applications.md#listeners-on-loopback).',
     ],
     'identity-from-owner': [
       'boolean',
-      '`true` with `global.defaults: "0.4"`',
+      '`true` with `global.defaults: "0.4"` or later',
       "Whether a Job's pod gets its [identity](../guides/identities.md#pod-identities) from the Job's owner.",
     ],
     'connect-service-upstreams': [
@@ -81,18 +81,18 @@ export const POD_SECTIONS: Readonly<Record<string, PodAnnotations>> = {
     ],
     'transparent-proxy-preserve-caller-ip': [
       'boolean',
-      '`true` with `global.defaults: "0.4"`',
+      '`true` with `global.defaults: "0.4"` or later',
       "Whether the application sees [each caller's IP](applications.md#the-callers-address). An explicit `true` also makes Envoy connect to the pod IP despite `connect-service-port`.",
     ],
     'transparent-proxy-refuse-unavailable': [
       'boolean',
-      '`true` with `global.defaults: "0.4"`',
+      '`true` with `global.defaults: "0.4"` or later',
       "Whether the pod's connections to [Services without endpoints](applications.md#services-without-endpoints) are refused.",
     ],
     'consul-dns': [
       'boolean',
       '`dns.enableRedirection`',
-      'Whether queries for mesh names [go directly to the servers](../guides/dns.md#redirect-queries-in-each-pod). Requires `global.defaults: "0.4"`.',
+      'Whether queries for mesh names [go directly to the servers](../guides/dns.md#redirect-queries-in-each-pod). Requires `global.defaults: "0.4"` or later.',
     ],
     'transparent-proxy-redirect-ipv6': [
       'boolean',

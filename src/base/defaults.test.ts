@@ -14,12 +14,20 @@ const OF_0_3 = `
   tlsSessionCache refusesOutdatedPrimary clockBasedFirstIndex serverPortRanges gossipEncryption qualifiedNames
   injection namespaceLabel sidecarFirst disruptionBudgets highAvailability fixedGatewayConcurrency metrics
   largerSidecarCpuRequest invitations localIntentions narrowsOnRejectedEdit omitsMetricHostname
-`.match(/\w+/g)
+`
+const ADDED_IN_0_4 = `
+  fastStaleDns expectsAllProxies strictAclWrites consulResponses requiresUsableJoin onlyConfiguredMetrics offersHttp2
+  avoidsLoopbackSource preservesCallerIP refusesUnavailableServices identityFromOwner acceptsClusters
+  selectsLinuxNodes fitsQuotas keepsGuaranteedPods honorsDnsRedirection syncsCatalog pingsQuietConnections
+  toleratesLostProbes defersPodAddresses publishesAllGatewayAddresses appliesPlatformValues verifiesFederation
+`
+const optionsIn = (text: string) => new Set(text.match(/\w+/g))
 
 test('the released generations enable what they enabled at their release', () => {
   // No release put the host name into gauges. Without a generation, the configuration may be Consul's.
   assert.deepEqual([enabledBy(''), enabledBy('0.2')], [['offersHttp2'], ['omitsMetricHostname']])
-  assert.deepEqual(new Set(enabledBy('0.3')), new Set(OF_0_3))
+  assert.deepEqual(new Set(enabledBy('0.3')), optionsIn(OF_0_3))
+  assert.deepEqual(new Set(enabledBy('0.4')), optionsIn(OF_0_3 + ADDED_IN_0_4))
 })
 
 test('the newest generation enables every option', () => {

@@ -5,7 +5,7 @@ import { errorTable } from '#base'
 
 /** How pods get mesh names if cluster DNS cannot forward them. */
 export const DNS_REDIRECTION_HINT =
-  'set the Helm value dns.enableRedirection=true, which requires global.defaults 0.4, and recreate the injected pods'
+  'set the Helm value dns.enableRedirection=true, which requires global.defaults 0.4 or later, and recreate the injected pods'
 
 /** How to replace a release's CA. */
 export const LOCAL_CA_HINT =

@@ -116,7 +116,7 @@ refuses a wrong guess. With ACLs, TLS stays on, so that a forgotten CA cannot se
 {{- if and .Values.dns.proxy.enabled (not (include "hanse.hasDnsProxy" .)) -}}{{- $lines = append $lines "dns.proxy.enabled: dns.enabled is false" -}}{{- end -}}
 {{- else -}}
 {{- if include "hanse.enablesAnything" (dict "value" .Values.dns.proxy) -}}{{- $lines = append $lines "dns.proxy: requires externalServers.enabled" -}}{{- end -}}
-{{- if and .Values.server.exposeService.nodePort.grpc (semverCompare "<0.4" .Defaults.generation) -}}{{- $lines = append $lines "server.exposeService.nodePort.grpc: requires global.defaults 0.4" -}}{{- end -}}
+{{- if and .Values.server.exposeService.nodePort.grpc (semverCompare "<0.4" .Defaults.generation) -}}{{- $lines = append $lines "server.exposeService.nodePort.grpc: requires global.defaults 0.4 or later" -}}{{- end -}}
 {{- end -}}
 {{- toJson $lines -}}
 {{- end -}}
@@ -143,7 +143,7 @@ refuses a wrong guess. With ACLs, TLS stays on, so that a forgotten CA cannot se
 {{- if not (include "hanse.hasExternalServers" .) -}}
 {{- if not $hasOwn -}}{{- $errors = append $errors "server.enabled or global.enabled disables the servers: list external servers in externalServers.hosts, which also replaces client.join. See docs/guides/external-servers.md" -}}{{- end -}}
 {{- else -}}
-{{- if semverCompare "<0.4" .Defaults.generation -}}{{- $errors = append $errors "externalServers requires global.defaults \"0.4\": see docs/guides/external-servers.md" -}}{{- end -}}
+{{- if semverCompare "<0.4" .Defaults.generation -}}{{- $errors = append $errors "externalServers requires global.defaults \"0.4\" or later: see docs/guides/external-servers.md" -}}{{- end -}}
 {{- if $hasOwn -}}{{- $errors = append $errors "externalServers.enabled and the chart's own servers are mutually exclusive: set server.enabled to false" -}}{{- end -}}
 {{- $errors = concat $errors (include "hanse.externalHostErrors" . | fromJsonArray) -}}
 {{- $cluster := include "hanse.clusterName" . -}}

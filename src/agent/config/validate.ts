@@ -306,7 +306,7 @@ function validateAddressLists(rules: ValidationContext): void {
     )
   if (keepsOriginal && blocksMetrics)
     rules.warnings.push(
-      '"telemetry.prefix_filter" and "filter_default" block the original names of metrics only with defaults "0.4"',
+      '"telemetry.prefix_filter" and "filter_default" block the original names of metrics only with defaults "0.4" or later',
     )
   for (const recursor of config.recursors) {
     if (!isIP(parseHostPort(recursor, 53)?.host ?? ''))

@@ -29,7 +29,7 @@ it again to resume.
 An existing Helm release keeps its values, and therefore its Kubernetes object names. The values required for federation override
 the existing values, and the values files and \`-set\` flags are applied last. Without an invitation, a datacenter that becomes a
 secondary adopts the primary's CA and gossip key.
-Prints the values that each cluster's platform needs. With defaults 0.4, also applies those that you have not set.`,
+Prints the values that each cluster's platform needs. With defaults 0.4 or later, also applies those that you have not set.`,
   flags: {
     'primary-context': { kind: 'string', value: 'name', help: 'kubeconfig context of the primary cluster (required)' },
     'secondary-context': {
@@ -44,7 +44,7 @@ Prints the values that each cluster's platform needs. With defaults 0.4, also ap
     defaults: {
       kind: 'string',
       value: 'generation',
-      help: 'Generation of defaults (global.defaults). 0.4 is recommended, and implies -invite and -enable-namespaces for new installations. Without this flag, a release keeps its generation, and a new federation gets 0.2',
+      help: 'Generation of defaults (global.defaults). 0.5 is recommended, and implies -invite and -enable-namespaces for new installations. Without this flag, a release keeps its generation, and a new federation gets 0.2',
     },
     'enable-namespaces': {
       kind: 'bool',
@@ -73,15 +73,15 @@ Prints the values that each cluster's platform needs. With defaults 0.4, also ap
     'secondary-set': { kind: 'list', value: 'key=value', help: 'Like -set, for the secondary only' },
     'allow-public-load-balancer': {
       kind: 'bool',
-      help: 'With defaults 0.4, on a cloud: give new mesh gateways a public load balancer, or with =false an internal one. Required there, unless your values choose',
+      help: 'With defaults 0.4 or later, on a cloud: give new mesh gateways a public load balancer, or with =false an internal one. Required there, unless your values choose',
     },
     'allow-privileged': {
       kind: 'bool',
-      help: 'With defaults 0.4: install the redirector, a privileged DaemonSet, in a cluster that rejects NET_ADMIN in application pods',
+      help: 'With defaults 0.4 or later: install the redirector, a privileged DaemonSet, in a cluster that rejects NET_ADMIN in application pods',
     },
     verify: {
       kind: 'bool',
-      help: 'End with "hanse k8s verify", and fail if it fails (default: true with defaults 0.4 and transparent proxy)',
+      help: 'End with "hanse k8s verify", and fail if it fails (default: true with defaults 0.4 or later and transparent proxy)',
     },
     chart: { kind: 'string', value: 'directory', help: 'Path of the Helm chart (default: the bundled chart)' },
     ...(namespace && { namespace }),

@@ -59,8 +59,8 @@ export async function planPlatformValues(
     const advice = await checkPlatform(release, tools)
     if (!plan.allowPrivileged && plan.allowPublicLoadBalancer === undefined) return { values: {}, findings: advice }
     // Ignoring the flags could create a public load balancer for a user who has asked for an internal one.
-    const text = `-allow-privileged and ${PUBLIC_FLAG} need defaults 0.4`
-    const hint = `pass -defaults 0.4, or omit these flags and put the platform's values in -${role}-values`
+    const text = `-allow-privileged and ${PUBLIC_FLAG} need defaults 0.4 or later`
+    const hint = `pass -defaults 0.4 or later, or omit these flags and put the platform's values in -${role}-values`
     return { values: {}, findings: [...advice, { level: 'problem', what, text, hint }] }
   }
   const survey = await surveyPlatform(release, tools)

@@ -48,7 +48,7 @@ test('the annotation overrides dns.enableRedirection', async () => {
 
 test('earlier defaults only warn, even about an invalid annotation', async () => {
   for (const value of ['true', 'yes'])
-    assert.match((await redirected('0.3', true, value)).join(), /^annotation .* requires global.defaults 0.4$/)
+    assert.match((await redirected('0.3', true, value)).join(), /^annotation .* requires global.defaults 0.4 or later$/)
 })
 
 test('one warning names the pods without the rules or with an earlier DNS Service IP', () => {

@@ -14,7 +14,7 @@ export const asksForDnsRedirection = (annotations: AnnotationReader): boolean =>
 
 /** Returns why neither the annotation nor `dns.enableRedirection` has an effect on a pod. */
 export function whyDnsRedirectionIsIgnored(options: PodMeshOptions, settings: InjectionSettings): string | undefined {
-  if (!options.honorsDnsRedirection) return 'it requires global.defaults 0.4'
+  if (!options.honorsDnsRedirection) return 'it requires global.defaults 0.4 or later'
   if (!options.transparentProxy) return 'transparent proxy is off'
   return settings.dnsRedirection.domains?.length ? undefined : 'it requires dns.enabled, with a cluster IP'
 }
