@@ -148,6 +148,20 @@ test('a reload keeps the state of unchanged definitions, maintenance mode, and c
   assert.equal(held(at).services.length, 1, 'the sidecar is removed with its definition')
 })
 
+test("a standalone check that a service's registration has replaced does not return after a restart", async (context) => {
+  const at = await fixture(context)
+  const first = await at.start()
+  const Check = { Name: 'current', TTL: '1h' }
+  const web = serviceOf({ Name: 'web', Port: 80, Check, Connect: { SidecarService: { Check } } })
+  await first.registerService(web, keep)
+  for (const { CheckID: ID, ServiceID } of first.checks())
+    await first.registerCheck(checkOf({ ID, ServiceID, Name: 'replaced', TTL: '24h' }), allowAll)
+  await first.registerService(web, keep)
+  await first.stop()
+  const names = (await at.start()).checks().map(({ Name }) => Name)
+  assert.deepEqual(names, ['current', 'current'])
+})
+
 test('the file of a check whose service is gone is renamed, and the other files are restored', async (context) => {
   const at = await fixture(context)
   const services = [{ Name: 'web' }]

@@ -30,6 +30,8 @@ export function openServerRegistrationStore(dataDir: string, log: Logger): Regis
       if (!isUnchanged || !files.has('services', service.ID))
         files.save('services', service.ID, serviceToJson(definition))
       for (const { entry } of sidecars) files.remove('services', entry.service.ID)
+      // A check's own file is loaded last, and would override the definition that has just replaced it.
+      for (const { id } of [plan, ...sidecars].flatMap(({ checks }) => checks)) files.remove('checks', id)
     },
     saveCheck: (id, check) => files.save('checks', id, storedCheckToJson(check)),
     saveTtlState: (state) => files.save('check-state', state.id, ttlStateToJson(state)),
