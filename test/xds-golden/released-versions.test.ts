@@ -2,6 +2,7 @@
  * An Envoy that reconnects with the xDS versions of an earlier release keeps its lanes and filter chains.
  */
 import assert from 'node:assert/strict'
+import { dirname } from 'node:path'
 import { test } from 'node:test'
 import { playAll } from '../xds-diff/play.ts'
 import type { Scenario, Write } from '../xds-diff/scenario.ts'
@@ -22,6 +23,7 @@ interface Reconnect {
 }
 
 const fixtures = readReleasedVersions()
+const RELEASES = [...new Set([...fixtures.keys()].map(dirname))]
 /** Only a change of its chains makes the server decode a listener's history. */
 const HARMLESS = [accessLogs('%DURATION%')]
 /** The caller's own lane, and the one that it shares with the callers from unknown datacenters. */
@@ -33,20 +35,22 @@ const RECONNECTS: readonly Reconnect[] = [
     fixture,
     later: scenario.envoys[0]?.metadata['hanse_stable_listeners'] ? HARMLESS : [],
   })),
-  {
-    name: 'a deny that Envoy has missed closes only the lanes of that caller',
-    fixture: '0.3.0/pod-tcp.yaml',
-    missed: [intentions('shop_db', { shop_web: 'allow', shop_jobs: 'deny' })],
-    effects: LANES_OF_JOBS,
-  },
-  {
-    name: 'narrower permissions close only the lanes of that caller',
-    fixture: '0.3.0/pod-http-l7-intentions.yaml',
-    missed: [
-      intentions('shop_api', { shop_web: 'allow', shop_jobs: [{ Action: 'allow', HTTP: { PathExact: '/items' } }] }),
-    ],
-    effects: LANES_OF_JOBS,
-  },
+  ...RELEASES.flatMap((release) => [
+    {
+      name: 'a deny that Envoy has missed closes only the lanes of that caller',
+      fixture: `${release}/pod-tcp.yaml`,
+      missed: [intentions('shop_db', { shop_web: 'allow', shop_jobs: 'deny' })],
+      effects: LANES_OF_JOBS,
+    },
+    {
+      name: 'narrower permissions close only the lanes of that caller',
+      fixture: `${release}/pod-http-l7-intentions.yaml`,
+      missed: [
+        intentions('shop_api', { shop_web: 'allow', shop_jobs: [{ Action: 'allow', HTTP: { PathExact: '/items' } }] }),
+      ],
+      effects: LANES_OF_JOBS,
+    },
+  ]),
   {
     name: 'lane records in another format would close the lanes',
     fixture: '0.3.0/pod-tcp.yaml',
