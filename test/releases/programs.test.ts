@@ -83,6 +83,11 @@ for (const release of RELEASES) {
       [earlier, dc1],
       [HANSE, dc2],
     ] as const) {
+      // `federation status` fails until each kind of data has been replicated once.
+      await eventually(`${datacenter.name} is healthy`, async () => {
+        assert.deepEqual(await datacenter.problems(), [])
+        return (await datacenter.status()).Datacenters.every(({ State }) => State === 'ok')
+      })
       const env = { CONSUL_HTTP_ADDR: datacenter.client.address }
       for (const words of [
         ['members', '-wan'],

@@ -17,6 +17,7 @@ import { findFreePorts } from '#local'
 import { type Datacenter, type DatacenterOptions, readEachOther } from '../support/datacenter.ts'
 import { eventually } from '../support/eventually.ts'
 import { TestBed } from '../support/federation.ts'
+import { memberOf } from '../support/invited.ts'
 import { readPage } from '../support/pages.ts'
 import { HANSE, type Program } from '../support/programs.ts'
 import { NO_DEFAULTS } from '../support/server-defaults.ts'
@@ -121,7 +122,12 @@ test('a federation made by 1fa59881 gains all protections by the documented step
   dc2 = await upgrade(dc2)
   await readEachOther([dc1, dc2])
   await works()
-  await eventually('the federation is healthy', async () => assert.deepEqual(await dc1.problems(), []))
+  await eventually('the federation is healthy', async () => {
+    assert.deepEqual(await dc1.problems(), [])
+    // A degraded datacenter need not have a problem, and `invite` needs a gateway that has passed its first check.
+    const { Datacenters } = await dc1.status()
+    return Datacenters.every(({ State, Gateways }) => State === 'ok' && Gateways.some(({ Healthy }) => Healthy))
+  })
 
   const failures: string[] = []
   let isOver = false
@@ -131,7 +137,12 @@ test('a federation made by 1fa59881 gains all protections by the documented step
   try {
     const lines = PAGE.match(/^hanse .*$/gm) ?? []
     assert.equal(lines.length, 5)
-    for (const line of lines) await run(line.includes(' join ') ? dc2 : dc1, line)
+    for (const line of lines) {
+      // The conversion ends after `join` has returned, and the primary rejects a rotation whose plan has changed.
+      if (line.includes(' rotate '))
+        await eventually('dc2 is converted', async () => (await memberOf(dc1, 'dc2')).JoinedBy === 'invitation', SLOW)
+      await run(line.includes(' join ') ? dc2 : dc1, line)
+    }
   } finally {
     isOver = true
     await calling
