@@ -6,16 +6,9 @@ import { after, test } from 'node:test'
 import { KUBERNETES_CLUSTERS_RESOURCE } from '#client'
 import { eventually } from '../support/eventually.ts'
 import { TestBed } from '../support/federation.ts'
+import { CLUSTER_RECORDS } from './mesh-data.ts'
 import { releasedProgram } from './released.ts'
 
-const NAMES = { Namespace: 'shop', Name: 'api' }
-const RECORDS = {
-  'kubernetes-services': { Put: [{ ...NAMES, ID: 'shop/api', Service: 'shop_api' }] },
-  'gateway-api': { PutGateways: [{ ...NAMES, Service: 'edge' }] },
-  'namespace-policies': { Namespace: 'shop', Audit: true },
-  'multi-cluster-services': { Settings: { Enabled: true }, Put: [{ ...NAMES, IPFamilies: ['IPv4'], CreatedAt: 1 }] },
-  'local-intentions': { Kind: 'service-intentions', Name: 'shop_api', Sources: [{ Name: 'web', Action: 'allow' }] },
-}
 const bed = new TestBed({ defaults: '0.3' })
 after(() => bed.stop())
 
@@ -31,7 +24,7 @@ test('0.3.0 starts only after the named clusters are removed, and keeps the reco
   await dc1.ready()
   const claim = { Name: 'blue', UID: 'uid', Release: 'consul/consul' }
   await client.expect('PUT', KUBERNETES_CLUSTERS_RESOURCE.path, { body: claim })
-  for (const [route, body] of Object.entries(RECORDS)) {
+  for (const [route, body] of Object.entries(CLUSTER_RECORDS)) {
     for (const cluster of ['', 'blue'])
       await client.expect('PUT', `/v1/internal/${route}`, { body, query: { cluster } })
   }
@@ -45,6 +38,6 @@ test('0.3.0 starts only after the named clusters are removed, and keeps the reco
   assert.equal(removal.code, 0, removal.output)
   await restart(released)
   await dc1.ready()
-  for (const route of Object.keys(RECORDS))
+  for (const route of Object.keys(CLUSTER_RECORDS))
     assert.match(String((await client.expect('GET', `/v1/internal/${route}`)).body), /"shop/, route)
 })

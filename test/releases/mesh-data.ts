@@ -9,6 +9,16 @@ export const POD_NODE = 'worker-1-virtual'
 
 const KUBERNETES = { 'external-source': 'kubernetes', 'synthetic-node': 'true' }
 
+const NAMES = { Namespace: 'shop', Name: 'api' }
+/** One record of each kind that a cluster's controller writes, by its route under `/v1/internal/`. */
+export const CLUSTER_RECORDS = {
+  'kubernetes-services': { Put: [{ ...NAMES, ID: 'shop/api', Service: 'shop_api' }] },
+  'gateway-api': { PutGateways: [{ ...NAMES, Service: 'edge' }] },
+  'namespace-policies': { Namespace: 'shop', Audit: true },
+  'multi-cluster-services': { Settings: { Enabled: true }, Put: [{ ...NAMES, IPFamilies: ['IPv4'], CreatedAt: 1 }] },
+  'local-intentions': { Kind: 'service-intentions', Name: 'shop_api', Sources: [{ Name: 'web', Action: 'allow' }] },
+}
+
 /** Returns an extension that adds the response header `x-lua` to a service's inbound requests. */
 export function luaExtension(value: string): object {
   const Script = `function envoy_on_response(handle) handle:headers():add('x-lua', '${value}') end`

@@ -11,8 +11,11 @@ const ROOT = fileURLToPath(new URL('../..', import.meta.url))
 /** Limit on the output of `git archive`. */
 const MAX_ARCHIVE_BYTES = 268_435_456
 
-/** The released commits, oldest first. The first three report version 0.1.0, `298de0fd` is 0.2.0, and `65b1d807` is 0.3.0. */
-export const RELEASES = ['77d8d88', 'dcb3d7b', '1fa59881', '298de0fd', '65b1d807'] as const
+/**
+ * The released commits, oldest first. The first three report version 0.1.0, `298de0fd` is 0.2.0, `65b1d807` is 0.3.0,
+ * and `d6af859a0` is 0.4.0.
+ */
+export const RELEASES = ['77d8d88', 'dcb3d7b', '1fa59881', '298de0fd', '65b1d807', 'd6af859a0'] as const
 export type Release = (typeof RELEASES)[number]
 
 /** Checks whether a release supports Envoy, pods, and intentions that match on the caller's datacenter. */
@@ -21,7 +24,10 @@ export const supportsEnvoy = (release: Release): boolean => RELEASES.indexOf(rel
 /** The releases from 0.3.0 on, which have lanes, client agents and backups with settings. */
 export const SINCE_0_3: readonly Release[] = RELEASES.slice(RELEASES.indexOf('65b1d807'))
 
-const GENERATIONS: Readonly<Partial<Record<Release, string>>> = { '65b1d807': '0.3' }
+/** The releases from 0.4.0 on, which have outbound-only members and can be a cluster's external servers. */
+export const SINCE_0_4: readonly Release[] = RELEASES.slice(RELEASES.indexOf('d6af859a0'))
+
+const GENERATIONS: Readonly<Partial<Record<Release, string>>> = { '65b1d807': '0.3', d6af859a0: '0.4' }
 
 /** Returns the generation of defaults that a new installation of a release selects, and keeps in an upgrade. */
 export const defaultsOf = (release: Release): string => GENERATIONS[release] ?? NO_DEFAULTS
