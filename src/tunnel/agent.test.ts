@@ -235,3 +235,17 @@ test('an agent trusts new roots that arrive without a certificate', async (t) =>
   shop.change({ Leaf: null, Roots: ca.trust.Roots })
   await hasTunnels(shop, 1)
 })
+
+test("tunnels survive a move to a company's intermediate as the mesh root, and new ones open", async (t) => {
+  const lab = await TunnelLab.start(t)
+  const [hub, shop] = [lab.backends[0]!, await lab.member('shop')]
+  const { socket } = await lab.open(hub, 'shop')
+  const company = new TestMeshCa(['hub', 'shop', 'farm'], { isIntermediate: true })
+  const Roots = [...ca.trust.Roots, ...company.trust.Roots]
+  const Issuers = [ca, company].flatMap(({ trust }) => trust.IssuerPolicy!.Issuers)
+  const IssuerPolicy = { ...ca.trust.IssuerPolicy!, Issuers }
+  hub.change({ Roots, IssuerPolicy, Leaf: company.leaf('hub') })
+  shop.change({ Roots, IssuerPolicy, Leaf: company.leaf('shop') })
+  await hasTunnels(await lab.agent('farm', { ...company.trust, Leaf: company.leaf('farm') }), 1)
+  assert.equal(String(await echo(socket, 'still open')), 'still open')
+})

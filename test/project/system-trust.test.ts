@@ -1,5 +1,5 @@
 /**
- * Finds the files that can open a TLS connection but do not call `trustSystemCas()`.
+ * Finds the files that can open a TLS connection but do not call `trustSystemCas()` or `withTrustAnchors()`.
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
@@ -30,4 +30,15 @@ test('the entry points of child processes trust the CAs of the system', () => {
   const files = new Map(readTree('src', ['.ts']))
   for (const path of ['src/agent/cloud-join/cloud-client.ts', 'src/backup/s3/s3-client.ts'])
     assert.ok(files.get(path)?.includes('trustSystemCas()'), path)
+})
+
+test("every file that gives CAs to Node's TLS makes their intermediates trust anchors", () => {
+  const usesTls = /'node:(?:tls|https|http2)'|\bcreateSsl\(/
+  // Matches a property `ca`, but not a parameter with its type.
+  const setsCa = /[{,]\s+ca(?:: [^A-Z]|,| \})|\bcreateSsl\([^)]/
+  const missing = [...readTree('src', ['.ts'])]
+    .filter(([path, text]) => !/\.test\.ts$|\/testing\//.test(path) && usesTls.test(text) && setsCa.test(text))
+    .filter(([, text]) => !text.includes('withTrustAnchors('))
+    .map(([path]) => path)
+  assert.deepEqual(missing, [])
 })

@@ -32,8 +32,9 @@ export class TestMeshCa {
   readonly trust: Pick<TunnelConfig, 'Roots' | 'IssuerPolicy'>
   readonly #issuers: ReadonlyMap<string, PemCertAndKey>
 
-  constructor(datacenters: readonly string[]) {
-    const root = createCertificateAuthority({ days: 2, domain: 'consul' }, { clock: systemClock, random: systemRandom })
+  constructor(datacenters: readonly string[], { isIntermediate = false } = {}) {
+    const top = createCertificateAuthority({ days: 2, domain: 'consul' }, { clock: systemClock, random: systemRandom })
+    const root = isIntermediate ? issue(top, 'Example Corp Mesh CA') : top
     this.#issuers = new Map(datacenters.map((name) => [name, issue(root, `${name}.1`)]))
     const Issuers = [...this.#issuers].map(([Datacenter, { certPem }]) => ({
       Datacenter,
