@@ -33,7 +33,7 @@ export const LONG_TESTS = [
     `admission changes document external-servers gateways growth guards mesh migration mistakes neighbours protocols recovery security traffic trust
     catalog-sync from-consul helm-versions join-in-use machines platform-values trust-guide two-secondaries upgrade values variations`,
   ),
-  ...inFolder('compat', 'accepted-entries envoy-load-balancer join-in-use outbound-promotion'),
+  ...inFolder('compat', 'accepted-entries all-pairs envoy-load-balancer join-in-use outbound-promotion'),
   ...inFolder(
     'netns',
     'all-faults cluster-set dead-peers dns-redirection etcd-partition federation full-disk ipv6 lossy-link moving operating outbound-only-operations proxy-balance server-handover shared-datacenter systemd tunnel-routes tunnel-status',
@@ -51,7 +51,10 @@ export const LONG_TESTS = [
 /** The other Kubernetes files occupy all clusters, and would add all of their minutes to the run. */
 const KUBE_TAKING_TURNS = [...OF_ONE_CLUSTER, 'test/kube/upgrade.test.ts']
 /** They wait for default timeouts, for four to fifteen minutes. */
-const TOO_SLOW_FOR_A_TURN = inFolder('netns', 'all-faults outbound-only-operations')
+const TOO_SLOW_FOR_A_TURN = [
+  ...inFolder('netns', 'all-faults outbound-only-operations'),
+  ...inFolder('compat', 'all-pairs'),
+]
 const TAKING_TURNS = LONG_TESTS.filter((file) =>
   file.startsWith('test/kube/') ? KUBE_TAKING_TURNS.includes(file) : !TOO_SLOW_FOR_A_TURN.includes(file),
 )

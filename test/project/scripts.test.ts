@@ -196,7 +196,11 @@ test('consecutive days give each long file a turn, unless it needs several clust
   const slices: string[][] = LONG_TESTS.map((_: string, at: number) => currentSlice(String(1_000 + at)))
   assert.ok([...slices, currentSlice('auto')].every(({ length }) => length === 1 || length === 2))
   const without = LONG_TESTS.filter((file: string) => !slices.flat().includes(file) && !file.startsWith('test/kube/'))
-  assert.deepEqual(without, ['test/netns/all-faults.test.ts', 'test/netns/outbound-only-operations.test.ts'])
+  assert.deepEqual(without, [
+    'test/compat/all-pairs.test.ts',
+    'test/netns/all-faults.test.ts',
+    'test/netns/outbound-only-operations.test.ts',
+  ])
   assert.ok(slices.flat().includes('test/kube/security.test.ts'))
   assert.deepEqual(currentSlice('none'), [])
   assert.throws(() => currentSlice('all'), /invalid HANSE_SLICE "all"/)

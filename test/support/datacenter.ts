@@ -6,9 +6,9 @@
  * namespace).
  */
 import assert from 'node:assert/strict'
-import { mkdirSync, writeFileSync } from 'node:fs'
+import { mkdirSync, readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
-import { errorMessageOf, systemClock, systemRandom } from '#base'
+import { errorMessageOf, formatHostPort, systemClock, systemRandom } from '#base'
 import { HttpClient } from '#client'
 import { createCertificate, createCertificateAuthority, type PemCertAndKey } from '#codec'
 import type { DatacenterStatus, FederationProblem, FederationStatus } from '#federation'
@@ -107,7 +107,7 @@ export class Datacenter {
 
   /** Returns a client that uses `token`; an empty string means no token. */
   as(token: string): HttpClient {
-    return new HttpClient({ address: this.#options.apiAddress ?? `${this.host}:${this.ports.http}`, token })
+    return new HttpClient({ address: this.#options.apiAddress ?? formatHostPort(this.host, this.ports.http), token })
   }
 
   get #env(): Record<string, string> {
@@ -124,7 +124,7 @@ export class Datacenter {
         ca,
         commonName: domain,
         dnsNames: [domain, `*.${domain}`, 'localhost'],
-        ipAddresses: [LOOPBACK],
+        ipAddresses: [LOOPBACK, '::1'],
         uris: [],
         days: 30,
         serverAuth: true,
@@ -164,6 +164,12 @@ export class Datacenter {
     writeFileSync(this.#configFile, JSON.stringify(withDefaults(config, defaults), null, 2), { mode: 0o600 })
   }
 
+  /** Replaces top-level settings for the next start. */
+  reconfigure(settings: Readonly<Record<string, unknown>>): void {
+    const config: object = JSON.parse(readFileSync(this.#configFile, 'utf8'))
+    writeFileSync(this.#configFile, JSON.stringify({ ...config, ...settings }, null, 2))
+  }
+
   /** Starts the server process. Use `ready` to wait until it responds. */
   startServer(program: string = this.#options.serverProgram ?? HANSE): Program {
     const command = [...(this.#options.serverPrefix ?? []), program, 'agent', '-config-file', this.#configFile]
@@ -190,7 +196,7 @@ export class Datacenter {
     at: string,
     { wan = at, bind = at, prefix = this.#options.gatewayPrefix ?? [], id = 'mesh-gateway' } = {},
   ): Program {
-    const api = `${this.host}:${this.ports.http}`
+    const api = formatHostPort(this.host, this.ports.http)
     const words = ['connect', 'proxy', '-gateway=mesh', '-register', '-expose-servers', '-proxy-id', id]
     const addresses = ['-address', at, '-wan-address', wan, '-bind-address', bind, '-http-addr', api]
     const command = [...prefix, this.#options.proxyProgram ?? HANSE, ...words, ...addresses]
@@ -200,7 +206,7 @@ export class Datacenter {
 
   /** Starts the sidecar for a service that was registered with a sidecar. */
   startSidecar(service: string, token?: string, ...flags: readonly string[]): Program {
-    const api = `${this.host}:${this.ports.http}`
+    const api = formatHostPort(this.host, this.ports.http)
     const words = ['connect', 'proxy', ...flags, '-sidecar-for', service, '-log-level', 'debug', '-http-addr', api]
     const name = `sidecar of ${service} in ${this.name}`
     const env = token === undefined ? this.#env : { CONSUL_HTTP_TOKEN: token }

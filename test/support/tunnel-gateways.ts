@@ -1,6 +1,7 @@
 /**
  * Datacenters on loopback whose mesh gateways are started with `hanse connect envoy`.
  */
+import { formatHostPort } from '#base'
 import { findFreePorts } from '#local'
 import type { Datacenter, Ports } from './datacenter.ts'
 import { ENVOY } from './envoy.ts'
@@ -17,7 +18,7 @@ export async function portsWithXds(): Promise<Ports> {
 
 /** Returns the environment of a command for a datacenter. */
 export const commandEnv = ({ host, ports }: Datacenter, token = GLOBAL_MANAGEMENT): Record<string, string> => ({
-  CONSUL_HTTP_ADDR: `${host}:${ports.http}`,
+  CONSUL_HTTP_ADDR: formatHostPort(host, ports.http),
   CONSUL_HTTP_TOKEN: token,
 })
 
@@ -32,24 +33,25 @@ export async function startPrimaryServer(bed: TestBed): Promise<Datacenter> {
   return dc1
 }
 
+/** Runs `hanse connect envoy`. */
+export async function connectEnvoy(
+  bed: TestBed,
+  name: string,
+  env: Record<string, string>,
+  flags: readonly string[],
+): Promise<{ readonly program: Program; readonly adminAddress: string }> {
+  const adminAddress = await bed.address()
+  const words = ['connect', 'envoy', '-envoy-binary', ENVOY, '-admin-bind', adminAddress, ...flags]
+  const command = [HANSE, ...words, '--', '--concurrency', '1', '-l', 'warn']
+  return { program: bed.programs.start(name, command, { env }), adminAddress }
+}
+
 /** Registers and starts a mesh gateway. */
 export async function startEnvoyGateway(
   bed: TestBed,
   env: Record<string, string>,
   ...flags: string[]
 ): Promise<Program> {
-  const words = ['connect', 'envoy', '-gateway=mesh', '-register', '-expose-servers', '-envoy-binary', ENVOY]
-  const command = [
-    HANSE,
-    ...words,
-    '-admin-bind',
-    await bed.address(),
-    ...flags,
-    '--',
-    '--concurrency',
-    '1',
-    '-l',
-    'warn',
-  ]
-  return bed.programs.start(`gateway of ${env['CONSUL_HTTP_ADDR']}`, command, { env })
+  const words = ['-gateway=mesh', '-register', '-expose-servers', ...flags]
+  return (await connectEnvoy(bed, `gateway of ${env['CONSUL_HTTP_ADDR']}`, env, words)).program
 }
