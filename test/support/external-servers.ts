@@ -1,11 +1,12 @@
 /**
  * Servers as a Kubernetes cluster finds them on machines: with TLS, and the same ports at different loopback addresses.
  */
+
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import type { TestContext } from 'node:test'
-import { systemClock } from '#base'
+import { NEWEST_DEFAULTS, systemClock } from '#base'
 import { createCertificate, createCertificateAuthority } from '#codec'
 import { ControllerSettings } from '#kubernetes'
 import { findFreePorts } from '#local'
@@ -58,7 +59,7 @@ export async function externalServers(context: TestContext, shared = {}) {
           namespace: 'mesh',
           datacenter: 'dc1',
           domain: 'consul',
-          defaults: '0.4',
+          defaults: NEWEST_DEFAULTS,
           cluster: 'east',
           tls: { enabled: true, caCert: { secretName: 'ca' } },
           servers: { port: https },

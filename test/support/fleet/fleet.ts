@@ -4,7 +4,7 @@
  */
 import { randomInt, randomUUID } from 'node:crypto'
 import { join } from 'node:path'
-import { NEWEST_DEFAULTS, type PodRule } from '#base'
+import { NEWEST_DEFAULTS, type PodRule, resolveDefaults } from '#base'
 import { AccessLogsConfig } from '#codec'
 import { findFreePorts } from '#local'
 import { buildBootstrap, linuxVersion, withPodRules } from '#xds'
@@ -110,7 +110,7 @@ export class Fleet {
 
   /** The optional packet rules that the injector gives each pod, and that its bootstrap lists. */
   get podRules(): readonly PodRule[] {
-    return this.#options.defaults === NEWEST_DEFAULTS ? ['preserve-caller-ip', 'refuse-unavailable'] : []
+    return resolveDefaults(this.#options.defaults).preservesCallerIP ? ['preserve-caller-ip', 'refuse-unavailable'] : []
   }
 
   async #addServer(): Promise<void> {
