@@ -45,6 +45,14 @@ test('trusting an intermediate trusts neither its root nor its siblings', async 
   for (const issuer of [root, sibling]) assert.deepEqual(await accepts(alone(ours), issuer), [false, false])
 })
 
+test("a chain without its root trusts only its lowest CA, and not the parent's other intermediates", async () => {
+  const [lowest, other] = [intermediateOf(ours, 'lowest'), intermediateOf(ours, 'other')]
+  for (const bundle of [alone(lowest) + alone(ours), withTrustAnchors(alone(ours) + alone(lowest))]) {
+    assert.deepEqual(await accepts(bundle, lowest), [true, true])
+    for (const issuer of [ours, other]) assert.deepEqual(await accepts(bundle, issuer), [false, false])
+  }
+})
+
 test('an expired intermediate does not become a trust anchor', () => {
   const pem = alone(ours)
   assert.equal(withTrustAnchors(pem, new X509Certificate(pem).validToDate.getTime()), pem)

@@ -7,7 +7,7 @@
  */
 import { ObjectIdentityMemo } from '#base'
 import { caError, certificateSubject, findActiveFederationMember, parseSpiffeId, trustDomainForClusterId } from '#ca'
-import { certificatesFromPem } from '#codec'
+import { certificatesFromPem, withTrustAnchors } from '#codec'
 import type { AutoEncryptTlsSettings } from '#endpoints'
 import type { AutoEncryptClientOptions } from '#net'
 import type { ReadTx, State } from '#state'
@@ -35,12 +35,23 @@ export function clientAgentTlsVerification(
     serve,
     caPem() {
       const roots = stored()?.Roots
-      return roots ? caPems.get([roots], () => roots.map(({ RootCert }) => RootCert).join('\n')) : ''
+      return roots ? caPems.get([roots], () => roots.map(({ RootCert }) => withTrustSettings(RootCert)).join('')) : ''
     },
     admits: ([uri = ''], issuer) =>
       isClientAgent(uri, trustDomainForClusterId(stored()?.ClusterID ?? ''), config.datacenter) &&
       state()?.read((tx) => isAcceptedIssuer(tx, config.datacenter, issuer)).value === true,
   }
+}
+
+/**
+ * Formats a mesh root certificate as PEM for the RPC port's trust store. If the root needs explicit OpenSSL trust
+ * settings, the result has two blocks:
+ * 1. The root with its trust settings. This block is first, because OpenSSL ignores later duplicates.
+ * 2. The plain certificate, from which the RPC port parses the root's subject.
+ */
+function withTrustSettings(rootPem: string): string {
+  const anchor = withTrustAnchors(rootPem)
+  return anchor === rootPem ? rootPem : `${anchor}\n${rootPem}`
 }
 
 /**
