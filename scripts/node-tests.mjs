@@ -10,9 +10,12 @@ export const SLOW_IN_SOURCE = [
   'src/api/workers/connections.test.ts',
   'src/api/workers/stopping.test.ts',
   'src/api/workers/worker-pool.test.ts',
+  'src/backup/s3/destination.test.ts',
   'src/gossip/gossip.test.ts',
+  'src/kubernetes/injection/pod-admissions.test.ts',
   'src/store/crash.test.ts',
   'src/store/etcd/member-process.test.ts',
+  'src/store/sqlite-engine.test.ts',
   'src/tunnel/agent.test.ts',
   'src/xds/scenarios.test.ts',
 ]
