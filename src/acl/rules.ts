@@ -5,6 +5,8 @@
  * by prefix. Levels are case-insensitive. Unknown resources, `sentinel` and `identity` blocks are ignored, because a
  * stored policy may come from Consul or a newer server. `findIgnoredRules()` lets the HTTP API reject them in a write.
  *
+ * As in Consul, all blocks of a repeated key apply, and the last of several levels wins, whatever the case of its key.
+ *
  * Source: test/vectors/http-acl.json "acl policy"; the public ACL rules reference.
  */
 import { isDeepStrictEqual } from 'node:util'
@@ -96,8 +98,8 @@ export function findIgnoredRules(text: string): readonly IgnoredRule[] {
 
 function ignoredKeysOf(word: string, value: RuleValue): readonly IgnoredRule[] {
   const keyword = word.toLowerCase()
-  if (UNNAMED_ACL_RESOURCES.some((resource) => resource === keyword)) return []
-  const resource = NAMED_ACL_RESOURCES.find((name) => keyword === name || keyword === `${name}_prefix`)
+  if (unnamedResourceOf(keyword)) return []
+  const resource = namedResourceOf(keyword)
   if (resource === undefined) return [{ path: word, restricts: denies(value) }]
   // Hanse has no workload identities, so their rules have nothing to restrict.
   if (resource === 'identity') return []
@@ -125,27 +127,93 @@ function tryRules(text: string, commentsSpanCr: boolean): PolicyRules | undefine
   }
 }
 
+/** Every occurrence of each key of a parsed object, in source order. The object itself has lost the replaced ones. */
+const WRITTEN = Symbol('written entries')
+type Entry = readonly [key: string, value: unknown]
+
+function noteEntry(holder: { [WRITTEN]?: Entry[] }, key: string, value: unknown): void {
+  holder[WRITTEN] ??= []
+  // The parser appends repeated blocks to a list in place.
+  holder[WRITTEN].push([key, Array.isArray(value) ? [...value] : value])
+}
+
+const entriesOf = (value: unknown): readonly Entry[] => Object(value)[WRITTEN] ?? []
+
+const unnamedResourceOf = (keyword: string) => UNNAMED_ACL_RESOURCES.find((resource) => resource === keyword)
+const namedResourceOf = (keyword: string) =>
+  NAMED_ACL_RESOURCES.find((name) => keyword === name || keyword === `${name}_prefix`)
+
 function rulesOf(document: RuleObject): PolicyRules {
+  validate(document)
   const scalars = new Map<UnnamedAclResource, AccessLevel>()
   const named: NamedResourceRule[] = []
-  for (const [word, value] of Object.entries(document)) {
+  for (const [word, value] of entriesOf(document)) {
     const keyword = word.toLowerCase()
-    const scalar = UNNAMED_ACL_RESOURCES.find((resource) => resource === keyword)
-    if (scalar !== undefined && value !== '') scalars.set(scalar, scalarLevel(scalar, value))
-    const resource = NAMED_ACL_RESOURCES.find((name) => keyword === name || keyword === `${name}_prefix`)
+    const scalar = unnamedResourceOf(keyword)
+    if (scalar !== undefined && typeof value === 'string') {
+      const level = levelOf(value, false)
+      if (level !== undefined) scalars.set(scalar, level)
+      else if (value === '') scalars.delete(scalar)
+    }
+    const resource = namedResourceOf(keyword)
     if (resource === undefined || resource === 'identity') continue
-    for (const [name, body] of blocks(resource, value)) {
-      named.push(namedRule(resource, name, keyword !== resource, body))
+    for (const [name, bodies] of listed(value).flatMap(entriesOf)) {
+      for (const body of listed(bodies)) {
+        const rule = namedRule(resource, name, keyword !== resource, body)
+        if (rule !== undefined) named.push(rule)
+      }
     }
   }
   return { scalars, named }
+}
+
+function namedRule(
+  resource: NamedAclResource,
+  name: string,
+  prefix: boolean,
+  body: unknown,
+): NamedResourceRule | undefined {
+  const canList = resource === 'key'
+  const text = lastLevelText(body, 'policy', { canList })
+  const policy = levelOf(text, canList)
+  if (policy === undefined) return undefined
+  const rule = { resource, name, prefix, policy }
+  if (resource !== 'service') return rule
+  const intentions = levelOf(lastLevelText(body, 'intentions', { canBeEmpty: true }), false)
+  if (intentions !== undefined) return { ...rule, intentions }
+  return text === policy ? rule : { ...rule, silentOnIntentions: true }
+}
+
+/** Returns the last valid value of a field as it was written, or '' if there is none. */
+function lastLevelText(body: unknown, field: string, { canList = false, canBeEmpty = false }): string {
+  let last = ''
+  for (const [key, value] of entriesOf(body)) {
+    if (key.toLowerCase() !== field || typeof value !== 'string') continue
+    if (value === '' ? canBeEmpty : levelOf(value, canList) !== undefined) last = value
+  }
+  return last
+}
+
+/**
+ * Checks one occurrence of each key. Hanse 0.4.0 stored policies in which another one is invalid, and they must stay
+ * usable, so `rulesOf()` skips such an occurrence.
+ */
+function validate(document: RuleObject): void {
+  for (const [word, value] of Object.entries(document)) {
+    const keyword = word.toLowerCase()
+    const scalar = unnamedResourceOf(keyword)
+    if (scalar !== undefined && value !== '') validateScalar(scalar, value)
+    const resource = namedResourceOf(keyword)
+    if (resource === undefined || resource === 'identity') continue
+    for (const [name, body] of blocks(resource, value)) validateBlock(resource, name, body)
+  }
 }
 
 function parseText(text: string, commentsSpanCr: boolean): RuleObject {
   if (text.length > MAX_RULES_CHARACTERS) {
     throw aclError('RULES_TOO_LARGE', { size: text.length, limit: MAX_RULES_CHARACTERS })
   }
-  const source = { file: 'rules', commentsSpanCr }
+  const source = { file: 'rules', commentsSpanCr, noteEntry }
   try {
     return parseHcl(text, source)
   } catch (thrown) {
@@ -173,21 +241,15 @@ function blocks(resource: NamedAclResource, value: RuleValue): [name: string, bo
   return found
 }
 
-function namedRule(resource: NamedAclResource, name: string, prefix: boolean, body: RuleObject): NamedResourceRule {
+function validateBlock(resource: NamedAclResource, name: string, body: RuleObject): void {
   const policy = textOf(body, 'policy')
-  const level = levelOf(policy, resource === 'key')
-  if (level === undefined) throw invalid(resource, badPolicy(resource, name, policy))
-  const rule = { resource, name, prefix, policy: level }
-  if (resource !== 'service') return rule
+  if (levelOf(policy, resource === 'key') === undefined) throw invalid(resource, badPolicy(resource, name, policy))
   const intentions = textOf(body, 'intentions')
-  if (intentions === '') return policy === level ? rule : { ...rule, silentOnIntentions: true }
-  const granted = levelOf(intentions, false)
-  if (granted === undefined) {
+  if (resource === 'service' && intentions !== '' && levelOf(intentions, false) === undefined) {
     throw aclError('RULES_INVALID', {
       text: `Invalid ${resource} intentions policy: "${intentions}" on "${name}": must be one of read, write, deny`,
     })
   }
-  return { ...rule, intentions: granted }
 }
 
 /**
@@ -201,11 +263,9 @@ function badPolicy(resource: NamedAclResource, name: string, policy: string): st
   return `"${policy}" on "${name}": must be one of read, write, deny`
 }
 
-function scalarLevel(resource: UnnamedAclResource, value: RuleValue): AccessLevel {
+function validateScalar(resource: UnnamedAclResource, value: RuleValue): void {
   const text = typeof value === 'string' ? value : JSON.stringify(value)
-  const level = levelOf(text, false)
-  if (level === undefined) throw invalid(resource, `"${text}": must be one of read, write, deny`)
-  return level
+  if (levelOf(text, false) === undefined) throw invalid(resource, `"${text}": must be one of read, write, deny`)
 }
 
 function levelOf(text: string, canList: boolean): AccessLevel | undefined {
@@ -225,7 +285,7 @@ function textOf(body: RuleObject, field: string): string {
   return ''
 }
 
-function listed(value: RuleValue): readonly RuleValue[] {
+function listed<T>(value: T | T[]): readonly T[] {
   return Array.isArray(value) ? value : [value]
 }
 

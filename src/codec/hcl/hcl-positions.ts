@@ -31,6 +31,8 @@ export interface DocumentSource {
   readonly notePlace?: (holder: object, key: string | number, position: SourcePosition) => void
   /** Called for a duplicate key in a JSON object, before the earlier value and position of that key are overwritten. */
   readonly noteRepeat?: (holder: object, key: string) => void
+  /** Called for each key of an object, in source order, before a repetition of the key can replace or extend its value. */
+  readonly noteEntry?: (holder: object, key: string, value: unknown) => void
   /** If true, error messages never quote the file's content. */
   readonly holdsSecrets?: boolean
   /** If true, a lone CR does not end an HCL comment. Consul and Hanse 0.2 read HCL this way. */

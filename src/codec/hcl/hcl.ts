@@ -155,6 +155,7 @@ class HclParser {
   /** Sets a key. A second object under the same key turns the value into a list of both. */
   #add(into: DocumentObject, key: HclToken, value: DocumentValue): void {
     const name = String(key.value)
+    this.#source.noteEntry?.(into, name, value)
     const before = getOwnProperty(into, name)
     const objects = isDocumentObject(value) ? [value] : isListOfObjects(value) ? value : undefined
     if (objects && Array.isArray(before) && (this.#objectLists.has(before) || isListOfObjects(before))) {

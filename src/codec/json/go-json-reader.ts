@@ -48,6 +48,7 @@ export interface JsonReaderOptions {
   readonly notePlace?: DocumentSource['notePlace']
   /** Called for a duplicate key, before its earlier value is replaced. */
   readonly noteRepeat?: DocumentSource['noteRepeat']
+  readonly noteEntry?: DocumentSource['noteEntry']
 }
 
 const PLAIN = /[^"\\\x00-\x1f]+/y
@@ -128,7 +129,9 @@ class JsonReader {
       if (!this.#take(':')) this.#unexpected('after object key')
       this.#skipWhitespace()
       if (this.#options.noteRepeat && Object.hasOwn(object, key)) this.#options.noteRepeat(object, key)
-      setOwnJson(object, key, this.#value())
+      const value = this.#value()
+      this.#options.noteEntry?.(object, key, value)
+      setOwnJson(object, key, value)
       if (place) this.#options.notePlace?.(object, key, place)
       this.#skipWhitespace()
       if (this.#take('}')) return object

@@ -223,6 +223,7 @@ export function parseJson(text: string, source: DocumentSource): DocumentValue {
         maxObjects: MAX_DOCUMENT_VALUES,
         notePlace: source.notePlace,
         noteRepeat: source.noteRepeat,
+        noteEntry: source.noteEntry,
       }),
     )
   } catch (thrown) {
