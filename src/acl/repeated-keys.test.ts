@@ -5,7 +5,7 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { seededRandom } from '#base'
 import { compileAuthorizer } from './compile-authorizer.ts'
-import { parsePolicyRules } from './rules.ts'
+import { findIgnoredRules, parsePolicyRules } from './rules.ts'
 
 const authorizerOf = (text: string) => compileAuthorizer([parsePolicyRules(text)], { defaultPolicy: 'deny' })
 const DENY = '"key_prefix":{"s":{"policy":"deny"}}'
@@ -47,6 +47,12 @@ test('a stored policy with an invalid occurrence of a key stays usable, with all
     const allows = authorizerOf(text)
     assert.deepEqual([allows.keyRead('s'), allows.keyRead('a')], [false, true], text)
   }
+})
+
+test('an earlier block cannot hide an unknown restriction or a misspelt level of intentions', () => {
+  const before = (body: string) => `{"service":{"a":{"policy":"write",${body}}},"service":{}}`
+  assert.deepEqual(findIgnoredRules(before('"intention":"deny"')), [{ path: 'service.a.intention', restricts: true }])
+  assert.equal(parsePolicyRules(before('"intentions":"denny"')).named[0]?.intentions, 'deny')
 })
 
 test('a line-by-line translation from HCL to JSON keeps every rule (property)', () => {

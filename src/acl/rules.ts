@@ -89,14 +89,14 @@ export interface IgnoredRule {
 /** Lists the keys that `parsePolicyRules()` ignores. Returns none for invalid rules, which that function reports. */
 export function findIgnoredRules(text: string): readonly IgnoredRule[] {
   try {
-    return Object.entries(parseText(text, true)).flatMap(([word, value]) => ignoredKeysOf(word, value))
+    return entriesOf(parseText(text, true)).flatMap(([word, value]) => ignoredKeysOf(word, value))
   } catch (thrown) {
     if (aclError.is(thrown)) return []
     throw thrown
   }
 }
 
-function ignoredKeysOf(word: string, value: RuleValue): readonly IgnoredRule[] {
+function ignoredKeysOf(word: string, value: unknown): readonly IgnoredRule[] {
   const keyword = word.toLowerCase()
   if (unnamedResourceOf(keyword)) return []
   const resource = namedResourceOf(keyword)
@@ -104,8 +104,8 @@ function ignoredKeysOf(word: string, value: RuleValue): readonly IgnoredRule[] {
   // Hanse has no workload identities, so their rules have nothing to restrict.
   if (resource === 'identity') return []
   const known = resource === 'service' ? ['policy', 'intentions'] : ['policy']
-  return blocks(resource, value).flatMap(([name, body]) =>
-    Object.entries(body)
+  return writtenBlocks(value).flatMap(([name, body]) =>
+    entriesOf(body)
       .filter(([key]) => !known.includes(key.toLowerCase()))
       .map(([key, inner]) => ({
         path: `${word}.${name}.${key}`,
@@ -114,9 +114,9 @@ function ignoredKeysOf(word: string, value: RuleValue): readonly IgnoredRule[] {
   )
 }
 
-function denies(value: RuleValue): boolean {
+function denies(value: unknown): boolean {
   if (typeof value === 'string') return value.toLowerCase() === 'deny'
-  return typeof value === 'object' && value !== null && Object.values(value).some(denies)
+  return Array.isArray(value) ? value.some(denies) : entriesOf(value).some(([, inner]) => denies(inner))
 }
 
 function tryRules(text: string, commentsSpanCr: boolean): PolicyRules | undefined {
@@ -139,6 +139,14 @@ function noteEntry(holder: { [WRITTEN]?: Entry[] }, key: string, value: unknown)
 
 const entriesOf = (value: unknown): readonly Entry[] => Object(value)[WRITTEN] ?? []
 
+/** Returns the name and body of each block of a keyword. */
+function writtenBlocks(value: unknown): Entry[] {
+  const found: Entry[] = []
+  for (const holder of listed(value))
+    for (const [name, bodies] of entriesOf(holder)) for (const body of listed(bodies)) found.push([name, body])
+  return found
+}
+
 const unnamedResourceOf = (keyword: string) => UNNAMED_ACL_RESOURCES.find((resource) => resource === keyword)
 const namedResourceOf = (keyword: string) =>
   NAMED_ACL_RESOURCES.find((name) => keyword === name || keyword === `${name}_prefix`)
@@ -157,11 +165,9 @@ function rulesOf(document: RuleObject): PolicyRules {
     }
     const resource = namedResourceOf(keyword)
     if (resource === undefined || resource === 'identity') continue
-    for (const [name, bodies] of listed(value).flatMap(entriesOf)) {
-      for (const body of listed(bodies)) {
-        const rule = namedRule(resource, name, keyword !== resource, body)
-        if (rule !== undefined) named.push(rule)
-      }
+    for (const [name, body] of writtenBlocks(value)) {
+      const rule = namedRule(resource, name, keyword !== resource, body)
+      if (rule !== undefined) named.push(rule)
     }
   }
   return { scalars, named }
@@ -181,6 +187,9 @@ function namedRule(
   if (resource !== 'service') return rule
   const intentions = levelOf(lastLevelText(body, 'intentions', { canBeEmpty: true }), false)
   if (intentions !== undefined) return { ...rule, intentions }
+  // A misspelt level must not fall back to the implicit access.
+  if (entriesOf(body).findLast(([key]) => key.toLowerCase() === 'intentions')?.[1])
+    return { ...rule, intentions: 'deny' }
   return text === policy ? rule : { ...rule, silentOnIntentions: true }
 }
 
