@@ -7,7 +7,6 @@
 import { request as httpRequest } from 'node:http'
 import { Agent, request as httpsRequest } from 'node:https'
 import { errorCodeOf, trustSystemCas } from '#base'
-import { withTrustAnchors } from '#codec'
 
 export interface IdentityProviderRequest {
   readonly method: 'GET' | 'POST'
@@ -84,7 +83,7 @@ function exchange(
   const signal = providerRequest.signal === undefined ? limit : AbortSignal.any([limit, providerRequest.signal])
   return new Promise((resolve, reject) => {
     const { method, url, headers, caPem } = providerRequest
-    const ca = caPem === undefined ? {} : { ca: withTrustAnchors(caPem) }
+    const ca = caPem === undefined ? {} : { ca: caPem }
     const send = url.startsWith('http:') ? httpRequest : httpsRequest
     if (send === httpsRequest && !caPem) trustSystemCas()
     const request = send(url, { method, headers, signal, agent, ...ca }, (response) => {

@@ -9,7 +9,7 @@ import http from 'node:http'
 import { isIP, type LookupFunction } from 'node:net'
 import { pipeline, Readable } from 'node:stream'
 import { errorCodeOf, errorMessageOf, trustSystemCas, withoutBrackets } from '#base'
-import { codecError, parseGoJson, withTrustAnchors } from '#codec'
+import { codecError, parseGoJson } from '#codec'
 import { clientError } from './errors.ts'
 import { OUTDATED_HEADER, OutdatedServers } from './outdated-servers.ts'
 import type { ApiResource } from './resources.ts'
@@ -176,7 +176,7 @@ export class HttpClient {
       ? new (https().Agent)({
           ...keepAlive,
           rejectUnauthorized: tls?.verify ?? true,
-          ...(tls?.caPem ? { ca: withTrustAnchors(tls.caPem) } : {}),
+          ...(tls?.caPem ? { ca: tls.caPem } : {}),
           ...(tls?.certPem ? { cert: tls.certPem } : {}),
           ...(tls?.keyPem ? { key: tls.keyPem } : {}),
           ...(tls?.serverName ? { servername: tls.serverName } : {}),

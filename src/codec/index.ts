@@ -127,7 +127,7 @@ export {
   type PemCertAndKey,
   reissueCertificate,
 } from './x509/x509.ts'
-export { withTrustAnchors } from './x509/x509-anchor.ts'
+export { asTrustAnchor } from './x509/x509-anchor.ts'
 export { EMPTY_DISTINGUISHED_NAME, encodeDistinguishedName } from './x509/x509-build.ts'
 export { checkTlsIdentity } from './x509/x509-check.ts'
 export { findCertChainProblem, readPathLenConstraint } from './x509/x509-constraints.ts'

@@ -8,7 +8,6 @@
  */
 import { constants } from 'node:crypto'
 import { createSecureContext, DEFAULT_CIPHERS, type SecureContext, type SecureContextOptions } from 'node:tls'
-import { withTrustAnchors } from '#codec'
 
 /** Certificate, key and trusted CAs as PEM text; `certPem` may be a chain, the leaf first. `keyPem` is a secret. */
 export interface TlsIdentity {
@@ -54,7 +53,7 @@ export function toSecureContextOptions(identity: TlsIdentity): SecureContextOpti
   const { caPem, certPem, keyPem, minVersion = 'TLSv1.2', cipherSuites = [] } = identity
   const chosen = cipherSuites.flatMap((name) => CIPHER_SUITES[name] ?? [])
   return {
-    ...(caPem === '' ? {} : { ca: withTrustAnchors(caPem) }),
+    ...(caPem === '' ? {} : { ca: caPem }),
     ...(certPem === '' ? {} : { cert: certPem, key: keyPem }),
     minVersion,
     ...(chosen.length === 0 ? {} : { ciphers: [...TLS13_CIPHERS, ...chosen].join(':') }),

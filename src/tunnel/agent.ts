@@ -7,7 +7,7 @@ import { setMaxListeners } from 'node:events'
 import { createServer, type Socket } from 'node:net'
 import { isDeepStrictEqual } from 'node:util'
 import { errorMessageOf, MINUTE_MS, SECOND_MS, sleep, type Timer } from '#base'
-import { withTrustAnchors } from '#codec'
+import { asTrustAnchor } from '#codec'
 import { type TunnelConfig, tunnelSni } from '#mesh'
 import {
   dialTcp,
@@ -238,6 +238,6 @@ export class TunnelAgent {
 
 function identityOf({ Leaf, Roots }: TunnelConfig): TlsIdentity | undefined {
   if (!Leaf || Roots.length === 0) return undefined
-  const caPem = Roots.map((root) => withTrustAnchors(root)).join('\n')
+  const caPem = Roots.map(asTrustAnchor).join('\n')
   return { caPem, certPem: Leaf.CertPEM, keyPem: Leaf.PrivateKeyPEM, minVersion: 'TLSv1.3' }
 }

@@ -1,5 +1,5 @@
 /**
- * Finds the files that can open a TLS connection but do not call `trustSystemCas()` or `withTrustAnchors()`.
+ * Finds the files that can open a TLS connection but do not call `trustSystemCas()` or `asTrustAnchor()`.
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
@@ -32,13 +32,10 @@ test('the entry points of child processes trust the CAs of the system', () => {
     assert.ok(files.get(path)?.includes('trustSystemCas()'), path)
 })
 
-test("every file that gives CAs to Node's TLS makes their intermediates trust anchors", () => {
-  const usesTls = /'node:(?:tls|https|http2)'|\bcreateSsl\(/
-  // Matches a property `ca`, but not a parameter with its type.
-  const setsCa = /[{,]\s+ca(?:: [^A-Z]|,| \})|\bcreateSsl\([^)]/
-  const missing = [...readTree('src', ['.ts'])]
-    .filter(([path, text]) => !/\.test\.ts$|\/testing\//.test(path) && usesTls.test(text) && setsCa.test(text))
-    .filter(([, text]) => !text.includes('withTrustAnchors('))
-    .map(([path]) => path)
-  assert.deepEqual(missing, [])
+test("every file that gives mesh roots to Node's TLS makes them trust anchors, since a root may be an intermediate", () => {
+  const users = [...readTree('src', ['.ts'])].filter(
+    ([path, text]) => !/\.test\.ts$|\/testing\//.test(path) && /\bcaPems?\b.*\b(?:Roots|RootCert)\b/.test(text),
+  )
+  assert.ok(users.some(([path]) => path === 'src/tunnel/agent.ts'))
+  for (const [path, text] of users) assert.ok(text.includes('asTrustAnchor'), path)
 })

@@ -19,7 +19,7 @@ import {
   waitForAbort,
 } from '#base'
 import type { ClientTls } from '#client'
-import { GrpcDnsRequest, GrpcDnsResponse, withTrustAnchors } from '#codec'
+import { GrpcDnsRequest, GrpcDnsResponse } from '#codec'
 import { dialTcp, frameGrpcMessage, GRPC_STATUS, GrpcError, MAX_CALLS_PER_CONNECTION, readGrpcResponses } from '#net'
 import { ServerConnections } from './proxy-relay/server-connections.ts'
 
@@ -112,7 +112,7 @@ async function dial(host: string, options: DnsProxyOptions, signal: AbortSignal)
   try {
     const secure = connect({
       socket,
-      ca: ca && withTrustAnchors(ca),
+      ca,
       cert,
       key,
       ALPNProtocols: ['h2'],

@@ -10,7 +10,6 @@ import { homedir } from 'node:os'
 import { delimiter, dirname, join, resolve } from 'node:path'
 import { parseDocument } from 'yaml'
 import { environment, errorCodeOf, formatHostPort } from '#base'
-import { withTrustAnchors } from '#codec'
 import { parseJson } from './requests.ts'
 
 const SERVICE_ACCOUNT = '/var/run/secrets/kubernetes.io/serviceaccount'
@@ -41,7 +40,7 @@ export function findApiAccess(path: string | undefined): ApiAccess {
   const read = (name: string) => readFileSync(join(SERVICE_ACCOUNT, name), 'utf8').trim()
   return {
     server: `https://${formatHostPort(host, Number(port))}`,
-    options: { ca: withTrustAnchors(read('ca.crt')), headers: { authorization: `Bearer ${read('token')}` } },
+    options: { ca: read('ca.crt'), headers: { authorization: `Bearer ${read('token')}` } },
   }
 }
 
@@ -62,9 +61,8 @@ function readKubeconfig(path: string): ApiAccess {
   }
   const issued = user.exec ? runPlugin(user.exec, dirname(path)) : {}
   const token = issued['token'] ?? content(user, 'tokenFile')?.trim() ?? user['token']
-  const caPem = content(cluster, 'certificate-authority')
   const options = {
-    ca: caPem && withTrustAnchors(caPem),
+    ca: content(cluster, 'certificate-authority'),
     cert: issued['clientCertificateData'] ?? content(user, 'client-certificate'),
     key: issued['clientKeyData'] ?? content(user, 'client-key'),
     servername: cluster['tls-server-name'],

@@ -7,7 +7,7 @@
  */
 import { ObjectIdentityMemo } from '#base'
 import { caError, certificateSubject, findActiveFederationMember, parseSpiffeId, trustDomainForClusterId } from '#ca'
-import { certificatesFromPem, withTrustAnchors } from '#codec'
+import { asTrustAnchor, certificatesFromPem } from '#codec'
 import type { AutoEncryptTlsSettings } from '#endpoints'
 import type { AutoEncryptClientOptions } from '#net'
 import type { ReadTx, State } from '#state'
@@ -50,8 +50,8 @@ export function clientAgentTlsVerification(
  * 2. The plain certificate, from which the RPC port parses the root's subject.
  */
 function withTrustSettings(rootPem: string): string {
-  const anchor = withTrustAnchors(rootPem)
-  return anchor === rootPem ? rootPem : `${anchor}\n${rootPem}`
+  const anchor = asTrustAnchor(rootPem)
+  return anchor === rootPem ? rootPem : anchor + rootPem
 }
 
 /**

@@ -9,7 +9,6 @@ import { connect } from 'node:tls'
 import { isDeepStrictEqual } from 'node:util'
 import { parseAllDocuments } from 'yaml'
 import { type Clock, errorCodeOf, errorMessageOf, HanseError, resolveDefaults } from '#base'
-import { withTrustAnchors } from '#codec'
 import {
   type ControllerSettings,
   expectedFederationSettings,
@@ -445,7 +444,7 @@ async function checkApiUrl(
     {
       host: url.hostname,
       port: Number(url.port || 443),
-      ca: withTrustAnchors(ca),
+      ca,
       timeout: CONNECT_TIMEOUT_MS,
       // SNI does not allow IP addresses.
       ...(isIP(url.hostname) === 0 ? { servername: url.hostname } : {}),

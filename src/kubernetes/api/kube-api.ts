@@ -11,7 +11,6 @@ import type { IncomingMessage } from 'node:http'
 import { Agent, request as httpsRequest, type RequestOptions } from 'node:https'
 import { createInterface } from 'node:readline'
 import { errorMessageOf, MINUTE_MS, trustSystemCas } from '#base'
-import { withTrustAnchors } from '#codec'
 import { kubernetesError } from '../errors.ts'
 import { awaitWithWatchdogPaused } from './progress.ts'
 
@@ -101,7 +100,7 @@ export class KubeApi {
   readonly #agent: Agent
   #signal: AbortSignal | undefined
 
-  constructor(options: KubeApiOptions, agent = new Agent({ keepAlive: true, ca: withTrustAnchors(options.caPem) })) {
+  constructor(options: KubeApiOptions, agent = new Agent({ keepAlive: true, ca: options.caPem })) {
     if (!options.caPem) trustSystemCas()
     this.server = options.server
     this.#options = options

@@ -9,7 +9,7 @@ import { connect } from 'node:http2'
 import { isIP } from 'node:net'
 import { canonicalHost, errorMessageOf, formatHostPort, parseHostPort, trustSystemCas } from '#base'
 import { clientError, HttpClient, nonNullList, OUTDATED_HEADER } from '#client'
-import { string, withTrustAnchors } from '#codec'
+import { string } from '#codec'
 import type { ControllerSettings } from '../controller/settings.ts'
 import { kubernetesError } from '../errors.ts'
 import {
@@ -116,7 +116,7 @@ export class ExternalServerList {
     const { tls } = serverClientOptions(this.#settings, host, caPem)
     if (tls && !tls.caPem) trustSystemCas()
     const session = connect(`${tls ? 'https' : 'http'}://${formatHostPort(host, port)}`, {
-      ...(tls?.caPem && { ca: withTrustAnchors(tls.caPem) }),
+      ...(tls?.caPem && { ca: tls.caPem }),
       ...(tls?.serverName && { servername: tls.serverName }),
     })
     session.on('error', () => {})

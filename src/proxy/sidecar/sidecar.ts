@@ -11,7 +11,7 @@
  */
 
 import type { Timer } from '#base'
-import { withTrustAnchors } from '#codec'
+import { asTrustAnchor } from '#codec'
 import type { BuiltInSidecarConfig } from '#mesh'
 import { isSameTlsIdentity, RateLimitedLog, type TlsIdentity } from '#net'
 import { settleAllOrThrow } from '../apply-all.ts'
@@ -109,11 +109,7 @@ export class Sidecar {
   #identityOf({ Leaf, Roots, TLS }: BuiltInSidecarConfig, direction: Direction): TlsIdentity {
     const { MinVersion, CipherSuites } = TLS[direction]
     const next: TlsIdentity = {
-      ...{
-        caPem: Roots.map((root) => withTrustAnchors(root)).join('\n'),
-        certPem: Leaf.CertPEM,
-        keyPem: Leaf.PrivateKeyPEM,
-      },
+      ...{ caPem: Roots.map(asTrustAnchor).join('\n'), certPem: Leaf.CertPEM, keyPem: Leaf.PrivateKeyPEM },
       minVersion: MinVersion === 'TLSv1_3' ? 'TLSv1.3' : 'TLSv1.2',
       cipherSuites: CipherSuites,
     }

@@ -19,7 +19,7 @@ import {
   status,
 } from '@grpc/grpc-js'
 import { type BackoffLimits, backoffMs, type Clock, errorMessageOf, type Random, sleep, trustSystemCas } from '#base'
-import { type ProtobufMessage, withTrustAnchors } from '#codec'
+import type { ProtobufMessage } from '#codec'
 import { storeError } from '../errors.ts'
 import { type EtcdHeader, type EtcdMethod, statusRpc } from './methods.ts'
 
@@ -360,8 +360,7 @@ function credentialsFor(protocol: string, identity: EtcdTlsCredentials | undefin
   if (identity === undefined) return credentials.createSsl()
   const known = credentialsCache.get(identity)
   if (known !== undefined) return known
-  const ca = identity.ca ? Buffer.from(withTrustAnchors(identity.ca.toString())) : null
-  const made = credentials.createSsl(ca, identity.key ?? null, identity.cert ?? null)
+  const made = credentials.createSsl(identity.ca ?? null, identity.key ?? null, identity.cert ?? null)
   credentialsCache.set(identity, made)
   return made
 }

@@ -7,7 +7,6 @@ import { once } from 'node:events'
 import { get as getHttp, type IncomingMessage } from 'node:http'
 import { get as getHttps } from 'node:https'
 import { type Clock, errorMessageOf, type Logger, MINUTE_MS, trustSystemCas } from '#base'
-import { withTrustAnchors } from '#codec'
 import type { StoreUsage } from '../engine.ts'
 import type { EtcdClient, EtcdTlsCredentials } from './client.ts'
 import { ETCD_BACKEND_QUOTA_BYTES } from './member-arguments.ts'
@@ -70,10 +69,9 @@ async function fetchMetrics(endpoint: string, { serverName, ...tls }: EtcdTlsCre
   const url = new URL('/metrics', endpoint)
   const options = { agent: false, signal: AbortSignal.timeout(TIMEOUT_MS) }
   if (url.protocol === 'https:' && !tls.ca) trustSystemCas()
-  const ca = tls.ca && withTrustAnchors(tls.ca.toString())
   const request =
     url.protocol === 'https:'
-      ? getHttps(url, { ...options, ...tls, ca, ...(serverName && { servername: serverName }) })
+      ? getHttps(url, { ...options, ...tls, ...(serverName && { servername: serverName }) })
       : getHttp(url, options)
   // After the response has begun, an error also ends the loop below.
   request.on('error', () => {})

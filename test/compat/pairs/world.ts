@@ -96,10 +96,7 @@ export class World {
     const { ca, root } = this.bed
     const { cert_file, key_file } =
       this.row.ca === 'company'
-        ? {
-            ...this.company.files('server'),
-            cert_file: this.#save('ca.pem', this.company.certificate('server').toString()),
-          }
+        ? this.company.files('server')
         : { cert_file: this.#save('ca.pem', ca.certPem), key_file: this.#save('ca-key.pem', ca.keyPem) }
     const out = join(root, 'secret.yaml')
     const flags = ['-ca', cert_file, '-ca-key', key_file, '-replication-token-file', this.#save('token', SecretID)]
