@@ -7,7 +7,7 @@ import { parseArgs } from 'node:util'
 import { installConda, MONGODB } from './conda.mjs'
 import { CLUSTERS, installHarness, prepareClusters } from './kube-clusters.mjs'
 import { ensurePackages } from './packages.mjs'
-import { run } from './processes.mjs'
+import { exitAfterOutput, run } from './processes.mjs'
 import { runTests, testFiles } from './test-runs.mjs'
 
 const ALL = testFiles('test/applications/programs', { ending: '.ts' }).map((file) => file.replace(/.*\/|\.ts$/g, ''))
@@ -47,7 +47,7 @@ const { passed, failed } = await runTests([['test/applications/programs.test.ts'
 if (!keep && !reuse) await clusters.end()
 if (failed > 0) say(`failed; rerun with: npm run test:applications -- --keep ${programs.join(' ')}`)
 say(`${passed} passed, ${failed} failed`)
-process.exit(failed === 0 && passed > 0 ? 0 : 1)
+await exitAfterOutput(failed === 0 && passed > 0 ? 0 : 1)
 
 function say(line) {
   process.stdout.write(`${line}\n`)

@@ -6,7 +6,7 @@
  */
 import { join } from 'node:path'
 import { ensurePackages } from './packages.mjs'
-import { capture, root } from './processes.mjs'
+import { capture, exitAfterOutput, root } from './processes.mjs'
 import { testFiles } from './test-runs.mjs'
 
 await ensurePackages()
@@ -47,4 +47,4 @@ for (const { name, hint, output } of failed) {
 process.stdout.write('\n')
 for (const { name, code } of results) process.stdout.write(`${code === 0 ? 'ok    ' : 'FAILED'} ${name}\n`)
 process.stdout.write(`${results.length - failed.length} passed, ${failed.length} failed\n`)
-process.exit(failed.length === 0 ? 0 : 1)
+await exitAfterOutput(failed.length === 0 ? 0 : 1)

@@ -13,7 +13,7 @@ import { buildRelease } from './build.mjs'
 import { buildImages, buildSuites, loadImages } from './conformance-programs.mjs'
 import { installHarness, prepareClusters } from './kube-clusters.mjs'
 import { ensurePackages } from './packages.mjs'
-import { root, runPinnedNodeInGroup } from './processes.mjs'
+import { exitAfterOutput, root, runPinnedNodeInGroup } from './processes.mjs'
 
 const REPORTS = join(root, '.hanse', 'conformance')
 
@@ -54,7 +54,7 @@ const summary = join(REPORTS, 'summary.txt')
 if (!existsSync(summary)) await stopAt({ problem: `the run exited with code ${code}`, hint: 'see the output above' })
 await clusters.end()
 say(`\nThe reports are in ${REPORTS}\n${readFileSync(summary, 'utf8').trimEnd()}`)
-process.exit(code)
+await exitAfterOutput(code)
 
 /** If a step reports a problem, deletes the clusters and exits. */
 async function stopAt({ problem, hint }) {

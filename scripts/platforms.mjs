@@ -7,7 +7,7 @@ import { parseArgs } from 'node:util'
 import { HELM_4, installConda } from './conda.mjs'
 import { CLUSTERS, HARNESS, prepareClusters } from './kube-clusters.mjs'
 import { ensurePackages } from './packages.mjs'
-import { run } from './processes.mjs'
+import { exitAfterOutput, run } from './processes.mjs'
 import { runTests } from './test-runs.mjs'
 
 /** The flags of the harness's `up` for each cluster. */
@@ -48,4 +48,4 @@ for (const name of positionals.length > 0 ? positionals : Object.keys(PAIRS)) {
   failed += counts.failed
 }
 process.stdout.write(`${passed} passed, ${failed} failed\n`)
-process.exit(failed === 0 && passed > 0 ? 0 : 1)
+await exitAfterOutput(failed === 0 && passed > 0 ? 0 : 1)

@@ -108,6 +108,11 @@ function whenNpmIsGone(act) {
   return () => clearInterval(timer)
 }
 
+/** Exits once all output is written. `process.exit()` drops what a pipe has not taken yet, such as the totals. */
+export function exitAfterOutput(code) {
+  return new Promise(() => process.stdout.write('', () => process.exit(code)))
+}
+
 /** The exit code a shell would report. */
 export function exitCode(code, signal) {
   return code ?? 128 + (constants.signals[signal] ?? 0)

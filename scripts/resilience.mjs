@@ -6,6 +6,7 @@ import { randomInt } from 'node:crypto'
 import { parseArgs } from 'node:util'
 import { CLUSTERS, prepareClusters } from './kube-clusters.mjs'
 import { ensurePackages } from './packages.mjs'
+import { exitAfterOutput } from './processes.mjs'
 import { runTests } from './test-runs.mjs'
 
 const flag = { type: 'boolean', default: false }
@@ -31,7 +32,7 @@ const forms = ['short', 'secret', 'outbound-only'].filter((name) => values[name]
 const args = [...forms.map((name) => `--${name}`), '--seed', seed, ...events]
 if (failed > 0) say(`failed; rerun with: npm run test:resilience -- ${args.join(' ')}`)
 say(`${passed} passed, ${failed} failed`)
-process.exit(failed === 0 && passed > 0 ? 0 : 1)
+await exitAfterOutput(failed === 0 && passed > 0 ? 0 : 1)
 
 function say(line) {
   process.stdout.write(`${line}\n`)

@@ -8,7 +8,7 @@ import { mkdtempSync, readdirSync, readFileSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { buildRelease } from './build.mjs'
-import { exitCode, receivedSignal, root, runPinnedNodeInGroup } from './processes.mjs'
+import { exitAfterOutput, exitCode, receivedSignal, root, runPinnedNodeInGroup } from './processes.mjs'
 import { RETRIED_TESTS } from './retried-tests.mjs'
 import { resultsOf } from './test-results.mjs'
 
@@ -89,7 +89,7 @@ export async function runTests(
     return totalsOf(results)
   } finally {
     rmSync(folder, { recursive: true, force: true })
-    if (receivedSignal !== undefined) process.exit(exitCode(null, receivedSignal))
+    if (receivedSignal !== undefined) await exitAfterOutput(exitCode(null, receivedSignal))
   }
 }
 

@@ -7,6 +7,7 @@ import { buildRelease } from './build.mjs'
 import { changedFiles, reachedTests } from './changed-tests.mjs'
 import { endToEndTests, unitTests } from './node-tests.mjs'
 import { ensurePackages } from './packages.mjs'
+import { exitAfterOutput } from './processes.mjs'
 import { balanced, processesOf } from './shared-processes.mjs'
 import { conclude, runTests, testFiles } from './test-runs.mjs'
 
@@ -28,7 +29,7 @@ const processes = Math.min(PROCESSES, Math.ceil(sharing.length / MIN_FILES_PER_P
 // With many files, starting threads from the release saves more time than building it takes.
 if (processes === PROCESSES) process.env.HANSE_PROGRAM ??= await buildRelease()
 const groups = [...balanced(sharing, processes), ...processesOf(files.filter((file) => endToEnd.includes(file)))]
-process.exit(conclude(await runTests(groups, { concurrency: PROCESSES }), 'npm test --'))
+await exitAfterOutput(conclude(await runTests(groups, { concurrency: PROCESSES }), 'npm test --'))
 
 function testsUnder(paths) {
   const all = [...unitTests(), ...testFiles('test/project'), ...endToEnd]

@@ -101,6 +101,15 @@ test('a file fails if it does not load, has no test, or skips a test or a suite'
   assert.deepEqual(failed, ['a', 'b', 'c', 'd'])
 })
 
+test('the last line reaches a slow pipe after much output', () => {
+  const program = `const { exitAfterOutput } = await import(${JSON.stringify(script('processes.mjs'))})
+    process.stdout.write('line\\n'.repeat(200_000) + 'totals')
+    await exitAfterOutput(3)`
+  const pipeline = 'set -o pipefail; "$0" --input-type=module -e "$1" | (sleep 0.5; tail -n 1)'
+  const { status, stdout } = spawnSync('bash', ['-c', pipeline, process.execPath, program], { encoding: 'utf8' })
+  assert.deepEqual([status, stdout], [3, 'totals'])
+})
+
 test('only a listed file is retried, once', (t) => {
   const flaky = `test('fails at first', () => {
     if (fs.mkdirSync(import.meta.filename + '.ran', { recursive: true })) throw new Error('first run') })`
