@@ -2,6 +2,7 @@
  * The only test files that are retried after a failure, once, each with the reason. A unit test may not be listed.
  * Remove a file when its cause is fixed.
  */
+
 export const RETRIED_TESTS = {
   'test/compat/proxy-states.test.ts': 'It has failed once and passed on retry. The cause is unknown',
   'test/kube/unchanged.test.ts':
