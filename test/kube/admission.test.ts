@@ -8,22 +8,24 @@ import { fileURLToPath } from 'node:url'
 import { silentLogger, systemClock, systemRandom } from '#base'
 import { ClusterTools } from '#k8s-commands'
 import {
-  AdmissionWebhook,
-  CONNECT_INJECT_KEY,
   checkAdmission,
   checkFailedCreates,
   checkUninjectedPods,
   dryRunPod,
   type Finding,
+  previewNamespace,
+  readReleaseSettings,
+  renderChart,
+  withInjection,
+} from '../../src/k8s-commands/testing/commands-fixture.ts'
+import {
+  AdmissionWebhook,
+  CONNECT_INJECT_KEY,
   type InjectablePod,
   inject,
   KubeApi,
   NO_SERVERS,
   PodAdmissionController,
-  previewNamespace,
-  readReleaseSettings,
-  renderChart,
-  withInjection,
 } from '../../src/kubernetes/testing/admission-fixture.ts'
 import { freePort } from '../e2e-agent/server-process.ts'
 import { eventually } from '../support/eventually.ts'

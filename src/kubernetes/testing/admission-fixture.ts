@@ -1,18 +1,6 @@
 /**
  * Test fixture: the parts of admission that test/kube runs against a real API server.
  */
-
-export {
-  checkAdmission,
-  checkFailedCreates,
-  checkUninjectedPods,
-  dryRunPod,
-  type Finding,
-  previewNamespace,
-  readReleaseSettings,
-  renderChart,
-  withInjection,
-} from '../../k8s-commands/testing/commands-fixture.ts'
 export { KubeApi } from '../api/kube-api.ts'
 export { AdmissionWebhook } from '../controller/admission/webhook.ts'
 export { inject, NO_SERVERS } from '../injection/admission.ts'
