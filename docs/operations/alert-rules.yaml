@@ -95,6 +95,12 @@ groups:
         labels: { severity: critical }
         annotations:
           summary: "Proxies lack recent changes, such as new denies"
+      - alert: HanseControllerOutdated
+        expr: max by (state) (hanse_kubernetes_controllers{state=~"stale|expired|conflict"}) > 0
+        for: 2m
+        labels: { severity: critical }
+        annotations:
+          summary: "A Kubernetes controller is absent, cannot watch its cluster, or has a copy"
       - alert: HanseStoreFailing
         expr: increase(hanse_store_failed[5m]) > 0 or (hanse_store_failed unless hanse_store_failed offset 5m)
         labels: { severity: critical }

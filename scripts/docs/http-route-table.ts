@@ -458,9 +458,14 @@ export const ROUTE_SECTIONS: Readonly<Record<string, Readonly<Record<string, Rou
       'operator:write',
     ],
     'DELETE /v1/internal/kubernetes-clusters': [
-      'Removes the instances, nodes and records of the cluster with this `name`, `uid` and `release`.',
+      'Removes the instances, nodes and records of the cluster with this `name`, `uid` and `release`. Without a name, forgets the controller of a cluster that no longer runs the servers.',
       'operator:write and acl:write',
     ],
+    'GET /v1/internal/kubernetes-controllers': [
+      'Lists the leases of Kubernetes controllers. `catch-up=MILLISECONDS` asks the controller of `cluster` to reconcile all changes of at least that age, and needs `operator:write`.',
+      'operator:read',
+    ],
+    'PUT /v1/internal/kubernetes-controllers': ["Acquires, renews or releases a controller's lease.", 'operator:write'],
     'GET /v1/internal/multi-cluster-services': [
       'Lists the Services that this cluster exports, and those that it imports.',
       'mesh:read and service_prefix:read',

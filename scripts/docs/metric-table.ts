@@ -67,6 +67,10 @@ export const METRIC_SECTIONS: Readonly<Record<string, MetricTable>> = {
       'Those of them that need attention: they are unsupported, or have not been current for 30 seconds, and are neither starting nor stopping.',
       'state',
     ),
+    'hanse.kubernetes.controllers': gauge(
+      'Kubernetes clusters by the state of their controller: `current`, `stale`, `unknown`, `stopped`, `expired` or `conflict`. Only the leader reports it.',
+      'state',
+    ),
     'hanse.proxies.limit_reached': counter(
       'Requests and connections that reached a limit in a proxy that reports to this server. `Lanes` keeps rising while an Envoy has too few lanes. `hanse federation status` names the services.',
       'limit',

@@ -368,6 +368,10 @@ export const COMMANDS: Readonly<Record<string, CommandEntry>> = {
     summary: 'Removes the data of a lost Kubernetes cluster',
     load: async () => ({ command: (await import('./operator/kubernetes.ts')).remove }),
   },
+  'operator kubernetes wait': {
+    summary: 'Waits until a Kubernetes controller has caught up',
+    load: () => import('./operator/kubernetes-wait.ts'),
+  },
   'operator raft list-peers': {
     summary: 'Lists the servers of a datacenter and shows the leader',
     load: async () => ({ command: (await import('./operator/raft.ts')).listPeers }),

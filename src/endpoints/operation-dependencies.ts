@@ -21,6 +21,7 @@ import type {
 } from '#codec'
 import type { KeyringManager } from '#gossip'
 import type { TrafficStore } from '#traffic'
+import type { ControllerTracker } from './catalog/controller-tracker.ts'
 import type { TrafficQueryState } from './traffic/query-state.ts'
 
 /** The target datacenter and protocol of a stream. */
@@ -291,6 +292,8 @@ export interface OperationDependencies {
   readonly callerDatacenters?: (datacenters: readonly string[], feature: IntentionFeature) => IntentionFeatureSupport
   /** If unset, no member runs Consul. */
   readonly consulMembers?: ConsulMemberDirectory
+  /** Returns undefined unless this server leads. */
+  readonly controllers?: () => ControllerTracker | undefined
   readonly takeover?: TakeoverSite
   readonly keyring: GossipKeyrings
   /** Fires user events. If unset, the operation fails. */

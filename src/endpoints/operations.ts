@@ -87,6 +87,8 @@ export const allRpcOperations: readonly AnyOperation[] = [
   catalog.listRouteBackends,
   catalog.applyGatewayApi,
   catalog.listKubernetesClusters,
+  catalog.listControllers,
+  catalog.renewControllerLease,
   catalog.attachKubernetesCluster,
   catalog.removeKubernetesCluster,
   catalog.listMultiClusterServices,

@@ -2,6 +2,7 @@
  * Errors of the Kubernetes controller, sidecar injection and the `hanse k8s` commands.
  */
 import { errorTable } from '#base'
+import { COPY_HINT } from '#mesh'
 
 /** How pods get mesh names if cluster DNS cannot forward them. */
 export const DNS_REDIRECTION_HINT =
@@ -40,6 +41,18 @@ export const kubernetesError = errorTable({
     status: 409,
     message: ({ cluster, reason }: ClusterProblem) => `Cluster "${cluster}" keeps running, but ${reason}`,
     hint: ({ hint }: ClusterProblem) => hint,
+  },
+  CLUSTER_IS_COPY: {
+    status: 409,
+    message: ({ cluster, pod }: { cluster: string; pod: string }) =>
+      `This controller changes nothing, because pod "${pod}" in another copy of cluster "${cluster}" holds the lease`,
+    hint: () => COPY_HINT,
+  },
+  CLUSTER_HAS_COPY: {
+    status: 409,
+    message: ({ cluster, pod }: { cluster: string; pod: string }) =>
+      `Pod "${pod}" in another copy of cluster "${cluster}" asks for this controller's lease, and is refused`,
+    hint: () => COPY_HINT,
   },
   CLUSTER_DETACH_FAILED: {
     status: 503,

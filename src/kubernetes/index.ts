@@ -31,6 +31,7 @@ export {
 } from './controller/federation/received-secret.ts'
 export { FederationMembersReply, hasFederationManagedServerCA } from './controller/federation/trust-api.ts'
 export { LEASE_DURATION_SECONDS } from './controller/leader.ts'
+export { currentTermOf } from './controller/lease-terms.ts'
 export { reservedServiceNames } from './controller/pod-release.ts'
 export { ignoredValuesIn, releaseRecordName } from './controller/release-record.ts'
 export { MESSAGE_DEDUP_WINDOW_MS } from './controller/repeat-filter.ts'
@@ -79,7 +80,7 @@ export {
 } from './definitions/suggested-resources.ts'
 export { DNS_REDIRECTION_HINT, kubernetesError, LOCAL_CA_HINT } from './errors.ts'
 export { claimOf, IDENTITY_NAMESPACE } from './external/cluster-claim.ts'
-export { detachCluster } from './external/detach.ts'
+export { detachCluster, detachUnlessCopy } from './external/detach.ts'
 export { detachAfterUninstall } from './external/detach-hook.ts'
 export { withDirectClient } from './external/direct-client.ts'
 export {

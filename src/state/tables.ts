@@ -14,6 +14,7 @@ import type {
   AutopilotConfig,
   CheckServiceNode,
   ConfigEntry,
+  ControllerLease,
   DirEntry,
   FederatedService,
   FederatedServiceKey,
@@ -75,7 +76,7 @@ import {
 } from './federation/operator-declarations.ts'
 import { federationTrustTable, memberReportsTable, trustSecretsTable } from './federation/trust-declarations.ts'
 import { copyStringSuffix, firstKeySegment, toUtf8SortKey } from './keys.ts'
-import { kubernetesClustersTable } from './kubernetes/cluster-declarations.ts'
+import { controllerLeasesTable, kubernetesClustersTable } from './kubernetes/cluster-declarations.ts'
 import { kubernetesGatewaysTable, kubernetesRoutesTable } from './kubernetes/gateway-api-declarations.ts'
 import { kubernetesServicesTable } from './kubernetes/kubernetes-service-declarations.ts'
 import {
@@ -165,6 +166,7 @@ export class Tables {
   readonly lockDelays: Table<LockDelay>
   readonly preparedQueries: Table<PreparedQuery>
   readonly virtualAddresses: Table<ServiceVirtualIp>
+  readonly controllerLeases: Table<ControllerLease>
   readonly kubernetesClusters: Table<KubernetesCluster>
   readonly kubernetesServices: Table<KubernetesService>
   readonly namespacePolicies: Table<NamespacePolicy>
@@ -223,6 +225,7 @@ export class Tables {
     this.lockDelays = this.#add(lockDelaysTable)
     this.preparedQueries = this.#add(preparedQueriesTable)
     this.virtualAddresses = this.#add(virtualIpsTable)
+    this.controllerLeases = this.#add(controllerLeasesTable)
     this.kubernetesClusters = this.#add(kubernetesClustersTable)
     this.kubernetesServices = this.#add(kubernetesServicesTable)
     this.namespacePolicies = this.#add(namespacePoliciesTable)

@@ -305,6 +305,12 @@ const ROWS: Readonly<Record<string, Row | Open>> = {
   'GET /v1/internal/ready': { open: NAMES_ONLY },
   'GET /v1/internal/ui/service-topology/': { needs: [service('read')], path: 'payroll?kind=', shows: /Upstreams/ },
   'GET /v1/internal/kubernetes-clusters': { needs: [operator('read')], shows: /Clusters/ },
+  'GET /v1/internal/kubernetes-controllers': { needs: [operator('read')], shows: /Controllers/ },
+  'PUT /v1/internal/kubernetes-controllers': {
+    needs: [operator('write')],
+    body: { Pod: 'p', Terms: [{ ID: 't' }] },
+    shows: /IsGranted/,
+  },
   'PUT /v1/internal/kubernetes-clusters': {
     needs: [operator('write')],
     body: { Name: 'a', UID: 'u', Release: 'r' },

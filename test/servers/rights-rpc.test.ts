@@ -147,6 +147,12 @@ const ROWS: Readonly<Record<string, Row | Open>> = {
   },
   'Hanse.LocalIntentionsList': { needs: [mesh('read')], shows: DONE },
   'Hanse.KubernetesClusterList': { needs: [operator('read')], shows: DONE },
+  'Hanse.ControllerList': { needs: [operator('read')], shows: DONE },
+  'Hanse.ControllerRenew': {
+    needs: [operator('write')],
+    args: { Renewal: { Pod: 'p', Terms: [{ ID: 't' }] } },
+    shows: DONE,
+  },
   'Hanse.KubernetesClusterAttach': {
     needs: [operator('write')],
     args: { Cluster: { Name: 'a', UID: 'u', Release: 'r' } },

@@ -88,6 +88,11 @@ export class KubeServer {
     for (const path of paths) this.#events.emit(`unserved ${path}`)
   }
 
+  /** Keeps the open watches open, and sends them nothing more. */
+  stallWatches(): void {
+    this.#events.removeAllListeners('change')
+  }
+
   /** Deletes an object and notifies watchers. */
   delete(path: string): void {
     const object = this.objects.get(path)

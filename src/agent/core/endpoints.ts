@@ -20,6 +20,7 @@ import type { DatacenterServers } from '../members/datacenter-servers.ts'
 import { USER_EVENT_PREFIX } from '../user-events.ts'
 import { createAclSettingsAndTokens } from './acls.ts'
 import { createAutoEncryptTlsSettings } from './client-agents.ts'
+import type { ControllerMonitor } from './controller-monitor.ts'
 import type { Leadership } from './leadership.ts'
 import type { ServerCoreDependencies, ServerCoreOptions } from './options.ts'
 import type { ProxyInventory } from './proxy-inventory.ts'
@@ -36,6 +37,7 @@ export interface RpcEndpointComponents {
   readonly freshness: StalenessReporter
   readonly standing: StoreStanding
   readonly proxies: ProxyInventory
+  readonly controllers: ControllerMonitor
   readonly takeover: TakeoverSite
   readonly traffic: TrafficStore | undefined
   /** Undefined if the service mesh (`connect`) is disabled. */
@@ -86,6 +88,7 @@ export function createServerRpcEndpoints(
       proxies,
       replicateConfigEntries: () => federation.replicateConfigEntries(),
       expectedDatacenters: () => federation.expectedDatacenters(),
+      controllers: () => parts.controllers.tracker,
       takeover: parts.takeover,
       traffic: parts.traffic,
       trafficQueries: new TrafficQueryState({

@@ -12,6 +12,7 @@ import type { DatacenterServers } from '../members/datacenter-servers.ts'
 import { startDeadServerCleanup } from '../members/dead-servers.ts'
 import { startImportHoldRelease } from '../takeover/import-hold.ts'
 import { startAclLeaderTask } from './acls.ts'
+import type { ControllerMonitor } from './controller-monitor.ts'
 import type { Leadership } from './leadership.ts'
 import type { ServerCoreDependencies, ServerCoreOptions } from './options.ts'
 
@@ -23,6 +24,7 @@ export interface LeaderTaskDependencies {
   /** Undefined if the service mesh (`connect`) is disabled. */
   readonly ca: CADriver | undefined
   readonly servers: DatacenterServers
+  readonly controllers: ControllerMonitor
   readonly members: StoreMembership
   /** Announces the leader to the LAN pool. */
   readonly announce: () => void
@@ -33,11 +35,12 @@ export async function registerLeaderTasks(
   leadership: Leadership,
   options: ServerCoreOptions,
   dependencies: ServerCoreDependencies,
-  { state, freshness, gossip, federation, ca, servers, members, announce }: LeaderTaskDependencies,
+  { state, freshness, gossip, federation, ca, servers, members, announce, controllers }: LeaderTaskDependencies,
 ): Promise<void> {
   const { config } = options
   const { clock, metrics, logSink } = dependencies
   const watched = { servers, members, state, clock, log: logSink.logger('agent.server.autopilot'), metrics }
+  await leadership.addTask('Kubernetes controllers', () => controllers.lead())
   if (config.acl.enabled)
     await leadership.addTask('access control', () => startAclLeaderTask(options, dependencies, state))
   await leadership.addTask('sessions', () =>

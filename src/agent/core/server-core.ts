@@ -37,6 +37,7 @@ import { createTakeoverSite } from '../takeover/takeover-site.ts'
 import { UsageGauges } from '../usage-gauges.ts'
 import { NEW_LEADER_EVENT } from '../user-events.ts'
 import { createBackupSchedule } from './backups.ts'
+import { ControllerMonitor } from './controller-monitor.ts'
 import { openDatacenterState } from './data.ts'
 import { createServerRpcEndpoints } from './endpoints.ts'
 import { createInvitationService } from './invitations.ts'
@@ -127,6 +128,7 @@ export async function startServerCore(
   const tls = serverTlsCertificates(options, store)
   const certificates = new CertificateMonitor(datacenter, { state, tls, clock, log, metrics })
   const space = new SpaceMonitor(config, { engine, clock, log, metrics })
+  const controllers = new ControllerMonitor({ state, clock, random, metrics })
   const federation = new Federation(
     withPrimaryDatacenterGetter(config, {
       datacenter,
@@ -156,6 +158,7 @@ export async function startServerCore(
         ...standing.ownProblems(),
         ...(backups?.problems() ?? []),
         ...space.problems(),
+        ...controllers.problems(),
         ...peers.problems(),
         ...consulGuard.problems(),
         ...meshCaProblems(ca),
@@ -195,7 +198,7 @@ export async function startServerCore(
   })
   const standing = new StoreStanding(nodeName, { servers, state, freshness, clock, log, metrics })
   const handover = new ProxyHandover(nodeName, { standing, clock, metrics })
-  const peers: PeerProblems = new PeerProblems(config, { servers, certificates, space, clock })
+  const peers: PeerProblems = new PeerProblems(config, { servers, certificates, space, controllers, clock })
   const runway: LeafRunway = new LeafRunway({ servers, lan: gossip.lan, clock, metrics })
   started.add(runway.start(), (timer) => timer.cancel())
   started.add(servers, (watch) => watch.stop())
@@ -211,7 +214,13 @@ export async function startServerCore(
   const traffic = startTrafficStore(options, dependencies, started)
   const parts = { tokens, recoveryToken, gossip, state, federation, leadership, servers, freshness, proxies, ca }
   const takeover = createTakeoverSite(options, network, tokens)
-  const endpoints = createServerRpcEndpoints(options, dependencies, { ...parts, standing, traffic, takeover })
+  const endpoints = createServerRpcEndpoints(options, dependencies, {
+    ...parts,
+    standing,
+    traffic,
+    takeover,
+    controllers,
+  })
   federation.connect(endpoints)
   const backups = createBackupSchedule(options, dependencies, { state, endpoints, leadership, gossip })
 
@@ -246,7 +255,7 @@ export async function startServerCore(
   const usage = new UsageGauges(datacenter, { state, lan: gossip.lan, proxies, clock, metrics })
   started.add(usage, (running) => running.stop()).start()
   started.add(proxies.states, (running) => running.stop()).start()
-  await registerLeaderTasks(leadership, options, dependencies, { ...parts, members, announce })
+  await registerLeaderTasks(leadership, options, dependencies, { ...parts, members, announce, controllers })
   await started.add(leadership, (running) => running.stop()).start()
   if (backups) started.add(backups, (running) => running.stop()).start()
   if (engine.kind === 'etcd') started.add(standing.start(endpoints.waiterSlots), (stop) => stop())

@@ -23,7 +23,13 @@ test('a shared problem is listed once, and a server that stays silent is a probl
   }
   const space = { problems: () => [{ Code: '', Message: 'all', Hint: '' }] }
   const settings = { datacenter: 'dc1', primaryDatacenter: 'dc1', domain: 'consul' }
-  const peers = new PeerProblems(settings, { servers, certificates: { list: () => [] }, space, clock })
+  const peers = new PeerProblems(settings, {
+    servers,
+    certificates: { list: () => [] },
+    space,
+    controllers: { problems: () => [] },
+    clock,
+  })
   peers.start()
   const after = async (polls: number) => {
     for (await turn(); polls > 0; polls--, await turn()) clock.advance(5_000)

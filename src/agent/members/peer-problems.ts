@@ -23,6 +23,7 @@ interface Dependencies {
   readonly servers: Pick<ServerCluster, 'now' | 'isOwn' | 'call'>
   readonly certificates: Pick<CertificateMonitor, 'list'>
   readonly space: Pick<SpaceMonitor, 'problems'>
+  readonly controllers: { problems(): readonly FederationProblem[] }
   readonly clock: Clock
 }
 
@@ -72,9 +73,13 @@ export class PeerProblems {
 
   /** Returns what this server reports to the others. */
   own(): readonly ServerProblem[] {
-    const { certificates, space } = this.#dependencies
+    const { certificates, space, controllers } = this.#dependencies
     const expiries = certificates.list().filter(({ kind }) => !SHARED_KINDS.includes(kind))
-    const problems = [...space.problems(), ...findCertificateExpiryProblems(expiries, this.#config)]
+    const problems = [
+      ...space.problems(),
+      ...findCertificateExpiryProblems(expiries, this.#config),
+      ...controllers.problems(),
+    ]
     return problems.map(({ Code, Message, Hint, KeyID = '', EndsWith = '' }) =>
       ServerProblem.of({ Code, Message, Hint, KeyID, EndsWith }),
     )

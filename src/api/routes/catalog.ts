@@ -36,7 +36,7 @@ import {
 } from '../wan-addresses.ts'
 import { catalogSyncRoute } from './catalog-sync.ts'
 import { gatewayApiRoute, routeBackendsRoute } from './gateway-api.ts'
-import { kubernetesClustersRoute } from './kubernetes-clusters.ts'
+import { kubernetesClustersRoute, kubernetesControllersRoute } from './kubernetes-clusters.ts'
 import { kubernetesSecretsRoute } from './kubernetes-secrets.ts'
 import { kubernetesServicesRoute, portProtocolsRoute } from './kubernetes-services.ts'
 import { multiClusterServicesRoute } from './multi-cluster-services.ts'
@@ -73,6 +73,7 @@ export function catalogRoutes(context: RouteContext): Route[] {
     gatewayApiRoute(context),
     routeBackendsRoute(context),
     kubernetesClustersRoute(context),
+    kubernetesControllersRoute(context),
     multiClusterServicesRoute(context),
     kubernetesSecretsRoute(context),
   ]

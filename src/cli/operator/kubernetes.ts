@@ -1,7 +1,9 @@
 /**
  * `hanse operator kubernetes list` and `remove`: the Kubernetes clusters that use this datacenter's servers.
  */
-import { KUBERNETES_CLUSTERS_RESOURCE } from '#client'
+import { errorMessageOf, escapeControlCharacters, SECOND_MS } from '#base'
+import { KUBERNETES_CLUSTERS_RESOURCE, readControllers } from '#client'
+import type { ControllerStatus } from '#codec'
 import { withAgentApi } from '../agent-api.ts'
 import { API_FLAGS, createApiClient } from '../api-flags.ts'
 import { formatColumns } from '../columns.ts'
@@ -16,23 +18,48 @@ function formatRanges(ranges: readonly string[]): string {
   return `${ranges.slice(0, MAX_SHOWN_RANGES).join(', ')}${more}` || 'unknown'
 }
 
+const formatAge = (ms: number) => (ms < 0 ? 'unknown' : `${Math.round(ms / SECOND_MS)}s ago`)
+
+function controllerCells(status: ControllerStatus | undefined): readonly string[] {
+  if (status === undefined) return ['unknown', 'unknown', 'unknown', 'unknown']
+  const { Pod, State, Rival, RenewalAgeMs, WatchAgeMs, FailingWatches } = status
+  const watches = FailingWatches?.length
+    ? `failing: ${FailingWatches.map(({ Kind }) => Kind).join(', ')}`
+    : formatAge(WatchAgeMs)
+  return [Pod, Rival === '' ? State : `${State}, conflict`, formatAge(RenewalAgeMs), watches].map((cell) =>
+    escapeControlCharacters(cell),
+  )
+}
+
 export const list: Command = {
   name: 'operator kubernetes list',
-  help: 'Lists the Kubernetes clusters that use the servers as external servers. A UID is that of the namespace kube-system.',
+  help: `Lists the Kubernetes clusters that use the servers as external servers, and their controllers' leases. A UID is that of the namespace
+kube-system. The JSON also has the controller of the cluster that runs the servers.`,
   flags: { ...API_FLAGS, format: { kind: 'string', value: 'pretty|json', help: 'Output format (default: pretty)' } },
   run(context) {
     const format = context.flags.choice('format', ['pretty', 'json'])
     return withAgentApi(context, async (agent) => {
       const Clusters = (await agent.get(LIST_FAILED, KUBERNETES_CLUSTERS_RESOURCE)).Clusters ?? []
+      const client = createApiClient(context)
+      const Controllers = await readControllers(client, { signal: context.signal })
+        .catch((error: unknown) => void context.warn(`The controllers' states are unknown: ${errorMessageOf(error)}`))
+        .finally(() => client.close())
       const rows = Clusters.map(({ Name, Release, UID, PodRanges }) => [
         Name,
         Release,
         UID,
         formatRanges(PodRanges ?? []),
+        ...controllerCells(Controllers?.find(({ Cluster }) => Cluster === Name)),
       ])
-      if (format === 'json') context.print(JSON.stringify({ Clusters }, undefined, 2))
+      if (format === 'json') context.print(JSON.stringify({ Clusters, Controllers }, undefined, 2))
       else if (rows.length === 0) context.print('No Kubernetes cluster is attached')
-      else context.print(formatColumns([['Name', 'Release', 'UID', 'Pod ranges'], ...rows]))
+      else
+        context.print(
+          formatColumns([
+            ['Name', 'Release', 'UID', 'Pod ranges', 'Controller', 'State', 'Renewed', 'Watches'],
+            ...rows,
+          ]),
+        )
       return 0
     })
   },

@@ -20,6 +20,8 @@ export type KubernetesCluster = ReturnType<typeof KubernetesCluster.of>
 export const KubernetesClusterRequest = struct('KubernetesClusterRequest', {
   Datacenter: string,
   Cluster: KubernetesCluster,
+  /** False for controllers before 0.5.0. */
+  UsesLease: bool,
   ...queryOptions,
 })
 

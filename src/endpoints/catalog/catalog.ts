@@ -38,6 +38,7 @@ import { linkedGatewayNames } from './gateway-links.ts'
 
 export { readCatalogSync } from './catalog-sync.ts'
 export { deregister, register } from './catalog-write.ts'
+export { listControllers, renewControllerLease } from './controller-leases.ts'
 export { applyGatewayApi, listGatewayApi } from './gateway-api.ts'
 export { gatewayServices } from './gateway-services.ts'
 export { attachKubernetesCluster, listKubernetesClusters, removeKubernetesCluster } from './kubernetes-clusters.ts'

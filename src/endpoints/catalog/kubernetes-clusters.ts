@@ -68,14 +68,16 @@ export const attachKubernetesCluster = defineWriteOperation({
   reply: bool,
   scope: 'datacenter',
   authorize: (_, permissions) => permissions.need(permissions.allows.operatorWrite(), 'operator:write'),
-  async run({ state, metrics }, { Cluster }) {
+  async run({ state, metrics }, { Cluster, UsesLease }) {
     validate(Cluster)
     await state.write((tx) => {
       if (!holdsName(tx, Cluster) && tx.kubernetesClusters.all().length >= CLUSTER_LIMITS.clusters) {
         metrics.count('hanse.catalog.limit_reached', 1, { limit: 'kubernetes_clusters' })
-        throw invalid(`the datacenter has reached the limit of ${CLUSTER_LIMITS.clusters} clusters`)
+        throw invalidCluster(`the datacenter has reached the limit of ${CLUSTER_LIMITS.clusters} clusters`)
       }
       tx.putKubernetesCluster(Cluster)
+      // After a rollback of the controller, the lease would expire although the controller works.
+      if (!UsesLease) tx.deleteControllerLease(Cluster.Name)
     })
     return true
   },
@@ -83,7 +85,7 @@ export const attachKubernetesCluster = defineWriteOperation({
 
 /**
  * Removes a cluster's instances, nodes and records. The name is released last, so that an interrupted removal can be
- * repeated.
+ * repeated. For the empty name, only forgets the controller of the cluster that used to run the servers.
  * @returns whether the cluster was attached
  */
 export const removeKubernetesCluster = defineWriteOperation({
@@ -96,20 +98,26 @@ export const removeKubernetesCluster = defineWriteOperation({
     // No narrower permission implies the right to deregister any node and service.
     permissions.need(permissions.allows.aclWrite(), 'acl:write')
   },
-  async run({ state }, { Cluster }) {
+  async run({ state, ports }, { Cluster }) {
+    if (Cluster.Name === '') return (await state.write((tx) => tx.deleteControllerLease(''))).value
     validate(Cluster)
     await state.consistent()
     if (!state.read((tx) => holdsName(tx, Cluster)).value) return false
     await deleteInstances(state, Cluster.Name)
     await deleteServiceRecords(state, Cluster.Name)
     await deleteClusterRecords(state, Cluster.Name)
-    await state.write((tx) => holdsName(tx, Cluster) && tx.deleteKubernetesCluster(Cluster.Name))
+    await state.write((tx) => {
+      if (!holdsName(tx, Cluster)) return
+      tx.deleteControllerLease(Cluster.Name)
+      tx.deleteKubernetesCluster(Cluster.Name)
+    })
+    ports.controllers?.()?.forget(Cluster.Name)
     return true
   },
 })
 
 /** @throws KUBERNETES_CLUSTER_NAME_TAKEN if another installation holds the name */
-function holdsName(tx: ReadTx, cluster: KubernetesCluster): boolean {
+export function holdsName(tx: ReadTx, cluster: KubernetesCluster): boolean {
   const holder = tx.kubernetesClusters.get(cluster.Name)
   if (holder === undefined) return false
   if (isSameInstallation(holder, cluster)) return true
@@ -142,13 +150,13 @@ async function inBatches<T>(state: StateAccess, items: readonly T[], remove: (tx
   }
 }
 
-const invalid = (problem: string) => endpointError('KUBERNETES_CLUSTER_INVALID', { problem })
+export const invalidCluster = (problem: string) => endpointError('KUBERNETES_CLUSTER_INVALID', { problem })
 
 function validate({ Name, UID, Release, PodRanges }: KubernetesCluster): void {
-  if (!isClusterName(Name)) throw invalid('Name must be a DNS label of at most 40 characters')
+  if (!isClusterName(Name)) throw invalidCluster('Name must be a DNS label of at most 40 characters')
   if (![UID, Release].every((text) => /^[\w./-]{1,128}$/.test(text)))
-    throw invalid('UID and Release must each have 1 to 128 letters, digits or characters of "_./-"')
+    throw invalidCluster('UID and Release must each have 1 to 128 letters, digits or characters of "_./-"')
   const ranges = PodRanges ?? []
   if (ranges.length > CLUSTER_LIMITS.podRanges || !ranges.every((range) => isCidr(range) && !range.includes('%')))
-    throw invalid(`PodRanges must be at most ${CLUSTER_LIMITS.podRanges} CIDRs`)
+    throw invalidCluster(`PodRanges must be at most ${CLUSTER_LIMITS.podRanges} CIDRs`)
 }

@@ -29,6 +29,7 @@ const RULES: Readonly<Record<DraftTableName, Rule>> = {
   replicationTerm: 'observed',
   federationStates: 'observed',
   federatedServices: 'observed',
+  controllerLeases: 'observed',
   absentExports: 'observed',
   aclTokens: mergeAcls,
   aclPolicies: mergeAcls,
@@ -79,6 +80,8 @@ function keepTlsGossip(draft: RestoreDraft): void {
 /** Puts the live trust into a draft, unless the snapshot's is to replace it. */
 export function mergeRestore(draft: RestoreDraft, rollbackTrust: boolean, lostVirtualIps: number): RestoreReport {
   keepVirtualIpPosition(draft, lostVirtualIps)
+  // Whoever's trust applies, the controllers that run now keep their leases.
+  draft.keep('controllerLeases')
   const Trust = rollbackTrust ? 'rollback' : chooseTrust(draft)
   const SecretValue = Trust !== 'live' && restoredTrustMarker(draft.saved)
   if (SecretValue) draft.set('trustSecrets', RESTORED_TRUST, TrustSecret.of({ Name: RESTORED_TRUST, SecretValue }))

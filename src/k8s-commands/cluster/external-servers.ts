@@ -1,13 +1,13 @@
 /**
  * What `hanse k8s preflight` and `hanse k8s uninstall` do with external servers, if this machine can reach them.
  */
-import { errorMessageOf } from '#base'
+import { errorMessageOf, systemClock } from '#base'
 import type { HttpClient } from '#client'
 import type { KubernetesCluster } from '#codec'
 import {
   type ControllerSettings,
   claimOf,
-  detachCluster,
+  detachUnlessCopy,
   findRefusals,
   IDENTITY_NAMESPACE,
   isLookupEntry,
@@ -90,7 +90,8 @@ export async function detachFromHere(settings: ControllerSettings, tools: Cluste
   try {
     // The servers in `hosts` may have been replaced. Only TLS shows that an address means the same server from here.
     const known = settings.tls.enabled ? await listServerAddresses(settings.name, tools) : []
-    return await withServers(settings, tools, detachCluster, known)
+    const dependencies = { clock: systemClock, signal: tools.signal }
+    return await withServers(settings, tools, (client, claim) => detachUnlessCopy(client, claim, dependencies), known)
   } catch (error) {
     throw kubernetesError('CLUSTER_DETACH_FAILED', { cluster: settings.cluster, reason: errorMessageOf(error) })
   }

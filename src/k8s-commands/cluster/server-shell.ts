@@ -54,7 +54,11 @@ export async function runHanseInServerPod(
   }
   const missing = UNKNOWN_COMMAND.test(answer.text) ? 'this command' : flag
   const cause = missing
-    ? { reason: `the server runs an earlier release, which does not have ${missing}`, hint: 'upgrade the servers' }
+    ? {
+        reason: `the server runs an earlier release, which does not have ${missing}`,
+        hint: 'upgrade the servers',
+        isEarlierRelease: true,
+      }
     : { reason: answer.text, hint: answer.hint ?? '' }
   throw kubernetesError('SERVER_COMMAND_FAILED', { command, pod: target.server.metadata.name, ...cause })
 }

@@ -81,8 +81,19 @@ export interface ListOptions<T> extends ListSelectors {
   /** Reduces an object to the fields that the caller reads. Applied page by page, after `filter`. */
   readonly trim?: (object: T) => T
   readonly pageSize?: number
+  /** Asks the API server to omit everything but `metadata`. */
+  readonly isMetadataOnly?: boolean
 }
 
+interface WatchOptions extends ListSelectors {
+  readonly namespace?: string
+  readonly signal: AbortSignal
+  /** Called once the API server has accepted the watch. */
+  readonly onOpen?: () => void
+}
+
+const JSON_TYPE = 'application/json'
+const METADATA_TYPES = `${JSON_TYPE};as=PartialObjectMetadataList;g=meta.k8s.io;v=v1,${JSON_TYPE}`
 const TIMEOUT_MS = 30_000
 /** Idle timeout of a watch. The API server sends a bookmark every minute and closes each watch after a few minutes. */
 const WATCH_IDLE_TIMEOUT_MS = 5 * MINUTE_MS
@@ -161,14 +172,21 @@ export class KubeApi {
   async list<T extends KubeObject>(
     resource: KubeResourceType,
     namespace?: string,
-    { labelSelector, fieldSelector, filter = () => true, trim, pageSize = DEFAULT_PAGE_SIZE }: ListOptions<T> = {},
+    {
+      labelSelector,
+      fieldSelector,
+      filter = () => true,
+      trim,
+      pageSize = DEFAULT_PAGE_SIZE,
+      isMetadataOnly,
+    }: ListOptions<T> = {},
   ): Promise<ObjectList<T>> {
     const items: T[] = []
     let next = ''
     for (;;) {
       const path =
         pathOf(resource, namespace) + queryOf({ labelSelector, fieldSelector, limit: String(pageSize), continue: next })
-      const { status, text } = await this.#send('GET', path)
+      const { status, text } = await this.#send('GET', path, isMetadataOnly ? { accept: METADATA_TYPES } : {})
       const page = parsed<ObjectList<T>>('GET', path, status, text)
       for (const object of page.items) if (filter(object)) items.push(trim ? trim(object) : object)
       next = page.metadata.continue ?? ''
@@ -184,7 +202,7 @@ export class KubeApi {
   async *watch<T extends KubeObject>(
     resource: KubeResourceType,
     since: string,
-    { namespace, signal, ...query }: ListSelectors & { readonly namespace?: string; readonly signal: AbortSignal },
+    { namespace, signal, onOpen, ...query }: WatchOptions,
   ): AsyncGenerator<WatchEvent<T>> {
     const path =
       pathOf(resource, namespace) +
@@ -197,6 +215,7 @@ export class KubeApi {
       })
     const response = await this.#open('GET', path, { signal, timeout: WATCH_IDLE_TIMEOUT_MS })
     if (response.statusCode !== 200) parsed('GET', path, response.statusCode ?? 0, await textOf(response))
+    onOpen?.()
     try {
       for await (const line of createInterface({ input: response, crlfDelay: Number.POSITIVE_INFINITY })) {
         const event: WatchEvent<T> & { readonly object: { readonly code?: number; readonly message?: string } } =
@@ -305,10 +324,16 @@ export class KubeApi {
   async #send(
     method: string,
     path: string,
-    { body, contentType = 'application/json' }: { readonly body?: object; readonly contentType?: string } = {},
+    {
+      body,
+      contentType = JSON_TYPE,
+      accept = JSON_TYPE,
+    }: { readonly body?: object; readonly contentType?: string; readonly accept?: string } = {},
   ): Promise<{ readonly status: number; readonly text: string }> {
     const sent = body === undefined ? undefined : JSON.stringify(body)
-    const response = await awaitWithWatchdogPaused(this.#open(method, path, { timeout: TIMEOUT_MS }, sent, contentType))
+    const response = await awaitWithWatchdogPaused(
+      this.#open(method, path, { timeout: TIMEOUT_MS, accept }, sent, contentType),
+    )
     try {
       return { status: response.statusCode ?? 0, text: await awaitWithWatchdogPaused(textOf(response)) }
     } catch (error) {
@@ -319,14 +344,14 @@ export class KubeApi {
   #open(
     method: string,
     path: string,
-    options: Pick<RequestOptions, 'signal' | 'timeout'>,
+    options: Pick<RequestOptions, 'signal' | 'timeout'> & { readonly accept?: string },
     body?: string,
     contentType?: string,
   ): Promise<IncomingMessage> {
     const { promise, resolve, reject } = Promise.withResolvers<IncomingMessage>()
     const headers: Record<string, string> = {
       Authorization: `Bearer ${this.#options.token()}`,
-      Accept: 'application/json',
+      Accept: options.accept ?? JSON_TYPE,
     }
     if (body !== undefined && contentType !== undefined) {
       headers['Content-Type'] = contentType

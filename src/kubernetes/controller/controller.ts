@@ -10,10 +10,12 @@ import { isDeepStrictEqual } from 'node:util'
 import { type Clock, HOUR_MS, type Logger, MINUTE_MS, type Random, SECOND_MS, uuid, waitForAbort } from '#base'
 import { CertificateExpiryTracker } from '#ca'
 import { ACL_TOKEN_SELF_RESOURCE, type HttpClient } from '#client'
+import { KubernetesCluster } from '#codec'
 import { Informer, type InformerDependencies } from '../api/informer.ts'
 import type { KubeApi } from '../api/kube-api.ts'
 import { allSecretNames } from '../api/object-names.ts'
 import { hasStartedWithSecret, PODS, type Pod } from '../api/resources.ts'
+import { WatchSet } from '../api/watch-set.ts'
 import { NamespacePolicyController } from '../audit/policy-controller.ts'
 import { startCatalogSyncTasks } from '../catalog-sync/sync-tasks.ts'
 import { CUSTOM_RESOURCE_KINDS } from '../definitions/custom-resources.ts'
@@ -23,6 +25,7 @@ import { startAttachTask } from '../external/attach-task.ts'
 import { startServerDiscovery } from '../external/server-discovery.ts'
 import { ReleaseSealer } from '../recovery/release-sealer.ts'
 import { CATALOG_RESYNC_MS, PodRegistrationReconciler } from '../registration/pod-registrations.ts'
+import { extractRecordLimitMessage } from '../registration/record-catalog.ts'
 import { RegistrationInformers } from '../registration/registration-informers.ts'
 import { APPLICATION_AUTH_METHOD, buildDesiredAclObjects } from './acl/acl-objects.ts'
 import {
@@ -60,6 +63,7 @@ import { reconcileServerCertificates } from './secrets/certificates.ts'
 import { checkCertificateExpiry } from './secrets/expiry.ts'
 import { reconcileGossipKey } from './secrets/gossip-key.ts'
 import { KubeSecretStore } from './secrets/secrets.ts'
+import { type LeaseHolder, ServerLease } from './server-lease.ts'
 import {
   type ControllerSettings,
   hasExternalServers,
@@ -101,10 +105,11 @@ export async function runController(
 ): Promise<void> {
   const { settings, identity } = options
   const { namespace, name, release, injection, acls } = settings
+  const watches = new WatchSet()
   // Every request and reconciler adds a listener to the signal, so remove the listener limit.
   const scoped = (until: AbortSignal) => {
     setMaxListeners(0, until)
-    return { ...dependencies, api: dependencies.api.until(until), signal: until }
+    return { ...dependencies, api: dependencies.api.until(until), signal: until, watches }
   }
   const running = new AbortController()
   // Admission ends first: after a Helm upgrade, this replica would inject pods with outdated settings.
@@ -120,12 +125,12 @@ export async function runController(
     scoped(admitting.signal),
   )
   const lease = { namespace, name: `${name}-controller`, identity, onFollowing: () => admission.onFollowing() }
-  const work = (leading: AbortSignal) => {
+  const work = (leading: AbortSignal, terms: LeaseHolder['terms']) => {
     // Tie the leader's dependencies to the `leading` signal, so that the controller stops writing when it loses the
     // Lease.
     const term = scoped(leading)
     leader = new Leader(options, term, new KubeSecretStore(settings, secrets, term), () => admission.onAccess())
-    return leader.work(informers)
+    return leader.work(informers, terms)
   }
   const stop = async () => {
     await waitForHandover({ namespace, release, identity, onReplaced: () => admitting.abort() }, dependencies)
@@ -148,6 +153,7 @@ class Leader {
   #linked: LinkedServicesByGateway = {}
   #roles: RoleNameMapping = new Map()
   #hasProbedLogin = false
+  #lease: ServerLease | undefined
 
   /** Sets up the leader's tasks. @param onAccess - called once components can log in to get ACL tokens */
   constructor(
@@ -167,23 +173,29 @@ class Leader {
   }
 
   /** @param informers - undefined if injection is disabled */
-  async work(informers: RegistrationInformers | undefined): Promise<void> {
-    const { settings } = this.#options
+  async work(informers: RegistrationInformers | undefined, terms: LeaseHolder['terms']): Promise<void> {
+    const { settings, identity: pod } = this.#options
     this.#startExpiryTask()
     this.#tasks.start('the report of ignored values', MINUTE_MS, () =>
       reportIgnoredValues(settings, this.#tasks.dependencies),
     )
-    if (hasExternalServers(settings)) await this.#attach()
-    else this.#startServerTasks()
+    if (hasExternalServers(settings)) await this.#attach({ pod, terms })
+    else {
+      this.#startServerTasks()
+      this.#lease = new ServerLease(this.#tasks, { pod, terms, claim: KubernetesCluster.of() })
+    }
     if (!this.#tasks.dependencies.signal.aborted) this.#startMeshTasks(informers)
-    await this.#tasks.stopped()
+    await this.#tasks.stopped(() => this.#lease?.release())
   }
 
-  /** Returns when the external servers have accepted this cluster, or the term has ended. */
-  async #attach(): Promise<void> {
+  /** Returns when the external servers have accepted this cluster and granted the lease, or the term has ended. */
+  async #attach(holder: Omit<LeaseHolder, 'claim'>): Promise<void> {
     try {
       await startServerDiscovery(this.#tasks)
-      this.#tasks.useAttachment(await startAttachTask(this.#tasks))
+      const attachment = await startAttachTask(this.#tasks)
+      this.#tasks.useAttachment(attachment)
+      this.#lease = new ServerLease(this.#tasks, { ...holder, claim: attachment.claim })
+      await this.#lease.acquired.promise
     } catch (error) {
       if (!this.#tasks.dependencies.signal.aborted) throw error
     }
@@ -418,7 +430,7 @@ class Leader {
     const policies = new NamespacePolicyController(this.#options.settings, this.#tasks.dependencies, () =>
       task.trigger(),
     )
-    const task = this.#tasks.start('audit mode and port exceptions', CATALOG_RESYNC_MS, async () => {
+    const task = this.#tasks.startPublisher('audit mode and port exceptions', CATALOG_RESYNC_MS, async () => {
       await this.#tasks.localAclReady.promise
       await policies.reconcile(this.#tasks.servers.as('local'))
     })
@@ -436,7 +448,7 @@ class Leader {
       this.#tasks.nodes,
       informers,
     )
-    const task = this.#tasks.start('injected pods in the catalog', CATALOG_RESYNC_MS, async () => {
+    const run = async () => {
       await this.#tasks.localAclReady.promise
       try {
         await pods.reconcile(this.#tasks.servers.as('local'))
@@ -444,7 +456,10 @@ class Leader {
         this.#gateways.setServiceRecords(pods.recordsOf, pods.endpointsOf, pods.isPublished)
         if (pods.namespaces !== undefined) this.#gateways.setPodNamespaces(pods.namespaces)
       }
-    })
+    }
+    const isRejection = (error: unknown) =>
+      kubernetesError.is(error, 'POD_REFUSED') || extractRecordLimitMessage(error) !== undefined
+    const task = this.#tasks.startPublisher('injected pods in the catalog', CATALOG_RESYNC_MS, run, isRejection)
     this.#tasks.startTokenCleanup('injected pods', APPLICATION_AUTH_METHOD, () => pods.pods())
   }
 

@@ -8,7 +8,7 @@ import { createServer } from 'node:http'
 import type { AddressInfo } from 'node:net'
 import { describe, type TestContext, test } from 'node:test'
 import { silentLogger, systemClock, systemRandom } from '#base'
-import { ACL_LOGIN_RESOURCE, HttpClient } from '#client'
+import { ACL_LOGIN_RESOURCE, HttpClient, KUBERNETES_CLUSTERS_RESOURCE, readControllers } from '#client'
 import { eventually } from '../../../test/support/eventually.ts'
 import { externalServers, findFreePorts } from '../../../test/support/external-servers.ts'
 import { KubeServer } from '../../../test/support/kube-api.ts'
@@ -16,6 +16,7 @@ import { tokenReviewer } from '../../../test/support/pod-logins.ts'
 import { KubeApi } from '../api/kube-api.ts'
 import { allSecretNames } from '../api/object-names.ts'
 import { encodeSecretData } from '../api/resources.ts'
+import { detachUnlessCopy } from '../external/detach.ts'
 import { readServerAddresses } from '../external/server-slices.ts'
 import { RECORD_APIS } from '../record-client.ts'
 import { buildDesiredAclObjects, componentAuthMethod } from './acl/acl-objects.ts'
@@ -31,8 +32,13 @@ const DEPENDENCIES = { clock: systemClock, random: systemRandom, log: silentLogg
 const token = randomUUID()
 const ACL = { enabled: true, default_policy: 'deny', tokens: { initial_management: token } }
 
-/** Runs a controller in a new cluster until the test ends. */
-async function install(t: TestContext, settings: ControllerSettings, caPem: string) {
+/** Runs a controller in a new cluster until the test ends. @param backup - the objects that the cluster starts with */
+async function install(
+  t: TestContext,
+  settings: ControllerSettings,
+  caPem: string,
+  backup: KubeServer['objects'] = new Map(),
+) {
   const end = new AbortController()
   t.after(() => {
     end.abort()
@@ -47,6 +53,7 @@ async function install(t: TestContext, settings: ControllerSettings, caPem: stri
   put('secrets', 'ca', { 'tls.crt': caPem })
   put('secrets', 'management', { token })
   put('secrets', 'consul-auth-method', { token: 'a.b.c' })
+  for (const [path, object] of backup) kube.put(path, object)
   const [webhookPort = 0] = await findFreePorts(1)
   const api = new KubeApi(kube.optionsOf('controller'))
   const running = runController(
@@ -58,6 +65,11 @@ async function install(t: TestContext, settings: ControllerSettings, caPem: stri
   const all = (kind: string) => [...kube.objects].flatMap(([path, each]) => (path.includes(`/${kind}/`) ? each : []))
   return {
     all,
+    kube,
+    stop() {
+      end.abort()
+      return running
+    },
     isReady: async () => (await probes.request('GET', '/healthz')).status === 200,
     untilEvent: (text: RegExp) =>
       eventually('an Event has the reason', () => assert.match(JSON.stringify(all('events')), text)),
@@ -80,6 +92,42 @@ describe('with external servers', { concurrency: true }, () => {
     await east.untilServers('127.0.0.3')
     await twin.untilEvent(/is held by/)
     assert.equal(await twin.isReady(), false)
+  })
+
+  test('a copy of a cluster changes and removes nothing, and the next leader gets the lease', async (t) => {
+    const servers = await externalServers(t)
+    const { client } = await servers.start('127.0.0.6')
+    const settings = servers.settings({ hosts: ['127.0.0.6'] }, { customResources: true })
+    const east = await install(t, settings, servers.caPem)
+    const holder = async (query = {}) => (await readControllers(client, { query }))?.[0] ?? assert.fail('no lease')
+    const path = '/apis/consul.hashicorp.com/v1alpha1/serviceintentions/api'
+    const action = async () =>
+      /"Action":"(\w+)"/.exec(String((await client.expect('GET', '/v1/config/service-intentions/api')).body))?.[1]
+    const apply = async ({ kube }: typeof east, wanted: string) => {
+      const spec = { destination: { name: 'api' }, sources: [{ name: 'web', action: wanted }] }
+      const resource = { metadata: { name: 'api', namespace: 'mesh' }, spec }
+      kube.put(path, resource)
+      const sinceMs = systemClock.nowMs()
+      await eventually('the controller has caught up', async () => {
+        const ageMs = Math.floor(systemClock.nowMs() - sinceMs)
+        const { CaughtUpAgeMs } = await holder({ cluster: 'east', 'catch-up': String(ageMs) })
+        return CaughtUpAgeMs >= 0 && CaughtUpAgeMs <= ageMs
+      })
+      assert.equal(await action(), wanted)
+    }
+    await apply(east, 'allow')
+    const backup = new Map(east.kube.objects)
+    await apply(east, 'deny')
+    const copy = await install(t, settings, servers.caPem, backup)
+    const { Term } = await holder()
+    await eventually('the servers see the copy', async () => (await holder()).Rival === 'controller')
+    await Promise.all([copy.untilEvent(/ClusterIsCopy/), east.untilEvent(/ClusterHasCopy/)])
+    assert.match(String((await client.expect('GET', '/v1/internal/federation-status')).body), /CONTROLLER_CONFLICT/)
+    const [claim = assert.fail()] = (await client.get(KUBERNETES_CLUSTERS_RESOURCE)).Clusters ?? []
+    assert.match(String(await detachUnlessCopy(client, claim, { clock: systemClock, signal: t.signal })), /^Nothing/)
+    await east.stop()
+    assert.deepEqual([(await holder()).State, (await holder()).Term, await action()], ['stopped', Term, 'deny'])
+    await apply(await install(t, settings, servers.caPem, east.kube.objects), 'deny')
   })
 
   test('the controller reports a k8sAuthMethodHost that the servers cannot use', async (t) => {

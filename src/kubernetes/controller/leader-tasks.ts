@@ -5,6 +5,7 @@
 
 import { errorMessageOf, MINUTE_MS } from '#base'
 import { ACL_TOKEN_SELF_RESOURCE, type HttpClient } from '#client'
+import type { KubernetesCluster } from '#codec'
 import { withClusterName } from '#mesh'
 import type { InformerDependencies } from '../api/informer.ts'
 import { managementTokenSecretRef, secretNames } from '../api/object-names.ts'
@@ -12,6 +13,7 @@ import { type Pod, SERVICES } from '../api/resources.ts'
 import { deleteOrphanedTokens, deleteUnqualifiedNameTokens, podExists } from '../injection/pod-tokens.ts'
 import { NodeLocalityCache } from '../registration/node-localities.ts'
 import { APPLICATION_AUTH_METHOD, usesServiceAccountIdentity } from './acl/acl-objects.ts'
+import type { Publisher } from './catch-up.ts'
 import type { LocalAndPrimaryDatacenters } from './entries/config-entries.ts'
 import { reportTaskEvent } from './events.ts'
 import { PrimaryDatacenterTracker } from './federation/known-primary.ts'
@@ -29,6 +31,7 @@ const ACL_RETRY_INTERVAL_MS = 5_000
 export interface Attachment {
   readonly primaryDatacenter: string
   readonly isInvited: boolean
+  readonly claim: KubernetesCluster
 }
 
 export class LeaderTasks {
@@ -45,6 +48,7 @@ export class LeaderTasks {
   readonly globalAclReady: Latch
   /** Set only if zone-aware routing is enabled. Otherwise the controller has no RBAC permission to read Nodes. */
   readonly nodes: NodeLocalityCache | undefined
+  readonly publishers: Publisher[] = []
   #settings: ControllerSettings
   readonly #managementToken: SecretKeyRef
   readonly #all: Reconciler[] = []
@@ -101,6 +105,18 @@ export class LeaderTasks {
     return task
   }
 
+  /** Starts a task that `-wait` follows. */
+  startPublisher(
+    name: string,
+    everyMs: number,
+    run: ReconcileTask['run'],
+    isReportedOnObject: Publisher['isReportedOnObject'] = () => false,
+  ): Reconciler {
+    const task = this.start(name, everyMs, run)
+    this.publishers.push({ task, isReportedOnObject })
+    return task
+  }
+
   /**
    * Registers a callback for when the Hanse servers no longer recognize one of the controller's ACL tokens. That
    * suggests that the servers have lost their data.
@@ -116,9 +132,10 @@ export class LeaderTasks {
     this.#onAccessLost?.()
   }
 
-  /** Resolves when all tasks have stopped. */
-  async stopped(): Promise<void> {
+  /** Resolves when all tasks have stopped. @param last - runs before the clients log out */
+  async stopped(last?: () => Promise<void> | undefined): Promise<void> {
     await Promise.all(this.#all.map(({ done }) => done))
+    await last?.()
     await this.servers.close()
   }
 

@@ -7,10 +7,12 @@
  *
  * Source: the Lease API, https://kubernetes.io/docs/concepts/architecture/leases/
  */
-import { type Clock, errorMessageOf, type Logger, type Random, sleep, waitForAbort } from '#base'
+import { type Clock, errorMessageOf, type Logger, type Random, sleep, uuid, waitForAbort } from '#base'
+import type { ControllerTerm } from '#codec'
 import { Informer } from '../api/informer.ts'
 import type { KubeApi } from '../api/kube-api.ts'
 import { LEASES, type Lease } from '../api/resources.ts'
+import { termsAnnotation, termsOf } from './lease-terms.ts'
 
 /** How long the Lease is valid after a renewal. */
 export const LEASE_DURATION_SECONDS = 15
@@ -54,18 +56,19 @@ interface SeenLease {
  * Acquires the Lease, runs `work` until the Lease is lost or the signal aborts, and repeats.
  *
  * @param work - must stop when its signal aborts; the Lease is released once it has stopped or the stop timeout has
- *   passed
+ *   passed. `terms` returns what this replica last wrote to the Lease
  */
 export async function runWithLeaderElection(
   options: LeaderElectionOptions,
   dependencies: LeaderElectionDependencies,
-  work: (signal: AbortSignal) => Promise<void>,
+  work: (signal: AbortSignal, terms: () => readonly ControllerTerm[]) => Promise<void>,
   signal: AbortSignal,
 ): Promise<void> {
   const { clock, log } = dependencies
   const election = new Election(options, dependencies)
   let wake = new AbortController()
   const onObject = (lease: Lease | undefined) => {
+    if (lease) election.watchedTerms = termsOf(lease)
     if (!lease?.spec?.holderIdentity) wake.abort()
   }
   const watched = { resource: LEASES, namespace: options.namespace, fieldSelector: `metadata.name=${options.name}` }
@@ -90,7 +93,13 @@ export async function runWithLeaderElection(
       lost.abort(error)
     })
     try {
-      if (!(await stopsInTime(work(ended), ended, clock))) {
+      if (
+        !(await stopsInTime(
+          work(ended, () => election.terms),
+          ended,
+          clock,
+        ))
+      ) {
         log.error('the reconcilers did not stop in time and are abandoned', { timeoutMs: STOP_TIMEOUT_MS })
       }
     } finally {
@@ -119,6 +128,11 @@ class Election {
   readonly #options: LeaderElectionOptions
   readonly #dependencies: LeaderElectionDependencies
   #seen: SeenLease | undefined
+  #termId = ''
+  /** The terms of this replica's last successful write. */
+  terms: readonly ControllerTerm[] = []
+  /** Carries the history over a deletion of the Lease. */
+  watchedTerms: readonly ControllerTerm[] = []
 
   constructor(options: LeaderElectionOptions, dependencies: LeaderElectionDependencies) {
     this.#options = options
@@ -139,10 +153,12 @@ class Election {
       // Measure the Lease's validity from when the request is sent: other replicas may see the write long before the
       // response arrives.
       const sentMs = clock.nowMs()
+      this.#termId = uuid(this.#dependencies.random)
       const written =
         lease === undefined
           ? await api.create(LEASES, this.#held({ metadata: { name, namespace } }))
           : await api.replace(LEASES, this.#held(lease))
+      if (written) this.terms = termsOf(written)
       return written === undefined || clock.nowMs() - sentMs > RENEW_DEADLINE_MS ? undefined : sentMs
     } catch (error) {
       if (!signal.aborted) log.warn('failed to acquire the leader Lease', { error: errorMessageOf(error) })
@@ -187,7 +203,9 @@ class Election {
       const lease = await api.get<Lease>(LEASES, name, namespace)
       if (lease?.spec?.holderIdentity !== identity) throw new LeaseTakenError(lease?.spec?.holderIdentity ?? 'nobody')
       const sentMs = clock.nowMs()
-      return (await api.replace(LEASES, this.#held(lease))) === undefined ? undefined : sentMs
+      const written = await api.replace(LEASES, this.#held(lease))
+      if (written) this.terms = termsOf(written)
+      return written === undefined ? undefined : sentMs
     } catch (error) {
       if (error instanceof LeaseTakenError) throw error
       log.debug('failed to renew the leader Lease', { error: errorMessageOf(error) })
@@ -223,10 +241,13 @@ class Election {
 
   #held(lease: Lease): Lease {
     const { identity } = this.#options
-    const now = microTime(this.#dependencies.clock.wallMs())
+    const term = { ID: this.#termId, RenewedMs: Math.floor(this.#dependencies.clock.wallMs()) }
+    const now = microTime(term.RenewedMs)
+    const history = termsAnnotation(lease.spec ? termsOf(lease) : this.watchedTerms, term)
     const isOurs = lease.spec?.holderIdentity === identity
     return {
       ...lease,
+      metadata: { ...lease.metadata, annotations: { ...lease.metadata.annotations, ...history } },
       spec: {
         ...lease.spec,
         holderIdentity: identity,

@@ -2,6 +2,7 @@
  * Starts the leader's tasks for Multi-Cluster Services.
  */
 import { MINUTE_MS } from '#base'
+import { kubernetesError } from '../errors.ts'
 import { isNamespaceAllowed } from '../injection/pod-options.ts'
 import { withdrawServiceExports } from '../multi-cluster/export-writes.ts'
 import { MultiClusterController } from '../multi-cluster/multi-cluster-controller.ts'
@@ -29,6 +30,11 @@ export function startMultiClusterTasks(tasks: LeaderTasks): void {
     },
     dependencies,
   )
-  const exports = tasks.start('ServiceExports', RESYNC_MS, () => controller.reconcileExports())
+  const exports = tasks.startPublisher('ServiceExports', RESYNC_MS, async () => {
+    await tasks.localAclReady.promise
+    const { hasReadServers } = controller
+    await controller.reconcileExports()
+    if (!hasReadServers) throw kubernetesError('SERVERS_NOT_READY', { reason: 'their exports have not been read yet' })
+  })
   const imports = tasks.start('ServiceImports', RESYNC_MS, () => controller.reconcileImports())
 }

@@ -46,6 +46,13 @@ export interface ReconcilerDependencies extends RetryDependencies {
   readonly signal: AbortSignal
 }
 
+function pendingRun(): PromiseWithResolvers<void> {
+  const run = Promise.withResolvers<void>()
+  // Usually nobody waits for it.
+  run.promise.catch(() => undefined)
+  return run
+}
+
 export class Reconciler {
   readonly #task: ReconcileTask
   readonly #dependencies: ReconcilerDependencies
@@ -56,6 +63,9 @@ export class Reconciler {
   #isHealthy: boolean | undefined
   /** The progress of the current run; undefined between runs. */
   #progress: ReconcileProgress | undefined
+  /** The run that has yet to start for the last trigger, and the one that started last. */
+  #due: PromiseWithResolvers<void> | undefined = pendingRun()
+  #latest = Promise.resolve()
 
   constructor(task: ReconcileTask, dependencies: ReconcilerDependencies) {
     this.#task = task
@@ -67,7 +77,13 @@ export class Reconciler {
 
   /** Schedules an immediate run. */
   trigger(): void {
+    this.#due ??= pendingRun()
     this.#loop.trigger()
+  }
+
+  /** Waits for a run that started after the last trigger. It may never settle once the signal aborts. @throws that run's error */
+  flush(): Promise<void> {
+    return this.#due?.promise ?? this.#latest
   }
 
   get name(): string {
@@ -100,13 +116,20 @@ export class Reconciler {
 
   async #runOnce(signal: AbortSignal): Promise<number> {
     this.#progress = new ReconcileProgress(this.#dependencies.clock)
+    const run = this.#due ?? pendingRun()
+    this.#due = undefined
+    this.#latest = run.promise
     try {
       await raceWithAbort(
         this.#progress.track(() => this.#task.run(signal)),
         signal,
       )
       this.#reportSuccess()
+      run.resolve()
       return this.#task.everyMs
+    } catch (error) {
+      run.reject(error)
+      throw error
     } finally {
       this.#progress = undefined
     }

@@ -5,11 +5,11 @@
 import { isIP, type LookupFunction } from 'node:net'
 import {
   AutoLoginHttpClient,
-  type ClientResponse,
+  CONTROLLER_RENEWAL_RESOURCE,
   HttpClient,
   type HttpClientOptions,
+  KUBERNETES_CLUSTERS_RESOURCE,
   type LoginOptions,
-  type RequestOptions,
 } from '#client'
 import { withClusterName } from '#mesh'
 import { SERVICE_ACCOUNT_FOLDER } from '../api/in-cluster.ts'
@@ -89,25 +89,13 @@ type Identity = { readonly token: string } | { readonly loginIn: string } | 'loc
 const LOGOUT_TIMEOUT_MS = 2_000
 const RECORD_PATHS: readonly string[] = Object.values(RECORD_APIS).map(({ path }) => path)
 
-/**
- * A client with a fixed ACL token. It wraps its requests in `awaitWithWatchdogPaused()`, so that the liveness probe
- * does not mistake slow servers for a stuck reconciler.
- */
-class TokenClient extends HttpClient {
-  override request(method: string, path: string, options?: RequestOptions): Promise<ClientResponse> {
-    return awaitWithWatchdogPaused(super.request(method, path, options))
-  }
-}
-
-/** A client that logs in. Like TokenClient, it wraps its requests in `awaitWithWatchdogPaused()`. */
-class ComponentClient extends AutoLoginHttpClient {
-  override request(method: string, path: string, options?: RequestOptions): Promise<ClientResponse> {
-    return awaitWithWatchdogPaused(super.request(method, path, options))
-  }
-}
+/** The requests with which a controller gets its lease. */
+const UNFENCED_PATHS = [KUBERNETES_CLUSTERS_RESOURCE.path, CONTROLLER_RENEWAL_RESOURCE.path]
 
 /** Provides one client of this release's servers per set of credentials. */
 export class ServerApiClientPool {
+  /** Returns why the controller must not write now. */
+  fence: () => Error | undefined = () => undefined
   #settings: ControllerSettings
   readonly #names: SecretNames
   readonly #secrets: KubeSecretStore
@@ -139,7 +127,7 @@ export class ServerApiClientPool {
     const key = JSON.stringify(who)
     const known = this.#clients.get(key)
     if (known !== undefined) return known
-    const made = this.#client(who, caPem)
+    const made = this.#guarded(this.#client(who, caPem))
     this.#clients.set(key, made)
     return made
   }
@@ -196,6 +184,16 @@ export class ServerApiClientPool {
     this.#clients.clear()
   }
 
+  /** Applies the fence, and keeps the liveness probe from mistaking slow servers for a stuck reconciler. */
+  #guarded(client: HttpClient): HttpClient {
+    const send = client.request.bind(client)
+    client.request = (method, path, options) => {
+      const refusal = method === 'GET' || UNFENCED_PATHS.includes(path) ? undefined : this.fence()
+      return refusal ? Promise.reject(refusal) : awaitWithWatchdogPaused(send(method, path, options))
+    }
+    return client
+  }
+
   #client(credentials: Identity, caPem: string): HttpClient {
     const { name, namespace, cluster } = this.#settings
     const options: HttpClientOptions = {
@@ -206,12 +204,12 @@ export class ServerApiClientPool {
         queryFor: (path: string) => (RECORD_PATHS.includes(path) ? { cluster } : {}),
       }),
     }
-    if (credentials === 'nobody') return new TokenClient(options)
-    if (credentials === 'local') return new ComponentClient(options, this.#login())
+    if (credentials === 'nobody') return new HttpClient(options)
+    if (credentials === 'local') return new AutoLoginHttpClient(options, this.#login())
     if (credentials === 'recovery')
-      return new ComponentClient(options, { ...this.#login(), method: RECOVERY_AUTH_METHOD })
-    if ('token' in credentials) return new TokenClient({ ...options, token: credentials.token })
-    return new ComponentClient(options, this.#login(credentials.loginIn))
+      return new AutoLoginHttpClient(options, { ...this.#login(), method: RECOVERY_AUTH_METHOD })
+    if ('token' in credentials) return new HttpClient({ ...options, token: credentials.token })
+    return new AutoLoginHttpClient(options, this.#login(credentials.loginIn))
   }
 
   /** @param primary - the datacenter to log in to for a global token */

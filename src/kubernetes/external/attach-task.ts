@@ -63,7 +63,7 @@ export function startAttachTask(tasks: LeaderTasks): Promise<Attachment> {
     const proceed = () => {
       if (attached === undefined) throw kubernetesError('SERVERS_NOT_READY', { reason: 'their answers differ' })
       hasAttached = true
-      attachment.resolve({ primaryDatacenter: attached.PrimaryDatacenter, isInvited: attached.IsInvited })
+      attachment.resolve({ primaryDatacenter: attached.PrimaryDatacenter, isInvited: attached.IsInvited, claim })
     }
     if (holdsName) proceed()
     // Discovery probes only new servers, so an attached cluster checks once whether an upgrade has set a wrong port.
@@ -79,9 +79,10 @@ export function startAttachTask(tasks: LeaderTasks): Promise<Attachment> {
     const hasLostClaim =
       hasAttached && attached !== undefined && !attached.Clusters?.some(({ Name }) => Name === claim.Name)
     if (refusals.length > 0 && !holdsName && !hasLostClaim) return { refusals, untilMs }
+    if (holdsName && tasks.servers.fence()) return { refusals, untilMs }
     const PodRanges = survey?.network.ranges.slice(0, CLUSTER_LIMITS.podRanges) ?? []
     const body = KubernetesCluster.toJson({ ...claim, PodRanges })
-    await client.expect('PUT', KUBERNETES_CLUSTERS_RESOURCE.path, { body })
+    await client.expect('PUT', KUBERNETES_CLUSTERS_RESOURCE.path, { body, query: { lease: true } })
     proceed()
     return { refusals, untilMs }
   }

@@ -7,7 +7,7 @@ import { DEPLOYMENTS, NAMESPACES, PODS, type Pod, SECRETS, type Secret } from '.
 import type { ControllerSettings } from '../controller/settings.ts'
 import { kubernetesError } from '../errors.ts'
 import { claimOf, IDENTITY_NAMESPACE } from './cluster-claim.ts'
-import { detachCluster } from './detach.ts'
+import { detachUnlessCopy } from './detach.ts'
 import { withDirectClient } from './direct-client.ts'
 
 /** Less than the Job's deadline, so that the log tells what to do. */
@@ -72,5 +72,7 @@ async function detach(settings: ControllerSettings, dependencies: HookDependenci
   const { api, signal } = dependencies
   const claim = claimOf(settings, await api.get(NAMESPACES, IDENTITY_NAMESPACE))
   const readSecret = (name: string) => api.get<Secret>(SECRETS, name, settings.namespace)
-  return await withDirectClient(settings, { readSecret, signal }, (client) => detachCluster(client, claim))
+  return await withDirectClient(settings, { readSecret, signal }, (client) =>
+    detachUnlessCopy(client, claim, dependencies),
+  )
 }

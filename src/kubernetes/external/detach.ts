@@ -1,7 +1,14 @@
 /**
  * Removes one cluster's data from external servers. It needs nothing from the cluster, which may be lost.
  */
-import { authMethodResource, type HttpClient, KUBERNETES_CLUSTERS_RESOURCE, nonNullList } from '#client'
+import { type Clock, sleep } from '#base'
+import {
+  authMethodResource,
+  type HttpClient,
+  KUBERNETES_CLUSTERS_RESOURCE,
+  nonNullList,
+  readControllers,
+} from '#client'
 import { type KubernetesCluster, string, struct } from '#codec'
 import { clusterAuthMethods, isAclObjectOfCluster } from '../controller/acl/acl-objects.ts'
 import { releaseClusterEntries } from '../controller/entries/cluster-release.ts'
@@ -10,6 +17,8 @@ import { isAttached, readAttachedClusters } from './cluster-claim.ts'
 const ACL_OBJECTS = nonNullList(struct('ACLObject', { ID: string, Name: string, Description: string }))
 /** The path segments for one object and for the list. Roles link policies, and so come first. */
 const ACL_KINDS = { role: 'roles', policy: 'policies' }
+const HANDOVER_MS = 5_000
+const LEASE_POLL_MS = 500
 const ACLS_DISABLED_STATUS = 401
 
 /**
@@ -36,6 +45,31 @@ export async function detachCluster(client: HttpClient, claim: KubernetesCluster
     `Removed cluster "${cluster}" from datacenter "${datacenter}"`,
     ...kept.map(({ entry, reason }) => `Kept the config entry ${entry}: ${reason}`),
   ]
+}
+
+/**
+ * Detaches a cluster whose own controller has stopped. If the lease is still renewed, this cluster is a copy, and the
+ * data is the original's.
+ */
+export async function detachUnlessCopy(
+  client: HttpClient,
+  claim: KubernetesCluster,
+  { clock, signal }: { readonly clock: Clock; readonly signal: AbortSignal },
+): Promise<readonly string[]> {
+  const startedMs = clock.nowMs()
+  for (;;) {
+    const waitedMs = clock.nowMs() - startedMs
+    const holder = (await readControllers(client))?.find(({ Cluster }) => Cluster === claim.Name)
+    if (holder === undefined || holder.State === 'expired') break
+    // The original's lease is released for a moment when its leader changes.
+    if (holder.State === 'stopped' && Math.max(waitedMs, holder.RenewalAgeMs) >= HANDOVER_MS) break
+    if (holder.State !== 'stopped' && holder.RenewalAgeMs >= 0 && holder.RenewalAgeMs < waitedMs)
+      return [
+        `Nothing was removed from the servers: a controller of cluster "${claim.Name}" still runs, in pod "${holder.Pod}"`,
+      ]
+    await sleep(clock, LEASE_POLL_MS, signal)
+  }
+  return await detachCluster(client, claim)
 }
 
 async function deleteAclObjects(client: HttpClient, cluster: string, datacenter: string): Promise<void> {

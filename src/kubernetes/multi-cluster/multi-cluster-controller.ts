@@ -163,6 +163,11 @@ export class MultiClusterController {
     await runAllWrites([() => this.#publish(plans), () => this.#writeStatuses(plans)])
   }
 
+  /** Until then, reconcileExports() publishes nothing. */
+  get hasReadServers(): boolean {
+    return this.#servers !== undefined
+  }
+
   async #publish(plans: readonly ServiceExportPlan[]): Promise<void> {
     if (this.#serverError !== undefined) throw this.#serverError
     if (this.#servers === undefined) return

@@ -1,7 +1,8 @@
 /**
- * Declares the table of attached Kubernetes clusters. Servers of earlier releases ignore it, and keep it in snapshots.
+ * Declares the tables of attached Kubernetes clusters and of controllers' leases. Servers of earlier releases ignore
+ * them, and keep them in snapshots.
  */
-import { KubernetesCluster } from '#codec'
+import { ControllerLease, KubernetesCluster } from '#codec'
 import { joinKeyParts } from '../keys.ts'
 import type { TableDeclaration } from '../table.ts'
 
@@ -11,5 +12,17 @@ export const kubernetesClustersTable: TableDeclaration<KubernetesCluster> = {
   name: 'kubernetes-clusters',
   schema: KubernetesCluster,
   matchesKey: ({ Name }, key) => Name === key,
+  indexes: {},
+}
+
+/** No cluster can have this name. */
+const OWN_CLUSTER = '-'
+
+export const controllerLeaseKey = (cluster: string): string => joinKeyParts('controller-leases', cluster || OWN_CLUSTER)
+
+export const controllerLeasesTable: TableDeclaration<ControllerLease> = {
+  name: 'controller-leases',
+  schema: ControllerLease,
+  matchesKey: ({ Cluster }, key) => (Cluster || OWN_CLUSTER) === key,
   indexes: {},
 }

@@ -58,7 +58,7 @@ export function startConfigEntryTask(tasks: LeaderTasks, kind: CustomResourceKin
   if (mayShareEntries) void firstResource.promise.then(watchEntries)
 
   let isRecheckScheduled = false
-  const task = tasks.start(`config entries of kind ${kind.entryKind}`, RESYNC_MS, async () => {
+  const run = async () => {
     await objects.ready
     if (objects.all.length === 0) {
       // Without resources there are only leftovers to remove, which can wait for the next resync.
@@ -74,5 +74,7 @@ export function startConfigEntryTask(tasks: LeaderTasks, kind: CustomResourceKin
       onChange()
     }
     void sleep(clock, OLD_ENTRY_RECHECK_MS, signal).then(recheck, () => undefined)
-  })
+  }
+  // A resource keeps its finalizer, and lacks a current `Synced` condition, until its change is stored.
+  const task = tasks.startPublisher(`config entries of kind ${kind.entryKind}`, RESYNC_MS, run, () => true)
 }

@@ -63,7 +63,7 @@ export class GatewayReconcileTasks {
    */
   #removeGatewayApiRecords(): void {
     this.#apiGatewaysKnown.resolve()
-    this.#tasks.start('Gateway API records', HOUR_MS, async () => {
+    this.#tasks.startPublisher('Gateway API records', HOUR_MS, async () => {
       await this.#tasks.localAclReady.promise
       const [records, client] = [new GatewayApiRecordSync(), this.#tasks.servers.as('local')]
       await records.read(client)
@@ -198,7 +198,7 @@ export class GatewayReconcileTasks {
     const labelSelector = `component in (${MESH_GATEWAY},${EDGE_GATEWAYS}),release=${release}`
     const pods = async () => (await this.#tasks.dependencies.api.list<Pod>(PODS, namespace, { labelSelector })).items
     this.#tasks.startTokenCleanup('gateways', COMPONENT_AUTH_METHOD, pods, namespace)
-    return this.#tasks.start('the cleanup of deleted gateways', HOUR_MS, async () => {
+    return this.#tasks.startPublisher('the cleanup of deleted gateways', HOUR_MS, async () => {
       await this.#tasks.localAclReady.promise
       // Wait until the Gateway objects have been read for the first time. Otherwise, existing API gateways would be
       // mistaken for deleted gateways.
@@ -221,7 +221,9 @@ export class GatewayReconcileTasks {
     )
     this.#apiGateways = gateways
     const planned = new Latch(this.#tasks.dependencies.signal)
-    this.#planning = this.#tasks.start('API gateways', 30 * SECOND_MS, async () => {
+    let isPlanned = false
+    const plan = async () => {
+      isPlanned = false
       await Promise.all([this.#podNamespacesKnown.promise, this.#tasks.localAclReady.promise])
       await gateways.loadLastGood(this.#tasks.servers.as('local'))
       const changed = await gateways.read(this.#podNamespaces)
@@ -230,24 +232,27 @@ export class GatewayReconcileTasks {
       if (gateways.needsMeshNames) names.trigger()
       for (const task of [records, statuses, permissions]) task.trigger()
       planned.resolve()
+      isPlanned = true
       if (gateways.knowsGateways) this.#apiGatewaysKnown.resolve()
       try {
         await gateways.run()
       } finally {
         await gateways.updateStatus()
       }
-    })
+    }
+    this.#planning = this.#tasks.startPublisher('API gateways', 30 * SECOND_MS, plan, () => isPlanned)
     const local = async () => {
       await Promise.all([planned.promise, this.#tasks.localAclReady.promise])
       return this.#tasks.servers.as('local')
     }
     const start = (name: string, run: () => Promise<void>) => this.#tasks.start(name, 30 * SECOND_MS, run)
-    const records = start('Gateway API records', async () => gateways.publish(await local()))
-    const permissions = start('Gateway API permissions', async () => {
+    const publish = (name: string, run: () => Promise<void>) => this.#tasks.startPublisher(name, 30 * SECOND_MS, run)
+    const records = publish('Gateway API records', async () => gateways.publish(await local()))
+    const permissions = publish('Gateway API permissions', async () => {
       await planned.promise
       gateways.assertNothingUnknown()
     })
-    const names = start('backends outside Kubernetes', async () => gateways.readMeshNames(await local()))
+    const names = publish('backends outside Kubernetes', async () => gateways.readMeshNames(await local()))
     const defaultClass = new DefaultGatewayClassInstaller(this.#tasks.settings, this.#tasks.dependencies, () =>
       creation.trigger(),
     )

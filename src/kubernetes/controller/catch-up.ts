@@ -1,0 +1,62 @@
+/**
+ * The barrier behind `-wait`: makes sure that the servers have everything that was in the cluster when it started.
+ */
+import { errorMessageOf, raceWithAbort, SECOND_MS, sleep } from '#base'
+import type { InformerDependencies } from '../api/informer.ts'
+import type { Reconciler } from './reconciler.ts'
+
+/** Longer than the longest chain of tasks: pods, the Gateway API plan, its records, and both again after a conflict. */
+const MAX_ROUNDS = 6
+const RETRY_MS = SECOND_MS
+
+/** A task that writes the cluster's objects to the servers. */
+export interface Publisher {
+  readonly task: Reconciler
+  /** Whether a failure concerns only objects that report it themselves. One tenant's must not fail the others' waits. */
+  readonly isReportedOnObject: (error: unknown) => boolean
+}
+
+/** One run of the barrier. It retries until it succeeds or the signal aborts. */
+export class CatchUp {
+  readonly done: Promise<void>
+  readonly #dependencies: InformerDependencies
+  readonly #obstacles = new Map<object, string>()
+
+  constructor(publishers: readonly Publisher[], dependencies: InformerDependencies) {
+    this.#dependencies = dependencies
+    this.done = this.#run(publishers)
+  }
+
+  /** What the barrier has been waiting for the longest. */
+  get obstacle(): string {
+    return this.#obstacles.values().next().value ?? ''
+  }
+
+  async #run(publishers: readonly Publisher[]): Promise<void> {
+    const { watches, signal } = this.#dependencies
+    await watches?.forEachRunning((watch) => this.#step(`watching ${watch.kind}`, () => watch.catchUp(signal)))
+    const flush = ({ task, isReportedOnObject }: Publisher) =>
+      this.#step(`reconciling ${task.name}`, () =>
+        task.flush().catch((error: unknown) => {
+          if (!isReportedOnObject(error)) throw error
+        }),
+      )
+    // Tasks trigger each other, and in a busy cluster they are never all idle.
+    for (let round = 0; round < MAX_ROUNDS; round++) await Promise.all(publishers.map(flush))
+  }
+
+  async #step(what: string, attempt: () => Promise<void>): Promise<void> {
+    const { clock, signal } = this.#dependencies
+    this.#obstacles.set(attempt, `is behind in ${what}`)
+    for (;;) {
+      try {
+        await raceWithAbort(attempt(), signal)
+        this.#obstacles.delete(attempt)
+        return
+      } catch (error) {
+        this.#obstacles.set(attempt, `fails in ${what}: ${errorMessageOf(error)}`)
+        await sleep(clock, RETRY_MS, signal)
+      }
+    }
+  }
+}
